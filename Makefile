@@ -108,6 +108,8 @@ clients: build ## minio-go, aws-sdk-go-v2, the aws CLI, a slice of every fault a
 	@.ci/tool nginx nginx 'the store behind nginx'
 	@.ci/tool slapd slapd 'signing in by LDAP'
 	@.ci/tool haproxy haproxy 'the store behind HAProxy'
+	@.ci/tool s3cmd s3cmd 's3cmd as docs/clients.md has it'
+	@.ci/tool s3fs s3fs 's3fs as docs/clients.md has it'
 	go test -count=1 -parallel 6 -timeout 40m ./integration/... -args -ostraka $(CURDIR)/bin/ostraka $(CLIENTS)
 
 .PHONY: integration
@@ -121,6 +123,8 @@ integration: build ## the same at full length: 1 GiB and 5 GiB objects, 10,000 p
 	@.ci/tool nginx nginx 'the store behind nginx'
 	@.ci/tool slapd slapd 'signing in by LDAP'
 	@.ci/tool haproxy haproxy 'the store behind HAProxy'
+	@.ci/tool s3cmd s3cmd 's3cmd as docs/clients.md has it'
+	@.ci/tool s3fs s3fs 's3fs as docs/clients.md has it'
 	go test -count=1 -timeout 12h -v ./integration/... -args -ostraka $(CURDIR)/bin/ostraka -long $(CLIENTS)
 
 # Of package integration, what injects a fault.

@@ -247,6 +247,37 @@ func TestPublicHosts(t *testing.T) {
 	}
 }
 
+func TestSignersThatAreWrongAboutThePort(t *testing.T) {
+	v := newVerifier(exampleTime)
+	for _, c := range []struct {
+		signed, sent string
+		ok           bool
+	}{
+		{"h", "h:9000", true},
+		{"[::1]", "[::1]:9000", true},
+		{"h:80", "h", true},
+		{"h:443", "h", true},
+		{"[::1]:80", "[::1]", true},
+		{"h:9000", "h", false},
+		{"h:9000", "h:9001", false},
+		{"h", "other:9000", false},
+		{"[:", "[::1]", false},
+	} {
+		req := newRequest(t, "GET", "http://h/b/k", "")
+		req.Host = c.signed
+		if err := SignRequest(req, exampleCreds, "us-east-1", "s3", "", exampleTime); err != nil {
+			t.Fatal(err)
+		}
+		r := received(t, req)
+		r.Host = c.sent
+		if !c.ok {
+			wantReason(t, v, r, ReasonSignatureDoesNotMatch)
+		} else if out := mustVerify(t, v, r); out.Host != c.sent { // answers name it
+			t.Errorf("%s for %s: host %q", c.signed, c.sent, out.Host)
+		}
+	}
+}
+
 func TestEscapedSlashIsVerifiedInBothReadings(t *testing.T) {
 	v := newVerifier(exampleTime)
 	for _, signed := range []string{"/b/a%2Fb", "/b/a/b"} {

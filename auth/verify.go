@@ -94,7 +94,7 @@ type Request struct {
 	Mode          PayloadMode
 	// PayloadSHA256 is the lower case hex digest that the client declared, or "".
 	PayloadSHA256 string
-	// Host is the host that was signed, or r.Host of an anonymous request. Only this one may say
+	// Host is the host that was signed, or r.Host if that has only another port, or of an anonymous request. Only this one may say
 	// which bucket is meant.
 	Host      string
 	Region    string
@@ -399,7 +399,7 @@ func (v *Verifier) match(r *http.Request, c claim, params []param, key []byte, p
 					request := canonicalRequest(r.Method, uri, query, headers, names, payload)
 					toSign := stringToSign(c.time, c.scope, request)
 					if sameSignature(signature(key, toSign), c.signature) {
-						return payload, host, nil
+						return payload, v.meant(r.Host, host), nil
 					}
 					if first == "" {
 						first, firstRequest = toSign, request
@@ -415,21 +415,23 @@ func (v *Verifier) match(r *http.Request, c claim, params []param, key []byte, p
 	return "", "", e
 }
 
-// hosts returns the names that the client may have signed: the Host header, the same without the
-// port that belongs to its scheme, which some signers leave out, and the public names.
+// hosts returns the names that the client may have signed: the Host header, the public names, and the header without its port, or with that
+// of its scheme. S3 itself has no ports to tell, so that signers are wrong about them unnoticed: that of git-annex signs none, and others one
+// that their HTTP library then leaves out.
 func (v *Verifier) hosts(host string) []string {
-	out := []string{host}
-	for _, port := range []string{":80", ":443"} {
-		if h, ok := strings.CutSuffix(host, port); ok {
-			out = append(out, h)
-		}
+	out := append([]string{host}, v.cfg.PublicHosts...)
+	if i := strings.LastIndexByte(host, ':'); i > 0 && strings.IndexByte(host[i:], ']') < 0 {
+		return append(out, host[:i])
 	}
-	for _, h := range v.cfg.PublicHosts {
-		if !slices.Contains(out, h) {
-			out = append(out, h)
-		}
+	return append(out, host+":80", host+":443")
+}
+
+// meant returns by which name the client reached the endpoint: the one that it signed, unless it was wrong about the port.
+func (v *Verifier) meant(sent, signed string) string {
+	if slices.Contains(v.cfg.PublicHosts, signed) || sent == signed+":80" || sent == signed+":443" {
+		return signed
 	}
-	return out
+	return sent
 }
 
 // checkToken compares the session token of temporary credentials, and refuses those whose time is over: only who has the secret learns that.

@@ -115,6 +115,10 @@ func TestTheClusterPageAsWritten(t *testing.T) {
 	firstLines(t, script, follow(t, script))
 }
 
+// serveAsMakeRun does what make run does, in another terminal.
+const serveAsMakeRun = "mkdir -p data/d{1,2,3,4}; bin/ostraka server 'data/d{1...4}' > data/log 2>&1 & server=$!\n" +
+	"until curl -sf http://127.0.0.1:9000/-/ready; do sleep 0.2; done\n"
+
 func TestTheFirstSessionOfTheREADMEAsWritten(t *testing.T) {
 	t.Parallel()
 	if !inOwnNetwork(t) {
@@ -122,8 +126,5 @@ func TestTheFirstSessionOfTheREADMEAsWritten(t *testing.T) {
 	}
 	newNet(t)
 	script := commandsOf(t, "README.md", "A first session", "Many machines")
-	// What make run does, in another terminal.
-	begin := "mkdir -p data/d{1,2,3,4}; bin/ostraka server 'data/d{1...4}' > data/log 2>&1 & server=$!\n" +
-		"until curl -sf http://127.0.0.1:9000/-/ready; do sleep 0.2; done\n"
-	firstLines(t, script, follow(t, begin+script+"\nkill $server; wait $server\n"))
+	firstLines(t, script, follow(t, serveAsMakeRun+script+"\nkill $server; wait $server\n"))
 }

@@ -7,6 +7,9 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
+// metadataDirective says whether a copy has the metadata of its source.
+const metadataDirective = "x-amz-metadata-directive"
+
 func (h *Handler) copyObject(c *call) (*response, error) {
 	from, o, err := c.copyOptions()
 	if err != nil {
@@ -18,7 +21,7 @@ func (h *Handler) copyObject(c *call) (*response, error) {
 	if o.Put.If, err = c.writeConditions(); err != nil {
 		return nil, err
 	}
-	if o.ReplaceMeta, err = c.directive("x-amz-metadata-directive"); err != nil {
+	if o.ReplaceMeta, err = c.directive(metadataDirective); err != nil {
 		return nil, err
 	}
 	if o.ReplaceTags, err = c.directive("x-amz-tagging-directive"); err != nil {

@@ -46,7 +46,7 @@ var codes = map[string]code{
 	"ExpiredToken":                               {400, "The provided token has expired."},
 	"IllegalLocationConstraintException":         {400, "The specified location-constraint is not valid for the region of this endpoint."},
 	"IncompleteBody":                             {400, "You did not provide the number of bytes specified by the Content-Length HTTP header."},
-	"InsufficientStorage":                        {507, "The store has no room left for this request."},
+	"InsufficientStorage":                        {507, "The store has no room left for this request. Delete what is not needed, with its old versions, or have drives added. The room of what is deleted comes back within minutes."},
 	"InternalError":                              {500, "We encountered an internal error. Please try again."},
 	"InvalidAccessKeyId":                         {403, "The access key ID that you provided does not exist in our records."},
 	"InvalidAnnotation":                          {400, "Your annotation name contains invalid characters."},

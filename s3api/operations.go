@@ -68,8 +68,8 @@ var (
 		"x-amz-source-expected-bucket-owner",
 	}, sourceCustomerHeaders...)
 	// directives say what a copy takes from its source. Copies of large objects are uploads, and clients send
-	// them there too, as s3fs does, where they mean nothing.
-	directives    = []string{"x-amz-metadata-directive", "x-amz-tagging-directive", annotationDirective}
+	// them there too, as s3fs does, where they mean nothing. It sends that of metadata with small files that it writes as well.
+	directives    = []string{metadataDirective, "x-amz-tagging-directive", annotationDirective}
 	listHeaders   = []string{"x-amz-optional-object-attributes"}
 	accountHeader = []string{"x-amz-account-id"}
 )
@@ -175,7 +175,7 @@ var operations = []operation{
 	{name: "PutBucketTagging", method: "PUT", level: levelBucket, query: []string{"tagging"}, headers: bodyHeaders, action: "s3:PutBucketTagging", handler: (*Handler).putBucketTagging},
 	{name: "PutBucketVersioning", method: "PUT", level: levelBucket, query: []string{"versioning"}, headers: append([]string{"x-amz-mfa"}, bodyHeaders...), action: "s3:PutBucketVersioning", handler: (*Handler).putBucketVersioning},
 	{name: "PutBucketWebsite", method: "PUT", level: levelBucket, query: []string{"website"}, headers: bodyHeaders, action: "s3:PutBucketWebsite", handler: (*Handler).putBucketWebsite},
-	{name: "PutObject", method: "PUT", level: levelObject, headers: slices.Concat(newObject, bodyHeaders, []string{writeOffsetHeader}), action: "s3:PutObject", handler: (*Handler).putObject},
+	{name: "PutObject", method: "PUT", level: levelObject, headers: slices.Concat(newObject, bodyHeaders, []string{metadataDirective, writeOffsetHeader}), action: "s3:PutObject", handler: (*Handler).putObject},
 	{name: "PutObjectAcl", method: "PUT", level: levelObject, query: []string{"acl"}, params: []string{"versionId"}, headers: slices.Concat(bodyHeaders, aclHeaders), action: "s3:PutObjectAcl", versionAction: "s3:PutObjectVersionAcl", reads: true, handler: (*Handler).putObjectACL},
 	{name: "PutObjectAnnotation", method: "PUT", level: levelObject, query: []string{"annotation"}, params: []string{"annotationName", "versionId"}, action: "s3:PutObjectAnnotation", versionAction: "s3:PutObjectVersionAnnotation", headers: append([]string{"x-amz-object-if-match", "x-amz-bypass-governance-retention"}, bodyHeaders...), reads: true, handler: (*Handler).putObjectAnnotation},
 	{name: "PutObjectLegalHold", method: "PUT", level: levelObject, query: []string{"legal-hold"}, params: []string{"versionId"}, headers: bodyHeaders, action: "s3:PutObjectLegalHold", reads: true, handler: (*Handler).putObjectLegalHold},

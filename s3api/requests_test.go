@@ -237,11 +237,14 @@ func TestAPresignedURLWithoutALifeHasExpired(t *testing.T) {
 	}
 }
 
-// Copies of large objects are uploads, and s3fs sends there what it sends with a copy.
+// Copies of large objects are uploads, and s3fs sends there what it sends with a copy; it does so with small files that it writes, too.
 func TestDirectivesOfACopyOnAnUpload(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
-	w.want(200, "PUT", "/bucket/k", "body", "X-Amz-Meta-A", "old")
+	w.want(200, "PUT", "/bucket/k", "body", "X-Amz-Meta-A", "old", "X-Amz-Metadata-Directive", "REPLACE")
+	if a := w.want(200, "GET", "/bucket/k", ""); a.body != "body" || a.Header.Get("X-Amz-Meta-A") != "old" {
+		t.Errorf("%q %v", a.body, a.Header)
+	}
 	upload := between(t, w.want(200, "POST", "/bucket/new?uploads", "", "X-Amz-Metadata-Directive", "REPLACE", "X-Amz-Meta-A", "new").body, "<UploadId>", "</UploadId>")
 	part := w.want(200, "PUT", "/bucket/new?partNumber=1&uploadId="+upload, "", "X-Amz-Copy-Source", "/bucket/k", "X-Amz-Metadata-Directive", "REPLACE")
 	w.want(200, "POST", "/bucket/new?uploadId="+upload, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+

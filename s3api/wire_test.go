@@ -277,6 +277,7 @@ func testPutRefusals(t *testing.T, w *world) {
 		{"what a later SDK may ask for", "NotImplemented", 501, []string{"X-Amz-Object-Colour", "blue"}},
 		{"a system tag", "InvalidTag", 400, []string{"X-Amz-Tagging", "aws:a=b"}},
 		{"a tagging directive", "NotImplemented", 501, []string{"X-Amz-Tagging-Directive", "REPLACE"}},
+		{"the range of a source", "NotImplemented", 501, []string{"X-Amz-Copy-Source-Range", "bytes=0-1"}},
 		{"redirect", "InvalidRedirectLocation", 400, []string{"X-Amz-Website-Redirect-Location", "x"}},
 		{"a storage class of others", "InvalidStorageClass", 400, []string{"X-Amz-Storage-Class", "OUTPOSTS"}},
 		{"payer", "InvalidArgument", 400, []string{"X-Amz-Request-Payer", "me"}},
