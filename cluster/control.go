@@ -342,11 +342,22 @@ func (k *Control) await(index uint64, copies ...*copyOf) (have []*copyOf) {
 }
 
 // copied reports whether a change is in enough copies to be answered, once those of this process were awaited, and
-// those of others if these do not suffice.
+// those of others if these do not suffice. Slow drives have as long as the change itself.
 func (k *Control) copied(ctx context.Context, index uint64) bool {
-	have := k.numbers(k.await(index))
-	s := k.State()
-	return !s.Initialized() || s.enoughCopies(k.drivesHeard(), have) || k.clustered() && k.copiedElsewhere(ctx, index, have)
+	for end := time.Now().Add(k.c.ChangeTimeout); ; {
+		have := k.numbers(k.await(index))
+		if s := k.State(); !s.Initialized() || s.enoughCopies(k.drivesHeard(), have) || k.clustered() && k.copiedElsewhere(ctx, index, have) {
+			return true
+		}
+		if time.Now().After(end) {
+			return false
+		}
+		select {
+		case <-time.After(heartbeat / 2):
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 // numbers returns the drives whose copies these are, of those in the layout that are not retired.
@@ -571,8 +582,13 @@ func (k *Control) startServer(d DriveStore, id raft.ServerID) (err error) {
 		return err
 	}
 	v.store.diverged = func() { k.tasks.Go(func() { k.restart(d, v) }) }
-	isHere := func(addr raft.ServerAddress) bool { return k.runs(raft.ServerID(addr)) != nil }
-	v.trans = newTransport(id, k.dialRaft(), isHere, k.log.With("voter", string(id)))
+	here := func(addr raft.ServerAddress) *transport {
+		if v := k.runs(raft.ServerID(addr)); v != nil {
+			return v.trans
+		}
+		return nil
+	}
+	v.trans = newTransport(id, k.dialRaft(), here, k.log.With("voter", string(id)))
 	c := raft.DefaultConfig()
 	c.LocalID = v.id
 	// Nothing is answered on the strength of the lease alone, so it may last until the others lose patience.
@@ -585,6 +601,7 @@ func (k *Control) startServer(d DriveStore, id raft.ServerID) (err error) {
 		v.trans.cut()
 		return err
 	}
+	v.trans.server.Store(v.raft)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, o := range k.voters {
@@ -818,10 +835,10 @@ func (k *Control) Init(ctx context.Context, id [16]byte, l *placement.Layout, a 
 	}
 	k.elect()
 	c := &command{op: opInit, cluster: id, layout: l, account: a, key: key, version: Version - k.c.Behind}
-	// The first election may take a few rounds.
+	// The first election may take a few rounds, and slow disks longer than a change may. What is made twice counts once.
 	for {
 		_, err := k.change(ctx, c)
-		if !errs.Is(err, errs.Unavailable) || ctx.Err() != nil {
+		if !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.Unknown) || ctx.Err() != nil {
 			return errs.Wrap(op, err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -25,16 +26,18 @@ type transport struct {
 	*raft.InmemTransport
 	remote *raft.NetworkTransport // nil in a process that is alone
 	wire   *wire
-	isHere func(raft.ServerAddress) bool
-	rpcs   chan raft.RPC // from both
-	ended  chan struct{} // closed by cut
+	here   func(raft.ServerAddress) *transport // of a server of this process; nil: it runs elsewhere
+	rpcs   chan raft.RPC                       // from both
+	beat   func(raft.RPC)                      // answers a heartbeat; set before any comes
+	server atomic.Pointer[raft.Raft]           // whose transport it is; nil until it runs
+	ended  chan struct{}                       // closed by cut
 	once   sync.Once
 }
 
 // newTransport makes the transport of a server. dial is nil in a process that is alone. Its owner cuts it.
-func newTransport(id raft.ServerID, dial dialer, isHere func(raft.ServerAddress) bool, log *slog.Logger) *transport {
+func newTransport(id raft.ServerID, dial dialer, here func(raft.ServerAddress) *transport, log *slog.Logger) *transport {
 	_, mem := raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), heartbeat)
-	t := &transport{InmemTransport: mem, isHere: isHere, ended: make(chan struct{})}
+	t := &transport{InmemTransport: mem, here: here, ended: make(chan struct{})}
 	if dial == nil {
 		return t
 	}
@@ -65,11 +68,11 @@ func (t *transport) pass(from <-chan raft.RPC) {
 // cut ends the transport: no message leaves any more. It does not wait.
 func (t *transport) cut() {
 	t.DisconnectAll()
-	if t.remote == nil {
-		return
-	}
 	t.once.Do(func() {
 		close(t.ended)
+		if t.remote == nil {
+			return
+		}
 		t.remote.Close() //nolint:errcheck // never fails
 		t.wire.closeAll()
 	})
@@ -85,7 +88,7 @@ func (t *transport) to(target raft.ServerAddress) interface {
 	raft.Transport
 	raft.WithPreVote
 } {
-	if t.remote == nil || t.isHere(target) {
+	if t.remote == nil || t.here(target) != nil {
 		return t.InmemTransport
 	}
 	return t.remote
@@ -106,14 +109,49 @@ func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// AppendEntries sends entries.
+// AppendEntries sends entries, or a heartbeat.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0 { // as raft knows them over the network
+		if to := t.here(target); to != nil && to.follows(args.Term) {
+			return t.heartbeat(to, args, resp)
+		}
+	}
 	return t.to(target).AppendEntries(id, target, args, resp)
 }
 
-// RequestVote asks for a vote.
+// heartbeat has a server of this process answer a heartbeat at once, whatever it waits for: where its drive is only slow, a leader that heard nothing
+// from it would step down.
+func (t *transport) heartbeat(to *transport, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	for _, end := range []*transport{t, to} {
+		select {
+		case <-end.ended:
+			return errWireEnded
+		default:
+		}
+	}
+	answer := make(chan raft.RPCResponse, 1)
+	to.beat(raft.RPC{Command: args, RespChan: answer})
+	select {
+	case r := <-answer:
+		*resp = *r.Response.(*raft.AppendEntriesResponse)
+		return r.Error
+	default:
+		return errWireEnded
+	}
+}
+
+// RequestVote asks for a vote. Who gives it makes term and vote durable first, and a slow disk takes longer for that than a message in memory may: a
+// server of this process is asked again, and repeats its answer.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.to(target).RequestVote(id, target, args, resp)
+	to, end := t.to(target), time.Now().Add(raftTimeout)
+	for {
+		begun := time.Now()
+		err := to.RequestVote(id, target, args, resp)
+		timedOut := err != nil && to == t.InmemTransport && time.Since(begun) >= heartbeat
+		if !timedOut || time.Now().After(end) {
+			return err
+		}
+	}
 }
 
 // RequestPreVote asks whether a vote would be given.
@@ -131,11 +169,29 @@ func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 	return t.to(target).TimeoutNow(id, target, args, resp)
 }
 
-// SetHeartbeatHandler lets heartbeats of other processes pass what waits for a drive.
+// SetHeartbeatHandler lets heartbeats pass what waits for a drive, as far as they change no term.
 func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
-	if t.remote != nil {
-		t.remote.SetHeartbeatHandler(f)
+	t.beat = f
+	if t.remote == nil {
+		return
 	}
+	t.remote.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && t.follows(a.Term) {
+			f(rpc)
+			return
+		}
+		select {
+		case t.rpcs <- rpc:
+		case <-t.ended:
+		}
+	})
+}
+
+// follows reports whether the server follows in that term, so that a heartbeat of it changes nothing durable. Any other has to wait for its turn: raft
+// would store its term beside what it is doing, and go back to it from a later one in which it gives its vote at that moment.
+func (t *transport) follows(term uint64) bool {
+	r := t.server.Load()
+	return r != nil && r.State() == raft.Follower && r.CurrentTerm() == term
 }
 
 // dialer connects to a raft server of another process.

@@ -15,7 +15,7 @@ import (
 // moment. That must end with the transport at the latest, or the process of who led would not end.
 func TestSendingToWhoRefusesEndsWithTheTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nowhere := func(raft.ServerAddress) bool { return false }
+		nowhere := func(raft.ServerAddress) *transport { return nil }
 		var follower *transport
 		dial := func(context.Context, raft.ServerID) (net.Conn, error) {
 			a, b := net.Pipe()
