@@ -104,8 +104,16 @@ const steps = {
 
   async 'a text is uploaded, looked at, tagged, and not replaced unasked'() {
     const notes = file('notes ä+%.txt', 'kept in shards')
+    const arrives = async (route) => { // and the answer is lost
+      const url = new URL(route.request().url())
+      const headers = { ...route.request().headers(), host: url.host }
+      assert.equal((await route.fetch({ url: store.s3 + url.pathname + url.search, headers, postData: 'kept in shards' })).status(), 200)
+      await route.abort()
+    }
+    await page.route(/x-id=PutObject/, arrives, { times: 1 })
     await choose(notes)
     await page.getByRole('link', { name: named(notes) }).waitFor()
+    assert.equal(await button('Skip').count(), 0, 'what was sent is said to have been there')
     await choose(notes)
     await button('Skip').click()
     await page.getByRole('link', { name: named(notes) }).click()

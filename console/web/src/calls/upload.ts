@@ -167,10 +167,11 @@ export class Uploader {
     await this.patiently(u, () => this.s3.send(complete)) // repeated, it answers the same
   }
 
-  private async isThere(u: Upload): Promise<boolean> {
+  /** Reports whether there is an object of that name; with a checksum, whether it is the one with the data of that. */
+  private async isThere(u: Upload, sum?: string): Promise<boolean> {
     try {
-      await this.s3.send(new HeadObjectCommand({ Bucket: u.bucket, Key: u.key }))
-      return true
+      const there = await this.s3.send(new HeadObjectCommand({ Bucket: u.bucket, Key: u.key, ChecksumMode: 'ENABLED' }))
+      return !sum || (there.ChecksumCRC32 === sum && there.ContentLength === u.file.size)
     } catch (e) {
       if (passes(e)) throw e
       return false // whether it is will be seen at the end
@@ -198,12 +199,20 @@ export class Uploader {
     }
   }
 
-  /** Sends a body, and returns its ETag. */
+  /** Sends a body, and returns its ETag; empty for an object that an earlier try has brought. */
   private send(u: Upload, command: () => PutObjectCommand | UploadPartCommand, body: Blob, tell: (sent: number) => void): Promise<string> {
+    let again = false
     return this.patiently(u, async () => {
       tell(0)
       const url = await getSignedUrl(this.s3, command() as PutObjectCommand, { expiresIn: 3600, unhoistableHeaders: new Set(['x-amz-checksum-crc32']) })
-      return put(url, command().input, body, u.cancel.signal, tell)
+      try {
+        return await put(url, command().input, body, u.cancel.signal, tell)
+      } catch (e) {
+        // An earlier try may have arrived, and its answer been lost.
+        if (again && failureOf(e).code === 'PreconditionFailed' && (await this.isThere(u, command().input.ChecksumCRC32))) return ''
+        again = true
+        throw e
+      }
     })
   }
 
