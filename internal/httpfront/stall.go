@@ -41,7 +41,8 @@ func (p Patience) withDefaults() Patience {
 // under way; over HTTP/2 it resets the stream at its time, whether anybody writes or not.
 type watch struct {
 	Patience
-	epoch time.Time
+	epoch  time.Time
+	queued func(net.Conn) int // see the function
 
 	mu      sync.Mutex // guards running, and the deadlines of what is in it
 	running map[*exchange]struct{}
@@ -57,13 +58,30 @@ type exchange struct {
 	answered atomic.Int64
 	hurry    atomic.Bool // others want its place: nothing more of the body is taken in
 	conn     net.Conn    // that it has for itself; nil over HTTP/2
+
+	// A write may last for minutes although the client takes what it is sent: the kernel wakes who writes only once a part of megabytes has left. So it is
+	// looked what is left of them. Guarded by watch.mu.
+	left  int
+	moved int64 // when that had last changed by leastTaken, since watch.epoch
+}
+
+// leastTaken is what a client has to take to be seen to take something: with a byte now and then it would keep its place for ever.
+const leastTaken = 32 << 10
+
+// waits returns since when the client has taken nothing of what is being written; 0: nothing is. The caller holds watch.mu.
+func (x *exchange) waits() int64 {
+	at := x.writing.Load()
+	if at != 0 {
+		at = max(at, x.moved)
+	}
+	return at
 }
 
 // passed is a deadline that has passed.
 var passed = time.Unix(1, 0)
 
 func newWatch(p Patience) *watch {
-	return &watch{Patience: p, epoch: time.Now(), running: make(map[*exchange]struct{})}
+	return &watch{Patience: p, epoch: time.Now(), queued: queued, running: make(map[*exchange]struct{})}
 }
 
 func (w *watch) now() int64 { return int64(time.Since(w.epoch)) + 1 }
@@ -109,7 +127,14 @@ func (w *watch) look() {
 	defer w.mu.Unlock()
 	for x := range w.running {
 		cut(&x.reading, now-int64(w.Send), x.rc.SetReadDeadline)
-		cut(&x.writing, now-int64(w.Take), x.rc.SetWriteDeadline)
+		if x.conn != nil && x.writing.Load() != 0 {
+			if left := w.queued(x.conn); max(left-x.left, x.left-left) >= leastTaken {
+				x.left, x.moved = left, now
+			}
+		}
+		if x.waits() < now-int64(w.Take) {
+			cut(&x.writing, now-int64(w.Take), x.rc.SetWriteDeadline)
+		}
 	}
 }
 
@@ -132,7 +157,7 @@ func (w *watch) relieve() bool {
 	defer w.mu.Unlock()
 	var longest *exchange
 	for x := range w.running {
-		if at := x.writing.Load(); at != 0 && at < limit {
+		if at := x.waits(); at != 0 && at < limit {
 			longest, limit = x, at
 		}
 	}

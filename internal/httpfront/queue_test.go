@@ -1,0 +1,69 @@
+package httpfront
+
+import (
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// What the kernel has taken of an answer may last a slow reader for minutes, in which nothing more is written.
+func TestWhoEmptiesTheQueueOfTheKernelIsSeenToTakeSomething(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatch(DefaultPatience)
+		left := 4 << 20
+		w.queued = func(net.Conn) int { return left }
+		conn, other := net.Pipe()
+		defer conn.Close()
+		defer other.Close()
+		x := w.begin(http.NewResponseController(httptest.NewRecorder()), conn, 0)
+		x.writing.Store(w.now())
+		pass := func(d, reads int) {
+			for range d {
+				time.Sleep(time.Second)
+				left -= reads
+				w.look()
+			}
+		}
+		pass(180, 20<<10)
+		if w.relieve() {
+			t.Error("who reads 20 KiB a second for three minutes was let go")
+		}
+		pass(50, 0)
+		if w.relieve() {
+			t.Error("who has read nothing for 50 seconds was let go")
+		}
+		pass(20, 1)
+		if !w.relieve() {
+			t.Error("who has read a few bytes in 70 seconds keeps others waiting")
+		}
+	})
+}
+
+func TestTheQueueOfAConnectionIsKnown(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	client, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	conn, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if queued(conn) < 0 {
+		t.Skip("not on this system")
+	}
+	_ = conn.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+	sent, _ := conn.Write(make([]byte, 256<<20)) // until the deadline
+	if left := queued(conn); left <= 0 || left > sent {
+		t.Errorf("of %d bytes that nobody reads %d are in the queue", sent, left)
+	}
+}
