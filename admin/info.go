@@ -66,21 +66,14 @@ func (h *Handler) info(r *http.Request) (any, error) {
 	if err := h.Ready(ctx); err != nil {
 		i.Ready, i.Reason = false, errs.Public(err)
 	}
-	free := map[uint16]uint64{}
 	list := slices.DeleteFunc(h.driveStatuses(r.Context()), func(d DriveStatus) bool { return d.Role != "member" && d.Role != "rebuilding" })
 	room := roomFor(list)
+	free := freeOf(list)
 	i.Total, i.Free = room.total, room.free
 	for _, d := range list {
 		i.Members++
 		if d.State == "online" || d.State == "full" {
 			i.Online++
-		}
-		switch {
-		case d.Number == nil || d.Total == 0:
-		case d.State == string(disk.StateFull):
-			free[uint16(*d.Number)] = 0
-		default:
-			free[uint16(*d.Number)] = (d.Free - min(d.Reserve, d.Free)) / room.share(&d)
 		}
 	}
 	i.Usable = i.Free / uint64(p.N()) * uint64(p.Data)
@@ -92,6 +85,21 @@ func (h *Handler) info(r *http.Request) (any, error) {
 	}
 	i.Growth, i.FullIn = h.grows(i.Usable)
 	return i, nil
+}
+
+// freeOf returns what each drive still takes, in bytes, of those that say it.
+func freeOf(list []DriveStatus) map[uint16]uint64 {
+	room, free := roomFor(list), map[uint16]uint64{}
+	for _, d := range list {
+		switch {
+		case d.Number == nil || d.Total == 0:
+		case d.State == string(disk.StateFull):
+			free[uint16(*d.Number)] = 0
+		default:
+			free[uint16(*d.Number)] = (d.Free - min(d.Reserve, d.Free)) / room.share(&d)
+		}
+	}
+	return free
 }
 
 // roomOf returns what objects of STANDARD may take until the first of the drives is full, in bytes, and which that is: each

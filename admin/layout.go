@@ -195,7 +195,22 @@ type DomainLoss struct {
 }
 
 func (h *Handler) planLayout(r *http.Request, q *PlanRequest) (any, error) {
-	return h.Planner.Plan(r.Context(), *q)
+	plan, err := h.Planner.Plan(r.Context(), *q)
+	if err != nil {
+		return nil, err
+	}
+	plan.Reasons = append(plan.Reasons, tooFull(plan.Drives, freeOf(h.driveStatuses(r.Context())))...)
+	return plan, nil
+}
+
+// tooFull says which drives are to get more than they have room for.
+func tooFull(list []DriveChange, free map[uint16]uint64) (reasons []string) {
+	for _, d := range list {
+		if has, ok := free[d.Drive]; ok && d.BytesIn > has+d.BytesOut {
+			reasons = append(reasons, fmt.Sprintf("drive %d has room for %d MiB, and about %d MiB come to it: moves to it wait until there is more", d.Drive, has>>20, d.BytesIn>>20))
+		}
+	}
+	return reasons
 }
 
 func (h *Handler) applyLayout(r *http.Request, q *ApplyRequest) (any, error) {

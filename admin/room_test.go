@@ -136,3 +136,12 @@ func TestTooFewDrivesWithRoomAreTold(t *testing.T) {
 		t.Errorf("the quarantine: %d %s", code, body)
 	}
 }
+
+func TestAPlanSaysWhichDrivesLackRoomForIt(t *testing.T) {
+	const mib = 1 << 20
+	list := []DriveChange{{Drive: 1, BytesIn: 40 * mib}, {Drive: 2, BytesIn: 40 * mib}, {Drive: 3, BytesIn: 40 * mib, BytesOut: 30 * mib}, {Drive: 4, BytesOut: mib}, {Drive: 5, BytesIn: mib}}
+	got := tooFull(list, map[uint16]uint64{1: 50 * mib, 2: 30 * mib, 3: 20 * mib, 4: 0})
+	if want := []string{"drive 2 has room for 30 MiB, and about 40 MiB come to it: moves to it wait until there is more"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

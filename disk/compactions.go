@@ -10,8 +10,8 @@ import (
 // lookEvery is how often compactions looks whether a compaction that waits may run beside others.
 const lookEvery = 100 * time.Millisecond
 
-// openFirst is how long a store that was just opened compacts nothing. After a crash all stores of the process have compactions to begin anew,
-// which took most of its time until it could serve. Far less is written meanwhile than has writes wait for a compaction.
+// openFirst is how long a store that was just opened compacts nothing, unless much is written to it. After a crash all stores of the process have
+// compactions to begin anew, which took most of its time until it could serve.
 const openFirst = 5 * time.Second
 
 // compactions has a record store run as many compactions at a time as the store allows itself, like Pebble's own scheduler. That
@@ -47,8 +47,11 @@ func (c *compactions) Register(_ int, db pebble.DBForCompaction) {
 	c.db, c.from = db, time.Now().Add(openFirst)
 }
 
-// early reports whether the store was just opened.
-func (c *compactions) early() bool { return time.Now().Before(c.from) }
+// early reports whether the store was just opened, and its compactions can wait. It allows more than one at a time once tables have piled up: a fast
+// machine writes within a second as many as have all writes wait for a compaction.
+func (c *compactions) early() bool {
+	return time.Now().Before(c.from) && c.db.GetAllowedWithoutPermission() <= 1
+}
 
 // Unregister implements pebble.CompactionScheduler. The store is not called any more once it returns.
 func (c *compactions) Unregister() {

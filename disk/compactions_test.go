@@ -117,3 +117,23 @@ func TestAStoreThatWasJustOpenedCompactsLater(t *testing.T) {
 		c.Unregister()
 	})
 }
+
+func TestAStoreThatWasJustOpenedCompactsAtOnceWhatPilesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, c := &backlog{allowed: 1, waiting: 1}, newCompactions()
+		c.Register(2, b)
+		if ok, _ := c.TrySchedule(); ok {
+			t.Fatal("a compaction runs while the store opens")
+		}
+		b.set(func() { b.allowed = 2 })
+		time.Sleep(lookEvery)
+		synctest.Wait()
+		b.want(t, "when tables have piled up", 1)
+		if ok, _ := c.TrySchedule(); !ok {
+			t.Error("a second one has to wait for the time to pass")
+		}
+		c.Done()
+		c.Done()
+		c.Unregister()
+	})
+}

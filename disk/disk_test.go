@@ -622,6 +622,31 @@ func TestBelowTheWatermarkOnlyNewShardsAreRefused(t *testing.T) {
 	}
 }
 
+// Free space is looked at once a second, and a fast drive fills its whole reserve in less.
+func TestTheWatermarkHoldsBetweenTwoLooks(t *testing.T) {
+	for _, inline := range []bool{false, true} {
+		fs := vfs.NewMem()
+		o := testOptions()
+		o.Now = newClock().Now // which stands still
+		o.ReserveBytes = 1 << 20
+		fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1<<20 + 50_000, TotalBytes: 1 << 30})
+		d := makeDrive(t, fs, o)
+		rng := newRand(t)
+		if err := newBody(rng, 9000, inline).put(d); err != nil {
+			t.Fatalf("inline %v: %v", inline, err)
+		}
+		fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1<<20 - 1, TotalBytes: 1 << 30})
+		var err error
+		for i := 0; i < 10 && err == nil; i++ {
+			err = newBody(rng, 9000, inline).put(d)
+		}
+		wantKind(t, err, errs.Full)
+		if !d.Full() {
+			t.Errorf("inline %v: the drive refuses shards and does not say that it is full", inline)
+		}
+	}
+}
+
 func TestControlKeepsToItsNamespace(t *testing.T) {
 	d := makeDrive(t, vfs.NewMem(), testOptions())
 	kv := d.Control()

@@ -51,7 +51,7 @@
 //     log or the MANIFEST held when it was last synced (meta/ostraka.sums, vfsx.Sums). Known gap: that file is not synced
 //     itself. After a power cut, damage in what it does not cover yet may be taken for a torn end.
 //   - Below the watermark of free space new shards are refused with errs.Full; deletes, rows and what
-//     was begun go on.
+//     was begun go on, but rows that free nothing only until half of it is gone (see room.go).
 //   - A drive that hangs holds up no caller beyond its ctx: blocking work runs on goroutines of the
 //     drive, of which there are at most Options.MaxInFlight; when nothing comes back from many of
 //     them, new calls are refused at once.

@@ -43,9 +43,11 @@ type Options struct {
 	// are read through it. 0 means none.
 	PageCache int64
 	// ReserveBytes is the watermark: with less free space, new shards are refused. 0 means 5 % of
-	// the file system or 1 GiB, whichever is less, but four write buffers or a quarter of a small file
+	// the file system or 1 GiB, whichever is less, but eight write buffers or a quarter of a small file
 	// system; negative means none.
 	ReserveBytes int64
+	// Beside returns what other drives on the same file system need for compactions, which has to stay free as well; nil: there are none.
+	Beside func() uint64
 	// Grace is how long shards that a decided row let go of stay for readers; 0 means 60 s.
 	Grace time.Duration
 	// SweepEvery is the period of the garbage sweeper; 0 means 5 s; negative means never.
@@ -239,7 +241,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	d.again.budget = d.o.PageCache
 	meta := d.fs.PathJoin(d.path, metaDir)
 	st := newStore(d.fs, d.log, storeEvents{
-		writeFailed: d.onWriteFailed, readFailed: d.onReadFailed, corrupt: d.retire, slow: d.onSlow, fault: d.faultError})
+		writeFailed: d.onWriteFailed, readFailed: d.onReadFailed, corrupt: d.retire, slow: d.onSlow, fault: d.faultError, full: d.Full})
 	d.store = st
 	sums, err := checkLogs(d.fs, meta, d.identity.Forming, d.log)
 	if err != nil {
@@ -311,9 +313,13 @@ func (d *Drive) spawn(f func()) bool {
 
 // storeFailed classifies a record store that does not open. Damage retires the drive.
 func (d *Drive) storeFailed(err error) error {
-	if f := d.fault.Load(); f != nil && f.Corrupt {
+	switch f := d.fault.Load(); {
+	case f != nil && f.Corrupt:
 		err = f.Err
-	} else if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || vfsx.NoRoom(err) || vfsx.Exhausted(err) || f != nil {
+	case vfsx.NoRoom(err):
+		return &StatusError{Path: d.path, Status: Unreadable, Err: err,
+			Detail: "has a record store that cannot be opened, because its disk is full: make room there (\"Drives are full\" in docs/admin.md says how)"}
+	case errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || vfsx.Exhausted(err) || f != nil:
 		return &StatusError{Path: d.path, Status: Unreadable, Detail: "has a record store that cannot be opened", Err: err}
 	}
 	damaged := pebble.IsCorruptionError(err) || errs.Is(err, errs.Corrupt) || vfsx.IsNotExist(err) || errors.Is(err, pebble.ErrDBDoesNotExist)

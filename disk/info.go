@@ -65,7 +65,7 @@ func (d *Drive) Info() DriveInfo {
 	}
 	total, avail, known := d.sampleUsage()
 	if known {
-		i.Total, i.Avail, i.Reserve = total, avail, d.reserve(total)
+		i.Total, i.Avail, i.Reserve = total, avail, d.usage.kept()
 		if avail < i.Reserve {
 			i.State = StateFull
 		}
@@ -147,7 +147,7 @@ func (d *Drive) Full() bool {
 	u := &d.usage
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.valid && u.known && u.avail < d.reserve(u.total)
+	return u.valid && u.known && u.avail < u.reserve
 }
 
 // InFlight returns how many blocking operations are under way. On a closed drive these are the ones that hang.

@@ -47,6 +47,16 @@ func (d *Drive) Drop(ctx context.Context, m *metadata.DropRequest) error {
 	return run(ctx, d, "disk.Drop", func(ctx context.Context) error { return d.acceptor.Drop(ctx, m) })
 }
 
+// ReadMany implements metadata.ManyDropper.
+func (d *Drive) ReadMany(ctx context.Context, list []metadata.ReadRequest) ([]*metadata.ReadReply, error) {
+	return call(ctx, d, "disk.ReadMany", func(ctx context.Context) ([]*metadata.ReadReply, error) { return d.acceptor.ReadMany(ctx, list) })
+}
+
+// DropMany implements metadata.ManyDropper.
+func (d *Drive) DropMany(ctx context.Context, list []metadata.DropRequest) ([]bool, error) {
+	return call(ctx, d, "disk.DropMany", func(ctx context.Context) ([]bool, error) { return d.acceptor.DropMany(ctx, list) })
+}
+
 // Repairs lists registers of which row or shard may be missing somewhere; see metadata.Acceptor.
 func (d *Drive) Repairs(ctx context.Context, after *metadata.Address, limit int) ([]metadata.RepairRow, error) {
 	return call(ctx, d, "disk.Repairs", func(context.Context) ([]metadata.RepairRow, error) { return d.acceptor.Repairs(after, limit) })

@@ -112,5 +112,6 @@ var (
 	_ metadata.Replica     = (*Drive)(nil)
 	_ metadata.ManyReplica = (*Drive)(nil)
 	_ metadata.Dropper     = (*Drive)(nil)
+	_ metadata.ManyDropper = (*Drive)(nil)
 	_ metadata.Membership  = (*Drive)(nil)
 )

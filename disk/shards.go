@@ -125,9 +125,19 @@ func (d *Drive) CreateShard(ctx context.Context, spec ShardSpec) (ShardWriter, e
 }
 
 func (d *Drive) create(w *shardWriter) error {
-	if err := d.room(); err != nil {
+	if err := d.room(w.spec.FileSize, true, untouched); err != nil {
 		return err
 	}
+	w.unmade.Store(w.spec.FileSize)
+	err := d.register(w)
+	if err != nil {
+		w.made()
+	}
+	return err
+}
+
+// register makes the file of w, unless the drive has the shard or is writing it.
+func (d *Drive) register(w *shardWriter) error {
 	defer d.lockShard(w.c).Unlock()
 	d.mu.Lock()
 	_, writing := d.writers[w.c]
@@ -174,11 +184,15 @@ func (d *Drive) createFile(w *shardWriter) error {
 	if err != nil {
 		return d.failed("create", name, err)
 	}
+	if file.Reserved() {
+		w.made()
+	}
 	return w.opened(file)
 }
 
 // forget takes w off the register of writers.
 func (d *Drive) forget(w *shardWriter) {
+	w.made()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.writers[w.c] == w {
@@ -223,6 +237,8 @@ type shardWriter struct {
 	spec ShardSpec
 	c    shardChunk
 
+	unmade atomic.Int64 // bytes that count as taken though the file system may not know of them: see usageSample
+
 	// mu guards the fields below. It is not held during I/O.
 	mu        sync.Mutex
 	file      vfsx.Writer // nil before it is opened and after it is closed
@@ -233,6 +249,13 @@ type shardWriter struct {
 	aborted   bool
 	persisted bool
 	left      bool // the drive is closed: who has the file closes it
+}
+
+// made says that the file has its room, or will never take any.
+func (w *shardWriter) made() {
+	if n := w.unmade.Swap(0); n > 0 {
+		w.d.usage.made(uint64(n))
+	}
 }
 
 var errAborted = errs.E("disk.ShardWriter", errs.Canceled, "shard was aborted")
@@ -326,6 +349,13 @@ func (w *shardWriter) Abort() {
 	if !busy {
 		w.discard()
 	}
+}
+
+// Persisted reports whether the shard is durable. An Abort does nothing from then on.
+func (w *shardWriter) Persisted() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.persisted
 }
 
 // abandon ends the writer without touching the drive's names: at Close, the sweep of the next
@@ -465,7 +495,7 @@ func (s shardStore) Inline(_ context.Context, id erasure.DataID) ([]byte, error)
 func (s shardStore) Row(addr *metadata.Address, m *metadata.Persist) (metadata.Op, error) {
 	head, payload, err := erasure.CopyInline(m.Data.Profile, m.Data.ID, m.Data.Size, int(m.Index), m.Inline)
 	if err == nil {
-		err = s.d.room()
+		err = s.d.room(int64(len(payload)), false, promised)
 	}
 	if err != nil {
 		return metadata.Op{}, errs.Wrap("disk.Persist", err)
@@ -475,7 +505,10 @@ func (s shardStore) Row(addr *metadata.Address, m *metadata.Persist) (metadata.O
 }
 
 // Room implements metadata.Shards.
-func (s shardStore) Room() error { return s.d.room() }
+func (s shardStore) Room() error { return s.d.room(0, false, untouched) }
+
+// RowRoom implements metadata.Shards.
+func (s shardStore) RowRoom() error { return s.d.room(0, false, half) }
 
 // persist makes the shard durable that a writer has here. index −1 accepts any.
 func (d *Drive) persist(c shardChunk, addr *metadata.Address, index int) error {
@@ -533,7 +566,7 @@ func (d *Drive) inlineRow(addr metadata.Address, m *metadata.Persist) (*ShardRow
 			return nil, nil
 		}
 	}
-	if err := d.room(); err != nil {
+	if err := d.room(int64(len(m.Inline)), false, untouched); err != nil {
 		return nil, err
 	}
 	return d.newInlineRow(addr, m), nil
@@ -792,62 +825,4 @@ func (d *Drive) ShardRows(ctx context.Context, after erasure.DataID, chunk uint3
 		}
 		return rows, it.Close()
 	})
-}
-
-// usageSample caches what the file system says of its free space.
-type usageSample struct {
-	// mu guards the fields below.
-	mu           sync.Mutex
-	at           time.Time
-	valid        bool
-	total, avail uint64
-	known        bool // false: the file system does not tell
-}
-
-// usageEvery is how long a sample of free space is good for.
-const usageEvery = time.Second
-
-func (u *usageSample) forget() {
-	u.mu.Lock()
-	u.valid = false
-	u.mu.Unlock()
-}
-
-func (d *Drive) sampleUsage() (total, avail uint64, known bool) {
-	u := &d.usage
-	now := d.o.Now()
-	u.mu.Lock()
-	if u.valid && now.Sub(u.at) < usageEvery && now.Sub(u.at) >= 0 {
-		defer u.mu.Unlock()
-		return u.total, u.avail, u.known
-	}
-	u.mu.Unlock()
-	du, err := d.fs.GetDiskUsage(d.path)
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.at, u.valid, u.known = now, true, err == nil
-	u.total, u.avail = du.TotalBytes, du.AvailBytes
-	return u.total, u.avail, u.known
-}
-
-// reserve is the watermark in bytes of free space.
-func (d *Drive) reserve(total uint64) uint64 {
-	switch {
-	case d.o.ReserveBytes < 0:
-		return 0
-	case d.o.ReserveBytes > 0:
-		return uint64(d.o.ReserveBytes)
-	}
-	// The log of a record store grows by its write buffers: on a small file system 5 % would not
-	// hold them.
-	return max(min(total/20, 1<<30), min(4*uint64(d.o.MemTableSize), total/4))
-}
-
-// room refuses new shards below the watermark.
-func (d *Drive) room() error {
-	total, avail, known := d.sampleUsage()
-	if known && avail < d.reserve(total) {
-		return errs.E("disk", errs.Full, "drive is full")
-	}
-	return nil
 }

@@ -54,6 +54,7 @@ type store struct {
 	health io.Closer
 	log    *slog.Logger
 	ev     storeEvents
+	pace   syncPace
 
 	opening atomic.Bool
 	stall   sync.Once
@@ -75,6 +76,7 @@ type storeEvents struct {
 	corrupt     func(where string, err error)
 	slow        func(path string, d time.Duration)
 	fault       func() error // why the drive is not to be used, or nil
+	full        func() bool  // whether it refuses shards for want of room
 }
 
 // newStore makes the store of a drive, not yet open.
@@ -122,6 +124,7 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 		LBaseMaxBytes:               64 << 20,
 		BytesPerSync:                1 << 20,
 		WALBytesPerSync:             0, // the log is synced whole, by the commits
+		WALMinSyncInterval:          func() time.Duration { return s.pace.pause(time.Now(), s.guard.SyncTook()) },
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
 		Logger:                      storeLog{s},
 		EventListener: &pebble.EventListener{
@@ -142,8 +145,12 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 	opts.Experimental.FileCacheShards = fileCacheShards
 	opts.Experimental.CompactionScheduler = newCompactions()
 	opts.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
+		garbage := 0.3 // of the blob files, at most: less costs writes
+		if s.ev.full() {
+			garbage = 0.03
+		}
 		return pebble.ValueSeparationPolicy{Enabled: true, MinimumSize: separateFrom, MaxBlobReferenceDepth: 10,
-			RewriteMinimumAge: 5 * time.Minute, TargetGarbageRatio: 0.3}
+			RewriteMinimumAge: 5 * time.Minute, TargetGarbageRatio: garbage}
 	}
 	return s.openPebble(ctx, dir, opts)
 }
@@ -291,6 +298,19 @@ func (s *store) contain(op string, err *error) {
 	*err = errs.As(op, errs.Corrupt, cause)
 }
 
+// unrotated takes the drive out of service where Pebble panics because it cannot begin a new log, with the commit pipeline locked. Put it in a defer of its own.
+func (s *store) unrotated(op string, err *error) {
+	p := recover()
+	if p == nil {
+		return
+	}
+	s.mu.Lock()
+	s.poisoned = true
+	s.mu.Unlock()
+	storeLog{s}.Fatalf("record store: %v", p)
+	*err = s.result(op, fmt.Errorf("%v", p))
+}
+
 // Get implements metadata.KV.
 func (s *store) Get(key []byte) (_ []byte, err error) {
 	if err := s.enter(); err != nil {
@@ -371,19 +391,12 @@ func (s *store) Apply(b *metadata.Batch, sync bool) (err error) {
 			return errors.Join(err, pb.Close())
 		}
 	}
-	defer func() {
-		// Pebble panics when it cannot rotate its log, with the commit pipeline locked.
-		if p := recover(); p != nil {
-			s.mu.Lock()
-			s.poisoned = true
-			s.mu.Unlock()
-			storeLog{s}.Fatalf("record store: %v", p)
-			err = s.result("disk.Apply", fmt.Errorf("%v", p))
-		}
-	}()
+	defer s.unrotated("disk.Apply", &err)
 	opts := pebble.NoSync
 	if sync {
 		opts = pebble.Sync
+		s.pace.enter()
+		defer s.pace.leave()
 	}
 	if err := s.db.Apply(pb, opts); err != nil {
 		return s.result("disk.Apply", err)
@@ -489,6 +502,17 @@ func (s *store) refuse() {
 			close(s.idle)
 		}
 	}
+}
+
+// flush has what was written go on to tables, in the background.
+func (s *store) flush() (err error) {
+	if err := s.enter(); err != nil {
+		return err
+	}
+	defer s.leave()
+	defer s.unrotated("disk.flush", &err)
+	_, err = s.db.AsyncFlush()
+	return s.result("disk.flush", err)
 }
 
 // longLog is how much a log may have that is left for the next start to read again, which takes several times as long as writing a table of it.

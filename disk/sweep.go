@@ -79,10 +79,18 @@ func (d *Drive) sweepGarbage() {
 	if d.o.SweepEvery < 0 {
 		return
 	}
+	var reclaimed uint64 // of stats.deleted
 	for d.pause(d.o.SweepEvery) {
 		d.dropIdleWriters()
 		if err := d.collect(d.ctx); err != nil && d.ctx.Err() == nil && d.fault.Load() == nil {
 			d.log.Warn("garbage was not collected", "cause", err)
+		}
+		// The room of small bodies comes back when the record store is compacted, which it is as it is written to: hardly, while it refuses bodies.
+		if deleted := d.stats.deleted.Load(); deleted != reclaimed {
+			if d.sampleUsage(); d.Full() {
+				_ = d.store.flush() // takes the drive out of service by itself
+			}
+			reclaimed = deleted
 		}
 	}
 }

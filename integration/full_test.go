@@ -154,6 +154,9 @@ func newHeldServer(t *testing.T, n int, size int64, small ...int) *server {
 	return s
 }
 
+// fullReserve is what shards leave of a file system as small as those of these tests.
+const fullReserve = 32 * mib
+
 // backAfterDeletes is within which the room of deleted bodies is there again: readers have a minute to end.
 const backAfterDeletes = 4 * time.Minute
 
@@ -256,8 +259,8 @@ func TestFaultAllDrivesFull(t *testing.T) {
 		untilFull(64 * kib)
 	}
 	for i := range s.dirs {
-		if s.free(i) == 0 {
-			t.Errorf("refused PUTs filled drive %d to the last byte", i+1)
+		if free := s.free(i); free < fullReserve/2 {
+			t.Errorf("shards left %d KiB of drive %d, want most of the %d MiB that rows and their log need", free/kib, i+1, fullReserve/mib)
 		}
 	}
 	h.check(s, "all drives full")
@@ -307,8 +310,7 @@ func TestFaultAllDrivesFull(t *testing.T) {
 	t.Logf("a PUT is acknowledged %v after deletes", time.Since(begin).Round(time.Second))
 	poll(t, backAfterDeletes, 500*time.Millisecond, "the room of what was deleted", func() error {
 		for i := range s.dirs {
-			// A quarter of the file system is the reserve.
-			if free := s.free(i); free < (32+16)*mib {
+			if free := s.free(i); free < fullReserve+32*mib {
 				return fmt.Errorf("drive %d has %d MiB free", i+1, free/mib)
 			}
 		}

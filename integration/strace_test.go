@@ -139,11 +139,12 @@ func (s *server) shardDirs(i int) (out []string) {
 	return out
 }
 
-// onlyRefusals fails the test for each failure since the last call that is not a 503.
+// onlyRefusals fails the test for each failure since the last call that is not a 503, or, of a completion that lasted so long that its answer had begun,
+// what takes the place of one in the body.
 func (l *load) onlyRefusals(when string) (refused int) {
 	l.t.Helper()
 	for _, f := range l.takeFailures() {
-		if f.status != http.StatusServiceUnavailable {
+		if f.status != http.StatusServiceUnavailable && (f.op != "multipart" || f.status != http.StatusOK || f.code != "SlowDown") {
 			l.t.Errorf("%s: %v, want no failure but 503", when, f)
 		}
 		refused++

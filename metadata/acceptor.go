@@ -420,6 +420,11 @@ func (a *Acceptor) Prepare(ctx context.Context, m *PrepareRequest) (*PrepareRepl
 	if err := a.member(op, &m.Header); err != nil {
 		return nil, err
 	}
+	if m.Grows {
+		if err := a.shards.RowRoom(); err != nil {
+			return nil, errs.Wrap(op, err)
+		}
+	}
 	if err := a.ensureCeiling(m.Ballot.Counter); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
@@ -1124,62 +1129,6 @@ func (a *Acceptor) Fence(_ context.Context, m *FenceRequest) error {
 func putFence(b *Batch, bucket, epoch uint64) {
 	key := fenceKey(bucket)
 	b.Set(key, withSum(key, binary.AppendUvarint([]byte{rowFormat}, epoch)))
-}
-
-// Drop removes a decided tombstone and raises the floor in the same batch. Only when all n members
-// hold the tombstone decided may it be called. The batch is not synced: after a power cut the tombstone may be here
-// again, under the floor of before, as on a member that the drop has not reached yet. A member without the tombstone has only the
-// floor, which may come from such a batch: it syncs it, and is asked first.
-func (a *Acceptor) Drop(_ context.Context, m *DropRequest) error {
-	const op = "metadata.Drop"
-	if err := m.Address.Check(); err != nil {
-		return err
-	}
-	missed, err := a.drop(m)
-	if err == nil && missed {
-		err = a.kv.Apply(new(Batch), true)
-	}
-	return errs.Wrap(op, err)
-}
-
-// drop is Drop without a sync. missed: there was no row.
-func (a *Acceptor) drop(m *DropRequest) (missed bool, err error) {
-	head := headKey(&m.Address)
-	st := a.stripeOf(&m.Address)
-	a.fence.RLock()
-	defer a.fence.RUnlock()
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	if err := a.member("metadata.Drop", &m.Header); err != nil {
-		return false, err
-	}
-	row, err := a.rowOf(st, head)
-	if err != nil {
-		return false, err
-	}
-	if row != nil && !judgeDrop(row, m.Ballot) {
-		return false, nil
-	}
-	a.floorMu.Lock()
-	defer a.floorMu.Unlock()
-	raise := a.floors[m.Partition].Less(m.Ballot) && !a.mut.keepFloor
-	if row == nil && !raise {
-		return true, nil
-	}
-	var b Batch
-	b.Delete(head)
-	b.Delete(addressKey(nsUnsettled, &m.Address))
-	if raise {
-		key := floorKey(m.Partition)
-		b.Set(key, withSum(key, record.AppendBallot([]byte{rowFormat}, m.Ballot)))
-	}
-	if err := a.write(st, &m.Address, head, row, nil, nil, &b, false); err != nil { // a tombstone holds nothing
-		return false, err
-	}
-	if raise {
-		a.floors[m.Partition] = m.Ballot
-	}
-	return row == nil, nil
 }
 
 // MayDelete calls remove, which removes the shard of chunk of id from this drive, if no row here

@@ -19,7 +19,11 @@ func (a *Acceptor) PrepareMany(ctx context.Context, list Prepares) (PrepareRepli
 		return nil, errTooMany
 	}
 	if many, ok := a.kv.(ManyKV); ok {
-		a.readAhead(many, list)
+		addrs := make([]*Address, len(list))
+		for i := range list {
+			addrs[i] = &list[i].Address
+		}
+		a.readAhead(many, addrs)
 	}
 	return prepareEach(ctx, a, list), nil
 }
@@ -29,13 +33,8 @@ const readTogether = 16
 
 // readAhead has the stripes of many registers remember their rows, neighbours together. Who finds another row in such a place, or none,
 // reads again, and hears what was wrong.
-func (a *Acceptor) readAhead(kv ManyKV, list Prepares) {
-	addrs := make([]*Address, 0, len(list))
-	for i := range list {
-		if list[i].Address.Check() == nil {
-			addrs = append(addrs, &list[i].Address)
-		}
-	}
+func (a *Acceptor) readAhead(kv ManyKV, addrs []*Address) {
+	addrs = slices.DeleteFunc(addrs, func(addr *Address) bool { return addr.Check() != nil })
 	slices.SortFunc(addrs, func(x, y *Address) int { return bytes.Compare(x.Key, y.Key) })
 	for some := range slices.Chunk(addrs, readTogether) {
 		a.readSome(kv, some)

@@ -72,6 +72,7 @@ func (p *proposer) unsure(next *State) bool {
 // prepare makes the Prepare for the drive at pos.
 func (p *proposer) prepare(h Header, a *Address, pos int) *PrepareRequest {
 	m := &PrepareRequest{Header: h, Address: *a, Ballot: p.ballot, Query: p.query, Orphan: p.orphan}
+	m.Grows = p.op != nil && p.op.Grows && !p.sent // once it was sent, who asked is to learn what became of it
 	if s := p.persist(pos); p.op != nil && p.op.WithBody {
 		m.Room = s != nil
 	} else {

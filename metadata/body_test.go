@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // A state that one drive alone has accepted becomes that of the next epoch, and so its body has to be on all who begin it.
@@ -44,5 +45,19 @@ func TestAChangeOfMembershipCarriesTheBodyOfALoneWrite(t *testing.T) {
 				must(t, w.cl.Close(t.Context()))
 			})
 		})
+	}
+}
+
+// Drives that are nearly full may have taken it: refused on the second try, its outcome would not be known.
+func TestWhatWasSentIsNotRefusedForWantOfRoom(t *testing.T) {
+	for _, c := range []struct {
+		sent  Ballot
+		grows bool
+	}{{Ballot{}, true}, {Ballot{Counter: 1, Proposer: 1}, false}} {
+		p := newProposer(placement.Quorum{N: 4, W: 3}, KindObject, &Operation{ID: 1, Grows: true, Sent: c.sent}, mutations{})
+		p.begin(Ballot{Counter: 2, Proposer: 1})
+		if m := p.prepare(Header{}, &Address{}, 0); m.Grows != c.grows {
+			t.Errorf("sent under %v: Grows is %v", c.sent, m.Grows)
+		}
 	}
 }

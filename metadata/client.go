@@ -28,6 +28,7 @@ type Client struct {
 	closing chan struct{} // closed by Close
 	slots   chan struct{} // one for each operation that settles in the background
 	keys    keyLocks
+	late    lateDrives
 	shares  atomic.Pointer[shares] // of the layout that was listed last
 
 	mu       sync.RWMutex // guards what follows

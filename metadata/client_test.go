@@ -22,6 +22,7 @@ type cluster struct {
 	drives  []*testDrive
 	profile erasure.Profile
 	ids     OpID
+	near    bool // drives drop many tombstones at once, as those of the same process
 
 	mu     sync.RWMutex // guards layout where a test changes it
 	layout *placement.Layout
@@ -36,6 +37,7 @@ type testDrive struct {
 	hang    bool
 	room    int // registers whose records fit into one message; 0: all; negative: of states to be accepted none
 	longest int // bytes of a Transfer
+	many    int // calls about many tombstones
 	// listed is how often version rows were asked for; unlisted: they cannot be had.
 	listed   int
 	unlisted bool
@@ -81,6 +83,9 @@ func (c *cluster) Replica(drive uint16) (Replica, bool) {
 	d := c.drives[drive-1]
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if c.near {
+		return nearWire{&wire{d}}, !d.gone
+	}
 	return &wire{d}, !d.gone
 }
 
@@ -536,6 +541,15 @@ func TestFullDrivesAreReportedAsFull(t *testing.T) {
 			t.Fatalf("got %v, want full", err)
 		}
 		must(t, c.remove(t.Context(), cl, "a")) // a delete needs no room
+		sent := false
+		c.ids++
+		_, err = cl.Update(t.Context(), c.group("a"), addr("a"), Operation{ID: c.ids, Grows: true, Apply: func(*State, []Version) (*Change, error) {
+			sent = true
+			return &Change{NextSeq: 9}, nil
+		}})
+		if !errs.Is(err, errs.Full) || sent {
+			t.Errorf("what frees nothing: %v, want full before anything is sent", err)
+		}
 		must(t, cl.Close(t.Context()))
 	})
 }
@@ -693,29 +707,17 @@ func TestADropThatAPowerCutTookBackIsFinishedByAnother(t *testing.T) {
 
 // A member that has missed a key counts on its floor, which the drop of another key has raised.
 func TestAPowerCutAtAMemberWithoutATombstoneBringsNothingBack(t *testing.T) {
+	for _, near := range []bool{false, true} {
+		t.Run(fmt.Sprintf("near %v", near), func(t *testing.T) { powerCutWithoutATombstone(t, near) })
+	}
+}
+
+func powerCutWithoutATombstone(t *testing.T, near bool) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4, erasure.Profile{Data: 2, Parity: 2}, 4)
+		c.near = near
 		cl := c.client()
-		g := c.group("a")
-		key := "b"
-		for c.group(key).Partition != g.Partition {
-			key += "b"
-		}
-		missed := addr(key)
-		c.set(0, func(d *testDrive) { d.gone = true })
-		_, err := c.put(t.Context(), cl, key, "v")
-		must(t, err)
-		time.Sleep(time.Second)
-		old, err := c.drives[1].row(headKey(&missed))
-		must(t, err)
-		must(t, c.remove(t.Context(), cl, key))
-		time.Sleep(3 * time.Second)
-		c.set(0, func(d *testDrive) { d.gone = false })
-
-		_, err = c.put(t.Context(), cl, "a", "v")
-		must(t, err)
-		must(t, c.remove(t.Context(), cl, "a"))
-		time.Sleep(time.Second)
+		g, missed, old := c.missed(t, cl)
 		for _, a := range []Address{addr("a"), missed} {
 			if ok, err := cl.Drop(t.Context(), g, a); err != nil || !ok {
 				t.Fatalf("%s: dropped %v, %v", a.Key, ok, err)
@@ -727,7 +729,74 @@ func TestAPowerCutAtAMemberWithoutATombstoneBringsNothingBack(t *testing.T) {
 		if err := c.drives[0].Install(t.Context(), &late); !errs.Is(err, errs.Conflict) {
 			t.Errorf("late install: got %v, want conflict", err)
 		}
-		if v := c.read(cl, key); etagOf(v) != "" {
+		if v := c.read(cl, string(missed.Key)); etagOf(v) != "" {
+			t.Errorf("%q is back", etagOf(v))
+		}
+		must(t, cl.Close(t.Context()))
+	})
+}
+
+// missed makes two tombstones in one partition: the older one of a key that the first drive has missed, of which old is the row before, and that of "a".
+func (c *cluster) missed(t *testing.T, cl *Client) (g placement.Group, missed Address, old *Row) {
+	t.Helper()
+	g = c.group("a")
+	key := "b"
+	for c.group(key).Partition != g.Partition {
+		key += "b"
+	}
+	missed = addr(key)
+	c.set(0, func(d *testDrive) { d.gone = true })
+	_, err := c.put(t.Context(), cl, key, "v")
+	must(t, err)
+	time.Sleep(time.Second)
+	old, err = c.drives[1].row(headKey(&missed))
+	must(t, err)
+	must(t, c.remove(t.Context(), cl, key))
+	time.Sleep(3 * time.Second)
+	c.set(0, func(d *testDrive) { d.gone = false })
+
+	_, err = c.put(t.Context(), cl, "a", "v")
+	must(t, err)
+	must(t, c.remove(t.Context(), cl, "a"))
+	time.Sleep(time.Second)
+	return g, missed, old
+}
+
+// A member that has missed a key counts on its floor. Before it is asked to drop the tombstone, a power cut takes that back, and an old row comes.
+func TestADropEndsWhereAMemberHasAnOlderRow(t *testing.T) {
+	for _, near := range []bool{false, true} {
+		t.Run(fmt.Sprintf("near %v", near), func(t *testing.T) { olderRowMeanwhile(t, near) })
+	}
+}
+
+func olderRowMeanwhile(t *testing.T, near bool) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, erasure.Profile{Data: 2, Parity: 2}, 4)
+		c.near = near
+		cl := c.client()
+		g, missed, old := c.missed(t, cl)
+		if ok, err := cl.Drop(t.Context(), g, addr("a")); err != nil || !ok {
+			t.Fatalf("dropped %v, %v", ok, err)
+		}
+		tomb := &Tombstone{Group: g, Address: missed}
+		for step := dropLook; step < dropOver; step++ {
+			if step == dropFloors {
+				c.drives[0].kv.crash(0)
+				c.restart(0)
+				must(t, c.drives[0].Install(t.Context(), &InstallRequest{Header: Header{Drive: 1, Partition: g.Partition, Epoch: g.Epoch}, Address: missed, Row: *old}))
+			}
+			for num, b := range dropBundles([]*Tombstone{tomb}, step) {
+				r, _ := c.Replica(num)
+				b.call(t.Context(), r, step)
+			}
+		}
+		if tomb.ballot.IsZero() {
+			t.Error("the member did not count on its floor")
+		}
+		for i := range 2 { // so that the member with the old row is heard
+			c.set(i+2, func(d *testDrive) { d.gone = true })
+		}
+		if v := c.read(cl, string(missed.Key)); etagOf(v) != "" {
 			t.Errorf("%q is back", etagOf(v))
 		}
 		must(t, cl.Close(t.Context()))

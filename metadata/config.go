@@ -84,6 +84,9 @@ type Operation struct {
 	// WithBody says that Persist are copies of a small body, which Apply makes that of Current: they come with Accept, whose batch
 	// makes them durable. See body.go.
 	WithBody bool
+	// Grows says that the operation makes the store larger, and frees nothing by itself, as a delete marker does: drives that are nearly out of room
+	// refuse it, so that what frees room goes on.
+	Grows bool
 	// Pin is called for each ballot after the promises and before Accept, and returns nil once
 	// the shard quorum of every later chunk is pinned under b. nil: nothing to pin.
 	Pin func(ctx context.Context, b Ballot) error

@@ -9,7 +9,7 @@
 // Package record has the vocabulary: records, messages, their encoding. judge.go is what a drive decides and proposer.go
 // what an operation does next: both are values in, values out, and the simulation (sim_test.go) runs
 // them by the million schedules. acceptor.go applies the decisions to the store, maintain.go holds a
-// drive's work lists. client.go, update.go, read.go and scan.go drive operations over many drives.
+// drive's work lists. client.go, update.go, read.go, scan.go and drop.go drive operations over many drives.
 // How members of a partition change is in package reconfig, but for the drives' part: acceptor_epoch.go and acceptor_remove.go;
 // digest.go and acceptor_rows.go are how drives are compared. usage.go counts what registers hold,
 // shared.go tells which versions of a key name the same data, and events.go keeps what somebody is to be told of.

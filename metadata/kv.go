@@ -92,4 +92,6 @@ type Shards interface {
 	Row(addr *Address, s *Persist) (Op, error)
 	// Room returns an error of kind Full where Row would.
 	Room() error
+	// RowRoom returns one where there is hardly room left for records.
+	RowRoom() error
 }

@@ -206,6 +206,8 @@ func (m *memShards) Room() error {
 	return nil
 }
 
+func (m *memShards) RowRoom() error { return m.Room() }
+
 func (m *memShards) PersistChunk(_ context.Context, id erasure.DataID, chunk uint32) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

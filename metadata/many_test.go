@@ -58,7 +58,7 @@ func TestManyUpdatesShareASync(t *testing.T) {
 		time.Sleep(time.Second) // virtual: decisions arrive
 		before := make([]int, len(c.drives))
 		for i, d := range c.drives {
-			before[i] = d.kv.syncs
+			before[i] = d.kv.synced()
 		}
 		for i, err := range c.together(t.Context(), cl, append(keys, "")) { // the last turn is left
 			if err != nil {
@@ -66,7 +66,7 @@ func TestManyUpdatesShareASync(t *testing.T) {
 			}
 		}
 		for i, d := range c.drives {
-			if n := d.kv.syncs - before[i]; n != 1 {
+			if n := d.kv.synced() - before[i]; n != 1 {
 				t.Errorf("drive %d synced %d times", i, n)
 			}
 			if d.kv.together != len(keys) {

@@ -34,7 +34,7 @@ var mutants = []mutant{
 	{"a read does not resolve", mutations{noResolve: true}, 3, 112, 4000},
 	{"a precondition fails on an unchosen row", mutations{noFinish: true}, 3, 372, 20000},
 	{"a tombstone is dropped at W", mutations{dropAtW: true}, 3, 4942, 40000},
-	{"a tombstone is dropped without raising the floor", mutations{keepFloor: true}, 3, 7104, 100000},
+	{"a tombstone is dropped without raising the floor", mutations{keepFloor: true}, 3, 36982, 100000},
 	{"the fence of a bucket refuses Prepares only", mutations{noFenceAccept: true}, 3, 12381, 40000},
 	{"an Accept that comes too late counts as never taken", mutations{hastyRefusal: true}, 2, 300004957, 60000},
 	{"a listing under the fence hears drives without it", mutations{noFencedScan: true}, 4, 100029941, 60000},

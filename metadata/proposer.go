@@ -318,6 +318,9 @@ func (p *proposer) fail() step {
 		p.err = &cutError{errs.Unknown, p.first}
 	case counts[errs.Full] > 0 && p.q.N-counts[errs.Full] < max(p.need(), p.q.W):
 		p.err = errs.E(op, errs.Full, "too few drives have room")
+	case counts[errs.Full] > 0:
+		p.err = errs.E(op, errs.Unavailable, fmt.Sprintf("%d of the %d drives that hold this key answered, %d of them full, and %d have to take it",
+			p.answered()+counts[errs.Full], p.q.N, counts[errs.Full], max(p.need(), p.q.W)))
 	default:
 		p.err = tooFew(op, p.answered(), p.q.N, max(p.need(), p.q.W))
 	}

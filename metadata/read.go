@@ -122,6 +122,7 @@ func (c *Client) newReading(ctx context.Context, g *placement.Group, a *Address,
 		}
 	}
 	slices.Reverse(r.order[near:])
+	c.late.last(r.order, g.Drives, c.Now)
 	return r
 }
 
@@ -192,6 +193,11 @@ func (r *reading) collect(ctx context.Context) error {
 				r.ask(1)
 			}
 		case <-hedge.C:
+			for _, pos := range r.order[:r.next] {
+				if r.replies[pos] == nil && r.errs[pos] == nil {
+					r.c.late.note(r.g.Drives[pos], r.c.Now)
+				}
+			}
 			if r.next >= len(r.order) {
 				late++
 			}
@@ -442,85 +448,4 @@ func (c *Client) bringUp(ctx context.Context, g *placement.Group, a *Address, r 
 		}
 	}
 	return false, nil
-}
-
-// Drop removes a tombstone if all n members hold it decided, or have dropped it before. dropped says
-// whether they did. One that was cut short is finished by another. Whoever repairs calls it, once Resync has
-// brought the tombstone to all n members.
-func (c *Client) Drop(ctx context.Context, g placement.Group, a Address) (dropped bool, err error) {
-	const op = "metadata.Drop"
-	if err := a.Check(); err != nil {
-		return false, err
-	}
-	if err := c.enter(op); err != nil {
-		return false, err
-	}
-	defer c.work.Done()
-	r := c.newReading(ctx, &g, &a, &ReadOptions{})
-	r.all = true
-	err = r.collect(ctx)
-	r.cancel()
-	if err != nil {
-		return false, err
-	}
-	ballot, ok := judgeTombstone(r.replies, len(r.replies))
-	if !ok {
-		return false, nil
-	}
-	floors, rows := dropOrder(r.replies)
-	for _, pos := range append(floors, rows...) {
-		rep, ok := c.Replicas.Replica(g.Drives[pos])
-		if !ok {
-			return false, errs.Wrap(op, errGone)
-		}
-		d, ok := rep.(Dropper)
-		if !ok {
-			return false, errs.E(op, errs.Unsupported, "the drive cannot drop tombstones")
-		}
-		call, cancel := context.WithTimeout(ctx, c.CallTimeout)
-		err := d.Drop(call, &DropRequest{Header: c.header(ctx, &g, pos, 0), Address: a, Ballot: ballot})
-		cancel()
-		if err != nil {
-			return false, errs.Wrap(op, err)
-		}
-	}
-	return true, nil
-}
-
-// dropOrder returns the positions of those that hold a tombstone by their floor alone, and of the others. The floors are to be durable, which
-// a drop sees to, before any of the others lets go of its row.
-func dropOrder(replies []*ReadReply) (floors, rows []int) {
-	for pos, r := range replies {
-		if r != nil && r.Row == nil {
-			floors = append(floors, pos)
-		} else {
-			rows = append(rows, pos)
-		}
-	}
-	return floors, rows
-}
-
-// judgeTombstone reports whether need replies, of all that there are, hold the same decided
-// tombstone. need is n: a member that was not heard might resurrect what the tombstone covers. A member
-// whose floor has reached the tombstone and that has no row has dropped it already, or began with a later
-// epoch: either way it takes nothing older.
-func judgeTombstone(replies []*ReadReply, need int) (Ballot, bool) {
-	var b Ballot
-	held, n := 0, 0
-	for _, r := range replies {
-		if r == nil || r.Row == nil {
-			continue
-		}
-		if !r.Row.Decided || !droppable(&r.Row.State) || held > 0 && r.Row.Ballot != b {
-			return Ballot{}, false
-		}
-		b = r.Row.Ballot
-		held++
-	}
-	for _, r := range replies {
-		if r != nil && (r.Row != nil || !r.Floor.Less(b)) {
-			n++
-		}
-	}
-	return b, held > 0 && n >= need
 }

@@ -278,7 +278,11 @@ func TestAcceptorFailsCleanlyWhenAnyStoreOperationFails(t *testing.T) {
 		_, err = d.Versions(ctx, &VersionsRequest{Header: h, Address: addr("a"), Below: ^uint64(0)})
 		run(err)
 		run(d.Fence(ctx, &FenceRequest{Bucket: 9, Epoch: 2}))
-		run(d.Drop(ctx, &DropRequest{Header: h, Address: addr("a"), Ballot: b2}))
+		err = d.Drop(ctx, &DropRequest{Header: h, Address: addr("a"), Ballot: b2})
+		if r1 != nil && r1.Accepted && (r2 == nil || !r2.Accepted) && errs.Is(err, errs.Conflict) {
+			err = nil // the row of b1 is older, and stays
+		}
+		run(err)
 		d.kv.fail = 0
 		a := addr("a")
 		row, err := d.row(headKey(&a))

@@ -151,7 +151,8 @@ func (m *simShards) Row(_ *Address, s *Persist) (Op, error) {
 	return Op{Kind: OpSet, Key: simCopyKey(s.Data.ID), Value: s.Inline}, nil
 }
 
-func (m *simShards) Room() error { return nil }
+func (m *simShards) Room() error    { return nil }
+func (m *simShards) RowRoom() error { return nil }
 
 func (m *simShards) stream(id erasure.DataID, chunk uint32) {
 	if name := (simShard{id, chunk}); !m.persisted[name] {

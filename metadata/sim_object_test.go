@@ -111,7 +111,11 @@ func (s *sim) startAny() {
 	case opList:
 		c.startList()
 	case opDrop:
-		c.startDrop()
+		if s.with.drops {
+			c.startDrops()
+		} else {
+			c.startDrop()
+		}
 	case opTell:
 		c.startTell()
 	case opGC:

@@ -100,6 +100,7 @@ type features struct {
 	copies  bool // small bodies of which every member has a copy
 	turns   bool // members are given up once a change of membership has begun
 	events  bool // somebody is told of changes
+	drops   bool // tombstones of many registers are dropped together
 }
 
 type sim struct {
@@ -208,6 +209,7 @@ func newSim(seed uint64, cfg simConfig, mut mutations, trace bool) *sim {
 	s.drawTurns(seed)
 	s.drawSharing(seed)
 	s.drawEvents(seed)
+	s.drawDrops(seed)
 	n := cfg.q.N
 	shift := 0
 	if s.with.wide {

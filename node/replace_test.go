@@ -17,6 +17,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 )
@@ -430,6 +431,14 @@ func TestADriveThatRanOutOfSpaceReturnsWhenThereIsSome(t *testing.T) {
 		}))
 	}, ev.options)
 	d, _ := s.Local(2)
+	const leftover = "d2/meta/900001.blob" // of a compaction that found no room
+	f, err := mem.Create(leftover, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
+	}
 	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 0, TotalBytes: 2 << 30})
 	full.Store(true)
 	if err := d.SetJob(bg, "test", []byte("x")); !errs.Is(err, errs.Drive) {
@@ -438,11 +447,15 @@ func TestADriveThatRanOutOfSpaceReturnsWhenThereIsSome(t *testing.T) {
 	for range 3 {
 		s.Check()
 	}
-	if p := s.Status()[1]; p.State != node.PathFull || p.Open || ev.String() != "lost 2" {
+	if p := s.Status()[1]; p.State != node.PathFull || p.Open || !s.OutOfRoom(2) || s.OutOfRoom(1) || ev.String() != "lost 2" {
 		t.Fatalf("status: %+v, events: %v", p, &ev)
 	}
+	if _, err := mem.Stat(leftover); !vfsx.IsNotExist(err) {
+		t.Errorf("what was written in vain still fills the drive (%v)", err)
+	}
 	full.Store(false)
-	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 30, TotalBytes: 2 << 30})
+	// Somebody else's file is gone, and the shards are still there: they leave a twentieth, less what rows have taken since.
+	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 2<<30/20 - 1<<20, TotalBytes: 2 << 30})
 	s.Check()
 	if p := s.Status()[1]; p.State != node.PathOpen || ev.String() != "lost 2, back 2" {
 		t.Fatalf("status: %+v, events: %v", p, &ev)

@@ -198,12 +198,19 @@ func (s *Set) open(ctx context.Context) error {
 		}
 		s.log.Info("new drive formatted", "path", s.slots[i].path, "drive", id.Num, "cluster", id.Cluster)
 	}
+	opened := make([]error, len(s.slots))
+	var opening sync.WaitGroup // side by side: where a sync takes long, so does the opening of a drive
+	for i, sl := range s.slots {
+		opening.Go(func() {
+			sl.check <- struct{}{}
+			opened[i] = s.openSlot(ctx, sl)
+			<-sl.check
+		})
+	}
+	opening.Wait()
 	any := false
-	for _, sl := range s.slots {
-		sl.check <- struct{}{}
-		err := s.openSlot(ctx, sl)
-		<-sl.check
-		switch {
+	for i, sl := range s.slots {
+		switch err := opened[i]; {
 		case err == nil:
 			any = true
 		case disk.StatusOf(err) == disk.Empty: // nothing is wrong if it is a spare
@@ -367,6 +374,9 @@ func (p *forming) complete(found []disk.Inspection, at map[disk.ID]string, empty
 // openSlot opens the drive at the slot's path and puts it in service. sl.check is held.
 func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	d, err := s.openDrive(ctx, sl)
+	if vfsx.NoRoom(err) {
+		s.removeLeftovers(sl.path)
+	}
 	old := false // the drive was set back
 	if err == nil {
 		if why := s.setBack(sl.path, d); why != nil {
@@ -377,7 +387,13 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 			old, err = true, why
 		}
 	}
-	sl.mu.Lock()
+	there := false
+	if err == nil {
+		d.Place() // asked for while the drive answers: those beside it look at it whenever they are written to
+	} else {
+		there = disk.StatusOf(err) == disk.Unreadable && disk.Inspect(s.fs, sl.path).Status == disk.Identified
+	}
+	sl.mu.Lock() // and no I/O until it is given back: other drives ask for this one
 	defer sl.mu.Unlock()
 	sl.err = err
 	if old {
@@ -386,7 +402,7 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	}
 	if err != nil {
 		// A drive that is there and fails while it opens is not tried again every second.
-		if disk.StatusOf(err) == disk.Unreadable && disk.Inspect(s.fs, sl.path).Status == disk.Identified {
+		if there {
 			sl.full = vfsx.NoRoom(err)
 			sl.sticky = !sl.full && !vfsx.Exhausted(err)
 		}
@@ -418,6 +434,7 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 	}
 	o := s.o.Disk
 	o.Cluster, o.Logger, o.Now = cluster, s.log, s.o.Now
+	o.Beside = func() uint64 { return s.compactingBeside(sl) }
 	sl.mu.Lock()
 	if sl.known {
 		o.Drive = sl.id
@@ -433,6 +450,20 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 		}
 	}
 	return disk.Open(ctx, s.fs, sl.path, o)
+}
+
+// compactingBeside is what the drives on the file system of sl's need for compactions, but for that one.
+func (s *Set) compactingBeside(sl *slot) (need uint64) {
+	d := sl.get()
+	if d == nil || d.Place().FileSystem == "" {
+		return 0
+	}
+	for _, other := range s.slots {
+		if o := other.get(); o != nil && o != d && o.Place().FileSystem == d.Place().FileSystem {
+			need += o.Compacting()
+		}
+	}
+	return need
 }
 
 // see remembers which drive was found at the path, for people, unless another one is expected there.
@@ -547,6 +578,19 @@ func (s *Set) Shards(num uint16) (Drive, bool) {
 		return d, true
 	}
 	return nil, false // and no interface that holds a nil *disk.Drive
+}
+
+// OutOfRoom reports whether the drive of that number is out of service because its disk is full.
+func (s *Set) OutOfRoom(num uint16) bool {
+	s.mu.Lock()
+	sl := s.byNum[num]
+	s.mu.Unlock()
+	if sl == nil {
+		return false
+	}
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	return sl.drive == nil && sl.full
 }
 
 // Close stops the watchers and closes all drives. It waits for operations under way, but not
@@ -696,8 +740,21 @@ func (s *Set) lose(sl *slot, d *disk.Drive, f *disk.Fault, gone error) {
 	if cerr := d.Close(s.ctx); cerr != nil {
 		s.log.Warn("a lost drive did not close cleanly", "path", sl.path, "cause", cerr)
 	}
+	if f != nil && vfsx.NoRoom(f.Err) {
+		s.removeLeftovers(sl.path)
+	}
 	if s.o.OnLost != nil {
 		s.o.OnLost(d.Num(), err)
+	}
+}
+
+// removeLeftovers gives the drive at path, which is closed for want of room, the room back that it had taken in vain.
+func (s *Set) removeLeftovers(path string) {
+	freed, err := disk.RemoveLeftovers(s.fs, path, s.log)
+	if err != nil {
+		s.log.Warn("what a full drive had begun to write could not be removed", "path", path, "cause", err)
+	} else if freed > 0 {
+		s.log.Info("what a full drive had begun to write was removed", "path", path, "bytes", freed)
 	}
 }
 
@@ -730,8 +787,9 @@ func (s *Set) mayReturn(sl *slot) bool {
 		}
 		return false
 	case full:
+		// One that shards have filled as far as they may has little more than what they leave.
 		du, err := s.fs.GetDiskUsage(sl.path)
-		return err == nil && du.AvailBytes > min(du.TotalBytes/20, 1<<30) && vfsx.TryRoom(s.fs, sl.path) == nil
+		return err == nil && du.AvailBytes > s.o.Disk.Reserve(du.TotalBytes)/2 && vfsx.TryRoom(s.fs, sl.path) == nil
 	}
 	return true
 }

@@ -105,6 +105,8 @@ func (s *Set) status(sl *slot) PathStatus {
 		var se *disk.StatusError
 		if errors.As(p.Err, &se) {
 			p.Why = se.Detail
+		} else if p.State == PathFull {
+			p.Why = "out of service until there is room on its disk: " + p.Why
 		}
 	}
 	return p

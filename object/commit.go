@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
@@ -211,8 +212,10 @@ func (w *written) letGo() {
 // that comes late is one that need not be rebuilt. There is no goroutine: who adds one lets go of
 // those that are due.
 type releases struct {
-	mu   sync.Mutex // guards list
-	list []releaseEntry
+	mu    sync.Mutex // guards what follows
+	list  []releaseEntry
+	added int // since it was looked which bodies still wait for a drive
+	kept  int // that many did then
 }
 
 type releaseEntry struct {
@@ -222,7 +225,8 @@ type releaseEntry struct {
 
 const (
 	releaseAfter = 30 * time.Second
-	maxReleases  = 1024
+	lookReleases = 1024
+	maxReleases  = 16 * lookReleases // bodies that wait for a drive
 )
 
 // release lets go of the writers of a body later: persisted shards stay, what was never persisted goes.
@@ -234,8 +238,16 @@ func (s *Store) release(w *written) {
 	r := &s.releases
 	r.mu.Lock()
 	r.list = append(r.list, releaseEntry{now.Add(releaseAfter), w})
+	if r.added++; r.added > max(r.kept, lookReleases) { // a fast machine writes as many before a drive has had time to be slow
+		r.list = slices.DeleteFunc(r.list, func(e releaseEntry) bool { return e.w.persisted() })
+		r.added, r.kept = 0, len(r.list)
+	}
+	most := maxReleases
+	if s.c.Late > 0 {
+		most = min(most, s.c.Late)
+	}
 	n := 0
-	for n < len(r.list) && (len(r.list)-n > maxReleases || !now.Before(r.list[n].due)) {
+	for n < len(r.list) && (len(r.list)-n > most || !now.Before(r.list[n].due)) {
 		n++
 	}
 	due := slices.Clone(r.list[:n])
@@ -244,6 +256,18 @@ func (s *Store) release(w *written) {
 	for _, e := range due {
 		e.w.letGo()
 	}
+}
+
+// persisted reports whether every shard of the body is known to be durable, so that there is nothing to let go of. Of drives of other nodes that is
+// not known.
+func (w *written) persisted() bool {
+	durable := func(c *chunkShards) bool {
+		return !slices.ContainsFunc(c.writers, func(sw disk.ShardWriter) bool {
+			is, ok := sw.(interface{ Persisted() bool })
+			return sw != nil && !(ok && is.Persisted())
+		})
+	}
+	return durable(&w.first) && !slices.ContainsFunc(w.later, func(c laterChunk) bool { return !durable(&c.chunkShards) })
 }
 
 func (s *Store) releaseAll() {

@@ -33,7 +33,7 @@ func (s *Store) delete(ctx context.Context, op string, p *place, o *DeleteOption
 	salt, now := newSalt(), s.now()
 	var res DeleteResult
 	said := make(map[*metadata.Change]DeleteResult, 1)
-	done, err := s.update(ctx, op, p, p.object(), metadata.Operation{},
+	done, err := s.update(ctx, op, p, p.object(), metadata.Operation{Grows: p.bucket.Versioning == Enabled},
 		s.telling(ctx, p, "ObjectRemoved:Delete", aboutCurrent, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
 			var cur *metadata.Version
 			if base != nil {

@@ -110,10 +110,10 @@ type expiring struct {
 }
 
 // round changes the record if it is still the one that is known.
-func (e *expiring) round(ctx context.Context, q metadata.Query, of about, d decide) (done bool, err error) {
+func (e *expiring) round(ctx context.Context, o metadata.Operation, of about, d decide) (done bool, err error) {
 	before := e.at
 	d = e.s.telling(ctx, e.p, "LifecycleExpiration:Delete", of, d)
-	out, err := e.s.update(ctx, e.op, e.p, e.p.object(), metadata.Operation{Query: q}, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
+	out, err := e.s.update(ctx, e.op, e.p, e.p.object(), o, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
 		if base == nil || base.Current == nil || base.ID != before {
 			return nil, e.conflict()
 		}
@@ -138,7 +138,7 @@ func (e *expiring) conflict() error {
 // versions removes some versions in one round, and returns those that are to follow in another one.
 func (e *expiring) versions(ctx context.Context, seqs []uint64) (later []uint64, err error) {
 	var gone Expired
-	done, err := e.round(ctx, metadata.Query{Seqs: seqs}, aboutGone, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
+	done, err := e.round(ctx, metadata.Operation{Query: metadata.Query{Seqs: seqs}}, aboutGone, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
 		gone, later = Expired{}, nil
 		if base.Older == 0 { // the last one, a delete marker
 			if base.Current.Kind != metadata.VersionDeleteMarker || !slices.Equal(seqs, []uint64{base.Current.Seq}) {
@@ -198,7 +198,7 @@ func (e *expiring) current(ctx context.Context) error {
 	b := &e.p.bucket
 	var was metadata.Version
 	salt := newSalt()
-	done, err := e.round(ctx, metadata.Query{}, aboutCurrent, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
+	done, err := e.round(ctx, metadata.Operation{Grows: b.Versioning == Enabled}, aboutCurrent, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
 		was = *base.Current
 		marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: b.Owner}
 		return deleteCurrent(base, r, marker, b.Versioning, salt, e.s.now(), rm)

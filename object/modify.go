@@ -10,8 +10,11 @@ import (
 // and must not touch Seq, ID or what describes the body; its error ends the request unchanged. Retention is
 // only prolonged, never loosened; Retain and Hold are for locks.
 func (s *Store) Modify(ctx context.Context, bucket Bucket, key string, versionID *string, change func(*metadata.Version) error) (Info, error) {
-	return s.modify(ctx, "Modify", bucket, key, versionID, false, change)
+	return s.modify(ctx, modifying, bucket, key, versionID, false, change)
 }
+
+// modifying is the operation of modify that has no part in freeing room, as the end of a legal hold has.
+const modifying = "Modify"
 
 // modify is Modify; with bypass governance retention does not bind it.
 func (s *Store) modify(ctx context.Context, op string, bucket Bucket, key string, versionID *string, bypass bool, change func(*metadata.Version) error) (Info, error) {
@@ -26,7 +29,7 @@ func (s *Store) modify(ctx context.Context, op string, bucket Bucket, key string
 	}
 	seq, of := v.Seq, sought{versionID: versionID, id: v.ID, asked: v.Seq}
 	said := make(map[*metadata.Change]Info, 1) // without a version id each round may find another
-	done, err := s.update(ctx, op, p, p.object(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{seq}}},
+	done, err := s.update(ctx, op, p, p.object(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{seq}}, Grows: op == modifying},
 		s.telling(ctx, p, eventOfChange, aboutChange, func(base *metadata.State, r rows, _ *removal) (*metadata.Change, error) {
 			at, err := of.in(op, p, base, r)
 			if err != nil {

@@ -88,7 +88,7 @@ func (s *Store) copyInPlace(ctx context.Context, op string, p *place, src *Objec
 	if err := s.retain(ctx, op, &p.bucket, v); err != nil {
 		return Info{}, err
 	}
-	o := metadata.Operation{Query: metadata.Query{Seqs: []uint64{src.seq}}}
+	o := metadata.Operation{Query: metadata.Query{Seqs: []uint64{src.seq}}, Grows: true}
 	if with != nil && !with.moves() {
 		if err := with.write(ctx, v); err != nil {
 			return Info{}, err

@@ -42,15 +42,16 @@ type Drives interface {
 
 // Config is what a Store is made of. Control, Drives and Meta are required.
 type Config struct {
-	Control Control
-	Drives  Drives
-	Far     func(drive uint16) bool // reports whether a drive is of another process; large bodies are read from the others first. nil: none is
-	Meta    *metadata.Client
-	Coders  *erasure.Coders // shared codecs and buffers; nil makes its own
-	Encoder *erasure.Encoder
-	Buffers *bufpool.Pool
-	Logger  *slog.Logger
-	Now     func() time.Time
+	Control   Control
+	Drives    Drives
+	Far       func(drive uint16) bool // reports whether a drive is of another process; large bodies are read from the others first. nil: none is
+	OutOfRoom func(drive uint16) bool // reports whether a drive does not serve because its disk is full; nil: nobody knows
+	Meta      *metadata.Client
+	Coders    *erasure.Coders // shared codecs and buffers; nil makes its own
+	Encoder   *erasure.Encoder
+	Buffers   *bufpool.Pool
+	Logger    *slog.Logger
+	Now       func() time.Time
 	// InlineLimit is the largest body that is kept in the record store; 0 means 64 KiB, negative none.
 	InlineLimit int
 	// CopyLimit is the largest body of which each member gets a whole copy (copies.go); 0 means 8 KiB, negative none.
@@ -61,6 +62,9 @@ type Config struct {
 	MinPartSize int64
 	// CacheBytes bounds the cache of decoded blocks; 0 means 64 MiB, negative none.
 	CacheBytes int64
+	// Late is how many committed bodies may wait for drives that are slow to persist them, each with a file open on every such drive; 0, or more than
+	// that, means 16384.
+	Late int
 	// CallTimeout bounds one call to one drive outside of streams; 0 means 10 s.
 	CallTimeout time.Duration
 	// RecodeAfter is how old a multipart object has to be to be re-coded: until then a repeated completion, which asks its

@@ -61,7 +61,7 @@ func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o U
 		return Upload{}, err
 	}
 	id := newUploadID(now, p.key)
-	_, err = s.update(ctx, op, p, p.upload(id), metadata.Operation{},
+	_, err = s.update(ctx, op, p, p.upload(id), metadata.Operation{Grows: true},
 		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
 			if base != nil && base.Current != nil {
 				return nil, errs.E("object."+op, errs.Internal, "an upload id was drawn twice")

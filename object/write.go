@@ -56,13 +56,18 @@ const persistTimeout = time.Minute
 func (c *chunkShards) drive(j int) uint16 { return c.group.Drives[c.places[j]] }
 
 // available reports Unavailable unless W members of the key's partition can be reached, so that a
-// body is not read in vain.
+// body is not read in vain, or Full where they could if their disks had room.
 func (s *Store) available(op string, g placement.Group) error {
-	up := 0
+	up, full := 0, 0
 	for _, num := range g.Drives {
 		if _, ok := s.drives.Shards(num); ok {
 			up++
+		} else if s.c.OutOfRoom != nil && s.c.OutOfRoom(num) {
+			full++
 		}
+	}
+	if up < g.Quorum.W && up+full >= g.Quorum.W {
+		return errs.E("object."+op, errs.Full, fmt.Sprintf("%d of the %d drives that hold this key are out of service because their disks are full", full, g.Quorum.N))
 	}
 	if up < g.Quorum.W {
 		return errs.E("object."+op, errs.Unavailable,
@@ -236,6 +241,7 @@ func (w *written) open(ctx context.Context, g placement.Group, index uint32, siz
 	fileSize := erasure.ShardFileSize(prof, size)
 	owner := w.owner()
 	var last atomic.Value
+	var full atomic.Int32
 	each(prof.N(), prof.N(), func(j int) {
 		d, ok := w.s.drives.Shards(c.drive(j))
 		if !ok {
@@ -247,6 +253,9 @@ func (w *written) open(ctx context.Context, g placement.Group, index uint32, siz
 			FileSize: fileSize, Owner: owner})
 		if err != nil {
 			last.Store(error(&errs.Error{Op: "object.open", Kind: errs.KindOf(err), Err: err}))
+			if errs.Is(err, errs.Full) {
+				full.Add(1)
+			}
 			return
 		}
 		c.writers[j] = sw
@@ -262,7 +271,7 @@ func (w *written) open(ctx context.Context, g placement.Group, index uint32, siz
 	}
 	cause, _ := last.Load().(error)
 	kind := errs.Unavailable
-	if errs.Is(cause, errs.Full) {
+	if prof.N()-int(full.Load()) < c.need { // it would not do that the others came back
 		kind = errs.Full
 	}
 	return c, &errs.Error{Op: "object.open", Kind: kind, Err: cause,

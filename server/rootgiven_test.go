@@ -8,6 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
 )
 
@@ -49,8 +50,12 @@ func TestShortSecretsThatAreInUseGoOn(t *testing.T) {
 		t.Error("another short secret takes its place")
 	}
 	for _, gone := range []cluster.Document{d, {Collection: givenCollection, Key: "rootaccess"}} {
-		is, _ := s.control.State().Document(gone.Collection, gone.Key)
-		if err := s.control.DeleteDocument(t.Context(), gone.Collection, gone.Key, is.Revision); err != nil {
+		err := errs.E("", errs.Stale, "")
+		for errs.Is(err, errs.Stale) { // as long as the process seals what was noted in the clear
+			is, _ := s.control.State().Document(gone.Collection, gone.Key)
+			err = s.control.DeleteDocument(t.Context(), gone.Collection, gone.Key, is.Revision)
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

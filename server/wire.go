@@ -283,6 +283,7 @@ func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 		Drives: s.set, Control: s.control, Cluster: s.peers, Logger: log,
 		Objects: object.Config{
 			Buffers: s.buffers, CacheBytes: cache, MinPartSize: int64(cfg.TestMinPartSize), ChunkSize: int64(cfg.TestChunkSize),
+			Late:         openFiles() / 4,
 			AccountQuota: s.accountQuotas().of,
 			ClassProfile: s.classProfile, Finalized: func() bool { return s.control.State().Finalized() }, ReadEndings: s.peers.readEndings,
 			Locks: s.locks, DataAtRest: func() bool { return s.control.State().FinalizedAt(cluster.DataAtRest) },

@@ -41,6 +41,7 @@ func createDirect(name string, size int64) (Writer, error) {
 		if NoRoom(err) {
 			return nil, errors.Join(&fs.PathError{Op: "fallocate", Path: name, Err: err}, f.Close(), os.Remove(name))
 		}
+		w.reserved = err == nil
 	}
 	return w, nil
 }
@@ -54,9 +55,12 @@ type directWriter struct {
 	stage  *[]byte
 	staged int
 	err    error
+
+	reserved bool
 }
 
-func (w *directWriter) Size() int64 { return w.off + int64(w.staged) }
+func (w *directWriter) Size() int64    { return w.off + int64(w.staged) }
+func (w *directWriter) Reserved() bool { return w.reserved }
 
 func (w *directWriter) Write(p []byte) (int, error) {
 	if w.err != nil {

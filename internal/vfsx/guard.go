@@ -27,7 +27,12 @@ type Guard struct {
 	tripped atomic.Pointer[error]
 	begun   atomic.Bool // a log or the like was made
 	sums    *Sums       // nil: none are kept
+
+	syncTook atomic.Int64 // nanoseconds that the last sync of a log, or of a MANIFEST, took
 }
+
+// SyncTook returns how long the last sync of a log, or of a MANIFEST, took.
+func (g *Guard) SyncTook() time.Duration { return time.Duration(g.syncTook.Load()) }
 
 // refusePause is how long the refusal to make a file takes. Pebble tries a flush that failed again at once and
 // for ever: until it is closed, it would keep a processor busy.

@@ -103,9 +103,11 @@ func (l *guardLog) SyncData() error {
 // synced syncs the file and writes the sum of what that covers.
 func (l *guardLog) synced(sync func() error) error {
 	length, crc := l.sum.written()
+	begun := time.Now()
 	if err := sync(); err != nil {
 		return err
 	}
+	l.g.syncTook.Store(int64(time.Since(begun)))
 	l.sum.durable(length, crc)
 	return nil
 }

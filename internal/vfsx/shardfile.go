@@ -23,6 +23,8 @@ type Writer interface {
 	SyncData() error
 	// Size returns the bytes appended.
 	Size() int64
+	// Reserved says that the file system has taken the room of the whole file off what it has free.
+	Reserved() bool
 	// Close releases the file; a Writer that was not synced leaves an undefined tail.
 	Close() error
 }
@@ -70,11 +72,11 @@ func (f Files) Create(name string, size int64) (Writer, error) {
 		return nil, err
 	}
 	if size > 0 {
-		if err := file.Preallocate(0, size); NoRoom(err) {
+		if err = file.Preallocate(0, size); NoRoom(err) {
 			return nil, errors.Join(err, file.Close(), f.fs.Remove(name))
 		}
 	}
-	return &bufferedWriter{file: file, clone: f.fs != vfs.Default}, nil
+	return &bufferedWriter{file: file, clone: f.fs != vfs.Default, reserved: err == nil}, nil
 }
 
 // Open opens a file for reading.
@@ -103,6 +105,8 @@ type bufferedWriter struct {
 	file  vfs.File
 	clone bool // the file may change what it is given; that of the operating system does not
 	size  int64
+
+	reserved bool
 }
 
 func (w *bufferedWriter) Write(p []byte) (int, error) {
@@ -119,6 +123,7 @@ func (w *bufferedWriter) Write(p []byte) (int, error) {
 
 func (w *bufferedWriter) SyncData() error { return w.file.SyncData() }
 func (w *bufferedWriter) Size() int64     { return w.size }
+func (w *bufferedWriter) Reserved() bool  { return w.reserved }
 func (w *bufferedWriter) Close() error    { return w.file.Close() }
 
 type bufferedReader struct {

@@ -140,7 +140,7 @@ func (m *PrepareRequest) AppendTo(b []byte) []byte {
 	b = putPersist(b, 4, m.Persist)
 	b = putQuery(b, 5, &m.Query)
 	b = fields.AppendID(b, 6, m.Orphan)
-	return fields.AppendBool(b, 7, m.Room)
+	return fields.AppendBool(fields.AppendBool(b, 7, m.Room), 1000, m.Grows)
 }
 
 // Unmarshal replaces m by what AppendTo wrote.
@@ -159,6 +159,8 @@ func (m *PrepareRequest) Unmarshal(b []byte) error {
 			m.Orphan = f.ID()
 		case 7:
 			m.Room = f.Bool()
+		case 1000:
+			m.Grows = f.Bool()
 		default:
 			f.head(&m.Header, &m.Address)
 		}

@@ -74,6 +74,7 @@ func samples() map[string]codec {
 		"accept":           &AcceptRequest{Header: h, Address: a, Ballot: s.ID, State: s, Whole: true, Full: []Version{v, {}}},
 		"accept-body":      &AcceptRequest{Header: h, Address: a, Ballot: b, State: State{ID: b, WithBody: true}, Body: &Persist{Data: *v.Data, Index: 1, Inline: []byte("i")}},
 		"prepare-room":     &PrepareRequest{Header: h, Address: a, Ballot: b, Room: true},
+		"prepare-grows":    &PrepareRequest{Header: h, Address: a, Ballot: b, Grows: true},
 		"read-unannotated": &ReadRequest{Header: h, Address: a, Unannotated: true},
 		"read-spare":       &ReadRequest{Header: h, Address: a, Inline: true, Spare: true},
 		"versions-body":    &VersionsRequest{Header: h, Address: a, Body: true}, "versions-listed": &VersionsRequest{Header: h, Address: a, Listed: true}, "versions-reply-body": &VersionsReply{Body: []byte("i")},

@@ -38,6 +38,8 @@ type PrepareRequest struct {
 	Query   Query
 	// Room says that Accept will bring a body with it: the drive answers Have if it has room for one.
 	Room bool
+	// Grows says that the change that is to follow frees no room: it is refused with errs.Full where that is nearly all gone. It is optional.
+	Grows bool
 	// Orphan, when not zero, asks whether the drive's rows of this register name that data.
 	Orphan erasure.DataID
 }

@@ -41,7 +41,7 @@ func New(c Config) *Engine {
 	e.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: all, Far: all.Far, Logger: c.Logger, Now: c.Now})
 
 	o := c.Objects
-	o.Control, o.Drives, o.Far, o.Meta, o.Logger, o.Now = c.Control, all, all.Far, e.Meta, c.Logger, c.Now
+	o.Control, o.Drives, o.Far, o.OutOfRoom, o.Meta, o.Logger, o.Now = c.Control, all, all.Far, c.Drives.OutOfRoom, e.Meta, c.Logger, c.Now
 	o.OnRepair = func() { e.Healer.Nudge() }
 	o.Held = func(ctx context.Context) (*object.Held, error) { return c.Cluster.Held(ctx, e.held) }
 	e.Objects = object.New(o)

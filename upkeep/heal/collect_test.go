@@ -41,6 +41,36 @@ func TestTombstonesAreDroppedSoon(t *testing.T) {
 	w.Whole("k00")
 }
 
+// Passes meet the garbage of a deletion as long as its grace lasts, and its tombstone is gone long before.
+func TestATombstoneThatIsGoneIsNotLookedForAgain(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	for i := range 20 {
+		w.Put(fmt.Sprint(i), 100)
+	}
+	w.Heal()
+	for i := range 20 {
+		w.Delete(fmt.Sprint(i))
+	}
+	tombs := w.Healer.Parts.Tombs
+	for i, want := range []int{20, 0, 0} {
+		w.Heal()
+		if n := tombs.Remembered(); n != want {
+			t.Errorf("pass %d remembers %d registers, not %d", i, n, want)
+		}
+		w.Clock.Pass(time.Hour)
+		w.Upkeep()
+	}
+	if n := w.Heads(); n != 0 {
+		t.Errorf("%d heads are left", n)
+	}
+	w.Put("back", 100)
+	w.Delete("back")
+	if w.Heal(); tombs.Remembered() != 1 {
+		t.Errorf("%d registers are remembered after another deletion", tombs.Remembered())
+	}
+}
+
 func TestTombstonesStayWhileADriveIsAway(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)

@@ -26,3 +26,10 @@ func (h *Repairs) Register(ctx context.Context, t *task) (outcome, error) { retu
 
 // Remember sets how many tombstones are remembered at most.
 func (h *Tombs) Remember(most int) { h.most = most }
+
+// Remembered returns how many registers are to be looked at.
+func (h *Tombs) Remembered() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.at)
+}

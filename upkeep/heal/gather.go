@@ -194,11 +194,11 @@ func (h *Passes) wideGarbage(ctx context.Context, d node.Drive, get func(metadat
 	if err != nil {
 		return err
 	}
+	h.Tombs.HintGarbage(d.Num(), list, len(list) == garbagePage)
 	ahead := h.Now().Add(work.ClockSkew).UnixNano()
 	var done []metadata.GarbageRow
 	for i := range list {
 		g := &list[i]
-		h.Tombs.Hint(&g.Address)
 		if !wide(&g.Dead) {
 			// The drive's own to remove, unless the clock was set back: then it would wait until its time has
 			// come again, and the grace begins anew with this process.

@@ -1,6 +1,8 @@
 package heal
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -15,7 +17,7 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// Tombs drops tombstones. One is dropped when all members are here and hold it decided (metadata.Client.Drop). Until then
+// Tombs drops tombstones. One is dropped when all members are here and hold it decided (metadata.DropTombstones). Until then
 // listings pass over it. Deletions are learned of from the garbage that they make, and from every walk; once
 // in OrphanEvery the rows of each drive are searched for what was forgotten in between.
 type Tombs struct {
@@ -30,11 +32,12 @@ type Tombs struct {
 	at     map[string]*tomb            // registers that may be tombstones, by address
 	slices map[uint16]time.Time        // slices with more of them than are remembered, by when that was
 	held   map[uint16]metadata.Address // slices with more of them that wait for a drive, by one of those
+	met    map[uint16]int64            // by drive: garbage that arose before has given its hint, in Unix nanoseconds
 }
 
 // NewTombs makes them. Once in every they search the rows of the drives for what was forgotten.
 func NewTombs(e *work.Env, lists *Lists, every time.Duration) *Tombs {
-	h := &Tombs{Env: e, lists: lists, every: every, most: maxTombs, at: make(map[string]*tomb), slices: make(map[uint16]time.Time), held: make(map[uint16]metadata.Address)}
+	h := &Tombs{Env: e, lists: lists, every: every, most: maxTombs, at: make(map[string]*tomb), slices: make(map[uint16]time.Time), held: make(map[uint16]metadata.Address), met: make(map[uint16]int64)}
 	h.sweep = sweep.NewSweep(e, work.JobTombs, func(s *sweep.Periodic) *sweep.Walk { return &s.Walk }, sweep.Registers, h)
 	return h
 }
@@ -43,20 +46,42 @@ type tomb struct {
 	addr  metadata.Address
 	due   time.Time
 	tries int
+	// members are the drives of its partition, ascending, while it is being dropped.
+	members []uint16
 }
 
 const (
 	maxTombs  = 1 << 16 // see Tombs.most
 	tombBatch = 4096    // registers that are taken together
-	// tombsAtOnce are dropped side by side, so that they share their syncs.
-	tombsAtOnce = 8
-	tombTries   = 8 // the walks find it after that
+	// tombCalls is how many lots of up to metadata.MaxMany registers are asked for at a time.
+	tombCalls = 2
+	tombTries = 8 // the walks find it after that
 	// tombAfter is how long after a hint a tombstone is looked at: decisions are on their way.
 	tombAfter = 10 * time.Second
+	// garbageLate is how long after it arose garbage may come to be seen.
+	garbageLate = 2 * time.Second
 )
 
 // Hint takes note of a register that may be a tombstone.
 func (h *Tombs) Hint(a *metadata.Address) { h.remember(a, tombAfter) }
+
+// HintGarbage takes note of the registers that let go of the garbage of a drive, the oldest first; more: there is some behind it. Each pass meets it
+// again until its grace is over, and it gives its hint once, or twice if it is new.
+func (h *Tombs) HintGarbage(drive uint16, list []metadata.GarbageRow, more bool) {
+	late := h.Now().Add(-garbageLate).UnixNano()
+	h.mu.Lock()
+	from := min(h.met[drive], late) // the clock may have been set back
+	h.met[drive] = late
+	if more {
+		h.met[drive] = min(late, list[len(list)-1].At)
+	}
+	h.mu.Unlock()
+	for i := range list {
+		if list[i].At >= from {
+			h.Hint(&list[i].Address)
+		}
+	}
+}
 
 // remember has a register looked at after a while.
 func (h *Tombs) remember(a *metadata.Address, after time.Duration) {
@@ -106,23 +131,14 @@ func (h *Tombs) dropDue(ctx context.Context, l *placement.Layout) {
 			}
 		}
 		h.mu.Unlock()
-		work.Each(tombsAtOnce, due, func(t *tomb) {
+		h.near(l, due)
+		work.Each(tombCalls, slices.Collect(slices.Chunk(due, metadata.MaxMany)), func(list []*tomb) {
 			if !h.May(nil) {
-				return // it stays due
+				return // they stay due
 			}
-			over := ctx.Err() != nil || h.dropTomb(ctx, l, t.addr)
-			held := !over && h.waits(l, &t.addr)
-			h.mu.Lock()
-			defer h.mu.Unlock()
-			t.tries++
-			switch {
-			case held && len(h.at) > h.most/2:
-				h.held[placement.Slice(t.addr.Bucket, t.addr.Key)] = t.addr
-				fallthrough
-			case over || t.tries >= tombTries:
-				delete(h.at, string(t.addr.AppendTo(nil)))
-			default:
-				t.due = now.Add(tombAfter << t.tries)
+			over := h.dropTombs(ctx, l, list)
+			for i, t := range list {
+				h.tried(l, t, over[i], now)
 			}
 		})
 		if len(due) < tombBatch {
@@ -131,71 +147,56 @@ func (h *Tombs) dropDue(ctx context.Context, l *placement.Layout) {
 	}
 }
 
-// dropTomb drops one tombstone. over: there is none, or it is gone.
-func (h *Tombs) dropTomb(ctx context.Context, l *placement.Layout, a metadata.Address) (over bool) {
-	g := l.Group(l.PartitionOf(a.Bucket, a.Key))
-	// A look at each member tells most that are none, and most that cannot be dropped yet, without a round.
-	there := false
-	for _, num := range g.Drives {
-		d, ok := h.Drive(num)
-		if !ok {
-			return false
-		}
-		r, err := d.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: ^uint64(0)}, Address: a})
-		switch {
-		case err != nil:
-			return false
-		case r.Row == nil:
-			continue // dropped here before: the others follow
-		case r.Row.State.Current != nil || r.Row.State.Older > 0:
-			return true
-		}
-		there = true
-		break
+// near puts registers with the same members side by side, which are dropped for less together, and of these neighbours.
+func (h *Tombs) near(l *placement.Layout, due []*tomb) {
+	for _, t := range due {
+		t.members = slices.Sorted(slices.Values(l.Group(l.PartitionOf(t.addr.Bucket, t.addr.Key)).Drives))
 	}
-	if !there {
-		return true
-	}
-	if h.Pace.Take(ctx, work.NominalBytes) != nil {
-		return false
-	}
-	dropped, err := h.Meta.Drop(ctx, g, a)
-	if err != nil {
-		return false
-	}
-	if !dropped {
-		h.levelTomb(ctx, g, a)
-		return false
-	}
-	h.Dropped.Add(1)
-	return true
+	slices.SortFunc(due, func(a, b *tomb) int {
+		return cmp.Or(slices.Compare(a.members, b.members), cmp.Compare(a.addr.Bucket, b.addr.Bucket), bytes.Compare(a.addr.Key, b.addr.Key))
+	})
 }
 
-// levelTomb makes all members hold a tombstone under the same ballot, if all hold it: a newcomer got it under that
-// with which its epoch began, and nothing else would ever bring the others there. The next try drops it.
-func (h *Tombs) levelTomb(ctx context.Context, g placement.Group, a metadata.Address) {
-	var first *metadata.Row
-	differ := false
-	for _, num := range g.Drives {
-		d, ok := h.Drive(num)
-		if !ok {
-			return
-		}
-		r, err := d.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: ^uint64(0)}, Address: a})
-		if err != nil || r.Row == nil || first != nil && r.Row.State.ID != first.State.ID {
-			return
-		}
-		if first == nil {
-			first = r.Row
-		}
-		differ = differ || r.Row.Ballot != first.Ballot
+// tried takes note of a try that began at a time.
+func (h *Tombs) tried(l *placement.Layout, t *tomb, over bool, at time.Time) {
+	held := !over && h.waits(l, &t.addr)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t.tries++
+	switch {
+	case held && len(h.at) > h.most/2:
+		h.held[placement.Slice(t.addr.Bucket, t.addr.Key)] = t.addr
+		fallthrough
+	case over || t.tries >= tombTries:
+		delete(h.at, string(t.addr.AppendTo(nil)))
+	default:
+		t.due = at.Add(tombAfter << t.tries)
 	}
-	if !differ {
-		return // decisions are on their way
+}
+
+// dropTombs drops tombstones, up to metadata.MaxMany of them, and reports of which there is nothing left to do: there is none, or it is gone.
+func (h *Tombs) dropTombs(ctx context.Context, l *placement.Layout, list []*tomb) (over []bool) {
+	over = make([]bool, len(list))
+	if h.Pace.Take(ctx, len(list)*work.NominalBytes) != nil {
+		return over
 	}
-	if err := h.Meta.ResyncVerified(ctx, g, a, nil, first.State.ID); err != nil && ctx.Err() == nil {
-		h.Logger.Debug("a tombstone could not be brought to one ballot yet", "bucket", a.Bucket, "err", err)
+	ask := make([]*metadata.Tombstone, len(list))
+	for i, t := range list {
+		ask[i] = &metadata.Tombstone{Group: l.Group(l.PartitionOf(t.addr.Bucket, t.addr.Key)), Address: t.addr}
 	}
+	metadata.DropTombstones(ctx, h, ask)
+	for i, t := range ask {
+		if over[i] = t.Dropped || t.None; t.Dropped {
+			h.Dropped.Add(1)
+		}
+		// A newcomer got it under the ballot with which its epoch began, and nothing else would ever bring the others there. The next try drops it.
+		if !t.Uneven.IsZero() {
+			if err := h.Meta.ResyncVerified(ctx, t.Group, t.Address, nil, t.Uneven); err != nil && ctx.Err() == nil {
+				h.Logger.Debug("a tombstone could not be brought to one ballot yet", "bucket", t.Address.Bucket, "err", err)
+			}
+		}
+	}
+	return over
 }
 
 // room reports whether a search may begin, or go on: a page of what it finds can be remembered.

@@ -63,6 +63,14 @@ func (b *BoundedDrives) Drive(num uint16) (node.Drive, bool) {
 	return bounded{d, b}, true
 }
 
+// Replica is Drive for the register.
+func (b *BoundedDrives) Replica(num uint16) (metadata.Replica, bool) {
+	if d, ok := b.Drive(num); ok {
+		return d, true
+	}
+	return nil, false
+}
+
 // Local returns the local drives that answer, bounded.
 func (b *BoundedDrives) Local() (out []node.Drive) {
 	for _, d := range b.Open() {
@@ -308,6 +316,16 @@ func (b bounded) StatShard(ctx context.Context, id erasure.ShardID) (disk.ShardS
 
 func (b bounded) Read(ctx context.Context, m *metadata.ReadRequest) (*metadata.ReadReply, error) {
 	return ask(ctx, b, 0, func(ctx context.Context) (*metadata.ReadReply, error) { return b.Drive.Read(ctx, m) }, nil)
+}
+
+// ReadMany implements metadata.ManyDropper.
+func (b bounded) ReadMany(ctx context.Context, list []metadata.ReadRequest) ([]*metadata.ReadReply, error) {
+	return ask(ctx, b, 0, func(ctx context.Context) ([]*metadata.ReadReply, error) { return metadata.ReadMany(ctx, b.Drive, list) }, nil)
+}
+
+// DropMany implements metadata.ManyDropper.
+func (b bounded) DropMany(ctx context.Context, list []metadata.DropRequest) ([]bool, error) {
+	return ask(ctx, b, 0, func(ctx context.Context) ([]bool, error) { return metadata.DropMany(ctx, b.Drive, list) }, nil)
 }
 
 func (b bounded) Install(ctx context.Context, m *metadata.InstallRequest) error {

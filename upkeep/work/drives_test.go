@@ -1,8 +1,15 @@
 package work
 
 import (
+	"context"
+	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // Bodies have up to 50 TB, and what is read and written of one is several times that.
@@ -16,4 +23,40 @@ func TestLargeBodiesHaveLongerBounds(t *testing.T) {
 		}
 		last = got
 	}
+}
+
+// silent is a drive that answers no read, alone in its store.
+type silent struct{ node.Drive }
+
+func (d silent) Shards(uint16) (node.Drive, bool) { return d, true }
+func (silent) Num() uint16                        { return 1 }
+func (silent) Read(ctx context.Context, _ *metadata.ReadRequest) (*metadata.ReadReply, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestADriveIsWaitedForOnceWithManyTombstones(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBoundedDrives(silent{}, nil, time.Second, slog.New(slog.DiscardHandler))
+		list := make([]*metadata.Tombstone, metadata.MaxMany)
+		for i := range list {
+			list[i] = &metadata.Tombstone{Group: placement.Group{Drives: []uint16{1}}, Address: metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte{byte(i)}}}
+		}
+		begun := time.Now()
+		metadata.DropTombstones(t.Context(), b, list)
+		if took := time.Since(begun); took != time.Second {
+			t.Errorf("a drive that may take a second was waited for %v", took)
+		}
+		if _, ok := b.Replica(1); ok {
+			t.Error("a drive that did not answer is asked again")
+		}
+		for _, s := range list {
+			if s.Dropped || s.None {
+				t.Fatalf("dropped %v, none %v, and nobody was heard", s.Dropped, s.None)
+			}
+		}
+		if err := b.Wait(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -1,0 +1,114 @@
+package metadata
+
+import (
+	"context"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata/record"
+)
+
+// Drop removes a decided tombstone and raises the floor in the same batch. Only when all n members
+// hold the tombstone decided may it be called. The batch is not synced: after a power cut the tombstone may be here
+// again, under the floor of before, as on a member that the drop has not reached yet. A member without the tombstone has only the
+// floor, which may come from such a batch: it syncs it, and is asked first.
+func (a *Acceptor) Drop(_ context.Context, m *DropRequest) error {
+	const op = "metadata.Drop"
+	if err := m.Address.Check(); err != nil {
+		return err
+	}
+	missed, err := a.drop(m)
+	if err == nil && missed {
+		err = a.kv.Apply(new(Batch), true)
+	}
+	return errs.Wrap(op, err)
+}
+
+// drop is Drop without a sync. missed: there was no row.
+func (a *Acceptor) drop(m *DropRequest) (missed bool, err error) {
+	head := headKey(&m.Address)
+	st := a.stripeOf(&m.Address)
+	a.fence.RLock()
+	defer a.fence.RUnlock()
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if err := a.member("metadata.Drop", &m.Header); err != nil {
+		return false, err
+	}
+	row, err := a.rowOf(st, head)
+	if err != nil {
+		return false, err
+	}
+	switch {
+	case row != nil && row.Ballot.Less(m.Ballot):
+		// It came late to a member without the tombstone, after a power cut had taken the floor back: the others have to keep theirs.
+		return false, errs.E("metadata.Drop", errs.Conflict, "the row is older than the tombstone")
+	case row != nil && !judgeDrop(row, m.Ballot):
+		return false, nil
+	}
+	a.floorMu.Lock()
+	defer a.floorMu.Unlock()
+	raise := a.floors[m.Partition].Less(m.Ballot) && !a.mut.keepFloor
+	if row == nil && !raise {
+		return true, nil
+	}
+	var b Batch
+	b.Delete(head)
+	b.Delete(addressKey(nsUnsettled, &m.Address))
+	if raise {
+		key := floorKey(m.Partition)
+		b.Set(key, withSum(key, record.AppendBallot([]byte{rowFormat}, m.Ballot)))
+	}
+	if err := a.write(st, &m.Address, head, row, nil, nil, &b, false); err != nil { // a tombstone holds nothing
+		return false, err
+	}
+	if raise {
+		a.floors[m.Partition] = m.Ballot
+	}
+	return row == nil, nil
+}
+
+// ReadMany implements ManyDropper.
+func (a *Acceptor) ReadMany(_ context.Context, list []ReadRequest) ([]*ReadReply, error) {
+	if len(list) > MaxMany {
+		return nil, errTooMany
+	}
+	if many, ok := a.kv.(ManyKV); ok {
+		addrs := make([]*Address, len(list))
+		for i := range list {
+			addrs[i] = &list[i].Address
+		}
+		a.readAhead(many, addrs) // for the drop that follows, too
+	}
+	replies := make([]*ReadReply, len(list))
+	for i := range list {
+		if list[i].Address.Check() != nil {
+			continue
+		}
+		if r, err := a.read("metadata.ReadMany", &list[i]); err == nil {
+			replies[i] = r
+		}
+	}
+	return replies, nil
+}
+
+// DropMany implements ManyDropper. What needs a sync shares one.
+func (a *Acceptor) DropMany(_ context.Context, list []DropRequest) ([]bool, error) {
+	if len(list) > MaxMany {
+		return nil, errTooMany
+	}
+	done := make([]bool, len(list))
+	sync := false
+	for i := range list {
+		if list[i].Address.Check() != nil {
+			continue
+		}
+		missed, err := a.drop(&list[i])
+		done[i], sync = err == nil, sync || missed
+	}
+	if sync {
+		if err := a.kv.Apply(new(Batch), true); err != nil {
+			return nil, errs.Wrap("metadata.DropMany", err)
+		}
+	}
+	return done, nil
+}

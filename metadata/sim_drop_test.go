@@ -1,0 +1,87 @@
+package metadata
+
+import (
+	"context"
+	"maps"
+	"math/rand/v2"
+	"slices"
+)
+
+// Tombstones of many registers that are dropped together, by the steps of DropTombstones.
+
+// drawDrops decides whether they are. It is drawn apart, so that a seed without is the schedule that it was before.
+func (s *sim) drawDrops(seed uint64) {
+	s.with.drops = rand.New(rand.NewPCG(seed, 13)).IntN(2) == 0 && (s.mut == (mutations{}) || s.mut.dropAtW || s.mut.keepFloor)
+}
+
+// startDrops drops the tombstone of the process's register, and those of some others.
+func (c *proc) startDrops() {
+	var list []*Tombstone
+	for _, reg := range c.s.regs {
+		if reg == c.reg || c.s.rng.IntN(2) == 0 {
+			list = append(list, &Tombstone{Group: *c.group(reg.part), Address: reg.addr})
+		}
+	}
+	c.dropStep(list, dropLook)
+}
+
+// dropStep takes one step, and then the next: once all drives have answered, or when it is late.
+func (c *proc) dropStep(list []*Tombstone, step dropStep) {
+	if step == dropOver {
+		c.end(resDrop, "")
+		return
+	}
+	ask := dropBundles(list, step)
+	if step == dropLook && c.s.mut.dropAtW {
+		for _, t := range list {
+			t.need = t.Group.Quorum.W
+		}
+	}
+	next := func() { c.dropStep(list, step+1) }
+	if len(ask) == 0 {
+		next()
+		return
+	}
+	stage := c.wait(next)
+	heard := func(b *dropBundle) {
+		if delete(ask, b.drive); len(ask) == 0 {
+			next()
+		}
+	}
+	alone := c.s.rng.IntN(2) == 0 // as a drive of another node is asked
+	for _, num := range slices.Sorted(maps.Keys(ask)) {
+		b := ask[num]
+		if step <= dropRead {
+			m := b.reads()
+			simSend(c, int(num), "reads", func(a *Acceptor) ([]*ReadReply, error) {
+				return ReadMany(context.Background(), simDropper(a, alone), m)
+			}, func(r []*ReadReply, err error) {
+				if c.on(stage) && err == nil {
+					b.read(r)
+					heard(b)
+				}
+			})
+			continue
+		}
+		m := b.drops()
+		simSend(c, int(num), "drops", func(a *Acceptor) ([]bool, error) {
+			return DropMany(context.Background(), simDropper(a, alone), m)
+		}, func(done []bool, err error) {
+			if c.on(stage) && err == nil {
+				b.drop(done)
+				heard(b)
+			}
+		})
+	}
+}
+
+// simDropper is a, which takes one register at a time if alone.
+func simDropper(a *Acceptor, alone bool) Replica {
+	if alone {
+		return struct {
+			Replica
+			Dropper
+		}{a, a}
+	}
+	return a
+}

@@ -1,0 +1,68 @@
+package object
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/disk"
+)
+
+// sink is the writer of a shard that its drive has made durable, or not yet.
+type sink struct{ durable, aborted bool }
+
+func (s *sink) Write(context.Context, []byte) error { return nil }
+func (s *sink) Abort()                              { s.aborted = true }
+func (s *sink) Persisted() bool                     { return s.durable }
+
+func writtenTo(last *sink) *written {
+	return &written{first: chunkShards{writers: []disk.ShardWriter{&sink{durable: true}, nil, last}}}
+}
+
+// However many bodies are written meanwhile, a shard stays that its drive has yet to make durable: else it would have to be rebuilt.
+func TestAFastWriterLeavesSlowDrivesTheirTime(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	s := &Store{now: func() time.Time { return now }}
+	for range maxReleases * 3 / 4 { // a drive hung for a moment, which has no part in what follows
+		s.release(writtenTo(&sink{}))
+	}
+	now = now.Add(releaseAfter)
+	var late []*sink
+	for i := range 2 * maxReleases {
+		last := &sink{durable: i%100 > 0}
+		if !last.durable {
+			late = append(late, last)
+		}
+		s.release(writtenTo(last))
+	}
+	for i, l := range late {
+		if l.aborted {
+			t.Fatalf("of %d late shards number %d is gone at once", len(late), i)
+		}
+	}
+	if n := len(s.releases.list); n > 2*len(late)+lookReleases {
+		t.Errorf("%d bodies are kept for %d late shards", n, len(late))
+	}
+	now = now.Add(releaseAfter)
+	s.release(writtenTo(&sink{durable: true}))
+	for i, l := range late {
+		if !l.aborted {
+			t.Fatalf("late shard %d is kept for ever", i)
+		}
+	}
+}
+
+// Each of them has a file open, and a process that may open none fails altogether.
+func TestLateShardsLeaveFilesToOthers(t *testing.T) {
+	s := &Store{now: func() time.Time { return time.Unix(1e9, 0) }, c: Config{Late: 100}}
+	var all []*sink
+	for range 300 {
+		all = append(all, &sink{})
+		s.release(writtenTo(all[len(all)-1]))
+	}
+	for i, l := range all {
+		if l.aborted != (i < 200) {
+			t.Fatalf("of 300 late shards number %d: let go %v, want the last 100 kept", i, l.aborted)
+		}
+	}
+}
