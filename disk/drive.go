@@ -194,7 +194,7 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 		writers: make(map[shardChunk]*shardWriter)}
 	d.log = o.Logger.With("drive", in.Identity.Num, "path", path)
 	d.ctx, d.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	d.gate = newGate(o.MaxInFlight, o.StuckAfter, o.Now)
+	d.gate = newGate(o.MaxInFlight, o.StuckAfter, o.Now, d.serve)
 	if err := d.open(ctx, in.Warning); err != nil {
 		d.cancel()
 		d.owned.Wait()
@@ -507,6 +507,7 @@ func (d *Drive) setFault(f *Fault) bool {
 	}
 	d.log.Error("drive is out of service", "reason", f.Reason, "retired", f.Corrupt, "cause", f.Err)
 	close(d.faulted)
+	d.gate.fail(d.faultError())
 	return true
 }
 

@@ -111,6 +111,7 @@ func (d *Drive) Installed(ctx context.Context, partitions []uint32) ([]uint64, e
 var (
 	_ metadata.Replica     = (*Drive)(nil)
 	_ metadata.ManyReplica = (*Drive)(nil)
+	_ metadata.Starter     = (*Drive)(nil)
 	_ metadata.Dropper     = (*Drive)(nil)
 	_ metadata.ManyDropper = (*Drive)(nil)
 	_ metadata.Membership  = (*Drive)(nil)

@@ -141,18 +141,13 @@ func (r *reading) ask(count int) {
 // call returns false when the drive is gone.
 func (r *reading) call(pos int, m *ReadRequest) bool {
 	rep, ok := r.c.Replicas.Replica(r.g.Drives[pos])
-	calls, events := r.calls, r.events // more replaces them while a late call still runs
 	if !ok {
 		r.errs[pos] = errGone
 		return false
 	}
-	r.c.work.Go(func() {
-		e := readEvent{pos: pos}
-		ctx, span := tracing.AtDrive(calls, "read", m.Drive)
-		e.reply, e.err = rep.Read(ctx, m)
-		span.End(e.err)
-		events <- e
-	})
+	c := &readCall{m: *m, e: readEvent{pos: pos}, events: r.events}
+	c.ctx, c.span = tracing.AtDrive(r.calls, "read", m.Drive)
+	r.c.start(rep, c)
 	r.waiting++
 	return true
 }
@@ -165,10 +160,9 @@ func (r *reading) collect(ctx context.Context) error {
 		r.first = q.N
 	}
 	r.ask(r.first)
-	hedge := time.NewTimer(r.c.HedgeAfter)
+	hedge := time.NewTimer(min(r.c.HedgeAfter, r.c.CallTimeout))
 	defer hedge.Stop()
-	end := time.NewTimer(r.c.CallTimeout)
-	defer end.Stop()
+	var end <-chan time.Time // set once an answer is late, which few are
 	late := 0 // ticks of the hedge since everybody was asked
 	for {
 		top, enough := judgeRead(q, r.replies)
@@ -193,6 +187,9 @@ func (r *reading) collect(ctx context.Context) error {
 				r.ask(1)
 			}
 		case <-hedge.C:
+			if end == nil {
+				end = time.After(r.c.CallTimeout - r.c.HedgeAfter)
+			}
 			for _, pos := range r.order[:r.next] {
 				if r.replies[pos] == nil && r.errs[pos] == nil {
 					r.c.late.note(r.g.Drives[pos], r.c.Now)
@@ -203,7 +200,7 @@ func (r *reading) collect(ctx context.Context) error {
 			}
 			r.ask(1)
 			hedge.Reset(r.c.HedgeAfter)
-		case <-end.C:
+		case <-end:
 			return r.failed()
 		case <-ctx.Done():
 			return errs.Wrap("metadata.Read", ctx.Err())

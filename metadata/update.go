@@ -207,11 +207,7 @@ func (r *round) each(ctx context.Context, ph phase) {
 	for pos := range r.g.Drives {
 		h := r.c.header(ctx, r.g, pos, r.bucketEpoch)
 		if ph == phasePrepare {
-			m := r.p.prepare(h, r.a, pos)
-			r.call(pos, ph, func(ctx context.Context, rep Replica) (e event) {
-				e.prepare, e.err = rep.Prepare(ctx, m)
-				return e
-			})
+			r.call(&roundCall{prepare: r.p.prepare(h, r.a, pos), e: event{pos: pos, phase: ph}})
 			continue
 		}
 		r.sendAccept(pos, r.p.proposal(h, r.a, pos))
@@ -219,26 +215,20 @@ func (r *round) each(ctx context.Context, ph phase) {
 }
 
 func (r *round) sendAccept(pos int, m *AcceptRequest) {
-	r.call(pos, phaseAccept, func(ctx context.Context, rep Replica) (e event) {
-		e.accept, e.err = rep.Accept(ctx, m)
-		return e
-	})
+	r.call(&roundCall{accept: m, e: event{pos: pos, phase: phaseAccept}})
 }
 
-func (r *round) call(pos int, ph phase, f func(context.Context, Replica) event) {
+func (r *round) call(c *roundCall) {
 	r.waiting++
-	rep, ok := r.c.Replicas.Replica(r.g.Drives[pos])
+	c.events = r.events
+	drive := r.g.Drives[c.e.pos]
+	rep, ok := r.c.Replicas.Replica(drive)
 	if !ok {
-		r.events <- event{pos: pos, phase: ph, err: errGone}
+		c.Done(errGone)
 		return
 	}
-	r.c.work.Go(func() {
-		ctx, span := tracing.AtDrive(r.calls, phaseNames[ph], r.g.Drives[pos])
-		e := f(ctx, rep)
-		span.End(e.err)
-		e.pos, e.phase = pos, ph
-		r.events <- e
-	})
+	c.ctx, c.span = tracing.AtDrive(r.calls, phaseNames[c.e.phase], drive)
+	r.c.start(rep, c)
 }
 
 // catchUp sends the state with all its version rows to the drives that are behind. Those that it cannot be sent to may be too many: the round

@@ -1,0 +1,84 @@
+package metadata
+
+import (
+	"context"
+
+	"github.com/ostraka/ostraka/internal/tracing"
+)
+
+// Starter is a Replica with goroutines of its own, as a drive of this process is: who asks several at once needs none for each.
+type Starter interface {
+	// Start begins c, and does not wait. false: it cannot now, and calls no method of c.
+	Start(c Call) bool
+}
+
+// Call is a message on its way to a drive.
+type Call interface {
+	// Run asks r, and keeps the answer. It may block for ever.
+	Run(r Replica)
+	// Done is called once, and must not block: with nil after Run. With an error the drive has failed and Run may still be running, so that
+	// the answer must not be looked at.
+	Done(err error)
+}
+
+// start sends a message to a drive, and does not wait.
+func (c *Client) start(r Replica, call Call) {
+	if s, ok := r.(Starter); ok && s.Start(call) {
+		return
+	}
+	c.work.Go(func() {
+		call.Run(r)
+		call.Done(nil)
+	})
+}
+
+// roundCall is the Prepare or the Accept of a round for one drive.
+type roundCall struct {
+	ctx     context.Context
+	span    tracing.Span
+	prepare *PrepareRequest
+	accept  *AcceptRequest
+	e       event
+	events  chan<- event
+}
+
+// Run implements Call.
+func (c *roundCall) Run(r Replica) {
+	if c.e.phase == phasePrepare {
+		c.e.prepare, c.e.err = r.Prepare(c.ctx, c.prepare)
+	} else {
+		c.e.accept, c.e.err = r.Accept(c.ctx, c.accept)
+	}
+}
+
+// Done implements Call.
+func (c *roundCall) Done(err error) {
+	e := event{pos: c.e.pos, phase: c.e.phase, err: err}
+	if err == nil {
+		e = c.e
+	}
+	c.span.End(e.err)
+	c.events <- e
+}
+
+// readCall is the Read of a reading for one drive.
+type readCall struct {
+	ctx    context.Context
+	span   tracing.Span
+	m      ReadRequest
+	e      readEvent
+	events chan<- readEvent
+}
+
+// Run implements Call.
+func (c *readCall) Run(r Replica) { c.e.reply, c.e.err = r.Read(c.ctx, &c.m) }
+
+// Done implements Call.
+func (c *readCall) Done(err error) {
+	e := readEvent{pos: c.e.pos, err: err}
+	if err == nil {
+		e = c.e
+	}
+	c.span.End(e.err)
+	c.events <- e
+}
