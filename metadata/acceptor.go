@@ -540,7 +540,7 @@ func (a *Acceptor) accept(st *stripe, m *AcceptRequest, sync bool) (*AcceptReply
 	if a.needsBody(h, &m.State, m.Body, m.Whole) {
 		return &AcceptReply{Behind: true}, nil
 	}
-	var b Batch
+	b := Batch{Ops: make([]Op, 0, 5)} // body, row, mark, digest, usage
 	next, held, err := a.replace(&b, &m.Address, row, m.Ballot, &m.State, h, m.Full)
 	if err == nil {
 		err = a.putBody(&b, &m.Address, h, &m.State, m.Body)
@@ -763,9 +763,9 @@ func (a *Acceptor) decideSome(list []Decision) error {
 	defer a.fence.RUnlock()
 	locks = a.lockStripes(locks)
 	defer a.unlockStripes(locks)
-	var b Batch
+	b := Batch{Ops: make([]Op, 0, 3*len(list))} // row, mark, garbage
 	sync := false
-	rows := map[string]*Row{} // as changed by this batch
+	rows := make(map[string]*Row, len(list)) // as changed by this batch
 	repairs := map[string]repairAsk{}
 	marks := map[string]*unsettledMark{}
 	for i := range list {

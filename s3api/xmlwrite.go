@@ -10,9 +10,6 @@ import (
 const (
 	xmlHeader = `<?xml version="1.0" encoding="UTF-8"?>` + "\n"
 	xmlns     = ` xmlns="http://s3.amazonaws.com/doc/2006-03-01/"`
-	// isoTime is how times stand in XML: with milliseconds that are always zero, as on AWS, so that a listing
-	// tells the same time as the Last-Modified of the object, which has whole seconds.
-	isoTime = "2006-01-02T15:04:05.000Z"
 )
 
 // xmlBuf is a document that grows. Listings are the hottest answers after GET, and reflection is
@@ -88,9 +85,12 @@ func (x *xmlBuf) bool(name string, v bool) {
 	x.close(name)
 }
 
+// time appends a time with milliseconds that are always zero, as on AWS, so that a listing tells the same time as the Last-Modified of the object,
+// which has whole seconds.
 func (x *xmlBuf) time(name string, t time.Time) {
 	x.open(name)
-	x.b = t.UTC().Truncate(time.Second).AppendFormat(x.b, isoTime)
+	x.b = t.UTC().AppendFormat(x.b, time.RFC3339) // the one layout that package time does not interpret anew for each call
+	x.b = append(x.b[:len(x.b)-len("Z")], ".000Z"...)
 	x.close(name)
 }
 
@@ -120,6 +120,10 @@ func appendEscaped(b []byte, s string) []byte {
 	last := 0
 	for i := 0; i < len(s); {
 		c := s[i]
+		if unreserved[c] {
+			i++
+			continue
+		}
 		if c >= utf8.RuneSelf {
 			r, n := utf8.DecodeRuneInString(s[i:])
 			if r == utf8.RuneError && n == 1 || r == 0xFFFE || r == 0xFFFF {
@@ -164,14 +168,20 @@ func appendEscaped(b []byte, s string) []byte {
 // is %20, which every decoder reads (a plus sign not).
 func appendURLEncoded(b []byte, s string) []byte {
 	const hex = "0123456789ABCDEF"
+	last := 0
 	for i := 0; i < len(s); i++ {
-		c := s[i]
-		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' ||
-			c == '-' || c == '_' || c == '.' || c == '~' || c == '/' || c == '*' {
-			b = append(b, c)
-			continue
+		if c := s[i]; !unreserved[c] {
+			b = append(append(b, s[last:i]...), '%', hex[c>>4], hex[c&15])
+			last = i + 1
 		}
-		b = append(b, '%', hex[c>>4], hex[c&15])
 	}
-	return b
+	return append(b, s[last:]...)
 }
+
+// unreserved are the bytes that stand for themselves in XML, also with encoding-type=url.
+var unreserved = func() (is [256]bool) {
+	for _, c := range "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.~/*" {
+		is[c] = true
+	}
+	return is
+}()

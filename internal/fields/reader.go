@@ -52,6 +52,23 @@ func (r *Reader) Next() bool {
 	if r.err != nil || len(r.rest) == 0 {
 		return false
 	}
+	// Most fields have one byte of tag, and one of value or length.
+	if b := r.rest; len(b) >= 2 && b[0]|b[1] < 0x80 && b[0] >= 8 {
+		r.Num, r.typ, r.field = Number(b[0]>>3), protowire.Type(b[0]&7), b
+		switch end := 2 + int(b[1]); {
+		case r.typ == protowire.VarintType:
+			r.value, r.raw, r.rest = uint64(b[1]), nil, b[2:]
+			return true
+		case r.typ == protowire.BytesType && end <= len(b):
+			r.value, r.raw, r.rest = 0, b[2:end], b[end:]
+			return true
+		}
+	}
+	return r.next()
+}
+
+// next is Next for a field of any form.
+func (r *Reader) next() bool {
 	num, typ, n := protowire.ConsumeTag(r.rest)
 	if n < 0 {
 		r.Fail("malformed tag")
