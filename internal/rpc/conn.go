@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -306,6 +307,8 @@ func (c *conn) write() {
 			}
 			select {
 			case <-c.wake:
+				// Who is woken runs next. Those that are ready to run come first instead, so that their frames leave in the same write.
+				runtime.Gosched()
 			case <-c.dead:
 			}
 			continue
