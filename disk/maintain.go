@@ -110,8 +110,9 @@ const (
 // of its age, since the register's dead list announces nothing again.
 func (d *Drive) collect(ctx context.Context) error {
 	now := d.o.Now()
+	var last *metadata.GarbageRow
 	for {
-		rows, err := d.Garbage(ctx, now.Add(-d.o.Grace), garbagePage)
+		rows, err := d.dueGarbage(ctx, last, now.Add(-d.o.Grace))
 		if err != nil {
 			return err
 		}
@@ -141,7 +142,21 @@ func (d *Drive) collect(ctx context.Context) error {
 		if len(rows) < garbagePage || len(done) == 0 {
 			return nil
 		}
+		last = &rows[len(rows)-1]
 	}
+}
+
+// dueGarbage returns the next page for collect, and has the rows of its registers read.
+func (d *Drive) dueGarbage(ctx context.Context, after *metadata.GarbageRow, before time.Time) ([]metadata.GarbageRow, error) {
+	return call(ctx, d, "disk.Garbage", func(context.Context) ([]metadata.GarbageRow, error) {
+		rows, err := d.acceptor.GarbageAfter(after, before, garbagePage)
+		addrs := make([]*metadata.Address, len(rows))
+		for i := range rows {
+			addrs[i] = &rows[i].Address
+		}
+		d.acceptor.ReadAhead(addrs)
+		return rows, err
+	})
 }
 
 // collectData removes all shards here of one dead body; gone is false when one had to stay. A manifest

@@ -29,6 +29,8 @@ const storeFormat = pebble.FormatValueSeparation
 
 const (
 	defaultMemTable = 16 << 20
+	// baseTable is the size of tables in the first level below 0, with the values that they refer to. It doubles from level to level.
+	baseTable = 8 << 20
 	// separateFrom is the size from which values live in blob files: inline shards do, records
 	// hardly ever. Listings then read none of the former.
 	separateFrom = 2 << 10
@@ -55,6 +57,7 @@ type store struct {
 	log    *slog.Logger
 	ev     storeEvents
 	pace   syncPace
+	fronts fronts
 
 	opening atomic.Bool
 	stall   sync.Once
@@ -137,6 +140,8 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 			},
 		},
 	}
+	// A write buffer becomes one table. Tables of bodies alone would overlap nothing (see erasure.NewInlineID), and pile up in level 0.
+	opts.TargetFileSizes[0], opts.TargetFileSizes[1] = max(2*int64(o.MemTableSize), baseTable), baseTable
 	opts.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
 	for i := 1; i < len(opts.Levels); i++ {
 		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
@@ -392,6 +397,7 @@ func (s *store) Apply(b *metadata.Batch, sync bool) (err error) {
 		}
 	}
 	defer s.unrotated("disk.Apply", &err)
+	defer s.fronts.applied(b)
 	opts := pebble.NoSync
 	if sync {
 		opts = pebble.Sync
@@ -406,90 +412,6 @@ func (s *store) Apply(b *metadata.Batch, sync bool) (err error) {
 		return s.result("disk.Apply", err)
 	}
 	return pb.Close()
-}
-
-// NewIter implements metadata.KV.
-func (s *store) NewIter(lower, upper []byte) (_ metadata.Iter, err error) {
-	if err := s.enter(); err != nil {
-		return nil, err
-	}
-	left := false
-	defer func() {
-		if err != nil && !left {
-			s.leave() // after a panic
-		}
-	}()
-	defer s.contain("disk.NewIter", &err)
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: slices.Clone(lower), UpperBound: slices.Clone(upper)})
-	if err != nil {
-		s.leave()
-		left = true
-		return nil, s.result("disk.NewIter", err)
-	}
-	return &storeIter{it: it, s: s}, nil
-}
-
-// storeIter implements metadata.Iter. After a fault of the drive it has no more rows, and an error.
-type storeIter struct {
-	it  *pebble.Iterator
-	s   *store
-	err error
-}
-
-func (i *storeIter) move(step func() bool) bool {
-	if i.err != nil {
-		return false
-	}
-	defer i.s.contain("disk.Iter", &i.err)
-	ok := step()
-	if !ok {
-		if err := i.it.Error(); err != nil {
-			i.err = i.s.result("disk.Iter", err)
-		}
-	}
-	return ok && i.err == nil
-}
-
-func (i *storeIter) SeekGE(key []byte) bool {
-	return i.move(func() bool { return i.it.SeekGE(key) })
-}
-func (i *storeIter) SeekLT(key []byte) bool {
-	return i.move(func() bool { return i.it.SeekLT(key) })
-}
-func (i *storeIter) First() bool { return i.move(i.it.First) }
-func (i *storeIter) Last() bool  { return i.move(i.it.Last) }
-func (i *storeIter) Next() bool  { return i.move(i.it.Next) }
-func (i *storeIter) Prev() bool  { return i.move(i.it.Prev) }
-func (i *storeIter) Key() []byte { return i.it.Key() }
-
-func (i *storeIter) Value() []byte {
-	defer i.s.contain("disk.Iter", &i.err)
-	v, err := i.it.ValueAndErr()
-	if err != nil {
-		i.err = i.s.result("disk.Iter", err)
-		return nil
-	}
-	return v
-}
-
-func (i *storeIter) Err() error { return i.err }
-
-func (i *storeIter) Close() error {
-	if i.it == nil {
-		return nil
-	}
-	err := i.close()
-	i.it = nil
-	i.s.leave()
-	if i.err != nil {
-		return i.err
-	}
-	return i.s.result("disk.Iter", err)
-}
-
-func (i *storeIter) close() (err error) {
-	defer i.s.contain("disk.Iter", &err)
-	return i.it.Close()
 }
 
 // refuse lets no more operations in.

@@ -28,6 +28,13 @@ func (a *Acceptor) PrepareMany(ctx context.Context, list Prepares) (PrepareRepli
 	return prepareEach(ctx, a, list), nil
 }
 
+// ReadAhead reads the rows of registers that are about to be asked for one by one, for less than that would cost. It reorders addrs.
+func (a *Acceptor) ReadAhead(addrs []*Address) {
+	if many, ok := a.kv.(ManyKV); ok {
+		a.readAhead(many, addrs)
+	}
+}
+
 // readTogether is how many rows are read while their stripes are locked.
 const readTogether = 16
 

@@ -407,8 +407,17 @@ func (a *Acceptor) ClearUnsettled(u UnsettledRow) error {
 
 // Garbage lists data that became garbage before a time, oldest first.
 func (a *Acceptor) Garbage(before time.Time, limit int) (list []GarbageRow, err error) {
+	return a.GarbageAfter(nil, before, limit)
+}
+
+// GarbageAfter is Garbage from behind a row on; nil: from the first.
+func (a *Acceptor) GarbageAfter(after *GarbageRow, before time.Time, limit int) (list []GarbageRow, err error) {
+	var from []byte
+	if after != nil {
+		from = garbageKey(after.At, after.Dead.Data.ID)
+	}
 	upper := binary.BigEndian.AppendUint64([]byte{nsGarbage}, uint64(before.UnixNano()))
-	err = a.page(nsGarbage, nil, upper, pageLimit(limit), func(key, b []byte) error {
+	err = a.page(nsGarbage, from, upper, pageLimit(limit), func(key, b []byte) error {
 		if len(key) != 1+8+16 {
 			return errs.E("metadata.Garbage", errs.Corrupt, "malformed key in the record store")
 		}

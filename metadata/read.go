@@ -163,7 +163,7 @@ func (r *reading) collect(ctx context.Context) error {
 	hedge := time.NewTimer(min(r.c.HedgeAfter, r.c.CallTimeout))
 	defer hedge.Stop()
 	var end <-chan time.Time // set once an answer is late, which few are
-	late := 0 // ticks of the hedge since everybody was asked
+	late := 0                // ticks of the hedge since everybody was asked
 	for {
 		top, enough := judgeRead(q, r.replies)
 		switch {

@@ -1,0 +1,110 @@
+package disk
+
+import (
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ostraka/ostraka/metadata"
+)
+
+// NewIter implements metadata.KV.
+func (s *store) NewIter(lower, upper []byte) (_ metadata.Iter, err error) {
+	if err := s.enter(); err != nil {
+		return nil, err
+	}
+	left := false
+	defer func() {
+		if err != nil && !left {
+			s.leave() // after a panic
+		}
+	}()
+	defer s.contain("disk.NewIter", &err)
+	lower, upper = slices.Clone(lower), slices.Clone(upper)
+	front := s.fronts.look(lower, upper)
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		s.leave()
+		left = true
+		return nil, s.result("disk.NewIter", err)
+	}
+	return &storeIter{it: it, s: s, front: front}, nil
+}
+
+// storeIter implements metadata.Iter. After a fault of the drive it has no more rows, and an error.
+type storeIter struct {
+	it    *pebble.Iterator
+	s     *store
+	front frontLook
+	err   error
+}
+
+func (i *storeIter) move(step func() bool) bool {
+	if i.err != nil {
+		return false
+	}
+	defer i.s.contain("disk.Iter", &i.err)
+	ok := step()
+	if !ok {
+		if err := i.it.Error(); err != nil {
+			i.err = i.s.result("disk.Iter", err)
+		}
+	}
+	return ok && i.err == nil
+}
+
+func (i *storeIter) SeekGE(key []byte) bool {
+	return i.move(func() bool { return i.it.SeekGE(key) })
+}
+func (i *storeIter) SeekLT(key []byte) bool {
+	return i.move(func() bool { return i.it.SeekLT(key) })
+}
+
+func (i *storeIter) First() (ok bool) {
+	if i.front.end != nil {
+		ok = i.SeekGE(i.front.end)
+	} else {
+		ok = i.move(i.it.First)
+	}
+	if ok {
+		i.front.found(i.Key())
+	} else if i.err == nil {
+		i.front.found(nil)
+	}
+	return ok
+}
+
+func (i *storeIter) Last() bool  { return i.move(i.it.Last) }
+func (i *storeIter) Next() bool  { return i.move(i.it.Next) }
+func (i *storeIter) Prev() bool  { return i.move(i.it.Prev) }
+func (i *storeIter) Key() []byte { return i.it.Key() }
+
+func (i *storeIter) Value() []byte {
+	defer i.s.contain("disk.Iter", &i.err)
+	v, err := i.it.ValueAndErr()
+	if err != nil {
+		i.err = i.s.result("disk.Iter", err)
+		return nil
+	}
+	return v
+}
+
+func (i *storeIter) Err() error { return i.err }
+
+func (i *storeIter) Close() error {
+	if i.it == nil {
+		return nil
+	}
+	err := i.close()
+	i.it = nil
+	i.s.leave()
+	if i.err != nil {
+		return i.err
+	}
+	return i.s.result("disk.Iter", err)
+}
+
+func (i *storeIter) close() (err error) {
+	defer i.s.contain("disk.Iter", &err)
+	return i.it.Close()
+}
