@@ -138,7 +138,7 @@ type Drive struct {
 	amending sync.Mutex // orders the changes of the identity; not held together with mu for I/O
 
 	// shardLocks order what happens to one shard: creation, persisting, removal, sweep.
-	shardLocks [64]sync.Mutex
+	shardLocks [256]sync.Mutex
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -148,8 +148,8 @@ type Drive struct {
 }
 
 type driveStats struct {
-	readErrors, writeErrors, slow, swept, deleted atomic.Uint64
-	sweeping                                      atomic.Bool
+	readErrors, writeErrors, slow, swept, deleted, syncs atomic.Uint64
+	sweeping                                             atomic.Bool
 }
 
 // lockDrive takes the drive's lock.

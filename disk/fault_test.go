@@ -576,7 +576,7 @@ func TestADriveThatHangsHoldsNobodyUp(t *testing.T) {
 	var bodies []body
 	for i := range 5 {
 		b := newBody(rng, 5000, false)
-		b.data.ID[0] = byte(i) // different locks
+		b.data.ID[15] = byte(i) // different locks
 		if _, err := b.stream(d); err != nil {
 			t.Fatal(err)
 		}

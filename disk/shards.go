@@ -59,7 +59,7 @@ func (d *Drive) lockShard(c shardChunk) *sync.Mutex {
 
 // shardLock is the number of the lock of c. Who takes several takes them in the order of their numbers.
 func (d *Drive) shardLock(c shardChunk) int {
-	return (int(c.data[0]) + int(c.chunk%uint32(len(d.shardLocks)))) % len(d.shardLocks)
+	return (int(c.data[len(c.data)-1]) + int(c.chunk%uint32(len(d.shardLocks)))) % len(d.shardLocks)
 }
 
 func (d *Drive) shardDir(id erasure.DataID) string {
@@ -414,6 +414,7 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 		return err
 	}
 	name := d.shardPath(w.spec.ID)
+	d.stats.syncs.Add(2) // the file, and its directory
 	if err = file.SyncData(); vfsx.NoRoom(err) {
 		err = d.failed("sync", name, err) // only this file lost pages, and it is given up
 	} else if err != nil {

@@ -3,73 +3,88 @@ package disk
 import (
 	"context"
 	"encoding/binary"
-	"errors"
+	"sort"
 
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/errs"
 )
 
 const (
 	exactRows   = 1024 // up to so many shard rows are counted
-	sampleSpots = 16   // places of the id space that are looked at when there are more
-	sampleRows  = 64   // rows read at each
+	sampleSpots = 16   // parts of a range of ids that are looked at when there are more
+	sampleRows  = 64   // rows read in each
 )
 
-// ShardUsage returns how many shards the drive has and how many bytes they take, inline shards
-// included. Up to 1024 shards are counted; of more it is an estimate from as many, good to some per cent, since
-// data ids are drawn at random. It costs the same however much the drive holds.
+// ShardUsage returns how many shards the drive has and how many bytes they take, inline shards included, by SampleShards.
 func (d *Drive) ShardUsage(ctx context.Context) (shards, bytes int64, err error) {
-	type usage struct{ shards, bytes int64 }
-	u, err := call(ctx, d, "disk.ShardUsage", func(ctx context.Context) (u usage, err error) {
-		n, size, _, err := d.sampleShards(ctx, 0, exactRows+1)
-		if err != nil || n <= exactRows {
-			return usage{n, size}, err
-		}
-		var width float64
-		n, size = 0, 0
-		for i := range uint64(sampleSpots) {
-			from := i << 60
-			rows, bytes, last, err := d.sampleShards(ctx, from, sampleRows)
-			if err != nil {
-				return u, err
-			}
-			n, size = n+rows, size+bytes
-			// With fewer rows than asked for, the rest of the id space is empty.
-			width += float64(last-from) + 1
-		}
-		scale := (1 << 64) / width
-		return usage{int64(float64(n) * scale), int64(float64(size) * scale)}, nil
+	var n, size float64
+	err = SampleShards(ctx, d, func(r *ShardRow, weight float64) {
+		n += weight
+		size += weight * float64(r.Size)
 	})
-	return u.shards, u.bytes, err
+	return int64(n), int64(size), err
 }
 
-// sampleShards adds up the next up to limit shards of which the data ids begin with from or more.
-// last is what the last one's begins with, the highest number when there are no more.
-func (d *Drive) sampleShards(ctx context.Context, from uint64, limit int) (n, bytes int64, last uint64, err error) {
-	var id erasure.DataID
-	binary.BigEndian.PutUint64(id[:], from)
-	it, err := d.store.NewIter(shardKey(id, 0), []byte{nsShard + 1})
+// ShardLister is a drive, of this process or of another.
+type ShardLister interface {
+	// ShardRows is Drive.ShardRows.
+	ShardRows(ctx context.Context, after erasure.DataID, chunk uint32, limit int) ([]ShardRow, error)
+}
+
+// SampleShards calls visit with shards of a drive that are drawn evenly, and with how many each stands for. Up to 1024 shards are all visited. Of more,
+// sums are good to some per cent; where there are only a few thousand inline ones, to a fifth. The cost is bounded however much the drive holds.
+func SampleShards(ctx context.Context, d ShardLister, visit func(r *ShardRow, weight float64)) error {
+	rows, err := d.ShardRows(ctx, erasure.DataID{}, 0, exactRows+1)
 	if err != nil {
-		return 0, 0, 0, err
+		return err
 	}
-	last = ^uint64(0)
-	for ok := it.First(); ok; ok = it.Next() {
-		if err := ctx.Err(); err != nil {
-			return 0, 0, 0, errors.Join(errs.Wrap("disk.ShardUsage", err), it.Close())
+	if len(rows) <= exactRows {
+		for i := range rows {
+			visit(&rows[i], 1)
 		}
-		if n == int64(limit) {
-			break
-		}
-		id, chunk, ok := parseShardKey(it.Key())
-		var r ShardRow
-		if !ok || r.unmarshal(id, chunk, it.Value()) != nil {
-			continue // who reads it by its name says so
-		}
-		n++
-		bytes += r.Size
-		if n == int64(limit) {
-			last = binary.BigEndian.Uint64(id[:])
-		}
+		return nil
 	}
-	return n, bytes, last, it.Close()
+	s := sampler{d: d, rows: rows, visit: visit}
+	if err := s.sample(ctx, 0, erasure.SampledFrom, 1); err != nil {
+		return err
+	}
+	return s.sample(ctx, erasure.SampledFrom, erasure.OrderedFrom, erasure.SampleOneIn)
+}
+
+// sampler goes through the ids of a drive, upwards.
+type sampler struct {
+	d     ShardLister
+	rows  []ShardRow // that were read last, and follow each other
+	visit func(r *ShardRow, weight float64)
+}
+
+// sample visits rows from a range of prefixes, over which ids are spread evenly. Each row there stands for weight shards.
+func (s *sampler) sample(ctx context.Context, from, to uint64, weight float64) error {
+	var drawn []ShardRow
+	var covered uint64 // prefixes among which they are all
+	width := (to - from) / sampleSpots
+	for spot := from; spot < to; spot += width {
+		s.rows = s.rows[s.below(spot):]
+		if len(s.rows) <= sampleRows && s.below(spot+width) == len(s.rows) { // there may be more in this part
+			var id erasure.DataID
+			binary.BigEndian.PutUint64(id[:], spot)
+			var err error
+			if s.rows, err = s.d.ShardRows(ctx, id, 0, sampleRows+1); err != nil {
+				return err
+			}
+		}
+		n, span := s.below(spot+width), width
+		if n > sampleRows {
+			n, span = sampleRows, s.rows[sampleRows].ID.Data.Prefix()-spot+1
+		}
+		drawn, covered = append(drawn, s.rows[:n]...), covered+span
+	}
+	for i := range drawn {
+		s.visit(&drawn[i], weight*float64(to-from)/float64(covered))
+	}
+	return nil
+}
+
+// below returns how many of the rows have a lower prefix.
+func (s *sampler) below(prefix uint64) int {
+	return sort.Search(len(s.rows), func(i int) bool { return s.rows[i].ID.Data.Prefix() >= prefix })
 }

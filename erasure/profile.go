@@ -1,8 +1,6 @@
 package erasure
 
 import (
-	"crypto/rand"
-	"encoding/hex"
 	"fmt"
 	"strconv"
 	"strings"
@@ -52,30 +50,6 @@ func ParseProfile(s string) (Profile, error) {
 	return p, nil
 }
 
-// DataID names one immutable body. It is random and never used again.
-type DataID [16]byte
-
-// NewDataID draws a random id.
-func NewDataID() DataID {
-	var id DataID
-	rand.Read(id[:]) //nolint:errcheck // never fails: the runtime aborts instead
-	return id
-}
-
-// String returns 32 hexadecimal digits.
-func (d DataID) String() string { return hex.EncodeToString(d[:]) }
-
-// ParseDataID reads what String wrote. The error is errs.Invalid.
-func ParseDataID(s string) (DataID, error) {
-	var id DataID
-	if len(s) != 2*len(id) || strings.ToLower(s) != s {
-		return DataID{}, errs.E("erasure.ParseDataID", errs.Invalid, "a data id is 32 lower-case hexadecimal digits")
-	}
-	if _, err := hex.Decode(id[:], []byte(s)); err != nil {
-		return DataID{}, errs.E("erasure.ParseDataID", errs.Invalid, "a data id is 32 lower-case hexadecimal digits")
-	}
-	return id, nil
-}
 
 // Owner says to whom a shard belongs. It is written in the header so that records can be rebuilt
 // from a drive alone; nothing in this package depends on it. Upload and Part are zero outside multipart uploads.

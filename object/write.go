@@ -94,7 +94,7 @@ func (s *Store) writeIn(ctx context.Context, op string, p *place, addr metadata.
 	}
 	ctx, span := tracing.Begin(ctx, "take the body")
 	stored, size := f.apply(h, h.size)
-	w := &written{s: s, addr: addr, form: f, data: &metadata.Data{ID: erasure.NewDataID(), Size: size}}
+	w := &written{s: s, addr: addr, form: f, data: &metadata.Data{ID: s.newDataID(size), Size: size}}
 	if size > int64(s.c.InlineLimit) {
 		w.data.ChunkSize = chunk
 	}
@@ -116,6 +116,14 @@ func (s *Store) writeIn(ctx context.Context, op string, p *place, addr metadata.
 		return nil, writeError(op, err)
 	}
 	return w, nil
+}
+
+// newDataID draws the id of a body of size bytes. Drives of builds before cluster.DataAtRest would take one lock for all ids that begin alike.
+func (s *Store) newDataID(size int64) erasure.DataID {
+	if size > int64(s.c.InlineLimit) || s.c.DataAtRest != nil && !s.c.DataAtRest() {
+		return erasure.NewDataID()
+	}
+	return erasure.NewInlineID(s.c.Now())
 }
 
 // chunkFor returns the size of the chunks in which a body is written again: one of a single chunk, such as an annotation, stays one.

@@ -25,7 +25,7 @@ type limits struct {
 
 // Bounds of the shares, and what a process needs besides.
 const (
-	mostStore    = 500
+	mostStore    = 4000
 	leastStore   = 16
 	leastServing = 4
 	leastConns   = 16

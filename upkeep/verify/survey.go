@@ -2,10 +2,9 @@ package verify
 
 import (
 	"context"
-	"encoding/binary"
 	"time"
 
-	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/work"
@@ -19,13 +18,7 @@ type survey struct {
 	fresh bool      // most shards were written after read
 }
 
-const (
-	surveyEvery = time.Minute
-	// Up to surveyRows shard rows of a drive are looked at; of more, as many at each of surveySpots places of the
-	// id space as make about that many.
-	surveyRows  = 1024
-	surveySpots = 16
-)
+const surveyEvery = time.Minute
 
 // lookOver makes the survey anew if it is old. Of drives that do not answer, the old one stands.
 func (h *Check) lookOver(ctx context.Context) {
@@ -58,25 +51,22 @@ func (h *Check) surveyOf(ctx context.Context, drives []node.Drive) (s survey, er
 			s.Read = read
 		}
 	}
-	var all, unread int64
+	var all, unread, since float64
 	for _, d := range drives {
-		written, shards, err := writeTimes(ctx, d)
+		err := disk.SampleShards(ctx, d, func(r *disk.ShardRow, weight float64) {
+			all += weight
+			if !r.Persisted.Before(s.Read) {
+				unread += weight
+			}
+			if !r.Persisted.Before(c.VerifiedFrom) {
+				since += weight
+			}
+		})
 		if err != nil {
 			return s, err
 		}
-		youngerThan := func(from time.Time) (n int64) {
-			for _, at := range written {
-				if !at.Before(from) {
-					n++
-				}
-			}
-			return int64(float64(n) / float64(max(len(written), 1)) * float64(shards))
-		}
-		all += shards
-		unread += youngerThan(s.Read)
-		s.Since += youngerThan(c.VerifiedFrom)
 	}
-	s.fresh = 2*unread > all
+	s.Since, s.fresh = int64(since), 2*unread > all
 	return s, nil
 }
 
@@ -89,31 +79,6 @@ func (s *scrubState) read() time.Time {
 		return s.LastBegun
 	}
 	return s.PrevBegun
-}
-
-// writeTimes returns when some of the shards of a drive were written, drawn evenly, and how many it has: up to
-// surveyRows all of them.
-func writeTimes(ctx context.Context, d node.Drive) (list []time.Time, shards int64, err error) {
-	from := func(spot uint64, limit int) error {
-		var id erasure.DataID
-		binary.BigEndian.PutUint64(id[:], spot)
-		rows, err := d.ShardRows(ctx, id, 0, limit)
-		for i := range rows {
-			list = append(list, rows[i].Persisted)
-		}
-		return err
-	}
-	if err := from(0, surveyRows); err != nil || len(list) < surveyRows {
-		return list, int64(len(list)), err
-	}
-	list = nil
-	for spot := range uint64(surveySpots) {
-		if err := from(spot<<60, surveyRows/surveySpots); err != nil {
-			return nil, 0, err
-		}
-	}
-	shards, _, err = d.ShardUsage(ctx)
-	return list, shards, err
 }
 
 // phaseOf tells what a check does.
