@@ -111,16 +111,16 @@ func (m *Metrics) Observe(_ context.Context, r *s3api.Record) {
 
 // snapshot collects what other packages count.
 type snapshot struct {
-	src                                               Sources
-	build, certificate                                *prometheus.Desc
-	state, total, free, reserve, store, debt, ioError *prometheus.Desc
-	hits, misses, hitBytes, added                     *prometheus.Desc
-	backlog, asked, damaged, rereads, leader          *prometheus.Desc
-	heal                                              healDescs
-	room                                              roomDescs
-	usage                                             usageDescs
-	lifecycle                                         lifecycleDescs
-	merged                                            mergeDescs
+	src                                                      Sources
+	build, certificate                                       *prometheus.Desc
+	state, total, free, reserve, store, debt, syncs, ioError *prometheus.Desc
+	hits, misses, hitBytes, added                            *prometheus.Desc
+	backlog, asked, damaged, rereads, leader                 *prometheus.Desc
+	heal                                                     healDescs
+	room                                                     roomDescs
+	usage                                                    usageDescs
+	lifecycle                                                lifecycleDescs
+	merged                                                   mergeDescs
 }
 
 func newSnapshot(src Sources) *snapshot {
@@ -137,6 +137,7 @@ func newSnapshot(src Sources) *snapshot {
 		reserve:     d("ostraka_drive_reserve_bytes", "Free bytes below which new shards are refused.", "path"),
 		store:       d("ostraka_drive_record_store_bytes", "Size of the drive's record store.", "path"),
 		debt:        d("ostraka_drive_compaction_debt_bytes", "Bytes that the record store has yet to compact.", "path"),
+		syncs:       d("ostraka_drive_syncs_total", "Syncs of the record store, of shard files and of their directories since the drive was opened.", "path"),
 		ioError:     d("ostraka_drive_errors_total", "I/O errors of the drive since it was opened.", "path", "kind"),
 		hits:        d("ostraka_cache_hits_total", "Blocks that the read cache had."),
 		misses:      d("ostraka_cache_misses_total", "Blocks that the read cache had not."),
@@ -157,7 +158,7 @@ func newSnapshot(src Sources) *snapshot {
 
 // Describe implements prometheus.Collector.
 func (s *snapshot) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{s.build, s.certificate, s.state, s.total, s.free, s.reserve, s.store, s.debt, s.ioError, s.hits, s.misses,
+	for _, d := range []*prometheus.Desc{s.build, s.certificate, s.state, s.total, s.free, s.reserve, s.store, s.debt, s.syncs, s.ioError, s.hits, s.misses,
 		s.hitBytes, s.added, s.backlog, s.asked, s.damaged, s.rereads, s.leader} {
 		ch <- d
 	}
@@ -213,6 +214,7 @@ func (s *snapshot) Collect(ch chan<- prometheus.Metric) {
 		gauge(s.reserve, float64(info.Reserve), d.Path)
 		gauge(s.store, float64(info.StoreBytes), d.Path)
 		gauge(s.debt, float64(info.CompactionDebt), d.Path)
+		count(s.syncs, info.Syncs, d.Path)
 		count(s.ioError, info.ReadErrors, d.Path, "read")
 		count(s.ioError, info.WriteErrors, d.Path, "write")
 		count(s.ioError, info.SlowWrites, d.Path, "slow write")

@@ -903,3 +903,14 @@ func TestOnDiskOfTheOperatingSystem(t *testing.T) {
 		})
 	}
 }
+
+func TestAShardFileCostsThreeSyncs(t *testing.T) {
+	d := makeDrive(t, vfs.NewMem(), testOptions())
+	before := d.Info().Syncs
+	if err := newBody(newRand(t), 5000, false).put(d); err != nil {
+		t.Fatal(err)
+	}
+	if got := d.Info().Syncs - before; got != 3 {
+		t.Errorf("got %d syncs, want 3: of the file, of its directory, and of its row", got)
+	}
+}

@@ -41,6 +41,7 @@ type DriveInfo struct {
 	ReadErrors, WriteErrors, SlowWrites uint64
 	Swept                               uint64 // unfinished files removed since Open
 	Deleted                             uint64 // shards removed since Open
+	Syncs                               uint64 // of the record store, of shard files and of their directories, since Open
 	InFlight                            int    // blocking operations
 	Writing                             int    // shard files not yet persisted
 	StoreBytes                          uint64 // size of the record store
@@ -52,7 +53,7 @@ type DriveInfo struct {
 func (d *Drive) Info() DriveInfo {
 	i := DriveInfo{Identity: d.Identity(), Path: d.path, Place: d.place(), State: Online, Direct: d.files.Direct(), Sweeping: d.stats.sweeping.Load(),
 		ReadErrors: d.stats.readErrors.Load(), WriteErrors: d.stats.writeErrors.Load(), SlowWrites: d.stats.slow.Load(),
-		Swept: d.stats.swept.Load(), Deleted: d.stats.deleted.Load(), InFlight: d.gate.inFlight()}
+		Swept: d.stats.swept.Load(), Deleted: d.stats.deleted.Load(), Syncs: d.stats.syncs.Load() + d.store.guard.Syncs(), InFlight: d.gate.inFlight()}
 	d.mu.Lock()
 	i.Writing = len(d.writers)
 	d.mu.Unlock()

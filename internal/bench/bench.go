@@ -8,6 +8,7 @@
 //	bench.go    what is asked for, and the order of the phases
 //	ops.go      the operations
 //	phase.go    one operation by many clients, timed
+//	syncs.go    how often the server synced
 //	report.go   results as tables and JSON
 //	versus.go   two endpoints beside each other
 //	plot.go     latencies as a picture
@@ -75,11 +76,11 @@ type Progress struct {
 
 // runner loads one endpoint.
 type runner struct {
-	o      Options
-	target Target
-	core   *minio.Core
-	floor  floor
-	close  func()
+	o         Options
+	target    Target
+	core      *minio.Core
+	floor     floor
+	transport *http.Transport
 }
 
 // Run loads the endpoint phase by phase: for each size each operation. Whatever it wrote it removes, also after an error. An operation that fails is counted, not
@@ -148,7 +149,7 @@ func open(ctx context.Context, o Options, t Target) (*runner, error) {
 	if err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
 	}
-	r := &runner{o: o, target: t, core: core, close: transport.CloseIdleConnections}
+	r := &runner{o: o, target: t, core: core, transport: transport}
 	ok, err := core.BucketExists(ctx, o.Bucket)
 	if err == nil && !ok {
 		err = core.MakeBucket(ctx, o.Bucket, minio.MakeBucketOptions{Region: t.Region})
@@ -159,6 +160,8 @@ func open(ctx context.Context, o Options, t Target) (*runner, error) {
 	}
 	return r, nil
 }
+
+func (r *runner) close() { r.transport.CloseIdleConnections() }
 
 // clients returns the number of clients for bodies of a size.
 func (r *runner) clients(size int64) int {
@@ -195,7 +198,15 @@ func (r *runner) size(ctx context.Context, size int64, round int) (list []Result
 			clients, most = op.most(s)
 			warm = 0 // which would use up what there is to do
 		}
-		res := r.phase(ctx, op.shown, size, clients, most, warm, func(ctx context.Context, c *client, i int) error { return op.do(ctx, s, c, i) })
+		of := size
+		if op.largest > 0 {
+			of = min(size, op.largest)
+		}
+		syncs := r.syncs(ctx)
+		res := r.phase(ctx, op.shown, of, clients, most, warm, func(ctx context.Context, c *client, i int) error { return op.do(ctx, s, c, i) })
+		if syncs > 0 && res.issued > 0 { // with those of the warm-up: to ask in between would cost the server CPU
+			res.Syncs = max(r.syncs(ctx)-syncs, 0) / float64(res.issued)
+		}
 		if op.name == "put" {
 			s.written = res.issued
 		}

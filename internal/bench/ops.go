@@ -40,6 +40,8 @@ func (s *set) key(i int) string { return fmt.Sprintf("%s%08d", s.prefix, i) }
 type operation struct {
 	name  string // as it is asked for
 	shown string
+	// largest bounds the size of the objects that it is done to; 0: nothing does.
+	largest int64
 	// before prepares the phase, and is not measured.
 	before func(ctx context.Context, s *set) error
 	// most returns how many clients do it, and how often; nil: as many as the size has, as often as the options say.
@@ -50,6 +52,8 @@ type operation struct {
 const (
 	many     = 1000    // keys that DeleteObjects takes at most
 	manyOps  = 4       // such requests in a phase
+	manySize = 1 << 20 // of each of their objects, at most: all have to be written first
+	page     = 1000    // keys that a listing returns at most
 	parts    = 4       // of an upload
 	smallest = 5 << 20 // part that S3 takes, but for the last of an upload
 )
@@ -60,20 +64,22 @@ var operations = []operation{
 	{name: "head", shown: "HEAD", do: func(ctx context.Context, s *set, c *client, _ int) error {
 		return s.head(ctx, s.key(c.pick(s.written)))
 	}},
-	{name: "list", shown: "LIST", do: func(ctx context.Context, s *set, _ *client, _ int) error {
-		_, err := s.r.core.ListObjectsV2(s.r.o.Bucket, s.prefix, "", "", "", 1000)
+	{name: "list", shown: "LIST", before: fillPage, do: func(ctx context.Context, s *set, _ *client, _ int) error {
+		_, err := s.r.core.ListObjectsV2(s.r.o.Bucket, s.prefix, "", "", "", page)
 		return err
 	}},
 	{name: "multipart", shown: "MULTIPART", do: upload},
 	{name: "mixed", shown: "MIXED", do: mixed},
-	{name: "delete-many", shown: "DELETE 1000", before: writeMany, most: func(*set) (int, int) { return 1, manyOps }, do: deleteMany},
+	{name: "delete-many", shown: "DELETE 1000", largest: manySize, before: writeMany, most: func(*set) (int, int) { return 1, manyOps }, do: deleteMany},
 	{name: "delete", shown: "DELETE", most: func(s *set) (int, int) { return s.clients, s.written }, do: func(ctx context.Context, s *set, _ *client, i int) error {
 		return s.delete(ctx, s.key(i))
 	}},
 }
 
-func (s *set) put(ctx context.Context, key string) error {
-	_, err := s.r.core.PutObject(ctx, s.r.o.Bucket, key, bytes.NewReader(s.body), s.size, "", "", minio.PutObjectOptions{DisableContentSha256: true})
+func (s *set) put(ctx context.Context, key string) error { return s.putSize(ctx, key, s.size) }
+
+func (s *set) putSize(ctx context.Context, key string, size int64) error {
+	_, err := s.r.core.PutObject(ctx, s.r.o.Bucket, key, bytes.NewReader(s.body[:size]), size, "", "", minio.PutObjectOptions{DisableContentSha256: true})
 	return err
 }
 
@@ -146,13 +152,23 @@ func (s *set) ofMany(i int) string { return fmt.Sprintf("%smany/%08d", s.prefix,
 
 // writeMany writes what deleteMany deletes.
 func writeMany(ctx context.Context, s *set) error {
+	return s.write(ctx, many*manyOps, min(s.size, manySize), s.ofMany)
+}
+
+// fillPage adds empty objects until there is a whole page, or as many as a phase may write: the slower of two endpoints would otherwise have less to list.
+func fillPage(ctx context.Context, s *set) error {
+	return s.write(ctx, min(page, s.r.o.MaxOps)-s.written, 0, func(i int) string { return fmt.Sprintf("%spage/%08d", s.prefix, i) })
+}
+
+// write writes n objects of a size.
+func (s *set) write(ctx context.Context, n int, size int64, key func(i int) string) error {
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	fails := make([]error, s.clients)
 	for c := range fails {
 		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < many*manyOps && fails[c] == nil; i = int(next.Add(1)) - 1 {
-				fails[c] = s.put(ctx, s.ofMany(i))
+			for i := int(next.Add(1)) - 1; i < n && fails[c] == nil; i = int(next.Add(1)) - 1 {
+				fails[c] = s.putSize(ctx, key(i), size)
 			}
 		})
 	}

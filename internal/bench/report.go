@@ -30,6 +30,8 @@ type Result struct {
 	FloorMicro float64 `json:"floor_us_per_op"` // sum of the stages; 0: none for this phase
 	// Written is how many bytes the server wrote to its disks for an operation, as the kernel counts; 0: not measured.
 	Written float64 `json:"server_written_bytes_per_op,omitempty"`
+	// Syncs is how often the server synced a file or a directory for an operation, as its metrics tell; 0: they do not.
+	Syncs float64 `json:"server_syncs_per_op,omitempty"`
 	// CPUByPID is CPUMicros of each of Options.PIDs, in their order.
 	CPUByPID []float64 `json:"server_cpu_us_per_op_by_pid,omitempty"`
 	// Causes has the errors by their code.
@@ -100,6 +102,10 @@ func (r *Report) printResults(w io.Writer) {
 	if written {
 		fmt.Fprintf(w, "written/op\t")
 	}
+	syncs := slices.ContainsFunc(r.Results, func(x Result) bool { return x.Syncs > 0 })
+	if syncs {
+		fmt.Fprintf(w, "syncs/op\t")
+	}
 	fmt.Fprintln(w)
 	for _, x := range r.Results {
 		mib, ratio, cpu, fl := "–", "–", "–", "–"
@@ -119,6 +125,9 @@ func (r *Report) printResults(w io.Writer) {
 			x.Ops, x.Errors, x.PerSecond, mib, cpu, x.P50Micros/1e3, x.P99Micros/1e3, fl, ratio)
 		if written {
 			fmt.Fprintf(w, "%s\t", humanize.IBytes(uint64(max(x.Written, 0))))
+		}
+		if syncs {
+			fmt.Fprintf(w, "%.1f\t", x.Syncs)
 		}
 		fmt.Fprintln(w)
 	}

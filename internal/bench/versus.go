@@ -121,7 +121,7 @@ func medians(phase int, rounds [][]Result) Result {
 	for _, get := range []func(*Result) *float64{
 		func(x *Result) *float64 { return &x.PerSecond }, func(x *Result) *float64 { return &x.CPUMicros }, func(x *Result) *float64 { return &x.Written },
 		func(x *Result) *float64 { return &x.P50Micros }, func(x *Result) *float64 { return &x.P90Micros }, func(x *Result) *float64 { return &x.P99Micros },
-		func(x *Result) *float64 { return &x.MaxMicros },
+		func(x *Result) *float64 { return &x.MaxMicros }, func(x *Result) *float64 { return &x.Syncs },
 	} {
 		median(get)
 	}

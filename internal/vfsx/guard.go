@@ -28,8 +28,12 @@ type Guard struct {
 	begun   atomic.Bool // a log or the like was made
 	sums    *Sums       // nil: none are kept
 
+	syncs    atomic.Uint64
 	syncTook atomic.Int64 // nanoseconds that the last sync of a log, or of a MANIFEST, took
 }
+
+// Syncs returns how often a file or a directory was synced.
+func (g *Guard) Syncs() uint64 { return g.syncs.Load() }
 
 // SyncTook returns how long the last sync of a log, or of a MANIFEST, took.
 func (g *Guard) SyncTook() time.Duration { return time.Duration(g.syncTook.Load()) }
@@ -91,6 +95,7 @@ func (g *Guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 		// the file system to keep their order if the power fails before it. Not every one does.
 		dir := g.fs.PathDir(name)
 		births := g.sums.syncing(dir)
+		g.syncs.Add(1)
 		if err := g.change("sync", dir, false, func() error { return SyncDir(g.fs, dir) }); err != nil {
 			return g.wrapLog(nil, name, err), nil
 		}
@@ -260,10 +265,12 @@ func (f *guardFile) WriteAt(p []byte, off int64) (n int, err error) {
 }
 
 func (f *guardFile) Sync() error {
+	f.g.syncs.Add(1)
 	return f.g.change("sync", f.name, false, f.File.Sync)
 }
 
 func (f *guardFile) SyncData() error {
+	f.g.syncs.Add(1)
 	return f.g.change("sync", f.name, false, f.File.SyncData)
 }
 
@@ -281,6 +288,7 @@ type guardDir struct {
 }
 
 func (d *guardDir) Sync() error {
+	d.g.syncs.Add(1)
 	births := d.g.sums.syncing(d.name)
 	if err := d.g.change("sync", d.name, false, d.File.Sync); err != nil {
 		d.g.Trip(err)

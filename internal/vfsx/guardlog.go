@@ -103,6 +103,7 @@ func (l *guardLog) SyncData() error {
 // synced syncs the file and writes the sum of what that covers.
 func (l *guardLog) synced(sync func() error) error {
 	length, crc := l.sum.written()
+	l.g.syncs.Add(1)
 	begun := time.Now()
 	if err := sync(); err != nil {
 		return err

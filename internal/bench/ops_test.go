@@ -1,0 +1,75 @@
+package bench
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// sink is an endpoint that takes objects and keeps none. Each costs three syncs.
+type sink struct {
+	puts, listed atomic.Int64 // listed: how many there were at the first listing
+}
+
+func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case r.URL.Path == "/-/metrics":
+		fmt.Fprintf(w, "other 5\n%spath=\"a b\"} %d\n%[1]spath=\"c\"} %[3]d\n", syncsMetric, 10+s.puts.Load(), 2*s.puts.Load())
+	case r.Method == http.MethodPut:
+		if _, err := io.Copy(io.Discard, r.Body); err == nil {
+			s.puts.Add(1)
+		}
+	case r.Method == http.MethodGet:
+		s.listed.CompareAndSwap(0, s.puts.Load())
+		fmt.Fprint(w, "<ListBucketResult/>")
+	}
+}
+
+func sinkOptions(t *testing.T, h http.Handler) Options {
+	server := httptest.NewServer(h)
+	t.Cleanup(server.Close)
+	return Options{Target: Target{Endpoint: server.URL, Region: "us-east-1"}, Bucket: "bucket", Sizes: []int64{1}, Duration: time.Nanosecond, MaxOps: 10 * page}
+}
+
+func TestAListingHasAWholePageAndSyncsAreThoseOfThePhase(t *testing.T) {
+	var s sink
+	o := sinkOptions(t, &s)
+	o.Ops = []string{"put", "list"}
+	want := 0.0
+	if runtime.GOOS == "linux" {
+		o.PIDs, want = []int{os.Getpid()}, 3
+	}
+	r, err := Run(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if put, list := r.Results[0], r.Results[1]; s.listed.Load() != page || put.Syncs != want || list.Syncs != 0 {
+		t.Errorf("%d objects were listed; %v syncs for a PUT, %v for a LIST; want %d, %v and 0", s.listed.Load(), put.Syncs, list.Syncs, page, want)
+	}
+}
+
+// Thousands of the largest size would fill a disk.
+func TestObjectsToDeleteTogetherAreNotLarge(t *testing.T) {
+	var size atomic.Int64
+	o := sinkOptions(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut {
+			n, _ := io.Copy(io.Discard, r.Body)
+			size.Store(n)
+			w.WriteHeader(http.StatusForbidden) // one is enough
+		}
+	}))
+	r, err := open(t.Context(), o, o.Target)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.close()
+	if err := writeMany(t.Context(), &set{r: r, clients: 1, size: 2 * manySize, body: make([]byte, 2*manySize)}); err == nil || size.Load() != manySize {
+		t.Errorf("%d bytes were sent, with %v; want %d, and the refusal", size.Load(), err, manySize)
+	}
+}
