@@ -13,21 +13,26 @@ type fronts [256]front
 
 // front is that of one namespace.
 type front struct {
-	sets  atomic.Uint64 // rows that were set, counted once their batch is applied
-	known atomic.Pointer[gap]
+	// Rows that were set, counted before their batch is applied and after. In between, for as long as a sync takes, an iterator may see them or not.
+	begun, ended atomic.Uint64
+	known        atomic.Pointer[gap]
 }
 
-// gap says that there is no row below end, as long as sets has not changed.
+// gap says that there is no row below end, until more rows than sets were set.
 type gap struct {
 	sets uint64
 	end  []byte
 }
 
-// applied takes note of a batch that may have been applied, before its writer learns of that.
-func (f *fronts) applied(b *metadata.Batch) {
+// begin is called before b is applied, and end after, whatever came of it.
+func (f *fronts) begin(b *metadata.Batch) { f.each(b, func(x *front) { x.begun.Add(1) }) }
+func (f *fronts) end(b *metadata.Batch)   { f.each(b, func(x *front) { x.ended.Add(1) }) }
+
+// each calls count for each row that b sets.
+func (f *fronts) each(b *metadata.Batch, count func(*front)) {
 	for i := range b.Ops {
 		if op := &b.Ops[i]; op.Kind == metadata.OpSet && len(op.Key) > 0 {
-			f[op.Key[0]].sets.Add(1)
+			count(&f[op.Key[0]])
 		}
 	}
 }
@@ -45,9 +50,17 @@ func (f *fronts) look(lower, upper []byte) frontLook {
 		return frontLook{}
 	}
 	l := frontLook{of: &f[lower[0]], upper: upper}
-	l.sets = l.of.sets.Load()
+	l.sets = l.of.ended.Load()
 	if known := l.of.known.Load(); known != nil && known.sets == l.sets {
 		l.end = known.end
+	}
+	return l
+}
+
+// made is called once the iterator is made. If it may see a row that look did not count, nothing is known.
+func (l frontLook) made() frontLook {
+	if l.of == nil || l.of.begun.Load() != l.sets {
+		return frontLook{}
 	}
 	return l
 }

@@ -86,3 +86,30 @@ func TestWhatWasTakenOffAListIsPassedOnlyOnce(t *testing.T) {
 		it.Close()
 	}
 }
+
+// Readers see a batch before it is synced. What it moves from one list to another must be on one of them.
+func TestARowIsFirstWhileItsBatchIsBeingSynced(t *testing.T) {
+	h := &hangFS{FS: vfs.NewMem(), stop: make(chan struct{})}
+	s := makeDrive(t, h, testOptions()).store
+	listed := func() bool {
+		it := iterTo(t, s, "y")
+		defer it.Close()
+		return it.First()
+	}
+	if listed() {
+		t.Fatal("the list is not empty")
+	}
+	h.hang.Store(true)
+	var b metadata.Batch
+	b.Set([]byte("xa"), []byte{1})
+	applied := make(chan error)
+	go func() { applied <- s.Apply(&b, true) }()
+	waitFor(t, func() bool { v, _ := s.Get([]byte("xa")); return v != nil })
+	if !listed() {
+		t.Error("a row that can be read is not listed")
+	}
+	close(h.stop)
+	if err := <-applied; err != nil {
+		t.Error(err)
+	}
+}

@@ -139,7 +139,7 @@ func (d *Drive) collect(ctx context.Context) error {
 		if err := d.ClearGarbage(ctx, done); err != nil {
 			return err
 		}
-		if len(rows) < garbagePage || len(done) == 0 {
+		if len(rows) < garbagePage {
 			return nil
 		}
 		last = &rows[len(rows)-1]

@@ -51,10 +51,10 @@ func (u *usageSample) kept() uint64 {
 // othersHere is how many drives of one file system may fill it at the same time and keep the reserve.
 const othersHere = 16
 
-// give takes size bytes off the sample, if all but spare of the reserve is left of it, and half of that afterwards: on a small disk one shard can be as
-// large as the reserve. Those of a file that is to be made count on in the next samples, until made is called. Unless it is the last try, it wants a new
-// sample once the drive has taken its part of what there was: other drives and programs may have as well.
-func (u *usageSample) give(size uint64, file bool, spare func(reserve uint64) uint64, last bool) bool {
+// give takes size bytes off the sample. It refuses unless the reserve, less spare of it, is free before, and half of that after: on a small disk one shard
+// can be as large as the reserve. The bytes of a file count on in later samples, until made is called. Once the drive has taken its share of a sample, a
+// first try is refused so that there is a new one: other drives and programs may have taken theirs.
+func (u *usageSample) give(size uint64, file bool, spare func(reserve uint64) uint64, retry bool) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	keep := u.reserve - spare(u.reserve)
@@ -65,7 +65,7 @@ func (u *usageSample) give(size uint64, file bool, spare func(reserve uint64) ui
 			u.valid = false
 		}
 		return false
-	case !last && u.lately > (u.avail-keep)/othersHere:
+	case !retry && u.lately > (u.avail-keep)/othersHere:
 		u.valid = false
 		return false
 	}

@@ -397,7 +397,8 @@ func (s *store) Apply(b *metadata.Batch, sync bool) (err error) {
 		}
 	}
 	defer s.unrotated("disk.Apply", &err)
-	defer s.fronts.applied(b)
+	s.fronts.begin(b)
+	defer s.fronts.end(b)
 	opts := pebble.NoSync
 	if sync {
 		opts = pebble.Sync

@@ -28,7 +28,7 @@ func (s *store) NewIter(lower, upper []byte) (_ metadata.Iter, err error) {
 		left = true
 		return nil, s.result("disk.NewIter", err)
 	}
-	return &storeIter{it: it, s: s, front: front}, nil
+	return &storeIter{it: it, s: s, front: front.made()}, nil
 }
 
 // storeIter implements metadata.Iter. After a fault of the drive it has no more rows, and an error.

@@ -50,7 +50,6 @@ func ParseProfile(s string) (Profile, error) {
 	return p, nil
 }
 
-
 // Owner says to whom a shard belongs. It is written in the header so that records can be rebuilt
 // from a drive alone; nothing in this package depends on it. Upload and Part are zero outside multipart uploads.
 type Owner struct {
