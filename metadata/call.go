@@ -7,6 +7,7 @@ import (
 )
 
 // Starter is a Replica with goroutines of its own, as a drive of this process is: who asks several at once needs none for each.
+// What is started goes past its other methods, so that whoever wraps these must not pass Start on.
 type Starter interface {
 	// Start begins c, and does not wait. false: it cannot now, and calls no method of c.
 	Start(c Call) bool

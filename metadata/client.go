@@ -65,7 +65,8 @@ func NewClient(c ClientConfig) *Client {
 }
 
 // Close refuses new operations, sends the decisions that wait, and returns when nothing of the client
-// runs any more or ctx has ended. What it could not send, the drives' unsettled marks remember.
+// runs any more or ctx has ended. What it could not send, the drives' unsettled marks remember. Calls that a Starter
+// has taken are its own to wait for.
 func (c *Client) Close(ctx context.Context) error {
 	c.mu.Lock()
 	if !c.closed {

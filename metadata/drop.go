@@ -26,6 +26,8 @@ func ReadMany(ctx context.Context, r Replica, list []ReadRequest) ([]*ReadReply,
 	for i := range list {
 		if reply, err := r.Read(ctx, &list[i]); err == nil {
 			replies[i] = reply
+		} else if unanswered(err) {
+			break
 		}
 	}
 	return replies, nil
@@ -42,9 +44,17 @@ func DropMany(ctx context.Context, r Replica, list []DropRequest) ([]bool, error
 	}
 	done := make([]bool, len(list))
 	for i := range list {
-		done[i] = d.Drop(ctx, &list[i]) == nil
+		err := d.Drop(ctx, &list[i])
+		if done[i] = err == nil; unanswered(err) {
+			break
+		}
 	}
 	return done, nil
+}
+
+// unanswered reports whether err is about the drive or the caller rather than about one register, so that the next would fare no better.
+func unanswered(err error) bool {
+	return errs.Is(err, errs.Drive) || errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Timeout) || errs.Is(err, errs.Canceled)
 }
 
 // Drop drops one tombstone; see DropTombstones.

@@ -318,14 +318,32 @@ func (b bounded) Read(ctx context.Context, m *metadata.ReadRequest) (*metadata.R
 	return ask(ctx, b, 0, func(ctx context.Context) (*metadata.ReadReply, error) { return b.Drive.Read(ctx, m) }, nil)
 }
 
+// oneByOne is a drive that is no metadata.ManyDropper: each of many calls has a bound of its own.
+type oneByOne struct {
+	metadata.Replica
+	metadata.Dropper
+}
+
 // ReadMany implements metadata.ManyDropper.
 func (b bounded) ReadMany(ctx context.Context, list []metadata.ReadRequest) ([]*metadata.ReadReply, error) {
-	return ask(ctx, b, 0, func(ctx context.Context) ([]*metadata.ReadReply, error) { return metadata.ReadMany(ctx, b.Drive, list) }, nil)
+	many, ok := b.Drive.(metadata.ManyDropper)
+	if !ok {
+		return metadata.ReadMany(ctx, oneByOne{b, b}, list)
+	}
+	return ask(ctx, b, 0, func(ctx context.Context) ([]*metadata.ReadReply, error) { return many.ReadMany(ctx, list) }, nil)
 }
 
 // DropMany implements metadata.ManyDropper.
 func (b bounded) DropMany(ctx context.Context, list []metadata.DropRequest) ([]bool, error) {
-	return ask(ctx, b, 0, func(ctx context.Context) ([]bool, error) { return metadata.DropMany(ctx, b.Drive, list) }, nil)
+	many, ok := b.Drive.(metadata.ManyDropper)
+	if !ok {
+		return metadata.DropMany(ctx, oneByOne{b, b}, list)
+	}
+	return ask(ctx, b, 0, func(ctx context.Context) ([]bool, error) { return many.DropMany(ctx, list) }, nil)
+}
+
+func (b bounded) Drop(ctx context.Context, m *metadata.DropRequest) error {
+	return tell(ctx, b, 0, func(ctx context.Context) error { return b.Drive.Drop(ctx, m) })
 }
 
 func (b bounded) Install(ctx context.Context, m *metadata.InstallRequest) error {

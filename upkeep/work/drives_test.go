@@ -60,3 +60,25 @@ func TestADriveIsWaitedForOnceWithManyTombstones(t *testing.T) {
 		}
 	})
 }
+
+// slow is a drive of another node that takes half a second to say that it has no row.
+type slow struct{ silent }
+
+func (d slow) Shards(uint16) (node.Drive, bool) { return d, true }
+func (slow) Read(context.Context, *metadata.ReadRequest) (*metadata.ReadReply, error) {
+	<-time.After(time.Second / 2)
+	return new(metadata.ReadReply), nil
+}
+
+func TestADriveThatAnswersEachOfManyInTimeIsNotLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBoundedDrives(slow{}, nil, time.Second, slog.New(slog.DiscardHandler))
+		d, _ := b.Replica(1)
+		if replies, err := metadata.ReadMany(t.Context(), d, make([]metadata.ReadRequest, 10)); err != nil || replies[9] == nil {
+			t.Errorf("got %v, %v; want ten replies", replies, err)
+		}
+		if err := b.Wait(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
