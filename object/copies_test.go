@@ -152,14 +152,14 @@ func TestARecordThatIsRememberedDoesNotKeepTheBodyInMemory(t *testing.T) {
 func TestOnlyInlineBodiesOfAFinalizedStoreHaveIDsByTime(t *testing.T) {
 	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Unversioned)
-	for _, finalized := range []bool{false, true} {
-		s.c.DataAtRest = func() bool { return finalized }
+	for _, c := range []struct{ finalized, known bool }{{false, true}, {true, false}, {true, true}} {
+		s.c.DataAtRest, s.c.OrderedIDs = func() bool { return c.finalized }, func() bool { return c.known }
 		for _, size := range []int{0, s.c.InlineLimit, s.c.InlineLimit + 1} {
 			if _, err := s.put("bkt", "k", body(1, size), PutOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			if d := bodies(t, s.Named, "bkt", "k")[0].data; (d.ID.Prefix() >= erasure.SampledFrom) != (finalized && d.Inline()) {
-				t.Errorf("%d bytes, finalized %v: the id is %v", size, finalized, d.ID)
+			if d := bodies(t, s.Named, "bkt", "k")[0].data; (d.ID.Prefix() >= erasure.SampledFrom) != (c.finalized && c.known && d.Inline()) {
+				t.Errorf("%d bytes, %+v: the id is %v", size, c, d.ID)
 			}
 		}
 	}

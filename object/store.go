@@ -79,6 +79,8 @@ type Config struct {
 	DataAtRest func() bool
 	// ReadEndings reports whether all gateways that are here read bodies whose record tells how they end (ending.go); nil: they do.
 	ReadEndings func() bool
+	// OrderedIDs reports whether all members that are here know erasure.NewInlineID; nil: they do.
+	OrderedIDs func() bool
 	// Locks tells when retentions end; nil: the wall clock does, which keeps nobody from setting it ahead.
 	Locks LockClock
 	// Held asks the drives what buckets hold; nil: it is counted by listings. The times of the answer are set here.

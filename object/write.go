@@ -118,9 +118,9 @@ func (s *Store) writeIn(ctx context.Context, op string, p *place, addr metadata.
 	return w, nil
 }
 
-// newDataID draws the id of a body of size bytes. Drives of builds before cluster.DataAtRest would take one lock for all ids that begin alike.
+// newDataID draws the id of a body of size bytes. Older builds, to which a store that is not finalized may return, do best with random ones.
 func (s *Store) newDataID(size int64) erasure.DataID {
-	if size > int64(s.c.InlineLimit) || s.c.DataAtRest != nil && !s.c.DataAtRest() {
+	if size > int64(s.c.InlineLimit) || s.c.DataAtRest != nil && !s.c.DataAtRest() || s.c.OrderedIDs != nil && !s.c.OrderedIDs() {
 		return erasure.NewDataID()
 	}
 	return erasure.NewInlineID(s.c.Now())

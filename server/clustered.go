@@ -378,7 +378,7 @@ func (s *stack) tags() gossip.Tags {
 	n := s.self(m.cfg)
 	t := gossip.Tags{Build: s.shown.version, Cluster: s.set.Cluster(), Node: n.ID, Name: n.Name, Zone: n.Zone, Gateway: n.Roles&cluster.RoleGateway != 0, Storage: n.Roles&cluster.RoleStorage != 0,
 		Address: n.Address, S3: n.S3, Drives: []uint16{}, Protocol: m.protocol(),
-		Format: gossip.Versions{Oldest: 1, Newest: endingsFormat}}
+		Format: gossip.Versions{Oldest: 1, Newest: orderedFormat}}
 	for _, d := range s.set.Open() {
 		if _, ok := s.set.Local(d.Num()); ok {
 			t.Drives = append(t.Drives, d.Num())

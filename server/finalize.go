@@ -81,9 +81,23 @@ func olderMembers(nodes []cluster.Node, view *gossip.View, never []disk.ID) (lis
 	return list
 }
 
-// endingsFormat is the newest version of what is on drives, as members say it by gossip. 1 is the first; who says 2 also reads bodies whose record tells how they
-// end (object.TransformEnding). A gateway that does not would refuse them to clients.
-const endingsFormat = 2
+// Versions of what is on drives, as members say the newest by gossip. 1 is the first.
+const (
+	// endingsFormat reads bodies whose record tells how they end (object.TransformEnding). A gateway that does not would refuse them to clients.
+	endingsFormat = 2
+	// orderedFormat knows erasure.NewInlineID. A node that does not would take one lock for all such bodies, and misjudge how many it has.
+	orderedFormat = 3
+)
+
+// membersKnow reports whether all members that are alive know a version of what is on drives.
+func membersKnow(view *gossip.View, format uint32) bool {
+	for i := range view.Members {
+		if is := &view.Members[i]; is.State == gossip.Alive && is.Tags.Format.Newest < format {
+			return false
+		}
+	}
+	return true
+}
 
 // gatewaysRead reports whether all gateways that are alive read a version of what is on drives.
 func gatewaysRead(view *gossip.View, format uint32) bool {

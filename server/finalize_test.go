@@ -65,3 +65,13 @@ func TestBodiesWaitForGatewaysThatReadThem(t *testing.T) {
 		}
 	}
 }
+
+func TestOrderedIDsWaitForEveryMemberThatIsHere(t *testing.T) {
+	for format, want := range map[uint32]bool{1: false, endingsFormat: false, orderedFormat: true} {
+		view := &gossip.View{Members: []gossip.Member{{State: gossip.Alive}, {State: gossip.Alive}}}
+		view.Members[0].Tags.Format.Newest, view.Members[1].Tags.Format.Newest = orderedFormat, format
+		if got := membersKnow(view, orderedFormat); got != want {
+			t.Errorf("with a node of format %d: got %v, want %v", format, got, want)
+		}
+	}
+}

@@ -29,6 +29,8 @@ type peers interface {
 	older() []string
 	// readEndings reports whether all gateways that are here read bodies whose record tells how they end.
 	readEndings() bool
+	// orderedIDs reports whether all members that are here know data ids in the order of time.
+	orderedIDs() bool
 	// unreadable says that too few drives are here, of which most are those of the best partition.
 	unreadable(l *placement.Layout, most int) string
 
@@ -54,6 +56,7 @@ func (alone) id() disk.ID                                              { return 
 func (a alone) load() int                                              { return int(a.s.inFlight.Load()) }
 func (alone) older() []string                                          { return nil }
 func (alone) readEndings() bool                                        { return true }
+func (alone) orderedIDs() bool                                         { return true }
 func (alone) work(*slog.Logger)                                        {}
 func (alone) verify(*auth.Config)                                      {}
 func (alone) operate(*admin.Config, *slog.Logger)                      {}
@@ -80,6 +83,7 @@ func (x clustered) older() []string {
 }
 
 func (x clustered) readEndings() bool { return gatewaysRead(x.View(), endingsFormat) }
+func (x clustered) orderedIDs() bool  { return membersKnow(x.View(), orderedFormat) }
 
 func (x clustered) unreadable(l *placement.Layout, most int) string {
 	text := fmt.Sprintf("of no partition more than %d of %d drives are here, and reading needs %d; missing: %s", most, l.N(), l.Group(0).Quorum.R, strings.Join(x.s.missing(), "; "))

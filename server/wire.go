@@ -285,7 +285,7 @@ func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 			Buffers: s.buffers, CacheBytes: cache, MinPartSize: int64(cfg.TestMinPartSize), ChunkSize: int64(cfg.TestChunkSize),
 			Late:         openFiles() / 4,
 			AccountQuota: s.accountQuotas().of,
-			ClassProfile: s.classProfile, Finalized: func() bool { return s.control.State().Finalized() }, ReadEndings: s.peers.readEndings,
+			ClassProfile: s.classProfile, Finalized: func() bool { return s.control.State().Finalized() }, ReadEndings: s.peers.readEndings, OrderedIDs: s.peers.orderedIDs,
 			Locks: s.locks, DataAtRest: func() bool { return s.control.State().FinalizedAt(cluster.DataAtRest) },
 		},
 		Upkeep: upkeep.Config{Layout: s.layout, Day: bucket.Day(cfg.TestDay), ClockAhead: s.control.ClockAhead, ClassProfiles: s.classMark, Replacements: s.operator.work.Ready, Load: s.peers.load, Settings: settingsOf(s.control.State()), Targets: s.targets},

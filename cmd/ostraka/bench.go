@@ -35,7 +35,9 @@ pair: the median of the ratios, and between which two the middle half of them li
 
 Operations: ` + strings.Join(bench.Operations(), ", ") + `. multipart uploads objects of four parts of
 the size, or of one below 5 MiB, mixed is 45 % GET, 30 % HEAD, 15 % PUT and 10 % DELETE, delete-many
-deletes 1000 objects, of 1 MiB at most, by one request, and list reads a page of 1000 keys.`,
+deletes 1000 objects, of 1 MiB at most, by one request, and list reads a page of 1000 keys (fewer with
+a lower --max-ops). Syncs are those of the process at the endpoint, and are shown with a single
+--server-pid if its /-/metrics are open.`,
 		Example: `  ostraka bench --server-pid $(pidof ostraka) --floor-dir data/d1
   ostraka bench --endpoint https://s3.example.net --region eu-west-1 --sizes 1MiB --duration 30s
   ostraka bench --endpoint http://127.0.0.1:9000 --versus http://127.0.0.1:9100 --ops get,mixed --plot bench.svg`,

@@ -14,8 +14,8 @@ const (
 	syncsWithin = 5 * time.Second
 )
 
-// syncs returns how often the drives of the process at the endpoint were synced, by its metrics; 0: it does not tell. It is asked only where the
-// server is one process on this machine: of a cluster that would be a part.
+// syncs returns how often the drives of the process at the endpoint were synced, by its metrics; 0: it does not tell. It is asked only where
+// the CPU is that of one process, too.
 func (r *runner) syncs(ctx context.Context) (sum float64) {
 	if len(r.target.PIDs) != 1 {
 		return 0
