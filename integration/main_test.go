@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -28,10 +29,20 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	forgetSettings()
 	if code, ended := inPrivate(); ended {
 		os.Exit(code)
 	}
 	os.Exit(run(m))
+}
+
+// forgetSettings keeps what the shell has set for a store of its own from the servers of the tests.
+func forgetSettings() {
+	for _, e := range os.Environ() {
+		if name, _, _ := strings.Cut(e, "="); strings.HasPrefix(name, "OSTRAKA_") || strings.HasPrefix(name, "MINIO_") {
+			os.Unsetenv(name)
+		}
+	}
 }
 
 // privateMounts in the environment says that the mounts of this process are its own.
