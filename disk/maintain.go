@@ -150,11 +150,7 @@ func (d *Drive) collect(ctx context.Context) error {
 func (d *Drive) dueGarbage(ctx context.Context, after *metadata.GarbageRow, before time.Time) ([]metadata.GarbageRow, error) {
 	return call(ctx, d, "disk.Garbage", func(context.Context) ([]metadata.GarbageRow, error) {
 		rows, err := d.acceptor.GarbageAfter(after, before, garbagePage)
-		addrs := make([]*metadata.Address, len(rows))
-		for i := range rows {
-			addrs[i] = &rows[i].Address
-		}
-		d.acceptor.ReadAhead(addrs)
+		d.acceptor.ReadAhead(len(rows), func(i int) *metadata.Address { return &rows[i].Address })
 		return rows, err
 	})
 }

@@ -72,13 +72,7 @@ func (a *Acceptor) ReadMany(_ context.Context, list []ReadRequest) ([]*ReadReply
 	if len(list) > MaxMany {
 		return nil, errTooMany
 	}
-	if many, ok := a.kv.(ManyKV); ok {
-		addrs := make([]*Address, len(list))
-		for i := range list {
-			addrs[i] = &list[i].Address
-		}
-		a.readAhead(many, addrs) // for the drop that follows, too
-	}
+	a.ReadAhead(len(list), func(i int) *Address { return &list[i].Address }) // for the drop that follows, too
 	replies := make([]*ReadReply, len(list))
 	for i := range list {
 		if list[i].Address.Check() != nil {

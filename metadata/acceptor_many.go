@@ -18,30 +18,26 @@ func (a *Acceptor) PrepareMany(ctx context.Context, list Prepares) (PrepareRepli
 	if len(list) > MaxMany {
 		return nil, errTooMany
 	}
-	if many, ok := a.kv.(ManyKV); ok {
-		addrs := make([]*Address, len(list))
-		for i := range list {
-			addrs[i] = &list[i].Address
-		}
-		a.readAhead(many, addrs)
-	}
+	a.ReadAhead(len(list), func(i int) *Address { return &list[i].Address })
 	return prepareEach(ctx, a, list), nil
-}
-
-// ReadAhead reads the rows of registers that are about to be asked for one by one, for less than that would cost. It reorders addrs.
-func (a *Acceptor) ReadAhead(addrs []*Address) {
-	if many, ok := a.kv.(ManyKV); ok {
-		a.readAhead(many, addrs)
-	}
 }
 
 // readTogether is how many rows are read while their stripes are locked.
 const readTogether = 16
 
-// readAhead has the stripes of many registers remember their rows, neighbours together. Who finds another row in such a place, or none,
+// ReadAhead has the stripes of n registers remember their rows, neighbours together. Who finds another row in such a place, or none,
 // reads again, and hears what was wrong.
-func (a *Acceptor) readAhead(kv ManyKV, addrs []*Address) {
-	addrs = slices.DeleteFunc(addrs, func(addr *Address) bool { return addr.Check() != nil })
+func (a *Acceptor) ReadAhead(n int, address func(i int) *Address) {
+	kv, ok := a.kv.(ManyKV)
+	if !ok {
+		return
+	}
+	addrs := make([]*Address, 0, n)
+	for i := range n {
+		if addr := address(i); addr.Check() == nil {
+			addrs = append(addrs, addr)
+		}
+	}
 	slices.SortFunc(addrs, func(x, y *Address) int { return bytes.Compare(x.Key, y.Key) })
 	for some := range slices.Chunk(addrs, readTogether) {
 		a.readSome(kv, some)
