@@ -17,8 +17,8 @@ const hashBeside = 512 << 10 // bodies from this size on are hashed beside the e
 
 // hasher computes the sums of a body while it is read. It is the io.Reader that the encoder reads:
 // what passes is copied into a ring of pooled blocks, which are hashed beside it (see hashing), since the encoder's
-// own buffers are gone by then; a copy costs a fiftieth of MD5. Small bodies, and bodies with fast
-// checksums only, are hashed in passing.
+// own buffers are gone by then; a copy costs a fiftieth of MD5. Small bodies, and fast
+// checksums, are hashed in passing.
 type hasher struct {
 	body   io.Reader
 	left   int64 // of the announced size
@@ -27,6 +27,8 @@ type hasher struct {
 	algos  []checksum.Algorithm
 	md5    hash.Hash    // nil: not asked for
 	sums   []hash.Hash  // by algos
+	fast   []hash.Hash  // those of sums that cost about as much as a copy
+	slow   []hash.Hash  // the others
 	quick  *xxh3.Hasher // nil: not asked for
 
 	beside *hashing       // nil: hashed in passing
@@ -34,22 +36,26 @@ type hasher struct {
 	n      int            // bytes in it
 	places chan struct{}  // one is taken for each block, until it was hashed
 	full   chan hashBlock // wait to be hashed
-	busy   bool           // somebody is at them; guarded by beside.mu
+	queued bool           // they wait for a round, or are in one; guarded by beside.mu
 	ended  bool           // no more come; guarded by beside.mu
 }
 
 // new wraps a body of size bytes. close must be called.
 func (g *hashing) new(body io.Reader, size int64, algos []checksum.Algorithm, noMD5 bool) *hasher {
 	h := &hasher{body: body, left: size, size: size, algos: algos}
-	slow := !noMD5
 	if !noMD5 {
 		h.md5 = md5.New() //nolint:gosec // see the import
 	}
 	for _, a := range algos {
-		h.sums = append(h.sums, a.New())
-		slow = slow || a.Size() >= 16
+		sum := a.New()
+		h.sums = append(h.sums, sum)
+		if a.Size() >= 16 {
+			h.slow = append(h.slow, sum)
+		} else {
+			h.fast = append(h.fast, sum)
+		}
 	}
-	if slow && size >= hashBeside {
+	if (h.md5 != nil || len(h.slow) > 0) && size >= hashBeside {
 		g.join(h)
 	}
 	return h
@@ -62,20 +68,27 @@ func (h *hasher) sumETag(o *PutOptions) {
 	}
 }
 
+// hash adds p to all sums, or has it added.
 func (h *hasher) hash(p []byte) {
-	if h.md5 != nil {
-		h.md5.Write(p) //nolint:errcheck // a hash never fails
+	if h.quick != nil {
+		h.quick.Write(p) //nolint:errcheck // a hash never fails
 	}
-	h.hashOthers(p)
+	for _, s := range h.fast {
+		s.Write(p) //nolint:errcheck // as above
+	}
+	if h.beside != nil {
+		h.hand(p)
+		return
+	}
+	if h.md5 != nil {
+		h.md5.Write(p) //nolint:errcheck // as above
+	}
+	h.hashSlow(p)
 }
 
-// hashOthers computes all sums but the MD5.
-func (h *hasher) hashOthers(p []byte) {
-	if h.quick != nil {
-		h.quick.Write(p) //nolint:errcheck // as above
-	}
-	for _, s := range h.sums {
-		s.Write(p) //nolint:errcheck // as above
+func (h *hasher) hashSlow(p []byte) {
+	for _, s := range h.slow {
+		s.Write(p) //nolint:errcheck // a hash never fails
 	}
 }
 
@@ -90,11 +103,7 @@ func (h *hasher) Read(p []byte) (int, error) {
 	n, err := h.body.Read(p)
 	if n > 0 && n <= len(p) {
 		h.left -= int64(n)
-		if h.beside == nil {
-			h.hash(p[:n])
-		} else {
-			h.hand(p[:n])
-		}
+		h.hash(p[:n])
 	}
 	if h.left == 0 && errors.Is(err, io.EOF) {
 		err = nil

@@ -1,10 +1,11 @@
 package object
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/ostraka/ostraka/internal/bufpool"
-	"github.com/ostraka/ostraka/internal/md5pair"
+	"github.com/ostraka/ostraka/internal/md5lanes"
 )
 
 const (
@@ -13,15 +14,20 @@ const (
 	manyBodies = 16        // from so many on they have half as many blocks each: another body is never far
 )
 
-// hashing hashes the blocks of all bodies that are being written, beside their encoding. Two MD5s at once take hardly longer than one (see
-// md5pair): while there are several bodies, the blocks of one wait for those of another, as long as neither its reader nor its end does.
+// hashing hashes the blocks of all bodies that are being written, beside their encoding. Several MD5s at once take hardly longer than one (see
+// md5lanes), so it works in rounds, each of which takes one block of as many bodies as there are lanes. The blocks of one body wait for those of
+// others as long as neither its reader nor its end does, and in any case for a round under way that has a lane to spare.
 type hashing struct {
-	pool *bufpool.Pool
+	pool  *bufpool.Pool
+	lanes int // bodies in a round, at most
 
-	mu      sync.Mutex
-	open    int     // bodies with an MD5; guarded by mu
-	waiting *hasher // has blocks that wait for another body; guarded by mu
+	mu      sync.Mutex // guards the fields below
+	open    int        // bodies with an MD5 of which more blocks may come
+	waiting []*hasher  // have blocks and are in no round; who came first is first
+	spare   int        // lanes that the rounds under way do not use
 }
+
+func newHashing(pool *bufpool.Pool) *hashing { return &hashing{pool: pool, lanes: md5lanes.Lanes()} }
 
 // hashBlock is a block that was filled.
 type hashBlock struct {
@@ -52,7 +58,7 @@ func (g *hashing) leave(h *hasher) {
 		g.open--
 	}
 	h.ended = true
-	g.begin(h)
+	g.begin()
 	g.mu.Unlock()
 	for range cap(h.places) {
 		h.places <- struct{}{}
@@ -64,75 +70,85 @@ func (g *hashing) add(h *hasher, b hashBlock) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	h.full <- b
-	g.begin(h)
-}
-
-// begin has the blocks of h hashed, unless there are none, or somebody is at them. The caller holds mu.
-func (g *hashing) begin(h *hasher) {
-	if h.busy || len(h.full) == 0 {
-		return
-	}
-	if g.waiting == h {
-		g.waiting = nil
-	}
-	if h, other := g.next(h); h != nil {
-		go g.run(h, other) // ends when both have no more blocks, for which leave waits
-	}
-}
-
-// next returns h, which has blocks that nobody is at, with the body whose blocks are hashed together with its own, if there is one. If h had better
-// wait, it returns nil. The caller holds mu.
-func (g *hashing) next(h *hasher) (_, other *hasher) {
 	switch {
+	case h.queued:
 	case h.md5 == nil:
-	case g.waiting != nil:
-		other, g.waiting = g.waiting, nil
-		other.busy = true
-	case md5pair.Able && g.open > 1 && !h.ended && len(h.full) < cap(h.full)-2: // which leaves its reader room
-		g.waiting = h
-		return nil, nil
+		go g.runAlone(h) // ends when h has no more blocks, for which leave waits
+	default:
+		g.waiting = append(g.waiting, h)
 	}
-	h.busy = true
-	return h, other
+	h.queued = true
+	g.begin()
 }
 
-// run hashes a block of h, and one of other unless that is nil, and so on.
-func (g *hashing) run(h, other *hasher) {
-	for h != nil {
-		p := <-h.full // there is one, as in other
-		var q hashBlock
-		if other == nil {
-			h.hash(p.bytes())
-		} else {
-			q = <-other.full
-			md5pair.Write(h.md5, other.md5, p.bytes(), q.bytes())
-			h.hashOthers(p.bytes())
-			other.hashOthers(q.bytes())
+// begin begins rounds for what is due, and has no lane in those under way. The caller holds mu.
+func (g *hashing) begin() {
+	for len(g.waiting) > g.spare && g.due() {
+		go g.run(g.take(nil)) // ends when nothing is due; leave waits for its blocks
+	}
+}
+
+// due reports whether waiting longer gains nothing, or would hold somebody up. The caller holds mu.
+func (g *hashing) due() bool {
+	return len(g.waiting) >= max(min(g.lanes, g.open), 1) ||
+		slices.ContainsFunc(g.waiting, func(h *hasher) bool { return h.ended || len(h.full) >= cap(h.full)-2 }) // which leaves its reader room
+}
+
+// take appends the bodies of the next round to round, which is empty. The caller holds mu.
+func (g *hashing) take(round []*hasher) []*hasher {
+	n := min(len(g.waiting), g.lanes)
+	round = append(round, g.waiting[:n]...)
+	g.waiting = slices.Delete(g.waiting, 0, n)
+	g.spare += g.lanes - n
+	return round
+}
+
+// run hashes one round after the other.
+func (g *hashing) run(round []*hasher) {
+	blocks, pieces := make([]hashBlock, g.lanes), make([]md5lanes.Piece, g.lanes)
+	for len(round) > 0 {
+		var others sync.WaitGroup // slow checksums have no lanes: each takes a core, if there is one
+		for i, h := range round {
+			blocks[i] = <-h.full // there is one
+			pieces[i] = md5lanes.Piece{Hash: h.md5, Bytes: blocks[i].bytes()}
+			if len(h.slow) > 0 {
+				others.Go(func() { h.hashSlow(blocks[i].bytes()) })
+			}
 		}
+		md5lanes.Write(pieces[:len(round)])
+		others.Wait()
+
 		g.mu.Lock()
-		h, other = h.hashed(p), other.hashed(q)
-		if h == nil {
-			h, other = other, nil
+		g.spare -= g.lanes - len(round)
+		for i, h := range round {
+			if h.hashed(blocks[i]) {
+				g.waiting = append(g.waiting, h)
+			}
 		}
-		if h != nil && other == nil {
-			h.busy = false
-			h, other = g.next(h)
+		if round = round[:0]; g.due() {
+			round = g.take(round)
+			g.begin()
 		}
 		g.mu.Unlock()
 	}
 }
 
-// hashed gives b back, and returns h if it has more blocks. The caller holds the lock of h.beside.
-func (h *hasher) hashed(b hashBlock) *hasher {
-	if h == nil {
-		return nil
+// runAlone hashes the blocks of a body without an MD5.
+func (g *hashing) runAlone(h *hasher) {
+	for more := true; more; {
+		b := <-h.full // there is one
+		h.hashSlow(b.bytes())
+		g.mu.Lock()
+		more = h.hashed(b)
+		g.mu.Unlock()
 	}
-	h.busy = len(h.full) > 0
-	more := h.busy
+}
+
+// hashed gives b back, and reports whether h has more blocks. The caller holds the lock of h.beside.
+func (h *hasher) hashed(b hashBlock) (more bool) {
+	more = len(h.full) > 0
+	h.queued = more
 	b.buf.Release()
-	<-h.places // from here on h may be gone
-	if !more {
-		return nil
-	}
-	return h
+	<-h.places // from here on h may be gone, unless it has more
+	return more
 }

@@ -3,13 +3,15 @@ package object
 import (
 	"bytes"
 	"crypto/md5"
+	"crypto/sha256"
+	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"testing"
 
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/checksum"
-	"github.com/ostraka/ostraka/internal/md5pair"
 )
 
 // readSome reads n more bytes of h.
@@ -28,64 +30,76 @@ func checkMD5(t *testing.T, h *hasher, b []byte) {
 	}
 }
 
-// A body waits for another one to be hashed with, but neither with its last blocks, nor until its reader would have to.
-func TestBodiesAreHashedTogether(t *testing.T) {
-	if !md5pair.Able {
-		t.Skip("on this processor none waits for another one")
-	}
-	pool := bufpool.New(bufpool.Options{Poison: true})
-	g := &hashing{pool: pool}
-	waits := func() *hasher {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		return g.waiting
-	}
-	a, b := body(1, 2*hashBlocks*blockSize), body(2, 2*blockSize+5)
-	first := g.new(bytes.NewReader(a), int64(len(a)), nil, false)
-	defer first.close()
-	second := g.new(bytes.NewReader(b), int64(len(b)), nil, false)
-	defer second.close()
-
-	readSome(t, first, blockSize)
-	if waits() != first {
-		t.Fatal("the first body does not wait for the second")
-	}
-	readSome(t, second, blockSize)
-	if waits() != nil {
-		t.Error("somebody waits although there are two")
-	}
-	readSome(t, second, blockSize+5)
-	checkMD5(t, second, b) // the first has no more blocks
-	readSome(t, first, int64(len(a)-blockSize))
-	checkMD5(t, first, a)
-	if waits() != nil || g.open != 0 {
-		t.Errorf("at the end %v waits, and %d bodies are open", waits(), g.open)
-	}
-	if st := pool.Stats(); st.Buffers != 0 {
-		t.Errorf("%d buffers were not given back", st.Buffers)
+// checkAtRest wants nothing to be left of any body.
+func checkAtRest(t *testing.T, g *hashing) {
+	t.Helper()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if st := g.pool.Stats(); st.Buffers != 0 || g.open != 0 || len(g.waiting) != 0 || g.spare != 0 {
+		t.Errorf("%d buffers were not given back, %d bodies are open, %d wait, %d lanes are spare", st.Buffers, g.open, len(g.waiting), g.spare)
 	}
 }
 
-func TestManyBodiesAtOnce(t *testing.T) {
-	pool := bufpool.New(bufpool.Options{Poison: true})
-	g := &hashing{pool: pool}
-	all := body(1, hashBeside+4*blockSize)
-	var wg sync.WaitGroup
-	for i := range 4 {
-		wg.Go(func() {
-			for j := range 3 {
-				b := all[i+j:][:hashBeside+(i+j)*blockSize/2]
-				h := g.new(bytes.NewReader(b), int64(len(b)), []checksum.Algorithm{checksum.SHA256}, i == 0) // one has no MD5
-				readSome(t, h, int64(len(b)))
-				if i > 0 && j > 0 { // else its client is gone
-					checkMD5(t, h, b)
-				}
-				h.close()
-			}
-		})
+// A body waits for the others to be hashed with, but neither with its last blocks, nor until its reader would have to.
+func TestBodiesAreHashedTogether(t *testing.T) {
+	g := &hashing{pool: bufpool.New(bufpool.Options{Poison: true}), lanes: 8}
+	waits := func(want ...*hasher) {
+		t.Helper()
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if !slices.Equal(g.waiting, want) {
+			t.Fatalf("%d bodies wait, want %d", len(g.waiting), len(want))
+		}
 	}
-	wg.Wait()
-	if st := pool.Stats(); st.Buffers != 0 || g.open != 0 || g.waiting != nil {
-		t.Errorf("%d buffers were not given back, %d bodies are open, %v waits", st.Buffers, g.open, g.waiting)
+	open := func(b []byte) *hasher {
+		h := g.new(bytes.NewReader(b), int64(len(b)), nil, false)
+		t.Cleanup(h.close)
+		return h
+	}
+	a, b, c := body(1, 2*hashBlocks*blockSize), body(2, 2*blockSize+5), body(3, 2*blockSize)
+	first, second, third := open(a), open(b), open(c)
+
+	readSome(t, first, blockSize)
+	readSome(t, second, blockSize)
+	waits(first, second)
+	readSome(t, third, blockSize)
+	waits()
+	readSome(t, second, blockSize+5)
+	checkMD5(t, second, b)                      // the others have no more blocks
+	readSome(t, first, int64(len(a)-blockSize)) // more than it has places for
+	checkMD5(t, first, a)
+	readSome(t, third, blockSize)
+	checkMD5(t, third, c)
+	checkAtRest(t, g)
+}
+
+func TestManyBodiesAtOnce(t *testing.T) {
+	all := body(1, hashBeside+8*blockSize)
+	for _, lanes := range []int{1, 2, 8} {
+		t.Run(fmt.Sprint(lanes, " lanes"), func(t *testing.T) {
+			g := &hashing{pool: bufpool.New(bufpool.Options{Poison: true}), lanes: lanes}
+			var wg sync.WaitGroup
+			for i := range 11 {
+				wg.Go(func() {
+					for j := range 3 {
+						b := all[i+j:][:hashBeside+(i+j)*blockSize/2]
+						algos := []checksum.Algorithm{checksum.CRC32C, checksum.SHA256}[:2-i%2]
+						h := g.new(bytes.NewReader(b), int64(len(b)), algos, i == 0) // one has no MD5
+						readSome(t, h, int64(len(b)))
+						if j == 0 { // its client is gone
+							h.close()
+							continue
+						}
+						sums, err := h.finish()
+						wantMD5, wantSHA := md5.Sum(b), sha256.Sum256(b)
+						if err != nil || i > 0 && !bytes.Equal(sums.MD5, wantMD5[:]) || len(algos) == 2 && !bytes.Equal(sums.Checksums[1].Value, wantSHA[:]) {
+							t.Errorf("body %d of writer %d: %+v, %v; want MD5 %x, SHA-256 %x", j, i, sums, err, wantMD5, wantSHA)
+						}
+					}
+				})
+			}
+			wg.Wait()
+			checkAtRest(t, g)
+		})
 	}
 }

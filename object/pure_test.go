@@ -75,7 +75,7 @@ func TestHasher(t *testing.T) {
 	for _, size := range []int{0, 1, blockSize - 1, hashBeside, hashBeside + blockSize + 7, 3 << 20} {
 		for name, wrap := range map[string]func(io.Reader) io.Reader{"plain": func(r io.Reader) io.Reader { return r }, "halves": iotest.HalfReader, "with EOF": iotest.DataErrReader} {
 			b := body(uint64(size), size)
-			h := (&hashing{pool: pool}).new(wrap(bytes.NewReader(b)), int64(size), []checksum.Algorithm{checksum.SHA256, checksum.CRC32C}, false)
+			h := newHashing(pool).new(wrap(bytes.NewReader(b)), int64(size), []checksum.Algorithm{checksum.SHA256, checksum.CRC32C}, false)
 			var got bytes.Buffer
 			if _, err := io.Copy(&got, struct{ io.Reader }{h}); err != nil {
 				t.Fatal(err)

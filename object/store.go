@@ -103,7 +103,7 @@ type Store struct {
 	coders   *erasure.Coders
 	encoder  *erasure.Encoder
 	pool     *bufpool.Pool
-	hashing  hashing
+	hashing  *hashing
 	log      *slog.Logger
 	now      func() time.Time
 	cache    *blockCache
@@ -177,7 +177,7 @@ func New(c Config) *Store {
 	s := &Store{c: c, meta: c.Meta, control: c.Control, drives: c.Drives, coders: c.Coders, encoder: c.Encoder,
 		pool: c.Buffers, log: c.Logger, now: c.Now, cache: newBlockCache(c.CacheBytes, c.Buffers),
 		cleanSlots: make(chan struct{}, maxCleanups), usage: usageCache{turn: make(chan struct{}, 1), page: usagePage}}
-	s.hashing.pool = s.pool
+	s.hashing = newHashing(s.pool)
 	s.held.ask, s.held.now = c.Held, c.Now
 	s.deletions.init()
 	s.ending = make(chan struct{})

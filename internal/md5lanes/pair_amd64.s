@@ -96,8 +96,8 @@
 	R(CX, DX, AX, BX, R10, R11, R8, R9, i2, k2, s2); \
 	R(BX, CX, DX, AX, R9, R10, R11, R8, i3, k3, s3)
 
-// func blocks(s, t *[4]uint32, p, q *byte, n int)
-TEXT ·blocks(SB), NOSPLIT, $8-40
+// func pair(s, t *[4]uint32, p, q *byte, n int)
+TEXT ·pair(SB), NOSPLIT, $8-40
 	MOVQ s+0(FP), R12
 	MOVQ t+8(FP), R13
 	MOVQ p+16(FP), SI

@@ -1,0 +1,16 @@
+package md5lanes
+
+import "testing"
+
+// Both ways are tried, whichever this processor takes.
+
+func TestSumsInPairs(t *testing.T) {
+	checkSums(t, MaxLanes, func(pieces []Piece) { write(pieces, inPairs) })
+}
+
+func TestSumsInVectors(t *testing.T) {
+	if !hasVectors() {
+		t.Skip("NOT RUN: this processor has no AVX-512")
+	}
+	checkSums(t, MaxLanes, func(pieces []Piece) { write(pieces, inVectors) })
+}

@@ -1,0 +1,106 @@
+// Package md5lanes computes the MD5 of several bodies at once. Each step of MD5 waits for the one before, which leaves most of a core idle: two bodies
+// take hardly longer than one, and in vector registers eight do.
+package md5lanes
+
+import (
+	"crypto/md5" //nolint:gosec // S3 defines ETags by it; nothing relies on it for protection.
+	"encoding"
+	"encoding/binary"
+	"hash"
+	"slices"
+)
+
+// MaxLanes is the most that Lanes returns.
+const MaxLanes = 8
+
+// atOnce is how many blocks are hashed between two points at which the scheduler can stop the goroutine, as in crypto/md5.
+const atOnce = 1024
+
+// Piece is bytes that are to be added to a hash of crypto/md5.
+type Piece struct {
+	Hash  hash.Hash
+	Bytes []byte
+}
+
+// Write adds each piece to its hash, of which no two are the same.
+func Write(pieces []Piece) {
+	for some := range slices.Chunk(pieces, MaxLanes) {
+		if len(some) > 1 && Lanes() > 1 {
+			write(some, blocks)
+			continue
+		}
+		for _, p := range some {
+			p.Hash.Write(p.Bytes) //nolint:errcheck // a hash never fails
+		}
+	}
+}
+
+// body is a piece on its way into the sum.
+type body struct {
+	state
+	p []byte // what is left
+}
+
+// write is Write for up to MaxLanes pieces, with add for what two or more of them have of whole blocks.
+func write(pieces []Piece, add func(bodies []*body, n int)) {
+	bodies := make([]body, len(pieces))
+	going := make([]*body, 0, MaxLanes)
+	for i, p := range pieces {
+		bodies[i].p = p.Bytes
+		if len(p.Bytes) >= md5.BlockSize && bodies[i].load(p.Hash) {
+			going = append(going, &bodies[i])
+		}
+	}
+	for len(going) > 1 {
+		n := atOnce
+		for _, b := range going {
+			n = min(n, len(b.p)/md5.BlockSize)
+		}
+		add(going, n)
+		for _, b := range going {
+			b.blocks, b.p = b.blocks+uint64(n), b.p[n*md5.BlockSize:]
+		}
+		going = slices.DeleteFunc(going, func(b *body) bool { return len(b.p) < md5.BlockSize })
+	}
+	for i, p := range pieces {
+		if len(bodies[i].p) < len(p.Bytes) {
+			bodies[i].store(p.Hash)
+		}
+		p.Hash.Write(bodies[i].p) //nolint:errcheck // a hash never fails
+	}
+}
+
+// state is that of a hash between two blocks.
+type state struct {
+	sum    [4]uint32
+	blocks uint64
+	raw    [4 + md5.Size + md5.BlockSize + 8]byte // as crypto/md5 marshals it: its name, the sum, a block that is not full, how many bytes there were
+}
+
+// load reports false if h is within a block, or marshaled in a way that is not known here.
+func (s *state) load(h hash.Hash) bool {
+	m, ok := h.(encoding.BinaryAppender)
+	if !ok {
+		return false
+	}
+	b, err := m.AppendBinary(s.raw[:0])
+	if err != nil || len(b) != len(s.raw) || string(b[:4]) != "md5\x01" {
+		return false
+	}
+	for i := range s.sum {
+		s.sum[i] = binary.BigEndian.Uint32(b[4+4*i:])
+	}
+	size := binary.BigEndian.Uint64(b[len(b)-8:])
+	s.blocks = size / md5.BlockSize
+	return size%md5.BlockSize == 0
+}
+
+func (s *state) store(h hash.Hash) {
+	for i, v := range s.sum {
+		binary.BigEndian.PutUint32(s.raw[4+4*i:], v)
+	}
+	binary.BigEndian.PutUint64(s.raw[len(s.raw)-8:], s.blocks*md5.BlockSize)
+	if err := h.(encoding.BinaryUnmarshaler).UnmarshalBinary(s.raw[:]); err != nil {
+		panic(err) // the same package has marshaled it
+	}
+}
