@@ -2,6 +2,7 @@ package object
 
 import (
 	"encoding/binary"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 
@@ -18,8 +19,8 @@ import (
 //
 // A block is admitted when it is asked for a second time within the memory of a small table: a body
 // that is read once costs neither a copy nor an eviction. Among what is admitted, ristretto's
-// frequency sketch decides. Long answers go past it: they would push out everything else, and
-// cost a copy of each block. Blocks lie in buffers of the pool, so that they are no heap
+// frequency sketch decides, but only after the copy: so a full cache is offered few, by lot, and what is read often soon is among them.
+// Long answers go past it: they would push out everything else, and cost a copy of each block. Blocks lie in buffers of the pool, so that they are no heap
 // and their memory is used again.
 type blockCache struct {
 	c    *ristretto.Cache[uint64, *cachedBlock] // nil: no cache
@@ -65,6 +66,7 @@ const (
 	blockGuess   = 64 << 10
 	undecided    = 1 << 20 // that may wait for the cache's decision, in bytes, or a quarter of its size: it takes its time when the processors are busy
 	minBlockCost = 256
+	whenFull     = 8  // one of so many blocks is offered to a cache that is full
 	longAnswer   = 16 // an answer of more than this part of the cache is long
 )
 
@@ -123,7 +125,7 @@ func (b *blockCache) Put(id erasure.DataID, chunk, block uint32, p []byte) {
 		slot.Store(k)
 		return
 	}
-	if b.held.Load() > b.max+max(b.max/4, undecided) {
+	if held := b.held.Load(); held > b.max+max(b.max/4, undecided) || held > b.max-b.max/8 && rand.IntN(whenFull) != 0 {
 		return
 	}
 	v := &cachedBlock{of: b, id: id, chunk: chunk, block: block, data: b.pool.Get(len(p))}

@@ -233,6 +233,35 @@ func FuzzDecodeManifest(f *testing.F) {
 	})
 }
 
+// Bodies that are all read now and then would each be copied, only to push out another one.
+func TestAFullCacheTakesFewBlocksButThoseThatAreReadOften(t *testing.T) {
+	c := newBlockCache(1<<20, bufpool.New(bufpool.Options{Poison: true}))
+	defer c.close()
+	id, p := erasure.NewDataID(), body(1, 16<<10)
+	read := func(block uint32) bool {
+		_, release, ok := c.Get(id, 0, block)
+		if ok {
+			release()
+		} else {
+			c.Put(id, 0, block, p)
+			c.c.Wait()
+		}
+		return ok
+	}
+	const blocks = 1000 // fifteen times as many as fit
+	for i := range uint32(2 * blocks) {
+		read(i % blocks)
+	}
+	if n := c.added.Load(); n < 50 || n > blocks/3 { // 175 are expected, give or take 10
+		t.Errorf("%d of %d blocks were copied", n, blocks)
+	}
+	for i := 0; !read(blocks); i++ {
+		if i == 10_000 {
+			t.Fatal("a block that is read all the time stays outside")
+		}
+	}
+}
+
 func TestBlockCacheAdmitsWhatIsAskedForTwice(t *testing.T) {
 	pool := bufpool.New(bufpool.Options{Poison: true})
 	c := newBlockCache(1<<20, pool)
