@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
 )
+
+// A page has room for fewEntries at first, as many are short, and then for all that were asked for, up to manyEntries.
+const fewEntries, manyEntries = 32, 4096
 
 // Scan reads heads in key order and jumps over common prefixes. It takes no locks: what it returns
 // undecided is resolved by the reader, and what is decided is durable at a quorum. It names no epoch either, as
@@ -35,11 +39,7 @@ func (a *Acceptor) Scan(ctx context.Context, m *ScanRequest) (reply *ScanReply, 
 		}
 	}()
 	limit, size := pageLimit(m.Limit), 0
-	expect := min(limit, 1001)
-	if len(m.Delimiter) > 0 {
-		expect = min(limit, 64) // a page of prefixes may be short, and what it skips is long
-	}
-	reply = &ScanReply{Entries: make([]ScanEntry, 0, expect)}
+	reply = &ScanReply{Entries: make([]ScanEntry, 0, min(limit, fewEntries))}
 	var mem arena
 	for ok := it.SeekGE(lower); ok; {
 		if len(reply.Entries) >= limit || size > maxPageBytes {
@@ -51,6 +51,9 @@ func (a *Acceptor) Scan(ctx context.Context, m *ScanRequest) (reply *ScanReply, 
 		}
 		key, value := it.Key(), it.Value()
 		size += len(value)
+		if len(reply.Entries) == fewEntries {
+			reply.Entries = slices.Grow(reply.Entries, min(limit, manyEntries)-fewEntries)
+		}
 		reply.Entries = append(reply.Entries, ScanEntry{})
 		e := &reply.Entries[len(reply.Entries)-1]
 		if err := loadEntry(e, &mem, key, value); err != nil {

@@ -141,6 +141,9 @@ type ScanOptions struct {
 	Fenced bool
 	// Brief allows versions without headers, metadata, tags and where the body lies.
 	Brief bool
+	// Each, if set, gets the items of Scan one by one, and the page has none. The item, its State and its Version are written over after the call; what they
+	// refer to is not. It is called by the goroutine of Scan, also for a page that ends in an error.
+	Each func(*ScanItem)
 }
 
 // ScanItem is one register with its chosen state, or one common prefix. For ScanVersions it is one

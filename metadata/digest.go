@@ -145,13 +145,12 @@ func (a *Acceptor) completeDigests() error {
 		return err
 	}
 	digests := make([]Digest, placement.Slices)
-	var mem arena
 	err = a.each([]byte{nsHead}, func(key, b []byte) error {
 		addr, rest, err := cutAddress(key[1:])
 		if err != nil || len(rest) > 0 {
 			return errs.E("metadata.Digests", errs.Corrupt, "malformed key in the record store")
 		}
-		id, err := stateID(&mem, b)
+		id, err := record.StateID(b)
 		if err != nil {
 			return err
 		}
@@ -179,10 +178,4 @@ func (a *Acceptor) completeDigests() error {
 	}
 	b.Set(marker, withSum(marker, []byte{rowFormat}))
 	return a.kv.Apply(&b, true)
-}
-
-// stateID returns the id of the state of an encoded row.
-func stateID(mem *arena, payload []byte) (Ballot, error) {
-	mem.room(len(payload) + 16)
-	return record.StateID(mem.b, payload)
 }

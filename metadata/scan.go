@@ -14,6 +14,7 @@ import (
 const (
 	maxResolve = 8  // registers resolved at once by one listing
 	maxGather  = 32 // drives asked at once by one listing
+	maxDecoded = 64 // rows at a time of a listing with ScanOptions.Each, which use the same memory again and again
 )
 
 // listing runs one Scan over a cover.
@@ -32,11 +33,12 @@ func (l *listing) group(key []byte) placement.Group {
 // members returns a function that says whether a drive is one of a key's. Calls about one key follow
 // each other, so that it looks the key up once.
 func (l *listing) members() func(key []byte, drive uint16) bool {
+	lay := l.cover.Layout()
 	var last []byte
 	var drives []uint16
 	return func(key []byte, drive uint16) bool {
 		if drives == nil || !bytes.Equal(key, last) {
-			last, drives = key, l.group(key).Drives
+			last, drives = key, lay.Members(lay.PartitionOf(l.o.Bucket, key))
 		}
 		return slices.Contains(drives, drive)
 	}
@@ -61,28 +63,38 @@ func (c *Client) Scan(ctx context.Context, cover placement.Cover, o ScanOptions)
 // was too little. What undecided candidates are is found out before they count.
 func (l *listing) page(ctx context.Context) (page ScanPage, err error) {
 	limit := pageLimit(l.o.Limit)
-	m := merger{member: l.members(), brief: l.o.Brief}
+	m := merger{member: l.members(), brief: l.o.Brief, reuse: l.o.Each != nil}
 	need := limit + 1 // with the one that tells that more follows
 	if err := l.gather(ctx, &m, l.questions(l.cover.Drives(), nil, need), need); err != nil {
 		return ScanPage{}, err
 	}
+	each, atOnce := l.o.Each, maxDecoded
+	if each == nil {
+		each, atOnce = func(it *ScanItem) { page.Items = append(page.Items, *it) }, need
+	}
+	var it ScanItem
+	found := 0            // items of the page
 	merged, items := 0, 0 // when the drives were asked last
 	for {
-		list := m.next(limit - len(page.Items) + 1)
+		list := m.next(min(limit-found+1, atOnce))
 		if err := l.confirm(ctx, list); err != nil {
 			return ScanPage{}, err
 		}
-		page.Items = slices.Grow(page.Items, min(len(list), limit-len(page.Items)))
+		if l.o.Each == nil {
+			page.Items = slices.Grow(page.Items, min(len(list), limit-found))
+		}
 		for i := range list {
 			cand := &list[i]
 			if cand.row == nil || !l.live(&cand.row.State) {
 				continue
 			}
-			if len(page.Items) == limit {
+			if found == limit {
 				page.Truncated = true
 				return page, nil
 			}
-			page.Items = append(page.Items, item(cand))
+			it = item(cand)
+			each(&it)
+			found++
 			page.After, page.AfterPrefix, page.AfterSub = cand.addr.Key, false, nil
 			if cand.prefix != nil {
 				page.After, page.AfterPrefix = cand.prefix, true
@@ -94,8 +106,8 @@ func (l *listing) page(ctx context.Context) (page ScanPage, err error) {
 		case m.done():
 			return page, nil
 		case m.dry():
-			need = missing(limit+1-len(page.Items), need, m.merged-merged, len(page.Items)-items)
-			merged, items = m.merged, len(page.Items)
+			need = missing(limit+1-found, need, m.merged-merged, found-items)
+			merged, items = m.merged, found
 			if err := l.goOn(ctx, &m, need); err != nil {
 				return ScanPage{}, err
 			}
@@ -292,13 +304,21 @@ func (l *listing) ask(ctx context.Context, q *question) *ScanReply {
 
 // confirm resolves what is undecided, a few at once, and finds a live witness for each prefix.
 func (l *listing) confirm(ctx context.Context, list []candidate) error {
+	sure := func(c *candidate) bool {
+		return c.row != nil && c.chosen && (c.prefix == nil || l.live(&c.row.State))
+	}
+	for len(list) > 0 && sure(&list[0]) {
+		list = list[1:]
+	}
+	if len(list) == 0 {
+		return nil
+	}
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxResolve)
 	failures := make([]error, len(list))
 	for i := range list {
 		cand := &list[i]
-		sure := cand.row != nil && cand.chosen
-		if sure && (cand.prefix == nil || l.live(&cand.row.State)) {
+		if sure(cand) {
 			continue
 		}
 		slots <- struct{}{}
@@ -333,7 +353,7 @@ func (l *listing) settle(ctx context.Context, cand *candidate) error {
 	if l.o.Kind == KindUpload {
 		rest.o.AfterSub = cand.addr.Upload[:]
 	}
-	rest.o.Limit = 1
+	rest.o.Limit, rest.o.Each = 1, nil
 	page, err := rest.page(ctx)
 	if err != nil {
 		return err
@@ -366,7 +386,7 @@ func (c *Client) ScanVersions(ctx context.Context, cover placement.Cover, o Scan
 		return ScanPage{}, err
 	}
 	defer c.work.Done()
-	o.Kind = KindObject
+	o.Kind, o.Each = KindObject, nil
 	limit := pageLimit(o.Limit)
 	l := &listing{c: c, cover: cover, o: o, live: func(s *State) bool { return s.Current != nil }}
 	var page ScanPage

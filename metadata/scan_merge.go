@@ -16,6 +16,7 @@ type merger struct {
 	// member says whether a drive's row of a key counts. Calls about one key follow each other.
 	member  func(key []byte, drive uint16) bool
 	brief   bool // rows that are decoded here are brief
+	reuse   bool // what next returns is needed only until its next call
 	sources []scanSource
 	at      map[uint16]int // drive → index in sources
 	last    *ScanEntry     // where the result ends so far; nil: nothing was merged
@@ -24,6 +25,8 @@ type merger struct {
 	stale  bool // the contest is, of sources that were added to, or dropped
 	match  contest
 	voters []*ScanEntry
+	list   []candidate // that next returned last
+	rows   []Row       // of these, as far as they do not come decoded
 }
 
 // scanSource is what one drive has said.
@@ -106,8 +109,10 @@ func (m *merger) next(most int) []candidate {
 		left = max(left, len(m.sources[i].entries))
 	}
 	left = min(left, most) // a guess
-	list := make([]candidate, 0, left)
-	rows := make([]Row, 0, left) // of the candidates, as far as they do not come decoded
+	if !m.reuse || cap(m.list) < left {
+		m.list, m.rows = make([]candidate, 0, left), make([]Row, 0, left)
+	}
+	list, rows := m.list[:0], m.rows[:0]
 	for !dry && len(list) < most {
 		i, least := m.match.winner()
 		if least == nil {
@@ -143,7 +148,7 @@ func (m *merger) next(most int) []candidate {
 			if len(rows) == cap(rows) {
 				rows = make([]Row, 0, max(left, 16)) // those in use stay where they are
 			}
-			rows = append(rows, Row{})
+			rows = rows[:len(rows)+1]
 			if row, err := best.Decoded(&rows[len(rows)-1], m.brief); err == nil {
 				c.row = row
 			} else {

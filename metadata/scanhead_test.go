@@ -2,7 +2,10 @@ package metadata
 
 import (
 	"bytes"
+	"fmt"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -19,7 +22,13 @@ func TestScanEntryIsTheSlimRow(t *testing.T) {
 	bare := Row{Ballot: Ballot{Counter: 5, Proposer: 6}, State: State{ID: Ballot{Counter: 5, Proposer: 6}}}
 	open := sampleRow()
 	open.Decided = false
-	for i, r := range []Row{sampleRow(), other, bare, open} {
+	short, long := sampleRow(), sampleRow() // of which the one is copied whole
+	short.Undo, short.State.Dead, short.State.Delta = &Undo{Lossy: true}, nil, Delta{Drop: []uint64{1}}
+	short.Ballot.Counter++
+	short.State.Current = &Version{Kind: VersionObject, ETag: "e", Owner: strings.Repeat("0f", 32)}
+	long.State.Current.Meta = []Field{{Name: "n", Value: strings.Repeat("v", 600)}}
+	var used Row // as by a listing that decodes all rows in one place
+	for i, r := range []Row{sampleRow(), other, short, short, bare, open, long} {
 		a := addr("k\x00\xffl")
 		key := headKey(&a)
 		var mem arena
@@ -34,7 +43,7 @@ func TestScanEntryIsTheSlimRow(t *testing.T) {
 		if ballot, id, decided := e.Heading(); ballot != r.Ballot || id != r.State.ID || decided != r.Decided {
 			t.Errorf("row %d: heading %v %v %v", i, ballot, id, decided)
 		}
-		if got, err := e.Decoded(new(Row), false); err != nil || !reflect.DeepEqual(got, &want) {
+		if got, err := e.Decoded(&used, false); err != nil || !reflect.DeepEqual(got, &want) {
 			t.Errorf("row %d: got %+v, %v\nwant %+v", i, got, err, &want)
 		}
 		brief := want
@@ -139,5 +148,42 @@ func TestScanAsksOthersForARowThatOneDriveCannotDecode(t *testing.T) {
 			b.Set(key, good)
 			must(t, d.kv.Apply(&b, true))
 		}
+	})
+}
+
+// Rows are decoded in the same memory again and again, and only those that are undecided, or gone, are looked at twice.
+func TestScanOneByOneGivesWhatAPageHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4, erasure.Profile{Data: 2, Parity: 2}, 4)
+		writer := c.client()
+		for i := range 4 * maxDecoded {
+			k := fmt.Sprintf("%03d/%d", i/3, i%3)
+			_, err := c.put(t.Context(), writer, k, "e"+k)
+			must(t, err)
+			if i%7 < 3 {
+				must(t, c.remove(t.Context(), writer, k))
+			}
+		}
+		cl := NewClient(ClientConfig{Replicas: near{c}})
+		cover, err := c.layout.Cover(1)
+		must(t, err)
+		for _, o := range []ScanOptions{{Limit: 1000}, {Limit: 2*maxDecoded + 1}, {Limit: maxDecoded}, {Limit: 1000, Delimiter: []byte("/")}} {
+			o.Kind, o.Bucket = KindObject, 7
+			var got, want []string
+			each := o
+			each.Each = func(it *ScanItem) { got = append(got, nameOf(it)+it.Version.ETag) }
+			end, err := cl.Scan(t.Context(), cover, each)
+			must(t, err)
+			page, err := cl.Scan(t.Context(), cover, o)
+			must(t, err)
+			for i := range page.Items {
+				want = append(want, nameOf(&page.Items[i])+page.Items[i].Version.ETag)
+			}
+			if page.Items = nil; len(want) < maxDecoded || !slices.Equal(got, want) || !reflect.DeepEqual(end, page) {
+				t.Errorf("limit %d, delimiter %q:\ngot  %q, %+v\nwant %q, %+v", o.Limit, o.Delimiter, got, end, want, page)
+			}
+		}
+		must(t, cl.Close(t.Context()))
+		must(t, writer.Close(t.Context()))
 	})
 }

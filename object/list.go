@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 	"strings"
 	"sync"
 
@@ -39,9 +40,44 @@ func (c *covers) get(l *placement.Layout) (placement.Cover, error) {
 	return *c.by[i], nil
 }
 
-// scan runs one page of a listing of registers, or of versions, and follows a bucket or partitions whose
-// epoch is old.
+// scan runs one page of a listing of registers, or of versions.
 func (s *Store) scan(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, versions bool) (metadata.ScanPage, error) {
+	if versions {
+		return s.scanBy(ctx, op, b, o, s.meta.ScanVersions)
+	}
+	return s.scanBy(ctx, op, b, o, s.meta.Scan)
+}
+
+// scanEach is scan of objects or parts with ScanOptions.Each. A page that has to be tried again goes on behind what each got: that was read from enough drives
+// of its epoch, as a shorter page would have been.
+func (s *Store) scanEach(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, each func(*metadata.ScanItem)) (metadata.ScanPage, error) {
+	var last metadata.ScanItem
+	got := 0
+	o.Each = func(it *metadata.ScanItem) {
+		last.Address, last.Prefix = it.Address, it.Prefix
+		got++
+		each(it)
+	}
+	return s.scanBy(ctx, op, b, o, func(ctx context.Context, cover placement.Cover, o metadata.ScanOptions) (metadata.ScanPage, error) {
+		if got == 0 {
+			return s.meta.Scan(ctx, cover, o)
+		}
+		o.After, o.AfterPrefix, o.From = last.Address.Key, false, last.Address.Part+1
+		if last.Prefix != nil {
+			o.After, o.AfterPrefix = last.Prefix, true
+		}
+		if o.Limit -= got; o.Limit > 0 {
+			return s.meta.Scan(ctx, cover, o)
+		}
+		o.Limit, o.Each = 1, nil // the page is full: is there anything behind it?
+		rest, err := s.meta.Scan(ctx, cover, o)
+		return metadata.ScanPage{Truncated: len(rest.Items) > 0, After: o.After, AfterPrefix: o.AfterPrefix}, err
+	})
+}
+
+// scanBy gets a page from try, and follows a bucket or partitions whose epoch is old.
+func (s *Store) scanBy(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions,
+	try func(context.Context, placement.Cover, metadata.ScanOptions) (metadata.ScanPage, error)) (metadata.ScanPage, error) {
 	var wait patience
 	for {
 		l, err := s.layout(op)
@@ -53,12 +89,7 @@ func (s *Store) scan(ctx context.Context, op string, b *Bucket, o metadata.ScanO
 			return metadata.ScanPage{}, errs.Wrap("object."+op, err)
 		}
 		o.Bucket, o.BucketEpoch = b.ID, b.Epoch
-		var page metadata.ScanPage
-		if versions {
-			page, err = s.meta.ScanVersions(ctx, cover, o)
-		} else {
-			page, err = s.meta.Scan(ctx, cover, o)
-		}
+		page, err := try(ctx, cover, o)
 		if err == nil || !errs.Is(err, errs.Stale) && (!errs.Is(err, errs.Unavailable) || s.control.Layout().Number() == l.Number()) {
 			return page, errs.Wrap("object."+op, err)
 		}
@@ -83,6 +114,9 @@ func isPrefix(after, prefix, delimiter string) bool {
 		!strings.Contains(strings.TrimSuffix(after[len(prefix):], delimiter), delimiter)
 }
 
+// fewObjects is how many objects a page has before room is made for all that it may have.
+const fewObjects = 32
+
 // List lists the keys of a bucket that have a current version, and common prefixes, in the order of bytes.
 func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListResult, error) {
 	const op = "List"
@@ -99,23 +133,21 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 		After: bytesOrNil(o.After), AfterPrefix: isPrefix(o.After, o.Prefix, o.Delimiter)}
 	for {
 		so.Limit = limit - len(res.Objects) - len(res.Prefixes)
-		page, err := s.scan(ctx, op, &b, so, false)
-		if err != nil {
-			return ListResult{}, err
-		}
-		if o.Delimiter == "" && res.Objects == nil {
-			res.Objects = make([]Info, 0, len(page.Items))
-		}
-		for i := range page.Items {
-			it := &page.Items[i]
+		page, err := s.scanEach(ctx, op, &b, so, func(it *metadata.ScanItem) {
 			switch {
 			case it.Prefix != nil:
-				res.Prefixes = append(res.Prefixes, string(it.Prefix))
 				res.Next = string(it.Prefix)
+				res.Prefixes = append(res.Prefixes, res.Next)
 			case it.State != nil && it.State.Current.IsLive():
-				res.Objects = append(res.Objects, listed(b, string(it.Address.Key), it.State.Current, true))
+				if len(res.Objects) == fewObjects {
+					res.Objects = slices.Grow(res.Objects, limit-fewObjects-len(res.Prefixes))
+				}
 				res.Next = string(it.Address.Key)
+				res.Objects = append(res.Objects, listed(b, res.Next, it.State.Current, true))
 			}
+		})
+		if err != nil {
+			return ListResult{}, err
 		}
 		res.Truncated = page.Truncated
 		if !page.Truncated {

@@ -173,26 +173,19 @@ func (s *Store) ListParts(ctx context.Context, bucket Bucket, key, uploadID stri
 	return res, err
 }
 
-// eachPart calls f for the part registers of an upload, ascending, until it returns false.
+// eachPart calls f for the part registers of an upload, ascending, until it returns false. The state and its version are written over after the call.
 func (s *Store) eachPart(ctx context.Context, op string, p *place, id metadata.UploadID, from int, f func(number int, st *metadata.State) bool) error {
-	for from <= MaxParts {
-		page, err := s.scan(ctx, op, &p.bucket, metadata.ScanOptions{Kind: metadata.KindPart, Prefix: p.key, Upload: id, From: uint32(from), Limit: partsPage}, false)
+	for more := true; more && from <= MaxParts; {
+		first := from
+		o := metadata.ScanOptions{Kind: metadata.KindPart, Prefix: p.key, Upload: id, From: uint32(from), Limit: partsPage}
+		page, err := s.scanEach(ctx, op, &p.bucket, o, func(it *metadata.ScanItem) {
+			from = int(it.Address.Part) + 1
+			more = more && f(int(it.Address.Part), it.State)
+		})
 		if err != nil {
 			return err
 		}
-		for i := range page.Items {
-			it := &page.Items[i]
-			if it.State == nil || it.State.Current == nil {
-				continue
-			}
-			if !f(int(it.Address.Part), it.State) {
-				return nil
-			}
-		}
-		if !page.Truncated || len(page.Items) == 0 {
-			return nil
-		}
-		from = int(page.Items[len(page.Items)-1].Address.Part) + 1
+		more = more && page.Truncated && from > first
 	}
 	return nil
 }

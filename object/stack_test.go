@@ -37,9 +37,10 @@ type stack struct {
 	meta    *metadata.Client
 	Named
 
-	down  []atomic.Bool                                       // by drive number
-	fault atomic.Pointer[func(drive uint16, op string) error] // asked before every write to a drive
-	took  atomic.Pointer[func(drive uint16)]                  // told of every Accept that a drive has taken
+	down   []atomic.Bool                                       // by drive number
+	fault  atomic.Pointer[func(drive uint16, op string) error] // asked before every write to a drive
+	took   atomic.Pointer[func(drive uint16)]                  // told of every Accept that a drive has taken
+	listed atomic.Pointer[func(*metadata.ScanReply)]           // may change each page of a drive
 }
 
 type stackOptions struct {
@@ -166,6 +167,14 @@ func (f faulty) Prepare(ctx context.Context, m *metadata.PrepareRequest) (*metad
 		return nil, err
 	}
 	return f.Drive.Prepare(ctx, m)
+}
+
+func (f faulty) Scan(ctx context.Context, m *metadata.ScanRequest) (*metadata.ScanReply, error) {
+	r, err := f.Drive.Scan(ctx, m)
+	if p := f.s.listed.Load(); p != nil && err == nil {
+		(*p)(r)
+	}
+	return r, err
 }
 
 func (f faulty) Accept(ctx context.Context, m *metadata.AcceptRequest) (*metadata.AcceptReply, error) {

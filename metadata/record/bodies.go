@@ -144,7 +144,7 @@ func (a *Annotation) unmarshal(b []byte) error {
 		case 3:
 			a.ETag = f.String(maxString)
 		case 4:
-			a.ETag = f.hex(16)
+			a.ETag = f.hex(16, "")
 		case 5:
 			a.ModTime = int64(f.Fixed())
 		case 6:

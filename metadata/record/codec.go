@@ -240,7 +240,8 @@ type extent uint8
 const (
 	whole       extent = iota
 	unannotated        // without annotations, and what the row would go back to
-	briefly            // without what no listing of objects shows
+	listed             // without what no listing needs
+	briefly            // and without what no listing of objects shows
 )
 
 // omits reports whether a field of a version is passed over.
@@ -248,14 +249,22 @@ func (x extent) omits(num fields.Number) bool {
 	switch x {
 	case unannotated:
 		return num == fieldAnnotation
+	case listed:
+		return num == fieldTail || num == fieldAnnotation
 	case briefly:
 		return num >= 9 && num <= 11 || num == 15 || num == 17 || num == fieldTail || num == fieldAnnotation || num == fieldACL || num == fieldEncryption
 	}
 	return false
 }
 
+// omitsOfState reports whether a field of a state is passed over: listings go without ring, dead list, delta, what is shared, whether a body came with it, and events.
+func (x extent) omitsOfState(num fields.Number) bool {
+	return x >= listed && (num == 8 || num >= 10 && num <= 15)
+}
+
 // unmarshal reads v to an extent.
 func (v *Version) unmarshal(b []byte, nest bool, x extent) error {
+	owner := v.Owner // in a listing mostly the same again
 	*v = Version{}
 	f := Read(b)
 	for f.Next() {
@@ -276,7 +285,7 @@ func (v *Version) unmarshal(b []byte, nest bool, x extent) error {
 		case 6:
 			v.ETag = f.String(maxString)
 		case 7:
-			v.ETag = f.hex(16)
+			v.ETag = f.hex(16, "")
 		case 8:
 			v.Class = f.String(maxString)
 		case 9:
@@ -288,7 +297,7 @@ func (v *Version) unmarshal(b []byte, nest bool, x extent) error {
 		case 12:
 			v.Owner = f.String(maxString)
 		case 13:
-			v.Owner = f.hex(32)
+			v.Owner = f.hex(32, owner)
 		case 14:
 			if f.Room(len(v.Checksums), 64) {
 				var c Checksum
@@ -473,10 +482,14 @@ func (s *State) appendState(b []byte, at Ballot) []byte {
 	return append(b, s.Extra...)
 }
 
-func (s *State) unmarshalState(b []byte, at Ballot, x extent) error {
+// unmarshalState reads s to an extent. Its current version takes the place of over, unless that is nil.
+func (s *State) unmarshalState(b []byte, at Ballot, x extent, over *Version) error {
 	*s = State{ID: at}
 	f := Read(b)
 	for f.Next() {
+		if x.omitsOfState(f.Num) {
+			continue
+		}
 		switch f.Num {
 		case 1:
 			s.ID = f.Ballot()
@@ -485,7 +498,9 @@ func (s *State) unmarshalState(b []byte, at Ballot, x extent) error {
 		case 3:
 			s.Index = f.Uint64()
 		case 4:
-			s.Current = new(Version)
+			if s.Current = over; over == nil {
+				s.Current = new(Version)
+			}
 			f.Message(func(b []byte) error { return s.Current.unmarshal(b, true, x) })
 		case 5:
 			s.Older = f.Uint64()
@@ -585,7 +600,7 @@ func (r *RingEntry) unmarshal(b []byte) error {
 func (s *State) AppendTo(b []byte) []byte { return s.appendState(b, Ballot{}) }
 
 // Unmarshal replaces s by what AppendTo wrote.
-func (s *State) Unmarshal(b []byte) error { return s.unmarshalState(b, Ballot{}, whole) }
+func (s *State) Unmarshal(b []byte) error { return s.unmarshalState(b, Ballot{}, whole, nil) }
 
 // AppendTo appends the encoding of r, as it travels and as it lies in the store (there followed by
 // a checksum).
@@ -616,7 +631,9 @@ func (r *Row) Unmarshal(b []byte) error { return r.unmarshal(b, true, whole) }
 // UnmarshalUnannotated is Unmarshal without annotations, and without what the row would go back to.
 func (r *Row) UnmarshalUnannotated(b []byte) error { return r.unmarshal(b, true, unannotated) }
 
-func (r *Row) unmarshal(b []byte, nest bool, x extent) error {
+func (r *Row) unmarshal(b []byte, nest bool, x extent) error { return r.unmarshalOver(b, nest, x, nil) }
+
+func (r *Row) unmarshalOver(b []byte, nest bool, x extent, over *Version) error {
 	*r = Row{}
 	f := Read(b)
 	for f.Next() {
@@ -626,9 +643,9 @@ func (r *Row) unmarshal(b []byte, nest bool, x extent) error {
 		case 2:
 			r.Decided = f.Bool()
 		case 3:
-			f.Message(func(b []byte) error { return r.State.unmarshalState(b, r.Ballot, x) })
+			f.Message(func(b []byte) error { return r.State.unmarshalState(b, r.Ballot, x, over) })
 		case 4:
-			if x == unannotated {
+			if x != whole {
 				continue
 			}
 			if !nest {

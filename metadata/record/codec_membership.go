@@ -296,7 +296,7 @@ func (r *TransferRow) unmarshal(b []byte, floor Ballot) error {
 		case 3:
 			r.Decided = f.Bool()
 		case 4:
-			f.Message(func(b []byte) error { return r.State.unmarshalState(b, floor, whole) })
+			f.Message(func(b []byte) error { return r.State.unmarshalState(b, floor, whole, nil) })
 		case 5:
 			r.Whole = f.Bool()
 		case 6:

@@ -228,7 +228,7 @@ func (m *AcceptRequest) Unmarshal(b []byte) error {
 		case 3:
 			m.Ballot = f.Ballot()
 		case 4:
-			f.Message(func(b []byte) error { return m.State.unmarshalState(b, m.Ballot, whole) })
+			f.Message(func(b []byte) error { return m.State.unmarshalState(b, m.Ballot, whole, nil) })
 		case 5:
 			m.Whole = f.Bool()
 		case 6:
@@ -585,7 +585,7 @@ func (m *ScanReply) AppendTo(b []byte) []byte {
 			b = fields.AppendMessage(b, 1, e.Address.AppendTo)
 			b = fields.AppendBytes(b, 2, e.Prefix)
 			if e.Row == nil && e.head.enc != nil {
-				return fields.AppendBytes(b, 3, e.head.enc)
+				return fields.AppendMessage(b, 3, e.head.appendSlim)
 			}
 			return putRow(b, 3, e.Row)
 		})

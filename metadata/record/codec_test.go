@@ -238,7 +238,7 @@ func TestOnlyLowerCaseDigitsArePacked(t *testing.T) {
 		switch ok := f.Next(); {
 		case !ok && s != "", ok && (f.Num == 2) != packed:
 			t.Errorf("%q is in field %d, packed: want %v", s, f.Num, packed)
-		case f.Num == 1 && f.String(100) != s, f.Num == 2 && f.hex(8) != s:
+		case f.Num == 1 && f.String(100) != s, f.Num == 2 && f.hex(8, "") != s:
 			t.Errorf("%q comes back otherwise", s)
 		}
 	}

@@ -2,8 +2,8 @@ package record
 
 import "github.com/ostraka/ostraka/internal/fields"
 
-// scanHead is what the merge of a listing must know of a row, and the encoding of the row, slim, from
-// which the rest is decoded if this drive's is the one that is used.
+// scanHead is what the merge of a listing must know of a row, and the encoding of the row, from
+// which the rest is decoded if this drive's is the one that is used. That of a long row is slim.
 type scanHead struct {
 	ballot  Ballot
 	id      Ballot // of the state
@@ -19,26 +19,72 @@ func (e *ScanEntry) Heading() (ballot, id Ballot, decided bool) {
 	return e.head.ballot, e.head.id, e.head.decided
 }
 
-// Decoded decodes the row into r, if it did not come decoded. brief leaves out what no listing of objects shows.
+// Decoded decodes the row into r, slim, if it did not come decoded. brief leaves out what no listing of objects shows. A current version that r
+// has is written over.
 func (e *ScanEntry) Decoded(r *Row, brief bool) (*Row, error) {
 	if e.Row != nil {
 		return e.Row, nil
 	}
-	x := whole
+	x := listed
 	if brief {
 		x = briefly
 	}
-	return r, r.unmarshal(e.head.enc, true, x)
+	return r, r.unmarshalOver(e.head.enc, true, x, r.State.Current)
 }
 
-// Load has e hold the encoded row p, without what no listing needs. That is appended to b, of which e keeps a view.
-func (e *ScanEntry) Load(b, p []byte) ([]byte, error) { return e.head.slimTo(b, p) }
+// shortRow is the length up to which a row is copied whole: to find what could be left out of it costs more than that.
+const shortRow = 512
 
-// StateID returns the id of the state of the encoded row p. It uses b, which has room for p.
-func StateID(b, p []byte) (Ballot, error) {
+// Load has e hold the encoded row p, or what listings need of it. That is appended to b, of which e keeps a view.
+func (e *ScanEntry) Load(b, p []byte) ([]byte, error) {
+	if len(p) > shortRow {
+		return e.head.slimTo(b, p)
+	}
+	at := len(b)
+	b = append(b, p...)
+	e.head.enc = b[at:len(b):len(b)]
+	return b, e.head.read(p)
+}
+
+// StateID returns the id of the state of the encoded row p.
+func StateID(p []byte) (Ballot, error) {
 	var h scanHead
-	_, err := h.slimTo(b, p)
+	err := h.read(p)
 	return h.id, err
+}
+
+// read fills the heading from the encoded row p. It looks at the fields of the row, and at the first of its state, where an id of its own stands.
+func (h *scanHead) read(p []byte) error {
+	f := Read(p)
+	for f.Next() {
+		switch f.Num {
+		case 1:
+			h.ballot = f.Ballot()
+		case 2:
+			h.decided = f.Bool()
+		case 3:
+			h.id = h.ballot
+			if state := f.View(len(p)); len(state) > 0 && state[0]>>3 == 1 {
+				s := Read(state)
+				if s.Next() {
+					h.id = s.Ballot()
+				}
+				f.FailWith(s.Err())
+			}
+		case 4: // what the row would go back to
+		default:
+			f.Unknown()
+		}
+	}
+	return f.Err()
+}
+
+// appendSlim appends the row as it travels. One that cannot be made slim travels whole: who gets it finds what is wrong.
+func (h *scanHead) appendSlim(b []byte) []byte {
+	if slim, err := new(scanHead).slimTo(b, h.enc); err == nil {
+		return slim
+	}
+	return append(b, h.enc...)
 }
 
 // slimTo appends to b what slim leaves of the encoded row p, and fills h with views of that. It
@@ -78,7 +124,7 @@ func (h *scanHead) slimState(b, p []byte) ([]byte, error) {
 	f := Read(p)
 	for f.Next() {
 		switch {
-		case f.Num == 8, f.Num >= 10 && f.Num <= 15:
+		case listed.omitsOfState(f.Num):
 			continue
 		case f.Num == 1:
 			h.id = f.Ballot()

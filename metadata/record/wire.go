@@ -88,13 +88,18 @@ func hexDigit(c byte) byte {
 	return 0xff
 }
 
-func (f *Reader) hex(size int) string {
+// hex returns the digits of size bytes: likely, if that is what they are, which costs no memory.
+func (f *Reader) hex(size int, likely string) string {
 	v := f.View(size)
 	if len(v) != size {
 		f.Fail("id of wrong length")
 	}
-	var digits [64]byte
-	return string(hex.AppendEncode(digits[:0], v))
+	var room [64]byte
+	digits := room[:hex.Encode(room[:], v)]
+	if string(digits) == likely {
+		return likely
+	}
+	return string(digits)
 }
 
 // PutBallot appends a ballot as a field, unless it is zero.

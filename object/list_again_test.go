@@ -1,0 +1,62 @@
+package object
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/metadata/record"
+)
+
+// Drives answer with three names at a time, and one of these answers says that its epoch is over: whichever it is, the page has each name once.
+func TestAPageThatIsTriedAgainGoesOnWhereItWas(t *testing.T) {
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bucket", Unversioned)
+	b, err := s.Store.HeadBucket(t.Context(), "bucket")
+	if err != nil {
+		t.Fatal(err)
+	}
+	up, err := s.Store.CreateUpload(t.Context(), b, "parts", UploadOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 12 {
+		if _, err := s.put("bucket", fmt.Sprintf("%02d", i)+[]string{"", "/a"}[i%2], nil, PutOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Store.PutPart(t.Context(), b, "parts", up.UploadID, i+1, strings.NewReader("p"), PartOptions{Size: 1}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, list := range map[string]func() (any, error){
+		"all keys":             func() (any, error) { return s.Store.List(t.Context(), b, ListOptions{Limit: 100}) },
+		"a full page":          func() (any, error) { return s.Store.List(t.Context(), b, ListOptions{Limit: 6}) },
+		"keys and prefixes":    func() (any, error) { return s.Store.List(t.Context(), b, ListOptions{Limit: 9, Delimiter: "/"}) },
+		"a page that fits all": func() (any, error) { return s.Store.List(t.Context(), b, ListOptions{Limit: 12, Delimiter: "/"}) },
+		"parts":                func() (any, error) { return s.Store.ListParts(t.Context(), b, "parts", up.UploadID, 0, 100) },
+	} {
+		s.listed.Store(nil)
+		want, err := list()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for stale := range int32(10) {
+			var answers atomic.Int32
+			change := func(r *metadata.ScanReply) {
+				if len(r.Entries) >= 3 {
+					r.Entries, r.Truncated = r.Entries[:3], len(r.Entries) > 3 || r.Truncated
+				}
+				if answers.Add(1) == stale+1 {
+					r.Over = []record.EndedEpoch{{Partition: 0, Epoch: 1 << 40}}
+				}
+			}
+			s.listed.Store(&change)
+			if got, err := list(); err != nil || !reflect.DeepEqual(got, want) {
+				t.Errorf("%s, answer %d is stale: %v\ngot  %+v\nwant %+v", name, stale, err, got, want)
+			}
+		}
+	}
+}
