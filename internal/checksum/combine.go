@@ -29,11 +29,15 @@ func (a Algorithm) Combine(parts []Part) ([]byte, error) {
 		return nil, errs.E("checksum.Combine", errs.Invalid, "this checksum algorithm has no full object type")
 	}
 	var crc uint64
+	length, power := int64(0), f.top // of the part before: mostly all but the last are equally long
 	for _, p := range parts {
 		if len(p.Sum) != a.Size() || p.Length < 0 {
 			return nil, errs.E("checksum.Combine", errs.Invalid, "checksum of a part is invalid")
 		}
-		crc = f.mul(crc, f.power(uint64(p.Length))) ^ f.load(p.Sum)
+		if p.Length != length {
+			length, power = p.Length, f.power(uint64(p.Length))
+		}
+		crc = f.mul(power, crc) ^ f.load(p.Sum)
 	}
 	return f.store(crc), nil
 }
