@@ -419,7 +419,7 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 		err = d.failed("sync", name, err) // only this file lost pages, and it is given up
 	} else if err != nil {
 		err = d.failedSync("sync", name, err)
-	} else if err = vfsx.SyncDir(d.fs, d.shardDir(w.spec.ID.Data)); err != nil {
+	} else if err = d.files.SyncDir(d.shardDir(w.spec.ID.Data)); err != nil {
 		err = d.failedSync("sync directory of", name, err)
 	} else {
 		err = d.putRow(&ShardRow{ID: w.spec.ID, Size: w.spec.FileSize, Address: addr, Persisted: d.o.Now()})
@@ -515,17 +515,17 @@ func (s shardStore) RowRoom() error { return s.d.room(0, false, half) }
 func (d *Drive) persist(c shardChunk, addr *metadata.Address, index int) error {
 	const op = "disk.Persist"
 	defer d.lockShard(c).Unlock()
-	row, err := d.row(c)
-	if err != nil {
-		return err
-	}
-	if row != nil {
-		if index >= 0 && int(row.ID.Index) != index {
-			return errs.E(op, errs.NotFound, fmt.Sprintf("shard %d of the data is here, not %d", row.ID.Index, index))
-		}
-		return nil
-	}
 	w := d.writer(c)
+	if w == nil { // there is one only as long as there is no row
+		switch row, err := d.row(c); {
+		case err != nil:
+			return err
+		case row != nil && index >= 0 && int(row.ID.Index) != index:
+			return errs.E(op, errs.NotFound, fmt.Sprintf("shard %d of the data is here, not %d", row.ID.Index, index))
+		case row != nil:
+			return nil
+		}
+	}
 	if w == nil || index >= 0 && int(w.spec.ID.Index) != index {
 		return errs.E(op, errs.NotFound, "shard is not here")
 	}

@@ -30,16 +30,38 @@ func probeDirect(name string) bool {
 	return err == nil && n == Align
 }
 
+// open opens a file without package os, which tries to have each one polled: five system calls that come to nothing on a disk.
+func open(name string, flags int) (fd int, err error) {
+	err = ignoringEINTR(func() error { fd, err = unix.Open(name, flags|unix.O_CLOEXEC, 0o666); return err })
+	return fd, pathError("open", name, err)
+}
+
+func pathError(op, name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &fs.PathError{Op: op, Path: name, Err: err}
+}
+
+func syncDir(name string) error {
+	fd, err := insist(func() (int, error) { return open(name, unix.O_RDONLY|unix.O_DIRECTORY) })
+	if err != nil {
+		return err
+	}
+	err = ignoringEINTR(func() error { return unix.Fsync(fd) })
+	return errors.Join(pathError("sync", name, err), pathError("close", name, unix.Close(fd)))
+}
+
 func createDirect(name string, size int64) (Writer, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL|unix.O_CLOEXEC|unix.O_DIRECT, 0o666)
+	fd, err := open(name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL|unix.O_DIRECT)
 	if err != nil {
 		return nil, err
 	}
-	w := &directWriter{file: f, fd: int(f.Fd())}
+	w := &directWriter{file: os.NewFile(uintptr(fd), name), fd: fd}
 	if size > 0 {
 		err := ignoringEINTR(func() error { return unix.Fallocate(w.fd, unix.FALLOC_FL_KEEP_SIZE, 0, size) })
 		if NoRoom(err) {
-			return nil, errors.Join(&fs.PathError{Op: "fallocate", Path: name, Err: err}, f.Close(), os.Remove(name))
+			return nil, errors.Join(pathError("fallocate", name, err), w.file.Close(), os.Remove(name))
 		}
 		w.reserved = err == nil
 	}
@@ -140,10 +162,11 @@ func (w *directWriter) Close() error {
 }
 
 func openDirect(name string) (Reader, error) {
-	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_CLOEXEC|unix.O_DIRECT, 0)
+	fd, err := open(name, unix.O_RDONLY|unix.O_DIRECT)
 	if err != nil {
 		return nil, err
 	}
+	f := os.NewFile(uintptr(fd), name)
 	fi, err := f.Stat()
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

@@ -10,3 +10,5 @@ func probeDirect(string) bool { return false }
 func createDirect(string, int64) (Writer, error) { return nil, errors.ErrUnsupported }
 
 func openDirect(string) (Reader, error) { return nil, errors.ErrUnsupported }
+
+func syncDir(string) error { return errors.ErrUnsupported }

@@ -79,6 +79,14 @@ func (f Files) Create(name string, size int64) (Writer, error) {
 	return &bufferedWriter{file: file, clone: f.fs != vfs.Default, reserved: err == nil}, nil
 }
 
+// SyncDir makes the names of the files in dir durable. It has the patience of Insist.
+func (f Files) SyncDir(dir string) error {
+	if f.direct {
+		return syncDir(dir)
+	}
+	return SyncDir(Insist(f.fs), dir)
+}
+
 // Open opens a file for reading.
 func (f Files) Open(name string) (Reader, error) {
 	if f.direct {
