@@ -240,27 +240,40 @@ func (h *Passes) listsOf(ctx context.Context, d node.Drive) (map[string]*task, e
 		}
 		return by[k]
 	}
-	if err := h.repairsOf(ctx, d, get, by); err != nil {
-		return by, err
+	// Marks first: a decision turns one into a repair row, and the other way round it would be on neither list.
+	marks, err := h.oldMarks(ctx, d)
+	if err == nil {
+		err = h.repairsOf(ctx, d, get, by)
 	}
+	for _, a := range marks {
+		if len(by) >= maxPending {
+			break
+		}
+		t := get(a)
+		t.unsettled = append(t.unsettled, d.Num())
+	}
+	return by, err
+}
+
+// oldMarks lists the registers whose marks on a drive ought to be settled, about maxPending at most.
+func (h *Passes) oldMarks(ctx context.Context, d node.Drive) (marks []metadata.Address, err error) {
 	now := h.Now()
 	old, ahead := now.Add(-settlesWithin).UnixNano(), now.Add(work.ClockSkew).UnixNano()
 	var after *metadata.Address
-	for len(by) < maxPending {
+	for len(marks) < maxPending {
 		list, err := d.Unsettled(ctx, after, work.ListPage)
 		if err != nil {
-			return by, err
+			return marks, err
 		}
 		for i := range list {
 			if list[i].Since <= old || list[i].Since > ahead {
-				t := get(list[i].Address)
-				t.unsettled = append(t.unsettled, d.Num())
+				marks = append(marks, list[i].Address)
 			}
 		}
 		if len(list) < work.ListPage {
-			return by, nil
+			break
 		}
 		after = &list[len(list)-1].Address
 	}
-	return by, nil
+	return marks, nil
 }

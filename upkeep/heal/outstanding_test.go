@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -106,6 +107,54 @@ type mute struct{ node.Drive }
 
 func (mute) Repairs(context.Context, *metadata.Address, int) ([]metadata.RepairRow, error) {
 	return nil, context.DeadlineExceeded
+}
+
+// A decision takes a mark off and leaves a repair row in one batch, at any moment between the two questions of who reads the lists.
+func TestWhatMovesFromOneListToTheOtherIsOutstanding(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	w.Healer.Configure(health.Settings{Paused: true})
+	w.Down[1].Store(true)
+	w.Put("a", 10)
+	w.Settle()
+	w.Down[1].Store(false)
+	open := w.Healer.Config.Local
+	w.Rewire(func(c *upkeep.Config) {
+		c.Local = func() (out []node.Drive) {
+			for _, d := range open() {
+				out = append(out, &deciding{Drive: d})
+			}
+			return out
+		}
+	})
+	got := w.Healer.Outstanding(context.Background())
+	if all, _ := registers(&got, 1); all != 1 {
+		t.Errorf("drive 1 lacks a record: %+v", got)
+	}
+}
+
+// deciding shows its repair rows as marks to the first question, and as what they are to later ones.
+type deciding struct {
+	node.Drive
+	decided atomic.Bool
+}
+
+func (d *deciding) Repairs(ctx context.Context, after *metadata.Address, limit int) ([]metadata.RepairRow, error) {
+	if !d.decided.Swap(true) {
+		return nil, nil
+	}
+	return d.Drive.Repairs(ctx, after, limit)
+}
+
+func (d *deciding) Unsettled(ctx context.Context, after *metadata.Address, limit int) (marks []metadata.UnsettledRow, err error) {
+	if d.decided.Swap(true) {
+		return nil, nil
+	}
+	rows, err := d.Drive.Repairs(ctx, after, limit)
+	for _, r := range rows {
+		marks = append(marks, metadata.UnsettledRow{Address: r.Address})
+	}
+	return marks, err
 }
 
 // Drives that all hold everything lack nothing, whatever is yet to be tidied up; what one of them lacks counts.
