@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/tick"
 )
 
 // This file moves voters: off drives that are retired, or that stay away, onto drives that are here.
@@ -52,14 +53,15 @@ func planVoters(servers []raft.ServerID, want int, bad func(num uint16) bool, fr
 
 // steward looks after the voters until Close.
 func (k *Control) steward() {
-	tick := time.NewTicker(stewardEvery)
-	defer tick.Stop()
 	since := map[uint16]time.Time{} // when a drive was first found to be away
 	for {
 		select {
-		case <-tick.C:
+		case <-time.After(tick.Next(stewardEvery)):
 		case <-k.closing:
 			return
+		}
+		if !k.standing() { // a second candidate would take the votes that a slow disk is still writing down
+			k.elect()
 		}
 		s := k.State()
 		if !s.Initialized() {
@@ -222,8 +224,8 @@ func (k *Control) evacuateHere(ctx context.Context, num uint16) error {
 	s := k.State()
 	bad := func(n uint16) bool { return n == num || s.Retired(n) }
 	end := time.Now().Add(2 * k.c.ChangeTimeout)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
+	look := time.NewTicker(10 * time.Millisecond)
+	defer look.Stop()
 	for {
 		var done bool
 		var err error
@@ -242,7 +244,7 @@ func (k *Control) evacuateHere(ctx context.Context, num uint16) error {
 			k.log.Debug("a voter could not be moved yet", "drive", num, "err", err)
 		}
 		select {
-		case <-tick.C:
+		case <-look.C:
 		case <-ctx.Done():
 			return errs.Wrap("cluster.evacuate", ctx.Err())
 		}

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -123,6 +124,8 @@ type Drive struct {
 	gate  *gate
 	inode vfsx.Inode // of the identity file, for Present
 	hasIn bool
+	// ownIdentity is what stood in the identity file when it was last found to be this drive's: the same need not be parsed again.
+	ownIdentity atomic.Pointer[[]byte]
 
 	acceptor *metadata.Acceptor
 
@@ -477,7 +480,16 @@ func (d *Drive) Present() error {
 
 // identified reports, as an error, that the identity in the directory is lost, or another drive's.
 func (d *Drive) identified() error {
-	main, err := readIdentity(d.fs, d.fs.PathJoin(d.path, identityFile))
+	var main *Identity
+	text, err := vfsx.ReadFile(d.fs, d.fs.PathJoin(d.path, identityFile), maxIdentity)
+	if err == nil {
+		if own := d.ownIdentity.Load(); own != nil && bytes.Equal(text, *own) {
+			return nil
+		}
+		if main, err = decodeIdentity(text); err == nil && main.Drive == d.Identity().Drive {
+			d.ownIdentity.Store(&text)
+		}
+	}
 	if err != nil {
 		main, err = readIdentity(d.fs, d.fs.PathJoin(d.path, identityCopy))
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -623,9 +624,10 @@ func (s *Set) Close(ctx context.Context) error {
 // watch looks at one path until the Set closes.
 func (s *Set) watch(sl *slot) {
 	defer s.watchers.Done()
-	tick := time.NewTicker(s.o.WatchEvery)
-	defer tick.Stop()
+	timer := time.NewTimer(s.o.WatchEvery)
+	defer timer.Stop()
 	for {
+		timer.Reset(tick.Next(s.o.WatchEvery))
 		var faulted <-chan struct{}
 		if d := sl.get(); d != nil {
 			faulted = d.Faulted()
@@ -633,7 +635,7 @@ func (s *Set) watch(sl *slot) {
 		select {
 		case <-s.ctx.Done():
 			return
-		case <-tick.C:
+		case <-timer.C:
 		case <-faulted:
 		case <-sl.wake:
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep/work"
@@ -46,6 +47,7 @@ type Targets interface {
 
 const (
 	lookEvery   = 200 * time.Millisecond // for what drives have heard of
+	quietEvery  = time.Second            // the same, while no bucket has anybody told
 	sweepEvery  = 10 * time.Second       // for what they have not
 	sendWithin  = 10 * time.Second
 	atOnce      = 16          // messages under way to a target
@@ -148,11 +150,14 @@ func New(e *work.Env, store Store, targets Targets, leads func() bool) *Notifier
 func (n *Notifier) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
+	tests := work.NewSignal()
 	running.Go(func() {
-		work.Every(ctx, n.Logger, work.NewSignal(), testEvery, "the tests of notifications ended early", n.test)
+		work.Every(ctx, n.Logger, tests, maxPause, "the tests of notifications ended early", n.test)
 	})
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var tells bool      // some bucket has somebody told
+	var known time.Time // until when that is believed
 	for {
 		select {
 		case <-ctx.Done():
@@ -163,7 +168,16 @@ func (n *Notifier) Run(ctx context.Context) {
 		n.gather(ctx)
 		n.send(ctx, &running)
 		n.forget(ctx, &running)
-		timer.Reset(lookEvery)
+		if now := time.Now(); !tells || !now.Before(known) {
+			if tells, known = len(n.store.Tells()) > 0, now.Add(testEvery); tells {
+				tests.Kick()
+			}
+		}
+		if tells {
+			timer.Reset(lookEvery)
+		} else {
+			timer.Reset(tick.Next(quietEvery))
+		}
 	}
 }
 

@@ -28,21 +28,29 @@ const nudgePause = time.Second
 func Every(ctx context.Context, log *slog.Logger, ask Signal, period time.Duration, ended string, f func(context.Context) error) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var rested time.Time // from when on who asks gets an answer: who asks all the time gets one now and then
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ask:
+			if wait := time.Until(rested); wait > 0 && !Sleep(ctx, wait) {
+				return
+			}
+			select {
+			case <-ask: // this pass is for who asked meanwhile, too
+			default:
+			}
 		case <-timer.C:
 		}
 		if err := f(ctx); err != nil && ctx.Err() == nil {
 			log.Warn(ended, "err", err)
 		}
-		timer.Reset(period)
-		// Who asks all the time gets an answer now and then.
-		if !Sleep(ctx, min(nudgePause, period)) {
+		if ctx.Err() != nil {
 			return
 		}
+		timer.Reset(period)
+		rested = time.Now().Add(min(nudgePause, period))
 	}
 }
 
