@@ -13,6 +13,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata/record"
 )
 
 // TestScanEntryIsTheSlimRow: what a scan answers without decoding is what slim would have left.
@@ -58,6 +59,15 @@ func TestScanEntryIsTheSlimRow(t *testing.T) {
 		sent := (&ScanReply{Entries: []ScanEntry{e}}).AppendTo(nil)
 		if eager := (&ScanReply{Entries: []ScanEntry{{Address: a, Row: &want}}}).AppendTo(nil); !bytes.Equal(sent, eager) {
 			t.Errorf("row %d travels as %x, want %x", i, sent, eager)
+		}
+		var came record.UndecodedScanReply
+		must(t, came.Unmarshal(sent))
+		clear(sent) // as the connection uses its buffer again
+		if ballot, id, decided := came.Entries[0].Heading(); ballot != r.Ballot || id != r.State.ID || decided != r.Decided {
+			t.Errorf("row %d comes with the heading %v %v %v", i, ballot, id, decided)
+		}
+		if got, err := came.Entries[0].Decoded(new(Row), false); err != nil || !reflect.DeepEqual(got, &want) {
+			t.Errorf("row %d comes as %+v, %v\nwant %+v", i, got, err, &want)
 		}
 	}
 }

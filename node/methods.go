@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/metadata/record"
 )
 
 // The methods of the node protocol. Numbers are never used again.
@@ -301,7 +302,11 @@ func (s stub) Pin(ctx context.Context, m *metadata.PinRequest) (*metadata.PinRep
 }
 
 func (s stub) Scan(ctx context.Context, m *metadata.ScanRequest) (*metadata.ScanReply, error) {
-	return request[metadata.ScanReply](ctx, s, mScan, m)
+	r, err := request[record.UndecodedScanReply](ctx, s, mScan, m)
+	if err != nil {
+		return nil, err
+	}
+	return &r.ScanReply, nil
 }
 
 func (s stub) Fence(ctx context.Context, m *metadata.FenceRequest) error {

@@ -1,6 +1,9 @@
 package record
 
 import (
+	"bytes"
+	"slices"
+
 	"github.com/ostraka/ostraka/internal/fields"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -604,15 +607,30 @@ func (m *ScanReply) AppendTo(b []byte) []byte {
 }
 
 // Unmarshal replaces m by what AppendTo wrote.
-func (m *ScanReply) Unmarshal(b []byte) error {
+func (m *ScanReply) Unmarshal(b []byte) error { return m.unmarshal(b, false) }
+
+// UndecodedScanReply reads a ScanReply as an acceptor of this process gives it: of a row only the heading is decoded, as most are those that
+// another drive has sent too.
+type UndecodedScanReply struct{ ScanReply }
+
+// Unmarshal replaces m by what AppendTo wrote.
+func (m *UndecodedScanReply) Unmarshal(b []byte) error { return m.unmarshal(bytes.Clone(b), true) }
+
+// unmarshal reads m. Undecoded rows are views of b.
+func (m *ScanReply) unmarshal(b []byte, undecoded bool) error {
 	*m = ScanReply{}
+	n := 0
+	for f := Read(b); n < maxEntries && f.Next() && f.Num == 1; {
+		n++
+	}
+	m.Entries = slices.Grow(m.Entries, n)
 	f := Read(b)
 	for f.Next() {
 		switch f.Num {
 		case 1:
 			if f.Room(len(m.Entries), maxEntries) {
 				m.Entries = append(m.Entries, ScanEntry{})
-				f.Message(m.Entries[len(m.Entries)-1].unmarshal)
+				f.Message(func(b []byte) error { return m.Entries[len(m.Entries)-1].unmarshal(b, undecoded) })
 			}
 		case 2:
 			m.Truncated = f.Bool()
@@ -643,8 +661,10 @@ func (f *Reader) ended() []EndedEpoch {
 	return over
 }
 
-func (e *ScanEntry) unmarshal(b []byte) error {
-	e.Row = new(Row)
+func (e *ScanEntry) unmarshal(b []byte, undecoded bool) error {
+	if !undecoded {
+		e.Row = new(Row)
+	}
 	f := Read(b)
 	for f.Next() {
 		switch f.Num {
@@ -653,7 +673,12 @@ func (e *ScanEntry) unmarshal(b []byte) error {
 		case 2:
 			e.Prefix = f.Bytes(MaxKey)
 		case 3:
-			f.Message(e.Row.Unmarshal)
+			if undecoded {
+				e.head = scanHead{enc: f.View(len(b))}
+				f.FailWith(e.head.read(e.head.enc))
+			} else {
+				f.Message(e.Row.Unmarshal)
+			}
 		default:
 			f.Unknown()
 		}

@@ -177,7 +177,7 @@ type ScanRequest struct {
 type ScanEntry struct {
 	Address Address
 	Prefix  []byte // not nil: a common prefix; Row is the witness's
-	// Row is nil in the answer of an acceptor in this process: all drives have the row, one of them is
+	// Row is nil in the answer of an acceptor, and in an UndecodedScanReply: all drives have the row, one of them is
 	// used, and head holds what tells which.
 	Row  *Row
 	head scanHead
