@@ -69,7 +69,6 @@ type Config struct {
 
 const (
 	heartbeat     = 500 * time.Millisecond // long beside a slow sync: a leader that is only slow stays one
-	beatOfOne     = 6 * time.Second        // the same where all voters are of this process, which knows without it when nobody leads: see elect
 	beatOfCluster = 2 * time.Second        // the same among processes, which may wait for a processor and for each other
 	copyTimeout   = time.Second            // that a change waits for the copies
 	writeTimeout  = 5 * time.Second        // after which a voter's drive counts as stuck
@@ -593,13 +592,8 @@ func (k *Control) startServer(d DriveStore, id raft.ServerID) (err error) {
 	c := raft.DefaultConfig()
 	c.LocalID = v.id
 	// Nothing is answered on the strength of the lease alone, so it may last until the others lose patience.
-	beat := beatOfCluster
-	if k.c.Network == nil {
-		beat = beatOfOne
-	}
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = beat, beat, beat
-	// Entries that a slow disk did not take in time are sent again after this. Where somebody reads the state of a voter that follows, applyAt tells it at once.
-	c.CommitTimeout = beatOfCluster / 2
+	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = beatOfCluster, beatOfCluster, beatOfCluster
+	c.CommitTimeout = beatOfCluster / 2 // where somebody reads the state of a voter that follows, applyAt tells it at once
 	c.SnapshotThreshold, c.TrailingLogs, c.SnapshotInterval = k.c.SnapshotAfter, k.c.SnapshotAfter/4, k.c.SnapshotEvery
 	c.NoLegacyTelemetry = true
 	c.Logger = raftLog(k.log.With("voter", string(id)))

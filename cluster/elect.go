@@ -7,7 +7,7 @@ import (
 )
 
 // elect has a voter stand for election at once. Voters of one process need not find out by silence that nobody leads: their process
-// knows it, when voters have started, when the leader's drive has failed, and else by the next look of the steward. So their heartbeats can be rare.
+// knows it, when voters have started, and when the leader's drive has failed. So their heartbeats can be as rare as those of a cluster.
 //
 // It uses the message with which a leader hands over. The voter with the latest log is told, as no other may be elected. Where other
 // processes vote as well, somebody leads, or too few voters are here, nothing is done.
@@ -20,14 +20,12 @@ func (k *Control) elect() {
 	if k.closed {
 		return
 	}
+	var best *voter
+	var term, index uint64
 	for _, v := range k.voters {
 		if v.raft.State() == raft.Leader {
 			return
 		}
-	}
-	var best *voter
-	var term, index uint64
-	for _, v := range k.voters {
 		t, err := strconv.ParseUint(v.raft.Stats()["last_log_term"], 10, 64)
 		if i := v.raft.LastIndex(); err == nil && (best == nil || t > term || t == term && i > index) {
 			best, term, index = v, t, i
@@ -43,18 +41,6 @@ func (k *Control) elect() {
 			k.log.Debug("a voter could not be told to lead", "drive", best.num, "err", err)
 		}
 	})
-}
-
-// standing reports whether a voter of this process waits for votes.
-func (k *Control) standing() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, v := range k.voters {
-		if v.raft.State() == raft.Candidate {
-			return true
-		}
-	}
-	return false
 }
 
 // electable reports whether most of the voters that v knows are here. One that stood without them would have to wait until its election is

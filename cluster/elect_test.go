@@ -4,8 +4,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // A process knows by itself that nobody leads: at its start, and when the leader's drive is gone.
@@ -32,26 +30,6 @@ func TestVotersOfOneProcessElectAtOnce(t *testing.T) {
 		again := openTest(t, false, kvs...)
 		defer again.Close()
 		led("the process starts again", again)
-	})
-}
-
-// Nothing tells the process that a leader has stepped down, and its voters would wait for heartbeats that are rare.
-func TestALeaderThatStepsDownHasASuccessorWithinASecond(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k := openTest(t, true, mem(4)...)
-		defer k.Close()
-		time.Sleep(time.Minute)
-		was := k.leader()
-		later := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("x"), Addr: []byte("x")}, Term: was.raft.CurrentTerm() + 1}
-		_, from := raft.NewInmemTransport("")
-		from.Connect(was.trans.LocalAddr(), was.trans.InmemTransport)
-		if err := from.AppendEntries(was.id, was.trans.LocalAddr(), later, &raft.AppendEntriesResponse{}); err != nil || k.leader() != nil {
-			t.Fatalf("the leader did not step down for a later term: %v", err)
-		}
-		time.Sleep(stewardEvery + heartbeat)
-		if k.leader() == nil {
-			t.Error("nobody leads")
-		}
 	})
 }
 

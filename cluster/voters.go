@@ -60,9 +60,7 @@ func (k *Control) steward() {
 		case <-k.closing:
 			return
 		}
-		if !k.standing() { // a second candidate would take the votes that a slow disk is still writing down
-			k.elect()
-		}
+		k.paceHeartbeats()
 		s := k.State()
 		if !s.Initialized() {
 			continue

@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestOnlyALeaderThatAllFollowHasRareHeartbeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := openTest(t, true, mem(4)...)
+		defer k.Close()
+		check := func(when string, leader *voter, ofLeader time.Duration) {
+			t.Helper()
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			for _, v := range k.voters {
+				want := beatOfCluster
+				if v == leader {
+					want = ofLeader
+				}
+				if c := v.raft.ReloadableConfig(); c.HeartbeatTimeout != want || c.ElectionTimeout != want {
+					t.Errorf("%s the voter of drive %d (leads: %v) has %+v, want %v", when, v.num, v == leader, c, want)
+				}
+			}
+		}
+		time.Sleep(2 * stewardEvery)
+		leader := k.leader()
+		term := leader.raft.CurrentTerm()
+		time.Sleep(10 * time.Minute)
+		if k.leader() != leader || leader.raft.CurrentTerm() != term {
+			t.Fatal("there was an election in a store at rest")
+		}
+		check("at rest", leader, beatAtRest)
+		k.DriveLost(leader.num%3 + 1)
+		time.Sleep(2 * stewardEvery)
+		check("with a voter away", leader, beatOfCluster)
+	})
+}
