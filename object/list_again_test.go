@@ -43,7 +43,7 @@ func TestAPageThatIsTriedAgainGoesOnWhereItWas(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for stale := range int32(10) {
+		for stale := int32(0); ; stale++ {
 			var answers atomic.Int32
 			change := func(r *metadata.ScanReply) {
 				if len(r.Entries) >= 3 {
@@ -56,6 +56,12 @@ func TestAPageThatIsTriedAgainGoesOnWhereItWas(t *testing.T) {
 			s.listed.Store(&change)
 			if got, err := list(); err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("%s, answer %d is stale: %v\ngot  %+v\nwant %+v", name, stale, err, got, want)
+			}
+			if answers.Load() <= stale { // each answer has been the one
+				if stale < 4 {
+					t.Errorf("%s took only %d answers: nothing was listed before one of them", name, stale)
+				}
+				break
 			}
 		}
 	}

@@ -168,31 +168,6 @@ func TestGoldenEncodings(t *testing.T) {
 }
 
 // FuzzUnmarshal: what parses prints, and what was printed parses to the same bytes.
-// Rows that are left undecoded are refused, or read, as a listing reads them; and they say what the decoded ones do.
-func FuzzUndecodedScanReply(f *testing.F) {
-	f.Add(samples()["scan-reply"].AppendTo(nil))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		var late UndecodedScanReply
-		if late.Unmarshal(b) == nil {
-			for i := range late.Entries {
-				_, _ = late.Entries[i].Decoded(new(Row), i%2 == 0) // must not panic
-			}
-		}
-		var early ScanReply
-		if early.Unmarshal(b) != nil {
-			return
-		}
-		if err := late.Unmarshal(early.AppendTo(nil)); err != nil || len(late.Entries) != len(early.Entries) {
-			t.Fatalf("%d entries of %d: %v", len(late.Entries), len(early.Entries), err)
-		}
-		for i, e := range early.Entries {
-			if ballot, id, decided := late.Entries[i].Heading(); ballot != e.Row.Ballot || id != e.Row.State.ID && !e.Row.State.ID.IsZero() || decided != e.Row.Decided {
-				t.Fatalf("entry %d has the heading %v %v %v, and is %+v", i, ballot, id, decided, e.Row)
-			}
-		}
-	})
-}
-
 func FuzzUnmarshal(f *testing.F) {
 	kinds := []string{"version", "state", "row", "prepare", "prepare-reply", "accept", "decisions", "read", "read-reply", "versions-reply",
 		"install", "scan", "scan-reply", "pin", "fence", "drop", "address",
@@ -267,4 +242,29 @@ func TestOnlyLowerCaseDigitsArePacked(t *testing.T) {
 			t.Errorf("%q comes back otherwise", s)
 		}
 	}
+}
+
+// Rows that are left undecoded are refused, or read, as a listing reads them; and they say what the decoded ones do.
+func FuzzUndecodedScanReply(f *testing.F) {
+	f.Add(samples()["scan-reply"].AppendTo(nil))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var late UndecodedScanReply
+		if late.Unmarshal(b) == nil {
+			for i := range late.Entries {
+				_, _ = late.Entries[i].Decoded(new(Row), i%2 == 0) // must not panic
+			}
+		}
+		var early ScanReply
+		if early.Unmarshal(b) != nil {
+			return
+		}
+		if err := late.Unmarshal(early.AppendTo(nil)); err != nil || len(late.Entries) != len(early.Entries) {
+			t.Fatalf("%d entries of %d: %v", len(late.Entries), len(early.Entries), err)
+		}
+		for i, e := range early.Entries {
+			if ballot, id, decided := late.Entries[i].Heading(); ballot != e.Row.Ballot || id != e.Row.State.ID && !e.Row.State.ID.IsZero() || decided != e.Row.Decided {
+				t.Fatalf("entry %d has the heading %v %v %v, and is %+v", i, ballot, id, decided, e.Row)
+			}
+		}
+	})
 }

@@ -2,6 +2,7 @@ package heal
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -242,9 +243,7 @@ func (h *Passes) listsOf(ctx context.Context, d node.Drive) (map[string]*task, e
 	}
 	// Marks first: a decision turns one into a repair row, and the other way round it would be on neither list.
 	marks, err := h.oldMarks(ctx, d)
-	if err == nil {
-		err = h.repairsOf(ctx, d, get, by)
-	}
+	err = errors.Join(err, h.repairsOf(ctx, d, get, by))
 	for _, a := range marks {
 		if len(by) >= maxPending {
 			break
