@@ -33,12 +33,11 @@ func (l *listing) group(key []byte) placement.Group {
 // members returns a function that says whether a drive is one of a key's. Calls about one key follow
 // each other, so that it looks the key up once.
 func (l *listing) members() func(key []byte, drive uint16) bool {
-	lay := l.cover.Layout()
 	var last []byte
 	var drives []uint16
 	return func(key []byte, drive uint16) bool {
 		if drives == nil || !bytes.Equal(key, last) {
-			last, drives = key, lay.Members(lay.PartitionOf(l.o.Bucket, key))
+			last, drives = key, l.group(key).Drives
 		}
 		return slices.Contains(drives, drive)
 	}

@@ -166,9 +166,6 @@ func (l *Layout) Group(partition uint32) Group {
 	}
 }
 
-// Members returns Group(partition).Drives, for less. The caller must not change it.
-func (l *Layout) Members(partition uint32) []uint16 { return l.members(partition) }
-
 // Spread returns the largest f of any partition.
 func (l *Layout) Spread() int { return int(slices.Max(l.spreads)) }
 

@@ -36,14 +36,18 @@ func (e *ScanEntry) Decoded(r *Row, brief bool) (*Row, error) {
 const shortRow = 512
 
 // Load has e hold the encoded row p, or what listings need of it. That is appended to b, of which e keeps a view.
-func (e *ScanEntry) Load(b, p []byte) ([]byte, error) {
-	if len(p) > shortRow {
-		return e.head.slimTo(b, p)
+func (e *ScanEntry) Load(b, p []byte) (_ []byte, err error) {
+	if err := e.head.read(p); err != nil {
+		return b, err
 	}
 	at := len(b)
-	b = append(b, p...)
+	if len(p) > shortRow {
+		b, err = slimRow(b, p)
+	} else {
+		b = append(b, p...)
+	}
 	e.head.enc = b[at:len(b):len(b)]
-	return b, e.head.read(p)
+	return b, err
 }
 
 // StateID returns the id of the state of the encoded row p.
@@ -81,30 +85,24 @@ func (h *scanHead) read(p []byte) error {
 
 // appendSlim appends the row as it travels. One that cannot be made slim travels whole: who gets it finds what is wrong.
 func (h *scanHead) appendSlim(b []byte) []byte {
-	if slim, err := new(scanHead).slimTo(b, h.enc); err == nil {
+	if slim, err := slimRow(b, h.enc); err == nil {
 		return slim
 	}
 	return append(b, h.enc...)
 }
 
-// slimTo appends to b what slim leaves of the encoded row p, and fills h with views of that. It
-// looks at the fields of row and state only: what is wrong within them, whoever decodes them finds.
-func (h *scanHead) slimTo(b, p []byte) ([]byte, error) {
-	at := len(b)
+// slimRow appends to b what slim leaves of the encoded row p. It looks at the fields of row and state only: what is wrong within them, whoever
+// decodes them finds.
+func slimRow(b, p []byte) ([]byte, error) {
 	f := Read(p)
 	for f.Next() {
 		switch f.Num {
-		case 1:
-			h.ballot = f.Ballot()
-			b = append(b, f.Whole()...)
-		case 2:
-			h.decided = f.Bool()
+		case 1, 2:
 			b = append(b, f.Whole()...)
 		case 3:
-			h.id = h.ballot
 			f.Message(func(state []byte) (err error) {
 				b = fields.AppendMessage(b, 3, func(b []byte) []byte {
-					b, err = h.slimState(b, state)
+					b, err = slimState(b, state)
 					return b
 				})
 				return err
@@ -114,20 +112,17 @@ func (h *scanHead) slimTo(b, p []byte) ([]byte, error) {
 			f.Unknown()
 		}
 	}
-	h.enc = b[at:len(b):len(b)]
 	return b, f.Err()
 }
 
 // slimState appends the fields of the encoded state p but for ring, dead list, delta, what is shared, whether a body came with it, and events. The current
 // version goes without what was appended to it, and its annotations.
-func (h *scanHead) slimState(b, p []byte) ([]byte, error) {
+func slimState(b, p []byte) ([]byte, error) {
 	f := Read(p)
 	for f.Next() {
 		switch {
 		case listed.omitsOfState(f.Num):
 			continue
-		case f.Num == 1:
-			h.id = f.Ballot()
 		case f.Num == 4:
 			b = slimVersion(b, &f)
 			continue
@@ -144,7 +139,7 @@ func slimVersion(b []byte, f *Reader) []byte {
 	_, version, _ := f.Value()
 	long := false
 	for v := Read(version); v.Next() && !long; {
-		long = v.Num == fieldTail || v.Num == fieldAnnotation
+		long = listed.omits(v.Num)
 	}
 	if !long {
 		return append(b, f.Whole()...)
@@ -152,7 +147,7 @@ func slimVersion(b []byte, f *Reader) []byte {
 	return fields.AppendMessage(b, f.Num, func(b []byte) []byte {
 		v := Read(version)
 		for v.Next() {
-			if v.Num != fieldTail && v.Num != fieldAnnotation {
+			if !listed.omits(v.Num) {
 				b = append(b, v.Whole()...)
 			}
 		}
