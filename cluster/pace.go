@@ -10,8 +10,8 @@ import (
 // within half of the time that those who follow wait, and that its lease lasts: both stay beatOfCluster.
 const beatAtRest = 5 * time.Second
 
-// paceHeartbeats has the leader of a process that is alone send fewer heartbeats while all its voters follow: to wake up for them would be a third of what
-// an idle store does. Whoever does not lead keeps the usual times, and so an election is as soon as ever.
+// paceHeartbeats has the leader of a process that is alone send fewer heartbeats while all its voters follow: each wakes up a store
+// that is idle. Whoever does not lead keeps the usual times, and so an election is as soon as ever.
 func (k *Control) paceHeartbeats() {
 	if k.c.Network != nil {
 		return

@@ -127,7 +127,7 @@ func TestWhatMovesFromOneListToTheOtherIsOutstanding(t *testing.T) {
 			return out
 		}
 	})
-	got := w.Healer.Outstanding(context.Background())
+	got := w.Healer.Outstanding(t.Context())
 	if all, _ := registers(&got, 1); all != 1 {
 		t.Errorf("drive 1 lacks a record: %+v", got)
 	}
