@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -501,6 +502,54 @@ func TestAHungSourceIsHedgedAroundAndItsBufferKept(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestOnlyAShardThatIsSlowerThanTheOthersIsPassedOver(t *testing.T) {
+	const stripes, hedge = 64, 50 * time.Millisecond
+	for _, c := range []struct {
+		name   string
+		slow   []int // for a while
+		parity bool  // is read to the end
+	}{{"one drive is slow", []int{1}, true}, {"all drives are", []int{0, 1, 2, 3}, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			coders := newTestCoders(t)
+			chunk, body := testChunk(Profile{2, 2}, stripes*2*BlockSize), testBody(stripes*2*BlockSize, 5)
+			s := encodeChunk(t, coders, chunk, body)
+			r, err := OpenChunk(t.Context(), chunk, s.open, ReadOptions{Coders: coders, HedgeAfter: func() time.Duration { return hedge }})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Close()
+			read := func(from, to int64) {
+				var buf bytes.Buffer
+				if err := r.WriteRange(t.Context(), &buf, from, to-from); err != nil || !bytes.Equal(buf.Bytes(), body[from:to]) {
+					t.Fatalf("%s: %d bytes from %d on: %v", c.name, buf.Len(), from, err)
+				}
+			}
+			const stripe = 2 * BlockSize
+			read(0, stripe) // which reads the footers
+			var slow atomic.Bool
+			for _, j := range c.slow {
+				s.files[j].block = func(context.Context) bool {
+					if slow.Load() {
+						time.Sleep(hedge * 3 / 2)
+					}
+					return false
+				}
+			}
+			slow.Store(true)
+			for i := range int64(3) {
+				read(i*stripe, (i+1)*stripe)
+				time.Sleep(10 * hedge)
+			}
+			slow.Store(false)
+			before := s.files[2].reads.Load()
+			read(0, chunk.Size)
+			if got := s.files[2].reads.Load() > before; got != c.parity {
+				t.Errorf("%s for a while: parity is read afterwards: %v", c.name, got)
+			}
+		})
 	}
 }
 

@@ -110,7 +110,7 @@ type shard struct {
 	err     error  // the last failure
 	told    bool   // OnDamage was called
 	errors  int    // failed reads in a row
-	hedged  int    // times that others were started in its stead
+	hedged  int    // times that others were started in its stead, and it did not come first
 	hanging int    // hedged reads still in flight
 }
 

@@ -28,6 +28,7 @@ type segment struct {
 
 	// Guarded by r.mu.
 	tries    []*attempt // by shard; nil if not asked
+	served   bool       // enough of them have ended
 	finished bool
 }
 
@@ -165,6 +166,9 @@ func (s *segment) deliver(x *shard, t *attempt, res attempt) {
 	if t.late {
 		s.r.coders.late.Add(-1)
 		x.hanging--
+		if res.err == nil && !s.served && !s.finished {
+			x.hedged-- // those that were started in its stead were no quicker: all drives had a slow moment, or this process
+		}
 	}
 	t.ended, t.data, t.blocks, t.table, t.err = true, res.data, res.blocks, res.table, res.err
 	if s.finished {
@@ -199,6 +203,7 @@ func (s *segment) collect(ctx context.Context) error {
 			}
 		}
 		complete := s.complete()
+		s.served = complete
 		r.mu.Unlock()
 		if complete {
 			if !s.fitToDecode() {
