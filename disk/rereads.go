@@ -20,6 +20,7 @@ type rereads struct {
 	mu         sync.Mutex
 	young, old map[erasure.ShardID]reading // generations: old is dropped when young is full
 	noted      int64                       // size of all files in young
+	lately     int                         // how many more files were read slowly than fast, within ±steady
 }
 
 // reading is what was read of a file.
@@ -30,6 +31,10 @@ type reading struct {
 
 // slowRead is what a MiB takes from a disk that has to seek, or is busy. Fast ones need a tenth of it.
 const slowRead = 10 * time.Millisecond
+
+// steady is by how many files the disk must be read the other way before it counts as that. A fast one has slow moments, and so has a
+// process whose processors are busy.
+const steady = 8
 
 // again reports whether a file that is opened has been read whole already.
 func (r *rereads) again(id erasure.ShardID) bool {
@@ -65,7 +70,13 @@ func (r *rereads) note(id erasure.ShardID, read, size int64, took time.Duration)
 		e = r.old[id]
 	}
 	if took > 0 {
-		e.slow = took.Seconds()*(1<<20) > slowRead.Seconds()*float64(read)
+		slow := took.Seconds()*(1<<20) > slowRead.Seconds()*float64(read)
+		if slow {
+			r.lately = min(r.lately+1, steady)
+		} else {
+			r.lately = max(r.lately-1, -steady)
+		}
+		e.slow = slow && r.lately > 0
 	}
 	r.young[id] = reading{min(e.bytes+read, size), size, e.slow}
 }

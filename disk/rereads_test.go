@@ -57,6 +57,29 @@ func TestFilesThatAreReadAgainFromASlowDiskAreCached(t *testing.T) {
 	}
 }
 
+func TestASlowMomentOfAFastDiskCachesNothing(t *testing.T) {
+	const size = 1 << 20
+	r := rereads{budget: 1 << 30}
+	read := func(n int, took time.Duration) (cached bool) {
+		id := erasure.ShardID{Chunk: uint32(n)}
+		r.note(id, size, size, took)
+		return r.again(id)
+	}
+	for n := range 100 {
+		if read(2*n, time.Millisecond) || read(2*n+1, time.Second) {
+			t.Fatalf("cached after %d pairs of a fast and a slow read", n+1)
+		}
+	}
+	for n := range 100 {
+		read(1000+n, time.Millisecond)
+	}
+	for n := range steady + 1 {
+		if got := read(2000+n, time.Second); got != (n == steady) {
+			t.Errorf("slow read %d in a row: cached %v", n+1, got)
+		}
+	}
+}
+
 func TestAShardIsReadThroughThePageCacheAndVerifiedWithoutIt(t *testing.T) {
 	path := t.TempDir()
 	if err := Format(vfs.Default, path, testIdentity(1)); err != nil {
