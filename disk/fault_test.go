@@ -201,7 +201,7 @@ func TestAFailedSyncQuarantinesForGood(t *testing.T) {
 		{"of a shard file", shardsDir, []errorfs.OpKind{errorfs.OpFileSync, errorfs.OpFileSyncData}, false},
 		{"of a shard's write", shardsDir, []errorfs.OpKind{errorfs.OpFileWrite}, false},
 		{"of the log", metaDir, []errorfs.OpKind{errorfs.OpFileSync, errorfs.OpFileSyncData}, true},
-		{"of the log's write", metaDir, []errorfs.OpKind{errorfs.OpFileWrite}, true},
+		{"of the log's write", metaDir, []errorfs.OpKind{errorfs.OpFileWriteAt}, true},
 	} {
 		for _, cause := range []error{syscall.EIO, syscall.EROFS} {
 			t.Run(c.name+" with "+cause.Error(), func(t *testing.T) {
@@ -346,7 +346,7 @@ func TestAFullDisk(t *testing.T) {
 	})
 	t.Run("under the log quarantines", func(t *testing.T) {
 		var on atomic.Bool
-		d := makeDrive(t, wrapFaults(vfs.NewMem(), failWhile(&on, metaDir, syscall.ENOSPC, errorfs.OpFileWrite)), testOptions())
+		d := makeDrive(t, wrapFaults(vfs.NewMem(), failWhile(&on, metaDir, syscall.ENOSPC, errorfs.OpFileWriteAt)), testOptions())
 		on.Store(true)
 		wantKind(t, newBody(newRand(t), 900, true).put(d), errs.Drive)
 		if f := d.Fault(); f == nil || !errors.Is(f.Err, syscall.ENOSPC) {

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -84,12 +85,12 @@ func TestEveryFlipInWhatALogSyncedIsRefused(t *testing.T) {
 				if !ok {
 					t.Fatalf("%s has no sum", log)
 				}
-				fi, err := image.Stat(log)
+				whole, err := vfsx.ReadFile(image, log, 1<<20)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if again != (fi.Size() > sum.Length) {
-					t.Fatalf("the log has %d bytes, and %d were synced", fi.Size(), sum.Length)
+				if behind := bytes.Trim(whole[sum.Length:], "\x00"); again != (len(behind) > 0) {
+					t.Fatalf("%d bytes of another log lie behind the %d that were synced", len(behind), sum.Length)
 				}
 				places := []int64{0}
 				for i := int64(1); i <= min(sum.Length, 120); i++ {
@@ -137,7 +138,7 @@ func TestALogThatIsLostOrCutIsRefused(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			_, err = f.Write(whole[:len(whole)/2])
+			_, err = f.Write(whole[:sumsOf(t, fs)[path.Base(log)].Length/2])
 			return errors.Join(err, f.Sync(), f.Close())
 		}, "is cut short"},
 	} {

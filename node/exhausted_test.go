@@ -24,7 +24,7 @@ func TestADriveIsNotBlamedForWhatTheProcessLacks(t *testing.T) {
 	}{
 		{"no file descriptors", syscall.EMFILE, []errorfs.OpKind{errorfs.OpOpen, errorfs.OpCreate, errorfs.OpOpenDir, errorfs.OpList, errorfs.OpStat}, false},
 		{"the machine has none", syscall.ENFILE, []errorfs.OpKind{errorfs.OpOpen, errorfs.OpCreate, errorfs.OpOpenDir, errorfs.OpList, errorfs.OpStat}, false},
-		{"no memory for a write", syscall.ENOMEM, []errorfs.OpKind{errorfs.OpFileWrite}, true},
+		{"no memory for a write", syscall.ENOMEM, []errorfs.OpKind{errorfs.OpFileWrite, errorfs.OpFileWriteAt}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var lacks atomic.Bool

@@ -393,7 +393,7 @@ func TestADriveWhoseQuotaIsExhaustedReturnsWhenThereIsRoom(t *testing.T) {
 	var ev events
 	s := spare(t, mem, func(fs vfs.FS) vfs.FS {
 		return wrapFaults(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if full.Load() && strings.HasPrefix(op.Path, "d2/") && op.Kind == errorfs.OpFileWrite {
+			if full.Load() && strings.HasPrefix(op.Path, "d2/") && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) {
 				return syscall.EDQUOT
 			}
 			return nil
@@ -424,7 +424,7 @@ func TestADriveThatRanOutOfSpaceReturnsWhenThereIsSome(t *testing.T) {
 	var ev events
 	s := spare(t, mem, func(fs vfs.FS) vfs.FS {
 		return wrapFaults(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if full.Load() && strings.HasPrefix(op.Path, "d2/meta") && op.Kind == errorfs.OpFileWrite {
+			if full.Load() && strings.HasPrefix(op.Path, "d2/meta") && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) {
 				return syscall.ENOSPC
 			}
 			return nil

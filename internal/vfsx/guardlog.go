@@ -45,6 +45,9 @@ func (g *Guard) wrapLog(f vfs.File, name string, err error) vfs.File {
 	l := &guardLog{f: f, g: g, name: name}
 	if f != nil {
 		l.sum = g.sums.begin(g.fs.PathBase(name))
+		if strings.HasSuffix(name, ".log") {
+			l.f = newPaddedLog(f)
+		}
 	}
 	return l
 }
