@@ -29,8 +29,15 @@ const storeFormat = pebble.FormatValueSeparation
 
 const (
 	defaultMemTable = 16 << 20
-	// baseTable is the size of tables in the first level below 0, with the values that they refer to. It doubles from level to level.
-	baseTable = 8 << 20
+	// tableSize is the size of tables below level 0, with the values that they refer to. Whatever is merged into a table has all of it
+	// written again, so it does not grow from level to level.
+	tableSize = 8 << 20
+	// baseLevel is the size of the first level below 0. Nearly all records in it are written again whenever four write buffers are
+	// merged in, and these hold few records where they are full of bodies.
+	baseLevel = 8 << 20
+	// blobDepth is how many blob files the tables of a compaction may refer to, one above the other, before their bodies are written again.
+	// The few bodies with random ids (erasure.SampleOneIn) make it look deep where nearly all lie in order.
+	blobDepth = 30
 	// separateFrom is the size from which values live in blob files: inline shards do, records
 	// hardly ever. Listings then read none of the former.
 	separateFrom = 2 << 10
@@ -124,7 +131,7 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 		MaxManifestFileSize:         16 << 20,
 		L0CompactionThreshold:       4,
 		L0StopWritesThreshold:       32,
-		LBaseMaxBytes:               64 << 20,
+		LBaseMaxBytes:               baseLevel,
 		BytesPerSync:                1 << 20,
 		WALBytesPerSync:             0, // the log is synced whole, by the commits
 		WALMinSyncInterval:          func() time.Duration { return s.pace.pause(time.Now(), s.guard.SyncTook()) },
@@ -134,17 +141,16 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 			BackgroundError: func(err error) { s.backgroundError(dir, err) },
 			FlushEnd:        func(i pebble.FlushInfo) { s.flushed.Store(flushEnd{i.Err}) },
 			DataCorruption:  func(i pebble.DataCorruptionInfo) { s.ev.corrupt(i.Path, i.Details) },
-			DiskSlow:        func(i pebble.DiskSlowInfo) { s.ev.slow(i.Path, i.Duration) },
 			WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
 				o.Logger.Warn("record store stalls writes", "dir", dir, "reason", i.Reason)
 			},
 		},
 	}
 	// A write buffer becomes one table. Tables of bodies alone would overlap nothing (see erasure.NewInlineID), and pile up in level 0.
-	opts.TargetFileSizes[0], opts.TargetFileSizes[1] = max(2*int64(o.MemTableSize), baseTable), baseTable
+	opts.TargetFileSizes[0] = max(2*int64(o.MemTableSize), tableSize)
 	opts.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
 	for i := 1; i < len(opts.Levels); i++ {
-		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		opts.TargetFileSizes[i], opts.Levels[i].FilterPolicy = tableSize, bloom.FilterPolicy(10)
 	}
 	opts.Experimental.EnableColumnarBlocks = func() bool { return true }
 	opts.Experimental.FileCacheShards = fileCacheShards
@@ -154,7 +160,7 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 		if s.ev.full() {
 			garbage = 0.03
 		}
-		return pebble.ValueSeparationPolicy{Enabled: true, MinimumSize: separateFrom, MaxBlobReferenceDepth: 10,
+		return pebble.ValueSeparationPolicy{Enabled: true, MinimumSize: separateFrom, MaxBlobReferenceDepth: blobDepth,
 			RewriteMinimumAge: 5 * time.Minute, TargetGarbageRatio: garbage}
 	}
 	return s.openPebble(ctx, dir, opts)
