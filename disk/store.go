@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"runtime"
 	"slices"
@@ -60,11 +59,12 @@ type store struct {
 	guard  *vfsx.Guard
 	opened *vfsx.Opened // what Pebble has open; set by open
 	sums   *vfsx.Sums   // of its logs; nil: none are kept
-	health io.Closer
 	log    *slog.Logger
 	ev     storeEvents
 	pace   syncPace
 	fronts fronts
+
+	shardChanges atomic.Uint64 // batches that had to do with shard rows, counted when they are through
 
 	opening atomic.Bool
 	stall   sync.Once
@@ -84,7 +84,7 @@ type storeEvents struct {
 	writeFailed func(op, path string, err error)
 	readFailed  func(op, path string, err error)
 	corrupt     func(where string, err error)
-	slow        func(path string, d time.Duration)
+	slow        func(path string)
 	fault       func() error // why the drive is not to be used, or nil
 	full        func() bool  // whether it refuses shards for want of room
 }
@@ -99,6 +99,7 @@ func newStore(fsys vfs.FS, log *slog.Logger, ev storeEvents) *store {
 			ev.readFailed(op, path, err)
 		}
 	})
+	s.guard.ReportSlow(slowWrite, ev.slow)
 	return s
 }
 
@@ -110,13 +111,10 @@ const fileCacheShards = 2
 // then ended from within (backgroundError), and the opening, which waits for it, is left behind. So it is
 // when ctx ends first. Either way the guard has tripped: what is left behind changes nothing.
 func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (err error) {
-	var watched vfs.FS
-	watched, s.health = vfs.WithDiskHealthChecks(s.guard, slowWrite, nil, func(i vfs.DiskSlowInfo) { s.ev.slow(i.Path, i.Duration) })
-	s.opened = vfsx.NewOpened(watched)
+	s.opened = vfsx.NewOpened(s.guard)
 	defer func() {
 		if err != nil {
 			s.guard.Trip(err)
-			s.health.Close()
 		}
 	}()
 	const beside = 10 // files that are open beside the tables
@@ -405,6 +403,9 @@ func (s *store) Apply(b *metadata.Batch, sync bool) (err error) {
 	defer s.unrotated("disk.Apply", &err)
 	s.fronts.begin(b)
 	defer s.fronts.end(b)
+	if slices.ContainsFunc(b.Ops, func(op metadata.Op) bool { return len(op.Key) > 0 && op.Key[0] == nsShard }) {
+		defer s.shardChanges.Add(1)
+	}
 	opts := pebble.NoSync
 	if sync {
 		opts = pebble.Sync
@@ -452,7 +453,6 @@ const longLog = 4 << 20
 // tripped, and it ends with the operation that it waits for.
 func (s *store) close(ctx context.Context) error {
 	s.refuse()
-	defer s.health.Close()
 	select {
 	case <-s.idle:
 	case <-ctx.Done():

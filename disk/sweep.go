@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/tick"
 )
 
 const (
@@ -80,7 +81,7 @@ func (d *Drive) sweepGarbage() {
 		return
 	}
 	var reclaimed uint64 // of stats.deleted
-	for d.pause(d.o.SweepEvery) {
+	for d.pause(tick.Next(d.o.SweepEvery)) {
 		d.dropIdleWriters()
 		if err := d.collect(d.ctx); err != nil && d.ctx.Err() == nil && d.fault.Load() == nil {
 			d.log.Warn("garbage was not collected", "cause", err)

@@ -24,6 +24,15 @@ func (d *Drive) ShardUsage(ctx context.Context) (shards, bytes int64, err error)
 	return int64(n), int64(size), err
 }
 
+// ShardsMark is the same, by ==, for as long as a drive stays open and gets and loses no shard.
+type ShardsMark struct {
+	of      *store
+	changes uint64
+}
+
+// ShardsMark returns the present mark. Who takes it before a look at the shards, and finds it the same later, need not look again. It does no I/O.
+func (d *Drive) ShardsMark() ShardsMark { return ShardsMark{d.store, d.store.shardChanges.Load()} }
+
 // ShardLister is a drive, of this process or of another.
 type ShardLister interface {
 	// ShardRows is Drive.ShardRows.

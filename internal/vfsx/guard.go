@@ -25,8 +25,10 @@ type Guard struct {
 	fs      vfs.FS
 	onFault func(op, path string, write bool, err error)
 	tripped atomic.Pointer[error]
-	begun   atomic.Bool // a log or the like was made
-	sums    *Sums       // nil: none are kept
+	begun   atomic.Bool       // a log or the like was made
+	sums    *Sums             // nil: none are kept
+	onSlow  func(path string) // nil: nobody is told
+	slow    time.Duration
 
 	syncs    atomic.Uint64
 	syncTook atomic.Int64 // nanoseconds that the last sync of a log, or of a MANIFEST, took
@@ -51,6 +53,20 @@ func NewGuard(fs vfs.FS, onFault func(op, path string, write bool, err error)) *
 // KeepSums keeps in s the sums of the logs and MANIFESTs that are written from now on. Call it before the guard is used.
 func (g *Guard) KeepSums(s *Sums) { g.sums = s }
 
+// ReportSlow has onSlow called, on a goroutine of its own, for each change that has not ended after a time. Call it before the guard is used.
+// Pebble's own watch over a disk keeps a ticker for each open file, and these would be most of what wakes up a store at rest.
+func (g *Guard) ReportSlow(after time.Duration, onSlow func(path string)) {
+	g.slow, g.onSlow = after, onSlow
+}
+
+// timed runs what changes the file name.
+func (g *Guard) timed(name string, do func() error) error {
+	if g.onSlow != nil {
+		defer time.AfterFunc(g.slow, func() { g.onSlow(name) }).Stop()
+	}
+	return do()
+}
+
 // Trip fences the file system off: every later change fails with err. The first call counts.
 func (g *Guard) Trip(err error) { g.tripped.CompareAndSwap(nil, &err) }
 
@@ -67,7 +83,7 @@ func (g *Guard) change(op, name string, absentIsFine bool, do func() error) erro
 	if err := g.Tripped(); err != nil {
 		return err
 	}
-	err := do()
+	err := g.timed(name, do)
 	if err != nil && !(absentIsFine && IsNotExist(err)) {
 		g.onFault(op, name, true, err)
 	}
@@ -305,7 +321,7 @@ func (f *guardFile) Preallocate(offset, length int64) error {
 	if err := f.g.Tripped(); err != nil {
 		return err
 	}
-	return f.File.Preallocate(offset, length)
+	return f.g.timed(f.name, func() error { return f.File.Preallocate(offset, length) })
 }
 
 var _ vfs.FS = (*Guard)(nil)

@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
 // deafFS fails listings while err is set.
@@ -45,6 +48,34 @@ func TestAListingFailsInSilenceOnceALogWasMade(t *testing.T) {
 	if names, err := g.List(""); err != nil || len(names) > 0 || !errors.Is(g.Tripped(), under.err) || !slices.Equal(r, reports{"list  true"}) {
 		t.Errorf("after: %q, %v, tripped %v, reports %q; want nothing listed, the guard tripped, and that reported", names, err, g.Tripped(), r)
 	}
+}
+
+func TestAChangeThatTakesLongIsReportedWhileItLasts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hung := make(chan struct{})
+		g := NewGuard(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileSync {
+				<-hung
+			}
+			return nil
+		})), nil)
+		slow := make(chan string, 10)
+		g.ReportSlow(5*time.Second, func(path string) { slow <- path })
+		go func() {
+			if err := WriteFile(g, "000001.log", []byte("record")); err != nil {
+				t.Error(err)
+			}
+		}()
+		began := time.Now()
+		if path := <-slow; path != "000001.log" || time.Since(began) != 5*time.Second {
+			t.Errorf("%q was reported after %v", path, time.Since(began))
+		}
+		close(hung)
+		time.Sleep(time.Minute)
+		if len(slow) > 0 {
+			t.Errorf("%d changes were reported that were quick", len(slow))
+		}
+	})
 }
 
 func TestALogThatIsLostIsReported(t *testing.T) {

@@ -125,7 +125,7 @@ func (l *guardLog) SyncTo(length int64) (full bool, err error) {
 // Preallocate implements vfs.File. It is advice, as for other files.
 func (l *guardLog) Preallocate(offset, length int64) error {
 	if l.f != nil && l.g.Tripped() == nil {
-		_ = l.f.Preallocate(offset, length)
+		_ = l.g.timed(l.name, func() error { return l.f.Preallocate(offset, length) })
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Opened remembers the files that are open through it. Pebble does not close a log whose last sync fails;
-// the drive could then not be unmounted, and whatever watches the file would go on for ever.
+// the drive could then not be unmounted.
 type Opened struct {
 	vfs.FS
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -407,5 +409,52 @@ func TestACheckDoesNotEndWhileADriveIsAway(t *testing.T) {
 	w.Down[3].Store(false)
 	if err := h.Parts.Check.EndCheck(ctx); err != nil || h.Status().Verified.IsZero() {
 		t.Errorf("with all drives: %v, %+v", err, h.Status())
+	}
+}
+
+// listed is a drive that counts how often its shards are listed.
+type listed struct {
+	*disk.Drive
+	times *atomic.Int64
+}
+
+func (d listed) ShardRows(ctx context.Context, after erasure.DataID, chunk uint32, limit int) ([]disk.ShardRow, error) {
+	d.times.Add(1)
+	return d.Drive.ShardRows(ctx, after, chunk, limit)
+}
+
+func TestTheShardsOfAStoreAtRestAreNotSampledAgain(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	var times atomic.Int64
+	w.Rewire(func(c *upkeep.Config) {
+		c.CheckEvery = 24 * time.Hour
+		local := c.Local
+		c.Local = func() (out []node.Drive) {
+			for _, d := range local() {
+				own, _ := w.Set.Local(d.Num())
+				out = append(out, listed{own, &times})
+			}
+			return out
+		}
+	})
+	w.calm()
+	look := func() (since, listings int64) {
+		times.Store(0)
+		w.Clock.Pass(2 * time.Minute)
+		if err := w.Healer.Parts.Check.Work(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		_, _, s := w.Healer.Parts.Check.Standing()
+		return s.Since, times.Load()
+	}
+	w.Clock.Pass(time.Minute)
+	w.Fill(7)
+	w.Settle()
+	if since, listings := look(); since != 48 || listings == 0 {
+		t.Fatalf("after writes: %d new shards by %d listings, want 48", since, listings)
+	}
+	if since, listings := look(); since != 48 || listings != 0 {
+		t.Errorf("at rest: %d new shards by %d listings, want 48 by none", since, listings)
 	}
 }

@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
@@ -16,6 +17,10 @@ type survey struct {
 	Read  time.Time // since when every shard that was there then was read on all local drives; zero: not known
 	Since int64     // shards on the local drives that were written after the last check began
 	fresh bool      // most shards were written after read
+
+	// What the shards were sampled by. While these and Read stay the same, so would the sample: a store at rest is not read for it.
+	from  time.Time         // when the last check began
+	marks []disk.ShardsMark // of the local drives; nil: not known
 }
 
 const surveyEvery = time.Minute
@@ -24,12 +29,13 @@ const surveyEvery = time.Minute
 func (h *Check) lookOver(ctx context.Context) {
 	now := h.Now()
 	h.mu.Lock()
-	over := h.survey.at.IsZero() || work.Passed(now, h.survey.at, surveyEvery)
+	last := h.survey
 	h.mu.Unlock()
+	over := last.at.IsZero() || work.Passed(now, last.at, surveyEvery)
 	if !over || h.state.Verified.IsZero() {
 		return
 	}
-	s, err := h.surveyOf(ctx, h.Local())
+	s, err := h.surveyOf(ctx, h.Local(), last)
 	if err != nil {
 		h.Logger.Debug("it cannot be told what was written since the last check", "err", err)
 		return
@@ -40,7 +46,7 @@ func (h *Check) lookOver(ctx context.Context) {
 	h.survey = s
 }
 
-func (h *Check) surveyOf(ctx context.Context, drives []node.Drive) (s survey, err error) {
+func (h *Check) surveyOf(ctx context.Context, drives []node.Drive, last survey) (s survey, err error) {
 	c := &h.state
 	for i, d := range drives {
 		var scrub scrubState
@@ -50,6 +56,10 @@ func (h *Check) surveyOf(ctx context.Context, drives []node.Drive) (s survey, er
 		if read := later(c.Read, scrub.read()); i == 0 || read.Before(s.Read) {
 			s.Read = read
 		}
+	}
+	s.from, s.marks = c.VerifiedFrom, work.ShardsMarks(drives)
+	if s.marks != nil && slices.Equal(s.marks, last.marks) && s.from.Equal(last.from) && s.Read.Equal(last.Read) {
+		return last, nil
 	}
 	var all, unread, since float64
 	for _, d := range drives {

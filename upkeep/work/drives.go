@@ -84,6 +84,21 @@ func (b *BoundedDrives) Local() (out []node.Drive) {
 	return out
 }
 
+// ShardsMarks returns the marks of drives that Local returned; nil if one of them has none.
+func ShardsMarks(drives []node.Drive) (marks []disk.ShardsMark) {
+	for _, d := range drives {
+		if b, ok := d.(bounded); ok {
+			d = b.Drive
+		}
+		marked, ok := d.(interface{ ShardsMark() disk.ShardsMark })
+		if !ok {
+			return nil
+		}
+		marks = append(marks, marked.ShardsMark())
+	}
+	return marks
+}
+
 // InService reports whether a drive is, however it answers.
 func (b *BoundedDrives) InService(num uint16) bool {
 	_, ok := b.All.Shards(num)
