@@ -575,9 +575,9 @@ func (d *Drive) onReadFailed(op, path string, err error) {
 	d.log.Warn("read failed", "op", op, "file", path, "cause", err)
 }
 
-func (d *Drive) onSlow(path string) {
+func (d *Drive) onSlow(path string, took time.Duration) {
 	d.stats.slow.Add(1)
-	d.log.Warn("drive is slow", "file", path, "took", slowWrite)
+	d.log.Warn("drive is slow", "file", path, "took", took)
 }
 
 // failed judges a failed change of a file of the drive, and returns the error to answer.

@@ -172,7 +172,7 @@ func (f *opFile) write(p []byte, do func([]byte) (int, error)) (int, error) {
 	}
 	n, err := 0, f.fs.cause.err
 	if f.fs.cause.short || errors.Is(err, syscall.ENOSPC) { // what there was room for is there
-		n, _ = do(p[:len(p)/2])
+		n, _ = do(p[:len(bytes.TrimRight(p, "\x00"))/2]) // within the record, not in the zeros behind it
 	}
 	return n, err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/ostraka/ostraka/internal/vfsx"
+	"github.com/ostraka/ostraka/metadata"
 )
 
 // sumsOf returns the sums that lie on the drive at d.
@@ -253,6 +254,38 @@ func TestNoCrashIsTakenForDamage(t *testing.T) {
 			mustClose(t, d)
 			left = next
 		}
+	}
+}
+
+// TestALogWithoutARowIsNotReadAgainBehindAnother: it ends in zeros without a mark, which Pebble takes for damage unless the log is the newest.
+func TestALogWithoutARowIsNotReadAgainBehindAnother(t *testing.T) {
+	rng := newRand(t)
+	mem := vfs.NewCrashableMem()
+	d := makeDrive(t, mem, testOptions())
+	b := newBody(rng, 900, true)
+	if err := errors.Join(b.put(d), flush(d), d.store.Apply(new(metadata.Batch), true)); err != nil {
+		t.Fatal(err)
+	}
+	killed := mem.CrashClone(everything(rng))
+	var mu sync.Mutex // guards rng and left
+	var left []*vfs.MemFS
+	mustClose(t, openDrive(t, errorfs.Wrap(killed, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, metaDir) {
+			left = append(left, killed.CrashClone(everything(rng)))
+		}
+		return nil
+	})), testOptions()))
+	if len(left) == 0 {
+		t.Error("nothing crashed: the test does not test")
+	}
+	for i, fs := range left {
+		d := openDrive(t, fs, testOptions())
+		if err := b.check(d); err != nil {
+			t.Fatalf("killed before change %d of the next start: %v", i, err)
+		}
+		mustClose(t, d)
 	}
 }
 

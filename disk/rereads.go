@@ -32,8 +32,8 @@ type reading struct {
 // slowRead is what a MiB takes from a disk that has to seek, or is busy. Fast ones need a tenth of it.
 const slowRead = 10 * time.Millisecond
 
-// steady is by how many files the disk must be read the other way before it counts as that. A fast one has slow moments, and so has a
-// process whose processors are busy.
+// steady bounds rereads.lately: a disk that was fast counts as slow after one file more than this was read slowly. A single slow read says little, as a
+// busy processor makes one too.
 const steady = 8
 
 // again reports whether a file that is opened has been read whole already.

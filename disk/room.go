@@ -151,8 +151,15 @@ func (s *store) compacting() uint64 {
 	if m == nil {
 		return 0
 	}
-	return max(m.Compact.EstimatedDebt, uint64(m.Levels[0].AggregateSize())) // which has no debt as long as nothing is below it
+	return roomToCompact(m.Compact.EstimatedDebt, uint64(m.Levels[0].AggregateSize()))
 }
+
+// mostCompacting is the most debt that needs room. More is worked off piece by piece, and each piece gives its old files back: when the sizes
+// of its levels change, a large store owes a good part of itself.
+const mostCompacting = 1 << 30
+
+// roomToCompact is compacting by the debt and the size of level 0, which has no debt as long as nothing is below it.
+func roomToCompact(debt, level0 uint64) uint64 { return max(min(debt, mostCompacting), level0) }
 
 // What may be taken of the reserve. Shards take nothing of it, but one that comes with a record: its drive was asked for room before, and who
 // asked could not tell what became of the write if that were not kept. Records that free nothing, such as delete markers, may take half of it. The rest

@@ -29,8 +29,10 @@ const storeFormat = pebble.FormatValueSeparation
 const (
 	defaultMemTable = 16 << 20
 	// tableSize is the size of tables below level 0, with the values that they refer to. Whatever is merged into a table has all of it
-	// written again, so it does not grow from level to level.
-	tableSize = 8 << 20
+	// written again, so they are larger only from level largeTables on, counted from the first below 0. Only a store of gigabytes has that
+	// one, and would have too many files.
+	tableSize   = 8 << 20
+	largeTables = 5
 	// baseLevel is the size of the first level below 0. Nearly all records in it are written again whenever four write buffers are
 	// merged in, and these hold few records where they are full of bodies.
 	baseLevel = 8 << 20
@@ -84,7 +86,7 @@ type storeEvents struct {
 	writeFailed func(op, path string, err error)
 	readFailed  func(op, path string, err error)
 	corrupt     func(where string, err error)
-	slow        func(path string)
+	slow        func(path string, d time.Duration)
 	fault       func() error // why the drive is not to be used, or nil
 	full        func() bool  // whether it refuses shards for want of room
 }
@@ -148,7 +150,10 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 	opts.TargetFileSizes[0] = max(2*int64(o.MemTableSize), tableSize)
 	opts.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
 	for i := 1; i < len(opts.Levels); i++ {
-		opts.TargetFileSizes[i], opts.Levels[i].FilterPolicy = tableSize, bloom.FilterPolicy(10)
+		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		if opts.TargetFileSizes[i] = tableSize; i >= largeTables {
+			opts.TargetFileSizes[i] = 4 * opts.TargetFileSizes[i-1]
+		}
 	}
 	opts.Experimental.EnableColumnarBlocks = func() bool { return true }
 	opts.Experimental.FileCacheShards = fileCacheShards

@@ -80,8 +80,8 @@ func (d *Drive) sweepGarbage() {
 	if d.o.SweepEvery < 0 {
 		return
 	}
-	var reclaimed uint64 // of stats.deleted
-	for d.pause(tick.Next(d.o.SweepEvery)) {
+	var reclaimed uint64                     // of stats.deleted
+	for d.pause(tick.Next(d.o.SweepEvery)) { // all drives of the process wake up together
 		d.dropIdleWriters()
 		if err := d.collect(d.ctx); err != nil && d.ctx.Err() == nil && d.fault.Load() == nil {
 			d.log.Warn("garbage was not collected", "cause", err)

@@ -16,7 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/minio/minio-go/v7"
+
+	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 // held is what a bucket has to hold: bodies by key. It is what the damage is measured against.
@@ -185,8 +188,18 @@ func invert(t testing.TB, rng *rand.Rand, name string, n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	size := st.Size()
+	if strings.HasSuffix(name, ".log") { // zeros, or an older log, lie behind its records
+		sums, err := vfsx.ReadSums(vfs.Default, filepath.Join(filepath.Dir(name), "ostraka.sums"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i := slices.IndexFunc(sums, func(s vfsx.Sum) bool { return s.Name == filepath.Base(name) }); i >= 0 {
+			size = sums[i].Length
+		}
+	}
 	for range n {
-		at, b := rng.Int64N(st.Size()), make([]byte, 1)
+		at, b := rng.Int64N(size), make([]byte, 1)
 		if _, err := f.ReadAt(b, at); err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"io/fs"
@@ -326,8 +327,8 @@ func (f *simFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
-// writing returns how many of n bytes are to be written, and the error after them.
-func (f *simFile) writing(n int) (int, error) {
+// writing returns how many bytes of p are to be written, and the error after them.
+func (f *simFile) writing(p []byte) (int, error) {
 	if err := f.alive("write"); err != nil {
 		return 0, err
 	}
@@ -336,15 +337,15 @@ func (f *simFile) writing(n int) (int, error) {
 	}
 	f.d.mu.Lock()
 	defer f.d.mu.Unlock()
-	if f.d.shortOnce && n > 1 {
+	if f.d.shortOnce && len(p) > 1 {
 		f.d.shortOnce = false
-		return n / 2, io.ErrShortWrite
+		return len(bytes.TrimRight(p, "\x00")) / 2, io.ErrShortWrite // within a record of a log, not in the zeros behind it
 	}
-	return n, nil
+	return len(p), nil
 }
 
 func (f *simFile) Write(p []byte) (int, error) {
-	n, err := f.writing(len(p))
+	n, err := f.writing(p)
 	if n > 0 {
 		m, werr := f.File.Write(p[:n])
 		if werr != nil {
@@ -355,7 +356,7 @@ func (f *simFile) Write(p []byte) (int, error) {
 }
 
 func (f *simFile) WriteAt(p []byte, off int64) (int, error) {
-	n, err := f.writing(len(p))
+	n, err := f.writing(p)
 	if n > 0 {
 		m, werr := f.File.WriteAt(p[:n], off)
 		if werr != nil {

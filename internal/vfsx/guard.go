@@ -25,9 +25,9 @@ type Guard struct {
 	fs      vfs.FS
 	onFault func(op, path string, write bool, err error)
 	tripped atomic.Pointer[error]
-	begun   atomic.Bool       // a log or the like was made
-	sums    *Sums             // nil: none are kept
-	onSlow  func(path string) // nil: nobody is told
+	begun   atomic.Bool                 // a log or the like was made
+	sums    *Sums                       // nil: none are kept
+	onSlow  func(string, time.Duration) // nil: nobody is told
 	slow    time.Duration
 
 	syncs    atomic.Uint64
@@ -53,17 +53,29 @@ func NewGuard(fs vfs.FS, onFault func(op, path string, write bool, err error)) *
 // KeepSums keeps in s the sums of the logs and MANIFESTs that are written from now on. Call it before the guard is used.
 func (g *Guard) KeepSums(s *Sums) { g.sums = s }
 
-// ReportSlow has onSlow called, on a goroutine of its own, for each change that has not ended after a time. Call it before the guard is used.
-// Pebble's own watch over a disk keeps a ticker for each open file, and these would be most of what wakes up a store at rest.
-func (g *Guard) ReportSlow(after time.Duration, onSlow func(path string)) {
-	g.slow, g.onSlow = after, onSlow
+// ReportSlow has onSlow called, on a goroutine of its own, each time that a change has gone on for another period. Call it before the guard is used.
+// Pebble's own watch over a disk keeps a ticker for each open file, and these wake up a store at rest.
+func (g *Guard) ReportSlow(period time.Duration, onSlow func(path string, took time.Duration)) {
+	g.slow, g.onSlow = period, onSlow
 }
 
 // timed runs what changes the file name.
 func (g *Guard) timed(name string, do func() error) error {
-	if g.onSlow != nil {
-		defer time.AfterFunc(g.slow, func() { g.onSlow(name) }).Stop()
+	if g.onSlow == nil {
+		return do()
 	}
+	ended := make(chan struct{})
+	defer close(ended)
+	defer time.AfterFunc(g.slow, func() {
+		for took := g.slow; ; took += g.slow {
+			g.onSlow(name, took)
+			select {
+			case <-ended:
+				return
+			case <-time.After(g.slow):
+			}
+		}
+	}).Stop()
 	return do()
 }
 

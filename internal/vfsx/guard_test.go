@@ -60,20 +60,22 @@ func TestAChangeThatTakesLongIsReportedWhileItLasts(t *testing.T) {
 			return nil
 		})), nil)
 		slow := make(chan string, 10)
-		g.ReportSlow(5*time.Second, func(path string) { slow <- path })
+		g.ReportSlow(5*time.Second, func(path string, took time.Duration) { slow <- fmt.Sprint(path, " ", took) })
 		go func() {
 			if err := WriteFile(g, "000001.log", []byte("record")); err != nil {
 				t.Error(err)
 			}
 		}()
 		began := time.Now()
-		if path := <-slow; path != "000001.log" || time.Since(began) != 5*time.Second {
-			t.Errorf("%q was reported after %v", path, time.Since(began))
+		for _, after := range []time.Duration{5 * time.Second, 10 * time.Second} {
+			if got, want := <-slow, fmt.Sprint("000001.log ", after); got != want || time.Since(began) != after {
+				t.Errorf("%q was reported after %v, want %q", got, time.Since(began), want)
+			}
 		}
 		close(hung)
 		time.Sleep(time.Minute)
 		if len(slow) > 0 {
-			t.Errorf("%d changes were reported that were quick", len(slow))
+			t.Errorf("%d reports of changes that were quick, or had ended", len(slow))
 		}
 	})
 }

@@ -9,8 +9,9 @@ import (
 // logGrowth is the most by which a log is made longer ahead of its records.
 const logGrowth = 256 << 10
 
-// paddedLog writes a write-ahead log from its beginning, with zeros behind what it is given. Pebble takes them for the end of the log, as it does what
-// is left of the log that had the file before. They spare commits two waits for the disk:
+// paddedLog writes a write-ahead log from its beginning, with zeros behind what it is given. Pebble reads them as it does what is left of the log that had
+// the file before: in the newest log they are the torn end. An older one has a mark at its end, or is not read again: as Pebble opens, it flushes, even
+// nothing, before it begins another log. The zeros spare commits two waits for the disk:
 //
 //   - A write that ends within a page of a file that is used again has the kernel read that page first, unless it is still in memory.
 //     So a page is begun by writing all of it.
