@@ -16,10 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/minio/minio-go/v7"
-
-	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 // held is what a bucket has to hold: bodies by key. It is what the damage is measured against.
@@ -189,14 +186,12 @@ func invert(t testing.TB, rng *rand.Rand, name string, n int) {
 		t.Fatal(err)
 	}
 	size := st.Size()
-	if strings.HasSuffix(name, ".log") { // zeros, or an older log, lie behind its records
-		sums, err := vfsx.ReadSums(vfs.Default, filepath.Join(filepath.Dir(name), "ostraka.sums"))
+	if strings.HasSuffix(name, ".log") { // zeros lie behind its records
+		raw, err := io.ReadAll(f)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if i := slices.IndexFunc(sums, func(s vfsx.Sum) bool { return s.Name == filepath.Base(name) }); i >= 0 {
-			size = sums[i].Length
-		}
+		size = max(int64(len(bytes.TrimRight(raw, "\x00"))), 1)
 	}
 	for range n {
 		at, b := rng.Int64N(size), make([]byte, 1)
