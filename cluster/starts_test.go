@@ -54,6 +54,7 @@ func TestACopyOfANodeDoesNotStartInItsPlace(t *testing.T) {
 					t.Fatalf("the original starts again: %v", err)
 				}
 			}
+			settled(t) // the first node may hear of the start later than the original does
 			number := list[0].State().StartNumber(original.node.ID)
 			if !c.running {
 				original.stop()
