@@ -135,7 +135,7 @@ func (w *directWriter) SyncData() error {
 	}
 	if w.staged > 0 {
 		size := w.Size()
-		end := (w.staged + Align - 1) &^ (Align - 1)
+		end := wholePages(w.staged)
 		clear((*w.stage)[w.staged:end])
 		if w.err = w.writeAll((*w.stage)[:end]); w.err != nil {
 			return w.err
@@ -221,7 +221,7 @@ func (r *directReader) readPages(fd int, p, want []byte, off int64) (int, error)
 		at := off + int64(done)
 		rest := want[done:]
 		// The last page may be read straight into the caller's memory where it has room for it.
-		whole := min(len(p)-done, (len(rest)+Align-1)&^(Align-1)) &^ (Align - 1)
+		whole := min(len(p)-done, wholePages(len(rest))) &^ (Align - 1)
 		if at%Align == 0 && whole > 0 && isAligned(rest) {
 			n, err := pread(fd, p[done:done+whole], at)
 			if err != nil {
@@ -238,7 +238,7 @@ func (r *directReader) readPages(fd int, p, want []byte, off int64) (int, error)
 			bounce = bouncePool.Get().(*[]byte)
 		}
 		skip := int(at % Align)
-		n, err := pread(fd, (*bounce)[:min(len(*bounce), (skip+len(rest)+Align-1)&^(Align-1))], at-int64(skip))
+		n, err := pread(fd, (*bounce)[:min(len(*bounce), wholePages(skip+len(rest)))], at-int64(skip))
 		if err != nil {
 			return done, &fs.PathError{Op: "read", Path: r.file.Name(), Err: err}
 		}

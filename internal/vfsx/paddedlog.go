@@ -66,5 +66,3 @@ func (l *paddedLog) put(p []byte, off int64) error {
 	}
 	return err
 }
-
-func wholePages(n int64) int64 { return (n + Align - 1) &^ (Align - 1) }

@@ -160,3 +160,6 @@ func alignedBuffer(n int) *[]byte {
 func isAligned(p []byte) bool {
 	return len(p) > 0 && uintptr(unsafe.Pointer(&p[0]))%Align == 0
 }
+
+// wholePages rounds n up to a multiple of Align.
+func wholePages[N int | int64](n N) N { return (n + Align - 1) &^ (Align - 1) }
