@@ -25,7 +25,7 @@ type limits struct {
 
 // Bounds of the shares, and what a process needs besides.
 const (
-	mostStore    = 4000 // a million small bodies lie in about 1,500 files, and reads go to any of them
+	mostStore    = 4000 // 250,000 small bodies lie in about 400 files, and reads go to any of them
 	leastStore   = 16
 	leastServing = 4
 	leastConns   = 16
