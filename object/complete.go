@@ -91,6 +91,7 @@ func listETag(op string, p *place, uploadID string, list []CompletedPart) (strin
 		return "", refuse(ErrInvalidPart, CompletedPart{})
 	}
 	h := md5.New() //nolint:gosec // see the import
+	var room [md5.Size]byte
 	for i, c := range list {
 		if c.Number < 1 || c.Number > MaxParts {
 			return "", refuse(ErrInvalidPart, c)
@@ -98,7 +99,7 @@ func listETag(op string, p *place, uploadID string, list []CompletedPart) (strin
 		if i > 0 && c.Number <= list[i-1].Number {
 			return "", refuse(ErrInvalidPartOrder, c)
 		}
-		sum, err := hex.DecodeString(strings.Trim(c.ETag, `"`))
+		sum, err := hex.AppendDecode(room[:0], []byte(strings.Trim(c.ETag, `"`)))
 		if err != nil || len(sum) != md5.Size {
 			return "", refuse(ErrInvalidPart, c)
 		}

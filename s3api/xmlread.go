@@ -36,6 +36,8 @@ func parseXML(doc string) (*element, error) {
 	if !p.skipMisc() {
 		return nil, errXML
 	}
+	// Every element has a < and a /, and none is shorter than <a/>.
+	p.room = make([]element, min(strings.Count(p.s, "<"), strings.Count(p.s, "/"), len(p.s)/len("<a/>"), maxXMLNodes-1))
 	var root element
 	if !p.element(&root, 0) || !p.skipMisc() || p.i != len(p.s) {
 		return nil, errXML
@@ -44,9 +46,23 @@ func parseXML(doc string) (*element, error) {
 }
 
 type xmlParser struct {
-	s     string
-	i     int
-	nodes int
+	s string
+	i int
+	// room holds all elements but the root, in one allocation. The first waiting of it are children of elements that have not ended. When their parent ends they
+	// move to the end of room, which is cut off there.
+	room    []element
+	waiting int
+}
+
+// adopt gives e the elements that wait from first on.
+func (p *xmlParser) adopt(e *element, first int) {
+	if first == p.waiting {
+		return
+	}
+	at := len(p.room) - (p.waiting - first)
+	e.kids = p.room[at:len(p.room):len(p.room)]
+	copy(e.kids, p.room[first:p.waiting])
+	p.room, p.waiting = p.room[:at], first
 }
 
 func (p *xmlParser) has(prefix string) bool { return strings.HasPrefix(p.s[p.i:], prefix) }
@@ -99,19 +115,28 @@ func (p *xmlParser) skipMisc() bool {
 	}
 }
 
-// rawName reads a name with its prefix.
-func (p *xmlParser) rawName() string {
-	start := p.i
-	for p.i < len(p.s) {
-		c := p.s[p.i]
-		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == '_' || c == ':' || c >= 0x80 ||
-			p.i > start && (c >= '0' && c <= '9' || c == '-' || c == '.') {
-			p.i++
-			continue
-		}
-		break
+// name reads a name, and returns it with and without its prefix; the latter is "" when the name is not well formed.
+func (p *xmlParser) name() (raw, short string) {
+	s, end := p.s, p.i
+	for end < len(s) && s[end]|0x20 >= 'a' && s[end]|0x20 <= 'z' {
+		end++
 	}
-	return p.s[start:p.i]
+	letters := end
+	for ; end < len(s); end++ {
+		c := s[end]
+		inName := c|0x20 >= 'a' && c|0x20 <= 'z' || c == '_' || c == ':' || c >= 0x80 || end > p.i && (c >= '0' && c <= '9' || c == '-' || c == '.')
+		if !inName {
+			break
+		}
+	}
+	raw, p.i = s[p.i:end], end
+	switch {
+	case end == letters: // as nearly all names are
+		return raw, raw
+	case !validChars(raw):
+		return raw, ""
+	}
+	return raw, local(raw)
 }
 
 // local returns the part of a name behind its prefix; "" when the name is not well formed.
@@ -128,12 +153,12 @@ func local(name string) string {
 
 // element parses the element that begins at the cursor.
 func (p *xmlParser) element(e *element, depth int) bool {
-	if p.nodes++; depth >= maxXMLDepth || p.nodes > maxXMLNodes || !p.has("<") {
+	if depth >= maxXMLDepth || !p.has("<") {
 		return false
 	}
 	p.i++
-	raw := p.rawName()
-	if e.name = local(raw); e.name == "" || !validChars(raw) {
+	var raw string
+	if raw, e.name = p.name(); e.name == "" {
 		return false
 	}
 	for {
@@ -162,8 +187,7 @@ func (p *xmlParser) element(e *element, depth int) bool {
 }
 
 func (p *xmlParser) attribute() (name, value string, ok bool) {
-	raw := p.rawName()
-	if name = local(raw); name == "" || !validChars(raw) {
+	if _, name = p.name(); name == "" {
 		return "", "", false
 	}
 	p.space()
@@ -186,7 +210,7 @@ func (p *xmlParser) attribute() (name, value string, ok bool) {
 // content parses up to the end tag, and leaves the cursor on it.
 func (p *xmlParser) content(e *element, depth int) bool {
 	var text string
-	pieces := 0
+	pieces, first := 0, p.waiting
 	add := func(s string) {
 		if s == "" {
 			return
@@ -198,7 +222,10 @@ func (p *xmlParser) content(e *element, depth int) bool {
 		}
 	}
 	for {
-		j := strings.IndexByte(p.s[p.i:], '<')
+		j := 0
+		if !p.has("<") {
+			j = strings.IndexByte(p.s[p.i:], '<')
+		}
 		if j < 0 || pieces > 1000 {
 			return false
 		}
@@ -213,7 +240,7 @@ func (p *xmlParser) content(e *element, depth int) bool {
 		}
 		switch {
 		case p.has("</"):
-			if len(e.kids) > 0 && strings.TrimLeft(text, " \t\r\n") != "" {
+			if p.adopt(e, first); len(e.kids) > 0 && text != "" && strings.TrimLeft(text, " \t\r\n") != "" {
 				return false // none of the API's elements has mixed content
 			}
 			e.text = text
@@ -235,8 +262,12 @@ func (p *xmlParser) content(e *element, depth int) bool {
 		case p.has("<!"):
 			return false
 		default:
-			e.kids = append(e.kids, element{})
-			if !p.element(&e.kids[len(e.kids)-1], depth+1) {
+			if p.waiting == len(p.room) {
+				return false
+			}
+			kid := &p.room[p.waiting]
+			p.waiting++
+			if *kid = (element{}); !p.element(kid, depth+1) {
 				return false
 			}
 		}
@@ -284,6 +315,7 @@ func resolve(s string) (string, bool) {
 		return newlines(s), true
 	}
 	var b strings.Builder
+	b.Grow(len(s))
 	for {
 		i := strings.IndexByte(s, '&')
 		if i < 0 {
@@ -360,7 +392,16 @@ func hexDigit(c byte) int {
 }
 
 // trimmed is the text without the white space around it.
-func (e *element) trimmed() string { return strings.Trim(e.text, " \t\r\n") }
+func (e *element) trimmed() string {
+	s := e.text
+	for s != "" && isSpace(s[0]) {
+		s = s[1:]
+	}
+	for s != "" && isSpace(s[len(s)-1]) {
+		s = s[:len(s)-1]
+	}
+	return s
+}
 
 // leaf reports whether e has no children.
 func (e *element) leaf() bool { return len(e.kids) == 0 }

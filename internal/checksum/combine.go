@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash"
 	"hash/crc32"
+	"math/bits"
 
 	"github.com/minio/crc64nvme"
 
@@ -29,15 +30,17 @@ func (a Algorithm) Combine(parts []Part) ([]byte, error) {
 		return nil, errs.E("checksum.Combine", errs.Invalid, "this checksum algorithm has no full object type")
 	}
 	var crc uint64
-	length, power := int64(0), f.top // of the part before: mostly all but the last are equally long
+	var shift multiples // by the length of the part before: mostly all but the last are equally long
+	length := int64(-1)
 	for _, p := range parts {
 		if len(p.Sum) != a.Size() || p.Length < 0 {
 			return nil, errs.E("checksum.Combine", errs.Invalid, "checksum of a part is invalid")
 		}
 		if p.Length != length {
-			length, power = p.Length, f.power(uint64(p.Length))
+			length = p.Length
+			shift.fill(f, f.power(uint64(length)))
 		}
-		crc = f.mul(power, crc) ^ f.load(p.Sum)
+		crc = shift.times(crc) ^ f.load(p.Sum)
 	}
 	return f.store(crc), nil
 }
@@ -71,6 +74,31 @@ func (f field) mul(a, b uint64) uint64 {
 			a &^= m
 		}
 		b = f.timesX(b)
+	}
+	return p
+}
+
+// multiples has the products of one number with every value of four bits, at each of their places: a product is 16 look-ups.
+type multiples [16][16]uint64
+
+// fill computes the multiples of a.
+func (m *multiples) fill(f field, a uint64) {
+	for place := bits.Len64(f.top)/4 - 1; place >= 0; place-- {
+		row := &m[place]
+		for bit := 8; bit > 0; bit >>= 1 {
+			for above := 0; above < 16; above += 2 * bit {
+				row[above|bit] = row[above] ^ a
+			}
+			a = f.timesX(a)
+		}
+	}
+}
+
+// times returns a·b.
+func (m *multiples) times(b uint64) (p uint64) {
+	for place := range m {
+		p ^= m[place][b&15]
+		b >>= 4
 	}
 	return p
 }
