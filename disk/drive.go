@@ -133,6 +133,7 @@ type Drive struct {
 	faulted chan struct{} // closed with the first fault
 	stats   driveStats
 	usage   usageSample
+	deleted deletedRows
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -151,8 +152,8 @@ type Drive struct {
 }
 
 type driveStats struct {
-	readErrors, writeErrors, slow, swept, deleted, syncs atomic.Uint64
-	sweeping                                             atomic.Bool
+	readErrors, writeErrors, slow, swept, syncs atomic.Uint64
+	sweeping                                    atomic.Bool
 }
 
 // lockDrive takes the drive's lock.

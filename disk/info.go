@@ -53,7 +53,7 @@ type DriveInfo struct {
 func (d *Drive) Info() DriveInfo {
 	i := DriveInfo{Identity: d.Identity(), Path: d.path, Place: d.place(), State: Online, Direct: d.files.Direct(), Sweeping: d.stats.sweeping.Load(),
 		ReadErrors: d.stats.readErrors.Load(), WriteErrors: d.stats.writeErrors.Load(), SlowWrites: d.stats.slow.Load(),
-		Swept: d.stats.swept.Load(), Deleted: d.stats.deleted.Load(), Syncs: d.stats.syncs.Load() + d.store.guard.Syncs(), InFlight: d.gate.inFlight()}
+		Swept: d.stats.swept.Load(), Deleted: d.deleted.all.Load(), Syncs: d.stats.syncs.Load() + d.store.guard.Syncs(), InFlight: d.gate.inFlight()}
 	d.mu.Lock()
 	i.Writing = len(d.writers)
 	d.mu.Unlock()

@@ -206,31 +206,6 @@ func (d *Drive) writer(c shardChunk) *shardWriter {
 	return d.writers[c]
 }
 
-// removeFile removes a file that has no row. One that is not there is fine.
-func (d *Drive) removeFile(name string) error {
-	if err := d.faultError(); err != nil {
-		return err
-	}
-	if err := d.fs.Remove(name); err != nil && !vfsx.IsNotExist(err) {
-		return d.failed("remove", name, err)
-	}
-	return nil
-}
-
-// dropShard removes row and file, in this order. The shard's lock is held.
-func (d *Drive) dropShard(c shardChunk, row *ShardRow) error {
-	b := new(metadata.Batch)
-	b.Delete(c.key())
-	if err := d.store.Apply(b, true); err != nil {
-		return err
-	}
-	d.stats.deleted.Add(1)
-	if row.Inline != nil {
-		return nil
-	}
-	return d.removeFile(d.shardPath(row.ID))
-}
-
 // shardWriter is a shard file being written.
 type shardWriter struct {
 	d    *Drive

@@ -59,18 +59,9 @@ func (d *Drive) sweepUnfinished() {
 	}
 }
 
-// sweepFile removes the file of id if it has neither a row nor a writer.
+// sweepFile removes the file of id if nobody can persist it any more.
 func (d *Drive) sweepFile(id erasure.ShardID) {
-	c := shardChunk{id.Data, id.Chunk}
-	defer d.lockShard(c).Unlock()
-	if w := d.writer(c); w != nil && w.spec.ID == id {
-		return
-	}
-	row, err := d.row(c)
-	if err != nil || row != nil && row.ID == id && row.Inline == nil {
-		return
-	}
-	if d.removeFile(d.shardPath(id)) == nil {
+	if removed, _ := d.removeUnused(id); removed { // an error takes the drive out of service by itself, or waits for the next start
 		d.stats.swept.Add(1)
 	}
 }
@@ -80,14 +71,14 @@ func (d *Drive) sweepGarbage() {
 	if d.o.SweepEvery < 0 {
 		return
 	}
-	var reclaimed uint64                     // of stats.deleted
+	var reclaimed uint64                     // of deleted.all
 	for d.pause(tick.Next(d.o.SweepEvery)) { // all drives of the process wake up together
 		d.dropIdleWriters()
 		if err := d.collect(d.ctx); err != nil && d.ctx.Err() == nil && d.fault.Load() == nil {
 			d.log.Warn("garbage was not collected", "cause", err)
 		}
 		// The room of small bodies comes back when the record store is compacted, which it is as it is written to: hardly, while it refuses bodies.
-		if deleted := d.stats.deleted.Load(); deleted != reclaimed {
+		if deleted := d.deleted.all.Load(); deleted != reclaimed {
 			if d.sampleUsage(); d.Full() {
 				_ = d.store.flush() // takes the drive out of service by itself
 			}
