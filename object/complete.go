@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5" //nolint:gosec // S3 defines ETags by it; nothing relies on it for protection.
 	"encoding/hex"
@@ -234,37 +235,45 @@ func checkListSums(op string, p *place, up *metadata.Version, list []CompletedPa
 	return nil
 }
 
-// pickParts finds the parts of a list and checks them against it.
+// pickParts finds the parts of a list and checks them against it. The pages of a long list are read beside each other; the error is that of the first.
 func (s *Store) pickParts(ctx context.Context, op string, p *place, id metadata.UploadID, list []CompletedPart) ([]manifestPart, error) {
-	parts := make([]manifestPart, 0, len(list))
-	refuse := func(r *Reason, c CompletedPart) error {
-		return fail(op, &Failure{Reason: r, Bucket: p.bucket.Name, Key: string(p.key), UploadID: hex.EncodeToString(id[:]), PartNumber: c.Number, ETag: c.ETag})
-	}
-	var bad error
-	err := s.eachPart(ctx, op, p, id, list[0].Number, func(n int, st *metadata.State) bool {
-		c := list[len(parts)]
-		if n < c.Number {
-			return true // uploaded, and not listed
-		}
-		v := st.Current
-		switch {
-		case n > c.Number || v.Data == nil || !strings.EqualFold(strings.Trim(c.ETag, `"`), v.ETag) || !sameSums(c.Checksums, v.Checksums):
-			bad = refuse(ErrInvalidPart, c)
-		case v.Size < s.c.MinPartSize && len(parts) < len(list)-1:
-			bad = fail(op, &Failure{Reason: ErrEntityTooSmall, Bucket: p.bucket.Name, Key: string(p.key), Size: v.Size, PartNumber: c.Number, ETag: c.ETag})
-		default:
-			parts = append(parts, manifestPart{info: PartInfo{Number: n, Size: v.Size, ETag: v.ETag, Checksums: v.Checksums}, data: *v.Data})
-			return len(parts) < len(list)
-		}
-		return false
+	parts := make([]manifestPart, len(list))
+	failed := make([]error, (len(list)+partsPage-1)/partsPage)
+	each(len(failed), len(failed), func(i int) {
+		own := *p // a scan follows its bucket into the next epoch
+		from, to := i*partsPage, min((i+1)*partsPage, len(list))
+		failed[i] = s.pickPage(ctx, op, &own, id, list[from:to], parts[from:to], list[len(list)-1].Number)
 	})
-	if err == nil {
-		err = bad
+	return parts, cmp.Or(failed...)
+}
+
+// pickPage fills parts with those of a piece of the list. The part with the number last may be small.
+func (s *Store) pickPage(ctx context.Context, op string, p *place, id metadata.UploadID, list []CompletedPart, parts []manifestPart, last int) error {
+	var bad *Failure
+	found := 0
+	err := s.eachPart(ctx, op, p, id, list[0].Number, func(n int, st *metadata.State) bool {
+		c, v := &list[found], st.Current
+		switch {
+		case n < c.Number:
+			return true // uploaded, and not listed
+		case n > c.Number || v.Data == nil || !strings.EqualFold(strings.Trim(c.ETag, `"`), v.ETag) || !sameSums(c.Checksums, v.Checksums):
+			return false
+		case v.Size < s.c.MinPartSize && n != last:
+			bad = &Failure{Reason: ErrEntityTooSmall, Size: v.Size}
+			return false
+		}
+		parts[found] = manifestPart{info: PartInfo{Number: n, Size: v.Size, ETag: v.ETag, Checksums: v.Checksums}, data: *v.Data}
+		found++
+		return found < len(list)
+	})
+	if err != nil || found == len(list) {
+		return err
 	}
-	if err == nil && len(parts) < len(list) {
-		err = refuse(ErrInvalidPart, list[len(parts)])
+	if bad == nil {
+		bad = &Failure{Reason: ErrInvalidPart, UploadID: hex.EncodeToString(id[:])}
 	}
-	return parts, err
+	bad.Bucket, bad.Key, bad.PartNumber, bad.ETag = p.bucket.Name, string(p.key), list[found].Number, list[found].ETag
+	return fail(op, bad)
 }
 
 // sameSums reports whether every sum in want is among have.
