@@ -18,11 +18,12 @@ import (
 )
 
 const (
-	stripes        = 2048
-	maxPage        = 10000   // entries of one scan or versions page
-	maxPageBytes   = 4 << 20 // of stored rows behind one page
-	maxLost        = 1024    // let-go data remembered in one undo record
-	decideTogether = 64      // decisions applied in one batch
+	stripes         = 2048
+	maxPage         = 10000   // entries of one scan or versions page
+	maxPageBytes    = 4 << 20 // of stored rows behind one page
+	maxLost         = 1024    // let-go data remembered in one undo record
+	defaultPromises = 131072  // of AcceptorConfig.Promises
+	decideTogether  = 64      // decisions applied in one batch
 )
 
 // Acceptor is one drive's side of the registers, and the only writer of its rows. It implements Replica and Dropper for a drive
@@ -133,7 +134,7 @@ func newAcceptor(c AcceptorConfig, mut mutations) (*Acceptor, error) {
 	}
 	limit := c.Promises
 	if limit == 0 {
-		limit = 131072
+		limit = defaultPromises
 	}
 	key := ceilingKey()
 	value, err := a.kv.Get(key)

@@ -11,6 +11,10 @@ import (
 // MaxMany is how many registers PrepareMany and AcceptMany take at once.
 const MaxMany = 128
 
+// MaxManyOfKey is how many registers of one key, its parts, are best changed together. They share a stripe, which remembers no more promises for sure: a
+// change whose promise is forgotten may have to begin again, alone.
+const MaxManyOfKey = defaultPromises / stripes / 2
+
 var errTooMany = errs.E("metadata.Acceptor", errs.Invalid, "too many registers in one message")
 
 // PrepareMany is Prepare for each of up to MaxMany registers.

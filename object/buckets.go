@@ -338,7 +338,7 @@ func (s *Store) endUpload(ctx context.Context, op string, p *place, id metadata.
 			}
 		}
 	}
-	return s.clearUpload(ctx, op, p, id, nil)
+	return s.clearUpload(ctx, op, p, id)
 }
 
 // fence stores the bucket's epoch on every drive that answers, and succeeds when every partition

@@ -2,7 +2,6 @@ package object
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -125,27 +124,12 @@ func (s *Store) DeleteMany(ctx context.Context, bucket Bucket, keys []DeleteRequ
 		byKey[keys[i].Key] = append(byKey[keys[i].Key], i)
 	}
 	var wait sharedPatience
-	for some := range slices.Chunk(order, metadata.MaxMany) {
-		turns := s.together(len(some))
-		each(len(some), len(some), func(i int) {
-			if turns[i] != nil {
-				defer turns[i].Leave()
-			}
-			for _, n := range byKey[some[i]] {
-				out[n].DeleteResult, out[n].Err = s.deleteKey(ctx, bucket, some[i], &keys[n].DeleteOptions, &wait, turns[i])
-			}
-		})
-	}
+	s.together(len(order), func(i int, turn *metadata.Turn) {
+		for _, n := range byKey[order[i]] {
+			out[n].DeleteResult, out[n].Err = s.deleteKey(ctx, bucket, order[i], &keys[n].DeleteOptions, &wait, turn)
+		}
+	})
 	return out, nil
-}
-
-// together makes turns for the changes of n keys, which share their messages and syncs: nil each, as long as there may be members that do not
-// know such messages.
-func (s *Store) together(n int) []*metadata.Turn {
-	if n == 1 || s.c.DataAtRest != nil && !s.c.DataAtRest() {
-		return make([]*metadata.Turn, n)
-	}
-	return s.meta.Together(n)
 }
 
 // notLive is the failure of a request for a version that is a delete marker, or nil: not there.

@@ -332,15 +332,11 @@ type Told struct {
 	Events  []metadata.Ballot // metadata.Event.At
 }
 
-// Told takes events off the records of up to metadata.MaxMany keys, of which those were told that had to be. It returns what failed for each.
+// Told takes events off the records of keys, of which those were told that had to be. It returns what failed for each.
 func (s *Store) Told(ctx context.Context, list []Told) []error {
 	const op = "Told"
 	fails := make([]error, len(list))
-	turns := s.together(len(list))
-	each(len(list), len(list), func(i int) {
-		if turns[i] != nil {
-			defer turns[i].Leave()
-		}
+	s.together(len(list), func(i int, turn *metadata.Turn) {
 		a := list[i].Address
 		p, err := s.placeOfID(ctx, op, a.Bucket, a.Key)
 		if err == nil && p == nil { // the bucket is gone, and its fence does not hold up what proposes nothing new
@@ -350,7 +346,7 @@ func (s *Store) Told(ctx context.Context, list []Told) []error {
 			fails[i] = err
 			return
 		}
-		p.turn = turns[i]
+		p.turn = turn
 		_, fails[i] = s.update(ctx, op, p, a, metadata.Operation{}, func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
 			if base == nil || !slices.ContainsFunc(base.Events, func(e metadata.Event) bool { return slices.Contains(list[i].Events, e.At) }) {
 				return nil, nothing{}

@@ -65,16 +65,7 @@ const expiredAtOnce = 100
 // record is another one by now: then that decides anew. What had gone before is told all the same.
 func (s *Store) Expire(ctx context.Context, list []Expiry) ([]Expired, []error) {
 	gone, fails := make([]Expired, len(list)), make([]error, len(list))
-	for from := 0; from < len(list); from += metadata.MaxMany {
-		n := min(len(list)-from, metadata.MaxMany)
-		turns := s.together(n)
-		each(n, n, func(i int) {
-			if turns[i] != nil {
-				defer turns[i].Leave()
-			}
-			gone[from+i], fails[from+i] = s.expire(ctx, &list[from+i], turns[i])
-		})
-	}
+	s.together(len(list), func(i int, turn *metadata.Turn) { gone[i], fails[i] = s.expire(ctx, &list[i], turn) })
 	return gone, fails
 }
 

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"io"
@@ -103,17 +104,10 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 		}
 		if named, err := s.inCompletion(ctx, op, p, id, after, number, v.Data.ID); err != nil || !named {
 			s.cleanup(func(ctx context.Context) { s.clearRest(ctx, p, id, after.Current.Completed.Manifest) })
-			return PartInfo{}, firstError(err, noUpload(op, p, uploadID))
+			return PartInfo{}, cmp.Or(err, noUpload(op, p, uploadID))
 		}
 	}
 	return partOf(number, v), nil
-}
-
-func firstError(a, b error) error {
-	if a != nil {
-		return a
-	}
-	return b
 }
 
 // inCompletion reports whether a completion that has begun names the data of a part.
@@ -137,8 +131,7 @@ func (s *Store) inCompletion(ctx context.Context, op string, p *place, id metada
 // dropPart makes a part's register a tombstone; its data goes with it. Failures are left to the
 // collection of the upload's remains.
 func (s *Store) dropPart(ctx context.Context, op string, p *place, id metadata.UploadID, number int) {
-	_, err := s.update(ctx, op, p, p.part(id, number), metadata.Operation{}, dropRegister)
-	if err != nil {
+	if err := s.dropParts(ctx, op, p, id, []int{number}); err != nil {
 		s.log.Debug("a part of an ended upload stays for now", "bucket", p.bucket.Name, "part", number, "error", err)
 	}
 }

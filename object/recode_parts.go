@@ -263,7 +263,7 @@ func (s *Store) endRecode(ctx context.Context, op string, p *place, id metadata.
 		if st, err = s.readUpload(ctx, op, p, id); err != nil || !underRecoding(st, id) {
 			return err
 		}
-		return s.clearUpload(ctx, op, p, id, nil)
+		return s.clearUpload(ctx, op, p, id)
 	case v.Upload == of.Upload:
 		return nil // under way, or to be gone on with
 	}

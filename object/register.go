@@ -35,6 +35,22 @@ func (s *Store) update(ctx context.Context, op string, p *place, a metadata.Addr
 	return s.updateBody(ctx, op, p, a, o, d, nil)
 }
 
+// together calls f for the changes of n registers, many at a time, with turns by which these share their messages and syncs. The turns are nil as long as
+// there may be members that do not know such messages.
+func (s *Store) together(n int, f func(i int, turn *metadata.Turn)) {
+	if n == 1 || s.c.DataAtRest != nil && !s.c.DataAtRest() {
+		each(n, drivesAtOnce, func(i int) { f(i, nil) })
+		return
+	}
+	for from := 0; from < n; from += metadata.MaxMany {
+		turns := s.meta.Together(min(n-from, metadata.MaxMany))
+		each(len(turns), len(turns), func(i int) {
+			defer turns[i].Leave()
+			f(from+i, turns[i])
+		})
+	}
+}
+
 // outcome is how an update ended.
 type outcome struct {
 	view *metadata.View // nil where there was nothing to do

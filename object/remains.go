@@ -29,13 +29,12 @@ func (s *Store) ClearCompleted(ctx context.Context, b Bucket, key []byte, id met
 	for i := range parts {
 		named[parts[i].info.Number] = &parts[i]
 	}
-	keepOf := make(map[int]bool, len(parts))
-	var mend []int
+	var mend, unnamed []int
 	err = s.eachPart(ctx, op, p, id, 1, func(n int, st *metadata.State) bool {
-		want, ok := named[n]
-		keepOf[n] = ok
-		// Seq counts the uploads of the part: only where there were several is anything left over.
-		if ok && (st.Current.Data.ID != want.data.ID || st.Current.Seq > 1) {
+		switch want, ok := named[n]; {
+		case !ok:
+			unnamed = append(unnamed, n)
+		case st.Current.Data.ID != want.data.ID || st.Current.Seq > 1: // Seq counts the uploads of the part: only where there were several is anything left over
 			mend = append(mend, n)
 		}
 		return true
@@ -48,7 +47,21 @@ func (s *Store) ClearCompleted(ctx context.Context, b Bucket, key []byte, id met
 			return err
 		}
 	}
-	return s.clearUpload(ctx, op, p, id, keepOf)
+	return s.dropParts(ctx, op, p, id, unnamed)
+}
+
+// DropParts drops all part registers of an upload whose object is gone. Of a bucket that is gone it drops nothing.
+func (s *Store) DropParts(ctx context.Context, bucket uint64, key []byte, id metadata.UploadID) error {
+	const op = "DropParts"
+	b, ok, err := s.bucketOfID(ctx, op, bucket)
+	if err != nil || !ok {
+		return err
+	}
+	p, err := s.placeOf(op, b, key)
+	if err != nil {
+		return err
+	}
+	return s.dropAllParts(ctx, op, p, id)
 }
 
 // keepOnly makes a part's register name only the body that the manifest names.

@@ -2,11 +2,13 @@ package object
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 	"strings"
 	"time"
 
@@ -188,7 +190,7 @@ func (s *Store) AbortUpload(ctx context.Context, bucket Bucket, key, uploadID st
 	}
 	// From here on no part is named by anything, and none can be added that stays. What this pass
 	// does not reach, the collection of ended uploads finds.
-	return s.clearUpload(ctx, op, p, id, nil)
+	return s.clearUpload(ctx, op, p, id)
 }
 
 // abort moves an upload from the status in st to aborted. One whose completion was applied is not: the error is
@@ -239,34 +241,42 @@ func (s *Store) setStatus(ctx context.Context, op string, p *place, id metadata.
 	return err
 }
 
-// clearUpload drops the part registers of an ended upload, but those that named says to keep, and, with
-// nothing kept, the upload's own register last, so that the work is found again if it is cut short.
-func (s *Store) clearUpload(ctx context.Context, op string, p *place, id metadata.UploadID, named map[int]bool) error {
+// clearUpload drops the part registers of an ended upload, and its own register last, so that the work is found again if it is cut short.
+func (s *Store) clearUpload(ctx context.Context, op string, p *place, id metadata.UploadID) error {
+	if err := s.dropAllParts(ctx, op, p, id); err != nil {
+		return err
+	}
+	_, err := s.update(ctx, op, p, p.upload(id), metadata.Operation{}, dropRegister)
+	return err
+}
+
+// dropAllParts drops the part registers of an upload.
+func (s *Store) dropAllParts(ctx context.Context, op string, p *place, id metadata.UploadID) error {
 	var numbers []int
 	err := s.eachPart(ctx, op, p, id, 1, func(n int, _ *metadata.State) bool {
-		if !named[n] {
-			numbers = append(numbers, n)
-		}
+		numbers = append(numbers, n)
 		return true
 	})
 	if err != nil {
 		return err
 	}
-	failed := make([]error, len(numbers))
-	each(len(numbers), drivesAtOnce, func(i int) {
-		own := *p // an update follows its partition into the next epoch
-		_, failed[i] = s.update(ctx, op, &own, p.part(id, numbers[i]), metadata.Operation{}, dropRegister)
-	})
-	for _, err := range failed {
-		if err != nil {
+	return s.dropParts(ctx, op, p, id, numbers)
+}
+
+// dropParts makes the registers of parts tombstones; their data go with them.
+func (s *Store) dropParts(ctx context.Context, op string, p *place, id metadata.UploadID, numbers []int) error {
+	for some := range slices.Chunk(numbers, metadata.MaxManyOfKey) {
+		failed := make([]error, len(some))
+		s.together(len(some), func(i int, turn *metadata.Turn) {
+			own := *p // an update follows its partition into the next epoch
+			own.turn = turn
+			_, failed[i] = s.update(ctx, op, &own, p.part(id, some[i]), metadata.Operation{}, dropRegister)
+		})
+		if err := cmp.Or(failed...); err != nil {
 			return err
 		}
 	}
-	if named != nil {
-		return nil
-	}
-	_, err = s.update(ctx, op, p, p.upload(id), metadata.Operation{}, dropRegister)
-	return err
+	return nil
 }
 
 // dropRegister makes a register a tombstone that lets go of all that it held. The dead list of a part
