@@ -594,9 +594,6 @@ func (k *Control) startServer(d DriveStore, id raft.ServerID) (err error) {
 	// Nothing is answered on the strength of the lease alone, so it may last until the others lose patience.
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = beatOfCluster, beatOfCluster, beatOfCluster
 	c.CommitTimeout = beatOfCluster / 2 // where somebody reads the state of a voter that follows, applyAt tells it at once
-	if k.c.Network == nil {
-		c.CommitTimeout = beatAtRest // each time wakes up a store that is idle, and there is no other process that waits for it
-	}
 	c.SnapshotThreshold, c.TrailingLogs, c.SnapshotInterval = k.c.SnapshotAfter, k.c.SnapshotAfter/4, k.c.SnapshotEvery
 	c.NoLegacyTelemetry = true
 	c.Logger = raftLog(k.log.With("voter", string(id)))
