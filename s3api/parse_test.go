@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -102,6 +103,36 @@ func TestParseXMLAcceptsAndRefuses(t *testing.T) {
 	} {
 		if e, err := parseXML(in); err == nil {
 			t.Errorf("parseXML(%q) = %+v, want an error", in, e)
+		}
+	}
+}
+
+// Elements lie in room that is reckoned from the document: any tree fits it, up to the limit.
+func TestParseXMLHasRoomForEveryTree(t *testing.T) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	var tree func(depth int) (element, string)
+	tree = func(depth int) (e element, doc string) {
+		e.name = string(rune('a' + rng.IntN(26)))
+		for range rng.IntN(depth + 1) {
+			kid, text := tree(depth - 1)
+			e.kids, doc = append(e.kids, kid), doc+text
+		}
+		if doc == "" {
+			return e, "<" + e.name + "/>"
+		}
+		return e, "<" + e.name + ">" + doc + "</" + e.name + ">"
+	}
+	for range 500 {
+		want, doc := tree(5)
+		if got, err := parseXML(doc); err != nil || !sameTree(got, &want) {
+			t.Fatalf("%s: %+v, %v", doc, got, err)
+		}
+	}
+	for kids, ok := range map[int]bool{maxXMLNodes - 1: true, maxXMLNodes: false} {
+		if _, err := parseXML("<a>" + strings.Repeat("<b/>", kids) + "</a>"); (err == nil) != ok {
+			t.Errorf("a root with %d children: %v", kids, err)
 		}
 	}
 }

@@ -86,7 +86,7 @@ func (h *Garbage) dead(ctx context.Context, r *metadata.GarbageRow) error {
 		return errs.Wrap(op, err)
 	}
 	if r.Dead.Manifest && ok {
-		if err := h.parts(ctx, g, epoch, &r.Address, r.Dead.Upload); err != nil {
+		if err := h.parts(ctx, l, g, epoch, &r.Address, r.Dead.Upload); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
@@ -118,9 +118,33 @@ func (h *Garbage) dead(ctx context.Context, r *metadata.GarbageRow) error {
 
 // parts ends the registers of an upload whose object is gone: first its parts, by tombstones that
 // let go of their data, then the upload itself.
-func (h *Garbage) parts(ctx context.Context, g placement.Group, epoch uint64, a *metadata.Address, upload metadata.UploadID) error {
-	if err := h.Buckets.DropParts(ctx, a.Bucket, a.Key, upload); err != nil {
+func (h *Garbage) parts(ctx context.Context, l *placement.Layout, g placement.Group, epoch uint64, a *metadata.Address, upload metadata.UploadID) error {
+	var away []uint16
+	for _, d := range l.Drives() {
+		if _, ok := h.Drive(d.Num); !ok {
+			away = append(away, d.Num)
+		}
+	}
+	cover, err := l.Cover(0, away...)
+	if err != nil {
 		return err
+	}
+	from := uint32(1)
+	for {
+		p, err := h.Meta.Scan(ctx, cover, metadata.ScanOptions{Kind: metadata.KindPart, Bucket: a.Bucket, BucketEpoch: epoch,
+			Prefix: a.Key, Upload: upload, From: from, Limit: 1000})
+		if err != nil {
+			return err
+		}
+		for i := range p.Items {
+			if err := h.bury(ctx, g, epoch, p.Items[i].Address); err != nil {
+				return err
+			}
+			from = p.Items[i].Address.Part + 1
+		}
+		if !p.Truncated || len(p.Items) == 0 {
+			break
+		}
 	}
 	return h.bury(ctx, g, epoch, metadata.Address{Kind: metadata.KindUpload, Bucket: a.Bucket, Key: a.Key, Upload: upload})
 }

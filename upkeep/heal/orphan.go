@@ -253,7 +253,7 @@ func (h *Orphans) endAborted(ctx context.Context, l *placement.Layout, part *met
 		case named:
 			return errs.E("heal.endAborted", errs.Corrupt, "a version is there whose upload has no register")
 		}
-		return h.garbage.parts(ctx, g, epoch, &a, part.Upload)
+		return h.garbage.parts(ctx, l, g, epoch, &a, part.Upload)
 	}
 	if cur := view.State.Current; cur != nil && cur.Status != metadata.UploadAborted {
 		if cur.Completed != nil && cur.Completed.Upload != part.Upload && h.endRecode != nil {
@@ -261,7 +261,7 @@ func (h *Orphans) endAborted(ctx context.Context, l *placement.Layout, part *met
 		}
 		return nil
 	}
-	return h.garbage.parts(ctx, g, epoch, &a, part.Upload)
+	return h.garbage.parts(ctx, l, g, epoch, &a, part.Upload)
 }
 
 // forgetAside forgets what was set aside on drives that are neither here nor in the layout: they have been replaced,
