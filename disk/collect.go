@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -122,14 +123,13 @@ func (d *Drive) collectRows(ctx context.Context, g *metadata.GarbageRow) (c coll
 	return c, nil
 }
 
-// removeFiles removes files whose rows are gone, unless repair has written them anew.
-func (d *Drive) removeFiles(ctx context.Context, files []erasure.ShardID) error {
+// removeFiles removes files whose rows are gone, unless repair has written them anew. It tries all, and returns the first error.
+func (d *Drive) removeFiles(ctx context.Context, files []erasure.ShardID) (first error) {
 	for _, id := range files {
-		if _, err := call(ctx, d, "disk.collect", func(context.Context) (bool, error) { return d.removeUnused(id) }); err != nil {
-			return err
-		}
+		_, err := call(ctx, d, "disk.collect", func(context.Context) (bool, error) { return d.removeUnused(id) })
+		first = cmp.Or(first, err)
 	}
-	return nil
+	return first
 }
 
 // chunksOf lists the chunks of a body that the drive has a shard of.

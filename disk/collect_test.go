@@ -84,6 +84,10 @@ func TestFilesOfGarbageShareASync(t *testing.T) {
 	if rows, err := d.Garbage(bg, d.o.Now(), 10); err != nil || len(rows) != 0 {
 		t.Errorf("garbage left: %+v, %v", rows, err)
 	}
+	after := openDrive(t, fs.CrashClone(vfs.CrashCloneCfg{}), testOptions())
+	if rows, err := after.ShardRows(bg, erasure.DataID{}, 0, 10); err != nil || len(rows) != 0 {
+		t.Errorf("after a power cut there are rows of the files again: %+v, %v", rows, err)
+	}
 }
 
 func TestNoRowOutlivesItsFileInAPowerCut(t *testing.T) {

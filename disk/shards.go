@@ -175,7 +175,7 @@ func (d *Drive) createFile(w *shardWriter) error {
 	name := d.shardPath(w.spec.ID)
 	file, err := d.files.Create(name, w.spec.FileSize)
 	if errs.Is(err, errs.Exists) {
-		// No row and no writer: left behind by an earlier process.
+		// No row and no writer: left behind by an earlier process, or about to be collected.
 		if err = d.removeFile(name); err != nil {
 			return err
 		}
