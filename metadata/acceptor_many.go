@@ -11,9 +11,9 @@ import (
 // MaxMany is how many registers PrepareMany and AcceptMany take at once.
 const MaxMany = 128
 
-// MaxManyOfKey is how many registers of one key, its parts, are best changed together. They share a stripe, which remembers no more promises for sure: a
-// change whose promise is forgotten may have to begin again, alone.
-const MaxManyOfKey = defaultPromises / stripes / 2
+// MaxManyOfKey is how many registers of one key, its parts, are best changed together. They share a stripe, and two such rounds fit into one generation of
+// its promises: a change whose promise is forgotten may have to begin again, alone.
+const MaxManyOfKey = defaultPromises / stripes / 4
 
 var errTooMany = errs.E("metadata.Acceptor", errs.Invalid, "too many registers in one message")
 

@@ -9,7 +9,7 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// Many runs the first rounds of several updates together, as one request asks for them that deletes many objects: a drive gets one message
+// Many runs the first rounds of several updates together, as one request asks for them that deletes many objects or parts: a drive gets one message
 // for each phase, and syncs once. Each register has a ballot and a decision of its own all the same, so nothing depends on the
 // others but the time that it takes. What does not end in this round goes on alone: another writer was in the way, a drive lacked something, or
 // did not answer.

@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -72,41 +74,76 @@ func TestAListOfSeveralPagesIsCheckedInItsOrder(t *testing.T) {
 	}
 }
 
-func TestThePartsOfAnAbortedUploadGoTogether(t *testing.T) {
-	const parts = metadata.MaxMany + 20
-	for _, finalized := range []bool{true, false} {
-		s := newStack(t, stackOptions{tune: func(c *Config) { c.DataAtRest = func() bool { return finalized } }})
-		s.bucketFor("bkt", Unversioned)
-		id, _ := s.manyParts("bkt", slices.Repeat([][]byte{[]byte("part")}, parts))
-		b, err := s.HeadBucket(t.Context(), "bkt")
-		if err != nil {
-			t.Fatal(err)
-		}
-		p, upload, _, err := s.uploadPlace(t.Context(), "test", b, "k", id, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var accepts atomic.Int32
-		count := func(_ uint16, op string) error {
-			if op == "accept" {
-				accepts.Add(1)
-			}
+// partsLeft counts the registers of an upload's parts that are no tombstones.
+func (s *stack) partsLeft(b Bucket, id metadata.UploadID) (n int) {
+	s.t.Helper()
+	p, err := s.placeOf("test", b, []byte("k"))
+	if err == nil {
+		err = s.eachPart(s.t.Context(), "test", p, id, 1, func(int, *metadata.State) bool { n++; return true })
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return n
+}
+
+func TestPartsAreDroppedTogether(t *testing.T) {
+	const round, parts, drives = metadata.MaxManyOfKey, 5*metadata.MaxManyOfKey + 3, 4
+	refused := errs.E("test", errs.Drive, "refused")
+	for name, c := range map[string]struct {
+		older bool
+		// fault is asked before each message to accept.
+		fault       func(cancel func()) error
+		fails       bool
+		left        int
+		least, most int // messages to accept
+	}{
+		"each drive gets one message for a round": {least: 6 * 3, most: parts / 2},
+		"older members get one for each part":     {older: true, least: parts * 3, most: parts * drives * 2},
+		"no round follows a cancellation": {fails: true, left: parts - round, most: round, fault: func(cancel func()) error {
+			cancel()
 			return nil
-		}
-		s.fault.Store(&count)
-		if err := s.AbortUpload(t.Context(), "bkt", "k", id); err != nil {
-			t.Fatal(err)
-		}
-		// Members that are older know no message about many registers.
-		if n := accepts.Load(); finalized != (n < parts/2) {
-			t.Errorf("finalized %v: drives got %d messages to accept for %d parts", finalized, n, parts)
-		}
-		err = s.eachPart(t.Context(), "test", p, upload, 1, func(n int, _ *metadata.State) bool {
-			t.Errorf("finalized %v: part %d is left", finalized, n)
-			return false
+		}},
+		"no round follows one that dropped nothing": {fails: true, left: parts, most: round * drives * 2, fault: func(func()) error { return refused }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStack(t, stackOptions{tune: func(cfg *Config) { cfg.DataAtRest = func() bool { return !c.older } }})
+			s.bucketFor("bkt", Unversioned)
+			text, list := s.manyParts("bkt", slices.Repeat([][]byte{[]byte("part")}, parts))
+			b, err := s.HeadBucket(t.Context(), "bkt")
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, id, _, err := s.uploadPlace(t.Context(), "test", b, "k", text, false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var numbers []int
+			for _, p := range list {
+				numbers = append(numbers, p.Number)
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			var accepts atomic.Int32
+			fault := func(_ uint16, op string) error {
+				if op != "accept" {
+					return nil
+				}
+				if accepts.Add(1); c.fault != nil {
+					return c.fault(cancel)
+				}
+				return nil
+			}
+			s.fault.Store(&fault)
+			if err := s.DropParts(ctx, b.ID, []byte("k"), id, numbers); (err != nil) != c.fails {
+				t.Errorf("got %v", err)
+			}
+			if n := int(accepts.Load()); n < c.least || n > c.most {
+				t.Errorf("drives got %d messages to accept, want %d to %d", n, c.least, c.most)
+			}
+			if n := s.partsLeft(b, id); n != c.left {
+				t.Errorf("%d parts are left, want %d", n, c.left)
+			}
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 	}
 }

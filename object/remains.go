@@ -7,7 +7,7 @@ import (
 )
 
 // This file ends what completed uploads leave behind, beside the answer of the request that completed them. What that does not reach,
-// because the process ends, goes with the object.
+// because the process ends, goes with the object, by DropParts.
 
 // ClearCompleted drops the part registers of a completed upload that its manifest does not name,
 // and lets go of the bodies that re-uploads left in those that it does.
@@ -50,8 +50,9 @@ func (s *Store) ClearCompleted(ctx context.Context, b Bucket, key []byte, id met
 	return s.dropParts(ctx, op, p, id, unnamed)
 }
 
-// DropParts drops all part registers of an upload whose object is gone. Of a bucket that is gone it drops nothing.
-func (s *Store) DropParts(ctx context.Context, bucket uint64, key []byte, id metadata.UploadID) error {
+// DropParts drops part registers of an upload whose object is gone. A bucket that is being deleted has no use for them either; of one that is gone it
+// drops nothing.
+func (s *Store) DropParts(ctx context.Context, bucket uint64, key []byte, id metadata.UploadID, numbers []int) error {
 	const op = "DropParts"
 	b, ok, err := s.bucketOfID(ctx, op, bucket)
 	if err != nil || !ok {
@@ -61,7 +62,7 @@ func (s *Store) DropParts(ctx context.Context, bucket uint64, key []byte, id met
 	if err != nil {
 		return err
 	}
-	return s.dropAllParts(ctx, op, p, id)
+	return s.dropParts(ctx, op, p, id, numbers)
 }
 
 // keepOnly makes a part's register name only the body that the manifest names.

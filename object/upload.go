@@ -243,40 +243,38 @@ func (s *Store) setStatus(ctx context.Context, op string, p *place, id metadata.
 
 // clearUpload drops the part registers of an ended upload, and its own register last, so that the work is found again if it is cut short.
 func (s *Store) clearUpload(ctx context.Context, op string, p *place, id metadata.UploadID) error {
-	if err := s.dropAllParts(ctx, op, p, id); err != nil {
-		return err
-	}
-	_, err := s.update(ctx, op, p, p.upload(id), metadata.Operation{}, dropRegister)
-	return err
-}
-
-// dropAllParts drops the part registers of an upload.
-func (s *Store) dropAllParts(ctx context.Context, op string, p *place, id metadata.UploadID) error {
 	var numbers []int
 	err := s.eachPart(ctx, op, p, id, 1, func(n int, _ *metadata.State) bool {
 		numbers = append(numbers, n)
 		return true
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		err = s.dropParts(ctx, op, p, id, numbers)
 	}
-	return s.dropParts(ctx, op, p, id, numbers)
+	if err == nil {
+		_, err = s.update(ctx, op, p, p.upload(id), metadata.Operation{}, dropRegister)
+	}
+	return err
 }
 
-// dropParts makes the registers of parts tombstones; their data go with them.
-func (s *Store) dropParts(ctx context.Context, op string, p *place, id metadata.UploadID, numbers []int) error {
+// dropParts makes the registers of parts tombstones; their data go with them. It returns the first error. One part that fails does not keep the others,
+// but a round that drops none is the last.
+func (s *Store) dropParts(ctx context.Context, op string, p *place, id metadata.UploadID, numbers []int) (first error) {
 	for some := range slices.Chunk(numbers, metadata.MaxManyOfKey) {
+		if err := ctx.Err(); err != nil { // a common round does not look
+			return errs.Wrap("object."+op, err)
+		}
 		failed := make([]error, len(some))
 		s.together(len(some), func(i int, turn *metadata.Turn) {
 			own := *p // an update follows its partition into the next epoch
 			own.turn = turn
 			_, failed[i] = s.update(ctx, op, &own, p.part(id, some[i]), metadata.Operation{}, dropRegister)
 		})
-		if err := cmp.Or(failed...); err != nil {
-			return err
+		if first = cmp.Or(first, cmp.Or(failed...)); !slices.Contains(failed, nil) {
+			break
 		}
 	}
-	return nil
+	return first
 }
 
 // dropRegister makes a register a tombstone that lets go of all that it held. The dead list of a part

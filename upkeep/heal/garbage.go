@@ -136,11 +136,12 @@ func (h *Garbage) parts(ctx context.Context, l *placement.Layout, g placement.Gr
 		if err != nil {
 			return err
 		}
+		numbers := make([]int, len(p.Items))
 		for i := range p.Items {
-			if err := h.bury(ctx, g, epoch, p.Items[i].Address); err != nil {
-				return err
-			}
-			from = p.Items[i].Address.Part + 1
+			numbers[i], from = int(p.Items[i].Address.Part), p.Items[i].Address.Part+1
+		}
+		if err := h.Buckets.DropParts(ctx, a.Bucket, a.Key, upload, numbers); err != nil {
+			return err
 		}
 		if !p.Truncated || len(p.Items) == 0 {
 			break

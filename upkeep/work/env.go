@@ -30,8 +30,8 @@ type Buckets interface {
 	BucketEpoch(ctx context.Context, id uint64) (epoch uint64, ok bool, err error)
 	// ResumeDeletions goes on with deletions of buckets that were cut short. It is called once a pass.
 	ResumeDeletions(ctx context.Context) error
-	// DropParts makes tombstones of all parts of an upload whose object is gone.
-	DropParts(ctx context.Context, bucket uint64, key []byte, upload metadata.UploadID) error
+	// DropParts makes tombstones of parts of an upload whose object is gone.
+	DropParts(ctx context.Context, bucket uint64, key []byte, upload metadata.UploadID, numbers []int) error
 }
 
 // Env is what all background work stands on: the records and the drives, the pace that it keeps, and its settings.
