@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
-	"github.com/ostraka/ostraka/internal/tick"
 )
 
 // What the root keys are. Keys that a process was given by its settings win, there and nowhere else. Otherwise the truth is a document of the
@@ -251,6 +250,8 @@ func (s *stack) writeKeys(log *slog.Logger) {
 // keepKeys has the files on the drives follow the documents, of the master keys too, drops keys whose time is over, and takes over those that were laid
 // beside the files by hand, until ctx ends.
 func (s *stack) keepKeys(ctx context.Context, log *slog.Logger) {
+	tick := time.NewTicker(followKeys)
+	defer tick.Stop()
 	var written uint64
 	var onto []string
 	said, noted := "", false
@@ -281,7 +282,7 @@ func (s *stack) keepKeys(ctx context.Context, log *slog.Logger) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(tick.Next(followKeys)):
+		case <-tick.C:
 		}
 	}
 }
