@@ -2,10 +2,14 @@ package disk
 
 import (
 	"fmt"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -130,5 +134,29 @@ func TestAFileThatIsWrittenAnewIsNotCollected(t *testing.T) {
 		if err := b.check(d); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+func TestAFileThatCannotBeRemovedKeepsNoOther(t *testing.T) {
+	clock, o, fs := newClock(), testOptions(), vfs.NewMem()
+	o.Now = clock.Now
+	var armed atomic.Bool
+	d := makeDrive(t, wrapFaults(fs, &fault{rule: func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpRemove && strings.Contains(op.Path, shardsDir) && armed.Swap(false) {
+			return syscall.ENOSPC // which leaves the drive in service
+		}
+		return nil
+	}}), o)
+	dead := deadFiles(t, d, clock, 5)
+	armed.Store(true)
+	wantKind(t, d.collect(bg), errs.Full)
+	left := 0
+	for _, b := range dead {
+		if _, err := fs.Stat(d.shardPath(b.chunk().Shard(0))); err == nil {
+			left++
+		}
+	}
+	if left != 1 {
+		t.Errorf("%d files are left, want the one that could not be removed", left)
 	}
 }
