@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/ostraka/ostraka/metadata"
@@ -131,10 +132,10 @@ func parseComplete(doc string) ([]object.CompletedPart, error) {
 
 func parseCompletedPart(e *element) (object.CompletedPart, error) {
 	var p object.CompletedPart
-	once := onceSet{}
 	for i := range e.kids {
 		kid := &e.kids[i]
-		if !once.first(kid) || !kid.leaf() {
+		// A map for each of 10,000 parts would cost more than this, which ends with the first name that is not known.
+		if slices.ContainsFunc(e.kids[:i], func(before element) bool { return before.name == kid.name }) || !kid.leaf() {
 			return p, errXML
 		}
 		switch kid.name {

@@ -222,7 +222,10 @@ func (p *xmlParser) content(e *element, depth int) bool {
 		}
 	}
 	for {
-		j := strings.IndexByte(p.s[p.i:], '<')
+		j := 0
+		if !p.has("<") {
+			j = strings.IndexByte(p.s[p.i:], '<')
+		}
 		if j < 0 || pieces > 1000 {
 			return false
 		}
@@ -237,8 +240,7 @@ func (p *xmlParser) content(e *element, depth int) bool {
 		}
 		switch {
 		case p.has("</"):
-			p.adopt(e, first)
-			if len(e.kids) > 0 && strings.TrimLeft(text, " \t\r\n") != "" {
+			if p.adopt(e, first); len(e.kids) > 0 && text != "" && strings.TrimLeft(text, " \t\r\n") != "" {
 				return false // none of the API's elements has mixed content
 			}
 			e.text = text
@@ -265,8 +267,7 @@ func (p *xmlParser) content(e *element, depth int) bool {
 			}
 			kid := &p.room[p.waiting]
 			p.waiting++
-			*kid = element{} // one that waited here may have left something
-			if !p.element(kid, depth+1) {
+			if *kid = (element{}); !p.element(kid, depth+1) {
 				return false
 			}
 		}
@@ -391,7 +392,16 @@ func hexDigit(c byte) int {
 }
 
 // trimmed is the text without the white space around it.
-func (e *element) trimmed() string { return strings.Trim(e.text, " \t\r\n") }
+func (e *element) trimmed() string {
+	s := e.text
+	for s != "" && isSpace(s[0]) {
+		s = s[1:]
+	}
+	for s != "" && isSpace(s[len(s)-1]) {
+		s = s[:len(s)-1]
+	}
+	return s
+}
 
 // leaf reports whether e has no children.
 func (e *element) leaf() bool { return len(e.kids) == 0 }
