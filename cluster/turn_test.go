@@ -66,6 +66,27 @@ func TestABegunMoveIsTurnedWhereTooFewMembersAreLeft(t *testing.T) {
 	}
 }
 
+// Shards of another position of the partition are still on their way: their former is cleared by that move alone.
+func TestATurnKeepsTheMoveOfShardsThatAreOnTheirWay(t *testing.T) {
+	m := newMoving(t, "on their way", 9, 4, 2)
+	g := m.s.Layout().Group(0)
+	free := slices.DeleteFunc(slices.Clone(m.s.Layout().Drives()), func(d placement.Drive) bool { return g.Position(d.Num) >= 0 })
+	list := []placement.Move{{Position: 0, From: g.Drives[0], To: free[0].Num}, {Position: 1, From: g.Drives[1], To: free[1].Num}}
+	m.begun(list, nil, placement.Profiles{})
+	m.must(&command{op: opPublishMoves, id: m.s.moves.plan.ID, term: m.term(), move: moveCommand{moves: list[:1], spreads: []uint32{6}}})
+	if err := m.abandon(g.Drives[2], g.Drives[3]); err != nil {
+		t.Fatal(err)
+	}
+	turned := placement.Move{Position: 2, From: g.Drives[2], To: free[1].Num}
+	if p := m.s.moves.plan; p.Total != 2 || len(p.Moves) != 2 || p.Moves[0].Move != list[0] || p.Moves[1].Move != turned {
+		t.Fatalf("the plan is %+v, want %+v and %+v", p, list[0], turned)
+	}
+	m.finish()
+	if left := m.s.Layout().Moving(); len(left) > 0 {
+		t.Errorf("the plan is over, and shards are to move: %v", left)
+	}
+}
+
 // The plan was to empty the drive, which stays in one partition now: the plan ends without its leaving.
 func TestADriveThatStaysIsNotWaitedFor(t *testing.T) {
 	m := newMoving(t, "stays", 9, 4, 2)
