@@ -285,12 +285,12 @@ func (s *State) turnAll(p *MovePlan, gone func(uint16) bool, successors []placem
 		case x == nil || m.State == placement.MovePlanned && m.Position != x.Position:
 			list = append(list, m)
 		case m.State == placement.MovePublished && !m.Joins():
-			// Only its end clears the former. A join has none, and is dropped: members of all builds have to decide alike.
+			// Only its end clears the former. Movers begin nothing beside it, so earlier builds, which drop it, do not differ.
 			list = append(list, m)
 		case m.State == placement.MoveBegun && !done[m.Partition]:
 			done[m.Partition] = true
 			list = append(list, placement.PlannedMove{Move: *x, State: placement.MoveBegun})
-		default:
+		default: // a published join too: movers do get here, and members of all builds have to decide alike
 			p.Total--
 		}
 	}

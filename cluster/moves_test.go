@@ -192,11 +192,7 @@ func (m *moving) finish() {
 
 // Moves, losses of drives and reverts in any order: the plan fits the layout throughout, and can always be ended.
 func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
-	randomPlans(t, 14467045082104597098) // turns a move beside one that is published
-	randomPlans(t, rand.Uint64())
-}
-
-func randomPlans(t *testing.T, seed uint64) {
+	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 4))
 	seen := map[string]int{}

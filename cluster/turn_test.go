@@ -67,6 +67,7 @@ func TestABegunMoveIsTurnedWhereTooFewMembersAreLeft(t *testing.T) {
 }
 
 // Shards of another position of the partition are still on their way: their former is cleared by that move alone.
+// No mover begins two moves of a partition, but the state takes them.
 func TestATurnKeepsTheMoveOfShardsThatAreOnTheirWay(t *testing.T) {
 	m := newMoving(t, "on their way", 9, 4, 2)
 	g := m.s.Layout().Group(0)
@@ -84,6 +85,28 @@ func TestATurnKeepsTheMoveOfShardsThatAreOnTheirWay(t *testing.T) {
 	m.finish()
 	if left := m.s.Layout().Moving(); len(left) > 0 {
 		t.Errorf("the plan is over, and shards are to move: %v", left)
+	}
+}
+
+// A mover begins a move of a partition as soon as that has become wider. Every build has the same plan after the turn.
+func TestATurnDropsTheJoinsThatArePublished(t *testing.T) {
+	m := newMoving(t, "joined", 9, 3, 2)
+	joins, _ := m.of(m.joining(6), 0)
+	g := m.s.Layout().Group(0)
+	free := slices.DeleteFunc(slices.Clone(m.s.Layout().Drives()), func(d placement.Drive) bool { return g.Position(d.Num) >= 0 || d.Num == joins[0].To })
+	mv := placement.Move{Position: 0, From: g.Drives[0], To: free[0].Num}
+	m.begun(append(joins, mv), nil, profilesOf(4, 2))
+	m.must(&command{op: opPublishMoves, id: m.s.moves.plan.ID, term: m.term(), move: moveCommand{moves: joins, spreads: []uint32{6}}})
+	if err := m.abandon(g.Drives[1], g.Drives[2]); err != nil {
+		t.Fatal(err)
+	}
+	turned := placement.Move{Position: 1, From: g.Drives[1], To: mv.To}
+	if p := m.s.moves.plan; p.Total != 1 || len(p.Moves) != 1 || p.Moves[0].Move != turned {
+		t.Fatalf("the plan is %+v, want %+v alone", p, turned)
+	}
+	m.finish()
+	if now := m.s.Layout().Group(0).Drives; len(now) != 6 || now[5] != joins[0].To {
+		t.Errorf("the partition has %v", now)
 	}
 }
 
