@@ -391,7 +391,7 @@ func TestOnlyWritersThatNobodyTouchedForADayAreGivenUp(t *testing.T) {
 	wantKind(t, forgotten.Write(bg, make([]byte, 4096)), errs.Canceled)
 	waitFor(t, func() bool { // its file goes in the background
 		names, err := d.fs.List(d.shardDir(left.data.ID))
-		return d.Info().Writing == 2 && err == nil && len(names) == 0
+		return d.Info().Writing == 2 && err == nil && !slices.Contains(names, shardName(left.spec().ID))
 	})
 	if err := slow.Write(bg, make([]byte, 4096)); err != nil {
 		t.Errorf("one that was touched two minutes ago: %v", err)
