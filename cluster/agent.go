@@ -681,7 +681,11 @@ func (k *Control) arrange(also func(num uint16) bool) (did stepKind, pending boo
 	case addLearner:
 		err = leader.settled(r.AddNonvoter(st.id, addr, 0, k.c.ChangeTimeout))
 	case addVoter:
-		err = leader.settled(r.AddVoter(st.id, addr, 0, k.c.ChangeTimeout))
+		f := r.AddVoter(st.id, addr, 0, k.c.ChangeTimeout)
+		// raft sends the change before it counts the learner as a voter, and forgets an answer that comes in between. Where the
+		// majority needs that vote, the change would wait for the next entry.
+		r.Barrier(k.c.ChangeTimeout) // nobody waits for it
+		err = leader.settled(f)
 	default:
 		err = k.take(leader, st)
 	}

@@ -657,25 +657,30 @@ func TestTheVoterOfANodeThatStaysAwayMovesAndComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "a", "b", "c", "c")
 		defer stopAll(list)
-		list[2].kill()
+		first, other := 3, 4 // of one zone, that which is heard first has the vote
+		if voters, _ := nodesOf(list); slices.Contains(voters, other) {
+			first, other = other, first
+		}
+		away := list[first-1]
+		away.kill()
 		time.Sleep(awayAfter / 2)
 		voters, _ := nodesOf(list)
-		wantNodes(t, "half a minute later the voters", voters, 1, 2, 3)
+		wantNodes(t, "half a minute later the voters", voters, 1, 2, first)
 		// A new leader counts anew, and a voter is added before the other leaves.
 		for range 3 * awayAfter / time.Second {
 			time.Sleep(time.Second)
-			if voters, _ = nodesOf(list); !slices.Contains(voters, 3) {
+			if voters, _ = nodesOf(list); !slices.Contains(voters, first) {
 				break
 			}
 		}
-		wantNodes(t, "the voters", voters, 1, 2, 4)
-		createOn(t, list[3], "during")
-		list[2].run(t)
+		wantNodes(t, "the voters", voters, 1, 2, other)
+		createOn(t, list[other-1], "during")
+		away.run(t)
 		time.Sleep(20 * time.Second)
 		voters, learners := nodesOf(list)
-		wantNodes(t, "the voters", voters, 1, 2, 4)
-		wantNodes(t, "the learners", learners, 3)
-		wantBuckets(t, list[2], 1)
+		wantNodes(t, "the voters", voters, 1, 2, other)
+		wantNodes(t, "the learners", learners, first)
+		wantBuckets(t, away, 1)
 	})
 }
 
