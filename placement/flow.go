@@ -216,7 +216,8 @@ func (s *domains) targets(have []int) []int {
 		zones[at.zone] += share[d]
 	}
 	// No drive is to have more than the best whole table gives the fullest, and no domain a whole
-	// place more than its share, or else some partition has a member more in it than it must. The latter gives way.
+	// place more than its share, or else some partition has a member more in it than it must. The latter gives way,
+	// and then too those come first that have the place: the targets of a table that meets its targets are the same.
 	level := levelFor(float64(s.n*s.parts), s.network().whole)
 	most := func(d int) int { return floor(s.sites[d].weight * level) }
 	apart := func(d int) bool {
@@ -225,6 +226,7 @@ func (s *domains) targets(have []int) []int {
 	}
 	t.fill(func(d int) bool { return t.out[d] < min(have[d], most(d)) && apart(d) })
 	t.fill(func(d int) bool { return t.out[d] < most(d) && apart(d) })
+	t.fill(func(d int) bool { return t.out[d] < min(have[d], most(d)) })
 	t.fill(func(d int) bool { return t.out[d] < most(d) })
 	t.fill(func(d int) bool { return true }) // not reached: the flow at that level exists
 	return t.out

@@ -172,3 +172,22 @@ func TestTheFlowOfTheTreeIsTheGreatestFlowOfTheNetwork(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise a plan right after another would move data for nothing.
+func TestTargetsThatAreMetStay(t *testing.T) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	rnd := rand.New(rand.NewPCG(seed, 5))
+	for range 3000 {
+		n := 1 + rnd.IntN(4)
+		drives := randomHosts(rnd, 1, n+rnd.IntN(12), 1+rnd.IntN(7), 1+rnd.IntN(3))
+		s := newDomains(drives, make([]bool, len(drives)), n, rnd.IntN(n), 4<<rnd.IntN(3))
+		have := make([]int, len(drives))
+		for range n * s.parts {
+			have[rnd.IntN(len(have))]++
+		}
+		if want := s.targets(have); !slices.Equal(s.targets(want), want) {
+			t.Fatalf("seed %d: drives that have %v are to have %v, and then %v", seed, have, want, s.targets(want))
+		}
+	}
+}

@@ -315,7 +315,8 @@ func TestPlansOfRandomClusters(t *testing.T) {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			made, least = made+len(p.Moves), least+p.Least
-			if float64(len(p.Moves)) > 1.25*float64(p.Least)+8 {
+			// Least is the greater of what must go and of what drives have too much, and a plan may need both.
+			if len(p.Moves) > 2*p.Least+8 {
 				t.Fatalf("seed %d: %d moves, and %d are the least", seed, len(p.Moves), p.Least)
 			}
 			shuffled := g
