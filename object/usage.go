@@ -155,7 +155,7 @@ func (h *held) known() *Held {
 // Held returns what buckets hold, as the drives have counted it, by all that was acknowledged before the call.
 func (s *Store) Held(ctx context.Context) (*Held, error) { return s.held.fresh(ctx, s) }
 
-// Usage tells what every bucket holds. The drives know it, exactly, and all that was acknowledged before the call is in it. Where they have not
+// Usage tells what every bucket holds. The drives know it, but for a write that one has missed within the last minute. Where they have not
 // counted yet, or may not, everything is listed; see ListUsage for what that costs. fresh matters only there: what was listed some minutes ago is not good enough.
 func (s *Store) Usage(ctx context.Context, fresh bool) (Usage, error) {
 	begun := time.Now()

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
@@ -111,6 +113,18 @@ func (o *operations) compare(ctx context.Context, when string) {
 	}
 }
 
+// level reports whether the drives that answer hold the same. One may have missed a write that the others acknowledged.
+func (o *operations) level(ctx context.Context) bool {
+	var all [][]metadata.Digest
+	here, _ := o.Healer.Parts.Usage.Members(o.Healer.Parts.Usage.Layout())
+	for _, d := range here {
+		if list, err := d.Digests(ctx); err == nil {
+			all = append(all, list)
+		}
+	}
+	return len(slices.CompactFunc(all, slices.Equal)) == 1
+}
+
 // Whatever clients do, and whichever drives are away, are back, or are new, the drives know what the buckets hold.
 func TestUsageIsThatOfAListing(t *testing.T) {
 	for _, versioning := range []object.Versioning{object.Unversioned, object.Enabled, object.Suspended} {
@@ -132,6 +146,9 @@ func TestUsageIsThatOfAListing(t *testing.T) {
 					o.step(ctx)
 				}
 				o.Settle()
+				if !o.level(ctx) {
+					o.Pass(time.Minute) // who is asked is chosen anew
+				}
 				o.compare(ctx, fmt.Sprintf("round %d, drive %d away", round, o.away))
 				switch {
 				case o.away != 0:
