@@ -216,8 +216,8 @@ func (s *domains) targets(have []int) []int {
 		zones[at.zone] += share[d]
 	}
 	// No drive is to have more than the best whole table gives the fullest, and no domain a whole
-	// place more than its share, or else some partition has a member more in it than it must. The latter gives way,
-	// and then too those come first that have the place: the targets of a table that meets its targets are the same.
+	// place more than its share, or else some partition has a member more in it than it must. The latter gives way.
+	// Either way, drives that have a place keep it first, so that a table which meets its targets gets the same ones again.
 	level := levelFor(float64(s.n*s.parts), s.network().whole)
 	most := func(d int) int { return floor(s.sites[d].weight * level) }
 	apart := func(d int) bool {

@@ -2,8 +2,8 @@ package placement
 
 import "slices"
 
-// orderSteps is how many moves one search for an order tries.
-const orderSteps = 500
+// orderSteps is how many moves one search for an order tries: enough for every order of six.
+const orderSteps = 2000
 
 // order finds the order in which the moves of one partition are made. Moves are of drive indexes.
 type order struct {

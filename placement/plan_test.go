@@ -315,7 +315,7 @@ func TestPlansOfRandomClusters(t *testing.T) {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			made, least = made+len(p.Moves), least+p.Least
-			// Least is the greater of what must go and of what drives have too much, and a plan may need both.
+			// Least counts no detours: where a drive that lacks places may not take one that is free, even the best plan makes two moves.
 			if len(p.Moves) > 2*p.Least+8 {
 				t.Fatalf("seed %d: %d moves, and %d are the least", seed, len(p.Moves), p.Least)
 			}
