@@ -676,16 +676,11 @@ func (k *Control) arrange(also func(num uint16) bool) (did stepKind, pending boo
 	if st.kind == noStep {
 		return noStep, len(start) > 0, nil
 	}
-	r, addr := leader.raft, raft.ServerAddress(st.id)
 	switch st.kind {
 	case addLearner:
-		err = leader.settled(r.AddNonvoter(st.id, addr, 0, k.c.ChangeTimeout))
+		err = leader.settled(leader.raft.AddNonvoter(st.id, raft.ServerAddress(st.id), 0, k.c.ChangeTimeout))
 	case addVoter:
-		f := r.AddVoter(st.id, addr, 0, k.c.ChangeTimeout)
-		// raft sends the change before it counts the learner as a voter, and forgets an answer that comes in between. Where the
-		// majority needs that vote, the change would wait for the next entry.
-		r.Barrier(k.c.ChangeTimeout) // nobody waits for it
-		err = leader.settled(f)
+		err = k.promote(leader, st.id)
 	default:
 		err = k.take(leader, st)
 	}
@@ -693,6 +688,15 @@ func (k *Control) arrange(also func(num uint16) bool) (did stepKind, pending boo
 		k.log.Info("the raft servers of the cluster have changed", "change", st.kind.String(), "server", string(st.id))
 	}
 	return st.kind, false, err
+}
+
+// promote makes a voter of a learner. raft sends the change before it counts the learner as a voter, and forgets an answer that
+// comes in between. Where the majority needs that vote, only a later entry commits the change: so one is appended if it takes long.
+func (k *Control) promote(leader *voter, id raft.ServerID) error {
+	f := leader.raft.AddVoter(id, raft.ServerAddress(id), 0, k.c.ChangeTimeout)
+	later := time.AfterFunc(stewardEvery, func() { leader.raft.Barrier(0) }) // ends when raft takes it, or is shut down
+	defer later.Stop()
+	return leader.settled(f)
 }
 
 // take takes a voter's vote, or removes a server. A leader lets another lead first, once in a term (see handOver).
