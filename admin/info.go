@@ -129,7 +129,7 @@ func roomOf(l *placement.Layout, free map[uint16]uint64) (room uint64, first uin
 
 // Usage is the answer of GET /-/admin/v1/usage.
 type Usage struct {
-	At      time.Time     `json:"counted_at"`   // what was acknowledged before is in it; writes since may or may not be
+	At      time.Time     `json:"counted_at"`   // when the drives were asked; see object.Held
 	Took    float64       `json:"took_seconds"` //
 	Exact   *time.Time    `json:"exact_at"`     // when it was known to be exact last; null: never
 	Listed  bool          `json:"listed"`       // everything was listed for it, as the drives do not know yet

@@ -10,7 +10,8 @@ import (
 )
 
 // A write is let in if what the drives said last, and what this process has written since, leave room for it. So what may be written beyond a quota is what
-// other processes write within heldGood, and what they have under way. Nobody is refused by an estimate: the drives are asked first.
+// other processes write within heldGood, what they have under way, and what the count lacks (see Held). Nobody is refused by an
+// estimate: the drives are asked first.
 
 const (
 	heldGood  = 5 * time.Second // for so long an answer of the drives is good enough to let a write in

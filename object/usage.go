@@ -34,18 +34,19 @@ type BucketUsage struct {
 
 // Usage is what all buckets hold.
 type Usage struct {
-	At      time.Time     // what was acknowledged before is in it; writes since may or may not be
+	At      time.Time     // what was acknowledged before is in it, but see Held; writes since may or may not be
 	Took    time.Duration // the pauses included
 	Exact   time.Time     // when it is known to have been exact last; zero: never
 	Listed  bool          // it was counted by a listing of everything, as the drives do not know yet
 	Buckets []BucketUsage // ascending by name
 }
 
-// Held is what buckets hold as the drives have counted it.
+// Held is what buckets hold as the drives have counted it. One drive answers for each key: a change that it has missed is not in the count,
+// though it was acknowledged, as a rule for less than a minute.
 type Held struct {
 	Buckets map[uint64]metadata.Usage // by id
 	Inexact bool                      // some drives have not counted everything, and nobody else knows it
-	At      time.Time                 // all that was acknowledged before is in it
+	At      time.Time                 // when they were asked
 	Exact   time.Time                 // when it was exact last, as far as is known here; zero: never
 }
 
@@ -73,7 +74,7 @@ const (
 	heldPause  = 200 * time.Millisecond // between two
 )
 
-// fresh returns what buckets hold by all that was acknowledged before the call. However many want to know, one question is asked at a time.
+// fresh returns what buckets hold, as the drives say after the call. However many want to know, one question is asked at a time.
 func (h *held) fresh(ctx context.Context, s *Store) (*Held, error) {
 	if h.ask == nil {
 		return nil, errs.E("object.Held", errs.Unsupported, "the drives are not asked here")
@@ -152,10 +153,10 @@ func (h *held) known() *Held {
 	return h.last
 }
 
-// Held returns what buckets hold, as the drives have counted it, by all that was acknowledged before the call.
+// Held returns what buckets hold, as the drives say after the call.
 func (s *Store) Held(ctx context.Context) (*Held, error) { return s.held.fresh(ctx, s) }
 
-// Usage tells what every bucket holds. The drives know it, but for a write that one has missed within the last minute. Where they have not
+// Usage tells what every bucket holds. The drives know it, as Held says. Where they have not
 // counted yet, or may not, everything is listed; see ListUsage for what that costs. fresh matters only there: what was listed some minutes ago is not good enough.
 func (s *Store) Usage(ctx context.Context, fresh bool) (Usage, error) {
 	begun := time.Now()

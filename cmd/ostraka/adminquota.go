@@ -35,7 +35,8 @@ func quotaSetCommand(p process, e *endpoint) *cobra.Command {
 		Long: `Bounds the bytes of all versions and of uploads that have not ended, as clients see them, without
 parity. With --account the name or the 12 digits of an account are given instead, and all its
 buckets count together. A write that would go beyond is refused with QuotaExceeded, which no client tries again. What
-several servers write at the same moment may go beyond it, by what they write within five seconds.`,
+several servers write at the same moment may go beyond it, by what they write within five seconds.
+A write or a deletion that one drive has missed may count only a minute later.`,
 		Example: `  ostraka admin quota set photos 10GiB
   ostraka admin quota set --account research 2TB`,
 		Args: func(_ *cobra.Command, args []string) error {

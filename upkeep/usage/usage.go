@@ -56,9 +56,8 @@ func NewCounts(e *work.Env, may func() bool) *Counts {
 	return &Counts{Env: e, may: may, turn: make(chan struct{}, 1), uncounted: map[uint16]bool{}, counted: map[uint16]int64{}}
 }
 
-// Collect asks the drives what buckets hold. All that was acknowledged before the call is in it, but what a chosen member has missed
-// within lookEvery. The error is of kind Precondition if the drives may not
-// count, and Unavailable if of some keys no member answers.
+// Collect asks the drives what buckets hold. All that was acknowledged before the call is in it, except what a member has missed since it was chosen.
+// The error is of kind Precondition if the drives may not count, and Unavailable if of some keys no member answers.
 func (c *Counts) Collect(ctx context.Context) (*Totals, error) {
 	const op = "usage.Collect"
 	if !c.may() {

@@ -171,6 +171,28 @@ func TestUsageIsThatOfAListing(t *testing.T) {
 	}
 }
 
+// A drive misses a write and a deletion between two questions, and nothing repairs it. Whichever it is, a minute later it is not asked for them.
+func TestWhatADriveHasMissedCountsAMinuteLater(t *testing.T) {
+	for num := 1; num <= 4; num++ {
+		synctest.Test(t, func(t *testing.T) {
+			o := &operations{World: upkeeptest.New(t, object.Unversioned)}
+			o.Put("old", 100)
+			o.Settle()
+			o.compare(t.Context(), "before")
+			o.Down[num].Store(true)
+			o.Put("new", 30)
+			o.Delete("old")
+			o.Settle()
+			o.Down[num].Store(false)
+			if o.level(t.Context()) {
+				t.Fatalf("drive %d has missed nothing", num)
+			}
+			o.Pass(time.Minute)
+			o.compare(t.Context(), fmt.Sprint("a minute after drive ", num, " missed them"))
+		})
+	}
+}
+
 // A newcomer in the place of a drive that died has nothing yet, and is not asked.
 func TestANewcomerIsAskedOnceItHasWhatTheOthersHave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
