@@ -335,7 +335,11 @@ func TestWhatAnotherBuildWroteIsCounted(t *testing.T) {
 		if r := ask(0); len(r.Inexact) == 0 {
 			t.Fatal("a drive does not notice what was not counted")
 		}
-		if r := ask(1); !r.Counting || len(r.Inexact) == 0 || len(r.Buckets) == 0 {
+		r := ask(1)
+		if !r.Counting { // a count that a failure had cut short came to its end, and was thrown away
+			r = ask(1)
+		}
+		if !r.Counting || len(r.Inexact) == 0 || len(r.Buckets) == 0 {
 			t.Fatalf("while it counts anew, a drive says %+v", r)
 		}
 		w.check(&UsageRequest{Slices: all, Count: 1 << 20})
