@@ -261,7 +261,14 @@ func naiveSurvives[T comparable](table []naiveRow, domain map[uint16]T, m int) i
 
 // Any cluster, changed in any way, again and again: each plan keeps what it promises.
 func TestPlansOfRandomClusters(t *testing.T) {
-	seed := rand.Uint64()
+	planRandomClusters(t, 1, 1.25)
+	planRandomClusters(t, 2, 1.25)
+	// Least counts no detours: where a drive that lacks places may not take one that is free, even the best plan makes two moves.
+	planRandomClusters(t, rand.Uint64(), 2)
+}
+
+// planRandomClusters allows one plan most times the least moves.
+func planRandomClusters(t *testing.T, seed uint64, most float64) {
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 4))
 	made, least := 0, 0
@@ -315,8 +322,7 @@ func TestPlansOfRandomClusters(t *testing.T) {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			made, least = made+len(p.Moves), least+p.Least
-			// Least counts no detours: where a drive that lacks places may not take one that is free, even the best plan makes two moves.
-			if len(p.Moves) > 2*p.Least+8 {
+			if float64(len(p.Moves)) > most*float64(p.Least)+8 {
 				t.Fatalf("seed %d: %d moves, and %d are the least", seed, len(p.Moves), p.Least)
 			}
 			shuffled := g
