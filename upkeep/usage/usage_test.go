@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep"
+	"github.com/ostraka/ostraka/upkeep/sweep"
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
@@ -115,14 +114,14 @@ func (o *operations) compare(ctx context.Context, when string) {
 
 // level reports whether the drives that answer hold the same. One may have missed a write that the others acknowledged.
 func (o *operations) level(ctx context.Context) bool {
-	var all [][]metadata.Digest
-	here, _ := o.Healer.Parts.Usage.Members(o.Healer.Parts.Usage.Layout())
-	for _, d := range here {
-		if list, err := d.Digests(ctx); err == nil {
-			all = append(all, list)
-		}
+	o.T.Helper()
+	l := o.Control.Layout()
+	here, _ := o.Healer.Members(l)
+	differ, err := sweep.Differing(ctx, l, here[0], here) // each drive has every partition
+	if err != nil {
+		o.T.Fatal(err)
 	}
-	return len(slices.CompactFunc(all, slices.Equal)) == 1
+	return len(differ) == 0
 }
 
 // Whatever clients do, and whichever drives are away, are back, or are new, the drives know what the buckets hold.
