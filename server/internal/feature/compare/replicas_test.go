@@ -1,12 +1,17 @@
 package compare
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
+	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
 func TestReplicaListingsAreCompared(t *testing.T) {
@@ -60,6 +65,46 @@ func TestReplicaListingsAreCompared(t *testing.T) {
 		}
 		if (p.excluded == nil) != (c.excluded == "") || p.excluded != nil && !strings.Contains(p.excluded.Problem, c.excluded) {
 			t.Errorf("%s: the exclusion is %v, want %q", c.name, p.excluded, c.excluded)
+		}
+	}
+}
+
+// The remote has an earlier object of the same size, and its ETag is not an MD5 sum.
+func TestDataOfAnUndeliveredVersionIsComparedIfTheETagsDiffer(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/copy/key" {
+			fmt.Fprint(w, "<VersioningConfiguration></VersioningConfiguration>")
+			return
+		}
+		w.Header().Set("ETag", `"opaque"`)
+		fmt.Fprint(w, "old")
+	}))
+	t.Cleanup(server.Close)
+	client, err := remote.NewClient(remote.Config{URL: server.URL, Region: "us-east-1",
+		Credentials: auth.Credentials{AccessKeyID: "k", Secret: "s"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	source, err := client.OpenBucket(t.Context(), "copy")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := upkeeptest.New(t, object.Enabled)
+	local, err := w.Store.Put(t.Context(), "bkt", "key", strings.NewReader("new"), object.PutOptions{Size: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &replicas{Buckets: &Buckets{Storage: Storage{Objects: w.Store.Store}, Source: source, Local: w.Control.Only}}
+	replica := &remote.Version{Key: "key", ID: object.NullVersion, ETag: "opaque", Size: 3, Listed: new(remote.Attributes)}
+	for status, want := range map[string]string{
+		object.ReplicationPending:   "the data differs",
+		object.ReplicationFailed:    "the data differs",
+		object.ReplicationCompleted: "", // The data of a delivered version is read only with --data.
+	} {
+		local.Replication = status
+		if got, err := r.difference(t.Context(), pair{&local, replica}); got != want || err != nil {
+			t.Errorf("%s: got %q, %v; want %q", status, got, err, want)
 		}
 	}
 }
