@@ -454,6 +454,42 @@ func TestExistingObjectsAreSentBeforeTheWatermarkAdvances(t *testing.T) {
 	})
 }
 
+func TestWaitReportsNoFailureDuringABackfill(t *testing.T) {
+	for _, backfill := range []string{"existing", "resync"} {
+		t.Run(backfill, func(t *testing.T) {
+			inWorld(t, object.Enabled, withMarkers, func(w *world) {
+				w.remote.inject(func(context.Context, *replicate.Transfer, string) error { return replicate.Permanent("access denied") })
+				w.put("k", "one")
+				w.noLeader = true // Without a leader, a backfill stays unfinished.
+				w.start()
+				if _, err := w.tryWait(10 * time.Minute); !errs.Is(err, errs.Precondition) {
+					w.t.Fatalf("before the backfill: got %v, want the failure", err)
+				}
+				if backfill == "resync" {
+					w.remote.inject(nil)
+					w.check(w.sender.Resync(w.t.Context(), w.bucket(), destination))
+				} else {
+					w.setRules(bucket.ReplicationRule{ID: "all", Existing: true})
+				}
+				s, err := w.tryWait(3 * time.Second)
+				if err == nil || errs.Is(err, errs.Precondition) || len(s) != 1 || !s[0].Backfilling || s[0].Failed != 1 {
+					w.t.Errorf("during the backfill: got %+v, %v; want one failed change and a timeout", s, err)
+				}
+
+				w.powerCut()
+				w.noLeader = false
+				w.start()
+				if backfill == "resync" { // Only a resync clears the failure.
+					w.wait()
+					w.want(history{"k": {"one"}})
+				} else if _, err := w.tryWait(10 * time.Minute); !errs.Is(err, errs.Precondition) {
+					w.t.Errorf("after the backfill: got %v, want the failure", err)
+				}
+			})
+		})
+	}
+}
+
 func TestWatermarkAdvancesUnderContinuousWrites(t *testing.T) {
 	inWorld(t, object.Unversioned, withDeletes, func(w *world) {
 		w.remote.inject(func(ctx context.Context, _ *replicate.Transfer, _ string) error {
