@@ -1,0 +1,52 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/server/internal/feature/remote"
+	"github.com/ostraka/ostraka/upkeep/replicate"
+)
+
+func TestTaggingASkippedVersionDoesNotSendIt(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/copy/key" {
+			t.Errorf("the destination received %s %s, want no request for the key", r.Method, r.URL)
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		fmt.Fprint(w, "<VersioningConfiguration></VersioningConfiguration>")
+	}))
+	t.Cleanup(server.Close)
+	client, err := remote.NewClient(remote.Config{URL: server.URL, Region: "us-east-1",
+		Credentials: auth.Credentials{AccessKeyID: "k", Secret: "s"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	b, err := client.OpenBucket(t.Context(), "copy")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &destination{site: &site{Bucket: b}, protocol: S3}
+	noncurrent := &replicate.Transfer{
+		Source: object.Bucket{Versioning: object.Enabled}, Key: "key", Version: &object.MarkedVersion{Info: object.Info{ETag: "a"}},
+		Superseded: func(context.Context) (bool, error) { return true, nil },
+	}
+	// The destination has no versioning, so the version is skipped.
+	stored, err := d.Send(t.Context(), noncurrent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The destination enables versioning, and a change of the tags makes the mark pending again.
+	b.Versioning = object.Enabled
+	noncurrent.Mark = object.Mark{Delivered: true, Note: stored}
+	if got, err := d.Send(t.Context(), noncurrent); got != stored || err != nil {
+		t.Errorf("got the note %q, %v; want %q", got, err, stored)
+	}
+}
