@@ -8,7 +8,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strings"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
@@ -107,18 +106,15 @@ type bucketKeys struct {
 
 // ConditionKey implements auth.ConditionKeys.
 func (k bucketKeys) ConditionKey(name string) (values []string, unread bool) {
-	switch family, tag, _ := strings.Cut(name, "/"); family {
+	if tagged, ok := k.bucket.Config.TagConditionKey(name); ok {
+		return tagged, false
+	}
+	switch name {
 	case "aws:RequestedRegion":
 		return []string{k.region}, false
 	case "s3:authType", "s3:signatureversion", "s3:signatureAge", "s3:TlsVersion", "s3:x-amz-content-sha256":
 		if value := auth.SignatureKey(name, k.Request, k.signed, k.At); value != "" {
 			values = []string{value}
-		}
-	case "s3:ResourceTag", "aws:ResourceTag", "s3:BucketTag":
-		for _, t := range k.bucket.Config.Tags() {
-			if strings.EqualFold(t.Key, tag) && (family == "s3:ResourceTag" || k.bucket.Config.ABAC()) {
-				values = append(values, t.Value)
-			}
 		}
 	default:
 		return k.HTTPKeys.ConditionKey(name)

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"encoding/json"
+	"strings"
 
 	"github.com/ostraka/ostraka/auth/policy"
 )
@@ -33,6 +34,30 @@ func (c *Config) Tags() []policy.Tag {
 		return nil
 	}
 	return c.tags
+}
+
+// TagConditionKey returns the values of a policy condition key that refers to one of the bucket's
+// tags, such as "aws:ResourceTag/team". ok is false for all other condition keys.
+//
+// s3:ResourceTag is always available. As on AWS, aws:ResourceTag and s3:BucketTag have values only
+// if ABAC is enabled, and tag keys match case-insensitively.
+func (c *Config) TagConditionKey(name string) (values []string, ok bool) {
+	family, key, _ := strings.Cut(name, "/")
+	switch family {
+	case "s3:ResourceTag":
+	case "aws:ResourceTag", "s3:BucketTag":
+		if !c.ABAC() {
+			return nil, true
+		}
+	default:
+		return nil, false
+	}
+	for _, t := range c.Tags() {
+		if strings.EqualFold(t.Key, key) {
+			values = append(values, t.Value)
+		}
+	}
+	return values, true
 }
 
 // tagsOf parses the tags from documents.

@@ -93,12 +93,9 @@ func (q *accessQuery) ConditionKey(name string) (values []string, unread bool) {
 		if tag, ok := strings.CutPrefix(name, "aws:RequestTag/"); ok && tag != "" {
 			return c.newBucketTags(tag)
 		}
-		if tag, ok := strings.CutPrefix(name, "s3:ResourceTag/"); ok {
-			return q.bucketTag(tag), false
-		}
-		for _, prefix := range []string{"aws:ResourceTag/", "s3:BucketTag/"} {
-			if tag, ok := strings.CutPrefix(name, prefix); ok && q.Bucket != nil && q.Bucket.Config.ABAC() {
-				return q.bucketTag(tag), false
+		if q.Bucket != nil {
+			if tagged, ok := q.Bucket.Config.TagConditionKey(name); ok {
+				return tagged, false
 			}
 		}
 		if header, ok := strings.CutPrefix(name, "s3:"); ok && strings.HasPrefix(header, "x-amz-") {
@@ -188,19 +185,6 @@ func tagOf(tags []metadata.Field, name string) (values []string) {
 			values = append(values, tags[i].Name)
 		case strings.EqualFold(tags[i].Name, name):
 			values = append(values, tags[i].Value)
-		}
-	}
-	return values
-}
-
-// bucketTag returns the value of a tag of the bucket.
-func (q *accessQuery) bucketTag(name string) (values []string) {
-	if q.Bucket == nil {
-		return nil
-	}
-	for _, t := range q.Bucket.Config.Tags() {
-		if strings.EqualFold(t.Key, name) {
-			values = append(values, t.Value)
 		}
 	}
 	return values

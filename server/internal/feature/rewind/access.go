@@ -128,18 +128,14 @@ func (q query) ObjectACL() (list *bucket.ACL, unread bool) {
 
 // ConditionKey implements auth.ConditionKeys.
 func (q query) ConditionKey(name string) (values []string, unread bool) {
+	if tagged, ok := q.bucket.Config.TagConditionKey(name); ok {
+		return tagged, false
+	}
 	switch family, tag, _ := strings.Cut(name, "/"); {
 	case name == "aws:CurrentTime", name == "aws:EpochTime":
 		return auth.HTTPKeys{At: time.Now()}.ConditionKey(name)
 	case q.caller.Conditions[name] != nil:
 		return q.caller.Conditions[name], false
-	case family == "s3:ResourceTag", (family == "aws:ResourceTag" || family == "s3:BucketTag") && q.bucket.Config.ABAC():
-		for _, t := range q.bucket.Config.Tags() {
-			if strings.EqualFold(t.Key, tag) {
-				values = append(values, t.Value)
-			}
-		}
-		return values, false
 	case q.anyKey:
 		return nil, strings.HasPrefix(name, "s3:")
 	case name == "s3:prefix" && q.prefix != nil:
