@@ -70,7 +70,11 @@ func (s *State) restored(drives []uint16) *State {
 	// Use this build's cluster version. The cluster may have been finalized at a later version
 	// since the backup, and older builds must then not read its data.
 	next.Version = Version
-	next.nextID += restoredGap
+	// An earlier restore of this backup has already used the IDs after the gap, and the drives may
+	// still have the objects of those buckets. The time skips these IDs too. In microseconds, the gap
+	// is about one second, and IDs stay below 2^53, so JSON clients read them exactly. Only this
+	// process reads the clock: the other nodes receive the resulting state.
+	next.nextID = max(s.nextID+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
 	next.lastReplacement += restoredGap
 	next.lastDrive = slices.Max(append(drives, s.lastDrive))
 	// Replication rules, imports and attempts to delete a bucket raise its epoch. The drives would

@@ -100,3 +100,31 @@ func TestSecondRestoreOfABackupRaisesBucketEpochsAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestRepeatedRestoresReuseNoBucketID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, _ := founded(t, 1)
+		backups := [][]byte{k.State().Encode()}
+		last, _ := k.State().Bucket("bbb")
+		settle(k)
+		// Backup 1 is made after the first restore. Each backup is restored more than once.
+		for i, n := range []int{0, 0, 1, 1, 0} {
+			backup, err := DecodeState(backups[n])
+			if err != nil {
+				t.Fatal(err)
+			}
+			k = openStores(t, map[uint16]*memKV{1: newMemKV()})
+			if err := k.Restore(t.Context(), backup); err != nil {
+				t.Fatal(err)
+			}
+			name := fmt.Sprint("new", i)
+			createWithin(t, k, time.Minute, name)
+			b, _ := k.State().Bucket(name)
+			if b.ID <= last.ID || b.ID >= 1<<53 {
+				t.Errorf("restore %d: a new bucket has the ID %d, want one between %d and 2^53", i+1, b.ID, last.ID)
+			}
+			last, backups = b, append(backups, k.State().Encode())
+			settle(k) // This takes five seconds of virtual time.
+		}
+	})
+}
