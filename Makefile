@@ -195,6 +195,11 @@ bench-peers: build ## compare with MinIO, SeaweedFS and Garage if installed; PEE
 	go build -o bin/bench ./integration/bench
 	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -peers $(PEERS)
 
+.PHONY: bench-hard-disks
+bench-hard-disks: build ## compare with MinIO on drives that are limited to 150 IOPS; needs root, minio and mkfs.xfs
+	go build -o bin/bench ./integration/bench
+	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -hard-disks $(PEERS)
+
 .PHONY: bench-compare
 bench-compare: build ## compare this tree with commit BASE in alternating runs; BENCH='--sizes 4KiB' selects workloads
 	@[ -n '$(BASE)' ] || { echo 'name a commit: make bench-compare BASE=main~1'; exit 2; }

@@ -31,6 +31,10 @@ wrote. On the server's machine, --server-pid adds the server's CPU time per oper
 --floor-dir measures each stage of the work in isolation, as a lower bound. With a single
 --server-pid, the report includes the server's sync calls if its /-/metrics is readable.
 
+By default, reads use the objects that the put phase has just written, which are probably cached.
+With --dataset, they use a fixed set of objects that is written once and kept for later runs. No
+objects are deleted in that case, so remove the bucket when you no longer need it.
+
 With --versus, two endpoints are benchmarked alternately. The report shows the median and the
 interquartile range of the ratios between the first endpoint and the second.
 
@@ -105,6 +109,7 @@ Operations: ` + strings.Join(bench.Operations(), ", ") + `.
 	fs.DurationVar(&o.WarmUp, "warm-up", 0, "`TIME` to run each phase before measuring")
 	fs.IntVar(&o.MaxOps, "max-ops", 100000, "maximum number of operations per phase")
 	fs.IntVar(&o.Clients, "clients", 0, "number of concurrent clients; if 0, the number depends on the object size")
+	fs.IntVar(&o.Dataset, "dataset", 0, "read from a dataset with this `NUMBER` of objects per size, and keep all objects afterwards")
 	fs.BoolVar(&o.Skewed, "skewed", false, "read a few objects often and the others rarely")
 	fs.IntSliceVar(&o.PIDs, "server-pid", nil, "`PIDS` of the local server processes, to measure their CPU time")
 	fs.StringVar(&versus.Endpoint, "versus", "", "`URL` of a second endpoint to compare with")

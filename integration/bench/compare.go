@@ -25,6 +25,8 @@ type phase struct {
 	ByPID     []float64 `json:"server_cpu_us_per_op_by_pid"`
 	P50       float64   `json:"p50_us"`
 	P99       float64   `json:"p99_us"`
+
+	IOs float64 `json:"-"` // I/O operations of all drives per request; set only on loop devices
 }
 
 // compare prints the CPU time per operation of a standalone server and of a cluster. It measures

@@ -5,7 +5,8 @@
 // With -cluster, it compares a standalone server with a gateway and four nodes on the loopback
 // interface, using the same number of drives and the same erasure profile. With -versus, it
 // compares two binaries. With -peers, it compares Ostraka with the other S3 servers that are
-// installed; run that mode through the script `isolated`.
+// installed. With -hard-disks, it compares Ostraka with MinIO on drives with limited IOPS. Run the
+// last two modes through the script `isolated`.
 package main
 
 import (
@@ -29,7 +30,10 @@ func main() {
 	other := flag.String("versus", "", "another binary to compare with")
 	sizes := flag.String("sizes", "4KiB,1MiB,64MiB", "with -cluster: sizes of the objects")
 	withPeers := flag.Bool("peers", false, "compare with MinIO, SeaweedFS and Garage, if they are on PATH")
-	rounds := flag.Int("rounds", 5, "with -peers: number of times that each server is measured")
+	secure := flag.Bool("tls", false, "with -peers: measure only Ostraka and MinIO, both with HTTPS")
+	hardDisks := flag.Bool("hard-disks", false, "compare with MinIO on loop devices with limited IOPS; needs root")
+	fileSystem := flag.String("file-system", "xfs", "with -hard-disks: the file system of the drives")
+	rounds := flag.Int("rounds", 5, "with -peers or -hard-disks: number of times that each server is measured")
 	only := flag.Int("nodes", 0, "with -peers: measure only the layout with 1 node or with 4 nodes")
 	chart := flag.String("chart", "bin/performance.svg", "with -peers: file for the chart")
 	flag.Parse()
@@ -44,7 +48,13 @@ func main() {
 		measure = func(dir string) error { return versus(ctx, *binary, *other, dir, *drives, flag.Args()) }
 	}
 	if *withPeers {
-		measure = func(dir string) error { return comparePeers(ctx, *binary, dir, *chart, *only, *rounds, flag.Args()) }
+		c := comparison{binary: *binary, rounds: *rounds, secure: *secure, args: flag.Args()}
+		measure = func(dir string) error { return c.run(ctx, dir, *chart, *only) }
+	}
+	if *hardDisks {
+		measure = func(dir string) error {
+			return compareOnHardDisks(ctx, *binary, dir, *fileSystem, *rounds, flag.Args())
+		}
 	}
 	err := within(*dir, measure)
 	stop()
@@ -109,6 +119,9 @@ func versus(ctx context.Context, binary, other, dir string, drives int, args []s
 // load returns the `ostraka bench` command for s.
 func (b *testbed) load(ctx context.Context, s *store, args []string) *exec.Cmd {
 	all := []string{"bench", "--endpoint", s.endpoint}
+	if b.certificates != "" {
+		all = append(all, "--ca", filepath.Join(b.certificates, certFile))
+	}
 	for _, p := range s.processes {
 		all = append(all, "--server-pid", fmt.Sprint(p.Process.Pid))
 	}

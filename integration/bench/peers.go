@@ -21,7 +21,7 @@ type peer struct {
 }
 
 var peers = []peer{
-	{"MinIO", "minio", singleMinIO, minioCluster},
+	{minioName, "minio", singleMinIO, minioCluster},
 	{"SeaweedFS", "weed", singleSeaweedFS, nil}, // It applies erasure coding only to full volumes.
 	{"Garage", "garage", garage(1), garage(nodes)},
 }
@@ -60,16 +60,24 @@ func (b *testbed) untilServing(ctx context.Context, s *store) error {
 var minioEnv = []string{"MINIO_ROOT_USER=" + accessKey, "MINIO_ROOT_PASSWORD=" + secretKey,
 	"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_CI_CD=on"}
 
+func (b *testbed) startMinIO(address string, drives ...string) (*exec.Cmd, error) {
+	args := []string{"server", "--quiet", "--address", address}
+	if b.certificates != "" {
+		args = append(args, "--certs-dir", b.certificates)
+	}
+	return b.startPeer(minioEnv, "minio", append(args, drives...)...)
+}
+
 func singleMinIO(ctx context.Context, b *testbed) (*store, error) {
 	at, err := free(1)
 	if err != nil {
 		return nil, err
 	}
-	p, err := b.startPeer(minioEnv, "minio", "server", "--quiet", "--address", at[0], filepath.Join(b.dir, "d{1...4}"))
+	p, err := b.startMinIO(at[0], filepath.Join(b.dir, "alone", "d{1...4}"))
 	if err != nil {
 		return nil, err
 	}
-	s := &store{"http://" + at[0], []*exec.Cmd{p}}
+	s := &store{b.url(at[0]), []*exec.Cmd{p}}
 	return s, b.untilServing(ctx, s)
 }
 
@@ -84,11 +92,11 @@ func minioCluster(ctx context.Context, b *testbed) (*store, error) {
 	var drives []string
 	for i := range at {
 		at[i] = strings.Replace(at[i], "127.0.0.1", isolatedHost, 1)
-		drives = append(drives, "http://"+at[i]+filepath.Join(b.dir, fmt.Sprint("d", i)))
+		drives = append(drives, b.url(at[i])+filepath.Join(b.dir, fmt.Sprint("d", i)))
 	}
-	s := &store{endpoint: "http://" + at[0]}
+	s := &store{endpoint: b.url(at[0])}
 	for _, address := range at {
-		p, err := b.startPeer(minioEnv, "minio", append([]string{"server", "--quiet", "--address", address}, drives...)...)
+		p, err := b.startMinIO(address, drives...)
 		if err != nil {
 			return nil, err
 		}

@@ -25,7 +25,7 @@ type row struct {
 	rounds   map[string][]phase // by server name, in the order of the rounds
 }
 
-const ostraka = "Ostraka"
+const ostraka, minioName = "Ostraka", "MinIO"
 
 // contender is a running server with its name.
 type contender struct {
@@ -34,13 +34,24 @@ type contender struct {
 	bed *testbed
 }
 
-// comparePeers measures Ostraka and every installed peer, on one node and as a cluster. It prints a
-// Markdown table, and writes a chart to the file chart. If only is not zero, it selects the layout
-// with that number of nodes. The args are passed to `ostraka bench`.
-func comparePeers(ctx context.Context, binary, dir, chart string, only, rounds int, args []string) error {
+// comparison holds the settings of a comparison with peers.
+type comparison struct {
+	binary string
+	rounds int
+	secure bool     // All servers use HTTPS, and only MinIO is compared.
+	args   []string // passed to `ostraka bench`
+}
+
+// run measures Ostraka and every installed peer, on one node and as a cluster. It prints a Markdown
+// table, and writes a chart to the file chart. If only is not zero, it selects the layout with that
+// number of nodes.
+func (c comparison) run(ctx context.Context, dir, chart string, only int) error {
 	var installed []peer
 	names := []string{}
 	for _, p := range peers {
+		if c.secure && p.name != minioName {
+			continue
+		}
 		if _, err := exec.LookPath(p.program); err != nil {
 			fmt.Fprintf(os.Stderr, "%s is not measured, because %s is not on PATH\n", p.name, p.program)
 			continue
@@ -53,7 +64,7 @@ func comparePeers(ctx context.Context, binary, dir, chart string, only, rounds i
 			continue
 		}
 		err := within(dir, func(dir string) error {
-			measured, err := measureLayout(ctx, binary, dir, n, installed, rounds, args)
+			measured, err := c.measureLayout(ctx, dir, n, installed)
 			rows = append(rows, measured...)
 			return err
 		})
@@ -66,7 +77,14 @@ func comparePeers(ctx context.Context, binary, dir, chart string, only, rounds i
 }
 
 // measureLayout starts every server with n nodes, and measures them in turn.
-func measureLayout(ctx context.Context, binary, dir string, n int, installed []peer, rounds int, args []string) (rows []*row, err error) {
+func (c comparison) measureLayout(ctx context.Context, dir string, n int, installed []peer) (rows []*row, err error) {
+	certificates := ""
+	if c.secure {
+		certificates = filepath.Join(dir, "certificates")
+		if err := writeCertificate(certificates); err != nil {
+			return nil, err
+		}
+	}
 	own := peer{name: ostraka,
 		single: func(ctx context.Context, b *testbed) (*store, error) {
 			return b.startStandalone(ctx, nodes, "--profile", profile)
@@ -81,7 +99,7 @@ func measureLayout(ctx context.Context, binary, dir string, n int, installed []p
 		if start == nil {
 			continue
 		}
-		b := &testbed{binary: binary, dir: filepath.Join(dir, p.name)}
+		b := &testbed{binary: c.binary, dir: filepath.Join(dir, p.name), certificates: certificates}
 		if err := os.Mkdir(b.dir, 0o755); err != nil {
 			return nil, err
 		}
@@ -98,22 +116,22 @@ func measureLayout(ctx context.Context, binary, dir string, n int, installed []p
 			ops = w.cluster
 		}
 		first := len(rows)
-		for round := range rounds {
-			fmt.Fprintf(os.Stderr, "nodes: %d, size: %s, round %d of %d\n", n, w.size, round+1, rounds)
-			for _, c := range all {
+		for round := range c.rounds {
+			fmt.Fprintf(os.Stderr, "nodes: %d, size: %s, round %d of %d\n", n, w.size, round+1, c.rounds)
+			for _, s := range all {
 				syscall.Sync() // A server that does not sync must not leave its writes to the next one.
-				phases, err := c.bed.phases(ctx, c.store, w.size, append([]string{"--ops", ops}, args...))
+				phases, err := s.bed.phases(ctx, s.store, w.size, append([]string{"--ops", ops}, c.args...))
 				if err != nil {
-					return nil, fmt.Errorf("%s: %w", c.name, err)
+					return nil, fmt.Errorf("%s: %w", s.name, err)
 				}
 				for i, p := range phases {
 					if p.Errors > 0 {
-						return nil, fmt.Errorf("%s: %d %s requests of %s failed", c.name, p.Errors, p.Op, w.size)
+						return nil, fmt.Errorf("%s: %d %s requests of %s failed", s.name, p.Errors, p.Op, w.size)
 					}
 					if first+i == len(rows) {
 						rows = append(rows, &row{n, p.Op, w.size, map[string][]phase{}})
 					}
-					rows[first+i].rounds[c.name] = append(rows[first+i].rounds[c.name], p)
+					rows[first+i].rounds[s.name] = append(rows[first+i].rounds[s.name], p)
 				}
 			}
 			slices.Reverse(all) // No server always runs after the same other one.

@@ -26,21 +26,21 @@ func cpu(p phase) float64  { return p.CPU }
 func p50(p phase) float64  { return p.P50 }
 func p99(p phase) float64  { return p.P99 }
 
-// own returns Ostraka's figure.
-func (r *row) own(figure func(phase) float64) spread {
+// figure returns a figure of one server.
+func (r *row) figure(server string, figure func(phase) float64) spread {
 	var values []float64
-	for _, p := range r.rounds[ostraka] {
+	for _, p := range r.rounds[server] {
 		values = append(values, figure(p))
 	}
 	return spreadOf(values)
 }
 
-// ratio divides Ostraka's figure by that of a peer, round by round.
-func (r *row) ratio(peer string, figure func(phase) float64) spread {
+// ratio divides a server's figure by that of a peer, round by round.
+func (r *row) ratio(server, peer string, figure func(phase) float64) spread {
 	var values []float64
 	for i, p := range r.rounds[peer] {
 		if theirs := figure(p); theirs > 0 {
-			values = append(values, figure(r.rounds[ostraka][i])/theirs)
+			values = append(values, figure(r.rounds[server][i])/theirs)
 		}
 	}
 	return spreadOf(values)
@@ -92,12 +92,12 @@ func table(rows []*row, peers []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "| %s |\n| ---: | --- |%s\n", strings.Join(head, " | "), strings.Repeat(" ---: |", len(head)-2))
 	for _, r := range rows {
-		cells := []string{fmt.Sprint(r.nodes), r.name(), r.own(rate).cell(false)}
+		cells := []string{fmt.Sprint(r.nodes), r.name(), r.figure(ostraka, rate).cell(false)}
 		for _, micros := range []func(phase) float64{p50, p99, cpu} {
-			cells = append(cells, rounded(r.own(micros).median/1e3))
+			cells = append(cells, rounded(r.figure(ostraka, micros).median/1e3))
 		}
 		for _, peer := range peers {
-			rates, cpus := r.ratio(peer, rate), r.ratio(peer, cpu)
+			rates, cpus := r.ratio(ostraka, peer, rate), r.ratio(ostraka, peer, cpu)
 			cells = append(cells, rates.cell(rates.median < 1), cpus.cell(cpus.median > 1))
 		}
 		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
@@ -134,7 +134,7 @@ func rateChart(rows []*row, peers []string) string {
 		}
 		fmt.Fprintf(&b, `<text x="%d" y="%d" text-anchor="end">%s</text>`+"\n", left-12, top+step*i+step/2-2, label)
 		for j, peer := range peers {
-			if s, y := r.ratio(peer, rate), top+step*i+bar*j; s.median > 0 {
+			if s, y := r.ratio(ostraka, peer, rate), top+step*i+bar*j; s.median > 0 {
 				fmt.Fprintf(&b, `<path d="M%.0f %dH%.0f" stroke="%s" stroke-width="%d"/><path d="M%.0f %dH%.0f" stroke="#000"/>`+"\n",
 					x(1), y+bar/2, x(s.median), colors[j%len(colors)], bar-1, x(s.low), y+bar/2, x(s.high))
 			}

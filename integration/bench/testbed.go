@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,8 +26,18 @@ const (
 type testbed struct {
 	binary string
 	dir    string
-	all    []*exec.Cmd // Ostraka's processes
-	peers  []*exec.Cmd // the processes of other servers
+	// If certificates is not empty, the servers use HTTPS with the certificate in that directory.
+	certificates string
+
+	all   []*exec.Cmd // Ostraka's processes
+	peers []*exec.Cmd // the processes of other servers
+}
+
+func (b *testbed) url(address string) string {
+	if b.certificates != "" {
+		return "https://" + address
+	}
+	return "http://" + address
 }
 
 // store is a running deployment: its S3 endpoint and its processes. A gateway comes first.
@@ -44,6 +53,9 @@ func (b *testbed) environ() []string {
 // start starts a process with its own drives.
 func (b *testbed) start(role, name, address string, drives int, args ...string) (*exec.Cmd, error) {
 	args = append([]string{role, "--address", address, "--log-level", "error"}, args...)
+	if b.certificates != "" {
+		args = append(args, "--tls-cert", filepath.Join(b.certificates, certFile), "--tls-key", filepath.Join(b.certificates, keyFile))
+	}
 	for i := range drives {
 		d := filepath.Join(b.dir, name, "d"+strconv.Itoa(i+1))
 		if err := os.MkdirAll(d, 0o755); err != nil {
@@ -86,7 +98,8 @@ func (b *testbed) startStandalone(ctx context.Context, drives int, args ...strin
 	if err != nil {
 		return nil, err
 	}
-	return &store{"http://" + at[0], []*exec.Cmd{p}}, ready(ctx, at[0])
+	s := &store{b.url(at[0]), []*exec.Cmd{p}}
+	return s, b.untilServing(ctx, s)
 }
 
 // cluster starts nodes with one drive each. Clients use a gateway if gateway is set, and otherwise
@@ -120,12 +133,14 @@ func (b *testbed) cluster(ctx context.Context, nodes int, profile string, gatewa
 		all = append(all, p)
 	}
 	if !gateway {
-		return &store{"http://" + at[3], all[1:]}, ready(ctx, at[3])
+		s := &store{b.url(at[3]), all[1:]}
+		return s, b.untilServing(ctx, s)
 	}
 	if all[0], err = b.start("gateway", "", at[0], 0, append(addresses(0), "--join", at[4])...); err != nil {
 		return nil, err
 	}
-	return &store{"http://" + at[0], all}, ready(ctx, at[0])
+	s := &store{b.url(at[0]), all}
+	return s, b.untilServing(ctx, s)
 }
 
 // free returns n unused loopback addresses.
@@ -139,22 +154,6 @@ func free(n int) (addresses []string, err error) {
 		addresses = append(addresses, l.Addr().String())
 	}
 	return addresses, nil
-}
-
-// ready polls until the server reports that it is ready.
-func ready(ctx context.Context, address string) error {
-	return until(ctx, "the server to become ready", func(ctx context.Context) bool {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/-/ready", nil)
-		if err != nil {
-			return false
-		}
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			return false
-		}
-		resp.Body.Close()
-		return resp.StatusCode == http.StatusOK
-	})
 }
 
 // until polls done until it returns true or startWithin has passed.

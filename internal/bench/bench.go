@@ -9,6 +9,7 @@
 //
 //	bench.go    options and the order of phases
 //	ops.go      the operations
+//	dataset.go  objects that are kept between runs
 //	phase.go    timing one operation with many clients
 //	syncs.go    counting the server's syncs
 //	report.go   results as tables and JSON
@@ -62,6 +63,9 @@ type Options struct {
 	MaxOps  int  // maximum operations per phase
 	Clients int  // concurrent clients; if 0, 16 up to 64 KiB, 8 up to 4 MiB, and 4 above
 	Skewed  bool // request a few keys much more often than the rest
+	// If Dataset is not 0, reads use a dataset with this many objects of each size. Missing objects
+	// are written first. No objects are removed after the run.
+	Dataset int
 	// also measure the floor, which is the cost of each stage of the work in isolation
 	Floor    bool
 	FloorDir string // directory, on the drives' file system, for the floor's disk stages
@@ -89,11 +93,15 @@ type runner struct {
 }
 
 // Run runs the benchmark, with one timed phase for each combination of object size and operation.
-// It removes the objects that it wrote, even after an error. Failed operations are counted and not
-// retried. If every operation of a phase fails, Run stops and returns the first error.
+// Unless o.Dataset is set, it removes the objects that it wrote, even after an error. Failed
+// operations are counted and not retried. If every operation of a phase fails, Run stops and returns
+// the first error.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	if o.MaxOps <= 0 || o.Duration <= 0 || len(o.Sizes) == 0 {
 		return nil, errors.New("bench: sizes, a duration and an operation limit are required")
+	}
+	if o.Dataset < 0 || o.Dataset > maxDataset {
+		return nil, fmt.Errorf("bench: the dataset must have between 0 and %d objects", maxDataset)
 	}
 	if len(o.Ops) == 0 {
 		o.Ops = DefaultOps
@@ -187,12 +195,18 @@ func (r *runner) clients(size int64) int {
 func (r *runner) size(ctx context.Context, size int64, round int) (list []Result, err error) {
 	s := &set{r: r, size: size, clients: r.clients(size), prefix: fmt.Sprintf("bench-%d-%d-%d/", size, r.o.Seed, round), body: make([]byte, size)}
 	fill(s.body, r.o.Seed)
-	defer func() { // Bulk-delete the objects that the phases left.
-		err = errors.Join(err, r.clean(context.WithoutCancel(ctx), s.prefix))
-	}()
+	if r.o.Dataset == 0 {
+		defer func() { // Bulk-delete the objects that the phases left.
+			err = errors.Join(err, r.clean(context.WithoutCancel(ctx), s.prefix))
+		}()
+	} else if err := s.completeDataset(ctx); err != nil {
+		return nil, fmt.Errorf("bench: writing the dataset: %w", err)
+	}
+	// Reads without a dataset, and deletes, need the objects that put writes.
+	mustPut := r.o.Dataset == 0 || slices.Contains(r.o.Ops, "delete")
 	for _, op := range operations {
 		wanted := slices.Contains(r.o.Ops, op.name)
-		if !wanted && op.name != "put" { // The other operations need the objects that put writes.
+		if !wanted && (op.name != "put" || !mustPut) {
 			continue
 		}
 		if op.before != nil {

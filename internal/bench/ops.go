@@ -36,6 +36,14 @@ type set struct {
 
 func (s *set) key(i int) string { return fmt.Sprintf("%s%08d", s.prefix, i) }
 
+// pick returns the key of an object to read.
+func (s *set) pick(c *client) string {
+	if n := s.r.o.Dataset; n > 0 {
+		return s.datasetKey(c.pick(n))
+	}
+	return s.key(c.pick(s.written))
+}
+
 // operation is the request that a phase repeats.
 type operation struct {
 	name  string // name in Options.Ops
@@ -63,14 +71,9 @@ const (
 
 var operations = []operation{
 	{name: "put", shown: "PUT", do: func(ctx context.Context, s *set, _ *client, i int) error { return s.put(ctx, s.key(i)) }},
-	{name: "get", shown: "GET", do: func(ctx context.Context, s *set, c *client, _ int) error { return s.get(ctx, s.key(c.pick(s.written))) }},
-	{name: "head", shown: "HEAD", do: func(ctx context.Context, s *set, c *client, _ int) error {
-		return s.head(ctx, s.key(c.pick(s.written)))
-	}},
-	{name: "list", shown: "LIST", before: fillPage, do: func(ctx context.Context, s *set, _ *client, _ int) error {
-		_, err := s.r.core.ListObjectsV2(s.r.o.Bucket, s.prefix, "", "", "", page)
-		return err
-	}},
+	{name: "get", shown: "GET", do: func(ctx context.Context, s *set, c *client, _ int) error { return s.get(ctx, s.pick(c)) }},
+	{name: "head", shown: "HEAD", do: func(ctx context.Context, s *set, c *client, _ int) error { return s.head(ctx, s.pick(c)) }},
+	{name: "list", shown: "LIST", before: fillPage, do: list},
 	{name: "multipart", shown: "MULTIPART", do: upload},
 	{name: "mixed", shown: "MIXED", do: mixed},
 	{name: "delete-many", shown: "DELETE 1000", largest: manySize, before: writeMany, most: func(*set) (int, int) { return 1, manyOps }, do: deleteMany},
@@ -101,6 +104,18 @@ func (s *set) get(ctx context.Context, key string) error {
 
 func (s *set) head(ctx context.Context, key string) error {
 	_, err := s.r.core.StatObject(ctx, s.r.o.Bucket, key, minio.StatObjectOptions{})
+	return err
+}
+
+// list reads one page of keys. In a dataset, the page starts at a random key.
+func list(_ context.Context, s *set, c *client, _ int) error {
+	prefix, after := s.prefix, ""
+	if n := s.r.o.Dataset; n > 0 {
+		if prefix = s.datasetPrefix(); n > page {
+			after = s.datasetKey(c.pick(n - page))
+		}
+	}
+	_, err := s.r.core.ListObjectsV2(s.r.o.Bucket, prefix, after, "", "", page)
 	return err
 }
 
@@ -137,9 +152,9 @@ func upload(ctx context.Context, s *set, _ *client, i int) error {
 func mixed(ctx context.Context, s *set, c *client, i int) error {
 	switch n := c.rng.IntN(100); {
 	case n < 45:
-		return s.get(ctx, s.key(c.pick(s.written)))
+		return s.get(ctx, s.pick(c))
 	case n < 75:
-		return s.head(ctx, s.key(c.pick(s.written)))
+		return s.head(ctx, s.pick(c))
 	case n < 90 || len(c.own) == 0:
 		key := fmt.Sprintf("%smixed/%08d", s.prefix, i)
 		err := s.put(ctx, key)
@@ -164,6 +179,9 @@ func writeMany(ctx context.Context, s *set) error {
 // that is fewer. Without this, the slower of two compared endpoints would have fewer objects to
 // list, because it completed fewer PUTs.
 func fillPage(ctx context.Context, s *set) error {
+	if s.r.o.Dataset > 0 {
+		return nil
+	}
 	return s.write(ctx, min(page, s.r.o.MaxOps)-s.written, 0, func(i int) string { return fmt.Sprintf("%spage/%08d", s.prefix, i) })
 }
 

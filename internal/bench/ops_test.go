@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -71,5 +72,46 @@ func TestBulkDeleteCapsTheObjectSize(t *testing.T) {
 	defer r.close()
 	if err := writeMany(t.Context(), &set{r: r, clients: 1, size: 2 * manySize, body: make([]byte, 2*manySize)}); err == nil || size.Load() != manySize {
 		t.Errorf("%d bytes were sent, with %v; want %d, and the refusal", size.Load(), err, manySize)
+	}
+}
+
+func TestDatasetIsCompletedAndKept(t *testing.T) {
+	var mu sync.Mutex
+	stored, puts, failAt := map[string]bool{}, 0, 1500
+	o := sinkOptions(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		mu.Lock()
+		defer mu.Unlock()
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		switch {
+		case r.URL.Path == "/bucket/":
+			if r.Method != http.MethodHead {
+				t.Errorf("unexpected request: %s %s", r.Method, r.URL)
+			}
+		case r.Method == http.MethodPut:
+			if puts++; puts == failAt {
+				w.WriteHeader(http.StatusForbidden)
+				return
+			}
+			stored[r.URL.Path] = true
+		case !stored[r.URL.Path]:
+			w.WriteHeader(http.StatusNotFound)
+		}
+	}))
+	o.Ops, o.Dataset = []string{"head"}, 2100
+	if _, err := Run(t.Context(), o); err == nil {
+		t.Fatal("the run succeeded although an object of the dataset was rejected")
+	}
+	for _, want := range []int{1100, 0} { // The first batch is not written again.
+		mu.Lock()
+		puts, failAt = 0, 0
+		mu.Unlock()
+		r, err := Run(t.Context(), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if puts != want || len(stored) != o.Dataset || r.Results[0].Errors != 0 {
+			t.Errorf("%d PUTs, %d objects, result %+v; want %d PUTs and %d objects", puts, len(stored), r.Results[0], want, o.Dataset)
+		}
 	}
 }
