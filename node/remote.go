@@ -76,8 +76,8 @@ func newHandle() (id [16]byte) {
 }
 
 // CreateShard implements Drive. Writes are pipelined. Each Write returns once the connection has
-// accepted the bytes, which can be up to rpc.Window ahead of the drive. A failure may therefore be
-// reported by a later Write.
+// accepted the bytes, which can be up to a stream window ahead of the drive. A failure may therefore
+// be reported by a later Write.
 //
 // The Write that completes the file returns only when the drive has all the data. A Persist request
 // on any connection then finds the shard.

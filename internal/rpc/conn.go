@@ -71,6 +71,8 @@ type conn struct {
 	wire     *wire // the write-combining layer underneath nc's TLS, or nil
 	r        *bufio.Reader
 	peer     Peer
+	maxData  int // maximum size of a stream message
+	window   int // maximum unconsumed bytes per stream
 	pool     *bufpool.Pool
 	timing   Timing
 	h        handler
@@ -109,6 +111,8 @@ type lent struct {
 func newConn(nc net.Conn, peer Peer, h handler, pool *bufpool.Pool, t Timing) *conn {
 	c := &conn{nc: nc, wire: wireOf(nc), r: bufio.NewReaderSize(nc, readBuffer), peer: peer, pool: pool, timing: t, h: h, began: time.Now(),
 		dead: make(chan struct{}), wake: make(chan struct{}, 1), streams: map[uint32]*stream{}}
+	c.maxData = min(max(peer.maxData, MaxData), largeData)
+	c.window = max(Window, 2*c.maxData) // One message arrives while the previous one is consumed.
 	return c
 }
 
@@ -494,6 +498,9 @@ func (c *conn) stream(id uint32) *stream {
 func (c *conn) readData(f frame) error {
 	if f.head != 0 {
 		return errs.E("rpc.read", errs.Invalid, "malformed frame")
+	}
+	if f.size > c.maxData {
+		return errs.E("rpc.read", errs.Invalid, "frame is too long")
 	}
 	s := c.stream(f.id)
 	if s == nil {

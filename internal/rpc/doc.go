@@ -24,6 +24,7 @@
 //	  7     text of a rejection
 //	  8     purpose of the connection: 0 small calls, 1 bulk
 //	  1000  the node's recent starts, encoded by package cluster
+//	  1001  the size of the stream messages that the node accepts, if it is more than MaxData
 //
 // Both sides use the highest version that both support. The connection is rejected if there is no
 // such version, if the cluster IDs differ, or if a feature bit is unknown. Fields from 1000 up may
@@ -44,7 +45,7 @@
 //	2  reply   ←  error, if any; payload
 //	3  cancel  →  the caller canceled a call or a stream
 //	4  open    →  like call; the payload is the first message of a stream
-//	5  data    ↔  a stream message of at most MaxData bytes
+//	5  data    ↔  a stream message, within the size that both sides accept
 //	6  window  ↔  u32: the number of bytes that the receiver has consumed
 //	7  eos     →  no more data follows
 //	8  end     ←  error, if any; the stream is finished
@@ -78,9 +79,9 @@
 //
 // # Flow control
 //
-// A sender may have at most Window bytes per stream that the receiver has not consumed. A slow
-// reader therefore blocks only its own stream, and a receiver never buffers more than Window bytes
-// per stream.
+// The window of a stream is Window bytes, or two messages of the largest size if that is more. A
+// sender may have at most one window of bytes that the receiver has not consumed. A slow reader
+// therefore blocks only its own stream, and a receiver never buffers more than one window per stream.
 //
 // # Dead peers
 //

@@ -305,7 +305,7 @@ func TestSlowReaderBlocksOnlyItsOwnStream(t *testing.T) {
 		for _, s := range slow {
 			st := s.(*stream)
 			st.mu.Lock()
-			if st.inBytes > Window || st.inBytes == 0 {
+			if st.inBytes > 2*largeData || st.inBytes == 0 {
 				t.Errorf("%d bytes wait for a slow reader", st.inBytes)
 			}
 			st.mu.Unlock()
@@ -387,16 +387,63 @@ func TestVersionsAreNegotiated(t *testing.T) {
 	}
 }
 
-// raw completes a handshake with the server and returns the connection, for sending invalid frames.
-func raw(t *testing.T, w *world) net.Conn {
+// raw completes a handshake with the server and returns the connection, for sending frames directly.
+// If maxData is 0, the handshake is that of a build that accepts only MaxData bytes per message.
+func raw(t *testing.T, w *world, maxData int) net.Conn {
 	t.Helper()
 	a, b := net.Pipe()
 	w.serve(b)
 	t.Cleanup(func() { _ = a.Close() })
-	if _, err := greetServer(a, nodeA, nodeB.Node, false, time.Now().Add(time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	h := hello{oldest: OldestVersion, newest: NewestVersion, cluster: nodeA.Cluster, node: nodeA.Node, maxData: maxData}
+	_, err := a.Write(h.appendTo(nil))
+	must(t, err)
+	reply, err := readHello(a)
+	must(t, errors.Join(err, reply.refusal))
 	return a
+}
+
+// The server sends no more than the peer accepts, both in one message and without a window update.
+func TestStreamLimitsFollowThePeer(t *testing.T) {
+	for _, c := range []struct{ offered, message, window int }{
+		{0, MaxData, Window}, {1, MaxData, Window}, {largeData, largeData, 2 * largeData}, {MaxMessage, largeData, 2 * largeData},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			conn := raw(t, newWorld(t, nil), c.offered)
+			head := (&request{method: mSendLarge}).appendTo(nil)
+			_, err := conn.Write(append(appendFrame(nil, frameOpen, 1, len(head), 0), head...))
+			must(t, err)
+			must(t, conn.SetReadDeadline(time.Now().Add(time.Second)))
+			received := 0
+			for b := make([]byte, frameHead); ; {
+				if _, err := io.ReadFull(conn, b); err != nil {
+					break
+				}
+				f, err := parseFrame(b)
+				if err != nil || f.typ != frameData || f.size != c.message {
+					t.Fatalf("%+v: received the frame %+v, %v", c, f, err)
+				}
+				_, err = io.CopyN(io.Discard, conn, int64(f.size))
+				must(t, err)
+				received += f.size
+			}
+			if received != c.window {
+				t.Errorf("%+v: received %d bytes without a window update", c, received)
+			}
+		})
+	}
+}
+
+func TestLargeStreamMessagesArriveWhole(t *testing.T) {
+	onBoth(t, func(t *testing.T, _ *world, cl *Client) {
+		s, err := cl.Stream(bg, mSendLarge, nil)
+		must(t, err)
+		defer s.Close()
+		for range 4 {
+			if p, err := s.Recv(bg); err != nil || len(p) != largeData {
+				t.Fatalf("received %d bytes, %v; want %d", len(p), err, largeData)
+			}
+		}
+	})
 }
 
 func TestInvalidFramesAreRejected(t *testing.T) {
@@ -432,7 +479,7 @@ func TestInvalidFramesAreRejected(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, nil)
-				conn := raw(t, w)
+				conn := raw(t, w, 0)
 				go func() {
 					_, _ = conn.Write(c.send) // interrupted by the cleanup at the latest
 				}()

@@ -12,9 +12,14 @@ import (
 // Protocol limits.
 const (
 	MaxMessage = 80 << 20  // bytes of head and payload of one call, reply or open
-	MaxData    = 256 << 10 // bytes of one message of a stream
-	Window     = 1 << 20   // unconsumed bytes in flight per stream
+	MaxData    = 256 << 10 // bytes of one message of a stream, unless both sides allow more
+	Window     = 1 << 20   // unconsumed bytes in flight per stream, unless messages are larger
 	MaxPayload = MaxMessage - maxHead
+
+	// largeData is the size of the stream messages that this build accepts. The encoder writes up to
+	// 1 MiB of a shard at a time, plus its header and footer. If that arrives as one message, the
+	// drive writes it with one I/O operation.
+	largeData = 1<<20 + 64<<10
 
 	maxHead   = 4096
 	frameHead = 12
@@ -60,7 +65,7 @@ func parseFrame(b []byte) (frame, error) {
 	case frameCall, frameReply, frameOpen:
 		most = MaxMessage
 	case frameData:
-		most = MaxData
+		most = largeData // conn.readData checks the limit of the connection.
 	case frameEnd:
 		most = maxHead
 	case frameWindow, frameGoAway:

@@ -89,6 +89,7 @@ type hello struct {
 	refusal        error
 	bulk           bool
 	start          string
+	maxData        int // 0 if the field is absent
 }
 
 // Fields of a hello.
@@ -102,6 +103,7 @@ const (
 	helloText     = 7
 	helloBulk     = 8
 	helloStart    = 1000 // optional, so older builds skip it
+	helloMaxData  = 1001
 )
 
 func (h *hello) appendTo(b []byte) []byte {
@@ -119,6 +121,7 @@ func (h *hello) appendTo(b []byte) []byte {
 	}
 	b = fields.AppendBool(b, helloBulk, h.bulk)
 	b = fields.AppendString(b, helloStart, h.start)
+	b = fields.AppendUint(b, helloMaxData, uint64(h.maxData))
 	binary.LittleEndian.PutUint16(b[at-2:], uint16(len(b)-at))
 	return b
 }
@@ -148,6 +151,8 @@ func parseHello(b []byte) (h hello, err error) {
 			h.bulk = f.Uint64() == 1
 		case helloStart:
 			h.start = f.String(maxHello)
+		case helloMaxData:
+			h.maxData = int(f.Uint(MaxMessage))
 		default:
 			f.Unknown()
 		}
@@ -197,7 +202,7 @@ func greetServer(nc net.Conn, self Identity, want [16]byte, bulk bool, deadline 
 	if err := nc.SetDeadline(deadline); err != nil {
 		return Peer{}, unavailable("rpc.hello", "the connection is closed", err)
 	}
-	h := hello{cluster: self.Cluster, node: self.Node, features: knownFeatures, bulk: bulk, start: self.start()}
+	h := hello{cluster: self.Cluster, node: self.Node, features: knownFeatures, bulk: bulk, start: self.start(), maxData: largeData}
 	h.oldest, h.newest = self.versions()
 	if _, err := nc.Write(h.appendTo(nil)); err != nil {
 		return Peer{}, unavailable("rpc.hello", "the peer did not complete the handshake", err)
@@ -213,7 +218,7 @@ func greetServer(nc net.Conn, self Identity, want [16]byte, bulk bool, deadline 
 	if err != nil {
 		return Peer{}, err
 	}
-	return Peer{Node: p.node, Version: version, Start: p.start}, clearDeadline(nc)
+	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData}, clearDeadline(nc)
 }
 
 func clearDeadline(nc net.Conn) error {
@@ -233,7 +238,7 @@ func greetClient(nc net.Conn, self Identity, peer [16]byte, deadline time.Time) 
 	if err != nil {
 		return Peer{}, err
 	}
-	h := hello{cluster: self.Cluster, node: self.Node, features: knownFeatures, start: self.start()}
+	h := hello{cluster: self.Cluster, node: self.Node, features: knownFeatures, start: self.start(), maxData: largeData}
 	h.oldest, h.newest = self.versions()
 	version, refusal := negotiateVersion(self, &p, peer)
 	if refusal != nil {
@@ -245,5 +250,5 @@ func greetClient(nc net.Conn, self Identity, peer [16]byte, deadline time.Time) 
 	if refusal != nil {
 		return Peer{}, refusal
 	}
-	return Peer{Node: p.node, Version: version, Start: p.start}, clearDeadline(nc)
+	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData}, clearDeadline(nc)
 }

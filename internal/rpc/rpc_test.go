@@ -34,6 +34,7 @@ const (
 	mFlood
 	mDeadline
 	mStreamHang
+	mSendLarge
 )
 
 // world is a test server and the state that its handlers record.
@@ -101,6 +102,9 @@ func testMux(w *world) *Mux {
 		d, ok := ctx.Deadline()
 		m := MetaOf(ctx)
 		return fmt.Append(nil, ok, time.Until(d) > 50*time.Second && time.Until(d) < time.Minute, m.Trace[0], m.Priority, m.Account), nil
+	})
+	m.HandleStream(mSendLarge, func(ctx context.Context, _ Peer, _ []byte, s Stream) error {
+		return s.Send(ctx, make([]byte, 4*largeData))
 	})
 	m.HandleStream(mStreamHang, func(ctx context.Context, _ Peer, _ []byte, _ Stream) error {
 		w.hanging <- struct{}{}

@@ -12,8 +12,8 @@ import (
 // Stream is one end of a two-way stream of messages. One goroutine may send while another receives,
 // but neither direction may be used by two goroutines at once.
 type Stream interface {
-	// Send sends one message. A message larger than MaxData arrives as several. Send blocks while
-	// Window bytes are in flight, and returns once the connection has accepted p, which does not
+	// Send sends one message. A message larger than MaxData may arrive as several. Send blocks while
+	// the window is full, and returns once the connection has accepted p, which does not
 	// mean that the peer has received it.
 	//
 	// If ctx is done before the message is sent, the stream remains usable if p fits in one
@@ -54,7 +54,7 @@ type stream struct {
 }
 
 func newStream(c *conn, id uint32, client bool) *stream {
-	return &stream{c: c, id: id, client: client, recvWake: make(chan struct{}, 1), sendWake: make(chan struct{}, 1), credit: Window}
+	return &stream{c: c, id: id, client: client, recvWake: make(chan struct{}, 1), sendWake: make(chan struct{}, 1), credit: c.window}
 }
 
 func poke(c chan struct{}) {
@@ -75,7 +75,7 @@ func (s *stream) deliver(buf *bufpool.Buf) error {
 		buf.Release()
 		return nil
 	}
-	if s.inBytes+s.taken+n > Window {
+	if s.inBytes+s.taken+n > s.c.window {
 		buf.Release()
 		return errs.E("rpc.Stream", errs.Invalid, "the peer exceeded its flow control window")
 	}
@@ -113,7 +113,7 @@ func (s *stream) fail(err error) { s.end(err) }
 func (s *stream) grant(n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.credit += n; s.credit > Window {
+	if s.credit += n; s.credit > s.c.window {
 		return errs.E("rpc.Stream", errs.Invalid, "the peer granted too large a flow control window")
 	}
 	poke(s.sendWake)
@@ -154,7 +154,7 @@ func cost(n int) int { return max(n, 64) }
 // Send implements Stream.
 func (s *stream) Send(ctx context.Context, p []byte) error {
 	for first := true; first || len(p) > 0; first = false {
-		n := min(len(p), MaxData)
+		n := min(len(p), s.c.maxData)
 		if err := s.send(ctx, p[:n]); err != nil {
 			return err
 		}
@@ -242,7 +242,7 @@ func (s *stream) giveBack() {
 	s.cur = nil
 	s.inBytes -= n
 	s.taken += n
-	if s.taken >= Window/4 && s.recvErr == nil {
+	if s.taken >= s.c.window/4 && s.recvErr == nil {
 		var b [4]byte
 		binary.LittleEndian.PutUint32(b[:], uint32(s.taken))
 		s.taken = 0
