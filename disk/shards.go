@@ -406,13 +406,19 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 	}
 	name := d.shardPath(w.spec.ID)
 	d.stats.syncs.Add(2) // the file, and its directory
-	if err = file.SyncData(); vfsx.NoRoom(err) {
-		err = d.failed("sync", name, err) // Only this file lost pages, and it is discarded.
-	} else if err != nil {
+	// Concurrent syncs share one commit of the file system's journal. If the directory were synced
+	// afterwards, ext4 would commit the changes of other uploads for it.
+	dirSynced := make(chan error, 1)
+	go func() { dirSynced <- d.files.SyncDir(d.shardDir(w.spec.ID.Data)) }()
+	err = file.SyncData()
+	switch dirErr := <-dirSynced; {
+	case err != nil && !vfsx.NoRoom(err):
 		err = d.failedSync("sync", name, err)
-	} else if err = d.files.SyncDir(d.shardDir(w.spec.ID.Data)); err != nil {
-		err = d.failedSync("sync directory of", name, err)
-	} else {
+	case dirErr != nil:
+		err = d.failedSync("sync directory of", name, dirErr)
+	case err != nil:
+		err = d.failed("sync", name, err) // Only this file lost pages, and it is discarded.
+	default:
 		err = d.putRow(&ShardRow{ID: w.spec.ID, Size: w.spec.FileSize, Address: addr, Persisted: d.o.Now()})
 	}
 	w.mu.Lock()
