@@ -33,10 +33,10 @@
 // # Order of operations
 //
 // A shard is made durable in these steps, each of which completes before the next starts: write the
-// file, fdatasync it, fsync its directory, write the shard row and sync the log, respond. An inline
-// shard needs only the last two steps. As a result, a row always has its file, even after a power
-// failure, and a file without a row was never acknowledged. Removal uses the opposite order: the
-// row is deleted and synced, then the file is removed.
+// file, sync it and its directory (see syncShard), write the shard row and sync the log, respond.
+// An inline shard needs only the last two steps. As a result, a row always has its file, even after
+// a power failure, and a file without a row was never acknowledged. Removal uses the opposite
+// order: the row is deleted and synced, then the file is removed.
 //
 // A file that has no row and no writer in this process can never be persisted. The writer's state
 // was lost with its process, and a later Persist returns NotFound as if the file had never existed.

@@ -154,6 +154,8 @@ type Drive struct {
 
 	acceptor *metadata.Acceptor
 
+	slowDirSyncs atomic.Bool // the last sync of a shard directory was slow; see syncShard
+
 	fault   atomic.Pointer[Fault]
 	faulted chan struct{} // closed on the first fault
 	stats   driveStats

@@ -404,21 +404,7 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 		}
 		return err
 	}
-	name := d.shardPath(w.spec.ID)
-	d.stats.syncs.Add(2) // the file, and its directory
-	// Concurrent syncs share one commit of the file system's journal. If the directory were synced
-	// afterwards, ext4 would commit the changes of other uploads for it.
-	dirSynced := make(chan error, 1)
-	go func() { dirSynced <- d.files.SyncDir(d.shardDir(w.spec.ID.Data)) }()
-	err = file.SyncData()
-	switch dirErr := <-dirSynced; {
-	case err != nil && !vfsx.NoRoom(err):
-		err = d.failedSync("sync", name, err)
-	case dirErr != nil:
-		err = d.failedSync("sync directory of", name, dirErr)
-	case err != nil:
-		err = d.failed("sync", name, err) // Only this file lost pages, and it is discarded.
-	default:
+	if err = d.syncShard(file, w.spec.ID); err == nil {
 		err = d.putRow(&ShardRow{ID: w.spec.ID, Size: w.spec.FileSize, Address: addr, Persisted: d.o.Now()})
 	}
 	w.mu.Lock()
@@ -442,13 +428,6 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 		d.forget(w)
 	}
 	return err
-}
-
-// failedSync quarantines the drive after a failed sync. Regardless of the error, the data can no
-// longer be trusted.
-func (d *Drive) failedSync(op, path string, err error) error {
-	d.onWriteFailed(op, path, err)
-	return d.faultError()
 }
 
 func (d *Drive) putRow(r *ShardRow) error {
