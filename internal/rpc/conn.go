@@ -471,7 +471,7 @@ func (c *conn) head(f frame) ([]byte, error) {
 // alive.
 func (c *conn) fill(p []byte) error {
 	for len(p) > 0 {
-		n := min(len(p), 1<<20)
+		n := min(len(p), MaxData)
 		if _, err := io.ReadFull(c.r, p[:n]); err != nil {
 			return broken(err)
 		}
@@ -481,9 +481,13 @@ func (c *conn) fill(p []byte) error {
 	return nil
 }
 
+// discard is like fill, but skips n bytes.
 func (c *conn) discard(n int) error {
-	if _, err := c.r.Discard(n); err != nil {
-		return broken(err)
+	for ; n > 0; n -= MaxData {
+		if _, err := c.r.Discard(min(n, MaxData)); err != nil {
+			return broken(err)
+		}
+		c.lastRead.Store(int64(time.Since(c.began)))
 	}
 	return nil
 }

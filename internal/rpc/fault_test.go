@@ -305,7 +305,7 @@ func TestSlowReaderBlocksOnlyItsOwnStream(t *testing.T) {
 		for _, s := range slow {
 			st := s.(*stream)
 			st.mu.Lock()
-			if st.inBytes > 2*largeData || st.inBytes == 0 {
+			if st.inBytes > Window || st.inBytes == 0 {
 				t.Errorf("%d bytes wait for a slow reader", st.inBytes)
 			}
 			st.mu.Unlock()
@@ -428,6 +428,24 @@ func TestStreamLimitsFollowThePeer(t *testing.T) {
 			}
 			if received != c.window {
 				t.Errorf("%+v: received %d bytes without a window update", c, received)
+			}
+		})
+	}
+}
+
+// A message takes longer than DeadAfter to arrive, but the peer keeps sending.
+func TestSlowLargeMessageKeepsTheConnectionAlive(t *testing.T) {
+	for _, id := range []uint32{1, 2} { // an open stream, and a closed one
+		synctest.Test(t, func(t *testing.T) {
+			conn := raw(t, newWorld(t, nil), largeData)
+			go func() { _, _ = io.Copy(io.Discard, conn) }()
+			head := (&request{method: mSum}).appendTo(nil)
+			_, err := conn.Write(appendFrame(append(appendFrame(nil, frameOpen, 1, len(head), 0), head...), frameData, id, 0, 4*MaxData))
+			must(t, err)
+			for range 4 {
+				<-time.After(Timing{}.withDefaults().DeadAfter / 2)
+				_, err := conn.Write(make([]byte, MaxData))
+				must(t, err)
 			}
 		})
 	}

@@ -120,8 +120,11 @@ func (s *stream) grant(n int) error {
 	return nil
 }
 
-// reserve waits for n bytes of send credit and consumes them.
+// reserve waits for n bytes of send credit and consumes them. Only large messages use a window that
+// is larger than Window. A sender with many streams sends small messages, so this limits the memory
+// that the receiver needs for them.
 func (s *stream) reserve(ctx context.Context, n int) error {
+	unused := s.c.window - max(Window, 2*n)
 	for {
 		s.mu.Lock()
 		switch {
@@ -134,7 +137,7 @@ func (s *stream) reserve(ctx context.Context, n int) error {
 		case s.sendDone:
 			s.mu.Unlock()
 			return errs.E("rpc.Send", errs.Internal, "the stream is closed for sending")
-		case s.credit >= n:
+		case s.credit-unused >= n:
 			s.credit -= n
 			s.mu.Unlock()
 			return nil
@@ -231,8 +234,8 @@ func (s *stream) Recv(ctx context.Context) ([]byte, error) {
 	}
 }
 
-// giveBack releases the message that Recv returned last. It sends a window update once a quarter of
-// the window has been consumed. The caller must hold mu.
+// giveBack releases the message that Recv returned last. It sends a window update once Window/4
+// bytes have been consumed. The caller must hold mu.
 func (s *stream) giveBack() {
 	if s.cur == nil {
 		return
@@ -242,7 +245,7 @@ func (s *stream) giveBack() {
 	s.cur = nil
 	s.inBytes -= n
 	s.taken += n
-	if s.taken >= s.c.window/4 && s.recvErr == nil {
+	if s.taken >= Window/4 && s.recvErr == nil {
 		var b [4]byte
 		binary.LittleEndian.PutUint32(b[:], uint32(s.taken))
 		s.taken = 0
