@@ -9,10 +9,14 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // hardDiskIOPS is the number of random I/O operations that a hard disk completes per second.
 const hardDiskIOPS = 150
+
+// startupWork is how long a server scans its drives after it has started. It is not measured earlier.
+const startupWork = 7 * time.Second
 
 const ostrakaWithSSD = "Ostraka with SSD"
 
@@ -30,7 +34,8 @@ var hardDiskWorkloads = []struct{ op, size, dataset, maxOps string }{
 // hardDiskServer is a standalone server whose four drives are loop devices.
 type hardDiskServer struct {
 	contender
-	disks []*loopDisk
+	disks   []*loopDisk
+	started time.Time
 }
 
 // compareOnHardDisks measures MinIO, Ostraka, and Ostraka with its metadata on the unlimited disk
@@ -46,7 +51,7 @@ func compareOnHardDisks(ctx context.Context, binary, dir, fileSystem string, rou
 	for _, name := range []string{ostraka, ostrakaWithSSD, minioName} {
 		s := &hardDiskServer{contender: contender{name: name, bed: &testbed{binary: binary, dir: filepath.Join(dir, fmt.Sprint(len(all)))}}}
 		defer func() { err = errors.Join(err, s.stop()) }()
-		if err := s.start(ctx, fileSystem); err != nil {
+		if err := s.create(ctx, fileSystem); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		all = append(all, s)
@@ -58,9 +63,15 @@ func compareOnHardDisks(ctx context.Context, binary, dir, fileSystem string, rou
 			fmt.Fprintf(os.Stderr, "%s %s, round %d of %d\n", w.op, w.size, round+1, rounds)
 			for _, s := range all {
 				// This run writes the dataset if necessary, while the drives are not limited.
-				if _, err := s.bed.phases(ctx, s.store, w.size, []string{"--dataset", w.dataset, "--ops", "head", "--max-ops", "1"}); err != nil {
+				_, err := s.bed.phases(ctx, s.store, w.size, []string{"--dataset", w.dataset, "--ops", "head", "--max-ops", "1"})
+				if err == nil && w.op != "put" {
+					err = s.restart(ctx)
+				}
+				if err != nil {
 					return fmt.Errorf("%s: %w", s.name, err)
 				}
+			}
+			for _, s := range all {
 				p, err := s.measure(ctx, w.size, append([]string{"--dataset", w.dataset, "--ops", w.op, "--max-ops", w.maxOps}, args...))
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.name, err)
@@ -75,7 +86,7 @@ func compareOnHardDisks(ctx context.Context, binary, dir, fileSystem string, rou
 	return nil
 }
 
-func (s *hardDiskServer) start(ctx context.Context, fileSystem string) (err error) {
+func (s *hardDiskServer) create(ctx context.Context, fileSystem string) error {
 	for i := range nodes {
 		d, err := mountLoopDisk(filepath.Join(s.bed.dir, "alone", fmt.Sprint("d", i+1)), fileSystem)
 		if err != nil {
@@ -83,6 +94,15 @@ func (s *hardDiskServer) start(ctx context.Context, fileSystem string) (err erro
 		}
 		s.disks = append(s.disks, d)
 	}
+	return s.restart(ctx)
+}
+
+// restart stops the server if it is running, and starts it. This empties the server's own caches.
+func (s *hardDiskServer) restart(ctx context.Context) (err error) {
+	if err := s.bed.end(); err != nil {
+		return err
+	}
+	s.started = time.Now()
 	args := []string{"--profile", profile}
 	switch s.name {
 	case minioName:
@@ -90,7 +110,7 @@ func (s *hardDiskServer) start(ctx context.Context, fileSystem string) (err erro
 		return err
 	case ostrakaWithSSD:
 		ssd := filepath.Join(s.bed.dir, "ssd")
-		if err := os.Mkdir(ssd, 0o755); err != nil {
+		if err := os.MkdirAll(ssd, 0o755); err != nil {
 			return err
 		}
 		args = append(args, "--metadata-dir", ssd, "--accept-metadata-risk")
@@ -110,6 +130,7 @@ func (s *hardDiskServer) stop() error {
 // measure runs one phase with an empty page cache and limited drives. It counts the I/O operations
 // until all data has been written back.
 func (s *hardDiskServer) measure(ctx context.Context, size string, args []string) (phase, error) {
+	time.Sleep(time.Until(s.started.Add(startupWork)))
 	before, err := s.operations()
 	if err = errors.Join(err, os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0)); err != nil {
 		return phase{}, err

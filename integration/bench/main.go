@@ -37,7 +37,15 @@ func main() {
 	only := flag.Int("nodes", 0, "with -peers: measure only the layout with 1 node or with 4 nodes")
 	chart := flag.String("chart", "bin/performance.svg", "with -peers: file for the chart")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	applies := map[string]bool{"sizes": *cluster, "tls": *withPeers, "nodes": *withPeers, "chart": *withPeers,
+		"file-system": *hardDisks, "rounds": *withPeers || *hardDisks, "hard-disks": !*withPeers}
+	flag.Visit(func(f *flag.Flag) {
+		if ok, limited := applies[f.Name]; limited && !ok {
+			fmt.Fprintf(os.Stderr, "bench: -%s does not apply to this kind of benchmark; see -help\n", f.Name)
+			os.Exit(2)
+		}
+	})
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	measure := func(dir string) error { return floor(ctx, *binary, dir, *drives, flag.Args()) }
 	if *cluster {
 		measure = func(dir string) error {

@@ -85,6 +85,7 @@ func (b *testbed) end() (err error) {
 	for _, p := range b.all {
 		err = errors.Join(err, p.Wait())
 	}
+	b.all, b.peers = nil, nil
 	return err
 }
 

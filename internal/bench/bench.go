@@ -90,6 +90,7 @@ type runner struct {
 	core      *minio.Core
 	floor     floor
 	transport *http.Transport
+	phases    uint64 // number of phases started
 }
 
 // Run runs the benchmark, with one timed phase for each combination of object size and operation.

@@ -55,8 +55,9 @@ func (r *runner) phase(ctx context.Context, op string, size int64, clients, most
 	end := counts.Add(r.o.Duration)
 	var wg sync.WaitGroup
 	all := make([]*client, clients)
+	r.phases++ // Each phase picks other keys, so that it does not find those of the last one cached.
 	for n := range all {
-		c := &client{rng: rand.New(rand.NewPCG(r.o.Seed, uint64(n))), skewed: r.o.Skewed, errors: map[string]int{}}
+		c := &client{rng: rand.New(rand.NewPCG(r.o.Seed, r.phases<<32|uint64(n))), skewed: r.o.Skewed, errors: map[string]int{}}
 		all[n] = c
 		wg.Go(func() {
 			for ctx.Err() == nil && (time.Now().Before(end) || len(c.lat)+len(c.errors) == 0) {
