@@ -23,7 +23,6 @@ const (
 	maxPageBytes    = 4 << 20 // stored bytes read for one page
 	maxLost         = 1024    // maximum number of released data entries in one undo record
 	defaultPromises = 131072  // default for AcceptorConfig.Promises
-	decideTogether  = 64      // decisions applied in one batch
 )
 
 // Acceptor is one drive's side of the register protocol and the only writer of the drive's register
@@ -796,116 +795,6 @@ func (a *Acceptor) decided(b *Batch, addr *Address, partition uint32, row *Row) 
 		a.heard.add(addr, row.State.ID, row)
 	}
 	a.backlogDecided(b, addr, row)
-}
-
-// Decide marks rows as chosen. If a decision lists members that are missing the write, Decide also
-// writes a repair row. The batch is synced only if it contains repair rows, because a lost decision
-// can be rediscovered.
-func (a *Acceptor) Decide(_ context.Context, list []Decision) error {
-	const op = "metadata.Decide"
-	for len(list) > 0 {
-		n := min(len(list), decideTogether)
-		if err := a.decideSome(list[:n]); err != nil {
-			return errs.Wrap(op, err)
-		}
-		list = list[n:]
-	}
-	return nil
-}
-
-func (a *Acceptor) decideSome(list []Decision) error {
-	heads := make([][]byte, len(list))
-	locks := make([]int, 0, len(list))
-	for i := range list {
-		if err := list[i].Address.Check(); err != nil {
-			return err
-		}
-		heads[i] = headKey(&list[i].Address)
-		locks = append(locks, a.stripeNum(&list[i].Address))
-	}
-	a.fence.RLock()
-	defer a.fence.RUnlock()
-	locks = a.lockStripes(locks)
-	defer a.unlockStripes(locks)
-	b := Batch{Ops: make([]Op, 0, 3*len(list))} // head row, unsettled mark, garbage row
-	sync := false
-	rows := make(map[string]*Row, len(list)) // as changed by this batch
-	repairs := map[string]repairEntry{}
-	marks := map[string]*unsettledMark{}
-	for i := range list {
-		m := &list[i]
-		if a.member("metadata.Decide", &m.Header) != nil {
-			continue // the partition is in another epoch now
-		}
-		row, ok := rows[string(heads[i])]
-		if !ok {
-			var err error
-			if row, err = a.rowOf(a.stripeOf(&m.Address), heads[i]); err != nil {
-				return err
-			}
-			rows[string(heads[i])] = row
-		}
-		if row != nil && m.Ballot.Less(row.Ballot) && hasEvents(row) {
-			// This decision is for a row that a newer row has already replaced. Report the chosen
-			// notification events anyway. A register that is written constantly may never have a
-			// decided row, so there may be no later chance.
-			a.heard.add(&m.Address, m.Ballot, row)
-		}
-		if row != nil && m.Ballot.Less(row.Ballot) && row.State.Backlog.Any() {
-			a.marked.add(&m.Address) // for the same reason
-		}
-		if row != nil && row.Ballot == m.Ballot {
-			if !row.Decided {
-				changed := *row
-				row = &changed
-				rows[string(heads[i])] = row
-				a.decided(&b, &m.Address, m.Partition, row)
-				b.Set(heads[i], encodeRow(heads[i], row))
-			}
-			if m.Settled && a.stripeOf(&m.Address).isPlain(heads[i]) {
-				b.Delete(addressKey(nsUnsettled, &m.Address))
-			} else if m.Settled {
-				if err := a.settle(&b, marks, m, true); err != nil {
-					return err
-				}
-			}
-		} else if row != nil && m.Settled && hasOlderData(m.Address.Kind, &row.State) && !a.stripeOf(&m.Address).isPlain(heads[i]) {
-			if err := a.settle(&b, marks, m, false); err != nil {
-				// The decided row was already replaced, but the unsettled mark of the newer row may
-				// have inherited an entry for this ballot.
-				return err
-			}
-		}
-		if len(m.Missing) > 0 {
-			key := addressKey(nsRepair, &m.Address)
-			have, ok := repairs[string(key)]
-			if !ok {
-				var err error
-				if have, err = a.repairOf(key); err != nil {
-					return err
-				}
-			}
-			have = repairEntry{union(have.positions, m.Missing), askedBy(m.Ballot, have.asked)}
-			repairs[string(key)] = have
-			b.Set(key, withSum(key, appendRepair(m.Partition, have)))
-			sync = true
-		}
-	}
-	if len(b.Ops) == 0 {
-		return nil
-	}
-	if err := a.kv.Apply(&b, sync); err != nil {
-		for _, s := range locks {
-			a.keys[s].forget()
-		}
-		return err
-	}
-	for i := range list {
-		if row, ok := rows[string(heads[i])]; ok {
-			a.stripeOf(&list[i].Address).keep(heads[i], row)
-		}
-	}
-	return nil
 }
 
 func union(a, b []uint8) []uint8 {

@@ -15,7 +15,7 @@ import (
 const (
 	maxSettling = 4096 // maximum number of operations that wait for slow drives in the background
 	maxQueued   = 8192 // decisions waiting for one drive
-	flushAt     = 256  // decisions sent together
+	flushAt     = 256  // queued decisions that are sent without further delay
 )
 
 // Client runs register operations against the drives of each register's partition. It is safe for
@@ -292,12 +292,9 @@ func (d *decider) send(list []Decision) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), d.c.CallTimeout)
 	defer cancel()
-	for len(list) > 0 {
-		n := min(len(list), flushAt)
-		if err := rep.Decide(ctx, list[:n]); err != nil {
-			d.c.Logger.Debug("failed to notify a drive of committed writes", "drive", d.drive, "count", len(list), "err", err)
-			return
-		}
-		list = list[n:]
+	// A call takes a few syncs regardless of its size, so one call for the whole queue keeps up with
+	// any number of writers.
+	if err := rep.Decide(ctx, list); err != nil {
+		d.c.Logger.Debug("failed to notify a drive of committed writes", "drive", d.drive, "count", len(list), "err", err)
 	}
 }

@@ -1,0 +1,175 @@
+package metadata
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// decideTogether is the maximum number of decisions in one database batch.
+const decideTogether = 64
+
+// Decide marks rows as chosen. If a decision lists members that are missing the write, Decide also
+// writes a repair row. The batch is synced only if it contains repair rows, because a lost decision
+// can be rediscovered. Decisions may be applied in any order.
+//
+// An Accept holds its stripe's lock during a sync. If Decide waited for each such lock in turn, it
+// would fall behind once a drive has about 50 concurrent writers. It therefore applies the decisions
+// of all free stripes first, and then waits for one stripe, which gives the others time to be freed.
+func (a *Acceptor) Decide(_ context.Context, list []Decision) error {
+	const op = "metadata.Decide"
+	for i := range list {
+		if err := list[i].Address.Check(); err != nil {
+			return errs.Wrap(op, err)
+		}
+	}
+	for len(list) > 0 {
+		var busy []Decision
+		for some := range slices.Chunk(list, decideTogether) {
+			skipped, err := a.decideInFreeStripes(some)
+			if err != nil {
+				return errs.Wrap(op, err)
+			}
+			busy = append(busy, skipped...)
+		}
+		if len(busy) == 0 {
+			return nil
+		}
+		var err error
+		if list, err = a.decideInStripe(a.stripeNum(&busy[0].Address), busy); err != nil {
+			return errs.Wrap(op, err)
+		}
+	}
+	return nil
+}
+
+// decideInFreeStripes applies the decisions whose stripes it can lock without waiting, and returns
+// the others.
+func (a *Acceptor) decideInFreeStripes(list []Decision) (skipped []Decision, err error) {
+	a.fence.RLock()
+	defer a.fence.RUnlock()
+	ready, locks := make([]Decision, 0, len(list)), make([]int, 0, len(list))
+	for i := range list {
+		if s := a.stripeNum(&list[i].Address); !slices.Contains(locks, s) {
+			if !a.keys[s].mu.TryLock() {
+				skipped = append(skipped, list[i])
+				continue
+			}
+			locks = append(locks, s)
+		}
+		ready = append(ready, list[i])
+	}
+	defer a.unlockStripes(locks)
+	return skipped, a.decideLocked(ready, locks)
+}
+
+// decideInStripe waits for one stripe and applies its decisions. It returns the other decisions.
+func (a *Acceptor) decideInStripe(stripe int, list []Decision) (others []Decision, err error) {
+	var own []Decision
+	for i := range list {
+		if a.stripeNum(&list[i].Address) == stripe {
+			own = append(own, list[i])
+		} else {
+			others = append(others, list[i])
+		}
+	}
+	a.fence.RLock()
+	defer a.fence.RUnlock()
+	locks := a.lockStripes([]int{stripe})
+	defer a.unlockStripes(locks)
+	for some := range slices.Chunk(own, decideTogether) {
+		if err := a.decideLocked(some, locks); err != nil {
+			return nil, err
+		}
+	}
+	return others, nil
+}
+
+// decideLocked applies decisions in one batch. The caller holds a.fence and the locks of their
+// stripes, which are listed in locks.
+func (a *Acceptor) decideLocked(list []Decision, locks []int) error {
+	heads := make([][]byte, len(list))
+	for i := range list {
+		heads[i] = headKey(&list[i].Address)
+	}
+	b := Batch{Ops: make([]Op, 0, 3*len(list))} // head row, unsettled mark, garbage row
+	sync := false
+	rows := make(map[string]*Row, len(list)) // as changed by this batch
+	repairs := map[string]repairEntry{}
+	marks := map[string]*unsettledMark{}
+	for i := range list {
+		m := &list[i]
+		if a.member("metadata.Decide", &m.Header) != nil {
+			continue // the partition is in another epoch now
+		}
+		row, ok := rows[string(heads[i])]
+		if !ok {
+			var err error
+			if row, err = a.rowOf(a.stripeOf(&m.Address), heads[i]); err != nil {
+				return err
+			}
+			rows[string(heads[i])] = row
+		}
+		if row != nil && m.Ballot.Less(row.Ballot) && hasEvents(row) {
+			// This decision is for a row that a newer row has already replaced. Report the chosen
+			// notification events anyway. A register that is written constantly may never have a
+			// decided row, so there may be no later chance.
+			a.heard.add(&m.Address, m.Ballot, row)
+		}
+		if row != nil && m.Ballot.Less(row.Ballot) && row.State.Backlog.Any() {
+			a.marked.add(&m.Address) // for the same reason
+		}
+		if row != nil && row.Ballot == m.Ballot {
+			if !row.Decided {
+				changed := *row
+				row = &changed
+				rows[string(heads[i])] = row
+				a.decided(&b, &m.Address, m.Partition, row)
+				b.Set(heads[i], encodeRow(heads[i], row))
+			}
+			if m.Settled && a.stripeOf(&m.Address).isPlain(heads[i]) {
+				b.Delete(addressKey(nsUnsettled, &m.Address))
+			} else if m.Settled {
+				if err := a.settle(&b, marks, m, true); err != nil {
+					return err
+				}
+			}
+		} else if row != nil && m.Settled && hasOlderData(m.Address.Kind, &row.State) && !a.stripeOf(&m.Address).isPlain(heads[i]) {
+			if err := a.settle(&b, marks, m, false); err != nil {
+				// The decided row was already replaced, but the unsettled mark of the newer row may
+				// have inherited an entry for this ballot.
+				return err
+			}
+		}
+		if len(m.Missing) > 0 {
+			key := addressKey(nsRepair, &m.Address)
+			have, ok := repairs[string(key)]
+			if !ok {
+				var err error
+				if have, err = a.repairOf(key); err != nil {
+					return err
+				}
+			}
+			have = repairEntry{union(have.positions, m.Missing), askedBy(m.Ballot, have.asked)}
+			repairs[string(key)] = have
+			b.Set(key, withSum(key, appendRepair(m.Partition, have)))
+			sync = true
+		}
+	}
+	if len(b.Ops) == 0 {
+		return nil
+	}
+	if err := a.kv.Apply(&b, sync); err != nil {
+		for _, s := range locks {
+			a.keys[s].forget()
+		}
+		return err
+	}
+	for i := range list {
+		if row, ok := rows[string(heads[i])]; ok {
+			a.stripeOf(&list[i].Address).keep(heads[i], row)
+		}
+	}
+	return nil
+}
