@@ -86,8 +86,8 @@ Operations: ` + strings.Join(bench.Operations(), ", ") + `.
 			if o.Progress != nil {
 				rewriteLine(p.stdout, "")
 			}
-			if err != nil {
-				return errs.Wrap("bench", err)
+			if err != nil { // Keep the whole text, because the innermost cause does not say what failed.
+				return errs.E("bench", errs.KindOf(err), err.Error())
 			}
 			if picture != "" {
 				if err := plot(report, picture); err != nil {

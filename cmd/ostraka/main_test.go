@@ -50,6 +50,8 @@ func TestWrongCommandLinesEndWithTwoAndAReason(t *testing.T) {
 		{"rules that are not there", []string{"admin", "lifecycle", "try", "logs", "--file", "no-rules.json"}, nil, 2, "no-rules.json cannot be read"},
 		{"an argument too many", []string{"admin", "lifecycle", "try", "logs", "rules.json"}, nil, 2, `unexpected argument "rules.json"`},
 		{"a size that is none", []string{"bench", "--sizes", "big"}, []string{"OSTRAKA_ACCESS_KEY=abc", "OSTRAKA_SECRET_KEY=12345678"}, 2, "big"},
+		{"a benchmark of a missing process", []string{"bench", "--endpoint", "http://127.0.0.1:1", "--server-pid", "99999999"},
+			[]string{"OSTRAKA_ACCESS_KEY=abc", "OSTRAKA_SECRET_KEY=12345678"}, 2, "cannot read the server's CPU time"},
 		{"keys of a directory that has none", []string{"admin", "keys", t.TempDir()}, nil, 2, rootkeys.FileName},
 	} {
 		code, stdout, stderr := command(t, c.env, c.args...)
