@@ -34,9 +34,9 @@ type reading struct {
 	slow        bool // the last read from the disk was slow
 }
 
-// slowRead is the time per MiB from which waiting for the disk costs more than a copy from the page
-// cache. An NVMe disk stays well below it unless reads are queued.
-const slowRead = 2 * time.Millisecond
+// slowRead is the time that a busy or seeking disk takes to read 1 MiB. Fast disks take a tenth of
+// that.
+const slowRead = 10 * time.Millisecond
 
 // maxSlowScore bounds the balance of slow and fast reads (rereads.lately). A fast disk is
 // considered slow after maxSlowScore+1 slow file reads. A single slow read means little, because a
