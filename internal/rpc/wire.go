@@ -21,8 +21,8 @@ type wire struct {
 	err  error   // first error from writing buffered bytes
 }
 
-// heldBytes is the size of the write buffer: 16 TLS records, including their overhead.
-const heldBytes = 16 * (16<<10 + 64)
+// heldBytes is the size of the write buffer: four TLS records, including their overhead.
+const heldBytes = 4 * (16<<10 + 64)
 
 var heldBuffers = sync.Pool{New: func() any { b := make([]byte, 0, heldBytes); return &b }}
 

@@ -38,7 +38,7 @@ func TestWireBatchesRecordsUntilFlush(t *testing.T) {
 	write(record) // written immediately
 	w.hold()
 	var want []byte
-	for range 40 {
+	for range 10 {
 		write(record)
 		want = append(want, record...)
 	}
@@ -54,7 +54,7 @@ func TestWireBatchesRecordsUntilFlush(t *testing.T) {
 		t.Errorf("%d bytes came out of %d, or in another order", len(got), len(want))
 	}
 	if n := len(below.all); n != 1+3+1+1+1 {
-		t.Errorf("%d writes; want one at once, 40 records in three, a long one, one, and one at once", n)
+		t.Errorf("%d writes; want one at once, ten records in three, a long one, one, and one at once", n)
 	}
 }
 
