@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -18,35 +19,32 @@ const slowDirSync = 4 * time.Millisecond
 // second sync. On a fast disk, the additional thread costs more than it saves.
 func (d *Drive) syncShard(file vfsx.Writer, id erasure.ShardID) error {
 	d.stats.syncs.Add(2)
-	dirSynced := make(chan error, 1)
-	syncDir := func() {
-		began := time.Now()
-		err := d.files.SyncDir(d.shardDir(id.Data))
-		d.slowDirSyncs.Store(time.Since(began) >= slowDirSync)
-		dirSynced <- err
+	var err, dirErr error
+	if d.slowDirSyncs.Load() {
+		var dirSync sync.WaitGroup
+		dirSync.Go(func() { dirErr = d.syncShardDir(id) })
+		err = file.SyncData()
+		dirSync.Wait()
+	} else if err = file.SyncData(); err == nil {
+		dirErr = d.syncShardDir(id)
 	}
-	concurrent := d.slowDirSyncs.Load()
-	if concurrent {
-		go syncDir()
-	}
-	err := file.SyncData()
-	var dirErr error
 	switch {
-	case concurrent:
-		dirErr = <-dirSynced
-	case err == nil:
-		syncDir()
-		dirErr = <-dirSynced
-	}
-	switch name := d.shardPath(id); {
 	case err != nil && !vfsx.NoRoom(err):
-		return d.failedSync("sync", name, err)
+		return d.failedSync("sync", d.shardPath(id), err)
 	case dirErr != nil:
-		return d.failedSync("sync directory of", name, dirErr)
+		return d.failedSync("sync directory of", d.shardPath(id), dirErr)
 	case err != nil:
-		return d.failed("sync", name, err) // Only this file lost pages, and it is discarded.
+		return d.failed("sync", d.shardPath(id), err) // Only this file lost pages, and it is discarded.
 	}
 	return nil
+}
+
+// syncShardDir syncs the directory of a shard, and records whether that was slow.
+func (d *Drive) syncShardDir(id erasure.ShardID) error {
+	began := time.Now()
+	err := d.files.SyncDir(d.shardDir(id.Data))
+	d.slowDirSyncs.Store(time.Since(began) >= slowDirSync)
+	return err
 }
 
 // failedSync quarantines the drive after a failed sync. Regardless of the error, the data can no
