@@ -72,7 +72,6 @@ type conn struct {
 	r        *bufio.Reader
 	peer     Peer
 	maxData  int // maximum size of a stream message
-	window   int // maximum unconsumed bytes per stream
 	pool     *bufpool.Pool
 	timing   Timing
 	h        handler
@@ -112,9 +111,15 @@ func newConn(nc net.Conn, peer Peer, h handler, pool *bufpool.Pool, t Timing) *c
 	c := &conn{nc: nc, wire: wireOf(nc), r: bufio.NewReaderSize(nc, readBuffer), peer: peer, pool: pool, timing: t, h: h, began: time.Now(),
 		dead: make(chan struct{}), wake: make(chan struct{}, 1), streams: map[uint32]*stream{}}
 	c.maxData = min(max(peer.maxData, MaxData), largeData)
-	c.window = max(Window, 2*c.maxData) // One message arrives while the previous one is consumed.
 	return c
 }
+
+// windowFor returns the number of unconsumed bytes that a stream may have if its messages have n
+// bytes. It fits at least two messages, so that one arrives while the previous one is consumed.
+func windowFor(n int) int { return max(Window, 2*n) }
+
+// window returns the maximum number of unconsumed bytes per stream.
+func (c *conn) window() int { return windowFor(c.maxData) }
 
 // run reads and writes until the connection fails. When it returns, only the handler's own
 // goroutines may still be using the connection.

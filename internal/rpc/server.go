@@ -18,7 +18,7 @@ type Peer struct {
 	Version uint32 // the negotiated protocol version
 	Start   string // the peer's Identity.Start at the time of the handshake
 
-	maxData int // the size of the stream messages that the peer accepts, or 0 if it did not say
+	maxData int // the size of the stream messages that the peer accepts, or 0 for an older build
 }
 
 // CallHandler handles a call. payload is valid only until the handler returns, and the handler must

@@ -54,7 +54,7 @@ type stream struct {
 }
 
 func newStream(c *conn, id uint32, client bool) *stream {
-	return &stream{c: c, id: id, client: client, recvWake: make(chan struct{}, 1), sendWake: make(chan struct{}, 1), credit: c.window}
+	return &stream{c: c, id: id, client: client, recvWake: make(chan struct{}, 1), sendWake: make(chan struct{}, 1), credit: c.window()}
 }
 
 func poke(c chan struct{}) {
@@ -75,7 +75,7 @@ func (s *stream) deliver(buf *bufpool.Buf) error {
 		buf.Release()
 		return nil
 	}
-	if s.inBytes+s.taken+n > s.c.window {
+	if s.inBytes+s.taken+n > s.c.window() {
 		buf.Release()
 		return errs.E("rpc.Stream", errs.Invalid, "the peer exceeded its flow control window")
 	}
@@ -113,7 +113,7 @@ func (s *stream) fail(err error) { s.end(err) }
 func (s *stream) grant(n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.credit += n; s.credit > s.c.window {
+	if s.credit += n; s.credit > s.c.window() {
 		return errs.E("rpc.Stream", errs.Invalid, "the peer granted too large a flow control window")
 	}
 	poke(s.sendWake)
@@ -124,7 +124,7 @@ func (s *stream) grant(n int) error {
 // is larger than Window. A sender with many streams sends small messages, so this limits the memory
 // that the receiver needs for them.
 func (s *stream) reserve(ctx context.Context, n int) error {
-	unused := s.c.window - max(Window, 2*n)
+	unused := s.c.window() - windowFor(n)
 	for {
 		s.mu.Lock()
 		switch {
