@@ -15,8 +15,8 @@ const decideTogether = 64
 // can be rediscovered. Decisions may be applied in any order.
 //
 // An Accept holds its stripe's lock during a sync. If Decide waited for each such lock in turn, it
-// would fall behind once a drive has about 50 concurrent writers. It therefore applies the decisions
-// of all free stripes first, and then waits for one stripe, which gives the others time to be freed.
+// would fall behind on a drive with many concurrent writers. It therefore applies the decisions of
+// all free stripes first, and then waits for one stripe, which gives the others time to be freed.
 func (a *Acceptor) Decide(_ context.Context, list []Decision) error {
 	const op = "metadata.Decide"
 	for i := range list {

@@ -15,7 +15,8 @@ import (
 // hardDiskIOPS is the number of random I/O operations that a hard disk completes per second.
 const hardDiskIOPS = 150
 
-// startupWork is how long a server scans its drives after it has started. It is not measured earlier.
+// startupWork is the time between a server's start and a measurement. It lets the server finish the
+// scan of its drives that follows a start.
 const startupWork = 7 * time.Second
 
 const ostrakaWithSSD = "Ostraka with SSD"
