@@ -142,7 +142,7 @@ func TestAdminAPI(t *testing.T) {
 			did: []string{"check /spare", "replace 1 /spare"}},
 		{name: "replace a drive that serves while another is not up to date", method: "POST",
 			path: "drives/replace", body: `{"path":"/spare","old":1}`, change: behind(4), status: 412,
-			has: []string{"drives 4", "still missing"}, did: []string{"check /spare"}},
+			has: []string{"drives 4", "missed while"}, did: []string{"check /spare"}},
 		{name: "replace it by force", method: "POST", path: "drives/replace",
 			body: `{"path":"/spare","old":1,"force":true}`, change: behind(4), status: 200,
 			did: []string{"check /spare", "replace 1 /spare"}},

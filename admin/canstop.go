@@ -107,7 +107,7 @@ func (h *Handler) reserve(r *http.Request, q *ReserveRequest) (StopCheck, error)
 	if q.Seconds != 0 {
 		if q.Seconds < MinReservation.Seconds() || q.Seconds > MaxReservation.Seconds() {
 			return StopCheck{}, errs.E("admin.reserve", errs.Invalid,
-				fmt.Sprintf("a reservation must last between %.0f and %.0f seconds", MinReservation.Seconds(), MaxReservation.Seconds()))
+				fmt.Sprintf("a restart reservation must last between %.0f and %.0f seconds", MinReservation.Seconds(), MaxReservation.Seconds()))
 		}
 		d = time.Duration(q.Seconds * float64(time.Second))
 	}

@@ -15,7 +15,7 @@ type capacityDescs struct {
 func newCapacityDescs(d func(name, help string, labels ...string) *prometheus.Desc) capacityDescs {
 	return capacityDescs{
 		readable:     d("ostraka_readable", "1 if the online drives of the cluster have enough shards to read all data, otherwise 0."),
-		unreadable:   d("ostraka_unreadable_records", "Records that were not written to all their drives and now have too few shards online to be read."),
+		unreadable:   d("ostraka_unreadable_records", "Records that are unreadable now: some drives missed the write, and the online drives have too few shards."),
 		known:        d("ostraka_health_known", "1 if this process knows the state of all online drives. If 0, the other metrics might understate how much data is unreadable."),
 		catchUp:      d("ostraka_catch_up_remaining_records", "Records that online drives of the cluster are missing, for example after a restart."),
 		writable:     d("ostraka_writable", "1 if all partitions accept writes, otherwise 0."),

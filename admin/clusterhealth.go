@@ -160,7 +160,7 @@ func (h *Handler) reportedRedundancy(o health.Outstanding) Redundancy {
 	case len(silent) > 0:
 		r.Unknown = "the pending repairs of " + Numbered(silent) + " could not be read"
 	case o.More && r.Sound < r.Members:
-		r.Unknown = "too many records are awaiting repair to check them all"
+		r.Unknown = "the repair backlog is too large to check completely"
 	case r.Readable && r.Doubtful > len(lost):
 		r.Unknown = "some records that are awaiting repair have not been checked yet"
 	case r.Readable && r.Sound < r.Members:

@@ -390,7 +390,7 @@ func (h *Handler) quarantineObjection(before, after Redundancy, o health.Outstan
 	records, late := recordsRelyingOn(h.Layout(), o, num)
 	switch {
 	case len(late) > 0:
-		return fmt.Sprintf("drive %d might hold data that is still missing from drives %s, because they were recently offline; wait for healing to finish", num, joinNumbers(late))
+		return fmt.Sprintf("drive %d might hold data that drives %s missed while they were offline; wait for healing to finish", num, joinNumbers(late))
 	case o.More || records > 0:
 		return fmt.Sprintf("the repair of %s might need drive %d; wait for healing to finish", pluralize(records, "record"), num)
 	}
@@ -415,7 +415,7 @@ func (h *Handler) requireForce(op, refused string, force bool) error {
 func (h *Handler) release(r *http.Request, q *DriveRequest) (*DriveAnswer, error) {
 	const op = "admin.release"
 	if q.Reason != "" || q.Force {
-		return nil, errs.E(op, errs.Invalid, "reason and force do not apply to releasing a drive")
+		return nil, errs.E(op, errs.Invalid, "a request to release a drive does not accept the fields 'reason' and 'force'")
 	}
 	num, path, err := h.findDrive(op, q.Drive, q.Path)
 	if err != nil {
@@ -597,7 +597,7 @@ func (h *Handler) replaceObjection(a *ReplaceAnswer, o health.Outstanding) strin
 func (h *Handler) warnings(after Redundancy) (list []string) {
 	// A membership change needs enough online drives to recover every earlier decision.
 	if need := max(after.Members-after.WritesNeed+1, after.WritesNeed-1); after.Here < need {
-		list = append(list, fmt.Sprintf("the replacement cannot proceed until %d other drives of each partition are online", need))
+		list = append(list, fmt.Sprintf("the replacement cannot proceed until each partition has %d drives online, not counting the drive being replaced", need))
 	}
 	if h.Healer.Status().Settings.Paused {
 		list = append(list, "healing is paused: the drive will not be rebuilt until you resume healing")

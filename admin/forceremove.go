@@ -85,7 +85,7 @@ func (h *Handler) forceRemoveLosses(r *http.Request, drives []uint16) (list []st
 	}
 	if late := slices.DeleteFunc(slices.Concat(o.Behind, o.Silent), gone); len(late) > 0 {
 		slices.Sort(late)
-		list = append(list, fmt.Sprintf("the drives to remove might hold data that is still missing from drives %s, which were recently offline; wait for healing to finish", joinNumbers(slices.Compact(late))))
+		list = append(list, fmt.Sprintf("the drives to remove might hold data that drives %s missed while they were offline; wait for healing to finish", joinNumbers(slices.Compact(late))))
 	}
 	return list
 }

@@ -89,7 +89,7 @@ func TestForceRemoveRequiresAcceptingDataLoss(t *testing.T) {
 		}, status: 200, did: []string{"give up [2]"}},
 		{name: "while another is not up to date", body: `{"drives":[2]}`,
 			change: func(f *fake, _ *fakePlanner) { f.outstanding.Behind = []uint16{4} }, status: 412,
-			has: []string{"drives 4", "still missing"}},
+			has: []string{"drives 4", "missed while"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFake()

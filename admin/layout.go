@@ -245,7 +245,7 @@ func (h *Handler) applyLayout(r *http.Request, q *ApplyRequest) (*PlanReport, er
 			return nil, err
 		}
 		if q.Layout != 0 && q.Layout != layout {
-			return nil, errs.E(op, errs.Invalid, "layout and plan_number refer to different layouts")
+			return nil, errs.E(op, errs.Invalid, "the fields 'layout' and 'plan_number' do not belong to the same plan")
 		}
 		q.Layout = layout
 	}

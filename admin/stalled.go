@@ -131,7 +131,7 @@ func describeStalled(n int, of uint32, until string) string {
 	if n == 1 {
 		verb, fails = "is", "fails"
 	}
-	text := fmt.Sprintf("%d of %d partitions %s blocked by a membership change and %s with 503", n, of, verb, fails)
+	text := fmt.Sprintf("%d of %d partitions %s blocked while switching to new drives, and %s with 503", n, of, verb, fails)
 	if until != "" {
 		text += " until " + until
 	}

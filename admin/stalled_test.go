@@ -90,7 +90,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 		c.Changes = func() Changes { return Changes{Moves: moves} }
 		c.Nodes = func(context.Context) []NodeStatus { return nil }
 	})
-	const says = "1 of 16 partitions is blocked by a membership change and fails with 503 until one of drives "
+	const says = "1 of 16 partitions is blocked while switching to new drives, and fails with 503 until one of drives "
 	for _, path := range []string{"/-/ready", "/-/admin/v1/info", "/-/admin/v1/status", "/-/admin/v1/nodes"} {
 		if _, body := ask(t, h, http.MethodGet, path); !strings.Contains(body, says) {
 			t.Errorf("%s does not tell: %s", path, body)
@@ -117,7 +117,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 		"/-/admin/v1/drives/quarantine",
 		strings.Replace(`{"drive":N}`, "N", joinNumbers(away[:1]), 1),
 	); code != http.StatusPreconditionFailed ||
-		!strings.Contains(body, "blocked by a membership change") {
+		!strings.Contains(body, "blocked while switching to new drives") {
 		t.Errorf("the quarantine: %d %s", code, body)
 	}
 }

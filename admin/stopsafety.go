@@ -113,13 +113,13 @@ func (f *StopFacts) Obstacles(stopped []uint16) (reasons []string) {
 		add("%s awaiting repair could become unreadable", pluralize(atRisk, "record"))
 	}
 	if f.Outstanding.More {
-		add("too many records are awaiting repair to check them all")
+		add("the repair backlog is too large to check completely")
 	}
 	for _, class := range slices.Sorted(maps.Keys(classes)) {
 		add("objects of the storage class %s would become unreadable, because they have too few parity shards", class)
 	}
 	if n, _ := stalledPartitions(l, f.Changes, here, func(uint16) bool { return false }); n > 0 {
-		add("%d of %d partitions would be blocked by a membership change in progress", n, of)
+		add("%d of %d partitions would be blocked, because they could not finish switching to new drives", n, of)
 	}
 	return reasons
 }

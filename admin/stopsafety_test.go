@@ -50,7 +50,7 @@ func TestObstaclesToStoppingANode(t *testing.T) {
 			missed(nil)(f)
 			f.Online[1], f.Online[2], f.Down = false, false, map[uint16]bool{1: true, 2: true}
 		}, ""},
-		{"the list of repairs is incomplete", func(f *StopFacts) { f.Outstanding.More = true }, "too many records"},
+		{"the list of repairs is incomplete", func(f *StopFacts) { f.Outstanding.More = true }, "backlog is too large"},
 		{"a storage class has enough parity", parity(2), ""},
 		{"a storage class has too little parity", parity(1), "REDUCED_REDUNDANCY"},
 	} {

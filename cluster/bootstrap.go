@@ -77,9 +77,9 @@ func (s *State) applyBootstrap(next *State, c *command) (any, error) {
 	case s.expects.Nodes == 0:
 		return refuse(errs.Precondition, "the cluster already has its first layout")
 	case c.layout == nil || c.layout.Bits() != s.layout.Bits():
-		return refuse(errs.Invalid, "the layout has a different number of partitions")
+		return refuse(errs.Invalid, "the new layout must have as many partitions as the current layout")
 	case c.epoch != s.layout.Number():
-		return refuse(errs.Stale, fmt.Sprintf("the current layout is %d, not %d", s.layout.Number(), c.epoch))
+		return refuse(errs.Stale, fmt.Sprintf("the current layout is %d, but the request was made for layout %d", s.layout.Number(), c.epoch))
 	}
 	l, err := c.layout.Succeeding(s.layout)
 	if err != nil {

@@ -374,7 +374,7 @@ func decodeCommand(b []byte) (*command, error) {
 		err = errMalformed()
 	}
 	if err == nil && !c.op.known() {
-		err = errs.E("cluster.decode", errs.Unsupported, fmt.Sprintf("command %d requires a newer version", c.op))
+		err = errs.E("cluster.decode", errs.Unsupported, fmt.Sprintf("control plane command %d requires a newer version of Ostraka", c.op))
 	}
 	return c, err
 }

@@ -510,7 +510,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 	c, err := decodeCommand(l.Data)
 	if err == nil && f.k.c.unknown != 0 && c.op == f.k.c.unknown {
-		err = errs.E("cluster.decode", errs.Unsupported, "the command requires a newer version")
+		err = errs.E("cluster.decode", errs.Unsupported, "the control plane command requires a newer version of Ostraka")
 	}
 	if err != nil {
 		f.stop = err
@@ -641,7 +641,7 @@ func (k *Control) startVoter(d DriveStore) (raft.ServerID, error) {
 	}
 	s := k.State()
 	if s.Initialized() && gen != s.gen.generationID {
-		k.log.Warn("not starting the control plane member on a drive: the drive's Raft data is from a different control plane recovery than this node's state", "drive", d.Num, "drive_recovery", gen.number, "node_recovery", s.gen.number)
+		k.log.Warn("not starting the control plane member on a drive: either the drive or this node has missed a control plane recovery", "drive", d.Num, "drive_recovery", gen.number, "node_recovery", s.gen.number)
 		return "", nil
 	}
 	k.mu.Lock()

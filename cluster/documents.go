@@ -246,7 +246,7 @@ func (s *State) applyDocuments(next *State, c *command) (any, error) {
 	case is.Revision != c.epoch && is.Revision == 0:
 		return nil, errs.E(op, errs.Stale, "the document was deleted concurrently")
 	case is.Revision != c.epoch:
-		return nil, errs.E(op, errs.Stale, fmt.Sprintf("the document was modified concurrently: its revision is %d, not %d", is.Revision, c.epoch))
+		return nil, errs.E(op, errs.Stale, fmt.Sprintf("the document was modified concurrently: its revision is now %d, but the update expected %d", is.Revision, c.epoch))
 	case c.value == nil && is.Revision == 0:
 		return nil, errs.E(op, errs.Stale, "no such document")
 	}

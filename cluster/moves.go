@@ -102,7 +102,7 @@ func (s *State) applyMoves(next *State, c *command) (any, error) {
 	p := *s.moves.plan
 	p.Moves = slices.Clone(p.Moves)
 	if c.op != opTakeOverPlan && c.op != opRevertPlan && c.term != p.Term {
-		return nil, errs.E(op, errs.Stale, fmt.Sprintf("plan %d was taken over: its term is %d, not %d", p.ID, p.Term, c.term))
+		return nil, errs.E(op, errs.Stale, fmt.Sprintf("plan %d was taken over by another worker: the current term is %d, but this request has term %d", p.ID, p.Term, c.term))
 	}
 	var result any
 	var err error
@@ -180,7 +180,7 @@ func (s *State) applyPlan(next *State, c *command) (any, error) {
 			return nil, errs.As(op, errs.Invalid, err)
 		}
 		if s.replaced(m.From) || s.Retired(m.To) {
-			return refuse(errs.Invalid, "drive %d is being replaced, or drive %d is lost", m.From, m.To)
+			return refuse(errs.Invalid, "cannot move a shard: either source drive %d is being replaced, or destination drive %d is lost", m.From, m.To)
 		}
 		if s.comes(m.To) {
 			return refuse(errs.Invalid, "drive %d is replacing another drive", m.To)
@@ -197,7 +197,7 @@ func (s *State) applyPlan(next *State, c *command) (any, error) {
 	}
 	for r := range to {
 		if from[r] {
-			return refuse(errs.Invalid, "drive %d both leaves and joins partition %d", r.drive, r.partition)
+			return refuse(errs.Invalid, "invalid plan: drive %d would both leave and join partition %d", r.drive, r.partition)
 		}
 	}
 	// Plans and replacements take their IDs from one sequence, because drives identify a membership
@@ -220,7 +220,7 @@ func (s *State) beginMoves(p *MovePlan, list []placement.Move) error {
 	for _, m := range list {
 		i := p.find(m)
 		if i < 0 {
-			return errs.E("cluster.BeginMoves", errs.NotFound, "a move is no longer in the plan")
+			return errs.E("cluster.BeginMoves", errs.NotFound, "cannot start a shard move: it is no longer in the layout plan")
 		}
 		if p.Moves[i].State != placement.MovePlanned {
 			continue
@@ -256,7 +256,7 @@ func (s *State) publishMoves(next *State, p *MovePlan, c *command) error {
 		at := p.find(m)
 		switch {
 		case at < 0:
-			return errs.E(op, errs.NotFound, "a move is no longer in the plan")
+			return errs.E(op, errs.NotFound, "cannot start a shard move: it is no longer in the layout plan")
 		case p.Moves[at].State == placement.MovePublished:
 			continue
 		case p.Moves[at].State != placement.MoveBegun:

@@ -117,7 +117,7 @@ func (s *State) applyNodes(next *State, c *command) (any, error) {
 	switch c.op {
 	case opBecomeCluster:
 		if len(s.nodes) > 0 && !known {
-			return refuse(errs.Exists, "these drives already belong to a cluster of other nodes")
+			return refuse(errs.Exists, "these drives already belong to a cluster that does not include this node")
 		}
 		zone := c.node.Zone
 		if known && s.nodes[at].ZoneSet {
@@ -162,7 +162,7 @@ func (s *State) applyNodes(next *State, c *command) (any, error) {
 		if c.epoch+1 == s.trustRevision && bytes.Equal(c.value, s.trust) {
 			return nil, nil
 		}
-		return refuse(errs.Stale, "the certificate state was modified concurrently: its revision is %d, not %d", s.trustRevision, c.epoch)
+		return refuse(errs.Stale, "the certificate state was modified concurrently: its revision is now %d, but the update expected %d", s.trustRevision, c.epoch)
 	}
 	next.trust, next.trustRevision = c.value, s.trustRevision+1
 	return nil, nil
@@ -218,13 +218,13 @@ func (s *State) addDrives(next *State, c *command) (any, error) {
 	for _, d := range c.drives {
 		if is, ok := byID[d.ID]; ok {
 			if is.Node != node.ID {
-				return nil, errs.E("cluster.apply", errs.Exists, fmt.Sprintf("the drive is already drive %d of another node", is.Num))
+				return nil, errs.E("cluster.apply", errs.Exists, fmt.Sprintf("the drive already belongs to another node, as drive %d", is.Num))
 			}
 			nums = append(nums, is.Num)
 			continue
 		}
 		if top == ^uint16(0) {
-			return nil, errs.E("cluster.apply", errs.Invalid, "no drive numbers are left")
+			return nil, errs.E("cluster.apply", errs.Invalid, "cannot add a drive: all drive numbers have been used")
 		}
 		top++
 		d.Num, d.Node, d.Zone = top, node.ID, node.Zone

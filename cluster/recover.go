@@ -366,7 +366,7 @@ func (k *Control) enterLater(s *State) bool {
 	if !s.newerThan(k.State()) {
 		return false
 	}
-	k.log.Error("found a more recently recovered control plane on a drive; switching to it, which discards the changes that exist only in this node's control plane",
+	k.log.Error("this node missed a control plane recovery; switching to the recovered state found on a drive, and discarding changes that are not part of that state",
 		"new_recovery", s.gen.number, "old_recovery", k.State().gen.number)
 	k.stopAll()
 	k.mu.Lock()

@@ -84,7 +84,7 @@ func (s *State) applyReplace(next *State, c *command) (any, error) {
 	}
 	r := s.replacements[i]
 	if c.op != opTakeOver && c.term != r.Term {
-		return nil, errs.E("cluster.apply", errs.Stale, fmt.Sprintf("replacement %d was taken over: its term is %d, not %d", r.ID, r.Term, c.term))
+		return nil, errs.E("cluster.apply", errs.Stale, fmt.Sprintf("replacement %d was taken over by another worker: the current term is %d, but this request has term %d", r.ID, r.Term, c.term))
 	}
 	switch c.op {
 	case opTakeOver:
@@ -107,7 +107,7 @@ func (s *State) applyReplace(next *State, c *command) (any, error) {
 		r.Phase = Shards
 	case opFinishReplace:
 		if r.Phase != Shards {
-			return nil, errs.E("cluster.apply", errs.Invalid, fmt.Sprintf("drive %d is still a member of some partitions", r.Old))
+			return nil, errs.E("cluster.apply", errs.Invalid, fmt.Sprintf("cannot finish the replacement: the old drive %d is still a member of some partitions", r.Old))
 		}
 		next.replacements = slices.Delete(slices.Clone(s.replacements), i, i+1)
 		return r, nil
@@ -143,7 +143,7 @@ func (s *State) beginReplace(next *State, c *command) (any, error) {
 		// The drive is not being replaced, or the loop above would have returned.
 		return refuse(errs.Invalid, "drive %d is retired", c.old)
 	case d.Num != 0 || d.ID == [16]byte{}:
-		return refuse(errs.Invalid, "a new drive must have an ID and no number")
+		return refuse(errs.Invalid, "a new drive must have an ID, and must not have a drive number yet")
 	case d.Node != [16]byte{} && d.Node != old.Node:
 		return refuse(errs.Invalid, "a replacement drive must be on the same node as the drive that it replaces")
 	}
@@ -161,13 +161,13 @@ func (s *State) beginReplace(next *State, c *command) (any, error) {
 		}
 	}
 	if stand > 0 {
-		return refuse(errs.Precondition, "a membership change in progress in %d partitions cannot finish without drive %d; "+
+		return refuse(errs.Precondition, "cannot replace the drive yet: %d partitions are switching to new drives, and need drive %d to finish; "+
 			"if the drive is dead, force-remove it instead with `ostraka admin drive drain %d --dead`", stand, c.old, c.old)
 	}
 	d.Node, d.Zone, d.Class = old.Node, old.Zone, old.Class
 	top := s.topDrive()
 	if top == ^uint16(0) {
-		return refuse(errs.Invalid, "no drive numbers are left")
+		return refuse(errs.Invalid, "cannot add a drive: all drive numbers have been used")
 	}
 	d.Num = top + 1
 	l, err := s.layout.WithDrive(d)

@@ -154,7 +154,7 @@ func decodeResult(b []byte) (any, error) {
 		}
 		return refused, nil
 	}
-	return nil, errs.E("cluster.decode", errs.Unsupported, "the result requires a newer version")
+	return nil, errs.E("cluster.decode", errs.Unsupported, "decoding the control plane's response requires a newer version of Ostraka")
 }
 
 // appendRefusal encodes an error's kind and public message, and the conflicting bucket or

@@ -372,7 +372,7 @@ func (k *Control) Superseded() error {
 	if err != nil || revision == 0 || last.run == k.start {
 		return nil
 	}
-	return errs.E("cluster.Superseded", errs.Denied, fmt.Sprintf("another process started as this node (startup number %d) while this process was unreachable; this process has stopped serving", last.number))
+	return errs.E("cluster.Superseded", errs.Denied, fmt.Sprintf("another process started with this node's identity (startup number %d) while this process was unreachable; this process has stopped serving", last.number))
 }
 
 // CeilingsDue reports whether it is time to call TellCeilings. It returns false if ClaimStart has

@@ -227,7 +227,7 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		b.Epoch++
 	case opFinishDelete:
 		if !b.Deleting || b.Epoch != c.epoch {
-			return refuse(errs.Stale, "the bucket deletion was canceled, or another one has started")
+			return refuse(errs.Stale, "the bucket deletion was canceled, or a newer request to delete the bucket has replaced it")
 		}
 		next.remove(&b)
 		for d := range s.configurations(b.ID) {
@@ -244,7 +244,7 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		b.Versioning = c.versioning
 	case opSetConfig:
 		if _, documented := s.Document(bucketCollection, configurationKey(b.ID, c.document)); documented {
-			return refuse(errs.Stale, "this bucket setting is stored in the newer format, and cannot be changed in the older one")
+			return refuse(errs.Stale, "cannot change this bucket setting: it is stored in a newer format than the update uses")
 		}
 		b.Config = b.Config.With(c.document, c.value)
 		if c.document == bucket.ReplicationDocument && s.Supports(upgrade.Replication) { // A restore stores the rules inline.
@@ -254,7 +254,7 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 			b.Epoch++
 		}
 	default:
-		return refuse(errs.Unsupported, "the command requires a newer version")
+		return refuse(errs.Unsupported, "the control plane command requires a newer version of Ostraka")
 	}
 	next.put(&b)
 	return &next, b

@@ -98,7 +98,7 @@ func (k *Control) handleStateFor(s *State, payload []byte, r *reply, public bool
 	}
 	if !q.pages {
 		if public { // Only nodes request an unpaged state.
-			return errs.E("cluster.Handle", errs.Invalid, "a gateway must request the state in pages")
+			return errs.E("cluster.Handle", errs.Invalid, "a gateway must use paginated requests to fetch the control plane state")
 		}
 		r.state = s.encode()
 		return nil

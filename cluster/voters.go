@@ -162,7 +162,7 @@ func (k *Control) handOver(leader *voter, servers []raft.ServerID) error {
 	k.mu.Unlock()
 	term := leader.raft.CurrentTerm()
 	if other == nil || other.id != to || other.raft.LastIndex() < leader.raft.LastIndex() || leader.handed == term {
-		return errs.E("cluster.handOver", errs.Unavailable, "cannot transfer control plane leadership: the other member is not ready")
+		return errs.E("cluster.handOver", errs.Unavailable, "cannot transfer control plane leadership: the member that would take over is not ready")
 	}
 	leader.handed = term
 	return leader.settled(leader.raft.LeadershipTransferToServer(to, raft.ServerAddress(to)))

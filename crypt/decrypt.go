@@ -102,7 +102,7 @@ type decryptWriter struct {
 func (w *decryptWriter) Write(p []byte) (done int, err error) {
 	for done < len(p) && w.err == nil {
 		if w.next > w.last {
-			w.err = errs.E("crypt.Decrypt", errs.Internal, "read more data than the range requires")
+			w.err = errs.E("crypt.Decrypt", errs.Internal, "received more stored data than the requested byte range needs")
 			break
 		}
 		size := int(w.d.end(w.next) - w.next*int64(w.d.grid))

@@ -117,7 +117,7 @@ func (r *run) versioning(c configure, x *Bucket, is *bucket.Bucket) {
 	switch {
 	case !x.MFADeleteDisabled || is.Config.Document(bucket.MFADeleteDocument) != nil:
 	case want == bucket.Unversioned:
-		r.refuse(x.Line, c.thing, "mfa-delete needs versioning")
+		r.refuse(x.Line, c.thing, "the field 'mfa-delete' cannot be set on an unversioned bucket")
 	default:
 		c.put("set mfa-delete disabled", "versioning", versioning{Status: status, MfaDelete: "Disabled"})
 	}

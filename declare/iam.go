@@ -404,7 +404,7 @@ func (r *run) keys(p place, thing string, user *string, want []Key) {
 		change := "add access key " + k.ID
 		switch {
 		case !restricted && !k.Inactive && (i < 0 || have[i].Inactive):
-			r.refuse(k.Line, thing, "access key "+k.ID+" is not activated: applying one of the user's policies, groups or tags failed, "+
+			r.refuse(k.Line, thing, "access key "+k.ID+" is not activated: some of the user's policies, groups or tags could not be applied, "+
 				"so the key could have more permissions than intended")
 			continue
 		case err != nil && i < 0:

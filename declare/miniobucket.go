@@ -48,7 +48,7 @@ func TranslateMinIOBucketPolicy(bucket, text string, minioMode bool) (translated
 			}
 		}
 		if more := actionsOf(s).implied(); !isDeny(s) && !minioMode && len(more) > 0 {
-			t.note("%s does not allow %s; MinIO allows this implicitly, but Ostraka does so only with --compat minio", t.what, strings.Join(more, ", "))
+			t.note("%s does not allow %s; MinIO grants these actions implicitly, but Ostraka grants them implicitly only with --compat minio", t.what, strings.Join(more, ", "))
 		}
 		for _, x := range list {
 			switch x, err := fitToBucket(bucket, x); {

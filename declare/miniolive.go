@@ -93,7 +93,7 @@ func (s *Store) ImportMinIO(ctx context.Context, src MinIOSource, dryRun bool) (
 	case errs.Is(err, errs.Denied):
 		return []string{skipped + "the credentials of the source lack the permission admin:ExportIAM"}, nil
 	case errs.Is(err, errs.Unsupported):
-		return []string{skipped + "the source does not export them as MinIO does (" + errs.Public(err) + ")"}, nil
+		return []string{skipped + "the source does not support MinIO's IAM export (" + errs.Public(err) + ")"}, nil
 	case err != nil:
 		return nil, err
 	}

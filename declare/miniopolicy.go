@@ -199,7 +199,7 @@ func (t translation) narrowAllow(s *yaml.Node, actions actionList) []*yaml.Node 
 	wholeBuckets := not == nil && !slices.ContainsFunc(resources, func(r string) bool { return bucketsOf(r) == "" })
 	less := actions.notAllowed(wholeBuckets)
 	if named := slices.DeleteFunc(slices.Clone(less), func(a string) bool { return actions.not || !slices.Contains(actions.patterns, a) }); len(named) > 0 {
-		t.note("%s does not allow %s on Ostraka, because the statement did not allow these requests on MinIO either (MinIO checks a different action for them)",
+		t.note("%s does not allow %s on Ostraka. The original statement lists these actions, but that had no effect, because MinIO checks different actions for those requests",
 			t.what, strings.Join(named, ", "))
 	}
 	if not != nil {

@@ -118,7 +118,7 @@ func (d *Drive) mismatch(at string, found Generation) error {
 	}
 	return &StatusError{Path: d.path, Status: Mismatched, Identity: &id,
 		Detail: fmt.Sprintf("is offline because %s (metadata generation %d, drive generation %d); nothing was deleted. "+
-			"Restore matching copies of the drive and its metadata, then reopen the drive. Otherwise, empty the drive's directory and replace the drive",
+			"Restore matching copies of the drive and its metadata, then reopen the drive. If you have no matching copies, empty the drive's directory and replace the drive",
 			problem, found.Number, id.Generation.Number)}
 }
 
@@ -187,7 +187,7 @@ func (d *Drive) advanceIfWritten(ctx context.Context) {
 		return d.advanceGeneration()
 	})
 	if err != nil && ctx.Err() == nil && d.ctx.Err() == nil && d.fault.Load() == nil {
-		d.log.Warn("failed to advance the generation of the drive and its metadata", "cause", err)
+		d.log.Warn("failed to update the generation counter, which detects a mismatch between a drive and its metadata directory", "cause", err)
 	}
 }
 

@@ -127,7 +127,7 @@ type Hold struct {
 	At  time.Time `json:"at"`
 }
 
-var errChecksum = errors.New("checksum does not match")
+var errChecksum = errors.New("checksum mismatch in the identity file")
 
 const (
 	identityHead = "{\n \"identity\": "
@@ -167,7 +167,7 @@ func decodeIdentity(b []byte) (*Identity, error) {
 		return nil, err
 	}
 	if id.Cluster.IsZero() || id.Drive.IsZero() || id.Format == 0 {
-		return nil, errors.New("identity is incomplete")
+		return nil, errors.New("the drive's identity file is missing the cluster ID, drive ID or format version")
 	}
 	return id, nil
 }
@@ -381,7 +381,7 @@ func Format(fsys vfs.FS, path string, id Identity) error {
 		return in.Err
 	}
 	if id.Cluster.IsZero() || id.Drive.IsZero() {
-		return errs.E("disk.Format", errs.Invalid, "an identity requires a cluster ID and a drive ID")
+		return errs.E("disk.Format", errs.Invalid, "formatting a drive requires a cluster ID and a drive ID")
 	}
 	id.Format, id.OldestReader, id.Forming, id.Retired, id.Revision = FormatVersion, 1, true, "", 1
 	lock, err := lockDrive(fsys, path)

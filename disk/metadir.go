@@ -270,7 +270,7 @@ func removeLocation(fsys vfs.FS, at string, id *Identity) error {
 		found, err := readIdentity(fsys, fsys.PathJoin(at, locationFile))
 		if err != nil || found.Drive != id.Drive || found.Generation.Number > id.Generation.Number {
 			return &errs.Error{Op: "disk", Kind: errs.Exists, Err: err,
-				Msg: at + " contains metadata that is newer than the drive or cannot be identified; " +
+				Msg: at + " already contains metadata, which is either newer than this drive or not recognized as belonging to it; " +
 					"check that the correct disks are mounted"}
 		}
 		if err := removeDatabase(fsys, meta); err != nil {

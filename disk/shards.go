@@ -501,7 +501,7 @@ func (d *Drive) persist(c shardChunk, addr *metadata.Address, index int) error {
 		case err != nil:
 			return err
 		case row != nil && index >= 0 && int(row.ID.Index) != index:
-			return errs.E(op, errs.NotFound, fmt.Sprintf("this drive has shard %d of the data, not shard %d", row.ID.Index, index))
+			return errs.E(op, errs.NotFound, fmt.Sprintf("this drive has shard %d of the data, but shard %d was requested", row.ID.Index, index))
 		case row != nil:
 			return nil
 		}

@@ -156,7 +156,7 @@ func newReader(ctx context.Context, c Chunk, open Open, o ReadOptions, excluded 
 		o.ReadAhead = 1
 	}
 	if o.Unverified && o.Cache != nil {
-		return nil, errs.E("erasure.OpenChunk", errs.Invalid, "unverified reads cannot use a cache")
+		return nil, errs.E("erasure.OpenChunk", errs.Invalid, "a read that skips checksum verification cannot use the cache")
 	}
 	r := &ChunkReader{c: c, g: geometryOf(c.Profile, c.Size), o: o, open: open}
 	r.coders, r.release = codersOr(o.Coders)

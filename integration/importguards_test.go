@@ -41,7 +41,7 @@ func TestImportGuards(t *testing.T) {
 	})
 	extra := filepath.Join(t.TempDir(), "keys")
 	source.ok(os.WriteFile(extra, []byte("locked/misspelled\n"), 0o600))
-	wantText(t, s.adminExit(0, "import", "start", "old", "--extra-keys", extra, "--wait"), `the extra key "misspelled" was not found`)
+	wantText(t, s.adminExit(0, "import", "start", "old", "--extra-keys", extra, "--wait"), `the key "misspelled" from --extra-keys was not found`)
 	copied.wantData("locked", "damaged", "", "ORIGINAL")
 	proxy.repair()
 	for _, key := range []string{"damaged", "intact"} {

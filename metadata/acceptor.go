@@ -1080,7 +1080,7 @@ func (a *Acceptor) Fence(_ context.Context, m *FenceRequest) error {
 	if a.moving() {
 		// A membership change has already passed this drive's bucket fences on to the members of
 		// the next epoch. A fence added now would not reach them.
-		return errs.E("metadata.Fence", errs.Stale, "cannot fence the bucket yet: this drive belongs to a placement partition whose set of drives is changing")
+		return errs.E("metadata.Fence", errs.Stale, "cannot block writes for the bucket deletion yet: one of this drive's partitions is switching to new drives")
 	}
 	var b Batch
 	putFence(&b, m.Bucket, m.Epoch)

@@ -424,7 +424,7 @@ func (a *Acceptor) InstallEpoch(_ context.Context, m *InstallEpochRequest) error
 		epoch, member := a.epoch(p)
 		next, ok := judgeInstallEpoch(a.epochRow(p), m.Epochs[i], m.Transition, m.Term, m.Floors[i], member && epoch == m.Epochs[i])
 		if !ok || m.Epochs[i] < 2 || m.Floors[i].Counter > MaxCounter {
-			return errs.E(op, errs.Stale, "a newer membership change has superseded this one")
+			return errs.E(op, errs.Stale, "this attempt to change the partition's drives was superseded by a newer attempt")
 		}
 		if a.mut.noFloorTravels {
 			next.floor = Ballot{}

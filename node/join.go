@@ -63,7 +63,7 @@ func (s *Set) readNodeFile(path string) (*nodeFile, error) {
 		err = json.Unmarshal(raw, b)
 	}
 	if err == nil && (b.Cluster.IsZero() || b.Node.IsZero() || b.Drive.IsZero()) {
-		err = fmt.Errorf("an ID is missing")
+		err = fmt.Errorf("the cluster ID, node ID or drive ID is missing")
 	}
 	if err != nil {
 		return nil, &errs.Error{Op: "node.OpenSet", Kind: errs.Corrupt, Msg: name + " is not a valid node file", Err: err}
@@ -267,7 +267,7 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 	nums, err := number(ctx, list)
 	if err != nil || len(nums) != len(list) {
 		if err == nil {
-			err = errs.E(op, errs.Internal, "not every drive was assigned a number")
+			err = errs.E(op, errs.Internal, "the control plane did not assign a number to every new drive")
 		}
 		return errs.Wrap(op, err)
 	}

@@ -41,7 +41,7 @@ func (s *Store) copy(ctx context.Context, srcBucket Bucket, srcKey string, bucke
 	}
 	defer src.Close() //nolint:errcheck // files that were only read
 	if o.Put.Origin != nil {
-		return CopyResult{}, errs.E("object."+op, errs.Invalid, "a copy cannot set the import option Origin, which preserves a version's attributes from another store")
+		return CopyResult{}, errs.E("object."+op, errs.Invalid, "the option Origin is not allowed in a copy; it applies only to versions that come from another store")
 	}
 	put := o.Put
 	put.Size, put.Verify = src.Length, nil

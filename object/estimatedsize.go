@@ -81,7 +81,7 @@ func (s *Store) checkEndingSupported() error {
 	const op = "object.ending"
 	switch {
 	case !s.c.Features.Supports(upgrade.FormTrailers):
-		return errs.E(op, errs.Unsupported, "Until you finalize the upgrade with `ostraka admin cluster finalize`, "+
+		return errs.E(op, errs.Unsupported, "Until you finalize the cluster upgrade with `ostraka admin cluster finalize`, "+
 			"a file of this size must be the last field of the form.")
 	case s.c.ReadEndings != nil && !s.c.ReadEndings():
 		return errs.E(op, errs.Unsupported, "Until all gateways are upgraded, a file of this size must be the last field of the form.")

@@ -102,7 +102,7 @@ func decodeManifest(b []byte) ([]manifestPart, error) {
 		return corrupt("has trailing bytes after its last part")
 	}
 	if body[4] != versionOfManifest(parts) {
-		return corrupt("has a version that does not match its parts")
+		return corrupt("has a format version that does not match its parts")
 	}
 	return parts, nil
 }

@@ -207,7 +207,7 @@ func (r *recoding) rename(base *metadata.State, rs rows, at *metadata.Version, s
 func (r *recoding) still(base *metadata.State, rs rows) (*metadata.Version, error) {
 	if at := atSeq(base, rs, r.v.Seq); at != nil {
 		if at.Class != r.was || r.may != nil && !r.may(base, at) {
-			return nil, r.conflict("the version was changed")
+			return nil, r.conflict("the object version changed while it was being re-encoded")
 		}
 		return at, nil
 	}

@@ -35,7 +35,7 @@ func (e needRows) Error() string {
 type needCompleted struct{ upload metadata.UploadID }
 
 func (e *needCompleted) Error() string {
-	return fmt.Sprintf("object: upload %x must be completed first", e.upload)
+	return fmt.Sprintf("object: upload %x must be marked as completed before its object version is removed", e.upload)
 }
 
 // nothing is the error that a decide callback returns if the record needs no change.

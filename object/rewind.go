@@ -145,7 +145,7 @@ func (r *Rewind) rewindKey(ctx context.Context, s *Store, b Bucket, result *Rewi
 			return err
 		}
 	}
-	return errs.E("object."+rewindOp, errs.Busy, "the versions of the key keep changing")
+	return errs.E("object."+rewindOp, errs.Busy, "the object's versions changed during every attempt to restore it")
 }
 
 // tryKey examines a key and makes the change that it needs.
@@ -296,7 +296,7 @@ func (r *Rewind) copyData(ctx context.Context, s *Store, p *place, target, resto
 	key := string(p.key)
 	if target.Size > MaxPutSize {
 		return errs.E("object."+rewindOp, errs.Unsupported,
-			"this version's data must be copied, but a rewind can copy at most 5 GiB per version; restore it with a multipart copy")
+			"restoring this version requires copying its data, but a rewind can copy at most 5 GiB per version; restore it with a multipart copy")
 	}
 	steps, drawn, err := r.Form(new(infoOf(p.bucket, key, restored, true)))
 	if err != nil || r.DryRun {

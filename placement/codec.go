@@ -102,7 +102,7 @@ func Decode(b []byte) (*Layout, error) {
 	const op = "placement.Decode"
 	head, tail := len(layoutMagic)+1, 8
 	if len(b) < head+tail || string(b[:len(layoutMagic)]) != layoutMagic {
-		return nil, errs.E(op, errs.Corrupt, "not a layout")
+		return nil, errs.E(op, errs.Corrupt, "the data is not an encoded layout")
 	}
 	body := b[:len(b)-tail]
 	if xxh3.Hash(body) != binary.LittleEndian.Uint64(b[len(body):]) {
@@ -210,7 +210,7 @@ func decodeBody(b []byte) (*Layout, error) {
 // decodeProfiles decodes the layout's earlier profiles.
 func decodeProfiles(b []byte) (list []Profiles, err error) {
 	if len(b) == 0 || len(b)%4 != 0 {
-		return nil, corrupt("a profile is truncated")
+		return nil, corrupt("invalid layout: its list of earlier erasure profiles is truncated")
 	}
 	for ; len(b) > 0; b = b[4:] {
 		e := Profiles{profile(int(b[0]), int(b[1])), profile(int(b[2]), int(b[3]))}
@@ -291,7 +291,7 @@ func (l *Layout) decodeTable(rows, table []byte) error {
 	for p, i := range index {
 		for pos, num := range distinct[int(i)*n : (int(i)+1)*n] {
 			if member := pos < l.Width(uint32(p)); member != (num != noDrive) {
-				return corrupt("the number of members of partition %d does not match its profile", p)
+				return corrupt("invalid layout: the drive count of partition %d does not match its erasure profile", p)
 			}
 			l.table = append(l.table, uint16(max(num, 0)))
 		}

@@ -232,8 +232,8 @@ func TestPlanExplainsASuboptimalResult(t *testing.T) {
 	}{
 		{"one node", mustLayout(t, hosts(1, 6, 1), 4, 2, 4), nil, "all drives are on one node"},
 		{"no parity", mustLayout(t, hosts(3, 2, 1), 4, 0, 4), nil, "has no parity"},
-		{"two nodes", mustLayout(t, hosts(2, 3, 1), 4, 2, 4), nil, "2 nodes are too few, or have too few drives"},
-		{"two zones", mustLayout(t, hosts(6, 3, 2), 4, 2, 4), nil, "2 zones are too few, or have too few drives"},
+		{"two nodes", mustLayout(t, hosts(2, 3, 1), 4, 2, 4), nil, "unavailable: with these 2 nodes"},
+		{"two zones", mustLayout(t, hosts(6, 3, 2), 4, 2, 4), nil, "unavailable: with these 2 zones"},
 		{"a drive too large", mustLayout(t, hosts(6, 1, 1), 4, 2, 4), []Drive{host(9, 9, "a", 90<<40)}, "1 drives are too large to fill"},
 		{"a node too large", mustLayout(t, hosts(5, 1, 1), 2, 1, 4),
 			[]Drive{host(9, 9, "a", 5<<40), host(10, 9, "a", 5<<40)},

@@ -231,11 +231,11 @@ func (p *Plan) explain(l *Layout, w *shuffle, rough int) {
 	case nodes == 1:
 		say("all drives are on one node: if that node fails, all data is unavailable")
 	case w.nodeCap > w.m:
-		say("%d nodes are too few, or have too few drives, for erasure profile %s: one node has up to %d shards of a partition, but a partition can lose only %d. If that node fails, the partition is unavailable",
+		say("a node failure can make data unavailable: with these %d nodes and erasure profile %s, one node holds up to %d shards of a partition, but a partition can lose only %d. Add nodes, or add drives to the smaller nodes",
 			nodes, l.profile, w.nodeCap, w.m)
 	}
 	if zones > 1 && w.m > 0 && w.zoneCap > w.m {
-		say("%d zones are too few, or have too few drives, for erasure profile %s: one zone has up to %d shards of a partition, but a partition can lose only %d. If that zone fails, the partition is unavailable",
+		say("a zone failure can make data unavailable: with these %d zones and erasure profile %s, one zone holds up to %d shards of a partition, but a partition can lose only %d. Add zones, or add drives to the smaller zones",
 			zones, l.profile, w.zoneCap, w.m)
 	}
 	if unknown := p.unknown(); len(unknown) > 0 {
@@ -245,7 +245,7 @@ func (p *Plan) explain(l *Layout, w *shuffle, rough int) {
 		say("fault tolerance limits usable capacity to %.0f%%: %s", 100*float64(p.Limit)/float64(p.Capacity), w.tooLarge())
 	}
 	if p.Capacity > 0 && float64(p.UsableAfter) < 0.95*float64(p.Limit) {
-		say("only %.0f%% of the capacity that fault tolerance allows is usable, because %d partitions cannot be divided exactly among the drives", 100*float64(p.UsableAfter)/float64(p.Limit), w.parts)
+		say("only %.0f%% of the theoretically available capacity is usable, because %d partitions cannot be divided exactly among the drives", 100*float64(p.UsableAfter)/float64(p.Limit), w.parts)
 	}
 	if p.narrow > 0 {
 		say("%d partitions keep their current number of drives, because no additional drive is available for them yet; create another plan later", p.narrow)

@@ -16,7 +16,7 @@ func (l *Layout) Succeeding(before *Layout) (*Layout, error) {
 	}
 	for i := range l.drives {
 		if l.drives[i] != before.drives[i] {
-			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %d differs in the new layout", before.drives[i].Num))
+			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the entry for drive %d differs between the current layout and the new layout", before.drives[i].Num))
 		}
 	}
 	n := *l

@@ -50,7 +50,7 @@ func (g gatewayLockClock) Cover(ctx context.Context, until time.Time) error {
 	switch {
 	case errs.Is(err, errs.Denied):
 		return errs.E("server.coverLock", errs.Unavailable,
-			"a gateway cannot set this retention until all storage nodes are upgraded: send the request to a storage node")
+			"a gateway cannot set this Object Lock retention while some storage nodes run an older version: send the request to a storage node")
 	case err != nil:
 		return err
 	}

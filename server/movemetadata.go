@@ -181,7 +181,7 @@ func (m *MetadataMove) checkMounted(dir string) error {
 	}
 	if machine.LooksUnmounted(dir, m.MetadataDirs) && !m.AcceptRisk {
 		return errs.E("server.MoveMetadata", errs.Precondition, "no disk seems to be mounted at "+dir+
-			", unlike at another metadata directory: mount its disk, or pass --accept-metadata-risk if this is intended")
+			", although another metadata directory is on a mounted disk: mount the missing disk, or pass --accept-metadata-risk if this is intended")
 	}
 	where := "the directory is on disk " + cmp.Or(devices.Of(dir).Disk, "(unknown)")
 	if machine.OnRootFileSystem(dir) {

@@ -128,7 +128,7 @@ func certificate(der []byte, key *ecdsa.PrivateKey) (*tls.Certificate, error) {
 		return nil, &errs.Error{Op: "trust.Issue", Kind: errs.Invalid, Msg: "cannot parse the certificate", Err: err}
 	}
 	if pub, ok := leaf.PublicKey.(*ecdsa.PublicKey); !ok || !key.PublicKey.Equal(pub) {
-		return nil, errs.E("trust.Issue", errs.Invalid, "the certificate is for a different key")
+		return nil, errs.E("trust.Issue", errs.Invalid, "the certificate does not match the private key")
 	}
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, nil
 }

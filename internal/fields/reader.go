@@ -124,7 +124,7 @@ func (r *Reader) Unknown() {
 		return
 	}
 	if r.Num < Optional {
-		r.err = errs.E(r.format.Op, errs.Unsupported, "a required field is not supported by this version")
+		r.err = errs.E(r.format.Op, errs.Unsupported, "the data contains a mandatory field that this version of Ostraka does not support")
 		return
 	}
 	r.optional += len(r.Whole())

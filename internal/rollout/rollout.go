@@ -131,7 +131,7 @@ func (c *Controller) step(ctx context.Context) error {
 	}
 	// The check takes time, so make sure that no pod has changed since it began.
 	if now, err := c.Workload.Pods(ctx); err != nil || !slices.Equal(now, pods) {
-		return fmt.Errorf("the pods changed while pod %s was checked", pods[next].Name)
+		return fmt.Errorf("the pods changed while the controller was checking whether pod %s can stop", pods[next].Name)
 	}
 	return c.replace(ctx, pods[next])
 }

@@ -296,7 +296,7 @@ func (s *swapRun) spares(waiting map[*swapDrive]context.CancelFunc) bool {
 
 func (s *swapRun) lose(d *swapDrive) {
 	if len(d.sits) > 0 {
-		s.c.Logger.Debug("a drive dropped out of a membership change", "drive", d.num, "err", d.err)
+		s.c.Logger.Debug("a drive failed a request while its partitions were switching to new drives", "drive", d.num, "err", d.err)
 	}
 	for _, t := range d.sits {
 		t.p.Lose(t.seat)

@@ -58,7 +58,7 @@ func TooManyVersions(op string, a *Address, s *State) error {
 	return errs.E(
 		op,
 		errs.Unavailable,
-		fmt.Sprintf("key %q in bucket %d has %d versions, but at most %d can be copied to a drive that is missing them; delete old versions", a.Key, a.Bucket, s.Older, MaxVersions),
+		fmt.Sprintf("key %q in bucket %d has %d versions, but a repair can copy at most %d versions to a drive; delete old versions", a.Key, a.Bucket, s.Older, MaxVersions),
 	)
 }
 

@@ -111,7 +111,7 @@ func (k *Keys) change(ctx context.Context, f func(is *document, has *crypt.Keyri
 	}
 	apart := is.Ring == ""
 	if !apart && len(is.Apart) > 0 {
-		return errs.E(op, errs.Precondition, "the master keys are being moved from the drives to key files: first restart the nodes so that either all or none of them use --master-key-file")
+		return errs.E(op, errs.Precondition, "cannot change the master keys while they are being moved from the drives to key files: first restart the nodes so that either all or none of them use --master-key-file")
 	}
 	if apart {
 		if has, err = k.reload(has); err != nil {

@@ -151,7 +151,7 @@ func (k *Keys) removeDriveFile(path string) error {
 	switch {
 	case ring != nil:
 		if _, lacks := (&document{Use: ring.InUse(), Keys: ring.IDs()}).lacks(k.own.Load()); lacks {
-			return errs.E("masterkeys", errs.Drive, "the file was kept because it contains a master key that the cluster does not have: add the key with `ostraka admin keys import "+path+"`")
+			return errs.E("masterkeys", errs.Drive, "the drive's key file was not deleted, because it contains a master key that the cluster does not have: add the key with `ostraka admin keys import "+path+"`")
 		}
 	case err == nil:
 		return nil

@@ -182,7 +182,7 @@ func (k *Keys) Create(ctx context.Context, name string) error {
 	case k.c.External(name):
 		return errs.E(op, errs.Exists, "the KMS of --kms-file already has a key named "+name+": choose another name")
 	case !k.c.CanEncrypt():
-		return errs.E(op, errs.Precondition, "objects can be encrypted once the upgrade is finalized: run `ostraka admin cluster finalize`")
+		return errs.E(op, errs.Precondition, "cannot create encryption keys until the cluster upgrade is finalized: run `ostraka admin cluster finalize`")
 	}
 	return Collection.Update(ctx, k.c.Store, name, func(current *document) (*document, error) {
 		if current != nil {

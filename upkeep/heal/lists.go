@@ -85,7 +85,7 @@ func (h *Lists) keepPositions(ctx context.Context, t *task, g placement.Group, p
 		t.positions = row.Positions
 		return nil
 	}
-	return errors.Join(append(fails, errs.E("heal.keep", errs.Unavailable, "failed to queue a repair on any drive"))...)
+	return errors.Join(append(fails, errs.E("heal.keep", errs.Unavailable, "failed to queue a repair: no drive could store it"))...)
 }
 
 // Ask queues a repair of a register. It adds a repair row that lists all members to each online

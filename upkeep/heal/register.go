@@ -218,7 +218,7 @@ func (h *Repairs) confirmLoss(ctx context.Context, t *task, l *placement.Layout,
 
 // ErrUnkept reports that a register could not be repaired and that no drive stored a repair row for
 // it. The caller must not advance past the register.
-var ErrUnkept = errs.E("heal.mend", errs.Unavailable, "failed to queue the unfinished repair on any drive")
+var ErrUnkept = errs.E("heal.mend", errs.Unavailable, "failed to queue the unfinished repair: no drive could store it")
 
 // RepairRecord repairs a register immediately. If the repair is incomplete, it adds a repair row.
 // If that fails too, the error includes ErrUnkept.

@@ -114,7 +114,7 @@ func (h *Passes) dropIntact(ctx context.Context, l *placement.Layout, tasks map[
 // intact reports whether every shard of a register passes verification. It returns false for data
 // that is too large to read quickly.
 func (h *Passes) intact(ctx context.Context, l *placement.Layout, a metadata.Address) bool {
-	unverified := errs.E("heal.intact", errs.Unavailable, "a shard was not verified")
+	unverified := errs.E("heal.intact", errs.Unavailable, "a shard could not be verified as intact")
 	unlimited := func(context.Context, int) error { return nil }
 	return h.eachData(ctx, l, a, func(g placement.Group, d *metadata.Data) error {
 		for i := range d.Chunks() {

@@ -316,7 +316,7 @@ func (a *Aging) key(ctx context.Context, r *record, at time.Time, done *Done) er
 			return ctx.Err()
 		}
 		if n == maxEvaluations {
-			return errs.E("lifecycle.key", errs.Busy, "the key keeps changing")
+			return errs.E("lifecycle.key", errs.Busy, "the object changed during every attempt to apply lifecycle rules")
 		}
 		if err := a.loadVersions(ctx, r, nil, false); err != nil || r.state == nil {
 			return errors.Join(append(fails, err)...)

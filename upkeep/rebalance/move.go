@@ -392,7 +392,7 @@ func (h *Moves) saveMover(ctx context.Context, m *mover) error {
 	}
 	work.Each(max(len(drives), 1), indexes, func(i int) { fails[i] = work.Save(ctx, drives[i], work.JobMove, &m.State) })
 	if !slices.Contains(fails, nil) {
-		return errors.Join(append(fails, errs.E("rebalance.move", errs.Unavailable, "failed to save the plan's progress on any drive"))...)
+		return errors.Join(append(fails, errs.E("rebalance.move", errs.Unavailable, "failed to save the plan's progress: no drive could store it"))...)
 	}
 	return nil
 }
@@ -443,7 +443,7 @@ func (h *Moves) moveShards(ctx context.Context, m *mover) error {
 		}
 		if m.blocksPartitions() && work.Passed(h.Now(), m.tried, m.rest()) {
 			h.AskJobs.Kick()
-			return errs.E(op, errs.Busy, "some partitions are blocked until their membership change finishes")
+			return errs.E(op, errs.Busy, "some partitions are blocked until they finish switching to new drives")
 		}
 		if err := h.filler.fillPage(ctx, f); err != nil {
 			return err

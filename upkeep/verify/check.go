@@ -153,7 +153,7 @@ func (h *Check) saveCheck(ctx context.Context) error {
 		n++
 	}
 	if n == 0 {
-		return errors.Join(append(fails, errs.E("verify.check", errs.Unavailable, "failed to save the integrity check's progress on any drive"))...)
+		return errors.Join(append(fails, errs.E("verify.check", errs.Unavailable, "failed to save the integrity check's progress: no drive could store it"))...)
 	}
 	return nil
 }

@@ -245,7 +245,7 @@ func (h *Check) saveOwnLost(ctx context.Context) error {
 		n++
 	}
 	if n == 0 {
-		return errors.Join(append(fails, errs.E("verify.keepLost", errs.Unavailable, "failed to save the list of lost objects on any drive"))...)
+		return errors.Join(append(fails, errs.E("verify.keepLost", errs.Unavailable, "failed to save the list of lost objects: no drive could store it"))...)
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func parse(raw []byte) (*Config, error) {
 			continue
 		}
 		if c.GroupBase == "" {
-			return bad("group-base is required to find the members of %q", g.Group)
+			return bad("the setting 'group-base' is required, because a role is mapped to the group %q", g.Group)
 		}
 		if g.group, err = ldap.ParseDN(g.Group); err != nil || g.Group == "" {
 			return bad("group %q must be * or a DN, such as cn=staff,ou=groups,dc=example,dc=net", g.Group)

@@ -128,7 +128,7 @@ func TestTheFileIsRefusedWithItsMistake(t *testing.T) {
 		{"url: ", "colour: red\nurl: ", "colour"},
 		{"url: ", "bind-dn: cn=a\nurl: ", "must be set together"},
 		{"user-base: ou=people,dc=example,dc=net\n", "", "user-base"},
-		{"group-base: ou=groups,dc=example,dc=net\n", "", "group-base is required"},
+		{"group-base: ou=groups,dc=example,dc=net\n", "", "'group-base' is required"},
 		{"url: ", "user-filter: (uid=ann)\nurl: ", "must contain %s"},
 		{"url: ", "user-filter: (uid=%s\nurl: ", "not a valid LDAP filter"},
 		{"group: cn=staff,ou=groups,dc=example,dc=net", "group: staff", "must be * or a DN"},

@@ -246,7 +246,7 @@ func (a *remoteKeys) lookUp(ctx context.Context, method rpc.Method, q keyRequest
 		case a.asked <- struct{}{}:
 			defer func() { <-a.asked }()
 		case <-ctx.Done():
-			return answer, errs.E(op, errs.Busy, "this gateway is already looking up too many access keys that it has not seen before")
+			return answer, errs.E(op, errs.Busy, "this gateway has too many lookups of uncached access keys in progress")
 		}
 	}
 	payload, err := json.Marshal(q)

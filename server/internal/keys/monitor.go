@@ -74,7 +74,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 	for !m.c.Node.IsZero() && retry.Sleep(ctx, pollEvery) {
 		if err := m.share(ctx); err != nil && ctx.Err() == nil {
-			m.c.Logger.Debug("failed to share the key problems of this node; will retry", "err", err)
+			m.c.Logger.Debug("failed to report this node's encryption key and certificate problems to the cluster; will retry", "err", err)
 		}
 	}
 }
@@ -92,12 +92,12 @@ func (m *Monitor) watch(ctx context.Context, id probeID, probe Probe) {
 		remind := time.Since(reminded) >= remindEvery
 		for _, problem := range problems {
 			if remind || !slices.Contains(previous, problem) {
-				m.c.Logger.Error("a key problem needs attention", "kind", id.kind, "problem", problem)
+				m.c.Logger.Error("a problem with an encryption key or certificate needs attention", "kind", id.kind, "problem", problem)
 				reminded = time.Now()
 			}
 		}
 		if len(previous) > 0 && len(problems) == 0 {
-			m.c.Logger.Info("a key problem is resolved", "kind", id.kind)
+			m.c.Logger.Info("a problem with an encryption key or certificate is resolved", "kind", id.kind)
 		}
 		m.mu.Lock()
 		m.found[id], previous = problems, problems

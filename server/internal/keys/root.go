@@ -291,7 +291,7 @@ func (r *Root) syncFiles(ctx context.Context, f *rootFiles) {
 		r.log.Error("failed to activate the new root keys from `ostraka admin keys replace`; will retry", "err", err)
 		f.failure = text
 	} else if err == nil && f.failure != "" {
-		r.log.Info("the new root keys from `ostraka admin keys replace` are no longer pending: they were activated, or their file was removed")
+		r.log.Info("stopped retrying the activation of the root keys from `ostraka admin keys replace`: either the keys are now active, or their file was removed")
 		f.failure = ""
 	}
 }
@@ -321,7 +321,7 @@ func (r *Root) adoptStaged(ctx context.Context, dirs []string) error {
 	case err != nil || keys.IsZero():
 		return err
 	case r.FromSettings():
-		return errs.E(op, errs.Precondition, "the root keys of this process come from its settings, which take precedence: change them there")
+		return errs.E(op, errs.Precondition, "the root keys of this process come from its settings, which take precedence: change the keys in the settings")
 	case !r.control.Supports(upgrade.Documents):
 		return errs.E(op, errs.Precondition, "the cluster is not finalized, so the new root keys take effect only at the next start")
 	}

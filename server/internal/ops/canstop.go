@@ -269,7 +269,7 @@ func (s *survey) decide(n *surveyedNode) admin.StopCheck {
 	if held := s.reservation; s.holds() {
 		c.Reservation = &admin.Reservation{Node: held.Name, Expires: held.Expires}
 		if held.ID != c.ID {
-			c.Reasons = append(c.Reasons, fmt.Sprintf("node %s is reserved for a restart, so no other node can stop until it has restarted and caught up, or until %s",
+			c.Reasons = append(c.Reasons, fmt.Sprintf("node %s is reserved for a restart, so no other node can stop; the reservation ends when the reserved node has restarted and caught up, or at %s",
 				held.Name, held.Expires.Format("2006-01-02 15:04:05 UTC")))
 		}
 	}

@@ -84,8 +84,8 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 			"bring at least one of the drives back online", n, st.Layout().Partitions()))
 	}
 	if n := len(x.Begun); n > 0 {
-		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("%d of %d partitions have a membership change in progress that cannot finish without these drives: "+
-			"bring at least one of them back online", n, st.Layout().Partitions()))
+		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("%d of %d partitions are switching to new drives, and cannot finish without the drives to be removed: "+
+			"bring at least one of the offline drives back online", n, st.Layout().Partitions()))
 	}
 	if n := len(x.Unreadable); n > 0 {
 		a.Losses = append(a.Losses, fmt.Sprintf("%d of %d partitions would have too few shards left for reads: their object data is lost", n, st.Layout().Partitions()))
@@ -111,12 +111,12 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 		return nil, errs.E(
 			op,
 			errs.Precondition,
-			fmt.Sprintf("one of the drives is the new drive of an unfinished replacement, so removing it during a plan might block partitions: revert plan %d first, and wait for its started moves to finish", open.ID),
+			fmt.Sprintf("one of these drives is still replacing an older drive, so removing it while a layout plan is running might block partitions: revert plan %d first, and wait for its started moves to finish", open.ID),
 		)
 	} else if is {
 		a.Problem = openPlanNotice(open.ID)
 	} else if st.TakesOver(a.Drives) {
-		a.Problem = "one of the drives is the new drive of an unfinished replacement, so the replaced drive's remaining partitions are reassigned first; when that has finished, create a new plan"
+		a.Problem = "one of these drives is still replacing an older drive, so the older drive's remaining partitions are reassigned first; when the reassignment has finished, create a new plan"
 	} else if _, report, err := p.plan(ctx, admin.PlanRequest{DrainDrives: a.Drives}); err != nil {
 		a.Problem = errs.Public(err)
 	} else {
@@ -127,7 +127,7 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 
 // openPlanNotice explains how a plan in progress affects force-removed drives.
 func openPlanNotice(plan uint64) string {
-	return fmt.Sprintf("plan %d is in progress and continues without these drives; when it has finished, create a new plan to reassign their remaining partitions", plan)
+	return fmt.Sprintf("plan %d is in progress and continues without these drives; when that plan has finished, create a new plan to reassign the drives' remaining partitions", plan)
 }
 
 // GiveUp implements admin.Planner.

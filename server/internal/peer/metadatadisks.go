@@ -110,7 +110,7 @@ func (d MetadataDisks) Check(l *placement.Layout, plan *placement.Plan) (warning
 		}) {
 			continue
 		}
-		text := fmt.Sprintf("node %s or some of its drives are offline; if it uses --metadata-dir, "+
+		text := fmt.Sprintf("node %s or some of its drives are offline, so its metadata disks cannot be checked; if the node uses --metadata-dir, "+
 			"the loss of one metadata disk may lose data in the new layout", p.node)
 		if len(d.Shared) > 0 {
 			return "", errs.E("server", errs.Precondition, text+". Bring the drives online, or drain them")

@@ -43,7 +43,7 @@ func olderMembers(nodes []cluster.Node, view *gossip.View, never []disk.ID) (lis
 		switch {
 		case gone[n.ID] || seen && is.State == gossip.Left && n.Roles&cluster.RoleStorage == 0:
 		case !seen:
-			list = append(list, fmt.Sprintf("node %s is offline and has not been seen running this version: start it, or remove it permanently", controlplane.NodeName(n)))
+			list = append(list, fmt.Sprintf("node %s is offline, so its version is unknown: start the node, or remove it permanently", controlplane.NodeName(n)))
 		case is.Tags.Protocol.Newest < rpc.ForCluster(cluster.Version):
 			list = append(list, fmt.Sprintf("node %s runs an older version: upgrade it", controlplane.NodeName(n)))
 		}

@@ -42,7 +42,7 @@ func (m *Member) isolationReason() string {
 	if len(mesh.cfg.Join) > 0 {
 		return fmt.Sprintf("%s; the --join addresses (%s) do not respond either", text, strings.Join(mesh.cfg.Join, ", "))
 	}
-	return text + ". If their addresses have changed, choose one node, and start all others with --cluster-secret-file and --join HOST:PORT (the address of the chosen node)"
+	return text + ". If their addresses have changed, choose one node, and start all other nodes with --cluster-secret-file and --join HOST:PORT (the address of the chosen node)"
 }
 
 // logIsolation logs once that this node cannot find any other, and again when it has found one.

@@ -159,7 +159,7 @@ func (r *replicas) planMirror(k *Key) (p plan) {
 	case here:
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: missing(&k.Local[0])}
 	case there && rule != nil && (rule.Deletes || rule.DeleteMarkers && len(k.Local) > 0) && r.Local.Config.Lifecycle() == nil:
-		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "it exists only at the remote, although deletions are replicated"}
+		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "it exists only at the remote, although the replication rule should have deleted it there"}
 	case there:
 		p.excluded = &admin.KeyProblem{Key: k.Name, Problem: onlyAtRemote}
 	}

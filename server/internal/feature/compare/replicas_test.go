@@ -38,7 +38,7 @@ func TestReplicaListingsAreCompared(t *testing.T) {
 		{"a deletion was overtaken", "2=- 1=a", "y=a x=-", "plain", "older version", ""},
 		{"mirrored", "null=a", "null=a", "mirror", "", ""},
 		{"not mirrored", "null=a", "", "mirror", "does not exist", ""},
-		{"a deletion is missing", "", "null=a", "mirror", "deletions are replicated", ""},
+		{"a deletion is missing", "", "null=a", "mirror", "should have deleted it", ""},
 	} {
 		rules := bucket.Replication{Rules: []bucket.ReplicationRule{{Remote: "dr", Bucket: "copy", DeleteMarkers: true, Deletes: true}}}
 		r := &replicas{destination: "dr/copy", keepsIDs: c.mode == "ids", Buckets: &Buckets{Source: new(remote.Bucket),

@@ -261,7 +261,7 @@ func (b *Buckets) Reload(ctx context.Context, name string) (_ *Key, err error) {
 }
 
 // ErrListingIncomplete means that the source's listing ended before a key that still exists.
-var ErrListingIncomplete = errs.E(op, errs.Unavailable, "the remote's listing ended before its last key")
+var ErrListingIncomplete = errs.E(op, errs.Unavailable, "the remote's listing ended early: it omits a key that still exists at the remote")
 
 // Resolve fills in the source's versions of an unlisted key, by asking the source for it. If the source
 // does not list the key at all, the result consists of its current version, and of the local versions

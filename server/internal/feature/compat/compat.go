@@ -60,7 +60,7 @@ func Open(ctx context.Context, settings *config.Server, control feature.Control,
 		}
 	}
 	if m.pending == config.CompatMinIO && !control.State().Supports(upgrade.CompatMode) {
-		log.Warn("--compat minio changes how requests are handled only after you run `ostraka admin cluster finalize`")
+		log.Warn("--compat minio does not affect requests yet, because the cluster upgrade is not finalized; upgrade all nodes, then run `ostraka admin cluster finalize`")
 	}
 	m.sync(ctx)
 	return m, nil

@@ -44,7 +44,7 @@ func (c *copier) syncKey(ctx context.Context, k *compare.Key, read *int64) (*adm
 		return compare.Problem(ctx, k, "", err)
 	}
 	if _, extra := slices.BinarySearch(c.Extra, k.Name); extra && len(k.Source) == 0 {
-		c.progress.note(fmt.Sprintf("the extra key %.200q was not found at the remote", k.Name))
+		c.progress.note(fmt.Sprintf("the key %.200q from --extra-keys was not found at the remote", k.Name))
 	}
 	for attempt := 1; ; attempt++ {
 		id, err := c.apply(ctx, k, read)

@@ -76,7 +76,7 @@ func Guard(env feature.Env) remote.Guard {
 		state := env.Control.State()
 		j, _, _ := jobs.Get(state, name) // A damaged job does not run.
 		if j != nil && (j.running() || j.State == admin.ImportWaiting) {
-			return errs.E(op, errs.Precondition, "an import uses the remote: finish it, or run `ostraka admin import cancel "+name+"` first")
+			return errs.E(op, errs.Precondition, "an import uses the remote: finish the import, or run `ostraka admin import cancel "+name+"` first")
 		}
 		if removing && len(readOnlyBuckets(state, name)) > 0 {
 			return errs.E(op, errs.Precondition, "buckets are still read-only because they are being imported from this remote: "+

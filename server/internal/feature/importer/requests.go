@@ -19,7 +19,7 @@ import (
 
 const defaultConcurrency = 32
 
-var errReleasing = errs.E(op, errs.Precondition, "the import is making its buckets writable; try again in a moment")
+var errReleasing = errs.E(op, errs.Precondition, "the import is ending, and its buckets are being switched from read-only to writable; try again in a moment")
 
 // connect returns a client for the duration of an admin request.
 func (s *service) connect(ctx context.Context, name string) (*remote.Client, error) {
@@ -129,7 +129,7 @@ func groupExtraKeys(keys, buckets []string) (groups map[string][]string, err err
 	for _, path := range keys {
 		name, key, _ := strings.Cut(path, "/")
 		if !slices.Contains(buckets, name) || key == "" || len(key) > object.MaxKeyLen {
-			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the extra key %q must have the form BUCKET/KEY, where BUCKET is part of this import", path))
+			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the key %q from --extra-keys must have the form BUCKET/KEY, where BUCKET is part of this import", path))
 		}
 		groups[name] = append(groups[name], key)
 	}
@@ -281,7 +281,7 @@ func (s *service) cancel(r *http.Request, q *admin.ImportCancelRequest) (*admin.
 	ctx := r.Context()
 	switch {
 	case len(q.Buckets) > 0 && !q.Release:
-		return nil, errs.E(op, errs.Invalid, "bucket names are accepted only with --release; without it, cancel stops the import of all buckets from the remote")
+		return nil, errs.E(op, errs.Invalid, "bucket names are accepted only with --release; without --release, the command cancels the import of all buckets from the remote")
 	case q.Release && q.Remote == "":
 		return nil, errs.E(op, errs.Invalid, "--release requires the name of the remote")
 	}

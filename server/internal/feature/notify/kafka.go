@@ -72,7 +72,7 @@ func configureKafka(s Settings, u *brokerURL, config *tls.Config) (connector, er
 			if discover || isListedHost(ctx, u.hosts, address) {
 				conn, err = sockets.dial(ctx, address)
 			} else {
-				err = fmt.Errorf("the Kafka cluster advertises the broker %s, which is not in the target's URL; add it, or add the option discover=true", address)
+				err = fmt.Errorf("the Kafka cluster advertises the broker %s, which is not in the target's URL; add that broker to the URL, or set the URL option discover=true", address)
 			}
 			if err != nil {
 				k.dialErr.Store(new(err)) // Store a copy, because returning writes to err.

@@ -298,7 +298,7 @@ func (t *Targets) Put(ctx context.Context, account, name string, s Settings) err
 	case err != nil:
 		return err
 	case !t.c.State().Supports(upgrade.Notifications):
-		return errs.E(op, errs.Precondition, "notification targets are available once the upgrade is finalized: run `ostraka admin cluster finalize`")
+		return errs.E(op, errs.Precondition, "cannot create notification targets until the cluster upgrade is finalized: run `ostraka admin cluster finalize`")
 	case (schemeOf(s.URL).kind != typeWebhook || s.Format != formatAWS || hasTLSSettings(s)) && !t.c.State().Supports(upgrade.BrokerTargets):
 		return upgrade.BrokerTargets.NotFinalized(op, errs.Precondition)
 	}

@@ -22,7 +22,7 @@ var grants = &docstore.Collection[grant]{
 	Name: "remote-grants", Noun: "grant of a remote", Restore: docstore.Portable, AccountInKey: true,
 	Conflict: func(live, saved *grant) string {
 		if live.Store != saved.Store {
-			return "the remote now has a different URL"
+			return "the remote now has a different URL than in the backup"
 		}
 		return ""
 	},

@@ -31,7 +31,7 @@ var collection = &docstore.Collection[storedRemote]{
 	Name: cluster.SecretCollection + "remote", Noun: "remote", Restore: docstore.Portable,
 	Conflict: func(live, saved *storedRemote) string {
 		if live.URL != saved.URL { // Imports and replication rules rely on the store behind the name.
-			return "the remote now has a different URL; to change it, run `ostraka admin remote set`"
+			return "the remote now has a different URL than in the backup; to change the URL, run `ostraka admin remote set`"
 		}
 		return ""
 	},

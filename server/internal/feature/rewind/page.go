@@ -15,7 +15,7 @@ import (
 const pageKeys = 500
 
 var errCustomerKey = errs.E(op, errs.Precondition,
-	"this version's data must be copied, but the server does not have its SSE-C key; restore it with CopyObject")
+	"restoring this version requires copying its data, but the server does not have its SSE-C key; restore it with CopyObject")
 
 // page rewinds the next pageKeys keys after the given one.
 func (s *service) page(ctx context.Context, j *job, a *access, after string, dryRun bool) (object.RewindPage, error) {

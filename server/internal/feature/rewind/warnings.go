@@ -61,7 +61,7 @@ func lifecycleWarnings(l *bucket.Lifecycle, prefix string) (list []string) {
 			warn("expires objects, including the restored versions, starting on %s", e.Date.Format(time.DateOnly))
 		}
 		if len(rule.Transitions)+len(rule.NoncurrentVersionTransitions) > 0 {
-			warn("changes storage classes: a restored version starts in the current class of the version that it is restored from")
+			warn("changes storage classes: if the rule has already transitioned an old version, the restored copy also has the new class")
 		}
 	}
 	if more := len(list) - maxRuleWarnings; more > 0 {

@@ -70,7 +70,7 @@ func (s *Service) Module(env feature.Env, drives func() []*disk.Drive) feature.M
 	s.env, s.drives = env, drives
 	open := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "ostraka_streams_open",
-		Help: "Bucket listeners, traces and top samples that clients have open on this process.",
+		Help: "Streams that clients have open on this process: bucket event listeners, request traces and 'ostraka admin top' sessions.",
 	}, func() float64 { return float64(s.hub.Streams()) })
 	return feature.Module{
 		Name: "streams",

@@ -40,7 +40,7 @@ func checkMissingActions(missing string, rule *bucket.ReplicationRule) error {
 }
 
 func adviseActions(actions string) string {
-	return "at the destination, allow the remote's credentials " + actions + " by name; a wildcard such as s3:* is not enough"
+	return "at the destination, the policy for the remote's credentials must allow " + actions + "; list each action by name, because a wildcard such as s3:* is not enough"
 }
 
 // explainRejection returns the reason for a permanent failure. The advice comes first, because the

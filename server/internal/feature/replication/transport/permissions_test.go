@@ -19,9 +19,9 @@ func TestCheckNamesTheActionsThatARuleLacks(t *testing.T) {
 	}{
 		{"", true, ""},
 		{"s3:ReplicateDelete", false, ""},
-		{"s3:ReplicateDelete", true, "credentials s3:ReplicateDelete on arn:aws:s3:::b/p/*"},
-		{"s3:ReplicateObject s3:ReplicateDelete", false, "credentials s3:ReplicateObject on"},
-		{"s3:ReplicateObject s3:ReplicateDelete", true, "credentials s3:ReplicateObject and s3:ReplicateDelete on"},
+		{"s3:ReplicateDelete", true, "must allow s3:ReplicateDelete on arn:aws:s3:::b/p/*"},
+		{"s3:ReplicateObject s3:ReplicateDelete", false, "must allow s3:ReplicateObject on"},
+		{"s3:ReplicateObject s3:ReplicateDelete", true, "must allow s3:ReplicateObject and s3:ReplicateDelete on"},
 	} {
 		err := checkMissingActions(c.missing, &bucket.ReplicationRule{Bucket: "b", Prefix: "p/", DeleteMarkers: c.markers})
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(errs.Public(err), c.want) {
