@@ -35,8 +35,8 @@ func (e *endpoint) flags(c *cobra.Command, p process) {
 	}
 	fs := c.PersistentFlags()
 	fs.StringVar(&e.url, "endpoint", or("ENDPOINT", ""), "server `URL` (OSTRAKA_ENDPOINT; default: the local server)")
-	fs.StringVar(&e.access, "access-key", "", "access `KEY` (OSTRAKA_ACCESS_KEY, OSTRAKA_ROOT_ACCESS_KEY, AWS_ACCESS_KEY_ID or AWS_PROFILE; "+
-		"default: the local server's root key, if you can read it)")
+	fs.StringVar(&e.access, "access-key", "", "access `KEY` (default: from OSTRAKA_ACCESS_KEY, OSTRAKA_ROOT_ACCESS_KEY, AWS_ACCESS_KEY_ID or AWS_PROFILE; "+
+		"if none is set, the local server's root key, if you can read its drives)")
 	fs.StringVar(&e.secret, "secret-key", "", "secret `KEY`; prefer OSTRAKA_SECRET_KEY, because other users can see command-line arguments")
 	fs.StringVar(&e.region, "region", or("REGION", "us-east-1"), "`REGION` used to sign requests (OSTRAKA_REGION)")
 	fs.StringVar(&e.ca, "ca", "", "PEM `FILE` containing the CA certificate used to verify the server")
@@ -135,8 +135,9 @@ func adminCommand(p process) *cobra.Command {
 		keysCommand(p, &e),
 	)
 	c.Long = `The admin commands call the admin API of a running server. They sign requests with the root
-credentials, or with those of an IAM identity that is allowed the admin actions. Most commands
-accept --json, which prints the server's response as described in docs/reference/admin-api.md.
+credentials, or with the credentials of an IAM user or role whose policies allow the required
+admin actions. Most commands accept --json, which prints the server's response as described in
+docs/reference/admin-api.md.
 
 Exit codes:
 
@@ -200,7 +201,7 @@ func (e *endpoint) client() (*client.Client, error) {
 	}
 	c := client.Client{
 		Endpoint: e.url, Region: e.region, Credentials: auth.Credentials{AccessKeyID: e.access, Secret: e.secret, SessionToken: e.session},
-		UntrustedHint: "; use --ca to specify the CA that signed it",
+		UntrustedHint: "; use --ca to specify the CA that signed the certificate",
 	}
 	if roots != nil {
 		c.Transport = client.Trusting(roots)

@@ -586,7 +586,7 @@ func TestProgressLinesFitAndNeverSayAllBeforeTheEnd(t *testing.T) {
 		}
 	}
 	move := admin.Job{Kind: "move", State: "running", Moves: 6826, MovesDone: 12, Swaps: 56, LongestPause: 1.234}
-	if got, want := describeJob(&move), "longest pause of a partition's requests: 1.23 s"; !strings.Contains(got, want) || !strings.Contains(got, "12 of 6,826 moves") {
+	if got, want := describeJob(&move), "requests were paused for at most 1.23 s at a time"; !strings.Contains(got, want) || !strings.Contains(got, "12 of 6,826 moves") {
 		t.Errorf("%q, want the positions and %q", got, want)
 	}
 	for d, want := range map[time.Duration]string{-1: "0s", 1500 * time.Millisecond: "1.5s", 59 * time.Second: "59s", 90 * time.Second: "1m30s",

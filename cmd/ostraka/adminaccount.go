@@ -32,7 +32,8 @@ credentials stop working immediately on storage nodes, and within a minute on ga
 account.`, "closed"),
 		accountSessionsCommand(p, e),
 		accountLimitsCommand(p, e),
-		accountChangeCommand(p, e, "open", "Reopen a closed account", `Reopens ACCOUNT (a name or ID). Its access keys work again. Earlier sessions remain revoked.`, "reopened"),
+		accountChangeCommand(p, e, "open", "Reopen a closed account", `Reopens ACCOUNT (a name or ID). Its access keys work again. Sessions from before the account was
+closed remain revoked.`, "reopened"),
 		accountChangeCommand(p, e, "remove", "Delete a closed account that owns no buckets", `Permanently deletes ACCOUNT (a name or ID), including its users, groups, roles and policies.`, "removed"),
 	)
 	return c
@@ -87,8 +88,8 @@ func accountSessionsCommand(p process, e *endpoint) *cobra.Command {
 	var q admin.SessionsRequest
 	c := &cobra.Command{
 		Use: "end-sessions ACCOUNT", Short: "Revoke the temporary credentials of an account, user or role",
-		Long: `Revokes the existing sessions of ACCOUNT (a name or ID). Access keys and sessions created later
-are not affected. Gateways may accept revoked credentials for another minute.`,
+		Long: `Revokes the existing sessions of ACCOUNT (a name or ID). Access keys keep working, and new
+sessions can still be created. Gateways may accept revoked credentials for another minute.`,
 		Args: exactly(1, "missing argument: account name or ID"), Example: "  ostraka admin account end-sessions research --role backup",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Account = args[0]

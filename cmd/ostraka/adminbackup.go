@@ -66,21 +66,23 @@ func restoreCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Restore accounts, users, policies, keys and bucket settings from a backup",
-		Long: `Restores FILE, created by "ostraka admin backup", into a running deployment. The deployment can
-be new (before or after you copy the objects back) or partly damaged. Existing items are kept
-unless you pass --overwrite. You can safely repeat the command.
+		Long: `Restores FILE, created by "ostraka admin backup", into a running deployment. The deployment can be
+new or partly damaged. The backup contains no objects; you can copy them into a new deployment
+before or after this command. Existing items are kept unless you pass --overwrite. You can safely
+repeat the command.
 
-Encryption keys are never replaced, even with --overwrite: their key material is merged. A
-bucket, access key or account alias that now belongs to a different account is skipped and
-listed, and the command still succeeds. --dry-run lists every change by name.
+Encryption keys are never replaced, even with --overwrite. Instead, the backup's key material is
+added to the existing keys. If a bucket, access key or account alias in the backup now belongs to
+a different account, the command skips that item, lists it, and still succeeds. --dry-run lists
+every change by name.
 
-The root credentials are kept unless you pass --root-keys. In that case, the previous
-credentials remain valid for one hour.
+The root credentials are restored only if you pass --root-keys. The credentials that they replace
+then remain valid for one hour.
 
-A server does not start if none of its drives has a readable copy of the control plane. To
-recover, run this command with --drive on the server's machine, as the server's user. The backup
-is staged on that drive and loaded at the next start. Buckets and settings created after the
-backup are lost.`,
+A server does not start if none of its drives has a readable copy of the control plane (the
+configuration that a backup contains). To recover, run this command with --drive on the server's
+machine, as the server's user. The backup is staged on that drive and loaded at the next start.
+Buckets and settings created after the backup are lost.`,
 		Example: `  ostraka admin restore --dry-run /media/safe/ostraka.backup
   ostraka admin restore /media/safe/ostraka.backup
   sudo -u ostraka ostraka admin restore --drive /mnt/d1 /media/safe/ostraka.backup`,

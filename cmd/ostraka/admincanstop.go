@@ -35,13 +35,15 @@ func canStopCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "can-stop NODE",
 		Short: "Check whether a node can be stopped without an outage",
-		Long: `Checks that, without NODE (a name or ID), every acknowledged object stays readable, and writes and
-the control plane keep their quorum. The command exits with 0 if this was verified. If stopping the
-node is not safe, or if the state of the cluster is unknown, it prints the reason and exits with 3.
+		Long: `Checks that stopping NODE (a name or ID) would leave every acknowledged object readable, and would
+leave a quorum for both object writes and the control plane. If so, the command exits with code 0.
+If stopping the node is not safe, or if the state of the cluster is unknown, the command prints
+the reason and exits with code 3.
 
-With --reserve, a successful check also reserves the node. The check then fails for every other
-node until this node has restarted and caught up, or the reservation expires. Use --reserve
-whenever more than one person or program can restart nodes.`,
+With --reserve, a successful check also reserves NODE as the only node that may be stopped: the
+check then fails for every other node. The reservation ends when NODE has restarted and caught up
+on missed writes, or after the time given by --reserve-for. Use --reserve whenever more than one
+person or program can restart nodes.`,
 		Example: "  ostraka admin node can-stop node3 --wait --reserve && ssh node3 sudo systemctl restart ostraka",
 		Args:    exactly(1, "missing argument: node name or ID (see `ostraka admin node list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {

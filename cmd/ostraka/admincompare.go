@@ -22,7 +22,7 @@ const (
 	pageTimeout = 24 * time.Hour
 	// maxExtraKeysFile leaves room for the JSON encoding within the server's limit of 1 MiB.
 	maxExtraKeysFile = 768 << 10
-	extraKeysUsage   = "`FILE` with keys that the remote serves but does not list, one BUCKET/KEY per line"
+	extraKeysUsage   = "`FILE` with additional object keys that exist on the remote but are missing from its listings, one BUCKET/KEY per line"
 )
 
 func compareCommand(p process, e *endpoint) *cobra.Command {
@@ -32,15 +32,16 @@ func compareCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use: "compare REMOTE/BUCKET BUCKET", Short: "Compare a local bucket with a remote bucket",
 		Long: `Compares every version and delete marker: order, version ID, modification time, ETag, size,
-metadata, tags, storage class, retention and legal hold. With --data, it also reads the data on
-both sides. It changes nothing.
+metadata, tags, storage class, retention and legal hold. With --data, the command also compares
+the contents of the objects. Neither bucket is changed.
 
-If BUCKET replicates to REMOTE/BUCKET, it compares only what the rules select and the destination
-can keep. Version deletions and lifecycle actions are not replicated, so they are reported
+If BUCKET replicates to REMOTE/BUCKET, the command compares only the objects that match the
+replication rules, and only the attributes that the destination can store. Version deletions and
+lifecycle actions are never replicated. Keys that differ only for that reason are reported
 separately, and do not count as differences. Use --exact to compare everything.
 
-It lists each key that differs or cannot be read, and then exits with code 3. With --json, it
-prints one JSON line for each page of results.`,
+If any keys differ or cannot be read, the command lists them and exits with code 3. With --json,
+the command prints one JSON line for each page of results.`,
 		Example: "  ostraka admin compare old/photos photos\n  ostraka admin compare old/photos photos --data",
 		Args:    exactly(2, "expected two arguments: REMOTE/BUCKET and the local bucket"),
 		RunE: func(cmd *cobra.Command, args []string) error {

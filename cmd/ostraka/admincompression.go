@@ -24,8 +24,8 @@ func compressionCommand(p process, e *endpoint) *cobra.Command {
 Compression is transparent to clients: sizes, ETags, checksums and ranges refer to the original
 data.
 
-Encrypted objects are not compressed. Neither are single-part uploads larger than 16 MiB, but
-most clients use multipart uploads at that size.`),
+Encrypted objects are never compressed. An object larger than 16 MiB is compressed only if it is
+sent as a multipart upload, which most clients use at that size.`),
 		setCompressionCommand(p, e, "off", false, "Stop compressing new objects in a bucket", "Stores new objects in BUCKET uncompressed. Existing objects stay compressed and remain readable."))
 }
 

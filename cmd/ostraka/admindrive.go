@@ -25,7 +25,7 @@ func driveListCommand(p process, e *endpoint) *cobra.Command {
 	return jsonFlag(&cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "List drives, running replacements and the current redundancy",
+		Short:   "List the drives, the replacements in progress and the current redundancy",
 		Example: "  ostraka admin drive list",
 		Args:    exactly(0, "list takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -108,14 +108,17 @@ func replaceCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "replace PATH",
 		Short: "Replace a failed drive and rebuild its data",
-		Long: `Formats the empty directory PATH as a new drive and rebuilds the failed drive's data on it,
-while the server keeps serving requests. PATH must be in the server's drive list. Usually it is
-the failed drive's path, with a new disk mounted there. Existing files are never overwritten: a
-directory that is not empty is rejected.
+		Long: `Formats the empty directory PATH as a new drive and rebuilds the failed drive's data on it, while
+the server keeps serving requests. PATH must be one of the drive paths that the server was started
+with. Usually it is the failed drive's path, with a new disk mounted there. Existing files are
+never overwritten: a directory that is not empty is rejected.
 
-The drive to replace is the one that was at PATH, or the only offline drive. If that is
-ambiguous, specify its number with --old. In a cluster, you can send the command to any node or
-gateway. If several nodes have PATH and an offline drive, add --old or --node.
+By default, the command replaces the drive that was at PATH. If no drive was there and exactly one
+drive is offline, the command replaces that drive. In other cases, specify the drive's number with
+--old.
+
+In a cluster, you can send the command to any node or gateway. If several nodes use the same PATH
+and each has an offline drive, select the node with --node or the drive with --old.
 
 Warning: The old drive is retired permanently. It is never used again, even if it comes back.
 
@@ -123,7 +126,7 @@ Unless you pass --force, the command is rejected in these cases:
 
   - Some data would become unreadable or unwritable.
   - The old drive is still online and may have data that other drives are missing.
-  - PATH looks like a mount point without its disk.
+  - PATH looks like a mount point whose disk is not mounted.
 
 On a terminal, the command asks for confirmation and shows progress until the rebuild is
 verified. The replacement continues if you interrupt the command, and resumes after a server
@@ -271,9 +274,9 @@ func quarantineCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "quarantine DRIVE",
 		Short: "Take a drive out of service until it is released or replaced",
-		Long: `Takes DRIVE (a number or path) out of service. Use this command for an unreliable drive, or
-before you pull its disk. The quarantine persists across restarts. The drive's data is kept, and
-healing brings it up to date after "ostraka admin drive release".
+		Long: `Takes DRIVE (a number or path) out of service. Use this command for an unreliable drive, or before
+you pull its disk. The quarantine persists across restarts. The drive's data is kept, and after
+you run "ostraka admin drive release", healing copies the changes that the drive missed.
 
 Unless you pass --force, the command is rejected if data would become unreadable or unwritable,
 or if the drive may have data that other drives are missing.`,

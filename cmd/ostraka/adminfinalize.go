@@ -16,14 +16,14 @@ func finalizeCommand(p process, e *endpoint) *cobra.Command {
 	return jsonFlag(&cobra.Command{
 		Use:   "finalize",
 		Short: "Complete an upgrade and enable the new version's features",
-		Long: `Enables the features and data formats of this version. Run it after you have upgraded all nodes.
-Until then, the cluster writes nothing that the previous version cannot read, so you can
-downgrade any node. New deployments do not need this command.
+		Long: `Enables the features and data formats of this version. Run this command after you have upgraded
+all nodes. Until you run it, the cluster writes only formats that the previous version can read,
+so you can still downgrade any node. New deployments do not need this command.
 
 Warning: After finalizing, you cannot downgrade, and nodes with an older version cannot join.
 
-The command exits with code 3 if any node runs an older version. An offline node counts as
-older, unless it was seen running this version.`,
+The command exits with code 3 if any node runs an older version. An offline node also blocks the
+command, unless the cluster has already seen that node run this version.`,
 		Example: "  ostraka admin cluster finalize",
 		Args:    exactly(0, "finalize takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -40,10 +40,10 @@ func healStatusCommand(p process, e *endpoint) *cobra.Command {
   healthy   A complete check has verified every object, and no problem was found since.
   working   Repairs are in progress, and all drives are online.
   degraded  Drives are offline, or a problem could not be repaired.
-  unknown   No problem is known, but no recent check confirms that.
+  unknown   No problem is known, but no recent check has verified the data.
 
-With --watch, the command follows the running work. It exits with code 0 when all work is done
-and no drive is missing, and with code 1 if some work cannot be completed.`,
+With --watch, the command shows the progress of the repairs and jobs. It exits with code 0 when
+all work is done and no drive is missing, and with code 1 if some work cannot be completed.`,
 		Example: `  ostraka admin heal status
   ostraka admin heal status --watch`,
 		Args: exactly(0, "status takes no argument"),
@@ -66,9 +66,9 @@ func healStartCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "start",
 		Short: "Start a full integrity check of all objects, drives and checksums",
-		Long: `Starts a full integrity check, after any check in progress. The check reads all data. It runs
-on the server and resumes after a restart. With --watch, the command waits for the result and
-uses the exit codes of "ostraka admin heal status --watch".`,
+		Long: `Starts a full integrity check. If another check is in progress, the new one starts after it. The
+check reads all data. It runs on the server and resumes after a restart. With --watch, the command
+waits for the result and uses the exit codes of "ostraka admin heal status --watch".`,
 		Example: `  ostraka admin heal start
   ostraka admin heal start --watch`,
 		Args: exactly(0, "start takes no argument"),
@@ -118,7 +118,7 @@ func printHeal(w io.Writer, h *admin.HealStatus) error {
 		fmt.Fprintf(t, "; %s shards written since that check started", humanize.Comma(h.WrittenSince))
 	}
 	if h.ReadFrom != nil {
-		fmt.Fprintf(t, "\nlast read\tevery shard that existed at %s has been read and verified since then", moment(h.ReadFrom))
+		fmt.Fprintf(t, "\nlast read\tevery shard that existed at %s has been read and verified since that time", moment(h.ReadFrom))
 	}
 	fmt.Fprintf(t, "\nrepairs\t%s pending (%s waiting for drives), %s in progress\n", humanize.Comma(int64(h.Backlog)), humanize.Comma(int64(h.Blocked)), humanize.Comma(int64(h.Active)))
 	fmt.Fprintf(t, "limit\t%s\n", rate(h.Rate))

@@ -21,9 +21,13 @@ import (
 func importCommand(p process, e *endpoint) *cobra.Command {
 	c := group("import", "Import buckets from another S3 store",
 		importStartCommand(p, e), importStatusCommand(p, e), importFinishCommand(p, e), importCancelCommand(p, e))
-	c.Long = `Copies buckets from a remote with all versions, version IDs, modification times, ETags, tags, locks
-and settings. From MinIO, it also copies users, groups, policies and access keys. The remote is only
-read, and stays in service until you finish the import. Until then, the buckets here are read-only.`
+	c.Long = `Copies buckets from another S3 store, which you first define as a remote (see
+"ostraka admin remote"). The copy includes all versions, version IDs, modification times, ETags,
+tags, locks and settings. If the remote is MinIO, the import also copies users, groups, policies
+and access keys.
+
+The import never writes to the remote, and your clients can keep using the remote until you finish
+the import. Until then, the local copies of the buckets are read-only.`
 	c.Example = `  ostraka admin remote set old https://minio.example.net --credentials-file minio-credentials
   ostraka admin import start old --dry-run
   ostraka admin import start old --wait
@@ -44,13 +48,16 @@ func importStartCommand(p process, e *endpoint) *cobra.Command {
 	var q admin.ImportRequest
 	c := &cobra.Command{
 		Use: "start REMOTE [BUCKET...]", Short: "Start or resume an import", Args: needsRemote,
-		Long: `Starts copying the named buckets, or all buckets of the remote. A bucket that already exists here
-must be empty. The import runs in the server and survives restarts. It repeats its passes until you
-finish or cancel it. If you run the command again, a new pass starts immediately, and omitted
-options keep their values.
+		Long: `Starts copying each BUCKET from REMOTE, or all buckets if you specify none. If a local bucket with
+the same name already exists, it must be empty.
 
-COMPLIANCE locks are permanent: a copied version cannot be deleted before its retention ends, even
-if you cancel the import.
+The import runs on the server and resumes after a restart. It scans the remote repeatedly until
+you finish or cancel the import. Each scan, called a pass, copies the changes since the previous
+one. If you run the command again, a new pass starts immediately, and flags that you omit keep
+their previous values.
+
+Object Lock retention is copied too. If a version is locked in COMPLIANCE mode, you cannot delete
+its copy before its retention ends, even if you cancel the import.
 
 With --wait, the command exits with code 3 if some keys or settings could not be copied.`,
 		Example: `  ostraka admin import start old --dry-run
@@ -275,12 +282,16 @@ func importFinishCommand(p process, e *endpoint) *cobra.Command {
 	var q admin.ImportFinishRequest
 	c := &cobra.Command{
 		Use: "finish REMOTE [BUCKET...]", Short: "Run the last pass, verify the buckets, and make them writable", Args: needsRemote,
-		Long: `Stop all writes to the remote first. The command then runs a last pass and compares every key. If
-nothing differs, the buckets accept writes, and their lifecycle rules and notifications take effect.
-Both steps list all keys on the remote. For a time estimate, run "ostraka admin import status".
+		Long: `Stop all writes to the remote first. The command copies the remaining changes in a last pass, then
+compares every key with the remote. If nothing differs, the local buckets become writable, and
+their lifecycle rules and notifications take effect.
+
+The last pass and the comparison each list all keys on the remote. For a time estimate, run
+"ostraka admin import status".
 
 If a key differs or cannot be copied, the command lists it and exits with code 3, and all buckets
-stay read-only. You can run it again. --force makes the buckets writable despite such keys.`,
+stay read-only. Fix the cause and run the command again, or pass --force to make the buckets
+writable anyway.`,
 		Example: "  ostraka admin import finish old\n  ostraka admin import finish old photos",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Remote, q.Buckets = args[0], args[1:]
@@ -308,7 +319,7 @@ stay read-only. You can run it again. --force makes the buckets writable despite
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&q.Force, "force", false, "make the buckets writable even if keys or settings differ or cannot be copied")
+	c.Flags().BoolVar(&q.Force, "force", false, "make the buckets writable even if some objects or bucket settings do not match the remote, including any that failed to copy")
 	return jsonFlag(c, &asJSON)
 }
 
@@ -316,8 +327,9 @@ func importStatusCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
 	return jsonFlag(&cobra.Command{
 		Use: "status", Short: "Show the progress and problems of imports", Args: exactly(0, "status takes no argument"),
-		Long: `Shows each import's progress and remaining time, how long a finish would take, the keys that could
-not be copied, and the settings that were not kept.`,
+		Long: `Shows each import's progress and remaining time, and estimates how long
+"ostraka admin import finish" would take. Also lists the keys and settings that could not be
+copied.`,
 		Example: "  ostraka admin import status",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd, p, e, request{method: http.MethodGet, path: "imports"}, asJSON, printImports)
@@ -330,11 +342,12 @@ func importCancelCommand(p process, e *endpoint) *cobra.Command {
 	var q admin.ImportCancelRequest
 	c := &cobra.Command{
 		Use: "cancel [REMOTE [BUCKET...]]", Short: "Stop an import, and keep the copied data",
-		Long: `Stops the import from REMOTE, or all imports. The copied data is kept and the buckets stay
-read-only, so "ostraka admin import start" can resume the import.
+		Long: `Stops the import from REMOTE. If you omit REMOTE, all imports stop. The copied data is kept and
+the buckets stay read-only, so "ostraka admin import start" can resume the import.
 
-With --release, the named buckets, or all buckets of the import, become writable as they are. They
-may be incomplete, and their import cannot be resumed.`,
+With --release, each BUCKET becomes writable without being verified. If you specify no BUCKET, all
+buckets of the import become writable. These buckets may be incomplete, and their import cannot be
+resumed.`,
 		Example: "  ostraka admin import cancel\n  ostraka admin import cancel old photos --release",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {

@@ -80,15 +80,16 @@ func rotateKeysCommand(p process, e *endpoint) *cobra.Command {
 		Use:   "rotate [--keep TIME | --master]",
 		Short: "Rotate the root credentials or the master key of a running deployment",
 		Long: `Generates new root credentials and prints them as shell exports. The old credentials are revoked
-on all nodes immediately, or after the time given by --keep. Gateways may accept them for
-another minute. The credential files on the drives are updated too, including on offline drives
-when they return.
+on all nodes immediately, or after the time given by --keep. Gateways may accept them for another
+minute. The credential file on each drive is updated too. An offline drive is updated when it
+returns.
 
-Root credentials in a server's settings take precedence on that server. In that case, the
-command is rejected and tells you where to change them.
+If a server's environment or configuration file sets root credentials, they override the generated
+ones on that server. Such a server rejects the command, and the error tells you where to change
+the credentials.
 
-With --master, the command generates a new master key for encrypting new data, and leaves the
-root credentials unchanged. Old master keys are still needed to decrypt existing data, so keep
+With --master, the command generates a new master key for encrypting new data, and leaves the root
+credentials unchanged. Old master keys are still needed to decrypt existing data, so do not delete
 them. Back up the new key with "ostraka admin keys export".`,
 		Example: `  eval "$(ostraka admin keys rotate)"     # Revoke leaked credentials immediately.
   ostraka admin keys rotate --keep 24h    # Give clients a day to switch.
@@ -163,11 +164,12 @@ func rotateTrustCommand(p process, e *endpoint) *cobra.Command {
   secret      The cluster secret, which allows a node to join. The new secret is printed or
               written to --file. Copy it to the --cluster-secret-file of every machine.
   authority   The certificate authority (CA) for node certificates. Rotation takes a week, so
-              that no node is locked out. With --now it takes seconds; use that after a theft.
+              that every node has time to get a new certificate. If the CA's key was stolen,
+              use --now, which takes seconds but can lock out nodes.
   gossip-key  The key that encrypts cluster membership messages.
 
-If a drive or a node with drives is stolen, rotate all three, and also the root credentials
-("ostraka admin keys rotate").`,
+If any drive is stolen, alone or with its node, rotate all three secrets, and also the root
+credentials ("ostraka admin keys rotate").`,
 		Example: `  ostraka admin cluster rotate secret --file /etc/ostraka/secret
   ostraka admin cluster rotate authority --now`,
 		Args: exactly(1, "missing argument: secret, authority or gossip-key"),
@@ -215,10 +217,9 @@ func gatewaySecretCommand(p process) *cobra.Command {
 	return &cobra.Command{
 		Use:   "gateway-secret FILE",
 		Short: "Derive a join secret that is valid only for gateways",
-		Long: `Reads the cluster secret from the local FILE, and prints a derived secret that admits gateways
-but not nodes with drives. Use it as the --cluster-secret-file on gateway machines, so that a
-stolen gateway cannot join as a storage node. Derive it again after you rotate the cluster
-secret.`,
+		Long: `Reads the cluster secret from the local FILE, and prints a derived secret that admits gateways but
+not nodes with drives. Use it as the --cluster-secret-file on gateway machines, so that a stolen
+gateway cannot join as a storage node. Run this command again after you rotate the cluster secret.`,
 		Example: `  ostraka admin cluster gateway-secret /etc/ostraka/secret > gateway-secret`,
 		Args:    exactly(1, "missing argument: cluster secret file"),
 		RunE: func(_ *cobra.Command, args []string) error {

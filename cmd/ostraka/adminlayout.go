@@ -152,7 +152,7 @@ func layoutHistoryCommand(p process, e *endpoint) *cobra.Command {
 
 // drains defines the flags that describe the requested plan.
 func drains(c *cobra.Command, q *admin.PlanRequest) (drives *[]string) {
-	c.Flags().StringVar(&q.Profile, "profile", "", "widen every partition to the erasure profile `K+M`, which must have more shards than the current one")
+	c.Flags().StringVar(&q.Profile, "profile", "", "change to the erasure profile `K+M`, which must have more shards than the current profile")
 	c.Flags().StringSliceVar(&q.DrainNodes, "drain-node", nil, "move all data off this `NODE` (name or ID); repeatable")
 	return c.Flags().StringSlice("drain-drive", nil, "move all data off the drive with this `NUMBER`; repeatable")
 }
@@ -175,15 +175,19 @@ func layoutPlanCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "plan",
 		Short: "Preview a rebalancing plan without changing anything",
-		Long: `Computes a layout that assigns partitions to all drives in proportion to their size, except for
-drives that you drain. It shows how much data would move, the resulting failure tolerance, and
-the reasons for any imbalance. Nothing is changed. To start the plan, run "ostraka admin layout
-apply" with the printed plan number and the same flags.
+		Long: `Objects are grouped into partitions, and the layout assigns each partition to a set of drives.
+This command computes a new layout in which each drive's share is proportional to its size. Drives
+that you drain get no partitions.
 
-With --profile, drives are added to every partition until it has the width of that erasure
-profile. Use this to spread a single-node deployment over several nodes. New writes use the new
-profile, and existing objects are re-encoded in the background (see "ostraka admin heal
-status"). A profile can never be narrowed again.`,
+The output shows how much data would move, the resulting failure tolerance, and the reasons for
+any imbalance. Nothing is changed. To start the plan, run "ostraka admin layout apply" with the
+printed plan number and the same flags.
+
+With --profile, the plan widens every partition: it adds drives until the partition has one for
+each shard of the new erasure profile, such as six drives for 4+2. Use --profile to spread a
+single-node deployment over several nodes. New writes use the new profile, and existing objects
+are re-encoded in the background (see "ostraka admin heal status"). You cannot return to a profile
+with fewer shards.`,
 		Example: `  ostraka admin layout plan
   ostraka admin layout plan --drain-node node5
   ostraka admin layout plan --profile 4+2`,
@@ -207,7 +211,7 @@ status"). A profile can never be narrowed again.`,
 
 func printPlan(w io.Writer, r *admin.PlanReport) error {
 	t := table(w)
-	fmt.Fprint(t, "DRIVE\tNODE\tZONE\tSIZE\tPARTITIONS\tAFTER\tDATA IN\tDATA OUT\n")
+	fmt.Fprint(t, "DRIVE\tNODE\tZONE\tSIZE\tPARTITIONS\tAFTER\tTO RECEIVE\tTO MOVE OFF\n")
 	for _, d := range r.Drives {
 		then := fmt.Sprint(d.After)
 		if d.Leaving {
@@ -268,13 +272,15 @@ func layoutApplyCommand(p process, e *endpoint) *cobra.Command {
 		Use:   "apply NUMBER",
 		Short: "Start a rebalancing plan",
 		Long: `Starts the plan that "ostraka admin layout plan" printed with this NUMBER, such as 377-9f2c41d0.
-Pass the same flags as you did to that command. If the layout has changed since, or the flags
-describe a different plan, the command exits with code 3, and you must plan again.
+Pass the same flags as you did to that command. If the layout has changed since you created the
+plan, or if the flags describe a different plan, the command exits with code 3, and you must plan
+again.
 
-Data moves in the background while the cluster serves requests, and resumes after restarts.
+Data moves in the background while the cluster serves requests. The plan resumes after a restart.
 
-If you omit the part after the hyphen, only the layout number is checked, and the flags alone
-determine the plan.`,
+NUMBER has two parts: the number of the current layout (377) and a checksum of the plan
+(9f2c41d0). If you pass only the layout number, the command starts whichever plan your flags
+describe, without checking that it is the plan you previewed.`,
 		Example: `  ostraka admin layout apply 377-9f2c41d0
   ostraka admin layout apply 377-51b20c9e --profile 4+2`,
 		Args: exactly(1, "missing argument: plan number (see `ostraka admin layout plan`)"),
@@ -364,8 +370,8 @@ const longDead = `
 
 With --dead, the drives are force-removed without being read. Their partitions are assigned to
 other drives, and their data is rebuilt from the remaining shards. The command is rejected while
-the drives are online. If data would or might be lost, the command lists that data and requires
---accept-loss.
+the drives are online. If there is any risk of data loss, the command lists the affected data and
+requires --accept-loss.
 
 Warning: --dead retires the drives permanently. If they come back, the cluster rejects them.`
 
@@ -408,8 +414,9 @@ func drainNodeCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Move all data off a node and remove its drives from the layout",
-		Long: `Moves all data off the drives of NODE (a name or ID), then removes them from the layout. When
-the plan has finished, stop the node and run "ostraka admin node remove".` + longDead,
+		Long: `Moves all data off the drives of NODE (a name or ID), then removes the drives from the layout.
+When "ostraka admin layout show" no longer shows a running plan, stop the node and run
+"ostraka admin node remove".` + longDead,
 		Example: `  ostraka admin node drain node5
   ostraka admin node drain node5 --dead`,
 		Args: exactly(1, "missing argument: node name or ID (see `ostraka admin node list`)"),
@@ -448,8 +455,10 @@ func zoneCommand(p process, e *endpoint) *cobra.Command {
 		Long: `Assigns NODE (a name or ID) and its drives to ZONE, a failure domain such as a rack. This
 assignment overrides the node's --zone setting from now on.
 
-No data moves automatically. Run "ostraka admin layout plan" to see the moves needed so that no
-zone has more shards of an object than the erasure profile can lose.`,
+No data moves automatically. To preview a rebalance for the new zones, run
+"ostraka admin layout plan". The plan tries to spread each object's shards so that the object
+survives the loss of any one zone. With the erasure profile 4+2, for example, that means at most
+two shards per zone.`,
 		Example: `  ostraka admin node zone node5 rack2`,
 		Args:    exactly(2, "expected two arguments: node name or ID (see `ostraka admin node list`), and zone"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -470,12 +479,14 @@ func addDriveCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "Add an empty directory on a cluster node as a new drive",
-		Long: `Formats the empty directory PATH as a new drive of the node that has PATH in its drive list. If
-several nodes have it, the default is the node at --endpoint. The drive stores data only after you
-apply a new layout (see "ostraka admin layout plan").
+		Long: `Formats the empty directory PATH as a new drive. PATH must be one of the drive paths that a node
+was started with. If several nodes use the same PATH, select one with --node; the default is the
+node at --endpoint. The drive stores data only after you apply a new layout (see
+"ostraka admin layout plan").
 
-Unless you pass --force, the command fails if PATH might belong to one of the node's offline
-drives. To replace a failed drive, use "ostraka admin drive replace".`,
+If one of the node's drives is offline, PATH might be that drive's mount point. In that case, the
+command fails unless you pass --force. To replace a failed drive, use
+"ostraka admin drive replace".`,
 		Example: "  ostraka admin drive add /mnt/d5 --endpoint http://10.0.0.3:9000",
 		Args:    exactly(1, "missing argument: path of the new, empty drive (see `ostraka admin drive list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -489,6 +500,6 @@ drives. To replace a failed drive, use "ostraka admin drive replace".`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "proceed even if PATH might belong to an offline drive")
+	c.Flags().BoolVar(&force, "force", false, "proceed even if PATH might be the mount point of an offline drive")
 	return jsonFlag(nodeFlag(c, &node), &asJSON)
 }

@@ -34,12 +34,12 @@ func lifecycleTryCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "try BUCKET",
 		Short: "Preview the next run of a bucket's lifecycle rules",
-		Long: `Shows the actions that the lifecycle rules of BUCKET would take on its current objects at the
-next midnight UTC. Nothing is changed. The command lists all versions in the bucket, which takes
-about one second per 100,000 versions.
+		Long: `Shows the actions that the lifecycle rules of BUCKET would take at the next midnight UTC, based on
+the objects that exist now. Nothing is changed. The command lists all versions in the bucket,
+which takes about one second per 100,000 versions.
 
-Use --file to preview other rules. The file contains XML, or JSON in the format of "aws s3api
-put-bucket-lifecycle-configuration".`,
+Use --file to preview rules before you set them on the bucket. The file contains XML, or JSON in
+the format of "aws s3api put-bucket-lifecycle-configuration".`,
 		Example: `  ostraka admin lifecycle try backups
   ostraka admin lifecycle try backups --file rules.json`,
 		Args: exactly(1, "missing argument: bucket name"),

@@ -42,8 +42,9 @@ func limitsSetCommand(p process, e *endpoint) *cobra.Command {
 		Long: `Limits the number of an account's buckets, and the size of its IAM and bucket configuration. To
 limit object data, use a quota instead. A value of 0 resets a limit to the default.
 
-An account above its limit keeps working. It can delete configuration, revoke access and add Deny
-statements; other changes that add configuration fail. The operator's account has no limits.`,
+An account above its limit keeps working. However, changes that add configuration fail, unless
+they revoke access or add Deny statements. Deleting configuration is always allowed. The
+operator's account has no limits.`,
 		Example: `  ostraka admin account limits set research --bytes 64MiB --buckets 20000
   ostraka admin account limits set --default --buckets 100`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -59,12 +59,12 @@ func exportMasterKeysCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "export [--file FILE] [--from-backup BACKUP]",
 		Short: "Export the master keys for safekeeping",
-		Long: `Prints all master keys, or writes them to a file that only you can read. The format is accepted
-by --master-key-file and "ostraka admin keys import". If FILE already contains other master
-keys, they are kept. Export the keys again after each rotation.
+		Long: `Prints all master keys, or writes them to a file that only you can read. You can use the file as a
+--master-key-file, or pass it to "ostraka admin keys import". If FILE already contains other
+master keys, they are kept. Export the keys again after each rotation.
 
-Warning: Without the master keys, encrypted data is permanently unreadable. Anyone who has them
-can decrypt it.
+Warning: Without the master keys, encrypted data is permanently unreadable. Anyone who has the
+keys can decrypt the data.
 
 With --from-backup, the keys are extracted from a file created by "ostraka admin backup",
 without contacting a server. Use this to recover a lost master key file. The backup must be
@@ -115,7 +115,7 @@ func masterKeysOfBackup(path string) (*crypt.Keyring, error) {
 		return nil, err
 	}
 	if b.Keys == nil {
-		return nil, errs.E("admin", errs.Invalid, "the backup contains no master keys: it was made before the cluster was finalized")
+		return nil, errs.E("admin", errs.Invalid, "the backup contains no master keys: it was made before an upgrade was completed with `ostraka admin cluster finalize`")
 	}
 	return b.Keys, nil
 }
@@ -140,11 +140,11 @@ func importMasterKeysCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "import [FILE] [--to-drives]",
 		Short: "Import master keys from a file",
-		Long: `Adds the master keys in FILE, which was created by "ostraka admin keys export". Use this for
-data that came from another deployment. Imported keys are used only for decryption.
+		Long: `Adds the master keys in FILE, which was created by "ostraka admin keys export". Use this command
+to read data that another deployment encrypted. Imported keys are used only for decryption.
 
 With --to-drives, the master keys are stored on every drive again instead of in each node's
---master-key-file. Afterward, restart the nodes without that setting.`,
+--master-key-file. Afterward, restart the nodes without --master-key-file.`,
 		Example: `  ostraka admin keys import /media/safe/master-keys
   ostraka admin keys import --to-drives`,
 		Args: cobra.MaximumNArgs(1),
@@ -186,8 +186,8 @@ func makeMasterKeyCommand(p process) *cobra.Command {
 	return &cobra.Command{
 		Use:   "make FILE",
 		Short: "Create a master key file, or add a key to one",
-		Long: `Creates FILE with a new master key, readable only by you. Use it as the --master-key-file of
-nodes that must start with the same key. The command does not contact a server.
+		Long: `Creates FILE with a new master key, readable only by you. To start several nodes with the same
+key, give each a copy of FILE as its --master-key-file. The command does not contact a server.
 
 If FILE exists, a new key is added to it. This lets you rotate the key if the server cannot
 write its key file: copy the updated file to all nodes, then run "ostraka admin keys rotate

@@ -20,17 +20,20 @@ func checkMinIOCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check-minio-policies [ZIP]",
 		Short: "Find policies that an earlier import from MinIO made too permissive",
-		Long: `Earlier releases weakened Deny statements when they imported MinIO policies. This command lists
-the affected policies, and exits with code 1 if there are any. It changes nothing.
+		Long: `Earlier releases of Ostraka imported MinIO policies incorrectly: some Deny statements blocked
+fewer requests than they did on MinIO. This command lists the affected policies, and exits with
+code 1 if there are any. It changes nothing.
 
-Pass the ZIP that you imported (from "mc admin cluster iam export") to compare each policy with
-its correct translation. Policies that you edited since the import are listed too.
+Pass the ZIP that you imported (from "mc admin cluster iam export") for an exact check. The
+command converts the ZIP again, and lists each stored policy that differs from the result. The
+list therefore includes policies that you have edited since the import.
 
-Without the ZIP, the command lists every policy whose Deny statements would cover more on MinIO,
-including policies that you wrote yourself. It cannot detect other import errors.
+Without the ZIP, the command cannot tell which policies were imported. It lists every policy whose
+Deny statements would block more requests on MinIO than on Ostraka, even if you wrote the policy
+yourself. To detect other import errors, the command needs the ZIP.
 
 --file writes the corrected policies as a state file. Review the file, remove the policies that
-you do not want to change, and apply it without --prune.`,
+you do not want to change, and pass the file to "ostraka admin apply" without --prune.`,
 		Example: `  ostraka admin check-minio-policies old-iam-info.zip --file fix.yaml
   ostraka admin apply fix.yaml`,
 		Args: func(cmd *cobra.Command, args []string) error { return exactly(min(len(args), 1), "")(cmd, args) },

@@ -17,13 +17,13 @@ import (
 func notifyCommand(p process, e *endpoint) *cobra.Command {
 	c := group("notify", "Manage event notification targets",
 		notifyStatusCommand(p, e), notifySetCommand(p, e),
-		notifyNameCommand(p, e, "remove", "Remove a notification target", `Removes the target NAME. Buckets that refer to it keep working, but their events are no longer
-delivered. Pending events are dropped after one hour.`),
+		notifyNameCommand(p, e, "remove", "Remove a notification target", `Removes the target NAME. Buckets that refer to it keep working, but no more events are delivered
+to the target. Pending events are dropped after one hour.`),
 		notifyNameCommand(p, e, "test", "Send a test event to a target", "Sends an s3:TestEvent message to the target NAME and reports the result."))
 	c.Long = `Manages the webhooks and the Kafka, NATS and AMQP brokers that receive S3 event notifications. An
 operator creates the targets. Bucket owners then refer to them by ARN in
-"aws s3api put-bucket-notification-configuration" or "mc event add".
-Bucket owners therefore cannot make the server call arbitrary addresses.`
+"aws s3api put-bucket-notification-configuration" or "mc event add". Because only operators set
+the URLs, bucket owners cannot make the server call arbitrary addresses.`
 	c.Example = `  ostraka admin notify set thumbnails https://worker.example.net/s3 --token-file token
   ostraka admin notify test thumbnails
   ostraka admin notify status`
@@ -35,8 +35,8 @@ func notifyStatusCommand(p process, e *endpoint) *cobra.Command {
 	return jsonFlag(&cobra.Command{
 		Use: "status", Short: "List notification targets and their delivery status", Args: exactly(0, "status takes no argument"), Example: "  ostraka admin notify status",
 		Long: `Lists the targets and the ARNs that buckets use to refer to them. Delivery counts cover only the
-server at --endpoint, since its last start. In a cluster, each node delivers the events from its
-own drives.`,
+server at --endpoint, since its last start. In a cluster, each node delivers the events that are
+queued on its own drives, so the counts differ between nodes.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd, p, e, request{method: http.MethodGet, path: "notify/targets"}, asJSON, printTargets)
 		},
@@ -66,11 +66,16 @@ func notifySetCommand(p process, e *endpoint) *cobra.Command {
   nats[+tls]://[USER@]HOST[:PORT][,...]/SUBJECT[?jetstream=true]
   amqp[s]://[USER@]HOST[:PORT][,...][/VHOST]?exchange=NAME&routing-key=KEY
 
-An event is delivered when a webhook responds with 2xx, or when the broker acknowledges it.
+An event counts as delivered when a webhook responds with 2xx, or when the broker acknowledges it.
 
-The file of --token-file contains a webhook's bearer token, the password of USER, or a NATS token,
-NKey seed or credentials. Secrets are stored encrypted. If you omit a secret or a TLS setting when
-you replace a target, the existing one is removed.`,
+The secret in --token-file depends on the target:
+
+  - For a webhook, it is the bearer token.
+  - For a broker URL that includes USER, it is that user's password.
+  - For NATS, it can instead be a token, an NKey seed or the contents of a .creds file.
+
+Secrets are stored encrypted. When you replace a target, pass its secret and TLS settings again.
+Any that you omit are removed from the target.`,
 		Example: `  ostraka admin notify set thumbnails https://worker.example.net/s3
   ostraka admin notify set audit http://10.0.0.7:8080/events --token-file token --account research
   ostraka admin notify set lake 'kafka+tls://s3@kafka1:9093,kafka2:9093/uploads' --password-file password

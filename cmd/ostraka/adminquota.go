@@ -38,7 +38,8 @@ applies to all of its buckets together. A write that would exceed the quota fail
 QuotaExceeded, which clients do not retry.
 
 Concurrent writes through several servers can exceed the quota by up to five seconds' worth of
-data. If a drive missed a write or deletion, usage may take a minute to reflect it.`,
+data. If a drive missed a write or deletion, the usage that counts toward the quota may be out of
+date for a minute.`,
 		Example: `  ostraka admin quota set photos 10GiB
   ostraka admin quota set --account research 2TB`,
 		Args: func(_ *cobra.Command, args []string) error {

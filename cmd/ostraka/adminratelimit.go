@@ -38,11 +38,12 @@ func rateLimitSetCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "set",
 		Short: "Limit the requests and bytes per second of a bucket, account or user",
-		Long: `S3 requests beyond --requests fail with 503 SlowDown, which clients retry. Uploads and downloads
-are slowed down to --bytes. A rate that you omit is kept, and 0 removes a rate.
+		Long: `S3 requests that exceed the --requests rate fail with 503 SlowDown, which clients retry. Uploads
+and downloads are throttled to the --bytes rate. If you omit one of these flags, that limit keeps
+its current value. To remove a limit, set it to 0.
 
-Each server and gateway enforces the limit separately. If a load balancer spreads the requests over
-three processes, the total can reach three times the limit.`,
+Each server and gateway enforces the limit separately. If a load balancer spreads the requests
+over three servers, the total can reach three times the limit.`,
 		Example: `  ostraka admin rate-limit set --bucket photos --requests 500 --bytes 100MiB
   ostraka admin rate-limit set --account research --bytes 1GiB
   ostraka admin rate-limit set --account research --user crawler --requests 20`,

@@ -15,14 +15,15 @@ func readmitNodeCommand(p process, e *endpoint) *cobra.Command {
 	return jsonFlag(&cobra.Command{
 		Use:   "readmit NODE",
 		Short: "Accept a node's rolled-back drives as a last resort",
-		Long: `The cluster rejects a node whose drives are a copy or an older snapshot, and takes a rolled-back
-drive out of service, because such drives are missing acknowledged writes. If the other drives
-have all data, replace these drives or force-remove the node instead of using this command.
+		Long: `A drive is rolled back if it was restored from a copy or an older snapshot. Such a drive is
+missing acknowledged writes, so the cluster takes the drive out of service or rejects its whole
+node. If the rest of the cluster still has all data, do not use this command. Instead, replace the
+rolled-back drives or force-remove the node.
 
-Use this command only if the newer drives are permanently lost and the cluster needs the older
-ones. It accepts the drives of NODE (a name or ID) as they are.
+Use this command only if the up-to-date drives are permanently lost and the cluster needs the
+rolled-back drives. The command accepts the drives of NODE (a name or ID) as they are.
 
-Warning: Writes that these drives are missing may be lost.
+Warning: Writes made after the copy or snapshot was taken may be lost.
 
 Afterward, start the node. If it is already running, run "ostraka admin drive release" for each
 drive. Then run "ostraka admin heal start".`,

@@ -17,14 +17,15 @@ func recoverCommand(p process, e *endpoint) *cobra.Command {
 		Use:   "recover",
 		Short: "Recover the control plane after losing a majority of its voters",
 		Long: `Configuration changes, such as replacing a drive, need a majority of the control plane's Raft
-voters, which are stored on up to three drives. If that majority is permanently lost, this
-command creates new voters on the online drives, from the latest known state. Objects are not
-changed and remain available. The command is rejected while a majority of the voters is online.
+voters. Each voter is a copy of the configuration, and up to three drives store one. If a majority
+of the voters is permanently lost, this command creates new voters on the online drives, from the
+latest known configuration. Objects are not changed and remain available. The command is rejected
+while a majority of the voters is online.
 
-Offline drives that return later receive the new state.
+Offline drives that return later receive the recovered configuration.
 
 Warning: Never start another server with only the offline drives. That server would treat their
-outdated state as current.`,
+outdated configuration as current.`,
 		Example: `  ostraka admin recover --dry-run
   ostraka admin recover
   ostraka admin drive replace /mnt/d1`,

@@ -23,15 +23,19 @@ func remoteCommand(p process, e *endpoint) *cobra.Command {
 		remoteSetCommand(p, e),
 		remoteGrantCommand(p, e, &cobra.Command{
 			Use: "grant NAME [BUCKET...]", Short: "Let an account replicate to a remote",
-			Long: `Lets an account replicate its buckets to the given buckets of the remote NAME, or to all of them.
-A BUCKET that ends in * is a prefix. The account's users can then overwrite and delete objects
-there, with the remote's credentials. No account has a grant by default.`,
+			Long: `Lets an account replicate its buckets to the given buckets of the remote NAME. If you specify no
+BUCKET, the grant covers all buckets of the remote. A BUCKET that ends in * matches all names with
+that prefix.
+
+Replication uses the remote's credentials, so a grant lets the account's users overwrite and
+delete objects in those remote buckets. No account has a grant by default.`,
 			Example: "  ostraka admin remote grant dr 'research-*' --account research",
 		}),
 		remoteGrantCommand(p, e, &cobra.Command{
 			Use: "revoke NAME [BUCKET...]", Short: "Revoke an account's grant for a remote",
-			Long: `Removes the given buckets, or all of them, from an account's grant. Replication to them stops.
-The rules remain, and their changes stay pending.`,
+			Long: `Revokes an account's permission to replicate to the given buckets of the remote NAME. If you
+specify no BUCKET, the whole grant is revoked. Replication to those buckets stops, but the
+replication rules are kept, and unsent object changes stay pending.`,
 			Example: "  ostraka admin remote revoke dr --account research",
 		}),
 		jsonFlag(&cobra.Command{
@@ -52,7 +56,7 @@ The rules remain, and their changes stay pending.`,
 		}, &removeJSON))
 	c.Long = `A remote is the address of another S3 store, with credentials for it. "ostraka admin import" and
 "ostraka admin compare" read from remotes, and "ostraka admin replication" writes to them. Only
-operators can define them.`
+operators can define remotes.`
 	c.Example = `  ostraka admin remote set old https://minio.example.net --credentials-file minio-credentials
   ostraka admin remote list`
 	return c
@@ -80,7 +84,8 @@ func remoteSetCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use: "set NAME URL", Short: "Create or update a remote",
 		Long: `Creates or replaces the remote NAME, after checking that the server can reach URL with the
-credentials. The secret key is stored encrypted. The credentials file has the format of AWS:
+credentials. The secret key is stored encrypted. The --credentials-file has the same format as
+~/.aws/credentials:
 
   [default]
   aws_access_key_id = ACCESS_KEY

@@ -25,19 +25,24 @@ func replicationCommand(p process, e *endpoint) *cobra.Command {
 		replicationAddCommand(p, e), replicationStatusCommand(p, e), replicationWaitCommand(p, e),
 		replicationResendCommand(p, e, &cobra.Command{
 			Use: "resync BUCKET [REMOTE/BUCKET]", Short: "Send all objects of a bucket again",
-			Long: `Sends every version that matches a rule again, including replicas, for example to refill a lost
-site. The work continues in the background, and the watermark is unknown until it has finished.`,
+			Long: `Resends every version that matches a replication rule, for example to refill a destination that
+has lost its data. This includes versions that BUCKET itself received as replicas. The resync runs
+in the background. Until it finishes, "ostraka admin replication status" shows COMPLETE UP TO as
+unknown.`,
 			Example: "  ostraka admin replication resync photos\n  ostraka admin replication wait photos",
 		}),
 		replicationResendCommand(p, e, &cobra.Command{
 			Use: "retry BUCKET [REMOTE/BUCKET]", Short: "Retry the changes that failed to replicate",
-			Long:    `Sends the changes that the destination has rejected again. Fix the cause first; "status" shows it.`,
+			Long: `Resends the changes that the destination rejected. First fix the cause, which
+"ostraka admin replication status" shows.`,
 			Example: "  ostraka admin replication retry photos",
 		}),
 		replicationRemoveCommand(p, e))
-	c.Long = `Replication copies the changes of a bucket to a bucket of a remote (see "ostraka admin remote").
-These commands change the same configuration as PutBucketReplication. Instead of an admin
-permission, you can use s3:GetReplicationConfiguration or s3:PutReplicationConfiguration.`
+	c.Long = `Replication copies the changes in a local bucket to a bucket on another S3 store, called a remote
+(see "ostraka admin remote"). These commands change the same configuration as
+PutBucketReplication. Users without admin permissions can run them too, with
+s3:GetReplicationConfiguration on the bucket to read the status, and
+s3:PutReplicationConfiguration to make changes.`
 	c.Example = `  ostraka admin replication add photos dr/photos --existing --delete-markers
   ostraka admin replication wait photos
   ostraka admin replication status`
@@ -63,12 +68,15 @@ func replicationAddCommand(p process, e *endpoint) *cobra.Command {
 	var bandwidth string
 	c := &cobra.Command{
 		Use: "add BUCKET REMOTE/BUCKET", Short: "Add a replication rule",
-		Long: `Checks the destination, and adds a rule. It replaces a rule that has the same destination and
-prefix. If you have the permission admin:GrantRemote, it also grants the destination to BUCKET.
-It exits with code 3 if the destination cannot be used.
+		Long: `Adds a rule that replicates BUCKET to REMOTE/BUCKET. An existing rule with the same destination
+and prefix is replaced. The command first checks the destination, and exits with code 3 if the
+destination cannot be used.
+
+A bucket can replicate to a destination only with a grant (see "ostraka admin remote grant"). If
+you have the permission admin:GrantRemote, the command creates that grant for BUCKET.
 
 If BUCKET is versioned, every version is replicated. If it is unversioned, the destination mirrors
-its current state. The deletion of a specific version is never replicated.`,
+the current contents of BUCKET. The deletion of a specific version is never replicated.`,
 		Example: `  ostraka admin replication add photos dr/photos --existing --delete-markers
   ostraka admin replication add cache offsite/cache --prefix reports/ --deletes --bandwidth 50MiB`,
 		Args: exactly(2, "expected two arguments: the bucket and REMOTE/BUCKET"),
@@ -94,9 +102,12 @@ func replicationStatusCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
 	return jsonFlag(&cobra.Command{
 		Use: "status [BUCKET]", Short: "Show replication rules, backlog and progress",
-		Long: `Shows the rules and the state of each destination. Every change that was acknowledged before the
-watermark, and that a rule selects, is at the destination. With BUCKET, it scans the backlog now.
-Without it, it shows the last scan of all buckets.`,
+		Long: `Shows the rules and the state of each destination. The COMPLETE UP TO column shows a time, the
+watermark: all changes acknowledged before that time have reached the destination, if they match a
+rule.
+
+If you specify BUCKET, the server scans that bucket for pending changes now. Otherwise, the
+command shows the results of the latest scan of each bucket.`,
 		Example: "  ostraka admin replication status\n  ostraka admin replication status photos",
 		Args:    func(cmd *cobra.Command, args []string) error { return exactly(min(len(args), 1), "")(cmd, args) },
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -114,9 +125,10 @@ func replicationWaitCommand(p process, e *endpoint) *cobra.Command {
 	var timeout time.Duration
 	c := &cobra.Command{
 		Use: "wait BUCKET", Short: "Wait until all earlier changes are replicated",
-		Long: `Waits until every change that was acknowledged before the call is at all destinations. It exits
-with code 3 if such a change has failed permanently or a destination is disabled, and with code 1
-after --timeout. With --json, it prints one JSON line for each response.`,
+		Long: `Waits until all destinations have every change that was acknowledged before you started the
+command. If one of these changes has failed permanently, or if a destination is disabled, the
+command exits with code 3. If --timeout expires first, the exit code is 1. With --json, the
+command prints one JSON line for each response.`,
 		Example: "  ostraka admin replication wait photos --timeout 10m", Args: exactly(1, "missing argument: bucket name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -188,8 +200,9 @@ func replicationRemoveCommand(p process, e *endpoint) *cobra.Command {
 	var q admin.ReplicationRemoveRequest
 	c := &cobra.Command{
 		Use: "remove BUCKET [REMOTE/BUCKET]", Short: "Remove replication rules",
-		Long: `Removes all rules of BUCKET, or those of one destination. The objects at the destination are kept.
-If changes are still pending, it exits with code 3, unless you discard them with --force.`,
+		Long: `Removes all rules of BUCKET, or only the rules for the destination REMOTE/BUCKET. The objects at
+the destination are kept. If changes are still pending, the command keeps the rules and exits with
+code 3. Use --force to discard those changes and remove the rules.`,
 		Example: "  ostraka admin replication remove photos dr/photos", Args: bucketAndDestination,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Bucket, q.Destination = pathArgument(args, 0), pathArgument(args, 1)

@@ -29,19 +29,25 @@ func rewindCommand(p process, e *endpoint) *cobra.Command {
 	var to string
 	c := &cobra.Command{
 		Use: "rewind BUCKET --to TIME", Short: "Restore a versioned bucket to a point in time",
-		Long: `Returns each key to its newest version from before TIME, by adding a copy of that version or a
-delete marker. The copies share the old data. No version is removed, so you can undo a rewind.
-Keys are restored one by one, not atomically, and writes made after the start are not overwritten.
+		Long: `Returns each key to its state at TIME. The version that was current at TIME is copied to become
+the newest version. The copy normally shares the original's stored data. If the key was in a
+deleted state at TIME, it gets a delete marker instead. No version is removed, so you can undo a
+rewind.
 
-TIME is a date, a time of day, both, or a duration before now. Without a zone (Z, UTC or an offset
-such as +02:00), it is in this machine's time zone.
+Keys are restored one by one, not atomically. If a client writes to a key after the rewind has
+started, that write is kept.
 
-A key without a version from before TIME was either created later, or its old versions have
-expired. Such keys are listed, and get a delete marker only with --delete-newer.
+TIME can be a date ("2026-03-01"), a time of day ("14:30"), a date with a time, or a relative time
+("2h ago"). This machine's time zone applies unless you add Z, UTC or an offset such as +02:00.
 
-Use credentials of the account that owns the bucket. The rewind runs on the server, and the command
-follows it to its end. If any key could not be restored, the command lists it and exits with code 3.
-With --json, it prints one JSON line for each status update or page of a dry run.`,
+Some keys may have no version from before TIME, because they were created later or because their
+old versions have expired. By default, the command lists these keys and leaves them unchanged.
+With --delete-newer, they get a delete marker.
+
+Use credentials of the account that owns the bucket. The rewind runs on the server, and the
+command shows its progress until it finishes. If any key could not be restored, the command lists
+it and exits with code 3. With --json, the command prints one JSON line for each status update. In
+a dry run, it prints one line for each page of results.`,
 		Example: `  ostraka admin rewind photos --to "2026-03-01 14:30" --dry-run
   ostraka admin rewind photos --to "2h ago" --prefix albums/ --delete-newer
   ostraka admin rewind photos --status`,
@@ -206,9 +212,9 @@ func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) er
 	switch missed := x.Counts.Failed + x.Counts.Skipped; {
 	case canceling:
 	case x.State == admin.RewindFailed:
-		return errs.E("admin", errs.Precondition, "the rewind stopped before the last key: "+oneLine(x.Error))
+		return errs.E("admin", errs.Precondition, "the rewind stopped before all keys were processed: "+oneLine(x.Error))
 	case x.State == admin.RewindCanceled:
-		return errs.E("admin", errs.Canceled, "the rewind was canceled before the last key")
+		return errs.E("admin", errs.Canceled, "the rewind was canceled before all keys were processed")
 	case missed > 0:
 		return errs.E("admin", errs.Precondition, countOf(missed, "key")+" could not be restored")
 	}
@@ -263,7 +269,7 @@ func describeRewindCounts(c *admin.RewindCounts) string {
 			text += ", " + humanize.Comma(n) + " " + label
 		}
 	}
-	add(c.NoVersion, "without a version")
+	add(c.NoVersion, "without a version from the --to time")
 	add(c.Skipped, "skipped")
 	add(c.Failed, "failed")
 	return text

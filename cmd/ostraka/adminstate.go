@@ -34,12 +34,13 @@ match, and it keeps items that the file does not mention.
 FILE can also be the ZIP written by "mc admin cluster iam export". The command then imports
 MinIO's users, groups, policies and service accounts, with their access keys.
 
-A state file contains no secrets. It refers to them as env:NAME (an environment variable) or
-file:PATH (a file), which are read on this machine.
+A state file contains no secrets. Instead, it refers to each secret as env:NAME (an environment
+variable) or file:PATH (a file). The command reads these variables and files on the machine where
+you run it.
 
---prune deletes items that the file does not mention, but only in the sections that the file
-contains. It lists them and asks for confirmation first. A bucket that contains objects is never
-deleted.`,
+--prune deletes items that the file does not mention. If the file omits a whole section, such as
+users, no items of that kind are deleted. The command first lists the items to delete and asks for
+confirmation. A bucket that contains objects is never deleted.`,
 		Example: `  ostraka admin apply state.yaml --dry-run
   ostraka admin apply state.yaml
   ostraka admin apply old-iam-info.zip --minio-root minioadmin`,
@@ -200,9 +201,9 @@ func exportCommand(p process, e *endpoint) *cobra.Command {
 		Use:   "export [--file FILE]",
 		Short: "Export accounts, users, policies and buckets as a state file",
 		Long: `Writes the current configuration as a state file, which you can apply to this or another
-deployment with "ostraka admin apply". The file contains no objects and no secrets. Each access
-key refers to an environment variable, which must contain the secret key if you apply the file
-to a deployment that lacks that key.
+deployment with "ostraka admin apply". The file contains no objects and no secrets. In place of
+each secret key, the file has the name of an environment variable. You need to set that variable
+only if you apply the file to a deployment where the access key does not exist yet.
 
 With --minio, the command converts a ZIP from "mc admin cluster iam export" without contacting a
 server, so that you can review and edit the result before you apply it.`,

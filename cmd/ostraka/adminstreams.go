@@ -27,9 +27,10 @@ func traceCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "trace",
 		Short: "Show the S3 requests of all nodes and gateways as they complete",
-		Long: `Prints one line for each completed S3 request until you press Ctrl-C: time, status, operation, bucket
-and key, duration, bytes received and sent, user, client, process and request ID. A request must
-match all filters. Unreachable processes and dropped requests are reported on standard error.`,
+		Long: `Prints one line for each completed S3 request until you press Ctrl-C: time, status, operation,
+bucket and key, duration, bytes received and sent, user, client, process and request ID. If you
+set several filters, only requests that match all of them are shown. If a node or gateway is
+unreachable, or drops requests from the trace, a warning is printed on standard error.`,
 		Example: `  ostraka admin trace --status 5xx
   ostraka admin trace --bucket photos --prefix 2026/ --min-duration 500ms
   ostraka admin trace --user alice --json`,
@@ -145,8 +146,9 @@ func topCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "top",
 		Short: "Show the busiest users, clients and buckets, and the slowest drives",
-		Long: `Measures the S3 requests and drive operations of all nodes and gateways for a few seconds. A request
-counts when it completes, with all of its bytes.`,
+		Long: `Measures the S3 requests and drive operations of all nodes and gateways for a few seconds. Only
+requests that complete during the measurement are counted. All of their bytes are included, even
+bytes that were transferred earlier.`,
 		Example: `  ostraka admin top
   ostraka admin top --sort bytes --watch`,
 		Args: exactly(0, "top takes no arguments"),
@@ -188,7 +190,7 @@ func printTop(w io.Writer, top *admin.Top) error {
 		fmt.Fprintf(w, "Not included: %s\n", reason)
 	}
 	if top.Dropped > 0 {
-		fmt.Fprintf(w, "%d requests are not included, because the processes were too busy to count them\n", top.Dropped)
+		fmt.Fprintf(w, "%d requests are not included, because nodes or gateways were too busy to count them\n", top.Dropped)
 	}
 	t := table(w)
 	for _, section := range []struct {
@@ -223,10 +225,11 @@ func watchCommand(p process, e *endpoint) *cobra.Command {
 		Use:   "watch BUCKET",
 		Short: "Show the changes to a bucket's objects as they happen",
 		Long: `Prints one line for each change that is made through any node or gateway, until you press Ctrl-C.
-Changes are not stored, so those made while the command is not running are never shown.
+The server keeps no history of these events, so you see only changes made while the command is
+running.
 
-The command uses the S3 API. It needs s3:ListenBucketNotification on the bucket, and shows only the
-keys that you may list.`,
+The command uses the S3 API. It needs s3:ListenBucketNotification on the bucket, and shows only
+the keys that you have permission to list.`,
 		Example: `  ostraka admin watch photos
   ostraka admin watch photos --prefix 2026/ --events 's3:ObjectRemoved:*' --json`,
 		Args: exactly(1, "missing argument: bucket name"),

@@ -21,9 +21,10 @@ func usageCommand(p process, e *endpoint) *cobra.Command {
 		Long: `Shows the number of objects, versions and bytes in each bucket. The drives update these counters
 with every write.
 
-After an upgrade from a version without counters, the server lists all objects instead, until
-the counters are initialized. Listing takes at least one second per 100,000 versions, and its
-result is cached for a few minutes. --fresh bypasses that cache.`,
+Older versions of Ostraka had no counters. After you upgrade from such a version, the server
+computes usage by listing all objects until the counters are initialized. Listing takes at least
+one second per 100,000 object versions, and its result is cached for a few minutes. --fresh
+bypasses that cache.`,
 		Example: "  ostraka admin usage --json",
 		Args:    exactly(0, "usage takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -27,16 +27,22 @@ func benchCommand(p process) *cobra.Command {
 		Use:   "bench",
 		Short: "Benchmark an S3 endpoint: throughput, latency and server CPU time",
 		Long: `Runs each operation at each object size against any S3 endpoint, then deletes the objects that it
-wrote. On the server's machine, --server-pid adds the server's CPU time per operation, and
---floor-dir measures each stage of the work in isolation, as a lower bound. With a single
---server-pid, the report includes the server's sync calls if its /-/metrics is readable.
+wrote.
+
+If you run the benchmark on the server's machine, two flags add measurements:
+
+  - --server-pid reports the server's CPU time per operation. If you pass exactly one PID and can
+    read the server's /-/metrics, the report also includes the server's disk sync calls.
+  - --floor-dir reports a lower bound for that CPU time, by measuring each stage of a request
+    (such as network transfer and disk writes) in isolation.
 
 By default, reads use the objects that the put phase has just written, which are probably cached.
-With --dataset, they use a fixed set of objects that is written once and kept for later runs. No
+With --dataset, reads use a fixed set of objects that is written once and kept for later runs. No
 objects are deleted in that case, so remove the bucket when you no longer need it.
 
-With --versus, two endpoints are benchmarked alternately. The report shows the median and the
-interquartile range of the ratios between the first endpoint and the second.
+With --versus, the benchmark alternates between two endpoints. For each pair of runs, it divides
+the first endpoint's result by the second's. The report shows the median and the interquartile
+range of these ratios.
 
 Operations: ` + strings.Join(bench.Operations(), ", ") + `.
 

@@ -18,16 +18,19 @@ func moveMetadataCommand(p process) *cobra.Command {
 		Use:   "move-metadata --metadata-dir DIRECTORY [flags] DRIVE...",
 		Short: "Move the metadata of a stopped server's drives to SSDs, or back",
 		Long: `Moves the metadata database of each DRIVE into a metadata directory, usually on an SSD. Stop the
-server first, and run the command as the server's user. List the drives and the directories in the
-same order as for the server: the drives use the directories in turn. Afterwards, start the server
-with the same --metadata-dir.
+server first, and run the command as the server's user. Drives are assigned to the directories
+round-robin, so list both in the same order as in the server's configuration. Afterwards, start
+the server with the same --metadata-dir.
 
-The upgrade must have been finalized. If a metadata disk fails, all drives that use it fail. The
-command is therefore rejected if the loss of one such disk would lose data, unless you pass
---accept-metadata-risk.
+If you upgraded this deployment from an older release, run "ostraka admin cluster finalize" before
+you stop the server. Older releases cannot open drives whose metadata has been moved.
+
+If a metadata disk fails, all drives that store their metadata on it fail too. If so many drives
+would share one disk that its failure would lose data, the command is rejected. To proceed anyway,
+pass --accept-metadata-risk.
 
 The command is safe to interrupt, even by a power failure. Run it again to finish the move and to
-remove unused copies. See docs/operations/metadata-on-ssds.md.`,
+remove leftover copies of the metadata. See docs/operations/metadata-on-ssds.md.`,
 		Example: `  # Twelve hard disks share three SSDs.
   sudo -u ostraka ostraka move-metadata --metadata-dir '/mnt/ssd{1...3}' '/mnt/d{01...12}'
 
@@ -48,7 +51,7 @@ remove unused copies. See docs/operations/metadata-on-ssds.md.`,
 		},
 	}
 	fs := c.Flags()
-	fs.StringSliceVar(&m.MetadataDirs, "metadata-dir", nil, "metadata `DIRECTORY`; repeatable, and accepts ranges")
+	fs.StringSliceVar(&m.MetadataDirs, "metadata-dir", nil, "metadata `DIRECTORY`; repeatable, and accepts ranges such as /mnt/ssd{1...3}")
 	fs.BoolVar(&m.Back, "back", false, "move the metadata from the directories back to the drives")
 	fs.BoolVar(&m.AcceptRisk, "accept-metadata-risk", false,
 		"proceed even if the failure of one metadata disk would cause data loss, or if a directory looks unmounted")

@@ -61,7 +61,7 @@ func counts(j *admin.Job) (parts []string) {
 		parts = append(parts, fmt.Sprintf("%s of %s moves", humanize.Comma(int64(j.MovesDone)), humanize.Comma(int64(j.Moves))))
 	}
 	if j.Swaps > 0 {
-		parts = append(parts, fmt.Sprintf("longest pause of a partition's requests: %.2f s", j.LongestPause))
+		parts = append(parts, fmt.Sprintf("requests were paused for at most %.2f s at a time", j.LongestPause))
 	}
 	switch {
 	case j.Bad > 0 && j.Kind == "recode":

@@ -37,8 +37,9 @@ func serverCommand(p process) *cobra.Command {
 		Use:   "server [flags] DRIVE...",
 		Short: "Run an S3 server that stores data on local drives",
 		Long: `Serves the S3 API and stores data in one or more directories, called drives. Each DRIVE should be
-the mount point of a separate disk, and must be empty at the first start. A range specifies several
-drives: /mnt/d{1...4} means /mnt/d1 to /mnt/d4. Quote it if your shell expands braces.
+the mount point of a separate disk, and must be empty at the first start. A range specifies
+several drives: /mnt/d{1...4} means /mnt/d1 to /mnt/d4. Quote the range if your shell expands
+braces.
 
 The first start creates a deployment on exactly these drives and writes an identity file to each. A
 directory that contains other files is rejected and never formatted. Later starts tolerate missing
@@ -48,19 +49,23 @@ The root credentials come from OSTRAKA_ROOT_ACCESS_KEY and OSTRAKA_ROOT_SECRET_K
 set, the first start generates credentials and stores them in ` + rootkeys.FileName + ` on each drive,
 readable only by the server's user.
 
-If the first start of a standalone server finds MINIO_ROOT_USER instead, it enables MinIO
-compatibility mode, like --compat minio. See docs/reference/minio-compatibility.md.
+If you set MINIO_ROOT_USER instead of these variables at the first start of a standalone server,
+MinIO compatibility mode is enabled, as if you had passed --compat minio. See
+docs/reference/minio-compatibility.md.
 
-With --node-address, the server is a cluster node. The first node creates the cluster and the
---cluster-secret-file. A standalone server becomes a cluster in the same way. Other nodes join with
-empty drives, --join and a copy of the secret file; restarts need neither --join nor the file. See
-docs/getting-started/first-cluster.md.
+With --node-address, the server is a cluster node. The first node creates the cluster, and
+generates the --cluster-secret-file if that file is missing. To turn a standalone server into the
+first node, restart it with these two flags. To add another node, start it with empty drives,
+--join and a copy of the secret file. Once a node has joined, it can restart without --join and
+the secret file. See docs/getting-started/first-cluster.md.
 
 You can also set every flag in the environment (--cache-size is OSTRAKA_CACHE_SIZE) or in the
 --config file (cache-size:). Flags override the environment, which overrides the file.
 
 SIGHUP reloads the certificates, the --config file and the --apply file. SIGTERM starts a graceful
-shutdown: if /-/ready is being polled, it fails for a moment first. Running requests then finish.`,
+shutdown. If a load balancer or other client polls /-/ready, the server first reports that it is
+not ready, and keeps serving for --shutdown-delay. The server then finishes the running requests
+and exits.`,
 		Example: `  # Four drives: any two can fail without data loss.
   ostraka server '/mnt/d{1...4}'
 
@@ -86,8 +91,8 @@ func gatewayCommand(p process) *cobra.Command {
 		Use:   "gateway [flags]",
 		Short: "Run an S3 gateway for a cluster, without local drives",
 		Long: `Serves the S3 API from the drives of other cluster nodes. A gateway is stateless, so it needs
---join and --cluster-secret-file at every start. It uses the cluster's root credentials unless
-you configure others.`,
+--join and --cluster-secret-file at every start. It uses the cluster's root credentials unless you
+configure different ones for the gateway.`,
 		Example: `  ostraka gateway --address :9000 --node-address 10.0.0.9:7000 --join 10.0.0.1:7000,10.0.0.2:7000 --cluster-secret-file /etc/ostraka/secret`,
 	}, config.GatewayRole)
 }
@@ -320,7 +325,7 @@ func describe(l *placement.Layout, disks, metadataDisks map[uint16]string) strin
 	}
 	says := fmt.Sprintf("%s, %s; writes tolerate %s offline, and reads tolerate %s", p, safe, drives(q.N-q.W), drives(q.N-q.R))
 	if n := l.Narrow(); n > 0 {
-		says += fmt.Sprintf(" (after all partitions are widened to this profile; %d of %d are not yet)", n, l.Partitions())
+		says += fmt.Sprintf(" (these figures apply once all partitions use this profile; %d of %d partitions still use fewer drives)", n, l.Partitions())
 	}
 	return says
 }

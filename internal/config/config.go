@@ -225,19 +225,21 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		{"address", address},
 		{"region", "`REGION` of buckets and request signatures"},
 		{"compat", "compatibility `MODE`, stored for the whole cluster. The value minio accepts MinIO's environment variables, flags and mc admin calls, and implies " +
-			"--open-buckets. The value aws turns MinIO mode off (default: the stored mode, or minio for a new standalone server if MINIO_ROOT_USER is set)"},
+			"--open-buckets. The value aws turns MinIO mode off. If you omit this flag, an existing deployment keeps its mode, " +
+			"and a new standalone server uses minio if MINIO_ROOT_USER is set"},
 		{"profile", "erasure profile of a new deployment, as `K+M` data and parity shards, such as 2+2 (default: based on the number of drives)"},
 		{"rrs-profile", "erasure profile (`K+M`) of the REDUCED_REDUNDANCY storage class (default: one parity shard fewer than --profile)"},
 		{"class-profile", "erasure profiles of other storage classes, as `CLASS=K+M`, such as STANDARD_IA=4+2,GLACIER_IR=6+2. Unlisted classes use " +
-			"the STANDARD profile, and CLASS=default resets a class. Applies to the whole cluster: set it on one node, or identically on all"},
-		{"tls-cert", "PEM `FILE` containing the certificate chain; enables HTTPS, and is reloaded when it changes"},
+			"the STANDARD profile; CLASS=default returns a class to that profile. The setting applies to the whole cluster, " +
+			"so set it on only one node, or to the same value on all nodes"},
+		{"tls-cert", "PEM `FILE` containing the certificate chain; enables HTTPS. The server reloads the file when it changes"},
 		{"tls-key", "PEM `FILE` containing the private key for --tls-cert"},
-		{"cache-size", "`SIZE` of the memory cache for decoded blocks, such as 256MiB; 0 disables it"},
+		{"cache-size", "`SIZE` of the memory cache for decoded blocks of object data, such as 256MiB; 0 disables it"},
 		{"memory-limit", "soft memory limit (`SIZE`), excluding --cache-size. Half is for the Go heap (GOMEMLIMIT overrides this), and half for " +
 			"object data in flight. When the half for object data is used up, new requests wait (default: half of the machine's memory)"},
 		{"log-level", "log `LEVEL`: debug, info, warn or error"},
 		{"log-format", "log `FORMAT`: text or json"},
-		{"operator-address", "additional `HOST:PORT` for health checks, metrics and the admin API; metrics and readiness details are then available only there"},
+		{"operator-address", "additional `HOST:PORT` for health checks, metrics and the admin API; if set, --address no longer serves metrics or readiness details"},
 		{"metrics-token-file", "`FILE` containing a token that clients must send (Authorization: Bearer TOKEN) to read metrics and readiness details"},
 		{"shutdown-delay", "`TIME` to keep serving after SIGTERM. During this delay /-/ready fails, so that load balancers stop sending requests. There is no delay if no client polls /-/ready"},
 		{"shutdown-timeout", "`TIME` that running requests get to finish during shutdown"},
@@ -246,7 +248,7 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 			fs.String(f.name, "", text(f.name, f.usage))
 		}
 	}
-	addSwitch(fs, "tls-self-signed", false, "serve HTTPS with a generated self-signed certificate, unless the --tls-cert and --tls-key files exist")
+	addSwitch(fs, "tls-self-signed", false, "generate a self-signed certificate and serve HTTPS with it. If the --tls-cert and --tls-key files already exist, they are used instead")
 	if role == ServerRole {
 		fs.StringSlice("acme-name", nil, "obtain and renew a certificate for this host `NAME` from Let's Encrypt or --acme-directory. By setting this flag, you accept the CA's terms "+
 			"of service. The CA must be able to reach this server on port 443. Repeatable")
@@ -254,8 +256,9 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		fs.String("acme-email", "", "contact email `ADDRESS` for the ACME account")
 	}
 	if role != GatewayRole {
-		fs.String("state-directory", "", "`DIRECTORY` outside the drives for the marker files that detect unmounted disks (default: $STATE_DIRECTORY, set by systemd)")
-		fs.StringSlice("metadata-dir", nil, "`DIRECTORY` on an SSD for the drives' metadata; repeatable, and accepts ranges. "+
+		fs.String("state-directory", "", "`DIRECTORY` outside the drives in which the server records which paths contain drives, "+
+			"so that it does not mistake an unmounted disk for a new, empty drive (default: $STATE_DIRECTORY, set by systemd)")
+		fs.StringSlice("metadata-dir", nil, "`DIRECTORY` on an SSD for the drives' metadata; repeatable, and accepts ranges such as /mnt/ssd{1...3}. "+
 			"New drives are assigned to the directories round-robin. To move the metadata of existing drives, see ostraka move-metadata "+
 			"(default: each drive stores its own metadata)")
 		addSwitch(fs, "accept-metadata-risk", false, "proceed even if the failure of one --metadata-dir disk would cause data loss. "+
@@ -269,20 +272,21 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		addSwitch(fs, "private-issuers", false, "allow OpenID Connect providers on private addresses or without HTTPS. The administrator of any account can then "+
 			"make the server send requests to such addresses")
 		fs.String("apply", "", "apply this YAML state `FILE` of users, policies and buckets at startup and on SIGHUP; items that it does not mention are kept")
-		addSwitch(fs, "new-store", false, "format empty directories even if they previously contained drives, and abandon the data of those drives; directories that still contain a drive are not affected")
+		addSwitch(fs, "new-store", false, "start over if the drive directories are empty but previously contained drives: format the directories and abandon the old data. "+
+			"Directories that still contain a drive are never formatted")
 	}
 	if role != NodeRole {
 		fs.StringSlice("domain", nil, "base `DOMAIN` for virtual-hosted-style requests (BUCKET.DOMAIN); repeatable")
-		fs.StringSlice("website-domain", nil, "serve buckets as websites at BUCKET.`DOMAIN`; DOMAIN itself serves the bucket with that name; repeatable")
-		addSwitch(fs, "sigv2", false, "accept the obsolete Signature Version 2 for all requests. It uses SHA-1 and signs neither the body nor most of the query, "+
+		fs.StringSlice("website-domain", nil, "serve buckets as websites at BUCKET.`DOMAIN`. Requests to DOMAIN itself are served from the bucket whose name is DOMAIN. Repeatable")
+		addSwitch(fs, "sigv2", false, "accept the obsolete Signature Version 2 for all requests. Version 2 uses SHA-1 and leaves the body and most query parameters unsigned, "+
 			"so anyone who intercepts a request or presigned URL can change those unsigned parts")
 		addSwitch(fs, "sigv2-presigned", true, "accept Signature Version 2 in upload forms and in presigned URLs that read or write one object. By default, boto3, aws CLI version 1 "+
 			"and s3cmd generate such signatures. Set to false to reject them")
-		addSwitch(fs, "open-buckets", false, "create buckets with ACLs enabled and without a public access block, as AWS did until 2023. Buckets are still private until shared. "+
+		addSwitch(fs, "open-buckets", false, "create buckets with ACLs enabled and without a public access block, as AWS did until 2023. A bucket stays private until an ACL or policy grants access. "+
 			"This flag also makes some S3 responses follow Ceph and MinIO instead of AWS")
-		addSwitch(fs, "quick-etags", false, "compute the ETags of single-part uploads with a faster checksum than MD5, which dominates the CPU cost of large uploads. "+
-			"These ETags end in -1, like multipart ETags, so that clients do not treat them as MD5")
-		addSwitch(fs, "encrypt-buckets", false, "enable SSE-S3 default encryption on new buckets, as AWS has done since 2023; without this, you can still enable it per bucket")
+		addSwitch(fs, "quick-etags", false, "compute the ETags of single-part uploads with a fast checksum instead of MD5. Computing MD5 otherwise dominates the CPU cost of large uploads. "+
+			"The resulting ETags end in -1, like multipart ETags, so that clients do not treat them as MD5")
+		addSwitch(fs, "encrypt-buckets", false, "enable SSE-S3 default encryption on new buckets, as AWS has done since 2023; without this flag, you can still enable encryption per bucket")
 	}
 	addFrontFlags(fs, role)
 	addTracingFlags(fs, role)
@@ -643,7 +647,7 @@ func CheckKeys(access, secret string) error {
 // empty string. Existing secrets need only MinSecretKey characters.
 func CheckNewSecret(secret string) error {
 	if n := len(secret); n > 0 && n < MinNewSecretKey {
-		return errs.E("config.CheckNewSecret", errs.Invalid, fmt.Sprintf("the root secret key has %d characters; a new deployment needs %d to %d, or %d with --compat minio",
+		return errs.E("config.CheckNewSecret", errs.Invalid, fmt.Sprintf("the root secret key has %d characters; a new deployment needs %d to %d (with --compat minio, the minimum is %d)",
 			n, MinNewSecretKey, MaxSecretKey, MinSecretKey))
 	}
 	return nil

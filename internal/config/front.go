@@ -51,21 +51,21 @@ func (f *Front) Names() []string {
 
 func addFrontFlags(fs *pflag.FlagSet, role Role) {
 	if role != NodeRole {
-		fs.StringSlice("public-host", nil, "`URL` or host name that clients use, such as https://s3.example.net, if a reverse proxy rewrites the Host header; repeatable")
+		fs.StringSlice("public-host", nil, "`URL` or host name that clients use, such as https://s3.example.net. Set it if a reverse proxy rewrites the Host header. Repeatable")
 	}
 	if role != NodeRole {
 		fs.String("console-address", "", "`HOST:PORT` for the web console, or off to disable it (default: the --address port plus 1)")
 		fs.String("console-url", "", "public `URL` of the web console behind a reverse proxy, such as https://console.example.net; requires --public-host")
 		fs.String("console-oidc-issuer", "", "`URL` of the OpenID Connect provider for web console sign-in")
-		fs.String("console-oidc-client", "", "OpenID Connect client `ID` of the web console; register it as a public client with the authorization code flow and PKCE")
+		fs.String("console-oidc-client", "", "OpenID Connect client `ID` of the web console; at the provider, register the console as a public client with the authorization code flow and PKCE")
 		fs.String("console-oidc-role", "", "`ARN` of the role that users assume after OpenID Connect sign-in (default: users enter a role)")
 	}
 	fs.StringSlice("trusted-proxy", nil, "`ADDRESS` or network of a reverse proxy whose X-Forwarded-For and X-Forwarded-Proto headers are trusted; repeatable")
 	if role != NodeRole {
-		fs.String("access-log", "", "log each S3 request to `FILE`, or - for standard output (default: disabled)")
+		fs.String("access-log", "", "log each S3 request to `FILE`; use - for standard output (default: disabled)")
 		fs.String("access-log-format", "", "access log `FORMAT`: aws (the S3 server access log format) or json (default aws)")
 	}
-	fs.String("audit-log", "", "log sign-ins and administrative, IAM and bucket changes as JSON to `FILE`; use - for standard output (default: disabled)")
+	fs.String("audit-log", "", "write a JSON log of sign-ins, administrative changes, IAM changes and bucket changes to `FILE`; use - for standard output (default: disabled)")
 }
 
 func (f *Front) checkFront() error {

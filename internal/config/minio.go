@@ -61,7 +61,7 @@ var minioAlternatives = map[string]string{
 	"MINIO_STORAGE_CLASS_RRS":      "use --rrs-profile",
 	"MINIO_COMPRESSION_ENABLE":     "use `ostraka admin compression on BUCKET`",
 	"MINIO_API_CORS_ALLOW_ORIGIN":  "set CORS rules on each bucket",
-	"MINIO_KMS_SECRET_KEY":         "encryption works without this variable; if clients request this key by name, create it with `ostraka admin keys named create`",
+	"MINIO_KMS_SECRET_KEY":         "encryption works without this variable; if clients request the MinIO key by name, create a key with that name using `ostraka admin keys named create`",
 	"MINIO_KMS_KES_ENDPOINT":       "use --kms-file",
 	"MINIO_PROMETHEUS_AUTH_TYPE":   "metrics are at /-/metrics, and are public unless you set --metrics-token-file",
 	"MINIO_DEFAULT_BUCKETS":        "declare the buckets in a file and pass it to --apply",

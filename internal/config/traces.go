@@ -39,7 +39,8 @@ func addTracingFlags(fs *pflag.FlagSet, role Role) {
 	fs.String("trace-endpoint", "", "`URL` of an OpenTelemetry (OTLP/HTTP) receiver for request traces, such as http://localhost:4318; "+
 		"the value off disables tracing even if OTEL_EXPORTER_OTLP_ENDPOINT is set")
 	fs.String("trace-sample", "", "`FRACTION` of requests to trace, from 0 to 1, such as 0.01 (default: from OTEL_TRACES_SAMPLER, or 1)")
-	fs.StringSlice("trace-from", nil, "`ADDRESS` or network of clients whose traceparent header determines the trace ID and sampling decision; repeatable")
+	fs.StringSlice("trace-from", nil, "`ADDRESS` or network of trusted clients. For their requests, the traceparent header sets the trace ID "+
+		"and decides whether the request is traced. Repeatable")
 }
 
 // These OpenTelemetry variables apply unless a setting overrides them. See

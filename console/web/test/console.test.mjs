@@ -232,7 +232,7 @@ const steps = {
       await dialog.getByRole('button', { name: action, exact: true }).click()
     }
     await transfer('a', 'Copy', 'Destination path', 'b')
-    await announced('Copied 1 object. Skipped 1 whose destination already exists.')
+    await announced('Copied 1 object. Skipped 1 that already existed at the destination.')
     await transfer('b', 'Rename', 'New path', 'c d/')
     await announced('Renamed 2 objects')
     assert.deepEqual([await list('b/'), await list('c d/')], [[], ['c d/one ä+%', 'c d/sub/two']])
@@ -410,7 +410,7 @@ const steps = {
     await button('Set password').click()
     const password = await page.getByRole('dialog').getByLabel('Password').inputValue()
     await page.getByRole('dialog').getByRole('button', { name: 'Set password' }).click()
-    await page.getByText('The user must change it at the next sign-in').waitFor()
+    await page.getByText('The user must change the password at the next sign-in').waitFor()
     await page.getByRole('combobox', { name: 'Permissions boundary' }).click()
     await page.getByRole('option', { name: 'AmazonS3ReadOnlyAccess' }).click()
     await announced('Set the permissions boundary of eve to AmazonS3ReadOnlyAccess')
@@ -645,7 +645,7 @@ const steps = {
     await dialog.getByRole('combobox', { name: 'Destination bucket' }).fill('copies')
     await dialog.getByLabel('Replicate existing objects').check()
     await button('Save rule').click()
-    await card.getByText(/Every change acknowledged before .* is at the destination/).waitFor()
+    await card.getByText(/Every change acknowledged before .* has reached the destination/).waitFor()
 
     const { Role, Rules: [first] } = await rules()
     const tagged = { ID: 'tagged', Priority: 9, Status: 'Enabled', Filter: { Tag: { Key: 'a', Value: 'b' } }, DeleteMarkerReplication: { Status: 'Disabled' }, Destination: first.Destination }

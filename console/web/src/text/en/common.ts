@@ -16,7 +16,7 @@ export default {
   failed: {
     unreachable: 'Cannot connect to the server',
     unreachableWhy: (where: string) => `There is no response from ${where}. Check that the server is running and that your network is connected.`,
-    certificate: 'If your browser does not trust the server’s certificate, open this link to accept it',
+    certificate: 'If your browser does not trust the server’s certificate, open this link and accept the certificate',
     denied: 'Access denied',
     unsigned: 'Invalid credentials',
     expired: 'Your session has expired. Sign in again',

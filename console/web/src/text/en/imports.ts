@@ -12,12 +12,12 @@ const states: Record<string, string> = {
   verified: 'Verified',
   incomplete: 'Incomplete',
   stopped: 'Stopped',
-  released: 'Released without verification',
+  released: 'Made writable without verification',
 }
 
 export default {
   title: 'Imports',
-  why: 'An import copies buckets from another S3 store. The buckets are read-only until you finish the import.',
+  why: 'An import copies buckets from another S3 store (the remote), and picks up changes in repeated passes. The local buckets are read-only until you finish the import.',
   none: 'No imports',
   noneWhy: 'To copy buckets from MinIO or another S3 store with their versions and settings, run these commands.',
   noneCommands: 'ostraka admin remote set old URL --credentials-file FILE\nostraka admin import start old',
@@ -44,6 +44,6 @@ export default {
   moreProblems: (n: string) => `${n} more. To list them all, run ostraka admin compare.`,
   notes: (n: string) => `Notes on settings and permissions (${n})`,
   toFinish: 'To finish, stop all writes to the remote and run this command.',
-  finishTakes: (time: string) => `It takes at least ${time}.`,
+  finishTakes: (time: string) => `The command takes at least ${time}.`,
   toResume: 'The copied data is kept. To resume the import, run this command.',
 }

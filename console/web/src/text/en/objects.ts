@@ -49,9 +49,9 @@ export default {
     renameHelp: 'Renaming copies each object and then deletes the original.',
     copyHelp: 'Previous versions, ACLs and Object Lock settings are not copied.',
     exists: 'An object with this path already exists. Choose another path, or select “Replace existing objects”.',
-    annotated: 'This object is larger than 5 GiB, so renaming it would lose its annotations. Copy it instead.',
+    annotated: 'The console cannot copy the annotations of objects larger than 5 GiB, so renaming this object would lose its annotations. Copy the object instead, and keep the original.',
     summary: (moved: boolean, n: number, shown: string, skipped: string) =>
-      `${moved ? 'Renamed' : 'Copied'} ${objects(n, shown)}` + (skipped && `. Skipped ${skipped} whose destination already exists.`),
+      `${moved ? 'Renamed' : 'Copied'} ${objects(n, shown)}` + (skipped && `. Skipped ${skipped} that already existed at the destination.`),
     stopped: 'You canceled the operation, so it may be incomplete.',
     restore: 'Restore',
     restoreFolder: 'Restore deleted objects',

@@ -15,7 +15,7 @@ export default {
   ofAccount: (name: string) => `Account ${name}`,
   ofUser: (name: string, account: string) => `User ${name} in account ${account}`,
   requests: 'Requests per second',
-  requestsWhy: 'Further requests fail with 503 SlowDown. Leave empty for no limit.',
+  requestsWhy: 'Requests above this rate fail with 503 SlowDown. Leave empty for no limit.',
   requestsInvalid: 'Enter a whole number.',
   bytes: 'Bytes per second',
   bytesWhy: 'Uploads and downloads are slowed down to this rate, such as 10 MiB. Leave empty for no limit.',

@@ -26,7 +26,7 @@ export default {
   go: 'Sign in',
   where: 'To print the root credentials, run this command on the server:',
   whereCommand: 'ostraka admin keys DRIVE',
-  memory: 'Your secret key or password is never stored. This tab keeps a temporary session until you sign out or close it.',
+  memory: 'Your secret key or password is never stored. This tab keeps a temporary session until you sign out or close the tab.',
   expired: 'Your session has expired or was revoked. Sign in again.',
   plain: 'This connection is not encrypted. Your secret key is never sent, but others on the network can see the data that you read and write.',
   plainPassword: 'This connection is not encrypted. Others on the network can read your password.',
