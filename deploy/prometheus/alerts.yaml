@@ -30,7 +30,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is down or cannot be scraped"
-          description: Run `ostraka admin node list`. Stop no other node until it is back.
+          description: Run `ostraka admin node list`. Before you stop any other node, run `ostraka admin node can-stop NODE`.
       - alert: OstrakaHealthUnknown
         expr: ostraka_health_known == 0
         for: 5m
@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has less than 10% free space"
           description: Full drives reject writes. Add drives or nodes, or delete data.
+      - alert: OstrakaDriveAlmostFull
+        expr: ostraka_drive_free_bytes / ostraka_drive_total_bytes < 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Drive {{ $labels.path }} of {{ $labels.instance }} has less than 10% free space
+          description: A full drive rejects new data. Run `ostraka admin drive list` to compare the drives, then free space or rebalance.
       - alert: OstrakaMetadataAlmostFull
         expr: ostraka_drive_metadata_free_bytes / ostraka_drive_metadata_total_bytes < 0.2
         for: 10m
@@ -167,3 +174,10 @@ groups:
         annotations:
           summary: "{{ $value }} changes cannot be replicated"
           description: Run `ostraka admin replication status`, fix the cause, and run `ostraka admin replication retry`.
+      - alert: OstrakaNotificationsDropped
+        # Gateways export only the first counter, so a sum of the two would leave gateways out.
+        expr: increase(ostraka_notifications_lost_total[1h]) > 0 or increase(ostraka_notifications_abandoned_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} dropped event notifications within the last hour"
+          description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.

@@ -126,9 +126,9 @@ tests:
         alertname: OstrakaProcessDown
         exp_alerts:
           - exp_labels: {severity: warning, job: s3, instance: b}
-            exp_annotations: {summary: b is down or cannot be scraped, description: "Run `ostraka admin node list`. Stop no other node until it is back."}
+            exp_annotations: {summary: b is down or cannot be scraped, description: "Run `ostraka admin node list`. Before you stop any other node, run `ostraka admin node can-stop NODE`."}
           - exp_labels: {severity: warning, job: ostraka-all-down, instance: c}
-            exp_annotations: {summary: c is down or cannot be scraped, description: "Run `ostraka admin node list`. Stop no other node until it is back."}
+            exp_annotations: {summary: c is down or cannot be scraped, description: "Run `ostraka admin node list`. Before you stop any other node, run `ostraka admin node can-stop NODE`."}
       - eval_time: 12m
         alertname: OstrakaObjectsUnreadable
         exp_alerts:
@@ -162,3 +162,40 @@ tests:
             exp_annotations:
               summary: 3 changes cannot be replicated
               description: Run `ostraka admin replication status`, fix the cause, and run `ostraka admin replication retry`.
+  - name: one drive is almost full, and the other has free space
+    interval: 1m
+    input_series:
+      - {series: 'ostraka_drive_free_bytes{job="s3",instance="a",path="/d1"}', values: "5x20"}
+      - {series: 'ostraka_drive_total_bytes{job="s3",instance="a",path="/d1"}', values: "100x20"}
+      - {series: 'ostraka_drive_free_bytes{job="s3",instance="a",path="/d2"}', values: "60x20"}
+      - {series: 'ostraka_drive_total_bytes{job="s3",instance="a",path="/d2"}', values: "100x20"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: OstrakaDriveAlmostFull}
+      - eval_time: 12m
+        alertname: OstrakaDriveAlmostFull
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s3, instance: a, path: /d1}
+            exp_annotations:
+              summary: Drive /d1 of a has less than 10% free space
+              description: A full drive rejects new data. Run `ostraka admin drive list` to compare the drives, then free space or rebalance.
+  - name: a node and a gateway drop event notifications
+    interval: 1m
+    input_series:
+      - {series: 'ostraka_notifications_lost_total{job="s3",instance="a"}', values: "0x80"}
+      - {series: 'ostraka_notifications_abandoned_total{job="s3",instance="a"}', values: "0x4 2x75"}
+      - {series: 'ostraka_notifications_lost_total{job="s3",instance="gateway"}', values: "0x4 1x75"}
+      - {series: 'ostraka_notifications_lost_total{job="s3",instance="restarted"}', values: "7x4 0x75"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: OstrakaNotificationsDropped}
+      - eval_time: 12m
+        alertname: OstrakaNotificationsDropped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s3, instance: a}
+            exp_annotations:
+              summary: a dropped event notifications within the last hour
+              description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.
+          - exp_labels: {severity: warning, job: s3, instance: gateway}
+            exp_annotations:
+              summary: gateway dropped event notifications within the last hour
+              description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.
+      - {eval_time: 70m, alertname: OstrakaNotificationsDropped}
