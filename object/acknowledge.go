@@ -36,6 +36,7 @@ type Ack struct {
 	// mark becomes pending again.
 	Unordered bool
 	SentData  bool   // the attempt sent the whole version, and not only its tags and lock
+	Skipped   bool   // the attempt sent nothing, because a newer version was to replace this one
 	Rule      string // ID of the replication rule, for events
 }
 
@@ -141,6 +142,9 @@ func (e *markEdit) edit(seq uint64, f func(*ReplicationState, *metadata.Version)
 // moved to an overwrite or a deletion.
 func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 	current := e.base.Current
+	if a.Skipped && current != nil && current.Seq == a.Seq {
+		return nil // The newer version has been deleted since the attempt, so the mark stays pending.
+	}
 	mirror := a.Seq == 0 || m.p.bucket.Versioning == Unversioned && checkVersioningCurrent(e.base, Unversioned) == nil
 	seqs := []uint64{a.Seq}
 	if mirror {
@@ -197,7 +201,9 @@ func (a *Ack) applyTo(s *ReplicationState, m *marking, sameData bool) {
 		if a.Note != "" && len(a.Note) <= MaxMarkNote {
 			mark.Note = a.Note
 		}
-		mark.Delivered = mark.Delivered || a.Outcome == Delivered
+		if !mark.Delivered && a.Outcome == Delivered {
+			mark.Delivered, mark.skipped = true, a.Skipped
+		}
 	}
 	switch {
 	case a.Outcome == Delivered && unchanged:

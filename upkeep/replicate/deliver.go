@@ -126,7 +126,9 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 			if v.IsLatest {
 				return false, nil
 			}
-			return l.s.marks.Supersede(ctx, a, v.Seq, t.Mark)
+			superseded, err := l.s.marks.Supersede(ctx, a, v.Seq, t.Mark)
+			ack.Skipped = superseded && err == nil
+			return superseded, err
 		}
 		var saving sync.Mutex // A batch of acknowledgements must not contain a key twice.
 		t.SaveNote = func(_ context.Context, note string) error {

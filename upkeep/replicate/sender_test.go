@@ -339,6 +339,50 @@ func TestUnversionedDestinationGetsOnlyTheNewestVersion(t *testing.T) {
 	})
 }
 
+func TestSkippedVersionIsSentIfItsSuccessorsAreDeleted(t *testing.T) {
+	reject := func(context.Context, *replicate.Transfer, string) error { return replicate.Permanent("too large") }
+	for name, c := range map[string]struct {
+		fault fault
+		want  string
+	}{
+		"pending":   {outage, "one"},
+		"failed":    {reject, "one"},
+		"delivered": {nil, "three"}, // The deletion of a version is not replicated.
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, object.Enabled, withMarkers, func(w *world) {
+				w.remote.latestOnly = true
+				w.remote.inject(c.fault)
+				w.put("k", "one")
+				two, three := w.put("k", "two"), w.put("k", "three")
+				w.start()
+				pass(10 * time.Second)
+				before := w.survey().Oldest
+				w.deleteVersion("k", three.VersionID)
+				w.remote.inject(outage)
+				w.deleteVersion("k", two.VersionID)
+				if got := w.survey().Oldest; !got.Equal(before) {
+					w.t.Errorf("the oldest pending change is from %v, want %v", got, before)
+				}
+				w.remote.inject(nil)
+				w.wait()
+				w.want(history{"k": {c.want}})
+			})
+		})
+	}
+}
+
+func TestVersionIsSentIfItsSuccessorIsDeletedWhileItIsSkipped(t *testing.T) {
+	inWorld(t, object.Enabled, withMarkers, func(w *world) {
+		w.put("k", "one")
+		two := w.put("k", "two")
+		w.remote.latestOnly, w.remote.onSkip = true, func() { w.deleteVersion("k", two.VersionID) }
+		w.start()
+		w.wait()
+		w.want(history{"k": {"one"}})
+	})
+}
+
 func TestDisablingARuleHoldsItsDeletions(t *testing.T) {
 	inWorld(t, object.Unversioned, withDeletes, func(w *world) {
 		w.put("k", "one")

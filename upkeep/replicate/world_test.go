@@ -205,6 +205,12 @@ func (w *world) delete(key string) {
 	w.check(err)
 }
 
+func (w *world) deleteVersion(key, id string) {
+	w.t.Helper()
+	_, err := w.store.Delete(w.t.Context(), source, key, object.DeleteOptions{VersionID: &id})
+	w.check(err)
+}
+
 func (w *world) tag(key, value string) {
 	w.t.Helper()
 	_, err := w.store.Modify(w.t.Context(), source, key, nil, func(v *metadata.Version) error {
@@ -272,6 +278,7 @@ type remote struct {
 	fault   fault
 	// latestOnly makes the destination skip superseded versions. Set it before a sender starts.
 	latestOnly bool
+	onSkip     func() // If set, it runs before a skipped version is acknowledged.
 }
 
 // A fault runs before a request arrives. If it returns an error, the request has no effect.
@@ -324,6 +331,9 @@ func (r *remote) Delete(ctx context.Context, t *replicate.Transfer) error {
 func (r *remote) Send(ctx context.Context, t *replicate.Transfer) (string, error) {
 	if r.latestOnly {
 		if superseded, err := t.Superseded(ctx); superseded || err != nil {
+			if r.onSkip != nil {
+				r.onSkip()
+			}
 			return "", err
 		}
 	}
