@@ -75,7 +75,9 @@ func (s *State) restored(drives []uint16) *State {
 	// is about one second, and IDs stay below 2^53, so JSON clients read them exactly. Only this
 	// process reads the clock: the other nodes receive the resulting state.
 	next.nextID = max(s.nextID+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
-	next.lastReplacement += restoredGap
+	// The same applies to plans and replacements. One with a repeated ID could undo a membership change
+	// that its predecessor has published.
+	next.lastReplacement = max(s.lastReplacement+restoredGap, uint64(max(time.Now().UnixMilli(), 0)))
 	next.lastDrive = slices.Max(append(drives, s.lastDrive))
 	// Replication rules, imports and attempts to delete a bucket raise its epoch. The drives would
 	// reject all writes with the epoch in the backup. The time keeps the epoch rising if the same

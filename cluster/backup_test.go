@@ -101,6 +101,20 @@ func TestSecondRestoreOfABackupRaisesBucketEpochsAgain(t *testing.T) {
 	})
 }
 
+// A drive lets a plan undo a membership change that has the plan's own ID.
+func TestSecondRestoreOfABackupReusesNoPlanID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, _ := founded(t, 1)
+		defer settle(k)
+		backup := k.State()
+		first := backup.restored(nil).lastReplacement
+		time.Sleep(time.Minute) // in virtual time
+		if second := backup.restored(nil).lastReplacement; second < first+1000 {
+			t.Errorf("plan IDs start at %d after the first restore, and at %d after the second", first, second)
+		}
+	})
+}
+
 func TestRepeatedRestoresReuseNoBucketID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, _ := founded(t, 1)
