@@ -70,6 +70,9 @@ type CompareRequest struct {
 	After        string   `json:"after,omitempty"`      // BucketPage.Next of the previous page
 	// Exact compares everything, even if the remote's bucket is a replication destination of Bucket.
 	Exact bool `json:"exact,omitempty"`
+	// Current compares only the current versions with those of a replication destination, and also counts
+	// the effects of version deletions and lifecycle actions as differences.
+	Current bool `json:"current,omitempty"`
 }
 
 // BucketPage is one page of a comparison, or of the dry run of an import.

@@ -53,6 +53,14 @@ func TestReplicationGuideAsWritten(t *testing.T) {
 	wantText(t, a.adminExit(0, "compare", "b/photos", "photos"), "excluded", "only at the remote")
 	wantText(t, b.adminExit(0, "compare", "a/photos", "photos"), "excluded", "noncurrent")
 	a.adminExit(3, "compare", "b/photos", "photos", "--exact")
+	a.adminExit(0, "compare", "b/photos", "photos", "--current")
+
+	// After its newest version is deleted at one site, the sites serve different data for a key.
+	third := atA.put("photos", "new", "WRITTEN DURING THE OUTAGE")
+	a.adminExit(0, "replication", "wait", "photos")
+	atA.remove("photos", "new", third)
+	wantText(t, a.adminExit(0, "compare", "b/photos", "photos"), "use --current")
+	wantText(t, a.adminExit(3, "compare", "b/photos", "photos", "--current"), "photos/new")
 	atB.remove("photos", "new", second)
 	wantText(t, a.adminExit(3, "compare", "b/photos", "photos"), "photos/new")
 }

@@ -36,6 +36,9 @@ func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersion
 		if q.Remote == "" || q.RemoteBucket == "" || q.Bucket == "" {
 			return nil, errs.E(op, errs.Invalid, "a comparison requires a remote, a bucket of the remote, and a local bucket")
 		}
+		if q.Current && q.Exact {
+			return nil, errs.E(op, errs.Invalid, "--current and --exact cannot be combined")
+		}
 		b := &Buckets{Storage: storage}
 		client, err := remotes.Connect(ctx, q.Remote)
 		if err != nil {
@@ -60,11 +63,14 @@ func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersion
 			if rule.Disabled {
 				return nil, errs.E(op, errs.Precondition, "the replication rules for "+destination+" are disabled: use --exact to ignore the rules and compare all objects")
 			}
-			r := &replicas{Buckets: b, destination: destination, data: q.Data}
+			r := &replicas{Buckets: b, destination: destination, data: q.Data, currentOnly: q.Current}
 			if r.keepsIDs, err = keepsVersions(ctx, b.Local, rule); err != nil {
 				return nil, err
 			}
 			return r.page(ctx, q.After)
+		}
+		if q.Current {
+			return nil, errs.E(op, errs.Invalid, "--current requires a replication rule from "+q.Bucket+" to "+destination)
 		}
 		return b.Page(ctx, q.After, func(ctx context.Context, k *Key) (*admin.KeyProblem, error) { return b.Check(ctx, k, q.Data) })
 	}

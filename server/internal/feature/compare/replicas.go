@@ -38,6 +38,7 @@ type replicas struct {
 	destination string
 	keepsIDs    bool
 	data        bool
+	currentOnly bool // compare only current versions, and exclude nothing
 
 	mu       sync.Mutex // guards the fields below
 	excluded []admin.KeyProblem
@@ -95,7 +96,7 @@ func (r *replicas) check(ctx context.Context, k *Key) (*admin.KeyProblem, error)
 		return Problem(ctx, k, "", err)
 	}
 	var p plan
-	if r.Local.Versioning == bucket.Unversioned || r.Source.Versioning != bucket.Enabled {
+	if r.currentOnly || r.Local.Versioning == bucket.Unversioned || r.Source.Versioning != bucket.Enabled {
 		p = r.planMirror(k)
 	} else {
 		p = r.planVersions(k)
@@ -156,10 +157,14 @@ func (r *replicas) planMirror(k *Key) (p plan) {
 	case here && r.ruleFor(k.Name, k.Local[0].Tags) == nil:
 	case here && there:
 		p.pairs = []pair{{&k.Local[0], &k.Source[0]}}
+	case here && len(k.Source) > 0 && r.currentOnly:
+		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "its current version at the remote is a delete marker"}
 	case here:
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: missing(&k.Local[0])}
 	case there && rule != nil && (rule.Deletes || rule.DeleteMarkers && len(k.Local) > 0) && r.Local.Config.Lifecycle() == nil:
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "it exists only at the remote, although the replication rule should have deleted it there"}
+	case there && r.currentOnly:
+		p.problem = &admin.KeyProblem{Key: k.Name, Problem: onlyAtRemote}
 	case there:
 		p.excluded = &admin.KeyProblem{Key: k.Name, Problem: onlyAtRemote}
 	}
@@ -238,10 +243,10 @@ func (r *replicas) planVersions(k *Key) (p plan) {
 			report(&p.problem, l.VersionID, missing(l))
 		}
 	}
-	if len(found) > 0 && found[0] > 0 && !used[0] && !k.Local[0].DeleteMarker {
+	if len(found) > 0 && found[0] > 0 && !used[0] && !(k.Local[0].DeleteMarker && k.Source[0].DeleteMarker) {
 		p.excluded = &admin.KeyProblem{Key: k.Name, VersionID: k.Source[0].ID,
 			Problem: "the remote has the current version, but hides it behind a newer version or delete marker that does not exist here"}
-		r.note("for some keys, the remote does not serve the current version; use --exact to count these keys as differences")
+		r.note("for some keys, the remote does not serve the current version; use --current to count these keys as differences")
 	}
 	if j := slices.Index(used, false); j >= 0 {
 		report(&p.excluded, k.Source[j].ID, onlyAtRemote)

@@ -19,7 +19,7 @@ func TestReplicaListingsAreCompared(t *testing.T) {
 	// starts with p is pending, and one that starts with n has no mark.
 	for _, c := range []struct {
 		name, local, remote string
-		mode                string // ids, plain or mirror
+		mode                string // ids, plain, mirror or current
 		problem, excluded   string
 	}{
 		{"equal", "2=b 1=a", "2=b 1=a", "ids", "", ""},
@@ -36,6 +36,10 @@ func TestReplicaListingsAreCompared(t *testing.T) {
 		{"the newest version was sent again", "2=b 1=a", "z=b y=a x=b", "plain", "", "only at the remote"},
 		{"an old upload arrived last", "2=b 1=a", "z=a y=b x=a", "plain", "older version", "only at the remote"},
 		{"a deletion was overtaken", "2=- 1=a", "y=a x=-", "plain", "older version", ""},
+		{"a client recreated the key there", "2=- 1=a", "x=b 2=- 1=a", "ids", "", "hid"},
+		{"only the histories differ", "2=b 1=a", "y=b", "current", "", ""},
+		{"the current version is hidden", "1=a", "y=- x=a", "current", "delete marker", ""},
+		{"the key is deleted only here", "2=- 1=a", "x=a", "current", "only at the remote", ""},
 		{"mirrored", "null=a", "null=a", "mirror", "", ""},
 		{"not mirrored", "null=a", "", "mirror", "does not exist", ""},
 		{"a deletion is missing", "", "null=a", "mirror", "should have deleted it", ""},
@@ -57,7 +61,7 @@ func TestReplicaListingsAreCompared(t *testing.T) {
 			k.Source = append(k.Source, remote.Version{Key: k.Name, ID: id, ETag: content, DeleteMarker: content == "-"})
 		}
 		p := r.planVersions(k)
-		if c.mode == "mirror" {
+		if r.currentOnly = c.mode == "current"; r.currentOnly || c.mode == "mirror" {
 			p = r.planMirror(k)
 		}
 		if (p.problem == nil) != (c.problem == "") || p.problem != nil && !strings.Contains(p.problem.Problem, c.problem) {
