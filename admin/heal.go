@@ -55,6 +55,8 @@ type HealStatus struct {
 	Backlog  int        `json:"backlog"` // records that need repair
 	Blocked  int        `json:"blocked"` // the part of Backlog that is waiting for drives
 	Active   int        `json:"active"`  // records being repaired now
+	// MoreBacklog is true if too many records need repair to count them, so that Backlog is a lower bound.
+	MoreBacklog bool `json:"more_backlog"`
 	// Failures counts the repair attempts since startup that failed although all drives were
 	// online.
 	Failures  uint64 `json:"failures"`
@@ -118,7 +120,7 @@ func (h *Handler) healStatus() *HealStatus {
 	s := h.Healer.Status()
 	out := &HealStatus{State: s.State, Why: s.Why, Verified: optionalTime(s.Verified), VerifiedRegisters: s.VerifiedRegisters,
 		VerifiedShards: s.VerifiedShards, VerifiedBytes: s.VerifiedBytes, VerifiedFrom: optionalTime(s.VerifiedFrom), WrittenSince: s.Since,
-		ReadFrom: optionalTime(s.Read), Backlog: s.Backlog, Blocked: s.Blocked, Active: s.Active,
+		ReadFrom: optionalTime(s.Read), Backlog: s.Backlog, MoreBacklog: s.MoreBacklog, Blocked: s.Blocked, Active: s.Active,
 		Failures: s.Failed, LastError: s.LastErr, Jobs: []Job{}, Paused: s.Settings.Paused, Rate: s.Settings.Rate,
 		Lost: []LostData{}}
 	var lost []metadata.Address

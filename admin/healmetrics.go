@@ -19,7 +19,7 @@ type healDescs struct {
 func newHealDescs(d func(name, help string, labels ...string) *prometheus.Desc) healDescs {
 	return healDescs{
 		state:             d("ostraka_heal_state", "1 for the current healing state (healthy, working, degraded or unknown), 0 for the others.", "state"),
-		wants:             d("ostraka_heal_wanting_registers", "Metadata records (objects and parts) that need repair."),
+		wants:             d("ostraka_heal_wanting_registers", "Metadata records (objects and parts) that need repair. A backlog above 100,000 is counted one batch at a time, so the value is then a lower bound."),
 		blocked:           d("ostraka_heal_blocked_registers", "Records that need repair but are waiting for offline drives."),
 		lost:              d("ostraka_heal_lost_registers", "Records with too few intact shards to be recovered. The value is capped at 10, even if more are lost."),
 		missingKeys:       d("ostraka_heal_missing_key_versions", "Object versions and parts with a missing encryption key, as found by the integrity check."),

@@ -168,7 +168,7 @@ func newSnapshot(src Sources) *snapshot {
 		misses:      d("ostraka_cache_misses_total", "Block lookups that missed the read cache."),
 		hitBytes:    d("ostraka_cache_hit_bytes_total", "Bytes served from the read cache."),
 		added:       d("ostraka_cache_added_blocks_total", "Blocks added to the read cache."),
-		backlog:     d("ostraka_repair_backlog", "Repairs that are queued on this process's drives."),
+		backlog:     d("ostraka_repair_backlog", "Repairs that are queued on this process's drives. At most 10,000 are counted per drive."),
 		asked:       d("ostraka_repairs_asked_total", "Repairs requested by this process's reads and writes."),
 		damaged:     d("ostraka_damaged_shards_total", "Shards that reads found missing or damaged."),
 		rereads:     d("ostraka_rereads_total", "Reads that reloaded the metadata record and retried because a shard had been deleted."),

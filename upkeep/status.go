@@ -33,7 +33,7 @@ func (r *Runner) Status() health.Status {
 	s := health.Status{Verified: c.Verified, VerifiedRegisters: c.VerifiedRegisters, VerifiedShards: c.VerifiedShards, VerifiedBytes: c.VerifiedBytes,
 		VerifiedFrom: c.VerifiedFrom, Since: survey.Since, Read: survey.Read,
 		Backlog: at.Backlog, Blocked: at.Blocked + r.Parts.Orphans.SetAside(), Active: at.Active, Failed: at.Failed, LastErr: at.LastErr, Settings: set,
-		Failing: at.Failing}
+		Failing: at.Failing, MoreBacklog: at.MoreBacklog}
 	s.Jobs = append(s.Jobs, rebuilds...)
 	if moves {
 		s.Jobs = append(s.Jobs, move)
@@ -79,7 +79,7 @@ func (r *Runner) Status() health.Status {
 		why("objects are being re-encoded to their storage class's erasure profile")
 	}
 	if s.Backlog > 0 {
-		why("%d records are waiting for repair", s.Backlog)
+		why("%s", s.DescribeBacklog())
 	}
 	if at.Unread {
 		why("the repair queues have not been read yet")

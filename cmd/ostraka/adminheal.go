@@ -120,7 +120,7 @@ func printHeal(w io.Writer, h *admin.HealStatus) error {
 	if h.ReadFrom != nil {
 		fmt.Fprintf(t, "\nlast read\tevery shard that existed at %s has been read and verified since that time", moment(h.ReadFrom))
 	}
-	fmt.Fprintf(t, "\nrepairs\t%s pending (%s waiting for drives), %s in progress\n", humanize.Comma(int64(h.Backlog)), humanize.Comma(int64(h.Blocked)), humanize.Comma(int64(h.Active)))
+	fmt.Fprintf(t, "\nrepairs\t%s, %s in progress\n", pendingRepairs(h), humanize.Comma(int64(h.Active)))
 	fmt.Fprintf(t, "limit\t%s\n", rate(h.Rate))
 	fmt.Fprintf(t, "paused\t%v\n", h.Paused)
 	for i, x := range h.Lost {
@@ -186,4 +186,13 @@ func parseRate(text string) (bytesize.Size, error) {
 			text, humanize.IBytes(admin.MinRate), humanize.IBytes(admin.MaxRate)))
 	}
 	return n, nil
+}
+
+// pendingRepairs describes the backlog of healing.
+func pendingRepairs(h *admin.HealStatus) string {
+	n := humanize.Comma(int64(h.Backlog))
+	if h.MoreBacklog {
+		n += " or more"
+	}
+	return fmt.Sprintf("%s pending (%s waiting for drives)", n, humanize.Comma(int64(h.Blocked)))
 }

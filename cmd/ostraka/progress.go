@@ -287,7 +287,7 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 			}
 			f.line(text, text)
 		case h.Backlog > 0:
-			f.line(fmt.Sprintf("repairs: %s pending (%s waiting for drives)", humanize.Comma(int64(h.Backlog)), humanize.Comma(int64(h.Blocked))), "repairs")
+			f.line("repairs: "+pendingRepairs(&h), "repairs")
 		case waiting:
 			f.line("check: waiting to start", "check")
 		}

@@ -75,6 +75,7 @@ func (h *Passes) readWorkLists(ctx context.Context) ([]*task, error) {
 		h.turn++ // start with a different drive and list next time
 	}
 	h.mu.Lock()
+	h.partial = !all
 	switch {
 	case all:
 		for k := range h.retry {
@@ -87,7 +88,7 @@ func (h *Passes) readWorkLists(ctx context.Context) ([]*task, error) {
 		clear(h.retry) // there is no way to know which entries are still on the lists
 		fallthrough
 	default:
-		h.backlog = max(h.backlog, len(by), 1)
+		h.backlog = max(h.backlog, len(by))
 	}
 	h.Lost.listsRead(all && len(by) == 0 && len(fails) == 0 && len(local) == len(h.Layout().Drives()))
 	for k := range by {

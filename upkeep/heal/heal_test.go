@@ -725,3 +725,26 @@ func TestBlockedRegistersDoNotHideOthers(t *testing.T) {
 	}
 	w.Whole("z")
 }
+
+func TestBacklogLargerThanOnePassIsReportedAsALowerBound(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	passes := w.Healer.Parts.Passes
+	passes.Limits.Pending, passes.Limits.Page = 5, 2
+	for i := range 20 {
+		w.Put(fmt.Sprint("a", i), 100)
+	}
+	w.Settle()
+	for i := range 20 {
+		w.Ask(3, fmt.Sprint("a", i))
+	}
+	for range 20 {
+		w.pass(time.Second)
+		if n, s := w.Repairs(), w.Healer.Status(); n > 0 && (s.Backlog == 0 || !s.MoreBacklog || passes.Idle()) {
+			t.Fatalf("%d repairs are left, but the status is %+v (idle: %v)", n, s, passes.Idle())
+		}
+	}
+	if n, s := w.Repairs(), w.Healer.Status(); n != 0 || s.Backlog != 0 || s.MoreBacklog || !passes.Idle() {
+		t.Errorf("after the last pass, %d repairs are left, and the status is %+v", n, s)
+	}
+}

@@ -43,6 +43,7 @@ type Passes struct {
 	progress health.Progress
 	read     uint64            // the value of Lists.asked when the lists were last read
 	backlog  int               // registers seen on the lists so far
+	partial  bool              // the last pass read only a part of the lists
 	retry    map[string]*pause // registers in backoff, by address
 	room     room
 	// returnedAt holds the time at which each drive came back online. An entry exists only while

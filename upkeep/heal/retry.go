@@ -119,7 +119,7 @@ func full(err error) bool {
 func (h *Passes) Idle() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.backlog == 0 && h.progress.Passes > 0
+	return h.backlog == 0 && !h.partial && h.progress.Passes > 0
 }
 
 // RetryAll clears all backoff state, so that the next pass retries every register.
@@ -135,9 +135,10 @@ func (h *Passes) Snapshot() health.Progress { return h.Standing().Progress }
 // standing is the part of the status that comes from the repair passes.
 type standing struct {
 	health.Progress
-	Backlog int
-	Failing int  // registers that could not be repaired although their drives are online
-	Unread  bool // the work lists have not been read since the last repair request
+	Backlog     int
+	MoreBacklog bool // Backlog is a lower bound
+	Failing     int  // registers that could not be repaired although their drives are online
+	Unread      bool // the work lists have not been read since the last repair request
 }
 
 // Standing returns the status of the repair passes.
@@ -154,5 +155,8 @@ func (h *Passes) Standing() standing {
 		}
 	}
 	s.Backlog, s.Unread = h.backlog, h.progress.Passes == 0 || h.read != h.lists.asked.Load()
+	if h.partial { // Clients take a backlog of zero to mean that healing has finished.
+		s.Backlog, s.MoreBacklog = max(s.Backlog, 1), true
+	}
 	return s
 }

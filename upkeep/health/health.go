@@ -2,7 +2,10 @@
 // It contains only data types.
 package health
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // Settings controls all background work. The zero value has no rate limit and pauses nothing.
 type Settings struct {
@@ -52,19 +55,28 @@ type Status struct {
 	// Read tells how current the verification of local shards is. Every local shard that existed at
 	// this time has since been read by a scrub or check. Read is the latest such time, or zero if
 	// unknown.
-	Read     time.Time
-	Backlog  int    // registers that need repair
-	Blocked  int    // registers that wait for offline drives; none of their data is deleted
-	Active   int    // registers being repaired now
-	Failed   uint64 // attempts since startup that failed with all drives online
-	LastErr  string // the last failure since startup, if any
-	Jobs     []Job  // running jobs, then those finished since startup, newest first
-	Settings Settings
+	Read        time.Time
+	Backlog     int    // registers that need repair
+	MoreBacklog bool   // Backlog is a lower bound, because the work lists exceed one pass
+	Blocked     int    // registers that wait for offline drives; none of their data is deleted
+	Active      int    // registers being repaired now
+	Failed      uint64 // attempts since startup that failed with all drives online
+	LastErr     string // the last failure since startup, if any
+	Jobs        []Job  // running jobs, then those finished since startup, newest first
+	Settings    Settings
 	// MissingKeys is the number of object versions and parts whose encryption key the check did not
 	// find.
 	MissingKeys int64
 	// Failing is the number of registers that could not be repaired although their drives are online.
 	Failing int
+}
+
+// DescribeBacklog returns the entry of Why that reports the backlog.
+func (s *Status) DescribeBacklog() string {
+	if s.MoreBacklog {
+		return fmt.Sprintf("%d or more records are waiting for repair", s.Backlog)
+	}
+	return fmt.Sprintf("%d records are waiting for repair", s.Backlog)
 }
 
 // ScrubStatus is the scrub progress of one local drive.

@@ -428,7 +428,7 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 	}
 	other := r.Status
 	if r.older {
-		other.Backlog = countRecords(r.Outstanding)
+		other.Backlog, other.MoreBacklog = countRecords(r.Outstanding), r.Outstanding.More
 	}
 	if len(r.Lost) > 0 {
 		add(health.StateDegraded, "some objects have lost data")
@@ -440,7 +440,7 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 		add(health.StateDegraded, "%d records or shards are waiting for offline drives", other.Blocked)
 	}
 	if other.Backlog > 0 && s.Backlog == 0 {
-		add(health.StateWorking, "%d records are waiting for repair", other.Backlog)
+		add(health.StateWorking, "%s", other.DescribeBacklog())
 	}
 	if len(r.Outstanding.Behind) > 0 {
 		add(health.StateWorking, "drives that came back online have not been checked for missed writes yet")
@@ -450,6 +450,7 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 	}
 	s.Backlog, s.Blocked, s.Failing = max(s.Backlog, other.Backlog), max(s.Blocked, other.Blocked), max(s.Failing, other.Failing)
 	s.Active += other.Active
+	s.MoreBacklog = s.MoreBacklog || other.MoreBacklog
 	for _, j := range other.Jobs {
 		switch {
 		case j.Kind != health.KindRebuild:

@@ -49,7 +49,7 @@ export function Work({ heal, replacements, but }: { heal: HealStatus; replacemen
         <Stack gap="sm">
           {heal.backlog > 0 && (
             <Text size="sm">
-              {t.backlog(count(heal.backlog))}
+              {t.backlog(count(heal.backlog), heal.more_backlog)}
               {heal.blocked > 0 && `. ${t.blocked(count(heal.blocked))}`}
             </Text>
           )}

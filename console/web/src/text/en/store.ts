@@ -152,7 +152,7 @@ export default {
 
   work: 'Healing and integrity checks',
   idle: 'No repairs are pending.',
-  backlog: (n: string) => `Records awaiting repair: ${n}`,
+  backlog: (n: string, more: boolean) => `Records awaiting repair: ${n}${more ? ' or more' : ''}`,
   blocked: (n: string) => `Repairs waiting for offline drives: ${n}`,
   kinds: { rebuild: 'Drive rebuild', move: 'Rebalance', check: 'Integrity check', recode: 'Re-encoding', merge: 'Deduplication' } as Record<string, string>,
   onDrive: (n: number) => `Drive ${n}`,
