@@ -24,6 +24,9 @@ func TestDashboardAndAlertsUseExistingMetrics(t *testing.T) {
 	for _, name := range []string{"pending_objects", "pending_bytes", "failed_objects", "watermark_timestamp_seconds"} {
 		known["ostraka_replication_"+name] = true // These metrics are defined by the replication module.
 	}
+	for _, name := range []string{"lost_total", "abandoned_total"} {
+		known["ostraka_notifications_"+name] = true // These metrics are defined by the notify module.
+	}
 	for d := range descs {
 		if name := regexp.MustCompile(`fqName: "([^"]+)"`).FindStringSubmatch(d.String()); name != nil {
 			known[name[1]] = true

@@ -292,8 +292,8 @@ func (d *decider) send(list []Decision) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), d.c.CallTimeout)
 	defer cancel()
-	// A call takes a few syncs regardless of its size, so one call for the whole queue keeps up with
-	// any number of writers.
+	// While all members are online, a call waits for only a few syncs regardless of its size. One call
+	// for the whole queue therefore keeps up with many writers.
 	if err := rep.Decide(ctx, list); err != nil {
 		d.c.Logger.Debug("failed to notify a drive of committed writes", "drive", d.drive, "count", len(list), "err", err)
 	}

@@ -25,7 +25,7 @@ export default {
     `Returns each object, including those in subfolders, to its state as of ${time}. The restore adds versions and delete markers, and removes no version. ` +
     'It works object by object, so it is not an atomic snapshot.',
   deleteNewer: 'Delete objects that have no version from that time',
-  deleteNewerWhy: 'These objects get a delete marker. An object has no version from that time if it was created later, or if its older versions have expired.',
+  deleteNewerWhy: 'These objects get a delete marker. An object has no version from that time if it was created or replicated to this site later, or if its older versions have expired.',
   dryRun: 'Dry run: nothing has been changed yet.',
   checking: (n: number, shown: string) => `Dry run in progress: ${objects(n, shown)} checked. You can start the restore without waiting.`,
   nothing: 'There is nothing to restore.',
