@@ -271,6 +271,7 @@ export type ClassUsage = {
 export type CompareRequest = {
   after?: string
   bucket?: string
+  current?: boolean
   data?: boolean
   exact?: boolean
   extra_keys?: string[]
@@ -402,6 +403,7 @@ export type HealStatus = {
   jobs: Job[] | null
   last_error?: string
   lost: LostData[] | null
+  more_backlog: boolean
   more_lost: boolean
   paused: boolean
   rate_bytes_per_second: number
