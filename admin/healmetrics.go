@@ -19,7 +19,7 @@ type healDescs struct {
 func newHealDescs(d func(name, help string, labels ...string) *prometheus.Desc) healDescs {
 	return healDescs{
 		state:             d("ostraka_heal_state", "1 for the current healing state (healthy, working, degraded or unknown), 0 for the others.", "state"),
-		wants:             d("ostraka_heal_wanting_registers", "Metadata records (objects and parts) that need repair. A backlog above 100,000 is counted one batch at a time, so the value is then a lower bound."),
+		wants:             d("ostraka_heal_wanting_registers", "Metadata records (objects and parts) that need repair. If more than 100,000 need repair, the value can be too low."),
 		blocked:           d("ostraka_heal_blocked_registers", "Records that need repair but are waiting for offline drives."),
 		lost:              d("ostraka_heal_lost_registers", "Records with too few intact shards to be recovered. The value is capped at 10, even if more are lost."),
 		missingKeys:       d("ostraka_heal_missing_key_versions", "Object versions and parts with a missing encryption key, as found by the integrity check."),
@@ -27,10 +27,10 @@ func newHealDescs(d func(name, help string, labels ...string) *prometheus.Desc) 
 		failures:          d("ostraka_heal_failures_total", "Repairs that failed although all drives were online."),
 		paused:            d("ostraka_heal_paused", "1 if an operator has paused repairs, rebuilds and integrity checks, otherwise 0."),
 		rate:              d("ostraka_heal_rate_limit_bytes_per_second", "I/O rate limit of background work, or 0 if it is unlimited."),
-		verified:          d("ostraka_heal_verified_timestamp_seconds", "Unix time at which an integrity check last finished clean (without problems), or 0 if none has."),
-		verifiedRegisters: d("ostraka_heal_verified_registers", "Records verified by the last clean integrity check."),
+		verified:          d("ostraka_heal_verified_timestamp_seconds", "Unix time at which an integrity check last finished without problems, or 0 if none has."),
+		verifiedRegisters: d("ostraka_heal_verified_registers", "Metadata records verified by the last integrity check that found no problems."),
 		since:             d("ostraka_heal_written_since_shards", "Shards written to this process's drives since the last integrity check started."),
-		verifiedBytes:     d("ostraka_heal_verified_bytes", "Shard bytes verified by the last clean integrity check."),
+		verifiedBytes:     d("ostraka_heal_verified_bytes", "Shard bytes verified by the last integrity check that found no problems."),
 
 		jobRunning:  d("ostraka_heal_job_running", "1 if the background job is running; 0 if it is paused, waiting or done.", "kind", "path"),
 		jobDone:     d("ostraka_heal_job_done_registers", "Records that the job has processed.", "kind", "path"),

@@ -158,8 +158,8 @@ func newSnapshot(src Sources) *snapshot {
 		keyProblems: d("ostraka_key_problems", "Number of current problems with this process's master key file, KMS or ACME certificates.", "kind"),
 		state:       d("ostraka_drive_state", "1 for the current state of the drive, 0 for the other states.", "path", "state"),
 		total:       d("ostraka_drive_total_bytes", "Size of the drive's file system.", "path"),
-		free:        d("ostraka_drive_free_bytes", "Free bytes of the drive's file system.", "path"),
-		reserve:     d("ostraka_drive_reserve_bytes", "Reserved space of the drive. With less free space than this, the drive rejects new shards.", "path"),
+		free:        d("ostraka_drive_free_bytes", "Free space, in bytes, on the drive's file system.", "path"),
+		reserve:     d("ostraka_drive_reserve_bytes", "Free space that the drive keeps in reserve. If less space is free, the drive rejects new shards.", "path"),
 		store:       d("ostraka_drive_record_store_bytes", "Size of the drive's metadata database.", "path"),
 		debt:        d("ostraka_drive_compaction_debt_bytes", "Bytes awaiting compaction in the drive's metadata database.", "path"),
 		syncs:       d("ostraka_drive_syncs_total", "Syncs of the metadata database, shard files and shard directories since the drive was opened.", "path"),
@@ -179,8 +179,8 @@ func newSnapshot(src Sources) *snapshot {
 		merged:      newMergeDescs(d),
 
 		metadataTotal: d("ostraka_drive_metadata_total_bytes",
-			"Size of the file system of the drive's metadata directory. Absent if the drive stores its own metadata.", "path"),
-		metadataFree: d("ostraka_drive_metadata_free_bytes", "Free bytes of the file system of the drive's metadata directory.", "path"),
+			"Size of the file system that contains the drive's metadata directory. Absent if the drive stores its own metadata.", "path"),
+		metadataFree: d("ostraka_drive_metadata_free_bytes", "Free space, in bytes, on the file system that contains the drive's metadata directory.", "path"),
 		metadataReserve: d("ostraka_drive_metadata_reserve_bytes",
 			"Bytes reserved in the drive's metadata directory. If less space is free there, the drive rejects new shards.", "path"),
 	}

@@ -100,7 +100,7 @@ func (f *StopFacts) Obstacles(stopped []uint16) (reasons []string) {
 		add("%d of %d partitions would have too few online drives for writes", noWrite, of)
 	}
 	if unreadable > 0 {
-		add("%d of %d partitions would have too few drives that are known to have all their data", unreadable, of)
+		add("%d of %d partitions would have too few drives that are known to be up to date", unreadable, of)
 	}
 	if n := fullPartitions(l, here, f.Full); n > 0 && noRead+noWrite == 0 {
 		add("%d of %d partitions would have too few drives with free space for writes", n, of)

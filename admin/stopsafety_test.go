@@ -36,7 +36,7 @@ func TestObstaclesToStoppingANode(t *testing.T) {
 		{"another node is offline", func(f *StopFacts) { f.Online[9], f.Online[10] = false, false }, "for reads and writes"},
 		{"another drive is full", func(f *StopFacts) { f.Full = map[uint16]bool{9: true} }, "free space"},
 		{"its own drive is full", func(f *StopFacts) { f.Full = map[uint16]bool{1: true} }, ""},
-		{"another node has not been compared", func(f *StopFacts) { f.Incomplete = map[uint16]bool{9: true, 10: true} }, "all their data"},
+		{"another node has not been compared", func(f *StopFacts) { f.Incomplete = map[uint16]bool{9: true, 10: true} }, "known to be up to date"},
 		{"another node missed writes", missed([]uint16{9, 10}), "4 records awaiting repair"},
 		{"one other drive missed writes", missed([]uint16{9}), ""},
 		{"two reports may describe one record", missed([]uint16{9}, []uint16{7}), "8 records awaiting repair"},

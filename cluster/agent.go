@@ -404,7 +404,7 @@ func (k *Control) startMemory() {
 	}
 	d := DriveStore{KV: discardKV{}}
 	if err := k.startServer(d, id); err != nil && k.Behind() == nil {
-		k.log.Error("failed to start this node's in-memory control plane member", "err", err)
+		k.log.Error("failed to start this node's in-memory copy of the control plane", "err", err)
 	}
 }
 

@@ -269,7 +269,7 @@ func readCopyRows(kv metadata.KV) (s *State, docs *documents, err error) {
 			return nil
 		}
 		if prev != s.Applied {
-			return errs.E("cluster.readCopy", errs.Corrupt, "a log entry is missing from the control plane copy")
+			return errs.E("cluster.readCopy", errs.Corrupt, "a drive's copy of the control plane is missing a Raft log entry")
 		}
 		c, err := decodeCommand(v[n:])
 		if err != nil {

@@ -244,9 +244,9 @@ func (s *State) applyDocuments(next *State, c *command) (any, error) {
 	is, _ := s.Document(c.collection, c.document)
 	switch {
 	case is.Revision != c.epoch && is.Revision == 0:
-		return nil, errs.E(op, errs.Stale, "the document was deleted concurrently")
+		return nil, errs.E(op, errs.Stale, "the configuration entry was deleted by another request")
 	case is.Revision != c.epoch:
-		return nil, errs.E(op, errs.Stale, fmt.Sprintf("the document was modified concurrently: its revision is now %d, but the update expected %d", is.Revision, c.epoch))
+		return nil, errs.E(op, errs.Stale, fmt.Sprintf("the configuration entry was modified concurrently: its revision is now %d, but the update expected %d", is.Revision, c.epoch))
 	case c.value == nil && is.Revision == 0:
 		return nil, errs.E(op, errs.Stale, "no such document")
 	}
@@ -269,10 +269,10 @@ func (s *State) applyDocuments(next *State, c *command) (any, error) {
 		capacity = hardCapacity
 	}
 	if all.tree.Len() > capacity/documentSlot && is.Revision == 0 {
-		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the control plane has reached its limit of %d documents", capacity/documentSlot))
+		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the control plane has reached its limit of %d configuration entries", capacity/documentSlot))
 	}
 	if all.bytes > capacity && all.bytes > s.documents.bytes {
-		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the control plane has reached its limit of %d MiB of documents", capacity>>20))
+		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the control plane has reached its limit of %d MiB of configuration", capacity>>20))
 	}
 	next.documents = all
 	if b != nil {

@@ -254,9 +254,9 @@ func (s *State) giveUp(next *State, c *command) (any, error) {
 	}
 	switch x := s.LossesOf(drives); {
 	case len(x.Stuck) > 0:
-		return refuse(errs.Precondition, "%d partitions would have too few drives left to recover their metadata onto other drives", len(x.Stuck))
+		return refuse(errs.Precondition, "%d partitions would have too few drives left to rebuild their metadata", len(x.Stuck))
 	case len(x.Begun) > 0:
-		return refuse(errs.Precondition, "%d partitions are switching to new drives, and could not finish without the drives to be removed", len(x.Begun))
+		return refuse(errs.Precondition, "%d partitions are switching to new drives, and the switch needs the drives that you want to remove", len(x.Begun))
 	}
 	gone := s.without(drives)
 	if list := s.interruptedReplacements(drives); len(list) > 0 {
@@ -341,7 +341,7 @@ func (s *State) redirectMoves(p *MovePlan, gone func(uint16) bool, successors []
 		}
 		left := len(slices.DeleteFunc(slices.Clone(g.Drives), lost))
 		if !reconfig.Ends(g.Quorum, s.layout.Next([]placement.Move{*x}).Quorum, left, true) {
-			return nil, errs.E(op, errs.Precondition, fmt.Sprintf("partition %d is switching to new drives, and could not finish without the drives to be removed", partition))
+			return nil, errs.E(op, errs.Precondition, fmt.Sprintf("partition %d is switching to new drives, and the switch needs the drives that you want to remove", partition))
 		}
 	}
 	return list, nil
@@ -392,11 +392,11 @@ func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command
 	r := list[0]
 	switch {
 	case len(list) > 1:
-		return refuse(errs.Precondition, "drives %d and %d are each replacing another drive, and partitions might be waiting for either replacement; force-remove them one at a time", r.New, list[1].New)
+		return refuse(errs.Precondition, "drives %d and %d are both new drives in unfinished replacements; force-remove them one at a time, so that no partition stays blocked", r.New, list[1].New)
 	case s.moves.plan != nil:
 		return refuse(
 			errs.Precondition,
-			"drive %d was replacing drive %d, and partitions might be waiting for that replacement; revert plan %d first, and wait for its running moves to finish",
+			"drive %d was replacing drive %d, and some partitions might be blocked until that replacement finishes; revert plan %d first, and wait for its running moves to finish",
 			r.New,
 			r.Old,
 			s.moves.plan.ID,
@@ -417,7 +417,7 @@ func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command
 		}
 		left := len(slices.DeleteFunc(slices.Clone(g.Drives), lost))
 		if !reconfig.Ends(g.Quorum, s.layout.Next([]placement.Move{m}).Quorum, left, true) {
-			return refuse(errs.Precondition, "partition %d is switching to new drives, and could not finish without the drives to be removed", partition)
+			return refuse(errs.Precondition, "partition %d is switching to new drives, and the switch needs the drives that you want to remove", partition)
 		}
 		p.Moves = append(p.Moves, placement.PlannedMove{Move: m, State: placement.MoveBegun})
 	}
@@ -462,7 +462,7 @@ func (s *State) succeed(p *MovePlan, gone func(uint16) bool, successors []placem
 		newcomer := to[place{m.Partition, m.Position}]
 		switch _, ok := s.layout.Drive(newcomer); {
 		case !ok || gone(newcomer) || s.Retired(newcomer) || s.comes(newcomer) || taken[role{m.Partition, newcomer}] || slices.Contains(p.Leaving, newcomer):
-			return nil, errs.E("cluster.succeed", errs.Stale, fmt.Sprintf("shard %d of partition %d was moving to drive %d, and cannot move to drive %d instead", m.Position, m.Partition, m.To, newcomer))
+			return nil, errs.E("cluster.succeed", errs.Stale, fmt.Sprintf("cannot change the destination of shard %d of partition %d from drive %d to drive %d", m.Position, m.Partition, m.To, newcomer))
 		case m.State != placement.MovePublished:
 			m.To = newcomer
 			if err := s.mayMove(m.Move); err != nil {

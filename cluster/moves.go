@@ -102,7 +102,7 @@ func (s *State) applyMoves(next *State, c *command) (any, error) {
 	p := *s.moves.plan
 	p.Moves = slices.Clone(p.Moves)
 	if c.op != opTakeOverPlan && c.op != opRevertPlan && c.term != p.Term {
-		return nil, errs.E(op, errs.Stale, fmt.Sprintf("plan %d was taken over by another worker: the current term is %d, but this request has term %d", p.ID, p.Term, c.term))
+		return nil, errs.E(op, errs.Stale, fmt.Sprintf("another worker has taken over layout plan %d; the request is outdated (current term %d, request's term %d)", p.ID, p.Term, c.term))
 	}
 	var result any
 	var err error
@@ -187,7 +187,7 @@ func (s *State) applyPlan(next *State, c *command) (any, error) {
 		}
 		at := place{m.Partition, m.Position}
 		if places[at] || to[role{m.Partition, m.To}] {
-			return refuse(errs.Invalid, "the plan lists a position or destination drive twice for partition %d", m.Partition)
+			return refuse(errs.Invalid, "the plan has two moves with the same shard or the same destination drive in partition %d", m.Partition)
 		}
 		places[at], to[role{m.Partition, m.To}] = true, true
 		if !m.Joins() {
@@ -238,7 +238,7 @@ func (s *State) beginMoves(p *MovePlan, list []placement.Move) error {
 func (s *State) publishMoves(next *State, p *MovePlan, c *command) error {
 	const op = "cluster.PublishMoves"
 	if len(c.move.spreads) != len(c.move.moves) {
-		return errs.E(op, errs.Invalid, "internal error: a shard move lacks the data needed to compute its quorum")
+		return errs.E(op, errs.Invalid, "internal error: the number of quorum settings does not match the number of shard moves")
 	}
 	// The command lists the bucket deletion fences that the members of the next epoch have
 	// received. Reject the command if another bucket deletion has started since. A drive that is

@@ -324,7 +324,7 @@ func (k *Control) handleChange(ctx context.Context, payload []byte, r *reply) {
 		return
 	}
 	if err != nil || c.change == (changeID{}) {
-		r.leads, r.failed = true, errs.E("cluster.Handle", errs.Invalid, "the change is malformed or has no ID")
+		r.leads, r.failed = true, errs.E("cluster.Handle", errs.Invalid, "the control plane request is malformed or has no ID")
 		return
 	}
 	result, index, err := k.applyAt(ctx, v, bytes.Clone(payload), k.c.ChangeTimeout)

@@ -162,7 +162,7 @@ func (s *State) applyNodes(next *State, c *command) (any, error) {
 		if c.epoch+1 == s.trustRevision && bytes.Equal(c.value, s.trust) {
 			return nil, nil
 		}
-		return refuse(errs.Stale, "the certificate state was modified concurrently: its revision is now %d, but the update expected %d", s.trustRevision, c.epoch)
+		return refuse(errs.Stale, "the cluster's certificate and key data was modified concurrently: its revision is now %d, but the update expected %d", s.trustRevision, c.epoch)
 	}
 	next.trust, next.trustRevision = c.value, s.trustRevision+1
 	return nil, nil
@@ -320,7 +320,7 @@ func (k *Control) AddDrives(ctx context.Context, node disk.ID, drives []NewDrive
 // certificate state has changed since, the error is of kind Stale.
 func (k *Control) PutTrust(ctx context.Context, b []byte, revision uint64) error {
 	if len(b) > maxTrust {
-		return errs.E("cluster.PutTrust", errs.Invalid, "the certificate state is too large")
+		return errs.E("cluster.PutTrust", errs.Invalid, "the cluster's certificate and key data is too large")
 	}
 	_, _, err := k.repeat(ctx, &command{op: opPutTrust, value: bytes.Clone(b), epoch: revision})
 	return err

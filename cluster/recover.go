@@ -366,7 +366,7 @@ func (k *Control) enterLater(s *State) bool {
 	if !s.newerThan(k.State()) {
 		return false
 	}
-	k.log.Error("this node missed a control plane recovery; switching to the recovered state found on a drive, and discarding changes that are not part of that state",
+	k.log.Error("this node missed a control plane recovery; loading the recovered configuration from a drive, and discarding changes that it does not include",
 		"new_recovery", s.gen.number, "old_recovery", k.State().gen.number)
 	k.stopAll()
 	k.mu.Lock()

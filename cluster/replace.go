@@ -84,7 +84,7 @@ func (s *State) applyReplace(next *State, c *command) (any, error) {
 	}
 	r := s.replacements[i]
 	if c.op != opTakeOver && c.term != r.Term {
-		return nil, errs.E("cluster.apply", errs.Stale, fmt.Sprintf("replacement %d was taken over by another worker: the current term is %d, but this request has term %d", r.ID, r.Term, c.term))
+		return nil, errs.E("cluster.apply", errs.Stale, fmt.Sprintf("another worker has taken over drive replacement %d; the request is outdated (current term %d, request's term %d)", r.ID, r.Term, c.term))
 	}
 	switch c.op {
 	case opTakeOver:

@@ -157,7 +157,7 @@ func (k *Control) ClaimStart(ctx context.Context) error {
 		done, err := k.claimOnce(ctx, &heard)
 		if errs.Is(err, errs.Denied) {
 			if _, _, err := k.askHeard(ctx, 0, true); err != nil {
-				k.log.Debug("failed to notify the other nodes that this node was not allowed to start", "err", err)
+				k.log.Debug("this node's startup was rejected, but the other nodes could not be notified", "err", err)
 			}
 			return err
 		}
@@ -332,7 +332,7 @@ func (k *Control) noteRefused(node disk.ID) {
 	was, _ := s.Document(refusedCollection, key)
 	value := fields.AppendUint(fields.AppendUint(nil, 1, s.StartNumber(node)), 2, uint64(time.Now().Unix()))
 	if _, err := k.PutDocument(ctx, Document{Collection: refusedCollection, Key: key, Revision: was.Revision, Value: value}); err != nil {
-		k.log.Debug("failed to record in the control plane that a node was not allowed to start", "node", node, "err", err)
+		k.log.Debug("a node's startup was rejected, but the rejection could not be recorded in the control plane", "node", node, "err", err)
 	}
 }
 
@@ -526,7 +526,7 @@ func (k *Control) heldStarts() (list []heldStart) {
 			h, err = decodeHeldStart(b)
 		}
 		if err != nil {
-			k.log.Warn("failed to read the record of this node's last startup from a drive", "err", err)
+			k.log.Warn("a drive's record of this node's last startup is unreadable", "err", err)
 		}
 		list = append(list, h) // An unreadable record matches no start.
 	}

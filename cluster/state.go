@@ -244,7 +244,7 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		b.Versioning = c.versioning
 	case opSetConfig:
 		if _, documented := s.Document(bucketCollection, configurationKey(b.ID, c.document)); documented {
-			return refuse(errs.Stale, "cannot change this bucket setting: it is stored in a newer format than the update uses")
+			return refuse(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, but the setting has been converted to the new one")
 		}
 		b.Config = b.Config.With(c.document, c.value)
 		if c.document == bucket.ReplicationDocument && s.Supports(upgrade.Replication) { // A restore stores the rules inline.

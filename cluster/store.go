@@ -59,7 +59,7 @@ func open(key, value []byte) ([]byte, error) {
 	}
 	body := value[:len(value)-sumSize]
 	if binary.BigEndian.Uint64(value[len(body):]) != xxh3.HashSeed(body, xxh3.Hash(key)) {
-		return nil, errs.E("cluster.open", errs.Corrupt, "checksum mismatch in a control plane row")
+		return nil, errs.E("cluster.open", errs.Corrupt, "checksum mismatch in a stored control plane entry")
 	}
 	return body, nil
 }
@@ -237,7 +237,7 @@ func (s *storage) readDocuments() error {
 		body := s.bodies[m.ID]
 		body.docs = list[i]
 		if n, err := countDocuments(body.base); err != nil || n != uint64(body.docs.tree.Len()) {
-			return errs.E("cluster.openStorage", errs.Corrupt, "a control plane snapshot is missing documents")
+			return errs.E("cluster.openStorage", errs.Corrupt, "a control plane snapshot is missing configuration entries")
 		}
 		s.bodies[m.ID] = body
 	}

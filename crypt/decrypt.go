@@ -102,7 +102,7 @@ type decryptWriter struct {
 func (w *decryptWriter) Write(p []byte) (done int, err error) {
 	for done < len(p) && w.err == nil {
 		if w.next > w.last {
-			w.err = errs.E("crypt.Decrypt", errs.Internal, "received more stored data than the requested byte range needs")
+			w.err = errs.E("crypt.Decrypt", errs.Internal, "internal error: more encrypted data was read than the requested byte range needs")
 			break
 		}
 		size := int(w.d.end(w.next) - w.next*int64(w.d.grid))
@@ -150,7 +150,7 @@ func (w *decryptWriter) open(stored []byte) error {
 	at := w.end + head
 	text, err := w.d.gcm.Open(w.buf[at:at], w.nonce[:], stored[head:], nil)
 	if err != nil || !bytes.Equal(stored[:head], w.d.header[:head]) {
-		err = errs.As("crypt.Decrypt", errs.Corrupt, fmt.Errorf("segment %d failed authentication: it is damaged, or the key or context is wrong", w.next))
+		err = errs.As("crypt.Decrypt", errs.Corrupt, fmt.Errorf("cannot decrypt segment %d: the data is damaged, or the key or encryption context is wrong", w.next))
 		if e := w.flush(); e != nil {
 			return e
 		}

@@ -40,7 +40,7 @@ func (e *Encrypter) StoredSize(size int64) int64 { return e.grid.stored(size) }
 func (e *Encrypter) Reader(body io.Reader, size int64) io.Reader {
 	r := &encryptReader{grid: e.grid, body: body, left: size}
 	if size < 0 || size > e.grid.most() {
-		r.err = errs.E("crypt.Encrypt", errs.Invalid, "the size is out of range for encryption")
+		r.err = errs.E("crypt.Encrypt", errs.Invalid, "the data size is outside the range that can be encrypted")
 		return r
 	}
 	e.header = newHeader()

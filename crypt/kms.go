@@ -38,7 +38,7 @@ func (r *Keyring) Unwrap(_ context.Context, wrapped []byte, c Context) (Key, err
 		return Key{}, err
 	}
 	if len(b) != KeySize {
-		return Key{}, errs.E("crypt.Unwrap", errs.Corrupt, "the decrypted value is not a data key")
+		return Key{}, errs.E("crypt.Unwrap", errs.Corrupt, "the decrypted value is not a valid data encryption key")
 	}
 	return KeyOf(b)
 }

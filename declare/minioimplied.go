@@ -231,7 +231,7 @@ func (t translation) noteLosses(s *yaml.Node, actions actionList) {
 		return actions.covers(a) && !slices.Contains(s3Names(listingActions), a)
 	})
 	if buckets := impliedBuckets(s); len(buckets) > 0 && settings {
-		t.note("%s names only the objects in %s, so it does not allow creating, deleting or configuring the bucket, or reading its settings; "+
+		t.note("%s applies only to the objects in %s. It does not allow creating, deleting or configuring the bucket, or reading bucket settings; "+
 			"to allow that, add the bucket as a resource", t.what, strings.Join(buckets, ", "))
 	}
 	// MinIO checks ACL requests against the bucket. Here they need the bucket and all of its objects.

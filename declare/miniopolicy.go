@@ -199,7 +199,7 @@ func (t translation) narrowAllow(s *yaml.Node, actions actionList) []*yaml.Node 
 	wholeBuckets := not == nil && !slices.ContainsFunc(resources, func(r string) bool { return bucketsOf(r) == "" })
 	less := actions.notAllowed(wholeBuckets)
 	if named := slices.DeleteFunc(slices.Clone(less), func(a string) bool { return actions.not || !slices.Contains(actions.patterns, a) }); len(named) > 0 {
-		t.note("%s does not allow %s on Ostraka. The original statement lists these actions, but that had no effect, because MinIO checks different actions for those requests",
+		t.note("%s does not allow %s on Ostraka. Listing these actions granted nothing on MinIO either, because MinIO authorizes those requests with other actions",
 			t.what, strings.Join(named, ", "))
 	}
 	if not != nil {

@@ -63,7 +63,7 @@ func (d *Drive) PersistInline(ctx context.Context, list []InlineShard) error {
 	}
 	for i := range list {
 		if !list[i].Persist.Data.Inline() {
-			return errs.E(op, errs.Invalid, fmt.Sprintf("a batch accepts only inline shards, but object data %s is stored in shard files", list[i].Persist.Data.ID))
+			return errs.E(op, errs.Invalid, fmt.Sprintf("only the shards of small objects can be written in a batch, but object data %s is stored in shard files", list[i].Persist.Data.ID))
 		}
 		if err := verifyInline(&list[i].Persist); err != nil {
 			return errs.Wrap(op, err)

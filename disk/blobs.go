@@ -45,9 +45,9 @@ func decodeBlobFooter(b []byte) (block.ChecksumType, error) {
 	const op = "disk.blob"
 	switch {
 	case len(b) != blobFooter || binary.LittleEndian.Uint32(b) != maskedCRC(b[4:]):
-		return 0, errs.E(op, errs.Corrupt, "checksum mismatch in the footer of a blob file")
+		return 0, errs.E(op, errs.Corrupt, "a blob file in the metadata database has a checksum mismatch in its footer")
 	case string(b[30:]) != blobMagic || b[21] != blobFormat:
-		return 0, errs.E(op, errs.Corrupt, "a blob file has an unknown format")
+		return 0, errs.E(op, errs.Corrupt, "a blob file in the metadata database has an unknown format")
 	}
 	return block.ChecksumType(b[20]), nil
 }
@@ -66,7 +66,7 @@ func (b blobFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	footer := make([]byte, blobFooter)
 	at := fi.Size() - blobFooter
 	if at < 0 {
-		err = errs.E("disk.blob", errs.Corrupt, "a blob file is too short")
+		err = errs.E("disk.blob", errs.Corrupt, "a blob file in the metadata database is too short")
 	} else if _, err = f.ReadAt(footer, at); err != nil {
 		_ = f.Close()
 		return nil, err
@@ -100,7 +100,7 @@ func (f *blobFile) ReadAt(p []byte, off int64) (int, error) {
 	}
 	h := block.Handle{Offset: uint64(off), Length: uint64(n - block.TrailerLen)}
 	if cause := block.ValidateChecksum(f.sum, p, h); cause != nil {
-		err := errs.E("disk.blob", errs.Corrupt, fmt.Sprintf("checksum mismatch in a block of a blob file: %v", cause))
+		err := errs.E("disk.blob", errs.Corrupt, fmt.Sprintf("a blob file in the metadata database has a checksum mismatch in a block: %v", cause))
 		f.fs.damaged(f.name, err)
 		return 0, err
 	}

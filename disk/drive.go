@@ -620,7 +620,7 @@ func (d *Drive) retire(where string, err error) {
 			return
 		}
 		if err := d.checkRecordsMounted(); err != nil {
-			d.log.Warn("part of the drive's metadata database is inaccessible and might be unmounted; taking the drive offline instead of retiring it", "cause", err)
+			d.log.Warn("taking the drive offline: part of its metadata database is inaccessible; check that the disk is mounted", "cause", err)
 			return
 		}
 		if err := d.updateIdentity(func(id *Identity) bool { id.Retired = reason; return true }); err != nil {
@@ -714,7 +714,7 @@ func (d *Drive) Settle(ctx context.Context) error {
 }
 
 func (d *Drive) stillHangs(op string, err error) error {
-	return &errs.Error{Op: op, Kind: errs.Timeout, Msg: fmt.Sprintf("%d operations are still hanging; the drive has been fenced off, so they cannot change its metadata", d.gate.inFlight()), Err: err}
+	return &errs.Error{Op: op, Kind: errs.Timeout, Msg: fmt.Sprintf("%d operations on the drive are still hanging; they are now blocked from changing its metadata", d.gate.inFlight()), Err: err}
 }
 
 // close closes the drive and returns two errors. The first reports abandoned operations or a

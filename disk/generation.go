@@ -187,7 +187,7 @@ func (d *Drive) advanceIfWritten(ctx context.Context) {
 		return d.advanceGeneration()
 	})
 	if err != nil && ctx.Err() == nil && d.ctx.Err() == nil && d.fault.Load() == nil {
-		d.log.Warn("failed to update the generation counter, which detects a mismatch between a drive and its metadata directory", "cause", err)
+		d.log.Warn("failed to update the counter that detects whether a drive and its metadata directory are out of sync", "cause", err)
 	}
 }
 

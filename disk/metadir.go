@@ -270,7 +270,7 @@ func removeLocation(fsys vfs.FS, at string, id *Identity) error {
 		found, err := readIdentity(fsys, fsys.PathJoin(at, locationFile))
 		if err != nil || found.Drive != id.Drive || found.Generation.Number > id.Generation.Number {
 			return &errs.Error{Op: "disk", Kind: errs.Exists, Err: err,
-				Msg: at + " already contains metadata, which is either newer than this drive or not recognized as belonging to it; " +
+				Msg: at + " already contains metadata that might belong to another drive, or to a newer copy of this drive; " +
 					"check that the correct disks are mounted"}
 		}
 		if err := removeDatabase(fsys, meta); err != nil {

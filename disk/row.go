@@ -99,7 +99,7 @@ func (r *ShardRow) unmarshal(id erasure.DataID, chunk uint32, b []byte) error {
 	f := fields.Read(&rowFormat, b)
 	for f.Next() {
 		if f.Num <= last && f.Num < fields.Optional {
-			f.Fail("fields are out of order or repeated")
+			f.Fail("the fields of the encoded data are out of order or repeated")
 		}
 		last = f.Num
 		switch f.Num {

@@ -172,11 +172,11 @@ func matches(h *erasure.Header, row *ShardRow) error {
 	case h.ID() != row.ID:
 		return errs.E(op, errs.Corrupt, fmt.Sprintf("the file contains a different shard, %s", h.ID()))
 	case row.Profile.Valid() && h.Chunk.Profile != row.Profile:
-		return errs.E(op, errs.Corrupt, fmt.Sprintf("the file has erasure profile %s, expected %s", h.Chunk.Profile, row.Profile))
+		return errs.E(op, errs.Corrupt, fmt.Sprintf("the shard file has erasure profile %s, but its metadata specifies %s", h.Chunk.Profile, row.Profile))
 	case erasure.ShardFileSize(h.Chunk.Profile, h.Chunk.Size) != row.Size:
 		return errs.E(op, errs.Corrupt, fmt.Sprintf("the shard file's header implies a size of %d bytes, but the shard's metadata specifies %d", erasure.ShardFileSize(h.Chunk.Profile, h.Chunk.Size), row.Size))
 	case o.Bucket != a.Bucket || !bytes.Equal(o.Key, a.Key) || o.Upload != [16]byte(a.Upload) || o.Part != a.Part:
-		return errs.E(op, errs.Corrupt, "the shard file belongs to a different object than its metadata specifies")
+		return errs.E(op, errs.Corrupt, "the shard file's header and the metadata database disagree on which object the shard belongs to")
 	}
 	return nil
 }

@@ -156,7 +156,7 @@ type comparedRequest struct {
 func comparedRequests(version, deletable string) []comparedRequest {
 	const (
 		tags     = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
-		settings = "names only the objects"
+		settings = "applies only to the objects"
 		etag     = "X-Amz-Object-Attributes: ETag"
 	)
 	return []comparedRequest{

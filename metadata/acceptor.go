@@ -272,7 +272,7 @@ func pinName(id erasure.DataID, chunk uint32) string {
 // installed on the drive, and no membership change may have stopped (wedged) it.
 func (a *Acceptor) member(op string, h *Header) error {
 	if epoch, ok := a.epoch(h.Partition); !ok || epoch != h.Epoch || !a.epochRow(h.Partition).serves(epoch) {
-		return errs.E(op, errs.Stale, "this drive and the request use different versions of the partition's layout")
+		return errs.E(op, errs.Stale, "the drive rejected the request: the drive and the sender have different versions of the layout")
 	}
 	return nil
 }
@@ -1036,7 +1036,7 @@ func (a *Acceptor) Install(_ context.Context, m *InstallRequest) error {
 func (a *Acceptor) Pin(ctx context.Context, m *PinRequest) (*PinReply, error) {
 	const op = "metadata.Pin"
 	if m.Ballot.Counter == 0 || m.Ballot.Counter > MaxCounter {
-		return nil, errs.E(op, errs.Invalid, "internal error: a request to keep a shard has an invalid sequence number")
+		return nil, errs.E(op, errs.Invalid, "internal error: a request to protect a shard from deletion has an invalid sequence number")
 	}
 	if err := a.member(op, &m.Header); err != nil {
 		return nil, err

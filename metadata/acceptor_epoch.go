@@ -340,7 +340,7 @@ func (a *Acceptor) Transfer(ctx context.Context, m *TransferRequest) (*TransferR
 		}
 		t := &m.Rows[i]
 		if r := a.epochRow(t.Partition); !r.ended() || r.transition != m.Transition || r.term != m.Term || r.floor != m.Floor {
-			return nil, errs.E(op, errs.Stale, "cannot copy metadata: the partition is not paused for this layout change")
+			return nil, errs.E(op, errs.Stale, "cannot copy the partition's metadata: this layout change has not paused requests to the partition")
 		}
 		w, behind, err := a.transfer(m.Floor, t)
 		if err != nil {

@@ -41,7 +41,7 @@ func (a *Acceptor) remove(ctx context.Context, m *TransferRequest) (*TransferRep
 		//     drive was chosen instead.
 		epoch, member := a.epoch(t.Partition)
 		if r := a.epochRow(t.Partition); member || r.installed > r.wedged && r.installed > epoch || r.wedged > 0 && epoch <= r.wedged {
-			return nil, errs.E(op, errs.Stale, "cannot remove the partition's metadata: this drive is a member of the partition, or is joining it")
+			return nil, errs.E(op, errs.Stale, "cannot remove the partition's metadata from this drive: the partition still uses the drive, or is about to")
 		}
 		if err := a.removeRow(&t.Address); err != nil {
 			return nil, errs.Wrap(op, err)

@@ -111,7 +111,7 @@ func (a *Acceptor) walk(ns byte, after *Address) (Iter, error) {
 func (a *Acceptor) Lookup(ctx context.Context, m *LookupRequest) (*RowsReply, error) {
 	const op = "metadata.Lookup"
 	if len(m.Addresses) > MaxRows {
-		return nil, errs.E(op, errs.Invalid, "too many records")
+		return nil, errs.E(op, errs.Invalid, "the request lists too many metadata records")
 	}
 	reply := &RowsReply{Rows: make([]RegisterRow, len(m.Addresses))}
 	for i := range m.Addresses {

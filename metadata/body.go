@@ -37,7 +37,7 @@ func (a *Acceptor) putBody(b *Batch, addr *Address, h how, s *State, body *Persi
 		return nil
 	}
 	if !s.WithBody || s.Current == nil || s.Current.Data == nil || s.Current.Data.ID != body.Data.ID || !body.Data.Inline() {
-		return errs.E("metadata.putBody", errs.Invalid, "the record does not reference this object data")
+		return errs.E("metadata.putBody", errs.Invalid, "the object data in the request does not belong to the metadata record being written")
 	}
 	row, err := a.shards.Row(addr, body)
 	if err == nil && !(a.mut.lostBody && body.Index == 0) {

@@ -21,7 +21,7 @@ func (c *Client) membership(num uint16) (Membership, error) {
 	}
 	m, ok := rep.(Membership)
 	if !ok {
-		return nil, errs.E("metadata.Client", errs.Unsupported, "the drive does not support requests to change a partition's drives")
+		return nil, errs.E("metadata.Client", errs.Unsupported, "the drive does not support moving partitions between drives")
 	}
 	return m, nil
 }

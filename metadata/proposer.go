@@ -272,7 +272,7 @@ type interruptedError struct {
 func (e *interruptedError) Error() string { return e.Unwrap().Error() }
 func (e *interruptedError) Unwrap() error {
 	if e.kind == errs.Stale {
-		return errs.E("metadata.Update", errs.Stale, "the layout or the bucket's state changed during the write")
+		return errs.E("metadata.Update", errs.Stale, "the write was interrupted by a change to the drive layout or to the bucket's state")
 	}
 	return errs.E("metadata.Update", errs.Unknown, "too few drives responded to determine whether the write succeeded")
 }
@@ -332,7 +332,7 @@ func (p *proposer) fail() step {
 	case counts[errs.Full] > 0 && p.q.N-counts[errs.Full] < max(p.need(), p.q.W):
 		p.err = errs.E(op, errs.Full, "too few drives have free space")
 	case counts[errs.Full] > 0:
-		p.err = errs.E(op, errs.Unavailable, fmt.Sprintf("%d of the %d drives for this key responded and %d of those are full, but %d must accept the write",
+		p.err = errs.E(op, errs.Unavailable, fmt.Sprintf("too few drives can accept the write: %d of the %d drives for this key responded, %d of those are full, and %d are required",
 			p.answered()+counts[errs.Full], p.q.N, counts[errs.Full], max(p.need(), p.q.W)))
 	default:
 		p.err = tooFew(op, p.answered(), p.q.N, max(p.need(), p.q.W))
@@ -396,7 +396,7 @@ func (p *proposer) choose() step {
 	}
 	if p.sent && !p.mut.noRing && !low.Less(p.first) {
 		p.phase, p.abandoned = phaseDone, true
-		p.err = errs.E("metadata.Update", errs.Unknown, "the outcome of the write can no longer be determined")
+		p.err = errs.E("metadata.Update", errs.Unknown, "it is no longer possible to determine whether the write succeeded")
 		return stepDone
 	}
 	if !p.persisted() {

@@ -19,7 +19,7 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 		return nil, err
 	}
 	if len(g.Drives) != g.Quorum.N || g.Quorum.N == 0 {
-		return nil, errs.E("metadata.Read", errs.Internal, "internal error: the partition has the wrong number of drives for its quorum")
+		return nil, errs.E("metadata.Read", errs.Internal, "internal error: the partition's drive count does not match its quorum settings")
 	}
 	if err := c.enter("metadata.Read"); err != nil {
 		return nil, err
@@ -384,7 +384,7 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 			return errs.Wrap(op, err)
 		}
 	}
-	return errs.E(op, errs.Unavailable, "failed to synchronize the record between drives: it changed during every attempt")
+	return errs.E(op, errs.Unavailable, "failed to synchronize a metadata record between drives: the record changed during every attempt")
 }
 
 // installChosen writes the chosen state that the read r found to the members with the given
@@ -446,7 +446,7 @@ func (c *Client) installChosen(ctx context.Context, g *placement.Group, a *Addre
 			floored = true
 		default:
 			all = false
-			c.Logger.Debug("failed to synchronize a record to a drive", "drive", g.Drives[pos], "err", err)
+			c.Logger.Debug("failed to update a drive's copy of a metadata record", "drive", g.Drives[pos], "err", err)
 		}
 	}
 	if floored {
@@ -460,7 +460,7 @@ func (c *Client) installChosen(ctx context.Context, g *placement.Group, a *Addre
 	}
 	for _, pos := range positions {
 		if at[pos].IsZero() {
-			return false, errs.E("metadata.Resync", errs.Unavailable, "failed to synchronize a record to a drive")
+			return false, errs.E("metadata.Resync", errs.Unavailable, "failed to update a drive's copy of a metadata record")
 		}
 	}
 	return false, nil

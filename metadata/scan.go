@@ -323,7 +323,7 @@ func (l *listing) gather(ctx context.Context, m *merger, ask []driveScan, need i
 				failed = append(failed, drive)
 				m.drop(drive)
 			case epochEnded(r, drive, group):
-				return errs.E("metadata.Scan", errs.Stale, "the drives and the listing request use different versions of a partition's layout")
+				return errs.E("metadata.Scan", errs.Stale, "cannot continue the listing: this node and the drives have different versions of the layout")
 			case r.Truncated && len(r.Entries) == 0: // continuing would loop forever
 				return errs.E("metadata.Scan", errs.Unavailable, "cannot continue the listing: a drive returned an empty page but reported more entries")
 			default:

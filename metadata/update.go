@@ -77,7 +77,7 @@ func (c *Client) Orphan(ctx context.Context, g placement.Group, a Address, id er
 // propose runs p to completion. The caller holds the key's lock.
 func (c *Client) propose(ctx context.Context, g *placement.Group, a *Address, p *proposer, bucketEpoch uint64) {
 	if len(g.Drives) != g.Quorum.N || g.Quorum.W > g.Quorum.N {
-		p.abortWith(errs.E("metadata.Update", errs.Internal, "internal error: the partition has the wrong number of drives for its quorum"))
+		p.abortWith(errs.E("metadata.Update", errs.Internal, "internal error: the partition's drive count does not match its quorum settings"))
 		return
 	}
 	var took time.Duration // duration of the last round
@@ -252,7 +252,7 @@ func (r *round) catchUp(ctx context.Context) step {
 			loaded = true
 			var err error
 			if full, body, err = r.c.fullState(ctx, r.g, r.a, p.state, p.acks, p.identity && p.state.WithBody); err != nil {
-				r.c.Logger.Debug("failed to fetch the complete record for lagging drives", "err", err)
+				r.c.Logger.Debug("failed to read the full metadata record, which is needed to update drives that missed writes", "err", err)
 				full, loaded = nil, false
 				if next := p.catchUpFailed(pos); p.phase != phaseAccept {
 					return next

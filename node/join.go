@@ -66,7 +66,7 @@ func (s *Set) readNodeFile(path string) (*nodeFile, error) {
 		err = fmt.Errorf("the cluster ID, node ID or drive ID is missing")
 	}
 	if err != nil {
-		return nil, &errs.Error{Op: "node.OpenSet", Kind: errs.Corrupt, Msg: name + " is not a valid node file", Err: err}
+		return nil, &errs.Error{Op: "node.OpenSet", Kind: errs.Corrupt, Msg: name + " is not a valid node identity file", Err: err}
 	}
 	return b, nil
 }
@@ -77,7 +77,7 @@ func (s *Set) writeNodeFile(path string, b nodeFile) error {
 		err = vfsx.ReplaceFile(s.fs, s.fs.PathJoin(path, disk.NodeFile), append(raw, '\n'))
 	}
 	if err != nil {
-		return &errs.Error{Op: "node.SetNode", Kind: errs.Drive, Msg: "cannot write the node file to " + path, Err: err}
+		return &errs.Error{Op: "node.SetNode", Kind: errs.Drive, Msg: "cannot write the node identity file to " + path, Err: err}
 	}
 	return nil
 }
@@ -256,7 +256,7 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 			}
 		}
 		if b.Cluster != cluster || b.Node != node {
-			return errs.E(op, errs.Conflict, fmt.Sprintf("an unfinished attempt to add %s assigned it to node %s of cluster %s; to use it on this node, empty the directory first", path, b.Node, b.Cluster))
+			return errs.E(op, errs.Conflict, fmt.Sprintf("an earlier, unfinished attempt to add the directory %s assigned it to node %s of cluster %s; to use it on this node, empty the directory first", path, b.Node, b.Cluster))
 		}
 		n := Newcomer{Path: path, Drive: b.Drive}
 		if du, err := s.fs.GetDiskUsage(path); err == nil {

@@ -300,7 +300,7 @@ func TestRetireOfAHangingDriveTimesOut(t *testing.T) {
 	<-h.hung
 	ctx, stop := context.WithTimeout(bg, 50*time.Millisecond)
 	defer stop()
-	if err := s.Retire(ctx, 2); !errs.Is(err, errs.Timeout) || !strings.Contains(err.Error(), "fenced off") {
+	if err := s.Retire(ctx, 2); !errs.Is(err, errs.Timeout) || !strings.Contains(err.Error(), "blocked from changing its metadata") {
 		t.Fatalf("got %v", err)
 	}
 	if _, ok := s.Local(2); ok || states(s) != "d1=open d2=replaced d3=open d4=empty" {

@@ -326,7 +326,7 @@ func (s *server) readShard(ctx context.Context, from rpc.Peer, b []byte) ([]byte
 		return nil, nil, err
 	}
 	if m.Length > maxRead {
-		return nil, nil, errs.E(op, errs.Invalid, "the read is too large")
+		return nil, nil, errs.E(op, errs.Invalid, "the request reads too many bytes of a shard at once")
 	}
 	defer s.o.Load.begin(ctx, mReadShard, s.o.Now)()
 	s.mu.Lock()

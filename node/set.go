@@ -757,7 +757,7 @@ func (s *Set) checkPathLocked(sl *slot) {
 		}
 	}
 	if err := s.ensureNodeFile(sl.path, d.Identity()); err != nil {
-		s.log.Warn("failed to write the node file to a drive", "path", sl.path, "drive", d.Num(), "cause", err)
+		s.log.Warn("failed to write the node identity file to a drive", "path", sl.path, "drive", d.Num(), "cause", err)
 	}
 	if s.o.OnReturn != nil {
 		s.o.OnReturn(d.Num())

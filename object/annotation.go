@@ -119,7 +119,7 @@ func (s *Store) PutAnnotation(ctx context.Context, bucket Bucket, key, name stri
 		return w.commit(ctx, op, p, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
 			if at, err := of.in(op, p, base, r); err != nil || !bytes.Equal(at.Encryption, v.Encryption) {
 				if err == nil {
-					err = errs.E("object."+op, errs.Conflict, "the object was replaced during the request, and the new object uses different encryption")
+					err = errs.E("object."+op, errs.Conflict, "the object was replaced during the request, and the new object has different encryption settings or keys")
 				}
 				return nil, err
 			}

@@ -148,7 +148,7 @@ func (w *written) followChunk(c *chunkShards, l *placement.Layout) error {
 	c.group, w.persist = next, persist
 	if left < c.need {
 		return errs.E("object.follow", errs.Unavailable,
-			fmt.Sprintf("only %d shards of chunk %d are on the partition's current drives, but %d are required", left, c.index, c.need))
+			fmt.Sprintf("the layout changed during the write: only %d shards of chunk %d are on the correct drives, but %d are required", left, c.index, c.need))
 	}
 	return nil
 }

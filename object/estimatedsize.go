@@ -113,7 +113,7 @@ type ended struct {
 func endedOf(t metadata.Transform, size int64) (*ended, error) {
 	zeros, n := binary.Uvarint(t.Params)
 	if n <= 0 || zeros > MaxShorter || int64(len(t.Params)-n) >= size {
-		return nil, errs.E("object.ending", errs.Corrupt, "the object's trailer metadata is invalid")
+		return nil, errs.E("object.ending", errs.Corrupt, "the metadata that describes the object's last bytes is invalid")
 	}
 	tail := t.Params[n:]
 	return &ended{stored: size - int64(len(tail)), zeros: int64(zeros), tail: tail}, nil

@@ -24,7 +24,7 @@ func TestWriteDistinguishesFullFromOfflineDrives(t *testing.T) {
 	}{
 		{name: "two drives are full", full: []uint16{1, 2}, want: errs.Full},
 		{name: "one is full and one away", full: []uint16{1}, down: []uint16{2}, want: errs.Unavailable,
-			says: "3 of the 4 drives for this key responded and 1 of those are full, but 3 must accept the write"},
+			says: "3 of the 4 drives for this key responded, 1 of those are full, and 3 are required"},
 		{name: "two are away", down: []uint16{1, 2}, want: errs.Unavailable, says: "2 of the 4 drives"},
 		{name: "all have no byte left", stuffed: []uint16{1, 2, 3, 4}, want: errs.Full, says: "out of service"},
 		{name: "one has no byte left and two are away", stuffed: []uint16{1}, down: []uint16{2, 3}, want: errs.Unavailable, says: "1 of the 4 drives"},

@@ -106,7 +106,7 @@ func (s *Store) callWithFallback(g placement.Group, position int, f func(node.Dr
 		}
 	}
 	if former, ok := g.FormerAt(position); ok {
-		elsewhere := errs.E("object.present", errs.Drive, "the shard is being moved from a drive that is offline")
+		elsewhere := errs.E("object.present", errs.Drive, "the shard has not reached its new drive yet, and its old drive is offline")
 		if dr, ok := s.drives.Shards(former); ok {
 			elsewhere = f(dr)
 		}

@@ -192,7 +192,7 @@ func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []m
 			return nil, r.conflict("the re-encoding was canceled")
 		}
 		if other = base.Current.Completed.Manifest; other != nil {
-			return nil, r.conflict("another node has stored the part list")
+			return nil, r.conflict("another node has already stored the re-encoded object's list of parts")
 		}
 		c := keep(base)
 		next, final := *base.Current, *base.Current.Completed

@@ -125,7 +125,7 @@ type ReplicaUpdate struct {
 func (r Replicator) Update(ctx context.Context, b Bucket, key, versionID string, u ReplicaUpdate) (Info, error) {
 	const op = "UpdateReplica"
 	if !(&Replica{Seq: 1, Stamps: u.Stamps}).valid() {
-		return Info{}, errs.E("object."+op, errs.Invalid, "the stamp that orders changes to the replica's tags, retention or legal hold is out of range")
+		return Info{}, errs.E("object."+op, errs.Invalid, "the replica has an invalid change timestamp for its tags, retention or legal hold")
 	}
 	if (&Replica{Stamps: u.Stamps}).aheadOf(r.s.now()) {
 		return Info{}, fail(op, &Failure{Reason: ErrReplicaTooNew, Bucket: b.Name, Key: key, VersionID: versionID})

@@ -36,7 +36,7 @@ const (
 // further version may share its data.
 var (
 	errMoved   = errs.E("object.Copy", errs.Conflict, "the source has changed")
-	errCrowded = errs.E("object.Copy", errs.Conflict, "too many versions share the same data")
+	errCrowded = errs.E("object.Copy", errs.Conflict, "the source's stored data is already shared by the maximum number of object versions")
 )
 
 // inPlace reports whether v, a copy of src onto itself, can share the data of src.

@@ -111,7 +111,7 @@ func (l *Layout) Move(moves []Move, spreads []int) (*Layout, error) {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf(format, args...))
 	}
 	if len(moves) == 0 || len(spreads) != len(moves) {
-		return refuse("internal error: %d shard moves were given with %d quorum settings", len(moves), len(spreads))
+		return refuse("internal error: each shard move needs one quorum setting, but there are %d moves and %d settings", len(moves), len(spreads))
 	}
 	n := l.next()
 	n.table, n.epochs, n.spreads, n.stages = slices.Clone(l.table), slices.Clone(l.epochs), slices.Clone(l.spreads), slices.Clone(l.stages)
@@ -124,7 +124,7 @@ func (l *Layout) Move(moves []Move, spreads []int) (*Layout, error) {
 			return nil, errs.As(op, errs.Invalid, err)
 		}
 		if spreads[i] < 1 || spreads[i] > l.N() {
-			return refuse("internal error: %d shards per failure domain is out of range for partitions of %d drives", spreads[i], l.N())
+			return refuse("internal error: a limit of %d shards per failure domain is invalid for a partition with %d drives", spreads[i], l.N())
 		}
 		at, slot := m.Partition, int(m.Partition)*l.N()+m.Position
 		_, again := joining[at]
@@ -132,7 +132,7 @@ func (l *Layout) Move(moves []Move, spreads []int) (*Layout, error) {
 		case m.Joins() && again:
 			row := n.table[slot-m.Position+l.Width(at) : slot-m.Position+l.N()]
 			if n.table[slot] != 0 || slices.Contains(row, m.To) || int(n.spreads[at]) != spreads[i] {
-				return refuse("internal error: the moves for partition %d repeat a shard or destination drive, or disagree on the quorum", at)
+				return refuse("internal error: the shard moves for partition %d conflict (same shard, same destination drive, or different quorums)", at)
 			}
 			joining[at]--
 		case n.epochs[at] != l.epochs[at]:
@@ -148,7 +148,7 @@ func (l *Layout) Move(moves []Move, spreads []int) (*Layout, error) {
 	}
 	for at, left := range joining {
 		if left > 0 {
-			return refuse("the moves do not give partition %d the number of drives that the new erasure profile requires", at)
+			return refuse("after these moves, partition %d would have too few drives for the new erasure profile", at)
 		}
 		n.stages[at] = uint8(len(l.earlier))
 	}
@@ -172,7 +172,7 @@ func (l *Layout) MayMove(m Move) error {
 	}
 	switch former := l.former(m.Partition); {
 	case m.To == 0:
-		return errs.E(op, errs.Invalid, "0 is not a valid destination drive")
+		return errs.E(op, errs.Invalid, "a shard cannot move to drive 0: drive numbers start at 1")
 	case former != nil && !m.Joins() && former[m.Position] != 0:
 		return errs.E(op, errs.Invalid, fmt.Sprintf("shard %d of partition %d is still moving from drive %d", m.Position, m.Partition, former[m.Position]))
 	case slices.Contains(former, m.To):
@@ -242,7 +242,7 @@ func (l *Layout) WithoutLost(num uint16) (*Layout, error) {
 func (l *Layout) Without(num uint16) (*Layout, error) {
 	const op = "placement.Without"
 	if list := l.FormerOf(num); len(list) > 0 {
-		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %d might still hold data: %d shard moves from it have not finished", num, len(list)))
+		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %d might still hold data: %d shard moves to other drives have not finished", num, len(list)))
 	}
 	return l.without(op, num)
 }

@@ -117,7 +117,7 @@ func Decode(b []byte) (*Layout, error) {
 	}
 	// The encoding is canonical, so input that does not round-trip was not written by Append.
 	if !bytes.Equal(l.Append(nil), b) {
-		return nil, errs.E(op, errs.Corrupt, "the encoding of the layout is not canonical")
+		return nil, errs.E(op, errs.Corrupt, "invalid layout: decoding and re-encoding it produces different bytes")
 	}
 	return l, nil
 }
@@ -176,7 +176,7 @@ func decodeBody(b []byte) (*Layout, error) {
 	}
 	for i, e := range l.earlier {
 		if next := append(slices.Clone(l.earlier[i+1:]), Profiles{l.profile, l.reduced})[0]; e.Width() >= next.Width() {
-			return nil, corrupt("the layout's earlier profiles are out of order")
+			return nil, corrupt("invalid layout: its earlier erasure profiles are not sorted by shard count")
 		}
 	}
 	if stages != nil {
@@ -215,7 +215,7 @@ func decodeProfiles(b []byte) (list []Profiles, err error) {
 	for ; len(b) > 0; b = b[4:] {
 		e := Profiles{profile(int(b[0]), int(b[1])), profile(int(b[2]), int(b[3]))}
 		if !e.Standard.Valid() || !e.Reduced.Valid() || e.Reduced.N() > e.Width() {
-			return nil, corrupt("an earlier profile of the layout is out of range")
+			return nil, corrupt("invalid layout: an earlier erasure profile has an invalid shard count")
 		}
 		list = append(list, e)
 	}

@@ -235,7 +235,7 @@ func (l *Layout) checkMove(m Move) error {
 	case m.Joins() && m.Position < len(row):
 		return fmt.Errorf("shard %d of partition %d is already assigned to drive %d", m.Position, m.Partition, row[m.Position])
 	case !m.Joins() && m.Position >= len(row):
-		return fmt.Errorf("partition %d has no shard %d yet", m.Partition, m.Position)
+		return fmt.Errorf("partition %d has no drive assigned to shard %d yet", m.Partition, m.Position)
 	case !m.Joins() && row[m.Position] != m.From:
 		return fmt.Errorf("shard %d of partition %d is assigned to drive %d, not drive %d", m.Position, m.Partition, row[m.Position], m.From)
 	}

@@ -234,10 +234,10 @@ func TestPlanExplainsASuboptimalResult(t *testing.T) {
 		{"no parity", mustLayout(t, hosts(3, 2, 1), 4, 0, 4), nil, "has no parity"},
 		{"two nodes", mustLayout(t, hosts(2, 3, 1), 4, 2, 4), nil, "unavailable: with these 2 nodes"},
 		{"two zones", mustLayout(t, hosts(6, 3, 2), 4, 2, 4), nil, "unavailable: with these 2 zones"},
-		{"a drive too large", mustLayout(t, hosts(6, 1, 1), 4, 2, 4), []Drive{host(9, 9, "a", 90<<40)}, "1 drives are too large to fill"},
+		{"a drive too large", mustLayout(t, hosts(6, 1, 1), 4, 2, 4), []Drive{host(9, 9, "a", 90<<40)}, "1 drives cannot be filled completely"},
 		{"a node too large", mustLayout(t, hosts(5, 1, 1), 2, 1, 4),
 			[]Drive{host(9, 9, "a", 5<<40), host(10, 9, "a", 5<<40)},
-			"1 of 6 nodes are too large to fill, because each is allowed at most 1 shards"},
+			"1 of 6 nodes cannot be filled completely, because each can store at most 1 shards"},
 		{"a size that is not known", mustLayout(t, hosts(6, 1, 1), 4, 2, 4), []Drive{host(9, 9, "a", 0)}, "the capacity of drives 9 is unknown"},
 		{"few partitions", mustLayout(t, hosts(7, 1, 1), 4, 2, 1), nil, "2 partitions cannot be divided exactly"},
 	} {

@@ -321,7 +321,7 @@ func (s *domains) tooLarge() string {
 	}
 	var list []string
 	if drives > 0 {
-		list = append(list, fmt.Sprintf("%d drives are too large to fill, because a drive stores at most one shard of each partition", drives))
+		list = append(list, fmt.Sprintf("%d drives cannot be filled completely, because a drive stores at most one shard of each partition", drives))
 	}
 	full := func(kind string, places []float64, limit int) {
 		n := 0
@@ -331,7 +331,7 @@ func (s *domains) tooLarge() string {
 			}
 		}
 		if n > 0 && n < len(places) {
-			list = append(list, fmt.Sprintf("%d of %d %s are too large to fill, because each is allowed at most %d shards of a partition", n, len(places), kind, limit))
+			list = append(list, fmt.Sprintf("%d of %d %s cannot be filled completely, because each can store at most %d shards of a partition", n, len(places), kind, limit))
 		}
 	}
 	full("nodes", nodes, s.nodeCap)

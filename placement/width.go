@@ -157,9 +157,9 @@ func (l *Layout) checkWider(p erasure.Profile) error {
 	case !p.Valid():
 		return fmt.Errorf("erasure profile %d+%d is out of range", p.Data, p.Parity)
 	case p.N() < l.N():
-		return fmt.Errorf("erasure profile %s is narrower than the current profile %s; partitions can only be widened", p, l.profile)
+		return fmt.Errorf("erasure profile %s has fewer shards than the current profile %s; a new profile must have more shards", p, l.profile)
 	case p.N() == l.N():
-		return fmt.Errorf("erasure profile %s has the same width as the current profile %s; partitions can only be widened", p, l.profile)
+		return fmt.Errorf("erasure profile %s has as many shards as the current profile %s; a new profile must have more shards", p, l.profile)
 	case p.Parity < l.profile.Parity:
 		return fmt.Errorf("erasure profile %s has fewer parity shards than the current profile %s, so it would tolerate fewer failures", p, l.profile)
 	}

@@ -227,7 +227,7 @@ func (d *stateApplier) recordApplied(ctx context.Context, f *stateFile, before c
 	_, err := declaredCollection.Put(ctx, d.stack.control, declaredKey, before.Revision, next)
 	if err != nil && !errs.Is(err, errs.Stale) {
 		// Stale means that another process wrote the record first.
-		d.log.Warn("failed to record which declared state was applied", "err", err)
+		d.log.Warn("failed to record that this node applied its --apply file", "err", err)
 	}
 }
 

@@ -31,7 +31,7 @@ func (s readiness) ready(context.Context) error {
 		return err
 	}
 	if s.applyingState() {
-		return errs.E(op, errs.Unavailable, "the declared state in the --apply file is still being applied")
+		return errs.E(op, errs.Unavailable, "the --apply file is still being applied")
 	}
 	open := map[uint16]bool{}
 	for _, d := range l.Drives() {

@@ -64,7 +64,7 @@ func (s *Step) Writes() bool { return s.Action == Create || s.Action == Overwrit
 func (c Catalog) PlanRestore(saved cluster.Document, live Reader, o RestoreOptions) Step {
 	declared := c.Find(saved.Collection)
 	if declared == nil {
-		return Step{Action: Skip, Noun: "document", Name: saved.Collection + "/" + saved.Key, Reason: "this version does not support this kind of document"}
+		return Step{Action: Skip, Noun: "document", Name: saved.Collection + "/" + saved.Key, Reason: "this version of Ostraka does not support this kind of configuration entry"}
 	}
 	return declared.planRestore(saved, live, o)
 }

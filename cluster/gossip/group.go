@@ -308,7 +308,7 @@ func (g *Group) apply(r *roster, e serf.Event) bool {
 		}
 		address := net.JoinHostPort(m.Addr.String(), strconv.Itoa(int(m.Port)))
 		if bad := r.seen(m.Name, address, m.Tags, state, g.cfg.Now()); bad != nil {
-			g.log.Warn("ignoring a gossip member", "address", address, "err", bad)
+			g.log.Warn("ignoring a node whose gossip announcement is invalid or belongs to another cluster", "address", address, "err", bad)
 		}
 	}
 	return true

@@ -35,7 +35,7 @@ func (j *joiner) add(addresses []string) {
 	defer j.mu.Unlock()
 	for _, a := range addresses {
 		if !j.keep(a) {
-			j.g.log.Warn("ignoring a node's gossip address: the address list is full", "address", a)
+			j.g.log.Warn("ignoring a node's gossip address: this node already tracks the maximum number of addresses", "address", a)
 			continue
 		}
 		if j.pending[a] == nil {
@@ -142,7 +142,7 @@ func (j *joiner) try(ctx context.Context, address string) {
 	defer j.mu.Unlock()
 	if err == nil {
 		delete(j.pending, address)
-		j.g.log.Info("connected to a gossip member", "address", address)
+		j.g.log.Info("connected to another node for gossip", "address", address)
 		return
 	}
 	p := j.pending[address]

@@ -54,7 +54,7 @@ func (g *Group) followName(name string) {
 			continue
 		}
 		moves++
-		g.log.Info("the advertised name resolves to a new address", "name", host, "old", old, "new", g.Address())
+		g.log.Info("this node's advertised host name now resolves to a different IP address", "name", host, "old", old, "new", g.Address())
 	}
 }
 

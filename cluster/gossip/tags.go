@@ -66,7 +66,7 @@ func (t *Tags) encode() (map[string]string, error) {
 		}
 	}
 	if t.Node == [16]byte{} || t.Cluster == [16]byte{} {
-		return nil, errs.E(op, errs.Invalid, "a gossip member requires a cluster ID and a node ID")
+		return nil, errs.E(op, errs.Invalid, "a node needs a cluster ID and a node ID to take part in gossip")
 	}
 	roles := ""
 	if t.Gateway {
@@ -123,7 +123,7 @@ func encodedSize(m map[string]string) int {
 func decode(m map[string]string, cluster [16]byte) (t Tags, err error) {
 	const op = "gossip.decode"
 	if m["v"] != tagsVersion {
-		return Tags{}, errs.E(op, errs.Invalid, "the gossip tags do not describe an Ostraka node")
+		return Tags{}, errs.E(op, errs.Invalid, "the gossip announcement is not from a compatible Ostraka node")
 	}
 	var bad bool
 	check := func(ok bool) { bad = bad || !ok }
@@ -160,7 +160,7 @@ func decode(m map[string]string, cluster [16]byte) (t Tags, err error) {
 		check(ok)
 	}
 	if bad {
-		return Tags{}, errs.E(op, errs.Invalid, "cannot parse the gossip tags")
+		return Tags{}, errs.E(op, errs.Invalid, "cannot parse a node's gossip announcement")
 	}
 	if t.Cluster != cluster {
 		return Tags{}, errs.E(op, errs.Denied, "the member belongs to a different cluster")

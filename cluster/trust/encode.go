@@ -74,22 +74,22 @@ func (r rotation) appendTo(b []byte, n int) []byte {
 func Decode(b []byte) (*State, error) {
 	const op = "trust.Decode"
 	if len(b) < len(stateMagic)+2+4 || string(b[:len(stateMagic)]) != stateMagic {
-		return nil, errs.E(op, errs.Corrupt, "the data is not a cluster trust state")
+		return nil, errs.E(op, errs.Corrupt, "the data is not in the format of the cluster's certificate and key data")
 	}
 	if v := b[len(stateMagic)]; v > stateVersion {
-		return nil, errs.E(op, errs.Unsupported, "the trust state was written by a newer version")
+		return nil, errs.E(op, errs.Unsupported, "the cluster's certificate and key data was written by a newer version of Ostraka")
 	}
 	if len(b) > MaxState {
-		return nil, errs.E(op, errs.Corrupt, "the trust state is too long")
+		return nil, errs.E(op, errs.Corrupt, "the cluster's certificate and key data is too large")
 	}
 	body, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
 	if crc32.Checksum(body, castagnoli) != sum {
-		return nil, errs.E(op, errs.Corrupt, "the trust state is damaged")
+		return nil, errs.E(op, errs.Corrupt, "the cluster's certificate and key data is damaged")
 	}
 	r := reader{b: body[len(stateMagic):]}
 	s := &State{format: r.byte()}
 	if r.check(s.format > 0); r.bad {
-		return nil, errs.E(op, errs.Corrupt, "cannot parse the trust state")
+		return nil, errs.E(op, errs.Corrupt, "cannot parse the cluster's certificate and key data")
 	}
 	flags := r.byte()
 	r.check(flags&^flagFull == 0)
@@ -121,7 +121,7 @@ func Decode(b []byte) (*State, error) {
 		s.revoked = append(s.revoked, x)
 	}
 	if r.bad || len(r.b) != 0 {
-		return nil, errs.E(op, errs.Corrupt, "cannot parse the trust state")
+		return nil, errs.E(op, errs.Corrupt, "cannot parse the cluster's certificate and key data")
 	}
 	return s, nil
 }

@@ -103,7 +103,7 @@ func (s *State) issue(op string, pub *ecdsa.PublicKey, node [16]byte, role Role,
 	case a.key == nil:
 		return nil, errs.E(op, errs.Denied, "this process does not have the cluster's private keys")
 	case s.Revoked(node):
-		return nil, errs.E(op, errs.Denied, "the node was revoked")
+		return nil, errs.E(op, errs.Denied, "the node's certificate was revoked")
 	case now.Add(NodeLife).After(a.cert.NotAfter):
 		return nil, errs.E(op, errs.Denied, "the cluster's certificate authority has expired or expires soon; run `ostraka admin cluster rotate authority`")
 	default:
@@ -158,7 +158,7 @@ func (s *State) verify(leaf *x509.Certificate, now time.Time) (node [16]byte, er
 		return [16]byte{}, errs.As(op, errs.Denied, err)
 	}
 	if s.Revoked(node) {
-		return [16]byte{}, errs.E(op, errs.Denied, "the peer was revoked")
+		return [16]byte{}, errs.E(op, errs.Denied, "the peer's certificate was revoked")
 	}
 	return node, nil
 }

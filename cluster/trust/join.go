@@ -359,7 +359,7 @@ func (m *Manager) ServeJoin(ctx context.Context, conn *tls.Conn, _ [16]byte) {
 		refuse(conn, err)
 		return
 	}
-	m.cfg.Logger.Info("a process joined the cluster", "remote", remote, "node", fmt.Sprintf("%x", a.Node), "full", a.Full)
+	m.cfg.Logger.Info("a node or gateway joined the cluster", "remote", remote, "node", fmt.Sprintf("%x", a.Node), "full", a.Full)
 }
 
 // admit handles one join attempt on the member's side, and reports whether the applicant proved

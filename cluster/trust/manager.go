@@ -60,7 +60,7 @@ type Manager struct {
 func NewManager(cfg Config) (*Manager, error) {
 	const op = "trust.NewManager"
 	if cfg.Node == [16]byte{} || cfg.State == nil {
-		return nil, errs.E(op, errs.Invalid, "a node requires an ID and the cluster's trust state")
+		return nil, errs.E(op, errs.Invalid, "a node requires an ID and the cluster's certificate and key data")
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -129,14 +129,14 @@ func (m *Manager) adopt(s *State) error {
 	defer m.mu.Unlock()
 	switch newer := s.Newer(m.state); {
 	case s.cluster != m.state.cluster:
-		return errs.E(op, errs.Invalid, "the trust state belongs to a different cluster")
+		return errs.E(op, errs.Invalid, "the received certificates and keys belong to a different cluster")
 	case m.state.Full() && !s.Full():
 		if newer <= 0 {
 			return nil // The current state already includes everything in s.
 		}
-		return errs.E(op, errs.Invalid, "the new trust state is missing private keys that this process has")
+		return errs.E(op, errs.Invalid, "rejected an update of the cluster's certificates: it would remove the private keys that this process has")
 	case newer < 0:
-		return errs.E(op, errs.Stale, "this process already has a newer trust state")
+		return errs.E(op, errs.Stale, "this process already has a newer copy of the cluster's certificates and keys")
 	case newer == 0 && m.state.Full() == s.Full():
 		return nil
 	}

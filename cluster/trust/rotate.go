@@ -116,7 +116,7 @@ func ready(op string, r rotation, everyone bool) error {
 	if r.phase == Settled || everyone {
 		return nil
 	}
-	return errs.E(op, errs.Precondition, "some processes in the cluster have not applied the previous rotation step yet")
+	return errs.E(op, errs.Precondition, "the rotation cannot continue until all nodes and gateways have applied its previous step")
 }
 
 func (r rotation) age(now time.Time) time.Duration { return now.Sub(time.Unix(r.since, 0)) }

@@ -239,7 +239,7 @@ func (m *Manager) Dial(ctx context.Context, address string, node [16]byte, proto
 	}
 	if !m.trackConn(below, node) {
 		conn.Close() // No data was sent.
-		return nil, errs.E(op, errs.Denied, "the peer was revoked")
+		return nil, errs.E(op, errs.Denied, "the peer's certificate was revoked")
 	}
 	return conn, nil
 }

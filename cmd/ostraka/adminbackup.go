@@ -76,12 +76,12 @@ added to the existing keys. If a bucket, access key or account alias in the back
 a different account, the command skips that item, lists it, and still succeeds. --dry-run lists
 every change by name.
 
-The root credentials are restored only if you pass --root-keys. The credentials that they replace
+The root credentials are restored only if you pass --root-keys. The previous root credentials
 then remain valid for one hour.
 
 A server does not start if none of its drives has a readable copy of the control plane (the
 configuration that a backup contains). To recover, run this command with --drive on the server's
-machine, as the server's user. The backup is staged on that drive and loaded at the next start.
+machine, as the server's user. The backup is copied to that drive and loaded at the next start.
 Buckets and settings created after the backup are lost.`,
 		Example: `  ostraka admin restore --dry-run /media/safe/ostraka.backup
   ostraka admin restore /media/safe/ostraka.backup
@@ -103,7 +103,7 @@ Buckets and settings created after the backup are lost.`,
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&drive, "drive", "", "stage the backup in this drive `DIRECTORY`, to recover a lost control plane when the server next starts")
+	fs.StringVar(&drive, "drive", "", "copy the backup into this drive `DIRECTORY`; at its next start, the server recovers its lost configuration from that copy")
 	fs.BoolVar(&q.Overwrite, "overwrite", false, "replace existing items with those from the backup")
 	fs.BoolVar(&q.RootKeys, "root-keys", false, "also restore the root credentials")
 	fs.BoolVar(&q.DryRun, "dry-run", false, "show the changes without making them")

@@ -58,7 +58,7 @@ person or program can restart nodes.`,
 	}
 	c.Flags().BoolVar(&o.wait, "wait", false, "repeat the check until the node can be stopped")
 	c.Flags().DurationVar(&o.timeout, "timeout", 0, "with --wait, give up with exit code 3 after this `DURATION` (default: no limit)")
-	c.Flags().BoolVar(&o.reserve, "reserve", false, "make the check fail for all other nodes until this node has restarted and caught up")
+	c.Flags().BoolVar(&o.reserve, "reserve", false, "reserve NODE for a restart: can-stop then fails for every other node until NODE has restarted and caught up")
 	c.Flags().DurationVar(&o.reserveFor, "reserve-for", admin.DefaultReservation, "`DURATION` after which the reservation expires")
 	return jsonFlag(c, &o.asJSON)
 }

@@ -40,8 +40,8 @@ replication rules, and only the attributes that the destination can store. Versi
 lifecycle actions are never replicated. Keys that differ only for that reason are reported
 separately, and do not count as differences. Use --exact to compare everything.
 
-Before a failover, use --current. It ignores noncurrent versions, and reports every replicated key
-for which the two buckets serve different objects, regardless of the cause.
+Before a failover, use --current. The command then compares only the current version of each
+replicated key, and reports every difference, whatever its cause.
 
 If any keys differ or cannot be read, the command lists them and exits with code 3. With --json,
 the command prints one JSON line for each page of results.`,
@@ -79,7 +79,7 @@ the command prints one JSON line for each page of results.`,
 			return err
 		},
 	}
-	c.Flags().BoolVar(&q.Data, "data", false, "also read and compare the data")
+	c.Flags().BoolVar(&q.Data, "data", false, "also read both copies of each object and compare their contents")
 	c.Flags().BoolVar(&q.Exact, "exact", false, "ignore the replication rules of BUCKET, and compare everything")
 	c.Flags().BoolVar(&q.Current, "current", false, "check that a replication destination serves the same current objects as BUCKET")
 	c.Flags().StringVar(&keysFile, "extra-keys", "", extraKeysUsage)

@@ -160,7 +160,7 @@ restart.`,
 	fs.BoolVar(&q.DryRun, "dry-run", false, "show the plan without changing anything")
 	fs.BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	fs.BoolVar(&wait, "wait", false, "wait until the rebuild has finished (the default on a terminal)")
-	fs.BoolVar(&noWait, "no-wait", false, "start the replacement and exit")
+	fs.BoolVar(&noWait, "no-wait", false, "start the replacement and exit without waiting for the rebuild")
 	return jsonFlag(nodeFlag(c, &q.Node), &asJSON)
 }
 

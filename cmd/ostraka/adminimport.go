@@ -87,7 +87,7 @@ With --wait, the command exits with code 3 if some keys or settings could not be
 		},
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "change nothing; list the size of each bucket and everything that cannot be copied")
-	c.Flags().BoolVar(&wait, "wait", false, "show the progress until the current pass over the buckets has ended")
+	c.Flags().BoolVar(&wait, "wait", false, "show progress until the import has finished its current scan of the buckets")
 	c.Flags().StringVar(&bandwidth, "bandwidth", "", "read at most `SIZE` per second from the remote, such as 50MiB; 0 removes the limit")
 	c.Flags().IntVar(&q.Concurrency, "concurrency", 0, "copy `N` keys at a time, at most 256 (default 32)")
 	c.Flags().StringVar(&keysFile, "extra-keys", "", extraKeysUsage)
@@ -178,7 +178,7 @@ func startImport(ctx context.Context, p process, e *endpoint, q *admin.ImportReq
 	if err != nil {
 		return err
 	}
-	return importOutcome(x, nil, "the import pass was incomplete")
+	return importOutcome(x, nil, "the import could not copy everything in this pass")
 }
 
 // followImport shows the progress of the import's current pass until it has ended, and prints the result.
@@ -281,7 +281,7 @@ func importFinishCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
 	var q admin.ImportFinishRequest
 	c := &cobra.Command{
-		Use: "finish REMOTE [BUCKET...]", Short: "Run the last pass, verify the buckets, and make them writable", Args: needsRemote,
+		Use: "finish REMOTE [BUCKET...]", Short: "Copy the remaining changes, verify the buckets, and make them writable", Args: needsRemote,
 		Long: `Stop all writes to the remote first. The command copies the remaining changes in a last pass, then
 compares every key with the remote. If nothing differs, the local buckets become writable, and
 their lifecycle rules and notifications take effect.
@@ -319,7 +319,7 @@ writable anyway.`,
 			return nil
 		},
 	}
-	c.Flags().BoolVar(&q.Force, "force", false, "make the buckets writable even if some objects or bucket settings do not match the remote, including any that failed to copy")
+	c.Flags().BoolVar(&q.Force, "force", false, "make the buckets writable even if some objects or settings differ from the remote or failed to copy")
 	return jsonFlag(c, &asJSON)
 }
 

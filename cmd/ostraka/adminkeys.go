@@ -84,9 +84,9 @@ on all nodes immediately, or after the time given by --keep. Gateways may accept
 minute. The credential file on each drive is updated too. An offline drive is updated when it
 returns.
 
-If a server's environment or configuration file sets root credentials, they override the generated
-ones on that server. Such a server rejects the command, and the error tells you where to change
-the credentials.
+If a server's environment or configuration file sets root credentials, they override the
+generated ones on that server. That server rejects this command, with an error that names the
+settings to change.
 
 With --master, the command generates a new master key for encrypting new data, and leaves the root
 credentials unchanged. Old master keys are still needed to decrypt existing data, so do not delete
@@ -132,7 +132,7 @@ func replaceKeysCommand(p process) *cobra.Command {
 	return &cobra.Command{
 		Use:   "replace DRIVE",
 		Short: "Reset lost root credentials by writing new ones to a local drive",
-		Long: `Generates new root credentials, prints them, and stages them in the drive directory DRIVE, in a
+		Long: `Generates new root credentials, prints them, and saves them in the drive directory DRIVE, in a
 file that only its owner can read. The server loads the file within seconds, or at its next
 start, and then deletes it. All previous root credentials are revoked.
 
@@ -168,8 +168,8 @@ func rotateTrustCommand(p process, e *endpoint) *cobra.Command {
               use --now, which takes seconds but can lock out nodes.
   gossip-key  The key that encrypts cluster membership messages.
 
-If any drive is stolen, alone or with its node, rotate all three secrets, and also the root
-credentials ("ostraka admin keys rotate").`,
+If a drive or a node is stolen, rotate all three secrets and the root credentials ("ostraka
+admin keys rotate").`,
 		Example: `  ostraka admin cluster rotate secret --file /etc/ostraka/secret
   ostraka admin cluster rotate authority --now`,
 		Args: exactly(1, "missing argument: secret, authority or gossip-key"),
@@ -216,7 +216,7 @@ func replaceFile(path, text string) error {
 func gatewaySecretCommand(p process) *cobra.Command {
 	return &cobra.Command{
 		Use:   "gateway-secret FILE",
-		Short: "Derive a join secret that is valid only for gateways",
+		Short: "Create a secret that lets only gateways join the cluster",
 		Long: `Reads the cluster secret from the local FILE, and prints a derived secret that admits gateways but
 not nodes with drives. Use it as the --cluster-secret-file on gateway machines, so that a stolen
 gateway cannot join as a storage node. Run this command again after you rotate the cluster secret.`,

@@ -183,10 +183,10 @@ The output shows how much data would move, the resulting failure tolerance, and 
 any imbalance. Nothing is changed. To start the plan, run "ostraka admin layout apply" with the
 printed plan number and the same flags.
 
-With --profile, the plan widens every partition: it adds drives until the partition has one for
-each shard of the new erasure profile, such as six drives for 4+2. Use --profile to spread a
-single-node deployment over several nodes. New writes use the new profile, and existing objects
-are re-encoded in the background (see "ostraka admin heal status"). You cannot return to a profile
+With --profile, the plan switches to an erasure profile with more shards. Each partition gets
+one drive per shard, such as six drives for 4+2. Use --profile to spread a single-node
+deployment over several nodes. New writes use the new profile, and existing objects are
+re-encoded in the background (see "ostraka admin heal status"). You cannot return to a profile
 with fewer shards.`,
 		Example: `  ostraka admin layout plan
   ostraka admin layout plan --drain-node node5
@@ -279,8 +279,8 @@ again.
 Data moves in the background while the cluster serves requests. The plan resumes after a restart.
 
 NUMBER has two parts: the number of the current layout (377) and a checksum of the plan
-(9f2c41d0). If you pass only the layout number, the command starts whichever plan your flags
-describe, without checking that it is the plan you previewed.`,
+(9f2c41d0). If you pass only the layout number, the command computes a plan from your flags and
+starts it. That plan might differ from the one you previewed.`,
 		Example: `  ostraka admin layout apply 377-9f2c41d0
   ostraka admin layout apply 377-51b20c9e --profile 4+2`,
 		Args: exactly(1, "missing argument: plan number (see `ostraka admin layout plan`)"),
@@ -484,8 +484,8 @@ was started with. If several nodes use the same PATH, select one with --node; th
 node at --endpoint. The drive stores data only after you apply a new layout (see
 "ostraka admin layout plan").
 
-If one of the node's drives is offline, PATH might be that drive's mount point. In that case, the
-command fails unless you pass --force. To replace a failed drive, use
+If one of the node's drives is offline, PATH might be empty only because that drive's disk is
+not mounted. The command then fails unless you pass --force. To replace a failed drive, use
 "ostraka admin drive replace".`,
 		Example: "  ostraka admin drive add /mnt/d5 --endpoint http://10.0.0.3:9000",
 		Args:    exactly(1, "missing argument: path of the new, empty drive (see `ostraka admin drive list`)"),

@@ -17,7 +17,7 @@ func namedKeysCommand(p process, e *endpoint) *cobra.Command {
 	c := group("named", "List, create and rotate named SSE-KMS keys",
 		listNamedKeysCommand(p, e),
 		changeNamedKeyCommand(p, e, "create", "Create a named key", "Creates the key NAME. When the command returns, the key is available on all nodes."),
-		changeNamedKeyCommand(p, e, "rotate", "Generate new key material for a named key", `Generates new key material for the key NAME. Within a minute, all nodes use it for new objects.
+		changeNamedKeyCommand(p, e, "rotate", "Rotate a named SSE-KMS key", `Generates new key material for the key NAME. Within a minute, all nodes use it for new objects.
 Existing objects are not re-encrypted, and remain readable with the old material.`))
 	c.Long = `Manages the keys that clients and buckets can select for SSE-KMS, in addition to the built-in
 alias/aws/s3. Named keys are protected by the master keys. They cannot be deleted, because the

@@ -37,9 +37,9 @@ excluding parity. With --account, the first argument is an account name or ID, a
 applies to all of its buckets together. A write that would exceed the quota fails with
 QuotaExceeded, which clients do not retry.
 
-Concurrent writes through several servers can exceed the quota by up to five seconds' worth of
-data. If a drive missed a write or deletion, the usage that counts toward the quota may be out of
-date for a minute.`,
+Concurrent writes through several servers can exceed the quota by as much data as clients upload
+in five seconds. If a drive missed a write or deletion, the usage that counts toward the quota
+may be out of date for a minute.`,
 		Example: `  ostraka admin quota set photos 10GiB
   ostraka admin quota set --account research 2TB`,
 		Args: func(_ *cobra.Command, args []string) error {

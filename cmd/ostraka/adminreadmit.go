@@ -14,14 +14,15 @@ func readmitNodeCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
 	return jsonFlag(&cobra.Command{
 		Use:   "readmit NODE",
-		Short: "Accept a node's rolled-back drives as a last resort",
+		Short: "Accept a node's drives from an old snapshot, as a last resort",
 		Long: `A drive is rolled back if it was restored from a copy or an older snapshot. Such a drive is
 missing acknowledged writes, so the cluster takes the drive out of service or rejects its whole
 node. If the rest of the cluster still has all data, do not use this command. Instead, replace the
 rolled-back drives or force-remove the node.
 
-Use this command only if the up-to-date drives are permanently lost and the cluster needs the
-rolled-back drives. The command accepts the drives of NODE (a name or ID) as they are.
+Use this command only if the up-to-date drives are permanently lost, and the cluster cannot
+recover without the older data on the rolled-back drives. The command accepts the drives of NODE
+(a name or ID) as they are.
 
 Warning: Writes made after the copy or snapshot was taken may be lost.
 

@@ -32,7 +32,7 @@ delete objects in those remote buckets. No account has a grant by default.`,
 			Example: "  ostraka admin remote grant dr 'research-*' --account research",
 		}),
 		remoteGrantCommand(p, e, &cobra.Command{
-			Use: "revoke NAME [BUCKET...]", Short: "Revoke an account's grant for a remote",
+			Use: "revoke NAME [BUCKET...]", Short: "Revoke an account's permission to replicate to a remote",
 			Long: `Revokes an account's permission to replicate to the given buckets of the remote NAME. If you
 specify no BUCKET, the whole grant is revoked. Replication to those buckets stops, but the
 replication rules are kept, and unsent object changes stay pending.`,

@@ -24,7 +24,7 @@ func replicationCommand(p process, e *endpoint) *cobra.Command {
 	c := group("replication", "Replicate buckets to other S3 stores",
 		replicationAddCommand(p, e), replicationStatusCommand(p, e), replicationWaitCommand(p, e),
 		replicationResendCommand(p, e, &cobra.Command{
-			Use: "resync BUCKET [REMOTE/BUCKET]", Short: "Send all objects of a bucket again",
+			Use: "resync BUCKET [REMOTE/BUCKET]", Short: "Replicate all objects in a bucket again",
 			Long: `Resends every version that matches a replication rule, for example to refill a destination that
 has lost its data. This includes versions that BUCKET itself received as replicas. The resync runs
 in the background. Until it finishes, "ostraka admin replication status" shows COMPLETE UP TO as
@@ -38,11 +38,10 @@ unknown.`,
 			Example: "  ostraka admin replication retry photos",
 		}),
 		replicationRemoveCommand(p, e))
-	c.Long = `Replication copies the changes in a local bucket to a bucket on another S3 store, called a remote
-(see "ostraka admin remote"). These commands change the same configuration as
-PutBucketReplication. Users without admin permissions can run them too, with
-s3:GetReplicationConfiguration on the bucket to read the status, and
-s3:PutReplicationConfiguration to make changes.`
+	c.Long = `Replication copies the changes in a local bucket to a bucket on another S3 store, called a
+remote (see "ostraka admin remote"). These commands change the same configuration as
+PutBucketReplication. You do not need admin permissions: s3:GetReplicationConfiguration on the
+bucket lets you read the status, and s3:PutReplicationConfiguration lets you make changes.`
 	c.Example = `  ostraka admin replication add photos dr/photos --existing --delete-markers
   ostraka admin replication wait photos
   ostraka admin replication status`
@@ -92,7 +91,7 @@ the current contents of BUCKET. The deletion of a specific version is never repl
 	}
 	c.Flags().StringVar(&q.Prefix, "prefix", "", "replicate only keys that start with `PREFIX`")
 	c.Flags().BoolVar(&q.DeleteMarkers, "delete-markers", false, "replicate the delete markers of a versioned bucket")
-	c.Flags().BoolVar(&q.Deletes, "deletes", false, "replicate the deletions of an unversioned bucket")
+	c.Flags().BoolVar(&q.Deletes, "deletes", false, "replicate object deletions (unversioned buckets only)")
 	c.Flags().BoolVar(&q.Existing, "existing", false, "also replicate the objects that already exist")
 	c.Flags().StringVar(&bandwidth, "bandwidth", "", "send at most `SIZE` per second, such as 50MiB")
 	return jsonFlag(c, &asJSON)
@@ -124,7 +123,7 @@ func replicationWaitCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
 	var timeout time.Duration
 	c := &cobra.Command{
-		Use: "wait BUCKET", Short: "Wait until all earlier changes are replicated",
+		Use: "wait BUCKET", Short: "Wait until all changes made so far are replicated",
 		Long: `Waits until all destinations have every change that was acknowledged before you started the
 command. If one of these changes has failed permanently, or if a destination is disabled, the
 command exits with code 3. If --timeout expires first, the exit code is 1. With --json, the

@@ -78,9 +78,9 @@ a dry run, it prints one line for each page of results.`,
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&to, "to", "", "`TIME` to return to, such as \"2026-03-01 14:30 UTC\", \"yesterday 18:00\" or \"2h ago\"")
+	fs.StringVar(&to, "to", "", "`TIME` to restore the bucket to, such as \"2026-03-01 14:30 UTC\", \"yesterday 18:00\" or \"2h ago\"")
 	fs.StringVar(&q.Prefix, "prefix", "", "restore only the keys that start with `PREFIX`")
-	fs.BoolVar(&q.DeleteNewer, "delete-newer", false, "add a delete marker to keys that have no version older than the --to time")
+	fs.BoolVar(&q.DeleteNewer, "delete-newer", false, "add a delete marker to each key whose versions are all newer than the --to time")
 	fs.BoolVar(&dryRun, "dry-run", false, "list the changes without making them")
 	fs.BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	fs.BoolVar(&status, "status", false, "follow the bucket's latest rewind and show its result")

@@ -147,8 +147,8 @@ func topCommand(p process, e *endpoint) *cobra.Command {
 		Use:   "top",
 		Short: "Show the busiest users, clients and buckets, and the slowest drives",
 		Long: `Measures the S3 requests and drive operations of all nodes and gateways for a few seconds. Only
-requests that complete during the measurement are counted. All of their bytes are included, even
-bytes that were transferred earlier.`,
+requests that complete during the measurement are counted. Each counts with its full size, even
+if it started before the measurement.`,
 		Example: `  ostraka admin top
   ostraka admin top --sort bytes --watch`,
 		Args: exactly(0, "top takes no arguments"),
@@ -239,7 +239,7 @@ the keys that you have permission to list.`,
 				return err
 			}
 			if args[0] == "" || strings.Contains(args[0], "/") || len(events) == 0 {
-				return errs.E("admin", errs.Invalid, "specify a bucket name without a slash (use --prefix to select keys), and do not leave --events empty")
+				return errs.E("admin", errs.Invalid, "the bucket name must not contain a slash (use --prefix to select keys), and --events must not be empty")
 			}
 			query := url.Values{"events": events, "prefix": {prefix}, "suffix": {suffix}}
 			return streamResult(cmd.Context(), api.Listen(cmd.Context(), args[0], query, func(raw []byte) error { return printChange(p, raw, asJSON) }))

@@ -35,7 +35,7 @@ bypasses that cache.`,
 			return show(cmd, p, e, r, asJSON, printUsage)
 		},
 	}
-	c.Flags().BoolVar(&fresh, "fresh", false, "if the server computes usage by listing all objects, ignore the cached result")
+	c.Flags().BoolVar(&fresh, "fresh", false, "recompute usage instead of using a cached result; matters only while the server computes usage by listing all objects")
 	return jsonFlag(c, &asJSON)
 }
 

@@ -25,9 +25,9 @@ the server with the same --metadata-dir.
 If you upgraded this deployment from an older release, run "ostraka admin cluster finalize" before
 you stop the server. Older releases cannot open drives whose metadata has been moved.
 
-If a metadata disk fails, all drives that store their metadata on it fail too. If so many drives
-would share one disk that its failure would lose data, the command is rejected. To proceed anyway,
-pass --accept-metadata-risk.
+If a metadata disk fails, all drives that store their metadata on it fail too. The command is
+rejected if the failure of one metadata disk would cause data loss. To proceed anyway, pass
+--accept-metadata-risk.
 
 The command is safe to interrupt, even by a power failure. Run it again to finish the move and to
 remove leftover copies of the metadata. See docs/operations/metadata-on-ssds.md.`,
@@ -52,7 +52,7 @@ remove leftover copies of the metadata. See docs/operations/metadata-on-ssds.md.
 	}
 	fs := c.Flags()
 	fs.StringSliceVar(&m.MetadataDirs, "metadata-dir", nil, "metadata `DIRECTORY`; repeatable, and accepts ranges such as /mnt/ssd{1...3}")
-	fs.BoolVar(&m.Back, "back", false, "move the metadata from the directories back to the drives")
+	fs.BoolVar(&m.Back, "back", false, "move the metadata from the --metadata-dir directories back to the drives")
 	fs.BoolVar(&m.AcceptRisk, "accept-metadata-risk", false,
 		"proceed even if the failure of one metadata disk would cause data loss, or if a directory looks unmounted")
 	c.MarkFlagsMutuallyExclusive("back", "accept-metadata-risk")

@@ -48,7 +48,7 @@ func (p process) tell(state string) {
 func unitCommand(p process) *cobra.Command {
 	c := &cobra.Command{
 		Use:    "systemd-unit --config FILE",
-		Short:  "Print a systemd drop-in with the mounts that the service needs",
+		Short:  "Print a systemd drop-in that makes the service wait for its disks",
 		Args:   cobra.NoArgs,
 		Hidden: true,
 	}

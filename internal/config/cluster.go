@@ -68,12 +68,12 @@ func addClusterFlags(fs *pflag.FlagSet, role Role) {
 	fs.String("node-address", "", "`HOST:PORT` to listen on for other cluster nodes"+alone)
 	fs.String("gossip-address", "", "`HOST:PORT` to listen on for gossip, over UDP and TCP (default: the --node-address port plus 1)")
 	fs.String("advertise", "", "`HOST:PORT` that other nodes use to reach this node (default: --node-address)")
-	fs.StringSlice("join", nil, "addresses (`HOST:PORT`) on which existing cluster members listen for other nodes; a node with drives needs this flag only at its first start")
+	fs.StringSlice("join", nil, "join the cluster through the existing node at `HOST:PORT` (that node's --node-address); repeatable. A node with drives needs this flag only at its first start")
 	fs.String("cluster-secret-file", "", "`FILE` containing the cluster secret; required to create or join a cluster. The first node of a new cluster creates the file if it is missing")
 	fs.String("name", "", "display `NAME` of this node (default: the host name)")
 	fs.String("zone", "", "failure domain (`ZONE`) of this node, such as rack-2")
 	if role.has("expect") {
-		fs.String("expect", "", "make a new cluster wait until it has this many `NODES` with drives before it creates its first layout and accepts data")
+		fs.String("expect", "", "make a new cluster wait until it has this many `NODES` with drives before it accepts data")
 	}
 }
 

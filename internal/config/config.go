@@ -236,13 +236,13 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		{"tls-key", "PEM `FILE` containing the private key for --tls-cert"},
 		{"cache-size", "`SIZE` of the memory cache for decoded blocks of object data, such as 256MiB; 0 disables it"},
 		{"memory-limit", "soft memory limit (`SIZE`), excluding --cache-size. Half is for the Go heap (GOMEMLIMIT overrides this), and half for " +
-			"object data in flight. When the half for object data is used up, new requests wait (default: half of the machine's memory)"},
+			"object data in flight. New requests wait if no memory is left for object data (default: half of the machine's memory)"},
 		{"log-level", "log `LEVEL`: debug, info, warn or error"},
 		{"log-format", "log `FORMAT`: text or json"},
 		{"operator-address", "additional `HOST:PORT` for health checks, metrics and the admin API; if set, --address no longer serves metrics or readiness details"},
 		{"metrics-token-file", "`FILE` containing a token that clients must send (Authorization: Bearer TOKEN) to read metrics and readiness details"},
 		{"shutdown-delay", "`TIME` to keep serving after SIGTERM. During this delay /-/ready fails, so that load balancers stop sending requests. There is no delay if no client polls /-/ready"},
-		{"shutdown-timeout", "`TIME` that running requests get to finish during shutdown"},
+		{"shutdown-timeout", "`TIME` to wait for running requests to finish during shutdown"},
 	} {
 		if role.has(f.name) {
 			fs.String(f.name, "", text(f.name, f.usage))
@@ -272,7 +272,7 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		addSwitch(fs, "private-issuers", false, "allow OpenID Connect providers on private addresses or without HTTPS. The administrator of any account can then "+
 			"make the server send requests to such addresses")
 		fs.String("apply", "", "apply this YAML state `FILE` of users, policies and buckets at startup and on SIGHUP; items that it does not mention are kept")
-		addSwitch(fs, "new-store", false, "start over if the drive directories are empty but previously contained drives: format the directories and abandon the old data. "+
+		addSwitch(fs, "new-store", false, "format empty directories that used to contain drives, and abandon the old data. "+
 			"Directories that still contain a drive are never formatted")
 	}
 	if role != NodeRole {

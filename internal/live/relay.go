@@ -24,7 +24,7 @@ const HandoverTime = time.Second
 // relay copies the messages of the gateway r.Target to out.
 func (h *Hub) relay(ctx context.Context, r *Request, out *Writer) error {
 	if h.Cluster == nil || h.Gateway {
-		return errs.E("live.Serve", errs.Invalid, "only storage nodes relay streams")
+		return errs.E("live.Serve", errs.Invalid, "only a storage node can forward event and trace streams from a gateway")
 	}
 	var mu sync.Mutex // guards out
 	send := func(m Message) error {

@@ -77,7 +77,7 @@ func (s *stream) deliver(buf *bufpool.Buf) error {
 	}
 	if s.inBytes+s.taken+n > s.c.window() {
 		buf.Release()
-		return errs.E("rpc.Stream", errs.Invalid, "the peer exceeded its flow control window")
+		return errs.E("rpc.Stream", errs.Invalid, "protocol error: the peer sent more data than the flow control window allows")
 	}
 	s.in = append(s.in, buf)
 	s.inBytes += n
@@ -114,7 +114,7 @@ func (s *stream) grant(n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.credit += n; s.credit > s.c.window() {
-		return errs.E("rpc.Stream", errs.Invalid, "the peer granted too large a flow control window")
+		return errs.E("rpc.Stream", errs.Invalid, "protocol error: the peer announced a flow control window that is too large")
 	}
 	poke(s.sendWake)
 	return nil

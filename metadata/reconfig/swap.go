@@ -125,7 +125,7 @@ func (sw *Swap) part(i int, broken Broken) (*swapPart, error) {
 	if sw.Join != nil {
 		p.seats = append(p.seats, sw.Join[i]...)
 		if len(g.Drives) != g.Quorum.N || len(sw.Join[i]) == 0 || len(p.seats) != sw.Next[i].N || len(slices.Compact(slices.Sorted(slices.Values(p.seats)))) != len(p.seats) {
-			return nil, errs.E(op, errs.Invalid, "cannot add drives to the partition: the drives are already members, or the drive count does not match the erasure profile")
+			return nil, errs.E(op, errs.Invalid, "cannot add drives to the partition: it already uses one of them, or the drive count does not match the erasure profile")
 		}
 		p.Change = NewWidening(g.Quorum, sw.Next[i], broken)
 		return p, nil
@@ -296,7 +296,7 @@ func (s *swapRun) spares(waiting map[*swapDrive]context.CancelFunc) bool {
 
 func (s *swapRun) lose(d *swapDrive) {
 	if len(d.sits) > 0 {
-		s.c.Logger.Debug("a drive failed a request while its partitions were switching to new drives", "drive", d.num, "err", d.err)
+		s.c.Logger.Debug("a request to a drive failed during a layout change", "drive", d.num, "err", d.err)
 	}
 	for _, t := range d.sits {
 		t.p.Lose(t.seat)
@@ -622,14 +622,14 @@ func (o *carrier) flush(ctx context.Context) error {
 			}
 			r, err := d.m.Transfer(ctx, o.s.transfer(d, whole))
 			if err == nil && len(r.Behind) > 0 {
-				err = errs.E("metadata.carry", errs.Behind, "a drive rejected a copied record as incomplete, although all of its versions were sent")
+				err = errs.E("metadata.carry", errs.Behind, "a drive reported missing versions in a copied metadata record, although all versions were sent")
 			}
 			whole, size = nil, 0
 			return err
 		}
 		for _, i := range r.Behind {
 			if int(i) >= len(q.rows) {
-				return errs.E("metadata.carry", errs.Internal, "internal error: a drive's response refers to a record that was not sent")
+				return errs.E("metadata.carry", errs.Internal, "internal error: a drive's response refers to a metadata record that was not in the request")
 			}
 			t := q.rows[i]
 			if err = o.s.full(ctx, q.from[i], &t, q.to[i]); err != nil {

@@ -149,7 +149,7 @@ func (s *Starts) reportCeilings(ctx context.Context, within time.Duration, ceili
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	if err := s.Control.TellCeilings(ctx, ceilings); err != nil {
-		s.Logger.Debug("failed to send the drives' rollback detection counters to the control plane", "err", err)
+		s.Logger.Debug("failed to send the control plane the counters that detect drives restored from old snapshots", "err", err)
 	}
 }
 

@@ -57,7 +57,7 @@ func (n *Nodes) Held(ctx context.Context, own func(context.Context) (*object.Hel
 func (e *Engine) AnswerUsage(ctx context.Context) ([]byte, error) {
 	const op = "server.AnswerUsage"
 	if c := e.Healer.Config.Checks; c != nil && !c.Mine() {
-		return nil, errs.E(op, errs.Unavailable, "this process is not the leader")
+		return nil, errs.E(op, errs.Unavailable, "this process is not the control plane leader")
 	}
 	h, err := e.Objects.Held(ctx)
 	if err != nil {

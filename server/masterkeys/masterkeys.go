@@ -325,7 +325,7 @@ func (k *Keys) recordKeyFile(ctx context.Context, is *document) (*document, erro
 			return nil, err
 		}
 		if id, lacks := is.lacks(ring); lacks {
-			return nil, missing(id, k.c.File+" no longer contains all master keys, so the master keys are not removed from the drives")
+			return nil, missing(id, k.c.File+" no longer contains all master keys, so the copies on the drives are kept")
 		}
 		next.Ring, next.Apart = "", nil // Storing this is the commit point of the move.
 	}

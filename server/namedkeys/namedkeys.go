@@ -180,7 +180,7 @@ func (k *Keys) Create(ctx context.Context, name string) error {
 	case !valid.MatchString(name) || Name(name) != name || strings.HasPrefix(name, "aws/"):
 		return errs.E(op, errs.Invalid, "a key name must consist of at most 128 letters, digits and - _ . /; names that start with aws/ are reserved")
 	case k.c.External(name):
-		return errs.E(op, errs.Exists, "the KMS of --kms-file already has a key named "+name+": choose another name")
+		return errs.E(op, errs.Exists, "the KMS configured in --kms-file already has a key named "+name+": choose another name")
 	case !k.c.CanEncrypt():
 		return errs.E(op, errs.Precondition, "cannot create encryption keys until the cluster upgrade is finalized: run `ostraka admin cluster finalize`")
 	}

@@ -183,7 +183,7 @@ func (h *Garbage) writeTombstone(ctx context.Context, g placement.Group, epoch u
 }
 
 // errNothing stops an operation that has nothing to change.
-var errNothing = errs.E("heal.apply", errs.Precondition, "the record needs no change")
+var errNothing = errs.E("heal.apply", errs.Precondition, "the metadata record needs no change")
 
 // clearDead removes an entry from its register's list of released data (State.Dead).
 func (h *Garbage) clearDead(ctx context.Context, g placement.Group, epoch uint64, r *metadata.GarbageRow) error {

@@ -272,7 +272,7 @@ func (h *Orphans) endAborted(ctx context.Context, l *placement.Layout, part *met
 		case err != nil:
 			return err
 		case named:
-			return errs.E("heal.endAborted", errs.Corrupt, "a version refers to a multipart upload that has no record")
+			return errs.E("heal.endAborted", errs.Corrupt, "an object version refers to a multipart upload whose metadata is missing")
 		}
 		return h.garbage.parts(ctx, l, g, epoch, &a, part.Upload)
 	}

@@ -243,7 +243,7 @@ func (h *Passes) complete(ctx context.Context, l *placement.Layout, a metadata.A
 	if row == nil {
 		return true
 	}
-	incomplete := errs.E("heal.complete", errs.NotFound, "a shard is missing, or there are too many shards to check")
+	incomplete := errs.E("heal.complete", errs.NotFound, "cannot confirm that the object has all its shards: one is missing, or there are too many to check")
 	bodies := 0
 	return h.Bodies(ctx, g, a, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(d *metadata.Data) error {
 		if bodies++; bodies > maxMeasuredData || d.Chunks() > maxMeasuredChunks {

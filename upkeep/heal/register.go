@@ -183,7 +183,7 @@ func (h *Repairs) confirmLoss(ctx context.Context, t *task, l *placement.Layout,
 	err := h.Bodies(ctx, g, t.Addr, view, func(d *metadata.Data) error {
 		for i := range d.Chunks() {
 			if work.ChunkGroup(l, g, d, i).Epoch != work.ChunkGroup(now, now.Group(g.Partition), d, i).Epoch {
-				return errs.E("heal.foundLost", errs.Conflict, "the partition's members changed concurrently")
+				return errs.E("heal.foundLost", errs.Conflict, "the partition moved to other drives during the check")
 			}
 		}
 		return nil

@@ -83,7 +83,7 @@ func (h *Passes) repairRecord(ctx context.Context, t *task) {
 }
 
 // ErrChanged reports that a register could not be verified although no operation failed.
-var ErrChanged = errs.E("heal.register", errs.Conflict, "the record changed concurrently, or the damaged data has been overwritten")
+var ErrChanged = errs.E("heal.register", errs.Conflict, "the object changed during the repair, or its damaged data has been overwritten")
 
 // errorSeverity classifies an error. It returns -1 for a transient error such as an offline drive,
 // 0 for nil, and 1 for any other error.

@@ -67,7 +67,7 @@ func (h *Passes) lastingMarks(ctx context.Context, d node.Drive) (marks []metada
 			}
 			after = &list[len(list)-1].Address
 		}
-		return errs.E("heal.Survey", errs.Busy, "the drive has too many unfinished writes to examine")
+		return errs.E("heal.Survey", errs.Busy, "stopped checking the drive's unfinished writes, because there are too many")
 	}
 	since := map[string]int64{}
 	if err := each(func(key string, row *metadata.UnsettledRow) { since[key] = row.Since }); err != nil || len(since) == 0 {
@@ -145,7 +145,7 @@ func (h *Passes) eachData(ctx context.Context, l *placement.Layout, a metadata.A
 	n := 0
 	return h.Bodies(ctx, g, a, view, func(d *metadata.Data) error {
 		if n++; n > maxMeasuredData || d.Chunks() > maxMeasuredChunks {
-			return errs.E("heal.eachData", errs.Busy, "the record has too many shards to examine")
+			return errs.E("heal.eachData", errs.Busy, "skipped checking an object, because it has too many shards")
 		}
 		return f(g, d)
 	})

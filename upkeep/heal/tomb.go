@@ -225,7 +225,7 @@ func (h *Tombs) room() bool {
 
 // errLater stops a scan that will be restarted later, because the map of candidates is full or
 // other work has priority.
-var errLater = errors.New("the cleanup of deletion records is postponed")
+var errLater = errors.New("the removal of deleted objects' metadata is postponed")
 
 // dropSlices scans for the tombstones whose hints were discarded because the map of candidates was
 // full. It scans only the slices of the key hash space that those hints belonged to. This includes

@@ -64,7 +64,7 @@ func (s *state) changed(st *metadata.State) bool {
 // an undecided row, which may still change.
 func (m *Merging) findCandidates(ctx context.Context, d node.Drive, g placement.Group, w *metadata.RegisterRow) (list []group, err error) {
 	if !w.Row.Decided {
-		return nil, errs.E("merge.alike", errs.Busy, "the record is being written")
+		return nil, errs.E("merge.alike", errs.Busy, "the object's metadata is being updated")
 	}
 	versions := []metadata.Version{*w.Row.State.Current}
 	for below := ^uint64(0); ; {
@@ -101,7 +101,7 @@ func (m *Merging) mergeGroups(ctx context.Context, list []group) Done {
 		})
 		if err != nil && ctx.Err() == nil {
 			is.Left++
-			m.Logger.Debug("failed to compare versions; will retry", "bucket", x.addr.Bucket, "err", err)
+			m.Logger.Debug("failed to compare object versions for deduplication; will retry", "bucket", x.addr.Bucket, "err", err)
 		}
 		return is
 	})

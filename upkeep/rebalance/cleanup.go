@@ -90,7 +90,7 @@ func (h *Leaving) removeAllDisplaced(ctx context.Context, l *placement.Layout, d
 				removed++
 			case err != nil:
 				left++
-				h.Logger.Debug("cannot remove a moved shard yet", "drive", d.Num(), "shard", rows[i].ID.String(), "err", err)
+				h.Logger.Debug("a shard has moved to another drive, but its old copy cannot be deleted yet", "drive", d.Num(), "shard", rows[i].ID.String(), "err", err)
 			}
 		}
 		return nil

@@ -260,7 +260,7 @@ func (h *Filler) fillChunk(ctx context.Context, l *placement.Layout, g placement
 	if _, err := h.shards.Chunk(ctx, l, g, a, d, i); errors.Is(err, heal.ErrLost) {
 		// The record may have changed since it was read. Only RepairRecord, which rereads it,
 		// reports a loss.
-		return 0, errs.E("rebalance.fillChunk", errs.Unavailable, "too few shards were found; the record will be reread")
+		return 0, errs.E("rebalance.fillChunk", errs.Unavailable, "too few shards were found; will reread the object's metadata in case it has changed")
 	} else if err != nil {
 		return 0, err
 	}

@@ -460,7 +460,7 @@ func (h *Moves) moveShards(ctx context.Context, m *mover) error {
 		return err
 	}
 	if plan, ok := h.Plans.Plan(); !ok || plan.ID != m.Plan.ID || roundOf(publishedOf(plan.Moves, m.State.Upto)) != m.State.Round {
-		return errs.E(op, errs.Stale, "the plan's moves changed concurrently")
+		return errs.E(op, errs.Stale, "the layout plan changed while its shard moves were being processed")
 	}
 	if err := h.Plans.MovesDone(ctx, m.Plan.ID, m.Term, m.State.Moves); err != nil {
 		return err

@@ -38,7 +38,7 @@ func (h *Moves) removeSourceRows(ctx context.Context, l *placement.Layout, m *mo
 			if all || ctx.Err() != nil {
 				return err
 			}
-			h.Logger.Debug("failed to remove moved records from a drive; will retry", "drive", num, "err", err)
+			h.Logger.Debug("failed to delete a drive's old copies of metadata that has moved to other drives; will retry", "drive", num, "err", err)
 		}
 	}
 	return nil

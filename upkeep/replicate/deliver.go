@@ -15,7 +15,7 @@ import (
 )
 
 // errDeferred means that a transfer waits for other large objects.
-var errDeferred = errors.New("the transfer was deferred")
+var errDeferred = errors.New("the transfer is postponed until other large objects have been sent")
 
 // deliver sends the oldest pending changes of a key. more reports that further ones may be pending.
 func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {

@@ -59,7 +59,7 @@ func (s *Sender) eachIndexed(ctx context.Context, b object.Bucket, f func(keys [
 			return err
 		}
 	}
-	return errs.E("replicate.Survey", errs.Unavailable, "the placement of the data is changing; try again")
+	return errs.E("replicate.Survey", errs.Unavailable, "the drive layout changed during the scan; try again")
 }
 
 // quorumPage is like indexPage for the union of the indexes of a read quorum of every partition.

@@ -283,7 +283,7 @@ func (l *lane) forget(key string) {
 		return
 	}
 	if l.status.Error != "" {
-		l.s.env.Logger.Info("replication has recovered", "bucket", l.status.Bucket, "destination", l.id.destination)
+		l.s.env.Logger.Info("replication is working again", "bucket", l.status.Bucket, "destination", l.id.destination)
 	}
 	l.streak, l.status.Error, l.status.Since = 0, "", time.Time{}
 }

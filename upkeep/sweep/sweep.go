@@ -64,7 +64,7 @@ type Work[S, R any] interface {
 }
 
 // ErrAgain is returned by Work.Visit if it was interrupted in the middle of a page.
-var ErrAgain = errs.E("sweep.Visit", errs.Unavailable, "the scan was interrupted in the middle of a page")
+var ErrAgain = errs.E("sweep.Visit", errs.Unavailable, "the scan was interrupted partway through a batch of records")
 
 // Walk is the progress of a walk over one drive.
 type Walk struct {

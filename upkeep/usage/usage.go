@@ -71,7 +71,7 @@ func NewCounts(e *work.Env, features upgrade.Gate) *Counts {
 func (c *Counts) Collect(ctx context.Context) (*Totals, error) {
 	const op = "usage.Collect"
 	if !c.features.Supports(upgrade.UsageCounters) {
-		return nil, errs.E(op, errs.Precondition, "usage counters require a finalized cluster")
+		return nil, errs.E(op, errs.Precondition, "usage counters are unavailable until the cluster upgrade is finalized")
 	}
 	select {
 	case c.turn <- struct{}{}:

@@ -105,7 +105,7 @@ func (e *Env) versions(ctx context.Context, g placement.Group, a metadata.Addres
 			return reply.Versions, reply.More, nil
 		}
 	}
-	return nil, false, errs.E("work.versions", errs.Unavailable, "cannot continue listing the versions: the record has changed, or its drives are not responding")
+	return nil, false, errs.E("work.versions", errs.Unavailable, "cannot continue listing the versions: the object has changed, or its drives are not responding")
 }
 
 // VersionsOf reads a page of the version rows of a state from one of the members that holds it.
@@ -119,7 +119,7 @@ func VersionsOf(ctx context.Context, members []node.Drive, g placement.Group, a 
 			return reply.Versions, reply.More, nil
 		}
 	}
-	return nil, false, errs.E("work.recode", errs.Unavailable, "cannot continue listing the versions: the record has changed, or its drives are not responding")
+	return nil, false, errs.E("work.recode", errs.Unavailable, "cannot continue listing the versions: the object has changed, or its drives are not responding")
 }
 
 // NamedBy looks for a data ID in a register's chosen record. The result named is true if the record

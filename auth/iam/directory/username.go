@@ -48,7 +48,7 @@ func (d *Directory) userName(c *ldap.Conn, user *ldap.Entry, typed string) (stri
 			return name, nil
 		}
 	}
-	return "", errs.E(op, errs.Denied, "none of the user's names identifies only this user in the LDAP directory")
+	return "", errs.E(op, errs.Denied, "the user has no unique name in the LDAP directory")
 }
 
 // storedNames returns the names under which a filter finds a user, ordered by the position of their

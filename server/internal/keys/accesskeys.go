@@ -246,7 +246,7 @@ func (a *remoteKeys) lookUp(ctx context.Context, method rpc.Method, q keyRequest
 		case a.asked <- struct{}{}:
 			defer func() { <-a.asked }()
 		case <-ctx.Done():
-			return answer, errs.E(op, errs.Busy, "this gateway has too many lookups of uncached access keys in progress")
+			return answer, errs.E(op, errs.Busy, "this gateway is already looking up too many access keys on the storage nodes")
 		}
 	}
 	payload, err := json.Marshal(q)
@@ -258,7 +258,7 @@ func (a *remoteKeys) lookUp(ctx context.Context, method rpc.Method, q keyRequest
 		err = errs.As(op, errs.Unavailable, json.Unmarshal(raw, &answer))
 	}
 	if err == nil && a.refuses != nil && a.refuses(answer.Identity) {
-		answer, err = keyResponse{}, errs.E(op, errs.NotFound, "this process accepts only the root keys from its own settings")
+		answer, err = keyResponse{}, errs.E(op, errs.NotFound, "this process accepts only the root keys set in its own configuration")
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -52,7 +52,7 @@ func serveDataKey(ctx context.Context, r *Resolver, payload []byte) ([]byte, err
 		return nil, errs.E(op, errs.Invalid, "malformed request") // The cause is dropped because it may quote a key.
 	}
 	if !sse.WrapsDataKey(q.Context) { // The master keys also encrypt session tokens and the secrets of users.
-		return nil, errs.E(op, errs.Denied, "a gateway is only allowed to wrap and unwrap the data keys of objects")
+		return nil, errs.E(op, errs.Denied, "a gateway can use the master keys only to encrypt and decrypt the data keys of objects")
 	}
 	if q.Wrapped != nil {
 		by, err := r.ForUnwrapping(q.By, q.Wrapped)

@@ -100,7 +100,7 @@ func (r *Root) recordGiven(ctx context.Context) bool {
 		}
 	}
 	if err != nil {
-		r.log.Debug("failed to record the root keys that this process was started with; will retry", "err", err)
+		r.log.Debug("failed to store a hash of this process's configured root keys in the control plane; will retry", "err", err)
 	}
 	return err == nil
 }

@@ -191,8 +191,8 @@ func (r *Root) deleteInitial(ctx context.Context) {
 // of kind Precondition if the keys of this process come from its settings.
 func (r *Root) Rotate(ctx context.Context, grace time.Duration) (*admin.NewKeys, error) {
 	if r.FromSettings() {
-		return nil, errs.E("keys.Rotate", errs.Precondition, "the root keys of this process come from its settings, which take precedence: "+
-			"change OSTRAKA_ROOT_ACCESS_KEY and OSTRAKA_ROOT_SECRET_KEY, or root-access-key and root-secret-key in the file of --config, and restart it")
+		return nil, errs.E("keys.Rotate", errs.Precondition, "the root keys are set in this server's configuration, which overrides stored keys: "+
+			"change OSTRAKA_ROOT_ACCESS_KEY and OSTRAKA_ROOT_SECRET_KEY, or root-access-key and root-secret-key in the --config file, and restart the server")
 	}
 	return r.Replace(ctx, rootkeys.Generate(), grace)
 }
@@ -291,7 +291,7 @@ func (r *Root) syncFiles(ctx context.Context, f *rootFiles) {
 		r.log.Error("failed to activate the new root keys from `ostraka admin keys replace`; will retry", "err", err)
 		f.failure = text
 	} else if err == nil && f.failure != "" {
-		r.log.Info("stopped retrying the activation of the root keys from `ostraka admin keys replace`: either the keys are now active, or their file was removed")
+		r.log.Info("the new root keys from `ostraka admin keys replace` are no longer pending: they are now active, unless their file was deleted first")
 		f.failure = ""
 	}
 }
@@ -321,9 +321,9 @@ func (r *Root) adoptStaged(ctx context.Context, dirs []string) error {
 	case err != nil || keys.IsZero():
 		return err
 	case r.FromSettings():
-		return errs.E(op, errs.Precondition, "the root keys of this process come from its settings, which take precedence: change the keys in the settings")
+		return errs.E(op, errs.Precondition, "the root keys are set in this server's configuration, which overrides stored keys: change them in the configuration")
 	case !r.control.Supports(upgrade.Documents):
-		return errs.E(op, errs.Precondition, "the cluster is not finalized, so the new root keys take effect only at the next start")
+		return errs.E(op, errs.Precondition, "the cluster upgrade is not finalized, so the new root keys take effect only at the next start")
 	}
 	if _, err := r.Replace(ctx, keys, 0); err != nil {
 		return err

@@ -86,7 +86,7 @@ func readMarker(file, path string) (*marker, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, &errs.Error{Op: "server", Kind: errs.Invalid, Msg: "failed to read the drive marker of " + path + " (file " + file + ")", Err: err}
+		return nil, &errs.Error{Op: "server", Kind: errs.Invalid, Msg: "failed to read the marker file for the drive path " + path + " (file " + file + ")", Err: err}
 	}
 	is := &marker{file: file}
 	if json.Unmarshal(raw, is) != nil {
@@ -260,7 +260,7 @@ func (n *Markers) write(is marker, anew bool) {
 func (n *Markers) remove(path string) {
 	for _, file := range n.files(path) {
 		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			n.log.Debug("failed to remove the marker of a retired drive", "file", file, "err", err)
+			n.log.Debug("failed to delete the marker file for the path of a retired drive", "file", file, "err", err)
 		}
 	}
 }
@@ -327,6 +327,6 @@ func MarkExistingCluster(cfg *config.Server, id disk.ID, log *slog.Logger) {
 		return
 	}
 	if err := vfsx.MakePrivate(clusterMarkerFile(cfg), id.String()+"\n"); err != nil {
-		log.Debug("failed to write the cluster marker file next to the cluster secret", "err", err)
+		log.Debug("failed to write the file that records which cluster was created with this secret", "err", err)
 	}
 }

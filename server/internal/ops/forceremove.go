@@ -80,11 +80,11 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 	}
 	x := st.LossesOf(a.Drives)
 	if n := len(x.Stuck); n > 0 {
-		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("%d of %d partitions would have too few drives left to recover their metadata onto other drives: "+
+		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("%d of %d partitions would have too few drives left to rebuild their metadata: "+
 			"bring at least one of the drives back online", n, st.Layout().Partitions()))
 	}
 	if n := len(x.Begun); n > 0 {
-		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("%d of %d partitions are switching to new drives, and cannot finish without the drives to be removed: "+
+		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("%d of %d partitions are switching to new drives, and the switch needs the drives that you want to remove: "+
 			"bring at least one of the offline drives back online", n, st.Layout().Partitions()))
 	}
 	if n := len(x.Unreadable); n > 0 {
@@ -100,7 +100,7 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 	if n := len(x.Uncertain); n > 0 {
 		a.Losses = append(
 			a.Losses,
-			fmt.Sprintf("%d of %d partitions have just enough drives left, which is safe only if the removed drives are really dead: a drive that is still running in an isolated part of the network "+
+			fmt.Sprintf("%d of %d partitions have just enough drives left. Make sure that the drives you remove have stopped: a drive that is still running in an isolated part of the network "+
 				"could serve outdated objects to clients there", n, st.Layout().Partitions()),
 		)
 	}
@@ -111,12 +111,12 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 		return nil, errs.E(
 			op,
 			errs.Precondition,
-			fmt.Sprintf("one of these drives is still replacing an older drive, so removing it while a layout plan is running might block partitions: revert plan %d first, and wait for its started moves to finish", open.ID),
+			fmt.Sprintf("one of these drives is still replacing an older drive. Removing it during a layout plan might make some data unavailable: revert plan %d first, and wait for the running moves to finish", open.ID),
 		)
 	} else if is {
 		a.Problem = openPlanNotice(open.ID)
 	} else if st.TakesOver(a.Drives) {
-		a.Problem = "one of these drives is still replacing an older drive, so the older drive's remaining partitions are reassigned first; when the reassignment has finished, create a new plan"
+		a.Problem = "one of these drives is still replacing an older drive. The older drive's partitions move to other drives first; create a new plan after they have moved"
 	} else if _, report, err := p.plan(ctx, admin.PlanRequest{DrainDrives: a.Drives}); err != nil {
 		a.Problem = errs.Public(err)
 	} else {

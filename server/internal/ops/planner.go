@@ -351,7 +351,7 @@ func (p Planner) Revert(ctx context.Context, id uint64) error {
 		// Moves are not ordered by metadata disk, so an intermediate layout can be unsafe.
 		started := &placement.Plan{Moves: p.Changes().Moves}
 		if _, risk := p.Member.MetadataDisks(ctx).Check(p.Control.State().Layout(), started); risk != nil {
-			p.Logger.Warn("after the revert, too many drives of a partition might share one metadata disk, and the node with that disk would refuse to restart; "+
+			p.Logger.Warn("reverting the plan might leave too many drives dependent on one metadata disk. The node with that disk would then refuse to restart; "+
 				"apply a new plan", "plan", id, "err", risk)
 		}
 	}

@@ -104,7 +104,7 @@ func (r *Restarts) Reserve(ctx context.Context, name string, d time.Duration) (a
 		case !errs.Is(err, errs.Stale):
 			return admin.StopCheck{}, errs.Wrap("server.Reserve", err)
 		case attempt == reserveAttempts:
-			c.Safe, c.Reasons = false, []string{"other requests are changing the restart reservation at the same time"}
+			c.Safe, c.Reasons = false, []string{"other requests are reserving or releasing a node at the same time"}
 			return c, nil
 		}
 	}

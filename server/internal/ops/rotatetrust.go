@@ -47,7 +47,7 @@ func (r TrustRotator) RotateTrust(ctx context.Context, q admin.TrustRequest) (*a
 		})
 	case "authority":
 		if q.Now {
-			answer.Note = "the previous certificate authority is no longer trusted; nodes and gateways that were offline must rejoin with the cluster secret"
+			answer.Note = "the previous certificate authority is no longer trusted; nodes and gateways that were offline during the rotation must rejoin with the cluster secret"
 			err = r.forceAuthority(ctx, keeper)
 			break
 		}

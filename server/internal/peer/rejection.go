@@ -54,7 +54,7 @@ const evictionSilence = 10 * time.Minute
 
 // ErrForgotten means that the cluster has evicted this gateway, which must join again with a new
 // ID.
-var ErrForgotten = errs.E("server", errs.Denied, "the cluster has evicted this gateway")
+var ErrForgotten = errs.E("server", errs.Denied, "the cluster has removed this gateway")
 
 // wasEvicted reports whether a gateway has been isolated for evictionSilence. It uses wall-clock
 // time, so that time in which the machine was suspended counts.

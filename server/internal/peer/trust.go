@@ -127,7 +127,7 @@ func (k Trust) rotate(ctx context.Context, state *cluster.State) {
 	}
 	if done, err := upgradeTrust(ctx, k, state.Supports(upgrade.TrustRotation), t, revision); done {
 		if err != nil && !errs.Is(err, errs.Stale) {
-			m.log.Warn("failed to upgrade the format of the cluster's certificate state; will retry", "err", err)
+			m.log.Warn("failed to convert the cluster's certificate and key data to the new format; will retry", "err", err)
 		}
 		return
 	}

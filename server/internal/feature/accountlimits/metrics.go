@@ -8,7 +8,7 @@ var (
 	capacityBytes = prometheus.NewDesc("ostraka_control_plane_capacity_bytes",
 		"Size limit of the control plane. When it is reached, tenant accounts cannot add configuration.", nil, nil)
 	limitRatio = prometheus.NewDesc("ostraka_account_limit_used_ratio",
-		"Usage of a tenant account as a fraction of its limit on bytes or buckets.", []string{"account", "limit"}, nil)
+		"Fraction of its limit that a tenant account has used. The limit label is 'bytes' (configuration size) or 'buckets'.", []string{"account", "limit"}, nil)
 )
 
 // collector exports the control plane usage.

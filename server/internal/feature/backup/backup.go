@@ -141,8 +141,8 @@ func (s Service) rootKeysOf(b *backup.Backup, adopt bool) (rootkeys.Keys, error)
 	case root.IsZero():
 		err = errs.E(op, errs.Precondition, "the backup has no root keys, because the cluster took its root keys from the server settings when the backup was made")
 	case s.Keys.Root.FromSettings():
-		err = errs.E(op, errs.Precondition, "the root keys of this process come from its settings, which take precedence: "+
-			"omit --root-keys, or change the settings")
+		err = errs.E(op, errs.Precondition, "the root keys are set in this server's configuration, which overrides stored keys: "+
+			"omit --root-keys, or change the configuration")
 	}
 	return root, err
 }

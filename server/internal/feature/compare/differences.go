@@ -86,7 +86,7 @@ func VersionDifference(v *remote.Version, local *object.Info) string {
 	const timeFormat = "2006-01-02T15:04:05.000Z"
 	switch {
 	case v.DeleteMarker != local.DeleteMarker:
-		return "it is a delete marker on one side only"
+		return "it is a delete marker in one bucket, but not in the other"
 	case v.Size != local.Size:
 		return fmt.Sprintf("the size is %d at the remote and %d locally", v.Size, local.Size)
 	case v.ETag != local.ETag && v.ETag != "":

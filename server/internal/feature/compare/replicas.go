@@ -245,7 +245,7 @@ func (r *replicas) planVersions(k *Key) (p plan) {
 	}
 	if len(found) > 0 && found[0] > 0 && !used[0] && !(k.Local[0].DeleteMarker && k.Source[0].DeleteMarker) {
 		p.excluded = &admin.KeyProblem{Key: k.Name, VersionID: k.Source[0].ID,
-			Problem: "the remote has the current version, but hides it behind a newer version or delete marker that does not exist here"}
+			Problem: "the remote has the current version, but also has a newer version or delete marker that does not exist locally"}
 		r.note("for some keys, the remote does not serve the current version; use --current to count these keys as differences")
 	}
 	if j := slices.Index(used, false); j >= 0 {
@@ -270,7 +270,7 @@ func (r *replicas) difference(ctx context.Context, x pair) (string, error) {
 	sameID := r.keepsIDs && l.VersionID != object.NullVersion
 	switch {
 	case v.DeleteMarker != l.DeleteMarker:
-		return "it is a delete marker on one side only", nil
+		return "it is a delete marker in one bucket, but not in the other", nil
 	case v.Size != l.Size:
 		return fmt.Sprintf("the size is %d at the remote and %d here", v.Size, l.Size), nil
 	case sameID && v.ModTime.Unix() != l.ModTime.Unix():

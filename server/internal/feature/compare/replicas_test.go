@@ -24,7 +24,7 @@ func TestReplicaListingsAreCompared(t *testing.T) {
 	}{
 		{"equal", "2=b 1=a", "2=b 1=a", "ids", "", ""},
 		{"a version was deleted here", "2=b", "2=b 1=a", "ids", "", "only at the remote"},
-		{"a client deleted the key there", "1=a", "x=- 1=a", "ids", "", "hides it"},
+		{"a client deleted the key there", "1=a", "x=- 1=a", "ids", "", "also has a newer version"},
 		{"a noncurrent version was deleted there", "2=b 1=a", "2=b", "ids", "", "noncurrent"},
 		{"a noncurrent version was never delivered", "2=b p1=a", "2=b", "ids", "pending", ""},
 		{"the remote has lost the key", "2=b 1=a", "", "ids", "resync", "noncurrent"},

@@ -263,7 +263,7 @@ func (s *service) finish(r *http.Request, q *admin.ImportFinishRequest) (*admin.
 	if err != nil {
 		return nil, err
 	}
-	s.Logger.Info("an operator requested the last pass of an import", "remote", q.Remote, "force", q.Force)
+	s.Logger.Info("an operator requested the final copy pass to finish an import", "remote", q.Remote, "force", q.Force)
 	s.notify()
 	return s.report(q.Remote), nil
 }
@@ -281,7 +281,7 @@ func (s *service) cancel(r *http.Request, q *admin.ImportCancelRequest) (*admin.
 	ctx := r.Context()
 	switch {
 	case len(q.Buckets) > 0 && !q.Release:
-		return nil, errs.E(op, errs.Invalid, "bucket names are accepted only with --release; without --release, the command cancels the import of all buckets from the remote")
+		return nil, errs.E(op, errs.Invalid, "to specify buckets, add --release; without --release, the command cancels the whole import")
 	case q.Release && q.Remote == "":
 		return nil, errs.E(op, errs.Invalid, "--release requires the name of the remote")
 	}

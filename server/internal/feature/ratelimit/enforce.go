@@ -89,7 +89,7 @@ func NewEnforcer(state func() *cluster.State) *Enforcer {
 			Name: "ostraka_rate_limit_rejected_total", Help: "S3 requests that a rate limit rejected with SlowDown.",
 		}, []string{"scope"}),
 		delayed: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "ostraka_rate_limit_delay_seconds_total", Help: "Time that transfers have waited for a limit on bytes per second.",
+			Name: "ostraka_rate_limit_delay_seconds_total", Help: "Total time that uploads and downloads were delayed by a bandwidth limit.",
 		}, []string{"scope"}),
 	}
 	for _, scope := range []string{scopeAccount, scopeUser, scopeBucket} {

@@ -69,7 +69,7 @@ func parseAttributes(h http.Header) (*Attributes, error) {
 		until, err := time.Parse(time.RFC3339, h.Get("X-Amz-Object-Lock-Retain-Until-Date"))
 		a.Lock.RetainMode = map[string]uint8{"GOVERNANCE": bucket.Governance, "COMPLIANCE": bucket.Compliance}[mode]
 		if err != nil || a.Lock.RetainMode == 0 {
-			return nil, errs.E(op, errs.Invalid, "the remote reports an invalid retention")
+			return nil, errs.E(op, errs.Invalid, "the remote reports invalid Object Lock retention settings")
 		}
 		a.Lock.RetainUntil = until.Add(time.Second - 1).Truncate(time.Second).UTC() // Package object also rounds up.
 	}

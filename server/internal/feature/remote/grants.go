@@ -233,7 +233,7 @@ func (g Grants) revoke(ctx context.Context, q *admin.RemoteGrantRequest) error {
 		}
 		for _, pattern := range q.Buckets {
 			if next.allows(strings.TrimSuffix(pattern, "*")) {
-				return errs.E(op, errs.Precondition, "a broader pattern in the account's grant would still allow "+pattern+": revoke that pattern too")
+				return errs.E(op, errs.Precondition, "the account is also granted a broader bucket pattern that matches "+pattern+": revoke that pattern too")
 			}
 		}
 		return nil

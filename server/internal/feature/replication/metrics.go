@@ -18,16 +18,16 @@ func newCollector(s *Service, named bool) *collector {
 	desc := func(name, help string) *prometheus.Desc {
 		return prometheus.NewDesc(name, help, []string{"bucket", "destination"}, nil)
 	}
-	const leader = " Only the leader reports it."
+	const leader = " Only the control plane leader reports this metric."
 	return &collector{
 		service: s, named: named,
 		pending: desc("ostraka_replication_pending_objects", "Versions and deletions that are not replicated yet, including failed ones."+leader),
 		bytes:   desc("ostraka_replication_pending_bytes", "Size of the versions that are not replicated yet."+leader),
 		failed:  desc("ostraka_replication_failed_objects", "Versions and deletions that failed to replicate and need a manual retry."+leader),
 		watermark: desc("ostraka_replication_watermark_timestamp_seconds",
-			"Unix time before which every acknowledged change is at the destination, or 0 if it is unknown."+leader),
-		sent:      desc("ostraka_replication_sent_total", "Changes that this process has delivered."),
-		sentBytes: desc("ostraka_replication_sent_bytes_total", "Size of the versions that this process has delivered."),
+			"Unix time up to which replication is complete, or 0 if unknown."+leader),
+		sent:      desc("ostraka_replication_sent_total", "Object changes that this process has replicated to the destination."),
+		sentBytes: desc("ostraka_replication_sent_bytes_total", "Bytes of object versions that this process has replicated to the destination."),
 		errors:    desc("ostraka_replication_errors_total", "Replication attempts by this process that failed and will be retried."),
 	}
 }

@@ -65,10 +65,10 @@ func newLatencyCollector(drives func() []*disk.Drive) latencyCollector {
 	return latencyCollector{
 		drives: drives,
 		latency: prometheus.NewDesc("ostraka_drive_latency_seconds",
-			"Duration of completed drive operations. The kind is read or write for shard files, and metadata for database calls and file syncs.",
+			"Duration of completed drive operations. The kind label is 'read' or 'write' for shard I/O, and 'metadata' for database calls and file syncs.",
 			[]string{"path", "kind"}, nil),
 		inFlight: prometheus.NewDesc("ostraka_drive_operations_in_flight",
-			"Database calls and file syncs that are running on the drive.", []string{"path"}, nil),
+			"Number of metadata database calls and file syncs in progress on the drive.", []string{"path"}, nil),
 	}
 }
 
