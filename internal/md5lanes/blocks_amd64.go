@@ -6,23 +6,31 @@ import (
 	"github.com/klauspost/cpuid/v2"
 )
 
-// Lanes returns the number of streams that this CPU can hash in about the time of one.
-//
-// Vector registers are used only on CPUs where they were measured to be faster. With two streams,
-// they pay off only if a vector instruction takes one cycle, like a scalar one.
+// Lanes returns the number of streams that this CPU can hash in little more than the time of one.
 func Lanes() int {
-	if cpuid.CPU.VendorID == cpuid.Intel && hasVectors() {
+	if useAVX512() || useAVX2() {
 		return MaxLanes
 	}
 	return 2
 }
 
-func hasVectors() bool { return cpuid.CPU.Supports(cpuid.AVX2, cpuid.AVX512F, cpuid.AVX512VL) }
+// Vector registers pay off only if a vector instruction takes one cycle, like a scalar one. They are
+// used only on the kinds of CPU where they were measured to be faster.
+func useAVX512() bool { return cpuid.CPU.VendorID == cpuid.Intel && hasAVX512() }
+
+func useAVX2() bool {
+	const zen3And4 = 0x19
+	return cpuid.CPU.VendorID == cpuid.AMD && cpuid.CPU.Family == zen3And4 && hasAVX2()
+}
+
+func hasAVX2() bool   { return cpuid.CPU.Supports(cpuid.AVX2) }
+func hasAVX512() bool { return cpuid.CPU.Supports(cpuid.AVX2, cpuid.AVX512F, cpuid.AVX512VL) }
 
 // blocks hashes the next n > 0 blocks of each of 2 to MaxLanes streams.
 func blocks(bodies []*body, n int) {
-	if Lanes() == MaxLanes {
-		inVectors(bodies, n)
+	// With AVX2, two streams are faster as a pair.
+	if avx512 := useAVX512(); avx512 || useAVX2() && len(bodies) > 2 {
+		inVectors(bodies, n, avx512)
 	} else {
 		inPairs(bodies, n)
 	}
@@ -37,7 +45,7 @@ func inPairs(bodies []*body, n int) {
 	}
 }
 
-func inVectors(bodies []*body, n int) {
+func inVectors(bodies []*body, n int, avx512 bool) {
 	var sums [4][MaxLanes]uint32
 	var at [MaxLanes]*byte
 	for lane := range at {
@@ -47,7 +55,11 @@ func inVectors(bodies []*body, n int) {
 			sums[i][lane] = word
 		}
 	}
-	eight(&sums, &at, &sines, n)
+	if avx512 {
+		eight(&sums, &at, &sines, n)
+	} else {
+		eightAVX2(&sums, &at, &sines, n)
+	}
 	for lane, b := range bodies {
 		for i := range b.sum {
 			b.sum[i] = sums[i][lane]
@@ -70,7 +82,12 @@ var sines = func() (t [64]uint32) {
 func pair(s, t *[4]uint32, p, q *byte, n int)
 
 // eight advances eight MD5 states at once. For each lane i, it hashes n blocks of 64 bytes from
-// at[i] into lane i of sums. n must be positive, and hasVectors must be true.
+// at[i] into lane i of sums. n must be positive, and hasAVX512 must be true.
 //
 //go:noescape
 func eight(sums *[4][MaxLanes]uint32, at *[MaxLanes]*byte, sines *[64]uint32, n int)
+
+// eightAVX2 is like eight, but requires only AVX2.
+//
+//go:noescape
+func eightAVX2(sums *[4][MaxLanes]uint32, at *[MaxLanes]*byte, sines *[64]uint32, n int)
