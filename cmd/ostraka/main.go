@@ -72,6 +72,7 @@ type process struct {
 	// hangups, if set, redirects SIGHUP to the returned channel. Otherwise SIGHUP terminates the
 	// process.
 	hangups func() <-chan os.Signal
+	tune    func() // tune, if set, configures the Go runtime for a server.
 	config  string // The packaged service's configuration file, if any.
 	// After interrupted is called, another signal terminates the process immediately.
 	interrupted func()

@@ -143,6 +143,9 @@ func roleCommand(p process, c *cobra.Command, role config.Role) *cobra.Command {
 			// Exits when ctx is done.
 			go follow(ctx, p.hangups(), terminalGone(), reload, stop, log)
 		}
+		if p.tune != nil {
+			p.tune()
+		}
 		server.PaceCollector(ctx, p.getenv("GOGC"))
 		for {
 			err := serve(ctx, p, cfg, set, log)

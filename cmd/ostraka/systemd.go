@@ -21,7 +21,7 @@ const packagedConfig = "/etc/ostraka/ostraka.yaml"
 
 // asService adds SIGHUP handling, systemd notification and the packaged configuration file to p.
 func (p process) asService() process {
-	p.hangups, p.notify, p.config = hangups, notifySystemd, packagedConfig
+	p.hangups, p.notify, p.config, p.tune = hangups, notifySystemd, packagedConfig, tuneScheduler
 	return p
 }
 
