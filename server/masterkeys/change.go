@@ -57,6 +57,7 @@ func (k *Keys) Rotate(ctx context.Context) (id crypt.KeyID, err error) {
 	if err != nil {
 		return id, err
 	}
+	defer k.Follow(ctx) // The key files on the drives also record which key is in use.
 	return id, k.update(ctx, func(is *document) error {
 		is.Use, is.Since = id, time.Now().UTC()
 		if is.Ring == "" {
@@ -136,10 +137,15 @@ func (k *Keys) change(ctx context.Context, f func(is *document, has *crypt.Keyri
 		now.Use = use
 		return nil
 	})
-	if err == nil && !apart && k.c.Tell != nil {
+	if err != nil || apart {
+		return err
+	}
+	// If the control plane is restored from a backup, only the files on the drives have a newer key.
+	k.Follow(ctx)
+	if k.c.Tell != nil {
 		k.c.Tell(ctx) // Nodes must have a new key before it is used.
 	}
-	return err
+	return nil
 }
 
 // reload returns the given ring together with any keys that were added to the key file manually.
