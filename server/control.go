@@ -45,7 +45,8 @@ func (s *stack) openControl(ctx context.Context, cfg *config.Server, want erasur
 }
 
 func errNoCopy() error {
-	return errs.E("server", errs.Corrupt, "no online drive has a readable copy of the control plane; bring more of the drives online")
+	return errs.E("server", errs.Corrupt, "no online drive has a readable copy of the control plane; bring more of the drives online. "+
+		"If every copy is lost, restore a backup with `ostraka admin restore --drive`")
 }
 
 // openControlCopies opens the control plane on the available drives. cfg holds the cluster-specific
@@ -132,7 +133,7 @@ func (s *stack) formStore(ctx context.Context, cfg *config.Server, want erasure.
 // restoreStaged restores a backup that is staged on a drive, if the drives have lost their control
 // plane.
 func (s *stack) restoreStaged(ctx context.Context, log *slog.Logger) error {
-	return backup.RestoreStaged(ctx, s.control, backup.Drives{Dirs: s.openDirs(), Cluster: s.drives.Cluster(), Node: s.peers.id()}, log)
+	return backup.RestoreStaged(ctx, s.control, backup.Drives{Dirs: s.openDirs(), Open: s.drives.Open(), Cluster: s.drives.Cluster(), Node: s.peers.id()}, log)
 }
 
 // hasOtherNodes reports whether the cluster has any node besides this one.
