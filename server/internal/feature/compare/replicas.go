@@ -12,6 +12,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
@@ -154,7 +155,7 @@ func (r *replicas) planMirror(k *Key) (p plan) {
 	here, there := len(k.Local) > 0 && !k.Local[0].DeleteMarker, len(k.Source) > 0 && !k.Source[0].DeleteMarker
 	rule := r.ruleFor(k.Name, nil)
 	switch {
-	case here && r.ruleFor(k.Name, k.Local[0].Tags) == nil:
+	case here && r.ruleFor(k.Name, k.Local[0].Tags) == nil && !(there && r.currentOnly):
 	case here && there:
 		p.pairs = []pair{{&k.Local[0], &k.Source[0]}}
 	case here && len(k.Source) > 0 && r.currentOnly:
@@ -267,7 +268,7 @@ var md5ETag = regexp.MustCompile(`^[0-9a-f]{32}$`)
 // difference describes the first difference between a version and its replica, or returns "".
 func (r *replicas) difference(ctx context.Context, x pair) (string, error) {
 	l, v := x.local, x.remote
-	sameID := r.keepsIDs && l.VersionID != object.NullVersion
+	sameID := r.keepsIDs && l.VersionID != object.NullVersion && (v.ID == l.VersionID || v.ID == remote.MinIOVersionID(l.VersionID))
 	switch {
 	case v.DeleteMarker != l.DeleteMarker:
 		return "it is a delete marker in one bucket, but not in the other", nil
@@ -283,7 +284,7 @@ func (r *replicas) difference(ctx context.Context, x pair) (string, error) {
 	// Different MD5 sums suggest different data, but encryption also changes an ETag.
 	// If the delivery is incomplete, the remote may have an earlier object of the same size.
 	undelivered := l.Replication == object.ReplicationPending || l.Replication == object.ReplicationFailed
-	suspect := v.ETag != l.ETag && (undelivered || md5ETag.MatchString(v.ETag) && md5ETag.MatchString(l.ETag))
+	suspect := v.ETag != l.ETag && (undelivered || r.currentOnly || md5ETag.MatchString(v.ETag) && md5ETag.MatchString(l.ETag))
 	if !r.data && !suspect {
 		if v.ETag != l.ETag {
 			r.note("the remote generates its own ETags for some objects; use --data to compare their contents")
@@ -319,9 +320,14 @@ func (r *replicas) attributeDifference(ctx context.Context, a remote.Attributes,
 	if !slices.ContainsFunc(l.Headers, isType) {
 		a.Headers = slices.DeleteFunc(slices.Clone(a.Headers), isType)
 	}
-	if len(a.Tags) == 0 && len(l.Tags) > 0 && r.Source.LacksTags(ctx, x.remote) {
-		r.note("the remote does not support tags, so they were not compared")
-		a.Tags = l.Tags
+	if len(a.Tags) == 0 && len(l.Tags) > 0 {
+		switch err := r.Source.CheckTags(ctx, x.remote); {
+		case errs.Is(err, errs.Unsupported):
+			r.note("the remote does not support tags, so they were not compared")
+			a.Tags = l.Tags
+		case errs.Is(err, errs.Denied):
+			return "cannot read its tags at the remote: allow s3:GetObjectTagging and s3:GetObjectVersionTagging there"
+		}
 	}
 	return AttributeDifference(&a, l)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
@@ -36,7 +37,7 @@ func TestReplicaListingsAreCompared(t *testing.T) {
 		{"the newest version was sent again", "2=b 1=a", "z=b y=a x=b", "plain", "", "only at the remote"},
 		{"an old upload arrived last", "2=b 1=a", "z=a y=b x=a", "plain", "older version", "only at the remote"},
 		{"a deletion was overtaken", "2=- 1=a", "y=a x=-", "plain", "older version", ""},
-		{"a client recreated the key there", "2=- 1=a", "x=b 2=- 1=a", "ids", "", "hid"},
+		{"a client recreated the key there", "2=- 1=a", "x=b 2=- 1=a", "ids", "", "newer version"},
 		{"only the histories differ", "2=b 1=a", "y=b", "current", "", ""},
 		{"the current version is hidden", "1=a", "y=- x=a", "current", "delete marker", ""},
 		{"the key is deleted only here", "2=- 1=a", "x=a", "current", "only at the remote", ""},
@@ -80,6 +81,10 @@ func TestDataOfAnUndeliveredVersionIsComparedIfTheETagsDiffer(t *testing.T) {
 			fmt.Fprint(w, "<VersioningConfiguration></VersioningConfiguration>")
 			return
 		}
+		if r.URL.Query().Has("tagging") {
+			http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+			return
+		}
 		w.Header().Set("ETag", `"opaque"`)
 		fmt.Fprint(w, "old")
 	}))
@@ -110,5 +115,22 @@ func TestDataOfAnUndeliveredVersionIsComparedIfTheETagsDiffer(t *testing.T) {
 		if got, err := r.difference(t.Context(), pair{&local, replica}); got != want || err != nil {
 			t.Errorf("%s: got %q, %v; want %q", status, got, err, want)
 		}
+	}
+	local.Replication, local.Tags = object.ReplicationCompleted, []metadata.Field{{Name: "a", Value: "b"}}
+	if got, err := r.difference(t.Context(), pair{&local, replica}); !strings.Contains(got, "s3:GetObjectTagging") || err != nil {
+		t.Errorf("without permission to read tags: got %q, %v", got, err)
+	}
+	// --current pairs versions with different IDs and times, and reads them even if they were delivered.
+	r.currentOnly, r.keepsIDs = true, true
+	if got, err := r.difference(t.Context(), pair{&local, replica}); got != "the data differs" || err != nil {
+		t.Errorf("with --current: got %q, %v; want different data", got, err)
+	}
+}
+
+func TestCurrentComparesAKeyThatNoLongerMatchesItsRule(t *testing.T) {
+	r := &replicas{currentOnly: true, Buckets: new(Buckets)}
+	k := &Key{Name: "key", Local: []object.Info{{ETag: "new"}}, Source: []remote.Version{{ETag: "old"}}}
+	if p := r.planMirror(k); len(p.pairs) != 1 {
+		t.Errorf("got the plan %+v, want a comparison of the two current versions", p)
 	}
 }

@@ -1,13 +1,10 @@
 package remote
 
-import (
-	"context"
+import "context"
 
-	"github.com/ostraka/ostraka/internal/errs"
-)
-
-// LacksTags reports whether the remote states that it does not implement object tags.
-func (b *Bucket) LacksTags(ctx context.Context, v *Version) bool {
+// CheckTags requests the tags of a version whose headers show none. The error is of kind Unsupported
+// if the remote does not implement tags, and Denied if the credentials may not read them.
+func (b *Bucket) CheckTags(ctx context.Context, v *Version) error {
 	_, err := b.tags(ctx, v)
-	return errs.Is(err, errs.Unsupported)
+	return err
 }
