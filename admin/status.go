@@ -143,7 +143,7 @@ func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []DriveSt
 		switch {
 		case p.Open && sampled && p.Known:
 			d.State = string(s.Info.State)
-			if s.Info.Reason != "" {
+			if s.Info.Reason != "" || s.Info.State == disk.Online { // The sample can be newer than p.Why.
 				d.Reason = s.Info.Reason
 			}
 		case p.Open:

@@ -256,7 +256,7 @@ func (s *State) publishMoves(next *State, p *MovePlan, c *command) error {
 		at := p.find(m)
 		switch {
 		case at < 0:
-			return errs.E(op, errs.NotFound, "cannot start a shard move: it is no longer in the layout plan")
+			return errs.E(op, errs.NotFound, "cannot finish a shard move: it is no longer in the layout plan")
 		case p.Moves[at].State == placement.MovePublished:
 			continue
 		case p.Moves[at].State != placement.MoveBegun:

@@ -120,7 +120,7 @@ func findLocation(fsys vfs.FS, path string, id *Identity, dirs []string) (locati
 			id.MetadataDir), nil)
 	default:
 		fail(Missing, fmt.Sprintf("its metadata (%s) is not in %s: mount the metadata disk (last used: %s). "+
-			"If that disk is lost, empty the drive's directory and replace the drive",
+			"If that disk is lost, empty the drive's directory and replace the drive. If the disk held the metadata of all drives of a cluster node, replace the node",
 			name, strings.Join(dirs, " or "), id.MetadataDir), nil)
 	}
 	return best, failed

@@ -229,7 +229,7 @@ func printPlan(w io.Writer, r *admin.PlanReport) error {
 	if r.UsableAfter > 0 {
 		fmt.Fprintf(t, "capacity\t%s usable (currently %s); the placement constraints allow at most %s\n", bytesOf(int64(r.UsableAfter)), bytesOf(int64(r.UsableBefore)), bytesOf(int64(r.Limit)))
 	}
-	fmt.Fprintf(t, "failure tolerance\tdrives %d, nodes %d, zones %d (currently drives %d, nodes %d, zones %d)\n", r.After.Drives, r.After.Nodes, r.After.Zones,
+	fmt.Fprintf(t, "failure tolerance\tdrives %d, nodes %d, zones %d (current layout: drives %d, nodes %d, zones %d)\n", r.After.Drives, r.After.Nodes, r.After.Zones,
 		r.Before.Drives, r.Before.Nodes, r.Before.Zones)
 	for _, d := range r.Domains {
 		says := "all data remains readable and writable"

@@ -170,8 +170,8 @@ func (m *Member) register(ctx context.Context) error {
 			if err := m.control.RemoveNode(ctx, m.mesh.self); err != nil {
 				m.log.Debug("failed to remove this node from the node list", "err", err)
 			}
-			return errs.E("server", errs.Precondition, fmt.Sprintf("the address %s belongs to node %s, which has %d drives, but all drive directories are empty on this machine. Are the disks mounted? "+
-				"If the drives are lost, give the new node a different --node-address", n.Address, controlplane.NodeName(n), len(st.DrivesOf(n.ID))))
+			return errs.E("server", errs.Precondition, fmt.Sprintf("the address %s belongs to node %s, which has drives, but all drive directories are empty on this machine. Are the disks mounted? "+
+				"If the drives are lost, give the new node a different --node-address", n.Address, controlplane.NodeName(n)))
 		}
 	}
 	return m.addNewDrives(ctx)
