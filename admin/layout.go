@@ -282,7 +282,7 @@ func (h *Handler) readmitNode(r *http.Request, q *NodeRequest) (*NodeList, error
 	if err := h.Planner.Readmit(r.Context(), q.Node); err != nil {
 		return nil, err
 	}
-	h.Logger.Warn("an operator readmitted a node; it can now start with its current drives", "node", q.Node)
+	h.Logger.Warn("an operator readmitted a node; it can now start even if its drives contain outdated data", "node", q.Node)
 	return h.nodeList(r), nil
 }
 

@@ -52,7 +52,7 @@ func (s *State) configured(key string, value []byte) (*bucket.Bucket, error) {
 		return nil, errs.E(op, errs.NotFound, "no such bucket")
 	}
 	if _, documented := s.Document(bucketCollection, key); !documented && is.Config.Document(name) != nil {
-		return nil, errs.E(op, errs.Stale, "cannot change this bucket setting: the update uses the new storage format, but the setting has not been converted yet")
+		return nil, errs.E(op, errs.Stale, "cannot change this bucket setting, because it is stored in an older format than the server expected; try again")
 	}
 	b := *is
 	if name == bucket.LockDocument && value != nil {

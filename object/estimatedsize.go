@@ -81,10 +81,11 @@ func (s *Store) checkEndingSupported() error {
 	const op = "object.ending"
 	switch {
 	case !s.c.Features.Supports(upgrade.FormTrailers):
-		return errs.E(op, errs.Unsupported, "Until you finalize the cluster upgrade with `ostraka admin cluster finalize`, "+
-			"a file of this size must be the last field of the form.")
+		return errs.E(op, errs.Unsupported, "Make the file the last field of the form. "+
+			"Other fields cannot follow a file of this size until an operator runs `ostraka admin cluster finalize`.")
 	case s.c.ReadEndings != nil && !s.c.ReadEndings():
-		return errs.E(op, errs.Unsupported, "Until all gateways are upgraded, a file of this size must be the last field of the form.")
+		return errs.E(op, errs.Unsupported, "Make the file the last field of the form. "+
+			"Other fields cannot follow a file of this size until all gateways are upgraded.")
 	}
 	return nil
 }

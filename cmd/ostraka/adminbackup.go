@@ -72,8 +72,8 @@ before or after this command. Existing items are kept unless you pass --overwrit
 repeat the command.
 
 Encryption keys are never replaced, even with --overwrite. Instead, the backup's key material is
-added to the existing keys. If a bucket, access key or account alias in the backup now belongs to
-a different account, the command skips that item, lists it, and still succeeds. --dry-run lists
+added to the existing keys. The command skips buckets, access keys and account aliases that now
+belong to a different account. It lists the skipped items and still succeeds. --dry-run lists
 every change by name.
 
 The root credentials are restored only if you pass --root-keys. The previous root credentials

@@ -32,7 +32,7 @@ drive. Then run "ostraka admin heal start".`,
 		Args:    exactly(1, "missing argument: node name or ID (see `ostraka admin node list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return show(cmd, p, e, request{method: http.MethodPost, path: "nodes/readmit", body: admin.NodeRequest{Node: args[0]}}, asJSON, func(w io.Writer, _ *admin.NodeList) error {
-				_, err := fmt.Fprintf(w, "node %s can now start with its current drives\n", args[0])
+				_, err := fmt.Fprintf(w, "node %s can now start even if its drives contain outdated data\n", args[0])
 				return err
 			})
 		},

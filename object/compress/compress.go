@@ -176,7 +176,7 @@ type writer struct {
 func (w *writer) Write(p []byte) (done int, err error) {
 	for done < len(p) {
 		if w.left == 0 {
-			return done, errs.E("compress.Write", errs.Internal, "internal error: more encrypted data was read than the requested byte range needs")
+			return done, errs.E("compress.Write", errs.Internal, "internal error: more compressed data was read than the requested byte range needs")
 		}
 		size := int(w.v.ends[w.next+1] - w.v.ends[w.next])
 		frame := p[done:]

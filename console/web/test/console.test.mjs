@@ -333,7 +333,7 @@ const steps = {
     await dialog.getByRole('combobox').click()
     await page.getByRole('option', { name: '5 on node1' }).click()
     await page.keyboard.press('Tab')
-    await dialog.getByText('Drained and removed').waitFor()
+    await dialog.getByText('Will be drained and removed').waitFor()
     await accessible('a plan')
     await button('Start rebalance').click()
     await dialog.waitFor({ state: 'detached' })
@@ -708,7 +708,7 @@ const steps = {
     assert.equal(readFileSync(await download.path(), 'utf8'), 'old')
 
     await button('Restore this folder').click()
-    await dialog.getByText('1 object with no version from that time').waitFor()
+    await dialog.getByText('1 object with no version older than the selected time').waitFor()
     await dialog.getByLabel('Delete objects that have no version').check()
     await dialog.locator('dt', { hasText: 'To delete' }).waitFor()
     await accessible('a dry run')

@@ -4,7 +4,7 @@ const states: Record<string, string> = {
   finishing: 'Finishing',
   releasing: 'Making buckets writable',
   finished: 'Finished',
-  failed: 'Not finished',
+  failed: 'Failed to finish',
   canceled: 'Canceled',
   queued: 'Queued',
   comparing: 'Comparing',
