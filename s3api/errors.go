@@ -198,8 +198,8 @@ func (f *failure) Error() string {
 			s += " " + e.name + "=" + e.value
 		}
 	}
-	if f.cause != nil {
-		s += ": " + f.cause.Error()
+	if f.cause != nil && !strings.Contains(s, f.cause.Error()) { // Some messages already quote their cause.
+		s = strings.TrimSuffix(s, ".") + ": " + f.cause.Error()
 	}
 	return s
 }
