@@ -89,8 +89,17 @@ type plan struct {
 	problem, excluded *admin.KeyProblem
 }
 
+// covers reports whether a key is compared.
+func (r *replicas) covers(k *Key) bool {
+	if r.currentOnly { // The destination may still serve an earlier object whose tags matched a rule.
+		rules := r.Local.Config.Replication().Match(k.Name, func(_, _ string) bool { return true })
+		return slices.ContainsFunc(rules, func(rule *bucket.ReplicationRule) bool { return rule.Destination() == r.destination })
+	}
+	return r.ruleFor(k.Name, nil) != nil || slices.ContainsFunc(k.Local, func(l object.Info) bool { return r.ruleFor(k.Name, l.Tags) != nil })
+}
+
 func (r *replicas) check(ctx context.Context, k *Key) (*admin.KeyProblem, error) {
-	if !slices.ContainsFunc(k.Local, func(l object.Info) bool { return r.ruleFor(k.Name, l.Tags) != nil }) && r.ruleFor(k.Name, nil) == nil {
+	if !r.covers(k) {
 		return nil, nil
 	}
 	if err := r.resolve(ctx, k); err != nil {

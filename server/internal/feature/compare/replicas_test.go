@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -128,9 +129,18 @@ func TestDataOfAnUndeliveredVersionIsComparedIfTheETagsDiffer(t *testing.T) {
 }
 
 func TestCurrentComparesAKeyThatNoLongerMatchesItsRule(t *testing.T) {
-	r := &replicas{currentOnly: true, Buckets: new(Buckets)}
-	k := &Key{Name: "key", Local: []object.Info{{ETag: "new"}}, Source: []remote.Version{{ETag: "old"}}}
-	if p := r.planMirror(k); len(p.pairs) != 1 {
-		t.Errorf("got the plan %+v, want a comparison of the two current versions", p)
+	rules := bucket.Replication{Rules: []bucket.ReplicationRule{{Remote: "dr", Bucket: "copy", Prefix: "in/", Tags: []policy.Tag{{Key: "r", Value: "1"}}}}}
+	r := &replicas{destination: "dr/copy", currentOnly: true, Buckets: &Buckets{
+		Local: object.Bucket{Config: bucket.Parse(map[string][]byte{bucket.ReplicationDocument: rules.Encode()})}}}
+	untagged, old := []object.Info{{Size: 1}}, []remote.Version{{Size: 2}}
+	for k, differs := range map[*Key]bool{
+		{Name: "in/overwritten", Local: untagged, Source: old}: true,
+		{Name: "in/deleted", Source: old}:                      true,
+		{Name: "in/never-replicated", Local: untagged}:         false,
+		{Name: "other-prefix", Local: untagged, Source: old}:   false,
+	} {
+		if got, err := r.check(t.Context(), k); (got != nil) != differs || err != nil {
+			t.Errorf("%s: got %v, %v; want a difference: %v", k.Name, got, err, differs)
+		}
 	}
 }
