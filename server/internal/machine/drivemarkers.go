@@ -260,7 +260,7 @@ func (n *Markers) write(is marker, anew bool) {
 func (n *Markers) remove(path string) {
 	for _, file := range n.files(path) {
 		if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			n.log.Debug("failed to delete the marker file for the path of a retired drive", "file", file, "err", err)
+			n.log.Debug("failed to delete a retired drive's marker file", "file", file, "err", err)
 		}
 	}
 }

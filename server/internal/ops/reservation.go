@@ -140,7 +140,7 @@ func (r *Restarts) Run(ctx context.Context) {
 			continue
 		}
 		if _, err := reservations.Put(ctx, control, reservationKey, s.revision, new(reservation)); err == nil {
-			r.log.Info("released the reservation of a node", "reserved", s.reservation.Name)
+			r.log.Info("released a node's restart reservation", "reserved", s.reservation.Name)
 		}
 	}
 }

@@ -168,7 +168,7 @@ func (m *Member) register(ctx context.Context) error {
 	for _, n := range st.Nodes() {
 		if m.cfg.Role != config.GatewayRole && n.ID != m.mesh.self && n.Address == m.cfg.Advertise && len(st.DrivesOf(n.ID)) > 0 && m.drives.Fresh() {
 			if err := m.control.RemoveNode(ctx, m.mesh.self); err != nil {
-				m.log.Debug("failed to remove this node from the node list", "err", err)
+				m.log.Debug("failed to undo this node's registration after an address conflict", "err", err)
 			}
 			return errs.E("server", errs.Precondition, fmt.Sprintf("the address %s belongs to node %s, which has drives, but all drive directories are empty on this machine. Are the disks mounted? "+
 				"If the drives are lost, give the new node a different --node-address", n.Address, controlplane.NodeName(n)))
