@@ -419,7 +419,11 @@ func playPair(t *testing.T, seed uint64, cluster bool, m mutation, scenario func
 		}
 		stop() // Recovery changes the clocks, to which the watermarks refer.
 		watching.Wait()
+		// A site rejects replicas that are dated hours ahead of its clock, so recovery must also
+		// synchronize the clocks of the two sites.
+		latest := max(p.sites[0].w.ahead.Load(), p.sites[1].w.ahead.Load())
 		for _, x := range p.sites {
+			x.w.ahead.Store(latest)
 			switch {
 			case p.failed():
 			case x.w.grid != nil:
