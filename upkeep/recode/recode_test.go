@@ -124,6 +124,7 @@ func TestAClassGetsAnotherProfile(t *testing.T) {
 		if err := w.Recode(); err != nil {
 			t.Fatal(err)
 		}
+		w.Heal()
 		if n := w.Old(); n != 0 {
 			t.Errorf("with %v: %d rows name data in another profile", classes, n)
 		}

@@ -125,7 +125,8 @@ func (w *World) RecodeKey(g objecttest.Named, key string, pace func(context.Cont
 }
 
 // Old counts the data IDs and parts that do not have the profile of their storage class. It
-// examines the rows of all drives.
+// examines the rows of all drives. A write returns once a quorum has stored it, so call Heal before
+// expecting zero.
 func (w *World) Old() (n int) {
 	w.T.Helper()
 	ctx := context.Background()
