@@ -120,6 +120,10 @@ func (a *Acceptor) decideLocked(list []Decision, locks []int) error {
 		if row != nil && m.Ballot.Less(row.Ballot) && row.State.Backlog.Any() {
 			a.marked.add(&m.Address) // for the same reason
 		}
+		if row == nil || row.Ballot.Less(m.Ballot) {
+			// A drive that missed a write gets its decision only if it has pending replication marks.
+			a.marked.add(&m.Address)
+		}
 		if row != nil && row.Ballot == m.Ballot {
 			if !row.Decided {
 				changed := *row

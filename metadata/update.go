@@ -343,10 +343,14 @@ func (r *round) announce() {
 	}
 	for pos, ok := range r.p.acks {
 		if ok && r.queued[pos] == nil {
-			h := Header{Drive: r.g.Drives[pos], Partition: r.g.Partition, Epoch: r.g.Epoch, BucketEpoch: r.bucketEpoch}
-			r.queued[pos] = r.c.decider(h.Drive).add(Decision{Header: h, Address: *r.a, Ballot: r.p.ballot})
+			r.queued[pos] = r.queueDecision(pos)
 		}
 	}
+}
+
+func (r *round) queueDecision(pos int) *pending {
+	h := Header{Drive: r.g.Drives[pos], Partition: r.g.Partition, Epoch: r.g.Epoch, BucketEpoch: r.bucketEpoch}
+	return r.c.decider(h.Drive).add(Decision{Header: h, Address: *r.a, Ballot: r.p.ballot})
 }
 
 // settled updates the queued decisions with the members that are missing the write. It is called
@@ -356,6 +360,9 @@ func (r *round) settled() {
 	for pos, q := range r.queued {
 		if q != nil {
 			r.c.decider(r.g.Drives[pos]).settle(q, missing, r.p.settles())
+		} else if r.p.state.Backlog.Any() {
+			// This drive missed the write, but its process may be responsible for replicating it.
+			r.queueDecision(pos)
 		}
 	}
 }

@@ -39,6 +39,7 @@ func TestChangesAreSentPromptlyAndOnce(t *testing.T) {
 		_, err := w.store.Delete(w.t.Context(), source, "k", object.DeleteOptions{VersionID: &first.VersionID})
 		w.check(err)
 		w.wait()
+		w.startUpkeep() // A drive that was too slow for a write keeps its index row until it is healed.
 		pass(time.Minute)
 		w.want(history{"k": {"one", deleted, "two"}})
 		if _, got := w.remote.of("k"); !strings.Contains(got, "new") || w.indexed() != 0 {
@@ -233,6 +234,23 @@ func TestKeyIsSentIfTheResponsibleDriveIsMissingIt(t *testing.T) {
 		w.start(group.Drives[0])
 		pass(time.Minute)
 		w.want(history{"k": {"one"}})
+	})
+}
+
+func TestChangeIsSentPromptlyIfTheResponsibleDriveMissedIt(t *testing.T) {
+	inWorld(t, object.Enabled, withMarkers, func(w *world) {
+		_, group := w.address("k")
+		w.start(group.Drives[0])
+		pass(3 * time.Second)
+		w.down.Store(int32(group.Drives[0]))
+		w.put("k", "one")
+		w.down.Store(0)
+		pass(200 * time.Millisecond)
+		w.want(history{"k": {"one"}})
+
+		w.put("k", "two") // The drive rejects this write, because it lacks the previous version.
+		pass(200 * time.Millisecond)
+		w.want(history{"k": {"one", "two"}})
 	})
 }
 
