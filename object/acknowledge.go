@@ -35,9 +35,11 @@ type Ack struct {
 	// mark has changed since it was read, this delivery may have overwritten a newer one, so the
 	// mark becomes pending again.
 	Unordered bool
-	SentData  bool   // the attempt sent the whole version, and not only its tags and lock
-	Skipped   bool   // the attempt sent nothing, because a newer version was to replace this one
-	Rule      string // ID of the replication rule, for events
+	// LatestOnly means that the destination keeps one version per key. Newer versions do not wait for
+	// this one, so its data may have overwritten them even if its mark is unchanged.
+	LatestOnly bool
+	SentData   bool   // the attempt sent the whole version, and not only its tags and lock
+	Rule       string // ID of the replication rule, for events
 }
 
 // KeyAcks holds up to MaxAcks outcomes for one key. A round stores at most one notification event,
@@ -142,9 +144,6 @@ func (e *markEdit) edit(seq uint64, f func(*ReplicationState, *metadata.Version)
 // moved to an overwrite or a deletion.
 func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 	current := e.base.Current
-	if a.Skipped && current != nil && current.Seq == a.Seq {
-		return nil // The newer version has been deleted since the attempt, so the mark stays pending.
-	}
 	mirror := a.Seq == 0 || m.p.bucket.Versioning == Unversioned && checkVersioningCurrent(e.base, Unversioned) == nil
 	seqs := []uint64{a.Seq}
 	if mirror {
@@ -152,14 +151,14 @@ func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 			seqs = append(seqs, current.Seq)
 		}
 	}
-	expected := false // the destination was still waiting for the version's data
+	expected := false // newer versions were still waiting for this version's data
 	for _, seq := range seqs {
 		err := e.edit(seq, func(s *ReplicationState, v *metadata.Version) {
 			mark := s.Mark(a.Destination)
 			if mark == nil || mark.Last.Less(a.Last) {
 				return
 			}
-			expected = !mark.Delivered
+			expected = !mark.Delivered && !a.LatestOnly
 			if seq == a.Seq && mark.Pending() && !a.Last.Less(mark.First) {
 				e.report(a, m, mark, v)
 			}
@@ -172,8 +171,7 @@ func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 	if mirror || expected || !a.SentData || !a.mayOverwrite() || current == nil || current.Seq <= a.Seq {
 		return nil
 	}
-	// Another process has delivered this version too, and possibly newer ones, which the repeated
-	// version now hides at the destination.
+	// Another process may have delivered newer versions, which this one now hides at the destination.
 	return e.edit(current.Seq, func(s *ReplicationState, _ *metadata.Version) {
 		if s.Mark(a.Destination) != nil {
 			s.resend(a.Destination, m.ballot, m.now)
@@ -201,9 +199,7 @@ func (a *Ack) applyTo(s *ReplicationState, m *marking, sameData bool) {
 		if a.Note != "" && len(a.Note) <= MaxMarkNote {
 			mark.Note = a.Note
 		}
-		if !mark.Delivered && a.Outcome == Delivered {
-			mark.Delivered, mark.skipped = true, a.Skipped
-		}
+		mark.Delivered = mark.Delivered || a.Outcome == Delivered
 	}
 	switch {
 	case a.Outcome == Delivered && unchanged:

@@ -169,6 +169,35 @@ func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, 
 	return KeyBacklog{}, errs.E("object."+op, errs.Busy, "the versions of the object are being deleted; try again")
 }
 
+// Newest examines the versions of a key from the current one down to the sequence number oldest. It
+// returns the newest version that has a mark for the destination, or nil, and the sequence number of the
+// newest version that has been delivered there, or 0. It can miss a version during a concurrent deletion.
+func (r Replicator) Newest(
+	ctx context.Context, a metadata.Address, destination string, oldest uint64,
+) (marked *MarkedVersion, delivered uint64, err error) {
+	const op = "Newest"
+	p, _, err := r.place(ctx, op, a)
+	if err != nil {
+		return nil, 0, err
+	}
+	view, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true})
+	if err != nil || currentOf(view.State) == nil {
+		return nil, 0, err
+	}
+	_, err = r.eachVersion(ctx, p, view.State, func(v *metadata.Version) (bool, error) {
+		s, err := parseReplication(v.Replication)
+		mark := s.Mark(destination)
+		if mark != nil && marked == nil {
+			marked = &MarkedVersion{infoOf(p.bucket, string(p.key), v, v == view.State.Current), v.Seq, s}
+		}
+		if mark != nil && mark.Delivered {
+			delivered = v.Seq
+		}
+		return delivered == 0 && v.Seq > oldest, err
+	})
+	return marked, delivered, errs.Wrap("object."+op, err)
+}
+
 // eachVersion calls f for the versions of st, newest first, until it returns false. paged reports
 // whether version rows were read, which may belong to a later state.
 func (r Replicator) eachVersion(

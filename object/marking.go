@@ -88,9 +88,6 @@ func (m *marking) markChange(base *metadata.State, r rows, c *metadata.Change, d
 			return err
 		}
 	}
-	if was := currentOf(base); was != nil && was.Seq > c.Current.Seq {
-		return m.promoted(was, c.Current)
-	}
 	if base == nil || c.NullSeq == base.NullSeq || c.NullSeq != c.Current.Seq {
 		return nil
 	}
@@ -103,24 +100,6 @@ func (m *marking) markChange(base *metadata.State, r rows, c *metadata.Change, d
 		return err
 	}
 	return supersede(&replaced, c.Current)
-}
-
-// promoted marks v, which becomes current because the version above it is removed. If a destination
-// skipped v and has not received the removed version either, v must be sent after all.
-func (m *marking) promoted(removed, v *metadata.Version) error {
-	newer, _ := parseReplication(removed.Replication) // A damaged state must not prevent its own removal.
-	s, err := parseReplication(v.Replication)
-	if err != nil {
-		return err
-	}
-	for _, mark := range s.Marks {
-		if successor := newer.Mark(mark.Destination); mark.skipped && (successor == nil || !successor.Delivered) {
-			s.resend(mark.Destination, m.ballot, m.now)
-		}
-	}
-	s.inherit(&newer)
-	v.Replication = s.encode()
-	return nil
 }
 
 // supersede moves the marks of a deletion or an overwritten object to v, for the destinations that v

@@ -39,9 +39,6 @@ type Mark struct {
 
 	data   metadata.Ballot // the latest change that requires the data to be sent
 	resync uint64          // identifies the last resync that marked the version
-	// skipped means that the data was not sent although Delivered is set, because the destination keeps
-	// only the newest version. See marking.promoted.
-	skipped bool
 }
 
 // Pending reports whether a change has not been delivered yet.
@@ -103,7 +100,7 @@ func (s *ReplicationState) mark(destination string, b metadata.Ballot, now time.
 func (s *ReplicationState) resend(destination string, b metadata.Ballot, now time.Time) {
 	s.mark(destination, b, now)
 	m := s.Mark(destination)
-	m.data, m.Delivered, m.skipped, m.Note = b, false, false, ""
+	m.data, m.Delivered, m.Note = b, false, ""
 }
 
 // inherit makes the pending marks of s also stand for the undelivered changes of replaced. Otherwise
@@ -156,8 +153,7 @@ func (m *Mark) appendTo(b []byte) []byte {
 		b = fields.AppendUint(b, 4, uint64(max(m.Since.UnixMilli(), 0)))
 	}
 	b = fields.AppendBool(fields.AppendString(fields.AppendString(b, 5, m.Failure), 6, m.Note), 7, m.Delivered)
-	b = fields.AppendUint(record.PutBallot(b, 8, m.data), 9, m.resync)
-	return fields.AppendBool(b, fields.Optional, m.skipped)
+	return fields.AppendUint(record.PutBallot(b, 8, m.data), 9, m.resync)
 }
 
 // parseReplication decodes the output of ReplicationState.encode.
@@ -208,8 +204,6 @@ func (m *Mark) unmarshal(b []byte) error {
 			m.data = f.Ballot()
 		case 9:
 			m.resync = f.Uint64()
-		case fields.Optional:
-			m.skipped = f.Bool()
 		default:
 			f.Unknown()
 		}

@@ -78,19 +78,6 @@ func (r Replicator) ResendNewest(ctx context.Context, a metadata.Address, old Ma
 	return err
 }
 
-// Supersede reports whether a version above seq is marked for the destination of old, which is the mark
-// of version seq. If so, the newest such version holds back the watermark in place of old.
-func (r Replicator) Supersede(ctx context.Context, a metadata.Address, seq uint64, old Mark) (bool, error) {
-	n, err := r.remark(ctx, a, remarking{destination: old.Destination, newestOnly: true,
-		wanted: func(_ *place, _ *ReplicationState, mark *Mark, v *metadata.Version) bool {
-			return v != nil && v.Seq > seq && mark != nil
-		},
-		change: func(s *ReplicationState, _ metadata.Ballot, _ time.Time) {
-			s.inherit(&ReplicationState{Marks: []Mark{old}})
-		}})
-	return n > 0, err
-}
-
 // remark applies x, and returns the number of versions that it selected.
 func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking) (marked int, err error) {
 	const op = "Mark"

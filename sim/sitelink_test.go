@@ -86,6 +86,8 @@ func readVersion(ctx context.Context, s *server, name, key, id string) (object.I
 
 func (l siteLink) Ordered() bool { return true }
 
+func (l siteLink) LatestOnly() bool { return false }
+
 func (l siteLink) Send(ctx context.Context, t *replicate.Transfer) (note string, err error) {
 	from, v := l.s.w.site, t.Version
 	switch from.pair.mutation {
@@ -152,6 +154,8 @@ func (l siteLink) clearMark(ctx context.Context, t *replicate.Transfer) {
 type mirrorLink struct{ siteLink }
 
 func (l mirrorLink) Ordered() bool { return false }
+
+func (l mirrorLink) LatestOnly() bool { return true }
 
 func (l mirrorLink) Send(ctx context.Context, t *replicate.Transfer) (string, error) {
 	if t.Mark.Delivered {

@@ -20,8 +20,7 @@ var errDeferred = errors.New("the transfer is postponed until other large object
 // deliver sends the oldest pending changes of a key. more reports that further ones may be pending.
 func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 	a := addressOf(l.id.bucket, key)
-	due := func(m *object.Mark) bool { return m != nil && m.Pending() && m.Failure == "" }
-	k, err := l.s.marks.Backlog(ctx, a, object.MaxAcks-1, func(v *object.MarkedVersion) bool { return due(v.State.Mark(l.id.destination)) })
+	k, err := l.s.marks.Backlog(ctx, a, object.MaxAcks-1, func(v *object.MarkedVersion) bool { return isDue(v.State.Mark(l.id.destination)) })
 	if err != nil {
 		return false, Unreadable(err)
 	}
@@ -31,28 +30,33 @@ func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 		}
 	}
 	var transfers []*Transfer
-	if m := (&object.ReplicationState{Marks: k.Deletion}).Mark(l.id.destination); due(m) && !isObsolete(k.Bucket, key, m, true) {
-		transfers = append(transfers, &Transfer{Mark: *m})
+	if m := (&object.ReplicationState{Marks: k.Deletion}).Mark(l.id.destination); isDue(m) && !isObsolete(k.Bucket, key, m, true) {
+		transfers = l.appendTransfer(transfers, k.Bucket, key, nil, *m)
 	}
 	for i := range k.Versions {
-		transfers = append(transfers, &Transfer{Version: &k.Versions[i], Mark: *k.Versions[i].State.Mark(l.id.destination)})
+		transfers = l.appendTransfer(transfers, k.Bucket, key, &k.Versions[i], *k.Versions[i].State.Mark(l.id.destination))
+	}
+	if len(transfers) == 0 {
+		return false, nil
+	}
+	destination, err := l.s.destinations.Open(ctx, k.Bucket, transfers[0].Rule)
+	if err != nil {
+		return false, err
+	}
+	partial := len(k.Versions) == object.MaxAcks-1 // Further changes may be due after these transfers.
+	if destination.LatestOnly() && len(k.Versions) > 0 && !k.Versions[0].IsLatest {
+		partial = true
+		if transfers, err = l.selectLatest(ctx, transfers); err != nil {
+			return false, err
+		}
 	}
 	var acks []object.Ack
 	var failed error
 	for _, t := range transfers {
-		t.Source, t.Key = k.Bucket, key
-		if t.Rule = ruleFor(t, l.id.destination); t.Rule == nil || t.Rule.Disabled {
-			continue
-		}
-		destination, err := l.s.destinations.Open(ctx, t.Source, t.Rule)
-		if err != nil {
-			failed = err
-			break
-		}
 		ack, err := l.transfer(ctx, a, destination, t)
 		switch {
 		case err == nil:
-			acks, more = append(acks, ack), len(k.Versions) == object.MaxAcks-1
+			acks, more = append(acks, ack), partial
 		case errors.Is(err, errDeferred):
 		case ack.Unordered && !errors.Is(err, ErrChanged):
 			// The request may have been applied although it failed, and after a newer one.
@@ -76,6 +80,18 @@ func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 	return more, cmp.Or(l.acknowledge(ctx, a, acks...), failed)
 }
 
+// isDue reports whether m is pending and has not failed permanently. m may be nil.
+func isDue(m *object.Mark) bool { return m != nil && m.Pending() && m.Failure == "" }
+
+// appendTransfer appends the transfer of v, or of a deletion if v is nil, if an enabled rule governs it.
+func (l *lane) appendTransfer(list []*Transfer, source object.Bucket, key string, v *object.MarkedVersion, m object.Mark) []*Transfer {
+	t := &Transfer{Source: source, Key: key, Version: v, Mark: m}
+	if t.Rule = ruleFor(t, l.id.destination); t.Rule == nil || t.Rule.Disabled {
+		return list
+	}
+	return append(list, t)
+}
+
 // ruleFor returns the rule that governs a transfer, or nil. A deletion needs an enabled rule that
 // replicates deletions.
 func ruleFor(t *Transfer, destination string) *bucket.ReplicationRule {
@@ -95,8 +111,11 @@ func ruleFor(t *Transfer, destination string) *bucket.ReplicationRule {
 
 // transfer makes one delivery and returns its outcome, or a temporary error.
 func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Destination, t *Transfer) (object.Ack, error) {
-	ack := object.Ack{Destination: l.id.destination, Last: t.Mark.Last, Outcome: object.Delivered, Rule: t.Rule.ID,
-		Unordered: !destination.Ordered() || t.Source.Versioning == object.Unversioned, SentData: !t.Mark.Delivered}
+	ack := object.Ack{Destination: l.id.destination, Last: t.Mark.Last, Outcome: object.Delivered, Rule: t.Rule.ID}
+	if !t.Superseded {
+		ack.Unordered = !destination.Ordered() || t.Source.Versioning == object.Unversioned
+		ack.SentData, ack.LatestOnly = !t.Mark.Delivered, destination.LatestOnly()
+	}
 	t.Throttle = func(ctx context.Context, n int) error { return l.throttle(ctx, t.Rule.ID, n) }
 	var size int64
 	var err error
@@ -121,14 +140,6 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 			if err := l.s.marks.ResendNewest(ctx, a, t.Mark); err != nil {
 				return ack, Unreadable(err)
 			}
-		}
-		t.Superseded = func(ctx context.Context) (bool, error) {
-			if v.IsLatest {
-				return false, nil
-			}
-			superseded, err := l.s.marks.Supersede(ctx, a, v.Seq, t.Mark)
-			ack.Skipped = superseded && err == nil
-			return superseded, err
 		}
 		var saving sync.Mutex // A batch of acknowledgements must not contain a key twice.
 		t.SaveNote = func(_ context.Context, note string) error {

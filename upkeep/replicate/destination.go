@@ -29,6 +29,9 @@ type Destination interface {
 	// Ordered reports whether the destination puts versions in their original order, in whatever order
 	// they arrive. If not, the versions of a key are sent oldest first.
 	Ordered() bool
+	// LatestOnly reports whether the destination keeps only one version per key. If so, it receives only
+	// the newest marked version.
+	LatestOnly() bool
 	// Send stores the version, or updates its tags and lock if Transfer.Mark.Delivered shows that the
 	// destination has it. It returns the note to keep with the version. If the version was deleted or
 	// overwritten in the source, Send must return ErrChanged.
@@ -49,9 +52,9 @@ type Transfer struct {
 	// SaveNote durably replaces the mark's note, so that an interrupted transfer can be resumed. A
 	// note has at most object.MaxMarkNote bytes.
 	SaveNote func(ctx context.Context, note string) error
-	// Superseded reports whether a newer version has been or will be sent. A destination that keeps only
-	// one version per key must then send nothing, and report success. It is nil for a deletion.
-	Superseded func(ctx context.Context) (bool, error)
+	// Superseded means that the destination keeps only one version per key, and has received a newer
+	// one. Send must then only clean up after earlier attempts.
+	Superseded bool
 }
 
 // ErrChanged means that the source no longer has the version of a Transfer. The key is read again,

@@ -278,7 +278,8 @@ type remote struct {
 	fault   fault
 	// latestOnly makes the destination skip superseded versions. Set it before a sender starts.
 	latestOnly bool
-	onSkip     func() // If set, it runs before a skipped version is acknowledged.
+	// responseTime delays the response to a request after it has been applied, by the data that it sends.
+	responseTime map[string]time.Duration
 }
 
 // A fault runs before a request arrives. If it returns an error, the request has no effect.
@@ -324,18 +325,15 @@ func (r *remote) Open(context.Context, object.Bucket, *bucket.ReplicationRule) (
 
 func (r *remote) Ordered() bool { return false }
 
+func (r *remote) LatestOnly() bool { return r.latestOnly }
+
 func (r *remote) Delete(ctx context.Context, t *replicate.Transfer) error {
 	return r.apply(ctx, t, deleted)
 }
 
 func (r *remote) Send(ctx context.Context, t *replicate.Transfer) (string, error) {
-	if r.latestOnly {
-		if superseded, err := t.Superseded(ctx); superseded || err != nil {
-			if r.onSkip != nil {
-				r.onSkip()
-			}
-			return "", err
-		}
+	if t.Superseded {
+		return "", nil
 	}
 	if t.Version.DeleteMarker {
 		return "", r.apply(ctx, t, deleted)
@@ -366,6 +364,7 @@ func (r *remote) apply(ctx context.Context, t *replicate.Transfer, data string) 
 			return err
 		}
 	}
+	defer pass(r.responseTime[data])
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if t.Version == nil || !t.Mark.Delivered {

@@ -20,10 +20,8 @@ import (
 
 func (t *transfer) sendPlain(ctx context.Context) (err error) {
 	// An old version or delete marker would replace the only copy that the destination keeps.
-	if !t.Version.IsLatest && !t.site.versioned() {
-		if superseded, err := t.Superseded(ctx); superseded || err != nil {
-			return err
-		}
+	if t.Superseded {
+		return nil
 	}
 	if t.Version.DeleteMarker {
 		return t.sendPlainMarker(ctx)

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -36,7 +35,7 @@ func TestTaggingASkippedVersionDoesNotSendIt(t *testing.T) {
 	d := &destination{site: &site{Bucket: b}, protocol: S3}
 	noncurrent := &replicate.Transfer{
 		Source: object.Bucket{Versioning: object.Enabled}, Key: "key", Version: &object.MarkedVersion{Info: object.Info{ETag: "a"}},
-		Superseded: func(context.Context) (bool, error) { return true, nil },
+		Superseded: true,
 	}
 	// The destination has no versioning, so the version is skipped.
 	stored, err := d.Send(t.Context(), noncurrent)
@@ -44,7 +43,7 @@ func TestTaggingASkippedVersionDoesNotSendIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The destination enables versioning, and a change of the tags makes the mark pending again.
-	b.Versioning = object.Enabled
+	b.Versioning, noncurrent.Superseded = object.Enabled, false
 	noncurrent.Mark = object.Mark{Delivered: true, Note: stored}
 	if got, err := d.Send(t.Context(), noncurrent); got != stored || err != nil {
 		t.Errorf("got the note %q, %v; want %q", got, err, stored)

@@ -51,6 +51,9 @@ func (n *note) encode() string {
 // Ordered implements replicate.Destination. MinIO orders versions by their modification times.
 func (d *destination) Ordered() bool { return d.protocol != S3 }
 
+// LatestOnly implements replicate.Destination.
+func (d *destination) LatestOnly() bool { return d.protocol == S3 && !d.site.versioned() }
+
 // Send implements replicate.Destination.
 func (d *destination) Send(ctx context.Context, of *replicate.Transfer) (string, error) {
 	t := &transfer{destination: d, Transfer: of}

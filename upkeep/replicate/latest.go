@@ -1,0 +1,34 @@
+package replicate
+
+import (
+	"context"
+	"slices"
+)
+
+// selectLatest returns the transfers to make in place of a key's due transfers if the destination keeps
+// only one version per key.
+//
+// Such a destination receives only the newest marked version. The older versions stay pending until a
+// newer one has been delivered, because a client can delete the newer one before its delivery.
+func (l *lane) selectLatest(ctx context.Context, due []*Transfer) ([]*Transfer, error) {
+	first := due[0]
+	if first.Version == nil {
+		return due[:1], nil // A deletion precedes all versions.
+	}
+	newest, delivered, err := l.s.marks.Newest(ctx, addressOf(l.id.bucket, first.Key), l.id.destination, first.Version.Seq)
+	if err != nil {
+		return nil, Unreadable(err)
+	}
+	// Clear the superseded versions first, so that the watermark advances under continuous writes.
+	if first.Version.Seq < delivered {
+		due = slices.DeleteFunc(due, func(t *Transfer) bool { return t.Version.Seq >= delivered })
+		for _, t := range due {
+			t.Superseded = true
+		}
+		return due, nil
+	}
+	if newest == nil || !isDue(newest.State.Mark(l.id.destination)) {
+		return nil, nil
+	}
+	return l.appendTransfer(nil, first.Source, first.Key, newest, *newest.State.Mark(l.id.destination)), nil
+}
