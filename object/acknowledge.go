@@ -151,14 +151,14 @@ func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 			seqs = append(seqs, current.Seq)
 		}
 	}
-	expected := false // newer versions were still waiting for this version's data
+	expected := false // the destination was still waiting for the version's data
 	for _, seq := range seqs {
 		err := e.edit(seq, func(s *ReplicationState, v *metadata.Version) {
 			mark := s.Mark(a.Destination)
 			if mark == nil || mark.Last.Less(a.Last) {
 				return
 			}
-			expected = !mark.Delivered && !a.LatestOnly
+			expected = !mark.Delivered
 			if seq == a.Seq && mark.Pending() && !a.Last.Less(mark.First) {
 				e.report(a, m, mark, v)
 			}
@@ -168,13 +168,17 @@ func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 			return err
 		}
 	}
-	if mirror || expected || !a.SentData || !a.mayOverwrite() || current == nil || current.Seq <= a.Seq {
+	if mirror || expected && !a.LatestOnly || !a.SentData || !a.mayOverwrite() || current == nil || current.Seq <= a.Seq {
 		return nil
 	}
 	// Another process may have delivered newer versions, which this one now hides at the destination.
 	return e.edit(current.Seq, func(s *ReplicationState, _ *metadata.Version) {
-		if s.Mark(a.Destination) != nil {
-			s.resend(a.Destination, m.ballot, m.now)
+		mark := s.Mark(a.Destination)
+		if mark == nil {
+			return
+		}
+		overtaken := !expected || mark.Delivered
+		if s.resend(a.Destination, m.ballot, m.now); overtaken {
 			a.backdate(s, m)
 		}
 	})

@@ -136,3 +136,20 @@ func TestSlowOldPutIsRepairedAtAnUnversionedDestination(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitIgnoresAVersionThatIsWrittenDuringTheTransfer(t *testing.T) {
+	inWorld(t, object.Enabled, withMarkers, func(w *world) {
+		w.remote.latestOnly = true
+		w.remote.inject(delayFirst("one", 10*time.Second))
+		w.start()
+		w.put("k", "one")
+		pass(2 * time.Second)
+		w.remote.inject(outage)
+		w.running.Go(func() {
+			pass(4 * time.Second)
+			w.put("k", "two")
+		})
+		w.wait()
+		w.want(history{"k": {"one"}})
+	})
+}

@@ -19,10 +19,6 @@ import (
 // another current version with the expected content, the earlier request has succeeded.
 
 func (t *transfer) sendPlain(ctx context.Context) (err error) {
-	// An old version or delete marker would replace the only copy that the destination keeps.
-	if t.Superseded {
-		return nil
-	}
 	if t.Version.DeleteMarker {
 		return t.sendPlainMarker(ctx)
 	}

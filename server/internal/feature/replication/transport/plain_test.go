@@ -49,3 +49,13 @@ func TestTaggingASkippedVersionDoesNotSendIt(t *testing.T) {
 		t.Errorf("got the note %q, %v; want %q", got, err, stored)
 	}
 }
+
+func TestSupersededVersionIsSkippedEvenIfItCannotBeDecrypted(t *testing.T) {
+	version := &object.MarkedVersion{Info: object.Info{Encryption: []byte("unreadable")}}
+	for _, superseded := range []bool{false, true} {
+		x := &transfer{Transfer: &replicate.Transfer{Version: version, Superseded: superseded}}
+		if err := x.send(t.Context()); (err == nil) != superseded {
+			t.Errorf("superseded = %v: got the error %v, want one only if the version must be sent", superseded, err)
+		}
+	}
+}

@@ -79,6 +79,9 @@ func (d *destination) Send(ctx context.Context, of *replicate.Transfer) (string,
 }
 
 func (t *transfer) send(ctx context.Context) (err error) {
+	if t.Superseded {
+		return nil // An old version would replace the only copy that the destination keeps.
+	}
 	if t.encryption, err = sse.Parse(t.Version.Encryption); err != nil {
 		return sourceError(err)
 	}
