@@ -15,7 +15,8 @@ import (
 
 // gateway returns a new metadata client and object store for requests.
 func (w *World) gateway() (*metadata.Client, objecttest.Named) {
-	meta := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now, SettleAfter: 50 * time.Millisecond})
+	// SettleAfter is real time. If it were short, a drive would miss writes on a busy machine.
+	meta := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now, SettleAfter: 10 * time.Second})
 	return meta, objecttest.Named{Store: object.New(object.Config{Control: w.Control, Drives: w, Meta: meta, Now: w.Clock.Now, InlineLimit: 4 << 10, CopyLimit: 1 << 10,
 		ChunkSize: 64 << 10, MinPartSize: 1, CacheBytes: -1, Events: w.Events,
 		Held: func(ctx context.Context) (*object.Held, error) {

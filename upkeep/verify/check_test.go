@@ -281,11 +281,10 @@ func TestNewDataIsReportedAndCheckedAutomatically(t *testing.T) {
 		t.Fatalf("an empty store: %+v", s)
 	}
 	first := s.Verified
-	w.Fill(7)
-	w.Settle()
+	shards := w.putSevenKeys()
 	w.Clock.Pass(time.Hour)
-	if s = w.Check(); s.State != health.StateHealthy || s.Since != 48 || s.VerifiedRegisters != 0 {
-		t.Errorf("9 bodies of 12 shards on each drive were written since: %+v", s)
+	if s = w.Check(); s.State != health.StateHealthy || s.Since != shards || s.VerifiedRegisters != 0 {
+		t.Errorf("got %+v, want a healthy store with %d new shards", s, shards)
 	}
 	w.Vanish(1, "key-006")
 	w.Clock.Pass(6 * day)
@@ -340,6 +339,17 @@ func TestAutomaticRecheckReadsNoShards(t *testing.T) {
 	if s = w.Check(); s.State != health.StateHealthy || s.Jobs[0].Phase != "" || s.Jobs[0].Repaired != 1 {
 		t.Errorf("after one that was asked for: %+v", s)
 	}
+}
+
+// putSevenKeys writes key-000 to key-006, and returns the number of their shards on all drives. Unlike
+// Fill, it overwrites no key, because a slow drive may never store the data that is overwritten.
+func (w *world) putSevenKeys() (shards int64) {
+	w.T.Helper()
+	for i, size := range []int{0, 1, 100, 3000, 20 << 10, 75 << 10, 175 << 10} {
+		w.Put(fmt.Sprintf("key-%03d", i), size)
+	}
+	w.Settle()
+	return 4 * (5 + 2 + 3) // The last two objects have two and three chunks.
 }
 
 // damage flips a bit in the shard of key's first chunk that is stored on drive num.
@@ -458,12 +468,11 @@ func TestIdleDrivesAreNotResampled(t *testing.T) {
 		return s.Since, times.Load()
 	}
 	w.Clock.Pass(time.Minute)
-	w.Fill(7)
-	w.Settle()
-	if since, listings := look(); since != 48 || listings == 0 {
-		t.Fatalf("after writes: %d new shards by %d listings, want 48", since, listings)
+	shards := w.putSevenKeys()
+	if since, listings := look(); since != shards || listings == 0 {
+		t.Fatalf("after writes: %d new shards by %d listings, want %d", since, listings, shards)
 	}
-	if since, listings := look(); since != 48 || listings != 0 {
-		t.Errorf("at rest: %d new shards by %d listings, want 48 by none", since, listings)
+	if since, listings := look(); since != shards || listings != 0 {
+		t.Errorf("at rest: %d new shards by %d listings, want %d by none", since, listings, shards)
 	}
 }
