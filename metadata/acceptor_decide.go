@@ -121,7 +121,8 @@ func (a *Acceptor) decideLocked(list []Decision, locks []int) error {
 			a.marked.add(&m.Address) // for the same reason
 		}
 		if row == nil || row.Ballot.Less(m.Ballot) {
-			// A drive that missed a write gets its decision only if it has pending replication marks.
+			// This drive missed the write. It receives the decision only if the write has pending
+			// replication marks (see round.settled).
 			a.marked.add(&m.Address)
 		}
 		if row != nil && row.Ballot == m.Ballot {
