@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -235,6 +236,12 @@ func (h *Garbage) forgetAll(ids map[erasure.DataID]bool) {
 // spansDrives reports whether released data has shards or parts that a drive cannot find from its
 // own rows.
 func spansDrives(d *metadata.DeadData) bool { return d.Manifest || d.Data.Chunks() > 1 }
+
+// awaitsCollection reports whether a state lists released data that healing must delete.
+func awaitsCollection(st *metadata.State) bool {
+	return st != nil &&
+		slices.ContainsFunc(st.Dead, func(d metadata.DeadData) bool { return spansDrives(&d) })
+}
 
 // graceOver reports whether the grace period of a piece of released data has passed. The first call
 // for an ID starts the grace period. If the map h.since is full, the grace period starts only when

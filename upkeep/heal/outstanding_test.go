@@ -297,3 +297,38 @@ func TestVerifiedDrivesAreNotOutstandingDuringOutage(t *testing.T) {
 		})
 	}
 }
+
+// A repair row accumulates the drives that missed any write to its key, and stays queued until the
+// overwritten data has been deleted. It must not go on listing the repaired drives. Otherwise the
+// object appears to be unreadable when another drive fails, and that drive cannot be replaced.
+func TestRepairedDrivesAreNotListedWhileOverwrittenDataAwaitsDeletion(t *testing.T) {
+	t.Parallel()
+	for _, graceOver := range []bool{false, true} {
+		t.Run(fmt.Sprint("graceOver=", graceOver), func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t, object.Unversioned)
+			w.Put("key", 768<<10)
+			w.Settle()
+			w.missWrite(1, "key")
+			w.missWrite(2, "key")
+			if graceOver { // Reading the work lists starts the grace period.
+				if _, err := w.Healer.Parts.Passes.Gather(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			w.Heal()
+			w.Settle()
+			w.Whole("key")
+			if !graceOver && w.Repairs() == 0 {
+				t.Error("no repair row remains to delete the overwritten data")
+			}
+			w.Healer.Trigger() // Forget the verification, as a restart would.
+			w.Down[3].Store(true)
+			for _, want := range w.Healer.Outstanding(t.Context()).Wants {
+				if len(want.Drives) != 1 {
+					t.Errorf("the repair rows list drives %v, want one placeholder", want.Drives)
+				}
+			}
+		})
+	}
+}

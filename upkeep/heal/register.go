@@ -153,6 +153,14 @@ func (h *Repairs) repairRegister(ctx context.Context, t *task) (outcome, error) 
 		return failed, nil
 	}
 	t.sound = &sound{state: work.StateOf(again), away: away, wide: !narrow, epoch: g.Epoch, layout: l.Number()}
+	if len(away) == 0 && len(t.positions) > 1 && awaitsCollection(again.State) {
+		// The repair rows stay until the released data is deleted. Remove the verified members now,
+		// so that they do not count as incomplete if another drive fails in the meantime. This must
+		// precede the deletion, which changes the verified state.
+		if err := h.Lists.clearRows(ctx, t, g, again, done, true); err != nil {
+			return failed, errs.Wrap(op, err)
+		}
+	}
 	over, err := h.garbage.collectDeadList(ctx, t.Addr, again.State, false)
 	switch {
 	case !narrow && len(bad.away) > 0:
