@@ -119,7 +119,7 @@ func (m *member) complete(nodes int) {
 	})
 }
 
-// counting returns how many processes report request statistics.
+// counting returns how many processes report request statistics, or 0 if one does not respond.
 func (m *member) counting() int {
 	m.t.Helper()
 	r, err := http.NewRequest(http.MethodGet, "http://"+m.addr+"/-/admin/v1/history?all=true", nil)
@@ -136,8 +136,12 @@ func (m *member) counting() int {
 		Processes int      `json:"processes"`
 		Silent    []string `json:"silent"`
 	}
-	if err := json.NewDecoder(answer.Body).Decode(&past); err != nil || answer.StatusCode != http.StatusOK || len(past.Silent) > 0 {
-		m.t.Fatalf("the history of all: %s, %v, silent: %q", answer.Status, err, past.Silent)
+	if err := json.NewDecoder(answer.Body).Decode(&past); err != nil || answer.StatusCode != http.StatusOK {
+		m.t.Fatalf("reading the request history: %s, %v", answer.Status, err)
+	}
+	if len(past.Silent) > 0 {
+		m.t.Logf("no request statistics from %q", past.Silent)
+		return 0
 	}
 	return past.Processes
 }
@@ -169,7 +173,7 @@ func formCluster(t *testing.T) []*member {
 	t.Helper()
 	first := newMember(t, "server", 2, nil, "z1", "--expect", "3")
 	first.launch()
-	poll(t, 30*time.Second, 10*time.Millisecond, "the secret of the cluster", func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
 		_, err := os.Stat(first.secret)
 		return err
 	})
@@ -206,9 +210,12 @@ func TestThreeServersAreOneStore(t *testing.T) {
 	gateway.makeBucket("by-gateway")
 	all[2].put("by-gateway", "k", small)
 	gateway.get("by-gateway", "k", small)
-	if n := gateway.counting(); n != 4 {
-		t.Errorf("what %d of 4 processes counted of requests is added up", n)
-	}
+	poll(t, time.Minute, time.Second, "the request statistics of all processes", func() error {
+		if n := gateway.counting(); n != 4 {
+			return fmt.Errorf("got %d processes, want 4", n)
+		}
+		return nil
+	})
 
 	// Once enabling versioning is acknowledged, no member overwrites an object without keeping its
 	// version.

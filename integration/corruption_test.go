@@ -694,7 +694,7 @@ func TestIdentityDamaged(t *testing.T) {
 func waitReadyOrEnd(t *testing.T, s *server) bool {
 	t.Helper()
 	ready := false
-	poll(t, 30*time.Second, 5*time.Millisecond, "the server to be ready or to end", func() error {
+	poll(t, time.Minute, 5*time.Millisecond, "the server to be ready or to end", func() error {
 		select {
 		case <-s.exited:
 			return nil

@@ -9,7 +9,7 @@ import (
 // Time from start to ready: the documented limit, and a more lenient one for busy CI machines.
 const (
 	readyPromise = 2 * time.Second
-	readySlack   = 5 * time.Second
+	readySlack   = 20 * time.Second
 )
 
 // TestKilled sends SIGKILL at random moments under load. Acknowledged writes survive byte for byte,

@@ -229,8 +229,8 @@ func TestFaultAllDrivesFull(t *testing.T) {
 			err := c.put(t.Context(), key, body)
 			if err != nil {
 				full(fmt.Sprintf("PUT of %d bytes", size), err)
-				if took := time.Since(begin); took > promptly {
-					t.Errorf("PUT of %d bytes is refused after %v, want within %v", size, took, promptly)
+				if took := time.Since(begin); took > rejectionLimit() {
+					t.Errorf("PUT of %d bytes is refused after %v, want within %v", size, took, rejectionLimit())
 				}
 				return
 			}

@@ -255,8 +255,8 @@ func TestTheDrivesOfAContainerAreMounts(t *testing.T) {
 	}
 	for _, args := range [][]string{{"/volume/d1"}, {"--new-store", "/data/d1"}} {
 		cmd, log := run(args...)
-		s := &server{t: t, addr: addr, scheme: "http", client: &http.Client{Timeout: 5 * time.Second}}
-		poll(t, 20*time.Second, 10*time.Millisecond, "the server to be ready", func() error { return s.probe("/-/ready") })
+		s := &server{t: t, addr: addr, scheme: "http", client: &http.Client{Timeout: callTimeout}}
+		poll(t, time.Minute, 10*time.Millisecond, "the server to be ready", func() error { return s.probe("/-/ready") })
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		if t.Failed() {

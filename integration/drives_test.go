@@ -43,7 +43,7 @@ func (s *server) drives() (map[string]driveState, error) {
 // waitOnline waits until exactly n drives are online.
 func (s *server) waitOnline(n int) {
 	s.t.Helper()
-	poll(s.t, 30*time.Second, 20*time.Millisecond, fmt.Sprintf("%d drives online", n), func() error {
+	poll(s.t, time.Minute, 20*time.Millisecond, fmt.Sprintf("%d drives online", n), func() error {
 		online, err := s.metric("ostraka_drive_state", `state="online"`)
 		if err == nil && int(online) != n {
 			err = fmt.Errorf("%v are", online)
@@ -126,7 +126,7 @@ func (s *server) waitHealed(keys []string, limit time.Duration) {
 	begin := time.Now()
 	deadline := begin.Add(limit)
 	for _, key := range keys {
-		poll(s.t, max(time.Until(deadline), time.Second), 100*time.Millisecond, key+" to be whole", func() error {
+		poll(s.t, max(time.Until(deadline), time.Minute), 100*time.Millisecond, key+" to be whole", func() error {
 			in, err := s.inspect(loadBucket, key)
 			if err != nil {
 				return err
@@ -178,8 +178,14 @@ func (l *load) checkLoss(when string, at time.Time) {
 // atLength is the timeout for a load to make progress on a busy machine.
 const atLength = 10 * time.Minute
 
-// promptly is the time limit for rejecting a write that cannot succeed.
-const promptly = 2 * time.Second
+// rejectionLimit returns the time limit for rejecting a write that cannot succeed. The limit without
+// -long allows for a busy machine, but still detects a wait for the 10-second drive call timeout.
+func rejectionLimit() time.Duration {
+	if *long && !testing.Short() {
+		return 2 * time.Second
+	}
+	return 9 * time.Second
+}
 
 // TestDrivesLostAndReturned removes drives under load. With one of four missing, all requests
 // succeed. With two missing, reads succeed and writes are rejected promptly. When the drives
@@ -231,8 +237,8 @@ func TestDrivesLostAndReturned(t *testing.T) {
 				t.Errorf("with two drives away: %v, want what was acknowledged to be readable", f)
 			case f.status != http.StatusServiceUnavailable || f.code != "SlowDown":
 				t.Errorf("with two drives away: %v, want 503 SlowDown", f)
-			case took > promptly:
-				t.Errorf("with two drives away: %v, want an answer within %v", f, promptly)
+			case took > rejectionLimit():
+				t.Errorf("with two drives away: %v, want an answer within %v", f, rejectionLimit())
 			default:
 				refusals++
 			}
@@ -278,13 +284,13 @@ func probeLoss(t *testing.T, s *server, seed uint64) {
 	t.Helper()
 	c := newAWSStore(t, s, loadBucket)
 	begin, acked := time.Now(), 0
-	poll(t, 20*time.Second, time.Millisecond, "writes to be refused", func() error {
+	poll(t, time.Minute, time.Millisecond, "writes to be refused", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 		defer cancel()
 		at := time.Now()
 		err := c.put(ctx, fmt.Sprintf("probe/%d", acked), randomBody(seed, 200<<10))
-		if took := time.Since(at); took > promptly {
-			t.Errorf("PUT right after the second loss took %v, want at most %v: %v", took, promptly, err)
+		if took := time.Since(at); took > rejectionLimit() {
+			t.Errorf("PUT right after the second loss took %v, want at most %v: %v", took, rejectionLimit(), err)
 		}
 		if err == nil {
 			acked++

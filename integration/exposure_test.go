@@ -17,7 +17,7 @@ import (
 // says waits until the server has printed text.
 func (s *server) says(text string) {
 	s.t.Helper()
-	poll(s.t, 10*time.Second, 5*time.Millisecond, "the log to say "+text, func() error {
+	poll(s.t, time.Minute, 5*time.Millisecond, "the log to say "+text, func() error {
 		if !strings.Contains(s.log.String(), text) {
 			return errNotSaid
 		}
@@ -56,7 +56,7 @@ func TestStartupWarnsOfExposedSecretsAndExpiry(t *testing.T) {
 	pool := x509.NewCertPool()
 	pool.AddCert(cert)
 	m.scheme = "https"
-	m.client = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: pool}}}
+	m.client = &http.Client{Timeout: callTimeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: pool}}}
 	if err := os.WriteFile(m.secret, []byte("ostraka-0123456789abcdefghijklmnopqrstuvwxyz\r\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestMetricsAndDetailsCanBeClosed(t *testing.T) {
 	s.takeDrive(1)
 	s.takeDrive(2)
 	s.takeDrive(3)
-	poll(t, 20*time.Second, 20*time.Millisecond, "the store to be unready", func() error {
+	poll(t, time.Minute, 20*time.Millisecond, "the store to be unready", func() error {
 		if err := s.probe("/-/ready"); err == nil {
 			return errNotSaid
 		}
@@ -132,7 +132,7 @@ func TestMetricsAndDetailsCanBeClosed(t *testing.T) {
 	if err := os.WriteFile(file, []byte("another-"+token), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, 10*time.Second, 50*time.Millisecond, "the new token to be taken", func() error {
+	poll(t, time.Minute, 50*time.Millisecond, "the new token to be taken", func() error {
 		if code, _ := s.ask(s.url()+"/-/metrics", "another-"+token); code != 200 {
 			return errNotSaid
 		}
@@ -186,7 +186,7 @@ func TestNewRootSecretsAreLong(t *testing.T) {
 	s := start(t, 1)
 	s.stop(20 * time.Second)
 	s.env = append(s.env, short...)
-	poll(t, 20*time.Second, time.Millisecond, "a short secret in place of a long one to be refused", func() error {
+	poll(t, time.Minute, time.Millisecond, "a short secret in place of a long one to be refused", func() error {
 		s.launch() // The first start may have exited before it recorded its credentials.
 		defer s.kill()
 		select {

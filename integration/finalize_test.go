@@ -161,7 +161,7 @@ func formerCluster(t *testing.T, old string, body []byte) []*member {
 	first.runs(old)
 	first.launch()
 	all := []*member{first}
-	poll(t, 30*time.Second, 10*time.Millisecond, "the secret of the cluster", func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
 		_, err := os.Stat(first.secret)
 		return err
 	})

@@ -14,7 +14,7 @@ func TestDeadNodeIsForceRemoved(t *testing.T) {
 	t.Parallel()
 	first := newMember(t, "server", 2, nil, "z1", "--expect", "3", "--profile", "2+1")
 	first.launch()
-	poll(t, 30*time.Second, 10*time.Millisecond, "the secret of the cluster", func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
 		_, err := os.Stat(first.secret)
 		return err
 	})

@@ -17,7 +17,7 @@ import (
 func TestGarbageAndOrphansAreCollected(t *testing.T) {
 	t.Parallel()
 	const drives, chunk = 4, 1 << 20
-	s := newServer(t, drives, "--unsafe-test-chunk-size=1MiB", "--unsafe-test-grace=200ms", "--unsafe-test-orphan-age=2s")
+	s := newServer(t, drives, "--unsafe-test-chunk-size=1MiB", "--unsafe-test-grace=200ms")
 	s.withTestLimits()
 	s.start()
 	bucket := s.bucket(t, "garbage")
@@ -66,6 +66,8 @@ func TestGarbageAndOrphansAreCollected(t *testing.T) {
 	}
 	waitForShards("the interrupted upload", func(n int) bool { return n >= 6*drives })
 	s.kill()
+	// Set the age only now, so that the shards of a slow upload do not count as orphans.
+	s.args = append(s.args, "--unsafe-test-orphan-age=2s")
 	s.start()
 	waitForShards("orphan collection", func(n int) bool { return n == drives })
 

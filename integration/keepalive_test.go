@@ -1,16 +1,17 @@
 package integration
 
 import (
-	"net/http"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
-// TestLongCopyKeepsItsClient copies an object on drives whose syncs take seconds, for a client
-// whose response timeout is shorter than the copy.
+// TestLongCopyKeepsItsClient copies an object on drives whose syncs take seconds. The response
+// must start before the copy finishes, so that the client does not time out.
 func TestLongCopyKeepsItsClient(t *testing.T) {
 	t.Parallel()
 	s := start(t, 4)
@@ -19,21 +20,22 @@ func TestLongCopyKeepsItsClient(t *testing.T) {
 	if _, err := s.s3().PutObject(t.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("source"), Body: b, ContentLength: &b.n}); err != nil {
 		t.Fatal(err)
 	}
-	const patience = 7 * time.Second // maximum time without a response
-	c := s.s3(func(o *s3.Options) {
-		o.HTTPClient = &http.Client{Transport: &http.Transport{ResponseHeaderTimeout: patience}}
-		o.Retryer = aws.NopRetryer{}
-	})
-	slow := s.slow(t, "fsync,fdatasync", patience/2)
+	const minDuration = 7 * time.Second // The server starts its response after 5 seconds.
+	slow := s.slow(t, "fsync,fdatasync", minDuration/2)
 	began := time.Now()
-	_, err := c.CopyObject(t.Context(), &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String(bucket + "/source")})
+	out, err := s.s3().CopyObject(t.Context(), &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String(bucket + "/source")})
 	took := time.Since(began)
 	slow.stop()
 	if err != nil {
 		t.Fatalf("after %v: %v", took, err)
 	}
-	if took < patience {
-		t.Skipf("NOT RUN: the copy took %v, so that nobody had to wait", took)
+	if took < minDuration {
+		t.Skipf("NOT RUN: the copy took %v, which is too short to need a keepalive", took)
+	}
+	// A response this short lacks a length only if it was flushed before the handler returned.
+	resp := middleware.GetRawResponse(out.ResultMetadata).(*smithyhttp.Response)
+	if resp.ContentLength >= 0 || resp.Header.Get("X-Accel-Buffering") != "no" {
+		t.Errorf("a copy that took %v did not start its response early: %v", took, resp.Header)
 	}
 	fetch(t, s.s3(), bucket, "copy", newBody(1, 3*mib))
 }

@@ -34,7 +34,7 @@ func TestALostMasterKeyFileIsReportedAndRecoveredFromABackup(t *testing.T) {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, 30*time.Second, 100*time.Millisecond, "the metric to report the missing file", func() error {
+	poll(t, time.Minute, 100*time.Millisecond, "the metric to report the missing file", func() error {
 		if n, err := s.metric("ostraka_key_problems", `kind="master_key_file"`); err != nil || n != 1 {
 			return fmt.Errorf("%v problems, %v", n, err)
 		}

@@ -184,6 +184,7 @@ type store interface {
 func ownTransport(t testing.TB) *http.Transport {
 	tr := http.DefaultTransport.(*http.Transport).Clone()
 	tr.MaxIdleConnsPerHost = 64
+	tr.IdleConnTimeout = idleConnTimeout
 	tr.DisableCompression = true
 	t.Cleanup(tr.CloseIdleConnections)
 	return tr

@@ -107,7 +107,7 @@ func TestMasterKeysAreStoredOnDrives(t *testing.T) {
 	s.stop(20 * time.Second)
 	s.start()
 	for _, dir := range s.dirs {
-		poll(t, 20*time.Second, 50*time.Millisecond, "the file on "+dir, func() error {
+		poll(t, time.Minute, 50*time.Millisecond, "the file on "+dir, func() error {
 			raw, err := os.ReadFile(filepath.Join(dir, "master-keys"))
 			if st, failed := os.Stat(filepath.Join(dir, "master-keys")); err == nil && (failed != nil || st.Mode().Perm() != 0o600 || string(raw) != keys) {
 				err = fmt.Errorf("%d bytes, mode %v", len(raw), st.Mode())
@@ -189,7 +189,7 @@ func TestAClusterHasOneRingOfMasterKeys(t *testing.T) {
 	same := func(want masterKeys) {
 		t.Helper()
 		for _, m := range all {
-			poll(t, 20*time.Second, 50*time.Millisecond, "the node to follow", func() error {
+			poll(t, time.Minute, 50*time.Millisecond, "the node to follow", func() error {
 				if got := m.master("list"); got.InUse != want.InUse || !slices.Equal(got.Keys, want.Keys) {
 					return fmt.Errorf("%+v, want %+v", got, want)
 				}
@@ -214,7 +214,7 @@ func TestAClusterHasOneRingOfMasterKeys(t *testing.T) {
 		m.stop(30 * time.Second)
 		m.start()
 		m.complete(4)
-		poll(t, 30*time.Second, 50*time.Millisecond, "the keys to move once all nodes have files", func() error {
+		poll(t, time.Minute, 50*time.Millisecond, "the keys to move once all nodes have files", func() error {
 			if got := m.master("list"); got.OnDrives != (i < len(all)-1) {
 				return fmt.Errorf("after %d nodes they are %+v", i+1, got)
 			}
@@ -227,7 +227,7 @@ func TestAClusterHasOneRingOfMasterKeys(t *testing.T) {
 		if on := filesWith(t, m.dirs, newest[len(newest)-1]); len(on) > 0 {
 			t.Errorf("a master key that was made apart from the drives is in %q", on)
 		}
-		poll(t, 20*time.Second, 50*time.Millisecond, "the files to go", func() error {
+		poll(t, time.Minute, 50*time.Millisecond, "the files to go", func() error {
 			if _, err := os.Stat(filepath.Join(m.dirs[0], "master-keys")); !os.IsNotExist(err) {
 				return errors.New("it is there still")
 			}

@@ -48,7 +48,7 @@ func TestLeaderlessStoreServesAndReportsIt(t *testing.T) {
 	}
 	says := func(want bool) {
 		t.Helper()
-		poll(t, 30*time.Second, 50*time.Millisecond, fmt.Sprintf("the store to have no leader: %v", want), func() error {
+		poll(t, time.Minute, 50*time.Millisecond, fmt.Sprintf("the store to have no leader: %v", want), func() error {
 			status, r, err := s.readiness()
 			led, metric := s.metric("ostraka_control_plane_leader")
 			if err = errors.Join(err, metric); err != nil {

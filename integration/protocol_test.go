@@ -123,7 +123,7 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 	}
 	first := build("node", 1, nil, "n1", oldBuild, "--expect", fmt.Sprint(drives), "--profile", "2+2")
 	first.launch()
-	poll(t, 30*time.Second, 10*time.Millisecond, "the secret of the cluster", func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
 		_, err := os.Stat(first.secret)
 		return err
 	})

@@ -81,7 +81,7 @@ func runProxy(t *testing.T, p *proxy, command string, args ...string) {
 			t.Logf("the end of what %s said:\n%s", command, p.log.tail())
 		}
 	})
-	poll(t, 20*time.Second, 20*time.Millisecond, command+" to answer", func() error {
+	poll(t, time.Minute, 20*time.Millisecond, command+" to answer", func() error {
 		select {
 		case <-ended:
 			t.Fatalf("%s ended:\n%s", command, p.log.tail())

@@ -71,7 +71,7 @@ func (m *realMinIO) start() {
 		_ = cmd.Wait() // The log shows why it exited.
 		close(exited)
 	}()
-	client := &http.Client{Timeout: 10 * time.Second}
+	client := &http.Client{Timeout: callTimeout}
 	poll(m.t, 2*time.Minute, 50*time.Millisecond, "MinIO to be ready", func() error {
 		select {
 		case <-exited:

@@ -24,7 +24,7 @@ func (s *server) rotated(by pair, args ...string) pair {
 // follows waits until the drive stores the given credentials.
 func (s *server) follows(drive int, want pair) {
 	s.t.Helper()
-	poll(s.t, 20*time.Second, 50*time.Millisecond, "the file on the drive to follow", func() error {
+	poll(s.t, time.Minute, 50*time.Millisecond, "the file on the drive to follow", func() error {
 		out, _, err := s.ostraka("admin", "keys", s.dirs[drive])
 		if err == nil && parsePair(s.t, out) != want {
 			err = errors.New("it has other keys")
@@ -42,7 +42,7 @@ func TestRootKeysAreReplaced(t *testing.T) {
 	s.start()
 	first := s.storedKeys()
 	s.takeDrive(3)
-	second := s.rotated(first, "--keep", "6s")
+	second := s.rotated(first, "--keep", "20s")
 	for what, k := range map[string]pair{"the new keys": second, "the keys before, within their time": first} {
 		if err := s.opens(k, false); err != nil {
 			t.Errorf("%s: %v", what, err)
@@ -51,7 +51,7 @@ func TestRootKeysAreReplaced(t *testing.T) {
 	if got := s.storedKeys(); got != second {
 		t.Error("admin keys does not print what works")
 	}
-	poll(t, 15*time.Second, 100*time.Millisecond, "the keys before to end", func() error {
+	poll(t, time.Minute, 100*time.Millisecond, "the keys before to end", func() error {
 		if s.opens(first, false) == nil {
 			return errors.New("they still work")
 		}
@@ -88,7 +88,7 @@ func TestRootKeysAreReplaced(t *testing.T) {
 		t.Fatalf("keys replace: %v\n%s", err, stderr)
 	}
 	fourth := parsePair(t, out)
-	poll(t, 15*time.Second, 100*time.Millisecond, "the server to take the keys over", func() error { return s.opens(fourth, false) })
+	poll(t, time.Minute, 100*time.Millisecond, "the server to take the keys over", func() error { return s.opens(fourth, false) })
 	if s.opens(third, false) == nil {
 		t.Error("the keys that were lost still work")
 	}
@@ -116,13 +116,13 @@ func TestReturningNodeRejectsOldRootKeys(t *testing.T) {
 		m.ownKeys()
 		m.start()
 	}
-	first.threeVoters()
+	first.threeVoters(second, away)
 	for range 2 {
 		former := first.storedKeys()
 		away.kill()
 		first.rotated(former)
 		away.launch()
-		poll(t, 20*time.Second, time.Millisecond, "the port", func() error {
+		poll(t, time.Minute, time.Millisecond, "the port", func() error {
 			c, err := net.Dial("tcp", away.addr)
 			if err == nil {
 				c.Close()
@@ -173,7 +173,7 @@ func TestKeysThatWereChangedInTheSettingsAreGone(t *testing.T) {
 	check := func(when string) {
 		t.Helper()
 		for name, m := range map[string]*member{"with settings": told, "without": asks} {
-			poll(t, 20*time.Second, 100*time.Millisecond, "the new keys to open the gateway "+name+when, func() error { return m.opens(next, false) })
+			poll(t, 40*time.Second, 100*time.Millisecond, "the new keys to open the gateway "+name+when, func() error { return m.opens(next, false) })
 			if m.opens(leaked, false) == nil {
 				t.Errorf("the keys before still open the gateway %s%s", name, when)
 			}

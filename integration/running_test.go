@@ -26,7 +26,7 @@ func (s *server) hangup(t *testing.T, says string) {
 	if err := s.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, 10*time.Second, 10*time.Millisecond, "the log to say "+says, func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the log to say "+says, func() error {
 		select {
 		case <-s.exited:
 			t.Fatalf("SIGHUP ended the process: %v", s.code)
@@ -61,7 +61,7 @@ func TestSIGHUPReloadsSettings(t *testing.T) {
 	write(first + "log-level: info\n")
 	s := newServerOver(t, overHTTP, 1, "--config", file)
 	s.scheme = "https"
-	s.client = &http.Client{Timeout: 5 * time.Second, Transport: s.transport()}
+	s.client = &http.Client{Timeout: callTimeout, Transport: s.transport()}
 	s.start()
 	shown := func() string {
 		t.Helper()
@@ -79,9 +79,12 @@ func TestSIGHUPReloadsSettings(t *testing.T) {
 	}
 	write(second + "log-level: debug\nregion: eu-west-1\n")
 	s.hangup(t, "settings=region")
-	if name := shown(); name != "second" {
-		t.Errorf("after SIGHUP the certificate is %s, want the second", name)
-	}
+	poll(t, time.Minute, 10*time.Millisecond, "the second certificate", func() error {
+		if name := shown(); name != "second" {
+			return fmt.Errorf("the certificate is %s", name)
+		}
+		return nil
+	})
 	if log := s.log.String(); !strings.Contains(log, "log-level, tls-cert, tls-key") {
 		t.Errorf("what was taken over is not named:\n%s", log)
 	}
@@ -102,17 +105,19 @@ func TestReadinessAllowsLosslessShutdown(t *testing.T) {
 	put(t, s.s3(), bucket, "k", []byte("x"))
 	var ready atomic.Bool
 	ready.Store(true)
+	var probes atomic.Int64
 	var wg sync.WaitGroup
 	wg.Go(func() { // the load balancer's health check
 		tr := s.transport()
 		defer tr.CloseIdleConnections()
-		c := &http.Client{Transport: tr, Timeout: 5 * time.Second}
+		c := &http.Client{Transport: tr, Timeout: callTimeout}
 		for ready.Load() {
 			resp, err := c.Get(s.url() + "/-/ready")
 			if err == nil {
 				resp.Body.Close()
 			}
 			ready.Store(err == nil && resp.StatusCode == 200)
+			probes.Add(1)
 			<-time.After(250 * time.Millisecond)
 		}
 	})
@@ -130,12 +135,15 @@ func TestReadinessAllowsLosslessShutdown(t *testing.T) {
 			}
 		})
 	}
-	<-time.After(700 * time.Millisecond)
+	// The server delays its shutdown only if it has seen repeated health checks.
+	poll(t, time.Minute, 10*time.Millisecond, "health checks and requests", func() error {
+		if probes.Load() < 3 || served.Load() == 0 {
+			return fmt.Errorf("%d health checks and %d requests so far", probes.Load(), served.Load())
+		}
+		return nil
+	})
 	s.stop(20 * time.Second)
 	wg.Wait()
-	if served.Load() == 0 {
-		t.Error("nothing was served")
-	}
 }
 
 func TestUsualHealthChecksFindALivingServer(t *testing.T) {

@@ -111,7 +111,7 @@ func freeAddress(t testing.TB) string {
 func newServer(t testing.TB, n int, args ...string) *server {
 	t.Helper()
 	base := t.TempDir()
-	s := &server{t: t, addr: freeAddress(t), args: args, scheme: "http", client: &http.Client{Timeout: 5 * time.Second}}
+	s := &server{t: t, addr: freeAddress(t), args: args, scheme: "http", client: &http.Client{Timeout: callTimeout}}
 	s.env = append(os.Environ(), "OSTRAKA_ROOT_ACCESS_KEY="+accessKey, "OSTRAKA_ROOT_SECRET_KEY="+secretKey)
 	for i := range n {
 		dir := filepath.Join(base, "d"+strconv.Itoa(i+1))
@@ -177,7 +177,7 @@ func (s *server) launch() {
 // times out.
 func (s *server) waitReady() {
 	s.t.Helper()
-	poll(s.t, 30*time.Second, 5*time.Millisecond, "the server to be ready", func() error {
+	poll(s.t, time.Minute, 5*time.Millisecond, "the server to be ready", func() error {
 		select {
 		case <-s.exited:
 			s.t.Fatalf("the server ended before it was ready: %v\n%s", s.code, s.log.tail())

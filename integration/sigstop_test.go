@@ -78,8 +78,10 @@ func TestFaultProcessStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.advance(100, time.Minute)
-		refused := l.onlyRefusals(fmt.Sprintf("stop %d", stop))
 		s.waitOnline(4)
+		l.pause() // Requests in flight may still be rejected.
+		refused := l.onlyRefusals(fmt.Sprintf("stop %d", stop))
+		l.resume()
 		l.advance(100, time.Minute)
 		l.noFailures("after it went on")
 		t.Logf("stopped for %v: %d requests refused, %d attempts of impatient clients meanwhile", pauseFor, refused, attempts.Load()-before)

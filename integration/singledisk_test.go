@@ -43,7 +43,7 @@ func TestANodeGetsANewDiskInPlaceOfItsOnlyOne(t *testing.T) {
 	all := []*member{first, newMember(t, "server", 1, first, "z2"), newMember(t, "server", 1, first, "z3")}
 	for _, m := range all {
 		m.launch()
-		poll(t, 30*time.Second, 10*time.Millisecond, "the secret to be there", func() error {
+		poll(t, time.Minute, 10*time.Millisecond, "the secret to be there", func() error {
 			_, err := os.Stat(first.secret)
 			return err
 		})

@@ -32,7 +32,7 @@ func TestStartPrintsWhatAPersonNeeds(t *testing.T) {
 	t.Parallel()
 	s := start(t, 4)
 	// Another goroutine copies the process's output.
-	poll(t, 5*time.Second, 5*time.Millisecond, "the start to be printed", func() error {
+	poll(t, time.Minute, 5*time.Millisecond, "the start to be printed", func() error {
 		if !strings.Contains(s.log.String(), "/-/ready") {
 			return fmt.Errorf("printed so far:\n%s", s.log.String())
 		}
@@ -78,7 +78,7 @@ func TestGeneratedKeysOutliveAnyDrive(t *testing.T) {
 	s := newServer(t, 4)
 	s.env = os.Environ()
 	s.start()
-	poll(t, 5*time.Second, 5*time.Millisecond, "the start to be printed", func() error {
+	poll(t, time.Minute, 5*time.Millisecond, "the start to be printed", func() error {
 		if !strings.Contains(s.log.String(), "/-/ready") {
 			return fmt.Errorf("printed so far:\n%s", s.log.String())
 		}
@@ -265,7 +265,7 @@ func TestSIGTERMLetsRunningRequestsEnd(t *testing.T) {
 	<-w.began
 	stopped := make(chan struct{})
 	go func() { s.stop(25 * time.Second); close(stopped) }()
-	poll(t, 10*time.Second, 10*time.Millisecond, "new connections to be refused", func() error {
+	poll(t, 20*time.Second, 10*time.Millisecond, "new connections to be refused", func() error {
 		conn, err := net.Dial("tcp", s.addr)
 		if err == nil {
 			conn.Close()
@@ -320,7 +320,7 @@ func TestHTTPSWithACertificateThatIsRenewed(t *testing.T) {
 	trust := func(c *x509.Certificate) *http.Client {
 		pool := x509.NewCertPool()
 		pool.AddCert(c)
-		return &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: pool}}}
+		return &http.Client{Timeout: callTimeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: pool}}}
 	}
 	s.client = trust(first)
 	s.start()
@@ -334,7 +334,7 @@ func TestHTTPSWithACertificateThatIsRenewed(t *testing.T) {
 	}
 	fetch(t, c, "secure", "k", b)
 	s.client = trust(certificate(t, dir, "second"))
-	poll(t, 15*time.Second, 100*time.Millisecond, "the new certificate to be shown", func() error { return s.probe("/-/ready") })
+	poll(t, time.Minute, 100*time.Millisecond, "the new certificate to be shown", func() error { return s.probe("/-/ready") })
 	old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS11}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()

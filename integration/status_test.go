@@ -60,6 +60,7 @@ func TestStatusReportsOfflineDrives(t *testing.T) {
 	if err := m.core.MakeBucket(t.Context(), "told", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
+	s.says("root keys")
 	if banner := s.log.String(); !strings.Contains(banner, "ALL DRIVES ARE ON ONE DISK") || strings.Contains(banner, "tolerates the loss of 2 drives") {
 		t.Errorf("the banner does not say that four directories are on one disk:\n%s", banner)
 	}
@@ -88,7 +89,7 @@ func TestStatusReportsOfflineDrives(t *testing.T) {
 			t.Errorf("%s: %d %s %v, want %d and why nothing can be written", path, status, body, err, want)
 		}
 	}
-	poll(t, 10*time.Second, 50*time.Millisecond, "the gauges", func() error {
+	poll(t, time.Minute, 50*time.Millisecond, "the gauges", func() error {
 		writable, err := s.metric("ostraka_writable")
 		lose, err2 := s.metric("ostraka_drives_may_be_lost")
 		if err = errors.Join(err, err2); err == nil && (writable != 0 || lose != 0) {
@@ -121,7 +122,7 @@ func TestAccessAndAuditLogs(t *testing.T) {
 	}
 	has := func(name string, parts ...string) {
 		t.Helper()
-		poll(t, 10*time.Second, 20*time.Millisecond, fmt.Sprintf("%q in %s", parts, filepath.Base(name)), func() error {
+		poll(t, time.Minute, 20*time.Millisecond, fmt.Sprintf("%q in %s", parts, filepath.Base(name)), func() error {
 			raw, err := os.ReadFile(name)
 			if err != nil {
 				return err

@@ -63,7 +63,7 @@ func (s *server) tamper(t *testing.T, calls, how string, paths ...string) *injec
 	go func() { i.end <- i.cmd.Wait() }()
 	t.Cleanup(i.stop)
 	pid := s.cmd.Process.Pid
-	poll(t, 30*time.Second, 10*time.Millisecond, "strace to attach", func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "strace to attach", func() error {
 		select {
 		case err := <-i.end:
 			i.end <- err
@@ -166,7 +166,7 @@ func (s *server) comeBack(i int) {
 	}
 	before := reason()
 	s.takeDrive(i)
-	poll(s.t, 20*time.Second, 20*time.Millisecond, "the server to see that the drive is away", func() error {
+	poll(s.t, time.Minute, 20*time.Millisecond, "the server to see that the drive is away", func() error {
 		if now := reason(); now == before {
 			return fmt.Errorf("it says %s", now)
 		}
@@ -206,7 +206,9 @@ func TestFaultEIOOnOneDrive(t *testing.T) {
 		in := s.inject(t, c.calls, c.when, c.paths(i)...)
 		in.waitHit()
 		s.waitOnline(3)
+		l.pause() // Requests in flight may still be rejected.
 		refused := l.onlyRefusals(c.name)
+		l.resume()
 		if refused > loadWorkers {
 			t.Errorf("%s: %d requests were refused, want at most the %d in flight", c.name, refused, loadWorkers)
 		}
@@ -369,7 +371,7 @@ func (l *load) tryHit(in *injection, rng *rand.Rand) bool {
 func (s *server) settledOnline() int {
 	s.t.Helper()
 	last := -1
-	poll(s.t, 30*time.Second, 300*time.Millisecond, "the drives to settle", func() error {
+	poll(s.t, time.Minute, 300*time.Millisecond, "the drives to settle", func() error {
 		n, err := s.metric("ostraka_drive_state", `state="online"`)
 		if err != nil {
 			return err

@@ -36,14 +36,21 @@ func newServerOver(t *testing.T, w wire, n int, args ...string) *server {
 	s.protocols = new(http.Protocols)
 	s.protocols.SetHTTP1(w == overHTTPS)
 	s.protocols.SetHTTP2(w == overH2)
-	s.client = &http.Client{Timeout: 5 * time.Second, Transport: s.transport()}
+	s.client = &http.Client{Timeout: callTimeout, Transport: s.transport()}
 	t.Cleanup(s.client.CloseIdleConnections)
 	return s
 }
 
+// idleConnTimeout makes the test clients close idle connections before the server does. Go's
+// transport pools connections that it dialed but did not need, and the server closes a connection
+// that sends no request for 15 seconds. A request that coincides with that close fails, and the
+// test clients do not retry.
+const idleConnTimeout = 5 * time.Second
+
 // transport returns a new transport for the server's protocol.
 func (s *server) transport() *http.Transport {
-	tr := &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true, Protocols: s.protocols}
+	tr := &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: idleConnTimeout,
+		DisableCompression: true, Protocols: s.protocols}
 	if s.scheme == "https" {
 		// Another test verifies the certificate.
 		tr.TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
@@ -80,7 +87,7 @@ func (r *slow) Read(p []byte) (int, error) {
 // stalls completely is disconnected.
 func TestSlowClientsAreServedOnEveryWire(t *testing.T) {
 	t.Parallel()
-	stall := 700 * time.Millisecond
+	stall := 4 * time.Second
 	args := []string{"--unsafe-test-patience", stall.String()}
 	if *long && !testing.Short() {
 		stall, args = time.Minute, nil // the default timeout

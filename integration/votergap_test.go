@@ -71,7 +71,7 @@ func TestDrivesThatWereSentASnapshotVoteAfterARestart(t *testing.T) {
 	s.stop(30 * time.Second)
 	s.takeDrive(2) // the drive that was never offline
 	s.start()
-	poll(t, 30*time.Second, 100*time.Millisecond, "a bucket to be made by the two drives that were away", bucket)
+	poll(t, time.Minute, 100*time.Millisecond, "a bucket to be made by the two drives that were away", bucket)
 }
 
 // reset discards the output so far.

@@ -66,7 +66,7 @@ func TestAWebsiteWithItsLogAndInventory(t *testing.T) {
 	s.start()
 	found := func(prefix, part string) (key string) {
 		t.Helper()
-		poll(t, 30*time.Second, 50*time.Millisecond, prefix, func() error {
+		poll(t, time.Minute, 50*time.Millisecond, prefix, func() error {
 			list, err := c.ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: logs, Prefix: aws.String(prefix)})
 			if err != nil {
 				return err

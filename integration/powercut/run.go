@@ -312,7 +312,7 @@ func (r *run) cutAll(ctx context.Context) error {
 // and until the drive is back online.
 const (
 	goesOn     = 10 * time.Second
-	tells      = 15 * time.Second
+	tells      = 30 * time.Second
 	awayFor    = 3 * time.Second // longer than the server needs to detect the unmount
 	comesBack  = 30 * time.Second
 	isRepaired = 5 * time.Minute

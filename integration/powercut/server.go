@@ -101,8 +101,9 @@ func newServer(c *config, points []string) (*server, error) {
 	}
 	tr := http.DefaultTransport.(*http.Transport).Clone()
 	tr.MaxIdleConnsPerHost = c.clients + 4
+	tr.IdleConnTimeout = 5 * time.Second // The server closes an unused connection after 15 seconds.
 	tr.DisableCompression = true
-	s.web = &http.Client{Transport: tr, Timeout: 5 * time.Second}
+	s.web = &http.Client{Transport: tr, Timeout: 20 * time.Second}
 	s.core, err = minio.NewCore(s.addr, &minio.Options{
 		Creds: credentials.NewStaticV4(c.access, c.secret, ""), Region: c.region,
 		Transport: tr, MaxRetries: 1, BucketLookup: minio.BucketLookupPath,
