@@ -200,3 +200,17 @@ func TestUsualHealthChecksFindALivingServer(t *testing.T) {
 		t.Errorf("the object of that name holds %q", raw)
 	}
 }
+
+// A node that receives SIGTERM while it waits for the rest of its cluster exits with status 0.
+func TestStopWhileWaitingForOtherNodes(t *testing.T) {
+	t.Parallel()
+	all := formCluster(t)
+	all[0].threeVoters(all[1:]...)
+	for _, m := range all {
+		m.onlyDrives()
+		m.stop(time.Minute)
+	}
+	all[1].launch()
+	all[1].says("restarting as a member of the cluster")
+	all[1].stop(time.Minute)
+}

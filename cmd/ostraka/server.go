@@ -172,9 +172,10 @@ func serve(ctx context.Context, p process, cfg *config.Server, set *server.Setti
 	limit := server.LimitMemory(cfg.MemoryLimit, p.getenv("GOMEMLIMIT"))
 	log.Debug("memory", "limit", limit)
 	s, err := set.Start(ctx, server.Process{Version: version, Stdout: unescaped(p.stdout), Getenv: p.getenv, Memory: limit})
-	if ctx.Err() != nil && errs.Is(err, errs.Canceled) {
-		// A requested stop is not a service failure.
-		log.Info("stopped during startup")
+	if ctx.Err() != nil && (errs.Is(err, errs.Canceled) || errs.Is(err, errs.Unavailable)) {
+		// A requested stop is not a service failure. If it interrupts a wait for other nodes, the
+		// error can report those nodes as unavailable.
+		log.Info("stopped during startup", "interrupted", admin.Explain(err))
 		return nil
 	}
 	if err != nil {
