@@ -124,9 +124,10 @@ func (in *inspection) wholeOn(n int) error {
 func (s *server) waitHealed(keys []string, limit time.Duration) {
 	s.t.Helper()
 	begin := time.Now()
-	deadline := begin.Add(limit)
+	// Inspecting a key starts a process, which takes up to a second on a busy machine.
+	deadline := begin.Add(limit + time.Duration(len(keys))*time.Second)
 	for _, key := range keys {
-		poll(s.t, max(time.Until(deadline), time.Minute), 100*time.Millisecond, key+" to be whole", func() error {
+		poll(s.t, max(time.Until(deadline), time.Second), 100*time.Millisecond, key+" to be whole", func() error {
 			in, err := s.inspect(loadBucket, key)
 			if err != nil {
 				return err

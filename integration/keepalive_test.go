@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"net/http"
 	"testing"
 	"time"
 
@@ -21,9 +22,14 @@ func TestLongCopyKeepsItsClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	const minDuration = 7 * time.Second // The server starts its response after 5 seconds.
+	tr := s.transport()
+	if *long && !testing.Short() {
+		tr.ResponseHeaderTimeout = minDuration
+	}
+	c := s.s3(func(o *s3.Options) { o.HTTPClient = &http.Client{Transport: tr} })
 	slow := s.slow(t, "fsync,fdatasync", minDuration/2)
 	began := time.Now()
-	out, err := s.s3().CopyObject(t.Context(), &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String(bucket + "/source")})
+	out, err := c.CopyObject(t.Context(), &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String(bucket + "/source")})
 	took := time.Since(began)
 	slow.stop()
 	if err != nil {
