@@ -552,7 +552,7 @@ func (h *Handler) replace(r *http.Request, q *ReplaceRequest) (*ReplaceAnswer, e
 		}
 	}
 	a.Warnings = h.warnings(a.After)
-	a.Refused = h.replaceObjection(a, o)
+	a.Refused = h.replaceObjection(r.Context(), a, o)
 	if doubt != "" {
 		a.Warnings = append(a.Warnings, doubt)
 		if a.Refused == "" {
@@ -578,14 +578,10 @@ func (h *Handler) replace(r *http.Request, q *ReplaceRequest) (*ReplaceAnswer, e
 
 // replaceObjection returns the reason why permanently retiring a drive requires force, or "" if it
 // is safe.
-func (h *Handler) replaceObjection(a *ReplaceAnswer, o health.Outstanding) string {
+func (h *Handler) replaceObjection(ctx context.Context, a *ReplaceAnswer, o health.Outstanding) string {
 	// Even an offline drive must not be removed if some records cannot be read without it.
-	for _, w := range o.Wants {
-		here := func(num uint16) bool { return num != a.Old && h.inService(num) }
-		good, known := countGoodShards(h.Layout(), w, here)
-		if known && good < int(h.Layout().Group(w.Partition).Profile.Data) && !slices.Contains(w.Drives, a.Old) && slices.Contains(h.Layout().Group(w.Partition).Drives, a.Old) {
-			return fmt.Sprintf("%s might be unreadable without drive %d, which the replacement would remove permanently", pluralize(w.Registers, "record"), a.Old)
-		}
+	if n := h.recordsAtRisk(ctx, o, []uint16{a.Old}); n > 0 {
+		return fmt.Sprintf("%s might be unreadable without drive %d, which the replacement would remove permanently", pluralize(n, "record"), a.Old)
 	}
 	if why := h.quarantineObjection(a.Before, a.After, o, a.Old); why != "" {
 		return strings.Replace(why, "afterwards ", "afterwards and permanently, ", 1)

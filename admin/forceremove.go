@@ -65,22 +65,11 @@ func (h *Handler) giveUp(r *http.Request, q *GiveUpRequest) (*GiveUpAnswer, erro
 	return done, nil
 }
 
-// forceRemoveLosses describes the records that may depend on the given drives. It uses only the
-// repair lists of this process's drives.
+// forceRemoveLosses describes the records that may depend on the given drives.
 func (h *Handler) forceRemoveLosses(r *http.Request, drives []uint16) (list []string) {
 	o := h.outstanding(r.Context(), true)
-	l := h.Layout()
 	gone := func(num uint16) bool { return slices.Contains(drives, num) }
-	records := 0
-	for _, w := range o.Wants {
-		here := func(num uint16) bool { return !gone(num) && h.inService(num) }
-		good, known := countGoodShards(l, w, here)
-		helps := known && slices.ContainsFunc(l.Group(w.Partition).Drives, func(num uint16) bool { return gone(num) && !slices.Contains(w.Drives, num) })
-		if helps && good < int(l.Profile().Data) {
-			records += w.Registers
-		}
-	}
-	if records > 0 {
+	if records := h.recordsAtRisk(r.Context(), o, drives); records > 0 {
 		list = append(list, fmt.Sprintf("%s might be unreadable without these drives", pluralize(records, "record")))
 	}
 	if late := slices.DeleteFunc(slices.Concat(o.Behind, o.Silent), gone); len(late) > 0 {

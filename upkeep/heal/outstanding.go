@@ -81,7 +81,7 @@ func (h *Passes) outstanding(ctx context.Context, all []uint16, drives []node.Dr
 	if strict {
 		h.dropIntact(ctx, l, tasks)
 	} else if survey != nil {
-		checked = h.checkReadability(ctx, l, tasks)
+		checked = h.checkReadability(ctx, l, tasks, found)
 	}
 	wants := map[string]*health.Want{}
 	for _, t := range tasks {

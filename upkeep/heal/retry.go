@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -18,6 +19,7 @@ type pause struct {
 	blocked bool   // waiting for offline drives
 	late    bool   // the register is verified, and only released data in its grace period remains
 	full    bool   // a drive was full
+	short   bool   // too few intact shards were found
 	sound   *sound // the result of the last attempt; nil if verification was incomplete
 }
 
@@ -66,6 +68,7 @@ func (h *Passes) repairRecord(ctx context.Context, t *task) {
 	p.length = retry.Backoff{First: firstPause, Max: longestPause}.Next(p.length)
 	p.until = h.Now().Add(p.length)
 	p.late = false
+	p.short = errors.Is(err, errShort) || errors.As(err, new(*erasure.ShardsError))
 	if p.full = full(err); p.full {
 		h.room.short = true
 	}

@@ -157,7 +157,9 @@ const maxReadabilityChecks = 64
 // checkReadability checks whether registers are still readable despite the offline drives. It
 // counts the shards of some of the registers at risk, and returns the results by task key. It uses
 // at most half of the time that ctx allows.
-func (h *Passes) checkReadability(ctx context.Context, l *placement.Layout, tasks map[string]*task) map[string]health.Readability {
+func (h *Passes) checkReadability(
+	ctx context.Context, l *placement.Layout, tasks map[string]*task, verified map[string]*sound,
+) map[string]health.Readability {
 	here, complete := map[uint16]bool{}, true
 	for _, d := range l.Drives() {
 		_, here[d.Num] = h.Drive(d.Num)
@@ -167,9 +169,12 @@ func (h *Passes) checkReadability(ctx context.Context, l *placement.Layout, task
 		return nil
 	}
 	var list []*task
-	for _, t := range tasks {
-		if len(list) < maxReadabilityChecks && (len(t.unsettled) > 0 || estimate(l, t, here) < 0) {
-			list = append(list, t)
+	for _, wasVerified := range []bool{false, true} { // Start with the unverified registers.
+		for _, t := range tasks {
+			if len(list) < maxReadabilityChecks && (verified[t.Key] != nil) == wasVerified &&
+				(len(t.unsettled) > 0 || estimate(l, t, here) < 0) {
+				list = append(list, t)
+			}
 		}
 	}
 	if end, ok := ctx.Deadline(); ok {
@@ -181,6 +186,11 @@ func (h *Passes) checkReadability(ctx context.Context, l *placement.Layout, task
 	found := map[string]health.Readability{}
 	work.Each(completeAtOnce, list, func(t *task) {
 		is := health.Readable
+		h.mu.Lock()
+		if p := h.retry[t.Key]; p != nil && p.short {
+			is = health.Unchecked // Some of the shards that exist may be damaged.
+		}
+		h.mu.Unlock()
 		err := h.eachData(ctx, l, t.Addr, func(g placement.Group, d *metadata.Data) error {
 			for i := range d.Chunks() {
 				if h.Spare(ctx, l, g, d, i) < 0 {

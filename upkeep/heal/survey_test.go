@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -60,5 +61,28 @@ func TestStrictSurveyOmitsIntactRecords(t *testing.T) {
 	}
 	if got := w.Healer.Survey(t.Context(), health.Survey{Strict: true}); len(got.Wants) != 0 {
 		t.Errorf("got %+v, want no records", got)
+	}
+}
+
+// A survey counts the shards that exist. It must not report a record as readable if a repair has
+// found that too few of those shards are intact.
+func TestSurveyDoesNotReportDamagedShardsAsReadable(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	w.Put("key", 75<<10)
+	w.Settle()
+	g, _, d := w.registerOf("key")
+	for j, pos := range g.Places(d.Profile, d.Width, d.ID) {
+		if g.Drives[pos] == 1 {
+			w.Flip(1, erasure.ShardID{Data: d.ID, Index: uint8(j)}, 5000)
+		}
+	}
+	w.Ask(2, "key")
+	w.Down[3].Store(true)
+	w.Down[4].Store(true)
+	w.Heal()
+	got := w.Healer.Survey(t.Context(), health.Survey{})
+	if len(got.Wants) != 1 || got.Wants[0].Checked == health.Readable {
+		t.Errorf("got %+v, want one record that is not known to be readable", got.Wants)
 	}
 }

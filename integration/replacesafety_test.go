@@ -1,0 +1,43 @@
+package integration
+
+import (
+	"bytes"
+	"os"
+	"testing"
+	"time"
+)
+
+// Drive 1 misses the write of a multi-chunk object, whose repair entry does not name a drive. The
+// entry blocks a replacement only if the object depends on the offline drives.
+func TestReplaceRefusesADriveThatAnObjectDependsOn(t *testing.T) {
+	t.Parallel()
+	s := startLoaded(t, 4)
+	c, body, spare := newMinioStore(t, s, loadBucket), randomBody(1, 3*mib), s.dirs[3]
+	s.adminExit(0, "heal", "pause")
+	s.takeDrive(0)
+	s.waitOnline(3)
+	if err := c.put(t.Context(), "key", body); err != nil {
+		t.Fatal(err)
+	}
+	s.stop(time.Minute) // A clean stop stores the write's repair entry.
+
+	s.takeDrive(3)
+	if err := os.Mkdir(spare, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	s.start()
+	s.adminExit(0, "drive", "replace", spare, "--old", "4", "--dry-run")
+
+	s.takeDrive(2)
+	s.waitOnline(1)
+	s.returnDrive(0)
+	s.waitOnline(2)
+	wantText(t, s.adminExit(3, "drive", "replace", spare, "--old", "4", "--no-wait"),
+		"1 record might be unreadable without drive 4")
+
+	s.returnDrive(2)
+	s.waitOnline(3)
+	if got, err := c.get(t.Context(), "key"); err != nil || !bytes.Equal(got, body) {
+		t.Errorf("after drive 3 returned, read %d of %d bytes: %v", len(got), len(body), err)
+	}
+}
