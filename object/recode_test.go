@@ -320,8 +320,8 @@ func TestReencodingWaitsForOfflineDrives(t *testing.T) {
 		if _, ok := s.set.Shards(uint16(num)); !ok {
 			continue
 		}
-		s.down[num].Store(true)
 		for key, b := range put {
+			s.down[num].Store(true)
 			before := bodies(t, g, "bkt", key)
 			if n, err := recodeKey(g, 1, key, seqsOf(before), atOnce); !errs.Is(err, errs.Unavailable) && n == 0 {
 				t.Fatalf("%s, drive %d away: %v", key, num, err)
@@ -329,11 +329,12 @@ func TestReencodingWaitsForOfflineDrives(t *testing.T) {
 			if after := bodies(t, g, "bkt", key); !reflect.DeepEqual(before, after) {
 				t.Fatalf("%s, drive %d away: it was re-coded with fewer shards", key, num)
 			}
+			// A write with one parity shard is acknowledged without it, so the read may need this drive.
+			s.down[num].Store(false)
 			if _, got, err := s.get("bkt", key, GetOptions{}); err != nil || !bytes.Equal(got, b) {
 				t.Fatalf("%s: %d bytes, %v", key, len(got), err)
 			}
 		}
-		s.down[num].Store(false)
 	}
 	for key, b := range put {
 		if _, err := recodeKey(g, 1, key, seqsOf(bodies(t, g, "bkt", key)), atOnce); err != nil {
