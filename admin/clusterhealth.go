@@ -164,7 +164,7 @@ func (h *Handler) reportedRedundancy(o health.Outstanding) Redundancy {
 	case r.Readable && r.Doubtful > len(lost):
 		r.Unknown = "some records that are awaiting repair have not been checked yet"
 	case r.Readable && r.Sound < r.Members:
-		if class := h.exposedClass(); class != "" {
+		if class := h.exposedClass(0); class != "" {
 			r.Unknown = "objects of the storage class " + class + " may have too few shards on the online drives"
 		}
 	}
@@ -172,14 +172,15 @@ func (h *Handler) reportedRedundancy(o health.Outstanding) Redundancy {
 }
 
 // exposedClass returns a storage class that has objects, and fewer parity shards than a partition has
-// drives that are offline or being rebuilt. It returns "" if there is none.
-func (h *Handler) exposedClass() string {
+// drives that are offline or being rebuilt. It returns "" if there is none. If gone is not 0, that
+// drive counts as offline, and only its partitions are considered.
+func (h *Handler) exposedClass(gone uint16) string {
 	if h.LeastParity == nil {
 		return ""
 	}
 	l, sound := h.Layout(), map[uint16]bool{}
 	for _, d := range l.Drives() {
-		sound[d.Num] = h.inService(d.Num)
+		sound[d.Num] = d.Num != gone && h.inService(d.Num)
 	}
 	for _, x := range h.Operator.Replacements() {
 		sound[x.New] = false
@@ -192,7 +193,7 @@ func (h *Handler) exposedClass() string {
 				parity--
 			}
 		}
-		if parity < 0 {
+		if parity < 0 && (gone == 0 || l.Group(p).Position(gone) >= 0) {
 			return class
 		}
 	}

@@ -50,5 +50,10 @@ func TestHealthIsNotGoodIfAStorageClassHasTooFewShards(t *testing.T) {
 		if r := h.reportedRedundancy(health.Outstanding{}); strings.Contains(r.Unknown, placement.ClassReduced) != c.exposed {
 			t.Errorf("%d offline drives and %d parity shards: %v", c.offline, c.parity, r)
 		}
+		plan := &ReplaceAnswer{Old: 1, After: Redundancy{Readable: true}}
+		why := h.replaceObjection(t.Context(), plan, health.Outstanding{})
+		if strings.Contains(why, placement.ClassReduced) != c.exposed {
+			t.Errorf("%d offline drives and %d parity shards: objection %q", c.offline, c.parity, why)
+		}
 	}
 }

@@ -586,6 +586,9 @@ func (h *Handler) replaceObjection(ctx context.Context, a *ReplaceAnswer, o heal
 	if why := h.quarantineObjection(a.Before, a.After, o, a.Old); why != "" {
 		return strings.Replace(why, "afterwards ", "afterwards and permanently, ", 1)
 	}
+	if class := h.exposedClass(a.Old); class != "" {
+		return fmt.Sprintf("objects of the storage class %s might be unreadable without drive %d", class, a.Old)
+	}
 	return ""
 }
 

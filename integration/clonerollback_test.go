@@ -120,9 +120,7 @@ func (m *member) renewed(drives ...string) {
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			m.t.Fatal(err)
 		}
-		if out, stderr, err := m.ostraka("admin", "drive", "replace", dir, "--no-wait"); err != nil {
-			m.t.Fatalf("replace: %v\n%s%s", err, out, stderr)
-		}
+		m.replaceDrive(dir, "--no-wait")
 	}
 	poll(m.t, 2*time.Minute, 500*time.Millisecond, "the drives to be rebuilt", func() error {
 		out, stderr, err := m.ostraka("admin", "info", "--json")

@@ -2,7 +2,9 @@ package integration
 
 import (
 	"bytes"
+	"errors"
 	"os"
+	"strings"
 	"testing"
 	"time"
 )
@@ -26,7 +28,7 @@ func TestReplaceRefusesADriveThatAnObjectDependsOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.start()
-	s.adminExit(0, "drive", "replace", spare, "--old", "4", "--dry-run")
+	s.replaceDrive(spare, "--old", "4", "--dry-run")
 
 	s.takeDrive(2)
 	s.waitOnline(1)
@@ -40,4 +42,20 @@ func TestReplaceRefusesADriveThatAnObjectDependsOn(t *testing.T) {
 	if got, err := c.get(t.Context(), "key"); err != nil || !bytes.Equal(got, body) {
 		t.Errorf("after drive 3 returned, read %d of %d bytes: %v", len(got), len(body), err)
 	}
+}
+
+// replaceDrive runs drive replace until its safety check passes. The check refuses if it cannot
+// count the shards of the records that await repair in time.
+func (s *server) replaceDrive(args ...string) {
+	s.t.Helper()
+	poll(s.t, time.Minute, time.Second, "the replacement to be accepted", func() error {
+		out, stderr, err := s.ostraka(append([]string{"admin", "drive", "replace"}, args...)...)
+		if err == nil {
+			return nil
+		}
+		if !strings.Contains(stderr, "might be unreadable") {
+			s.t.Fatalf("drive replace: %v\n%s%s", err, out, stderr)
+		}
+		return errors.New(stderr)
+	})
 }

@@ -59,9 +59,7 @@ func TestANodeGetsANewDiskInPlaceOfItsOnlyOne(t *testing.T) {
 	// Replace the disk while the node is running.
 	last := all[2]
 	last.newDisk(0)
-	if out, stderr, err := last.ostraka("admin", "drive", "replace", last.dirs[0], "--wait"); err != nil {
-		t.Fatalf("replace: %v\n%s%s", err, out, stderr)
-	}
+	last.replaceDrive(last.dirs[0], "--wait")
 	last.complete(3)
 	last.get("photos", "k", body)
 
