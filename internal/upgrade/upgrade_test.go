@@ -11,6 +11,8 @@ func TestReleasedFeaturesKeepTheirVersion(t *testing.T) {
 		1: {Documents, MasterKeys, UsageCounters, CloneDetection, GatewayRole, TrustRotation, StorageClasses, FormTrailers},
 		2: {EncryptedSecrets, Encryption, Compression, ObjectLock, Lifecycle, Websites, AccessLogs, Inventories, BucketABAC,
 			SharedData, SmallObjects, BatchedUpdates, Append, Notifications, Annotations},
+		3: {InventoryLayout, AccountLimits, UnknownActions, NewActions, RateLimits, CompatMode, MinIOIdentities, Import,
+			KMSPrecedence, ForeignVersions, Rewind, MetadataDirs, BrokerTargets, Replication},
 	}
 	for version, features := range released {
 		for _, f := range features {
