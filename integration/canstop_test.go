@@ -236,9 +236,7 @@ func rollBehindHAProxy(t *testing.T, from string) {
 	progress(40)
 	for i, m := range all {
 		begun := time.Now()
-		if from == "" || i > 0 { // Before the first upgrade, no node has the check.
-			first.awaitCanStop(fmt.Sprint("z", i+1), "--reserve")
-		}
+		first.awaitCanStop(fmt.Sprint("z", i+1), "--reserve")
 		t.Logf("%s: z%d could be stopped after %v", time.Now().Format(time.StampMilli), i+1, time.Since(begun).Round(time.Millisecond))
 		m.stop(time.Minute)
 		progress(40) // Make the node miss writes.

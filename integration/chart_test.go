@@ -49,7 +49,7 @@ func newChartRelease(t *testing.T) *chartRelease {
 	if !inOwnNetwork(t) {
 		return nil
 	}
-	last, dir := releases[len(releases)-1], t.TempDir()
+	last, dir := releaseAt(2), t.TempDir() // The last release whose chart has no rollout controller.
 	images := map[string]string{"ostraka:old": last.binary(t), "ostraka:new": *exe}
 	unpack := exec.Command("sh", "-c", `git -C .. archive "$0" deploy/helm | tar -x -C "$1"`, last.commit, dir)
 	if out, err := unpack.CombinedOutput(); err != nil {

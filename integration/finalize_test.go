@@ -90,8 +90,8 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 			t.Errorf("Object Lock, a feature of cluster version 2, at version %d: %v", r.clusterVersion, err)
 		}
 		_, stderr, err := m.ostraka("admin", "account", "limits", "set", "--default", "--buckets", "5")
-		if err == nil || !strings.Contains(stderr, "ostraka admin cluster finalize") {
-			t.Errorf("account limits, a feature of cluster version 3, before finalize: %v: %s", err, stderr)
+		if (err == nil) != (r.clusterVersion >= 3) || err != nil && !strings.Contains(stderr, "ostraka admin cluster finalize") {
+			t.Errorf("account limits, a feature of cluster version 3, at version %d: %v: %s", r.clusterVersion, err, stderr)
 		}
 		if f := m.finalization(); f == nil || len(f.Waiting) == 0 || len(f.Older) != 0 {
 			t.Errorf("a store that is not finalized says %+v", f)
@@ -200,7 +200,10 @@ func TestNodesOfAClusterGoBackToTheLastRelease(t *testing.T) {
 	eachRelease(t, testNodeDowngrade)
 }
 
-func testNodeDowngrade(t *testing.T, _ *release, old string) {
+func testNodeDowngrade(t *testing.T, r *release, old string) {
+	if r != releases[0] && r != releases[len(releases)-1] {
+		needLong(t, "by default, only the oldest and the newest release go through eight restarts")
+	}
 	body := randomBody(1, 200_000)
 	all := formerCluster(t, old, body)
 	written := []string{"bucket"}

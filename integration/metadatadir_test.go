@@ -128,7 +128,7 @@ func TestStoreWithMetadataDirectories(t *testing.T) {
 
 func TestMetadataMovesOnlyAfterFinalizing(t *testing.T) {
 	t.Parallel()
-	old := releases[len(releases)-1].binary(t)
+	old := releaseAt(2).binary(t)
 	ssds, flag := metadataDirs(t, 2)
 	m := &member{server: newServer(t, 4)}
 	m.runs(old)

@@ -21,8 +21,8 @@ import (
 
 const (
 	oldBuild  = "1-1"
-	thisBuild = "1-5"
-	newBuild  = "2-6"
+	thisBuild = "1-6"
+	newBuild  = "2-7"
 )
 
 // speaks sets the protocol versions that the process supports after its next start.
@@ -174,7 +174,7 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 			t.Errorf("%s: %v", what, f)
 		}
 	}
-	fine("from version 1 to 5")
+	fine("from version 1 to 6")
 
 	// A node with no protocol version in common with the cluster is rejected with an explanation.
 	l.pause()
@@ -185,11 +185,11 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 	l.advance(50, 2*time.Minute)
 	upgrade(nodes[0], newBuild)
 	upgrade(nodes[1], newBuild)
-	fine("from version 5 to 6")
+	fine("from version 6 to 7")
 	relic := build("gateway", 0, nodes[0], "relic", oldBuild)
 	relic.launch()
 	poll(t, time.Minute, 100*time.Millisecond, "a node of another time to be refused", func() error {
-		if strings.Contains(nodes[0].log.String(), "no common protocol version: this node supports 2 to 6, the peer 1 to 1") {
+		if strings.Contains(nodes[0].log.String(), "no common protocol version: this node supports 2 to 7, the peer 1 to 1") {
 			return nil
 		}
 		return errors.New("nothing is said of it")

@@ -1,12 +1,13 @@
 package integration
 
 import (
-	"bytes"
-	"errors"
 	"flag"
+	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -23,11 +24,20 @@ type release struct {
 	err         error
 }
 
-var releasedExe = flag.String("released-ostraka", "", "the binary of commit e4740a2; by default it is built from the history")
+var (
+	releasedExe = flag.String("released-ostraka", "", "the binary of commit e4740a2; by default it is built from the history")
+	version3Exe = flag.String("v3-ostraka", "", "the binary of commit 9f32b127; by default it is built from the history")
+)
 
 var releases = []*release{
 	{commit: "6c2bf5f8911abfa14c76c7a22d0bb512e0650f2c", clusterVersion: 0, prebuilt: formerExe},
 	{commit: "e4740a2f1dda88fb5e3b4c06a7442d9266312fef", clusterVersion: 2, prebuilt: releasedExe},
+	{commit: "9f32b1271d33c04fe75be11195d6b238adae2d78", clusterVersion: 3, prebuilt: version3Exe},
+}
+
+// releaseAt returns the release that introduced a cluster version.
+func releaseAt(clusterVersion int) *release {
+	return releases[slices.IndexFunc(releases, func(r *release) bool { return r.clusterVersion == clusterVersion })]
 }
 
 // eachRelease runs test in parallel for every release, with the path of its binary.
@@ -58,31 +68,55 @@ func (r *release) binary(t *testing.T) string {
 	return r.exe
 }
 
-// buildRelease builds a commit in a directory that the test run removes.
+// buildRelease returns the binary of a commit from the cache, and builds it if it is missing.
 func buildRelease(commit string) (exe, notRun string, err error) {
-	if out, err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
-		return "", "the history here does not have the last release, whose binary is needed (a shallow clone?): " + string(out), nil
+	toolchain, err := exec.Command("go", "env", "GOVERSION", "GOOS", "GOARCH").Output()
+	if err != nil {
+		return "", "", fmt.Errorf("reading the Go version: %w", err)
 	}
-	dir := filepath.Join(scratch, "release-"+commit[:7])
-	if err := os.Mkdir(dir, 0o755); err != nil {
+	cache := releaseCache()
+	exe = filepath.Join(cache, url.PathEscape(commit+"-"+strings.Join(strings.Fields(string(toolchain)), "-")))
+	if _, err := os.Stat(exe); err == nil {
+		return exe, "", nil
+	}
+	if out, err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
+		return "", "the Git history does not contain the release " + commit + " (a shallow clone?): " + string(out), nil
+	}
+
+	// Each run builds in its own directory, so concurrent runs never see a partial binary.
+	dir, err := os.MkdirTemp(cache, "build-")
+	if err != nil {
 		return "", "", err
 	}
-	var source, said bytes.Buffer
-	archive := exec.Command("git", "archive", "--format=tar", commit)
-	archive.Dir, archive.Stdout, archive.Stderr = "..", &source, &said
-	if err := archive.Run(); err != nil {
-		return "", "", errors.New("the source of the last release: " + said.String())
+	defer os.RemoveAll(dir)
+	archive, built := filepath.Join(dir, "source.tar"), filepath.Join(dir, "ostraka-release")
+	for _, step := range []struct {
+		dir  string
+		args []string
+	}{
+		{"..", []string{"git", "archive", "--format=tar", "-o", archive, commit}},
+		{dir, []string{"tar", "-xf", archive}},
+		{dir, []string{"go", "build", "-buildvcs=false", "-o", built, "./cmd/ostraka"}},
+	} {
+		cmd := exec.Command(step.args[0], step.args[1:]...)
+		cmd.Dir = step.dir
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return "", "", fmt.Errorf("building the release %s: %s: %w: %s", commit, step.args[0], err, out)
+		}
 	}
-	unpack := exec.Command("tar", "-x", "-C", dir)
-	unpack.Stdin = &source
-	if out, err := unpack.CombinedOutput(); err != nil {
-		return "", "", errors.New("the source of the last release: " + string(out))
+	return exe, "", os.Rename(built, exe)
+}
+
+// releaseCache returns the directory for the binaries of releases. If the user has no usable cache
+// directory, the binaries last for one test run.
+func releaseCache() string {
+	dir, err := os.UserCacheDir()
+	if err == nil {
+		dir = filepath.Join(dir, "ostraka", "releases")
+		err = os.MkdirAll(dir, 0o755)
 	}
-	exe = filepath.Join(dir, "ostraka-former")
-	build := exec.Command("go", "build", "-buildvcs=false", "-o", exe, "./cmd/ostraka")
-	build.Dir = dir
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", "", errors.New("building the last release: " + strings.TrimSpace(string(out)))
+	if err != nil {
+		return scratch
 	}
-	return exe, "", nil
+	return dir
 }

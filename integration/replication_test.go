@@ -341,7 +341,7 @@ func TestTwoWayReplicationConverges(t *testing.T) {
 func TestReplicationRefusesOlderOstraka(t *testing.T) {
 	t.Parallel()
 	old := newServer(t, 1)
-	old.exe = releases[1].binary(t)
+	old.exe = releaseAt(2).binary(t)
 	old.start()
 	from, to := ostrakaSite(t, start(t, 1)), ostrakaSite(t, old)
 	from.bucket("history", true, false)
