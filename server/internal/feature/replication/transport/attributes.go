@@ -18,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
+	"github.com/ostraka/ostraka/upkeep/replicate"
 )
 
 // setAttributes sets the headers for the version's immutable attributes.
@@ -78,36 +79,32 @@ func holdStatus(on bool) string {
 // changes the current version.
 func (t *transfer) updateAttributes(ctx context.Context, id string) error {
 	v := t.Version
-	put := func(subresource string, document []byte, bypass bool) error {
-		r := t.request(http.MethodPut, subresource, "")
-		if id != "" && t.site.versioned() {
-			r.Query.Set("versionId", id)
-		}
-		if bypass {
-			r.Header.Set("X-Amz-Bypass-Governance-Retention", "true")
-		}
-		_, err := t.do(ctx, withDocument(r, document))
+	// A store without tags, such as Garage, also ignores those of a new object.
+	if _, err := t.putSubresource(ctx, tagging, id, taggingDocument(v.Tags), false); err != nil {
 		return err
 	}
-	// A store without tags, such as Garage, also ignores those of a new object.
-	if err := put("tagging", taggingDocument(v.Tags), false); err != nil && responseOf(err).Status != http.StatusNotImplemented {
+	putLock := func(s subresource, document []byte, bypass bool) error {
+		supported, err := t.putSubresource(ctx, s, id, document, bypass)
+		if err == nil && !supported {
+			return replicate.Permanent("the destination does not support the " + s.name + " of objects")
+		}
 		return err
 	}
 	if v.LegalHold || v.HoldOff {
-		if err := put("legal-hold", []byte("<LegalHold><Status>"+holdStatus(v.LegalHold)+"</Status></LegalHold>"), false); err != nil {
+		if err := putLock(legalHold, []byte("<LegalHold><Status>"+holdStatus(v.LegalHold)+"</Status></LegalHold>"), false); err != nil {
 			return err
 		}
 	}
-	retention := []byte("<Retention></Retention>")
+	document := []byte("<Retention></Retention>")
 	if t.hasRetention() {
-		retention = fmt.Appendf(nil, "<Retention><Mode>%s</Mode><RetainUntilDate>%s</RetainUntilDate></Retention>",
+		document = fmt.Appendf(nil, "<Retention><Mode>%s</Mode><RetainUntilDate>%s</RetainUntilDate></Retention>",
 			bucket.LockMode(v.RetainMode), v.RetainUntil.UTC().Format(time.RFC3339))
 	} else if v.State.Stamps.Retention == 0 {
 		return nil // The copy keeps the destination's default retention.
 	}
-	err := put("retention", retention, false)
+	err := putLock(retention, document, false)
 	if errs.Is(err, errs.Denied) || errs.Is(err, errs.Invalid) { // Only a weaker retention needs the permission to bypass.
-		err = put("retention", retention, true)
+		err = putLock(retention, document, true)
 	}
 	return err
 }

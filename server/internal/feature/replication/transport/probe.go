@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,7 +37,8 @@ type site struct {
 	identity string
 	hasRules bool
 
-	outdated atomic.Bool // a response has contradicted the probe
+	outdated     atomic.Bool // a response has contradicted the probe
+	subresources sync.Map    // whether a subresource is supported, once that has been probed
 }
 
 func (s *site) versioned() bool { return s.Versioning == object.Enabled }

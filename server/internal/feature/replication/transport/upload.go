@@ -113,6 +113,7 @@ func (t *transfer) uploadedParts(ctx context.Context) (map[int]uploadedPart, err
 			return nil, err
 		}
 		var page struct {
+			XMLName     xml.Name `xml:"ListPartsResult"`
 			IsTruncated bool
 			Part        []uploadedPart
 		}
