@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -20,15 +21,16 @@ import (
 // annotationCopy tracks the annotations, possibly none, that are being copied from a source object.
 // A nil *annotationCopy means that annotations are not copied.
 type annotationCopy struct {
-	s      *Store
-	op     string
-	p      *place // the destination
-	src    *Object
-	form   AnnotationForm
-	sums   []checksum.Algorithm // requested algorithms; if empty, those of the source
-	list   []metadata.Annotation
-	bodies []*written  // indexed like list
-	lost   atomic.Bool // set if a drive is missing one of the shards
+	s         *Store
+	op        string
+	p         *place // the destination
+	src       *Object
+	versionID *string // of the source, as requested
+	form      AnnotationForm
+	sums      []checksum.Algorithm // requested algorithms; if empty, those of the source
+	list      []metadata.Annotation
+	bodies    []*written  // indexed like list
+	lost      atomic.Bool // set if a drive is missing one of the shards
 }
 
 // annotationsToCopy returns the annotations to copy from src, or nil if the options exclude them.
@@ -36,7 +38,7 @@ func (s *Store) annotationsToCopy(op string, p *place, src *Object, o *CopyOptio
 	if o.Annotations == nil {
 		return nil
 	}
-	return &annotationCopy{s: s, op: op, p: p, src: src, form: o.Annotations, sums: o.Put.Checksums}
+	return &annotationCopy{s: s, op: op, p: p, src: src, versionID: o.SourceVersionID, form: o.Annotations, sums: o.Put.Checksums}
 }
 
 // size returns the total size of the annotations in bytes.
@@ -53,20 +55,48 @@ func (c *annotationCopy) size() (n int64) {
 const annotationCopyConcurrency = 16
 
 // write copies the annotations and attaches them to v. If it fails, it removes the partial copies.
+//
+// The source's record may be old by now, because the content is copied first. If a lifecycle
+// transition, re-encoding or rebuild has replaced or moved an annotation's data since then, write
+// continues with the current record.
 func (c *annotationCopy) write(ctx context.Context, v *metadata.Version) error {
 	if c == nil || len(c.src.version.Annotations) == 0 {
 		return nil
 	}
 	of := infoOf(c.p.bucket, string(c.p.key), v, true)
-	from, to := make([]*Object, len(c.src.version.Annotations)), make([]AnnotationOptions, len(c.src.version.Annotations))
-	for i := range from {
-		// Fetch the encryption keys sequentially, because the callbacks belong to one request.
-		a := &c.src.version.Annotations[i]
-		var err error
-		if from[i], err = c.s.planAnnotation(ctx, c.op, c.src.p, &c.src.Info, a, c.src.invert); err != nil {
+	from, list := *c.src.p, c.src.version.Annotations
+	c.list, c.bodies = make([]metadata.Annotation, len(list)), make([]*written, len(list))
+	for try := 0; ; try++ {
+		err := c.writeRemaining(ctx, &from, list, &of)
+		if err == nil {
+			v.Annotate(c.list)
+			return nil
+		}
+		if lacksShards(err) && try < attempts {
+			list, err = c.reread(ctx, &from)
+		}
+		if err != nil {
+			c.abort()
 			return err
 		}
-		steps, drawn, err := c.form(&of)
+	}
+}
+
+// writeRemaining copies the annotations in list that have not been copied yet. It returns an error
+// about missing shards of the source only if there is no other error.
+func (c *annotationCopy) writeRemaining(ctx context.Context, p *place, list []metadata.Annotation, of *Info) error {
+	from, to := make([]*Object, len(list)), make([]AnnotationOptions, len(list))
+	for i := range list {
+		if c.bodies[i] != nil {
+			continue
+		}
+		// Fetch the encryption keys sequentially, because the callbacks belong to one request.
+		a := &list[i]
+		var err error
+		if from[i], err = c.s.planAnnotation(ctx, c.op, p, &c.src.Info, a, c.src.invert); err != nil {
+			return err
+		}
+		steps, drawn, err := c.form(of)
 		if err != nil {
 			return err
 		}
@@ -75,11 +105,13 @@ func (c *annotationCopy) write(ctx context.Context, v *metadata.Version) error {
 			to[i].Checksums = algorithmsOf(a.Checksums)
 		}
 	}
-	c.list, c.bodies = make([]metadata.Annotation, len(from)), make([]*written, len(from))
-	failed := make([]error, len(from))
-	each(len(from), annotationCopyConcurrency, func(i int) {
+	failed := make([]error, len(list))
+	each(len(list), annotationCopyConcurrency, func(i int) {
+		if from[i] == nil {
+			return
+		}
 		failed[i] = from[i].feed(func(body io.Reader) error {
-			w, made, err := c.s.writeAnnotation(ctx, c.op, c.p, &of, c.src.version.Annotations[i].Name, body, &to[i])
+			w, made, err := c.s.writeAnnotation(ctx, c.op, c.p, of, list[i].Name, body, &to[i])
 			if err == nil {
 				c.list[i], c.bodies[i] = *made, w
 				err = c.persist(ctx, w)
@@ -89,17 +121,35 @@ func (c *annotationCopy) write(ctx context.Context, v *metadata.Version) error {
 		from[i].Close() //nolint:errcheck // files that were only read
 	})
 	for _, err := range failed {
-		if err == nil {
-			continue
+		if err != nil && !lacksShards(err) {
+			return err
 		}
-		c.abort()
-		if gone(err) {
-			return errs.E("object."+c.op, errs.Conflict, "the source's annotations changed during the copy")
-		}
-		return err
 	}
-	v.Annotate(c.list)
-	return nil
+	return cmp.Or(failed...)
+}
+
+// reread updates p, the location of the source, and returns the source's annotations with their
+// current data. It fails if a client has changed them, or if the source no longer exists.
+func (c *annotationCopy) reread(ctx context.Context, p *place) ([]metadata.Annotation, error) {
+	c.s.stats.rereads.Add(1)
+	if err := c.s.refresh(ctx, c.op, p, false); err != nil {
+		return nil, err
+	}
+	v, err := c.s.versionAt(ctx, c.op, p, c.src.seq)
+	if err != nil {
+		return nil, err
+	}
+	if !v.IsLive() {
+		// If the source has expired or was deleted, fail as a copy that started later would.
+		if _, _, err := c.s.lookup(ctx, c.op, p, c.versionID, false); err != nil {
+			return nil, sourceFailure(c.op, err)
+		}
+	} else if slices.EqualFunc(v.Annotations, c.src.version.Annotations, func(a, b metadata.Annotation) bool {
+		return a.Name == b.Name && a.ETag == b.ETag && a.ModTime == b.ModTime
+	}) {
+		return v.Annotations, nil
+	}
+	return nil, errs.E("object."+c.op, errs.Conflict, "the source's annotations changed during the copy")
 }
 
 // persist makes the data of one annotation durable.

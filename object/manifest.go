@@ -134,17 +134,23 @@ func (s *Store) Parts(ctx context.Context, bucket Bucket, key string, versionID 
 	if err != nil {
 		return Info{}, nil, false, err
 	}
-	v, view, err := s.lookup(ctx, op, p, versionID, false)
-	if err != nil {
-		return Info{}, nil, false, err
-	}
-	i = infoOf(p.bucket, key, v, view.State.Current.Seq == v.Seq)
-	if v.Manifest == nil {
-		return i, nil, false, nil
-	}
-	all, err := s.manifestOf(ctx, op, p, v.Upload, v.Manifest, nil)
-	if err != nil {
-		return Info{}, nil, false, err
+	var all []manifestPart
+	for try := 0; ; try++ {
+		v, view, err := s.lookup(ctx, op, p, versionID, false)
+		if err != nil {
+			return Info{}, nil, false, err
+		}
+		i = infoOf(p.bucket, key, v, view.State.Current.Seq == v.Seq)
+		if v.Manifest == nil {
+			return i, nil, false, nil
+		}
+		if all, err = s.manifestOf(ctx, op, p, v.Upload, v.Manifest, nil); err == nil {
+			break
+		}
+		// As in open, the manifest may have been replaced or moved since the record was read.
+		if !lacksShards(err) || try == attempts || s.refresh(ctx, op, p, false) != nil {
+			return Info{}, nil, false, err
+		}
 	}
 	for _, mp := range all {
 		if mp.info.Number <= after {
