@@ -464,7 +464,7 @@ func TestImportFromMinIO(t *testing.T) {
 // wantSameParts compares the parts and checksums of the objects of uploadWithGaps.
 func wantSameParts(t *testing.T, source, copied *s3.Client) {
 	t.Helper()
-	describe := func(c *s3.Client, secondPart int32) (text string) {
+	describe := func(c *s3.Client) (text string) {
 		out, err := c.GetObjectAttributes(t.Context(), &s3.GetObjectAttributesInput{Bucket: new("history"), Key: new("parts"),
 			ObjectAttributes: []types.ObjectAttributes{"ObjectParts", "Checksum"}})
 		if err != nil {
@@ -474,14 +474,13 @@ func wantSameParts(t *testing.T, source, copied *s3.Client) {
 		for _, p := range out.ObjectParts.Parts {
 			text += fmt.Sprintf(" %d:%d:%s", *p.PartNumber, *p.Size, aws.ToString(p.ChecksumSHA256))
 		}
-		head, err := c.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: new("history"), Key: new("parts-sse"), PartNumber: &secondPart})
+		head, err := c.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: new("history"), Key: new("parts-sse"), PartNumber: aws.Int32(2)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return fmt.Sprint(text, " ", *head.ContentLength, " ", aws.ToInt32(head.PartsCount), " ", head.ServerSideEncryption)
 	}
-	// In HEAD, MinIO selects a part by its position, and Ostraka by its number.
-	if want, got := describe(source, 2), describe(copied, 5); got != want || !strings.Contains(got, " 9:7:") {
+	if want, got := describe(source), describe(copied); got != want || !strings.Contains(got, " 9:7:") {
 		t.Errorf("the parts are\n%s, want\n%s", got, want)
 	}
 }

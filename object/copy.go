@@ -149,7 +149,8 @@ func (s *Store) source(ctx context.Context, op string, bucket Bucket, key string
 		err = fail(op, &Failure{Reason: ErrCopySource, Bucket: bucket.Name, Key: key, Size: src.Length})
 	}
 	if err != nil {
-		return nil, errors.Join(err, src.Close())
+		src.Close() //nolint:errcheck // files that were only read
+		return nil, err
 	}
 	return src, nil
 }

@@ -73,20 +73,26 @@ func (s *Store) open(ctx context.Context, op string, bucket Bucket, key string, 
 			return nil, err
 		}
 		obj, err := s.answer(ctx, op, p, v, view, o)
-		if err != nil {
-			return nil, err
-		}
-		if !body || obj.Length == 0 {
+		if err == nil && (!body || obj.Length == 0) {
 			return obj, nil
 		}
-		if err := obj.plan(op, v); err != nil {
+		if err == nil {
+			err = obj.plan(op, v)
+		}
+		var id erasure.DataID // of the data that could not be read
+		switch {
+		case err == nil:
+			if err = obj.openFirst(view); err == nil {
+				return obj, nil
+			}
+			id = obj.pieces[0].data.ID
+		case v.Manifest != nil && lacksShards(err):
+			id = v.Manifest.ID
+		default:
 			return nil, err
 		}
-		if err = obj.openFirst(view); err == nil {
-			return obj, nil
-		}
-		// The shards may be missing because the version was just replaced. Reread the record.
-		id := obj.pieces[0].data.ID
+		// The shards may be missing because the version was just replaced or re-encoded. Reread the
+		// record.
 		if !gone(err) || i == attempts || i > 1 && id == last {
 			return nil, errs.Wrap("object."+op, err)
 		}
@@ -100,9 +106,12 @@ func (s *Store) open(ctx context.Context, op string, bucket Bucket, key string, 
 }
 
 // gone reports whether err was caused by missing shards rather than by unavailable drives.
-func gone(err error) bool {
+func gone(err error) bool { return lacksShards(err) || errs.Is(err, errs.NotFound) }
+
+// lacksShards reports whether err is a failed read during which a drive did not have its shard.
+func lacksShards(err error) bool {
 	var se *erasure.ShardsError
-	return errors.As(err, &se) && len(se.Missing) > 0 || errs.Is(err, errs.NotFound)
+	return errors.As(err, &se) && len(se.Missing) > 0
 }
 
 // lookup reads the record and returns the requested version. For a delete marker or a missing
@@ -215,7 +224,8 @@ func (r *Range) resolve(size int64) (off, n int64, ok bool) {
 	return r.First, last - r.First + 1, true
 }
 
-// part restricts the response to part n. An object that is not multipart consists of part 1.
+// part restricts the response to the nth part, whatever number that part was uploaded with. An
+// object that is not multipart consists of part 1.
 func (o *Object) part(op string, v *metadata.Version, n int) error {
 	o.Partial = true
 	if o.partAppended(v, n) {
@@ -232,13 +242,10 @@ func (o *Object) part(op string, v *metadata.Version, n int) error {
 	if err != nil {
 		return err
 	}
-	i, ok := slices.BinarySearchFunc(parts, n, func(p manifestPart, n int) int { return p.info.Number - n })
-	if !ok {
-		// Report the number of parts and not the highest part number, because clients count parts
-		// from 1 regardless of the numbers that were uploaded.
+	if n < 1 || n > len(parts) {
 		return fail(op, &Failure{Reason: ErrInvalidPartNumber, Bucket: o.Info.Bucket, Key: o.Info.Key, Info: &o.Info, PartNumber: len(parts) + len(v.Tail)})
 	}
-	info := parts[i].info
+	info := parts[n-1].info
 	o.Info.Part = &info
 	o.Offset, o.Length = info.Offset, info.Size
 	return nil

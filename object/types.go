@@ -145,7 +145,7 @@ type Range struct {
 type GetOptions struct {
 	VersionID  *string // nil selects the current version
 	Range      *Range
-	PartNumber int // 1 to 10000, or 0 for none; mutually exclusive with Range
+	PartNumber int // position of a part, from 1, or 0 for none; mutually exclusive with Range
 	If         Conditions
 	// IfRange, if set, applies Range only if the version has this ETag. Otherwise the whole version
 	// is returned.
