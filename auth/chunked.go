@@ -69,13 +69,14 @@ type chunkedBody struct {
 
 	trailer   bool // trailers may follow
 	announced []string
+	required  []string // the announced trailers that the request does not also have as headers
 	trailers  http.Header
 	err       error // returned by every later Read
 }
 
 // newChunkedBody returns the decoder of src. sig is nil if chunks are not signed.
 func newChunkedBody(src io.ReadCloser, length int64, sig *chunkSignature, trailer bool, announced []string) *chunkedBody {
-	b := &chunkedBody{src: src, br: bufio.NewReaderSize(src, chunkBuffer), left: length, sig: sig, trailer: trailer, announced: announced}
+	b := &chunkedBody{src: src, br: bufio.NewReaderSize(src, chunkBuffer), left: length, sig: sig, trailer: trailer, announced: announced, required: announced}
 	if sig != nil {
 		b.h = sha256.New()
 	}
@@ -245,7 +246,7 @@ func (b *chunkedBody) crlf() error {
 }
 
 // readTrailers reads the rest of the source. Because clients differ, it accepts CRLF or LF line
-// endings and empty lines. The trailers must be exactly those that were announced.
+// endings and empty lines. Every trailer must have been announced.
 func (b *chunkedBody) readTrailers() error {
 	raw, err := io.ReadAll(io.LimitReader(b.br, maxTrailers+1))
 	if err != nil {
@@ -283,7 +284,7 @@ func (b *chunkedBody) readTrailers() error {
 			canonical.WriteString(name + ":" + value + "\n")
 		}
 	}
-	if len(trailers) != len(b.announced) {
+	if slices.ContainsFunc(b.required, func(name string) bool { return trailers.Get(name) == "" }) {
 		return badTrailer("a trailer that x-amz-trailer announced is missing")
 	}
 	if b.sig != nil && !b.sig.verifyTrailer(HashPayload([]byte(canonical.String())), declared) {

@@ -110,8 +110,11 @@ type Request struct {
 	// handler must reject all other operations. See Config.PresignedV2.
 	ObjectOnly    bool
 	SignedHeaders []string
-	Time          time.Time     // signing time; zero for anonymous requests and V2 presigned URLs
-	Expires       time.Duration // lifetime of a presigned URL, counted from Time; zero with V2
+	// HeadersInQuery lists the SignedHeaders of a presigned URL that the request lacks, and whose
+	// signed values are the query parameters of the same names.
+	HeadersInQuery []string
+	Time           time.Time     // signing time; zero for anonymous requests and V2 presigned URLs
+	Expires        time.Duration // lifetime of a presigned URL, counted from Time; zero with V2
 
 	trailers func() http.Header
 }
@@ -179,6 +182,13 @@ func (v *Verifier) verify(r *http.Request, service string) (*Request, *Error) {
 		return nil, err
 	}
 	payload, host, err := v.match(r, c, params, by.key, payloads)
+	var inQuery []string
+	if err != nil && c.presigned {
+		if with, names := withHeadersFromQuery(r, c.signed, params); names != nil {
+			inQuery = names
+			payload, host, err = v.match(with, c, params, by.key, payloads)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +198,7 @@ func (v *Verifier) verify(r *http.Request, service string) (*Request, *Error) {
 	}
 	out := &Request{
 		Identity: by.id, Host: host, Region: c.scope.region, Service: service, Presigned: c.presigned,
-		SignedHeaders: c.signed, Time: c.time, Expires: c.expires,
+		SignedHeaders: c.signed, HeadersInQuery: inQuery, Time: c.time, Expires: c.expires,
 	}
 	var sig *chunkSignature
 	if payload == StreamingSigned || payload == StreamingSignedTrailer {
@@ -337,6 +347,22 @@ func checkUnsigned(r *http.Request, c claim) *Error {
 	e := refuse("auth.checkUnsigned", ReasonHeadersNotSigned, "There were headers present in the request which were not signed")
 	e.Headers = unsigned
 	return e
+}
+
+// withHeadersFromQuery returns a copy of r in which the query supplies the signed x-amz-* headers
+// that r lacks, and the names of those headers. Version 2 of the AWS SDK for JavaScript puts such
+// values in the query of a presigned URL, and also signs them as headers.
+func withHeadersFromQuery(r *http.Request, signed []string, params []param) (with *http.Request, names []string) {
+	with = r.WithContext(r.Context())
+	with.Header = r.Header.Clone()
+	for _, p := range params {
+		name := strings.ToLower(p.name)
+		if strings.HasPrefix(name, amzPrefix) && len(valuesOf(with.Header, name)) == 0 && slices.Contains(signed, name) {
+			with.Header.Set(name, p.value)
+			names = append(names, name)
+		}
+	}
+	return with, names
 }
 
 // payloadsOf returns the payload hashes that the client may have signed. form is the body, if it
@@ -514,7 +540,9 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 	if err != nil {
 		return err
 	}
-	if len(announced) > 0 && !mode.hasTrailers() {
+	// The AWS SDK for Java can announce a trailer and then send that checksum as a header.
+	required := slices.DeleteFunc(slices.Clone(announced), func(name string) bool { return r.Header.Get(name) != "" })
+	if len(required) > 0 && !mode.hasTrailers() {
 		return refuse(op, ReasonInvalidRequest, "x-amz-trailer requires a STREAMING-...-TRAILER value in x-amz-content-sha256")
 	}
 	if mode.streaming() {
@@ -526,6 +554,7 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 			sig = nil
 		}
 		b := newChunkedBody(body, length, sig, mode.hasTrailers(), announced)
+		b.required = required
 		out.Body, out.DecodedLength, out.trailers = b, length, b.Trailers
 		return nil
 	}

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"strings"
@@ -275,7 +276,8 @@ func (s *source) error(c *call, err error) error {
 		return err // The error concerns the destination.
 	}
 	if record, known := recordOf(err); known && s.undecided != "" {
-		if denied := c.allow(s.undecided, s.target(record)); denied != nil {
+		// An error without a record, such as an invalid version ID, is treated like a missing object.
+		if denied := c.allow(s.undecided, s.target(cmp.Or(record, new(object.Info)))); denied != nil {
 			return c.hideReason(denied, &s.bucket, s.key)
 		}
 	}

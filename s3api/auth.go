@@ -1,7 +1,10 @@
 package s3api
 
 import (
+	"cmp"
 	"net/http"
+	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/auth"
@@ -28,14 +31,30 @@ func (c *call) noFormSender() error {
 	return fail("PreconditionFailed", "").with("Condition", "Bucket POST must be of the enclosure-type multipart/form-data")
 }
 
-// authenticate verifies the signature. If a proxy has changed the Host header, it routes the
-// request again with the signed host.
+// authenticate verifies the signature. If the signature covers another host or path than the one
+// that was routed, it routes the request again.
 func (c *call) authenticate() error {
-	req, err := c.h.Verifier.Verify(c.r)
+	sent := c.r.URL
+	req, err := c.verify()
 	if err != nil {
 		return err
 	}
 	c.signedBy(req)
+	// A proxy may have changed the Host header.
+	if host := cmp.Or(req.Host, c.r.Host); c.r.URL != sent || host != c.r.Host && c.h.hostBucket(host) != c.h.hostBucket(c.r.Host) {
+		r := *c.r
+		r.Host = host
+		to := c.h.route(&r)
+		if to.other != nil {
+			return fail("InvalidURI", "")
+		}
+		if err := c.address(to); err != nil {
+			return err
+		}
+		if err := c.match(); err != nil {
+			return err
+		}
+	}
 	if req.Presigned {
 		if err := c.hoist(); err != nil {
 			return err
@@ -45,19 +64,31 @@ func (c *call) authenticate() error {
 			return err
 		}
 	}
-	if req.Host == "" || req.Host == c.r.Host || c.h.hostBucket(req.Host) == c.h.hostBucket(c.r.Host) {
-		return nil
+	c.dropHarmless()
+	return nil
+}
+
+// verify verifies the signature. A + in the path is normally a plus sign, but aws4fetch sends it
+// for a space and signs %20. If only that reading matches the signature, verify replaces c.r.URL.
+func (c *call) verify() (*auth.Request, error) {
+	req, err := c.h.Verifier.Verify(c.r)
+	if err == nil || auth.ReasonOf(err) != auth.ReasonSignatureDoesNotMatch {
+		return req, err
 	}
-	r := *c.r
-	r.Host = req.Host
-	to := c.h.route(&r)
-	if to.other != nil {
-		return fail("InvalidURI", "")
+	sent, spaced := c.r.URL, *c.r.URL
+	path := cmp.Or(sent.RawPath, sent.EscapedPath())
+	if !strings.Contains(path, "+") {
+		return nil, err
 	}
-	if err := c.address(to); err != nil {
-		return err
+	spaced.RawPath = strings.ReplaceAll(path, "+", "%20")
+	spaced.Path, _ = url.PathUnescape(spaced.RawPath) // net/http has rejected invalid escapes.
+	c.r.URL = &spaced
+	req, second := c.h.Verifier.Verify(c.r)
+	if auth.ReasonOf(second) == auth.ReasonSignatureDoesNotMatch {
+		c.r.URL = sent
+		return nil, err
 	}
-	return c.match()
+	return req, second
 }
 
 // signedBy records the request's caller.
@@ -75,7 +106,8 @@ var hoistedHeaders = set("if-match", "if-none-match", "if-modified-since", "if-u
 // values, which would be stored as metadata and then break or vanish from responses.
 //
 // As on AWS, parameters that describe the body are ignored: SDKs put the checksum of an empty body
-// there, because the signer does not know the content. The corresponding headers still apply.
+// there, because the signer does not know the content. The corresponding headers still apply,
+// and so does a checksum that the URL also lists as a signed header.
 func (c *call) hoist() error {
 	kept := c.query[:0]
 	for _, p := range c.query {
@@ -92,7 +124,7 @@ func (c *call) hoist() error {
 			kept = append(kept, p)
 			continue
 		}
-		if _, sum := checksum.FromHeader(n); sum || bodyParams[n] {
+		if _, sum := checksum.FromHeader(n); sum && !slices.Contains(c.auth.HeadersInQuery, n) || bodyParams[n] {
 			continue
 		}
 		if !validHeaderName(n) || !validHeaderValue(p.value) {

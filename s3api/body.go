@@ -16,8 +16,8 @@ import (
 type digests struct {
 	md5       []byte
 	algorithm checksum.Algorithm // None if the client specifies no algorithm
-	sum       []byte             // value from a header; nil if absent or sent as a trailer
-	trailer   bool
+	sum       []byte             // value from a header, or nil
+	trailer   bool               // x-amz-trailer names the checksum; if sum is set, the trailer is optional
 }
 
 // digests reads Content-MD5 and the checksum headers.
@@ -52,7 +52,7 @@ func (c *call) digests() (digests, error) {
 		if !ok {
 			return d, fail("InvalidRequest", "The value specified in the x-amz-trailer header is not supported")
 		}
-		if d.algorithm != checksum.None {
+		if d.trailer || d.algorithm != checksum.None && d.algorithm != a {
 			return d, fail("InvalidRequest", "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
 		}
 		d.algorithm, d.trailer = a, true
@@ -94,9 +94,15 @@ func (d *digests) expected(c *call) ([]byte, error) {
 		return d.sum, nil
 	}
 	v := c.auth.Trailers().Get(d.algorithm.Header())
+	if v == "" && d.sum != nil {
+		return d.sum, nil
+	}
 	sum, err := d.algorithm.Decode(v)
 	if err != nil {
 		return nil, fail("InvalidRequest", "Value for "+d.algorithm.Header()+" trailing header is invalid.").because(err)
+	}
+	if d.sum != nil && !bytes.Equal(d.sum, sum) {
+		return nil, fail("BadDigest", "The "+d.algorithm.Header()+" header differs from the trailing header.")
 	}
 	return sum, nil
 }

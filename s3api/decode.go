@@ -103,14 +103,12 @@ func parseDeleteKey(e *element) (deleteKey, error) {
 	return k, nil
 }
 
-// parseComplete parses a CompleteMultipartUpload document, which must list at least one part.
+// parseComplete parses a CompleteMultipartUpload document, which must list at least one part. The
+// name of the root element is ignored, because clients use several.
 func parseComplete(doc string) ([]object.CompletedPart, error) {
 	root, err := parseXML(doc)
 	if err != nil {
 		return nil, err
-	}
-	if root.name != "CompleteMultipartUpload" && root.name != "CompletedMultipartUpload" {
-		return nil, errXML
 	}
 	if len(root.kids) == 0 {
 		return nil, errXML
@@ -154,6 +152,7 @@ func parseCompletedPart(e *element) (object.CompletedPart, error) {
 			}
 		case "ETag":
 			p.ETag = unquote(kid.trimmed())
+		case "Size", "LastModified": // Some clients send back the entries of ListParts.
 		default:
 			a, ok := checksumElement(kid.name)
 			if !ok {

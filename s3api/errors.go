@@ -410,7 +410,7 @@ func authFailure(err error) *failure {
 	if !ok {
 		name = "AccessDenied"
 	}
-	f := fail(name, errs.Public(err))
+	f := fail(name, errs.Public(e))
 	switch e.Reason {
 	case auth.ReasonSignatureDoesNotMatch:
 		f.message = ""

@@ -57,7 +57,7 @@ func parseLifecycle(doc string) (*bucket.Lifecycle, error) {
 // readLifecycleRules is like parseLifecycle, for a document that has been parsed as XML.
 func readLifecycleRules(root *element) (*bucket.Lifecycle, error) {
 	l := new(bucket.Lifecycle)
-	if root.name != "LifecycleConfiguration" {
+	if root.name != "LifecycleConfiguration" && root.name != "BucketLifecycleConfiguration" {
 		return nil, errXML
 	}
 	if err := members(root, readers{"Rule*": func(e *element) error {

@@ -300,7 +300,7 @@ func (h *Handler) putObjectRetention(c *call) (*response, error) {
 
 // parseRetention parses a Retention document. An empty one removes the retention.
 func parseRetention(doc *element) (l object.Lock, err error) {
-	if doc.name != "Retention" {
+	if doc.name != "Retention" && doc.name != "ObjectLockRetention" {
 		return l, errXML
 	}
 	once := onceSet{}
@@ -315,6 +315,10 @@ func parseRetention(doc *element) (l object.Lock, err error) {
 		case "RetainUntilDate":
 			if l.RetainUntil, err = time.Parse(time.RFC3339Nano, kid.trimmed()); err != nil {
 				return l, errXML
+			}
+		case "EventHold":
+			if kid.trimmed() != "OFF" {
+				return l, fail("NotImplemented", "Event holds are not supported.").with("Element", kid.name)
 			}
 		default:
 			return l, errXML
@@ -331,7 +335,7 @@ func (h *Handler) putObjectLegalHold(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if doc.name != "LegalHold" {
+	if doc.name != "LegalHold" && doc.name != "ObjectLockLegalHold" {
 		return nil, errXML
 	}
 	status, err := doc.choice("Status", "ON", "OFF")

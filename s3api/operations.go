@@ -66,8 +66,7 @@ var (
 	newObject   = slices.Concat([]string{"x-amz-storage-class", "x-amz-tagging",
 		"x-amz-website-redirect-location", "x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date",
 		"x-amz-object-lock-legal-hold"}, aclHeaders, encryptionHeaders)
-	// mc sends a tagging directive with every download. As on AWS, it has no effect there.
-	readHeaders   = append([]string{"x-amz-checksum-mode", "x-amz-tagging-directive"}, customerHeaders...)
+	readHeaders   = append([]string{"x-amz-checksum-mode"}, customerHeaders...)
 	sourceHeaders = append([]string{
 		"x-amz-copy-source", "x-amz-copy-source-if-match", "x-amz-copy-source-if-none-match",
 		"x-amz-copy-source-if-modified-since", "x-amz-copy-source-if-unmodified-since",

@@ -85,7 +85,18 @@ func (h *Handler) page(c *call) (*response, error) {
 		p.status = status
 	}
 	c.rec.Code = f.code
+	p.header = append(p.header, websiteErrorHeaders(f)...)
 	return p, nil
+}
+
+// websiteErrorHeaders returns the headers that identify an error, which neither a HEAD response nor
+// the bucket's error document shows.
+func websiteErrorHeaders(f *failure) []field {
+	message := f.text()
+	if !validHeaderValue(message) { // It may quote the key.
+		message = codes[f.code].message
+	}
+	return []field{{"X-Amz-Error-Code", f.code}, {"X-Amz-Error-Message", message}}
 }
 
 // readPage returns a publicly readable object, or its redirect.

@@ -193,6 +193,9 @@ func (c *call) writeError(f *failure) {
 	header["Content-Type"] = []string{"application/xml"}
 	if c.level == levelWebsite {
 		header["Content-Type"] = []string{"text/html; charset=utf-8"}
+		for _, x := range websiteErrorHeaders(f) {
+			header[wireName(x.name)] = []string{x.value}
+		}
 	}
 	if c.r.Method == http.MethodHead {
 		c.head(status)

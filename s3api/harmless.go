@@ -1,0 +1,70 @@
+package s3api
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// Clients send some x-amz-* headers with operations that they cannot affect. For example, Bun puts
+// its ACL and storage class options into every presigned URL. This file removes such headers. All
+// other headers that an operation does not support are rejected; see row.check.
+
+// harmlessHeaders maps canonical header names to a function that reports whether the header cannot
+// change the meaning of an operation that does not support it.
+var harmlessHeaders = func() map[string]func(op *operation, value string) bool {
+	m := map[string]func(*operation, string) bool{}
+	add := func(harmless func(*operation, string) bool, groups ...[]string) {
+		for _, name := range slices.Concat(groups...) {
+			m[http.CanonicalHeaderKey(name)] = harmless
+		}
+	}
+	// These describe data to store. x-amz-server-side-encryption is not listed, because AWS rejects
+	// it in reads.
+	add(func(op *operation, _ string) bool { return op.storesNothing() }, aclHeaders, bodyHeaders, customerHeaders, directives, []string{
+		"x-amz-storage-class", "x-amz-tagging", "x-amz-website-redirect-location",
+		"x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date", "x-amz-object-lock-legal-hold",
+		"x-amz-object-lock-event-hold-duration-days", "x-amz-object-lock-event-hold-duration-years",
+		"x-amz-object-ownership", "x-amz-bucket-object-lock-enabled",
+	})
+	// No object has an event hold.
+	add(func(op *operation, value string) bool { return value == "OFF" || op.storesNothing() }, []string{"x-amz-object-lock-event-hold"})
+	add(func(*operation, string) bool { return true }, listHeaders, []string{
+		// These select optional parts of a response.
+		"x-amz-checksum-mode", "x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker",
+		// These lift a protection that the operation does not have. No bucket has MFA delete.
+		"x-amz-bucket-object-lock-token", "x-amz-mfa", "x-amz-bypass-governance-retention",
+		"x-amz-confirm-remove-self-bucket-access", "x-amz-skip-destination-validation",
+	})
+	return m
+}()
+
+// storesNothing reports whether the operation only reads or deletes.
+func (op *operation) storesNothing() bool {
+	return op.method == http.MethodGet || op.method == http.MethodHead || op.method == http.MethodDelete
+}
+
+// ignores reports whether a header, given by its canonical name, has no effect on the operation.
+func (r *row) ignores(name, value string) bool {
+	harmless := harmlessHeaders[name]
+	return harmless != nil && !r.headers[strings.ToLower(name)] && harmless(r.operation, value)
+}
+
+// dropHarmless removes the headers that have no effect, and the query parameters with their names.
+// It must run before authorization. Otherwise, a client could satisfy a policy's condition on
+// s3:x-amz-acl, which is meant for uploads, by adding that header to a download.
+func (c *call) dropHarmless() {
+	if c.op.header == replicaSelector {
+		return // A header that a later version of the protocol adds must not be lost.
+	}
+	for name, values := range c.r.Header {
+		if len(values) == 1 && c.op.ignores(name, values[0]) {
+			delete(c.r.Header, name)
+		}
+	}
+	c.query = slices.DeleteFunc(c.query, func(p param) bool {
+		const prefix = "x-amz-"
+		return len(p.name) > len(prefix) && strings.EqualFold(p.name[:len(prefix)], prefix) && !benignParams[p.name] &&
+			c.op.ignores(http.CanonicalHeaderKey(p.name), p.value)
+	})
+}
