@@ -28,6 +28,9 @@ const (
 	pageWorkers  = 16
 )
 
+// CurrentOnlyNote is the note for a bucket for which remote.Bucket.CurrentOnly is true.
+const CurrentOnlyNote = "the remote lists no version IDs, so older versions are not copied or compared; only its current objects are"
+
 // Module returns the comparison feature. Its route keeps no state between pages, so a comparison can
 // continue on any node.
 func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersions) feature.Module {
@@ -121,6 +124,8 @@ func (b *Buckets) Page(ctx context.Context, after string, check func(context.Con
 		return nil, err
 	}
 	slices.SortFunc(page.Problems, func(a, b admin.KeyProblem) int { return strings.Compare(a.Key, b.Key) })
-	page.Problems = slices.Compact(page.Problems)
+	if page.Problems = slices.Compact(page.Problems); b.Source.CurrentOnly() {
+		page.Notes = append(page.Notes, CurrentOnlyNote)
+	}
 	return page, nil
 }

@@ -54,7 +54,7 @@ func (r *replicas) page(ctx context.Context, after string) (*admin.BucketPage, e
 		return nil, err
 	}
 	slices.SortFunc(r.excluded, func(a, b admin.KeyProblem) int { return strings.Compare(a.Key, b.Key) })
-	page.Replicated, page.Excluded, page.ExcludedCount, page.Notes = true, r.excluded, r.count, r.notes
+	page.Replicated, page.Excluded, page.ExcludedCount, page.Notes = true, r.excluded, r.count, append(page.Notes, r.notes...)
 	return page, nil
 }
 
@@ -106,7 +106,7 @@ func (r *replicas) check(ctx context.Context, k *Key) (*admin.KeyProblem, error)
 		return Problem(ctx, k, "", err)
 	}
 	var p plan
-	if r.currentOnly || r.Local.Versioning == bucket.Unversioned || r.Source.Versioning != bucket.Enabled {
+	if r.currentOnly || r.Local.Versioning == bucket.Unversioned || r.Source.Versioning != bucket.Enabled || r.Source.CurrentOnly() {
 		p = r.planMirror(k)
 	} else {
 		p = r.planVersions(k)

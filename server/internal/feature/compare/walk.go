@@ -84,6 +84,7 @@ func (k *Key) Size() (versions, bytes int64) {
 // WalkOptions holds the options of Walk.
 type WalkOptions struct {
 	After   string // the walk starts after this key
+	Until   string // if not empty, the walk ends with this key; see remote.Range
 	Workers int    // maximum number of concurrent Visit calls
 	Queue   int    // number of versions by which the listing may run ahead of the workers
 	// Listed is called for each key, in order. If it returns false, the key is the last one.
@@ -117,7 +118,7 @@ func (b *Buckets) Walk(ctx context.Context, o WalkOptions) error {
 		})
 	}
 	position := uint64(0)
-	err := b.merge(ctx, o.After, func(k *Key) bool {
+	err := b.merge(ctx, remote.Range{After: o.After, Until: o.Until}, func(k *Key) bool {
 		position++
 		k.Position = position
 		more := o.Listed(k)
@@ -136,7 +137,9 @@ func (b *Buckets) Walk(ctx context.Context, o WalkOptions) error {
 }
 
 // merge calls f for each key of the two listings and of Extra, until f returns false.
-func (b *Buckets) merge(ctx context.Context, after string, f func(*Key) bool) error {
+func (b *Buckets) merge(ctx context.Context, r remote.Range, f func(*Key) bool) error {
+	after := r.After
+	beyond := func(name string) bool { return r.Until != "" && name > r.Until }
 	nextLocal, stop := iter.Pull2(b.localKeys(ctx, "", after))
 	defer stop()
 	local, err, _ := nextLocal()
@@ -167,24 +170,24 @@ func (b *Buckets) merge(ctx context.Context, after string, f func(*Key) bool) er
 			} else {
 				name = extra[0]
 			}
-			if limit != "" && name >= limit {
+			if limit != "" && name >= limit || beyond(name) {
 				break
 			}
 			k := take(name)
-			if k.Unlisted, k.Resumable, k.pastEnd = true, limit == "", limit == ""; !f(k) {
+			if k.Unlisted, k.Resumable, k.pastEnd = true, limit == "", limit == "" && r.Contains(name); !f(k) {
 				return false
 			}
 		}
 		return err == nil
 	}
 	highest, first := after, ""
-	for versions, listErr := range b.Source.Keys(ctx, after) {
+	for versions, listErr := range b.Source.KeysIn(ctx, r) {
 		if listErr != nil {
 			return listErr
 		}
 		var k *Key
 		switch name := versions[0].Key; {
-		case name > highest:
+		case name > highest && !beyond(name):
 			if !unlisted(name) {
 				return err
 			}

@@ -250,6 +250,9 @@ func (b *bucketPass) walk(ctx context.Context, pair *compare.Buckets, from curso
 	if err != nil {
 		return err
 	}
+	if pair.Source.CurrentOnly() {
+		b.note(compare.CurrentOnlyNote)
+	}
 	// Without attributes in the listing, a comparison requests each version.
 	took := pair.Source.ListingTime() + pair.Source.Latency*time.Duration(unlistedAttributes)/time.Duration(cap(b.slots))
 	b.change(func(r *record) {

@@ -118,7 +118,7 @@ func (s *service) checkKeys(ctx context.Context, pair *compare.Buckets, after st
 		return nil, nil
 	})
 	if err == nil {
-		page.Notes = notes
+		page.Notes = append(page.Notes, notes...)
 	}
 	return page, err
 }

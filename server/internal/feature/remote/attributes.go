@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minio/minio-go/v7"
-
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -74,27 +72,6 @@ func parseAttributes(h http.Header) (*Attributes, error) {
 		a.Lock.RetainUntil = until.Add(time.Second - 1).Truncate(time.Second).UTC() // Package object also rounds up.
 	}
 	return a, nil
-}
-
-// listedAttributes returns the attributes that a MinIO listing includes, or nil.
-func listedAttributes(entry *minio.ObjectInfo) *Attributes {
-	if len(entry.UserMetadata) == 0 { // It has at least the content type.
-		return nil
-	}
-	h := make(http.Header, len(entry.UserMetadata))
-	for name, value := range entry.UserMetadata {
-		h.Set(name, value)
-	}
-	a, err := parseAttributes(h)
-	if err != nil {
-		return nil
-	}
-	a.Headers, a.Class = nil, entry.StorageClass // The listing omits some headers.
-	for name, value := range entry.UserTags {
-		a.Tags = append(a.Tags, metadata.Field{Name: name, Value: value})
-	}
-	SortFields(a.Tags)
-	return a
 }
 
 // SortFields sorts fields by name.

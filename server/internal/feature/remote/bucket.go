@@ -2,22 +2,17 @@ package remote
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/xml"
 	"errors"
-	"iter"
 	"net/http"
 	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/minio/minio-go/v7"
-
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/object"
 )
 
 // Bucket is a bucket of a remote. It is safe for concurrent use.
@@ -28,9 +23,10 @@ type Bucket struct {
 	Versioning bucket.Versioning // when the bucket was opened
 	Latency    time.Duration     // duration of one small request
 
-	client  *Client
-	url     string       // ends with a slash
-	listing atomic.Int64 // see ListingTime
+	client      *Client
+	url         string       // ends with a slash
+	listing     atomic.Int64 // see ListingTime
+	currentOnly atomic.Bool  // see CurrentOnly
 }
 
 // OpenBucket looks up a bucket.
@@ -129,97 +125,4 @@ type Version struct {
 	// Listed holds the user metadata, tags, lock and storage class if the listing includes them, as
 	// MinIO's does. Otherwise it is nil.
 	Listed *Attributes
-}
-
-// Keys lists the keys after the given one. It yields all versions of a key at a time, newest first.
-// Most stores list keys in byte order, but not all. An interrupted listing is resumed. If that fails,
-// the last value has an error.
-func (b *Bucket) Keys(ctx context.Context, after string) iter.Seq2[[]Version, error] {
-	return func(yield func([]Version, error) bool) {
-		o := b.listOptions()
-		o.StartAfter = after
-		since := time.Now()
-		defer func() { b.listing.Add(int64(time.Since(since))) }()
-		for done := false; !done; {
-			start := o.StartAfter
-			err := b.client.Retry(ctx, func() error {
-				err := b.list(ctx, &o, func(versions []Version) bool {
-					o.StartAfter = versions[0].Key
-					b.listing.Add(int64(time.Since(since)))
-					defer func() { since = time.Now() }()
-					return yield(versions, nil)
-				})
-				if done = err == nil; errs.Is(err, errs.Unavailable) && o.StartAfter != start {
-					return nil // The listing has advanced, so start over with a full set of attempts.
-				}
-				return err
-			})
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-		}
-	}
-}
-
-// ListingTime returns the total time that Keys has spent waiting for the remote.
-func (b *Bucket) ListingTime() time.Duration { return time.Duration(b.listing.Load()) }
-
-// listOptions lists an unversioned bucket with ListObjectsV2, because not every store implements
-// ListObjectVersions.
-func (b *Bucket) listOptions() minio.ListObjectsOptions {
-	return minio.ListObjectsOptions{Recursive: true, WithVersions: b.Versioning != bucket.Unversioned, WithMetadata: b.MinIO}
-}
-
-// list runs one listing until it ends or f returns false. It passes f only keys whose versions have
-// all been received.
-func (b *Bucket) list(ctx context.Context, o *minio.ListObjectsOptions, f func([]Version) bool) error {
-	var versions []Version
-	seen := map[string]bool{}
-	for entry := range b.client.s3.ListObjectsIter(ctx, b.Name, *o) {
-		if entry.Err != nil {
-			if _, malformed := errors.AsType[*xml.SyntaxError](entry.Err); malformed {
-				o.WithMetadata = false // MinIO uses metadata names as element names, which may be invalid XML.
-			}
-			return classify(entry.Err)
-		}
-		if len(versions) > 0 && versions[0].Key != entry.Key {
-			if !f(versions) {
-				return nil
-			}
-			versions = nil
-			clear(seen)
-		}
-		v := Version{Key: entry.Key, ID: cmp.Or(entry.VersionID, object.NullVersion), ModTime: entry.LastModified, DeleteMarker: entry.IsDeleteMarker}
-		if !v.DeleteMarker {
-			v.ETag, v.Size, v.Listed = strings.Trim(entry.ETag, `"`), entry.Size, listedAttributes(&entry)
-		}
-		if seen[v.ID] || v.Key == "" {
-			return errs.E(op, errs.Unavailable, "the remote's listing repeats a version or has an empty key")
-		}
-		seen[v.ID], versions = true, append(versions, v)
-	}
-	// If the context ends, minio-go ends the listing as if it were complete.
-	if err := ctx.Err(); err != nil {
-		return errs.Wrap(op, err)
-	}
-	if len(versions) > 0 {
-		f(versions)
-	}
-	return nil
-}
-
-// ListKey returns the listed versions of one key, newest first.
-func (b *Bucket) ListKey(ctx context.Context, key string) (versions []Version, err error) {
-	o := b.listOptions()
-	o.Prefix, o.MaxKeys = key, 100
-	err = b.client.Retry(ctx, func() error {
-		return b.list(ctx, &o, func(first []Version) bool {
-			if first[0].Key == key {
-				versions = first
-			}
-			return false
-		})
-	})
-	return versions, err
 }

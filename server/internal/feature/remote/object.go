@@ -24,7 +24,7 @@ import (
 // objectRequest returns a request for a version. An empty id selects the current version.
 func (b *Bucket) objectRequest(method, key, id string) request {
 	r := request{method: method, url: b.url + s3utils.EncodePath(key), region: b.Region, query: url.Values{}, header: http.Header{}}
-	if id != "" && (id != object.NullVersion || b.Versioning != bucket.Unversioned) {
+	if id != "" && (id != object.NullVersion || b.hasVersionIDs()) {
 		r.query.Set("versionId", id)
 	}
 	return r
@@ -34,12 +34,12 @@ func etagOf(h http.Header) string { return strings.Trim(h.Get("Etag"), `"`) }
 
 // checkIdentity returns an error of kind Conflict unless a response is about the listed version v. An
 // overwrite keeps the ID of a null version, and may keep its size.
-func checkIdentity(v *Version, h http.Header) error {
+func (b *Bucket) checkIdentity(v *Version, h http.Header) error {
 	same := etagOf(h) == v.ETag
 	if !same && h.Get("X-Amz-Server-Side-Encryption") != "" && v.ID != object.NullVersion {
 		same = true // Some stores list the ETag of the ciphertext. The version ID identifies the data.
 	}
-	if id := h.Get("X-Amz-Version-Id"); !same || id != "" && id != v.ID {
+	if id := h.Get("X-Amz-Version-Id"); !same || id != "" && id != v.ID && !b.CurrentOnly() {
 		return errs.E(op, errs.Conflict, "the object that the remote returned does not match the remote's listing")
 	}
 	return nil
@@ -60,7 +60,7 @@ func explainRead(err error) error {
 
 // attributes returns the attributes of v, given the header of a response for it.
 func (b *Bucket) attributes(ctx context.Context, v *Version, h http.Header, useListedTags bool) (*Attributes, error) {
-	if err := checkIdentity(v, h); err != nil {
+	if err := b.checkIdentity(v, h); err != nil {
 		return nil, err
 	}
 	a, err := parseAttributes(h)
@@ -165,7 +165,9 @@ func (b *Bucket) Current(ctx context.Context, key string) (*Version, error) {
 			return nil, nil
 		}
 	}
-	v.ID = cmp.Or(h.Get("X-Amz-Version-Id"), object.NullVersion)
+	if v.ID = h.Get("X-Amz-Version-Id"); v.ID == "" || b.CurrentOnly() {
+		v.ID = object.NullVersion
+	}
 	if v.ModTime, err = http.ParseTime(h.Get("Last-Modified")); err != nil {
 		v.ModTime = time.Now().Truncate(time.Second) // Not every store reports the time of a delete marker.
 	}
@@ -235,7 +237,7 @@ func (o *Object) connect() (http.Header, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch err = checkIdentity(v, resp.Header); {
+	switch err = o.bucket.checkIdentity(v, resp.Header); {
 	case err != nil:
 	case resp.ContentLength >= 0 && resp.ContentLength != v.Size-o.offset,
 		o.offset > 0 && !strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", o.offset)):

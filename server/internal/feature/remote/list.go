@@ -1,0 +1,271 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+const maxListPage = 64 << 20 // bytes; MinIO includes the metadata of 1,000 versions
+
+// Range selects the keys after After, up to and including Until. An empty bound is no limit.
+//
+// Adjacent ranges can be listed concurrently, and together they omit no key. Use existing keys as
+// bounds. Then a key is in two ranges only if the store does not list keys in byte order.
+type Range struct{ After, Until string }
+
+// Contains reports whether a listing of r must include key, in whichever order the store lists keys.
+func (r Range) Contains(key string) bool {
+	return precedes(r.After, key) && (r.Until == "" || key == r.Until || precedes(key, r.Until))
+}
+
+// Keys lists the keys after the given one. See KeysIn.
+func (b *Bucket) Keys(ctx context.Context, after string) iter.Seq2[[]Version, error] {
+	return b.KeysIn(ctx, Range{After: after})
+}
+
+// KeysIn lists a range of keys. It yields all versions of a key at a time, newest first. Most stores
+// list keys in byte order, but not all. If a page cannot be read or is out of order, the last value has
+// an error.
+func (b *Bucket) KeysIn(ctx context.Context, r Range) iter.Seq2[[]Version, error] {
+	return func(yield func([]Version, error) bool) {
+		l := &lister{Bucket: b, done: r.After, marker: marker{key: r.After}, withMetadata: b.MinIO}
+		for !l.ended {
+			started := time.Now()
+			keys, err := l.next(ctx)
+			if b.listing.Add(int64(time.Since(started))); err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, versions := range keys {
+				if key := versions[0].Key; r.Until != "" && precedes(r.Until, key) || !yield(versions, nil) || key == r.Until {
+					return
+				}
+			}
+		}
+	}
+}
+
+// ListKey returns the listed versions of one key, newest first.
+func (b *Bucket) ListKey(ctx context.Context, key string) ([]Version, error) {
+	l := &lister{Bucket: b, prefix: key, maxKeys: 100, withMetadata: b.MinIO}
+	for !l.ended {
+		keys, err := l.next(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, versions := range keys {
+			if versions[0].Key == key {
+				return versions, nil
+			}
+		}
+		l.ended = l.ended || len(keys) > 0 // A key precedes the keys that start with it.
+	}
+	return nil, nil
+}
+
+// ListingTime returns the total time that listings of ranges have spent waiting for the remote.
+func (b *Bucket) ListingTime() time.Duration { return time.Duration(b.listing.Load()) }
+
+// CurrentOnly reports whether a listing has shown that the bucket is versioned, but that the remote
+// reveals no version IDs. Listings then contain only the current objects, as null versions.
+func (b *Bucket) CurrentOnly() bool { return b.currentOnly.Load() }
+
+// hasVersionIDs reports whether requests can select versions. Not every store implements
+// ListObjectVersions for an unversioned bucket.
+func (b *Bucket) hasVersionIDs() bool { return b.Versioning != bucket.Unversioned && !b.CurrentOnly() }
+
+// marker is the position from which a page is requested.
+type marker struct{ key, version, token string }
+
+// lister reads the pages of one listing. It continues from the entries that it has received, because
+// stores disagree on the encoding of the markers that they return.
+type lister struct {
+	*Bucket
+	prefix       string
+	maxKeys      int // if 0, the remote's default
+	withMetadata bool
+
+	marker    marker
+	cache     string    // MinIO's suffix for a key marker, which lets it continue its own scan
+	useTokens bool      // the remote has ignored start-after
+	done      string    // the last key that was returned, or else the start of the range
+	started   bool      // done was returned
+	partial   []Version // the versions so far of a key that fills whole pages
+	ended     bool
+
+	// An earlier position, which detects a loop (Brent's algorithm).
+	pages       int
+	savedMarker marker
+	savedDone   string
+}
+
+// next reads one page, and returns the keys whose versions have all been received.
+func (l *lister) next(ctx context.Context) (keys [][]Version, err error) {
+	versioned := l.hasVersionIDs()
+	p, err := l.fetchPage(ctx, versioned)
+	if err != nil {
+		return nil, err
+	}
+	if versioned && p.lacksVersionIDs() {
+		l.currentOnly.Store(true)
+		return nil, nil
+	}
+	entries, err := l.newEntries(p.Entries)
+	if err != nil {
+		return nil, err
+	}
+	if keys, err = groupVersions(l.partial, entries, versioned); err != nil {
+		return nil, err
+	}
+	l.partial, l.ended = nil, !p.IsTruncated
+	if versioned && !l.ended && len(keys) > 0 { // The last key may have more versions.
+		keys, l.partial = keys[:len(keys)-1], keys[len(keys)-1]
+	}
+	if len(keys) > 0 {
+		l.done, l.started = keys[len(keys)-1][0].Key, true
+	}
+	if l.ended {
+		return keys, nil
+	}
+	if versioned {
+		l.continueVersions(p, len(keys) > 0)
+	} else {
+		l.useTokens = l.useTokens || len(entries) == 0 && len(p.Entries) > 0
+		if l.marker = (marker{key: l.done}); l.MinIO || l.useTokens || len(entries) == 0 {
+			l.marker.token = p.NextContinuationToken
+		}
+	}
+	if l.marker == l.savedMarker && l.done == l.savedDone {
+		return nil, errs.E(op, errs.Unavailable, "the remote's listing returned the same page again instead of advancing")
+	}
+	if l.pages++; l.pages&(l.pages-1) == 0 {
+		l.savedMarker, l.savedDone = l.marker, l.done
+	}
+	return keys, nil
+}
+
+// newEntries removes the entries up to the key l.done. Some stores repeat the marker's key, and some
+// ignore a marker that is not an existing key.
+func (l *lister) newEntries(entries []listEntry) ([]listEntry, error) {
+	for i := range slices.Backward(entries) {
+		if key := entries[i].Key; key == l.done || !l.started && precedes(key, l.done) {
+			return entries[i+1:], nil
+		}
+	}
+	if len(entries) > 0 && (precedes(entries[0].Key, l.done) || l.partial != nil && precedes(entries[0].Key, l.partial[0].Key)) {
+		return nil, errListingOrder
+	}
+	return entries, nil
+}
+
+// groupVersions groups entries by key. partial, if not nil, holds the entries before them.
+func groupVersions(partial []Version, entries []listEntry, versioned bool) (keys [][]Version, err error) {
+	seen := map[[2]string]bool{}
+	if partial != nil {
+		keys = append(keys, partial)
+	}
+	for _, v := range partial {
+		seen[[2]string{v.Key, v.ID}] = true
+	}
+	for i := range entries {
+		if !versioned {
+			entries[i].VersionID = ""
+		}
+		v, last := entries[i].version(), len(keys)-1
+		switch id := [2]string{v.Key, v.ID}; {
+		case !seen[id]:
+			seen[id] = true
+		case i == 0 && partial[len(partial)-1].ID == v.ID:
+			continue // Some stores repeat the marker's version.
+		default:
+			return nil, errListingOrder
+		}
+		if last >= 0 && keys[last][0].Key == v.Key {
+			keys[last] = append(keys[last], v)
+		} else {
+			keys = append(keys, []Version{v})
+		}
+	}
+	return keys, nil
+}
+
+// continueVersions sets the marker that follows a truncated page of versions.
+func (l *lister) continueVersions(p *listPage, advanced bool) {
+	decoded, err := url.QueryUnescape(p.NextKeyMarker)
+	if err != nil || !strings.EqualFold(p.EncodingType, "url") {
+		decoded = p.NextKeyMarker
+	}
+	if l.cache = ""; l.MinIO {
+		if i := strings.LastIndex(decoded, "[minio_cache:"); i >= 0 {
+			decoded, l.cache = decoded[:i], decoded[i:]
+		}
+	}
+	switch {
+	case advanced:
+		// The next page lists the last key again. That needs no version marker, which fails at some
+		// stores if the version is null or has just been deleted.
+		l.marker, l.partial = marker{key: l.done}, nil
+	case len(p.Entries) > 0:
+		last := p.Entries[len(p.Entries)-1].version()
+		l.marker = marker{key: last.Key, version: last.ID}
+	case decoded != "":
+		// An empty page has only its own marker, which may or may not be encoded. The lower reading
+		// cannot skip a key.
+		if raw := p.NextKeyMarker; l.cache == "" && raw >= l.marker.key && (raw < decoded || decoded < l.marker.key) {
+			decoded = raw
+		}
+		l.marker = marker{key: decoded, version: p.NextVersionIDMarker}
+	}
+}
+
+// fetchPage requests the page at the marker, with retries.
+func (l *lister) fetchPage(ctx context.Context, versioned bool) (p *listPage, err error) {
+	query := url.Values{"encoding-type": {"url"}, "prefix": {l.prefix}}
+	set := func(name, value string) {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	if versioned {
+		query.Set("versions", "")
+		set("key-marker", l.marker.key+l.cache)
+		set("version-id-marker", l.marker.version)
+	} else {
+		query.Set("list-type", "2")
+		if set("continuation-token", l.marker.token); l.marker.token == "" {
+			set("start-after", l.marker.key)
+		}
+	}
+	if l.maxKeys > 0 {
+		query.Set("max-keys", strconv.Itoa(l.maxKeys))
+	}
+	err = l.client.Retry(ctx, func() error {
+		if query.Del("metadata"); l.withMetadata {
+			query.Set("metadata", "true")
+		}
+		resp, err := l.client.sendOnce(ctx, request{url: l.url, region: l.Region, query: query})
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		document, err := io.ReadAll(io.LimitReader(resp.Body, maxListPage))
+		if err != nil {
+			return classify(err)
+		}
+		if p, err = parseListPage(document); errors.Is(err, errMalformedListing) {
+			l.withMetadata = false // MinIO uses metadata names as element names, which may be invalid XML.
+		}
+		return err
+	})
+	return p, err
+}
