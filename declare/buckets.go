@@ -63,7 +63,7 @@ func (r *run) bucket(p place, x *Bucket) {
 	c := configure{r, p, r.thing(p, "bucket", x.Name), x.Name, x.Line}
 	is := r.found(x.Name)
 	switch {
-	case !object.ValidBucketName(x.Name):
+	case !object.WellFormedBucketName(x.Name):
 		r.refuse(x.Line, c.thing, "invalid bucket name")
 		return
 	case is != nil && is.Owner != p.is.Canonical:

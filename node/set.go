@@ -41,6 +41,9 @@ type Options struct {
 	// cluster (or of an existing cluster, if Join is set). If it returns an error, nothing is
 	// written and OpenSet fails with that error.
 	Begin func() error
+	// Ignore, if set, selects the entries of a directory that do not prevent OpenSet from formatting
+	// it. It receives the path of an entry. The entries are left as they are.
+	Ignore func(path string) bool
 	// NoForm makes OpenSet fail instead of creating a new cluster from empty directories.
 	NoForm bool
 	// If Join is true and all directories are empty, OpenSet leaves them untouched and succeeds
@@ -179,7 +182,7 @@ func cleanPaths(fsys vfs.FS, paths []string) ([]string, error) {
 func (s *Set) open(ctx context.Context) error {
 	found := make([]disk.Inspection, len(s.slots))
 	for i, sl := range s.slots {
-		found[i] = disk.Inspect(s.fs, sl.path)
+		found[i] = disk.Inspect(s.formatFS(), sl.path)
 	}
 	joining, err := s.findNode(found)
 	if err != nil {
@@ -216,7 +219,7 @@ func (s *Set) open(ctx context.Context) error {
 	s.cluster, s.founders = p.cluster, p.founders
 	for i, id := range p.format {
 		id.MetadataDir = MetadataDirAt(s.o.Disk.MetadataDirs, i)
-		if err := disk.Format(s.fs, s.slots[i].path, id); err != nil {
+		if err := disk.Format(s.formatFS(), s.slots[i].path, id); err != nil {
 			return err
 		}
 		s.log.Info("new drive formatted", "path", s.slots[i].path, "drive", id.Num, "cluster", id.Cluster)

@@ -26,7 +26,12 @@ var neverReduced = bucket.Parse(map[string][]byte{placement.NoReduced: []byte("1
 func (s *Store) CreateBucket(ctx context.Context, name string, o CreateBucketOptions) (Bucket, error) {
 	const op = "CreateBucket"
 	if !ValidBucketName(name) {
-		return Bucket{}, fail(op, &Failure{Reason: ErrInvalidBucketName, Bucket: name})
+		if !o.AllowReservedSuffix || !WellFormedBucketName(name) {
+			return Bucket{}, fail(op, &Failure{Reason: ErrInvalidBucketName, Bucket: name})
+		}
+		if err := s.requireFeature(op, upgrade.ReservedSuffixes); err != nil {
+			return Bucket{}, err
+		}
 	}
 	if o.Owner == "" {
 		return Bucket{}, errs.E("object."+op, errs.Invalid, "a bucket requires an owner")
@@ -83,7 +88,7 @@ func (s *Store) markReducedRedundancy(ctx context.Context, b *Bucket) error {
 func (s *Store) HeadBucket(ctx context.Context, name string) (Bucket, error) {
 	const op = "HeadBucket"
 	b, ok := s.control.Bucket(name)
-	if !ok && ValidBucketName(name) {
+	if !ok && WellFormedBucketName(name) {
 		if err := s.control.Refresh(ctx); err != nil {
 			return Bucket{}, errs.Wrap("object."+op, err)
 		}

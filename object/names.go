@@ -2,6 +2,7 @@ package object
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -15,6 +16,12 @@ var (
 // must not contain adjacent dots, look like an IP address, or use a prefix or suffix that AWS
 // reserves. https://docs.aws.amazon.com/AmazonS3/latest/userguide/bucketnamingrules.html
 func ValidBucketName(name string) bool {
+	return WellFormedBucketName(name) && !slices.ContainsFunc(reservedSuffixes, func(s string) bool { return strings.HasSuffix(name, s) })
+}
+
+// WellFormedBucketName is like ValidBucketName, but accepts the reserved suffixes. Use it to check
+// the name of a bucket that may already exist; see CreateBucketOptions.AllowReservedSuffix.
+func WellFormedBucketName(name string) bool {
 	if len(name) < 3 || len(name) > 63 {
 		return false
 	}
@@ -37,11 +44,6 @@ func ValidBucketName(name string) bool {
 	}
 	for _, p := range reservedPrefixes {
 		if strings.HasPrefix(name, p) {
-			return false
-		}
-	}
-	for _, s := range reservedSuffixes {
-		if strings.HasSuffix(name, s) {
 			return false
 		}
 	}

@@ -71,6 +71,9 @@ func (c *call) authorizeOperation() error {
 	if err != nil && c.op.name == "ListBuckets" {
 		return c.allowUsableBuckets(err)
 	}
+	if err != nil && c.op.name == "CreateBucket" {
+		return c.explainExistingBucket(err)
+	}
 	if err != nil && c.op.ofUploader && c.initiatedUpload(action) {
 		return nil
 	}

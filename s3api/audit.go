@@ -36,7 +36,7 @@ func (c *call) audit(resp *response, f *failure) {
 		RequestID: c.rec.RequestID, Took: c.h.Now().Sub(c.rec.Start).Seconds(),
 	}
 	request := map[string]string{}
-	if object.ValidBucketName(c.bucket) {
+	if object.WellFormedBucketName(c.bucket) {
 		request["bucket"] = c.bucket
 	}
 	if c.auth != nil && !c.auth.Identity.Anonymous {

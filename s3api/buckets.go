@@ -84,8 +84,8 @@ func (x *xmlBuf) owner(element, id string, h *Handler) {
 func bucketARN(name string) string { return "arn:aws:s3:::" + name }
 
 func (h *Handler) createBucket(c *call) (*response, error) {
-	if !object.ValidBucketName(c.bucket) {
-		return nil, fail("InvalidBucketName", "").with("BucketName", c.bucket)
+	if err := c.checkNewBucketName(); err != nil {
+		return nil, err
 	}
 	configured, err := c.newBucketAccess()
 	if err != nil {
@@ -130,14 +130,16 @@ func (h *Handler) createBucket(c *call) (*response, error) {
 		// The region was rejected, but if the caller already owns the bucket, report that instead.
 		// Clients that call CreateBucket only to ensure that a bucket exists expect
 		// BucketAlreadyOwnedByYou.
-		if b, none := h.Store.HeadBucket(c.ctx, c.bucket); none == nil && b.Owner == c.auth.Identity.AccountID {
-			return nil, fail("BucketAlreadyOwnedByYou", "").with("BucketName", c.bucket)
+		if _, ok := c.ownBucket(); ok {
+			return nil, c.alreadyOwned()
 		}
 		return nil, err
 	}
 	ctx := cluster.WithCharge(c.ctx, cluster.Charge{Owner: c.auth.Identity.AccountID})
-	b, err := h.Store.CreateBucket(ctx, c.bucket, object.CreateBucketOptions{Owner: c.auth.Identity.AccountID, Region: region, ObjectLock: lock, Documents: configured})
-	if errors.Is(err, object.ErrBucketOwned) && region == legacyRegion && h.regionOf(&b) == legacyRegion && !b.ObjectLock && !lock && len(c.bucketTags) == 0 {
+	b, err := h.Store.CreateBucket(ctx, c.bucket, object.CreateBucketOptions{Owner: c.auth.Identity.AccountID, Region: region, ObjectLock: lock, Documents: configured,
+		AllowReservedSuffix: h.minioMode()})
+	if errors.Is(err, object.ErrBucketOwned) && !h.minioMode() &&
+		region == legacyRegion && h.regionOf(&b) == legacyRegion && !b.ObjectLock && !lock && len(c.bucketTags) == 0 {
 		// In us-east-1, AWS lets the owner create an existing bucket again, which resets its ACL.
 		err = c.resetACL(&b, configured[bucket.ACLDocument])
 	}
@@ -149,6 +151,36 @@ func (h *Handler) createBucket(c *call) (*response, error) {
 		location = c.bucketURL()
 	}
 	return (&response{}).set("Location", location).set("X-Amz-Bucket-Arn", bucketARN(c.bucket)), nil
+}
+
+// ownBucket returns the bucket that a CreateBucket request specifies, if the caller's account owns it.
+func (c *call) ownBucket() (b bucket.Bucket, ok bool) {
+	b, err := c.h.Store.HeadBucket(c.ctx, c.bucket)
+	return b, err == nil && b.Owner == c.auth.Identity.AccountID
+}
+
+func (c *call) alreadyOwned() error {
+	return fail("BucketAlreadyOwnedByYou", "").with("BucketName", c.bucket)
+}
+
+// checkNewBucketName checks the name in a CreateBucket request.
+func (c *call) checkNewBucketName() error {
+	why := ""
+	switch {
+	case object.ValidBucketName(c.bucket):
+		return nil
+	case !object.WellFormedBucketName(c.bucket):
+	case c.h.minioMode() && c.h.Features.Supports(upgrade.ReservedSuffixes):
+		return nil
+	case c.h.minioMode():
+		why = "The bucket name has a suffix that AWS reserves. Such names are accepted after you run `ostraka admin cluster finalize`."
+	default:
+		// Clients such as rclone create their bucket before each upload, also after the mode has ended.
+		if _, ok := c.ownBucket(); ok {
+			return c.alreadyOwned()
+		}
+	}
+	return fail("InvalidBucketName", why).with("BucketName", c.bucket)
 }
 
 // bucketURL returns the bucket's virtual-hosted URL, or its path if the endpoint has no domain for

@@ -176,6 +176,9 @@ func (h *Handler) preflight(c *call) (*response, error) {
 	if c.missing != nil && !errors.Is(c.missing, object.ErrNoSuchBucket) {
 		return nil, c.missing
 	}
+	if c.allowedByDefault(&c.info) {
+		return &response{status: http.StatusNoContent}, nil
+	}
 	method := c.r.Header.Get("Access-Control-Request-Method")
 	forbidden := func(why, kind string) error {
 		return fail("AccessForbidden", why).with("Method", cmp.Or(method, http.MethodOptions)).with("ResourceType", kind)
@@ -225,17 +228,19 @@ func (c *call) requestedHeaders() []string {
 // error responses, so that the page can read them.
 func (c *call) allowOrigin(header http.Header) {
 	origin := c.r.Header["Origin"]
+	b := &c.info
 	if origin == nil || origin[0] == "" || c.bucket == "" || c.missing != nil {
+		c.allowDefaultOrigin(header, b)
 		return
 	}
-	b := &c.info
-	if b.ID == 0 { // The request was rejected before the bucket lookup.
+	if b.ID == 0 { // The request was rejected before the bucket lookup, or is CreateBucket.
 		found, err := c.h.Store.HeadBucket(httpfront.WithUntrustedClient(c.ctx), c.bucket)
-		if err != nil {
+		if err != nil && !errors.Is(err, object.ErrNoSuchBucket) {
 			return
 		}
 		b = &found
 	}
+	c.allowDefaultOrigin(header, b)
 	rule, as := c.corsRule(b)
 	if rule == nil {
 		return

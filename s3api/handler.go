@@ -84,6 +84,9 @@ type Config struct {
 	// MinIO, if set, reports whether the cluster is in MinIO compatibility mode, which includes
 	// OpenBuckets; see minio.go.
 	MinIO func() bool
+	// DefaultOrigins, if set, returns the patterns of the origins that buckets without CORS rules
+	// allow; see corsdefault.go.
+	DefaultOrigins func() []string
 	// Encryption encrypts and decrypts objects. If it is nil, requests that need it are rejected.
 	Encryption *sse.Keeper
 	// Compression, if set, compresses unencrypted objects in buckets that have compression enabled.
@@ -440,7 +443,7 @@ func (c *call) explainHost(err error) error {
 		return err
 	}
 	name, rest, _ := strings.Cut(c.auth.Host, ".")
-	if rest == "" || !object.ValidBucketName(name) || name[0] >= '0' && name[0] <= '9' {
+	if rest == "" || !object.WellFormedBucketName(name) || name[0] >= '0' && name[0] <= '9' {
 		// probably an IP address
 		return err
 	}

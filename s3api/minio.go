@@ -47,6 +47,19 @@ func (c *call) allowTagsOnUpload(on target) error {
 	return c.explainDenial(c.allow("s3:PutObjectTagging", on))
 }
 
+// explainExistingBucket handles a denied CreateBucket request. In the mode, a caller that may write
+// to the whole bucket learns that its account owns it. Clients such as rclone continue after that
+// response, but not after a denial.
+func (c *call) explainExistingBucket(denied error) error {
+	if !c.h.minioMode() || !errors.Is(denied, auth.ErrDenied) || c.auth.Identity.Anonymous {
+		return denied
+	}
+	if b, ok := c.ownBucket(); ok && c.allow("s3:PutObject", target{bucket: &b, key: "*"}) == nil {
+		return c.alreadyOwned()
+	}
+	return denied
+}
+
 // allowUsableBuckets handles a denied ListBuckets request. In the mode, it lets the request proceed
 // with only the buckets that the caller can use.
 func (c *call) allowUsableBuckets(denied error) error {

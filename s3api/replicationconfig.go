@@ -421,7 +421,7 @@ func parseReplicationDestination(doc *element, r *bucket.ReplicationRule, timed 
 	}
 	*timed = *timed || metrics && threshold
 	path, isARN := strings.CutPrefix(arn, bucketARN(""))
-	if r.Remote, r.Bucket, _ = strings.Cut(path, "/"); !isARN || r.Remote == "" || !object.ValidBucketName(r.Bucket) {
+	if r.Remote, r.Bucket, _ = strings.Cut(path, "/"); !isARN || r.Remote == "" || !object.WellFormedBucketName(r.Bucket) {
 		return invalid("Bucket", arn, "Invalid bucket ARN. A destination has the form arn:aws:s3:::REMOTE/BUCKET, "+
 			"where REMOTE is a remote that the operator has granted to your account.")
 	}

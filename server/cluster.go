@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
+	"github.com/ostraka/ostraka/server/internal/feature/compat"
 	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
@@ -56,7 +57,14 @@ func (h memberHost) ServeDrives(starts *engine.Starts) error {
 func (h memberHost) RestoreStagedBackup(ctx context.Context) error {
 	return h.s.restoreStaged(ctx, h.log)
 }
-func (h memberHost) FormStore(ctx context.Context) error      { return h.s.formStore(ctx, h.cfg, h.profile) }
+
+func (h memberHost) FormStore(ctx context.Context) error {
+	if err := h.s.formStore(ctx, h.cfg, h.profile); err != nil {
+		return err
+	}
+	return controlplane.Persist(ctx, func() error { return compat.StoreDefaults(ctx, h.cfg, h.s.control) })
+}
+
 func (h memberHost) OpenMasterKeys(ctx context.Context) error { return h.s.keys.Master.Open(ctx) }
 func (h memberHost) CheckMasterKeys() error                   { return h.s.keys.Master.Have() }
 func (h memberHost) EncryptTrust(plain []byte) []byte         { return h.s.keys.EncryptTrust(plain) }

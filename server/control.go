@@ -16,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/feature/backup"
+	"github.com/ostraka/ostraka/server/internal/feature/compat"
 	"github.com/ostraka/ostraka/server/internal/keys"
 )
 
@@ -36,7 +37,10 @@ func (s *stack) openControl(ctx context.Context, cfg *config.Server, want erasur
 			return err
 		}
 	}
-	if s.drives.Forming() {
+	if s.drives.Forming() { // This also completes a first start that was interrupted.
+		if err := compat.StoreDefaults(ctx, cfg, s.control); err != nil {
+			return err
+		}
 		if err := s.drives.MarkFormed(ctx); err != nil {
 			return err
 		}

@@ -17,6 +17,8 @@ type readiness struct {
 	peers         peers
 	member        *peer.Member // nil in a standalone server
 	applyingState func() bool  // reports whether the file of --apply is still being applied
+	// creatingBuckets reports whether buckets of --buckets are still missing.
+	creatingBuckets func() bool
 }
 
 // ready returns nil if S3 can be served at all: the control plane state is current, and at least
@@ -29,6 +31,9 @@ func (s readiness) ready(context.Context) error {
 	}
 	if err := s.control.Behind(); err != nil {
 		return err
+	}
+	if s.creatingBuckets() {
+		return errs.E(op, errs.Unavailable, "the startup buckets are still being created")
 	}
 	if s.applyingState() {
 		return errs.E(op, errs.Unavailable, "the --apply file is still being applied")

@@ -119,6 +119,9 @@ type stack struct {
 	// declareForJobs holds declare for the jobs of modules, which start before it is created.
 	declareForJobs atomic.Pointer[declare.Store]
 
+	s3              *s3api.Handler
+	creatingBuckets atomic.Bool // whether startup buckets are still missing
+
 	classes *storageclass.Profiles
 	compat  *compat.Mode
 	rates   *ratelimit.Enforcer
@@ -166,6 +169,9 @@ func open(
 	}()
 	want, err := configuredProfile(cfg)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkStartupBuckets(cfg); err != nil {
 		return nil, err
 	}
 	if cfg.LDAPFile != "" {
@@ -225,6 +231,9 @@ func open(
 	s.startUpkeep(ctx, cfg, log)
 	s.openHandlers(cfg, log)
 	s.hub.AwaitSubscribers(ctx)
+	if err := s.startBuckets(ctx, cfg, log); err != nil {
+		return nil, err
+	}
 	return s, nil
 }
 
@@ -285,6 +294,7 @@ func (s *stack) openDrives(ctx context.Context, cfg *config.Server, log *slog.Lo
 	set, err := engine.OpenDrives(ctx, cfg.Drives, node.Options{
 		Logger: log,
 		Join:   len(cfg.Join) > 0,
+		Ignore: machine.IgnoredEntries(cfg),
 		Begin: func() error {
 			if len(cfg.Join) == 0 && !cfg.StartsInMinIOMode() {
 				if err := config.CheckNewSecret(string(cfg.RootSecretKey)); err != nil {
@@ -475,7 +485,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	metrics.Gauge("ostraka_requests_in_flight", "S3 requests in flight.", s.inFlight.Load)
 	history := admin.NewHistory(metrics)
 	s.background(history.Run)
-	status := readiness{control: s.control, peers: s.peers, member: s.member, applyingState: s.isDeclaring}
+	status := readiness{control: s.control, peers: s.peers, member: s.member, applyingState: s.isDeclaring, creatingBuckets: s.creatingBuckets.Load}
 	adminConfig := admin.Config{
 		History:        history,
 		Growth:         func() admin.Growth { return growth.Load(s.control) },
@@ -528,6 +538,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		Features: s.supports, Targets: s.targets, Accounts: s.iam, OpenBuckets: cfg.OpenBuckets, Public: s.isPublicBucket,
 		Compression: s.compressor, Encryption: s.encryption, EncryptBuckets: cfg.EncryptBuckets, QuickETags: cfg.QuickETags,
 	}
+	s3Config.DefaultOrigins = s.env.DefaultCORSOrigins
 	s3Config.Audit, s3Config.Replication = s.process.logs.audit, s.replication
 	if s.declare = s.openDeclared(iamHandler, s3Config); cfg.Role != config.GatewayRole {
 		adminConfig.Declarer = s.declare
@@ -540,7 +551,8 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		IsRootKey: s.declare.IsRootKey, Features: s.supports})
 	s3Config.Next, s3Config.Query, s3Config.Policies = adminHandler, s.peers.wrapQuery(mc.Beside(iamHandler)), mc
 	if cfg.Role == config.NodeRole {
-		s.startInventories(s3api.New(s3Config), log) // This handler only delivers inventories.
+		s.s3 = s3api.New(s3Config) // This handler only delivers inventories and creates startup buckets.
+		s.startInventories(s.s3, log)
 		s.handler = adminHandler
 		return
 	}
@@ -553,6 +565,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	s3Config.RateLimits = s.rates
 	s3Config.Next = archive.New(s3Config, adminVerifier, admin.Refuse)
 	s3Handler := s3api.New(s3Config)
+	s.s3 = s3Handler
 	deliver(s3Handler)
 	if cfg.Role != config.GatewayRole { // A gateway is never the leader.
 		s.startInventories(s3Handler, log)

@@ -49,8 +49,8 @@ The root credentials come from OSTRAKA_ROOT_ACCESS_KEY and OSTRAKA_ROOT_SECRET_K
 set, the first start generates credentials and stores them in ` + rootkeys.FileName + ` on each drive,
 readable only by the server's user.
 
-If you set MINIO_ROOT_USER instead of these variables at the first start of a standalone server,
-MinIO compatibility mode is enabled, as if you had passed --compat minio. See
+If you set MINIO_ROOT_USER or MINIO_ACCESS_KEY instead of these variables at the first start of a
+standalone server, MinIO compatibility mode is enabled, as if you had passed --compat minio. See
 docs/reference/minio-compatibility.md.
 
 With --node-address, the server is a cluster node. The first node creates the cluster, and

@@ -94,6 +94,8 @@ type Server struct {
 	// the drives.
 	MasterKeyFile string `koanf:"master-key-file"`
 	Apply         string `koanf:"apply"` // Optional state file.
+	// Buckets lists the buckets to create at startup, as NAME or NAME:public. See StartupBuckets.
+	Buckets []string `koanf:"buckets"`
 	// Format empty directories even if they used to contain drives.
 	NewStore       bool   `koanf:"new-store"`
 	KMSFile        string `koanf:"kms-file"`        // Optional KMS configuration.
@@ -111,6 +113,10 @@ type Server struct {
 	// MinIOEnv contains the MINIO_ variables of the environment that are not empty, by name. It is
 	// nil unless the process starts in MinIO compatibility mode.
 	MinIOEnv map[string]Secret `koanf:"-"`
+	// CORSOrigins lists the origin patterns of MINIO_API_CORS_ALLOW_ORIGIN. They apply while the
+	// cluster is in MinIO compatibility mode. It is nil if the variable is not set.
+	CORSOrigins  []string        `koanf:"-"`
+	minioBuckets []StartupBucket `koanf:"-"` // from MINIO_DEFAULT_BUCKETS
 	// Quiet suppresses the startup banner. It is set by MinIO's --quiet flag.
 	Quiet     bool `koanf:"-"`
 	minioRoot bool `koanf:"-"` // The root keys come from MinIO's variables, and have been validated.
@@ -226,7 +232,7 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		{"region", "`REGION` of buckets and request signatures"},
 		{"compat", "compatibility `MODE`, stored for the whole cluster. The value minio accepts MinIO's environment variables, flags and mc admin calls, and implies " +
 			"--open-buckets. The value aws turns MinIO mode off. If you omit this flag, an existing deployment keeps its mode, " +
-			"and a new standalone server uses minio if MINIO_ROOT_USER is set"},
+			"and a new standalone server uses minio if MINIO_ROOT_USER or MINIO_ACCESS_KEY is set"},
 		{"profile", "erasure profile of a new deployment, as `K+M` data and parity shards, such as 2+2 (default: based on the number of drives)"},
 		{"rrs-profile", "erasure profile (`K+M`) of the REDUCED_REDUNDANCY storage class (default: one parity shard fewer than --profile)"},
 		{"class-profile", "erasure profiles of other storage classes, as `CLASS=K+M`, such as STANDARD_IA=4+2,GLACIER_IR=6+2. Unlisted classes use " +
@@ -272,6 +278,8 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		addSwitch(fs, "private-issuers", false, "allow OpenID Connect providers on private addresses or without HTTPS. The administrator of any account can then "+
 			"make the server send requests to such addresses")
 		fs.String("apply", "", "apply this YAML state `FILE` of users, policies and buckets at startup and on SIGHUP; items that it does not mention are kept")
+		fs.StringSlice("buckets", nil, "create the buckets in this comma-separated `LIST` at startup, such as uploads,assets:public. The suffix :public allows "+
+			"anonymous downloads from a new bucket. Existing buckets are never changed or deleted")
 		addSwitch(fs, "new-store", false, "format empty directories that used to contain drives, and abandon the old data. "+
 			"Directories that still contain a drive are never formatted")
 	}
@@ -588,6 +596,9 @@ func (s *Server) check(testing bool) error {
 		return bad("the unsafe-test settings are reserved for the project's own tests, because they break S3 clients and the data layout")
 	}
 	if err := s.checkMetadataDirs(); err != nil {
+		return err
+	}
+	if err := s.checkBuckets(); err != nil {
 		return err
 	}
 	if err := s.checkFront(); err != nil {

@@ -42,6 +42,7 @@ const (
 	minioPrefix  = "MINIO_"
 	minioAddress = ":9000" // MinIO's default
 	minioEnvFile = "MINIO_CONFIG_ENV_FILE"
+	minioOrigins = "MINIO_API_CORS_ALLOW_ORIGIN"
 	// secretsDirectory is where container runtimes mount secrets.
 	secretsDirectory = "/run/secrets"
 )
@@ -60,11 +61,10 @@ var minioAlternatives = map[string]string{
 	"MINIO_STORAGE_CLASS_STANDARD": "use --profile",
 	"MINIO_STORAGE_CLASS_RRS":      "use --rrs-profile",
 	"MINIO_COMPRESSION_ENABLE":     "use `ostraka admin compression on BUCKET`",
-	"MINIO_API_CORS_ALLOW_ORIGIN":  "set CORS rules on each bucket",
 	"MINIO_KMS_SECRET_KEY":         "encryption works without this variable; if clients request the MinIO key by name, create a key with that name using `ostraka admin keys named create`",
 	"MINIO_KMS_KES_ENDPOINT":       "use --kms-file",
 	"MINIO_PROMETHEUS_AUTH_TYPE":   "metrics are at /-/metrics, and are public unless you set --metrics-token-file",
-	"MINIO_DEFAULT_BUCKETS":        "declare the buckets in a file and pass it to --apply",
+	"MINIO_DEFAULT_BUCKETS":        "set it on a node with drives",
 
 	"MINIO_IDENTITY_LDAP_SERVER_ADDR":  "use --ldap-file",
 	"MINIO_IDENTITY_OPENID_CONFIG_URL": "use --console-oidc-issuer and an IAM identity provider",
@@ -196,11 +196,13 @@ func (m *minioSources) enabled(drives []string) bool {
 	return state == DrivesInMinIOMode || state == DrivesNew && m.automatic()
 }
 
-// automatic reports whether the settings enable the mode for a new store.
+// automatic reports whether the settings enable the mode for a new store. An unreadable
+// MINIO_CONFIG_ENV_FILE does, so that the start fails. The file probably holds the root credentials,
+// and a store that was created without them would ignore them from then on.
 func (m *minioSources) automatic() bool {
 	s := m.s
 	return s.Compat == "" && s.Role == ServerRole && !s.InCluster() && s.RootAccessKey == "" && s.RootSecretKey == "" &&
-		m.vars["MINIO_ROOT_USER"]+m.vars["MINIO_ROOT_USER_FILE"] != ""
+		(m.fileErr != nil || m.vars["MINIO_ROOT_USER"]+m.vars["MINIO_ROOT_USER_FILE"]+m.vars["MINIO_ACCESS_KEY"]+m.vars["MINIO_ACCESS_KEY_FILE"] != "")
 }
 
 // apply sets the drives and, if the process starts in the mode, the settings that MinIO's variables
@@ -208,6 +210,14 @@ func (m *minioSources) automatic() bool {
 func (m *minioSources) apply() (err error) {
 	if m.s.Drives, err = m.drives(); err != nil {
 		return err
+	}
+	if len(m.s.Drives) == 0 && m.fileErr != nil && m.automatic() { // The file probably sets MINIO_VOLUMES.
+		return m.fileErr
+	}
+	// A gateway or a joining node does not know the mode of its cluster yet. If it ignored this
+	// variable, it could allow all origins.
+	if _, origins := m.get(minioOrigins); origins != "" {
+		m.s.CORSOrigins = splitList(origins)
 	}
 	if !m.enabled(m.s.Drives) {
 		return m.reject()
@@ -224,6 +234,7 @@ func (m *minioSources) apply() (err error) {
 		return err
 	}
 	m.flags()
+	m.defaultBuckets()
 	m.get("MINIO_OPTS", "MINIO_UPDATE") // Service files expand the first, and Ostraka never checks for updates.
 	for _, name := range slices.Sorted(maps.Keys(m.vars)) {
 		if !m.used[name] && !passedOn.MatchString(name) {
@@ -239,6 +250,9 @@ func (m *minioSources) reject() error {
 		if m.Flags.Changed(name) {
 			return errs.E("config.Load", errs.Invalid, "--"+name+" is a flag of MinIO, and requires --compat minio")
 		}
+	}
+	if m.s.InCluster() {
+		delete(m.vars, minioOrigins)
 	}
 	if len(m.vars) > 0 {
 		m.warn("ignoring %s, because MinIO's variables require --compat minio", strings.Join(slices.Sorted(maps.Keys(m.vars)), ", "))
@@ -279,23 +293,27 @@ func (m *minioSources) rootKeys() error {
 		return err
 	}
 	password, err := m.credential("MINIO_ROOT_PASSWORD", "MINIO_SECRET_KEY")
+	userName, passwordName := "MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"
+	if m.vars[userName]+m.vars[userName+"_FILE"]+m.vars[passwordName]+m.vars[passwordName+"_FILE"] == "" {
+		userName, passwordName = "MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"
+	}
 	switch {
 	case err != nil || user == "" && password == "":
 		return err
 	case m.s.RootAccessKey != "" || m.s.RootSecretKey != "":
-		m.warn("MINIO_ROOT_USER and MINIO_ROOT_PASSWORD were ignored, because root-access-key and root-secret-key take precedence")
+		m.warn("%s and %s were ignored, because root-access-key and root-secret-key take precedence", userName, passwordName)
 		return nil
 	case user == "" || password == "":
-		return bad("MINIO_ROOT_USER and MINIO_ROOT_PASSWORD must be set together")
+		return bad("%s and %s must be set together", userName, passwordName)
 	case len(password) < MinSecretKey || len(password) > MaxSecretKey || strings.ContainsFunc(password, unicode.IsControl):
-		return bad("MINIO_ROOT_PASSWORD must have %d to %d characters, and no control characters", MinSecretKey, MaxSecretKey)
+		return bad("%s must have %d to %d characters, and no control characters", passwordName, MinSecretKey, MaxSecretKey)
 	}
 	// Only the user is checked here, because MinIO's passwords can contain spaces and any letters.
 	if err := CheckKeys(user, strings.Repeat("x", MinSecretKey)); err != nil {
-		return bad("MINIO_ROOT_USER is invalid: %s", errs.Public(err))
+		return bad("%s is invalid: %s", userName, errs.Public(err))
 	}
 	if slices.Contains([]string{"minioadmin", "minio123", "miniosecret", "password"}, password) || password == user {
-		m.warn("MINIO_ROOT_PASSWORD is a well-known default or equals the user name; change it before others can reach this server")
+		m.warn("%s is a well-known default or equals the user name; change it before others can reach this server", passwordName)
 	}
 	m.s.RootAccessKey, m.s.RootSecretKey, m.s.minioRoot = user, Secret(password), true
 	return nil

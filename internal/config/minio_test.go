@@ -43,6 +43,9 @@ func TestWhenAProcessStartsInMinIOMode(t *testing.T) {
 		want      bool
 	}{
 		{"new store", DrivesNew, "", minioRootVariables, true},
+		{"new store with the legacy variables", DrivesNew, "", "MINIO_ACCESS_KEY=admin MINIO_SECRET_KEY=8letters", true},
+		{"existing store with the legacy variables", DrivesInUse, "", "MINIO_ACCESS_KEY=admin MINIO_SECRET_KEY=8letters", false},
+		{"existing store with an unreadable file", DrivesInUse, "", "MINIO_CONFIG_ENV_FILE=/missing", false},
 		{"new store without the root user", DrivesNew, "", "MINIO_REGION=x", false},
 		{"new store with Ostraka's root keys", DrivesNew, "", minioRootVariables + "OSTRAKA_ROOT_ACCESS_KEY=abc OSTRAKA_ROOT_SECRET_KEY=12345678", false},
 		{"new store with --compat aws", DrivesNew, "--compat aws", minioRootVariables, false},
@@ -107,6 +110,11 @@ func TestMinIOSettingsAreRejectedByName(t *testing.T) {
 		{"--compat ceph /d", "", "minio or aws"},
 		{"--quiet /d", "", "requires --compat minio"},
 		{"http://node{1...4}/data", minioRootVariables, "ostraka admin import"},
+		{"/d", "MINIO_ACCESS_KEY=admin MINIO_SECRET_KEY=short", "MINIO_SECRET_KEY must have 8"},
+		{"/d", "MINIO_CONFIG_ENV_FILE=/missing", "MINIO_CONFIG_ENV_FILE"},
+		{"", "MINIO_CONFIG_ENV_FILE=/missing", "MINIO_CONFIG_ENV_FILE"},
+		{"--buckets abc:upload /d", "", "NAME or NAME:public"},
+		{"--buckets abc,abc:public /d", "", "both private and public"},
 		{"/d", "MINIO_ROOT_USER=admin", "must be set together"},
 		{"/d", "MINIO_ROOT_USER=admin MINIO_ROOT_PASSWORD=short", "MINIO_ROOT_PASSWORD must have 8"},
 		{"/d", "MINIO_ROOT_USER=a/b MINIO_ROOT_PASSWORD=8letters", "MINIO_ROOT_USER is invalid"},
@@ -118,6 +126,19 @@ func TestMinIOSettingsAreRejectedByName(t *testing.T) {
 		if _, _, err := loadMinIO(t, DrivesNew, c.args, c.env); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s with %s: %v, want an error with %q", c.args, c.env, err, c.want)
 		}
+	}
+}
+
+func TestStartupBuckets(t *testing.T) {
+	s, warnings, err := loadMinIO(t, DrivesNew, "/d", minioRootVariables+"OSTRAKA_BUCKETS=aaa,bbb:public, MINIO_DEFAULT_BUCKETS=ccc:download;ddd:none,eee:upload,fff")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const env = "MINIO_DEFAULT_BUCKETS"
+	want := []StartupBucket{{"aaa", false, "--buckets", true}, {"bbb", true, "--buckets", true},
+		{"ccc", true, env, false}, {"ddd", false, env, false}, {"eee", false, env, false}, {"fff", false, env, false}}
+	if got := s.StartupBuckets(); !slices.Equal(got, want) || !strings.Contains(warnings, "eee:upload") || strings.Contains(warnings, "\n") {
+		t.Errorf("got %v with the warnings %q; want %v and one warning", got, warnings, want)
 	}
 }
 

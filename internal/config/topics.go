@@ -19,7 +19,7 @@ var topics = []struct {
 	{"Cluster", []string{"node-address", "advertise", "gossip-address", "join", "cluster-secret-file", "name", "zone", "expect"}},
 	{"Authentication", []string{"root-access-key", "root-secret-key", "sigv2", "sigv2-presigned", "private-issuers", "kubernetes-issuer", "ldap-file"}},
 	{"Encryption", []string{"master-key-file", "kms-file", "encrypt-buckets"}},
-	{"Buckets and users", []string{"open-buckets", "quick-etags", "apply"}},
+	{"Buckets and users", []string{"open-buckets", "quick-etags", "buckets", "apply"}},
 	{"MinIO compatibility", []string{"compat"}},
 	{"Web console", []string{"console-address", "console-url", "console-oidc-issuer", "console-oidc-client", "console-oidc-role"}},
 	{"Memory", []string{"cache-size", "memory-limit"}},

@@ -49,4 +49,7 @@ var (
 	BrokerTargets   = define(3, "Kafka, NATS and AMQP notification targets, TLS settings of targets, and MinIO's event format and ARNs")
 
 	Replication = define(3, "bucket replication")
+
+	DefaultCORS      = define(4, "the CORS default of stores that are created in MinIO mode")
+	ReservedSuffixes = define(4, "bucket names with suffixes that AWS reserves, in MinIO mode")
 )

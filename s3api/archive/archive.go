@@ -139,7 +139,7 @@ func parseQuery(raw string) (bucket, prefix string, dryRun bool, err error) {
 	}
 	bucket, prefix = q.Get("bucket"), q.Get("prefix")
 	switch dry := q.Get("dry_run"); {
-	case !object.ValidBucketName(bucket):
+	case !object.WellFormedBucketName(bucket):
 		return invalid("the query parameter bucket must be a valid bucket name")
 	case prefix != "" && !strings.HasSuffix(prefix, "/"):
 		return invalid("the query parameter prefix must be empty or end with a slash")

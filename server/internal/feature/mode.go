@@ -3,6 +3,7 @@ package feature
 import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // The location of the document that holds the compatibility mode. Its value is that of --compat.
@@ -10,6 +11,10 @@ const (
 	CompatCollection = "compat"
 	CompatKey        = "mode"
 )
+
+// CompatCORSKey is the key of the document that holds the default origin pattern. The document
+// exists only in stores that were created in MinIO compatibility mode.
+const CompatCORSKey = "cors"
 
 // MinIOMode reports whether a cluster is in MinIO compatibility mode. The mode can change while a
 // process runs, so do not cache the result.
@@ -20,3 +25,24 @@ func MinIOMode(state *cluster.State) bool {
 
 // MinIOMode reports whether the cluster is currently in MinIO compatibility mode.
 func (e Env) MinIOMode() bool { return MinIOMode(e.Control.State()) }
+
+// DefaultCORSOrigins returns the patterns of the origins from which browsers can use buckets that
+// have no CORS rules. It is empty if such buckets allow no other origin. Do not modify the result.
+func (e Env) DefaultCORSOrigins() []string {
+	state := e.Control.State()
+	if !MinIOMode(state) {
+		return nil
+	}
+	if e.Settings.CORSOrigins != nil {
+		return e.Settings.CORSOrigins
+	}
+	if d, ok := state.Document(CompatCollection, CompatCORSKey); ok {
+		return []string{string(d.Value)}
+	}
+	return nil
+}
+
+// AcceptsReservedSuffixes reports whether new buckets can have the name suffixes that AWS reserves.
+func (e Env) AcceptsReservedSuffixes() bool {
+	return e.MinIOMode() && e.Control.State().Supports(upgrade.ReservedSuffixes)
+}

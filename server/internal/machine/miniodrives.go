@@ -21,10 +21,6 @@ const modeFile = "compat-minio"
 
 const modeFileText = "This store is in MinIO compatibility mode. To end the mode, start the server with --compat aws.\n"
 
-// imageDrives lists the empty directories that the container image has in /data. A container
-// runtime copies them into a new volume that is mounted there.
-var imageDrives = []string{"d1", "d2", "d3", "d4"}
-
 // InspectDrives returns what drive directories reveal about the compatibility mode. It changes
 // nothing.
 func InspectDrives(paths []string) config.DriveState {
@@ -58,7 +54,7 @@ func RecordMode(dirs []string, minio bool) error {
 	return errors.Join(failed...)
 }
 
-// PrepareDrives rejects MinIO's drives. In MinIO compatibility mode, it also prepares the only
+// PrepareDrives rejects MinIO's drives. In MinIO compatibility mode, it also creates the only
 // directory of a standalone server, as MinIO does. Call it before the drives are opened.
 func (n *Markers) PrepareDrives() error {
 	paths := n.cfg.Drives
@@ -68,36 +64,24 @@ func (n *Markers) PrepareDrives() error {
 				return errs.E("server", errs.Invalid, path+" is a MinIO drive, which Ostraka cannot read; nothing was changed. Start Ostraka "+
 					"with an empty directory, and copy the data from the running MinIO with `ostraka admin import` (docs/guides/migrating-from-minio.md)")
 			}
+			// The image's default command would otherwise create an empty store in /data/d1 to /data/d4.
+			if parent := filepath.Dir(path); slices.Contains(imageDrives, filepath.Base(path)) && exists(filepath.Join(parent, disk.IdentityFile)) {
+				return errs.E("server", errs.Invalid, path+" is inside the drive "+parent+"; nothing was changed. To use its data, start with "+parent+" as the drive")
+			}
 		}
 	}
-	if !n.cfg.StartsInMinIOMode() || n.cfg.InCluster() || len(paths) != 1 {
+	if !isMinIODrive(n.cfg) {
 		return nil
 	}
 	path := paths[0]
 	if known, err := n.read(path); err != nil || len(known) > 0 {
 		return err // A store was here, so its disk may just not be mounted.
 	}
-	entries, err := os.ReadDir(path)
-	if errors.Is(err, fs.ErrNotExist) && exists(filepath.Dir(path)) {
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && exists(filepath.Dir(path)) {
 		if err := os.Mkdir(path, 0o750); err != nil {
 			return &errs.Error{Op: "server", Kind: errs.Invalid, Msg: "cannot create the data directory " + path, Err: err}
 		}
 		n.log.Warn("created the missing data directory; if a disk should be mounted there, stop the server and mount it", "path", path)
 	}
-	removeImageDrives(path, entries)
 	return nil
-}
-
-// removeImageDrives removes imageDrives from a directory that contains nothing else, so that it can
-// be formatted. If this fails, the directory is later rejected as not empty.
-func removeImageDrives(path string, entries []fs.DirEntry) {
-	if !slices.EqualFunc(entries, imageDrives, func(e fs.DirEntry, name string) bool {
-		inside, err := os.ReadDir(filepath.Join(path, name))
-		return e.Name() == name && e.IsDir() && err == nil && len(inside) == 0
-	}) {
-		return
-	}
-	for _, name := range imageDrives {
-		_ = os.Remove(filepath.Join(path, name))
-	}
 }

@@ -24,9 +24,8 @@ func TestPrepareDrives(t *testing.T) {
 		{name: "missing parent", drives: []string{"mnt/data"}, compat: "minio", lacks: "mnt"},
 		{name: "several drives", drives: []string{"a", "b"}, compat: "minio", lacks: "a"},
 		{name: "cluster", drives: []string{"data"}, compat: "minio", node: "127.0.0.1:7000", lacks: "data"},
-		{name: "new volume", dirs: image, drives: []string{"data"}, compat: "minio", exists: "data", lacks: "data/d4"},
-		{name: "volume with content", dirs: append(image[:3:3], "data/d4/x"), drives: []string{"data"}, compat: "minio", exists: "data/d1"},
-		{name: "unmounted drives", dirs: append(image[:4:4], "data/.ostraka"), drives: []string{"data"}, compat: "minio", exists: "data/d1"},
+		{name: "new volume", dirs: image, drives: []string{"data"}, compat: "minio", exists: "data/d4"},
+		{name: "inside a drive", dirs: append(image[:4:4], "data/ostraka.json"), drives: image, failure: "is inside the drive"},
 		{name: "MinIO drive", dirs: []string{"a", "b/.minio.sys"}, drives: []string{"a", "b"}, exists: "b/.minio.sys", failure: "ostraka admin import"},
 	} {
 		root := t.TempDir()

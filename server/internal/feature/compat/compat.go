@@ -66,6 +66,16 @@ func Open(ctx context.Context, settings *config.Server, control feature.Control,
 	return m, nil
 }
 
+// StoreDefaults stores the settings that only a store that is created in MinIO compatibility mode
+// gets. Call it while the store is being created. Upgrading a store or changing its mode must not
+// open it to all origins.
+func StoreDefaults(ctx context.Context, settings *config.Server, control feature.Control) error {
+	if !settings.StartsInMinIOMode() || !control.State().Supports(upgrade.DefaultCORS) {
+		return nil
+	}
+	return collection.Set(ctx, docstore.On(control), feature.CompatCORSKey, new([]byte("*")))
+}
+
 // Module returns the compatibility mode feature.
 func (m *Mode) Module() feature.Module {
 	module := feature.Module{Name: "compat", Requires: upgrade.CompatMode, Collections: docstore.Catalog{collection}}

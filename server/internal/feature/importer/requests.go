@@ -177,8 +177,12 @@ func (s *service) checkBucket(ctx context.Context, client *remote.Client, remote
 	refuse := func(reason string) (*remote.Bucket, error) {
 		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("cannot import the bucket %q: %s", name, reason))
 	}
-	if !object.ValidBucketName(name) {
+	if !object.WellFormedBucketName(name) {
 		return refuse("its name does not follow the naming rules of S3; to skip it, specify only the buckets that you want to import")
+	}
+	if _, exists := s.Control.State().Bucket(name); !exists && !object.ValidBucketName(name) && !s.AcceptsReservedSuffixes() {
+		return refuse("its name has a suffix that the naming rules of S3 reserve, which requires --compat minio and a finalized upgrade; " +
+			"to skip it, specify only the buckets that you want to import")
 	}
 	state := s.Control.State()
 	switch b, exists := state.Bucket(name); {

@@ -54,7 +54,7 @@ func (s *Service) add(r *http.Request, q *admin.ReplicationAddRequest) (*admin.R
 	}
 	rule := bucket.ReplicationRule{Prefix: q.Prefix, DeleteMarkers: q.DeleteMarkers, Deletes: q.Deletes, Existing: q.Existing,
 		Bandwidth: int64(q.Bandwidth), ReplicaModifications: b.Versioning == bucket.Enabled}
-	if rule.Remote, rule.Bucket, _ = strings.Cut(q.Destination, "/"); rule.Remote == "" || !object.ValidBucketName(rule.Bucket) {
+	if rule.Remote, rule.Bucket, _ = strings.Cut(q.Destination, "/"); rule.Remote == "" || !object.WellFormedBucketName(rule.Bucket) {
 		return nil, errs.E(op, errs.Invalid, "the destination must have the form REMOTE/BUCKET, such as dr/photos")
 	}
 	if rule.Bandwidth < 0 {

@@ -1,0 +1,86 @@
+package s3api
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/object"
+)
+
+// This file implements Config.DefaultOrigins, which follows MinIO's server-wide CORS setting. A
+// bucket's own rules replace the default entirely.
+
+// defaultExposed lists the response headers that a page may read. Browsers ignore the wildcard in
+// requests with credentials, so the common headers are also listed by name.
+const defaultExposed = "Date, ETag, Server, Accept-Ranges, Content-Range, Content-Encoding, Content-Disposition, Location, Retry-After, " +
+	"X-Amz-Bucket-Region, X-Amz-Request-Id, X-Amz-Version-Id, X-Amz-Delete-Marker, *"
+
+// defaultOrigins returns the origin patterns that apply to a request for the bucket b instead of
+// CORS rules. b is empty if the request has no bucket, or if the bucket does not exist.
+func (c *call) defaultOrigins(b *bucket.Bucket) []string {
+	if c.h.DefaultOrigins == nil || c.level == levelWebsite || c.level == levelTags || b.Config.Document(bucket.CORSDocument) != nil ||
+		c.missing != nil && !errors.Is(c.missing, object.ErrNoSuchBucket) {
+		return nil
+	}
+	return c.h.DefaultOrigins()
+}
+
+// allowedByDefault reports whether the default origins allow the request, or the request that a
+// preflight announces.
+func (c *call) allowedByDefault(b *bucket.Bucket) bool {
+	origin, method := c.r.Header.Get("Origin"), c.corsMethod()
+	// At the root path, other methods belong to IAM and STS.
+	if origin == "" || !slices.Contains(corsMethods, method) || c.level == levelService && method != http.MethodGet {
+		return false
+	}
+	return slices.ContainsFunc(c.defaultOrigins(b), func(pattern string) bool { return matchOrigin(pattern, origin) })
+}
+
+// corsMethod returns the method that a preflight announces, or the method of any other request.
+func (c *call) corsMethod() string {
+	if c.r.Method != http.MethodOptions {
+		return c.r.Method
+	}
+	return cmp.Or(c.r.Header.Get("Access-Control-Request-Method"), c.r.Method)
+}
+
+// matchOrigin reports whether origin matches a pattern in which * stands for any text and ? for one
+// character.
+func matchOrigin(pattern, origin string) bool {
+	// path.Match treats slashes, brackets and backslashes specially.
+	pattern = strings.ReplaceAll(strings.ReplaceAll(pattern, `\`, `\\`), "[", `\[`)
+	ok, _ := path.Match(strings.ReplaceAll(pattern, "/", "\x00"), strings.ReplaceAll(origin, "/", "\x00"))
+	return ok
+}
+
+// allowDefaultOrigin sets the CORS response headers for a bucket without rules.
+func (c *call) allowDefaultOrigin(header http.Header, b *bucket.Bucket) {
+	if len(c.defaultOrigins(b)) == 0 {
+		return
+	}
+	// A cache must not serve the response to a request without Origin to a page that sends one.
+	header.Set("Vary", "Origin")
+	if !c.allowedByDefault(b) {
+		return
+	}
+	if origin := c.r.Header.Get("Origin"); origin == "null" { // Any page can have this origin.
+		header.Set("Access-Control-Allow-Origin", "*")
+	} else {
+		header.Set("Access-Control-Allow-Origin", origin)
+		header.Set("Access-Control-Allow-Credentials", "true")
+	}
+	if c.r.Method != http.MethodOptions {
+		header.Set("Access-Control-Expose-Headers", defaultExposed)
+		return
+	}
+	header.Set("Vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
+	header.Set("Access-Control-Allow-Methods", c.corsMethod())
+	if asked := c.requestedHeaders(); len(asked) > 0 {
+		header.Set("Access-Control-Allow-Headers", strings.Join(asked, ", "))
+	}
+}
