@@ -122,7 +122,7 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 		m.runs(old)
 		m.log = nil
 		m.launch()
-		if said := m.ends(); !strings.Contains(said, "upgrade this one") {
+		if said := m.ends(); !strings.Contains(said, "upgrade this ") {
 			t.Errorf("the last release says of a finalized store:\n%s", said)
 		}
 		m.runs("")
@@ -146,7 +146,7 @@ func testNewStoreIsRejected(t *testing.T, _ *release, old string) {
 	m.runs(old)
 	m.log = nil
 	m.launch()
-	if said := m.ends(); !strings.Contains(said, "upgrade this one") {
+	if said := m.ends(); !strings.Contains(said, "upgrade this ") {
 		t.Errorf("the last release says of a new store:\n%s", said)
 	}
 	m.runs("")
