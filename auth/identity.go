@@ -27,6 +27,9 @@ type Identity struct {
 	// token, or no token if it is empty.
 	SessionToken string
 	Session      *Session // nil for long-lived credentials
+	// Origin is the secret that signed the request, or that created the session. It is nil if an identity
+	// provider authenticated the caller.
+	Origin *Origin `json:",omitempty"`
 }
 
 // Session contains the attributes of temporary credentials.
@@ -49,6 +52,9 @@ type Session struct {
 	// By identifies the access key or password that created the session, if any. Revoking that
 	// credential also ends the session.
 	By string
+	// Origin, if set, ends the session when it is revoked. Set it to the Origin of the caller who requests
+	// the session. Unlike By, it can belong to another user than the session does.
+	Origin *Origin `json:",omitempty"`
 }
 
 // String names the identity for logs; it holds no secret.

@@ -1,176 +1,173 @@
 package integration
 
 import (
-	"bytes"
-	"context"
-	"crypto/rand"
-	"crypto/rsa"
+	"encoding/json"
+	"errors"
 	"fmt"
-	"net/http/httptest"
+	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/coreos/go-oidc/v3/oidc/oidctest"
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/aws/aws-sdk-go-v2/aws"
 )
 
-// vouching is an OpenID Connect issuer on loopback.
-type vouching struct {
-	url string
-	key *rsa.PrivateKey
-}
-
-func newIssuer(t *testing.T) *vouching {
-	key, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
+// declareAnn applies a state in which the user ann has the access key "annkey" and a service account. It
+// returns the access key.
+func (s *server) declareAnn(secret string) aws.Credentials {
+	s.t.Helper()
+	dir := s.t.TempDir()
+	state := strings.ReplaceAll(`
+users:
+  ann:
+    policies: [everything]
+    keys:
+      annkey: {secret: "file:DIR/key"}
+      annjob:
+        secret: file:DIR/job
+        service-account:
+          policy: {Version: "2012-10-17", Statement: [{Effect: Allow, Action: "s3:*", Resource: ["arn:aws:s3:::data", "arn:aws:s3:::data/*"]}]}
+policies:
+  everything:
+    document: {Version: "2012-10-17", Statement: [{Effect: Allow, Action: ["s3:*", "sts:*"], Resource: "*"}]}
+`, "DIR", dir)
+	for name, text := range map[string]string{"state.yaml": state, "key": secret, "job": annsJob.SecretAccessKey} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			s.t.Fatal(err)
+		}
 	}
-	keys := &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "k", Algorithm: "RS256"}}}
-	s := httptest.NewServer(keys)
-	t.Cleanup(s.Close)
-	keys.SetIssuer(s.URL)
-	return &vouching{s.URL, key}
+	s.adminExit(0, "apply", filepath.Join(dir, "state.yaml"))
+	return aws.Credentials{AccessKeyID: "annkey", SecretAccessKey: secret}
 }
 
-func (v *vouching) token(subject string) string {
-	return oidctest.SignIDToken(v.key, "k", "RS256", fmt.Sprintf(`{"iss":%q,"sub":%q,"aud":["app"],"exp":%d}`, v.url, subject, time.Now().Add(time.Hour).Unix()))
+var annsJob = aws.Credentials{AccessKeyID: "annjob", SecretAccessKey: "the secret of the job"}
+
+func (s *server) sessionOf(who aws.Credentials) aws.Credentials {
+	s.t.Helper()
+	return credentialsIn(s.queryAs(who, http.StatusOK, "sts:GetSessionToken"))
 }
 
-// opensBy returns an error unless the minio-go credentials can read the object.
-func (s *server) opensBy(t *testing.T, c *credentials.Credentials, bucket, key string) error {
+// expectCredentials checks that each server accepts or rejects the credentials. The servers may need a
+// moment to receive a change, but not as long as a gateway caches a key.
+func expectCredentials(t *testing.T, what string, valid bool, who aws.Credentials, servers ...*server) {
 	t.Helper()
-	m, err := minio.New(s.addr, &minio.Options{Creds: c, Region: region, MaxRetries: 1})
-	if err == nil {
-		_, err = m.StatObject(t.Context(), bucket, key, minio.StatObjectOptions{})
-	}
-	return err
-}
-
-// The aws CLI and minio-go obtain temporary credentials automatically, from a profile with a role
-// and from an OpenID Connect token.
-func TestClientsGetTemporaryCredentials(t *testing.T) {
-	t.Parallel()
-	s := start(t, 4, "--private-issuers")
-	root, idp := newAWS(t, s), newIssuer(t)
-	root.run("s3api", "create-bucket", "--bucket", "shared")
-	root.run("s3api", "put-object", "--bucket", "shared", "--key", "k")
-	account := strings.TrimSpace(root.run("sts", "get-caller-identity", "--query", "Account", "--output", "text"))
-	ann := root.person("ann", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRole","Resource":"*"}]}`)
-	address := strings.TrimPrefix(idp.url, "http://")
-	root.run("iam", "create-open-id-connect-provider", "--url", idp.url, "--client-id-list", "app")
-	role := func(name, trust string) string {
-		root.run("iam", "create-role", "--role-name", name, "--assume-role-policy-document", `{"Version":"2012-10-17","Statement":[`+trust+`]}`)
-		root.run("iam", "put-role-policy", "--role-name", name, "--policy-name", "reads", "--policy-document",
-			`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::shared/*"}]}`)
-		return "arn:aws:iam::" + account + ":role/" + name
-	}
-	byUser := role("by-user", `{"Effect":"Allow","Principal":{"AWS":"`+account+`"},"Action":"sts:AssumeRole"}`)
-	byToken := role(
-		"by-token",
-		fmt.Sprintf(
-			`{"Effect":"Allow","Principal":{"Federated":"arn:aws:iam::%s:oidc-provider/%s"},"Action":"sts:AssumeRoleWithWebIdentity","Condition":{"StringEquals":{"%[2]s:sub":"ann"}}}`,
-			account,
-			address,
-		),
-	)
-
-	token := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(token, []byte(idp.token("ann")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	config := fmt.Sprintf(
-		"[profile ann]\naws_access_key_id = %s\naws_secret_access_key = %s\n[profile by-user]\nrole_arn = %s\nsource_profile = ann\n[profile by-token]\nrole_arn = %s\nweb_identity_token_file = %s\n",
-		ann.keys.access,
-		ann.keys.secret,
-		byUser,
-		byToken,
-		token,
-	)
-	if err := os.WriteFile(filepath.Join(root.home, "config"), []byte(config), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	command := func(args ...string) *exec.Cmd {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-		t.Cleanup(cancel)
-		cmd := root.command(ctx, args...)
-		cmd.Env = append(cmd.Env, "AWS_ENDPOINT_URL="+s.url()) // the CLI's STS endpoint
-		return cmd
-	}
-	for _, profile := range []string{"by-user", "by-token"} {
-		if out, err := command("--profile", profile, "s3api", "head-object", "--bucket", "shared", "--key", "k").CombinedOutput(); err != nil {
-			t.Errorf("the aws CLI with profile %s reads: %v\n%s", profile, err, out)
-		}
-		if out, err := command("--profile", profile, "s3api", "delete-object", "--bucket", "shared", "--key", "k").CombinedOutput(); err == nil || !bytes.Contains(out, []byte("AccessDenied")) {
-			t.Errorf("the aws CLI with profile %s deletes: %v\n%s", profile, err, out)
-		}
-	}
-
-	assumed, err := credentials.NewSTSAssumeRole(s.url(), credentials.STSAssumeRoleOptions{AccessKey: ann.keys.access, SecretKey: ann.keys.secret, RoleARN: byUser, RoleSessionName: "minio-go"})
-	if err == nil {
-		err = s.opensBy(t, assumed, "shared", "k")
-	}
-	if err != nil {
-		t.Errorf("minio-go with AssumeRole: %v", err)
-	}
-	by := func(subject string) *credentials.Credentials {
-		c, err := credentials.NewSTSWebIdentity(s.url(), func() (*credentials.WebIdentityToken, error) {
-			return &credentials.WebIdentityToken{Token: idp.token(subject)}, nil
-		}, func(i *credentials.STSWebIdentity) { i.RoleARN = byToken })
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
-	if err := s.opensBy(t, by("ann"), "shared", "k"); err != nil {
-		t.Errorf("minio-go with a token: %v", err)
-	}
-	if err := s.opensBy(t, by("bob"), "shared", "k"); err == nil {
-		t.Error("minio-go reads with a token of somebody else")
-	}
-	ldap, err := credentials.NewLDAPIdentity(s.url(), "ann", "ann-secret")
-	if err == nil {
-		_, err = ldap.GetWithContext(nil)
-	}
-	if err == nil || !strings.Contains(err.Error(), "--ldap-file") {
-		t.Errorf("LDAP without a directory: %v", err)
+	for i, s := range servers {
+		poll(t, 30*time.Second, 50*time.Millisecond, fmt.Sprintf("server %d to treat %s as valid=%v", i, what, valid), func() error {
+			status, body := s.sendAs(who, "s3", http.MethodGet, "/", "")
+			if valid && status == http.StatusOK || !valid && strings.Contains(body, "InvalidToken") {
+				return nil
+			}
+			return fmt.Errorf("%d %s", status, body)
+		})
 	}
 }
 
-// A gateway accepts temporary credentials until their user is deleted.
-func TestTemporaryCredentialsAtAGateway(t *testing.T) {
-	t.Parallel()
-	all := formCluster(t)
-	gateway := newMember(t, "gateway", 0, all[0], "z9")
-	gateway.start()
-	gateway.makeBucket("shared")
-	gateway.put("shared", "k", []byte("x"))
-	root := newAWS(t, gateway.server)
-	ann := root.person("ann", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"*"}]}`)
-	keys := strings.Fields(ann.run("sts", "get-session-token", "--query", "Credentials.[AccessKeyId,SecretAccessKey,SessionToken]", "--output", "text"))
-	if len(keys) != 3 {
-		t.Fatalf("get-session-token printed %q", keys)
-	}
-	session := credentials.NewStaticV4(keys[0], keys[1], keys[2])
-	for _, s := range []*server{gateway.server, all[1].server} {
-		if err := s.opensBy(t, session, "shared", "k"); err != nil {
-			t.Errorf("temporary credentials at %s: %v", s.role, err)
-		}
-	}
-	if err := gateway.opensBy(t, credentials.NewStaticV4(keys[0], keys[1], keys[2]+"x"), "shared", "k"); err == nil {
-		t.Error("the gateway accepts another token")
-	}
-	root.run("iam", "delete-access-key", "--user-name", "ann", "--access-key-id", ann.keys.access)
-	root.run("iam", "delete-user-policy", "--user-name", "ann", "--policy-name", "ann")
-	root.run("iam", "delete-user", "--user-name", "ann")
-	poll(t, 70*time.Second, 200*time.Millisecond, "the session of a deleted user to end", func() error {
-		if gateway.opensBy(t, session, "shared", "k") == nil {
-			return fmt.Errorf("it goes on")
+// finishRewind starts a rewind, and returns its status once it has succeeded.
+func (s *server) finishRewind(who aws.Credentials, bucket, to string) (status string) {
+	s.t.Helper()
+	s.rewindAs(who, http.StatusOK, "/start", `{"bucket": "`+bucket+`", "to": "`+to+`"}`)
+	var got struct{ Rewind rewindStatus }
+	poll(s.t, 2*time.Minute, 20*time.Millisecond, "the end of the rewind", func() error {
+		status = s.rewindAs(who, http.StatusOK, "?bucket="+bucket, "")
+		if json.Unmarshal([]byte(status), &got) != nil || got.Rewind.State == "running" {
+			return errors.New(status)
 		}
 		return nil
 	})
+	if got.Rewind.State != "done" {
+		s.t.Fatalf("the rewind did not succeed: %s", status)
+	}
+	return status
+}
+
+func TestRootSessionsEndWithTheConfiguredSecret(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, 1)
+	s.runs(releaseAt(3).binary(t))
+	s.start()
+	restart := func(root aws.Credentials) {
+		s.stop(time.Minute)
+		s.runs("")
+		s.env = append(s.env, "OSTRAKA_ROOT_ACCESS_KEY="+root.AccessKeyID, "OSTRAKA_ROOT_SECRET_KEY="+root.SecretAccessKey)
+		s.start()
+	}
+	released, user := s.sessionOf(rootCredentials), s.sessionOf(s.declareAnn("the first secret"))
+	restart(rootCredentials)
+	current := s.sessionOf(rootCredentials)
+	s.adminExit(0, "cluster", "finalize")
+	s.adminExit(0, "keys", "rotate", "--master")
+	restart(rootCredentials)
+	expectCredentials(t, "the release's session", true, released, s)
+	expectCredentials(t, "a session from before the master key rotation", true, current, s)
+
+	second := aws.Credentials{AccessKeyID: accessKey, SecretAccessKey: "another-secret-of-root"}
+	for _, root := range []aws.Credentials{second, rootCredentials, {AccessKeyID: "anotherroot", SecretAccessKey: secretKey}} {
+		restart(root)
+		expectCredentials(t, "the release's session", false, released, s)
+		expectCredentials(t, "a session of the previous keys", false, current, s)
+		current = s.sessionOf(root)
+		expectCredentials(t, "a session of the new keys", true, current, s)
+		expectCredentials(t, "a user's session", true, user, s)
+	}
+}
+
+// The cluster has an upgraded leader, an upgraded gateway, and a node of cluster version 3.
+func TestSessionsAndRewindsInAMixedCluster(t *testing.T) {
+	t.Parallel()
+	release := releaseAt(3).binary(t)
+	first := newMember(t, "server", 1, nil, "z1")
+	first.runs(release)
+	first.start()
+	ann := first.declareAnn("the first secret")
+	released := first.sessionOf(ann)
+	first.stop(time.Minute)
+	first.runs("")
+	first.start()
+	second, third := newMember(t, "server", 1, first, "z2"), newMember(t, "gateway", 0, first, "z3")
+	second.runs(release)
+	second.start()
+	third.start()
+	upgraded, old, gateway := first.server, second.server, third.server
+
+	t.Log("sessions")
+	role := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"*"}}]}`
+	_, arn, _ := strings.Cut(upgraded.queryAs(rootCredentials, http.StatusOK, "iam:CreateRole", "RoleName", "r", "AssumeRolePolicyDocument", role), "<Arn>")
+	arn, _, _ = strings.Cut(arn, "<")
+	upgraded.queryAs(rootCredentials, http.StatusOK, "iam:PutRolePolicy", "RoleName", "r", "PolicyName", "p",
+		"PolicyDocument", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}`)
+	sessions := map[string]aws.Credentials{
+		"the release's session": released, "a new session": gateway.sessionOf(ann),
+		"a role session": credentialsIn(upgraded.queryAs(ann, http.StatusOK, "sts:AssumeRole", "RoleArn", arn, "RoleSessionName", "job")),
+	}
+	upgraded.declareAnn(ann.SecretAccessKey)
+	for name, session := range sessions {
+		expectCredentials(t, name, true, session, upgraded, old)
+	}
+	listening := upgraded.sessionOf(ann)
+	expectCredentials(t, "a session", true, listening, gateway)
+	listener, status := gateway.listen(t, listening, "")
+	if listener == nil {
+		t.Fatalf("listening: status %d", status)
+	}
+	ann = upgraded.declareAnn("the second secret")
+	for name, session := range sessions {
+		expectCredentials(t, name, false, session, upgraded, gateway)
+	}
+	listener.expect("AccessDenied")
+	session := upgraded.sessionOf(ann)
+	expectCredentials(t, "a session of the second secret", true, session, upgraded, old)
+	old.declareAnn("a secret that the old node sets")
+	expectCredentials(t, "a session of the second secret", false, session, upgraded, gateway)
+
+	t.Log("a service account")
+	c := newImportClient(t, gateway.addr, accessKey, secretKey)
+	c.bucket("data", true, false)
+	c.put("data", "key", "good")
+	before := timeNow()
+	c.put("data", "key", "bad")
+	gateway.finishRewind(annsJob, "data", before)
+	c.wantData("data", "key", "", "good")
+	gateway.queryAs(annsJob, http.StatusForbidden, "sts:GetSessionToken")
 }

@@ -35,7 +35,7 @@ func (d iamDocuments) PutDocument(ctx context.Context, x cluster.Document) (clus
 func (s *stack) openIAM(cfg *config.Server, log *slog.Logger) {
 	c := iam.Config{Documents: iamDocuments{s.control}, Operator: s.operatorAccount(), Logger: log}
 	if cfg.Role != config.GatewayRole {
-		c.Keyring, c.KeySince = s.keys.MasterKeys, s.keys.Master.Since
+		c.Keyring, c.KeySince, c.RootSecrets = s.keys.MasterKeys, s.keys.Master.Since, s.keys.RootSecrets
 	}
 	s.iam = iam.New(c)
 }

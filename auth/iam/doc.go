@@ -5,8 +5,8 @@
 // Suggested reading order: entity.go (data model), documents.go and book.go (storage), inline.go,
 // managed.go and attach.go (policies), account.go and alias.go, secret.go and lastused.go (access
 // keys), password.go and passwordpolicy.go, collections.go (key rotation and restore), principal.go
-// (the caller's policies), session.go and token.go (temporary credentials), decide.go
-// (authorization).
+// (the caller's policies), session.go and token.go (temporary credentials), origin.go
+// (revocation), decide.go (authorization).
 //
 // # Documents
 //

@@ -58,8 +58,8 @@ func (s *Store) HasSecret(id, secret string) bool {
 }
 
 // GiveKey adds an access key with the given ID and secret to a user, or replaces the secret if the
-// user already has the key. user is a unique ID, or "" for the account's root user. It returns an
-// Exists error if another user has the key ID.
+// user already has the key. A new secret ends the sessions and jobs of the old one. user is a unique
+// ID, or "" for the account's root user. It returns an Exists error if another user has the key ID.
 func (s *Store) GiveKey(ctx context.Context, account, user, id, secret string, inactive bool) error {
 	return s.PutKey(ctx, account, user, AccessKey{ID: id, Inactive: inactive}, secret)
 }
@@ -91,7 +91,7 @@ func (s *Store) PutKey(ctx context.Context, account, user string, key AccessKey,
 	if err := s.docs.Refresh(ctx); err != nil {
 		return err
 	}
-	made := false
+	made, set := false, s.now().UnixMilli()
 	if k, _, err := read[keySecret](s, s.docs.Snapshot(), keyCollection, id); err == nil {
 		if k.Account != account || k.User != user {
 			return errs.E(op, errs.Exists, "another user already has the access key "+id)
@@ -106,7 +106,7 @@ func (s *Store) PutKey(ctx context.Context, account, user string, key AccessKey,
 			if err != nil {
 				return err
 			}
-			made = true
+			made, set = true, max(set, k.Set+1) // Another node's clock may be ahead.
 		}
 	} else if !errs.Is(err, errs.NotFound) {
 		return err
@@ -114,7 +114,7 @@ func (s *Store) PutKey(ctx context.Context, account, user string, key AccessKey,
 		made = true
 	}
 	if made {
-		if err := s.KeepSecret(ctx, account, user, id, secret); err != nil {
+		if err := s.storeSecret(ctx, keySecret{Account: account, User: user, Set: set}, id, secret); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,9 @@ type keySecret struct {
 	Account string `json:"account"`
 	User    string `json:"user,omitempty"` // unique ID, or "" for the root user
 	Sealed  []byte `json:"secret"`
+	// Set is the time at which a chosen secret was set, in Unix milliseconds. It is 0 for a generated key,
+	// whose secret never changes. Cluster version 3 and earlier ignore and omit it.
+	Set int64 `json:"set,omitempty"`
 }
 
 func keyContext(id string) crypt.Context { return crypt.Context{"purpose": "access key", "id": id} }
@@ -34,6 +37,7 @@ type openedSecret struct {
 	revision uint64
 	secret   string
 	used     *atomic.Int64 // Unix time of the key's last use; see lastused.go
+	origin   *auth.Origin
 }
 
 // NewSecret returns a random secret access key of 40 characters, as on AWS.
@@ -46,6 +50,10 @@ func NewSecret() string {
 // KeepSecret stores the secret of an access key. The key works once its owner's document lists it.
 // user is a unique ID, or "" for the root user.
 func (s *Store) KeepSecret(ctx context.Context, account, user, id, secret string) error {
+	return s.storeSecret(ctx, keySecret{Account: account, User: user}, id, secret)
+}
+
+func (s *Store) storeSecret(ctx context.Context, k keySecret, id, secret string) error {
 	if s.keyring == nil {
 		return errs.E("iam", errs.Precondition, "a gateway cannot store secrets; send the request to a storage node")
 	}
@@ -56,7 +64,8 @@ func (s *Store) KeepSecret(ctx context.Context, account, user, id, secret string
 	if _, taken := s.docs.Snapshot().Document(keyCollection, id); taken {
 		return errs.E("iam", errs.Exists, "access key "+id+" already exists")
 	}
-	_, err = put(ctx, s, keyCollection, id, 0, &keySecret{Account: account, User: user, Sealed: ring.Seal([]byte(secret), keyContext(id))})
+	k.Sealed = ring.Seal([]byte(secret), keyContext(id))
+	_, err = put(ctx, s, keyCollection, id, 0, &k)
 	return err
 }
 
@@ -98,7 +107,7 @@ func (s *Store) secret(id string) (openedSecret, *keySecret, error) {
 	if err != nil {
 		return openedSecret{}, nil, err
 	}
-	o := openedSecret{revision, string(plain), new(atomic.Int64)}
+	o := openedSecret{revision, string(plain), new(atomic.Int64), s.KeyOrigin(k.Account, k.User, id, string(plain), k.Set)}
 	if had {
 		o.used = was.(openedSecret).used
 	}
@@ -125,6 +134,10 @@ func (s *Store) Secret(ctx context.Context, c auth.KeyClaim) (string, auth.Ident
 	id, ok := s.holder(k, c.AccessKeyID)
 	if ok {
 		o.used.Store(s.now().Unix())
+	}
+	if id.Origin = o.origin; id.ServiceAccount {
+		id.Origin = new(*o.origin)
+		id.Origin.Service = true
 	}
 	return o.secret, id, ok
 }

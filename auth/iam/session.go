@@ -139,10 +139,10 @@ func (s *Store) sessionSecret(_ context.Context, k auth.KeyClaim) (string, auth.
 		return "", auth.Identity{}, false
 	}
 	x := auth.Session(c.Session)
-	if x.By != "" && !s.credentialActive(a, c.ID, x.By) {
+	id := a.identity()
+	if id.Origin = sessionOrigin(a.ID, c.ID, &x); s.OriginRevoked(id.Origin) {
 		return "", auth.Identity{}, false
 	}
-	id := a.identity()
 	id.AccessKeyID, id.SessionToken, id.UniqueID, id.Root, id.Session = k.AccessKeyID, k.SessionToken, c.ID, c.ID == "", &x
 	p, err := s.Principal(&id)
 	if err != nil {
@@ -164,46 +164,6 @@ func (l *Login) SignedIn() string { return byPassword + l.Password }
 
 // ByPassword reports whether a session was created by a password sign-in.
 func ByPassword(x *auth.Session) bool { return strings.HasPrefix(x.By, byPassword) }
-
-// RevokedSince reports whether the credentials of id, which were valid at the given time, have since been
-// deactivated, deleted or revoked. It ignores expiry. It is for work that outlasts its request.
-func (s *Store) RevokedSince(id *auth.Identity, since time.Time) bool {
-	a, err := s.Canonical(id.AccountID)
-	if err != nil {
-		return true
-	}
-	key := id.AccessKeyID
-	if id.Session != nil {
-		key = id.Session.By
-	}
-	// Replacing the operator's root keys revokes the account's sessions.
-	if (id.Session != nil || id.Root && a.ID == s.operator.ID) && a.ValidAfter.After(since) {
-		return true
-	}
-	return key != "" && !s.credentialActive(a, id.UniqueID, key)
-}
-
-// credentialActive reports whether the access key or password that created a session is still
-// valid, so that revoking a stolen key also revokes its sessions. The operator account's root keys
-// are stored elsewhere and are not checked; call EndSessions when they are replaced.
-func (s *Store) credentialActive(a *Account, user, key string) bool {
-	keys := a.Keys
-	if user != "" {
-		u, err := s.Users.ByID(a.ID, user)
-		if err != nil {
-			return false
-		}
-		if strings.HasPrefix(key, byPassword) {
-			return u.Login != nil && u.Login.SignedIn() == key
-		}
-		keys = u.Keys
-	}
-	i := slices.IndexFunc(keys, func(k AccessKey) bool { return k.ID == key })
-	if i < 0 {
-		return user == "" && a.ID == s.operator.ID
-	}
-	return !keys[i].Inactive && keys[i].Service == nil // See ServiceAccount.
-}
 
 // EndSessions revokes all temporary credentials of an account.
 func (s *Store) EndSessions(ctx context.Context, account string) error {

@@ -23,8 +23,12 @@ type Config struct {
 	// key has never been rotated. Because a previous key may have leaked, its session tokens are
 	// accepted only for the maximum session duration after the rotation.
 	KeySince func() time.Time
-	Now      func() time.Time // defaults to time.Now
-	Logger   *slog.Logger     // if nil, logs are discarded
+	// RootSecrets returns the valid secrets of one of the operator's root access keys, in the form that
+	// was passed to KeyOrigin, and the time at which the secret was last set. If it is nil, sessions are
+	// not bound to the operator's root keys.
+	RootSecrets func(accessKeyID string) (secrets []string, set int64)
+	Now         func() time.Time // defaults to time.Now
+	Logger      *slog.Logger     // if nil, logs are discarded
 }
 
 // Store contains all accounts and their entities. It is safe for concurrent use and starts no

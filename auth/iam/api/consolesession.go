@@ -48,7 +48,7 @@ func getConsoleSessionToken(c *call, _ *getConsoleSessionTokenRequest) (*getCons
 	if !ok {
 		return nil, invalidToken.Errorf("The security token included in the request is invalid.")
 	}
-	x := auth.Session{Type: policy.User, By: c.id.AccessKeyID, Audience: consoleAudience}
+	x := auth.Session{Type: policy.User, By: c.id.AccessKeyID, Origin: c.id.Origin, Audience: consoleAudience}
 	if c.id.Root {
 		x.Type = policy.Root
 	}

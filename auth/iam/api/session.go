@@ -161,6 +161,9 @@ func (c *call) credentials(account, id string, x auth.Session, life time.Duratio
 	if c.id.ServiceAccount && !unsignedOperations[c.name] {
 		return nil, nil, awsquery.AccessDenied.Errorf("A service account cannot request temporary credentials.")
 	}
+	if !unsignedOperations[c.name] {
+		x.Origin = c.id.Origin
+	}
 	made, err := c.store().NewSession(account, id, x, life)
 	if errors.Is(err, iam.ErrPacked) {
 		return nil, nil, stsapi.PackedPolicyTooLarge.Errorf("Packed policy consumes %d%% of allotted space, please use smaller policy.", made.Packed)

@@ -38,15 +38,14 @@ const (
 // makes a gateway fetch unknown keys from nodes, and makes a node serve these requests.
 func (m *Manager) ConfigureVerifier(c *auth.Config) {
 	mesh, refresh := m.c.Mesh, m.c.Control.Refresh
-	c.SessionKeys = allKeys{&m.Root.rootSource, m.iam}
+	c.SessionKeys = allKeys{&m.Root.rootSource, m}
 	switch {
 	case mesh == nil:
 	case m.isGateway():
 		c.SessionSigningKeys = m.remoteKeys(c.SessionKeys)
 	default:
 		// Gateways get the cluster's root keys, not those in the settings of this node.
-		stored := &rootSource{state: m.Root.state, master: m.MasterKeys, operator: m.Root.operator}
-		all := freshKeys{allKeys{stored, m.iam}, refresh}
+		all := freshKeys{allKeys{&m.Root.stored, m}, refresh}
 		mesh.Handle(peer.MethodSigningKey, func(ctx context.Context, q []byte) ([]byte, error) { return serveSigningKey(ctx, all, q, time.Now()) })
 		mesh.Handle(peer.MethodSignedV2, func(ctx context.Context, q []byte) ([]byte, error) { return serveSignedV2(ctx, all, q) })
 		c.SessionKeys = freshKeys{c.SessionKeys, refresh}

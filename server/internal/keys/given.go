@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"strconv"
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -85,7 +86,19 @@ func (r *Root) recordGiven(ctx context.Context) bool {
 	if !r.control.Supports(upgrade.Documents) {
 		return false
 	}
-	err := r.followSettings(ctx)
+	var err error
+	record := func(key, value string) {
+		st := r.state()
+		if d, _ := st.Document(givenCollection.Name, key); err == nil && recordedDigest(st, key, r.master) != value {
+			_, err = givenCollection.Put(ctx, r.control, key, d.Revision, new(r.m.encrypt(givenCollection.Secret, key, []byte(value))))
+		}
+	}
+	if r.hasUnrecordedSecret(r.state()) { // This must precede the digests, which hide the change.
+		record(changedPrefix+r.given.Access, strconv.FormatInt(r.opened.UnixMilli(), 10))
+	}
+	if err == nil {
+		err = r.followSettings(ctx)
+	}
 	keys, digest := []string{noGivenKeys}, "stored"
 	if r.FromSettings() {
 		keys, digest = []string{r.given.Access}, givenDigest(r.state().ClusterID, r.given)
@@ -94,10 +107,7 @@ func (r *Root) recordGiven(ctx context.Context) bool {
 		keys = append(keys, nodePrefix+node.String())
 	}
 	for _, key := range keys {
-		st := r.state()
-		if d, _ := st.Document(givenCollection.Name, key); err == nil && recordedDigest(st, key, r.master) != digest {
-			_, err = givenCollection.Put(ctx, r.control, key, d.Revision, new(r.m.encrypt(givenCollection.Secret, key, []byte(digest))))
-		}
+		record(key, digest)
 	}
 	if err != nil {
 		r.log.Debug("failed to store a hash of this process's configured root keys in the control plane; will retry", "err", err)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
@@ -36,6 +37,10 @@ type Root struct {
 	// File is a local file that holds the root keys. It is empty if they come from the settings.
 	File string
 
+	stored rootSource // the cluster's root keys, regardless of the settings
+	opened time.Time
+	origin atomic.Pointer[cachedOrigin]
+
 	m       *Manager
 	control *controlplane.Control
 	log     *slog.Logger
@@ -44,7 +49,8 @@ type Root struct {
 func newRoot(m *Manager, operator iam.Account) *Root {
 	return &Root{
 		rootSource: rootSource{state: m.c.Control.State, master: m.MasterKeys, operator: operator},
-		m:          m, control: m.c.Control, log: m.c.Logger,
+		stored:     rootSource{state: m.c.Control.State, master: m.MasterKeys, operator: operator},
+		opened:     time.Now(), m: m, control: m.c.Control, log: m.c.Logger,
 	}
 }
 

@@ -136,13 +136,14 @@ func (r *rootSource) pairs() (*rootPairs, error) {
 // allKeys authenticates the root user, and the users and sessions of all accounts.
 type allKeys struct {
 	root *rootSource
-	iam  *iam.Store
+	m    *Manager
 }
 
 // Secret implements auth.SessionKeySource.
 func (k allKeys) Secret(ctx context.Context, c auth.KeyClaim) (string, auth.Identity, bool) {
 	if secret, id, ok := k.root.Secret(ctx, c.AccessKeyID); ok {
+		id.Origin = k.m.Root.originOf(rootkeys.Keys{Access: c.AccessKeyID, Secret: secret})
 		return secret, id, true
 	}
-	return k.iam.Secret(ctx, c)
+	return k.m.iam.Secret(ctx, c)
 }

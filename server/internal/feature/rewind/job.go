@@ -191,7 +191,7 @@ func (s *service) advance(ctx context.Context, j *job, lastAttempt bool) (unfini
 	}
 	for started := time.Now(); j.Status.Active() && time.Since(started) < checkpointInterval; lastAttempt = false {
 		if s.IAM.RevokedSince(&j.Caller.Identity, j.Status.Started) {
-			return nil, errs.E(op, errs.Denied, "the credentials that started the rewind were deactivated or revoked")
+			return nil, errs.E(op, errs.Denied, "the credentials that started the rewind were deactivated, replaced or revoked")
 		}
 		b, exists := s.Control.State().Bucket(j.Status.Bucket)
 		if !exists || b.ID != j.BucketID {
