@@ -59,6 +59,16 @@ var expressions = map[string]string{
 // "app" or "ann@example.net".
 const accessKeyIDLimit = "Min: 3, Max: 128, Pattern: `[\\u0021-\\u007E]+`"
 
+// extensions adds response fields that AWS does not have, by structure name. They describe the
+// identities that come from MinIO. AWS's SDKs ignore unknown elements.
+var extensions = map[string]string{
+	"AccessKeyMetadata": "ServiceAccount *ServiceAccount",
+	"Group":             "Disabled *bool",
+	"GroupDetail":       "Disabled *bool",
+	"User":              "Disabled *bool",
+	"UserDetail":        "Disabled *bool",
+}
+
 type ref struct{ Shape string }
 
 type shape struct {
@@ -222,6 +232,9 @@ func write(dir, version, service string, operations []string) {
 				fmt.Fprintf(&b, " `%s`", strings.Join(tags, " "))
 			}
 			fmt.Fprintln(&b)
+		}
+		if field := extensions[name]; field != "" && service == "iam" {
+			fmt.Fprintln(&b, field)
 		}
 		fmt.Fprintf(&b, "}\n")
 	}

@@ -215,10 +215,11 @@ type (
 		Region       string    `aws:",required"`
 	}
 	AccessKeyMetadata struct {
-		UserName    *string `aws:"userNameType"`
-		AccessKeyId *string `aws:"accessKeyIdType"`
-		Status      *string `aws:"statusType"`
-		CreateDate  *time.Time
+		UserName       *string `aws:"userNameType"`
+		AccessKeyId    *string `aws:"accessKeyIdType"`
+		Status         *string `aws:"statusType"`
+		CreateDate     *time.Time
+		ServiceAccount *ServiceAccount
 	}
 	AddClientIDToOpenIDConnectProviderRequest struct {
 		OpenIDConnectProviderArn string `aws:"arnType,required"`
@@ -521,6 +522,7 @@ type (
 		GroupId    string    `aws:",required"`
 		Arn        string    `aws:"arnType,required"`
 		CreateDate time.Time `aws:",required"`
+		Disabled   *bool
 	}
 	GroupDetail struct {
 		Path                    *string `aws:"pathType"`
@@ -530,6 +532,7 @@ type (
 		CreateDate              *time.Time
 		GroupPolicyList         []PolicyDetail
 		AttachedManagedPolicies []AttachedPolicy
+		Disabled                *bool
 	}
 	InstanceProfile struct {
 		Path                string    `aws:"pathType,required"`
@@ -1118,6 +1121,7 @@ type (
 		PasswordLastUsed    *time.Time
 		PermissionsBoundary *AttachedPermissionsBoundary
 		Tags                []Tag `aws:"tagListType"`
+		Disabled            *bool
 	}
 	UserDetail struct {
 		Path                    *string `aws:"pathType"`
@@ -1130,6 +1134,7 @@ type (
 		AttachedManagedPolicies []AttachedPolicy
 		PermissionsBoundary     *AttachedPermissionsBoundary
 		Tags                    []Tag `aws:"tagListType"`
+		Disabled                *bool
 	}
 	VirtualMFADevice struct {
 		SerialNumber string `aws:",required"`

@@ -16,6 +16,8 @@ type keyOwner struct {
 	name string
 	id   string // unique id; "" for the root user
 	keys []iam.AccessKey
+	// disabled is true if the user is disabled, which suspends all of its keys.
+	disabled bool
 }
 
 // keyOwner resolves the owner of the keys and authorizes the operation.
@@ -41,7 +43,7 @@ func (c *call) keyOwner(name *string) (*keyOwner, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &keyOwner{name: u.Name, id: u.ID, keys: u.Keys}, nil
+	return &keyOwner{name: u.Name, id: u.ID, keys: u.Keys, disabled: u.Disabled}, nil
 }
 
 // changeKeys replaces the owner's keys with the result of f.
@@ -78,6 +80,38 @@ func status(k iam.AccessKey) string {
 	return "Active"
 }
 
+// suspension explains why a key does not work regardless of its own status, or returns "".
+func (c *call) suspension(o *keyOwner, k *iam.AccessKey) string {
+	switch {
+	case o.disabled:
+		return "The user " + o.name + " is disabled. Enable it with `mc admin user enable`, or with `disabled: false` in a declared state."
+	case k.Service.Expired(c.h.Now()):
+		return "The service account has expired. Change its expiry time with `mc admin accesskey edit`, or in a declared state."
+	}
+	return ""
+}
+
+// keyStatus returns Active only if a key works.
+func (c *call) keyStatus(o *keyOwner, k iam.AccessKey) string {
+	k.Inactive = k.Inactive || c.suspension(o, &k) != ""
+	return status(k)
+}
+
+func formatServiceAccount(a *iam.ServiceAccount) *iamapi.ServiceAccount {
+	if a == nil {
+		return nil
+	}
+	return &iamapi.ServiceAccount{Name: unlessZero(a.Name), Description: unlessZero(a.Description), Restricted: a.Policy != "", Expiration: unlessZero(a.Expires)}
+}
+
+// unlessZero returns a response field that is omitted if v is zero.
+func unlessZero[T comparable](v T) *T {
+	if v == *new(T) {
+		return nil
+	}
+	return &v
+}
+
 // createAccessKey creates an access key. It stores the secret before adding the key to its owner's
 // document, because the key works as soon as it is listed there.
 func createAccessKey(c *call, q *iamapi.CreateAccessKeyRequest) (*iamapi.CreateAccessKeyResponse, error) {
@@ -99,7 +133,7 @@ func createAccessKey(c *call, q *iamapi.CreateAccessKeyRequest) (*iamapi.CreateA
 		c.deleteSecret(o, k.ID) // The secret is never disclosed.
 		return nil, err
 	}
-	return &iamapi.CreateAccessKeyResponse{AccessKey: iamapi.AccessKey{UserName: o.name, AccessKeyId: k.ID, Status: status(k), SecretAccessKey: secret, CreateDate: &k.Created}}, nil
+	return &iamapi.CreateAccessKeyResponse{AccessKey: iamapi.AccessKey{UserName: o.name, AccessKeyId: k.ID, Status: c.keyStatus(o, k), SecretAccessKey: secret, CreateDate: &k.Created}}, nil
 }
 
 // deleteSecret deletes the secret of a key that no longer works, even if the client has
@@ -119,6 +153,10 @@ func updateAccessKey(c *call, q *iamapi.UpdateAccessKeyRequest) error {
 		i := slices.IndexFunc(keys, func(k iam.AccessKey) bool { return k.ID == q.AccessKeyId })
 		if i < 0 {
 			return nil, noKey(q.AccessKeyId)
+		}
+		// The key is listed as inactive, and this request would not change that.
+		if why := c.suspension(o, &keys[i]); why != "" && q.Status == "Active" && !keys[i].Inactive {
+			return nil, iamapi.InvalidInput.Errorf("%s", why)
 		}
 		keys[i].Inactive = q.Status != "Active"
 		return keys, nil
@@ -155,8 +193,9 @@ func listAccessKeys(c *call, q *iamapi.ListAccessKeysRequest) (*iamapi.ListAcces
 	}
 	r := &iamapi.ListAccessKeysResponse{IsTruncated: truncated, Marker: next}
 	for _, k := range part {
-		is := status(k)
-		r.AccessKeyMetadata = append(r.AccessKeyMetadata, iamapi.AccessKeyMetadata{UserName: &o.name, AccessKeyId: &k.ID, Status: &is, CreateDate: &k.Created})
+		is := c.keyStatus(o, k)
+		r.AccessKeyMetadata = append(r.AccessKeyMetadata, iamapi.AccessKeyMetadata{UserName: &o.name, AccessKeyId: &k.ID, Status: &is, CreateDate: &k.Created,
+			ServiceAccount: formatServiceAccount(k.Service)})
 	}
 	return r, nil
 }

@@ -72,6 +72,7 @@ func (c *call) userDetails(w window) (list []detail, err error) {
 		list = append(list, detail{strings.ToLower(u.Name), func(r *iamapi.GetAccountAuthorizationDetailsResponse) error {
 			arn := iam.ARN(c.account(), "user", &u.Entity)
 			d := iamapi.UserDetail{Path: &u.Path, UserName: &u.Name, UserId: &u.ID, Arn: &arn, CreateDate: &u.Created, GroupList: []string{},
+				Disabled:            unlessZero(u.Disabled),
 				PermissionsBoundary: c.boundary(u.Boundary), Tags: tagsOf(u.Tags)}
 			in, err := c.groupsOf(u)
 			if err != nil {
@@ -93,7 +94,7 @@ func (c *call) groupDetails(w window) (list []detail, err error) {
 	for _, g := range all {
 		list = append(list, detail{strings.ToLower(g.Name), func(r *iamapi.GetAccountAuthorizationDetailsResponse) (err error) {
 			arn := iam.ARN(c.account(), "group", &g.Entity)
-			d := iamapi.GroupDetail{Path: &g.Path, GroupName: &g.Name, GroupId: &g.ID, Arn: &arn, CreateDate: &g.Created}
+			d := iamapi.GroupDetail{Path: &g.Path, GroupName: &g.Name, GroupId: &g.ID, Arn: &arn, CreateDate: &g.Created, Disabled: unlessZero(g.Disabled)}
 			d.GroupPolicyList, d.AttachedManagedPolicies, err = c.detailedGrants(&g.Grants)
 			r.GroupDetailList = append(r.GroupDetailList, d)
 			return err

@@ -29,7 +29,8 @@ func (c *call) members(g *iam.Group, w window) ([]*iam.User, error) {
 }
 
 func (c *call) formatGroup(g *iam.Group) iamapi.Group {
-	return iamapi.Group{Path: g.Path, GroupName: g.Name, GroupId: g.ID, Arn: iam.ARN(c.account(), "group", &g.Entity), CreateDate: g.Created}
+	return iamapi.Group{Path: g.Path, GroupName: g.Name, GroupId: g.ID, Arn: iam.ARN(c.account(), "group", &g.Entity), CreateDate: g.Created,
+		Disabled: unlessZero(g.Disabled)}
 }
 
 func createGroup(c *call, q *iamapi.CreateGroupRequest) (*iamapi.CreateGroupResponse, error) {

@@ -20,6 +20,7 @@ const maxSimulated = 1000
 // simulation contains the parsed inputs of a simulation request.
 type simulation struct {
 	caller    policy.Principal
+	disabled  bool                      // whether the caller is a disabled user
 	names     map[*policy.Policy]string // each policy's name in the response
 	resource  *policy.Policy            // resource-based policy, or nil
 	owner     string
@@ -78,8 +79,11 @@ func (c *call) simulated(arn string) (*simulation, error) {
 			}
 			err = s.add(c, policy.UserInline, "user_"+u.Name, &u.Grants, u.Boundary)
 			for _, g := range in {
-				err = first(err, s.add(c, policy.GroupInline, "group_"+g.Name, &g.Grants, ""))
+				if !g.Disabled {
+					err = first(err, s.add(c, policy.GroupInline, "group_"+g.Name, &g.Grants, ""))
+				}
 			}
+			s.disabled = u.Disabled
 			return s, err
 		}
 	case "group":
@@ -311,6 +315,9 @@ func (s *simulation) decide(action, arn string) iamapi.ResourceSpecificResult {
 		r.Policy = openRole(r.Owner) // Test only the caller's policies.
 	}
 	d := policy.Evaluate(&r)
+	if s.disabled {
+		d.Outcome = policy.ExplicitDeny
+	}
 	result := iamapi.ResourceSpecificResult{
 		EvalResourceName: arn, EvalResourceDecision: d.Outcome.String(), MatchedStatements: []iamapi.Statement{}, MissingContextValues: append([]string{}, policy.MissingKeys(&r)...),
 	}

@@ -37,7 +37,8 @@ func (c *call) detailedUser(u *iam.User) *iamapi.User {
 }
 
 func (c *call) formatUser(u *iam.User) iamapi.User {
-	return iamapi.User{Path: u.Path, UserName: u.Name, UserId: u.ID, Arn: iam.ARN(c.account(), "user", &u.Entity), CreateDate: u.Created}
+	return iamapi.User{Path: u.Path, UserName: u.Name, UserId: u.ID, Arn: iam.ARN(c.account(), "user", &u.Entity), CreateDate: u.Created,
+		Disabled: unlessZero(u.Disabled)}
 }
 
 func createUser(c *call, q *iamapi.CreateUserRequest) (*iamapi.CreateUserResponse, error) {
