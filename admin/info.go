@@ -101,7 +101,24 @@ func (h *Handler) info(r *http.Request) (*Info, error) {
 	if err := h.Ready(ctx); err != nil {
 		i.Ready, i.Reason = false, errs.Public(err)
 	}
-	list := slices.DeleteFunc(h.driveStatuses(r.Context()), func(d DriveStatus) bool { return d.Role != "member" && d.Role != "rebuilding" })
+	h.fillCapacity(r.Context(), l, i)
+	i.Growth, i.FullIn = h.growthForecast(i.Usable)
+	return i, nil
+}
+
+// UsableSpace returns approximately how many bytes of STANDARD objects the cluster can store in
+// total, and how many more fit now.
+func (h *Handler) UsableSpace(ctx context.Context) (total, free uint64) {
+	l, i := h.Layout(), &Info{}
+	h.fillCapacity(ctx, l, i)
+	p := l.Profile()
+	return i.Total / uint64(p.N()) * uint64(p.Data), i.Usable
+}
+
+// fillCapacity sets the fields of i that count drives and their space.
+func (h *Handler) fillCapacity(ctx context.Context, l *placement.Layout, i *Info) {
+	p := l.Profile()
+	list := slices.DeleteFunc(h.driveStatuses(ctx), func(d DriveStatus) bool { return d.Role != "member" && d.Role != "rebuilding" })
 	room := capacityOf(list)
 	free := h.withOfflineDrives(freeBytesByDrive(list))
 	i.Total, i.Free = room.total, room.free
@@ -118,8 +135,6 @@ func (h *Handler) info(r *http.Request) (*Info, error) {
 		}
 		i.Usable = takes
 	}
-	i.Growth, i.FullIn = h.growthForecast(i.Usable)
-	return i, nil
 }
 
 // freeBytesByDrive returns the bytes that each drive can still store. It omits drives that report

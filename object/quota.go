@@ -73,6 +73,30 @@ func (s *Store) quotaLimits(b *Bucket) (own, account int64) {
 	return own, account
 }
 
+// Space is an amount of storage in bytes. Available can be less than Capacity minus Used.
+type Space struct{ Capacity, Used, Available int64 }
+
+// QuotaSpace returns the quotas of a bucket and of its account, with the usage that counts against
+// them. The Space of a quota that is not set is zero.
+func (s *Store) QuotaSpace(ctx context.Context, b Bucket) (own, account Space, err error) {
+	ownLimit, accountLimit := s.quotaLimits(&b)
+	if ownLimit == 0 && accountLimit == 0 {
+		return Space{}, Space{}, nil
+	}
+	h := s.recentUsage(ctx)
+	if h == nil {
+		return Space{}, Space{}, errs.E("object.QuotaSpace", errs.Unavailable, "the drives have not reported their usage")
+	}
+	space := func(limit int64, counts func(*Bucket) bool) Space {
+		if limit == 0 {
+			return Space{}
+		}
+		used := s.holds(h, counts)
+		return Space{Capacity: limit, Used: used, Available: max(limit-used, 0)}
+	}
+	return space(ownLimit, func(x *Bucket) bool { return x.ID == b.ID }), space(accountLimit, func(x *Bucket) bool { return x.Owner == b.Owner }), nil
+}
+
 func noQuota(bool) {}
 
 // admit checks that a write of size bytes fits into the quotas, and returns ErrQuotaExceeded or

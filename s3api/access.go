@@ -199,6 +199,9 @@ func (c *call) hideMissing(err error, from *bucket.Bucket, key string, undecided
 	if !errors.Is(err, object.ErrNoSuchKey) {
 		return err
 	}
+	if c.h.minioMode() && c.allow("s3:GetObject", target{bucket: from, key: key, object: &object.Info{}}) == nil {
+		return err // As on MinIO, permission to read the key is enough.
+	}
 	switch denied := c.allow("s3:ListBucket", target{bucket: from, listed: key}); {
 	case denied == nil:
 		return err

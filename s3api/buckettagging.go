@@ -53,7 +53,11 @@ func (h *Handler) putBucketTagging(c *call) (*response, error) {
 	if err := c.mayReplaceTags(); err != nil {
 		return nil, err
 	}
-	return &response{status: http.StatusNoContent}, c.configure(bucket.TagsDocument, encodeTags(tags))
+	status := http.StatusNoContent
+	if h.minioMode() {
+		status = http.StatusOK // MinIO's SDKs accept nothing else.
+	}
+	return &response{status: status}, c.configure(bucket.TagsDocument, encodeTags(tags))
 }
 
 func (h *Handler) deleteBucketTagging(c *call) (*response, error) {

@@ -87,6 +87,9 @@ type Config struct {
 	// DefaultOrigins, if set, returns the patterns of the origins that buckets without CORS rules
 	// allow; see corsdefault.go.
 	DefaultOrigins func() []string
+	// Space, if set, returns the storage space of a bucket as the account with the given canonical ID
+	// may see it, or zero if there is nothing to show. It enables Veeam's SOSAPI; see sosapi.go.
+	Space func(ctx context.Context, b bucket.Bucket, account string) (object.Space, error)
 	// Encryption encrypts and decrypts objects. If it is nil, requests that need it are rejected.
 	Encryption *sse.Keeper
 	// Compression, if set, compresses unencrypted objects in buckets that have compression enabled.
@@ -339,6 +342,9 @@ func (c *call) answer(to route) (*response, error) {
 	}
 	if c.op.handler == nil {
 		return nil, fail("NotImplemented", "This operation is not implemented.").with("Operation", c.op.name)
+	}
+	if err := c.acceptForceDelete(); err != nil {
+		return nil, err
 	}
 	if err := c.op.check(c.query, c.r.Header); err != nil {
 		return nil, err

@@ -1,13 +1,8 @@
 package s3api
 
 import (
-	"context"
-	"errors"
 	"strings"
-	"sync"
 
-	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -104,7 +99,7 @@ func (h *Handler) listObjectsV2(c *call) (*response, error) {
 	}
 	var metas []object.Info
 	if a.metadata {
-		if metas, err = h.heads(c, page.Objects); err != nil {
+		if metas, err = c.listedMetadata(page.Objects, false); err != nil {
 			return nil, err
 		}
 	}
@@ -147,48 +142,6 @@ func checkUnsorted(q query) error {
 	return nil
 }
 
-// maxConcurrentHeads limits the concurrent reads of one listing with metadata.
-const maxConcurrentHeads = 16
-
-// heads reads the metadata of each object in a page of a listing, for the metadata=true extension.
-// An object that was deleted after the page was read is listed without metadata.
-func (h *Handler) heads(c *call, page []object.Info) ([]object.Info, error) {
-	out := make([]object.Info, len(page))
-	ctx, cancel := context.WithCancelCause(c.ctx)
-	defer cancel(nil)
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxConcurrentHeads)
-	var undecided []int // objects whose authorization depends on their records
-	for i := range page {
-		if err := c.allow("s3:GetObject", target{bucket: &c.info, key: page[i].Key, reads: true}); errors.Is(err, auth.ErrUndecided) {
-			undecided = append(undecided, i)
-		} else if err != nil {
-			continue
-		}
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			got, err := h.Store.Head(ctx, c.info, page[i].Key, object.GetOptions{})
-			switch {
-			case err == nil:
-				out[i] = got.Info
-			case !missing(err):
-				cancel(err)
-			}
-		})
-	}
-	wg.Wait()
-	if err := context.Cause(ctx); err != nil {
-		return nil, err
-	}
-	for _, i := range undecided {
-		if c.allow("s3:GetObject", target{bucket: &c.info, key: page[i].Key, reads: true, object: &out[i]}) != nil {
-			out[i] = object.Info{}
-		}
-	}
-	return out, nil
-}
-
 // listSize estimates the size in bytes of a listing's XML.
 func listSize(p *object.ListResult) int { return 640 + len(p.Objects)*384 + len(p.Prefixes)*128 }
 
@@ -226,56 +179,10 @@ func (x *xmlBuf) contents(c *call, objects []object.Info, encode, owner bool, me
 		}
 		x.elem("StorageClass", object.ShownClass(o.Class))
 		if metas != nil {
-			x.userMetadata(&metas[i])
+			x.listedMetadata(&metas[i])
 		}
 		x.close("Contents")
 	}
-}
-
-// userMetadata appends an object's metadata, with one XML element named after each field. Fields
-// whose names are not valid in XML are omitted.
-func (x *xmlBuf) userMetadata(i *object.Info) {
-	if len(i.Meta)+len(i.Headers) == 0 {
-		return
-	}
-	x.open("UserMetadata")
-	put := func(prefix string, fields []metadata.Field) {
-		for _, f := range fields {
-			if xmlName(f.Name) {
-				x.elem(prefix+f.Name, f.Value)
-			}
-		}
-	}
-	put("", i.Headers)
-	put("X-Amz-Meta-", titled(i.Meta))
-	x.close("UserMetadata")
-}
-
-// titled returns a copy of fields with the names capitalized like HTTP headers, as in Content-Type.
-func titled(fields []metadata.Field) []metadata.Field {
-	out := make([]metadata.Field, len(fields))
-	for i, f := range fields {
-		parts := strings.Split(f.Name, "-")
-		for j, p := range parts {
-			if p != "" {
-				parts[j] = strings.ToUpper(p[:1]) + p[1:]
-			}
-		}
-		out[i] = metadata.Field{Name: strings.Join(parts, "-"), Value: f.Value}
-	}
-	return out
-}
-
-// xmlName reports whether s is non-empty and contains only characters that are allowed after the
-// start of an XML element name.
-func xmlName(s string) bool {
-	for i := 0; i < len(s); i++ {
-		c := s[i]
-		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '-' && c != '_' && c != '.' {
-			return false
-		}
-	}
-	return s != ""
 }
 
 func (x *xmlBuf) prefixes(prefixes []string, encode bool) {
@@ -291,7 +198,7 @@ func (h *Handler) listObjectVersions(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.metadata {
+	if a.metadata && !h.minioMode() {
 		return nil, fail("NotImplemented", "A query parameter you provided implies functionality that is not implemented.").with("Parameter", "metadata")
 	}
 	q := c.query
@@ -313,6 +220,12 @@ func (h *Handler) listObjectVersions(c *call) (*response, error) {
 	var page object.ListVersionsResult
 	if a.limit > 0 {
 		if page, err = h.Store.ListVersions(c.ctx, c.info, o); err != nil {
+			return nil, err
+		}
+	}
+	var metas []object.Info
+	if a.metadata {
+		if metas, err = c.listedMetadata(page.Versions, true); err != nil {
 			return nil, err
 		}
 	}
@@ -344,6 +257,9 @@ func (h *Handler) listObjectVersions(c *call) (*response, error) {
 			x.elem("StorageClass", object.ShownClass(v.Class))
 		}
 		x.owner("Owner", c.effectiveOwner(v.Owner), h)
+		if metas != nil {
+			x.listedMetadata(&metas[i])
+		}
 		x.close(name)
 	}
 	x.prefixes(page.Prefixes, a.encode)

@@ -139,6 +139,9 @@ func (c *call) newObject() (o object.PutOptions, err error) {
 }
 
 func (h *Handler) putObject(c *call) (*response, error) {
+	if err := c.rejectSnowball(); err != nil {
+		return nil, err
+	}
 	o, err := c.newObject()
 	if err == nil {
 		o.Append, err = c.writeOffset()

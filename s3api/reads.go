@@ -38,6 +38,9 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 		return nil, err
 	}
 	content, err := open(c.ctx, c.info, c.key, o)
+	if err != nil && c.wantsSOSAPI(err, &o) {
+		return c.serveSOSAPI(err, &o, overrides, head)
+	}
 	if err != nil {
 		return nil, c.readError(err)
 	}
@@ -61,16 +64,8 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 	if o.VersionID == nil {
 		p.setExpiration(c, info)
 	}
-	for _, f := range overrides {
-		p.header = slices.DeleteFunc(p.header, func(x field) bool { return strings.EqualFold(x.name, f.name) })
-		p.setSome(f.name, f.value)
-	}
-	if content.Partial {
-		p.status = http.StatusPartialContent
-		if content.Length > 0 {
-			p.set("Content-Range", "bytes "+strconv.FormatInt(content.Offset, 10)+"-"+strconv.FormatInt(content.Offset+content.Length-1, 10)+"/"+strconv.FormatInt(info.Size, 10))
-		}
-	}
+	p.override(overrides)
+	p.setRange(&content)
 	if o.PartNumber != 0 && info.PartCount > 0 {
 		p.set("X-Amz-Mp-Parts-Count", strconv.Itoa(info.PartCount))
 	}
@@ -94,6 +89,25 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 		}
 	}
 	return p, nil
+}
+
+// override replaces response headers with those of the response-* parameters.
+func (p *response) override(overrides []field) {
+	for _, f := range overrides {
+		p.header = slices.DeleteFunc(p.header, func(x field) bool { return strings.EqualFold(x.name, f.name) })
+		p.setSome(f.name, f.value)
+	}
+}
+
+// setRange sets the status and the Content-Range header if the content is partial.
+func (p *response) setRange(content *Content) {
+	if !content.Partial {
+		return
+	}
+	p.status = http.StatusPartialContent
+	if content.Length > 0 {
+		p.set("Content-Range", "bytes "+strconv.FormatInt(content.Offset, 10)+"-"+strconv.FormatInt(content.Offset+content.Length-1, 10)+"/"+strconv.FormatInt(content.Info.Size, 10))
+	}
 }
 
 // readOptions parses the options of GET and HEAD.

@@ -121,6 +121,7 @@ type stack struct {
 
 	s3              *s3api.Handler
 	creatingBuckets atomic.Bool // whether startup buckets are still missing
+	space           atomic.Pointer[spaceSample]
 
 	classes *storageclass.Profiles
 	compat  *compat.Mode
@@ -538,7 +539,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		Features: s.supports, Targets: s.targets, Accounts: s.iam, OpenBuckets: cfg.OpenBuckets, Public: s.isPublicBucket,
 		Compression: s.compressor, Encryption: s.encryption, EncryptBuckets: cfg.EncryptBuckets, QuickETags: cfg.QuickETags,
 	}
-	s3Config.DefaultOrigins = s.env.DefaultCORSOrigins
+	s3Config.DefaultOrigins, s3Config.Space = s.env.DefaultCORSOrigins, s.visibleSpace
 	s3Config.Audit, s3Config.Replication = s.process.logs.audit, s.replication
 	if s.declare = s.openDeclared(iamHandler, s3Config); cfg.Role != config.GatewayRole {
 		adminConfig.Declarer = s.declare

@@ -48,6 +48,9 @@ func (e *endpoint) findKeys(p process) error {
 	if e.access == "" {
 		e.access, e.secret = p.getenv("MINIO_ROOT_USER"), p.getenv("MINIO_ROOT_PASSWORD")
 	}
+	if e.access == "" {
+		e.access, e.secret = p.getenv("MINIO_ACCESS_KEY"), p.getenv("MINIO_SECRET_KEY")
+	}
 	return nil
 }
 

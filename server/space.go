@@ -1,0 +1,56 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/object"
+)
+
+// visibleSpace implements s3api.Config.Space. It reports the quota that leaves the least space, or
+// the cluster's capacity if there is no quota. Only the bucket owner's account sees the account
+// quota, and no figure for another account than the operator's depends on the cluster's free space.
+func (s *stack) visibleSpace(ctx context.Context, b bucket.Bucket, account string) (object.Space, error) {
+	space, ofAccount, err := s.engine.Objects.QuotaSpace(ctx, b)
+	if err != nil {
+		return space, err
+	}
+	if account == b.Owner && ofAccount.Capacity > 0 && (space.Capacity == 0 || ofAccount.Available < space.Available) {
+		space = ofAccount
+	}
+	if account != s.account() {
+		return space, nil
+	}
+	total, free := s.clusterSpace(ctx)
+	switch {
+	case total == 0:
+		return space, errs.E("server", errs.Unavailable, "the drives have not reported their capacity")
+	case space.Capacity == 0:
+		return object.Space{Capacity: int64(total), Used: int64(total - min(free, total)), Available: int64(free)}, nil
+	}
+	space.Available = min(space.Available, int64(free))
+	return space, nil
+}
+
+// spaceSample is a result of admin.Handler.UsableSpace.
+type spaceSample struct {
+	total, free uint64
+	at          time.Time
+}
+
+// spaceSampleLifetime is how long a spaceSample is reused. Many clients send HEAD, and then a GET
+// that requires the same ETag. That would fail on a busy cluster if each request took a sample.
+const spaceSampleLifetime = time.Minute
+
+// clusterSpace returns the usable capacity of the cluster and its free part, in bytes.
+func (s *stack) clusterSpace(ctx context.Context) (total, free uint64) {
+	if last := s.space.Load(); last != nil && time.Since(last.at) < spaceSampleLifetime {
+		return last.total, last.free
+	}
+	if total, free = s.admin.UsableSpace(ctx); total > 0 && ctx.Err() == nil {
+		s.space.Store(&spaceSample{total, free, time.Now()})
+	}
+	return total, free
+}
