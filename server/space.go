@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -9,10 +10,16 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
+// spaceReporter computes the storage space that S3 clients see.
+type spaceReporter struct {
+	*stack
+	last atomic.Pointer[spaceSample]
+}
+
 // visibleSpace implements s3api.Config.Space. It reports the quota that leaves the least space, or
 // the cluster's capacity if there is no quota. Only the bucket owner's account sees the account
 // quota, and no figure for another account than the operator's depends on the cluster's free space.
-func (s *stack) visibleSpace(ctx context.Context, b bucket.Bucket, account string) (object.Space, error) {
+func (s *spaceReporter) visibleSpace(ctx context.Context, b bucket.Bucket, account string) (object.Space, error) {
 	space, ofAccount, err := s.engine.Objects.QuotaSpace(ctx, b)
 	if err != nil {
 		return space, err
@@ -45,12 +52,12 @@ type spaceSample struct {
 const spaceSampleLifetime = time.Minute
 
 // clusterSpace returns the usable capacity of the cluster and its free part, in bytes.
-func (s *stack) clusterSpace(ctx context.Context) (total, free uint64) {
-	if last := s.space.Load(); last != nil && time.Since(last.at) < spaceSampleLifetime {
+func (s *spaceReporter) clusterSpace(ctx context.Context) (total, free uint64) {
+	if last := s.last.Load(); last != nil && time.Since(last.at) < spaceSampleLifetime {
 		return last.total, last.free
 	}
 	if total, free = s.admin.UsableSpace(ctx); total > 0 && ctx.Err() == nil {
-		s.space.Store(&spaceSample{total, free, time.Now()})
+		s.last.Store(&spaceSample{total, free, time.Now()})
 	}
 	return total, free
 }

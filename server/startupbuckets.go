@@ -27,24 +27,31 @@ func checkStartupBuckets(cfg *config.Server) error {
 	return nil
 }
 
-// startBuckets creates the missing buckets of the settings, and those of empty directories in the
+// bucketCreator creates the buckets that must exist when the server is ready.
+type bucketCreator struct {
+	*stack
+	cfg *config.Server
+	log *slog.Logger
+}
+
+// start creates the missing buckets of the settings, and those of empty directories in the
 // drive. A cluster node does so in the background, because the control plane may need other nodes
 // first. The node is not ready until it has finished.
-func (s *stack) startBuckets(ctx context.Context, cfg *config.Server, log *slog.Logger) error {
-	if !cfg.InCluster() {
-		if err := s.createStartupBuckets(ctx, cfg, log); err != nil {
+func (s bucketCreator) start(ctx context.Context) error {
+	if !s.cfg.InCluster() {
+		if err := s.createListed(ctx); err != nil {
 			return err
 		}
-		return s.adoptDirectories(ctx, cfg, log)
+		return s.adoptDirectories(ctx)
 	}
-	if len(cfg.StartupBuckets()) == 0 {
+	if len(s.cfg.StartupBuckets()) == 0 {
 		return nil
 	}
 	s.creatingBuckets.Store(true)
 	s.background(func(ctx context.Context) {
 		backoff := retry.Backoff{First: 250 * time.Millisecond, Max: 5 * time.Second}
 		for wait := backoff.First; ; wait = backoff.Next(wait) {
-			err := s.createStartupBuckets(ctx, cfg, log)
+			err := s.createListed(ctx)
 			switch {
 			case err == nil:
 				s.creatingBuckets.Store(false)
@@ -55,7 +62,7 @@ func (s *stack) startBuckets(ctx context.Context, cfg *config.Server, log *slog.
 				s.stop(err)
 				return
 			}
-			log.Warn("cannot create the startup buckets until the control plane is available; will retry", "err", errs.Public(err))
+			s.log.Warn("cannot create the startup buckets until the control plane is available; will retry", "err", errs.Public(err))
 			if !retry.Sleep(ctx, wait) {
 				return
 			}
@@ -73,9 +80,9 @@ func isTransient(err error) bool {
 	return true
 }
 
-func (s *stack) createStartupBuckets(ctx context.Context, cfg *config.Server, log *slog.Logger) error {
-	for _, b := range cfg.StartupBuckets() {
-		if _, err := s.ensureBucket(ctx, b, log); err != nil {
+func (s bucketCreator) createListed(ctx context.Context) error {
+	for _, b := range s.cfg.StartupBuckets() {
+		if _, err := s.ensureBucket(ctx, b); err != nil {
 			return err
 		}
 	}
@@ -84,13 +91,13 @@ func (s *stack) createStartupBuckets(ctx context.Context, cfg *config.Server, lo
 
 // adoptDirectories creates a bucket for each empty directory in the drive. It then removes the
 // directory, so that a bucket that a client deletes does not return at the next start.
-func (s *stack) adoptDirectories(ctx context.Context, cfg *config.Server, log *slog.Logger) error {
-	paths, err := machine.BucketDirectories(cfg)
+func (s bucketCreator) adoptDirectories(ctx context.Context) error {
+	paths, err := machine.BucketDirectories(s.cfg)
 	if err != nil {
 		return errs.Wrap("server", err)
 	}
 	for _, path := range paths {
-		exists, err := s.ensureBucket(ctx, config.StartupBucket{Name: filepath.Base(path), Source: path}, log)
+		exists, err := s.ensureBucket(ctx, config.StartupBucket{Name: filepath.Base(path), Source: path})
 		if err != nil {
 			return err
 		}
@@ -98,7 +105,7 @@ func (s *stack) adoptDirectories(ctx context.Context, cfg *config.Server, log *s
 			continue
 		}
 		if err := syscall.Rmdir(path); err != nil { // It fails if the directory has gained an entry.
-			log.Debug("failed to remove the directory that requested a bucket", "path", path, "err", err)
+			s.log.Debug("failed to remove the directory that requested a bucket", "path", path, "err", err)
 		}
 	}
 	return nil
@@ -106,8 +113,8 @@ func (s *stack) adoptDirectories(ctx context.Context, cfg *config.Server, log *s
 
 // ensureBucket creates a bucket in the operator account, unless the name is taken. If a bucket that
 // is not required is rejected, ensureBucket logs the reason and returns false.
-func (s *stack) ensureBucket(ctx context.Context, b config.StartupBucket, log *slog.Logger) (exists bool, err error) {
-	log = log.With("bucket", b.Name, "source", b.Source)
+func (s bucketCreator) ensureBucket(ctx context.Context, b config.StartupBucket) (exists bool, err error) {
+	log := s.log.With("bucket", b.Name, "source", b.Source)
 	owner := s.operatorAccount().Canonical
 	if found, ok := s.control.Bucket(b.Name); ok {
 		if found.Owner != owner {

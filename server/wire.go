@@ -121,7 +121,6 @@ type stack struct {
 
 	s3              *s3api.Handler
 	creatingBuckets atomic.Bool // whether startup buckets are still missing
-	space           atomic.Pointer[spaceSample]
 
 	classes *storageclass.Profiles
 	compat  *compat.Mode
@@ -232,7 +231,7 @@ func open(
 	s.startUpkeep(ctx, cfg, log)
 	s.openHandlers(cfg, log)
 	s.hub.AwaitSubscribers(ctx)
-	if err := s.startBuckets(ctx, cfg, log); err != nil {
+	if err := (bucketCreator{s, cfg, log}).start(ctx); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -539,7 +538,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		Features: s.supports, Targets: s.targets, Accounts: s.iam, OpenBuckets: cfg.OpenBuckets, Public: s.isPublicBucket,
 		Compression: s.compressor, Encryption: s.encryption, EncryptBuckets: cfg.EncryptBuckets, QuickETags: cfg.QuickETags,
 	}
-	s3Config.DefaultOrigins, s3Config.Space = s.env.DefaultCORSOrigins, s.visibleSpace
+	s3Config.DefaultOrigins, s3Config.Space = s.env.DefaultCORSOrigins, (&spaceReporter{stack: s}).visibleSpace
 	s3Config.Audit, s3Config.Replication = s.process.logs.audit, s.replication
 	if s.declare = s.openDeclared(iamHandler, s3Config); cfg.Role != config.GatewayRole {
 		adminConfig.Declarer = s.declare
