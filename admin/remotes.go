@@ -13,6 +13,9 @@ type Remote struct {
 	HasCA     bool      `json:"has_ca"` // the remote is verified with its own CA certificates
 	Created   time.Time `json:"created"`
 
+	Proxy      string `json:"proxy,omitempty"`      // without the user name and password
+	Addressing string `json:"addressing,omitempty"` // "path" or "virtual"; if empty, automatic
+
 	Grants []RemoteGrant `json:"grants,omitempty"`
 }
 
@@ -46,6 +49,9 @@ type RemoteRequest struct {
 	SecretKey    string `json:"secret_key"`
 	SessionToken string `json:"session_token,omitempty"`
 	CA           string `json:"ca,omitempty"` // PEM certificates that replace the system's trusted CAs
+
+	Proxy      string `json:"proxy,omitempty"`      // in the syntax of HTTPS_PROXY
+	Addressing string `json:"addressing,omitempty"` // "auto" (the default), "path" or "virtual"
 }
 
 // RemoteName is the body of POST remotes/remove.
@@ -68,10 +74,11 @@ type CompareRequest struct {
 	Data         bool     `json:"data,omitempty"`       // also read and compare the data
 	ExtraKeys    []string `json:"extra_keys,omitempty"` // keys that the remote serves but does not list
 	After        string   `json:"after,omitempty"`      // BucketPage.Next of the previous page
-	// Exact compares everything, even if the remote's bucket is a replication destination of Bucket.
+	// Exact compares everything, even if the remote's bucket is a replication destination of Bucket, or
+	// if either bucket is unversioned.
 	Exact bool `json:"exact,omitempty"`
-	// Current compares only the current versions with those of a replication destination, and also counts
-	// the effects of version deletions and lifecycle actions as differences.
+	// Current compares only the current objects, and also counts the effects of version deletions and
+	// lifecycle actions as differences.
 	Current bool `json:"current,omitempty"`
 }
 

@@ -89,7 +89,10 @@ credentials. The secret key is stored encrypted. The --credentials-file has the 
 
   [default]
   aws_access_key_id = ACCESS_KEY
-  aws_secret_access_key = SECRET_KEY`,
+  aws_secret_access_key = SECRET_KEY
+
+To renew the credentials, run the command again with all of its flags. Running imports and
+replication switch to the new credentials.`,
 		Example: "  ostraka admin remote set old https://minio.example.net --credentials-file minio-credentials",
 		Args:    exactly(2, "expected two arguments: remote name and URL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -117,6 +120,8 @@ credentials. The secret key is stored encrypted. The --credentials-file has the 
 	c.Flags().StringVar(&profile, "profile", "", "`NAME` of the profile in the credentials file (default: \"default\", or the only profile)")
 	c.Flags().StringVar(&q.Region, "remote-region", "", "`REGION` used to sign requests to the remote (default: looked up for each bucket)")
 	c.Flags().StringVar(&caFile, "remote-ca", "", "PEM `FILE` containing the CA certificate used to verify the remote")
+	c.Flags().StringVar(&q.Proxy, "remote-proxy", "", "`URL` of the proxy through which the server reaches the remote, in the syntax of HTTPS_PROXY")
+	c.Flags().StringVar(&q.Addressing, "remote-addressing", "", "`STYLE` of bucket URLs: path (HOST/BUCKET), virtual (BUCKET.HOST) or auto (default: auto)")
 	return jsonFlag(c, &asJSON)
 }
 
@@ -185,9 +190,10 @@ func printRemotes(w io.Writer, l *admin.RemoteList) error {
 		return err
 	}
 	t := table(w)
-	fmt.Fprintln(t, "NAME\tURL\tREGION\tACCESS KEY")
+	fmt.Fprintln(t, "NAME\tURL\tREGION\tACCESS KEY\tADDRESSING\tPROXY")
 	for _, r := range l.Remotes {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", r.Name, r.URL, cmp.Or(r.Region, "automatic"), r.AccessKey)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, r.URL, cmp.Or(r.Region, "automatic"), r.AccessKey,
+			cmp.Or(r.Addressing, "automatic"), cmp.Or(r.Proxy, "none"))
 	}
 	header := "\nREMOTE\tGRANTED TO\tBUCKETS\n"
 	for _, r := range l.Remotes {

@@ -52,4 +52,5 @@ var (
 
 	DefaultCORS      = define(4, "the CORS default of stores that are created in MinIO mode")
 	ReservedSuffixes = define(4, "bucket names with suffixes that AWS reserves, in MinIO mode")
+	RemoteSettings = define(4, "proxies and addressing styles of remotes")
 )

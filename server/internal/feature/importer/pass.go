@@ -200,7 +200,7 @@ func (p *pass) adoptNewBuckets(ctx context.Context) (failure error) {
 }
 
 func minioSource(c *remote.Client) declare.MinIOSource {
-	return declare.MinIOSource{Endpoint: c.URL, Region: cmp.Or(c.Region, "us-east-1"), Credentials: c.Credentials, Client: c.HTTP}
+	return declare.MinIOSource{Endpoint: c.URL, Region: cmp.Or(c.Region, "us-east-1"), Credentials: c.CurrentCredentials(), Client: c.HTTP}
 }
 
 // importIdentities copies the identities of a MinIO source, or only checks them, and returns what is lost.

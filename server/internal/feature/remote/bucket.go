@@ -5,9 +5,7 @@ import (
 	"context"
 	"encoding/xml"
 	"errors"
-	"net/http"
 	"net/url"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -37,29 +35,19 @@ func (c *Client) OpenBucket(ctx context.Context, name string) (_ *Bucket, err er
 			err = &errs.Error{Op: op, Kind: errs.KindOf(err), Msg: "cannot read the bucket " + name + ": " + errs.Public(err), Err: errors.Unwrap(err)}
 		}
 	}()
-	err = c.Retry(ctx, func() (err error) {
-		if b.Region, err = c.s3.GetBucketLocation(ctx, name); err != nil {
-			return classify(err)
-		}
-		// minio-go knows which endpoints need virtual-hosted or regional URLs.
-		u, err := c.s3.Presign(ctx, http.MethodGet, name, "x", time.Minute, nil)
-		if err == nil {
-			b.url = u.Scheme + "://" + u.Host + strings.TrimSuffix(u.EscapedPath(), "x")
-		}
-		return classify(err)
+	if b.MinIO, err = c.IsMinIO(ctx); err != nil {
+		return nil, err
+	}
+	var raw []byte
+	err = b.inRegion(ctx, func() (err error) {
+		started := time.Now()
+		raw, err = b.Document(ctx, "versioning", "VersioningConfiguration")
+		b.Latency = min(time.Since(started), time.Second)
+		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	if b.MinIO, err = c.IsMinIO(ctx); err != nil {
-		return nil, err
-	}
-	started := time.Now()
-	raw, err := b.Document(ctx, "versioning", "VersioningConfiguration")
-	if err != nil {
-		return nil, err
-	}
-	b.Latency = min(time.Since(started), time.Second)
 	var config struct{ Status string }
 	if raw != nil {
 		if err := xml.Unmarshal(raw, &config); err != nil {

@@ -12,16 +12,14 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/minio/minio-go/v7/pkg/signer"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/retry"
 )
 
 const (
@@ -32,15 +30,11 @@ const (
 
 	dialTimeout  = 15 * time.Second
 	stallTimeout = 2 * time.Minute // longest wait for the next byte of a response
-	maxAttempts  = 4               // per request, while the remote responds to other requests
 	maxDocument  = 4 << 20         // bytes of an XML or JSON response
 
 	defaultRegion = "us-east-1"
 	emptySHA256   = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 )
-
-// ErrOffline means that the remote has not responded to any request for Client.OutageTimeout.
-var ErrOffline = errors.New("the remote is offline")
 
 // Config describes how to reach a remote.
 type Config struct {
@@ -48,32 +42,37 @@ type Config struct {
 	Region      string // if empty, the region of each bucket is looked up
 	Credentials auth.Credentials
 	CA          string // PEM certificates; if empty, the system's CAs are trusted
+	Proxy       string // in the syntax of HTTPS_PROXY; if empty, connections are direct
+	Addressing  string // "", "path" or "virtual"
 }
 
 // Client sends requests to a remote. It is safe for concurrent use. Errors have the kind errs.Unavailable
 // if a retry may succeed; the Client has then already retried several times.
 //
-// Listings and bucket lookups use minio-go's client. Other requests use only its signer and URL
-// rules, because its object calls reject valid keys and headers (such as "Expires: 0"), and it does
-// not return bucket configurations verbatim.
+// It uses only the signer and URL rules of minio-go, whose client rejects valid keys and headers (such as
+// "Expires: 0"), misreads some listings, and does not return bucket configurations verbatim.
 type Client struct {
 	Config
 	// HTTP sends requests to the remote. It neither follows redirects nor decompresses responses.
 	HTTP *http.Client
-	// OutageTimeout is how long a request waits for a remote that is offline. Set it before first use.
+	// OutageTimeout is how long a request waits for a remote that is offline or rejects the credentials.
+	// If it is not zero, the client also slows down while the remote is throttling. Set it before first use.
 	OutageTimeout time.Duration
 	// OnOutage, if set, is called with the cause while a request waits for the remote, and with nil
 	// when the remote is back. Set it before first use.
 	OnOutage func(cause error)
 
-	s3 *minio.Client
+	endpoint      *url.URL
+	learnedRegion atomic.Value // a string; the region that the remote has asked for
+	pacer         pacer
+	renewed       func() auth.Credentials // if nil, the credentials never change
 }
 
 // NewClient returns a client. It sends no request.
 func NewClient(c Config) (*Client, error) {
-	u, err := url.Parse(c.URL)
+	u, err := c.parseEndpoint()
 	if err != nil {
-		return nil, errs.E(op, errs.Invalid, "the URL of the remote is invalid")
+		return nil, err
 	}
 	transport := &http.Transport{
 		DialContext: dial, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}, TLSHandshakeTimeout: dialTimeout,
@@ -86,16 +85,24 @@ func NewClient(c Config) (*Client, error) {
 			return nil, errs.E(op, errs.Invalid, "the CA file of the remote contains no certificate")
 		}
 	}
-	s3, err := minio.New(u.Host, &minio.Options{
-		Creds:  credentials.NewStaticV4(c.Credentials.AccessKeyID, c.Credentials.Secret, c.Credentials.SessionToken),
-		Secure: u.Scheme == "https", Region: c.Region, Transport: transport,
-		MaxRetries: 2, // The second attempt uses the region that the first one was redirected to.
-	})
-	if err != nil {
-		return nil, errs.E(op, errs.Invalid, "the URL of the remote is invalid: "+err.Error())
+	if c.Proxy != "" {
+		proxy, err := parseProxy(c.Proxy)
+		if err != nil {
+			return nil, err
+		}
+		transport.Proxy = http.ProxyURL(proxy)
 	}
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Client{Config: c, HTTP: &http.Client{Transport: transport, CheckRedirect: noRedirect}, s3: s3}, nil
+	return &Client{Config: c, HTTP: &http.Client{Transport: transport, CheckRedirect: noRedirect}, endpoint: u, pacer: pacer{turn: make(chan struct{}, 1)}}, nil
+}
+
+// CurrentCredentials returns the credentials for the next request. They differ from Config.Credentials
+// if an operator has renewed them since Remotes.Connect.
+func (c *Client) CurrentCredentials() auth.Credentials {
+	if c.renewed != nil {
+		return c.renewed()
+	}
+	return c.Credentials
 }
 
 // Close closes the idle connections.
@@ -125,15 +132,23 @@ func (c stallConn) Write(b []byte) (int, error) {
 // ResponseError is an error response of the remote.
 type ResponseError struct {
 	Status  int         `xml:"-"`
-	Header  http.Header `xml:"-"` // nil for listings
+	Header  http.Header `xml:"-"`
 	Code    string      // empty if the response has no S3 error document, as after HEAD
 	Message string
+	Region  string // the bucket's region, if the request was signed for another one
+
+	head bool // the request was HEAD
 }
 
 // Error returns the status, code and message on one line.
 func (e *ResponseError) Error() string {
 	text := "the remote responded with " + cmp.Or(e.Code, http.StatusText(e.Status), "an invalid status")
-	if e.Message != "" {
+	switch {
+	case e.Region != "":
+		text += ": it requires the region " + e.Region + "; define a remote for that region with `ostraka admin remote set --remote-region " + e.Region + "`"
+	case e.Status == http.StatusProxyAuthRequired:
+		text = "the proxy of the remote requires a valid user name and password"
+	case e.Message != "":
 		text += ": " + e.Message
 	}
 	const maxText = 400
@@ -151,7 +166,7 @@ func (e *ResponseError) withKind() error {
 		kind = errs.Denied
 	case e.Status == http.StatusNotImplemented, e.Status == http.StatusMethodNotAllowed:
 		kind = errs.Unsupported
-	case e.Status >= http.StatusInternalServerError, e.Status == http.StatusTooManyRequests, e.Status == http.StatusRequestTimeout:
+	case e.Status >= http.StatusInternalServerError, e.asksToSlowDown(), e.Status == http.StatusRequestTimeout, e.Status == http.StatusProxyAuthRequired:
 		kind = errs.Unavailable
 	}
 	return &errs.Error{Op: op, Kind: kind, Msg: e.Error(), Err: e}
@@ -165,13 +180,10 @@ func responseOf(err error) *ResponseError {
 	return &ResponseError{}
 }
 
-// classify converts an error of minio-go or net/http.
+// classify converts an error of net/http.
 func classify(err error) error {
 	if err == nil {
 		return nil
-	}
-	if e, ok := errors.AsType[minio.ErrorResponse](err); ok && e.StatusCode != 0 {
-		return (&ResponseError{Status: e.StatusCode, Code: e.Code, Message: e.Message}).withKind()
 	}
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return errs.E(op, errs.Invalid, notTrusted+" ("+e.Err.Error()+"): specify its CA with --remote-ca")
@@ -189,10 +201,14 @@ type request struct {
 	region string
 	query  url.Values
 	header http.Header
+	object bool // the response may contain the data of an object
 }
 
 // sendOnce signs and sends a request. It returns an error unless the status is 2xx.
 func (c *Client) sendOnce(ctx context.Context, r request) (*http.Response, error) {
+	if r.object && (len(r.query) == 0 || len(r.query) == 1 && r.query.Has("versionId")) {
+		return c.sendForStoredBytes(ctx, r)
+	}
 	if len(r.query) > 0 {
 		r.url += "?" + s3utils.QueryEncode(r.query)
 	}
@@ -204,8 +220,15 @@ func (c *Client) sendOnce(ctx context.Context, r request) (*http.Response, error
 		req.Header[name] = values
 	}
 	req.Header.Set("X-Amz-Content-Sha256", emptySHA256)
-	req = signer.SignV4(*req, c.Credentials.AccessKeyID, c.Credentials.Secret, c.Credentials.SessionToken, r.region)
-	return c.roundTrip(req)
+	if c.OutageTimeout > 0 {
+		c.pacer.wait(ctx)
+	}
+	keys, sent := c.CurrentCredentials(), time.Now()
+	resp, err := c.roundTrip(signer.SignV4(*req, keys.AccessKeyID, keys.Secret, keys.SessionToken, r.region))
+	if e := responseOf(err); err == nil || e.Status != 0 {
+		c.pacer.observe(sent, e.asksToSlowDown())
+	}
+	return resp, err
 }
 
 // roundTrip sends a signed request. It returns an error unless the status is 2xx.
@@ -218,8 +241,9 @@ func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	failure := &ResponseError{Status: resp.StatusCode, Header: resp.Header}
+	failure := &ResponseError{Status: resp.StatusCode, Header: resp.Header, head: req.Method == http.MethodHead}
 	_ = xml.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(failure) // The status suffices.
+	failure.Region = otherRegion(req, failure)
 	return nil, failure.withKind()
 }
 
@@ -238,54 +262,24 @@ func (c *Client) fetch(ctx context.Context, r request) (header http.Header, body
 	return header, body, err
 }
 
-// Retry calls f until it succeeds, fails permanently, or has failed maxAttempts times. Between
-// attempts it waits for the remote to be online, so an outage does not use up the attempts, and an
-// unreadable object does not look like an outage.
-func (c *Client) Retry(ctx context.Context, f func() error) error {
-	for attempt := 1; ; attempt++ {
-		err := f()
-		switch {
-		case err != nil && ctx.Err() != nil:
-			return errs.Wrap(op, ctx.Err())
-		case !errs.Is(err, errs.Unavailable) || errors.Is(err, ErrOffline) || attempt == maxAttempts:
-			return err
-		}
-		retry.Sleep(ctx, retry.Backoff{First: 100 * time.Millisecond, Max: time.Second}.Delay(attempt-1))
-		if err := c.awaitOnline(ctx); err != nil {
-			return err
-		}
+// listBuckets requests a page of the bucket list once, and again if the remote names another region.
+func (c *Client) listBuckets(ctx context.Context, query url.Values) (*http.Response, error) {
+	r := request{url: c.endpoint.String() + "/", region: c.serviceRegion(), query: query}
+	resp, err := c.sendOnce(ctx, r)
+	if r.region = responseOf(err).Region; r.region == "" || c.fixedRegion() != "" {
+		return resp, err
 	}
+	c.learnedRegion.Store(r.region)
+	return c.sendOnce(ctx, r)
 }
 
 // ping requests the bucket list, and returns the response's header.
 func (c *Client) ping(ctx context.Context) (http.Header, error) {
-	resp, err := c.sendOnce(ctx, request{url: c.URL + "/", region: cmp.Or(c.Region, defaultRegion), query: url.Values{"max-buckets": {"1"}}})
+	resp, err := c.listBuckets(ctx, url.Values{"max-buckets": {"1"}})
 	if err != nil {
 		return responseOf(err).Header, err
 	}
 	return resp.Header, resp.Body.Close()
-}
-
-// awaitOnline returns once the remote responds, or fails with ErrOffline after OutageTimeout.
-func (c *Client) awaitOnline(ctx context.Context) error {
-	deadline := time.Now().Add(c.OutageTimeout)
-	for n := 0; ; n++ {
-		_, err := c.ping(ctx)
-		switch {
-		case ctx.Err() != nil:
-			return errs.Wrap(op, ctx.Err())
-		case !errs.Is(err, errs.Unavailable):
-			if n > 0 && c.OnOutage != nil {
-				c.OnOutage(nil)
-			}
-			return nil
-		case !time.Now().Before(deadline):
-			return &errs.Error{Op: op, Kind: errs.Unavailable, Msg: errs.Public(err), Err: ErrOffline}
-		case c.OnOutage != nil:
-			c.OnOutage(err)
-		}
-		retry.Sleep(ctx, retry.Backoff{First: 250 * time.Millisecond, Max: 3 * time.Second}.Delay(n))
-	}
 }
 
 // checkCredentials returns an error unless the remote is an S3 endpoint that accepts the credentials.
@@ -293,28 +287,43 @@ func (c *Client) awaitOnline(ctx context.Context) error {
 func (c *Client) checkCredentials(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*dialTimeout)
 	defer cancel()
-	_, err := c.s3.ListBuckets(ctx)
-	if err = classify(err); err == nil || responseOf(err).Code == "AccessDenied" {
+	_, err := c.Buckets(ctx)
+	e := responseOf(err)
+	if err == nil || e.Code == "AccessDenied" {
 		return nil
 	}
-	hint := "check the URL of its S3 API and the credentials"
-	if responseOf(err).Code == "AuthorizationHeaderMalformed" {
-		hint = "specify its region with --remote-region"
+	text := "cannot use the remote: " + strings.TrimSuffix(errs.Public(err), ".")
+	switch {
+	case e.Region != "" || e.asksToSlowDown():
+	case e.Code == "AuthorizationHeaderMalformed":
+		text += "; specify its region with --remote-region"
+	case c.Proxy != "":
+		text += "; check the proxy, the URL of the remote's S3 API and the credentials"
+	default:
+		text += "; check the URL of its S3 API and the credentials"
 	}
-	return errs.E(op, errs.Precondition, "cannot use the remote: "+strings.TrimSuffix(errs.Public(err), ".")+"; "+hint)
+	return errs.E(op, errs.Precondition, text)
 }
 
 // Buckets returns the names of the remote's buckets.
 func (c *Client) Buckets(ctx context.Context) (names []string, err error) {
+	var list struct {
+		XMLName xml.Name `xml:"ListAllMyBucketsResult"`
+		Names   []string `xml:"Buckets>Bucket>Name"`
+	}
 	err = c.Retry(ctx, func() error {
-		list, err := c.s3.ListBuckets(ctx)
-		names = nil
-		for _, b := range list {
-			names = append(names, b.Name)
+		resp, err := c.listBuckets(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		document, err := io.ReadAll(io.LimitReader(resp.Body, maxListPage))
+		if err == nil && xml.Unmarshal(document, &list) != nil {
+			return errs.E(op, errs.Invalid, "the remote's response is not a list of buckets")
 		}
 		return classify(err)
 	})
-	return names, err
+	return list.Names, err
 }
 
 // IsMinIO reports whether the remote is a MinIO server.
@@ -324,11 +333,14 @@ func (c *Client) IsMinIO(ctx context.Context) (is bool, err error) {
 		if errs.Is(err, errs.Unavailable) {
 			return err
 		}
-		if is = strings.HasPrefix(header.Get("Server"), "MinIO"); is || s3utils.IsAmazonEndpoint(*c.s3.EndpointURL()) {
+		if is = strings.HasPrefix(header.Get("Server"), "MinIO"); is || s3utils.IsAmazonEndpoint(*c.endpoint) {
 			return nil
 		}
 		// A reverse proxy may have replaced the Server header. Only MinIO reports a write quorum.
 		resp, err := c.sendOnce(ctx, request{url: c.URL + "/minio/health/cluster", region: defaultRegion})
+		if responseOf(err).asksToSlowDown() {
+			return err
+		}
 		if header = responseOf(err).Header; err == nil {
 			header = resp.Header
 			resp.Body.Close()

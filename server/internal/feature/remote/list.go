@@ -102,6 +102,7 @@ type lister struct {
 	started   bool      // done was returned
 	partial   []Version // the versions so far of a key that fills whole pages
 	ended     bool
+	gap       *lister // lists keys that SeaweedFS has skipped; see seaweedfs.go
 
 	// An earlier position, which detects a loop (Brent's algorithm).
 	pages       int
@@ -111,6 +112,10 @@ type lister struct {
 
 // next reads one page, and returns the keys whose versions have all been received.
 func (l *lister) next(ctx context.Context) (keys [][]Version, err error) {
+	if l.gap != nil && !l.gap.ended {
+		keys, err = l.gap.next(ctx)
+		return l.resumeAfter(keys), err
+	}
 	versioned := l.hasVersionIDs()
 	p, err := l.fetchPage(ctx, versioned)
 	if err != nil {
@@ -126,6 +131,14 @@ func (l *lister) next(ctx context.Context) (keys [][]Version, err error) {
 	}
 	if keys, err = groupVersions(l.partial, entries, versioned); err != nil {
 		return nil, err
+	}
+	if versioned && p.IsTruncated && p.fromSeaweedFS && len(keys) > 0 {
+		if gap, err := l.firstGap(ctx, keys[len(keys)-1][0].Key); err != nil {
+			return nil, err
+		} else if gap != nil {
+			keys = slices.DeleteFunc(keys, func(versions []Version) bool { return versions[0].Key >= gap[0][0].Key })
+			return l.resumeAfter(append(keys, gap...)), nil
+		}
 	}
 	l.partial, l.ended = nil, !p.IsTruncated
 	if versioned && !l.ended && len(keys) > 0 { // The last key may have more versions.
@@ -163,7 +176,7 @@ func (l *lister) newEntries(entries []listEntry) ([]listEntry, error) {
 		}
 	}
 	if len(entries) > 0 && (precedes(entries[0].Key, l.done) || l.partial != nil && precedes(entries[0].Key, l.partial[0].Key)) {
-		return nil, errListingOrder
+		return nil, errListingOrder(entries[0].Key)
 	}
 	return entries, nil
 }
@@ -188,7 +201,7 @@ func groupVersions(partial []Version, entries []listEntry, versioned bool) (keys
 		case i == 0 && partial[len(partial)-1].ID == v.ID:
 			continue // Some stores repeat the marker's version.
 		default:
-			return nil, errListingOrder
+			return nil, errListingOrder(v.Key)
 		}
 		if last >= 0 && keys[last][0].Key == v.Key {
 			keys[last] = append(keys[last], v)
@@ -264,6 +277,8 @@ func (l *lister) fetchPage(ctx context.Context, versioned bool) (p *listPage, er
 		}
 		if p, err = parseListPage(document); errors.Is(err, errMalformedListing) {
 			l.withMetadata = false // MinIO uses metadata names as element names, which may be invalid XML.
+		} else if err == nil {
+			p.fromSeaweedFS = strings.HasPrefix(resp.Header.Get("Server"), "SeaweedFS")
 		}
 		return err
 	})

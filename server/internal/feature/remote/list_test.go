@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"fmt"
 	"html"
 	"net/http"
@@ -204,6 +205,47 @@ func TestVersionsWithoutIDsAreListedAsCurrentObjects(t *testing.T) {
 	}
 	if _, err := b.Stat(t.Context(), &got[0]); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestKeysThatSeaweedFSSkipsAreListed(t *testing.T) {
+	var all []Version
+	for _, key := range []string{"a", "a b", "a-b/1", "a-b/2", "a-b/3", "a-b/4", "a-b/5", "a-b+", "a.txt", "a/1", "a/2", "a/3", "a/4", "b", "b-1", "c"} {
+		all = append(all, Version{Key: "dir/" + key, ID: "1"}, Version{Key: "dir/" + key, ID: "2"})
+	}
+	byKey := func(a, b Version) int { return strings.Compare(a.Key+"\x00"+a.ID, b.Key+"\x00"+b.ID) }
+	stored := slices.Clone(all)
+	slices.SortFunc(all, byKey)
+	slices.SortStableFunc(stored, func(a, b Version) int {
+		return slices.Compare(strings.Split(a.Key+".versions", "/"), strings.Split(b.Key+".versions", "/"))
+	})
+	for pageSize := 3; pageSize < len(all); pageSize++ {
+		b := memoryBucket(t, func(w http.ResponseWriter, r *http.Request) {
+			if w.Header().Set("Server", "SeaweedFS 30GB 4.18"); r.Method == http.MethodHead {
+				if serveEmptyObject(w); !slices.Contains(all, Version{Key: strings.TrimPrefix(r.URL.Path, "/bkt/"), ID: "1"}) {
+					w.WriteHeader(http.StatusNotFound)
+				}
+				return
+			}
+			q, size := r.URL.Query(), pageSize
+			if slices.Contains(all, Version{Key: q.Get("prefix"), ID: "1"}) {
+				size = len(all) // Real pages are larger than the number of such keys.
+			}
+			page := slices.DeleteFunc(slices.Clone(stored), func(v Version) bool {
+				return !strings.HasPrefix(v.Key, q.Get("prefix")) || byKey(v, Version{Key: q.Get("key-marker"), ID: cmp.Or(q.Get("version-id-marker"), "9")}) <= 0
+			})
+			page = page[:min(len(page), size+1)]
+			slices.SortFunc(page, byKey)
+			fmt.Fprintf(w, "<ListVersionsResult><IsTruncated>%t</IsTruncated>", len(page) > size)
+			for _, v := range page[:min(len(page), size)] {
+				fmt.Fprintf(w, "<Version><Key>%s</Key><VersionId>%s</VersionId></Version>", v.Key, v.ID)
+			}
+			fmt.Fprint(w, "</ListVersionsResult>")
+		})
+		b.Versioning = bucket.Enabled
+		if got, err := listRange(t, b, Range{}); err != nil || !slices.Equal(got, all) {
+			t.Fatalf("with pages of %d: got %d of %d versions, %v", pageSize, len(got), len(all), err)
+		}
 	}
 }
 

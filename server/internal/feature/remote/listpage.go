@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/xml"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -26,6 +27,8 @@ type listPage struct {
 	NextVersionIDMarker   string `xml:"NextVersionIdMarker"`
 	// Entries holds objects, versions and delete markers in the order of the response.
 	Entries []listEntry `xml:",any"`
+
+	fromSeaweedFS bool
 }
 
 type listEntry struct {
@@ -50,11 +53,15 @@ type listEntry struct {
 
 var (
 	errMalformedListing = errs.E(op, errs.Unavailable, "the remote's listing is malformed")
-	errListingOrder     = errs.E(op, errs.Unavailable, "the remote's listing repeats keys or is not sorted, so it may be incomplete")
 
 	// echoedKeys matches the elements in which some stores repeat a key without encoding it.
 	echoedKeys = regexp.MustCompile(`<((Next)?(KeyMarker|ContinuationToken|Marker)|StartAfter|Prefix)>[^<]*</\w+>`)
 )
+
+func errListingOrder(key string) error {
+	return errs.E(op, errs.Unavailable, fmt.Sprintf("the remote's listing repeats keys or is not sorted near %.200q, so it may be incomplete; "+
+		"if a key there contains control characters, rename it at the remote", key))
+}
 
 // parseListPage decodes a page, ignores unknown elements, and verifies the order of the entries.
 func parseListPage(document []byte) (*listPage, error) {
@@ -79,11 +86,11 @@ func parseListPage(document []byte) (*listPage, error) {
 			return nil, errMalformedListing
 		}
 	}
-	if !inOrder(p.Entries, true) {
+	if firstUnsorted(p.Entries, true) != "" {
 		p.Entries = interleave(p.Entries)
 	}
-	if !inOrder(p.Entries, false) {
-		return nil, errListingOrder
+	if key := firstUnsorted(p.Entries, false); key != "" {
+		return nil, errListingOrder(key)
 	}
 	return p, nil
 }
@@ -105,17 +112,17 @@ func precedes(a, b string) bool {
 	return a < b && (i == len(a) || b[i] != '/')
 }
 
-// inOrder reports whether the keys are sorted, and the entries of each key are adjacent. If latestFirst
-// is set, the current version of each key must also be its first entry.
-func inOrder(entries []listEntry, latestFirst bool) bool {
+// firstUnsorted returns the first key that is out of order or whose entries are not adjacent, or "". If
+// latestFirst is set, the current version of each key must also be its first entry.
+func firstUnsorted(entries []listEntry, latestFirst bool) string {
 	ended := make(map[string]bool, len(entries))
 	for i := 1; i < len(entries); i++ {
 		before, e := &entries[i-1], &entries[i]
 		if ended[before.Key] = e.Key != before.Key; ended[e.Key] || precedes(e.Key, before.Key) || latestFirst && e.IsLatest && e.Key == before.Key {
-			return false
+			return e.Key
 		}
 	}
-	return true
+	return ""
 }
 
 // interleave merges the versions and the delete markers of a store that lists them separately.

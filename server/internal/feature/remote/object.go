@@ -23,7 +23,7 @@ import (
 
 // objectRequest returns a request for a version. An empty id selects the current version.
 func (b *Bucket) objectRequest(method, key, id string) request {
-	r := request{method: method, url: b.url + s3utils.EncodePath(key), region: b.Region, query: url.Values{}, header: http.Header{}}
+	r := request{method: method, url: b.url + s3utils.EncodePath(key), region: b.Region, query: url.Values{}, header: http.Header{}, object: true}
 	if id != "" && (id != object.NullVersion || b.hasVersionIDs()) {
 		r.query.Set("versionId", id)
 	}
@@ -45,13 +45,16 @@ func (b *Bucket) checkIdentity(v *Version, h http.Header) error {
 	return nil
 }
 
+// ErrArchived means that the data of a version cannot be read until it is restored.
+var ErrArchived = errs.E(op, errs.Unsupported, "it is archived: restore it at the remote first")
+
 // explainRead adds the likely cause to the error for a version that is listed but cannot be read.
 func explainRead(err error) error {
 	switch e := responseOf(err); {
 	case e.Status == http.StatusBadRequest && strings.Contains(e.Message, "Server Side Encryption"):
 		return errs.E(op, errs.Unsupported, "it is encrypted with a customer-provided key (SSE-C): copy it with a client that has the key")
 	case e.Code == "InvalidObjectState":
-		return errs.E(op, errs.Unsupported, "it is archived: restore it at the remote first")
+		return ErrArchived
 	case e.Status != 0:
 		return &errs.Error{Op: op, Kind: errs.KindOf(err), Msg: "it is listed but cannot be read: " + e.Error(), Err: e}
 	}
@@ -130,13 +133,27 @@ func (b *Bucket) Stat(ctx context.Context, v *Version) (*Attributes, error) {
 	return a, err
 }
 
+// Head returns the current attributes of a version. Unlike Stat, it succeeds if the data is archived.
+func (b *Bucket) Head(ctx context.Context, v *Version) (*Attributes, error) {
+	header, _, err := b.client.fetch(ctx, b.objectRequest(http.MethodHead, v.Key, v.ID))
+	if err != nil {
+		return nil, explainRead(err)
+	}
+	a, err := b.attributes(ctx, v, header, false)
+	if err == nil && a.Tags == nil { // Not every store reports the number of tags in response to HEAD.
+		a.Tags, err = b.tags(ctx, v)
+		err = unlessUnsupported(ctx, err)
+	}
+	return a, err
+}
+
 // Exists reports whether the remote has a version or delete marker. It returns false only if the remote
 // states so with an S3 error code, because a proxy may respond with 404 for other reasons.
 func (b *Bucket) Exists(ctx context.Context, key, id string) (bool, error) {
 	_, err := b.readFirstByte(ctx, key, id, false)
 	e := responseOf(err)
 	switch {
-	case err == nil, e.Status == http.StatusRequestedRangeNotSatisfiable, e.Status == http.StatusMethodNotAllowed:
+	case err == nil, e.Status == http.StatusRequestedRangeNotSatisfiable, e.Status == http.StatusMethodNotAllowed, e.Code == "InvalidObjectState":
 		return true, nil
 	case e.Header.Get("X-Amz-Delete-Marker") == "true" && e.Header.Get("X-Amz-Version-Id") == id && b.Versioning != bucket.Unversioned:
 		return true, nil

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
@@ -51,11 +52,15 @@ type storedRemote struct {
 	Secrets   []byte    `json:"secrets"` // the encrypted JSON of secrets
 	CA        string    `json:"ca,omitempty"`
 	Created   time.Time `json:"created"`
+	// The fields below require upgrade.RemoteSettings.
+	Proxy      string `json:"proxy,omitempty"` // without the user name and password
+	Addressing string `json:"addressing,omitempty"`
 }
 
 type secrets struct {
 	SecretKey    string `json:"secret_key"`
 	SessionToken string `json:"session_token,omitempty"`
+	Proxy        string `json:"proxy,omitempty"` // with the user name and password
 }
 
 // Remotes manages the remotes. It is safe for concurrent use.
@@ -114,7 +119,7 @@ func (r *Remotes) list(*http.Request) (*admin.RemoteList, error) {
 	list := []admin.Remote{}
 	for name, x := range collection.All(r.env.Control.State()) {
 		list = append(list, admin.Remote{Name: name, URL: x.URL, Region: x.Region, AccessKey: x.AccessKey, HasCA: x.CA != "", Created: x.Created,
-			Grants: Grants{r.env}.list(name)})
+			Proxy: x.Proxy, Addressing: x.Addressing, Grants: Grants{r.env}.list(name)})
 	}
 	return &admin.RemoteList{Remotes: list}, nil
 }
@@ -139,8 +144,22 @@ func (r *Remotes) Set(ctx context.Context, q *admin.RemoteRequest, guard Guard) 
 		return errs.E(op, errs.Invalid, "a remote requires an access key and a secret key")
 	}
 	next := &storedRemote{URL: u.Scheme + "://" + u.Host, Region: q.Region, AccessKey: q.AccessKey, CA: q.CA, Created: time.Now().UTC()}
+	plain := secrets{SecretKey: q.SecretKey, SessionToken: q.SessionToken}
+	if q.Addressing != "auto" {
+		next.Addressing = q.Addressing
+	}
+	if q.Proxy != "" {
+		proxy, err := parseProxy(q.Proxy)
+		if err != nil {
+			return err
+		}
+		next.Proxy, plain.Proxy = proxy.Scheme+"://"+proxy.Host, proxy.String()
+	}
 	if err := r.env.Control.Refresh(ctx); err != nil {
 		return err
+	}
+	if (next.Proxy != "" || next.Addressing != "") && !r.env.Control.State().Supports(upgrade.RemoteSettings) {
+		return upgrade.RemoteSettings.NotFinalized(op, errs.Precondition)
 	}
 	current, _, _ := collection.Get(r.env.Control.State(), q.Name)
 	if current != nil { // A damaged document is replaced.
@@ -150,7 +169,6 @@ func (r *Remotes) Set(ctx context.Context, q *admin.RemoteRequest, guard Guard) 
 			}
 		}
 	}
-	plain := secrets{q.SecretKey, q.SessionToken}
 	client, err := NewClient(next.config(plain))
 	if err != nil {
 		return err
@@ -201,30 +219,59 @@ func (r *Remotes) Exists(name string) bool {
 	return ok
 }
 
-// Connect returns a client for a remote. The caller must close it.
+// Connect returns a client for a remote. The caller must close it. If the remote gets new credentials
+// for the same URL, the client uses them for its following requests.
 func (r *Remotes) Connect(ctx context.Context, name string) (*Client, error) {
 	if err := r.env.Control.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	stored, _, err := collection.Get(r.env.Control.State(), name)
+	revision := r.Revision(name)
+	config, err := r.config(name)
 	if err != nil {
 		return nil, err
 	}
+	c, err := NewClient(config)
+	if err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex // guards revision and config
+	c.renewed = func() auth.Credentials {
+		latest := r.Revision(name)
+		mu.Lock()
+		defer mu.Unlock()
+		if latest != revision {
+			if next, err := r.config(name); err == nil {
+				if revision = latest; next.URL == config.URL { // The keys of one store never go to another.
+					config = next
+				}
+			}
+		}
+		return config.Credentials
+	}
+	return c, nil
+}
+
+// config returns the decrypted settings of a remote.
+func (r *Remotes) config(name string) (Config, error) {
+	stored, _, err := collection.Get(r.env.Control.State(), name)
+	if err != nil {
+		return Config{}, err
+	}
 	if stored == nil {
-		return nil, errNoRemote(name)
+		return Config{}, errNoRemote(name)
 	}
 	raw, err := collection.Secret.Open(r.master, name, stored)
 	if err != nil {
-		return nil, err
+		return Config{}, err
 	}
 	var plain secrets
 	if json.Unmarshal(raw, &plain) != nil { // The cause is dropped because it may quote the key.
-		return nil, errs.E(op, errs.Corrupt, "the credentials of the remote "+name+" are damaged: set them again")
+		return Config{}, errs.E(op, errs.Corrupt, "the credentials of the remote "+name+" are damaged: set them again")
 	}
-	return NewClient(stored.config(plain))
+	return stored.config(plain), nil
 }
 
 func (s *storedRemote) config(plain secrets) Config {
-	return Config{URL: s.URL, Region: s.Region, CA: s.CA,
+	return Config{URL: s.URL, Region: s.Region, CA: s.CA, Proxy: plain.Proxy, Addressing: s.Addressing,
 		Credentials: auth.Credentials{AccessKeyID: s.AccessKey, Secret: plain.SecretKey, SessionToken: plain.SessionToken}}
 }

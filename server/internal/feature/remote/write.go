@@ -68,7 +68,7 @@ func (b *Bucket) Do(ctx context.Context, r Request) (*Response, error) {
 	if size >= expectFrom {
 		req.Header.Set("Expect", "100-continue")
 	}
-	if err := auth.SignRequest(req, b.client.Credentials, cmp.Or(b.Region, defaultRegion), "s3", payload, time.Now()); err != nil {
+	if err := auth.SignRequest(req, b.client.CurrentCredentials(), cmp.Or(b.Region, defaultRegion), "s3", payload, time.Now()); err != nil {
 		return nil, err
 	}
 	resp, err := b.client.roundTrip(req)

@@ -1,0 +1,204 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
+)
+
+const (
+	maxAttempts = 4 // per request, while the remote responds to other requests
+
+	minThrottleTimeout = 2 * time.Minute  // how long a request may be throttled, if OutageTimeout is shorter
+	reportThrottling   = 10 * time.Second // how long a request is throttled before OnOutage is called
+	maxRetryAfter      = 30 * time.Second
+
+	minInterval = time.Millisecond // between paced requests
+	maxInterval = 200 * time.Millisecond
+)
+
+// ErrOffline means that the remote has not accepted any request for Client.OutageTimeout.
+var ErrOffline = errors.New("the remote is offline")
+
+func offline(cause error) error {
+	return &errs.Error{Op: op, Kind: errs.Unavailable, Msg: errs.Public(cause), Err: ErrOffline}
+}
+
+// asksToSlowDown reports whether the remote is throttling. MinIO also responds with SlowDown for an
+// object that it cannot read.
+func (e *ResponseError) asksToSlowDown() bool {
+	return e.Status == http.StatusTooManyRequests || e.Status == http.StatusServiceUnavailable && e.head ||
+		slices.Contains([]string{"SlowDown", "TooManyRequests", "RequestLimitExceeded"}, e.Code) && !strings.Contains(e.Message, "unreadable")
+}
+
+// rejectsCredentials reports whether the credentials may have expired or been replaced.
+func (e *ResponseError) rejectsCredentials() bool {
+	return slices.Contains([]string{"ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidTokenId", "InvalidAccessKeyId", "SignatureDoesNotMatch"}, e.Code)
+}
+
+// Retry calls f until it succeeds, fails permanently, or has failed maxAttempts times. Between
+// attempts it waits for the remote to be online, so an outage does not use up the attempts, and an
+// unreadable object does not look like an outage. If OutageTimeout is set, it also waits for throttling
+// to end, and for rejected credentials to be renewed.
+func (c *Client) Retry(ctx context.Context, f func() error) error {
+	var throttledSince time.Time
+	throttles := 0
+	for attempt := 1; ; {
+		used := c.CurrentCredentials()
+		err := f()
+		if err == nil {
+			if throttles > 0 && time.Since(throttledSince) > reportThrottling {
+				c.reportOutage(nil)
+			}
+			return nil
+		}
+		switch e := responseOf(err); {
+		case ctx.Err() != nil:
+			return errs.Wrap(op, ctx.Err())
+		case errors.Is(err, ErrOffline) || attempt == maxAttempts && (c.OutageTimeout == 0 || !e.asksToSlowDown()):
+			return err
+		case e.asksToSlowDown():
+			if throttles++; throttles == 1 {
+				throttledSince = time.Now()
+			}
+			if c.OutageTimeout == 0 {
+				attempt++
+			}
+			if err := c.backOff(ctx, err, throttles, throttledSince); err != nil {
+				return err
+			}
+			continue
+		case c.OutageTimeout > 0 && (e.rejectsCredentials() || e.head && (e.Status == http.StatusBadRequest || e.Status == http.StatusForbidden)):
+			if err := c.awaitOnline(ctx); err != nil {
+				return err
+			}
+			if c.CurrentCredentials() == used { // The remote accepts them for other requests.
+				return err
+			}
+		case !errs.Is(err, errs.Unavailable):
+			return err
+		default:
+			retry.Sleep(ctx, jitter(retry.Backoff{First: 100 * time.Millisecond, Max: time.Second}.Delay(attempt-1)))
+			if err := c.awaitOnline(ctx); err != nil {
+				return err
+			}
+		}
+		attempt++
+	}
+}
+
+// jitter returns a random duration between d/2 and 3d/2.
+func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) } //nolint:gosec // It only spreads the load.
+
+func (c *Client) reportOutage(cause error) {
+	if c.OnOutage != nil {
+		c.OnOutage(cause)
+	}
+}
+
+// backOff waits after a request has been throttled for the nth time. It fails if the request has been
+// throttled for too long.
+func (c *Client) backOff(ctx context.Context, cause error, n int, since time.Time) error {
+	switch waited := time.Since(since); {
+	case waited <= reportThrottling:
+	case waited <= max(c.OutageTimeout, minThrottleTimeout):
+		c.reportOutage(cause)
+	case c.pacer.acceptedSince(since):
+		c.reportOutage(nil)
+		return cause
+	default:
+		return offline(cause)
+	}
+	delay := jitter(retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}.Delay(n - 1))
+	if seconds, err := strconv.ParseUint(responseOf(cause).Header.Get("Retry-After"), 10, 16); err == nil && c.OutageTimeout > 0 {
+		delay += min(time.Duration(seconds)*time.Second, maxRetryAfter)
+	}
+	if !retry.Sleep(ctx, delay) {
+		return errs.Wrap(op, ctx.Err())
+	}
+	return nil
+}
+
+// awaitOnline returns once the remote responds, or fails with ErrOffline after OutageTimeout.
+func (c *Client) awaitOnline(ctx context.Context) error {
+	deadline := time.Now().Add(c.OutageTimeout)
+	for n := 0; ; n++ {
+		_, err := c.ping(ctx)
+		e := responseOf(err)
+		rejected := c.OutageTimeout > 0 && e.rejectsCredentials()
+		if rejected {
+			err = errs.E(op, errs.Denied, strings.TrimSuffix(e.Error(), ".")+"; renew its credentials with `ostraka admin remote set`")
+		}
+		switch {
+		case ctx.Err() != nil:
+			return errs.Wrap(op, ctx.Err())
+		case !rejected && (!errs.Is(err, errs.Unavailable) || e.asksToSlowDown()):
+			if n > 0 {
+				c.reportOutage(nil)
+			}
+			return nil
+		case !time.Now().Before(deadline):
+			return offline(err)
+		}
+		c.reportOutage(err)
+		retry.Sleep(ctx, jitter(retry.Backoff{First: 250 * time.Millisecond, Max: 3 * time.Second}.Delay(n)))
+	}
+}
+
+// pacer spaces the requests of a client while the remote is throttling. The interval grows by half after
+// a throttled request, and shrinks by 1/16 after an accepted one. The rate thus stays near the limit.
+type pacer struct {
+	turn chan struct{} // holds an element while a request waits to be the next one
+
+	mu       sync.Mutex    // guards the fields below
+	interval time.Duration // 0 if requests are not paced
+	sent     time.Time     // of the last paced request
+	slowed   time.Time     // when the interval last grew
+	accepted time.Time     // of the last request that was not throttled
+}
+
+// wait blocks until a request may be sent, or ctx is done.
+func (p *pacer) wait(ctx context.Context) {
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return
+	}
+	p.mu.Lock()
+	delay := max(p.interval-time.Since(p.sent), 0)
+	p.sent = time.Now().Add(delay)
+	p.mu.Unlock()
+	if delay > 0 {
+		retry.Sleep(ctx, delay)
+	}
+}
+
+// observe records the outcome of a request that was sent at the given time.
+func (p *pacer) observe(sent time.Time, throttled bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case !throttled:
+		if p.accepted, p.interval = time.Now(), p.interval-p.interval/16; p.interval < minInterval/8 {
+			p.interval = 0
+		}
+	case !sent.Before(p.slowed): // Earlier requests were sent at the previous rate.
+		p.interval, p.slowed = min(max(p.interval*3/2, minInterval), maxInterval), time.Now()
+	}
+}
+
+func (p *pacer) acceptedSince(t time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.accepted.After(t)
+}

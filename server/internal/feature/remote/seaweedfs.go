@@ -1,0 +1,72 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// SeaweedFS fills a page of versions in the order of its directories, in which a key has the suffix
+// ".versions". It then sorts the page, and compares markers, by bytes. A truncated page that ends with
+// the key "a/b" can therefore lack "a" and "a-b", or some of their versions, and no later page has them.
+// This file looks up such keys at each page boundary.
+
+// beforeSlash holds the characters that SeaweedFS can list and that sort before "/".
+const beforeSlash = "\t\n\r !\"#$%&'()*+,-."
+
+// firstGap looks for keys after l.done that may be missing from a truncated page that ends with last. It
+// returns the lowest ones that exist, or nil. If more of them may follow, it sets l.gap.
+func (l *lister) firstGap(ctx context.Context, last string) ([][]Version, error) {
+	for i := max(len(l.prefix), 1); i < len(last); i++ {
+		key := last[:i]
+		if last[i] <= '/' && key > l.done {
+			if versions, err := l.versionsOf(ctx, key); err != nil || versions != nil {
+				return [][]Version{versions}, err
+			}
+		}
+		if last[i] != '/' || l.done >= last[:i+1] {
+			continue
+		}
+		for _, c := range beforeSlash {
+			gap := &lister{Bucket: l.Bucket, prefix: key + string(c), done: l.done, marker: marker{key: l.done}}
+			for !gap.ended {
+				if keys, err := gap.next(ctx); err != nil || len(keys) > 0 {
+					l.gap = gap
+					return keys, err
+				}
+			}
+		}
+	}
+	return nil, nil
+}
+
+// versionsOf returns the versions of a key, or nil if it does not exist.
+func (l *lister) versionsOf(ctx context.Context, key string) ([]Version, error) {
+	if current, err := l.Current(ctx, key); err != nil || current == nil {
+		return nil, err
+	}
+	p, err := (&lister{Bucket: l.Bucket, prefix: key}).fetchPage(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	if p.IsTruncated {
+		return nil, errs.E(op, errs.Unavailable, fmt.Sprintf("SeaweedFS may omit versions of %.200q from its listings, "+
+			"because more than a page of keys start with that key: rename that object at the remote, and delete its versions", key))
+	}
+	keys, err := groupVersions(nil, slices.DeleteFunc(p.Entries, func(e listEntry) bool { return e.Key != key }), true)
+	if len(keys) == 0 { // It is a directory.
+		return nil, err
+	}
+	return keys[0], nil
+}
+
+// resumeAfter makes the listing continue after keys that were found in a gap, and returns them.
+func (l *lister) resumeAfter(keys [][]Version) [][]Version {
+	if len(keys) > 0 {
+		l.done, l.started = keys[len(keys)-1][0].Key, true
+		l.marker, l.partial = marker{key: l.done}, nil
+	}
+	return keys
+}
