@@ -412,7 +412,7 @@ func TestImportFromMinIO(t *testing.T) {
 		minio.PutObjectRetentionOptions{Mode: new(minio.Governance), RetainUntilDate: new(until.Add(time.Hour))}))
 	source.bucket("late", false, false)
 	source.put("late", "key", "x")
-	wantText(t, s.adminExit(3, "compare", "old/plain", "plain"), `"plain/overwritten": the ETag`, `"plain/deleted": it does not exist at the remote`)
+	wantText(t, s.adminExit(3, "compare", "old/plain", "plain"), `"plain/overwritten": the data differs`, `"plain/deleted": it does not exist at the remote`)
 	s.adminExit(0, "import", "finish", "old")
 
 	for _, bucket := range []string{"history", "locked", "suspended", "late"} {

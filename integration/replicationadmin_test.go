@@ -18,21 +18,21 @@ func TestReplicationGuideAsWritten(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, 1), start(t, 1)
 	atA, atB := newImportClient(t, a.addr, accessKey, secretKey), newImportClient(t, b.addr, accessKey, secretKey)
-	run := func(from, to string) string {
+	run := func(page, from, to string) string {
 		t.Helper()
 		setup := fmt.Sprintf("export PATH=$PWD/bin:$PATH OSTRAKA_ACCESS_KEY=%s OSTRAKA_SECRET_KEY=%s; A=%s; B=%s\n",
 			accessKey, secretKey, a.url(), b.url())
 		setup += fmt.Sprintf("cp '%s' a-credentials; cp a-credentials b-credentials\n", credentialsFile(t, accessKey, secretKey))
-		return follow(t, setup+commandsOf(t, "docs/guides/replication.md", from, to))
+		return follow(t, setup+commandsOf(t, "docs/guides/"+page+".md", from, to))
 	}
 	atA.bucket("photos", true, false)
 	atB.bucket("photos", true, false)
 	first := atA.put("photos", "old", "stored before the rule")
-	run("Two-way replication", "Failover")
+	run("replication", "Two-way replication", "Replicating to other S3 stores")
 	atA.put("photos", "old", "overwritten")
 	atA.put("photos", "deleted", "data")
 	atA.remove("photos", "deleted", "")
-	run("Failover", "Rebuilding a lost site")
+	run("failover", "Failover", "Reversing one-way replication")
 	wantSameVersions(t, atA.versions("photos"), atB.versions("photos"))
 
 	a.kill()
@@ -43,8 +43,8 @@ func TestReplicationGuideAsWritten(t *testing.T) {
 	a.start()
 	atA = newImportClient(t, a.addr, accessKey, secretKey)
 	atA.bucket("photos", true, false)
-	run("Rebuilding a lost site", "Failback")
-	wantText(t, run("Failback", "Replicating to other S3 stores"), "no differences in 5 versions")
+	run("failover", "Rebuilding a lost site", "Failback")
+	wantText(t, run("failover", "Failback", "Failover to a mirror"), "no differences in 5 versions")
 	atA.wantData("photos", "old", first, "stored before the rule")
 	atA.wantData("photos", "new", second, "written during the outage")
 

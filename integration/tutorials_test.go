@@ -27,7 +27,7 @@ func commandsOf(t *testing.T, page, from, to string) string {
 		t.Fatalf("%s has no heading %q", page, from)
 	}
 	rest, _, ok = strings.Cut(rest, "\n## "+to+"\n")
-	if !ok {
+	if !ok && to != "" {
 		t.Fatalf("%s has no heading %q", page, to)
 	}
 	var script strings.Builder

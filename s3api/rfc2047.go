@@ -40,6 +40,9 @@ func literal(v string) string {
 	return "=?UTF-8?B?" + base64.StdEncoding.EncodeToString([]byte(v)) + "?="
 }
 
+// DecodeMetadata returns the text of a user metadata value, which may contain RFC 2047 encoded words.
+func DecodeMetadata(v string) string { return decodeWords(v) }
+
 var wordDecoder mime.WordDecoder
 
 // decodeWords decodes the RFC 2047 encoded words in v. Words in an unknown character set are left

@@ -40,8 +40,11 @@ replication rules, and only the attributes that the destination can store. Versi
 lifecycle actions are never replicated. Keys that differ only for that reason are reported
 separately, and do not count as differences. Use --exact to compare everything.
 
-Before a failover, use --current. The command then compares only the current version of each
-replicated key, and reports every difference, whatever its cause.
+If either bucket is unversioned, the command compares the current objects, and ignores their
+version IDs, times, storage classes and encryption.
+
+Before a failover, use --current. The command then compares only the current objects, and reports
+every difference, whatever its cause.
 
 If any keys differ or cannot be read, the command lists them and exits with code 3. With --json,
 the command prints one JSON line for each page of results.`,
@@ -80,8 +83,8 @@ the command prints one JSON line for each page of results.`,
 		},
 	}
 	c.Flags().BoolVar(&q.Data, "data", false, "also read both copies of each object and compare their contents")
-	c.Flags().BoolVar(&q.Exact, "exact", false, "ignore the replication rules of BUCKET, and compare everything")
-	c.Flags().BoolVar(&q.Current, "current", false, "check that a replication destination serves the same current objects as BUCKET")
+	c.Flags().BoolVar(&q.Exact, "exact", false, "compare everything, regardless of replication rules and versioning")
+	c.Flags().BoolVar(&q.Current, "current", false, "check that the remote serves the same current objects as BUCKET")
 	c.Flags().StringVar(&keysFile, "extra-keys", "", extraKeysUsage)
 	return jsonFlag(c, &asJSON)
 }

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
@@ -15,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 )
 
@@ -37,7 +40,7 @@ func (b *Buckets) Check(ctx context.Context, k *Key, data bool) (*admin.KeyProbl
 			text, err = b.dataDifference(ctx, v, local)
 		case !ListedAttributesMatch(v, local):
 			var a *remote.Attributes
-			if a, err = b.Source.Stat(ctx, v); err == nil {
+			if a, err = b.stat(ctx, v); err == nil {
 				text = AttributeDifference(a, local)
 			}
 		}
@@ -49,6 +52,16 @@ func (b *Buckets) Check(ctx context.Context, k *Key, data bool) (*admin.KeyProbl
 		}
 	}
 	return nil, nil
+}
+
+// stat returns the attributes of a version. It fails if the data is unreadable, unless it is archived.
+func (b *Buckets) stat(ctx context.Context, v *remote.Version) (*remote.Attributes, error) {
+	a, err := b.Source.Stat(ctx, v)
+	if errors.Is(err, remote.ErrArchived) {
+		b.archived.Store(true)
+		return b.Source.Head(ctx, v)
+	}
+	return a, err
 }
 
 // Problem converts an error for one version into a problem, unless the error ends the walk.
@@ -107,7 +120,7 @@ func ListedAttributesMatch(v *remote.Version, local *object.Info) bool {
 // AttributeDifference describes the first attribute that differs, or returns "". A local version may be
 // encrypted even if the source is not.
 func AttributeDifference(a *remote.Attributes, local *object.Info) string {
-	if !sameFields(withContentType(a.Headers), withContentType(local.Headers)) {
+	if !sameFields(withContentType(a.Headers), withContentType(local.Headers), sameHeader) {
 		return "the content type or other headers differ"
 	}
 	return listedDifference(a, local)
@@ -115,9 +128,9 @@ func AttributeDifference(a *remote.Attributes, local *object.Info) string {
 
 func listedDifference(a *remote.Attributes, local *object.Info) string {
 	switch {
-	case !sameFields(a.Meta, local.Meta):
+	case !sameFields(a.Meta, local.Meta, sameMetadata):
 		return "the user metadata differs"
-	case !sameFields(a.Tags, local.Tags):
+	case !sameFields(a.Tags, local.Tags, func(x, y string) bool { return x == y }):
 		return "the tags differ"
 	case !SameRetention(&a.Lock, &local.Lock):
 		return "the retention differs"
@@ -145,8 +158,29 @@ func LocalClass(class string) string {
 	return class
 }
 
-func sameFields(a, b []metadata.Field) bool {
-	return len(a) == len(b) && !slices.ContainsFunc(a, func(f metadata.Field) bool { return !slices.Contains(b, f) })
+func sameFields(served, stored []metadata.Field, same func(served, stored string) bool) bool {
+	return len(served) == len(stored) && !slices.ContainsFunc(served, func(f metadata.Field) bool {
+		return !slices.ContainsFunc(stored, func(l metadata.Field) bool { return f.Name == l.Name && same(f.Value, l.Value) })
+	})
+}
+
+// sameHeader reports whether a stored value arrives as served. HTTP removes the surrounding spaces.
+func sameHeader(served, stored string) bool {
+	return strings.Trim(served, " \t") == strings.Trim(stored, " \t")
+}
+
+// sameMetadata reports whether two values of user metadata have the same text. Stores differ in whether
+// and how they apply RFC 2047. AWS also reads unencoded bytes as ISO 8859-1.
+func sameMetadata(served, stored string) bool {
+	if served == stored {
+		return true
+	}
+	text, want := s3api.DecodeMetadata(served), s3api.DecodeMetadata(stored)
+	latin1 := make([]rune, len(stored))
+	for i := range latin1 {
+		latin1[i] = rune(stored[i])
+	}
+	return sameHeader(text, want) || sameHeader(served, want) || sameHeader(text, string(latin1))
 }
 
 // withContentType adds the content type that S3 reports for an object without one.
@@ -160,14 +194,21 @@ func withContentType(headers []metadata.Field) []metadata.Field {
 // dataDifference reads a version on both sides, and compares its attributes, checksum and data.
 func (b *Buckets) dataDifference(ctx context.Context, v *remote.Version, local *object.Info) (string, error) {
 	source, err := b.Source.Open(ctx, v)
-	if err != nil {
+	if errors.Is(err, remote.ErrArchived) { // The listings have the same ETag.
+		a, err := b.stat(ctx, v)
+		if err != nil {
+			return "", err
+		}
+		return AttributeDifference(a, local), nil
+	} else if err != nil {
 		return "", err
 	}
 	defer source.Close()
 	if text := AttributeDifference(source.Attributes, local); text != "" {
 		return text, nil
 	}
-	if sum := source.Checksum; sum != nil && slices.ContainsFunc(local.Checksums, func(c metadata.Checksum) bool {
+	// Garage reports the composite checksum of a multipart object as if it were a checksum of the data.
+	if sum := source.Checksum; sum != nil && (sum.Composite || v.PartCount() == 0) && slices.ContainsFunc(local.Checksums, func(c metadata.Checksum) bool {
 		return c.Algorithm == sum.Algorithm && c.Composite == sum.Composite && !bytes.Equal(c.Value, sum.Value)
 	}) {
 		return "the checksum differs", nil

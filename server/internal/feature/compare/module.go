@@ -61,26 +61,36 @@ func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersion
 		if err := b.CheckDistinct(ctx); err != nil {
 			return nil, err
 		}
-		destination := q.Remote + "/" + q.RemoteBucket
-		if rule := b.Local.Config.Replication().RuleFor(destination, "", func(_, _ string) bool { return false }); rule != nil && !q.Exact {
-			if rule.Disabled {
-				return nil, errs.E(op, errs.Precondition, "the replication rules for "+destination+" are disabled: use --exact to ignore the rules and compare all objects")
-			}
-			r := &replicas{Buckets: b, destination: destination, data: q.Data, currentOnly: q.Current}
-			if r.keepsIDs, err = keepsVersions(ctx, b.Local, rule); err != nil {
-				return nil, err
-			}
-			return r.page(ctx, q.After)
-		}
-		if q.Current {
-			return nil, errs.E(op, errs.Invalid, "--current requires a replication rule from "+q.Bucket+" to "+destination)
-		}
-		return b.Page(ctx, q.After, func(ctx context.Context, k *Key) (*admin.KeyProblem, error) { return b.Check(ctx, k, q.Data) })
+		return b.compare(ctx, q, keepsVersions)
 	}
 	return feature.Module{
 		Name: "compare", Requires: upgrade.Import,
 		Routes: []admin.Route{admin.PostUpTo("compare", "admin:CompareBuckets", MaxRequest, compare)},
 	}
+}
+
+// compare returns one page of the kind of comparison that suits the request and the buckets.
+func (b *Buckets) compare(ctx context.Context, q *admin.CompareRequest, keepsVersions KeepsVersions) (_ *admin.BucketPage, err error) {
+	r := &replicas{Buckets: b, destination: q.Remote + "/" + q.RemoteBucket, data: q.Data, currentOnly: q.Current}
+	rule := b.Local.Config.Replication().RuleFor(r.destination, "", func(_, _ string) bool { return false })
+	switch {
+	case q.Exact:
+		return b.Page(ctx, q.After, func(ctx context.Context, k *Key) (*admin.KeyProblem, error) { return b.Check(ctx, k, q.Data) })
+	case rule == nil:
+		r.destination, r.currentOnly = "", true
+		return r.page(ctx, q.After, func(ctx context.Context, k *Key) (*admin.KeyProblem, error) {
+			if q.Current || b.Local.Versioning == object.Unversioned || b.Source.Versioning == object.Unversioned || b.Source.CurrentOnly() {
+				return r.check(ctx, k)
+			}
+			return b.Check(ctx, k, q.Data)
+		})
+	case rule.Disabled:
+		return nil, errs.E(op, errs.Precondition, "the replication rules for "+r.destination+" are disabled: use --exact to ignore the rules and compare all objects")
+	}
+	if r.keepsIDs, err = keepsVersions(ctx, b.Local, rule); err != nil {
+		return nil, err
+	}
+	return r.page(ctx, q.After, r.check)
 }
 
 // SortedKeys validates keys, and returns them in the form that Buckets.Extra requires.
@@ -126,6 +136,9 @@ func (b *Buckets) Page(ctx context.Context, after string, check func(context.Con
 	slices.SortFunc(page.Problems, func(a, b admin.KeyProblem) int { return strings.Compare(a.Key, b.Key) })
 	if page.Problems = slices.Compact(page.Problems); b.Source.CurrentOnly() {
 		page.Notes = append(page.Notes, CurrentOnlyNote)
+	}
+	if b.archived.Load() {
+		page.Notes = append(page.Notes, "some objects are archived at the remote, so their ETags were compared instead of their data")
 	}
 	return page, nil
 }

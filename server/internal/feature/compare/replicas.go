@@ -3,6 +3,7 @@ package compare
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -27,6 +28,8 @@ import (
 //   - A delete marker has no replication mark, in a bucket with lifecycle rules.
 //
 // A current version that the destination lacks is always a difference, whatever its mark claims.
+//
+// The same code compares the current objects of two buckets that no rule connects.
 
 const maxExcluded = 100 // excluded keys that one page lists
 
@@ -36,7 +39,7 @@ type KeepsVersions func(ctx context.Context, source object.Bucket, rule *bucket.
 // replicas is the comparison of one page of a replicated bucket.
 type replicas struct {
 	*Buckets
-	destination string
+	destination string // if empty, there is no rule, and all keys are compared
 	keepsIDs    bool
 	data        bool
 	currentOnly bool // compare only current versions, and exclude nothing
@@ -48,13 +51,13 @@ type replicas struct {
 }
 
 // page compares the keys after the given one.
-func (r *replicas) page(ctx context.Context, after string) (*admin.BucketPage, error) {
-	page, err := r.Page(ctx, after, r.check)
+func (r *replicas) page(ctx context.Context, after string, check func(context.Context, *Key) (*admin.KeyProblem, error)) (*admin.BucketPage, error) {
+	page, err := r.Page(ctx, after, check)
 	if err != nil {
 		return nil, err
 	}
 	slices.SortFunc(r.excluded, func(a, b admin.KeyProblem) int { return strings.Compare(a.Key, b.Key) })
-	page.Replicated, page.Excluded, page.ExcludedCount, page.Notes = true, r.excluded, r.count, append(page.Notes, r.notes...)
+	page.Replicated, page.Excluded, page.ExcludedCount, page.Notes = r.destination != "", r.excluded, r.count, append(page.Notes, r.notes...)
 	return page, nil
 }
 
@@ -91,6 +94,9 @@ type plan struct {
 
 // covers reports whether a key is compared.
 func (r *replicas) covers(k *Key) bool {
+	if r.destination == "" {
+		return true
+	}
 	if r.currentOnly { // The destination may still serve an earlier object whose tags matched a rule.
 		rules := r.Local.Config.Replication().Match(k.Name, func(_, _ string) bool { return true })
 		return slices.ContainsFunc(rules, func(rule *bucket.ReplicationRule) bool { return rule.Destination() == r.destination })
@@ -164,11 +170,13 @@ func (r *replicas) planMirror(k *Key) (p plan) {
 	here, there := len(k.Local) > 0 && !k.Local[0].DeleteMarker, len(k.Source) > 0 && !k.Source[0].DeleteMarker
 	rule := r.ruleFor(k.Name, nil)
 	switch {
-	case here && r.ruleFor(k.Name, k.Local[0].Tags) == nil && !(there && r.currentOnly):
+	case here && r.destination != "" && r.ruleFor(k.Name, k.Local[0].Tags) == nil && !(there && r.currentOnly):
 	case here && there:
 		p.pairs = []pair{{&k.Local[0], &k.Source[0]}}
 	case here && len(k.Source) > 0 && r.currentOnly:
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "its current version at the remote is a delete marker"}
+	case here && r.destination == "":
+		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "it does not exist at the remote"}
 	case here:
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: missing(&k.Local[0])}
 	case there && rule != nil && (rule.Deletes || rule.DeleteMarkers && len(k.Local) > 0) && r.Local.Config.Lifecycle() == nil:
@@ -282,7 +290,7 @@ func (r *replicas) difference(ctx context.Context, x pair) (string, error) {
 	case v.DeleteMarker != l.DeleteMarker:
 		return "it is a delete marker in one bucket, but not in the other", nil
 	case v.Size != l.Size:
-		return fmt.Sprintf("the size is %d at the remote and %d here", v.Size, l.Size), nil
+		return fmt.Sprintf("the size is %d at the remote and %d here", v.Size, l.Size) + r.newerSide(x), nil
 	case sameID && v.ModTime.Unix() != l.ModTime.Unix():
 		return fmt.Sprintf("the modification time is %s at the remote and %s here", v.ModTime.UTC(), l.ModTime.UTC()), nil
 	case v.DeleteMarker:
@@ -301,21 +309,50 @@ func (r *replicas) difference(ctx context.Context, x pair) (string, error) {
 		if ListedAttributesMatch(v, l) {
 			return "", nil
 		}
-		a, err := r.Source.Stat(ctx, v)
+		a, err := r.stat(ctx, v)
 		if err != nil {
 			return "", err
 		}
 		return r.attributeDifference(ctx, *a, x), nil
 	}
 	source, err := r.Source.Open(ctx, v)
-	if err != nil {
+	if errors.Is(err, remote.ErrArchived) {
+		return r.archivedDifference(ctx, x)
+	} else if err != nil {
 		return "", err
 	}
 	defer source.Close()
 	if same, err := r.SameData(ctx, source, l); err != nil || !same {
-		return "the data differs", err
+		return "the data differs" + r.newerSide(x), err
 	}
 	return r.attributeDifference(ctx, *source.Attributes, x), nil
+}
+
+// newerSide helps an operator to choose between two current objects that no rule keeps equal.
+func (r *replicas) newerSide(x pair) string {
+	if r.destination != "" {
+		return ""
+	}
+	return fmt.Sprintf("; it was written at %s at the remote and at %s here",
+		x.remote.ModTime.UTC().Format(time.RFC3339), x.local.ModTime.UTC().Format(time.RFC3339))
+}
+
+// archivedDifference compares a version with a replica whose data cannot be read.
+func (r *replicas) archivedDifference(ctx context.Context, x pair) (string, error) {
+	r.archived.Store(true)
+	a, err := r.Source.Head(ctx, x.remote)
+	if err != nil {
+		return "", err
+	}
+	// With SSE-KMS or other part sizes, a replica has its own ETag. Then only its delivery is evidence.
+	opaque := a.Encryption == bucket.AWSKMS || len(x.local.Encryption) > 0 || !md5ETag.MatchString(x.remote.ETag) || !md5ETag.MatchString(x.local.ETag)
+	if x.remote.ETag != x.local.ETag {
+		if !opaque || r.data || r.destination == "" || x.local.Replication != object.ReplicationCompleted {
+			return "its ETag differs, and its data is archived at the remote: restore it there to compare the data", nil
+		}
+		r.note("some archived objects have their own ETags at the remote, so only their sizes and attributes were compared")
+	}
+	return r.attributeDifference(ctx, *a, x), nil
 }
 
 // attributeDifference is like AttributeDifference, but ignores what the destination's own settings

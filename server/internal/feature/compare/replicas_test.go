@@ -105,7 +105,7 @@ func TestDataOfAnUndeliveredVersionIsComparedIfTheETagsDiffer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &replicas{Buckets: &Buckets{Storage: Storage{Objects: w.Store.Store}, Source: source, Local: w.Control.Only}}
+	r := &replicas{destination: "dr/copy", Buckets: &Buckets{Storage: Storage{Objects: w.Store.Store}, Source: source, Local: w.Control.Only}}
 	replica := &remote.Version{Key: "key", ID: object.NullVersion, ETag: "opaque", Size: 3, Listed: new(remote.Attributes)}
 	for status, want := range map[string]string{
 		object.ReplicationPending:   "the data differs",

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
@@ -41,6 +42,8 @@ type Buckets struct {
 	Local  object.Bucket // if zero, it is treated as empty
 	// Extra lists keys that the source may serve without listing them. It must be sorted.
 	Extra []string
+
+	archived atomic.Bool // the data of a compared version was archived
 }
 
 // CheckDistinct returns an error if the source is the local bucket itself, which would always compare
