@@ -174,17 +174,16 @@ func (d *Document) size() int { return len(d.Collection) + len(d.Key) + len(d.Va
 // one call each, because it copies each node of the tree only once.
 func (s documents) with(list ...*Document) documents {
 	txn := s.tree.Txn()
-	growth := 0 // accumulated over consecutive documents of one collection
-	for i, d := range list {
+	growth := map[string]int{} // by ledgerKey
+	for _, d := range list {
 		if was, had := txn.Insert(documentName(d.Collection, d.Key), d); had {
-			growth -= was.(*Document).size()
+			growth[was.(*Document).ledgerKey()] -= was.(*Document).size()
 		}
-		growth += d.size()
-		if i == len(list)-1 || list[i+1].Collection != d.Collection {
-			s.bytes += growth
-			s.usage = s.usage.add(ledgerKey(d.Collection), Usage{Bytes: int64(growth)})
-			growth = 0
-		}
+		growth[d.ledgerKey()] += d.size()
+	}
+	for key, bytes := range growth {
+		s.bytes += bytes
+		s.usage = s.usage.add(key, Usage{Bytes: int64(bytes)})
 	}
 	s.tree = txn.Commit()
 	return s
@@ -195,7 +194,7 @@ func (s documents) without(name []byte) documents {
 	if had {
 		d := was.(*Document)
 		s.bytes -= d.size()
-		s.usage = s.usage.add(ledgerKey(d.Collection), Usage{Bytes: -int64(d.size())})
+		s.usage = s.usage.add(d.ledgerKey(), Usage{Bytes: -int64(d.size())})
 	}
 	s.tree = tree
 	return s

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"cmp"
+	"encoding/json"
 	"strings"
 
 	iradix "github.com/hashicorp/go-immutable-radix"
@@ -58,10 +60,24 @@ func (l ledger) add(key string, delta Usage) ledger {
 	return l
 }
 
-// ledgerKey returns the last word of a collection's name. For a collection that belongs to an
-// account, such as iam-user-123456789012, that is the account ID.
-func ledgerKey(collection string) string {
-	return collection[strings.LastIndexByte(collection, '-')+1:]
+// ledgerKey returns the key under which a document's size is counted. For a document that belongs to an
+// account, that is the account ID. Usually it is the last word of the collection's name, as in
+// iam-user-123456789012. In a collection that all accounts share, the document names its owner.
+func (d *Document) ledgerKey() string {
+	var v struct {
+		Account string
+		Caller  struct{ Identity struct{ Account string } }
+	}
+	switch d.Collection {
+	case "iam-account":
+		return d.Key
+	case "iam-alias":
+		return string(d.Value)
+	case SecretCollection + "iam-key", "rewind":
+		_ = json.Unmarshal(d.Value, &v) // A damaged document has no owner.
+		return cmp.Or(v.Account, v.Caller.Identity.Account, d.Collection)
+	}
+	return d.Collection[strings.LastIndexByte(d.Collection, '-')+1:]
 }
 
 func configSize(name string, value []byte) int64 {
@@ -84,7 +100,7 @@ func bucketUsage(b *bucket.Bucket) Usage {
 }
 
 // AccountUsage returns the usage of an account: its buckets with their configuration, and the
-// collections whose names end with its ID. At a gateway it excludes the values of secret documents.
+// documents that it owns. At a gateway it excludes the values of secret documents.
 func (s *State) AccountUsage(t Tenant) Usage {
 	return s.owners.get(t.Canonical).plus(s.documents.usage.get(t.ID))
 }

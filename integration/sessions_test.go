@@ -170,4 +170,44 @@ func TestSessionsAndRewindsInAMixedCluster(t *testing.T) {
 	gateway.finishRewind(annsJob, "data", before)
 	c.wantData("data", "key", "", "good")
 	gateway.queryAs(annsJob, http.StatusForbidden, "sts:GetSessionToken")
+
+	t.Log("a tenant at its limit")
+	x := upgraded.tenant("research")
+	owner := aws.Credentials{AccessKeyID: x.Access, SecretAccessKey: x.Secret}
+	c = newImportClient(t, gateway.addr, x.Access, x.Secret)
+	c.bucket("results", true, false)
+	c.put("results", "key", "good")
+	before = timeNow()
+	c.put("results", "key", "bad")
+	c.put("results", strings.Repeat("k", 1000), "new")
+	used := func() int {
+		var limits struct {
+			Accounts []struct {
+				Name string
+				Used int `json:"used_bytes"`
+			}
+		}
+		if err := json.Unmarshal([]byte(upgraded.adminExit(0, "account", "limits", "list", "--json")), &limits); err != nil {
+			t.Fatal(err)
+		}
+		return limits.Accounts[1].Used
+	}
+	outsider := credentialsIn(gateway.queryAs(owner, http.StatusOK, "sts:GetFederationToken", "Name", "guest"))
+	for _, s := range []*server{upgraded, gateway} {
+		s.rewindAs(outsider, http.StatusForbidden, "?bucket=results", "")
+		s.rewindAs(outsider, http.StatusForbidden, "/cancel", `{"bucket": "results"}`)
+	}
+	empty := used()
+	upgraded.adminExit(0, "account", "limits", "set", "research", "--bytes", fmt.Sprint(empty))
+	gateway.finishRewind(owner, "results", before)
+	c.wantData("results", "key", "", "good")
+	if growth := used() - empty; growth < 300 || growth > 1000 {
+		t.Errorf("the tenant is charged %d bytes for its rewind, want a record without the long key", growth)
+	}
+	poll(t, time.Minute, 50*time.Millisecond, "the old node to read the record", func() error {
+		if status := old.rewindAs(owner, http.StatusOK, "?bucket=results", ""); !strings.Contains(status, `"done"`) {
+			return errors.New(status)
+		}
+		return nil
+	})
 }

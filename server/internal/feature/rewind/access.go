@@ -86,6 +86,11 @@ func (a *access) allowList(ctx context.Context, prefix string) error {
 	return query{access: a, prefix: &prefix}.allow(ctx, "s3:ListBucketVersions")
 }
 
+// allowAnyList rejects a caller who may not list the versions under any prefix.
+func (a *access) allowAnyList(ctx context.Context) error {
+	return query{access: a, anyKey: true}.allow(ctx, "s3:ListBucketVersions")
+}
+
 // allowControl authorizes starting and canceling a rewind. It keeps read-only users from doing either.
 func (a *access) allowControl(ctx context.Context, prefix string) error {
 	if err := a.allowList(ctx, prefix); err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -29,7 +30,8 @@ const (
 var backoff = retry.Backoff{First: 500 * time.Millisecond, Max: 30 * time.Second}
 
 // jobs holds the latest rewind of each bucket, by bucket name. It describes data that is stored in this
-// cluster, so a backup does not restore it.
+// cluster, so a backup does not restore it. Package cluster counts a document against the limit of
+// Caller.Identity.Account.
 var jobs = &docstore.Collection[job]{Name: "rewind", Noun: "point-in-time restore", Restore: docstore.Local}
 
 // job is a rewind and its progress.
@@ -53,7 +55,7 @@ func (j *job) record(page object.RewindPage) {
 	listed, size := map[string]int{}, map[string]int{}
 	j.Status.Keys = slices.DeleteFunc(append(j.Status.Keys, keys...), func(k admin.RewindKey) bool {
 		listed[k.Outcome]++
-		size[k.Outcome] += len(k.Key) + len(k.VersionID) + len(k.Error)
+		size[k.Outcome] += encodedSize(k)
 		return k.Outcome == admin.RewindRestored || k.Outcome == admin.RewindDeleted ||
 			listed[k.Outcome] > maxListedKeys || size[k.Outcome] > maxListedBytes
 	})
@@ -183,11 +185,13 @@ func (s *service) run(ctx context.Context, name string) error {
 // error, it returns the page and that error without recording them. If lastAttempt is set, it
 // records the first page regardless.
 func (s *service) advance(ctx context.Context, j *job, lastAttempt bool) (unfinished *object.RewindPage, err error) {
-	select {
-	case s.slots <- struct{}{}:
-		defer func() { <-s.slots }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	for _, slots := range []chan struct{}{s.account(j.Caller.Identity.AccountID).turns, s.slots} {
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
 	for started := time.Now(); j.Status.Active() && time.Since(started) < checkpointInterval; lastAttempt = false {
 		if s.IAM.RevokedSince(&j.Caller.Identity, j.Status.Started) {
@@ -218,13 +222,20 @@ func (s *service) advance(ctx context.Context, j *job, lastAttempt bool) (unfini
 // save stores the progress that j has made since the position from. It stores nothing if another process
 // has moved the rewind on.
 func (s *service) save(ctx context.Context, j *job, from []byte) error {
+	id := &j.Caller.Identity
+	account := s.account(id.AccountID)
+	account.writing.Lock()
+	defer account.writing.Unlock()
 	return jobs.Update(ctx, docstore.On(s.Control), j.Status.Bucket, func(stored *job) (*job, error) {
 		if stored == nil || !stored.is(j) || !stored.Status.Active() || !bytes.Equal(stored.Cursor, from) {
 			return nil, nil
 		}
 		if j.Status.Active() {
 			j.Status.State = stored.Status.State // The rewind may have been canceled.
+		} else { // Only the owner is still needed, for its account limit.
+			j.Caller, j.Cursor = caller{Identity: auth.Identity{AccountID: id.AccountID, Account: id.Account}}, nil
 		}
+		s.fitKeys(j, stored)
 		return j, nil
 	})
 }

@@ -12,13 +12,16 @@
 package rewind
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -42,8 +45,9 @@ type Config struct {
 
 type service struct {
 	Config
-	wake  chan struct{} // signals that a rewind has started
-	slots chan struct{} // limits the rewinds that process keys at a time
+	wake     chan struct{} // signals that a rewind has started
+	slots    chan struct{} // limits the rewinds that process keys at a time
+	accounts sync.Map      // canonical ID → *accountState
 }
 
 // Module returns the point-in-time restore feature.
@@ -142,15 +146,10 @@ func (s *service) start(r *http.Request, signed *auth.Request, q *admin.RewindRe
 	if err != nil {
 		return nil, err
 	}
-	// Commit point: the leader runs the rewind from now on.
-	err = jobs.Update(ctx, docstore.On(s.Control), q.Bucket, func(previous *job) (*job, error) {
-		if previous != nil && previous.BucketID == j.BucketID && previous.Status.Active() && !previous.is(j) {
-			return nil, errs.E(op, errs.Precondition, "the bucket is already being rewound: follow that rewind with `ostraka admin rewind "+
-				q.Bucket+" --status`, or stop it with --cancel")
-		}
-		return j, nil
-	})
-	if err != nil {
+	if max(len(a.caller.value("aws:UserAgent")), len(a.caller.value("aws:Referer"))) > maxHeaderBytes {
+		return nil, errs.E(op, errs.Invalid, "the User-Agent and Referer headers of a rewind request must not exceed 2 KiB each")
+	}
+	if err := s.store(ctx, j); err != nil {
 		return nil, err
 	}
 	s.Logger.Info("a point-in-time restore started", "bucket", q.Bucket, "to", j.Status.To, "by", signed.Identity.String())
@@ -161,9 +160,29 @@ func (s *service) start(r *http.Request, signed *auth.Request, q *admin.RewindRe
 	return &j.Status, nil
 }
 
+// store stores a new job, even if its account is above its limit.
+func (s *service) store(ctx context.Context, j *job) error {
+	owner, name := j.Caller.Identity.AccountID, j.Status.Bucket
+	account := s.account(owner)
+	account.writing.Lock()
+	defer account.writing.Unlock()
+	charged := cluster.WithCharge(ctx, cluster.Charge{Owner: owner, Restricts: true}) // makeSpace bounds the excess.
+	// Commit point: the leader runs the rewind from now on.
+	return jobs.Update(charged, docstore.On(s.Control), name, func(previous *job) (*job, error) {
+		if previous != nil && previous.BucketID == j.BucketID && previous.Status.Active() && !previous.is(j) {
+			return nil, errs.E(op, errs.Precondition, "the bucket is already being rewound: follow that rewind with `ostraka admin rewind "+
+				name+" --status`, or stop it with --cancel")
+		}
+		return j, s.makeSpace(ctx, j)
+	})
+}
+
 // status reports the latest rewind of a bucket to a caller who may list the keys that it covers.
 func (s *service) status(r *http.Request, signed *auth.Request) (*admin.RewindStatus, error) {
 	a, err := s.open(r, signed, r.URL.Query().Get("bucket"))
+	if err == nil {
+		err = a.allowAnyList(r.Context())
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -182,12 +201,17 @@ func (s *service) status(r *http.Request, signed *auth.Request) (*admin.RewindSt
 func (s *service) cancel(r *http.Request, signed *auth.Request, q *admin.RewindCancelRequest) (status *admin.Rewind, err error) {
 	ctx := r.Context()
 	a, err := s.open(r, signed, q.Bucket)
+	if err == nil {
+		err = a.allowAnyList(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
 	err = jobs.Update(ctx, docstore.On(s.Control), q.Bucket, func(j *job) (*job, error) {
 		if j == nil || j.BucketID != a.bucket.ID {
-			return nil, errs.E(op, errs.NotFound, "the bucket has no rewind to cancel")
+			// The permission depends on the rewind's prefix. A caller who would be denied must not learn
+			// from the error whether there is a rewind.
+			return nil, cmp.Or(a.allowControl(ctx, ""), errs.E(op, errs.NotFound, "the bucket has no rewind to cancel"))
 		}
 		if err := a.allowControl(ctx, j.Status.Prefix); err != nil {
 			return nil, err
