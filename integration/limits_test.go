@@ -112,11 +112,14 @@ func TestAnAccountAboveItsLimitsCannotGrowButCanRevoke(t *testing.T) {
 	_, metrics := answer(t, s.client, r)
 	for _, want := range []string{
 		"ostraka_control_plane_used_bytes ", "ostraka_control_plane_capacity_bytes ",
-		`ostraka_account_limit_used_ratio{account="` + research.ID + `",limit="buckets"} 1` + "\n",
+		`ostraka_account_limit_used_ratio{account="",limit="buckets"} 1` + "\n",
 	} {
 		if !strings.Contains(metrics, want) {
 			t.Errorf("the metrics do not contain %q", want)
 		}
+	}
+	if strings.Contains(metrics, research.ID) {
+		t.Error("the public metrics contain a tenant's account ID")
 	}
 
 	file := filepath.Join(t.TempDir(), "backup")

@@ -26,7 +26,7 @@ import (
 // listModules returns the server's features. To add a feature, add one line here.
 func (s *stack) listModules(env feature.Env) []feature.Module {
 	return []feature.Module{
-		accountlimits.Module(env),
+		accountlimits.Module(env, s.process.metricsRestricted),
 		accounts.Module(env),
 		backup.Module(s.backups()),
 		s.compat.Module(),

@@ -158,8 +158,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Account {{ $labels.account }} uses more than 90% of its limit on {{ $labels.limit }}
-          description: Raise the limit with `ostraka admin account limits set`, or ask the tenant to delete unused configuration.
+          summary: "{{ with $labels.account }}Account {{ . }}{{ else }}An account{{ end }} uses more than 90% of its limit on {{ $labels.limit }}"
+          description: Run `ostraka admin account limits list`. Raise the limit with `ostraka admin account limits set`, or ask the tenant to delete unused configuration.
       - alert: OstrakaReplicationBehind
         expr: time() - max by (job, bucket, destination) (ostraka_replication_watermark_timestamp_seconds) > 900
         for: 15m

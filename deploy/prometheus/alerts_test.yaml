@@ -95,6 +95,7 @@ tests:
       - {series: 'ostraka_control_plane_capacity_bytes{job="s3",instance="a"}', values: "100x20"}
       - {series: 'ostraka_account_limit_used_ratio{job="s3",instance="a",account="1",limit="bytes"}', values: "0.95x20"}
       - {series: 'ostraka_account_limit_used_ratio{job="s3",instance="a",account="1",limit="buckets"}', values: "0.5x20"}
+      - {series: 'ostraka_account_limit_used_ratio{job="public",instance="b",limit="buckets"}', values: "1x20"}
     alert_rule_test:
       - eval_time: 12m
         alertname: OstrakaControlPlaneAlmostFull
@@ -109,7 +110,11 @@ tests:
           - exp_labels: {severity: warning, job: s3, account: "1", limit: bytes}
             exp_annotations:
               summary: Account 1 uses more than 90% of its limit on bytes
-              description: Raise the limit with `ostraka admin account limits set`, or ask the tenant to delete unused configuration.
+              description: Run `ostraka admin account limits list`. Raise the limit with `ostraka admin account limits set`, or ask the tenant to delete unused configuration.
+          - exp_labels: {severity: warning, job: public, limit: buckets}
+            exp_annotations:
+              summary: An account uses more than 90% of its limit on buckets
+              description: Run `ostraka admin account limits list`. Raise the limit with `ostraka admin account limits set`, or ask the tenant to delete unused configuration.
   - name: a process is down and objects are unreadable
     interval: 1m
     input_series:

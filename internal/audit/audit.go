@@ -111,10 +111,11 @@ func (l *Log) Record(ctx context.Context, e *Entry) {
 	if by := Cause(ctx); by != nil && by != e {
 		e.Via, e.Remote, e.AccessKey, e.Principal, e.UserAgent = by.Action, by.Remote, by.AccessKey, by.Principal, by.UserAgent
 	}
-	if e.Result != Done {
-		if !l.failures.admit(e) {
-			return
-		}
+	failed := e.Result != Done
+	if failed && !l.failures.admit(e) {
+		return
+	}
+	if e.redact(); failed {
 		e.truncate()
 	}
 	l.write(e)

@@ -53,4 +53,6 @@ var (
 	DefaultCORS      = define(4, "the CORS default of stores that are created in MinIO mode")
 	ReservedSuffixes = define(4, "bucket names with suffixes that AWS reserves, in MinIO mode")
 	RemoteSettings = define(4, "proxies and addressing styles of remotes")
+
+	EncryptedQueries = define(4, "encryption of the queries of webhook URLs")
 )

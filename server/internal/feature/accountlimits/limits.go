@@ -20,8 +20,9 @@ import (
 // Collection stores the limits that the operator has set.
 var Collection = &docstore.Collection[cluster.Limits]{Name: cluster.LimitsCollection, Noun: "account limit", Restore: docstore.Portable}
 
-// Module returns the account limits feature.
-func Module(env feature.Env) feature.Module {
+// Module returns the account limits feature. If perAccount is false, the metrics are public, so they
+// name no accounts.
+func Module(env feature.Env, perAccount bool) feature.Module {
 	s := service{env}
 	Enforce(env)
 	return feature.Module{
@@ -32,7 +33,7 @@ func Module(env feature.Env) feature.Module {
 			admin.Post("accounts/limits/set", "admin:SetQuota", s.set),
 		},
 		Collections: docstore.Catalog{Collection},
-		Metrics:     []prometheus.Collector{collector{s}},
+		Metrics:     []prometheus.Collector{collector{s, perAccount}},
 	}
 }
 

@@ -12,7 +12,10 @@ var (
 )
 
 // collector exports the control plane usage.
-type collector struct{ s service }
+type collector struct {
+	s          service
+	perAccount bool // If false, only the highest ratios are exported, with an empty account label.
+}
 
 func (collector) Describe(out chan<- *prometheus.Desc) {
 	out <- usedBytes
@@ -27,10 +30,20 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	report := c.s.report()
 	gauge(usedBytes, float64(report.UsedBytes))
 	gauge(capacityBytes, float64(report.CapacityBytes))
+	type series struct{ account, limit string }
+	ratios := map[series]float64{}
 	for _, a := range report.Accounts {
-		if a.MaxBytes > 0 {
-			gauge(limitRatio, float64(a.Bytes)/float64(a.MaxBytes), a.Account, "bytes")
-			gauge(limitRatio, float64(a.Buckets)/float64(a.MaxBuckets), a.Account, "buckets")
+		if a.MaxBytes == 0 {
+			continue
 		}
+		if !c.perAccount {
+			a.Account = ""
+		}
+		size, buckets := series{a.Account, "bytes"}, series{a.Account, "buckets"}
+		ratios[size] = max(ratios[size], float64(a.Bytes)/float64(a.MaxBytes))
+		ratios[buckets] = max(ratios[buckets], float64(a.Buckets)/float64(a.MaxBuckets))
+	}
+	for s, ratio := range ratios {
+		gauge(limitRatio, ratio, s.account, s.limit)
 	}
 }

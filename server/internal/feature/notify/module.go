@@ -38,7 +38,7 @@ func Module(env feature.Env, targets *Targets) feature.Module {
 		admin.Post("notify/test", "admin:TestNotificationTarget", s.withTarget(s.sendTestEvent)),
 	}
 	m.Metrics = append(m.Metrics, s.metrics()...)
-	m.Jobs = []feature.Job{targets.closeUnused}
+	m.Jobs = []feature.Job{targets.closeUnused, func(ctx context.Context) { targets.keepQueriesEncrypted(ctx, env.Control.Leads, env.Logger) }}
 	if targets.deferred != nil {
 		m.Jobs = append(m.Jobs, targets.deferred)
 	}

@@ -5,7 +5,7 @@
 // owner therefore cannot make the server connect to an arbitrary address.
 //
 // Targets are control plane documents in a secret collection, whose values never reach gateways.
-// Their tokens, passwords and client keys are encrypted with the master keys.
+// Their tokens, passwords, client keys and webhook queries are encrypted with the master keys.
 package notify
 
 import (
@@ -80,22 +80,26 @@ type opened struct {
 // storedTarget is the stored form of a target.
 type storedTarget struct {
 	URL     string    `json:"url"`
-	Token   []byte    `json:"token,omitempty"` // encrypted; may be followed by keySeparator and the client key
+	Token   []byte    `json:"token,omitempty"` // encrypted: the token, client key and query, joined by keySeparator
 	Created time.Time `json:"created"`
 
 	// The fields below require upgrade.BrokerTargets.
 	Format     string `json:"format,omitempty"` // empty for the format of AWS
 	CA         string `json:"ca,omitempty"`
 	Cert       string `json:"cert,omitempty"`
-	KeyOnly    bool   `json:"key_only,omitempty"` // Token contains only the client key.
+	KeyOnly    bool   `json:"key_only,omitempty"` // The field Token contains other secrets, but no token.
 	SkipVerify bool   `json:"skip_verify,omitempty"`
+
+	// HasQuery means that the URL's query is in Token. It requires upgrade.EncryptedQueries.
+	HasQuery bool `json:"has_query,omitempty"`
 }
 
 const keySeparator = "\x00"
 
 // settings returns the target's settings without its secrets.
 func (s *storedTarget) settings() Settings {
-	return Settings{URL: s.URL, Format: cmp.Or(s.Format, formatAWS), CA: s.CA, Cert: s.Cert, SkipVerify: s.SkipVerify}
+	url, _ := splitQuery(s.URL)
+	return Settings{URL: url, Format: cmp.Or(s.Format, formatAWS), CA: s.CA, Cert: s.Cert, SkipVerify: s.SkipVerify}
 }
 
 // Target describes a notification target.
@@ -239,9 +243,33 @@ func (t *Targets) decrypt(d cluster.Document) (Settings, error) {
 		return Settings{}, err
 	}
 	s := is.settings()
-	token, key, _ := strings.Cut(string(secrets), keySeparator)
-	s.Token, s.Key = config.Secret(token), config.Secret(key)
+	token, rest, _ := strings.Cut(string(secrets), keySeparator)
+	key, query, _ := strings.Cut(rest, keySeparator)
+	s.URL, s.Token, s.Key = is.URL, config.Secret(token), config.Secret(key)
+	if is.HasQuery {
+		s.URL = strings.TrimSuffix(is.URL, hiddenQuery) + "?" + query
+	}
 	return s, nil
+}
+
+// seal stores the URL and the secrets of s in the document to.
+func (t *Targets) seal(key string, to *storedTarget, s Settings) error {
+	shown, query := splitQuery(s.URL)
+	if !t.c.State().Supports(upgrade.EncryptedQueries) {
+		shown, query = s.URL, ""
+	}
+	to.URL, to.HasQuery = shown, query != ""
+	secrets := strings.TrimRight(strings.Join([]string{string(s.Token), string(s.Key), query}, keySeparator), keySeparator)
+	if secrets == "" {
+		return nil
+	}
+	master, err := t.c.Master()
+	if err != nil {
+		return err
+	}
+	Collection.Secret.Seal(master, key, to, []byte(secrets))
+	to.KeyOnly = s.Token == ""
+	return nil
 }
 
 // maxSettings limits the combined size of a target's certificates and secrets, in bytes.
@@ -254,8 +282,8 @@ func validate(name string, s Settings) error {
 		return invalid("a target name must have 1 to 64 characters: letters, digits, - and _")
 	case len(s.Token)+len(s.CA)+len(s.Cert)+len(s.Key) > maxSettings:
 		return invalid("the certificates and secrets of a target must not exceed 32 KiB in total")
-	case strings.Contains(string(s.Token), keySeparator):
-		return invalid("a token or password must not contain a zero byte")
+	case strings.Contains(string(s.Token+s.Key), keySeparator):
+		return invalid("a token, password or key must not contain a zero byte")
 	}
 	_, err := newSender(s)
 	return err
@@ -293,6 +321,11 @@ func (t *Targets) Put(ctx context.Context, account, name string, s Settings) err
 	if err := t.c.Control.Refresh(ctx); err != nil {
 		return err
 	}
+	url, err := t.withStoredQuery(account, name, s.URL)
+	if err != nil {
+		return err
+	}
+	s.URL = url
 	s = t.withFormat(account, name, s)
 	switch err := validate(name, s); {
 	case err != nil:
@@ -302,21 +335,13 @@ func (t *Targets) Put(ctx context.Context, account, name string, s Settings) err
 	case (schemeOf(s.URL).kind != typeWebhook || s.Format != formatAWS || hasTLSSettings(s)) && !t.c.State().Supports(upgrade.BrokerTargets):
 		return upgrade.BrokerTargets.NotFinalized(op, errs.Precondition)
 	}
-	key, secrets := account+"/"+name, string(s.Token)
-	next := &storedTarget{URL: s.URL, Created: t.c.Now().UTC(), CA: s.CA, Cert: s.Cert, SkipVerify: s.SkipVerify}
+	key := account + "/" + name
+	next := &storedTarget{Created: t.c.Now().UTC(), CA: s.CA, Cert: s.Cert, SkipVerify: s.SkipVerify}
 	if s.Format != formatAWS {
 		next.Format = s.Format
 	}
-	if s.Key != "" {
-		secrets += keySeparator + string(s.Key)
-	}
-	if secrets != "" {
-		master, err := t.c.Master()
-		if err != nil {
-			return err
-		}
-		Collection.Secret.Seal(master, key, next, []byte(secrets))
-		next.KeyOnly = s.Token == ""
+	if err := t.seal(key, next, s); err != nil {
+		return err
 	}
 	if current, _, _ := Collection.Get(t.c.State(), key); current != nil { // A damaged document is replaced.
 		next.Created = current.Created

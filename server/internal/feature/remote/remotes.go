@@ -140,6 +140,8 @@ func (r *Remotes) Set(ctx context.Context, q *admin.RemoteRequest, guard Guard) 
 		return errs.E(op, errs.Invalid, "a remote URL must have the form https://HOST[:PORT] or http://HOST[:PORT], without a bucket or credentials")
 	case !validRegion.MatchString(q.Region):
 		return errs.E(op, errs.Invalid, "a region must have at most 64 letters, digits, dots, - and _")
+	case strings.Contains(q.CA, "PRIVATE KEY"):
+		return errs.E(op, errs.Invalid, "the CA file is stored unencrypted and must not contain a private key: pass a file with only certificates")
 	case q.AccessKey == "" || q.SecretKey == "":
 		return errs.E(op, errs.Invalid, "a remote requires an access key and a secret key")
 	}

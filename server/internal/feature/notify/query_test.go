@@ -1,0 +1,45 @@
+package notify
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
+)
+
+func TestWebhookQueryIsHiddenAndEncrypted(t *testing.T) {
+	const url, shown = "https://hooks.example/in?code=s3cret&x=1", "https://hooks.example/in?REDACTED"
+	for _, want := range []Settings{{URL: url, Format: formatAWS}, {URL: url, Format: formatAWS, Token: "token"}} {
+		p := &plane{documents: map[string]cluster.Document{}, version: upgrade.EncryptedQueries.Version() - 1}
+		x := newTestTargets(p)
+		check := func(when string, err error, encrypted bool) {
+			t.Helper()
+			got, getErr := x.Get(own, "hook")
+			if err != nil || getErr != nil || got != want {
+				t.Fatalf("%s: got %+v, %v, %v", when, got, err, getErr)
+			}
+			if list := x.List(); list[0].URL != shown || list[0].HasToken != (want.Token != "") || strings.Contains(fmt.Sprint(list), "s3cret") {
+				t.Errorf("%s: the list is %+v", when, list)
+			}
+			if stored := string(p.documents[own+"/hook"].Value); strings.Contains(stored, "s3cret") == encrypted {
+				t.Errorf("%s: stored %s", when, stored)
+			}
+		}
+		check("before finalize", x.Put(t.Context(), own, "hook", want), false)
+		check("in the background before finalize", x.encryptQueries(t.Context()), false)
+		p.version++
+		check("in the background", x.encryptQueries(t.Context()), true)
+		check("after setting it again", x.Put(t.Context(), own, "hook", want), true)
+		edited := want
+		edited.URL = shown
+		check("after saving the URL as it is shown", x.Put(t.Context(), own, "hook", edited), true)
+		for _, edited.URL = range []string{"https://elsewhere.example/in?REDACTED", shown + "&y=2"} {
+			if err := x.Put(t.Context(), own, "hook", edited); !errs.Is(err, errs.Invalid) {
+				t.Errorf("%s: got %v, want a rejection", edited.URL, err)
+			}
+		}
+	}
+}
