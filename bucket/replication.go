@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -125,8 +126,11 @@ func (r *Replication) MirrorsDeletion(destination, key string) bool {
 
 // Encode returns the document for r.
 func (r *Replication) Encode() []byte {
-	document, _ := json.Marshal(r) // cannot fail: r contains only strings, numbers and booleans
-	return document
+	var document bytes.Buffer
+	e := json.NewEncoder(&document)
+	e.SetEscapeHTML(false) // Escaping would nearly double the size of each rule's XML.
+	_ = e.Encode(r)        // cannot fail: r contains only strings, numbers and booleans
+	return bytes.TrimSuffix(document.Bytes(), []byte("\n"))
 }
 
 // Replication returns the bucket's replication configuration, or nil if it has none.

@@ -154,7 +154,7 @@ func (k *Control) changeBucketConfig(ctx context.Context, id uint64, name string
 	b, known := s.BucketByID(id)
 	value, err := change(b.Config)
 	if err == nil && len(value) > maxDocument {
-		err = errs.E("cluster.ChangeBucketConfig", errs.Invalid, "the document is too large")
+		err = errs.E("cluster.ChangeBucketConfig", errs.Invalid, "a bucket's configuration of one kind must not exceed 1 MiB: use fewer or shorter rules")
 	}
 	if err != nil {
 		return err

@@ -49,8 +49,13 @@ func unconfigure(document string) func(*Handler, *call) (*response, error) {
 }
 
 // readConfiguration reads the request body and parses it as an XML configuration document.
-func (c *call) readConfiguration() (*element, error) {
-	text, err := c.readDocument(maxConfigBody)
+func (c *call) readConfiguration() (*element, error) { return c.readXML(maxConfigBody) }
+
+// readRules is like readConfiguration for a document with a list of rules, which can be much longer.
+func (c *call) readRules() (*element, error) { return c.readXML(maxRulesBody) }
+
+func (c *call) readXML(limit int64) (*element, error) {
+	text, err := c.readDocument(limit)
 	if err != nil {
 		return nil, err
 	}

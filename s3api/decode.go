@@ -15,6 +15,7 @@ import (
 const (
 	maxDeleteBody   = 4 << 20 // 1000 keys of 1024 bytes, with every character escaped
 	maxCompleteBody = 8 << 20 // 10,000 parts with several checksums each
+	maxRulesBody    = 4 << 20 // 1000 lifecycle or replication rules
 	maxConfigBody   = 64 << 10
 )
 

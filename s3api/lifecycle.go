@@ -18,7 +18,7 @@ import (
 const minimumSizeHeader = "x-amz-transition-default-minimum-object-size"
 
 func (h *Handler) putBucketLifecycle(c *call) (*response, error) {
-	doc, err := c.readDocument(maxLifecycleBody)
+	doc, err := c.readDocument(maxRulesBody)
 	if err != nil {
 		return nil, err
 	}
@@ -35,9 +35,6 @@ func (h *Handler) putBucketLifecycle(c *call) (*response, error) {
 	}
 	return (&response{}).setMinimumSize(l), nil
 }
-
-// maxLifecycleBody is large enough for the maximum number of rules.
-const maxLifecycleBody = 4 << 20
 
 func (p *response) setMinimumSize(l *bucket.Lifecycle) *response {
 	if l.MinimumSize == "" {

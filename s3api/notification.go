@@ -73,7 +73,7 @@ func (x *xmlBuf) notificationRule(r *bucket.NotificationRule, arn string) {
 // putBucketNotification sets the notification configuration, or removes it if the document is
 // empty.
 func (h *Handler) putBucketNotification(c *call) (*response, error) {
-	doc, err := c.readConfiguration()
+	doc, err := c.readRules()
 	if err != nil {
 		return nil, err
 	}

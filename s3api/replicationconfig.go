@@ -126,7 +126,7 @@ func (h *Handler) putBucketReplication(c *call) (*response, error) {
 	if !h.Features.Supports(upgrade.Replication) {
 		return nil, upgrade.Replication.NotFinalized("s3api.putBucketReplication", errs.Unsupported)
 	}
-	doc, err := c.readConfiguration()
+	doc, err := c.readRules()
 	if err != nil {
 		return nil, err
 	}

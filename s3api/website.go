@@ -24,7 +24,7 @@ func checkRedirect(to string) error {
 }
 
 func (h *Handler) putBucketWebsite(c *call) (*response, error) {
-	doc, err := c.readConfiguration()
+	doc, err := c.readRules()
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 
 // startStreams makes the live streams of this process available to clients and other processes.
 func (s *stack) startStreams(cfg *config.Server, verifier *auth.Verifier) {
-	c := live.Config{Name: cmp.Or(cfg.Name, "local"), Gateway: s.gateway, Stopping: s.process.draining}
+	c := live.Config{Name: cmp.Or(cfg.Name, "local"), Gateway: s.gateway, OperatorAccount: s.account(), Stopping: s.process.draining}
 	if s.mesh != nil {
 		c.Name, c.Cluster = peer.NewStreams(s.mesh).Name(), peer.NewStreams(s.mesh)
 	}

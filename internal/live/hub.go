@@ -12,16 +12,14 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/share"
 )
 
-// Limits on the streams that the clients of one process can open.
-const (
-	MaxStreams         = 256
-	MaxStreamsPerOwner = 64
-)
+// streamLimits limits the streams that the clients of one process can open.
+var streamLimits = share.Limits{Tenants: 256, PerTenant: 64, Reserve: 64, Operator: 64}
 
-// Operator is the owner of the admin API's streams. MaxStreams does not apply to it, so that other
-// clients cannot lock the operator out.
+// Operator is the owner of the admin API's streams. Like Config.OperatorAccount, it has slots of its own,
+// so that other clients cannot lock the operator out.
 const Operator = "operator"
 
 const (
@@ -61,6 +59,8 @@ type Config struct {
 	Name    string  // of this process
 	Gateway bool    // other processes do not trust this one to authorize subscribers
 	Cluster Cluster // nil in a standalone server
+	// OperatorAccount, if set, is the owner of the streams that the operator's S3 clients open.
+	OperatorAccount string
 	// Stopping, if set, is done when the streams of this process's clients must end.
 	Stopping context.Context
 }
@@ -73,10 +73,7 @@ type Hub struct {
 	closed     context.Context
 	close      context.CancelFunc
 	subscribed atomic.Int64 // subscriptions of other processes since the start
-
-	mu      sync.Mutex // guards the fields below
-	streams int
-	owners  map[string]int // number of streams by owner
+	slots      *share.Slots
 }
 
 // NewHub returns a hub for the given sources, by name.
@@ -84,7 +81,7 @@ func NewHub(c Config, sources map[string]Source) *Hub {
 	if c.Stopping == nil {
 		c.Stopping = context.Background()
 	}
-	h := &Hub{Config: c, sources: sources, owners: map[string]int{}}
+	h := &Hub{Config: c, sources: sources, slots: share.New(streamLimits)}
 	h.closed, h.close = context.WithCancel(context.Background())
 	return h
 }
@@ -96,11 +93,7 @@ func (h *Hub) Close() { h.close() }
 func (h *Hub) Closed() context.Context { return h.closed }
 
 // Streams returns the number of streams that this process's clients have open.
-func (h *Hub) Streams() int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.streams
-}
+func (h *Hub) Streams() int { return h.slots.InUse() }
 
 // AwaitSubscribers waits briefly until the open streams of the other processes have subscribed to
 // this one. A starting process calls it before it serves clients, so that those streams miss none
@@ -129,27 +122,6 @@ func (h *Hub) processes() []Process {
 		return nil
 	}
 	return h.Cluster.Processes()
-}
-
-// admit counts a new stream of an owner, unless a limit is reached.
-func (h *Hub) admit(owner string) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.streams >= MaxStreams && owner != Operator || h.owners[owner] >= MaxStreamsPerOwner {
-		return errs.E("live.Open", errs.Busy, "too many streams are open on this server: close one, or use another server")
-	}
-	h.streams++
-	h.owners[owner]++
-	return nil
-}
-
-func (h *Hub) release(owner string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.streams--
-	if h.owners[owner]--; h.owners[owner] == 0 {
-		delete(h.owners, owner)
-	}
 }
 
 // Stream is a subscription to a source on all processes.
@@ -182,14 +154,15 @@ func (h *Hub) Open(ctx context.Context, owner, source string, filter, grant any)
 	if h.Stopping.Err() != nil {
 		return nil, ErrStopping
 	}
-	if err := h.admit(owner); err != nil {
-		return nil, err
+	release, ok := h.slots.Take(share.Owner{Account: owner, Operator: owner == Operator || owner != "" && owner == h.OperatorAccount})
+	if !ok {
+		return nil, errs.E("live.Open", errs.Busy, "too many streams are open on this server: close one, or use another server")
 	}
 	s.ctx, s.end = context.WithCancelCause(ctx)
 	unwatch := context.AfterFunc(h.Stopping, func() { s.end(ErrStopping) })
 	s.release = sync.OnceFunc(func() {
 		unwatch()
-		h.release(owner)
+		release()
 	})
 	known := h.processes()
 	first := make(chan Message, len(known)+1)

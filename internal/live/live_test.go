@@ -264,6 +264,7 @@ func TestNodesAuthorizeTheSubscribersOfGateways(t *testing.T) {
 func TestStreamsAreLimitedPerOwnerAndInTotal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := new(fakeCluster).start("n1")
+		m.OperatorAccount = "root"
 		fill := func(owner string) (n int) {
 			for ; ; n++ {
 				s, err := m.Open(t.Context(), owner, "words", nil, "valid")
@@ -273,8 +274,8 @@ func TestStreamsAreLimitedPerOwnerAndInTotal(t *testing.T) {
 				t.Cleanup(s.Close)
 			}
 		}
-		got := []int{fill("a"), fill("b"), fill("c"), fill("d"), fill("e"), fill(Operator)}
-		if want := []int{64, 64, 64, 64, 0, 64}; !slices.Equal(got, want) {
+		got := []int{fill("a"), fill("b"), fill("c"), fill("d"), fill("e"), fill(Operator), fill("root")}
+		if want := []int{64, 64, 64, 8, 7, 64, 64}; !slices.Equal(got, want) {
 			t.Errorf("the owners opened %v streams, want %v", got, want)
 		}
 	})

@@ -8,7 +8,6 @@ package archive
 
 import (
 	"archive/zip"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -17,11 +16,11 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/share"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
 )
@@ -33,10 +32,15 @@ const Path = "/-/admin/v1/archive"
 // A ZIP file ends with a directory of all its files, which stays in memory until then. These limits
 // bound that memory to about 30 MiB per download.
 const (
-	maxObjects   = 50000
-	maxKeyBytes  = 8 << 20 // total length of the keys
-	maxDownloads = 8       // concurrent downloads of one process
-	maxPerCaller = 4       // concurrent downloads of one principal
+	maxObjects  = 50000
+	maxKeyBytes = 8 << 20 // total length of the keys
+)
+
+// Limits on the concurrent downloads of one process.
+var (
+	accountLimits = share.Limits{Tenants: 8, PerTenant: 4, Reserve: 4, Operator: 8}
+	// callerLimits keeps one user from taking all slots of the operator's account.
+	callerLimits = share.Limits{Operator: 4}
 )
 
 // skippedList is the name of the file that lists the objects that the caller could not read. All
@@ -45,20 +49,19 @@ const skippedList = "NOT-DOWNLOADED.txt"
 
 // Handler serves Path. It is safe for concurrent use.
 type Handler struct {
-	verifier s3api.Verifier
-	s3, next http.Handler
-	reject   func(http.ResponseWriter, error)
-
-	mu      sync.Mutex // guards the fields below
-	total   int
-	running map[string]int // by principal
+	verifier          s3api.Verifier
+	s3, next          http.Handler
+	reject            func(http.ResponseWriter, error)
+	operator          string // canonical ID of the operator's account
+	accounts, callers *share.Slots
 }
 
 // New returns a handler that reads objects through an S3 handler with the configuration c, and
 // passes requests for other paths to c.Next. verifier verifies the download's signature, and reject
-// writes an error response.
+// writes an error response. The operator's account is the one whose canonical ID is c.StoreID.
 func New(c s3api.Config, verifier s3api.Verifier, reject func(http.ResponseWriter, error)) *Handler {
-	h := &Handler{verifier: verifier, next: c.Next, reject: reject, running: map[string]int{}}
+	h := &Handler{verifier: verifier, next: c.Next, reject: reject, operator: c.StoreID,
+		accounts: share.New(accountLimits), callers: share.New(callerLimits)}
 	c.Verifier, c.Next, c.Query, c.MaxRequests, c.Relieve = verified{}, nil, nil, 0, nil
 	h.s3 = s3api.New(c)
 	return h
@@ -87,7 +90,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	release, err := h.acquire(cmp.Or(signed.Identity.UserARN, signed.Identity.AccountID))
+	release, err := h.acquire(&signed.Identity)
 	if err != nil {
 		return err
 	}
@@ -150,22 +153,21 @@ func parseQuery(raw string) (bucket, prefix string, dryRun bool, err error) {
 	}
 }
 
-// acquire takes a download slot for a principal.
-func (h *Handler) acquire(principal string) (release func(), err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.total >= maxDownloads || h.running[principal] >= maxPerCaller {
-		return nil, errs.E("archive.acquire", errs.Busy, "too many folder downloads are in progress; try again when one has finished")
+// acquire takes a download slot for a caller.
+func (h *Handler) acquire(id *auth.Identity) (release func(), err error) {
+	busy := errs.E("archive.acquire", errs.Busy, "too many folder downloads are in progress; try again when one has finished")
+	releaseCaller, ok := h.callers.Take(share.Owner{Account: id.AccountID + id.UserARN, Operator: true})
+	if !ok {
+		return nil, busy
 	}
-	h.total++
-	h.running[principal]++
+	releaseAccount, ok := h.accounts.Take(share.Owner{Account: id.AccountID, Operator: id.AccountID == h.operator})
+	if !ok {
+		releaseCaller()
+		return nil, busy
+	}
 	return func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.total--
-		if h.running[principal]--; h.running[principal] == 0 {
-			delete(h.running, principal)
-		}
+		releaseAccount()
+		releaseCaller()
 	}, nil
 }
 

@@ -19,6 +19,8 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/share"
+	"github.com/ostraka/ostraka/s3api"
 )
 
 // bucket is an S3 handler for the bucket "photos". An object whose content is a number fails with
@@ -49,7 +51,7 @@ func (signedByAnn) Verify(*http.Request) (*auth.Request, error) {
 }
 
 func download(b bucket, query string) (*httptest.ResponseRecorder, error) {
-	h, w := &Handler{verifier: signedByAnn{}, s3: b, running: map[string]int{}}, httptest.NewRecorder()
+	h, w := &Handler{verifier: signedByAnn{}, s3: b, accounts: share.New(accountLimits), callers: share.New(callerLimits)}, httptest.NewRecorder()
 	return w, h.serve(w, httptest.NewRequest(http.MethodGet, Path+"?"+query, nil))
 }
 
@@ -112,25 +114,28 @@ func TestInvalidAndOversizedDownloadsFailBeforeTheResponse(t *testing.T) {
 	}
 }
 
-func TestOneCallerCannotTakeAllDownloadSlots(t *testing.T) {
-	h := &Handler{running: map[string]int{}}
+func TestOneTenantCannotTakeAllDownloadSlots(t *testing.T) {
+	h := New(s3api.Config{StoreID: "operator"}, nil, nil)
 	var releases []func()
-	take := func(principal string) (n int) {
-		for range maxDownloads + 1 {
-			if release, err := h.acquire(principal); err == nil {
-				releases, n = append(releases, release), n+1
+	var got []int
+	for _, caller := range strings.Fields("a/ann a/bob b/ann c/ann d/ann e/ann f/ann operator/ann operator/bob operator/eve") {
+		account, _, _ := strings.Cut(caller, "/")
+		before := len(releases)
+		for range 20 {
+			if release, err := h.acquire(&auth.Identity{AccountID: account, UserARN: caller}); err == nil {
+				releases = append(releases, release)
 			}
 		}
-		return n
+		got = append(got, len(releases)-before)
 	}
-	if got := []int{take("ann"), take("bob"), take("eve")}; !slices.Equal(got, []int{maxPerCaller, maxDownloads - maxPerCaller, 0}) {
-		t.Errorf("the callers got %v slots", got)
+	if want := []int{4, 0, 1, 1, 1, 1, 0, 4, 4, 0}; !slices.Equal(got, want) {
+		t.Errorf("the callers got %v slots, want %v", got, want)
 	}
 	for _, release := range releases {
 		release()
 	}
-	if h.total != 0 || len(h.running) != 0 {
-		t.Errorf("%d slots of %v are still taken", h.total, h.running)
+	if n := h.accounts.InUse() + h.callers.InUse(); n != 0 {
+		t.Errorf("%d slots are still taken", n)
 	}
 }
 

@@ -16,6 +16,10 @@ const (
 	requestOverhead = 8 << 10  // bytes counted for each request in addition to its body
 )
 
+// maxForwardedSignIns replaces maxForwarded for unsigned requests. It exceeds the sum of signInLimits, so
+// that the sign-ins that wait in a node cannot take all slots.
+const maxForwardedSignIns = 64
+
 var errNoNode = awsquery.Kind{Code: "ServiceUnavailable", Status: http.StatusServiceUnavailable}.
 	Errorf("No storage node can handle this request right now. Please try again.")
 
@@ -43,7 +47,7 @@ func NewForwarder(send SendFunc) *Forwarder {
 	return &Forwarder{
 		send:     send,
 		signed:   forwardQueue{bodies: forms{most: maxRequests}, slots: make(chan struct{}, maxForwarded)},
-		unsigned: forwardQueue{bodies: forms{most: maxRequests / 4}, slots: make(chan struct{}, maxForwarded)},
+		unsigned: forwardQueue{bodies: forms{most: maxRequests / 4}, slots: make(chan struct{}, maxForwardedSignIns)},
 	}
 }
 

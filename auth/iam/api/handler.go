@@ -18,10 +18,12 @@ import (
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/origin"
+	"github.com/ostraka/ostraka/internal/share"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
-// maxRequests is the maximum number of concurrent requests, each with a form of up to 1 MiB.
+// maxRequests is the maximum number of concurrent requests of the tenants, and of the operator, each
+// with a form of up to 1 MiB.
 const maxRequests = 64
 
 // Verifier verifies a request's signature for a service. *auth.Verifier implements it.
@@ -62,8 +64,8 @@ type Config struct {
 // Handler serves IAM and STS requests. It is safe for concurrent use.
 type Handler struct {
 	Config
-	places      chan struct{}
-	signInSlots chan struct{} // limits sign-ins, which can wait for an identity provider or directory
+	slots       *share.Slots
+	signInSlots *share.Slots // limits sign-ins, which can wait for an identity provider or directory
 	signed      *forms
 	unsigned    *forms
 
@@ -78,7 +80,7 @@ func New(c Config) *Handler {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Handler{Config: c, places: make(chan struct{}, maxRequests), signInSlots: make(chan struct{}, maxRequests/4),
+	return &Handler{Config: c, slots: share.New(requestLimits), signInSlots: share.New(signInLimits),
 		signed: &forms{most: maxRequests}, unsigned: &forms{most: maxRequests / 4}}
 }
 
@@ -170,16 +172,6 @@ func (h *Handler) write(w http.ResponseWriter, id string, answer func() (int, []
 	_, _ = w.Write(body) // The client may have disconnected.
 }
 
-// take acquires a concurrency slot, or fails if none is free.
-func take(places chan struct{}) (leave func(), err error) {
-	select {
-	case places <- struct{}{}:
-		return func() { <-places }, nil
-	default:
-		return nil, throttled
-	}
-}
-
 // read reads a request's body. It is called before the request acquires a slot.
 func (h *Handler) read(w http.ResponseWriter, signed *auth.Request, limit int64) ([]byte, error) {
 	if signed.Identity.Anonymous {
@@ -206,7 +198,7 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request, t *trail) (s *s
 			form = string(raw)
 		}
 	}
-	leave, err := take(h.places)
+	leave, err := h.takeSlot(&signed.Identity)
 	if err != nil {
 		return s, "", nil, err
 	}
@@ -228,11 +220,12 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request, t *trail) (s *s
 		if name != "AssumeRoleWithWebIdentity" {
 			t.request = nil // See call.identified.
 		}
-		leave, err := take(h.signInSlots)
+		leave() // All sign-ins share the slots of anonymous callers, so they must not wait in them.
+		release, err := h.takeSignInSlot(request)
 		if err != nil {
 			return s, name, nil, err
 		}
-		defer leave()
+		defer release()
 	}
 	if err := h.Refresh(r.Context()); err != nil {
 		return s, name, nil, err

@@ -65,7 +65,7 @@ func (h *Handler) publicAccess(w http.ResponseWriter, r *http.Request, t *trail)
 			return 0, nil, err
 		}
 	}
-	leave, err := take(h.places)
+	leave, err := h.takeSlot(&signed.Identity)
 	if err != nil {
 		return 0, nil, err
 	}
