@@ -13,7 +13,7 @@ const (
 	ReplicationBackfilling = "backfilling" // Existing objects are still being found.
 	ReplicationFailing     = "failing"     // The destination cannot be used, or it has rejected objects.
 	ReplicationDisabled    = "disabled"    // All rules of the destination are disabled.
-	ReplicationUnknown     = "unknown"     // No scan has finished.
+	ReplicationUnknown     = "unknown"     // No scan has finished, or the destination bucket has been deleted or replaced.
 )
 
 // ReplicationList is the response of GET replication and of the routes that change replication.
@@ -46,6 +46,10 @@ type ReplicationRule struct {
 	ReplicaModifications bool              `json:"replica_modifications"`
 	Existing             bool              `json:"existing"`
 	Bandwidth            int64             `json:"bandwidth"` // bytes per second; 0 is unlimited
+	// Replicas is "forward", "skip" or "verify". It applies to the versions received from other sites.
+	Replicas               string `json:"replicas,omitempty"`
+	DropTags               bool   `json:"drop_tags,omitempty"`
+	UnversionedDestination bool   `json:"unversioned_destination,omitempty"`
 }
 
 // ReplicationStatus describes the backlog of one destination of a bucket.
@@ -62,6 +66,17 @@ type ReplicationStatus struct {
 	Surveyed  *time.Time   `json:"surveyed,omitempty"` // when the scan for these figures started
 	Error     string       `json:"error,omitempty"`    // why the destination cannot be used, or the scan failed
 	Failures  []KeyProblem `json:"failures,omitempty"` // the first 100
+	// Stalled lists the first 100 changes that keep failing and are being retried, or are missing replicas.
+	Stalled []KeyProblem `json:"stalled,omitempty"`
+	// MissingReplicas counts the versions from other sites that the destination does not have, and that no
+	// rule forwards or skips. Pending includes them.
+	MissingReplicas int64 `json:"missing_replicas,omitempty"`
+	// Rechecks counts the keys that are being verified after a request with an unknown outcome.
+	Rechecks int64 `json:"rechecks,omitempty"`
+	// TagsDropped means that objects have been copied without their tags since the last resync.
+	// TagsDroppedKey is the first such object.
+	TagsDropped    bool   `json:"tags_dropped,omitempty"`
+	TagsDroppedKey string `json:"tags_dropped_key,omitempty"`
 }
 
 // ReplicationAddRequest is the body of POST replication/add.
@@ -73,6 +88,15 @@ type ReplicationAddRequest struct {
 	Deletes       bool          `json:"deletes,omitempty"`
 	Existing      bool          `json:"existing,omitempty"`
 	Bandwidth     bytesize.Size `json:"bandwidth,omitempty"` // bytes per second; 0 is unlimited
+
+	// If the request replaces a rule, the options below keep their values if they are omitted.
+
+	Replicas string `json:"replicas,omitempty"` // "forward", "skip" or "verify" (the default)
+	// DropTags sends an object without its tags if the destination rejects them.
+	DropTags *bool `json:"drop_tags,omitempty"`
+	// UnversionedDestination declares that the destination bucket is unversioned, for credentials that
+	// may not read its versioning state.
+	UnversionedDestination *bool `json:"unversioned_destination,omitempty"`
 }
 
 // ReplicationRemoveRequest is the body of POST replication/remove. Without a destination and an ID, it

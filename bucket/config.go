@@ -28,6 +28,7 @@ type Config struct {
 
 	notification *Notification
 	replication  *Replication
+	destinations map[string]DestinationState
 }
 
 // Parse builds a configuration from documents, keyed by name. It retains the map.
@@ -37,10 +38,12 @@ func Parse(documents map[string][]byte) *Config {
 	}
 	_, none := documents[placement.NoReduced]
 	cors, _ := DecodeCORS(documents[CORSDocument]) // An unreadable document allows no origins.
-	return &Config{documents: documents, reduced: !none, access: parseAccess(documents), cors: cors, quota: quotaOf(documents), tags: tagsOf(documents),
+	c := &Config{documents: documents, reduced: !none, access: parseAccess(documents), cors: cors, quota: quotaOf(documents), tags: tagsOf(documents),
 		lifecycle: lifecycleOf(documents), retention: retentionOf(documents), website: websiteOf(documents), encryption: encryptionOf(documents),
 		logging: loggingOf(documents), inventories: inventoriesOf(documents), notification: notificationOf(documents),
 		replication: replicationOf(documents)}
+	c.destinations = destinationStatesOf(documents, c.replication)
+	return c
 }
 
 // MayHoldReduced reports whether the bucket may contain REDUCED_REDUNDANCY object data.

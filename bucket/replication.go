@@ -12,8 +12,8 @@ import (
 // ReplicationDocument is the name of the document that holds a bucket's replication rules, as JSON.
 const ReplicationDocument = "replication"
 
-// BackfillDocument is the name of the document in which package upkeep/replicate records how far it
-// has marked the bucket's existing objects.
+// BackfillDocument is the name of the document in which package upkeep/replicate records, for each
+// destination, how far it has marked the bucket's existing objects, and the DestinationState.
 const BackfillDocument = "replication-backfill"
 
 // MaxReplicationDestinations limits the destinations of one bucket, because every version stores a
@@ -51,6 +51,13 @@ type ReplicationRule struct {
 	Existing bool `json:"existing,omitempty"`
 	// Bandwidth limits transfers in bytes per second. Zero means no limit.
 	Bandwidth int64 `json:"bandwidth,omitempty"`
+	// Replicas is ForwardReplicas, SkipReplicas, or "" for VerifyReplicas.
+	Replicas string `json:"replicas,omitempty"`
+	// DropTags sends an object without its tags if the destination rejects them.
+	DropTags bool `json:"drop_tags,omitempty"`
+	// UnversionedDestination declares that the destination bucket is unversioned. It applies if the
+	// remote's credentials may not read the bucket's versioning state.
+	UnversionedDestination bool `json:"unversioned_destination,omitempty"`
 
 	// Readded is a random ID if the destination was removed from the bucket and added again. The marks
 	// from before are then unreliable: changes were missed, and the remote may be a different store.
@@ -60,6 +67,20 @@ type ReplicationRule struct {
 	XML string `json:"xml,omitempty"`
 	// Legacy means that the rule was sent with a Prefix element instead of a Filter.
 	Legacy bool `json:"legacy,omitempty"`
+}
+
+// The ways in which a rule treats replicas, the versions that the bucket has received from other sites.
+const (
+	ForwardReplicas = "forward" // send them, except to a bucket that they have passed through
+	SkipReplicas    = "skip"    // ignore them
+	VerifyReplicas  = "verify"  // do not send them, but report those that the destination is missing
+)
+
+// SetReplicas sets r.Replicas to the stored form of a mode. Validate rejects an unknown mode.
+func (r *ReplicationRule) SetReplicas(mode string) {
+	if r.Replicas = strings.ToLower(mode); r.Replicas == VerifyReplicas {
+		r.Replicas = ""
+	}
 }
 
 // Destination returns "REMOTE/BUCKET", which identifies the destination in the marks of versions.
@@ -114,6 +135,16 @@ func (r *Replication) RuleFor(destination, key string, tagged func(key, value st
 		}
 	}
 	return found
+}
+
+// EnabledRule returns an enabled rule of a destination, or nil.
+func (r *Replication) EnabledRule(destination string) *ReplicationRule {
+	for i := 0; r != nil && i < len(r.Rules); i++ {
+		if rule := &r.Rules[i]; !rule.Disabled && rule.Destination() == destination {
+			return rule
+		}
+	}
+	return nil
 }
 
 // MirrorsDeletion reports whether any rule, even a disabled one, lets the deletion of a key reach a

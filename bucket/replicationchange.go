@@ -62,6 +62,11 @@ func (c *Config) WithReplication(next *Replication) []byte {
 	return is.Encode()
 }
 
+// NeedsVersion4 reports whether a rule has an option that a node of cluster version 3 would ignore.
+func (r *Replication) NeedsVersion4() bool {
+	return slices.ContainsFunc(r.Rules, func(o ReplicationRule) bool { return o.Replicas != "" || o.DropTags || o.UnversionedDestination })
+}
+
 // Validate checks that the rules suit a bucket with the versioning state v. Its errors have the kind
 // errs.Invalid.
 func (r *Replication) Validate(v Versioning) error {
@@ -79,6 +84,10 @@ func (r *Replication) Validate(v Versioning) error {
 		switch rule := &r.Rules[i]; {
 		case len(rule.Prefix) > maxReplicationPrefix:
 			problem = "The prefix of a replication rule can have at most 1,024 bytes"
+		case rule.Replicas != "" && rule.Replicas != ForwardReplicas && rule.Replicas != SkipReplicas:
+			problem = "The replicas option of a replication rule must be forward, skip or verify"
+		case rule.Replicas == ForwardReplicas && v == Unversioned:
+			problem = unversioned + " that forwards replicas"
 		case rule.DeleteMarkers && len(rule.Tags) > 0:
 			problem = "Delete marker replication is not supported if any Tag filter is specified"
 		case rule.DeleteMarkers && v == Unversioned:

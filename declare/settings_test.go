@@ -66,6 +66,9 @@ buckets:
           DeleteMarkerReplication: {Status: Disabled}
           Destination: {Bucket: "arn:aws:s3:::dr/all"}
           Bandwidth: 50MiB
+          Replicas: skip
+          DropTags: true
+          UnversionedDestination: true
   logs: {region: eu-west-1, ownership: ObjectWriter, website: {RedirectAllRequestsTo: {HostName: example.net}}}
 `
 

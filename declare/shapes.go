@@ -177,8 +177,8 @@ type replicationRuleShape struct {
 		Metrics      *statusShape `json:",omitempty"`
 	}
 	DeleteMarkerReplication, DeleteReplication *statusShape `json:",omitempty"`
-	// Deletes and Bandwidth are always sent, because the server keeps the values of omitted ones.
-	Deletes, Bandwidth string `json:",omitempty"`
+	// Ostraka's own elements are always sent, because the server keeps the values of omitted ones.
+	Deletes, Bandwidth, Replicas, DropTags, UnversionedDestination string `json:",omitempty"`
 }
 
 type (

@@ -21,6 +21,11 @@ const (
 	Failed                        // a retry will not help; the mark stays pending with Ack.Failure
 	InProgress                    // the attempt is still running, or was interrupted; store Ack.Note
 	Dropped                       // the bucket no longer has a rule for the mark; remove it
+	Started                       // Ack.Attempt is about to send requests to an unordered destination
+	Stalled                       // several attempts have failed; store Ack.Failure as Mark.Problem
+	Present                       // the destination has the relayed version already
+	Absent                        // the destination is missing the relayed version; set Mark.Missing
+	Skipped                       // the rule ignores the relayed version; remove the mark
 )
 
 // Ack reports an Outcome for one mark.
@@ -40,6 +45,10 @@ type Ack struct {
 	LatestOnly bool
 	SentData   bool   // the attempt sent the whole version, and not only its tags and lock
 	Rule       string // ID of the replication rule, for events
+	// Attempt identifies an attempt that is stored with the outcome Started. Any other outcome ends the
+	// attempt. Unanswered means that one of its requests may still take effect.
+	Attempt    uint64
+	Unanswered bool
 }
 
 // KeyAcks holds up to MaxAcks outcomes for one key. A round stores at most one notification event,
@@ -145,6 +154,11 @@ func (e *markEdit) edit(seq uint64, f func(*ReplicationState, *metadata.Version)
 func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 	current := e.base.Current
 	mirror := a.Seq == 0 || m.p.bucket.Versioning == Unversioned && checkVersioningCurrent(e.base, Unversioned) == nil
+	if a.Attempt != 0 {
+		if err := e.trackAttempt(a, m, mirror); err != nil || a.Outcome == Started {
+			return err
+		}
+	}
 	seqs := []uint64{a.Seq}
 	if mirror {
 		if seqs = []uint64{0}; current != nil {
@@ -208,11 +222,21 @@ func (a *Ack) applyTo(s *ReplicationState, m *marking, sameData bool) {
 	switch {
 	case a.Outcome == Delivered && unchanged:
 		// The mark of a deletion stays too, so that a late transfer of the object can revive it.
-		mark.First, mark.Failure = metadata.Ballot{}, ""
+		mark.clear()
+	case a.Outcome == Present && unchanged && mark.Relayed:
+		mark.clear()
+		mark.Delivered = true
+	case a.Outcome == Absent && unchanged && mark.Relayed:
+		mark.Missing, mark.Problem = true, ""
+	case a.Outcome == Skipped && unchanged && mark.Relayed:
+		s.remove(a.Destination)
+	case a.Outcome == Stalled && mark.Pending():
+		mark.Problem = a.reason()
 	case a.Outcome == Delivered && mark.Pending() && !a.Last.Less(mark.First):
 		mark.First = metadata.Ballot{Counter: a.Last.Counter, Proposer: a.Last.Proposer + 1}
+		mark.Problem = ""
 	case a.Outcome == Failed && unchanged && mark.Pending():
-		mark.Failure = a.reason()
+		mark.Failure, mark.Problem, mark.Missing = a.reason(), "", false
 	case a.Outcome == Dropped && unchanged && !a.isConfigured(m):
 		s.remove(a.Destination)
 	}

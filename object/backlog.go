@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -23,6 +25,14 @@ func (r Replicator) Buckets() (list []Bucket) {
 	}
 	return list
 }
+
+// Refresh loads the latest buckets and layout from the control plane.
+func (r Replicator) Refresh(ctx context.Context) error {
+	return errs.Wrap("object.Refresh", r.s.control.Refresh(ctx))
+}
+
+// SupportsChecks reports whether the cluster can store checks, relayed marks and the problems of marks.
+func (r Replicator) SupportsChecks() bool { return r.s.c.Features.Supports(upgrade.ReplicationChecks) }
 
 // Fence makes the drives reject writes from processes that have an older epoch of b, and therefore
 // possibly older replication rules.
@@ -48,6 +58,8 @@ type KeyBacklog struct {
 	State metadata.Ballot
 	// Deletion holds the pending marks for a deletion in an unversioned bucket. It precedes Versions.
 	Deletion []Mark
+	// Checks holds the unfinished checks of the key's copies.
+	Checks []Check
 	// Versions holds the oldest versions that have a pending mark, oldest first.
 	Versions []MarkedVersion
 	// Totals summarizes all pending marks by destination, including those beyond Versions.
@@ -64,7 +76,8 @@ type MarkedVersion struct {
 // BacklogTotal summarizes the pending marks of one key for one destination.
 type BacklogTotal struct {
 	Count, Failed, Bytes int64
-	Oldest               Mark // the mark with the lowest First
+	Relayed, Missing     int64 // the marks that have these flags
+	Oldest               Mark  // the mark with the lowest First
 }
 
 func (k *KeyBacklog) count(marks []Mark, size int64) {
@@ -78,6 +91,12 @@ func (k *KeyBacklog) count(marks []Mark, size int64) {
 		}
 		if t.Count, t.Bytes = t.Count+1, t.Bytes+size; m.Failure != "" {
 			t.Failed++
+		}
+		if m.Relayed {
+			t.Relayed++
+		}
+		if m.Missing {
+			t.Missing++
 		}
 		k.Totals[m.Destination] = t
 	}
@@ -124,6 +143,10 @@ func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, 
 			return k, errs.Wrap("object."+op, err)
 		}
 		k.Deletion = slices.DeleteFunc(deletion.Marks, func(m Mark) bool { return !m.Pending() })
+		k.Checks = deletion.Checks
+		for i := range k.Checks {
+			k.count([]Mark{k.Checks[i].promotion()}, 0)
+		}
 		if k.count(k.Deletion, 0); st.Current == nil || st.Backlog.Pending == 0 {
 			return k, nil
 		}
@@ -187,6 +210,11 @@ func (r Replicator) Newest(
 	_, err = r.eachVersion(ctx, p, view.State, func(v *metadata.Version) (bool, error) {
 		s, err := parseReplication(v.Replication)
 		mark := s.Mark(destination)
+		if mark != nil && mark.Relayed {
+			if rule := selectingRule(p, destination, v); rule == nil || rule.Replicas != bucket.ForwardReplicas {
+				mark = nil // The version will not be sent.
+			}
+		}
 		if mark != nil && marked == nil {
 			marked = &MarkedVersion{infoOf(p.bucket, string(p.key), v, v == view.State.Current), v.Seq, s}
 		}

@@ -144,7 +144,7 @@ func (e *expiring) versions(ctx context.Context, seqs []uint64) (later []uint64,
 			if base.Current.Kind != metadata.VersionDeleteMarker || !slices.Equal(seqs, []uint64{base.Current.Seq}) {
 				return nil, e.conflict()
 			}
-			if isPending(base.Current) {
+			if awaitsDelivery(base.Current) {
 				gone.Locked++
 				return nil, nothing{}
 			}
@@ -159,7 +159,7 @@ func (e *expiring) versions(ctx context.Context, seqs []uint64) (later []uint64,
 			}
 			dead, err := rm.take(v)
 			switch {
-			case errors.Is(err, ErrLocked), isPending(v):
+			case errors.Is(err, ErrLocked), awaitsDelivery(v):
 				gone.Locked++
 				continue
 			case err != nil && len(c.Drop) > 0:
@@ -205,7 +205,7 @@ func (e *expiring) current(ctx context.Context) error {
 	var was metadata.Version
 	salt := newSalt()
 	done, err := e.round(ctx, metadata.Operation{Grows: b.Versioning == Enabled}, aboutCurrent, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		if was = *base.Current; isPending(&was) {
+		if was = *base.Current; awaitsDelivery(&was) {
 			return nil, errAwaitingReplication
 		}
 		marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: b.Owner}

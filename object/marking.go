@@ -18,6 +18,7 @@ type marking struct {
 	ballot metadata.Ballot
 	now    time.Time
 	rules  *bucket.Replication
+	checks bool // the cluster supports upgrade.ReplicationChecks
 }
 
 // involvesReplication reports whether c may need marks, stamps or a new count of pending versions.
@@ -63,7 +64,7 @@ func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error 
 			return err
 		}
 	}
-	backlog.Deletion, backlog.Deleting = deletion.encode(), deletion.pending()
+	backlog.Deletion, backlog.Deleting = deletion.encode(), deletion.pending() || len(deletion.Checks) > 0
 	if c.Backlog == nil || !m.p.recounted {
 		backlog.Pending = pendingAfter(base, r, c)
 	}
@@ -74,6 +75,11 @@ func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error 
 
 // markChange marks the versions of c or, if c deletes an unversioned object, the deletion.
 func (m *marking) markChange(base *metadata.State, r rows, c *metadata.Change, deletion *ReplicationState) error {
+	if was := currentOf(base); m.checks && was != nil && c.Current != nil && c.Current.Seq < was.Seq {
+		if err := m.promoted(c.Current, deletion); err != nil {
+			return err
+		}
+	}
 	if c.Current == nil {
 		if was := currentOf(base); was != nil && m.p.bucket.Versioning == Unversioned {
 			return m.deleted(was, deletion)
@@ -208,6 +214,7 @@ func (m *marking) modified(s *ReplicationState, v *metadata.Version) {
 	for _, rule := range m.rulesOf(s, v) {
 		if !s.Replica || rule.ReplicaModifications {
 			s.mark(rule.Destination(), m.ballot, m.now)
+			s.Mark(rule.Destination()).Relayed = false
 		}
 	}
 	// The remaining destinations will not get this change. Without its mark, the version counts as an
@@ -215,6 +222,34 @@ func (m *marking) modified(s *ReplicationState, v *metadata.Version) {
 	s.Marks = slices.DeleteFunc(s.Marks, func(mark Mark) bool { return !mark.Pending() })
 	for i := range s.Marks {
 		s.mark(s.Marks[i].Destination, m.ballot, m.now)
+	}
+}
+
+// relays reports whether a rule must forward or verify a replica that has passed through the buckets via.
+func relays(b *Bucket, rule *bucket.ReplicationRule, via []string) bool {
+	destination := b.Config.DestinationState(rule.Destination())
+	if rule.Replicas == bucket.ForwardReplicas {
+		return !slices.Contains(via, destination.Identity)
+	}
+	return rule.Replicas != bucket.SkipReplicas && !destination.IsOriginOf(via)
+}
+
+// arrived marks the new replica v, whose replication state is s.
+func (m *marking) arrived(s *ReplicationState, v *metadata.Version) {
+	for _, rule := range m.rules.Match(string(m.p.key), tagTest(v)) {
+		if (v.IsLive() || rule.DeleteMarkers) && relays(&m.p.bucket, rule, s.Via) {
+			s.relay(rule.Destination(), m.ballot, m.now)
+		}
+	}
+}
+
+// merged marks a change of v that has come from another site, for the rules that forward replicas. Only
+// a change that wins the merge is marked, so forwarding ends once all sites have it.
+func (m *marking) merged(s *ReplicationState, v *metadata.Version) {
+	for _, rule := range m.rulesOf(s, v) {
+		if rule.Replicas == bucket.ForwardReplicas {
+			s.relay(rule.Destination(), m.ballot, m.now)
+		}
 	}
 }
 

@@ -36,6 +36,14 @@ type Mark struct {
 	// Note is the sender's record for this version, such as its ID at the destination. It is discarded
 	// if the data must be sent again.
 	Note string
+	// Problem is the reason why several attempts have failed temporarily. It is for display only.
+	Problem string
+	// Relayed means that only changes from other sites are pending. The rule then determines whether
+	// they are sent (see bucket.ReplicationRule.Replicas).
+	Relayed bool
+	// Missing means that the destination does not have a relayed version, and that the rule neither
+	// forwards nor skips it. The mark remains pending, but does not delay lifecycle actions.
+	Missing bool
 
 	data   metadata.Ballot // the latest change that requires the data to be sent
 	resync uint64          // identifies the last resync that marked the version
@@ -52,8 +60,13 @@ type Stamps struct{ Tags, Retention, Hold uint64 }
 type ReplicationState struct {
 	Replica bool      // the version was written by replication from another site
 	Arrived time.Time // when this site stored the replica
-	Stamps  Stamps
-	Marks   []Mark
+	// Via lists the IDs of the buckets that a replica has passed through, starting with its origin. It
+	// omits the sites of cluster version 3.
+	Via    []string
+	Stamps Stamps
+	Marks  []Mark
+	// Checks is set only in metadata.Backlog.Deletion, which belongs to the key and outlives its versions.
+	Checks []Check
 }
 
 // storedAt returns the time from which v has existed at this site. For a replica, that is not its
@@ -93,14 +106,27 @@ func (s *ReplicationState) mark(destination string, b metadata.Ballot, now time.
 	if !m.Pending() {
 		m.First, m.Since = b, now
 	}
-	m.Last, m.Failure = b, ""
+	m.Last, m.Failure, m.Missing = b, "", false
+}
+
+// relay is like mark for a change that has come from another site.
+func (s *ReplicationState) relay(destination string, b metadata.Ballot, now time.Time) {
+	m := s.Mark(destination)
+	relayed := m == nil || !m.Pending() || m.Relayed
+	s.mark(destination, b, now)
+	s.Mark(destination).Relayed = relayed
+}
+
+// clear records that no change is pending.
+func (m *Mark) clear() {
+	m.First, m.Failure, m.Problem, m.Relayed, m.Missing = metadata.Ballot{}, "", "", false, false
 }
 
 // resend is like mark, but also requires the data to be sent again.
 func (s *ReplicationState) resend(destination string, b metadata.Ballot, now time.Time) {
 	s.mark(destination, b, now)
 	m := s.Mark(destination)
-	m.data, m.Delivered, m.Note = b, false, ""
+	m.data, m.Delivered, m.Note, m.Relayed = b, false, "", false
 }
 
 // inherit makes the pending marks of s also stand for the undelivered changes of replaced. Otherwise
@@ -122,7 +148,7 @@ func (s *ReplicationState) status() string {
 	switch {
 	case slices.ContainsFunc(s.Marks, func(m Mark) bool { return m.Failure != "" }):
 		return ReplicationFailed
-	case s.pending():
+	case slices.ContainsFunc(s.Marks, func(m Mark) bool { return m.Pending() && !(m.Relayed && s.Replica) }):
 		return ReplicationPending
 	case s.Replica:
 		return ReplicationReplica
@@ -143,6 +169,12 @@ func (s *ReplicationState) encode() []byte {
 	if !s.Arrived.IsZero() {
 		b = fields.AppendUint(b, 6, uint64(max(s.Arrived.UnixNano(), 1)))
 	}
+	for _, id := range s.Via {
+		b = fields.AppendString(b, 7, id)
+	}
+	for i := range s.Checks {
+		b = fields.AppendMessage(b, 8, s.Checks[i].appendTo)
+	}
 	return b
 }
 
@@ -153,7 +185,8 @@ func (m *Mark) appendTo(b []byte) []byte {
 		b = fields.AppendUint(b, 4, uint64(max(m.Since.UnixMilli(), 0)))
 	}
 	b = fields.AppendBool(fields.AppendString(fields.AppendString(b, 5, m.Failure), 6, m.Note), 7, m.Delivered)
-	return fields.AppendUint(record.PutBallot(b, 8, m.data), 9, m.resync)
+	b = fields.AppendUint(record.PutBallot(b, 8, m.data), 9, m.resync)
+	return fields.AppendBool(fields.AppendBool(fields.AppendString(b, 10, m.Problem), 11, m.Relayed), 12, m.Missing)
 }
 
 // parseReplication decodes the output of ReplicationState.encode.
@@ -175,6 +208,12 @@ func parseReplication(b []byte) (s ReplicationState, err error) {
 			s.Marks = append(s.Marks, m)
 		case 6:
 			s.Arrived = time.Unix(0, max(f.Int63(), 1)).UTC()
+		case 7:
+			s.Via = append(s.Via, f.String(maxBucketIdentity))
+		case 8:
+			var c Check
+			f.Message(c.unmarshal)
+			s.Checks = append(s.Checks, c)
 		default:
 			f.Unknown()
 		}
@@ -204,6 +243,12 @@ func (m *Mark) unmarshal(b []byte) error {
 			m.data = f.Ballot()
 		case 9:
 			m.resync = f.Uint64()
+		case 10:
+			m.Problem = f.String(maxNoteText)
+		case 11:
+			m.Relayed = f.Bool()
+		case 12:
+			m.Missing = f.Bool()
 		default:
 			f.Unknown()
 		}
@@ -218,6 +263,12 @@ func isPending(v *metadata.Version) bool {
 	}
 	s, err := parseReplication(v.Replication)
 	return err != nil || s.pending()
+}
+
+// awaitsDelivery is like isPending, but ignores the marks of replicas that will not be sent.
+func awaitsDelivery(v *metadata.Version) bool {
+	s, err := parseReplication(v.Replication)
+	return err != nil || slices.ContainsFunc(s.Marks, func(m Mark) bool { return m.Pending() && !m.Missing })
 }
 
 // replicationStatus returns the value of Info.Replication for v.

@@ -72,7 +72,7 @@ func (g *Origin) check(s *Store, op string, p *place) error {
 	case !g.ModTime.After(time.Unix(0, 0)) || g.ModTime.Year() > 2200:
 		return errs.E("object."+op, errs.Invalid, "the version's original modification time is out of range")
 	case g.Replica != nil && !g.Replica.valid():
-		return errs.E("object."+op, errs.Invalid, "the replica has an invalid sequence number, or an invalid change timestamp for its tags, retention or legal hold")
+		return errs.E("object."+op, errs.Invalid, "the replica has an invalid sequence number or origin, or an invalid change timestamp for its tags, retention or legal hold")
 	case g.Replica != nil && (g.ModTime.After(s.now().Add(maxClockSkew)) || g.Replica.aheadOf(s.now())):
 		return fail(op, &Failure{Reason: ErrReplicaTooNew, Bucket: p.bucket.Name, Key: string(p.key), VersionID: g.VersionID})
 	case g.Replica != nil && p.bucket.Versioning != Enabled:
@@ -112,16 +112,17 @@ type insertion struct {
 	salt   [8]byte
 	latest bool // the last change that was computed makes the version current
 
-	replica *Replica  // if set, replaces older and newer
-	id      string    // the replica's version ID
-	arrived time.Time // when the replica was received
+	replica  *Replica  // if set, replaces older and newer
+	id       string    // the replica's version ID
+	arrived  time.Time // when the replica was received
+	features upgrade.Gate
 }
 
 // locate finds the version above the imported one.
 func (g *Origin) locate(ctx context.Context, s *Store, op string, p *place) (*insertion, error) {
 	in := &insertion{op: op, p: p, older: g.Older, salt: newSalt()}
 	if g.Replica != nil {
-		p.unmarked = true // Replicas are not replicated further.
+		p.unmarked = true // applyReplica marks the replica.
 		return in, in.locateReplica(ctx, s, g)
 	}
 	if g.Newer == "" || p.bucket.Versioning == Unversioned {

@@ -109,7 +109,8 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 	o.Apply = func(base *metadata.State, named []metadata.Version) (c *metadata.Change, err error) {
 		c, err = d(base, rows(named), rm)
 		if err == nil && a.Kind == metadata.KindObject && involvesReplication(p, base, c) {
-			m := marking{p: p, ballot: rm.ballot, now: s.now(), rules: p.bucket.Config.Replication()}
+			m := marking{p: p, ballot: rm.ballot, now: s.now(), rules: p.bucket.Config.Replication(),
+				checks: s.c.Features.Supports(upgrade.ReplicationChecks)}
 			err = m.apply(base, rows(named), c)
 		}
 		if err == nil {

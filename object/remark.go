@@ -18,7 +18,7 @@ type MarkScope uint8
 // The scopes of Replicator.Mark.
 const (
 	MarkFailed   MarkScope = iota + 1 // versions and deletions whose delivery has failed
-	MarkExisting                      // versions that match a rule, are not replicas and were never marked
+	MarkExisting                      // versions that match a rule and were never marked; replicas only if the rule relays them
 )
 
 // remarking describes a change to the marks that a key has for one destination.
@@ -30,11 +30,17 @@ type remarking struct {
 	change func(s *ReplicationState, b metadata.Ballot, now time.Time)
 }
 
-// selects reports whether an enabled rule sends v to a destination.
-func selects(p *place, destination string, v *metadata.Version) bool {
-	return v != nil && slices.ContainsFunc(p.bucket.Config.Replication().Match(string(p.key), tagTest(v)), func(r *bucket.ReplicationRule) bool {
-		return r.Destination() == destination && (v.IsLive() || r.DeleteMarkers)
-	})
+// selectingRule returns the enabled rule that selects v for a destination, or nil. v may be nil.
+func selectingRule(p *place, destination string, v *metadata.Version) *bucket.ReplicationRule {
+	if v == nil {
+		return nil
+	}
+	for _, r := range p.bucket.Config.Replication().Match(string(p.key), tagTest(v)) {
+		if r.Destination() == destination && (v.IsLive() || r.DeleteMarkers) {
+			return r
+		}
+	}
+	return nil
 }
 
 // Mark makes versions of a key pending for a destination, and returns their number. Versions that
@@ -45,17 +51,26 @@ func (r Replicator) Mark(ctx context.Context, a metadata.Address, destination st
 			if scope == MarkFailed {
 				return mark != nil && mark.Failure != ""
 			}
-			return mark == nil && !s.Replica && selects(p, destination, v)
+			rule := selectingRule(p, destination, v)
+			return mark == nil && rule != nil && (!s.Replica || r.SupportsChecks() && relays(&p.bucket, rule, s.Via))
 		},
-		change: func(s *ReplicationState, b metadata.Ballot, now time.Time) { s.mark(destination, b, now) }})
+		change: func(s *ReplicationState, b metadata.Ballot, now time.Time) {
+			if scope == MarkExisting && s.Replica {
+				s.relay(destination, b, now)
+			} else {
+				s.mark(destination, b, now)
+			}
+		}})
 }
 
-// Resync is like Mark for all versions that match a rule, and makes their data pending. It skips the
-// versions that a call with the same id has marked, so it can be repeated. id must not be zero.
+// Resync is like Mark for all versions that match a rule, and makes their data pending. It includes
+// replicas unless the rule skips them. It omits the versions that a call with the same id has marked,
+// so it can be repeated. id must not be zero.
 func (r Replicator) Resync(ctx context.Context, a metadata.Address, destination string, id uint64) (marked int, err error) {
 	return r.remark(ctx, a, remarking{destination: destination,
-		wanted: func(p *place, _ *ReplicationState, mark *Mark, v *metadata.Version) bool {
-			return (mark == nil || mark.resync != id) && selects(p, destination, v)
+		wanted: func(p *place, s *ReplicationState, mark *Mark, v *metadata.Version) bool {
+			rule := selectingRule(p, destination, v)
+			return (mark == nil || mark.resync != id) && rule != nil && !(s.Replica && rule.Replicas == bucket.SkipReplicas)
 		},
 		change: func(s *ReplicationState, b metadata.Ballot, now time.Time) {
 			s.resend(destination, b, now)

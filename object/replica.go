@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -19,13 +20,21 @@ import (
 type Replica struct {
 	Seq    uint64 // the version's sequence number at the source, which gives its position
 	Stamps Stamps
+	Via    []string // see ReplicationState.Via
 }
+
+const (
+	// MaxReplicaHops limits Replica.Via.
+	MaxReplicaHops    = 32
+	maxBucketIdentity = 64 // bytes
+)
 
 // maxReplicaNumber limits received sequence numbers and stamps, so that later ones cannot overflow.
 const maxReplicaNumber = 1 << 63
 
 func (r *Replica) valid() bool {
-	return r.Seq != 0 && max(r.Seq, r.Stamps.Tags, r.Stamps.Retention, r.Stamps.Hold) < maxReplicaNumber
+	return r.Seq != 0 && max(r.Seq, r.Stamps.Tags, r.Stamps.Retention, r.Stamps.Hold) < maxReplicaNumber &&
+		len(r.Via) <= MaxReplicaHops && !slices.ContainsFunc(r.Via, func(id string) bool { return id == "" || len(id) > maxBucketIdentity })
 }
 
 const (
@@ -55,7 +64,7 @@ func (s *Store) evadesDefaultRetention(b *Bucket, l *Lock) bool {
 // version.
 func (in *insertion) locateReplica(ctx context.Context, s *Store, g *Origin) error {
 	seq := g.Replica.Seq
-	in.replica, in.id, in.arrived = g.Replica, g.VersionID, s.now()
+	in.replica, in.id, in.arrived, in.features = g.Replica, g.VersionID, s.now(), s.c.Features
 	in.query.Seqs = []uint64{seq, seq + 1}
 	if seq > 1 {
 		in.query.Seqs = append(in.query.Seqs, seq-1)
@@ -104,7 +113,12 @@ func (in *insertion) applyReplica(base *metadata.State, r rows, v *metadata.Vers
 	if id, native := parseVersionID(in.id); native && seqOf(id) == v.Seq {
 		v.ID, v.ForeignID = id, ""
 	}
-	v.Replication = (&ReplicationState{Replica: true, Arrived: in.arrived, Stamps: in.replica.Stamps}).encode()
+	s := ReplicationState{Replica: true, Arrived: in.arrived, Stamps: in.replica.Stamps}
+	if in.features.Supports(upgrade.ReplicationChecks) {
+		s.Via = in.replica.Via
+		(&marking{p: in.p, ballot: rm.ballot, now: in.arrived, rules: in.p.bucket.Config.Replication()}).arrived(&s, v)
+	}
+	v.Replication = s.encode()
 	return in.insert(c, v, rm)
 }
 
@@ -204,6 +218,9 @@ func (u *ReplicaUpdate) mergeInto(v *metadata.Version, m *marking, lockTime int6
 		default:
 			v.RetainUntil, v.RetainMode = until, mode
 		}
+	}
+	if changed {
+		m.merged(&s, v)
 	}
 	v.Replication = s.encode()
 	return changed, nil

@@ -44,7 +44,7 @@ func (c *call) attributes() (headers, meta []metadata.Field, class string, err e
 			continue
 		}
 		f := metadata.Field{Name: strings.ToLower(rest), Value: strings.Join(values, ",")}
-		size += len(f.Name) + len(f.Value)
+		size += len(f.Name) + c.metaSize(f.Value)
 		meta = append(meta, f)
 	}
 	if size > maxUserMeta {

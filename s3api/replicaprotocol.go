@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -56,16 +57,25 @@ type ReplicaVersion struct {
 	ID      string
 	ETag    string // empty for a delete marker
 	ModTime time.Time
+	// Destination is the BucketIdentity of the bucket that the sender expects to reach, or "".
+	Destination string
 	object.Replica
 }
 
 // Encode returns the value of ReplicaVersionHeader, which has the form of a URL query.
 func (v *ReplicaVersion) Encode() string {
 	number := func(n uint64) []string { return []string{strconv.FormatUint(n, 10)} }
-	return url.Values{
+	q := url.Values{
 		"id": {v.ID}, "etag": {v.ETag}, "time": {strconv.FormatInt(v.ModTime.UnixNano(), 10)}, "seq": number(v.Seq),
 		"tags": number(v.Stamps.Tags), "retention": number(v.Stamps.Retention), "hold": number(v.Stamps.Hold),
-	}.Encode()
+	}
+	if len(v.Via) > 0 {
+		q.Set("via", strings.Join(v.Via, "."))
+	}
+	if v.Destination != "" {
+		q.Set("destination", v.Destination)
+	}
+	return q.Encode()
 }
 
 // parseReplicaVersion decodes the output of Encode. It ignores unknown fields.
@@ -78,6 +88,10 @@ func parseReplicaVersion(text string) (v ReplicaVersion, err error) {
 	}
 	v.ID, v.ETag, v.ModTime, v.Seq = q.get("id"), q.get("etag"), time.Unix(0, int64(number("time"))).UTC(), number("seq")
 	v.Stamps = object.Stamps{Tags: number("tags"), Retention: number("retention"), Hold: number("hold")}
+	v.Destination = q.get("destination")
+	if via := q.get("via"); via != "" {
+		v.Via = strings.Split(via, ".")
+	}
 	if err != nil || v.ID == "" || v.Seq == 0 {
 		return ReplicaVersion{}, fail("InvalidArgument", "The description of the replicated version is missing or malformed.").
 			with("ArgumentName", "x-amz-replication-version")

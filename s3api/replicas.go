@@ -74,6 +74,15 @@ func (c *call) replicaHeaderBytes() int {
 	return maxReplicaHeaderBytes
 }
 
+// metaSize returns the bytes that a metadata value counts toward the limit. The sender of a replica
+// must encode a value that a form has stored, such as one with a line break, which makes it longer.
+func (c *call) metaSize(value string) int {
+	if c.r.Header.Get(ReplicaProtocolHeader) == "" {
+		return len(value)
+	}
+	return min(len(value), len(decodeWords(value)))
+}
+
 // checkReplicaRequest returns an error unless the cluster accepts replicas, and the request is signed
 // in its Authorization header, which covers all x-amz-* headers.
 func (c *call) checkReplicaRequest() error {
@@ -164,6 +173,9 @@ func (c *call) readReplica() (r *replica, err error) {
 	r = &replica{}
 	if r.ReplicaVersion, err = parseReplicaVersion(h.Get(ReplicaVersionHeader)); err != nil {
 		return nil, err
+	}
+	if r.Destination != "" && r.Destination != BucketIdentity(c.h.StoreID, &c.info) {
+		return nil, fail("InvalidBucketState", "The destination bucket is not the one that the sender has probed.")
 	}
 	c.rec.VersionID = r.ID
 	if r.tags, err = parseTaggingHeader(h.Get("X-Amz-Tagging")); err != nil {

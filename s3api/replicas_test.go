@@ -2,6 +2,7 @@ package s3api
 
 import (
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -187,16 +188,30 @@ func TestReplicaRequestsMustBeSignedAndSupported(t *testing.T) {
 	w.want(404, "HEAD", "/bucket/k", "")
 }
 
+func TestReplicaRouteIsValidated(t *testing.T) {
+	w, _ := newReplicaWorld(t)
+	v := testReplica(1, "one", object.Stamps{})
+	for _, via := range [][]string{{"a", ""}, {strings.Repeat("a", 65)}, slices.Repeat([]string{"a"}, object.MaxReplicaHops+1)} {
+		v.Via = via
+		w.want(400, "PUT", "/bucket/k", "1", v.headers("1")...)
+	}
+	v.Via, v.Destination = []string{"a", "b"}, "another bucket"
+	w.wantCode(409, "InvalidBucketState", "PUT", "/bucket/k", "1", v.headers("1")...)
+	v.Destination = w.want(200, "GET", "/bucket?versioning", "", ReplicaProtocolHeader, ReplicaProtocol).Header.Get(ReplicaBucketHeader)
+	w.want(200, "PUT", "/bucket/k", "1", v.headers("1")...)
+}
+
 func FuzzReplicaVersion(f *testing.F) {
 	f.Add(testReplica(1, "one-2", object.Stamps{Tags: 1, Retention: 2, Hold: 3}).Encode())
 	f.Add("id=a%20b&seq=9223372036854775808&time=1&tags=0&retention=0&hold=0")
 	f.Add("id=%zz")
+	f.Add("id=a&seq=1&time=1&tags=0&retention=0&hold=0&via=a.b&destination=c")
 	f.Fuzz(func(t *testing.T, text string) {
 		v, err := parseReplicaVersion(text)
 		if err != nil {
 			return
 		}
-		if again, err := parseReplicaVersion(v.Encode()); err != nil || again != v {
+		if again, err := parseReplicaVersion(v.Encode()); err != nil || !reflect.DeepEqual(again, v) {
 			t.Errorf("%q was parsed as %+v, and its encoding as %+v, %v", text, v, again, err)
 		}
 	})

@@ -21,8 +21,11 @@ import (
 
 // This file handles replication configurations. Package upkeep/replicate sends the objects.
 //
-// A destination is written arn:aws:s3:::REMOTE/BUCKET. A rule can have two elements that AWS lacks:
-// Deletes and Bandwidth. AWS's clients drop them, so a rule without them keeps its stored values.
+// A destination is written arn:aws:s3:::REMOTE/BUCKET. A rule can have elements that AWS lacks.
+// AWS's clients drop them, so a rule without them keeps its stored values.
+
+// ownRuleElements lists the elements of a replication rule that AWS lacks.
+var ownRuleElements = []string{"Deletes", "Bandwidth", "Replicas", "DropTags", "UnversionedDestination"}
 
 // ReplicationChecker decides which destinations a bucket may use.
 type ReplicationChecker interface {
@@ -34,7 +37,7 @@ type ReplicationChecker interface {
 // parsedRule is a replication rule, with the optional elements that the request contained.
 type parsedRule struct {
 	bucket.ReplicationRule
-	priority, deletes, bandwidth bool
+	priority, deletes, bandwidth, replicas, dropTags, unversioned bool
 }
 
 func (h *Handler) getBucketReplication(c *call) (*response, error) {
@@ -60,6 +63,13 @@ func replicationXML(r *bucket.Replication) *xmlBuf {
 		}
 		if rule.Bandwidth > 0 {
 			x.int("Bandwidth", rule.Bandwidth)
+		}
+		x.some("Replicas", rule.Replicas)
+		if rule.DropTags {
+			x.bool("DropTags", true)
+		}
+		if rule.UnversionedDestination {
+			x.bool("UnversionedDestination", true)
 		}
 		x.close("Rule")
 	}
@@ -141,6 +151,9 @@ func (h *Handler) putBucketReplication(c *call) (*response, error) {
 		}
 		if err := r.Validate(c.info.Versioning); err != nil {
 			return nil, fail("InvalidRequest", errs.Public(err))
+		}
+		if r.NeedsVersion4() && !h.Features.Supports(upgrade.ReplicationChecks) {
+			return nil, upgrade.ReplicationChecks.NotFinalized("s3api.putBucketReplication", errs.Unsupported)
 		}
 		return r, nil
 	}
@@ -227,6 +240,15 @@ func (p *parsedRule) completed(stored *bucket.Replication) bucket.ReplicationRul
 	if len(siblings) > 0 && !p.bandwidth {
 		rule.Bandwidth = siblings[0].Bandwidth
 	}
+	if len(siblings) > 0 && !p.replicas {
+		rule.Replicas = siblings[0].Replicas
+	}
+	if len(siblings) > 0 && !p.dropTags {
+		rule.DropTags = siblings[0].DropTags
+	}
+	if len(siblings) > 0 && !p.unversioned {
+		rule.UnversionedDestination = siblings[0].UnversionedDestination
+	}
 	return rule
 }
 
@@ -304,6 +326,13 @@ func parseReplicationRule(doc *element) (p parsedRule, err error) {
 	var priority *int
 	var enabled, filtered, timed, versionDeletes bool
 	kms := true
+	option := func(to, present *bool) func(*element) error {
+		return func(e *element) (err error) {
+			*present = true
+			*to, err = xmlBool(e)
+			return err
+		}
+	}
 	err = enabledStatus(&enabled, readers{
 		"ID": leafText(&p.ID), "Priority": value(&priority, number), "Prefix": value(&prefix, plainText),
 		"Filter": func(e *element) error {
@@ -320,9 +349,14 @@ func parseReplicationRule(doc *element) (p parsedRule, err error) {
 				"SseKmsEncryptedObjects": enabledStatus(&kms, nil),
 			})
 		},
-		"Deletes": func(e *element) (err error) {
-			p.deletes = true
-			p.Deletes, err = xmlBool(e)
+		"Deletes":                option(&p.Deletes, &p.deletes),
+		"DropTags":               option(&p.DropTags, &p.dropTags),
+		"UnversionedDestination": option(&p.UnversionedDestination, &p.unversioned),
+		"Replicas": func(e *element) error {
+			var mode string
+			err := leafText(&mode)(e)
+			p.SetReplicas(mode)
+			p.replicas = true
 			return err
 		},
 		"Bandwidth": func(e *element) error {
@@ -368,7 +402,7 @@ func parseReplicationRule(doc *element) (p parsedRule, err error) {
 	}
 	var x xmlBuf
 	for i := range doc.kids {
-		if e := &doc.kids[i]; e.name != "ID" && e.name != "Deletes" && e.name != "Bandwidth" {
+		if e := &doc.kids[i]; e.name != "ID" && !slices.Contains(ownRuleElements, e.name) {
 			x.copyElement(e)
 		}
 	}

@@ -3,6 +3,7 @@ package s3api
 import (
 	"context"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,7 +55,7 @@ var validReplications = []string{
 			"<Filter>", "<Filter><And><Prefix></Prefix><Tag><Key>k</Key><Value></Value></Tag></And>", "copy", "two")),
 	replicationDoc(inDestination("<StorageClass>STANDARD_IA</StorageClass><Metrics>"+ruleOn+"</Metrics>") +
 		"<ExistingObjectReplication>" + ruleOn + "</ExistingObjectReplication><SourceSelectionCriteria><ReplicaModifications>" + ruleOff +
-		"</ReplicaModifications></SourceSelectionCriteria><Bandwidth>1024</Bandwidth>"),
+		"</ReplicaModifications></SourceSelectionCriteria><Bandwidth>1024</Bandwidth><Replicas>forward</Replicas>"),
 	// The AWS recordings contain this disabled rule.
 	replicationDoc(changedRule(ruleOn, ruleOff, "</Destination>",
 		"<ReplicationTime>"+ruleOn+"<Time><Minutes>15</Minutes></Time></ReplicationTime>"+
@@ -109,6 +110,7 @@ func TestInvalidReplicationConfigurationsAreRejected(t *testing.T) {
 		{"InvalidArgument", "unique", []string{simpleRule, changedRule(">1<", ">2<")}},
 		{"InvalidArgument", "REMOTE/BUCKET", []string{changedRule("dr/", "")}},
 		{"InvalidArgument", "Bandwidth", []string{simpleRule + "<Bandwidth>fast</Bandwidth>"}},
+		{"InvalidRequest", "forward, skip or verify", []string{simpleRule + "<Replicas>all</Replicas>"}},
 		{"InvalidStorageClass", "", []string{inDestination("<StorageClass>COLD</StorageClass>")}},
 		{"InvalidRequest", "duplicate priority", []string{simpleRule, changedRule(">a<", ">b<")}},
 		{"InvalidRequest", "overlapping", []string{legacyRule, strings.NewReplacer("old", "new", "logs/", "l").Replace(legacyRule)}},
@@ -135,21 +137,22 @@ func TestInvalidReplicationConfigurationsAreRejected(t *testing.T) {
 func TestReplicationKeepsSettingsThatAWSClientsDrop(t *testing.T) {
 	w := newWorld(t, withGrantedRemote)
 	w.want(200, "PUT", "/mirror", "")
-	const settings = "<Deletes>true</Deletes><Bandwidth>1048576</Bandwidth>"
+	const options = "<Replicas>skip</Replicas><DropTags>true</DropTags><UnversionedDestination>true</UnversionedDestination>"
+	const settings = "<Deletes>true</Deletes><Bandwidth>1048576</Bandwidth>" + options
 	for _, c := range []struct {
 		rule string
 		has  bool
 	}{
-		{simpleRule + "<Deletes>true</Deletes><Bandwidth>1MiB</Bandwidth>", true},
+		{simpleRule + "<Deletes>true</Deletes><Bandwidth>1MiB</Bandwidth>" + options, true},
 		{simpleRule, true},
 		{changedRule(">a<", ">renamed<"), true},
-		{simpleRule + "<Deletes>false</Deletes><Bandwidth>0</Bandwidth>", false},
+		{simpleRule + "<Deletes>false</Deletes><Bandwidth>0</Bandwidth><Replicas>verify</Replicas><DropTags/><UnversionedDestination/>", false},
 		{simpleRule + settings, true},
 		{changedRule("copy", "other"), false},
 	} {
 		w.want(200, "PUT", "/mirror?replication", replicationDoc(c.rule))
 		body := w.want(200, "GET", "/mirror?replication", "").body
-		some := strings.Contains(body, "<Deletes>") || strings.Contains(body, "<Bandwidth>")
+		some := slices.ContainsFunc(ownRuleElements, func(name string) bool { return strings.Contains(body, "<"+name+">") })
 		if some != c.has || strings.Contains(body, settings) != c.has {
 			t.Errorf("after %s: got %s; want the settings: %t", c.rule, body, c.has)
 		}
@@ -181,6 +184,13 @@ func TestReplicationWaitsForFinalize(t *testing.T) {
 }
 
 // FuzzReplicationConfiguration checks that the response of a GET parses to the rules that were stored.
+func TestNewReplicationOptionsWaitForFinalize(t *testing.T) {
+	w := newWorld(t, withGrantedRemote, func(c *Config) { c.Features = upgrade.At(3) })
+	w.want(200, "PUT", "/bucket", "")
+	w.want(200, "PUT", "/bucket?replication", replicationDoc(simpleRule+"<Replicas/><DropTags>false</DropTags>"))
+	w.want(501, "PUT", "/bucket?replication", replicationDoc(simpleRule+"<DropTags>true</DropTags>"))
+}
+
 func FuzzReplicationConfiguration(f *testing.F) {
 	for _, doc := range validReplications {
 		f.Add(doc)

@@ -103,3 +103,16 @@ func encodeWordQ(v string) string {
 	}
 	return string(append(b, "?="...))
 }
+
+// MetaHeader returns a stored metadata value in a form that a request header can carry. A form upload
+// can store control characters, which must be encoded.
+func MetaHeader(v string) string {
+	if validHeaderValue(v) {
+		return v
+	}
+	q, b := encodeWordQ(v), "=?UTF-8?B?"+base64.StdEncoding.EncodeToString([]byte(v))+"?="
+	if len(q) < len(b) {
+		return q
+	}
+	return b
+}

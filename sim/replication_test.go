@@ -28,16 +28,25 @@ var (
 	clusterSiteFaults = []string{"cut", "one-way", "power", "leader", "power-all", "restart", "slow", "stale", "suspect", "flap", "plan"}
 )
 
-// pair is one run with two stores that replicate to each other, and its model.
+// pair is one run with two stores that replicate to each other, and its model. In some runs, the second
+// store forwards everything to a third one. If the pair is two-way, the third closes a ring to the first.
 type pair struct {
-	sites    [2]*site
+	sites    []*site
 	twoWay   bool
 	mutation mutation
 	dice     *client // provides random numbers to all goroutines
 
-	mu      sync.Mutex // guards the fields below, and the model in each site
-	counter int        // numbers all changes
-	proven  int        // changes that a watermark or a wait has covered
+	delayed sync.WaitGroup // requests that arrive after their sender has given up
+
+	mu         sync.Mutex // guards the fields below, and the model in each site
+	lateOneIn  int        // one in this many requests arrives after its sender has given up
+	converging bool       // no further request is delayed
+	// atSecond holds the versions that the second site has acknowledged, and that no watermark for the third
+	// site has covered yet. atThird holds the IDs of the versions that the third site has acknowledged.
+	atSecond []change
+	atThird  map[string]bool
+	counter  int // numbers all changes
+	proven   int // changes that a watermark or a wait has covered
 }
 
 // site is one store of a pair. It has one client, so its changes are sequential.
@@ -53,9 +62,8 @@ type site struct {
 	// received holds the number of the latest change that the other site has acknowledged, by
 	// change.subject.
 	received     map[string]int
-	exists       map[string]bool    // the last change of the mirrored key was an acknowledged PUT
-	lastDeletion map[string]int     // the number of the last attempt to delete a mirrored key
-	late         map[string]*server // the process whose last write to a mirrored key replaced a newer one
+	exists       map[string]bool // the last change of the mirrored key was an acknowledged PUT
+	lastDeletion map[string]int  // the number of the last attempt to delete a mirrored key
 }
 
 // change is a request that the client of a site has made.
@@ -67,7 +75,11 @@ type change struct {
 }
 
 func newPair(seed uint64, cluster bool, m mutation) *pair {
-	p := &pair{twoWay: seed%2 == 0, mutation: m, dice: &client{rng: rand.New(rand.NewPCG(seed, 20))}}
+	p := &pair{twoWay: seed%2 == 0, mutation: m, lateOneIn: 8, dice: &client{rng: rand.New(rand.NewPCG(seed, 20))}}
+	p.sites, p.atThird = make([]*site, 2), map[string]bool{}
+	if !cluster && m == "" {
+		p.sites = append(p.sites, nil)
+	}
 	for i := range p.sites {
 		var w *world
 		if cluster && i == 0 {
@@ -80,26 +92,56 @@ func newPair(seed uint64, cluster bool, m mutation) *pair {
 			w.ahead.Store(w.skew.Load())
 		}
 		w.site = &site{pair: p, num: i, w: w, client: &client{w: w, rng: rand.New(rand.NewPCG(seed, 21+uint64(i)))},
-			received: map[string]int{}, exists: map[string]bool{}, lastDeletion: map[string]int{}, late: map[string]*server{}}
+			received: map[string]int{}, exists: map[string]bool{}, lastDeletion: map[string]int{}}
 		p.sites[i] = w.site
 	}
 	return p
 }
 
-func (x *site) other() *site { return x.pair.sites[1-x.num] }
+// other returns the site behind the remote "other".
+func (x *site) other() *site { return x.pair.sites[max(1-x.num, 0)] }
+
+// forwards reports whether the site has a rule for the remote "third".
+func (x *site) forwards() bool { return x.num == 1 && len(x.pair.sites) > 2 }
+
+// rules returns the site's rules for a bucket.
+func (x *site) rules(name string) (r bucket.Replication) {
+	rule := bucket.ReplicationRule{ID: "all", Remote: "other", Bucket: name, Existing: true,
+		DeleteMarkers: true, Deletes: name == mirroredBucket, ReplicaModifications: true}
+	if len(x.pair.sites) > 2 && name == replicatedBucket {
+		rule.Replicas = bucket.ForwardReplicas
+	}
+	if x.num == 0 || x.pair.twoWay {
+		r.Rules = append(r.Rules, rule)
+	}
+	if rule.ID, rule.Remote = "forward", "third"; x.forwards() {
+		r.Rules = append(r.Rules, rule)
+	}
+	return r
+}
+
+// written returns the buckets to which the site's client writes.
+func (x *site) written() []string {
+	if x.num == 0 || x.num == 1 && x.pair.twoWay {
+		return x.replicated()
+	}
+	return nil
+}
 
 // replicated returns the buckets that have a rule at this site.
 func (x *site) replicated() []string {
 	switch {
 	case x.num == 0:
 		return []string{replicatedBucket, mirroredBucket}
-	case x.pair.twoWay:
+	case x.pair.twoWay, x.forwards():
 		return []string{replicatedBucket}
 	}
 	return nil
 }
 
-func (p *pair) failed() bool { return p.sites[0].w.failed() || p.sites[1].w.failed() }
+func (p *pair) failed() bool {
+	return slices.ContainsFunc(p.sites, func(x *site) bool { return x.w.failed() })
+}
 
 // try runs f in one of the site's processes. It returns an error unless the process acknowledged f.
 func (x *site) try(timeout time.Duration, f func(context.Context, *server) error) error {
@@ -131,7 +173,7 @@ func (x *site) must(what string, f func(context.Context, *server) error) {
 	x.w.failf("%s: %v", what, err)
 }
 
-// start starts both sites, writes some objects, and then adds the rules.
+// start starts the sites, writes some objects, and then adds the rules.
 func (p *pair) start() {
 	for _, x := range p.sites {
 		if x.w.grid == nil {
@@ -151,12 +193,11 @@ func (p *pair) start() {
 		})
 	}
 	for _, x := range p.sites {
-		for range 2 * len(x.replicated()) {
+		for range 2 * len(x.written()) {
 			x.write(false)
 		}
 		for _, name := range x.replicated() {
-			rules := bucket.Replication{Rules: []bucket.ReplicationRule{{ID: "all", Remote: "other", Bucket: name, Existing: true,
-				DeleteMarkers: true, Deletes: name == mirroredBucket, ReplicaModifications: true}}}
+			rules := x.rules(name)
 			x.must("adding a rule", func(ctx context.Context, s *server) error {
 				return s.store.SetBucketConfig(ctx, name, bucket.ReplicationDocument, rules.Encode())
 			})
@@ -166,7 +207,7 @@ func (p *pair) start() {
 
 // write makes one random change. If mixed is false, it is a PUT.
 func (x *site) write(mixed bool) {
-	p, names := x.pair, x.replicated()
+	p, names := x.pair, x.written()
 	c := change{bucket: names[x.client.intn(len(names))], key: "key-" + strconv.Itoa(x.client.intn(3))}
 	kind, mirror := 0, c.bucket == mirroredBucket
 	if mixed {
@@ -231,12 +272,8 @@ func (x *site) versionDelivered(v *object.MarkedVersion) {
 	x.received[v.VersionID] = max(x.received[v.VersionID], number)
 }
 
-// mirrored records that the other site has applied a change that the process s sent. The caller holds
-// pair.mu.
-func (x *site) mirrored(s *server, key string, number int) {
-	if delete(x.late, key); number < x.received[key] {
-		x.late[key] = s
-	}
+// mirrored records that the other site has applied a change. The caller holds pair.mu.
+func (x *site) mirrored(key string, number int) {
 	x.received[key] = max(x.received[key], number)
 }
 
@@ -252,6 +289,21 @@ func (x *site) checkClaim(claimant, name string, before time.Time) {
 			x.w.failf("%s covers the change %+v, which the other site has not received", claimant, c)
 		}
 		x.pair.proven++
+		return true
+	})
+}
+
+// checkForwarded checks that the third site has all versions that the second one had received before a time.
+func (p *pair) checkForwarded(claimant string, before time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.atSecond = slices.DeleteFunc(p.atSecond, func(c change) bool {
+		if !c.at.Before(before) {
+			return false
+		}
+		if p.proven++; !p.atThird[c.subject] {
+			p.sites[1].w.failf("%s covers the replica %+v, which the third site has not received", claimant, c)
+		}
 		return true
 	})
 }
@@ -272,7 +324,11 @@ func (x *site) checkWatermarks() {
 		}
 		skew := time.Until(s.now())
 		for _, status := range s.sender.Statuses() {
-			if !status.Watermark.IsZero() && !s.crashed.Load() {
+			switch {
+			case status.Watermark.IsZero() || s.crashed.Load():
+			case strings.HasPrefix(status.Destination, "third/"):
+				x.pair.checkForwarded("the watermark", status.Watermark.Add(-skew))
+			default:
 				x.checkClaim("the watermark", status.Bucket, status.Watermark.Add(-skew))
 			}
 		}
@@ -287,7 +343,9 @@ func (x *site) wait(ctx context.Context, s *server, name string) error {
 	began := time.Now()
 	_, err := s.sender.Wait(ctx, name)
 	if err == nil && !s.crashed.Load() {
-		x.checkClaim("a wait", name, began)
+		if x.checkClaim("a wait", name, began); x.forwards() {
+			x.pair.checkForwarded("a wait", began)
+		}
 	}
 	return err
 }
@@ -298,7 +356,7 @@ func (p *pair) round() {
 	think := []time.Duration{200 * time.Millisecond, 4 * time.Second}[p.dice.intn(2)]
 	const changes = 15
 	for _, x := range p.sites {
-		if names := x.replicated(); len(names) > 0 {
+		if names := x.written(); len(names) > 0 {
 			clients.Go(func() {
 				for range changes {
 					sleep(time.Duration(x.client.intn(int(think))))
@@ -311,7 +369,7 @@ func (p *pair) round() {
 	var undo []func()
 	for range 1 + p.dice.intn(3) {
 		sleep(time.Duration(p.dice.intn(int(think * changes / 4))))
-		switch x := p.sites[p.dice.intn(2)]; {
+		switch x := p.sites[p.dice.intn(len(p.sites))]; {
 		case p.dice.intn(3) == 0:
 			x.w.count("link cut")
 			x.cut.Store(true)
@@ -362,12 +420,16 @@ func (x *site) contents(name string) (all map[string][]string) {
 
 // converge waits for the replication, and compares the sites.
 func (p *pair) converge() {
+	p.mu.Lock()
+	p.converging = true
+	p.mu.Unlock()
+	p.delayed.Wait()
 	for _, x := range p.sites {
 		for _, name := range x.replicated() {
 			x.contents(name) // Reading decides the writes whose outcome is unknown.
 		}
 	}
-	for range 2 {
+	for range len(p.sites) { // A change may pass through all sites.
 		for _, x := range p.sites {
 			for _, name := range x.replicated() {
 				x.must("waiting for "+name, func(ctx context.Context, s *server) error { return x.wait(ctx, x.storageNode(s), name) })
@@ -377,17 +439,16 @@ func (p *pair) converge() {
 	}
 	first := p.sites[0]
 	for _, name := range first.replicated() {
-		here, there := first.contents(name), first.other().contents(name)
-		for i := range 3 {
-			key := "key-" + strconv.Itoa(i)
-			p.mu.Lock()
-			late := first.late[key]
-			p.mu.Unlock()
-			if name == mirroredBucket && late != nil && late.ctx.Err() != nil {
-				continue // The process ended before it could report its late write. That is a documented limit.
+		here := first.contents(name)
+		for _, x := range p.sites[1:] {
+			if x.num == 2 && name == mirroredBucket {
+				continue
 			}
-			if !p.failed() && !slices.Equal(here[key], there[key]) {
-				first.w.failf("%s/%s differs between the sites:\n%q\n%q", name, key, here[key], there[key])
+			there := x.contents(name)
+			for i := range 3 {
+				if key := "key-" + strconv.Itoa(i); !p.failed() && !slices.Equal(here[key], there[key]) {
+					first.w.failf("%s/%s differs between the sites 0 and %d:\n%q\n%q", name, key, x.num, here[key], there[key])
+				}
 			}
 		}
 	}
@@ -401,7 +462,7 @@ func (x *site) storageNode(s *server) *server {
 	return x.w.grid.storage()[0].process()
 }
 
-// playPair runs a scenario on two sites, checks them, and returns the violated guarantees.
+// playPair runs a scenario on the sites, checks them, and returns the violated guarantees.
 func playPair(t *testing.T, seed uint64, cluster bool, m mutation, scenario func(*pair)) (p *pair, problems []string) {
 	t.Helper()
 	left := bubble(t, func() {
@@ -410,8 +471,9 @@ func playPair(t *testing.T, seed uint64, cluster bool, m mutation, scenario func
 		var watching sync.WaitGroup
 		watching.Go(func() {
 			for sleepCtx(ctx, 500*time.Millisecond) {
-				p.sites[0].checkWatermarks()
-				p.sites[1].checkWatermarks()
+				for _, x := range p.sites {
+					x.checkWatermarks()
+				}
 			}
 		})
 		if p.start(); !p.failed() {
@@ -420,8 +482,11 @@ func playPair(t *testing.T, seed uint64, cluster bool, m mutation, scenario func
 		stop() // Recovery changes the clocks, to which the watermarks refer.
 		watching.Wait()
 		// A site rejects replicas that are dated hours ahead of its clock, so recovery must also
-		// synchronize the clocks of the two sites.
-		latest := max(p.sites[0].w.ahead.Load(), p.sites[1].w.ahead.Load())
+		// synchronize the clocks of the sites.
+		latest := p.sites[0].w.ahead.Load()
+		for _, x := range p.sites {
+			latest = max(latest, x.w.ahead.Load())
+		}
 		for _, x := range p.sites {
 			x.w.ahead.Store(latest)
 			switch {
@@ -533,6 +598,39 @@ func TestSimReplicationDuringDrain(t *testing.T) {
 	for _, problem := range problems {
 		t.Errorf("seed %d: %s", seed, problem)
 	}
+}
+
+// Late requests overwrite the last changes of mirrored keys, and the sender crashes before they arrive.
+func TestSimReplicationWithLateRequests(t *testing.T) {
+	scenario := func(p *pair) {
+		x := p.sites[0]
+		for range 20 {
+			sleep(time.Second)
+			x.write(true)
+		}
+		if undo := x.w.fault(options{faults: []string{"power"}}); undo != nil {
+			undo()
+		}
+	}
+	play := func(seed uint64, m mutation) []string {
+		_, problems := playPair(t, seed, false, m, func(p *pair) {
+			p.mu.Lock()
+			p.lateOneIn = 2
+			p.mu.Unlock()
+			scenario(p)
+		})
+		return problems
+	}
+	for seed := uint64(1); seed <= 40; seed++ {
+		if slices.ContainsFunc(play(seed, trustsLateRequests), isReplicationProblem) {
+			t.Logf("seed %d detects the mutation", seed)
+			for _, problem := range play(seed, "") {
+				t.Errorf("seed %d: %s", seed, problem)
+			}
+			return
+		}
+	}
+	t.Error("no run has detected that a sender ignores late requests")
 }
 
 func TestSimReplicationMutations(t *testing.T) {

@@ -142,7 +142,7 @@ func (s *server) assemble(c engine.Cluster, now func() engine.Members, lost func
 		s.healing.Go(func() { s.engine.Healer.Run(s.ctx) })
 		s.healing.Go(func() { s.replacer.Run(s.ctx) })
 		if s.w.site != nil {
-			s.sender = s.engine.NewSender(siteLink{s})
+			s.sender = s.engine.NewSender(siteLinks{s})
 			s.healing.Go(func() { s.sender.Run(s.ctx) })
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -17,34 +19,81 @@ import (
 type mutation string
 
 const (
-	clearsEarly    mutation = "the mark is cleared before the transfer"
-	clearsChanged  mutation = "the mark is cleared although the version has changed"
-	losesMarkers   mutation = "delete markers are lost"
-	losesDeletions mutation = "deletions are lost"
+	clearsEarly        mutation = "the mark is cleared before the transfer"
+	clearsChanged      mutation = "the mark is cleared although the version has changed"
+	losesMarkers       mutation = "delete markers are lost"
+	losesDeletions     mutation = "deletions are lost"
+	trustsLateRequests mutation = "a request without a response is assumed to have failed"
 )
 
 var errLink = errors.New("the other site did not respond")
 
-// siteLink connects the sender of one process to the other site. It calls that site's object store
-// as the S3 handlers do. It implements replicate.Destinations and replicate.Destination.
-type siteLink struct{ s *server }
+// siteLinks connects the sender of one process to the other sites. It implements replicate.Destinations.
+type siteLinks struct{ s *server }
 
-func (l siteLink) Open(_ context.Context, source object.Bucket, _ *bucket.ReplicationRule) (replicate.Destination, error) {
-	if source.Versioning == object.Unversioned {
-		return mirrorLink{l}, nil
+func (l siteLinks) Open(_ context.Context, source object.Bucket, rule *bucket.ReplicationRule) (replicate.Destination, error) {
+	link := siteLink{l.s, l.s.w.site.other()}
+	if rule.Remote == "third" {
+		link.to = link.to.pair.sites[2]
 	}
-	return l, nil
+	if source.Versioning == object.Unversioned {
+		return mirrorLink{link}, nil
+	}
+	return link, nil
 }
 
-// call runs f in a process of the other site, and calls stored if that process acknowledges it.
-func (l siteLink) call(ctx context.Context, f func(context.Context, *server) error, stored func()) error {
+func (l siteLinks) Identify(ctx context.Context, source object.Bucket, rule *bucket.ReplicationRule) (replicate.Identity, error) {
+	d, err := l.Open(ctx, source, rule)
+	if err != nil || l.s.w.site.cut.Load() {
+		return replicate.Identity{}, errLink
+	}
+	return d.Identity(), nil
+}
+
+// siteLink calls the object store of another site as the S3 handlers do. It implements
+// replicate.Destination.
+type siteLink struct {
+	s  *server
+	to *site
+}
+
+func (l siteLink) Identity() replicate.Identity {
+	return replicate.Identity{ID: strconv.Itoa(l.to.num)}
+}
+
+// call runs f in a process of the other site, and calls stored if that process acknowledges it. Some
+// requests arrive after call has failed, even if the sender has crashed by then.
+func (l siteLink) call(ctx context.Context, t *replicate.Transfer, f func(context.Context, *server) error, stored func()) error {
 	from := l.s.w.site
 	p := from.pair
 	delay := []time.Duration{time.Millisecond, 50 * time.Millisecond, time.Second, 8 * time.Second}[p.dice.intn(4)]
 	if !sleepCtx(ctx, time.Duration(p.dice.intn(int(delay)))) || from.cut.Load() || l.s.crashed.Load() {
 		return errLink
 	}
-	to := from.other().w.enter(p.dice)
+	lateBy := time.Duration(p.dice.intn(int(time.Minute)))
+	p.mu.Lock()
+	late := !p.converging && p.dice.intn(p.lateOneIn) == 0
+	if late {
+		p.delayed.Go(func() {
+			sleep(lateBy)
+			_ = l.arrive(context.Background(), f, stored) // Nothing waits for the response.
+		})
+	}
+	p.mu.Unlock()
+	err := errLink
+	if late {
+		from.w.count("late request")
+	} else if err = l.arrive(ctx, f, stored); err == nil && p.dice.intn(8) == 0 {
+		err = errLink // The response is lost.
+	}
+	t.Unanswered = err != nil && p.mutation != trustsLateRequests
+	return err
+}
+
+// arrive is the part of call that runs at the other site.
+func (l siteLink) arrive(ctx context.Context, f func(context.Context, *server) error, stored func()) error {
+	p := l.to.pair
+	to := l.to.w.enter(p.dice)
 	if to == nil {
 		return errLink
 	}
@@ -56,12 +105,19 @@ func (l siteLink) call(ctx context.Context, f func(context.Context, *server) err
 		return errors.Join(errLink, err)
 	}
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	stored()
-	p.mu.Unlock()
-	if p.dice.intn(8) == 0 {
-		return errLink // The response is lost.
-	}
 	return nil
+}
+
+func (l siteLink) Has(context.Context, *replicate.Transfer) (bool, error) {
+	l.s.w.failf("the sender looks up a replica that has come from the destination, or that it must forward")
+	return false, errLink
+}
+
+func (l siteLink) Verify(context.Context, *replicate.Transfer) (replicate.Difference, error) {
+	l.s.w.failf("the sender verifies a copy at an ordered destination")
+	return 0, errLink
 }
 
 // read returns the data of a transfer.
@@ -105,18 +161,24 @@ func (l siteLink) Send(ctx context.Context, t *replicate.Transfer) (note string,
 		}
 	}
 	var data []byte
-	if !v.DeleteMarker && !t.Mark.Delivered {
+	if !v.DeleteMarker && !t.Mark.Delivered && !t.AttributesOnly {
 		if data, err = l.read(ctx, t); err != nil {
 			return "", err
 		}
 	}
+	via := v.State.Via
+	if own := strconv.Itoa(from.num); !slices.Contains(via, own) {
+		via = append(slices.Clip(via), own)
+	}
 	origin := &object.Origin{VersionID: v.VersionID, ModTime: v.ModTime, ETag: v.ETag, Lock: v.Lock,
-		Replica: &object.Replica{Seq: v.Seq, Stamps: v.State.Stamps}}
-	return "", l.call(ctx, func(ctx context.Context, to *server) error {
+		Replica: &object.Replica{Seq: v.Seq, Stamps: v.State.Stamps, Via: via}}
+	return "", l.call(ctx, t, func(ctx context.Context, to *server) error {
 		b, err := to.store.HeadBucket(ctx, t.Rule.Bucket)
 		switch {
 		case err != nil:
 			return err
+		case t.AttributesOnly:
+			err = object.ErrReplicaExists
 		case v.DeleteMarker:
 			_, err = to.store.Store.Delete(ctx, b, t.Key, object.DeleteOptions{Origin: origin})
 		case t.Mark.Delivered:
@@ -131,7 +193,17 @@ func (l siteLink) Send(ctx context.Context, t *replicate.Transfer) (note string,
 			}
 		}
 		return err
-	}, func() { from.versionDelivered(v) })
+	}, func() {
+		switch p := from.pair; {
+		case l.to.num == 2:
+			p.atThird[v.VersionID] = true
+		case from.num == 0 && l.to.forwards() && !t.AttributesOnly:
+			p.atSecond = append(p.atSecond, change{key: t.Key, subject: v.VersionID, at: time.Now()})
+			fallthrough
+		default:
+			from.versionDelivered(v)
+		}
+	})
 }
 
 func (l siteLink) Delete(context.Context, *replicate.Transfer) error {
@@ -165,10 +237,10 @@ func (l mirrorLink) Send(ctx context.Context, t *replicate.Transfer) (string, er
 	if err != nil {
 		return "", err
 	}
-	return "", l.call(ctx, func(ctx context.Context, to *server) error {
+	return "", l.call(ctx, t, func(ctx context.Context, to *server) error {
 		_, err := to.store.Put(ctx, t.Rule.Bucket, t.Key, bytes.NewReader(data), object.PutOptions{Size: int64(len(data))})
 		return err
-	}, func() { l.s.w.site.mirrored(l.s, t.Key, int(binary.BigEndian.Uint64(data))) })
+	}, func() { l.s.w.site.mirrored(t.Key, int(binary.BigEndian.Uint64(data))) })
 }
 
 func (l mirrorLink) Delete(ctx context.Context, t *replicate.Transfer) error {
@@ -179,8 +251,26 @@ func (l mirrorLink) Delete(ctx context.Context, t *replicate.Transfer) error {
 	from.pair.mu.Lock()
 	number := from.lastDeletion[t.Key]
 	from.pair.mu.Unlock()
-	return l.call(ctx, func(ctx context.Context, to *server) error {
+	return l.call(ctx, t, func(ctx context.Context, to *server) error {
 		_, err := to.store.Delete(ctx, t.Rule.Bucket, t.Key, object.DeleteOptions{})
 		return err
-	}, func() { from.mirrored(l.s, t.Key, number) })
+	}, func() { from.mirrored(t.Key, number) })
+}
+
+func (l mirrorLink) Verify(ctx context.Context, t *replicate.Transfer) (difference replicate.Difference, err error) {
+	if l.s.w.site.cut.Load() {
+		return 0, errLink
+	}
+	err = l.arrive(ctx, func(ctx context.Context, to *server) error {
+		o, err := to.store.Head(ctx, t.Rule.Bucket, t.Key, object.GetOptions{})
+		absent := errors.Is(err, object.ErrNoSuchKey)
+		if err != nil && !absent {
+			return err
+		}
+		if absent != (t.Version == nil) || !absent && o.Info.ETag != t.Version.ETag {
+			difference = replicate.OtherData
+		}
+		return nil
+	}, func() {})
+	return difference, err
 }

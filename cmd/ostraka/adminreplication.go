@@ -26,9 +26,9 @@ func replicationCommand(p process, e *endpoint) *cobra.Command {
 		replicationResendCommand(p, e, &cobra.Command{
 			Use: "resync BUCKET [REMOTE/BUCKET]", Short: "Replicate all objects in a bucket again",
 			Long: `Resends every version that matches a replication rule, for example to refill a destination that
-has lost its data. This includes versions that BUCKET itself received as replicas. The resync runs
-in the background. Until it finishes, "ostraka admin replication status" shows COMPLETE UP TO as
-unknown.`,
+has lost its data, or whose bucket was deleted and created again. This includes versions that BUCKET
+itself received as replicas, unless the rule skips them. The resync runs in the background. Until it
+finishes, "ostraka admin replication status" shows COMPLETE UP TO as unknown.`,
 			Example: "  ostraka admin replication resync photos\n  ostraka admin replication wait photos",
 		}),
 		replicationResendCommand(p, e, &cobra.Command{
@@ -65,6 +65,7 @@ func replicationAddCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
 	var q admin.ReplicationAddRequest
 	var bandwidth string
+	var dropTags, unversioned bool
 	c := &cobra.Command{
 		Use: "add BUCKET REMOTE/BUCKET", Short: "Add a replication rule",
 		Long: `Adds a rule that replicates BUCKET to REMOTE/BUCKET. An existing rule with the same destination
@@ -75,7 +76,12 @@ A bucket can replicate to a destination only with a grant (see "ostraka admin re
 you have the permission admin:GrantRemote, the command creates that grant for BUCKET.
 
 If BUCKET is versioned, every version is replicated. If it is unversioned, the destination mirrors
-the current contents of BUCKET. The deletion of a specific version is never replicated.`,
+the current contents of BUCKET. The deletion of a specific version is never replicated.
+
+Replicas are the versions that BUCKET has received from other sites. By default, they are not sent,
+and the replication is incomplete if the destination does not have them. In a chain of sites, use
+--replicas forward. If you replace a rule, --replicas, --drop-tags and --unversioned-destination
+keep their values unless you specify them.`,
 		Example: `  ostraka admin replication add photos dr/photos --existing --delete-markers
   ostraka admin replication add cache offsite/cache --prefix reports/ --deletes --bandwidth 50MiB`,
 		Args: exactly(2, "expected two arguments: the bucket and REMOTE/BUCKET"),
@@ -86,6 +92,12 @@ the current contents of BUCKET. The deletion of a specific version is never repl
 					return errs.E("admin", errs.Invalid, "invalid --bandwidth: expected bytes per second, such as 50MiB")
 				}
 			}
+			if cmd.Flags().Changed("drop-tags") {
+				q.DropTags = &dropTags
+			}
+			if cmd.Flags().Changed("unversioned-destination") {
+				q.UnversionedDestination = &unversioned
+			}
 			return show(cmd, p, e, request{method: http.MethodPost, path: "replication/add", body: q}, asJSON, printReplication)
 		},
 	}
@@ -94,6 +106,9 @@ the current contents of BUCKET. The deletion of a specific version is never repl
 	c.Flags().BoolVar(&q.Deletes, "deletes", false, "replicate object deletions (unversioned buckets only)")
 	c.Flags().BoolVar(&q.Existing, "existing", false, "also replicate the objects that already exist")
 	c.Flags().StringVar(&bandwidth, "bandwidth", "", "send at most `SIZE` per second, such as 50MiB")
+	c.Flags().StringVar(&q.Replicas, "replicas", "", "`MODE` for versions received from other sites: forward, skip or verify (default verify)")
+	c.Flags().BoolVar(&dropTags, "drop-tags", false, "send an object without its tags if the destination rejects them")
+	c.Flags().BoolVar(&unversioned, "unversioned-destination", false, "assume that the destination is unversioned if its settings cannot be read")
 	return jsonFlag(c, &asJSON)
 }
 
@@ -125,9 +140,10 @@ func replicationWaitCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use: "wait BUCKET", Short: "Wait until all changes made so far are replicated",
 		Long: `Waits until all destinations have every change that was acknowledged before you started the
-command. If one of these changes has failed permanently, or if a destination is disabled, the
-command exits with code 3. If --timeout expires first, the exit code is 1. With --json, the
-command prints one JSON line for each response.`,
+command. The command exits with code 3 if one of these changes has failed permanently, or if a
+destination is disabled, was deleted or replaced, or is missing replicas from other sites. If
+--timeout expires first, the exit code is 1. With --json, the command prints one JSON line for each
+response.`,
 		Example: "  ostraka admin replication wait photos --timeout 10m", Args: exactly(1, "missing argument: bucket name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -177,6 +193,9 @@ func describeBacklog(b *admin.BucketReplication) string {
 		if d.Error != "" {
 			text += ": " + oneLine(d.Error)
 		}
+		if len(d.Stalled) > 0 {
+			text += " (key " + strconv.Quote(d.Stalled[0].Key) + ")"
+		}
 		parts = append(parts, text)
 	}
 	return strings.Join(parts, "; ")
@@ -212,6 +231,9 @@ code 3. Use --force to discard those changes and remove the rules.`,
 	c.Flags().BoolVar(&q.Force, "force", false, "discard pending changes")
 	return jsonFlag(c, &asJSON)
 }
+
+// maxStalledShown limits the stalled keys of a destination in the text output. During an outage, all keys stall.
+const maxStalledShown = 10
 
 func printReplication(w io.Writer, l *admin.ReplicationList) error {
 	rules, states := [][]any{}, [][]any{}
@@ -250,6 +272,19 @@ func printReplication(w io.Writer, l *admin.ReplicationList) error {
 			if d.Error != "" {
 				fmt.Fprintf(w, "\n%s to %s: %s\n", b.Bucket, d.Destination, oneLine(d.Error))
 			}
+			if len(d.Stalled) > 0 {
+				printKeyProblems(w, b.Bucket, d.Stalled[:min(len(d.Stalled), maxStalledShown)])
+			}
+			if d.TagsDropped {
+				example := ""
+				if d.TagsDroppedKey != "" {
+					example = ", starting with " + strconv.Quote(d.TagsDroppedKey)
+				}
+				fmt.Fprintf(w, "\n%s to %s: tags dropped: the destination has stored objects without their tags%s\n", b.Bucket, d.Destination, example)
+			}
+			if d.Rechecks > 0 {
+				fmt.Fprintf(w, "\n%s to %s: watching %s at the destination after requests that got no answer\n", b.Bucket, d.Destination, countOf(d.Rechecks, "key"))
+			}
 			if d.Failed > 0 {
 				fmt.Fprintf(w, "\n%s to %s: %s failed; fix the cause, and run: ostraka admin replication retry %s\n",
 					b.Bucket, d.Destination, countOf(d.Failed, "change"), b.Bucket)
@@ -283,6 +318,13 @@ func describeReplicationRule(r *admin.ReplicationRule) string {
 	}
 	if r.Deletes {
 		text += ", deletions"
+	}
+	text += map[string]string{"forward": ", replicas from other sites", "skip": ", no replicas from other sites"}[r.Replicas]
+	if r.DropTags {
+		text += ", without tags if rejected"
+	}
+	if r.UnversionedDestination {
+		text += ", to an unversioned bucket"
 	}
 	if r.Bandwidth > 0 {
 		text += ", at most " + bytesize.Size(r.Bandwidth).String() + "/s"

@@ -55,4 +55,5 @@ var (
 	RemoteSettings = define(4, "proxies and addressing styles of remotes")
 
 	EncryptedQueries = define(4, "encryption of the queries of webhook URLs")
+	ReplicationChecks = define(4, "forwarding of replicas, new options of replication rules, and checks of replication destinations")
 )

@@ -34,6 +34,9 @@ type backfillRecord struct {
 	Done   bool   `json:"done,omitempty"`
 	// Readded is the bucket.ReplicationRule.Readded for which all versions have been or are being sent.
 	Readded string `json:"readded,omitempty"`
+	// Replicas means that the backfill includes replicas, which needs cluster version 4.
+	Replicas bool                    `json:"replicas,omitempty"`
+	State    bucket.DestinationState `json:"state,omitzero"`
 }
 
 func recordsOf(c *bucket.Config) map[string]backfillRecord {
@@ -44,8 +47,9 @@ func recordsOf(c *bucket.Config) map[string]backfillRecord {
 	return records
 }
 
-// backfillsOf returns the unfinished backfills of b by destination.
-func backfillsOf(b object.Bucket) map[string]backfillRecord {
+// backfillsOf returns the unfinished backfills of b by destination. If replicas is true, a backfill that
+// has ignored replicas starts over.
+func backfillsOf(b object.Bucket, replicas bool) map[string]backfillRecord {
 	rules := b.Config.Replication()
 	if rules == nil {
 		return nil
@@ -60,6 +64,11 @@ func backfillsOf(b object.Bucket) map[string]backfillRecord {
 		if rule.Existing && rule.Readded != r.Readded { // The destination's old marks are unreliable.
 			r = backfillRecord{Bucket: b.ID, Epoch: b.Epoch, Resync: r.Resync, All: true, Readded: rule.Readded}
 		}
+		if replicas && !r.Replicas && b.Versioning != object.Unversioned {
+			if r.Replicas = true; !r.All {
+				r.Done, r.After = false, ""
+			}
+		}
 		if !rule.Disabled && (r.All || rule.Existing && !r.Done) {
 			due[rule.Destination()] = r
 		}
@@ -68,11 +77,11 @@ func backfillsOf(b object.Bucket) map[string]backfillRecord {
 }
 
 // changeRecord changes the stored state of one destination, and removes those of deleted rules.
-func (s *Sender) changeRecord(ctx context.Context, b object.Bucket, destination string, change func(*backfillRecord) error) error {
+func (s *Sender) changeRecord(ctx context.Context, b object.Bucket, destination string, change func(*bucket.Config, *backfillRecord) error) error {
 	return s.store.ChangeBucketConfig(ctx, b, bucket.BackfillDocument, func(c *bucket.Config) ([]byte, error) {
 		records := recordsOf(c)
 		r := records[destination]
-		if err := change(&r); err != nil {
+		if err := change(c, &r); err != nil {
 			return nil, err
 		}
 		records[destination] = r
@@ -82,14 +91,15 @@ func (s *Sender) changeRecord(ctx context.Context, b object.Bucket, destination 
 	})
 }
 
-// Resync sends every version that matches a rule to a destination again, including replicas. It
-// returns once the request is stored. The watermark is unknown until all versions are delivered.
+// Resync sends every version that matches a rule to a destination again, including replicas unless
+// the rule skips them. It accepts a destination bucket with a new ID. It returns once the request is stored.
+// The watermark is unknown until all versions are delivered.
 func (s *Sender) Resync(ctx context.Context, b object.Bucket, destination string) error {
 	if !slices.Contains(destinationsOf(b), destination) {
 		return errs.E("replicate.Resync", errs.NotFound, "the bucket has no replication rule with the destination "+destination)
 	}
 	id := rand.Text()
-	return s.changeRecord(ctx, b, destination, func(r *backfillRecord) error {
+	return s.changeRecord(ctx, b, destination, func(_ *bucket.Config, r *backfillRecord) error {
 		*r = backfillRecord{Bucket: b.ID, Epoch: b.Epoch, Resync: id, All: true, Readded: r.Readded}
 		return nil
 	})
@@ -117,7 +127,7 @@ func (s *Sender) backfill(ctx context.Context) error {
 		worked = false
 		var fails []error
 		for _, b := range s.marks.Buckets() {
-			for destination, r := range backfillsOf(b) {
+			for destination, r := range s.planOf(b).backfills {
 				err := s.backfillStep(ctx, b, destination, r)
 				fails, worked = append(fails, err), worked || err == nil
 			}
@@ -162,8 +172,9 @@ func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination 
 	if r.Done {
 		r.All, r.After = false, ""
 	}
-	return s.changeRecord(ctx, b, destination, func(stored *backfillRecord) error {
+	return s.changeRecord(ctx, b, destination, func(_ *bucket.Config, stored *backfillRecord) error {
 		if stored.Resync == r.Resync { // Otherwise a new resync has replaced this backfill.
+			r.State = stored.State
 			*stored = r
 		}
 		return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -17,10 +18,10 @@ import (
 // errDeferred means that a transfer waits for other large objects.
 var errDeferred = errors.New("the transfer is postponed until other large objects have been sent")
 
-// deliver sends the oldest pending changes of a key. more reports that further ones may be pending.
+// deliver handles the oldest pending changes of a key. more reports that further ones may be pending.
 func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 	a := addressOf(l.id.bucket, key)
-	k, err := l.s.marks.Backlog(ctx, a, object.MaxAcks-1, func(v *object.MarkedVersion) bool { return isDue(v.State.Mark(l.id.destination)) })
+	k, err := l.s.marks.Backlog(ctx, a, object.MaxAcks-1, l.sends)
 	if err != nil {
 		return false, Unreadable(err)
 	}
@@ -29,6 +30,39 @@ func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 			return false, err
 		}
 	}
+	if c := k.Check(l.id.destination); c.Promoted != 0 {
+		if resolved, err := l.resolvePromotion(ctx, a, k.Bucket, c); resolved || err != nil {
+			return resolved, err
+		}
+	}
+	if more, err = l.send(ctx, a, &k); err != nil {
+		return false, err
+	}
+	if total := k.Totals[l.id.destination]; total.Relayed > 0 && !more && !l.rules.Load().forwardsAll {
+		if more, err = l.resolveRelayed(ctx, a, total); err != nil {
+			return false, err
+		}
+	}
+	return more, l.recheck(ctx, a, &k)
+}
+
+// sends reports whether v is due for a transfer.
+func (l *lane) sends(v *object.MarkedVersion) bool {
+	m := v.State.Mark(l.id.destination)
+	if !isDue(m) || !m.Relayed {
+		return isDue(m)
+	}
+	rule := l.rules.Load().RuleFor(l.id.destination, v.Key, tagsOf(v))
+	return rule != nil && rule.Replicas == bucket.ForwardReplicas
+}
+
+func tagsOf(v *object.MarkedVersion) func(key, value string) bool {
+	return func(key, value string) bool { return slices.Contains(v.Tags, metadata.Field{Name: key, Value: value}) }
+}
+
+// send transfers the deletion and the versions in k.
+func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklog) (more bool, err error) {
+	key := string(a.Key)
 	var transfers []*Transfer
 	if m := (&object.ReplicationState{Marks: k.Deletion}).Mark(l.id.destination); isDue(m) && !isObsolete(k.Bucket, key, m, true) {
 		transfers = l.appendTransfer(transfers, k.Bucket, key, nil, *m)
@@ -36,10 +70,12 @@ func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 	for i := range k.Versions {
 		transfers = l.appendTransfer(transfers, k.Bucket, key, &k.Versions[i], *k.Versions[i].State.Mark(l.id.destination))
 	}
+	// The lane's copy of the rules can be older than the bucket's.
+	transfers = slices.DeleteFunc(transfers, func(t *Transfer) bool { return t.Mark.Relayed && t.Rule.Replicas != bucket.ForwardReplicas })
 	if len(transfers) == 0 {
 		return false, nil
 	}
-	destination, err := l.s.destinations.Open(ctx, k.Bucket, transfers[0].Rule)
+	destination, err := l.open(ctx, k.Bucket, transfers[0].Rule)
 	if err != nil {
 		return false, err
 	}
@@ -58,9 +94,9 @@ func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 		case err == nil:
 			acks, more = append(acks, ack), partial
 		case errors.Is(err, errDeferred):
-		case ack.Unordered && !errors.Is(err, ErrChanged):
+		case ack.Unordered && !errors.Is(err, ErrChanged), ack.Attempt != 0:
 			// The request may have been applied although it failed, and after a newer one.
-			ack.Outcome, ack.Note = object.InProgress, ""
+			ack.Outcome, ack.Note, ack.Unordered = object.InProgress, "", !errors.Is(err, ErrChanged)
 			acks, failed = append(acks, ack), err
 		default:
 			failed = err
@@ -85,7 +121,7 @@ func isDue(m *object.Mark) bool { return m != nil && m.Pending() && m.Failure ==
 
 // appendTransfer appends the transfer of v, or of a deletion if v is nil, if an enabled rule governs it.
 func (l *lane) appendTransfer(list []*Transfer, source object.Bucket, key string, v *object.MarkedVersion, m object.Mark) []*Transfer {
-	t := &Transfer{Source: source, Key: key, Version: v, Mark: m}
+	t := &Transfer{Source: source, Key: key, Version: v, Mark: m, Pacer: &l.pacer}
 	if t.Rule = ruleFor(t, l.id.destination); t.Rule == nil || t.Rule.Disabled {
 		return list
 	}
@@ -97,9 +133,7 @@ func (l *lane) appendTransfer(list []*Transfer, source object.Bucket, key string
 func ruleFor(t *Transfer, destination string) *bucket.ReplicationRule {
 	rules := t.Source.Config.Replication()
 	if t.Version != nil {
-		return rules.RuleFor(destination, t.Key, func(key, value string) bool {
-			return slices.Contains(t.Version.Tags, metadata.Field{Name: key, Value: value})
-		})
+		return rules.RuleFor(destination, t.Key, tagsOf(t.Version))
 	}
 	for i := range rules.Rules { // The deletion is not obsolete, so there are rules.
 		if r := &rules.Rules[i]; r.Deletes && !r.Disabled && r.Destination() == destination && strings.HasPrefix(t.Key, r.Prefix) {
@@ -121,9 +155,13 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 	var err error
 	if v := t.Version; v == nil {
 		ack.Unordered = true
-		err = destination.Delete(ctx, t)
+		if err = l.startAttempt(ctx, a, &ack); err == nil {
+			err = destination.Delete(ctx, t)
+		}
 	} else {
-		if ack.Seq = v.Seq; ack.SentData {
+		// A bucket that has had the version gets only its attributes, so that a deleted version does not return.
+		t.AttributesOnly = t.Mark.Relayed && (t.Mark.Delivered || slices.Contains(v.State.Via, destination.Identity().ID))
+		if ack.Seq = v.Seq; ack.SentData && !t.AttributesOnly {
 			size = v.Size
 		}
 		if size >= l.s.largeSize {
@@ -151,7 +189,14 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 			return l.acknowledge(ctx, a,
 				object.Ack{Seq: v.Seq, Destination: l.id.destination, Last: t.Mark.Last, Outcome: object.InProgress, Note: note})
 		}
-		ack.Note, err = destination.Send(ctx, t)
+		if err = l.startAttempt(ctx, a, &ack); err == nil {
+			ack.Note, err = destination.Send(ctx, t)
+		}
+	}
+	if ack.Unanswered = t.Unanswered; err == nil && t.TagsDropped {
+		if err := l.recordDroppedTags(ctx, t); err != nil {
+			return ack, Unreadable(err)
+		}
 	}
 	switch {
 	case err == nil:
@@ -162,4 +207,36 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 		return ack, err
 	}
 	return ack, nil
+}
+
+// startAttempt stores that requests are about to be sent to an unordered destination, and sets
+// ack.Attempt. If this process crashes, the next sender then knows that they may still take effect.
+func (l *lane) startAttempt(ctx context.Context, a metadata.Address, ack *object.Ack) error {
+	if !ack.Unordered || !l.s.marks.SupportsChecks() {
+		return nil
+	}
+	ack.Attempt = rand.Uint64() | 1 //nolint:gosec // It only distinguishes attempts.
+	started := object.Ack{Seq: ack.Seq, Destination: ack.Destination, Last: ack.Last, Outcome: object.Started, Attempt: ack.Attempt}
+	if err := l.acknowledge(ctx, a, started); err != nil {
+		return Unreadable(err)
+	}
+	return nil
+}
+
+// reportStall stores the reason why a key keeps failing in its oldest due mark, so that the status on any
+// node can name the key.
+func (l *lane) reportStall(ctx context.Context, a metadata.Address, cause error) {
+	k, err := l.s.marks.Backlog(ctx, a, 1, func(v *object.MarkedVersion) bool {
+		m := v.State.Mark(l.id.destination)
+		return isDue(m) && !m.Missing
+	})
+	ack := object.Ack{Destination: l.id.destination, Outcome: object.Stalled, Failure: cause.Error()}
+	m := (&object.ReplicationState{Marks: k.Deletion}).Mark(l.id.destination)
+	if !isDue(m) && len(k.Versions) > 0 {
+		ack.Seq, m = k.Versions[0].Seq, k.Versions[0].State.Mark(l.id.destination)
+	}
+	if err == nil && isDue(m) && m.Problem != ack.Failure {
+		ack.Last = m.Last
+		_ = l.acknowledge(ctx, a, ack) // A later failure reports it again.
+	}
 }

@@ -3,7 +3,7 @@
 //
 // A change is marked in the record of its key, atomically with the change (see object/marking.go).
 // Each process sends the marks of the partitions whose first online member is a local drive, through
-// one lane per bucket and destination (lane.go). The leader marks existing objects (backfill.go) and
+// one lane per bucket and destination (lane.go), which exists only while the bucket has marks. The leader marks existing objects (backfill.go) and
 // surveys the marks of all partitions to compute the watermark (survey.go), the time before which
 // every acknowledged change has been delivered.
 package replicate
@@ -21,11 +21,35 @@ type Destinations interface {
 	// Open returns the destination of a rule of the bucket source. It is called for every key, so it
 	// must cache connections and probes. Its errors are temporary.
 	Open(ctx context.Context, source object.Bucket, rule *bucket.ReplicationRule) (Destination, error)
+	// Identify probes the destination without using a cached result. If the remote reports that the
+	// bucket does not exist, the error is ErrNoBucket.
+	Identify(ctx context.Context, source object.Bucket, rule *bucket.ReplicationRule) (Identity, error)
 }
+
+// Identity describes a destination bucket.
+type Identity struct {
+	ID       string // changes if the bucket is recreated; "" if the store has no such IDs
+	HasRules bool   // the bucket has replication rules of its own
+}
+
+// ErrNoBucket means that the destination bucket does not exist.
+var ErrNoBucket = errors.New("the destination bucket does not exist")
+
+// Difference is the way in which the copy of a key differs from what was delivered.
+type Difference uint8
+
+// The results of Destination.Verify.
+const (
+	Same            Difference = iota
+	OtherAttributes            // only the tags or the lock differ
+	OtherData
+)
 
 // Destination is a bucket in another store. Its methods must be safe for concurrent use, and must
 // fail if the transfer stalls. Any call may be repeated, for example if its response was lost.
 type Destination interface {
+	// Identity returns the result of the last probe.
+	Identity() Identity
 	// Ordered reports whether the destination puts versions in their original order, in whatever order
 	// they arrive. If not, the versions of a key are sent oldest first.
 	Ordered() bool
@@ -38,6 +62,11 @@ type Destination interface {
 	Send(ctx context.Context, t *Transfer) (note string, err error)
 	// Delete deletes the key that was deleted in an unversioned source.
 	Delete(ctx context.Context, t *Transfer) error
+	// Has reports whether the destination has a version that this site has not sent. It changes nothing.
+	Has(ctx context.Context, t *Transfer) (bool, error)
+	// Verify compares the key's current state at the destination with a version or deletion that was
+	// delivered. It changes nothing, and is called only if Ordered is false.
+	Verify(ctx context.Context, t *Transfer) (Difference, error)
 }
 
 // Transfer describes one delivery.
@@ -55,6 +84,17 @@ type Transfer struct {
 	// Superseded means that the destination keeps only one version per key, and has received a newer
 	// one. Send must then only clean up after earlier attempts.
 	Superseded bool
+	// AttributesOnly means that the version must not be created if the destination is missing it.
+	AttributesOnly bool
+	// Pacer spaces the requests to the destination. It may be nil.
+	Pacer *Pacer
+
+	// The Destination sets the fields below, whether or not it returns an error.
+
+	// Unanswered means that a request that changes the key has an unknown outcome, and may still take effect.
+	Unanswered bool
+	// TagsDropped means that the destination has not stored the version's tags.
+	TagsDropped bool
 }
 
 // ErrChanged means that the source no longer has the version of a Transfer. The key is read again,

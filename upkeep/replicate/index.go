@@ -16,6 +16,8 @@ import (
 
 // This file reads the drives' indexes of the keys that may have pending marks.
 
+var errLayoutChanged = errs.E("replicate.Survey", errs.Unavailable, "the drive layout changed during the scan; try again")
+
 func addressOf(bucket uint64, key string) metadata.Address {
 	return metadata.Address{Kind: metadata.KindObject, Bucket: bucket, Key: []byte(key)}
 }
@@ -59,32 +61,69 @@ func (s *Sender) eachIndexed(ctx context.Context, b object.Bucket, f func(keys [
 			return err
 		}
 	}
-	return errs.E("replicate.Survey", errs.Unavailable, "the drive layout changed during the scan; try again")
+	return errLayoutChanged
 }
 
-// quorumPage is like indexPage for the union of the indexes of a read quorum of every partition.
-func (s *Sender) quorumPage(ctx context.Context, l *placement.Layout, bucket uint64, after string) (keys []string, last bool, err error) {
+// indexedBuckets returns the IDs of the buckets that have a key in a drive's index.
+func indexedBuckets(ctx context.Context, d node.Drive) (ids []uint64, err error) {
+	for after := addressOf(0, ""); ; {
+		list, err := d.Backlog(ctx, &after, page/4)
+		if err != nil || len(list) == 0 {
+			return slices.Compact(ids), err
+		}
+		for i := range list {
+			ids = append(ids, list[i].Bucket)
+		}
+		next := list[len(list)-1].Bucket + 1
+		if next == 0 {
+			return slices.Compact(ids), nil
+		}
+		after = addressOf(next, "")
+	}
+}
+
+// markedBuckets returns the buckets that any drive of a read quorum of every partition has in its index.
+// No other bucket has a mark that is pending during the whole call.
+func (s *Sender) markedBuckets(ctx context.Context) (map[uint64]bool, error) {
+	layout := s.env.Layout()
+	replies, err := fromQuorum(s, layout, func(d node.Drive) ([]uint64, error) { return indexedBuckets(ctx, d) })
+	if err == nil {
+		err = s.marks.Refresh(ctx) // See eachIndexed.
+	}
+	if err != nil {
+		return nil, err
+	}
+	if s.env.Layout().Number() != layout.Number() {
+		return nil, errLayoutChanged
+	}
+	marked := map[uint64]bool{}
+	for _, ids := range replies {
+		for _, id := range ids {
+			marked[id] = true
+		}
+	}
+	return marked, nil
+}
+
+// fromQuorum returns the results of read for drives that form a read quorum of every partition.
+func fromQuorum[R any](s *Sender, l *placement.Layout, read func(node.Drive) (R, error)) (map[uint16]R, error) {
 	const op = "replicate.Survey"
 	if l == nil {
-		return nil, false, errs.E(op, errs.Unavailable, "the cluster has no layout yet")
-	}
-	type reply struct {
-		keys []string
-		last bool
+		return nil, errs.E(op, errs.Unavailable, "the cluster has no layout yet")
 	}
 	var mu sync.Mutex // guards replies
-	replies := map[uint16]reply{}
+	replies := map[uint16]R{}
 	cover, err := l.Cover(0)
 	if err != nil {
-		return nil, false, errs.Wrap(op, err)
+		return nil, errs.Wrap(op, err)
 	}
 	for ask := cover.Drives(); len(ask) > 0; {
 		_ = inParallel(len(ask), func(i int) error { // A drive that fails is replaced below.
 			if d, ok := s.env.Drive(ask[i]); ok {
-				if keys, last, err := indexPage(ctx, d, bucket, after); err == nil {
+				if reply, err := read(d); err == nil {
 					mu.Lock()
 					defer mu.Unlock()
-					replies[ask[i]] = reply{keys, last}
+					replies[ask[i]] = reply
 				}
 			}
 			return nil
@@ -94,8 +133,24 @@ func (s *Sender) quorumPage(ctx context.Context, l *placement.Layout, bucket uin
 			break
 		}
 		if cover, ask, err = cover.Extend(0, failed...); err != nil {
-			return nil, false, errs.Wrap(op, err)
+			return nil, errs.Wrap(op, err)
 		}
+	}
+	return replies, nil
+}
+
+// quorumPage is like indexPage for the union of the indexes of a read quorum of every partition.
+func (s *Sender) quorumPage(ctx context.Context, l *placement.Layout, bucket uint64, after string) (keys []string, last bool, err error) {
+	type reply struct {
+		keys []string
+		last bool
+	}
+	replies, err := fromQuorum(s, l, func(d node.Drive) (r reply, err error) {
+		r.keys, r.last, err = indexPage(ctx, d, bucket, after)
+		return r, err
+	})
+	if err != nil {
+		return nil, false, err
 	}
 	// The page ends where the first incomplete reply ends.
 	end, last := "", true

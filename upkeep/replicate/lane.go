@@ -3,15 +3,18 @@ package replicate
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
 
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 const (
@@ -24,6 +27,8 @@ const (
 	// outageAfter is the number of different keys that must fail in a row before the lane backs off
 	// as a whole. Fewer failures delay only those keys.
 	outageAfter = 8
+	// stalledAfter is the number of failures after which the status names a key.
+	stalledAfter = 3
 	// probeEvery is the interval between deliveries during an outage. It applies separately to keys that
 	// have failed and to other keys, so that retries do not delay new objects.
 	probeEvery = time.Second
@@ -41,26 +46,77 @@ var backoff = retry.Backoff{First: 500 * time.Millisecond, Max: 30 * time.Second
 // lane delivers the marks of one bucket to one destination. Lanes share nothing, so a slow
 // destination delays no other.
 type lane struct {
-	s       *Sender
-	id      laneID
-	stop    context.CancelFunc
-	offered chan string
-	slots   chan struct{} // one element per running delivery
-	large   chan struct{} // one element per running transfer of a large object
-	acks    chan ackRequest
+	s        *Sender
+	id       laneID
+	name     string // of the bucket
+	stop     context.CancelFunc
+	offered  keyQueue
+	slots    chan struct{} // one element per running delivery
+	large    chan struct{} // one element per running transfer of a large object
+	acks     chan ackRequest
+	changing chan struct{} // holds an element while the destination's state is being changed
+	rules    atomic.Pointer[laneRules]
+	pacer    Pacer
+	lookups  *rate.Limiter // for replicas that are known to be missing
 	// unfinished is set if the lane has seen work that it did not finish, so the next walk is urgent.
 	unfinished atomic.Bool
 
-	mu       sync.Mutex      // guards the fields below
-	busy     map[string]bool // keys being delivered; true if the key was offered again meanwhile
-	troubled map[string]trouble
-	deferred map[string]bool          // keys that wait for a transfer of a large object to finish
-	overflow bool                     // a key did not fit into deferred
-	limiters map[string]*rate.Limiter // by the ID of a rule that has a bandwidth limit
-	streak   int                      // keys that have failed for the first time since the last delivery
+	mu        sync.Mutex      // guards the fields below
+	busy      map[string]bool // keys being delivered; true if the key was offered again meanwhile
+	troubled  map[string]trouble
+	doubts    map[string]doubt
+	reminders map[string]time.Time     // when keys are to be offered again
+	deferred  map[string]bool          // keys that wait for a transfer of a large object to finish
+	overflow  bool                     // a key did not fit into deferred
+	limiters  map[string]*rate.Limiter // by the ID of a rule that has a bandwidth limit
+	streak    int                      // keys that have failed for the first time since the last delivery
 	// During an outage, no new key starts before nextProbe, and no retry before nextRetry.
 	nextProbe, nextRetry time.Time
 	status               LaneStatus
+}
+
+// laneRules is a lane's copy of the bucket's rules.
+type laneRules struct {
+	*bucket.Replication
+	id          rulesID
+	forwardsAll bool // all rules of the lane's destination forward replicas
+}
+
+// keyQueue holds up to maxOffered keys. Unlike a channel, it uses no memory while it is empty.
+type keyQueue struct {
+	added work.Signal
+
+	mu   sync.Mutex // guards keys
+	keys []string
+}
+
+func (q *keyQueue) push(key string) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.keys) >= maxOffered {
+		return false
+	}
+	q.keys = append(q.keys, key)
+	q.added.Kick()
+	return true
+}
+
+// pop waits for a key. ok is false if ctx ends first.
+func (q *keyQueue) pop(ctx context.Context) (key string, ok bool) {
+	for ctx.Err() == nil {
+		q.mu.Lock()
+		if ok = len(q.keys) > 0; ok {
+			key, q.keys = q.keys[0], q.keys[1:]
+		}
+		if q.mu.Unlock(); ok {
+			return key, true
+		}
+		select {
+		case <-q.added:
+		case <-ctx.Done():
+		}
+	}
+	return "", false
 }
 
 // trouble records the temporary failures of a key.
@@ -83,26 +139,26 @@ type ackRequest struct {
 	done chan error
 }
 
-func newLane(s *Sender, id laneID, name string, stop context.CancelFunc) *lane {
-	return &lane{s: s, id: id, stop: stop, offered: make(chan string, maxOffered), slots: make(chan struct{}, keysAtOnce),
-		large: make(chan struct{}, largeAtOnce), acks: make(chan ackRequest, keysAtOnce),
+// newLane returns a lane that continues the given statistics.
+func newLane(s *Sender, id laneID, status LaneStatus, stop context.CancelFunc) *lane {
+	return &lane{s: s, id: id, name: status.Bucket, stop: stop, offered: keyQueue{added: work.NewSignal()}, slots: make(chan struct{}, keysAtOnce),
+		large: make(chan struct{}, largeAtOnce), acks: make(chan ackRequest, keysAtOnce), changing: make(chan struct{}, 1),
+		lookups: rate.NewLimiter(missingPerSecond, missingBurst), status: status,
 		busy: map[string]bool{}, troubled: map[string]trouble{}, deferred: map[string]bool{},
-		status: LaneStatus{Bucket: name, Destination: id.destination}}
+		doubts: map[string]doubt{}, reminders: map[string]time.Time{}}
 }
 
 // offer queues a key for delivery. If the queue is full, it leaves the key to the next walk and
 // returns false.
 func (l *lane) offer(key string) bool {
-	select {
-	case l.offered <- key:
-		return true
-	default:
+	queued := l.offered.push(key)
+	if !queued {
 		l.unfinished.Store(true)
-		return false
 	}
+	return queued
 }
 
-// offerRetries queues the keys whose backoff has ended.
+// offerRetries queues the keys whose backoff has ended, or whose reminder is due.
 func (l *lane) offerRetries() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,6 +169,57 @@ func (l *lane) offerRetries() {
 			l.troubled[key] = t
 		}
 	}
+	for key, at := range l.reminders {
+		if !now.Before(at) && l.offer(key) {
+			delete(l.reminders, key)
+		}
+	}
+}
+
+// remind offers a key again after a delay. If too many keys wait, it leaves the key to the walks.
+func (l *lane) remind(key string, after time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at := time.Now().Add(after)
+	if earlier, known := l.reminders[key]; known && at.Before(earlier) || !known && len(l.reminders) < 2*maxTroubled {
+		l.reminders[key] = at
+	}
+}
+
+// setRules applies the bucket's rules. A change or a resync may remove the cause of failures, so it ends
+// all backoffs.
+func (l *lane) setRules(rules *bucket.Replication, id rulesID) {
+	was := l.rules.Load()
+	if was != nil && was.id == id {
+		return
+	}
+	l.rules.Store(&laneRules{rules, id, !slices.ContainsFunc(rules.Rules, func(r bucket.ReplicationRule) bool {
+		return r.Replicas != bucket.ForwardReplicas && r.Destination() == l.id.destination
+	})})
+	if was == nil {
+		return
+	}
+	l.unfinished.Store(true)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.streak = 0
+	for key, t := range l.troubled {
+		t.next = time.Time{}
+		l.troubled[key] = t
+	}
+}
+
+// idle reports whether the lane has no key in progress.
+func (l *lane) idle() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.busy)+len(l.troubled)+len(l.deferred) == 0
+}
+
+func (l *lane) statistics() LaneStatus {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.status
 }
 
 func (l *lane) run(ctx context.Context) {
@@ -120,13 +227,8 @@ func (l *lane) run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { l.storeAcks(ctx) })
 	running.Go(func() {
-		for {
-			select {
-			case key := <-l.offered:
-				l.start(ctx, key, &running)
-			case <-ctx.Done():
-				return
-			}
+		for key, ok := l.offered.pop(ctx); ok; key, ok = l.offered.pop(ctx) {
+			l.start(ctx, key, &running)
 		}
 	})
 	for quorumWalk := time.Now(); ctx.Err() == nil; {
@@ -183,8 +285,9 @@ func (l *lane) start(ctx context.Context, key string, running *sync.WaitGroup) {
 	a := addressOf(l.id.bucket, key)
 	_, local := l.s.owner(&a)
 	l.mu.Lock()
-	unsaved := l.troubled[key].unsaved
+	unsaved, fails := l.troubled[key].unsaved, l.troubled[key].fails
 	if !local && unsaved == nil {
+		delete(l.doubts, key)
 		l.forget(key)
 		l.offerDeferred()
 		l.mu.Unlock()
@@ -207,6 +310,10 @@ func (l *lane) start(ctx context.Context, key string, running *sync.WaitGroup) {
 		more, err := false, l.acknowledge(ctx, a, unsaved...)
 		if err == nil && local {
 			more, err = l.deliver(ctx, key)
+		}
+		if _, unsaved := errors.AsType[*unsavedError](err); err != nil && fails%8 == stalledAfter-1 && !unsaved &&
+			!errors.Is(err, ErrChanged) && l.s.marks.SupportsChecks() {
+			l.reportStall(ctx, a, err)
 		}
 		<-l.slots
 		if errors.Is(err, ErrChanged) {

@@ -36,11 +36,11 @@ func TestOldVersionIsSentIfItsSuccessorsAreDeleted(t *testing.T) {
 	reject := func(context.Context, *replicate.Transfer, string) error { return replicate.Permanent("too large") }
 	for name, c := range map[string]struct {
 		fault fault
-		want  string
+		want  []string
 	}{
-		"pending":   {outage, "one"},
-		"failed":    {reject, "one"},
-		"delivered": {nil, "three"}, // The deletion of a version is not replicated.
+		"pending":   {outage, []string{"one"}},
+		"failed":    {reject, []string{"one"}},
+		"delivered": {nil, []string{"three", "one"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, object.Enabled, withMarkers, func(w *world) {
@@ -51,15 +51,15 @@ func TestOldVersionIsSentIfItsSuccessorsAreDeleted(t *testing.T) {
 				w.start()
 				pass(10 * time.Second)
 				before := w.survey().Oldest
-				w.deleteVersion("k", three.VersionID)
 				w.remote.inject(outage)
+				w.deleteVersion("k", three.VersionID)
 				w.deleteVersion("k", two.VersionID)
-				if got := w.survey().Oldest; !got.Equal(before) {
+				if got := w.survey().Oldest; !before.IsZero() && !got.Equal(before) {
 					w.t.Errorf("the oldest pending change is from %v, want %v", got, before)
 				}
 				w.remote.inject(nil)
 				w.wait()
-				w.want(history{"k": {c.want}})
+				w.want(history{"k": c.want})
 			})
 		})
 	}

@@ -26,7 +26,8 @@ func hasObsoleteMarks(k *object.KeyBacklog, key string) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(k.Deletion, func(m object.Mark) bool { return isObsolete(k.Bucket, key, &m, true) })
+	return slices.ContainsFunc(k.Deletion, func(m object.Mark) bool { return isObsolete(k.Bucket, key, &m, true) }) ||
+		slices.ContainsFunc(k.Checks, func(c object.Check) bool { return !slices.Contains(destinationsOf(k.Bucket), c.Destination) })
 }
 
 // clean drops the marks in buckets that were deleted or have no rules any more. The lanes do this
@@ -59,7 +60,7 @@ func (s *Sender) clean(ctx context.Context) (failed error) {
 func (s *Sender) dropUnconfigured(ctx context.Context, a metadata.Address) error {
 	for {
 		k, err := s.marks.Backlog(ctx, a, 0, nil)
-		if err != nil || len(k.Totals) == 0 {
+		if err != nil || len(k.Totals)+len(k.Checks) == 0 {
 			return err
 		}
 		// The marks may come from a rule that this process has not received yet.
@@ -67,6 +68,13 @@ func (s *Sender) dropUnconfigured(ctx context.Context, a metadata.Address) error
 		if b.Name != "" {
 			if b, err = s.store.LatestBucket(ctx, b.Name); err != nil || b.ID != a.Bucket {
 				return err
+			}
+		}
+		for _, c := range k.Checks {
+			if !slices.Contains(destinationsOf(b), c.Destination) {
+				if err := s.marks.DropCheck(ctx, a, c.Destination); err != nil {
+					return err
+				}
 			}
 		}
 		read := k.State

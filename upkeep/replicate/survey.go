@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -23,9 +22,9 @@ const (
 	readsAtOnce    = 16
 	maxFailures    = 100 // failed keys that a survey lists per destination
 	failuresPerKey = 16
+	maxDoubtful    = 128 // keys whose copies Wait verifies per destination
 	maxCheckpoints = 256
 	restFactor     = 10 // surveys take at most about a tenth of the time
-	waitEvery      = 100 * time.Millisecond
 )
 
 // Status describes the backlog of one destination of a bucket.
@@ -34,6 +33,14 @@ type Status struct {
 	Pending, Bytes, Failed int64     // versions and deletions; Pending includes Failed
 	Oldest                 time.Time // when the oldest pending change was made; zero if there is none
 	Failures               []Failure // for the first keys that have one
+	// Missing counts the replicas that the destination does not have, and that no rule forwards or skips.
+	// Pending includes them.
+	Missing int64
+	// Stalled lists the first changes that keep failing temporarily, and the first missing replicas.
+	Stalled []Failure
+	// Rechecks counts the keys whose copies are being verified after a request with an unknown outcome.
+	Rechecks int64
+	State    bucket.DestinationState
 	// Backfilling means that existing objects are still being marked, so Pending is incomplete.
 	Backfilling bool
 	// Disabled means that all rules of the destination are disabled, so changes are not being marked.
@@ -45,11 +52,12 @@ type Status struct {
 
 	first, last metadata.Ballot // the lowest Mark.First, and the highest ballot of a record with a mark
 	firstFailed metadata.Ballot // the lowest Mark.First in a record with a failure
+	doubtful    []string        // the first keys that Rechecks counts
 	rules       rulesID
 	number      uint64 // of the survey, in the order in which this process started them
 }
 
-// Failure is a delivery that will not be retried until an operator requests it.
+// Failure is a change that could not be delivered.
 type Failure struct {
 	Key       string
 	VersionID string // "" for a deletion
@@ -60,6 +68,30 @@ type Failure struct {
 type rulesID struct {
 	epoch  uint64
 	resync string
+}
+
+// MissingReplica is the reason that Status.Stalled gives for a missing replica.
+const MissingReplica = "it is a replica from another site, and the destination does not have it"
+
+// Problem explains why the status cannot become complete without an operator, or returns "". It does not
+// cover failed changes.
+func (s *Status) Problem() string {
+	switch {
+	case s.Disabled:
+	case s.State.Replaced:
+		return ErrReplaced.Error()
+	case s.State.Deleted:
+		return "the destination bucket has been deleted; create it again, and run `ostraka admin replication resync`"
+	case s.Missing > 0 && !s.Backfilling:
+		return fmt.Sprintf("the destination is missing %d of the replicas that this bucket has received from other sites; "+
+			"add the rule again with `--replicas forward` to send them, or with `--replicas skip` to ignore them", s.Missing)
+	}
+	return ""
+}
+
+// provable reports whether an empty backlog proves that the destination has all changes.
+func (s *Status) provable() bool {
+	return !s.Backfilling && !s.Disabled && !s.State.Replaced && !s.State.Deleted
 }
 
 // covers reports whether s proves that all changes up to the ballot last have been delivered.
@@ -79,12 +111,12 @@ type checkpoint struct {
 // advance records the survey s, and sets its watermark.
 func (p *progress) advance(s *Status) {
 	if s.number < p.latest.number { // A survey proves nothing about one that began later.
-		if s.rules == p.latest.rules {
+		if s.rules == p.latest.rules && s.provable() {
 			s.Watermark = p.latest.Watermark
 		}
 		return
 	}
-	complete := !s.Backfilling && !s.Disabled
+	complete := s.provable()
 	// If the clock was set back, the earlier times may be in the future.
 	if !complete || s.rules != p.latest.rules || s.Surveyed.Before(p.latest.Surveyed) {
 		*p = progress{}
@@ -119,33 +151,75 @@ func (s *Sender) surveyAll(ctx context.Context) {
 			continue
 		}
 		began := time.Now()
-		for _, b := range s.marks.Buckets() {
-			if _, err := s.Survey(ctx, b.Name); err != nil && ctx.Err() == nil {
-				s.env.Logger.Debug("failed to scan the replication backlog; will retry", "bucket", b.Name, "err", err)
-			}
+		marked, err := s.surveyUnmarked(ctx)
+		for _, name := range marked {
+			_, failed := s.Survey(ctx, name)
+			err = cmp.Or(err, failed)
+		}
+		if err != nil && ctx.Err() == nil {
+			s.env.Logger.Debug("failed to scan the replication backlog; will retry", "err", err)
 		}
 		retry.Sleep(ctx, min(restFactor*time.Since(began), maxWalkRest))
+	}
+}
+
+// surveyUnmarked surveys all buckets that have no marks, with one scan of the indexes. It returns the names
+// of the other buckets.
+func (s *Sender) surveyUnmarked(ctx context.Context) (others []string, err error) {
+	number, began := s.beginSurvey()
+	if err := s.marks.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	var fenced []object.Bucket
+	for _, b := range s.marks.Buckets() {
+		if err := s.fence(ctx, b); err != nil {
+			return nil, err // The drives would fail for the other buckets too.
+		}
+		fenced = append(fenced, b)
+	}
+	marked, err := s.markedBuckets(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var list []Status
+	for _, b := range fenced {
+		if marked[b.ID] {
+			others = append(others, b.Name)
+			continue
+		}
+		list = append(list[:0], s.planOf(b).statuses...)
+		s.record(b, list, number, began)
+	}
+	return others, nil
+}
+
+// beginSurvey returns the number and the start time of a new survey.
+func (s *Sender) beginSurvey() (number uint64, began time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.surveys++
+	return s.surveys, s.env.Now().Round(0) // Round makes comparisons use the wall clock.
+}
+
+// record completes the results of a survey of b, and stores them.
+func (s *Sender) record(b object.Bucket, list []Status, number uint64, began time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range list {
+		list[i].number, list[i].Surveyed = number, began
+		id := laneID{b.ID, list[i].Destination}
+		if s.progress[id] == nil {
+			s.progress[id] = new(progress)
+		}
+		s.progress[id].advance(&list[i])
 	}
 }
 
 // Statuses returns the results of the latest surveys, which the leader runs continuously. It returns
 // nil in other processes.
 func (s *Sender) Statuses() (list []Status) {
-	if !s.leads() {
-		return nil
-	}
 	for _, b := range s.marks.Buckets() {
-		for _, current := range emptyStatuses(b) {
-			s.mu.Lock()
-			if p := s.progress[laneID{b.ID, current.Destination}]; p != nil {
-				status := p.latest
-				if status.rules != current.rules || status.Watermark.After(s.env.Now()) {
-					status.Watermark, status.Backfilling, status.Disabled = time.Time{}, current.Backfilling, current.Disabled
-				}
-				list = append(list, status)
-			}
-			s.mu.Unlock()
-		}
+		list = append(list, s.StatusesOf(b)...)
 	}
 	slices.SortFunc(list, func(a, b Status) int {
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Destination, b.Destination))
@@ -153,16 +227,26 @@ func (s *Sender) Statuses() (list []Status) {
 	return list
 }
 
-// emptyStatuses returns a Status for each destination of b, with the fields that follow from its rules.
-func emptyStatuses(b object.Bucket) (list []Status) {
-	backfills, records := backfillsOf(b), recordsOf(b.Config)
-	for _, destination := range destinationsOf(b) {
-		_, backfilling := backfills[destination]
-		enabled := slices.ContainsFunc(b.Config.Replication().Rules, func(r bucket.ReplicationRule) bool {
-			return !r.Disabled && r.Destination() == destination
-		})
-		list = append(list, Status{Bucket: b.Name, Destination: destination, Backfilling: backfilling, Disabled: !enabled,
-			rules: rulesID{b.Epoch, records[destination].Resync}})
+// StatusesOf is like Statuses for one bucket.
+func (s *Sender) StatusesOf(b object.Bucket) (list []Status) {
+	if !s.leads() || b.Config.Replication() == nil {
+		return nil
+	}
+	plan := s.planOf(b)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range plan.statuses {
+		current := &plan.statuses[i]
+		p := s.progress[laneID{b.ID, current.Destination}]
+		if p == nil {
+			continue
+		}
+		status := p.latest
+		if status.State = current.State; status.rules != current.rules || status.Watermark.After(s.env.Now()) || !status.provable() {
+			status.Watermark, status.Disabled = time.Time{}, current.Disabled
+			status.Backfilling = current.Backfilling || status.Backfilling && status.rules == current.rules
+		}
+		list = append(list, status)
 	}
 	return list
 }
@@ -170,10 +254,7 @@ func emptyStatuses(b object.Bucket) (list []Status) {
 // Survey reads the backlog of a bucket, and returns the status of each destination. It works on any
 // storage node, but under a continuous load only repeated surveys on one node advance the watermark.
 func (s *Sender) Survey(ctx context.Context, name string) ([]Status, error) {
-	s.mu.Lock()
-	s.surveys++
-	number, began := s.surveys, s.env.Now().Round(0) // Round makes comparisons use the wall clock.
-	s.mu.Unlock()
+	number, began := s.beginSurvey()
 	b, err := s.store.LatestBucket(ctx, name)
 	if err != nil || b.Config.Replication() == nil {
 		return nil, err
@@ -182,12 +263,9 @@ func (s *Sender) Survey(ctx context.Context, name string) ([]Status, error) {
 	if err := s.fence(ctx, b); err != nil {
 		return nil, err
 	}
-	list := emptyStatuses(b)
-	for i := range list {
-		list[i].number, list[i].Surveyed = number, began
-	}
+	list := slices.Clone(s.planOf(b).statuses)
 	hasFailure := func(v *object.MarkedVersion) bool {
-		return slices.ContainsFunc(v.State.Marks, func(m object.Mark) bool { return m.Failure != "" })
+		return slices.ContainsFunc(v.State.Marks, func(m object.Mark) bool { return m.Failure != "" || m.Problem != "" || m.Missing })
 	}
 	err = s.eachIndexed(ctx, b, func(keys []string) error {
 		read := make([]object.KeyBacklog, len(keys))
@@ -205,23 +283,28 @@ func (s *Sender) Survey(ctx context.Context, name string) ([]Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := range list {
-		id := laneID{b.ID, list[i].Destination}
-		if s.progress[id] == nil {
-			s.progress[id] = new(progress)
-		}
-		s.progress[id].advance(&list[i])
-	}
+	s.record(b, list, number, began)
 	return list, nil
 }
 
 // add includes the backlog of one key.
 func (s *Status) add(key string, k *object.KeyBacklog) {
 	t, ok := k.Totals[s.Destination]
+	if c := k.Check(s.Destination); c.Doubtful() && t.Count == t.Missing {
+		if s.Rechecks++; len(s.doubtful) < maxDoubtful {
+			s.doubtful = append(s.doubtful, key)
+		}
+	}
 	if !ok {
 		return
+	}
+	// If the rule has changed to forward or skip replicas, the missing ones are merely pending.
+	var verifies bool
+	if t.Missing > 0 {
+		rule := k.Bucket.Config.Replication().RuleFor(s.Destination, key, func(_, _ string) bool { return true })
+		if verifies = rule != nil && rule.Replicas == ""; verifies {
+			s.Missing += t.Missing
+		}
 	}
 	if s.Pending == 0 || t.Oldest.First.Less(s.first) {
 		s.first = t.Oldest.First
@@ -238,58 +321,20 @@ func (s *Status) add(key string, k *object.KeyBacklog) {
 	s.Pending, s.Bytes, s.Failed = s.Pending+t.Count, s.Bytes+t.Bytes, s.Failed+t.Failed
 	note := func(versionID string, marks []object.Mark) {
 		for _, m := range marks {
-			if m.Destination == s.Destination && m.Failure != "" && len(s.Failures) < maxFailures {
+			switch {
+			case m.Destination != s.Destination:
+			case m.Failure != "" && len(s.Failures) < maxFailures:
 				s.Failures = append(s.Failures, Failure{key, versionID, m.Failure})
+			case m.Problem != "" && len(s.Stalled) < maxFailures:
+				s.Stalled = append(s.Stalled, Failure{key, versionID, m.Problem})
+			case m.Missing && verifies && len(s.Stalled) < maxFailures:
+				s.Stalled = append(s.Stalled, Failure{key, versionID, MissingReplica})
 			}
 		}
 	}
 	note("", k.Deletion)
 	for i := range k.Versions {
 		note(k.Versions[i].VersionID, k.Versions[i].State.Marks)
-	}
-}
-
-// Wait returns once every change of a bucket that was acknowledged before the call is at all its
-// destinations. It returns an error of kind Precondition if such a change has failed permanently,
-// or if a destination has only disabled rules.
-// If ctx ends first, it returns the last status together with the error. It retries failed surveys.
-func (s *Sender) Wait(ctx context.Context, name string) (list []Status, err error) {
-	const op = "replicate.Wait"
-	targets := map[string]Status{} // the first complete survey of each destination
-	for {
-		began := time.Now()
-		latest, err := s.Survey(ctx, name)
-		switch {
-		case errs.Is(err, errs.NotFound):
-			return nil, err
-		case err == nil && len(latest) == 0:
-			return nil, errs.E(op, errs.NotFound, "the bucket "+name+" has no replication rules")
-		case err == nil:
-			list = latest
-		}
-		done := err == nil
-		for i := range latest {
-			is := &latest[i]
-			target, ok := targets[is.Destination]
-			if !ok || target.Backfilling || target.rules != is.rules {
-				target = *is
-				targets[is.Destination] = target
-			}
-			if is.Disabled {
-				return list, errs.E(op, errs.Precondition, "the rules for "+is.Destination+" are disabled; enable or remove them")
-			}
-			// A backfill may still clear the failure, as a resync does.
-			if !is.Backfilling && is.Failed > 0 && !target.last.Less(is.firstFailed) {
-				return list, errs.E(op, errs.Precondition, fmt.Sprintf("replication to %s has failed for %d of the changes", is.Destination, is.Failed))
-			}
-			done = done && !is.Backfilling && is.covers(target.last)
-		}
-		if done {
-			return list, nil
-		}
-		if !retry.Sleep(ctx, max(waitEvery, min(3*time.Since(began), 10*time.Second))) {
-			return list, errs.Wrap(op, cmp.Or(err, ctx.Err()))
-		}
 	}
 }
 

@@ -16,12 +16,14 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/time/rate"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/clustertest"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -41,14 +43,15 @@ const (
 
 // world is a store with one bucket on four in-memory drives, and its destination. Time is virtual.
 type world struct {
-	t      *testing.T
-	fs     *vfs.MemFS
-	table  *clustertest.Table
-	set    *node.Set
-	meta   *metadata.Client
-	store  objecttest.Named
-	remote *remote
-	down   atomic.Int32 // the number of a drive that is offline, or 0
+	t           *testing.T
+	fs          *vfs.MemFS
+	table       *clustertest.Table
+	set         *node.Set
+	meta        *metadata.Client
+	store       objecttest.Named
+	remote      *remote
+	unfinalized atomic.Bool  // the cluster has version 3
+	down        atomic.Int32 // the number of a drive that is offline, or 0
 	// noLeader turns off the continuous surveys, which are slow if many keys are pending for long.
 	noLeader bool
 
@@ -111,7 +114,8 @@ func (w *world) open() {
 	})
 	w.check(w.set.MarkFormed(w.t.Context()))
 	w.meta = metadata.NewClient(metadata.ClientConfig{Replicas: w})
-	w.store = objecttest.Named{Store: object.New(object.Config{Control: w.table, Drives: w, Meta: w.meta, CacheBytes: -1})}
+	w.store = objecttest.Named{Store: object.New(object.Config{Control: w.table, Drives: w, Meta: w.meta, CacheBytes: -1,
+		Features: func(f *upgrade.Feature) bool { return !w.unfinalized.Load() || f.SupportedAt(3) }})}
 	w.ctx, w.cancel = context.WithCancel(w.t.Context())
 	w.sender = nil
 }
@@ -280,6 +284,11 @@ type remote struct {
 	latestOnly bool
 	// responseTime delays the response to a request after it has been applied, by the data that it sends.
 	responseTime map[string]time.Duration
+	identity     replicate.Identity
+	deleted      bool          // the bucket does not exist
+	lookups      int           // calls of Has and Verify
+	limit        *rate.Limiter // rejects the requests above a rate, if set
+	rejected     int
 }
 
 // A fault runs before a request arrives. If it returns an error, the request has no effect.
@@ -323,6 +332,47 @@ func (r *remote) Open(context.Context, object.Bucket, *bucket.ReplicationRule) (
 	return r, nil
 }
 
+func (r *remote) Identify(context.Context, object.Bucket, *bucket.ReplicationRule) (replicate.Identity, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.deleted {
+		return replicate.Identity{}, replicate.ErrNoBucket
+	}
+	return r.identity, nil
+}
+
+func (r *remote) Identity() replicate.Identity {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.identity
+}
+
+// change runs f while no request is being applied.
+func (r *remote) change(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f()
+}
+
+func (r *remote) Has(ctx context.Context, t *replicate.Transfer) (bool, error) {
+	data, err := r.read(ctx, t)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lookups++
+	return slices.Contains(r.history[t.Key], data), err
+}
+
+func (r *remote) Verify(ctx context.Context, t *replicate.Transfer) (replicate.Difference, error) {
+	data, err := r.read(ctx, t)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lookups++
+	if writes := append([]string{deleted}, r.history[t.Key]...); writes[len(writes)-1] != data {
+		return replicate.OtherData, err
+	}
+	return replicate.Same, err
+}
+
 func (r *remote) Ordered() bool { return false }
 
 func (r *remote) LatestOnly() bool { return r.latestOnly }
@@ -335,8 +385,31 @@ func (r *remote) Send(ctx context.Context, t *replicate.Transfer) (string, error
 	if t.Superseded {
 		return "", nil
 	}
-	if t.Version.DeleteMarker {
-		return "", r.apply(ctx, t, deleted)
+	data, err := r.read(ctx, t)
+	if err == nil {
+		err = t.Throttle(ctx, int(t.Version.Size))
+	}
+	if err != nil {
+		return "", err
+	}
+	var throttled bool
+	if err := t.Pacer.Do(ctx, func() bool {
+		r.change(func() {
+			if throttled = r.limit != nil && !r.limit.Allow(); throttled {
+				r.rejected++
+			}
+		})
+		return throttled
+	}); err != nil || throttled {
+		return "", errors.Join(err, errors.New("SlowDown"))
+	}
+	return "", r.apply(ctx, t, data)
+}
+
+// read returns the entry that a transfer adds to the history.
+func (r *remote) read(ctx context.Context, t *replicate.Transfer) (string, error) {
+	if t.Version == nil || t.Version.DeleteMarker {
+		return deleted, nil
 	}
 	o, err := r.w.store.Get(ctx, source, t.Key, object.GetOptions{VersionID: &t.Version.VersionID})
 	if errors.Is(err, object.ErrNoSuchKey) || errors.Is(err, object.ErrNoSuchVersion) {
@@ -346,13 +419,8 @@ func (r *remote) Send(ctx context.Context, t *replicate.Transfer) (string, error
 	}
 	defer o.Close()
 	var data bytes.Buffer
-	if _, err := o.WriteTo(&data); err != nil {
-		return "", err
-	}
-	if err := t.Throttle(ctx, data.Len()); err != nil {
-		return "", err
-	}
-	return "", r.apply(ctx, t, string(data.Next(100)))
+	_, err = o.WriteTo(&data)
+	return string(data.Next(100)), err
 }
 
 func (r *remote) apply(ctx context.Context, t *replicate.Transfer, data string) error {
@@ -367,7 +435,7 @@ func (r *remote) apply(ctx context.Context, t *replicate.Transfer, data string) 
 	defer pass(r.responseTime[data])
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if t.Version == nil || !t.Mark.Delivered {
+	if t.Version == nil || !t.Mark.Delivered && !t.AttributesOnly {
 		r.history[t.Key] = append(r.history[t.Key], data)
 	}
 	if t.Version != nil {

@@ -55,6 +55,9 @@ func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersion
 		if b.Local, err = storage.Objects.HeadBucket(ctx, q.Bucket); err != nil {
 			return nil, err
 		}
+		if rule := b.Local.Config.Replication().EnabledRule(q.Remote + "/" + q.RemoteBucket); rule != nil {
+			client.AssumeUnversioned = rule.UnversionedDestination
+		}
 		if b.Source, err = client.OpenBucket(ctx, q.RemoteBucket); err != nil {
 			return nil, err
 		}

@@ -366,6 +366,10 @@ func (r *replicas) attributeDifference(ctx context.Context, a remote.Attributes,
 	if !slices.ContainsFunc(l.Headers, isType) {
 		a.Headers = slices.DeleteFunc(slices.Clone(a.Headers), isType)
 	}
+	if len(a.Tags) == 0 && len(l.Tags) > 0 && r.Local.Config.DestinationState(r.destination).TagsDropped != "" {
+		r.note("replication has dropped tags, so missing tags were not counted as differences")
+		a.Tags = l.Tags
+	}
 	if len(a.Tags) == 0 && len(l.Tags) > 0 {
 		switch err := r.Source.CheckTags(ctx, x.remote); {
 		case errs.Is(err, errs.Unsupported):

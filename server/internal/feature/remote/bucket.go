@@ -66,6 +66,8 @@ func (b *Bucket) Document(ctx context.Context, subresource, root string) ([]byte
 	switch {
 	case errs.Is(err, errs.Unsupported), errs.Is(err, errs.NotFound) && responseOf(err).Code != "NoSuchBucket":
 		return nil, nil
+	case subresource == "versioning" && b.client.AssumeUnversioned && errs.Is(err, errs.Denied):
+		return nil, nil
 	case err != nil:
 		return nil, err
 	}

@@ -61,6 +61,9 @@ type Client struct {
 	// OnOutage, if set, is called with the cause while a request waits for the remote, and with nil
 	// when the remote is back. Set it before first use.
 	OnOutage func(cause error)
+	// AssumeUnversioned makes a bucket count as unversioned if the credentials may not read its versioning
+	// state. Set it before first use, and never for an import.
+	AssumeUnversioned bool
 
 	endpoint      *url.URL
 	learnedRegion atomic.Value // a string; the region that the remote has asked for

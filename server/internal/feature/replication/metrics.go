@@ -64,15 +64,15 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	if s.env.Control.Leads() {
-		surveys := s.sender.Statuses()
 		for _, b := range object.NewReplicator(s.env.Engine.Objects).Buckets() {
+			surveys := s.sender.StatusesOf(b)
 			for _, destination := range b.Config.Replication().Destinations() {
-				x := findSurvey(surveys, b.Name, destination)
+				x := findSurvey(surveys, destination)
 				gauges := map[*prometheus.Desc]int64{}
 				if !x.Surveyed.IsZero() {
 					gauges[c.pending], gauges[c.bytes], gauges[c.failed] = x.Pending, x.Bytes, x.Failed
 				}
-				if enabledRule(b.Config.Replication(), destination) != nil {
+				if b.Config.Replication().EnabledRule(destination) != nil {
 					gauges[c.watermark] = max(x.Watermark.Unix(), 0)
 				}
 				for desc, n := range gauges {

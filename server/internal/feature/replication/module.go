@@ -93,6 +93,14 @@ func (s *Service) KeepsVersions(ctx context.Context, source object.Bucket, rule 
 	return protocol != transport.S3, err
 }
 
+// Identify implements replicate.Destinations. A destination without a grant is not contacted.
+func (s *Service) Identify(ctx context.Context, source object.Bucket, rule *bucket.ReplicationRule) (replicate.Identity, error) {
+	if err := s.grants.Check(&source, rule.Remote, rule.Bucket); err != nil {
+		return replicate.Identity{}, err
+	}
+	return s.transport.Identify(ctx, source, rule)
+}
+
 // CheckRule implements s3api.ReplicationChecker. A gateway has no credentials for remotes, so it checks
 // only the grant.
 func (s *Service) CheckRule(ctx context.Context, source bucket.Bucket, rule *bucket.ReplicationRule) error {

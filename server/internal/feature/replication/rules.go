@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
 )
@@ -56,6 +57,9 @@ func (s *Service) add(r *http.Request, q *admin.ReplicationAddRequest) (*admin.R
 		Bandwidth: int64(q.Bandwidth), ReplicaModifications: b.Versioning == bucket.Enabled}
 	if rule.Remote, rule.Bucket, _ = strings.Cut(q.Destination, "/"); rule.Remote == "" || !object.WellFormedBucketName(rule.Bucket) {
 		return nil, errs.E(op, errs.Invalid, "the destination must have the form REMOTE/BUCKET, such as dr/photos")
+	}
+	if err := s.setOptions(&rule, b.Config.Replication(), q); err != nil {
+		return nil, err
 	}
 	if rule.Bandwidth < 0 {
 		return nil, errs.E(op, errs.Invalid, "the bandwidth must not be negative")
@@ -125,10 +129,7 @@ func addRule(r *bucket.Replication, rule bucket.ReplicationRule, v bucket.Versio
 		}
 		rule.Priority = max(rule.Priority, old.Priority+1)
 	}
-	at := slices.IndexFunc(r.Rules, func(o bucket.ReplicationRule) bool {
-		return o.Destination() == rule.Destination() && o.Prefix == rule.Prefix && len(o.Tags) == 0
-	})
-	if at >= 0 {
+	if at := replacedBy(r, &rule); at >= 0 {
 		rule.ID, rule.Priority, rule.Class = r.Rules[at].ID, r.Rules[at].Priority, r.Rules[at].Class
 		r.Rules[at] = rule
 		return r.Validate(v)
@@ -139,6 +140,31 @@ func addRule(r *bucket.Replication, rule bucket.ReplicationRule, v bucket.Versio
 	}
 	r.Rules = append(r.Rules, rule)
 	return r.Validate(v)
+}
+
+// replacedBy returns the index of the rule that addRule replaces with rule, or -1. r may be nil.
+func replacedBy(r *bucket.Replication, rule *bucket.ReplicationRule) int {
+	if r == nil {
+		return -1
+	}
+	return slices.IndexFunc(r.Rules, func(o bucket.ReplicationRule) bool {
+		return o.Destination() == rule.Destination() && o.Prefix == rule.Prefix && len(o.Tags) == 0
+	})
+}
+
+// setOptions sets the options that older clients cannot send. An omitted one keeps the value of the rule
+// that is being replaced.
+func (s *Service) setOptions(rule *bucket.ReplicationRule, stored *bucket.Replication, q *admin.ReplicationAddRequest) error {
+	var was bucket.ReplicationRule
+	if at := replacedBy(stored, rule); at >= 0 {
+		was = stored.Rules[at]
+	}
+	rule.SetReplicas(cmp.Or(q.Replicas, was.Replicas))
+	rule.DropTags, rule.UnversionedDestination = *cmp.Or(q.DropTags, &was.DropTags), *cmp.Or(q.UnversionedDestination, &was.UnversionedDestination)
+	if (&bucket.Replication{Rules: []bucket.ReplicationRule{*rule}}).NeedsVersion4() && !s.env.Control.State().Supports(upgrade.ReplicationChecks) {
+		return upgrade.ReplicationChecks.NotFinalized(op, errs.Precondition)
+	}
+	return nil
 }
 
 func (s *Service) remove(r *http.Request, q *admin.ReplicationRemoveRequest) (*admin.ReplicationList, error) {
@@ -164,7 +190,7 @@ func (s *Service) remove(r *http.Request, q *admin.ReplicationRemoveRequest) (*a
 		kept = rules.Destinations()
 		for _, x := range statuses {
 			unknown := x.Surveyed == nil || x.Surveyed.Before(began) || x.State == admin.ReplicationBackfilling
-			if (x.Pending > 0 || unknown) && !slices.Contains(kept, x.Destination) {
+			if (x.Pending > x.MissingReplicas || unknown) && !slices.Contains(kept, x.Destination) {
 				return errs.E(op, errs.Precondition, "some changes might not have reached "+x.Destination+
 					": run `ostraka admin replication wait` first, or discard the pending changes with --force")
 			}
@@ -184,6 +210,13 @@ func (s *Service) remove(r *http.Request, q *admin.ReplicationRemoveRequest) (*a
 
 func (s *Service) resync(r *http.Request, q *admin.ReplicationRequest) (*admin.ReplicationList, error) {
 	return s.forDestinations(r.Context(), q, func(b object.Bucket, destination string) (string, error) {
+		note := "all objects that match a rule will be sent to " + destination + " again"
+		skips := func(o bucket.ReplicationRule) bool {
+			return o.Replicas == bucket.SkipReplicas && o.Destination() == destination
+		}
+		if slices.ContainsFunc(b.Config.Replication().Rules, skips) {
+			note += ", except the replicas that a rule skips; to include them, add the rule again with --replicas forward and repeat the resync"
+		}
 		for _, rule := range b.Config.Replication().Rules {
 			if rule.Disabled || rule.Destination() != destination {
 				continue
@@ -192,7 +225,7 @@ func (s *Service) resync(r *http.Request, q *admin.ReplicationRequest) (*admin.R
 				return "", err
 			}
 		}
-		return "all objects that match a rule will be sent to " + destination + " again", s.sender.Resync(r.Context(), b, destination)
+		return note, s.sender.Resync(r.Context(), b, destination)
 	})
 }
 

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -67,6 +68,9 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 	var surveyError string
 	if limit > 0 {
 		limited, cancel := context.WithTimeout(ctx, limit)
+		identifying, cancelProbe := context.WithTimeout(ctx, probeTimeout)
+		s.sender.Identify(identifying, b)
+		cancelProbe()
 		var err error
 		if surveys, err = s.sender.Survey(limited, b.Name); err != nil && limited.Err() == nil {
 			surveyError = "cannot read the backlog: " + errs.Public(err)
@@ -74,11 +78,11 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 		cancel()
 	}
 	if surveys == nil {
-		surveys = s.sender.Statuses()
+		surveys = s.sender.StatusesOf(b)
 	}
 	for _, destination := range rules.Destinations() {
-		survey := findSurvey(surveys, b.Name, destination)
-		rule := enabledRule(rules, destination)
+		survey := findSurvey(surveys, destination)
+		rule := rules.EnabledRule(destination)
 		problem := surveyError
 		if rule != nil && problem == "" {
 			problem = s.destinationProblem(ctx, b, rule, survey, limit > 0)
@@ -95,27 +99,21 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 // redact removes the remote's address from a status and, unless the caller may list them, the keys.
 func redact(status *admin.ReplicationStatus, mayList bool) {
 	if status.Error = remote.WithoutAddress(status.Error); !mayList {
-		status.Failures = nil
+		status.Failures, status.Stalled, status.TagsDroppedKey = nil, nil, ""
 	}
-	for i := range status.Failures {
-		status.Failures[i].Problem = remote.WithoutAddress(status.Failures[i].Problem)
+	for _, list := range [][]admin.KeyProblem{status.Failures, status.Stalled} {
+		for i := range list {
+			list[i].Problem = remote.WithoutAddress(list[i].Problem)
+		}
 	}
 }
 
 // findSurvey returns the survey of a destination, or an empty one.
-func findSurvey(surveys []replicate.Status, name, destination string) *replicate.Status {
-	if i := slices.IndexFunc(surveys, func(x replicate.Status) bool { return x.Bucket == name && x.Destination == destination }); i >= 0 {
+func findSurvey(surveys []replicate.Status, destination string) *replicate.Status {
+	if i := slices.IndexFunc(surveys, func(x replicate.Status) bool { return x.Destination == destination }); i >= 0 {
 		return &surveys[i]
 	}
 	return new(replicate.Status)
-}
-
-// enabledRule returns an enabled rule of a destination, or nil.
-func enabledRule(r *bucket.Replication, destination string) *bucket.ReplicationRule {
-	if i := slices.IndexFunc(r.Rules, func(o bucket.ReplicationRule) bool { return !o.Disabled && o.Destination() == destination }); i >= 0 {
-		return &r.Rules[i]
-	}
-	return nil
 }
 
 // destinationProblem explains why changes cannot be delivered, or returns "".
@@ -125,10 +123,11 @@ func (s *Service) destinationProblem(ctx context.Context, b object.Bucket, rule 
 	if err := s.grants.Check(&b, rule.Remote, rule.Bucket); err != nil {
 		return errs.Public(err)
 	}
-	for _, lane := range s.sender.Lanes() {
-		if lane.Bucket == b.Name && lane.Destination == rule.Destination() && lane.Error != "" && survey.Pending > 0 {
-			return lane.Error
-		}
+	if problem := survey.Problem(); problem != "" {
+		return problem
+	}
+	if problem := s.sender.LaneError(b, rule.Destination()); problem != "" && survey.Pending > 0 {
+		return problem
 	}
 	if !probe || survey.Pending == survey.Failed || time.Since(survey.Oldest) < probeAfter {
 		return ""
@@ -145,7 +144,8 @@ func (s *Service) destinationProblem(ctx context.Context, b object.Bucket, rule 
 func describeRule(r *bucket.ReplicationRule) admin.ReplicationRule {
 	out := admin.ReplicationRule{ID: r.ID, Priority: r.Priority, Disabled: r.Disabled, Destination: r.Destination(), Prefix: r.Prefix,
 		Tags: map[string]string{}, StorageClass: r.Class, DeleteMarkers: r.DeleteMarkers, Deletes: r.Deletes,
-		ReplicaModifications: r.ReplicaModifications, Existing: r.Existing, Bandwidth: r.Bandwidth}
+		ReplicaModifications: r.ReplicaModifications, Existing: r.Existing, Bandwidth: r.Bandwidth,
+		Replicas: cmp.Or(r.Replicas, bucket.VerifyReplicas), DropTags: r.DropTags, UnversionedDestination: r.UnversionedDestination}
 	for _, t := range r.Tags {
 		out.Tags[t.Key] = t.Value
 	}
@@ -155,14 +155,23 @@ func describeRule(r *bucket.ReplicationRule) admin.ReplicationRule {
 func describeDestination(destination string, survey *replicate.Status, enabled bool, problem string) admin.ReplicationStatus {
 	out := admin.ReplicationStatus{Destination: destination, State: admin.ReplicationCurrent, Error: problem,
 		Pending: survey.Pending, PendingBytes: survey.Bytes, Failed: survey.Failed, Oldest: feature.OptionalTime(survey.Oldest),
-		Watermark: feature.OptionalTime(survey.Watermark), Surveyed: feature.OptionalTime(survey.Surveyed)}
+		Watermark: feature.OptionalTime(survey.Watermark), Surveyed: feature.OptionalTime(survey.Surveyed),
+		MissingReplicas: survey.Missing, Rechecks: survey.Rechecks, TagsDropped: survey.State.TagsDropped != "", TagsDroppedKey: survey.State.TagsDropped}
 	for _, f := range survey.Failures {
 		out.Failures = append(out.Failures, admin.KeyProblem{Key: f.Key, VersionID: f.VersionID, Problem: f.Reason})
+	}
+	for _, f := range survey.Stalled {
+		out.Stalled = append(out.Stalled, admin.KeyProblem{Key: f.Key, VersionID: f.VersionID, Problem: f.Reason})
+	}
+	if problem == "" && enabled && len(out.Stalled) > 0 {
+		out.Error = "some changes keep failing, and are being retried"
 	}
 	switch {
 	case !enabled: // Changes are not marked, so an empty backlog proves nothing.
 		out.State, out.Watermark = admin.ReplicationDisabled, nil
-	case problem != "" || survey.Failed > 0:
+	case survey.State.Replaced || survey.State.Deleted:
+		out.State, out.Watermark = admin.ReplicationUnknown, nil
+	case out.Error != "" || survey.Failed > 0:
 		out.State = admin.ReplicationFailing
 	case survey.Surveyed.IsZero():
 		out.State = admin.ReplicationUnknown
@@ -190,13 +199,22 @@ func (s *Service) wait(r *http.Request, q *admin.ReplicationWaitRequest) (*admin
 	}
 	limited, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	_, waitErr := s.sender.Wait(limited, b.Name)
+	surveys, waitErr := s.sender.Wait(limited, b.Name)
 	if b, err = s.bucket(ctx, q.Bucket); err != nil {
 		return nil, err
 	}
 	out := &admin.ReplicationWait{Token: fmt.Sprintf("%s-%d", s.process, since.UnixNano()), Status: s.describe(ctx, b, surveyTimeout)}
 	behind := func(x admin.ReplicationStatus) bool { return x.Watermark == nil || !x.Watermark.After(since) }
-	switch out.Done = waitErr == nil || len(out.Status.Destinations) > 0 && !slices.ContainsFunc(out.Status.Destinations, behind); {
+	if out.Done = waitErr == nil; !out.Done && len(out.Status.Destinations) > 0 && !slices.ContainsFunc(out.Status.Destinations, behind) {
+		// The watermarks cover the changes. Missing replicas that arrived later do not matter.
+		for i := range surveys {
+			surveys[i].Missing = 0
+		}
+		limited, cancel := context.WithTimeout(ctx, waitTimeout)
+		defer cancel()
+		out.Done, waitErr = s.sender.Confirm(limited, b.Name, surveys)
+	}
+	switch {
 	case out.Done:
 	case errs.Is(waitErr, errs.NotFound):
 		return nil, waitErr

@@ -8,15 +8,14 @@ import (
 	"encoding/xml"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 	"github.com/ostraka/ostraka/upkeep/replicate"
 )
@@ -31,7 +30,7 @@ func (t *transfer) setAttributes(h http.Header) {
 		h.Set(f.Name, f.Value)
 	}
 	for _, f := range v.Meta {
-		h.Set("X-Amz-Meta-"+f.Name, f.Value)
+		h.Set("X-Amz-Meta-"+f.Name, s3api.MetaHeader(f.Value))
 	}
 	// Other stores reject most classes, or archive the object so that it cannot be read.
 	class := t.Rule.Class
@@ -79,8 +78,7 @@ func holdStatus(on bool) string {
 // changes the current version.
 func (t *transfer) updateAttributes(ctx context.Context, id string) error {
 	v := t.Version
-	// A store without tags, such as Garage, also ignores those of a new object.
-	if _, err := t.putSubresource(ctx, tagging, id, taggingDocument(v.Tags), false); err != nil {
+	if err := t.updateTags(ctx, id); err != nil {
 		return err
 	}
 	putLock := func(s subresource, document []byte, bypass bool) error {
@@ -114,23 +112,6 @@ func withDocument(r remote.Request, document []byte) remote.Request {
 	r.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
 	r.Document = document
 	return r
-}
-
-func taggingDocument(tags []metadata.Field) []byte {
-	document := []byte("<Tagging><TagSet>")
-	for _, tag := range tags {
-		document = fmt.Appendf(document, "<Tag><Key>%s</Key><Value>%s</Value></Tag>", escapeXML(tag.Name), escapeXML(tag.Value))
-	}
-	return append(document, "</TagSet></Tagging>"...)
-}
-
-// encodeTags returns the value of x-amz-tagging.
-func encodeTags(tags []metadata.Field) string {
-	values := url.Values{}
-	for _, tag := range tags {
-		values.Set(tag.Name, tag.Value)
-	}
-	return strings.ReplaceAll(values.Encode(), "+", "%20")
 }
 
 func escapeXML(text string) string {

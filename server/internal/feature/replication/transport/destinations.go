@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -52,12 +53,23 @@ type Destinations struct {
 	uploads openUploads
 
 	mu      sync.Mutex // guards entries and their field used
-	entries map[string]*entry
+	entries map[entryKey]*entry
+}
+
+// entryKey holds the parts of a rule that a probe depends on.
+type entryKey struct {
+	destination string
+	unversioned bool
+}
+
+func keyOf(rule *bucket.ReplicationRule) entryKey {
+	return entryKey{rule.Destination(), rule.UnversionedDestination}
 }
 
 // entry caches the client and the last probe of one destination.
 type entry struct {
 	used time.Time
+	last atomic.Pointer[site] // the last successful probe
 
 	lock     chan struct{} // holds an element while the fields below are in use
 	client   *remote.Client
@@ -68,7 +80,7 @@ type entry struct {
 }
 
 // New returns Destinations. It sends no request.
-func New(c Config) *Destinations { return &Destinations{Config: c, entries: map[string]*entry{}} }
+func New(c Config) *Destinations { return &Destinations{Config: c, entries: map[entryKey]*entry{}} }
 
 // Open implements replicate.Destinations. It fails in the same cases as Check, except that it
 // leaves missing write permissions to the transfers.
@@ -87,7 +99,7 @@ func (d *Destinations) Open(ctx context.Context, source object.Bucket, rule *buc
 // Check probes the destination of a rule, and returns the protocol that transfers will use. If the
 // destination cannot receive the versions of source, the error has the kind errs.Precondition.
 func (d *Destinations) Check(ctx context.Context, source object.Bucket, rule *bucket.ReplicationRule) (protocol string, err error) {
-	client, err := d.Remotes.Connect(ctx, rule.Remote)
+	client, err := d.connect(ctx, rule)
 	if err != nil {
 		return "", err
 	}
@@ -105,13 +117,44 @@ func (d *Destinations) Check(ctx context.Context, source object.Bucket, rule *bu
 	return protocol, nil
 }
 
+// Identify implements replicate.Destinations.
+func (d *Destinations) Identify(ctx context.Context, _ object.Bucket, rule *bucket.ReplicationRule) (replicate.Identity, error) {
+	client, err := d.connect(ctx, rule)
+	if err != nil {
+		return replicate.Identity{}, err
+	}
+	defer client.Close()
+	s, err := probe(ctx, client, rule.Bucket)
+	if responseOf(err).Code == "NoSuchBucket" {
+		return replicate.Identity{}, replicate.ErrNoBucket
+	} else if err != nil {
+		return replicate.Identity{}, errors.New(errs.Public(err))
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if e := d.entries[keyOf(rule)]; e != nil {
+		if cached := e.last.Load(); cached != nil && cached.identity != s.identity {
+			cached.outdated.Store(true)
+		}
+	}
+	return replicate.Identity{ID: s.identity, HasRules: s.hasRules}, nil
+}
+
+func (d *Destinations) connect(ctx context.Context, rule *bucket.ReplicationRule) (*remote.Client, error) {
+	client, err := d.Remotes.Connect(ctx, rule.Remote)
+	if err == nil {
+		client.AssumeUnversioned = rule.UnversionedDestination
+	}
+	return client, err
+}
+
 // cachedSite returns the result of a recent probe. Concurrent calls share one probe.
 func (d *Destinations) cachedSite(ctx context.Context, rule *bucket.ReplicationRule) (*site, error) {
 	d.mu.Lock()
-	e := d.entries[rule.Destination()]
+	e := d.entries[keyOf(rule)]
 	if e == nil {
 		e = &entry{lock: make(chan struct{}, 1)}
-		d.entries[rule.Destination()] = e
+		d.entries[keyOf(rule)] = e
 	}
 	e.used = time.Now()
 	d.mu.Unlock()
@@ -132,10 +175,15 @@ func (d *Destinations) cachedSite(ctx context.Context, rule *bucket.ReplicationR
 	if e.client == nil || revision != e.revision {
 		e.close()
 		e.revision = revision
-		e.client, e.err = d.Remotes.Connect(ctx, rule.Remote)
+		e.client, e.err = d.connect(ctx, rule)
 	}
 	if e.err == nil {
 		e.site, e.err = probe(ctx, e.client, rule.Bucket)
+	}
+	if e.site != nil {
+		if last := e.last.Swap(e.site); last != nil {
+			e.site.needsEvenParts.Store(last.needsEvenParts.Load())
+		}
 	}
 	if e.probed = time.Now(); ctx.Err() != nil { // Other callers must not get this caller's error.
 		e.probed = time.Time{}

@@ -10,14 +10,24 @@ import (
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
+	"github.com/ostraka/ostraka/upkeep/replicate"
 )
-
-// maxTaggingHeader is the size up to which tags are sent in a header. Larger ones follow in an update.
-const maxTaggingHeader = 2 << 10
 
 // sendToOstraka delivers a version with replica requests, which are all idempotent.
 func (t *transfer) sendToOstraka(ctx context.Context) error {
 	v := t.Version
+	if t.AttributesOnly {
+		if v.DeleteMarker {
+			return nil
+		}
+		if err := t.updateReplica(ctx); !isMissing(err) {
+			return err
+		}
+		return nil
+	}
+	if len(t.via()) > object.MaxReplicaHops {
+		return replicate.Permanent("the replica has already been forwarded through too many sites")
+	}
 	if v.DeleteMarker {
 		_, err := t.do(ctx, t.replicaRequest(http.MethodDelete, object.Stamps{}))
 		return err
@@ -58,10 +68,20 @@ func (t *transfer) sendToOstraka(ctx context.Context) error {
 func (t *transfer) replicaRequest(method string, stamps object.Stamps, query ...string) remote.Request {
 	v := t.Version
 	r := t.request(method, query...)
-	version := s3api.ReplicaVersion{ID: v.VersionID, ETag: v.ETag, ModTime: v.ModTime, Replica: object.Replica{Seq: v.Seq, Stamps: stamps}}
+	version := s3api.ReplicaVersion{ID: v.VersionID, ETag: v.ETag, ModTime: v.ModTime, Destination: t.site.identity,
+		Replica: object.Replica{Seq: v.Seq, Stamps: stamps, Via: t.via()}}
 	r.Header.Set(s3api.ReplicaVersionHeader, version.Encode())
 	t.setLock(r.Header)
 	return r
+}
+
+// via returns the IDs of the buckets that the version will have passed through at the destination.
+func (t *transfer) via() []string {
+	via, own := t.Version.State.Via, s3api.BucketIdentity(t.Storage.StoreID, &t.Source)
+	if slices.Contains(via, own) {
+		return via
+	}
+	return append(slices.Clip(via), own)
 }
 
 // updateReplica sends the version's tags and lock. It fails with NoSuchVersion if the destination does

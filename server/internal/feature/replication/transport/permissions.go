@@ -17,7 +17,7 @@ import (
 func (s *site) checkPermissions(ctx context.Context, rule *bucket.ReplicationRule) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	resp, err := s.Do(ctx, versioningRequest(http.Header{
+	resp, err := s.read(ctx, versioningRequest(http.Header{
 		s3api.ReplicaProtocolHeader: {s3api.ReplicaProtocol}, s3api.ReplicaPrefixHeader: {url.QueryEscape(rule.Prefix + "*")},
 	}))
 	if err != nil {
@@ -46,6 +46,9 @@ func adviseActions(actions string) string {
 // explainRejection returns the reason for a permanent failure. The advice comes first, because the
 // stored reason is truncated.
 func (t *transfer) explainRejection(e *remote.ResponseError) string {
+	if mentionsTags(e) && t.Version != nil && !t.Rule.DropTags {
+		return "the destination rejects the tags; to send the object without them, add the rule again with --drop-tags (" + e.Error() + ")"
+	}
 	explained := strings.Contains(e.Message, "explicit deny") || strings.Contains(e.Message, " requires s3:")
 	if t.protocol != Ostraka || e.Code != "AccessDenied" || explained {
 		return e.Error()

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -13,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
+	"github.com/ostraka/ostraka/upkeep/replicate"
 )
 
 // The protocols with which a destination receives versions.
@@ -29,6 +31,7 @@ type site struct {
 	*remote.Bucket
 	encrypts bool // the bucket has a default encryption
 	noLock   bool // the bucket is known to have no Object Lock
+	declared bool // the versioning state cannot be read, and the rule declares the bucket unversioned
 
 	isOstraka bool
 	// noReplicas is the reason why an Ostraka site does not accept replicas, or "".
@@ -39,21 +42,29 @@ type site struct {
 
 	outdated     atomic.Bool // a response has contradicted the probe
 	subresources sync.Map    // whether a subresource is supported, once that has been probed
+	// The flags below are set by the responses to transfers.
+	needsEvenParts         atomic.Bool // all parts of an upload except the last must have the same size
+	rejectsTags            atomic.Bool // an upload with tags fails
+	keepsTags, ignoresTags atomic.Bool
 }
 
 func (s *site) versioned() bool { return s.Versioning == object.Enabled }
 
 // probe finds out which kind of store has a bucket, and how the bucket is configured. Only the
-// permission to read its versioning state is required.
+// permission to read its versioning state is required or, if the client assumes that the bucket is
+// unversioned, the permission to list it.
 func probe(ctx context.Context, client *remote.Client, name string) (*site, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	b, err := client.OpenBucket(ctx, name)
-	if err != nil {
+	if responseOf(err).Code == "AccessDenied" {
+		return nil, errs.E(op, errs.Denied, errs.Public(err)+"; allow s3:GetBucketVersioning there or, if that is not possible "+
+			"and the bucket is unversioned, add the rule with --unversioned-destination")
+	} else if err != nil {
 		return nil, err
 	}
 	s := &site{Bucket: b}
-	resp, err := b.Do(ctx, versioningRequest(http.Header{s3api.ReplicaProtocolHeader: {s3api.ReplicaProtocol}}))
+	resp, err := s.read(ctx, versioningRequest(http.Header{s3api.ReplicaProtocolHeader: {s3api.ReplicaProtocol}}))
 	switch {
 	case err == nil && resp.Header.Get(s3api.ReplicaProtocolHeader) == s3api.ReplicaProtocol:
 		s.isOstraka, s.identity = true, resp.Header.Get(s3api.ReplicaBucketHeader)
@@ -63,9 +74,14 @@ func probe(ctx context.Context, client *remote.Client, name string) (*site, erro
 	case errs.Is(err, errs.Unsupported):
 		// If only the header is not implemented, this is an Ostraka site. The Server header would not
 		// show that behind every proxy.
-		if _, err = b.Do(ctx, versioningRequest(nil)); err == nil {
+		if _, err = s.read(ctx, versioningRequest(nil)); err == nil {
 			s.isOstraka, s.noReplicas = true, "upgrade it, then run `ostraka admin cluster finalize` there"
 		} else if !errs.Is(err, errs.Unsupported) {
+			return nil, err
+		}
+	case client.AssumeUnversioned && errs.Is(err, errs.Denied):
+		s.declared, s.noLock, s.isOstraka = true, true, responseOf(err).Header.Get("Server") == "Ostraka"
+		if err := s.checkReachable(ctx); err != nil {
 			return nil, err
 		}
 	case err != nil:
@@ -79,6 +95,15 @@ func probe(ctx context.Context, client *remote.Client, name string) (*site, erro
 	lock, known, err := s.optionalDocument(ctx, "object-lock", "ObjectLockConfiguration")
 	s.noLock = !s.versioned() || known && !bytes.Contains(lock, []byte(">Enabled<"))
 	return s, err
+}
+
+// read sends a request that changes nothing, and repeats it if the remote asks to slow down.
+func (s *site) read(ctx context.Context, r remote.Request) (resp *remote.Response, err error) {
+	interrupted := new(replicate.Pacer).Do(ctx, func() bool {
+		resp, err = s.Do(ctx, r)
+		return isThrottled(err)
+	})
+	return resp, cmp.Or(interrupted, err)
 }
 
 func versioningRequest(h http.Header) remote.Request {
@@ -97,7 +122,11 @@ func (s *site) optionalDocument(ctx context.Context, subresource, root string) (
 
 // checkReachable returns an error unless the bucket exists and the remote accepts the credentials.
 func (s *site) checkReachable(ctx context.Context) error {
-	if _, err := s.Do(ctx, versioningRequest(nil)); !errs.Is(err, errs.Unsupported) {
+	r := versioningRequest(nil)
+	if s.declared {
+		r.Query = url.Values{"list-type": {"2"}, "max-keys": {"1"}}
+	}
+	if _, err := s.read(ctx, r); !errs.Is(err, errs.Unsupported) {
 		return err
 	}
 	return nil
@@ -114,6 +143,8 @@ func (s *site) protocolFor(storeID string, source *object.Bucket) (string, error
 		problem = "the destination has replication rules of its own, which could copy objects in a loop: to prevent this, enable versioning on both buckets"
 	case !mirror && s.noReplicas != "":
 		problem = "the destination is an Ostraka cluster that does not support replication yet: " + s.noReplicas
+	case !mirror && s.isOstraka && s.declared:
+		problem = "an Ostraka destination of a versioned bucket must be versioned: allow s3:GetBucketVersioning there"
 	case !mirror && s.isOstraka && !s.versioned():
 		problem = "versioning is not enabled on the destination bucket: enable it there"
 	case source.ObjectLock && s.noLock:

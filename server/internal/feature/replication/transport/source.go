@@ -102,6 +102,7 @@ func (t *transfer) sourceParts(ctx context.Context) ([]object.PartInfo, error) {
 func (t *transfer) sendData(ctx context.Context, r remote.Request, part *object.PartInfo) (*remote.Response, error) {
 	digest := md5.New() //nolint:gosec // See the import.
 	r.Size = part.Size
+	var buffered []byte
 	if part.Size <= smallSize {
 		buffer := bytes.NewBuffer(make([]byte, 0, part.Size))
 		if err := t.read(ctx, part, buffer); err != nil {
@@ -110,8 +111,8 @@ func (t *transfer) sendData(ctx context.Context, r remote.Request, part *object.
 		if err := t.Throttle(ctx, buffer.Len()); err != nil {
 			return nil, err
 		}
-		if r.Data = buffer; len(part.Checksums) == 0 {
-			digest.Write(buffer.Bytes()) //nolint:errcheck // A hash never fails.
+		if buffered = buffer.Bytes(); len(part.Checksums) == 0 {
+			digest.Write(buffered) //nolint:errcheck // A hash never fails.
 		}
 	} else if len(part.Checksums) == 0 {
 		if err := t.read(ctx, part, digest); err != nil {
@@ -124,10 +125,13 @@ func (t *transfer) sendData(ctx context.Context, r remote.Request, part *object.
 		a := checksum.Algorithm(part.Checksums[0].Algorithm)
 		r.Header.Set(a.Header(), a.Encode(part.Checksums[0].Value))
 	}
-	if r.Data != nil {
-		return t.do(ctx, r)
-	}
-	return t.stream(ctx, r, part)
+	return t.paced(ctx, func() (*remote.Response, error) {
+		if part.Size > smallSize {
+			return t.stream(ctx, r, part)
+		}
+		r.Data = bytes.NewReader(buffered)
+		return t.doOnce(ctx, r)
+	})
 }
 
 // stream sends r while it reads the body from the source.
@@ -145,7 +149,7 @@ func (t *transfer) stream(ctx context.Context, r remote.Request, part *object.Pa
 		to.CloseWithError(err)
 	})
 	r.Data = from
-	resp, err := t.do(ctx, r)
+	resp, err := t.doOnce(ctx, r)
 	stopReading()
 	from.Close()
 	reading.Wait()

@@ -1,12 +1,15 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object/sse"
@@ -26,8 +29,10 @@ type destination struct {
 type transfer struct {
 	*destination
 	*replicate.Transfer
-	note       note
-	encryption *sse.Settings // of the source; nil if it is not encrypted
+	note        note
+	encryption  *sse.Settings         // of the source; nil if it is not encrypted
+	withoutTags bool                  // the destination has rejected the tags, and the rule drops them
+	rejection   *remote.ResponseError // the cause of a permanent failure, if it was a response
 }
 
 // note is the stored state of a version's transfer, in object.Mark.Note.
@@ -35,6 +40,10 @@ type note struct {
 	// Source is the ETag of the data that the note refers to. An append changes it.
 	Source string `json:"source,omitempty"`
 	Upload string `json:"upload,omitempty"` // ID of the unfinished upload
+	// EvenParts means that the version is sent in parts of equal size instead of its original parts.
+	EvenParts bool `json:"even,omitempty"`
+	// BadUploads counts the uploads whose parts the destination has rejected at their completion.
+	BadUploads int `json:"bad,omitempty"`
 	// Before is set while a plain request may have added a version. It is the ID of the destination's
 	// current version before that request, or "" if there was none.
 	Before *string `json:"before,omitempty"`
@@ -43,9 +52,32 @@ type note struct {
 	ETag string `json:"etag,omitempty"`
 }
 
+// evenSuffix is appended to the stored Source of an upload with EvenParts. A release that does not know
+// that field then aborts the upload, instead of resuming it with other part boundaries.
+const evenSuffix = " even"
+
 func (n *note) encode() string {
-	text, _ := json.Marshal(n) // It contains only strings.
+	stored := *n
+	if n.EvenParts && n.Upload != "" {
+		stored.Source += evenSuffix
+	}
+	text, _ := json.Marshal(stored) // It contains only strings, numbers and booleans.
 	return string(text)
+}
+
+// newTransfer returns a transfer with the stored note. A note that is damaged counts as empty.
+func (d *destination) newTransfer(of *replicate.Transfer) *transfer {
+	t := &transfer{destination: d, Transfer: of}
+	if json.Unmarshal([]byte(t.Mark.Note), &t.note) != nil {
+		t.note = note{}
+	}
+	t.note.Source = strings.TrimSuffix(t.note.Source, evenSuffix)
+	return t
+}
+
+// Identity implements replicate.Destination.
+func (d *destination) Identity() replicate.Identity {
+	return replicate.Identity{ID: d.site.identity, HasRules: d.site.hasRules}
 }
 
 // Ordered implements replicate.Destination. MinIO orders versions by their modification times.
@@ -56,15 +88,12 @@ func (d *destination) LatestOnly() bool { return d.protocol == S3 && !d.site.ver
 
 // Send implements replicate.Destination.
 func (d *destination) Send(ctx context.Context, of *replicate.Transfer) (string, error) {
-	t := &transfer{destination: d, Transfer: of}
-	if json.Unmarshal([]byte(t.Mark.Note), &t.note) != nil {
-		t.note = note{}
-	}
+	t := d.newTransfer(of)
 	if t.note.Source != t.Version.ETag {
 		t.abortUpload(ctx)
 		t.note = note{Source: t.Version.ETag}
 	}
-	err := t.run(ctx, t.send)
+	err := t.sendWithOrWithoutTags(ctx)
 	if err == nil || replicate.IsPermanent(err) || errors.Is(err, replicate.ErrChanged) {
 		t.abortUpload(ctx) // An earlier attempt may have left one.
 	}
@@ -74,7 +103,7 @@ func (d *destination) Send(ctx context.Context, of *replicate.Transfer) (string,
 	case d.protocol != S3:
 		return "{}", nil // An empty note would keep the stored one.
 	}
-	t.note.Before = nil
+	t.note.Before, t.note.BadUploads = nil, 0
 	return t.note.encode(), nil
 }
 
@@ -116,9 +145,52 @@ func (t *transfer) request(method string, query ...string) remote.Request {
 	return r
 }
 
-// do sends a request. A replica request succeeds only if the response confirms the protocol.
+// do sends a request whose body, if any, is a Document.
 func (t *transfer) do(ctx context.Context, r remote.Request) (*remote.Response, error) {
-	resp, err := t.site.Do(ctx, r)
+	return t.paced(ctx, func() (*remote.Response, error) { return t.doOnce(ctx, r) })
+}
+
+// paced calls send at the rate that the destination allows, and repeats it after SlowDown.
+func (t *transfer) paced(ctx context.Context, send func() (*remote.Response, error)) (resp *remote.Response, err error) {
+	interrupted := t.Pacer.Do(ctx, func() bool {
+		resp, err = send()
+		return isThrottled(err)
+	})
+	return resp, cmp.Or(interrupted, err)
+}
+
+// isThrottled reports whether the destination has rejected a request because of the request rate.
+func isThrottled(err error) bool {
+	e := responseOf(err)
+	return e.Status == http.StatusTooManyRequests || strings.HasPrefix(e.Code, "SlowDown") // MinIO has SlowDownRead and SlowDownWrite.
+}
+
+// changesKey reports whether r can change what the destination serves for the key.
+func changesKey(r *remote.Request) bool {
+	switch r.Method {
+	case http.MethodPut, http.MethodDelete:
+		return !r.Query.Has("uploadId")
+	case http.MethodPost:
+		return r.Query.Has("uploadId")
+	}
+	return false
+}
+
+// isUnanswered reports whether a request that has failed with err may still take effect. A server error
+// can come from a proxy that has stopped waiting for the store.
+func isUnanswered(err error) bool {
+	status := responseOf(err).Status
+	return err != nil && !isThrottled(err) &&
+		(status == 0 || status == http.StatusRequestTimeout || status/100 == 5 && status != http.StatusNotImplemented)
+}
+
+// doOnce sends a request. A replica request succeeds only if the response confirms the protocol.
+func (t *transfer) doOnce(ctx context.Context, r remote.Request) (*remote.Response, error) {
+	var connected atomic.Bool
+	resp, err := t.site.Do(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}), r)
+	if connected.Load() && changesKey(&r) && isUnanswered(err) {
+		t.Unanswered = true
+	}
 	confirmed := err == nil && resp.Header.Get(s3api.ReplicaProtocolHeader) == s3api.ReplicaProtocol
 	if t.protocol == Ostraka && (err == nil && !confirmed || responseOf(err).Status == http.StatusNotImplemented) {
 		t.site.outdated.Store(true)
@@ -150,10 +222,16 @@ func (t *transfer) run(ctx context.Context, deliver func(context.Context) error)
 	if rejectsObject(responseOf(err)) {
 		if err = t.site.checkReachable(ctx); err == nil {
 			if err = deliver(ctx); rejectsObject(responseOf(err)) {
-				return replicate.Permanent(t.explainRejection(responseOf(err)))
+				t.rejection = responseOf(err)
+				return replicate.Permanent(t.explainRejection(t.rejection))
 			}
 		}
 	}
+	return t.publicError(err)
+}
+
+// publicError converts an error into the form that package replicate expects.
+func (t *transfer) publicError(err error) error {
 	if err == nil || replicate.IsPermanent(err) || errors.Is(err, replicate.ErrChanged) || replicate.IsUnreadable(err) {
 		return err
 	}
@@ -171,7 +249,7 @@ func rejectsObject(e *remote.ResponseError) bool {
 	switch e.Code {
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken", "RequestTimeTooSkewed", "AuthorizationHeaderMalformed",
 		"RequestTimeout", "IncompleteBody", "BadDigest", "InvalidPart", "OperationAborted", "ConditionalRequestConflict",
-		"InvalidBucketState":
+		"InvalidBucketState", "SlowDown":
 		return false
 	}
 	if strings.Contains(strings.ToLower(e.Code+e.Message), "quota") && !strings.Contains(e.Message, "arn:") {

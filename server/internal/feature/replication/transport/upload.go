@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -16,11 +17,14 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
+	"github.com/ostraka/ostraka/upkeep/replicate"
 )
 
 const (
 	abortTimeout   = 30 * time.Second
 	maxOpenUploads = 4096 // unfinished uploads that a process tracks
+	maxBadUploads  = 3    // see note.BadUploads
+	evenPartSize   = 64 << 20
 )
 
 // uploadedPart is a part that the destination has.
@@ -72,12 +76,17 @@ func (t *transfer) upload(ctx context.Context, parts []object.PartInfo, create r
 		t.note.Upload = ""
 	case responseOf(err).Code == "InvalidPart", responseOf(err).Code == "BadDigest":
 		t.abortUpload(ctx) // The next attempt must not reuse these parts.
+		t.note.EvenParts = t.note.EvenParts || responseOf(err).Code == "InvalidPart" && !areEven(parts)
+		if t.note.BadUploads++; t.note.BadUploads >= maxBadUploads {
+			return nil, resumed, replicate.Permanent("the destination keeps rejecting the uploaded parts: " + responseOf(err).Error())
+		}
+		err = cmp.Or(t.saveNote(ctx), err)
 	}
 	return resp, resumed, err
 }
 
 func (t *transfer) createUpload(ctx context.Context, r remote.Request) error {
-	r.Method = http.MethodPost
+	r.Method, r.Query = http.MethodPost, maps.Clone(r.Query) // The caller may use its request again.
 	r.Query.Set("uploads", "")
 	resp, err := t.do(ctx, r)
 	if err != nil {
@@ -192,31 +201,47 @@ func (d *Destinations) abortAbandoned(ctx context.Context) {
 	}
 }
 
-// standardParts returns the parts in which any store accepts the version, or nil if one request
+// standardParts returns the parts in which the destination accepts the version, or nil if one request
 // suffices. They are the source's parts if possible, which preserves the ETag.
 func (t *transfer) standardParts(ctx context.Context) ([]object.PartInfo, error) {
 	original, err := t.sourceParts(ctx)
 	if err != nil {
 		return nil, err
 	}
+	if n := len(original); n > 0 && original[n-1].Size == 0 { // Garage rejects an empty part.
+		original = original[:n-1]
+	}
 	var parts []object.PartInfo
 	for i, p := range original {
-		if p.Size < object.MinPartSize && i < len(original)-1 {
+		if p.Size < object.MinPartSize && i < len(original)-1 || p.Size == 0 {
 			parts = nil
 			break
 		}
 		parts = append(parts, object.PartInfo{Number: i + 1, Offset: p.Offset, Size: p.Size})
 	}
-	const evenSize = 64 << 20
+	if t.note.Upload == "" && t.site.needsEvenParts.Load() && !areEven(parts) {
+		t.note.EvenParts = true
+	}
+	if t.note.EvenParts {
+		parts = nil
+	}
 	size := t.Version.Size
-	if parts != nil || size <= evenSize || t.Version.PartCount == 0 && size <= object.MaxPutSize {
+	if parts != nil || size <= evenPartSize || t.Version.PartCount == 0 && size <= object.MaxPutSize {
 		return parts, nil
 	}
-	each := min(max(evenSize, size/object.MaxParts+1), object.MaxPutSize)
+	each := min(max(evenPartSize, size/object.MaxParts+1), object.MaxPutSize)
 	for offset := int64(0); offset < size; offset += each {
 		parts = append(parts, object.PartInfo{Number: len(parts) + 1, Offset: offset, Size: min(each, size-offset)})
 	}
 	return parts, nil
+}
+
+// areEven reports whether all parts except the last have the same size, and the last is not larger.
+// Cloudflare R2 completes only such uploads.
+func areEven(parts []object.PartInfo) bool {
+	n := len(parts)
+	return n == 0 || parts[n-1].Size <= parts[0].Size &&
+		!slices.ContainsFunc(parts[:n-1], func(p object.PartInfo) bool { return p.Size != parts[0].Size })
 }
 
 // store sends the version with standard S3 requests. put is the request for a single part, and header
@@ -224,20 +249,11 @@ func (t *transfer) standardParts(ctx context.Context) ([]object.PartInfo, error)
 func (t *transfer) store(ctx context.Context, put remote.Request, header http.Header) (id, etag string, err error) {
 	t.setAttributes(put.Header)
 	t.setLock(put.Header)
-	if len(t.Version.Tags) > 0 {
-		put.Header.Set("X-Amz-Tagging", encodeTags(t.Version.Tags))
+	tags := encodeTags(t.Version.Tags)
+	if tags != "" && len(tags) <= maxTaggingHeader {
+		put.Header.Set("X-Amz-Tagging", tags)
 	}
-	parts, err := t.standardParts(ctx)
-	if err != nil {
-		return "", "", err
-	}
-	var resp *remote.Response
-	var resumed bool
-	if parts == nil {
-		resp, err = t.sendData(ctx, put, &object.PartInfo{Size: t.Version.Size})
-	} else {
-		resp, resumed, err = t.upload(ctx, parts, put, header)
-	}
+	resp, resumed, err := t.storeData(ctx, put, header)
 	if err != nil {
 		return "", "", err
 	}
@@ -249,6 +265,32 @@ func (t *transfer) store(ctx context.Context, put remote.Request, header http.He
 		return "", "", errors.New("the destination did not confirm the object: its response has no ETag")
 	case resumed: // The upload has the attributes of an earlier attempt.
 		err = t.updateAttributes(ctx, id)
+	case len(tags) > maxTaggingHeader:
+		err = t.updateTags(ctx, id)
+	}
+	if err == nil && tags != "" {
+		t.checkTagsKept(ctx, id)
 	}
 	return id, etag, err
+}
+
+// storeData sends the data for store. If the destination rejects uneven parts, it sends even ones.
+func (t *transfer) storeData(ctx context.Context, put remote.Request, header http.Header) (resp *remote.Response, resumed bool, err error) {
+	parts, err := t.standardParts(ctx)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case parts == nil:
+		t.abortUpload(ctx) // An earlier attempt may have used other parts.
+		resp, err = t.sendData(ctx, put, &object.PartInfo{Size: t.Version.Size})
+		return resp, false, err
+	}
+	resp, resumed, err = t.upload(ctx, parts, put, header)
+	if responseOf(err).Code != "InvalidPart" || areEven(parts) {
+		return resp, resumed, err
+	}
+	if resp, resumed, err = t.storeData(ctx, put, header); err == nil {
+		t.site.needsEvenParts.Store(true)
+	}
+	return resp, resumed, err
 }

@@ -1,0 +1,58 @@
+package replicate
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/ostraka/ostraka/object"
+)
+
+// plan holds what follows from one revision of a bucket's configuration, so that an idle bucket needs
+// no parsing. Only anonymous changes.
+type plan struct {
+	bucket    object.Bucket
+	checks    bool     // the cluster supports checks
+	statuses  []Status // one for each destination, with only the fields that follow from the configuration
+	backfills map[string]backfillRecord
+	limited   bool          // a rule has a bandwidth limit
+	anonymous []atomic.Bool // for each status: a probe has shown that the destination has no ID
+}
+
+func newPlan(b object.Bucket, checks bool) *plan {
+	p := &plan{bucket: b, checks: checks, backfills: backfillsOf(b, checks), limited: limitsBandwidth(b)}
+	records := recordsOf(b.Config)
+	for _, destination := range destinationsOf(b) {
+		_, backfilling := p.backfills[destination]
+		p.statuses = append(p.statuses, Status{Bucket: b.Name, Destination: destination, Backfilling: backfilling,
+			Disabled: b.Config.Replication().EnabledRule(destination) == nil, State: b.Config.DestinationState(destination),
+			rules: rulesID{b.Epoch, records[destination].Resync}})
+	}
+	p.anonymous = make([]atomic.Bool, len(p.statuses))
+	return p
+}
+
+// planOf returns the plan of a bucket that has rules.
+func (s *Sender) planOf(b object.Bucket) *plan {
+	checks := s.marks.SupportsChecks()
+	s.mu.Lock()
+	p := s.plans[b.ID]
+	s.mu.Unlock()
+	if p != nil && p.bucket.Config == b.Config && p.bucket.Epoch == b.Epoch && p.checks == checks {
+		return p
+	}
+	return newPlan(b, checks)
+}
+
+// currentPlans returns the plans that Run has loaded last, in no particular order.
+func (s *Sender) currentPlans() []*plan {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.plans))
+}
+
+func (p *plan) has(destination string) bool {
+	return p != nil && slices.ContainsFunc(p.statuses, func(s Status) bool { return s.Destination == destination })
+}
+
+func destinationsOf(b object.Bucket) []string { return b.Config.Replication().Destinations() }

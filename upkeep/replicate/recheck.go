@@ -1,0 +1,141 @@
+package replicate
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/object"
+)
+
+// This file handles the checks of keys (see object.Check), whose copies can be wrong although no version
+// is pending.
+
+// recheckFor is how long the copy of a key is verified after a request with an unknown outcome. A store
+// rejects a request that arrives more than 15 minutes after it was signed.
+const recheckFor = 16 * time.Minute
+
+var recheckDelay = retry.Backoff{First: 4 * time.Second, Max: 90 * time.Second}
+
+// doubt is the schedule for verifying one key. It is kept only in memory, so that it needs no common
+// clock. Another process starts it over.
+type doubt struct {
+	attempt     uint64
+	doubted     metadata.Ballot
+	began, next time.Time
+	checks      int
+}
+
+// resolvePromotion sends a version that has become current again, if the destination keeps only one
+// version per key. resolved is false if the promotion must wait for a rule to be enabled.
+func (l *lane) resolvePromotion(ctx context.Context, a metadata.Address, b object.Bucket, c object.Check) (resolved bool, err error) {
+	rule := b.Config.Replication().EnabledRule(l.id.destination)
+	if rule == nil {
+		return false, nil
+	}
+	d, err := l.open(ctx, b, rule)
+	if err != nil {
+		return false, err
+	}
+	if err := l.s.marks.EndPromotion(ctx, a, c, d.LatestOnly()); err != nil {
+		return false, Unreadable(err)
+	}
+	return true, nil
+}
+
+// recheck verifies the copy of a key if that is due, and ends the check after recheckFor.
+func (l *lane) recheck(ctx context.Context, a metadata.Address, k *object.KeyBacklog) error {
+	key, c, now := string(a.Key), k.Check(l.id.destination), time.Now()
+	l.mu.Lock()
+	d, known := l.doubts[key]
+	switch total := k.Totals[l.id.destination]; {
+	case !c.Doubtful():
+		delete(l.doubts, key)
+		l.mu.Unlock()
+		return nil
+	case total.Count > total.Missing, !known && len(l.doubts) >= maxTroubled:
+		l.mu.Unlock()
+		return nil // A later walk finds the key again.
+	case d.attempt != c.Attempt || d.doubted != c.Doubted:
+		d = doubt{attempt: c.Attempt, doubted: c.Doubted, began: now, next: now.Add(recheckDelay.First)}
+		l.doubts[key] = d
+	}
+	l.mu.Unlock()
+	if !now.Before(d.next) {
+		reopened, err := l.s.verifyCopy(ctx, a, k.Bucket, c, &l.pacer)
+		if err != nil {
+			return err
+		}
+		// The second limit applies to a destination that never returns exactly what it was sent.
+		if age := now.Sub(d.began); !reopened && age >= recheckFor || age >= 2*recheckFor {
+			if err := l.s.marks.EndDoubt(ctx, a, c); err != nil {
+				return Unreadable(err)
+			}
+			l.remind(key, 0) // The next delivery removes the schedule.
+			return nil
+		}
+		d.checks++
+		d.next = time.Now().Add(recheckDelay.Delay(d.checks))
+		l.mu.Lock()
+		l.doubts[key] = d
+		l.mu.Unlock()
+	}
+	l.remind(key, time.Until(d.next))
+	return nil
+}
+
+// verifyCopy compares the copy of a key with the change that was delivered last, and makes that change
+// pending again if they differ.
+func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bucket, c object.Check, pacer *Pacer) (reopened bool, err error) {
+	v, mark, err := s.marks.Expected(ctx, a, c.Destination)
+	switch {
+	case err != nil:
+		return false, Unreadable(err)
+	case mark == nil || mark.Pending() || b.Config.Replication() == nil:
+		return false, nil
+	case v != nil && v.DeleteMarker && (c.VersionRemoved || !v.IsLatest):
+		return false, nil // The removal of a version must never delete the key at the destination.
+	}
+	t := &Transfer{Source: b, Key: string(a.Key), Version: v, Mark: *mark, Pacer: pacer}
+	if t.Rule = ruleFor(t, c.Destination); t.Rule == nil || t.Rule.Disabled || b.Config.DestinationState(c.Destination).Replaced {
+		return false, nil
+	}
+	d, err := s.destinations.Open(ctx, b, t.Rule)
+	if err != nil || d.Ordered() {
+		return false, err
+	}
+	difference, err := d.Verify(ctx, t)
+	if errors.Is(err, ErrChanged) || IsPermanent(err) || err == nil && difference == Same {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	var seq uint64
+	if v != nil {
+		seq = v.Seq
+	}
+	s.env.Logger.Info("a delayed request has changed a replicated object; sending the object again", "bucket", b.Name, "destination", c.Destination)
+	if err := s.marks.Reopen(ctx, a, seq, *mark, difference == OtherData); err != nil {
+		return false, Unreadable(err)
+	}
+	return true, nil
+}
+
+// verifyCopies verifies the doubtful keys that a survey has listed, and reports whether one has become
+// pending again.
+func (s *Sender) verifyCopies(ctx context.Context, b object.Bucket, status *Status) (reopened bool, err error) {
+	results := make([]bool, len(status.doubtful))
+	var pacer Pacer
+	err = inParallel(len(results), func(i int) error {
+		a := addressOf(b.ID, status.doubtful[i])
+		k, err := s.marks.Backlog(ctx, a, 0, nil)
+		if c := k.Check(status.Destination); err == nil && c.Doubtful() {
+			results[i], err = s.verifyCopy(ctx, a, k.Bucket, c, &pacer)
+		}
+		return err
+	})
+	return slices.Contains(results, true), err
+}
