@@ -21,6 +21,15 @@ func (r Reference) valid() bool {
 	return (kind == "env" || kind == "file") && at != "" && !strings.ContainsAny(at, "\x00\r\n")
 }
 
+// File returns the path of the file that r refers to, or false if r refers to something else. A
+// relative path starts at directory.
+func (r Reference) File(directory string) (path string, ok bool) {
+	if path, ok = strings.CutPrefix(string(r), "file:"); ok && !filepath.IsAbs(path) {
+		path = filepath.Join(directory, path)
+	}
+	return path, ok
+}
+
 // Secrets resolves a reference. Its error has kind NotFound if the secret does not exist.
 type Secrets func(r Reference) (string, error)
 
@@ -41,9 +50,7 @@ func SecretsOf(getenv func(string) string, directory string) Secrets {
 			}
 			return "", noSecret(kind, at)
 		}
-		if !filepath.IsAbs(at) {
-			at = filepath.Join(directory, at)
-		}
+		at, _ = r.File(directory)
 		s, err := secretfile.Read(at)
 		if errors.Is(err, os.ErrNotExist) {
 			return "", noSecret(kind, at)

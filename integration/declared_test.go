@@ -2,6 +2,7 @@ package integration
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -81,6 +82,38 @@ func TestServerAppliesDeclaredState(t *testing.T) {
 	}
 	if log := s.log.tail(); !strings.Contains(log, file+": line 2: bucket photos has an unknown field") {
 		t.Errorf("the line of the error is not told:\n%s", log)
+	}
+}
+
+func TestServerReappliesChangedStateWithoutASignal(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := newServer(t, 1, "--apply", stateFile(t, dir, declaredState))
+	s.start()
+	hasBuckets := func(secret string, want int) func() error {
+		return func() error {
+			list, err := s.clientOf(pair{"ANNSKEY", secret}).ListBuckets(t.Context())
+			if err == nil && len(list) != want {
+				err = fmt.Errorf("the buckets are %v, want %d", list, want)
+			}
+			return err
+		}
+	}
+	stateFile(t, dir, "buckets: [")
+	poll(t, time.Minute, 100*time.Millisecond, "the invalid file to be reported", func() error {
+		if log := s.log.String(); !strings.Contains(log, "failed to reload the declared state") {
+			return errors.New(log)
+		}
+		return nil
+	})
+	stateFile(t, dir, strings.Replace(declaredState, "photos", "films", 1))
+	poll(t, time.Minute, 100*time.Millisecond, "the new bucket in addition to the old one", hasBuckets("the-secret-of-ann", 2))
+	if err := os.WriteFile(filepath.Join(dir, "secret"), []byte("the-rotated-secret\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	poll(t, time.Minute, 100*time.Millisecond, "the rotated secret", hasBuckets("the-rotated-secret", 2))
+	if err := hasBuckets("the-secret-of-ann", 2)(); minioCode(err) != "SignatureDoesNotMatch" {
+		t.Errorf("the old secret gets %v, want SignatureDoesNotMatch", err)
 	}
 }
 

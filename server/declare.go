@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/server/internal/feature/compression"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
@@ -52,6 +53,7 @@ type stateFile struct {
 	state   *declare.State
 	sum     string // SHA-256 of the normalized state
 	secrets declare.Secrets
+	watch   fileWatch // the file itself and its secret files
 	// blanks describes the fields that appear in the file without a value, and were therefore left
 	// out of state. It is nil if there are no such fields.
 	blanks error
@@ -62,13 +64,20 @@ func readState(cfg *config.Server, p Process) (*stateFile, error) {
 	if cfg.Apply == "" {
 		return nil, nil
 	}
+	dir := filepath.Dir(cfg.Apply)
+	f := &stateFile{secrets: declare.SecretsOf(p.Getenv, dir)}
+	f.watch.add(cfg.Apply)
 	raw, err := declare.ReadFile(cfg.Apply)
 	if err != nil {
 		return nil, err
 	}
-	f := &stateFile{secrets: declare.SecretsOf(p.Getenv, filepath.Dir(cfg.Apply))}
 	if f.state, f.blanks, err = declare.ParseSkippingBlanks(raw); err != nil {
 		return nil, errs.E("server", errs.Invalid, "--apply "+cfg.Apply+": "+errs.Public(err))
+	}
+	for _, r := range f.state.References() {
+		if path, ok := r.File(dir); ok {
+			f.watch.add(path)
+		}
 	}
 	raw, err = f.state.Encode("")
 	sum := sha256.Sum256(raw)
@@ -76,9 +85,9 @@ func readState(cfg *config.Server, p Process) (*stateFile, error) {
 	return f, err
 }
 
-// stateApplier applies the file of --apply at startup and whenever the settings are reloaded. It
-// deliberately does not correct later drift, so that two processes with different files do not keep
-// undoing each other's changes.
+// stateApplier applies the file of --apply at startup, when that file or one of its secret files
+// changes, and when the settings are reloaded. It deliberately does not correct later drift, so that
+// two processes with different files do not keep undoing each other's changes.
 type stateApplier struct {
 	stack    *stack
 	set      *Settings
@@ -89,7 +98,7 @@ type stateApplier struct {
 }
 
 // startDeclared applies the file that was read at startup, concurrently with the first requests. It
-// applies the file again after each reload.
+// applies the file again after each change or reload.
 func (s *stack) startDeclared(ctx context.Context, f *stateFile, set *Settings, p Process, log *slog.Logger) {
 	d := &stateApplier{stack: s, set: set, proc: p, reloaded: make(chan struct{}, 1), first: make(chan struct{}), log: log}
 	if f == nil {
@@ -101,11 +110,13 @@ func (s *stack) startDeclared(ctx context.Context, f *stateFile, set *Settings, 
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
+		var watch fileWatch
 		if f != nil {
 			d.apply(ctx, f)
 			close(d.first)
+			watch = f.watch
 		}
-		d.follow(ctx)
+		d.follow(ctx, watch)
 	}()
 	s.onClose(func(context.Context) error {
 		set.reloaded.Store(nil)
@@ -115,19 +126,43 @@ func (s *stack) startDeclared(ctx context.Context, f *stateFile, set *Settings, 
 	})
 }
 
-func (d *stateApplier) follow(ctx context.Context) {
+// declarePoll is the time between checks for changes to the state file and its secret files.
+const declarePoll = 2 * time.Second
+
+// follow applies the file after each reload or change, until ctx is done.
+func (d *stateApplier) follow(ctx context.Context, watch fileWatch) {
 	for {
+		var poll <-chan time.Time
+		if len(watch.read) > 0 {
+			// The polls must be at least half a period apart for an unchanged file to count as stable.
+			wait := tick.Next(declarePoll)
+			if wait < declarePoll/2 {
+				wait += declarePoll
+			}
+			poll = time.After(wait)
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.reloaded:
+		case <-poll:
+			if !watch.changed() {
+				continue
+			}
 		}
-		f, err := readState(d.set.current.Load(), d.proc)
+		cfg := d.set.current.Load()
+		watch = fileWatch{}
+		if cfg.Apply == "" {
+			continue
+		}
+		watch.add(cfg.Apply) // An invalid file is reported once, and read again when it changes.
+		f, err := readState(cfg, d.proc)
 		if err != nil {
 			d.log.Error("failed to reload the declared state; nothing was changed", "err", errs.Public(err))
-		} else if f != nil {
-			d.apply(ctx, f)
+			continue
 		}
+		watch = f.watch
+		d.apply(ctx, f)
 	}
 }
 
@@ -178,7 +213,7 @@ func (d *stateApplier) apply(ctx context.Context, f *stateFile) {
 					d.log.Error("declared state: "+c.String(), "line", c.Line)
 				}
 			}
-			d.log.Error("failed to apply parts of the declared state; will retry at the next start or SIGHUP", "failed", r.Failed)
+			d.log.Error("failed to apply parts of the declared state; will retry at the next change, start or SIGHUP", "failed", r.Failed)
 			return
 		default:
 			tries++
