@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -36,7 +37,7 @@ func main() {
 		version = versionOf(info)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	p := process{args: os.Args[1:], environ: environ(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, interrupted: stop, terminal: terminal}
+	p := process{name: filepath.Base(os.Args[0]), args: os.Args[1:], environ: environ(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, interrupted: stop, terminal: terminal}
 	code := run(ctx, p.asService())
 	stop()
 	os.Exit(code)
@@ -65,6 +66,7 @@ func versionOf(info *debug.BuildInfo) string {
 
 // process gives commands access to their environment, so that tests can replace it.
 type process struct {
+	name           string // The name under which the program was started.
 	args           []string
 	environ        []string
 	stdin          io.Reader // If nil, commands never prompt.
@@ -125,7 +127,11 @@ func run(ctx context.Context, p process) int {
 	if len(p.args) > 1 && p.args[0] == "minio" && p.args[1] == "server" {
 		p.args = p.args[1:] // MinIO's image accepts the program name in a container's command.
 	}
-	c, err := rootCommand(p).ExecuteContextC(ctx)
+	root := rootCommand
+	if p.name == "mc" {
+		root = mcCommand
+	}
+	c, err := root(p).ExecuteContextC(ctx)
 	if err == nil {
 		return 0
 	}

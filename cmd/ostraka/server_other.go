@@ -19,5 +19,8 @@ func serverCommands(process) []*cobra.Command {
 	return all
 }
 
+// mcCommand returns the usual commands, because only the Linux container image has the link mc.
+func mcCommand(p process) *cobra.Command { return rootCommand(p) }
+
 // asService returns p unchanged, because the program never runs as a service on this platform.
 func (p process) asService() process { return p }
