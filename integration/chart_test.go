@@ -34,12 +34,23 @@ const (
 // chartRelease is the release named "store" in a test cluster.
 type chartRelease struct {
 	*kubelet
-	oldChart string // the chart of the last release
+	oldChart string // the chart of an earlier release
 }
 
-// newChartRelease starts Kubernetes with the images ostraka:old and ostraka:new. It returns nil if
-// the test has already run in a child process.
-func newChartRelease(t *testing.T) *chartRelease {
+// releasedChart returns the directory of an earlier release's chart.
+func releasedChart(t *testing.T, r *release) string {
+	t.Helper()
+	dir := t.TempDir()
+	unpack := exec.Command("sh", "-c", `git -C .. archive "$0" deploy/helm | tar -x -C "$1"`, r.commit, dir)
+	if out, err := unpack.CombinedOutput(); err != nil {
+		lacking(t, fmt.Sprintf("the Git history does not contain the released chart: %v: %s", err, out))
+	}
+	return filepath.Join(dir, "deploy/helm/ostraka")
+}
+
+// newChartRelease starts Kubernetes with the image ostraka:new. If old is not nil, that release is
+// the image ostraka:old. It returns nil if the test has already run in a child process.
+func newChartRelease(t *testing.T, old *release) *chartRelease {
 	needLong(t, "runs a Kubernetes control plane")
 	for _, program := range []string{"etcd", "kube-apiserver", "kube-controller-manager", "helm"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -49,18 +60,16 @@ func newChartRelease(t *testing.T) *chartRelease {
 	if !inOwnNetwork(t) {
 		return nil
 	}
-	last, dir := releaseAt(2), t.TempDir() // The last release whose chart has no rollout controller.
-	images := map[string]string{"ostraka:old": last.binary(t), "ostraka:new": *exe}
-	unpack := exec.Command("sh", "-c", `git -C .. archive "$0" deploy/helm | tar -x -C "$1"`, last.commit, dir)
-	if out, err := unpack.CombinedOutput(); err != nil {
-		t.Fatalf("extracting the released chart: %v: %s", err, out)
+	images, oldChart := map[string]string{"ostraka:new": *exe}, ""
+	if old != nil {
+		images["ostraka:old"], oldChart = old.binary(t), releasedChart(t, old)
 	}
 	c := startKubernetes(t)
 	keys := kubeObject{"OSTRAKA_ROOT_ACCESS_KEY": accessKey, "OSTRAKA_ROOT_SECRET_KEY": secretKey}
 	if err := c.call(http.MethodPost, "/api/v1/namespaces/default/secrets", kubeObject{"metadata": kubeObject{"name": "root"}, "stringData": keys}, nil); err != nil {
 		t.Fatal(err)
 	}
-	return &chartRelease{startKubelet(c, images, "ostraka:new"), filepath.Join(dir, "deploy/helm/ostraka")}
+	return &chartRelease{startKubelet(c, images, "ostraka:new"), oldChart}
 }
 
 // apply installs or upgrades the release.
@@ -198,8 +207,8 @@ func (r *chartRelease) startLoad() (stop func()) {
 	return stop
 }
 
-// upgradeFromRelease installs the last release and upgrades it under load. It then rolls back to the
-// old chart, which must not restart the nodes.
+// upgradeFromRelease installs a release without the rollout controller, and upgrades it under load.
+// It then rolls back to the old chart, which must not restart the nodes.
 func (r *chartRelease) upgradeFromRelease(args ...string) {
 	r.apply(r.oldChart, "old", append(args, "--wait")...)
 	r.startLoad()
@@ -217,13 +226,13 @@ func (r *chartRelease) upgradeFromRelease(args ...string) {
 }
 
 func TestChartUpgradesWithClientSideApply(t *testing.T) {
-	if r := newChartRelease(t); r != nil {
+	if r := newChartRelease(t, releaseAt(2)); r != nil {
 		r.upgradeFromRelease("--server-side=false")
 	}
 }
 
 func TestChartUpgradesAndDowngrades(t *testing.T) {
-	r := newChartRelease(t)
+	r := newChartRelease(t, releaseAt(2))
 	if r == nil {
 		return
 	}
@@ -234,7 +243,7 @@ func TestChartUpgradesAndDowngrades(t *testing.T) {
 }
 
 func TestChartRollsOutOneNodeAtATime(t *testing.T) {
-	r := newChartRelease(t)
+	r := newChartRelease(t, nil)
 	if r == nil {
 		return
 	}

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -42,6 +43,7 @@ type kubePod struct {
 type kubeVolume struct {
 	Name                  string
 	Secret                *struct{ SecretName string }
+	ConfigMap             *struct{ Name string }
 	PersistentVolumeClaim *struct{ ClaimName string }
 	Projected             *struct{} // the service account
 }
@@ -59,6 +61,7 @@ type kubelet struct {
 
 	mu      sync.Mutex // guards the fields below
 	started int
+	stuck   string            // name of a pod that cannot start, as if its volumes were lost
 	hosts   map[string]string // DNS records
 	up      map[string]string // addresses of the nodes that are ready and not stopping, by pod name
 	stops   []string          // names of the nodes that were stopped while ready, in order
@@ -123,6 +126,7 @@ func (k *kubelet) runPod(ctx context.Context, p kubePod) {
 	name := p.Metadata.Name
 	k.mu.Lock()
 	k.started++
+	stuck := k.stuck == name
 	ip, root := fmt.Sprintf("127.0.1.%d", k.started), filepath.Join(k.dir, fmt.Sprintf("%03d-%s", k.started, name))
 	k.mu.Unlock()
 	// These calls fail if the pod has been deleted already. Other failures show up as timeouts.
@@ -131,7 +135,7 @@ func (k *kubelet) runPod(ctx context.Context, p kubePod) {
 		<-ctx.Done()
 		_ = k.call(http.MethodDelete, kubePods+"/"+name, kubeObject{"gracePeriodSeconds": 0, "preconditions": kubeObject{"uid": p.Metadata.UID}}, nil)
 	}()
-	if k.images[p.Spec.Containers[0].Image] == "" {
+	if stuck || k.images[p.Spec.Containers[0].Image] == "" {
 		return
 	}
 	env, mounts, err := k.prepare(ctx, p, root)
@@ -156,6 +160,16 @@ func (k *kubelet) runPod(ctx context.Context, p kubePod) {
 			publish()
 		}
 	}
+	var syncing sync.WaitGroup
+	defer syncing.Wait()
+	syncing.Go(func() {
+		for pauseFor(ctx, time.Second) {
+			for _, v := range p.Spec.Volumes {
+				// A Secret can be deleted while a pod runs. Other failures show up as timeouts.
+				_ = k.project(v, root+"-"+v.Name, p.Spec.SecurityContext.RunAsUser)
+			}
+		}
+	})
 	env = append(env, "OSTRAKA_ADDRESS="+ip+":9000", "KUBERNETES_SERVICE_HOST=127.0.0.1", "KUBERNETES_SERVICE_PORT="+kubePort)
 	for ctx.Err() == nil {
 		err := k.runContainer(ctx, p, root, ip, env)
@@ -202,20 +216,21 @@ func (k *kubelet) prepare(ctx context.Context, p kubePod, root string) (env, mou
 		case v.PersistentVolumeClaim != nil:
 			dir = filepath.Join(k.dir, v.PersistentVolumeClaim.ClaimName)
 		case v.Secret != nil:
-			files = secret(v.Secret.SecretName)
+			secret(v.Secret.SecretName)
 		case v.Projected != nil:
 			token, failed := k.accountToken(p.Spec.ServiceAccountName)
 			files, err = map[string][]byte{"token": []byte(token), "ca.crt": k.ca}, errors.Join(err, failed)
 		}
 		_, absent := os.Stat(dir)
 		err = errors.Join(err, os.MkdirAll(dir, 0o755))
-		if len(files) == 0 && (absent != nil || c.Image == k.fixedImage) {
+		if len(files) == 0 && v.Secret == nil && v.ConfigMap == nil && (absent != nil || c.Image == k.fixedImage) {
 			err = errors.Join(err, applyFSGroup(dir, p.Spec.SecurityContext.FSGroup))
 		}
 		for name, content := range files {
 			name = filepath.Join(dir, name)
 			err = errors.Join(err, os.WriteFile(name, content, 0o440), os.Chown(name, 0, p.Spec.SecurityContext.RunAsUser))
 		}
+		err = errors.Join(err, k.project(v, dir, p.Spec.SecurityContext.RunAsUser))
 		bind(dir, m.MountPath, false)
 	}
 	for _, from := range c.EnvFrom {
@@ -227,6 +242,33 @@ func (k *kubelet) prepare(ctx context.Context, p kubePod, root string) (env, mou
 		env = append(env, e.Name+"="+e.Value)
 	}
 	return env, mounts, err
+}
+
+// project updates the volume of a Secret or ConfigMap as the kubelet does: each file is a link into
+// the directory ..data, which is itself a link to the current contents.
+func (k *kubelet) project(v kubeVolume, dir string, group int) (err error) {
+	files := map[string][]byte{}
+	switch {
+	case v.Secret != nil:
+		files, err = k.secret(v.Secret.SecretName)
+	case v.ConfigMap != nil:
+		var m struct{ Data map[string]string }
+		err = k.call(http.MethodGet, "/api/v1/namespaces/default/configmaps/"+v.ConfigMap.Name, nil, &m)
+		for name, text := range m.Data {
+			files[name] = []byte(text)
+		}
+	}
+	version := fmt.Sprintf("..%x", sha256.Sum256(fmt.Append(nil, files)))
+	if current, _ := os.Readlink(dir + "/..data"); err != nil || len(files) == 0 || current == version {
+		return err
+	}
+	err = os.MkdirAll(filepath.Join(dir, version), 0o755)
+	for name, content := range files {
+		path := filepath.Join(dir, version, name)
+		err = errors.Join(err, os.WriteFile(path, content, 0o440), os.Chown(path, 0, group))
+		_ = os.Symlink("..data/"+name, filepath.Join(dir, name)) // The link may exist.
+	}
+	return errors.Join(err, os.Symlink(version, dir+"/..next"), os.Rename(dir+"/..next", dir+"/..data"))
 }
 
 // applyFSGroup gives a group access to everything in a volume, as the kubelet does.
@@ -332,6 +374,14 @@ func (k *kubelet) setUp(p kubePod, ip string) {
 		delete(k.up, name)
 		k.stops, k.minUp = append(k.stops, name), min(k.minUp, len(k.up))
 	}
+}
+
+// recreate deletes a pod. If stuck is true, no pod of that name starts until the next call.
+func (k *kubelet) recreate(name string, stuck bool) error {
+	k.mu.Lock()
+	k.stuck = map[bool]string{true: name}[stuck]
+	k.mu.Unlock()
+	return k.call(http.MethodDelete, kubePods+"/"+name, nil, nil)
 }
 
 // watch starts a new observation of the nodes.

@@ -156,13 +156,18 @@ func (c *kubeCluster) secret(name string) (map[string][]byte, error) {
 // helm runs Helm against this cluster only.
 func (c *kubeCluster) helm(args ...string) string {
 	c.t.Helper()
+	out, err := c.tryHelm(args...)
+	if err != nil {
+		c.t.Fatalf("helm %q: %v\n%s", args, err, out)
+	}
+	return out
+}
+
+func (c *kubeCluster) tryHelm(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 35*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "helm", args...)
 	cmd.Env = []string{"HOME=" + c.dir, "KUBECONFIG=" + c.path("kubeconfig")}
 	out, err := cmd.CombinedOutput()
-	if err != nil {
-		c.t.Fatalf("helm %q: %v\n%s", args, err, out)
-	}
-	return string(out)
+	return string(out), err
 }

@@ -8,12 +8,36 @@ drives:
   size: 100Gi
   storageClass: ""         # If empty, the default StorageClass is used.
 
+# Volumes on SSDs for the drives' metadata. One is enough in a cluster, but a standalone server needs
+# several, or the setting accept-metadata-risk. See docs/operations/metadata-on-ssds.md.
+metadataVolumes:
+  count: 0                 # Volumes per node. If 0, each drive stores its own metadata.
+  size: 20Gi
+  storageClass: ""
+
+# Never schedule two nodes on one machine. Set this to true in production: otherwise the failure of
+# one machine can take down several nodes.
+strictPlacement: false
+
+# Buckets, users and policies; see docs/guides/declared-state.md. secret:NAME/KEY refers to a key of
+# an existing Secret. The server applies changes without a restart, and never deletes an item.
+state: {}
+#  buckets:
+#    uploads: {versioning: enabled}
+#  users:
+#    app:
+#      policies: [AmazonS3FullAccess]
+#      keys: {app-key: "secret:app-s3/secret-key"}
+
 profile: ""                # Erasure profile, such as 4+2. If empty, it depends on the drive and node counts.
 
 image:
   repository: ostraka
   tag: ""                  # If empty, the chart's appVersion is used.
   pullPolicy: IfNotPresent
+imagePullSecrets: []       # Names of Secrets, in addition to global.imagePullSecrets.
+
+fullnameOverride: ""       # Prefix of all names, up to 46 characters. Do not change it after installation.
 
 # Name of a Secret that contains OSTRAKA_ROOT_ACCESS_KEY and OSTRAKA_ROOT_SECRET_KEY. If empty, root
 # credentials are generated at the first start and stored on the drives.
@@ -38,14 +62,54 @@ serviceAccountTokens: true
 # The rollout controller restarts the nodes of a cluster one at a time.
 rollout:
   image: ""                # REPOSITORY:TAG. If empty, the nodes' image is used.
+  podAnnotations: {}
   resources:
     requests: {cpu: 10m, memory: 64Mi}
 
 service:
   type: ClusterIP
   port: 9000
+  annotations: {}
 
+ingress:
+  enabled: false
+  className: ""
+  annotations: {}          # For ingress-nginx, set nginx.ingress.kubernetes.io/proxy-body-size: "0".
+  host: ""                 # Host name of the S3 API.
+  consoleHost: ""          # Host name of the web console. Also sets console-url and public-host.
+  extraHosts: []           # Further names of the S3 API, such as "*.s3.example.net".
+  tls: []                  # As in an Ingress: [{secretName: s3-tls, hosts: [s3.example.net]}]
+
+# A ServiceMonitor for the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  endpoint: {}             # Further fields of the endpoint, such as interval, tlsConfig and authorization.
+
+# Change these only to rebuild a node that has lost its volumes; see docs/operations/kubernetes.md.
+firstNode:
+  join: false              # Join the existing cluster instead of creating one.
+  port: 7000               # Port for other nodes. Gossip uses the next port.
+otherNodes:
+  port: 7000
+
+# Pods run as user and group 10001. With openshift: true, OpenShift assigns the IDs instead.
+openshift: false
+podSecurityContext: {}     # These fields replace those of the chart's restricted defaults.
+securityContext: {}
+
+# Additions to the nodes' pods. These four lists, state, rootKeysSecret and tlsSecret can contain
+# templates, such as "{{ .Release.Name }}-s3".
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
 resources: {}
+affinity: {}
 nodeSelector: {}
 tolerations: []
 # Pods are spread across the values of this Kubernetes node label.

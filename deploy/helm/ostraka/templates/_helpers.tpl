@@ -1,5 +1,20 @@
+{{- /*
+The prefix of all names. Kubernetes labels each pod with NAME-first-HASH, where the hash has up to 10
+characters and the label at most 63. A longer NAME than 46 characters is therefore shortened, unless
+a short hash has let the release start with it.
+*/}}
 {{- define "ostraka.name" -}}
-{{- if contains .Chart.Name .Release.Name }}{{ .Release.Name | trunc 50 | trimSuffix "-" }}{{ else }}{{ printf "%s-%s" .Release.Name .Chart.Name | trunc 50 | trimSuffix "-" }}{{ end }}
+{{- $full := contains .Chart.Name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) | lower }}
+{{- $name := $full | trunc 50 | trimSuffix "-" }}
+{{- if .Values.fullnameOverride }}
+{{- $name = .Values.fullnameOverride }}
+{{- else if gt (len $name) 46 }}
+{{- $status := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-first" $name) | dig "status" dict }}
+{{- if not (or $status.replicas (and $status.currentRevision (le (len $status.currentRevision) 63))) }}
+{{- $name = printf "%s-%s" ($full | trunc 37 | trimSuffix "-") (sha256sum $full | trunc 8) }}
+{{- end }}
+{{- end }}
+{{- $name }}
 {{- end }}
 
 {{- define "ostraka.selector" -}}
@@ -34,6 +49,71 @@ all numbers as floats, and would print large ones with an exponent.
 {{- end }}
 {{- end }}
 
+{{- /* Prints the map "defaults" as JSON, with the fields of the map "values" replacing its own. */}}
+{{- define "ostraka.override" -}}
+{{- range $k, $v := .values }}
+{{- if kindIs "invalid" $v }}{{ $_ := unset $.defaults $k }}{{ else }}{{ $_ := set $.defaults $k $v }}{{ end }}
+{{- end }}
+{{- toJson .defaults }}
+{{- end }}
+
+{{- /*
+The fields that the pods of the nodes and of the controller share. Takes root and volumes, which is
+true if the pod has drives. The defaults are not in values.yaml, because `helm upgrade --reuse-values`
+does not read that file.
+*/}}
+{{- define "ostraka.podFields" -}}
+{{- $values := .root.Values }}
+{{- $context := dict "runAsNonRoot" true "runAsUser" 10001 "runAsGroup" 10001 "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- if .volumes }}{{ $context = merge $context (dict "fsGroup" 10001 "fsGroupChangePolicy" "OnRootMismatch") }}{{ end }}
+{{- if $values.openshift }}{{ $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}{{ end -}}
+securityContext: {{ include "ostraka.override" (dict "defaults" $context "values" $values.podSecurityContext) }}
+{{- with concat ($values.imagePullSecrets | default list) (($values.global).imagePullSecrets | default list) }}
+imagePullSecrets:
+  {{- range . }}
+  - {name: {{ if kindIs "map" . }}{{ .name | quote }}{{ else }}{{ quote . }}{{ end }}}
+  {{- end }}
+{{- end }}
+{{- with $values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- with $values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with $values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "ostraka.securityContext" -}}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- include "ostraka.override" (dict "defaults" $context "values" .Values.securityContext) }}
+{{- end }}
+
+{{- /* The affinity of the nodes' pods, or nothing. */}}
+{{- define "ostraka.affinity" -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- if .Values.strictPlacement }}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ostraka.selector" . | fromYaml)) }}
+{{- $anti := $affinity.podAntiAffinity | default dict }}
+{{- $_ := set $affinity "podAntiAffinity" (set $anti $required (append (get $anti $required | default list) $term)) }}
+{{- end }}
+{{- with $affinity }}{{ toYaml . }}{{ end }}
+{{- end }}
+
+{{- /* The server settings as JSON: those that the Ingress implies, overridden by "settings". */}}
+{{- define "ostraka.settings" -}}
+{{- $implied := dict }}
+{{- with .Values.ingress }}
+{{- if and .enabled .consoleHost }}
+{{- $scheme := empty .tls | ternary "http" "https" }}
+{{- $implied = dict "public-host" (printf "%s://%s" $scheme (toString .host)) "console-url" (printf "%s://%s" $scheme .consoleHost) }}
+{{- end }}
+{{- end }}
+{{- include "ostraka.override" (dict "defaults" $implied "values" .Values.settings) }}
+{{- end }}
+
 {{- /* The pod of the rollout controller. Takes root, name, args and restartPolicy. */}}
 {{- define "ostraka.rolloutPod" -}}
 {{- $name := include "ostraka.name" .root }}
@@ -41,19 +121,16 @@ all numbers as floats, and would print large ones with an exponent.
 serviceAccountName: {{ .name }}
 restartPolicy: {{ .restartPolicy }}
 enableServiceLinks: false
-securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
-{{- with .root.Values.nodeSelector }}
-nodeSelector: {{- toYaml . | nindent 2 }}
-{{- end }}
-{{- with .root.Values.tolerations }}
-tolerations: {{- toYaml . | nindent 2 }}
+{{ include "ostraka.podFields" (dict "root" .root) }}
+{{- with (.root.Values.affinity).nodeAffinity }}
+affinity: {nodeAffinity: {{ toJson . }}}
 {{- end }}
 containers:
   - name: rollout
     image: {{ $rollout.image | default (include "ostraka.image" .root) | quote }}
     imagePullPolicy: {{ .root.Values.image.pullPolicy }}
     args: {{ concat (list "rollout" (printf "--namespace=%s" .root.Release.Namespace)) .args (list $name (printf "%s-first" $name)) | toJson }}
-    securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+    securityContext: {{ include "ostraka.securityContext" .root }}
     {{- with $rollout.resources }}
     resources: {{- toYaml . | nindent 6 }}
     {{- end }}

@@ -3,8 +3,15 @@
 {{- $nodes := int .Values.nodes }}
 {{- if eq $nodes 2 }}{{ fail "nodes: a cluster of 2 nodes cannot tolerate a node failure; use 1, or 3 or more" }}{{ end }}
 {{- /* The first node creates the cluster, and the others join it. */}}
-{{- $sets := list (dict "name" (printf "%s-first" $name) "replicas" 1 "first" true) }}
-{{- if gt $nodes 1 }}{{ $sets = append $sets (dict "name" $name "replicas" (sub $nodes 1) "first" false) }}{{ end }}
+{{- $firstPort := (.Values.firstNode).port | default 7000 | int }}
+{{- $otherPort := (.Values.otherNodes).port | default 7000 | int }}
+{{- $rejoin := (.Values.firstNode).join }}
+{{- if and $rejoin (eq $nodes 1) }}{{ fail "firstNode.join: a standalone server has no cluster to join" }}{{ end }}
+{{- $sets := list (dict "name" (printf "%s-first" $name) "replicas" 1 "first" true "port" $firstPort) }}
+{{- if gt $nodes 1 }}{{ $sets = append $sets (dict "name" $name "replicas" (sub $nodes 1) "first" false "port" $otherPort) }}{{ end }}
+{{- $claims := include "ostraka.claims" . | fromJsonArray }}
+{{- $settings := include "ostraka.settings" . | fromJson }}
+{{- if and .Values.state $settings.apply }}{{ fail "state and settings.apply both specify a state file; remove one of them" }}{{ end }}
 {{- $tokens := ne (toString .Values.serviceAccountTokens) "false" }}
 {{- range $set := $sets }}
 {{- /*
@@ -13,6 +20,10 @@ updates gets its strategy from the hook in rollout.yaml instead of from this tem
 rollback to an older chart does not turn rolling updates back on.
 */}}
 {{- $was := lookup "apps/v1" "StatefulSet" $root.Release.Namespace $set.name }}
+{{- with $was }}{{ include "ostraka.rejectChangedClaims" (dict "set" . "claims" $claims) }}{{ end }}
+{{- /* Only the first node applies the state, so that an invalid state cannot keep the others from starting. */}}
+{{- $state := and $set.first $root.Values.state }}
+{{- $secrets := empty $state | ternary list (include "ostraka.stateSecrets" $root | fromJsonArray) }}
 {{- $onDelete := and (gt $nodes 1) (or (not $was) (dig "metadata" "annotations" "ostraka/update-strategy" "" $was)) }}
 ---
 apiVersion: apps/v1
@@ -39,19 +50,22 @@ spec:
       labels:
         {{- include "ostraka.labels" $root | nindent 8 }}
         ostraka/set: {{ $set.name }}
+        {{- with omit ($root.Values.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" "ostraka/set" }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with $root.Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       terminationGracePeriodSeconds: 60
-      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
+      {{- include "ostraka.podFields" (dict "root" $root "volumes" true) | nindent 6 }}
       automountServiceAccountToken: {{ $tokens }}
       {{- if $tokens }}
       serviceAccountName: {{ $name }}
       {{- end }}
       enableServiceLinks: false # Their variables would look like Ostraka settings.
-      {{- with $root.Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with $root.Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
+      {{- with include "ostraka.affinity" $root }}
+      affinity: {{- nindent 8 . }}
       {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1
@@ -68,20 +82,27 @@ spec:
             - --address=:9000
             {{- if gt $nodes 1 }}
             - --name=$(POD)
-            - --node-address=:7000
-            - --advertise=$(POD).{{ $name }}-nodes:7000
+            - --node-address=:{{ $set.port }}
+            - --advertise=$(POD).{{ $name }}-nodes:{{ $set.port }}
             - --cluster-secret-file=/etc/ostraka/cluster/secret
-            {{- if $set.first }}
-            - --expect={{ $nodes }}
+            {{- if not $set.first }}
+            - --join={{ $name }}-first-0.{{ $name }}-nodes:{{ $firstPort }}
+            {{- else if $rejoin }}
+            {{- range $i := until 2 }}
+            - --join={{ $name }}-{{ $i }}.{{ $name }}-nodes:{{ $otherPort }}
+            {{- end }}
             {{- else }}
-            - --join={{ $name }}-first-0.{{ $name }}-nodes:7000
+            - --expect={{ $nodes }}
             {{- end }}
             {{- end }}
-            {{- if and $root.Values.profile $set.first }}
+            {{- if and $root.Values.profile $set.first (not $rejoin) }}
             - --profile={{ $root.Values.profile }}
             {{- end }}
-            {{- range $d := until (int $root.Values.drives.count) }}
-            - /data/d{{ add1 $d }}
+            {{- if $state }}
+            - --apply=/etc/ostraka/state/state.yaml
+            {{- end }}
+            {{- range $claims }}
+            - {{ if .metadata }}--metadata-dir={{ end }}{{ .path }}
             {{- end }}
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -93,29 +114,31 @@ spec:
             {{- if $tokens }}
             - {name: OSTRAKA_KUBERNETES_ISSUER, value: "true"}
             {{- end }}
-            {{- range $k, $v := $root.Values.settings }}
-            {{- if not (kindIs "invalid" $v) }}
+            {{- range $k, $v := $settings }}
             - {name: OSTRAKA_{{ $k | upper | replace "-" "_" }}, value: {{ include "ostraka.setting" $v | quote }}}
             {{- end }}
-            {{- end }}
-          {{- with $root.Values.rootKeysSecret }}
+            {{- with $root.Values.extraEnv }}{{ tpl (toYaml .) $root | nindent 12 }}{{ end }}
+          {{- if or $root.Values.rootKeysSecret $root.Values.extraEnvFrom }}
           envFrom:
-            - {secretRef: {name: {{ . }}}}
+            {{- with $root.Values.rootKeysSecret }}
+            - {secretRef: {name: {{ tpl . $root }}}}
+            {{- end }}
+            {{- with $root.Values.extraEnvFrom }}{{ tpl (toYaml .) $root | nindent 12 }}{{ end }}
           {{- end }}
           ports:
             - {name: s3, containerPort: 9000}
             - {name: console, containerPort: 9001}
-            - {name: nodes, containerPort: 7000}
+            - {name: nodes, containerPort: {{ $set.port }}}
           startupProbe: {exec: {command: [/ostraka, health, --live]}, periodSeconds: 2, failureThreshold: 300}
           livenessProbe: {exec: {command: [/ostraka, health, --live]}, periodSeconds: 30, timeoutSeconds: 10, failureThreshold: 5}
           readinessProbe: {exec: {command: [/ostraka, health]}, periodSeconds: 5, timeoutSeconds: 5}
-          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          securityContext: {{ include "ostraka.securityContext" $root }}
           {{- with $root.Values.resources }}
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}
           volumeMounts:
-            {{- range $d := until (int $root.Values.drives.count) }}
-            - {name: d{{ add1 $d }}, mountPath: /data/d{{ add1 $d }}}
+            {{- range $claims }}
+            - {name: {{ .name }}, mountPath: {{ .path }}}
             {{- end }}
             - {name: tmp, mountPath: /tmp}
             {{- if gt $nodes 1 }}
@@ -124,23 +147,38 @@ spec:
             {{- if $root.Values.tlsSecret }}
             - {name: tls, mountPath: /etc/ostraka/tls, readOnly: true}
             {{- end }}
+            {{- if $state }}
+            - {name: state, mountPath: /etc/ostraka/state, readOnly: true}
+            {{- end }}
+            {{- range $i, $secret := $secrets }}
+            - {name: state-secret-{{ $i }}, mountPath: /etc/ostraka/secrets/{{ $secret }}, readOnly: true}
+            {{- end }}
+            {{- with $root.Values.extraVolumeMounts }}{{ tpl (toYaml .) $root | nindent 12 }}{{ end }}
       volumes:
         - {name: tmp, emptyDir: {}}
         {{- if gt $nodes 1 }}
         - {name: cluster, secret: {secretName: {{ include "ostraka.clusterSecret" $root }}, defaultMode: 0440}}
         {{- end }}
         {{- with $root.Values.tlsSecret }}
-        - {name: tls, secret: {secretName: {{ . }}, defaultMode: 0440}}
+        - {name: tls, secret: {secretName: {{ tpl . $root }}, defaultMode: 0440}}
         {{- end }}
+        {{- if $state }}
+        - {name: state, configMap: {name: {{ $name }}-state}}
+        {{- end }}
+        {{- /* A missing Secret must not stop the node. The server adds the keys when the Secret appears. */}}
+        {{- range $i, $secret := $secrets }}
+        - {name: state-secret-{{ $i }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440, optional: true}}
+        {{- end }}
+        {{- with $root.Values.extraVolumes }}{{ tpl (toYaml .) $root | nindent 8 }}{{ end }}
   volumeClaimTemplates:
-    {{- range $d := until (int $root.Values.drives.count) }}
-    - metadata: {name: d{{ add1 $d }}}
+    {{- range $claims }}
+    - metadata: {name: {{ .name }}}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with $root.Values.drives.storageClass }}
+        {{- with .class }}
         storageClassName: {{ . }}
         {{- end }}
-        resources: {requests: {storage: {{ $root.Values.drives.size }}}}
+        resources: {requests: {storage: {{ .size }}}}
     {{- end }}
 {{- end }}
 {{- if $tokens }}

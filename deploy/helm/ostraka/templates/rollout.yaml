@@ -33,6 +33,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: {{ .Chart.Name }}-rollout, app.kubernetes.io/instance: {{ .Release.Name | quote }}}
       annotations:
+        {{- with (.Values.rollout).podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
         # A change to the nodes starts a new controller, so that `helm --wait` waits for the rollout.
         ostraka/nodes-checksum: {{ include (print .Template.BasePath "/nodes.yaml") . | sha256sum | quote }}
     spec: {{- include "ostraka.rolloutPod" (dict "root" . "name" $name "args" $args "restartPolicy" "Always") | nindent 6 }}
@@ -72,6 +73,9 @@ metadata:
 spec:
   backoffLimit: 3
   template:
+    {{- with (.Values.rollout).podAnnotations }}
+    metadata: {annotations: {{ toJson . }}}
+    {{- end }}
     spec: {{- include "ostraka.rolloutPod" (dict "root" . "name" $name "args" (list "--prepare") "restartPolicy" "Never") | nindent 6 }}
 {{- end }}
 {{- end }}

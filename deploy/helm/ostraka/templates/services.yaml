@@ -3,6 +3,9 @@ kind: Service
 metadata:
   name: {{ include "ostraka.name" . }}
   labels: {{- include "ostraka.labels" . | nindent 4 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   type: {{ .Values.service.type }}
   selector: {{- include "ostraka.selector" . | nindent 4 }}
@@ -16,6 +19,7 @@ kind: Service
 metadata:
   name: {{ include "ostraka.name" . }}-nodes
   labels: {{- include "ostraka.labels" . | nindent 4 }}
+    ostraka/service: nodes
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
