@@ -210,17 +210,22 @@ bench-compare: build ## compare this tree with commit BASE in alternating runs; 
 	go run ./integration/bench -ostraka $(CURDIR)/bin/ostraka -versus $(CURDIR)/bin/base -- $(BENCH)
 
 .PHONY: release
-release: ## build binaries, packages, container images and checksums of VERSION in ./dist; see deploy/release
-	@.ci/tools zip
-	deploy/release '$(VERSION)' dist $(NFPM) $(CRANE) $(CYCLONEDX)
+release: $(CONSOLE_PACKAGES) ## build binaries, packages, container images, the chart and checksums of VERSION in ./dist; see deploy/release
+	@.ci/tools zip helm
+	IMAGE='$(IMAGE)' deploy/release '$(VERSION)' dist $(NFPM) $(CRANE) $(CYCLONEDX)
 
 .PHONY: check-release
-check-release: ## install and test the package and image in ./dist; needs root and a disposable machine
+check-release: check-images ## install and test the package and images in ./dist; needs root and a disposable machine
 	@.ci/tools aws
 	deploy/check-release dist
 
+.PHONY: check-images
+check-images: build ## run compose files and CI jobs that were written for MinIO against the images in ./dist; needs root
+	@.ci/tools aws mc curl ss
+	$(LONG) -run '^TestReleaseImage' ./integration -args -ostraka $(CURDIR)/bin/ostraka -dist $(CURDIR)/dist -require-faults
+
 .PHONY: publish
-publish: ## push the images in ./dist to the repository IMAGE, and attach ./dist to the GitHub release VERSION
+publish: ## push the images and chart in ./dist to the repository IMAGE, and attach ./dist to the GitHub release VERSION
 	deploy/publish '$(VERSION)' dist '$(IMAGE)' $(CRANE)
 
 .PHONY: clean

@@ -22,7 +22,8 @@ jobs:
           fetch-depth: 0 # The upgrade tests build earlier releases from the history.
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x # go.mod would select 1.26.0, which is too old for the release tools.
+          check-latest: true
       - uses: actions/setup-node@v5
         with:
           node-version: 22

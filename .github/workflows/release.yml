@@ -18,13 +18,19 @@ jobs:
     permissions:
       contents: write
       packages: write
+    env:
+      IMAGE: ghcr.io/${{ github.repository }}
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x # go.mod would select 1.26.0, which is too old for the release tools.
+          check-latest: true
+      - uses: actions/setup-node@v5 # The release includes the license texts of npm packages.
+        with:
+          node-version: 22
       - run: make release VERSION="$GITHUB_REF_NAME"
-      - run: make publish VERSION="$GITHUB_REF_NAME" IMAGE="ghcr.io/$GITHUB_REPOSITORY"
+      - run: make publish VERSION="$GITHUB_REF_NAME"
         env:
           GH_TOKEN: ${{ github.token }}
           REGISTRY_USER: ${{ github.actor }}

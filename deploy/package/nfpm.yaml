@@ -22,6 +22,7 @@ contents:
   - {src: "@OUT@/completions/zsh", dst: /usr/share/zsh/vendor-completions/_ostraka}
   - {src: "@OUT@/completions/fish", dst: /usr/share/fish/vendor_completions.d/ostraka.fish}
   - {src: LICENSE, dst: /usr/share/doc/ostraka/copyright}
+  - {src: "@OUT@/licenses/THIRD-PARTY-LICENSES.txt", dst: /usr/share/doc/ostraka/THIRD-PARTY-LICENSES.txt}
   - {src: CHANGELOG.md, dst: /usr/share/doc/ostraka/CHANGELOG.md}
 scripts:
   postinstall: deploy/package/postinstall
