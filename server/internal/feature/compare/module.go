@@ -108,12 +108,16 @@ func SortedKeys(keys []string) ([]string, error) {
 func (b *Buckets) Page(ctx context.Context, after string, check func(context.Context, *Key) (*admin.KeyProblem, error)) (*admin.BucketPage, error) {
 	var mu sync.Mutex // guards page
 	page := &admin.BucketPage{Problems: []admin.KeyProblem{}}
-	deadline := time.Now().Add(pageDuration)
+	started := time.Now()
+	var deadline time.Time
 	err := b.Walk(ctx, WalkOptions{
 		After: after, Workers: pageWorkers,
 		Listed: func(k *Key) bool {
 			mu.Lock()
 			defer mu.Unlock()
+			if deadline.IsZero() { // At some stores, starting a listing takes longer than a page.
+				deadline = time.Now().Add(max(pageDuration, 2*time.Since(started)))
+			}
 			if k.Resumable && (len(page.Problems) >= pageProblems || time.Now().After(deadline)) {
 				page.Next = k.Name
 			}

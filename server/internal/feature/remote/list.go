@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/internal/errs"
 )
 
 const maxListPage = 64 << 20 // bytes; MinIO includes the metadata of 1,000 versions
@@ -125,9 +124,18 @@ func (l *lister) next(ctx context.Context) (keys [][]Version, err error) {
 		l.currentOnly.Store(true)
 		return nil, nil
 	}
+	if !versioned && p.fromRclone {
+		return l.readUnsorted(ctx, p)
+	}
+	if err := p.verifyOrder(); err != nil {
+		return nil, err
+	}
 	entries, err := l.newEntries(p.Entries)
 	if err != nil {
 		return nil, err
+	}
+	if !versioned && p.fromSeaweedFS && len(entries) > reliableEntries {
+		entries, p.IsTruncated = entries[:reliableEntries], true
 	}
 	if keys, err = groupVersions(l.partial, entries, versioned); err != nil {
 		return nil, err
@@ -159,7 +167,7 @@ func (l *lister) next(ctx context.Context) (keys [][]Version, err error) {
 		}
 	}
 	if l.marker == l.savedMarker && l.done == l.savedDone {
-		return nil, errs.E(op, errs.Unavailable, "the remote's listing returned the same page again instead of advancing")
+		return nil, errListingStuck
 	}
 	if l.pages++; l.pages&(l.pages-1) == 0 {
 		l.savedMarker, l.savedDone = l.marker, l.done
@@ -278,7 +286,7 @@ func (l *lister) fetchPage(ctx context.Context, versioned bool) (p *listPage, er
 		if p, err = parseListPage(document); errors.Is(err, errMalformedListing) {
 			l.withMetadata = false // MinIO uses metadata names as element names, which may be invalid XML.
 		} else if err == nil {
-			p.fromSeaweedFS = strings.HasPrefix(resp.Header.Get("Server"), "SeaweedFS")
+			p.fromSeaweedFS, p.fromRclone = strings.HasPrefix(resp.Header.Get("Server"), "SeaweedFS"), isRclone(resp.Header)
 		}
 		return err
 	})

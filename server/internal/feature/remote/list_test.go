@@ -249,11 +249,56 @@ func TestKeysThatSeaweedFSSkipsAreListed(t *testing.T) {
 	}
 }
 
+// serveKeys lists up to size of the keys that follow start-after.
+func serveKeys(w http.ResponseWriter, r *http.Request, keys []string, size int) {
+	keys = keys[slices.Index(keys, r.FormValue("start-after"))+1:]
+	fmt.Fprintf(w, "<ListBucketResult><IsTruncated>%t</IsTruncated>", len(keys) > size)
+	for _, key := range keys[:min(len(keys), size)] {
+		fmt.Fprintf(w, "<Contents><Key>%s</Key></Contents>", key)
+	}
+	fmt.Fprint(w, "</ListBucketResult>")
+}
+
+func TestEndOfASeaweedFSPageIsListedAgain(t *testing.T) {
+	var keys []string
+	for i := range 1200 {
+		keys = append(keys, fmt.Sprintf("%04d/part", i))
+	}
+	b := memoryBucket(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Server", "SeaweedFS 30GB 4.18")
+		serveKeys(w, r, keys[:min(slices.Index(keys, r.FormValue("start-after"))+990, len(keys))], 1000) // Some folders are empty.
+	})
+	if got, err := listRange(t, b, Range{}); err != nil || len(got) != len(keys) {
+		t.Errorf("got %d of %d keys, %v", len(got), len(keys), err)
+	}
+}
+
+func TestRcloneListingsAreSorted(t *testing.T) {
+	b := memoryBucket(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Amz-Request-Id", "A1D806197D212DC1")
+		w.Header().Set("X-Amz-Id-2", "QTFEODA2MTk3RDIxMkRDMUExRDgwNjE5N0QyMTJEQzFBMUQ4MDYxOTdEMjEyREMxQTFEODA2MTk3RDIxMkRDMQ==")
+		serveKeys(w, r, []string{"d", "a", "e", "b", "c"}, 2)
+	})
+	for r, want := range map[Range]string{{}: "abcde", {After: "b"}: "cde", {After: "a", Until: "d"}: "bcd"} {
+		versions, err := listRange(t, b, r)
+		got := ""
+		for _, v := range versions {
+			got += v.Key
+		}
+		if got != want || err != nil {
+			t.Errorf("%+v: got %q, %v; want %q", r, got, err, want)
+		}
+	}
+}
+
 func FuzzParseListPage(f *testing.F) {
 	f.Add("<ListVersionsResult><Version><Key>b</Key></Version><DeleteMarker><Key>a</Key></DeleteMarker></ListVersionsResult>")
 	f.Add("<ListBucketResult><Prefix>\x01</Prefix><Contents><Key>%</Key><UserMetadata><a>b</a></UserMetadata></Contents></ListBucketResult>")
 	f.Fuzz(func(t *testing.T, document string) {
 		p, err := parseListPage([]byte(document))
+		if err == nil {
+			err = p.verifyOrder()
+		}
 		for i := 0; err == nil && i < len(p.Entries); i++ {
 			if v := p.Entries[i].version(); v.Key == "" || v.Size < 0 || i > 0 && precedes(v.Key, p.Entries[i-1].Key) {
 				t.Errorf("entry %d is %+v", i, v)

@@ -28,7 +28,7 @@ type listPage struct {
 	// Entries holds objects, versions and delete markers in the order of the response.
 	Entries []listEntry `xml:",any"`
 
-	fromSeaweedFS bool
+	fromSeaweedFS, fromRclone bool
 }
 
 type listEntry struct {
@@ -53,6 +53,7 @@ type listEntry struct {
 
 var (
 	errMalformedListing = errs.E(op, errs.Unavailable, "the remote's listing is malformed")
+	errListingStuck     = errs.E(op, errs.Unavailable, "the remote's listing returned the same page again instead of advancing")
 
 	// echoedKeys matches the elements in which some stores repeat a key without encoding it.
 	echoedKeys = regexp.MustCompile(`<((Next)?(KeyMarker|ContinuationToken|Marker)|StartAfter|Prefix)>[^<]*</\w+>`)
@@ -63,7 +64,7 @@ func errListingOrder(key string) error {
 		"if a key there contains control characters, rename it at the remote", key))
 }
 
-// parseListPage decodes a page, ignores unknown elements, and verifies the order of the entries.
+// parseListPage decodes a page, and ignores unknown elements.
 func parseListPage(document []byte) (*listPage, error) {
 	p := new(listPage)
 	err := xml.Unmarshal(document, p)
@@ -86,13 +87,18 @@ func parseListPage(document []byte) (*listPage, error) {
 			return nil, errMalformedListing
 		}
 	}
+	return p, nil
+}
+
+// verifyOrder puts separately listed delete markers in their places, and verifies the order of the entries.
+func (p *listPage) verifyOrder() error {
 	if firstUnsorted(p.Entries, true) != "" {
 		p.Entries = interleave(p.Entries)
 	}
 	if key := firstUnsorted(p.Entries, false); key != "" {
-		return nil, errListingOrder(key)
+		return errListingOrder(key)
 	}
-	return p, nil
+	return nil
 }
 
 // lacksVersionIDs reports whether a response to ListObjectVersions has Google's format.

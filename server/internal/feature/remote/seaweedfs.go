@@ -13,6 +13,11 @@ import (
 // the key "a/b" can therefore lack "a" and "a-b", or some of their versions, and no later page has them.
 // This file looks up such keys at each page boundary.
 
+// reliableEntries is how much of a SeaweedFS page of current objects is used. SeaweedFS reads only as many
+// entries of a directory as the page still needs, and skips the rest if some of those are empty folders.
+// In the first half of a page, that takes hundreds of empty folders instead of three.
+const reliableEntries = 500
+
 // beforeSlash holds the characters that SeaweedFS can list and that sort before "/".
 const beforeSlash = "\t\n\r !\"#$%&'()*+,-."
 
@@ -49,6 +54,9 @@ func (l *lister) versionsOf(ctx context.Context, key string) ([]Version, error) 
 	}
 	p, err := (&lister{Bucket: l.Bucket, prefix: key}).fetchPage(ctx, true)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.verifyOrder(); err != nil {
 		return nil, err
 	}
 	if p.IsTruncated {
