@@ -62,6 +62,12 @@ func (u *BucketUser) Allow(ctx context.Context, action auth.Action, key string) 
 	return err
 }
 
+// AllowReplication returns an error of kind Denied unless the caller may read every object that a
+// replication rule of b can select. b is the current state of u.Bucket.
+func (u *BucketUser) AllowReplication(ctx context.Context, b *bucket.Bucket, rule *bucket.ReplicationRule) error {
+	return auth.AllowReplication(ctx, u.decider, u.request.Identity, u.request.Keys, b, rule)
+}
+
 // authorizeBucketUser authorizes a caller who lacks the admin permission of a route. It returns the
 // request to pass to the route.
 func (h *Handler) authorizeBucketUser(r *http.Request, signed *auth.Request, x Route) (*http.Request, error) {
@@ -82,10 +88,8 @@ func (h *Handler) authorizeBucketUser(r *http.Request, signed *auth.Request, x R
 	if !ok {
 		return r, denied
 	}
-	from := h.Proxies.Client(r)
-	keys := bucketKeys{auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()}, signed, &b, cmp.Or(b.Region, h.Region)}
 	u := &BucketUser{Bucket: b, decider: h.Decider,
-		request: auth.AccessRequest{Identity: &signed.Identity, Keys: keys}}
+		request: auth.AccessRequest{Identity: &signed.Identity, Keys: BucketConditionKeys(r.Context(), &b)}}
 	err := u.Allow(r.Context(), x.BucketAction, "")
 	if errs.Is(err, errs.Denied) {
 		err = denied
@@ -102,6 +106,22 @@ type bucketKeys struct {
 	signed *auth.Request
 	bucket *bucket.Bucket
 	region string
+}
+
+type bucketKeysKey struct{}
+
+// withBucketKeys prepares a request for BucketConditionKeys.
+func (h *Handler) withBucketKeys(r *http.Request, signed *auth.Request) *http.Request {
+	from := h.Proxies.Client(r)
+	keys := bucketKeys{HTTPKeys: auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()}, signed: signed, region: h.Region}
+	return r.WithContext(context.WithValue(r.Context(), bucketKeysKey{}, keys))
+}
+
+// BucketConditionKeys returns the condition keys that a request to an OrOnBucket route has for b.
+func BucketConditionKeys(ctx context.Context, b *bucket.Bucket) auth.ConditionKeys {
+	keys, _ := ctx.Value(bucketKeysKey{}).(bucketKeys)
+	keys.bucket, keys.region = b, cmp.Or(b.Region, keys.region)
+	return keys
 }
 
 // ConditionKey implements auth.ConditionKeys.

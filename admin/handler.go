@@ -216,9 +216,9 @@ func (h *Handler) authorized(x Route) http.HandlerFunc {
 		if err == nil {
 			err = h.authorize(r, &signed.Identity, x.Action)
 			if x.BucketAction != "" && errs.Is(err, errs.Denied) && !signed.Identity.Anonymous {
-				r, err = h.authorizeBucketUser(r, signed, x)
+				r, err = h.authorizeBucketUser(h.withBucketKeys(r, signed), signed, x)
 			} else if x.BucketAction != "" {
-				r = h.withOperator(r, &signed.Identity)
+				r = h.withOperator(h.withBucketKeys(r, signed), &signed.Identity)
 			}
 		}
 		if e := audit.Cause(r.Context()); e != nil && signed != nil && !signed.Identity.Anonymous {

@@ -26,6 +26,9 @@ type RemoteGrant struct {
 	Buckets     []string `json:"buckets"` // names, and prefixes that are followed by *
 	// Source, if set, is the only bucket of the account that may use the grant.
 	Source string `json:"source,omitempty"`
+	// Prefixes lists the key prefixes to which a grant with a Source is limited. If it is empty, the
+	// grant covers all keys.
+	Prefixes []string `json:"prefixes,omitempty"`
 }
 
 // RemoteGrantRequest is the body of POST remotes/grant and POST remotes/revoke.

@@ -50,6 +50,8 @@ type ReplicationRule struct {
 	Replicas               string `json:"replicas,omitempty"`
 	DropTags               bool   `json:"drop_tags,omitempty"`
 	UnversionedDestination bool   `json:"unversioned_destination,omitempty"`
+	// Warnings lists the reasons why a rule from an earlier release might be rejected now.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // ReplicationStatus describes the backlog of one destination of a bucket.

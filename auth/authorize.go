@@ -22,6 +22,9 @@ type AccessRequest struct {
 	Identity *Identity
 	Action   Action
 	Resource Resource
+	// Prefix extends the request to all ARNs that start with Resource.ARN. If the decision may
+	// differ between them, Decide returns ErrUndecided.
+	Prefix bool
 	// Bucket is the resource's bucket, with its configuration. It is nil if the request involves no
 	// existing bucket.
 	Bucket *bucket.Bucket

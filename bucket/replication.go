@@ -62,6 +62,9 @@ type ReplicationRule struct {
 	// Readded is a random ID if the destination was removed from the bucket and added again. The marks
 	// from before are then unreliable: changes were missed, and the remote may be a different store.
 	Readded string `json:"readded,omitempty"`
+	// Checked means that an operator added the rule, or a caller who could read all of its objects.
+	// Earlier releases, whose check was incomplete, neither set nor read it. It affects only the status.
+	Checked bool `json:"checked,omitempty"`
 	// XML holds the AWS elements of the rule as a client sent them, for GetBucketReplication. It is
 	// empty for a rule that the admin API created.
 	XML string `json:"xml,omitempty"`

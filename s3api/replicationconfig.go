@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -13,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/bytesize"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -30,7 +32,8 @@ var ownRuleElements = []string{"Deletes", "Bandwidth", "Replicas", "DropTags", "
 // ReplicationChecker decides which destinations a bucket may use.
 type ReplicationChecker interface {
 	// CheckRule returns an error of kind Denied if the owner of source may not use the rule's
-	// destination, and another error if the destination is unsuitable.
+	// destination for its prefix, and another error if the destination is unsuitable. It is called
+	// for one rule of each destination: if possible, one that is outside the stored rules' prefixes.
 	CheckRule(ctx context.Context, source bucket.Bucket, rule *bucket.ReplicationRule) error
 }
 
@@ -144,10 +147,12 @@ func (h *Handler) putBucketReplication(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	complete := func(is *bucket.Config) (*bucket.Replication, error) {
+	// The checks depend on the stored rules, so they are repeated if those have changed.
+	stale := fail("OperationAborted", "")
+	for range maxReplicationAttempts {
 		r := &bucket.Replication{Role: role}
 		for i := range rules {
-			r.Rules = append(r.Rules, rules[i].completed(is.Replication()))
+			r.Rules = append(r.Rules, rules[i].completed(c.info.Config.Replication()))
 		}
 		if err := r.Validate(c.info.Versioning); err != nil {
 			return nil, fail("InvalidRequest", errs.Public(err))
@@ -155,26 +160,31 @@ func (h *Handler) putBucketReplication(c *call) (*response, error) {
 		if r.NeedsVersion4() && !h.Features.Supports(upgrade.ReplicationChecks) {
 			return nil, upgrade.ReplicationChecks.NotFinalized("s3api.putBucketReplication", errs.Unsupported)
 		}
-		return r, nil
-	}
-	r, err := complete(c.info.Config)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.checkReplication(r); err != nil {
-		return nil, err
-	}
-	return &response{}, c.reconfigure(bucket.ReplicationDocument, func(is *bucket.Config) ([]byte, error) {
-		r, err := complete(is)
-		if err != nil {
+		if err := c.checkReplication(r); err != nil {
 			return nil, err
 		}
-		return is.WithReplication(r), nil
-	})
+		checked := c.info.Config.Document(bucket.ReplicationDocument)
+		ctx := cluster.WithCharge(c.ctx, cluster.Charge{Owner: c.info.Owner, Restricts: r.Restricts(c.info.Config.Replication())})
+		err := h.Store.ChangeBucketConfig(ctx, c.info, bucket.ReplicationDocument, func(is *bucket.Config) ([]byte, error) {
+			if !bytes.Equal(is.Document(bucket.ReplicationDocument), checked) {
+				c.info.Config = is
+				return nil, stale
+			}
+			return is.WithReplication(r), nil
+		})
+		if !errors.Is(err, stale) {
+			return &response{}, err
+		}
+	}
+	return nil, stale
 }
+
+const maxReplicationAttempts = 16
 
 // ReplicationReadActions returns the permissions that a user needs on the objects of b, in order to
 // make a rule send them.
+//
+// Deprecated: Use auth.AllowReplication, which checks them for every object of a rule.
 func ReplicationReadActions(b *bucket.Bucket) []string {
 	if b.Versioning == bucket.Unversioned {
 		return []string{"s3:GetObject"}
@@ -182,40 +192,51 @@ func ReplicationReadActions(b *bucket.Bucket) []string {
 	return []string{"s3:GetObject", "s3:GetObjectVersion"}
 }
 
-// checkReplication checks that the caller may send the rules' objects to their destinations.
+// checkReplication checks that the caller may send the rules' objects to their destinations, and sets
+// their field Checked. A rule that sends no more than a stored one is always accepted.
 func (c *call) checkReplication(r *bucket.Replication) error {
-	stored := c.info.Config.Replication().Destinations()
-	checked := map[string]bool{}
+	stored := c.info.Config.Replication()
+	keys := &accessQuery{c: c, on: c.target()}
+	keys.Bucket = &c.info
+	// For each destination, this is a rule that needs the widest grant.
+	widest, required := map[string]*bucket.ReplicationRule{}, map[string]bool{}
 	for i := range r.Rules {
 		rule := &r.Rules[i]
-		if rule.Disabled && slices.Contains(stored, rule.Destination()) {
-			continue
-		}
+		covered, checked := stored.Covers(rule)
 		// On AWS, the role needs the permission to read the objects. Here, the caller needs it.
-		for _, action := range ReplicationReadActions(&c.info) {
-			err := c.allow(action, target{bucket: &c.info, key: rule.Prefix + "*"})
-			if errs.Is(err, errs.Denied) || errors.Is(err, auth.ErrUndecided) {
-				return fail("AccessDenied", "To replicate objects, you need the permission "+action+" on "+bucketARN(c.info.Name)+"/"+rule.Prefix+"*")
-			} else if err != nil {
-				return err
-			}
+		err := auth.AllowReplication(c.ctx, c.h.Decider, &c.auth.Identity, keys, &c.info, rule)
+		if err != nil && !covered {
+			return replicationFailure(err)
 		}
-		if checked[rule.Destination()] {
+		rule.Checked = checked || err == nil
+		to := rule.Destination()
+		required[to] = required[to] || !covered
+		if widest[to] == nil && !rule.Disabled || !covered && (widest[to] == nil || !stored.HasPrefixOf(to, rule.Prefix)) {
+			widest[to] = rule
+		}
+	}
+	for _, to := range r.Destinations() {
+		if widest[to] == nil {
 			continue
 		}
-		checked[rule.Destination()] = true
-		switch err := c.h.Replication.CheckRule(c.ctx, c.info, rule); errs.KindOf(err) {
-		case errs.Denied:
-			return fail("AccessDenied", errs.Public(err))
-		case errs.Precondition, errs.NotFound:
-			return fail("InvalidRequest", errs.Public(err))
-		default:
-			if err != nil {
-				return err
-			}
+		// The checker also sees unchanged rules, because a declared state renews their grants.
+		if err := c.h.Replication.CheckRule(c.ctx, c.info, widest[to]); err != nil && required[to] {
+			return replicationFailure(err)
 		}
 	}
 	return nil
+}
+
+// replicationFailure converts the error of a rule's check.
+func replicationFailure(err error) error {
+	switch errs.KindOf(err) {
+	case errs.Denied:
+		return fail("AccessDenied", errs.Public(err))
+	case errs.Precondition, errs.NotFound:
+		return fail("InvalidRequest", errs.Public(err))
+	default:
+		return err
+	}
 }
 
 // completed returns the rule, with the stored values of the elements that AWS's clients cannot send.

@@ -10,6 +10,9 @@ type Request struct {
 	// ARN, such as arn:aws:s3:::*. If it is empty, the request is denied, because a Deny for the
 	// resource could not be matched.
 	Resource string
+	// Prefix extends the request to all ARNs that start with Resource. The outcome is Allowed only
+	// if it would be for each of them, and Undecided if it may differ between them.
+	Prefix bool
 	// Owner is the ID of the account that owns the resource, in the same format as
 	// Principal.Account. If it is empty, the request is denied. For admin actions it must be the
 	// operator account; using the caller's account would make every root user an operator.
@@ -331,7 +334,12 @@ func (s *statement) matchPrincipal(q *evaluation, source Source) reach {
 func (s *statement) covers(q *evaluation) truth {
 	t := is(len(s.resources) == 0)
 	for i := range s.resources {
-		if t = max(t, s.resources[i].match(q)); t == yes {
+		if q.Prefix {
+			t = max(t, s.resources[i].matchPrefix(q))
+		} else {
+			t = max(t, s.resources[i].match(q))
+		}
+		if t == yes {
 			break
 		}
 	}

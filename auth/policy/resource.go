@@ -12,6 +12,7 @@ type resource struct {
 	all  bool   // *
 	head string // the parts before the last, with their colons; "" if rest is the whole ARN
 	rest pattern
+	last pattern // the last part
 }
 
 func (r *resource) match(q *evaluation) truth {
@@ -113,8 +114,9 @@ func parseResource(value string, with syntax) (r resource, a arn, problem string
 		return r, a, "the service of " + quote(value) + " is unknown"
 	}
 	if head := value[:len(value)-len(fields[arnColons])]; !strings.ContainsAny(head, "*?") {
-		return resource{head: head, rest: a[arnColons]}, a, ""
+		return resource{head: head, rest: a[arnColons], last: a[arnColons]}, a, ""
 	}
+	r.last = a[arnColons]
 	r.rest, problem = compile(value, with)
 	return r, a, problem
 }

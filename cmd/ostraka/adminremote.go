@@ -202,6 +202,9 @@ func printRemotes(w io.Writer, l *admin.RemoteList) error {
 			if g.Source != "" {
 				to += ", only bucket " + g.Source
 			}
+			if len(g.Prefixes) > 0 {
+				to += fmt.Sprintf(", prefixes %q", g.Prefixes)
+			}
 			fmt.Fprintf(t, "%s%s\t%s\t%s\n", header, r.Name, to, strings.Join(g.Buckets, " "))
 			header = ""
 		}

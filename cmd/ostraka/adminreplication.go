@@ -268,6 +268,12 @@ func printReplication(w io.Writer, l *admin.ReplicationList) error {
 	}
 	err := t.Flush()
 	for _, b := range l.Buckets {
+		for _, r := range b.Rules {
+			if len(r.Warnings) > 0 {
+				fmt.Fprintf(w, "\nwarning: the rule %s of %s might be rejected if it were added now: %s; remove it, or confirm it by adding it again\n",
+					oneLine(r.ID), b.Bucket, oneLine(strings.Join(r.Warnings, "; ")))
+			}
+		}
 		for _, d := range b.Destinations {
 			if d.Error != "" {
 				fmt.Fprintf(w, "\n%s to %s: %s\n", b.Bucket, d.Destination, oneLine(d.Error))

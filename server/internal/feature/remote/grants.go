@@ -38,6 +38,10 @@ type grant struct {
 
 // pair lets one local bucket replicate to one bucket of the remote. The creation time identifies the
 // local bucket, because a restore keeps it, unlike the ID.
+//
+// A pair is an automatic grant. It covers only the prefixes of the rules that the local bucket already
+// has for the destination, so it shrinks and ends with them, however they are changed. Only an operator
+// can add a rule outside these prefixes.
 type pair struct {
 	Source      string `json:"source"`
 	Created     int64  `json:"created"`
@@ -71,8 +75,8 @@ func storeOf(url string) string {
 // not even the operator's, because a remote's credentials may allow more than its users should do.
 type Grants struct{ Env feature.Env }
 
-// accountOf returns the ID of the account that owns a bucket, or "" if that account is closed.
-func (g Grants) accountOf(b *bucket.Bucket) string {
+// AccountOf returns the ID of the account that owns a bucket, or "" if that account is closed.
+func (g Grants) AccountOf(b *bucket.Bucket) string {
 	if b.Owner == "" || b.Owner == g.Env.Operator.Canonical {
 		return g.Env.Operator.ID
 	}
@@ -93,19 +97,54 @@ func (g Grants) isValid(granted *grant, remote string) bool {
 	return granted != nil && (g.Env.IsGateway() || granted.Store == g.store(remote))
 }
 
-// Check returns an error of kind Denied unless source may replicate to a bucket of a remote. The error
-// does not reveal whether the remote exists.
-func (g Grants) Check(source *bucket.Bucket, remote, name string) error {
-	granted, _, _ := grants.Get(g.Env.Control.State(), g.accountOf(source)+"/"+remote)
-	if g.isValid(granted, remote) && (granted.allows(name) || slices.Contains(granted.Pairs, pairOf(source, name))) {
+// find reports whether the account of source has been granted a bucket of a remote, and whether source
+// has a pair for it.
+func (g Grants) find(source *bucket.Bucket, remote, name string) (account, paired bool) {
+	granted, _, _ := grants.Get(g.Env.Control.State(), g.AccountOf(source)+"/"+remote)
+	if !g.isValid(granted, remote) {
+		return false, false
+	}
+	return granted.allows(name), slices.Contains(granted.Pairs, pairOf(source, name))
+}
+
+// IsAutomatic reports whether source has only an automatic grant for a bucket of a remote.
+func (g Grants) IsAutomatic(source *bucket.Bucket, remote, name string) bool {
+	account, paired := g.find(source, remote, name)
+	return paired && !account
+}
+
+// Check returns an error of kind Denied unless source may replicate the keys with the given prefix to a
+// bucket of a remote. The error does not reveal whether the remote exists.
+func (g Grants) Check(source *bucket.Bucket, remote, name, prefix string) error {
+	account, paired := g.find(source, remote, name)
+	destination, rules := remote+"/"+name, source.Config.Replication()
+	if account || paired && rules.HasPrefixOf(destination, prefix) {
 		return nil
 	}
-	return errs.E(op, errs.Denied, "the bucket is not allowed to replicate to "+remote+"/"+name+": ask the operator to run `ostraka admin remote grant`")
+	if paired && slices.Contains(rules.Destinations(), destination) {
+		destination += " outside the prefixes of its rules"
+	}
+	return errs.E(op, errs.Denied, "the bucket is not allowed to replicate to "+destination+": ask the operator to run `ostraka admin remote grant`")
+}
+
+// prefixesOf returns the prefixes that a pair covers, or nil if it has ended.
+func (g Grants) prefixesOf(p pair, remote string) (list []string) {
+	b, exists := g.Env.Control.State().Bucket(p.Source)
+	if !exists || p != pairOf(&b, p.Destination) || b.Config.Replication() == nil {
+		return nil
+	}
+	for _, rule := range b.Config.Replication().Rules {
+		if rule.Remote == remote && rule.Bucket == p.Destination {
+			list = append(list, rule.Prefix)
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
 }
 
 // Of returns the destinations that source may use, as REMOTE/PATTERN.
 func (g Grants) Of(source *bucket.Bucket) []string {
-	list, account := []string{}, g.accountOf(source)
+	list, account := []string{}, g.AccountOf(source)
 	for key, granted := range grants.All(g.Env.Control.State()) {
 		remote, ok := strings.CutPrefix(key, account+"/")
 		if !ok || !g.isValid(granted, remote) {
@@ -115,7 +154,7 @@ func (g Grants) Of(source *bucket.Bucket) []string {
 			list = append(list, remote+"/"+pattern)
 		}
 		for _, p := range granted.Pairs {
-			if p == pairOf(source, p.Destination) {
+			if p == pairOf(source, p.Destination) && g.prefixesOf(p, remote) != nil {
 				list = append(list, remote+"/"+p.Destination)
 			}
 		}
@@ -123,20 +162,22 @@ func (g Grants) Of(source *bucket.Bucket) []string {
 	return list
 }
 
-// Ensure lets source, and no other bucket, replicate to one bucket of a remote. It reports whether
-// source lacked that permission.
-func (g Grants) Ensure(ctx context.Context, source *bucket.Bucket, remote, name string) (added bool, err error) {
-	if g.Check(source, remote, name) == nil {
-		return false, nil
+// Ensure gives source, and no other bucket, an automatic grant for one bucket of a remote, unless it
+// has a grant. The grant takes effect when the caller stores a rule.
+func (g Grants) Ensure(ctx context.Context, source *bucket.Bucket, remote, name string) error {
+	if account, paired := g.find(source, remote, name); account || paired {
+		return nil
 	}
-	account := g.accountOf(source)
+	account := g.AccountOf(source)
 	if account == "" {
-		return false, errs.E(op, errs.Precondition, "the account that owns the bucket is closed")
+		return errs.E(op, errs.Precondition, "the account that owns the bucket is closed")
 	}
-	return true, g.change(ctx, account, remote, func(next *grant) error {
+	return g.change(ctx, account, remote, func(next *grant) error {
+		// A pair without rules is kept unless its space is needed, because its rule may be about to be stored.
+		full := len(next.Pairs) >= maxGrantedBuckets
 		next.Pairs = append(slices.DeleteFunc(next.Pairs, func(p pair) bool {
 			b, exists := g.Env.Control.State().Bucket(p.Source)
-			return !exists || p != pairOf(&b, p.Destination) || p == pairOf(source, name)
+			return !exists || p != pairOf(&b, p.Destination) || p == pairOf(source, name) || full && g.prefixesOf(p, remote) == nil
 		}), pairOf(source, name))
 		return nil
 	})
@@ -144,7 +185,7 @@ func (g Grants) Ensure(ctx context.Context, source *bucket.Bucket, remote, name 
 
 // Release undoes Ensure.
 func (g Grants) Release(ctx context.Context, source *bucket.Bucket, remote, name string) error {
-	return grants.Update(ctx, docstore.On(g.Env.Control), g.accountOf(source)+"/"+remote, func(current *grant) (*grant, error) {
+	return grants.Update(ctx, docstore.On(g.Env.Control), g.AccountOf(source)+"/"+remote, func(current *grant) (*grant, error) {
 		if current == nil || !slices.Contains(current.Pairs, pairOf(source, name)) {
 			return nil, nil
 		}
@@ -256,7 +297,13 @@ func (g Grants) list(remote string) (list []admin.RemoteGrant) {
 			list = append(list, x)
 		}
 		for _, p := range granted.Pairs {
-			x.Source, x.Buckets = p.Source, []string{p.Destination}
+			x.Source, x.Buckets, x.Prefixes = p.Source, []string{p.Destination}, g.prefixesOf(p, remote)
+			if x.Prefixes == nil {
+				continue
+			}
+			if x.Prefixes[0] == "" {
+				x.Prefixes = nil
+			}
 			list = append(list, x)
 		}
 	}

@@ -81,10 +81,30 @@ func (s *Service) Module(named bool) feature.Module {
 
 // Open implements replicate.Destinations. A revoked grant stops the transfers, but keeps the backlog.
 func (s *Service) Open(ctx context.Context, source object.Bucket, rule *bucket.ReplicationRule) (replicate.Destination, error) {
-	if err := s.grants.Check(&source, rule.Remote, rule.Bucket); err != nil {
+	if err := s.grants.Check(&source, rule.Remote, rule.Bucket, rule.Prefix); err != nil {
 		return nil, err
 	}
-	return s.transport.Open(ctx, source, rule)
+	d, err := s.transport.Open(ctx, source, rule)
+	if err != nil {
+		return nil, err
+	}
+	return grantedDestination{d, s.grants}, nil
+}
+
+// grantedDestination rejects the versions that the grant does not cover. They may have been marked
+// under a wider rule and grant. Deletions need no check, because they are dropped with their rule.
+type grantedDestination struct {
+	replicate.Destination
+	grants remote.Grants
+}
+
+func (d grantedDestination) Send(ctx context.Context, t *replicate.Transfer) (note string, err error) {
+	if !strings.HasPrefix(t.Key, t.Rule.Prefix) {
+		if err := d.grants.Check(&t.Source, t.Rule.Remote, t.Rule.Bucket, t.Key); err != nil {
+			return "", replicate.Permanent(errs.Public(err))
+		}
+	}
+	return d.Destination.Send(ctx, t)
 }
 
 // KeepsVersions reports whether the rule's destination stores replicas under the IDs of their sources.
@@ -95,7 +115,7 @@ func (s *Service) KeepsVersions(ctx context.Context, source object.Bucket, rule 
 
 // Identify implements replicate.Destinations. A destination without a grant is not contacted.
 func (s *Service) Identify(ctx context.Context, source object.Bucket, rule *bucket.ReplicationRule) (replicate.Identity, error) {
-	if err := s.grants.Check(&source, rule.Remote, rule.Bucket); err != nil {
+	if err := s.grants.Check(&source, rule.Remote, rule.Bucket, rule.Prefix); err != nil {
 		return replicate.Identity{}, err
 	}
 	return s.transport.Identify(ctx, source, rule)
@@ -107,7 +127,7 @@ func (s *Service) CheckRule(ctx context.Context, source bucket.Bucket, rule *buc
 	if err := s.env.Control.Refresh(ctx); err != nil {
 		return err
 	}
-	err := s.grants.Check(&source, rule.Remote, rule.Bucket)
+	err := s.grants.Check(&source, rule.Remote, rule.Bucket, rule.Prefix)
 	if err != nil || s.env.IsGateway() || slices.Contains(source.Config.Replication().Destinations(), rule.Destination()) {
 		return err
 	}
@@ -143,8 +163,7 @@ type DeclaredChecker struct{ grants remote.Grants }
 
 // CheckRule implements s3api.ReplicationChecker.
 func (d DeclaredChecker) CheckRule(ctx context.Context, source bucket.Bucket, rule *bucket.ReplicationRule) error {
-	_, err := d.grants.Ensure(ctx, &source, rule.Remote, rule.Bucket)
-	return err
+	return d.grants.Ensure(ctx, &source, rule.Remote, rule.Bucket)
 }
 
 // Guard returns the check that protects the remotes that rules use. With a different store behind the

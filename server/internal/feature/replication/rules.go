@@ -10,13 +10,11 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/s3api"
 )
 
 // This file implements the routes that change a bucket's replication.
@@ -67,14 +65,26 @@ func (s *Service) add(r *http.Request, q *admin.ReplicationAddRequest) (*admin.R
 	if err := addRule(new(bucket.Replication), rule, b.Versioning); err != nil {
 		return nil, err
 	}
-	notes, err := s.authorizeRule(ctx, b, &rule)
+	if err := s.authorizeRule(ctx, b, &rule); err != nil {
+		return nil, err
+	}
+	notes, err := s.prepareDestination(ctx, b, &rule)
 	if err != nil {
 		return nil, err
 	}
 	if admin.BucketUserOf(ctx) != nil {
 		ctx = cluster.WithCharge(ctx, cluster.Charge{Owner: b.Owner})
 	}
-	if err := s.changeRules(ctx, b, func(rules *bucket.Replication) error { return addRule(rules, rule, b.Versioning) }); err != nil {
+	err = s.changeRules(ctx, b, func(rules *bucket.Replication) error {
+		// The authorization depends on the stored rules, which may have changed.
+		now := b
+		now.Config = b.Config.With(bucket.ReplicationDocument, rules.Encode())
+		if err := s.authorizeRule(ctx, now, &rule); err != nil {
+			return err
+		}
+		return addRule(rules, rule, b.Versioning)
+	})
+	if err != nil {
 		return nil, err
 	}
 	if !rule.Existing {
@@ -87,35 +97,49 @@ func (s *Service) add(r *http.Request, q *admin.ReplicationAddRequest) (*admin.R
 }
 
 // allowRead checks that a caller without admin permissions may read the objects that a rule selects.
-func allowRead(ctx context.Context, b *object.Bucket, rule *bucket.ReplicationRule) (err error) {
+func allowRead(ctx context.Context, b *object.Bucket, rule *bucket.ReplicationRule) error {
 	if u := admin.BucketUserOf(ctx); u != nil {
-		for _, action := range s3api.ReplicationReadActions(b) {
-			err = cmp.Or(err, u.Allow(ctx, auth.Action(action), rule.Prefix+"*"))
-		}
+		return u.AllowReplication(ctx, b, rule)
 	}
-	return err
+	return nil
 }
 
-// authorizeRule checks the caller's permissions and the rule's destination. If the caller may grant
-// remotes, it grants the destination to b.
-func (s *Service) authorizeRule(ctx context.Context, b object.Bucket, rule *bucket.ReplicationRule) (notes []string, err error) {
+// authorizeRule checks that the caller may add a rule to those of b, and sets its field Checked. A rule
+// that sends no more than a stored one is always accepted.
+func (s *Service) authorizeRule(ctx context.Context, b object.Bucket, rule *bucket.ReplicationRule) error {
+	covered, checked := b.Config.Replication().Covers(rule)
+	err := allowRead(ctx, &b, rule)
+	if rule.Checked = checked || err == nil; covered || admin.OperatorMay(ctx, "admin:GrantRemote") {
+		return nil
+	}
+	return cmp.Or(err, s.grants.Check(&b, rule.Remote, rule.Bucket, rule.Prefix))
+}
+
+// prepareDestination checks a rule's destination. If the caller may grant remotes, it grants the
+// destination to b.
+func (s *Service) prepareDestination(ctx context.Context, b object.Bucket, rule *bucket.ReplicationRule) (notes []string, err error) {
+	stored := b.Config.Replication()
 	if !admin.OperatorMay(ctx, "admin:GrantRemote") {
-		if err := cmp.Or(allowRead(ctx, &b, rule), s.grants.Check(&b, rule.Remote, rule.Bucket)); err != nil {
-			return nil, err
+		if covered, _ := stored.Covers(rule); covered {
+			return nil, nil
 		}
 		return nil, withoutAddress(s.checkDestination(ctx, b, rule))
 	}
 	if err := s.grants.RequireRemote(rule.Remote); err != nil {
 		return nil, err
 	}
-	if err := s.checkDestination(ctx, b, rule); err != nil {
+	if err := s.checkDestination(ctx, b, rule); err != nil || s.grants.Check(&b, rule.Remote, rule.Bucket, rule.Prefix) == nil {
 		return nil, err
 	}
-	added, err := s.grants.Ensure(ctx, &b, rule.Remote, rule.Bucket)
-	if added {
-		notes = []string{"granted " + rule.Destination() + " to this bucket"}
+	// An automatic grant covers all rules of the destination, so it must not restart a wider one.
+	for i := 0; stored != nil && i < len(stored.Rules); i++ {
+		o := &stored.Rules[i]
+		if o.Destination() == rule.Destination() && !strings.HasPrefix(o.Prefix, rule.Prefix) && s.grants.Check(&b, o.Remote, o.Bucket, o.Prefix) != nil {
+			return nil, errs.E(op, errs.Precondition, "the rule "+o.ID+" also replicates to "+o.Destination()+", and has no grant: "+
+				"remove that rule, or grant the destination with `ostraka admin remote grant`")
+		}
 	}
-	return notes, err
+	return []string{"granted " + rule.Destination() + " to this bucket, for the keys of this rule"}, s.grants.Ensure(ctx, &b, rule.Remote, rule.Bucket)
 }
 
 // addRule adds a rule with the highest priority, or replaces the rule that has the same destination and

@@ -64,6 +64,9 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 	for i := range rules.Rules {
 		out.Rules = append(out.Rules, describeRule(&rules.Rules[i]))
 	}
+	if user == nil || user.InOwnerAccount() {
+		s.addWarnings(ctx, &b, out.Rules)
+	}
 	var surveys []replicate.Status
 	var surveyError string
 	if limit > 0 {
@@ -120,7 +123,7 @@ func findSurvey(surveys []replicate.Status, destination string) *replicate.Statu
 func (s *Service) destinationProblem(ctx context.Context, b object.Bucket, rule *bucket.ReplicationRule, survey *replicate.Status,
 	probe bool,
 ) string {
-	if err := s.grants.Check(&b, rule.Remote, rule.Bucket); err != nil {
+	if err := s.grants.Check(&b, rule.Remote, rule.Bucket, rule.Prefix); err != nil {
 		return errs.Public(err)
 	}
 	if problem := survey.Problem(); problem != "" {
