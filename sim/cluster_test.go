@@ -958,6 +958,9 @@ func (g *grid) judge() {
 	w.orphans()
 	w.readAll(c, all)
 	g.readStock(g.all()[0].process(), 0)
+	if !w.failed() {
+		w.wipe(2*clusterOrphanEvery + clusterOrphanAge)
+	}
 }
 
 // checkMembers checks that partition membership changed only through plans.

@@ -147,7 +147,7 @@ func (w *world) judge() {
 	if w.failed() {
 		return
 	}
-	w.wipe(all)
+	w.wipe(2*orphanEvery + orphanAge)
 }
 
 // checkUsage checks that the bucket usage that the drives report matches a full listing. The two
@@ -379,10 +379,10 @@ func (w *world) namedElsewhere(r *disk.ShardRow) (bool, error) {
 	return false, nil
 }
 
-// wipe deletes all objects, and checks that no data remains on any drive.
-func (w *world) wipe(plain []string) {
+// wipe deletes all objects, and checks that no data remains on any drive after the given time.
+func (w *world) wipe(wait time.Duration) {
 	ctx := context.Background()
-	for _, b := range []string{plainBucket, versionedBucket, churnBucket, featureBucket} {
+	for _, b := range []string{plainBucket, versionedBucket, churnBucket, featureBucket, stockBucket} {
 		p, err := w.cur.store.ListVersions(ctx, b, object.ListVersionsOptions{Limit: 1000})
 		if errs.Is(err, errs.NotFound) {
 			continue
@@ -401,7 +401,7 @@ func (w *world) wipe(plain []string) {
 			w.failf("deleting bucket %s: %v", b, err)
 		}
 	}
-	sleep(2*orphanEvery + orphanAge)
+	sleep(wait)
 	w.await("empty lists of work", w.quiet)
 	w.eachShard(func(d *disk.Drive, r *disk.ShardRow) {
 		w.failf("shard %v is left on drive %d of an empty store: %s", r.ID, d.Num(), w.describe(d, r))

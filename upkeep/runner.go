@@ -202,6 +202,7 @@ func New(c Config) *Runner {
 	p.Moves = rebalance.NewMoves(p.Rebuilds, c.Moves)
 	e.PlanOpen = p.Moves.Open
 	p.Leaving = rebalance.NewLeaving(p.Lists)
+	p.Leaving.Orphans = p.Orphans
 	p.Usage = usage.NewCounts(e, c.Features)
 	p.Aging = lifecycle.NewAging(e, c.Lifecycle, c.Day, c.ClockAhead)
 	p.Merging = merge.NewMerging(e, c.Merger, c.Day)

@@ -109,7 +109,7 @@ func (h *Orphans) collectPage(ctx context.Context, d node.Drive, before time.Tim
 		if len(seen) < maxPending {
 			seen[id] = true
 		}
-		gone, err := h.orphan(ctx, l, d, r)
+		gone, err := h.CollectShard(ctx, l, d, r)
 		if err != nil {
 			if ctx.Err() != nil {
 				return removed, left, err
@@ -174,8 +174,9 @@ func (h *Orphans) End(d node.Drive, s *orphanState) {
 	s.Removed, s.Aside = 0, 0
 }
 
-// orphan examines one shard, and deletes its chunk from all drives if the data is unreferenced.
-func (h *Orphans) orphan(ctx context.Context, l *placement.Layout, d node.Drive, r *disk.ShardRow) (gone bool, err error) {
+// CollectShard examines one shard of d, and deletes its chunk from all drives if the data is
+// unreferenced. A write of that data that is still in progress then fails.
+func (h *Orphans) CollectShard(ctx context.Context, l *placement.Layout, d node.Drive, r *disk.ShardRow) (gone bool, err error) {
 	if r.Address.Kind == metadata.KindPart {
 		if err := h.endAborted(ctx, l, &r.Address); err != nil {
 			return false, err

@@ -18,21 +18,34 @@ import (
 
 // After a move has finished, the source drive deletes its copies of the moved shards. Each shard is
 // deleted only after its register has been read and the copy on the destination drive has been
-// verified.
+// verified. If the data was deleted or re-encoded in the meantime, garbage collection has missed the
+// source drive, which no longer has the register. Such shards are collected as orphans.
 
 // leftState is a drive's progress in deleting shards that have moved to other drives. It is stored
 // on the drive.
 type leftState struct {
 	Layout uint64    // the layout for which all shards have been processed
 	Seen   uint64    // the newest layout that this drive has seen
-	Since  time.Time // when it first saw that layout
+	Since  time.Time // when it first saw that layout, or finished the first scan
+	// Again means that the first scan found unreferenced data that other drives still had.
+	Again bool `json:",omitempty"`
 }
 
 // Leaving deletes moved shards from the local source drives.
 type Leaving struct {
 	*work.Env
-	lists *heal.Lists
+	// Orphans, if set, collects the moved shards of data that no longer exists. If nil, they remain
+	// until the periodic orphan collection.
+	Orphans *heal.Orphans
+	lists   *heal.Lists
 }
+
+// rescanGraces is the number of grace periods between the two scans of a drive, during which the
+// other drives delete their shards of released data.
+const rescanGraces = 3
+
+// errStillStored means that unreferenced data may still have shards on the drives of its partition.
+var errStillStored = errors.New("other drives may still have shards of the unreferenced data")
 
 // NewLeaving returns a Leaving.
 func NewLeaving(lists *heal.Lists) *Leaving { return &Leaving{Env: lists.Env, lists: lists} }
@@ -58,26 +71,30 @@ func (h *Leaving) cleanDrive(ctx context.Context, l *placement.Layout, d node.Dr
 	}
 	now := h.Now()
 	if s.Seen != l.Number() {
-		s.Seen, s.Since = l.Number(), now
+		s.Seen, s.Since, s.Again = l.Number(), now, false
 		return work.Save(ctx, d, work.JobLeft, &s)
 	}
-	if !work.Passed(now, s.Since, h.Grace) {
+	if !work.Passed(now, s.Since, h.Grace) || s.Again && !work.Passed(now, s.Since, rescanGraces*h.Grace) {
 		return nil
 	}
-	removed, left, err := h.removeAllDisplaced(ctx, l, d)
+	removed, left, stored, err := h.removeAllDisplaced(ctx, l, d)
 	if removed > 0 {
 		h.Logger.Info("removed shards that have moved to other drives", "drive", d.Num(), "shards", removed)
 	}
 	if err != nil || left > 0 {
 		return err
 	}
-	s.Layout = l.Number()
+	if stored && !s.Again {
+		s.Again, s.Since = true, h.Now()
+	} else {
+		s.Layout = l.Number()
+	}
 	return work.Save(ctx, d, work.JobLeft, &s)
 }
 
 // removeAllDisplaced scans a drive and deletes the shards that no longer belong on it. The result
-// left counts the shards that cannot be deleted yet.
-func (h *Leaving) removeAllDisplaced(ctx context.Context, l *placement.Layout, d node.Drive) (removed, left int, err error) {
+// left counts the shards that cannot be deleted yet, and stored reports errStillStored for others.
+func (h *Leaving) removeAllDisplaced(ctx context.Context, l *placement.Layout, d node.Drive) (removed, left int, stored bool, err error) {
 	err = sweep.Pages(ctx, h.Env, d, sweep.ShardRows, func(rows []disk.ShardRow) error {
 		for i := range rows {
 			if !displaced(l, d.Num(), &rows[i]) {
@@ -88,6 +105,8 @@ func (h *Leaving) removeAllDisplaced(ctx context.Context, l *placement.Layout, d
 				return ctx.Err()
 			case gone:
 				removed++
+			case errors.Is(err, errStillStored):
+				stored = true
 			case err != nil:
 				left++
 				h.Logger.Debug("a shard has moved to another drive, but its old copy cannot be deleted yet", "drive", d.Num(), "shard", rows[i].ID.String(), "err", err)
@@ -95,7 +114,7 @@ func (h *Leaving) removeAllDisplaced(ctx context.Context, l *placement.Layout, d
 		}
 		return nil
 	})
-	return removed, left, err
+	return removed, left, stored, err
 }
 
 // displaced reports whether a drive is neither a member nor a source drive of the shard's
@@ -106,7 +125,7 @@ func displaced(l *placement.Layout, num uint16, r *disk.ShardRow) bool {
 }
 
 // removeDisplaced deletes a shard that no longer belongs on d, after verifying the copy on the
-// shard's new drive. If the register does not reference the shard, it is left to orphan collection.
+// shard's new drive.
 func (h *Leaving) removeDisplaced(ctx context.Context, l *placement.Layout, d node.Drive, r *disk.ShardRow) (gone bool, err error) {
 	const op = "rebalance.removeDisplaced"
 	a := r.Address
@@ -127,7 +146,7 @@ func (h *Leaving) removeDisplaced(ctx context.Context, l *placement.Layout, d no
 		return false, err
 	}
 	if data == nil {
-		return false, nil
+		return h.removeUnreferenced(ctx, l, d, r)
 	}
 	cg := work.ChunkGroup(l, g, data, r.ID.Chunk)
 	places, err := work.PlacesOf(cg, data)
@@ -155,6 +174,37 @@ func (h *Leaving) removeDisplaced(ctx context.Context, l *placement.Layout, d no
 	// consults no row.
 	err = d.DeleteShard(ctx, noRegister, r.ID.Data, r.ID.Chunk, metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)})
 	return err == nil || errs.Is(err, errs.NotFound), err
+}
+
+// removeUnreferenced collects a displaced shard that its register does not reference. Orphan
+// collection would fail a write that is still in progress, so it runs only if no drive of the
+// partition has a shard of the chunk. Such a write could not succeed anyway.
+func (h *Leaving) removeUnreferenced(ctx context.Context, l *placement.Layout, d node.Drive, r *disk.ShardRow) (gone bool, err error) {
+	if h.Orphans == nil {
+		return false, nil
+	}
+	// The drives have different shards of the chunk, so list the row that follows its predecessor.
+	after, chunk := r.ID.Data, r.ID.Chunk-1
+	for i := len(after) - 1; r.ID.Chunk == 0 && i >= 0; i-- {
+		if after[i]--; after[i] != 0xff {
+			break
+		}
+	}
+	for _, num := range work.Holders(l.Group(l.ChunkPartition(r.ID.Data, r.ID.Chunk, l.PartitionOf(r.Address.Bucket, r.Address.Key)))) {
+		holder, ok := h.Drive(num)
+		if !ok {
+			return false, errStillStored
+		}
+		next, err := holder.ShardRows(ctx, after, chunk, 1)
+		if err != nil || len(next) > 0 && next[0].ID.Data == r.ID.Data && next[0].ID.Chunk == r.ID.Chunk {
+			return false, errStillStored
+		}
+	}
+	// If this fails, the periodic collection tries again.
+	if gone, err = h.Orphans.CollectShard(ctx, l, d, r); err != nil {
+		return false, errStillStored
+	}
+	return gone, nil
 }
 
 // noRegister is the address of a register that cannot exist, because bucket IDs start at 1.
