@@ -38,6 +38,7 @@ func BenchmarkFirstStart(b *testing.B) {
 	var resident int64
 	for b.Loop() {
 		s := newServer(b, 1, "--compat", "minio", "--buckets", "uploads,backups,assets:public")
+		s.env = append(s.env, "GOGC=") // Measure the default, whatever the go command runs with.
 		times = append(times, s.start())
 		resident = max(resident, s.resident())
 		s.kill()

@@ -36,6 +36,8 @@ type Process struct {
 	// references. If it is nil, all variables are treated as unset.
 	Getenv func(string) string
 	Memory int64 // heap limit in bytes, which sizes buffers and caches; if 0, see LimitMemory
+	// Opened, if set, is called once all components are open, just before requests are served.
+	Opened func()
 }
 
 // Server is a running server.
@@ -238,6 +240,9 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		}
 	}()
 	st.startDeclared(serving, state, set, p, log)
+	if p.Opened != nil {
+		p.Opened()
+	}
 	entry.open(traces.Handler(st.handler))
 	s.stack, s.address, s.console = st, l.Addr(), web.address()
 	opened()

@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"text/tabwriter"
 
@@ -146,7 +147,6 @@ func roleCommand(p process, c *cobra.Command, role config.Role) *cobra.Command {
 		if p.tune != nil {
 			p.tune()
 		}
-		server.PaceCollector(ctx, p.getenv("GOGC"))
 		for {
 			err := serve(ctx, p, cfg, set, log)
 			if !errors.Is(err, server.ErrForgotten) || ctx.Err() != nil {
@@ -171,7 +171,15 @@ func groupedUsage(c *cobra.Command) error {
 func serve(ctx context.Context, p process, cfg *config.Server, set *server.Settings, log *slog.Logger) error {
 	limit := server.LimitMemory(cfg.MemoryLimit, p.getenv("GOMEMLIMIT"))
 	log.Debug("memory", "limit", limit)
-	s, err := set.Start(ctx, server.Process{Version: version, Stdout: unescaped(p.stdout), Getenv: p.getenv, Memory: limit})
+	pacing, stopPacing := context.WithCancel(ctx)
+	defer stopPacing()
+	// Startup leaves several times as much garbage as a small server has live data. Pacing would let
+	// it all stay resident, so pacing begins afterwards.
+	opened := func() {
+		debug.FreeOSMemory()
+		server.PaceCollector(pacing, p.getenv("GOGC"))
+	}
+	s, err := set.Start(ctx, server.Process{Version: version, Stdout: unescaped(p.stdout), Getenv: p.getenv, Memory: limit, Opened: opened})
 	if ctx.Err() != nil && (errs.Is(err, errs.Canceled) || errs.Is(err, errs.Unavailable)) {
 		// A requested stop is not a service failure. If it interrupts a wait for other nodes, the
 		// error can report those nodes as unavailable.
