@@ -44,7 +44,7 @@ SEQUENTIAL := auth/awsquery|auth/policy|bucket|internal/(bytesize|fields|lint)|m
 CONCURRENT  = $(shell go list ./... 2>/dev/null | grep -vE '/integration|/($(SEQUENTIAL))$$')
 
 # The programs that the integration tests run.
-CLIENT_TOOLS := aws chromium npm strace ss nginx slapd haproxy s3cmd s3fs nats-server kcat minio mc
+CLIENT_TOOLS := aws chromium npm strace ss nginx slapd haproxy s3cmd s3fs nats-server kcat minio mc pyiceberg
 
 .PHONY: help
 help: ## list the targets

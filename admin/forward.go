@@ -71,6 +71,9 @@ func WithHop(ctx context.Context, hop Hop) context.Context {
 	return context.WithValue(ctx, hopKey{}, hop)
 }
 
+// HopOf returns how a request reached this process.
+func HopOf(r *http.Request) Hop { return hopOf(r) }
+
 func hopOf(r *http.Request) Hop {
 	hop, _ := r.Context().Value(hopKey{}).(Hop)
 	return hop

@@ -70,7 +70,22 @@ func (s *State) configured(key string, value []byte) (*bucket.Bucket, error) {
 	if name == bucket.ReplicationDocument && s.replicatesSuspended(&b) {
 		return nil, errs.E(op, errs.Precondition, suspendedReplication)
 	}
-	return &b, nil
+	return &b, s.configureWarehouse(&b, name)
+}
+
+// configureWarehouse is called after the named document of b has changed. It rejects a combination that
+// would corrupt Iceberg tables, and starts a new epoch if the reservation of the catalog's prefix changed.
+func (s *State) configureWarehouse(b *bucket.Bucket, name string) error {
+	if !s.Supports(upgrade.Iceberg) {
+		return nil
+	}
+	if why := b.Config.WarehouseConflict(); why != "" {
+		return errs.E("cluster.apply", errs.Precondition, why)
+	}
+	if name == bucket.IcebergDocument {
+		b.Epoch++
+	}
+	return nil
 }
 
 const suspendedReplication = "a bucket whose versioning is suspended cannot be replicated: enable versioning first"

@@ -247,6 +247,9 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 			return refuse(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, but the setting has been converted to the new one")
 		}
 		b.Config = b.Config.With(c.document, c.value)
+		if err := s.configureWarehouse(&b, c.document); err != nil {
+			return refuse(errs.Precondition, errs.Public(err))
+		}
 		if c.document == bucket.ReplicationDocument && s.Supports(upgrade.Replication) { // A restore stores the rules inline.
 			if s.replicatesSuspended(&b) {
 				return refuse(errs.Precondition, suspendedReplication)

@@ -41,6 +41,8 @@ type Store struct {
 	Targets TargetStore
 	// Features reports which features the cluster supports. If nil, it supports all of them.
 	Features upgrade.Gate
+	// SetIceberg enables or disables the Iceberg catalog of a bucket.
+	SetIceberg func(ctx context.Context, bucket string, on bool) error
 	// SetCompression enables or disables the compression of new objects in a bucket.
 	SetCompression func(ctx context.Context, bucket string, on bool) error
 	// Draft returns a private copy of the store that accepts and rejects the same changes. Changes

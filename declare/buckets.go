@@ -96,7 +96,14 @@ func (r *run) bucket(p place, x *Bucket) {
 	}
 	r.bucketRateLimit(c.thing, x, is)
 	r.access(c, x, is)
+	// A warehouse cannot expire objects, so the catalog is disabled before the rules change, or enabled after.
+	if x.Iceberg != nil && !*x.Iceberg && is.Config.ReservesIcebergPrefix() {
+		r.do(x.Line, c.thing, "set iceberg false", func() error { return r.SetIceberg(r.ctx, x.Name, false) })
+	}
 	r.lifecycle(c, x, is)
+	if x.Iceberg != nil && *x.Iceberg && !is.Config.IsWarehouse() {
+		r.do(x.Line, c.thing, "set iceberg true", func() error { return r.SetIceberg(r.ctx, x.Name, true) })
+	}
 	if x.CORS != nil && !reflect.DeepEqual(x.CORS.Encode(), is.Config.CORS().Encode()) {
 		if len(x.CORS) == 0 {
 			c.put("remove the CORS rules", "cors", nil)

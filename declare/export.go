@@ -264,6 +264,7 @@ func (e *exporter) bucket(owner *iam.Account, b *bucket.Bucket) (x Bucket, err e
 		x.Lifecycle, x.TransitionMinimumSize = l.Rules, some(cmp.Or(l.MinimumSize, bucket.AllClasses128K), bucket.AllClasses128K)
 	}
 	x.ABAC, x.Compression = some(b.Config.ABAC(), false), some(b.Config.Compresses(), false)
+	x.Iceberg = some(b.Config.IsWarehouse(), false)
 	x.MFADeleteDisabled = b.Config.Document(bucket.MFADeleteDocument) != nil
 	x.AccelerateSuspended = b.Config.Document(bucket.AccelerateDocument) != nil
 	x.Settings, err = e.settings(owner, b)

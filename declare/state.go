@@ -140,6 +140,7 @@ type Bucket struct {
 	TransitionMinimumSize *string // see bucket.Lifecycle.MinimumSize
 	ABAC                  *bool
 	Compression           *bool
+	Iceberg               *bool
 	// MFADeleteDisabled and AccelerateSuspended declare the only status that these features can have.
 	MFADeleteDisabled, AccelerateSuspended bool
 	// Settings contains the declared settings of settings.go by field name, each as JSON in which

@@ -240,6 +240,7 @@ func (w writer) bucket(b *Bucket) {
 	w.text("transition-minimum-size", b.TransitionMinimumSize)
 	w.flag("abac", b.ABAC)
 	w.flag("compression", b.Compression)
+	w.flag("iceberg", b.Iceberg)
 	if b.MFADeleteDisabled {
 		w.add("mfa-delete", word("disabled"))
 	}

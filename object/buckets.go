@@ -115,7 +115,7 @@ func (s *Store) SetVersioning(ctx context.Context, bucket Bucket, v Versioning) 
 	if err != nil {
 		return err
 	}
-	if b, err = writableBucket(ctx, s, op, b); err != nil {
+	if b, err = writableBucket(ctx, s, op, b, ""); err != nil {
 		return err
 	}
 	if v == Unversioned || v > Suspended {
@@ -208,7 +208,7 @@ func (s *Store) DeleteBucket(ctx context.Context, bucket Bucket) error {
 		// Resume an interrupted deletion at the fence step.
 		return s.finishDelete(ctx, op, b, b.Epoch)
 	}
-	if b, err = writableBucket(ctx, s, op, b); err != nil {
+	if b, err = writableBucket(ctx, s, op, b, ""); err != nil {
 		return err
 	}
 	if err := s.requireEmpty(ctx, op, b, false); err != nil {

@@ -14,6 +14,7 @@ import (
 var documentFeatures = map[string]*upgrade.Feature{
 	bucket.LockDocument:         upgrade.ObjectLock,
 	bucket.ImportDocument:       upgrade.Import,
+	bucket.IcebergDocument:      upgrade.Iceberg,
 	bucket.LifecycleDocument:    upgrade.Lifecycle,
 	bucket.EncryptionDocument:   upgrade.Encryption,
 	bucket.CompressionDocument:  upgrade.Compression,

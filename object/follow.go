@@ -136,7 +136,7 @@ func (s *Store) refresh(ctx context.Context, op string, p *place, write bool) er
 		return errs.E("object."+op, errs.Busy, "the bucket is being deleted")
 	}
 	if p.writes {
-		if err := checkWritable(ctx, op, b); err != nil {
+		if err := checkWritable(ctx, op, b, string(p.key)); err != nil {
 			return err
 		}
 	}

@@ -64,6 +64,9 @@ func hasImportedTime(v *metadata.Version) bool {
 
 // check rejects values that a record cannot store. It runs before the body is read.
 func (g *Origin) check(s *Store, op string, p *place) error {
+	if err := checkNotWarehouse(op, p.bucket); err != nil {
+		return err
+	}
 	switch {
 	case !validForeignID(g.VersionID), g.VersionID != NullVersion && p.bucket.Versioning == Unversioned:
 		return fail(op, &Failure{Reason: ErrInvalidVersionID, Bucket: p.bucket.Name, Key: string(p.key), VersionID: g.VersionID})

@@ -105,7 +105,7 @@ func noQuota(bool) {}
 // they reported. If they have never reported any, admit allows every write.
 func (s *Store) admit(ctx context.Context, op string, p *place, size int64) (end func(done bool), err error) {
 	own, account := s.quotaLimits(&p.bucket)
-	if own == 0 && account == 0 {
+	if own == 0 && account == 0 || ctx.Value(noQuotaKey{}) != nil {
 		return noQuota, nil
 	}
 	h := s.recentUsage(ctx)

@@ -21,11 +21,12 @@ type importKey struct{}
 // ByImport returns a context whose writes are allowed only in buckets that are being imported.
 func ByImport(ctx context.Context) context.Context { return context.WithValue(ctx, importKey{}, true) }
 
-// checkWritable returns an error unless the writer that ctx identifies may write to b.
-func checkWritable(ctx context.Context, op string, b Bucket) error {
+// checkWritable returns an error unless the writer that ctx identifies may write key in b. The
+// key is empty for a change to the bucket itself.
+func checkWritable(ctx context.Context, op string, b Bucket, key string) error {
 	switch importing, byImport := b.Config.ImportedFrom() != "", ctx.Value(importKey{}) != nil; {
 	case importing == byImport:
-		return nil
+		return checkReserved(ctx, op, b, key)
 	case importing:
 		return fail(op, &Failure{Reason: ErrReadOnly, Bucket: b.Name})
 	}
@@ -34,8 +35,8 @@ func checkWritable(ctx context.Context, op string, b Bucket) error {
 
 // writableBucket is like checkWritable, but refreshes the state from the leader before it rejects
 // the write. It returns the revision of the bucket that it checked.
-func writableBucket(ctx context.Context, s *Store, op string, b Bucket) (Bucket, error) {
-	if checkWritable(ctx, op, b) == nil {
+func writableBucket(ctx context.Context, s *Store, op string, b Bucket, key string) (Bucket, error) {
+	if checkWritable(ctx, op, b, key) == nil {
 		return b, nil
 	}
 	if err := s.control.Refresh(ctx); err != nil {
@@ -45,7 +46,7 @@ func writableBucket(ctx context.Context, s *Store, op string, b Bucket) (Bucket,
 	if err != nil {
 		return Bucket{}, err
 	}
-	return b, checkWritable(ctx, op, b)
+	return b, checkWritable(ctx, op, b, key)
 }
 
 // BeginImport makes an empty bucket read-only for clients, and writable for contexts from ByImport.

@@ -79,7 +79,10 @@ var ErrNotVersioned = &Reason{"InvalidBucketState", errs.Precondition,
 
 // CheckRewindable returns an error unless the state of b allows a rewind.
 func CheckRewindable(ctx context.Context, b Bucket) error {
-	if err := checkWritable(ctx, rewindOp, b); err != nil {
+	if err := checkWritable(ctx, rewindOp, b, ""); err != nil {
+		return err
+	}
+	if err := checkNotWarehouse(rewindOp, b); err != nil {
 		return err
 	}
 	if b.Versioning != Enabled {

@@ -30,6 +30,11 @@ func (h *Handler) putBucketLifecycle(c *call) (*response, error) {
 	if err := checkLifecycle(l); err != nil {
 		return nil, err
 	}
+	if c.info.Config.ReservesIcebergPrefix() { // The control plane checks again, atomically.
+		if why := c.info.Config.With(bucket.LifecycleDocument, l.Document()).WarehouseConflict(); why != "" {
+			return nil, fail("InvalidBucketState", strings.ToUpper(why[:1])+why[1:]+".")
+		}
+	}
 	if err := c.configure(bucket.LifecycleDocument, l.Document()); err != nil {
 		return nil, err
 	}

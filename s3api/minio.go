@@ -143,8 +143,11 @@ func minioKeyName(id string) (name string, ok bool) {
 }
 
 // keyID returns the KMS key ID to use for the ID that a client sent.
-func (c *call) keyID(id string) string {
-	if name, ok := minioKeyName(id); ok && c.h.minioMode() {
+func (c *call) keyID(id string) string { return KMSKeyID(id, c.h.minioMode()) }
+
+// KMSKeyID returns the KMS key ID to use for the ID in a request or in a bucket's default encryption.
+func KMSKeyID(id string, minioMode bool) string {
+	if name, ok := minioKeyName(id); ok && minioMode {
 		return name
 	}
 	return id

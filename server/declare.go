@@ -44,7 +44,8 @@ func (s *stack) openDeclared(iamHandler *api.Handler, s3Config s3api.Config) *de
 	}
 	store.RateLimits = ratelimit.New(s.env)
 	store.SetCompression = compression.Setter(s.env)
-	store.Draft = draftOf(store, s.control.Draft, s.env, iamHandler.Config, s3Config)
+	store.SetIceberg = s.catalog.Set
+	store.Draft = draftOf(store, s.catalog, s.control.Draft, s.env, iamHandler.Config, s3Config)
 	return store
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/feature/accountlimits"
 	"github.com/ostraka/ostraka/server/internal/feature/compression"
+	"github.com/ostraka/ostraka/server/internal/feature/iceberg"
 	"github.com/ostraka/ostraka/server/internal/feature/notify"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
 	"github.com/ostraka/ostraka/server/internal/feature/ratelimit"
@@ -24,7 +25,9 @@ import (
 // draftOf returns the function for live.Draft, which creates a draft: a declare.Store for dry runs.
 // A draft runs the real IAM and S3 handlers, but on a private copy of the control plane, which fork
 // returns.
-func draftOf(live *declare.Store, fork func() *cluster.Control, env feature.Env, iamConfig api.Config, s3 s3api.Config) func() *declare.Store {
+func draftOf(
+	live *declare.Store, catalog *iceberg.Service, fork func() *cluster.Control, env feature.Env, iamConfig api.Config, s3 s3api.Config,
+) func() *declare.Store {
 	return func() *declare.Store {
 		plane, d, draftEnv, iamConfig, s3 := fork(), *live, env, iamConfig, s3
 		objects := object.Draft(env.Engine.Objects, engine.Control{Control: plane})
@@ -46,7 +49,8 @@ func draftOf(live *declare.Store, fork func() *cluster.Control, env feature.Env,
 		accountlimits.Enforce(draftEnv)
 		d.Quotas, d.SetCompression = quota.New(draftEnv), compression.Setter(draftEnv)
 		d.RateLimits = ratelimit.New(draftEnv)
-		d.Draft = draftOf(&d, plane.Draft, env, iamConfig, s3)
+		d.SetIceberg = catalog.DraftSetter(draftEnv)
+		d.Draft = draftOf(&d, catalog, plane.Draft, env, iamConfig, s3)
 		return &d
 	}
 }

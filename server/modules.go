@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/backup"
 	"github.com/ostraka/ostraka/server/internal/feature/compression"
 	"github.com/ostraka/ostraka/server/internal/feature/growth"
+	"github.com/ostraka/ostraka/server/internal/feature/iceberg"
 	"github.com/ostraka/ostraka/server/internal/feature/lifecycle"
 	"github.com/ostraka/ostraka/server/internal/feature/notify"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
@@ -33,6 +34,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		compression.Module(env),
 		growth.Module(env),
 		s.keys.Module(s.monitor, s.collections),
+		s.catalog.Module(),
 		lifecycle.Module(env),
 		notify.Module(env, s.targets),
 		quota.Module(env),
@@ -51,6 +53,8 @@ func (s *stack) backups() backup.Service {
 func (s *stack) openModules(cfg *config.Server, log *slog.Logger) {
 	s.env = feature.Env{Settings: cfg, Control: s.control, Engine: s.engine, IAM: s.iam, Operator: s.operatorAccount(), Logger: log}
 	s.rates = ratelimit.NewEnforcer(s.control.State)
+	s.catalog = iceberg.New(iceberg.Config{Env: s.env, Encryption: s.encryption, Compression: s.compressor, RateLimits: s.rates,
+		MinIOMode: s.minioMode, Rewinding: rewind.InProgress(s.env)})
 	s.monitor = s.keys.NewMonitor(s.process.pair)
 	for _, m := range append(s.listModules(s.env), remoteModules(s, s.env)...) {
 		s.modules = append(s.modules, m.Gated(s.supports))

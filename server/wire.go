@@ -44,6 +44,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/feature/compat"
 	"github.com/ostraka/ostraka/server/internal/feature/growth"
+	"github.com/ostraka/ostraka/server/internal/feature/iceberg"
 	"github.com/ostraka/ostraka/server/internal/feature/mcadmin"
 	"github.com/ostraka/ostraka/server/internal/feature/notify"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
@@ -125,6 +126,7 @@ type stack struct {
 	classes *storageclass.Profiles
 	compat  *compat.Mode
 	rates   *ratelimit.Enforcer
+	catalog *iceberg.Service
 
 	replication *replication.Service
 
@@ -553,7 +555,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	if cfg.Role == config.NodeRole {
 		s.s3 = s3api.New(s3Config) // This handler only delivers inventories and creates startup buckets.
 		s.startInventories(s.s3, log)
-		s.handler = adminHandler
+		s.handler = s.withMounts(cfg, feature.Front{Verifier: adminVerifier, Secrets: authConfig.SessionKeys, Observer: append(observers, &s.streams)}, adminHandler)
 		return
 	}
 	logs, deliver := s.bucketLogs(cfg, metrics, log)
@@ -571,6 +573,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		s.startInventories(s3Handler, log)
 	}
 	s.handler = mc.Intercept(s.countInFlight(s3Handler), s3Config.Query, hostBucket(cfg))
+	s.handler = s.withMounts(cfg, feature.Front{Verifier: adminVerifier, Secrets: authConfig.SessionKeys, Observer: observers}, s.handler)
 }
 
 // isPublicBucket reports whether a bucket may allow anonymous access.

@@ -12,7 +12,7 @@ import (
 
 // ServiceAccount contains the attributes of an access key that behaves like a service account on
 // MinIO. The key acts as its user, so it follows every change to the user's permissions and status.
-// It cannot create sessions, which would escape its policy and its expiry time.
+// It cannot create sessions with STS, which would escape its policy and its expiry time.
 //
 // Nodes of cluster version 2 would ignore these attributes. Check upgrade.MinIOIdentities before
 // storing a service account.
@@ -104,8 +104,16 @@ func (u *User) restrict(p *policy.Principal, id *auth.Identity) error {
 	}
 	// A gateway caches identities, so the key may have been deleted together with its policy.
 	k := u.Key(id.AccessKeyID)
+	if id.Session != nil && id.Origin != nil {
+		k = u.Key(id.Origin.Key)
+	}
 	if k == nil || k.Service == nil || k.Inactive {
 		return errs.E("iam", errs.Denied, "the service account was deleted or disabled")
+	}
+	if k.Service.Policy == "" && id.Session != nil { // The policies of a narrowed session only deny.
+		all, err := unrestrictedPolicy()
+		p.Session = append(p.Session, all)
+		return err
 	}
 	if k.Service.Policy == "" {
 		return nil

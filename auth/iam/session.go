@@ -40,6 +40,17 @@ func (s *Store) NewSession(account, id string, x auth.Session, life time.Duratio
 // NewDerivedSession is like NewSession, but calls secretFor to compute the session's secret key from
 // its access key ID.
 func (s *Store) NewDerivedSession(account, id string, x auth.Session, life time.Duration, secretFor func(string) string) (Credentials, error) {
+	a, err := s.Account(account)
+	if err != nil {
+		return Credentials{}, err
+	}
+	x.Issued = s.now().UTC().Truncate(time.Millisecond)
+	x.Expires = x.Issued.Add(life).Truncate(time.Second)
+	return s.issueSession(a, id, x, secretFor)
+}
+
+// issueSession returns the credentials of a session whose times are set.
+func (s *Store) issueSession(a *Account, id string, x auth.Session, secretFor func(string) string) (Credentials, error) {
 	if s.keyring == nil {
 		return Credentials{}, errs.E("iam", errs.Precondition, "a gateway cannot issue temporary credentials; send the request to a storage node")
 	}
@@ -47,12 +58,6 @@ func (s *Store) NewDerivedSession(account, id string, x auth.Session, life time.
 	if err != nil {
 		return Credentials{}, err
 	}
-	a, err := s.Account(account)
-	if err != nil {
-		return Credentials{}, err
-	}
-	x.Issued = s.now().UTC().Truncate(time.Millisecond)
-	x.Expires = x.Issued.Add(life).Truncate(time.Second)
 	key := newSessionKey(a.ID)
 	c := claims{Secret: secretFor(key), Account: a.ID, Epoch: a.epoch(), ID: id, Session: sealedSession(x)}
 	out := Credentials{Credentials: auth.Credentials{AccessKeyID: key, Secret: c.Secret}, Expires: x.Expires}
@@ -144,6 +149,7 @@ func (s *Store) sessionSecret(_ context.Context, k auth.KeyClaim) (string, auth.
 		return "", auth.Identity{}, false
 	}
 	id.AccessKeyID, id.SessionToken, id.UniqueID, id.Root, id.Session = k.AccessKeyID, k.SessionToken, c.ID, c.ID == "", &x
+	id.ServiceAccount = id.Origin != nil && id.Origin.Service // See NewNarrowedSession.
 	p, err := s.Principal(&id)
 	if err != nil {
 		// The user or role was deleted, or its sessions were revoked.

@@ -12,6 +12,7 @@ const (
 GetInfo GetStatus GetProfile GetUsage GetQuotas SetQuota GetLifecycle TryLifecycle InspectObject VerifyObject
 ListDrives AddDrive ReplaceDrive QuarantineDrive ReleaseDrive ReopenDrive GiveUpDrives
 TraceRequests GetTop
+GetIceberg SetIceberg
 GetReplication SetReplication GrantRemote
 ListNodes SetNodeZone ReadmitNode RemoveNode ReserveNode
 GetLayout PlanLayout ApplyLayout RevertLayout
@@ -152,14 +153,17 @@ func NeedsExplicitAllow(action string) bool {
 	return known && replicaActionSet.has(i)
 }
 
-// newActions lists the actions that were added with cluster version 3. An older node cannot parse a
+// newActions lists the actions that were added since cluster version 3. An older node cannot parse a
 // policy that names one of them.
 const newActions = `
 admin:GetReplication admin:SetReplication admin:GrantRemote
 admin:ListRemotes admin:SetRemote admin:RemoveRemote admin:CompareBuckets
 admin:ListImports admin:CheckImport admin:StartImport admin:FinishImport admin:CancelImport
 s3:ListenBucketNotification s3:ListenNotification admin:TraceRequests admin:GetTop
-admin:ReserveNode`
+admin:ReserveNode ` + version4Actions
+
+// version4Actions lists the actions that were added with cluster version 4.
+const version4Actions = `admin:GetIceberg admin:SetIceberg`
 
 var newActionSet = func() (set actionSet) {
 	for _, name := range strings.Fields(newActions) {
@@ -172,6 +176,17 @@ var newActionSet = func() (set actionSet) {
 func onlyNew(s actionSet) bool {
 	some := s != actionSet{}
 	s.subtract(&newActionSet)
+	return some && s == actionSet{}
+}
+
+// onlyVersion4 reports whether s has actions, and all of them are in version4Actions.
+func onlyVersion4(s actionSet) bool {
+	var added actionSet
+	for _, name := range strings.Fields(version4Actions) {
+		added.add(actionByName[name])
+	}
+	some := s != actionSet{}
+	s.subtract(&added)
 	return some && s == actionSet{}
 }
 

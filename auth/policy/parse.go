@@ -16,6 +16,7 @@ type Policy struct {
 	statements []statement
 	unknown    []string // see UnknownActions
 	newAction  string   // see NewAction
+	version4   string   // see Version4Action
 }
 
 // statement is a compiled policy statement.
@@ -64,7 +65,7 @@ func parse(p *parser, source string, beside ...string) (*Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Policy{source: source, kind: p.kind, statements: statements, unknown: p.unknown, newAction: p.newAction}, nil
+	return &Policy{source: source, kind: p.kind, statements: statements, unknown: p.unknown, newAction: p.newAction, version4: p.version4}, nil
 }
 
 // UnknownActions returns the nonexistent actions that ParseLenient accepted. Do not modify the
@@ -74,6 +75,9 @@ func (p *Policy) UnknownActions() []string { return p.unknown }
 // NewAction returns an element of Action or NotAction that matches only actions that were added
 // with cluster version 3, or "" if there is none.
 func (p *Policy) NewAction() string { return p.newAction }
+
+// Version4Action is like NewAction for the actions that were added with cluster version 4.
+func (p *Policy) Version4Action() string { return p.version4 }
 
 // String returns the policy's original text.
 func (p *Policy) String() string { return p.source }
@@ -116,6 +120,7 @@ type parser struct {
 	lenient   bool     // see ParseLenient
 	unknown   []string // the nonexistent actions found so far
 	newAction string   // see Policy.NewAction
+	version4  string   // see Policy.Version4Action
 }
 
 // refuse returns a parse error. about is AWS's phrase for the problem, or "" for the generic
@@ -427,7 +432,9 @@ func (p *parser) actions(s *statement, m map[string]*node, place string, itself,
 			return p.refuse("Action does not apply to any resource(s) in statement", places[i], "%q", v)
 		}
 		if onlyNew(set) {
-			p.newAction = v
+			if p.newAction = v; onlyVersion4(set) {
+				p.version4 = v
+			}
 		}
 		if !not && strings.Contains(strings.ToLower(v), "replicate") {
 			withheld.subtract(&set)

@@ -174,7 +174,7 @@ func (c *Table) ChangeBucketConfig(_ context.Context, id uint64, doc string, cha
 		if err != nil {
 			return err
 		}
-		if doc == bucket.ImportDocument || doc == bucket.ReplicationDocument {
+		if doc == bucket.ImportDocument || doc == bucket.IcebergDocument || doc == bucket.ReplicationDocument {
 			b.Epoch++
 		}
 		b.Config = b.Config.With(doc, value)

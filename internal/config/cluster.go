@@ -54,7 +54,7 @@ var foreign = map[Role][]string{
 	GatewayRole: {"profile", "rrs-profile", "class-profile", "expect", "state-directory", "new-store", "master-key-file", "apply",
 		"metadata-dir", "accept-metadata-risk", "buckets"},
 	// A storage node needs no operator-address, because its main address serves only operators.
-	NodeRole: {"domain", "sigv2", "sigv2-presigned", "open-buckets", "encrypt-buckets", "quick-etags", "cache-size", "operator-address"},
+	NodeRole: {"domain", "sigv2", "sigv2-presigned", "iceberg-insecure-oauth", "open-buckets", "encrypt-buckets", "quick-etags", "cache-size", "operator-address"},
 }
 
 // has reports whether a setting applies to the role.

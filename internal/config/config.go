@@ -62,6 +62,8 @@ type Server struct {
 	SigV2          bool     `koanf:"sigv2"` // Accept Signature Version 2.
 	// Accept Signature Version 2 in presigned object URLs.
 	SigV2Presigned bool `koanf:"sigv2-presigned"`
+	// IcebergInsecureOAuth accepts the OAuth2 client secrets of Iceberg clients over plain HTTP.
+	IcebergInsecureOAuth bool `koanf:"iceberg-insecure-oauth"`
 	// OpenBuckets makes new buckets allow ACLs and public access.
 	OpenBuckets    bool   `koanf:"open-buckets"`
 	QuickETags     bool   `koanf:"quick-etags"`     // Skip MD5 for single-part uploads.
@@ -290,6 +292,8 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 			"so anyone who intercepts a request or presigned URL can change those unsigned parts")
 		addSwitch(fs, "sigv2-presigned", true, "accept Signature Version 2 in upload forms and in presigned URLs that read or write one object. By default, boto3, aws CLI version 1 "+
 			"and s3cmd generate such signatures. Set to false to reject them")
+		addSwitch(fs, "iceberg-insecure-oauth", false, "accept OAuth2 requests to the Iceberg catalog over plain HTTP from other machines. "+
+			"These requests contain a secret key, which anyone on the network path can then read")
 		addSwitch(fs, "open-buckets", false, "create buckets with ACLs enabled and without a public access block, as AWS did until 2023. A bucket stays private until an ACL or policy grants access. "+
 			"This flag also makes some S3 responses follow Ceph and MinIO instead of AWS")
 		addSwitch(fs, "quick-etags", false, "compute the ETags of single-part uploads with a fast checksum instead of MD5. Computing MD5 otherwise dominates the CPU cost of large uploads. "+

@@ -17,7 +17,7 @@ var topics = []struct {
 	{"Drives and erasure coding", []string{"drives", "profile", "rrs-profile", "class-profile", "metadata-dir", "accept-metadata-risk",
 		"state-directory", "new-store"}},
 	{"Cluster", []string{"node-address", "advertise", "gossip-address", "join", "cluster-secret-file", "name", "zone", "expect"}},
-	{"Authentication", []string{"root-access-key", "root-secret-key", "sigv2", "sigv2-presigned", "private-issuers", "kubernetes-issuer", "ldap-file"}},
+	{"Authentication", []string{"root-access-key", "root-secret-key", "sigv2", "sigv2-presigned", "iceberg-insecure-oauth", "private-issuers", "kubernetes-issuer", "ldap-file"}},
 	{"Encryption", []string{"master-key-file", "kms-file", "encrypt-buckets"}},
 	{"Buckets and users", []string{"open-buckets", "quick-etags", "buckets", "apply"}},
 	{"MinIO compatibility", []string{"compat"}},

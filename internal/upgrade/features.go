@@ -51,6 +51,7 @@ var (
 	Replication = define(3, "bucket replication")
 
 	DefaultCORS      = define(4, "the CORS default of stores that are created in MinIO mode")
+	Iceberg          = define(4, "the Iceberg REST catalog and its policy actions")
 	ReservedSuffixes = define(4, "bucket names with suffixes that AWS reserves, in MinIO mode")
 	RemoteSettings = define(4, "proxies and addressing styles of remotes")
 

@@ -128,6 +128,11 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 		r.BucketsKept++
 		return nil
 	}
+	if reason := keepCatalog(is, documents, r); reason != "" {
+		r.add(docstore.Step{Action: docstore.Skip, Noun: "bucket", Name: x.Name, Reason: reason})
+		r.BucketsKept++
+		return nil
+	}
 	// The NoReduced document describes the objects that are stored in this cluster, so it is not
 	// restored. The other settings are restored either all together or not at all, because one
 	// setting could grant access that another one is meant to deny.
@@ -185,7 +190,7 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(documents)) {
-		if name != bucket.PublicAccessBlockDocument {
+		if name != bucket.PublicAccessBlockDocument && name != bucket.IcebergDocument {
 			names = append(names, name)
 		}
 	}
@@ -213,6 +218,20 @@ func bucketConflict(existing bucket.Bucket, owner string, operator Operator) str
 		return "a bucket with this name is being deleted; repeat the restore afterwards"
 	}
 	return ""
+}
+
+// keepCatalog changes the saved documents of an existing bucket so that the restore neither enables nor
+// disables its Iceberg catalog, whose state is in the bucket and must be verified. It returns the reason
+// if the other documents would then corrupt the tables, and "" otherwise.
+func keepCatalog(existing bucket.Bucket, saved map[string][]byte, r *Result) string {
+	if existing.Config.ReservesIcebergPrefix() {
+		saved[bucket.IcebergDocument] = existing.Config.Document(bucket.IcebergDocument)
+	} else if saved[bucket.IcebergDocument] != nil {
+		delete(saved, bucket.IcebergDocument)
+		r.add(docstore.Step{Action: docstore.Skip, Noun: "bucket setting", Name: existing.Name + "/" + bucket.IcebergDocument,
+			Reason: "the catalog state in the bucket must be verified: run `ostraka admin iceberg enable --adopt " + existing.Name + "`"})
+	}
+	return bucket.Parse(saved).WarehouseConflict()
 }
 
 // removeSetting is the action for a bucket setting that the backup does not have.

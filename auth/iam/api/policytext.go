@@ -18,6 +18,10 @@ func (c *call) parsePolicy(kind policy.Kind, text string) (*policy.Policy, error
 		why := errs.Public(upgrade.NewActions.NotFinalized("api.parsePolicy", errs.Precondition))
 		return nil, policy.NewError(iamapi.MalformedPolicyDocument.Code, fmt.Sprintf("The action %q cannot be used yet: %s", p.NewAction(), why))
 	}
+	if err == nil && p.Version4Action() != "" && !c.h.Features.Supports(upgrade.Iceberg) {
+		why := errs.Public(upgrade.Iceberg.NotFinalized("api.parsePolicy", errs.Precondition))
+		return nil, policy.NewError(iamapi.MalformedPolicyDocument.Code, fmt.Sprintf("The action %q cannot be used yet: %s", p.Version4Action(), why))
+	}
 	if err != nil || len(p.UnknownActions()) == 0 || c.h.Features.Supports(upgrade.UnknownActions) {
 		return p, err
 	}

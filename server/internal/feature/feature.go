@@ -34,6 +34,8 @@ type Module struct {
 	Requires *upgrade.Feature
 	// Routes are the feature's admin API operations.
 	Routes []admin.Route
+	// Mounts are the HTTP APIs that the feature serves on the S3 address.
+	Mounts []Mount
 	// Collections are the control plane collections that the feature owns. Master key rotation and
 	// restore work from these declarations.
 	Collections docstore.Catalog

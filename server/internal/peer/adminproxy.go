@@ -27,6 +27,8 @@ import (
 type Proxy struct {
 	mesh         *Mesh
 	admin, query atomic.Pointer[http.Handler] // nil on a gateway, and while a node starts
+
+	mounts atomic.Pointer[func(uri string) http.Handler] // see ServeMounts
 }
 
 // ServeAdmin sets the handler of the admin requests that gateways forward to this node.
@@ -246,6 +248,11 @@ func (p *Proxy) serveForwarded(ctx context.Context, payload []byte) ([]byte, err
 	served, query := p.admin.Load(), q.URI == "/" || strings.HasPrefix(q.URI, "/?") || q.URI == api.PublicAccessPath
 	if query = query || strings.HasPrefix(q.URI, "/minio/admin/"); query { // Package mcadmin maps these calls onto IAM.
 		served = p.query.Load()
+	}
+	if find := p.mounts.Load(); find != nil {
+		if h := (*find)(q.URI); h != nil {
+			served, query = &h, true
+		}
 	}
 	if served == nil {
 		return nil, errs.E(op, errs.Unavailable, "the node is starting, or is a gateway")

@@ -189,6 +189,8 @@ func (s *service) checkBucket(ctx context.Context, client *remote.Client, remote
 	case !exists, isImporting(state, remoteName, &b):
 	case b.Owner != s.Operator.Canonical:
 		return refuse("a bucket with this name belongs to another account")
+	case b.Config.ReservesIcebergPrefix():
+		return refuse("the local bucket is an Iceberg warehouse: disable its catalog first")
 	case b.Config.ImportedFrom() != "" && b.Config.ImportedFrom() != remoteName:
 		return refuse("it is being imported from the remote " + b.Config.ImportedFrom())
 	default:

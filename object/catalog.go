@@ -1,0 +1,71 @@
+package object
+
+import (
+	"context"
+	"strings"
+
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// While a bucket is an Iceberg warehouse, the catalog is the only writer of bucket.IcebergPrefix. As
+// for an import, each switch starts a new bucket epoch and fences the drives.
+
+var (
+	// ErrCatalogPrefix rejects a client's write to the state of the Iceberg catalog.
+	ErrCatalogPrefix = &Reason{"AccessDenied", errs.Denied,
+		"The prefix " + bucket.IcebergPrefix + " is reserved for the Iceberg catalog until you run `ostraka admin iceberg disable`"}
+	// ErrWarehouse rejects an operation that would corrupt Iceberg tables.
+	ErrWarehouse = &Reason{"InvalidBucketState", errs.Precondition,
+		"An Iceberg warehouse cannot be rewound or receive replicas, because that would corrupt its tables. See `ostraka admin iceberg disable`"}
+)
+
+type (
+	catalogKey struct{}
+	noQuotaKey struct{}
+)
+
+// ByCatalog returns a context whose writes are allowed only in warehouses, including their reserved
+// prefix.
+func ByCatalog(ctx context.Context) context.Context {
+	return context.WithValue(ctx, catalogKey{}, true)
+}
+
+// WithoutQuota returns a context whose writes succeed even if they exceed a quota.
+func WithoutQuota(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noQuotaKey{}, true)
+}
+
+// checkReserved returns an error unless the writer that ctx identifies may write key in b.
+func checkReserved(ctx context.Context, op string, b Bucket, key string) error {
+	switch reserved, byCatalog := b.Config.ReservesIcebergPrefix(), ctx.Value(catalogKey{}) != nil; {
+	case byCatalog && !reserved:
+		return errs.E("object."+op, errs.Precondition, "the Iceberg catalog of the bucket has been disabled")
+	case reserved && !byCatalog && strings.HasPrefix(key, bucket.IcebergPrefix):
+		return fail(op, &Failure{Reason: ErrCatalogPrefix, Bucket: b.Name, Key: key})
+	}
+	return nil
+}
+
+// checkNotWarehouse returns ErrWarehouse if b is a warehouse or is becoming one.
+func checkNotWarehouse(op string, b Bucket) error {
+	if b.Config.ReservesIcebergPrefix() {
+		return fail(op, &Failure{Reason: ErrWarehouse, Bucket: b.Name})
+	}
+	return nil
+}
+
+// SetCatalogState replaces a bucket's IcebergDocument with the result of change, which may run several
+// times. It then fences the bucket, and returns its new revision.
+func SetCatalogState(ctx context.Context, s *Store, b Bucket, change func(current []byte) ([]byte, error)) (Bucket, error) {
+	err := s.ChangeBucketConfig(ctx, b, bucket.IcebergDocument, func(is *bucket.Config) ([]byte, error) {
+		return change(is.Document(bucket.IcebergDocument))
+	})
+	if err == nil {
+		b, err = s.bucket(ctx, "SetCatalogState", b, true)
+	}
+	if err != nil {
+		return b, err
+	}
+	return b, s.fence(ctx, b)
+}

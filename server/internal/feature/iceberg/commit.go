@@ -1,0 +1,150 @@
+package iceberg
+
+import (
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/server/internal/feature/iceberg/tablemeta"
+)
+
+// change is the result of applying a commit to the current metadata.
+type change struct {
+	tablemeta.Result
+	metadata tablemeta.Metadata
+	location string // of the new metadata
+	entry    *entry // points to raw; until the new metadata is written, the current entry
+	raw      []byte
+}
+
+// commit changes a table or view. It responds with 409 only if the commit certainly has no effect.
+func (c *call) commit() (any, error) {
+	var q tablemeta.Commit
+	if err := c.decode(&q); err != nil {
+		return nil, err
+	}
+	unlock, err := c.lock(c.ctx, c.id().key())
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	var done *change
+	err = retryRaces(c.ctx, func() (err error) {
+		if done, err = c.tryCommit(&q); errors.Is(err, errLostRace) {
+			c.s.retries.Inc()
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.deleteExpired(done.entry, done.metadata, done.Expired)
+	return &loadResult{File: c.uri(done.entry.File), metadata: done.raw}, nil
+}
+
+func (c *call) tryCommit(q *tablemeta.Commit) (*change, error) {
+	current, err := c.readForWrite(c.ctx, c.id().key())
+	if err != nil {
+		return nil, err
+	}
+	if q.Creates() && c.kind == kindTable && (current.Value == nil || current.Value.Kind != kindTable) {
+		return c.commitNew(q, current.Value == nil)
+	}
+	x, err := c.apply(q, func(string) (*entry, error) { return current.Value, nil })
+	if err != nil || !x.Changed {
+		return x, err
+	}
+	if x.location != x.entry.Location {
+		return c.commitMove(q)
+	}
+	if x.entry, x.raw, err = c.writeMetadata(*x.entry, x.metadata); err != nil {
+		return nil, err
+	}
+	// Commit point.
+	switch _, err := c.write(c.ctx, current, record{Value: x.entry, Txn: current.Txn}); {
+	case errors.Is(err, errLostRace):
+		c.discard(x.entry)
+		return nil, err
+	case err != nil: // The pointer may refer to the file, now or later.
+		return nil, unknownOutcome(err)
+	}
+	return x, nil
+}
+
+// apply authorizes a commit and computes its effect. It writes nothing.
+func (c *call) apply(q *tablemeta.Commit, get getter) (*change, error) {
+	e, err := c.find(get, c.id(), putObject)
+	if err != nil {
+		return nil, err
+	}
+	x := &change{entry: e}
+	if x.raw, err = c.loadMetadata(e); isCorrupt(err) {
+		if now, failed := c.get(c.id().key()); failed == nil && (now == nil || now.File != e.File) {
+			err = errLostRace // A later commit or a purge has deleted the file.
+		}
+	}
+	if err == nil {
+		x.metadata, err = parseMetadata(c.kind, x.raw)
+	}
+	if err != nil {
+		return nil, err
+	}
+	// A proxy or client may repeat a commit whose response was lost. A 409 would make the client delete
+	// files that the table uses.
+	if t, ok := x.metadata.(*tablemeta.Table); ok && t.Contains(q) {
+		return x, nil
+	}
+	if x.Result, err = x.metadata.Apply(q, c.uri(e.File), time.Now().UnixMilli()); err != nil {
+		return nil, err
+	}
+	x.location, err = c.parseLocation(x.metadata.Head().Location)
+	return x, err
+}
+
+// commitNew completes a staged create. free tells whether the name was free when the commit read it.
+func (c *call) commitNew(q *tablemeta.Commit, free bool) (*change, error) {
+	t := tablemeta.EmptyTable()
+	if _, err := t.Apply(q, "", time.Now().UnixMilli()); err != nil {
+		return nil, err
+	}
+	result, err := c.createFrom(c.id(), t)
+	if f := (*failure)(nil); free && errors.As(err, &f) && f.Code == http.StatusConflict {
+		return nil, errLostRace // The new table may come from an earlier copy of this request.
+	} else if err != nil {
+		return nil, err
+	}
+	file, err := c.parseURI(result.File)
+	return &change{metadata: t, entry: &entry{File: file}, raw: result.metadata}, errs.As(op, errs.Internal, err)
+}
+
+// commitMove runs a commit that changes the location, and therefore the reservations.
+func (c *call) commitMove(q *tablemeta.Commit) (x *change, err error) {
+	err = c.transact(c.ctx, func(t *txn) error {
+		if x, err = c.apply(q, t.get); err != nil || !x.Changed {
+			return err
+		}
+		moved := *x.entry
+		if moved.Location = x.location; x.location != x.entry.Location {
+			if err := c.allowLocation(x.location, putObject, getObject); err != nil {
+				return err
+			}
+			if err := c.allowEntry(x.entry, deleteObject); err != nil {
+				return err
+			}
+			if err := t.reserve(x.location, x.entry.Location); err != nil {
+				return err
+			}
+			if moved.Shared, err = c.hasObjects(c.ctx, x.location); err != nil {
+				return err
+			}
+		}
+		if x.entry, x.raw, err = c.writeMetadata(moved, x.metadata); err != nil {
+			return err
+		}
+		t.onAbort = append(t.onAbort, func() { c.discard(x.entry) })
+		t.set(c.id().key(), x.entry)
+		return nil
+	})
+	return x, err
+}

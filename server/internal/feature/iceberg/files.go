@@ -1,0 +1,112 @@
+package iceberg
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/s3api"
+)
+
+// files provides the objects of one bucket. It performs no authorization.
+type files interface {
+	// get returns an object of at most limit bytes. If it does not exist, the Info is nil.
+	get(ctx context.Context, key string, limit int64) ([]byte, *object.Info, error)
+	// put stores a JSON document and returns its ETag.
+	put(ctx context.Context, key string, data []byte, condition object.Conditions) (string, error)
+	// delete deletes each object that still has the given ETag and time, if these are set.
+	delete(ctx context.Context, objects []object.Info) error
+	list(ctx context.Context, o object.ListOptions) (object.ListResult, error)
+}
+
+// bucketFiles implements files, with the bucket's encryption and compression settings.
+type bucketFiles struct {
+	*Config
+	bucket bucket.Bucket
+}
+
+func (f bucketFiles) place(key string) sse.Place {
+	return sse.Place{Bucket: f.bucket.ID, BucketAs: f.bucket.Name, Key: key}
+}
+
+// Invert implements object.Inverter.
+func (f bucketFiles) Invert(ctx context.Context, of *object.Info, t metadata.Transform, size int64) (object.Inverse, error) {
+	if t.Kind == object.TransformCompression {
+		return f.Compression.Open(t, size)
+	}
+	settings, err := sse.Parse(of.Encryption)
+	if err != nil {
+		return nil, err
+	}
+	if settings != nil && settings.Method == sse.Customer {
+		return nil, errs.E(op, errs.Invalid, "the catalog cannot read a file that is encrypted with a customer-provided key")
+	}
+	return f.Encryption.Decrypt(ctx, f.place(of.Key), settings, crypt.Key{}, t, size)
+}
+
+func (f bucketFiles) get(ctx context.Context, key string, limit int64) ([]byte, *object.Info, error) {
+	o, err := f.Engine.Objects.Get(ctx, f.bucket, key, object.GetOptions{Invert: f})
+	if errors.Is(err, object.ErrNoSuchKey) {
+		return nil, nil, nil
+	} else if err != nil {
+		return nil, nil, err
+	}
+	defer o.Close() //nolint:errcheck // only read
+	if o.Length > limit {
+		return nil, nil, errs.E(op, errs.Invalid, fmt.Sprintf("%q exceeds the limit of %d MiB", key, limit>>20))
+	}
+	data := bytes.NewBuffer(make([]byte, 0, o.Length))
+	_, err = o.WriteTo(data)
+	return data.Bytes(), &o.Info, err
+}
+
+func (f bucketFiles) put(ctx context.Context, key string, data []byte, condition object.Conditions) (string, error) {
+	o := object.PutOptions{
+		Size: int64(len(data)), Owner: f.bucket.Owner, If: condition,
+		Headers: []metadata.Field{{Name: "content-type", Value: "application/json"}},
+	}
+	if wanted := f.bucket.Config.Encryption(); wanted != nil && wanted.Algorithm != "" {
+		settings := &sse.Settings{Method: sse.S3}
+		if wanted.Algorithm == bucket.AWSKMS {
+			settings = &sse.Settings{Method: sse.KMS, KeyID: s3api.KMSKeyID(wanted.KeyID, f.MinIOMode()), BucketKey: wanted.BucketKey}
+			o.DrawnETag, o.NoMD5 = true, true
+		}
+		t, err := f.Encryption.Encrypt(ctx, f.place(key), settings, crypt.Key{})
+		if err != nil {
+			return "", &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the bucket's encryption key is not available", Err: err}
+		}
+		o.Encryption, o.Transforms = settings.Encode(), []object.Transform{t}
+	} else if f.bucket.Config.Compresses() {
+		o.Transforms = []object.Transform{f.Compression.Transform()}
+	}
+	info, err := f.Engine.Objects.Put(object.ByCatalog(ctx), f.bucket, key, bytes.NewReader(data), o)
+	return info.ETag, err
+}
+
+func (f bucketFiles) delete(ctx context.Context, objects []object.Info) error {
+	requests := make([]object.DeleteRequest, len(objects))
+	for i, o := range objects {
+		requests[i].Key, requests[i].Owner, requests[i].If.MatchModTime = o.Key, f.bucket.Owner, o.ModTime
+		if o.ETag != "" {
+			requests[i].If.IfMatch = []string{o.ETag}
+		}
+	}
+	results, err := f.Engine.Objects.DeleteMany(object.ByCatalog(ctx), f.bucket, requests)
+	for _, r := range results {
+		if err == nil && !errors.Is(lostRace(r.Err), errLostRace) {
+			err = r.Err
+		}
+	}
+	return err
+}
+
+func (f bucketFiles) list(ctx context.Context, o object.ListOptions) (object.ListResult, error) {
+	return f.Engine.Objects.List(ctx, f.bucket, o)
+}

@@ -1,0 +1,130 @@
+package iceberg
+
+import (
+	"context"
+	"hash/maphash"
+	"io"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+const (
+	maxRequestSize = 4 << 20
+	bodyTimeout    = 30 * time.Second
+	// Request bodies are read before they are authenticated. Beyond smallBody bytes each, they share
+	// bodyBudget bytes.
+	smallBody  = 64 << 10
+	bodyBudget = 256 << 20
+
+	maxRequests        = 128 // running concurrently in one process
+	maxAccountRequests = 32
+	queueTimeout       = 20 * time.Second
+)
+
+// keyedLimiter limits the concurrent holders of each key.
+type keyedLimiter struct {
+	limit int
+
+	mu    sync.Mutex // guards slots and their users
+	slots map[string]*slots
+}
+
+type slots struct {
+	held  chan struct{}
+	users int // holding or waiting
+}
+
+func newKeyedLimiter(limit int) *keyedLimiter {
+	return &keyedLimiter{limit: limit, slots: map[string]*slots{}}
+}
+
+// acquire waits for a slot of key, for at most queueTimeout.
+func (l *keyedLimiter) acquire(ctx context.Context, key string) (release func(), err error) {
+	l.mu.Lock()
+	s := l.slots[key]
+	if s == nil {
+		s = &slots{held: make(chan struct{}, l.limit)}
+		l.slots[key] = s
+	}
+	s.users++
+	l.mu.Unlock()
+	leave := func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if s.users--; s.users == 0 {
+			delete(l.slots, key)
+		}
+	}
+	timer := time.NewTimer(queueTimeout)
+	defer timer.Stop()
+	select {
+	case s.held <- struct{}{}:
+		return func() { <-s.held; leave() }, nil
+	case <-timer.C:
+		err = tooManyRequests("too many concurrent requests: try again")
+	case <-ctx.Done():
+		err = errs.Wrap(op, ctx.Err())
+	}
+	leave()
+	return nil, err
+}
+
+// budgetedBody charges the bytes that it reads to a shared budget.
+type budgetedBody struct {
+	io.Reader
+	used          *atomic.Int64
+	read, charged int64
+}
+
+func (b *budgetedBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	if b.read += int64(n); b.read > smallBody {
+		if b.charged += int64(n); b.used.Add(int64(n)) > bodyBudget {
+			return n, tooManyRequests("too many large requests: try again")
+		}
+	}
+	return n, err
+}
+
+// readBody reads a request body of at most limit bytes. The caller must always call release.
+func (s *Service) readBody(w http.ResponseWriter, r *http.Request, limit int64) (body []byte, release func(), err error) {
+	b := &budgetedBody{Reader: io.LimitReader(r.Body, limit+1), used: &s.bodyBytes}
+	release = func() { s.bodyBytes.Add(-b.charged) }
+	if r.ContentLength != 0 && r.ContentLength <= limit {
+		deadline := http.NewResponseController(w).SetReadDeadline
+		_ = deadline(time.Now().Add(bodyTimeout)) // A forwarded request has no connection.
+		if body, err = io.ReadAll(b); err == nil {
+			_ = deadline(time.Time{})
+		}
+	}
+	if _, known := err.(*failure); err != nil && !known {
+		err = badRequest("the request body is incomplete")
+	} else if r.ContentLength > limit || b.read > limit {
+		err = fail(http.StatusRequestEntityTooLarge, "BadRequestException", "the request body exceeds %d KiB", limit>>10)
+	}
+	return body, release, err
+}
+
+// failureThrottle limits failed attempts by key, in constant memory. Keys that collide share a limit.
+type failureThrottle struct {
+	seed     maphash.Seed
+	limiters [4096]*rate.Limiter
+}
+
+func newFailureThrottle(perSecond rate.Limit, burst int) *failureThrottle {
+	t := &failureThrottle{seed: maphash.MakeSeed()}
+	for i := range t.limiters {
+		t.limiters[i] = rate.NewLimiter(perSecond, burst)
+	}
+	return t
+}
+
+func (t *failureThrottle) of(key string) *rate.Limiter {
+	return t.limiters[maphash.String(t.seed, key)%uint64(len(t.limiters))]
+}

@@ -1,0 +1,127 @@
+package iceberg
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"path"
+	"strconv"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/server/internal/feature/iceberg/tablemeta"
+)
+
+// This file reads and writes metadata files.
+
+const maxMetadataSize = 16 << 20
+
+func digest(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:])
+}
+
+// decompress returns the JSON in a metadata file, which may be compressed with gzip.
+func decompress(data []byte) ([]byte, error) {
+	if !bytes.HasPrefix(data, []byte{0x1f, 0x8b}) {
+		return data, nil
+	}
+	r, err := gzip.NewReader(bytes.NewReader(data))
+	if err == nil {
+		data, err = io.ReadAll(io.LimitReader(r, maxMetadataSize+1))
+	}
+	if err != nil || len(data) > maxMetadataSize {
+		return nil, badRequest("the metadata file is damaged, or exceeds %d MiB when it is decompressed", maxMetadataSize>>20)
+	}
+	return data, nil
+}
+
+func parseMetadata(k kind, raw []byte) (tablemeta.Metadata, error) {
+	if k == kindView {
+		return tablemeta.ParseView(raw)
+	}
+	return tablemeta.ParseTable(raw)
+}
+
+// readMetadata returns the current metadata of a table or view as JSON. If the file is missing or has
+// been changed, the error is of kind Corrupt.
+func (w *warehouse) readMetadata(ctx context.Context, e *entry) ([]byte, *object.Info, error) {
+	data, info, err := w.files.get(ctx, e.File, maxMetadataSize)
+	if errs.Is(err, errs.Invalid) || err == nil && (info == nil || digest(data) != e.SHA256) {
+		err = errs.E(op, errs.Corrupt, "the metadata file "+w.uri(e.File)+" is missing or was changed outside of the catalog")
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	data, err = decompress(data)
+	return data, info, err
+}
+
+// loadMetadata is like readMetadata, but authorizes the caller to read the file.
+func (c *call) loadMetadata(e *entry) ([]byte, error) {
+	if err := c.allowEntry(e, getObject); err != nil {
+		return nil, err
+	}
+	raw, info, err := c.readMetadata(c.ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	return raw, c.allow(getObject, e.File, info)
+}
+
+// writeMetadata writes the next metadata file of e, and returns the entry that points to it.
+func (c *call) writeMetadata(e entry, m tablemeta.Metadata) (*entry, []byte, error) {
+	raw := m.Encode()
+	if len(raw) > maxMetadataSize {
+		return nil, nil, badRequest("the metadata would exceed %d MiB: expire old snapshots", maxMetadataSize>>20)
+	}
+	directory := e.Location + "metadata/"
+	if custom := m.Head().Properties["write.metadata.path"]; custom != "" {
+		var err error
+		if directory, err = c.parseLocation(custom); err != nil || !strings.HasPrefix(directory, e.Location) {
+			return nil, nil, badRequest("write.metadata.path must be within the location %s", c.uri(e.Location))
+		}
+	}
+	version := uint64(0)
+	if e.File != "" {
+		digits, _, _ := strings.Cut(path.Base(e.File), "-")
+		previous, _ := strconv.ParseUint(digits, 10, 31) // The name of a registered file may have no number.
+		version = previous + 1
+	}
+	e.File, e.SHA256 = fmt.Sprintf("%s%05d-%s.metadata.json", directory, version, uuid.NewString()), digest(raw)
+	if err := c.allowEntry(&e, getObject, putObject); err != nil {
+		return nil, nil, err
+	}
+	_, err := c.files.put(c.ctx, e.File, raw, object.Conditions{})
+	return &e, raw, err
+}
+
+// discard deletes a metadata file that the catalog has written and that no record can refer to.
+func (c *call) discard(e *entry) {
+	_ = c.files.delete(context.WithoutCancel(c.ctx), []object.Info{{Key: e.File}}) // At worst, an orphan file remains.
+}
+
+// deleteExpired deletes the files that have left the metadata log, if the table asks for that.
+func (c *call) deleteExpired(e *entry, m tablemeta.Metadata, uris []string) {
+	if !strings.EqualFold(m.Head().Properties["write.metadata.delete-after-commit.enabled"], "true") {
+		return
+	}
+	var expired []object.Info
+	for _, uri := range uris[:min(len(uris), object.MaxDeleteKeys)] {
+		key, err := c.parseURI(uri)
+		if cmp.Or(err, c.allow(deleteObject, key, nil)) == nil && strings.HasPrefix(key, e.Location) {
+			expired = append(expired, object.Info{Key: key})
+		}
+	}
+	if len(expired) > 0 {
+		_ = c.files.delete(c.ctx, expired) // At worst, orphan files remain.
+	}
+}

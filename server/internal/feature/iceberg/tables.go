@@ -1,0 +1,328 @@
+package iceberg
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/server/internal/feature/iceberg/tablemeta"
+)
+
+// This file creates, loads, renames and drops tables and views. They share one set of names.
+
+// loadResult is the response to a load, create, register or commit request.
+type loadResult struct {
+	File        string              `json:"metadata-location,omitempty"`
+	Config      map[string]string   `json:"config,omitempty"`
+	Credentials []storageCredential `json:"storage-credentials,omitempty"`
+	metadata    []byte
+}
+
+// encode returns the result as JSON, without scanning the metadata again.
+func (r *loadResult) encode() []byte {
+	out, _ := json.Marshal(r) // Strings always encode.
+	if out = out[:len(out)-1]; len(out) > 1 {
+		out = append(out, ',')
+	}
+	return append(append(append(out, `"metadata":`...), r.metadata...), '}')
+}
+
+// result returns a response without metadata, and with credentials if the client asks for them.
+func (c *call) result(id identifier, location string, staged bool) (*loadResult, error) {
+	if c.kind != kindTable || !strings.Contains(strings.Join(c.r.Header.Values("X-Iceberg-Access-Delegation"), ","), "vended-credentials") {
+		return &loadResult{}, nil
+	}
+	credential, err := c.vend(location)
+	if err == nil && !staged {
+		credential.Config["client.refresh-credentials-endpoint"] = "v1/" + c.bucket.Name + "/namespaces/" +
+			escapeName(strings.Join(id.Namespace, levelSeparator)) + "/tables/" + escapeName(id.Name) + "/credentials"
+	}
+	return &loadResult{Config: credential.Config, Credentials: []storageCredential{credential}}, err
+}
+
+// escapeName encodes a path segment so that it has the same meaning for all clients.
+func escapeName(name string) string { return strings.ReplaceAll(url.QueryEscape(name), "+", "%20") }
+
+// find returns an existing table or view, according to the call's kind, and authorizes actions on it.
+func (c *call) find(get getter, id identifier, actions ...auth.Action) (*entry, error) {
+	e, err := get(id.key())
+	switch {
+	case err != nil:
+		return nil, err
+	case e == nil:
+		return nil, c.missing(id.levels(), actions[0], notFound(c.kind, id.levels()))
+	case e.Kind != c.kind && c.allowSee(e.Location) == nil:
+		return nil, notFound(c.kind, id.levels())
+	case e.Kind != c.kind:
+		return nil, c.missing(id.levels(), actions[0], notFound(c.kind, id.levels()))
+	}
+	return e, c.allowEntry(e, actions...)
+}
+
+func (c *call) id() identifier { return identifier{c.namespace, c.name} }
+
+func (c *call) exists() (any, error) {
+	_, err := c.find(c.get, c.id(), getObject)
+	return nil, err
+}
+
+func (c *call) load() (any, error) {
+	var failed *entry
+	for {
+		e, err := c.find(c.get, c.id(), getObject)
+		if err != nil {
+			return nil, err
+		}
+		raw, err := c.loadMetadata(e)
+		if isCorrupt(err) && (failed == nil || failed.File != e.File) {
+			failed = e // A later commit or a purge may have deleted the file.
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		result, err := c.result(c.id(), e.Location, false)
+		result.File, result.metadata = c.uri(e.File), raw
+		return result, err
+	}
+}
+
+func (c *call) credentials() (any, error) {
+	e, err := c.find(c.get, c.id(), getObject)
+	if err != nil {
+		return nil, err
+	}
+	credential, err := c.vend(e.Location)
+	return map[string][]storageCredential{"storage-credentials": {credential}}, err
+}
+
+// reportMetrics counts a client's scan or commit report.
+func (c *call) reportMetrics() (any, error) {
+	var q struct {
+		Type string `json:"report-type"`
+	}
+	_, err := c.exists()
+	if err := cmp.Or(err, c.decode(&q)); err != nil {
+		return nil, err
+	}
+	if q.Type != "scan-report" && q.Type != "commit-report" {
+		q.Type = "other"
+	}
+	c.s.reports.WithLabelValues(q.Type).Inc()
+	return nil, nil
+}
+
+// claim authorizes a new table or view, checks that its name is free, and reserves its location. If uri
+// is empty, it chooses the location. If replace is set, it returns the entry that has the name.
+func (c *call) claim(t *txn, id identifier, uri string, replace bool) (location string, old *entry, err error) {
+	parent, err := c.findNamespace(t.get, id.Namespace, putObject)
+	if err != nil {
+		return "", nil, err
+	}
+	standard := defaultLocation(parent.Location, id.Name)
+	if location, err = c.parseLocation(cmp.Or(uri, c.uri(standard))); err != nil {
+		return "", nil, err
+	}
+	if err := c.allowLocation(location, putObject, getObject); err != nil {
+		return "", nil, err
+	}
+	if old, err = t.get(id.key()); err != nil {
+		return "", nil, err
+	}
+	if replace = replace && old != nil && old.Kind == c.kind; replace {
+		return location, old, cmp.Or(c.allowEntry(old, putObject, deleteObject), t.reserve(location, old.Location))
+	}
+	// Permission on some other location must not be enough to take a name in this namespace.
+	if !strings.HasPrefix(location, parent.Location) {
+		if err := c.allowLocation(standard, putObject); err != nil {
+			return "", nil, err
+		}
+	}
+	if old != nil {
+		return "", nil, alreadyExists(old.Kind, id.levels())
+	}
+	return location, nil, t.reserve(location, "")
+}
+
+func (c *call) create() (any, error) {
+	var q tablemeta.Definition
+	if err := c.decode(&q); err != nil {
+		return nil, err
+	}
+	id := identifier{c.namespace, q.Name}
+	if err := id.check(); err != nil {
+		return nil, err
+	}
+	var m tablemeta.Metadata
+	var err error
+	if c.kind == kindView {
+		m, err = tablemeta.NewView(&q, time.Now().UnixMilli())
+	} else {
+		m, err = tablemeta.NewTable(&q, time.Now().UnixMilli())
+	}
+	if err != nil {
+		return nil, err
+	}
+	m.Head().Location = strings.TrimRight(q.Location, "/")
+	if q.Stage && c.kind == kindTable {
+		return c.stage(id, m)
+	}
+	return c.createFrom(id, m)
+}
+
+// stage returns the metadata of a table that a later commit creates. It writes nothing.
+func (c *call) stage(id identifier, m tablemeta.Metadata) (*loadResult, error) {
+	h := m.Head()
+	location, _, err := c.claim(c.newTxn(c.ctx), id, h.Location, false)
+	if err != nil {
+		return nil, err
+	}
+	used, err := c.hasObjects(c.ctx, location)
+	if err != nil {
+		return nil, err
+	}
+	if h.Location = cmp.Or(h.Location, c.uri(location)); !used {
+		h.UUID = markEmpty(uuid.New(), location).String()
+	}
+	result, err := c.result(id, location, true)
+	result.metadata = m.Encode()
+	return result, err
+}
+
+// createFrom creates a table or view with the given metadata, whose location may be empty.
+func (c *call) createFrom(id identifier, m tablemeta.Metadata) (result *loadResult, err error) {
+	h := m.Head()
+	requested := h.Location
+	err = c.transact(c.ctx, func(t *txn) error {
+		location, _, err := c.claim(t, id, requested, false)
+		if err != nil {
+			return err
+		}
+		e := entry{Kind: c.kind, Location: location}
+		if h.Location = cmp.Or(requested, c.uri(location)); requested != "" && !markedEmpty(h.UUID, location) {
+			if e.Shared, err = c.hasObjects(c.ctx, location); err != nil {
+				return err
+			}
+		}
+		if result, err = c.result(id, location, false); err != nil {
+			return err
+		}
+		created, raw, err := c.writeMetadata(e, m)
+		if err != nil {
+			return err
+		}
+		result.File, result.metadata = c.uri(created.File), raw
+		t.onAbort = append(t.onAbort, func() { c.discard(created) })
+		t.set(id.key(), created)
+		return nil
+	})
+	return result, err
+}
+
+func (c *call) register() (any, error) {
+	var q struct {
+		Name      string `json:"name"`
+		File      string `json:"metadata-location"`
+		Overwrite bool   `json:"overwrite"`
+	}
+	if err := c.decode(&q); err != nil {
+		return nil, err
+	}
+	id := identifier{c.namespace, q.Name}
+	key, err := c.parseURI(q.File)
+	if err := cmp.Or(id.check(), err, c.allow(getObject, key, nil)); err != nil {
+		return nil, err
+	}
+	data, info, err := c.files.get(c.ctx, key, maxMetadataSize)
+	if err == nil && info == nil {
+		err = cmp.Or(c.allowSee(key), badRequest("the metadata file %s does not exist", c.uri(key)))
+	}
+	if err := cmp.Or(err, c.allow(getObject, key, info)); err != nil {
+		return nil, err
+	}
+	raw, err := decompress(data)
+	if err != nil {
+		return nil, err
+	}
+	m, err := parseMetadata(c.kind, raw)
+	if err != nil {
+		return nil, err
+	}
+	if location, err := c.parseLocation(m.Head().Location); err != nil || !strings.HasPrefix(key, location) {
+		return nil, cmp.Or(err, badRequest("the metadata file must be within the location that it specifies, %s", c.uri(location)))
+	}
+	var result *loadResult
+	err = c.transact(c.ctx, func(t *txn) error {
+		location, old, err := c.claim(t, id, m.Head().Location, q.Overwrite)
+		if err != nil {
+			return err
+		}
+		// The catalog cannot tell the table's files from other objects in the location.
+		shared := old == nil || old.Location != location || old.Shared
+		t.set(id.key(), &entry{Kind: c.kind, Location: location, File: key, SHA256: digest(data), Shared: shared})
+		result, err = c.result(id, location, false)
+		result.File, result.metadata = c.uri(key), raw
+		return err
+	})
+	return result, err
+}
+
+func (c *call) rename() (any, error) {
+	var q struct{ Source, Destination identifier }
+	if err := cmp.Or(c.decode(&q), q.Source.check(), q.Destination.check()); err != nil {
+		return nil, err
+	}
+	c.record.Key = strings.Join(q.Source.levels(), ".")
+	return nil, c.transactOn(q.Source, func(t *txn) error {
+		e, err := c.find(t.get, q.Source, deleteObject, putObject, getObject)
+		if err != nil {
+			return err
+		}
+		parent, err := c.findNamespace(t.get, q.Destination.Namespace, putObject)
+		if err == nil {
+			err = c.allowLocation(defaultLocation(parent.Location, q.Destination.Name), putObject)
+		}
+		if err != nil {
+			return err
+		}
+		if old, err := t.get(q.Destination.key()); err != nil {
+			return err
+		} else if old != nil {
+			return alreadyExists(old.Kind, q.Destination.levels())
+		}
+		t.set(q.Source.key(), nil)
+		t.set(q.Destination.key(), e)
+		return nil
+	})
+}
+
+// transactOn runs a transaction that changes a table or view, while this process holds back its commits.
+func (c *call) transactOn(id identifier, body func(*txn) error) error {
+	unlock, err := c.lock(c.ctx, id.key())
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return c.transact(c.ctx, body)
+}
+
+func (c *call) drop() (any, error) {
+	switch purge := strings.ToLower(c.query.Get("purgeRequested")); { // PyIceberg sends True and False.
+	case purge == "true" && c.kind == kindTable:
+		return nil, c.dropAndPurge()
+	case purge != "" && purge != "false":
+		return nil, badRequest("purgeRequested must be true or false, and applies only to tables")
+	}
+	return nil, c.transactOn(c.id(), func(t *txn) error {
+		e, err := c.find(t.get, c.id(), deleteObject)
+		if err == nil {
+			t.set(c.id().key(), nil)
+			t.set(locationKey(e.Location), nil)
+		}
+		return err
+	})
+}
