@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { AttachRolePolicyCommand, AttachUserPolicyCommand, CreateAccessKeyCommand, CreateRoleCommand, CreateUserCommand, IAMClient, PutUserPolicyCommand } from '@aws-sdk/client-iam'
-import { CreateBucketCommand, DeleteObjectCommand, DeletePublicAccessBlockCommand, GetBucketReplicationCommand, GetObjectCommand, ListObjectsV2Command, PutBucketPolicyCommand, PutBucketReplicationCommand, PutBucketVersioningCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
+import { CreateBucketCommand, DeleteObjectCommand, DeletePublicAccessBlockCommand, GetBucketLifecycleConfigurationCommand, GetBucketReplicationCommand, GetObjectCommand, ListObjectsV2Command, PutBucketLifecycleConfigurationCommand, PutBucketPolicyCommand, PutBucketReplicationCommand, PutBucketVersioningCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
 import { startProvider } from './provider.mjs'
 import { afar, keys, openBrowser, signIn, startStore } from './store.mjs'
 
@@ -352,6 +352,8 @@ const steps = {
     renameSync(drive, drive + '.away')
     await page.getByRole('button', { name: /: Offline/ }).waitFor()
     await page.getByText('Healthy').waitFor({ state: 'detached' })
+    await page.locator('.o-tile[data-state=bad] svg').waitFor()
+    await accessible('a failed drive', '.o-zones')
     await page.getByRole('link', { name: 'Accounts', exact: true }).click()
     await banner.getByRole('link', { name: 'View details' }).click()
     mkdirSync(drive) // a new, empty disk
@@ -703,6 +705,7 @@ const steps = {
     await page.getByRole('link', { name: 'docs' }).click()
     await button('Download deleted').waitFor()
     assert.deepEqual(await page.locator('.o-entry').allInnerTexts(), ['changed', 'deleted'])
+    for (const status of ['Overwritten', 'Deleted']) await page.getByText(status, { exact: true }).waitFor()
     assert.equal(await button('Upload').count(), 0)
     const [download] = await Promise.all([page.waitForEvent('download'), button('Download changed').click()])
     assert.equal(readFileSync(await download.path(), 'utf8'), 'old')
@@ -716,7 +719,33 @@ const steps = {
     await button('Start restore').click()
     await page.getByRole('region', { name: 'Point-in-time restore' }).getByText('Finished', { exact: true }).waitFor()
     assert.deepEqual(await list(), ['docs/changed 3', 'docs/deleted 3', 'other 5'])
+    await page.getByText('Same content as now').nth(1).waitFor()
     await accessible('a past view')
+  },
+
+  async 'lifecycle rules of mc are edited in the form'() {
+    const Bucket = 'ilm'
+    const Tags = [{ Key: 'kind', Value: 'log' }]
+    const rules = (days, keep, filter) => [
+      { ID: 'tags', Status: 'Enabled', Filter: filter, Expiration: { Days: 3 } },
+      { ID: 'old', Status: 'Enabled', Filter: { Prefix: '' }, Expiration: { ExpiredObjectDeleteMarker: true }, NoncurrentVersionExpiration: { NoncurrentDays: days, NewerNoncurrentVersions: keep } },
+      { ID: 'tier', Status: 'Enabled', Filter: { ObjectSizeLessThan: 5242880 }, Transitions: [{ Days: 30 + days, StorageClass: 'STANDARD_IA' }] },
+    ]
+    await createVersionedBucket(Bucket)
+    await s3.send(new PutBucketLifecycleConfigurationCommand({ Bucket, LifecycleConfiguration: { Rules: rules(7, 2, { And: { Prefix: 'a/', Tags, ObjectSizeGreaterThan: 1024 } }) } }))
+    await page.goto(`${afar(store.console)}/objects/${Bucket}`)
+    await page.getByRole('link', { name: 'Settings' }).click()
+    const part = page.getByRole('region', { name: 'Lifecycle', exact: true })
+    const rule = (id) => page.getByRole('region', { name: `Rule ${id}` })
+    await rule('tags').getByLabel('Prefix').fill('')
+    await rule('tags').getByLabel('Only objects larger than').fill('')
+    await rule('old').getByLabel('Delete noncurrent versions after').fill('9')
+    await rule('old').getByLabel('Noncurrent versions to keep').fill('5')
+    await rule('tier').getByLabel('Transition current versions after').fill('39')
+    await accessible('lifecycle rules', '#lifecycle')
+    await part.getByRole('button', { name: 'Save' }).click()
+    await part.locator('[role=status]:focus', { hasText: 'Saved' }).waitFor()
+    assert.deepEqual((await s3.send(new GetBucketLifecycleConfigurationCommand({ Bucket }))).Rules, rules(9, 5, { Tag: Tags[0] }))
   },
 }
 

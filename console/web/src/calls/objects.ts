@@ -19,9 +19,9 @@ export type Entry = {
   storageClass?: string
   /** The version that deletes the object; undefined: it is there. */
   deletedBy?: string
-  /** In a listing as of an earlier time: the version from that time, and whether it has been overwritten or deleted since. */
+  /** In a listing as of an earlier time: the version from that time, and how the current version compares with it. */
   version?: string
-  outdated?: boolean
+  since?: 'unchanged' | 'same' | 'overwritten' | 'deleted'
 }
 
 export type Page = { entries: Entry[]; next?: string }

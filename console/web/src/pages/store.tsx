@@ -2,9 +2,9 @@ import { Alert, Group, Paper, Progress, SimpleGrid, Stack, Text } from '@mantine
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import t from '#text/store'
-import type { Info, Job } from '../calls/api'
+import type { HealStatus, Info, Job } from '../calls/api'
 import { useMay } from '../calls/may'
-import { ago, bytes, lasting, usageColor } from '../parts/format'
+import { ago, bytes, lasting, usageColor, when } from '../parts/format'
 import { IconCheck, IconRefresh, IconWarning } from '../parts/icons'
 import { Page } from '../parts/Page'
 import { Loaded } from '../parts/State'
@@ -33,9 +33,9 @@ export default function Store() {
       <Loaded of={info}>
         {(i) => (
           <>
-            <HealthCard of={i} stale={info.isError} />
+            <HealthCard of={i} heal={heal.data} stale={info.isError} />
             <CatchingUp nodes={i.catching_up ?? []} />
-            <Figures of={i} />
+            <Figures of={i} heal={heal.data} />
           </>
         )}
       </Loaded>
@@ -51,8 +51,9 @@ export default function Store() {
   )
 }
 
-function HealthCard({ of: i, stale }: { of: Info; stale: boolean }) {
+function HealthCard({ of: i, heal, stale }: { of: Info; heal?: HealStatus; stale: boolean }) {
   const h = stale ? { level: 'warning', ...t.unknown, why: [] } : healthOf(i)
+  const verified = h.level === 'good' && !!heal?.verified_registers && heal.verified_from
   return (
     <Paper className="o-health" data-level={h.level} p="md" role="status">
       <Group wrap="nowrap" align="flex-start" gap="md">
@@ -61,7 +62,9 @@ function HealthCard({ of: i, stale }: { of: Info; stale: boolean }) {
           <Text fz={22} fw={700} lh={1.2}>
             {h.word}
           </Text>
-          <Text size="sm">{h.text}</Text>
+          <Text size="sm">
+            {h.text} {verified && t.verifiedAt(when(verified))}
+          </Text>
           {h.why.length > 0 && (
             <ul className="o-why">
               {h.why.map((w) => (
@@ -80,7 +83,7 @@ function HealthCard({ of: i, stale }: { of: Info; stale: boolean }) {
   )
 }
 
-function Figures({ of: i }: { of: Info }) {
+function Figures({ of: i, heal }: { of: Info; heal?: HealStatus }) {
   const r = i.redundancy
   const used = i.total_bytes ? Math.round(100 * (1 - i.free_bytes / i.total_bytes)) : 0
   const shared = (r.disks ?? 0) > 0
@@ -99,6 +102,7 @@ function Figures({ of: i }: { of: Info }) {
         {t.nodes(i.nodes)}
       </Figure>
       <Figure name={t.verified} value={i.verified ? ago(i.verified) : t.never}>
+        {heal?.verified && heal.verified_registers === 0 && <div>{t.nothingVerified}</div>}
         {t.version(i.version)}, {t.running(lasting(i.uptime_seconds))}
       </Figure>
     </SimpleGrid>

@@ -149,7 +149,7 @@ function Listing({ bucket, at, asof, mayRead }: { bucket: string; at: string; as
     },
     { id: 'size', title: objects.size, width: '90px', number: true, cell: (r) => (r.size === undefined ? '' : bytes(r.size)) },
     { id: 'modified', title: objects.modified, width: '190px', wide: true, cell: (r) => <Text span size="sm" c="dimmed">{when(r.modified)}</Text> },
-    { id: 'since', title: t.since, width: '190px', wide: true, cell: (r) => !r.folder && <Text span size="sm" c={r.outdated ? undefined : 'dimmed'}>{r.outdated ? t.outdated : t.unchanged}</Text> },
+    { id: 'since', title: t.since, width: '190px', wide: true, cell: (r) => r.since && <Text span size="sm" c={r.since === 'unchanged' || r.since === 'same' ? 'dimmed' : undefined}>{t.statuses[r.since]}</Text> },
     {
       id: 'do',
       title: common.actions,

@@ -119,7 +119,7 @@ export function RewindJob({ bucket }: { bucket: string }) {
             {job.error}
           </Alert>
         )}
-        <Outcomes counts={counts} labels={t.outcomes} title={t.keysLeft} keys={job.keys ?? []} total={counts.no_version + counts.skipped + counts.failed} />
+        <Outcomes counts={counts} labels={t.outcomes} title={counts.failed > 0 ? t.keysLeft : t.keysKept} keys={job.keys ?? []} total={counts.no_version + counts.skipped + counts.failed} />
         {cancel.isError && <Failed error={cancel.error} />}
         <Group justify="space-between" gap="xs">
           <Text size="sm" c="dimmed">

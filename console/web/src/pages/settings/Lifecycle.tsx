@@ -1,4 +1,4 @@
-import { ActionIcon, Alert, Button, Group, NumberInput, Paper, SimpleGrid, Stack, Switch, Table, Text, TextInput } from '@mantine/core'
+import { ActionIcon, Alert, Button, Group, Paper, Stack, Switch, Table, Text } from '@mantine/core'
 import { DeleteBucketLifecycleCommand, GetBucketLifecycleConfigurationCommand, type LifecycleRule, PutBucketLifecycleConfigurationCommand, type TransitionDefaultMinimumObjectSize } from '@aws-sdk/client-s3'
 import { useMutation } from '@tanstack/react-query'
 import t from '#text/settings'
@@ -7,21 +7,10 @@ import { bytes, count, when } from '../../parts/format'
 import { IconClose, IconPlus } from '../../parts/icons'
 import { Failed } from '../../parts/State'
 import { useSession } from '../../shell/session'
+import { hasNoAction, RuleFields, withoutFields } from './LifecycleRule'
 import { type Of, orNone, Setting } from './Setting'
 
 type Rules = { rules: LifecycleRule[]; smallest?: TransitionDefaultMinimumObjectSize }
-
-const only = (of: object | undefined, ...names: string[]) => Object.entries(of ?? {}).every(([name, value]) => value === undefined || names.includes(name))
-
-/** Reports whether the form has a field for all that a rule says; the others are shown as text. */
-const usual = (r: LifecycleRule) =>
-  only(r, 'ID', 'Status', 'Prefix', 'Filter', 'Expiration', 'NoncurrentVersionExpiration', 'AbortIncompleteMultipartUpload') &&
-  only(r.Filter, 'Prefix') &&
-  only(r.Expiration, 'Days') &&
-  only(r.NoncurrentVersionExpiration, 'NoncurrentDays')
-
-/** Reports whether a rule does nothing, which the store refuses. */
-const idle = (r: LifecycleRule) => usual(r) && !r.Expiration && !r.NoncurrentVersionExpiration && !r.AbortIncompleteMultipartUpload
 
 /** A rule for everything, under a name that is free. */
 function another(rules: LifecycleRule[]): LifecycleRule {
@@ -48,7 +37,7 @@ export function Lifecycle({ bucket, may }: Of) {
           ? s3.send(new PutBucketLifecycleConfigurationCommand({ Bucket: bucket, LifecycleConfiguration: { Rules: rules }, TransitionDefaultMinimumObjectSize: smallest }))
           : s3.send(new DeleteBucketLifecycleCommand({ Bucket: bucket }))
       }
-      wants={(v) => v.rules.some(idle) && x.wants}
+      wants={(v) => v.rules.some(hasNoAction) && x.wants}
       badge={(v) => v.rules.length > 0 && x.count(v.rules.length)}
     >
       {({ rules }, change) => (
@@ -66,7 +55,7 @@ export function Lifecycle({ bucket, may }: Of) {
               <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => change({ rules: [...rules, another(rules)] })}>
                 {x.add}
               </Button>
-              {mayTry && rules.length > 0 && !rules.some(idle) && <Try key={JSON.stringify(rules)} bucket={bucket} rules={rules} />}
+              {mayTry && rules.length > 0 && !rules.some(hasNoAction) && <Try key={JSON.stringify(rules)} bucket={bucket} rules={rules} />}
             </Group>
           )}
         </Stack>
@@ -78,9 +67,7 @@ export function Lifecycle({ bucket, may }: Of) {
 function Rule({ of: r, change, remove }: { of: LifecycleRule; change: (part: Partial<LifecycleRule>) => void; remove?: () => void }) {
   const x = t.lifecycle
   const name = r.ID ?? ''
-  const days = (label: string, n: number | undefined, set: (n: number | undefined) => void) => (
-    <NumberInput label={label} suffix={' ' + x.days(n ?? 0)} min={1} allowDecimal={false} allowNegative={false} value={n ?? ''} onChange={(n) => set(n === '' ? undefined : Number(n))} />
-  )
+  const kept = withoutFields(r)
   return (
     <Paper withBorder p="sm" component="section" aria-label={x.rule(name)} className="o-rule">
       <Group justify="space-between" mb="xs" wrap="nowrap">
@@ -96,25 +83,8 @@ function Rule({ of: r, change, remove }: { of: LifecycleRule; change: (part: Par
           )}
         </Group>
       </Group>
-      {usual(r) ? (
-        <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">
-          <TextInput
-            label={x.prefix}
-            placeholder={x.all}
-            value={r.Filter?.Prefix ?? r.Prefix ?? ''}
-            onChange={(e) => change(r.Prefix === undefined ? { Filter: { Prefix: e.currentTarget.value } } : { Prefix: e.currentTarget.value })}
-            spellCheck={false}
-            autoCapitalize="none"
-          />
-          {days(x.after, r.Expiration?.Days, (Days) => change({ Expiration: Days === undefined ? undefined : { Days } }))}
-          {days(x.old, r.NoncurrentVersionExpiration?.NoncurrentDays, (NoncurrentDays) => change({ NoncurrentVersionExpiration: NoncurrentDays === undefined ? undefined : { NoncurrentDays } }))}
-          {days(x.uploads, r.AbortIncompleteMultipartUpload?.DaysAfterInitiation, (DaysAfterInitiation) =>
-            change({ AbortIncompleteMultipartUpload: DaysAfterInitiation === undefined ? undefined : { DaysAfterInitiation } }),
-          )}
-        </SimpleGrid>
-      ) : (
-        <Kept of={{ ...r, ID: undefined, Status: undefined }} />
-      )}
+      <RuleFields of={r} change={change} />
+      {kept && <Kept of={kept} />}
     </Paper>
   )
 }

@@ -3,6 +3,7 @@ import { type ReactNode, useState } from 'react'
 import t from '#text/store'
 import type { DriveStatus, NodeStatus } from '../../calls/api'
 import { bytes } from '../../parts/format'
+import { IconWarning } from '../../parts/icons'
 import { CanStopBadge } from './CanStop'
 import { DrivePanel } from './DrivePanel'
 import { NodePanel } from './NodePanel'
@@ -76,10 +77,13 @@ export function DriveMap({ drives, nodes, children }: { drives: DriveStatus[]; n
 }
 
 function Tile({ state, number, used, title }: { state: string; number: number | null; used?: number; title?: string }) {
+  // An empty directory in the place of a numbered drive is a failed drive. Without a number, it is a spare.
+  const level = state === 'empty' && number !== null ? 'bad' : colors[state]
   return (
-    <div className="o-tile" data-state={colors[state]} title={title}>
+    <div className="o-tile" data-state={level} title={title}>
       <span>{number ?? '–'}</span>
-      {used !== undefined && (
+      {level === 'bad' && <IconWarning size={18} />}
+      {level !== 'bad' && used !== undefined && (
         <i>
           <b style={{ width: `${Math.round(100 * used)}%` }} />
         </i>

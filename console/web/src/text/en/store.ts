@@ -4,7 +4,8 @@ const numbers = (n: number[]) => (n.length === 1 ? `Drive ${n[0]}` : `Drives ${l
 
 export default {
   title: 'Cluster',
-  healthy: { word: 'Healthy', text: 'All data is verified and has full redundancy.' },
+  healthy: { word: 'Healthy', text: 'All data has full redundancy.' },
+  verifiedAt: (time: string) => `All data that existed on ${time} was verified.`,
   checking: { word: 'Checking', text: 'All data is available. An integrity check is determining whether any data needs repair.' },
   repairing: { word: 'Healing', text: 'All data is available. Missing redundancy is being restored.' },
   moving: { word: 'Moving data', text: 'All data is available with full redundancy while it is rebalanced or re-encoded.' },
@@ -46,7 +47,8 @@ export default {
   online: 'Drives online',
   of: (n: number, all: number) => `${n} of ${all}`,
   nodes: (n: number) => (n > 1 ? `Across ${n} nodes` : 'On 1 node'),
-  verified: 'Data last verified',
+  verified: 'Last integrity check',
+  nothingVerified: 'There was no data to verify at that time.',
   never: 'Never',
   running: (how: string) => `uptime ${how}`,
   version: (v: string) => `Version ${v}`,
