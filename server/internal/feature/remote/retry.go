@@ -40,6 +40,9 @@ func (e *ResponseError) asksToSlowDown() bool {
 		slices.Contains([]string{"SlowDown", "TooManyRequests", "RequestLimitExceeded"}, e.Code) && !strings.Contains(e.Message, "unreadable")
 }
 
+// IsThrottled reports whether the remote has rejected a request because of the request rate.
+func IsThrottled(err error) bool { return responseOf(err).asksToSlowDown() }
+
 // rejectsCredentials reports whether the credentials may have expired or been replaced.
 func (e *ResponseError) rejectsCredentials() bool {
 	return slices.Contains([]string{"ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidTokenId", "InvalidAccessKeyId", "SignatureDoesNotMatch"}, e.Code)

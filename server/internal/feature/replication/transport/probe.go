@@ -101,7 +101,7 @@ func probe(ctx context.Context, client *remote.Client, name string) (*site, erro
 func (s *site) read(ctx context.Context, r remote.Request) (resp *remote.Response, err error) {
 	interrupted := new(replicate.Pacer).Do(ctx, func() bool {
 		resp, err = s.Do(ctx, r)
-		return isThrottled(err)
+		return remote.IsThrottled(err)
 	})
 	return resp, cmp.Or(interrupted, err)
 }

@@ -154,15 +154,9 @@ func (t *transfer) do(ctx context.Context, r remote.Request) (*remote.Response, 
 func (t *transfer) paced(ctx context.Context, send func() (*remote.Response, error)) (resp *remote.Response, err error) {
 	interrupted := t.Pacer.Do(ctx, func() bool {
 		resp, err = send()
-		return isThrottled(err)
+		return remote.IsThrottled(err)
 	})
 	return resp, cmp.Or(interrupted, err)
-}
-
-// isThrottled reports whether the destination has rejected a request because of the request rate.
-func isThrottled(err error) bool {
-	e := responseOf(err)
-	return e.Status == http.StatusTooManyRequests || strings.HasPrefix(e.Code, "SlowDown") // MinIO has SlowDownRead and SlowDownWrite.
 }
 
 // changesKey reports whether r can change what the destination serves for the key.
@@ -180,7 +174,7 @@ func changesKey(r *remote.Request) bool {
 // can come from a proxy that has stopped waiting for the store.
 func isUnanswered(err error) bool {
 	status := responseOf(err).Status
-	return err != nil && !isThrottled(err) &&
+	return err != nil && !remote.IsThrottled(err) &&
 		(status == 0 || status == http.StatusRequestTimeout || status/100 == 5 && status != http.StatusNotImplemented)
 }
 
