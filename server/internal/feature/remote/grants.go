@@ -73,7 +73,10 @@ func storeOf(url string) string {
 
 // Grants manages the permissions of accounts to replicate to remotes. No account has one by default,
 // not even the operator's, because a remote's credentials may allow more than its users should do.
-type Grants struct{ Env feature.Env }
+type Grants struct {
+	Env   feature.Env
+	Cache *GrantCache // If nil, every call decodes the stored grants.
+}
 
 // AccountOf returns the ID of the account that owns a bucket, or "" if that account is closed.
 func (g Grants) AccountOf(b *bucket.Bucket) string {
@@ -100,11 +103,13 @@ func (g Grants) isValid(granted *grant, remote string) bool {
 // find reports whether the account of source has been granted a bucket of a remote, and whether source
 // has a pair for it.
 func (g Grants) find(source *bucket.Bucket, remote, name string) (account, paired bool) {
-	granted, _, _ := grants.Get(g.Env.Control.State(), g.AccountOf(source)+"/"+remote)
-	if !g.isValid(granted, remote) {
+	key := g.AccountOf(source) + "/" + remote
+	document, _ := g.Env.Control.State().Document(grants.Name, key)
+	granted := g.Cache.decode(key, document.Value)
+	if !g.isValid(granted.grant, remote) {
 		return false, false
 	}
-	return granted.allows(name), slices.Contains(granted.Pairs, pairOf(source, name))
+	return granted.allows(name), slices.Contains(granted.bySource[source.Name], pairOf(source, name))
 }
 
 // IsAutomatic reports whether source has only an automatic grant for a bucket of a remote.
@@ -145,15 +150,19 @@ func (g Grants) prefixesOf(p pair, remote string) (list []string) {
 // Of returns the destinations that source may use, as REMOTE/PATTERN.
 func (g Grants) Of(source *bucket.Bucket) []string {
 	list, account := []string{}, g.AccountOf(source)
-	for key, granted := range grants.All(g.Env.Control.State()) {
-		remote, ok := strings.CutPrefix(key, account+"/")
-		if !ok || !g.isValid(granted, remote) {
+	for document := range g.Env.Control.State().DocumentsFrom(grants.Name, account+"/") {
+		remote, ok := strings.CutPrefix(document.Key, account+"/")
+		if !ok {
+			break
+		}
+		granted := g.Cache.decode(document.Key, document.Value)
+		if !g.isValid(granted.grant, remote) {
 			continue
 		}
 		for _, pattern := range granted.Buckets {
 			list = append(list, remote+"/"+pattern)
 		}
-		for _, p := range granted.Pairs {
+		for _, p := range granted.bySource[source.Name] {
 			if p == pairOf(source, p.Destination) && g.prefixesOf(p, remote) != nil {
 				list = append(list, remote+"/"+p.Destination)
 			}

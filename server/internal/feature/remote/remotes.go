@@ -106,8 +106,8 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 			admin.Get("remotes", "admin:ListRemotes", r.list),
 			admin.Post("remotes/set", "admin:SetRemote", set),
 			admin.Post("remotes/remove", "admin:RemoveRemote", remove),
-			admin.Post("remotes/grant", "admin:GrantRemote", changeGrant(Grants{r.env}.grant)),
-			admin.Post("remotes/revoke", "admin:GrantRemote", changeGrant(Grants{r.env}.revoke)),
+			admin.Post("remotes/grant", "admin:GrantRemote", changeGrant(Grants{Env: r.env}.grant)),
+			admin.Post("remotes/revoke", "admin:GrantRemote", changeGrant(Grants{Env: r.env}.revoke)),
 		},
 	}
 }
@@ -119,7 +119,7 @@ func (r *Remotes) list(*http.Request) (*admin.RemoteList, error) {
 	list := []admin.Remote{}
 	for name, x := range collection.All(r.env.Control.State()) {
 		list = append(list, admin.Remote{Name: name, URL: x.URL, Region: x.Region, AccessKey: x.AccessKey, HasCA: x.CA != "", Created: x.Created,
-			Proxy: x.Proxy, Addressing: x.Addressing, Grants: Grants{r.env}.list(name)})
+			Proxy: x.Proxy, Addressing: x.Addressing, Grants: Grants{Env: r.env}.list(name)})
 	}
 	return &admin.RemoteList{Remotes: list}, nil
 }
@@ -191,7 +191,7 @@ func (r *Remotes) Set(ctx context.Context, q *admin.RemoteRequest, guard Guard) 
 	if err := collection.Set(ctx, docstore.On(r.env.Control), q.Name, next); err != nil || current == nil {
 		return err
 	}
-	return Grants{r.env}.move(ctx, q.Name, current.URL, next.URL)
+	return Grants{Env: r.env}.move(ctx, q.Name, current.URL, next.URL)
 }
 
 func (r *Remotes) remove(ctx context.Context, name string, guard Guard) error {
@@ -201,7 +201,7 @@ func (r *Remotes) remove(ctx context.Context, name string, guard Guard) error {
 	if err := guard(name, true); err != nil {
 		return err
 	}
-	if err := (Grants{r.env}).removeAll(ctx, name); err != nil {
+	if err := (Grants{Env: r.env}).removeAll(ctx, name); err != nil {
 		return err
 	}
 	existed, err := collection.Delete(ctx, docstore.On(r.env.Control), name)

@@ -42,7 +42,8 @@ type Service struct {
 
 // New returns the Service.
 func New(env feature.Env, destinations *transport.Destinations) *Service {
-	s := &Service{env: env, grants: remote.Grants{Env: env}, transport: destinations, process: rand.Text()}
+	s := &Service{env: env, grants: remote.Grants{Env: env, Cache: new(remote.GrantCache)},
+		transport: destinations, process: rand.Text()}
 	if !env.IsGateway() {
 		s.sender = env.Engine.NewSender(s)
 	}
