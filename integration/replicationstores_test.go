@@ -151,7 +151,8 @@ func TestReplicationToLimitedStores(t *testing.T) {
 			if to.ok(err); len(here.UserMetadata) != 1 || !maps.Equal(here.UserMetadata, there.UserMetadata) {
 				t.Errorf("the copy has the metadata %q, want %q", there.UserMetadata, here.UserMetadata)
 			}
-			if got := to.countTags(name, "tags"); got != len(largest) || to.currentData(name, "empty") != "" || to.currentData(name, "empty last") != string(data) {
+			if got := to.countTags(name, "tags"); got != len(largest) ||
+				to.currentData(name, "empty") != "" || to.currentData(name, "empty last") != string(data) {
 				t.Errorf("the copy has %d tags, or an object with an empty part differs", got)
 			}
 		})

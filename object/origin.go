@@ -75,7 +75,8 @@ func (g *Origin) check(s *Store, op string, p *place) error {
 	case !g.ModTime.After(time.Unix(0, 0)) || g.ModTime.Year() > 2200:
 		return errs.E("object."+op, errs.Invalid, "the version's original modification time is out of range")
 	case g.Replica != nil && !g.Replica.valid():
-		return errs.E("object."+op, errs.Invalid, "the replica has an invalid sequence number or origin, or an invalid change timestamp for its tags, retention or legal hold")
+		return errs.E("object."+op, errs.Invalid,
+			"the replica has an invalid sequence number or origin, or an invalid change timestamp for its tags, retention or legal hold")
 	case g.Replica != nil && (g.ModTime.After(s.now().Add(maxClockSkew)) || g.Replica.aheadOf(s.now())):
 		return fail(op, &Failure{Reason: ErrReplicaTooNew, Bucket: p.bucket.Name, Key: string(p.key), VersionID: g.VersionID})
 	case g.Replica != nil && p.bucket.Versioning != Enabled:

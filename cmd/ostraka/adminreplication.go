@@ -232,7 +232,8 @@ code 3. Use --force to discard those changes and remove the rules.`,
 	return jsonFlag(c, &asJSON)
 }
 
-// maxStalledShown limits the stalled keys of a destination in the text output. During an outage, all keys stall.
+// maxStalledShown limits the stalled keys of a destination in the text output. During an
+// outage, all keys stall.
 const maxStalledShown = 10
 
 func printReplication(w io.Writer, l *admin.ReplicationList) error {
@@ -289,7 +290,8 @@ func printReplication(w io.Writer, l *admin.ReplicationList) error {
 				fmt.Fprintf(w, "\n%s to %s: tags dropped: the destination has stored objects without their tags%s\n", b.Bucket, d.Destination, example)
 			}
 			if d.Rechecks > 0 {
-				fmt.Fprintf(w, "\n%s to %s: watching %s at the destination after requests that got no answer\n", b.Bucket, d.Destination, countOf(d.Rechecks, "key"))
+				fmt.Fprintf(w, "\n%s to %s: rechecking %s after requests with an unknown outcome\n",
+					b.Bucket, d.Destination, countOf(d.Rechecks, "key"))
 			}
 			if d.Failed > 0 {
 				fmt.Fprintf(w, "\n%s to %s: %s failed; fix the cause, and run: ostraka admin replication retry %s\n",

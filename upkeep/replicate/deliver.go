@@ -159,7 +159,8 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 			err = destination.Delete(ctx, t)
 		}
 	} else {
-		// A bucket that has had the version gets only its attributes, so that a deleted version does not return.
+		// A bucket that has had the version gets only its attributes, so that a deleted version
+		// does not return.
 		t.AttributesOnly = t.Mark.Relayed && (t.Mark.Delivered || slices.Contains(v.State.Via, destination.Identity().ID))
 		if ack.Seq = v.Seq; ack.SentData && !t.AttributesOnly {
 			size = v.Size

@@ -16,8 +16,11 @@ import (
 // This file sends versions to MinIO with the headers that minio-go sets for its AdvancedPutOptions and
 // AdvancedRemoveOptions.
 
+// minioTransfer is a transfer with MinIO's protocol.
+type minioTransfer struct{ *transfer }
+
 // minioHeader returns the headers that make MinIO store the version's time and ETag.
-func (t *transfer) minioHeader() http.Header {
+func (t minioTransfer) minioHeader() http.Header {
 	h := http.Header{}
 	h.Set("X-Amz-Replication-Status", object.ReplicationReplica)
 	h.Set("X-Minio-Source-Replication-Request", "true")
@@ -30,7 +33,7 @@ func (t *transfer) minioHeader() http.Header {
 	return h
 }
 
-func (t *transfer) sendToMinIO(ctx context.Context) error {
+func (t minioTransfer) sendToMinIO(ctx context.Context) error {
 	v := t.Version
 	id := remote.MinIOVersionID(v.VersionID)
 	if v.DeleteMarker {
@@ -61,7 +64,7 @@ func (t *transfer) sendToMinIO(ctx context.Context) error {
 // sendMarkerToMinIO creates a delete marker with the given ID. If MinIO already has that marker, the
 // same request removes it. The marker is therefore looked up before and after each request, which also
 // restores it after a concurrent transfer.
-func (t *transfer) sendMarkerToMinIO(ctx context.Context, id string) error {
+func (t minioTransfer) sendMarkerToMinIO(ctx context.Context, id string) error {
 	const attempts = 3
 	var failed error
 	for attempt := 0; ; attempt++ {

@@ -13,8 +13,11 @@ import (
 	"github.com/ostraka/ostraka/upkeep/replicate"
 )
 
+// replicaTransfer is a transfer with Ostraka's protocol.
+type replicaTransfer struct{ *transfer }
+
 // sendToOstraka delivers a version with replica requests, which are all idempotent.
-func (t *transfer) sendToOstraka(ctx context.Context) error {
+func (t replicaTransfer) sendToOstraka(ctx context.Context) error {
 	v := t.Version
 	if t.AttributesOnly {
 		if v.DeleteMarker {
@@ -65,7 +68,7 @@ func (t *transfer) sendToOstraka(ctx context.Context) error {
 }
 
 // replicaRequest returns a request that describes the version and its lock.
-func (t *transfer) replicaRequest(method string, stamps object.Stamps, query ...string) remote.Request {
+func (t replicaTransfer) replicaRequest(method string, stamps object.Stamps, query ...string) remote.Request {
 	v := t.Version
 	r := t.request(method, query...)
 	version := s3api.ReplicaVersion{ID: v.VersionID, ETag: v.ETag, ModTime: v.ModTime, Destination: t.site.identity,
@@ -76,7 +79,7 @@ func (t *transfer) replicaRequest(method string, stamps object.Stamps, query ...
 }
 
 // via returns the IDs of the buckets that the version will have passed through at the destination.
-func (t *transfer) via() []string {
+func (t replicaTransfer) via() []string {
 	via, own := t.Version.State.Via, s3api.BucketIdentity(t.Storage.StoreID, &t.Source)
 	if slices.Contains(via, own) {
 		return via
@@ -86,14 +89,14 @@ func (t *transfer) via() []string {
 
 // updateReplica sends the version's tags and lock. It fails with NoSuchVersion if the destination does
 // not have the version.
-func (t *transfer) updateReplica(ctx context.Context) error {
+func (t replicaTransfer) updateReplica(ctx context.Context) error {
 	r := t.replicaRequest(http.MethodPut, t.Version.State.Stamps, s3api.ReplicaSubresource, "")
 	_, err := t.do(ctx, withDocument(r, taggingDocument(t.Version.Tags)))
 	return err
 }
 
 // uploadReplica sends a multipart version with its original parts and checksums.
-func (t *transfer) uploadReplica(ctx context.Context, original []object.PartInfo, create remote.Request) error {
+func (t replicaTransfer) uploadReplica(ctx context.Context, original []object.PartInfo, create remote.Request) error {
 	complete := t.replicaRequest(http.MethodPost, object.Stamps{}).Header
 	algorithm := checksum.None
 	if len(t.Version.Checksums) > 0 {

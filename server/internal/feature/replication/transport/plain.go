@@ -18,7 +18,10 @@ import (
 // current version there is therefore stored in the note before the request. If a later attempt finds
 // another current version with the expected content, the earlier request has succeeded.
 
-func (t *transfer) sendPlain(ctx context.Context) (err error) {
+// plainTransfer is a transfer with plain S3 requests.
+type plainTransfer struct{ *transfer }
+
+func (t plainTransfer) sendPlain(ctx context.Context) (err error) {
 	if t.Version.DeleteMarker {
 		return t.sendPlainMarker(ctx)
 	}
@@ -53,7 +56,7 @@ func (t *transfer) sendPlain(ctx context.Context) (err error) {
 
 // updateCopy updates the attributes of the copy that an earlier transfer has created. done is false if
 // the version must be sent again.
-func (t *transfer) updateCopy(ctx context.Context) (done bool, err error) {
+func (t plainTransfer) updateCopy(ctx context.Context) (done bool, err error) {
 	v := t.Version
 	if t.Source.Versioning != object.Unversioned && t.site.versioned() && t.note.ID != "" {
 		if err := t.updateAttributes(ctx, t.note.ID); !isMissing(err) {
@@ -72,12 +75,12 @@ func (t *transfer) updateCopy(ctx context.Context) (done bool, err error) {
 }
 
 // isNew reports whether current has been created since an earlier attempt was recorded.
-func (t *transfer) isNew(current *remote.Version) bool {
+func (t plainTransfer) isNew(current *remote.Version) bool {
 	return t.note.Before != nil && current != nil && current.ID != *t.note.Before
 }
 
 // recordAttempt stores the destination's current version, which may be nil, in the note.
-func (t *transfer) recordAttempt(ctx context.Context, current *remote.Version) error {
+func (t plainTransfer) recordAttempt(ctx context.Context, current *remote.Version) error {
 	var id string
 	if current != nil {
 		id = current.ID
@@ -103,7 +106,7 @@ func (t *transfer) hasSameData(ctx context.Context, v *remote.Version) (bool, er
 	return (&compare.Buckets{Storage: t.Storage, Local: t.Source}).SameData(ctx, data, &t.Version.Info)
 }
 
-func (t *transfer) sendPlainMarker(ctx context.Context) error {
+func (t plainTransfer) sendPlainMarker(ctx context.Context) error {
 	if !t.site.versioned() {
 		return t.deleteKey(ctx)
 	}
@@ -127,7 +130,7 @@ func (t *transfer) sendPlainMarker(ctx context.Context) error {
 }
 
 // newestMarker returns the newest delete marker that the destination lists for the key, or nil.
-func (t *transfer) newestMarker(ctx context.Context) (*remote.Version, error) {
+func (t plainTransfer) newestMarker(ctx context.Context) (*remote.Version, error) {
 	versions, err := t.site.ListKey(ctx, t.Key)
 	if i := slices.IndexFunc(versions, func(v remote.Version) bool { return v.DeleteMarker }); i >= 0 {
 		return &versions[i], err
@@ -136,7 +139,7 @@ func (t *transfer) newestMarker(ctx context.Context) (*remote.Version, error) {
 }
 
 // deleteCurrent delivers a deletion in an unversioned source.
-func (t *transfer) deleteCurrent(ctx context.Context) error {
+func (t plainTransfer) deleteCurrent(ctx context.Context) error {
 	if t.site.versioned() {
 		current, err := t.site.Current(ctx, t.Key)
 		switch {
@@ -151,7 +154,7 @@ func (t *transfer) deleteCurrent(ctx context.Context) error {
 	return t.deleteKey(ctx)
 }
 
-func (t *transfer) deleteKey(ctx context.Context) error {
+func (t plainTransfer) deleteKey(ctx context.Context) error {
 	if _, err := t.do(ctx, t.request(http.MethodDelete)); !isMissing(err) {
 		return err
 	}

@@ -118,17 +118,17 @@ func (t *transfer) send(ctx context.Context) (err error) {
 	case t.encryption != nil && t.encryption.Method == sse.Customer:
 		return replicate.Permanent("the object is encrypted with a customer-provided key (SSE-C), which the server does not have")
 	case t.protocol == Ostraka:
-		return t.sendToOstraka(ctx)
+		return replicaTransfer{t}.sendToOstraka(ctx)
 	case t.protocol == MinIO:
-		return t.sendToMinIO(ctx)
+		return minioTransfer{t}.sendToMinIO(ctx)
 	}
-	return t.sendPlain(ctx)
+	return plainTransfer{t}.sendPlain(ctx)
 }
 
 // Delete implements replicate.Destination.
 func (d *destination) Delete(ctx context.Context, of *replicate.Transfer) error {
 	t := &transfer{destination: d, Transfer: of}
-	return t.run(ctx, t.deleteCurrent)
+	return t.run(ctx, plainTransfer{t}.deleteCurrent)
 }
 
 func (t *transfer) saveNote(ctx context.Context) error { return t.SaveNote(ctx, t.note.encode()) }

@@ -21,9 +21,12 @@ import (
 
 // This file examines the destination's copies. None of its requests changes the destination.
 
+// inspection examines the copy that a transfer would write.
+type inspection struct{ *transfer }
+
 // Has implements replicate.Destination.
 func (d *destination) Has(ctx context.Context, of *replicate.Transfer) (has bool, err error) {
-	t := d.newTransfer(of)
+	t := inspection{d.newTransfer(of)}
 	switch d.protocol {
 	case Ostraka:
 		has, err = t.hasReplica(ctx)
@@ -37,7 +40,7 @@ func (d *destination) Has(ctx context.Context, of *replicate.Transfer) (has bool
 
 // hasReplica looks up a version with an update that has no attributes and no change stamps. Such an
 // update never wins a merge, and needs no permission to read.
-func (t *transfer) hasReplica(ctx context.Context) (bool, error) {
+func (t inspection) hasReplica(ctx context.Context) (bool, error) {
 	v := t.Version
 	r := t.request(http.MethodPut, s3api.ReplicaSubresource, "")
 	version := s3api.ReplicaVersion{ID: v.VersionID, ETag: v.ETag, ModTime: v.ModTime, Destination: t.site.identity, Replica: object.Replica{Seq: v.Seq}}
@@ -53,7 +56,7 @@ func (t *transfer) hasReplica(ctx context.Context) (bool, error) {
 }
 
 // hasPlainCopy reports whether a store that generates its own version IDs has the version's data.
-func (t *transfer) hasPlainCopy(ctx context.Context) (bool, error) {
+func (t inspection) hasPlainCopy(ctx context.Context) (bool, error) {
 	v := t.Version
 	if !v.IsLatest {
 		if !t.site.versioned() {
@@ -71,12 +74,12 @@ func (t *transfer) hasPlainCopy(ctx context.Context) (bool, error) {
 
 // Verify implements replicate.Destination.
 func (d *destination) Verify(ctx context.Context, of *replicate.Transfer) (replicate.Difference, error) {
-	t := d.newTransfer(of)
+	t := inspection{d.newTransfer(of)}
 	difference, err := t.verify(ctx)
 	return difference, t.publicError(err)
 }
 
-func (t *transfer) verify(ctx context.Context) (replicate.Difference, error) {
+func (t inspection) verify(ctx context.Context) (replicate.Difference, error) {
 	v := t.Version
 	current, err := t.site.Current(ctx, t.Key)
 	absent, deleted := current == nil || current.DeleteMarker, v == nil || v.DeleteMarker
@@ -115,7 +118,7 @@ func (t *transfer) verify(ctx context.Context) (replicate.Difference, error) {
 
 // hasSameMetadata reports whether a response has the version's user metadata and headers. It ignores
 // the headers that the response omits, because not every store keeps all of them.
-func (t *transfer) hasSameMetadata(h http.Header) bool {
+func (t inspection) hasSameMetadata(h http.Header) bool {
 	text := func(value string) string {
 		decoded, _ := new(mime.WordDecoder).DecodeHeader(value) // A value in an unknown character set stays as it is.
 		return strings.Join(strings.Fields(cmp.Or(decoded, value)), " ")
@@ -139,7 +142,7 @@ func (t *transfer) hasSameMetadata(h http.Header) bool {
 
 // hasSameTags reports whether the current copy has the version's tags, as far as the destination stores
 // and reveals them.
-func (t *transfer) hasSameTags(ctx context.Context) (bool, error) {
+func (t inspection) hasSameTags(ctx context.Context) (bool, error) {
 	document, _, err := t.readSubresource(ctx, tagging, "")
 	var stored struct {
 		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
@@ -156,7 +159,7 @@ func (t *transfer) hasSameTags(ctx context.Context) (bool, error) {
 }
 
 // hasSameLock reports whether a response has the version's legal hold and retention, if it shows them.
-func (t *transfer) hasSameLock(h http.Header) bool {
+func (t inspection) hasSameLock(h http.Header) bool {
 	v := t.Version
 	if hold := h.Get("X-Amz-Object-Lock-Legal-Hold"); hold != "" && (v.LegalHold || v.HoldOff) && hold != holdStatus(v.LegalHold) {
 		return false
