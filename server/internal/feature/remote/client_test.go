@@ -226,6 +226,13 @@ func TestGzipObjectsAreReadAsStored(t *testing.T) {
 	}
 }
 
+func TestStoreThatIgnoresTaggingDoesNotSupportTags(t *testing.T) {
+	b := memoryBucket(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>the object</html>") })
+	if err := b.CheckTags(t.Context(), &Version{Key: "key"}); !errs.Is(err, errs.Unsupported) {
+		t.Errorf("got %v, want an error of kind Unsupported", err)
+	}
+}
+
 func TestHTTPSIsTunneledThroughTheProxy(t *testing.T) {
 	store := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<ListAllMyBucketsResult/>") }))
 	t.Cleanup(store.Close)

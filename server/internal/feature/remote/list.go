@@ -134,8 +134,8 @@ func (l *lister) next(ctx context.Context) (keys [][]Version, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if !versioned && p.fromSeaweedFS && len(entries) > reliableEntries {
-		entries, p.IsTruncated = entries[:reliableEntries], true
+	if !versioned && p.fromSeaweedFS && len(entries) > 0 { // Only an empty page proves the end.
+		entries, p.IsTruncated = entries[:min(len(entries), reliableEntries)], true
 	}
 	if keys, err = groupVersions(l.partial, entries, versioned); err != nil {
 		return nil, err

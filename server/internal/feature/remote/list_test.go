@@ -222,6 +222,9 @@ func TestKeysThatSeaweedFSSkipsAreListed(t *testing.T) {
 	for pageSize := 3; pageSize < len(all); pageSize++ {
 		b := memoryBucket(t, func(w http.ResponseWriter, r *http.Request) {
 			if w.Header().Set("Server", "SeaweedFS 30GB 4.18"); r.Method == http.MethodHead {
+				if r.URL.Path == "/bkt/dir" { // A directory has no ETag.
+					return
+				}
 				if serveEmptyObject(w); !slices.Contains(all, Version{Key: strings.TrimPrefix(r.URL.Path, "/bkt/"), ID: "1"}) {
 					w.WriteHeader(http.StatusNotFound)
 				}
@@ -270,6 +273,16 @@ func TestEndOfASeaweedFSPageIsListedAgain(t *testing.T) {
 	})
 	if got, err := listRange(t, b, Range{}); err != nil || len(got) != len(keys) {
 		t.Errorf("got %d of %d keys, %v", len(got), len(keys), err)
+	}
+}
+
+func TestEndOfASeaweedFSListingIsConfirmed(t *testing.T) {
+	b := memoryBucket(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Server", "SeaweedFS 30GB 4.18")
+		serveKeys(w, r, map[bool][]string{true: {"a"}, false: {"a", "b"}}[r.FormValue("start-after") == ""], 1000)
+	})
+	if got, err := listRange(t, b, Range{}); err != nil || len(got) != 2 {
+		t.Errorf("got %v, %v; want both keys", got, err)
 	}
 }
 

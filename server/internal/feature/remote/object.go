@@ -95,6 +95,9 @@ func (b *Bucket) tags(ctx context.Context, v *Version) (tags []metadata.Field, e
 	if err != nil {
 		return nil, err
 	}
+	if rootElement(body) != "Tagging" { // rclone ignores the subresource, and returns the object.
+		return nil, errs.E(op, errs.Unsupported, "the remote does not support tags")
+	}
 	var document struct {
 		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
 	}

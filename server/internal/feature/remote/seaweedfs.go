@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -49,7 +50,14 @@ func (l *lister) firstGap(ctx context.Context, last string) ([][]Version, error)
 
 // versionsOf returns the versions of a key, or nil if it does not exist.
 func (l *lister) versionsOf(ctx context.Context, key string) ([]Version, error) {
-	if current, err := l.Current(ctx, key); err != nil || current == nil {
+	switch h, _, err := l.client.fetch(ctx, l.objectRequest(http.MethodHead, key, "")); {
+	case err == nil && etagOf(h) == "": // It is a directory.
+		return nil, nil
+	case errs.Is(err, errs.NotFound):
+		if responseOf(err).Header.Get("X-Amz-Delete-Marker") != "true" {
+			return nil, nil
+		}
+	case err != nil:
 		return nil, err
 	}
 	p, err := (&lister{Bucket: l.Bucket, prefix: key}).fetchPage(ctx, true)
@@ -64,7 +72,7 @@ func (l *lister) versionsOf(ctx context.Context, key string) ([]Version, error) 
 			"because more than a page of keys start with that key: rename that object at the remote, and delete its versions", key))
 	}
 	keys, err := groupVersions(nil, slices.DeleteFunc(p.Entries, func(e listEntry) bool { return e.Key != key }), true)
-	if len(keys) == 0 { // It is a directory.
+	if len(keys) == 0 {
 		return nil, err
 	}
 	return keys[0], nil

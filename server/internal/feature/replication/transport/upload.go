@@ -115,7 +115,7 @@ func (t *transfer) uploadedParts(ctx context.Context) (map[int]uploadedPart, err
 			r.Query.Set("part-number-marker", strconv.Itoa(marker))
 		}
 		resp, err := t.do(ctx, r)
-		if e := responseOf(err); e.Code == "NoSuchUpload" || rejectsObject(e) && t.site.checkReachable(ctx) == nil {
+		if e := responseOf(err); e.Code == "NoSuchUpload" || isMissing(err) || rejectsObject(e) && t.site.checkReachable(ctx) == nil { // Ceph sends NoSuchKey.
 			t.abortUpload(ctx)
 			return nil, nil
 		} else if err != nil {
@@ -257,9 +257,21 @@ func (t *transfer) store(ctx context.Context, put remote.Request, header http.He
 	if err != nil {
 		return "", "", err
 	}
-	var result struct{ ETag string }
+	var result struct {
+		XMLName xml.Name
+		ETag    string
+	}
 	_ = xml.Unmarshal(resp.Body, &result) // Only a completion has a body.
 	id, etag = resp.Header.Get("X-Amz-Version-Id"), unquote(cmp.Or(result.ETag, resp.Header.Get("Etag")))
+	if etag == "" && result.XMLName.Local == "CompleteMultipartUploadResult" { // Ceph 16 omits the ETag.
+		current, err := t.site.Current(ctx, t.Key)
+		if err != nil {
+			return "", "", err
+		}
+		if current != nil && current.Size == t.Version.Size && (id == "" || id == current.ID) {
+			etag = current.ETag
+		}
+	}
 	switch {
 	case etag == "":
 		return "", "", errors.New("the destination did not confirm the object: its response has no ETag")
