@@ -145,6 +145,12 @@ integration: build client-tools ## run the client tests at full length: 5 GiB ob
 	@.ci/tools rabbitmq-server
 	$(LONG) ./integration ./integration/powercut -args -ostraka $(CURDIR)/bin/ostraka -long $(CLIENTS)
 
+.PHONY: providers
+providers: build ## import from and replicate to MinIO, Garage, SeaweedFS and rclone; CLIENTS=-ceph adds Ceph
+	@.ci/tools minio garage weed $(if $(findstring -ceph,$(CLIENTS)),ceph-mon ceph-osd radosgw)
+	$(LONG) -run '^Test(Providers|ReplicationTo(Garage|SeaweedFS))$$' ./integration -args -ostraka $(CURDIR)/bin/ostraka \
+		-long -import-objects 300 -require-providers $(CLIENTS)
+
 # Matches the integration tests that inject a fault.
 FAULTS := ^Test(Fault|Flood|Killed|Drive|StartWith|Shards|MoreShards|RecordStore|Identity|WhatCannotServe)
 
