@@ -3,6 +3,7 @@ package trust
 import (
 	"context"
 	"crypto/tls"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -68,5 +69,35 @@ func TestACertificateIsRenewedWhenTheClockIsSet(t *testing.T) {
 				running.Wait()
 			})
 		})
+	}
+}
+
+func TestExpiredAuthorityNamesTheClockAndCanBeReplaced(t *testing.T) {
+	expired := must(New(clusterID, testSecret(t), start))(t)
+	future := start.Add(2 * AuthorityLife)
+	cfg := Config{Node: nodeA, State: expired, Now: func() time.Time { return future }}
+	_, err := NewManager(cfg)
+	for _, want := range []string{"clock shows " + future.UTC().Format(time.RFC3339), "--accept-expired-authority"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got the error %v, want it to contain %q", err, want)
+		}
+	}
+
+	cfg.AcceptExpiredAuthority = true
+	_, cert := must(NewManager(cfg))(t).current()
+	if _, err := expired.Public().verify(cert.Leaf, future); err != nil {
+		t.Errorf("a peer rejects the certificate: %v", err)
+	}
+	if _, err := expired.verify(cert.Leaf, future.Add(2*NodeLife)); err == nil {
+		t.Error("a peer accepts the certificate after its own expiry")
+	}
+
+	// The new CA works without the option, even if the clock was wrong and is then corrected.
+	renewed := must(must(expired.AdvanceAuthority(future, true))(t).AdvanceAuthority(future, true))(t)
+	for _, now := range []time.Time{future, start} {
+		_, cert := must(NewManager(Config{Node: nodeA, State: renewed, Now: func() time.Time { return now }}))(t).current()
+		if _, err := renewed.verify(cert.Leaf, now); err != nil {
+			t.Errorf("at %v, a peer rejects the certificate from the new CA: %v", now, err)
+		}
 	}
 }

@@ -104,8 +104,10 @@ func (s *State) issue(op string, pub *ecdsa.PublicKey, node [16]byte, role Role,
 		return nil, errs.E(op, errs.Denied, "this process does not have the cluster's private keys")
 	case s.Revoked(node):
 		return nil, errs.E(op, errs.Denied, "the node's certificate was revoked")
-	case now.Add(NodeLife).After(a.cert.NotAfter):
-		return nil, errs.E(op, errs.Denied, "the cluster's certificate authority has expired or expires soon; run `ostraka admin cluster rotate authority`")
+	case now.Add(NodeLife).After(a.cert.NotAfter) && !s.acceptExpired:
+		return nil, errs.E(op, errs.Denied, "this machine's clock shows "+now.UTC().Format(time.RFC3339)+
+			", but the cluster's certificate authority is valid only until "+a.cert.NotAfter.UTC().Format(time.RFC3339)+
+			". If the clock is wrong, correct it and start the node again. If the clock is right, start every node with --accept-expired-authority")
 	default:
 		der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
 			SerialNumber:          newSerial(),
@@ -145,7 +147,12 @@ func (s *State) verify(leaf *x509.Certificate, now time.Time) (node [16]byte, er
 	const op = "trust.Verify"
 	roots := x509.NewCertPool()
 	for _, a := range s.authorities {
-		roots.AddCert(a.cert)
+		// The trust state decides which CAs are trusted, and each certificate has its own short
+		// validity period. Enforcing the CA's dates too would lock the cluster out of the rotation that
+		// replaces the CA, including a CA that was created while the clock was wrong.
+		root := *a.cert
+		root.NotBefore, root.NotAfter = now, now
+		roots.AddCert(&root)
 	}
 	if !inTime(leaf, now) {
 		return node, errs.E(op, errs.Denied, "the peer's certificate is valid from "+leaf.NotBefore.UTC().Format(time.RFC3339)+" to "+

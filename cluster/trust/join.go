@@ -391,7 +391,7 @@ func (m *Manager) admit(ctx context.Context, conn *tls.Conn) (a Applicant, prove
 	if a.Full {
 		role = Node
 	}
-	der, err := state.Issue(csr, a.Node, role, m.cfg.Now())
+	der, err := m.issuer(state).Issue(csr, a.Node, role, m.cfg.Now())
 	if err != nil {
 		return a, true, errs.Wrap(op, err)
 	}

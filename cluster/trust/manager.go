@@ -38,6 +38,10 @@ type Config struct {
 	// addresses.
 	Admit func(ctx context.Context, a Applicant) ([]string, error)
 
+	// AcceptExpiredAuthority issues certificates even if the CA has expired. Without it, an expired CA
+	// is taken as a sign that the clock is wrong.
+	AcceptExpiredAuthority bool
+
 	Now    func() time.Time // defaults to time.Now
 	Logger *slog.Logger     // If nil, logs are discarded.
 }
@@ -77,12 +81,19 @@ func NewManager(cfg Config) (*Manager, error) {
 		}
 		return m, nil
 	}
-	cert, err := m.state.issueOwn(cfg.Node, cfg.Now())
+	cert, err := m.issuer(m.state).issueOwn(cfg.Node, cfg.Now())
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
 	m.cert = cert
 	return m, nil
+}
+
+// issuer returns the state with which this process issues certificates.
+func (m *Manager) issuer(s *State) *State {
+	issuer := *s
+	issuer.acceptExpired = m.cfg.AcceptExpiredAuthority
+	return &issuer
 }
 
 // own checks that a certificate belongs to this process and is valid under s.
@@ -142,7 +153,7 @@ func (m *Manager) adopt(s *State) error {
 	}
 	m.state = s
 	if s.Full() && !m.issuedByCurrentCA() {
-		cert, err := s.issueOwn(m.cfg.Node, m.cfg.Now())
+		cert, err := m.issuer(s).issueOwn(m.cfg.Node, m.cfg.Now())
 		if err != nil {
 			// The state is adopted anyway, and Run retries the renewal.
 			m.cfg.Logger.Warn("failed to renew this node's certificate", "err", err)
@@ -260,7 +271,7 @@ func (m *Manager) renew(ctx context.Context) error {
 	var cert *tls.Certificate
 	var err error
 	if state.Full() {
-		cert, err = state.issueOwn(m.cfg.Node, m.cfg.Now())
+		cert, err = m.issuer(state).issueOwn(m.cfg.Node, m.cfg.Now())
 	} else {
 		cert, err = m.ask(ctx)
 		if err != nil && m.cfg.Enter != nil && !m.good() {
@@ -310,5 +321,5 @@ func (m *Manager) ask(ctx context.Context) (*tls.Certificate, error) {
 // Only gateways request renewals, because nodes with the full state issue their own. See
 // State.Issue.
 func (m *Manager) Issue(csr []byte, peer [16]byte) ([]byte, error) {
-	return m.State().Issue(csr, peer, Gateway, m.cfg.Now())
+	return m.issuer(m.State()).Issue(csr, peer, Gateway, m.cfg.Now())
 }

@@ -101,6 +101,9 @@ type revocation struct {
 // State holds a cluster's CAs, gossip keys and revocations. It is immutable and safe for concurrent
 // use. See the package comment.
 type State struct {
+	// acceptExpired lets an expired CA issue certificates. It is not stored; see Manager.issuer.
+	acceptExpired bool
+
 	format   uint8 // encoding version
 	cluster  [16]byte
 	number   uint64

@@ -29,9 +29,11 @@ type Cluster struct {
 	Advertise     string   `koanf:"advertise"`      // Load defaults it to NodeAddress.
 	Join          []string `koanf:"join"`           // Node addresses of existing members.
 	SecretFile    string   `koanf:"cluster-secret-file"`
-	Name          string   `koanf:"name"` // Display name.
-	Zone          string   `koanf:"zone"`
-	Expect        int      `koanf:"expect"` // Number of nodes that a new cluster waits for.
+	// AcceptExpiredAuthority lets the node start although the cluster's CA has expired.
+	AcceptExpiredAuthority bool   `koanf:"accept-expired-authority"`
+	Name                   string `koanf:"name"` // Display name.
+	Zone                   string `koanf:"zone"`
+	Expect                 int    `koanf:"expect"` // Number of nodes that a new cluster waits for.
 }
 
 // InCluster reports whether the process is a node of a cluster.
@@ -52,7 +54,7 @@ const maxExpect = 256 // nodes
 // foreign maps each role to the settings that are not available in that role.
 var foreign = map[Role][]string{
 	GatewayRole: {"profile", "rrs-profile", "class-profile", "expect", "state-directory", "new-store", "master-key-file", "apply",
-		"metadata-dir", "accept-metadata-risk", "buckets"},
+		"metadata-dir", "accept-metadata-risk", "accept-expired-authority", "buckets"},
 	// A storage node needs no operator-address, because its main address serves only operators.
 	NodeRole: {"domain", "sigv2", "sigv2-presigned", "iceberg-insecure-oauth", "open-buckets", "encrypt-buckets", "quick-etags", "cache-size", "operator-address"},
 }
@@ -72,6 +74,9 @@ func addClusterFlags(fs *pflag.FlagSet, role Role) {
 	fs.String("cluster-secret-file", "", "`FILE` containing the cluster secret; required to create or join a cluster. The first node of a new cluster creates the file if it is missing")
 	fs.String("name", "", "display `NAME` of this node (default: the host name)")
 	fs.String("zone", "", "failure domain (`ZONE`) of this node, such as rack-2")
+	if role.has("accept-expired-authority") {
+		addSwitch(fs, "accept-expired-authority", false, "start even if the cluster's certificate authority has expired; check the clock first")
+	}
 	if role.has("expect") {
 		fs.String("expect", "", "make a new cluster wait until it has this many `NODES` with drives before it accepts data")
 	}
@@ -88,7 +93,8 @@ func (s *Server) checkCluster() error {
 			return bad("a %s must be part of a cluster: set --node-address to the HOST:PORT on which it listens for other nodes", s.Role)
 		}
 		for name, set := range map[string]bool{"gossip-address": c.GossipAddress != "", "advertise": c.Advertise != "", "join": len(c.Join) > 0,
-			"cluster-secret-file": c.SecretFile != "", "name": c.Name != "", "zone": c.Zone != "", "expect": c.Expect != 0} {
+			"cluster-secret-file": c.SecretFile != "", "name": c.Name != "", "zone": c.Zone != "", "expect": c.Expect != 0,
+			"accept-expired-authority": c.AcceptExpiredAuthority} {
 			if set {
 				return bad("%s is a cluster setting and requires --node-address", name)
 			}

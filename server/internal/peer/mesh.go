@@ -343,7 +343,8 @@ func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, 
 		// ago.
 		m.logClosed.Store(1)
 	}
-	manager, err := trust.NewManager(trust.Config{Node: m.self, State: state, Certificate: cert, Renew: m.renew, Enter: m.reenter, Admit: m.admit, Now: m.now, Logger: m.log})
+	manager, err := trust.NewManager(trust.Config{Node: m.self, State: state, Certificate: cert, Renew: m.renew, Enter: m.reenter, Admit: m.admit,
+		AcceptExpiredAuthority: m.cfg.AcceptExpiredAuthority, Now: m.now, Logger: m.log})
 	if err != nil {
 		return err
 	}
