@@ -53,7 +53,8 @@
 //   - Failed reads are counted and returned to the caller. They do not affect later operations.
 //   - A row that fails its checksum retires the drive permanently, and this is recorded in the
 //     identity. A drive that has lost rows has also lost the promises that it made in the register
-//     protocol, so it can only return under a new ID.
+//     protocol, so it can only return under a new ID. The exception is damage that is found while
+//     the drive is being opened, and has disappeared later (see reinstate.go).
 //   - Some errors would make Pebble panic on its own goroutines and crash the process. This package
 //     hides them from Pebble. If a log cannot be created, written or closed, the drive is fenced
 //     off without informing Pebble (vfsx.Guard). Corruption in a blob file is detected before

@@ -153,6 +153,8 @@ type Drive struct {
 	generation generationState
 
 	acceptor *metadata.Acceptor
+	// recheck is what a retirement stores in Identity.Recheck. It is nil once the drive is open.
+	recheck atomic.Pointer[Recheck]
 
 	slowDirSyncs atomic.Bool // the last sync of a shard directory was slow; see syncShard
 
@@ -254,7 +256,7 @@ func checkExpectedIdentity(path string, id *Identity, o *Options) error {
 			Detail: fmt.Sprintf("is drive %d (%s), but should be drive %s; mount the correct disk", id.Num, id.Drive, o.Drive)}
 	case id.Retired != "":
 		return &StatusError{Path: path, Status: Retired, Identity: id,
-			Detail: fmt.Sprintf("(drive %d) was retired: %s; replace it, or empty it and add it as a new drive", id.Num, id.Retired)}
+			Detail: fmt.Sprintf("(drive %d) was retired: %s. %s", id.Num, id.Retired, id.retirementAdvice())}
 	case id.Hold != nil:
 		return &StatusError{Path: path, Status: Held, Identity: id,
 			Detail: fmt.Sprintf("(drive %d) was quarantined by an operator: %s; release it to use it again", id.Num, id.Hold.Why)}
@@ -291,6 +293,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	if d.location != "" {
 		st.commits = &d.generation.commits
 	}
+	d.recheck.Store(newRecheck(d.fs, meta))
 	sums, err := checkLogs(d.fs, meta, d.identity.Forming, d.log)
 	if err != nil {
 		return d.storeFailed(err)
@@ -309,6 +312,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 		defer cancel()
 		return errors.Join(err, st.close(ctx))
 	}
+	d.recheck.Store(nil)
 	d.spawn(d.sweepUnfinished)
 	d.spawn(d.sweepGarbage)
 	if d.location != "" {
@@ -391,7 +395,7 @@ func (d *Drive) storeFailed(err error) error {
 	id := d.Identity()
 	d.retire("startup", err)
 	return &StatusError{Path: d.path, Status: Corrupt, Identity: &id,
-		Detail: fmt.Sprintf("(drive %d): the metadata database is corrupt; replace the drive", id.Num), Err: err}
+		Detail: fmt.Sprintf("(drive %d): the metadata database is corrupt. %s", id.Num, recheckAdvice), Err: err}
 }
 
 // makeDirs creates the drive's directories if the drive is still being initialized
@@ -469,7 +473,7 @@ func (d *Drive) SetHold(ctx context.Context, hold Hold) error {
 // example because it was replaced. The drive keeps working until it is closed.
 func (d *Drive) SetRetired(ctx context.Context, why string) error {
 	return run(ctx, d, "disk.SetRetired", func(context.Context) error {
-		if err := d.updateIdentity(func(id *Identity) bool { id.Retired = why; return true }); err != nil {
+		if err := d.updateIdentity(func(id *Identity) bool { id.Retired, id.Recheck = why, nil; return true }); err != nil {
 			return d.failed("write identity", identityFile, err)
 		}
 		return nil
@@ -611,7 +615,8 @@ func (d *Drive) retire(where string, err error) {
 		d.Quarantine("found damage in the metadata database while initializing the drive, at "+where, err)
 		return
 	}
-	reason := fmt.Sprintf("drive %d (%s) has a corrupt metadata database, detected at %s: %v; replace the drive", num, d.path, where, err)
+	reason := fmt.Sprintf("drive %d (%s) has a corrupt metadata database, detected at %s: %v", num, d.path, where, err)
+	recheck := d.recheck.Load()
 	// Start the goroutine before publishing the fault, so that a Close triggered by the fault waits
 	// for it.
 	first := make(chan bool, 1)
@@ -623,7 +628,7 @@ func (d *Drive) retire(where string, err error) {
 			d.log.Warn("taking the drive offline: part of its metadata database is inaccessible; check that the disk is mounted", "cause", err)
 			return
 		}
-		if err := d.updateIdentity(func(id *Identity) bool { id.Retired = reason; return true }); err != nil {
+		if err := d.updateIdentity(func(id *Identity) bool { id.Retired, id.Recheck = reason, recheck; return true }); err != nil {
 			d.log.Error("failed to mark the drive as retired", "cause", err)
 		}
 	})

@@ -107,9 +107,11 @@ type Identity struct {
 	Forming  bool      `json:"forming"`
 	Founders []Founder `json:"founders"`
 	Created  time.Time `json:"created"`
-	// Retired is the reason why the drive can never be used again under this ID. It is empty if the
-	// drive is not retired.
+	// Retired is the reason why the drive must not be used under this ID. It is empty if the drive is
+	// not retired. Retirement is permanent, unless Recheck is set.
 	Retired string `json:"retired,omitempty"`
+	// Recheck is set if the drive was retired while it was being opened. See Reinstate.
+	Recheck *Recheck `json:"recheck,omitempty"`
 	// Hold, if not nil, keeps the drive out of service until an operator releases it.
 	Hold     *Hold  `json:"hold,omitempty"`
 	Revision uint64 `json:"revision"`

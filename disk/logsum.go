@@ -1,12 +1,13 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"log/slog"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -66,17 +67,12 @@ func checkLogs(fsys vfs.FS, dir string, forming bool, log *slog.Logger) ([]vfsx.
 			}
 		}
 	}
-	f, err := fsys.Open(fsys.PathJoin(dir, manifest), vfs.SequentialReadsOption)
+	first, err := firstNeededLog(fsys, dir, manifest)
 	if err != nil {
 		return nil, err
 	}
-	first, err := firstLog(f)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, err
-	}
 	for _, s := range sums {
-		num, err := strconv.ParseUint(strings.TrimSuffix(s.Name, logSuffix), 10, 64)
-		if !strings.HasSuffix(s.Name, logSuffix) || err != nil || num < first {
+		if num, ok := logNumber(s.Name); !ok || num < first {
 			continue
 		}
 		kept = append(kept, s)
@@ -85,6 +81,35 @@ func checkLogs(fsys vfs.FS, dir string, forming bool, log *slog.Logger) ([]vfsx.
 		}
 	}
 	return kept, nil
+}
+
+// firstNeededLog returns the number of the oldest log that the given MANIFEST needs.
+func firstNeededLog(fsys vfs.FS, dir, manifest string) (uint64, error) {
+	f, err := fsys.Open(fsys.PathJoin(dir, manifest), vfs.SequentialReadsOption)
+	if err != nil {
+		return 0, err
+	}
+	first, err := firstLog(f)
+	return first, errors.Join(err, f.Close())
+}
+
+// neededLogs returns the names of the logs in dir that opening the database replays, oldest first.
+func neededLogs(fsys vfs.FS, dir string) ([]string, error) {
+	manifest, err := checkManifest(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	first, err := firstNeededLog(fsys, dir, manifest)
+	if err != nil {
+		return nil, err
+	}
+	names, err := fsys.List(dir)
+	names = slices.DeleteFunc(names, func(name string) bool {
+		num, ok := logNumber(name)
+		return !ok || num < first
+	})
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+	return names, err
 }
 
 // checkSum verifies a file against its checksum. The file may be longer than s.Length; the unsynced

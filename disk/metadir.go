@@ -86,7 +86,7 @@ func findLocation(fsys vfs.FS, path string, id *Identity, dirs []string) (locati
 		}
 		switch found, err := decodeIdentity(text); {
 		case err != nil:
-			fail(Damaged, file+" is damaged: empty the drive's directory and replace the drive", err)
+			fail(Damaged, file+" is damaged: replace the drive, and keep its files until the rebuild is verified", err)
 		case found.Cluster != id.Cluster || found.Drive != id.Drive:
 			fail(WrongDrive, fmt.Sprintf("%s contains the metadata of drive %d (%s) of cluster %s: replace it with this drive's metadata",
 				at, found.Num, found.Drive, found.Cluster), nil)
@@ -120,7 +120,8 @@ func findLocation(fsys vfs.FS, path string, id *Identity, dirs []string) (locati
 			id.MetadataDir), nil)
 	default:
 		fail(Missing, fmt.Sprintf("its metadata (%s) is not in %s: mount the metadata disk (last used: %s). "+
-			"If that disk is lost, empty the drive's directory and replace the drive. If the disk held the metadata of all drives of a cluster node, replace the node",
+			"If that disk is lost, replace the drive, and keep its files until the rebuild is verified. "+
+			"If the disk held the metadata of all drives of a cluster node, replace the node",
 			name, strings.Join(dirs, " or "), id.MetadataDir), nil)
 	}
 	return best, failed

@@ -63,7 +63,7 @@ func (d *Drive) rowFromFile(id erasure.ShardID) (*ShardRow, error) {
 	if err := erasure.VerifyShard(d.ctx, src, h.Chunk, int(id.Index), nil); err != nil {
 		return nil, err
 	}
-	return &ShardRow{ID: id, Size: r.Size(), Address: ownerAddress(h.Chunk.Owner), Persisted: d.o.Now()}, nil
+	return &ShardRow{ID: id, Size: r.Size(), Address: OwnerAddress(h.Chunk.Owner), Persisted: d.o.Now()}, nil
 }
 
 // adoptFile makes a verified shard file durable, and then writes its row.

@@ -510,7 +510,7 @@ func (d *Drive) persist(c shardChunk, addr *metadata.Address, index int) error {
 		return errs.E(op, errs.NotFound, "shard not found on this drive")
 	}
 	if addr == nil {
-		a := ownerAddress(w.spec.Owner)
+		a := OwnerAddress(w.spec.Owner)
 		addr = &a
 	}
 	return d.persistFile(w, *addr)
@@ -558,8 +558,8 @@ func (d *Drive) newInlineRow(addr metadata.Address, m *metadata.Persist) *ShardR
 		Address: addr, Persisted: d.o.Now(), Profile: m.Data.Profile, BodySize: m.Data.Size}
 }
 
-// ownerAddress returns the address of the metadata record (register) that o refers to.
-func ownerAddress(o erasure.Owner) metadata.Address {
+// OwnerAddress returns the address of the metadata record (register) that o refers to.
+func OwnerAddress(o erasure.Owner) metadata.Address {
 	a := metadata.Address{Kind: metadata.KindObject, Bucket: o.Bucket, Key: o.Key, Upload: o.Upload, Part: o.Part}
 	switch {
 	case o.Part != 0:

@@ -53,6 +53,9 @@ const (
 	slowWrite = 5 * time.Second
 )
 
+// bloomFilter is the filter of all tables, with ten bits per key.
+const bloomFilter = bloom.FilterPolicy(10)
+
 // bindingKey stores the cluster ID and drive ID, so that the database cannot be used under another
 // identity. It sorts before the shard rows, whose keys are longer.
 var bindingKey = []byte{nsShard}
@@ -160,9 +163,9 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 	// inline shards would overlap no other table (see erasure.NewInlineID) and would pile up in
 	// level 0.
 	opts.TargetFileSizes[0] = max(2*int64(o.MemTableSize), tableSize)
-	opts.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
+	opts.Levels[0].FilterPolicy = bloomFilter
 	for i := 1; i < len(opts.Levels); i++ {
-		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		opts.Levels[i].FilterPolicy = bloomFilter
 		if opts.TargetFileSizes[i] = tableSize; i >= largeTables {
 			opts.TargetFileSizes[i] = 4 * opts.TargetFileSizes[i-1]
 		}

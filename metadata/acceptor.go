@@ -161,23 +161,14 @@ func newAcceptor(c AcceptorConfig, mut mutations) (*Acceptor, error) {
 	if limit == 0 {
 		limit = defaultPromises
 	}
-	key := ceilingKey()
-	value, err := a.kv.Get(key)
+	ceiling, err := StoredCeiling(a.kv)
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
+	a.ceiling.Store(ceiling)
 	var mark Ballot
-	if value != nil {
-		b, err := openValue(key, value)
-		if err != nil {
-			return nil, errs.Wrap(op, err)
-		}
-		h, n := binary.Uvarint(b)
-		if n <= 0 {
-			return nil, errs.E(op, errs.Corrupt, "the metadata database has a damaged write sequence counter")
-		}
-		a.ceiling.Store(h)
-		mark = Ballot{Counter: h, Proposer: ^uint64(0)}
+	if ceiling > 0 {
+		mark = Ballot{Counter: ceiling, Proposer: ^uint64(0)}
 	}
 	if mut.forgetPromises {
 		mark = Ballot{}
