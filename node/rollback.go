@@ -1,7 +1,9 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/ostraka/ostraka/disk"
@@ -34,17 +36,49 @@ func (s *Set) SetCeilings(f func(num uint16) uint64) {
 	all.Wait()
 }
 
+// RaiseCeilings raises the promise ceiling of each open drive that was written since the last call,
+// or of every open drive if idle is true. It returns the durable ceilings by drive number. It skips
+// drives that were rolled back, because a higher ceiling would hide the rollback.
+func (s *Set) RaiseCeilings(ctx context.Context, idle bool) map[uint16]uint64 {
+	open := slices.DeleteFunc(s.Open(), func(d *disk.Drive) bool { return s.checkRollback(d.Path(), d) != nil })
+	var all sync.WaitGroup
+	for _, d := range open {
+		all.Go(func() {
+			if err := d.RaiseCeiling(ctx, idle); err != nil {
+				s.log.Debug("failed to update the counter that detects whether a drive was restored from an old snapshot", "drive", d.Num(), "err", err)
+			}
+		})
+	}
+	all.Wait()
+	ceilings := map[uint16]uint64{}
+	for _, d := range open {
+		ceilings[d.Num()] = d.Ceiling()
+	}
+	return ceilings
+}
+
 // checkRollback returns an error if the drive was rolled back and must not be used.
 func (s *Set) checkRollback(path string, d *disk.Drive) error {
+	return s.checkCeiling(path, d.Num(), d.Ceiling)
+}
+
+// checkCeiling is like checkRollback for drive num, whose current promise ceiling the callback
+// returns.
+func (s *Set) checkCeiling(path string, num uint16, ceiling func() uint64) error {
 	f := s.ceilings.Load()
-	if f == nil || d.Ceiling() >= (*f)(d.Num()) {
+	if f == nil {
+		return nil
+	}
+	// Read the reported value first. Otherwise, the drive could raise and report its ceiling between
+	// the two reads, which would look like a rollback.
+	if reported := (*f)(num); ceiling() >= reported {
 		return nil
 	}
 	return &disk.StatusError{
 		Path:   path,
 		Status: disk.Held,
 		Detail: fmt.Sprintf("is drive %d, which was rolled back to an earlier state (for example, from a snapshot) and is missing acknowledged writes; "+
-			"it is treated as lost: empty its directory and replace the drive", d.Num()),
+			"it is treated as lost: replace the drive, and keep its files until the rebuild is verified", num),
 	}
 }
 

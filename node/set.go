@@ -56,6 +56,11 @@ type Options struct {
 	CheckMetadataDir func(dir string) error
 	// AcceptMetadataRisk is reported in PathStatus.
 	AcceptMetadataRisk bool
+	// ConfirmMembers, if set, lets drives that were retired by a read error at startup return to
+	// service (see disk.Reinstate). It must return an error unless the current control plane lists
+	// all the given drives. If alone is true, no other drive is open, and the control plane has not
+	// started.
+	ConfirmMembers func(ctx context.Context, drives []*disk.ReadOnly, alone bool) error
 	// OnLost is called when an open drive is closed because it is faulty, missing or taken out of
 	// service. OnReturn is called when an offline drive is opened. Both run either on the goroutine
 	// that watches the drive or in the method call that caused the change. They never run
@@ -96,6 +101,10 @@ type slot struct {
 
 	// check is a semaphore that serializes the checks of the path. It is held during I/O.
 	check chan struct{}
+	// rechecked is true once the retired drive at the path has been verified again, and recheckErr is
+	// why it stayed retired. Both are guarded by check.
+	rechecked  bool
+	recheckErr error
 
 	// mu guards the fields below.
 	mu    sync.Mutex
@@ -234,6 +243,9 @@ func (s *Set) open(ctx context.Context) error {
 		})
 	}
 	opening.Wait()
+	if !slices.Contains(opened, nil) {
+		s.reinstateAll(ctx, opened)
+	}
 	any := false
 	for i, sl := range s.slots {
 		switch err := opened[i]; {
@@ -262,8 +274,8 @@ func (s *Set) open(ctx context.Context) error {
 			}
 		}
 		if retired == len(list) {
-			msg = "all drives are retired: each was replaced, drained or force-removed, or has damaged metadata. If this node is part of a cluster, either remove the directories from the command line, " +
-				"or empty them and start with --join to add them as new drives"
+			msg = "all drives are retired: each was replaced, drained or force-removed, or has damaged metadata. Keep their files until you have verified " +
+				"that all objects are readable; `ostraka salvage` reads retired drives. To use this machine in a cluster again, start it with empty directories and --join"
 		}
 		return &errs.Error{Op: "node.OpenSet", Kind: errs.Drive, Msg: msg, Err: errors.Join(list...)}
 	}
@@ -407,6 +419,9 @@ func (p *forming) complete(found []disk.Inspection, at map[disk.ID]string, empty
 // sl.check.
 func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	d, err := s.openDrive(ctx, sl)
+	if disk.StatusOf(err) == disk.Retired && sl.recheckErr != nil {
+		err = sl.recheckErr
+	}
 	if vfsx.NoRoom(err) {
 		s.removeLeftovers(sl.path)
 	}
@@ -461,7 +476,8 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 		if s.isReplaced(num) {
 			sl.recordSeenDrive(in.Identity)
 			return nil, &disk.StatusError{Path: sl.path, Status: disk.Replaced, Identity: in.Identity,
-				Detail: fmt.Sprintf("is drive %d, which was replaced, drained or force-removed and cannot return to service; empty it to use it as a new drive", num)}
+				Detail: fmt.Sprintf("is drive %d, which was replaced, drained or force-removed and cannot return to service; "+
+					"keep its files until the rebuild is verified", num)}
 		}
 		// Reserve the number before opening the drive, so that two slots never serve the same
 		// drive.
@@ -743,6 +759,9 @@ func (s *Set) checkPathLocked(sl *slot) {
 	sl.mu.Lock()
 	before := sl.err
 	sl.mu.Unlock()
+	if status := disk.StatusOf(before); status == disk.Retired || status == disk.Corrupt {
+		s.reinstateOnce(sl)
+	}
 	if err := s.openSlot(s.ctx, sl); err != nil {
 		if before == nil || before.Error() != err.Error() {
 			s.log.Warn("drive is still offline", "path", sl.path, "cause", err)
@@ -861,6 +880,7 @@ func (s *Set) Reopen(ctx context.Context, path string) error {
 
 // reopen is like Reopen, for a caller that holds sl.check.
 func (s *Set) reopen(ctx context.Context, op string, sl *slot) error {
+	sl.rechecked = false
 	s.checkPathLocked(sl)
 	sl.mu.Lock()
 	sl.sticky, sl.full = false, false

@@ -23,6 +23,9 @@ func (s *stack) openStandalone(ctx context.Context, cfg *config.Server, want era
 		return errs.E("server", errs.Invalid, fmt.Sprintf("the drives belong to node %s of a cluster: start the server with its previous --node-address", id))
 	}
 	s.peers = standalone{engine.Alone{Found: node.NewFleet(node.FleetConfig{Local: s.drives}), Drives: s.drives}, s}
+	if len(cfg.Drives) > 1 { // A single drive has no other drive to compare with.
+		s.background(s.drives.DetectRollbacks(ctx))
+	}
 	return s.openControl(ctx, cfg, want, log)
 }
 

@@ -48,6 +48,7 @@ func OpenDrives(ctx context.Context, paths []string, o node.Options) (*Drives, e
 			(*repair)(num)
 		}
 	}
+	o.ConfirmMembers = d.confirmMembers
 	set, err := node.OpenSet(ctx, paths, o)
 	if err != nil {
 		return nil, err
@@ -95,7 +96,7 @@ type Members interface {
 // member of no partition, and it is closed again before its partitions move.
 //
 // The *Starts argument is used to exclude drives that were rolled back. It is nil in a standalone
-// server, which cannot detect a rollback.
+// server, which uses DetectRollbacks instead.
 func (d *Drives) Serve(now func() Members, lost func(num uint16), starts *Starts, log *slog.Logger) {
 	for _, is := range d.Open() {
 		if num := is.Num(); now().Retired(num) {

@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
@@ -128,21 +127,7 @@ func (s *Starts) raiseCeilings(ctx context.Context, within time.Duration, idle b
 	s.closeRolledBack() // Raising the ceiling of a rolled-back drive would hide the rollback.
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	var all sync.WaitGroup
-	open := s.Drives.Open()
-	for _, d := range open {
-		all.Go(func() {
-			if err := d.RaiseCeiling(ctx, idle); err != nil {
-				s.Logger.Debug("failed to update the counter that detects whether a drive was restored from an old snapshot", "drive", d.Num(), "err", err)
-			}
-		})
-	}
-	all.Wait()
-	ceilings := map[uint16]uint64{}
-	for _, d := range open {
-		ceilings[d.Num()] = d.Ceiling()
-	}
-	return ceilings
+	return s.Drives.RaiseCeilings(ctx, idle)
 }
 
 func (s *Starts) reportCeilings(ctx context.Context, within time.Duration, ceilings map[uint16]uint64) {
