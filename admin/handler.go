@@ -108,6 +108,8 @@ type Config struct {
 	Planner Planner
 	// Restarts decides whether nodes can be stopped. It is nil in a standalone server.
 	Restarts Restarts
+	// AttachDrive, if set, copies needed shards from the retired drive at path. See AttachRequest.
+	AttachDrive func(ctx context.Context, path, cursor string) (*AttachResult, error)
 	// LeastParity, if set, reports the storage classes in use. It waits only briefly for the drives.
 	LeastParity func(*placement.Layout) ClassParity
 	// Relay passes a request to the node that it concerns. It is nil in a standalone server.

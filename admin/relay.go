@@ -24,7 +24,7 @@ type RelayFunc func(r *http.Request, body []byte, to NodeStatus) (status int, re
 // nodeRoutes lists the routes that concern one node. The GET routes select it with the query
 // parameter node.
 var nodeRoutes = []string{
-	"drives/add", "drives/replace", "drives/quarantine", "drives/release", "drives/reopen", "scrub/start",
+	"drives/add", "drives/replace", "drives/quarantine", "drives/release", "drives/reopen", "drives/attach", "scrub/start",
 	"drives", "heal", "scrub",
 }
 

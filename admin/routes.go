@@ -22,6 +22,7 @@ func (h *Handler) coreRoutes() []Route {
 		Post("drives/quarantine", "admin:QuarantineDrive", h.quarantine),
 		Post("drives/release", "admin:ReleaseDrive", h.release),
 		Post("drives/reopen", "admin:ReopenDrive", h.reopen),
+		Post("drives/attach", "admin:ReplaceDrive", h.attach).If(h.AttachDrive != nil),
 		h.clusterOnly(Post("drives/give-up", "admin:GiveUpDrives", h.giveUp)),
 
 		Get("nodes", "admin:ListNodes", h.nodes),

@@ -45,7 +45,7 @@ func TestAdminRoutes(t *testing.T) {
 			notify/remove notify/test quotas/set rate-limits/set compression/set lifecycle/try iceberg/enable iceberg/disable
 			remotes/remove imports/start imports/check imports/finish imports/cancel compare
 			remotes/grant remotes/revoke replication/add replication/remove replication/resync replication/retry replication/wait
-			drives/add drives/replace drives/quarantine drives/release drives/reopen drives/give-up
+			drives/add drives/replace drives/quarantine drives/release drives/reopen drives/attach drives/give-up
 			nodes/zone nodes/readmit nodes/remove nodes/reserve nodes/unreserve layout/plan layout/apply layout/revert
 			heal/start heal/pause heal/resume heal/settings scrub/start scrub/settings object/verify
 			accounts/close accounts/end-sessions accounts/open accounts/remove accounts/limits/set

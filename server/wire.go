@@ -527,6 +527,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		adminConfig.TrustRotator = ops.TrustRotator{Member: s.member, Logger: log}
 	}
 	adminConfig.LeastParity = func(l *placement.Layout) admin.ClassParity { return ops.LeastParity(s.engine, l) }
+	adminConfig.AttachDrive = ops.Attacher{Drives: s.drives, Engine: s.engine, MetadataDirs: cfg.MetadataDirs}.Attach
 	adminConfig.Finalizer = ops.Finalizer{Control: s.control, OlderMembers: s.peers.olderMembers, Logger: log}
 	adminConfig.Warnings = func() []string { return append(status.copyWarnings(), s.monitor.Warnings()...) }
 	iamHandler := api.New(api.Config{MinIO: s.minioMode, Store: s.iam, Verifier: adminVerifier, Decider: decider, Refresh: s.control.Refresh, Proxies: cfg.Proxies, Logger: log,

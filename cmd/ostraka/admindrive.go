@@ -17,7 +17,7 @@ import (
 
 func driveCommand(p process, e *endpoint) *cobra.Command {
 	return group("drive", "List, add, replace, quarantine and drain drives", driveListCommand(p, e), replaceCommand(p, e),
-		quarantineCommand(p, e), releaseCommand(p, e), reopenCommand(p, e), addDriveCommand(p, e), drainDriveCommand(p, e))
+		quarantineCommand(p, e), releaseCommand(p, e), reopenCommand(p, e), attachCommand(p, e), addDriveCommand(p, e), drainDriveCommand(p, e))
 }
 
 func driveListCommand(p process, e *endpoint) *cobra.Command {

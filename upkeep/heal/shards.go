@@ -206,7 +206,7 @@ func (h *Shards) RebuildFiles(ctx context.Context, a metadata.Address, d *metada
 		// If the shard is being moved, copy it from its source drive. If the copy would replace a
 		// damaged shard, verify the source first.
 		if s := &shards[j]; s.Former != nil && (!s.damaged || h.VerifyShard(ctx, s.Former, c, j) == nil) {
-			if h.copyShard(ctx, a, d, c, j, s) == nil {
+			if h.copyShard(ctx, a, d, c, j, s, s.Former.OpenShard) == nil {
 				continue
 			}
 		}
@@ -334,10 +334,12 @@ func (h *Shards) writeFiles(ctx context.Context, a metadata.Address, d *metadata
 	return errors.Join(fails...)
 }
 
-// copyShard copies a shard file from the source drive of a move. It does not verify the source. It
-// reads the copy back instead, and marks it as damaged if verification fails.
-func (h *Shards) copyShard(ctx context.Context, a metadata.Address, d *metadata.Data, c erasure.Chunk, j int, s *ShardState) error {
-	src, err := s.Former.OpenShard(ctx, c.Shard(j))
+// copyShard copies a shard file from another drive, such as the source drive of a move. It does not
+// verify the source. It reads the copy back instead, and marks it as damaged if verification fails.
+func (h *Shards) copyShard(ctx context.Context, a metadata.Address, d *metadata.Data, c erasure.Chunk, j int, s *ShardState,
+	open func(context.Context, erasure.ShardID) (erasure.Source, error),
+) error {
+	src, err := open(ctx, c.Shard(j))
 	if err != nil {
 		return err
 	}

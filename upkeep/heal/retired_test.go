@@ -1,0 +1,51 @@
+package heal_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/object"
+)
+
+// A copy of drive 1 has the second shard that each object needs. The walk pauses after every data ID.
+func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
+	t.Parallel()
+	w, want := newWorld(t, object.Unversioned), map[string][]byte{}
+	for i, size := range []int{25 << 10, 75 << 10, 25 << 10, 75 << 10} {
+		key := fmt.Sprint("photos/", i)
+		want[key] = w.Put(key, size)
+	}
+	w.Put("deleted", 25<<10)
+	w.Heal()
+	old, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
+	if err != nil || old.Damage != nil {
+		t.Fatalf("opening the copy: %v, %+v", err, old)
+	}
+	defer old.Close()
+	w.Delete("deleted")
+	for key := range want {
+		for num := range uint16(3) {
+			w.Vanish(num+1, key)
+		}
+	}
+
+	calls, unused := 0, 0
+	for cursor := ""; calls == 0 || cursor != ""; calls++ {
+		n, next, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), old, cursor, func() bool { return false })
+		if err != nil || n.Failed+n.Damaged+n.Present > 0 || calls > 10 {
+			t.Fatalf("call %d at %q: %+v, %v", calls, cursor, n, err)
+		}
+		cursor, unused = next, unused+n.Unused
+	}
+	if calls != len(want)+1 || unused != 1 {
+		t.Errorf("%d calls found %d unused shards, want one call for each of %d objects, and 1 unused shard", calls, unused, len(want)+1)
+	}
+	w.Heal()
+	for key, body := range want {
+		w.Reads(key, body)
+		w.Whole(key)
+	}
+}
