@@ -9,7 +9,16 @@ type RewindRequest struct {
 	Prefix string    `json:"prefix,omitempty"`
 	// DeleteNewer adds a delete marker to each key that has no version from before To.
 	DeleteNewer bool `json:"delete_newer,omitempty"`
+	// Times selects how replicas from other sites are dated. If it is empty and the choice affects the
+	// result, the rewind fails before it changes a key.
+	Times string `json:"times,omitempty"`
 }
+
+// The values of RewindRequest.Times.
+const (
+	RewindOriginalTimes = "original" // when the version was written at the other site
+	RewindArrivalTimes  = "arrival"  // when the version reached this site
+)
 
 // RewindPreviewRequest is the body of POST /-/admin/v1/rewinds/preview. Its first fields are those of
 // RewindRequest.
@@ -18,6 +27,7 @@ type RewindPreviewRequest struct {
 	To          time.Time `json:"to"`
 	Prefix      string    `json:"prefix,omitempty"`
 	DeleteNewer bool      `json:"delete_newer,omitempty"`
+	Times       string    `json:"times,omitempty"`
 	After       string    `json:"after,omitempty"` // Next of the previous page
 }
 
@@ -97,7 +107,12 @@ type Rewind struct {
 	To          time.Time `json:"to"`
 	Prefix      string    `json:"prefix,omitempty"`
 	DeleteNewer bool      `json:"delete_newer,omitempty"`
+	Times       string    `json:"times,omitempty"`
 	State       string    `json:"state"`
+	// Checked is the number of keys that were examined for the choice of Times, before the first change.
+	Checked int64 `json:"checked,omitempty"`
+	// TimesRequired means that the rewind failed without a change, because the request must specify Times.
+	TimesRequired bool `json:"times_required,omitempty"`
 	// Started identifies the rewind. Another rewind to exactly this time undoes it.
 	Started time.Time    `json:"started"`
 	Ended   time.Time    `json:"ended,omitzero"`

@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -27,6 +28,9 @@ type Rewind struct {
 	// DeleteNewer adds a delete marker to keys that have no version from before To.
 	DeleteNewer bool
 	DryRun      bool // report the outcomes without changing anything
+	Times       RewindTimes
+	// CheckTimes changes nothing, and reports only errors such as ErrAmbiguousTimes.
+	CheckTimes bool
 	// BlockPublicACLs makes the copy of a version with a public ACL private.
 	BlockPublicACLs bool
 
@@ -38,6 +42,21 @@ type Rewind struct {
 	Invert Inverter
 	Form   AnnotationForm
 }
+
+// RewindTimes selects the time that a rewind compares with Rewind.To for a replica from another site.
+type RewindTimes uint8
+
+// The ways to date a replica.
+const (
+	RewindByArrival  RewindTimes = iota // when this site stored it
+	RewindByOriginal                    // its modification time, which the sending site chooses
+	RewindByBoth                        // a key fails with ErrAmbiguousTimes if the choice affects its result
+)
+
+// ErrAmbiguousTimes means that the result for a key depends on how its replicas are dated.
+var ErrAmbiguousTimes = errs.E("object."+rewindOp, errs.Precondition,
+	"the object has versions from another site, and their original and arrival times give different results; "+
+		"add `--times original` to use the times at which they were written, or `--times arrival` to use the times at which they reached this site")
 
 // RewindOutcome is the effect of a rewind on one key.
 type RewindOutcome uint8
@@ -115,7 +134,7 @@ func (r *Rewind) Page(ctx context.Context, s *Store, meant Bucket, after string,
 	for i := range listing.Items {
 		it := &listing.Items[i]
 		if current := currentOf(it.State); current != nil {
-			if !createdBefore(current, r.To) {
+			if r.changedSinceTarget(current) {
 				changed = append(changed, len(page.Results))
 			}
 			page.Results = append(page.Results, RewindResult{Key: string(it.Address.Key)})
@@ -134,6 +153,13 @@ func (r *Rewind) Page(ctx context.Context, s *Store, meant Bucket, after string,
 }
 
 func createdBefore(v *metadata.Version, t time.Time) bool { return storedAt(v).Before(t) }
+
+func modifiedBefore(v *metadata.Version, t time.Time) bool { return time.Unix(0, v.ModTime).Before(t) }
+
+// changedSinceTarget reports whether a current version is from r.To or later, by a time that r uses.
+func (r *Rewind) changedSinceTarget(v *metadata.Version) bool {
+	return r.Times != RewindByOriginal && !createdBefore(v, r.To) || r.Times != RewindByArrival && !modifiedBefore(v, r.To)
+}
 
 // rewindKey rewinds result.Key, and starts over if the key changes concurrently.
 func (r *Rewind) rewindKey(ctx context.Context, s *Store, b Bucket, result *RewindResult) error {
@@ -158,11 +184,11 @@ func (r *Rewind) tryKey(ctx context.Context, s *Store, p *place, result *RewindR
 		return err
 	}
 	current := currentOf(view.State)
-	if current == nil || createdBefore(current, r.To) {
+	if current == nil || !r.changedSinceTarget(current) {
 		return nil
 	}
-	target, err := r.findTarget(ctx, s, p, view)
-	if err != nil {
+	target, err := r.chooseTarget(ctx, s, p, view, current)
+	if err != nil || r.CheckTimes || target == current {
 		return err
 	}
 	var restored *metadata.Version
@@ -208,10 +234,53 @@ func (r *Rewind) tryKey(ctx context.Context, s *Store, p *place, result *RewindR
 	return err
 }
 
-// findTarget returns the newest noncurrent version from before r.To, or nil. view must include the
-// newest noncurrent version.
-func (r *Rewind) findTarget(ctx context.Context, s *Store, p *place, view *metadata.View) (*metadata.Version, error) {
-	if v := rows(view.Versions).below(view.State.Current.Seq); v != nil && createdBefore(v, r.To) {
+// chooseTarget returns the version that was current at r.To according to r.Times, or nil.
+func (r *Rewind) chooseTarget(ctx context.Context, s *Store, p *place, view *metadata.View, current *metadata.Version) (*metadata.Version, error) {
+	differ := false // The two times of an examined version are on different sides of r.To.
+	find := func(before func(*metadata.Version, time.Time) bool) (*metadata.Version, error) {
+		matches := func(v *metadata.Version) bool {
+			differ = differ || createdBefore(v, r.To) != modifiedBefore(v, r.To)
+			return before(v, r.To)
+		}
+		if matches(current) {
+			return current, nil
+		}
+		return findTarget(ctx, s, p, view, matches)
+	}
+	if r.Times == RewindByOriginal {
+		return find(modifiedBefore)
+	}
+	arrived, err := find(createdBefore)
+	// A key that was written after the start is not changed, whatever the choice.
+	if err != nil || r.Times == RewindByArrival || !differ || !createdBefore(current, r.Started) {
+		return arrived, err
+	}
+	original, err := find(modifiedBefore)
+	if err != nil {
+		return nil, err
+	}
+	a, b := arrived, original
+	if !r.DeleteNewer { // Without a target, the key stays as it is.
+		a, b = cmp.Or(a, current), cmp.Or(b, current)
+	}
+	if !sameContent(a, b) {
+		return nil, ErrAmbiguousTimes
+	}
+	return cmp.Or(original, arrived), nil
+}
+
+// sameContent reports whether a key reads the same with a as with b. Each may be nil or a delete marker.
+func sameContent(a, b *metadata.Version) bool {
+	if !a.IsLive() || !b.IsLive() {
+		return a.IsLive() == b.IsLive()
+	}
+	return a.Seq == b.Seq || (b.Data != nil || b.Manifest != nil) && sameData(a, b) && sameAttributes(a, b) && sameAnnotations(a, b)
+}
+
+// findTarget returns the newest noncurrent version that matches, or nil. view must include the newest
+// noncurrent version.
+func findTarget(ctx context.Context, s *Store, p *place, view *metadata.View, matches func(*metadata.Version) bool) (*metadata.Version, error) {
+	if v := rows(view.Versions).below(view.State.Current.Seq); v != nil && matches(v) {
 		return v, nil
 	}
 	if view.State.Older <= 1 {
@@ -219,7 +288,7 @@ func (r *Rewind) findTarget(ctx context.Context, s *Store, p *place, view *metad
 	}
 	var found *metadata.Version
 	err := s.eachOlder(ctx, p, view.State, func(v *metadata.Version) (bool, error) {
-		if createdBefore(v, r.To) {
+		if matches(v) {
 			found = v
 		}
 		return found == nil, nil

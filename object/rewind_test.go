@@ -319,6 +319,44 @@ func TestRewindDatesReplicasByTheirArrival(t *testing.T) {
 	s.expect(r, map[string]RewindOutcome{"k": RewindSkipped})
 }
 
+func TestRewindByOriginalAndArrivalTimes(t *testing.T) {
+	const same, restored, deleted, none, ambiguous = RewindUnchanged, RewindRestored, RewindDeleted, RewindNoVersion, RewindFailed
+	s := newRewindStack(t, Enabled)
+	seq := uint64(0)
+	replica := func(key, id string, modified time.Time) {
+		seq++
+		s.write(key, []byte(id), PutOptions{Origin: &Origin{VersionID: id, ModTime: modified, Replica: &Replica{Seq: seq}}})
+	}
+	replica("prompt", "good", s.tick())
+	replica("ahead", "good", s.tick())
+	replica("ahead", "fast-clock", s.tick().Add(time.Minute))
+	before, to := s.tick(), s.tick()
+	replica("intact", "good", before)
+	replica("damaged", "good", before)
+	for _, key := range []string{"damaged", "prompt", "new"} {
+		replica(key, "bad", s.tick())
+	}
+	for _, c := range []struct {
+		times                               RewindTimes
+		deleteNewer                         bool
+		intact, damaged, prompt, new, ahead RewindOutcome
+	}{
+		{RewindByArrival, true, deleted, deleted, restored, deleted, same},
+		{RewindByOriginal, true, same, restored, restored, deleted, restored},
+		{RewindByBoth, true, ambiguous, ambiguous, restored, deleted, ambiguous},
+		{RewindByBoth, false, same, ambiguous, restored, none, ambiguous},
+	} {
+		r := s.rewindTo(to)
+		r.Times, r.DeleteNewer, r.DryRun = c.times, c.deleteNewer, true
+		s.expect(r, map[string]RewindOutcome{"intact": c.intact, "damaged": c.damaged, "prompt": c.prompt, "new": c.new, "ahead": c.ahead})
+	}
+	r, count := s.rewindTo(to), len(s.versions())
+	r.Times, r.CheckTimes = RewindByBoth, true
+	if got := s.run(r)["damaged"].Err; !errors.Is(got, ErrAmbiguousTimes) || len(s.versions()) != count {
+		t.Errorf("the check returned %v and left %d versions, want ErrAmbiguousTimes and %d", got, len(s.versions()), count)
+	}
+}
+
 func TestRewindIsAnOrdinaryWrite(t *testing.T) {
 	s := newRewindStack(t, Enabled)
 	s.write("k", body(1, 5000), PutOptions{Lock: Lock{LegalHold: true}})

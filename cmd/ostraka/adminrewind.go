@@ -44,6 +44,9 @@ Some keys may have no version from before TIME, because they were created later 
 old versions have expired. By default, the command lists these keys and leaves them unchanged.
 With --delete-newer, they get a delete marker.
 
+A replica from another site has an original time and an arrival time. If these times give different
+results, the rewind stops before it changes anything, and you must choose one with --times.
+
 Use credentials of the account that owns the bucket. The rewind runs on the server, and the
 command shows its progress until it finishes. If any key could not be restored, the command lists
 it and exits with code 3. With --json, the command prints one JSON line for each status update. In
@@ -59,7 +62,7 @@ a dry run, it prints one line for each page of results.`,
 			switch {
 			case strings.Contains(r.Bucket, "/"):
 				return errs.E("admin", errs.Invalid, "the argument must be a bucket name; use --prefix to select a folder")
-			case (status || cancel) && (status && cancel || to != "" || q.Prefix != "" || q.DeleteNewer || dryRun):
+			case (status || cancel) && (status && cancel || to != "" || q.Prefix != "" || q.DeleteNewer || q.Times != "" || dryRun):
 				return errs.E("admin", errs.Invalid, "use only one of --status, --cancel, or the flags that start a rewind (such as --to)")
 			case status:
 				return r.watch(ctx, nil, false)
@@ -81,6 +84,7 @@ a dry run, it prints one line for each page of results.`,
 	fs.StringVar(&to, "to", "", "`TIME` to restore the bucket to, such as \"2026-03-01 14:30 UTC\", \"yesterday 18:00\" or \"2h ago\"")
 	fs.StringVar(&q.Prefix, "prefix", "", "restore only the keys that start with `PREFIX`")
 	fs.BoolVar(&q.DeleteNewer, "delete-newer", false, "add a delete marker to each key whose versions are all newer than the --to time")
+	fs.StringVar(&q.Times, "times", "", "date replicas from other sites by this `KIND` of time: original (when written) or arrival (when received)")
 	fs.BoolVar(&dryRun, "dry-run", false, "list the changes without making them")
 	fs.BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	fs.BoolVar(&status, "status", false, "follow the bucket's latest rewind and show its result")
@@ -91,7 +95,7 @@ a dry run, it prints one line for each page of results.`,
 // preview returns one page of a dry run. Before the first page, it prints the plan and the warnings.
 func (r rewinder) preview(ctx context.Context, after string) (*admin.RewindPreview, error) {
 	page := new(admin.RewindPreview)
-	q := admin.RewindPreviewRequest{Bucket: r.Bucket, To: r.To, Prefix: r.Prefix, DeleteNewer: r.DeleteNewer, After: after}
+	q := admin.RewindPreviewRequest{Bucket: r.Bucket, To: r.To, Prefix: r.Prefix, DeleteNewer: r.DeleteNewer, Times: r.Times, After: after}
 	if _, err := r.e.send(ctx, request{method: http.MethodPost, path: "rewinds/preview", body: q}, page); err != nil {
 		return nil, err
 	}
@@ -194,6 +198,8 @@ func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) er
 		}
 		if x.Active() && x.Error != "" {
 			r.line("waiting: "+oneLine(x.Error), x.Error)
+		} else if x.Active() && x.Checked > 0 && x.Counts.Keys() == 0 {
+			r.line("checking: "+countOf(x.Checked, "key"), "checking")
 		} else if x.Active() {
 			r.line(x.State+": "+describeRewindCounts(&x.Counts), x.State)
 		}
@@ -211,6 +217,8 @@ func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) er
 	}
 	switch missed := x.Counts.Failed + x.Counts.Skipped; {
 	case canceling:
+	case x.TimesRequired:
+		return errs.E("admin", errs.Precondition, oneLine(x.Error))
 	case x.State == admin.RewindFailed:
 		return errs.E("admin", errs.Precondition, "the rewind stopped before all keys were processed: "+oneLine(x.Error))
 	case x.State == admin.RewindCanceled:
@@ -228,12 +236,15 @@ func printRewind(w io.Writer, x *admin.Rewind) {
 		fmt.Fprintf(w, "and %s more; use --dry-run to list all keys that are not restored yet\n", humanize.Comma(more))
 	}
 	fmt.Fprintf(w, "%s after %s: %s\n", x.State, duration(x.Ended.Sub(x.Started)), describeRewindCounts(&x.Counts))
-	if x.State == admin.RewindDone && x.Counts.Restored+x.Counts.Deleted == 0 {
+	if x.State == admin.RewindDone && x.Counts.Restored+x.Counts.Deleted == 0 || x.TimesRequired {
 		return
 	}
 	undo := "ostraka admin rewind " + x.Bucket + " --to " + x.Started.UTC().Format(time.RFC3339Nano)
 	if x.Prefix != "" {
 		undo += " --prefix '" + shellQuoted(x.Prefix) + "'"
+	}
+	if x.Times != "" { // The bucket has replicas, and the undo returns to the state of this site.
+		undo += " --times " + admin.RewindArrivalTimes
 	}
 	fmt.Fprintf(w, "To undo the rewind, together with any later writes:\n  %s\n", undo)
 }

@@ -57,4 +57,6 @@ var (
 
 	EncryptedQueries = define(4, "encryption of the queries of webhook URLs")
 	ReplicationChecks = define(4, "forwarding of replicas, new options of replication rules, and checks of replication destinations")
+	RewindTimes      = define(4, "point-in-time restore by the original times of replicas")
+	ClosedBuckets    = define(4, "closing imported buckets whose protective settings cannot be copied")
 )

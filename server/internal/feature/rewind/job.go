@@ -41,6 +41,10 @@ type job struct {
 	Status   admin.Rewind `json:"status"`
 	// Cursor is the last key that Status includes. It is not a string, because a key need not be UTF-8.
 	Cursor []byte `json:"cursor,omitempty"`
+	// Checking is set until all keys have been examined for the choice of times (times.go). CheckCursor is
+	// the last key that has been examined.
+	Checking    bool   `json:"checking,omitempty"`
+	CheckCursor []byte `json:"check_cursor,omitempty"`
 }
 
 // is reports whether j and other are states of the same rewind.
@@ -144,9 +148,9 @@ func (s *service) run(ctx context.Context, name string) error {
 		if err != nil || j == nil || !j.Status.Active() {
 			return err
 		}
-		from := j.Cursor
+		from, checked := j.Cursor, j.Status.Checked
 		if j.Status.State == admin.RewindCanceling {
-			if unfinished != nil { // Most of its keys have been restored.
+			if unfinished != nil && !j.Checking { // Most of its keys have been restored.
 				j.record(*unfinished)
 			}
 			j.Status.Error = ""
@@ -157,7 +161,7 @@ func (s *service) run(ctx context.Context, name string) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if !bytes.Equal(j.Cursor, from) {
+		if !bytes.Equal(j.Cursor, from) || j.Status.Checked != checked {
 			failures = 0
 		}
 		if err != nil {
@@ -205,7 +209,7 @@ func (s *service) advance(ctx context.Context, j *job, lastAttempt bool) (unfini
 		if err := a.allowControl(ctx, j.Status.Prefix); err != nil {
 			return nil, err
 		}
-		page, err := s.page(ctx, j, a, string(j.Cursor), false)
+		page, err := s.page(ctx, j, a, j.position(), false)
 		if err != nil {
 			return nil, err
 		}
@@ -214,7 +218,11 @@ func (s *service) advance(ctx context.Context, j *job, lastAttempt bool) (unfini
 				return &page, result.Err
 			}
 		}
-		j.record(page)
+		if !j.Checking {
+			j.record(page)
+		} else if err := j.recordCheck(page); err != nil {
+			return nil, err
+		}
 	}
 	return nil, nil
 }

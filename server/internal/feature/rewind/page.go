@@ -24,6 +24,7 @@ func (s *service) page(ctx context.Context, j *job, a *access, after string, dry
 	block, _ := b.Config.PublicAccessBlock()
 	r := object.Rewind{
 		To: j.Status.To, Started: j.Status.Started, Prefix: j.Status.Prefix, DeleteNewer: j.Status.DeleteNewer, DryRun: dryRun,
+		Times: timesByName[j.Status.Times], CheckTimes: j.Checking && !dryRun,
 		BlockPublicACLs: block.Or(s.IAM.PublicAccessBlock(b.Owner)).BlockPublicACLs,
 		Authorize: func(key string, source, restored *object.Info) error {
 			return a.allowChange(ctx, key, source, restored)

@@ -103,13 +103,16 @@ func (s *service) prepare(r *http.Request, signed *auth.Request, q *admin.Rewind
 		err = a.allowList(r.Context(), q.Prefix)
 	}
 	if err == nil {
+		err = s.validateTimes(q.Times)
+	}
+	if err == nil {
 		err = object.CheckRewindable(r.Context(), *a.bucket)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	return &job{BucketID: a.bucket.ID, Caller: a.caller, Status: admin.Rewind{
-		Bucket: q.Bucket, To: q.To.UTC(), Prefix: q.Prefix, DeleteNewer: q.DeleteNewer,
+	return &job{BucketID: a.bucket.ID, Caller: a.caller, Checking: q.Times == "", Status: admin.Rewind{
+		Bucket: q.Bucket, To: q.To.UTC(), Prefix: q.Prefix, DeleteNewer: q.DeleteNewer, Times: q.Times,
 		State: admin.RewindRunning, Started: now, Keys: []admin.RewindKey{},
 	}}, a, nil
 }
@@ -120,7 +123,7 @@ func (s *service) preview(r *http.Request, signed *auth.Request, q *admin.Rewind
 	if err != nil || len(after) > object.MaxKeyLen {
 		return nil, errs.E(op, errs.Invalid, `"after" must be the value of "next" from the previous page`)
 	}
-	j, a, err := s.prepare(r, signed, &admin.RewindRequest{Bucket: q.Bucket, To: q.To, Prefix: q.Prefix, DeleteNewer: q.DeleteNewer})
+	j, a, err := s.prepare(r, signed, &admin.RewindRequest{Bucket: q.Bucket, To: q.To, Prefix: q.Prefix, DeleteNewer: q.DeleteNewer, Times: q.Times})
 	if err != nil {
 		return nil, err
 	}
