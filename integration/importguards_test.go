@@ -31,7 +31,7 @@ func TestImportGuards(t *testing.T) {
 	for _, key := range []string{"damaged", "intact"} {
 		source.put("locked", key, "original")
 	}
-	// Nothing verifies an encrypted object without a checksum, because its ETag need not be an MD5.
+	// If every read has the same damage, nothing reveals it: there is no checksum, and the ETag need not be an MD5.
 	proxy.set(func(resp *http.Response) {
 		if isDataOf(resp, "damaged") {
 			replaceBody(resp, resp.StatusCode, bytes.ToUpper)

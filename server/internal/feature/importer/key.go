@@ -173,7 +173,7 @@ func (c *copier) remove(ctx context.Context, l *object.Info, replaced bool) erro
 }
 
 // verifyStored compares the data of a stored version with the source's before the version is locked
-// permanently. The version had no such lock when it was copied, so its data may never have been verified.
+// permanently. An earlier release may have copied the version without verifying its data.
 // If the data differs, verifyStored removes the version, so that the next attempt copies it again.
 func (c *copier) verifyStored(ctx context.Context, v *remote.Version, l *object.Info) error {
 	source, err := c.Source.Open(ctx, v)

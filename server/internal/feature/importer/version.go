@@ -36,7 +36,7 @@ type transfer struct {
 	source     *remote.Object
 	encryption *sse.Settings // nil if the copy is not encrypted
 	read       *int64        // see keyFunc
-	sum        *xxh3.Hasher  // of the data so far; nil if it will not be read twice
+	sum        *xxh3.Hasher  // of the data so far, for readAgain
 }
 
 // copyVersion stores a version or delete marker. The data is verified before the commit.
@@ -49,15 +49,12 @@ func (c *copier) copyVersion(ctx context.Context, v *remote.Version, origin *obj
 	if err != nil {
 		return err
 	}
-	t := &transfer{copier: c, ctx: ctx, version: v, origin: origin, read: read}
+	t := &transfer{copier: c, ctx: ctx, version: v, origin: origin, read: read, sum: xxh3.New()}
 	if t.source, err = c.Source.Open(ctx, v); err != nil {
 		return err
 	}
 	defer t.source.Close()
 	origin.Lock = t.source.Lock
-	if parts != nil || origin.Lock.RetainMode == bucket.Compliance {
-		t.sum = xxh3.New()
-	}
 	var note string
 	if t.encryption, note, err = encryptionFor(ctx, c.Encryption, &c.Local, t.source.Attributes); err != nil {
 		return err
@@ -140,9 +137,7 @@ func localKey(ctx context.Context, keeper *sse.Keeper, b *bucket.Bucket, remoteK
 // Read reads the source's data within the bandwidth limit.
 func (t *transfer) Read(p []byte) (int, error) {
 	n, err := limitedReader{t.ctx, t.copier, t.source}.Read(p)
-	if t.sum != nil {
-		_, _ = t.sum.Write(p[:n]) // A hash never fails.
-	}
+	_, _ = t.sum.Write(p[:n]) // A hash never fails.
 	*t.read += int64(n)
 	t.progress.addRead(int64(n))
 	return n, err
@@ -218,21 +213,22 @@ func (t *transfer) put() error {
 }
 
 // verifyMD5 checks data without a checksum against the ETag. The ETag of an encrypted or multipart object
-// need not be an MD5, so a version that will be locked permanently is then read a second time.
+// need not be an MD5, so if such an ETag does not match, the data is read a second time.
 func (t *transfer) verifyMD5(sum []byte) error {
 	switch etag, err := hex.DecodeString(t.version.ETag); {
 	case err == nil && bytes.Equal(etag, sum):
 		return nil
 	case err == nil && len(etag) == md5.Size && t.source.Encryption == "":
 		return errDamaged("ETag")
-	case t.origin.Lock.RetainMode == bucket.Compliance:
-		return t.readAgain()
 	}
-	return nil
+	return t.readAgain()
 }
 
 // readAgain checks that a second read of the source returns the same data as the first.
 func (t *transfer) readAgain() error {
+	if t.version.Size == 0 {
+		return nil
+	}
 	source, err := t.Source.Open(t.ctx, t.version)
 	if err != nil {
 		return err
@@ -245,6 +241,7 @@ func (t *transfer) readAgain() error {
 	if sum.Sum128() != t.sum.Sum128() {
 		return errTwoReads
 	}
+	t.progress.note("some objects were verified by reading them twice, because they have no checksum and their ETag is not an MD5 of their data")
 	return nil
 }
 
@@ -293,7 +290,7 @@ func (t *transfer) upload(parts []remote.Part, original bool) (err error) {
 		complete.Checksum, complete.ChecksumType = a.Checksum, o.ChecksumType
 	case !original:
 		err = t.verifyMD5(digest.Sum(nil))
-	case a.Encryption == "" || t.origin.Lock.RetainMode == bucket.Compliance:
+	default:
 		err = t.readAgain() // Not every store computes the ETag of a multipart object as AWS does.
 	}
 	if err != nil {
