@@ -13,7 +13,7 @@ const (
 	ImportFinishing = "finishing" // The last pass or the comparison is running.
 	ImportReleasing = "releasing" // The comparison has succeeded, and the buckets are being made writable.
 	ImportFinished  = "finished"  // No bucket is read-only any more.
-	ImportFailed    = "failed"    // The finish failed. The buckets are still read-only.
+	ImportFailed    = "failed"    // The finish failed. The buckets are still read-only, and passes continue.
 	ImportCanceled  = "canceled"
 )
 
@@ -41,6 +41,9 @@ type ImportRequest struct {
 	Bandwidth      *bytesize.Size `json:"bandwidth,omitempty"`   // bytes per second; 0 is unlimited
 	Concurrency    int            `json:"concurrency,omitempty"` // keys that are copied at a time
 	SkipIdentities *bool          `json:"skip_identities,omitempty"`
+	// The following options apply only to the buckets of this request.
+	AllowPublic       *bool `json:"allow_public,omitempty"`       // let a public policy take effect without an anonymous read at the remote
+	OverwriteSettings *bool `json:"overwrite_settings,omitempty"` // replace local settings, even by weaker ones
 }
 
 // ImportCheckRequest is the body of POST imports/check, which performs one step of a dry run.
@@ -51,12 +54,18 @@ type ImportCheckRequest struct {
 	ExtraKeys      []string `json:"extra_keys,omitempty"`
 	After          string   `json:"after,omitempty"`
 	SkipIdentities bool     `json:"skip_identities,omitempty"`
+	// The following options are those of ImportRequest.
+	AllowPublic       *bool `json:"allow_public,omitempty"`
+	OverwriteSettings *bool `json:"overwrite_settings,omitempty"`
 }
 
 // ImportCheck is the response of POST imports/check.
 type ImportCheck struct {
 	Buckets []string   `json:"buckets,omitempty"`
 	Page    BucketPage `json:"page"`
+	// DroppedRules and Warnings are as in ImportBucket. Only a bucket's first page has them.
+	DroppedRules []string `json:"dropped_rules,omitempty"`
+	Warnings     []string `json:"warnings,omitempty"`
 }
 
 // ImportFinishRequest is the body of POST imports/finish.
@@ -64,6 +73,16 @@ type ImportFinishRequest struct {
 	Remote  string   `json:"remote"`
 	Buckets []string `json:"buckets,omitempty"` // if empty, all buckets that are being imported
 	Force   bool     `json:"force,omitempty"`   // release the buckets even if keys or settings differ
+	// SkipIdentities is as in ImportRequest, and also applies to later requests.
+	SkipIdentities *bool `json:"skip_identities,omitempty"`
+	// DryRun changes nothing. The response has the identity changes, dropped rules and warnings that a
+	// finish would now have.
+	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// ImportOpenRequest is the body of POST imports/open.
+type ImportOpenRequest struct {
+	Bucket string `json:"bucket"`
 }
 
 // ImportCancelRequest is the body of POST imports/cancel.
@@ -100,6 +119,13 @@ type Import struct {
 	Buckets       []ImportBucket `json:"buckets"`
 	Notes         []string       `json:"notes,omitempty"` // identities and permissions that were not kept
 	Error         string         `json:"error,omitempty"`
+	// ParallelFinish means that a finish lists some buckets in parallel ranges. FinishSeconds does not
+	// include the gain, which depends on the remote.
+	ParallelFinish bool `json:"parallel_finish,omitempty"`
+	// IdentityChanges lists the changes that the latest finish made to users, groups, policies and keys.
+	IdentityChanges []string `json:"identity_changes,omitempty"`
+	// FinishFailed is the time at which the latest finish failed. It is omitted if none has failed.
+	FinishFailed *time.Time `json:"finish_failed,omitempty"`
 }
 
 // ImportBucket describes the import of one bucket.
@@ -122,4 +148,10 @@ type ImportBucket struct {
 	Problems       []KeyProblem `json:"problems,omitempty"` // the first 100 of the current pass
 	Notes          []string     `json:"notes,omitempty"`    // settings and attributes that were not kept
 	Error          string       `json:"error,omitempty"`    // why the pass is waiting or has failed
+	// DroppedRules lists the notification and lifecycle rules that will stop working at the cutover.
+	// Warnings lists other differences that can affect clients. Notes includes both.
+	DroppedRules []string `json:"dropped_rules,omitempty"`
+	Warnings     []string `json:"warnings,omitempty"`
+	// Closed means that only the owner's root user has access, because a protective setting was not copied.
+	Closed bool `json:"closed,omitempty"`
 }

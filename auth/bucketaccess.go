@@ -45,6 +45,9 @@ func EvaluateBucket(r *AccessRequest, p *policy.Principal, accounts Accounts) po
 	if b == nil {
 		return policy.Evaluate(&q)
 	}
+	if b.Config.Closed() && (p.Type != policy.Root || p.Account != q.Owner) {
+		return policy.Decision{Outcome: policy.ExplicitDeny}
+	}
 	q.Policy = b.Config.Policy()
 	acls := b.Config.Ownership().ACLs()
 	if q.Policy == nil && !acls {

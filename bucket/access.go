@@ -26,6 +26,7 @@ type access struct {
 	ownership  Ownership
 	grants     []Grant
 	listed     bool // The bucket has an ACL, stored in grants.
+	closed     bool // See ClosedDocument.
 }
 
 // Ownership determines which account owns the objects of a bucket, and whether ACLs apply.
@@ -200,7 +201,7 @@ func parsePolicy(encoded []byte) (text string, p *policy.Policy) {
 
 // parseAccess parses the access control documents. An unreadable document grants no access.
 func parseAccess(documents map[string][]byte) access {
-	a := access{block: AllBlocked}
+	a := access{block: AllBlocked, closed: documents[ClosedDocument] != nil}
 	if d, ok := documents[PolicyDocument]; ok {
 		a.policyText, a.policy = parsePolicy(d)
 		a.public, a.anybody = a.policy.Public(), a.policy.Anybody()

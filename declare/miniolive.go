@@ -23,6 +23,9 @@ type MinIOSource struct {
 	Region      string
 	Credentials auth.Credentials
 	Client      *http.Client
+	// Host, if set, replaces the host of Endpoint in the path of imported entities. It lets a server that
+	// has moved to another address keep its entities.
+	Host string
 }
 
 // get sends a request to MinIO's admin API. It fails with errs.Unsupported if the server does not
@@ -83,6 +86,19 @@ func (src MinIOSource) BucketQuota(ctx context.Context, bucket string) (bytes in
 // the source, and deletes those that the source no longer has. It changes no other entity: if a name
 // is in use, the imported entity gets another one.
 func (s *Store) ImportMinIO(ctx context.Context, src MinIOSource, dryRun bool) (notes []string, err error) {
+	report, err := s.SyncMinIO(ctx, src, dryRun)
+	return report.Notes, err
+}
+
+// SyncMinIO is like ImportMinIO, but also reports the changes.
+func (s *Store) SyncMinIO(ctx context.Context, src MinIOSource, dryRun bool) (result Report, err error) {
+	result.DryRun = dryRun
+	result.Notes, err = s.syncMinIO(ctx, src, dryRun, &result.Changes)
+	return result, err
+}
+
+// syncMinIO appends the successful changes to changes, and returns the notes.
+func (s *Store) syncMinIO(ctx context.Context, src MinIOSource, dryRun bool, changes *[]Change) (notes []string, err error) {
 	const skipped = "users, groups, policies and access keys were not copied: "
 	endpoint, err := url.Parse(src.Endpoint)
 	if err != nil {
@@ -100,7 +116,7 @@ func (s *Store) ImportMinIO(ctx context.Context, src MinIOSource, dryRun bool) (
 	if err := cmp.Or(s.Refresh(ctx), s.checkMinIOIdentities()); err != nil {
 		return nil, err
 	}
-	in := &liveImport{Store: s, account: s.People.Operator().ID, path: "/minio/" + cleanName(strings.ToLower(endpoint.Host), 256) + "/"}
+	in := &liveImport{Store: s, account: s.People.Operator().ID, path: "/minio/" + cleanName(strings.ToLower(cmp.Or(src.Host, endpoint.Host)), 256) + "/"}
 	root, err := minioRoot(file, src.Credentials)
 	if err != nil {
 		return []string{skipped + errs.Public(err)}, nil
@@ -121,10 +137,15 @@ func (s *Store) ImportMinIO(ctx context.Context, src MinIOSource, dryRun bool) (
 	}
 	secrets := func(r Reference) (string, error) { return string(in.Secrets[r]), nil }
 	o := Options{DryRun: dryRun, Secrets: secrets, Remove: remove}
-	report, err := s.Apply(ctx, in.State, o)
+	apply := func() (*Report, error) {
+		report, err := s.Apply(ctx, in.State, o)
+		*changes = append(*changes, slices.DeleteFunc(slices.Clone(report.Changes), func(c Change) bool { return c.Error != "" })...)
+		return report, err
+	}
+	report, err := apply()
 	if err == nil && report.Failed > 0 && !dryRun {
 		// Deletions come last, so a key that has moved to another user is free only now.
-		report, err = s.Apply(ctx, in.State, o)
+		report, err = apply()
 	}
 	for i, note := range in.Notes {
 		in.Notes[i] = strings.Replace(note, "specify it with --minio-root", "import with the root credentials", 1)

@@ -103,6 +103,7 @@ func TestEveryBucketSettingIsDeclarable(t *testing.T) {
 	notSettings := []string{
 		bucket.InventoriedDocument, // The server writes this itself.
 		bucket.ImportDocument,      // An import writes this while it runs.
+		bucket.ClosedDocument,      // An import writes this.
 		bucket.BackfillDocument,    // Replication writes this itself.
 
 		// These features are always off. Their documents only record that a client disabled them.

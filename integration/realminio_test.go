@@ -21,7 +21,7 @@ const (
 	minioRootPassword = "minio-root-password"
 )
 
-// realMinIO is a MinIO server process with one drive. Its directory and address persist across
+// realMinIO is a MinIO server process. Its drives and address persist across
 // restarts.
 type realMinIO struct {
 	t       *testing.T
@@ -38,10 +38,16 @@ type realMinIO struct {
 // it is ready. It has a static KMS key, so it supports SSE-S3.
 func startMinIO(t *testing.T, env ...string) *realMinIO {
 	t.Helper()
+	return startMinIOOn(t, t.TempDir(), env...)
+}
+
+// startMinIOOn is like startMinIO, but uses the given drives, such as /mnt/d{1...4}.
+func startMinIOOn(t *testing.T, drives string, env ...string) *realMinIO {
+	t.Helper()
 	if _, err := exec.LookPath("minio"); err != nil {
 		lacking(t, "minio is not installed")
 	}
-	m := &realMinIO{t: t, addr: freeAddress(t), console: freeAddress(t), dir: t.TempDir(), log: new(logBuffer)}
+	m := &realMinIO{t: t, addr: freeAddress(t), console: freeAddress(t), dir: drives, log: new(logBuffer)}
 	m.env = append(os.Environ(), "HOME="+t.TempDir(), "MINIO_ROOT_USER="+minioRootUser, "MINIO_ROOT_PASSWORD="+minioRootPassword,
 		"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_CI_CD=on",
 		"MINIO_KMS_SECRET_KEY=test-key:MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=")

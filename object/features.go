@@ -15,6 +15,7 @@ var documentFeatures = map[string]*upgrade.Feature{
 	bucket.LockDocument:         upgrade.ObjectLock,
 	bucket.ImportDocument:       upgrade.Import,
 	bucket.IcebergDocument:      upgrade.Iceberg,
+	bucket.ClosedDocument:       upgrade.ClosedBuckets,
 	bucket.LifecycleDocument:    upgrade.Lifecycle,
 	bucket.EncryptionDocument:   upgrade.Encryption,
 	bucket.CompressionDocument:  upgrade.Compression,

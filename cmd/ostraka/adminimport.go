@@ -20,7 +20,8 @@ import (
 
 func importCommand(p process, e *endpoint) *cobra.Command {
 	c := group("import", "Import buckets from another S3 store",
-		importStartCommand(p, e), importStatusCommand(p, e), importFinishCommand(p, e), importCancelCommand(p, e))
+		importStartCommand(p, e), importStatusCommand(p, e), importFinishCommand(p, e), importOpenCommand(p, e),
+		importCancelCommand(p, e))
 	c.Long = `Copies buckets from another S3 store, which you first define as a remote (see
 "ostraka admin remote"). The copy includes all versions, version IDs, modification times, ETags,
 tags, locks and settings. If the remote is MinIO, the import also copies users, groups, policies
@@ -43,7 +44,7 @@ func needsRemote(_ *cobra.Command, args []string) error {
 }
 
 func importStartCommand(p process, e *endpoint) *cobra.Command {
-	var asJSON, dryRun, wait, skipIdentities bool
+	var asJSON, dryRun, wait bool
 	var bandwidth, keysFile string
 	var q admin.ImportRequest
 	c := &cobra.Command{
@@ -77,9 +78,8 @@ With --wait, the command exits with code 3 if some keys or settings could not be
 			if cmd.Flags().Changed("concurrency") && q.Concurrency < 1 {
 				return errs.E("admin", errs.Invalid, "--concurrency must be at least 1")
 			}
-			if cmd.Flags().Changed("skip-identities") {
-				q.SkipIdentities = &skipIdentities
-			}
+			q.SkipIdentities, q.AllowPublic = givenBool(cmd, "skip-identities"), givenBool(cmd, "allow-public")
+			q.OverwriteSettings = givenBool(cmd, "overwrite-settings")
 			if dryRun {
 				return checkImport(cmd.Context(), p, e, &q, asJSON)
 			}
@@ -91,8 +91,20 @@ With --wait, the command exits with code 3 if some keys or settings could not be
 	c.Flags().StringVar(&bandwidth, "bandwidth", "", "read at most `SIZE` per second from the remote, such as 50MiB; 0 removes the limit")
 	c.Flags().IntVar(&q.Concurrency, "concurrency", 0, "copy `N` keys at a time, at most 256 (default 32)")
 	c.Flags().StringVar(&keysFile, "extra-keys", "", extraKeysUsage)
-	c.Flags().BoolVar(&skipIdentities, "skip-identities", false, "do not copy MinIO's users, groups, policies and access keys")
+	c.Flags().Bool("skip-identities", false, skipIdentitiesUsage)
+	c.Flags().Bool("allow-public", false, "make these buckets public if their policy is, even if no anonymous read succeeds at the remote")
+	c.Flags().Bool("overwrite-settings", false, "replace the existing settings of these buckets with the remote's, even if that weakens them")
 	return jsonFlag(c, &asJSON)
+}
+
+const skipIdentitiesUsage = "do not copy MinIO's users, groups, policies and access keys"
+
+// givenBool returns the value of a Boolean flag, or nil if the command line does not have it.
+func givenBool(cmd *cobra.Command, name string) *bool {
+	if value, err := cmd.Flags().GetBool(name); err == nil && cmd.Flags().Changed(name) {
+		return &value
+	}
+	return nil
 }
 
 // checkImport runs a dry run.
@@ -117,7 +129,14 @@ func checkImport(ctx context.Context, p process, e *endpoint, q *admin.ImportReq
 	var refusal error
 	for _, name := range first.Buckets {
 		sum, err := followPages(ctx, p, e, asJSON, name, func(ctx context.Context, after string) (*admin.BucketPage, error) {
-			result, err := check(ctx, admin.ImportCheckRequest{Bucket: name, After: after, ExtraKeys: keysIn(q.ExtraKeys, name)})
+			result, err := check(ctx, admin.ImportCheckRequest{
+				Bucket: name, After: after, ExtraKeys: keysIn(q.ExtraKeys, name), AllowPublic: q.AllowPublic, OverwriteSettings: q.OverwriteSettings,
+			})
+			if !asJSON {
+				b := admin.ImportBucket{Name: name, DroppedRules: result.DroppedRules, Warnings: result.Warnings, Notes: result.Page.Notes}
+				printBreakage(out, b)
+				result.Page.Notes = minorNotes(&b)
+			}
 			return &result.Page, err
 		})
 		switch {
@@ -139,6 +158,33 @@ func checkImport(ctx context.Context, p process, e *endpoint, q *admin.ImportReq
 func printNotes(w io.Writer, prefix string, notes []string) {
 	for _, note := range notes {
 		fmt.Fprintf(w, "%snote: %s\n", prefix, oneLine(note))
+	}
+}
+
+// printBreakage lists the rules that will stop working at the cutover, followed by the warnings.
+func printBreakage(w io.Writer, buckets ...admin.ImportBucket) {
+	for _, b := range buckets {
+		for _, text := range b.DroppedRules {
+			fmt.Fprintf(w, "%s: will break: %s\n", b.Name, oneLine(text))
+		}
+	}
+	for _, b := range buckets {
+		for _, text := range b.Warnings {
+			fmt.Fprintf(w, "%s: warning: %s\n", b.Name, oneLine(text))
+		}
+	}
+}
+
+// minorNotes returns the notes that printBreakage does not list.
+func minorNotes(b *admin.ImportBucket) []string {
+	return slices.DeleteFunc(slices.Clone(b.Notes), func(note string) bool {
+		return slices.Contains(b.DroppedRules, note) || slices.Contains(b.Warnings, note)
+	})
+}
+
+func printIdentityChanges(w io.Writer, label string, changes []string) {
+	for _, change := range changes {
+		fmt.Fprintf(w, "%s: %s\n", label, oneLine(change))
 	}
 }
 
@@ -278,7 +324,7 @@ func importOutcome(x *admin.Import, buckets []string, failure string) error {
 }
 
 func importFinishCommand(p process, e *endpoint) *cobra.Command {
-	var asJSON bool
+	var asJSON, sure bool
 	var q admin.ImportFinishRequest
 	c := &cobra.Command{
 		Use: "finish REMOTE [BUCKET...]", Short: "Copy the remaining changes, verify the buckets, and make them writable", Args: needsRemote,
@@ -286,15 +332,28 @@ func importFinishCommand(p process, e *endpoint) *cobra.Command {
 compares every key with the remote. If nothing differs, the local buckets become writable, and
 their lifecycle rules and notifications take effect.
 
+The command also copies MinIO's identities again. If you have disabled users or changed policies
+there to stop the writes, pass --skip-identities. At a terminal, the command asks for confirmation
+before it changes identities or drops notification or lifecycle rules.
+
 The last pass and the comparison each list all keys on the remote. For a time estimate, run
 "ostraka admin import status".
 
 If a key differs or cannot be copied, the command lists it and exits with code 3, and all buckets
-stay read-only. Fix the cause and run the command again, or pass --force to make the buckets
-writable anyway.`,
-		Example: "  ostraka admin import finish old\n  ostraka admin import finish old photos",
+stay read-only, and the passes continue. Fix the cause and run the command again, or pass --force
+to make the buckets writable anyway.`,
+		Example: "  ostraka admin import finish old --dry-run\n  ostraka admin import finish old\n  ostraka admin import finish old photos",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Remote, q.Buckets = args[0], args[1:]
+			q.SkipIdentities = givenBool(cmd, "skip-identities")
+			if q.DryRun {
+				return show(cmd, p, e, request{method: http.MethodPost, path: "imports/finish", body: q, timeout: time.Hour}, asJSON, printFinishPreview)
+			}
+			if !sure && !asJSON && p.mayGoOn(false, false) == nil {
+				if err := confirmFinish(cmd.Context(), p, e, q); err != nil {
+					return err
+				}
+			}
 			list, err := changeImport(cmd.Context(), e, "imports/finish", q)
 			if err != nil {
 				return err
@@ -320,7 +379,70 @@ writable anyway.`,
 		},
 	}
 	c.Flags().BoolVar(&q.Force, "force", false, "make the buckets writable even if some objects or settings differ from the remote or failed to copy")
+	c.Flags().BoolVar(&q.DryRun, "dry-run", false, "change nothing; list the rules that would be dropped and the identities that would change")
+	c.Flags().Bool("skip-identities", false, skipIdentitiesUsage)
+	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	return jsonFlag(c, &asJSON)
+}
+
+// confirmFinish asks for confirmation if a finish would drop rules or change identities.
+func confirmFinish(ctx context.Context, p process, e *endpoint, q admin.ImportFinishRequest) error {
+	q.DryRun = true
+	list, err := changeImport(ctx, e, "imports/finish", q)
+	if errs.Is(err, errs.Invalid) { // The server is too old for a dry run, or the finish will report the same error.
+		return nil
+	} else if err != nil {
+		return err
+	}
+	x := &list.Imports[0]
+	if len(x.IdentityChanges) == 0 && !slices.ContainsFunc(x.Buckets, func(b admin.ImportBucket) bool { return len(b.DroppedRules) > 0 }) {
+		return nil
+	}
+	printFinishPlan(p.stdout, x)
+	return p.ask(false)
+}
+
+func printFinishPlan(w io.Writer, x *admin.Import) {
+	printBreakage(w, x.Buckets...)
+	if printIdentityChanges(w, "will change", x.IdentityChanges); len(x.IdentityChanges) > 0 {
+		fmt.Fprintln(w, "to keep the identities as they are in this store, add --skip-identities")
+	}
+	for _, b := range x.Buckets {
+		if printKeyProblems(w, b.Name, b.Problems); b.Error != "" {
+			fmt.Fprintf(w, "%s: %s\n", b.Name, oneLine(b.Error))
+		}
+	}
+}
+
+func printFinishPreview(w io.Writer, l *admin.ImportList) error {
+	for i := range l.Imports {
+		printFinishPlan(w, &l.Imports[i])
+	}
+	_, err := fmt.Fprintln(w, "dry run: the settings and identities were checked, but not the objects; nothing was changed")
+	return err
+}
+
+func importOpenCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON bool
+	return jsonFlag(&cobra.Command{
+		Use: "open BUCKET", Short: "Allow access to a bucket whose protective settings could not be copied",
+		Args: exactly(1, "missing argument: the name of the bucket"),
+		Long: `If an import cannot read or copy a bucket's policy, public access block, Object Lock configuration
+or default encryption, it closes the bucket to everyone except its owner's root user. The bucket
+stays closed even after "finish --force" or "cancel --release".
+
+Configure the missing settings as the root user, then run this command to accept them in place of
+the remote's. If one of these settings changes at the remote and still cannot be copied, the import
+closes the bucket again.`,
+		Example: "  ostraka admin import open photos",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q := request{method: http.MethodPost, path: "imports/open", body: admin.ImportOpenRequest{Bucket: args[0]}}
+			return show(cmd, p, e, q, asJSON, func(w io.Writer, _ *admin.ImportList) error {
+				_, err := fmt.Fprintf(w, "%s is open; its local settings determine who has access\n", args[0])
+				return err
+			})
+		},
+	}, &asJSON)
 }
 
 func importStatusCommand(p process, e *endpoint) *cobra.Command {
@@ -380,11 +502,12 @@ func printImport(w io.Writer, x *admin.Import) error {
 	switch {
 	case importRuns(x):
 		fmt.Fprintln(w, importProgress(x))
-	case x.State == admin.ImportWaiting && x.NextPass != nil:
-		fmt.Fprintf(w, "%s: waiting; the next pass starts in %s\n", x.Remote, importSeconds(time.Until(*x.NextPass).Seconds()))
+	case x.NextPass != nil:
+		fmt.Fprintf(w, "%s: %s; the next pass starts in %s\n", x.Remote, x.State, importSeconds(time.Until(*x.NextPass).Seconds()))
 	default:
 		fmt.Fprintf(w, "%s: %s\n", x.Remote, x.State)
 	}
+	printBreakage(w, x.Buckets...)
 	t := table(w)
 	fmt.Fprintln(t, "BUCKET\tSTATE\tACCESS\tVERSIONS\tSIZE\tPROBLEMS")
 	for _, b := range x.Buckets {
@@ -395,14 +518,18 @@ func printImport(w io.Writer, x *admin.Import) error {
 		if b.ReadOnly {
 			access = "read-only"
 		}
+		if b.Closed {
+			access += ", root only"
+		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", b.Name, b.State, access, versions, size, humanize.Comma(b.ProblemCount))
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
+	printIdentityChanges(w, "changed by finish", x.IdentityChanges)
 	printNotes(w, "", x.Notes)
 	for _, b := range x.Buckets {
-		printNotes(w, b.Name+": ", b.Notes)
+		printNotes(w, b.Name+": ", minorNotes(&b))
 		printKeyProblems(w, b.Name, b.Problems)
 		if more := b.ProblemCount - int64(len(b.Problems)); more > 0 {
 			fmt.Fprintf(w, "%s: %s more not shown; list all problems with: ostraka admin compare %s/%s %[1]s\n", b.Name, humanize.Comma(more), x.Remote, b.Name)
@@ -416,9 +543,15 @@ func printImport(w io.Writer, x *admin.Import) error {
 	}
 	switch x.State {
 	case admin.ImportCopying, admin.ImportWaiting:
+		if x.FinishFailed != nil {
+			fmt.Fprintf(w, "the last finish failed %s ago\n", importSeconds(time.Since(*x.FinishFailed).Seconds()))
+		}
 		if x.FinishSeconds != nil {
-			fmt.Fprintf(w, "to finish, stop all writes to the remote and run: ostraka admin import finish %s (takes at least %s)\n",
-				x.Remote, importSeconds(*x.FinishSeconds))
+			estimate := "takes at least " + importSeconds(*x.FinishSeconds)
+			if x.ParallelFinish {
+				estimate += ", unless the remote lists faster in parallel"
+			}
+			fmt.Fprintf(w, "to finish, stop all writes to the remote and run: ostraka admin import finish %s (%s)\n", x.Remote, estimate)
 		}
 	case admin.ImportFailed:
 		fmt.Fprintf(w, "stop all writes to the remote, fix the problems, and run again: ostraka admin import finish %s\n", x.Remote)

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -82,7 +83,7 @@ func (b *bucketPass) save(ctx context.Context) error {
 		return nil
 	}
 	err := records.Update(ctx, b.documents(), b.name, func(stored *record) (*record, error) {
-		if stored == nil || stored.closed() || stored.BucketID != next.BucketID || stored.Pass > next.Pass {
+		if stored == nil || stored.handedOver() || stored.BucketID != next.BucketID || stored.Pass > next.Pass {
 			return nil, errSuperseded
 		}
 		return next, nil
@@ -167,10 +168,12 @@ func (b *bucketPass) copyKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	settings, problems, err := b.copySettings(ctx, b.Declared(), pair.Source, before.Settings)
+	run := &settingsRun{service: b.service, ctx: ctx, store: b.Declared(), source: pair.Source, options: b.job.Options[b.local.ID], settings: before.Settings}
+	err = run.run()
+	err = cmp.Or(err, run.updateClosed(err == nil))
 	b.change(func(r *record) {
-		r.Settings = settings
-		for _, p := range problems {
+		r.Settings = run.settings
+		for _, p := range run.problems() {
 			r.addProblem(p)
 		}
 	})
@@ -213,51 +216,30 @@ func (b *bucketPass) walk(ctx context.Context, pair *compare.Buckets, from curso
 		r.Status.Versions, r.Status.Bytes = from.Versions, from.Bytes
 		b.listed, b.pending, b.stuck = from, map[uint64]cursor{}, 0
 	})
-	seen, unlistedAttributes := from, int64(0)
-	var permissions sync.Once
-	err := pair.Walk(ctx, compare.WalkOptions{
-		After: from.Key, Workers: cap(b.slots), Queue: listAhead,
-		Listed: func(k *compare.Key) bool {
-			versions, bytes := k.Size()
-			if seen.Key, seen.Versions, seen.Bytes = k.Name, seen.Versions+versions, seen.Bytes+bytes; versions > 0 && k.Source[0].Listed == nil {
-				unlistedAttributes += versions
-			}
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			if b.pending[k.Position] = b.listed; k.Resumable {
-				b.listed = seen
-			}
-			return true
-		},
-		Visit: func(ctx context.Context, k *compare.Key) (err error) {
-			b.slots <- struct{}{}
-			defer func() { <-b.slots }()
-			if i := slices.IndexFunc(k.Source, func(v remote.Version) bool { return !v.DeleteMarker }); i >= 0 {
-				permissions.Do(func() { err = b.checkPermissions(ctx, pair, &k.Source[i]) })
-			}
-			if err != nil {
-				return err
-			}
-			versions, bytes := k.Size()
-			read := int64(0)
-			problem, err := f(ctx, k, &read)
-			if err == nil {
-				b.keyDone(k.Position, versions, bytes-read, problem)
-			}
-			return err
-		},
-	})
+	ranges := []remote.Range{{After: from.Key}}
+	if b.job.State == admin.ImportFinishing && from.Key == "" {
+		ranges = rangesOf(b.snapshot().Splits)
+	}
+	w := &bucketWalk{bucketPass: b, pair: pair, visit: f, seen: from, parallel: len(ranges) > 1}
+	err := w.run(ctx, ranges)
 	if err != nil {
 		return err
 	}
 	if pair.Source.CurrentOnly() {
 		b.note(compare.CurrentOnlyNote)
 	}
+	seen := w.seen
 	// Without attributes in the listing, a comparison requests each version.
-	took := pair.Source.ListingTime() + pair.Source.Latency*time.Duration(unlistedAttributes)/time.Duration(cap(b.slots))
+	took := pair.Source.ListingTime() + pair.Source.Latency*time.Duration(w.unlistedAttributes)/time.Duration(cap(b.slots))
 	b.change(func(r *record) {
 		r.Status.TotalVersions, r.Status.TotalBytes, r.Status.Counted = seen.Versions, seen.Bytes, true
+		if w.parallel {
+			return // Concurrent listings slow each other down, so their durations do not add up.
+		}
 		r.CompareSeconds = max(took.Seconds(), 0.001) * float64(max(seen.Versions, 1)) / float64(max(seen.Versions-from.Versions, 1))
+		if from.Key == "" {
+			r.Splits = w.splits.choose()
+		}
 	})
 	return nil
 }
@@ -338,6 +320,11 @@ func (b *bucketPass) copyQuota(ctx context.Context) error {
 	}
 	if err != nil || bytes == 0 {
 		return err
+	}
+	local, _ := b.Control.State().Bucket(b.name)
+	if limit := local.Config.Quota().Bytes; limit > 0 && limit < bytes && !b.job.Options[b.local.ID].Overwrite {
+		b.note("the local quota was kept, because it is lower than the remote's")
+		return nil
 	}
 	return b.Declared().Quotas.SetBucket(ctx, b.name, bytes)
 }

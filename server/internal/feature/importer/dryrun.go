@@ -1,8 +1,8 @@
 package importer
 
 import (
+	"cmp"
 	"context"
-	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -31,7 +31,7 @@ func (s *service) check(r *http.Request, q *admin.ImportCheckRequest) (_ *admin.
 			}
 		}
 		if !q.SkipIdentities {
-			result.Page.Notes, err = s.importIdentities(ctx, client, true)
+			result.Page.Notes, _, err = s.importIdentities(ctx, client, s.jobOf(q.Remote).IdentityHost, true)
 		}
 		return result, err
 	}
@@ -45,9 +45,17 @@ func (s *service) check(r *http.Request, q *admin.ImportCheckRequest) (_ *admin.
 	var problems []admin.KeyProblem
 	var notes []string
 	if q.After == "" {
-		if problems, notes, err = s.checkSettings(ctx, pair.Source); err != nil {
+		b, _ := s.Control.State().Bucket(q.Bucket)
+		run, err := s.checkSettings(ctx, q.Remote, pair.Source, s.jobOf(q.Remote).Options[b.ID].with(q.AllowPublic, q.OverwriteSettings))
+		if err != nil {
 			return nil, err
 		}
+		if notes, err = appendLockWarning(ctx, nil, pair.Source); err != nil {
+			return nil, err
+		}
+		var others []string
+		result.DroppedRules, result.Warnings, others = sortedNotes(run.settings)
+		problems, notes = run.problems(), slices.Concat(result.DroppedRules, result.Warnings, notes, others)
 	}
 	page, err := s.checkKeys(ctx, pair, q.After)
 	if err != nil {
@@ -58,23 +66,73 @@ func (s *service) check(r *http.Request, q *admin.ImportCheckRequest) (_ *admin.
 	return result, nil
 }
 
-// checkSettings copies the settings of a bucket into a draft of the store, and returns what is lost.
-func (s *service) checkSettings(ctx context.Context, source *remote.Bucket) (problems []admin.KeyProblem, notes []string, err error) {
-	draft := s.Declared().Draft()
-	b, exists := s.Control.State().Bucket(source.Name)
+// jobOf returns the job of a remote, or an empty one if no import from it is in progress.
+func (s *service) jobOf(remoteName string) *job {
+	if j, _, _ := jobs.Get(s.Control.State(), remoteName); j != nil && j.State != admin.ImportFinished {
+		return j
+	}
+	return &job{}
+}
+
+// checkSettings copies the settings of a bucket into a draft of the store, and returns the completed run.
+func (s *service) checkSettings(ctx context.Context, remoteName string, source *remote.Bucket, o bucketOptions) (*settingsRun, error) {
+	draft, state := s.Declared().Draft(), s.Control.State()
+	b, exists := state.Bucket(source.Name)
 	if !exists {
 		if err := draft.SendS3(ctx, &s.Operator, http.MethodPut, source.Name, "", nil); err != nil {
-			return nil, nil, errs.E(op, errs.KindOf(err), "cannot create the bucket "+source.Name+": "+errs.Public(err))
+			return nil, errs.E(op, errs.KindOf(err), "cannot create the bucket "+source.Name+": "+errs.Public(err))
 		}
 	}
-	if notes, err = appendLockWarning(ctx, nil, source); err != nil {
-		return nil, nil, err
+	run := &settingsRun{service: s, ctx: asWriterOf(ctx, &b), store: draft, dryRun: true, source: source, options: o}
+	if isImporting(state, remoteName, &b) {
+		run.settings = recordOf(state, remoteName, &b).Settings
+	} else {
+		run.settings = initialSettings(run.local(), exists)
 	}
-	settings, problems, err := s.copySettings(asWriterOf(ctx, &b), draft, source, nil)
-	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		notes = append(notes, settings[name].Notes...)
+	return run, run.run()
+}
+
+// previewFinish reports the import with the identity changes and the notes about settings that a finish
+// would now have. It reads no objects and changes nothing.
+func (s *service) previewFinish(ctx context.Context, q *admin.ImportFinishRequest) (*admin.ImportList, error) {
+	list, j := s.report(q.Remote), s.jobOf(q.Remote)
+	if len(list.Imports) == 0 {
+		return nil, errNoImport(q.Remote)
 	}
-	return problems, notes, err
+	x := &list.Imports[0]
+	x.IdentityChanges = nil
+	x.Buckets = slices.DeleteFunc(x.Buckets, func(b admin.ImportBucket) bool {
+		return !b.ReadOnly || len(q.Buckets) > 0 && !slices.Contains(q.Buckets, b.Name)
+	})
+	if x.State == admin.ImportFinished {
+		return list, nil
+	}
+	client, err := s.connect(ctx, q.Remote)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	if !*cmp.Or(q.SkipIdentities, &j.SkipIdentities) {
+		if x.Notes, x.IdentityChanges, err = s.importIdentities(ctx, client, j.IdentityHost, true); err != nil {
+			return nil, err
+		}
+	}
+	forEach(x.Buckets, concurrentBuckets, func(i int) {
+		status := &x.Buckets[i]
+		b, _ := s.Control.State().Bucket(status.Name)
+		var run *settingsRun
+		source, err := client.OpenBucket(ctx, status.Name)
+		if err == nil {
+			run, err = s.checkSettings(ctx, q.Remote, source, j.Options[b.ID])
+		}
+		if status.Error, status.Problems, status.ProblemCount = "", nil, 0; err != nil {
+			status.Error = admin.Explain(err)
+			return
+		}
+		status.Notes, status.Problems, status.ProblemCount = nil, run.problems(), int64(len(run.failures))
+		addSettingNotes(status, run.settings)
+	})
+	return list, nil
 }
 
 // asWriterOf returns a context that may change the versioning state of b.

@@ -14,6 +14,8 @@
 //   - A version is deleted only if the source states that it does not exist, or lists something else
 //     under its ID.
 //   - A bucket is reported as finished only after a complete comparison without differences.
+//   - A bucket is never more accessible than the source or than the operator has configured it, unless the
+//     operator says so (protection.go, public.go).
 package importer
 
 import (
@@ -60,6 +62,7 @@ func Module(c Config) feature.Module {
 			admin.PostUpTo("imports/check", "admin:CheckImport", compare.MaxRequest, s.check),
 			admin.PostUpTo("imports/start", "admin:StartImport", compare.MaxRequest, s.start),
 			admin.Post("imports/finish", "admin:FinishImport", s.finish),
+			admin.Post("imports/open", "admin:FinishImport", s.openBucket),
 			admin.Post("imports/cancel", "admin:CancelImport", s.cancel),
 		},
 	}
@@ -134,6 +137,8 @@ func (s *service) schedule(ctx context.Context) {
 				if err := s.updateJob(ctx, name, j.Pass, func(j *job) { j.beginPass(admin.ImportCopying) }); err == nil {
 					s.notify()
 				}
+			case j.State == admin.ImportFailed && !j.NextPass.IsZero() && time.Now().After(j.NextPass):
+				_ = s.resumeFailed(ctx, name, j) // The next iteration tries again.
 			}
 		}
 		select {
@@ -143,6 +148,25 @@ func (s *service) schedule(ctx context.Context) {
 		case <-time.After(tick.Next(time.Second)):
 		}
 	}
+}
+
+// resumeFailed continues the passes after a failed finish. The operator may change the remote's URL after
+// such a failure. A pass would then replace the copy with the contents of the other store, so the import is
+// canceled instead.
+func (s *service) resumeFailed(ctx context.Context, name string, failed *job) error {
+	client, err := s.Remotes.Connect(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return s.updateJob(ctx, name, failed.Pass, func(j *job) {
+		if j.FailedURL == "" || j.FailedURL == client.URL {
+			j.beginPass(admin.ImportCopying)
+			return
+		}
+		j.beginPass(admin.ImportCanceled)
+		j.Error = "the passes were not resumed after the failed finish, because the URL of the remote has changed"
+	})
 }
 
 // removeStatus deletes the documents of an import whose remote has been removed.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -34,7 +35,9 @@ type pass struct {
 	remote  string
 	job     *job
 	client  *remote.Client
+	url     string        // of the remote, once it is known
 	slots   chan struct{} // limits the keys that are processed at a time, across buckets
+	listing chan struct{} // limits the key ranges that are listed at a time, across buckets
 	limiter *rate.Limiter // nil if the bandwidth is unlimited
 	buckets []*bucketPass
 
@@ -50,6 +53,7 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 		return err
 	}
 	p := &pass{service: s, remote: name, job: j, slots: make(chan struct{}, max(j.Concurrency, 1))}
+	p.listing = make(chan struct{}, min(cap(p.slots), maxRanges))
 	if j.Bandwidth > 0 {
 		p.limiter = rate.NewLimiter(rate.Limit(j.Bandwidth), int(min(j.Bandwidth, 1<<20)))
 	}
@@ -82,8 +86,11 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 	}
 	// Commit point of a finish: once the state is "releasing", its buckets are handed over.
 	err := s.updateJob(ctx, name, j.Pass, func(j *job) {
-		if j.State, j.Error = state, text; state == admin.ImportWaiting {
+		if j.State, j.Error = state, text; state != admin.ImportReleasing {
 			j.NextPass = time.Now().Add(pause).UTC()
+		}
+		if state == admin.ImportFailed {
+			j.FinishFailed, j.FailedURL, j.IdentitiesDue = time.Now().UTC(), p.url, false
 		}
 	})
 	if err != nil {
@@ -105,6 +112,7 @@ func (p *pass) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer p.client.Close()
+	p.url = p.client.URL
 	p.client.OutageTimeout, p.client.OnOutage = outageTimeout, p.setOutage
 	// These failures do not keep the other buckets from being copied.
 	failure := p.adoptNewBuckets(ctx)
@@ -153,12 +161,17 @@ func (p *pass) currentOutage() string {
 }
 
 func (p *pass) eachBucket(f func(*bucketPass)) {
+	forEach(p.buckets, concurrentBuckets, func(i int) { f(p.buckets[i]) })
+}
+
+// forEach calls f for each index of list, with at most limit calls at a time.
+func forEach[T any](list []T, limit int, f func(i int)) {
 	var running sync.WaitGroup
-	slots := make(chan struct{}, concurrentBuckets)
-	for _, b := range p.buckets {
+	slots := make(chan struct{}, limit)
+	for i := range list {
 		slots <- struct{}{}
 		running.Go(func() {
-			f(b)
+			f(i)
 			<-slots
 		})
 	}
@@ -203,31 +216,50 @@ func minioSource(c *remote.Client) declare.MinIOSource {
 	return declare.MinIOSource{Endpoint: c.URL, Region: cmp.Or(c.Region, "us-east-1"), Credentials: c.CurrentCredentials(), Client: c.HTTP}
 }
 
-// importIdentities copies the identities of a MinIO source, or only checks them, and returns what is lost.
-func (s *service) importIdentities(ctx context.Context, c *remote.Client, dryRun bool) (notes []string, err error) {
+// importIdentities copies the identities of a MinIO source, or only checks them. It returns notes about the
+// items that are lost, and the changes. host is job.IdentityHost.
+func (s *service) importIdentities(ctx context.Context, c *remote.Client, host string, dryRun bool) (notes, changes []string, err error) {
 	isMinIO, err := c.IsMinIO(ctx)
 	if err != nil || !isMinIO {
-		return []string{"users, policies and access keys are copied only from MinIO"}, err
+		return []string{"users, policies and access keys are copied only from MinIO"}, nil, err
 	}
-	err = c.Retry(ctx, func() (err error) {
-		notes, err = s.Declared().ImportMinIO(ctx, minioSource(c), dryRun)
+	err = c.Retry(ctx, func() error {
+		source := minioSource(c)
+		source.Host = host
+		report, err := s.Declared().SyncMinIO(ctx, source, dryRun)
+		if notes = report.Notes; dryRun {
+			changes = nil // Each attempt starts from the same state.
+		}
+		for _, change := range report.Changes {
+			changes = append(changes, change.String())
+		}
 		return err
 	})
-	if len(notes) > maxJobNotes {
-		notes = append(notes[:maxJobNotes], fmt.Sprintf("%d more notes are omitted", len(notes)-maxJobNotes))
+	return truncateList(notes, "notes"), truncateList(changes, "changes"), err
+}
+
+func truncateList(list []string, noun string) []string {
+	if len(list) > maxJobNotes {
+		return append(list[:maxJobNotes], fmt.Sprintf("%d more %s are omitted", len(list)-maxJobNotes, noun))
 	}
-	return notes, err
+	return list
 }
 
 func (p *pass) copyIdentities(ctx context.Context) error {
 	if !p.job.IdentitiesDue || p.job.SkipIdentities {
 		return nil
 	}
-	notes, err := p.importIdentities(ctx, p.client, false)
+	_, host, _ := strings.Cut(p.client.URL, "://")
+	host = cmp.Or(p.job.IdentityHost, host)
+	notes, changes, err := p.importIdentities(ctx, p.client, host, false)
 	if err != nil {
 		return errs.E(op, errs.KindOf(err), "cannot copy the users and policies: "+admin.Explain(err))
 	}
-	return p.updateJob(ctx, p.remote, p.job.Pass, func(j *job) { j.Notes, j.IdentitiesDue = notes, false })
+	return p.updateJob(ctx, p.remote, p.job.Pass, func(j *job) {
+		if j.Notes, j.IdentitiesDue, j.IdentityHost = notes, false, host; j.State == admin.ImportFinishing {
+			j.IdentityChanges = changes
+		}
+	})
 }
 
 // saveProgress stores the records that have changed, until ctx is done.
@@ -254,7 +286,7 @@ func (p *pass) releaseBuckets(ctx context.Context) error {
 	state := p.Control.State()
 	for _, b := range state.Buckets() {
 		r := recordOf(state, p.remote, &b)
-		if r == nil || r.closed() || r.Pass != p.job.Pass || !p.job.includes(b.Name) {
+		if r == nil || r.handedOver() || r.Pass != p.job.Pass || !p.job.includes(b.Name) {
 			continue
 		}
 		outcome := admin.BucketReleased

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -38,8 +39,40 @@ type job struct {
 	Finish []string `json:"finish,omitempty"` // the buckets of a finish; if empty, all
 	Force  bool     `json:"force,omitempty"`
 
+	// IdentityHost is the host from which identities were first copied. They keep it if the URL changes.
+	IdentityHost    string   `json:"identity_host,omitempty"`
+	IdentityChanges []string `json:"identity_changes,omitempty"` // made by the latest finish
+	// FinishFailed is when the latest finish failed, and FailedURL the remote's URL at that time.
+	FinishFailed time.Time `json:"finish_failed,omitzero"`
+	FailedURL    string    `json:"failed_url,omitempty"`
+
+	Options map[uint64]bucketOptions `json:"options,omitempty"` // by bucket ID
+
 	Notes []string `json:"notes,omitempty"`
 	Error string   `json:"error,omitempty"`
+}
+
+// bucketOptions holds the operator's decisions about the settings of one bucket.
+type bucketOptions struct {
+	AllowPublic bool `json:"allow_public,omitempty"`
+	Overwrite   bool `json:"overwrite,omitempty"`
+	// Accepted lists the settingFailure IDs despite which the operator has opened the bucket.
+	Accepted []string `json:"accepted,omitempty"`
+}
+
+// with returns the options with the changes of a request.
+func (o bucketOptions) with(allowPublic, overwrite *bool) bucketOptions {
+	o.AllowPublic, o.Overwrite = *cmp.Or(allowPublic, &o.AllowPublic), *cmp.Or(overwrite, &o.Overwrite)
+	return o
+}
+
+func (j *job) setOptions(bucketID uint64, o bucketOptions) {
+	if j.Options == nil {
+		j.Options = map[uint64]bucketOptions{}
+	}
+	if j.Options[bucketID] = o; !o.AllowPublic && !o.Overwrite && o.Accepted == nil {
+		delete(j.Options, bucketID)
+	}
 }
 
 // running reports whether the job has a pass to run now.
@@ -82,6 +115,9 @@ type record struct {
 	// CompareSeconds estimates the duration of a comparison. It is zero until a pass has ended.
 	CompareSeconds float64            `json:"compare_seconds,omitempty"`
 	Settings       map[string]setting `json:"settings,omitempty"`
+	// Splits holds sorted keys that divide the bucket into ranges of similar size, which a finish lists in
+	// parallel. They affect only its speed.
+	Splits []string `json:"splits,omitempty"`
 }
 
 // cursor is a position in a pass. All keys up to Key have been copied without problems.
@@ -91,8 +127,8 @@ type cursor struct {
 	Bytes    int64  `json:"bytes"`
 }
 
-// closed reports whether the bucket has been handed over to clients.
-func (r *record) closed() bool {
+// handedOver reports whether the bucket has been handed over to clients.
+func (r *record) handedOver() bool {
 	return r.Status.State == admin.BucketFinished || r.Status.State == admin.BucketReleased
 }
 
@@ -118,5 +154,5 @@ func readOnlyBuckets(state *cluster.State, remote string) (list []bucket.Bucket)
 // isImporting reports whether passes from a remote write to b.
 func isImporting(state *cluster.State, remote string, b *bucket.Bucket) bool {
 	r := recordOf(state, remote, b)
-	return r != nil && !r.closed() && b.Config.ImportedFrom() == remote
+	return r != nil && !r.handedOver() && b.Config.ImportedFrom() == remote
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/bucket"
@@ -97,6 +98,11 @@ func (s *service) start(r *http.Request, q *admin.ImportRequest) (*admin.ImportL
 		}
 		if q.SkipIdentities != nil {
 			j.SkipIdentities = *q.SkipIdentities
+		}
+		for _, name := range names {
+			if b, ok := s.Control.State().Bucket(name); ok {
+				j.setOptions(b.ID, j.Options[b.ID].with(q.AllowPublic, q.OverwriteSettings))
+			}
 		}
 		return j, nil
 	})
@@ -238,7 +244,9 @@ func (s *service) adopt(ctx context.Context, remoteName, name string) error {
 		return err
 	}
 	// Commit point: from now on, passes write to the bucket.
-	return records.Set(ctx, s.documents(), name, &record{Remote: remoteName, BucketID: b.ID, Status: admin.ImportBucket{State: admin.BucketQueued}})
+	return records.Set(ctx, s.documents(), name, &record{
+		Remote: remoteName, BucketID: b.ID, Status: admin.ImportBucket{State: admin.BucketQueued}, Settings: initialSettings(&b, exists),
+	})
 }
 
 // finish requests the last pass. The caller follows its progress with status.
@@ -253,6 +261,9 @@ func (s *service) finish(r *http.Request, q *admin.ImportFinishRequest) (*admin.
 			return nil, errNotImporting(name, q.Remote)
 		}
 	}
+	if q.DryRun {
+		return s.previewFinish(ctx, q)
+	}
 	err := jobs.Update(ctx, s.documents(), q.Remote, func(j *job) (*job, error) {
 		switch {
 		case j == nil:
@@ -264,6 +275,7 @@ func (s *service) finish(r *http.Request, q *admin.ImportFinishRequest) (*admin.
 		}
 		j.beginPass(admin.ImportFinishing)
 		j.Finish, j.Force, j.IdentitiesDue = q.Buckets, q.Force, true
+		j.SkipIdentities, j.IdentityChanges, j.FinishFailed = *cmp.Or(q.SkipIdentities, &j.SkipIdentities), nil, time.Time{}
 		return j, nil
 	})
 	if err != nil {
@@ -366,7 +378,7 @@ func (s *service) release(ctx context.Context, remoteName string, b bucket.Bucke
 	}
 	s.Logger.Info("an imported bucket now accepts writes", "remote", remoteName, "bucket", b.Name, "state", state)
 	return records.Update(ctx, s.documents(), b.Name, func(r *record) (*record, error) {
-		if r == nil || r.BucketID != b.ID || r.closed() {
+		if r == nil || r.BucketID != b.ID || r.handedOver() {
 			return nil, nil
 		}
 		r.Status.State, r.Status.Error, r.Cursor = state, "", cursor{}

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -24,102 +23,176 @@ import (
 
 // setting records how a bucket setting was last copied.
 type setting struct {
-	// Digest identifies the document that was stored, or is empty. A pass stores a document only if it has
-	// changed at the source, so it does not undo the operator's corrections.
-	Digest string   `json:"digest,omitempty"`
-	Notes  []string `json:"notes,omitempty"`
+	// Digest identifies the source's document that was stored, or is empty. A pass stores a document only if
+	// it has changed at the source, so it does not undo the operator's corrections.
+	Digest string `json:"digest,omitempty"`
+	// Stored is the digest of the local document as the import left it, or setLocally.
+	Stored string `json:"stored,omitempty"`
+	// Notes starts with Dropped notes about dropped rules, followed by Warnings warnings.
+	Notes    []string `json:"notes,omitempty"`
+	Dropped  int      `json:"dropped,omitempty"`
+	Warnings int      `json:"warnings,omitempty"`
+}
+
+// setLocally is the value of setting.Stored for a setting that the operator has chosen.
+const setLocally = "local"
+
+func digestOf(document []byte) string {
+	if document == nil {
+		return ""
+	}
+	sum := sha256.Sum256(document)
+	return hex.EncodeToString(sum[:16])
 }
 
 // settingKind describes a kind of bucket setting.
 type settingKind struct {
 	subresource string
 	element     string // of the XML document, or "" for JSON
+	document    string // the name of the stored form
 	title       string
-	// protects means that data or access could be at risk without the setting. If it cannot be copied, a
-	// finish fails.
+	// protects means that data or access could be at risk without the setting. If it cannot be copied, the
+	// bucket is closed and a finish fails.
 	protects bool
+	rules    bool // the setting consists of rules on which applications depend
 	// reset is the document that removes the setting. If it is empty, DELETE does.
 	reset string
 	// translate, if set, returns the document to store, or nil for none. It adds notes to the run.
 	translate func(r *settingsRun, document []byte) ([]byte, error)
+	// weaker, if set, reports whether a protects less than b in any respect. If it is nil, settings that
+	// differ are each taken to be weaker than the other.
+	weaker func(a, b *bucket.Config) bool
 }
 
 const (
-	lockSetting = "object-lock"
-	lockElement = "ObjectLockConfiguration"
-
-	blockFormat = "<PublicAccessBlockConfiguration><BlockPublicAcls>true</BlockPublicAcls><IgnorePublicAcls>true</IgnorePublicAcls>" +
-		"<BlockPublicPolicy>%[1]t</BlockPublicPolicy><RestrictPublicBuckets>%[1]t</RestrictPublicBuckets></PublicAccessBlockConfiguration>"
+	lockSetting       = "object-lock"
+	lockElement       = "ObjectLockConfiguration"
+	blockSetting      = "publicAccessBlock"
+	policySetting     = "policy"
+	ownershipSetting  = "ownershipControls"
+	versioningSetting = "versioning"
 )
 
-// settingKinds returns the settings in the order in which they are stored.
+// settingKinds returns the settings in the order in which they are usually stored.
 func settingKinds() []settingKind {
 	return []settingKind{
-		{lockSetting, lockElement, "Object Lock configuration", true, "", (*settingsRun).lock},
-		{"encryption", "ServerSideEncryptionConfiguration", "default encryption", true, "", (*settingsRun).encryption},
-		{"ownershipControls", "OwnershipControls", "object ownership setting", false, "", (*settingsRun).ownership},
-		{"publicAccessBlock", "PublicAccessBlockConfiguration", "public access block", true, fmt.Sprintf(blockFormat, true), (*settingsRun).block},
-		{"policy", "", "bucket policy", true, "", (*settingsRun).policy},
-		{"cors", "CORSConfiguration", "CORS configuration", false, "", nil},
-		{"website", "WebsiteConfiguration", "website configuration", false, "", nil},
-		{"tagging", "Tagging", "tag set", false, "", unlessEmpty("<Tag>")},
-		{"lifecycle", "LifecycleConfiguration", "lifecycle configuration", false, "", (*settingsRun).lifecycle},
-		{"logging", "BucketLoggingStatus", "access log configuration", false, "<BucketLoggingStatus/>", (*settingsRun).logging},
-		{"notification", "NotificationConfiguration", "notification configuration", false, "<NotificationConfiguration/>", (*settingsRun).notification},
-		{"acl", "AccessControlPolicy", "access control list", false, "", (*settingsRun).acl},
-		{"replication", "ReplicationConfiguration", "replication configuration", false, "", notCopied("<Rule>", "replication rules")},
-		{"inventory", "ListInventoryConfigurationsResult", "inventory configuration", false, "", notCopied("<Id>", "inventory reports")},
+		{subresource: lockSetting, element: lockElement, document: bucket.LockDocument, title: "Object Lock configuration",
+			protects: true, translate: (*settingsRun).lock, weaker: weakerRetention},
+		{subresource: "encryption", element: "ServerSideEncryptionConfiguration", document: bucket.EncryptionDocument, title: "default encryption",
+			protects: true, translate: (*settingsRun).encryption, weaker: weakerEncryption},
+		{subresource: ownershipSetting, element: "OwnershipControls", document: bucket.OwnershipDocument, title: "object ownership setting",
+			translate: (*settingsRun).ownership, weaker: func(a, b *bucket.Config) bool { return a.Ownership() > b.Ownership() }},
+		{subresource: blockSetting, element: "PublicAccessBlockConfiguration", document: bucket.PublicAccessBlockDocument, title: "public access block",
+			protects: true, reset: string(blockDocument(bucket.AllBlocked)), translate: (*settingsRun).block,
+			weaker: func(_, _ *bucket.Config) bool { return false }}, // The translation includes the local block.
+		{subresource: policySetting, document: bucket.PolicyDocument, title: "bucket policy",
+			protects: true, translate: (*settingsRun).policy, weaker: differentPolicies},
+		{subresource: "cors", element: "CORSConfiguration", document: bucket.CORSDocument, title: "CORS configuration", translate: (*settingsRun).cors},
+		{subresource: "website", element: "WebsiteConfiguration", document: bucket.WebsiteDocument, title: "website configuration"},
+		{subresource: "tagging", element: "Tagging", document: bucket.TagsDocument, title: "tag set", translate: unlessEmpty("<Tag>")},
+		{subresource: "lifecycle", element: "LifecycleConfiguration", document: bucket.LifecycleDocument, title: "lifecycle configuration",
+			rules: true, translate: (*settingsRun).lifecycle},
+		{subresource: "logging", element: "BucketLoggingStatus", document: bucket.LoggingDocument, title: "access log configuration",
+			reset: "<BucketLoggingStatus/>", translate: (*settingsRun).logging},
+		{subresource: "notification", element: "NotificationConfiguration", document: bucket.NotificationDocument, title: "notification configuration",
+			rules: true, reset: "<NotificationConfiguration/>", translate: (*settingsRun).notification},
+		{subresource: "acl", element: "AccessControlPolicy", title: "access control list", translate: (*settingsRun).acl},
+		{subresource: "replication", element: "ReplicationConfiguration", title: "replication configuration",
+			translate: notCopied("<Rule>", "replication rules")},
+		{subresource: "inventory", element: "ListInventoryConfigurationsResult", title: "inventory configuration",
+			translate: notCopied("<Id>", "inventory reports")},
 	}
 }
 
-// settingsRun is the state of one copySettings call.
+// settingsRun copies the settings of a bucket to its namesake in store, once.
 type settingsRun struct {
 	*service
-	ctx       context.Context
-	store     *declare.Store
-	source    *remote.Bucket
+	ctx     context.Context
+	store   *declare.Store
+	dryRun  bool // store is a draft
+	source  *remote.Bucket
+	options bucketOptions
+	// settings holds the result of the previous run at first, and is updated by run.
+	settings map[string]setting
+	failures []settingFailure // those that the operator has not accepted
+
 	documents map[string][]byte // the source's documents, by subresource
-	notes     []string          // about the current setting
+	public    publicAccess
+	// The following fields describe the current setting.
+	notes, warnings []string
+	keepLocal       bool // The local setting is the operator's, and must not be weakened.
 }
 
-// copySettings copies the settings of a bucket to its namesake in store. previous is the result of the last
-// call. The problems are settings that protect the bucket and could not be copied.
-func (s *service) copySettings(ctx context.Context, store *declare.Store, source *remote.Bucket, previous map[string]setting) (
-	next map[string]setting, problems []admin.KeyProblem, err error,
-) {
-	next = map[string]setting{}
-	maps.Copy(next, previous)
-	r := &settingsRun{service: s, ctx: ctx, store: store, source: source, documents: map[string][]byte{}}
+// run copies the settings. An error means that some settings were not examined.
+func (r *settingsRun) run() (err error) {
+	previous := r.settings
+	r.settings, r.documents = map[string]setting{}, map[string][]byte{}
+	maps.Copy(r.settings, previous)
 	if err := r.versioning(); err != nil {
-		return next, nil, err
+		return err
 	}
-	unreadable := map[string]error{}
-	for _, kind := range settingKinds() {
-		r.documents[kind.subresource], err = source.Document(ctx, kind.subresource, kind.element)
-		if isTemporary(ctx, err) {
-			return next, nil, err
+	kinds, unreadable := settingKinds(), map[string]error{}
+	for _, kind := range kinds {
+		r.documents[kind.subresource], err = r.source.Document(r.ctx, kind.subresource, kind.element)
+		if isTemporary(r.ctx, err) {
+			return err
 		}
 		unreadable[kind.subresource] = err
 	}
-	for _, kind := range settingKinds() {
-		r.notes = nil
-		digest, err := previous[kind.subresource].Digest, unreadable[kind.subresource]
-		if err == nil {
-			digest, err = r.copy(kind, digest)
-		}
-		switch {
-		case isTemporary(ctx, err):
-			return next, nil, err
-		case err != nil && kind.protects:
-			problems = append(problems, admin.KeyProblem{Problem: "the " + kind.title + " cannot be copied: " + errs.Public(err)})
-		case err != nil:
-			r.notes = append(r.notes, "the "+kind.title+" was not copied: "+errs.Public(err))
-		}
-		if next[kind.subresource] = (setting{digest, r.notes[:min(len(r.notes), maxBucketNotes)]}); digest == "" && r.notes == nil {
-			delete(next, kind.subresource)
+	if r.public, err = r.planPublicAccess(); err != nil {
+		return err
+	}
+	// A block that restricts public policies precedes the policy. One that does not follows it, so that it
+	// cannot expose the previous policy.
+	if r.public.block != nil && !r.public.block.RestrictPublicBuckets {
+		i := slices.IndexFunc(kinds, func(k settingKind) bool { return k.subresource == blockSetting })
+		kinds[i], kinds[i+1] = kinds[i+1], kinds[i]
+	}
+	for i := range kinds {
+		if err := r.copyAndRecord(&kinds[i], unreadable[kinds[i].subresource]); err != nil {
+			return err
 		}
 	}
-	return next, problems, nil
+	return nil
+}
+
+// copyAndRecord copies one setting, and records the outcome. It returns only temporary errors.
+func (r *settingsRun) copyAndRecord(kind *settingKind, unreadable error) (err error) {
+	r.notes, r.warnings = nil, nil
+	s := r.settings[kind.subresource]
+	// Even if the source's block is unknown, the local one must not expose a public policy without proof.
+	if unreadable == nil || kind.subresource == blockSetting {
+		err = r.copy(kind, &s)
+	}
+	switch err = cmp.Or(err, unreadable); {
+	case isTemporary(r.ctx, err):
+		return err
+	case err != nil && kind.protects:
+		r.fail(kind, err)
+	case err != nil:
+		r.notef("the %s was not copied: %s", kind.title, errs.Public(err))
+	}
+	if more := len(r.notes) - maxBucketNotes; more > 0 {
+		r.notes = append(r.notes[:maxBucketNotes], fmt.Sprintf("%d more notes about the %s are omitted", more, kind.title))
+	}
+	if s.Notes, s.Dropped, s.Warnings = slices.Concat(r.warnings, r.notes), 0, len(r.warnings); kind.rules {
+		s.Dropped, s.Warnings = len(s.Notes), 0
+	}
+	if r.settings[kind.subresource] = s; s.Digest == "" && s.Stored == "" && s.Notes == nil {
+		delete(r.settings, kind.subresource)
+	}
+	return nil
+}
+
+// sortedNotes returns the notes of settings by their importance.
+func sortedNotes(settings map[string]setting) (dropped, warnings, others []string) {
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		s := settings[name]
+		dropped = append(dropped, s.Notes[:s.Dropped]...)
+		warnings = append(warnings, s.Notes[s.Dropped:][:s.Warnings]...)
+		others = append(others, s.Notes[s.Dropped+s.Warnings:]...)
+	}
+	return dropped, warnings, others
 }
 
 func isTemporary(ctx context.Context, err error) bool {
@@ -128,6 +201,10 @@ func isTemporary(ctx context.Context, err error) bool {
 
 func (r *settingsRun) notef(format string, args ...any) {
 	r.notes = append(r.notes, fmt.Sprintf(format, args...))
+}
+
+func (r *settingsRun) warnf(format string, args ...any) {
+	r.warnings = append(r.warnings, fmt.Sprintf(format, args...))
 }
 
 // send stores a document in store, or deletes it if it is empty.
@@ -142,34 +219,72 @@ func (r *settingsRun) send(store *declare.Store, subresource string, document []
 	return store.SendS3(r.ctx, &r.Operator, method, r.source.Name, "?"+subresource, document, header...)
 }
 
-// copy stores one setting unless it still has the given digest. It returns the digest of what is stored.
-func (r *settingsRun) copy(kind settingKind, stored string) (_ string, err error) {
+// copy stores one setting unless s shows that it is stored already, and updates s.
+func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
+	local := r.local().Config
+	existing, knownLocal := local.Document(kind.document), s.Stored == setLocally
+	switch {
+	case s.Stored == "" && s.Digest != "" && !kind.protects: // Earlier releases did not record Stored.
+		s.Stored = digestOf(existing)
+	case digestOf(existing) != s.Stored:
+		s.Stored = setLocally
+	}
+	// Without a document, the block and the ownership have their strictest values, and other settings are off.
+	r.keepLocal = s.Stored == setLocally && !r.options.Overwrite &&
+		(existing != nil || kind.subresource == blockSetting || kind.subresource == ownershipSetting)
 	document := r.documents[kind.subresource]
 	if kind.translate != nil {
 		if document, err = kind.translate(r, document); err != nil {
-			return stored, err
+			return err
 		}
 	}
-	digest := ""
-	if document == nil {
+	digest := digestOf(document)
+	switch {
+	case digest == s.Digest:
+		return nil
+	case document == nil && r.keepLocal:
+		s.Digest = ""
+		return nil
+	case document == nil:
 		document = []byte(kind.reset)
+	case r.keepLocal:
+		source, err := r.parse(kind.subresource, document)
+		if err != nil {
+			return err
+		}
+		if !knownLocal && bytes.Equal(source.Document(kind.document), existing) {
+			r.keepLocal = false // A pass stored it, and was interrupted before it recorded that.
+		} else if replace, err := r.mayReplace(kind, local, source); !replace {
+			return err
+		}
+	}
+	if kind.subresource == policySetting && r.public.policyIsPublic {
+		err = r.storePublicPolicy(document)
 	} else {
-		sum := sha256.Sum256(document)
-		digest = hex.EncodeToString(sum[:16])
+		err = r.send(r.store, kind.subresource, document)
 	}
-	if digest == stored {
-		return stored, nil
+	if err != nil {
+		return err
 	}
-	if err := r.send(r.store, kind.subresource, document); err != nil {
-		return stored, err
+	if s.Digest = digest; !r.keepLocal {
+		s.Stored = digestOf(r.local().Config.Document(kind.document))
 	}
-	return digest, nil
+	return nil
 }
 
 // local returns the bucket in the store.
 func (r *settingsRun) local() *bucket.Bucket {
-	all := r.store.Buckets()
-	if i := slices.IndexFunc(all, func(b bucket.Bucket) bool { return b.Name == r.source.Name }); i >= 0 {
+	if r.dryRun {
+		return bucketIn(r.store, r.source.Name)
+	}
+	b, _ := r.Control.State().Bucket(r.source.Name)
+	return &b
+}
+
+// bucketIn returns a bucket of a store, or an empty one if it does not exist.
+func bucketIn(store *declare.Store, name string) *bucket.Bucket {
+	all := store.Buckets()
+	if i := slices.IndexFunc(all, func(b bucket.Bucket) bool { return b.Name == name }); i >= 0 {
 		return &all[i]
 	}
 	return &bucket.Bucket{}
@@ -178,11 +293,19 @@ func (r *settingsRun) local() *bucket.Bucket {
 // versioning copies the versioning state. No version can be copied without it.
 func (r *settingsRun) versioning() error {
 	want, local := r.source.Versioning, r.local()
+	if r.settings[versioningSetting].Stored == setLocally {
+		if want == bucket.Suspended && local.Versioning == bucket.Enabled && !r.options.Overwrite {
+			r.settings[versioningSetting] = setting{Stored: setLocally, Warnings: 1, Notes: []string{
+				"versioning stays enabled, although it is suspended at the remote; " + overwriteHint}}
+			return nil
+		}
+		r.settings[versioningSetting] = setting{Stored: setLocally}
+	}
 	if want == bucket.Unversioned || want == local.Versioning {
 		return nil
 	}
 	status := map[bucket.Versioning]string{bucket.Enabled: "Enabled", bucket.Suspended: "Suspended"}[want]
-	if err := r.send(r.store, "versioning", []byte("<VersioningConfiguration><Status>"+status+"</Status></VersioningConfiguration>")); err != nil {
+	if err := r.send(r.store, versioningSetting, []byte("<VersioningConfiguration><Status>"+status+"</Status></VersioningConfiguration>")); err != nil {
 		return errs.E(op, errs.KindOf(err), "the versioning state cannot be copied: "+errs.Public(err))
 	}
 	return nil
@@ -235,7 +358,7 @@ func (r *settingsRun) ownership(document []byte) ([]byte, error) {
 
 // translatedPolicy returns the bucket policy to store, or "" for none.
 func (r *settingsRun) translatedPolicy() (text string, notes []string, err error) {
-	if text = string(r.documents["policy"]); text == "" || !r.source.MinIO {
+	if text = string(r.documents[policySetting]); text == "" || !r.source.MinIO {
 		return text, nil, nil
 	}
 	return declare.TranslateMinIOBucketPolicy(r.source.Name, text, r.MinIOMode())
@@ -249,17 +372,19 @@ func (r *settingsRun) policy([]byte) ([]byte, error) {
 	return []byte(text), err
 }
 
-// block allows a public policy if the source has one and does not block it. New buckets block it by default.
-func (r *settingsRun) block(document []byte) ([]byte, error) {
-	text, _, err := r.translatedPolicy()
-	if document != nil || err != nil || text == "" { // The policy's own step reports the error.
-		return document, nil
+// cors warns if browsers will lose the access that MinIO gives to all origins by default.
+func (r *settingsRun) cors(document []byte) ([]byte, error) {
+	if r.source.MinIO && document == nil && !r.allowsOtherOrigins() {
+		r.warnf("browser requests from other origins will fail: MinIO allows all origins by default, but this bucket has no CORS rules; " +
+			"add rules if web pages use the bucket")
 	}
-	if !bucket.Parse(map[string][]byte{bucket.PolicyDocument: bucket.EncodePolicy(text, nil)}).PolicyIsPublic() {
-		return nil, nil
-	}
-	r.notef("the bucket policy allows public access, both at the remote and in the imported bucket")
-	return fmt.Appendf(nil, blockFormat, false), nil
+	return document, nil
+}
+
+// allowsOtherOrigins reports whether the local bucket will allow any origin if the source has no CORS rules.
+func (r *settingsRun) allowsOtherOrigins() bool {
+	copied := r.settings["cors"].Digest != "" && !r.keepLocal // Such rules are about to be removed.
+	return len(r.DefaultCORSOrigins()) > 0 || !copied && r.local().Config.Document(bucket.CORSDocument) != nil
 }
 
 // rule is a child element of a configuration.

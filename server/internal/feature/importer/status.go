@@ -2,7 +2,6 @@ package importer
 
 import (
 	"context"
-	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -31,7 +30,7 @@ func (s *service) report(only string) *admin.ImportList {
 	byRemote := map[string][]*record{}
 	for name, r := range records.All(state) {
 		if b, ok := state.Bucket(name); ok && b.ID == r.BucketID {
-			r.Status.Name, r.Status.ReadOnly = name, b.Config.ImportedFrom() != ""
+			r.Status.Name, r.Status.ReadOnly, r.Status.Closed = name, b.Config.ImportedFrom() != "", b.Config.Closed()
 			byRemote[r.Remote] = append(byRemote[r.Remote], r)
 		}
 	}
@@ -44,29 +43,39 @@ func (s *service) report(only string) *admin.ImportList {
 	return list
 }
 
+// addSettingNotes adds the notes about a bucket's settings to its status, the most important first.
+func addSettingNotes(b *admin.ImportBucket, settings map[string]setting) {
+	dropped, warnings, others := sortedNotes(settings)
+	if b.Closed {
+		warnings = slices.Insert(warnings, 0, "only the root user has access, because a protective setting could not be copied; "+
+			"remove the cause, or configure the bucket yourself and run `ostraka admin import open "+b.Name+"`")
+	}
+	b.DroppedRules, b.Warnings, b.Notes = dropped, warnings, slices.Concat(dropped, warnings, b.Notes, others)
+}
+
 // describe combines a job and the records of its buckets.
 func describe(name string, j *job, buckets []*record, now time.Time) admin.Import {
 	x := admin.Import{
 		Remote: name, State: j.State, Pass: j.Pass, PassStarted: j.PassStarted, NextPass: feature.OptionalTime(j.NextPass),
 		Bandwidth: j.Bandwidth, Concurrency: j.Concurrency, AllBuckets: j.AllBuckets, Notes: j.Notes, Error: j.Error, Buckets: []admin.ImportBucket{},
+		IdentityChanges: j.IdentityChanges, FinishFailed: feature.OptionalTime(j.FinishFailed),
 	}
 	var done, total, finish float64
 	counted, measured := true, true
 	for _, r := range buckets {
 		b := r.Status
-		active := j.running() && j.includes(b.Name) && !r.closed()
+		active := j.running() && j.includes(b.Name) && !r.handedOver()
 		switch {
 		case active && r.Pass != j.Pass:
 			b.State, b.Versions, b.Bytes, b.ProblemCount, b.Problems, b.Error = admin.BucketQueued, 0, 0, 0, nil, ""
 		case !active && (b.State == admin.BucketQueued || b.State == admin.BucketCopying || b.State == admin.BucketComparing):
 			b.State, b.Error = admin.BucketStopped, ""
 		}
-		for _, name := range slices.Sorted(maps.Keys(r.Settings)) {
-			b.Notes = slices.Concat(b.Notes, r.Settings[name].Notes)
-		}
+		addSettingNotes(&b, r.Settings)
 		x.Buckets = append(x.Buckets, b)
-		if !r.closed() {
+		if !r.handedOver() {
 			finish, measured = finish+2*r.CompareSeconds, measured && r.CompareSeconds > 0
+			x.ParallelFinish = x.ParallelFinish || len(r.Splits) > 0
 		}
 		if active {
 			size, processed := float64(b.TotalBytes+versionCost*b.TotalVersions), float64(b.Bytes+versionCost*b.Versions)

@@ -16,6 +16,10 @@ import (
 
 const maxListPage = 64 << 20 // bytes; MinIO includes the metadata of 1,000 versions
 
+// slowPage is the duration of a page from which a range lets MinIO continue its scan. For an independent
+// page, MinIO reads the whole directory again, which is slow if it has millions of keys.
+const slowPage = 15 * time.Second
+
 // Range selects the keys after After, up to and including Until. An empty bound is no limit.
 //
 // Adjacent ranges can be listed concurrently, and together they omit no key. Use existing keys as
@@ -38,9 +42,11 @@ func (b *Bucket) Keys(ctx context.Context, after string) iter.Seq2[[]Version, er
 func (b *Bucket) KeysIn(ctx context.Context, r Range) iter.Seq2[[]Version, error] {
 	return func(yield func([]Version, error) bool) {
 		l := &lister{Bucket: b, done: r.After, marker: marker{key: r.After}, withMetadata: b.MinIO}
+		l.noScan = b.MinIO && r.Until != ""
 		for !l.ended {
 			started := time.Now()
 			keys, err := l.next(ctx)
+			l.noScan = l.noScan && time.Since(started) < slowPage
 			if b.listing.Add(int64(time.Since(started))); err != nil {
 				yield(nil, err)
 				return
@@ -93,6 +99,9 @@ type lister struct {
 	prefix       string
 	maxKeys      int // if 0, the remote's default
 	withMetadata bool
+	// noScan requests each page from MinIO independently. A scan that MinIO continues would run past the end
+	// of a range, to the end of the bucket.
+	noScan bool
 
 	marker    marker
 	cache     string    // MinIO's suffix for a key marker, which lets it continue its own scan
@@ -162,7 +171,7 @@ func (l *lister) next(ctx context.Context) (keys [][]Version, err error) {
 		l.continueVersions(p, len(keys) > 0)
 	} else {
 		l.useTokens = l.useTokens || len(entries) == 0 && len(p.Entries) > 0
-		if l.marker = (marker{key: l.done}); l.MinIO || l.useTokens || len(entries) == 0 {
+		if l.marker = (marker{key: l.done}); l.MinIO && !l.noScan || l.useTokens || len(entries) == 0 {
 			l.marker.token = p.NextContinuationToken
 		}
 	}
@@ -230,6 +239,9 @@ func (l *lister) continueVersions(p *listPage, advanced bool) {
 		if i := strings.LastIndex(decoded, "[minio_cache:"); i >= 0 {
 			decoded, l.cache = decoded[:i], decoded[i:]
 		}
+	}
+	if l.noScan && len(p.Entries) > 0 {
+		l.cache = ""
 	}
 	switch {
 	case advanced:
