@@ -93,6 +93,14 @@ func (s *shelf) setCompression(ctx context.Context, name string, on bool) error 
 	return s.SetBucketConfig(ctx, s.all[s.at(name)], bucket.CompressionDocument, map[bool][]byte{true: []byte("zstd")}[on])
 }
 
+func (s *shelf) setIceberg(ctx context.Context, name string, on bool) error {
+	b, state := s.all[s.at(name)], map[bool][]byte{true: []byte(bucket.IcebergEnabled)}[on]
+	if why := b.Config.With(bucket.IcebergDocument, state).WarehouseConflict(); why != "" {
+		return errs.E("shelf", errs.Precondition, why)
+	}
+	return s.SetBucketConfig(ctx, b, bucket.IcebergDocument, state)
+}
+
 // Has implements s3api.Targets: only targets named "hook" exist.
 func (s *shelf) Has(arn, _ string) bool { return strings.HasSuffix(arn, ":hook") }
 
@@ -131,6 +139,7 @@ func storeOf(people *iam.Store, docs *clustertest.Documents, s *shelf) *Store {
 		S3: s3api.New(s3api.Config{Store: s, Verifier: Sender{}, Decider: Everything{}, AnyRegion: true, Accounts: people, Targets: s,
 			Replication: anyDestination{}}),
 		Buckets: func() []bucket.Bucket { return s.all }, Quotas: s, RateLimits: unlimited{}, SetCompression: s.setCompression,
+		SetIceberg: s.setIceberg,
 		Draft: func() *Store {
 			docs := docs.Clone()
 			return storeOf(people.WithDocuments(documents{docs}), docs, &shelf{all: slices.Clone(s.all), full: s.full, quotas: maps.Clone(s.quotas)})

@@ -105,6 +105,7 @@ func TestEveryBucketSettingIsDeclarable(t *testing.T) {
 		bucket.ImportDocument,      // An import writes this while it runs.
 		bucket.ClosedDocument,      // An import writes this.
 		bucket.BackfillDocument,    // Replication writes this itself.
+		bucket.IcebergDocument,     // It excludes expiration rules; see TestIcebergIsSwitchedAroundLifecycleRules.
 
 		// These features are always off. Their documents only record that a client disabled them.
 		bucket.MFADeleteDocument, bucket.AccelerateDocument,
@@ -143,6 +144,21 @@ func TestEveryBucketSettingIsDeclarable(t *testing.T) {
 	}
 	if size := copied.Config.Lifecycle().MinimumSize; size != bucket.VariesByClass {
 		t.Errorf("the transition minimum size is %q", size)
+	}
+}
+
+func TestIcebergIsSwitchedAroundLifecycleRules(t *testing.T) {
+	const expiring = "buckets: {lake: {iceberg: false, lifecycle: [{ID: old, Status: Enabled, Filter: {}, Expiration: {Days: 7}}]}}"
+	w, other := newWorld(t), newWorld(t)
+	w.apply(expiring, Options{})
+	w.apply("buckets: {lake: {iceberg: true, lifecycle: []}}", Options{})
+	other.apply(w.export(), Options{})
+	if !other.found("lake").Config.IsWarehouse() {
+		t.Errorf("the export does not enable the catalog:\n%s", w.export())
+	}
+	w.apply(expiring, Options{})
+	if c := w.found("lake").Config; c.IsWarehouse() || c.Lifecycle() == nil {
+		t.Errorf("warehouse: %v, lifecycle: %+v", c.IsWarehouse(), c.Lifecycle())
 	}
 }
 

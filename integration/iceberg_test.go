@@ -169,7 +169,8 @@ func appendTo(name string, base lakeTable, id int64) string {
 }
 
 func (x lakeTable) credentials() aws.Credentials {
-	return aws.Credentials{AccessKeyID: x.Config["s3.access-key-id"], SecretAccessKey: x.Config["s3.secret-access-key"], SessionToken: x.Config["s3.session-token"]}
+	c := x.Config
+	return aws.Credentials{AccessKeyID: c["s3.access-key-id"], SecretAccessKey: c["s3.secret-access-key"], SessionToken: c["s3.session-token"]}
 }
 
 // rights returns the operations that a table's vended credentials allow on a key.
@@ -211,7 +212,8 @@ func TestIcebergAuthorization(t *testing.T) {
 	t.Parallel()
 	s := startLake(t)
 	engineer, analyst := s.lakeClient(t, "ENGINEER"), s.lakeClient(t, "ANALYST")
-	other := engineer.want(200, createDB, createLakeTable("mine", "db/mine"), createLakeTable("vended", "db/é*?${aws:username}"), createLakeTable("other", "db/other"))
+	other := engineer.want(200, createDB, createLakeTable("mine", "db/mine"), createLakeTable("vended", "db/é*?${aws:username}"),
+		createLakeTable("other", "db/other"))
 
 	analyst.want(200, "GET namespaces/db/tables/mine", "POST namespaces/db/tables/mine "+setProperty)
 	analyst.want(403, "GET namespaces/db/tables/other", "GET namespaces/db/tables/missing", "GET namespaces/db/tables/other/credentials",

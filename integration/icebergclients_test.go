@@ -85,8 +85,9 @@ func startTrino(t *testing.T, s *server) trino {
 	if err := os.Symlink(filepath.Join(home, "plugin/iceberg"), filepath.Join(plugins, "iceberg")); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(java, "-Xmx2G", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=1", "-Djdk.attach.allowAttachSelf=true", "-Dfile.encoding=UTF-8",
-		"-cp", filepath.Join(home, "lib/*"), "-Dconfig=etc/config.properties", "-Dnode.environment=test", "-Dplugin.dir="+plugins, "io.trino.server.TrinoServer")
+	cmd := exec.Command(java, "-Xmx2G", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=1", "-Djdk.attach.allowAttachSelf=true",
+		"-Dfile.encoding=UTF-8", "-cp", filepath.Join(home, "lib/*"), "-Dconfig=etc/config.properties",
+		"-Dnode.environment=test", "-Dplugin.dir="+plugins, "io.trino.server.TrinoServer")
 	log := new(logBuffer)
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = dir, log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Env = []string{"AWS_EC2_METADATA_DISABLED=true", "PORT=" + strings.TrimPrefix(address, "127.0.0.1:"), "S3=" + s.url(), "SECRET=" + lakeSecret}

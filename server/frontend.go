@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/s3api"
+	"github.com/ostraka/ostraka/server/internal/feature/iceberg"
 )
 
 // frontend handles requests to the client address from the moment that the listener opens, even
@@ -114,7 +115,9 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	w.Header().Set("Retry-After", "1")
+	if !strings.HasPrefix(r.URL.Path, iceberg.MountPath+"/") { // This header makes Java clients repeat a commit.
+		w.Header().Set("Retry-After", "1")
+	}
 	// An unread body would be parsed as the next request.
 	w.Header().Set("Connection", "close")
 	switch {

@@ -22,7 +22,8 @@ func icebergCommand(p process, e *endpoint) *cobra.Command {
 			},
 		}, &asJSON)
 	}
-	enable := command("enable", "Serve an Iceberg catalog for a bucket", `Makes BUCKET a warehouse of the Iceberg REST catalog at /_iceberg on the S3 address. The catalog
+	enable := command("enable", "Serve an Iceberg catalog for a bucket",
+		`Makes BUCKET a warehouse of the Iceberg REST catalog at /_iceberg on the S3 address. The catalog
 stores its state under the prefix .iceberg/, which S3 clients can then no longer change.
 
 A warehouse cannot expire current objects, be rewound, or receive replicas or imports.`,
@@ -35,7 +36,8 @@ A warehouse cannot expire current objects, be rewound, or receive replicas or im
 			func(bucket string) request {
 				return request{method: http.MethodPost, path: "iceberg/disable", body: admin.IcebergDisableRequest{Bucket: bucket}}
 			}),
-		command("status", "Show the catalog of a bucket", "Shows whether BUCKET is a warehouse, and counts its namespaces, tables, views and unfinished purges.",
+		command("status", "Show the catalog of a bucket",
+			"Shows whether BUCKET is a warehouse, and counts its namespaces, tables, views and unfinished purges.",
 			func(bucket string) request {
 				return request{method: http.MethodGet, path: "iceberg", query: url.Values{"bucket": {bucket}}}
 			}))

@@ -58,11 +58,16 @@ func randomCommit(r *rand.Rand, m table.Metadata) string {
 	case 7:
 		id := max(m.LastColumnID()+r.IntN(2), 2)
 		return fmt.Sprintf(`{"action":"add-schema","schema":{"type":"struct","schema-id":0,"fields":[{"id":1,"name":"id","type":"long","required":false},`+
-			`{"id":%d,"name":"c%[1]d","type":%q,"required":false}]}},{"action":"set-current-schema","schema-id":-1}`, id, pick("int", "decimal(9, 2)", "timestamp_ns"))
+			`{"id":%d,"name":"c%[1]d","type":%q,"required":false}]}},{"action":"set-current-schema","schema-id":-1}`,
+			id, pick("int", "decimal(9, 2)", "timestamp_ns"))
 	case 8:
 		n, id := r.IntN(3), 1000
 		if m.Version() > 1 {
 			id += n
+		}
+		// The reference implementation and the server reuse an equal spec, but iceberg-go adds it again.
+		if slices.ContainsFunc(m.PartitionSpecs(), func(s iceberg.PartitionSpec) bool { return s.NumFields() > 0 && s.Field(0).Name == fmt.Sprint("p", n) }) {
+			break
 		}
 		return fmt.Sprintf(`{"action":"add-spec","spec":{"spec-id":0,"fields":[{"source-id":1,"field-id":%d,"name":"p%d","transform":%q}]}},`+
 			`{"action":"set-default-spec","spec-id":-1}`, id, n, []string{"identity", "bucket[4]", "truncate[10]"}[n])

@@ -147,7 +147,7 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 	}
 	// Versioning cannot be turned off again, and Object Lock requires it to stay enabled.
 	setVersioning := x.Versioning != is.Versioning && x.Versioning != bucket.Unversioned && !is.ObjectLock
-	empty := len(documents) == 0
+	empty := len(documents) == 0 || len(documents) == 1 && is.Config.ReservesIcebergPrefix() && !x.Config.ReservesIcebergPrefix()
 	// The rules must not inherit the backup's knowledge of what their destinations have received.
 	if delete(documents, bucket.ReplicationDocument); is.Config.Document(bucket.BackfillDocument) != nil {
 		documents[bucket.BackfillDocument] = is.Config.Document(bucket.BackfillDocument)

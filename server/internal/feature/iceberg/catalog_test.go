@@ -2,7 +2,6 @@ package iceberg
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -414,11 +413,13 @@ func TestAdoptionOfAPartialReplica(t *testing.T) {
 			}
 		}
 		q := newProcess(t, replica)
-		if _, err := q.adopt(t.Context()); err != nil {
+		// Deleting the only record that proves a rename brings back the old name, which may fail in turn.
+		for _, err := q.adopt(t.Context()); err != nil; _, err = q.adopt(t.Context()) {
 			refused++
+			count := len(replica.objects)
 			maps.DeleteFunc(replica.objects, func(key string, _ memoryObject) bool { return strings.Contains(err.Error(), `"`+key+`" (`) })
-			if _, again := q.adopt(t.Context()); again != nil {
-				t.Fatal(errors.Join(err, again))
+			if len(replica.objects) == count {
+				t.Fatalf("the error names no object to delete: %v", err)
 			}
 		}
 		q.state()

@@ -19,7 +19,7 @@ type change struct {
 }
 
 // commit changes a table or view. It responds with 409 only if the commit certainly has no effect.
-func (c *call) commit() (any, error) {
+func (c tableCall) commit() (any, error) {
 	var q tablemeta.Commit
 	if err := c.decode(&q); err != nil {
 		return nil, err
@@ -40,10 +40,13 @@ func (c *call) commit() (any, error) {
 		return nil, err
 	}
 	c.deleteExpired(done.entry, done.metadata, done.Expired)
+	if done.Changed {
+		c.s.committed.add(string(c.kind)+done.entry.SHA256, done.metadata, len(done.raw))
+	}
 	return &loadResult{File: c.uri(done.entry.File), metadata: done.raw}, nil
 }
 
-func (c *call) tryCommit(q *tablemeta.Commit) (*change, error) {
+func (c tableCall) tryCommit(q *tablemeta.Commit) (*change, error) {
 	current, err := c.readForWrite(c.ctx, c.id().key())
 	if err != nil {
 		return nil, err
@@ -73,7 +76,7 @@ func (c *call) tryCommit(q *tablemeta.Commit) (*change, error) {
 }
 
 // apply authorizes a commit and computes its effect. It writes nothing.
-func (c *call) apply(q *tablemeta.Commit, get getter) (*change, error) {
+func (c tableCall) apply(q *tablemeta.Commit, get getter) (*change, error) {
 	e, err := c.find(get, c.id(), putObject)
 	if err != nil {
 		return nil, err
@@ -84,11 +87,13 @@ func (c *call) apply(q *tablemeta.Commit, get getter) (*change, error) {
 			err = errLostRace // A later commit or a purge has deleted the file.
 		}
 	}
-	if err == nil {
-		x.metadata, err = parseMetadata(c.kind, x.raw)
-	}
 	if err != nil {
 		return nil, err
+	}
+	if x.metadata = c.s.committed.take(string(c.kind) + e.SHA256); x.metadata == nil {
+		if x.metadata, err = parseMetadata(c.kind, x.raw); err != nil {
+			return nil, err
+		}
 	}
 	// A proxy or client may repeat a commit whose response was lost. A 409 would make the client delete
 	// files that the table uses.
@@ -103,7 +108,7 @@ func (c *call) apply(q *tablemeta.Commit, get getter) (*change, error) {
 }
 
 // commitNew completes a staged create. free tells whether the name was free when the commit read it.
-func (c *call) commitNew(q *tablemeta.Commit, free bool) (*change, error) {
+func (c tableCall) commitNew(q *tablemeta.Commit, free bool) (*change, error) {
 	t := tablemeta.EmptyTable()
 	if _, err := t.Apply(q, "", time.Now().UnixMilli()); err != nil {
 		return nil, err
@@ -119,7 +124,7 @@ func (c *call) commitNew(q *tablemeta.Commit, free bool) (*change, error) {
 }
 
 // commitMove runs a commit that changes the location, and therefore the reservations.
-func (c *call) commitMove(q *tablemeta.Commit) (x *change, err error) {
+func (c tableCall) commitMove(q *tablemeta.Commit) (x *change, err error) {
 	err = c.transact(c.ctx, func(t *txn) error {
 		if x, err = c.apply(q, t.get); err != nil || !x.Changed {
 			return err

@@ -61,24 +61,24 @@ func routes() []route {
 		{"POST", namespacePath + "/properties", "UpdateNamespace", kindNamespace, (*call).updateNamespace},
 
 		{"GET", namespacePath + "/tables", "ListTables", kindTable, (*call).listTables},
-		{"POST", namespacePath + "/tables", "CreateTable", kindTable, (*call).create},
-		{"POST", namespacePath + "/register", "RegisterTable", kindTable, (*call).register},
-		{"GET", tablePath, "LoadTable", kindTable, (*call).load},
-		{"HEAD", tablePath, "TableExists", kindTable, (*call).exists},
-		{"POST", tablePath, "CommitTable", kindTable, (*call).commit},
-		{"DELETE", tablePath, "DropTable", kindTable, (*call).drop},
-		{"GET", tablePath + "/credentials", "LoadCredentials", kindTable, (*call).credentials},
-		{"POST", tablePath + "/metrics", "ReportMetrics", kindTable, (*call).reportMetrics},
-		{"POST", "/v1/{prefix}/tables/rename", "RenameTable", kindTable, (*call).rename},
+		{"POST", namespacePath + "/tables", "CreateTable", kindTable, onTables(tableCall.create)},
+		{"POST", namespacePath + "/register", "RegisterTable", kindTable, onTables(tableCall.register)},
+		{"GET", tablePath, "LoadTable", kindTable, onTables(tableCall.load)},
+		{"HEAD", tablePath, "TableExists", kindTable, onTables(tableCall.exists)},
+		{"POST", tablePath, "CommitTable", kindTable, onTables(tableCall.commit)},
+		{"DELETE", tablePath, "DropTable", kindTable, onTables(tableCall.drop)},
+		{"GET", tablePath + "/credentials", "LoadCredentials", kindTable, onTables(tableCall.credentials)},
+		{"POST", tablePath + "/metrics", "ReportMetrics", kindTable, onTables(tableCall.reportMetrics)},
+		{"POST", "/v1/{prefix}/tables/rename", "RenameTable", kindTable, onTables(tableCall.rename)},
 
 		{"GET", namespacePath + "/views", "ListViews", kindView, (*call).listTables},
-		{"POST", namespacePath + "/views", "CreateView", kindView, (*call).create},
-		{"POST", namespacePath + "/register-view", "RegisterView", kindView, (*call).register},
-		{"GET", viewPath, "LoadView", kindView, (*call).load},
-		{"HEAD", viewPath, "ViewExists", kindView, (*call).exists},
-		{"POST", viewPath, "CommitView", kindView, (*call).commit},
-		{"DELETE", viewPath, "DropView", kindView, (*call).drop},
-		{"POST", "/v1/{prefix}/views/rename", "RenameView", kindView, (*call).rename},
+		{"POST", namespacePath + "/views", "CreateView", kindView, onTables(tableCall.create)},
+		{"POST", namespacePath + "/register-view", "RegisterView", kindView, onTables(tableCall.register)},
+		{"GET", viewPath, "LoadView", kindView, onTables(tableCall.load)},
+		{"HEAD", viewPath, "ViewExists", kindView, onTables(tableCall.exists)},
+		{"POST", viewPath, "CommitView", kindView, onTables(tableCall.commit)},
+		{"DELETE", viewPath, "DropView", kindView, onTables(tableCall.drop)},
+		{"POST", "/v1/{prefix}/views/rename", "RenameView", kindView, onTables(tableCall.rename)},
 	}
 }
 
@@ -274,7 +274,8 @@ candidates:
 		c.record.Key = strings.Join(levels, ".")
 		return checkNames(levels...)
 	}
-	return fail(http.StatusNotAcceptable, "UnsupportedOperationException", "the catalog has no such operation: see the endpoints in GET %s/v1/config", MountPath)
+	return fail(http.StatusNotAcceptable, "UnsupportedOperationException",
+		"the catalog has no such operation: see the endpoints in GET %s/v1/config", MountPath)
 }
 
 // warehouseName returns the bucket in a bucket name, an s3:// URI or an ARN.
@@ -298,7 +299,8 @@ func (c *call) openWarehouse() error {
 		b, ok = c.s.Control.State().Bucket(name)
 	}
 	if !ok || !b.Config.IsWarehouse() {
-		return fail(http.StatusNotFound, "NoSuchWarehouseException", "%.80q is not a warehouse: create the bucket, and run `ostraka admin iceberg enable`", name)
+		return fail(http.StatusNotFound, "NoSuchWarehouseException",
+			"%.80q is not a warehouse: create the bucket, and run `ostraka admin iceberg enable`", name)
 	}
 	c.warehouse = c.s.open(b)
 	c.record.BucketOwner, c.record.Found = b.Owner, &c.bucket

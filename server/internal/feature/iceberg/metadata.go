@@ -66,7 +66,7 @@ func (w *warehouse) readMetadata(ctx context.Context, e *entry) ([]byte, *object
 }
 
 // loadMetadata is like readMetadata, but authorizes the caller to read the file.
-func (c *call) loadMetadata(e *entry) ([]byte, error) {
+func (c tableCall) loadMetadata(e *entry) ([]byte, error) {
 	if err := c.allowEntry(e, getObject); err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (c *call) loadMetadata(e *entry) ([]byte, error) {
 }
 
 // writeMetadata writes the next metadata file of e, and returns the entry that points to it.
-func (c *call) writeMetadata(e entry, m tablemeta.Metadata) (*entry, []byte, error) {
+func (c tableCall) writeMetadata(e entry, m tablemeta.Metadata) (*entry, []byte, error) {
 	raw := m.Encode()
 	if len(raw) > maxMetadataSize {
 		return nil, nil, badRequest("the metadata would exceed %d MiB: expire old snapshots", maxMetadataSize>>20)
@@ -105,12 +105,12 @@ func (c *call) writeMetadata(e entry, m tablemeta.Metadata) (*entry, []byte, err
 }
 
 // discard deletes a metadata file that the catalog has written and that no record can refer to.
-func (c *call) discard(e *entry) {
+func (c tableCall) discard(e *entry) {
 	_ = c.files.delete(context.WithoutCancel(c.ctx), []object.Info{{Key: e.File}}) // At worst, an orphan file remains.
 }
 
 // deleteExpired deletes the files that have left the metadata log, if the table asks for that.
-func (c *call) deleteExpired(e *entry, m tablemeta.Metadata, uris []string) {
+func (c tableCall) deleteExpired(e *entry, m tablemeta.Metadata, uris []string) {
 	if !strings.EqualFold(m.Head().Properties["write.metadata.delete-after-commit.enabled"], "true") {
 		return
 	}

@@ -63,6 +63,8 @@ type Service struct {
 	open    func(bucket.Bucket) *warehouse
 	routes  []route
 
+	committed metadataCache
+
 	requests, accounts           *keyedLimiter
 	keyFailures, addressFailures *failureThrottle
 	bodyBytes                    atomic.Int64

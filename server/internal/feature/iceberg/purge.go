@@ -32,7 +32,7 @@ func (w *warehouse) eachPage(ctx context.Context, location string, visit func([]
 
 // dropAndPurge drops a table and deletes the objects in its location. It authorizes every object first,
 // so that the leader can finish the purge without the client.
-func (c *call) dropAndPurge() error {
+func (c tableCall) dropAndPurge() error {
 	key, purge := purgePrefix+rand.Text()+recordSuffix, &entry{Kind: kindPurge}
 	findPurgeable := func(get getter) (*entry, error) {
 		e, err := c.find(get, c.id(), deleteObject)

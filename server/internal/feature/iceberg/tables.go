@@ -15,6 +15,13 @@ import (
 
 // This file creates, loads, renames and drops tables and views. They share one set of names.
 
+// tableCall is a request that concerns a table or a view, according to its kind.
+type tableCall struct{ *call }
+
+func onTables(serve func(tableCall) (any, error)) func(*call) (any, error) {
+	return func(c *call) (any, error) { return serve(tableCall{c}) }
+}
+
 // loadResult is the response to a load, create, register or commit request.
 type loadResult struct {
 	File        string              `json:"metadata-location,omitempty"`
@@ -33,7 +40,7 @@ func (r *loadResult) encode() []byte {
 }
 
 // result returns a response without metadata, and with credentials if the client asks for them.
-func (c *call) result(id identifier, location string, staged bool) (*loadResult, error) {
+func (c tableCall) result(id identifier, location string, staged bool) (*loadResult, error) {
 	if c.kind != kindTable || !strings.Contains(strings.Join(c.r.Header.Values("X-Iceberg-Access-Delegation"), ","), "vended-credentials") {
 		return &loadResult{}, nil
 	}
@@ -49,7 +56,7 @@ func (c *call) result(id identifier, location string, staged bool) (*loadResult,
 func escapeName(name string) string { return strings.ReplaceAll(url.QueryEscape(name), "+", "%20") }
 
 // find returns an existing table or view, according to the call's kind, and authorizes actions on it.
-func (c *call) find(get getter, id identifier, actions ...auth.Action) (*entry, error) {
+func (c tableCall) find(get getter, id identifier, actions ...auth.Action) (*entry, error) {
 	e, err := get(id.key())
 	switch {
 	case err != nil:
@@ -66,12 +73,12 @@ func (c *call) find(get getter, id identifier, actions ...auth.Action) (*entry, 
 
 func (c *call) id() identifier { return identifier{c.namespace, c.name} }
 
-func (c *call) exists() (any, error) {
+func (c tableCall) exists() (any, error) {
 	_, err := c.find(c.get, c.id(), getObject)
 	return nil, err
 }
 
-func (c *call) load() (any, error) {
+func (c tableCall) load() (any, error) {
 	var failed *entry
 	for {
 		e, err := c.find(c.get, c.id(), getObject)
@@ -91,7 +98,7 @@ func (c *call) load() (any, error) {
 	}
 }
 
-func (c *call) credentials() (any, error) {
+func (c tableCall) credentials() (any, error) {
 	e, err := c.find(c.get, c.id(), getObject)
 	if err != nil {
 		return nil, err
@@ -101,7 +108,7 @@ func (c *call) credentials() (any, error) {
 }
 
 // reportMetrics counts a client's scan or commit report.
-func (c *call) reportMetrics() (any, error) {
+func (c tableCall) reportMetrics() (any, error) {
 	var q struct {
 		Type string `json:"report-type"`
 	}
@@ -118,7 +125,7 @@ func (c *call) reportMetrics() (any, error) {
 
 // claim authorizes a new table or view, checks that its name is free, and reserves its location. If uri
 // is empty, it chooses the location. If replace is set, it returns the entry that has the name.
-func (c *call) claim(t *txn, id identifier, uri string, replace bool) (location string, old *entry, err error) {
+func (c tableCall) claim(t *txn, id identifier, uri string, replace bool) (location string, old *entry, err error) {
 	parent, err := c.findNamespace(t.get, id.Namespace, putObject)
 	if err != nil {
 		return "", nil, err
@@ -148,7 +155,7 @@ func (c *call) claim(t *txn, id identifier, uri string, replace bool) (location 
 	return location, nil, t.reserve(location, "")
 }
 
-func (c *call) create() (any, error) {
+func (c tableCall) create() (any, error) {
 	var q tablemeta.Definition
 	if err := c.decode(&q); err != nil {
 		return nil, err
@@ -175,7 +182,7 @@ func (c *call) create() (any, error) {
 }
 
 // stage returns the metadata of a table that a later commit creates. It writes nothing.
-func (c *call) stage(id identifier, m tablemeta.Metadata) (*loadResult, error) {
+func (c tableCall) stage(id identifier, m tablemeta.Metadata) (*loadResult, error) {
 	h := m.Head()
 	location, _, err := c.claim(c.newTxn(c.ctx), id, h.Location, false)
 	if err != nil {
@@ -194,7 +201,7 @@ func (c *call) stage(id identifier, m tablemeta.Metadata) (*loadResult, error) {
 }
 
 // createFrom creates a table or view with the given metadata, whose location may be empty.
-func (c *call) createFrom(id identifier, m tablemeta.Metadata) (result *loadResult, err error) {
+func (c tableCall) createFrom(id identifier, m tablemeta.Metadata) (result *loadResult, err error) {
 	h := m.Head()
 	requested := h.Location
 	err = c.transact(c.ctx, func(t *txn) error {
@@ -223,7 +230,7 @@ func (c *call) createFrom(id identifier, m tablemeta.Metadata) (result *loadResu
 	return result, err
 }
 
-func (c *call) register() (any, error) {
+func (c tableCall) register() (any, error) {
 	var q struct {
 		Name      string `json:"name"`
 		File      string `json:"metadata-location"`
@@ -271,7 +278,7 @@ func (c *call) register() (any, error) {
 	return result, err
 }
 
-func (c *call) rename() (any, error) {
+func (c tableCall) rename() (any, error) {
 	var q struct{ Source, Destination identifier }
 	if err := cmp.Or(c.decode(&q), q.Source.check(), q.Destination.check()); err != nil {
 		return nil, err
@@ -301,7 +308,7 @@ func (c *call) rename() (any, error) {
 }
 
 // transactOn runs a transaction that changes a table or view, while this process holds back its commits.
-func (c *call) transactOn(id identifier, body func(*txn) error) error {
+func (c tableCall) transactOn(id identifier, body func(*txn) error) error {
 	unlock, err := c.lock(c.ctx, id.key())
 	if err != nil {
 		return err
@@ -310,7 +317,7 @@ func (c *call) transactOn(id identifier, body func(*txn) error) error {
 	return c.transact(c.ctx, body)
 }
 
-func (c *call) drop() (any, error) {
+func (c tableCall) drop() (any, error) {
 	switch purge := strings.ToLower(c.query.Get("purgeRequested")); { // PyIceberg sends True and False.
 	case purge == "true" && c.kind == kindTable:
 		return nil, c.dropAndPurge()
