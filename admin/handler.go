@@ -120,6 +120,9 @@ type Config struct {
 	Finalizer Finalizer
 	// Warnings, if set, returns human-readable warnings about the nodes.
 	Warnings func() []string
+	// FailingTargets, if set, returns the failing targets that the nodes report, and the names of the
+	// nodes that did not respond before ctx was done.
+	FailingTargets func(ctx context.Context) (failing []FailingTarget, unknown []string)
 }
 
 // Handler serves all paths under /-/.

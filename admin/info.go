@@ -61,6 +61,8 @@ type Info struct {
 	Warnings []string `json:"warnings,omitempty"` // the same as in GET nodes
 	// Finalization is present while the cluster is not finalized.
 	Finalization *Finalization `json:"finalization,omitempty"`
+	// Delivery reports failing replication destinations and notification targets.
+	Delivery *Delivery `json:"delivery,omitempty"`
 }
 
 func (h *Handler) info(r *http.Request) (*Info, error) {

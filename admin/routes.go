@@ -10,7 +10,7 @@ import (
 // healing and recovery.
 func (h *Handler) coreRoutes() []Route {
 	return []Route{
-		Get("info", "admin:GetInfo", h.info),
+		h.infoRoute(),
 		Get("status", "admin:GetStatus", h.status),
 		Get("history", "admin:GetInfo", h.history, "hours", "all").If(h.History != nil),
 		Get("profile", "admin:GetProfile", h.profile, "kind", "seconds"),

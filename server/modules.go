@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 
@@ -71,6 +72,18 @@ func (s *stack) startModules(metrics *admin.Metrics) (routes []admin.Route) {
 		}
 	}
 	return routes
+}
+
+type moduleList []feature.Module
+
+// failingTargets returns the failing targets that the modules of this process report.
+func (modules moduleList) failingTargets(ctx context.Context) (list []admin.FailingTarget) {
+	for _, m := range modules {
+		if m.FailingTargets != nil {
+			list = append(list, m.FailingTargets(ctx)...)
+		}
+	}
+	return list
 }
 
 // collections returns the declarations of all collections in the control plane.

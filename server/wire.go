@@ -522,6 +522,9 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		AllBuckets:     func() []bucket.Bucket { return s.control.State().Buckets() },
 		Proxies:        cfg.Proxies,
 	}
+	adminConfig.FailingTargets = func(ctx context.Context) ([]admin.FailingTarget, []string) {
+		return moduleList(s.modules).failingTargets(ctx), nil // A cluster replaces this function.
+	}
 	s.peers.configureAdmin(&adminConfig, log)
 	if cfg.Role != config.GatewayRole { // A gateway is never the leader.
 		adminConfig.TrustRotator = ops.TrustRotator{Member: s.member, Logger: log}

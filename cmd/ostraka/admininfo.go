@@ -7,6 +7,7 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+	"unicode"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -71,6 +72,9 @@ func printInfo(w io.Writer, i *admin.Info) error {
 		fmt.Fprintf(t, "catching up\t%s\n", c)
 	}
 	fmt.Fprintf(t, "health\t%s\n", health(i.Heal, i.HealWhy))
+	if i.Delivery != nil { // An older server does not report it.
+		printDelivery(t, i.Delivery)
+	}
 	fmt.Fprintf(t, "last verified\t%s\n", moment(i.Verified))
 	fmt.Fprintf(t, "buckets\t%s\n", humanize.Comma(int64(i.Buckets)))
 	printUnfinalized(t, i.Finalization)
@@ -78,6 +82,36 @@ func printInfo(w io.Writer, i *admin.Info) error {
 		fmt.Fprintf(t, "WARNING\t%s\n", what)
 	}
 	return t.Flush()
+}
+
+// printDelivery prints a line for each of the first failing targets of each kind, and counts the others.
+func printDelivery(w io.Writer, d *admin.Delivery) {
+	const maxLines = 10
+	printKind := func(kind, noun, command string, total int) {
+		printed := 0
+		for _, x := range d.Failing {
+			if x.Kind != kind || printed == maxLines {
+				continue
+			}
+			line := noun + " " + x.Name
+			if x.Bucket != "" {
+				line = "replication of " + x.Bucket + " to " + x.Name
+			}
+			if x.Error != "" { // The text can come from the target.
+				line += ": " + strings.Join(strings.FieldsFunc(x.Error, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
+			}
+			fmt.Fprintf(w, "FAILING\t%s\n", line)
+			printed++
+		}
+		if total > printed {
+			fmt.Fprintf(w, "FAILING\t%s in total; see `ostraka admin %s status`\n", countOf(int64(total), noun), command)
+		}
+	}
+	printKind(admin.TargetReplication, "replication destination", "replication", d.FailingDestinations)
+	printKind(admin.TargetNotification, "notification target", "notify", d.FailingTargets)
+	if len(d.Unknown) > 0 {
+		fmt.Fprintf(w, "UNKNOWN\tno replication or notification status from %s\n", strings.Join(d.Unknown, ", "))
+	}
 }
 
 func printNoLeader(w io.Writer, why string) {

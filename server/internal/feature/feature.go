@@ -43,6 +43,9 @@ type Module struct {
 	Jobs []Job
 	// Metrics are added to the server's Prometheus registry.
 	Metrics []prometheus.Collector
+	// FailingTargets, if set, returns the external targets to which this process knows that delivery
+	// fails. It must not block.
+	FailingTargets func(ctx context.Context) []admin.FailingTarget
 }
 
 // Job is a background task. It must return promptly once ctx is done.

@@ -32,6 +32,7 @@ var gatewayMethods = map[rpc.Method]bool{
 
 	methodStream:       true, // only with the credentials of a client that may read the stream
 	methodCountStreams: true,
+	methodFailingNames: true,
 
 	methodRenew:      true,
 	MethodDrives:     true,

@@ -24,6 +24,7 @@ func TestMethodsAllowedForGateways(t *testing.T) {
 		2014, // a retention date, which can only keep the lock clock running longer
 		2040, // live streams, which the node authorizes with the credentials of the gateway's client
 		2041, // the number of open streams
+		2051, // the names of failing targets, which the control plane state already has
 	}
 	for _, role := range []trust.Role{trust.Gateway, trust.NoRole} {
 		var got []rpc.Method

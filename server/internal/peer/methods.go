@@ -35,6 +35,12 @@ const (
 	methodCountStreams rpc.Method = 2041 // nothing → the number of streams that clients have open, as text
 )
 
+// These are the RPC methods that report failing deliveries; see delivery.go.
+const (
+	methodFailingTargets rpc.Method = 2050 // nothing → a list of admin.FailingTarget, as JSON
+	methodFailingNames   rpc.Method = 2051 // nothing → the same list without the errors
+)
+
 // The methods of the control plane.
 const firstControl, lastControl, changeMethod rpc.Method = 1000, 1063, 1001
 
@@ -69,7 +75,7 @@ func (m *Mesh) registerMethods() {
 	m.mux.HandleStream(methodStream, NewStreams(m).serveStream)
 	m.handlers = map[rpc.Method]*atomic.Pointer[Handler]{}
 	for _, method := range []rpc.Method{
-		methodCountStreams,
+		methodCountStreams, methodFailingTargets, methodFailingNames,
 		MethodDrives, methodCheck, MethodSync, MethodSigningKey, MethodSignedV2,
 		methodAdmin, MethodMasterKeys, methodUsage, MethodDataKey, methodHistory, MethodCoverLock,
 	} {

@@ -38,6 +38,7 @@ func Module(env feature.Env, targets *Targets) feature.Module {
 		admin.Post("notify/test", "admin:TestNotificationTarget", s.withTarget(s.sendTestEvent)),
 	}
 	m.Metrics = append(m.Metrics, s.metrics()...)
+	m.FailingTargets = s.failingTargets
 	m.Jobs = []feature.Job{targets.closeUnused, func(ctx context.Context) { targets.keepQueriesEncrypted(ctx, env.Control.Leads, env.Logger) }}
 	if targets.deferred != nil {
 		m.Jobs = append(m.Jobs, targets.deferred)
@@ -68,6 +69,17 @@ func (s service) list(*http.Request) (*admin.NotifyTargets, error) {
 		})
 	}
 	return &admin.NotifyTargets{Targets: list}, nil
+}
+
+// failingTargets returns the existing targets whose latest delivery from this process has failed.
+func (s service) failingTargets(context.Context) (list []admin.FailingTarget) {
+	state := s.Control.State()
+	for _, status := range s.notifier.Status() {
+		if _, exists := state.Document(Collection.Name, status.Name); exists && status.Error != "" {
+			list = append(list, admin.FailingTarget{Kind: admin.TargetNotification, Name: status.Name, Error: status.Error})
+		}
+	}
+	return list
 }
 
 type request = admin.NotifyTargetRequest

@@ -1,0 +1,37 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/object"
+)
+
+// failingTargets returns the failing destinations that this node knows of, without contacting them or
+// reading a drive. Each node has the errors of its own transfers, and the leader also has the surveys.
+func (s *Service) failingTargets(ctx context.Context) (list []admin.FailingTarget) {
+	for _, b := range object.NewReplicator(s.env.Engine.Objects).Buckets() {
+		rules, surveys := b.Config.Replication(), s.sender.StatusesOf(b)
+		for _, destination := range rules.Destinations() {
+			rule := rules.EnabledRule(destination)
+			if rule == nil {
+				continue
+			}
+			survey := findSurvey(surveys, destination)
+			status := describeDestination(destination, survey, true, s.destinationProblem(ctx, b, rule, survey, false))
+			problem := status.Error
+			switch {
+			case problem != "":
+			case status.Failed > 0:
+				problem = fmt.Sprintf("%d of its changes failed; fix the cause, and run `ostraka admin replication retry %s`", status.Failed, b.Name)
+			case survey.Surveyed.IsZero():
+				problem = s.sender.LaneError(b, destination)
+			}
+			if problem != "" {
+				list = append(list, admin.FailingTarget{Kind: admin.TargetReplication, Bucket: b.Name, Name: destination, Error: problem})
+			}
+		}
+	}
+	return list
+}
