@@ -1,6 +1,6 @@
 import { type ComponentType, type LazyExoticComponent, lazy } from 'react'
 import t from '#text/shell'
-import { IconAccounts, IconActivity, IconBucket, IconDownload, IconPeople, IconStore } from './parts/icons'
+import { IconAccounts, IconActivity, IconBucket, IconDownload, IconPeople, IconSend, IconStore } from './parts/icons'
 
 /**
  * A page of the console. To add one: a file in pages/ whose default export shows it, one in text/en/ with its words, and a row here. The address is
@@ -22,6 +22,7 @@ export const routes: Route[] = [
   { path: 'buckets', page: lazy(() => import('./pages/buckets')), menu: { title: t.pages.buckets, icon: IconBucket } },
   { path: 'objects', page: lazy(() => import('./pages/objects')), within: 'buckets' },
   { path: 'settings', page: lazy(() => import('./pages/settings')), within: 'buckets' },
+  { path: 'tables', page: lazy(() => import('./pages/tables')), within: 'buckets' },
   { path: 'people', page: lazy(() => import('./pages/people')), menu: { title: t.pages.people, icon: IconPeople }, needs: ['iam:ListUsers', 'iam:ListGroups', 'iam:ListRoles', 'iam:ListPolicies'] },
   { path: 'user', page: lazy(() => import('./pages/people/holder')), within: 'people' },
   { path: 'group', page: lazy(() => import('./pages/people/holder')), within: 'people' },
@@ -30,5 +31,6 @@ export const routes: Route[] = [
   { path: 'accounts', page: lazy(() => import('./pages/accounts')), menu: { title: t.pages.accounts, icon: IconAccounts }, needs: ['admin:ListAccounts'] },
   { path: 'activity', page: lazy(() => import('./pages/activity')), menu: { title: t.pages.activity, icon: IconActivity }, needs: ['admin:GetTop', 'admin:TraceRequests'] },
   { path: 'imports', page: lazy(() => import('./pages/imports')), menu: { title: t.pages.imports, icon: IconDownload }, needs: ['admin:ListImports'] },
+  { path: 'delivery', page: lazy(() => import('./pages/delivery')), menu: { title: t.pages.delivery, icon: IconSend }, needs: ['admin:GetReplication', 'admin:ListNotificationTargets'] },
   { path: 'store', page: lazy(() => import('./pages/store')), menu: { title: t.pages.store, icon: IconStore }, needs: ['admin:GetInfo'] },
 ]

@@ -16,7 +16,7 @@ export function requestTo(method: string, path: string, query: Record<string, st
   return new HttpRequest({ method, protocol, hostname, port: port ? Number(port) : undefined, path, query, headers, body })
 }
 
-const unsigned = (method: string, path: string, query: Record<string, string>, body?: string) => requestTo(method, '/-/admin/v1/' + path, query, body)
+const base = '/-/admin/v1/'
 const search = (query: Record<string, string>) => new URLSearchParams(query).toString().replaceAll('+', '%20')
 
 /** Calls the admin API. The path selects the request and response types, which are generated from admin/openapi.json. */
@@ -39,7 +39,7 @@ export class AdminClient {
   /** Returns a presigned URL that downloads a folder as a ZIP file. A dry run comes first, because a browser does not show why a download failed. */
   async archive(bucket: string, prefix: string): Promise<{ url: string; objects: number }> {
     const { objects } = await this.send<{ objects: number }>('GET', 'archive', { bucket, prefix, dry_run: 'true' })
-    const request = unsigned('GET', 'archive', { bucket, prefix, 'X-Amz-Content-Sha256': 'UNSIGNED-PAYLOAD' })
+    const request = requestTo('GET', base + 'archive', { bucket, prefix, 'X-Amz-Content-Sha256': 'UNSIGNED-PAYLOAD' })
     request.headers['x-amz-content-sha256'] = 'UNSIGNED-PAYLOAD'
     const hidden = new Set(['x-amz-content-sha256'])
     const { path, query } = await signer('s3', this.keys).presign(request, { expiresIn: 300, unhoistableHeaders: hidden, unsignableHeaders: hidden })
@@ -48,7 +48,7 @@ export class AdminClient {
 
   /** Calls onLine for each line of a request trace, until the server ends it or the signal aborts it. */
   async trace(filter: Record<string, string>, signal: AbortSignal, onLine: (line: TraceLine) => void): Promise<void> {
-    const response = await this.open('GET', 'trace', filter, undefined, start.region, signal)
+    const response = await signedFetch(this.keys, 'GET', base + 'trace', filter, undefined, start.region, signal)
     const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader()
     for (let partial = ''; reader; ) {
       const chunk = await reader.read().catch((e: Error) => {
@@ -62,31 +62,31 @@ export class AdminClient {
   }
 
   private async send<T>(method: string, path: string, query: Record<string, string>, body?: string, region = start.region): Promise<T> {
-    const response = await this.open(method, path, query, body, region)
+    const response = await signedFetch(this.keys, method, base + path, query, body, region)
     return JSON.parse(await response.text()) as T
   }
+}
 
-  /** Sends a signed request, and returns the response if it is successful. */
-  private async open(method: string, path: string, query: Record<string, string>, body: string | undefined, region: string, signal?: AbortSignal): Promise<Response> {
-    const request = await signer('s3', this.keys, region).sign(unsigned(method, path, query, body))
-    const { host: _, ...headers } = request.headers
-    const parameters = search(query)
-    let answer: Response
-    try {
-      answer = await fetch(endpoint + request.path + (parameters && '?' + parameters), { method, headers, body, cache: 'no-store', credentials: 'omit', signal })
-    } catch (e) {
-      throw new Failure('unreachable', (e as Error).message)
-    }
-    if (answer.ok) return answer
-    const text = await answer.text()
-    let said: { kind?: string; message?: string } = {}
-    try {
-      said = JSON.parse(text).error ?? {}
-    } catch {
-      // a proxy between may answer in its own way
-    }
-    throw new Failure(kinds[answer.status] ?? (answer.status >= 500 ? 'unavailable' : 'refused'), said.message ?? `${answer.status} ${answer.statusText}`, said.kind)
+/** Sends a signed request to a JSON API on the S3 address, and returns the response if it is successful. */
+export async function signedFetch(keys: () => Promise<Keys>, method: string, path: string, query: Record<string, string>, body?: string, region?: string, signal?: AbortSignal) {
+  const request = await signer('s3', keys, region).sign(requestTo(method, path, query, body))
+  const { host: _, ...headers } = request.headers
+  const parameters = search(query)
+  let answer: Response
+  try {
+    answer = await fetch(endpoint + request.path + (parameters && '?' + parameters), { method, headers, body, cache: 'no-store', credentials: 'omit', signal })
+  } catch (e) {
+    throw new Failure('unreachable', (e as Error).message)
   }
+  if (answer.ok) return answer
+  const text = await answer.text()
+  let said: { kind?: string; message?: string } = {}
+  try {
+    said = JSON.parse(text).error ?? {}
+  } catch {
+    // a proxy between may answer in its own way
+  }
+  throw new Failure(kinds[answer.status] ?? (answer.status >= 500 ? 'unavailable' : 'refused'), said.message ?? `${answer.status} ${answer.statusText}`, said.kind)
 }
 
 const kinds: Record<number, Kind> = { 403: 'denied', 404: 'missing' }

@@ -47,6 +47,7 @@ import {
 } from '@aws-sdk/client-iam'
 import { useSession } from '../shell/session'
 import { failureOf } from './failure'
+import { isDisabled, serviceAccountOf, withExtensions } from './iamExtensions'
 import type { Session } from './session'
 
 const clients = new WeakMap<Session, IAMClient>()
@@ -54,7 +55,7 @@ const clients = new WeakMap<Session, IAMClient>()
 /** The client of IAM that signs for the person. */
 export function useIAM(): IAMClient {
   const session = useSession()
-  if (!clients.has(session)) clients.set(session, new IAMClient(session.client))
+  if (!clients.has(session)) clients.set(session, withExtensions(new IAMClient(session.client)))
   return clients.get(session)!
 }
 
@@ -76,7 +77,7 @@ export const listUsers = (iam: IAMClient) => all((Marker) => iam.send(new ListUs
 export const listGroups = (iam: IAMClient) => all((Marker) => iam.send(new ListGroupsCommand({ Marker, MaxItems })), (p) => p.Groups)
 export const listRoles = (iam: IAMClient) => all((Marker) => iam.send(new ListRolesCommand({ Marker, MaxItems })), (p) => p.Roles)
 export const listPolicies = (iam: IAMClient) => all((Marker) => iam.send(new ListPoliciesCommand({ Marker, MaxItems })), (p) => p.Policies)
-export const listKeys = (iam: IAMClient, UserName: string) => all((Marker) => iam.send(new ListAccessKeysCommand({ Marker, UserName })), (p) => p.AccessKeyMetadata)
+export const listKeys = (iam: IAMClient, UserName: string) => all((Marker) => iam.send(new ListAccessKeysCommand({ Marker, UserName })), (p) => p.AccessKeyMetadata?.map((k) => ({ ...k, service: serviceAccountOf(k) })))
 export const groupsOf = (iam: IAMClient, UserName: string) => all((Marker) => iam.send(new ListGroupsForUserCommand({ Marker, UserName })), (p) => p.Groups)
 export const membersOf = (iam: IAMClient, GroupName: string) => all((Marker) => iam.send(new GetGroupCommand({ Marker, GroupName, MaxItems })), (p) => p.Users)
 export const versionsOf = (iam: IAMClient, PolicyArn: string) => all((Marker) => iam.send(new ListPolicyVersionsCommand({ Marker, PolicyArn })), (p) => p.Versions)
@@ -84,7 +85,7 @@ export const versionsOf = (iam: IAMClient, PolicyArn: string) => all((Marker) =>
 /** Who can have policies. */
 export type Kind = 'user' | 'group' | 'role'
 export type Holder = { kind: Kind; name: string }
-export type Who = { arn: string; created?: Date; boundary?: string; trust?: string }
+export type Who = { arn: string; created?: Date; boundary?: string; trust?: string; disabled?: boolean }
 
 /** What IAM has an operation of its own for, for each kind of holder. */
 type Operations = {
@@ -105,7 +106,7 @@ export const of: Record<Kind, Operations> = {
   user: {
     get: async (iam, UserName) => {
       const u = (await iam.send(new GetUserCommand({ UserName }))).User!
-      return { arn: u.Arn!, created: u.CreateDate, boundary: u.PermissionsBoundary?.PermissionsBoundaryArn }
+      return { arn: u.Arn!, created: u.CreateDate, disabled: isDisabled(u), boundary: u.PermissionsBoundary?.PermissionsBoundaryArn }
     },
     inline: (iam, UserName) => all((Marker) => iam.send(new ListUserPoliciesCommand({ Marker, UserName })), (p) => p.PolicyNames),
     attached: (iam, UserName) => all((Marker) => iam.send(new ListAttachedUserPoliciesCommand({ Marker, UserName })), (p) => p.AttachedPolicies),
@@ -118,7 +119,7 @@ export const of: Record<Kind, Operations> = {
   group: {
     get: async (iam, GroupName) => {
       const g = (await iam.send(new GetGroupCommand({ GroupName, MaxItems: 1 }))).Group!
-      return { arn: g.Arn!, created: g.CreateDate }
+      return { arn: g.Arn!, created: g.CreateDate, disabled: isDisabled(g) }
     },
     inline: (iam, GroupName) => all((Marker) => iam.send(new ListGroupPoliciesCommand({ Marker, GroupName })), (p) => p.PolicyNames),
     attached: (iam, GroupName) => all((Marker) => iam.send(new ListAttachedGroupPoliciesCommand({ Marker, GroupName })), (p) => p.AttachedPolicies),

@@ -23,6 +23,7 @@ import { ChooseTime, PastFolder } from './object/History'
 import { ObjectPanel } from './object/Panel'
 import { last, Path } from './object/Path'
 import { type Action, ActionDialog } from './object/Transfer'
+import { TablesButton } from './tables/TablesButton'
 
 /** What is in a bucket, folder by folder: /objects/BUCKET?at=FOLDER/&key=KEY. With asof=TIME, it shows the folder as it was at that time. */
 export default function Objects() {
@@ -65,6 +66,8 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
   }, [rows.length, more])
 
   const noBucket = list.isError && failureOf(list.error).code === 'NoSuchBucket'
+  // A catalog keeps its state in this folder. A user who cannot list the bucket may still have access to some tables.
+  const mayHaveTables = !at && (list.isError || rows.some((r) => r.key === '.iceberg/'))
 
   const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set())
   const [removing, setRemoving] = useState<Entry[]>([])
@@ -194,6 +197,7 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
         actions={
           !noBucket && <>
             {/* The buttons are aligned to the right. Those that depend on the listing come first, so that a response never moves the others. */}
+            {mayHaveTables && <TablesButton bucket={bucket} />}
             {deleted && allowed.restore && (
               <Button variant="default" leftSection={<IconRestore />} onClick={() => setAction({ kind: 'restore', entry: { key: at, folder: true } })}>
                 {t.transfer.restoreFolder}

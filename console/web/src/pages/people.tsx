@@ -4,6 +4,7 @@ import type { IAMClient } from '@aws-sdk/client-iam'
 import { type ReactNode, useEffect, useRef, useState } from 'react'
 import t from '#text/people'
 import { descriptions, grants, type Kind, listGroups, listPolicies, listRoles, listUsers, useIAM } from '../calls/iam'
+import { isDisabled } from '../calls/iamExtensions'
 import { useMay } from '../calls/may'
 import { ago, when } from '../parts/format'
 import { IconPeople, IconPlus, IconSearch } from '../parts/icons'
@@ -13,23 +14,24 @@ import { go, Link, to, usePlace } from '../parts/router'
 import { Loaded, Nothing } from '../parts/State'
 import { CreateHolder, CreatePolicy } from './people/Create'
 import { Providers } from './people/Providers'
+import { State } from './people/Section'
 
 type Tab = keyof typeof t.tabs
 type Listed = Exclude<Tab, 'providers'>
-type Row = { name: string; arn: string; created?: Date; about?: string; attached?: number; provided?: boolean }
+type Row = { name: string; arn: string; created?: Date; about?: string; attached?: number; provided?: boolean; disabled?: boolean }
 
 const tabs: Record<Listed, { kind: Kind | 'policy'; list: string; create: string; rows: (iam: IAMClient) => Promise<Row[]> }> = {
   users: {
     kind: 'user',
     list: 'iam:ListUsers',
     create: 'iam:CreateUser',
-    rows: async (iam) => (await listUsers(iam)).map((u) => ({ name: u.UserName!, arn: u.Arn!, created: u.CreateDate })),
+    rows: async (iam) => (await listUsers(iam)).map((u) => ({ name: u.UserName!, arn: u.Arn!, created: u.CreateDate, disabled: isDisabled(u) })),
   },
   groups: {
     kind: 'group',
     list: 'iam:ListGroups',
     create: 'iam:CreateGroup',
-    rows: async (iam) => (await listGroups(iam)).map((g) => ({ name: g.GroupName!, arn: g.Arn!, created: g.CreateDate })),
+    rows: async (iam) => (await listGroups(iam)).map((g) => ({ name: g.GroupName!, arn: g.Arn!, created: g.CreateDate, disabled: isDisabled(g) })),
   },
   roles: {
     kind: 'role',
@@ -114,7 +116,8 @@ function List({ tab, mayCreate }: { tab: Listed; mayCreate: boolean }) {
         <div className="o-cut">
           <Link className="o-name" href={to(kind, r.name, kind === 'policy' ? { arn: r.arn } : {})}>
             {r.name}
-          </Link>
+          </Link>{' '}
+          {r.disabled && <State good={false}>{t.disabled}</State>}
         </div>
       ),
     },

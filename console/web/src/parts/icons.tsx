@@ -41,6 +41,8 @@ export const IconGlobe = icon('M12 21a9 9 0 1 0 0-18 9 9 0 0 0 0 18zM3 12h18M12 
 export const IconDrive = icon('M3 13h18v6H3zM3 13l3-8h12l3 8M7 16h.01M11 16h.01')
 export const IconChevron = icon('M9 6l6 6-6 6')
 export const IconMore = icon('M5 12.5a.5.5 0 1 0 0-1 .5.5 0 0 0 0 1zM12 12.5a.5.5 0 1 0 0-1 .5.5 0 0 0 0 1zM19 12.5a.5.5 0 1 0 0-1 .5.5 0 0 0 0 1z')
+export const IconTable = icon('M4 5h16v14H4zM4 10h16M4 14.500h16M10 10v9')
+export const IconSend = icon('M4 8h15M15 4l4 4-4 4M20 16H5M9 12l-4 4 4 4')
 export const IconKey = icon('M8 16a4 4 0 1 0 0-8 4 4 0 0 0 0 8zM12 12h9M18 12v4M15 12v3')
 
 /** The mark of the project: shards, which hold together what each has a part of. */

@@ -25,11 +25,11 @@ async function publicHealth(): Promise<Omit<Health, 'why'> | null> {
 }
 
 /** Shows above a page that the cluster is degraded or failing, or that its health is unknown. Operators get the details of the Cluster page. */
-export function HealthBanner({ operator }: { operator: boolean }) {
+export function HealthBanner({ operator, seesDelivery }: { operator: boolean; seesDelivery: boolean }) {
   const { admin } = useSession()
   const info = useQuery({ queryKey: ['info'], queryFn: () => admin.get('info'), enabled: operator, refetchInterval })
   const ready = useQuery({ queryKey: ['ready'], queryFn: publicHealth, enabled: !operator, refetchInterval })
-  const health = !operator ? ready.data : info.isError ? { level: 'warning', ...t.unknown } : info.data && healthOf(info.data)
+  const health: Omit<Health, 'why'> | null | undefined = !operator ? ready.data : info.isError ? { level: 'warning', ...t.unknown } : info.data && healthOf(info.data)
   // Of the background work, only healing means that redundancy is reduced.
   if (!health || health.level === 'good' || (health.level === 'busy' && health.word !== t.repairing.word)) return null
   return (
@@ -38,7 +38,7 @@ export function HealthBanner({ operator }: { operator: boolean }) {
         <IconWarning />
       </span>
       <span>
-        <strong>{health.word}.</strong> {health.text} {operator && <Link href={to('store')}>{t.banner.details}</Link>}
+        <strong>{health.word}.</strong> {health.text} {operator && <Link href={to((seesDelivery && health.link) || 'store')}>{t.banner.details}</Link>}
       </span>
     </div>
   )

@@ -57,7 +57,7 @@ export function Shell({ signOut }: { signOut: () => void }) {
         <Who signOut={signOut} />
       </AppShell.Navbar>
       <AppShell.Main id="page" tabIndex={-1}>
-        {!(at?.path === 'store' && allowed(at)) && <HealthBanner operator={may['admin:GetInfo']} />}
+        {!(at?.path === 'store' && allowed(at)) && <HealthBanner operator={may['admin:GetInfo']} seesDelivery={may['admin:GetReplication'] || may['admin:ListNotificationTargets']} />}
         <Broken key={at?.path}>
           <Suspense
             fallback={

@@ -4,9 +4,10 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/people'
 import { listKeys, useIAM } from '../../calls/iam'
+import type { ServiceAccount } from '../../calls/iamExtensions'
 import { useMay } from '../../calls/may'
 import { Ask } from '../../parts/Ask'
-import { ago } from '../../parts/format'
+import { ago, when } from '../../parts/format'
 import { IconMore, IconPlus, IconTrash } from '../../parts/icons'
 import { done, failed } from '../../parts/notices'
 import { Loaded } from '../../parts/State'
@@ -35,7 +36,7 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
     onSettled: again,
   })
   if (!may['iam:ListAccessKeys']) return null
-  const full = (keys.data?.length ?? 0) >= 2
+  const full = (keys.data?.filter((k) => !k.service).length ?? 0) >= 2 // Service accounts have a limit of their own.
   return (
     <Section
       title={t.keys}
@@ -63,6 +64,7 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
                   <div>
                     <span className="o-mono">{k.AccessKeyId}</span>{' '}
                     <State good={k.Status === 'Active'}>{k.Status === 'Active' ? t.active : t.inactive}</State>
+                    {k.service && <ServiceAccountDetails of={k.service} />}
                     <Text size="xs" c="dimmed">
                       {k.CreateDate && t.made(ago(k.CreateDate))}
                       {may['iam:GetAccessKeyLastUsed'] && <LastUsed id={k.AccessKeyId!} />}
@@ -113,6 +115,11 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
       </Ask>
     </Section>
   )
+}
+
+function ServiceAccountDetails({ of: { name, description, restricted, expires } }: { of: ServiceAccount }) {
+  const expiry = expires && (+expires <= Date.now() ? t.expired : t.expires)(when(expires))
+  return <Text size="xs">{[t.serviceAccount(name), description, restricted ? t.restricted : t.unrestricted, expiry].filter(Boolean).join(' · ')}</Text>
 }
 
 function LastUsed({ id }: { id: string }) {

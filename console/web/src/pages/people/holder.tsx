@@ -1,4 +1,4 @@
-import { Button, Stack, Text } from '@mantine/core'
+import { Alert, Button, Stack, Text } from '@mantine/core'
 import { UpdateAssumeRolePolicyCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
@@ -8,7 +8,7 @@ import { useMay } from '../../calls/may'
 import { Facts } from '../../parts/Facts'
 import { Form } from '../../parts/Form'
 import { when } from '../../parts/format'
-import { IconTrash } from '../../parts/icons'
+import { IconTrash, IconWarning } from '../../parts/icons'
 import { done } from '../../parts/notices'
 import { Page } from '../../parts/Page'
 import { Link, to, usePlace } from '../../parts/router'
@@ -70,6 +70,11 @@ function One({ kind, name }: { kind: Kind; name: string }) {
         )
       }
     >
+      {who.data?.disabled && (
+        <Alert color="yellow" variant="light" icon={<IconWarning />} title={kind === 'user' ? t.userDisabled : t.groupDisabled} role="status">
+          {kind === 'user' ? t.userDisabledWhy : t.groupDisabledWhy}
+        </Alert>
+      )}
       <Loaded of={who}>
         {(w) => (
           <div className="o-columns">

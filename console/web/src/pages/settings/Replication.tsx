@@ -1,8 +1,8 @@
-import { ActionIcon, Alert, Badge, Button, Code, Group, List, Paper, Stack, Text } from '@mantine/core'
+import { ActionIcon, Alert, Button, Code, Group, List, Paper, Stack, Text } from '@mantine/core'
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/replication'
-import type { BucketReplication, ReplicationRule, ReplicationStatus } from '../../calls/api'
+import type { BucketReplication, KeyProblem, ReplicationRule, ReplicationStatus } from '../../calls/api'
 import { useMay } from '../../calls/may'
 import { Ask } from '../../parts/Ask'
 import { ago, bytes, count, exactTime } from '../../parts/format'
@@ -10,6 +10,7 @@ import { IconPencil, IconPlus, IconTrash, IconWarning } from '../../parts/icons'
 import { Failed, Loaded } from '../../parts/State'
 import { useSession } from '../../shell/session'
 import { isEditable, RemoveRule, RuleForm, useChanged } from './ReplicationRule'
+import { DestinationState, describeRule } from './ReplicationState'
 import { type Of, SettingFrame } from './Setting'
 
 type Dialog = { kind: 'add' } | { kind: 'edit' | 'remove'; rule: ReplicationRule } | { kind: 'resync'; destination: string }
@@ -75,8 +76,6 @@ export function Replication({ bucket, may }: Of) {
   )
 }
 
-const colors: Record<string, string> = { failing: 'red', disabled: 'gray', unknown: 'gray' }
-
 /** Shows one destination. If `open` is undefined, the user cannot change anything. */
 function Destination({ of, status: d, open }: { of: BucketReplication; status: ReplicationStatus; open?: (dialog: Dialog) => void }) {
   const { admin } = useSession()
@@ -87,6 +86,7 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
   const backlog = [
     d.pending > 0 ? t.pending(d.pending, count(d.pending), bytes(d.pending_bytes)) : d.state === 'current' && t.nothingPending,
     d.oldest && t.oldest(ago(d.oldest)),
+    !!d.rechecks && t.rechecks(d.rechecks, count(d.rechecks)),
     d.surveyed && t.surveyed(ago(d.surveyed)),
   ]
   return (
@@ -96,9 +96,7 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
           <Text size="sm" fw={600}>
             {d.destination}
           </Text>
-          <Badge variant="light" color={colors[d.state]} tt="none">
-            {t.states[d.state] ?? d.state}
-          </Badge>
+          <DestinationState of={d} />
         </Group>
         <div>
           <Text size="sm">{d.watermark ? t.watermark(exactTime(d.watermark)) : t.noWatermark}</Text>
@@ -113,7 +111,13 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
             </Text>
           </Alert>
         )}
-        {d.failed > 0 && <Failures of={d} />}
+        {d.failed > 0 && <KeyProblems title={t.failed(d.failed, count(d.failed))} color="red" list={d.failures ?? []} total={d.failed} />}
+        {!!d.stalled?.length && <KeyProblems title={t.stalled} color="yellow" list={d.stalled} total={d.stalled.length} />}
+        {d.tags_dropped && (
+          <Text size="sm" className="o-warns">
+            {t.tagsDropped(d.tags_dropped_key)}
+          </Text>
+        )}
         <ul className="o-plain o-rules">
           {of.rules?.filter((r) => r.destination === d.destination).map((r) => <Rule key={r.id} rule={r} of={of} open={open} />)}
         </ul>
@@ -135,13 +139,11 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
   )
 }
 
-function Failures({ of: d }: { of: ReplicationStatus }) {
-  const failures = d.failures ?? []
-  const title = t.failed(d.failed, count(d.failed))
+function KeyProblems({ title, color, list, total }: { title: string; color: string; list: KeyProblem[]; total: number }) {
   return (
-    <Alert color="red" variant="light" icon={<IconWarning />} title={title} role="group">
+    <Alert color={color} variant="light" icon={<IconWarning />} title={title} role="group">
       <List size="sm" className="o-keys" tabIndex={0} aria-label={title}>
-        {failures.map((f, i) => (
+        {list.map((f, i) => (
           <List.Item key={i}>
             <bdi>
               <b>{f.key}</b>
@@ -149,27 +151,10 @@ function Failures({ of: d }: { of: ReplicationStatus }) {
             {f.version_id && f.version_id !== 'null' && ` (${t.version(f.version_id)})`}: {f.problem}
           </List.Item>
         ))}
-        {d.failed > failures.length && <List.Item>{t.moreFailures(count(d.failed - failures.length))}</List.Item>}
+        {total > list.length && <List.Item>{t.moreFailures(count(total - list.length))}</List.Item>}
       </List>
     </Alert>
   )
-}
-
-function describe(r: ReplicationRule): string {
-  const x = t.summary
-  const included = [r.existing && x.existing, r.delete_markers && x.deleteMarkers, r.deletes && x.deletes, r.replica_modifications && x.replicaModifications].filter(Boolean)
-  const tags = Object.entries(r.tags ?? {}).map(([key, value]) => x.tag(key, value))
-  return [
-    r.disabled && x.disabled,
-    r.prefix ? x.prefix(r.prefix) : tags.length === 0 && t.all,
-    ...tags,
-    included.length > 0 && x.includes(included.join(', ')),
-    !r.existing && x.notExisting,
-    r.storage_class && x.storageClass(r.storage_class),
-    r.bandwidth > 0 && x.bandwidth(bytes(r.bandwidth)),
-  ]
-    .filter(Boolean)
-    .join(' · ')
 }
 
 function Rule({ rule, of, open }: { rule: ReplicationRule; of: BucketReplication; open?: (dialog: Dialog) => void }) {
@@ -179,8 +164,13 @@ function Rule({ rule, of, open }: { rule: ReplicationRule; of: BucketReplication
       <div className="o-grow">
         <Text size="sm">{t.rule(rule.id)}</Text>
         <Text size="xs" c="dimmed">
-          {describe(rule)}
+          {describeRule(rule)}
         </Text>
+        {rule.warnings?.map((warning) => (
+          <Text key={warning} size="xs" className="o-warns o-sentence">
+            {warning}
+          </Text>
+        ))}
         {open && !editable && (
           <Text size="xs" c="dimmed">
             {t.notEditable}

@@ -18,6 +18,15 @@ export default {
   unreadable: { word: 'Unavailable', text: 'Some objects are unreadable because too few of the drives that store them are online.' },
   notReady: { word: 'Not ready', text: 'The server is not accepting requests.' },
   unknown: { word: 'Health unknown', text: 'The state of the cluster cannot be determined. Some data may be unavailable.' },
+  deliveryFails: (destinations: number, targets: number) => ({
+    word: targets === 0 ? 'Replication failing' : destinations === 0 ? 'Notifications failing' : 'Replication and notifications failing',
+    text: `All data is available, but delivery to ${[destinations && some(destinations, 'replication destination'), targets && some(targets, 'notification target')].filter(Boolean).join(' and ')} fails.`,
+  }),
+  destinationFails: (bucket: string, destination: string) => `Replication of ${bucket} to ${destination} is failing`,
+  targetFails: (name: string) => `Notification target ${name} is failing`,
+  deliveriesFail: (n: number, others: boolean) => `${others ? 'Other failing' : 'Failing'} replication destinations and notification targets: ${n}`,
+  deliveryUnknown: (node: string) => `Node ${node} did not report its replication and notification status`,
+  deliveryLink: 'View rules and targets',
   banner: {
     label: 'Cluster health',
     details: 'View details',

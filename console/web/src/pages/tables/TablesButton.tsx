@@ -1,0 +1,19 @@
+import { Button } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
+import t from '#text/tables'
+import { isWarehouse } from '../../calls/iceberg'
+import { IconTable } from '../../parts/icons'
+import { Link, to } from '../../parts/router'
+import { useSession } from '../../shell/session'
+
+/** Links to a bucket's Iceberg tables if the bucket is a warehouse. */
+export function TablesButton({ bucket }: { bucket: string }) {
+  const session = useSession()
+  const enabled = useQuery({ queryKey: ['iceberg', bucket], queryFn: () => isWarehouse(session, bucket), staleTime: 60_000 })
+  if (!enabled.data) return null
+  return (
+    <Button component={Link} href={to('tables', bucket)} variant="default" leftSection={<IconTable />}>
+      {t.title}
+    </Button>
+  )
+}
