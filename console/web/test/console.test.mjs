@@ -1,14 +1,18 @@
 // One person's way through the console, in a real browser against the real binary: node console.test.mjs path/to/ostraka [PATTERN]
 // With a pattern, only the first step, which signs in, and the steps whose names match are run. Many steps need the data of earlier ones.
+// If SCREENSHOTS names a directory, each page that is checked for accessibility is saved there.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { Sha256 } from '@aws-crypto/sha256-js'
 import { AttachRolePolicyCommand, AttachUserPolicyCommand, CreateAccessKeyCommand, CreateRoleCommand, CreateUserCommand, IAMClient, PutUserPolicyCommand } from '@aws-sdk/client-iam'
-import { CreateBucketCommand, DeleteObjectCommand, DeletePublicAccessBlockCommand, GetBucketLifecycleConfigurationCommand, GetBucketReplicationCommand, GetObjectCommand, ListObjectsV2Command, PutBucketLifecycleConfigurationCommand, PutBucketPolicyCommand, PutBucketReplicationCommand, PutBucketVersioningCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
+import { CreateBucketCommand, DeleteObjectCommand, DeletePublicAccessBlockCommand, GetBucketLifecycleConfigurationCommand, GetBucketReplicationCommand, GetObjectCommand, ListObjectsV2Command, PutBucketLifecycleConfigurationCommand, PutBucketNotificationConfigurationCommand, PutBucketPolicyCommand, PutBucketReplicationCommand, PutBucketVersioningCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
+import { SignatureV4 } from '@smithy/signature-v4'
 import { startProvider } from './provider.mjs'
 import { afar, keys, openBrowser, signIn, startStore } from './store.mjs'
 
@@ -36,6 +40,7 @@ page.on('console', (m) => /Content Security Policy|Refused to/.test(m.text()) &&
 
 /** Has axe look for what keeps people out who do not see well, or use no mouse; in the dark only colours differ. */
 async function accessible(what, within = 'html') {
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, what + '.png'), fullPage: true })
   if (!(await page.evaluate('typeof axe === "object"'))) await page.evaluate(axe + ';0')
   for (const scheme of ['dark', 'light']) {
     await page.emulateMedia({ colorScheme: scheme })
@@ -84,6 +89,18 @@ const admin = (...args) =>
 async function createVersionedBucket(Bucket) {
   await s3.send(new CreateBucketCommand({ Bucket }))
   await s3.send(new PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }))
+}
+
+/** Sends a request to the Iceberg catalog. The body can be JSON text, because numbers cannot represent all snapshot IDs. */
+async function catalog(path, content) {
+  const url = new URL(`${store.s3}/_iceberg/v1/${path}`)
+  const body = typeof content === 'string' ? content : JSON.stringify(content)
+  const signer = new SignatureV4({ service: 's3', region: 'us-east-1', credentials: keys, sha256: Sha256, uriEscapePath: false })
+  const { headers } = await signer.sign({ method: 'POST', protocol: url.protocol, hostname: url.hostname, path: url.pathname, query: {}, headers: { host: url.host }, body })
+  const response = await fetch(url, { method: 'POST', headers, body })
+  const text = await response.text()
+  assert.ok(response.ok, `${path}: ${text}`)
+  return JSON.parse(text)
 }
 
 let evesPassword
@@ -669,6 +686,11 @@ const steps = {
     await card.getByRole('list', { name: 'Failed to replicate 1 object' }).getByText(/denied \(version .*\): ./).waitFor()
     await card.getByText('Pending: 1 object, 8 B').waitFor()
     await accessible('replication', '#replication')
+    await banner.getByText('Replication failing').waitFor()
+    await banner.getByRole('link', { name: 'View details' }).click()
+    await page.getByRole('row', { name: /reports → site\/copies.*Rule tagged.*Failing.*Failed to replicate 1 object.*denied: / }).waitFor()
+    await accessible('all rules')
+    await page.getByRole('link', { name: Bucket, exact: true }).click()
     await button('Retry failed objects').click()
     await announced('The failed objects will be sent again')
 
@@ -746,6 +768,90 @@ const steps = {
     await part.getByRole('button', { name: 'Save' }).click()
     await part.locator('[role=status]:focus', { hasText: 'Saved' }).waitFor()
     assert.deepEqual((await s3.send(new GetBucketLifecycleConfigurationCommand({ Bucket }))).Rules, rules(9, 5, { Tag: Tags[0] }))
+  },
+
+  async 'a failing notification target is shown on the cluster page, until it recovers'() {
+    const Bucket = 'events'
+    let status = 200
+    const hook = createServer((request, response) => request.resume().on('end', () => response.writeHead(status).end())).unref()
+    await new Promise((listening) => hook.listen(0, '127.0.0.1', listening))
+    const { stdout } = await admin('notify', 'set', 'flaky', `http://127.0.0.1:${hook.address().port}/events`, '--json')
+    const [TopicArn] = JSON.parse(stdout).targets.find((x) => x.name === 'flaky').arns
+    await s3.send(new CreateBucketCommand({ Bucket }))
+    await s3.send(new PutBucketNotificationConfigurationCommand({ Bucket, NotificationConfiguration: { TopicConfigurations: [{ TopicArn, Events: ['s3:ObjectCreated:*'] }] } }))
+    status = 503
+    await s3.send(new PutObjectCommand({ Bucket, Key: 'one', Body: 'event' }))
+    await page.getByRole('link', { name: 'Cluster', exact: true }).click()
+    await page.getByText(/Notification target \d+\/flaky is failing/).waitFor()
+    await accessible('a failing target', '.o-health')
+    await page.getByRole('link', { name: 'View rules and targets' }).click()
+    await page.getByRole('row', { name: /flaky.*Failing.*503/ }).waitFor()
+    await accessible('all targets')
+    status = 200
+    await page.getByRole('row', { name: /flaky.*Delivering/ }).waitFor()
+    await page.getByText('Notifications failing').waitFor({ state: 'detached' })
+  },
+
+  async 'disabled identities and service accounts are marked'() {
+    const key = (name, more) => ({ [`carl-${name}`]: { secret: `file:${file('secret-' + name, 'a-secret-for-' + name + '-of-carl')}`, ...more } })
+    const service = (name) => key(name, { 'service-account': { name, expires: '2099-01-31T12:00:00Z' } })
+    const state = { users: { carl: { disabled: true, keys: { ...key('plain'), ...service('nightly') } }, dora: {} }, groups: { former: { disabled: true } } }
+    await admin('apply', file('state.yaml', JSON.stringify(state)))
+    await page.goto(`${afar(store.console)}/people`)
+    await page.getByRole('row', { name: /^carl Disabled/ }).waitFor()
+    assert.doesNotMatch(await page.getByRole('row', { name: /^dora/ }).innerText(), /Disabled/)
+    await accessible('a list with a disabled user')
+    await page.getByRole('link', { name: 'carl', exact: true }).click()
+    await page.getByText('This user is disabled').waitFor()
+    const keyRow = (name) => page.getByRole('region', { name: 'Access keys' }).getByRole('listitem').filter({ hasText: `carl-${name}` })
+    await keyRow('nightly').getByText(/Service account nightly.*Expires on .*2099/).waitFor()
+    assert.match(await keyRow('plain').innerText(), /^carl-plain Inactive\s+Created/)
+    await button('Create access key').waitFor() // A service account does not count toward the limit of two keys.
+    await accessible('a disabled user')
+    await page.goto(`${afar(store.console)}/group/former`)
+    await page.getByText('This group is disabled').waitFor()
+  },
+
+  async 'Iceberg tables are browsed, with their schema and exact snapshot IDs'() {
+    await s3.send(new CreateBucketCommand({ Bucket: 'lake' }))
+    await admin('iceberg', 'enable', 'lake')
+    for (const namespace of [['sales'], ['sales', 'é (1)']]) await catalog('lake/namespaces', { namespace })
+    const inner = 'lake/namespaces/sales%1F%C3%A9%20%281%29'
+    const tags = { type: 'list', 'element-id': 4, element: 'string', 'element-required': false }
+    const fields = [
+      { id: 1, name: 'id', type: 'long', required: true, doc: '<b>Order "12345678901234567890"</b>' },
+      { id: 2, name: 'placed', type: 'timestamptz', required: false },
+      { id: 3, name: 'tags', type: tags, required: false },
+    ]
+    const schema = { type: 'struct', 'schema-id': 0, fields }
+    const spec = { 'spec-id': 0, fields: [{ 'source-id': 2, 'field-id': 1000, name: 'placed_day', transform: 'day' }] }
+    const { metadata } = await catalog(`${inner}/tables`, { name: 'orders', schema, 'partition-spec': spec, properties: { 'write.parquet.compression-codec': 'zstd' } })
+    const ids = ['9223372036854775801', '9223372036854775802'] // These are the same number in JavaScript.
+    for (const [i, id] of ids.entries()) {
+      const summary = { operation: 'append', 'added-records': '21', 'total-records': `${21 * (i + 1)}` }
+      const snapshot = { 'snapshot-id': 'ID', 'sequence-number': i + 1, 'timestamp-ms': Date.now(), 'manifest-list': `${metadata.location}/metadata/${i}.avro`, summary }
+      const updates = [{ action: 'add-snapshot', snapshot }, { action: 'set-snapshot-ref', 'ref-name': 'main', type: 'branch', 'snapshot-id': 'ID' }]
+      await catalog(`${inner}/tables/orders`, JSON.stringify({ requirements: [], updates }).replaceAll('"ID"', id))
+    }
+    const representations = [{ type: 'sql', dialect: 'trino', sql: 'SELECT * FROM orders' }]
+    const version = { 'version-id': 1, 'schema-id': 0, 'timestamp-ms': Date.now(), summary: {}, 'default-namespace': ['sales'], representations }
+    await catalog(`${inner}/views`, { name: 'recent', schema, 'view-version': version, properties: {} })
+
+    await page.goto(`${afar(store.console)}/objects/lake`)
+    for (const name of ['Iceberg tables', 'sales', 'é (1)']) await page.getByRole('link', { name, exact: true }).click()
+    await page.getByRole('row', { name: 'recent View' }).waitFor()
+    await accessible('a namespace')
+    await page.getByRole('link', { name: 'orders', exact: true }).click()
+    await page.getByRole('row', { name: 'tags.element string No' }).waitFor()
+    for (const text of [fields[0].doc, 'day(placed)']) await page.getByText(text, { exact: true }).waitFor()
+    const snapshots = page.getByRole('table', { name: 'Snapshots' }).locator('tbody td:first-child')
+    assert.deepEqual(await snapshots.allTextContents(), [ids[1] + 'Current', ids[0]])
+    await accessible('a table')
+    await page.getByRole('link', { name: 'é (1)', exact: true }).click()
+    await page.getByRole('link', { name: 'recent', exact: true }).click()
+    await page.getByText('SELECT * FROM orders').waitFor()
+    await page.goto(`${afar(store.console)}/tables/absent`)
+    await page.getByText('is not a warehouse').waitFor()
   },
 }
 

@@ -1,4 +1,4 @@
-import { Alert, Group, Paper, Progress, SimpleGrid, Stack, Text } from '@mantine/core'
+import { Alert, Anchor, Group, Paper, Progress, SimpleGrid, Stack, Text } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import t from '#text/store'
@@ -7,6 +7,7 @@ import { useMay } from '../calls/may'
 import { ago, bytes, lasting, usageColor, when } from '../parts/format'
 import { IconCheck, IconRefresh, IconWarning } from '../parts/icons'
 import { Page } from '../parts/Page'
+import { Link, to } from '../parts/router'
 import { Loaded } from '../parts/State'
 import { useSession } from '../shell/session'
 import { CatchingUp } from './store/CatchingUp'
@@ -53,6 +54,8 @@ export default function Store() {
 
 function HealthCard({ of: i, heal, stale }: { of: Info; heal?: HealStatus; stale: boolean }) {
   const h = stale ? { level: 'warning', ...t.unknown, why: [] } : healthOf(i)
+  const may = useMay(['admin:GetReplication', 'admin:ListNotificationTargets'])
+  const failing = !!(i.delivery?.failing_destinations || i.delivery?.failing_targets)
   const verified = h.level === 'good' && !!heal?.verified_registers && heal.verified_from
   return (
     <Paper className="o-health" data-level={h.level} p="md" role="status">
@@ -71,6 +74,11 @@ function HealthCard({ of: i, heal, stale }: { of: Info; heal?: HealStatus; stale
                 <li key={w}>{w}</li>
               ))}
             </ul>
+          )}
+          {failing && (may['admin:GetReplication'] || may['admin:ListNotificationTargets']) && (
+            <Anchor component={Link} href={to('delivery')} size="sm" c="inherit" underline="always">
+              {t.deliveryLink}
+            </Anchor>
           )}
         </div>
       </Group>
