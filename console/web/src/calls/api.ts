@@ -9,6 +9,7 @@ export type GetResponses = {
   'encryption-keys': NamedKeys
   heal: HealStatus
   history: Past
+  iceberg: IcebergStatus
   imports: ImportList
   info: Info
   layout: LayoutReport
@@ -61,6 +62,8 @@ export type PostRequests = {
   'heal/resume': Record<string, never>
   'heal/settings': HealSettings
   'heal/start': Record<string, never>
+  'iceberg/disable': IcebergDisableRequest
+  'iceberg/enable': IcebergEnableRequest
   'imports/cancel': ImportCancelRequest
   'imports/check': ImportCheckRequest
   'imports/finish': ImportFinishRequest
@@ -128,6 +131,8 @@ export type PostResponses = {
   'heal/resume': HealStatus
   'heal/settings': HealStatus
   'heal/start': HealStatus
+  'iceberg/disable': IcebergStatus
+  'iceberg/enable': IcebergStatus
   'imports/cancel': ImportList
   'imports/check': ImportCheck
   'imports/finish': ImportList
@@ -288,6 +293,13 @@ export type CompressionRequest = {
   on?: boolean | null
 }
 
+export type Delivery = {
+  failing?: FailingTarget[]
+  failing_destinations: number
+  failing_targets: number
+  unknown_nodes?: string[]
+}
+
 export type DomainLoss = {
   most_members: number
   name: string
@@ -357,6 +369,13 @@ export type Exposure = {
   zones: number
 }
 
+export type FailingTarget = {
+  bucket?: string
+  error?: string
+  kind: string
+  name: string
+}
+
 export type Failure = {
   error: {
     kind: string
@@ -416,6 +435,27 @@ export type HealStatus = {
   verified_shards: number
   why?: string[]
   written_since_shards: number
+}
+
+export type IcebergDisableRequest = {
+  bucket?: string
+}
+
+export type IcebergEnableRequest = {
+  adopt?: boolean
+  bucket?: string
+}
+
+export type IcebergStatus = {
+  bucket: string
+  namespaces: number
+  path: string
+  prefix_in_use: boolean
+  purges: number
+  state: string
+  tables: number
+  views: number
+  warnings?: string[]
 }
 
 export type Import = {
@@ -497,6 +537,7 @@ export type Info = {
   catching_up?: CatchUp[]
   cluster: string
   compat?: string
+  delivery?: Delivery
   drives: number
   drives_online: number
   finalization?: Finalization
@@ -957,10 +998,12 @@ export type Redundancy = {
 
 export type Remote = {
   access_key: string
+  addressing?: string
   created: string
   grants?: RemoteGrant[]
   has_ca: boolean
   name: string
+  proxy?: string
   region?: string
   url: string
 }
@@ -969,6 +1012,7 @@ export type RemoteGrant = {
   account: string
   account_name: string
   buckets: string[] | null
+  prefixes?: string[]
   source?: string
 }
 
@@ -988,8 +1032,10 @@ export type RemoteName = {
 
 export type RemoteRequest = {
   access_key?: string
+  addressing?: string
   ca?: string
   name?: string
+  proxy?: string
   region?: string
   secret_key?: string
   session_token?: string
@@ -1044,8 +1090,11 @@ export type ReplicationAddRequest = {
   delete_markers?: boolean
   deletes?: boolean
   destination?: string
+  drop_tags?: boolean
   existing?: boolean
   prefix?: string
+  replicas?: string
+  unversioned_destination?: boolean
 }
 
 export type ReplicationList = {
@@ -1071,13 +1120,17 @@ export type ReplicationRule = {
   deletes: boolean
   destination: string
   disabled?: boolean
+  drop_tags?: boolean
   existing: boolean
   id: string
   prefix?: string
   priority: number
   replica_modifications: boolean
+  replicas?: string
   storage_class?: string
   tags?: Record<string, string>
+  unversioned_destination?: boolean
+  warnings?: string[]
 }
 
 export type ReplicationStatus = {
@@ -1085,11 +1138,16 @@ export type ReplicationStatus = {
   error?: string
   failed: number
   failures?: KeyProblem[]
+  missing_replicas?: number
   oldest?: string
   pending: number
   pending_bytes: number
+  rechecks?: number
+  stalled?: KeyProblem[]
   state: string
   surveyed?: string
+  tags_dropped?: boolean
+  tags_dropped_key?: string
   watermark?: string
 }
 
