@@ -71,8 +71,8 @@ function One({ kind, name }: { kind: Kind; name: string }) {
       }
     >
       {who.data?.disabled && (
-        <Alert color="yellow" variant="light" icon={<IconWarning />} title={kind === 'user' ? t.userDisabled : t.groupDisabled} role="status">
-          {kind === 'user' ? t.userDisabledWhy : t.groupDisabledWhy}
+        <Alert color="yellow" variant="light" icon={<IconWarning />} role="status">
+          <strong>{kind === 'user' ? t.userDisabled : t.groupDisabled}.</strong> {kind === 'user' ? t.userDisabledWhy : t.groupDisabledWhy}
         </Alert>
       )}
       <Loaded of={who}>

@@ -111,8 +111,8 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
             </Text>
           </Alert>
         )}
-        {d.failed > 0 && <KeyProblems title={t.failed(d.failed, count(d.failed))} color="red" list={d.failures ?? []} total={d.failed} />}
-        {!!d.stalled?.length && <KeyProblems title={t.stalled} color="yellow" list={d.stalled} total={d.stalled.length} />}
+        {d.failed > 0 && <KeyProblems title={t.failed(d.failed, count(d.failed))} list={d.failures ?? []} total={d.failed} />}
+        {!!d.stalled?.length && <KeyProblems title={t.stalled} list={d.stalled} total={d.stalled.length} />}
         {d.tags_dropped && (
           <Text size="sm" className="o-warns">
             {t.tagsDropped(d.tags_dropped_key)}
@@ -139,9 +139,9 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
   )
 }
 
-function KeyProblems({ title, color, list, total }: { title: string; color: string; list: KeyProblem[]; total: number }) {
+function KeyProblems({ title, list, total }: { title: string; list: KeyProblem[]; total: number }) {
   return (
-    <Alert color={color} variant="light" icon={<IconWarning />} title={title} role="group">
+    <Alert color="red" variant="light" icon={<IconWarning />} title={title} role="group">
       <List size="sm" className="o-keys" tabIndex={0} aria-label={title}>
         {list.map((f, i) => (
           <List.Item key={i}>
