@@ -781,7 +781,7 @@ const steps = {
     await s3.send(new PutBucketNotificationConfigurationCommand({ Bucket, NotificationConfiguration: { TopicConfigurations: [{ TopicArn, Events: ['s3:ObjectCreated:*'] }] } }))
     status = 503
     await s3.send(new PutObjectCommand({ Bucket, Key: 'one', Body: 'event' }))
-    await page.getByRole('link', { name: 'Cluster', exact: true }).click()
+    await page.goto(`${afar(store.console)}/store`)
     await page.getByText(/Notification target \d+\/flaky is failing/).waitFor()
     await accessible('a failing target', '.o-health')
     await page.getByRole('link', { name: 'View rules and targets' }).click()
