@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/object/transforms"
 )
 
 // This file handles the protocol side of server-side encryption: request headers, bucket defaults,
@@ -179,9 +180,8 @@ func parseContext(text string) (c crypt.Context, err error) {
 	return c, nil
 }
 
-// place returns the bucket and object key that the object's encryption keys are tied to.
-func (c *call) place() sse.Place {
-	return sse.Place{Bucket: c.info.ID, BucketAs: c.info.Name, Key: c.key}
+func (c *call) codec() transforms.Codec {
+	return transforms.Codec{Compression: c.h.Compression, Encryption: c.h.Encryption}
 }
 
 // encrypt sets the options that encrypt a new object as the request or bucket specifies.
@@ -199,13 +199,9 @@ func (c *call) encrypt(o *object.PutOptions) error {
 	return err
 }
 
-// compression returns the transforms for unencrypted data. Encrypted data is not compressed,
-// because its size would leak information about the content.
+// compression returns the transforms for unencrypted data.
 func (c *call) compression() []object.Transform {
-	if c.h.Compression == nil || !c.info.Config.Compresses() {
-		return nil
-	}
-	return []object.Transform{c.h.Compression.Transform()}
+	return c.codec().Unencrypted(&c.info)
 }
 
 // encryption returns the transforms that encrypt one object or part.
@@ -216,11 +212,11 @@ func (c *call) encryption(s *sse.Settings, key *customerKey) ([]object.Transform
 	if !c.h.Features.Supports(upgrade.Encryption) { // Check before the keys, which may not exist yet.
 		return nil, upgrade.Encryption.NotFinalized("s3api.encrypt", errs.Unsupported)
 	}
-	t, err := c.h.Encryption.Encrypt(c.ctx, c.place(), s, key.key())
+	steps, err := c.codec().ForWrite(c.ctx, &c.info, c.key, s, key.key())
 	if err != nil {
 		return nil, explainKMS(err, s.KeyID)
 	}
-	return []object.Transform{t}, nil
+	return steps, nil
 }
 
 // key returns the key, or the zero key if k is nil.
@@ -256,7 +252,7 @@ func checkListPartsKey(up *object.Upload, key *customerKey) error {
 
 // encryptPart returns a part's transforms, according to its upload's encryption settings, and
 // whether its ETag is random.
-func (c *call) encryptPart(up *object.Upload) (transforms []object.Transform, drawn bool, err error) {
+func (c *call) encryptPart(up *object.Upload) (steps []object.Transform, drawn bool, err error) {
 	key, err := c.readCustomerKey(forObject, true)
 	if err != nil {
 		return nil, false, err
@@ -277,8 +273,8 @@ func (c *call) encryptPart(up *object.Upload) (transforms []object.Transform, dr
 	case s == nil:
 		return c.compression(), false, nil
 	}
-	transforms, err = c.encryption(s, key)
-	return transforms, s.Method != sse.S3, err
+	steps, err = c.encryption(s, key)
+	return steps, s.Method != sse.S3, err
 }
 
 // checkPartEncryption rejects encryption headers on a part or completion that differ from the
@@ -344,7 +340,7 @@ func (r *reader) Invert(ctx context.Context, of *object.Info, t metadata.Transfo
 	if err != nil {
 		return nil, err
 	}
-	return c.decrypt(ctx, of, c.place(), t, size, key, false)
+	return c.decrypt(ctx, of, &c.info, t, size, key, false)
 }
 
 // mayDecrypt validates a read request's SSE-C key, for responses that include no object data.
@@ -378,18 +374,14 @@ func checkCustomerKey(of *object.Info, key *customerKey, source bool) (*sse.Sett
 	return s, nil
 }
 
-func (c *call) decrypt(ctx context.Context, of *object.Info, at sse.Place, t metadata.Transform, size int64, key *customerKey, source bool) (object.Inverse, error) {
+func (c *call) decrypt(
+	ctx context.Context, of *object.Info, in *bucket.Bucket, t metadata.Transform, size int64, key *customerKey, source bool,
+) (object.Inverse, error) {
 	s, err := checkCustomerKey(of, key, source)
 	if err != nil {
 		return nil, err
 	}
-	if t.Kind == object.TransformCompression && c.h.Compression != nil {
-		return c.h.Compression.Open(t, size)
-	}
-	if c.h.Encryption == nil || t.Kind != object.TransformEncryption {
-		return nil, fail("NotImplemented", "The object is stored in a format that this endpoint does not support.")
-	}
-	inverse, err := c.h.Encryption.Decrypt(ctx, at, s, key.key(), t, size)
+	inverse, err := c.codec().Inverter(in, key.key()).Invert(ctx, of, t, size)
 	if err != nil && s != nil {
 		err = explainKMS(err, s.KeyID)
 	}
@@ -403,12 +395,11 @@ func (c *call) openSource(src *source, o *object.CopyOptions, tags bool) error {
 	if err != nil {
 		return err
 	}
-	at := sse.Place{Bucket: src.bucket.ID, BucketAs: src.bucket.Name, Key: src.key}
 	o.SourceInvert = object.InverterFunc(func(ctx context.Context, of *object.Info, t metadata.Transform, size int64) (object.Inverse, error) {
 		if err := src.check(c, of, tags); err != nil {
 			return nil, err
 		}
-		return c.decrypt(ctx, of, at, t, size, key, true)
+		return c.decrypt(ctx, of, &src.bucket, t, size, key, true)
 	})
 	o.CheckSource = func(i object.Info) error {
 		err := src.check(c, &i, tags)

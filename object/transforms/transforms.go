@@ -32,15 +32,21 @@ func placeOf(b *bucket.Bucket, key string) sse.Place {
 	return sse.Place{Bucket: b.ID, BucketAs: b.Name, Key: key}
 }
 
+// Unencrypted returns the transforms of one new object or part that is not encrypted.
+func (c Codec) Unencrypted(b *bucket.Bucket) []object.Transform {
+	if c.Compression == nil || !b.Config.Compresses() {
+		return nil
+	}
+	return []object.Transform{c.Compression.Transform()}
+}
+
 // ForWrite returns the transforms of one new object or part. If settings is nil, the data is not
 // encrypted, and is compressed if the bucket requires that. Encrypted data is never compressed,
 // because its size would leak information about the content. customer is used only for SSE-C.
 func (c Codec) ForWrite(ctx context.Context, b *bucket.Bucket, key string, settings *sse.Settings, customer crypt.Key) ([]object.Transform, error) {
 	switch {
-	case settings == nil && c.Compression != nil && b.Config.Compresses():
-		return []object.Transform{c.Compression.Transform()}, nil
 	case settings == nil:
-		return nil, nil
+		return c.Unencrypted(b), nil
 	case c.Encryption == nil:
 		return nil, errs.E("transforms", errs.Unsupported, "this endpoint does not support server-side encryption")
 	case settings.Method == sse.Customer && customer.IsZero():

@@ -12,11 +12,10 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/object/transforms"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 )
@@ -225,7 +224,8 @@ func (b *Buckets) SameData(ctx context.Context, source io.Reader, local *object.
 	if _, err := io.Copy(want, source); err != nil {
 		return false, err
 	}
-	o, err := b.Objects.Get(ctx, b.Local, local.Key, object.GetOptions{VersionID: &local.VersionID, Invert: object.InverterFunc(b.invert)})
+	codec := transforms.Codec{Compression: b.Compression, Encryption: b.Encryption}
+	o, err := b.Objects.Get(ctx, b.Local, local.Key, object.GetOptions{VersionID: &local.VersionID, Invert: codec.Inverter(&b.Local)})
 	if err == nil {
 		_, err = o.WriteTo(got)
 		o.Close() //nolint:errcheck // It was only read.
@@ -237,19 +237,4 @@ func (b *Buckets) SameData(ctx context.Context, source io.Reader, local *object.
 		return false, errs.E(op, errs.KindOf(err), "the local data cannot be read: "+admin.Explain(err))
 	}
 	return bytes.Equal(want.Sum(nil), got.Sum(nil)), nil
-}
-
-// invert decrypts or decompresses local data.
-func (b *Buckets) invert(ctx context.Context, of *object.Info, t metadata.Transform, size int64) (object.Inverse, error) {
-	if t.Kind == object.TransformCompression {
-		return b.Compression.Open(t, size)
-	}
-	settings, err := sse.Parse(of.Encryption)
-	if err != nil {
-		return nil, err
-	}
-	if settings == nil || settings.Method == sse.Customer {
-		return nil, errs.E(op, errs.Unsupported, "it is encrypted with a customer-provided key (SSE-C)")
-	}
-	return b.Encryption.Decrypt(ctx, sse.Place{Bucket: b.Local.ID, BucketAs: b.Local.Name, Key: of.Key}, settings, crypt.Key{}, t, size)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/object/transforms"
 	"github.com/ostraka/ostraka/s3api"
 )
 
@@ -32,29 +33,16 @@ type bucketFiles struct {
 	bucket bucket.Bucket
 }
 
-func (f bucketFiles) place(key string) sse.Place {
-	return sse.Place{Bucket: f.bucket.ID, BucketAs: f.bucket.Name, Key: key}
-}
-
-// Invert implements object.Inverter.
-func (f bucketFiles) Invert(ctx context.Context, of *object.Info, t metadata.Transform, size int64) (object.Inverse, error) {
-	if t.Kind == object.TransformCompression {
-		return f.Compression.Open(t, size)
-	}
-	settings, err := sse.Parse(of.Encryption)
-	if err != nil {
-		return nil, err
-	}
-	if settings != nil && settings.Method == sse.Customer {
-		return nil, errs.E(op, errs.Invalid, "the catalog cannot read a file that is encrypted with a customer-provided key")
-	}
-	return f.Encryption.Decrypt(ctx, f.place(of.Key), settings, crypt.Key{}, t, size)
+func (f bucketFiles) codec() transforms.Codec {
+	return transforms.Codec{Compression: f.Compression, Encryption: f.Encryption}
 }
 
 func (f bucketFiles) get(ctx context.Context, key string, limit int64) ([]byte, *object.Info, error) {
-	o, err := f.Engine.Objects.Get(ctx, f.bucket, key, object.GetOptions{Invert: f})
+	o, err := f.Engine.Objects.Get(ctx, f.bucket, key, object.GetOptions{Invert: f.codec().Inverter(&f.bucket)})
 	if errors.Is(err, object.ErrNoSuchKey) {
 		return nil, nil, nil
+	} else if errors.Is(err, transforms.ErrCustomerKey) {
+		return nil, nil, errs.E(op, errs.Invalid, "the catalog cannot read a file that is encrypted with a customer-provided key")
 	} else if err != nil {
 		return nil, nil, err
 	}
@@ -72,19 +60,18 @@ func (f bucketFiles) put(ctx context.Context, key string, data []byte, condition
 		Size: int64(len(data)), Owner: f.bucket.Owner, If: condition,
 		Headers: []metadata.Field{{Name: "content-type", Value: "application/json"}},
 	}
+	var settings *sse.Settings
 	if wanted := f.bucket.Config.Encryption(); wanted != nil && wanted.Algorithm != "" {
-		settings := &sse.Settings{Method: sse.S3}
+		settings = &sse.Settings{Method: sse.S3}
 		if wanted.Algorithm == bucket.AWSKMS {
 			settings = &sse.Settings{Method: sse.KMS, KeyID: s3api.KMSKeyID(wanted.KeyID, f.MinIOMode()), BucketKey: wanted.BucketKey}
 			o.DrawnETag, o.NoMD5 = true, true
 		}
-		t, err := f.Encryption.Encrypt(ctx, f.place(key), settings, crypt.Key{})
-		if err != nil {
-			return "", &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the bucket's encryption key is not available", Err: err}
-		}
-		o.Encryption, o.Transforms = settings.Encode(), []object.Transform{t}
-	} else if f.bucket.Config.Compresses() {
-		o.Transforms = []object.Transform{f.Compression.Transform()}
+		o.Encryption = settings.Encode()
+	}
+	var err error
+	if o.Transforms, err = f.codec().ForWrite(ctx, &f.bucket, key, settings, crypt.Key{}); err != nil {
+		return "", &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the bucket's encryption key is not available", Err: err}
 	}
 	info, err := f.Engine.Objects.Put(object.ByCatalog(ctx), f.bucket, key, bytes.NewReader(data), o)
 	return info.ETag, err

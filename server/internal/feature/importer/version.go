@@ -21,6 +21,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/object/transforms"
 	"github.com/ostraka/ostraka/server/internal/feature/compare"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 )
@@ -161,15 +162,8 @@ func (r limitedReader) Read(p []byte) (int, error) {
 
 // transforms returns the transforms of the object, or of one part.
 func (t *transfer) transforms() ([]object.Transform, error) {
-	switch {
-	case t.encryption != nil:
-		at := sse.Place{Bucket: t.Local.ID, BucketAs: t.Local.Name, Key: t.version.Key}
-		transform, err := t.Encryption.Encrypt(t.ctx, at, t.encryption, crypt.Key{})
-		return []object.Transform{transform}, err
-	case t.Local.Config.Compresses():
-		return []object.Transform{t.Compression.Transform()}, nil
-	}
-	return nil, nil
+	codec := transforms.Codec{Compression: t.Compression, Encryption: t.Encryption}
+	return codec.ForWrite(t.ctx, &t.Local, t.version.Key, t.encryption, crypt.Key{})
 }
 
 func (t *transfer) encodedEncryption() []byte {

@@ -6,9 +6,9 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/object/transforms"
 	"github.com/ostraka/ostraka/s3api"
 )
 
@@ -20,7 +20,6 @@ var errCustomerKey = errs.E(op, errs.Precondition,
 // page rewinds the next pageKeys keys after the given one.
 func (s *service) page(ctx context.Context, j *job, a *access, after string, dryRun bool) (object.RewindPage, error) {
 	b := a.bucket
-	place := func(of *object.Info) sse.Place { return sse.Place{Bucket: b.ID, BucketAs: b.Name, Key: of.Key} }
 	block, _ := b.Config.PublicAccessBlock()
 	r := object.Rewind{
 		To: j.Status.To, Started: j.Status.Started, Prefix: j.Status.Prefix, DeleteNewer: j.Status.DeleteNewer, DryRun: dryRun,
@@ -30,30 +29,18 @@ func (s *service) page(ctx context.Context, j *job, a *access, after string, dry
 			return a.allowChange(ctx, key, source, restored)
 		},
 	}
-	r.Invert = object.InverterFunc(func(ctx context.Context, of *object.Info, t metadata.Transform, size int64) (object.Inverse, error) {
-		if t.Kind == object.TransformCompression {
-			return s.Compression.Open(t, size)
-		}
-		settings, err := sse.Parse(of.Encryption)
-		if err != nil {
-			return nil, err
-		}
-		return s.Encryption.Decrypt(ctx, place(of), settings, crypt.Key{}, t, size)
-	})
+	codec := transforms.Codec{Compression: s.Compression, Encryption: s.Encryption}
+	r.Invert = codec.Inverter(b)
 	r.Form = func(of *object.Info) ([]object.Transform, bool, error) {
 		settings, err := sse.Parse(of.Encryption)
 		switch {
 		case err != nil:
 			return nil, false, err
-		case settings == nil && b.Config.Compresses():
-			return []object.Transform{s.Compression.Transform()}, false, nil
-		case settings == nil:
-			return nil, false, nil
-		case settings.Method == sse.Customer:
+		case settings != nil && settings.Method == sse.Customer:
 			return nil, false, errCustomerKey
 		}
-		step, err := s.Encryption.Encrypt(ctx, place(of), settings, crypt.Key{})
-		return []object.Transform{step}, settings.Method != sse.S3, err
+		steps, err := codec.ForWrite(ctx, b, of.Key, settings, crypt.Key{})
+		return steps, settings != nil && settings.Method != sse.S3, err
 	}
 	c := &a.caller
 	events := object.ByRequest(ctx, &object.Request{

@@ -1,4 +1,4 @@
-import { Alert, Anchor, Badge, Button, Checkbox, Group, List, Loader, Paper, Stack, Text } from '@mantine/core'
+import { Alert, Anchor, Badge, Button, Checkbox, Group, List, Loader, Paper, Select, Stack, Text } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useEffect, useState } from 'react'
 import t from '#text/rewind'
@@ -15,6 +15,10 @@ import { useSession } from '../../shell/session'
 type Labels = typeof t.outcomes
 
 const outcomes = Object.keys(t.outcomes) as (keyof Labels)[]
+const timeChoices = [
+  { value: 'original', label: t.originalTimes },
+  { value: 'arrival', label: t.arrivalTimes },
+]
 const maxKeys = 100 // listed by a dry run
 
 const examined = (c: RewindCounts) => outcomes.reduce((n, outcome) => n + c[outcome], 0)
@@ -32,7 +36,8 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
   const { admin } = useSession()
   const queries = useQueryClient()
   const [deleteNewer, setDeleteNewer] = useState(false)
-  const request = { bucket, prefix, to: asof, delete_newer: deleteNewer }
+  const [times, setTimes] = useState<string | null>(null)
+  const request = { bucket, prefix, to: asof, delete_newer: deleteNewer, times: times ?? undefined }
   const queryKey = ['rewind-preview', request]
   const preview = useQuery({
     queryKey,
@@ -61,6 +66,7 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
     <Form title={t.title(prefix || bucket)} size="lg" close={close} yes={t.start} ready={!!p && !nothing} busy={start.isPending} error={start.error} save={start.mutate}>
       <Text size="sm">{t.why(exactTime(asof))}</Text>
       <Checkbox label={t.deleteNewer} description={t.deleteNewerWhy} checked={deleteNewer} onChange={(e) => setDeleteNewer(e.currentTarget.checked)} />
+      {(times || (p && p.counts.failed > 0)) && <Select label={t.times} description={t.timesWhy} data={timeChoices} value={times} onChange={setTimes} />}
       {preview.isError ? (
         <Failed error={preview.error} again={() => void preview.refetch()} />
       ) : (

@@ -24,6 +24,10 @@ export default {
     `Returns each object, including those in subfolders, to its state as of ${time}. The restore adds versions and delete markers, and removes no version. ` +
     'It works object by object, so it is not an atomic snapshot.',
   deleteNewer: 'Delete objects that have no version older than the selected time',
+  times: 'Date replicas by',
+  timesWhy: 'Choose a time if the dry run reports objects whose result depends on it. This affects only versions that were replicated from another site.',
+  originalTimes: 'The time they were written at the other site',
+  arrivalTimes: 'The time they arrived at this site',
   deleteNewerWhy: 'These objects get a delete marker. Either they were created or replicated to this site after the selected time, or their older versions have expired.',
   dryRun: 'Dry run: nothing has been changed yet.',
   checking: (n: number, shown: string) => `Dry run in progress: ${objects(n, shown)} checked. You can start the restore without waiting.`,

@@ -9,12 +9,10 @@ import (
 	"io"
 	"sync"
 
-	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/object/transforms"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 	"github.com/ostraka/ostraka/upkeep/replicate"
 )
@@ -26,24 +24,12 @@ const smallSize = 256 << 10
 // getOptions selects the version of the transfer. The condition detects an overwrite or an append in
 // an unversioned bucket.
 func (t *transfer) getOptions() object.GetOptions {
-	o := object.GetOptions{If: object.Conditions{IfMatch: []string{t.Version.ETag}}, Invert: object.InverterFunc(t.invert)}
+	codec := transforms.Codec{Compression: t.Storage.Compression, Encryption: t.Storage.Encryption}
+	o := object.GetOptions{If: object.Conditions{IfMatch: []string{t.Version.ETag}}, Invert: codec.Inverter(&t.Source)}
 	if t.Source.Versioning != object.Unversioned {
 		o.VersionID = &t.Version.VersionID
 	}
 	return o
-}
-
-// invert decrypts or decompresses the source's data.
-func (t *transfer) invert(ctx context.Context, of *object.Info, transform metadata.Transform, size int64) (object.Inverse, error) {
-	if transform.Kind == object.TransformCompression {
-		return t.Storage.Compression.Open(transform, size)
-	}
-	settings, err := sse.Parse(of.Encryption)
-	if err != nil {
-		return nil, err
-	}
-	at := sse.Place{Bucket: t.Source.ID, BucketAs: t.Source.Name, Key: t.Key}
-	return t.Storage.Encryption.Decrypt(ctx, at, settings, crypt.Key{}, transform, size)
 }
 
 // read writes a part of the source's data to w.
