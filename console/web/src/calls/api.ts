@@ -51,6 +51,7 @@ export type PostRequests = {
   compare: CompareRequest
   'compression/set': CompressionRequest
   'drives/add': AddDriveRequest
+  'drives/attach': AttachRequest
   'drives/give-up': GiveUpRequest
   'drives/quarantine': DriveRequest
   'drives/release': DriveRequest
@@ -67,6 +68,7 @@ export type PostRequests = {
   'imports/cancel': ImportCancelRequest
   'imports/check': ImportCheckRequest
   'imports/finish': ImportFinishRequest
+  'imports/open': ImportOpenRequest
   'imports/start': ImportRequest
   'keys/rotate': KeysRequest
   'layout/apply': ApplyRequest
@@ -120,6 +122,7 @@ export type PostResponses = {
   compare: BucketPage
   'compression/set': CompressedBuckets
   'drives/add': AddDriveAnswer
+  'drives/attach': AttachResult
   'drives/give-up': GiveUpAnswer
   'drives/quarantine': DriveAnswer
   'drives/release': DriveAnswer
@@ -136,6 +139,7 @@ export type PostResponses = {
   'imports/cancel': ImportList
   'imports/check': ImportCheck
   'imports/finish': ImportList
+  'imports/open': ImportList
   'imports/start': ImportList
   'keys/rotate': NewKeys
   'layout/apply': PlanReport
@@ -220,6 +224,24 @@ export type ApplyRequest = {
   layout?: number
   plan_number?: string
   profile?: string
+}
+
+export type AttachRequest = {
+  cursor?: string
+  node?: string
+  path?: string
+}
+
+export type AttachResult = {
+  copied: number
+  damaged: number
+  drive: number
+  failed: number
+  next?: string
+  present: number
+  problem?: string
+  unused: number
+  warning?: string
 }
 
 export type BackupFile = {
@@ -464,9 +486,12 @@ export type Import = {
   buckets: ImportBucket[] | null
   concurrency: number
   error?: string
+  finish_failed?: string
   finish_seconds?: number
+  identity_changes?: string[]
   next_pass?: string
   notes?: string[]
+  parallel_finish?: boolean
   pass: number
   pass_started: string
   progress?: number
@@ -477,9 +502,11 @@ export type Import = {
 
 export type ImportBucket = {
   bytes: number
+  closed?: boolean
   copied_bytes: number
   copied_versions: number
   counted: boolean
+  dropped_rules?: string[]
   error?: string
   name: string
   notes?: string[]
@@ -490,6 +517,7 @@ export type ImportBucket = {
   total_bytes: number
   total_versions: number
   versions: number
+  warnings?: string[]
 }
 
 export type ImportCancelRequest = {
@@ -500,22 +528,28 @@ export type ImportCancelRequest = {
 
 export type ImportCheck = {
   buckets?: string[]
+  dropped_rules?: string[]
   page: BucketPage
+  warnings?: string[]
 }
 
 export type ImportCheckRequest = {
   after?: string
+  allow_public?: boolean
   bucket?: string
   extra_keys?: string[]
   list_buckets?: boolean
+  overwrite_settings?: boolean
   remote?: string
   skip_identities?: boolean
 }
 
 export type ImportFinishRequest = {
   buckets?: string[]
+  dry_run?: boolean
   force?: boolean
   remote?: string
+  skip_identities?: boolean
 }
 
 export type ImportList = {
@@ -523,11 +557,17 @@ export type ImportList = {
   notes?: string[]
 }
 
+export type ImportOpenRequest = {
+  bucket?: string
+}
+
 export type ImportRequest = {
+  allow_public?: boolean
   bandwidth?: number | string
   buckets?: string[]
   concurrency?: number
   extra_keys?: string[]
+  overwrite_settings?: boolean
   remote?: string
   skip_identities?: boolean
 }
@@ -1208,6 +1248,7 @@ export type RevertRequest = {
 
 export type Rewind = {
   bucket: string
+  checked?: number
   counts: RewindCounts
   delete_newer?: boolean
   ended?: string
@@ -1216,6 +1257,8 @@ export type Rewind = {
   prefix?: string
   started: string
   state: string
+  times?: string
+  times_required?: boolean
   to: string
 }
 
@@ -1253,6 +1296,7 @@ export type RewindPreviewRequest = {
   bucket?: string
   delete_newer?: boolean
   prefix?: string
+  times?: string
   to?: string
 }
 
@@ -1260,6 +1304,7 @@ export type RewindRequest = {
   bucket?: string
   delete_newer?: boolean
   prefix?: string
+  times?: string
   to?: string
 }
 
