@@ -27,6 +27,11 @@ import (
 // returns.
 func (s *Set) SetCeilings(f func(num uint16) uint64) {
 	s.ceilings.Store(&f)
+	s.closeAllRolledBack()
+}
+
+// closeAllRolledBack closes the open drives that were rolled back.
+func (s *Set) closeAllRolledBack() {
 	var all sync.WaitGroup
 	for _, sl := range s.slots {
 		if d := sl.get(); d != nil && s.checkRollback(sl.path, d) != nil {
@@ -65,13 +70,16 @@ func (s *Set) checkRollback(path string, d *disk.Drive) error {
 // checkCeiling is like checkRollback for drive num, whose current promise ceiling the callback
 // returns.
 func (s *Set) checkCeiling(path string, num uint16, ceiling func() uint64) error {
-	f := s.ceilings.Load()
-	if f == nil {
-		return nil
-	}
 	// Read the reported value first. Otherwise, the drive could raise and report its ceiling between
 	// the two reads, which would look like a rollback.
-	if reported := (*f)(num); ceiling() >= reported {
+	var reported uint64
+	if f := s.ceilings.Load(); f != nil {
+		reported = (*f)(num)
+	}
+	if w := s.witness.Load(); w != nil {
+		reported = max(reported, w.ceiling(num))
+	}
+	if ceiling() >= reported {
 		return nil
 	}
 	return &disk.StatusError{

@@ -78,6 +78,7 @@ type Set struct {
 	epoch    atomic.Pointer[func(drive uint16, partition uint32) (uint64, bool)]
 	replaced atomic.Pointer[func(drive uint16) bool]
 	ceilings atomic.Pointer[func(drive uint16) uint64] // see rollback.go
+	witness  atomic.Pointer[Witness]
 
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
@@ -441,6 +442,9 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 		// Writes to other drives need this information.
 		d.Place()
 		d.MetadataPlace()
+		if w := s.witness.Load(); w != nil {
+			w.observe(ctx, d) // This drive must not form a quorum with one that it knows to be rolled back.
+		}
 	} else {
 		status := disk.StatusOf(err)
 		there = status == disk.Mismatched || status == disk.Unreadable && disk.Inspect(s.fs, sl.path).Status == disk.Identified

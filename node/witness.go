@@ -4,7 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"slices"
 	"sync"
+
+	"github.com/ostraka/ostraka/disk"
 )
 
 // The drives of a standalone server detect each other's rollback (see rollback.go). Each drive
@@ -12,7 +15,8 @@ import (
 // its own drive before another drive records it, so a crash never looks like a rollback.
 //
 // A cluster stores the ceilings in its control plane instead. A standalone server does not, because
-// it must exclude a rolled-back drive before the drive votes in the control plane's election.
+// it must exclude a rolled-back drive before the drive votes in the control plane's election. A
+// server that has been expanded into a cluster still reads the rows, but no longer writes them.
 const witnessJob = "ceilings"
 
 // JobReader reads the saved state of a job. *disk.Drive and *disk.ReadOnly implement it.
@@ -35,38 +39,89 @@ func WitnessedCeilings[D JobReader](ctx context.Context, drives []D) map[uint16]
 	return all
 }
 
-// Witness detects rolled-back drives of a standalone server. It is safe for concurrent use.
+// Witness detects drives that were rolled back to a state from the time of a standalone server. It
+// is safe for concurrent use.
 type Witness struct {
 	set *Set
 
-	mu       sync.Mutex // guards ceilings; it is not held during I/O
+	mu sync.Mutex // guards the fields below; it is not held during I/O
+	// ceilings holds the lowest ceiling that each drive may have.
 	ceilings map[uint16]uint64
+	// stored is the value of ceilings that Advance last wrote to the drives.
+	stored map[uint16]uint64
+	// inherited holds the ceilings that earlier processes recorded.
+	inherited map[uint16]uint64
+	// seen holds the drives whose records have been read.
+	seen map[uint16]seenDrive
+}
+
+// seenDrive is a drive that this process has opened.
+type seenDrive struct {
+	drive   *disk.Drive
+	initial uint64 // its ceiling when this process first opened it
 }
 
 // NewWitness closes the drives of s that were rolled back, and keeps such drives from being opened
-// later. Call it before the drives serve requests, and then call Advance.
+// later. Call it before the drives serve requests. A standalone server must then call Advance.
 func NewWitness(ctx context.Context, s *Set) *Witness {
-	w := &Witness{set: s, ceilings: WitnessedCeilings(ctx, s.Open())}
-	s.SetCeilings(func(num uint16) uint64 {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.ceilings[num]
-	})
+	w := &Witness{set: s, ceilings: map[uint16]uint64{}, inherited: map[uint16]uint64{}, seen: map[uint16]seenDrive{}}
+	s.witness.Store(w)
+	w.observe(ctx, s.Open()...)
+	s.closeAllRolledBack()
 	return w
+}
+
+// ceiling returns the lowest ceiling that drive num may have.
+func (w *Witness) ceiling(num uint16) uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.ceilings[num]
+}
+
+// observe reads the records of the drives that are open for the first time, and fences off each
+// drive that they show to be rolled back. Such a drive may already be in service, if the others were
+// offline at startup. Its ceiling has risen since then, so its initial ceiling is compared.
+func (w *Witness) observe(ctx context.Context, drives ...*disk.Drive) {
+	var unread []*disk.Drive
+	w.mu.Lock()
+	for _, d := range drives {
+		seen, ok := w.seen[d.Num()]
+		if !ok {
+			seen.initial, unread = d.Ceiling(), append(unread, d)
+		}
+		seen.drive = d
+		w.seen[d.Num()] = seen
+	}
+	w.mu.Unlock()
+	recorded := WitnessedCeilings(ctx, unread)
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for num, ceiling := range recorded {
+		w.inherited[num], w.ceilings[num] = max(w.inherited[num], ceiling), max(w.ceilings[num], ceiling)
+	}
+	for num, seen := range w.seen {
+		if seen.initial < w.inherited[num] {
+			seen.drive.Quarantine("it was rolled back to an earlier state", nil)
+			w.ceilings[num] = max(w.ceilings[num], seen.drive.Ceiling()+1)
+			delete(w.seen, num) // The operator may still attach the current copy of the drive.
+		}
+	}
 }
 
 // Advance raises the ceilings of the drives that were written since the last call, and records them
 // on all drives. Copies of those drives that were taken earlier are then detected. If idle is true,
 // it raises the ceilings of all drives. A drive that fails is skipped until the next call.
 func (w *Witness) Advance(ctx context.Context, idle bool) {
-	drives := w.set.Open()
+	drives := slices.DeleteFunc(w.set.Open(), func(d *disk.Drive) bool { return d.Fault() != nil })
+	w.observe(ctx, drives...) // A record must be read before it is overwritten.
 	ceilings := w.set.RaiseCeilings(ctx, idle)
 	w.mu.Lock()
-	before := maps.Clone(w.ceilings)
 	for num, ceiling := range ceilings {
 		w.ceilings[num] = max(w.ceilings[num], ceiling)
 	}
-	changed := !maps.Equal(before, w.ceilings)
+	changed := !maps.Equal(w.stored, w.ceilings)
+	w.stored = maps.Clone(w.ceilings)
 	record, _ := json.Marshal(w.ceilings) // A map of integers cannot fail.
 	w.mu.Unlock()
 	if !changed {

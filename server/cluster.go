@@ -31,6 +31,7 @@ func (s *stack) openStandalone(ctx context.Context, cfg *config.Server, want era
 
 // openCluster connects the process to its cluster, and opens the control plane.
 func (s *stack) openCluster(ctx context.Context, cfg *config.Server, ln net.Listener, want erasure.Profile, log *slog.Logger) error {
+	s.drives.CloseRolledBack(ctx)
 	s.member = peer.NewMember(peer.Config{
 		Settings: cfg, Listener: ln, Drives: s.drives, Host: memberHost{s, cfg, want, log}, Version: s.process.version,
 		Requests: func() int { return int(s.inFlight.Load()) }, ReportWaiting: s.reportWaiting, Stop: s.stop, Logger: log,

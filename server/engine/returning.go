@@ -18,13 +18,20 @@ import (
 // rollback to a copy that is younger than this can go undetected after a crash.
 const witnessEvery = 10 * time.Second
 
+// CloseRolledBack closes the drives that are older than the other drives recorded while they belonged
+// to a standalone server. A cluster node must call it too, because the control plane has no ceilings
+// from before the expansion.
+func (d *Drives) CloseRolledBack(ctx context.Context) *node.Witness {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	return node.NewWitness(ctx, d.Set)
+}
+
 // DetectRollbacks closes the drives of a standalone server that were restored from an older copy.
 // Call it before the control plane opens, so that such drives cannot vote. The caller must run the
 // returned function in the background until the drives receive no more writes.
 func (d *Drives) DetectRollbacks(ctx context.Context) (run func(context.Context)) {
-	starting, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	w := node.NewWitness(starting, d.Set)
+	w := d.CloseRolledBack(ctx)
 	advance := func(ctx context.Context, within time.Duration, idle bool) {
 		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
