@@ -115,6 +115,9 @@ func (w *Witness) observe(ctx context.Context, drives ...*disk.Drive) {
 func (w *Witness) Advance(ctx context.Context, idle bool) {
 	drives := slices.DeleteFunc(w.set.Open(), func(d *disk.Drive) bool { return d.Fault() != nil })
 	w.observe(ctx, drives...) // A record must be read before it is overwritten.
+	if len(drives) < 2 {
+		return // No other drive could record the ceiling, and raising it could hide a rollback.
+	}
 	ceilings := w.set.RaiseCeilings(ctx, idle)
 	w.mu.Lock()
 	for num, ceiling := range ceilings {

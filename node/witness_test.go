@@ -49,7 +49,7 @@ func TestLateDriveRevealsARollback(t *testing.T) {
 	s := openSet(t, vfs.Default, paths, nil)
 	w := node.NewWitness(bg, s)
 	for range 3 { // The ceiling of the restored drive overtakes the recorded one.
-		w.Advance(bg, true)
+		s.RaiseCeilings(bg, true)
 	}
 	if err := errors.Join(os.Rename(paths[1]+".off", paths[1]), os.Rename(paths[2]+".off", paths[2])); err != nil {
 		t.Fatal(err)
@@ -64,6 +64,18 @@ func TestLateDriveRevealsARollback(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	s = openSet(t, vfs.Default, paths, nil)
+	node.NewWitness(bg, s)
+	wantStates(t, s, "d1=quarantined d2=open d3=open")
+}
+
+func TestStartWithOneDriveDoesNotHideARollback(t *testing.T) {
+	paths := withRolledBackDrive(t)
+	s := openSet(t, vfs.Default, paths[:1], nil)
+	node.NewWitness(bg, s).Advance(bg, true)
+	if err := s.Close(bg); err != nil {
+		t.Fatal(err)
+	}
 	s = openSet(t, vfs.Default, paths, nil)
 	node.NewWitness(bg, s)
 	wantStates(t, s, "d1=quarantined d2=open d3=open")
