@@ -59,6 +59,13 @@ func hideSecrets(v any) any {
 				v[name] = audit.RedactURL(s)
 				continue
 			}
+			if s, ok := x.(string); ok && strings.HasSuffix(n, "proxy") && strings.Contains(s, "@") {
+				if !strings.Contains(s, "://") { // As in HTTPS_PROXY, the scheme is optional.
+					s = "http://" + s
+				}
+				v[name] = audit.RedactURL(s)
+				continue
+			}
 			v[name] = hideSecrets(x)
 		}
 	case string:

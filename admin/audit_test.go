@@ -81,3 +81,18 @@ func TestAuditLogOmitsURLCredentialsAndQueries(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditRedactsProxyPasswords(t *testing.T) {
+	for proxy, want := range map[string]string{
+		"proxy:3128":                        "proxy:3128",
+		"ann:hunter2@proxy:3128":            "http://REDACTED@proxy:3128",
+		"socks5://ann:hunter2@proxy:1080":   "socks5://REDACTED@proxy:1080",
+		"ann:42/hunter2@proxy:3128":         "REDACTED",
+		"ann:hunter2://hunter2@proxy:3128":  "REDACTED",
+		"http://ann:hunter2 two@proxy:3128": "REDACTED",
+	} {
+		if got := hideSecrets(map[string]any{"proxy": proxy}).(map[string]any)["proxy"]; got != want {
+			t.Errorf("the proxy %q is logged as %q, want %q", proxy, got, want)
+		}
+	}
+}
