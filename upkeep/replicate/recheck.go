@@ -88,14 +88,16 @@ func (l *lane) recheck(ctx context.Context, a metadata.Address, k *object.KeyBac
 }
 
 // verifyCopy compares the copy of a key with the change that was delivered last, and makes that change
-// pending again if they differ.
-func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bucket, c object.Check, pacer *Pacer) (reopened bool, err error) {
+// pending again if they differ. pending reports that the key's latest change has yet to be delivered.
+func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bucket, c object.Check, pacer *Pacer) (pending bool, err error) {
 	v, mark, err := s.marks.Expected(ctx, a, c.Destination)
 	switch {
 	case err != nil:
 		return false, Unreadable(err)
-	case mark == nil || mark.Pending() || b.Config.Replication() == nil:
+	case mark == nil || b.Config.Replication() == nil:
 		return false, nil
+	case mark.Pending(): // It may be the repair that an earlier call has requested.
+		return !mark.Missing, nil
 	case v != nil && v.DeleteMarker && (c.VersionRemoved || !v.IsLatest):
 		return false, nil // The removal of a version must never delete the key at the destination.
 	}
@@ -117,15 +119,16 @@ func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bu
 	if v != nil {
 		seq = v.Seq
 	}
-	s.env.Logger.Info("a delayed request has changed a replicated object; sending the object again", "bucket", b.Name, "destination", c.Destination)
+	s.env.Logger.Warn("a delayed request or a client has changed a key at the replication destination; restoring the source's state",
+		"bucket", b.Name, "key", t.Key, "destination", c.Destination)
 	if err := s.marks.Reopen(ctx, a, seq, *mark, difference == OtherData); err != nil {
 		return false, Unreadable(err)
 	}
 	return true, nil
 }
 
-// verifyCopies verifies the doubtful keys that a survey has listed, and reports whether one has become
-// pending again.
+// verifyCopies verifies the doubtful keys that a survey has listed, and reports whether one is
+// pending.
 func (s *Sender) verifyCopies(ctx context.Context, b object.Bucket, status *Status) (reopened bool, err error) {
 	results := make([]bool, len(status.doubtful))
 	var pacer Pacer

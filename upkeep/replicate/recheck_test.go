@@ -98,6 +98,30 @@ func TestWaitRepairsALateRequest(t *testing.T) {
 	})
 }
 
+// The watermark does not move back for a repair, so Confirm must report the repair until it is delivered.
+func TestConfirmWaitsForAPendingRepair(t *testing.T) {
+	inWorld(t, object.Unversioned, withDeletes, func(w *world) {
+		w.remote.inject(loseFirst("old", false))
+		w.start()
+		w.put("k", "old")
+		pass(300 * time.Millisecond)
+		w.put("k", "new")
+		w.wait()
+		before := w.survey()
+		w.remote.inject(outage)
+		w.remote.arrive("k", "old")
+		pass(10 * time.Second)
+		for name, status := range map[string]replicate.Status{"before": before, "during": w.survey()} {
+			if confirmed, err := w.sender.Confirm(w.t.Context(), source, []replicate.Status{status}); confirmed || err != nil {
+				w.t.Errorf("with a survey from %s the repair: got %v, %v, want false", name, confirmed, err)
+			}
+		}
+		w.remote.inject(nil)
+		w.wait()
+		w.want(history{"k": {"new", "old", "new"}})
+	})
+}
+
 func TestAnsweredRequestsNeedNoRecheck(t *testing.T) {
 	inWorld(t, object.Unversioned, withDeletes, func(w *world) {
 		w.remote.inject(outage)

@@ -52,7 +52,7 @@ type Status struct {
 
 	first, last metadata.Ballot // the lowest Mark.First, and the highest ballot of a record with a mark
 	firstFailed metadata.Ballot // the lowest Mark.First in a record with a failure
-	doubtful    []string        // the first keys that Rechecks counts
+	doubtful    []string        // the first keys that have had a request with an unknown outcome
 	rules       rulesID
 	number      uint64 // of the survey, in the order in which this process started them
 }
@@ -290,10 +290,14 @@ func (s *Sender) Survey(ctx context.Context, name string) ([]Status, error) {
 // add includes the backlog of one key.
 func (s *Status) add(key string, k *object.KeyBacklog) {
 	t, ok := k.Totals[s.Destination]
-	if c := k.Check(s.Destination); c.Doubtful() && t.Count == t.Missing {
-		if s.Rechecks++; len(s.doubtful) < maxDoubtful {
-			s.doubtful = append(s.doubtful, key)
-		}
+	c := k.Check(s.Destination)
+	rechecked := c.Doubtful() && t.Count == t.Missing
+	if rechecked {
+		s.Rechecks++
+	}
+	// A pending change may be a repair, which the watermark has already passed.
+	if (rechecked || !c.Doubted.IsZero()) && len(s.doubtful) < maxDoubtful {
+		s.doubtful = append(s.doubtful, key)
 	}
 	if !ok {
 		return

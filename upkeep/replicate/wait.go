@@ -74,8 +74,8 @@ func (s *Sender) Wait(ctx context.Context, name string) (list []Status, err erro
 }
 
 // Confirm checks at the destinations of a bucket what its marks cannot show: that each destination is
-// still the same bucket, and that no delayed request has changed a copy. It returns false if a change has
-// become pending again. If an operator must intervene, the error has the kind Precondition.
+// still the same bucket, and that no delayed request has changed a copy. It returns false while such a copy
+// awaits its repair. If an operator must intervene, the error has the kind Precondition.
 func (s *Sender) Confirm(ctx context.Context, name string, surveyed []Status) (confirmed bool, err error) {
 	const op = "replicate.Confirm"
 	b, err := s.store.HeadBucket(ctx, name)
