@@ -41,7 +41,7 @@ type site struct {
 	hasRules bool
 
 	outdated     atomic.Bool // a response has contradicted the probe
-	subresources sync.Map    // whether a subresource is supported, once that has been probed
+	subresources sync.Map    // the subresources that a probe has shown to be supported
 	// The flags below are set by the responses to transfers.
 	needsEvenParts         atomic.Bool // all parts of an upload except the last must have the same size
 	rejectsTags            atomic.Bool // an upload with tags fails

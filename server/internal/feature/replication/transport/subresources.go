@@ -43,12 +43,13 @@ func (t *transfer) supports(ctx context.Context, s subresource, id string) (bool
 	if t.site.isOstraka || t.site.MinIO {
 		return true, nil
 	}
-	if known, ok := t.site.subresources.Load(s); ok {
-		return known == true, nil
+	if _, known := t.site.subresources.Load(s); known {
+		return true, nil
 	}
+	// A negative result is not cached. It may be caused by this object, and would drop the changes of others.
 	_, supported, err := t.readSubresource(ctx, s, id)
-	if err == nil {
-		t.site.subresources.Store(s, supported)
+	if err == nil && supported {
+		t.site.subresources.Store(s, true)
 	}
 	return supported, err
 }

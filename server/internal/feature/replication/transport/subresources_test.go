@@ -76,3 +76,35 @@ func TestSubresourceIsWrittenOnlyIfTheStoreRecognizesIt(t *testing.T) {
 		})
 	}
 }
+
+func TestUnrecognizedResponseForOneKeyDropsNoTagsOfAnother(t *testing.T) {
+	var writes atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method != http.MethodGet:
+			writes.Add(1)
+		case r.URL.Path == "/copy/tagged":
+			fmt.Fprint(w, "<Tagging><TagSet></TagSet></Tagging>")
+		case r.URL.Path != "/copy/odd":
+			fmt.Fprint(w, "<VersioningConfiguration></VersioningConfiguration>")
+		}
+	}))
+	t.Cleanup(server.Close)
+	client, err := remote.NewClient(remote.Config{URL: server.URL, Region: "us-east-1", Credentials: auth.Credentials{AccessKeyID: "k", Secret: "s"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	b, err := client.OpenBucket(t.Context(), "copy")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, v := &destination{site: &site{Bucket: b}, protocol: S3}, new(object.MarkedVersion)
+	v.Tags = []metadata.Field{{Name: "a", Value: "b"}}
+	for want, key := range []string{"odd", "tagged"} {
+		x := &transfer{destination: d, Transfer: &replicate.Transfer{Key: key, Version: v}}
+		if err := x.updateTags(t.Context(), ""); err != nil || int(writes.Load()) != want || x.TagsDropped != (want == 0) {
+			t.Errorf("%s: got %v, %d writes and TagsDropped = %v, want %d writes", key, err, writes.Load(), x.TagsDropped, want)
+		}
+	}
+}
