@@ -3,11 +3,13 @@ package replicate_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep/replicate"
 )
@@ -119,6 +121,20 @@ func TestConfirmWaitsForAPendingRepair(t *testing.T) {
 		w.remote.inject(nil)
 		w.wait()
 		w.want(history{"k": {"new", "old", "new"}})
+	})
+}
+
+func TestConfirmExplainsAFailedRecheck(t *testing.T) {
+	inWorld(t, object.Unversioned, withDeletes, func(w *world) {
+		w.remote.inject(loseFirst("one", false))
+		w.start()
+		w.put("k", "one")
+		w.wait()
+		w.remote.change(func() { w.remote.unreadable = errors.New("access denied") })
+		_, err := w.sender.Confirm(w.t.Context(), source, []replicate.Status{w.survey()})
+		if !errs.Is(err, errs.Unavailable) || !strings.Contains(errs.Public(err), "access denied") {
+			w.t.Errorf("got %q, want the destination's error", errs.Public(err))
+		}
 	})
 }
 

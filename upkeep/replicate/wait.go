@@ -93,7 +93,7 @@ func (s *Sender) Confirm(ctx context.Context, name string, surveyed []Status) (c
 		}
 		reopened, err := s.verifyCopies(ctx, b, &status)
 		if err != nil {
-			return false, errs.As(op, errs.Unavailable, err)
+			return false, errs.E(op, errs.Unavailable, "cannot recheck the copies at "+status.Destination+": "+err.Error())
 		}
 		confirmed = confirmed && !reopened
 	}

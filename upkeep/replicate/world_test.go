@@ -287,6 +287,7 @@ type remote struct {
 	identity     replicate.Identity
 	deleted      bool          // the bucket does not exist
 	lookups      int           // calls of Has and Verify
+	unreadable   error         // the result of Verify, if set
 	limit        *rate.Limiter // rejects the requests above a rate, if set
 	rejected     int
 }
@@ -366,7 +367,9 @@ func (r *remote) Verify(ctx context.Context, t *replicate.Transfer) (replicate.D
 	data, err := r.read(ctx, t)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lookups++
+	if r.lookups++; r.unreadable != nil {
+		return 0, r.unreadable
+	}
 	if writes := append([]string{deleted}, r.history[t.Key]...); writes[len(writes)-1] != data {
 		return replicate.OtherData, err
 	}

@@ -223,6 +223,16 @@ func (s *Service) wait(r *http.Request, q *admin.ReplicationWaitRequest) (*admin
 		return nil, waitErr
 	case errs.Is(waitErr, errs.Precondition):
 		return nil, errs.E(op, errs.Precondition, errs.Public(waitErr)+"; see `ostraka admin replication status "+b.Name+"`")
+	case errs.Is(waitErr, errs.Unavailable): // A recheck that fails blocks the wait, although nothing is pending.
+		problem := errs.Public(waitErr)
+		if admin.BucketUserOf(ctx) != nil {
+			problem = remote.WithoutAddress(problem)
+		}
+		for i := range out.Status.Destinations {
+			if d := &out.Status.Destinations[i]; d.Rechecks > 0 && d.Error == "" {
+				d.Error = problem
+			}
+		}
 	}
 	return out, nil
 }
