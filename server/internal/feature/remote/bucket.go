@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/xml"
 	"errors"
+	"net/http"
 	"net/url"
 	"sync/atomic"
 	"time"
@@ -64,6 +65,9 @@ func (c *Client) OpenBucket(ctx context.Context, name string) (_ *Bucket, err er
 func (b *Bucket) Document(ctx context.Context, subresource, root string) ([]byte, error) {
 	_, body, err := b.client.fetch(ctx, request{url: b.url, region: b.Region, query: url.Values{subresource: {""}}})
 	switch {
+	case subresource == "policy" && responseOf(err).Status == http.StatusMethodNotAllowed:
+		// https://docs.aws.amazon.com/AmazonS3/latest/API/API_GetBucketPolicy.html
+		return nil, errs.E(op, errs.Denied, "the remote responded with MethodNotAllowed: use credentials of the bucket owner's account")
 	case errs.Is(err, errs.Unsupported), errs.Is(err, errs.NotFound) && responseOf(err).Code != "NoSuchBucket":
 		return nil, nil
 	case subresource == "versioning" && b.client.AssumeUnversioned && errs.Is(err, errs.Denied):
@@ -71,7 +75,7 @@ func (b *Bucket) Document(ctx context.Context, subresource, root string) ([]byte
 	case err != nil:
 		return nil, err
 	}
-	body = bytes.TrimSpace(body)
+	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\uFEFF")))
 	if root == "" && bytes.HasPrefix(body, []byte("{")) || root != "" && rootElement(body) == root {
 		return body, nil
 	}

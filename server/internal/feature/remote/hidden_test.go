@@ -36,3 +36,29 @@ func TestHiddenAttributesAreNotTakenAsRemoved(t *testing.T) {
 		}
 	}
 }
+
+func TestPolicyIsNotMistakenForAbsent(t *testing.T) {
+	const policy = `{"Statement":[]}`
+	status := http.StatusMethodNotAllowed
+	b := memoryBucket(t, func(w http.ResponseWriter, r *http.Request) {
+		if status != http.StatusOK {
+			reject(w, r, status, "")
+			return
+		}
+		_, _ = w.Write([]byte("\uFEFF" + policy))
+	})
+	if _, err := b.Document(t.Context(), "policy", ""); !errs.Is(err, errs.Denied) {
+		t.Errorf("the policy of another account's bucket: got %v, want a denial", err)
+	}
+	if got, err := b.Document(t.Context(), "website", "WebsiteConfiguration"); got != nil || err != nil {
+		t.Errorf("an unsupported setting: got %q, %v; want none", got, err)
+	}
+	status = http.StatusNotImplemented
+	if got, err := b.Document(t.Context(), "policy", ""); got != nil || err != nil {
+		t.Errorf("a store without policies: got %q, %v; want none", got, err)
+	}
+	status = http.StatusOK
+	if got, err := b.Document(t.Context(), "policy", ""); string(got) != policy || err != nil {
+		t.Errorf("a policy with a byte order mark: got %q, %v; want %q", got, err, policy)
+	}
+}
