@@ -10,11 +10,13 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 	"github.com/ostraka/ostraka/upkeep/replicate"
@@ -227,6 +229,9 @@ func (t *transfer) standardParts(ctx context.Context) ([]object.PartInfo, error)
 	}
 	size := t.Version.Size
 	if parts != nil || size <= evenPartSize || t.Version.PartCount == 0 && size <= object.MaxPutSize {
+		if parts == nil && slices.ContainsFunc(t.Version.Meta, requestsExtraction) {
+			parts = []object.PartInfo{{Number: 1, Size: size}}
+		}
 		return parts, nil
 	}
 	each := min(max(evenPartSize, size/object.MaxParts+1), object.MaxPutSize)
@@ -234,6 +239,13 @@ func (t *transfer) standardParts(ctx context.Context) ([]object.PartInfo, error)
 		parts = append(parts, object.PartInfo{Number: len(parts) + 1, Offset: offset, Size: min(each, size-offset)})
 	}
 	return parts, nil
+}
+
+// requestsExtraction reports whether a metadata field makes MinIO extract the body of a PutObject
+// request as a tar archive, which overwrites other keys. Ostraka rejects such a request in MinIO
+// compatibility mode. Both store a multipart upload with this field as an ordinary object.
+func requestsExtraction(f metadata.Field) bool {
+	return strings.EqualFold(f.Name, "snowball-auto-extract") && strings.Contains(f.Value, "true")
 }
 
 // areEven reports whether all parts except the last have the same size, and the last is not larger.
