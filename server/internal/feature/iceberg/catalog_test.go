@@ -297,6 +297,30 @@ func TestRepeatedCommitIsNotAConflict(t *testing.T) {
 	p.want(409, fmt.Sprintf(commit, 2))
 }
 
+// A commit whose snapshot is in the table may get neither a false 200, nor a status after which clients
+// delete the snapshot's files.
+func TestPartlyPresentCommitHasAnUnknownOutcome(t *testing.T) {
+	_, p := withTable(t)
+	add := func(id, parent int) string {
+		return fmt.Sprintf(`{"action":"add-snapshot","snapshot":{"snapshot-id":%d,"parent-snapshot-id":%d,"sequence-number":%[1]d,
+			"timestamp-ms":5,"manifest-list":"m%[1]d","summary":{"operation":"append"}}}`, id, parent)
+	}
+	publish := func(id int) string {
+		return fmt.Sprintf(`{"action":"set-snapshot-ref","ref-name":"main","type":"branch","snapshot-id":%d}`, id)
+	}
+	commit := func(updates ...string) string { return commitTo("a", "t", strings.Join(updates, ",")) }
+	p.want(200, commit(add(1, 9)))
+	p.want(400, commit(add(1, 9), `{"action":"unknown"}`))
+	p.want(500, commit(add(1, 9), publish(1)))
+
+	both := commit(add(2, 1), publish(2), add(3, 2), publish(3))
+	p.want(200, both, commit(add(4, 3), publish(4)), both)
+	p.want(200, commit(publish(1)))
+	p.want(500, both)
+	p.want(200, commit(publish(4), `{"action":"remove-snapshots","snapshot-ids":[2]}`))
+	p.want(500, both)
+}
+
 func TestConcurrentChangesKeepTheInvariants(t *testing.T) {
 	seed := rand.Uint64()
 	t.Log("seed", seed)

@@ -97,8 +97,10 @@ func (c tableCall) apply(q *tablemeta.Commit, get getter) (*change, error) {
 	}
 	// A proxy or client may repeat a commit whose response was lost. A 409 would make the client delete
 	// files that the table uses.
-	if t, ok := x.metadata.(*tablemeta.Table); ok && t.Contains(q) {
-		return x, nil
+	if t, ok := x.metadata.(*tablemeta.Table); ok {
+		if repeated, err := t.CheckRepeated(q); repeated || err != nil {
+			return x, err
+		}
 	}
 	if x.Result, err = x.metadata.Apply(q, c.uri(e.File), time.Now().UnixMilli()); err != nil {
 		return nil, err

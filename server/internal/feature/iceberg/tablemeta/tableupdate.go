@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/google/uuid"
+
+	"github.com/ostraka/ostraka/internal/errs"
 )
 
 // maxClockSkewMillis is how far the entries of a log may be out of order. Clients refuse to load a
@@ -26,18 +28,48 @@ type tableChange struct {
 	redefined                          bool // whether the current schema, spec or sort order may have changed
 }
 
-// Contains reports whether a commit adds snapshots and the table already has all of them. The commit
-// is then a repetition of one that succeeded.
-func (t *Table) Contains(c *Commit) (found bool) {
+// CheckRepeated reports whether a commit is the repetition of one that succeeded: it adds snapshots,
+// and the table has all of them, in the branches and tags that the commit sets. If the table has only a
+// part of that, the error is of kind Unknown, because the commit's files may be in use.
+func (t *Table) CheckRepeated(c *Commit) (repeated bool, err error) {
+	complete, refs := true, map[string]int64{}
 	for _, u := range c.Updates {
-		if s := u.v.NewSnapshot; s != nil && u.v.Action == "add-snapshot" {
-			if old, ok := find(t.snapshots, s.v.ID); !ok || old.v.ManifestList != s.v.ManifestList || old.v.Timestamp != s.v.Timestamp {
-				return false
+		switch u.v.Action {
+		case "add-snapshot":
+			if s := u.v.NewSnapshot; s != nil {
+				old, ok := find(t.snapshots, s.v.ID)
+				ok = ok && old.v.ManifestList == s.v.ManifestList && old.v.Timestamp == s.v.Timestamp
+				repeated, complete = repeated || ok, complete && ok
 			}
-			found = true
+		case "set-snapshot-ref":
+			refs[u.v.RefName] = u.v.Snapshot
+		case "remove-snapshot-ref":
+			delete(refs, u.v.RefName)
 		}
 	}
-	return found
+	if !repeated {
+		return false, nil
+	}
+	if err := c.validate(tableRequirements, tableUpdates); err != nil {
+		return false, err
+	}
+	parents := make(map[int64]*int64, len(t.snapshots))
+	for _, s := range t.snapshots {
+		parents[s.v.ID] = s.v.Parent
+	}
+	for name, id := range refs {
+		r, ok := t.refs[name]
+		at := &r.v.Snapshot
+		for steps := len(parents); steps > 0 && at != nil && *at != id; steps-- { // Parents may form a cycle.
+			at = parents[*at]
+		}
+		complete = complete && ok && at != nil && *at == id
+	}
+	if !complete {
+		return false, errs.E("iceberg", errs.Unknown,
+			"the table has a snapshot that the commit adds, but not all of the commit's changes: keep its files, and check the table")
+	}
+	return true, nil
 }
 
 // Apply implements Metadata. file is the location of the current metadata, or "" for a new table.
