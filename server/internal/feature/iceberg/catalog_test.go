@@ -130,11 +130,12 @@ var testService = sync.OnceValue(func() *Service {
 // process is a server process with its own locks.
 type process struct {
 	*warehouse
-	t *testing.T
+	t       *testing.T
+	service *Service
 }
 
 func newProcess(t *testing.T, f files) process {
-	return process{&warehouse{bucket.Bucket{ID: 1, Name: "lake", Owner: "owner"}, f, newKeyedLimiter(1)}, t}
+	return process{&warehouse{bucket.Bucket{ID: 1, Name: "lake", Owner: "owner"}, f, newKeyedLimiter(1)}, t, testService()}
 }
 
 // do serves a request of the bucket's owner, such as "GET namespaces/a" or "POST namespaces {…}".
@@ -142,7 +143,7 @@ func (p process) do(request string) (status int, response string) {
 	method, request, _ := strings.Cut(request, " ")
 	path, body, _ := strings.Cut(request, " ")
 	r := httptest.NewRequest(method, MountPath+"/v1/lake/"+path, http.NoBody)
-	c := &call{warehouse: p.warehouse, s: testService(), ctx: p.t.Context(), r: r, query: r.URL.Query(), body: []byte(body),
+	c := &call{warehouse: p.warehouse, s: p.service, ctx: p.t.Context(), r: r, query: r.URL.Query(), body: []byte(body),
 		signed: &auth.Request{Identity: auth.Identity{AccountID: "owner", Root: true}}}
 	var raw []byte
 	err := c.match()
@@ -363,6 +364,25 @@ func TestLocationsAreDisjointAndInsideTheBucket(t *testing.T) {
 		p.want(400, createTable("a", "new", location), commitTo("a", "sibling", setLocation(location)))
 	}
 	p.want(400, strings.Replace(createTable("a", "new", "q"), "lake", "lake2", 1))
+}
+
+// prefixDecider allows all actions on the objects under a key prefix.
+type prefixDecider string
+
+func (d prefixDecider) Decide(_ context.Context, r *auth.AccessRequest) error {
+	if !strings.HasPrefix(r.Resource.ARN, "arn:aws:s3:::lake/"+string(d)) {
+		return auth.ErrDenied
+	}
+	return nil
+}
+
+// Otherwise, other users' jobs could write a table to a location that this user can read.
+func TestUserOfOneLocationCannotTakeOtherNames(t *testing.T) {
+	_, p := withTable(t)
+	p.service = New(Config{Env: feature.Env{Settings: &config.Server{}}})
+	p.service.decider = prefixDecider("a/mine/")
+	p.want(200, createTable("a", "mine", "a/mine/1"))
+	p.want(403, createTable("a", "payroll", "a/mine/2"), createTable("a", "min", "a/mine/2"), createTable("b", "mine", "a/mine/2"))
 }
 
 func TestPurgeSparesALocationThatHeldObjects(t *testing.T) {

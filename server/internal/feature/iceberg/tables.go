@@ -144,7 +144,7 @@ func (c tableCall) claim(t *txn, id identifier, uri string, replace bool) (locat
 		return location, old, cmp.Or(c.allowEntry(old, putObject, deleteObject), t.reserve(location, old.Location))
 	}
 	// Permission on some other location must not be enough to take a name in this namespace.
-	if !strings.HasPrefix(location, parent.Location) {
+	if !strings.HasPrefix(location, parent.Location+segment(id.Name)+"/") {
 		if err := c.allowLocation(standard, putObject); err != nil {
 			return "", nil, err
 		}
