@@ -61,7 +61,8 @@ func TestServerHelpGroupsEveryFlagBySubject(t *testing.T) {
 		}
 		_, flags, _ := strings.Cut(out.String(), "\nGeneral flags:\n")
 		general, _, _ := strings.Cut(flags, "\n\n")
-		if !strings.Contains(flags, "\nCluster flags:\n      --advertise ") {
+		_, cluster, _ := strings.Cut(flags, "\nCluster flags:\n")
+		if cluster, _, _ = strings.Cut(cluster, "\n\n"); !strings.Contains(cluster, " --advertise ") {
 			t.Errorf("%s --help has no cluster section:\n%s", name, &out)
 		}
 		c.Flags().VisitAll(func(f *pflag.Flag) {
