@@ -532,7 +532,7 @@ func sdkMultipart(t *testing.T, s *server) {
 		t.Errorf("completing again: %v, %v; want the same answer", again, err)
 	}
 	fetch(t, c, bucket, key, b)
-	for n, want := range map[int32][]byte{1: raw[:5*mib], 5: raw[5*mib : 10*mib], 9: raw[10*mib:]} {
+	for n, want := range map[int32][]byte{1: raw[:5*mib], 2: raw[5*mib : 10*mib], 3: raw[10*mib:]} {
 		if got, out := get(t, c, &s3.GetObjectInput{Bucket: &bucket, Key: &key, PartNumber: &n}); !bytes.Equal(got, want) || aws.ToInt32(out.PartsCount) != 3 {
 			t.Errorf("part %d by number: %d bytes of %d, %d parts", n, len(got), len(want), aws.ToInt32(out.PartsCount))
 		}
