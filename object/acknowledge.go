@@ -49,6 +49,7 @@ type Ack struct {
 	// attempt. Unanswered means that one of its requests may still take effect.
 	Attempt    uint64
 	Unanswered bool
+	Content    Content // what the attempt sends
 }
 
 // KeyAcks holds up to MaxAcks outcomes for one key. A round stores at most one notification event,

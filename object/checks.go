@@ -31,8 +31,54 @@ type Check struct {
 	// one, or 0. A destination that keeps one version per key must receive it again.
 	Promoted uint64
 
+	sending       Content         // of Attempt
+	doubtful      []Content       // of the requests with an unknown outcome, oldest first
 	promotedAt    metadata.Ballot // of the first promotion that has not been handled
 	promotedSince time.Time
+}
+
+// Content identifies the state in which a request leaves a key at a destination. The zero value stands
+// for a deletion.
+type Content struct {
+	ETag string
+	Size int64
+}
+
+// maxDoubtful limits the number of different contents that a check stores.
+const maxDoubtful = 16
+
+func (c *Content) appendTo(b []byte) []byte {
+	return fields.AppendUint(fields.AppendString(b, 1, c.ETag), 2, uint64(max(c.Size, 0)))
+}
+
+func (c *Content) unmarshal(b []byte) error {
+	f := record.Read(b)
+	for f.Next() {
+		switch f.Num {
+		case 1:
+			c.ETag = f.String(maxNoteText)
+		case 2:
+			c.Size = f.Int63()
+		default:
+			f.Unknown()
+		}
+	}
+	return f.Err()
+}
+
+// Delayed returns the states that a delayed request can still produce. Any other state at the
+// destination is the work of a client, and must not be repaired.
+func (c *Check) Delayed() []Content {
+	if c.Attempt == 0 {
+		return c.doubtful
+	}
+	return append(slices.Clone(c.doubtful), c.sending)
+}
+
+// doubt records a request with an unknown outcome.
+func (c *Check) doubt(content Content, at metadata.Ballot) {
+	others := slices.DeleteFunc(slices.Clone(c.doubtful), func(o Content) bool { return o == content })
+	c.Doubted, c.doubtful = at, append(others[max(len(others)-maxDoubtful+1, 0):], content)
 }
 
 // Doubtful reports whether the copy must be verified once no attempt is running.
@@ -50,6 +96,12 @@ func (c *Check) endPromotion() {
 func (c *Check) appendTo(b []byte) []byte {
 	b = fields.AppendUint(fields.AppendString(b, 1, c.Destination), 2, c.Attempt)
 	b = fields.AppendBool(record.PutBallot(b, 3, c.Doubted), 4, c.VersionRemoved)
+	if c.Attempt != 0 {
+		b = fields.AppendMessage(b, 8, c.sending.appendTo)
+	}
+	for i := range c.doubtful {
+		b = fields.AppendMessage(b, 9, c.doubtful[i].appendTo)
+	}
 	if c.Promoted == 0 {
 		return b
 	}
@@ -75,6 +127,12 @@ func (c *Check) unmarshal(b []byte) error {
 			c.promotedAt = f.Ballot()
 		case 7:
 			c.promotedSince = time.UnixMilli(f.Int63()).UTC()
+		case 8:
+			f.Message(c.sending.unmarshal)
+		case 9:
+			var content Content
+			f.Message(content.unmarshal)
+			c.doubtful = append(c.doubtful, content)
 		default:
 			f.Unknown()
 		}
@@ -133,11 +191,14 @@ func (e *markEdit) trackAttempt(a *Ack, m *marking, mirror bool) error {
 	return e.editCheck(a.Destination, func(c *Check) {
 		// An attempt that has not ended belongs to a process that has crashed or is still sending. A
 		// version that has been removed may arrive after the one that replaces it.
-		if a.Unanswered || a.Outcome == Started && (removed || c.Attempt != 0 && c.Attempt != a.Attempt) {
-			c.Doubted = m.ballot
+		if a.Outcome == Started && c.Attempt != 0 && c.Attempt != a.Attempt {
+			c.doubt(c.sending, m.ballot)
+		}
+		if a.Unanswered || a.Outcome == Started && removed {
+			c.doubt(a.Content, m.ballot)
 		}
 		if a.Outcome == Started {
-			c.Attempt, c.VersionRemoved = a.Attempt, removed
+			c.Attempt, c.sending, c.VersionRemoved = a.Attempt, a.Content, removed
 		} else if c.VersionRemoved = c.VersionRemoved || removed; c.Attempt == a.Attempt {
 			c.Attempt = 0
 		}
@@ -201,7 +262,7 @@ func (r Replicator) EndDoubt(ctx context.Context, a metadata.Address, read Check
 	return r.editKey(ctx, a, 0, func(e *markEdit, _ *marking) error {
 		return e.editCheck(read.Destination, func(c *Check) {
 			if c.Attempt == read.Attempt && c.Doubted == read.Doubted {
-				c.Attempt, c.Doubted = 0, metadata.Ballot{}
+				c.Attempt, c.Doubted, c.doubtful = 0, metadata.Ballot{}, nil
 			}
 		})
 	})

@@ -159,6 +159,9 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 			err = destination.Delete(ctx, t)
 		}
 	} else {
+		if !v.DeleteMarker {
+			ack.Content = object.Content{ETag: v.ETag, Size: v.Size}
+		}
 		// A bucket that has had the version gets only its attributes, so that a deleted version
 		// does not return.
 		t.AttributesOnly = t.Mark.Relayed && (t.Mark.Delivered || slices.Contains(v.State.Via, destination.Identity().ID))
@@ -217,7 +220,8 @@ func (l *lane) startAttempt(ctx context.Context, a metadata.Address, ack *object
 		return nil
 	}
 	ack.Attempt = rand.Uint64() | 1 //nolint:gosec // It only distinguishes attempts.
-	started := object.Ack{Seq: ack.Seq, Destination: ack.Destination, Last: ack.Last, Outcome: object.Started, Attempt: ack.Attempt}
+	started := object.Ack{Seq: ack.Seq, Destination: ack.Destination, Last: ack.Last, Outcome: object.Started,
+		Attempt: ack.Attempt, Content: ack.Content}
 	if err := l.acknowledge(ctx, a, started); err != nil {
 		return Unreadable(err)
 	}

@@ -66,7 +66,8 @@ type Destination interface {
 	// Has reports whether the destination has a version that this site has not sent. It changes nothing.
 	Has(ctx context.Context, t *Transfer) (bool, error)
 	// Verify compares the key's current state at the destination with a version or deletion that was
-	// delivered. It changes nothing, and is called only if Ordered is false.
+	// delivered. It changes nothing, and is called only if Ordered is false. Other data that is not among
+	// Transfer.Delayed belongs to a client of the destination, and the result is then Same.
 	Verify(ctx context.Context, t *Transfer) (Difference, error)
 }
 
@@ -89,6 +90,8 @@ type Transfer struct {
 	AttributesOnly bool
 	// Pacer spaces the requests to the destination. It may be nil.
 	Pacer *Pacer
+	// Delayed holds the states that a delayed request can produce. It is set for Verify.
+	Delayed []object.Content
 
 	// The Destination sets the fields below, whether or not it returns an error.
 

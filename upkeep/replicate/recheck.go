@@ -101,7 +101,7 @@ func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bu
 	case v != nil && v.DeleteMarker && (c.VersionRemoved || !v.IsLatest):
 		return false, nil // The removal of a version must never delete the key at the destination.
 	}
-	t := &Transfer{Source: b, Key: string(a.Key), Version: v, Mark: *mark, Pacer: pacer}
+	t := &Transfer{Source: b, Key: string(a.Key), Version: v, Mark: *mark, Pacer: pacer, Delayed: c.Delayed()}
 	if t.Rule = ruleFor(t, c.Destination); t.Rule == nil || t.Rule.Disabled || b.Config.DestinationState(c.Destination).Replaced {
 		return false, nil
 	}
@@ -119,7 +119,7 @@ func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bu
 	if v != nil {
 		seq = v.Seq
 	}
-	s.env.Logger.Warn("a delayed request or a client has changed a key at the replication destination; restoring the source's state",
+	s.env.Logger.Warn("a delayed request has changed a key at the replication destination; restoring the source's state",
 		"bucket", b.Name, "key", t.Key, "destination", c.Destination)
 	if err := s.marks.Reopen(ctx, a, seq, *mark, difference == OtherData); err != nil {
 		return false, Unreadable(err)

@@ -86,6 +86,29 @@ func TestLateRequestIsRepaired(t *testing.T) {
 	}
 }
 
+// After a failover, clients write to the destination while the source still has keys to recheck.
+func TestRecheckKeepsAClientWrite(t *testing.T) {
+	for name, write := range map[string]string{"overwrite": "client", "deletion": deleted} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, object.Unversioned, withDeletes, func(w *world) {
+				w.remote.inject(loseFirst("old", false))
+				w.start()
+				w.put("k", "old")
+				w.wait()
+				w.powerCut()
+				w.remote.arrive("k", write)
+				w.start()
+				pass(2 * time.Minute)
+				if s := w.survey(); s.Rechecks != 1 {
+					w.t.Errorf("got %+v, want one key to recheck", s)
+				}
+				w.wait()
+				w.want(history{"k": {"old", write}})
+			})
+		})
+	}
+}
+
 func TestWaitRepairsALateRequest(t *testing.T) {
 	inWorld(t, object.Unversioned, withDeletes, func(w *world) {
 		w.remote.inject(loseFirst("old", false))

@@ -3,6 +3,7 @@ package replicate_test
 import (
 	"bytes"
 	"context"
+	"crypto/md5"
 	"errors"
 	"fmt"
 	"math"
@@ -370,7 +371,12 @@ func (r *remote) Verify(ctx context.Context, t *replicate.Transfer) (replicate.D
 	if r.lookups++; r.unreadable != nil {
 		return 0, r.unreadable
 	}
-	if writes := append([]string{deleted}, r.history[t.Key]...); writes[len(writes)-1] != data {
+	writes := append([]string{deleted}, r.history[t.Key]...)
+	current, content := writes[len(writes)-1], object.Content{}
+	if current != deleted {
+		content = object.Content{ETag: fmt.Sprintf("%x", md5.Sum([]byte(current))), Size: int64(len(current))}
+	}
+	if current != data && slices.Contains(t.Delayed, content) {
 		return replicate.OtherData, err
 	}
 	return replicate.Same, err

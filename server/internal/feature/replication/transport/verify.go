@@ -87,13 +87,13 @@ func (t inspection) verify(ctx context.Context) (replicate.Difference, error) {
 	case err != nil:
 		return 0, err
 	case absent != deleted:
-		return replicate.OtherData, nil
+		return t.dataDifference(current), nil
 	case absent:
 		return replicate.Same, nil
 	}
 	if current.ETag != t.note.ETag {
 		if same, err := t.hasSameData(ctx, current); err != nil || !same {
-			return replicate.OtherData, err
+			return t.dataDifference(current), err
 		}
 	}
 	// A delayed request may also have had the same data with other attributes.
@@ -114,6 +114,24 @@ func (t inspection) verify(ctx context.Context) (replicate.Difference, error) {
 		return replicate.OtherData, nil
 	}
 	return replicate.OtherAttributes, nil
+}
+
+// dataDifference classifies a state of the destination that differs from the source's. current may be
+// nil. Only the result of a delayed request is repaired, because after a failover any other state is a
+// client's newer write.
+func (t inspection) dataDifference(current *remote.Version) replicate.Difference {
+	absent := current == nil || current.DeleteMarker
+	// The two stores can compute different ETags for the same data, for example if one encrypts it.
+	otherETags := t.Version != nil && !t.Version.DeleteMarker && t.note.ETag != t.Version.ETag
+	if slices.ContainsFunc(t.Delayed, func(sent object.Content) bool {
+		if deletion := sent == (object.Content{}); absent || deletion {
+			return absent == deletion
+		}
+		return sent.Size == current.Size && (sent.ETag == current.ETag || otherETags || strings.Contains(sent.ETag+current.ETag, "-"))
+	}) {
+		return replicate.OtherData
+	}
+	return replicate.Same
 }
 
 // hasSameMetadata reports whether a response has the version's user metadata and headers. It ignores
