@@ -460,7 +460,7 @@ const steps = {
     await button('Sign out').click()
     await signIn(page)
     await page.getByRole('link', { name: 'Users', exact: true }).click()
-    await page.getByRole('link', { name: 'eve' }).click()
+    await page.getByRole('link', { name: 'eve', exact: true }).click()
     await openDialog(button('Delete user'))
     await page.getByText('1 access key').waitFor()
     await page.getByLabel('To confirm, type eve').fill('eve')
