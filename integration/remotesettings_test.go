@@ -28,7 +28,7 @@ func TestRemoteSettingsApplyToImportsAndReplication(t *testing.T) {
 	there.put("photos", "key", "imported")
 
 	var expired atomic.Bool
-	forward := &httputil.ReverseProxy{Director: func(r *http.Request) { r.URL.Host = far.addr }}
+	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Host = far.addr }}
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/key" {
 			expired.Store(true)
