@@ -30,5 +30,10 @@ func (l *lane) selectLatest(ctx context.Context, due []*Transfer) ([]*Transfer, 
 	if newest == nil || !isDue(newest.State.Mark(l.id.destination)) {
 		return nil, nil
 	}
+	// If the version has become current since the key was read, its promotion must be resolved first.
+	// Otherwise, the promotion would send the version a second time.
+	if newest.IsLatest && slices.ContainsFunc(due, func(t *Transfer) bool { return t.Version.Seq == newest.Seq && !t.Version.IsLatest }) {
+		return nil, ErrChanged
+	}
 	return l.appendTransfer(nil, first.Source, first.Key, newest, *newest.State.Mark(l.id.destination)), nil
 }

@@ -3,7 +3,9 @@ package replicate_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -57,12 +59,25 @@ func TestOldVersionIsSentIfItsSuccessorsAreDeleted(t *testing.T) {
 				if got := w.survey().Oldest; !before.IsZero() && !got.Equal(before) {
 					w.t.Errorf("the oldest pending change is from %v, want %v", got, before)
 				}
+				synctest.Wait() // A transfer that read "two" before its deletion must still fail.
 				w.remote.inject(nil)
 				w.wait()
 				w.want(history{"k": c.want})
 			})
 		})
 	}
+}
+
+func TestVersionThatBecomesCurrentDuringADeliveryIsSentOnce(t *testing.T) {
+	inWorld(t, object.Enabled, withMarkers, func(w *world) {
+		w.remote.latestOnly = true
+		w.put("k", "one")
+		two := w.put("k", "two")
+		w.remote.beforeSelection = sync.OnceFunc(func() { w.deleteVersion("k", two.VersionID) })
+		w.start()
+		w.wait()
+		w.want(history{"k": {"one"}})
+	})
 }
 
 func TestOldVersionIsSentIfItsSuccessorIsDeletedBelowADeleteMarker(t *testing.T) {

@@ -283,6 +283,8 @@ type remote struct {
 	fault   fault
 	// latestOnly makes the destination skip superseded versions. Set it before a sender starts.
 	latestOnly bool
+	// beforeSelection, if set, runs after the sender has read a key and before it selects a version.
+	beforeSelection func()
 	// responseTime delays the response to a request after it has been applied, by the data that it sends.
 	responseTime map[string]time.Duration
 	identity     replicate.Identity
@@ -384,7 +386,12 @@ func (r *remote) Verify(ctx context.Context, t *replicate.Transfer) (replicate.D
 
 func (r *remote) Ordered() bool { return false }
 
-func (r *remote) LatestOnly() bool { return r.latestOnly }
+func (r *remote) LatestOnly() bool {
+	if r.beforeSelection != nil {
+		r.beforeSelection()
+	}
+	return r.latestOnly
+}
 
 func (r *remote) Delete(ctx context.Context, t *replicate.Transfer) error {
 	return r.apply(ctx, t, deleted)
