@@ -41,7 +41,7 @@
 //	11  power cut                 power (all drives), pull (one)    → histories, versions
 //	13  unsynced blocks           crash clones of 10 to 90%         → shards verified
 //	14  a sync fails once         sync-eio                          → histories, versions
-//	15  … and then succeeds       sync-eio: the drive returns as it was at the failed sync
+//	15  … and then succeeds       sync-eio: the pages stay readable until the next power cut
 //	16  write error, short write  write-eio, short-write            → histories, shards
 //	17  read error                read-eio on shard files           → every byte of every GET
 //	18  one drive full            low (watermark), full (ENOSPC)    → histories, shards

@@ -47,6 +47,11 @@ func (w *world) fault(o options) func() {
 		d.mu.Lock()
 		d.syncEIO = true
 		d.mu.Unlock()
+		if w.seed%2 == 0 { // A new process reads the unwritten pages before they are lost.
+			sleep(time.Second)
+			w.shutDown()
+			w.boot()
+		}
 		return func() { w.replug(d) }
 	case "read-eio":
 		d.mu.Lock()

@@ -42,12 +42,12 @@ type simDrive struct {
 	mu  sync.Mutex
 	rng *rand.Rand
 	cur *medium
-	// the durable state as of the first failed sync, or nil if no sync has failed
-	after     *vfs.MemFS
+	// unwritten holds the files whose sync has failed, by name.
+	unwritten map[string]failedSync
 	readEIO   float64 // probability that a read of a shard file fails
 	writeEIO  bool    // the next modification fails
 	shortOnce bool    // the next write is a short write
-	syncEIO   bool    // the next sync fails, and those after it pretend to succeed
+	syncEIO   bool    // the next sync fails
 }
 
 // clone returns the state of the medium after a power cut: all synced data and some of the unsynced
@@ -55,15 +55,12 @@ type simDrive struct {
 func (d *simDrive) clone() *vfs.MemFS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.cloneLocked()
-}
-
-func (d *simDrive) cloneLocked() *vfs.MemFS {
-	if d.after != nil {
-		return d.after
-	}
 	rng := rand.New(rand.NewPCG(d.rng.Uint64(), 1))
-	return d.cur.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 10 + d.rng.IntN(81), RNG: rng})
+	m := d.cur.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 10 + d.rng.IntN(81), RNG: rng})
+	for name, s := range d.unwritten {
+		s.revert(m, name)
+	}
+	return m
 }
 
 // replug puts fs into the slot. Files that are open on the previous medium fail from then on.
@@ -71,7 +68,7 @@ func (d *simDrive) replug(fs *vfs.MemFS) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.cur.dead.Store(true)
-	d.cur, d.after = &medium{fs: fs}, nil
+	d.cur, d.unwritten = &medium{fs: fs}, nil
 	d.readEIO, d.writeEIO, d.shortOnce, d.syncEIO = 0, false, false, false
 }
 
@@ -106,14 +103,16 @@ func (d *simDrive) change(op, name string) error {
 	return nil
 }
 
-// sync is called before every sync, and returns the injected error, if any. Pages that a failed
-// sync did not write are lost, even though the file system marks them as clean.
+// sync is called before every sync, and returns the injected error, if any.
 func (d *simDrive) sync(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.syncEIO {
 		d.syncEIO = false
-		d.after = d.cloneLocked()
+		if d.unwritten == nil {
+			d.unwritten = map[string]failedSync{}
+		}
+		d.unwritten[name] = newFailedSync(d.cur.fs, name)
 		return eio("sync", name, syscall.EIO)
 	}
 	return nil
@@ -194,6 +193,9 @@ func (f *simFS) open(op, name string, change bool, do func(*vfs.MemFS) (vfs.File
 	if err != nil {
 		return nil, err
 	}
+	if op == "create" {
+		d.renamed("", name)
+	}
 	return &simFile{File: file, d: d, m: m, name: name}, nil
 }
 
@@ -241,7 +243,14 @@ func (f *simFS) RemoveAll(name string) error {
 }
 
 func (f *simFS) Rename(from, to string) error {
-	return f.change("rename", to, func(m *vfs.MemFS) error { return m.Rename(from, to) })
+	d, _, err := f.at("rename", to)
+	if err != nil {
+		return err
+	}
+	if err = f.change("rename", to, func(m *vfs.MemFS) error { return m.Rename(from, to) }); err == nil {
+		d.renamed(from, to)
+	}
+	return err
 }
 
 func (f *simFS) MkdirAll(name string, perm os.FileMode) error {

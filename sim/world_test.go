@@ -186,16 +186,6 @@ func (s *server) leave() { s.inside.Done() }
 
 // boot starts the process, and retries while drives are offline.
 func (w *world) boot() bool {
-	for _, d := range w.drives {
-		// A drive whose sync failed loses the unsynced data now. If it did so later, it would also lose
-		// writes that the new process has acknowledged.
-		d.mu.Lock()
-		after := d.after
-		d.mu.Unlock()
-		if after != nil {
-			d.replug(after)
-		}
-	}
 	for try := 0; ; try++ {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		s, err := w.start(ctx)
@@ -353,7 +343,7 @@ func (w *world) round(clients []*client, o options) {
 func (w *world) bury() {
 	for _, d := range w.drives {
 		d.mu.Lock()
-		d.cur, d.after = &medium{fs: vfs.NewMem()}, nil
+		d.cur, d.unwritten = &medium{fs: vfs.NewMem()}, nil
 		d.cur.dead.Store(true)
 		d.mu.Unlock()
 	}
