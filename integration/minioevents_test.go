@@ -72,13 +72,19 @@ func TestMinIOEventsMatchCapturedMessages(t *testing.T) {
 	mc.run("event", "add", "s/vault", "arn:minio:sqs::primary:webhook")
 
 	ctx, c := t.Context(), minioGoClient(t, s.addr, accessKey, secretKey)
-	// next skips duplicates, which follow if a delivery times out on an overloaded machine.
-	seen := map[string]bool{}
+	// next returns the next message. It accepts one duplicate for each delivery that the server has
+	// counted as failed, and no other.
+	seen, duplicates := map[string]bool{}, 0
 	next := func(receiver *hook) string {
 		for {
-			if m := receiver.wait(t, ""); !seen[receiver.URL+m] {
+			m := receiver.wait(t, "")
+			if !seen[receiver.URL+m] {
 				seen[receiver.URL+m] = true
 				return m
+			}
+			duplicates++
+			if failed, err := s.metric("ostraka_notifications_failed_total"); err != nil || duplicates > int(failed) {
+				t.Fatalf("got %d duplicates after %v failed deliveries (%v): %s", duplicates, failed, err, m)
 			}
 		}
 	}
