@@ -461,7 +461,8 @@ func nodesUnderFaults(t *testing.T, c *sites) {
 	l.pause()
 	l.onlyUnavailable("at the end")
 	c.verify(l)
-	t.Logf("%d operations, %d objects stored; %d keys compared by %d gateways", l.ops.Load(), l.puts.Load(), len(l.entries()), len(c.all))
+	t.Logf("%d rounds of faults, %d operations, %d objects stored; %d keys compared by %d gateways",
+		rounds, l.ops.Load(), l.puts.Load(), len(l.entries()), len(c.all))
 }
 
 // createsOverGateways makes 100 clients create the same key concurrently through all gateways. Each
