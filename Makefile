@@ -65,20 +65,30 @@ cluster: build ## run five nodes in three zones and two gateways on 127.0.0.1 to
 
 .PHONY: test
 test: ## run the unit tests, a simulation slice and minio-go against the binary; needs only Go
-	@$(call gotest,test) -short -timeout 30m $(UNIT) ./integration ./integration/bench
+	@$(call gotest,test) -short -timeout 30m $(UNIT) ./integration ./integration/bench ./integration/evidence
 
 .PHONY: test-all
-test-all: clients race ## run the remaining tests: real clients, browser, faults, race detector
+test-all: clients race race-server ## run the remaining tests: real clients, browser, faults, race detector
 
-# Go 1.26's race detector crashes if two threads fire timers of one synctest bubble at the same time
-# (https://go.dev/issue/78156). With -cpu 1, only one thread runs Go code. Races are still detected,
-# because the detector checks the order of accesses and not their overlap in time.
 .PHONY: race
-race: ## run the unit tests and the simulations under the race detector
+race: ## run the unit tests and the simulations under the race detector; CI_BASE=COMMIT skips unaffected packages
 	@.ci/tools cc slapd
 	@export CGO_ENABLED=1; \
-	$(call gotest,race) -race -cpu 1 -short -timeout 40m -skip '$(SIM)' $(CONCURRENT); \
-	$(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM)' ./metadata ./sim
+	.ci/race parallel $(CONCURRENT) | xargs -r $(call gotest,race) -race -short -timeout 40m; \
+	.ci/race single $(CONCURRENT) | xargs -r $(call gotest,race-synctest) -race -cpu 1 -short -timeout 40m -skip '$(SIM)'; \
+	.ci/affected ./metadata ./sim | xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM)'
+
+# Matches the integration tests of the features whose concurrent code runs only in the whole server.
+FEATURES := ^Test(Import|Replication|Rewind|Broker|Streams|Listeners)
+
+.PHONY: race-server
+race-server: client-tools ## test imports, replication, rewinds, brokers and streams against a binary with the race detector
+	@.ci/tools cc
+	CGO_ENABLED=1 go build -race -o bin/ostraka-race ./cmd/ostraka
+	@rm -rf bin/races && mkdir bin/races
+	@export GORACE='log_path=$(CURDIR)/bin/races/report atexit_sleep_ms=0'; code=0; \
+	$(call gotest,race-server) -parallel 2 -timeout 60m -run '$(FEATURES)' ./integration -args -ostraka $(CURDIR)/bin/ostraka-race $(CLIENTS) || code=1; \
+	! grep -rh '' bin/races && exit $$code
 
 # Fills the build cache for `make race` without running a test.
 .PHONY: race-build
@@ -173,6 +183,13 @@ chart: build ## install, upgrade and roll back the Helm chart on a real Kubernet
 powercut: build ## cut the power CUTS times under load; POWERCUT='-server ...' tests another server; needs root
 	go build -o bin/powercut ./integration/powercut
 	bin/powercut -ostraka bin/ostraka -cuts $(CUTS) -v $(POWERCUT)
+
+.PHONY: evidence
+evidence: TIME = 2h
+evidence: build ## run the fault suites for TIME (default 2h) and print the table for docs/trust.md; runs on one commit add up; needs root
+	@.ci/tools ss
+	go build -o bin/powercut ./integration/powercut
+	@go run ./integration/evidence -time $(TIME)
 
 CONSOLE_PACKAGES := console/web/node_modules/.package-lock.json
 $(CONSOLE_PACKAGES): console/web/package-lock.json

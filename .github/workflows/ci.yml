@@ -13,6 +13,12 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [test, clients, race, race-server, static]
+    env:
+      CI_BASE: ${{ github.event.pull_request.base.sha }} # Pushes and releases run everything.
     steps:
       - uses: actions/checkout@v5
         with:
@@ -26,4 +32,4 @@ jobs:
           node-version: 22
       - uses: mamba-org/setup-micromamba@v2 # It installs MinIO and its client.
       # The fault tests mount file systems and create network namespaces, so they need root.
-      - run: sudo --preserve-env env "PATH=$PATH" make ci
+      - run: sudo --preserve-env env "PATH=$PATH" .ci/run ${{ matrix.part }}
