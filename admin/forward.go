@@ -3,46 +3,15 @@ package admin
 import (
 	"context"
 	"net/http"
-	"slices"
 )
 
-// Scope determines what a gateway does with the requests of a route.
-type Scope int
-
-const (
-	// Forwarded requests are passed to a node unchanged, and the node authorizes them. This is the
-	// default, so a new route works through a gateway without giving the gateway any authority.
-	Forwarded Scope = iota
-	// Local requests are served by the process that receives them.
-	Local
-	// Secret requests are rejected by gateways. See ForSecrets.
-	Secret
-)
-
-// localRoutes lists the GET routes that every process serves itself. They describe that process or
-// its view of the cluster, or they stream their response, which forwarding does not support.
-var localRoutes = []string{
-	"info", "status", "history", "profile", "drives", "heal", "nodes", "nodes/can-stop", "nodes/can-stop/all",
-	"trace", "top", "may", "usage/mine", "buckets/mine",
-}
-
-// ScopeOf returns the scope of a route. The path is relative to BasePath.
-func ScopeOf(method, path string) Scope {
-	switch {
-	case ForSecrets(path):
-		return Secret
-	case method != http.MethodPost && slices.Contains(localRoutes, path):
-		return Local
-	}
-	return Forwarded
-}
+// RouteOf returns the route that a request addresses, even if it is disabled in this process. If there
+// is none, it returns the zero Route.
+func (h *Handler) RouteOf(r *http.Request) Route { return h.declared[r.Method+" "+r.URL.Path] }
 
 // AcceptsForwarded reports whether a node serves a request that another process has passed on. Of
 // the local routes, it serves only those that can select a node.
-func AcceptsForwarded(method, path string) bool {
-	scope := ScopeOf(method, path)
-	return scope == Forwarded || scope == Local && slices.Contains(nodeRoutes, path)
-}
+func (x Route) AcceptsForwarded() bool { return !x.Secret && (!x.Local || x.PerNode) }
 
 // Serves reports whether this process has a route for a request.
 func (h *Handler) Serves(r *http.Request) bool {

@@ -128,7 +128,8 @@ type Config struct {
 // Handler serves all paths under /-/.
 type Handler struct {
 	Config
-	mux *http.ServeMux
+	mux      *http.ServeMux
+	declared map[string]Route // by method and full path; includes disabled routes
 
 	replacing        sync.Mutex // serializes changes to the set of drives; guards no field
 	tuning           sync.Mutex // serializes changes to the settings; guards no field
@@ -144,7 +145,7 @@ func New(c Config) *Handler {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	h := &Handler{Config: c, mux: http.NewServeMux()}
+	h := &Handler{Config: c, mux: http.NewServeMux(), declared: map[string]Route{}}
 	h.mux.HandleFunc("GET /-/live", func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, http.StatusOK, map[string]string{"status": "live"})
 	})
@@ -155,6 +156,9 @@ func New(c Config) *Handler {
 	h.mux.HandleFunc("GET /-/metrics", h.metrics)
 	for _, x := range h.Routes() {
 		h.register(x)
+	}
+	for _, x := range append(h.Routes(), SelfServiceRoutes()...) {
+		h.declared[x.Method+" "+BasePath+x.Path] = x
 	}
 	h.mux.HandleFunc("GET "+BasePath+"may", h.serveMay)
 	h.mux.HandleFunc("GET "+BasePath+"usage/mine", h.serveMine)

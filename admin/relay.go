@@ -21,13 +21,6 @@ import (
 // RelayFunc sends a request with the given body to a node, and returns the node's response.
 type RelayFunc func(r *http.Request, body []byte, to NodeStatus) (status int, response []byte, err error)
 
-// nodeRoutes lists the routes that concern one node. The GET routes select it with the query
-// parameter node.
-var nodeRoutes = []string{
-	"drives/add", "drives/replace", "drives/quarantine", "drives/release", "drives/reopen", "drives/attach", "scrub/start",
-	"drives", "heal", "scrub",
-}
-
 // driveTarget holds the fields of a request body that determine its node.
 type driveTarget struct {
 	Node  string `json:"node"`
@@ -36,18 +29,16 @@ type driveTarget struct {
 	Old   uint16 `json:"old"`
 }
 
-// relayNodeRoutes makes the routes in nodeRoutes run on the node that a request concerns.
-func (h *Handler) relayNodeRoutes(routes []Route) []Route {
-	for i, x := range routes {
-		switch {
-		case !slices.Contains(nodeRoutes, x.Path):
-		case x.Method == http.MethodGet:
-			routes[i].Query, routes[i].handle = append(slices.Clone(x.Query), "node"), h.relayGet(x)
-		default:
-			routes[i].handle = h.relayPost(x)
-		}
+// perNode makes a route run on the node that a request concerns. A GET request selects the node with
+// the query parameter node, and a POST request with the fields of driveTarget.
+func (h *Handler) perNode(x Route) Route {
+	x.PerNode = true
+	if x.Method == http.MethodGet {
+		x.Query, x.handle = append(slices.Clone(x.Query), "node"), h.relayGet(x)
+	} else {
+		x.handle = h.relayPost(x)
 	}
-	return routes
+	return x
 }
 
 func (h *Handler) relayGet(x Route) handlerFunc {

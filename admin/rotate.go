@@ -48,17 +48,6 @@ type NewTrust struct {
 // with them. Nodes never give it a signing key for this region.
 const SecretsRegion = "ostraka-secrets"
 
-// ForSecrets reports whether the request or response of the route with the given path contains a
-// secret.
-func ForSecrets(path string) bool {
-	switch path {
-	case "keys/rotate", "cluster/rotate", "master-keys/export", "master-keys/import", "accounts/create", "accounts/key", "state/apply",
-		"backup", "restore", "notify/put", "remotes/set":
-		return true
-	}
-	return false
-}
-
 // signedForSecrets wraps a handler so that it rejects requests that are not signed for
 // SecretsRegion.
 func signedForSecrets(do handlerFunc) handlerFunc {

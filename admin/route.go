@@ -39,6 +39,12 @@ type Route struct {
 	Response reflect.Type // the type of the JSON response body
 	Streams  bool         // the response is a sequence of lines, each of type Response
 
+	// A gateway forwards a request to a node, which authorizes it, unless the route is Secret or
+	// Local. A new route therefore works through a gateway without giving the gateway any authority.
+	Secret  bool // see WithSecrets
+	Local   bool // see ServedLocally
+	PerNode bool // a request concerns one node, and is relayed to it; see Handler.perNode
+
 	handle   handlerFunc
 	disabled bool
 	onLeader bool
@@ -85,6 +91,20 @@ func (x Route) If(enabled bool) Route {
 	return x
 }
 
+// WithSecrets marks a route whose request or response contains a secret. Requests must be signed for
+// SecretsRegion, and gateways reject them. A gateway must declare the route too, even if it is disabled.
+func (x Route) WithSecrets() Route {
+	x.Secret = true
+	return x
+}
+
+// ServedLocally marks a GET route that a gateway serves itself, because it describes the process or
+// its view of the cluster, or because it streams its response, which forwarding does not support.
+func (x Route) ServedLocally() Route {
+	x.Local = true
+	return x
+}
+
 // Guard returns a copy of the route that calls check after authorization. If check returns an
 // error, the request fails with that error.
 func (x Route) Guard(check func() error) Route {
@@ -99,14 +119,14 @@ func (x Route) Guard(check func() error) Route {
 }
 
 // Routes returns the core routes and those of Config.Features, including disabled ones.
-func (h *Handler) Routes() []Route { return append(h.relayNodeRoutes(h.coreRoutes()), h.Features...) }
+func (h *Handler) Routes() []Route { return append(h.coreRoutes(), h.Features...) }
 
 // register adds a route to the router, behind authentication, authorization and auditing.
 func (h *Handler) register(x Route) {
 	if x.disabled {
 		return
 	}
-	if ForSecrets(x.Path) {
+	if x.Secret {
 		x.handle = signedForSecrets(x.handle)
 	}
 	if x.onLeader {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"net/http"
+	"reflect"
 
 	"github.com/ostraka/ostraka/auth"
 )
@@ -10,24 +11,24 @@ import (
 // healing and recovery.
 func (h *Handler) coreRoutes() []Route {
 	return []Route{
-		h.infoRoute(),
-		Get("status", "admin:GetStatus", h.status),
-		Get("history", "admin:GetInfo", h.history, "hours", "all").If(h.History != nil),
-		Get("profile", "admin:GetProfile", h.profile, "kind", "seconds"),
+		h.infoRoute().ServedLocally(),
+		Get("status", "admin:GetStatus", h.status).ServedLocally(),
+		Get("history", "admin:GetInfo", h.history, "hours", "all").If(h.History != nil).ServedLocally(),
+		Get("profile", "admin:GetProfile", h.profile, "kind", "seconds").ServedLocally(),
 		Get("usage", "admin:GetUsage", h.usage, "fresh"),
 
-		Get("drives", "admin:ListDrives", h.drives),
-		Post("drives/add", "admin:AddDrive", h.addDrive),
-		Post("drives/replace", "admin:ReplaceDrive", h.replace),
-		Post("drives/quarantine", "admin:QuarantineDrive", h.quarantine),
-		Post("drives/release", "admin:ReleaseDrive", h.release),
-		Post("drives/reopen", "admin:ReopenDrive", h.reopen),
-		Post("drives/attach", "admin:ReplaceDrive", h.attach).If(h.AttachDrive != nil),
+		h.perNode(Get("drives", "admin:ListDrives", h.drives)).ServedLocally(),
+		h.perNode(Post("drives/add", "admin:AddDrive", h.addDrive)),
+		h.perNode(Post("drives/replace", "admin:ReplaceDrive", h.replace)),
+		h.perNode(Post("drives/quarantine", "admin:QuarantineDrive", h.quarantine)),
+		h.perNode(Post("drives/release", "admin:ReleaseDrive", h.release)),
+		h.perNode(Post("drives/reopen", "admin:ReopenDrive", h.reopen)),
+		h.perNode(Post("drives/attach", "admin:ReplaceDrive", h.attach).If(h.AttachDrive != nil)),
 		h.clusterOnly(Post("drives/give-up", "admin:GiveUpDrives", h.giveUp)),
 
-		Get("nodes", "admin:ListNodes", h.nodes),
-		Get("nodes/can-stop", "admin:ListNodes", h.canStop, "node"),
-		Get("nodes/can-stop/all", "admin:ListNodes", h.canStopEach),
+		Get("nodes", "admin:ListNodes", h.nodes).ServedLocally(),
+		Get("nodes/can-stop", "admin:ListNodes", h.canStop, "node").ServedLocally(),
+		Get("nodes/can-stop/all", "admin:ListNodes", h.canStopEach).ServedLocally(),
 		Post("nodes/reserve", "admin:ReserveNode", h.reserve),
 		Post("nodes/unreserve", "admin:ReserveNode", h.unreserve),
 		h.clusterOnly(Post("nodes/zone", "admin:SetNodeZone", h.setZone)),
@@ -39,24 +40,34 @@ func (h *Handler) coreRoutes() []Route {
 		h.clusterOnly(Post("layout/apply", "admin:ApplyLayout", h.applyLayout)),
 		h.clusterOnly(Post("layout/revert", "admin:RevertLayout", h.revertLayout)),
 
-		Get("heal", "admin:GetHealing", h.heal),
+		h.perNode(Get("heal", "admin:GetHealing", h.heal)).ServedLocally(),
 		Post("heal/start", "admin:StartCheck", h.startCheck),
 		Post("heal/pause", "admin:SetHealing", h.pauseHeal),
 		Post("heal/resume", "admin:SetHealing", h.resumeHeal),
 		Post("heal/settings", "admin:SetHealing", h.setHeal),
-		Get("scrub", "admin:GetScrubbing", h.scrub),
-		Post("scrub/start", "admin:StartScrub", h.startScrub),
+		h.perNode(Get("scrub", "admin:GetScrubbing", h.scrub)),
+		h.perNode(Post("scrub/start", "admin:StartScrub", h.startScrub)),
 		Post("scrub/settings", "admin:SetScrubbing", h.setScrub),
 
 		Get("object", "admin:InspectObject", h.object, "bucket", "key"),
 		Post("object/verify", "admin:VerifyObject", h.verifyObject),
 
 		Get("state", "admin:ExportState", h.exportState).If(h.Declarer != nil),
-		PostUpTo("state/apply", "admin:ApplyState", maxState, h.applyState).If(h.Declarer != nil),
+		PostUpTo("state/apply", "admin:ApplyState", maxState, h.applyState).If(h.Declarer != nil).WithSecrets(),
 
-		Post("cluster/rotate", "admin:RotateTrust", h.rotateTrust).If(h.TrustRotator != nil),
+		Post("cluster/rotate", "admin:RotateTrust", h.rotateTrust).If(h.TrustRotator != nil).WithSecrets(),
 		Post("cluster/finalize", "admin:Finalize", h.finalize).If(h.Finalizer != nil),
 		Post("recover", "admin:RecoverControlPlane", h.recover),
+	}
+}
+
+// SelfServiceRoutes describes the routes that accept any valid signature, and therefore require no
+// action. The Handler serves them outside its route table.
+func SelfServiceRoutes() []Route {
+	return []Route{
+		{Method: http.MethodGet, Path: "may", Local: true, Query: []string{"actions", "resource"}, Response: reflect.TypeFor[May]()},
+		{Method: http.MethodGet, Path: "usage/mine", Local: true, Response: reflect.TypeFor[Mine]()},
+		{Method: http.MethodGet, Path: "buckets/mine", Local: true, Response: reflect.TypeFor[UsableBuckets]()},
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,7 +46,7 @@ func gatewayOf(t *testing.T, node *config.Server) *stack {
 	return s
 }
 
-// Every route of a node must be forwarded by a gateway, be local by design (see admin.ScopeOf), or
+// Every route of a node must be forwarded by a gateway, be local by design (see admin.Route), or
 // be rejected because it carries secrets. The requests are invalid, so that they change nothing.
 func TestGatewayHandlesEveryAdminRoute(t *testing.T) {
 	node, cfg := oneNode(t)
@@ -65,12 +66,16 @@ func TestGatewayHandlesEveryAdminRoute(t *testing.T) {
 		to.handler.ServeHTTP(w, r)
 		return w.Code, w.Body.String()
 	}
+	// These routes must stay secret, so the list is independent of their declarations.
+	unseen := strings.Fields(`keys/rotate cluster/rotate master-keys/export master-keys/import accounts/create accounts/key
+		state/apply backup restore notify/put remotes/set`)
 	for _, x := range node.admin.Routes() {
 		wantStatus, want := send(node, x)
-		switch scope := admin.ScopeOf(x.Method, x.Path); {
-		case scope == admin.Secret:
+		switch {
+		case x.Secret:
+			unseen = slices.DeleteFunc(unseen, func(path string) bool { return path == x.Path })
 			wantStatus, want = http.StatusPreconditionFailed, "send the request to a storage node, such as "
-			if admin.AcceptsForwarded(x.Method, x.Path) {
+			if x.AcceptsForwarded() {
 				t.Errorf("%s carries secrets, but a node accepts it from a gateway", x.Path)
 			}
 		case wantStatus == http.StatusOK || wantStatus == http.StatusForbidden:
@@ -85,5 +90,8 @@ func TestGatewayHandlesEveryAdminRoute(t *testing.T) {
 		if status != wantStatus || !strings.Contains(got, want) {
 			t.Errorf("%s %s through a gateway: %d %s, want %d %s", x.Method, x.Path, status, got, wantStatus, want)
 		}
+	}
+	if len(unseen) > 0 {
+		t.Errorf("the routes %v carry secrets, but are not marked with WithSecrets", unseen)
 	}
 }

@@ -38,8 +38,8 @@ func TestAdminRoutes(t *testing.T) {
 		}
 	})
 
-	// A gateway can sign requests on behalf of its clients, except those that carry secrets. Add a new
-	// POST route either to admin.ForSecrets or to this list.
+	// A gateway can sign requests on behalf of its clients, except those that carry secrets. Either mark
+	// a new POST route with WithSecrets, or add it to this list.
 	t.Run("each change is classified as secret or not", func(t *testing.T) {
 		withoutSecrets := strings.Fields(`
 			notify/remove notify/test quotas/set rate-limits/set compression/set lifecycle/try iceberg/enable iceberg/disable
@@ -52,8 +52,8 @@ func TestAdminRoutes(t *testing.T) {
 			master-keys/rotate encryption-keys/create encryption-keys/rotate cluster/finalize recover
 			rewinds/preview rewinds/start rewinds/cancel`)
 		for _, x := range routes {
-			if x.Method == http.MethodPost && admin.ForSecrets(x.Path) == slices.Contains(withoutSecrets, x.Path) {
-				t.Errorf("%s: admin.ForSecrets is %v", x.Path, admin.ForSecrets(x.Path))
+			if x.Method == http.MethodPost && x.Secret == slices.Contains(withoutSecrets, x.Path) {
+				t.Errorf("%s: Secret is %v; a POST route needs either WithSecrets or an entry in withoutSecrets", x.Path, x.Secret)
 			}
 		}
 	})

@@ -11,11 +11,13 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	_ "embed"
 	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,6 +33,12 @@ const (
 	maxResponse = admin.MaxBackup // Maximum response size in bytes.
 	op          = "admin"
 )
+
+// secretRoutes lists the paths of the routes for which admin.Route.Secret is set. `make docs` generates
+// the file, because a client does not contain the server's routes.
+//
+//go:embed secretroutes.txt
+var secretRoutes string
 
 // Client sends requests to one server. It is safe for concurrent use.
 type Client struct {
@@ -111,7 +119,7 @@ func (c *Client) sign(ctx context.Context, r Request) (*http.Request, error) {
 	// exactly as it is sent.
 	req.URL.RawQuery = strings.ReplaceAll(r.Query.Encode(), "+", "%20")
 	region := c.Region
-	if admin.ForSecrets(r.Path) {
+	if slices.Contains(strings.Fields(secretRoutes), r.Path) {
 		region = admin.SecretsRegion
 	}
 	if err := auth.SignRequest(req, c.Credentials, region, "s3", auth.HashPayload(body), time.Now()); err != nil {

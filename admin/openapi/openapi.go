@@ -4,7 +4,6 @@ package openapi
 
 import (
 	"encoding/json"
-	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,17 +14,9 @@ import (
 // object is a JSON object of the description.
 type object = map[string]any
 
-// selfService lists the routes that accept any valid signature, and therefore require no action.
-// admin.Handler serves them outside its route table.
-var selfService = []admin.Route{
-	{Method: http.MethodGet, Path: "may", Query: []string{"actions", "resource"}, Response: reflect.TypeFor[admin.May]()},
-	{Method: http.MethodGet, Path: "usage/mine", Response: reflect.TypeFor[admin.Mine]()},
-	{Method: http.MethodGet, Path: "buckets/mine", Response: reflect.TypeFor[admin.UsableBuckets]()},
-}
-
 // Generate returns the description of routes as indented JSON. The output is deterministic.
 func Generate(routes []admin.Route) ([]byte, error) {
-	routes = slices.Concat(routes, selfService)
+	routes = slices.Concat(routes, admin.SelfServiceRoutes())
 	s := newSchemas()
 	// Requests come first, so that a type that is used in both directions has no required fields.
 	requests := map[string]object{}
@@ -86,7 +77,7 @@ func operation(r admin.Route) object {
 	if r.BucketAction != "" {
 		description += " For one bucket, the permission " + string(r.BucketAction) + " on it is enough."
 	}
-	if admin.ForSecrets(r.Path) {
+	if r.Secret {
 		op["x-ostraka-signing-region"] = admin.SecretsRegion
 		description += " The request or response contains secrets. Sign the request for the region " + admin.SecretsRegion + ", and send it to a node, not to a gateway."
 	}

@@ -26,10 +26,10 @@ func (m *Manager) Module(monitor *Monitor, all func() docstore.Catalog) feature.
 	module := feature.Module{
 		Name: "keys",
 		Routes: []admin.Route{
-			admin.Post("keys/rotate", "admin:RotateRootKeys", a.rotateRoot).If(onNode),
+			admin.Post("keys/rotate", "admin:RotateRootKeys", a.rotateRoot).If(onNode).WithSecrets(),
 			admin.Get("master-keys", "admin:ListMasterKeys", a.listMaster),
-			admin.Post("master-keys/export", "admin:ExportMasterKeys", a.exportMaster).If(onNode),
-			admin.Post("master-keys/import", "admin:ImportMasterKeys", a.importMaster).If(onNode),
+			admin.Post("master-keys/export", "admin:ExportMasterKeys", a.exportMaster).If(onNode).WithSecrets(),
+			admin.Post("master-keys/import", "admin:ImportMasterKeys", a.importMaster).If(onNode).WithSecrets(),
 			admin.Post("master-keys/rotate", "admin:RotateMasterKey", a.rotateMaster).If(onNode),
 			admin.Get("encryption-keys", "admin:ListEncryptionKeys", a.listNamed).If(onNode),
 			admin.Post("encryption-keys/create", "admin:CreateEncryptionKey", a.createNamed).If(onNode),

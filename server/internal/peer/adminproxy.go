@@ -25,14 +25,22 @@ import (
 
 // Proxy forwards admin, IAM and STS requests from a gateway to a node, and serves them on the node.
 type Proxy struct {
-	mesh         *Mesh
-	admin, query atomic.Pointer[http.Handler] // nil on a gateway, and while a node starts
+	mesh *Mesh
+	// Both handlers are nil on a gateway, and while a node starts.
+	admin atomic.Pointer[AdminHandler]
+	query atomic.Pointer[http.Handler]
 
 	mounts atomic.Pointer[func(uri string) http.Handler] // see ServeMounts
 }
 
+// AdminHandler serves the admin API of a node. *admin.Handler implements it.
+type AdminHandler interface {
+	http.Handler
+	RouteOf(r *http.Request) admin.Route
+}
+
 // ServeAdmin sets the handler of the admin requests that gateways forward to this node.
-func (p *Proxy) ServeAdmin(h http.Handler) { p.admin.Store(&h) }
+func (p *Proxy) ServeAdmin(h AdminHandler) { p.admin.Store(&h) }
 
 // ServeQuery sets the handler of the IAM and STS requests that gateways forward to this node.
 func (p *Proxy) ServeQuery(h http.Handler) { p.query.Store(&h) }
@@ -57,14 +65,9 @@ const maxForwardedBody = 1 << 20 // bytes; the forwarded admin routes accept les
 // maxForwardedResponse limits the response to a forwarded request, which is held in memory.
 const maxForwardedResponse = 32 << 20
 
-// scopeOf returns the scope of a request. Paths outside the admin API, such as the health checks,
-// are local.
-func scopeOf(r *http.Request) admin.Scope {
-	path, is := strings.CutPrefix(r.URL.Path, admin.BasePath)
-	if !is || r.Method != http.MethodGet && r.Method != http.MethodPost {
-		return admin.Local
-	}
-	return admin.ScopeOf(r.Method, path)
+// isAdminRequest reports whether r belongs to the admin API, unlike a health check, for example.
+func isAdminRequest(r *http.Request) bool {
+	return strings.HasPrefix(r.URL.Path, admin.BasePath) && (r.Method == http.MethodGet || r.Method == http.MethodPost)
 }
 
 // Admin returns the admin handler of a gateway. It forwards requests to a node, except those that
@@ -72,12 +75,12 @@ func scopeOf(r *http.Request) admin.Scope {
 // signature before reading the body.
 func (p *Proxy) Admin(own *admin.Handler, signatures admin.Verifier) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		scope := scopeOf(r)
-		if scope == admin.Local || !p.mesh.Supports(upgrade.GatewayRole) {
+		route := own.RouteOf(r)
+		if !isAdminRequest(r) || route.Local || !p.mesh.Supports(upgrade.GatewayRole) {
 			own.ServeHTTP(w, r)
 			return
 		}
-		if scope == admin.Secret {
+		if route.Secret {
 			own.Refuse(w, r, errs.E("server.handOn", errs.Precondition,
 				"gateways do not handle operations that send or return secrets: send the request to a storage node"+p.exampleNode()))
 			return
@@ -245,7 +248,12 @@ func (p *Proxy) serveForwarded(ctx context.Context, payload []byte) ([]byte, err
 	if err := json.Unmarshal(payload, &q); err != nil {
 		return nil, errs.As(op, errs.Invalid, err)
 	}
-	served, query := p.admin.Load(), q.URI == "/" || strings.HasPrefix(q.URI, "/?") || q.URI == api.PublicAccessPath
+	var served *http.Handler
+	own := p.admin.Load()
+	if own != nil {
+		served = new(http.Handler(*own))
+	}
+	query := q.URI == "/" || strings.HasPrefix(q.URI, "/?") || q.URI == api.PublicAccessPath
 	if query = query || strings.HasPrefix(q.URI, "/minio/admin/"); query { // Package mcadmin maps these calls onto IAM.
 		served = p.query.Load()
 	}
@@ -262,7 +270,7 @@ func (p *Proxy) serveForwarded(ctx context.Context, payload []byte) ([]byte, err
 		hop = admin.Relayed
 	}
 	r, err := http.NewRequestWithContext(admin.WithHop(ctx, hop), q.Method, "http://node"+q.URI, bytes.NewReader(q.Body))
-	if err != nil || !query && !mayForward(r) {
+	if err != nil || !query && (!isAdminRequest(r) || !(*own).RouteOf(r).AcceptsForwarded()) {
 		return nil, &errs.Error{Op: op, Kind: errs.Denied, Msg: "a gateway is not allowed to forward this request", Err: err}
 	}
 	r.Host, r.Header, r.RequestURI, r.RemoteAddr = q.Host, q.Header, q.URI, q.Remote
@@ -282,12 +290,6 @@ func (p *Proxy) serveForwarded(ctx context.Context, payload []byte) ([]byte, err
 	}
 	b, err := json.Marshal(w.proxyMessage)
 	return b, errs.As(op, errs.Internal, err)
-}
-
-// mayForward reports whether r is an admin request that a node accepts from another process.
-func mayForward(r *http.Request) bool {
-	path, is := strings.CutPrefix(r.URL.Path, admin.BasePath)
-	return is && admin.AcceptsForwarded(r.Method, path)
 }
 
 // responseRecorder is an http.ResponseWriter that records the response.

@@ -23,8 +23,8 @@ func Module(env feature.Env) feature.Module {
 		Name: "accounts",
 		Routes: []admin.Route{
 			admin.Get("accounts", "admin:ListAccounts", s.list),
-			admin.Post("accounts/create", "admin:CreateAccount", s.create),
-			admin.Post("accounts/key", "admin:CreateAccountKey", withAccount(env, s.replaceRootKey)),
+			admin.Post("accounts/create", "admin:CreateAccount", s.create).WithSecrets(),
+			admin.Post("accounts/key", "admin:CreateAccountKey", withAccount(env, s.replaceRootKey)).WithSecrets(),
 			admin.Post("accounts/close", "admin:CloseAccount", withAccount(env, s.close)),
 			admin.Post("accounts/end-sessions", "admin:EndSessions", s.revokeSessions),
 			admin.Post("accounts/open", "admin:OpenAccount", withAccount(env, s.reopen)),

@@ -49,8 +49,8 @@ func Module(s Service) feature.Module {
 	return feature.Module{
 		Name: "backup",
 		Routes: []admin.Route{
-			admin.Post("backup", "admin:BackUpControlPlane", create).If(!s.Env.IsGateway()),
-			admin.PostUpTo("restore", "admin:RestoreControlPlane", admin.MaxBackup, restore).If(!s.Env.IsGateway()),
+			admin.Post("backup", "admin:BackUpControlPlane", create).If(!s.Env.IsGateway()).WithSecrets(),
+			admin.PostUpTo("restore", "admin:RestoreControlPlane", admin.MaxBackup, restore).If(!s.Env.IsGateway()).WithSecrets(),
 		},
 	}
 }

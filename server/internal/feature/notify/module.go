@@ -16,7 +16,7 @@ import (
 )
 
 // Module returns the event notification feature. A gateway neither manages targets nor delivers
-// events, so it gets no routes and no delivery metrics.
+// events, so its routes are disabled and it has no delivery metrics.
 func Module(env feature.Env, targets *Targets) feature.Module {
 	lost := prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "ostraka_notifications_lost_total",
@@ -27,15 +27,19 @@ func Module(env feature.Env, targets *Targets) feature.Module {
 		Collections: docstore.Catalog{Collection},
 		Metrics:     []prometheus.Collector{lost},
 	}
-	if env.IsGateway() {
-		return m
+	var s service
+	onNode := !env.IsGateway()
+	if onNode {
+		s = service{env, targets, env.Engine.Healer.Parts.Notifier}
 	}
-	s := service{env, targets, env.Engine.Healer.Parts.Notifier}
 	m.Routes = []admin.Route{
-		admin.Get("notify/targets", "admin:ListNotificationTargets", s.list),
-		admin.Post("notify/put", "admin:PutNotificationTarget", s.withTarget(s.put)),
-		admin.Post("notify/remove", "admin:RemoveNotificationTarget", s.withTarget(s.remove)),
-		admin.Post("notify/test", "admin:TestNotificationTarget", s.withTarget(s.sendTestEvent)),
+		admin.Get("notify/targets", "admin:ListNotificationTargets", s.list).If(onNode),
+		admin.Post("notify/put", "admin:PutNotificationTarget", s.withTarget(s.put)).WithSecrets().If(onNode),
+		admin.Post("notify/remove", "admin:RemoveNotificationTarget", s.withTarget(s.remove)).If(onNode),
+		admin.Post("notify/test", "admin:TestNotificationTarget", s.withTarget(s.sendTestEvent)).If(onNode),
+	}
+	if !onNode {
+		return m
 	}
 	m.Metrics = append(m.Metrics, s.metrics()...)
 	m.FailingTargets = s.failingTargets

@@ -104,7 +104,7 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 		Name: "remote", Requires: upgrade.Import, Collections: docstore.Catalog{collection, grants},
 		Routes: []admin.Route{
 			admin.Get("remotes", "admin:ListRemotes", r.list),
-			admin.Post("remotes/set", "admin:SetRemote", set),
+			admin.Post("remotes/set", "admin:SetRemote", set).WithSecrets(),
 			admin.Post("remotes/remove", "admin:RemoveRemote", remove),
 			admin.Post("remotes/grant", "admin:GrantRemote", changeGrant(Grants{Env: r.env}.grant)),
 			admin.Post("remotes/revoke", "admin:GrantRemote", changeGrant(Grants{Env: r.env}.revoke)),

@@ -75,8 +75,8 @@ func (s *Service) Module(env feature.Env, drives func() []*disk.Drive) feature.M
 	return feature.Module{
 		Name: "streams",
 		Routes: []admin.Route{
-			admin.Stream[admin.TraceLine]("trace", traceAction, s.trace, "bucket", "prefix", "user", "status", "min_duration"),
-			admin.GetAs("top", topAction, s.top, "seconds", "limit", "sort"),
+			admin.Stream[admin.TraceLine]("trace", traceAction, s.trace, "bucket", "prefix", "user", "status", "min_duration").ServedLocally(),
+			admin.GetAs("top", topAction, s.top, "seconds", "limit", "sort").ServedLocally(),
 		},
 		Metrics: []prometheus.Collector{open, newLatencyCollector(drives)},
 	}
