@@ -27,7 +27,7 @@ import (
 // drive persists and only ever increases. If a drive's ceiling is lower than the one reported
 // earlier, the drive was rolled back.
 //
-// See docs/internals/decisions/0015-a-start-takes-a-number.md for the rationale and the remaining
+// See docs/internals/decisions/0015-start-numbers.md for the rationale and the remaining
 // gaps.
 
 // startsCollection holds one document per storage node, keyed by node ID.
