@@ -4,8 +4,8 @@ import "time"
 
 // AccountInfo describes an account in the response of GET accounts.
 type AccountInfo struct {
-	ID        string     `json:"id"`
-	Canonical string     `json:"canonical_id"`
+	ID        string     `json:"id"`           // 12 digits
+	Canonical string     `json:"canonical_id"` // 64 hex digits; identifies owners in S3 responses
 	Name      string     `json:"name"`
 	Operator  bool       `json:"operator,omitempty"` // true for the operator's account
 	Created   *time.Time `json:"created,omitempty"`

@@ -12,7 +12,7 @@ type BackupFile struct {
 type RestoreRequest struct {
 	Backup    string `json:"secret_backup"` // as returned by POST backup
 	Overwrite bool   `json:"overwrite"`     // Replace existing items with those in the backup.
-	RootKeys  bool   `json:"root_keys"`     // Adopt the backup's root keys.
+	RootKeys  bool   `json:"root_keys"`     // Adopt the backup's root keys. The current ones stay valid for an hour.
 	DryRun    bool   `json:"dry_run"`
 }
 

@@ -38,6 +38,7 @@ type FailingTarget struct {
 
 // infoRoute returns GET info. Its Delivery field depends on the caller's permissions.
 func (h *Handler) infoRoute() Route {
+	// Returns an overview of the deployment.
 	route := Get("info", "admin:GetInfo", h.info)
 	next := route.handle
 	route.handle = func(r *http.Request, signed *auth.Request) (any, error) {

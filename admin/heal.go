@@ -52,7 +52,7 @@ type HealStatus struct {
 	// ReadFrom is a time since which every local shard has been verified by a scrub or an integrity
 	// check. It is null if unknown.
 	ReadFrom *time.Time `json:"read_from"`
-	Backlog  int        `json:"backlog"` // records that need repair
+	Backlog  int        `json:"backlog"` // records that need repair; the largest count of any node, at most 100,000
 	Blocked  int        `json:"blocked"` // the part of Backlog that is waiting for drives
 	Active   int        `json:"active"`  // records being repaired now
 	// MoreBacklog is true if too many records need repair to count them, so that Backlog is a lower bound.

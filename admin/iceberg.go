@@ -19,7 +19,7 @@ const (
 //	GET /_iceberg/v1/BUCKET/namespaces/NS/tables/NAME the schemas and snapshots, in "metadata"
 type IcebergStatus struct {
 	Bucket string `json:"bucket"`
-	State  string `json:"state"`
+	State  string `json:"state"` // enabled, disabled, or enabling (in progress or interrupted)
 	// Path is the path of the catalog's URI, on any S3 address of the cluster.
 	Path string `json:"path"`
 	// PrefixInUse means that the bucket has catalog state, or other objects under the reserved prefix.

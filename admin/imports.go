@@ -101,7 +101,7 @@ type ImportList struct {
 // Import describes the import from one remote.
 type Import struct {
 	Remote string `json:"remote"`
-	State  string `json:"state"`
+	State  string `json:"state"` // copying, waiting, finishing, releasing, finished, failed (passes resume) or canceled
 	// Pass is incremented by each request that changes the import, and by each automatic pass.
 	Pass        uint64     `json:"pass"`
 	PassStarted time.Time  `json:"pass_started"`
@@ -131,7 +131,7 @@ type Import struct {
 // ImportBucket describes the import of one bucket.
 type ImportBucket struct {
 	Name     string `json:"name"`
-	State    string `json:"state"`
+	State    string `json:"state"` // queued, copying, copied, comparing, verified, incomplete, stopped, finished or released (unverified)
 	ReadOnly bool   `json:"read_only"`
 	// Versions and Bytes count the source's versions and delete markers that the current pass has
 	// processed.

@@ -184,7 +184,7 @@ func usableCapacity(l *placement.Layout, free map[uint16]uint64) (room uint64, f
 
 // Usage is the response of GET /-/admin/v1/usage.
 type Usage struct {
-	At   time.Time `json:"counted_at"` // when the drives were queried; see object.Held
+	At   time.Time `json:"counted_at"` // when the drives were queried
 	Took float64   `json:"took_seconds"`
 	// when the figures were last known to be exact; null if never
 	Exact *time.Time `json:"exact_at"`
@@ -206,7 +206,7 @@ type BucketUsage struct {
 	NoncurrentBytes int64        `json:"noncurrent_bytes"`    // included in Bytes
 	DeleteMarkers   int64        `json:"delete_markers"`
 	Uploads         int64        `json:"uploads"`           // incomplete multipart uploads
-	UploadBytes     int64        `json:"upload_bytes"`      // size of their parts; not included in Bytes
+	UploadBytes     int64        `json:"upload_bytes"`      // size of their parts; not in Bytes; can briefly include a deleted multipart object
 	Classes         []ClassUsage `json:"classes,omitempty"` // by storage class
 }
 

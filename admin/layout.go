@@ -134,7 +134,7 @@ func LayoutOf(plan string) (uint64, error) {
 
 // RevertRequest is the body of POST layout/revert.
 type RevertRequest struct {
-	Plan uint64 `json:"plan"`
+	Plan uint64 `json:"plan"` // the plan's ID
 }
 
 // NodeRequest is the body of POST nodes/remove.

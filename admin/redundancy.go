@@ -12,6 +12,9 @@ import (
 // Redundancy describes the least redundant partition and the pending repairs. MayLose takes both
 // into account: a shard counts toward it only if nothing indicates that the shard may be missing
 // from its drive.
+//
+// Drives share a disk if they are on one device, RAID array, btrfs file system or ZFS pool. A drive
+// whose disk is unknown is assumed to share it with no other.
 type Redundancy struct {
 	Members    int  `json:"members"`     // drives per partition
 	Here       int  `json:"here"`        // members that are online
@@ -31,7 +34,7 @@ type Redundancy struct {
 	// one node or zone.
 	MayLoseNodes *int `json:"may_lose_nodes,omitempty"`
 	MayLoseZones *int `json:"may_lose_zones,omitempty"`
-	Wanting      int  `json:"wanting"` // records that need repair, according to the online drives
+	Wanting      int  `json:"wanting"` // records that need repair; each online drive counts at most 100,000
 	// Doubtful counts the records in Wanting that may be unreadable, because too few of their
 	// shards are known to be intact.
 	Doubtful int `json:"doubtful"`

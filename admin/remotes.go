@@ -76,7 +76,7 @@ type CompareRequest struct {
 	Bucket       string   `json:"bucket"`
 	Data         bool     `json:"data,omitempty"`       // also read and compare the data
 	ExtraKeys    []string `json:"extra_keys,omitempty"` // keys that the remote serves but does not list
-	After        string   `json:"after,omitempty"`      // BucketPage.Next of the previous page
+	After        string   `json:"after,omitempty"`      // `next` of the previous page
 	// Exact compares everything, even if the remote's bucket is a replication destination of Bucket, or
 	// if either bucket is unversioned.
 	Exact bool `json:"exact,omitempty"`

@@ -57,7 +57,7 @@ type ReplicationRule struct {
 // ReplicationStatus describes the backlog of one destination of a bucket.
 type ReplicationStatus struct {
 	Destination  string     `json:"destination"`
-	State        string     `json:"state"`
+	State        string     `json:"state"`   // current, pending, backfilling, failing, disabled or unknown
 	Pending      int64      `json:"pending"` // versions and deletions, including the failed ones
 	PendingBytes int64      `json:"pending_bytes"`
 	Failed       int64      `json:"failed"`
@@ -119,7 +119,7 @@ type ReplicationRequest struct {
 // ReplicationWaitRequest is the body of POST replication/wait.
 type ReplicationWaitRequest struct {
 	Bucket string `json:"bucket"`
-	Token  string `json:"token,omitempty"` // ReplicationWait.Token of the previous response
+	Token  string `json:"token,omitempty"` // from the previous response
 }
 
 // ReplicationWait is the response of POST replication/wait, which waits for a few seconds at most.

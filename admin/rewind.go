@@ -11,7 +11,7 @@ type RewindRequest struct {
 	DeleteNewer bool `json:"delete_newer,omitempty"`
 	// Times selects how replicas from other sites are dated. If it is empty and the choice affects the
 	// result, the rewind fails before it changes a key.
-	Times string `json:"times,omitempty"`
+	Times string `json:"times,omitempty"` // The value is "original" or "arrival".
 }
 
 // The values of RewindRequest.Times.
@@ -28,7 +28,7 @@ type RewindPreviewRequest struct {
 	Prefix      string    `json:"prefix,omitempty"`
 	DeleteNewer bool      `json:"delete_newer,omitempty"`
 	Times       string    `json:"times,omitempty"`
-	After       string    `json:"after,omitempty"` // Next of the previous page
+	After       string    `json:"after,omitempty"` // `next` of the previous page
 }
 
 // RewindCancelRequest is the body of POST /-/admin/v1/rewinds/cancel.
@@ -58,8 +58,8 @@ type RewindCounts struct {
 	Unchanged int64 `json:"unchanged"` // keys that already were as at that time
 	Restored  int64 `json:"restored"`
 	Deleted   int64 `json:"deleted"`
-	NoVersion int64 `json:"no_version"`
-	Skipped   int64 `json:"skipped"`
+	NoVersion int64 `json:"no_version"` // keys without a version from before that time
+	Skipped   int64 `json:"skipped"`    // keys that were written after the rewind started
 	Failed    int64 `json:"failed"`
 	// RestoredBytes is the size of the restored versions, which counts toward quotas.
 	RestoredBytes int64 `json:"restored_bytes"`
@@ -108,7 +108,7 @@ type Rewind struct {
 	Prefix      string    `json:"prefix,omitempty"`
 	DeleteNewer bool      `json:"delete_newer,omitempty"`
 	Times       string    `json:"times,omitempty"`
-	State       string    `json:"state"`
+	State       string    `json:"state"` // running, canceling, canceled, failed or done (single keys may have failed)
 	// Checked is the number of keys that were examined for the choice of Times, before the first change.
 	Checked int64 `json:"checked,omitempty"`
 	// TimesRequired means that the rewind failed without a change, because the request must specify Times.
@@ -118,7 +118,7 @@ type Rewind struct {
 	Ended   time.Time    `json:"ended,omitzero"`
 	Counts  RewindCounts `json:"counts"`
 	// Keys lists the first keys with each of the outcomes "no_version", "skipped" and "failed".
-	Keys []RewindKey `json:"keys"`
+	Keys []RewindKey `json:"keys"` // Each outcome is limited to 100 keys and 16 KiB.
 	// Error is the reason why the rewind failed or, while it is running, why it is waiting.
 	Error string `json:"error,omitempty"`
 }

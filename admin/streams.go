@@ -10,7 +10,8 @@ import (
 
 // TraceLine is one line of the response to GET /-/admin/v1/trace.
 type TraceLine struct {
-	// Type is one of the Trace constants.
+	// Type is request, connected or unreachable (the stream now includes or omits Process), keepalive
+	// (every ten seconds) or end.
 	Type    string        `json:"type"`
 	Process string        `json:"process,omitempty"` // the process that the line is from or about
 	Request *TraceRequest `json:"request,omitempty"`

@@ -1,5 +1,5 @@
-// Package openapi generates an OpenAPI 3.1 description of the admin API from its routes. A test in
-// package server keeps admin/openapi.json equal to the result.
+// Package openapi generates an OpenAPI 3.1 description and a Markdown reference of the admin API from
+// its routes. Tests in package server keep admin/openapi.json and the manual equal to the results.
 package openapi
 
 import (

@@ -56,7 +56,7 @@ func (s *schemas) of(t reflect.Type, response bool) object {
 		if t.Name() == "" {
 			return s.ofStruct(t, response)
 		}
-		name := strings.TrimPrefix(t.String(), "admin.")
+		name := schemaName(t)
 		if _, seen := s.named[name]; !seen {
 			s.named[name] = nil // ends the recursion of a type that contains itself
 			s.named[name] = s.ofStruct(t, response)
@@ -82,27 +82,41 @@ func (s *schemas) nullable(t reflect.Type, response bool) object {
 
 func (s *schemas) ofStruct(t reflect.Type, response bool) object {
 	properties, required := object{}, []string(nil)
-	var add func(reflect.Type)
-	add = func(t reflect.Type) {
-		for f := range t.Fields() {
-			tag := f.Tag.Get("json")
-			name, options, _ := strings.Cut(tag, ",")
-			switch {
-			case f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct:
-				add(f.Type)
-			case tag == "-" || !f.IsExported():
-			case strings.Contains(options, "omit"): // omitempty or omitzero
-				properties[cmp.Or(name, f.Name)] = s.of(f.Type, response)
-			default:
-				properties[cmp.Or(name, f.Name)] = s.nullable(f.Type, response)
-				required = append(required, cmp.Or(name, f.Name))
-			}
+	for _, f := range jsonFields(t) {
+		if f.optional {
+			properties[f.key] = s.of(f.Type, response)
+			continue
 		}
+		properties[f.key] = s.nullable(f.Type, response)
+		required = append(required, f.key)
 	}
-	add(t)
 	schema := object{"type": "object", "properties": properties}
 	if response && required != nil {
 		schema["required"] = required
 	}
 	return schema
+}
+
+func schemaName(t reflect.Type) string { return strings.TrimPrefix(t.String(), "admin.") }
+
+// jsonField is a struct field that encoding/json encodes.
+type jsonField struct {
+	reflect.StructField
+	owner    reflect.Type // the struct that declares the field
+	key      string
+	optional bool // omitempty or omitzero
+}
+
+// jsonFields returns the encoded fields of a struct, including those of embedded structs.
+func jsonFields(t reflect.Type) (fields []jsonField) {
+	for f := range t.Fields() {
+		tag := f.Tag.Get("json")
+		name, options, _ := strings.Cut(tag, ",")
+		if f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct {
+			fields = append(fields, jsonFields(f.Type)...)
+		} else if tag != "-" && f.IsExported() {
+			fields = append(fields, jsonField{f, t, cmp.Or(name, f.Name), strings.Contains(options, "omit")})
+		}
+	}
+	return fields
 }

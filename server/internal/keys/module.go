@@ -26,13 +26,22 @@ func (m *Manager) Module(monitor *Monitor, all func() docstore.Catalog) feature.
 	module := feature.Module{
 		Name: "keys",
 		Routes: []admin.Route{
+			// Generates new root credentials. The previous ones stay valid for `keep_seconds`, at most 30
+			// days. Fails if the server's configuration sets the credentials.
 			admin.Post("keys/rotate", "admin:RotateRootKeys", a.rotateRoot).If(onNode).WithSecrets(),
+			// Lists the master key IDs. Fails with 503 while the first key is being generated.
 			admin.Get("master-keys", "admin:ListMasterKeys", a.listMaster),
+			// Returns all master keys in the format of a master key file.
 			admin.Post("master-keys/export", "admin:ExportMasterKeys", a.exportMaster).If(onNode).WithSecrets(),
+			// Adds the keys of a master key file. Fails with 412 if a node cannot store them.
 			admin.Post("master-keys/import", "admin:ImportMasterKeys", a.importMaster).If(onNode).WithSecrets(),
+			// Generates a master key and starts using it. Fails with 412 if a node cannot store it.
 			admin.Post("master-keys/rotate", "admin:RotateMasterKey", a.rotateMaster).If(onNode),
+			// Lists the named keys for SSE-KMS.
 			admin.Get("encryption-keys", "admin:ListEncryptionKeys", a.listNamed).If(onNode),
+			// Creates a named key.
 			admin.Post("encryption-keys/create", "admin:CreateEncryptionKey", a.createNamed).If(onNode),
+			// Adds a version to a named key, and uses it for new data.
 			admin.Post("encryption-keys/rotate", "admin:RotateEncryptionKey", a.rotateNamed).If(onNode),
 		},
 		Collections: docstore.Catalog{rootCollection, givenCollection, masterkeys.Collection, namedkeys.Collection, ProblemCollection},

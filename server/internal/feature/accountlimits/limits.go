@@ -29,7 +29,9 @@ func Module(env feature.Env, perAccount bool) feature.Module {
 		Name:     "accountlimits",
 		Requires: upgrade.AccountLimits,
 		Routes: []admin.Route{
+			// Returns the account limits and their usage.
 			admin.Get("accounts/limits", "admin:GetQuotas", s.list),
+			// Changes the limits of one account, or the defaults.
 			admin.Post("accounts/limits/set", "admin:SetQuota", s.set),
 		},
 		Collections: docstore.Catalog{Collection},

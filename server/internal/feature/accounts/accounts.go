@@ -22,12 +22,19 @@ func Module(env feature.Env) feature.Module {
 	return feature.Module{
 		Name: "accounts",
 		Routes: []admin.Route{
+			// Lists the accounts, starting with the operator's.
 			admin.Get("accounts", "admin:ListAccounts", s.list),
+			// Creates an account, and returns its root credentials.
 			admin.Post("accounts/create", "admin:CreateAccount", s.create).WithSecrets(),
+			// Replaces an account's root credentials.
 			admin.Post("accounts/key", "admin:CreateAccountKey", withAccount(env, s.replaceRootKey)).WithSecrets(),
+			// Disables an account's keys and sessions.
 			admin.Post("accounts/close", "admin:CloseAccount", withAccount(env, s.close)),
+			// Revokes the existing temporary credentials of an account, user or role.
 			admin.Post("accounts/end-sessions", "admin:EndSessions", s.revokeSessions),
+			// Reopens a closed account.
 			admin.Post("accounts/open", "admin:OpenAccount", withAccount(env, s.reopen)),
+			// Removes an account. Fails with 412 unless it is closed and owns no buckets.
 			admin.Post("accounts/remove", "admin:RemoveAccount", withAccount(env, s.remove)),
 		},
 	}

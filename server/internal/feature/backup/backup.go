@@ -49,7 +49,10 @@ func Module(s Service) feature.Module {
 	return feature.Module{
 		Name: "backup",
 		Routes: []admin.Route{
+			// Returns a backup of the control plane. Package server/backup documents the format.
 			admin.Post("backup", "admin:BackUpControlPlane", create).If(!s.Env.IsGateway()).WithSecrets(),
+			// Restores a backup of up to 512 MiB, and never replaces or removes key material. A damaged
+			// backup changes nothing. If the restore fails partway, repeat it.
 			admin.PostUpTo("restore", "admin:RestoreControlPlane", admin.MaxBackup, restore).If(!s.Env.IsGateway()).WithSecrets(),
 		},
 	}

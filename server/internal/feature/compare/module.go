@@ -68,7 +68,10 @@ func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersion
 	}
 	return feature.Module{
 		Name: "compare", Requires: upgrade.Import,
-		Routes: []admin.Route{admin.PostUpTo("compare", "admin:CompareBuckets", MaxRequest, compare)},
+		Routes: []admin.Route{
+			// Returns one page of a comparison with a remote bucket. The body may exceed 64 KiB.
+			admin.PostUpTo("compare", "admin:CompareBuckets", MaxRequest, compare),
+		},
 	}
 }
 

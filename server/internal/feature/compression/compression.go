@@ -18,7 +18,9 @@ func Module(env feature.Env) feature.Module {
 	return feature.Module{
 		Name: "compression",
 		Routes: []admin.Route{
+			// Lists the buckets that compress new objects.
 			admin.Get("compression", "admin:GetCompression", s.list),
+			// Turns compression on or off for a bucket. Fails with 501 until the cluster is finalized.
 			admin.Post("compression/set", "admin:SetCompression", s.set),
 		},
 	}

@@ -27,6 +27,7 @@ func Module(env feature.Env) feature.Module {
 		Name:     "growth",
 		Requires: upgrade.Documents,
 		Routes: []admin.Route{
+			// Returns the total usage at four-hour intervals.
 			admin.Get("usage/history", "admin:GetUsage", func(*http.Request) (admin.Growth, error) { return Load(env.Control), nil }),
 		},
 		Collections: docstore.Catalog{collection},

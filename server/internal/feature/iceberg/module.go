@@ -96,8 +96,12 @@ func (s *Service) Module() feature.Module {
 	m := feature.Module{
 		Name: "iceberg", Requires: upgrade.Iceberg,
 		Routes: []admin.Route{
+			// Reports the state of a bucket's Iceberg catalog.
 			admin.Get("iceberg", "admin:GetIceberg", s.status, "bucket").OrOnBucket("s3:ListBucket"),
+			// Enables a catalog. Fails with 412 if the reserved prefix is in use, its state is invalid, or
+			// another feature conflicts.
 			admin.Post("iceberg/enable", "admin:SetIceberg", s.serveEnable).OrOnBucket("s3:PutBucketPolicy"),
+			// Disables a catalog.
 			admin.Post("iceberg/disable", "admin:SetIceberg", s.serveDisable).OrOnBucket("s3:PutBucketPolicy"),
 		},
 		Mounts:  []feature.Mount{{Path: MountPath, Handler: s.handler}},

@@ -58,11 +58,18 @@ func Module(c Config) feature.Module {
 	m := feature.Module{
 		Name: "import", Requires: upgrade.Import, Collections: docstore.Catalog{jobs, records, extraKeys},
 		Routes: []admin.Route{
+			// Reports the progress of all imports. Poll it, because the other routes do not wait.
 			admin.Get("imports", "admin:ListImports", s.status),
+			// Returns one page of a dry run. The body may exceed 64 KiB.
 			admin.PostUpTo("imports/check", "admin:CheckImport", compare.MaxRequest, s.check),
+			// Starts or changes an import. It can create users and keys, so allow it only to administrators.
+			// Fails with 412 if a destination bucket contains other data. The body may exceed 64 KiB.
 			admin.PostUpTo("imports/start", "admin:StartImport", compare.MaxRequest, s.start),
+			// Starts the final pass. It can create users and keys, so allow it only to administrators.
 			admin.Post("imports/finish", "admin:FinishImport", s.finish),
+			// Opens a bucket that an import has left closed.
 			admin.Post("imports/open", "admin:FinishImport", s.openBucket),
+			// Cancels imports. `buckets` requires `release`.
 			admin.Post("imports/cancel", "admin:CancelImport", s.cancel),
 		},
 	}

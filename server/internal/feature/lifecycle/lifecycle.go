@@ -30,7 +30,9 @@ func Module(env feature.Env) feature.Module {
 	return feature.Module{
 		Name: "lifecycle",
 		Routes: []admin.Route{
+			// Reports the last lifecycle run, summed over the drives that respond.
 			admin.Get("lifecycle", "admin:GetLifecycle", s.status),
+			// Simulates a run at the next midnight UTC. The body may exceed 64 KiB.
 			admin.PostUpTo("lifecycle/try", "admin:TryLifecycle", 2*admin.MaxRules, s.dryRun),
 		},
 		Metrics: []prometheus.Collector{newCollector(env.Engine.Healer.Parts.Aging.Total)},

@@ -33,9 +33,13 @@ func Module(env feature.Env, targets *Targets) feature.Module {
 		s = service{env, targets, env.Engine.Healer.Parts.Notifier}
 	}
 	m.Routes = []admin.Route{
+		// Lists the notification targets.
 		admin.Get("notify/targets", "admin:ListNotificationTargets", s.list).If(onNode),
+		// Creates or replaces a target. Omitted fields other than `format` lose their values.
 		admin.Post("notify/put", "admin:PutNotificationTarget", s.withTarget(s.put)).WithSecrets().If(onNode),
+		// Deletes a target.
 		admin.Post("notify/remove", "admin:RemoveNotificationTarget", s.withTarget(s.remove)).If(onNode),
+		// Sends a test event. Fails with 503 if the target does not accept it.
 		admin.Post("notify/test", "admin:TestNotificationTarget", s.withTarget(s.sendTestEvent)).If(onNode),
 	}
 	if !onNode {

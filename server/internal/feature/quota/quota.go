@@ -19,7 +19,9 @@ func Module(env feature.Env) feature.Module {
 	return feature.Module{
 		Name: "quota",
 		Routes: []admin.Route{
+			// Lists the bucket quotas, and then the account quotas.
 			admin.Get("quotas", "admin:GetQuotas", s.list),
+			// Sets or removes a quota.
 			admin.Post("quotas/set", "admin:SetQuota", s.set),
 		},
 		Collections: docstore.Catalog{Collection},

@@ -48,7 +48,9 @@ func Module(env feature.Env, e *Enforcer) feature.Module {
 		Name:     "ratelimit",
 		Requires: upgrade.RateLimits,
 		Routes: []admin.Route{
+			// Lists the rate limits.
 			admin.Get("rate-limits", "admin:GetQuotas", s.list),
+			// Sets or removes a rate limit.
 			admin.Post("rate-limits/set", "admin:SetQuota", s.set),
 		},
 		Collections: docstore.Catalog{collection},

@@ -103,10 +103,16 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 	return feature.Module{
 		Name: "remote", Requires: upgrade.Import, Collections: docstore.Catalog{collection, grants},
 		Routes: []admin.Route{
+			// Lists the registered S3 stores and their grants.
 			admin.Get("remotes", "admin:ListRemotes", r.list),
+			// Creates or replaces a remote. Fails with 412 if it is unreachable or rejects the credentials,
+			// or if its URL changes while an import or a replication rule uses it.
 			admin.Post("remotes/set", "admin:SetRemote", set).WithSecrets(),
+			// Removes a remote. Fails with 412 while an import or a replication rule uses it.
 			admin.Post("remotes/remove", "admin:RemoveRemote", remove),
+			// Allows an account to replicate to buckets of a remote.
 			admin.Post("remotes/grant", "admin:GrantRemote", changeGrant(Grants{Env: r.env}.grant)),
+			// Revokes a grant.
 			admin.Post("remotes/revoke", "admin:GrantRemote", changeGrant(Grants{Env: r.env}.revoke)),
 		},
 	}

@@ -56,11 +56,22 @@ func (s *Service) Module(named bool) feature.Module {
 	m := feature.Module{
 		Name: "replication", Requires: upgrade.Replication,
 		Routes: []admin.Route{
+			// Reports rules and backlogs. With `bucket`, it waits up to five seconds for a new scan.
+			// Otherwise, it returns the previous scan's results.
+			// The state is unknown before the first scan, and if the destination was deleted or replaced.
 			admin.Get("replication", "admin:GetReplication", s.list, "bucket").OrOnBucket(get),
+			// Waits up to ten seconds for a bucket's changes to be replicated. Fails with 412 if a change
+			// failed, or if the destination was deleted, was replaced or is missing replicas.
 			admin.Post("replication/wait", "admin:GetReplication", s.wait).OrOnBucket(get),
+			// Adds or replaces a rule. If the caller has admin:GrantRemote, it also grants the rule's prefix
+			// to the bucket. Fails with 412 if the destination cannot be used.
+			// A replaced rule keeps `replicas`, `drop_tags` and `unversioned_destination` if they are omitted.
 			admin.Post("replication/add", "admin:SetReplication", s.add).OrOnBucket(put),
+			// Removes rules. Without `force`, it fails with 412 if changes are or may be pending.
 			admin.Post("replication/remove", "admin:SetReplication", s.remove).OrOnBucket(put),
+			// Sends a bucket's objects again.
 			admin.Post("replication/resync", "admin:SetReplication", s.resync).OrOnBucket(put),
+			// Retries the changes that have failed.
 			admin.Post("replication/retry", "admin:SetReplication", s.retry).OrOnBucket(put),
 		},
 	}

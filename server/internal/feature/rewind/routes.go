@@ -56,9 +56,14 @@ func Module(c Config) feature.Module {
 	m := feature.Module{
 		Name: "rewind", Requires: upgrade.Rewind, Collections: docstore.Catalog{jobs},
 		Routes: []admin.Route{
+			// Returns a bucket's latest point-in-time restore.
 			admin.GetPerBucket("rewinds", s.status, "bucket"),
+			// Reports what a point-in-time restore would do, for up to 500 keys per page.
 			admin.PostPerBucket("rewinds/preview", s.preview),
+			// Starts a point-in-time restore. Fails with 400 if `to` is in the future, and with 412 if
+			// versioning is not enabled or a restore of the bucket is running.
 			admin.PostPerBucket("rewinds/start", s.start),
+			// Cancels a point-in-time restore. After an outage, its counts may omit the last batch of keys.
 			admin.PostPerBucket("rewinds/cancel", s.cancel),
 		},
 	}

@@ -75,7 +75,13 @@ func (s *Service) Module(env feature.Env, drives func() []*disk.Drive) feature.M
 	return feature.Module{
 		Name: "streams",
 		Routes: []admin.Route{
+			// Streams the completed S3 requests of all processes that match every filter. `user` is a name,
+			// ARN, access key ID, account ID, root or anonymous. `status` is a comma-separated list of
+			// codes, classes such as 5xx, or error. `min_duration` has the form 500ms.
 			admin.Stream[admin.TraceLine]("trace", traceAction, s.trace, "bucket", "prefix", "user", "status", "min_duration").ServedLocally(),
+			// Measures all processes for `seconds` (1 to 60, by default 5). Each list has `limit` entries (1
+			// to 100, by default 10), and `sort` is requests, bytes, errors or time. A process reports its
+			// 1,000 busiest names, and counts those beyond 10,000 as "(other)".
 			admin.GetAs("top", topAction, s.top, "seconds", "limit", "sort").ServedLocally(),
 		},
 		Metrics: []prometheus.Collector{open, newLatencyCollector(drives)},
