@@ -11,7 +11,7 @@ func (c *Config) ImportedFrom() string { return string(c.Document(ImportDocument
 
 // ClosedDocument is the name of the document that denies all access to a bucket, except to the root user
 // of its owner. An import sets it while it cannot copy a setting that protects the bucket. Its value
-// identifies these settings, and is interpreted only by the import.
+// identifies these settings, and is interpreted only by the import. See also ClosedByRestore.
 const ClosedDocument = "closed"
 
 // Closed reports whether only the root user of the owner has access to the bucket.

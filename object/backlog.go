@@ -26,6 +26,12 @@ func (r Replicator) Buckets() (list []Bucket) {
 	return list
 }
 
+// Paused returns the reason why the replication of a bucket is paused, or "".
+func (r Replicator) Paused(id uint64) string {
+	b, _ := r.s.control.BucketByID(id)
+	return b.Config.Paused()
+}
+
 // Refresh loads the latest buckets and layout from the control plane.
 func (r Replicator) Refresh(ctx context.Context) error {
 	return errs.Wrap("object.Refresh", r.s.control.Refresh(ctx))

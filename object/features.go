@@ -16,6 +16,7 @@ var documentFeatures = map[string]*upgrade.Feature{
 	bucket.ImportDocument:       upgrade.Import,
 	bucket.IcebergDocument:      upgrade.Iceberg,
 	bucket.ClosedDocument:       upgrade.ClosedBuckets,
+	bucket.PausedDocument:       upgrade.PausedBuckets,
 	bucket.LifecycleDocument:    upgrade.Lifecycle,
 	bucket.EncryptionDocument:   upgrade.Encryption,
 	bucket.CompressionDocument:  upgrade.Compression,

@@ -17,10 +17,10 @@ import (
 // keys.
 
 // BucketsWithLifecycle returns the buckets that have enabled lifecycle rules. It omits buckets that
-// are being imported, whose rules wait.
+// are paused or being imported, whose rules wait.
 func (s *Store) BucketsWithLifecycle() (list []Bucket) {
 	for _, b := range s.control.Buckets() {
-		if !b.Deleting && b.Config.ImportedFrom() == "" && b.Config.Lifecycle().Enabled() {
+		if !b.Deleting && b.Config.RunsLifecycle() {
 			list = append(list, b)
 		}
 	}

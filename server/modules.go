@@ -18,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/iceberg"
 	"github.com/ostraka/ostraka/server/internal/feature/lifecycle"
 	"github.com/ostraka/ostraka/server/internal/feature/notify"
+	"github.com/ostraka/ostraka/server/internal/feature/paused"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
 	"github.com/ostraka/ostraka/server/internal/feature/ratelimit"
 	"github.com/ostraka/ostraka/server/internal/feature/rewind"
@@ -38,6 +39,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		s.catalog.Module(),
 		lifecycle.Module(env),
 		notify.Module(env, s.targets),
+		paused.Module(env),
 		quota.Module(env),
 		ratelimit.Module(env, s.rates),
 		rewind.Module(rewind.Config{Env: env, Encryption: s.encryption, Compression: s.compressor}),
@@ -81,6 +83,16 @@ func (modules moduleList) failingTargets(ctx context.Context) (list []admin.Fail
 	for _, m := range modules {
 		if m.FailingTargets != nil {
 			list = append(list, m.FailingTargets(ctx)...)
+		}
+	}
+	return list
+}
+
+// warnings returns the warnings of the modules of this process.
+func (modules moduleList) warnings() (list []string) {
+	for _, m := range modules {
+		if m.Warnings != nil {
+			list = append(list, m.Warnings()...)
 		}
 	}
 	return list

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -532,7 +533,9 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	adminConfig.LeastParity = func(l *placement.Layout) admin.ClassParity { return ops.LeastParity(s.engine, l) }
 	adminConfig.AttachDrive = ops.Attacher{Drives: s.drives, Engine: s.engine, MetadataDirs: cfg.MetadataDirs}.Attach
 	adminConfig.Finalizer = ops.Finalizer{Control: s.control, OlderMembers: s.peers.olderMembers, Logger: log}
-	adminConfig.Warnings = func() []string { return append(status.copyWarnings(), s.monitor.Warnings()...) }
+	adminConfig.Warnings = func() []string {
+		return slices.Concat(status.copyWarnings(), s.monitor.Warnings(), moduleList(s.modules).warnings())
+	}
 	iamHandler := api.New(api.Config{MinIO: s.minioMode, Store: s.iam, Verifier: adminVerifier, Decider: decider, Refresh: s.control.Refresh, Proxies: cfg.Proxies, Logger: log,
 		Tokens: tokenVerifier(cfg, log), SignIns: s.ldap, OpenAccounts: cfg.OpenBuckets, Founded: func() time.Time { return creationTime(s.control.State(), s.drives) },
 		Features: s.supports, Region: cfg.Region, Audit: s.process.logs.audit, Secrets: authConfig.SessionKeys})

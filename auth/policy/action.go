@@ -13,6 +13,7 @@ GetInfo GetStatus GetProfile GetUsage GetQuotas SetQuota GetLifecycle TryLifecyc
 ListDrives AddDrive ReplaceDrive QuarantineDrive ReleaseDrive ReopenDrive GiveUpDrives
 TraceRequests GetTop
 GetIceberg SetIceberg
+ListPausedBuckets ResumeBuckets
 GetReplication SetReplication GrantRemote
 ListNodes SetNodeZone ReadmitNode RemoveNode ReserveNode
 GetLayout PlanLayout ApplyLayout RevertLayout
@@ -163,7 +164,7 @@ s3:ListenBucketNotification s3:ListenNotification admin:TraceRequests admin:GetT
 admin:ReserveNode ` + version4Actions
 
 // version4Actions lists the actions that were added with cluster version 4.
-const version4Actions = `admin:GetIceberg admin:SetIceberg`
+const version4Actions = `admin:GetIceberg admin:SetIceberg admin:ListPausedBuckets admin:ResumeBuckets`
 
 var newActionSet = func() (set actionSet) {
 	for _, name := range strings.Fields(newActions) {

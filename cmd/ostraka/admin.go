@@ -117,6 +117,7 @@ func adminCommand(p process) *cobra.Command {
 		quotaCommand(p, &e),
 		rateLimitCommand(p, &e),
 		compressionCommand(p, &e),
+		pausedCommand(p, &e),
 		icebergCommand(p, &e),
 		lifecycleCommand(p, &e),
 		rewindCommand(p, &e),

@@ -50,6 +50,9 @@ var (
 
 	Replication = define(3, "bucket replication")
 
+	PausedBuckets = define(4, "pausing replication and lifecycle rules after a recovery")
+	RecoveryFiles = define(4, "recovery files on the drives")
+
 	DefaultCORS      = define(4, "the CORS default of stores that are created in MinIO mode")
 	Iceberg          = define(4, "the Iceberg REST catalog and its policy actions")
 	ReservedSuffixes = define(4, "bucket names with suffixes that AWS reserves, in MinIO mode")

@@ -215,7 +215,7 @@ func (a *Aging) refreshBuckets(ctx context.Context, list []*record) []*record {
 		}
 		same := x.bucket.ID == r.bucket.ID
 		r.bucket = &x.bucket
-		return !same || x.bucket.Config.ImportedFrom() != "" || !x.bucket.Config.Lifecycle().Enabled()
+		return !same || !x.bucket.Config.RunsLifecycle()
 	})
 }
 

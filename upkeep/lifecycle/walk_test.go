@@ -310,6 +310,7 @@ func TestBucketIsRefreshedBeforeExpiring(t *testing.T) {
 	for what, change := range map[string]func(*object.Bucket){
 		"the rules were taken back": func(b *object.Bucket) { b.Config = b.Config.With(bucket.LifecycleDocument, nil) },
 		"the bucket keeps versions": func(b *object.Bucket) { b.Versioning = object.Enabled },
+		"the bucket was paused":     func(b *object.Bucket) { b.Config = b.Config.With(bucket.PausedDocument, []byte("a drill")) },
 	} {
 		w := upkeeptest.New(t, object.Unversioned)
 		w.Put("k", 10)

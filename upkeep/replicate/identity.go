@@ -123,7 +123,7 @@ func (l *lane) open(ctx context.Context, b object.Bucket, rule *bucket.Replicati
 	if state.Replaced {
 		return nil, ErrReplaced
 	}
-	d, err := l.s.destinations.Open(ctx, b, rule)
+	d, err := l.s.openUnlessPaused(ctx, b, rule)
 	if err != nil || !l.s.marks.SupportsChecks() {
 		return d, err
 	}

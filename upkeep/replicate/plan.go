@@ -24,7 +24,7 @@ func newPlan(b object.Bucket, checks bool) *plan {
 	records := recordsOf(b.Config)
 	for _, destination := range destinationsOf(b) {
 		_, backfilling := p.backfills[destination]
-		p.statuses = append(p.statuses, Status{Bucket: b.Name, Destination: destination, Backfilling: backfilling,
+		p.statuses = append(p.statuses, Status{Bucket: b.Name, Destination: destination, Backfilling: backfilling, Paused: b.Config.Paused(),
 			Disabled: b.Config.Replication().EnabledRule(destination) == nil, State: b.Config.DestinationState(destination),
 			rules: rulesID{b.Epoch, records[destination].Resync}})
 	}
@@ -50,6 +50,9 @@ func (s *Sender) currentPlans() []*plan {
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.plans))
 }
+
+// sends reports whether the bucket may have lanes.
+func (p *plan) sends() bool { return p != nil && p.bucket.Config.Paused() == "" }
 
 func (p *plan) has(destination string) bool {
 	return p != nil && slices.ContainsFunc(p.statuses, func(s Status) bool { return s.Destination == destination })

@@ -105,7 +105,7 @@ func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bu
 	if t.Rule = ruleFor(t, c.Destination); t.Rule == nil || t.Rule.Disabled || b.Config.DestinationState(c.Destination).Replaced {
 		return false, nil
 	}
-	d, err := s.destinations.Open(ctx, b, t.Rule)
+	d, err := s.openUnlessPaused(ctx, b, t.Rule)
 	if err != nil || d.Ordered() {
 		return false, err
 	}

@@ -137,7 +137,7 @@ func (s *Sender) updateLanes(ctx context.Context, running *sync.WaitGroup) {
 	for id, l := range s.lanes {
 		p := s.plans[id.bucket]
 		_, marked := s.marked[id.bucket]
-		if p.has(id.destination) && (marked || !l.idle()) {
+		if p.has(id.destination) && p.sends() && (marked || !l.idle()) {
 			p.configure(l, share)
 			l.offerRetries()
 			continue
@@ -166,7 +166,7 @@ func (p *plan) configure(l *lane, share func() float64) {
 // startLanes starts the missing lanes of a bucket. The caller holds s.mu.
 func (s *Sender) startLanes(ctx context.Context, bucket uint64, running *sync.WaitGroup) {
 	p, share := s.plans[bucket], sync.OnceValue(s.share)
-	for i := 0; p != nil && i < len(p.statuses); i++ {
+	for i := 0; p.sends() && i < len(p.statuses); i++ {
 		id := laneID{bucket, p.statuses[i].Destination}
 		if s.lanes[id] != nil {
 			continue
@@ -225,7 +225,7 @@ func (s *Sender) offerRecent(ctx context.Context, running *sync.WaitGroup) {
 		for bucket, list := range keys {
 			s.marked[bucket] = time.Now()
 			s.startLanes(ctx, bucket, running)
-			for i, p := 0, s.plans[bucket]; p != nil && i < len(p.statuses); i++ {
+			for i, p := 0, s.plans[bucket]; p.sends() && i < len(p.statuses); i++ {
 				for _, key := range list {
 					s.lanes[laneID{bucket, p.statuses[i].Destination}].offer(key)
 				}

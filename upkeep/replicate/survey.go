@@ -29,6 +29,8 @@ const (
 
 // Status describes the backlog of one destination of a bucket.
 type Status struct {
+	Paused string // the reason why the bucket is paused, or ""
+
 	Bucket, Destination    string
 	Pending, Bytes, Failed int64     // versions and deletions; Pending includes Failed
 	Oldest                 time.Time // when the oldest pending change was made; zero if there is none
@@ -78,6 +80,8 @@ const MissingReplica = "it is a replica from another site, and the destination d
 func (s *Status) Problem() string {
 	switch {
 	case s.Disabled:
+	case s.Paused != "":
+		return PauseProblem(s.Paused)
 	case s.State.Replaced:
 		return ErrReplaced.Error()
 	case s.State.Deleted:
@@ -91,7 +95,7 @@ func (s *Status) Problem() string {
 
 // provable reports whether an empty backlog proves that the destination has all changes.
 func (s *Status) provable() bool {
-	return !s.Backfilling && !s.Disabled && !s.State.Replaced && !s.State.Deleted
+	return s.Paused == "" && !s.Backfilling && !s.Disabled && !s.State.Replaced && !s.State.Deleted
 }
 
 // covers reports whether s proves that all changes up to the ballot last have been delivered.
@@ -242,7 +246,7 @@ func (s *Sender) StatusesOf(b object.Bucket) (list []Status) {
 			continue
 		}
 		status := p.latest
-		if status.State = current.State; status.rules != current.rules || status.Watermark.After(s.env.Now()) || !status.provable() {
+		if status.State, status.Paused = current.State, current.Paused; status.rules != current.rules || status.Watermark.After(s.env.Now()) || !status.provable() {
 			status.Watermark, status.Disabled = time.Time{}, current.Disabled
 			status.Backfilling = current.Backfilling || status.Backfilling && status.rules == current.rules
 		}

@@ -129,7 +129,7 @@ func (r *settingsRun) updateClosed(complete bool) error {
 	slices.Sort(ids)
 	b, value := r.local(), strings.Join(ids, " ")
 	switch {
-	case value == string(b.Config.Document(bucket.ClosedDocument)), !complete && b.Config.Closed():
+	case value == string(b.Config.Document(bucket.ClosedDocument)), !complete && b.Config.Closed(), b.Config.IsClosedByRestore() && value == "":
 		return nil
 	case value == "":
 		return r.Objects.SetBucketConfig(r.ctx, *b, bucket.ClosedDocument, nil)

@@ -91,6 +91,9 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 			problem = s.destinationProblem(ctx, b, rule, survey, limit > 0)
 		}
 		status := describeDestination(destination, survey, rule != nil, problem)
+		if rule != nil && b.Config.Paused() != "" {
+			status.State, status.Watermark = admin.ReplicationPaused, nil
+		}
 		if user != nil {
 			redact(&status, user.Allow(ctx, "s3:ListBucketVersions", "") == nil)
 		}
@@ -123,6 +126,9 @@ func findSurvey(surveys []replicate.Status, destination string) *replicate.Statu
 func (s *Service) destinationProblem(ctx context.Context, b object.Bucket, rule *bucket.ReplicationRule, survey *replicate.Status,
 	probe bool,
 ) string {
+	if reason := b.Config.Paused(); reason != "" {
+		return replicate.PauseProblem(reason)
+	}
 	if err := s.grants.Check(&b, rule.Remote, rule.Bucket, rule.Prefix); err != nil {
 		return errs.Public(err)
 	}

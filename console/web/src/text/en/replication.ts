@@ -23,7 +23,7 @@ export default {
   bandwidth: 'Bandwidth limit',
   bandwidthWhy: 'Bytes per second, such as 50 MiB. Leave empty for no limit.',
   destination: (name: string) => `Destination ${name}`,
-  states: { current: 'Up to date', pending: 'Replicating', backfilling: 'Finding existing objects', failing: 'Failing', disabled: 'Disabled', unknown: 'Status unknown' } as Record<string, string>,
+  states: { current: 'Up to date', pending: 'Replicating', backfilling: 'Finding existing objects', failing: 'Failing', paused: 'Paused', disabled: 'Disabled', unknown: 'Status unknown' } as Record<string, string>,
   watermark: (time: string) => `Every change acknowledged before ${time} has reached the destination.`,
   noWatermark: 'The server has not yet determined which changes have reached the destination.',
   nothingPending: 'Nothing is pending.',

@@ -1,0 +1,22 @@
+package bucket
+
+// PausedDocument is the name of the document that stops a bucket's replication and lifecycle rules until
+// the operator resumes them. Changes are still marked for replication. Its value is the reason.
+const PausedDocument = "paused"
+
+// Paused returns the reason why replication and lifecycle rules are paused, or "" if they are not.
+func (c *Config) Paused() string { return string(c.Document(PausedDocument)) }
+
+// ClosedByRestore is the value of ClosedDocument in a bucket whose access settings may be outdated after
+// a restore of the control plane.
+const ClosedByRestore = "restore"
+
+// IsClosedByRestore reports whether a restore has closed the bucket.
+func (c *Config) IsClosedByRestore() bool {
+	return string(c.Document(ClosedDocument)) == ClosedByRestore
+}
+
+// RunsLifecycle reports whether the bucket has lifecycle rules that may act now.
+func (c *Config) RunsLifecycle() bool {
+	return c.ImportedFrom() == "" && c.Paused() == "" && c.Lifecycle().Enabled()
+}

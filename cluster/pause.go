@@ -1,0 +1,26 @@
+package cluster
+
+import (
+	"strings"
+
+	"github.com/ostraka/ostraka/bucket"
+)
+
+// pauseBuckets pauses replication and lifecycle rules in the buckets that affected selects, or in all
+// buckets if it is nil. Earlier reasons are kept. s must be a state that is not published yet.
+func (s *State) pauseBuckets(reason string, affected func(*bucket.Bucket) bool) {
+	for _, b := range s.Buckets() {
+		if affected != nil && !affected(&b) {
+			continue
+		}
+		reasons := b.Config.Paused()
+		if !strings.Contains(reasons, reason) {
+			reasons = strings.TrimPrefix(reasons+"; "+reason, "; ")
+		}
+		// The new revision makes a concurrent resume fail its compare-and-swap.
+		s.documents = s.documents.with(&Document{Collection: bucketCollection, Key: configurationKey(b.ID, bucket.PausedDocument),
+			Revision: s.Applied, Value: []byte(reasons)})
+		b.Config = b.Config.With(bucket.PausedDocument, []byte(reasons))
+		s.put(&b)
+	}
+}
