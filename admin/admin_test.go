@@ -142,7 +142,7 @@ func TestAdminAPI(t *testing.T) {
 			did: []string{"check /spare", "replace 1 /spare"}},
 		{name: "replace a drive that serves while another is not up to date", method: "POST",
 			path: "drives/replace", body: `{"path":"/spare","old":1}`, change: behind(4), status: 412,
-			has: []string{"drives 4", "missed while"}, did: []string{"check /spare"}},
+			has: []string{"drive 4", "missed while"}, did: []string{"check /spare"}},
 		{name: "replace it by force", method: "POST", path: "drives/replace",
 			body: `{"path":"/spare","old":1,"force":true}`, change: behind(4), status: 200,
 			did: []string{"check /spare", "replace 1 /spare"}},
@@ -202,7 +202,7 @@ func TestAdminAPI(t *testing.T) {
 		{name: "quarantine while others want repair", method: "POST", path: "drives/quarantine",
 			body: `{"drive":1}`, change: wants(3), status: 412,
 			has: []string{"the repair of 2 records might need drive 1"}},
-		{name: "quarantine while another is not up to date", method: "POST", path: "drives/quarantine", body: `{"drive":1}`, change: behind(2), status: 412, has: []string{"drives 2"}},
+		{name: "quarantine while another is not up to date", method: "POST", path: "drives/quarantine", body: `{"drive":1}`, change: behind(2), status: 412, has: []string{"drive 2 missed"}},
 		{name: "quarantine for a reason that reverses the line", method: "POST", path: "drives/quarantine", body: `{"drive":1,"reason":"a\u202eb"}`, status: 400, has: []string{"printable"}},
 		{name: "quarantine for a reason with a control character above ASCII", method: "POST", path: "drives/quarantine", body: `{"drive":1,"reason":"a\u009bb"}`, status: 400, has: []string{"printable"}},
 		{name: "quarantine for a reason in words of other languages", method: "POST", path: "drives/quarantine",
@@ -351,7 +351,7 @@ func TestRedundancyCountsDataWithAnEarlierProfile(t *testing.T) {
 		{"the first drive is away", without(first), true, false, 0},
 		{"the first drive is away, and all is re-coded", without(first), false, true, 1},
 	} {
-		if got := redundancyOf(l, c.here, all, c.old); got.Readable != c.readable || got.MayLose != c.lose {
+		if got := assessRedundancy(l, c.here, all, health.Outstanding{OldProfiles: c.old}); got.Readable != c.readable || got.MayLose != c.lose {
 			t.Errorf("%s: readable %v, %d may be lost; want %v, %d", c.name, got.Readable, got.MayLose, c.readable, c.lose)
 		}
 	}
@@ -366,7 +366,7 @@ func TestRedundancyIsThatOfTheWorstPartition(t *testing.T) {
 			for here := range 1 << drives {
 				for _, sound := range []int{here, here &^ 1, 0} {
 					on := func(set int) func(uint16) bool { return func(num uint16) bool { return set>>(num-1)&1 == 1 } }
-					got := redundancyOf(l, on(here), on(sound), false)
+					got := assessRedundancy(l, on(here), on(sound), health.Outstanding{})
 					readable, writable, lose := true, true, drives
 					for i := range l.Partitions() {
 						g := l.Group(i)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // These paths report whether the whole cluster has a quorum. The server also serves them under
@@ -163,39 +164,12 @@ func (h *Handler) reportedRedundancy(o health.Outstanding) Redundancy {
 		r.Unknown = "the repair backlog is too large to check completely"
 	case r.Readable && r.Doubtful > len(lost):
 		r.Unknown = "some records that are awaiting repair have not been checked yet"
-	case r.Readable && r.Sound < r.Members:
-		if class := h.exposedClass(0); class != "" {
+	case r.Readable && r.Sound < r.Members && h.LeastParity != nil:
+		f := h.knownFacts(o)
+		f.LeastParity = h.LeastParity(f.Layout)
+		if class := safety.Decide(f, nil, safety.Temporary).Margin.ExposedClass; class != "" {
 			r.Unknown = "objects of the storage class " + class + " may have too few shards on the online drives"
 		}
 	}
 	return r
-}
-
-// exposedClass returns a storage class that has objects, and fewer parity shards than a partition has
-// drives that are offline or being rebuilt. It returns "" if there is none. If gone is not 0, that
-// drive counts as offline, and only its partitions are considered.
-func (h *Handler) exposedClass(gone uint16) string {
-	if h.LeastParity == nil {
-		return ""
-	}
-	l, sound := h.Layout(), map[uint16]bool{}
-	for _, d := range l.Drives() {
-		sound[d.Num] = d.Num != gone && h.inService(d.Num)
-	}
-	for _, x := range h.Operator.Replacements() {
-		sound[x.New] = false
-	}
-	least := h.LeastParity(l)
-	for p := range l.Partitions() {
-		class, parity := least(p)
-		for _, num := range l.Group(p).Drives {
-			if !sound[num] {
-				parity--
-			}
-		}
-		if parity < 0 && (gone == 0 || l.Group(p).Position(gone) >= 0) {
-			return class
-		}
-	}
-	return ""
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // remoteHealer fails the test if it is asked for information that only the other nodes have.
@@ -43,15 +44,14 @@ func TestHealthIsNotGoodIfAStorageClassHasTooFewShards(t *testing.T) {
 	}{{0, 1, false}, {1, 1, false}, {2, 2, false}, {2, 1, true}} {
 		h := newFake().handlerOf(layoutOf(t, erasure.Profile{Data: 4, Parity: 2}, 6), func(cfg *Config) {
 			cfg.DriveOnline = func(num uint16) bool { return num > c.offline }
-			cfg.LeastParity = func(*placement.Layout) ClassParity {
+			cfg.LeastParity = func(*placement.Layout) safety.ClassParity {
 				return func(uint32) (string, int) { return placement.ClassReduced, c.parity }
 			}
 		})
 		if r := h.reportedRedundancy(health.Outstanding{}); strings.Contains(r.Unknown, placement.ClassReduced) != c.exposed {
 			t.Errorf("%d offline drives and %d parity shards: %v", c.offline, c.parity, r)
 		}
-		plan := &ReplaceAnswer{Old: 1, After: Redundancy{Readable: true}}
-		why := h.replaceObjection(t.Context(), plan, health.Outstanding{})
+		why := h.objection(t.Context(), 1, safety.Permanent, Redundancy{Writable: true})
 		if strings.Contains(why, placement.ClassReduced) != c.exposed {
 			t.Errorf("%d offline drives and %d parity shards: objection %q", c.offline, c.parity, why)
 		}

@@ -1,12 +1,11 @@
 package admin
 
 import (
-	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // GiveUpRequest is the body of POST drives/give-up. It force-removes drives that are permanently
@@ -24,6 +23,10 @@ type GiveUpAnswer struct {
 	DryRun bool     `json:"dry_run"`
 	Drives []uint16 `json:"drives"`           // the force-removed drives
 	Losses []string `json:"losses,omitempty"` // descriptions of certain or possible data loss
+	// Safety is safe, unsafe or unknown. If it is unknown, Losses lists the missing information.
+	Safety string `json:"safety,omitempty"`
+	// Warnings lists the conditions that the operator must check. They do not require accept_loss.
+	Warnings []string `json:"warnings,omitempty"`
 	// Plan is the plan that reassigns the drives' partitions. It has been applied unless this is a
 	// dry run. It is null if another plan is in progress or no plan is possible; Problem then gives
 	// the reason.
@@ -46,7 +49,11 @@ func (h *Handler) giveUp(r *http.Request, q *GiveUpRequest) (*GiveUpAnswer, erro
 		return nil, err
 	}
 	a.DryRun = q.DryRun
-	a.Losses = append(a.Losses, h.forceRemoveLosses(r, a.Drives)...)
+	v := h.decide(r.Context(), a.Drives, safety.Permanent)
+	a.Safety, a.Losses = v.Answer.String(), append(a.Losses, v.Reasons...)
+	if v.Isolation != "" {
+		a.Warnings = append(a.Warnings, v.Isolation)
+	}
 	if len(a.Losses) > 0 {
 		a.Refused = "data would or could be lost: " + strings.Join(a.Losses, "; ")
 	}
@@ -60,21 +67,7 @@ func (h *Handler) giveUp(r *http.Request, q *GiveUpRequest) (*GiveUpAnswer, erro
 	if err != nil {
 		return nil, err
 	}
-	done.Drives, done.Losses = a.Drives, a.Losses
+	done.Drives, done.Safety, done.Losses, done.Warnings = a.Drives, a.Safety, a.Losses, a.Warnings
 	h.Logger.Warn("an operator force-removed drives", "drives", a.Drives, "accept_loss", q.AcceptLoss)
 	return done, nil
-}
-
-// forceRemoveLosses describes the records that may depend on the given drives.
-func (h *Handler) forceRemoveLosses(r *http.Request, drives []uint16) (list []string) {
-	o := h.outstanding(r.Context(), true)
-	gone := func(num uint16) bool { return slices.Contains(drives, num) }
-	if records := h.recordsAtRisk(r.Context(), o, drives); records > 0 {
-		list = append(list, fmt.Sprintf("%s might be unreadable without these drives", pluralize(records, "record")))
-	}
-	if late := slices.DeleteFunc(slices.Concat(o.Behind, o.Silent), gone); len(late) > 0 {
-		slices.Sort(late)
-		list = append(list, fmt.Sprintf("the drives to remove might hold data that drives %s missed while they were offline; wait for healing to finish", joinNumbers(slices.Compact(late))))
-	}
-	return list
 }

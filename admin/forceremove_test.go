@@ -83,13 +83,15 @@ func TestForceRemoveRequiresAcceptingDataLoss(t *testing.T) {
 			has: []string{`"much"`}, did: []string{"give up [2]"}},
 		{name: "what has shards that others lack", body: `{"drives":[2]}`, change: func(f *fake, _ *fakePlanner) {
 			f.outstanding.Wants = []health.Want{{Partition: 1, Drives: []uint16{3, 4}, Registers: 9}}
-		}, status: 412, has: []string{"9 records might be unreadable without these drives"}},
+		}, status: 412, has: []string{"9 records might be unreadable without drive 2"}},
 		{name: "what lacks shards itself", body: `{"drives":[2]}`, change: func(f *fake, _ *fakePlanner) {
 			f.outstanding.Wants = []health.Want{{Partition: 1, Drives: []uint16{2}, Registers: 9}}
 		}, status: 200, did: []string{"give up [2]"}},
-		{name: "while another is not up to date", body: `{"drives":[2]}`,
-			change: func(f *fake, _ *fakePlanner) { f.outstanding.Behind = []uint16{4} }, status: 412,
-			has: []string{"drives 4", "missed while"}},
+		{name: "while too few others are up to date", body: `{"drives":[2]}`,
+			change: func(f *fake, _ *fakePlanner) { f.outstanding.Behind = []uint16{3, 4} }, status: 412,
+			has: []string{"known to be up to date"}},
+		{name: "as many drives as the parity allows", body: `{"drives":[2,3]}`, change: func(f *fake, _ *fakePlanner) { f.paths[2].Open = false },
+			status: 200, has: []string{`"safety": "safe"`, `"warnings"`, "just enough drives"}, did: []string{"give up [2 3]"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFake()

@@ -70,3 +70,11 @@ func AreGiven(drives []uint16) string {
 	}
 	return Numbered(drives) + " are"
 }
+
+func joinNumbers(list []uint16) string {
+	text := make([]string, len(list))
+	for i, num := range list {
+		text[i] = fmt.Sprint(num)
+	}
+	return strings.Join(text, ", ")
+}

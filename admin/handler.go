@@ -24,6 +24,7 @@ import (
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // Drives provides the local drives to the admin API. *node.Set implements it.
@@ -97,7 +98,7 @@ type Config struct {
 	Nodes func(ctx context.Context) []NodeStatus
 	// Changes returns the moves of the current plan that have started but are not published yet. It
 	// is nil in a standalone server.
-	Changes func() Changes
+	Changes func() safety.Changes
 	// Audit receives an entry for each POST request. If nil, auditing is off.
 	Audit *audit.Log
 	// AllBuckets returns the buckets of all accounts.
@@ -111,7 +112,10 @@ type Config struct {
 	// AttachDrive, if set, copies needed shards from the retired drive at path. See AttachRequest.
 	AttachDrive func(ctx context.Context, path, cursor string) (*AttachResult, error)
 	// LeastParity, if set, reports the storage classes in use. It waits only briefly for the drives.
-	LeastParity func(*placement.Layout) ClassParity
+	LeastParity func(*placement.Layout) safety.ClassParity
+	// SafetyFacts gathers the facts for taking drives out of service, except for the full drives.
+	// The Handler never calls it concurrently.
+	SafetyFacts func(ctx context.Context, drives []uint16, loss safety.Loss) *safety.Facts
 	// Relay passes a request to the node that it concerns. It is nil in a standalone server.
 	Relay RelayFunc
 	// TrustRotator is nil on a gateway.

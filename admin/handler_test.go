@@ -24,6 +24,7 @@ import (
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // fake implements all dependencies of a Handler.
@@ -119,7 +120,15 @@ func (f *fake) handlerOf(l *placement.Layout, change ...func(*Config)) *Handler 
 	for _, f := range change {
 		f(&c)
 	}
-	return New(c)
+	h := New(c)
+	h.SafetyFacts = func(context.Context, []uint16, safety.Loss) *safety.Facts {
+		facts := h.knownFacts(f.outstanding)
+		if h.LeastParity != nil {
+			facts.LeastParity = h.LeastParity(l)
+		}
+		return facts
+	}
+	return h
 }
 
 func ask(t *testing.T, h http.Handler, method, target string) (int, string) {

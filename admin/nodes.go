@@ -105,7 +105,7 @@ func (h *Handler) missing() (list []string) {
 		}
 		list = append(list, text)
 	}
-	if n, until := h.stalledPartitions(0); n > 0 {
+	if n, until := h.stalledPartitions(); n > 0 {
 		list = append(list, describeStalled(n, h.Layout().Partitions(), until))
 	}
 	return list

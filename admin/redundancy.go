@@ -2,11 +2,10 @@ package admin
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // Redundancy describes the least redundant partition and the pending repairs. MayLose takes both
@@ -61,175 +60,17 @@ type Redundancy struct {
 	Crowded int `json:"without_room,omitempty"`
 }
 
-// withStalled returns r adjusted for n blocked partitions.
-func (r Redundancy) withStalled(n int, of uint32, until string) Redundancy {
-	if n > 0 {
-		r.Still, r.Of, r.Until = n, of, until
-		r.Readable, r.Writable, r.MayLose, r.MayLoseDisks, r.MayLoseNodes, r.MayLoseZones = false, false, 0, 0, nil, nil
+// newRedundancy converts a margin of the layout l to its form in the API.
+func newRedundancy(l *placement.Layout, m safety.Margin) Redundancy {
+	r := Redundancy{
+		Members: m.Members, Here: m.Online, Sound: m.Filled, Partitions: m.Partitions, ReadsNeed: m.ReadsNeed, WritesNeed: m.WritesNeed,
+		Readable: m.Readable, Writable: m.Writable, MayLose: m.MayLose, Wanting: m.Pending, Doubtful: m.Doubtful, Unreadable: m.Unreadable,
+		Behind: m.Behind, Crowded: m.Full, Still: m.Stalled, Until: m.Until,
+	}
+	if m.Stalled > 0 {
+		r.Of = l.Partitions()
 	}
 	return r
-}
-
-// redundancyOf assesses the redundancy of a layout. The function here reports whether a drive is
-// online, and the function sound reports whether it also has all its shards. If old is set, data
-// may still use a narrower, earlier erasure profile, and the result accounts for that.
-func redundancyOf(l *placement.Layout, here, sound func(num uint16) bool, old bool) Redundancy {
-	var worst Redundancy
-	margin := 0 // how many more drives the worst partition so far has than reads need
-	for p := range l.Partitions() {
-		g := l.Group(p)
-		k := int(g.Profile.Data)
-		r := Redundancy{Members: len(g.Drives), ReadsNeed: max(g.Quorum.R, k), WritesNeed: g.Quorum.W, Partitions: 1}
-		for _, num := range g.Drives {
-			if !here(num) {
-				continue
-			}
-			r.Here++
-			if sound(num) {
-				r.Sound++
-			}
-		}
-		spare := r.Sound - k
-		if old {
-			spare = min(spare, spareBefore(l, g, func(num uint16) bool { return here(num) && sound(num) }))
-		}
-		r.Readable = r.Here >= g.Quorum.R && spare >= 0
-		r.Writable = r.Readable && r.Here >= g.Quorum.W
-		// Assume the worst case, in which the next drive to fail is one that has all its shards.
-		m := min(r.Here-g.Quorum.R, spare)
-		r.MayLose = max(m, 0)
-		switch {
-		case p == 0 || m < margin || m == margin && r.Here < worst.Here:
-			worst, margin = r, m
-		case m == margin && r.Here == worst.Here:
-			worst.Partitions++
-		}
-	}
-	return worst
-}
-
-// spareBefore returns how many more drives can fail without losing data that was written when the
-// partition was narrower.
-func spareBefore(l *placement.Layout, g placement.Group, good func(num uint16) bool) int {
-	spare := len(g.Drives)
-	for _, p := range l.Profiles() {
-		if p.Width() >= len(g.Drives) {
-			continue
-		}
-		n := int(p.Standard.Parity)
-		for _, num := range g.Drives[:p.Width()] {
-			if !good(num) {
-				n--
-			}
-		}
-		spare = min(spare, n)
-	}
-	return spare
-}
-
-// assessRedundancy is like redundancyOf, but also accounts for pending repairs.
-func assessRedundancy(l *placement.Layout, here, sound func(num uint16) bool, o health.Outstanding) Redundancy {
-	r := redundancyOf(l, here, sound, o.OldProfiles)
-	late := func(num uint16) bool { return slices.Contains(o.Behind, num) || slices.Contains(o.Silent, num) }
-	for _, d := range l.Drives() {
-		if here(d.Num) && late(d.Num) {
-			r.Behind++
-		}
-	}
-	certain := func(num uint16) bool { return sound(num) && !late(num) }
-	r.MayLose = min(r.MayLose, redundancyOf(l, here, certain, o.OldProfiles).MayLose)
-	if o.More {
-		r.MayLose = 0
-	}
-	for _, w := range o.Wants {
-		r.Wanting += w.Registers
-		good, known := countGoodShards(l, w, func(num uint16) bool { return here(num) && certain(num) })
-		if w.Checked == health.Unreadable {
-			r.MayLose, r.Doubtful, r.Unreadable = 0, r.Doubtful+w.Registers, r.Unreadable+w.Registers
-			continue
-		}
-		if !known {
-			r.MayLose = 0
-			if w.Checked != health.Readable && w.Partition < l.Partitions() && !ackedWritesReadable(l.Group(w.Partition), func(num uint16) bool { return here(num) && sound(num) }) {
-				r.Doubtful += w.Registers
-			}
-			continue
-		}
-		k := int(l.Group(w.Partition).Profile.Data)
-		spare := good - k
-		r.MayLose = max(min(r.MayLose, spare), 0)
-		if good, _ = countGoodShards(l, w, func(num uint16) bool { return here(num) && sound(num) }); good < k && w.Checked != health.Readable {
-			r.Doubtful, r.Unreadable = r.Doubtful+w.Registers, r.Unreadable+w.Registers
-		}
-	}
-	return r
-}
-
-// ackedWritesReadable reports whether every acknowledged write can be read from the good drives of
-// a partition, regardless of which drives stored it. A write is acknowledged only once
-// placement.ShardQuorum shards are durable.
-func ackedWritesReadable(g placement.Group, good func(num uint16) bool) bool {
-	least := placement.ShardQuorum(g.Profile, g.Spread)
-	for _, num := range g.Drives {
-		if !good(num) {
-			least--
-		}
-	}
-	return least >= int(g.Profile.Data)
-}
-
-// fullPartitions counts the partitions that have too few online drives with free space.
-func fullPartitions(l *placement.Layout, here func(num uint16) bool, full map[uint16]bool) (n int) {
-	if len(full) == 0 {
-		return 0
-	}
-	for p := range l.Partitions() {
-		g := l.Group(p)
-		takes := 0
-		for _, num := range g.Drives {
-			if here(num) && !full[num] {
-				takes++
-			}
-		}
-		if takes < placement.ShardQuorum(g.Profile, g.Spread) {
-			n++
-		}
-	}
-	return n
-}
-
-// countGoodShards counts the drives that certainly hold the shards of the records in w. It
-// considers only the drives for which the function counts returns true. The result known is false
-// if w does not specify which drives are missing shards.
-func countGoodShards(l *placement.Layout, w health.Want, counts func(num uint16) bool) (n int, known bool) {
-	if w.Drives == nil || w.Partition >= l.Partitions() {
-		return 0, false
-	}
-	for _, num := range l.Group(w.Partition).Drives {
-		if counts(num) && !slices.Contains(w.Drives, num) {
-			n++
-		}
-	}
-	return n, true
-}
-
-// recordsRelyingOn counts the records whose repair may need drive num, because other drives may be
-// missing their shards. The result late lists the other drives that may be missing further data,
-// beyond the known repairs.
-func recordsRelyingOn(l *placement.Layout, o health.Outstanding, num uint16) (records int, late []uint16) {
-	for _, w := range o.Wants {
-		if w.Drives == nil || w.Partition >= l.Partitions() ||
-			!slices.Contains(w.Drives, num) && slices.Contains(l.Group(w.Partition).Drives, num) {
-			records += w.Registers
-		}
-	}
-	for _, d := range slices.Concat(o.Behind, o.Silent) {
-		if _, member := l.Drive(d); member && d != num {
-			late = append(late, d)
-		}
-	}
-	slices.Sort(late)
-	return records, slices.Compact(late)
 }
 
 // String returns a summary for operators.
@@ -303,6 +144,19 @@ func (r Redundancy) spare() string {
 	}
 	if len(why) > 0 {
 		text += ", with " + strings.Join(why, " and ")
+	}
+	return text
+}
+
+// describeStalled formats the message for n blocked partitions.
+func describeStalled(n int, of uint32, until string) string {
+	verb, fails := "are", "fail"
+	if n == 1 {
+		verb, fails = "is", "fails"
+	}
+	text := fmt.Sprintf("%d of %d partitions %s blocked while switching to new drives, and %s with 503", n, of, verb, fails)
+	if until != "" {
+		text += " until " + until
 	}
 	return text
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // spareOf returns a layout of n drives in which each partition leaves one drive unused. For as many
@@ -56,21 +58,20 @@ func TestStartedMembershipChangeBlocksWithoutItsDrives(t *testing.T) {
 		{"all others never come back", g.Drives[1:], g.Drives[1:], true, ""},
 	} {
 		here := func(num uint16) bool { return !slices.Contains(c.away, num) }
-		n, until := stalledPartitions(l, Changes{Moves: moves, Retired: func(num uint16) bool { return slices.Contains(c.retired, num) }}, here, func(uint16) bool { return true })
+		n, until := stalledPartitions(l, safety.Changes{Moves: moves, Retired: func(num uint16) bool { return slices.Contains(c.retired, num) }}, here)
 		if (n == 1) != c.stands || c.until == "" && until != "" || !strings.HasPrefix(until, c.until) {
 			t.Errorf("%s: %d partitions stand still, until %q; W is %d, Z %d", c.name, n, until, q.W, q.Z)
 		}
 	}
 	// If bringing any one of the offline drives back would unblock the partition, the message must
 	// say "one of drives".
-	if _, until := stalledPartitions(l, Changes{Moves: moves}, func(num uint16) bool { return !slices.Contains(g.Drives[3:6], num) },
-		func(num uint16) bool { return true }); !strings.Contains(until, "one of drives ") {
+	if _, until := stalledPartitions(l, safety.Changes{Moves: moves}, func(num uint16) bool { return !slices.Contains(g.Drives[3:6], num) }); !strings.Contains(until, "one of drives ") {
 		t.Errorf("until %q", until)
 	}
 	// A move that is already part of the published layout must not count as blocking its partition.
 	gone := slices.Clone(moves)
 	gone[0].From = to
-	if n, _ := stalledPartitions(l, Changes{Moves: gone}, func(uint16) bool { return false }, func(uint16) bool { return true }); n != 0 {
+	if n, _ := stalledPartitions(l, safety.Changes{Moves: gone}, func(uint16) bool { return false }); n != 0 {
 		t.Errorf("a move that the layout has already: %d stand still", n)
 	}
 }
@@ -87,7 +88,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 		f.paths = append(f.paths, node.PathStatus{Path: "/d", Num: d.Num, Known: true, Open: !slices.Contains(away, d.Num)})
 	}
 	h := f.handlerOf(l, func(c *Config) {
-		c.Changes = func() Changes { return Changes{Moves: moves} }
+		c.Changes = func() safety.Changes { return safety.Changes{Moves: moves} }
 		c.Nodes = func(context.Context) []NodeStatus { return nil }
 	})
 	const says = "1 of 16 partitions is blocked while switching to new drives, and fails with 503 until one of drives "
@@ -115,7 +116,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 		h,
 		http.MethodPost,
 		"/-/admin/v1/drives/quarantine",
-		strings.Replace(`{"drive":N}`, "N", joinNumbers(away[:1]), 1),
+		fmt.Sprintf(`{"drive":%d}`, away[0]),
 	); code != http.StatusPreconditionFailed ||
 		!strings.Contains(body, "blocked while switching to new drives") {
 		t.Errorf("the quarantine: %d %s", code, body)

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -157,84 +155,10 @@ func TestAReplacementIsNotTakenOverBesideAPlan(t *testing.T) {
 func TestLossesAreReportedByPartition(t *testing.T) {
 	// Every partition uses all four drives. The quorums W and Z are both 3.
 	m := newMoving(t, "losses", 4, 2, 2)
-	none := bucket.Parse(map[string][]byte{placement.NoReduced: []byte("1")})
-	m.must(&command{op: opCreateBucket, bucket: bucket.Bucket{Name: "standard", Config: none}})
-	made, err := m.do(&command{op: opCreateBucket, bucket: bucket.Bucket{Name: "both", Config: none}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct {
-		drives                       []uint16
-		stuck, uncertain, unreadable int
-	}{
-		{nil, 0, 0, 0},
-		{[]uint16{1}, 0, 0, 0},
-		{[]uint16{1, 2}, 0, 8, 0},
-		{[]uint16{1, 2, 3}, 8, 0, 8},
-	} {
-		x := m.s.LossesOf(c.drives)
-		if len(x.Stuck) != c.stuck || len(x.Uncertain) != c.uncertain || len(x.Unreadable) != c.unreadable || len(x.Earlier)+len(x.Reduced) != 0 {
-			t.Errorf("without %v, and without data of REDUCED_REDUNDANCY: %+v", c.drives, x)
+	for lost, stuck := range []int{0, 0, 0, 8} {
+		if x := m.s.LossesOf([]uint16{1, 2, 3}[:lost]); len(x.Stuck) != stuck {
+			t.Errorf("without %d drives: got %+v, want %d stuck partitions", lost, x, stuck)
 		}
-	}
-	m.must(&command{op: opSetConfig, id: made.(bucket.Bucket).ID, document: placement.NoReduced})
-	if x := m.s.LossesOf([]uint16{1, 2}); len(x.Reduced) != 8 || len(x.Unreadable)+len(x.Earlier) != 0 {
-		t.Errorf("with data of REDUCED_REDUNDANCY, which has a shard less: %+v", x)
-	}
-}
-
-// Until a replacement finishes, the loss report must assume that the replacement drive has no
-// shards, even though it is already a member of its partitions.
-func TestADriveThatIsBeingFilledHasNoShards(t *testing.T) {
-	m := newMoving(t, "filled", 4, 2, 2)
-	m.must(&command{op: opBeginReplace, old: 1, drive: newDrive(99)})
-	r := m.s.Replacements()[0]
-	m.must(&command{op: opTakeOver, id: r.ID})
-	term := m.s.Replacements()[0].Term
-	m.must(&command{op: opPublishSwap, id: r.ID, term: term, partitions: m.s.Layout().PartitionsOf(1)})
-	m.must(&command{op: opFinishMembership, id: r.ID, term: term})
-	m.must(&command{op: opCreateBucket, bucket: bucket.Bucket{Name: "of before"}})
-	if x := m.s.LossesOf([]uint16{2}); len(x.Unreadable) != 0 || len(x.Reduced) != 8 {
-		t.Errorf("without one more: %+v", x)
-	}
-	if x := m.s.LossesOf([]uint16{2, 3}); len(x.Unreadable) != 8 {
-		t.Errorf("without two more, with one that has nothing yet: %+v", x)
-	}
-}
-
-// Objects written before partitions were widened stay on the original drives until they are
-// re-encoded. The loss report must take these objects into account.
-func TestLossesIncludeDataOfAnEarlierProfile(t *testing.T) {
-	m := newMoving(t, "earlier", 4, 2, 2)
-	l, err := placement.NewLayout(m.s.Layout().Drives()[:1], erasure.Profile{Data: 1}, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := l.Drives()[0].Num
-	for _, d := range m.s.Layout().Drives()[1:] {
-		if l, err = l.WithDrive(d); err != nil {
-			t.Fatal(err)
-		}
-	}
-	p := erasure.Profile{Data: 2, Parity: 2}
-	if l, err = l.WithProfile(p, placement.ReducedProfile(p)); err != nil {
-		t.Fatal(err)
-	}
-	for part := range l.Partitions() {
-		var list []placement.Move
-		for i, d := range l.Drives()[1:] {
-			list = append(list, placement.Move{Partition: part, Position: i + 1, To: d.Num})
-		}
-		if l, err = l.Move(list, slices.Repeat([]int{1}, len(list))); err != nil {
-			t.Fatal(err)
-		}
-	}
-	m.s.layout = l
-	if x := m.s.LossesOf([]uint16{first}); len(x.Earlier) != int(l.Partitions()) {
-		t.Errorf("without the drive of before: %+v", x)
-	}
-	if x := m.s.LossesOf([]uint16{first + 1}); len(x.Earlier) != 0 || len(x.Unreadable) != 0 {
-		t.Errorf("without one that came: %+v", x)
 	}
 }
 

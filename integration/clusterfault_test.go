@@ -802,22 +802,7 @@ func driveOfANodeReplaced(t *testing.T, c *sites) {
 		t.Fatal(err)
 	}
 	l.acknowledged(10, 2*time.Minute)
-	replace := func() error {
-		out, stderr, err := m.ostraka("admin", "drive", "replace", "--json", m.dirs[i])
-		if err != nil {
-			h, failed := m.healing()
-			return fmt.Errorf("%w: %s%s; healing: %+v", errors.Join(err, failed), out, stderr, h)
-		}
-		return nil
-	}
-	if err := replace(); err != nil {
-		// The command is refused until certain repairs have finished. Healing yields to requests, so
-		// under load the duration of those repairs would depend on the machine's speed.
-		t.Logf("pausing the load, because the replacement was refused: %v", err)
-		l.pause()
-		poll(t, 5*time.Minute, time.Second, "the drive to be replaced", replace)
-		l.resume()
-	}
+	m.replaceDrive("--json", m.dirs[i])
 	what := fmt.Sprintf("drive %s of %s is replaced", filepath.Base(m.dirs[i]), m.name)
 	c.suffer(l, what, times, func(limit time.Duration) {
 		poll(t, limit, 500*time.Millisecond, "the replacement to end", func() error {

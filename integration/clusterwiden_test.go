@@ -307,20 +307,12 @@ func (c *sites) goesForGood(l *load, m *site, drain []string) {
 	var said string
 	poll(c.t, 3*time.Minute, time.Second, m.name+" to be given up", func() error {
 		out, stderr, err := c.all[0].ostraka(drain...)
-		if err != nil && !l.paused && strings.Contains(stderr, "might be unreadable") {
-			// As the manual advises, let healing verify the objects written during the outage.
-			c.t.Logf("pausing the load, because the removal was refused: %s", stderr)
-			l.pause()
-		}
 		if err != nil {
 			return fmt.Errorf("%w: %s%s", err, out, stderr)
 		}
 		said = out
 		return nil
 	})
-	if l.paused {
-		l.resume()
-	}
 	if strings.Contains(said, "LOSS") {
 		c.t.Logf("giving up %s says:\n%s", m.name, said)
 	}

@@ -44,16 +44,16 @@ func TestReplaceRefusesADriveThatAnObjectDependsOn(t *testing.T) {
 	}
 }
 
-// replaceDrive runs drive replace until its safety check passes. The check refuses if it cannot
-// count the shards of the records that await repair in time.
+// replaceDrive runs drive replace, and fails the test if it is rejected as unsafe. It repeats the command
+// while the answer is unknown, which happens if a stalled machine makes a query time out.
 func (s *server) replaceDrive(args ...string) {
 	s.t.Helper()
-	poll(s.t, time.Minute, time.Second, "the replacement to be accepted", func() error {
+	poll(s.t, 3*time.Minute, time.Second, "the replacement to be accepted", func() error {
 		out, stderr, err := s.ostraka(append([]string{"admin", "drive", "replace"}, args...)...)
 		if err == nil {
 			return nil
 		}
-		if !strings.Contains(stderr, "might be unreadable") {
+		if !strings.Contains(stderr, "it is unknown whether") {
 			s.t.Fatalf("drive replace: %v\n%s%s", err, out, stderr)
 		}
 		return errors.New(stderr)

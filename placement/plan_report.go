@@ -117,7 +117,8 @@ func (s *domains) rowSpread(row []uint16, oneNode bool) int {
 	return f
 }
 
-// exposure computes the Exposure of a table whose partitions have the given spreads.
+// exposure computes the Exposure of a table whose partitions have the given spreads. The table
+// describes a future layout without faults, for which safety.Decide reduces to Quorum.Allows.
 func (s *domains) exposure(table []uint16, l *Layout, spreads []uint8) Exposure {
 	e := Exposure{Drives: s.n, Nodes: s.n, Zones: s.n, Domains: make([]DomainLoss, len(s.nodes)+len(s.zones))}
 	for i := range s.nodes {
@@ -157,10 +158,11 @@ func (s *domains) exposure(table []uint16, l *Layout, spreads []uint8) Exposure 
 			count[domain] = 0
 			x := &e.Domains[domain]
 			x.Most = max(x.Most, lost)
-			if q.N-lost < q.W {
+			reads, writes := q.Allows(prof, q.N-lost)
+			if !writes {
 				x.NoWrites++
 			}
-			if q.N-lost < max(q.R, int(prof.Data)) {
+			if !reads {
 				x.Unreadable++
 			}
 			return append(list, lost)

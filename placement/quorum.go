@@ -25,6 +25,12 @@ func RecordQuorum(p erasure.Profile, f int) Quorum {
 	return q
 }
 
+// Allows reports whether a partition with profile p can serve reads and writes while the given number
+// of its members are online.
+func (q Quorum) Allows(p erasure.Profile, online int) (reads, writes bool) {
+	return online >= max(q.R, int(p.Data)), online >= q.W
+}
+
 // WedgeQuorum returns Z, the number of members that a membership change must stop from serving the
 // old epoch. The remaining members are then too few for a write or a read. Z follows from N, W and
 // R. A retired drive never responds again, so it counts as stopped.

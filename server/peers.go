@@ -38,7 +38,7 @@ type peers interface {
 	// attachEngine connects this process's background work to that of the others. The engine must
 	// be open.
 	attachEngine()
-	// configureAdmin adds the cluster-specific parts to the admin API's configuration.
+	// configureAdmin adds the parts of the admin API's configuration that differ in a cluster.
 	configureAdmin(c *admin.Config, log *slog.Logger)
 	// wrapAdmin returns the admin handler of the process, given its local handler own. On a
 	// gateway, the result forwards some requests to a node. On a node, own also serves the requests
@@ -60,9 +60,14 @@ func (standalone) olderMembers() []string                                      {
 func (standalone) readEndings() bool                                           { return true }
 func (standalone) orderedIDs() bool                                            { return true }
 func (standalone) attachEngine()                                               {}
-func (standalone) configureAdmin(*admin.Config, *slog.Logger)                  {}
 func (standalone) wrapAdmin(own *admin.Handler, _ admin.Verifier) http.Handler { return own }
 func (standalone) wrapQuery(own http.Handler) http.Handler                     { return own }
+
+func (a standalone) configureAdmin(c *admin.Config, _ *slog.Logger) {
+	removals := ops.NewRemovals(a.s.engine, nil)
+	a.s.background(removals.Run)
+	c.SafetyFacts = removals.Facts
+}
 
 func (a standalone) describeUnreadable(l *placement.Layout, most int) string {
 	return fmt.Sprintf("%d of %d drives are online, but reads need %d; missing: %s", most, l.N(), l.Group(0).Quorum.R, a.offlineDrives(l))
@@ -113,6 +118,9 @@ func (x clustered) configureAdmin(c *admin.Config, log *slog.Logger) {
 	x.s.background(restarts.Run)
 	x.s.background(ops.Settings{Control: x.s.control.Cluster(), Apply: x.s.engine.Healer.Configure}.Follow)
 	c.Healer, c.Backlog, c.Restarts = health, health, restarts
+	removals := ops.NewRemovals(x.s.engine, health.Uncompared)
+	x.s.background(removals.Run)
+	c.SafetyFacts = removals.Facts
 	x.s.member.ServeHistory(c.History)
 	c.Histories = x.s.member.Histories
 	c.FailingTargets = x.s.member.ShareFailingTargets(moduleList(x.s.modules).failingTargets, x.s.gateway)

@@ -58,6 +58,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/ops"
 	"github.com/ostraka/ostraka/server/internal/peer"
 	"github.com/ostraka/ostraka/upkeep"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // These are the resource limits and timeouts of a process.
@@ -530,7 +531,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	if cfg.Role != config.GatewayRole { // A gateway is never the leader.
 		adminConfig.TrustRotator = ops.TrustRotator{Member: s.member, Logger: log}
 	}
-	adminConfig.LeastParity = func(l *placement.Layout) admin.ClassParity { return ops.LeastParity(s.engine, l) }
+	adminConfig.LeastParity = func(l *placement.Layout) safety.ClassParity { return ops.LeastParity(s.engine, l) }
 	adminConfig.AttachDrive = ops.Attacher{Drives: s.drives, Engine: s.engine, MetadataDirs: cfg.MetadataDirs}.Attach
 	adminConfig.Finalizer = ops.Finalizer{Control: s.control, OlderMembers: s.peers.olderMembers, Logger: log}
 	adminConfig.Warnings = func() []string {

@@ -10,12 +10,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/objecttest"
+	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/recode"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // This file simulates two scenarios. In the first, a single node is expanded into a cluster, which
@@ -348,9 +352,9 @@ func (g *grid) expendable() (m *machine, anytime, certain bool) {
 				nums = append(nums, d.num)
 			}
 		}
-		x := st.LossesOf(nums)
-		if len(nums) == 0 || len(l.Drives())-len(nums) < g.w.profile.N() || len(x.Stuck)+len(x.Begun)+len(x.Unreadable)+len(x.Reduced) > 0 {
-			continue // x.Earlier is not checked, because that data has been re-encoded.
+		x, v := st.LossesOf(nums), safety.Decide(factsAfterLosing(st, nums), nums, safety.Permanent)
+		if len(nums) == 0 || len(l.Drives())-len(nums) < g.w.profile.N() || len(x.Stuck)+len(x.Begun) > 0 || v.Answer != safety.Safe {
+			continue
 		}
 		anytime = true
 		for p := range l.Partitions() {
@@ -368,7 +372,7 @@ func (g *grid) expendable() (m *machine, anytime, certain bool) {
 			}
 		}
 		if m != nil {
-			return m, anytime, len(x.Uncertain) == 0
+			return m, anytime, v.Isolation == ""
 		}
 	}
 	return nil, false, false
@@ -541,3 +545,19 @@ func TestSimClusterGrows(t *testing.T) {
 
 // growingSeed yields a small cluster whose run usually covers all required situations.
 const growingSeed = 9
+
+// factsAfterLosing describes a repaired and re-encoded cluster in which only the given drives are offline.
+func factsAfterLosing(st *cluster.State, lost []uint16) *safety.Facts {
+	l := st.Layout()
+	f := &safety.Facts{Layout: l, Online: map[uint16]bool{}, Rebuilding: map[uint16]bool{}, Changes: safety.Changes{Retired: st.Retired}}
+	for _, d := range l.Drives() {
+		f.Online[d.Num] = !slices.Contains(lost, d.Num)
+	}
+	for _, r := range st.Replacements() {
+		f.Rebuilding[r.New] = true
+	}
+	if slices.ContainsFunc(st.Buckets(), func(b bucket.Bucket) bool { return b.Config.MayHoldReduced() }) {
+		f.LeastParity = func(p uint32) (string, int) { return placement.ClassReduced, int(l.ProfilesOf(p).Reduced.Parity) }
+	}
+	return f
+}

@@ -299,12 +299,19 @@ func (r *Runner) Survey(ctx context.Context, s health.Survey) health.Outstanding
 	return o
 }
 
-// withLocalState runs the callback and fills in the fields Behind and OldProfiles of its result.
-func (r *Runner) withLocalState(read func() health.Outstanding) health.Outstanding {
-	var local []uint16
+// Behind returns the local drives that have not been compared with the others since they returned.
+func (r *Runner) Behind() []uint16 { return r.Parts.Returned.Behind(r.localNumbers()) }
+
+func (r *Runner) localNumbers() (local []uint16) {
 	for _, d := range r.Open() {
 		local = append(local, d.Num())
 	}
+	return local
+}
+
+// withLocalState runs the callback and fills in the fields Behind and OldProfiles of its result.
+func (r *Runner) withLocalState(read func() health.Outstanding) health.Outstanding {
+	local := r.localNumbers()
 	// Read the list of uncompared drives before the work lists. A comparison that finishes in
 	// between adds its repairs to the work lists, so those repairs are not missed.
 	behind := r.Parts.Returned.Behind(local)

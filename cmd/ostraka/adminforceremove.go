@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // abandon shows the consequences of force-removing drives, asks for confirmation, and removes them.
@@ -62,8 +63,15 @@ func printGiveUp(w io.Writer, a *admin.GiveUpAnswer) error {
 	}
 	t := table(w)
 	fmt.Fprintf(t, "\nWARNING: %s will be removed permanently and can never rejoin; continue only if the failure is permanent\n", admin.Numbered(a.Drives))
+	for _, text := range a.Warnings {
+		fmt.Fprintf(t, "WARNING: %s\n", text)
+	}
+	label := "DATA LOSS"
+	if a.Safety == safety.Unknown.String() {
+		label = "NOT VERIFIED"
+	}
 	for _, text := range a.Losses {
-		fmt.Fprintf(t, "DATA LOSS\t%s\n", text)
+		fmt.Fprintf(t, "%s\t%s\n", label, text)
 	}
 	if a.Problem != "" {
 		fmt.Fprintf(t, "pending\t%s\n", a.Problem)

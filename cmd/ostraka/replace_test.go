@@ -142,7 +142,7 @@ func TestADriveIsReplacedOverARealServer(t *testing.T) {
 		}
 		s.start(5)
 		out := s.must([]string{"replaced", "cannot return to service"}, "drive", "list")
-		if strings.Count(out, "online") != 4 {
+		if strings.Count(out, "  online  ") != 4 {
 			t.Errorf("four drives should be online:\n%s", out)
 		}
 		code, _, stderr := s.admin("drive", "replace", s.dirs[4], "--old", "1")

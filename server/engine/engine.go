@@ -33,11 +33,13 @@ type Engine struct {
 
 	// mover is a separate metadata client for changes of partition membership.
 	mover *metadata.Client
+
+	control Plane
 }
 
 // New assembles an Engine.
 func New(c Config) *Engine {
-	e := &Engine{}
+	e := &Engine{control: c.Control}
 	all := c.Cluster.All()
 	e.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: all, Far: all.Far, Logger: c.Logger, Now: c.Now})
 

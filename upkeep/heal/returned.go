@@ -77,6 +77,13 @@ func (h *Returned) Back(num uint16) {
 	}
 }
 
+// Returns counts how often a drive has come back online since this process started.
+func (h *Returned) Returns(num uint16) uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.times[num]
+}
+
 // Pending reports whether any returned drive has not yet been compared with the others.
 func (h *Returned) Pending() bool {
 	h.mu.Lock()

@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/server/engine"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // Restarts decides whether a node can be stopped without an outage. It implements admin.Restarts,
@@ -57,7 +58,7 @@ type survey struct {
 	// valid.
 	noLeader bool
 	nodes    []surveyedNode
-	facts    admin.StopFacts
+	facts    safety.Facts
 	voters   map[uint16]bool // whether the voter is running, by drive
 
 	reservation reservation
@@ -171,11 +172,11 @@ func (r *Restarts) newSurvey(ctx context.Context) *survey {
 	}
 	s.reservation, s.revision = loadReservation(st)
 	all := h.collect(ctx, true)
-	s.facts = admin.StopFacts{
-		Layout: st.Layout(), Outstanding: all.outstanding(), Changes: Planner{Control: control}.Changes(),
-		LeastParity: verifiedLeastParity(ctx, r.engine, st),
-		Online:      map[uint16]bool{}, Down: map[uint16]bool{}, Full: map[uint16]bool{}, Incomplete: map[uint16]bool{},
+	s.facts = safety.Facts{
+		Layout: st.Layout(), Outstanding: all.outstanding(), Changes: engine.ChangesOf(st),
+		Online: map[uint16]bool{}, Down: map[uint16]bool{}, Full: map[uint16]bool{}, Rebuilding: map[uint16]bool{},
 	}
+	s.facts.LeastParity, s.facts.ClassesAssumed = r.engine.LeastParity(ctx, st.Layout())
 	view := h.c.Member.Mesh().View()
 	for i := range s.nodes {
 		n := &s.nodes[i]
@@ -184,7 +185,7 @@ func (r *Restarts) newSurvey(ctx context.Context) *survey {
 		s.addNode(n, all, n.alive && time.Since(is.Since) >= settleTime)
 	}
 	for _, x := range st.Replacements() {
-		s.facts.Online[x.Old], s.facts.Incomplete[x.New] = false, true
+		s.facts.Online[x.Old], s.facts.Rebuilding[x.New] = false, true
 	}
 	s.facts.Outstanding.OldProfiles = !h.Recoded(ctx, func(num uint16) bool { return !s.facts.Online[num] })
 	s.addVoters(all, control.Leader())
@@ -232,7 +233,6 @@ func (s *survey) addNode(n *surveyedNode, all reports, settled bool) {
 			n.doubt, n.unknown = "did not report the pending repairs of all its drives", true
 		default:
 			s.facts.Online[num] = true
-			s.facts.Incomplete[num] = slices.Contains(r.Outstanding.Behind, num)
 			if r.Drives[i].State == string(disk.StateFull) {
 				s.facts.Full[num] = true
 			}
@@ -279,7 +279,8 @@ func (s *survey) decide(n *surveyedNode) admin.StopCheck {
 		c.Reasons = append(c.Reasons, "no other node or gateway is serving S3 requests")
 	}
 	if len(n.drives) > 0 {
-		c.Reasons = slices.Concat(c.Reasons, s.facts.Obstacles(n.drives), s.quorumObstacles(n.drives))
+		v := safety.Decide(&s.facts, n.drives, safety.Temporary)
+		c.Unknown, c.Reasons = v.Answer == safety.Unknown, slices.Concat(c.Reasons, v.Reasons, s.quorumObstacles(n.drives))
 	}
 	if c.Safe = len(c.Reasons) == 0; c.Safe {
 		c.Reasons = []string{}

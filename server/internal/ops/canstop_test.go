@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // surveyOf returns the survey of the nodes a, b and c, which have one drive and one voter each,
@@ -36,8 +37,8 @@ func surveyOf(t *testing.T, held reservation, change func(all reports)) *survey 
 		t.Fatal(err)
 	}
 	change(all)
-	s.facts = admin.StopFacts{Layout: l, Outstanding: all.outstanding(),
-		Online: map[uint16]bool{}, Down: map[uint16]bool{}, Full: map[uint16]bool{}, Incomplete: map[uint16]bool{}}
+	s.facts = safety.Facts{Layout: l, Outstanding: all.outstanding(),
+		Online: map[uint16]bool{}, Down: map[uint16]bool{}, Full: map[uint16]bool{}, Rebuilding: map[uint16]bool{}}
 	for i := range s.nodes {
 		s.addNode(&s.nodes[i], all, true)
 	}
@@ -61,7 +62,7 @@ func TestCanStopReliesOnlyOnVerifiedNodes(t *testing.T) {
 		{"c has a hung drive", func(all reports) { all[c].Drives[0].Stale = true }, "drive 3", false},
 		{"b cannot reach c", func(all reports) { all[b].Offline = []uint16{3} }, "cannot reach: drive 3", false},
 		{"c cannot read its work lists", func(all reports) { all[c].Outstanding.Silent = []uint16{3} }, "did not report", true},
-		{"c has not been compared", func(all reports) { all[c].Outstanding.Behind = []uint16{3} }, "checking for missed writes", false},
+		{"c has not been compared", func(all reports) { all[c].Outstanding.Behind = []uint16{3} }, "checking for missed writes", true},
 		{"only b knows that c missed writes", func(all reports) {
 			all[b].Outstanding.Wants = []health.Want{{Drives: []uint16{3}, Registers: 7}}
 		}, "node c (drive 3): 7 records left", false},

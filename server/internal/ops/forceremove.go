@@ -87,23 +87,6 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("%d of %d partitions are switching to new drives, and the switch needs the drives that you want to remove: "+
 			"bring at least one of the offline drives back online", n, st.Layout().Partitions()))
 	}
-	if n := len(x.Unreadable); n > 0 {
-		a.Losses = append(a.Losses, fmt.Sprintf("%d of %d partitions would have too few shards left for reads: their object data is lost", n, st.Layout().Partitions()))
-	}
-	if n := len(x.Earlier); n > 0 && !p.recoded(ctx, a.Drives) {
-		a.Losses = append(a.Losses, fmt.Sprintf("%d of %d partitions might lose objects that still use an earlier erasure profile "+
-			"(see `ostraka admin heal status`)", n, st.Layout().Partitions()))
-	}
-	if n := len(x.Reduced); n > 0 {
-		a.Losses = append(a.Losses, fmt.Sprintf("%d of %d partitions would lose their REDUCED_REDUNDANCY objects, if they have any", n, st.Layout().Partitions()))
-	}
-	if n := len(x.Uncertain); n > 0 {
-		a.Losses = append(
-			a.Losses,
-			fmt.Sprintf("%d of %d partitions have just enough drives left. Make sure that the drives you remove have stopped: a drive that is still running in an isolated part of the network "+
-				"could serve outdated objects to clients there", n, st.Layout().Partitions()),
-		)
-	}
 	if _, err := st.Successors(a.Drives, p.Member.Nodes.Here); err != nil {
 		return nil, err
 	}
@@ -175,9 +158,3 @@ func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnsw
 
 // GivenUp implements admin.Planner.
 func (p Planner) GivenUp() []uint16 { return p.Control.State().GivenUp() }
-
-// recoded reports whether the remaining drives confirm that all data uses the current erasure
-// profile.
-func (p Planner) recoded(ctx context.Context, gone []uint16) bool {
-	return p.Engine.Healer.Recoded(ctx, func(num uint16) bool { return slices.Contains(gone, num) })
-}

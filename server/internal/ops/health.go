@@ -33,6 +33,8 @@ import (
 type reportRequest struct {
 	// Strict requests a fresh report for a safety decision. See health.Survey.
 	Strict bool `json:",omitempty"`
+	// Brief requests only Outstanding.Behind. An older release responds with a full report.
+	Brief bool `json:",omitempty"`
 	// For, if set, requests only Outstanding, for these drives of an older node.
 	For []uint16 `json:",omitempty"`
 }
@@ -146,6 +148,9 @@ func (q reportRequest) timeout() time.Duration {
 
 // report returns this process's report. The caller must not modify it.
 func (h *Health) report(ctx context.Context, q reportRequest) *report {
+	if q.Brief {
+		return &report{Outstanding: health.Outstanding{Behind: h.Behind()}}
+	}
 	read := func(ctx context.Context) *report {
 		ctx, cancel := context.WithTimeout(ctx, q.timeout()*3/4)
 		defer cancel()
@@ -241,6 +246,29 @@ func (h *Health) ask(ctx context.Context, id disk.ID, q reportRequest) *report {
 		return nil
 	}
 	return r
+}
+
+// Uncompared returns the drives of all nodes that have not been compared with the others since they
+// returned. It includes the online drives of a node that does not respond.
+func (h *Health) Uncompared(ctx context.Context) (list []uint16) {
+	ctx, cancel := context.WithTimeout(ctx, strictTimeout)
+	defer cancel()
+	st := h.c.Control.State()
+	nodes := st.Nodes()
+	var mu sync.Mutex // guards list
+	work.Each(len(nodes), nodes, func(n cluster.Node) {
+		drives := driveNumbers(st, n.ID)
+		if !slices.ContainsFunc(drives, h.c.Member.Nodes.Here) {
+			return
+		}
+		if r := h.ask(ctx, n.ID, reportRequest{Brief: true}); r != nil {
+			drives = r.Outstanding.Behind
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		list = append(list, drives...)
+	})
+	return list
 }
 
 // surveyOlder reads the work lists of a node that runs an older release. A gateway may not read

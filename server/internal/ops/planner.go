@@ -20,6 +20,7 @@ import (
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/peer"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
 // Planner implements admin.Planner on a member of a cluster.
@@ -438,15 +439,4 @@ func (p Planner) Readmit(ctx context.Context, name string) error {
 }
 
 // Changes returns the moves of the current plan that have started but are not published yet.
-func (p Planner) Changes() admin.Changes {
-	st := p.Control.State()
-	c := admin.Changes{Retired: st.Retired}
-	if p, open := st.Plan(); open {
-		for _, m := range p.Moves {
-			if m.State == placement.MoveBegun {
-				c.Moves = append(c.Moves, m.Move)
-			}
-		}
-	}
-	return c
-}
+func (p Planner) Changes() safety.Changes { return engine.ChangesOf(p.Control.State()) }

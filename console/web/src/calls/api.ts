@@ -418,6 +418,8 @@ export type GiveUpAnswer = {
   plan: PlanReport | null
   problem?: string
   refused?: string
+  safety?: string
+  warnings?: string[]
 }
 
 export type GiveUpRequest = {

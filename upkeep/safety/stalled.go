@@ -1,7 +1,6 @@
-package admin
+package safety
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/ostraka/ostraka/placement"
@@ -18,11 +17,10 @@ type Changes struct {
 // retired reports whether a drive is permanently out of service.
 func (c *Changes) retired(num uint16) bool { return c.Retired != nil && c.Retired(num) }
 
-// stalledPartitions counts the partitions with a membership change that cannot finish with the
-// online drives. The function here reports whether a drive is online, and the function backs
-// reports whether an offline drive can return. The result until describes which drives must return,
-// and is empty if no offline drive would help.
-func stalledPartitions(l *placement.Layout, c Changes, here, backs func(num uint16) bool) (n int, until string) {
+// stalled counts the partitions with a membership change that cannot finish with the remaining
+// drives. The result until describes which drives must return, and is empty if none would help.
+func (s *scenario) stalled() (n int, until string) {
+	l, c, here := s.Layout, s.Changes, s.remains
 	var stuck [][]placement.Move
 	for _, moves := range groupMoves(l, c.Moves) {
 		if !canComplete(l, moves, here, c.retired) {
@@ -34,7 +32,7 @@ func stalledPartitions(l *placement.Layout, c Changes, here, backs func(num uint
 	for _, moves := range stuck {
 		partitions[moves[0].Partition] = true
 		for _, num := range slices.Concat(l.Group(moves[0].Partition).Drives, l.Next(moves).Drives) {
-			if !here(num) && backs(num) && !c.retired(num) {
+			if !here(num) && !s.removes(num) && !c.retired(num) {
 				away = append(away, num)
 			}
 		}
@@ -50,11 +48,11 @@ func stalledPartitions(l *placement.Layout, c Changes, here, backs func(num uint
 	}
 	switch {
 	case len(alone) == 1:
-		until = "drive " + joinNumbers(alone) + " is back online"
+		until = numbered(alone) + " is back online"
 	case len(alone) > 1:
-		until = "one of drives " + joinNumbers(alone) + " is back online"
+		until = "one of " + numbered(alone) + " is back online"
 	case len(away) > 0:
-		until = "enough of drives " + joinNumbers(away) + " are back online"
+		until = "enough of " + numbered(away) + " are back online"
 	}
 	return len(partitions), until
 }
@@ -107,33 +105,4 @@ func canComplete(l *placement.Layout, moves []placement.Move, here, retired func
 		}
 	}
 	return old >= q.N-q.W+1 && old+gone >= q.Z && 2*old > q.N-gone && hold >= max(q.W, next.Quorum.W)
-}
-
-// stalledPartitions counts the partitions that are blocked by a membership change. If the parameter
-// gone is not 0, the drive with that number is treated as offline.
-func (h *Handler) stalledPartitions(gone uint16) (n int, until string) {
-	if h.Changes == nil {
-		return 0, ""
-	}
-	c := h.Changes()
-	if len(c.Moves) == 0 {
-		return 0, ""
-	}
-	stays := func(num uint16) bool {
-		return num != gone && !slices.ContainsFunc(h.Operator.Replacements(), func(r Replacement) bool { return r.Old == num })
-	}
-	return stalledPartitions(h.Layout(), c, func(num uint16) bool { return num != gone && h.inService(num) }, stays)
-}
-
-// describeStalled formats the message for n blocked partitions.
-func describeStalled(n int, of uint32, until string) string {
-	verb, fails := "are", "fail"
-	if n == 1 {
-		verb, fails = "is", "fails"
-	}
-	text := fmt.Sprintf("%d of %d partitions %s blocked while switching to new drives, and %s with 503", n, of, verb, fails)
-	if until != "" {
-		text += " until " + until
-	}
-	return text
 }

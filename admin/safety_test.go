@@ -10,59 +10,28 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
-// Each case stops the first of five nodes, which has the drives 1 and 2.
-func TestObstaclesToStoppingANode(t *testing.T) {
-	l := hosts(t, erasure.Profile{Data: 7, Parity: 3}, slices.Repeat([]uint64{1 << 30}, 10)...)
-	missed := func(lists ...[]uint16) func(*StopFacts) {
-		return func(f *StopFacts) {
-			for _, drives := range lists {
-				f.Outstanding.Wants = append(f.Outstanding.Wants, health.Want{Partition: 3, Drives: drives, Registers: 4})
-			}
-		}
+// decideWith returns the margin of a layout. The function here reports whether a drive is online, and
+// the function sound whether it also has all its shards.
+func decideWith(l *placement.Layout, here, sound func(uint16) bool, o health.Outstanding, c safety.Changes) safety.Margin {
+	f := &safety.Facts{Layout: l, Outstanding: o, Changes: c, Online: map[uint16]bool{}, Rebuilding: map[uint16]bool{}}
+	for _, d := range l.Drives() {
+		f.Online[d.Num], f.Rebuilding[d.Num] = here(d.Num), !sound(d.Num)
 	}
-	parity := func(m int) func(*StopFacts) {
-		return func(f *StopFacts) { f.LeastParity = func(uint32) (string, int) { return "REDUCED_REDUNDANCY", m } }
-	}
-	for _, c := range []struct {
-		name   string
-		change func(*StopFacts)
-		want   string // empty if the node can be stopped
-	}{
-		{"nothing is wrong", func(*StopFacts) {}, ""},
-		{"another drive is offline", func(f *StopFacts) { f.Online[9] = false }, "too few online drives for writes"},
-		{"another node is offline", func(f *StopFacts) { f.Online[9], f.Online[10] = false, false }, "for reads and writes"},
-		{"another drive is full", func(f *StopFacts) { f.Full = map[uint16]bool{9: true} }, "free space"},
-		{"its own drive is full", func(f *StopFacts) { f.Full = map[uint16]bool{1: true} }, ""},
-		{"another node has not been compared", func(f *StopFacts) { f.Incomplete = map[uint16]bool{9: true, 10: true} }, "known to be up to date"},
-		{"another node missed writes", missed([]uint16{9, 10}), "4 records awaiting repair"},
-		{"one other drive missed writes", missed([]uint16{9}), ""},
-		{"two reports may describe one record", missed([]uint16{9}, []uint16{7}), "8 records awaiting repair"},
-		{"the node itself missed writes", missed([]uint16{1, 2}), ""},
-		{"unknown drives missed writes", missed(nil), "4 records awaiting repair"},
-		{"unknown drives missed writes, and the node is in doubt", func(f *StopFacts) {
-			missed(nil)(f)
-			f.Online[1], f.Online[2] = false, false
-		}, "4 records awaiting repair"},
-		{"unknown drives missed writes, and the node is already down", func(f *StopFacts) {
-			missed(nil)(f)
-			f.Online[1], f.Online[2], f.Down = false, false, map[uint16]bool{1: true, 2: true}
-		}, ""},
-		{"the list of repairs is incomplete", func(f *StopFacts) { f.Outstanding.More = true }, "backlog is too large"},
-		{"a storage class has enough parity", parity(2), ""},
-		{"a storage class has too little parity", parity(1), "REDUCED_REDUNDANCY"},
-	} {
-		f := StopFacts{Layout: l, Online: map[uint16]bool{}}
-		for _, d := range l.Drives() {
-			f.Online[d.Num] = true
-		}
-		c.change(&f)
-		if got := strings.Join(f.Obstacles([]uint16{1, 2}), "; "); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
-		}
-	}
+	return safety.Decide(f, nil, safety.Temporary).Margin
+}
+
+func assessRedundancy(l *placement.Layout, here, sound func(uint16) bool, o health.Outstanding) Redundancy {
+	return newRedundancy(l, decideWith(l, here, sound, o, safety.Changes{}))
+}
+
+func stalledPartitions(l *placement.Layout, c safety.Changes, here func(uint16) bool) (n int, until string) {
+	m := decideWith(l, here, here, health.Outstanding{}, c)
+	return m.Stalled, m.Until
 }
 
 // fixedRestarts gives the same result for every node.

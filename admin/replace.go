@@ -1,0 +1,184 @@
+package admin
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/upkeep/safety"
+)
+
+// ReplaceRequest is the body of POST drives/replace.
+type ReplaceRequest struct {
+	// Path is the empty directory for the new drive. It must be one of the server's drive paths.
+	Path string `json:"path"`
+	Node string `json:"node,omitempty"` // name or ID of the node, if several nodes have Path
+	// Old is the number of the drive to replace. If 0, it is the drive that was at Path, or else
+	// the only offline drive.
+	Old    uint16 `json:"old,omitempty"`
+	Force  bool   `json:"force,omitempty"`   // Proceed even if data becomes unavailable.
+	DryRun bool   `json:"dry_run,omitempty"` // Report the effect without changing anything.
+	// Plan is the token from the response to a dry run. If it is set and the state has changed
+	// since, the request is rejected, even with Force.
+	Plan string `json:"plan,omitempty"`
+}
+
+// ReplaceAnswer is the response of POST drives/replace.
+type ReplaceAnswer struct {
+	DryRun    bool   `json:"dry_run"`
+	Old       uint16 `json:"old"`
+	OldState  string `json:"old_state"` // a value of DriveStatus.State
+	OldPath   string `json:"old_path,omitempty"`
+	Path      string `json:"path"`
+	Node      string `json:"node,omitempty"` // name of the drive's node; omitted in a standalone server
+	NodeID    string `json:"node_id,omitempty"`
+	Continued bool   `json:"continued"` // true if the replacement was already in progress
+	// omitted in a dry run, unless Continued is set
+	Replacement *Replacement `json:"replacement,omitempty"`
+	Before      Redundancy   `json:"before"`
+	// After is the redundancy during the rebuild, counting neither the old nor the new drive.
+	After    Redundancy `json:"after"`
+	Warnings []string   `json:"warnings,omitempty"` // human-readable
+	// Refused explains why the action requires Force. It is set only in the response to a dry run.
+	Refused string `json:"refused,omitempty"`
+	// Plan identifies the current state. Pass it in the request that follows a dry run.
+	Plan string `json:"plan,omitempty"`
+}
+
+// plan returns a hash of the facts that the decision to replace a drive depends on. It excludes
+// counters that change constantly.
+func (a *ReplaceAnswer) plan(layout uint64) string {
+	x := a.After
+	sum := sha256.Sum256(fmt.Append(nil, layout, a.Old, a.OldState, a.Path, x.Here, x.Sound, x.Partitions, x.Readable, x.Writable, a.Refused != ""))
+	return hex.EncodeToString(sum[:8])
+}
+
+func (h *Handler) replace(r *http.Request, q *ReplaceRequest) (*ReplaceAnswer, error) {
+	return h.Replace(r.Context(), q)
+}
+
+// Replace starts the replacement of a drive of this node, unless the safety check rejects it.
+func (h *Handler) Replace(ctx context.Context, q *ReplaceRequest) (*ReplaceAnswer, error) {
+	const op = "admin.replace"
+	if q.Path == "" {
+		return nil, errs.E(op, errs.Invalid, "path is required: specify the empty directory for the new drive")
+	}
+	h.replacing.Lock() // Keep the safety check and the action atomic.
+	defer h.replacing.Unlock()
+	self := h.ownNode()
+	for _, under := range h.Operator.Replacements() {
+		onThisNode := self.ID == "" || slices.Contains(self.Members, under.New) // Other nodes may use the same path.
+		if onThisNode && under.Path == q.Path && (q.Old == 0 || q.Old == under.Old) {
+			now := h.cachedRedundancy(ctx)
+			return &ReplaceAnswer{DryRun: q.DryRun, Old: under.Old, OldState: "retired", Path: q.Path, Node: self.Name, NodeID: self.ID,
+				Continued: true, Replacement: &under, Before: now, After: now}, nil
+		}
+		if q.Old != 0 && q.Old == under.Old {
+			return nil, errs.E(op, errs.Exists, fmt.Sprintf("drive %d is already being replaced by drive %d at %s", under.Old, under.New, under.Path))
+		}
+	}
+	old, err := h.driveToReplace(op, q)
+	if err != nil {
+		return nil, err
+	}
+	doubt, err := h.Operator.CheckNew(ctx, q.Path)
+	if err != nil {
+		return nil, err
+	}
+	o := h.outstanding(ctx, true)
+	a := &ReplaceAnswer{DryRun: q.DryRun, Old: old, Path: q.Path, Node: self.Name, NodeID: self.ID,
+		Before: h.redundancy(o, 0), After: h.redundancy(o, old)}
+	for _, d := range h.driveStatuses(ctx) {
+		if d.Number != nil && uint16(*d.Number) == old {
+			a.OldState, a.OldPath = d.State, d.Path
+		}
+	}
+	a.Warnings = h.warnings(a.After)
+	a.Refused = h.objection(ctx, old, safety.Permanent, a.After)
+	if doubt != "" {
+		a.Warnings = append(a.Warnings, doubt)
+		if a.Refused == "" {
+			a.Refused = doubt
+		}
+	}
+	a.Plan = a.plan(h.Layout().Number())
+	if q.Plan != "" && q.Plan != a.Plan {
+		return nil, errs.E(op, errs.Precondition, "refused because the state of the drives has changed since the dry run; review the plan again")
+	}
+	if err := h.requireForce(op, a.Refused, q.Force || q.DryRun); err != nil || q.DryRun {
+		return a, err
+	}
+	a.Refused = ""
+	under, err := h.Operator.Replace(ctx, old, q.Path)
+	if err != nil {
+		return nil, err
+	}
+	a.Replacement = &under
+	h.Logger.Info("accepted a request to replace a drive", "old", old, "new", under.New, "path", q.Path)
+	return a, nil
+}
+
+// warnings returns the facts that an operator should know before replacing a drive.
+func (h *Handler) warnings(after Redundancy) (list []string) {
+	// A membership change needs enough online drives to recover every earlier decision.
+	if need := max(after.Members-after.WritesNeed+1, after.WritesNeed-1); after.Here < need {
+		list = append(list, fmt.Sprintf("the replacement cannot proceed until each partition has %d drives online, not counting the drive being replaced", need))
+	}
+	if h.Healer.Status().Settings.Paused {
+		list = append(list, "healing is paused: the drive will not be rebuilt until you resume healing")
+	}
+	if after.Wanting > 0 {
+		list = append(list, pluralize(after.Wanting, "record")+" awaiting repair")
+	}
+	if after.Behind > 0 {
+		list = append(list, pluralize(after.Behind, "drive")+" might have missed recent writes")
+	}
+	return list
+}
+
+// driveToReplace returns the number of the drive that a request specifies or implies.
+func (h *Handler) driveToReplace(op string, q *ReplaceRequest) (uint16, error) {
+	l := h.Layout()
+	if q.Old != 0 {
+		if _, ok := l.Drive(q.Old); !ok {
+			return 0, errs.E(op, errs.NotFound, fmt.Sprintf("drive %d does not exist; list the drives with `ostraka admin drive list` (GET /-/admin/v1/drives)", q.Old))
+		}
+		return q.Old, nil
+	}
+	open := map[uint16]bool{}
+	own := map[[16]byte]bool{} // this node's ID, according to its drives
+	for _, p := range h.Drives.Status() {
+		d, member := l.Drive(p.Num)
+		if p.Path == q.Path && p.Known && member {
+			return p.Num, nil
+		}
+		if p.Known && member {
+			own[d.Node] = true
+		}
+		if p.Known && p.Open {
+			open[p.Num] = true
+		}
+	}
+	for _, r := range h.Operator.Replacements() {
+		open[r.Old] = true // already being replaced
+	}
+	var away []string
+	var last uint16
+	for _, d := range l.Drives() {
+		if !open[d.Num] && !h.inService(d.Num) && (len(own) == 0 || own[d.Node]) {
+			away, last = append(away, fmt.Sprint(d.Num)), d.Num
+		}
+	}
+	switch len(away) {
+	case 0:
+		return 0, errs.E(op, errs.Invalid, "all drives are online: specify the drive to replace with --old N")
+	case 1:
+		return last, nil
+	}
+	return 0, errs.E(op, errs.Invalid, "several drives are offline ("+strings.Join(slices.Compact(away), ", ")+"): specify the drive to replace with --old N")
+}

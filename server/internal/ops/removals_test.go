@@ -1,0 +1,58 @@
+package ops
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
+)
+
+// slowSource is a factSource whose audits take longer than one request waits, but not as long as two.
+type slowSource struct {
+	layout  *placement.Layout
+	online  bool // the state of drive 3
+	returns uint64
+}
+
+func (s *slowSource) Returns(uint16) uint64 { return s.returns }
+
+func (s *slowSource) DriveFacts(context.Context) *safety.Facts {
+	return &safety.Facts{Layout: s.layout, Online: map[uint16]bool{1: true, 2: true, 3: s.online}}
+}
+
+func (s *slowSource) Audit(ctx context.Context, _ *safety.Facts, without []uint16) *health.Audit {
+	return &health.Audit{Without: without, Complete: retry.Sleep(ctx, auditWait*3/2)}
+}
+
+func TestALongAuditIsReusedOnlyWhileTheDriveStaysOffline(t *testing.T) {
+	for name, c := range map[string]struct {
+		online  bool
+		returns uint64
+		pause   time.Duration
+		want    safety.Answer
+	}{
+		"offline":             {want: safety.Safe},
+		"finished":            {pause: auditTTL / 2, want: safety.Safe},
+		"expired":             {pause: 2 * auditTTL},
+		"online":              {online: true},
+		"returned in between": {returns: 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			source := &slowSource{layout: surveyOf(t, reservation{}, func(reports) {}).facts.Layout, online: c.online}
+			r, drives := NewRemovals(source, nil), []uint16{3}
+			go r.Run(t.Context())
+			for i, want := range []safety.Answer{safety.Unknown, c.want} {
+				if v := safety.Decide(r.Facts(t.Context(), drives, safety.Permanent), drives, safety.Permanent); v.Answer != want {
+					t.Errorf("%s, request %d: got %v %q, want %v", name, i, v.Answer, v.Reasons, want)
+				}
+				source.returns = c.returns
+				retry.Sleep(t.Context(), c.pause)
+			}
+		})
+	}
+}
