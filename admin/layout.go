@@ -27,8 +27,8 @@ type Planner interface {
 	// JudgeGiveUp is a dry run of GiveUp: it reports the consequences and errors, and changes
 	// nothing.
 	JudgeGiveUp(ctx context.Context, q GiveUpRequest) (*GiveUpAnswer, error)
-	// GiveUp force-removes permanently lost drives, and reassigns their partitions unless another
-	// plan is in progress. It is idempotent.
+	// GiveUp force-removes permanently lost drives, and reassigns their partitions. If a plan is in
+	// progress, its unstarted moves are replanned. GiveUp is idempotent.
 	GiveUp(ctx context.Context, drives []uint16) (*GiveUpAnswer, error)
 	// GivenUp returns the force-removed drives that are still in the layout.
 	GivenUp() []uint16
@@ -83,6 +83,8 @@ type OpenPlan struct {
 	Reverted bool      `json:"reverted,omitempty"`
 	// drives that leave the layout when the plan finishes
 	Leaving []uint16 `json:"leaving,omitempty"`
+	// Problem explains why the plan cannot finish, and what to do.
+	Problem string `json:"problem,omitempty"`
 }
 
 // PlanRecord is a finished plan.

@@ -56,6 +56,10 @@ const (
 	opGiveUp  opCode = 50
 	opSetZone opCode = 51
 
+	// The following commands require upgrade.LostPartitions.
+	opAcceptLoss opCode = 52
+	opReplan     opCode = 53
+
 	// The following commands require cluster version 1.
 	opPutDocument opCode = 60 // deletes the document if the value is nil
 	opFinalize    opCode = 61
@@ -63,8 +67,8 @@ const (
 
 // known reports whether this build supports the command.
 func (op opCode) known() bool {
-	return opInit <= op && op <= opPutTrust || op == opExpect || op == opLayOut || opApplyPlan <= op && op <= opReleaseDrive || op == opGiveUp || op == opSetZone ||
-		op == opPutDocument || op == opFinalize
+	return opInit <= op && op <= opPutTrust || op == opExpect || op == opLayOut || opApplyPlan <= op && op <= opReleaseDrive ||
+		opGiveUp <= op && op <= opReplan || op == opPutDocument || op == opFinalize
 }
 
 // command is one change to the state. It carries all times and IDs, because applying it must be

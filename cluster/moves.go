@@ -48,8 +48,9 @@ const maxPlanRecords = 32
 
 // moves is the plan-related part of the state. It is immutable.
 type moves struct {
-	plan  *MovePlan    // nil if no plan is open
-	ended []PlanRecord // oldest first
+	plan      *MovePlan    // nil if no plan is open
+	ended     []PlanRecord // oldest first
+	abandoned []uint64     // see State.Abandoned
 }
 
 // moveCommand holds the fields specific to plan commands.
@@ -101,7 +102,7 @@ func (s *State) applyMoves(next *State, c *command) (any, error) {
 	}
 	p := *s.moves.plan
 	p.Moves = slices.Clone(p.Moves)
-	if c.op != opTakeOverPlan && c.op != opRevertPlan && c.term != p.Term {
+	if c.op != opTakeOverPlan && c.op != opRevertPlan && c.op != opReplan && c.term != p.Term {
 		return nil, errs.E(op, errs.Stale, fmt.Sprintf("another worker has taken over layout plan %d; the request is outdated (current term %d, request's term %d)", p.ID, p.Term, c.term))
 	}
 	var result any
@@ -119,6 +120,8 @@ func (s *State) applyMoves(next *State, c *command) (any, error) {
 	case opRevertPlan:
 		s.revert(&p)
 		next.layout = s.narrowed(&p)
+	case opReplan:
+		err = s.replan(&p, c)
 	case opReleaseDrive:
 		err = s.releaseDrive(next, &p, c.old)
 	}
@@ -126,6 +129,9 @@ func (s *State) applyMoves(next *State, c *command) (any, error) {
 		return nil, err
 	}
 	next.moves = s.moves.with(&p)
+	if c.op == opReleaseDrive && len(next.GivenUp()) == 0 {
+		next.moves.abandoned = nil
+	}
 	return result, nil
 }
 
@@ -152,7 +158,7 @@ func (s *State) applyPlan(next *State, c *command) (any, error) {
 	l := s.layout
 	switch {
 	case s.moves.plan != nil:
-		return refuse(errs.Exists, "plan %d is still in progress; wait for it to finish, or revert it", s.moves.plan.ID)
+		return refuse(errs.Exists, "plan %d is still in progress; wait for it to finish, or revert it (see `ostraka admin layout show`)", s.moves.plan.ID)
 	case c.move.layout != l.Number():
 		return refuse(errs.Stale, "the plan was created for layout %d, but the current layout is %d; create a new plan", c.move.layout, l.Number())
 	case len(c.move.moves) == 0 && len(c.move.leaving) == 0:
@@ -316,7 +322,7 @@ func (s *State) movesDone(next *State, p *MovePlan, list []placement.Move) error
 // force-removed drive (see succeeds), because they complete a move that has already started.
 func (s *State) revert(p *MovePlan) {
 	n := len(p.Moves)
-	p.Moves = slices.DeleteFunc(p.Moves, func(m placement.PlannedMove) bool { return m.State == placement.MovePlanned && !s.succeeds(m.Move) })
+	p.Moves = slices.DeleteFunc(p.Moves, s.droppable)
 	p.Total -= n - len(p.Moves)
 	p.Reverted, p.Leaving = true, nil
 }
@@ -355,7 +361,7 @@ func (s *State) planReplaced(old, newcomer uint16) {
 	p := *s.moves.plan
 	n := len(p.Moves)
 	p.Moves = slices.DeleteFunc(slices.Clone(p.Moves), func(m placement.PlannedMove) bool {
-		return (m.From == old || m.To == old) && m.State == placement.MovePlanned && !s.succeeds(m.Move)
+		return (m.From == old || m.To == old) && s.droppable(m)
 	})
 	p.Total -= n - len(p.Moves)
 	s.wholeJoins(&p)
@@ -574,7 +580,7 @@ func (m *moveCommand) field(f field) (known bool, err error) {
 	return true, err
 }
 
-// append appends fields 40 and 41 of a state. It appends nothing if there has never been a plan.
+// append appends fields 40 to 42 of a state. It appends nothing if there has never been a plan.
 func (m *moves) append(b []byte) []byte {
 	if p := m.plan; p != nil {
 		x := fields.AppendUint(nil, 1, p.ID)
@@ -599,6 +605,9 @@ func (m *moves) append(b []byte) []byte {
 		x = fields.AppendUint(x, 3, uint64(r.Begun))
 		x = fields.AppendUint(x, 4, uint64(r.Done))
 		b = fields.AppendBytes(b, 41, fields.AppendBool(x, 5, r.Reverted))
+	}
+	for _, id := range m.abandoned {
+		b = fields.AppendUint(b, 42, id)
 	}
 	return b
 }
@@ -631,6 +640,8 @@ func (m *moves) field(f field) (known bool, err error) {
 			err = errMalformed()
 		}
 		m.ended = append(m.ended, r)
+	case 42:
+		m.abandoned = append(m.abandoned, f.u)
 	default:
 		return false, nil
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata/reconfig"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -132,13 +133,15 @@ func (s *State) giveUp(next *State, c *command) (any, error) {
 		return refuse(errs.Precondition, "erasure profile %s requires %d drives, but only %d would remain", s.layout.Profile(), s.layout.N(), left)
 	}
 	switch x := s.LossesOf(drives); {
+	case s.Supports(upgrade.LostPartitions): // Such partitions wait until the loss is accepted.
 	case len(x.Stuck) > 0:
 		return refuse(errs.Precondition, "%d partitions would have too few drives left to rebuild their metadata", len(x.Stuck))
 	case len(x.Begun) > 0:
 		return refuse(errs.Precondition, "%d partitions are switching to new drives, and the switch needs the drives that you want to remove", len(x.Begun))
 	}
 	gone := s.without(drives)
-	if list := s.interruptedReplacements(drives); len(list) > 0 {
+	abandons := s.Abandons(drives) && s.Supports(upgrade.LostPartitions)
+	if list := s.interruptedReplacements(drives); len(list) > 0 && !abandons {
 		p, err := s.takenOver(list, gone, c)
 		if err != nil {
 			return nil, errs.Wrap(op, err)
@@ -161,6 +164,11 @@ func (s *State) giveUp(next *State, c *command) (any, error) {
 		// plan. Moves that it tries to publish under the old term are rejected.
 		p.Term++
 		next.moves = s.moves.with(&p)
+	}
+	if abandons {
+		for _, r := range s.interruptedReplacements(drives) {
+			next.moves.abandoned = append(slices.Clip(next.moves.abandoned), r.ID)
+		}
 	}
 	// Cancel replacements whose destination is removed. Their source drives stay retired.
 	next.replacements = slices.DeleteFunc(slices.Clone(s.replacements), func(r Replacement) bool { return gone(r.New) })
@@ -218,8 +226,8 @@ func (s *State) redirectMoves(p *MovePlan, gone func(uint16) bool, successors []
 		if !ok || lost(x.To) || s.comes(x.To) || slices.Contains(p.Leaving, x.To) || slices.ContainsFunc(list, named) || s.layout.MayMove(*x) != nil {
 			return nil, errs.E(op, errs.Stale, fmt.Sprintf("cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed", x.Position, partition, x.From, x.To))
 		}
-		left := len(slices.DeleteFunc(slices.Clone(g.Drives), lost))
-		if !reconfig.Ends(g.Quorum, s.layout.Next([]placement.Move{*x}).Quorum, left, true) {
+		left := Survivors(g, lost)
+		if !s.Supports(upgrade.LostPartitions) && !reconfig.Ends(g.Quorum, s.layout.Next([]placement.Move{*x}).Quorum, left, true) {
 			return nil, errs.E(op, errs.Precondition, fmt.Sprintf("partition %d is switching to new drives, and the switch needs the drives that you want to remove", partition))
 		}
 	}
@@ -255,9 +263,19 @@ func (s *State) interruptedReplacements(drives []uint16) (list []Replacement) {
 }
 
 // TakesOver reports whether force-removing the given drives interrupts a replacement. If so, the
-// remaining work of that replacement becomes a layout plan. This is possible only if no other plan
-// is open.
+// remaining work of that replacement becomes a layout plan. See Abandons for the exceptions.
 func (s *State) TakesOver(drives []uint16) bool { return len(s.interruptedReplacements(drives)) > 0 }
+
+// Abandons reports whether force-removing the given drives interrupts replacements that cannot become a
+// plan, because there are several or a plan is open. Such a removal requires upgrade.LostPartitions.
+func (s *State) Abandons(drives []uint16) bool {
+	n := len(s.interruptedReplacements(drives))
+	return n > 1 || n == 1 && s.moves.plan != nil
+}
+
+// Abandoned returns the IDs of canceled replacements that may still block partitions. The next move of
+// such a partition must use that ID as its transition, like a redirected move (see turn).
+func (s *State) Abandoned() []uint64 { return s.moves.abandoned }
 
 // takenOver builds a plan for the remaining work of a replacement whose destination drive is
 // force-removed. Partition members may already be wedged (blocked) for the replacement's membership
@@ -294,8 +312,8 @@ func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command
 		if _, ok := s.layout.Drive(m.To); !ok || lost(m.To) || s.comes(m.To) || s.layout.MayMove(m) != nil {
 			return refuse(errs.Stale, "cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed", m.Position, partition, m.From, m.To)
 		}
-		left := len(slices.DeleteFunc(slices.Clone(g.Drives), lost))
-		if !reconfig.Ends(g.Quorum, s.layout.Next([]placement.Move{m}).Quorum, left, true) {
+		left := Survivors(g, lost)
+		if !s.Supports(upgrade.LostPartitions) && !reconfig.Ends(g.Quorum, s.layout.Next([]placement.Move{m}).Quorum, left, true) {
 			return refuse(errs.Precondition, "partition %d is switching to new drives, and the switch needs the drives that you want to remove", partition)
 		}
 		p.Moves = append(p.Moves, placement.PlannedMove{Move: m, State: placement.MoveBegun})
@@ -327,7 +345,7 @@ func (s *State) succeed(p *MovePlan, gone func(uint16) bool, successors []placem
 			list = append(list, m)
 			continue
 		}
-		if m.State == placement.MovePlanned && !s.succeeds(m.Move) {
+		if s.droppable(m) {
 			p.Total--
 			continue
 		}
@@ -424,7 +442,8 @@ func (s *State) Successors(drives []uint16, usable func(num uint16) bool) ([]pla
 		c.taken[m.Partition] = append(c.taken[m.Partition], m.To)
 	}
 	var list []placement.Move
-	for _, r := range s.interruptedReplacements(drives) {
+	if interrupted := s.interruptedReplacements(drives); len(interrupted) > 0 && !s.Abandons(drives) {
+		r := interrupted[0]
 		for _, partition := range s.layout.PartitionsOf(r.Old) {
 			m := placement.Move{Partition: partition, Position: s.layout.Group(partition).Position(r.Old), From: r.Old}
 			var err error
@@ -450,7 +469,7 @@ func (s *State) Successors(drives []uint16, usable func(num uint16) bool) ([]pla
 		list = append(list, *x)
 	}
 	for _, m := range plan.Moves {
-		if !gone(m.To) || m.State == placement.MovePlanned && !s.succeeds(m.Move) || m.State == placement.MovePublished && m.Joins() || m.State == placement.MoveBegun && turned[m.Partition] {
+		if !gone(m.To) || s.droppable(m) || m.State == placement.MovePublished && m.Joins() || m.State == placement.MoveBegun && turned[m.Partition] {
 			continue
 		}
 		to, err := c.choose(m.Partition, m.Position, m.To)

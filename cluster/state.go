@@ -181,6 +181,9 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		next.keys = maps.Clone(s.keys)
 		delete(next.keys, c.key.ID)
 		return &next, nil
+	case opAcceptLoss:
+		err := s.acceptLoss(&next, c)
+		return &next, err
 	case opBarrier:
 		return &next, nil
 	case opPutDocument, opFinalize:
@@ -195,7 +198,7 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 			return &next, err
 		}
 		return &next, result
-	case opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opReleaseDrive, opGiveUp:
+	case opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opReleaseDrive, opGiveUp, opReplan:
 		result, err := s.applyMoves(&next, c)
 		if err != nil {
 			return &next, err

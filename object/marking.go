@@ -19,6 +19,8 @@ type marking struct {
 	now    time.Time
 	rules  *bucket.Replication
 	checks bool // the cluster supports upgrade.ReplicationChecks
+	// removesLost means that the change removes a version whose data is lost. See lossCheck.
+	removesLost bool
 }
 
 // involvesReplication reports whether c may need marks, stamps or a new count of pending versions.
@@ -54,7 +56,9 @@ func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error 
 	if c.Current != nil {
 		c.Current = new(*c.Current)
 	}
-	if !m.p.unmarked {
+	if m.removesLost {
+		deletion.Checks = nil // A check would make the destination match the removal.
+	} else if !m.p.unmarked {
 		if err := m.markChange(base, r, c, &deletion); err != nil {
 			return err
 		}

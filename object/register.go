@@ -102,6 +102,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 	wait := retryBudget{shared: p.retryBudget}
 	var made proposals
 	var events eventWait
+	var loss lossCheck
 	if o.ID == 0 {
 		o.ID = newOpID()
 	}
@@ -111,7 +112,9 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 		if err == nil && a.Kind == metadata.KindObject && involvesReplication(p, base, c) {
 			m := marking{p: p, ballot: rm.ballot, now: s.now(), rules: p.bucket.Config.Replication(),
 				checks: s.c.Features.Supports(upgrade.ReplicationChecks)}
-			err = m.apply(base, rows(named), c)
+			if m.removesLost, err = loss.removesLost(s, p, base, c); err == nil {
+				err = m.apply(base, rows(named), c)
+			}
 		}
 		if err == nil {
 			err = events.admit(base, c)
@@ -168,6 +171,9 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 			}
 		case i == attempts:
 			return outcome{}, errs.As("object."+op, errs.Busy, err)
+		case errors.Is(err, errCountShards):
+			i++
+			loss.count(ctx, s, p)
 		case errors.As(err, &row):
 			i++
 			if !slices.Contains(o.Query.Seqs, row.seq) {

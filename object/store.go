@@ -86,6 +86,11 @@ type Config struct {
 	// ClassProfile, if set, returns the profile that an operator assigned to a storage class. All
 	// processes must return the same result, because data with a different profile is re-encoded.
 	ClassProfile func(class string) (erasure.Profile, bool)
+	// Retired, if set, reports whether a drive is permanently out of service.
+	Retired func(num uint16) bool
+	// MayHaveLostData, if set, reports whether versions may have too few shards. Deletions in replicated
+	// buckets then count the shards first.
+	MayHaveLostData func() bool
 	// Features reports which features the cluster supports. If nil, it supports all of them.
 	Features upgrade.Gate
 	// ReadEndings reports whether all online gateways can read data that has a TransformEnding. A

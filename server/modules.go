@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/accounts"
 	"github.com/ostraka/ostraka/server/internal/feature/backup"
 	"github.com/ostraka/ostraka/server/internal/feature/compression"
+	"github.com/ostraka/ostraka/server/internal/feature/dataloss"
 	"github.com/ostraka/ostraka/server/internal/feature/growth"
 	"github.com/ostraka/ostraka/server/internal/feature/iceberg"
 	"github.com/ostraka/ostraka/server/internal/feature/lifecycle"
@@ -34,6 +35,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		backup.Module(s.backups()),
 		s.compat.Module(),
 		compression.Module(env),
+		dataloss.Module(env, s.control.Cluster()),
 		growth.Module(env),
 		s.keys.Module(s.monitor, s.collections),
 		s.catalog.Module(),

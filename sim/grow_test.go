@@ -460,6 +460,9 @@ func (s *server) giveUp(ctx context.Context, m *machine) (bool, error) {
 	if len(nums) == 0 {
 		return true, nil
 	}
+	if x := st.LossesOf(nums); len(x.Stuck)+len(x.Begun) > 0 {
+		return false, nil // The operator would have to accept a loss.
+	}
 	successors, err := st.Successors(nums, s.member.nodes.Here)
 	if err == nil {
 		err = s.raft.GiveUp(ctx, nums, successors)

@@ -71,6 +71,8 @@ type Config struct {
 	// Retired, if set, reports whether a drive is permanently out of service, even if it is still
 	// in the layout.
 	Retired func(num uint16) bool
+	// Losses, if set, returns the losses that an operator has accepted.
+	Losses func() work.Losses
 	// Checks coordinates the integrity check between processes. If nil, this process runs it.
 	Checks verify.Checks
 	// Keys, if set, lets the check verify that the encryption keys of each version exist.
@@ -182,6 +184,7 @@ func New(c Config) *Runner {
 	e := &work.Env{BoundedDrives: work.NewBoundedDrives(c.Drives, c.Local, c.CallTimeout, c.Logger), Meta: c.Meta, Layout: c.Layout, Buckets: c.Buckets,
 		Coders: c.Coders, Logger: c.Logger, Now: c.Now, Retired: c.Retired, Concurrency: c.Concurrency, Page: c.Page, Every: c.Every, Grace: c.Grace,
 		OrphanAge: c.OrphanAge, Pace: work.NewPace(c.Load, c.Now), AskPass: work.NewSignal(), AskJobs: work.NewSignal(), AskUpkeep: work.NewSignal()}
+	e.AcceptedLosses = c.Losses
 	e.Replacing = func() bool { return len(c.Replacements()) > 0 }
 	p := Parts{Lists: heal.NewLists(e), Garbage: heal.NewGarbage(e), Doubts: heal.NewDoubts(e)}
 	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists), heal.NewTombs(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)

@@ -16,6 +16,7 @@ GetIceberg SetIceberg
 ListPausedBuckets ResumeBuckets
 GetReplication SetReplication GrantRemote
 ListNodes SetNodeZone ReadmitNode RemoveNode ReserveNode
+ListLost AcceptLoss ReleaseLoss
 GetLayout PlanLayout ApplyLayout RevertLayout
 ListNotificationTargets PutNotificationTarget RemoveNotificationTarget TestNotificationTarget
 ListRemotes SetRemote RemoveRemote ListImports CheckImport StartImport FinishImport CancelImport CompareBuckets
@@ -164,7 +165,8 @@ s3:ListenBucketNotification s3:ListenNotification admin:TraceRequests admin:GetT
 admin:ReserveNode ` + version4Actions
 
 // version4Actions lists the actions that were added with cluster version 4.
-const version4Actions = `admin:GetIceberg admin:SetIceberg admin:ListPausedBuckets admin:ResumeBuckets`
+const version4Actions = `admin:GetIceberg admin:SetIceberg admin:ListPausedBuckets admin:ResumeBuckets
+admin:ListLost admin:AcceptLoss admin:ReleaseLoss`
 
 var newActionSet = func() (set actionSet) {
 	for _, name := range strings.Fields(newActions) {

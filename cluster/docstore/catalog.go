@@ -60,6 +60,7 @@ func ClusterCollections() Catalog {
 		// Bucket settings are keyed by bucket ID, so they are restored together with their bucket.
 		&Collection[[]byte]{Name: "bucket", Noun: "bucket setting", Restore: Local},
 		&Collection[[]byte]{Name: "lock", Noun: "lock time", Restore: Local},
+		&Collection[[]byte]{Name: cluster.LossCollection, Noun: "accepted loss", Restore: Local},
 		&Collection[[]byte]{Name: "starts", Noun: "node start record", Restore: Local},
 		&Collection[[]byte]{Name: "starts-refused", Noun: "rejected node start", Restore: Local},
 	}

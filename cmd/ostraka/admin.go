@@ -108,6 +108,7 @@ func adminCommand(p process) *cobra.Command {
 		layoutCommand(p, &e),
 		healCommand(p, &e),
 		scrubCommand(p, &e),
+		lostCommand(p, &e),
 		objectCommand(p, &e),
 		usageCommand(p, &e),
 		profileCommand(p, &e),

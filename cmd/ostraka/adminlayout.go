@@ -116,6 +116,9 @@ func printLayout(w io.Writer, l *admin.LayoutReport) error {
 		if len(x.Leaving) > 0 {
 			fmt.Fprintf(t, "%s will leave the layout\n", admin.Numbered(x.Leaving))
 		}
+		if x.Problem != "" {
+			fmt.Fprintf(t, "blocked: %s\n", x.Problem)
+		}
 	}
 	return t.Flush()
 }

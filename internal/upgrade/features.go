@@ -50,8 +50,9 @@ var (
 
 	Replication = define(3, "bucket replication")
 
-	PausedBuckets = define(4, "pausing replication and lifecycle rules after a recovery")
-	RecoveryFiles = define(4, "recovery files on the drives")
+	PausedBuckets  = define(4, "pausing replication and lifecycle rules after a recovery")
+	RecoveryFiles  = define(4, "recovery files on the drives")
+	LostPartitions = define(4, "restarting partitions that have lost their quorum, and replanning after forced removals")
 
 	DefaultCORS      = define(4, "the CORS default of stores that are created in MinIO mode")
 	Iceberg          = define(4, "the Iceberg REST catalog and its policy actions")

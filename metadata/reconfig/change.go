@@ -45,11 +45,15 @@ type Change struct {
 	broken Broken
 	next   placement.Quorum // the next epoch's quorum, when widening
 
+	// lost is nil unless the change is forced. It then lists the seats of the retired members.
+	lost []int
+
 	present []bool // by drive index: the drive responded before anything was changed
 	// by drive index: the drive has stopped serving the old epoch and has not failed since
 	held      []bool
 	installed []bool
 	begun     bool // the transition has already stopped the old epoch on a drive
+	yields    bool // the change may be resumed, but not started
 	full      bool // joining drives count only if they receive every row
 }
 
@@ -70,6 +74,21 @@ func NewWidening(q, next placement.Quorum, broken Broken) *Change {
 	return s
 }
 
+// force makes a replacement proceed without a quorum. lost lists the seats of the retired members,
+// including the replaced one. All other members and the joining drive must then take part in every step.
+// Chosen states can be lost; see docs/internals/restarting-partitions.md.
+func (s *Change) force(lost []int) { s.lost, s.w = lost, s.q.N-len(lost)+1 }
+
+// informed reports whether the listed members are enough to compute the image. Any n−W+1 members overlap
+// every write quorum, so together they know every chosen state and every accepted ballot. A forced change
+// needs all survivors instead.
+func (s *Change) informed(list []bool) bool {
+	if s.lost != nil {
+		return count(list[:s.q.N]) == s.q.N-len(s.lost)
+	}
+	return count(list[:s.q.N]) >= s.q.N-s.q.W+1
+}
+
 // Position converts a seat, which is the index of a drive within this change, to the drive's index
 // among the members of the next epoch.
 func (s *Change) Position(seat int) int {
@@ -86,8 +105,11 @@ func (s *Change) Newcomer() int { return s.q.N }
 func (s *Change) Joins(seat int) bool { return seat >= s.q.N }
 
 // Asks reports whether the drive with the given index is contacted during the change. All drives
-// are contacted, except a replaced drive that is permanently lost.
-func (s *Change) Asks(seat int) bool { return seat != s.old || !s.gone }
+// are contacted, except a replaced drive that is permanently lost, and the retired members in a
+// forced change.
+func (s *Change) Asks(seat int) bool {
+	return (seat != s.old || !s.gone) && !slices.Contains(s.lost, seat)
+}
 
 // Target reports whether the drive with the given index is a member of the next epoch.
 func (s *Change) Target(seat int) bool { return seat != s.old }
@@ -114,7 +136,7 @@ func (s *Change) Begin(seat int) { s.installed[seat] = true }
 // nothing. A new change requires all joining drives. A change that has already started must finish
 // without them, provided that enough other drives can hold the rows of the next epoch.
 func (s *Change) Enough() bool {
-	return s.suffice(s.present) && (s.begun || !slices.Contains(s.present[s.Newcomer():], false))
+	return s.suffice(s.present) && (s.begun || !s.yields && !slices.Contains(s.present[s.Newcomer():], false))
 }
 
 // Wedged reports whether enough drives have stopped serving the old epoch for the change to
@@ -143,9 +165,6 @@ func (s *Change) suffice(list []bool) bool {
 	if s.gone {
 		silent++
 	}
-	// learn is the smallest number of members that is certain to overlap every write quorum.
-	// Together, that many members know every chosen state and every accepted ballot.
-	learn := q.N - q.W + 1
 	// Count the drives that can hold the image, which is the set of rows that the next epoch begins
 	// with. If enough old members remain, they are sufficient. Joining drives are then not needed,
 	// and an unreachable one is treated as an offline member. Otherwise the joining drives receive
@@ -154,8 +173,8 @@ func (s *Change) suffice(list []bool) bool {
 	if s.broken.NewZ && s.old < 0 {
 		return n > 0 && count(list) >= s.next.Z
 	}
-	if s.broken.WedgeTooFew {
-		return list[s.Newcomer()] && n >= learn
+	if s.lost != nil || s.broken.WedgeTooFew {
+		return list[s.Newcomer()] && s.informed(list)
 	}
 	// A transition can have several coordinators in succession. Each one stops (wedges) a set of
 	// drives and gives them a lower bound for ballots (the floor). Any two of these sets must
@@ -166,7 +185,7 @@ func (s *Change) suffice(list []bool) bool {
 	if s.gone {
 		members--
 	}
-	return n >= learn && silent >= q.Z && image >= s.w && 2*n > members
+	return s.informed(list) && silent >= q.Z && image >= s.w && 2*n > members
 }
 
 // Counts reports whether the drive with the given index will have all rows of the next epoch once
@@ -187,7 +206,7 @@ func (s *Change) Begins(seat int) bool {
 //     chosen states. This is checked because the leaving drive may have failed before it reported
 //     its rows.
 func (s *Change) Carried() bool {
-	return s.holders(s.held) >= s.w && count(s.held[:s.q.N]) >= s.q.N-s.q.W+1
+	return s.holders(s.held) >= s.w && s.informed(s.held)
 }
 
 // Ready reports whether the next epoch may be published.
@@ -211,7 +230,7 @@ func (s *Change) Spares(wedged bool, away func(seat int) bool) bool {
 		// with fewer remaining members, every row would have to be copied
 		return s.suffice(list) && s.survivors(list) >= s.w
 	}
-	return s.holders(list) >= s.w && count(list[:s.q.N]) >= s.q.N-s.q.W+1
+	return s.holders(list) >= s.w && s.informed(list)
 }
 
 func (s *Change) holders(list []bool) int {
@@ -233,7 +252,7 @@ func (s *Change) holders(list []bool) int {
 //   - from: the index of a drive that has that row and its version rows.
 //   - need: the indexes of the drives that must receive the row.
 func (s *Change) Judge(rows []*record.Row, floor record.Ballot) (top *record.Row, decided bool, from int, need []int) {
-	if count(s.held[:s.q.N]) < s.q.N-s.q.W+1 {
+	if !s.informed(s.held) {
 		// Too few members have been stopped (wedged), so the chosen state may not be among these
 		// rows. Copy nothing. A copied row gets a new, high ballot (the floor), so a later attempt
 		// at the change would prefer that row to the chosen state.

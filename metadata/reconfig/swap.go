@@ -97,7 +97,7 @@ func (c *Mover) newSwapRun(sw *Swap) (*swapRun, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.clean = make([]bool, len(p.seats))
+		p.clean, p.yields = make([]bool, len(p.seats)), sw.Yield != nil && sw.Yield(p.g)
 		s.parts = append(s.parts, p)
 		for seat, num := range p.seats {
 			if !p.Asks(seat) {
@@ -136,8 +136,20 @@ func (sw *Swap) part(i int, broken Broken) (*swapPart, error) {
 	}
 	p.seats = append(p.seats, sw.New)
 	p.Change = NewChange(g.Quorum, old, sw.OldGone, broken)
+	next := g.Quorum
 	if sw.Next != nil {
-		p.w = max(p.w, sw.Next[i].W)
+		next = sw.Next[i]
+	}
+	p.w = max(p.w, next.W)
+	if sw.Lost == nil || !sw.OldGone {
+		return p, nil
+	}
+	var lost []int
+	for _, num := range sw.Lost(g) {
+		lost = append(lost, g.Position(num))
+	}
+	if slices.Contains(lost, old) && !Ends(g.Quorum, next, g.Quorum.N-len(lost), true) {
+		p.force(lost)
 	}
 	return p, nil
 }
@@ -617,13 +629,7 @@ func (o *carrier) flush(ctx context.Context) error {
 		var whole []record.TransferRow
 		size := 0
 		send := func() error {
-			if len(whole) == 0 {
-				return nil
-			}
-			r, err := d.m.Transfer(ctx, o.s.transfer(d, whole))
-			if err == nil && len(r.Behind) > 0 {
-				err = errs.E("metadata.carry", errs.Behind, "a drive reported missing versions in a copied metadata record, although all versions were sent")
-			}
+			err := o.s.sendWhole(ctx, d, whole)
 			whole, size = nil, 0
 			return err
 		}
@@ -650,6 +656,28 @@ func (o *carrier) flush(ctx context.Context) error {
 		}
 		return send()
 	})
+}
+
+// sendWhole sends rows that include their version rows. A damaged copy of inline data is treated like a
+// missing one, and left to healing. Otherwise it would block the partition forever.
+func (s *swapRun) sendWhole(ctx context.Context, d *swapDrive, rows []record.TransferRow) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	r, err := d.m.Transfer(ctx, s.transfer(d, rows))
+	switch damaged := errs.Is(err, errs.Corrupt); {
+	case damaged && len(rows) > 1:
+		if err = s.sendWhole(ctx, d, rows[:len(rows)/2]); err == nil {
+			err = s.sendWhole(ctx, d, rows[len(rows)/2:])
+		}
+	case damaged && rows[0].Body != nil:
+		bare := rows[0]
+		bare.Body = nil
+		err = s.sendWhole(ctx, d, []record.TransferRow{bare})
+	case err == nil && len(r.Behind) > 0:
+		err = errs.E("metadata.carry", errs.Behind, "a drive reported missing versions in a copied metadata record, although all versions were sent")
+	}
+	return err
 }
 
 func (s *swapRun) transfer(d *swapDrive, rows []record.TransferRow) *record.TransferRequest {

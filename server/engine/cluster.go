@@ -67,7 +67,7 @@ func (n *Nodes) All() Found { return n.Fleet }
 // are compared with those of the other drives. The control plane leader executes the moves of
 // layout plans and coordinates the integrity check.
 func (n *Nodes) Share(c *upkeep.Config) {
-	c.Drives, c.Moves, c.Retired, c.Checks = onlineDrives{n}, Control{n.Control}, Control{n.Control}.Retired, checks{n}
+	c.Drives, c.Moves, c.Checks = onlineDrives{n}, Control{n.Control}, checks{n}
 }
 
 // onlineDrives provides only the drives that are online.

@@ -75,7 +75,7 @@ func (c Control) Plan() (rebalance.MovePlan, bool) {
 	if !open {
 		return rebalance.MovePlan{}, false
 	}
-	return rebalance.MovePlan{MovePlan: *p, Elsewhere: !c.Leads(), Lost: c.Retired}, true
+	return rebalance.MovePlan{MovePlan: *p, Elsewhere: !c.Leads(), Lost: c.Retired, Abandoned: c.State().Abandoned()}, true
 }
 
 // fences returns the current epoch of each bucket that is being deleted or is past its first epoch.

@@ -6,10 +6,12 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep"
+	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 // Config configures an Engine. Drives, Control, Cluster and Logger are required.
@@ -43,14 +45,18 @@ func New(c Config) *Engine {
 	all := c.Cluster.All()
 	e.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: all, Far: all.Far, Logger: c.Logger, Now: c.Now})
 
-	o := c.Objects
+	o, u := c.Objects, c.Upkeep
+	o.Retired, u.Retired = c.Control.Retired, c.Control.Retired
+	if control, ok := c.Control.(interface{ State() *cluster.State }); ok { // A simulated control plane has no losses.
+		o.MayHaveLostData = func() bool { return mayHaveLostData(control.State()) }
+		u.Losses = func() work.Losses { return control.State() }
+	}
 	o.Control, o.Drives, o.Far, o.OutOfRoom, o.Meta, o.Logger, o.Now = c.Control, all, all.Far, c.Drives.OutOfRoom, e.Meta, c.Logger, c.Now
 	o.Events = eventSender{e}
 	o.OnRepair = func() { e.Healer.Nudge() }
 	o.Held = func(ctx context.Context) (*object.Held, error) { return c.Cluster.Held(ctx, e.collectUsage) }
 	e.Objects = object.New(o)
 
-	u := c.Upkeep
 	u.Meta, u.Buckets, u.Logger, u.Now, u.Features = e.Meta, e.Objects, c.Logger, c.Now, o.Features
 	u.Control, u.Fences, u.Deletions = c.Control, func() []metadata.Fence { return fences(c.Control) }, func() []metadata.Fence { return deletions(c.Control) }
 	if u.Layout == nil {

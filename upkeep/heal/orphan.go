@@ -177,6 +177,9 @@ func (h *Orphans) End(d node.Drive, s *orphanState) {
 // CollectShard examines one shard of d, and deletes its chunk from all drives if the data is
 // unreferenced. A write of that data that is still in progress then fails.
 func (h *Orphans) CollectShard(ctx context.Context, l *placement.Layout, d node.Drive, r *disk.ShardRow) (gone bool, err error) {
+	if h.Losses().HoldsShards(l.PartitionOf(r.Address.Bucket, r.Address.Key)) {
+		return false, nil // The shard's record may be on a lost drive.
+	}
 	if r.Address.Kind == metadata.KindPart {
 		if err := h.endAborted(ctx, l, &r.Address); err != nil {
 			return false, err

@@ -183,20 +183,12 @@ func (h *Leaving) removeUnreferenced(ctx context.Context, l *placement.Layout, d
 	if h.Orphans == nil {
 		return false, nil
 	}
-	// The drives have different shards of the chunk, so list the row that follows its predecessor.
-	after, chunk := r.ID.Data, r.ID.Chunk-1
-	for i := len(after) - 1; r.ID.Chunk == 0 && i >= 0; i-- {
-		if after[i]--; after[i] != 0xff {
-			break
-		}
-	}
 	for _, num := range work.Holders(l.Group(l.ChunkPartition(r.ID.Data, r.ID.Chunk, l.PartitionOf(r.Address.Bucket, r.Address.Key)))) {
 		holder, ok := h.Drive(num)
 		if !ok {
 			return false, errStillStored
 		}
-		next, err := holder.ShardRows(ctx, after, chunk, 1)
-		if err != nil || len(next) > 0 && next[0].ID.Data == r.ID.Data && next[0].ID.Chunk == r.ID.Chunk {
+		if next, err := work.ShardFrom(ctx, holder, r.ID.Data, r.ID.Chunk); err != nil || next != nil && next.ID.Chunk == r.ID.Chunk {
 			return false, errStillStored
 		}
 	}

@@ -89,16 +89,17 @@ func (f *filling) targets(g placement.Group, found func(position int, to node.Dr
 func (h *Filler) fillPage(ctx context.Context, f *filling) error {
 	l := h.Layout()
 	here, away := h.Members(l)
+	var empty []uint16
 	for num := range f.drives {
 		if !slices.ContainsFunc(here, func(d node.Drive) bool { return d.Num() == num }) {
 			return errs.E("rebalance.fillPage", errs.Unavailable, "the new drive is not in service")
 		}
 		if f.want == nil {
-			away = append(away, num) // a drive being rebuilt does not count toward a quorum
+			empty = append(empty, num) // a drive being rebuilt does not count toward a quorum
 		}
 	}
-	if err := sweep.Readable(l, away); err != nil {
-		return err
+	if !h.findsAllRecords(l, away, empty) {
+		return errUnreadable
 	}
 	w, err := sweep.Read(ctx, h.Env, l, here, f.state.After.Address(), nil)
 	if err != nil {
@@ -354,9 +355,12 @@ func (h *Filler) repairEach(ctx context.Context, list []*metadata.Address) (left
 		if ctx.Err() != nil {
 			return append(left, a), lost
 		}
+		l := h.Layout()
 		switch got, err := h.repairs.RepairRecord(ctx, *a); {
 		case errors.Is(err, heal.ErrLost) && !errors.Is(err, heal.ErrUnkept):
 			lost++
+		case lacksWriteQuorum(l.Group(l.PartitionOf(a.Bucket, a.Key)), h.Retired) && !errors.Is(err, heal.ErrUnkept):
+			// The repair row takes over. The partition's restart may be waiting for this job.
 		case got < heal.Verified || err != nil:
 			left = append(left, a)
 		}

@@ -15,6 +15,8 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
+const stuckAdvice = "; `ostraka admin layout show` explains how to continue"
+
 // moveMembers performs as many of the plan's membership changes as are currently possible.
 func (h *Moves) moveMembers(ctx context.Context, m *mover, begunOnly bool) error {
 	const op = "rebalance.moveMembers"
@@ -66,13 +68,13 @@ func (h *Moves) moveMembers(ctx context.Context, m *mover, begunOnly bool) error
 	switch {
 	case stand > 0:
 		m.markBlocked()
-		return errs.E(op, errs.Unavailable, fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", stand))
+		return errs.E(op, errs.Unavailable, fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", stand)+stuckAdvice)
 	case !rests:
 		m.fails = 0
 	}
 	if len(stay) > 0 {
 		m.again = m.again || len(stay) > resting // the moves in backoff were not attempted
-		return errs.E(op, errs.Unavailable, fmt.Sprintf("%d shard moves could not start yet: too few drives of their partitions respond", len(stay)))
+		return errs.E(op, errs.Unavailable, fmt.Sprintf("%d shard moves could not start yet: too few drives of their partitions respond", len(stay))+stuckAdvice)
 	}
 	return ctx.Err()
 }
@@ -107,17 +109,14 @@ func swapTimeout(fails int, most time.Duration) time.Duration {
 //
 // Moves that have already started come first. Only one member of a partition is replaced at a time.
 func (h *Moves) nextMoves(l *placement.Layout, m *mover, stay map[placement.Move]bool, begunOnly bool) (batch []placement.Move, begun bool) {
-	limit := min(h.Batch, max(m.Size, 1))
+	limit, pending, losses := min(h.Batch, max(m.Size, 1)), m.Plan.pending(), h.Losses()
 	for _, state := range []placement.MoveState{placement.MoveBegun, placement.MovePlanned} {
 		if state == placement.MovePlanned && begunOnly {
 			break
 		}
 		met := make(map[uint32]bool) // partitions with an earlier move in the plan
 		n := 0                       // partitions in the batch
-		for _, x := range m.Plan.Moves {
-			if x.State == placement.MovePublished {
-				continue
-			}
+		for _, x := range pending {
 			first := !met[x.Partition]
 			met[x.Partition] = true
 			if x.State != state || stay[x.Move] || state == placement.MovePlanned && !first || !m.Plan.mayMove(l, x.Move) {
@@ -140,7 +139,7 @@ func (h *Moves) nextMoves(l *placement.Layout, m *mover, stay map[placement.Move
 				}
 				continue
 			}
-			if state == placement.MovePlanned && !h.mayBegin(l, x.Move) {
+			if state == placement.MovePlanned && (!h.mayBegin(l, x.Move) || losses.MustYield(m.Plan.ID, l.Group(x.Partition))) {
 				stay[x.Move] = true
 				continue
 			}
@@ -166,6 +165,9 @@ func (h *Moves) nextMoves(l *placement.Layout, m *mover, stay map[placement.Move
 func (h *Moves) mayBegin(l *placement.Layout, x placement.Move) bool {
 	_, to := h.Drive(x.To)
 	g := l.Group(x.Partition)
+	if lost := h.Losses().AcceptedAsLost(g); slices.Contains(lost, x.From) && h.onlineOthers(g, x)+len(lost) == len(g.Drives) {
+		return to // The change can be forced.
+	}
 	return to && h.onlineOthers(g, x)+1 >= max(g.Quorum.W, l.Next([]placement.Move{x}).Quorum.W)
 }
 
@@ -211,7 +213,7 @@ func (h *Moves) wholeBatch(ctx context.Context) int {
 // drives are not an error.
 func (h *Moves) moveSwap(ctx context.Context, m *mover, l *placement.Layout, batch []placement.Move) (done metadata.SwapReport, err error) {
 	s, spreads := m.changeOf(l, batch)
-	s.Patience = swapTimeout(m.fails, h.Timeout)
+	s.Patience, s.Lost = swapTimeout(m.fails, h.Timeout), h.Losses().AcceptedAsLost
 	h.deletions.waitForDeletions(ctx)
 	if h.Fences != nil {
 		s.Fences = h.Fences()
@@ -226,7 +228,7 @@ func (h *Moves) moveSwap(ctx context.Context, m *mover, l *placement.Layout, bat
 		}
 		return h.Plans.PublishMoves(ctx, m.Plan.ID, m.Term, list, fs, s.Fences)
 	}
-	done, err = h.Mover.Swap(ctx, s)
+	done, err = h.resumeOrSwap(ctx, s, m.Plan.Abandoned)
 	if len(done.Swapped) > 0 {
 		m.State.Swaps++
 		m.State.Pause += done.Pause
@@ -255,6 +257,23 @@ func (h *Moves) moveSwap(ctx context.Context, m *mover, l *placement.Layout, bat
 	return done, err
 }
 
+// adoptedTerm is higher than the term of any replacement.
+const adoptedTerm = 1 << 48
+
+// resumeOrSwap runs s, unless it can first make some of the moves under the ID of an abandoned replacement
+// that blocks their partitions. The other moves are then left to the next batch.
+func (h *Moves) resumeOrSwap(ctx context.Context, s metadata.Swap, abandoned []uint64) (metadata.SwapReport, error) {
+	for _, id := range abandoned {
+		adopted := s
+		adopted.Transition, adopted.Term, adopted.Yield = id, adoptedTerm+s.Term, func(placement.Group) bool { return true }
+		if done, err := h.Mover.Swap(ctx, adopted); len(done.Skipped) < len(s.Groups) {
+			done.Skipped = done.Wedged
+			return done, err
+		}
+	}
+	return h.Mover.Swap(ctx, s)
+}
+
 // changeOf returns the membership change for a batch of moves, which must all be of one kind. It
 // also returns the value that placement.Group.Spread has in each partition after the change.
 func (m *mover) changeOf(l *placement.Layout, batch []placement.Move) (s metadata.Swap, spreads map[uint32]int) {
@@ -262,7 +281,7 @@ func (m *mover) changeOf(l *placement.Layout, batch []placement.Move) (s metadat
 	spreads = make(map[uint32]int)
 	if !batch[0].Joins() {
 		s.Old, s.New = batch[0].From, batch[0].To
-		s.OldGone = m.Plan.Lost != nil && m.Plan.Lost(s.Old)
+		s.OldGone = m.Plan.lost(s.Old)
 	}
 	for len(batch) > 0 {
 		n := 1

@@ -246,6 +246,10 @@ func (h *Moves) advancePlan(ctx context.Context, m *mover, begunOnly bool) error
 	}
 	lost := plan.Lost != nil && slices.ContainsFunc(plan.Leaving, plan.Lost)
 	for _, num := range plan.Leaving {
+		if !plan.lost(num) && h.Losses().HoldsAnyShards() { // Moves copy only referenced shards.
+			waits = errs.E(op, errs.Busy, "a drained drive might have shards that are kept after a data loss; see `ostraka admin lost release`")
+			continue
+		}
 		if err := h.Plans.ReleaseDrive(ctx, plan.ID, m.Term, num); err != nil {
 			return errs.Wrap(op, err)
 		}
@@ -256,7 +260,7 @@ func (h *Moves) advancePlan(ctx context.Context, m *mover, begunOnly bool) error
 			h.doubts.StartCheck() // verify the data that was rebuilt without the lost drives
 		}
 	}
-	return nil
+	return waits
 }
 
 // endMover records the end of a plan and deletes its saved progress.

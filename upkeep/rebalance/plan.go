@@ -2,6 +2,7 @@ package rebalance
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/metadata"
@@ -14,18 +15,42 @@ type MovePlan struct {
 	// Elsewhere means that another process should execute the plan.
 	Elsewhere bool
 	Lost      func(uint16) bool // reports whether a drive is permanently lost
+	Abandoned []uint64          // see cluster.State.Abandoned
+}
+
+func (p *MovePlan) lost(num uint16) bool { return p.Lost != nil && p.Lost(num) }
+
+// pending returns the unpublished moves in the order of execution: started moves, moves off lost drives,
+// and the rest. Until its lost members are replaced, a partition may be unable to make any other move.
+func (p *MovePlan) pending() []placement.PlannedMove {
+	var started, urgent, rest []placement.PlannedMove
+	for _, x := range p.Moves {
+		switch {
+		case x.State == placement.MovePublished:
+		case x.State == placement.MoveBegun:
+			started = append(started, x)
+		case p.lost(x.From):
+			urgent = append(urgent, x)
+		default:
+			rest = append(rest, x)
+		}
+	}
+	return slices.Concat(started, urgent, rest)
 }
 
 // mayMove reports whether the move x can start now. Normally that requires that no shards of the
-// partition are moving. The exception is a member that was force-removed while it was still
-// receiving shards. The move x may then replace that member.
+// partition are moving. However, x may replace a force-removed member if that member was still
+// receiving shards, or if the partition has no write quorum.
 func (p *MovePlan) mayMove(l *placement.Layout, x placement.Move) bool {
 	g := l.Group(x.Partition)
 	if g.Former == nil {
 		return l.MayMove(x) == nil
 	}
-	if _, moving := g.FormerAt(x.Position); !moving || p.Lost == nil || !p.Lost(x.From) {
+	if !p.lost(x.From) {
 		return false
+	}
+	if _, moving := g.FormerAt(x.Position); !moving {
+		return lacksWriteQuorum(g, p.lost) && l.MayMove(x) == nil
 	}
 	_, err := l.Swap(x.From, x.To, []uint32{x.Partition})
 	return err == nil

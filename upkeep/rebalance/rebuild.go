@@ -2,6 +2,7 @@ package rebalance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -85,6 +86,7 @@ type rebuildState struct {
 	Replacement uint64
 	Begun       time.Time
 	fillState
+	Partial partialState `json:",omitzero"`
 }
 
 // Work advances the replacements whose new drive is local, one at a time. It stops early if the
@@ -111,6 +113,7 @@ func (h *Rebuilds) Work(ctx context.Context, urgent func() bool) error {
 	// Make all replacement drives members before filling any of them. Until a replacement has
 	// joined, every new write is stored on one drive fewer. A partition changes one member at a
 	// time, so older replacements join first.
+	var waiting []*rebuild // for partitions without a quorum
 	step := func(b *rebuild, f func(context.Context, *rebuild) error) bool {
 		err := f(ctx, b)
 		if err != nil && ctx.Err() == nil {
@@ -120,6 +123,9 @@ func (h *Rebuilds) Work(ctx context.Context, urgent func() bool) error {
 			h.Logger.Info("a drive rebuild is blocked; will retry", "drive", b.Replacement.New, "err", err)
 			h.show(b, func(j *health.Job) { j.State, j.LastErr = health.JobWaiting, err.Error() })
 		}
+		if errors.Is(err, errNotJoined) || errors.Is(err, errUnreadable) || b.wedged {
+			waiting = append(waiting, b)
+		}
 		return err == nil
 	}
 	var in []*rebuild
@@ -128,12 +134,6 @@ func (h *Rebuilds) Work(ctx context.Context, urgent func() bool) error {
 		h.show(b, func(*health.Job) { b.tried = h.Now() })
 		if b.Replacement.Joined && h.Paused() {
 			h.show(b, func(j *health.Job) { j.State = health.JobPaused })
-			continue
-		}
-		if !b.Replacement.Joined && slices.ContainsFunc(jobs, func(o *rebuild) bool { return !o.Replacement.Joined && o.Replacement.ID < b.Replacement.ID }) {
-			h.show(b, func(j *health.Job) {
-				j.State, j.LastErr = health.JobWaiting, "waiting for an earlier replacement to finish"
-			})
 			continue
 		}
 		if step(b, h.beginRebuild) {
@@ -149,6 +149,11 @@ func (h *Rebuilds) Work(ctx context.Context, urgent func() bool) error {
 	for _, b := range in {
 		if ctx.Err() == nil {
 			step(b, func(ctx context.Context, b *rebuild) error { return h.fillReplacement(ctx, b, urgent) })
+		}
+	}
+	for _, b := range waiting {
+		if err := h.fillPartially(ctx, b, urgent); err != nil && ctx.Err() == nil {
+			h.Logger.Info("failed to rebuild the partitions that have a quorum; will retry", "drive", b.Replacement.New, "err", err)
 		}
 	}
 	return ctx.Err()
@@ -322,14 +327,14 @@ func (h *Rebuilds) joinPartitions(ctx context.Context, b *rebuild) error {
 	}
 	if stand > 0 {
 		h.markBlocked(b)
-		return errs.E(op, errs.Unavailable, fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", stand))
+		return errs.E(op, errs.Unavailable, fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", stand)+noQuorumAdvice)
 	}
 	h.mu.Lock()
 	b.wedged, b.fails = false, 0
 	h.mu.Unlock()
 	if len(stay) > 0 {
 		b.Term = 0
-		return errs.E(op, errs.Unavailable, "some partitions could not be reassigned yet: too few of their drives respond")
+		return errNotJoined
 	}
 	if err := h.Control.FinishMembership(ctx, b.Replacement.ID, b.Term); err != nil {
 		return err
@@ -358,6 +363,11 @@ func (h *Rebuilds) swap(ctx context.Context, b *rebuild, l *placement.Layout, pa
 		Publish: func(ctx context.Context, partitions []uint32) error {
 			return h.Control.PublishSwap(ctx, b.Replacement.ID, b.Term, partitions)
 		}}
+	losses, local := h.Losses(), h.Replacements()
+	m.Lost = losses.AcceptedAsLost
+	m.Yield = func(g placement.Group) bool {
+		return losses.MustYield(b.ID, g) || slices.ContainsFunc(local, func(r Replacement) bool { return r.ID < b.ID && g.Position(r.Old) >= 0 })
+	}
 	for _, p := range partitions {
 		m.Groups = append(m.Groups, l.Group(p))
 	}

@@ -129,13 +129,6 @@ func Read(ctx context.Context, e *work.Env, l *placement.Layout, drives []node.D
 	return out, nil
 }
 
-// Readable returns an error unless every chosen record of every partition can be found without the
-// given drives.
-func Readable(l *placement.Layout, away []uint16) error {
-	_, err := l.Cover(0, away...)
-	return err
-}
-
 // Cursor is the persistent position of a walk. A nil Cursor is the beginning.
 type Cursor []byte
 

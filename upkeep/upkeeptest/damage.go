@@ -59,6 +59,19 @@ func (w *World) Vanish(num uint16, key string) {
 	}
 }
 
+// ForgetRecord deletes the record of key from a drive, as if the drive had received only the shards.
+func (w *World) ForgetRecord(num uint16, key string) {
+	w.T.Helper()
+	w.Set.SetEpoch(func(uint16, uint32) (uint64, bool) { return 1, false }) // A member would refuse.
+	defer w.Set.SetEpoch(w.epoch)
+	d, _ := w.Shards(num)
+	a := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}
+	rows := []metadata.TransferRow{{Address: a, Partition: w.Control.Layout().PartitionOf(1, a.Key)}}
+	if _, err := d.Transfer(context.Background(), &metadata.TransferRequest{Drive: num, Rows: rows}); err != nil {
+		w.T.Fatal(err)
+	}
+}
+
 // Ask adds a repair row for key to one drive.
 func (w *World) Ask(num uint16, key string) {
 	w.T.Helper()

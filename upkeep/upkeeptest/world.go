@@ -185,10 +185,7 @@ func (w *World) Start(fs vfs.FS) {
 	if w.Control.Present == nil {
 		w.found()
 	}
-	w.Set.SetEpoch(func(drive uint16, partition uint32) (uint64, bool) {
-		g := w.Control.Layout().Group(partition)
-		return g.Epoch, g.Position(drive) >= 0
-	})
+	w.Set.SetEpoch(w.epoch)
 	if err := w.Set.MarkFormed(ctx); err != nil && !w.Crashed {
 		t.Fatal(err)
 	}
@@ -218,6 +215,11 @@ func (w *World) Start(fs vfs.FS) {
 			},
 		},
 	)
+}
+
+func (w *World) epoch(drive uint16, partition uint32) (uint64, bool) {
+	g := w.Control.Layout().Group(partition)
+	return g.Epoch, g.Position(drive) >= 0
 }
 
 // Rewire changes the configuration of the Runner in place.

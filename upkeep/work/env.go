@@ -47,6 +47,8 @@ type Env struct {
 	// Retired reports whether a drive is permanently out of service, even if it is still in the
 	// layout.
 	Retired func(num uint16) bool
+	// AcceptedLosses is optional. Use the Losses method.
+	AcceptedLosses func() Losses
 	// PlanOpen reports whether any process is executing a layout plan. Replacing reports whether a
 	// local drive is replacing another. Work that depends on partition membership waits until both
 	// are false.

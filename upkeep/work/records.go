@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -181,6 +182,22 @@ func Holders(g placement.Group) []uint16 {
 		}
 	}
 	return list
+}
+
+// ShardFrom returns a drive's first shard of the data, starting at the given chunk, or nil if it has none.
+func ShardFrom(ctx context.Context, d node.Drive, id erasure.DataID, chunk uint32) (*disk.ShardRow, error) {
+	// The shard's index is unknown, so list the row that follows the chunk's predecessor.
+	after := id
+	for i := len(after) - 1; chunk == 0 && i >= 0; i-- {
+		if after[i]--; after[i] != 0xff {
+			break
+		}
+	}
+	rows, err := d.ShardRows(ctx, after, chunk-1, 1)
+	if err != nil || len(rows) == 0 || rows[0].ID.Data != id {
+		return nil, err
+	}
+	return &rows[0], nil
 }
 
 // StateOf returns the ID of the state that was read, or zero if there is none.

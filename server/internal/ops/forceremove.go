@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/peer"
 )
@@ -79,27 +82,23 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 		return nil, err
 	}
 	x := st.LossesOf(a.Drives)
-	if n := len(x.Stuck); n > 0 {
-		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("%d of %d partitions would have too few drives left to rebuild their metadata: "+
-			"bring at least one of the drives back online", n, st.Layout().Partitions()))
+	if n := len(x.Stuck) + len(x.Begun); n > 0 {
+		a.Losses = append(a.Losses, fmt.Sprintf("%d of %d partitions would have too few drives left to rebuild their metadata, "+
+			"and stay unavailable until you run `ostraka admin lost accept`", n, st.Layout().Partitions()))
 	}
-	if n := len(x.Begun); n > 0 {
-		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("%d of %d partitions are switching to new drives, and the switch needs the drives that you want to remove: "+
-			"bring at least one of the offline drives back online", n, st.Layout().Partitions()))
+	if mustFinalize(st, a.Drives) {
+		if older := p.Member.OlderMembersExcept(a.Drives); len(older) > 0 {
+			return nil, errs.E(op, errs.Precondition, "this removal requires the current version on all remaining nodes: "+strings.Join(older, "; "))
+		}
+		a.Losses = append(a.Losses, "the upgrade would be finalized, because older versions cannot unblock the affected partitions")
 	}
 	if _, err := st.Successors(a.Drives, p.Member.Nodes.Here); err != nil {
 		return nil, err
 	}
-	if open, is := st.Plan(); is && st.TakesOver(a.Drives) {
-		return nil, errs.E(
-			op,
-			errs.Precondition,
-			fmt.Sprintf("one of these drives is still replacing an older drive. Removing it during a layout plan might make some data unavailable: revert plan %d first, and wait for the running moves to finish", open.ID),
-		)
-	} else if is {
-		a.Problem = openPlanNotice(open.ID)
+	if open, is := st.Plan(); is {
+		a.Problem = fmt.Sprintf("plan %d is in progress; its started moves continue, and the others must be replanned", open.ID)
 	} else if st.TakesOver(a.Drives) {
-		a.Problem = "one of these drives is still replacing an older drive. The older drive's partitions move to other drives first; create a new plan after they have moved"
+		a.Problem = "one of these drives is still replacing an older drive. The older drive's partitions move to other drives first"
 	} else if _, report, err := p.plan(ctx, admin.PlanRequest{DrainDrives: a.Drives}); err != nil {
 		a.Problem = errs.Public(err)
 	} else {
@@ -108,9 +107,11 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 	return a, nil
 }
 
-// openPlanNotice explains how a plan in progress affects force-removed drives.
-func openPlanNotice(plan uint64) string {
-	return fmt.Sprintf("plan %d is in progress and continues without these drives; when that plan has finished, create a new plan to reassign the drives' remaining partitions", plan)
+// mustFinalize reports whether the removal needs a newer cluster version. The operator may be unable to
+// finalize first, because dead nodes block that until their drives are retired.
+func mustFinalize(st *cluster.State, drives []uint16) bool {
+	x := st.LossesOf(drives)
+	return !st.Supports(upgrade.LostPartitions) && (len(x.Stuck)+len(x.Begun) > 0 || st.Abandons(drives))
 }
 
 // GiveUp implements admin.Planner.
@@ -118,6 +119,12 @@ func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnsw
 	var leaving []uint16
 	if open, is := p.Control.State().Plan(); is {
 		leaving = open.Leaving
+	}
+	if mustFinalize(p.Control.State(), drives) {
+		f := Finalizer{Control: p.Control, Logger: p.Logger, OlderMembers: func() []string { return p.Member.OlderMembersExcept(drives) }}
+		if err := f.Finalize(ctx); err != nil {
+			return nil, err
+		}
 	}
 	for try := 1; ; try++ {
 		successors, err := p.Control.State().Successors(drives, p.Member.Nodes.Here)
@@ -133,27 +140,16 @@ func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnsw
 		}
 	}
 	p.Logger.Warn("force-removed drives; they cannot return to service", "drives", drives)
-	a := &admin.GiveUpAnswer{}
-	if err := p.Control.Refresh(ctx); err != nil {
-		p.Logger.Debug("failed to refresh the control plane state after force-removing drives", "err", err)
+	defer p.Engine.Healer.Trigger()
+	report, err := p.reassign(ctx, leaving)
+	if err == nil {
+		return &admin.GiveUpAnswer{Plan: report}, nil
 	}
-	st := p.Control.State()
-	if open, is := st.Plan(); is {
-		a.Problem = openPlanNotice(open.ID)
-		stay := slices.DeleteFunc(slices.Clone(leaving), func(num uint16) bool { return slices.Contains(open.Leaving, num) || st.Retired(num) })
-		if len(stay) > 0 {
-			a.Problem += fmt.Sprintf("; the running plan does not remove %s: repeat the drain after the plan has finished", admin.Numbered(stay))
-		}
-		p.Engine.Healer.Trigger()
-		return a, nil
+	next := "repeat this command, or create a new plan"
+	if open, is := p.Control.State().Plan(); is {
+		next = fmt.Sprintf("repeat this command, or run `ostraka admin layout revert %d` and create a new plan", open.ID)
 	}
-	r, err := p.Apply(ctx, admin.ApplyRequest{Layout: st.Layout().Number()})
-	if err != nil {
-		a.Problem = "the drives were force-removed, but their partitions have not been reassigned yet: " + errs.Public(err) + "; create a new plan"
-		return a, nil //nolint:nilerr // the drives were removed as requested
-	}
-	a.Plan = &r
-	return a, nil
+	return &admin.GiveUpAnswer{Problem: "their partitions have not been reassigned yet (" + errs.Public(err) + "); " + next}, nil
 }
 
 // GivenUp implements admin.Planner.

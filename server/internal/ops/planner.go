@@ -38,9 +38,12 @@ const usageTimeout = 5 * time.Second
 
 // plan computes the layout that q asks for, and its report.
 func (p Planner) plan(ctx context.Context, q admin.PlanRequest) (*placement.Plan, *admin.PlanReport, error) {
-	const op = "server.Plan"
 	st := p.Control.State()
-	l := st.Layout()
+	return p.planFrom(ctx, st, st.Layout(), q)
+}
+
+func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.Layout, q admin.PlanRequest) (*placement.Plan, *admin.PlanReport, error) {
+	const op = "server.Plan"
 	if n := st.Expects().Nodes; n > 0 {
 		return nil, nil, errs.E(op, errs.Precondition, fmt.Sprintf("the new cluster has no layout until %d nodes have joined", n))
 	}
@@ -385,7 +388,7 @@ func (p Planner) Layout() admin.LayoutReport {
 				x.Moving++
 			}
 		}
-		r.Plan = x
+		r.Plan, x.Problem = x, planProblem(st, open, p.Member.Nodes.Here)
 	}
 	for _, e := range st.EndedPlans() {
 		r.History = append(r.History, admin.PlanRecord{ID: e.ID, Layout: e.Layout, Begun: time.Unix(0, e.Begun).UTC(), Done: e.Done, Reverted: e.Reverted})

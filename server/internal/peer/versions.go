@@ -14,9 +14,12 @@ import (
 
 // OlderMembers describes the members that run, or may run, a build that is too old for
 // finalization.
-func (m *Member) OlderMembers() []string {
+func (m *Member) OlderMembers() []string { return m.OlderMembersExcept(nil) }
+
+// OlderMembersExcept is like OlderMembers, but treats the given drives as retired.
+func (m *Member) OlderMembersExcept(dead []uint16) []string {
 	st := m.control.State()
-	return olderMembers(st.Nodes(), m.mesh.View(), LostNodes(st, m.Nodes.Alive, nil))
+	return olderMembers(st.Nodes(), m.mesh.View(), LostNodes(st, m.Nodes.Alive, dead))
 }
 
 // GatewaysReadEndings reports whether all live gateways can read objects that use

@@ -1,0 +1,206 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// lostPageTimeout allows for a page that verifies very large objects.
+const lostPageTimeout = 6 * time.Hour
+
+func lostCommand(p process, e *endpoint) *cobra.Command {
+	return group("lost", "List lost objects, and recover from losing too many drives",
+		lostListCommand(p, e), lostAcceptCommand(p, e), lostReportCommand(p, e), lostReleaseCommand(p, e))
+}
+
+func lostListCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON, verify bool
+	c := jsonFlag(&cobra.Command{
+		Use:   "list",
+		Short: "List every object version that missing drives affect",
+		Long: `Examines all records on the online drives. It needs no quorum. Each entry has one of these states:
+
+  lost         Too few shards exist on the drives that are not retired.
+  unavailable  The version needs an offline drive, or the restart of its partition.
+  uncertain    The newest surviving record might be outdated.
+  unrecorded   Shards of a write exist, but no surviving record refers to them.
+
+With --json, each entry is one line. The last line has the totals, and what the list cannot know.`,
+		Example: "  ostraka admin lost list\n  ostraka admin lost list --json > lost.jsonl",
+		Args:    exactly(0, "list takes no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			summary := lostSummary{Totals: map[string]int{}}
+			query := url.Values{"verify": {strconv.FormatBool(verify)}}
+			for {
+				var page admin.LostPage
+				_, err := e.send(cmd.Context(), request{method: http.MethodGet, path: "lost", query: query, timeout: lostPageTimeout}, &page)
+				if err == nil {
+					err = summary.printPage(p.stdout, &page, asJSON)
+				}
+				if err != nil {
+					return err
+				}
+				if query.Set("cursor", page.Next); page.Next == "" {
+					return summary.print(p.stdout, asJSON)
+				}
+			}
+		},
+	}, &asJSON)
+	c.Flags().BoolVar(&verify, "verify", false, "read the shards, to also find objects that are lost because shards are damaged")
+	return c
+}
+
+// lostSummary is the end of the output of `lost list`.
+type lostSummary struct {
+	Totals  map[string]int `json:"totals"` // by state
+	Unknown []string       `json:"unknown,omitempty"`
+}
+
+func (s *lostSummary) printPage(w io.Writer, page *admin.LostPage, asJSON bool) (err error) {
+	for _, text := range page.Unknown {
+		if !slices.Contains(s.Unknown, text) {
+			s.Unknown = append(s.Unknown, text)
+		}
+	}
+	for _, x := range page.Entries {
+		if s.Totals[x.State]++; asJSON {
+			err = json.NewEncoder(w).Encode(x)
+		} else {
+			version := cmp.Or(x.VersionID, "-")
+			if x.Deleted {
+				version += " (deleted)"
+			}
+			_, err = fmt.Fprintf(w, "%-11s  %s  %q  %s\n", x.State, x.Bucket, x.Key, version)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *lostSummary) print(w io.Writer, asJSON bool) error {
+	if asJSON {
+		return json.NewEncoder(w).Encode(s)
+	}
+	t := table(w)
+	fmt.Fprintf(t, "%d lost, %d unavailable, %d uncertain, %d unrecorded\n",
+		s.Totals["lost"], s.Totals["unavailable"], s.Totals["uncertain"], s.Totals["unrecorded"])
+	for _, text := range s.Unknown {
+		fmt.Fprintf(t, "unknown\t%s\n", text)
+	}
+	return t.Flush()
+}
+
+func lostAcceptCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON bool
+	return jsonFlag(&cobra.Command{
+		Use:   "accept [PLAN]",
+		Short: "Restart the partitions that have lost their quorum",
+		Long: `Without PLAN, shows what accepting the loss would do, and the number of that plan. With PLAN,
+restarts the partitions that have too few drives left from their newest surviving records. First
+retire the missing drives, with "drive replace --force" or "node drain --dead --accept-loss".
+
+Warning: This cannot be undone. Keys might revert, reappear or be absent, and retention periods and
+legal holds might revert too. Replication and lifecycle rules pause in all buckets.`,
+		Example: "  ostraka admin lost accept\n  ostraka admin lost accept 1-5f0c2a9e41d7",
+		Args: func(cmd *cobra.Command, args []string) error {
+			return exactly(min(len(args), 1), "specify at most one plan number")(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return show(cmd, p, e, request{method: http.MethodGet, path: "lost/plan"}, asJSON, printLossPlan)
+			}
+			return show(cmd, p, e, request{method: http.MethodPost, path: "lost/accept", body: admin.AcceptLossRequest{Number: args[0]}}, asJSON, printLoss)
+		},
+	}, &asJSON)
+}
+
+func printLossPlan(w io.Writer, plan *admin.LossPlan) error {
+	if plan.Problem != "" {
+		return errs.E("admin", errs.Precondition, plan.Problem)
+	}
+	t := table(w)
+	fmt.Fprintf(t, "retired\t%s\n", admin.Numbered(plan.Drives))
+	fmt.Fprintf(t, "restart\t%d of %d partitions; %d might have outdated records, and %d of those have no surviving drive\n",
+		plan.Partitions, plan.Total, plan.Uncertain, plan.Empty)
+	for _, text := range plan.Warnings {
+		fmt.Fprintf(t, "WARNING\t%s\n", text)
+	}
+	fmt.Fprintf(t, "\nNothing has changed yet. To confirm this plan, run: ostraka admin lost accept %s\n", plan.Number)
+	return t.Flush()
+}
+
+func printLoss(w io.Writer, r *admin.LossReport) error {
+	t := table(w)
+	fmt.Fprintf(t, "loss %d\t%s, accepted %s with plan %s\n", r.ID, admin.Numbered(r.Drives), moment(&r.Accepted), r.Number)
+	fmt.Fprintf(t, "partitions\t%d affected; %d might have outdated records\n", len(r.Partitions), len(r.Uncertain))
+	if r.Restarting > 0 {
+		fmt.Fprintf(t, "restart\t%d partitions are waiting for new drives; see `ostraka admin heal status`, and in a cluster `ostraka admin layout show`\n", r.Restarting)
+	} else {
+		fmt.Fprintln(t, "restart\tcomplete")
+	}
+	fmt.Fprintf(t, "buckets\t%d were paused; see `ostraka admin paused list`\n", r.Buckets)
+	if r.Released.IsZero() {
+		fmt.Fprintf(t, "unreferenced shards\tkept until you run `ostraka admin lost release %d`\n", r.ID)
+	} else {
+		fmt.Fprintf(t, "unreferenced shards\treleased %s\n", moment(&r.Released))
+	}
+	return t.Flush()
+}
+
+func lostReportCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON bool
+	return jsonFlag(&cobra.Command{
+		Use:     "report",
+		Short:   "Show the accepted losses and the progress of their restarts",
+		Example: "  ostraka admin lost report",
+		Args:    exactly(0, "report takes no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return show(cmd, p, e, request{method: http.MethodGet, path: "lost/reports"}, asJSON, func(w io.Writer, all *admin.LossReports) (err error) {
+				if len(all.Losses) == 0 {
+					_, err = fmt.Fprintln(w, "no loss has been accepted")
+				}
+				for i := range all.Losses {
+					err = cmp.Or(err, printLoss(w, &all.Losses[i]))
+				}
+				return err
+			})
+		},
+	}, &asJSON)
+}
+
+func lostReleaseCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON bool
+	return jsonFlag(&cobra.Command{
+		Use:   "release LOSS",
+		Short: "Allow the deletion of the shards that were kept after a loss",
+		Long: `After "lost accept", Ostraka keeps all unreferenced shards of the keys in the restarted partitions,
+because their records might be on a lost drive. This command lets garbage collection delete them.
+LOSS is the number that "lost report" shows.
+
+Warning: "ostraka salvage" can then no longer use these shards, and "lost list" no longer shows the
+uncertain and unrecorded keys of this loss.`,
+		Example: "  ostraka admin lost release 1",
+		Args:    exactly(1, "specify the number of the loss; see `ostraka admin lost report`"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := strconv.ParseUint(args[0], 10, 64)
+			if err != nil {
+				return errs.E("admin", errs.Invalid, fmt.Sprintf("%q is not the number of a loss; see `ostraka admin lost report`", args[0]))
+			}
+			return show(cmd, p, e, request{method: http.MethodPost, path: "lost/release", body: admin.ReleaseLossRequest{ID: id}}, asJSON, printLoss)
+		},
+	}, &asJSON)
+}

@@ -1,0 +1,223 @@
+package integration
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+)
+
+const dataLossPage = "docs/operations/data-loss.md"
+
+// runbookOperator runs the admin commands of a runbook, and repeats each until it succeeds.
+type runbookOperator struct {
+	t       *testing.T
+	s       *server
+	replace []string // pairs of an example value and the real one
+	objects map[string]*body
+}
+
+// run runs the commands of a script, and returns the output of the last one.
+func (o *runbookOperator) run(script string) (out string) {
+	o.t.Helper()
+	for line := range strings.Lines(script) {
+		command, comment, _ := strings.Cut(strings.NewReplacer(o.replace...).Replace(line), "#")
+		command, _, _ = strings.Cut(command, ">")
+		poll(o.t, 5*time.Minute, 500*time.Millisecond, command, func() error {
+			stdout, stderr, err := o.s.ostraka(strings.Fields(command)[1:]...)
+			out = stdout
+			var exit *exec.ExitError
+			switch {
+			case strings.Contains(command, "recover") && errors.As(err, &exit) && exit.ExitCode() == 3:
+				// Recovery is unnecessary only if the control plane accepts changes.
+				_, _, err = o.s.ostraka("admin", "heal", "resume")
+			case err == nil && strings.Contains(comment, "restart is complete") && !strings.Contains(out, "complete"),
+				err == nil && strings.Contains(comment, "plan has finished") && strings.Contains(out, "moves done"):
+				err = errors.New("not finished")
+			}
+			if err != nil {
+				return fmt.Errorf("%w: %s%s", err, stdout, stderr)
+			}
+			return nil
+		})
+		if plan := regexp.MustCompile(`lost accept (\d+-\w+)`).FindStringSubmatch(out); plan != nil {
+			wantText(o.t, out, "revert", "reappear", "absent", "legal holds")
+			o.replace = append(o.replace, "1-5f0c2a9e41d7", plan[1])
+		}
+	}
+	return out
+}
+
+// write writes or overwrites all test objects, and waits until all of their shards exist.
+func (o *runbookOperator) write(seed uint64) {
+	o.t.Helper()
+	o.objects = map[string]*body{}
+	c := o.s.s3()
+	for i := range 24 {
+		key, b := fmt.Sprint("key-", i), newBody(seed+uint64(i), []int64{500, 200_000}[i%2])
+		o.objects[key] = b
+		poll(o.t, time.Minute, 100*time.Millisecond, "a write of "+key, func() error {
+			_, err := c.PutObject(o.t.Context(), &s3.PutObjectInput{Bucket: new("photos"), Key: &key, Body: bytes.NewReader(b.bytes())})
+			return err
+		})
+	}
+	for key := range o.objects {
+		poll(o.t, 2*time.Minute, 100*time.Millisecond, "all shards of "+key, func() error {
+			in, err := o.s.inspect("photos", key)
+			if err != nil {
+				return err
+			}
+			return in.wholeOn(4)
+		})
+	}
+}
+
+// lostKeys parses the output of `lost list --json`.
+func (o *runbookOperator) lostKeys(out string) (keys []string) {
+	o.t.Helper()
+	for line := range strings.Lines(out) {
+		var entry struct{ State, Key string }
+		if err := json.Unmarshal([]byte(line), &entry); err != nil {
+			o.t.Fatalf("%q: %v", line, err)
+		}
+		if entry.State == "lost" {
+			keys = append(keys, entry.Key)
+		}
+	}
+	return keys
+}
+
+// acceptLoss follows the runbook from the point at which the drives are retired.
+func (o *runbookOperator) acceptLoss(afterAccept func()) {
+	t := o.t
+	t.Helper()
+	list := commandsOf(t, dataLossPage, "List the affected objects", "Accept the loss")
+	lost := o.lostKeys(o.run(list))
+	accept := strings.SplitAfter(commandsOf(t, dataLossPage, "Accept the loss", "Restore the objects"), "\n")
+	o.run(accept[0])
+	wantText(t, o.s.adminExit(3, "lost", "accept", "1-000000000000"), "not the number of the current plan")
+	o.run(accept[1])
+	afterAccept()
+	o.run(accept[2])
+	wantText(t, o.s.adminExit(0, "paused", "list"), "photos")
+
+	c := o.s.s3(func(c *s3.Options) { c.RetryMaxAttempts = 1 })
+	poll(t, time.Minute, 200*time.Millisecond, "exactly the listed objects to be lost", func() error {
+		if keys, err := allKeys(t.Context(), c, "photos", ""); err != nil || len(keys) != len(o.objects) {
+			return errors.Join(err, fmt.Errorf("the listing has %d keys, want %d", len(keys), len(o.objects)))
+		}
+		for key, want := range o.objects {
+			if err := check(t.Context(), c, "photos", key, want); (err != nil) != slices.Contains(lost, key) {
+				return errors.Join(err, fmt.Errorf("the read of %s contradicts the lost keys %q", key, lost))
+			}
+		}
+		return nil
+	})
+	if after := o.lostKeys(o.run(list)); !slices.Equal(after, lost) {
+		t.Errorf("lost keys after the restart: %q, want %q", after, lost)
+	}
+	if h, err := o.s.healing(); err != nil || len(lost) > 0 && h.State == "healthy" {
+		t.Errorf("status with %d lost objects: %+v, %v", len(lost), h, err)
+	}
+	o.write(100)
+	wantText(t, o.run(commandsOf(t, dataLossPage, "Resume normal operation", "")), "released")
+	wantText(t, o.s.adminExit(0, "lost", "list", "--verify"), "0 lost, 0 unavailable, 0 uncertain, 0 unrecorded")
+}
+
+func TestDataLossRunbookOnOneServer(t *testing.T) {
+	t.Parallel()
+	s := start(t, 8, "--profile", "2+2")
+	s.bucket(t, "photos")
+	o := &runbookOperator{t: t, s: s}
+	o.write(0)
+	s.stop(time.Minute)
+	for i := 5; i < 8; i++ {
+		if err := cmp.Or(os.RemoveAll(s.dirs[i]), os.Mkdir(s.dirs[i], 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		o.replace = append(o.replace, fmt.Sprint("/mnt/d", i+1), s.dirs[i])
+	}
+	s.launch()
+	wantText(t, o.run("ostraka admin lost list"), "0 lost", "offline")
+	wantText(t, s.adminExit(3, "lost", "accept"), "only offline (6, 7, 8)")
+	o.run(commandsOf(t, dataLossPage, "Recover the control plane", "Retire dead nodes"))
+	o.acceptLoss(func() {
+		s.kill()
+		s.launch()
+	})
+	s.waitHealthy(5 * time.Minute)
+}
+
+// loseNodes fills a 2+2 cluster of the nodes n1 to n4, kills the first ones, runs the script that recovers
+// the control plane, and adds new nodes.
+func loseNodes(t *testing.T, dead int, recovery string) *runbookOperator {
+	t.Helper()
+	nodes := []*member{newMember(t, "server", 1, nil, "n1", "--expect", "4", "--profile", "2+2")}
+	nodes[0].launch()
+	poll(t, time.Minute, 10*time.Millisecond, "the cluster secret", func() error {
+		_, err := os.Stat(nodes[0].secret)
+		return err
+	})
+	add := func(n int, via *member) {
+		for range n {
+			nodes = append(nodes, newMember(t, "server", 1, via, fmt.Sprint("n", len(nodes)+1)))
+			nodes[len(nodes)-1].launch()
+		}
+	}
+	add(3, nodes[0])
+	for _, m := range nodes {
+		poll(t, 2*time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
+	}
+	survivor := nodes[3]
+	survivor.makeBucket("photos")
+	o := &runbookOperator{t: t, s: survivor.server}
+	o.write(0)
+	survivor.threeVoters()
+	for _, m := range nodes[:dead] {
+		m.kill()
+	}
+	o.run(recovery)
+	add(dead, survivor)
+	for i := range dead {
+		poll(t, 2*time.Minute, 200*time.Millisecond, "a new drive in the layout", func() error {
+			if out := o.run("ostraka admin layout show"); !strings.Contains(out, fmt.Sprint("n", 5+i)) {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
+	return o
+}
+
+func TestDataLossRunbookInACluster(t *testing.T) {
+	t.Parallel()
+	o := loseNodes(t, 3, commandsOf(t, dataLossPage, "Recover the control plane", "Retire the drives of a running server"))
+	o.run(commandsOf(t, dataLossPage, "Retire dead nodes", "List the affected objects"))
+	wantText(t, o.run("ostraka admin layout show"), "blocked:")
+	o.acceptLoss(func() {})
+	o.run("ostraka admin node remove n1\nostraka admin node remove n2\nostraka admin node remove n3")
+}
+
+func TestRunbookForSeveralFailedNodes(t *testing.T) {
+	t.Parallel()
+	steps := strings.SplitAfterN(commandsOf(t, "docs/operations/adding-and-removing-nodes.md",
+		"Replacing several failed nodes", "Expanding a single node into a cluster"), "\n", 3)
+	o := loseNodes(t, 2, steps[0])
+	o.run(steps[1])
+	wantText(t, o.run("ostraka admin layout show"), "blocked:", "--dead")
+	o.run(steps[2])
+	for key, want := range o.objects {
+		fetch(t, o.s.s3(), "photos", key, want)
+	}
+	o.write(100)
+}

@@ -1,0 +1,116 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/upkeep/lost"
+)
+
+// Losses lists and accepts the effects of losing more drives than the erasure profile tolerates.
+type Losses struct {
+	Engine  *Engine
+	Control *cluster.Control
+}
+
+// Offline returns the drives that have data and are neither online nor retired.
+func (x Losses) Offline() []uint16 {
+	s := x.Control.State()
+	_, offline := x.Engine.Healer.Members(s.Layout())
+	return slices.DeleteFunc(offline, s.Retired)
+}
+
+// missing returns a predicate for the drives that are offline or retired.
+func (x Losses) missing(s *cluster.State) func(uint16) bool {
+	offline := x.Offline()
+	return func(num uint16) bool { return s.Retired(num) || slices.Contains(offline, num) }
+}
+
+// Plan returns the loss that Accept would record. The error is of kind Precondition if there is none, or
+// if a partition without a quorum has an offline member that is not retired.
+func (x Losses) Plan() (cluster.Loss, error) {
+	const op = "engine.Losses"
+	s := x.Control.State()
+	short := s.ShortPartitions(x.missing(s)).List()
+	var needed []string
+	for _, num := range x.Offline() {
+		if slices.ContainsFunc(short, func(p uint32) bool { return s.Layout().Group(p).Position(num) >= 0 }) {
+			needed = append(needed, fmt.Sprint(num))
+		}
+	}
+	if len(needed) > 0 {
+		return cluster.Loss{}, errs.E(op, errs.Precondition, fmt.Sprintf("%d partitions have no quorum, but some of their drives are only offline (%s): "+
+			"bring these drives back, or retire them permanently with `ostraka admin drive replace --force` or `ostraka admin node drain --dead --accept-loss`",
+			len(short), strings.Join(needed, ", ")))
+	}
+	loss, ok := s.PendingLoss()
+	if !ok {
+		return loss, errs.E(op, errs.Precondition, "there is no new loss to accept; `ostraka admin lost report` shows earlier ones")
+	}
+	return loss, nil
+}
+
+// Accept accepts the loss with the given plan number. The restart then proceeds in the background, also
+// after a crash. Accept is idempotent.
+func (x Losses) Accept(ctx context.Context, number string) (cluster.Loss, error) {
+	if err := x.Control.Refresh(ctx); err != nil {
+		return cluster.Loss{}, err
+	}
+	if loss, ok := x.Control.State().LossByNumber(number); ok {
+		return loss, nil
+	}
+	if _, err := x.Plan(); err != nil {
+		return cluster.Loss{}, err
+	}
+	if err := x.Control.AcceptLoss(ctx, number); err != nil {
+		return cluster.Loss{}, err
+	}
+	err := x.Control.Refresh(ctx)
+	x.Engine.Healer.Trigger()
+	loss, _ := x.Control.State().LossByNumber(number)
+	return loss, err
+}
+
+// Release allows the deletion of the unreferenced shards that are kept for a loss.
+func (x Losses) Release(ctx context.Context, id uint64) (cluster.Loss, error) {
+	if err := x.Control.Refresh(ctx); err != nil {
+		return cluster.Loss{}, err
+	}
+	return x.Control.ReleaseLoss(ctx, id)
+}
+
+// Uncertain returns the partitions whose online members may be missing committed writes, each with the
+// time of the last such write. A restarted partition stays uncertain until its loss is released.
+func (x Losses) Uncertain() map[uint32]time.Time {
+	s, until := x.Control.State(), make(map[uint32]time.Time)
+	for _, loss := range s.Losses() {
+		for _, p := range loss.Uncertain.List() {
+			if loss.Released == 0 {
+				until[p] = time.Unix(0, loss.Accepted)
+			}
+		}
+	}
+	missing, now := x.missing(s), x.Engine.Healer.Now()
+	for p := range s.Layout().Partitions() {
+		if g := s.Layout().Group(p); cluster.Survivors(g, missing) <= g.Quorum.N-g.Quorum.W {
+			until[p] = now
+		}
+	}
+	return until
+}
+
+// List returns one page of the affected objects.
+func (x Losses) List(ctx context.Context, q lost.Query) (lost.Page, error) {
+	l := lost.Lister{Env: x.Engine.Healer.Env, Objects: x.Engine.Objects, Bucket: x.Control.State().BucketByID, Uncertain: x.Uncertain()}
+	return l.List(ctx, q)
+}
+
+// mayHaveLostData reports whether a loss was accepted, or retired drives are still being rebuilt.
+func mayHaveLostData(s *cluster.State) bool {
+	return len(s.Losses())+len(s.Replacements())+len(s.GivenUp()) > 0
+}

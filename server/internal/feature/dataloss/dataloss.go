@@ -1,0 +1,131 @@
+// Package dataloss serves the admin routes that list lost objects and accept a loss of drives.
+package dataloss
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/server/engine"
+	"github.com/ostraka/ostraka/server/internal/feature"
+	"github.com/ostraka/ostraka/upkeep/lost"
+)
+
+type service struct {
+	engine.Losses
+	log *slog.Logger
+}
+
+// Module returns the feature.
+func Module(env feature.Env, control *cluster.Control) feature.Module {
+	s := service{engine.Losses{Engine: env.Engine, Control: control}, env.Logger}
+	return feature.Module{Name: "data loss", Requires: upgrade.LostPartitions, Routes: []admin.Route{
+		// Lists one page of the object versions that missing drives affect. It needs no quorum.
+		admin.Get("lost", "admin:ListLost", s.list, "cursor", "verify"),
+		// Shows what accepting the loss would do. It changes nothing.
+		admin.Get("lost/plan", "admin:ListLost", s.plan),
+		// Lists the accepted losses.
+		admin.Get("lost/reports", "admin:ListLost", s.reports),
+		// Restarts the partitions that have lost their quorum. It fails if the plan has changed.
+		admin.Post("lost/accept", "admin:AcceptLoss", s.accept),
+		// Allows the deletion of the shards that are kept for a loss. It fails until the restart is complete.
+		admin.Post("lost/release", "admin:ReleaseLoss", s.release),
+	}}
+}
+
+func (s service) list(r *http.Request) (*admin.LostPage, error) {
+	verify, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("verify"), "false"))
+	if err != nil {
+		return nil, errs.E("dataloss.list", errs.Invalid, "verify must be true or false")
+	}
+	page, err := s.List(r.Context(), lost.Query{Cursor: r.URL.Query().Get("cursor"), Verify: verify})
+	if err != nil {
+		return nil, err
+	}
+	out := &admin.LostPage{Entries: []admin.LostEntry{}, Next: page.Next}
+	for _, e := range page.Entries {
+		out.Entries = append(out.Entries, admin.LostEntry{State: string(e.State), Bucket: e.Bucket, Key: e.Key, VersionID: e.VersionID,
+			Deleted: e.Deleted, Size: e.Size, Modified: e.Modified})
+	}
+	if n := len(s.Uncertain()); n > 0 {
+		out.Unknown = append(out.Unknown, fmt.Sprintf("in %d of %d partitions, writes and deletions might have reached only the missing drives; "+
+			"such keys can be absent from this list, in any bucket", n, s.Control.State().Layout().Partitions()))
+	}
+	if offline := s.Offline(); len(offline) > 0 {
+		out.Unknown = append(out.Unknown, admin.AreGiven(offline)+" offline and could not be examined")
+	}
+	if !verify {
+		out.Unknown = append(out.Unknown, "shards were counted but not read, so damaged shards count as present; use --verify to read them")
+	}
+	out.Unknown = append(out.Unknown, "incomplete multipart uploads were not examined")
+	return out, nil
+}
+
+func (s service) plan(*http.Request) (*admin.LossPlan, error) {
+	state := s.Control.State()
+	out := &admin.LossPlan{Total: state.Layout().Partitions()}
+	x, err := s.Plan()
+	if errs.Is(err, errs.Precondition) {
+		out.Problem = errs.Public(err)
+		return out, nil
+	}
+	out.Number, out.Drives, out.Partitions, out.Uncertain = x.Number, x.Drives, len(x.Partitions.List()), len(x.Uncertain.List())
+	for _, p := range x.Uncertain.List() {
+		if cluster.Survivors(state.Layout().Group(p), state.Retired) == 0 {
+			out.Empty++
+		}
+	}
+	if out.Uncertain > 0 {
+		out.Warnings = append(out.Warnings, "keys might revert to older contents, reappear after their deletion, or be absent",
+			"Object Lock retention periods and legal holds might revert too")
+	}
+	if out.Partitions > 0 {
+		out.Warnings = append(out.Warnings, "this cannot be undone; if a retired drive is still readable, run `ostraka salvage` first",
+			"the retired drives must be shut down: if they still run in an isolated network, writes to them are lost")
+	}
+	out.Warnings = append(out.Warnings, "versions with too few shards stay listed but unreadable until you delete or overwrite them",
+		fmt.Sprintf("replication and lifecycle rules pause in all buckets (%d) until you run `ostraka admin paused resume`", x.Buckets))
+	return out, err
+}
+
+func (s service) accept(r *http.Request, q *admin.AcceptLossRequest) (*admin.LossReport, error) {
+	x, err := s.Accept(r.Context(), q.Number)
+	if err != nil {
+		return nil, err
+	}
+	s.log.Warn("an operator accepted a data loss", "loss", x.ID, "plan", x.Number, "drives", x.Drives, "partitions", len(x.Partitions.List()))
+	return s.report(x), nil
+}
+
+func (s service) release(r *http.Request, q *admin.ReleaseLossRequest) (*admin.LossReport, error) {
+	x, err := s.Release(r.Context(), q.ID)
+	if err != nil {
+		return nil, err
+	}
+	s.log.Warn("an operator released the shards that were kept after a data loss", "loss", x.ID)
+	return s.report(x), nil
+}
+
+func (s service) reports(*http.Request) (*admin.LossReports, error) {
+	out := &admin.LossReports{Losses: []admin.LossReport{}}
+	for _, x := range s.Control.State().Losses() {
+		out.Losses = append(out.Losses, *s.report(x))
+	}
+	return out, nil
+}
+
+func (s service) report(x cluster.Loss) *admin.LossReport {
+	r := &admin.LossReport{ID: x.ID, Number: x.Number, Accepted: time.Unix(0, x.Accepted).UTC(), Drives: x.Drives,
+		Partitions: x.Partitions.List(), Uncertain: x.Uncertain.List(), Buckets: x.Buckets, Restarting: s.Control.State().Restarting(x)}
+	if x.Released != 0 {
+		r.Released = time.Unix(0, x.Released).UTC()
+	}
+	return r
+}

@@ -1,0 +1,140 @@
+// Package lost lists the objects that a loss of drives has affected. It reads the raw records and the
+// shard lists of the online drives, so it needs no quorum. It changes no record.
+package lost
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/sweep"
+	"github.com/ostraka/ostraka/upkeep/work"
+)
+
+// State describes how an entry is affected.
+type State string
+
+// The values of State.
+const (
+	Lost        State = "lost"        // too few shards exist
+	Unavailable State = "unavailable" // needs an offline drive, or the restart of its partition
+	Uncertain   State = "uncertain"   // the newest surviving record may be outdated
+	Unrecorded  State = "unrecorded"  // shards exist that no surviving record references
+)
+
+// Entry is an affected version or key.
+type Entry struct {
+	State       State
+	Bucket, Key string
+	VersionID   string // empty for a deleted key and for unrecorded shards
+	Deleted     bool   // a delete marker, or a deleted key
+	Size        int64
+	Modified    time.Time
+}
+
+// Query selects a page.
+type Query struct {
+	Cursor string // Page.Next of the previous page
+	Verify bool   // read the shards, instead of checking that they exist
+}
+
+// Page is one step of a listing. It can be empty although more pages follow.
+type Page struct {
+	Entries []Entry
+	Next    string // empty after the last page
+}
+
+// Lister lists affected objects.
+type Lister struct {
+	*work.Env
+	Objects *object.Store
+	Bucket  func(id uint64) (object.Bucket, bool)
+	// Uncertain holds the partitions whose surviving records may be missing committed writes, each with
+	// the time of the last such write.
+	Uncertain map[uint32]time.Time
+}
+
+const (
+	pageTime    = 5 * time.Second // a page ends after the batch that exceeds this time
+	concurrency = 16              // versions whose shards are counted at a time
+)
+
+// cursor is the position of a listing, which walks the records and then the shards of each drive.
+type cursor struct {
+	Drive uint16       `json:"d,omitempty"` // 0 while walking the records
+	After sweep.Cursor `json:"a,omitempty"`
+	// If Below is not 0, the record at After is unfinished, and continues below this version.
+	Below uint64 `json:"b,omitempty"`
+}
+
+// listing is the state of one call of List.
+type listing struct {
+	*Lister
+	layout  *placement.Layout
+	drives  []node.Drive // the online drives, by ascending number
+	verify  bool
+	end     time.Time
+	entries []Entry
+}
+
+// List returns one page.
+func (l *Lister) List(ctx context.Context, q Query) (Page, error) {
+	const op = "lost.List"
+	var at cursor
+	if q.Cursor != "" {
+		raw, err := base64.RawURLEncoding.DecodeString(q.Cursor)
+		if err != nil || json.Unmarshal(raw, &at) != nil || at.Drive == 0 && at.After.Address() == nil {
+			return Page{}, errs.E(op, errs.Invalid, "the cursor is invalid")
+		}
+	}
+	s := &listing{Lister: l, layout: l.Layout(), verify: q.Verify, end: l.Now().Add(pageTime)}
+	if s.layout == nil {
+		return Page{}, errs.E(op, errs.Unavailable, "the cluster has no layout yet")
+	}
+	s.drives, _ = l.Members(s.layout)
+	s.drives = slices.DeleteFunc(s.drives, func(d node.Drive) bool { return l.Retired(d.Num()) })
+	walk := s.walkRecords
+	if at.Drive != 0 {
+		walk = s.walkShards
+	}
+	next, err := walk(ctx, at)
+	if err != nil || next == nil {
+		return Page{Entries: s.entries}, errs.Wrap(op, err)
+	}
+	raw, err := json.Marshal(next)
+	return Page{Entries: s.entries, Next: base64.RawURLEncoding.EncodeToString(raw)}, errs.Wrap(op, err)
+}
+
+// members returns the online members of a partition.
+func (s *listing) members(g placement.Group) []node.Drive {
+	return slices.DeleteFunc(slices.Clone(s.drives), func(d node.Drive) bool { return g.Position(d.Num()) < 0 })
+}
+
+// lookup reads the rows of one record from its online members.
+func (s *listing) lookup(ctx context.Context, a *metadata.Address) (sweep.Register, error) {
+	r := sweep.UnreadRegister(s.layout, a)
+	for _, d := range s.members(r.Group) {
+		reply, err := d.Lookup(ctx, &metadata.LookupRequest{Addresses: []metadata.Address{*a}})
+		if err != nil {
+			return r, err
+		}
+		for _, row := range reply.Rows {
+			r.Rows[r.Group.Position(d.Num())] = row.Row
+		}
+	}
+	return r, nil
+}
+
+// newestHolder returns a drive that has the newest row of r, which must have a row.
+func (s *listing) newestHolder(r *sweep.Register) node.Drive {
+	top, _ := r.Top()
+	num := r.Group.Drives[slices.Index(r.Rows, top)]
+	return s.drives[slices.IndexFunc(s.drives, func(d node.Drive) bool { return d.Num() == num })]
+}
