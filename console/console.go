@@ -24,6 +24,7 @@ import (
 	"net/url"
 	"path"
 	"strings"
+	"sync"
 )
 
 //go:embed dist
@@ -73,8 +74,8 @@ type pages struct {
 
 // file is a static asset, in plain and gzip-compressed form.
 type file struct {
-	kind          string
-	plain, packed []byte
+	plain  []byte
+	packed func() []byte // compresses on first use, which keeps this work out of the server's startup
 }
 
 // Pages returns the HTTP handler for the console's listener.
@@ -106,7 +107,7 @@ func Pages(p *Places, s Start) (http.Handler, error) {
 			to.index = string(raw)
 			return nil
 		}
-		to.files[name] = &file{kind: mime.TypeByExtension(path.Ext(name)), plain: raw, packed: pack(raw)}
+		to.files[name] = &file{plain: raw, packed: sync.OnceValue(func() []byte { return pack(raw) })}
 		return nil
 	})
 	to.build = base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:9])
@@ -148,12 +149,12 @@ func (p *pages) serveFile(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	header, body := w.Header(), f.plain
-	header.Set("Content-Type", f.kind)
+	header.Set("Content-Type", mime.TypeByExtension(path.Ext(name)))
 	header.Set("Cache-Control", "public, max-age=31536000, immutable")
 	header.Set("Vary", "Accept-Encoding")
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		header.Set("Content-Encoding", "gzip")
-		body = f.packed
+		body = f.packed()
 	}
 	_, _ = w.Write(body) // the client may have disconnected
 }

@@ -180,7 +180,7 @@ func TestTheFirstPageIsSmall(t *testing.T) {
 	p := h.(*pages)
 	total := 0
 	for _, m := range regexp.MustCompile(`(?:src|href)="/files/{{build}}/([^"]+)"`).FindAllStringSubmatch(p.index, -1) {
-		total += len(p.files[m[1]].packed)
+		total += len(p.files[m[1]].packed())
 	}
 	if total < 1000 || total > 500_000 {
 		t.Errorf("%d bytes", total)
