@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/minio/minio-go/v7"
 )
 
 const (
@@ -208,6 +209,10 @@ func signLake(t *testing.T, keys aws.Credentials, service, hashHeader string) fu
 	}
 }
 
+func rootLakeClient(t *testing.T, s *server) lakeClient {
+	return lakeClient{t: t, s: s, authorize: signLake(t, aws.Credentials{AccessKeyID: accessKey, SecretAccessKey: secretKey}, "s3", "hex")}
+}
+
 func TestIcebergAuthorization(t *testing.T) {
 	t.Parallel()
 	s := startLake(t)
@@ -229,7 +234,7 @@ func TestIcebergAuthorization(t *testing.T) {
 	lakeClient{t: t, s: s, authorize: func(*http.Request, string) {}}.want(401, "GET namespaces")
 
 	const inside = "db/é*?${aws:username}/data/1"
-	root := lakeClient{t: t, s: s, authorize: signLake(t, aws.Credentials{AccessKeyID: accessKey, SecretAccessKey: secretKey}, "s3", "hex")}
+	root := rootLakeClient(t, s)
 	reader := s.lakeClient(t, "SERVICEREAD")
 	session := lakeClient{t: t, s: s, authorize: signLake(t, reader.want(200, "GET namespaces/db/tables/vended").credentials(), "s3", "hex")}
 	for i, c := range []lakeClient{engineer, root, s.lakeClient(t, "SERVICEALL"), reader, session} {
@@ -423,4 +428,30 @@ func TestIcebergFailoverToAReplica(t *testing.T) {
 	if got := promoted.want(200, "GET namespaces/db/tables/t").Metadata.Current; got != 8 {
 		t.Errorf("the current snapshot is %d, want 8", got)
 	}
+}
+
+func TestIcebergAndIncomingReplicationExcludeEachOther(t *testing.T) {
+	t.Parallel()
+	from, to := ostrakaSite(t, start(t, 1)), ostrakaSite(t, start(t, 1))
+	from.connect(to, to.url)
+	for name, versioned := range map[string]bool{"versioned": true, "mirror": false} {
+		from.bucket(name, versioned, false)
+		to.bucket(name, versioned, false)
+		to.put(name, "local", "data")
+		to.server.adminExit(0, "iceberg", "enable", name)
+		wantText(t, from.server.adminExit(3, "replication", "add", name, "far/"+name), "warehouse")
+	}
+
+	// The only replica is a noncurrent version on the second page of the listing.
+	from.bucket("lake", true, false)
+	to.bucket("lake", true, false)
+	from.addRule("lake")
+	from.put("lake", "last", "replica")
+	from.awaitReplication("lake")
+	to.remove("lake", "last", "")
+	inParallel(t, 1000, func(i int) error {
+		return to.RemoveObject(t.Context(), "lake", importKey(i), minio.RemoveObjectOptions{})
+	})
+	wantText(t, to.server.adminExit(3, "iceberg", "enable", "lake"), "contains replicas", "--adopt")
+	to.server.adminExit(0, "iceberg", "enable", "--adopt", "lake")
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 )
 
 // While a bucket is an Iceberg warehouse, the catalog is the only writer of bucket.IcebergPrefix. As
@@ -68,4 +69,30 @@ func SetCatalogState(ctx context.Context, s *Store, b Bucket, change func(curren
 		return b, err
 	}
 	return b, s.fence(ctx, b)
+}
+
+// HasReplicas reports whether any version or delete marker in b was received from another site. It
+// takes as long as a listing of the bucket's versions.
+func HasReplicas(ctx context.Context, s *Store, b Bucket) (bool, error) {
+	if b.Versioning == Unversioned {
+		return false, nil
+	}
+	o := metadata.ScanOptions{Kind: metadata.KindObject, Limit: MaxListKeys}
+	for {
+		page, err := s.scan(ctx, "HasReplicas", &b, o, true)
+		if err != nil {
+			return false, err
+		}
+		for i := range page.Items {
+			if v := page.Items[i].Version; v != nil && len(v.Replication) > 0 {
+				if state, err := parseReplication(v.Replication); err != nil || state.Replica {
+					return err == nil, err
+				}
+			}
+		}
+		if !page.Truncated {
+			return false, nil
+		}
+		o.After, o.AfterPrefix, o.AfterSeq = page.After, page.AfterPrefix, page.AfterSeq
+	}
 }

@@ -28,7 +28,8 @@ stores its state under the prefix .iceberg/, which S3 clients can then no longer
 
 A warehouse cannot expire current objects, be rewound, or receive replicas or imports.`,
 		func(bucket string) request {
-			return request{method: http.MethodPost, path: "iceberg/enable", body: admin.IcebergEnableRequest{Bucket: bucket, Adopt: adopt}}
+			body := admin.IcebergEnableRequest{Bucket: bucket, Adopt: adopt}
+			return request{method: http.MethodPost, path: "iceberg/enable", body: body, timeout: trialTimeout} // It may list all versions.
 		})
 	enable.Flags().BoolVar(&adopt, "adopt", false, "verify and take over the catalog state in the bucket, for example after a failover to a replica")
 	return group("iceberg", "Manage the Iceberg REST catalog", enable,

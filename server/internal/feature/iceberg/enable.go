@@ -115,13 +115,13 @@ func (s *Service) enable(ctx context.Context, name string, adopt bool) (warnings
 	if err != nil || b.Config.IsWarehouse() {
 		return nil, err
 	}
-	if s.Rewinding(&b) {
-		return nil, errs.E(op, errs.Precondition, "the bucket is being rewound: wait for the rewind to finish, or cancel it")
-	}
 	if !adopt { // Check before the bucket's other users are disturbed.
 		if err := s.checkUnused(ctx, b); err != nil {
 			return nil, err
 		}
+	}
+	if s.Rewinding(&b) {
+		return nil, errs.E(op, errs.Precondition, "the bucket is being rewound: wait for the rewind to finish, or cancel it")
 	}
 	attempt := "enabling " + rand.Text()
 	concurrent := errs.E(op, errs.Precondition, "another request has enabled or disabled the catalog at the same time: check its status")
@@ -143,7 +143,7 @@ func (s *Service) enable(ctx context.Context, name string, adopt bool) (warnings
 	if err == nil && adopt {
 		warnings, err = s.open(protected).adopt(ctx)
 	} else if err == nil {
-		err = s.checkUnused(ctx, protected)
+		err = s.checkNoState(ctx, protected)
 	}
 	if err != nil {
 		_ = finish(context.WithoutCancel(ctx), nil) // If this fails, the status shows the interrupted attempt.
@@ -152,22 +152,26 @@ func (s *Service) enable(ctx context.Context, name string, adopt bool) (warnings
 	return warnings, finish(ctx, []byte(bucket.IcebergEnabled))
 }
 
-// replicaSample is the number of objects that checkUnused examines. A bucket has no record of the sites
-// that replicate to it.
-const replicaSample = 32
-
-// checkUnused returns an error if a bucket has catalog state, or appears to be a replica.
+// checkUnused returns an error if a bucket has catalog state or replicas. A bucket has no record of the
+// sites that replicate to it, so this examines all of its versions.
 func (s *Service) checkUnused(ctx context.Context, b bucket.Bucket) error {
-	if used, err := s.open(b).hasObjects(ctx, bucket.IcebergPrefix); err != nil || used {
-		return cmp.Or(err, errs.E(op, errs.Precondition, "the bucket has objects under "+bucket.IcebergPrefix+
-			": to verify and take over an earlier catalog, run `ostraka admin iceberg enable --adopt "+b.Name+"`; otherwise delete them"))
+	if err := s.checkNoState(ctx, b); err != nil {
+		return err
 	}
-	page, err := s.Engine.Objects.List(ctx, b, object.ListOptions{Limit: replicaSample})
-	for _, listed := range page.Objects {
-		if o, err := s.Engine.Objects.Head(ctx, b, listed.Key, object.GetOptions{}); err == nil && o.Info.Replication == object.ReplicationReplica {
-			return errs.E(op, errs.Precondition, "the bucket contains replicas, and a warehouse accepts no replication: "+
-				"remove the rule at the source, then run `ostraka admin iceberg enable --adopt "+b.Name+"`")
-		}
+	found, err := object.HasReplicas(ctx, s.Engine.Objects, b)
+	if err != nil || !found {
+		return err
 	}
-	return err
+	return errs.E(op, errs.Precondition, "the bucket contains replicas, and a warehouse accepts no replication: "+
+		"remove the rule at the source, then run `ostraka admin iceberg enable --adopt "+b.Name+"`")
+}
+
+// checkNoState returns an error if a bucket has objects under the reserved prefix.
+func (s *Service) checkNoState(ctx context.Context, b bucket.Bucket) error {
+	used, err := s.open(b).hasObjects(ctx, bucket.IcebergPrefix)
+	if err != nil || !used {
+		return err
+	}
+	return errs.E(op, errs.Precondition, "the bucket has objects under "+bucket.IcebergPrefix+
+		": to verify and take over an earlier catalog, run `ostraka admin iceberg enable --adopt "+b.Name+"`; otherwise delete them")
 }
