@@ -385,6 +385,42 @@ func TestUserOfOneLocationCannotTakeOtherNames(t *testing.T) {
 	p.want(403, createTable("a", "payroll", "a/mine/2"), createTable("a", "min", "a/mine/2"), createTable("b", "mine", "a/mine/2"))
 }
 
+// A request that waited for one of the held locks would get 429.
+func TestDeniedRequestsTakeNoLockAndWriteNothing(t *testing.T) {
+	service := New(Config{Env: feature.Env{Settings: &config.Server{}}})
+	service.decider = prefixDecider("a/mine/")
+	synctest.Test(t, func(t *testing.T) {
+		m, p := withTable(t)
+		_, file, _ := strings.Cut(p.want(200, createTable("a", "mine", "a/mine")), `"metadata-location":`)
+		file, _, _ = strings.Cut(file, ",")
+		newProcess(t, &crashing{memory: m, left: 2}).want(500, renameTable("a", "t", "b", "u")) // It stays undecided.
+		for _, key := range []string{journalKey, tableKey([]string{"a"}, "t"), tableKey([]string{"a"}, "new")} {
+			unlock, _, err := p.lock(t.Context(), key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer unlock()
+		}
+		p.service = service
+		writes := m.clock
+		p.want(403, createNamespace("c"), "DELETE namespaces/b", `POST namespaces/a/properties {"updates":{"a":"b"}}`,
+			createTable("a", "new", "new"), `POST namespaces/a/register {"name":"t","overwrite":true,"metadata-location":`+file+`}`,
+			renameTable("a", "t", "a", "new"), renameTable("a", "mine", "a", "new"),
+			"DELETE namespaces/a/tables/t", "DELETE namespaces/a/tables/t?purgeRequested=true",
+			commitTo("a", "t", setProperty("p")), commitTo("a", "new", setProperty("p")), commitTo("a", "mine", setLocation("new")),
+			commitStaged("new", "0b7a3c52-6f0e-4d0c-9c1d-2f6f5a8e7b41"))
+		if m.clock != writes {
+			t.Errorf("denied requests have caused %d writes", m.clock-writes)
+		}
+	})
+}
+
+// commitStaged completes a staged create in the namespace a. The table's name is also its location.
+func commitStaged(name, uuid string) string {
+	return strings.Replace(commitTo("a", name, `{"action":"assign-uuid","uuid":"`+uuid+`"},{"action":"add-schema","schema":`+testSchema+
+		`},{"action":"set-current-schema","schema-id":-1},`+setLocation(name)), "[]", `[{"type":"assert-create"}]`, 1)
+}
+
 func TestPurgeSparesALocationThatHeldObjects(t *testing.T) {
 	m, p := withTable(t)
 	write := func(key string) { _, _ = m.put(t.Context(), key, []byte("data"), object.Conditions{}) }
@@ -398,8 +434,7 @@ func TestPurgeSparesALocationThatHeldObjects(t *testing.T) {
 		}
 		_, id, _ := strings.Cut(staged, `"table-uuid":"`)
 		write(location + "/data/1.parquet")
-		p.want(200, strings.Replace(commitTo("a", location, `{"action":"assign-uuid","uuid":"`+id[:36]+`"},{"action":"add-schema","schema":`+testSchema+
-			`},{"action":"set-current-schema","schema-id":-1},`+setLocation(location)), "[]", `[{"type":"assert-create"}]`, 1))
+		p.want(200, commitStaged(location, id[:36]))
 		p.want(status, "DELETE namespaces/a/tables/"+location+"?purgeRequested=true")
 	}
 	p.want(200, "DELETE namespaces/a/tables/t?purgeRequested=true")

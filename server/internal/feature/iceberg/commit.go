@@ -24,14 +24,11 @@ func (c tableCall) commit() (any, error) {
 	if err := c.decode(&q); err != nil {
 		return nil, err
 	}
-	unlock, err := c.lock(c.ctx, c.id().key())
-	if err != nil {
-		return nil, err
-	}
-	defer unlock()
+	attempts := committer{tableCall: c}
+	defer attempts.release()
 	var done *change
-	err = retryRaces(c.ctx, func() (err error) {
-		if done, err = c.tryCommit(&q); errors.Is(err, errLostRace) {
+	err := retryRaces(c.ctx, func() (err error) {
+		if done, err = attempts.tryCommit(&q); errors.Is(err, errLostRace) {
 			c.s.retries.Inc()
 		}
 		return err
@@ -46,15 +43,53 @@ func (c tableCall) commit() (any, error) {
 	return &loadResult{File: c.uri(done.entry.File), metadata: done.raw}, nil
 }
 
-func (c tableCall) tryCommit(q *tablemeta.Commit) (*change, error) {
-	current, err := c.readForWrite(c.ctx, c.id().key())
+// committer runs the attempts of one commit.
+type committer struct {
+	tableCall
+	unlock func() // set once the commit holds the table's lock
+}
+
+func (c *committer) release() {
+	if c.unlock != nil {
+		c.unlock()
+	}
+}
+
+// creates reports whether a commit completes a staged create, given the record of its name.
+func (c *committer) creates(q *tablemeta.Commit, current *record) bool {
+	return q.Creates() && c.kind == kindTable && (current.Value == nil || current.Value.Kind != kindTable)
+}
+
+// readCurrent returns the table's record. Unless the commit creates the table, the record may be
+// overwritten. Only an authorized caller takes the table's lock, or aborts a transaction that is in its way.
+func (c *committer) readCurrent(q *tablemeta.Commit) (*record, error) {
+	key := c.id().key()
+	if c.unlock != nil {
+		return c.readForWrite(c.ctx, key)
+	}
+	current, err := c.read(c.ctx, key)
+	if err != nil || c.creates(q, current) {
+		return current, err
+	}
+	if _, err := c.find(current.get, c.id(), putObject, getObject); err != nil {
+		return nil, err
+	}
+	var contended bool
+	if c.unlock, contended, err = c.lock(c.ctx, key); err == nil && (contended || current.undecided) {
+		return c.readForWrite(c.ctx, key)
+	}
+	return current, err
+}
+
+func (c *committer) tryCommit(q *tablemeta.Commit) (*change, error) {
+	current, err := c.readCurrent(q)
 	if err != nil {
 		return nil, err
 	}
-	if q.Creates() && c.kind == kindTable && (current.Value == nil || current.Value.Kind != kindTable) {
+	if c.creates(q, current) {
 		return c.commitNew(q, current.Value == nil)
 	}
-	x, err := c.apply(q, func(string) (*entry, error) { return current.Value, nil })
+	x, err := c.apply(q, current.get)
 	if err != nil || !x.Changed {
 		return x, err
 	}
@@ -145,6 +180,9 @@ func (c tableCall) commitMove(q *tablemeta.Commit) (x *change, err error) {
 			if moved.Shared, err = c.hasObjects(c.ctx, x.location); err != nil {
 				return err
 			}
+		}
+		if t.trial {
+			return nil
 		}
 		if x.entry, x.raw, err = c.writeMetadata(moved, x.metadata); err != nil {
 			return err

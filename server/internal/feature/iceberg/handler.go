@@ -222,12 +222,12 @@ func (c *call) runAuthenticated() ([]byte, error) {
 // runInSlot runs the operation within the limits on concurrent requests.
 func (c *call) runInSlot() ([]byte, error) {
 	id := &c.signed.Identity
-	leaveAccount, err := c.s.accounts.acquire(c.ctx, id.AccountID)
+	leaveAccount, _, err := c.s.accounts.acquire(c.ctx, id.AccountID)
 	if err != nil {
 		return nil, err
 	}
 	defer leaveAccount()
-	leave, err := c.s.requests.acquire(c.ctx, "")
+	leave, _, err := c.s.requests.acquire(c.ctx, "")
 	if err != nil {
 		return nil, err
 	}

@@ -127,6 +127,9 @@ type txn struct {
 	reads   map[string]*record
 	writes  map[string]*entry
 	onAbort []func() // called if the attempt certainly has no effect
+	// trial means that the attempt only authorizes a request. Its changes are discarded, and the body
+	// must not write files.
+	trial bool
 }
 
 func (w *warehouse) newTxn(ctx context.Context) *txn {
@@ -150,12 +153,22 @@ func (t *txn) set(key string, value *entry) { t.writes[key] = value }
 
 // transact runs body and atomically applies its changes. Transactions are serializable. body may run
 // several times. An error of kind Unknown means that the transaction may have committed.
-func (w *warehouse) transact(ctx context.Context, body func(*txn) error) error {
-	unlock, err := w.lock(ctx, journalKey)
-	if err != nil {
+//
+// The first run is a trial without locks, so that a request that body denies cannot delay others. The
+// later runs also hold back this process's commits to the records in tableKeys.
+func (w *warehouse) transact(ctx context.Context, body func(*txn) error, tableKeys ...string) error {
+	trial := w.newTxn(ctx)
+	trial.trial = true
+	if err := body(trial); err != nil {
 		return err
 	}
-	defer unlock()
+	for _, key := range append(tableKeys, journalKey) {
+		unlock, _, err := w.lock(ctx, key)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+	}
 	return retryRaces(ctx, func() error {
 		journal, err := w.recover(ctx)
 		if err != nil {
@@ -175,8 +188,9 @@ func (w *warehouse) transact(ctx context.Context, body func(*txn) error) error {
 	})
 }
 
-// lock serializes the writers of a record within this process.
-func (w *warehouse) lock(ctx context.Context, key string) (unlock func(), err error) {
+// lock serializes the writers of a record within this process. Authorize the request first. contended
+// reports whether another writer had the lock.
+func (w *warehouse) lock(ctx context.Context, key string) (unlock func(), contended bool, err error) {
 	return w.locks.acquire(ctx, strconv.FormatUint(w.bucket.ID, 10)+key)
 }
 

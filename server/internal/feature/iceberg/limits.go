@@ -44,8 +44,9 @@ func newKeyedLimiter(limit int) *keyedLimiter {
 	return &keyedLimiter{limit: limit, slots: map[string]*slots{}}
 }
 
-// acquire waits for a slot of key, for at most queueTimeout.
-func (l *keyedLimiter) acquire(ctx context.Context, key string) (release func(), err error) {
+// acquire waits for a slot of key, for at most queueTimeout. contended reports whether all slots were
+// taken.
+func (l *keyedLimiter) acquire(ctx context.Context, key string) (release func(), contended bool, err error) {
 	l.mu.Lock()
 	s := l.slots[key]
 	if s == nil {
@@ -53,6 +54,7 @@ func (l *keyedLimiter) acquire(ctx context.Context, key string) (release func(),
 		l.slots[key] = s
 	}
 	s.users++
+	contended = s.users > l.limit
 	l.mu.Unlock()
 	leave := func() {
 		l.mu.Lock()
@@ -65,14 +67,14 @@ func (l *keyedLimiter) acquire(ctx context.Context, key string) (release func(),
 	defer timer.Stop()
 	select {
 	case s.held <- struct{}{}:
-		return func() { <-s.held; leave() }, nil
+		return func() { <-s.held; leave() }, contended, nil
 	case <-timer.C:
 		err = tooManyRequests("too many concurrent requests: try again")
 	case <-ctx.Done():
 		err = errs.Wrap(op, ctx.Err())
 	}
 	leave()
-	return nil, err
+	return nil, contended, err
 }
 
 // budgetedBody charges the bytes that it reads to a shared budget.

@@ -92,6 +92,9 @@ func defaultLocation(parent, name string) string {
 // reserve reserves a location, and releases the location previous unless that is empty. It fails if
 // the location overlaps another reservation.
 func (t *txn) reserve(location, previous string) error {
+	if t.trial { // Overlaps do not affect authorization, and finding them takes a listing.
+		return nil
+	}
 	own := ""
 	if previous != "" {
 		own = locationKey(previous)

@@ -72,6 +72,9 @@ type record struct {
 	undecided bool
 }
 
+// get is a getter for a record that has been read already.
+func (r *record) get(string) (*entry, error) { return r.Value, nil }
+
 // intent is a change that takes effect if and when the journal names its transaction.
 type intent struct {
 	Txn   string `json:"txn"`

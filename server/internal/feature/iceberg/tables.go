@@ -206,7 +206,7 @@ func (c tableCall) createFrom(id identifier, m tablemeta.Metadata) (result *load
 	requested := h.Location
 	err = c.transact(c.ctx, func(t *txn) error {
 		location, _, err := c.claim(t, id, requested, false)
-		if err != nil {
+		if err != nil || t.trial {
 			return err
 		}
 		e := entry{Kind: c.kind, Location: location}
@@ -265,7 +265,7 @@ func (c tableCall) register() (any, error) {
 	var result *loadResult
 	err = c.transact(c.ctx, func(t *txn) error {
 		location, old, err := c.claim(t, id, m.Head().Location, q.Overwrite)
-		if err != nil {
+		if err != nil || t.trial {
 			return err
 		}
 		// The catalog cannot tell the table's files from other objects in the location.
@@ -309,12 +309,7 @@ func (c tableCall) rename() (any, error) {
 
 // transactOn runs a transaction that changes a table or view, while this process holds back its commits.
 func (c tableCall) transactOn(id identifier, body func(*txn) error) error {
-	unlock, err := c.lock(c.ctx, id.key())
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	return c.transact(c.ctx, body)
+	return c.transact(c.ctx, body, id.key())
 }
 
 func (c tableCall) drop() (any, error) {
