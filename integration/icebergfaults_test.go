@@ -4,9 +4,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -95,57 +92,4 @@ func TestIcebergCommitsSurviveKills(t *testing.T) {
 	}
 }
 
-var (
-	icebergKills  = flag.Int("iceberg-kills", 3, "the number of nodes that TestIcebergCommitsSurviveKills kills")
-	icebergTables = flag.Int("iceberg-tables", 0, "run TestIcebergBenchmark with this number of tables")
-)
-
-// TestIcebergBenchmark interleaves requests to a warehouse of 100 tables and to a large one.
-func TestIcebergBenchmark(t *testing.T) {
-	if *icebergTables == 0 {
-		t.Skip("set -iceberg-tables")
-	}
-	sizes := []int{100, *icebergTables}
-	var clients []lakeClient
-	for _, size := range sizes {
-		s := start(t, 6)
-		s.declareLake(t, plainLakeState(), lakeSecret)
-		c := s.lakeClient(t, "ENGINEER")
-		c.want(200, createDB)
-		for i := range size {
-			c.want(200, fmt.Sprintf(`POST namespaces/db/tables {"name":"t%d","schema":%s}`, i, lakeSchema))
-		}
-		clients = append(clients, c)
-	}
-	samples := map[string][]time.Duration{}
-	for i := range 1000 {
-		for n, c := range clients {
-			measure := func(name string, f func()) {
-				begin := time.Now()
-				f()
-				name = fmt.Sprintf("%s, %d tables", name, sizes[n])
-				samples[name] = append(samples[name], time.Since(begin))
-			}
-			name := fmt.Sprint("t", i%100*(sizes[n]/100))
-			var base lakeTable
-			measure("load", func() { base = c.want(200, "GET namespaces/db/tables/"+name) })
-			measure("commit", func() { c.want(200, appendTo(name, base, int64(i+1))) })
-			link := c.s.link(t, "PUT", fmt.Sprint("/lake/small/", i), "X-Amz-Expires=60", region)
-			measure("1 KiB PUT", func() {
-				if status, text, _ := c.s.fetch(t, "PUT", link, fmt.Sprintf("%1024d", i)); status != 200 {
-					t.Fatal(status, text)
-				}
-			})
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(samples)) {
-		slices.Sort(samples[name])
-		t.Logf("%s: median %v", name, samples[name][len(samples[name])/2])
-	}
-}
-
-// plainLakeState is lakeState without versioning and encryption.
-func plainLakeState() string {
-	_, users, _ := strings.Cut(lakeState, "\nusers:")
-	return "buckets: {lake: {iceberg: true}}\nusers:" + users
-}
+var icebergKills = flag.Int("iceberg-kills", 3, "the number of nodes that TestIcebergCommitsSurviveKills kills")
