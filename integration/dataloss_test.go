@@ -58,6 +58,17 @@ func (o *runbookOperator) run(script string) (out string) {
 	return out
 }
 
+// waitForLayout waits until `layout show` prints text.
+func (o *runbookOperator) waitForLayout(text string) {
+	o.t.Helper()
+	poll(o.t, 2*time.Minute, 500*time.Millisecond, text, func() error {
+		if out := o.run("ostraka admin layout show"); !strings.Contains(out, text) {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
 // write writes or overwrites all test objects, and waits until all of their shards exist.
 func (o *runbookOperator) write(seed uint64) {
 	o.t.Helper()
@@ -182,19 +193,13 @@ func loseNodes(t *testing.T, dead int, recovery string) *runbookOperator {
 	survivor.makeBucket("photos")
 	o := &runbookOperator{t: t, s: survivor.server}
 	o.write(0)
-	survivor.threeVoters()
 	for _, m := range nodes[:dead] {
 		m.kill()
 	}
 	o.run(recovery)
 	add(dead, survivor)
 	for i := range dead {
-		poll(t, 2*time.Minute, 200*time.Millisecond, "a new drive in the layout", func() error {
-			if out := o.run("ostraka admin layout show"); !strings.Contains(out, fmt.Sprint("n", 5+i)) {
-				return errors.New(out)
-			}
-			return nil
-		})
+		o.waitForLayout(fmt.Sprint("n", 5+i))
 	}
 	return o
 }
@@ -203,18 +208,19 @@ func TestDataLossRunbookInACluster(t *testing.T) {
 	t.Parallel()
 	o := loseNodes(t, 3, commandsOf(t, dataLossPage, "Recover the control plane", "Retire the drives of a running server"))
 	o.run(commandsOf(t, dataLossPage, "Retire dead nodes", "List the affected objects"))
-	wantText(t, o.run("ostraka admin layout show"), "blocked:")
+	o.waitForLayout("ostraka admin lost accept")
 	o.acceptLoss(func() {})
 	o.run("ostraka admin node remove n1\nostraka admin node remove n2\nostraka admin node remove n3")
 }
 
 func TestRunbookForSeveralFailedNodes(t *testing.T) {
+	needLong(t, "a second cluster of six nodes")
 	t.Parallel()
 	steps := strings.SplitAfterN(commandsOf(t, "docs/operations/adding-and-removing-nodes.md",
 		"Replacing several failed nodes", "Expanding a single node into a cluster"), "\n", 3)
 	o := loseNodes(t, 2, steps[0])
 	o.run(steps[1])
-	wantText(t, o.run("ostraka admin layout show"), "blocked:", "--dead")
+	o.waitForLayout("node drain NAME --dead")
 	o.run(steps[2])
 	for key, want := range o.objects {
 		fetch(t, o.s.s3(), "photos", key, want)
