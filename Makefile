@@ -214,7 +214,7 @@ bench: bench-peers ## run bench-peers and the Go benchmarks, then measure server
 	go run ./integration/bench -ostraka $(CURDIR)/bin/ostraka -cluster
 
 .PHONY: bench-peers
-bench-peers: build ## compare with MinIO, SeaweedFS and Garage if installed; PEERS='-nodes 1 -rounds 3' shortens the run
+bench-peers: build ## compare with MinIO, SeaweedFS and Garage if installed; PEERS='-suites single -rounds 3' shortens the run
 	go build -o bin/bench ./integration/bench
 	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -peers $(PEERS)
 

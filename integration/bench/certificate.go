@@ -24,6 +24,9 @@ func writeCertificate(dir string) error {
 	}
 	template := &x509.Certificate{NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.ParseIP(isolatedHost)}, IsCA: true, BasicConstraintsValid: true}
+	for i := range nodes {
+		template.IPAddresses = append(template.IPAddresses, nodeAddress(i).AsSlice())
+	}
 	template.Subject.CommonName = "benchmark"
 	cert, certErr := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	private, keyErr := x509.MarshalPKCS8PrivateKey(key)

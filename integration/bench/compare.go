@@ -27,6 +27,8 @@ type phase struct {
 	P99       float64   `json:"p99_us"`
 
 	IOs float64 `json:"-"` // I/O operations of all drives per request; set only on loop devices
+
+	condition condition
 }
 
 // compare prints the CPU time per operation of a standalone server and of a cluster. It measures

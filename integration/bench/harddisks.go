@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -59,7 +58,7 @@ func compareOnHardDisks(ctx context.Context, binary, dir, fileSystem string, rou
 	}
 	var rows []*row
 	for _, w := range hardDiskWorkloads {
-		r := &row{nodes: 1, size: w.size, rounds: map[string][]phase{}}
+		r := &row{Nodes: 1, Size: w.size, Rounds: map[string][]phase{}}
 		for round := range rounds {
 			fmt.Fprintf(os.Stderr, "%s %s, round %d of %d\n", w.op, w.size, round+1, rounds)
 			for _, s := range all {
@@ -77,7 +76,7 @@ func compareOnHardDisks(ctx context.Context, binary, dir, fileSystem string, rou
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.name, err)
 				}
-				r.op, r.rounds[s.name] = p.Op, append(r.rounds[s.name], p)
+				r.Op, r.Rounds[s.name] = p.Op, append(r.Rounds[s.name], p)
 			}
 			slices.Reverse(all)
 		}
@@ -173,9 +172,7 @@ func (s *hardDiskServer) limit(iops int) (err error) {
 
 // hardDiskTable returns the table of the section "Hard disks" in docs/reference/performance.md.
 func hardDiskTable(rows []*row) string {
-	var b strings.Builder
-	b.WriteString("| Operation | MinIO, requests/s | Ostraka ÷ MinIO | With SSD ÷ MinIO | I/Os: MinIO | I/Os: Ostraka | I/Os: with SSD |\n")
-	b.WriteString("| --- |" + strings.Repeat(" ---: |", 6) + "\n")
+	var lines [][]string
 	for _, r := range rows {
 		cells := []string{r.name(), r.figure(minioName, rate).cell(false)}
 		for _, name := range []string{ostraka, ostrakaWithSSD} {
@@ -185,7 +182,7 @@ func hardDiskTable(rows []*row) string {
 		for _, name := range []string{minioName, ostraka, ostrakaWithSSD} {
 			cells = append(cells, rounded(r.figure(name, func(p phase) float64 { return p.IOs }).median))
 		}
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
+		lines = append(lines, cells)
 	}
-	return b.String()
+	return markdown(1, []string{"Operation", "MinIO, requests/s", "Ostraka ÷ MinIO", "With SSD ÷ MinIO", "I/Os: MinIO", "I/Os: Ostraka", "I/Os: with SSD"}, lines)
 }

@@ -10,6 +10,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -30,15 +31,21 @@ func main() {
 	other := flag.String("versus", "", "another binary to compare with")
 	sizes := flag.String("sizes", "4KiB,1MiB,64MiB", "with -cluster: sizes of the objects")
 	withPeers := flag.Bool("peers", false, "compare with MinIO, SeaweedFS and Garage, if they are on PATH")
-	secure := flag.Bool("tls", false, "with -peers: measure only Ostraka and MinIO, both with HTTPS")
 	hardDisks := flag.Bool("hard-disks", false, "compare with MinIO on loop devices with limited IOPS; needs root")
 	fileSystem := flag.String("file-system", "xfs", "with -hard-disks: the file system of the drives")
 	rounds := flag.Int("rounds", 5, "with -peers or -hard-disks: number of times that each server is measured")
-	only := flag.Int("nodes", 0, "with -peers: measure only the layout with 1 node or with 4 nodes")
-	chart := flag.String("chart", "bin/performance.svg", "with -peers: file for the chart")
+	var c comparison
+	selected := flag.String("suites", "single,cluster,https,latency", "with -peers: the suites to measure")
+	flag.StringVar(&c.baseline, "baseline", "", "with -peers: another Ostraka binary to compare with, such as the last release")
+	flag.BoolVar(&c.loopback, "loopback", false, "with -peers: run all nodes on the loopback interface instead of in network namespaces")
+	flag.StringVar(&c.chart, "chart", "bin/performance.svg", "with -peers: file for the chart")
+	flag.StringVar(&c.results, "results", "", "with -peers: JSON file that keeps each suite's latest measurements, so that suites can run separately")
+	flag.BoolVar(&c.update, "update", false, "with -peers: replace the tables and the chart in the README and the manual")
 	flag.Parse()
-	applies := map[string]bool{"sizes": *cluster, "tls": *withPeers, "nodes": *withPeers, "chart": *withPeers,
-		"file-system": *hardDisks, "rounds": *withPeers || *hardDisks, "hard-disks": !*withPeers}
+	applies := map[string]bool{"sizes": *cluster, "file-system": *hardDisks, "rounds": *withPeers || *hardDisks, "hard-disks": !*withPeers}
+	for _, name := range []string{"suites", "baseline", "loopback", "chart", "results", "update"} {
+		applies[name] = *withPeers
+	}
 	flag.Visit(func(f *flag.Flag) {
 		if ok, limited := applies[f.Name]; limited && !ok {
 			fmt.Fprintf(os.Stderr, "bench: -%s does not apply to this kind of benchmark; see -help\n", f.Name)
@@ -56,8 +63,9 @@ func main() {
 		measure = func(dir string) error { return versus(ctx, *binary, *other, dir, *drives, flag.Args()) }
 	}
 	if *withPeers {
-		c := comparison{binary: *binary, rounds: *rounds, secure: *secure, args: flag.Args()}
-		measure = func(dir string) error { return c.run(ctx, dir, *chart, *only) }
+		c.binary, c.rounds, c.args = *binary, *rounds, flag.Args()
+		c.suites = strings.Fields(strings.ReplaceAll(*selected, ",", " "))
+		measure = func(dir string) error { return c.run(ctx, dir) }
 	}
 	if *hardDisks {
 		measure = func(dir string) error {
@@ -133,7 +141,7 @@ func (b *testbed) load(ctx context.Context, s *store, args []string) *exec.Cmd {
 	for _, p := range s.processes {
 		all = append(all, "--server-pid", fmt.Sprint(p.Process.Pid))
 	}
-	load := exec.CommandContext(ctx, b.binary, append(all, args...)...)
+	load := exec.CommandContext(ctx, cmp.Or(b.client, b.binary), append(all, args...)...)
 	load.Env, load.Stderr = b.environ(), os.Stderr
 	return load
 }

@@ -26,14 +26,22 @@ var peers = []peer{
 	{"Garage", "garage", garage(1), garage(nodes)},
 }
 
+func ostrakaPeer(name, binary string) peer {
+	return peer{name: name, program: binary,
+		single: func(ctx context.Context, b *testbed) (*store, error) {
+			return b.startStandalone(ctx, nodes, "--profile", profile)
+		},
+		cluster: func(ctx context.Context, b *testbed) (*store, error) { return b.cluster(ctx, nodes, profile, false) }}
+}
+
 // startPeer starts a process that logs to a file in the testbed's directory.
-func (b *testbed) startPeer(env []string, program string, args ...string) (*exec.Cmd, error) {
+func (b *testbed) startPeer(node int, env []string, program string, args ...string) (*exec.Cmd, error) {
 	log, err := os.OpenFile(filepath.Join(b.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	p := exec.Command(program, args...)
+	p := b.network.command(node, program, args...)
 	p.Dir, p.Stdout, p.Stderr, p.Env = b.dir, log, log, append(append(os.Environ(), "HOME="+b.dir), env...)
 	if err := p.Start(); err != nil {
 		return nil, err
@@ -60,12 +68,12 @@ func (b *testbed) untilServing(ctx context.Context, s *store) error {
 var minioEnv = []string{"MINIO_ROOT_USER=" + accessKey, "MINIO_ROOT_PASSWORD=" + secretKey,
 	"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_CI_CD=on"}
 
-func (b *testbed) startMinIO(address string, drives ...string) (*exec.Cmd, error) {
+func (b *testbed) startMinIO(node int, address string, drives ...string) (*exec.Cmd, error) {
 	args := []string{"server", "--quiet", "--address", address}
 	if b.certificates != "" {
 		args = append(args, "--certs-dir", b.certificates)
 	}
-	return b.startPeer(minioEnv, "minio", append(args, drives...)...)
+	return b.startPeer(node, minioEnv, "minio", append(args, drives...)...)
 }
 
 func singleMinIO(ctx context.Context, b *testbed) (*store, error) {
@@ -73,7 +81,7 @@ func singleMinIO(ctx context.Context, b *testbed) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := b.startMinIO(at[0], filepath.Join(b.dir, "alone", "d{1...4}"))
+	p, err := b.startMinIO(0, at[0], filepath.Join(b.dir, "alone", "d{1...4}"))
 	if err != nil {
 		return nil, err
 	}
@@ -81,22 +89,19 @@ func singleMinIO(ctx context.Context, b *testbed) (*store, error) {
 	return s, b.untilServing(ctx, s)
 }
 
-// isolatedHost is the address that the script `isolated` adds to its network namespace.
-const isolatedHost = "198.18.0.1"
-
 func minioCluster(ctx context.Context, b *testbed) (*store, error) {
-	at, err := free(nodes)
+	at, err := b.network.addresses(nodes, 1)
 	if err != nil {
 		return nil, err
 	}
 	var drives []string
 	for i := range at {
-		at[i] = strings.Replace(at[i], "127.0.0.1", isolatedHost, 1)
-		drives = append(drives, b.url(at[i])+filepath.Join(b.dir, fmt.Sprint("d", i)))
+		at[i][0] = strings.Replace(at[i][0], "127.0.0.1", isolatedHost, 1)
+		drives = append(drives, b.url(at[i][0])+filepath.Join(b.dir, fmt.Sprint("d", i)))
 	}
-	s := &store{endpoint: b.url(at[0])}
-	for _, address := range at {
-		p, err := b.startMinIO(address, drives...)
+	s := &store{endpoint: b.url(at[0][0])}
+	for i := range at {
+		p, err := b.startMinIO(i, at[i][0], drives...)
 		if err != nil {
 			return nil, err
 		}
@@ -123,7 +128,7 @@ func singleSeaweedFS(ctx context.Context, b *testbed) (*store, error) {
 		_, port, _ := net.SplitHostPort(at[i]) // free returns valid addresses.
 		args = append(args, "-"+name+"="+port)
 	}
-	p, err := b.startPeer(nil, "weed", args...)
+	p, err := b.startPeer(0, nil, "weed", args...)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +154,7 @@ api_bind_addr = "%[5]s"
 // survives the loss of two nodes without losing data, as the profile 2+2 does.
 func garage(n int) func(context.Context, *testbed) (*store, error) {
 	return func(ctx context.Context, b *testbed) (*store, error) {
-		at, err := free(2 * n) // two per node: S3 and RPC
+		at, err := b.network.addresses(n, 2) // S3 and RPC
 		if err != nil {
 			return nil, err
 		}
@@ -161,14 +166,14 @@ func garage(n int) func(context.Context, *testbed) (*store, error) {
 			})
 			return out, errors.Join(timeout, err)
 		}
-		s := &store{endpoint: "http://" + at[0]}
+		s := &store{endpoint: "http://" + at[0][0]}
 		var setup [][]string
 		for i := range n {
-			config := fmt.Sprintf(garageConfig, filepath.Join(b.dir, strconv.Itoa(i)), min(n, 3), at[2*i+1], secretKey, at[2*i])
+			config := fmt.Sprintf(garageConfig, filepath.Join(b.dir, strconv.Itoa(i)), min(n, 3), at[i][1], secretKey, at[i][0])
 			if err := os.WriteFile(configOf(i), []byte(config), 0o600); err != nil {
 				return nil, err
 			}
-			p, err := b.startPeer([]string{"RUST_LOG=error"}, "garage", "-c", configOf(i), "server")
+			p, err := b.startPeer(i, []string{"RUST_LOG=error"}, "garage", "-c", configOf(i), "server")
 			if err != nil {
 				return nil, err
 			}

@@ -22,14 +22,14 @@ func spreadOf(values []float64) spread {
 }
 
 func rate(p phase) float64 { return p.PerSecond }
-func cpu(p phase) float64  { return p.CPU }
-func p50(p phase) float64  { return p.P50 }
-func p99(p phase) float64  { return p.P99 }
+func cpu(p phase) float64  { return p.CPU / 1e3 } // in ms
+func p50(p phase) float64  { return p.P50 / 1e3 } // in ms
+func p99(p phase) float64  { return p.P99 / 1e3 } // in ms
 
 // figure returns a figure of one server.
 func (r *row) figure(server string, figure func(phase) float64) spread {
 	var values []float64
-	for _, p := range r.rounds[server] {
+	for _, p := range r.Rounds[server] {
 		values = append(values, figure(p))
 	}
 	return spreadOf(values)
@@ -37,25 +37,45 @@ func (r *row) figure(server string, figure func(phase) float64) spread {
 
 // ratio divides a server's figure by that of a peer, round by round.
 func (r *row) ratio(server, peer string, figure func(phase) float64) spread {
+	return divide(r.Rounds[server], r.Rounds[peer], figure)
+}
+
+func divide(dividends, divisors []phase, figure func(phase) float64) spread {
 	var values []float64
-	for i, p := range r.rounds[peer] {
-		if theirs := figure(p); theirs > 0 {
-			values = append(values, figure(r.rounds[server][i])/theirs)
+	for i, p := range divisors {
+		if divisor := figure(p); divisor > 0 {
+			values = append(values, figure(dividends[i])/divisor)
 		}
 	}
 	return spreadOf(values)
 }
 
+// versus returns two cells: Ostraka's rate and CPU time, divided by those of a peer.
+func (r *row) versus(peer string) []string {
+	rates, cpus := r.ratio(ostraka, peer, rate), r.ratio(ostraka, peer, cpu)
+	return []string{rates.cell(rates.median < 1), cpus.cell(cpus.median > 1)}
+}
+
+// under returns the row for the same operation under the condition c, or an empty row.
+func (r *row) under(c condition, rows []*row) *row {
+	for _, other := range rows {
+		if other.Op == r.Op && other.Size == r.Size && other.Condition == c {
+			return other
+		}
+	}
+	return &row{}
+}
+
 func (r *row) name() string {
-	switch r.op {
+	switch r.Op {
 	case "HEAD", "DELETE":
-		return r.op
+		return r.Op
 	case "LIST":
 		return "LIST, 1,000 keys"
 	case "DELETE 1000":
 		return "DeleteObjects, 1,000 keys"
 	}
-	return r.op + " " + strings.NewReplacer("KiB", " KiB", "MiB", " MiB").Replace(r.size)
+	return r.Op + " " + strings.NewReplacer("KiB", " KiB", "MiB", " MiB").Replace(r.Size)
 }
 
 // rounded formats v with two significant digits.
@@ -83,26 +103,78 @@ func (s spread) cell(worse bool) string {
 	return fmt.Sprintf("%s (%s–%s)", median, rounded(s.low), rounded(s.high))
 }
 
+// markdown returns a table whose first columns are labels, or "" if there are no lines.
+func markdown(labels int, head []string, lines [][]string) string {
+	if len(lines) == 0 {
+		return ""
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "| %s |\n|%s%s\n", strings.Join(head, " | "), strings.Repeat(" --- |", labels), strings.Repeat(" ---: |", len(head)-labels))
+	for _, cells := range lines {
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
+	}
+	return b.String()
+}
+
 // table returns the results table of docs/reference/performance.md.
 func table(rows []*row, peers []string) string {
 	head := []string{"Nodes", "Operation", "Requests/s", "p50 ms", "p99 ms", "CPU ms"}
 	for _, peer := range peers {
 		head = append(head, "Rate ÷ "+peer, "CPU ÷ "+peer)
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "| %s |\n| ---: | --- |%s\n", strings.Join(head, " | "), strings.Repeat(" ---: |", len(head)-2))
+	var lines [][]string
 	for _, r := range rows {
-		cells := []string{fmt.Sprint(r.nodes), r.name(), r.figure(ostraka, rate).cell(false)}
-		for _, micros := range []func(phase) float64{p50, p99, cpu} {
-			cells = append(cells, rounded(r.figure(ostraka, micros).median/1e3))
+		cells := []string{fmt.Sprint(r.Nodes), r.name(), r.figure(ostraka, rate).cell(false)}
+		for _, figure := range []func(phase) float64{p50, p99, cpu} {
+			cells = append(cells, rounded(r.figure(ostraka, figure).median))
 		}
 		for _, peer := range peers {
-			rates, cpus := r.ratio(ostraka, peer, rate), r.ratio(ostraka, peer, cpu)
-			cells = append(cells, rates.cell(rates.median < 1), cpus.cell(cpus.median > 1))
+			cells = append(cells, r.versus(peer)...)
 		}
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
+		lines = append(lines, cells)
 	}
-	return b.String()
+	return markdown(2, head, lines)
+}
+
+// summaryTable returns the README's comparison with MinIO.
+func summaryTable(single, cluster []*row) string {
+	var lines [][]string
+	for _, r := range single {
+		lines = append(lines, slices.Concat([]string{r.name()}, r.versus(minioName), r.under(condition{}, cluster).versus(minioName)))
+	}
+	return markdown(1, []string{"Operation", "Rate, 1 node", "CPU, 1 node", "Rate, 4 nodes", "CPU, 4 nodes"}, lines)
+}
+
+// latencyTable compares latencies with MinIO's, and those with a slow node with those without one.
+func latencyTable(rows []*row) string {
+	var lines [][]string
+	for _, r := range rows {
+		healthy := &row{}
+		if r.Condition.SlowNode {
+			healthy = r.under(condition{RoundTrip: r.Condition.RoundTrip}, rows)
+		}
+		median, tail := r.ratio(ostraka, minioName, p50), r.ratio(ostraka, minioName, p99)
+		own, theirs := divide(r.Rounds[ostraka], healthy.Rounds[ostraka], p99), divide(r.Rounds[minioName], healthy.Rounds[minioName], p99)
+		lines = append(lines, []string{r.Condition.String(), r.name(), r.figure(ostraka, p50).cell(false), r.figure(ostraka, p99).cell(false),
+			median.cell(median.median > 1), tail.cell(tail.median > 1), own.cell(own.median > 2), theirs.cell(false)})
+	}
+	return markdown(2, []string{"Round trip", "Operation", "p50 ms", "p99 ms", "p50 ÷ MinIO", "p99 ÷ MinIO", "p99 ÷ healthy", "MinIO's p99 ÷ healthy"}, lines)
+}
+
+// baselineTable compares two Ostraka binaries.
+func baselineTable(rows []*row) string {
+	var lines [][]string
+	for _, r := range rows {
+		if len(r.Rounds[baselineName]) == 0 {
+			continue
+		}
+		setup := fmt.Sprint(r.Nodes)
+		if r.Condition != (condition{}) {
+			setup += fmt.Sprintf(" (%v)", r.Condition)
+		}
+		lines = append(lines, append([]string{setup, r.name()}, r.versus(baselineName)...))
+	}
+	return markdown(2, []string{"Nodes", "Operation", "Rate ÷ baseline", "CPU ÷ baseline"}, lines)
 }
 
 // rateChart returns an SVG chart of Ostraka's request rate relative to each peer, on a logarithmic
@@ -129,8 +201,8 @@ func rateChart(rows []*row, peers []string) string {
 	}
 	for i, r := range rows {
 		label := r.name()
-		if r.nodes > 1 {
-			label += fmt.Sprintf(", %d nodes", r.nodes)
+		if r.Nodes > 1 {
+			label += fmt.Sprintf(", %d nodes", r.Nodes)
 		}
 		fmt.Fprintf(&b, `<text x="%d" y="%d" text-anchor="end">%s</text>`+"\n", left-12, top+step*i+step/2-2, label)
 		for j, peer := range peers {

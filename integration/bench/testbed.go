@@ -24,8 +24,10 @@ const (
 
 // testbed starts server processes and tracks them so that they can be stopped.
 type testbed struct {
-	binary string
-	dir    string
+	binary  string
+	client  string // the load generator; if empty, binary
+	dir     string
+	network *network // if nil, all processes use the loopback interface
 	// If certificates is not empty, the servers use HTTPS with the certificate in that directory.
 	certificates string
 
@@ -51,7 +53,7 @@ func (b *testbed) environ() []string {
 }
 
 // start starts a process with its own drives.
-func (b *testbed) start(role, name, address string, drives int, args ...string) (*exec.Cmd, error) {
+func (b *testbed) start(node int, role, name, address string, drives int, args ...string) (*exec.Cmd, error) {
 	args = append([]string{role, "--address", address, "--log-level", "error"}, args...)
 	if b.certificates != "" {
 		args = append(args, "--tls-cert", filepath.Join(b.certificates, certFile), "--tls-key", filepath.Join(b.certificates, keyFile))
@@ -63,7 +65,7 @@ func (b *testbed) start(role, name, address string, drives int, args ...string) 
 		}
 		args = append(args, d)
 	}
-	p := exec.Command(b.binary, args...)
+	p := b.network.command(node, b.binary, args...)
 	p.Env, p.Stderr = b.environ(), os.Stderr
 	if err := p.Start(); err != nil {
 		return nil, err
@@ -95,7 +97,7 @@ func (b *testbed) startStandalone(ctx context.Context, drives int, args ...strin
 	if err != nil {
 		return nil, err
 	}
-	p, err := b.start("server", "alone", at[0], drives, args...)
+	p, err := b.start(0, "server", "alone", at[0], drives, args...)
 	if err != nil {
 		return nil, err
 	}
@@ -106,41 +108,41 @@ func (b *testbed) startStandalone(ctx context.Context, drives int, args ...strin
 // cluster starts nodes with one drive each. Clients use a gateway if gateway is set, and otherwise
 // the first node.
 func (b *testbed) cluster(ctx context.Context, nodes int, profile string, gateway bool) (*store, error) {
-	role := "server"
+	role, count := "server", nodes
 	if gateway {
-		role = "node"
+		role, count = "node", nodes+1
 	}
-	at, err := free(3 * (nodes + 1)) // three per process: S3 or health, node, gossip
+	at, err := b.network.addresses(count, 3) // S3 or health, node, gossip
 	if err != nil {
 		return nil, err
 	}
 	secret := filepath.Join(b.dir, "secret")
-	addresses := func(i int) []string {
-		return []string{"--node-address", at[3*i+1], "--gossip-address", at[3*i+2], "--cluster-secret-file", secret, "--name", fmt.Sprint("n", i)}
+	start := func(i int, role string, drives int) (*exec.Cmd, error) {
+		name, args := fmt.Sprint("n", i+1), []string{"--join", at[0][1]}
+		if i == 0 {
+			args = []string{"--expect", strconv.Itoa(nodes), "--profile", profile}
+		}
+		args = append(args, "--node-address", at[i][1], "--gossip-address", at[i][2], "--cluster-secret-file", secret, "--name", name)
+		return b.start(i, role, name, at[i][0], drives, args...)
 	}
-	first, err := b.start(role, "n1", at[3], 1, append(addresses(1), "--expect", strconv.Itoa(nodes), "--profile", profile)...)
-	if err != nil {
-		return nil, err
-	}
-	all := []*exec.Cmd{nil, first}
-	if err := until(ctx, "the secret of the cluster", func(context.Context) bool { _, err := os.Stat(secret); return err == nil }); err != nil {
-		return nil, err
-	}
-	for i := 2; i <= nodes; i++ {
-		p, err := b.start(role, fmt.Sprint("n", i), at[3*i], 1, append(addresses(i), "--join", at[4])...)
+	s := &store{endpoint: b.url(at[0][0])}
+	for i := range nodes {
+		p, err := start(i, role, 1)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, p)
+		s.processes = append(s.processes, p)
+		if err := until(ctx, "the cluster secret", func(context.Context) bool { _, err := os.Stat(secret); return err == nil }); err != nil {
+			return nil, err
+		}
 	}
-	if !gateway {
-		s := &store{b.url(at[3]), all[1:]}
-		return s, b.untilServing(ctx, s)
+	if gateway {
+		p, err := start(nodes, "gateway", 0)
+		if err != nil {
+			return nil, err
+		}
+		s = &store{b.url(at[nodes][0]), append([]*exec.Cmd{p}, s.processes...)}
 	}
-	if all[0], err = b.start("gateway", "", at[0], 0, append(addresses(0), "--join", at[4])...); err != nil {
-		return nil, err
-	}
-	s := &store{b.url(at[0]), all}
 	return s, b.untilServing(ctx, s)
 }
 

@@ -1,0 +1,161 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// condition describes the network and the nodes during a measurement. The zero value adds no delay.
+type condition struct {
+	RoundTrip time.Duration // added between any two nodes
+	// If SlowNode is set, round trips to slowNode take slowdown times as long, and its process runs
+	// for only one in slowdown milliseconds.
+	SlowNode bool
+}
+
+const (
+	slowNode = nodes - 1 // Clients use the first node.
+	slowdown = 10
+)
+
+func (c condition) String() string {
+	s := fmt.Sprint(c.RoundTrip.Milliseconds(), " ms")
+	if c.SlowNode {
+		s += ", one slow node"
+	}
+	return s
+}
+
+// delay returns the time that a packet takes from one node to another.
+func (c condition) delay(from, to int) time.Duration {
+	if c.SlowNode && (from == slowNode || to == slowNode) {
+		return slowdown * c.RoundTrip / 2
+	}
+	return c.RoundTrip / 2
+}
+
+// relay delays the IP packets between nodes, because many kernels are built without netem. Each pair
+// of nodes is joined by two TUN devices, and the relay copies packets between them. Unlike a TCP
+// proxy, it delays acknowledgments too. The traffic of clients still uses the bridge.
+type relay struct {
+	condition atomic.Pointer[condition]
+	devices   []*os.File
+	work      sync.WaitGroup
+	buffers   sync.Pool // of *packet
+}
+
+type packet struct {
+	due  time.Time
+	size int
+	data [65 << 10]byte // a TCP segment of up to 64 KiB, and its headers
+}
+
+func startRelay(n *network) (*relay, error) {
+	r := &relay{buffers: sync.Pool{New: func() any { return new(packet) }}}
+	r.condition.Store(&condition{})
+	// A goroutine in sleepUntil keeps its scheduler slot, and must not delay the other links.
+	runtime.GOMAXPROCS(2 * nodes * nodes)
+	for a := range nodes {
+		for b := range a {
+			atA, errA := r.openDevice(n, a, b)
+			atB, errB := r.openDevice(n, b, a)
+			if err := errors.Join(errA, errB); err != nil {
+				return nil, errors.Join(fmt.Errorf("cannot create a TUN device: %w", err), r.close())
+			}
+			r.work.Go(func() { r.forward(atA, atB, a, b) })
+			r.work.Go(func() { r.forward(atB, atA, b, a) })
+		}
+	}
+	return r, nil
+}
+
+// close removes the devices and their routes.
+func (r *relay) close() (err error) {
+	for _, d := range r.devices {
+		err = errors.Join(err, d.Close())
+	}
+	r.work.Wait()
+	return err
+}
+
+// openDevice creates a TUN device on the node from, and routes the packets for the node to through it.
+func (r *relay) openDevice(n *network, from, to int) (device *os.File, err error) {
+	name := fmt.Sprint("to", to)
+	request, err := unix.NewIfreq(name)
+	if err != nil {
+		return nil, err
+	}
+	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
+	err = n.inside(from, func() error {
+		fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		// Offloading lets a large TCP segment pass in one piece.
+		err = errors.Join(unix.IoctlIfreq(fd, unix.TUNSETIFF, request), unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, unix.TUN_F_CSUM|unix.TUN_F_TSO4))
+		device = os.NewFile(uintptr(fd), name)
+		r.devices = append(r.devices, device)
+		if err != nil {
+			return err
+		}
+		return runIP("link set %s up mtu %d\naddress add %v peer %v dev %[1]s", name, mtu, nodeAddress(from), nodeAddress(to))
+	})
+	return device, err
+}
+
+// forward copies packets until the device in is closed.
+func (r *relay) forward(in, out *os.File, from, to int) {
+	queue := make(chan *packet, 1024)
+	defer close(queue)
+	r.work.Go(func() {
+		for p := range queue {
+			sleepUntil(p.due)
+			_, _ = out.Write(p.data[:p.size]) // TCP retransmits a lost packet.
+			r.buffers.Put(p)
+		}
+	})
+	for {
+		p := r.buffers.Get().(*packet)
+		size, err := in.Read(p.data[:])
+		if err != nil {
+			return
+		}
+		p.size, p.due = size, time.Now().Add(r.condition.Load().delay(from, to))
+		queue <- p
+	}
+}
+
+// impose applies c to the network and to the cluster s until lift is called.
+func (r *relay) impose(c condition, s *store) (lift func()) {
+	r.condition.Store(&c)
+	var lifted atomic.Bool
+	var pausing sync.WaitGroup
+	pausing.Go(func() {
+		for p := s.processes[slowNode].Process; c.SlowNode && !lifted.Load(); {
+			_ = p.Signal(syscall.SIGSTOP) // The load generator reports a process that has exited.
+			sleepUntil(time.Now().Add((slowdown - 1) * time.Millisecond))
+			_ = p.Signal(syscall.SIGCONT)
+			sleepUntil(time.Now().Add(time.Millisecond))
+		}
+	})
+	return func() {
+		lifted.Store(true)
+		pausing.Wait()
+		r.condition.Store(&condition{})
+	}
+}
+
+// sleepUntil is more precise than time.Sleep, which can be a millisecond late in an idle process.
+func sleepUntil(t time.Time) {
+	for left := time.Until(t); left > 0; left = time.Until(t) {
+		_ = unix.Nanosleep(new(unix.NsecToTimespec(int64(left))), nil) // The loop handles EINTR.
+	}
+}
