@@ -30,6 +30,7 @@ type Client struct {
 	slots  chan struct{}
 	keys   keyLocks
 	late   lateDrives
+	times  responseTimes
 	shares atomic.Pointer[shares] // cached for the layout of the last listing
 
 	mu       sync.RWMutex // guards the fields below
@@ -62,7 +63,7 @@ func NewClient(c ClientConfig) *Client {
 		c.Attempts = 32
 	}
 	return &Client{ClientConfig: c, closing: make(chan struct{}), slots: make(chan struct{}, maxSettling),
-		keys: keyLocks{held: map[string]*keyLock{}}, deciders: map[uint16]*decider{}}
+		keys: keyLocks{held: map[string]*keyLock{}}, deciders: map[uint16]*decider{}, times: responseTimes{by: map[uint16]responseTime{}}}
 }
 
 // Close rejects new operations and sends the queued decisions. It then waits until all of the

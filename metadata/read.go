@@ -30,6 +30,7 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 	if err := r.collect(ctx); err != nil {
 		return nil, err
 	}
+	r.probe()
 	if r.top.chosen {
 		return r.view(ctx)
 	}
@@ -127,6 +128,7 @@ func (c *Client) newReading(ctx context.Context, g *placement.Group, a *Address,
 	}
 	slices.Reverse(r.order[near:])
 	c.late.last(r.order, g.Drives, c.Now)
+	c.SlowLast(r.order, func(pos int) uint16 { return g.Drives[pos] })
 	return r
 }
 
@@ -151,7 +153,11 @@ func (r *reading) call(pos int, m *ReadRequest) bool {
 	}
 	c := &readCall{m: *m, e: readEvent{pos: pos}, events: r.events}
 	c.ctx, c.span = tracing.AtDrive(r.calls, "read", m.Drive)
-	r.c.start(rep, c)
+	if r.c.Far != nil && r.c.Far(m.Drive) {
+		r.c.start(rep, timedRead{c, r.c})
+	} else {
+		r.c.start(rep, c)
+	}
 	r.waiting++
 	return true
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -16,14 +17,14 @@ func TestShardsOnLocalDrivesAreReadFirst(t *testing.T) {
 		here []uint16
 		want []int
 	}{
-		{"one drive", []uint16{13}, []int{3}},
-		{"two drives", []uint16{11, 14}, []int{0, 1}},
-		{"all drives", []uint16{11, 12, 13, 14}, nil},
-		{"a gateway", nil, nil},
+		{"one drive", []uint16{13}, []int{3, 0, 1, 2}},
+		{"two drives", []uint16{11, 14}, []int{0, 1, 2, 3}},
+		{"all drives", []uint16{11, 12, 13, 14}, []int{0, 1, 2, 3}},
+		{"a gateway", nil, []int{0, 1, 2, 3}},
 	} {
-		s := &Store{c: Config{Far: func(drive uint16) bool { return !slices.Contains(tt.here, drive) }}}
-		if got := s.localShards(g, positions); !slices.Equal(got, tt.want) {
-			t.Errorf("%s: shards %v are read first, want %v", tt.name, got, tt.want)
+		s := &Store{c: Config{Meta: metadata.NewClient(metadata.ClientConfig{}), Far: func(drive uint16) bool { return !slices.Contains(tt.here, drive) }}}
+		if got := s.shardOrder(g, positions); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: shards are read in the order %v, want %v", tt.name, got, tt.want)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func (s *Store) openAt(ctx context.Context, p *place, pc *piece, length int64) (
 	addr, keyGroup := pc.addr, p.group
 	cache := s.cache.reader(length)
 	c.r, err = erasure.OpenChunk(ctx, chunk, open, erasure.ReadOptions{Coders: s.coders, Cache: cache, Unverified: pc.sealed && cache == nil,
-		Order: s.localShards(g, positions),
+		Order: s.shardOrder(g, positions),
 		OnDamage: func(int, error) {
 			s.stats.damaged.Add(1)
 			s.requestRepair(keyGroup, addr)
@@ -58,21 +58,20 @@ func (s *Store) openAt(ctx context.Context, p *place, pc *piece, length int64) (
 	return c, nil
 }
 
-// localShards returns the shards on local drives, or nil if all or none are local. They are
-// preferred because decoding from local parity is cheaper than fetching a remote shard.
-func (s *Store) localShards(g placement.Group, positions []int) (list []int) {
-	if s.c.Far == nil {
-		return nil
-	}
-	for j, pos := range positions {
-		if !s.c.Far(g.Drives[pos]) {
-			list = append(list, j)
+// shardOrder returns the shards in the order in which to read them. Local shards come first, because
+// decoding from local parity is cheaper than fetching a remote shard. Those on slow nodes come last.
+func (s *Store) shardOrder(g placement.Group, positions []int) []int {
+	drive := func(shard int) uint16 { return g.Drives[positions[shard]] }
+	order := make([]int, 0, len(positions))
+	for _, far := range []bool{false, true} {
+		for shard := range positions {
+			if far == (s.c.Far != nil && s.c.Far(drive(shard))) {
+				order = append(order, shard)
+			}
 		}
 	}
-	if len(list) == len(positions) {
-		return nil
-	}
-	return list
+	s.c.Meta.SlowLast(order, drive)
+	return order
 }
 
 // placesOf returns the group of a chunk and the position of each of its shards. If the data was
