@@ -61,7 +61,7 @@ type operation struct {
 
 const (
 	many    = 1000 // maximum keys per DeleteObjects request
-	manyOps = 4    // DeleteObjects requests per phase
+	manyOps = 4    // maximum DeleteObjects requests per phase
 	// maximum size of the objects that DeleteObjects removes, which must all be written first
 	manySize = 1 << 20
 	page     = 1000    // maximum keys per listing page
@@ -76,7 +76,7 @@ var operations = []operation{
 	{name: "list", shown: "LIST", before: fillPage, do: list},
 	{name: "multipart", shown: "MULTIPART", do: upload},
 	{name: "mixed", shown: "MIXED", do: mixed},
-	{name: "delete-many", shown: "DELETE 1000", largest: manySize, before: writeMany, most: func(*set) (int, int) { return 1, manyOps }, do: deleteMany},
+	{name: "delete-many", shown: "DELETE 1000", largest: manySize, before: writeMany, most: func(s *set) (int, int) { return 1, s.batches() }, do: deleteMany},
 	{name: "delete", shown: "DELETE", most: func(s *set) (int, int) { return s.clients, s.written }, do: func(ctx context.Context, s *set, _ *client, i int) error {
 		return s.delete(ctx, s.key(i))
 	}},
@@ -170,9 +170,18 @@ func mixed(ctx context.Context, s *set, c *client, i int) error {
 
 func (s *set) ofMany(i int) string { return fmt.Sprintf("%smany/%08d", s.prefix, i) }
 
+// batches returns the number of DeleteObjects requests. A server that completed few PUTs gets fewer,
+// because writing their objects would take many times as long as a phase.
+func (s *set) batches() int {
+	if s.written == 0 || s.written == s.r.o.MaxOps { // The PUT rate is unknown.
+		return manyOps
+	}
+	return min(1+s.written/many, manyOps)
+}
+
 // writeMany writes the objects for deleteMany.
 func writeMany(ctx context.Context, s *set) error {
-	return s.write(ctx, many*manyOps, min(s.size, manySize), s.ofMany)
+	return s.write(ctx, many*s.batches(), min(s.size, manySize), s.ofMany)
 }
 
 // fillPage adds empty objects until there are enough for a full listing page, or MaxOps objects if
