@@ -1,0 +1,65 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestPublishReplacesOnlyGeneratedTables(t *testing.T) {
+	read := func(root, name string) string {
+		text, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	root := t.TempDir()
+	for _, name := range []string{readme, manualPage, manualChart} {
+		file := filepath.Join(root, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(read("../..", name)), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	get := func(nodes int, c condition, p99 float64) *row {
+		own := slices.Repeat([]phase{{PerSecond: 700, CPU: 300, P50: 1000, P99: p99}}, publishedRounds)
+		other := slices.Repeat([]phase{{PerSecond: 100, CPU: 100, P50: 2000, P99: 12000}}, publishedRounds)
+		return &row{nodes, "GET", "4KiB", c, map[string][]phase{ostraka: own, minioName: other, baselineName: other}}
+	}
+	cluster := []*row{get(nodes, condition{}, 2000)}
+	first := report{singleSuite: {get(1, condition{}, 2000)}, clusterSuite: cluster, latencySuite: {get(nodes, nearby, 2000), get(nodes, degraded, 6000)}}
+	if err := first.publish(root); err == nil || read(root, readme) != read("../..", readme) {
+		t.Fatalf("an incomplete report was published; error: %v", err)
+	}
+
+	results := filepath.Join(root, "results.json")
+	saveErr := first.save(results)
+	second, err := loadReport(results)
+	if err := errors.Join(saveErr, err); err != nil {
+		t.Fatal(err)
+	}
+	second[httpsSuite] = cluster
+	if err := errors.Join(second.publish(root), second.publish(root)); err != nil {
+		t.Fatal(err)
+	}
+	for line, name := range map[string]string{
+		"| GET 4 KiB | 7.0 (7.0–7.0) | **3.0** (3.0–3.0) | 7.0 (7.0–7.0) | **3.0** (3.0–3.0) |\n":       readme,
+		"| 6.0 (6.0–6.0) | 0.50 (0.50–0.50) | 0.50 (0.50–0.50) | **3.0** (3.0–3.0) | 1.0 (1.0–1.0) |\n": manualPage,
+		"| 4 (1 ms, one slow node) | GET 4 KiB | 7.0 (7.0–7.0) | **3.0** (3.0–3.0) |\n":                 manualPage,
+	} {
+		if n := strings.Count(read(root, name), line); n != 1 {
+			t.Errorf("%s contains %q %d times, want once", name, line, n)
+		}
+	}
+	prose := func(text string) []string {
+		return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return line == "" || line[0] == '|' || line == "Not measured." })
+	}
+	for _, name := range []string{readme, manualPage} {
+		if !slices.Equal(prose(read(root, name)), prose(read("../..", name))) {
+			t.Errorf("the text around the tables of %s has changed", name)
+		}
+	}
+}
