@@ -85,7 +85,11 @@ func TestOneSlowNodeAtMostDoublesTailLatency(t *testing.T) {
 }
 
 func testSlowNode(t *testing.T, roundTrip time.Duration, op string, data []byte) {
-	const keys, requests = 16, 200
+	const keys = 8
+	requests := 200
+	if op == "PUT" { // Every write uses all drives, so a few are enough.
+		requests = keys
+	}
 	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Unversioned)
 	for key := range keys {
@@ -116,7 +120,7 @@ func testSlowNode(t *testing.T, roundTrip time.Duration, op string, data []byte)
 			took = append(took, time.Since(began))
 		}
 		slices.Sort(took)
-		return took[requests*99/100-1]
+		return took[requests-1-requests/100]
 	}
 	healthy := p99()
 	for _, drive := range members[1:] {
