@@ -8,12 +8,13 @@ import (
 	"sync"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
 )
 
 const (
 	maxResolve = 8  // registers that one listing resolves concurrently
-	maxGather  = 32 // drives that one listing queries concurrently
+	maxGather  = 32 // drives or nodes that one listing queries concurrently
 	maxDecoded = 64 // rows per batch with ScanOptions.Each, which reuses their memory
 )
 
@@ -38,6 +39,16 @@ type listing struct {
 	omit    bool // Drives are asked to omit deleted keys.
 	witness bool // The listing looks for one live key under a common prefix.
 	full    bool // The page is full, so the scan only decides whether it is truncated.
+
+	shares *shares
+	byNode bool // Other nodes merge the pages of their drives.
+	// fallback is the cover from before a node first left out a drive, or nil. That drive may only
+	// be slow, so the listing returns to this cover if it runs out of substitutes.
+	fallback *placement.Cover
+}
+
+func (c *Client) newListing(cover placement.Cover, o ScanOptions, live func(*State) bool) *listing {
+	return &listing{c: c, cover: cover, o: o, live: live, shares: c.sharesOf(cover.Layout()), byNode: c.NodeScans != nil && c.NodeScans()}
 }
 
 func (l *listing) group(key []byte) placement.Group {
@@ -67,9 +78,9 @@ func (c *Client) Scan(ctx context.Context, cover placement.Cover, o ScanOptions)
 		return ScanPage{}, err
 	}
 	defer c.work.Done()
-	l := &listing{c: c, cover: cover, o: o, live: func(s *State) bool {
+	l := c.newListing(cover, o, func(s *State) bool {
 		return s.Current != nil && (o.WithMarkers || s.Current.Kind != VersionDeleteMarker)
-	}}
+	})
 	return l.page(ctx)
 }
 
@@ -159,13 +170,14 @@ func (l *listing) page(ctx context.Context) (page ScanPage, err error) {
 // stopOmitting makes the drives send deleted keys again for the rest of the listing. If a drive has
 // missed many deletions, merging all rows is cheaper than one read for each of its stale rows.
 func (l *listing) stopOmitting(ctx context.Context, m *merger, need int) error {
-	var drives []uint16
-	for i := range m.sources {
-		drives = append(drives, m.sources[i].drive)
-	}
-	l.omit = false
-	*m = merger{member: m.member, brief: m.brief, reuse: m.reuse, last: m.last}
-	return l.gather(ctx, m, l.planScans(drives, m.last, need), need)
+	l.omit, m.quorum = false, nil
+	return l.restart(ctx, m, need)
+}
+
+// restart discards the buffered entries, and queries the cover again from the last merged entry.
+func (l *listing) restart(ctx context.Context, m *merger, need int) error {
+	*m = merger{member: m.member, brief: m.brief, reuse: m.reuse, quorum: m.quorum, last: m.last}
+	return l.gather(ctx, m, l.planScans(l.cover.Drives(), m.last, need), need)
 }
 
 // missing estimates how many more names (keys or common prefixes) must be merged to fill the page.
@@ -209,8 +221,8 @@ func (l *listing) request(after *ScanEntry) ScanRequest {
 // the layout shows an epoch as current that the drive has already ended. The drive's reply may then
 // be missing later writes. The callback looks up a partition in the layout, and returns false if
 // the partition does not exist.
-func epochEnded(r *ScanReply, drive uint16, group func(partition uint32) (placement.Group, bool)) bool {
-	for _, o := range r.Over {
+func epochEnded(over []EndedEpoch, drive uint16, group func(partition uint32) (placement.Group, bool)) bool {
+	for _, o := range over {
 		if g, ok := group(o.Partition); ok && g.Epoch <= o.Epoch && g.Position(drive) >= 0 {
 			return true
 		}
@@ -248,33 +260,46 @@ func enough(mean float64, most int) int {
 	return min(int(mean+3*math.Sqrt(mean))+3, most)
 }
 
-// driveScan describes a scan request to one drive.
+// share returns the fraction of the listed keys that the drives are expected to have together.
+func (l *listing) share(drives ...uint16) float64 {
+	if l.o.Kind == KindPart {
+		return 1
+	}
+	n := 0
+	for _, d := range drives {
+		n += l.shares.members[d]
+	}
+	return min(float64(n)/float64(l.cover.Layout().Partitions()), 1)
+}
+
+// driveScan describes a scan request to one drive, or to a group of drives.
 type driveScan struct {
-	drive uint16
-	after *ScanEntry // nil starts at the beginning of the listing
+	drive uint16      // for a group, its first drive
+	group *driveGroup // nil for a single drive
+	after *ScanEntry  // nil starts at the beginning of the listing
 	limit int
 }
 
-// planScans builds one request per drive, starting after the given entry. The argument need is the
-// total number of keys and common prefixes wanted. Each drive is asked for its expected share of
-// them.
-func (l *listing) planScans(drives []uint16, after *ScanEntry, need int) []driveScan {
-	lay := l.cover.Layout()
-	if l.o.Kind == KindPart { // all parts are in one partition, so only its members have any
-		var list []driveScan
-		g := l.group(l.o.Prefix)
-		for _, d := range drives {
-			if g.Position(d) >= 0 {
-				list = append(list, driveScan{d, after, need})
-			}
-		}
-		return list
+// drives returns the drives that q reads.
+func (q *driveScan) drives() []uint16 {
+	if q.group != nil {
+		return q.group.inUse()
 	}
-	shares := l.c.sharesOf(lay)
-	list := make([]driveScan, 0, len(drives))
-	for _, d := range drives {
-		share := float64(shares.members[d]) / float64(lay.Partitions())
-		list = append(list, driveScan{d, after, enough(share*float64(need), need)})
+	return []uint16{q.drive}
+}
+
+// planScans builds the requests for the drives, starting after the given entry. The argument need is
+// the total number of keys and common prefixes wanted. Each drive or group is asked for its
+// expected share of them.
+func (l *listing) planScans(drives []uint16, after *ScanEntry, need int) []driveScan {
+	if l.o.Kind == KindPart { // all parts are in one partition, so only its members have any
+		g := l.group(l.o.Prefix)
+		drives = slices.DeleteFunc(slices.Clone(drives), func(d uint16) bool { return g.Position(d) < 0 })
+	}
+	list := l.groupByNode(drives)
+	for i := range list {
+		q := &list[i]
+		q.after, q.limit = after, enough(l.share(q.drives()...)*float64(need), need)
 	}
 	return list
 }
@@ -287,13 +312,14 @@ func (l *listing) fetchMore(ctx context.Context, m *merger, need int) error {
 	var ask []driveScan
 	for i := range m.sources {
 		s := &m.sources[i]
+		q := driveScan{drive: s.drive, group: s.group, after: s.end}
 		mean := float64(s.used) / float64(max(m.merged, 1)) * float64(need)
 		if l.omit { // Omitted rows were not counted.
-			lay := l.cover.Layout()
-			mean = float64(l.c.sharesOf(lay).members[s.drive]) / float64(lay.Partitions()) * float64(need)
+			mean = l.share(q.drives()...) * float64(need)
 		}
 		if have := len(s.entries); s.more && (have == 0 || float64(have) < mean) {
-			ask = append(ask, driveScan{s.drive, s.end, max(enough(mean, need)-have, 1)})
+			q.limit = max(enough(mean, need)-have, 1)
+			ask = append(ask, q)
 		}
 	}
 	return l.gather(ctx, m, ask, need)
@@ -304,36 +330,40 @@ func (l *listing) fetchMore(ctx context.Context, m *merger, need int) error {
 // how much to request from a substitute. The error is Stale if the layout is out of date or a
 // partition is between two epochs.
 func (l *listing) gather(ctx context.Context, m *merger, ask []driveScan, need int) error {
-	lay := l.cover.Layout()
-	group := func(partition uint32) (placement.Group, bool) {
-		if partition >= lay.Partitions() {
-			return placement.Group{}, false
-		}
-		return lay.Group(partition), true
-	}
 	for len(ask) > 0 {
-		replies := l.askAll(ctx, ask)
+		replies := l.askAll(ctx, ask, need)
 		if ctx.Err() != nil {
 			return errs.Wrap("metadata.Scan", ctx.Err())
 		}
 		var failed []uint16
 		for i, r := range replies {
-			switch drive := ask[i].drive; {
+			switch q := &ask[i]; {
 			case r == nil:
-				failed = append(failed, drive)
-				m.drop(drive)
-			case epochEnded(r, drive, group):
+				failed = append(failed, q.drives()...)
+				m.drop(q.drive)
+			case l.outdated(q, r):
 				return errs.E("metadata.Scan", errs.Stale, "cannot continue the listing: this node and the drives have different versions of the layout")
-			case r.Truncated && len(r.Entries) == 0: // continuing would loop forever
+			case r.Page.Truncated && len(r.Page.Entries) == 0: // continuing would loop forever
 				return errs.E("metadata.Scan", errs.Unavailable, "cannot continue the listing: a drive returned an empty page but reported more entries")
+			case q.group == nil:
+				m.add(q.drive, &r.Page)
 			default:
-				m.add(drive, r)
+				m.addGroup(q.group, r)
+				missing := q.group.update(r)
+				if failed = append(failed, missing...); len(missing) > 0 && l.fallback == nil {
+					cover := l.cover
+					l.fallback = &cover
+				}
 			}
 		}
 		if len(failed) == 0 {
 			return nil
 		}
 		next, added, err := l.cover.Extend(l.c.Rand(), failed...)
+		if err != nil && l.fallback != nil {
+			l.cover, l.fallback, l.byNode = *l.fallback, nil, false
+			return l.restart(ctx, m, need)
+		}
 		if err != nil {
 			return err
 		}
@@ -343,37 +373,65 @@ func (l *listing) gather(ctx context.Context, m *merger, ask []driveScan, need i
 	return nil
 }
 
-// askAll sends the requests concurrently and returns the replies, with nil for drives that failed.
-func (l *listing) askAll(ctx context.Context, ask []driveScan) []*ScanReply {
-	replies := make([]*ScanReply, len(ask))
+// outdated reports whether the reply to q shows that the listing's layout is out of date.
+func (l *listing) outdated(q *driveScan, r *record.NodeScanReply) bool {
+	lay := l.cover.Layout()
+	group := func(partition uint32) (placement.Group, bool) {
+		if partition >= lay.Partitions() {
+			return placement.Group{}, false
+		}
+		return lay.Group(partition), true
+	}
+	if q.group == nil {
+		return epochEnded(r.Page.Over, q.drive, group)
+	}
+	for i, drive := range q.group.drives {
+		if epochEnded(r.Drives[i].Over, drive, group) {
+			return true
+		}
+	}
+	return false
+}
+
+// askAll sends the requests concurrently and returns the replies, with nil for requests that failed.
+func (l *listing) askAll(ctx context.Context, ask []driveScan, need int) []*record.NodeScanReply {
+	replies := make([]*record.NodeScanReply, len(ask))
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxGather)
 	for i := range ask {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			replies[i] = l.ask(ctx, &ask[i])
+			r, err := l.ask(ctx, &ask[i], need)
+			if err != nil {
+				l.c.Logger.Debug("listing failed on drives", "drives", ask[i].drives(), "err", err)
+				return
+			}
+			replies[i] = r
 		})
 	}
 	wg.Wait()
 	return replies
 }
 
-func (l *listing) ask(ctx context.Context, q *driveScan) *ScanReply {
-	rep, ok := l.c.Replicas.Replica(q.drive)
-	if !ok {
-		return nil
-	}
+// ask sends one request. For a single drive, only the Page of the result is set.
+func (l *listing) ask(ctx context.Context, q *driveScan, need int) (*record.NodeScanReply, error) {
 	call, cancel := context.WithTimeout(ctx, l.c.CallTimeout)
 	defer cancel()
 	req := l.request(q.after)
 	req.Drive, req.Limit = q.drive, q.limit
+	if q.group != nil {
+		return l.askGroup(call, q.group, &req, need)
+	}
+	rep, ok := l.c.Replicas.Replica(q.drive)
+	if !ok {
+		return nil, errGone
+	}
 	r, err := rep.Scan(call, &req)
 	if err != nil {
-		l.c.Logger.Debug("listing failed on a drive", "drive", q.drive, "err", err)
-		return nil
+		return nil, err
 	}
-	return r
+	return &record.NodeScanReply{Page: *r}, nil
 }
 
 // confirm resolves undecided candidates, a few at a time. For each common prefix, it looks for a
@@ -466,7 +524,7 @@ func (c *Client) ScanVersions(ctx context.Context, cover placement.Cover, o Scan
 	defer c.work.Done()
 	o.Kind, o.Each = KindObject, nil
 	limit := pageLimit(o.Limit)
-	l := &listing{c: c, cover: cover, o: o, live: func(s *State) bool { return s.Current != nil }}
+	l := c.newListing(cover, o, func(s *State) bool { return s.Current != nil })
 	var page ScanPage
 	if o.AfterSeq != 0 && len(o.After) > 0 && !o.AfterPrefix {
 		// Continue within the key at which the last page ended.

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"math/bits"
 	"slices"
+
+	"github.com/ostraka/ostraka/metadata/record"
 )
 
 // merger incrementally merges the sorted pages that drives return for a listing. A drive that runs
@@ -40,9 +43,11 @@ type merger struct {
 	rows   []Row       // storage for the decoded rows of the candidates in m.list
 }
 
-// scanSource holds the entries received from one drive.
+// scanSource holds the entries received from one drive, or from a group of drives.
 type scanSource struct {
-	drive   uint16
+	drive   uint16      // identifies the source; for a group, its first drive
+	group   *driveGroup // nil for a single drive
+	holders []uint64    // for a group, the drives that have each of the entries
 	entries []ScanEntry // not merged yet
 	more    bool        // the drive has more entries than it has sent
 	end     *ScanEntry  // last entry received; nil if there is none
@@ -51,6 +56,15 @@ type scanSource struct {
 
 // dry reports whether merging must wait for more entries from this drive.
 func (s *scanSource) dry() bool { return s.more && len(s.entries) == 0 }
+
+// advance removes the next entry.
+func (s *scanSource) advance() {
+	s.entries = s.entries[1:]
+	s.used++
+	if s.group != nil {
+		s.holders = s.holders[1:]
+	}
+}
 
 // candidate is one name of a merged listing: either a register, or a common prefix together with
 // the smallest key that a drive has under it (its witness).
@@ -90,7 +104,28 @@ func (m *merger) add(drive uint16, r *ScanReply) {
 	}
 }
 
-// drop removes a failed drive. Its substitutes must start after m.last.
+// addGroup is like add, for the merged page of a group.
+func (m *merger) addGroup(g *driveGroup, r *record.NodeScanReply) {
+	m.add(g.drives[0], &r.Page)
+	s := &m.sources[m.at[g.drives[0]]]
+	s.group, s.holders = g, append(s.holders, r.Holders...)
+}
+
+// copies returns the number of members of the key's partition that have the next entry of s.
+func (m *merger) copies(s *scanSource) (n int) {
+	drives, holders := []uint16{s.drive}, uint64(1)
+	if s.group != nil {
+		drives, holders = s.group.drives, s.holders[0]
+	}
+	for ; holders != 0; holders &= holders - 1 {
+		if m.member(s.entries[0].Address.Key, drives[bits.TrailingZeros64(holders)]) {
+			n++
+		}
+	}
+	return n
+}
+
+// drop removes a failed source. Its substitutes must start after m.last.
 func (m *merger) drop(drive uint16) {
 	m.stale = true
 	m.sources = slices.DeleteFunc(m.sources, func(s scanSource) bool { return s.drive == drive })
@@ -138,18 +173,23 @@ func (m *merger) next(most int) []candidate {
 		m.voters = m.voters[:0]
 		var best *ScanEntry
 		var highest, id Ballot
+		votes := 0 // members that returned a row
 		for e := least; e != nil && (e == least || place(e, least) == 0); i, e = m.match.winner() {
 			s := &m.sources[i]
-			s.entries = s.entries[1:]
-			s.used++
-			m.match.next(i, s.entries)
-			dry = dry || s.dry()
 			// For a common prefix, each drive reports its first key under the prefix. Only the rows
 			// of the smallest of these keys count. A drive that reported a larger key has no row
 			// for the smallest one.
-			if e != least && !sameAddress(&e.Address, &least.Address) || !m.member(e.Address.Key, s.drive) {
+			copies := 0
+			if e == least || sameAddress(&e.Address, &least.Address) {
+				copies = m.copies(s)
+			}
+			s.advance()
+			m.match.next(i, s.entries)
+			dry = dry || s.dry()
+			if copies == 0 {
 				continue
 			}
+			votes += copies
 			m.voters = append(m.voters, e)
 			if ballot, state, _ := e.Heading(); best == nil || highest.Less(ballot) {
 				best, highest, id = e, ballot, state
@@ -173,7 +213,7 @@ func (m *merger) next(most int) []candidate {
 			}
 			// Only a live key needs a quorum of rows. If the newest row is a deletion, omitted rows
 			// cannot change the result, because they are deletions too.
-			if m.quorum != nil && c.chosen && c.prefix == nil && c.row.State.Current.IsLive() && len(m.voters) < m.quorum(c.addr.Key) {
+			if m.quorum != nil && c.chosen && c.prefix == nil && c.row.State.Current.IsLive() && votes < m.quorum(c.addr.Key) {
 				c.chosen = false
 				m.doubts++
 			}

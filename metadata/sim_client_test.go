@@ -800,7 +800,7 @@ func (l *simScan) ask(i int, behind *ScanEntry) {
 		_, has := l.m.at[uint16(i)]
 		switch {
 		case !c.on(stage) || has != l.waits[i]: // Ignore late and duplicate replies.
-		case err == nil && epochEnded(simCarry(s, r), uint16(i), func(p uint32) (placement.Group, bool) { return c.layout[p], true }):
+		case err == nil && epochEnded(simCarry(s, r).Over, uint16(i), func(p uint32) (placement.Group, bool) { return c.layout[p], true }):
 			if c.reloadForListing() {
 				c.scan(l.after, l.fence, l.each, l.then)
 			}

@@ -41,6 +41,8 @@ const (
 	mInstallPieces  rpc.Method = 23
 	mTransferPieces rpc.Method = 24
 
+	mScanNode rpc.Method = 25
+
 	mCreateShard   rpc.Method = 30 // stream
 	mAbortShard    rpc.Method = 31
 	mOpenShard     rpc.Method = 32 // stream
@@ -76,7 +78,7 @@ const (
 var forGateways = map[rpc.Method]bool{
 	mPrepare: true, mAccept: true, mPrepareMany: true, mAcceptMany: true, mDecide: true, mRead: true, mVersions: true, mPin: true, mScan: true, mFence: true, mAcceptPieces: true,
 	mCreateShard: true, mAbortShard: true, mOpenShard: true, mReadShard: true, mInlineShard: true, mPersistChunk: true, mStatShard: true,
-	mVerifyShard: true, mDeleteShard: true, mAddRepair: true,
+	mVerifyShard: true, mDeleteShard: true, mAddRepair: true, mScanNode: true,
 	// These two provide statistics for admin requests that arrive through a gateway.
 	mShardUsage: true, mJob: true,
 }

@@ -37,7 +37,7 @@ type ServeOptions struct {
 // foreground lists the methods that serve client requests.
 var foreground = map[rpc.Method]bool{
 	mPrepare: true, mAccept: true, mRead: true, mVersions: true, mPin: true, mScan: true,
-	mCreateShard: true, mReadShard: true,
+	mCreateShard: true, mReadShard: true, mScanNode: true,
 }
 
 // Load counts the work that a node's drives do for client requests handled by other nodes, so that
@@ -97,6 +97,7 @@ func Serve(mux *rpc.Mux, find func(num uint16) (Drive, bool), o ServeOptions) {
 			return f(ctx, d, m)
 		})
 	}
+	mux.Handle(mScanNode, s.scanNode)
 	mux.HandleStream(mCreateShard, s.createShard)
 	mux.HandleInline(mAbortShard, s.abortShard)
 	mux.HandleStream(mOpenShard, s.openShard)

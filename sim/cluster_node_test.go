@@ -148,6 +148,15 @@ func (m *machine) paths() (list []string) {
 	return list
 }
 
+// countCall allows every call between processes, and counts the calls of ScanNode.
+func (g *grid) countCall(_ context.Context, _ rpc.Peer, method rpc.Method) error {
+	const scanNode = 25
+	if method == scanNode {
+		g.merged.Add(1)
+	}
+	return nil
+}
+
 // enlist puts the process on the network.
 func (s *server) enlist(m *machine) {
 	n := m.w.grid.wires
@@ -192,7 +201,7 @@ func (s *server) enlist(m *machine) {
 	})
 	served := gateway{m.links, s.set.Set}
 	node.Serve(mux, served.Shards, node.ServeOptions{})
-	x.rpc = rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: self, Logger: m.w.log})
+	x.rpc = rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: self, Logger: m.w.log, Allow: m.w.grid.countCall})
 	x.peers = rpc.NewPeers(x.dialRPC, rpc.ClientConfig{Self: self, Logger: m.w.log})
 	x.nodes = &engine.Nodes{Self: id, Drives: s.set, Fleet: node.NewFleet(node.FleetConfig{Self: id, Local: served, Client: x.peers.Client}), View: x.view,
 		Reach: node.NewReach(func(ctx context.Context, to disk.ID) error {

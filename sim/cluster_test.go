@@ -65,6 +65,7 @@ type grid struct {
 	booting  sync.WaitGroup
 	recoding chan struct{} // capacity 1; signals that object data is being re-encoded
 	recoded  atomic.Int64  // number of completed re-encodings
+	merged   atomic.Int64  // number of listing requests that a node merged from several drives
 
 	mu sync.Mutex // guards doubt
 	// doubt records which machine wrongly considers which other machine failed, by machine number.

@@ -11,45 +11,47 @@ import (
 	"math"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
 )
 
 var flagScale = flag.Bool("scale", false, "TestScaleOfLists goes up to 1,000 drives and prints its table of docs/internals/scale.md")
 
-// listDrive is a fake drive that returns one drive's share of a large listing. It builds a page by
-// copying prepared entries, so that the test measures only the gateway's work of sending requests
-// and merging replies.
+// listings is the number of consecutive pages that are listed.
+const listings = 5
+
+// listDrive is a fake drive that returns one drive's share of a large listing.
 type listDrive struct {
-	metadata.Replica                 // nil, because only Scan is called
-	keys             []int32         // this drive's keys, as ascending indices into names
-	names            [][]byte        // names of all keys in the store
-	rows             []*metadata.Row // rows of all keys in the store
-	sent             *atomic.Int64   // number of entries returned
-	calls            *atomic.Int64
+	metadata.Replica // nil, because only Scan is called
+	node             [16]byte
+	keys             []*metadata.ScanEntry // in order
+	prefixes         []*metadata.ScanEntry // returned if the request has a delimiter
 }
 
-func listKey(i int) []byte { return fmt.Appendf(nil, "photos/2026/%08d.jpg", i) }
-
 func (d *listDrive) Scan(_ context.Context, m *metadata.ScanRequest) (*metadata.ScanReply, error) {
-	d.calls.Add(1)
-	first, found := slices.BinarySearchFunc(d.keys, m.After, func(k int32, after []byte) int { return bytes.Compare(d.names[k], after) })
+	entries, after := d.keys, m.After
+	if len(m.Delimiter) > 0 {
+		entries = d.prefixes
+	}
+	if m.AfterPrefix {
+		after = append(slices.Clip(after), 0xff)
+	}
+	first, found := slices.BinarySearchFunc(entries, after, func(e *metadata.ScanEntry, after []byte) int { return bytes.Compare(e.Address.Key, after) })
 	if found {
 		first++
 	}
-	keys := d.keys[first:]
-	r := &metadata.ScanReply{Truncated: len(keys) > m.Limit}
-	keys = keys[:min(m.Limit, len(keys))]
-	r.Entries = make([]metadata.ScanEntry, 0, len(keys))
-	for _, k := range keys {
-		r.Entries = append(r.Entries, metadata.ScanEntry{Address: metadata.Address{Bucket: 1, Key: d.names[k]}, Row: d.rows[k]})
+	entries = entries[first:]
+	r := &metadata.ScanReply{Truncated: len(entries) > m.Limit}
+	for _, e := range entries[:min(m.Limit, len(entries))] {
+		r.Entries = append(r.Entries, *e)
 	}
-	d.sent.Add(int64(len(r.Entries)))
 	return r, nil
 }
 
@@ -61,21 +63,104 @@ func (s listDrives) Replica(drive uint16) (metadata.Replica, bool) {
 	return d, ok
 }
 
-// TestScaleOfLists measures the cost of listing a page of 1,000 keys in clusters of increasing
-// size. It uses the real cover selection, metadata client and merge.
+// listNetwork connects a gateway to the drives. It caches the encoded replies, so that a repeated
+// listing costs only the gateway's work: encoding requests, and decoding and merging replies.
+type listNetwork struct {
+	drives            listDrives
+	replies           sync.Map // by encoded request
+	messages, entries atomic.Int64
+}
+
+func (n *listNetwork) Replica(drive uint16) (metadata.Replica, bool) {
+	return remoteListDrive{n.drives[drive], n}, true
+}
+
+type encoder interface{ AppendTo([]byte) []byte }
+
+func (n *listNetwork) call(request encoder, serve func() (encoder, error), decode func([]byte) error) error {
+	n.messages.Add(1)
+	key := string(request.AppendTo(nil))
+	b, ok := n.replies.Load(key)
+	if !ok {
+		reply, err := serve()
+		if err != nil {
+			return err
+		}
+		b = reply.AppendTo(nil)
+		n.replies.Store(key, b)
+	}
+	return decode(b.([]byte))
+}
+
+type remoteListDrive struct {
+	*listDrive
+	net *listNetwork
+}
+
+func (d remoteListDrive) Node() any { return d.node }
+
+func (d remoteListDrive) Scan(ctx context.Context, m *metadata.ScanRequest) (*metadata.ScanReply, error) {
+	var r record.UndecodedScanReply
+	err := d.net.call(m, func() (encoder, error) { return d.listDrive.Scan(ctx, m) }, r.Unmarshal)
+	d.net.entries.Add(int64(len(r.Entries)))
+	return &r.ScanReply, err
+}
+
+func (d remoteListDrive) ScanNode(ctx context.Context, m *record.NodeScanRequest) (*record.NodeScanReply, error) {
+	var r record.NodeScanReply
+	err := d.net.call(m, func() (encoder, error) { return metadata.ScanNode(ctx, d.net.drives, m) }, r.Unmarshal)
+	d.net.entries.Add(int64(len(r.Page.Entries)))
+	return &r, err
+}
+
+// TestScaleOfLists measures the cost of listing a page of 1,000 keys or common prefixes in clusters
+// of increasing size. It uses the real cover selection, metadata client, encodings and merges.
 func TestScaleOfLists(t *testing.T) {
-	rows, keys := [][3]int{{4, 1, 1}, {12, 3, 3}, {24, 6, 3}}, 25_000
+	rows := [][3]int{{4, 4, 1}, {12, 3, 3}, {24, 6, 3}}
 	if *flagScale {
-		rows, keys = append(rows, [][3]int{{48, 12, 3}, {100, 20, 4}, {250, 25, 5}, {500, 50, 5}, {1000, 50, 5}}...), 100_000
-		fmt.Println("\n| drives | profile | drives asked | messages | entries sent | CPU |")
-		fmt.Println("| --- | --- | --- | --- | --- | --- |")
+		rows = append(rows, [][3]int{{100, 20, 4}, {250, 25, 5}, {1000, 50, 5}}...)
+		fmt.Println("\n| Drives | Nodes | Profile | Page of | Messages | Entries sent | CPU in ms |")
+		fmt.Println("| --- | --- | --- | --- | --- | --- | --- |")
 	}
 	for _, c := range rows {
-		listRow(t, c[0], c[1], c[2], keys)
+		listRow(t, c[0], c[1], c[2])
 	}
 }
 
-func listRow(t *testing.T, drives, nodes, zones, keys int) {
+func listPrefix(i int) []byte { return fmt.Appendf(nil, "photos-%08d/", i) }
+
+// fillListDrives stores the keys on their partitions. For listings with a delimiter, every drive
+// reports every common prefix, as it does if the prefixes have many keys.
+func fillListDrives(l *placement.Layout) listDrives {
+	store := listDrives{}
+	for _, d := range l.Drives() {
+		store[d.Num] = &listDrive{node: d.Node}
+	}
+	for i := range 1000 * (listings + 2) {
+		b, prefix := metadata.Ballot{Counter: uint64(i + 1)}, listPrefix(i)
+		version := &metadata.Version{Kind: metadata.VersionObject, Size: 1, ETag: "d41d8cd98f00b204e9800998ecf8427e"}
+		key := metadata.ScanEntry{Address: metadata.Address{Bucket: 1, Key: fmt.Appendf(nil, "%s0001.jpg", prefix)},
+			Row: &metadata.Row{Ballot: b, Decided: true, State: metadata.State{ID: b, Current: version}}}
+		first, later := key, key
+		first.Prefix, later.Prefix, later.Address.Key = prefix, prefix, fmt.Appendf(nil, "%s0002.jpg", prefix)
+		members := l.Group(l.PartitionOf(1, key.Address.Key)).Drives
+		for _, d := range members {
+			store[d].keys = append(store[d].keys, &key)
+		}
+		if i > 2000 {
+			continue
+		}
+		for _, d := range store {
+			d.prefixes = append(d.prefixes, &later)
+		}
+		for _, d := range members {
+			store[d].prefixes[i] = &first
+		}
+	}
+	return store
+}
+
+func listRow(t *testing.T, drives, nodes, zones int) {
 	var list []placement.Drive
 	for i := range drives {
 		node := i / (drives / nodes)
@@ -92,28 +177,11 @@ func listRow(t *testing.T, drives, nodes, zones, keys int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var sent, calls atomic.Int64
-	store := listDrives{}
-	stored, names := make([]*metadata.Row, keys), make([][]byte, keys)
-	for _, d := range list {
-		store[d.Num] = &listDrive{names: names, rows: stored, sent: &sent, calls: &calls}
-	}
-	for i := range stored {
-		b := metadata.Ballot{Counter: uint64(i + 1)}
-		stored[i] = &metadata.Row{Ballot: b, Decided: true, State: metadata.State{ID: b, Current: &metadata.Version{Kind: metadata.VersionObject, Size: 1, ETag: "d41d8cd98f00b204e9800998ecf8427e"}}}
-		names[i] = listKey(i)
-		for _, d := range l.Group(l.PartitionOf(1, names[i])).Drives {
-			store[d].keys = append(store[d].keys, int32(i))
-		}
-	}
+	store := fillListDrives(l)
 	cover, err := l.Cover(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ms := listPages(t, store, cover)
-	entries, asked := sent.Load()/listings, calls.Load()/listings
-	// Each key needs at least R replies. In addition to its expected share, each drive may send a
-	// margin of 10 entries plus three times the square root of that share.
 	parts := 0
 	for p := range l.Partitions() {
 		for _, d := range l.Group(p).Drives {
@@ -123,43 +191,70 @@ func listRow(t *testing.T, drives, nodes, zones, keys int) {
 		}
 	}
 	share := 1001 * float64(parts) / float64(l.Partitions()) // summed over all drives of the cover
-	each := float64(len(cover.Drives()))
-	if most := share + each*(10+3*math.Sqrt(share/each)); float64(entries) > most {
-		t.Errorf("%d drives: a page took %d entries, want at most %.0f", drives, entries, most)
-	}
-	if asked > 2*int64(each) {
-		t.Errorf("%d drives: a page took %d messages to %.0f drives", drives, asked, each)
-	}
-	if *flagScale {
-		fmt.Printf("| %d | %s | %.0f | %d | %d | %.1f ms |\n", drives, profile, each, asked, entries, ms)
+	for _, kind := range []string{"keys", "prefixes"} {
+		var costs [2]listCost
+		for i, sources := range []float64{float64(len(cover.Drives())), float64(nodes)} {
+			c := listPages(t, store, cover, i == 1, kind == "prefixes")
+			// Each key needs at least R replies. In addition to its expected share, each drive or node
+			// may send a margin of 10 entries plus three times the square root of that share.
+			most := share + sources*(10+3*math.Sqrt(share/sources))
+			if kind == "prefixes" {
+				most = 1001 * sources
+			}
+			if c.entries > most || c.messages > 2*sources {
+				t.Errorf("%d drives, %.0f sources: a page of %s took %+v, want at most %.0f entries and 2 messages per source", drives, sources, kind, c, most)
+			}
+			costs[i] = c
+		}
+		if direct, merged := costs[0], costs[1]; *flagScale {
+			fmt.Printf("| %d | %d | %s | %s | %.0f (%.0f) | %.0f (%.0f) | %.1f (%.1f) |\n", drives, nodes, profile, kind,
+				merged.messages, direct.messages, merged.entries, direct.entries, merged.ms, direct.ms)
+		}
 	}
 }
 
-// listings is the number of consecutive pages that are listed.
-const listings = 20
+// listCost is the mean cost of a page. The CPU time is measured only with -scale.
+type listCost struct{ messages, entries, ms float64 }
 
-// listPages lists the pages and returns the CPU time per page in milliseconds.
-func listPages(t *testing.T, store listDrives, cover placement.Cover) (ms float64) {
-	client := metadata.NewClient(metadata.ClientConfig{Replicas: store, CallTimeout: time.Minute})
+func listPages(t *testing.T, store listDrives, cover placement.Cover, byNode, prefixes bool) listCost {
+	net := &listNetwork{drives: store}
+	client := metadata.NewClient(metadata.ClientConfig{Replicas: net, CallTimeout: time.Hour, NodeScans: func() bool { return byNode }})
 	defer func() {
 		if err := client.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
 	}()
-	runtime.GC() // Exclude the garbage of the setup from the measurement.
-	begin := cpu()
-	var last []byte
-	for p := range listings {
-		page, err := client.Scan(t.Context(), cover, metadata.ScanOptions{Bucket: 1, Limit: 1000, After: last})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if len(page.Items) != 1000 || string(page.Items[0].Address.Key) != string(listKey(1000*p)) || string(page.After) != string(listKey(1000*p+999)) {
-			t.Fatalf("page %d has %d keys up to %q", p, len(page.Items), page.After)
-		}
-		last = page.After
+	pages, delimiter := listings, []byte(nil)
+	if prefixes {
+		pages, delimiter = 1, []byte("/")
 	}
-	return float64((cpu() - begin).Microseconds()) / 1000 / listings
+	list := func() {
+		var last []byte
+		for p := range pages {
+			page, err := client.Scan(t.Context(), cover, metadata.ScanOptions{Bucket: 1, Limit: 1000, After: last, Delimiter: delimiter})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(page.Items) != 1000 || !bytes.HasPrefix(page.Items[0].Address.Key, listPrefix(1000*p)) || !bytes.HasPrefix(page.After, listPrefix(1000*p+999)) {
+				t.Fatalf("page %d has %d items up to %q", p, len(page.Items), page.After)
+			}
+			last = page.After
+		}
+	}
+	list()
+	cost := listCost{messages: float64(net.messages.Load()) / float64(pages), entries: float64(net.entries.Load()) / float64(pages)}
+	if *flagScale {
+		var rounds [5]time.Duration
+		for i := range rounds {
+			runtime.GC() // Exclude earlier garbage from the measurement.
+			begin := cpu()
+			list()
+			rounds[i] = cpu() - begin
+		}
+		slices.Sort(rounds[:])
+		cost.ms = rounds[len(rounds)/2].Seconds() * 1000 / float64(pages)
+	}
+	return cost
 }
 
 func cpu() time.Duration {

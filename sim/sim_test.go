@@ -113,6 +113,7 @@ func play(t *testing.T, seed uint64, o options) (w *world, virtual time.Duration
 			w = newGrid(seed, tracing, o)
 			w.enableFeatures()
 			w.grid.run(o)
+			w.faults["listing merged on a node"] = int(w.grid.merged.Load())
 		} else {
 			w = newWorld(seed, tracing)
 			w.brief = o.brief

@@ -57,6 +57,7 @@ var (
 	DefaultCORS      = define(4, "the CORS default of stores that are created in MinIO mode")
 	Iceberg          = define(4, "the Iceberg REST catalog and its policy actions")
 	ReservedSuffixes = define(4, "bucket names with suffixes that AWS reserves, in MinIO mode")
+	NodeScans        = define(4, "merging of listings on each node")
 	RemoteSettings   = define(4, "proxies and addressing styles of remotes")
 
 	EncryptedQueries  = define(4, "encryption of the queries of webhook URLs")

@@ -597,16 +597,21 @@ func (m *ScanReply) AppendTo(b []byte) []byte {
 		})
 	}
 	b = fields.AppendBool(b, 2, m.Truncated)
-	if len(m.Over) == 0 {
+	return appendEnded(b, 3, m.Over)
+}
+
+// appendEnded appends a list of ended epochs as a field, unless the list is empty.
+func appendEnded(b []byte, num fields.Number, list []EndedEpoch) []byte {
+	if len(list) == 0 {
 		return b
 	}
-	over := make([]uint64, 0, 2*len(m.Over)) // pairs of partition delta and epoch
+	over := make([]uint64, 0, 2*len(list)) // pairs of partition delta and epoch
 	var last uint32
-	for _, o := range m.Over {
+	for _, o := range list {
 		over = append(over, uint64(o.Partition-last), o.Epoch)
 		last = o.Partition
 	}
-	return fields.AppendUints(b, 3, over)
+	return fields.AppendUints(b, num, over)
 }
 
 // Unmarshal decodes the output of AppendTo into m, replacing its contents.

@@ -102,7 +102,10 @@ func samples() map[string]codec {
 		"scan": &ScanRequest{Header: h, Kind: KindUpload, Bucket: 7, Prefix: []byte("p"),
 			After: []byte("q"), AfterPrefix: true, AfterSub: make([]byte, 16), Delimiter: []byte("/"), Limit: 9,
 			Upload: UploadID{1}, From: 3},
-		"scan-reply":      &ScanReply{Entries: []ScanEntry{{Address: a, Prefix: []byte("p/"), Row: &sent}, {Row: &Row{}}}, Truncated: true},
+		"scan-reply": &ScanReply{Entries: []ScanEntry{{Address: a, Prefix: []byte("p/"), Row: &sent}, {Row: &Row{}}}, Truncated: true},
+		"node-scan":  &NodeScanRequest{Scan: ScanRequest{Bucket: 7, Limit: 9}, Drives: []uint16{3, 300}, Limits: []uint32{0, 5}},
+		"node-scan-reply": &NodeScanReply{Page: ScanReply{Entries: []ScanEntry{{Address: a, head: scanHead{ballot: b, enc: PutBallot(nil, 1, b)}}}, Truncated: true},
+			Holders: []uint64{2}, Drives: []ScannedDrive{{}, {Responded: true, Names: 1, Over: []EndedEpoch{{3, 2}}}}},
 		"scan-reply-over": &ScanReply{Over: []EndedEpoch{{0, 1}, {3, 2}, {4095, 300}}},
 		"rows":            &RowsRequest{After: &a, Slices: []uint16{0, 7, 4095}, Limit: 5, Marked: true},
 		"rows-reply":      &RowsReply{Rows: []RegisterRow{{Address: a, Row: &sent, Unsettled: true}, {Address: a}}, Next: &a, More: true},
@@ -183,7 +186,8 @@ func TestGoldenEncodings(t *testing.T) {
 func FuzzUnmarshal(f *testing.F) {
 	kinds := []string{"version", "state", "row", "prepare", "prepare-reply", "accept", "decisions", "read", "read-reply", "versions-reply",
 		"install", "scan", "scan-reply", "pin", "fence", "drop", "address",
-		"rows", "rows-reply", "lookup", "wedge", "wedge-reply", "transfer", "transfer-reply", "install-epoch", "usage", "usage-reply", "shared", "events"}
+		"rows", "rows-reply", "lookup", "wedge", "wedge-reply", "transfer", "transfer-reply", "install-epoch", "usage", "usage-reply", "shared", "events",
+		"node-scan"}
 	all := samples()
 	for i, k := range kinds {
 		f.Add(uint8(i), all[k].AppendTo(nil))

@@ -20,6 +20,9 @@ func (e *ScanEntry) Heading() (ballot, id Ballot, decided bool) {
 	return e.head.ballot, e.head.id, e.head.decided
 }
 
+// Size returns the approximate length in bytes of an entry whose row is still encoded.
+func (e *ScanEntry) Size() int { return len(e.Address.Key) + len(e.Prefix) + len(e.head.enc) }
+
 // Decoded returns e.Row if it is set. Otherwise it decodes the encoded row into r, reusing the
 // memory of r.State.Current if that is not nil. If the argument brief is true, it skips the fields
 // that object listings do not show.

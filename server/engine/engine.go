@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -43,7 +44,8 @@ type Engine struct {
 func New(c Config) *Engine {
 	e := &Engine{control: c.Control}
 	all := c.Cluster.All()
-	e.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: all, Far: all.Far, Logger: c.Logger, Now: c.Now})
+	nodeScans := func() bool { return c.Objects.Features == nil || c.Objects.Features.Supports(upgrade.NodeScans) }
+	e.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: all, Far: all.Far, NodeScans: nodeScans, Logger: c.Logger, Now: c.Now})
 
 	o, u := c.Objects, c.Upkeep
 	o.Retired, u.Retired = c.Control.Retired, c.Control.Retired

@@ -15,6 +15,7 @@ func TestMethodsAllowedForGateways(t *testing.T) {
 	want := []rpc.Method{
 		1, 2, 3, 4, 5, 7, 8, 9, // records: prepare, accept, decide, read, versions, pin, scan, fence
 		20, 21, 22, // batched prepare and accept, and accept for a record with very many versions
+		25,                                 // a merged scan of several drives
 		30, 31, 32, 33, 34, 36, 37, 38, 39, // shards: create, abort, open, read, inline, seal a chunk, stat, verify, delete
 		44, 60, 63, // usage, job status, and repair requests
 		1000, 1001, 1002, 1003, 1007, 1008, // control plane methods that expose no secrets
