@@ -188,15 +188,11 @@ func (m *Many) begin(ctx context.Context, ph phase) *batchPhase {
 				to[num] = d
 			}
 			d.list, d.pos = append(d.list, j), append(d.pos, pos)
-			if h := m.c.header(ctx, j.g, pos, j.bucketEpoch); ph == phasePrepare {
-				d.prepares = append(d.prepares, *j.p.prepare(h, j.a, pos))
-			} else {
-				d.accepts = append(d.accepts, *j.p.proposal(h, j.a, pos))
-			}
 		}
 	}
 	x.events, x.waiting, x.open = make(chan heard, len(to)), len(to), len(x.list)
 	for _, d := range to {
+		x.buildRequests(d)
 		if rep, ok := m.c.Replicas.Replica(d.drive); ok {
 			m.c.work.Go(func() { x.events <- d.send(ctx, rep) })
 		} else {
@@ -204,6 +200,23 @@ func (m *Many) begin(ctx context.Context, ph phase) *batchPhase {
 		}
 	}
 	return x
+}
+
+// buildRequests fills in the request for each update of d. Requests are large, so their list is
+// allocated once.
+func (x *batchPhase) buildRequests(d *bundle) {
+	if x.phase == phasePrepare {
+		d.prepares = make(Prepares, len(d.list))
+	} else {
+		d.accepts = make(Accepts, len(d.list))
+	}
+	for i, j := range d.list {
+		if h := x.c.header(x.ctx, j.g, d.pos[i], j.bucketEpoch); x.phase == phasePrepare {
+			d.prepares[i] = *j.p.prepare(h, j.a, d.pos[i])
+		} else {
+			d.accepts[i] = *j.p.proposal(h, j.a, d.pos[i])
+		}
+	}
 }
 
 func (d *bundle) send(ctx context.Context, rep Replica) heard {

@@ -116,7 +116,11 @@ func cutAddressTo(mem, b []byte) (a Address, rest, _ []byte, err error) {
 
 // addressKey returns the database key for the address a in the namespace ns.
 func addressKey(ns byte, a *Address) []byte {
-	return appendAddress(append(make([]byte, 0, 40+len(a.Key)), ns), a)
+	size := 20 + len(a.Key) // includes the sequence number of a version row
+	if a.Kind != KindObject {
+		size += 20 // upload ID and part number
+	}
+	return appendAddress(append(make([]byte, 0, size), ns), a)
 }
 
 func headKey(a *Address) []byte { return addressKey(nsHead, a) }
