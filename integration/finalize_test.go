@@ -157,7 +157,13 @@ func testNewStoreIsRejected(t *testing.T, _ *release, old string) {
 // formerCluster starts three nodes of an earlier release and stores an object.
 func formerCluster(t *testing.T, old string, body []byte) []*member {
 	t.Helper()
-	first := newMember(t, "server", 1, nil, "z1", "--expect", "3")
+	return formerClusterOf(t, old, 1, body)
+}
+
+// formerClusterOf is like formerCluster, with the given number of drives on each node.
+func formerClusterOf(t *testing.T, old string, drives int, body []byte) []*member {
+	t.Helper()
+	first := newMember(t, "server", drives, nil, "z1", "--expect", "3")
 	first.runs(old)
 	first.launch()
 	all := []*member{first}
@@ -166,7 +172,7 @@ func formerCluster(t *testing.T, old string, body []byte) []*member {
 		return err
 	})
 	for _, zone := range []string{"z2", "z3"} {
-		m := newMember(t, "server", 1, first, zone)
+		m := newMember(t, "server", drives, first, zone)
 		m.runs(old)
 		m.launch()
 		all = append(all, m)

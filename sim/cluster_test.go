@@ -81,6 +81,9 @@ func newGrid(seed uint64, tracing bool, o options) *world {
 		from = lonely
 	}
 	sh := from[rng.IntN(len(from))]
+	if o.dense {
+		sh = shape{erasure.Profile{Data: 2, Parity: 2}, []int{2, 2, 2}, 3, false}
+	}
 	w := &world{profile: sh.profile, seed: seed, rng: rng, began: time.Now(), faults: map[string]int{}, tracing: tracing,
 		log: slog.New(slog.DiscardHandler), raft: true, brief: true}
 	if tracing {
@@ -1015,8 +1018,22 @@ func (g *grid) lose(c *client, plain []string) {
 	g.await("empty lists of work", w.pending)
 }
 
+// Only nodes with several drives merge listings, and the default runs of TestSimCluster have few
+// such nodes. To repeat a run, use -cluster -dense -seed.
+func TestClusterMergesListingsUnderFaults(t *testing.T) {
+	if raceEnabled {
+		t.Skip("a cluster of six drives is too slow under the race detector")
+	}
+	for seed := range uint64(3) {
+		if w, _ := play(t, seed+2, options{cluster: true, dense: true}); w.grid.merged.Load() > 0 {
+			return
+		}
+	}
+	t.Error("no node merged a listing")
+}
+
 func TestSimCluster(t *testing.T) {
-	o := options{cluster: true, alone: *flagAlone, bereave: *flagAlone}
+	o := options{cluster: true, alone: *flagAlone, bereave: *flagAlone, dense: *flagDense}
 	runs, from := *flagRuns, *flagFrom
 	switch {
 	case !*flagCluster && (runs > 0 || *flagSeed > 0):

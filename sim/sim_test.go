@@ -22,6 +22,7 @@ var (
 	flagKeep    = flag.String("keep", "", "a directory that gets the trace of each run that fails")
 	flagCluster = flag.Bool("cluster", false, "seeds are of clusters of several processes")
 	flagAlone   = flag.Bool("alone", false, "clusters begin on one machine, and lose a node at the end")
+	flagDense   = flag.Bool("dense", false, "every node of a cluster has several drives")
 	flagFaults  = flag.String("faults", "", "only these faults, by name, separated by commas")
 )
 
@@ -43,6 +44,7 @@ type options struct {
 	cluster bool // simulate a cluster of several processes
 	brief   bool // simulate minutes of virtual time instead of hours
 	alone   bool // the cluster starts as a single node
+	dense   bool // every node has several drives
 	bereave bool // one of the cluster's nodes fails permanently
 }
 
