@@ -25,7 +25,7 @@ const compactionStartDelay = 5 * time.Second
 type compactions struct {
 	db   pebble.DBForCompaction // set by Register before any other call
 	from time.Time              // earliest start of the first compaction; set by Register
-	stop chan struct{}          // closed by Unregister
+	stop chan struct{}          // closed by shutDown
 	look sync.WaitGroup         // tracks the polling goroutine
 
 	// mu guards the fields below. It is acquired after the database's locks. It is not held during
@@ -61,14 +61,25 @@ func (c *compactions) early() bool {
 // Unregister implements pebble.CompactionScheduler. After it returns, the scheduler makes no more
 // calls into the database.
 func (c *compactions) Unregister() {
+	c.shutDown()
 	c.mu.Lock()
-	c.closed = true
-	close(c.stop)
 	for c.granting {
 		c.free.Wait()
 	}
 	c.mu.Unlock()
 	c.look.Wait()
+}
+
+// shutDown stops polling and granting compactions. Pebble calls Unregister only when it closes, so a
+// database that fails to open or cannot be closed needs this call. It does not wait, because such a
+// database may never release its locks.
+func (c *compactions) shutDown() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.closed = true
+		close(c.stop)
+	}
 }
 
 // TrySchedule implements pebble.CompactionScheduler.

@@ -1,12 +1,16 @@
 package disk
 
 import (
+	"errors"
+	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // backlog is a fake database with pending compactions.
@@ -135,5 +139,41 @@ func TestCompactionsStartEarlyIfTablesPileUp(t *testing.T) {
 		c.Done()
 		c.Done()
 		c.Unregister()
+	})
+}
+
+// noNewLogs is a file system on which Pebble fails to open after it has flushed its old log.
+type noNewLogs struct{ vfs.FS }
+
+func (f noNewLogs) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if strings.HasSuffix(name, ".log") {
+		return nil, errors.New("injected failure")
+	}
+	return f.FS.Create(name, category)
+}
+
+// The test fails with a deadlock if the polling goroutine outlives the store.
+func TestFailedOpenStopsPollingForCompactions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		open := func(fsys vfs.FS) (*store, error) {
+			o, ignore := &Options{MemTableSize: 1 << 20, Logger: slog.New(slog.DiscardHandler)}, func(string, string, error) {}
+			s := newStore(fsys, o.Logger, storeEvents{writeFailed: ignore, readFailed: ignore,
+				fault: func() error { return nil }, full: func() bool { return false }})
+			return s, s.open(t.Context(), "db", o, true)
+		}
+		fsys := vfs.NewMem()
+		for range 5 { // Each start adds a table to level 0.
+			s, err := open(fsys)
+			if err == nil {
+				err = errors.Join(s.db.Set([]byte("k"), nil, pebble.Sync), s.close(t.Context()))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		s, err := open(noNewLogs{fsys})
+		if synctest.Wait(); err == nil || s.compactions.refused == 0 {
+			t.Errorf("got %v and %d postponed compactions, want an error and at least one", err, s.compactions.refused)
+		}
 	})
 }

@@ -75,6 +75,7 @@ type store struct {
 	pace   syncPace
 	fronts fronts
 
+	compactions  *compactions
 	shardChanges atomic.Uint64 // number of completed batches that touched shard rows
 	// If commits is not nil, it counts the completed batches that were synced.
 	commits *atomic.Uint64
@@ -104,7 +105,7 @@ type storeEvents struct {
 
 // newStore returns a store that is not yet open.
 func newStore(fsys vfs.FS, log *slog.Logger, ev storeEvents) *store {
-	s := &store{log: log, ev: ev, idle: make(chan struct{}), stalled: make(chan struct{})}
+	s := &store{log: log, ev: ev, compactions: newCompactions(), idle: make(chan struct{}), stalled: make(chan struct{})}
 	s.guard = vfsx.NewGuard(fsys, func(op, path string, write bool, err error) {
 		if write {
 			ev.writeFailed(op, path, err)
@@ -130,6 +131,7 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 	defer func() {
 		if err != nil {
 			s.guard.Trip(err)
+			s.compactions.shutDown()
 		}
 	}()
 	const beside = 10 // number of files that Pebble keeps open in addition to tables
@@ -172,7 +174,7 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 	}
 	opts.Experimental.EnableColumnarBlocks = func() bool { return true }
 	opts.Experimental.FileCacheShards = fileCacheShards
-	opts.Experimental.CompactionScheduler = newCompactions()
+	opts.Experimental.CompactionScheduler = s.compactions
 	opts.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
 		// garbage is the maximum fraction of garbage in blob files. A lower value costs more
 		// writes.
@@ -222,13 +224,18 @@ func (s *store) openPebble(ctx context.Context, dir string, opts *pebble.Options
 	var err error
 	select {
 	case r := <-done:
-		s.db, err = r.db, r.err
+		s.db, err, done = r.db, r.err, nil
 	case <-s.stalled:
 		err = s.guard.Tripped()
 	case <-ctx.Done():
 		err = errs.Wrap("disk.Open", ctx.Err())
 	}
 	left := s.db == nil && settled.CompareAndSwap(false, true)
+	if done != nil && !left { // Pebble has returned just as the wait ended.
+		if r := <-done; r.db != nil {
+			err = errors.Join(err, r.db.Close())
+		}
+	}
 	if s.db == nil && !left && err == nil {
 		err = errors.New("failed to open the metadata database")
 	}
@@ -496,6 +503,7 @@ const longLog = 4 << 20
 // goroutine that still hangs in the kernel or in Pebble. Such a goroutine cannot modify anything,
 // because the vfsx.Guard now blocks all writes. The goroutine exits when its operation returns.
 func (s *store) close(ctx context.Context) error {
+	defer s.compactions.shutDown()
 	s.refuse()
 	select {
 	case <-s.idle:
