@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -61,13 +62,17 @@ func (c *Client) OpenBucket(ctx context.Context, name string) (_ *Bucket, err er
 
 // Document returns a configuration of the bucket, such as "lifecycle", as the remote sends it. It
 // returns nil if the bucket has none or the remote does not support it. root is the name of the XML
-// element, or "" for JSON; some stores respond to an unknown subresource with a listing.
+// element, or "" for JSON; some stores respond to an unknown subresource with a listing. Any other
+// response, such as a proxy's HTML page, is an error, because it does not show that the setting is absent.
 func (b *Bucket) Document(ctx context.Context, subresource, root string) ([]byte, error) {
 	_, body, err := b.client.fetch(ctx, request{url: b.url, region: b.Region, query: url.Values{subresource: {""}}})
 	switch {
 	case subresource == "policy" && responseOf(err).Status == http.StatusMethodNotAllowed:
 		// https://docs.aws.amazon.com/AmazonS3/latest/API/API_GetBucketPolicy.html
 		return nil, errs.E(op, errs.Denied, "the remote responded with MethodNotAllowed: use credentials of the bucket owner's account")
+	case errs.Is(err, errs.NotFound) && responseOf(err).Code == "",
+		errs.Is(err, errs.Unsupported) && responseOf(err).Code == "" && strings.Contains(responseOf(err).Header.Get("Content-Type"), "html"):
+		return nil, errNotS3(subresource)
 	case errs.Is(err, errs.Unsupported), errs.Is(err, errs.NotFound) && responseOf(err).Code != "NoSuchBucket":
 		return nil, nil
 	case subresource == "versioning" && b.client.AssumeUnversioned && errs.Is(err, errs.Denied):
@@ -76,10 +81,17 @@ func (b *Bucket) Document(ctx context.Context, subresource, root string) ([]byte
 		return nil, err
 	}
 	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\uFEFF")))
-	if root == "" && bytes.HasPrefix(body, []byte("{")) || root != "" && rootElement(body) == root {
+	switch found := rootElement(body); {
+	case root == "" && bytes.HasPrefix(body, []byte("{")), root != "" && found == root:
 		return body, nil
+	case len(body) == 0, strings.HasPrefix(found, "ListBucket"):
+		return nil, nil
 	}
-	return nil, nil
+	return nil, errNotS3(subresource)
+}
+
+func errNotS3(subresource string) error {
+	return errs.E(op, errs.Invalid, "the response to ?"+subresource+" is neither that setting nor an S3 error: check the remote's URL and any proxy in front of it")
 }
 
 // Owner returns the canonical ID of the bucket's owner, or "" if the remote does not reveal it.
