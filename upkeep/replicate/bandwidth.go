@@ -2,19 +2,16 @@ package replicate
 
 import (
 	"context"
+	"math"
 	"slices"
 
-	"golang.org/x/time/rate"
-
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/bandwidth"
 	"github.com/ostraka/ostraka/object"
 )
 
 // A rule's bandwidth limit applies to the cluster. Each process uses the fraction of it that equals
 // its fraction of the partitions, so the processes need no coordination.
-
-// throttleStep is the number of bytes that a transfer may send at once under a bandwidth limit.
-const throttleStep = 64 << 10
 
 func limitsBandwidth(b object.Bucket) bool {
 	return slices.ContainsFunc(b.Config.Replication().Rules, func(r bucket.ReplicationRule) bool { return r.Bandwidth > 0 })
@@ -49,14 +46,19 @@ func (s *Sender) share() float64 {
 func (l *lane) setLimits(rules *bucket.Replication, share float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	limiters := map[string]*rate.Limiter{}
+	limiters := map[string]*bandwidth.Limiter{}
 	for i := range rules.Rules {
 		if rule := &rules.Rules[i]; rule.Bandwidth > 0 && rule.Destination() == l.id.destination {
-			limit := rate.Limit(float64(rule.Bandwidth) * share)
+			limit := float64(rule.Bandwidth) * share
 			if limiters[rule.ID] = l.limiters[rule.ID]; limiters[rule.ID] == nil {
-				limiters[rule.ID] = rate.NewLimiter(limit, throttleStep)
+				limiters[rule.ID] = bandwidth.New(limit)
 			}
-			limiters[rule.ID].SetLimit(limit)
+			limiters[rule.ID].SetRate(limit)
+		}
+	}
+	for id, limiter := range l.limiters {
+		if limiters[id] == nil {
+			limiter.SetRate(math.MaxFloat64) // Running transfers still use it.
 		}
 	}
 	l.limiters = limiters
@@ -64,16 +66,8 @@ func (l *lane) setLimits(rules *bucket.Replication, share float64) {
 
 // throttle waits until the bandwidth limit of a rule allows n more bytes.
 func (l *lane) throttle(ctx context.Context, ruleID string, n int) error {
-	for ; n > 0; n -= throttleStep {
-		l.mu.Lock()
-		limiter := l.limiters[ruleID]
-		l.mu.Unlock()
-		if limiter == nil {
-			return nil
-		}
-		if err := limiter.WaitN(ctx, min(n, throttleStep)); err != nil {
-			return err
-		}
-	}
-	return nil
+	l.mu.Lock()
+	limiter := l.limiters[ruleID]
+	l.mu.Unlock()
+	return limiter.Wait(ctx, n)
 }

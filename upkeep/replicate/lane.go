@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/bandwidth"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -65,11 +66,11 @@ type lane struct {
 	busy      map[string]bool // keys being delivered; true if the key was offered again meanwhile
 	troubled  map[string]trouble
 	doubts    map[string]doubt
-	reminders map[string]time.Time     // when keys are to be offered again
-	deferred  map[string]bool          // keys that wait for a transfer of a large object to finish
-	overflow  bool                     // a key did not fit into deferred
-	limiters  map[string]*rate.Limiter // by the ID of a rule that has a bandwidth limit
-	streak    int                      // keys that have failed for the first time since the last delivery
+	reminders map[string]time.Time          // when keys are to be offered again
+	deferred  map[string]bool               // keys that wait for a transfer of a large object to finish
+	overflow  bool                          // a key did not fit into deferred
+	limiters  map[string]*bandwidth.Limiter // by the ID of a rule that has a bandwidth limit
+	streak    int                           // keys that have failed for the first time since the last delivery
 	// During an outage, no new key starts before nextProbe, and no retry before nextRetry.
 	nextProbe, nextRetry time.Time
 	status               LaneStatus

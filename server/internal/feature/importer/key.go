@@ -7,10 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/bandwidth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
@@ -33,7 +32,7 @@ type progress interface {
 type copier struct {
 	*compare.Buckets
 	progress progress
-	limiter  *rate.Limiter // nil if the bandwidth is unlimited
+	limiter  *bandwidth.Limiter // nil if the bandwidth is unlimited
 	// thorough requests the attributes of stored versions if the listing does not include them.
 	thorough bool
 }
@@ -181,7 +180,7 @@ func (c *copier) verifyStored(ctx context.Context, v *remote.Version, l *object.
 		return err
 	}
 	defer source.Close()
-	if same, err := c.SameData(ctx, limitedReader{ctx, c, source}, l); err != nil || same {
+	if same, err := c.SameData(ctx, c.limited(ctx, source), l); err != nil || same {
 		return err
 	}
 	if err := c.remove(ctx, l, true); err != nil {

@@ -26,7 +26,6 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/feature/compare"
@@ -49,12 +48,13 @@ type Config struct {
 
 type service struct {
 	Config
-	wake chan struct{} // signals that a job may have changed
+	runner *feature.Runner
 }
 
 // Module returns the import feature.
 func Module(c Config) feature.Module {
-	s := &service{Config: c, wake: make(chan struct{}, 1)}
+	s := &service{Config: c}
+	s.runner = feature.NewRunner(func() bool { return c.Control.Leads() && c.Declared() != nil }, s.plan)
 	m := feature.Module{
 		Name: "import", Requires: upgrade.Import, Collections: docstore.Catalog{jobs, records, extraKeys},
 		Routes: []admin.Route{
@@ -74,7 +74,7 @@ func Module(c Config) feature.Module {
 		},
 	}
 	if !c.IsGateway() {
-		m.Jobs = []feature.Job{s.schedule}
+		m.Jobs = []feature.Job{s.runner.Run}
 	}
 	return m
 }
@@ -98,63 +98,31 @@ func Guard(env feature.Env) remote.Guard {
 
 func (s *service) documents() docstore.Store { return docstore.On(s.Control) }
 
-func (s *service) notify() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
-
-// runningPass is a goroutine that runs a pass.
-type runningPass struct {
-	number uint64
-	stop   context.CancelFunc
-	done   chan struct{}
-}
-
-// schedule runs one pass per remote while this process is the leader.
-func (s *service) schedule(ctx context.Context) {
-	running := map[string]runningPass{}
-	defer func() {
-		for _, r := range running {
-			<-r.done
-		}
-	}()
-	for {
-		leads := s.Control.Leads() && s.Declared() != nil
-		state := s.Control.State()
-		for name, r := range running {
-			if j, _, _ := jobs.Get(state, name); !leads || j == nil || j.Pass != r.number {
-				r.stop()
-			}
-			select {
-			case <-r.done:
-				delete(running, name)
-			default:
-			}
-		}
-		for name, j := range jobs.All(s.Control.State()) {
-			switch _, busy := running[name]; {
-			case busy || !leads:
-			case j.running():
-				running[name] = s.launch(ctx, name, j)
-			case j.State != admin.ImportWaiting && !s.Remotes.Exists(name):
-				_ = s.removeStatus(ctx, name) // The next iteration tries again.
-			case j.State == admin.ImportWaiting && time.Now().After(j.NextPass):
-				if err := s.updateJob(ctx, name, j.Pass, func(j *job) { j.beginPass(admin.ImportCopying) }); err == nil {
-					s.notify()
+// plan is the feature.Plan that runs one pass per remote. It also starts the passes that are due. If a step
+// fails, the next call tries it again.
+func (s *service) plan(ctx context.Context, running func(string) bool) (tasks []feature.Task) {
+	for name, j := range jobs.All(s.Control.State()) {
+		task := feature.Task{Name: name, Generation: j.Pass}
+		switch {
+		case running(name):
+		case j.running():
+			task.Run = func(ctx context.Context) {
+				if err := runPass(ctx, s, name, j); err != nil && ctx.Err() == nil {
+					s.Logger.Warn("an import pass was interrupted; will retry", "remote", name, "err", err)
 				}
-			case j.State == admin.ImportFailed && !j.NextPass.IsZero() && time.Now().After(j.NextPass):
-				_ = s.resumeFailed(ctx, name, j) // The next iteration tries again.
 			}
+		case j.State != admin.ImportWaiting && !s.Remotes.Exists(name):
+			_ = s.removeStatus(ctx, name)
+		case j.State == admin.ImportWaiting && time.Now().After(j.NextPass):
+			if err := s.updateJob(ctx, name, j.Pass, func(j *job) { j.beginPass(admin.ImportCopying) }); err == nil {
+				s.runner.Wake()
+			}
+		case j.State == admin.ImportFailed && !j.NextPass.IsZero() && time.Now().After(j.NextPass):
+			_ = s.resumeFailed(ctx, name, j)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.wake:
-		case <-time.After(tick.Next(time.Second)):
-		}
+		tasks = append(tasks, task)
 	}
+	return tasks
 }
 
 // resumeFailed continues the passes after a failed finish. The operator may change the remote's URL after
@@ -187,22 +155,4 @@ func (s *service) removeStatus(ctx context.Context, remoteName string) error {
 	}
 	_, err := jobs.Delete(ctx, s.documents(), remoteName)
 	return err
-}
-
-// launch starts a pass. If the pass cannot store its result, schedule starts it again.
-func (s *service) launch(ctx context.Context, name string, j *job) runningPass {
-	ctx, stop := context.WithCancel(ctx)
-	r := runningPass{j.Pass, stop, make(chan struct{})}
-	go func() {
-		defer stop()
-		err := runPass(ctx, s, name, j)
-		superseded := ctx.Err() != nil
-		if err != nil && !superseded {
-			s.Logger.Warn("an import pass was interrupted; will retry", "remote", name, "err", err)
-		}
-		if close(r.done); superseded {
-			s.notify()
-		}
-	}()
-	return r
 }

@@ -9,11 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/audit"
+	"github.com/ostraka/ostraka/internal/bandwidth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/object"
@@ -35,10 +34,10 @@ type pass struct {
 	remote  string
 	job     *job
 	client  *remote.Client
-	url     string        // of the remote, once it is known
-	slots   chan struct{} // limits the keys that are processed at a time, across buckets
-	listing chan struct{} // limits the key ranges that are listed at a time, across buckets
-	limiter *rate.Limiter // nil if the bandwidth is unlimited
+	url     string             // of the remote, once it is known
+	slots   chan struct{}      // limits the keys that are processed at a time, across buckets
+	listing chan struct{}      // limits the key ranges that are listed at a time, across buckets
+	limiter *bandwidth.Limiter // nil if the bandwidth is unlimited
 	buckets []*bucketPass
 
 	mu     sync.Mutex // guards outage
@@ -54,9 +53,7 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 	}
 	p := &pass{service: s, remote: name, job: j, slots: make(chan struct{}, max(j.Concurrency, 1))}
 	p.listing = make(chan struct{}, min(cap(p.slots), maxRanges))
-	if j.Bandwidth > 0 {
-		p.limiter = rate.NewLimiter(rate.Limit(j.Bandwidth), int(min(j.Bandwidth, 1<<20)))
-	}
+	p.limiter = bandwidth.New(float64(j.Bandwidth))
 	if j.State == admin.ImportReleasing {
 		return p.releaseBuckets(ctx)
 	}

@@ -159,7 +159,7 @@ func (s *service) openBucket(r *http.Request, q *admin.ImportOpenRequest) (*admi
 		return nil, err
 	}
 	s.Logger.Info("an operator opened an imported bucket without some of the remote's settings", "bucket", b.Name)
-	s.notify()
+	s.runner.Wake()
 	return s.report(""), nil
 }
 

@@ -110,7 +110,7 @@ func (s *service) start(r *http.Request, q *admin.ImportRequest) (*admin.ImportL
 		return nil, err
 	}
 	s.Logger.Info("an operator started an import", "remote", q.Remote, "buckets", len(names))
-	s.notify()
+	s.runner.Wake()
 	list := s.report(q.Remote)
 	list.Notes = notes
 	return list, nil
@@ -282,7 +282,7 @@ func (s *service) finish(r *http.Request, q *admin.ImportFinishRequest) (*admin.
 		return nil, err
 	}
 	s.Logger.Info("an operator requested the final copy pass to finish an import", "remote", q.Remote, "force", q.Force)
-	s.notify()
+	s.runner.Wake()
 	return s.report(q.Remote), nil
 }
 
@@ -342,7 +342,7 @@ func (s *service) cancel(r *http.Request, q *admin.ImportCancelRequest) (*admin.
 		}
 		s.Logger.Info("an operator canceled an import", "remote", name)
 	}
-	s.notify()
+	s.runner.Wake()
 	for _, b := range release {
 		if err := s.release(ctx, q.Remote, b, admin.BucketReleased); err != nil {
 			return nil, err

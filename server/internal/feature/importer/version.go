@@ -17,6 +17,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/internal/bandwidth"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
@@ -137,27 +138,19 @@ func localKey(ctx context.Context, keeper *sse.Keeper, b *bucket.Bucket, remoteK
 
 // Read reads the source's data within the bandwidth limit.
 func (t *transfer) Read(p []byte) (int, error) {
-	n, err := limitedReader{t.ctx, t.copier, t.source}.Read(p)
+	n, err := t.limited(t.ctx, t.source).Read(p)
 	_, _ = t.sum.Write(p[:n]) // A hash never fails.
 	*t.read += int64(n)
 	t.progress.addRead(int64(n))
 	return n, err
 }
 
-// limitedReader reads from source within the bandwidth limit of a copier.
-type limitedReader struct {
-	ctx    context.Context
-	copier *copier
-	source io.Reader
-}
-
-func (r limitedReader) Read(p []byte) (int, error) {
-	limiter := r.copier.limiter
-	if limiter == nil {
-		return r.source.Read(p)
+// limited returns a reader that reads source within the bandwidth limit.
+func (c *copier) limited(ctx context.Context, source io.Reader) io.Reader {
+	if c.limiter == nil {
+		return source
 	}
-	n, err := r.source.Read(p[:min(len(p), limiter.Burst())])
-	return n, cmp.Or(limiter.WaitN(r.ctx, n), err)
+	return bandwidth.Reader(ctx, source, c.limiter.Wait)
 }
 
 // transforms returns the transforms of the object, or of one part.
@@ -229,7 +222,7 @@ func (t *transfer) readAgain() error {
 	}
 	defer source.Close()
 	sum := xxh3.New()
-	if _, err := io.Copy(sum, limitedReader{t.ctx, t.copier, source}); err != nil {
+	if _, err := io.Copy(sum, t.limited(t.ctx, source)); err != nil {
 		return err
 	}
 	if sum.Sum128() != t.sum.Sum128() {

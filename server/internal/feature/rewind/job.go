@@ -12,8 +12,8 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/server/internal/feature"
 )
 
 const (
@@ -70,71 +70,29 @@ func (j *job) record(page object.RewindPage) {
 
 func (j *job) end(state string) { j.Status.State, j.Status.Ended = state, time.Now().UTC() }
 
-// worker is a goroutine that runs the rewind of one bucket.
-type worker struct {
-	stop context.CancelFunc
-	done chan struct{}
-}
-
-// schedule runs a worker for each active rewind while this process is the leader. It also removes the
-// rewinds of deleted buckets.
-func (s *service) schedule(ctx context.Context) {
-	workers := map[string]worker{}
-	defer func() {
-		for _, w := range workers {
-			<-w.done
-		}
-	}()
-	ended := map[string]uint64{} // revisions of the documents that need not be decoded again
-	for {
-		leads, state := s.Control.Leads(), s.Control.State()
-		for name, w := range workers {
-			if !leads {
-				w.stop()
+// plan is the feature.Plan that runs the active rewinds. It also removes the rewinds of deleted buckets.
+func (s *service) plan(ctx context.Context, running func(string) bool) (tasks []feature.Task) {
+	state := s.Control.State()
+	for d := range state.Documents(jobs.Name) {
+		switch _, exists := state.Bucket(d.Key); {
+		case !exists:
+			delete(s.ended, d.Key)
+			_ = s.Control.DeleteDocument(ctx, jobs.Name, d.Key, d.Revision) // The next call tries again.
+		case running(d.Key):
+			tasks = append(tasks, feature.Task{Name: d.Key})
+		case s.ended[d.Key] != d.Revision:
+			if j, err := jobs.Decode(d.Key, d.Value); err != nil || !j.Status.Active() {
+				s.ended[d.Key] = d.Revision
+				continue
 			}
-			select {
-			case <-w.done:
-				delete(workers, name)
-			default:
-			}
-		}
-		for d := range state.Documents(jobs.Name) {
-			_, running := workers[d.Key]
-			switch _, exists := state.Bucket(d.Key); {
-			case !leads:
-			case !exists:
-				delete(ended, d.Key)
-				_ = s.Control.DeleteDocument(ctx, jobs.Name, d.Key, d.Revision) // The next iteration tries again.
-			case running || ended[d.Key] == d.Revision:
-			default:
-				if j, err := jobs.Decode(d.Key, d.Value); err == nil && j.Status.Active() {
-					workers[d.Key] = s.launch(ctx, d.Key)
-				} else {
-					ended[d.Key] = d.Revision
+			tasks = append(tasks, feature.Task{Name: d.Key, Run: func(ctx context.Context) {
+				if err := s.run(ctx, d.Key); err != nil && ctx.Err() == nil {
+					s.Logger.Warn("failed to store the progress of a point-in-time restore; will retry", "bucket", d.Key, "err", err)
 				}
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.wake:
-		case <-time.After(tick.Next(time.Second)):
+			}})
 		}
 	}
-}
-
-// launch starts a worker. If the worker cannot store its progress, schedule starts another.
-func (s *service) launch(ctx context.Context, name string) worker {
-	ctx, stop := context.WithCancel(ctx)
-	w := worker{stop, make(chan struct{})}
-	go func() {
-		defer close(w.done)
-		defer stop()
-		if err := s.run(ctx, name); err != nil && ctx.Err() == nil {
-			s.Logger.Warn("failed to store the progress of a point-in-time restore; will retry", "bucket", name, "err", err)
-		}
-	}()
-	return w
+	return tasks
 }
 
 // run runs the active rewind of a bucket from its stored position, until it ends.

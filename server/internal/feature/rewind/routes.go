@@ -45,14 +45,16 @@ type Config struct {
 
 type service struct {
 	Config
-	wake     chan struct{} // signals that a rewind has started
-	slots    chan struct{} // limits the rewinds that process keys at a time
-	accounts sync.Map      // canonical ID → *accountState
+	runner   *feature.Runner
+	ended    map[string]uint64 // by bucket: the revision of a document that plan need not decode again
+	slots    chan struct{}     // limits the rewinds that process keys at a time
+	accounts sync.Map          // canonical ID → *accountState
 }
 
 // Module returns the point-in-time restore feature.
 func Module(c Config) feature.Module {
-	s := &service{Config: c, wake: make(chan struct{}, 1), slots: make(chan struct{}, concurrentRewinds)}
+	s := &service{Config: c, ended: map[string]uint64{}, slots: make(chan struct{}, concurrentRewinds)}
+	s.runner = feature.NewRunner(func() bool { return c.Control.Leads() }, s.plan)
 	m := feature.Module{
 		Name: "rewind", Requires: upgrade.Rewind, Collections: docstore.Catalog{jobs},
 		Routes: []admin.Route{
@@ -68,7 +70,7 @@ func Module(c Config) feature.Module {
 		},
 	}
 	if !c.IsGateway() {
-		m.Jobs = []feature.Job{s.schedule}
+		m.Jobs = []feature.Job{s.runner.Run}
 	}
 	return m
 }
@@ -161,10 +163,7 @@ func (s *service) start(r *http.Request, signed *auth.Request, q *admin.RewindRe
 		return nil, err
 	}
 	s.Logger.Info("a point-in-time restore started", "bucket", q.Bucket, "to", j.Status.To, "by", signed.Identity.String())
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.runner.Wake()
 	return &j.Status, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/ostraka/ostraka/internal/bandwidth"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
@@ -128,13 +129,13 @@ func (t *transfer) stream(ctx context.Context, r remote.Request, part *object.Pa
 	var reading sync.WaitGroup
 	var readErr error
 	reading.Go(func() {
-		err := t.read(readCtx, part, throttledWriter{readCtx, t.Throttle, to})
+		err := t.read(readCtx, part, to)
 		if readCtx.Err() == nil { // Otherwise the request has ended first, and has the real cause.
 			readErr = err
 		}
 		to.CloseWithError(err)
 	})
-	r.Data = from
+	r.Data = bandwidth.Reader(readCtx, from, t.Throttle)
 	resp, err := t.doOnce(ctx, r)
 	stopReading()
 	from.Close()
@@ -143,23 +144,4 @@ func (t *transfer) stream(ctx context.Context, r remote.Request, part *object.Pa
 		return nil, readErr
 	}
 	return resp, err
-}
-
-// throttledWriter writes in small steps, so that a bandwidth limit does not look like a stall.
-type throttledWriter struct {
-	ctx      context.Context
-	throttle func(context.Context, int) error
-	w        io.Writer
-}
-
-func (w throttledWriter) Write(p []byte) (written int, err error) {
-	const step = 32 << 10
-	for written < len(p) && err == nil {
-		n := min(len(p)-written, step)
-		if err = w.throttle(w.ctx, n); err == nil {
-			n, err = w.w.Write(p[written : written+n])
-			written += n
-		}
-	}
-	return written, err
 }
