@@ -16,7 +16,6 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/retry"
 )
 
 const (
@@ -65,24 +64,22 @@ person or program can restart nodes.`,
 
 func (o *canStopOptions) run(ctx context.Context, p process, e *endpoint, node string) error {
 	begun, shown := time.Now(), ""
-	for {
+	f := &follower{every: cmp.Or(p.lookEvery, canStopInterval)} // It retries no error.
+	return f.follow(ctx, "canceled while waiting until the node can be stopped safely", func(ctx context.Context) (bool, error) {
 		c, raw, err := o.check(ctx, e, node)
-		if ctx.Err() != nil {
-			return errs.E("admin", errs.Canceled, "canceled while waiting until the node can be stopped safely")
-		}
-		if err != nil {
-			return err
+		if err != nil || ctx.Err() != nil {
+			return false, err
 		}
 		why := strings.Join(c.Reasons, "; ")
 		if c.Safe || !o.wait || o.timeout > 0 && time.Since(begun) >= o.timeout {
-			return o.finish(p, node, c, raw, why)
+			return true, o.finish(p, node, c, raw, why)
 		}
 		if why != shown {
 			fmt.Fprintln(p.stderr, "waiting:", why)
 			shown = why
 		}
-		retry.Sleep(ctx, cmp.Or(p.lookEvery, canStopInterval))
-	}
+		return false, nil
+	})
 }
 
 // finish prints the final result, and returns an error unless the node can be stopped.

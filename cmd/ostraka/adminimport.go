@@ -232,7 +232,7 @@ func followImport(ctx context.Context, p process, e *endpoint, x *admin.Import, 
 	f := newFollower(p, e, asJSON)
 	f.every = min(f.every, 250*time.Millisecond)
 	remote, pass := x.Remote, x.Pass
-	err := f.follow(ctx, func(ctx context.Context) (bool, error) {
+	err := f.follow(ctx, "stopped watching; the import continues; follow it with: ostraka admin import status", func(ctx context.Context) (bool, error) {
 		var list admin.ImportList
 		if _, err := e.send(ctx, request{method: http.MethodGet, path: "imports"}, &list); err != nil {
 			return false, err
@@ -249,10 +249,7 @@ func followImport(ctx context.Context, p process, e *endpoint, x *admin.Import, 
 		}
 		return false, nil
 	})
-	f.end()
 	switch {
-	case errs.Is(err, errs.Canceled):
-		return nil, errs.E("admin", errs.Canceled, "stopped watching; the import continues; follow it with: ostraka admin import status")
 	case err != nil:
 		return nil, err
 	case asJSON:

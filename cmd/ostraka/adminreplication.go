@@ -156,7 +156,7 @@ response.`,
 			}
 			q := admin.ReplicationWaitRequest{Bucket: pathArgument(args, 0)}
 			f := newFollower(p, e, asJSON)
-			err := f.follow(ctx, func(ctx context.Context) (bool, error) {
+			err := f.follow(ctx, "stopped waiting; replication continues on the server", func(ctx context.Context) (bool, error) {
 				var w admin.ReplicationWait
 				raw, err := e.send(ctx, request{method: http.MethodPost, path: "replication/wait", body: q}, &w)
 				if err != nil {
@@ -169,10 +169,8 @@ response.`,
 				}
 				return w.Done, nil
 			})
-			switch f.end(); {
-			case cmd.Context().Err() != nil:
-				return errs.E("admin", errs.Canceled, "stopped waiting; replication continues on the server")
-			case err != nil && ctx.Err() != nil:
+			switch {
+			case err != nil && ctx.Err() != nil && cmd.Context().Err() == nil:
 				return errs.E("admin", errs.Timeout, "changes are still pending after "+timeout.String()+
 					"; see `ostraka admin replication status "+q.Bucket+"`")
 			case err == nil && !asJSON:

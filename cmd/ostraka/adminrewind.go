@@ -174,7 +174,9 @@ func (r rewinder) cancel(ctx context.Context) error {
 // latest rewind. If canceling is set, an incomplete rewind is not an error.
 func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) error {
 	introduce := x == nil || canceling
-	err := r.follow(ctx, func(ctx context.Context) (bool, error) {
+	interrupted := "stopped watching; the rewind continues on the server; follow it with `ostraka admin rewind " +
+		r.Bucket + " --status`, or stop it with --cancel"
+	err := r.follow(ctx, interrupted, func(ctx context.Context) (bool, error) {
 		var status admin.RewindStatus
 		raw, err := r.e.send(ctx, request{method: http.MethodGet, path: "rewinds", query: url.Values{"bucket": {r.Bucket}}}, &status)
 		switch latest := status.Rewind; {
@@ -205,11 +207,7 @@ func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) er
 		}
 		return !x.Active(), nil
 	})
-	r.end()
-	if ctx.Err() != nil {
-		return errs.E("admin", errs.Canceled, "stopped watching; the rewind continues on the server; follow it with `ostraka admin rewind "+
-			r.Bucket+" --status`, or stop it with --cancel")
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	if !r.asJSON {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 )
 
 // jobName returns the display name of a job.
@@ -136,7 +137,6 @@ type follower struct {
 	said   string    // Subject of the last printed line.
 	spoken time.Time // When that line was printed.
 	open   bool      // The current terminal line has no newline yet.
-	silent time.Time // When the server stopped responding.
 }
 
 // nodeQuery returns the query that selects a node. It is empty if node is.
@@ -165,7 +165,7 @@ func (f *follower) replacement(ctx context.Context, r admin.Replacement) error {
 	var drives admin.DriveList
 	var last *admin.Job
 	var over time.Time
-	err := f.follow(ctx, func(ctx context.Context) (bool, error) {
+	err := f.follow(ctx, healContinues, func(ctx context.Context) (bool, error) {
 		drives = admin.DriveList{}
 		if _, err := f.e.send(ctx, request{method: http.MethodGet, path: "drives", query: nodeQuery(f.node)}, &drives); err != nil {
 			return false, err
@@ -200,7 +200,6 @@ func (f *follower) replacement(ctx context.Context, r admin.Replacement) error {
 		// state.
 		return i < 0 && (drives.Redundancy.Behind == 0 || time.Since(over) > settled), nil
 	})
-	f.end()
 	if err != nil {
 		return err
 	}
@@ -254,7 +253,7 @@ func (b *begun) look(h *admin.HealStatus) bool {
 func (f *follower) work(ctx context.Context, check *begun) error {
 	var h admin.HealStatus
 	asked := time.Now()
-	err := f.follow(ctx, func(ctx context.Context) (bool, error) {
+	err := f.follow(ctx, healContinues, func(ctx context.Context) (bool, error) {
 		h = admin.HealStatus{}
 		raw, err := f.e.send(ctx, request{method: http.MethodGet, path: "heal", query: nodeQuery(f.node)}, &h)
 		if err != nil {
@@ -297,7 +296,6 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 		}
 		return !waiting && len(todo)+len(drives.Replacements) == 0 && (h.Backlog == 0 || hopeless >= h.Backlog && h.Active == 0), nil
 	})
-	f.end()
 	if err != nil {
 		return err
 	}
@@ -312,39 +310,33 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 	return nil
 }
 
-// follow polls look until it reports done. If the server is unavailable, for example during a
-// restart, follow retries for up to f.giveUp.
-func (f *follower) follow(ctx context.Context, look func(ctx context.Context) (done bool, err error)) error {
+// healContinues is the message for an interrupted command that follows healing.
+const healContinues = "stopped watching; the work continues on the server; follow it with: ostraka admin heal status --watch"
+
+// follow calls poll until it reports done, and then ends the progress line. If the server is
+// unavailable, for example during a restart, follow retries for up to f.giveUp. If ctx ends first, the
+// error has the message interrupted.
+func (f *follower) follow(ctx context.Context, interrupted string, poll func(ctx context.Context) (done bool, err error)) error {
+	defer f.end()
+	var failingSince time.Time
 	for {
-		done, err := look(ctx)
-		switch {
+		switch done, err := poll(ctx); {
 		case ctx.Err() != nil:
-			f.end()
-			return errs.E("admin", errs.Canceled, "stopped watching; the work continues on the server; follow it with: ostraka admin heal status --watch")
-		case err != nil && errs.KindOf(err) != errs.Unavailable:
-			return err
-		case err != nil && f.silent.IsZero():
-			f.silent = time.Now()
-			fallthrough
+			return errs.E("admin", errs.Canceled, interrupted)
 		case err != nil:
-			if time.Since(f.silent) >= f.giveUp {
-				f.end()
+			failingSince = cmp.Or(failingSince, time.Now())
+			if errs.KindOf(err) != errs.Unavailable || time.Since(failingSince) >= f.giveUp {
 				return err
 			}
 			if !f.asJSON {
-				f.line("waiting for the server: "+admin.Explain(err), "silent")
+				f.line("waiting for the server: "+admin.Explain(err), "unavailable")
 			}
 		case done:
 			return nil
 		default:
-			f.silent = time.Time{}
+			failingSince = time.Time{}
 		}
-		timer := time.NewTimer(f.every)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-		}
+		retry.Sleep(ctx, f.every)
 	}
 }
 
