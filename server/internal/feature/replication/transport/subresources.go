@@ -62,10 +62,14 @@ func (t *transfer) readSubresource(ctx context.Context, s subresource, id string
 	case err == nil:
 		// A response with an ETag is the object itself, whose data may look like the expected document.
 		var root struct{ XMLName xml.Name }
-		if resp.Header.Get("Etag") != "" || xml.Unmarshal(resp.Body, &root) != nil || root.XMLName.Local != s.root {
-			return nil, false, nil
+		switch err := xml.Unmarshal(resp.Body, &root); {
+		case resp.Header.Get("Etag") != "":
+		case err == nil && root.XMLName.Local == s.root:
+			return resp.Body, true, nil
+		case s == tagging && len(resp.Body) == 0 && t.Version.Size > 0: // Ceph 16 sends no document if there are no tags.
+			return taggingDocument(nil), true, nil
 		}
-		return resp.Body, true, nil
+		return nil, false, nil
 	case errs.Is(err, errs.Unsupported):
 		return nil, false, nil
 	case code == "NoSuchTagSet", code == "NoSuchObjectLockConfiguration", code == "ObjectLockConfigurationNotFoundError":

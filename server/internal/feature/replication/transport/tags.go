@@ -75,6 +75,20 @@ func (t *transfer) updateTags(ctx context.Context, id string) error {
 	return err
 }
 
+// restoreTags sets the tags of a new copy that has none. Ceph 16 ignores the tags of a multipart upload.
+func (t *transfer) restoreTags(ctx context.Context, id string) error {
+	if t.site.isOstraka || t.site.MinIO {
+		return nil
+	}
+	switch document, _, err := t.readSubresource(ctx, tagging, id); {
+	case rejectsObject(responseOf(err)):
+		return nil
+	case document == nil || listsTags(document):
+		return err
+	}
+	return t.updateTags(ctx, id)
+}
+
 func listsTags(document []byte) bool { return bytes.Contains(document, []byte("Key>")) }
 
 // checkTagsKept sets TagsDropped if the destination has ignored the tags of a new copy. One copy is

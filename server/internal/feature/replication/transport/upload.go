@@ -291,6 +291,8 @@ func (t *transfer) store(ctx context.Context, put remote.Request, header http.He
 		err = t.updateAttributes(ctx, id)
 	case len(tags) > maxTaggingHeader:
 		err = t.updateTags(ctx, id)
+	case tags != "" && result.XMLName.Local == "CompleteMultipartUploadResult":
+		err = t.restoreTags(ctx, id)
 	}
 	if err == nil && tags != "" {
 		t.checkTagsKept(ctx, id)
