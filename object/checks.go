@@ -37,34 +37,8 @@ type Check struct {
 	promotedSince time.Time
 }
 
-// Content identifies the state in which a request leaves a key at a destination. The zero value stands
-// for a deletion.
-type Content struct {
-	ETag string
-	Size int64
-}
-
-// maxDoubtful limits the number of different contents that a check stores.
-const maxDoubtful = 16
-
-func (c *Content) appendTo(b []byte) []byte {
-	return fields.AppendUint(fields.AppendString(b, 1, c.ETag), 2, uint64(max(c.Size, 0)))
-}
-
-func (c *Content) unmarshal(b []byte) error {
-	f := record.Read(b)
-	for f.Next() {
-		switch f.Num {
-		case 1:
-			c.ETag = f.String(maxNoteText)
-		case 2:
-			c.Size = f.Int63()
-		default:
-			f.Unknown()
-		}
-	}
-	return f.Err()
-}
+// MaxDoubtful limits the number of different contents that a check stores. It drops the oldest first.
+const MaxDoubtful = 16
 
 // Delayed returns the states that a delayed request can still produce. Any other state at the
 // destination is the work of a client, and must not be repaired.
@@ -78,7 +52,7 @@ func (c *Check) Delayed() []Content {
 // doubt records a request with an unknown outcome.
 func (c *Check) doubt(content Content, at metadata.Ballot) {
 	others := slices.DeleteFunc(slices.Clone(c.doubtful), func(o Content) bool { return o == content })
-	c.Doubted, c.doubtful = at, append(others[max(len(others)-maxDoubtful+1, 0):], content)
+	c.Doubted, c.doubtful = at, append(others[max(len(others)-MaxDoubtful+1, 0):], content)
 }
 
 // Doubtful reports whether the copy must be verified once no attempt is running.
@@ -96,17 +70,17 @@ func (c *Check) endPromotion() {
 func (c *Check) appendTo(b []byte) []byte {
 	b = fields.AppendUint(fields.AppendString(b, 1, c.Destination), 2, c.Attempt)
 	b = fields.AppendBool(record.PutBallot(b, 3, c.Doubted), 4, c.VersionRemoved)
+	if c.Promoted != 0 {
+		b = record.PutBallot(fields.AppendUint(b, 5, c.Promoted), 6, c.promotedAt)
+		b = fields.AppendUint(b, 7, uint64(max(c.promotedSince.UnixMilli(), 0)))
+	}
 	if c.Attempt != 0 {
 		b = fields.AppendMessage(b, 8, c.sending.appendTo)
 	}
 	for i := range c.doubtful {
 		b = fields.AppendMessage(b, 9, c.doubtful[i].appendTo)
 	}
-	if c.Promoted == 0 {
-		return b
-	}
-	b = record.PutBallot(fields.AppendUint(b, 5, c.Promoted), 6, c.promotedAt)
-	return fields.AppendUint(b, 7, uint64(max(c.promotedSince.UnixMilli(), 0)))
+	return b
 }
 
 func (c *Check) unmarshal(b []byte) error {
@@ -301,9 +275,10 @@ func (r Replicator) Expected(ctx context.Context, a metadata.Address, destinatio
 }
 
 // Reopen makes a delivered mark pending again, because the destination's copy differs. seq is the
-// version, or 0 for a deletion. If data is false, only the tags and the lock are sent. Reopen does
+// version, or 0 for a deletion. If data is false, only the tags and the lock are sent. If failure is
+// not empty, the mark fails with that reason, and nothing is sent until an operator retries it. Reopen does
 // nothing if the mark has changed since it was read.
-func (r Replicator) Reopen(ctx context.Context, a metadata.Address, seq uint64, read Mark, data bool) error {
+func (r Replicator) Reopen(ctx context.Context, a metadata.Address, seq uint64, read Mark, data bool, failure string) error {
 	return r.editKey(ctx, a, seq, func(e *markEdit, m *marking) error {
 		return e.edit(seq, func(s *ReplicationState, _ *metadata.Version) {
 			switch mark := s.Mark(read.Destination); {
@@ -314,7 +289,9 @@ func (r Replicator) Reopen(ctx context.Context, a metadata.Address, seq uint64, 
 			default:
 				s.mark(read.Destination, m.ballot, m.now)
 			}
-			(&Ack{Destination: read.Destination, Last: read.Last}).backdate(s, m)
+			ack := Ack{Destination: read.Destination, Last: read.Last, Failure: failure}
+			s.Mark(read.Destination).Failure = ack.reason()
+			ack.backdate(s, m)
 		})
 	})
 }

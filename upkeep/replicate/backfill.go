@@ -180,3 +180,27 @@ func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination 
 		return nil
 	})
 }
+
+// backfillKey marks the existing versions of a key that the backfill may not have reached, and reads k
+// again. Otherwise a new version could overtake them at a destination that orders versions by their
+// arrival, and would have to be sent a second time to become current.
+func (l *lane) backfillKey(ctx context.Context, a metadata.Address, k *object.KeyBacklog) error {
+	if len(k.Versions) == 0 || k.Bucket.Versioning == object.Unversioned || k.Bucket.Config.Replication() == nil {
+		return nil
+	}
+	// A resync sends every version again in any case.
+	if r, running := l.s.planOf(k.Bucket).backfills[l.id.destination]; !running || r.All || string(a.Key) <= r.After {
+		return nil
+	}
+	d, err := l.open(ctx, k.Bucket, k.Bucket.Config.Replication().EnabledRule(l.id.destination))
+	if err != nil || d.Ordered() || d.LatestOnly() {
+		return err
+	}
+	if _, err = l.s.marks.Mark(ctx, a, l.id.destination, object.MarkExisting); err == nil {
+		*k, err = l.s.marks.Backlog(ctx, a, object.MaxAcks-1, l.sends)
+	}
+	if err != nil {
+		return Unreadable(err)
+	}
+	return nil
+}

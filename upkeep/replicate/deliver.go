@@ -25,6 +25,9 @@ func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 	if err != nil {
 		return false, Unreadable(err)
 	}
+	if err := l.backfillKey(ctx, a, &k); err != nil {
+		return false, err
+	}
 	if hasObsoleteMarks(&k, key) {
 		if err := l.s.dropUnconfigured(ctx, a); err != nil {
 			return false, err
@@ -159,9 +162,7 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 			err = destination.Delete(ctx, t)
 		}
 	} else {
-		if !v.DeleteMarker {
-			ack.Content = object.Content{ETag: v.ETag, Size: v.Size}
-		}
+		ack.Content = object.ContentOf(&v.Info)
 		// A bucket that has had the version gets only its attributes, so that a deleted version
 		// does not return.
 		t.AttributesOnly = t.Mark.Relayed && (t.Mark.Delivered || slices.Contains(v.State.Via, destination.Identity().ID))

@@ -42,8 +42,10 @@ type Difference uint8
 // The results of Destination.Verify.
 const (
 	Same            Difference = iota
-	OtherAttributes            // only the tags or the lock differ
-	OtherData
+	OtherAttributes            // a delayed request has changed only the tags or the lock
+	OtherData                  // a delayed request has replaced or deleted the copy
+	ClientChange               // no delayed request can have caused the difference
+	Ambiguous                  // either a delayed request or a client has caused the difference
 )
 
 // Destination is a bucket in another store. Its methods must be safe for concurrent use, and must
@@ -66,8 +68,8 @@ type Destination interface {
 	// Has reports whether the destination has a version that this site has not sent. It changes nothing.
 	Has(ctx context.Context, t *Transfer) (bool, error)
 	// Verify compares the key's current state at the destination with a version or deletion that was
-	// delivered. It changes nothing, and is called only if Ordered is false. Other data that is not among
-	// Transfer.Delayed belongs to a client of the destination, and the result is then Same.
+	// delivered. It changes nothing, and is called only if Ordered is false. It attributes a difference to
+	// a delayed request only if the copy matches an element of Transfer.Delayed.
 	Verify(ctx context.Context, t *Transfer) (Difference, error)
 }
 

@@ -88,7 +88,8 @@ func (l *lane) recheck(ctx context.Context, a metadata.Address, k *object.KeyBac
 }
 
 // verifyCopy compares the copy of a key with the change that was delivered last, and makes that change
-// pending again if they differ. pending reports that the key's latest change has yet to be delivered.
+// pending again if a delayed request may have undone it. pending reports that the key's latest
+// change has yet to be delivered.
 func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bucket, c object.Check, pacer *Pacer) (pending bool, err error) {
 	v, mark, err := s.marks.Expected(ctx, a, c.Destination)
 	switch {
@@ -119,9 +120,17 @@ func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bu
 	if v != nil {
 		seq = v.Seq
 	}
-	s.env.Logger.Warn("a delayed request has changed a key at the replication destination; restoring the source's state",
-		"bucket", b.Name, "key", t.Key, "destination", c.Destination)
-	if err := s.marks.Reopen(ctx, a, seq, *mark, difference == OtherData); err != nil {
+	log, failure := s.env.Logger.With("bucket", b.Name, "key", t.Key, "destination", c.Destination), ""
+	switch difference {
+	case ClientChange:
+		log.Warn("a client has changed a key at the replication destination; keeping that change")
+		return false, nil
+	case Ambiguous:
+		failure = "either a delayed request or a client has changed the copy: examine it, and run `ostraka admin replication retry` to replace it"
+	default:
+		log.Warn("a delayed request has changed a key at the replication destination; restoring the source's state")
+	}
+	if err := s.marks.Reopen(ctx, a, seq, *mark, difference != OtherAttributes, failure); err != nil {
 		return false, Unreadable(err)
 	}
 	return true, nil

@@ -109,6 +109,34 @@ func TestRecheckKeepsAClientWrite(t *testing.T) {
 	}
 }
 
+func TestAmbiguousCopyIsReportedAndReplacedOnlyByARetry(t *testing.T) {
+	for _, next := range []string{"new", deleted} {
+		t.Run(next, func(t *testing.T) {
+			inWorld(t, object.Unversioned, withDeletes, func(w *world) {
+				w.remote.inject(loseFirst("old", false))
+				w.start()
+				w.put("k", "old")
+				if w.wait(); next == deleted {
+					w.delete("k")
+				} else {
+					w.put("k", next)
+				}
+				w.wait()
+				w.remote.arrive("k", ambiguous)
+				if s, err := w.tryWait(time.Minute); !errs.Is(err, errs.Precondition) || s[0].Failed != 1 {
+					w.t.Fatalf("got %+v, %v, want one failed change", s, err)
+				}
+				pass(time.Minute)
+				w.want(history{"k": {"old", next, ambiguous}})
+				_, err := w.sender.RetryFailed(w.t.Context(), w.bucket(), destination)
+				w.check(err)
+				w.wait()
+				w.want(history{"k": {"old", next, ambiguous, next}})
+			})
+		})
+	}
+}
+
 func TestWaitRepairsALateRequest(t *testing.T) {
 	inWorld(t, object.Unversioned, withDeletes, func(w *world) {
 		w.remote.inject(loseFirst("old", false))

@@ -452,6 +452,24 @@ func TestExistingObjectsAreSentBeforeTheWatermarkAdvances(t *testing.T) {
 	})
 }
 
+func TestNewVersionDoesNotOvertakeExistingOnes(t *testing.T) {
+	inWorld(t, object.Enabled, withMarkers, func(w *world) {
+		w.setRules()
+		w.put("k", "old")
+		w.setRules(bucket.ReplicationRule{Existing: true})
+		w.put("k", "new")
+		w.noLeader = true // The backfill does not start.
+		w.start()
+		pass(time.Minute)
+		w.want(history{"k": {"old", "new"}})
+		w.powerCut()
+		w.noLeader = false
+		w.start()
+		w.wait()
+		w.want(history{"k": {"old", "new"}})
+	})
+}
+
 func TestWaitReportsNoFailureDuringABackfill(t *testing.T) {
 	for _, backfill := range []string{"existing", "resync"} {
 		t.Run(backfill, func(t *testing.T) {

@@ -38,6 +38,7 @@ const (
 	source       = "source"
 	destination  = "remote/mirror"
 	deleted      = "(deleted)" // stands for a deletion or a delete marker in the destination's history
+	ambiguous    = "(unknown)" // data that may or may not come from a delayed request
 	lifecycleDay = time.Minute
 	largeSize    = 40 << 10
 )
@@ -376,12 +377,17 @@ func (r *remote) Verify(ctx context.Context, t *replicate.Transfer) (replicate.D
 	writes := append([]string{deleted}, r.history[t.Key]...)
 	current, content := writes[len(writes)-1], object.Content{}
 	if current != deleted {
-		content = object.Content{ETag: fmt.Sprintf("%x", md5.Sum([]byte(current))), Size: int64(len(current))}
+		content = object.ContentOf(&object.Info{ETag: fmt.Sprintf("%x", md5.Sum([]byte(current))), Size: int64(len(current))})
 	}
-	if current != data && slices.Contains(t.Delayed, content) {
+	switch {
+	case current == data:
+		return replicate.Same, err
+	case current == ambiguous:
+		return replicate.Ambiguous, err
+	case slices.Contains(t.Delayed, content):
 		return replicate.OtherData, err
 	}
-	return replicate.Same, err
+	return replicate.ClientChange, err
 }
 
 func (r *remote) Ordered() bool { return false }

@@ -59,31 +59,3 @@ func TestSupersededVersionIsSkippedEvenIfItCannotBeDecrypted(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyTheResultOfADelayedRequestIsRepaired(t *testing.T) {
-	put, deletion := object.Content{ETag: "old", Size: 3}, object.Content{}
-	for name, c := range map[string]struct {
-		delayed  object.Content
-		current  *remote.Version
-		copyETag string // of the delivered version, whose own ETag is "new"
-		repair   bool
-	}{
-		"delayed upload":           {put, &remote.Version{ETag: "old", Size: 3}, "new", true},
-		"delayed multipart upload": {put, &remote.Version{ETag: "other-2", Size: 3}, "new", true},
-		"delayed encrypted upload": {put, &remote.Version{ETag: "other", Size: 3}, "random", true},
-		"delayed deletion":         {deletion, nil, "new", true},
-		"delayed delete marker":    {deletion, &remote.Version{DeleteMarker: true}, "new", true},
-		"write of the same size":   {put, &remote.Version{ETag: "other", Size: 3}, "new", false},
-		"write of another size":    {put, &remote.Version{ETag: "other-2", Size: 4}, "random", false},
-		"write after a deletion":   {deletion, &remote.Version{ETag: "other"}, "new", false},
-		"deletion by a client":     {put, nil, "new", false},
-	} {
-		x := inspection{&transfer{Transfer: &replicate.Transfer{
-			Version: &object.MarkedVersion{Info: object.Info{ETag: "new"}}, Delayed: []object.Content{c.delayed},
-		}}}
-		x.note.ETag = c.copyETag
-		if got := x.dataDifference(c.current) == replicate.OtherData; got != c.repair {
-			t.Errorf("%s: repair = %v, want %v", name, got, c.repair)
-		}
-	}
-}

@@ -87,13 +87,15 @@ func (t inspection) verify(ctx context.Context) (replicate.Difference, error) {
 	case err != nil:
 		return 0, err
 	case absent != deleted:
-		return t.dataDifference(current), nil
+		return t.dataDifference(ctx, current)
 	case absent:
 		return replicate.Same, nil
 	}
 	if current.ETag != t.note.ETag {
-		if same, err := t.hasSameData(ctx, current); err != nil || !same {
-			return t.dataDifference(current), err
+		if same, err := t.hasSameData(ctx, current); err != nil {
+			return 0, err
+		} else if !same {
+			return t.dataDifference(ctx, current)
 		}
 	}
 	// A delayed request may also have had the same data with other attributes.
@@ -101,37 +103,19 @@ func (t inspection) verify(ctx context.Context) (replicate.Difference, error) {
 	if err != nil {
 		return 0, err
 	}
-	sameVersion := t.site.versioned() && current.ID == t.note.ID
-	if !sameVersion && !t.hasSameMetadata(resp.Header) {
-		return replicate.OtherData, nil
-	}
-	switch same, err := t.hasSameTags(ctx); {
-	case err != nil:
+	sameTags, err := t.hasSameTags(ctx)
+	if err != nil {
 		return 0, err
-	case same && t.hasSameLock(resp.Header):
+	}
+	sameVersion := t.site.versioned() && current.ID == t.note.ID
+	changed := changedAttributes{metadata: !sameVersion && !t.hasSameMetadata(resp.Header), tags: !sameTags, lock: !t.hasSameLock(resp.Header)}
+	switch {
+	case changed == changedAttributes{}:
 		return replicate.Same, nil
-	case t.site.versioned() && !sameVersion: // An update would go to the copy that is no longer current.
-		return replicate.OtherData, nil
+	case changed.metadata, t.site.versioned() && !sameVersion: // An update would go to the copy that is no longer current.
+		return t.attributeDifference(ctx, current, changed, replicate.OtherData)
 	}
-	return replicate.OtherAttributes, nil
-}
-
-// dataDifference classifies a state of the destination that differs from the source's. current may be
-// nil. Only the result of a delayed request is repaired, because after a failover any other state is a
-// client's newer write.
-func (t inspection) dataDifference(current *remote.Version) replicate.Difference {
-	absent := current == nil || current.DeleteMarker
-	// The two stores can compute different ETags for the same data, for example if one encrypts it.
-	otherETags := t.Version != nil && !t.Version.DeleteMarker && t.note.ETag != t.Version.ETag
-	if slices.ContainsFunc(t.Delayed, func(sent object.Content) bool {
-		if deletion := sent == (object.Content{}); absent || deletion {
-			return absent == deletion
-		}
-		return sent.Size == current.Size && (sent.ETag == current.ETag || otherETags || strings.Contains(sent.ETag+current.ETag, "-"))
-	}) {
-		return replicate.OtherData
-	}
-	return replicate.Same
+	return t.attributeDifference(ctx, current, changed, replicate.OtherAttributes)
 }
 
 // hasSameMetadata reports whether a response has the version's user metadata and headers. It ignores
