@@ -52,6 +52,7 @@ func (p provider) awkwardKeys() (keys []string) {
 type bucketModel struct {
 	bucket          string
 	versioned, tags bool
+	untagged        string // a key that is uploaded without tags
 	history         map[string][]string
 }
 
@@ -68,7 +69,7 @@ func (m *bucketModel) write(c importClient, keys []string, round int) {
 			return c.RemoveObject(c.t.Context(), m.bucket, key, minio.RemoveObjectOptions{})
 		case round == 0 || i%3 == 0 && key != "parts":
 			o := minio.PutObjectOptions{ContentType: "text/plain", UserMetadata: map[string]string{"author": modelAuthor}, PartSize: 5 << 20}
-			if m.tags {
+			if m.tags && key != m.untagged {
 				o.UserTags = map[string]string{"team": "a/b"}
 			}
 			if written[i] = new(fmt.Sprint(round, key)); key == "parts" {
@@ -169,7 +170,7 @@ func TestProviders(t *testing.T) {
 			}
 			for kind, keys := range kinds {
 				model := func(direction string) *bucketModel {
-					return &bucketModel{direction + "-" + kind, p.versions && kind != "plain", p.tags, map[string][]string{}}
+					return &bucketModel{direction + "-" + kind, p.versions && kind != "plain", p.tags, "", map[string][]string{}}
 				}
 				testImportFrom(far, here, model("import"), keys)
 				testReplicationTo(far, here, model("replica"), keys)
@@ -210,10 +211,9 @@ func testReplicationTo(far, here *replicationSite, m *bucketModel, keys []string
 	keepsTags := m.tags
 	far.bucket(m.bucket, m.versioned, false)
 	here.bucket(m.bucket, m.versioned, false)
-	m.tags = true
+	m.tags, m.untagged = true, keys[4]
 	m.write(here.importClient, keys, 0)
 	here.addRule(m.bucket, "--existing", map[bool]string{false: "--deletes", true: "--delete-markers"}[m.versioned])
-	here.awaitReplication(m.bucket) // A version that overtakes an existing one is sent twice.
 	m.write(here.importClient, keys, 1)
 	here.awaitReplication(m.bucket)
 	m.write(here.importClient, keys, 2)

@@ -14,18 +14,19 @@ import (
 )
 
 var (
-	requireProviders = flag.Bool("require-providers", false, "fail instead of skipping if Garage, SeaweedFS or `rclone serve s3` is not installed")
+	requireProviders = flag.Bool("require-providers", false, "also test with Garage, SeaweedFS and rclone, which must be installed")
 	withCeph         = flag.Bool("ceph", false, "also test with Ceph RGW; needs ceph-mon, ceph-osd and radosgw")
 )
 
-// needProvider skips the test unless a command succeeds and prints the given text.
+// needProvider skips the test without -require-providers, so that the default run does not depend on the
+// installed programs. With the flag, a command must succeed and print the given text.
 func needProvider(t *testing.T, text string, command ...string) {
 	t.Helper()
+	if !*requireProviders {
+		t.Skipf("NOT RUN: to test with %s, run make providers", command[0])
+	}
 	if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil || !strings.Contains(string(out), text) {
-		if *requireProviders {
-			t.Fatalf("%q is not installed or too old: %v\n%s", command, err, out)
-		}
-		t.Skipf("NOT RUN: %s is not installed or too old; run make providers INSTALL=1", command[0])
+		t.Fatalf("%q is not installed or too old; run make providers INSTALL=1: %v\n%s", command, err, out)
 	}
 }
 
