@@ -75,6 +75,44 @@ func TestFinishListsRangesInParallel(t *testing.T) {
 	wantSameVersions(t, source.versions("data"), copied.versions("data"))
 }
 
+// TestFinishCopiesTagsAndDetectsTheirWriter also counts the listings that include attributes, because they
+// dominate the write pause.
+func TestFinishCopiesTagsAndDetectsTheirWriter(t *testing.T) {
+	t.Parallel()
+	m, s := startMinIO(t), start(t, 1)
+	source, proxy := minioSite(t, m), newFaultySource(t, m.url())
+	for _, bucket := range []string{"unchanged", "changed", "changing"} {
+		source.bucket(bucket, false, false)
+		source.put(bucket, "key", "data")
+	}
+	s.adminExit(0, "remote", "set", "old", proxy.url, "--credentials-file", credentialsFile(t, minioRootUser, minioRootPassword))
+	s.adminExit(0, "import", "start", "old", "--skip-identities", "--wait")
+	for _, c := range []struct {
+		bucket         string
+		exit, listings int
+	}{{"unchanged", 0, 1}, {"changed", 0, 2}, {"changing", 3, 2}} {
+		s.adminExit(0, "import", "cancel")
+		if c.bucket != "unchanged" {
+			source.tag(c.bucket, "key", "", map[string]string{"n": "0"})
+		}
+		var listings, writes atomic.Int32
+		proxy.set(func(resp *http.Response) {
+			query := resp.Request.URL.Query()
+			if query.Has("metadata") {
+				listings.Add(1)
+			}
+			if c.bucket == "changing" && query.Has("tagging") {
+				source.tag(c.bucket, "key", "", map[string]string{"n": fmt.Sprint(writes.Add(1))})
+			}
+		})
+		s.adminExit(c.exit, "import", "finish", "old", c.bucket)
+		if got := int(listings.Load()); got != c.listings {
+			t.Errorf("%s: %d listings included attributes, want %d", c.bucket, got, c.listings)
+		}
+		s.adminExit(c.exit, "compare", "old/"+c.bucket, c.bucket, "--exact")
+	}
+}
+
 // fillMinIO creates a bucket of small objects. It uploads one, and copies its file for the others.
 func fillMinIO(t *testing.T, m *realMinIO, bucket string, objects int, key func(int) string) {
 	t.Helper()
@@ -127,8 +165,8 @@ func TestImportPauseBenchmark(t *testing.T) {
 	for _, binary := range []string{*pauseBaseline, *exe} {
 		s := newServer(t, 0)
 		s.dirs, s.exe = []string{drive}, binary
-		if _, err := os.Stat(prepared); err == nil && binary == *pauseBaseline {
-			continue
+		if _, err := os.Stat(prepared); err == nil {
+			break
 		}
 		s.start()
 		s.adminExit(0, "import", "cancel") // An earlier run may have been interrupted.
@@ -142,8 +180,8 @@ func TestImportPauseBenchmark(t *testing.T) {
 		})
 		s.adminExit(0, "import", "cancel")
 		s.stop(time.Minute)
-		source.ok(os.WriteFile(prepared, nil, 0o600))
 	}
+	source.ok(os.WriteFile(prepared, nil, 0o600))
 	for text := range strings.SplitSeq(*pauseDelays, ",") {
 		delay, err := time.ParseDuration(text)
 		source.ok(err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
@@ -186,11 +187,17 @@ func (b *bucketPass) copyKeys(ctx context.Context) error {
 	if err := b.abortUploads(ctx, pair.Local); err != nil {
 		return err
 	}
-	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: b.job.State == admin.ImportFinishing}
+	// A finish leaves changed attributes to verify, unless it is forced and may therefore skip that step.
+	finishing := b.job.State == admin.ImportFinishing
+	pair.Source.OmitAttributes = finishing && !b.job.Force
+	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: finishing && b.job.Force}
 	return b.walk(ctx, pair, before.Cursor, c.syncKey)
 }
 
 // verify compares the bucket with the source, unless copying it has failed.
+//
+// Reading attributes is the most expensive part of a finish, and they rarely change. The first comparison
+// therefore also copies them. Only if it had to, a second one must show that their writer has stopped.
 func (b *bucketPass) verify(ctx context.Context) {
 	if b.snapshot().Status.State == admin.BucketProblems {
 		return
@@ -198,13 +205,37 @@ func (b *bucketPass) verify(ctx context.Context) {
 	b.change(func(r *record) {
 		r.Status.State, r.Status.ProblemCount, r.Status.Problems, r.Status.Error = admin.BucketComparing, 0, nil, ""
 	})
-	pair, err := b.open(ctx)
-	if err == nil {
-		err = b.walk(ctx, pair, cursor{}, func(ctx context.Context, k *compare.Key, _ *int64) (*admin.KeyProblem, error) {
-			return pair.Check(ctx, k, false)
-		})
+	updated, err := b.compareKeys(ctx, !b.job.Force)
+	if updated && err == nil && b.snapshot().Status.ProblemCount == 0 {
+		_, err = b.compareKeys(ctx, false)
 	}
 	b.end(ctx, admin.BucketVerified, err)
+}
+
+// compareKeys records the keys that differ as problems. If update is set, it instead copies the keys that
+// differ only in their attributes, and reports whether there were any.
+func (b *bucketPass) compareKeys(ctx context.Context, update bool) (bool, error) {
+	pair, err := b.open(ctx)
+	if err == nil {
+		pair.Local, err = b.Objects.LatestBucket(ctx, b.name)
+	}
+	if err != nil {
+		return false, err
+	}
+	var updated atomic.Bool
+	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: true}
+	err = b.walk(ctx, pair, cursor{}, func(ctx context.Context, k *compare.Key, read *int64) (*admin.KeyProblem, error) {
+		problem, err := pair.Check(ctx, k, false)
+		if problem == nil || !update {
+			return problem, err
+		}
+		if _, difference := k.ListingDifference(); difference != "" {
+			return problem, nil
+		}
+		updated.Store(true)
+		return c.syncKey(ctx, k, read)
+	})
+	return updated.Load(), err
 }
 
 // keyFunc processes one key. It adds to read the bytes that it has reported with bucketPass.addRead.
@@ -233,8 +264,8 @@ func (b *bucketPass) walk(ctx context.Context, pair *compare.Buckets, from curso
 	took := pair.Source.ListingTime() + pair.Source.Latency*time.Duration(w.unlistedAttributes)/time.Duration(cap(b.slots))
 	b.change(func(r *record) {
 		r.Status.TotalVersions, r.Status.TotalBytes, r.Status.Counted = seen.Versions, seen.Bytes, true
-		if w.parallel {
-			return // Concurrent listings slow each other down, so their durations do not add up.
+		if w.parallel || pair.Source.OmitAttributes {
+			return // The durations of these listings do not predict that of a comparison.
 		}
 		r.CompareSeconds = max(took.Seconds(), 0.001) * float64(max(seen.Versions, 1)) / float64(max(seen.Versions-from.Versions, 1))
 		if from.Key == "" {

@@ -22,6 +22,9 @@ type Bucket struct {
 	MinIO      bool              // the remote is a MinIO server
 	Versioning bucket.Versioning // when the bucket was opened
 	Latency    time.Duration     // duration of one small request
+	// OmitAttributes makes KeysIn leave out Version.Listed, which halves the work for MinIO. Set it before
+	// the first listing.
+	OmitAttributes bool
 
 	client      *Client
 	url         string       // ends with a slash

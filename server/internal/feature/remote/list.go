@@ -41,7 +41,7 @@ func (b *Bucket) Keys(ctx context.Context, after string) iter.Seq2[[]Version, er
 // an error.
 func (b *Bucket) KeysIn(ctx context.Context, r Range) iter.Seq2[[]Version, error] {
 	return func(yield func([]Version, error) bool) {
-		l := &lister{Bucket: b, done: r.After, marker: marker{key: r.After}, withMetadata: b.MinIO}
+		l := &lister{Bucket: b, done: r.After, marker: marker{key: r.After}, withMetadata: b.MinIO && !b.OmitAttributes}
 		l.noScan = b.MinIO && r.Until != ""
 		for !l.ended {
 			started := time.Now()
