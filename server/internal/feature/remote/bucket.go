@@ -87,6 +87,8 @@ func (b *Bucket) Document(ctx context.Context, subresource, root string) ([]byte
 	switch found := rootElement(body); {
 	case root == "" && bytes.HasPrefix(body, []byte("{")), root != "" && found == root:
 		return body, nil
+	case subresource == "publicAccessBlock" && found == "Block"+root: // Ceph 16 misnames the element.
+		return bytes.ReplaceAll(body, []byte(found), []byte(root)), nil
 	case len(body) == 0, strings.HasPrefix(found, "ListBucket"):
 		return nil, nil
 	}

@@ -38,3 +38,12 @@ func TestOnlyAnS3ResponseShowsThatASettingIsAbsent(t *testing.T) {
 		}
 	}
 }
+
+func TestPublicAccessBlockOfCephIsRecognized(t *testing.T) {
+	const root, format = "PublicAccessBlockConfiguration", "<%s><BlockPublicPolicy>true</BlockPublicPolicy></%[1]s>"
+	b := memoryBucket(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, format, "Block"+root) })
+	got, err := b.Document(t.Context(), "publicAccessBlock", root)
+	if want := fmt.Sprintf(format, root); string(got) != want || err != nil {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+}
