@@ -124,7 +124,7 @@ func TestProbeListsTheMissingReplicationActions(t *testing.T) {
 		}
 	}
 
-	guide, err := os.ReadFile("../docs/guides/replication.md")
+	guide, err := os.ReadFile("../docs/guides/remotes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
