@@ -155,7 +155,10 @@ func TestImportPauseBenchmark(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	objects := cmp.Or(*importObjects, 100_000)
+	if *importObjects == 0 { // The flag also scales the timeouts.
+		t.Fatal("set the size of the bucket, for example with -import-objects 100000")
+	}
+	objects := *importObjects
 	m := startMinIOOn(t, minioDir, "MINIO_SCANNER_SPEED=slowest")
 	source := newImportClient(t, m.addr, minioRootUser, minioRootPassword)
 	if _, err := os.Stat(prepared); err != nil {

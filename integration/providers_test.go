@@ -1,15 +1,20 @@
 package integration
 
 import (
+	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
+	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/signer"
@@ -116,23 +121,61 @@ func (m *bucketModel) verify(c importClient, withTags bool) {
 		if !m.versioned {
 			return nil
 		}
-		var got []string
-		for v := range c.ListObjectsIter(ctx, m.bucket, minio.ListObjectsOptions{Prefix: key, Recursive: true, WithVersions: true}) {
-			data, err := "", v.Err
-			if err == nil && v.Key == key && !v.IsDeleteMarker {
-				data, err = read(v.VersionID)
+		ids, err := listVersionIDs(c, m.bucket, key)
+		got := make([]string, len(ids))
+		for i, id := range ids {
+			if id != "" && err == nil {
+				got[i], err = read(id)
 			}
-			if err != nil {
-				return fmt.Errorf("%s/%q, version %s: %w", m.bucket, key, v.VersionID, err)
-			} else if v.Key == key {
-				got = append(got, data)
-			}
+		}
+		if err != nil {
+			return fmt.Errorf("%s/%q, versions %q: %w", m.bucket, key, ids, err)
 		}
 		if slices.Reverse(got); !slices.Equal(got, want) {
 			return fmt.Errorf("%s/%q has the versions %.40q, want %.40q", m.bucket, key, got, want)
 		}
 		return nil
 	})
+}
+
+// listVersionIDs returns the version IDs of a key, newest first, with "" for a delete marker. It reads one
+// page itself, because minio-go rejects the listings of a Ceph tenant.
+func listVersionIDs(c importClient, bucket, key string) (ids []string, err error) {
+	signed, err := c.Presign(c.t.Context(), http.MethodGet, bucket, "", time.Hour, url.Values{"versions": {""}, "prefix": {key}, "encoding-type": {"url"}})
+	if err != nil {
+		return nil, err
+	}
+	resp, err := (&http.Client{Timeout: importTimeout()}).Get(signed.String())
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		return nil, errors.Join(err, fmt.Errorf("the listing returned %s: %s", resp.Status, body))
+	}
+	var page struct {
+		EncodingType string
+		Entries      []struct {
+			XMLName xml.Name
+			Key     string
+			ID      string `xml:"VersionId"`
+		} `xml:",any"`
+	}
+	// Ceph does not encode the prefix, which may then be invalid XML.
+	err = xml.Unmarshal(regexp.MustCompile(`<Prefix>[^<]*</Prefix>`).ReplaceAll(body, nil), &page)
+	for _, e := range page.Entries {
+		if page.EncodingType == "url" && err == nil {
+			e.Key, err = url.QueryUnescape(e.Key)
+		}
+		if e.XMLName.Local == "DeleteMarker" {
+			e.ID = ""
+		}
+		if e.Key == key {
+			ids = append(ids, e.ID)
+		}
+	}
+	return ids, err
 }
 
 // withShortPages returns the URL of a proxy that limits listings to a few entries per page, so that most
