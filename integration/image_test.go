@@ -42,7 +42,10 @@ type image struct {
 	Nodes []imageNode `json:"nodes"`
 	Shown shown       `json:"shown"`
 
-	People *imagePeople `json:"people,omitempty"`
+	People   *imagePeople   `json:"people,omitempty"`
+	Features *imageFeatures `json:"features,omitempty"`
+	// RetiredDrive means that the last drive is retired, and that a restart takes it back.
+	RetiredDrive bool `json:"retiredDrive,omitempty"`
 }
 
 type imageNode struct {
@@ -319,7 +322,11 @@ func TestEveryImageOpensAndReadsBack(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 			defer cancel()
 			c := startAll(t, all)
+			if im.RetiredDrive {
+				all[0].waitOnline(len(all[0].dirs))
+			}
 			im.compare(t, ctx, c, "as it was")
+			im.Features.compare(t, all[0].server)
 			im.People.compare(t, all[0].server, "as it was")
 			im.goesOn(t, ctx, c)
 
@@ -330,6 +337,9 @@ func TestEveryImageOpensAndReadsBack(t *testing.T) {
 			im.compare(t, ctx, startAll(t, all), "started again")
 			im.People.compare(t, all[0].server, "started again")
 			im.People.compareConfiguration(t, all[0].server)
+			im.Features.compare(t, all[0].server)
+			im.Features.exercise(t, all[0].server)
+			im.checkRecoveryFiles(t, name)
 		})
 	}
 }
@@ -404,7 +414,7 @@ func TestAnImageIsMade(t *testing.T) {
 		t.Fatal(err)
 	}
 	for kind, im := range map[string]*image{
-		"one": {Nodes: []imageNode{{Role: "server", Drives: []string{"d1", "d2", "d3", "d4"}}}},
+		"one": {Nodes: []imageNode{{Role: "server", Drives: []string{"d1", "d2", "d3", "d4"}}}, RetiredDrive: true},
 		"ssd": {Nodes: []imageNode{{Role: "server", Drives: []string{"d1", "d2", "d3", "d4"}, MetadataDirs: []string{"ssd1", "ssd2"}}}},
 		"many": {Nodes: []imageNode{{"server", "z1", []string{"n1d1"}, nil}, {"node", "z2", []string{"n2d1"}, nil},
 			{"node", "z3", []string{"n3d1", "n3d2"}, nil}}},
@@ -430,9 +440,21 @@ func (im *image) make(t *testing.T, name string) {
 		}
 	}
 	small := []string{"--unsafe-test-min-part-size=64KiB", "--unsafe-test-chunk-size=1MiB"}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
-	all := im.processes(t, dir, small...)
+	im.Features = &imageFeatures{Admin: map[string][]string{}, Catalog: map[string]string{}}
+	all := im.processes(t, dir, append(small, "--compat=minio")...)
+	startAll(t, all)
+	site := ostrakaSite(t, all[0].server)
+	site.bucket(reservedBucket, false, false)
+	site.put(reservedBucket, "key", reservedData)
+	if len(all) == 1 {
+		im.Features.fillRestored(t, all[0].server)
+	}
+	for _, m := range all {
+		m.stop(time.Minute)
+		m.args[slices.Index(m.args, "--compat=minio")] = "--compat=aws"
+	}
 	fillImage(t, ctx, startAll(t, all), "first")
 	for _, m := range all {
 		m.stop(time.Minute)
@@ -442,7 +464,9 @@ func (im *image) make(t *testing.T, name string) {
 	fillAtRest(t, ctx, all[0].server, c)
 	fillImported(t, all[0].server)
 	fillReplicated(t, all[0].server)
+	im.Features.fill(t, all[0].server)
 	im.People = fillPeople(t, all[0].server)
+	im.Features.compare(t, all[0].server)
 	var err error
 	if im.Shown, err = look(ctx, c); err != nil {
 		t.Fatal(err)
@@ -453,6 +477,9 @@ func (im *image) make(t *testing.T, name string) {
 		} else {
 			m.stop(time.Minute)
 		}
+	}
+	if im.RetiredDrive {
+		retireLastDrive(t, all[0].server)
 	}
 	if err := pack(name+".tar.gz", dir); err != nil {
 		t.Fatal(err)
