@@ -28,7 +28,7 @@ type GiveUpAnswer struct {
 	// Warnings lists the conditions that the operator must check. They do not require accept_loss.
 	Warnings []string `json:"warnings,omitempty"`
 	// Plan is the plan that reassigns the drives' partitions. It has been applied unless this is a
-	// dry run. It is null if another plan is in progress or no plan is possible; Problem then gives
+	// dry run. It is null if no plan is possible, or in a dry run during another plan; Problem gives
 	// the reason.
 	Plan    *PlanReport `json:"plan"`
 	Problem string      `json:"problem,omitempty"`

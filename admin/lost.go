@@ -4,8 +4,9 @@ import "time"
 
 // LostEntry is a version or key that a loss of drives has affected.
 type LostEntry struct {
-	// State is "lost" (too few shards exist), "unavailable" (needs an offline drive, or the restart of its
-	// partition), "uncertain" (the record may be outdated) or "unrecorded" (shards without a record).
+	// State is "lost" (too few shards exist), "unavailable" (needs an offline drive, or the restart
+	// of its partition), "uncertain" (the record may be outdated) or "unrecorded" (shards without a
+	// record).
 	State     string    `json:"state"`
 	Bucket    string    `json:"bucket"`
 	Key       string    `json:"key"`
@@ -25,8 +26,8 @@ type LostPage struct {
 
 // LossPlan is the response of GET lost/plan. It describes what accepting the loss would do.
 type LossPlan struct {
-	// Number identifies exactly this plan. It is omitted if the plan cannot be accepted, and Problem then
-	// gives the reason.
+	// Number identifies exactly this plan. It is omitted if the plan cannot be accepted, and
+	// Problem then gives the reason.
 	Number     string   `json:"plan_number,omitempty"`
 	Problem    string   `json:"problem,omitempty"`
 	Drives     []uint16 `json:"drives,omitempty"` // the retired drives
@@ -58,7 +59,8 @@ type LossReport struct {
 	Buckets    int       `json:"paused_buckets"`       // buckets that were paused at the time
 	// Restarting is the number of partitions that still have one of the drives as a member.
 	Restarting int `json:"restarting"`
-	// Released is the time since which unreferenced shards may be deleted. It is omitted while they are kept.
+	// Released is the time since which unreferenced shards may be deleted. It is omitted while they
+	// are kept.
 	Released time.Time `json:"released,omitzero"`
 }
 

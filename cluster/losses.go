@@ -18,8 +18,8 @@ import (
 const LossCollection = "losses"
 
 // Loss is an operator's permission to restart partitions that have too few members for a membership
-// change. Replacements and layout plans carry the restart out. The document is kept as a report. See
-// docs/internals/restarting-partitions.md.
+// change. Replacements and layout plans carry the restart out. The document is kept as a report.
+// See docs/internals/restarting-partitions.md.
 type Loss struct {
 	ID         uint64   // starts at 1
 	Number     string   // identifies the plan that the operator has confirmed
@@ -52,7 +52,8 @@ func (s *PartitionSet) add(p uint32) {
 	(*s)[p/8] |= 1 << (p % 8)
 }
 
-// Losses returns the accepted losses, oldest first. The caller must not modify their partition sets.
+// Losses returns the accepted losses, oldest first. The caller must not modify their partition
+// sets.
 func (s *State) Losses() (list []Loss) {
 	for d := range s.Documents(LossCollection) {
 		// Only this file writes the documents, and the state is checksummed.
@@ -73,7 +74,8 @@ func Survivors(g placement.Group, gone func(uint16) bool) (n int) {
 	return n
 }
 
-// ShortPartitions returns the partitions that have too few members left to replace one that is gone.
+// ShortPartitions returns the partitions that have too few members left to replace one that is
+// gone.
 func (s *State) ShortPartitions(gone func(uint16) bool) (short PartitionSet) {
 	check := func(g placement.Group, next placement.Quorum) {
 		if left := Survivors(g, gone); left < g.Quorum.N && !reconfig.Ends(g.Quorum, next, left, true) {
@@ -94,8 +96,8 @@ func (s *State) ShortPartitions(gone func(uint16) bool) (short PartitionSet) {
 	return short
 }
 
-// PendingLoss returns the loss that AcceptLoss would record, or false if there is nothing to accept. It
-// has no partitions if drives were retired but all partitions can be rebuilt.
+// PendingLoss returns the loss that AcceptLoss would record, or false if there is nothing to
+// accept. It has no partitions if drives were retired but all partitions can be rebuilt.
 func (s *State) PendingLoss() (x Loss, ok bool) {
 	earlier := s.Losses()
 	x = Loss{ID: uint64(len(earlier)) + 1, Drives: s.retired, Buckets: s.byID.Len()}
@@ -119,8 +121,8 @@ func (s *State) PendingLoss() (x Loss, ok bool) {
 	return x, x.Partitions != nil || len(x.Drives) > known
 }
 
-// AcceptedAsLost returns the retired members of g if one accepted loss covers all of them, and otherwise
-// nil. Losing a further member therefore needs a further confirmation.
+// AcceptedAsLost returns the retired members of g if one accepted loss covers all of them, and
+// otherwise nil. Losing a further member therefore needs a further confirmation.
 func (s *State) AcceptedAsLost(g placement.Group) (retired []uint16) {
 	for _, num := range g.Drives {
 		if s.Retired(num) {
@@ -145,9 +147,10 @@ func (s *State) Restarting(x Loss) (n int) {
 	return n
 }
 
-// MustYield reports whether a replacement or plan must not start to change a partition, because another
-// one goes first. Without a write quorum, a change needs all survivors, so two changes that each stopped
-// some of them would block each other. The order is: started moves, replacements by ID, other moves.
+// MustYield reports whether a replacement or plan must not start to change a partition, because
+// another one goes first. Without a write quorum, a change needs all survivors, so two changes that
+// each stopped some of them would block each other. The order is: started moves, replacements by
+// ID, other moves.
 func (s *State) MustYield(id uint64, g placement.Group) bool {
 	if Survivors(g, s.Retired) >= g.Quorum.W {
 		return false
@@ -212,7 +215,8 @@ func (k *Control) AcceptLoss(ctx context.Context, number string) error {
 	return err
 }
 
-// ReleaseLoss allows the deletion of the unreferenced shards that are kept for a loss. It is idempotent.
+// ReleaseLoss allows the deletion of the unreferenced shards that are kept for a loss. It is
+// idempotent.
 func (k *Control) ReleaseLoss(ctx context.Context, id uint64) (Loss, error) {
 	const op = "cluster.ReleaseLoss"
 	s := k.State()
@@ -225,7 +229,7 @@ func (k *Control) ReleaseLoss(ctx context.Context, id uint64) (Loss, error) {
 		return x, err
 	}
 	if n := s.Restarting(x); n > 0 {
-		return x, errs.E(op, errs.Precondition, fmt.Sprintf("%d partitions are still restarting; wait until `ostraka admin lost report` shows the restart as complete", n))
+		return x, errs.E(op, errs.Precondition, fmt.Sprintf("%d partitions are still restarting; wait, and check `ostraka admin lost report`", n))
 	}
 	x.Released = time.Now().UnixNano()
 	_, err = k.PutDocument(ctx, x.document(d.Revision))

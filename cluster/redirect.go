@@ -266,15 +266,16 @@ func (s *State) interruptedReplacements(drives []uint16) (list []Replacement) {
 // remaining work of that replacement becomes a layout plan. See Abandons for the exceptions.
 func (s *State) TakesOver(drives []uint16) bool { return len(s.interruptedReplacements(drives)) > 0 }
 
-// Abandons reports whether force-removing the given drives interrupts replacements that cannot become a
-// plan, because there are several or a plan is open. Such a removal requires upgrade.LostPartitions.
+// Abandons reports whether force-removing the given drives interrupts replacements that cannot
+// become a plan, because there are several or a plan is open. Such a removal requires
+// upgrade.LostPartitions.
 func (s *State) Abandons(drives []uint16) bool {
 	n := len(s.interruptedReplacements(drives))
 	return n > 1 || n == 1 && s.moves.plan != nil
 }
 
-// Abandoned returns the IDs of canceled replacements that may still block partitions. The next move of
-// such a partition must use that ID as its transition, like a redirected move (see turn).
+// Abandoned returns the IDs of canceled replacements that may still block partitions. The next move
+// of such a partition must use that ID as its transition, like a redirected move (see turn).
 func (s *State) Abandoned() []uint64 { return s.moves.abandoned }
 
 // takenOver builds a plan for the remaining work of a replacement whose destination drive is

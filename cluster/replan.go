@@ -15,8 +15,8 @@ func (s *State) droppable(m placement.PlannedMove) bool {
 	return m.State == placement.MovePlanned && !s.succeeds(m.Move)
 }
 
-// Projected returns the layout as it will be once the started moves of the open plan are published. It
-// is the basis of the moves for Replan.
+// Projected returns the layout as it will be once the started moves of the open plan are published.
+// It is the basis of the moves for Replan.
 func (s *State) Projected() (l *placement.Layout, err error) {
 	if l = s.layout; s.moves.plan == nil {
 		return l, nil
@@ -40,8 +40,8 @@ func (s *State) Projected() (l *placement.Layout, err error) {
 	return l.Move(started, spreads)
 }
 
-// replan applies opReplan. The plan keeps running while the new moves are computed, so some may no longer
-// fit. Their partitions keep the moves that they have.
+// replan applies opReplan. The plan keeps running while the new moves are computed, so some may no
+// longer fit. Their partitions keep the moves that they have.
 func (s *State) replan(p *MovePlan, c *command) error {
 	if !s.Supports(upgrade.LostPartitions) {
 		return errNotFinalized("cluster.Replan")
@@ -73,9 +73,10 @@ func (s *State) replan(p *MovePlan, c *command) error {
 	return nil
 }
 
-// Replan replaces the unstarted moves and the leaving drives of the open plan. The moves must be computed
-// from State.Projected. If the plan has advanced since, a drive can keep some of its partitions, and is
-// then missing from the plan's leaving drives. The error is of kind NotFound if the plan has finished.
+// Replan replaces the unstarted moves and the leaving drives of the open plan. The moves must be
+// computed from State.Projected. If the plan has advanced since, a drive can keep some of its
+// partitions, and is then missing from the plan's leaving drives. The error is of kind NotFound if
+// the plan has finished.
 func (k *Control) Replan(ctx context.Context, id uint64, list []placement.Move, leaving []uint16) error {
 	const op = "cluster.Replan"
 	if !k.State().Supports(upgrade.LostPartitions) {

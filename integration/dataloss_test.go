@@ -169,8 +169,8 @@ func TestDataLossRunbookOnOneServer(t *testing.T) {
 	s.waitHealthy(5 * time.Minute)
 }
 
-// loseNodes fills a 2+2 cluster of the nodes n1 to n4, kills the first ones, runs the script that recovers
-// the control plane, and adds new nodes.
+// loseNodes fills a 2+2 cluster of the nodes n1 to n4, kills the first ones, runs the script that
+// recovers the control plane, and adds new nodes.
 func loseNodes(t *testing.T, dead int, recovery string) *runbookOperator {
 	t.Helper()
 	nodes := []*member{newMember(t, "server", 1, nil, "n1", "--expect", "4", "--profile", "2+2")}

@@ -17,8 +17,8 @@ const (
 	DataLost                   // too few shards exist on the drives that are not retired
 )
 
-// Availability counts the shards of a version of a key. It needs no quorum. If verify is set, it reads
-// the shards, and counts only the intact ones.
+// Availability counts the shards of a version of a key. It needs no quorum. If verify is set, it
+// reads the shards, and counts only the intact ones.
 func (s *Store) Availability(ctx context.Context, b Bucket, key []byte, v *metadata.Version, verify bool) Availability {
 	p := placeIn(s.control.Layout(), b, key)
 	worst := DataAvailable
@@ -95,8 +95,8 @@ type lossCheck struct {
 // errCountShards interrupts a round, which must not wait for other drives. See lossCheck.count.
 var errCountShards = errs.E("object.update", errs.Precondition, "internal error: the shards of the removed version have not been counted")
 
-// removesLost reports whether c deletes the current version or hides it behind a delete marker, and that
-// version is lost.
+// removesLost reports whether c deletes the current version or hides it behind a delete marker, and
+// that version is lost.
 func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *metadata.Change) (bool, error) {
 	was := currentOf(base)
 	removes := was.IsLive() && (!c.Current.IsLive() || c.Current.Seq < was.Seq)

@@ -88,8 +88,8 @@ type Config struct {
 	ClassProfile func(class string) (erasure.Profile, bool)
 	// Retired, if set, reports whether a drive is permanently out of service.
 	Retired func(num uint16) bool
-	// MayHaveLostData, if set, reports whether versions may have too few shards. Deletions in replicated
-	// buckets then count the shards first.
+	// MayHaveLostData, if set, reports whether versions may have too few shards. Deletions in
+	// replicated buckets then count the shards first.
 	MayHaveLostData func() bool
 	// Features reports which features the cluster supports. If nil, it supports all of them.
 	Features upgrade.Gate

@@ -9,6 +9,7 @@
 //	sweep      resumable walks over all registers or shards
 //	heal       repair queues, repair of single registers, garbage collection, returning drives
 //	verify     integrity checks and scrubs
+//	lost       the list of objects that a loss of drives has affected
 //	rebalance  rebuilding lost drives, moving data between drives, widening partitions
 //	recode     re-encoding data whose profile no longer matches its storage class
 //	lifecycle  expiration and transitions by lifecycle rules

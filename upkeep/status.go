@@ -49,7 +49,7 @@ func (r *Runner) Status() health.Status {
 	why := func(format string, args ...any) { s.Why = append(s.Why, fmt.Sprintf(format, args...)) }
 	for _, num := range away {
 		if r.Config.Retired(num) {
-			why("drive %d was force-removed, and its data has not been fully rebuilt on other drives yet", num)
+			why("drive %d was replaced or force-removed, and its data has not been fully rebuilt on other drives yet", num)
 		} else {
 			why("drive %d is offline", num)
 		}

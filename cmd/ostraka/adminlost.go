@@ -148,7 +148,7 @@ func printLoss(w io.Writer, r *admin.LossReport) error {
 	fmt.Fprintf(t, "loss %d\t%s, accepted %s with plan %s\n", r.ID, admin.Numbered(r.Drives), moment(&r.Accepted), r.Number)
 	fmt.Fprintf(t, "partitions\t%d affected; %d might have outdated records\n", len(r.Partitions), len(r.Uncertain))
 	if r.Restarting > 0 {
-		fmt.Fprintf(t, "restart\t%d partitions are waiting for new drives; see `ostraka admin heal status`, and in a cluster `ostraka admin layout show`\n", r.Restarting)
+		fmt.Fprintf(t, "restart\t%d partitions are waiting for new drives; see `ostraka admin heal status` or `layout show`\n", r.Restarting)
 	} else {
 		fmt.Fprintln(t, "restart\tcomplete")
 	}

@@ -75,13 +75,13 @@ func NewWidening(q, next placement.Quorum, broken Broken) *Change {
 }
 
 // force makes a replacement proceed without a quorum. lost lists the seats of the retired members,
-// including the replaced one. All other members and the joining drive must then take part in every step.
-// Chosen states can be lost; see docs/internals/restarting-partitions.md.
+// including the replaced one. All other members and the joining drive must then take part in every
+// step. Chosen states can be lost; see docs/internals/restarting-partitions.md.
 func (s *Change) force(lost []int) { s.lost, s.w = lost, s.q.N-len(lost)+1 }
 
-// informed reports whether the listed members are enough to compute the image. Any n−W+1 members overlap
-// every write quorum, so together they know every chosen state and every accepted ballot. A forced change
-// needs all survivors instead.
+// informed reports whether the listed members are enough to compute the image. Any n−W+1 members
+// overlap every write quorum, so together they know every chosen state and every accepted ballot. A
+// forced change needs all survivors instead.
 func (s *Change) informed(list []bool) bool {
 	if s.lost != nil {
 		return count(list[:s.q.N]) == s.q.N-len(s.lost)

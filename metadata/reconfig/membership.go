@@ -39,10 +39,11 @@ type Swap struct {
 	// Join lists the joining drives for each group. They are appended to the existing members in
 	// this order. No member leaves: Old and New are zero, and Next includes the additional members.
 	Join [][]uint16
-	// Lost, if set, returns the retired members of a group if an operator has accepted their loss. If the
-	// other members are too few to replace Old, the change is then forced.
+	// Lost, if set, returns the retired members of a group if an operator has accepted their loss.
+	// If the other members are too few to replace Old, the change is then forced.
 	Lost func(placement.Group) []uint16
-	// Yield, if set, selects groups that are skipped unless this transition has already blocked them.
+	// Yield, if set, selects groups that are skipped unless this transition has already blocked
+	// them.
 	Yield func(placement.Group) bool
 	// Fences are the bucket epochs known to the control plane. They are merged with the fences that
 	// the drives report.

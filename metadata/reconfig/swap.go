@@ -658,8 +658,8 @@ func (o *carrier) flush(ctx context.Context) error {
 	})
 }
 
-// sendWhole sends rows that include their version rows. A damaged copy of inline data is treated like a
-// missing one, and left to healing. Otherwise it would block the partition forever.
+// sendWhole sends rows that include their version rows. A damaged copy of inline data is treated
+// like a missing one, and left to healing. Otherwise it would block the partition forever.
 func (s *swapRun) sendWhole(ctx context.Context, d *swapDrive, rows []record.TransferRow) error {
 	if len(rows) == 0 {
 		return nil

@@ -31,8 +31,8 @@ func (x Losses) missing(s *cluster.State) func(uint16) bool {
 	return func(num uint16) bool { return s.Retired(num) || slices.Contains(offline, num) }
 }
 
-// Plan returns the loss that Accept would record. The error is of kind Precondition if there is none, or
-// if a partition without a quorum has an offline member that is not retired.
+// Plan returns the loss that Accept would record. The error is of kind Precondition if there is
+// none, or if a partition without a quorum has an offline member that is not retired.
 func (x Losses) Plan() (cluster.Loss, error) {
 	const op = "engine.Losses"
 	s := x.Control.State()
@@ -55,8 +55,8 @@ func (x Losses) Plan() (cluster.Loss, error) {
 	return loss, nil
 }
 
-// Accept accepts the loss with the given plan number. The restart then proceeds in the background, also
-// after a crash. Accept is idempotent.
+// Accept accepts the loss with the given plan number. The restart then proceeds in the background,
+// also after a crash. Accept is idempotent.
 func (x Losses) Accept(ctx context.Context, number string) (cluster.Loss, error) {
 	if err := x.Control.Refresh(ctx); err != nil {
 		return cluster.Loss{}, err
@@ -84,8 +84,9 @@ func (x Losses) Release(ctx context.Context, id uint64) (cluster.Loss, error) {
 	return x.Control.ReleaseLoss(ctx, id)
 }
 
-// Uncertain returns the partitions whose online members may be missing committed writes, each with the
-// time of the last such write. A restarted partition stays uncertain until its loss is released.
+// Uncertain returns the partitions whose online members may be missing committed writes, each with
+// the time of the last such write. A restarted partition stays uncertain until its loss is
+// released.
 func (x Losses) Uncertain() map[uint32]time.Time {
 	s, until := x.Control.State(), make(map[uint32]time.Time)
 	for _, loss := range s.Losses() {

@@ -1,5 +1,5 @@
-// Package lost lists the objects that a loss of drives has affected. It reads the raw records and the
-// shard lists of the online drives, so it needs no quorum. It changes no record.
+// Package lost lists the objects that a loss of drives has affected. It reads the raw records and
+// the shard lists of the online drives, so it needs no quorum. It changes no record.
 package lost
 
 import (
@@ -56,8 +56,8 @@ type Lister struct {
 	*work.Env
 	Objects *object.Store
 	Bucket  func(id uint64) (object.Bucket, bool)
-	// Uncertain holds the partitions whose surviving records may be missing committed writes, each with
-	// the time of the last such write.
+	// Uncertain holds the partitions whose surviving records may be missing committed writes, each
+	// with the time of the last such write.
 	Uncertain map[uint32]time.Time
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// walkShards searches a page of a drive's shards for writes whose records may be lost. It returns the
-// next position, or nil after the last drive.
+// walkShards searches a page of a drive's shards for writes whose records may be lost. It returns
+// the next position, or nil after the last drive.
 func (s *listing) walkShards(ctx context.Context, at cursor) (*cursor, error) {
 	i := slices.IndexFunc(s.drives, func(d node.Drive) bool { return d.Num() >= at.Drive })
 	if i < 0 {
@@ -40,8 +40,8 @@ func (s *listing) walkShards(ctx context.Context, at cursor) (*cursor, error) {
 	return nil, nil
 }
 
-// examineShard adds an entry if the shard belongs to a key whose record is uncertain, and that record
-// neither references nor has released it.
+// examineShard adds an entry if the shard belongs to a key whose record is uncertain, and that
+// record neither references nor has released it.
 func (s *listing) examineShard(ctx context.Context, holder node.Drive, shard *disk.ShardRow) error {
 	a, id := &shard.Address, shard.ID.Data
 	b, exists := s.Bucket(a.Bucket)

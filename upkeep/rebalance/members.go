@@ -260,8 +260,8 @@ func (h *Moves) moveSwap(ctx context.Context, m *mover, l *placement.Layout, bat
 // adoptedTerm is higher than the term of any replacement.
 const adoptedTerm = 1 << 48
 
-// resumeOrSwap runs s, unless it can first make some of the moves under the ID of an abandoned replacement
-// that blocks their partitions. The other moves are then left to the next batch.
+// resumeOrSwap runs s, unless it can first make some of the moves under the ID of an abandoned
+// replacement that blocks their partitions. The other moves are then left to the next batch.
 func (h *Moves) resumeOrSwap(ctx context.Context, s metadata.Swap, abandoned []uint64) (metadata.SwapReport, error) {
 	for _, id := range abandoned {
 		adopted := s

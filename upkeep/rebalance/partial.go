@@ -23,8 +23,9 @@ var (
 	errUnreadable = errs.E("rebalance.fillPage", errs.Unavailable, "some partitions have no read quorum"+noQuorumAdvice)
 )
 
-// findsAllRecords reports whether a walk without the offline drives finds every record that still exists.
-// Each partition needs a read quorum, to which empty drives do not count, or all of its surviving members.
+// findsAllRecords reports whether a walk without the offline drives finds every record that still
+// exists. Each partition needs a read quorum, to which empty drives do not count, or all of its
+// surviving members.
 func (h *Filler) findsAllRecords(l *placement.Layout, offline, empty []uint16) bool {
 	unusable := func(num uint16) bool { return slices.Contains(offline, num) || slices.Contains(empty, num) }
 	mayReturn := func(num uint16) bool { return slices.Contains(offline, num) && !h.Retired(num) }
@@ -36,7 +37,8 @@ func (h *Filler) findsAllRecords(l *placement.Layout, offline, empty []uint16) b
 	return true
 }
 
-// lacksWriteQuorum reports whether a partition cannot be written until retired members are replaced.
+// lacksWriteQuorum reports whether a partition cannot be written until retired members are
+// replaced.
 func lacksWriteQuorum(g placement.Group, retired func(uint16) bool) bool {
 	return cluster.Survivors(g, retired) < g.Quorum.W
 }

@@ -20,8 +20,9 @@ type MovePlan struct {
 
 func (p *MovePlan) lost(num uint16) bool { return p.Lost != nil && p.Lost(num) }
 
-// pending returns the unpublished moves in the order of execution: started moves, moves off lost drives,
-// and the rest. Until its lost members are replaced, a partition may be unable to make any other move.
+// pending returns the unpublished moves in the order of execution: started moves, moves off lost
+// drives, and the rest. Until its lost members are replaced, a partition may be unable to make any
+// other move.
 func (p *MovePlan) pending() []placement.PlannedMove {
 	var started, urgent, rest []placement.PlannedMove
 	for _, x := range p.Moves {

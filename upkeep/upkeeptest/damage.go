@@ -59,7 +59,8 @@ func (w *World) Vanish(num uint16, key string) {
 	}
 }
 
-// ForgetRecord deletes the record of key from a drive, as if the drive had received only the shards.
+// ForgetRecord deletes the record of key from a drive, as if the drive had received only the
+// shards.
 func (w *World) ForgetRecord(num uint16, key string) {
 	w.T.Helper()
 	w.Set.SetEpoch(func(uint16, uint32) (uint64, bool) { return 1, false }) // A member would refuse.

@@ -2,8 +2,8 @@ package work
 
 import "github.com/ostraka/ostraka/placement"
 
-// Losses is a snapshot of the losses that an operator has accepted. *cluster.State implements it, and
-// documents the methods.
+// Losses is a snapshot of the losses that an operator has accepted. *cluster.State implements it,
+// and documents the methods.
 type Losses interface {
 	AcceptedAsLost(g placement.Group) []uint16
 	MustYield(id uint64, g placement.Group) bool

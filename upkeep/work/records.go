@@ -184,7 +184,8 @@ func Holders(g placement.Group) []uint16 {
 	return list
 }
 
-// ShardFrom returns a drive's first shard of the data, starting at the given chunk, or nil if it has none.
+// ShardFrom returns a drive's first shard of the data, starting at the given chunk, or nil if it
+// has none.
 func ShardFrom(ctx context.Context, d node.Drive, id erasure.DataID, chunk uint32) (*disk.ShardRow, error) {
 	// The shard's index is unknown, so list the row that follows the chunk's predecessor.
 	after := id

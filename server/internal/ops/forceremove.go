@@ -107,8 +107,8 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 	return a, nil
 }
 
-// mustFinalize reports whether the removal needs a newer cluster version. The operator may be unable to
-// finalize first, because dead nodes block that until their drives are retired.
+// mustFinalize reports whether the removal needs a newer cluster version. The operator may be
+// unable to finalize first, because dead nodes block that until their drives are retired.
 func mustFinalize(st *cluster.State, drives []uint16) bool {
 	x := st.LossesOf(drives)
 	return !st.Supports(upgrade.LostPartitions) && (len(x.Stuck)+len(x.Begun) > 0 || st.Abandons(drives))

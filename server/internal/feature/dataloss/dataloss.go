@@ -35,7 +35,8 @@ func Module(env feature.Env, control *cluster.Control) feature.Module {
 		admin.Get("lost/reports", "admin:ListLost", s.reports),
 		// Restarts the partitions that have lost their quorum. It fails if the plan has changed.
 		admin.Post("lost/accept", "admin:AcceptLoss", s.accept),
-		// Allows the deletion of the shards that are kept for a loss. It fails until the restart is complete.
+		// Allows the deletion of the shards that are kept for a loss. It fails until the restart is
+		// complete.
 		admin.Post("lost/release", "admin:ReleaseLoss", s.release),
 	}}
 }
