@@ -50,6 +50,9 @@ func (h *Handler) giveUp(r *http.Request, q *GiveUpRequest) (*GiveUpAnswer, erro
 	}
 	a.DryRun = q.DryRun
 	v := h.decide(r.Context(), a.Drives, safety.Permanent)
+	if len(a.Losses) > 0 { // The planner has found partitions that cannot be rebuilt.
+		v.Answer = safety.Unsafe
+	}
 	a.Safety, a.Losses = v.Answer.String(), append(a.Losses, v.Reasons...)
 	if v.Isolation != "" {
 		a.Warnings = append(a.Warnings, v.Isolation)

@@ -130,6 +130,9 @@ func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []DriveSt
 		if p.Err != nil && p.By != node.ByOperator {
 			d.Reason = p.Err.Error() // The full error includes the path.
 		}
+		if p.IdleSpare() {
+			d.Reason = "hot spare"
+		}
 		s, sampled := samples[p.Num]
 		if sampled && p.Known {
 			d.Total, d.Free, d.Reserve, d.Stale = s.Info.Total, s.Info.Avail, s.Info.Reserve, s.Stale

@@ -174,7 +174,7 @@ func (s *Set) ensureNodeFile(path string, id disk.Identity) error {
 // become a drive. Only a fresh Set can join a cluster.
 func (s *Set) Fresh() bool {
 	for _, p := range s.Status() {
-		if p.State != PathEmpty || p.Known {
+		if p.State != PathEmpty && !p.Spare || p.Known {
 			return false
 		}
 	}
@@ -182,7 +182,7 @@ func (s *Set) Fresh() bool {
 }
 
 // Unfinished returns the paths that were being added as drives when the process last exited. If no
-// directory contains a drive yet (see Fresh), it returns all paths.
+// directory contains a drive yet (see Fresh), it returns all paths except the spares.
 func (s *Set) Unfinished() (paths []string, err error) {
 	fresh := s.Fresh()
 	for _, p := range s.Status() {
@@ -193,7 +193,7 @@ func (s *Set) Unfinished() (paths []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if fresh || b != nil {
+		if fresh && !p.Spare || b != nil {
 			paths = append(paths, p.Path)
 		}
 	}
@@ -256,7 +256,8 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 			}
 		}
 		if b.Cluster != cluster || b.Node != node {
-			return errs.E(op, errs.Conflict, fmt.Sprintf("an earlier, unfinished attempt to add the directory %s assigned it to node %s of cluster %s; to use it on this node, empty the directory first", path, b.Node, b.Cluster))
+			return errs.E(op, errs.Conflict, fmt.Sprintf("an earlier, unfinished attempt to add the directory %s assigned it to node %s of cluster %s; to use it on this node, delete its file %s",
+				path, b.Node, b.Cluster, disk.NodeFile))
 		}
 		n := Newcomer{Path: path, Drive: b.Drive}
 		if du, err := s.fs.GetDiskUsage(path); err == nil {

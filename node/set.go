@@ -44,6 +44,9 @@ type Options struct {
 	// Ignore, if set, selects the entries of a directory that do not prevent OpenSet from formatting
 	// it. It receives the path of an entry. The entries are left as they are.
 	Ignore func(path string) bool
+	// Spares lists further paths, which are never formatted when a cluster is created or joined. Once a
+	// spare has become a drive, it is opened like any other path.
+	Spares []string
 	// NoForm makes OpenSet fail instead of creating a new cluster from empty directories.
 	NoForm bool
 	// If Join is true and all directories are empty, OpenSet leaves them untouched and succeeds
@@ -97,8 +100,9 @@ type Set struct {
 
 // slot is one configured path and its drive, if any.
 type slot struct {
-	path string
-	wake chan struct{} // capacity 1; triggers an immediate check
+	path  string
+	spare bool          // The path is one of Options.Spares.
+	wake  chan struct{} // capacity 1; triggers an immediate check
 
 	// check is a semaphore that serializes the checks of the path. It is held during I/O.
 	check chan struct{}
@@ -144,14 +148,15 @@ func OpenSet(ctx context.Context, paths []string, o Options) (*Set, error) {
 	if o.WatchEvery == 0 {
 		o.WatchEvery = time.Second
 	}
-	paths, err := cleanPaths(o.FS, paths)
+	paths, err := cleanPaths(o.FS, slices.Concat(paths, o.Spares))
 	if err != nil {
 		return nil, err
 	}
 	s := &Set{o: o, fs: o.FS, log: o.Logger, cluster: o.Cluster, byNum: make(map[uint16]*slot), gone: make(map[uint16]bool)}
 	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	for _, p := range paths {
-		s.slots = append(s.slots, &slot{path: p, wake: make(chan struct{}, 1), check: make(chan struct{}, 1)})
+	for i, p := range paths {
+		spare := i >= len(paths)-len(o.Spares)
+		s.slots = append(s.slots, &slot{path: p, spare: spare, wake: make(chan struct{}, 1), check: make(chan struct{}, 1)})
 	}
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(err, s.Close(context.WithoutCancel(ctx)))
@@ -190,9 +195,12 @@ func cleanPaths(fsys vfs.FS, paths []string) ([]string, error) {
 // open inspects all paths, starts or resumes the creation of a cluster if necessary, and opens
 // every usable drive.
 func (s *Set) open(ctx context.Context) error {
-	found := make([]disk.Inspection, len(s.slots))
-	for i, sl := range s.slots {
-		found[i] = disk.Inspect(s.formatFS(), sl.path)
+	// Omit the unused spares. Spares come last, so every other path keeps the index of its slot.
+	var found []disk.Inspection
+	for _, sl := range s.slots {
+		if in := disk.Inspect(s.formatFS(), sl.path); !sl.spare || in.Identity != nil {
+			found = append(found, in)
+		}
 	}
 	joining, err := s.findNode(found)
 	if err != nil {
@@ -204,10 +212,10 @@ func (s *Set) open(ctx context.Context) error {
 	}
 	var all, fresh []string // fresh lists the paths that are about to become drives
 	begins := !joining
-	for i, sl := range s.slots {
-		all = append(all, sl.path)
+	for i := range found {
+		all = append(all, found[i].Path)
 		if _, ok := p.format[i]; ok || s.o.Join && found[i].Status == disk.Empty {
-			fresh = append(fresh, sl.path)
+			fresh = append(fresh, found[i].Path)
 		}
 		begins = begins && found[i].Status == disk.Empty
 	}
@@ -252,6 +260,7 @@ func (s *Set) open(ctx context.Context) error {
 		switch err := opened[i]; {
 		case err == nil:
 			any = true
+		case disk.StatusOf(err) == disk.Empty && sl.spare:
 		case disk.StatusOf(err) == disk.Empty: // This is normal for a spare.
 			s.log.Warn("directory is empty; it is a spare, or its disk is not mounted", "path", sl.path)
 		default:
@@ -269,6 +278,9 @@ func (s *Set) open(ctx context.Context) error {
 		var list []error
 		retired := 0
 		for _, st := range s.Status() {
+			if st.IdleSpare() {
+				continue
+			}
 			list = append(list, st.Err)
 			if st.State == PathRetired || st.State == PathReplaced {
 				retired++
@@ -276,7 +288,7 @@ func (s *Set) open(ctx context.Context) error {
 		}
 		if retired == len(list) {
 			msg = "all drives are retired: each was replaced, drained or force-removed, or has damaged metadata. Keep their files until you have verified " +
-				"that all objects are readable; `ostraka salvage` reads retired drives. To use this machine in a cluster again, start it with empty directories and --join"
+				"that all objects are readable; `ostraka salvage` reads retired drives. To use this machine in a cluster again, start it with new directories and --join"
 		}
 		return &errs.Error{Op: "node.OpenSet", Kind: errs.Drive, Msg: msg, Err: errors.Join(list...)}
 	}
@@ -396,7 +408,7 @@ func (p *forming) complete(found []disk.Inspection, at map[disk.ID]string, empty
 		}
 	}
 	if len(missing) != len(empty) {
-		return errs.E("node.OpenSet", errs.Drive, fmt.Sprintf("the initialization of cluster %s with %d drives was interrupted; specify the same %d paths to finish it, or empty all of them to start over",
+		return errs.E("node.OpenSet", errs.Drive, fmt.Sprintf("the initialization of cluster %s with %d drives was interrupted; specify the same %d paths to finish it, or start over with other directories",
 			p.cluster, len(p.founders), len(p.founders)))
 	}
 	// Prefer each drive's original path, if it is still among the empty ones.

@@ -45,6 +45,7 @@ type PathStatus struct {
 	// Was holds the number of the drive that was at this path when the cluster was created, or 0.
 	// It is informational.
 	Was   uint16
+	Spare bool // The path is one of Options.Spares.
 	Open  bool
 	State PathState
 	// The By field tells who quarantined the drive (ByOperator or ByDrive). The Why field is the
@@ -58,6 +59,9 @@ type PathStatus struct {
 	// metadata disks can lose data.
 	MetadataRiskAccepted bool
 }
+
+// IdleSpare reports whether the path is a hot spare that has not been used.
+func (p PathStatus) IdleSpare() bool { return p.Spare && p.State == PathEmpty && !p.Known }
 
 // Status returns the status of each path, in the order given to OpenSet. It does no I/O.
 func (s *Set) Status() []PathStatus {
@@ -76,7 +80,7 @@ func (s *Set) Status() []PathStatus {
 
 func (s *Set) status(sl *slot) PathStatus {
 	sl.mu.Lock()
-	p := PathStatus{Path: sl.path, Num: sl.num, Known: sl.num != 0, Open: sl.drive != nil, Err: sl.err, Since: sl.since}
+	p := PathStatus{Path: sl.path, Spare: sl.spare, Num: sl.num, Known: sl.num != 0, Open: sl.drive != nil, Err: sl.err, Since: sl.since}
 	d, hold, sticky, full := sl.drive, sl.hold, sl.sticky, sl.full
 	sl.mu.Unlock()
 	if d != nil {

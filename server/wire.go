@@ -298,6 +298,7 @@ func (s *stack) openDrives(ctx context.Context, cfg *config.Server, log *slog.Lo
 	set, err := engine.OpenDrives(ctx, cfg.Drives, node.Options{
 		Logger: log,
 		Join:   len(cfg.Join) > 0,
+		Spares: cfg.Spares,
 		Ignore: machine.IgnoredEntries(cfg),
 		Begin: func() error {
 			if len(cfg.Join) == 0 && !cfg.StartsInMinIOMode() {
@@ -334,6 +335,7 @@ func (s *stack) openDrives(ctx context.Context, cfg *config.Server, log *slog.Lo
 	}
 	for _, p := range set.Status() {
 		switch {
+		case p.IdleSpare():
 		case p.State == node.PathEmpty && !p.Known:
 			log.Warn("found an empty drive directory: either a spare for a replacement, or a disk that is not mounted", "path", p.Path)
 		case !p.Open:
@@ -554,7 +556,9 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		adminConfig.Declarer = s.declare
 	}
 	s.declareForJobs.Store(s.declare)
+	spares := newSpares(s, cfg, &adminConfig, log)
 	s.admin = admin.New(adminConfig)
+	s.background(spares.Run)
 	s.background(s.admin.WatchDrives)
 	adminHandler := s.peers.wrapAdmin(s.admin, adminVerifier)
 	mc := mcadmin.New(mcadmin.Config{Env: s.env, API: iamHandler, Admin: s.admin, Secrets: authConfig.SessionKeys,

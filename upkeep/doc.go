@@ -5,6 +5,7 @@
 // Read the subpackages in this order. Each depends only on those above it.
 //
 //	health     status types and settings
+//	safety     the decision whether drives can be taken out of service
 //	work       shared infrastructure: drive calls with timeouts, rate limit, loops, job state
 //	sweep      resumable walks over all registers or shards
 //	heal       repair queues, repair of single registers, garbage collection, returning drives

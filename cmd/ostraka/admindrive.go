@@ -124,7 +124,7 @@ Warning: The old drive is retired permanently. It is never used again, even if i
 
 Unless you pass --force, the command is rejected in these cases:
 
-  - Some data would become unreadable or unwritable.
+  - Some data would become unreadable or unwritable, or the server cannot rule that out.
   - The old drive is still online and may have data that other drives are missing.
   - PATH looks like a mount point whose disk is not mounted.
 

@@ -146,7 +146,7 @@ func TestADriveIsReplacedOverARealServer(t *testing.T) {
 			t.Errorf("four drives should be online:\n%s", out)
 		}
 		code, _, stderr := s.admin("drive", "replace", s.dirs[4], "--old", "1")
-		if code != 2 || !strings.Contains(stderr, "empty the directory") {
+		if code != 2 || !strings.Contains(stderr, "keep them until the rebuild is verified") {
 			t.Errorf("making a new drive over it: code %d, %s", code, stderr)
 		}
 		check()

@@ -299,7 +299,9 @@ func driveLines(paths []node.PathStatus) []string {
 		state := "online"
 		if !p.Open {
 			state = "OFFLINE"
-			if p.State == node.PathEmpty && !p.Known {
+			if p.IdleSpare() {
+				state = "hot spare"
+			} else if p.State == node.PathEmpty && !p.Known {
 				state = "empty: a spare or an unmounted disk"
 			} else if p.Err != nil {
 				state += ": " + p.Err.Error()

@@ -57,7 +57,7 @@ func unitCommand(p process) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprint(p.stdout, dropIn(slices.Concat(cfg.Drives, cfg.MetadataDirs)))
+		_, err = fmt.Fprint(p.stdout, dropIn(slices.Concat(cfg.Drives, cfg.Spares, cfg.MetadataDirs)))
 		return err
 	}
 	config.AddFlags(c.Flags(), config.ServerRole)

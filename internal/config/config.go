@@ -92,6 +92,9 @@ type Server struct {
 	MetadataDirs []string `koanf:"metadata-dir"`
 	// AcceptMetadataRisk allows a setup in which the loss of one metadata disk loses data.
 	AcceptMetadataRisk bool `koanf:"accept-metadata-risk"`
+	// Spares lists the hot spares: empty directories that replace a drive once it has failed for SpareAfter.
+	Spares     []string      `koanf:"spare"`
+	SpareAfter time.Duration `koanf:"spare-after"`
 	// MasterKeyFile is the file that stores the master keys. If it is empty, the keys are stored on
 	// the drives.
 	MasterKeyFile string `koanf:"master-key-file"`
@@ -271,6 +274,9 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 			"(default: each drive stores its own metadata)")
 		addSwitch(fs, "accept-metadata-risk", false, "proceed even if the failure of one --metadata-dir disk would cause data loss. "+
 			"Use this if the disk is mirrored, for example")
+		fs.StringSlice("spare", nil, "empty `DIRECTORY` onto which this node automatically rebuilds a failed drive (a hot spare); "+
+			"repeatable, and accepts ranges such as /mnt/spare{1...2}")
+		fs.String("spare-after", "", "`TIME` for which a drive must have failed before a --spare replaces it; 0 selects the default (default: 30m)")
 		fs.String("master-key-file", "", "store the master keys in `FILE`, so that a stolen disk does not expose them; a new deployment creates the file if missing "+
 			"(default: store the keys on every drive)")
 		fs.String("ldap-file", "", "YAML `FILE` that configures LDAP sign-in and maps groups to roles; must be the same on every node")
@@ -600,6 +606,9 @@ func (s *Server) check(testing bool) error {
 		return bad("the unsafe-test settings are reserved for the project's own tests, because they break S3 clients and the data layout")
 	}
 	if err := s.checkMetadataDirs(); err != nil {
+		return err
+	}
+	if err := s.checkSpares(); err != nil {
 		return err
 	}
 	if err := s.checkBuckets(); err != nil {

@@ -28,7 +28,7 @@ func ExpandMetadataDirs(values, drives []string) (dirs []string, err error) {
 			return nil, bad("%q cannot be resolved to an absolute path: %v", dir, err)
 		}
 		for _, drive := range drives {
-			if abs, err := filepath.Abs(drive); err == nil && strings.HasPrefix(dirs[i]+"/", strings.TrimSuffix(abs, "/")+"/") {
+			if abs, err := filepath.Abs(drive); err == nil && isInside(dirs[i], abs) {
 				return nil, bad("%s is inside drive %s: use a directory on another disk", dirs[i], abs)
 			}
 		}

@@ -55,6 +55,7 @@ var (
 	LostPartitions = define(4, "restarting partitions that have lost their quorum, and replanning after forced removals")
 
 	DefaultCORS      = define(4, "the CORS default of stores that are created in MinIO mode")
+	HotSpares        = define(4, "hot spares")
 	Iceberg          = define(4, "the Iceberg REST catalog and its policy actions")
 	ReservedSuffixes = define(4, "bucket names with suffixes that AWS reserves, in MinIO mode")
 	NodeScans        = define(4, "merging of listings on each node")

@@ -133,7 +133,7 @@ func inContainerLayer(paths []string) (within []string, contained bool) {
 // command is the server. The drives would be deleted with the container, and so would the drive
 // markers that could warn the next container of the loss.
 func checkContainerStorage(cfg *config.Server, log *slog.Logger) error {
-	within, contained := inContainerLayer(slices.Concat(cfg.Drives, cfg.MetadataDirs))
+	within, contained := inContainerLayer(slices.Concat(cfg.Drives, cfg.Spares, cfg.MetadataDirs))
 	if len(within) == 0 {
 		return nil
 	}

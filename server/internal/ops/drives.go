@@ -151,7 +151,8 @@ func (o *Drives) CheckNew(ctx context.Context, path string) (doubt string, err e
 	case disk.Occupied:
 		return "", errs.E(op, errs.Invalid, path+" contains other files; a new drive needs an empty directory")
 	case disk.Identified, disk.Damaged, disk.Retired, disk.Corrupt, disk.TooNew, disk.Foreign, disk.WrongDrive:
-		return "", errs.E(op, errs.Invalid, path+" already contains a drive, and Ostraka never overwrites one; if you no longer need its data, empty the directory and try again")
+		return "", errs.E(op, errs.Invalid, path+" already contains a drive, and Ostraka never overwrites one; "+
+			"mount another disk there or move the files elsewhere, and keep them until the rebuild is verified")
 	}
 	return "", &errs.Error{Op: op, Kind: errs.Drive, Msg: path + " cannot be used", Err: in.Err}
 }

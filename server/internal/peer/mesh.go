@@ -487,7 +487,8 @@ func (m *Mesh) rejoin(ctx context.Context) {
 	switch text := errs.Public(err); {
 	case errs.Is(err, errs.Denied) && text != m.lastDenial:
 		m.lastDenial = text
-		m.log.Warn("the cluster rejected this node: either the node was removed, or its cluster secret is wrong. A removed node must join as a new node, with empty directories", "err", err)
+		m.log.Warn("the cluster rejected this node: either the node was removed, or its cluster secret is wrong. "+
+			"A removed node must join as a new node, with new directories; keep the old files until the cluster is healthy", "err", err)
 		return
 	case err != nil:
 		m.log.Debug("none of the --join addresses responded", "err", err)

@@ -30,7 +30,7 @@ func rejectedOurCertificate(err error) bool {
 }
 
 const removedMessage = "the other nodes reject this node's certificate: either this node's clock is wrong by days, or the node was removed from the cluster (`ostraka admin node remove`). " +
-	"To rejoin a removed node, stop it, give it empty drive directories, and start it with --join and --cluster-secret-file"
+	"To rejoin a removed node, start it with new drive directories, --join and --cluster-secret-file. Keep the old files until the cluster is healthy"
 
 // checkRejection checks whether the error from a call means that the peer rejected this node's
 // certificate, and handles the rejection if so. If other nodes still respond, the cause is that

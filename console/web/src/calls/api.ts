@@ -21,6 +21,7 @@ export type GetResponses = {
   'nodes/can-stop/all': StopChecks
   'notify/targets': NotifyTargets
   object: ObjectReport
+  paused: PausedBuckets
   profile: Profile
   quotas: QuotaList
   'rate-limits': RateLimitList
@@ -87,6 +88,7 @@ export type PostRequests = {
   'notify/remove': NotifyTargetRequest
   'notify/test': NotifyTargetRequest
   'object/verify': ObjectRequest
+  'paused/resume': ResumeRequest
   'quotas/set': QuotaRequest
   'rate-limits/set': RateLimitRequest
   recover: RecoverRequest
@@ -158,6 +160,7 @@ export type PostResponses = {
   'notify/remove': NotifyTargets
   'notify/test': NotifyTargets
   'object/verify': ObjectReport
+  'paused/resume': PausedBuckets
   'quotas/set': QuotaList
   'rate-limits/set': RateLimitList
   recover: Recovery
@@ -921,6 +924,16 @@ export type Past = {
   step_seconds: number
 }
 
+export type PausedBucket = {
+  bucket: string
+  private: boolean
+  reason: string
+}
+
+export type PausedBuckets = {
+  buckets: PausedBucket[] | null
+}
+
 export type PlanRecord = {
   begun: string
   done: number
@@ -1242,6 +1255,12 @@ export type Restored = {
   master_keys: number
   skipped?: RestoreItem[]
   store: string
+}
+
+export type ResumeRequest = {
+  all?: boolean
+  buckets?: string[]
+  open?: boolean
 }
 
 export type RevertRequest = {
