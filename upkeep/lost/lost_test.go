@@ -22,7 +22,7 @@ func TestListFindsEveryAffectedVersionOnce(t *testing.T) {
 	w.Put("forgotten", 175<<10)
 	_, complete := w.Upload("parts", 10<<10, 10<<10)
 	complete()
-	w.Settle()
+	w.Heal() // A write can succeed without the drive that survives.
 	l := lost.Lister{Env: w.Healer.Env, Objects: w.Store.Store, Bucket: w.Control.BucketByID, Uncertain: map[uint32]time.Time{}}
 	expect := func(want map[string]int) {
 		t.Helper()

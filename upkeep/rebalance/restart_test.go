@@ -31,7 +31,7 @@ func (x *acceptedLoss) HoldsAnyShards() bool                   { return !x.relea
 
 // lose replaces drives with the drives 10 and up. The result accepts no loss yet.
 func (w *world) lose(drives ...uint16) *acceptedLoss {
-	w.Settle()
+	w.Heal() // A write can succeed without the drive that survives.
 	x := new(acceptedLoss)
 	w.Healer.Config.Retired, w.Healer.Config.Losses = w.Replaces.IsRetired, func() work.Losses { return x }
 	w.Reborn()
@@ -97,7 +97,9 @@ func TestInterruptedRestartSurvivesAnotherLoss(t *testing.T) {
 			if dies == 10 {
 				w.Reads("small", small)
 			}
-			w.Same(w.Fill(14))
+			want := w.Fill(7)
+			w.Heal()
+			w.Same(want)
 		})
 	}
 }
@@ -105,7 +107,7 @@ func TestInterruptedRestartSurvivesAnotherLoss(t *testing.T) {
 func TestShardsWithoutARecordAreKeptUntilRelease(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Put("large", 175<<10)
-	w.Settle()
+	w.Heal() // A write can succeed without the drive that survives.
 	w.ForgetRecord(4, "large")
 	loss := w.lose(1, 2, 3)
 	loss.drives = []uint16{1, 2, 3}
