@@ -37,9 +37,7 @@ const restoredGap = 1 << 20
 // cluster with new voters. No online drive may have a readable copy of the control plane state;
 // otherwise the error is of kind Precondition.
 //
-// Buckets and settings created after the backup are lost. If the members of a partition have
-// changed since the backup, the partition is not served, because its drives record a newer
-// membership than the backup does.
+// The caller must have checked that the layout of s is not older than the epochs on the drives.
 //
 // The commit point is the same as in Recover. After a crash before that point, the next call
 // completes the restore.
@@ -63,6 +61,28 @@ func (k *Control) Restore(ctx context.Context, s *State) error {
 	return errs.Wrap(op, err)
 }
 
+// Replace is like Restore, but discards the existing control plane. s must supersede it (see Superseding), and
+// all other nodes must be stopped. After a crash, call Replace again.
+func (k *Control) Replace(ctx context.Context, s *State) error {
+	k.membership.Lock()
+	k.lifecycle.Lock()
+	k.stopAll()
+	k.mu.Lock()
+	k.show(s.restored(slices.Collect(maps.Keys(k.copies))))
+	k.mu.Unlock()
+	k.lifecycle.Unlock()
+	_, err := k.makeVoters(ctx, Recovery{})
+	if err == nil {
+		k.waits.Store(false) // No clone can have the IDs of the new voters.
+		k.startVoters()
+	}
+	k.membership.Unlock()
+	if err == nil {
+		err = k.establish(ctx)
+	}
+	return errs.Wrap("cluster.Replace", err)
+}
+
 // restored returns a copy of the backup state s, adjusted for the fact that the cluster kept using
 // its drives after the backup was taken.
 func (s *State) restored(drives []uint16) *State {
@@ -78,6 +98,15 @@ func (s *State) restored(drives []uint16) *State {
 	// The same applies to plans and replacements. One with a repeated ID could undo a membership change
 	// that its predecessor has published.
 	next.lastReplacement = max(s.lastReplacement+restoredGap, uint64(max(time.Now().UnixMilli(), 0)))
+	// The drives reject a mover whose term is below one that they have seen.
+	next.replacements = slices.Clone(s.replacements)
+	for i := range next.replacements {
+		next.replacements[i].Term += restoredGap
+	}
+	if s.moves.plan != nil {
+		next.moves.plan = new(*s.moves.plan)
+		next.moves.plan.Term += restoredGap
+	}
 	next.lastDrive = slices.Max(append(drives, s.lastDrive))
 	// Replication rules, imports and attempts to delete a bucket raise its epoch. The drives would
 	// reject all writes with the epoch in the backup. The time keeps the epoch rising if the same
@@ -88,10 +117,14 @@ func (s *State) restored(drives []uint16) *State {
 	}
 	// Drop the records that count each node's process starts (see starts.go). The drives have
 	// recorded more starts than the backup has. If the records were kept, the cluster would mistake
-	// the nodes for clones.
+	// the nodes for clones. The drives' ceilings stay, because they are still lower bounds.
 	for _, collection := range []string{startsCollection, refusedCollection} {
 		for d := range s.Documents(collection) {
 			next.documents = next.documents.without(documentName(collection, d.Key))
+			if g, err := decodeGiven(d.Value); err == nil && collection == startsCollection {
+				d.Value = given{ceilings: g.ceilings, over: true}.encode()
+				next.documents = next.documents.with(&d)
+			}
 		}
 	}
 	return &next

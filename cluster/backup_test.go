@@ -142,3 +142,39 @@ func TestRepeatedRestoresReuseNoBucketID(t *testing.T) {
 		}
 	})
 }
+
+func TestReplaceIsRepeatedAfterACrashAtAnyWrite(t *testing.T) {
+	for dies, done := 0, false; !done && !t.Failed(); dies++ {
+		synctest.Test(t, func(t *testing.T) {
+			k, stores := founded(t, 4)
+			putDocument(t, k, startsCollection, k.self().String(), string(given{number: 3, token: 1, ceilings: map[uint16]uint64{1: 7}}.encode()))
+			saved := k.State()
+			putDocument(t, k, "users", "ann", "1")
+			settle(k)
+			mortal := &life{left: dies}
+			var list []DriveStore
+			for num, kv := range stores {
+				list = append(list, DriveStore{num, mortalKV{kv, mortal}})
+			}
+			k, err := Open(t.Context(), Config{Drives: list})
+			if err != nil || dies > 200 {
+				t.Fatalf("after %d writes: %v", dies, err)
+			}
+			done = k.Replace(t.Context(), saved.Superseding(k.State())) == nil
+			stores = crashed(stores)
+			settle(k)
+
+			k = openStores(t, stores)
+			defer settle(k)
+			if !done {
+				if err := k.Replace(t.Context(), saved.Superseding(k.State())); err != nil {
+					t.Fatalf("after a crash at write %d: %v", dies, err)
+				}
+			}
+			createWithin(t, k, time.Minute, "ccc")
+			if _, ok := k.State().Document("users", "ann"); ok || k.State().Ceiling(k.self(), 1) != 7 {
+				t.Errorf("after a crash at write %d: a replaced document exists (%v), or a ceiling is lost", dies, ok)
+			}
+		})
+	}
+}

@@ -142,6 +142,9 @@ func (k *Control) applyAt(ctx context.Context, v *voter, raw []byte, timeout tim
 		if !k.copied(ctx, a.Index()) {
 			return nil, 0, errs.E("cluster", errs.Unknown, "the change was accepted, but has not been written to enough drives yet")
 		}
+		if k.c.Recorded != nil {
+			k.c.Recorded(a.Index())
+		}
 		return a.Response(), a.Index(), nil
 	case <-ctx.Done():
 		return nil, 0, errs.As("cluster", errs.Unknown, ctx.Err())

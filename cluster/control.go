@@ -74,6 +74,10 @@ type Config struct {
 	// contents. No Raft server is started on such a drive.
 	Ceiling func(num uint16) uint64
 
+	// Recorded, if set, is called on the leader before the change with the given index is acknowledged. It may
+	// wait briefly for the recovery files.
+	Recorded func(index uint64)
+
 	// forgetAfter is how long a gateway may go without reporting before it is removed. The default
 	// is forgetNode.
 	forgetAfter time.Duration

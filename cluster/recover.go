@@ -214,16 +214,20 @@ func (k *Control) Recover(ctx context.Context) (Recovery, error) {
 		return r, err
 	}
 	k.log.Warn("the control plane was recovered", "generation", r.Generation, "voters", r.Drives, "applied", r.Applied)
-	// Commit a first command. A new generation (Raft cluster) counts as established only once it
-	// has committed one; see proven.
+	return r, k.establish(ctx)
+}
+
+// establish commits a first command. A new generation (Raft cluster) counts as established only once it
+// has committed one; see proven.
+func (k *Control) establish(ctx context.Context) error {
 	end := time.Now().Add(4 * k.c.ChangeTimeout)
 	for {
 		_, err := k.change(ctx, &command{op: opBarrier})
 		if err == nil {
-			return r, nil
+			return nil
 		}
 		if again := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Unknown); !again || ctx.Err() != nil || time.Now().After(end) {
-			return r, &errs.Error{Op: "cluster.Recover", Kind: errs.Unknown, Msg: "the control plane was recovered, but has no leader yet", Err: err}
+			return &errs.Error{Op: "cluster.Recover", Kind: errs.Unknown, Msg: "the control plane was recovered, but has no leader yet", Err: err}
 		}
 	}
 }

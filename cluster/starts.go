@@ -369,7 +369,7 @@ func (k *Control) Superseded() error {
 		return nil
 	}
 	last, revision, err := k.State().lastStartOf(k.self())
-	if err != nil || revision == 0 || last.run == k.start {
+	if err != nil || revision == 0 || last.number == 0 || last.run == k.start { // A restore resets the number.
 		return nil
 	}
 	return errs.E("cluster.Superseded", errs.Denied, fmt.Sprintf("another process started with this node's identity (startup number %d) while this process was unreachable; this process has stopped serving", last.number))

@@ -100,6 +100,9 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 			t.Errorf("info for people: %v: %s%s", err, out, stderr)
 		}
 		m.stop(time.Minute)
+		if _, err := os.Stat(m.dirs[0] + "/ostraka.recovery"); err == nil {
+			t.Error("a recovery file was written before finalizing, although the last release would not update it")
+		}
 		m.runs(old)
 		m.start()
 		m.get("old", "k", body)

@@ -471,6 +471,9 @@ func (s *Store) requireEmpty(ctx context.Context, op string, b Bucket, fenced bo
 // BucketEpoch returns the epoch of the bucket with the given ID, and whether the bucket exists.
 func (s *Store) BucketEpoch(ctx context.Context, id uint64) (epoch uint64, ok bool, err error) {
 	b, ok, err := s.bucketOfID(ctx, "BucketEpoch", id)
+	if !ok && err == nil && s.c.MayHaveForgotten != nil && s.c.MayHaveForgotten(id) {
+		return ^uint64(0), true, nil // The highest epoch passes any fence.
+	}
 	return b.Epoch, ok, err
 }
 

@@ -47,6 +47,10 @@ type Drives interface {
 
 // Config configures a Store. Control, Drives and Meta are required.
 type Config struct {
+	// MayHaveForgotten, if set, reports whether a restore of the control plane may have lost the bucket with
+	// the given ID. Background work then preserves the bucket's objects, although it does not exist.
+	MayHaveForgotten func(bucket uint64) bool
+
 	Control Control
 	Drives  Drives
 	// Far reports whether a drive belongs to another process. Reads of large objects prefer local

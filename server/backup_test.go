@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -26,7 +25,6 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/backup"
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
@@ -196,58 +194,6 @@ func forget(t *testing.T, dirs ...string) {
 	}
 	if err := set.Close(context.Background()); err != nil {
 		t.Fatal(err)
-	}
-}
-
-func TestStagedBackupWithAnOutdatedLayout(t *testing.T) {
-	for _, moved := range []uint32{7, 1 << placement.DefaultBits} {
-		dir := t.TempDir()
-		var logged bytes.Buffer
-		start := func() (*stack, error) {
-			cfg := &config.Server{Drives: []string{dir}, Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
-			return open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.NewTextHandler(&logged, nil)))
-		}
-		check := func(err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		s, err := start()
-		check(err)
-		file, err := s.backups().BackUp(t.Context())
-		check(err)
-		// The drive takes part in a membership change that the backup does not contain.
-		d := s.drives.Open()[0]
-		wedge := metadata.WedgeRequest{Drive: d.Num(), Transition: 1, Term: 1, Floor: metadata.Ballot{Counter: metadata.MaxCounter}}
-		install := metadata.InstallEpochRequest{Drive: d.Num(), Transition: 1, Term: 1, Floors: make([]metadata.Ballot, moved)}
-		for p := range moved {
-			wedge.Partitions, wedge.Epochs = append(wedge.Partitions, p), append(wedge.Epochs, 1)
-			install.Partitions, install.Epochs = wedge.Partitions, append(install.Epochs, 2)
-		}
-		_, err = d.Wedge(t.Context(), &wedge)
-		check(errors.Join(err, d.InstallEpoch(t.Context(), &install), s.close(t.Context())))
-		forget(t, dir)
-		b, err := backup.Parse([]byte(file))
-		check(err)
-		check(backup.Lay(dir, b))
-
-		if s, err = start(); err == nil {
-			check(s.close(t.Context()))
-		}
-		if moved == 7 {
-			if err != nil || !strings.Contains(logged.String(), "partitions=7") {
-				t.Errorf("a partly outdated backup: %v, with the log %s", err, &logged)
-			}
-			continue
-		}
-		if !errs.Is(err, errs.Precondition) {
-			t.Fatalf("a completely outdated backup: got %v, want a rejection", err)
-		}
-		check(backup.Taken([]string{dir}))
-		if _, err := start(); !errs.Is(err, errs.Corrupt) {
-			t.Errorf("after the rejection: got %v, want drives that can still take another backup", err)
-		}
 	}
 }
 

@@ -54,12 +54,12 @@ func (h memberHost) OpenControl(ctx context.Context, c cluster.Config) (*control
 	return h.s.control, err
 }
 
-func (h memberHost) ServeDrives(starts *engine.Starts) error {
-	return h.s.serveDrives(h.cfg, h.profile, starts, h.log)
+func (h memberHost) ServeDrives(ctx context.Context, starts *engine.Starts) error {
+	return h.s.serveDrives(ctx, h.cfg, h.profile, starts, h.log)
 }
 
 func (h memberHost) RestoreStagedBackup(ctx context.Context) error {
-	return h.s.restoreStaged(ctx, h.log)
+	return h.s.restoreStaged(ctx, h.cfg, h.log)
 }
 
 func (h memberHost) FormStore(ctx context.Context) error {

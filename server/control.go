@@ -26,7 +26,7 @@ func (s *stack) openControl(ctx context.Context, cfg *config.Server, want erasur
 	if err := s.openControlCopies(ctx, cfg, cluster.Config{}, log); err != nil {
 		return err
 	}
-	if err := s.restoreStaged(ctx, log); err != nil {
+	if err := s.restoreStaged(ctx, cfg, log); err != nil {
 		return err
 	}
 	if !s.control.State().Initialized() {
@@ -45,18 +45,19 @@ func (s *stack) openControl(ctx context.Context, cfg *config.Server, want erasur
 			return err
 		}
 	}
-	return s.serveDrives(cfg, want, nil, log)
+	return s.serveDrives(ctx, cfg, want, nil, log)
 }
 
 func errNoCopy() error {
 	return errs.E("server", errs.Corrupt, "no online drive has a readable copy of the control plane; bring more of the drives online. "+
-		"If every copy is lost, restore a backup with `ostraka admin restore --drive`")
+		"If every copy is lost, run `ostraka admin restore --drive`, with your backup if you have one")
 }
 
 // openControlCopies opens the control plane on the available drives. cfg holds the cluster-specific
 // settings.
 func (s *stack) openControlCopies(ctx context.Context, settings *config.Server, cfg cluster.Config, log *slog.Logger) error {
-	cfg.Drives, cfg.Logger = s.drives.Copies(), log
+	s.recorder = backup.NewRecorder(s.drives.Open, s.stop, log)
+	cfg.Drives, cfg.Logger, cfg.Recorded = s.drives.Copies(), log, s.recorder.Await
 	if n := settings.TestSnapshotAfter; n > 0 {
 		cfg.SnapshotAfter, cfg.SnapshotEvery = uint64(n), time.Second
 	}
@@ -74,7 +75,7 @@ func (s *stack) openControlCopies(ctx context.Context, settings *config.Server, 
 }
 
 // serveDrives checks the configured profiles against the layout, and puts the drives into service.
-func (s *stack) serveDrives(cfg *config.Server, want erasure.Profile, starts *engine.Starts, log *slog.Logger) error {
+func (s *stack) serveDrives(ctx context.Context, cfg *config.Server, want erasure.Profile, starts *engine.Starts, log *slog.Logger) error {
 	waits := s.control.State().Expects().Nodes > 0 // The current layout is provisional.
 	if cfg.Profile != "" && !waits && !slices.ContainsFunc(s.layout().Profiles(), func(p placement.Profiles) bool { return p.Standard == want }) {
 		return errs.E("server", errs.Invalid, fmt.Sprintf("the erasure profile is %s, but --profile specifies %s, which this cluster has never used; "+
@@ -89,8 +90,14 @@ func (s *stack) serveDrives(cfg *config.Server, want erasure.Profile, starts *en
 			return errs.E("server", errs.Invalid, fmt.Sprintf("the erasure profile of REDUCED_REDUNDANCY is %s, but --rrs-profile specifies %s", s.layout().Reduced(), reduced))
 		}
 	}
+	if err := backup.CheckRestored(ctx, s.control, s.drives.Open()); err != nil {
+		return err
+	}
 	s.drives.Serve(s.members, s.control.DriveLost, starts, log)
 	s.drives.Tell(s.control.Cluster())
+	if !s.gateway {
+		s.background(func(ctx context.Context) { s.recorder.Run(ctx, s.control) })
+	}
 	return nil
 }
 
@@ -136,8 +143,10 @@ func (s *stack) formStore(ctx context.Context, cfg *config.Server, want erasure.
 
 // restoreStaged restores a backup that is staged on a drive, if the drives have lost their control
 // plane.
-func (s *stack) restoreStaged(ctx context.Context, log *slog.Logger) error {
-	return backup.RestoreStaged(ctx, s.control, backup.Drives{Dirs: s.openDirs(), Open: s.drives.Open(), Cluster: s.drives.Cluster(), Node: s.peers.id()}, log)
+func (s *stack) restoreStaged(ctx context.Context, cfg *config.Server, log *slog.Logger) error {
+	drives := backup.Drives{Dirs: s.openDirs(), Open: s.drives.Open(), Cluster: s.drives.Cluster(), Node: s.peers.id(), MasterKeyFile: cfg.MasterKeyFile}
+	drives.Operator.Number, drives.Operator.Canonical = accountNumber(s.account()), s.account()
+	return backup.RestoreStaged(ctx, s.control, drives, log)
 }
 
 // hasOtherNodes reports whether the cluster has any node besides this one.

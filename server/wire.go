@@ -43,6 +43,7 @@ import (
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/feature"
+	"github.com/ostraka/ostraka/server/internal/feature/backup"
 	"github.com/ostraka/ostraka/server/internal/feature/compat"
 	"github.com/ostraka/ostraka/server/internal/feature/growth"
 	"github.com/ostraka/ostraka/server/internal/feature/iceberg"
@@ -131,6 +132,7 @@ type stack struct {
 	catalog *iceberg.Service
 
 	replication *replication.Service
+	recorder    *backup.Recorder
 
 	// stop shuts the server down if it must no longer serve. Server.Wait returns the cause.
 	stop context.CancelCauseFunc
@@ -176,6 +178,9 @@ func open(
 		return nil, err
 	}
 	if err := checkStartupBuckets(cfg); err != nil {
+		return nil, err
+	}
+	if err := backup.CheckSettings(cfg); err != nil {
 		return nil, err
 	}
 	if cfg.LDAPFile != "" {
@@ -367,6 +372,8 @@ func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 			ClassProfile: s.classes.Get, Features: s.supports, ReadEndings: s.peers.readEndings, OrderedIDs: s.peers.orderedIDs,
 			Locks:   objectLockClock(s),
 			Changes: &s.streams.Changes,
+
+			MayHaveForgotten: s.backups().MayHaveForgotten,
 		},
 		Upkeep: upkeep.Config{
 			Keys:          s.keys.KeyCheck(),

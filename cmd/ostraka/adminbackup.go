@@ -5,14 +5,13 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/secretfile"
 	"github.com/ostraka/ostraka/server/backup"
 )
 
@@ -61,10 +60,11 @@ Warning: Anyone who has the backup can read and change all data. Store it secure
 
 func restoreCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
-	var drive string
+	var staging stagedRestore
+	var identity string
 	var q admin.RestoreRequest
 	c := &cobra.Command{
-		Use:   "restore FILE",
+		Use:   "restore [FILE]",
 		Short: "Restore accounts, users, policies, keys and bucket settings from a backup",
 		Long: `Restores FILE, created by "ostraka admin backup", into a running deployment. The deployment can be
 new or partly damaged. The backup contains no objects; you can copy them into a new deployment
@@ -81,19 +81,29 @@ then remain valid for one hour.
 
 A server does not start if none of its drives has a readable copy of the control plane (the
 configuration that a backup contains). To recover, run this command with --drive on the server's
-machine, as the server's user. The backup is copied to that drive and loaded at the next start.
-Buckets and settings created after the backup are lost.`,
+machine, as the server's user, while all nodes are stopped. At its next start, the server combines
+FILE with the newest recovery file on its drives, which has the current layout, buckets and keys.
+Without FILE, users and bucket policies are lost. Buckets whose access settings may be outdated
+are private until you run "ostraka admin paused resume --open". See docs/operations/backup.md.`,
 		Example: `  ostraka admin restore --dry-run /media/safe/ostraka.backup
   ostraka admin restore /media/safe/ostraka.backup
   sudo -u ostraka ostraka admin restore --drive /mnt/d1 /media/safe/ostraka.backup`,
-		Args: exactly(1, "missing argument: backup file"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			raw, err := secretfile.ReadText(args[0])
-			if err != nil {
-				return &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: "cannot read the backup", Err: err}
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case staging.drive == "" && (staging.replace || len(staging.recoveryFiles) > 0):
+				return errs.E("admin", errs.Invalid, "--replace and --recovery-file require --drive")
+			case staging.drive != "" && identity == "" && len(args) == 0:
+				return nil
 			}
-			if drive != "" {
-				return layBackup(p, drive, raw)
+			return exactly(1, "missing argument: backup file")(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if staging.drive != "" {
+				return staging.stage(p, args, identity)
+			}
+			raw, err := backup.ReadFile(args[0], identity)
+			if err != nil {
+				return err
 			}
 			if e.inTheClear() {
 				fmt.Fprintln(p.stderr, "ostraka: warning: all secrets in the backup are sent unencrypted; use HTTPS, or run this command on the server")
@@ -103,7 +113,10 @@ Buckets and settings created after the backup are lost.`,
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&drive, "drive", "", "copy the backup into this drive `DIRECTORY`; at its next start, the server recovers its lost configuration from that copy")
+	fs.StringVar(&staging.drive, "drive", "", "stage the restore in this drive `DIRECTORY`; at its next start, the server recovers its lost control plane")
+	fs.BoolVar(&staging.replace, "replace", false, "with --drive, replace an existing control plane, and keep a copy of it on the drive")
+	fs.StringArrayVar(&staging.recoveryFiles, "recovery-file", nil, "with --drive, also use this `FILE` (ostraka.recovery) from another node; can be repeated")
+	fs.StringVar(&identity, "identity", "", identityUsage)
 	fs.BoolVar(&q.Overwrite, "overwrite", false, "replace existing items with those from the backup")
 	fs.BoolVar(&q.RootKeys, "root-keys", false, "also restore the root credentials")
 	fs.BoolVar(&q.DryRun, "dry-run", false, "show the changes without making them")
@@ -113,17 +126,50 @@ Buckets and settings created after the backup are lost.`,
 	return jsonFlag(c, &asJSON)
 }
 
-func layBackup(p process, drive string, raw []byte) error {
-	if _, err := os.Stat(filepath.Join(drive, disk.IdentityFile)); err != nil {
-		return errs.E("admin", errs.NotFound, drive+" is not an Ostraka drive")
+const identityUsage = "`FILE` with the age private key, if the backup is encrypted"
+
+// stagedRestore holds the flags of restore --drive.
+type stagedRestore struct {
+	drive         string
+	recoveryFiles []string
+	replace       bool
+}
+
+// stage writes the restore to the drive. args holds the path of the backup, if there is one.
+func (s *stagedRestore) stage(p process, args []string, identity string) (err error) {
+	id := disk.Inspect(vfs.Default, s.drive).Identity
+	if id == nil {
+		return errs.E("admin", errs.NotFound, s.drive+" is not an Ostraka drive, or you cannot read it")
 	}
-	b, err := backup.Parse(raw)
-	if err == nil {
-		err = backup.Lay(drive, b)
+	if id.Retired != "" {
+		return errs.E("admin", errs.Precondition, s.drive+" is retired, so the server does not open it; use another drive, or `ostraka salvage`")
 	}
-	if err == nil {
-		_, err = fmt.Fprintln(p.stdout, "backup staged; the server will load it at its next start if no drive has a readable copy of the control plane")
+	q := backup.Request{Replace: s.replace, Files: make([]*backup.Recovery, len(s.recoveryFiles))}
+	if len(args) > 0 {
+		if q.Backup, err = backup.Load(args[0], identity); err != nil {
+			return err
+		}
 	}
+	for i, path := range s.recoveryFiles {
+		raw, err := os.ReadFile(path)
+		if err == nil {
+			q.Files[i], err = backup.ParseRecovery(raw)
+		}
+		if err != nil {
+			return &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: "cannot read " + path, Err: err}
+		}
+	}
+	if err := q.Check(id.Cluster); err != nil {
+		return err
+	}
+	if err := q.Stage(s.drive); err != nil {
+		return err
+	}
+	text := "restore staged; the server will perform it at its next start if no drive has a readable copy of the control plane"
+	if s.replace {
+		text = "restore staged; the server will replace its control plane at its next start"
+	}
+	_, err = fmt.Fprintln(p.stdout, text)
 	return err
 }
 

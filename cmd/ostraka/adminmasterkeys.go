@@ -55,7 +55,7 @@ drives. All server-managed encryption depends on these keys. The key material is
 }
 
 func exportMasterKeysCommand(p process, e *endpoint) *cobra.Command {
-	var file, fromBackup string
+	var file, fromBackup, identity string
 	c := &cobra.Command{
 		Use:   "export [--file FILE] [--from-backup BACKUP]",
 		Short: "Export the master keys for safekeeping",
@@ -75,7 +75,9 @@ newer than the last rotation.`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			var ring *crypt.Keyring
 			if fromBackup != "" {
-				ring, err = masterKeysOfBackup(fromBackup)
+				ring, err = masterKeysOfBackup(fromBackup, identity)
+			} else if identity != "" {
+				err = errs.E("admin", errs.Invalid, "--identity requires --from-backup")
 			} else {
 				ring, err = fetchMasterKeys(cmd.Context(), p, e)
 			}
@@ -91,6 +93,7 @@ newer than the last rotation.`,
 	}
 	c.Flags().StringVar(&file, "file", "", "write the keys to `FILE`, readable only by you")
 	c.Flags().StringVar(&fromBackup, "from-backup", "", "read the keys from the `BACKUP` file instead of a running server")
+	c.Flags().StringVar(&identity, "identity", "", identityUsage)
 	return c
 }
 
@@ -105,12 +108,8 @@ func fetchMasterKeys(ctx context.Context, p process, e *endpoint) (*crypt.Keyrin
 	return crypt.ParseKeyring([]byte(k.Keys))
 }
 
-func masterKeysOfBackup(path string) (*crypt.Keyring, error) {
-	raw, err := os.ReadFile(path)
-	if err != nil {
-		return nil, &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: "cannot read the backup", Err: err}
-	}
-	b, err := backup.Parse(raw)
+func masterKeysOfBackup(path, identity string) (*crypt.Keyring, error) {
+	b, err := backup.Load(path, identity)
 	if err != nil {
 		return nil, err
 	}

@@ -33,9 +33,9 @@ const salvageProgressEvery = 5 * time.Second
 
 // salvageFlags holds the flags that are not fields of salvage.Options.
 type salvageFlags struct {
-	to, kmsFile, backupFile string
-	customerKeyFiles        []string
-	target                  endpoint
+	to, kmsFile, backupFile, identityFile string
+	customerKeyFiles                      []string
+	target                                endpoint
 }
 
 func salvageCommand(p process) *cobra.Command {
@@ -91,6 +91,7 @@ See docs/operations/salvage.md.`,
 	fs.StringVar(&o.Bucket, "bucket", "", "salvage only this `BUCKET`")
 	fs.StringVar(&o.Prefix, "prefix", "", "salvage only the keys that start with `PREFIX`")
 	fs.StringSliceVar(&o.MetadataDirs, "metadata-dir", nil, "the server's metadata `DIRECTORY`; repeatable, and accepts ranges such as /mnt/ssd{1...3}")
+	fs.StringVar(&f.identityFile, "identity", "", identityUsage)
 	fs.StringVar(&o.MasterKeyFile, "master-key-file", "", "`FILE` with the master keys, if they are not stored on the drives")
 	fs.StringVar(&f.kmsFile, "kms-file", "", "the server's KMS settings `FILE`, for objects that an external KMS protects")
 	fs.StringArrayVar(&f.customerKeyFiles, "sse-c-key-file", nil, "`FILE` with an SSE-C key, as 32 bytes or in Base64; repeatable")
@@ -109,13 +110,11 @@ func (f *salvageFlags) readKeys(o *salvage.Options) (err error) {
 		}
 	}
 	if f.backupFile != "" {
-		raw, err := os.ReadFile(f.backupFile)
-		if err == nil {
-			o.Backup, err = backup.Parse(raw)
+		if o.Backup, err = backup.Load(f.backupFile, f.identityFile); err != nil {
+			return &errs.Error{Op: "salvage", Kind: errs.Invalid, Msg: "cannot use the --backup file", Err: err}
 		}
-		if err != nil {
-			return &errs.Error{Op: "salvage", Kind: errs.Invalid, Msg: "cannot read the --backup file", Err: err}
-		}
+	} else if f.identityFile != "" {
+		return errs.E("salvage", errs.Invalid, "--identity requires --backup")
 	}
 	for _, name := range f.customerKeyFiles {
 		raw, err := os.ReadFile(name)

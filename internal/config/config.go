@@ -99,6 +99,9 @@ type Server struct {
 	// the drives.
 	MasterKeyFile string `koanf:"master-key-file"`
 	Apply         string `koanf:"apply"` // Optional state file.
+	// BackupDir, if set, receives backups of the control plane, encrypted to the age keys in BackupRecipients.
+	BackupDir        string   `koanf:"backup-dir"`
+	BackupRecipients []string `koanf:"backup-recipient"`
 	// Buckets lists the buckets to create at startup, as NAME or NAME:public. See StartupBuckets.
 	Buckets []string `koanf:"buckets"`
 	// Format empty directories even if they used to contain drives.
@@ -279,6 +282,8 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		fs.String("spare-after", "", "`TIME` for which a drive must have failed before a --spare replaces it; 0 selects the default (default: 30m)")
 		fs.String("master-key-file", "", "store the master keys in `FILE`, so that a stolen disk does not expose them; a new deployment creates the file if missing "+
 			"(default: store the keys on every drive)")
+		fs.String("backup-dir", "", "write an encrypted backup of users, keys and settings to this existing `DIRECTORY` after changes")
+		fs.StringSlice("backup-recipient", nil, "age public `KEY` to which the files in --backup-dir are encrypted; can be repeated")
 		fs.String("ldap-file", "", "YAML `FILE` that configures LDAP sign-in and maps groups to roles; must be the same on every node")
 		fs.String("kms-file", "", "YAML `FILE` that configures an external KMS (Vault, OpenBao or AWS KMS) for object encryption; must be the same on every node")
 		addSwitch(fs, "kubernetes-issuer", false, "verify Kubernetes service account tokens with keys from the Kubernetes API server. "+

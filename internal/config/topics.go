@@ -21,6 +21,7 @@ var topics = []struct {
 	{"Authentication", []string{"root-access-key", "root-secret-key", "sigv2", "sigv2-presigned", "iceberg-insecure-oauth", "private-issuers", "kubernetes-issuer", "ldap-file"}},
 	{"Encryption", []string{"master-key-file", "kms-file", "encrypt-buckets"}},
 	{"Buckets and users", []string{"open-buckets", "quick-etags", "buckets", "apply"}},
+	{"Backup", []string{"backup-dir", "backup-recipient"}},
 	{"MinIO compatibility", []string{"compat"}},
 	{"Web console", []string{"console-address", "console-url", "console-oidc-issuer", "console-oidc-client", "console-oidc-role"}},
 	{"Memory", []string{"cache-size", "memory-limit"}},

@@ -1,9 +1,9 @@
 // Package backup defines the file format of control plane backups, and restores a backup into a
 // cluster.
 //
-// Read it in this order: file.go (the format), restore.go (restoring into a running cluster), and
-// staged.go (staging a backup on drives that have lost their control plane).
-// cluster.Control.Restore loads a staged backup.
+// Read it in this order: file.go (the format), restore.go (restoring into a running cluster),
+// recovery.go and extract.go (the recovery file on each drive), request.go (staging a restore on drives
+// that have lost their control plane), and compose.go (the state that such a restore starts from).
 //
 // # File format
 //

@@ -36,6 +36,9 @@ type Options struct {
 	Overwrite bool
 	// DryRun computes the result without changing anything.
 	DryRun bool
+	// IsPlaceholder, if set, reports whether an existing bucket is empty and has only initial settings. Such a
+	// bucket receives the settings of the backup even without Overwrite.
+	IsPlaceholder func(context.Context, bucket.Bucket) (bool, error)
 }
 
 // Result describes a restore.
@@ -110,6 +113,9 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 	}
 	delete(documents, bucket.ImportDocument)   // An import belongs to the cluster that runs it.
 	delete(documents, bucket.BackfillDocument) // It describes the objects of the backup's cluster.
+	if !x.Config.IsClosedByRestore() {         // Only settings that were never reviewed stay paused.
+		delete(documents, bucket.PausedDocument)
+	}
 	is, there := to.State().Bucket(x.Name)
 	if !there {
 		r.add(docstore.Step{Action: docstore.Create, Noun: "bucket", Name: x.Name})
@@ -145,12 +151,28 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 	for name := range is.Config.Documents() {
 		configured = configured || name != placement.NoReduced
 	}
+	if configured && !o.Overwrite && o.IsPlaceholder != nil && !is.Created.Equal(x.Created) {
+		placeholder, err := o.IsPlaceholder(ctx, is)
+		if err != nil {
+			return err
+		}
+		if configured = !placeholder; documents[bucket.EncryptionDocument] == nil {
+			keepSetting(is, documents, bucket.EncryptionDocument)
+		}
+	}
+	if configured && !o.Overwrite && lacksProtection(is, x) {
+		r.add(docstore.Step{Action: docstore.Skip, Noun: "bucket", Name: x.Name,
+			Reason: "it already has other settings, so its versioning and Object Lock settings were not restored; use --overwrite"})
+	}
 	// Versioning cannot be turned off again, and Object Lock requires it to stay enabled.
 	setVersioning := x.Versioning != is.Versioning && x.Versioning != bucket.Unversioned && !is.ObjectLock
 	empty := len(documents) == 0 || len(documents) == 1 && is.Config.ReservesIcebergPrefix() && !x.Config.ReservesIcebergPrefix()
 	// The rules must not inherit the backup's knowledge of what their destinations have received.
 	if delete(documents, bucket.ReplicationDocument); is.Config.Document(bucket.BackfillDocument) != nil {
 		documents[bucket.BackfillDocument] = is.Config.Document(bucket.BackfillDocument)
+	}
+	if keepSetting(is, documents, bucket.PausedDocument); is.Config.IsClosedByRestore() {
+		keepSetting(is, documents, bucket.ClosedDocument)
 	}
 	rules := is.Config
 	if setVersioning { // This requires the removal of the bucket's current rules.
@@ -203,6 +225,20 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 		return nil
 	}
 	return to.SetBucketConfig(ctx, is.ID, bucket.PublicAccessBlockDocument, block)
+}
+
+// keepSetting copies a setting of an existing bucket, if it has that setting, to the saved documents.
+func keepSetting(existing bucket.Bucket, saved map[string][]byte, name string) {
+	if value := existing.Config.Document(name); value != nil {
+		saved[name] = value
+	}
+}
+
+// lacksProtection reports whether an existing bucket is missing the versioning, Object Lock or default retention
+// of the saved one.
+func lacksProtection(existing, saved bucket.Bucket) bool {
+	return saved.Versioning == bucket.Enabled && existing.Versioning != bucket.Enabled || saved.ObjectLock && !existing.ObjectLock ||
+		saved.Config.Document(bucket.LockDocument) != nil && existing.Config.Document(bucket.LockDocument) == nil
 }
 
 // bucketConflict checks whether an existing bucket may receive the settings of a bucket in the

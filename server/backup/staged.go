@@ -47,8 +47,11 @@ func Laid(dirs []string) (b *Backup, path string, err error) {
 func Taken(dirs []string) error {
 	var failed []error
 	for _, dir := range dirs {
-		if err := os.Remove(filepath.Join(dir, LaidName)); !errors.Is(err, fs.ErrNotExist) {
-			failed = append(failed, err)
+		for _, name := range []string{LaidName, requestName} {
+			path := filepath.Join(dir, name)
+			if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+				failed = append(failed, err, vfsx.SyncParent(path))
+			}
 		}
 	}
 	return errors.Join(failed...)

@@ -8,6 +8,7 @@ package namedkeys
 
 import (
 	"context"
+	"encoding/json"
 	"regexp"
 	"strings"
 	"sync"
@@ -77,6 +78,20 @@ func merge(name string, live, saved *document, master docstore.Keys) (*document,
 		return nil, err
 	}
 	return live.with(name, merged, master)
+}
+
+// MergeValues returns the stored value of a named key that has the material of two stored values. The active
+// material of live stays active.
+func MergeValues(name string, live, saved []byte, master *crypt.Keyring) ([]byte, error) {
+	var a, b document
+	if json.Unmarshal(live, &a) != nil || json.Unmarshal(saved, &b) != nil || master == nil {
+		return nil, errs.E("namedkeys.MergeValues", errs.Corrupt, "the encryption key "+name+" is unreadable")
+	}
+	merged, err := merge(name, &a, &b, func() (*crypt.Keyring, error) { return master, nil })
+	if merged == nil {
+		return live, err
+	}
+	return json.Marshal(merged)
 }
 
 // Config holds the dependencies of Keys. All fields are required.

@@ -18,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/server/backup"
 )
 
 const (
@@ -34,7 +35,8 @@ type source struct {
 	drives []*disk.ReadOnly
 	// databases holds the readable metadata databases.
 	databases []database
-	// state is the newest copy of the control plane on the drives, or nil if none is readable.
+	// state is the newest copy of the control plane on the drives, or else their newest recovery file. It is nil
+	// if neither is readable.
 	state *cluster.State
 	warn  func(string)
 }
@@ -75,10 +77,33 @@ func openSource(ctx context.Context, o *Options) (*source, error) {
 	if s.state, err = cluster.ReadState(copies); errs.Is(err, errs.Unsupported) {
 		return s, err
 	} else if err != nil {
-		s.warn("no drive has a readable copy of the control plane, so all results are uncertain")
+		s.useRecoveryFile(o.Backup)
 	}
 	s.chooseMembers(ctx)
 	return s, nil
+}
+
+// useRecoveryFile takes the state from the newest recovery file, unless the backup, which may be nil, shows
+// that the file is outdated.
+func (s *source) useRecoveryFile(saved *backup.Backup) {
+	var of disk.ID
+	if d := s.identified(); d != nil {
+		of = d.Identity.Cluster
+	}
+	var newest *backup.Recovery
+	for _, d := range s.drives {
+		if r, err := backup.ReadRecovery(d.Path, of); err != nil {
+			s.warn("skipped: " + err.Error())
+		} else if r != nil && r.NewerThan(newest) {
+			newest, of = r, r.State.ClusterID
+		}
+	}
+	if newest == nil || saved != nil && newest.OutdatedBy(saved.State) {
+		s.warn("no drive has a readable copy of the control plane, so all results are uncertain")
+		return
+	}
+	s.warn("no drive has a readable copy of the control plane; using the newest recovery file")
+	s.state = newest.State
 }
 
 func (s *source) add(path string, o disk.Options) error {

@@ -53,7 +53,8 @@ func (m *Member) Open(ctx context.Context) error {
 		// The drives have no copy of the control plane: a join was interrupted, or the copies are lost.
 		if len(m.cfg.Join) == 0 {
 			return errs.E("server", errs.Corrupt, "no online drive has a readable copy of the control plane; "+
-				"rejoin the cluster with --join and the address of another node, or bring more of this node's drives online")
+				"rejoin the cluster with --join and the address of another node, or bring more of this node's drives online. "+
+				"If no node has a copy, run `ostraka admin restore --drive`")
 		}
 		err = m.rejoinCluster(ctx)
 	case len(m.cfg.Join) > 0:

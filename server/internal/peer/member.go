@@ -37,7 +37,7 @@ type Host interface {
 	// FormStore creates the first layout and the first account of a new store.
 	FormStore(ctx context.Context) error
 	// ServeDrives puts the local drives into service. The control plane has a layout by then.
-	ServeDrives(starts *engine.Starts) error
+	ServeDrives(ctx context.Context, starts *engine.Starts) error
 	// OpenMasterKeys creates or loads the master keys.
 	OpenMasterKeys(ctx context.Context) error
 	// CheckMasterKeys returns an error if a master key is missing on this node.
@@ -127,7 +127,7 @@ func (m *Member) Attach(e *engine.Engine) {
 
 // run puts the drives into service, and starts the background tasks that maintain the membership.
 func (m *Member) run(ctx context.Context) error {
-	if err := m.host.ServeDrives(m.starts); err != nil {
+	if err := m.host.ServeDrives(ctx, m.starts); err != nil {
 		return err
 	}
 	m.Nodes.Locate()

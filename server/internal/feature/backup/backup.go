@@ -1,5 +1,6 @@
 // Package backup backs up the control plane of a running cluster and restores it, either through
-// the admin API or from a file that is staged on a drive.
+// the admin API or from a file that is staged on a drive. It also writes the drives' recovery files
+// (recorder.go) and automatic backups (automatic.go).
 //
 // The file format and the restore algorithm are in package server/backup, which the command line
 // also uses. What a restore does with each document is declared with its collection; see package
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
@@ -33,6 +35,8 @@ type Service struct {
 	Env     feature.Env
 	Control *controlplane.Control
 	Keys    *keys.Manager
+	// Recorder supplies the warnings about recovery files.
+	Recorder *Recorder
 	// Collections returns the declarations of all collections.
 	Collections func() docstore.Catalog
 }
@@ -46,8 +50,14 @@ func Module(s Service) feature.Module {
 	restore := func(r *http.Request, q *admin.RestoreRequest) (*admin.Restored, error) {
 		return s.Restore(r.Context(), q)
 	}
+	backups := &automatic{Service: s}
+	var jobs []feature.Job
+	if s.Env.Settings.BackupDir != "" {
+		jobs = append(jobs, backups.run)
+	}
 	return feature.Module{
-		Name: "backup",
+		Name: "backup", Jobs: jobs, Collections: docstore.Catalog{backup.Restores},
+		Warnings: func() []string { return append(s.Recorder.Warnings(), backups.warnings()...) },
 		Routes: []admin.Route{
 			// Returns a backup of the control plane. Package server/backup documents the format.
 			admin.Post("backup", "admin:BackUpControlPlane", create).If(!s.Env.IsGateway()).WithSecrets(),
@@ -62,21 +72,32 @@ func (s Service) operator() backup.Operator {
 	return backup.Operator{Number: s.Env.Operator.ID, Canonical: s.Env.Operator.Canonical}
 }
 
+// MayHaveForgotten reports whether a restore may have lost the bucket with the given ID.
+func (s Service) MayHaveForgotten(bucket uint64) bool {
+	return backup.MayHaveForgotten(s.Control.State(), bucket)
+}
+
 // BackUp returns a backup file. It contains all secrets, including the master keys.
 func (s Service) BackUp(ctx context.Context) (string, error) {
 	if err := s.Control.Refresh(ctx); err != nil {
 		return "", err
 	}
-	b := backup.Backup{Made: time.Now(), State: s.Control.State(), Operator: s.operator()}
-	if b.State.Supports(upgrade.MasterKeys) {
-		var err error
+	file, err := s.encode(s.Control.State())
+	if err == nil {
+		s.Env.Logger.Warn("an operator backed up the control plane, including its secrets")
+	}
+	return string(file), err
+}
+
+// encode returns the backup file of a state.
+func (s Service) encode(state *cluster.State) (_ []byte, err error) {
+	b := backup.Backup{Made: time.Now(), State: state, Operator: s.operator()}
+	if state.Supports(upgrade.MasterKeys) {
 		if b.Keys, err = s.Keys.MasterKeys(); err != nil {
-			// Without the master keys, the secrets could not be restored.
-			return "", err
+			return nil, err // Without the master keys, the secrets could not be restored.
 		}
 	}
-	s.Env.Logger.Warn("an operator backed up the control plane, including its secrets")
-	return string(b.Encode()), nil
+	return b.Encode(), nil
 }
 
 // Restore restores a backup file into the running cluster.
@@ -100,7 +121,7 @@ func (s Service) Restore(ctx context.Context, q *admin.RestoreRequest) (*admin.R
 	if err != nil {
 		return nil, err
 	}
-	o := backup.Options{Collections: s.Collections(), Keys: master, Overwrite: q.Overwrite, DryRun: q.DryRun}
+	o := backup.Options{Collections: s.Collections(), Keys: master, Overwrite: q.Overwrite, DryRun: q.DryRun, IsPlaceholder: s.isPlaceholder}
 	r, err := b.Restore(ctx, s.Control, s.operator(), o)
 	if err != nil {
 		return nil, err
@@ -134,8 +155,8 @@ func (s Service) Restore(ctx context.Context, q *admin.RestoreRequest) (*admin.R
 func (s Service) rootKeysOf(b *backup.Backup, adopt bool) (rootkeys.Keys, error) {
 	const op = "backup.Restore"
 	root, err := keys.StoredRootKeys(b.State, func() (*crypt.Keyring, error) {
-		if b.Keys == nil {
-			return nil, errs.E(op, errs.Corrupt, "the backup contains no master keys")
+		if b.Keys == nil { // The copy of a replaced control plane has no keys from --master-key-file.
+			return s.Keys.MasterKeys()
 		}
 		return b.Keys, nil
 	})

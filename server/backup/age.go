@@ -1,0 +1,81 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"strings"
+
+	"filippo.io/age"
+	"filippo.io/age/armor"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/secretfile"
+)
+
+// Encrypt encrypts a backup file to age public keys (https://age-encryption.org/v1).
+func Encrypt(file []byte, publicKeys []string) ([]byte, error) {
+	const op = "backup.Encrypt"
+	recipients, err := age.ParseRecipients(strings.NewReader(strings.Join(publicKeys, "\n")))
+	if err != nil { // The cause could quote a private key.
+		return nil, errs.E(op, errs.Invalid, "--backup-recipient must be an age public key, which starts with age1; `age-keygen` creates one")
+	}
+	var out bytes.Buffer
+	w, err := age.Encrypt(&out, recipients...)
+	if err != nil {
+		return nil, &errs.Error{Op: op, Kind: errs.Invalid, Msg: "cannot encrypt to the keys of --backup-recipient", Err: err}
+	}
+	_, err = w.Write(file)
+	err = errors.Join(err, w.Close())
+	return out.Bytes(), err
+}
+
+// ReadFile returns the text of a backup file. If the file is encrypted with age, identityFile must contain
+// a matching private key.
+func ReadFile(path, identityFile string) ([]byte, error) {
+	bad := func(msg string, err error) ([]byte, error) {
+		return nil, &errs.Error{Op: "backup.ReadFile", Kind: errs.Invalid, Msg: msg, Err: err}
+	}
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return bad("cannot read the backup", err)
+	}
+	var encrypted io.Reader
+	switch text := secretfile.Decode(raw); {
+	case bytes.HasPrefix(raw, []byte("age-encryption.org/")):
+		encrypted = bytes.NewReader(raw)
+	case bytes.HasPrefix(bytes.TrimSpace(text), []byte(armor.Header)):
+		encrypted = armor.NewReader(bytes.NewReader(text))
+	default:
+		return text, nil
+	}
+	if identityFile == "" {
+		return bad("the backup is encrypted: pass the file with your age private key as --identity", nil)
+	}
+	keys, err := secretfile.ReadText(identityFile)
+	if err != nil {
+		return bad("cannot read the --identity file", err)
+	}
+	identities, err := age.ParseIdentities(bytes.NewReader(keys))
+	if err != nil { // The cause could quote a private key.
+		return bad("the --identity file must contain an unencrypted age private key, which starts with AGE-SECRET-KEY-", nil)
+	}
+	plain, err := age.Decrypt(encrypted, identities...)
+	if err == nil {
+		raw, err = io.ReadAll(plain)
+	}
+	if err != nil {
+		return bad("cannot decrypt the backup", err)
+	}
+	return secretfile.Decode(raw), nil
+}
+
+// Load reads and parses a backup file. See ReadFile.
+func Load(path, identityFile string) (*Backup, error) {
+	raw, err := ReadFile(path, identityFile)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(raw)
+}
