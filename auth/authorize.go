@@ -83,6 +83,8 @@ func Denial(r *AccessRequest, p *policy.Principal, d policy.Decision) error {
 	action := string(r.Action)
 	text := "User: " + p.ARN + " is not authorized to perform: " + action + ` on resource: "` + r.Resource.ARN + `"`
 	switch kind, ok := policyKinds[d.Source]; {
+	case r.Bucket != nil && r.Bucket.Config.IsClosedByRestore() && p.Type != policy.Root:
+		text += " because the bucket's restored settings may be outdated; an operator can allow access with `ostraka admin paused resume --open`"
 	case r.Bucket != nil && r.Bucket.Config.Closed() && p.Type != policy.Root:
 		text += " because an import could not copy the bucket's protective settings; an operator can allow access with `ostraka admin import open`"
 	case !ok:
