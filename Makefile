@@ -141,7 +141,7 @@ loops: ## run the unit tests at full length, without the race detector
 .PHONY: sim
 sim: ## simulate SEEDS register schedules, then RUNS single nodes and RUNS clusters, starting at seed FROM
 	go test -count=1 -timeout 0 -v -run '$(SIM)' ./metadata -args -seeds $(SEEDS) -from $(FROM)
-	go test -count=1 -timeout 0 -v -run '$(SIM)' ./sim -args -runs $(RUNS) -from $(FROM)
+	go test -count=1 -timeout 0 -v -run '$(SIM)' ./sim -args -mutations -runs $(RUNS) -from $(FROM)
 	go test -count=1 -timeout 0 -v -run '^TestSimCluster$$' ./sim -args -cluster -runs $(RUNS) -from $(FROM)
 
 .PHONY: fuzz

@@ -262,8 +262,20 @@ func (f *simFS) Lock(name string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.fs.Lock(name)
+	lock, err := m.fs.Lock(name)
+	if err != nil {
+		return nil, err
+	}
+	heldLocks.Add(1)
+	return countedLock(sync.OnceValue(func() error { heldLocks.Add(-1); return lock.Close() })), nil
 }
+
+// heldLocks counts the file locks of all drives and databases. Runs do not overlap.
+var heldLocks atomic.Int64
+
+type countedLock func() error
+
+func (release countedLock) Close() error { return release() }
 
 func (f *simFS) List(name string) ([]string, error) {
 	_, m, err := f.at("list", name)

@@ -155,6 +155,7 @@ func play(t *testing.T, seed uint64, o options) (w *world, virtual time.Duration
 // remain, bubble returns their stacks.
 func bubble(t *testing.T, f func()) (problem string) {
 	t.Helper()
+	locks := heldLocks.Load()
 	defer func() {
 		p := recover()
 		if p == nil {
@@ -162,16 +163,10 @@ func bubble(t *testing.T, f func()) (problem string) {
 		}
 		left := bubbled(string(stacks()))
 		// Some Pebble goroutines are expected to remain. If a flush fails while a database is being
-		// opened, the open is abandoned, because it would retry forever. An open that fails late
-		// also leaks goroutines, but only those of one database. More than that means that a
-		// database was not closed.
-		stores := 0
-		for _, g := range left {
-			if strings.Contains(g, "LogWriter).flushLoop") {
-				stores++
-			}
-		}
-		if stores <= 1 || slices.ContainsFunc(left, func(g string) bool { return strings.Contains(g, "disk.(*store).openPebble") }) {
+		// opened, the open is abandoned, because it would retry forever. A database is also abandoned
+		// if Pebble panics after a failed log write, but its lock is then released. A lock that is still
+		// held means that a database was not closed.
+		if heldLocks.Load() == locks || slices.ContainsFunc(left, func(g string) bool { return strings.Contains(g, "disk.(*store).openPebble") }) {
 			left = slices.DeleteFunc(left, func(g string) bool { return strings.Contains(g, "cockroachdb/pebble") })
 		}
 		if !strings.Contains(fmt.Sprint(p), "main bubble goroutine has exited") || len(left) > 0 {

@@ -45,6 +45,8 @@ type world struct {
 	grid    *grid          // the cluster, or nil in a single-node run
 	ahead   atomic.Int64   // the largest clock offset so far
 
+	detectRollbacks bool // the drives of a single node record each other's progress, which is expensive
+
 	features *features // nil in most runs; see enableFeatures
 	site     *site     // nil unless the run replicates between two stores
 	hist     *history

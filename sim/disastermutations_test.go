@@ -1,0 +1,45 @@
+package sim
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+var flagMutations = flag.Bool("mutations", false, "rebuild the disaster simulation with deliberate bugs, and check that it fails")
+
+// Without -mutations, this test only checks that the mutations still apply to the source.
+func TestSimDisasterMutations(t *testing.T) {
+	for _, m := range []struct{ name, file, from, to, want string }{
+		{"corrupt shards count as intact", "upkeep/heal/audit.go",
+			"case errs.Is(err, errs.Corrupt):\n\t\t\tis = max(is, shardPossible)", "case errs.Is(err, errs.Corrupt):\nreturn shardIntact",
+			"is reported as safe"},
+		{"shards without a record are collected", "upkeep/heal/orphan.go",
+			"if h.Losses().HoldsShards(", "if false && h.Losses().HoldsShards(", "has deleted a shard"},
+		{"a rolled-back drive votes", "server/engine/returning.go",
+			"w.Advance(ctx, idle)", "_, _ = w, ctx", "in service after a rollback"},
+	} {
+		t.Run(m.name, func(t *testing.T) {
+			file := must(filepath.Abs("../" + m.file))
+			source := string(must(os.ReadFile(file)))
+			if !strings.Contains(source, m.from) {
+				t.Fatalf("%s does not contain %q", m.file, m.from)
+			}
+			if !*flagMutations {
+				return
+			}
+			dir := t.TempDir()
+			must(0, os.WriteFile(dir+"/mutant.go", []byte(strings.ReplaceAll(source, m.from, m.to)), 0o600))
+			must(0, os.WriteFile(dir+"/overlay", must(json.Marshal(map[string]any{"Replace": map[string]string{file: dir + "/mutant.go"}})), 0o600))
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", dir+"/overlay", "-failfast",
+				"-run", "^TestSimDisaster$", ".", "-args", "-runs", "99").CombinedOutput()
+			if t.Logf("%s", out); !strings.Contains(string(out), m.want) {
+				t.Errorf("no run reported %q", m.want)
+			}
+		})
+	}
+}
