@@ -14,6 +14,9 @@ export type GetResponses = {
   info: Info
   layout: LayoutReport
   lifecycle: LifecycleStatus
+  lost: LostPage
+  'lost/plan': LossPlan
+  'lost/reports': LossReports
   'master-keys': MasterKeys
   may: May
   nodes: NodeList
@@ -76,6 +79,8 @@ export type PostRequests = {
   'layout/plan': PlanRequest
   'layout/revert': RevertRequest
   'lifecycle/try': LifecycleTry
+  'lost/accept': AcceptLossRequest
+  'lost/release': ReleaseLossRequest
   'master-keys/export': Record<string, never>
   'master-keys/import': MasterKeyFile
   'master-keys/rotate': Record<string, never>
@@ -148,6 +153,8 @@ export type PostResponses = {
   'layout/plan': PlanReport
   'layout/revert': LayoutReport
   'lifecycle/try': LifecycleTrial
+  'lost/accept': LossReport
+  'lost/release': LossReport
   'master-keys/export': MasterKeyFile
   'master-keys/import': MasterKeys
   'master-keys/rotate': MasterKeys
@@ -180,6 +187,10 @@ export type PostResponses = {
   'scrub/settings': ScrubReport
   'scrub/start': ScrubReport
   'state/apply': DeclareReport
+}
+
+export type AcceptLossRequest = {
+  plan_number?: string
 }
 
 export type AccountInfo = {
@@ -722,10 +733,53 @@ export type LimitsRequest = {
   max_bytes?: number | string
 }
 
+export type LossPlan = {
+  drives?: number[]
+  empty: number
+  partitions: number
+  plan_number?: string
+  problem?: string
+  total: number
+  uncertain: number
+  warnings?: string[]
+}
+
+export type LossReport = {
+  accepted: string
+  drives?: number[]
+  id: number
+  partitions?: number[]
+  paused_buckets: number
+  plan_number: string
+  released?: string
+  restarting: number
+  uncertain?: number[]
+}
+
+export type LossReports = {
+  losses: LossReport[] | null
+}
+
 export type LostData = {
   bucket?: string
   bucket_id: number
   key: string
+}
+
+export type LostEntry = {
+  bucket: string
+  deleted?: boolean
+  key: string
+  modified?: string
+  size?: number
+  state: string
+  version_id?: string
+}
+
+export type LostPage = {
+  entries: LostEntry[] | null
+  next?: string
+  unknown?: string[]
 }
 
 export type MasterKeyFile = {
@@ -907,6 +961,7 @@ export type OpenPlan = {
   moves: number
   moving: number
   planned: number
+  problem?: string
   reverted?: boolean
 }
 
@@ -1049,6 +1104,10 @@ export type Redundancy = {
   without_room?: number
   writable: boolean
   writes_need: number
+}
+
+export type ReleaseLossRequest = {
+  id?: number
 }
 
 export type Remote = {
