@@ -101,6 +101,7 @@ func bucketDocuments(t *testing.T) (names []string) {
 
 func TestEveryBucketSettingIsDeclarable(t *testing.T) {
 	notSettings := []string{
+		bucket.PausedDocument,      // A recovery writes this.
 		bucket.InventoriedDocument, // The server writes this itself.
 		bucket.ImportDocument,      // An import writes this while it runs.
 		bucket.ClosedDocument,      // An import writes this.
