@@ -113,8 +113,9 @@ func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *met
 	return k.result == DataLost, nil
 }
 
+// count verifies the shards, because a damaged shard that still exists cannot restore the version.
 func (k *lossCheck) count(ctx context.Context, s *Store, p *place) {
-	k.counted, k.result = true, s.Availability(ctx, p.bucket, p.key, k.version, false)
+	k.counted, k.result = true, s.Availability(ctx, p.bucket, p.key, k.version, true)
 }
 
 // VersionIDOf returns the ID by which clients refer to v.
