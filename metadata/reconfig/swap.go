@@ -658,8 +658,9 @@ func (o *carrier) flush(ctx context.Context) error {
 	})
 }
 
-// sendWhole sends rows that include their version rows. A damaged copy of inline data is treated
-// like a missing one, and left to healing. Otherwise it would block the partition forever.
+// sendWhole sends rows that include their version rows. In a partition whose loss was accepted, a
+// damaged copy of inline data is treated like a missing one, so that it cannot block the restart.
+// Elsewhere, that could replace an intact version with an unacknowledged one that has no data.
 func (s *swapRun) sendWhole(ctx context.Context, d *swapDrive, rows []record.TransferRow) error {
 	if len(rows) == 0 {
 		return nil
@@ -670,7 +671,7 @@ func (s *swapRun) sendWhole(ctx context.Context, d *swapDrive, rows []record.Tra
 		if err = s.sendWhole(ctx, d, rows[:len(rows)/2]); err == nil {
 			err = s.sendWhole(ctx, d, rows[len(rows)/2:])
 		}
-	case damaged && rows[0].Body != nil:
+	case damaged && rows[0].Body != nil && s.number[rows[0].Partition].lost != nil:
 		bare := rows[0]
 		bare.Body = nil
 		err = s.sendWhole(ctx, d, []record.TransferRow{bare})
