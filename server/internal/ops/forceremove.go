@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/peer"
 )
@@ -87,6 +88,13 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 			"and stay unavailable until you run `ostraka admin lost accept`", n, st.Layout().Partitions()))
 	}
 	if mustFinalize(st, a.Drives) {
+		// Finalizing cannot be undone, so do not finalize for a removal that would then be rejected.
+		l := st.Layout()
+		remaining := slices.DeleteFunc(slices.Clone(l.Drives()), func(d placement.Drive) bool { return st.Retired(d.Num) || slices.Contains(a.Drives, d.Num) })
+		if len(remaining) < l.N() {
+			return nil, errs.E(op, errs.Precondition,
+				fmt.Sprintf("erasure profile %s requires %d drives, but only %d would remain: add drives first", l.Profile(), l.N(), len(remaining)))
+		}
 		if older := p.Member.OlderMembersExcept(a.Drives); len(older) > 0 {
 			return nil, errs.E(op, errs.Precondition, "this removal requires the current version on all remaining nodes: "+strings.Join(older, "; "))
 		}
