@@ -210,6 +210,9 @@ func TestRestoreRunbookOnASingleServer(t *testing.T) {
 	d.wantAnonymous(s, "public", http.StatusOK)
 	s.lakeClient(t, "ENGINEER").want(200, "GET namespaces/db/tables/t")
 	wantText(t, s.adminExit(0, "info"), "paused in 3 of the buckets")
+	if _, stderr, err := s.ostraka("admin", "import", "open", "revoked"); err == nil || !strings.Contains(stderr, "paused resume --open") {
+		t.Errorf("import open of a bucket that the restore closed: %v, %s; want a refusal that names paused resume", err, stderr)
+	}
 	if _, stderr, err := s.ostraka("admin", "paused", "resume", "revoked"); err == nil || !strings.Contains(stderr, "--open") {
 		t.Errorf("resuming a private bucket: got %v and %q, want a request for --open", err, stderr)
 	}

@@ -147,6 +147,8 @@ func (s *service) openBucket(r *http.Request, q *admin.ImportOpenRequest) (*admi
 	switch {
 	case err != nil:
 		return nil, err
+	case b.Config.IsClosedByRestore():
+		return nil, errs.E(op, errs.Precondition, "a restore closed this bucket: review its access settings, then run `ostraka admin paused resume --open`")
 	case !b.Config.Closed():
 		return s.report(""), nil
 	}
