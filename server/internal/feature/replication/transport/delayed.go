@@ -72,7 +72,7 @@ func (t inspection) attributeDifference(
 			continue
 		}
 		if changed.metadata && sent.Metadata != own.Metadata && sent.Size == own.Size { // Only an upload sets metadata.
-			suspect, remaining.metadata = true, remaining.metadata && sent.Metadata != found.Metadata
+			suspect, remaining.metadata = true, remaining.metadata && (sent.Metadata != found.Metadata || sent.ETag != own.ETag)
 		}
 		if changed.tags && sent.Tags != own.Tags {
 			suspect, remaining.tags = true, remaining.tags && sent.Tags != found.Tags
