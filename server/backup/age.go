@@ -17,6 +17,7 @@ import (
 // Encrypt encrypts a backup file to age public keys (https://age-encryption.org/v1).
 func Encrypt(file []byte, publicKeys []string) ([]byte, error) {
 	const op = "backup.Encrypt"
+	//lint:ignore SA1019 Most existing keys are X25519. This function also accepts post-quantum ones.
 	recipients, err := age.ParseRecipients(strings.NewReader(strings.Join(publicKeys, "\n")))
 	if err != nil { // The cause could quote a private key.
 		return nil, errs.E(op, errs.Invalid, "--backup-recipient must be an age public key, which starts with age1; `age-keygen` creates one")
