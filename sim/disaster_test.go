@@ -300,6 +300,7 @@ func (x *disaster) attachOldDisks() {
 			defer old.Close()
 			n, _, err := x.cur.engine.Healer.Parts.Shards.RestoreFrom(ctx, old, "", func() bool { return true })
 			x.faults["shards returned"] += int(n.Copied)
+			x.tracef("attached %s: %+v, %v", d.dir, n, err)
 			if err == nil && n.Failed > 0 {
 				err = n.Problem
 			}
