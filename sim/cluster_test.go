@@ -371,9 +371,7 @@ func (g *grid) run(o options) {
 	w := g.w
 	defer func() {
 		g.end()
-		if n := g.recoded.Load(); n > 0 {
-			w.faults["written again"] += int(n)
-		}
+		w.addCount("written again", int(g.recoded.Load()))
 	}()
 	if err := g.found(); err != nil {
 		w.failf("the cluster cannot be made: %v", err)

@@ -101,7 +101,17 @@ func (w *world) fault(o options) func() {
 }
 
 // count records one occurrence of a fault or situation.
-func (w *world) count(kind string) { w.faults[kind]++ }
+func (w *world) count(kind string) { w.addCount(kind, 1) }
+
+// addCount records n occurrences and returns the total. It is safe for concurrent use.
+func (w *world) addCount(kind string, n int) int {
+	w.faultsMu.Lock()
+	defer w.faultsMu.Unlock()
+	if n > 0 {
+		w.faults[kind] += n
+	}
+	return w.faults[kind]
+}
 
 // replug reconnects a drive that was pulled or has gone offline. The drive loses unsynced data, as
 // in a power cut.

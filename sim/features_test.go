@@ -258,7 +258,7 @@ func (f *features) judge() {
 			v.deleteSent = true // Long runs delete all versions at the end.
 		}
 		for what, n := range f.counts {
-			f.w.faults[what] += n
+			f.w.addCount(what, n)
 		}
 	})
 }

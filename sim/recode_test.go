@@ -44,7 +44,7 @@ func (w *world) recast() {
 	p := list[w.rng.IntN(len(list))]
 	if err := w.table.Change(func(l *placement.Layout) (*placement.Layout, error) {
 		if p != l.Reduced() {
-			w.faults["recast"]++
+			w.count("recast")
 		}
 		return l.WithReduced(p)
 	}); err != nil {
@@ -137,7 +137,7 @@ func (w *world) olderVersions(num uint16, g placement.Group, x *metadata.Registe
 
 // checkProfiles waits until all object data has the profile of its storage class.
 func (w *world) checkProfiles() {
-	if w.raft || w.grid != nil || w.brief && w.faults["recast"] == 0 {
+	if w.raft || w.grid != nil || w.brief && w.addCount("recast", 0) == 0 {
 		return
 	}
 	l := w.cur.control.Layout()

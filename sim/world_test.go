@@ -37,13 +37,15 @@ type world struct {
 	links   *links
 	log     *slog.Logger
 	tracing bool
-	weak    *simDrive      // the only drive that may lose data permanently
-	wanted  *wanted        // a requested replacement that has not started yet
-	olds    []uint16       // drives that were replaced
-	faults  map[string]int // number of occurrences of each fault or situation
-	skew    atomic.Int64   // the process's clock offset in nanoseconds
-	grid    *grid          // the cluster, or nil in a single-node run
-	ahead   atomic.Int64   // the largest clock offset so far
+	weak    *simDrive    // the only drive that may lose data permanently
+	wanted  *wanted      // a requested replacement that has not started yet
+	olds    []uint16     // drives that were replaced
+	skew    atomic.Int64 // the process's clock offset in nanoseconds
+	grid    *grid        // the cluster, or nil in a single-node run
+	ahead   atomic.Int64 // the largest clock offset so far
+
+	faultsMu sync.Mutex
+	faults   map[string]int // number of occurrences of each fault or situation
 
 	detectRollbacks bool // the drives of a single node record each other's progress, which is expensive
 
