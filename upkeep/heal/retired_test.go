@@ -2,12 +2,14 @@ package heal_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
 // A copy of drive 1 has the second shard that each object needs. The walk pauses after every data ID.
@@ -48,4 +50,34 @@ func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
 		w.Reads(key, body)
 		w.Whole(key)
 	}
+}
+
+// A repair finds a shard missing and has too few sources. The shard is attached before the repair
+// creates its file.
+func TestFailingRepairKeepsAShardThatWasJustAttached(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	want := w.Put("photo", 25<<10)
+	w.Heal()
+	old, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer old.Close()
+	for num := range uint16(3) {
+		w.Vanish(num+1, "photo")
+	}
+	var attached atomic.Bool
+	attach := upkeeptest.Fault(func(_ uint16, request any) error {
+		if _, creates := request.(disk.ShardSpec); creates && !attached.Swap(true) {
+			if n, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), old, "", func() bool { return true }); err != nil || n.Copied != 1 {
+				t.Errorf("attaching the old drive: %+v, %v", n, err)
+			}
+		}
+		return nil
+	})
+	w.Fault.Store(&attach)
+	w.Ask(4, "photo")
+	w.Heal()
+	w.Reads("photo", want)
 }

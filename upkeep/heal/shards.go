@@ -232,7 +232,7 @@ func (h *Shards) RebuildFiles(ctx context.Context, a metadata.Address, d *metada
 		}
 		j := damaged[0]
 		damaged = damaged[1:]
-		err := h.rebuild(ctx, c, shards, map[int]erasure.Sink{j: discard{}}, nil)
+		err := h.tryRebuild(ctx, c, shards, j)
 		if err == nil {
 			err = h.writeFiles(ctx, a, d, c, shards, []int{j})
 		}
@@ -282,9 +282,27 @@ func persistFile(ctx context.Context, a metadata.Address, d *metadata.Data, c er
 	return to.PersistChunk(ctx, d.ID, c.Index)
 }
 
-// createShard creates a shard file that replaces any existing shard with the same ID.
-func createShard(ctx context.Context, d node.Drive, c erasure.Chunk, j int, size int64) (disk.ShardWriter, error) {
-	return d.CreateShard(ctx, disk.ShardSpec{ID: c.Shard(j), FileSize: size, Owner: c.Owner, Replace: true})
+// createShard creates the file for a missing or damaged shard. For a damaged shard, the caller must have
+// checked that it can be rewritten.
+//
+// A shard that was missing may exist by now, for example as a copy from a retired drive, and the
+// object may depend on it. It is replaced only if checkSources confirms that it can be rewritten.
+func createShard(ctx context.Context, s *ShardState, c erasure.Chunk, j int, checkSources func() error) (disk.ShardWriter, error) {
+	spec := disk.ShardSpec{ID: c.Shard(j), FileSize: erasure.ShardFileSize(c.Profile, c.Size), Owner: c.Owner, Replace: s.damaged}
+	w, err := s.Drive.CreateShard(ctx, spec)
+	if spec.Replace || !errs.Is(err, errs.Exists) {
+		return w, err
+	}
+	if err := checkSources(); err != nil {
+		return nil, err
+	}
+	spec.Replace = true
+	return s.Drive.CreateShard(ctx, spec)
+}
+
+// tryRebuild reconstructs a shard from the other shards without writing it.
+func (h *Shards) tryRebuild(ctx context.Context, c erasure.Chunk, shards []ShardState, j int) error {
+	return h.rebuild(ctx, c, shards, map[int]erasure.Sink{j: discard{}}, nil)
 }
 
 // writeFiles replaces the shards with the indexes in todo. Each file is complete and synced before
@@ -300,13 +318,16 @@ func (h *Shards) writeFiles(ctx context.Context, a metadata.Address, d *metadata
 	var fails []error
 	size := erasure.ShardFileSize(c.Profile, c.Size)
 	for _, j := range todo {
-		w, err := createShard(ctx, shards[j].Drive, c, j, size)
+		w, err := createShard(ctx, &shards[j], c, j, func() error { return h.tryRebuild(ctx, c, shards, j) })
 		if err != nil {
 			fails = append(fails, err)
 			continue
 		}
 		shards[j].damaged = false
 		sinks[j], aborts[j] = w, func() { w.Abort() }
+	}
+	if len(sinks) == 0 {
+		return errors.Join(fails...)
 	}
 	err := h.rebuild(ctx, c, shards, sinks, func(j int, err error) {
 		if shards[j].Presumed {
@@ -345,7 +366,7 @@ func (h *Shards) copyShard(ctx context.Context, a metadata.Address, d *metadata.
 	}
 	defer src.Close() //nolint:errcheck // a file that was only read
 	size := erasure.ShardFileSize(c.Profile, c.Size)
-	w, err := createShard(ctx, s.Drive, c, j, size)
+	w, err := createShard(ctx, s, c, j, func() error { return erasure.VerifyShard(ctx, src, c, j, h.Coders) })
 	if err != nil {
 		return err
 	}
