@@ -32,6 +32,7 @@ type disaster struct {
 	stock      inventory                // the disks that exist, including those that are out of service
 	doomed     []*simDrive              // the drives that must be replaced
 	oldDisks   map[*simDrive]*vfs.MemFS // the disks that were removed from these slots, but are readable
+	rotKnown   bool                     // the corrupt shards await repair
 	verified   int
 }
 
@@ -69,7 +70,7 @@ func TestSimDisaster(t *testing.T) {
 	t.Logf("%d runs, %d objects verified, situations: %v", runs, verified, faults)
 	if runs >= 100 {
 		reached(t, faults, []string{"destroyed", "swapped", "rolled back", "rotted", "returning", "crash", "safe", "unsafe",
-			"control plane recovered", "loss accepted", "shards returned", "object lost", "key reverted"})
+			"control plane recovered", "loss accepted", "shards returned", "object lost", "key reverted", "corruption detected"})
 	}
 }
 
@@ -173,6 +174,11 @@ func (x *disaster) strike() {
 		candidates = drives[:len(drives)-1]
 	}
 	x.write(disasterKeys / 2)
+	if returning.gone.Load() && x.seed%3 == 0 {
+		x.count("returned before the failures")
+		returning.gone.Store(false)
+		sleep(20 * time.Second)
+	}
 	online := x.takeInventory()
 	if d := drives[1+x.rng.IntN(len(drives)-1)]; !d.gone.Load() && len(shardFiles(d)) > 0 && x.rng.IntN(2) == 0 {
 		x.count("rotted")
@@ -180,12 +186,18 @@ func (x *disaster) strike() {
 		h := online[d.num]
 		h.rotted = true
 		online[d.num] = h
+		if x.rotKnown = x.seed%2 == 1; x.rotKnown {
+			x.queueRepairs(d)
+		}
 	}
 	x.checkSafety(earlier, online)
 	x.stock = maps.Clone(earlier)
 	maps.Copy(x.stock, online)
 
 	x.doomed = candidates[:min(len(candidates), int(x.profile.Parity)+x.rng.IntN(3))]
+	x.doomed[0].gone.Store(true)
+	sleep(20 * time.Second)
+	x.checkSafety(earlier, online)
 	for _, d := range x.doomed {
 		d.gone.Store(true)
 	}
@@ -220,6 +232,17 @@ func (x *disaster) strike() {
 	if !slices.Contains(x.doomed, returning) {
 		returning.gone.Store(false)
 		sleep(20 * time.Second)
+	}
+}
+
+// queueRepairs scrubs a drive, and queues the repair of its corrupt shards.
+func (x *disaster) queueRepairs(d *simDrive) {
+	x.count("corruption detected")
+	drive, _ := x.cur.set.Local(d.num)
+	report, err := drive.Scrub(x.cur.ctx, erasure.ShardID{}, 1000, nil)
+	x.ok("scrubbing", err)
+	for _, bad := range report.Bad {
+		x.ok("queuing a repair", x.cur.engine.Healer.Parts.Lists.Ask(x.cur.ctx, bad.Row.Address))
 	}
 }
 
@@ -299,7 +322,7 @@ func (x *disaster) attachOldDisks() {
 			}
 			defer old.Close()
 			n, _, err := x.cur.engine.Healer.Parts.Shards.RestoreFrom(ctx, old, "", func() bool { return true })
-			x.faults["shards returned"] += int(n.Copied)
+			x.addCount("shards returned", n.Copied)
 			x.tracef("attached %s: %+v, %v", d.dir, n, err)
 			if err == nil && n.Failed > 0 {
 				err = n.Problem

@@ -49,7 +49,7 @@ func (x *disaster) read(key string) (string, error) {
 }
 
 // checkSafety checks the safety decision for every drive and every pair of drives. Corruption may go
-// unnoticed only in objects that have all their shards, because those do not await repair.
+// unnoticed only in objects that do not await repair.
 func (x *disaster) checkSafety(healed, online inventory) {
 	for i, a := range x.drives {
 		for _, b := range x.drives[i:] {
@@ -65,7 +65,7 @@ func (x *disaster) checkSafety(healed, online inventory) {
 				if v.etag == "" || !online.canDecode(d) {
 					continue
 				}
-				awaitsRepair := !healed.hasRecord(key, v.etag) && online.fewestShards(d, false) < d.Profile.N()
+				awaitsRepair := x.rotKnown || !healed.hasRecord(key, v.etag) && online.fewestShards(d, false) < d.Profile.N()
 				if !rest.hasRecord(key, v.etag) || rest.fewestShards(d, awaitsRepair) < int(d.Profile.Data) {
 					x.failf("losing drives %v is reported as safe, but loses %s", drives, key)
 				}
