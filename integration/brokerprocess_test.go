@@ -26,6 +26,8 @@ import (
 	"github.com/nats-io/nats.go"
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // The credentials of the test brokers.
@@ -48,9 +50,8 @@ type brokerProcess struct {
 	// the order in which they were stored.
 	messages func() []string
 
-	cmd    *exec.Cmd
-	exited chan struct{}
-	log    logBuffer
+	proc *harness.Process
+	log  harness.Log
 }
 
 // findProgram returns the path of a program. Debian installs brokers outside a user's PATH.
@@ -76,35 +77,17 @@ func saveFile(t *testing.T, text string) string {
 
 func (b *brokerProcess) start() {
 	b.t.Helper()
-	cmd, exited := exec.Command(b.command[0], b.command[1:]...), make(chan struct{})
-	cmd.Env, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = append(os.Environ(), b.env...), &b.log, &b.log, time.Second
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		b.t.Fatal(err)
-	}
-	b.cmd, b.exited = cmd, exited
+	cmd := exec.Command(b.command[0], b.command[1:]...)
+	cmd.Env, cmd.WaitDelay, cmd.SysProcAttr = append(os.Environ(), b.env...), time.Second, &syscall.SysProcAttr{Setpgid: true}
+	b.proc = supervise(b.t, cmd, &b.log)
 	b.t.Cleanup(b.kill)
-	go func() {
-		_ = cmd.Wait() // The log shows why it exited.
-		close(exited)
-	}()
-	poll(b.t, 3*time.Minute, 50*time.Millisecond, b.command[0]+" to be ready", func() error {
-		select {
-		case <-exited:
-			b.t.Fatalf("%s exited before it was ready:\n%s", b.command[0], b.log.tail())
-		default:
-		}
-		return b.prepare()
-	})
+	waitForProcess(b.t, b.command[0], b.proc, &b.log, 3*time.Minute, 50*time.Millisecond, b.prepare)
 }
 
 // kill sends SIGKILL to the broker's processes.
 func (b *brokerProcess) kill() {
-	if b.cmd != nil {
-		_ = syscall.Kill(-b.cmd.Process.Pid, syscall.SIGKILL) // The processes may have exited already.
-		<-b.exited
-		b.cmd = nil
-	}
+	b.proc.Kill()
+	b.proc = nil
 }
 
 // target creates a notification target for the broker in s, and returns its ARN.

@@ -97,14 +97,7 @@ func (m *site) start() {
 
 func (m *site) ready() {
 	m.t.Helper()
-	poll(m.t, joining, 20*time.Millisecond, m.name+" to be ready", func() error {
-		select {
-		case <-m.exited:
-			m.t.Fatalf("%s ended before it was ready: %v\n%s", m.name, m.code, m.log.tail())
-		default:
-		}
-		return m.probe("/-/ready")
-	})
+	waitForProcess(m.t, m.name, m.proc, m.log, joining, 20*time.Millisecond, func() error { return m.probe("/-/ready") })
 }
 
 // forget removes the flags that a node needs to join but not to restart.
@@ -276,7 +269,7 @@ type fault struct {
 
 func (m *site) signal(s syscall.Signal) {
 	m.t.Helper()
-	if err := m.cmd.Process.Signal(s); err != nil {
+	if err := m.proc.Signal(s); err != nil {
 		m.t.Fatalf("%s: %v: %v", m.name, s, err)
 	}
 }

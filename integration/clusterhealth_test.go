@@ -107,7 +107,7 @@ func (c *sites) allAgree(keys []string, want healthExpectation, cutOff ...*site)
 		if slices.Contains(cutOff, m) {
 			want = healthExpectation{state: "degraded"}
 		}
-		if m.cmd != nil {
+		if m.proc != nil {
 			checks.Go(func() {
 				if err := c.agrees(m, since, keys, want); err != nil {
 					c.t.Error(err)

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 var distDir = flag.String("dist", "", "`directory` with the output of make release, for the tests of the container images")
@@ -97,11 +99,10 @@ type composeService struct {
 type container struct {
 	t *testing.T
 	composeService
-	image  *releaseImage
-	root   string
-	log    *logBuffer
-	cmd    *exec.Cmd
-	exited chan struct{}
+	image *releaseImage
+	root  string
+	log   *harness.Log
+	proc  *harness.Process
 }
 
 func newContainer(t *testing.T, image *releaseImage, service composeService) *container {
@@ -182,33 +183,18 @@ func (c *container) start() {
 			args = append(args, c.image.Config.Cmd...)
 		}
 	}
-	cmd, exited := c.command(context.Background(), args...), make(chan struct{})
-	c.cmd, c.log, c.exited = cmd, new(logBuffer), exited
-	cmd.Stdout, cmd.Stderr = c.log, c.log
+	cmd := c.command(context.Background(), args...)
 	cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID // The server checks its volumes if it is process 1.
-	if err := cmd.Start(); err != nil {
-		c.t.Fatal(err)
-	}
-	go func() {
-		_ = cmd.Wait() // The tests check the log and the service instead.
-		close(exited)
-	}()
+	c.log = new(harness.Log)
+	c.proc = supervise(c.t, cmd, c.log)
 	c.t.Cleanup(c.kill)
 }
 
-func (c *container) running() bool {
-	select {
-	case <-c.exited:
-		return false
-	default:
-		return true
-	}
-}
+func (c *container) running() bool { return c.proc.Running() }
 
 func (c *container) kill() {
 	if c.running() {
-		_ = c.cmd.Cancel() // The process may have just exited.
-		<-c.exited
+		c.proc.Kill()
 	}
 }
 

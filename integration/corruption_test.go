@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // held is the expected content of a bucket, by key.
@@ -453,7 +455,7 @@ func (s *server) explained(damaged ...int) (refused int) {
 			s.t.Errorf("drive %s is %q in the status, because %q; want a reason that names it", s.dirs[i], d.State, d.Reason)
 		}
 		if !strings.Contains(s.log.String(), s.dirs[i]) {
-			s.t.Errorf("the log does not name %s\n%s", s.dirs[i], s.log.tail())
+			s.t.Errorf("the log does not name %s\n%s", s.dirs[i], s.log.Tail())
 		}
 	}
 	return refused
@@ -651,12 +653,10 @@ func TestIdentityDamaged(t *testing.T) {
 			}
 			own := &held{t: t, bodies: maps.Clone(h.bodies), gone: h.gone}
 			s.launch()
-			ended := s.exited
 			if c.name == "one drive is of another store" && !waitReadyOrEnd(t, s) {
 				// Failing to start is also acceptable if the message identifies the drive.
-				<-ended
 				if !strings.Contains(s.log.String(), s.dirs[1]) {
-					t.Errorf("the refusal does not name %s:\n%s", s.dirs[1], s.log.tail())
+					t.Errorf("the refusal does not name %s:\n%s", s.dirs[1], s.log.Tail())
 				}
 				return
 			}
@@ -693,16 +693,9 @@ func TestIdentityDamaged(t *testing.T) {
 // waitReadyOrEnd waits until the server is ready or has exited, and reports whether it is ready.
 func waitReadyOrEnd(t *testing.T, s *server) bool {
 	t.Helper()
-	ready := false
-	poll(t, time.Minute, 5*time.Millisecond, "the server to be ready or to end", func() error {
-		select {
-		case <-s.exited:
-			return nil
-		default:
-		}
-		err := s.probe("/-/ready")
-		ready = err == nil
-		return err
-	})
-	return ready
+	err := s.proc.WaitReady(t.Context(), time.Minute, 5*time.Millisecond, func(context.Context) error { return s.probe("/-/ready") })
+	if err != nil && !errors.Is(err, harness.ErrExited) {
+		t.Fatalf("waiting for the server to be ready or to exit: %v", err)
+	}
+	return err == nil
 }

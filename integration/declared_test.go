@@ -72,15 +72,13 @@ func TestServerAppliesDeclaredState(t *testing.T) {
 	s.hangup(t, `bucket photos has an unknown field \"size\"`)
 	s.stop(time.Minute)
 	s.launch()
-	select {
-	case <-s.exited:
-	case <-time.After(time.Minute):
+	if !s.proc.ExitsWithin(time.Minute) {
 		t.Fatal("a server started whose file has an error")
 	}
-	if exit := new(exec.ExitError); !errors.As(s.code, &exit) || exit.ExitCode() != 2 {
-		t.Errorf("a server whose file has an error ended with %v", s.code)
+	if exit := new(exec.ExitError); !errors.As(s.proc.Err, &exit) || exit.ExitCode() != 2 {
+		t.Errorf("a server whose file has an error ended with %v", s.proc.Err)
 	}
-	if log := s.log.tail(); !strings.Contains(log, file+": line 2: bucket photos has an unknown field") {
+	if log := s.log.Tail(); !strings.Contains(log, file+": line 2: bucket photos has an unknown field") {
 		t.Errorf("the line of the error is not told:\n%s", log)
 	}
 }
@@ -198,7 +196,7 @@ func TestBlankFieldsAndDryRunsChangeNothing(t *testing.T) {
 	dir := t.TempDir()
 	s := newServer(t, 1, "--apply", stateFile(t, dir, "users:\n  ann:\n    policies:\nbuckets: {photos: {}, spare: {}}\n"))
 	s.start()
-	if log := s.log.tail(); !strings.Contains(log, "line 3: user ann: policies has no value") {
+	if log := s.log.Tail(); !strings.Contains(log, "line 3: user ann: policies has no value") {
 		t.Errorf("the field without a value is not logged:\n%s", log)
 	}
 	before, _, err := s.ostraka("admin", "export")

@@ -1,6 +1,6 @@
 // Package integration tests the real binary from outside. It runs real clients against real
 // processes on the loopback interface while it removes drives, kills processes and corrupts files.
-// It imports no other package of the project, so it sees only the behavior that a user sees.
+// It imports no package of the product, so it sees only the behavior that a user sees.
 //
 // Pass these flags after -args:
 //

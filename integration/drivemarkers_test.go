@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // refusedWith starts the server with additional arguments, and expects exit code 3 and each of
@@ -235,30 +237,29 @@ func TestTheDrivesOfAContainerAreMounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr := freeAddress(t)
-	run := func(args ...string) (*exec.Cmd, *logBuffer) {
+	run := func(args ...string) (*harness.Process, *harness.Log) {
 		cmd := exec.Command("/ostraka", slices.Concat([]string{"server", "--address", addr}, args)...)
 		cmd.Dir, cmd.Env = "/", nil
-		log := new(logBuffer)
-		cmd.Stdout, cmd.Stderr = log, log
-		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Cloneflags: syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL}
-		if err := cmd.Start(); err != nil {
+		log := new(harness.Log)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Cloneflags: syscall.CLONE_NEWPID}
+		p, err := harness.Supervise(cmd, log)
+		if err != nil {
 			lacking(t, "no process namespace: "+err.Error())
 		}
-		return cmd, log
+		return p, log
 	}
-	cmd, log := run("/data/d1")
-	timer := time.AfterFunc(20*time.Second, func() { _ = cmd.Process.Kill() })
-	_ = cmd.Wait()
-	timer.Stop()
-	if code := cmd.ProcessState.ExitCode(); code != 3 || !strings.Contains(log.String(), "/data/d1") || !strings.Contains(log.String(), "volume") || len(names(t, root+"/data/d1")) > 0 {
-		t.Errorf("over a directory of the container: exit code %d\n%s", code, log)
+	p, log := run("/data/d1")
+	p.ExitsWithin(20 * time.Second)
+	p.Kill()
+	if exit := new(exec.ExitError); !errors.As(p.Err, &exit) || exit.ExitCode() != 3 ||
+		!strings.Contains(log.String(), "/data/d1") || !strings.Contains(log.String(), "volume") || len(names(t, root+"/data/d1")) > 0 {
+		t.Errorf("over a directory of the container: %v\n%s", p.Err, log)
 	}
 	for _, args := range [][]string{{"/volume/d1"}, {"--new-store", "/data/d1"}} {
-		cmd, log := run(args...)
+		p, log := run(args...)
 		s := &server{t: t, addr: addr, scheme: "http", client: &http.Client{Timeout: callTimeout}}
 		poll(t, time.Minute, 10*time.Millisecond, "the server to be ready", func() error { return s.probe("/-/ready") })
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
+		p.Kill()
 		if t.Failed() {
 			t.Logf("%q:\n%s", args, log)
 		}

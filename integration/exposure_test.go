@@ -190,9 +190,9 @@ func TestNewRootSecretsAreLong(t *testing.T) {
 		s.launch() // The first start may have exited before it recorded its credentials.
 		defer s.kill()
 		select {
-		case <-s.exited:
+		case <-s.proc.Exited:
 			if !strings.Contains(s.log.String(), "needs 16") {
-				t.Errorf("the refusal: %s", s.log.tail())
+				t.Errorf("the refusal: %s", s.log.Tail())
 			}
 			return nil
 		case <-time.After(10 * time.Second):

@@ -47,16 +47,14 @@ func (s *server) finalization() *finalization {
 // ends waits for a process that must fail to start, and returns its output.
 func (s *server) ends() string {
 	s.t.Helper()
-	select {
-	case <-s.exited:
-	case <-time.After(time.Minute):
-		s.t.Fatalf("a process that must not start goes on:\n%s", s.log.tail())
+	if !s.proc.ExitsWithin(time.Minute) {
+		s.t.Fatalf("a process that must not start goes on:\n%s", s.log.Tail())
 	}
-	s.cmd = nil
 	var exit *exec.ExitError
-	if !errors.As(s.code, &exit) || exit.ExitCode() <= 0 {
-		s.t.Errorf("a process that must not start ended with %v", s.code)
+	if !errors.As(s.proc.Err, &exit) || exit.ExitCode() <= 0 {
+		s.t.Errorf("a process that must not start ended with %v", s.proc.Err)
 	}
+	s.proc = nil
 	return s.log.String()
 }
 
@@ -288,7 +286,7 @@ func testRollingUpgrade(t *testing.T, r *release, old string) {
 		if said := all[2].log.String(); strings.Contains(said, "upgrade") {
 			return nil
 		}
-		return errors.New(all[2].log.last(2000))
+		return errors.New(all[2].log.Last(2000))
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()

@@ -4,15 +4,14 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
-	"os"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // Limits on the resident set size during a flood of distinct keys, with four drives, a 256 MiB heap
@@ -22,23 +21,8 @@ const (
 	floodBound = 450e6
 )
 
-// resident returns the current resident set size of the process in bytes (VmRSS).
-func (s *server) resident() int64 {
-	s.t.Helper()
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.cmd.Process.Pid))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	_, rest, ok := strings.Cut(string(raw), "VmRSS:")
-	if !ok {
-		s.t.Fatal("no VmRSS in /proc/PID/status")
-	}
-	kb, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return kb << 10
-}
+// resident returns the current resident set size of the process in bytes.
+func (s *server) resident() int64 { return harness.Memory(s.t, s.proc.Pid, "VmRSS") }
 
 // TestFloodOfDistinctKeys writes many keys once each. A failed conditional PUT leaves only a
 // promise, and a small PUT leaves a row. Neither may cause unbounded memory growth.

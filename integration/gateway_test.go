@@ -100,11 +100,11 @@ func (s *server) signedFor(p pair, method, path, region string, at time.Time) st
 // remembers reports whether a process has text anywhere in its memory.
 func (s *server) remembers(text string) bool {
 	s.t.Helper()
-	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", s.cmd.Process.Pid))
+	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", s.proc.Pid))
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", s.cmd.Process.Pid))
+	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", s.proc.Pid))
 	if errors.Is(err, os.ErrPermission) {
 		lacking(s.t.(*testing.T), "the memory of other processes cannot be read here")
 	}
@@ -213,13 +213,11 @@ func TestAGatewayHoldsNoKeys(t *testing.T) {
 	node.ownKeys()
 	node.args[slices.Index(node.args, "--cluster-secret-file")+1] = secret
 	node.launch()
-	select {
-	case <-node.exited:
-	case <-time.After(30 * time.Second):
+	if !node.proc.ExitsWithin(30 * time.Second) {
 		t.Fatal("a node joined, or tries on, with the secret for gateways")
 	}
 	if !strings.Contains(node.log.String(), "admits only gateways") {
-		t.Errorf("the refusal: %s", node.log.tail())
+		t.Errorf("the refusal: %s", node.log.Tail())
 	}
 	// Remove the gateway while it runs.
 	if _, stderr, err := first.operate(keys, "node", "remove", "z2"); err != nil {

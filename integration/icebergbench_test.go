@@ -8,9 +8,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 var (
@@ -37,7 +38,7 @@ func startMeasuredLake(t *testing.T, name string) *measuredCatalog {
 	s := start(t, 1)
 	_, users, _ := strings.Cut(lakeState, "\nusers:")
 	s.declareLake(t, "buckets: {lake: {iceberg: true}}\nusers:"+users, lakeSecret)
-	c := &measuredCatalog{s.lakeClient(t, "ENGINEER"), name, s.cmd.Process.Pid, map[string]*catalogResult{}}
+	c := &measuredCatalog{s.lakeClient(t, "ENGINEER"), name, s.proc.Pid, map[string]*catalogResult{}}
 	c.want(200, createDB)
 	return c
 }
@@ -52,11 +53,8 @@ func startSeaweedFSCatalog(t *testing.T) *measuredCatalog {
 		addresses[name] = freeAddress(t)
 		cmd.Args = append(cmd.Args, "-"+name+"="+port(name))
 	}
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, []string{"HOME=" + dir}, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // The test's context kills it.
+	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir}
+	startDaemon(t, cmd)
 	api := &server{scheme: "http", addr: addresses["s3.port.iceberg"], client: newServer(t, 0).client}
 	poll(t, 5*time.Minute, 200*time.Millisecond, "SeaweedFS to start", func() error { return api.probe("/v1/config") })
 	r, _ := http.NewRequest(http.MethodPost, "http://"+addresses["s3.port"], strings.NewReader(`{"name":"lake"}`))
@@ -82,7 +80,7 @@ func (c *measuredCatalog) commit(table string, snapshots int) (status int, respo
 
 // measure runs one round of a workload, in which each client sends count requests.
 func (c *measuredCatalog) measure(workload string, clients, count int, send func(client, i int) (status int, response string)) {
-	latencies, cpu, begin := make([]time.Duration, clients*count), cpuTimeOfProcess(c.t, c.pid), time.Now()
+	latencies, cpu, begin := make([]time.Duration, clients*count), harness.CPUTime(c.t, c.pid), time.Now()
 	var running sync.WaitGroup
 	for client := range clients {
 		running.Go(func() {
@@ -104,7 +102,7 @@ func (c *measuredCatalog) measure(workload string, clients, count int, send func
 	}
 	r := c.results[workload]
 	r.rates = append(r.rates, float64(len(latencies))/time.Since(begin).Seconds())
-	r.latencies, r.cpu = append(r.latencies, latencies...), r.cpu+cpuTimeOfProcess(c.t, c.pid)-cpu
+	r.latencies, r.cpu = append(r.latencies, latencies...), r.cpu+harness.CPUTime(c.t, c.pid)-cpu
 }
 
 func reportCatalogs(t *testing.T, catalogs []*measuredCatalog, workloads ...string) {

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -88,18 +87,9 @@ func startTrino(t *testing.T, s *server) trino {
 	cmd := exec.Command(java, "-Xmx2G", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=1", "-Djdk.attach.allowAttachSelf=true",
 		"-Dfile.encoding=UTF-8", "-cp", filepath.Join(home, "lib/*"), "-Dconfig=etc/config.properties",
 		"-Dnode.environment=test", "-Dplugin.dir="+plugins, "io.trino.server.TrinoServer")
-	log := new(logBuffer)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = dir, log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Dir = dir
 	cmd.Env = []string{"AWS_EC2_METADATA_DISABLED=true", "PORT=" + strings.TrimPrefix(address, "127.0.0.1:"), "S3=" + s.url(), "SECRET=" + lakeSecret}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		if _ = cmd.Wait(); t.Failed() {
-			t.Logf("the end of Trino's log:\n%s", log.tail())
-		}
-	})
+	_, log := startDaemon(t, cmd)
 	poll(t, 15*time.Minute, time.Second, "Trino to start", func() error {
 		if text := log.String(); strings.Contains(text, "ERROR\tmain") || strings.Contains(text, "ERROR: ") {
 			t.Fatal("Trino has failed to start")

@@ -23,6 +23,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/lifecycle"
 	"github.com/minio/minio-go/v7/pkg/notification"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // faultySource is a proxy in front of an S3 server, which can change the server's responses.
@@ -280,7 +282,7 @@ func TestImportSurvivesLeaderChange(t *testing.T) {
 func TestImportHoldsBackEventsAndLifecycle(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	var events logBuffer
+	var events harness.Log
 	hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); r.URL.Path == "/new" {
 			_, _ = events.Write(body)

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +14,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/minio/minio-go/v7"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 var (
@@ -128,20 +129,6 @@ func fillMinIO(t *testing.T, m *realMinIO, bucket string, objects int, key func(
 	}
 }
 
-// cpuTimeOfProcess returns the user and system time that a process has used.
-func cpuTimeOfProcess(t *testing.T, pid int) (total time.Duration) {
-	t.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, field := range strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')'):]))[12:14] {
-		ticks, _ := strconv.Atoi(field) // The kernel writes numbers.
-		total += time.Duration(ticks) * 10 * time.Millisecond
-	}
-	return total
-}
-
 // TestImportPauseBenchmark measures `import finish` with two binaries in turn. Each run starts from a copy
 // of the same imported drive.
 func TestImportPauseBenchmark(t *testing.T) {
@@ -202,11 +189,11 @@ func TestImportPauseBenchmark(t *testing.T) {
 					time.Sleep(delay)
 				}
 			})
-			ours, theirs, began := cpuTimeOfProcess(t, s.cmd.Process.Pid), cpuTimeOfProcess(t, m.cmd.Process.Pid), time.Now()
+			ours, theirs, began := harness.CPUTime(t, s.proc.Pid), harness.CPUTime(t, m.proc.Pid), time.Now()
 			wantText(t, s.adminExit(0, "import", "finish", "old"), humanize.Comma(int64(objects)))
 			t.Logf("delay %v, %s: pause %.1f s, %d requests, CPU %.1f s in Ostraka and %.1f s in MinIO, peak memory %d MiB",
 				delay, []string{"before", "after"}[run%2], time.Since(began).Seconds(), requests.Load(),
-				(cpuTimeOfProcess(t, s.cmd.Process.Pid) - ours).Seconds(), (cpuTimeOfProcess(t, m.cmd.Process.Pid) - theirs).Seconds(), s.highWater()>>20)
+				(harness.CPUTime(t, s.proc.Pid) - ours).Seconds(), (harness.CPUTime(t, m.proc.Pid) - theirs).Seconds(), s.highWater()>>20)
 			s.kill()
 		}
 	}

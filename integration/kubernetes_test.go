@@ -15,7 +15,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -88,20 +87,7 @@ func (c *kubeCluster) write(name string, content []byte) string {
 
 // daemon runs a program until the test ends.
 func (c *kubeCluster) daemon(name string, args ...string) {
-	c.t.Helper()
-	var out bytes.Buffer
-	cmd := exec.Command(name, args...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &out, &out, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(func() {
-		_ = cmd.Process.Kill() // It may have exited.
-		_ = cmd.Wait()
-		if c.t.Failed() {
-			c.t.Logf("the end of the log of %s:\n%s", name, out.Bytes()[max(0, out.Len()-1000):])
-		}
-	})
+	startDaemon(c.t, exec.Command(name, args...))
 }
 
 // call sends a request as the administrator. A PATCH is a JSON merge patch.

@@ -193,7 +193,7 @@ func TestCgroupMemoryLimitIsRespected(t *testing.T) {
 	s.start()
 	if want := "msg=memory limit=134217728"; !strings.Contains(s.log.String(), want) {
 		// The heap limit is a quarter of the cgroup limit.
-		t.Errorf("%s/%s is 512 MiB, and the log does not say %q:\n%s", outer, file, want, s.log.tail())
+		t.Errorf("%s/%s is 512 MiB, and the log does not say %q:\n%s", outer, file, want, s.log.Tail())
 	}
 	// More concurrent uploads than fit in memory must queue, without an out-of-memory kill.
 	c, bucket := s.s3(), s.bucket(t, "crowd")

@@ -9,13 +9,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	miniocreds "github.com/minio/minio-go/v7/pkg/credentials"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // composeStack runs a compose file for MinIO from testdata/minio-compose with the binary under test.
@@ -72,18 +73,9 @@ func newComposeStack(t *testing.T, name string) *composeStack {
 // up starts the server with additional arguments, and waits until it is ready.
 func (s *composeStack) up(args ...string) {
 	s.t.Helper()
-	s.log, s.exited = new(logBuffer), make(chan struct{})
-	cmd, exited := exec.Command(*exe, slices.Concat(s.command, args)...), s.exited
-	cmd.Env, cmd.Stdout, cmd.Stderr = s.env, s.log, s.log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
-	s.cmd = cmd
-	go func() {
-		s.code = cmd.Wait()
-		close(exited)
-	}()
+	cmd := exec.Command(*exe, slices.Concat(s.command, args)...)
+	cmd.Env, s.log = s.env, new(harness.Log)
+	s.proc = supervise(s.t, cmd, s.log)
 	s.waitReady()
 }
 

@@ -202,7 +202,7 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 	t.Logf("%d operations, %d writes acknowledged; %d times a client was told to slow down", l.ops.Load(), l.puts.Load(), slowed.Load())
 	for _, m := range nodes {
 		if strings.Contains(m.log.String(), "panic") {
-			t.Errorf("a node panicked:\n%s", m.log.tail())
+			t.Errorf("a node panicked:\n%s", m.log.Tail())
 		}
 	}
 }

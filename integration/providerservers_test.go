@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -33,18 +32,10 @@ func needProvider(t *testing.T, text string, command ...string) {
 // runDaemon starts a program in dir. It is killed at the end of the test, or by the returned function.
 func runDaemon(t *testing.T, dir, name string, args ...string) (kill func()) {
 	t.Helper()
-	cmd, log := exec.Command(name, args...), new(logBuffer)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = dir, log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	kill = func() { _, _ = cmd.Process.Kill(), cmd.Wait() } // The process may have exited already.
-	t.Cleanup(func() {
-		if kill(); t.Failed() {
-			t.Logf("the end of the log of %s:\n%s", name, log.tail())
-		}
-	})
-	return kill
+	cmd := exec.Command(name, args...)
+	cmd.Dir = dir
+	p, _ := startDaemon(t, cmd)
+	return p.Kill
 }
 
 // runTool runs a program to its end, and returns its standard output.

@@ -14,12 +14,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // blockOf returns the first fenced block of a language on a page.
@@ -53,7 +54,7 @@ func replaced(t *testing.T, text string, pairs ...string) string {
 type proxy struct {
 	plain, secure string // addresses
 	dir           string
-	log           *logBuffer
+	log           *harness.Log
 }
 
 // runProxy starts a proxy and waits until it forwards requests to the server.
@@ -62,31 +63,9 @@ func runProxy(t *testing.T, p *proxy, command string, args ...string) {
 	if _, err := exec.LookPath(command); err != nil {
 		lacking(t, command+" is not installed")
 	}
-	p.log = new(logBuffer)
-	cmd := exec.Command(command, args...)
-	cmd.Stdout, cmd.Stderr = p.log, p.log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan struct{})
-	go func() {
-		_ = cmd.Wait() // it is killed
-		close(ended)
-	}()
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it may have ended
-		<-ended
-		if t.Failed() {
-			t.Logf("the end of what %s said:\n%s", command, p.log.tail())
-		}
-	})
-	poll(t, time.Minute, 20*time.Millisecond, command+" to answer", func() error {
-		select {
-		case <-ended:
-			t.Fatalf("%s ended:\n%s", command, p.log.tail())
-		default:
-		}
+	proc, log := startDaemon(t, exec.Command(command, args...))
+	p.log = log
+	waitForProcess(t, command, proc, log, time.Minute, 20*time.Millisecond, func() error {
 		resp, err := http.Get("http://" + p.plain + "/")
 		if err != nil {
 			return err

@@ -3,16 +3,16 @@ package integration
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	miniocreds "github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // The root credentials of a realMinIO.
@@ -28,9 +28,8 @@ type realMinIO struct {
 	addr    string
 	dir     string
 	env     []string
-	cmd     *exec.Cmd
-	exited  chan struct{} // closed when cmd has exited
-	log     *logBuffer
+	proc    *harness.Process
+	log     *harness.Log
 	console string // address of MinIO's console, which is disabled
 }
 
@@ -47,7 +46,7 @@ func startMinIOOn(t *testing.T, drives string, env ...string) *realMinIO {
 	if _, err := exec.LookPath("minio"); err != nil {
 		lacking(t, "minio is not installed")
 	}
-	m := &realMinIO{t: t, addr: freeAddress(t), console: freeAddress(t), dir: drives, log: new(logBuffer)}
+	m := &realMinIO{t: t, addr: freeAddress(t), console: freeAddress(t), dir: drives, log: new(harness.Log)}
 	m.env = append(os.Environ(), "HOME="+t.TempDir(), "MINIO_ROOT_USER="+minioRootUser, "MINIO_ROOT_PASSWORD="+minioRootPassword,
 		"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_CI_CD=on",
 		"MINIO_KMS_SECRET_KEY=test-key:MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=")
@@ -55,7 +54,7 @@ func startMinIOOn(t *testing.T, drives string, env ...string) *realMinIO {
 	t.Cleanup(func() {
 		m.kill()
 		if t.Failed() {
-			t.Logf("the end of MinIO's log:\n%s", m.log.tail())
+			t.Logf("the end of MinIO's log:\n%s", m.log.Tail())
 		}
 	})
 	m.start()
@@ -66,45 +65,15 @@ func startMinIOOn(t *testing.T, drives string, env ...string) *realMinIO {
 func (m *realMinIO) start() {
 	m.t.Helper()
 	cmd := exec.Command("minio", "server", "--quiet", "--address", m.addr, "--console-address", m.console, m.dir)
-	cmd.Env, cmd.Stdout, cmd.Stderr = m.env, m.log, m.log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		m.t.Fatalf("failed to start MinIO: %v", err)
-	}
-	exited := make(chan struct{})
-	m.cmd, m.exited = cmd, exited
-	go func() {
-		_ = cmd.Wait() // The log shows why it exited.
-		close(exited)
-	}()
-	client := &http.Client{Timeout: callTimeout}
-	poll(m.t, 2*time.Minute, 50*time.Millisecond, "MinIO to be ready", func() error {
-		select {
-		case <-exited:
-			m.t.Fatalf("MinIO exited before it was ready:\n%s", m.log.tail())
-		default:
-		}
-		// Unlike /minio/health/ready, this check waits for buckets and IAM to be loaded.
-		resp, err := client.Get(m.url() + "/minio/health/cluster")
-		if err != nil {
-			return err
-		}
-		resp.Body.Close()
-		if resp.StatusCode != http.StatusOK {
-			return fmt.Errorf("the health check returned %s", resp.Status)
-		}
-		return nil
-	})
+	cmd.Env = m.env
+	m.proc = supervise(m.t, cmd, m.log)
+	api := &server{scheme: "http", addr: m.addr, client: &http.Client{Timeout: callTimeout}}
+	// Unlike /minio/health/ready, this check waits for buckets and IAM to be loaded.
+	waitForProcess(m.t, "MinIO", m.proc, m.log, 2*time.Minute, 50*time.Millisecond, func() error { return api.probe("/minio/health/cluster") })
 }
 
 // kill sends SIGKILL to the process if it is running.
-func (m *realMinIO) kill() {
-	if m.cmd != nil {
-		_ = m.cmd.Process.Kill() // The process may have exited already.
-		<-m.exited
-		m.cmd = nil
-	}
-}
+func (m *realMinIO) kill() { m.proc.Kill() }
 
 func (m *realMinIO) url() string { return "http://" + m.addr }
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 var (
@@ -133,7 +135,7 @@ func TestReplicationBacklogBenchmark(t *testing.T) {
 	t.Run("MinIO", func(t *testing.T) {
 		from, to := startMinIO(t), startMinIO(t)
 		mc := from.mc()
-		peak := func(m *realMinIO) int64 { return (&server{t: t, cmd: m.cmd}).highWater() }
+		peak := func(m *realMinIO) int64 { return harness.Memory(t, m.proc.Pid, "VmHWM") }
 		theirs = measure(t, minioSite(t, from), minioSite(t, to), func() {
 			mc.run("replicate", "add", "s/backlog", "--priority", "1",
 				"--remote-bucket", "http://"+minioRootUser+":"+minioRootPassword+"@"+to.addr+"/backlog")

@@ -315,7 +315,7 @@ func TestRestoreRunbookInACluster(t *testing.T) {
 		m.launch()
 		poll(t, time.Minute, 50*time.Millisecond, "the restore", func() error {
 			if !strings.Contains(m.log.String(), "the control plane was restored;") {
-				return errors.New(m.log.tail())
+				return errors.New(m.log.Tail())
 			}
 			return nil
 		})

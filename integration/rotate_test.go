@@ -227,9 +227,7 @@ func TestClusterSecretAndCARotation(t *testing.T) {
 	late := newMember(t, "gateway", 0, first, "z4")
 	late.args = append(late.args[:len(late.args)-1], old)
 	late.launch()
-	select {
-	case <-late.exited:
-	case <-time.After(30 * time.Second):
+	if !late.proc.ExitsWithin(30 * time.Second) {
 		t.Fatal("the secret before still lets in")
 	}
 	late.args = append(late.args[:len(late.args)-1], first.secret)

@@ -23,14 +23,12 @@ import (
 func (s *server) hangup(t *testing.T, says string) {
 	t.Helper()
 	before := len(s.log.String())
-	if err := s.cmd.Process.Signal(syscall.SIGHUP); err != nil {
+	if err := s.proc.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
 	poll(t, time.Minute, 10*time.Millisecond, "the log to say "+says, func() error {
-		select {
-		case <-s.exited:
-			t.Fatalf("SIGHUP ended the process: %v", s.code)
-		default:
+		if !s.proc.Running() {
+			t.Fatalf("SIGHUP ended the process: %v", s.proc.Err)
 		}
 		if now := s.log.String()[before:]; !strings.Contains(now, says) {
 			return fmt.Errorf("it says %q", now)

@@ -14,12 +14,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 const (
@@ -44,46 +44,8 @@ type server struct {
 	protocols *http.Protocols // used by clients; if nil, HTTP/1.1
 	caFile    string          // CA file for the server's certificate; empty without TLS
 
-	cmd    *exec.Cmd
-	exited chan struct{} // closed when cmd has exited
-	code   error         // result of cmd; valid once exited is closed
-	log    *logBuffer
-}
-
-// logBuffer retains the end of the process's output.
-type logBuffer struct {
-	mu  sync.Mutex // guards buf
-	buf []byte
-}
-
-const keptLog = 256 << 10
-
-func (b *logBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.buf = append(b.buf, p...)
-	if len(b.buf) > 2*keptLog {
-		b.buf = append(b.buf[:0], b.buf[len(b.buf)-keptLog:]...)
-	}
-	return len(p), nil
-}
-
-func (b *logBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return string(b.buf)
-}
-
-// tail returns the end of the log, for failure messages.
-func (b *logBuffer) tail() string { return b.last(6000) }
-
-// last returns at most the last n bytes of the log.
-func (b *logBuffer) last(n int) string {
-	s := b.String()
-	if len(s) > n {
-		s = "…" + s[len(s)-n:]
-	}
-	return s
+	proc *harness.Process // nil after kill or stop
+	log  *harness.Log
 }
 
 // lastPort is the port that freeAddress returned most recently.
@@ -123,7 +85,7 @@ func newServer(t testing.TB, n int, args ...string) *server {
 	t.Cleanup(func() {
 		s.kill()
 		if t.Failed() && s.log != nil {
-			t.Logf("the end of the server's log:\n%s", s.log.tail())
+			t.Logf("the end of the server's log:\n%s", s.log.Tail())
 		}
 	})
 	return s
@@ -158,33 +120,16 @@ func (s *server) launch() {
 	cmd := exec.Command(cmp.Or(s.exe, *exe), args...)
 	cmd.Env = s.env
 	if s.log == nil {
-		s.log = new(logBuffer)
+		s.log = new(harness.Log)
 	}
-	cmd.Stdout, cmd.Stderr = s.log, s.log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		s.t.Fatalf("start %s: %v", *exe, err)
-	}
-	exited := make(chan struct{})
-	s.cmd, s.exited = cmd, exited
-	go func() {
-		s.code = cmd.Wait()
-		close(exited)
-	}()
+	s.proc = supervise(s.t, cmd, s.log)
 }
 
 // waitReady polls /-/ready until it returns 200. It fails the test if the process exits or the wait
 // times out.
 func (s *server) waitReady() {
 	s.t.Helper()
-	poll(s.t, time.Minute, 5*time.Millisecond, "the server to be ready", func() error {
-		select {
-		case <-s.exited:
-			s.t.Fatalf("the server ended before it was ready: %v\n%s", s.code, s.log.tail())
-		default:
-		}
-		return s.probe("/-/ready")
-	})
+	waitForProcess(s.t, "the server", s.proc, s.log, time.Minute, 5*time.Millisecond, func() error { return s.probe("/-/ready") })
 }
 
 func (s *server) probe(path string) error {
@@ -204,35 +149,25 @@ func (s *server) url() string { return s.scheme + "://" + s.addr }
 
 // kill sends SIGKILL to the process if it is running.
 func (s *server) kill() {
-	if s.cmd == nil {
-		return
-	}
-	// The process may have ended already; there is nothing left to do then.
-	_ = s.cmd.Process.Kill()
-	<-s.exited
-	s.cmd = nil
+	s.proc.Kill()
+	s.proc = nil
 }
 
 // stop sends SIGTERM, and fails the test unless the process exits cleanly within the given time.
 func (s *server) stop(within time.Duration) {
 	s.t.Helper()
-	if err := s.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := s.proc.Signal(syscall.SIGTERM); err != nil {
 		s.t.Fatalf("SIGTERM: %v", err)
 	}
-	select {
-	case <-s.exited:
-	case <-time.After(within):
-		_ = s.cmd.Process.Signal(syscall.SIGQUIT) // dumps the goroutine stacks
-		select {
-		case <-s.exited:
-		case <-time.After(10 * time.Second):
-		}
-		s.t.Fatalf("the server did not end within %v of SIGTERM\n%s", within, s.log.last(200_000))
+	if !s.proc.ExitsWithin(within) {
+		_ = s.proc.Signal(syscall.SIGQUIT) // dumps the goroutine stacks
+		s.proc.ExitsWithin(10 * time.Second)
+		s.t.Fatalf("the server did not end within %v of SIGTERM\n%s", within, s.log.Last(200_000))
 	}
-	if s.code != nil {
-		s.t.Errorf("the server ended with %v after SIGTERM\n%s", s.code, s.log.tail())
+	if s.proc.Err != nil {
+		s.t.Errorf("the server ended with %v after SIGTERM\n%s", s.proc.Err, s.log.Tail())
 	}
-	s.cmd = nil
+	s.proc = nil
 }
 
 // takeDrive moves the directory of drive i away, as if its disk were pulled.
@@ -264,79 +199,51 @@ func (s *server) ostraka(args ...string) (stdout, stderr string, err error) {
 	return o.String(), e.String(), err
 }
 
-// highWater returns the peak resident set size of the process in bytes (VmHWM).
-func (s *server) highWater() int64 {
-	s.t.Helper()
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.cmd.Process.Pid))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	for line := range strings.Lines(string(raw)) {
-		if rest, ok := strings.CutPrefix(line, "VmHWM:"); ok {
-			kb, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(rest), "kB")), 10, 64)
-			if err != nil {
-				s.t.Fatal(err)
-			}
-			return kb << 10
-		}
-	}
-	s.t.Fatal("no VmHWM in /proc/PID/status")
-	return 0
-}
+// highWater returns the peak resident set size of the process in bytes.
+func (s *server) highWater() int64 { return harness.Memory(s.t, s.proc.Pid, "VmHWM") }
 
 // metric reads the sum of the samples of one metric whose labels contain all of match.
 func (s *server) metric(name string, match ...string) (float64, error) {
-	resp, err := s.client.Get(s.url() + "/-/metrics")
-	if err != nil {
-		return 0, err
-	}
-	defer resp.Body.Close()
-	raw, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return 0, err
-	}
-	sum, found := 0.0, false
-lines:
-	for line := range strings.Lines(string(raw)) {
-		rest, ok := strings.CutPrefix(strings.TrimSpace(line), name)
-		if !ok || rest == "" || rest[0] != '{' && rest[0] != ' ' {
-			continue
-		}
-		for _, m := range match {
-			if !strings.Contains(rest, m) {
-				continue lines
-			}
-		}
-		v, err := strconv.ParseFloat(rest[strings.LastIndexByte(rest, ' ')+1:], 64)
-		if err != nil {
-			return 0, err
-		}
-		sum, found = sum+v, true
-	}
-	if !found {
-		return 0, fmt.Errorf("no metric %s %v", name, match)
-	}
-	return sum, nil
+	return harness.Metric(s.client, s.url(), name, match...)
 }
 
 // poll calls check repeatedly until it returns nil. At the deadline, it fails the test with the
 // last error.
 func poll(t testing.TB, limit, every time.Duration, what string, check func() error) {
 	t.Helper()
-	deadline := time.NewTimer(limit)
-	defer deadline.Stop()
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	for {
-		err := check()
-		if err == nil {
-			return
+	if err := harness.Poll(context.Background(), limit, every, func(context.Context) error { return check() }); err != nil {
+		t.Fatalf("waiting for %s: %v", what, err)
+	}
+}
+
+// supervise starts cmd with its output in log. The caller must stop the process.
+func supervise(t testing.TB, cmd *exec.Cmd, log *harness.Log) *harness.Process {
+	t.Helper()
+	p, err := harness.Supervise(cmd, log)
+	if err != nil {
+		t.Fatalf("failed to start %s: %v", cmd.Path, err)
+	}
+	return p
+}
+
+// startDaemon runs cmd until the test ends, and prints the end of its log if the test has failed.
+func startDaemon(t testing.TB, cmd *exec.Cmd) (*harness.Process, *harness.Log) {
+	t.Helper()
+	log := new(harness.Log)
+	p := supervise(t, cmd, log)
+	t.Cleanup(func() {
+		if p.Kill(); t.Failed() {
+			t.Logf("the end of the log of %s:\n%s", cmd.Path, log.Tail())
 		}
-		select {
-		case <-deadline.C:
-			t.Fatalf("waited %v for %s: %v", limit, what, err)
-		case <-tick.C:
-		}
+	})
+	return p, log
+}
+
+// waitForProcess polls until ready returns nil. It fails the test if p exits or limit passes first.
+func waitForProcess(t testing.TB, name string, p *harness.Process, log *harness.Log, limit, every time.Duration, ready func() error) {
+	t.Helper()
+	if err := p.WaitReady(context.Background(), limit, every, func(context.Context) error { return ready() }); err != nil {
+		t.Fatalf("waiting for %s to be ready: %v\n%s", name, err, log.Tail())
 	}
 }
 

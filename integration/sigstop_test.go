@@ -69,12 +69,12 @@ func TestFaultProcessStopped(t *testing.T) {
 		moment := time.NewTimer(time.Duration(rng.IntN(300)) * time.Millisecond)
 		<-moment.C
 		before := attempts.Load()
-		if err := s.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		if err := s.proc.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
 		stopped := time.NewTimer(pauseFor)
 		<-stopped.C
-		if err := s.cmd.Process.Signal(syscall.SIGCONT); err != nil {
+		if err := s.proc.Signal(syscall.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
 		l.advance(100, time.Minute)

@@ -16,15 +16,16 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // injection is a strace process that is attached to the server and makes its system calls fail.
 type injection struct {
 	t    *testing.T
-	cmd  *exec.Cmd
+	proc *harness.Process
 	file string
-	end  chan error
-	said *logBuffer
+	said *harness.Log
 }
 
 // inject makes the server's system calls on the given paths fail with EIO. Without paths, it
@@ -50,25 +51,17 @@ func (s *server) tamper(t *testing.T, calls, how string, paths ...string) *injec
 	if err != nil {
 		lacking(t, "no system call was made to fail: it needs strace")
 	}
-	i := &injection{t: t, file: filepath.Join(t.TempDir(), "strace"), end: make(chan error, 1), said: new(logBuffer)}
-	args := []string{"-f", "-qq", "-p", strconv.Itoa(s.cmd.Process.Pid), "-o", i.file, "-e", "trace=" + calls, "-e", "inject=" + calls + ":" + how}
+	i := &injection{t: t, file: filepath.Join(t.TempDir(), "strace"), said: new(harness.Log)}
+	args := []string{"-f", "-qq", "-p", strconv.Itoa(s.proc.Pid), "-o", i.file, "-e", "trace=" + calls, "-e", "inject=" + calls + ":" + how}
 	for _, p := range paths {
 		args = append(args, "-P", p)
 	}
-	i.cmd = exec.Command(strace, args...)
-	i.cmd.Stdout, i.cmd.Stderr = i.said, i.said
-	if err := i.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() { i.end <- i.cmd.Wait() }()
+	i.proc = supervise(t, exec.Command(strace, args...), i.said)
 	t.Cleanup(i.stop)
-	pid := s.cmd.Process.Pid
+	pid := s.proc.Pid
 	poll(t, time.Minute, 10*time.Millisecond, "strace to attach", func() error {
-		select {
-		case err := <-i.end:
-			i.end <- err
-			lacking(t, fmt.Sprintf("no system call was made to fail: strace cannot attach (%v): %s", err, i.said.tail()))
-		default:
+		if !i.proc.Running() {
+			lacking(t, fmt.Sprintf("no system call was made to fail: strace cannot attach (%v): %s", i.proc.Err, i.said.Tail()))
 		}
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 		if err != nil || len(threads) == 0 {
@@ -88,9 +81,8 @@ func (s *server) tamper(t *testing.T, calls, how string, paths ...string) *injec
 // stop ends the injection. It is idempotent.
 func (i *injection) stop() {
 	// strace may have exited with the server.
-	_ = i.cmd.Process.Signal(syscall.SIGTERM)
-	err := <-i.end
-	i.end <- err
+	_ = i.proc.Signal(syscall.SIGTERM)
+	<-i.proc.Exited
 }
 
 // hits counts the calls that were made to fail.

@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -24,25 +23,22 @@ import (
 	"github.com/minio/minio-go/v7/pkg/lifecycle"
 	"github.com/minio/minio-go/v7/pkg/notification"
 	"github.com/minio/minio-go/v7/pkg/tags"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // background is a command that runs until the test ends.
 type background struct {
 	t   *testing.T
-	cmd *exec.Cmd
-	out *logBuffer // standard output and standard error
+	out *harness.Log // standard output and standard error
 }
 
 func runInBackground(t *testing.T, env []string, program string, args ...string) *background {
 	t.Helper()
-	b := &background{t: t, cmd: exec.CommandContext(t.Context(), program, args...), out: new(logBuffer)}
-	b.cmd.Env, b.cmd.Stdout, b.cmd.Stderr = env, b.out, b.out
-	b.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := b.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = b.cmd.Wait() }) // The end of the test kills the command.
-	return b
+	cmd, out := exec.CommandContext(t.Context(), program, args...), new(harness.Log)
+	cmd.Env = env
+	t.Cleanup(supervise(t, cmd, out).Kill)
+	return &background{t, out}
 }
 
 func (s *server) adminInBackground(t *testing.T, args ...string) *background {

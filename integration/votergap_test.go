@@ -40,7 +40,7 @@ func TestDrivesThatWereSentASnapshotVoteAfterARestart(t *testing.T) {
 			}
 			return err
 		})
-		s.log.reset()
+		s.log.Reset()
 		before := made
 		poll(t, 5*time.Minute, 10*time.Millisecond, "the log of the control plane to be cut", func() error {
 			if made-before < 1100 { // enough entries for any build to compact its log
@@ -72,11 +72,4 @@ func TestDrivesThatWereSentASnapshotVoteAfterARestart(t *testing.T) {
 	s.takeDrive(2) // the drive that was never offline
 	s.start()
 	poll(t, time.Minute, 100*time.Millisecond, "a bucket to be made by the two drives that were away", bucket)
-}
-
-// reset discards the output so far.
-func (b *logBuffer) reset() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.buf = nil
 }

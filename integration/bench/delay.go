@@ -139,7 +139,7 @@ func (r *relay) impose(c condition, s *store) (lift func()) {
 	var lifted atomic.Bool
 	var pausing sync.WaitGroup
 	pausing.Go(func() {
-		for p := s.processes[slowNode].Process; c.SlowNode && !lifted.Load(); {
+		for p := s.processes[slowNode]; c.SlowNode && !lifted.Load(); {
 			_ = p.Signal(syscall.SIGSTOP) // The load generator reports a process that has exited.
 			sleepUntil(time.Now().Add((slowdown - 1) * time.Millisecond))
 			_ = p.Signal(syscall.SIGCONT)

@@ -127,7 +127,7 @@ func versus(ctx context.Context, binary, other, dir string, drives int, args []s
 	if err != nil {
 		return err
 	}
-	load := is.load(ctx, a, append([]string{"--versus", b.endpoint, "--versus-server-pid", fmt.Sprint(b.processes[0].Process.Pid), "--warm-up", "500ms", "--duration", "3s"}, args...))
+	load := is.load(ctx, a, append([]string{"--versus", b.endpoint, "--versus-server-pid", fmt.Sprint(b.processes[0].Pid), "--warm-up", "500ms", "--duration", "3s"}, args...))
 	load.Stdout = os.Stdout
 	return load.Run()
 }
@@ -139,7 +139,7 @@ func (b *testbed) load(ctx context.Context, s *store, args []string) *exec.Cmd {
 		all = append(all, "--ca", filepath.Join(b.certificates, certFile))
 	}
 	for _, p := range s.processes {
-		all = append(all, "--server-pid", fmt.Sprint(p.Process.Pid))
+		all = append(all, "--server-pid", fmt.Sprint(p.Pid))
 	}
 	load := exec.CommandContext(ctx, cmp.Or(b.client, b.binary), append(all, args...)...)
 	load.Env, load.Stderr = b.environ(), os.Stderr

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // isolatedHost is the address that the script `isolated` adds to its network namespace.
@@ -94,7 +96,7 @@ func (n *network) command(node int, program string, args ...string) *exec.Cmd {
 // addresses returns perNode unused addresses for each of the first count nodes.
 func (n *network) addresses(count, perNode int) ([][]string, error) {
 	if n == nil {
-		all, err := free(count * perNode)
+		all, err := harness.FreeAddresses(count * perNode)
 		return slices.Collect(slices.Chunk(all, perNode)), err
 	}
 	all := make([][]string, count)

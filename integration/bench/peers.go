@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -10,6 +9,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // A peer is another S3 server that Ostraka is compared with.
@@ -35,15 +36,16 @@ func ostrakaPeer(name, binary string) peer {
 }
 
 // startPeer starts a process that logs to a file in the testbed's directory.
-func (b *testbed) startPeer(node int, env []string, program string, args ...string) (*exec.Cmd, error) {
+func (b *testbed) startPeer(node int, env []string, program string, args ...string) (*harness.Process, error) {
 	log, err := os.OpenFile(filepath.Join(b.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	p := b.network.command(node, program, args...)
-	p.Dir, p.Stdout, p.Stderr, p.Env = b.dir, log, log, append(append(os.Environ(), "HOME="+b.dir), env...)
-	if err := p.Start(); err != nil {
+	cmd := b.network.command(node, program, args...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.Env = b.dir, log, log, append(append(os.Environ(), "HOME="+b.dir), env...)
+	p, err := harness.Start(cmd)
+	if err != nil {
 		return nil, err
 	}
 	b.peers = append(b.peers, p)
@@ -52,10 +54,10 @@ func (b *testbed) startPeer(node int, env []string, program string, args ...stri
 
 // untilServing waits until the store accepts objects. If it does not, the error includes its log.
 func (b *testbed) untilServing(ctx context.Context, s *store) error {
-	err := until(ctx, "the server to accept objects", func(ctx context.Context) bool {
+	err := until(ctx, "the server to accept objects", func(ctx context.Context) error {
 		load := b.load(ctx, s, []string{"--ops", "put", "--sizes", "1", "--max-ops", "1", "--clients", "1"})
 		load.Stderr = nil
-		return load.Run() == nil
+		return load.Run()
 	})
 	if err != nil {
 		log, _ := os.ReadFile(filepath.Join(b.dir, "log")) // The timeout is reported in any case.
@@ -68,7 +70,7 @@ func (b *testbed) untilServing(ctx context.Context, s *store) error {
 var minioEnv = []string{"MINIO_ROOT_USER=" + accessKey, "MINIO_ROOT_PASSWORD=" + secretKey,
 	"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_CI_CD=on"}
 
-func (b *testbed) startMinIO(node int, address string, drives ...string) (*exec.Cmd, error) {
+func (b *testbed) startMinIO(node int, address string, drives ...string) (*harness.Process, error) {
 	args := []string{"server", "--quiet", "--address", address}
 	if b.certificates != "" {
 		args = append(args, "--certs-dir", b.certificates)
@@ -77,7 +79,7 @@ func (b *testbed) startMinIO(node int, address string, drives ...string) (*exec.
 }
 
 func singleMinIO(ctx context.Context, b *testbed) (*store, error) {
-	at, err := free(1)
+	at, err := harness.FreeAddresses(1)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +87,7 @@ func singleMinIO(ctx context.Context, b *testbed) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &store{b.url(at[0]), []*exec.Cmd{p}}
+	s := &store{b.url(at[0]), []*harness.Process{p}}
 	return s, b.untilServing(ctx, s)
 }
 
@@ -112,7 +114,7 @@ func minioCluster(ctx context.Context, b *testbed) (*store, error) {
 
 func singleSeaweedFS(ctx context.Context, b *testbed) (*store, error) {
 	ports := []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"}
-	at, err := free(len(ports))
+	at, err := harness.FreeAddresses(len(ports))
 	if err != nil {
 		return nil, err
 	}
@@ -125,14 +127,14 @@ func singleSeaweedFS(ctx context.Context, b *testbed) (*store, error) {
 	args := []string{"server", "-dir=" + b.dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
 		"-master.volumeSizeLimitMB=1024", "-volume.max=100", "-s3", "-s3.port.iceberg=0", "-s3.config=" + config}
 	for i, name := range ports {
-		_, port, _ := net.SplitHostPort(at[i]) // free returns valid addresses.
+		_, port, _ := net.SplitHostPort(at[i]) // The addresses are valid.
 		args = append(args, "-"+name+"="+port)
 	}
 	p, err := b.startPeer(0, nil, "weed", args...)
 	if err != nil {
 		return nil, err
 	}
-	s := &store{"http://" + at[0], []*exec.Cmd{p}}
+	s := &store{"http://" + at[0], []*harness.Process{p}}
 	return s, b.untilServing(ctx, s)
 }
 
@@ -160,11 +162,11 @@ func garage(n int) func(context.Context, *testbed) (*store, error) {
 		}
 		configOf := func(i int) string { return filepath.Join(b.dir, strconv.Itoa(i)+".toml") }
 		run := func(node int, args ...string) (out []byte, err error) {
-			timeout := until(ctx, "garage "+args[0], func(ctx context.Context) bool {
+			err = until(ctx, "garage "+args[0], func(ctx context.Context) error {
 				out, err = exec.CommandContext(ctx, "garage", append([]string{"-c", configOf(node)}, args...)...).Output()
-				return err == nil
+				return err
 			})
-			return out, errors.Join(timeout, err)
+			return out, err
 		}
 		s := &store{endpoint: "http://" + at[0][0]}
 		var setup [][]string

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // startWithin is the timeout for a server to become ready.
@@ -31,8 +31,8 @@ type testbed struct {
 	// If certificates is not empty, the servers use HTTPS with the certificate in that directory.
 	certificates string
 
-	all   []*exec.Cmd // Ostraka's processes
-	peers []*exec.Cmd // the processes of other servers
+	all   []*harness.Process // Ostraka's processes
+	peers []*harness.Process // the processes of other servers
 }
 
 func (b *testbed) url(address string) string {
@@ -45,7 +45,7 @@ func (b *testbed) url(address string) string {
 // store is a running deployment: its S3 endpoint and its processes. A gateway comes first.
 type store struct {
 	endpoint  string
-	processes []*exec.Cmd
+	processes []*harness.Process
 }
 
 func (b *testbed) environ() []string {
@@ -53,7 +53,7 @@ func (b *testbed) environ() []string {
 }
 
 // start starts a process with its own drives.
-func (b *testbed) start(node int, role, name, address string, drives int, args ...string) (*exec.Cmd, error) {
+func (b *testbed) start(node int, role, name, address string, drives int, args ...string) (*harness.Process, error) {
 	args = append([]string{role, "--address", address, "--log-level", "error"}, args...)
 	if b.certificates != "" {
 		args = append(args, "--tls-cert", filepath.Join(b.certificates, certFile), "--tls-key", filepath.Join(b.certificates, keyFile))
@@ -65,9 +65,10 @@ func (b *testbed) start(node int, role, name, address string, drives int, args .
 		}
 		args = append(args, d)
 	}
-	p := b.network.command(node, b.binary, args...)
-	p.Env, p.Stderr = b.environ(), os.Stderr
-	if err := p.Start(); err != nil {
+	cmd := b.network.command(node, b.binary, args...)
+	cmd.Env, cmd.Stderr = b.environ(), os.Stderr
+	p, err := harness.Start(cmd)
+	if err != nil {
 		return nil, err
 	}
 	b.all = append(b.all, p)
@@ -78,11 +79,10 @@ func (b *testbed) start(node int, role, name, address string, drives int, args .
 // error.
 func (b *testbed) end() (err error) {
 	for _, p := range b.peers {
-		_ = p.Process.Kill() // A clean shutdown can be slow, and the data is discarded anyway.
-		_ = p.Wait()
+		p.Kill() // A clean shutdown can be slow, and the data is discarded anyway.
 	}
 	for _, p := range b.all {
-		_ = p.Process.Signal(syscall.SIGTERM)
+		_ = p.Signal(syscall.SIGTERM)
 	}
 	for _, p := range b.all {
 		err = errors.Join(err, p.Wait())
@@ -93,7 +93,7 @@ func (b *testbed) end() (err error) {
 
 // startStandalone starts a standalone server.
 func (b *testbed) startStandalone(ctx context.Context, drives int, args ...string) (*store, error) {
-	at, err := free(1)
+	at, err := harness.FreeAddresses(1)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (b *testbed) startStandalone(ctx context.Context, drives int, args ...strin
 	if err != nil {
 		return nil, err
 	}
-	s := &store{b.url(at[0]), []*exec.Cmd{p}}
+	s := &store{b.url(at[0]), []*harness.Process{p}}
 	return s, b.untilServing(ctx, s)
 }
 
@@ -117,7 +117,7 @@ func (b *testbed) cluster(ctx context.Context, nodes int, profile string, gatewa
 		return nil, err
 	}
 	secret := filepath.Join(b.dir, "secret")
-	start := func(i int, role string, drives int) (*exec.Cmd, error) {
+	start := func(i int, role string, drives int) (*harness.Process, error) {
 		name, args := fmt.Sprint("n", i+1), []string{"--join", at[0][1]}
 		if i == 0 {
 			args = []string{"--expect", strconv.Itoa(nodes), "--profile", profile}
@@ -132,7 +132,7 @@ func (b *testbed) cluster(ctx context.Context, nodes int, profile string, gatewa
 			return nil, err
 		}
 		s.processes = append(s.processes, p)
-		if err := until(ctx, "the cluster secret", func(context.Context) bool { _, err := os.Stat(secret); return err == nil }); err != nil {
+		if err := until(ctx, "the cluster secret", func(context.Context) error { _, err := os.Stat(secret); return err }); err != nil {
 			return nil, err
 		}
 	}
@@ -141,36 +141,15 @@ func (b *testbed) cluster(ctx context.Context, nodes int, profile string, gatewa
 		if err != nil {
 			return nil, err
 		}
-		s = &store{b.url(at[nodes][0]), append([]*exec.Cmd{p}, s.processes...)}
+		s = &store{b.url(at[nodes][0]), append([]*harness.Process{p}, s.processes...)}
 	}
 	return s, b.untilServing(ctx, s)
 }
 
-// free returns n unused loopback addresses.
-func free(n int) (addresses []string, err error) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close() // Close the listeners together, so that no port is returned twice.
-		addresses = append(addresses, l.Addr().String())
-	}
-	return addresses, nil
-}
-
-// until polls done until it returns true or startWithin has passed.
-func until(ctx context.Context, what string, done func(context.Context) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
-	defer cancel()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for !done(ctx) {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("waited %v for %s: %w", startWithin, what, ctx.Err())
-		case <-tick.C:
-		}
+// until polls check until it returns nil or startWithin has passed.
+func until(ctx context.Context, what string, check func(context.Context) error) error {
+	if err := harness.Poll(ctx, startWithin, 200*time.Millisecond, check); err != nil {
+		return fmt.Errorf("waiting for %s: %w", what, err)
 	}
 	return nil
 }

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // The flags match those of package integration, because one command runs both packages.
@@ -134,7 +136,7 @@ func TestPowerCutLeavesNothing(t *testing.T) {
 		t.Run(sig.String(), func(t *testing.T) {
 			dir := t.TempDir()
 			cmd := exec.Command(b.powercut, "-ostraka", b.ostraka, "-cuts", "1000", "-dir", dir, "-size", "256", "-v")
-			var out tail
+			var out harness.Log
 			cmd.Stdout, cmd.Stderr = &out, &out
 			cmd.WaitDelay = time.Minute
 			if err := cmd.Start(); err != nil {

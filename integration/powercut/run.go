@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // run is a complete test run: a sequence of stores, each of which goes through several rounds.
@@ -65,7 +67,7 @@ func (r *run) all(ctx context.Context) (err error) {
 		if err := r.round(ctx, single); err != nil {
 			said := ""
 			if r.s != nil {
-				said = "\nthe end of the server's log:\n" + r.s.log.brief()
+				said = "\nthe end of the server's log:\n" + r.s.briefLog()
 			}
 			for _, d := range r.drives {
 				said += "\n" + d.String()
@@ -209,12 +211,12 @@ func (r *run) start(ctx context.Context) error {
 			r.starts = append(r.starts, took)
 			return nil
 		}
-		if ctx.Err() != nil || !errors.Is(err, errEnded) {
+		if ctx.Err() != nil || !errors.Is(err, harness.ErrExited) {
 			return err
 		}
 		r.s.gone()
 		r.ended++
-		fmt.Printf("powercut: the server exited before it responded: %s\n", r.s.log.last())
+		fmt.Printf("powercut: the server exited before it responded: %s\n", r.s.lastLogLine())
 	}
 	return err
 }

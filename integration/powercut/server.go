@@ -3,26 +3,22 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // startPatience is the timeout for a server to respond after it starts.
@@ -36,50 +32,21 @@ type server struct {
 	core   *minio.Core
 	web    *http.Client
 
-	cmd    *exec.Cmd
-	exited chan struct{} // closed when cmd has exited
-	end    error         // result of cmd; valid once exited is closed
-	log    *tail
+	proc *harness.Process // nil after gone
+	log  harness.Log
 }
 
-// tail retains the end of the server's output.
-type tail struct {
-	mu  sync.Mutex // guards buf
-	buf []byte
-}
-
-const keptLog = 1 << 20
-
-func (b *tail) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.buf = append(b.buf, p...)
-	if len(b.buf) > 2*keptLog {
-		b.buf = append(b.buf[:0], b.buf[len(b.buf)-keptLog:]...)
-	}
-	return len(p), nil
-}
-
-func (b *tail) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.buf) > keptLog {
-		return "…" + string(b.buf[len(b.buf)-keptLog:])
-	}
-	return string(b.buf)
-}
-
-// last returns the last line.
-func (b *tail) last() string {
-	lines := strings.Split(strings.TrimSpace(b.String()), "\n")
+// lastLogLine returns the last line of the log.
+func (s *server) lastLogLine() string {
+	lines := strings.Split(strings.TrimSpace(s.log.String()), "\n")
 	return lines[len(lines)-1]
 }
 
-// brief returns the end of the log, omitting all but a few of the many lines about failed requests.
-func (b *tail) brief() string {
+// briefLog returns the end of the log, without all but a few of the many lines about failed requests.
+func (s *server) briefLog() string {
 	var kept []string
 	var left []string
-	for line := range strings.Lines(b.String()) {
+	for line := range strings.Lines(s.log.String()) {
 		if strings.Contains(line, "request failed") {
 			left = append(left, line)
 			continue
@@ -91,14 +58,11 @@ func (b *tail) brief() string {
 }
 
 func newServer(c *config, points []string) (*server, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	at, err := harness.FreeAddresses(1)
 	if err != nil {
 		return nil, err
 	}
-	s := &server{c: c, addr: l.Addr().String(), points: points, log: new(tail)}
-	if err := l.Close(); err != nil {
-		return nil, err
-	}
+	s := &server{c: c, addr: at[0], points: points}
 	tr := http.DefaultTransport.(*http.Transport).Clone()
 	tr.MaxIdleConnsPerHost = c.clients + 4
 	tr.IdleConnTimeout = 5 * time.Second // The server closes an unused connection after 15 seconds.
@@ -112,7 +76,7 @@ func newServer(c *config, points []string) (*server, error) {
 }
 
 // launch starts the process in its own process group and does not wait for it.
-func (s *server) launch() error {
+func (s *server) launch() (err error) {
 	var cmd *exec.Cmd
 	if s.c.ostraka() {
 		args := []string{"server", "--address", s.addr}
@@ -127,21 +91,12 @@ func (s *server) launch() error {
 		cmd = exec.Command("/bin/sh", "-c", "exec "+line)
 	}
 	cmd.Env = append(os.Environ(), "OSTRAKA_ROOT_ACCESS_KEY="+s.c.access, "OSTRAKA_ROOT_SECRET_KEY="+s.c.secret)
-	fmt.Fprintf(s.log, "--- start %s\n", time.Now().UTC().Format("15:04:05.000"))
-	cmd.Stdout, cmd.Stderr = s.log, s.log
+	fmt.Fprintf(&s.log, "--- start %s\n", time.Now().UTC().Format("15:04:05.000"))
 	// Child processes that keep the pipe open must not block Wait.
 	cmd.WaitDelay = 5 * time.Second
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	exited := make(chan struct{})
-	s.cmd, s.exited = cmd, exited
-	go func() {
-		s.end = cmd.Wait()
-		close(exited)
-	}()
-	return nil
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	s.proc, err = harness.Supervise(cmd, &s.log)
+	return err
 }
 
 // start launches the process, waits until it responds, and returns the elapsed time.
@@ -150,42 +105,30 @@ func (s *server) start(ctx context.Context) (time.Duration, error) {
 	if err := s.launch(); err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
-	defer cancel()
-	var last error
-	for {
-		call, done := context.WithTimeout(ctx, 5*time.Second)
-		_, err := s.core.ListBuckets(call)
-		done()
-		if err == nil {
-			return time.Since(begin), nil
-		}
-		if ctx.Err() == nil {
-			last = err
-		}
-		select {
-		case <-s.exited:
-			return 0, fmt.Errorf("%w: %v", errEnded, s.end)
-		case <-ctx.Done():
-			return 0, fmt.Errorf("the server did not respond within %v: %w", startPatience, last)
-		case <-time.After(10 * time.Millisecond):
-		}
+	err := s.proc.WaitReady(ctx, startPatience, 10*time.Millisecond, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		_, err := s.core.ListBuckets(ctx)
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("the server did not respond: %w", err)
 	}
+	return time.Since(begin), nil
 }
 
 // killGroup kills the process group and does not wait.
 func (s *server) killGroup() {
-	if s.cmd != nil {
-		// The group contains only the server and its children. It may have exited already.
-		_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL)
+	if s.proc != nil {
+		s.proc.SendKill()
 	}
 }
 
 // gone waits for the killed process to exit.
 func (s *server) gone() {
-	if s.cmd != nil {
-		<-s.exited
-		s.cmd = nil
+	if s.proc != nil {
+		<-s.proc.Exited
+		s.proc = nil
 		s.web.CloseIdleConnections()
 	}
 }
@@ -194,7 +137,7 @@ func (s *server) kill() { s.killGroup(); s.gone() }
 
 // holds lists the files that the process has open under dir.
 func (s *server) holds(dir string) (out []string) {
-	fds, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.cmd.Process.Pid))
+	fds, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.proc.Pid))
 	if err != nil {
 		return []string{err.Error()}
 	}
@@ -207,57 +150,16 @@ func (s *server) holds(dir string) (out []string) {
 	return out
 }
 
-// metric reads the sum of the samples of one metric whose labels contain label.
-func (s *server) metric(name, label string) (int, error) {
-	resp, err := s.web.Get("http://" + s.addr + "/-/metrics")
-	if err != nil {
-		return 0, err
-	}
-	defer resp.Body.Close()
-	sum, found := 0.0, false
-	lines := bufio.NewScanner(io.LimitReader(resp.Body, 8<<20))
-	for lines.Scan() {
-		rest, ok := strings.CutPrefix(lines.Text(), name)
-		if !ok || rest == "" || rest[0] != '{' && rest[0] != ' ' || !strings.Contains(rest, label) {
-			continue
-		}
-		v, err := strconv.ParseFloat(rest[strings.LastIndexByte(rest, ' ')+1:], 64)
-		if err != nil {
-			return 0, err
-		}
-		sum, found = sum+v, true
-	}
-	if err := lines.Err(); err != nil {
-		return 0, err
-	}
-	if !found {
-		return 0, fmt.Errorf("no metric %s %s", name, label)
-	}
-	return int(sum), nil
-}
-
 // waitMetric polls until the metric has the value.
 func (s *server) waitMetric(ctx context.Context, limit time.Duration, name, label string, want int) error {
-	deadline := time.Now().Add(limit)
-	for {
-		got, err := s.metric(name, label)
-		if err == nil && got == want {
-			return nil
+	return harness.Poll(ctx, limit, 20*time.Millisecond, func(context.Context) error {
+		got, err := harness.Metric(s.web, "http://"+s.addr, name, label)
+		if err == nil && int(got) != want {
+			err = fmt.Errorf("%s{%s} is %v, want %d", name, label, got, want)
 		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("after %v %s{%s} is %d, want %d: %w", limit, name, label, got, want, errors.Join(err, errNotYet))
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+		return err
+	})
 }
-
-var errEnded = errors.New("the server exited before it responded")
-
-var errNotYet = errors.New("not yet")
 
 // inspect returns an error unless every drive has the record and a verified shard of every chunk.
 func (s *server) inspect(ctx context.Context, bucket, key string) error {
