@@ -30,25 +30,6 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
 )
 
-// opened opens a store on the given directories, and closes it at the end of the test.
-func opened(t *testing.T, set func(*config.Server), dirs ...string) *stack {
-	t.Helper()
-	cfg := &config.Server{Drives: dirs, Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
-	if set != nil {
-		set(cfg)
-	}
-	s, err := open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := s.close(context.Background()); err != nil {
-			t.Error(err)
-		}
-	})
-	return s
-}
-
 // backedUp returns a store that has a user with an access key and two buckets, and a backup of that
 // store.
 func backedUp(t *testing.T) (s *stack, file string) {
@@ -199,17 +180,13 @@ func forget(t *testing.T, dirs ...string) {
 
 func TestStagedBackupRestoresALostControlPlane(t *testing.T) {
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	cfg := &config.Server{Drives: dirs, Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
+	cfg := testConfig(dirs...)
 	run := func(f func(s *stack)) error {
-		s, err := open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
+		s, err := tryOpen(t, cfg)
 		if err != nil {
 			return err
 		}
-		defer func() {
-			if err := s.close(context.Background()); err != nil {
-				t.Error(err)
-			}
-		}()
+		defer mustClose(t, s)
 		f(s)
 		return nil
 	}
@@ -300,10 +277,8 @@ func TestStagedBackupIsRejectedWhileOtherNodesRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	cfg := &config.Server{Drives: []string{dir}, Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
-	start := func() (*stack, error) {
-		return open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
-	}
+	cfg := testConfig(dir)
+	start := func() (*stack, error) { return tryOpen(t, cfg) }
 	s, err := start()
 	if err != nil {
 		t.Fatal(err)

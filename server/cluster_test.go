@@ -1,63 +1,22 @@
 package server
 
 import (
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"log/slog"
-	"net"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/server/internal/peer"
 )
-
-// oneNode opens a cluster that consists of one node.
-func oneNode(t *testing.T) (*stack, *config.Server) {
-	t.Helper()
-	listen := func() net.Listener {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return l
-	}
-	nodes, gossip := listen(), listen()
-	at := nodes.Addr().String()
-	cfg := &config.Server{
-		Drives:          []string{t.TempDir()},
-		RootAccessKey:   "rootaccess",
-		RootSecretKey:   "rootsecretkey-of-tests",
-		Region:          "us-east-1",
-		ShutdownTimeout: 20 * time.Second,
-		Role:            config.ServerRole,
-		Cluster:         config.Cluster{NodeAddress: at, Advertise: at, GossipAddress: gossip.Addr().String(), SecretFile: filepath.Join(t.TempDir(), "secret")},
-	}
-	if err := gossip.Close(); err != nil { // Free the port for the server.
-		t.Fatal(err)
-	}
-	s, err := open(t.Context(), func(error) {}, cfg, nodes, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := s.close(context.Background()); err != nil {
-			t.Error(err)
-		}
-	})
-	return s, cfg
-}
 
 // A client with only the gateway secret must not be able to get a certificate for a storage node's
 // ID. With such a certificate, it could receive that node's traffic.

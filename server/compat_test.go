@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"log/slog"
 	"testing"
 	"time"
 
@@ -16,7 +15,7 @@ func TestAStaleDriveDoesNotRestoreMinIOMode(t *testing.T) {
 	drives := []string{t.TempDir()}
 	run := func(compat string, env map[string]config.Secret) (minio bool, err error) {
 		cfg := &config.Server{Drives: drives, Compat: compat, MinIOEnv: env, Region: "us-east-1", ShutdownTimeout: time.Minute}
-		s, err := open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
+		s, err := tryOpen(t, cfg)
 		if err != nil {
 			return false, err
 		}

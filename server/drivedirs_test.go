@@ -3,17 +3,14 @@ package server
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/internal/config"
 )
 
 // formed creates a store with n drives, shuts it down, and returns the drive directories.
@@ -22,14 +19,7 @@ func formed(t *testing.T, n int) (dirs []string) {
 	for range n {
 		dirs = append(dirs, t.TempDir())
 	}
-	cfg := &config.Server{Drives: dirs, RootAccessKey: "rootaccess", RootSecretKey: "rootsecretkey-of-tests", Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
-	s, err := open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.close(context.Background()); err != nil {
-		t.Fatal(err)
-	}
+	mustClose(t, opened(t, setRootKeys, dirs...))
 	return dirs
 }
 
@@ -37,11 +27,7 @@ func formed(t *testing.T, n int) (dirs []string) {
 // that an operator has just emptied for a new drive.
 func TestNothingIsWrittenIntoADirectoryThatWasEmptied(t *testing.T) {
 	dirs := formed(t, 4)
-	cfg := &config.Server{Drives: dirs, RootAccessKey: "rootaccess", RootSecretKey: "rootsecretkey-of-tests", Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
-	s, err := open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := opened(t, setRootKeys, dirs...)
 	defer func() { _ = s.close(context.Background()) }() // Close fails because a drive is missing.
 	if got := s.openDirs(); !slices.Equal(got, dirs) {
 		t.Fatalf("open are %q of %q", got, dirs)

@@ -1,9 +1,6 @@
 package server
 
 import (
-	"context"
-	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -13,38 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/internal/config"
 )
-
-// gatewayOf opens a gateway that joins a node's cluster.
-func gatewayOf(t *testing.T, node *config.Server) *stack {
-	t.Helper()
-	var listeners [2]net.Listener
-	for i := range listeners {
-		var err error
-		if listeners[i], err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	at := listeners[0].Addr().String()
-	cfg := &config.Server{Region: node.Region, ShutdownTimeout: node.ShutdownTimeout, Role: config.GatewayRole, Cluster: config.Cluster{
-		NodeAddress: at, Advertise: at, GossipAddress: listeners[1].Addr().String(), SecretFile: node.SecretFile, Join: []string{node.Advertise},
-	}}
-	cfg.RootAccessKey, cfg.RootSecretKey = node.RootAccessKey, node.RootSecretKey
-	if err := listeners[1].Close(); err != nil { // Free the port for the gateway.
-		t.Fatal(err)
-	}
-	s, err := open(t.Context(), func(error) {}, cfg, listeners[0], processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := s.close(context.Background()); err != nil {
-			t.Error(err)
-		}
-	})
-	return s
-}
 
 // Every route of a node must be forwarded by a gateway, be local by design (see admin.Route), or
 // be rejected because it carries secrets. The requests are invalid, so that they change nothing.

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"io/fs"
@@ -15,12 +14,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/s3api"
 )
 
@@ -72,7 +69,7 @@ func TestMetricsPageIsCurrent(t *testing.T) {
 func openWithAllMetrics(t *testing.T) *admin.Metrics {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
-	cfg := &config.Server{Drives: []string{t.TempDir()}, Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
+	cfg := testConfig(t.TempDir())
 	cfg.AccessLog = "-"
 	logs, err := openLogs(cfg, io.Discard, log)
 	if err != nil {
@@ -87,11 +84,7 @@ func openWithAllMetrics(t *testing.T) *admin.Metrics {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := s.close(context.Background()); err != nil {
-			t.Error(err)
-		}
-	})
+	t.Cleanup(func() { mustClose(t, s) })
 	return s.metrics
 }
 

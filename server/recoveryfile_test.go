@@ -3,7 +3,6 @@ package server
 import (
 	"bytes"
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -80,8 +79,8 @@ func TestRestoreRefusesALayoutThatIsOlderThanADrive(t *testing.T) {
 		f.lose()
 		f.check(backup.Lay(f.dir, saved))
 		start := func() error {
-			cfg := &config.Server{Drives: []string{f.dir}, Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
-			_, err := open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
+			cfg := testConfig(f.dir)
+			_, err := tryOpen(t, cfg)
 			return err
 		}
 		if err := start(); !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "ostraka salvage") {
@@ -214,8 +213,8 @@ func TestRestoreTakesOverAReplacementOnlyIfItsEpochHasServedNoWrite(t *testing.T
 			f.check(os.WriteFile(filepath.Join(dir, backup.RecoveryName), file, 0o600))
 		}
 		f.check(new(backup.Request).Stage(f.dir))
-		cfg := &config.Server{Drives: dirs, Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
-		s, err := open(ctx, nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
+		cfg := testConfig(dirs...)
+		s, err := tryOpen(t, cfg)
 		if err == nil {
 			if list := s.control.Replacements(); len(list) != 1 || list[0].Term <= term {
 				t.Errorf("got the replacements %+v, want one with a term above %d", list, term)

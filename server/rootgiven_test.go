@@ -1,15 +1,12 @@
 package server
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
-	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
-	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
 )
@@ -17,16 +14,7 @@ import (
 // A root secret key that is too short must be accepted if the store may already be using it, and
 // rejected if it is known to be new.
 func TestShortSecretsInUseKeepWorking(t *testing.T) {
-	cfg := &config.Server{Drives: []string{t.TempDir()}, RootAccessKey: "rootaccess", RootSecretKey: "rootsecretkey-of-tests", Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
-	s, err := open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := s.close(context.Background()); err != nil {
-			t.Error(err)
-		}
-	}()
+	s := opened(t, setRootKeys, t.TempDir())
 	short := rootkeys.Keys{Access: "admin", Secret: "password"}
 	for noted := false; !noted; {
 		// Wait until the server has recorded the root keys that it was started with.

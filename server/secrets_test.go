@@ -1,8 +1,6 @@
 package server
 
 import (
-	"context"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -67,22 +65,9 @@ func allSealed(t *testing.T, s *stack, when string, want int) {
 
 func TestControlPlaneSecretsAreEncrypted(t *testing.T) {
 	file := t.TempDir() + "/master-keys"
-	cfg := &config.Server{Drives: []string{t.TempDir()}, MasterKeyFile: file, Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
-	log := slog.New(slog.DiscardHandler)
-	start := func() *stack {
-		s, err := open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, log)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return s
-	}
-	end := func(s *stack) {
-		if err := s.close(context.Background()); err != nil {
-			t.Error(err)
-		}
-	}
+	dir := t.TempDir()
+	start := func() *stack { return opened(t, func(c *config.Server) { c.MasterKeyFile = file }, dir) }
 	s := start()
-	defer func() { end(s) }()
 	allSealed(t, s, "a new store", 2)
 	access, keys := s.keys.Root.AccessKey, s.keys.Root.Current()
 
@@ -127,7 +112,7 @@ func TestControlPlaneSecretsAreEncrypted(t *testing.T) {
 		}
 	}
 
-	end(s)
+	mustClose(t, s)
 	s = start()
 	if id, _, ok := s.keys.Root.Secret(t.Context(), access); s.keys.Root.AccessKey != access || !ok || id != keys.Secret {
 		t.Error("after the next start the root keys are others")

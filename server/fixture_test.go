@@ -1,0 +1,78 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/config"
+)
+
+// testConfig returns the configuration of a standalone server that generates its root credentials.
+func testConfig(dirs ...string) *config.Server {
+	return &config.Server{Drives: dirs, Region: "us-east-1", ShutdownTimeout: 20 * time.Second}
+}
+
+func setRootKeys(cfg *config.Server) {
+	cfg.RootAccessKey, cfg.RootSecretKey = "rootaccess", "rootsecretkey-of-tests"
+}
+
+// tryOpen opens a standalone server without listeners. The caller must close it.
+func tryOpen(t *testing.T, cfg *config.Server) (*stack, error) {
+	return open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
+}
+
+// mustClose closes s. Closing it again does nothing.
+func mustClose(t *testing.T, s *stack) {
+	t.Helper()
+	mustSucceed(t, s.close(context.Background()))
+}
+
+// opened opens a store on the given directories, and closes it at the end of the test.
+func opened(t *testing.T, set func(*config.Server), dirs ...string) *stack {
+	t.Helper()
+	cfg := testConfig(dirs...)
+	if set != nil {
+		set(cfg)
+	}
+	s, err := tryOpen(t, cfg)
+	mustSucceed(t, err)
+	t.Cleanup(func() { mustClose(t, s) })
+	return s
+}
+
+// openMember opens a member of a cluster on free loopback ports, which it records in cfg.
+func openMember(t *testing.T, cfg *config.Server) *stack {
+	t.Helper()
+	nodes, err := net.Listen("tcp", "127.0.0.1:0")
+	mustSucceed(t, err)
+	gossip, err := net.Listen("tcp", "127.0.0.1:0")
+	mustSucceed(t, err)
+	cfg.NodeAddress, cfg.Advertise, cfg.GossipAddress = nodes.Addr().String(), nodes.Addr().String(), gossip.Addr().String()
+	mustSucceed(t, gossip.Close()) // Free the port for the server.
+	s, err := open(t.Context(), func(error) {}, cfg, nodes, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
+	mustSucceed(t, err)
+	t.Cleanup(func() { mustClose(t, s) })
+	return s
+}
+
+// oneNode opens a cluster that consists of one node.
+func oneNode(t *testing.T) (*stack, *config.Server) {
+	t.Helper()
+	cfg := testConfig(t.TempDir())
+	setRootKeys(cfg)
+	cfg.Role, cfg.SecretFile = config.ServerRole, filepath.Join(t.TempDir(), "secret")
+	return openMember(t, cfg), cfg
+}
+
+// gatewayOf opens a gateway that joins a node's cluster.
+func gatewayOf(t *testing.T, node *config.Server) *stack {
+	t.Helper()
+	cfg := testConfig()
+	cfg.RootAccessKey, cfg.RootSecretKey = node.RootAccessKey, node.RootSecretKey
+	cfg.Role, cfg.SecretFile, cfg.Join = config.GatewayRole, node.SecretFile, []string{node.Advertise}
+	return openMember(t, cfg)
+}
