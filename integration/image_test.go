@@ -336,7 +336,7 @@ func TestEveryImageOpensAndReadsBack(t *testing.T) {
 			}
 			im.compare(t, ctx, startAll(t, all), "started again")
 			im.People.compare(t, all[0].server, "started again")
-			im.People.compareConfiguration(t, all[0].server)
+			im.People.compareConfiguration(t, all[0].server, name)
 			im.Features.compare(t, all[0].server)
 			im.Features.exercise(t, all[0].server)
 			im.checkRecoveryFiles(t, name)

@@ -3,6 +3,7 @@ package integration
 import (
 	"encoding/json"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -99,11 +100,21 @@ func answers(root awsCLI, questions []string) map[string]string {
 	return all
 }
 
-// compareConfiguration repeats the configuration queries that are recorded in the image. Each query
-// starts the aws CLI, which is slow, so tests call this only once per image.
-func (p *imagePeople) compareConfiguration(t *testing.T, s *server) {
+// cliImage is the image whose configuration is also read with the aws CLI, which is slow to start.
+const cliImage = "v10-one.tar.gz"
+
+// compareConfiguration repeats the configuration queries that are recorded in the image.
+func (p *imagePeople) compareConfiguration(t *testing.T, s *server, archive string) {
 	t.Helper()
 	if p == nil {
+		return
+	}
+	for q, want := range p.Answers {
+		if got := queryLikeCLI(t, s, q); got != want {
+			t.Errorf("%s with the SDK:\n%s\nand was\n%s", q, got, want)
+		}
+	}
+	if filepath.Base(archive) != cliImage {
 		return
 	}
 	for q, got := range answers(newAWS(t, s), slices.Collect(maps.Keys(p.Answers))) {

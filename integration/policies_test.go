@@ -10,7 +10,8 @@ import (
 // role has the permissions of the policy's default version.
 func TestRolesAndPoliciesAsTerraformManagesThem(t *testing.T) {
 	t.Parallel()
-	root := newAWS(t, start(t, 4))
+	s := start(t, 4)
+	root := newAWS(t, s)
 	value := func(query string, args ...string) string {
 		t.Helper()
 		return strings.TrimSpace(root.run(append(args, "--query", query, "--output", "text")...))
@@ -24,9 +25,10 @@ func TestRolesAndPoliciesAsTerraformManagesThem(t *testing.T) {
 	allows := func(action string) string {
 		return `{"Statement":[{"Action":"` + action + `","Effect":"Allow","Resource":"*"}],"Version":"2012-10-17"}`
 	}
-	root.run("s3api", "create-bucket", "--bucket", "site")
-	root.run("s3api", "put-object", "--bucket", "site", "--key", "index.html")
-	ci := root.person("ci", allows("sts:AssumeRole"))
+	s.bucket(t, "site")
+	put(t, s.s3(), "site", "index.html", nil)
+	key := s.createUser("ci", allows("sts:AssumeRole"))
+	ci := root.as(pair{key.AccessKeyID, key.SecretAccessKey})
 	user := value("User.Arn", "iam", "get-user", "--user-name", "ci")
 	trust := `{"Statement":[{"Action":"sts:AssumeRole","Effect":"Allow","Principal":{"AWS":"` + user + `"}}],"Version":"2012-10-17"}`
 
@@ -49,13 +51,13 @@ func TestRolesAndPoliciesAsTerraformManagesThem(t *testing.T) {
 	deploys := root.as(pair{session[0], session[1]})
 	deploys.token = session[2]
 	deploys.run("s3", "cp", "s3://site/index.html", "-")
-	deploys.refuses("AccessDenied", "s3api", "put-object", "--bucket", "site", "--key", "new")
+	s.wantS3(deploys.credentials(), "PUT /site/new", "AccessDenied")
 
 	// Update.
 	version := value("PolicyVersion.VersionId", "iam", "create-policy-version", "--policy-arn", policy, "--policy-document", allows("s3:PutObject"), "--no-set-as-default")
-	deploys.refuses("AccessDenied", "s3api", "put-object", "--bucket", "site", "--key", "new")
+	s.wantS3(deploys.credentials(), "PUT /site/new", "AccessDenied")
 	root.run("iam", "set-default-policy-version", "--policy-arn", policy, "--version-id", version)
-	deploys.run("s3api", "put-object", "--bucket", "site", "--key", "new")
+	s.wantS3(deploys.credentials(), "PUT /site/new", "")
 	root.run("iam", "update-assume-role-policy", "--role-name", "deploy", "--policy-document", trust)
 	root.run("iam", "update-role-description", "--role-name", "deploy", "--description", "puts the site online")
 	root.run("iam", "update-role", "--role-name", "deploy", "--max-session-duration", "7200")
@@ -72,5 +74,5 @@ func TestRolesAndPoliciesAsTerraformManagesThem(t *testing.T) {
 	root.run("iam", "delete-policy", "--policy-arn", policy)
 	root.refuses("NoSuchEntity", "iam", "get-policy", "--policy-arn", policy)
 	root.refuses("NoSuchEntity", "iam", "get-role", "--role-name", "deploy")
-	deploys.refuses("InvalidToken", "s3api", "put-object", "--bucket", "site", "--key", "new")
+	s.wantS3(deploys.credentials(), "PUT /site/new", "InvalidToken")
 }

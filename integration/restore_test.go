@@ -1,12 +1,15 @@
 package integration
 
 import (
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
 )
 
 // backup redirects a control plane backup to a file, like a shell, and checks that other users
@@ -37,26 +40,28 @@ func (s *server) backup() (file string) {
 func TestTheControlPlaneComesBackOnEmptyMachines(t *testing.T) {
 	t.Parallel()
 	lost := start(t, 2, "--master-key-file", filepath.Join(t.TempDir(), "master-keys"))
-	root := newAWS(t, lost)
-	root.run("s3api", "create-bucket", "--bucket", "photos")
-	root.run("s3api", "create-bucket", "--bucket", "copied")
-	root.run("s3api", "put-bucket-versioning", "--bucket", "photos", "--versioning-configuration", "Status=Enabled")
+	old := newImportClient(t, lost.addr, accessKey, secretKey)
+	old.bucket("photos", true, false)
+	old.bucket("copied", false, false)
 	policy := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:PutObject","Resource":["arn:aws:s3:::photos/*","arn:aws:s3:::copied/*"]}]}`
-	ann := root.person("ann", policy)
+	ann := lost.createUser("ann", policy)
 	lost.master("rotate", "--master")
-	bob := root.person("bob", policy)
-	own := strings.TrimSpace(root.run("sts", "get-caller-identity", "--query", "Account", "--output", "text"))
-	root.run("s3api", "put-bucket-policy", "--bucket", "copied", "--policy",
-		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::`+own+`:user/ann"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::copied/*"}]}`)
+	bob := lost.createUser("bob", policy)
+	_, own, _ := strings.Cut(lost.queryAs(rootCredentials, http.StatusOK, "sts:GetCallerIdentity"), "<Account>")
+	own, _, _ = strings.Cut(own, "<")
+	policy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::` + own + `:user/ann"},` +
+		`"Action":"s3:GetObject","Resource":"arn:aws:s3:::copied/*"}]}`
+	if err := lost.clientOf(rootPair).SetBucketPolicy(t.Context(), "copied", policy); err != nil {
+		t.Fatal(err)
+	}
 	file := lost.backup()
 	lost.kill()
 
 	s := start(t, 2)
-	root.s, ann.s, bob.s = s, s, s
 	// like a client that copies the objects back
-	root.run("s3api", "create-bucket", "--bucket", "copied")
-	root.run("s3api", "put-object", "--bucket", "copied", "--key", "of-before")
-	ann.refuses("InvalidAccessKeyId", "s3api", "put-object", "--bucket", "copied", "--key", "k")
+	s.bucket(t, "copied")
+	put(t, s.s3(), "copied", "of-before", nil)
+	s.wantS3(ann, "PUT /copied/k", "InvalidAccessKeyId")
 	if out, stderr, err := s.ostraka("admin", "restore", "--dry-run", file); err != nil || !strings.Contains(out, "1 created, 1 configured, 0 unchanged") {
 		t.Fatalf("a dry run: %v\n%s%s", err, out, stderr)
 	}
@@ -74,14 +79,14 @@ func TestTheControlPlaneComesBackOnEmptyMachines(t *testing.T) {
 	if out, stderr, err := s.ostraka("admin", "restore", file); err != nil {
 		t.Fatalf("admin restore: %v\n%s%s", err, out, stderr)
 	}
-	for _, who := range []awsCLI{ann, bob} {
-		who.run("s3api", "put-object", "--bucket", "photos", "--key", "k")
-		who.refuses("AccessDenied", "s3api", "delete-object", "--bucket", "photos", "--key", "k")
+	for _, who := range []aws.Credentials{ann, bob} {
+		s.wantS3(who, "PUT /photos/k", "")
+		s.wantS3(who, "DELETE /photos/k", "AccessDenied")
 	}
-	ann.run("s3api", "get-object", "--bucket", "copied", "--key", "of-before", filepath.Join(t.TempDir(), "o"))
-	bob.refuses("AccessDenied", "s3api", "get-object", "--bucket", "copied", "--key", "of-before", filepath.Join(t.TempDir(), "o"))
-	if got := root.run("s3api", "get-bucket-versioning", "--bucket", "photos"); !strings.Contains(got, "Enabled") {
-		t.Errorf("the versioning of a bucket is %s", got)
+	s.wantS3(ann, "GET /copied/of-before", "")
+	s.wantS3(bob, "GET /copied/of-before", "AccessDenied")
+	if got, err := s.clientOf(rootPair).GetBucketVersioning(t.Context(), "photos"); err != nil || !got.Enabled() {
+		t.Errorf("the versioning of a bucket is %+v, %v", got, err)
 	}
 
 	bad := filepath.Join(t.TempDir(), "bad")

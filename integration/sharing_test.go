@@ -31,13 +31,9 @@ func TestFoldersAreSharedByPolicy(t *testing.T) {
 	cli := newAWS(t, s)
 	s.start()
 	partner := s.tenant("partner")
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, []byte("content"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	cli.run("s3", "mb", "s3://downloads")
+	s.bucket(t, "downloads")
 	for _, key := range []string{"public/file", "partner/file", "file"} {
-		cli.run("s3", "cp", file, "s3://downloads/"+key)
+		put(t, s.s3(), "downloads", key, []byte("content"))
 	}
 	if got := s.anybody("/downloads/public/file"); got != http.StatusForbidden {
 		t.Errorf("before anything is shared: %d", got)
