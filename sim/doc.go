@@ -123,7 +123,7 @@
 // TestSimDisaster goes beyond m failures on one server. Drives are destroyed, swapped, corrupted,
 // rolled back or temporarily offline, and the power fails during the recovery. The run compares the
 // safety decision, the status, salvage, the list of lost objects and the recovered store with an
-// inventory of the disks. With -mutations, TestSimDisasterMutations runs it with deliberate bugs.
+// inventory of the disks. With -mutations, TestSimDisasterMutations checks that it detects bugs.
 //
 // A drive hang is injected between the gateway and the drive, not in the file system. Drives hold
 // locks during I/O, and a goroutine that waits for a lock stops the virtual clock.
