@@ -4,12 +4,14 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
 	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/metadata/reconfig"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -149,7 +151,7 @@ func (s *State) Restarting(x Loss) (n int) {
 
 // MustYield reports whether a replacement or plan must not start to change a partition, because
 // another one goes first. Without a write quorum, a change needs all survivors, so two changes that
-// each stopped some of them would block each other. The order is: started moves, replacements by
+// each stopped some of them would both have to retry. The order is: started moves, replacements by
 // ID, other moves.
 func (s *State) MustYield(id uint64, g placement.Group) bool {
 	if Survivors(g, s.Retired) >= g.Quorum.W {
@@ -163,6 +165,27 @@ func (s *State) MustYield(id uint64, g placement.Group) bool {
 	}
 	first := slices.IndexFunc(s.replacements, func(r Replacement) bool { return g.Position(r.Old) >= 0 })
 	return first >= 0 && s.replacements[first].ID != id
+}
+
+// SupersededAttempts returns the attempts of replacements and plans that can no longer publish an
+// epoch, for a membership change that starts from l. It returns nil if l is older than the layout
+// of s, because the change could then undo an epoch that one of the attempts has published. For the
+// same reason, it never lists an unknown transition: a restore may have forgotten its epochs.
+func (s *State) SupersededAttempts(l *placement.Layout) metadata.Superseded {
+	if !s.Supports(upgrade.LostPartitions) || l.Number() < s.layout.Number() {
+		return nil
+	}
+	terms := metadata.Superseded{}
+	for _, id := range s.moves.abandoned {
+		terms[id] = math.MaxUint64
+	}
+	for _, r := range s.replacements {
+		terms[r.ID] = r.Term
+	}
+	if p := s.moves.plan; p != nil {
+		terms[p.ID] = p.Term
+	}
+	return terms
 }
 
 // HoldsShards reports whether the unreferenced shards of a partition's keys must be kept.

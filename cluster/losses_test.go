@@ -1,11 +1,14 @@
 package cluster
 
 import (
+	"maps"
+	"math"
 	"slices"
 	"testing"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -119,4 +122,29 @@ func TestForcedRemovalAbandonsSeveralReplacements(t *testing.T) {
 	if m.finish(); m.s.Abandoned() != nil {
 		t.Errorf("replacements %v are remembered after the plan", m.s.Abandoned())
 	}
+}
+
+func TestSupersededAttemptsListOnlyTermsThatCannotPublish(t *testing.T) {
+	m := newMoving(t, "superseded", 8, 2, 2)
+	check := func(when string, l *placement.Layout, want metadata.Superseded) {
+		t.Helper()
+		if got := m.s.SupersededAttempts(l); !maps.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", when, got, want)
+		}
+	}
+	m.must(&command{op: opApplyPlan, move: moveCommand{layout: m.s.Layout().Number(), moves: m.drained(8), leaving: []uint16{8}}})
+	for id := uint64(2); id <= 3; id++ {
+		m.must(&command{op: opBeginReplace, old: uint16(id), drive: newDrive(90 + id)})
+		m.must(&command{op: opTakeOver, id: id})
+	}
+	check("before finalization", m.s.Layout(), nil)
+	m.must(&command{op: opFinalize, version: Version})
+	if err := m.abandon(10); err != nil {
+		t.Fatal(err)
+	}
+	before := m.s.Layout()
+	m.must(&command{op: opPublishSwap, id: 2, term: 1, partitions: before.PartitionsOf(2)})
+	m.must(&command{op: opTakeOver, id: 2})
+	check("with an outdated layout", before, nil)
+	check("with the current layout", m.s.Layout(), metadata.Superseded{1: m.s.moves.plan.Term, 2: 2, 3: math.MaxUint64})
 }

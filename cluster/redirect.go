@@ -274,8 +274,8 @@ func (s *State) Abandons(drives []uint16) bool {
 	return n > 1 || n == 1 && s.moves.plan != nil
 }
 
-// Abandoned returns the IDs of canceled replacements that may still block partitions. The next move
-// of such a partition must use that ID as its transition, like a redirected move (see turn).
+// Abandoned returns the IDs of canceled replacements that may still block partitions. The next
+// membership change of such a partition takes it over; see SupersededAttempts.
 func (s *State) Abandoned() []uint64 { return s.moves.abandoned }
 
 // takenOver builds a plan for the remaining work of a replacement whose destination drive is

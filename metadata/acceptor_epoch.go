@@ -41,6 +41,15 @@ func (r epochRow) over() uint64 {
 // wedged), and the next epoch is not installed yet.
 func (r epochRow) ended() bool { return r.wedged > 0 && r.installed <= r.wedged }
 
+// takenOver returns r as if an earlier term of m's transition had written it, provided that a
+// superseded attempt of another transition has. Otherwise it returns r.
+func (r epochRow) takenOver(m *WedgeRequest) epochRow {
+	if r.transition != 0 && r.transition != m.Transition && r.term < m.Superseded[r.transition] {
+		r.transition, r.term = m.Transition, 0
+	}
+	return r
+}
+
 // judgeWedge decides whether the coordinator of a membership change may stop (wedge) the given
 // epoch on this drive. It returns the resulting membership state.
 func judgeWedge(r epochRow, epoch, transition, term uint64, floor Ballot) (next epochRow, ok bool) {
@@ -288,7 +297,7 @@ func (a *Acceptor) Wedge(_ context.Context, m *WedgeRequest) (*WedgeReply, error
 		}
 		reply.Floors[i], reply.Installed[i] = a.floor(p), r.installed
 		reply.Hint = record.MaxBallot(reply.Hint, reply.Floors[i])
-		next, ok := judgeWedge(r, m.Epochs[i], m.Transition, m.Term, m.Floor)
+		next, ok := judgeWedge(r.takenOver(m), m.Epochs[i], m.Transition, m.Term, m.Floor)
 		published, member := a.epoch(p)
 		if !ok || published > m.Epochs[i] {
 			reply.Refused = append(reply.Refused, p)

@@ -78,6 +78,7 @@ type (
 	VersionsReply       = record.VersionsReply
 	VersionsRequest     = record.VersionsRequest
 	WedgeReply          = record.WedgeReply
+	Superseded          = record.Superseded
 	WedgeRequest        = record.WedgeRequest
 
 	Membership = reconfig.Membership

@@ -188,7 +188,13 @@ func (m *memShards) Persist(_ context.Context, _ Address, s *Persist) error {
 	return nil
 }
 
+// damagedInline is inline data that fails its checksum.
+const damagedInline = "damaged inline data"
+
 func (m *memShards) Row(_ *Address, s *Persist) (Op, error) {
+	if string(s.Inline) == damagedInline {
+		return Op{}, errs.E("memShards", errs.Corrupt, "wrong checksum")
+	}
 	if err := m.Room(); err != nil {
 		return Op{}, err
 	}

@@ -45,6 +45,9 @@ type Swap struct {
 	// Yield, if set, selects groups that are skipped unless this transition has already blocked
 	// them.
 	Yield func(placement.Group) bool
+	// Superseded lists the attempts from which the change takes over blocked partitions. Layout
+	// must contain every epoch that those attempts have published.
+	Superseded record.Superseded
 	// Fences are the bucket epochs known to the control plane. They are merged with the fences that
 	// the drives report.
 	Fences []record.Fence

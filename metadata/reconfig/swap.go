@@ -32,7 +32,7 @@ const (
 //
 // Any other error, or a crash, may leave partitions blocked between two epochs (wedged). Such
 // partitions reject messages as Stale until another Swap succeeds under a higher term of the same
-// transition. No data is lost in either case.
+// transition, or lists this attempt in Superseded. No data is lost in either case.
 func (c *Mover) Swap(ctx context.Context, sw Swap) (SwapReport, error) {
 	s, err := c.newSwapRun(&sw)
 	if err != nil {
@@ -317,7 +317,7 @@ func (s *swapRun) lose(d *swapDrive) {
 }
 
 func (s *swapRun) request(d *swapDrive, floor record.Ballot) *record.WedgeRequest {
-	m := &record.WedgeRequest{Drive: d.num, Transition: s.sw.Transition, Term: s.sw.Term, Floor: floor}
+	m := &record.WedgeRequest{Drive: d.num, Transition: s.sw.Transition, Term: s.sw.Term, Floor: floor, Superseded: s.sw.Superseded}
 	for _, t := range d.sits {
 		m.Partitions, m.Epochs = append(m.Partitions, t.p.g.Partition), append(m.Epochs, t.p.g.Epoch)
 	}

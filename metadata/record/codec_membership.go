@@ -1,6 +1,12 @@
 package record
 
-import "github.com/ostraka/ostraka/internal/fields"
+import (
+	"maps"
+	"slices"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/fields"
+)
 
 // maxSlices is the maximum length of a list of digest slices (see Digest).
 const maxSlices = 1 << 16
@@ -169,7 +175,12 @@ func (m *WedgeRequest) AppendTo(b []byte) []byte {
 	b = fields.AppendUint(b, 3, m.Term)
 	b = PutBallot(b, 4, m.Floor)
 	b = fields.AppendUints(b, 5, m.Partitions)
-	return fields.AppendUints(b, 6, m.Epochs)
+	b = fields.AppendUints(b, 6, m.Epochs)
+	var pairs []uint64
+	for _, id := range slices.Sorted(maps.Keys(m.Superseded)) {
+		pairs = append(pairs, id, m.Superseded[id])
+	}
+	return fields.AppendUints(b, 7, pairs)
 }
 
 // Unmarshal decodes the output of AppendTo into m, replacing its contents.
@@ -190,6 +201,17 @@ func (m *WedgeRequest) Unmarshal(b []byte) error {
 			m.Partitions = fields.Uints[uint32](&f.Reader, MaxBatch)
 		case 6:
 			m.Epochs = fields.Uints[uint64](&f.Reader, MaxBatch)
+		case 7:
+			pairs := fields.Uints[uint64](&f.Reader, 2<<16) // Each replacement uses up a drive number.
+			if len(pairs)%2 != 0 {
+				return errs.E("metadata.Wedge", errs.Corrupt, "malformed list of superseded layout changes")
+			}
+			for pair := range slices.Chunk(pairs, 2) {
+				if m.Superseded == nil {
+					m.Superseded = Superseded{}
+				}
+				m.Superseded[pair[0]] = pair[1]
+			}
 		default:
 			f.Unknown()
 		}

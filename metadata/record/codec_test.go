@@ -113,7 +113,8 @@ func samples() map[string]codec {
 		"usage":           &UsageRequest{Slices: []uint16{0, 7, 4095}, Count: 500, Anew: 1790000000123456789},
 		"usage-reply": &UsageReply{Buckets: []BucketUsage{{Bucket: 7, Usage: Usage{{UsageCurrent, "", 3, 1 << 40}, {UsageNoncurrent, "REDUCED_REDUNDANCY", 1, 0},
 			{UsageMarkers, "", 2, 0}, {UsageUploads, "", 0, -5}}}, {Bucket: 9}}, Inexact: []uint16{1, 2}, Counted: 1790000000123456789, Counting: true},
-		"wedge": &WedgeRequest{Drive: 3, Transition: 5, Term: 2, Floor: b, Partitions: []uint32{0, 4095}, Epochs: []uint64{1, 3}},
+		"wedge":          &WedgeRequest{Drive: 3, Transition: 5, Term: 2, Floor: b, Partitions: []uint32{0, 4095}, Epochs: []uint64{1, 3}},
+		"wedge-takeover": &WedgeRequest{Transition: 5, Term: 2, Superseded: Superseded{3: 7, 4: 1}},
 		"wedge-reply": &WedgeReply{Done: true, Hint: b, Refused: []uint32{9}, Begun: []uint32{4}, Floors: []Ballot{{}, b}, Installed: []uint64{0, 2},
 			Fences: []Fence{{Bucket: 7, Epoch: 3}, {}}},
 		"transfer": &TransferRequest{Drive: 3, Transition: 5, Term: 2, Floor: b, Rows: []TransferRow{

@@ -64,7 +64,14 @@ type WedgeRequest struct {
 	Floor            Ballot
 	Partitions       []uint32
 	Epochs           []uint64 // the current epoch of each partition
+	// Superseded lists the attempts of other transitions from which this one may take over. It
+	// requires cluster version 4.
+	Superseded Superseded
 }
+
+// Superseded maps the ID of a transition to a term. The attempts under lower terms can no longer
+// publish an epoch.
+type Superseded map[uint64]uint64
 
 // WedgeReply is the reply to a WedgeRequest. If Done is false, no epoch was stopped, because the
 // request's Floor ballot is not above the ballot in Hint.

@@ -213,7 +213,8 @@ func (h *Moves) wholeBatch(ctx context.Context) int {
 // drives are not an error.
 func (h *Moves) moveSwap(ctx context.Context, m *mover, l *placement.Layout, batch []placement.Move) (done metadata.SwapReport, err error) {
 	s, spreads := m.changeOf(l, batch)
-	s.Patience, s.Lost = swapTimeout(m.fails, h.Timeout), h.Losses().AcceptedAsLost
+	losses := h.Losses()
+	s.Patience, s.Lost, s.Superseded = swapTimeout(m.fails, h.Timeout), losses.AcceptedAsLost, losses.SupersededAttempts(l)
 	h.deletions.waitForDeletions(ctx)
 	if h.Fences != nil {
 		s.Fences = h.Fences()
@@ -228,7 +229,7 @@ func (h *Moves) moveSwap(ctx context.Context, m *mover, l *placement.Layout, bat
 		}
 		return h.Plans.PublishMoves(ctx, m.Plan.ID, m.Term, list, fs, s.Fences)
 	}
-	done, err = h.resumeOrSwap(ctx, s, m.Plan.Abandoned)
+	done, err = h.Mover.Swap(ctx, s)
 	if len(done.Swapped) > 0 {
 		m.State.Swaps++
 		m.State.Pause += done.Pause
@@ -255,23 +256,6 @@ func (h *Moves) moveSwap(ctx context.Context, m *mover, l *placement.Layout, bat
 		err = errs.E("rebalance.moveSwap", errs.Unavailable, "this node has not received the new layout yet")
 	}
 	return done, err
-}
-
-// adoptedTerm is higher than the term of any replacement.
-const adoptedTerm = 1 << 48
-
-// resumeOrSwap runs s, unless it can first make some of the moves under the ID of an abandoned
-// replacement that blocks their partitions. The other moves are then left to the next batch.
-func (h *Moves) resumeOrSwap(ctx context.Context, s metadata.Swap, abandoned []uint64) (metadata.SwapReport, error) {
-	for _, id := range abandoned {
-		adopted := s
-		adopted.Transition, adopted.Term, adopted.Yield = id, adoptedTerm+s.Term, func(placement.Group) bool { return true }
-		if done, err := h.Mover.Swap(ctx, adopted); len(done.Skipped) < len(s.Groups) {
-			done.Skipped = done.Wedged
-			return done, err
-		}
-	}
-	return h.Mover.Swap(ctx, s)
 }
 
 // changeOf returns the membership change for a batch of moves, which must all be of one kind. It

@@ -41,7 +41,8 @@ func (p *MovePlan) pending() []placement.PlannedMove {
 
 // mayMove reports whether the move x can start now. Normally that requires that no shards of the
 // partition are moving. However, x may replace a force-removed member if that member was still
-// receiving shards, or if the partition has no write quorum.
+// receiving shards, or if the shards might wait for x: the partition has no write quorum, or an
+// abandoned replacement may have blocked it.
 func (p *MovePlan) mayMove(l *placement.Layout, x placement.Move) bool {
 	g := l.Group(x.Partition)
 	if g.Former == nil {
@@ -51,7 +52,7 @@ func (p *MovePlan) mayMove(l *placement.Layout, x placement.Move) bool {
 		return false
 	}
 	if _, moving := g.FormerAt(x.Position); !moving {
-		return lacksWriteQuorum(g, p.lost) && l.MayMove(x) == nil
+		return (lacksWriteQuorum(g, p.lost) || len(p.Abandoned) > 0) && l.MayMove(x) == nil
 	}
 	_, err := l.Swap(x.From, x.To, []uint32{x.Partition})
 	return err == nil

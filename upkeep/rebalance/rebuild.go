@@ -364,7 +364,7 @@ func (h *Rebuilds) swap(ctx context.Context, b *rebuild, l *placement.Layout, pa
 			return h.Control.PublishSwap(ctx, b.Replacement.ID, b.Term, partitions)
 		}}
 	losses, local := h.Losses(), h.Replacements()
-	m.Lost = losses.AcceptedAsLost
+	m.Lost, m.Superseded = losses.AcceptedAsLost, losses.SupersededAttempts(l)
 	m.Yield = func(g placement.Group) bool {
 		return losses.MustYield(b.ID, g) || slices.ContainsFunc(local, func(r Replacement) bool { return r.ID < b.ID && g.Position(r.Old) >= 0 })
 	}

@@ -3,16 +3,20 @@ package rebalance_test
 import (
 	"context"
 	"errors"
+	"maps"
+	"math"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/rebalance"
+	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
@@ -20,6 +24,9 @@ import (
 type acceptedLoss struct {
 	drives   []uint16
 	released bool
+	// replaces and abandoned determine the superseded attempts.
+	replaces  *upkeeptest.Replaces
+	abandoned []uint64
 }
 
 func (x *acceptedLoss) AcceptedAsLost(g placement.Group) []uint16 {
@@ -29,10 +36,20 @@ func (x *acceptedLoss) MustYield(uint64, placement.Group) bool { return false }
 func (x *acceptedLoss) HoldsShards(uint32) bool                { return !x.released }
 func (x *acceptedLoss) HoldsAnyShards() bool                   { return !x.released }
 
+func (x *acceptedLoss) SupersededAttempts(*placement.Layout) metadata.Superseded {
+	x.replaces.Mu.Lock()
+	defer x.replaces.Mu.Unlock()
+	terms := maps.Clone(x.replaces.Terms)
+	for _, id := range x.abandoned {
+		terms[id] = math.MaxUint64
+	}
+	return terms
+}
+
 // lose replaces drives with the drives 10 and up. The result accepts no loss yet.
 func (w *world) lose(drives ...uint16) *acceptedLoss {
 	w.Heal() // A write can succeed without the drive that survives.
-	x := new(acceptedLoss)
+	x := &acceptedLoss{replaces: w.Replaces}
 	w.Healer.Config.Retired, w.Healer.Config.Losses = w.Replaces.IsRetired, func() work.Losses { return x }
 	w.Reborn()
 	for i, num := range drives {
@@ -145,7 +162,7 @@ func TestPlanUnblocksThePartitionsOfAnAbandonedReplacement(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 6)
 	want := w.Fill(14)
 	moves := w.drain(2)
-	w.lose(2)
+	loss := w.lose(2)
 	w.Rewire(func(c *upkeep.Config) { c.Control = failingPublish{w} })
 	w.Check()
 	p := w.planned()
@@ -157,7 +174,7 @@ func TestPlanUnblocksThePartitionsOfAnAbandonedReplacement(t *testing.T) {
 	if w.Check(); len(w.Control.Layout().PartitionsOf(2)) == 0 {
 		t.Fatal("the replacement has not blocked any partition")
 	}
-	p.plan.Abandoned = []uint64{abandoned}
+	loss.abandoned = []uint64{abandoned}
 	w.moved(p)
 	w.Same(want)
 }
