@@ -150,8 +150,8 @@ func (h *Handler) withOperator(r *http.Request, id *auth.Identity) *http.Request
 	return r.WithContext(context.WithValue(r.Context(), operatorKey{}, may))
 }
 
-// OperatorMay reports whether the caller of an OrOnBucket route has both the route's admin permission
-// and another one.
+// OperatorMay reports whether the caller of a POST or OrOnBucket route has both the route's admin
+// permission and another one.
 func OperatorMay(ctx context.Context, action auth.Action) bool {
 	may, ok := ctx.Value(operatorKey{}).(func(auth.Action) bool)
 	return ok && may(action)

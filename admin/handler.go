@@ -232,6 +232,8 @@ func (h *Handler) authorized(x Route) http.HandlerFunc {
 				r, err = h.authorizeBucketUser(h.withBucketKeys(r, signed), signed, x)
 			} else if x.BucketAction != "" {
 				r = h.withOperator(h.withBucketKeys(r, signed), &signed.Identity)
+			} else if x.Method == http.MethodPost {
+				r = h.withOperator(r, &signed.Identity)
 			}
 		}
 		if e := audit.Cause(r.Context()); e != nil && signed != nil && !signed.Identity.Anonymous {

@@ -98,7 +98,7 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 		if older := p.Member.OlderMembersExcept(a.Drives); len(older) > 0 {
 			return nil, errs.E(op, errs.Precondition, "this removal requires the current version on all remaining nodes: "+strings.Join(older, "; "))
 		}
-		a.Losses = append(a.Losses, "the upgrade would be finalized, because older versions cannot unblock the affected partitions")
+		a.Losses = append(a.Losses, "the upgrade would be finalized (permission admin:Finalize), because older versions cannot unblock the affected partitions")
 	}
 	if _, err := st.Successors(a.Drives, p.Member.Nodes.Here); err != nil {
 		return nil, err
@@ -129,6 +129,10 @@ func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnsw
 		leaving = open.Leaving
 	}
 	if mustFinalize(p.Control.State(), drives) {
+		if !admin.OperatorMay(ctx, "admin:Finalize") {
+			return nil, errs.E("server.GiveUp", errs.Denied,
+				"this removal would finalize the upgrade: repeat it as a user who also has the permission admin:Finalize")
+		}
 		f := Finalizer{Control: p.Control, Logger: p.Logger, OlderMembers: func() []string { return p.Member.OlderMembersExcept(drives) }}
 		if err := f.Finalize(ctx); err != nil {
 			return nil, err

@@ -47,9 +47,6 @@ func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.L
 	if n := st.Expects().Nodes; n > 0 {
 		return nil, nil, errs.E(op, errs.Precondition, fmt.Sprintf("the new cluster has no layout until %d nodes have joined", n))
 	}
-	if len(st.Replacements()) > 0 {
-		return nil, nil, errs.E(op, errs.Precondition, "a drive replacement is in progress: wait for it to finish")
-	}
 	leaving := map[uint16]bool{}
 	for _, num := range q.DrainDrives {
 		if _, ok := l.Drive(num); !ok {
@@ -68,6 +65,9 @@ func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.L
 		for _, d := range st.DrivesOf(n.ID) {
 			leaving[d.Num] = true
 		}
+	}
+	if err := checkReplacements(st.Replacements(), leaving, len(st.GivenUp()) > 0 && q.Profile == ""); err != nil {
+		return nil, nil, err
 	}
 	queried := make(chan peer.MetadataDisks, 1)
 	go func() { queried <- p.Member.MetadataDisks(ctx) }()
@@ -94,6 +94,23 @@ func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.L
 	r := p.report(plan, l)
 	r.Warning, err = disks.Check(l, plan)
 	return plan, &r, err
+}
+
+// checkReplacements returns an error if a plan must wait for drive replacements. A plan that
+// reassigns the partitions of force-removed drives (recovers) waits only until the new drives have
+// joined. Their rebuilds may need to read partitions that only the plan can unblock.
+func checkReplacements(list []cluster.Replacement, leaving map[uint16]bool, recovers bool) error {
+	const op = "server.Plan"
+	for _, r := range list {
+		switch {
+		case !recovers || leaving[r.New]:
+			return errs.E(op, errs.Precondition, "a drive replacement is in progress: wait for it to finish")
+		case r.Phase == cluster.Membership:
+			return errs.E(op, errs.Precondition, fmt.Sprintf("a drive replacement is in progress: wait until drive %d has joined its partitions, "+
+				"which requires `ostraka admin lost accept` if they have lost their quorum", r.New))
+		}
+	}
+	return nil
 }
 
 // withCapacities fills in the capacities that are missing from the layout, by asking the drives for

@@ -1,13 +1,20 @@
 package ops
 
 import (
+	"context"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
@@ -58,5 +65,45 @@ func TestSparesRebuildOneDriveAtATime(t *testing.T) {
 	}
 	if rebuildsAnother(running, nil, 9) {
 		t.Error("a spare that failed during its rebuild cannot be replaced")
+	}
+}
+
+func TestTwoFailedDrivesContendForOneSpare(t *testing.T) {
+	c := controlplane.New(testControl(t))
+	var drives []placement.Drive
+	for num := range uint16(6) { // Drives 5 and 6 host no voter.
+		drives = append(drives, placement.Drive{Num: num + 1, ID: disk.NewID()})
+	}
+	l, err := placement.NewLayout(drives, erasure.Profile{Data: 4, Parity: 2}, 2)
+	if err == nil {
+		err = c.Init(t.Context(), [16]byte{9}, l, cluster.Account{ID: "a"}, cluster.AccessKey{ID: "root", Secret: "secret", Account: "a", Root: true})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	spare, job := node.PathStatus{Path: t.TempDir(), Spare: true, State: node.PathEmpty}, health.Job{Kind: health.KindRebuild}
+	s := NewSpares(SparesConfig{Control: c, Logger: slog.New(slog.DiscardHandler),
+		Paths:   func() []node.PathStatus { return []node.PathStatus{spare} },
+		Healing: func() health.Status { return health.Status{Jobs: []health.Job{job}} },
+		Replace: func(ctx context.Context, q *admin.ReplaceRequest) (*admin.ReplaceAnswer, error) {
+			if q.DryRun {
+				return &admin.ReplaceAnswer{Path: q.Path}, nil
+			}
+			r, err := c.BeginReplace(ctx, q.Old, placement.Drive{ID: disk.NewID()}, q.Path)
+			spare.Known, spare.Num, job.Drive = true, r.New, r.New
+			return nil, err
+		}})
+	s.observe([]uint16{5, 6}, time.Now())
+	if err := s.replace(t.Context(), 5); err != nil {
+		t.Fatal(err)
+	}
+	for phase, want := range map[string]string{health.PhaseShards: "another drive is being rebuilt", health.PhaseVerify: "no empty spare"} {
+		job.Phase = phase
+		if err := s.replace(t.Context(), 6); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the second drive, in phase %s of the first: got %v, want %q", phase, err, want)
+		}
+	}
+	if list := c.State().Replacements(); len(list) != 1 || list[0].Old != 5 || list[0].Path != spare.Path {
+		t.Errorf("got the replacements %+v, want only that of drive 5 by the spare", list)
 	}
 }

@@ -1,0 +1,113 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/declare"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/server/internal/controlplane"
+	"github.com/ostraka/ostraka/server/internal/ops"
+)
+
+// offlinePlanner returns a planner of s with its own control plane of the given cluster version.
+// That layout has seven drives with the profile 2+2, of which only drive 1 is online.
+func offlinePlanner(t *testing.T, s *stack, version uint64) ops.Planner {
+	t.Helper()
+	set, err := node.OpenSet(t.Context(), []string{t.TempDir()}, node.Options{WatchEvery: -1})
+	mustSucceed(t, err)
+	t.Cleanup(func() { mustSucceed(t, set.Close(context.Background())) })
+	c, err := cluster.Open(t.Context(), cluster.Config{Drives: []cluster.DriveStore{{Num: 1, KV: set.Open()[0].Control()}},
+		Behind: cluster.Version - version, ChangeTimeout: time.Minute})
+	mustSucceed(t, err)
+	control := controlplane.New(c)
+	t.Cleanup(control.Close)
+	var drives []placement.Drive
+	for num := range uint16(7) {
+		drives = append(drives, placement.Drive{Num: num + 1, ID: [16]byte{byte(num + 1)}, Node: s.member.Nodes.Self, Capacity: 1 << 40})
+	}
+	l, err := placement.NewLayout(drives, erasure.Profile{Data: 2, Parity: 2}, 4)
+	mustSucceed(t, err)
+	mustSucceed(t, c.Init(t.Context(), [16]byte{9}, l, cluster.Account{ID: "a"}, cluster.AccessKey{ID: "root", Secret: "secret", Account: "a", Root: true}))
+	return ops.Planner{Member: s.member, Control: control, Engine: s.engine, Logger: slog.New(slog.DiscardHandler)}
+}
+
+func TestForcedRemovalFinalizesOnlyIfPermittedAndNecessary(t *testing.T) {
+	s, _ := oneNode(t)
+	p := offlinePlanner(t, s, 3)
+	s.admin.Planner = p
+	const secret = "the-secret-of-both-users"
+	state := "users:\n"
+	for user, actions := range map[string]string{"drainer": `"admin:GiveUpDrives"`, "upgrader": `["admin:GiveUpDrives", "admin:Finalize"]`} {
+		state += fmt.Sprintf("  %s: {keys: {%s: 'env:S'}, inline: {p: {Version: 2012-10-17, Statement: [{Effect: Allow, Action: %s, Resource: '*'}]}}}\n",
+			user, accessKeyOf(user), actions)
+	}
+	applyState(t, s, state, declare.Options{Secrets: func(declare.Reference) (string, error) { return secret, nil }})
+	dead := slices.DeleteFunc(slices.Clone(p.Control.Layout().Group(0).Drives), func(num uint16) bool { return num == 1 })[:3]
+	for _, step := range []struct {
+		user    string
+		drives  []uint16
+		status  int
+		text    string
+		retired int
+		version uint64
+	}{
+		{"upgrader", []uint16{2, 3, 4, 5, 6}, 412, "add drives first", 0, 3},
+		{"drainer", dead, 403, "admin:Finalize", 0, 3},
+		{"drainer", dead[:1], 200, `"plan"`, 1, 3},
+		{"upgrader", dead, 200, "would be finalized", 3, cluster.Version},
+	} {
+		body, err := json.Marshal(admin.GiveUpRequest{Drives: step.drives, AcceptLoss: true})
+		mustSucceed(t, err)
+		r, w := httptest.NewRequest("POST", admin.BasePath+"drives/give-up", strings.NewReader(string(body))), httptest.NewRecorder()
+		r.Host = "localhost"
+		keys := auth.Credentials{AccessKeyID: accessKeyOf(step.user), Secret: secret}
+		mustSucceed(t, auth.SignRequest(r, keys, "us-east-1", "s3", auth.HashPayload(body), time.Now()))
+		s.handler.ServeHTTP(w, r)
+		st := p.Control.State()
+		if w.Code != step.status || !strings.Contains(w.Body.String(), step.text) || len(st.GivenUp()) != step.retired || st.Version != step.version {
+			t.Fatalf("got %d %s, retired drives %v and version %d; want %+v", w.Code, w.Body, st.GivenUp(), st.Version, step)
+		}
+	}
+}
+
+// The rebuild of drive 8 may need partitions that the abandoned replacements have blocked.
+func TestPlanAfterAForcedRemovalDoesNotWaitForRebuilds(t *testing.T) {
+	s, _ := oneNode(t)
+	ctx, p := t.Context(), offlinePlanner(t, s, cluster.Version)
+	replace := func(old uint16) (id, term uint64) {
+		r, err := p.Control.BeginReplace(ctx, old, placement.Drive{ID: [16]byte{1, byte(old)}, Capacity: 1 << 40}, "/new")
+		mustSucceed(t, err)
+		term, err = p.Control.TakeOver(ctx, r.ID)
+		mustSucceed(t, err)
+		return r.ID, term
+	}
+	id, term := replace(2)
+	replace(3)
+	replace(4)
+	dead := []uint16{9, 10}
+	if a, err := p.GiveUp(ctx, dead); err != nil || !strings.Contains(a.Problem, "drive 8 has joined") {
+		t.Fatalf("before drive 8 has joined: got %+v, %v; want advice to wait", a, err)
+	}
+	mustSucceed(t, p.Control.PublishSwap(ctx, id, term, p.Control.Layout().PartitionsOf(2)))
+	mustSucceed(t, p.Control.FinishMembership(ctx, id, term))
+	if _, err := p.Plan(ctx, admin.PlanRequest{DrainDrives: []uint16{8}}); !errs.Is(err, errs.Precondition) {
+		t.Errorf("draining a drive during its rebuild: got %v, want a failed precondition", err)
+	}
+	if a, err := p.GiveUp(ctx, dead); err != nil || a.Plan == nil || !slices.Equal(a.Plan.Leaving, []uint16{3, 4, 9, 10}) {
+		t.Fatalf("during the rebuild: got %+v, %v; want a plan that removes drives 3, 4, 9 and 10", a, err)
+	}
+}
