@@ -55,7 +55,7 @@ func measureSalvage(b *testing.B, s *server, objects int) (took time.Duration, p
 // BenchmarkSalvageMemory needs 5 GB in /dev/shm.
 func BenchmarkSalvageMemory(b *testing.B) {
 	for b.Loop() {
-		s := start(b, 4)
+		s := start(b, 2)
 		bucket, stored := s.bucket(b, "photos"), 0
 		for _, objects := range []int{100_000, 1_000_000} {
 			putForSalvage(b, s, bucket, stored, objects, 100)
