@@ -19,13 +19,15 @@ import (
 // LossCollection holds one document for each accepted loss.
 const LossCollection = "losses"
 
+const pausedByLoss = "a data loss was accepted"
+
 // Loss is an operator's permission to restart partitions that have too few members for a membership
 // change. Replacements and layout plans carry the restart out. The document is kept as a report.
 // See docs/internals/restarting-partitions.md.
 type Loss struct {
 	ID         uint64   // starts at 1
 	Number     string   // identifies the plan that the operator has confirmed
-	Drives     []uint16 // the drives that were retired at the time, ascending
+	Drives     []uint16 // the drives that were retired at the time, ascending; see also WithLossesOf
 	Partitions PartitionSet
 	Uncertain  PartitionSet // the partitions whose survivors may have missed committed writes
 	Buckets    int          // number of buckets that were paused
@@ -117,8 +119,8 @@ func (s *State) PendingLoss() (x Loss, ok bool) {
 	}
 	x.Number = fmt.Sprintf("%d-%x", x.ID, hash.Sum(nil)[:6])
 	known := 0
-	if len(earlier) > 0 {
-		known = len(earlier[len(earlier)-1].Drives)
+	for _, e := range earlier {
+		known = max(known, len(e.Drives))
 	}
 	return x, x.Partitions != nil || len(x.Drives) > known
 }
@@ -213,8 +215,25 @@ func (s *State) acceptLoss(next *State, c *command) error {
 	}
 	x.Accepted = c.time
 	next.documents = s.documents.with(new(x.document(next.Applied))) // the commit point
-	next.pauseBuckets("a data loss was accepted", nil)
+	next.pauseBuckets(pausedByLoss, nil)
 	return nil
+}
+
+// WithLossesOf returns a copy of s that also has the losses that only other has, under new IDs. If
+// there are any, it pauses all buckets. These losses hold shards as before, but list no drives: they
+// were confirmed for another layout, so they must neither permit nor wait for a restart in this one.
+func (s *State) WithLossesOf(other *State) *State {
+	next := *s
+	for _, x := range other.Losses() {
+		known := next.Losses()
+		if slices.ContainsFunc(known, func(k Loss) bool { return k.Number == x.Number && k.Accepted == x.Accepted }) {
+			continue
+		}
+		x.ID, x.Drives = uint64(len(known))+1, nil
+		next.documents = next.documents.with(new(x.document(next.Applied)))
+		next.pauseBuckets(pausedByLoss, nil)
+	}
+	return &next
 }
 
 // LossByNumber returns the loss that was accepted with the given plan number.

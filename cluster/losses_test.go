@@ -61,6 +61,41 @@ func TestAcceptLossCoversExactlyTheConfirmedPlan(t *testing.T) {
 	}
 }
 
+func TestCarriedLossHoldsShardsButPermitsNoRestart(t *testing.T) {
+	m := newMoving(t, "carried", 4, 2, 2)
+	m.must(&command{op: opFinalize, version: Version})
+	accept := func() {
+		x, _ := m.s.PendingLoss()
+		m.must(&command{op: opAcceptLoss, document: x.Number})
+	}
+	lose := func(nums ...uint16) {
+		for _, num := range nums {
+			m.must(&command{op: opBeginReplace, old: num, drive: newDrive(90 + uint64(num))})
+		}
+	}
+	lose(1)
+	fork := m.s
+	lose(2, 3)
+	accept()
+	other := m.s
+	m.s = fork
+	accept() // Both states now have a loss with the ID 1.
+	m.s = m.s.WithLossesOf(other).WithLossesOf(other)
+	if list := m.s.Losses(); len(list) != 2 || list[1].ID != 2 || !m.s.HoldsShards(0) || m.s.Restarting(list[1]) != 0 {
+		t.Fatalf("got the losses %+v, want a second one that holds shards and can be released", list)
+	}
+	if x, ok := m.s.PendingLoss(); ok {
+		t.Errorf("the loss %+v is pending again", x)
+	}
+	g := m.s.Layout().Group(0)
+	if lose(2, 3); m.s.AcceptedAsLost(g) != nil {
+		t.Error("the carried loss permits a restart")
+	}
+	if accept(); m.s.AcceptedAsLost(g) == nil {
+		t.Error("the carried loss prevents a new confirmation")
+	}
+}
+
 func TestReplanKeepsStartedMoves(t *testing.T) {
 	m := newMoving(t, "replan", 8, 2, 2)
 	m.must(&command{op: opFinalize, version: Version})

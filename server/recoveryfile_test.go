@@ -128,6 +128,38 @@ func TestForgottenBucketSurvivesHealingAndReturnsWithANewerFile(t *testing.T) {
 	}
 }
 
+func TestRepeatedRestoreKeepsALossThatWasAcceptedInBetween(t *testing.T) {
+	ctx, dirs := t.Context(), []string{t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()}
+	f := &restoreFixture{opened(t, nil, dirs...), t, dirs[0]}
+	saved := f.backUp()
+	f.fill("photos")
+	missed := backup.Extract(f.control.State())
+	f.check(f.close(ctx))
+	forget(t, dirs...)
+	for _, dir := range dirs {
+		f.check(os.RemoveAll(filepath.Join(dir, backup.RecoveryName)))
+	}
+	restore := func(q backup.Request) {
+		f.check(errors.Join(f.close(ctx), q.Stage(f.dir)))
+		f.stack = opened(t, nil, dirs...)
+		f.stopUpkeep()
+		f.upkeepJobs.Wait()
+	}
+	restore(backup.Request{Backup: saved})
+	for num := uint16(2); num <= 4; num++ {
+		_, err := f.control.BeginReplace(ctx, num, placement.Drive{ID: disk.NewID()}, dirs[num-1])
+		f.check(err)
+	}
+	loss, _ := f.control.State().PendingLoss()
+	f.check(f.control.Cluster().AcceptLoss(ctx, loss.Number))
+
+	restore(backup.Request{Backup: saved, Files: []*backup.Recovery{missed}, Replace: true})
+	s := f.control.State()
+	if b, ok := s.Bucket("photos"); !ok || !strings.Contains(b.Config.Paused(), "data loss") || !s.HoldsShards(0) {
+		t.Errorf("got the buckets %+v and the losses %+v; want the missed bucket, paused by a loss that holds shards", s.Buckets(), s.Losses())
+	}
+}
+
 func TestRestoreClosesTheBucketsOfAnAccountWhoseUsersHaveChanged(t *testing.T) {
 	f := newRestoreFixture(t, nil)
 	f.fill("photos")

@@ -64,6 +64,9 @@ func Compose(in Inputs) (*Composed, error) {
 		return nil, err
 	}
 	c.State = s.Rewrite(buckets, documents)
+	for _, r := range c.all { // A loss may have been accepted after a restore that missed the base.
+		c.State = c.State.WithLossesOf(r.State)
+	}
 	for _, reason := range slices.Compact(slices.Sorted(maps.Values(reasons))) {
 		c.State = c.State.WithPaused(reason, func(b *bucket.Bucket) bool { return reasons[b.ID] == reason })
 	}
