@@ -194,7 +194,7 @@ func (k *Control) runAgentRound(ctx context.Context, round int) {
 		k.mu.Lock()
 		k.led = time.Now()
 		k.mu.Unlock()
-		k.applyReportReply(r)
+		k.applyReportReply(ctx, r)
 	}
 }
 
@@ -293,8 +293,9 @@ func (k *Control) pull(ctx context.Context, node disk.ID) bool {
 }
 
 // applyReportReply carries out the leader's reply to a report.
-func (k *Control) applyReportReply(r *reply) {
-	if s := k.State(); s.Initialized() && s.gen.generationID != r.gen {
+func (k *Control) applyReportReply(ctx context.Context, r *reply) {
+	s := k.State()
+	if s.Initialized() && s.gen.generationID != r.gen {
 		// This node and the leader belong to different generations (Raft clusters; see
 		// generationID). The one in the older generation finds that out when it calls greet.
 		return
@@ -304,6 +305,15 @@ func (k *Control) applyReportReply(r *reply) {
 	}
 	if k.Behind() != nil {
 		return
+	}
+	if len(r.drives) > 0 && k.c.CheckDrives != nil {
+		if !s.Initialized() {
+			return // greet fetches the state, and the leader repeats its request.
+		}
+		if err := k.c.CheckDrives(ctx, s); err != nil {
+			k.log.Debug("not starting a control plane member, because the drives do not fit the control plane", "err", err)
+			return
+		}
 	}
 	for _, num := range r.drives {
 		if err := k.startOn(num, r.gen); err != nil {

@@ -74,6 +74,11 @@ type Config struct {
 	// contents. No Raft server is started on such a drive.
 	Ceiling func(num uint16) uint64
 
+	// CheckDrives, if set, is called before this node starts a Raft server on a drive at the leader's
+	// request. An error means that the drives do not fit the state, and the request is ignored. A node
+	// that is about to exit for that reason must not become a voter, or it could cost the majority.
+	CheckDrives func(context.Context, *State) error
+
 	// Recorded, if set, is called on the leader before the change with the given index is acknowledged. It may
 	// wait briefly for the recovery files.
 	Recorded func(index uint64)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -148,6 +149,8 @@ type process struct {
 	claims  bool          // sets Config.Claims: the test calls ClaimStart next
 	ahead   time.Duration // offset of the process's clock
 	behind  uint64        // sets Config.Behind, to create a cluster at an older version
+
+	checkDrives func(context.Context, *State) error
 }
 
 // run starts the process on its drives.
@@ -159,7 +162,8 @@ func (p *process) run(t *testing.T) {
 	}
 	slices.SortFunc(list, func(a, b DriveStore) int { return int(a.Num) - int(b.Num) })
 	k, err := Open(t.Context(), Config{Drives: list, Network: end{p.f, p.node.ID}, Peers: p.f.running, forgetAfter: 2 * awayAfter, unknown: p.unknown, statePage: 10_000,
-		Claims: p.claims, Gateway: p.gateway, ahead: p.ahead, Behind: p.behind, PublicTrust: func([]byte) []byte { return []byte("public") }})
+		CheckDrives: p.checkDrives,
+		Claims:      p.claims, Gateway: p.gateway, ahead: p.ahead, Behind: p.behind, PublicTrust: func([]byte) []byte { return []byte("public") }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -366,6 +370,28 @@ func TestAClusterOfThreeHasAVoterOnEachNodeAndChangesAreMadeOnAny(t *testing.T) 
 			}
 			if n := len(p.State().Buckets()); n != 3 {
 				t.Errorf("node %d has %d buckets", i+1, n)
+			}
+		}
+	})
+}
+
+func TestNodeBecomesAVoterOnlyIfItsDrivesFitTheState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, list := testCluster(t, "a")
+		var fits atomic.Bool
+		check := func(context.Context, *State) error {
+			if fits.Load() {
+				return nil
+			}
+			return errs.E("test", errs.Precondition, "the restore is outdated")
+		}
+		list = append(list, joinAs(t, &process{f: f, node: testNode(2, "b"), kvs: map[uint16]*memKV{}, checkDrives: check}, 2, 1))
+		defer stopAll(list)
+		for _, want := range []bool{false, true} {
+			fits.Store(want)
+			settled(t)
+			if voters, _ := nodesOf(list); slices.Contains(voters, 2) != want {
+				t.Errorf("the drives of node 2 fit: %v, but the voters are on the nodes %v", want, voters)
 			}
 		}
 	})

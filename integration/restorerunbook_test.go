@@ -324,12 +324,13 @@ func TestRestoreRunbookInACluster(t *testing.T) {
 		}
 	}
 
-	// The operator omits the other nodes' files, so a node with a newer one refuses to serve. Only one
-	// such node starts, because its exit can cost the quorum that another would need to get that far.
+	// The operator omits the other nodes' files, so the nodes with newer ones refuse to serve.
 	lose()
 	d.follow(first.server, "Restoring a lost control plane")
-	startWith(first, last)
-	wantText(t, last.ends(), "restore --replace")
+	startWith(first, all[1:]...)
+	for _, m := range all[1:] {
+		wantText(t, m.ends(), "restore --replace")
+	}
 	stop(first)
 	d.follow(last.server, "Repeating a restore")
 	startWith(last, first, all[1])

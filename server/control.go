@@ -57,7 +57,7 @@ func errNoCopy() error {
 // settings.
 func (s *stack) openControlCopies(ctx context.Context, settings *config.Server, cfg cluster.Config, log *slog.Logger) error {
 	s.recorder = backup.NewRecorder(s.drives.Open, s.stop, log)
-	cfg.Drives, cfg.Logger, cfg.Recorded = s.drives.Copies(), log, s.recorder.Await
+	cfg.Drives, cfg.Logger, cfg.Recorded, cfg.CheckDrives = s.drives.Copies(), log, s.recorder.Await, s.recorder.CheckDrives
 	if n := settings.TestSnapshotAfter; n > 0 {
 		cfg.SnapshotAfter, cfg.SnapshotEvery = uint64(n), time.Second
 	}
@@ -90,7 +90,7 @@ func (s *stack) serveDrives(ctx context.Context, cfg *config.Server, want erasur
 			return errs.E("server", errs.Invalid, fmt.Sprintf("the erasure profile of REDUCED_REDUNDANCY is %s, but --rrs-profile specifies %s", s.layout().Reduced(), reduced))
 		}
 	}
-	if err := backup.CheckRestored(ctx, s.control, s.drives.Open()); err != nil {
+	if err := s.recorder.CheckRestored(ctx, s.control); err != nil {
 		return err
 	}
 	s.drives.Serve(s.members, s.control.DriveLost, starts, log)

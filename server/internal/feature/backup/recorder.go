@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
@@ -47,6 +48,8 @@ type Recorder struct {
 	drives func() []*disk.Drive
 	stop   func(error)
 	log    *slog.Logger
+
+	checked atomic.Uint64 // the ID of the last restore that has passed CheckDrives
 
 	mu       sync.Mutex     // guards the fields below, and those of each recoveryTarget
 	seen     *cluster.State // the last state that was examined; nil unless Run is running

@@ -147,22 +147,24 @@ func (d Drives) saveReplaced(s *cluster.State, dir string, log *slog.Logger) err
 	return nil
 }
 
-// CheckRestored returns an error if the control plane was restored without these drives, and does not fit them.
-// Call it before the drives serve requests.
-func CheckRestored(ctx context.Context, control *controlplane.Control, drives []*disk.Drive) error {
-	err := checkRestored(ctx, control.State(), drives)
+// CheckRestored returns an error if the control plane was restored without the local drives, and does not fit
+// them. Call it before the drives serve requests.
+func (r *Recorder) CheckRestored(ctx context.Context, control *controlplane.Control) error {
+	err := r.CheckDrives(ctx, control.State())
 	if err != nil && control.Refresh(ctx) == nil { // The restore may have been repeated, or a move may have just started.
-		err = checkRestored(ctx, control.State(), drives)
+		err = r.CheckDrives(ctx, control.State())
 	}
 	return err
 }
 
-func checkRestored(ctx context.Context, s *cluster.State, drives []*disk.Drive) error {
+// CheckDrives is like CheckRestored for a given state. Once a restore has passed, it does no I/O, so
+// that a hung drive cannot keep a voter from moving to another one.
+func (r *Recorder) CheckDrives(ctx context.Context, s *cluster.State) error {
 	restore := backup.LastRestore(s)
-	if restore == 0 {
+	if restore == 0 || restore == r.checked.Load() {
 		return nil
 	}
-	for _, d := range drives {
+	for _, d := range r.drives() {
 		file, _ := backup.ReadRecovery(homeOf(d), s.ClusterID) // Without a file, the epochs are still checked.
 		if s.Retired(d.Num()) || file != nil && backup.LastRestore(file.State) >= restore {
 			continue
@@ -174,6 +176,7 @@ func checkRestored(ctx context.Context, s *cluster.State, drives []*disk.Drive) 
 			return err
 		}
 	}
+	r.checked.Store(restore)
 	return nil
 }
 
