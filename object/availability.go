@@ -20,11 +20,18 @@ const (
 // Availability counts the shards of a version of a key. It needs no quorum. If verify is set, it
 // reads the shards, and counts only the intact ones.
 func (s *Store) Availability(ctx context.Context, b Bucket, key []byte, v *metadata.Version, verify bool) Availability {
-	p := placeIn(s.control.Layout(), b, key)
+	return s.availability(ctx, placeIn(s.control.Layout(), b, key), v, verify, false)
+}
+
+// availability implements Availability. If skipComplete is set, it does not read the chunks that
+// have all of their shards.
+func (s *Store) availability(ctx context.Context, p *place, v *metadata.Version, verify, skipComplete bool) Availability {
 	worst := DataAvailable
 	count := func(d *metadata.Data) {
 		for i := uint32(0); i < d.Chunks() && worst != DataLost; i++ {
-			worst = max(worst, s.chunkAvailability(ctx, p, d, i, verify))
+			if !skipComplete || s.chunkAvailability(ctx, p, d, i, d.Profile.N(), false) != DataAvailable {
+				worst = max(worst, s.chunkAvailability(ctx, p, d, i, int(d.Profile.Data), verify))
+			}
 		}
 	}
 	for d := range v.Bodies {
@@ -35,7 +42,7 @@ func (s *Store) Availability(ctx context.Context, b Bucket, key []byte, v *metad
 	}
 	parts, err := s.manifestOf(ctx, "Availability", p, v.Upload, v.Manifest, nil)
 	if err != nil {
-		verify = true // The manifest has enough shards, so they are damaged or have just gone offline.
+		verify, skipComplete = true, false // The manifest has enough shards, so they are damaged or have just gone offline.
 		count(v.Manifest)
 		return max(worst, DataOffline)
 	}
@@ -45,7 +52,8 @@ func (s *Store) Availability(ctx context.Context, b Bucket, key []byte, v *metad
 	return worst
 }
 
-func (s *Store) chunkAvailability(ctx context.Context, p *place, d *metadata.Data, chunk uint32, verify bool) Availability {
+// chunkAvailability reports whether a chunk has the needed number of shards.
+func (s *Store) chunkAvailability(ctx context.Context, p *place, d *metadata.Data, chunk uint32, needed int, verify bool) Availability {
 	l := s.control.Layout()
 	g := l.Group(l.ChunkPartition(d.ID, chunk, p.group.Partition))
 	positions := g.Places(d.Profile, d.Width, d.ID)
@@ -58,12 +66,12 @@ func (s *Store) chunkAvailability(ctx context.Context, p *place, d *metadata.Dat
 		if shard == DataOffline {
 			unknown++
 		} else if shard == DataAvailable {
-			if found++; found == int(d.Profile.Data) {
+			if found++; found == needed {
 				return DataAvailable
 			}
 		}
 	}
-	if found+unknown >= int(d.Profile.Data) {
+	if found+unknown >= needed {
 		return DataOffline
 	}
 	return DataLost
@@ -82,40 +90,6 @@ func (s *Store) shardAvailability(ctx context.Context, drive uint16, d *metadata
 		return DataLost
 	}
 	return DataOffline
-}
-
-// lossCheck finds out whether an update removes a version whose data is lost. Such a removal is not
-// replicated, because a destination may have the only good copy.
-type lossCheck struct {
-	version *metadata.Version // the version whose shards were, or must be, counted
-	counted bool
-	result  Availability
-}
-
-// errCountShards interrupts a round, which must not wait for other drives. See lossCheck.count.
-var errCountShards = errs.E("object.update", errs.Precondition, "internal error: the shards of the removed version have not been counted")
-
-// removesLost reports whether c deletes the current version or hides it behind a delete marker, and
-// that version is lost.
-func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *metadata.Change) (bool, error) {
-	was := currentOf(base)
-	removes := was.IsLive() && (!c.Current.IsLive() || c.Current.Seq < was.Seq)
-	if !removes || p.unmarked || p.bucket.Config.Replication() == nil || s.c.MayHaveLostData == nil || !s.c.MayHaveLostData() {
-		return false, nil
-	}
-	if !k.counted || k.version.Seq != was.Seq || k.version.ModTime != was.ModTime {
-		*k = lossCheck{version: was}
-		return false, errCountShards
-	}
-	if k.result == DataOffline {
-		return false, errs.E("object.update", errs.Unavailable, "cannot delete a replicated object while drives with its data are offline")
-	}
-	return k.result == DataLost, nil
-}
-
-// count verifies the shards, because a damaged shard that still exists cannot restore the version.
-func (k *lossCheck) count(ctx context.Context, s *Store, p *place) {
-	k.counted, k.result = true, s.Availability(ctx, p.bucket, p.key, k.version, true)
 }
 
 // VersionIDOf returns the ID by which clients refer to v.

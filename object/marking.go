@@ -58,6 +58,9 @@ func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error 
 	}
 	if m.removesLost {
 		deletion.Checks = nil // A check would make the destination match the removal.
+		if m.checks && addsMarker(base, c) {
+			c.Current.Replication = (&ReplicationState{hidesLost: true}).encode()
+		}
 	} else if !m.p.unmarked {
 		if err := m.markChange(base, r, c, &deletion); err != nil {
 			return err

@@ -67,6 +67,10 @@ type ReplicationState struct {
 	Marks  []Mark
 	// Checks is set only in metadata.Backlog.Deletion, which belongs to the key and outlives its versions.
 	Checks []Check
+
+	// hidesLost is set in a delete marker that was written over a lost version. The marker is never
+	// replicated, even after that version is removed. It requires upgrade.ReplicationChecks.
+	hidesLost bool
 }
 
 // storedAt returns the time from which v has existed at this site. For a replica, that is not its
@@ -175,7 +179,7 @@ func (s *ReplicationState) encode() []byte {
 	for i := range s.Checks {
 		b = fields.AppendMessage(b, 8, s.Checks[i].appendTo)
 	}
-	return b
+	return fields.AppendBool(b, 9, s.hidesLost)
 }
 
 func (m *Mark) appendTo(b []byte) []byte {
@@ -214,6 +218,8 @@ func parseReplication(b []byte) (s ReplicationState, err error) {
 			var c Check
 			f.Message(c.unmarshal)
 			s.Checks = append(s.Checks, c)
+		case 9:
+			s.hidesLost = f.Bool()
 		default:
 			f.Unknown()
 		}

@@ -173,7 +173,9 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 			return outcome{}, errs.As("object."+op, errs.Busy, err)
 		case errors.Is(err, errCountShards):
 			i++
-			loss.count(ctx, s, p)
+			if err := loss.count(ctx, s, p); err != nil && !s.isStalePlace(p, err) {
+				return outcome{}, unknownIfSent(op, &o, err)
+			}
 		case errors.As(err, &row):
 			i++
 			if !slices.Contains(o.Query.Seqs, row.seq) {

@@ -93,7 +93,8 @@ func (r Replicator) ResendNewest(ctx context.Context, a metadata.Address, old Ma
 	return err
 }
 
-// remark applies x, and returns the number of versions that it selected.
+// remark applies x, and returns the number of versions that it selected. It adds no mark to a delete
+// marker that covers a lost version.
 func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking) (marked int, err error) {
 	const op = "Mark"
 	p, exists, err := r.place(ctx, op, a)
@@ -142,16 +143,22 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 		if st.Backlog.Deleting {
 			seqs = append(seqs, 0)
 		}
-		paged := false
+		paged, lost := false, lostMarkers{found: map[uint64]bool{}}
 		if st.Current != nil {
 			paged, err = r.eachVersion(ctx, p, st, func(v *metadata.Version) (bool, error) {
 				s, err := parseReplication(v.Replication)
-				if err == nil && wanted(&s, v) {
+				if err != nil {
+					return false, err
+				}
+				selected, unmarked := wanted(&s, v), s.Mark(x.destination) == nil
+				if selected {
 					seqs = append(seqs, v.Seq)
 				}
-				return !x.newestOnly || s.Mark(x.destination) == nil, err
+				// A delete marker that has a mark was written while its object was intact.
+				return !x.newestOnly || unmarked, lost.visit(ctx, r.s, p, v, selected && unmarked)
 			})
 		}
+		seqs = slices.DeleteFunc(seqs, func(seq uint64) bool { return lost.found[seq] })
 		// Mark the oldest versions first, so that a destination that orders versions by their
 		// arrival never gets an old one after a newer one.
 		slices.Reverse(seqs)

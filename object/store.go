@@ -95,6 +95,9 @@ type Config struct {
 	// MayHaveLostData, if set, reports whether versions may have too few shards. Deletions in
 	// replicated buckets then count the shards first.
 	MayHaveLostData func() bool
+	// AfterLosses, if set, reports whether a time is later than all losses. Deleting a version from
+	// such a time reads only the chunks that have missing shards.
+	AfterLosses func(time.Time) bool
 	// Features reports which features the cluster supports. If nil, it supports all of them.
 	Features upgrade.Gate
 	// ReadEndings reports whether all online gateways can read data that has a TransformEnding. A

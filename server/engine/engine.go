@@ -51,6 +51,7 @@ func New(c Config) *Engine {
 	o.Retired, u.Retired = c.Control.Retired, c.Control.Retired
 	if control, ok := c.Control.(interface{ State() *cluster.State }); ok { // A simulated control plane has no losses.
 		o.MayHaveLostData = func() bool { return mayHaveLostData(control.State()) }
+		o.AfterLosses = func(t time.Time) bool { return afterLosses(control.State(), t) }
 		u.Losses = func() work.Losses { return control.State() }
 	}
 	o.Control, o.Drives, o.Far, o.OutOfRoom, o.Meta, o.Logger, o.Now = c.Control, all, all.Far, c.Drives.OutOfRoom, e.Meta, c.Logger, c.Now

@@ -115,3 +115,9 @@ func (x Losses) List(ctx context.Context, q lost.Query) (lost.Page, error) {
 func mayHaveLostData(s *cluster.State) bool {
 	return len(s.Losses())+len(s.Replacements())+len(s.GivenUp()) > 0
 }
+
+// afterLosses reports whether all losses were accepted before t, and all retired drives are rebuilt.
+func afterLosses(s *cluster.State, t time.Time) bool {
+	later := func(x cluster.Loss) bool { return x.Accepted >= t.UnixNano() }
+	return len(s.Replacements())+len(s.GivenUp()) == 0 && !slices.ContainsFunc(s.Losses(), later)
+}

@@ -1,0 +1,124 @@
+package object
+
+import (
+	"context"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+)
+
+// This file keeps the removal of a lost version from being replicated, because a destination may
+// have the only good copy.
+
+func (s *Store) mayHaveLostData() bool { return s.c.MayHaveLostData != nil && s.c.MayHaveLostData() }
+
+// isLost reports whether v is an object whose data is lost, or a delete marker that was written over
+// one. The error is of kind Unavailable if that depends on offline drives.
+func (s *Store) isLost(ctx context.Context, p *place, v *metadata.Version) (bool, error) {
+	if !v.IsLive() || !s.mayHaveLostData() {
+		return hidesLost(v), nil
+	}
+	// A version from after the loss can still have older data, for example after an append. A lost
+	// chunk cannot have been rebuilt, however, so only chunks with missing shards need to be read.
+	skipComplete := s.c.AfterLosses != nil && s.c.AfterLosses(storedAt(v))
+	result := s.availability(ctx, p, v, true, skipComplete)
+	if result == DataOffline {
+		return false, errs.E("object.isLost", errs.Unavailable, "cannot replicate the deletion of an object while drives with its data are offline")
+	}
+	return result == DataLost, nil
+}
+
+// hidesLost reports whether v is a delete marker that was written over a lost version.
+func hidesLost(v *metadata.Version) bool {
+	if v.IsLive() {
+		return false
+	}
+	s, _ := parseReplication(v.Replication) // A damaged state is reported when the version is marked.
+	return s.hidesLost
+}
+
+// lossCheck finds out whether an update removes a lost version.
+type lossCheck struct {
+	version *metadata.Version // the current version for which shards were, or must be, counted
+	counted bool
+	lost    bool
+}
+
+// errCountShards interrupts a round, which must not wait for other drives. See lossCheck.count.
+var errCountShards = errs.E("object.update", errs.Precondition, "internal error: the shards of the removed version have not been counted")
+
+// addsMarker reports whether c puts a new delete marker over the current version.
+func addsMarker(base *metadata.State, c *metadata.Change) bool {
+	was := currentOf(base)
+	return was != nil && c.Current != nil && !c.Current.IsLive() && c.Current.Seq > was.Seq
+}
+
+// removesLost reports whether c deletes a current version that is lost, or adds a delete marker to a
+// key whose newest object is lost.
+func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *metadata.Change) (bool, error) {
+	was := currentOf(base)
+	removes := addsMarker(base, c) || was.IsLive() && (!c.Current.IsLive() || c.Current.Seq < was.Seq)
+	switch {
+	case !removes || p.unmarked || p.bucket.Config.Replication() == nil:
+		return false, nil
+	case hidesLost(was):
+		return true, nil
+	case !s.mayHaveLostData():
+		return false, nil
+	case k.counted && !was.IsLive(): // Concurrent deletions add markers over the same object.
+	case !k.counted || k.version.Seq != was.Seq || k.version.ModTime != was.ModTime:
+		*k = lossCheck{version: was}
+		return false, errCountShards
+	}
+	return k.lost, nil
+}
+
+// count examines the current version or, if that is a delete marker, the object behind it.
+func (k *lossCheck) count(ctx context.Context, s *Store, p *place) (err error) {
+	v := k.version
+	if !v.IsLive() {
+		v, err = s.newestObject(ctx, p)
+	}
+	if v != nil && err == nil {
+		k.lost, err = s.isLost(ctx, p, v)
+	}
+	k.counted = err == nil
+	return err
+}
+
+// newestObject returns the newest version that is an object or hides a lost one, or nil.
+func (s *Store) newestObject(ctx context.Context, p *place) (found *metadata.Version, err error) {
+	view, err := s.read(ctx, "Delete", p, p.object(), metadata.ReadOptions{})
+	if err != nil || currentOf(view.State) == nil {
+		return nil, err
+	}
+	_, err = NewReplicator(s).eachVersion(ctx, p, view.State, func(v *metadata.Version) (bool, error) {
+		if v.IsLive() || hidesLost(v) {
+			found = v
+		}
+		return found == nil, nil
+	})
+	return found, err
+}
+
+// lostMarkers finds the delete markers that cover lost versions, in a walk from newest to oldest.
+type lostMarkers struct {
+	pending []uint64 // markers whose object has not been visited yet
+	found   map[uint64]bool
+}
+
+// visit processes the next version. Only markers that are candidates are examined.
+func (m *lostMarkers) visit(ctx context.Context, s *Store, p *place, v *metadata.Version, candidate bool) error {
+	if candidate && !v.IsLive() {
+		m.pending = append(m.pending, v.Seq)
+	}
+	if len(m.pending) == 0 || !v.IsLive() && !hidesLost(v) {
+		return nil
+	}
+	lost, err := s.isLost(ctx, p, v)
+	for _, seq := range m.pending {
+		m.found[seq] = lost
+	}
+	m.pending = nil
+	return err
+}
