@@ -12,6 +12,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
@@ -283,6 +284,11 @@ func (h *Handler) explain(c *call, err error) *failure {
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fail("SlowDown", outage(errs.As("s3api", errs.Timeout, err))).because(err)
+	}
+	var shards *erasure.ShardsError
+	if errs.KindOf(err) == errs.Corrupt && errors.As(err, &shards) {
+		return fail("InternalError", "The object's data cannot be read, because too many of its shards are lost or damaged. "+
+			"An operator can list the affected objects with `ostraka admin lost list --verify`.").because(err)
 	}
 	return fail(kindCodes[errs.KindOf(err)], outage(err)).because(err)
 }
