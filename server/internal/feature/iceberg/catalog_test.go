@@ -509,3 +509,35 @@ func TestAdoptionOfAPartialReplica(t *testing.T) {
 		t.Errorf("adopting the complete state: %v, %q; %d partial states were refused", err, warnings, refused)
 	}
 }
+
+// overtaken is a process that calls other before one of its reads.
+type overtaken struct {
+	*memory
+	left  int
+	other func()
+}
+
+func (f *overtaken) get(ctx context.Context, key string, limit int64) ([]byte, *object.Info, error) {
+	if f.left--; f.left == 0 {
+		f.other()
+	}
+	return f.memory.get(ctx, key, limit)
+}
+
+func TestLoserOfTwoIdenticalRenamesFindsNoSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rename := renameTable("a", "t", "a", "u")
+		for read := 1; ; read++ {
+			m, second := newMemory(), 0
+			p := newProcess(t, m)
+			p.want(200, createNamespace("a"), createTable("a", "t", "t"))
+			first, _ := newProcess(t, &overtaken{m, read, func() { second, _ = p.do(rename) }}).do(rename)
+			if second == 0 {
+				return // The rename has fewer reads.
+			}
+			if min(first, second) != 200 || max(first, second) != 404 {
+				t.Errorf("overtaken before read %d: got the statuses %d and %d, want 200 and 404", read, first, second)
+			}
+		}
+	})
+}

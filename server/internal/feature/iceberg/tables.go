@@ -299,7 +299,9 @@ func (c tableCall) rename() (any, error) {
 		if old, err := t.get(q.Destination.key()); err != nil {
 			return err
 		} else if old != nil {
-			return alreadyExists(old.Kind, q.Destination.levels())
+			// The reads are not a snapshot, so an identical rename may have committed between them.
+			_, err := c.find(c.get, q.Source, deleteObject)
+			return cmp.Or[error](err, alreadyExists(old.Kind, q.Destination.levels()))
 		}
 		t.set(q.Source.key(), nil)
 		t.set(q.Destination.key(), e)
