@@ -398,7 +398,9 @@ func (h *Check) endCheck(ctx context.Context) error {
 	h.survey.at = time.Time{}
 	h.mu.Unlock()
 	what := "integrity check finished: all data was verified"
-	if before.Light {
+	if s.Done == 0 {
+		what = "integrity check finished: it found no data to verify"
+	} else if before.Light {
 		what = "integrity check finished: all shards are present"
 	}
 	if keys := s.VerifiedKeys; keys.Missing > 0 || keys.Unchecked > 0 {
