@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -44,6 +45,11 @@ func (all damagedDrives) Shards(num uint16) (node.Drive, bool) {
 }
 
 type damagedDrive struct{ node.Drive }
+
+// StatShard does not depend on the last shard of a write, which can arrive after the response.
+func (damagedDrive) StatShard(context.Context, erasure.ShardID) (disk.ShardStat, error) {
+	return disk.ShardStat{}, nil
+}
 
 func (damagedDrive) VerifyShard(context.Context, erasure.Chunk, int, func(context.Context, int) error) error {
 	return errs.E("test", errs.Corrupt, "checksum mismatch")
