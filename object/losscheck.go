@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -23,7 +24,8 @@ func (s *Store) isLost(ctx context.Context, p *place, v *metadata.Version) (bool
 	skipComplete := s.c.AfterLosses != nil && s.c.AfterLosses(storedAt(v))
 	result := s.availability(ctx, p, v, true, skipComplete)
 	if result == DataOffline {
-		return false, errs.E("object.isLost", errs.Unavailable, "cannot replicate the deletion of an object while drives with its data are offline")
+		return false, errs.E("object.isLost", errs.Unavailable, fmt.Sprintf("cannot replicate the deletion of %q, "+
+			"because drives with the data of version %s are offline or cannot read it; bring them back or replace them", p.key, versionIDOf(v)))
 	}
 	return result == DataLost, nil
 }
@@ -65,7 +67,7 @@ func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *met
 		return true, nil
 	case !s.mayHaveLostData():
 		return false, nil
-	case k.counted && !was.IsLive(): // Concurrent deletions add markers over the same object.
+	case k.counted && !k.lost && !was.IsLive(): // Concurrent deletions add markers over the same object.
 	case !k.counted || k.version.Seq != was.Seq || k.version.ModTime != was.ModTime:
 		*k = lossCheck{version: was}
 		return false, errCountShards
