@@ -540,6 +540,11 @@ func (l *load) step(w *worker) {
 	if err != nil {
 		f := failure{op: op, key: key, begin: begin, end: time.Now(), err: err}
 		f.status, f.code = answered(err)
+		// A slow CompleteMultipartUpload reports its error in the body of a 200 response. The AWS SDK
+		// changes that status to 500.
+		if f.op == "multipart" && f.code == "SlowDown" && (f.status == http.StatusOK || f.status == http.StatusInternalServerError) {
+			f.status = http.StatusServiceUnavailable
+		}
 		l.mu.Lock()
 		l.failures = append(l.failures, f)
 		l.mu.Unlock()

@@ -87,7 +87,7 @@ func clientMinioGo(t *testing.T, w wire) {
 	}
 	// One case configures notifications on an existing bucket.
 	told := s.bucket(t, "told-by-the-suite")
-	topic := strings.SplitN(newHook(t, "").target(t, s), ":", 6)
+	topic := strings.SplitN(newHook(t, "").target(t, s, "--ca="+s.caFile), ":", 6)
 	cmd := exec.CommandContext(ctx, suite)
 	cmd.Dir = t.TempDir() // it leaves files behind
 	cmd.Env = append(os.Environ(), "SERVER_ENDPOINT="+s.addr, "ACCESS_KEY="+accessKey, "SECRET_KEY="+secretKey, "ENABLE_HTTPS=0", "ENABLE_KMS=1",

@@ -131,13 +131,11 @@ func (s *server) shardDirs(i int) (out []string) {
 	return out
 }
 
-// onlyRefusals fails the test for each failure since the last call that is not a 503. It also
-// allows the equivalent error in the body of a slow CompleteMultipartUpload whose response had
-// already started.
+// onlyRefusals fails the test for each failure since the last call that is not a 503.
 func (l *load) onlyRefusals(when string) (refused int) {
 	l.t.Helper()
 	for _, f := range l.takeFailures() {
-		if f.status != http.StatusServiceUnavailable && (f.op != "multipart" || f.status != http.StatusOK || f.code != "SlowDown") {
+		if f.status != http.StatusServiceUnavailable {
 			l.t.Errorf("%s: %v, want no failure but 503", when, f)
 		}
 		refused++
