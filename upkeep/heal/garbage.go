@@ -39,12 +39,7 @@ func NewGarbage(e *work.Env) *Garbage {
 // collectDeadList deletes the data in a register's dead list (State.Dead) that drives cannot
 // collect on their own. That is data with several chunks, and the parts of dead manifests. The
 // result done is false if any entry has to wait.
-//
-// The argument deleted is true if the bucket was deleted. Entries can then no longer be removed
-// from the dead list. In that case, an entry's expired grace period is remembered until all entries
-// are done. Otherwise an entry whose data is already deleted would start a new grace period on the
-// next attempt, and the entries might never all be done at the same time.
-func (h *Garbage) collectDeadList(ctx context.Context, a metadata.Address, st *metadata.State, deleted bool) (done bool, err error) {
+func (h *Garbage) collectDeadList(ctx context.Context, a metadata.Address, st *metadata.State) (done bool, err error) {
 	if st == nil || a.Kind == metadata.KindPart && st.Current != nil {
 		// while the upload is open, a completion may reference a part's replaced data
 		return true, nil
@@ -68,16 +63,7 @@ func (h *Garbage) collectDeadList(ctx context.Context, a metadata.Address, st *m
 			fails = append(fails, err)
 			continue
 		}
-		if !deleted {
-			h.forget(d.Data.ID)
-		}
-	}
-	if deleted && done {
-		for i := range st.Dead {
-			if spansDrives(&st.Dead[i]) {
-				h.forget(st.Dead[i].Data.ID)
-			}
-		}
+		h.forget(d.Data.ID)
 	}
 	return done, errors.Join(fails...)
 }
@@ -117,8 +103,11 @@ func (h *Garbage) dead(ctx context.Context, r *metadata.GarbageRow) error {
 			}
 		}
 	}
-	if away != nil || !ok {
+	if away != nil {
 		return away
+	}
+	if !ok {
+		epoch = ^uint64(0) // The highest epoch passes the fence of the deleted bucket.
 	}
 	return errs.Wrap(op, h.clearDead(ctx, g, epoch, r))
 }

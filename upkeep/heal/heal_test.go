@@ -360,6 +360,12 @@ func TestDeletedBucketLeavesNoLargeObjects(t *testing.T) {
 	if n := w.Repairs(); n != 0 {
 		t.Errorf("%d repair rows are left", n)
 	}
+	// A tombstone that still listed the data would be queued for repair by every later scan.
+	w.Clock.Pass(time.Hour)
+	w.Collected()
+	if n := w.Heads(); n != 0 {
+		t.Errorf("%d tombstones are left", n)
+	}
 }
 
 // If a member missed an object's tombstone, its row must be repaired even though the bucket was

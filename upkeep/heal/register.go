@@ -79,7 +79,7 @@ func (h *Repairs) repairRegister(ctx context.Context, t *task) (outcome, error) 
 		}
 		// the bucket is deleted, so none of the register's data needs to be verified
 		t.sound = &sound{state: work.StateOf(view), epoch: g.Epoch, layout: l.Number()}
-		switch done, err := h.garbage.collectDeadList(ctx, t.Addr, view.State, true); {
+		switch done, err := h.garbage.collectDeadList(ctx, t.Addr, view.State); {
 		case err != nil || len(here) < len(g.Drives):
 			return blocked, err
 		case !done:
@@ -161,7 +161,7 @@ func (h *Repairs) repairRegister(ctx context.Context, t *task) (outcome, error) 
 			return failed, errs.Wrap(op, err)
 		}
 	}
-	over, err := h.garbage.collectDeadList(ctx, t.Addr, again.State, false)
+	over, err := h.garbage.collectDeadList(ctx, t.Addr, again.State)
 	switch {
 	case !narrow && len(bad.away) > 0:
 		// Keep all repair rows. They can list only members of the register's own partition. They
