@@ -129,7 +129,8 @@ func TestForgottenBucketSurvivesHealingAndReturnsWithANewerFile(t *testing.T) {
 }
 
 func TestRepeatedRestoreKeepsALossThatWasAcceptedInBetween(t *testing.T) {
-	ctx, dirs := t.Context(), []string{t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()}
+	// With the profile 4+2, retiring three drives loses data, and leaves three for the control plane's voters.
+	ctx, dirs := t.Context(), []string{t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()}
 	f := &restoreFixture{opened(t, nil, dirs...), t, dirs[0]}
 	saved := f.backUp()
 	f.fill("photos")
@@ -146,7 +147,7 @@ func TestRepeatedRestoreKeepsALossThatWasAcceptedInBetween(t *testing.T) {
 		f.upkeepJobs.Wait()
 	}
 	restore(backup.Request{Backup: saved})
-	for num := uint16(2); num <= 4; num++ {
+	for num := uint16(4); num <= 6; num++ {
 		_, err := f.control.BeginReplace(ctx, num, placement.Drive{ID: disk.NewID()}, dirs[num-1])
 		f.check(err)
 	}
