@@ -48,7 +48,7 @@ func (s *server) finalization() *finalization {
 func (s *server) ends() string {
 	s.t.Helper()
 	if !s.proc.ExitsWithin(time.Minute) {
-		s.t.Fatalf("a process that must not start goes on:\n%s", s.log.Tail())
+		s.t.Fatalf("the process is still running, but it should have refused to start:\n%s", s.log.Tail())
 	}
 	var exit *exec.ExitError
 	if !errors.As(s.proc.Err, &exit) || exit.ExitCode() <= 0 {
