@@ -127,8 +127,8 @@ func (c *Client) newReading(ctx context.Context, g *placement.Group, a *Address,
 		}
 	}
 	slices.Reverse(r.order[near:])
-	c.late.last(r.order, g.Drives, c.Now)
 	c.SlowLast(r.order, func(pos int) uint16 { return g.Drives[pos] })
+	c.late.last(r.order, g.Drives, c.Now)
 	return r
 }
 
