@@ -48,7 +48,7 @@ drives as long as a quorum remains. A drive that returns is used again without a
 
 The root credentials come from OSTRAKA_ROOT_ACCESS_KEY and OSTRAKA_ROOT_SECRET_KEY. If these are not
 set, the first start generates credentials and stores them in ` + rootkeys.FileName + ` on each drive,
-readable only by the server's user.
+readable only by the server's user. The secret key of a new deployment needs at least 16 characters.
 
 If you set MINIO_ROOT_USER or MINIO_ACCESS_KEY instead of these variables at the first start of a
 standalone server, MinIO compatibility mode is enabled, as if you had passed --compat minio. See
