@@ -77,7 +77,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          httpLog(log),
-		TLSConfig:         s.c.TLS,
+		TLSConfig:         s.c.TLS.Clone(), // net/http modifies it, and listeners share it
 		ConnState:         s.conns.state,
 		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
 		// If the whole connection stalls, no stream can be reset, and its handlers would block
