@@ -179,7 +179,7 @@ func TestSim(t *testing.T) {
 			continue
 		}
 		begun := time.Now()
-		r := simMany(ctx, *simFrom, each, cfg, mutations{})
+		r := simMany(ctx, *simFrom+all.schedules, each, cfg, mutations{}) // Each seed is used once.
 		if r.bad > 0 {
 			t.Errorf("configuration %d (%v), seed %d: %s\n\tgo test ./metadata -run 'TestSim$' -args -config %d -seed %d -trace", i, cfg, r.first, r.problem, i, r.first)
 		}

@@ -171,7 +171,9 @@ func (x *disaster) checkObjects() {
 		recorded := survivors.hasRecord(key, v.etag)
 		switch got, err := x.read(key); {
 		case err == nil && got == v.etag:
-			x.verified++
+			if v.etag != "" { // Deleted keys are checked, but not counted.
+				x.verified++
+			}
 		case !recorded && len(x.cur.raft.State().Losses()) > 0:
 			x.count("key reverted")
 		case err != nil && v.etag != "" && !x.stock.canDecode(x.data[v.etag]):

@@ -45,5 +45,5 @@ var suites = []*suite{
 	{"powercut-metadata", "Power cuts with `--metadata-dir`", 1, powercut + " -metadata-disks 2", powercutCounts},
 	{"processes", "Five real nodes: kills, pauses, partitions", 1,
 		goTest + `./integration -run '^TestFaultClusterOfNodes$/^nothing' -args -ostraka "$PWD/bin/ostraka" -require-faults -seed $FROM`,
-		[]count{{"faults", `(\d+) rounds of faults`}, {"operations", `rounds of faults, (\d+) operations`}}},
+		[]count{{"faults", `(\d+) rounds of faults`}, {"acknowledged writes", `operations, (\d+) objects stored`}}},
 }
