@@ -68,7 +68,7 @@ test: ## run the unit tests, a simulation slice and minio-go against the binary;
 	@$(call gotest,test) -short -timeout 30m $(UNIT) ./integration ./integration/bench ./integration/evidence
 
 .PHONY: test-all
-test-all: clients race race-server ## run the remaining tests: real clients, browser, faults, race detector
+test-all: test lint clients race race-server ## run the unit tests, linters, real clients, browser, faults and race detector
 
 .PHONY: race
 race: ## run the unit tests and the simulations under the race detector; CI_BASE=COMMIT skips unaffected packages
@@ -79,7 +79,7 @@ race: ## run the unit tests and the simulations under the race detector; CI_BASE
 	.ci/affected ./metadata ./sim | xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM)'
 
 # Matches the integration tests of the features whose concurrent code runs only in the whole server.
-FEATURES := ^Test(Import|Replication|Rewind|Broker|Streams|Listeners)
+FEATURES := Import|Finish|Cutover|Migration|Replica|AutomaticGrant|Failover|Rewind|Broker|Kafka|NATS|AMQP|^TestStreams|^TestListeners
 
 .PHONY: race-server
 race-server: client-tools ## test imports, replication, rewinds, brokers and streams against a binary with the race detector
@@ -102,7 +102,7 @@ client-tools:
 
 .PHONY: clients
 clients: build client-tools ## run real clients, a browser, and short fault and power-cut tests against the binary
-	@$(call gotest,clients) -parallel 6 -timeout 60m ./integration ./integration/powercut -args -ostraka $(CURDIR)/bin/ostraka $(CLIENTS)
+	@$(call gotest,clients) -parallel 4 -timeout 60m ./integration ./integration/powercut -args -ostraka $(CURDIR)/bin/ostraka $(CLIENTS)
 
 .PHONY: slowest
 slowest: ## print the 20 slowest tests of the last test runs
@@ -113,7 +113,7 @@ lint: ## check formatting, vet, staticcheck, imports, the offered API, vulnerabi
 	.ci/lint $(STATICCHECK) $(GOVULNCHECK) $(APIDIFF) $(ACTIONLINT)
 
 .PHONY: ci
-ci: ## run everything that CI runs; installs system packages, so use a disposable machine
+ci: ## run the default stages of .ci/run; installs system packages, so use a disposable machine
 	.ci/run
 
 .PHONY: ci-tools

@@ -31,5 +31,10 @@ jobs:
         with:
           node-version: 22
       - uses: mamba-org/setup-micromamba@v2 # It installs MinIO and its client.
+      - uses: actions/cache@v4
+        if: matrix.part == 'clients'
+        with:
+          path: ~/.cache/ostraka/releases
+          key: releases-${{ hashFiles('go.mod', 'integration/releases_test.go') }}
       # The fault tests mount file systems and create network namespaces, so they need root.
-      - run: sudo --preserve-env env "PATH=$PATH" .ci/run ${{ matrix.part }}
+      - run: sudo --preserve-env env "PATH=$PATH" "XDG_CACHE_HOME=$HOME/.cache" .ci/run ${{ matrix.part }}
