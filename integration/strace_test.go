@@ -3,11 +3,13 @@ package integration
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -295,12 +297,22 @@ func TestFaultReadEIO(t *testing.T) {
 // drives are online.
 func TestFaultEIOAnywhere(t *testing.T) {
 	t.Parallel()
-	rounds, ops := 3, int64(60)
-	if *long && !testing.Short() {
-		rounds, ops = 60, 200
+	if !*long || testing.Short() {
+		failAnyCall(t, 0, 3, 60)
+		return
 	}
+	// A round mostly waits for repairs, so several servers share the rounds.
+	for n := range uint64(3) {
+		t.Run(fmt.Sprint("server ", n), func(t *testing.T) {
+			t.Parallel()
+			failAnyCall(t, n<<8, 20, 200)
+		})
+	}
+}
+
+func failAnyCall(t *testing.T, stream uint64, rounds int, ops int64) {
 	s := startLoaded(t, 4)
-	l, rng := newLoad(t, s, 45), random(46)
+	l, rng := newLoad(t, s, stream+45), random(stream+46)
 	l.resume()
 	calls := []string{"fdatasync", "pwrite64", "fsync", "ftruncate", "fallocate", "unlinkat", "fdatasync,fsync,pwrite64"}
 	hit := map[string]int{}
@@ -320,6 +332,11 @@ func TestFaultEIOAnywhere(t *testing.T) {
 		online := s.settledOnline()
 		out[len(s.dirs)-online]++
 		name := fmt.Sprintf("round %d: call %d of %s fails (met %v), %d drives online", round, when, call, met, online)
+		if online < 2 {
+			l.pause()
+			l.takeAbortedReads(s)
+			l.resume()
+		}
 		l.onlyRefusals(name)
 		l.advance(ops, 2*time.Minute)
 		l.pause()
@@ -341,6 +358,21 @@ func TestFaultEIOAnywhere(t *testing.T) {
 		l.resume()
 	}
 	t.Logf("%d rounds, %d operations; calls that failed %v; rounds by drives lost %v", rounds, l.ops.Load(), hit, out)
+}
+
+// takeAbortedReads removes the failures of GETs that the server logged as aborted. If too many drives
+// fail after a response has started, the server can no longer send 503 and closes the connection.
+func (l *load) takeAbortedReads(s *server) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.failures = slices.DeleteFunc(l.failures, func(f failure) bool {
+		if f.op != "GET" || !errors.Is(f.err, io.ErrUnexpectedEOF) {
+			return false
+		}
+		line := regexp.MustCompile(`msg="response aborted".* key=` + regexp.QuoteMeta(f.key) + ` .*`).FindString(s.log.String())
+		l.t.Logf("%v; the server logged %q", f, line)
+		return line != ""
+	})
 }
 
 // tryHit waits until a system call has failed or a fixed number of operations has finished.
