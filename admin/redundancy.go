@@ -84,7 +84,8 @@ func (r Redundancy) String() string {
 		return fmt.Sprintf("%s; every other partition has at least %d of %d drives online (reads need %d, writes need %d); %s%s",
 			describeStalled(r.Still, r.Of, r.Until), r.Here, r.Members, r.ReadsNeed, r.WritesNeed, r.doubt("; "), r.spare())
 	case !r.Readable && (r.Unreadable == 0 || min(r.Here, r.Sound) < r.ReadsNeed):
-		return fmt.Sprintf("%d of %d drives per partition are online, %d of them with all their data; reads need %d: DATA IS UNAVAILABLE (see `ostraka admin lost list`)",
+		return fmt.Sprintf("%d of %d drives per partition are online, %d of them with all their data; reads need %d: "+
+			"DATA IS UNAVAILABLE (see `ostraka admin lost list`)",
 			r.Here, r.Members, r.Sound, r.ReadsNeed)
 	}
 	reads := "all data can be read"

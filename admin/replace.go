@@ -127,7 +127,8 @@ func (h *Handler) Replace(ctx context.Context, q *ReplaceRequest) (*ReplaceAnswe
 func (h *Handler) warnings(after Redundancy) (list []string) {
 	// A membership change needs enough online drives to recover every earlier decision.
 	if need := max(after.Members-after.WritesNeed+1, after.WritesNeed-1); after.Here < need {
-		list = append(list, fmt.Sprintf("the replacement cannot proceed until each partition has %d drives online, not counting the drive being replaced", need))
+		list = append(list,
+			fmt.Sprintf("the replacement cannot proceed until each partition has %d drives online, not counting the drive being replaced", need))
 	}
 	if h.Healer.Status().Settings.Paused {
 		list = append(list, "healing is paused: the drive will not be rebuilt until you resume healing")
@@ -146,7 +147,8 @@ func (h *Handler) driveToReplace(op string, q *ReplaceRequest) (uint16, error) {
 	l := h.Layout()
 	if q.Old != 0 {
 		if _, ok := l.Drive(q.Old); !ok {
-			return 0, errs.E(op, errs.NotFound, fmt.Sprintf("drive %d does not exist; list the drives with `ostraka admin drive list` (GET /-/admin/v1/drives)", q.Old))
+			return 0, errs.E(op, errs.NotFound,
+				fmt.Sprintf("drive %d does not exist; list the drives with `ostraka admin drive list` (GET /-/admin/v1/drives)", q.Old))
 		}
 		return q.Old, nil
 	}
@@ -167,18 +169,19 @@ func (h *Handler) driveToReplace(op string, q *ReplaceRequest) (uint16, error) {
 	for _, r := range h.Operator.Replacements() {
 		open[r.Old] = true // already being replaced
 	}
-	var away []string
+	var offline []string
 	var last uint16
 	for _, d := range l.Drives() {
 		if !open[d.Num] && !h.inService(d.Num) && (len(own) == 0 || own[d.Node]) {
-			away, last = append(away, fmt.Sprint(d.Num)), d.Num
+			offline, last = append(offline, fmt.Sprint(d.Num)), d.Num
 		}
 	}
-	switch len(away) {
+	switch len(offline) {
 	case 0:
 		return 0, errs.E(op, errs.Invalid, "all drives are online: specify the drive to replace with --old N")
 	case 1:
 		return last, nil
 	}
-	return 0, errs.E(op, errs.Invalid, "several drives are offline ("+strings.Join(slices.Compact(away), ", ")+"): specify the drive to replace with --old N")
+	return 0, errs.E(op, errs.Invalid,
+		"several drives are offline ("+strings.Join(slices.Compact(offline), ", ")+"): specify the drive to replace with --old N")
 }

@@ -74,10 +74,10 @@ func (h *Handler) knownRedundancy(o health.Outstanding, gone uint16) Redundancy 
 	}
 	f, lately := h.knownFacts(o), h.lastDriveReport()
 	r := newRedundancy(f.Layout, safety.Decide(f, without, safety.Temporary).Margin)
-	here := func(num uint16) bool { return f.Online[num] && num != gone }
-	r.Disks, r.MayLoseDisks = DisksWithMetadata(f.Layout, here, lately.disk, lately.metadataDisk, r.MayLose)
+	online := func(num uint16) bool { return f.Online[num] && num != gone }
+	r.Disks, r.MayLoseDisks = DisksWithMetadata(f.Layout, online, lately.disk, lately.metadataDisk, r.MayLose)
 	if h.Nodes != nil && r.Still == 0 {
-		r.MayLoseNodes, r.MayLoseZones = tolerableDomainLosses(f.Layout, here, r.MayLose)
+		r.MayLoseNodes, r.MayLoseZones = tolerableDomainLosses(f.Layout, online, r.MayLose)
 	}
 	return r
 }

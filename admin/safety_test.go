@@ -15,22 +15,22 @@ import (
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
-// decideWith returns the margin of a layout. The function here reports whether a drive is online, and
+// decideWith returns the margin of a layout. The function online reports whether a drive is online, and
 // the function sound whether it also has all its shards.
-func decideWith(l *placement.Layout, here, sound func(uint16) bool, o health.Outstanding, c safety.Changes) safety.Margin {
+func decideWith(l *placement.Layout, online, sound func(uint16) bool, o health.Outstanding, c safety.Changes) safety.Margin {
 	f := &safety.Facts{Layout: l, Outstanding: o, Changes: c, Online: map[uint16]bool{}, Rebuilding: map[uint16]bool{}}
 	for _, d := range l.Drives() {
-		f.Online[d.Num], f.Rebuilding[d.Num] = here(d.Num), !sound(d.Num)
+		f.Online[d.Num], f.Rebuilding[d.Num] = online(d.Num), !sound(d.Num)
 	}
 	return safety.Decide(f, nil, safety.Temporary).Margin
 }
 
-func assessRedundancy(l *placement.Layout, here, sound func(uint16) bool, o health.Outstanding) Redundancy {
-	return newRedundancy(l, decideWith(l, here, sound, o, safety.Changes{}))
+func assessRedundancy(l *placement.Layout, online, sound func(uint16) bool, o health.Outstanding) Redundancy {
+	return newRedundancy(l, decideWith(l, online, sound, o, safety.Changes{}))
 }
 
-func stalledPartitions(l *placement.Layout, c safety.Changes, here func(uint16) bool) (n int, until string) {
-	m := decideWith(l, here, here, health.Outstanding{}, c)
+func stalledPartitions(l *placement.Layout, c safety.Changes, online func(uint16) bool) (n int, until string) {
+	m := decideWith(l, online, online, health.Outstanding{}, c)
 	return m.Stalled, m.Until
 }
 

@@ -65,7 +65,8 @@ func TestStartedMembershipChangeBlocksWithoutItsDrives(t *testing.T) {
 	}
 	// If bringing any one of the offline drives back would unblock the partition, the message must
 	// say "one of drives".
-	if _, until := stalledPartitions(l, safety.Changes{Moves: moves}, func(num uint16) bool { return !slices.Contains(g.Drives[3:6], num) }); !strings.Contains(until, "one of drives ") {
+	if _, until := stalledPartitions(l, safety.Changes{Moves: moves},
+		func(num uint16) bool { return !slices.Contains(g.Drives[3:6], num) }); !strings.Contains(until, "one of drives ") {
 		t.Errorf("until %q", until)
 	}
 	// A move that is already part of the published layout must not count as blocking its partition.

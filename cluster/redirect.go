@@ -116,7 +116,8 @@ func (s *State) giveUp(next *State, c *command) (any, error) {
 	var drives []uint16 // the drives that are not retired yet
 	for _, num := range c.move.leaving {
 		if s.Retired(num) {
-			if s.replaced(num) && !slices.ContainsFunc(s.replacements, func(r Replacement) bool { return r.Old == num && slices.Contains(c.move.leaving, r.New) }) {
+			if s.replaced(num) &&
+				!slices.ContainsFunc(s.replacements, func(r Replacement) bool { return r.Old == num && slices.Contains(c.move.leaving, r.New) }) {
 				return refuse(errs.Invalid, "drive %d is being replaced", num)
 			}
 			continue
@@ -224,11 +225,14 @@ func (s *State) redirectMoves(p *MovePlan, gone func(uint16) bool, successors []
 		named := func(m placement.PlannedMove) bool { return m.Partition == partition && m.To == x.To && m.Move != *x }
 		_, ok := s.layout.Drive(x.To)
 		if !ok || lost(x.To) || s.comes(x.To) || slices.Contains(p.Leaving, x.To) || slices.ContainsFunc(list, named) || s.layout.MayMove(*x) != nil {
-			return nil, errs.E(op, errs.Stale, fmt.Sprintf("cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed", x.Position, partition, x.From, x.To))
+			return nil, errs.E(op, errs.Stale,
+				fmt.Sprintf("cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed",
+					x.Position, partition, x.From, x.To))
 		}
 		left := Survivors(g, lost)
 		if !s.Supports(upgrade.LostPartitions) && !reconfig.Ends(g.Quorum, s.layout.Next([]placement.Move{*x}).Quorum, left, true) {
-			return nil, errs.E(op, errs.Precondition, fmt.Sprintf("partition %d is switching to new drives, and the switch needs the drives that you want to remove", partition))
+			return nil, errs.E(op, errs.Precondition,
+				fmt.Sprintf("partition %d is switching to new drives, and the switch needs the drives that you want to remove", partition))
 		}
 	}
 	return list, nil
@@ -290,11 +294,13 @@ func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command
 	r := list[0]
 	switch {
 	case len(list) > 1:
-		return refuse(errs.Precondition, "drives %d and %d are both new drives in unfinished replacements; force-remove them one at a time, so that no partition stays blocked", r.New, list[1].New)
+		return refuse(errs.Precondition, "drives %d and %d are both new drives in unfinished replacements; "+
+			"force-remove them one at a time, so that no partition stays blocked", r.New, list[1].New)
 	case s.moves.plan != nil:
 		return refuse(
 			errs.Precondition,
-			"drive %d was replacing drive %d, and some partitions might be blocked until that replacement finishes; revert plan %d first, and wait for its running moves to finish",
+			"drive %d was replacing drive %d, and some partitions might be blocked until that replacement finishes; "+
+				"revert plan %d first, and wait for its running moves to finish",
 			r.New,
 			r.Old,
 			s.moves.plan.ID,
@@ -311,7 +317,8 @@ func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command
 		m := placement.Move{Partition: partition, Position: g.Position(r.Old), From: r.Old}
 		m.To = to[place{m.Partition, m.Position}]
 		if _, ok := s.layout.Drive(m.To); !ok || lost(m.To) || s.comes(m.To) || s.layout.MayMove(m) != nil {
-			return refuse(errs.Stale, "cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed", m.Position, partition, m.From, m.To)
+			return refuse(errs.Stale, "cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed",
+				m.Position, partition, m.From, m.To)
 		}
 		left := Survivors(g, lost)
 		if !s.Supports(upgrade.LostPartitions) && !reconfig.Ends(g.Quorum, s.layout.Next([]placement.Move{m}).Quorum, left, true) {
@@ -360,7 +367,8 @@ func (s *State) succeed(p *MovePlan, gone func(uint16) bool, successors []placem
 		newcomer := to[place{m.Partition, m.Position}]
 		switch _, ok := s.layout.Drive(newcomer); {
 		case !ok || gone(newcomer) || s.Retired(newcomer) || s.comes(newcomer) || taken[role{m.Partition, newcomer}] || slices.Contains(p.Leaving, newcomer):
-			return nil, errs.E("cluster.succeed", errs.Stale, fmt.Sprintf("cannot change the destination of shard %d of partition %d from drive %d to drive %d", m.Position, m.Partition, m.To, newcomer))
+			return nil, errs.E("cluster.succeed", errs.Stale,
+				fmt.Sprintf("cannot change the destination of shard %d of partition %d from drive %d to drive %d", m.Position, m.Partition, m.To, newcomer))
 		case m.State != placement.MovePublished:
 			m.To = newcomer
 			if err := s.mayMove(m.Move); err != nil {
@@ -531,7 +539,8 @@ func (c *chooser) choose(partition uint32, position int, instead uint16) (uint16
 		}
 	}
 	if best.Num == 0 {
-		return 0, errs.E("cluster.Successors", errs.Invalid, fmt.Sprintf("no drive can take over shard %d of partition %d from drive %d", position, partition, instead))
+		return 0, errs.E("cluster.Successors", errs.Invalid,
+			fmt.Sprintf("no drive can take over shard %d of partition %d from drive %d", position, partition, instead))
 	}
 	c.places[best.Num]++
 	c.taken[partition] = append(c.taken[partition], best.Num)

@@ -118,7 +118,8 @@ func (d *Drive) mismatch(at string, found Generation) error {
 	}
 	return &StatusError{Path: d.path, Status: Mismatched, Identity: &id,
 		Detail: fmt.Sprintf("is offline because %s (metadata generation %d, drive generation %d); nothing was deleted. "+
-			"Restore matching copies of the drive and its metadata, then reopen the drive. If you have no matching copies, replace the drive, and keep its files until the rebuild is verified",
+			"Restore matching copies of the drive and its metadata, then reopen the drive. "+
+			"If you have no matching copies, replace the drive, and keep its files until the rebuild is verified",
 			problem, found.Number, id.Generation.Number)}
 }
 

@@ -60,7 +60,8 @@ func TestReinstateRequiresProofThatNothingWasLost(t *testing.T) {
 				mustClose(t, openDrive(t, fs, testOptions()))
 				return
 			}
-			if _, opened := Open(bg, fs, "d", testOptions()); c.want == "" || err == nil || !strings.Contains(err.Error(), c.want) || StatusOf(opened) != Retired {
+			if _, opened := Open(bg, fs, "d", testOptions()); c.want == "" || err == nil ||
+				!strings.Contains(err.Error(), c.want) || StatusOf(opened) != Retired {
 				t.Errorf("got %v, want %q; then Open returned %v", err, c.want, opened)
 			}
 		})

@@ -58,7 +58,8 @@ func TestChartValues(t *testing.T) {
 		{`strictPlacement=true,affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}}`, others,
 			"[map[topologyKey:rack] map[labelSelector:", ""},
 		{`strictPlacement=true`, controller, "", "podAntiAffinity"},
-		{`firstNode={"join": true, "port": 7100},profile="4+2"`, first, "-nodes:7100 --cluster-secret-file=/etc/ostraka/cluster/secret --join=store-ostraka-0.", "--expect"},
+		{`firstNode={"join": true, "port": 7100},profile="4+2"`, first,
+			"-nodes:7100 --cluster-secret-file=/etc/ostraka/cluster/secret --join=store-ostraka-0.", "--expect"},
 		{`firstNode={"port": 7100}`, others, "--join=store-ostraka-first-0.store-ostraka-nodes:7100", ""},
 		{`serviceMonitor={"enabled": true, "endpoint": {"interval": "1m"}},tlsSecret="tls"`, "ServiceMonitor/store-ostraka", "interval:1m", "scheme:http]"},
 		{state, first, "secretName:app", "state-secret-1"},
@@ -136,7 +137,8 @@ func TestChartAsASubchartWithDeclaredState(t *testing.T) {
 	if err := put(firstSecret, "uploads", "shop/a"); err != nil {
 		t.Fatal(err)
 	}
-	if other, prefix := put(firstSecret, "invoices", "shop/a"), put(firstSecret, "uploads", "a"); minioCode(other) != "AccessDenied" || minioCode(prefix) != "AccessDenied" {
+	if other, prefix := put(firstSecret, "invoices", "shop/a"), put(firstSecret, "uploads", "a"); minioCode(other) != "AccessDenied" ||
+		minioCode(prefix) != "AccessDenied" {
 		t.Errorf("the limited key gets %v in another bucket and %v under another prefix, want AccessDenied", other, prefix)
 	}
 

@@ -119,7 +119,8 @@ func newContainer(t *testing.T, image *releaseImage, service composeService) *co
 	must(os.Mkdir(c.root, 0o755), os.Mkdir(scratch+"/upper", 0o755), os.Mkdir(scratch+"/work", 0o755))
 	must(syscall.Mount("overlay", c.root, "overlay", 0, fmt.Sprintf("lowerdir=%s,upperdir=%s/upper,workdir=%[2]s/work", image.dir, scratch)))
 	must(os.MkdirAll(c.root+"/proc", 0o755), syscall.Mount("proc", c.root+"/proc", "proc", 0, ""))
-	must(os.MkdirAll(c.root+"/dev", 0o755), os.WriteFile(c.root+"/dev/null", nil, 0o644), syscall.Mount("/dev/null", c.root+"/dev/null", "", syscall.MS_BIND, ""))
+	must(os.MkdirAll(c.root+"/dev", 0o755), os.WriteFile(c.root+"/dev/null", nil, 0o644),
+		syscall.Mount("/dev/null", c.root+"/dev/null", "", syscall.MS_BIND, ""))
 	must(os.WriteFile(c.root+"/etc/hosts", []byte("127.0.0.1 localhost minio\n"), 0o644))
 	for i, volume := range service.Volumes {
 		source, target, _ := strings.Cut(volume, ":")

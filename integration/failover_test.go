@@ -22,7 +22,8 @@ func (g failoverGuide) run(exit int, commands string) string {
 	g.t.Helper()
 	setup := fmt.Sprintf("export PATH=$PWD/bin:$PATH OSTRAKA_ACCESS_KEY=%s OSTRAKA_SECRET_KEY=%s MC_HOST_a=http://%[1]s:%[2]s@%s; A=%s; B=%s\n",
 		accessKey, secretKey, g.a.server.addr, g.a.url, g.b.url)
-	setup += fmt.Sprintf("cp '%s' a-credentials; cp '%s' b-credentials\n", credentialsFile(g.t, accessKey, secretKey), credentialsFile(g.t, g.b.key, g.b.secret))
+	setup += fmt.Sprintf("cp '%s' a-credentials; cp '%s' b-credentials\n",
+		credentialsFile(g.t, accessKey, secretKey), credentialsFile(g.t, g.b.key, g.b.secret))
 	if exit != 0 {
 		setup += "set +e\n"
 	}

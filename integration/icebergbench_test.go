@@ -49,7 +49,8 @@ func startSeaweedFSCatalog(t *testing.T) *measuredCatalog {
 	cmd := exec.CommandContext(t.Context(), "weed", "server", "-dir="+dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
 		"-master.volumeSizeLimitMB=64", "-volume.max=100", "-s3")
 	port := func(name string) string { return strings.TrimPrefix(addresses[name], "127.0.0.1:") }
-	for name := range strings.FieldsSeq("master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc s3.port s3.port.grpc s3.port.iceberg") {
+	for name := range strings.FieldsSeq("master.port master.port.grpc volume.port volume.port.grpc " +
+		"filer.port filer.port.grpc s3.port s3.port.grpc s3.port.iceberg") {
 		addresses[name] = freeAddress(t)
 		cmd.Args = append(cmd.Args, "-"+name+"="+port(name))
 	}

@@ -39,7 +39,8 @@ func (f *imageFeatures) fill(t *testing.T, s *server) {
 	s.adminExit(0, "notify", "set", "signed", "http://"+imageProxy+"/hook?signature=secret")
 	// The server accepts the placeholder only if it can decrypt the stored query.
 	f.Admin["notify set signed http://"+imageProxy+"/hook?REDACTED"] = []string{"/hook?REDACTED"}
-	reader := newAWS(t, s).person("reads-all", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":["s3:GetObject","admin:GetIceberg"],"Resource":"*"}}`)
+	reader := newAWS(t, s).person("reads-all",
+		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":["s3:GetObject","admin:GetIceberg"],"Resource":"*"}}`)
 	f.Reader = pairJSON{reader.keys.access, reader.keys.secret}
 	f.fillRemote(t, s)
 	f.fillWarehouse(t, s)
@@ -72,38 +73,38 @@ func startImageProxy(t *testing.T, to *server) *httptest.Server {
 // fillRemote adds a remote behind a proxy, a closed bucket, a forwarded replica, a request with an unknown
 // outcome, and a rewind by original times.
 func (f *imageFeatures) fillRemote(t *testing.T, s *server) {
-	here, there := ostrakaSite(t, s), ostrakaSite(t, start(t, 1))
-	defer there.server.kill()
-	defer startImageProxy(t, there.server).Close()
-	s.adminExit(0, "remote", "set", "proxied", there.url, "--credentials-file", credentialsFile(t, accessKey, secretKey),
+	local, remote := ostrakaSite(t, s), ostrakaSite(t, start(t, 1))
+	defer remote.server.kill()
+	defer startImageProxy(t, remote.server).Close()
+	s.adminExit(0, "remote", "set", "proxied", remote.url, "--credentials-file", credentialsFile(t, accessKey, secretKey),
 		"--remote-proxy", "http://user:password@"+imageProxy, "--remote-addressing", "path")
 	f.Admin["remote list"] = []string{`"proxy":"http://` + imageProxy, `"addressing":"path"`}
 
-	there.bucket("closed", false, false)
-	there.put("closed", "key", "protected")
+	remote.bucket("closed", false, false)
+	remote.put("closed", "key", "protected")
 	s.adminExit(3, "import", "start", "proxied", "--wait")
 	s.adminExit(0, "import", "finish", "proxied", "--force")
 	f.Closed = append(f.Closed, "closed")
 
-	here.bucket("relay", true, false)
-	there.bucket("relay", true, false)
-	there.bucket("relayed", true, false)
+	local.bucket("relay", true, false)
+	remote.bucket("relay", true, false)
+	remote.bucket("relayed", true, false)
 	s.adminExit(0, "replication", "add", "relay", "proxied/relayed", "--replicas", "forward", "--drop-tags")
-	there.connect(here, here.url)
-	there.addRule("relay")
-	there.put("relay", "key", "good")
+	remote.connect(local, local.url)
+	remote.addRule("relay")
+	remote.put("relay", "key", "good")
 	good := time.Now()
-	there.put("relay", "key", "bad")
-	there.awaitReplication("relay")
+	remote.put("relay", "key", "bad")
+	remote.awaitReplication("relay")
 	s.adminExit(0, "rewind", "relay", "--times", "original", "--to", good.Format(time.RFC3339Nano), "--yes")
-	here.awaitReplication("relay")
+	local.awaitReplication("relay")
 	f.Admin["rewind relay --status"] = []string{`"times":"original"`}
 	f.Admin["replication status relay"] = []string{`"replicas":"forward"`, `"drop_tags":true`}
 
-	here.bucket("doubted", false, false)
-	there.bucket("doubted", false, false)
+	local.bucket("doubted", false, false)
+	remote.bucket("doubted", false, false)
 	s.adminExit(0, "replication", "add", "doubted", "proxied/doubted", "--unversioned-destination")
-	here.put("doubted", "key", "may have arrived")
+	local.put("doubted", "key", "may have arrived")
 	f.Admin["replication status doubted"] = []string{`"unversioned_destination":true`, `"rechecks":1`}
 	f.compare(t, s) // This waits for the repeated upload, which needs the proxy.
 }

@@ -104,7 +104,8 @@ func TestCutoverGuideAsWritten(t *testing.T) {
 		t.Errorf("the dropped rule is not listed first:\n%s", out)
 	}
 
-	own := "<CORSConfiguration><CORSRule><AllowedOrigin>https://app.example.net</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>"
+	own := "<CORSConfiguration><CORSRule><AllowedOrigin>https://app.example.net</AllowedOrigin>" +
+		"<AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>"
 	rules, err := cors.ParseBucketCorsConfig(strings.NewReader(own))
 	source.ok(err)
 	source.ok(newImportClient(t, s.addr, accessKey, secretKey).SetBucketCors(t.Context(), "photos", rules))
@@ -116,20 +117,21 @@ func TestCutoverGuideAsWritten(t *testing.T) {
 	source.put("photos", "last", "x")
 	s.runGuide(t, m, commandsOf(t, page, "Stopping one application", "Stopping all clients"))
 	for _, key := range []string{"photo-app", "photo-service"} {
-		there, here := newImportClient(t, m.addr, key, key+"-password"), newImportClient(t, s.addr, key, key+"-password")
-		if _, err := there.tryPut("photos", key, "x", minio.PutObjectOptions{}); minio.ToErrorResponse(err).StatusCode != http.StatusForbidden {
+		atMinIO, atOstraka := newImportClient(t, m.addr, key, key+"-password"), newImportClient(t, s.addr, key, key+"-password")
+		if _, err := atMinIO.tryPut("photos", key, "x", minio.PutObjectOptions{}); minio.ToErrorResponse(err).StatusCode != http.StatusForbidden {
 			t.Errorf("a PUT by %s on MinIO returned %v, want the status 403", key, err)
 		}
-		there.wantData("photos", "last", "", "x")
-		here.wantData("photos", "last", "", "x")
-		here.put("photos", key, "x")
+		atMinIO.wantData("photos", "last", "", "x")
+		atOstraka.wantData("photos", "last", "", "x")
+		atOstraka.put("photos", key, "x")
 	}
 
 	t.Log("a finish shows its effects, and asks at a terminal")
 	mc.run("admin", "user", "disable", "s", "log-app")
 	wantText(t, s.adminExit(0, "import", "finish", "old", "--dry-run", "--skip-identities=false"),
 		"logs: will break", "will change: user log-app: disable", "will change: user photo-app: attach policy")
-	if code, out := s.adminAtTerminal(t, "n\n", "import", "finish", "old"); code == 0 || !strings.Contains(out, "will break") || !strings.Contains(out, "[y/N]") {
+	if code, out := s.adminAtTerminal(t, "n\n", "import", "finish", "old"); code == 0 ||
+		!strings.Contains(out, "will break") || !strings.Contains(out, "[y/N]") {
 		t.Errorf("after the answer n, the exit code is %d:\n%s", code, out)
 	}
 	wantText(t, s.adminExit(0, "import", "status"), "read-only")

@@ -202,8 +202,8 @@ func TestProviders(t *testing.T) {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
 			far := p.start(t)
-			here := ostrakaSite(t, start(t, 1))
-			here.connect(far, withShortPages(t, far))
+			local := ostrakaSite(t, start(t, 1))
+			local.connect(far, withShortPages(t, far))
 			kinds := map[string][]string{"plain": append(p.awkwardKeys(), "parts")}
 			if p.versions {
 				kinds["history"] = kinds["plain"]
@@ -215,26 +215,26 @@ func TestProviders(t *testing.T) {
 				model := func(direction string) *bucketModel {
 					return &bucketModel{direction + "-" + kind, p.versions && kind != "plain", p.tags, "", map[string][]string{}}
 				}
-				testImportFrom(far, here, model("import"), keys)
-				testReplicationTo(far, here, model("replica"), keys)
+				testImportFrom(far, local, model("import"), keys)
+				testReplicationTo(far, local, model("replica"), keys)
 			}
 		})
 	}
 }
 
-func testImportFrom(far, here *replicationSite, m *bucketModel, keys []string) {
+func testImportFrom(far, local *replicationSite, m *bucketModel, keys []string) {
 	far.bucket(m.bucket, m.versioned, false)
 	m.write(far.importClient, keys, 0)
 	if m.tags && m.history["parts"] != nil { // Ceph 16 ignores the tags of a multipart upload.
 		far.tag(m.bucket, "parts", "", map[string]string{"team": "a/b"})
 	}
 	m.write(far.importClient, keys, 1)
-	here.server.adminExit(0, "import", "start", "far", m.bucket, "--skip-identities", "--wait")
-	m.verify(here.importClient, m.tags)
+	local.server.adminExit(0, "import", "start", "far", m.bucket, "--skip-identities", "--wait")
+	m.verify(local.importClient, m.tags)
 	m.write(far.importClient, keys, 2)
-	wantText(here.t, here.server.adminExit(3, "compare", "far/"+m.bucket, m.bucket), strconv.Quote(m.bucket+"/"+keys[2]))
-	here.server.adminExit(0, "import", "finish", "far", m.bucket)
-	m.verify(here.importClient, m.tags)
+	wantText(local.t, local.server.adminExit(3, "compare", "far/"+m.bucket, m.bucket), strconv.Quote(m.bucket+"/"+keys[2]))
+	local.server.adminExit(0, "import", "finish", "far", m.bucket)
+	m.verify(local.importClient, m.tags)
 	want := 0
 	for _, history := range m.history {
 		if m.versioned {
@@ -243,31 +243,31 @@ func testImportFrom(far, here *replicationSite, m *bucketModel, keys []string) {
 			want++
 		}
 	}
-	if got := here.versions(m.bucket); len(got) != want {
-		here.t.Errorf("%s has %d versions, want %d: %q", m.bucket, len(got), want, got)
+	if got := local.versions(m.bucket); len(got) != want {
+		local.t.Errorf("%s has %d versions, want %d: %q", m.bucket, len(got), want, got)
 	}
-	wantText(here.t, strings.ReplaceAll(here.server.adminExit(0, "compare", "far/"+m.bucket, m.bucket, "--exact", "--data"), ",", ""),
+	wantText(local.t, strings.ReplaceAll(local.server.adminExit(0, "compare", "far/"+m.bucket, m.bucket, "--exact", "--data"), ",", ""),
 		fmt.Sprintf("no differences in %d versions", want))
 }
 
-func testReplicationTo(far, here *replicationSite, m *bucketModel, keys []string) {
+func testReplicationTo(far, local *replicationSite, m *bucketModel, keys []string) {
 	keepsTags := m.tags
 	far.bucket(m.bucket, m.versioned, false)
-	here.bucket(m.bucket, m.versioned, false)
+	local.bucket(m.bucket, m.versioned, false)
 	m.tags, m.untagged = true, keys[4]
-	m.write(here.importClient, keys, 0)
-	here.addRule(m.bucket, "--existing", map[bool]string{false: "--deletes", true: "--delete-markers"}[m.versioned])
-	m.write(here.importClient, keys, 1)
-	here.awaitReplication(m.bucket)
-	m.write(here.importClient, keys, 2)
+	m.write(local.importClient, keys, 0)
+	local.addRule(m.bucket, "--existing", map[bool]string{false: "--deletes", true: "--delete-markers"}[m.versioned])
+	m.write(local.importClient, keys, 1)
+	local.awaitReplication(m.bucket)
+	m.write(local.importClient, keys, 2)
 	// A store that ignores ?tagging would replace the object with the request's XML.
-	here.tag(m.bucket, keys[4], "", map[string]string{"team": "a/b", "added": "later"})
-	here.wantNoDifference(m.bucket)
+	local.tag(m.bucket, keys[4], "", map[string]string{"team": "a/b", "added": "later"})
+	local.wantNoDifference(m.bucket)
 	m.verify(far.importClient, keepsTags)
-	here.server.adminExit(0, "compare", "far/"+m.bucket, m.bucket, "--current")
+	local.server.adminExit(0, "compare", "far/"+m.bucket, m.bucket, "--current")
 
 	far.put(m.bucket, keys[0], "X"+keys[0])
 	far.remove(m.bucket, keys[3], "")
-	wantText(here.t, here.server.adminExit(3, "compare", "far/"+m.bucket, m.bucket, "--current"),
+	wantText(local.t, local.server.adminExit(3, "compare", "far/"+m.bucket, m.bucket, "--current"),
 		strconv.Quote(m.bucket+"/"+keys[0]), strconv.Quote(m.bucket+"/"+keys[3]), "differ in 2 keys")
 }

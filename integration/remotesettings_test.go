@@ -19,13 +19,13 @@ func TestRemoteSettingsApplyToImportsAndReplication(t *testing.T) {
 	far := newServer(t, 1, "--domain", domain)
 	far.start()
 	s, dir := start(t, 1), t.TempDir()
-	here, there := ostrakaSite(t, s), ostrakaSite(t, far)
-	here.ok(os.WriteFile(filepath.Join(dir, "key"), []byte(secretKey), 0o600))
-	here.ok(os.WriteFile(filepath.Join(dir, "state.yaml"), []byte(`users: {renewed: {keys: {`+renewedKey+`: 'file:key'},
+	local, remote := ostrakaSite(t, s), ostrakaSite(t, far)
+	local.ok(os.WriteFile(filepath.Join(dir, "key"), []byte(secretKey), 0o600))
+	local.ok(os.WriteFile(filepath.Join(dir, "state.yaml"), []byte(`users: {renewed: {keys: {`+renewedKey+`: 'file:key'},
   inline: {p: {Version: 2012-10-17, Statement: [{Effect: Allow, Action: "s3:*", Resource: "*"}]}}}}`), 0o600))
 	far.adminExit(0, "apply", filepath.Join(dir, "state.yaml"))
-	there.bucket("photos", false, false)
-	there.put("photos", "key", "imported")
+	remote.bucket("photos", false, false)
+	remote.put("photos", "key", "imported")
 
 	var expired atomic.Bool
 	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Host = far.addr }}
@@ -60,10 +60,10 @@ func TestRemoteSettingsApplyToImportsAndReplication(t *testing.T) {
 	set(0, renewedKey, "hidden")
 	s.awaitImport("photos", "the pass to continue", func(b importedBucket) bool { return b.State == "copied" })
 	s.adminExit(0, "import", "finish", "far")
-	here.wantData("photos", "key", "", "imported")
+	local.wantData("photos", "key", "", "imported")
 
-	here.addRule("photos")
-	here.put("photos", "new", "replicated")
-	here.wantNoDifference("photos")
-	there.wantData("photos", "new", "", "replicated")
+	local.addRule("photos")
+	local.put("photos", "new", "replicated")
+	local.wantNoDifference("photos")
+	remote.wantData("photos", "new", "", "replicated")
 }

@@ -145,11 +145,11 @@ func TestReplicationToLimitedStores(t *testing.T) {
 			data := from.putParts(name, "empty last", 5<<20, 0)
 			source.adminExit(0, "replication", "resync", name) // The tags are then part of a new object.
 			from.awaitReplication(name)
-			here, err := from.StatObject(t.Context(), name, "form", minio.StatObjectOptions{})
+			original, err := from.StatObject(t.Context(), name, "form", minio.StatObjectOptions{})
 			from.ok(err)
-			there, err := to.StatObject(t.Context(), name, "form", minio.StatObjectOptions{})
-			if to.ok(err); len(here.UserMetadata) != 1 || !maps.Equal(here.UserMetadata, there.UserMetadata) {
-				t.Errorf("the copy has the metadata %q, want %q", there.UserMetadata, here.UserMetadata)
+			replica, err := to.StatObject(t.Context(), name, "form", minio.StatObjectOptions{})
+			if to.ok(err); len(original.UserMetadata) != 1 || !maps.Equal(original.UserMetadata, replica.UserMetadata) {
+				t.Errorf("the copy has the metadata %q, want %q", replica.UserMetadata, original.UserMetadata)
 			}
 			if got := to.countTags(name, "tags"); got != len(largest) ||
 				to.currentData(name, "empty") != "" || to.currentData(name, "empty last") != string(data) {

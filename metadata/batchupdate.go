@@ -148,9 +148,9 @@ type batchPhase struct {
 	ctx     context.Context
 	phase   phase
 	list    []*joined
-	events  chan heard // buffered for all replies
-	waiting int        // messages without a reply
-	open    int        // number of updates that need more replies
+	events  chan bundleResponse // buffered for all replies
+	waiting int                 // messages without a reply
+	open    int                 // number of updates that need more replies
 }
 
 // bundle holds the requests for one drive and the updates that they belong to.
@@ -163,8 +163,8 @@ type bundle struct {
 	accepts  Accepts
 }
 
-// heard holds one drive's response to a bundle of requests.
-type heard struct {
+// bundleResponse holds one drive's response to a bundle of requests.
+type bundleResponse struct {
 	*bundle
 	promised PrepareReplies
 	accepted AcceptReplies
@@ -190,13 +190,13 @@ func (m *Many) begin(ctx context.Context, ph phase) *batchPhase {
 			d.list, d.pos = append(d.list, j), append(d.pos, pos)
 		}
 	}
-	x.events, x.waiting, x.open = make(chan heard, len(to)), len(to), len(x.list)
+	x.events, x.waiting, x.open = make(chan bundleResponse, len(to)), len(to), len(x.list)
 	for _, d := range to {
 		x.buildRequests(d)
 		if rep, ok := m.c.Replicas.Replica(d.drive); ok {
 			m.c.work.Go(func() { x.events <- d.send(ctx, rep) })
 		} else {
-			x.events <- heard{bundle: d, err: errGone}
+			x.events <- bundleResponse{bundle: d, err: errGone}
 		}
 	}
 	return x
@@ -219,8 +219,8 @@ func (x *batchPhase) buildRequests(d *bundle) {
 	}
 }
 
-func (d *bundle) send(ctx context.Context, rep Replica) heard {
-	e := heard{bundle: d}
+func (d *bundle) send(ctx context.Context, rep Replica) bundleResponse {
+	e := bundleResponse{bundle: d}
 	if d.prepares != nil {
 		e.promised, e.err = PrepareMany(ctx, rep, d.prepares)
 	} else {
@@ -265,7 +265,7 @@ func (x *batchPhase) collect(within time.Duration, enough func() bool) bool {
 }
 
 // take passes a drive's replies to the updates that they belong to.
-func (x *batchPhase) take(e *heard) {
+func (x *batchPhase) take(e *bundleResponse) {
 	for i, j := range e.list {
 		if j.alone {
 			continue
@@ -294,9 +294,11 @@ func (x *batchPhase) advance(j *joined, next step) {
 // tooLarge reports whether the request or the reply could not be sent. That happens if a batch of
 // long records exceeds the message size limit. The failure counts as a rejection of every update in
 // the message. Updates that need this drive then continue individually.
-func (e *heard) tooLarge() bool { return errs.Is(e.err, errs.Internal) || errs.Is(e.err, errs.Invalid) }
+func (e *bundleResponse) tooLarge() bool {
+	return errs.Is(e.err, errs.Internal) || errs.Is(e.err, errs.Invalid)
+}
 
-func (e *heard) promise(i int) (*PrepareReply, error) {
+func (e *bundleResponse) promise(i int) (*PrepareReply, error) {
 	if e.tooLarge() {
 		return new(PrepareReply), nil
 	}
@@ -306,7 +308,7 @@ func (e *heard) promise(i int) (*PrepareReply, error) {
 	return &e.promised[i].PrepareReply, errorOfKind(e.promised[i].Kind)
 }
 
-func (e *heard) accept(i int) (*AcceptReply, error) {
+func (e *bundleResponse) accept(i int) (*AcceptReply, error) {
 	if e.tooLarge() {
 		return new(AcceptReply), nil
 	}

@@ -256,7 +256,8 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 			}
 		}
 		if b.Cluster != cluster || b.Node != node {
-			return errs.E(op, errs.Conflict, fmt.Sprintf("an earlier, unfinished attempt to add the directory %s assigned it to node %s of cluster %s; to use it on this node, delete its file %s",
+			return errs.E(op, errs.Conflict, fmt.Sprintf("an earlier, unfinished attempt to add the directory %s assigned it to node %s of cluster %s; "+
+				"to use it on this node, delete its file %s",
 				path, b.Node, b.Cluster, disk.NodeFile))
 		}
 		n := Newcomer{Path: path, Drive: b.Drive}

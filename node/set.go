@@ -288,7 +288,8 @@ func (s *Set) open(ctx context.Context) error {
 		}
 		if retired == len(list) {
 			msg = "all drives are retired: each was replaced, drained or force-removed, or has damaged metadata. Keep their files until you have verified " +
-				"that all objects are readable; `ostraka salvage` reads retired drives. To use this machine in a cluster again, start it with new directories and --join"
+				"that all objects are readable; `ostraka salvage` reads retired drives. " +
+				"To use this machine in a cluster again, start it with new directories and --join"
 		}
 		return &errs.Error{Op: "node.OpenSet", Kind: errs.Drive, Msg: msg, Err: errors.Join(list...)}
 	}
@@ -408,7 +409,8 @@ func (p *forming) complete(found []disk.Inspection, at map[disk.ID]string, empty
 		}
 	}
 	if len(missing) != len(empty) {
-		return errs.E("node.OpenSet", errs.Drive, fmt.Sprintf("the initialization of cluster %s with %d drives was interrupted; specify the same %d paths to finish it, or start over with other directories",
+		return errs.E("node.OpenSet", errs.Drive, fmt.Sprintf("the initialization of cluster %s with %d drives was interrupted; "+
+			"specify the same %d paths to finish it, or start over with other directories",
 			p.cluster, len(p.founders), len(p.founders)))
 	}
 	// Prefer each drive's original path, if it is still among the empty ones.

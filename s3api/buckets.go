@@ -136,8 +136,8 @@ func (h *Handler) createBucket(c *call) (*response, error) {
 		return nil, err
 	}
 	ctx := cluster.WithCharge(c.ctx, cluster.Charge{Owner: c.auth.Identity.AccountID})
-	b, err := h.Store.CreateBucket(ctx, c.bucket, object.CreateBucketOptions{Owner: c.auth.Identity.AccountID, Region: region, ObjectLock: lock, Documents: configured,
-		AllowReservedSuffix: h.minioMode()})
+	b, err := h.Store.CreateBucket(ctx, c.bucket, object.CreateBucketOptions{Owner: c.auth.Identity.AccountID, Region: region,
+		ObjectLock: lock, Documents: configured, AllowReservedSuffix: h.minioMode()})
 	if errors.Is(err, object.ErrBucketOwned) && !h.minioMode() &&
 		region == legacyRegion && h.regionOf(&b) == legacyRegion && !b.ObjectLock && !lock && len(c.bucketTags) == 0 {
 		// In us-east-1, AWS lets the owner create an existing bucket again, which resets its ACL.

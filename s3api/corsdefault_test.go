@@ -10,7 +10,8 @@ func TestDefaultOriginsApplyToBucketsWithoutRules(t *testing.T) {
 	w := overDrives(t, func(c *Config) { c.DefaultOrigins = func() []string { return []string{"https://*.example.net"} } })
 	w.want(200, "PUT", "/plain", "")
 	w.want(200, "PUT", "/ruled", "")
-	w.want(200, "PUT", "/ruled?cors", "<CORSConfiguration><CORSRule><AllowedOrigin>https://own.test</AllowedOrigin><AllowedMethod>PUT</AllowedMethod></CORSRule></CORSConfiguration>")
+	w.want(200, "PUT", "/ruled?cors",
+		"<CORSConfiguration><CORSRule><AllowedOrigin>https://own.test</AllowedOrigin><AllowedMethod>PUT</AllowedMethod></CORSRule></CORSConfiguration>")
 	for _, c := range []struct {
 		target, origin, method string
 		want                   int
@@ -23,11 +24,13 @@ func TestDefaultOriginsApplyToBucketsWithoutRules(t *testing.T) {
 			t.Errorf("%+v: %d %v", c, a.StatusCode, a.Header)
 		}
 	}
-	a := w.anybody("OPTIONS", "/plain/k", "", "Origin", app, "Access-Control-Request-Method", "PUT", "Access-Control-Request-Headers", "authorization,x-amz-date")
+	a := w.anybody("OPTIONS", "/plain/k", "", "Origin", app,
+		"Access-Control-Request-Method", "PUT", "Access-Control-Request-Headers", "authorization,x-amz-date")
 	if a.Header.Get("Access-Control-Allow-Headers") != "authorization, x-amz-date" || a.Header.Get("Access-Control-Allow-Methods") != "PUT" {
 		t.Errorf("the preflight has the headers %v", a.Header)
 	}
-	if a := w.want(200, "PUT", "/plain/k", "x", "Origin", app); a.Header.Get(allowOrigin) != app || !strings.Contains(a.Header.Get("Access-Control-Expose-Headers"), "ETag") {
+	if a := w.want(200, "PUT", "/plain/k", "x", "Origin", app); a.Header.Get(allowOrigin) != app ||
+		!strings.Contains(a.Header.Get("Access-Control-Expose-Headers"), "ETag") {
 		t.Errorf("the upload has the headers %v", a.Header)
 	}
 	if a := w.anybody("GET", "/plain/k", "", "Origin", app); a.StatusCode != 403 || a.Header.Get(allowOrigin) != app {

@@ -92,9 +92,10 @@ func TestBucketConfigurationLimitsCanBeReached(t *testing.T) {
 			"</Prefix>" + tag + "</And></Filter>" + ruleOn + noMarkers + "<ExistingObjectReplication>" + ruleOn + "</ExistingObjectReplication>" +
 			"<SourceSelectionCriteria><ReplicaModifications>" + ruleOn + "</ReplicaModifications></SourceSelectionCriteria>" + toCopy + "</Rule>",
 			"</ReplicationConfiguration>", 1000},
-		{"lifecycle", "<LifecycleConfiguration>", "<Rule><ID>#" + long(250) + "</ID><Filter><And><Prefix>#/" + long(200) + "</Prefix>" + tag + "</And></Filter>" +
-			ruleOn + "<Expiration><Days>365</Days></Expiration><NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays>" +
-			"</NoncurrentVersionExpiration></Rule>", "</LifecycleConfiguration>", 1000},
+		{"lifecycle", "<LifecycleConfiguration>",
+			"<Rule><ID>#" + long(250) + "</ID><Filter><And><Prefix>#/" + long(200) + "</Prefix>" + tag + "</And></Filter>" +
+				ruleOn + "<Expiration><Days>365</Days></Expiration><NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays>" +
+				"</NoncurrentVersionExpiration></Rule>", "</LifecycleConfiguration>", 1000},
 		{"notification", "<NotificationConfiguration>", "<QueueConfiguration><Id>#" + long(250) + "</Id><Queue>arn:aws:sqs:us-east-1:123456789012:q</Queue>" +
 			"<Event>s3:ObjectCreated:*</Event><Filter><S3Key><FilterRule><Name>prefix</Name><Value>#/" + long(1000) + "</Value></FilterRule></S3Key></Filter>" +
 			"</QueueConfiguration>", "</NotificationConfiguration>", 100},

@@ -106,7 +106,8 @@ func (p *response) setRange(content *Content) {
 	}
 	p.status = http.StatusPartialContent
 	if content.Length > 0 {
-		p.set("Content-Range", "bytes "+strconv.FormatInt(content.Offset, 10)+"-"+strconv.FormatInt(content.Offset+content.Length-1, 10)+"/"+strconv.FormatInt(content.Info.Size, 10))
+		p.set("Content-Range", "bytes "+strconv.FormatInt(content.Offset, 10)+"-"+
+			strconv.FormatInt(content.Offset+content.Length-1, 10)+"/"+strconv.FormatInt(content.Info.Size, 10))
 	}
 }
 

@@ -44,7 +44,8 @@ func TestSOSAPI(t *testing.T) {
 	}
 
 	// This world's decider allows other accounts and anonymous callers.
-	if a, b := w.doAs(otherKey, "GET", system, ""), w.doAs(otherKey, "GET", capacity, ""); !strings.Contains(a.body, "<CapacityInfo>false<") || b.StatusCode != 404 {
+	if a, b := w.doAs(otherKey, "GET", system, ""), w.doAs(otherKey, "GET", capacity, ""); !strings.Contains(a.body, "<CapacityInfo>false<") ||
+		b.StatusCode != 404 {
 		t.Errorf("an account without visible capacity got %s and %s", a.body, b.body)
 	}
 	if a := w.anybody("GET", system, ""); a.StatusCode == 200 {

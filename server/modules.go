@@ -102,7 +102,8 @@ func (modules moduleList) warnings() (list []string) {
 
 // collections returns the declarations of all collections in the control plane.
 func (s *stack) collections() docstore.Catalog {
-	list := slices.Concat(docstore.ClusterCollections(), iam.Collections(), docstore.Catalog{declaredCollection, ops.ReservationCollection(), ops.SpareCollection()})
+	list := slices.Concat(docstore.ClusterCollections(), iam.Collections(),
+		docstore.Catalog{declaredCollection, ops.ReservationCollection(), ops.SpareCollection()})
 	for _, m := range s.modules {
 		list = append(list, m.Collections...)
 	}

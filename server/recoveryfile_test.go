@@ -108,7 +108,8 @@ func TestForgottenBucketSurvivesHealingAndReturnsWithANewerFile(t *testing.T) {
 	a := metadata.Address{Kind: metadata.KindObject, Bucket: forgotten.ID, Key: []byte("key")}
 	f.stopUpkeep()
 	f.upkeepJobs.Wait()
-	f.check(f.drives.Open()[0].AddRepair(t.Context(), metadata.RepairRow{Address: a, Partition: f.layout().PartitionOf(a.Bucket, a.Key), Positions: []uint8{0}}))
+	f.check(f.drives.Open()[0].AddRepair(t.Context(),
+		metadata.RepairRow{Address: a, Partition: f.layout().PartitionOf(a.Bucket, a.Key), Positions: []uint8{0}}))
 	f.check(f.engine.Healer.Pass(t.Context()))
 	_, err = f.engine.Healer.Orphans(t.Context(), 0)
 	f.check(err)
@@ -192,7 +193,8 @@ func TestRecoveryFileOfADataDriveHasNoCredentials(t *testing.T) {
 	for _, dir := range []string{f.dir, home} {
 		raw, err := os.ReadFile(filepath.Join(dir, backup.RecoveryName))
 		f.check(err)
-		for text, want := range map[string]bool{"photos": true, "value of future": true, "value of secret": false, "ostraka-master-keys": false, root.Secret: dir == home} {
+		for text, want := range map[string]bool{"photos": true, "value of future": true, "value of secret": false,
+			"ostraka-master-keys": false, root.Secret: dir == home} {
 			if got := bytes.Contains(raw, []byte(text)); got != want {
 				t.Errorf("the file in %s contains %q: %v, want %v", dir, text, got, want)
 			}
@@ -231,7 +233,8 @@ func TestRestoreTakesOverAReplacementOnlyIfItsEpochHasServedNoWrite(t *testing.T
 			floor.Counter = max(floor.Counter, d.Ceiling()+1)
 		}
 		for _, d := range f.drives.Open()[:3] {
-			_, err := d.Wedge(ctx, &metadata.WedgeRequest{Drive: d.Num(), Transition: r.ID, Term: term, Floor: floor, Partitions: partitions, Epochs: []uint64{1}})
+			_, err := d.Wedge(ctx, &metadata.WedgeRequest{Drive: d.Num(), Transition: r.ID, Term: term, Floor: floor,
+				Partitions: partitions, Epochs: []uint64{1}})
 			f.check(errors.Join(err, d.InstallEpoch(ctx, &metadata.InstallEpochRequest{Drive: d.Num(), Transition: r.ID, Term: term,
 				Partitions: partitions, Epochs: []uint64{2}, Floors: []metadata.Ballot{floor}})))
 		}

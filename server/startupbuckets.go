@@ -21,7 +21,8 @@ import (
 func checkStartupBuckets(cfg *config.Server) error {
 	for _, b := range cfg.StartupBuckets() {
 		if b.Required && !object.WellFormedBucketName(b.Name) {
-			return errs.E("server", errs.Invalid, fmt.Sprintf("%s: %q is not a valid bucket name; use 3 to 63 lowercase letters, digits, dots and hyphens", b.Source, b.Name))
+			return errs.E("server", errs.Invalid,
+				fmt.Sprintf("%s: %q is not a valid bucket name; use 3 to 63 lowercase letters, digits, dots and hyphens", b.Source, b.Name))
 		}
 	}
 	return nil

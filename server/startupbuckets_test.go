@@ -109,7 +109,8 @@ func TestStartupBucketsArePublicOnlyFromCreation(t *testing.T) {
 func TestInvalidStartupBuckets(t *testing.T) {
 	t.Parallel()
 	drive := t.TempDir()
-	if _, err := startWithEnv(t, drive, "OSTRAKA_BUCKETS=My_Bucket"); err == nil || !strings.Contains(err.Error(), "My_Bucket") || InspectDrives([]string{drive}) != config.DrivesNew {
+	if _, err := startWithEnv(t, drive, "OSTRAKA_BUCKETS=My_Bucket"); err == nil ||
+		!strings.Contains(err.Error(), "My_Bucket") || InspectDrives([]string{drive}) != config.DrivesNew {
 		t.Fatalf("got %v, want an error with the name, before the drive is formatted", err)
 	}
 	withServer(t, drive, minioRoot+"MINIO_DEFAULT_BUCKETS=My_Bucket,lake--table-s3", func(s *Server) { wantBuckets(t, s, "lake--table-s3") })

@@ -574,7 +574,8 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	if cfg.Role == config.NodeRole {
 		s.s3 = s3api.New(s3Config) // This handler only delivers inventories and creates startup buckets.
 		s.startInventories(s.s3, log)
-		s.handler = s.withMounts(cfg, feature.Front{Verifier: adminVerifier, Secrets: authConfig.SessionKeys, Observer: append(observers, &s.streams)}, adminHandler)
+		s.handler = s.withMounts(cfg,
+			feature.Front{Verifier: adminVerifier, Secrets: authConfig.SessionKeys, Observer: append(observers, &s.streams)}, adminHandler)
 		return
 	}
 	logs, deliver := s.bucketLogs(cfg, metrics, log)

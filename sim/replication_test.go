@@ -439,15 +439,15 @@ func (p *pair) converge() {
 	}
 	first := p.sites[0]
 	for _, name := range first.replicated() {
-		here := first.contents(name)
+		atFirst := first.contents(name)
 		for _, x := range p.sites[1:] {
 			if x.num == 2 && name == mirroredBucket {
 				continue
 			}
-			there := x.contents(name)
+			atOther := x.contents(name)
 			for i := range 3 {
-				if key := "key-" + strconv.Itoa(i); !p.failed() && !slices.Equal(here[key], there[key]) {
-					first.w.failf("%s/%s differs between the sites 0 and %d:\n%q\n%q", name, key, x.num, here[key], there[key])
+				if key := "key-" + strconv.Itoa(i); !p.failed() && !slices.Equal(atFirst[key], atOther[key]) {
+					first.w.failf("%s/%s differs between the sites 0 and %d:\n%q\n%q", name, key, x.num, atFirst[key], atOther[key])
 				}
 			}
 		}

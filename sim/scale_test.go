@@ -235,7 +235,8 @@ func listPages(t *testing.T, store listDrives, cover placement.Cover, byNode, pr
 			if err != nil {
 				t.Fatal(err)
 			}
-			if len(page.Items) != 1000 || !bytes.HasPrefix(page.Items[0].Address.Key, listPrefix(1000*p)) || !bytes.HasPrefix(page.After, listPrefix(1000*p+999)) {
+			if len(page.Items) != 1000 || !bytes.HasPrefix(page.Items[0].Address.Key, listPrefix(1000*p)) ||
+				!bytes.HasPrefix(page.After, listPrefix(1000*p+999)) {
 				t.Fatalf("page %d has %d items up to %q", p, len(page.Items), page.After)
 			}
 			last = page.After

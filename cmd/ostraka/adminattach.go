@@ -63,7 +63,8 @@ func finishAttach(p process, total *admin.AttachResult, asJSON bool) error {
 		fmt.Fprintln(p.stderr, "warning:", total.Warning)
 	}
 	if total.Failed > 0 {
-		return errs.E("admin", errs.Unavailable, fmt.Sprintf("%d shards could not be checked or copied: %s. Keep the disk, and run the command again", total.Failed, total.Problem))
+		return errs.E("admin", errs.Unavailable,
+			fmt.Sprintf("%d shards could not be checked or copied: %s. Keep the disk, and run the command again", total.Failed, total.Problem))
 	}
 	if !asJSON {
 		fmt.Fprintln(p.stdout, "Keep the disk until `ostraka admin heal start` reports no lost objects.")

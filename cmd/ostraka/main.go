@@ -37,7 +37,8 @@ func main() {
 		version = versionOf(info)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	p := process{name: filepath.Base(os.Args[0]), args: os.Args[1:], environ: environ(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, interrupted: stop, terminal: terminal}
+	p := process{name: filepath.Base(os.Args[0]), args: os.Args[1:], environ: environ(),
+		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, interrupted: stop, terminal: terminal}
 	code := run(ctx, p.asService())
 	stop()
 	os.Exit(code)

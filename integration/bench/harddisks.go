@@ -184,5 +184,6 @@ func hardDiskTable(rows []*row) string {
 		}
 		lines = append(lines, cells)
 	}
-	return markdown(1, []string{"Operation", "MinIO, requests/s", "Ostraka ÷ MinIO", "With SSD ÷ MinIO", "I/Os: MinIO", "I/Os: Ostraka", "I/Os: with SSD"}, lines)
+	return markdown(1, []string{"Operation", "MinIO, requests/s", "Ostraka ÷ MinIO", "With SSD ÷ MinIO",
+		"I/Os: MinIO", "I/Os: Ostraka", "I/Os: with SSD"}, lines)
 }

@@ -127,7 +127,8 @@ func versus(ctx context.Context, binary, other, dir string, drives int, args []s
 	if err != nil {
 		return err
 	}
-	load := is.load(ctx, a, append([]string{"--versus", b.endpoint, "--versus-server-pid", fmt.Sprint(b.processes[0].Pid), "--warm-up", "500ms", "--duration", "3s"}, args...))
+	load := is.load(ctx, a, append([]string{"--versus", b.endpoint, "--versus-server-pid", fmt.Sprint(b.processes[0].Pid),
+		"--warm-up", "500ms", "--duration", "3s"}, args...))
 	load.Stdout = os.Stdout
 	return load.Run()
 }

@@ -290,9 +290,10 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 			"Ostraka must run in a pod, and uses that pod's service account to fetch the keys")
 		addSwitch(fs, "private-issuers", false, "allow OpenID Connect providers on private addresses or without HTTPS. The administrator of any account can then "+
 			"make the server send requests to such addresses")
-		fs.String("apply", "", "apply this YAML state `FILE` of users, policies and buckets at startup, when it or one of its secret files changes, and on SIGHUP; items that it does not mention are kept")
-		fs.StringSlice("buckets", nil, "create the buckets in this comma-separated `LIST` at startup, such as uploads,assets:public. The suffix :public allows "+
-			"anonymous downloads from a new bucket. Existing buckets are never changed or deleted")
+		fs.String("apply", "", "apply this YAML state `FILE` of users, policies and buckets at startup, "+
+			"when it or one of its secret files changes, and on SIGHUP; items that it does not mention are kept")
+		fs.StringSlice("buckets", nil, "create the buckets in this comma-separated `LIST` at startup, such as uploads,assets:public. "+
+			"The suffix :public allows anonymous downloads from a new bucket. Existing buckets are never changed or deleted")
 		addSwitch(fs, "new-store", false, "format empty directories that used to contain drives, and abandon the old data. "+
 			"Directories that still contain a drive are never formatted")
 	}

@@ -130,7 +130,8 @@ func TestMinIOSettingsAreRejectedByName(t *testing.T) {
 }
 
 func TestStartupBuckets(t *testing.T) {
-	s, warnings, err := loadMinIO(t, DrivesNew, "/d", minioRootVariables+"OSTRAKA_BUCKETS=aaa,bbb:public, MINIO_DEFAULT_BUCKETS=ccc:download;ddd:none,eee:upload,fff")
+	s, warnings, err := loadMinIO(t, DrivesNew, "/d",
+		minioRootVariables+"OSTRAKA_BUCKETS=aaa,bbb:public, MINIO_DEFAULT_BUCKETS=ccc:download;ddd:none,eee:upload,fff")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,8 @@ type Directory struct {
 func OpenDirectory(dir string, drives []string) (_ *Directory, err error) {
 	for _, drive := range drives {
 		if isInside(dir, drive) {
-			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the target %s is inside %s; salvage never writes to the drives, so choose another directory", dir, drive))
+			return nil, errs.E(op, errs.Invalid,
+				fmt.Sprintf("the target %s is inside %s; salvage never writes to the drives, so choose another directory", dir, drive))
 		}
 	}
 	d := new(Directory)

@@ -179,7 +179,8 @@ func (r *run) prepare() (err error) {
 		r.selected = b.ID
 	}
 	if r.selected == 0 {
-		return errs.E(op, errs.NotFound, fmt.Sprintf("the drives have no bucket named %q; if bucket names are lost, pass --backup, or omit --bucket", r.o.Bucket))
+		return errs.E(op, errs.NotFound,
+			fmt.Sprintf("the drives have no bucket named %q; if bucket names are lost, pass --backup, or omit --bucket", r.o.Bucket))
 	}
 	return nil
 }

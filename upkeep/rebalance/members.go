@@ -74,7 +74,8 @@ func (h *Moves) moveMembers(ctx context.Context, m *mover, begunOnly bool) error
 	}
 	if len(stay) > 0 {
 		m.again = m.again || len(stay) > resting // the moves in backoff were not attempted
-		return errs.E(op, errs.Unavailable, fmt.Sprintf("%d shard moves could not start yet: too few drives of their partitions respond", len(stay))+stuckAdvice)
+		return errs.E(op, errs.Unavailable,
+			fmt.Sprintf("%d shard moves could not start yet: too few drives of their partitions respond", len(stay))+stuckAdvice)
 	}
 	return ctx.Err()
 }

@@ -246,7 +246,8 @@ func (s *Sender) StatusesOf(b object.Bucket) (list []Status) {
 			continue
 		}
 		status := p.latest
-		if status.State, status.Paused = current.State, current.Paused; status.rules != current.rules || status.Watermark.After(s.env.Now()) || !status.provable() {
+		if status.State, status.Paused = current.State, current.Paused; status.rules != current.rules ||
+			status.Watermark.After(s.env.Now()) || !status.provable() {
 			status.Watermark, status.Disabled = time.Time{}, current.Disabled
 			status.Backfilling = current.Backfilling || status.Backfilling && status.rules == current.rules
 		}

@@ -20,28 +20,28 @@ func (c *Changes) retired(num uint16) bool { return c.Retired != nil && c.Retire
 // stalled counts the partitions with a membership change that cannot finish with the remaining
 // drives. The result until describes which drives must return, and is empty if none would help.
 func (s *scenario) stalled() (n int, until string) {
-	l, c, here := s.Layout, s.Changes, s.remains
+	l, c, online := s.Layout, s.Changes, s.remains
 	var stuck [][]placement.Move
 	for _, moves := range groupMoves(l, c.Moves) {
-		if !canComplete(l, moves, here, c.retired) {
+		if !canComplete(l, moves, online, c.retired) {
 			stuck = append(stuck, moves)
 		}
 	}
-	var away []uint16
+	var offline []uint16
 	partitions := map[uint32]bool{}
 	for _, moves := range stuck {
 		partitions[moves[0].Partition] = true
 		for _, num := range slices.Concat(l.Group(moves[0].Partition).Drives, l.Next(moves).Drives) {
-			if !here(num) && !s.removes(num) && !c.retired(num) {
-				away = append(away, num)
+			if !online(num) && !s.removes(num) && !c.retired(num) {
+				offline = append(offline, num)
 			}
 		}
 	}
-	slices.Sort(away)
-	away = slices.Compact(away)
+	slices.Sort(offline)
+	offline = slices.Compact(offline)
 	var alone []uint16 // drives whose return alone would unblock all partitions
-	for _, num := range away {
-		with := func(x uint16) bool { return x == num || here(x) }
+	for _, num := range offline {
+		with := func(x uint16) bool { return x == num || online(x) }
 		if !slices.ContainsFunc(stuck, func(moves []placement.Move) bool { return !canComplete(l, moves, with, c.retired) }) {
 			alone = append(alone, num)
 		}
@@ -51,8 +51,8 @@ func (s *scenario) stalled() (n int, until string) {
 		until = numbered(alone) + " is back online"
 	case len(alone) > 1:
 		until = "one of " + numbered(alone) + " is back online"
-	case len(away) > 0:
-		until = "enough of " + numbered(away) + " are back online"
+	case len(offline) > 0:
+		until = "enough of " + numbered(offline) + " are back online"
 	}
 	return len(partitions), until
 }
@@ -86,7 +86,7 @@ func groupMoves(l *placement.Layout, list []placement.Move) (out [][]placement.M
 // canComplete reports whether a started membership change can finish with the online drives. Enough
 // current members must be able to report the chosen values and be wedged, and enough new members
 // must be able to store the values. See "Change of membership" in docs/internals/protocol.md.
-func canComplete(l *placement.Layout, moves []placement.Move, here, retired func(num uint16) bool) bool {
+func canComplete(l *placement.Layout, moves []placement.Move, online, retired func(num uint16) bool) bool {
 	g, next := l.Group(moves[0].Partition), l.Next(moves)
 	q := g.Quorum
 	gone, old := 0, 0 // retired members and online members
@@ -94,13 +94,13 @@ func canComplete(l *placement.Layout, moves []placement.Move, here, retired func
 		switch {
 		case num == moves[0].From && !moves[0].Joins() && retired(num):
 			gone++
-		case here(num):
+		case online(num):
 			old++
 		}
 	}
 	hold := 0
 	for _, num := range next.Drives {
-		if here(num) {
+		if online(num) {
 			hold++
 		}
 	}

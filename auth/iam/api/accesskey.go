@@ -101,7 +101,8 @@ func formatServiceAccount(a *iam.ServiceAccount) *iamapi.ServiceAccount {
 	if a == nil {
 		return nil
 	}
-	return &iamapi.ServiceAccount{Name: unlessZero(a.Name), Description: unlessZero(a.Description), Restricted: a.Policy != "", Expiration: unlessZero(a.Expires)}
+	return &iamapi.ServiceAccount{Name: unlessZero(a.Name), Description: unlessZero(a.Description),
+		Restricted: a.Policy != "", Expiration: unlessZero(a.Expires)}
 }
 
 // unlessZero returns a response field that is omitted if v is zero.
@@ -133,7 +134,8 @@ func createAccessKey(c *call, q *iamapi.CreateAccessKeyRequest) (*iamapi.CreateA
 		c.deleteSecret(o, k.ID) // The secret is never disclosed.
 		return nil, err
 	}
-	return &iamapi.CreateAccessKeyResponse{AccessKey: iamapi.AccessKey{UserName: o.name, AccessKeyId: k.ID, Status: c.keyStatus(o, k), SecretAccessKey: secret, CreateDate: &k.Created}}, nil
+	return &iamapi.CreateAccessKeyResponse{AccessKey: iamapi.AccessKey{UserName: o.name, AccessKeyId: k.ID, Status: c.keyStatus(o, k),
+		SecretAccessKey: secret, CreateDate: &k.Created}}, nil
 }
 
 // deleteSecret deletes the secret of a key that no longer works, even if the client has

@@ -35,7 +35,8 @@ func TestDisabledUsersAndServiceAccountsAreShown(t *testing.T) {
 	}
 	wantDecision := func(decision string) {
 		t.Helper()
-		want(w.must("SimulatePrincipalPolicy", "PolicySourceArn", arnPrefix+"user/ann", "ActionNames.member.1", "s3:GetObject"), "EvaluationResults.member.EvalDecision", decision)
+		want(w.must("SimulatePrincipalPolicy", "PolicySourceArn", arnPrefix+"user/ann", "ActionNames.member.1", "s3:GetObject"),
+			"EvaluationResults.member.EvalDecision", decision)
 	}
 	const key = "AccessKeyMetadata.member."
 	keys := w.must("ListAccessKeys", "UserName", "ann")

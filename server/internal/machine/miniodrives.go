@@ -66,7 +66,8 @@ func (n *Markers) PrepareDrives() error {
 			}
 			// The image's default command would otherwise create an empty store in /data/d1 to /data/d4.
 			if parent := filepath.Dir(path); slices.Contains(imageDrives, filepath.Base(path)) && exists(filepath.Join(parent, disk.IdentityFile)) {
-				return errs.E("server", errs.Invalid, path+" is inside the drive "+parent+"; nothing was changed. To use its data, start with "+parent+" as the drive")
+				return errs.E("server", errs.Invalid,
+					path+" is inside the drive "+parent+"; nothing was changed. To use its data, start with "+parent+" as the drive")
 			}
 		}
 	}

@@ -75,7 +75,8 @@ func planProblem(st *cluster.State, plan *cluster.MovePlan, online func(uint16) 
 		return admin.AreGiven(offline) + " offline, so the plan cannot finish; if the failure is permanent, " +
 			"run `ostraka admin node drain NAME --dead` or `ostraka admin drive drain NUMBER --dead`"
 	case loss.Partitions != nil:
-		return fmt.Sprintf("%d partitions have lost their quorum; run `ostraka admin lost list`, and then `ostraka admin lost accept`", len(loss.Partitions.List()))
+		return fmt.Sprintf("%d partitions have lost their quorum; run `ostraka admin lost list`, and then `ostraka admin lost accept`",
+			len(loss.Partitions.List()))
 	case len(unplanned) > 0 && !plan.Reverted:
 		return fmt.Sprintf("%s force-removed, but not covered by this plan; run `ostraka admin layout revert %d`, wait for the started moves, "+
 			"and create a new plan", admin.AreGiven(unplanned), plan.ID)

@@ -58,7 +58,8 @@ func (m *Member) Open(ctx context.Context) error {
 		}
 		err = m.rejoinCluster(ctx)
 	case len(m.cfg.Join) > 0:
-		return errs.E("server", errs.Invalid, "these drives belong to a standalone server and cannot join a cluster; remove --join to serve their data, or join with other directories")
+		return errs.E("server", errs.Invalid,
+			"these drives belong to a standalone server and cannot join a cluster; remove --join to serve their data, or join with other directories")
 	default:
 		err = m.bootstrap(ctx)
 	}

@@ -41,7 +41,8 @@ func RestoreStaged(ctx context.Context, control *controlplane.Control, drives Dr
 		return err
 	}
 	refuse := func(err error) error {
-		return &errs.Error{Op: "backup.RestoreStaged", Kind: errs.KindOf(err), Msg: "nothing was restored (to cancel the restore, remove " + path + ")", Err: err}
+		return &errs.Error{Op: "backup.RestoreStaged", Kind: errs.KindOf(err),
+			Msg: "nothing was restored (to cancel the restore, remove " + path + ")", Err: err}
 	}
 	discard := func() error {
 		log.Warn("removing a staged restore, because the control plane exists; to replace it, stage the restore with --replace", "file", path)

@@ -91,7 +91,8 @@ func (b *Buckets) compare(ctx context.Context, q *admin.CompareRequest, keepsVer
 			return b.Check(ctx, k, q.Data)
 		})
 	case rule.Disabled:
-		return nil, errs.E(op, errs.Precondition, "the replication rules for "+r.destination+" are disabled: use --exact to ignore the rules and compare all objects")
+		return nil, errs.E(op, errs.Precondition,
+			"the replication rules for "+r.destination+" are disabled: use --exact to ignore the rules and compare all objects")
 	}
 	if r.keepsIDs, err = keepsVersions(ctx, b.Local, rule); err != nil {
 		return nil, err

@@ -36,7 +36,8 @@ func (f fakeBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "<ListVersionsResult>")
 		for _, key := range slices.Sorted(maps.Keys(f.objects)) {
 			if strings.HasPrefix(key, q.Get("prefix")) {
-				fmt.Fprintf(w, "<Version><Key>%s</Key><VersionId>v</VersionId><LastModified>2020-01-02T03:04:05Z</LastModified><ETag>%s</ETag><Size>%d</Size></Version>",
+				fmt.Fprintf(w, "<Version><Key>%s</Key><VersionId>v</VersionId><LastModified>2020-01-02T03:04:05Z</LastModified>"+
+					"<ETag>%s</ETag><Size>%d</Size></Version>",
 					key, etag(f.objects[key]), len(f.objects[key]))
 			}
 		}

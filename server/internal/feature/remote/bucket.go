@@ -96,7 +96,8 @@ func (b *Bucket) Document(ctx context.Context, subresource, root string) ([]byte
 }
 
 func errNotS3(subresource string) error {
-	return errs.E(op, errs.Invalid, "the response to ?"+subresource+" is neither that setting nor an S3 error: check the remote's URL and any proxy in front of it")
+	return errs.E(op, errs.Invalid,
+		"the response to ?"+subresource+" is neither that setting nor an S3 error: check the remote's URL and any proxy in front of it")
 }
 
 // Owner returns the canonical ID of the bucket's owner, or "" if the remote does not reveal it.

@@ -32,7 +32,8 @@ func TestOnlyAnS3ResponseShowsThatASettingIsAbsent(t *testing.T) {
 			fmt.Fprint(w, c.body)
 		})
 		for subresource, root := range map[string]string{"policy": "", "versioning": "VersioningConfiguration"} {
-			if document, err := b.Document(t.Context(), subresource, root); document != nil || c.absent && err != nil || !c.absent && !errs.Is(err, errs.Invalid) {
+			if document, err := b.Document(t.Context(), subresource, root); document != nil ||
+				c.absent && err != nil || !c.absent && !errs.Is(err, errs.Invalid) {
 				t.Errorf("?%s with %d %q: got %q, %v, want absent = %v", subresource, c.status, c.body, document, err, c.absent)
 			}
 		}

@@ -192,8 +192,9 @@ func TestGzipObjectsAreReadAsStored(t *testing.T) {
 		plain, accepting http.Header // the responses to requests without and with Accept-Encoding
 		encoding         string      // of the stored object
 	}{
-		"Google":                    {http.Header{"X-Goog-Stored-Content-Encoding": {"gzip"}, "Etag": {`W/"etag"`}}, http.Header{"Etag": {`"etag"`}}, "gzip"},
-		"R2":                        {http.Header{"Etag": {`W/"etag"`}}, http.Header{"Etag": {`"etag"`}, "Content-Length": {strconv.Itoa(len(stored))}}, "gzip"},
+		"Google": {http.Header{"X-Goog-Stored-Content-Encoding": {"gzip"}, "Etag": {`W/"etag"`}}, http.Header{"Etag": {`"etag"`}}, "gzip"},
+		"R2": {http.Header{"Etag": {`W/"etag"`}},
+			http.Header{"Etag": {`"etag"`}, "Content-Length": {strconv.Itoa(len(stored))}}, "gzip"},
 		"proxy":                     {http.Header{"Etag": {`"etag"`}}, http.Header{"Etag": {`W/"etag"`}}, ""},
 		"proxy that keeps the ETag": {http.Header{"Etag": {`"etag"`}}, http.Header{"Etag": {`"etag"`}}, ""},
 	} {

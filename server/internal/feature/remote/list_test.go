@@ -235,7 +235,8 @@ func TestKeysThatSeaweedFSSkipsAreListed(t *testing.T) {
 				size = len(all) // Real pages are larger than the number of such keys.
 			}
 			page := slices.DeleteFunc(slices.Clone(stored), func(v Version) bool {
-				return !strings.HasPrefix(v.Key, q.Get("prefix")) || byKey(v, Version{Key: q.Get("key-marker"), ID: cmp.Or(q.Get("version-id-marker"), "9")}) <= 0
+				return !strings.HasPrefix(v.Key, q.Get("prefix")) ||
+					byKey(v, Version{Key: q.Get("key-marker"), ID: cmp.Or(q.Get("version-id-marker"), "9")}) <= 0
 			})
 			page = page[:min(len(page), size+1)]
 			slices.SortFunc(page, byKey)

@@ -45,7 +45,8 @@ func IsThrottled(err error) bool { return responseOf(err).asksToSlowDown() }
 
 // rejectsCredentials reports whether the credentials may have expired or been replaced.
 func (e *ResponseError) rejectsCredentials() bool {
-	return slices.Contains([]string{"ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidTokenId", "InvalidAccessKeyId", "SignatureDoesNotMatch"}, e.Code)
+	return slices.Contains([]string{"ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidTokenId",
+		"InvalidAccessKeyId", "SignatureDoesNotMatch"}, e.Code)
 }
 
 // Retry calls f until it succeeds, fails permanently, or has failed maxAttempts times. Between
