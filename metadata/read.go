@@ -127,7 +127,7 @@ func (c *Client) newReading(ctx context.Context, g *placement.Group, a *Address,
 		}
 	}
 	slices.Reverse(r.order[near:])
-	c.SlowLast(r.order, func(pos int) uint16 { return g.Drives[pos] })
+	c.SlowLast(r.order, max(g.Quorum.R, o.Ask), func(pos int) uint16 { return g.Drives[pos] })
 	c.late.last(r.order, g.Drives, c.Now)
 	return r
 }

@@ -12,7 +12,7 @@ import (
 // client therefore measures the response times of remote drives, and queries outliers last. This
 // changes only the order of the drives, and never the quorum.
 const (
-	// A drive is slow if it takes longer than slowFactor times its group's median, plus slowMargin.
+	// A drive is slow if it takes longer than slowFactor times the best possible read, plus slowMargin.
 	slowFactor = 3
 	slowMargin = 500 * time.Microsecond
 
@@ -69,9 +69,10 @@ func (r *reading) nextProbe() (pos int, ok bool) {
 	return pos, ok
 }
 
-// SlowLast moves the remote drives that respond much more slowly than the others to the end of
-// order. The function drive maps an element of order to a drive number.
-func (c *Client) SlowLast(order []int, drive func(int) uint16) {
+// SlowLast moves slow remote drives to the end of order, with the slowest last. The read needs
+// replies from need drives, and a drive is slow if the fastest need drives are much faster. The
+// function drive maps an element of order to a drive number.
+func (c *Client) SlowLast(order []int, need int, drive func(int) uint16) {
 	if c.Far == nil || !slices.ContainsFunc(order, func(i int) bool { return c.Far(drive(i)) }) {
 		return
 	}
@@ -79,7 +80,9 @@ func (c *Client) SlowLast(order []int, drive func(int) uint16) {
 	defer c.times.mu.Unlock()
 	known := make([]time.Duration, 0, 32)
 	for _, i := range order {
-		if average := c.times.by[drive(i)].average; average > 0 && c.Far(drive(i)) {
+		if !c.Far(drive(i)) {
+			need--
+		} else if average := c.times.by[drive(i)].average; average > 0 {
 			known = append(known, average)
 		}
 	}
@@ -87,17 +90,18 @@ func (c *Client) SlowLast(order []int, drive func(int) uint16) {
 		return
 	}
 	slices.Sort(known)
-	limit := slowFactor*known[(len(known)-1)/2] + slowMargin
+	// The median would not do, because one slow node can have most of the remote drives.
+	limit := slowFactor*known[min(max(need, 1), len(known))-1] + slowMargin
 	if known[len(known)-1] <= limit {
 		return
 	}
-	slow := func(i int) int {
-		if c.times.by[drive(i)].average > limit && c.Far(drive(i)) {
-			return 1
+	penalty := func(i int) time.Duration {
+		if average := c.times.by[drive(i)].average; average > limit && c.Far(drive(i)) {
+			return average
 		}
 		return 0
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return slow(a) - slow(b) })
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(penalty(a), penalty(b)) })
 }
 
 // timedRead is a readCall to a remote drive.

@@ -46,7 +46,7 @@ func (s *Store) openAt(ctx context.Context, p *place, pc *piece, length int64) (
 	addr, keyGroup := pc.addr, p.group
 	cache := s.cache.reader(length)
 	c.r, err = erasure.OpenChunk(ctx, chunk, open, erasure.ReadOptions{Coders: s.coders, Cache: cache, Unverified: pc.sealed && cache == nil,
-		Order: s.shardOrder(g, positions),
+		Order: s.shardOrder(g, positions, int(d.Profile.Data)),
 		OnDamage: func(int, error) {
 			s.stats.damaged.Add(1)
 			s.requestRepair(keyGroup, addr)
@@ -60,7 +60,8 @@ func (s *Store) openAt(ctx context.Context, p *place, pc *piece, length int64) (
 
 // shardOrder returns the shards in the order in which to read them. Local shards come first, because
 // decoding from local parity is cheaper than fetching a remote shard. Those on slow nodes come last.
-func (s *Store) shardOrder(g placement.Group, positions []int) []int {
+// The read needs k shards.
+func (s *Store) shardOrder(g placement.Group, positions []int, k int) []int {
 	drive := func(shard int) uint16 { return g.Drives[positions[shard]] }
 	order := make([]int, 0, len(positions))
 	for _, far := range []bool{false, true} {
@@ -70,7 +71,7 @@ func (s *Store) shardOrder(g placement.Group, positions []int) []int {
 			}
 		}
 	}
-	s.c.Meta.SlowLast(order, drive)
+	s.c.Meta.SlowLast(order, k, drive)
 	return order
 }
 
