@@ -79,7 +79,7 @@ race: ## run the unit tests and the simulations under the race detector; CI_BASE
 	.ci/affected ./metadata ./sim | xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM)'
 
 # Matches the integration tests of the features whose concurrent code runs only in the whole server.
-FEATURES := Import|Finish|Cutover|Migration|Replica|AutomaticGrant|Failover|Rewind|Broker|Kafka|NATS|AMQP|^TestStreams|^TestListeners
+FEATURES := Import|Finish|Cutover|Migration|Replica|AutomaticGrant|Failover|Rewind|SameDisks|Broker|Kafka|NATS|AMQP|MinIOEvents|^TestNotifications|^TestStreams|^TestListeners
 
 .PHONY: race-server
 race-server: client-tools ## test imports, replication, rewinds, brokers and streams against a binary with the race detector

@@ -50,8 +50,10 @@ func comparableEvent(t *testing.T, message []byte) map[string]any {
 
 // The server is set up as MinIO was when testdata/minio-events.json was captured from
 // RELEASE.2025-01-20T14-49-07Z, and must send the same messages for the same requests.
+//
+// The test injects no fault, so it accepts no duplicate. It does not run in parallel with others,
+// because a delivery that times out on an overloaded machine is repeated.
 func TestMinIOEventsMatchCapturedMessages(t *testing.T) {
-	t.Parallel()
 	raw, err := os.ReadFile("testdata/minio-events.json")
 	var captured map[string]json.RawMessage
 	if err == nil {
@@ -72,29 +74,13 @@ func TestMinIOEventsMatchCapturedMessages(t *testing.T) {
 	mc.run("event", "add", "s/vault", "arn:minio:sqs::primary:webhook")
 
 	ctx, c := t.Context(), minioGoClient(t, s.addr, accessKey, secretKey)
-	// next returns the next message. It accepts one duplicate for each delivery that the server has
-	// counted as failed, and no other.
-	seen, duplicates := map[string]bool{}, 0
-	next := func(receiver *hook) string {
-		for {
-			m := receiver.wait(t, "")
-			if !seen[receiver.URL+m] {
-				seen[receiver.URL+m] = true
-				return m
-			}
-			duplicates++
-			if failed, err := s.metric("ostraka_notifications_failed_total"); err != nil || duplicates > int(failed) {
-				t.Fatalf("got %d duplicates after %v failed deliveries (%v): %s", duplicates, failed, err, m)
-			}
-		}
-	}
-	// check compares the next message, so it also fails if a test event or a read event is sent.
+	// check compares the next message, so it also fails on a duplicate, a test event or a read event.
 	check := func(step string, err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatalf("%s: %v", step, err)
 		}
-		if got := next(h); !reflect.DeepEqual(comparableEvent(t, []byte(got)), comparableEvent(t, captured[step])) {
+		if got := h.wait(t, ""); !reflect.DeepEqual(comparableEvent(t, []byte(got)), comparableEvent(t, captured[step])) {
 			t.Errorf("%s:\ngot  %s\nwant %s", step, got, captured[step])
 		}
 		delete(captured, step)
@@ -151,7 +137,7 @@ func TestMinIOEventsMatchCapturedMessages(t *testing.T) {
 	}
 	mc.run("legalhold", "set", "s/vault/both")
 	for _, receiver := range []*hook{h, second} {
-		got := next(receiver) + next(receiver)
+		got := receiver.wait(t, "") + receiver.wait(t, "")
 		for _, name := range []string{"Put", "PutLegalHold"} {
 			if want := `{"EventName":"s3:ObjectCreated:` + name + `","Key":"vault/both",`; !strings.Contains(got, want) {
 				t.Errorf("got %s, want %s", got, want)

@@ -52,7 +52,7 @@ func (h *hook) wait(t *testing.T, text string) string {
 				return m
 			}
 		case <-late:
-			t.Fatalf("nobody was told of %s", text)
+			t.Fatalf("the webhook received no message that contains %q within a minute", text)
 		}
 	}
 }
