@@ -83,7 +83,7 @@ func (h *Garbage) dead(ctx context.Context, r *metadata.GarbageRow) error {
 			return errs.Wrap(op, err)
 		}
 	}
-	var away error
+	var offline error
 	for i := range r.Dead.Data.Chunks() {
 		cg := g
 		if i > 0 {
@@ -95,7 +95,7 @@ func (h *Garbage) dead(ctx context.Context, r *metadata.GarbageRow) error {
 				continue // a current or previous member that is permanently lost
 			}
 			if !ok {
-				away = errs.E(op, errs.Unavailable, "cannot finish garbage collection: a drive that might hold unused shards is offline")
+				offline = errs.E(op, errs.Unavailable, "cannot finish garbage collection: a drive that might hold unused shards is offline")
 				continue
 			}
 			if err := d.DeleteShard(ctx, r.Address, r.Dead.Data.ID, i, r.Guard); err != nil {
@@ -103,8 +103,8 @@ func (h *Garbage) dead(ctx context.Context, r *metadata.GarbageRow) error {
 			}
 		}
 	}
-	if away != nil {
-		return away
+	if offline != nil {
+		return offline
 	}
 	if !ok {
 		epoch = ^uint64(0) // The highest epoch passes the fence of the deleted bucket.
@@ -115,13 +115,13 @@ func (h *Garbage) dead(ctx context.Context, r *metadata.GarbageRow) error {
 // parts removes the registers of an upload whose object was deleted. It first replaces the parts
 // with tombstones, which releases their data, and then the upload itself.
 func (h *Garbage) parts(ctx context.Context, l *placement.Layout, g placement.Group, epoch uint64, a *metadata.Address, upload metadata.UploadID) error {
-	var away []uint16
+	var offline []uint16
 	for _, d := range l.Drives() {
 		if _, ok := h.Drive(d.Num); !ok {
-			away = append(away, d.Num)
+			offline = append(offline, d.Num)
 		}
 	}
-	cover, err := l.Cover(0, away...)
+	cover, err := l.Cover(0, offline...)
 	if err != nil {
 		return err
 	}

@@ -88,20 +88,20 @@ func (f *filling) targets(g placement.Group, found func(position int, to node.Dr
 // fillPage copies the next page of registers to the destination drives.
 func (h *Filler) fillPage(ctx context.Context, f *filling) error {
 	l := h.Layout()
-	here, away := h.Members(l)
+	online, offline := h.Members(l)
 	var empty []uint16
 	for num := range f.drives {
-		if !slices.ContainsFunc(here, func(d node.Drive) bool { return d.Num() == num }) {
+		if !slices.ContainsFunc(online, func(d node.Drive) bool { return d.Num() == num }) {
 			return errs.E("rebalance.fillPage", errs.Unavailable, "the new drive is not in service")
 		}
 		if f.want == nil {
 			empty = append(empty, num) // a drive being rebuilt does not count toward a quorum
 		}
 	}
-	if !h.findsAllRecords(l, away, empty) {
+	if !h.findsAllRecords(l, offline, empty) {
 		return errUnreadable
 	}
-	w, err := sweep.Read(ctx, h.Env, l, here, f.state.After.Address(), nil)
+	w, err := sweep.Read(ctx, h.Env, l, online, f.state.After.Address(), nil)
 	if err != nil {
 		return err
 	}
@@ -313,12 +313,12 @@ func (h *Filler) reconcileDrive(ctx context.Context, f *filling, num uint16, to 
 			return errs.E(op, errs.Busy, "healing is paused")
 		}
 		l := h.Layout()
-		here, away := h.Members(l)
+		online, offline := h.Members(l)
 		// A permanently lost drive need not be compared.
-		if away = slices.DeleteFunc(away, h.Retired); len(away) > 0 {
+		if offline = slices.DeleteFunc(offline, h.Retired); len(offline) > 0 {
 			return errs.E(op, errs.Unavailable, "cannot verify the new drive's records: another drive that is needed for the comparison is offline")
 		}
-		differ, err := sweep.Differing(ctx, l, to, here)
+		differ, err := sweep.Differing(ctx, l, to, online)
 		if among != nil {
 			differ = slices.DeleteFunc(differ, func(s uint16) bool { return !among(s) })
 		}
@@ -326,7 +326,7 @@ func (h *Filler) reconcileDrive(ctx context.Context, f *filling, num uint16, to 
 			return err
 		}
 		n := 0
-		err = sweep.ReadSlices(ctx, h.Env, l, here, differ, func(list []sweep.Register) error {
+		err = sweep.ReadSlices(ctx, h.Env, l, online, differ, func(list []sweep.Register) error {
 			list = slices.DeleteFunc(list, func(r sweep.Register) bool {
 				pos := r.Group.Position(num)
 				top, chosen := r.Top()

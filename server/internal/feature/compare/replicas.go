@@ -167,23 +167,23 @@ func missing(l *object.Info) string {
 
 // planMirror compares the current versions of a key.
 func (r *replicas) planMirror(k *Key) (p plan) {
-	here, there := len(k.Local) > 0 && !k.Local[0].DeleteMarker, len(k.Source) > 0 && !k.Source[0].DeleteMarker
+	inLocal, inRemote := len(k.Local) > 0 && !k.Local[0].DeleteMarker, len(k.Source) > 0 && !k.Source[0].DeleteMarker
 	rule := r.ruleFor(k.Name, nil)
 	switch {
-	case here && r.destination != "" && r.ruleFor(k.Name, k.Local[0].Tags) == nil && !(there && r.currentOnly):
-	case here && there:
+	case inLocal && r.destination != "" && r.ruleFor(k.Name, k.Local[0].Tags) == nil && !(inRemote && r.currentOnly):
+	case inLocal && inRemote:
 		p.pairs = []pair{{&k.Local[0], &k.Source[0]}}
-	case here && len(k.Source) > 0 && r.currentOnly:
+	case inLocal && len(k.Source) > 0 && r.currentOnly:
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "its current version at the remote is a delete marker"}
-	case here && r.destination == "":
+	case inLocal && r.destination == "":
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "it does not exist at the remote"}
-	case here:
+	case inLocal:
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: missing(&k.Local[0])}
-	case there && rule != nil && (rule.Deletes || rule.DeleteMarkers && len(k.Local) > 0) && r.Local.Config.Lifecycle() == nil:
+	case inRemote && rule != nil && (rule.Deletes || rule.DeleteMarkers && len(k.Local) > 0) && r.Local.Config.Lifecycle() == nil:
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "it exists only at the remote, although the replication rule should have deleted it there"}
-	case there && r.currentOnly:
+	case inRemote && r.currentOnly:
 		p.problem = &admin.KeyProblem{Key: k.Name, Problem: onlyAtRemote}
-	case there:
+	case inRemote:
 		p.excluded = &admin.KeyProblem{Key: k.Name, Problem: onlyAtRemote}
 	}
 	return p
