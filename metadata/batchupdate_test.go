@@ -68,14 +68,19 @@ func TestManyUpdatesShareASync(t *testing.T) {
 				t.Errorf("key %d: %v", i, err)
 			}
 		}
+		atResponse := make([]int, len(c.drives))
 		for i, d := range c.drives {
-			if n := d.kv.synced() - before[i]; n != 1 {
-				t.Errorf("drive %d synced %d times", i, n)
+			atResponse[i] = d.kv.synced() - before[i]
+		}
+		synctest.Wait() // The round needs only a quorum of promises, so one Prepare may still be running.
+		for i, d := range c.drives {
+			if n := d.kv.synced() - before[i]; atResponse[i] != 1 || n != 1 {
+				t.Errorf("drive %d synced %d times before the response and %d times in total, want once", i, atResponse[i], n)
 			}
 			if d.kv.together != len(keys) {
 				t.Errorf("drive %d read %d of %d rows together", i, d.kv.together, len(keys))
 			}
-			// Simulate a power failure right after the response. The deletes must survive it.
+			// A power failure leaves only what was synced before the response. The deletes must survive it.
 			d.kv.crash(0)
 			c.restart(i)
 		}
