@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
@@ -87,11 +88,32 @@ func weakerEncryption(a, b *bucket.Config) bool {
 		y.KeyID != "" && x.KeyID != y.KeyID || y.NoCustomerKeys && !x.NoCustomerKeys
 }
 
-// differentPolicies reports whether two bucket policies differ in more than their formatting.
+// differentPolicies reports whether two bucket policies differ in more than their formatting and the
+// order of their lists. MinIO returns the same policy with its lists in varying order.
 func differentPolicies(a, b *bucket.Config) bool {
 	var x, y any
-	return a.Policy() == nil || b.Policy() == nil ||
-		json.Unmarshal([]byte(a.Policy().String()), &x) != nil || json.Unmarshal([]byte(b.Policy().String()), &y) != nil || !reflect.DeepEqual(x, y)
+	if a.Policy() == nil || b.Policy() == nil ||
+		json.Unmarshal([]byte(a.Policy().String()), &x) != nil || json.Unmarshal([]byte(b.Policy().String()), &y) != nil {
+		return true
+	}
+	sortLists(x)
+	sortLists(y)
+	return !reflect.DeepEqual(x, y)
+}
+
+// sortLists sorts every list in a decoded policy. No list in a policy depends on its order.
+func sortLists(v any) {
+	switch v := v.(type) {
+	case map[string]any:
+		for _, element := range v {
+			sortLists(element)
+		}
+	case []any:
+		for _, element := range v {
+			sortLists(element)
+		}
+		slices.SortFunc(v, func(a, b any) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+	}
 }
 
 // settingFailure describes a protective setting that could not be copied.

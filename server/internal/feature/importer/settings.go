@@ -252,7 +252,8 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 		if err != nil {
 			return err
 		}
-		if !knownLocal && bytes.Equal(source.Document(kind.document), existing) {
+		same := bytes.Equal(source.Document(kind.document), existing) || kind.subresource == policySetting && !differentPolicies(source, local)
+		if !knownLocal && same {
 			r.keepLocal = false // A pass stored it, and was interrupted before it recorded that.
 		} else if replace, err := r.mayReplace(kind, local, source); !replace {
 			return err
