@@ -69,9 +69,9 @@ func (r *reading) nextProbe() (pos int, ok bool) {
 	return pos, ok
 }
 
-// SlowLast moves slow remote drives to the end of order, with the slowest last. The read needs
-// replies from need drives, and a drive is slow if the fastest need drives are much faster. The
-// function drive maps an element of order to a drive number.
+// SlowLast moves slow remote drives to the end of order, with the slowest last. A drive is slow if
+// other drives can complete the read much sooner. The argument need is the number of replies that
+// the read requires. The function drive maps an element of order to a drive number.
 func (c *Client) SlowLast(order []int, need int, drive func(int) uint16) {
 	if c.Far == nil || !slices.ContainsFunc(order, func(i int) bool { return c.Far(drive(i)) }) {
 		return
