@@ -78,8 +78,8 @@ func nodeOf(d *json.Decoder, depth int) (*yaml.Node, error) {
 // str returns a string scalar.
 func str(s string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s} }
 
-// toJSON encodes a policy as JSON. If sorted is true, it sorts object members, so that their order
-// does not affect comparisons.
+// toJSON encodes a policy as JSON. If sorted is true, it sorts object members and list elements, so
+// that their order does not affect comparisons. No list in a policy depends on its order.
 func toJSON(n *yaml.Node, sorted bool) string {
 	var b bytes.Buffer
 	writeJSON(&b, n, sorted)
@@ -102,14 +102,14 @@ func writeJSON(b *bytes.Buffer, n *yaml.Node, sorted bool) {
 		}
 		b.WriteString("{" + strings.Join(members, ",") + "}")
 	case yaml.SequenceNode:
+		items := make([]string, len(n.Content))
 		for i, x := range n.Content {
-			b.WriteByte("[,"[min(i, 1)])
-			writeJSON(b, x, sorted)
+			items[i] = toJSON(x, sorted)
 		}
-		if len(n.Content) == 0 {
-			b.WriteByte('[')
+		if sorted {
+			slices.Sort(items)
 		}
-		b.WriteByte(']')
+		b.WriteString("[" + strings.Join(items, ",") + "]")
 	default:
 		e := json.NewEncoder(b)
 		e.SetEscapeHTML(false) // Escapes would count against the policy size limits.
@@ -118,14 +118,41 @@ func writeJSON(b *bytes.Buffer, n *yaml.Node, sorted bool) {
 	}
 }
 
-// meaning returns the same text for policies that differ only in member order and white space. It
-// returns "" for invalid JSON.
+// meaning returns the same text for policies that differ only in order and white space. It returns
+// "" for invalid JSON.
 func meaning(text string) string {
 	n, err := fromJSON(text)
 	if err != nil {
 		return ""
 	}
 	return toJSON(n, true)
+}
+
+// SamePolicy reports whether two policies differ at most in order and white space. It returns false
+// if either is not valid JSON.
+func SamePolicy(a, b string) bool {
+	x := meaning(a)
+	return x != "" && x == meaning(b)
+}
+
+// SortPolicyValues sorts a policy's lists of strings, such as its actions and resources. Statements
+// and object members keep their order. It returns invalid JSON unchanged.
+func SortPolicyValues(text string) string {
+	n, err := fromJSON(text)
+	if err != nil {
+		return text
+	}
+	sortValues(n)
+	return toJSON(n, false)
+}
+
+func sortValues(n *yaml.Node) {
+	for _, x := range n.Content {
+		sortValues(x)
+	}
+	if n.Kind == yaml.SequenceNode { // The Value of a statement is empty.
+		slices.SortStableFunc(n.Content, func(a, b *yaml.Node) int { return strings.Compare(a.Value, b.Value) })
+	}
 }
 
 // eachString replaces each string value in a policy with the result of f. It skips member names.

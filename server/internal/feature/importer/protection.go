@@ -4,16 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
@@ -88,32 +87,15 @@ func weakerEncryption(a, b *bucket.Config) bool {
 		y.KeyID != "" && x.KeyID != y.KeyID || y.NoCustomerKeys && !x.NoCustomerKeys
 }
 
-// differentPolicies reports whether two bucket policies differ in more than their formatting and the
-// order of their lists. MinIO returns the same policy with its lists in varying order.
+// differentPolicies reports whether two bucket policies differ in more than formatting and order.
 func differentPolicies(a, b *bucket.Config) bool {
-	var x, y any
-	if a.Policy() == nil || b.Policy() == nil ||
-		json.Unmarshal([]byte(a.Policy().String()), &x) != nil || json.Unmarshal([]byte(b.Policy().String()), &y) != nil {
-		return true
-	}
-	sortLists(x)
-	sortLists(y)
-	return !reflect.DeepEqual(x, y)
+	return a.Policy() == nil || b.Policy() == nil || !declare.SamePolicy(a.Policy().String(), b.Policy().String())
 }
 
-// sortLists sorts every list in a decoded policy. No list in a policy depends on its order.
-func sortLists(v any) {
-	switch v := v.(type) {
-	case map[string]any:
-		for _, element := range v {
-			sortLists(element)
-		}
-	case []any:
-		for _, element := range v {
-			sortLists(element)
-		}
-		slices.SortFunc(v, func(a, b any) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
-	}
+// differentTags reports whether the tags of two buckets differ in more than their order.
+func differentTags(a, b *bucket.Config) bool {
+	x, y := a.Tags(), b.Tags()
+	return len(x) != len(y) || slices.ContainsFunc(x, func(tag policy.Tag) bool { return !slices.Contains(y, tag) })
 }
 
 // settingFailure describes a protective setting that could not be copied.

@@ -57,6 +57,9 @@ type settingKind struct {
 	rules    bool // the setting consists of rules on which applications depend
 	// reset is the document that removes the setting. If it is empty, DELETE does.
 	reset string
+	// sort, if set, puts a document from MinIO into a fixed order. MinIO returns sets in varying order, which
+	// would otherwise count as a change at the source.
+	sort func(document []byte) []byte
 	// translate, if set, returns the document to store, or nil for none. It adds notes to the run.
 	translate func(r *settingsRun, document []byte) ([]byte, error)
 	// weaker, if set, reports whether a protects less than b in any respect. If it is nil, settings that
@@ -86,10 +89,11 @@ func settingKinds() []settingKind {
 			protects: true, reset: string(blockDocument(bucket.AllBlocked)), translate: (*settingsRun).block,
 			weaker: func(_, _ *bucket.Config) bool { return false }}, // The translation includes the local block.
 		{subresource: policySetting, document: bucket.PolicyDocument, title: "bucket policy",
-			protects: true, translate: (*settingsRun).policy, weaker: differentPolicies},
+			protects: true, sort: sortPolicy, translate: (*settingsRun).policy, weaker: differentPolicies},
 		{subresource: "cors", element: "CORSConfiguration", document: bucket.CORSDocument, title: "CORS configuration", translate: (*settingsRun).cors},
 		{subresource: "website", element: "WebsiteConfiguration", document: bucket.WebsiteDocument, title: "website configuration"},
-		{subresource: "tagging", element: "Tagging", document: bucket.TagsDocument, title: "tag set", translate: unlessEmpty("<Tag>")},
+		{subresource: "tagging", element: "Tagging", document: bucket.TagsDocument, title: "tag set",
+			sort: sortTags, translate: unlessEmpty("<Tag>"), weaker: differentTags},
 		{subresource: "lifecycle", element: "LifecycleConfiguration", document: bucket.LifecycleDocument, title: "lifecycle configuration",
 			rules: true, translate: (*settingsRun).lifecycle},
 		{subresource: "logging", element: "BucketLoggingStatus", document: bucket.LoggingDocument, title: "access log configuration",
@@ -133,11 +137,14 @@ func (r *settingsRun) run() (err error) {
 	}
 	kinds, unreadable := settingKinds(), map[string]error{}
 	for _, kind := range kinds {
-		r.documents[kind.subresource], err = r.source.Document(r.ctx, kind.subresource, kind.element)
+		document, err := r.source.Document(r.ctx, kind.subresource, kind.element)
 		if isTemporary(r.ctx, err) {
 			return err
 		}
-		unreadable[kind.subresource] = err
+		if document != nil && kind.sort != nil && r.source.MinIO {
+			document = kind.sort(document)
+		}
+		r.documents[kind.subresource], unreadable[kind.subresource] = document, err
 	}
 	if r.public, err = r.planPublicAccess(); err != nil {
 		return err
@@ -252,8 +259,7 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 		if err != nil {
 			return err
 		}
-		same := bytes.Equal(source.Document(kind.document), existing) || kind.subresource == policySetting && !differentPolicies(source, local)
-		if !knownLocal && same {
+		if !knownLocal && bytes.Equal(source.Document(kind.document), existing) {
 			r.keepLocal = false // A pass stored it, and was interrupted before it recorded that.
 		} else if replace, err := r.mayReplace(kind, local, source); !replace {
 			return err
