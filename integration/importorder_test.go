@@ -9,30 +9,39 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// MinIO returns bucket tags, and the actions and resources of a policy, in a random order. The sets in
-// this test are large enough for the order to differ in nearly every pass.
+// largeSet formats and joins the numbers 0 to 11. MinIO returns bucket tags, and the actions and resources
+// of a policy, in a random order. For a set of this size, the order differs in nearly every response.
+func largeSet(format, separator string) string {
+	var list []string
+	for i := range 12 {
+		list = append(list, fmt.Sprintf(format, i))
+	}
+	return strings.Join(list, separator)
+}
+
+// allowPrefixes returns the members of a statement that allows access to the prefixes 0/ to 11/.
+func allowPrefixes(bucket string) string {
+	return `"Effect":"Allow","Action":["s3:GetObject","s3:PutObject"],"Resource":[` + largeSet(`"arn:aws:s3:::`+bucket+`/%d/*"`, ",") + "]"
+}
+
+// publicBucket creates a bucket with the public object 0/key.
+func (c importClient) publicBucket(name string) {
+	c.t.Helper()
+	c.bucket(name, false, false)
+	c.put(name, "0/key", "x")
+	c.ok(c.SetBucketPolicy(c.t.Context(), name, policyWith(`{"Principal":"*",`+allowPrefixes(name)+"}")))
+}
+
 func TestImportIgnoresTheOrderOfMinIOsSets(t *testing.T) {
 	t.Parallel()
 	ctx, m, s := t.Context(), startMinIO(t), start(t, 1)
 	source, copied := newImportClient(t, m.addr, minioRootUser, minioRootPassword), newImportClient(t, s.addr, accessKey, secretKey)
-	twelve := func(format, separator string) string {
-		var list []string
-		for i := range 12 {
-			list = append(list, fmt.Sprintf(format, i))
-		}
-		return strings.Join(list, separator)
-	}
-	allow := func(name string) string {
-		return `"Effect":"Allow","Action":["s3:GetObject","s3:PutObject"],"Resource":[` + twelve(`"arn:aws:s3:::`+name+`/%d/*"`, ",") + "]"
-	}
 	mc, dir, reader := m.mc(), t.TempDir(), s.newReader(t)
 	for _, name := range []string{"deleted", "edited", "opened"} {
-		source.bucket(name, false, false)
-		source.put(name, "0/key", "x")
-		source.ok(source.SetBucketPolicy(ctx, name, policyWith(`{"Principal":"*",`+allow(name)+"}")))
-		mc.run("tag", "set", "s/"+name, twelve("tag%d=x", "&"))
+		source.publicBucket(name)
+		mc.run("tag", "set", "s/"+name, largeSet("tag%d=x", "&"))
 	}
-	writeFiles(t, dir, map[string]string{"policy.json": policyWith("{" + allow("edited") + "}")})
+	writeFiles(t, dir, map[string]string{"policy.json": policyWith("{" + allowPrefixes("edited") + "}")})
 	mc.run("admin", "policy", "create", "s", "uploads", dir+"/policy.json")
 	mc.run("admin", "user", "add", "s", "photo-app", "photo-app-password")
 	mc.run("admin", "user", "svcacct", "add", "s", "photo-app", "--policy", dir+"/policy.json")
@@ -71,6 +80,44 @@ func TestImportIgnoresTheOrderOfMinIOsSets(t *testing.T) {
 
 	t.Log("a real change at the source is still detected")
 	source.ok(source.SetBucketPolicy(ctx, "opened", policyWith(readStatement("Deny", "opened/0/*"))))
-	s.adminExit(3, "import", "start", "old", "--wait")
+	source.ok(source.SetBucketPolicy(ctx, "deleted", policyWith(readStatement("Allow", "deleted/*"))))
+	wantText(t, s.adminExit(3, "import", "start", "old", "--wait"), "2 problems", "its earlier copy was deleted")
 	reader.wantDenied("opened", "0/key")
+	s.wantAnonymousStatus("/deleted/0/key", http.StatusForbidden)
+	s.adminExit(0, "import", "start", "old", "deleted", "opened", "--overwrite-settings", "--wait")
+	s.wantAnonymousStatus("/deleted/0/key", http.StatusOK)
+}
+
+func TestUpgradeDuringAnImportDoesNotWidenAccess(t *testing.T) {
+	t.Parallel()
+	for name, flags := range map[string][]string{"default": nil, "minio": {"--compat", "minio"}} {
+		t.Run(name, func(t *testing.T) {
+			ctx, m, s := t.Context(), startMinIO(t), newServer(t, 1, flags...)
+			s.runs(releaseAt(3).binary(t))
+			s.start()
+			source, copied := newImportClient(t, m.addr, minioRootUser, minioRootPassword), newImportClient(t, s.addr, accessKey, secretKey)
+			for _, name := range []string{"unchanged", "deleted", "edited"} {
+				source.publicBucket(name)
+			}
+			s.adminExit(0, "remote", "set", "old", m.url(), "--credentials-file", credentialsFile(t, minioRootUser, minioRootPassword))
+			s.adminExit(0, "import", "start", "old", "--wait")
+			s.adminExit(0, "import", "cancel", "old") // A further pass of the release would undo the following changes.
+			s.wantAnonymousStatus("/unchanged/0/key", http.StatusOK)
+			copied.ok(copied.SetBucketPolicy(ctx, "deleted", ""))
+			copied.ok(copied.SetBucketPolicy(ctx, "edited", policyWith(readStatement("Allow", "edited/0/*"))))
+
+			s.kill()
+			source.ok(source.SetBucketPolicy(ctx, "unchanged", ""))
+			source.ok(source.SetBucketPolicy(ctx, "edited", ""))
+			s.runs(*exe)
+			s.start()
+			s.adminExit(0, "cluster", "finalize")
+			wantText(t, s.adminExit(3, "import", "start", "old", "--wait"), "1 problem", "its earlier copy was deleted",
+				"edited: warning: the local bucket policy is public")
+			s.adminExit(0, "import", "open", "deleted")
+			s.adminExit(0, "import", "finish", "old")
+			s.wantAnonymousStatus("/unchanged/0/key", http.StatusForbidden)
+			s.wantAnonymousStatus("/deleted/0/key", http.StatusForbidden)
+		})
+	}
 }

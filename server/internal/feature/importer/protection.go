@@ -92,6 +92,11 @@ func differentPolicies(a, b *bucket.Config) bool {
 	return a.Policy() == nil || b.Policy() == nil || !declare.SamePolicy(a.Policy().String(), b.Policy().String())
 }
 
+// hasPolicyWithDigest reports whether a bucket has a policy whose text has the given digest.
+func hasPolicyWithDigest(c *bucket.Config, digest string) bool {
+	return c.Policy() != nil && digestOf([]byte(c.Policy().String())) == digest
+}
+
 // differentTags reports whether the tags of two buckets differ in more than their order.
 func differentTags(a, b *bucket.Config) bool {
 	x, y := a.Tags(), b.Tags()

@@ -231,8 +231,8 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 	local := r.local().Config
 	existing, knownLocal := local.Document(kind.document), s.Stored == setLocally
 	switch {
-	case s.Stored == "" && s.Digest != "" && !kind.protects: // Earlier releases did not record Stored.
-		s.Stored = digestOf(existing)
+	case s.Stored == "" && s.Digest != "" && (!kind.protects || hasPolicyWithDigest(local, s.Digest)):
+		s.Stored = digestOf(existing) // Earlier releases did not record Stored.
 	case digestOf(existing) != s.Stored:
 		s.Stored = setLocally
 	}
@@ -245,7 +245,7 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 			return err
 		}
 	}
-	digest := digestOf(document)
+	digest, publicPolicy := digestOf(document), kind.subresource == policySetting && r.public.policyIsPublic
 	switch {
 	case digest == s.Digest:
 		return nil
@@ -254,6 +254,9 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 		return nil
 	case document == nil:
 		document = []byte(kind.reset)
+	case publicPolicy && existing == nil && s.Digest != "" && !r.options.Overwrite:
+		// Skipping the policy is not safe either, because it may have gained a Deny statement.
+		return errs.E(op, errs.Precondition, "it allows public access, and its earlier copy was deleted from the local bucket; "+overwriteHint)
 	case r.keepLocal:
 		source, err := r.parse(kind.subresource, document)
 		if err != nil {
@@ -265,7 +268,7 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 			return err
 		}
 	}
-	if kind.subresource == policySetting && r.public.policyIsPublic {
+	if publicPolicy {
 		err = r.storePublicPolicy(document)
 	} else {
 		err = r.send(r.store, kind.subresource, document)
@@ -374,6 +377,9 @@ func (r *settingsRun) translatedPolicy() (text string, notes []string, err error
 func (r *settingsRun) policy([]byte) ([]byte, error) {
 	text, notes, err := r.translatedPolicy()
 	if r.notes = append(r.notes, notes...); text == "" {
+		if err == nil && r.local().Config.PolicyIsPublic() && (r.keepLocal || r.settings[policySetting].Digest == "") {
+			r.warnf("the local bucket policy is public and was kept, although the remote has none; delete it if the bucket must be private")
+		}
 		return nil, err
 	}
 	return []byte(text), err
