@@ -126,6 +126,12 @@ func (w *world) pursue() {
 	defer cancel()
 	for {
 		r, err := w.cur.control.BeginReplace(ctx, w.wanted.old, placement.Drive{ID: w.wanted.id}, w.wanted.at.dir)
+		// An earlier attempt with an unknown outcome may have succeeded, and its rebuild may have finished.
+		for _, d := range w.cur.control.Layout().Drives() {
+			if err != nil && d.ID == w.wanted.id && w.cur.control.Retired(w.wanted.old) {
+				r.Old, r.New, r.Path, err = w.wanted.old, d.Num, w.wanted.at.dir, nil
+			}
+		}
 		if err == nil {
 			w.tracef("drive %d is replaced by %d in %s", r.Old, r.New, r.Path)
 			for _, d := range w.drives {
