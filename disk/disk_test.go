@@ -132,8 +132,17 @@ func (b body) spec() ShardSpec {
 }
 
 // stream writes the shard file of b to d without persisting it.
-func (b body) stream(d *Drive) (ShardWriter, error) {
-	w, err := d.CreateShard(bg, b.spec())
+func (b body) stream(d *Drive) (ShardWriter, error) { return b.streamSpec(d, b.spec()) }
+
+// streamReplacement is like stream, but replaces an existing shard.
+func (b body) streamReplacement(d *Drive) (ShardWriter, error) {
+	spec := b.spec()
+	spec.Replace = true
+	return b.streamSpec(d, spec)
+}
+
+func (b body) streamSpec(d *Drive, spec ShardSpec) (ShardWriter, error) {
+	w, err := d.CreateShard(bg, spec)
 	if err != nil {
 		return nil, err
 	}
@@ -557,7 +566,7 @@ func TestSweepRemovesOnlyUnpersistedFiles(t *testing.T) {
 		}
 		for _, name := range names {
 			if id, ok := parseShardName(name); ok {
-				_ = d.sweepFile(id)
+				_ = d.sweepFile(id, false)
 			}
 		}
 	}

@@ -20,7 +20,7 @@
 //
 // The shard directories deliberately have only one level. A second level would save nothing until a
 // drive holds tens of millions of files, and each new directory costs a sync of its parent. Files
-// are created under their final names and are never renamed.
+// are created under their final names, unless they replace an existing shard (see replaceshard.go).
 //
 // This package owns the following keys in the metadata database:
 //

@@ -200,7 +200,7 @@ func (f *opFile) Preallocate(off, length int64) error {
 // opImage is the initial drive for every step, together with the objects that the requests use.
 type opImage struct {
 	formed, empty *vfs.MemFS
-	file, row     body   // stored, touched by no request
+	file, row     body   // stored, and must be readable after every request
 	oldFile       body   // stored
 	oldRow        body   // stored
 	newFile       body   // not stored
@@ -273,18 +273,11 @@ func (m *opImage) requests() []opRequest {
 		{name: "a DELETE of a shard file", bodies: []body{m.oldFile}, gone: true, run: remove(m.oldFile)},
 		{name: "a DELETE of an inline shard", bodies: []body{m.oldRow}, gone: true, run: remove(m.oldRow)},
 		{name: "a scrub", run: on(scrubClean)},
-		{name: "a shard file written over another", bodies: []body{m.oldFile}, run: on(func(d *Drive) error {
-			spec := m.oldFile.spec()
-			spec.Replace = true
-			w, err := d.CreateShard(bg, spec)
-			if err != nil {
+		{name: "a shard file written over another", run: on(func(d *Drive) error {
+			if _, err := m.file.streamReplacement(d); err != nil {
 				return err
 			}
-			if _, err := erasure.NewEncoder(erasure.EncoderOptions{}).Encode(bg, m.oldFile.chunk(), bytes.NewReader(m.oldFile.bytes), 1, []erasure.Sink{w}); err != nil {
-				w.Abort()
-				return err
-			}
-			return m.oldFile.persist(d)
+			return m.file.persist(d)
 		})},
 		{name: "a value of a job", job: "after", run: on(func(d *Drive) error { return d.SetJob(bg, opJob, []byte("after")) })},
 		{name: "the opening of a drive", drive: true, run: func(fs vfs.FS, _ *Drive) (*Drive, error) { return Open(bg, fs, "d", testOptions()) }},

@@ -72,7 +72,7 @@ func (d *Drive) dropShard(c shardChunk, row *ShardRow) error {
 func (d *Drive) removeUnused(id erasure.ShardID) (removed bool, err error) {
 	c := shardChunk{id.Data, id.Chunk}
 	defer d.lockShard(c).Unlock()
-	if w := d.writer(c); w != nil && w.spec.ID == id {
+	if d.isWriting(c, d.shardPath(id)) {
 		return false, nil
 	}
 	row, err := d.row(c)

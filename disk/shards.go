@@ -22,8 +22,9 @@ type ShardSpec struct {
 	ID       erasure.ShardID
 	FileSize int64 // exact size, as returned by erasure.ShardFileSize
 	Owner    erasure.Owner
-	// If Replace is true, any existing shard of this chunk is removed first, whether or not it was
-	// persisted. Repair sets it for a shard that is known to be damaged or misplaced.
+	// If Replace is true, the shard replaces any existing shard of this chunk. A persisted shard
+	// remains readable until the new one is persisted. Repair sets Replace for a shard that is
+	// damaged, unreadable or misplaced.
 	Replace bool
 }
 
@@ -169,15 +170,14 @@ func (d *Drive) createFile(w *shardWriter) error {
 	if err != nil {
 		return err
 	}
+	name := d.shardPath(w.spec.ID)
 	if row != nil {
 		if !w.spec.Replace {
 			return errs.E("disk.CreateShard", errs.Exists, "shard already exists")
 		}
-		if err := d.dropShard(w.c, row); err != nil {
-			return err
-		}
+		name += replacementSuffix
 	}
-	name := d.shardPath(w.spec.ID)
+	w.path, w.replacing = name, row != nil
 	file, err := d.files.Create(name, w.spec.FileSize)
 	if errs.Is(err, errs.Exists) {
 		// The file has no row and no writer. It was left by an earlier process or is about to be
@@ -212,11 +212,22 @@ func (d *Drive) writer(c shardChunk) *shardWriter {
 	return d.writers[c]
 }
 
+// isWriting reports whether the writer of c is using the named file. The caller must hold the shard's
+// lock.
+func (d *Drive) isWriting(c shardChunk, name string) bool {
+	w := d.writer(c)
+	return w != nil && w.path == name
+}
+
 // shardWriter is a shard file being written.
 type shardWriter struct {
 	d    *Drive
 	spec ShardSpec
 	c    shardChunk
+
+	// createFile sets these two fields while it holds the shard's lock.
+	path      string
+	replacing bool // the file replaces a persisted shard; see commitReplacement
 
 	// unmade is the space granted to this file that may not be allocated on disk yet; see
 	// usageSample.
@@ -250,7 +261,7 @@ func (w *shardWriter) opened(file vfsx.Writer) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.aborted {
-		return errors.Join(errAborted, file.Close(), w.d.removeFile(w.d.shardPath(w.spec.ID)))
+		return errors.Join(errAborted, file.Close(), w.d.removeFile(w.path))
 	}
 	if w.left {
 		return errors.Join(w.err, file.Close())
@@ -317,7 +328,7 @@ func (w *shardWriter) Write(ctx context.Context, p []byte) error {
 	if w.written+int64(len(p)) > w.spec.FileSize {
 		err = errs.E("disk.Write", errs.Invalid, "shard is longer than its declared size")
 	} else if n, err = file.Write(p); err != nil {
-		err = w.d.failed("write", w.d.shardPath(w.spec.ID), err)
+		err = w.d.failed("write", w.path, err)
 	}
 	w.releaseFile(int64(n), err)
 	return err
@@ -377,7 +388,7 @@ func (w *shardWriter) discard() {
 		_ = file.Close() // an aborted file has nothing to lose
 		// Another writer can use the name only after the file has been removed.
 		defer w.d.lockShard(w.c).Unlock()
-		_ = w.d.removeFile(w.d.shardPath(w.spec.ID)) // A failure quarantines the drive.
+		_ = w.d.removeFile(w.path) // A failure quarantines the drive.
 		w.d.forget(w)
 	})
 	if !removing { // The drive is closed. The sweep after the next Open removes the file.
@@ -404,8 +415,10 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 		}
 		return err
 	}
-	if err = d.syncShard(file, w.spec.ID); err == nil {
-		err = d.putRow(&ShardRow{ID: w.spec.ID, Size: w.spec.FileSize, Address: addr, Persisted: d.o.Now()})
+	if w.replacing {
+		err = d.commitReplacement(w, file, addr)
+	} else if err = d.syncShard(file, w.spec.ID); err == nil {
+		err = d.putRow(w.row(addr))
 	}
 	w.mu.Lock()
 	if err == nil {
@@ -428,6 +441,11 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 		d.forget(w)
 	}
 	return err
+}
+
+// row returns the row that describes w's complete file.
+func (w *shardWriter) row(addr metadata.Address) *ShardRow {
+	return &ShardRow{ID: w.spec.ID, Size: w.spec.FileSize, Address: addr, Persisted: w.d.o.Now()}
 }
 
 func (d *Drive) putRow(r *ShardRow) error {

@@ -28,15 +28,21 @@ func (d *Drive) syncShard(file vfsx.Writer, id erasure.ShardID) error {
 	} else if err = file.SyncData(); err == nil {
 		dirErr = d.syncShardDir(id)
 	}
-	switch {
-	case err != nil && !vfsx.NoRoom(err):
-		return d.failedSync("sync", d.shardPath(id), err)
-	case dirErr != nil:
-		return d.failedSync("sync directory of", d.shardPath(id), dirErr)
-	case err != nil:
-		return d.failed("sync", d.shardPath(id), err) // Only this file lost pages, and it is discarded.
+	if err == nil && dirErr == nil {
+		return nil
 	}
-	return nil
+	return d.syncError(d.shardPath(id), err, dirErr)
+}
+
+// syncError handles the failed sync of a shard file, of its directory, or of both.
+func (d *Drive) syncError(name string, fileErr, dirErr error) error {
+	switch {
+	case fileErr != nil && !vfsx.NoRoom(fileErr):
+		return d.failedSync("sync", name, fileErr)
+	case dirErr != nil:
+		return d.failedSync("sync", d.fs.PathDir(name), dirErr)
+	}
+	return d.failed("sync", name, fileErr) // Only this file lost pages, and it is discarded.
 }
 
 // syncShardDir syncs the directory of a shard, and records whether that was slow.

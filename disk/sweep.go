@@ -3,6 +3,7 @@ package disk
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -61,12 +62,13 @@ func (d *Drive) sweepShards(pause time.Duration) (first error) {
 			if n%sweepBatch == sweepBatch-1 && !d.pause(pause) || d.ctx.Err() != nil || d.fault.Load() != nil {
 				return first
 			}
-			id, ok := parseShardName(name)
+			base, replacement := strings.CutSuffix(name, replacementSuffix)
+			id, ok := parseShardName(base)
 			if !ok {
 				d.log.Warn("ignoring an unexpected file in a shard directory", "file", d.fs.PathJoin(dir, name))
 				continue
 			}
-			record(d.sweepFile(id))
+			record(d.sweepFile(id, replacement))
 		}
 	}
 	if n := d.stats.swept.Load(); n > 0 {
@@ -75,10 +77,12 @@ func (d *Drive) sweepShards(pause time.Duration) (first error) {
 	return first
 }
 
-// sweepFile removes the file of id if it can no longer be persisted.
-func (d *Drive) sweepFile(id erasure.ShardID) error {
+// sweepFile removes the file of id, or its replacement file, if it can no longer be persisted.
+func (d *Drive) sweepFile(id erasure.ShardID, replacement bool) error {
 	sweep := d.removeUnused
-	if d.location != "" {
+	if replacement {
+		sweep = d.removeUnusedReplacement
+	} else if d.location != "" {
 		sweep = d.recoverFile
 	}
 	removed, err := sweep(id)

@@ -196,7 +196,8 @@ func (h *Shards) rebuildInline(ctx context.Context, a metadata.Address, d *metad
 
 // RebuildFiles rewrites the shard files with the indexes in todo.
 //
-// Replacing a damaged file also destroys its intact blocks. A damaged file is therefore replaced
+// A drive keeps a damaged file until its replacement is durable, but nodes before cluster version 4
+// remove the file first, which destroys its intact blocks. A damaged file is therefore replaced
 // only if the other shards are known to be sufficient. That is the case if k shards are good.
 // Otherwise the damaged shards are handled one at a time. Each is replaced only after a trial run
 // has reconstructed every stripe without it.

@@ -1,0 +1,107 @@
+package disk
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
+)
+
+// wantShardFiles checks that b's shard directory contains exactly the named files.
+func wantShardFiles(t *testing.T, d *Drive, b body, want ...string) {
+	t.Helper()
+	got, err := d.fs.List(d.shardDir(b.data.ID))
+	check(t, err)
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Errorf("the shard directory contains %q, want %q", got, want)
+	}
+}
+
+func TestAbortedReplacementKeepsTheShard(t *testing.T) {
+	d := makeDrive(t, vfs.NewMem(), testOptions())
+	b := newBody(newRand(t), 300<<10, false)
+	check(t, b.put(d))
+	w, err := b.streamReplacement(d)
+	check(t, err)
+	check(t, b.check(d))
+	w.Abort()
+	waitFor(t, func() bool { return d.writer(shardChunk{b.data.ID, 0}) == nil })
+	check(t, b.check(d))
+	wantShardFiles(t, d, b, shardName(b.spec().ID))
+}
+
+func TestSweepRemovesOnlyAbandonedReplacements(t *testing.T) {
+	fs := vfs.NewMem()
+	d := makeDrive(t, fs, testOptions())
+	b := newBody(newRand(t), 300<<10, false)
+	name := shardName(b.spec().ID)
+	check(t, b.put(d))
+	_, err := b.streamReplacement(d)
+	check(t, err)
+	check(t, d.sweepShards(0))
+	mustClose(t, d)
+	wantShardFiles(t, d, b, name, name+replacementSuffix)
+
+	d = openDrive(t, fs, testOptions())
+	check(t, d.sweepShards(0))
+	wantShardFiles(t, d, b, name)
+	check(t, b.check(d))
+}
+
+func TestReplacementRemovesShardWithAnotherIndex(t *testing.T) {
+	d := makeDrive(t, vfs.NewMem(), testOptions())
+	b := newBody(newRand(t), 300<<10, false)
+	misplaced := b.spec()
+	misplaced.ID.Index = 1
+	_, err := b.streamSpec(d, misplaced)
+	check(t, err)
+	check(t, d.PersistChunk(bg, b.data.ID, 0))
+
+	_, err = b.streamReplacement(d)
+	check(t, err)
+	_, err = d.StatShard(bg, misplaced.ID)
+	check(t, err)
+	check(t, b.persist(d))
+	check(t, b.check(d))
+	wantShardFiles(t, d, b, shardName(b.spec().ID))
+}
+
+func TestCollectionRemovesShardThatIsBeingReplaced(t *testing.T) {
+	d := makeDrive(t, vfs.NewMem(), testOptions())
+	b := newBody(newRand(t), 300<<10, false)
+	id := b.spec().ID
+	check(t, b.put(d))
+	_, err := b.streamReplacement(d)
+	check(t, err)
+	check(t, d.deleteRow(shardChunk{id.Data, 0}))
+	check(t, d.removeFiles(bg, []erasure.ShardID{id}))
+	wantShardFiles(t, d, b, shardName(id)+replacementSuffix)
+}
+
+// syncHook is a shard file that calls a function after it is synced.
+type syncHook struct {
+	vfsx.Writer
+	after func()
+}
+
+func (f syncHook) SyncData() error {
+	defer f.after()
+	return f.Writer.SyncData()
+}
+
+func TestReplacementIsNotRenamedAfterTheDriveCloses(t *testing.T) {
+	d := makeDrive(t, vfs.NewMem(), testOptions())
+	b := newBody(newRand(t), 300<<10, false)
+	name := shardName(b.spec().ID)
+	check(t, b.put(d))
+	_, err := b.streamReplacement(d)
+	check(t, err)
+	w := d.writer(shardChunk{b.data.ID, 0})
+	w.file = syncHook{w.file, w.abandon}
+	wantKind(t, b.persist(d), errs.Drive)
+	wantShardFiles(t, d, b, name, name+replacementSuffix)
+}
