@@ -702,12 +702,16 @@ func (k *Control) startServer(d DriveStore, id raft.ServerID) (err error) {
 	}
 	v.trans.server.Store(v.raft)
 	k.mu.Lock()
-	defer k.mu.Unlock()
 	for _, o := range k.voters {
 		o.trans.Connect(v.trans.LocalAddr(), v.trans.InmemTransport)
 		v.trans.Connect(o.trans.LocalAddr(), o.trans.InmemTransport)
 	}
 	k.voters[d.Num], k.named[d.Num] = v, id
+	closed := k.closed
+	k.mu.Unlock()
+	if closed { // Close listed the voters while this one was starting.
+		k.stopped(d.Num, v)
+	}
 	return nil
 }
 
