@@ -158,7 +158,7 @@ func (k *Control) applyAt(ctx context.Context, v *voter, raw []byte, timeout tim
 // may not have been applied.
 func (k *Control) changeAt(ctx context.Context, node disk.ID, raw []byte, timeout time.Duration) (result any, done bool, err error) {
 	end := time.Now().Add(timeout)
-	r, err := k.ask(ctx, node, methodChange, raw, min(callTimeout, max(timeout, 0)))
+	r, err := k.askLeader(ctx, node, methodChange, raw, min(callTimeout, max(timeout, 0)))
 	switch {
 	case errs.Is(err, errs.Denied) || errs.Is(err, errs.Invalid) || errs.Is(err, errs.Unsupported):
 		// The request was rejected before it was processed.
@@ -217,7 +217,7 @@ func (k *Control) Refresh(ctx context.Context) error {
 		return errs.Wrap("cluster.Refresh", ctx.Err())
 	}
 	return k.withLeader(ctx, k.current, func(node disk.ID, timeout time.Duration) (done bool, err error) {
-		r, err := k.ask(ctx, node, methodIndex, nil, min(callTimeout, max(timeout, 0)))
+		r, err := k.askLeader(ctx, node, methodIndex, nil, min(callTimeout, max(timeout, 0)))
 		switch {
 		case errs.Is(err, errs.Denied) || errs.Is(err, errs.Unsupported):
 			return true, errs.Wrap("cluster.Refresh", err)

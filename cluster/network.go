@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -201,6 +202,27 @@ func (k *Control) ask(ctx context.Context, node disk.ID, method uint16, payload 
 	}
 	k.updateLeaderHint(node, r)
 	return r, nil
+}
+
+// askLeader is like ask, for a request that only the leader can serve.
+//
+// A node that has not applied this node's registration denies the request as if this node had been
+// removed. That can be a former leader, or a new one that is still applying its log. Because callers
+// treat a denial as final, askLeader returns it only if the other node's state is recent enough.
+// Otherwise it returns the reply of a node that is not the leader, so that the caller retries.
+func (k *Control) askLeader(ctx context.Context, node disk.ID, method uint16, payload []byte, timeout time.Duration) (*reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	r, err := k.ask(ctx, node, method, payload, timeout)
+	if !errs.Is(err, errs.Denied) {
+		return r, err
+	}
+	s := k.State()
+	hello, helloErr := k.ask(ctx, node, methodHello, appendGenerationID(nil, s.gen.generationID), callTimeout)
+	if helloErr == nil && (hello.known || cmp.Or(hello.gen.compare(s.gen.generationID), cmp.Compare(hello.index, s.Applied)) >= 0) {
+		return k.ask(ctx, node, method, payload, timeout) // The node may have caught up since the denial.
+	}
+	return new(reply), nil
 }
 
 // updateLeaderHint updates the leader hint from a node's reply.

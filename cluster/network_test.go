@@ -140,6 +140,8 @@ func (f *fabric) closeLost() {
 
 // process is a node in a test cluster.
 type process struct {
+	detour atomic.Pointer[func(method uint16) *Control] // see the type detour
+
 	f    *fabric
 	node Node
 	kvs  map[uint16]*memKV
@@ -161,7 +163,7 @@ func (p *process) run(t *testing.T) {
 		list = append(list, DriveStore{num, kv})
 	}
 	slices.SortFunc(list, func(a, b DriveStore) int { return int(a.Num) - int(b.Num) })
-	k, err := Open(t.Context(), Config{Drives: list, Network: end{p.f, p.node.ID}, Peers: p.f.running, forgetAfter: 2 * awayAfter, unknown: p.unknown, statePage: 10_000,
+	k, err := Open(t.Context(), Config{Drives: list, Network: detour{end{p.f, p.node.ID}, &p.detour}, Peers: p.f.running, forgetAfter: 2 * awayAfter, unknown: p.unknown, statePage: 10_000,
 		CheckDrives: p.checkDrives,
 		Claims:      p.claims, Gateway: p.gateway, ahead: p.ahead, Behind: p.behind, PublicTrust: func([]byte) []byte { return []byte("public") }})
 	if err != nil {

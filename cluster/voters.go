@@ -213,7 +213,7 @@ func (k *Control) evacuate(ctx context.Context, num uint16) error {
 	return k.withLeader(ctx, func(*voter, time.Duration) error {
 		return k.evacuateHere(ctx, num)
 	}, func(node disk.ID, _ time.Duration) (done bool, err error) {
-		r, err := k.ask(ctx, node, methodEvacuate, evacuateRequest(num), 2*k.c.ChangeTimeout+callTimeout)
+		r, err := k.askLeader(ctx, node, methodEvacuate, evacuateRequest(num), 2*k.c.ChangeTimeout+callTimeout)
 		switch {
 		case errs.Is(err, errs.Denied) || errs.Is(err, errs.Unsupported):
 			return true, errs.Wrap("cluster.evacuate", err)
