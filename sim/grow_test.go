@@ -122,6 +122,10 @@ func (g *grid) probe() {
 // if there is none. It ignores parts of incomplete uploads, which keep their profile.
 func (g *grid) oldData() string { return g.oldBodies(false) }
 
+// layoutChanging is the result of oldData if a layout change prevented the inspection. The caller
+// must try again.
+const layoutChanging = "the layout is changing"
+
 func (g *grid) oldBodies(open bool) string {
 	w := g.w
 	if !g.wider {
@@ -129,7 +133,13 @@ func (g *grid) oldBodies(open bool) string {
 	}
 	l := w.cur.control.Layout()
 	var list []string
-	for id, b := range w.bodies() {
+	bodies, err := w.readBodies()
+	if errs.Is(err, errs.Stale) {
+		return layoutChanging
+	} else if err != nil {
+		w.failf("%v", err)
+	}
+	for id, b := range bodies {
 		if want := w.cur.store.ProfileOf(l, b.class, 0); !b.data.Suits(want) && b.open == open {
 			list = append(list, fmt.Sprintf("%v of %s: %v, not %v", id, b.what, b.data.Profile, want))
 		}
@@ -301,7 +311,7 @@ func (g *grid) whole() bool {
 		if ok {
 			old = g.oldData()
 		}
-		if said && old != "" {
+		if said && old != "" && old != layoutChanging {
 			g.w.failf("all data are said to be written again, and are not: %s", old)
 		}
 		ok = settled && old == ""

@@ -65,6 +65,15 @@ type named struct {
 
 // bodies returns all object data that the rows on member drives reference, keyed by data ID.
 func (w *world) bodies() map[erasure.DataID]named {
+	all, err := w.readBodies()
+	if err != nil {
+		w.failf("%v", err)
+	}
+	return all
+}
+
+// readBodies is like bodies, but returns errors. During a layout change, their kind can be Stale.
+func (w *world) readBodies() (map[erasure.DataID]named, error) {
 	all := map[erasure.DataID]named{}
 	l := w.cur.control.Layout()
 	note := func(a *metadata.Address, v *metadata.Version) {
@@ -86,8 +95,7 @@ func (w *world) bodies() map[erasure.DataID]named {
 		for after := (*metadata.Address)(nil); ; {
 			r, err := d.Rows(w.cur.ctx, &metadata.RowsRequest{After: after})
 			if err != nil {
-				w.failf("the rows of drive %d: %v", d.Num(), err)
-				return all
+				return all, fmt.Errorf("read the rows of drive %d: %w", d.Num(), err)
 			}
 			for i := range r.Rows {
 				x := &r.Rows[i]
@@ -101,7 +109,9 @@ func (w *world) bodies() map[erasure.DataID]named {
 						note(&x.Address, &metadata.Version{Data: &x.Row.State.Dead[j].Data})
 					}
 				}
-				w.olderVersions(d.Num(), g, x, func(v *metadata.Version) { note(&x.Address, v) })
+				if err := w.olderVersions(d.Num(), g, x, func(v *metadata.Version) { note(&x.Address, v) }); err != nil {
+					return all, err
+				}
 			}
 			if !r.More {
 				break
@@ -109,28 +119,27 @@ func (w *world) bodies() map[erasure.DataID]named {
 			after = r.Next
 		}
 	}
-	return all
+	return all, nil
 }
 
 // olderVersions visits the version rows of a register on a drive.
-func (w *world) olderVersions(num uint16, g placement.Group, x *metadata.RegisterRow, f func(v *metadata.Version)) {
+func (w *world) olderVersions(num uint16, g placement.Group, x *metadata.RegisterRow, f func(v *metadata.Version)) error {
 	d, ok := w.localDrive(num)
 	if !ok || x.Row.State.Older == 0 {
-		return
+		return nil
 	}
 	for below := ^uint64(0); ; {
 		r, err := d.Versions(w.cur.ctx, &metadata.VersionsRequest{Address: x.Address, Below: below,
 			Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch}})
 		if err != nil {
-			w.failf("the versions of %s on drive %d: %v", x.Address.Key, num, err)
-			return
+			return fmt.Errorf("read the versions of %s on drive %d: %w", x.Address.Key, num, err)
 		}
 		for i := range r.Versions {
 			f(&r.Versions[i])
 			below = r.Versions[i].Seq
 		}
 		if !r.More || len(r.Versions) == 0 {
-			return
+			return nil
 		}
 	}
 }
