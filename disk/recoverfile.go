@@ -17,7 +17,7 @@ import (
 func (d *Drive) recoverFile(id erasure.ShardID) (removed bool, err error) {
 	c := shardChunk{id.Data, id.Chunk}
 	defer d.lockShard(c).Unlock()
-	if d.writer(c) != nil {
+	if w := d.writer(c); w != nil && !w.replacing {
 		return false, nil
 	}
 	row, err := d.row(c)

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"slices"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -82,26 +83,57 @@ func TestCollectionRemovesShardThatIsBeingReplaced(t *testing.T) {
 	wantShardFiles(t, d, b, shardName(id)+replacementSuffix)
 }
 
-// syncHook is a shard file that calls a function after it is synced.
+// syncHook is a shard file whose sync is replaced by a function.
 type syncHook struct {
 	vfsx.Writer
-	after func()
+	sync func() error
 }
 
-func (f syncHook) SyncData() error {
-	defer f.after()
-	return f.Writer.SyncData()
-}
+func (f syncHook) SyncData() error { return f.sync() }
 
 func TestReplacementIsNotRenamedAfterTheDriveCloses(t *testing.T) {
+	fs := vfs.NewMem()
+	d := makeDrive(t, fs, testOptions())
+	b := newBody(newRand(t), 300<<10, false)
+	check(t, b.put(d))
+	flip(t, fs, d.shardPath(b.spec().ID), 5000) // The damage identifies the old file.
+	_, err := b.streamReplacement(d)
+	check(t, err)
+	w := d.writer(shardChunk{b.data.ID, 0})
+	w.file = syncHook{w.file, func() error { w.abandon(); return nil }}
+	wantKind(t, b.persist(d), errs.Drive)
+	wantKind(t, b.check(d), errs.Corrupt)
+}
+
+func TestReplacementThatDoesNotFitIsRemoved(t *testing.T) {
 	d := makeDrive(t, vfs.NewMem(), testOptions())
 	b := newBody(newRand(t), 300<<10, false)
-	name := shardName(b.spec().ID)
 	check(t, b.put(d))
 	_, err := b.streamReplacement(d)
 	check(t, err)
 	w := d.writer(shardChunk{b.data.ID, 0})
-	w.file = syncHook{w.file, w.abandon}
-	wantKind(t, b.persist(d), errs.Drive)
-	wantShardFiles(t, d, b, name, name+replacementSuffix)
+	w.file = syncHook{w.file, func() error { return syscall.ENOSPC }}
+	wantKind(t, b.persist(d), errs.Full)
+	w.Abort()
+	waitFor(t, func() bool { return d.writer(w.c) == nil })
+	check(t, b.check(d))
+	wantShardFiles(t, d, b, shardName(b.spec().ID))
+}
+
+// After a metadata directory is restored from a snapshot, a repair can reach an acknowledged file
+// before the sweep has given it a row.
+func TestFailedRepairKeepsAShardThatHasNoRow(t *testing.T) {
+	d := makeSSDDrive(t, vfs.NewCrashableMem(), ssdOptions())
+	b := newBody(newRand(t), 300<<10, false)
+	c := shardChunk{b.data.ID, 0}
+	check(t, b.put(d))
+	check(t, d.deleteRow(c))
+	w, err := b.streamReplacement(d)
+	check(t, err)
+	check(t, d.sweepShards(0))
+	w.Abort()
+	waitFor(t, func() bool { return d.writer(c) == nil })
+	_, err = d.StatShard(bg, b.spec().ID)
+	check(t, err)
+	check(t, b.check(d))
 }

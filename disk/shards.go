@@ -170,25 +170,24 @@ func (d *Drive) createFile(w *shardWriter) error {
 	if err != nil {
 		return err
 	}
-	name := d.shardPath(w.spec.ID)
-	if row != nil {
-		if !w.spec.Replace {
-			return errs.E("disk.CreateShard", errs.Exists, "shard already exists")
-		}
-		name += replacementSuffix
+	if row != nil && !w.spec.Replace {
+		return errs.E("disk.CreateShard", errs.Exists, "shard already exists")
 	}
-	w.path, w.replacing = name, row != nil
-	file, err := d.files.Create(name, w.spec.FileSize)
-	if errs.Is(err, errs.Exists) {
-		// The file has no row and no writer. It was left by an earlier process or is about to be
-		// collected.
-		if err = d.removeFile(name); err != nil {
+	var file vfsx.Writer
+	w.path = d.shardPath(w.spec.ID)
+	if row == nil {
+		file, err = d.files.Create(w.path, w.spec.FileSize)
+	}
+	// A file without a row is kept too, because it may have been acknowledged; see recoverFile.
+	if row != nil || errs.Is(err, errs.Exists) {
+		w.path, w.replacing = w.path+replacementSuffix, true
+		if err := d.removeFile(w.path); err != nil { // An earlier process may have left the file.
 			return err
 		}
-		file, err = d.files.Create(name, w.spec.FileSize)
+		file, err = d.files.Create(w.path, w.spec.FileSize)
 	}
 	if err != nil {
-		return d.failed("create", name, err)
+		return d.failed("create", w.path, err)
 	}
 	if file.Reserved() {
 		w.markAllocated()
@@ -227,7 +226,7 @@ type shardWriter struct {
 
 	// createFile sets these two fields while it holds the shard's lock.
 	path      string
-	replacing bool // the file replaces a persisted shard; see commitReplacement
+	replacing bool // the file replaces an existing shard; see commitReplacement
 
 	// unmade is the space granted to this file that may not be allocated on disk yet; see
 	// usageSample.
@@ -427,6 +426,7 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 		w.err = err
 	}
 	w.busy = false
+	w.aborted = w.aborted || err != nil && w.replacing // No row ever refers to a replacement's name.
 	aborted := w.aborted
 	if !aborted {
 		w.file = nil
