@@ -39,6 +39,9 @@ type ReadOptions struct {
 	// only if you verify all of the data by other means, and read it again with checksums if that
 	// verification fails. Unverified cannot be combined with Cache.
 	Unverified bool
+	// If ReuseBlocks is true, Rebuild also reads the old files of the shards that it rebuilds, and
+	// uses their intact blocks. Those files must stay readable while the sinks are written.
+	ReuseBlocks bool
 	// OnDamage, if set, is called when a shard is missing or corrupt, so that a repair can be
 	// queued. Each reader calls it at most once per shard. It may be called from any goroutine and
 	// must not block.
@@ -107,6 +110,7 @@ type ChunkReader struct {
 // shard is a reader's state for one shard.
 type shard struct {
 	index    int
+	rebuilt  bool          // all of its blocks are needed, even those that contain only padding
 	excluded bool          // never read, because it is being rebuilt
 	lock     chan struct{} // capacity 1: held while opening, and while reading the footer
 
@@ -148,7 +152,7 @@ func OpenChunk(ctx context.Context, c Chunk, open func(ctx context.Context, shar
 	return r, nil
 }
 
-func newReader(ctx context.Context, c Chunk, open Open, o ReadOptions, excluded func(int) bool) (*ChunkReader, error) {
+func newReader(ctx context.Context, c Chunk, open Open, o ReadOptions, isRebuilt func(int) bool) (*ChunkReader, error) {
 	if err := c.check("erasure.OpenChunk"); err != nil {
 		return nil, err
 	}
@@ -164,7 +168,8 @@ func newReader(ctx context.Context, c Chunk, open Open, o ReadOptions, excluded 
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.shards = make([]*shard, r.g.n)
 	for j := range r.shards {
-		r.shards[j] = &shard{index: j, excluded: excluded != nil && excluded(j), lock: make(chan struct{}, 1)}
+		rebuilt := isRebuilt != nil && isRebuilt(j)
+		r.shards[j] = &shard{index: j, rebuilt: rebuilt, excluded: rebuilt && !o.ReuseBlocks, lock: make(chan struct{}, 1)}
 	}
 	add := func(j int) {
 		if j >= 0 && j < r.g.n && !r.shards[j].excluded && !slices.Contains(r.order, r.shards[j]) {

@@ -34,8 +34,8 @@ func (e *RebuildError) Unwrap() []error {
 }
 
 // Rebuild reconstructs the missing shards of c from any k others and writes them to the sinks, byte
-// for byte as Encode did. It uses only verified blocks and does not open the missing shards. As
-// with Encode, the sink's owner is responsible for making the file durable.
+// for byte as Encode did. It uses only verified blocks, and opens the missing shards only with
+// ReuseBlocks. As with Encode, the sink's owner is responsible for making the file durable.
 //
 // A failed sink does not stop the others; the error then wraps a *RebuildError. Other errors are
 // those of OpenChunk and mean that no sink is complete. Different sinks are called concurrently.
@@ -107,7 +107,7 @@ func (b *rebuild) run(ctx context.Context) error {
 			at = s.b
 		}
 		s := ahead[0]
-		if err := s.collect(ctx); err != nil {
+		if err := s.collectVerified(ctx); err != nil {
 			return err
 		}
 		if err := b.write(ctx, s, s.a, s.b); err != nil {
@@ -120,6 +120,25 @@ func (b *rebuild) run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// collectVerified is like collect, but also verifies the blocks that were read instead of decoded.
+// Otherwise a damaged block would get a new, valid checksum.
+func (s *segment) collectVerified(ctx context.Context) error {
+	for {
+		if err := s.collect(ctx); err != nil {
+			return err
+		}
+		intact := true
+		for at, read := range s.asRead {
+			if read && !s.verify(at%s.r.g.n, s.a+at/s.r.g.n) {
+				intact = false
+			}
+		}
+		if intact {
+			return nil
+		}
+	}
 }
 
 // write sends blocks [a, end) of each missing shard to its sink, and waits for all sinks. It sends

@@ -275,7 +275,7 @@ func (s *segment) covered(t, j int) bool {
 	if _, hit := s.hits[t*s.r.g.k+j]; hit && j < s.r.g.k {
 		return true
 	}
-	if j < s.r.g.k && s.r.g.content(t, j) == 0 && !s.r.shards[j].excluded {
+	if j < s.r.g.k && s.r.g.content(t, j) == 0 && !s.r.shards[j].rebuilt {
 		return true // the block contains only padding
 	}
 	return s.tries[j].has(t - s.a)

@@ -2,9 +2,13 @@ package object
 
 import (
 	"context"
+	"io"
+	"time"
 
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // Availability describes whether enough shards of a version exist. Higher values are worse.
@@ -18,7 +22,7 @@ const (
 )
 
 // Availability counts the shards of a version of a key. It needs no quorum. If verify is set, it
-// reads the shards, and counts only the intact ones.
+// reads the shards, and counts only their intact blocks.
 func (s *Store) Availability(ctx context.Context, b Bucket, key []byte, v *metadata.Version, verify bool) Availability {
 	return s.availability(ctx, placeIn(s.control.Layout(), b, key), v, verify, false)
 }
@@ -74,7 +78,48 @@ func (s *Store) chunkAvailability(ctx context.Context, p *place, d *metadata.Dat
 	if found+unknown >= needed {
 		return DataOffline
 	}
+	// Damaged files can still have enough intact blocks for every stripe.
+	if verify && !d.Inline() && s.chunkAvailability(ctx, p, d, chunk, needed, false) != DataLost {
+		return s.stripeAvailability(ctx, g, d, chunk)
+	}
 	return DataLost
+}
+
+// stripeAvailability reads a chunk from the drives of g that are not retired, and reports whether
+// every stripe can be decoded.
+func (s *Store) stripeAvailability(ctx context.Context, g placement.Group, d *metadata.Data, chunk uint32) Availability {
+	const op = "object.Availability"
+	c, positions := chunkOf(d, chunk), g.Places(d.Profile, d.Width, d.ID)
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(len(positions))*s.c.CallTimeout)
+	defer cancel()
+	openOn := func(ctx context.Context, num uint16, index int) (erasure.Source, error) {
+		if s.c.Retired != nil && s.c.Retired(num) {
+			return nil, errs.E(op, errs.NotFound, "the drive is retired")
+		}
+		drive, ok := s.drives.Shards(num)
+		if !ok {
+			return nil, errs.E(op, errs.Drive, "the drive is offline")
+		}
+		return drive.OpenShard(ctx, c.Shard(index))
+	}
+	r, err := erasure.OpenChunk(ctx, c, func(ctx context.Context, index int) (erasure.Source, error) {
+		src, err := openOn(ctx, g.Drives[positions[index]], index)
+		if source, moving := g.FormerAt(positions[index]); moving && errs.Is(err, errs.NotFound) {
+			return openOn(ctx, source, index)
+		}
+		return src, err
+	}, erasure.ReadOptions{Coders: s.coders})
+	if err == nil {
+		err = r.WriteRange(ctx, io.Discard, 0, c.Size)
+		_ = r.Close() // The files were only read.
+	}
+	switch {
+	case err == nil:
+		return DataAvailable
+	case errs.Is(err, errs.Corrupt):
+		return DataLost
+	}
+	return DataOffline
 }
 
 func (s *Store) shardAvailability(ctx context.Context, drive uint16, d *metadata.Data, chunk uint32, index int, verify bool) Availability {

@@ -55,6 +55,10 @@ func (damagedDrive) VerifyShard(context.Context, erasure.Chunk, int, func(contex
 	return errs.E("test", errs.Corrupt, "checksum mismatch")
 }
 
+func (damagedDrive) OpenShard(context.Context, erasure.ShardID) (erasure.Source, error) {
+	return nil, errs.E("test", errs.Corrupt, "checksum mismatch")
+}
+
 func TestRemovalOfADamagedVersionIsNotReplicated(t *testing.T) {
 	s := newStack(t, stackOptions{tune: func(c *Config) {
 		c.Drives, c.MayHaveLostData = damagedDrives{c.Drives}, func() bool { return true }

@@ -187,7 +187,7 @@ func New(c Config) *Runner {
 	e.AcceptedLosses = c.Losses
 	e.Replacing = func() bool { return len(c.Replacements()) > 0 }
 	p := Parts{Lists: heal.NewLists(e), Garbage: heal.NewGarbage(e), Doubts: heal.NewDoubts(e)}
-	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists), heal.NewTombs(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)
+	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists, c.Features), heal.NewTombs(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)
 	repairs := heal.NewRepairs(p.Lists, p.Shards, p.Tombs, p.Garbage)
 	p.Passes = heal.NewPasses(repairs, c.SettleAfter)
 	p.Recoding = recode.NewRecoding(e, c.Recoder, c.ClassProfiles)

@@ -65,4 +65,6 @@ var (
 	ReplicationChecks = define(4, "forwarding of replicas, new options of replication rules, and checks of replication destinations")
 	RewindTimes       = define(4, "point-in-time restore by the original times of replicas")
 	ClosedBuckets     = define(4, "closing imported buckets whose protective settings cannot be copied")
+
+	BlockRepair = define(4, "repair of a damaged shard from its own intact blocks")
 )

@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -24,13 +25,14 @@ import (
 type Shards struct {
 	*work.Env
 	lists          *Lists
+	features       upgrade.Gate
 	copies         *bufpool.Pool
 	Written, Bytes atomic.Int64 // shards written and read back, and total bytes written
 }
 
 // NewShards returns a Shards.
-func NewShards(e *work.Env, lists *Lists) *Shards {
-	return &Shards{Env: e, lists: lists, copies: bufpool.New(bufpool.Options{})}
+func NewShards(e *work.Env, lists *Lists, features upgrade.Gate) *Shards {
+	return &Shards{Env: e, lists: lists, features: features, copies: bufpool.New(bufpool.Options{})}
 }
 
 // ShardState is the result of checking one shard.
@@ -196,11 +198,11 @@ func (h *Shards) rebuildInline(ctx context.Context, a metadata.Address, d *metad
 
 // RebuildFiles rewrites the shard files with the indexes in todo.
 //
-// A drive keeps a damaged file until its replacement is durable, but nodes before cluster version 4
-// remove the file first, which destroys its intact blocks. A damaged file is therefore replaced
-// only if the other shards are known to be sufficient. That is the case if k shards are good.
-// Otherwise the damaged shards are handled one at a time. Each is replaced only after a trial run
-// has reconstructed every stripe without it.
+// A drive keeps a damaged file until its replacement is durable, but releases up to 9f32b127 remove
+// the file first, which destroys its intact blocks. A damaged file is therefore replaced only if the
+// sources are known to be sufficient. That is the case if k shards are good. Otherwise the damaged
+// shards are handled one at a time, each after a trial run has reconstructed every stripe. Once no
+// node can run such a release, the sources include the damaged file itself.
 func (h *Shards) RebuildFiles(ctx context.Context, a metadata.Address, d *metadata.Data, c erasure.Chunk, shards []ShardState, todo []int) error {
 	var missing, damaged []int
 	for _, j := range todo {
@@ -301,7 +303,7 @@ func createShard(ctx context.Context, s *ShardState, c erasure.Chunk, j int, che
 	return s.Drive.CreateShard(ctx, spec)
 }
 
-// tryRebuild reconstructs a shard from the other shards without writing it.
+// tryRebuild reconstructs a shard without writing it.
 func (h *Shards) tryRebuild(ctx context.Context, c erasure.Chunk, shards []ShardState, j int) error {
 	return h.rebuild(ctx, c, shards, map[int]erasure.Sink{j: discard{}}, nil)
 }
@@ -324,7 +326,6 @@ func (h *Shards) writeFiles(ctx context.Context, a metadata.Address, d *metadata
 			fails = append(fails, err)
 			continue
 		}
-		shards[j].damaged = false
 		sinks[j], aborts[j] = w, func() { w.Abort() }
 	}
 	if len(sinks) == 0 {
@@ -371,7 +372,6 @@ func (h *Shards) copyShard(ctx context.Context, a metadata.Address, d *metadata.
 	if err != nil {
 		return err
 	}
-	s.damaged = false
 	if err := h.copyFile(ctx, src, w, size); err != nil {
 		w.Abort()
 		return err
@@ -439,11 +439,13 @@ func (h *Shards) rebuild(ctx context.Context, c erasure.Chunk, shards []ShardSta
 		timer.Stop()
 	}()
 	timed := make(map[int]erasure.Sink, len(sinks))
+	reuse := h.features.Supports(upgrade.BlockRepair) && countGood(shards) < int(c.Profile.Data)
 	for j, s := range sinks {
+		reuse = reuse && shards[j].damaged
 		// Charge the reads to the rate limit together with the writes that they produce.
 		timed[j] = timedSink{s, h.BoundedDrives, shards[j].Num, w.Pausing(h.Pace.Take), 1 + int(c.Profile.Data)/len(sinks)}
 	}
-	return erasure.Rebuild(ctx, c, sources(c, shards), timed, erasure.ReadOptions{Coders: h.Coders, OnDamage: damaged})
+	return erasure.Rebuild(ctx, c, sources(c, shards), timed, erasure.ReadOptions{Coders: h.Coders, OnDamage: damaged, ReuseBlocks: reuse})
 }
 
 // timedSink reports writes that take too long. It cannot abandon them, because the buffer belongs
