@@ -124,12 +124,9 @@ func (w *world) replug(d *simDrive) {
 }
 
 // spare reports whether the profile tolerates the permanent loss of a shard at any time. When a
-// write is acknowledged, the store guarantees only W − k spare shards.
-func (w *world) spare() bool {
-	k, m, n := int(w.profile.Data), int(w.profile.Parity), w.profile.N()
-	r := min(max(m-1, 0), 1)
-	return max(n/2+1, k+r) > k
-}
+// write is acknowledged, the store guarantees a spare shard only if m is at least 2. With 1+1, both
+// drives store the record, but a full or slow drive can miss its shard.
+func (w *world) spare() bool { return w.profile.Parity >= 2 }
 
 // flip corrupts up to count shard files on a drive, if the profile tolerates it.
 func (w *world) flip(d *simDrive, count int) {

@@ -325,11 +325,13 @@ func (g *grid) whole() bool {
 				ok = ok && s.member.nodes.Here(d.Num)
 			}
 		}
-		if ok && g.oldBodies(true) != "" {
-			// Abandoned uploads keep the old profile, so losing one of the original drives would
-			// lose their data.
-			g.w.endUploads()
-			ok = false
+		if ok {
+			uploads := g.oldBodies(true)
+			if ok = uploads == ""; !ok && uploads != layoutChanging {
+				// Abandoned uploads keep the old profile, so losing one of the original drives would
+				// lose their data.
+				g.w.endUploads()
+			}
 		}
 		if ok {
 			return true

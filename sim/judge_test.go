@@ -152,11 +152,15 @@ func (w *world) judge() {
 
 // checkUsage checks that the bucket usage that the drives report matches a full listing. The two
 // may take a few minutes to agree: a drive reports its previous count while it recounts, and the
-// listing itself settles unsettled records.
+// listing itself settles unsettled records. The parts of an interrupted abort can count until orphan
+// collection removes them, so it waits for that first.
 func (w *world) checkUsage() {
 	var counted, listed object.Usage
 	var err error
-	for range 10 {
+	for try := range 10 {
+		if try == 1 && w.hasUnfinishedAbort() {
+			sleep(2*orphanEvery + orphanAge)
+		}
 		if listed, err = w.cur.store.ListUsage(w.cur.ctx, true); err == nil {
 			counted, err = w.cur.store.Usage(w.cur.ctx, true)
 		}
@@ -166,6 +170,21 @@ func (w *world) checkUsage() {
 		sleep(time.Minute)
 	}
 	w.failf("buckets hold %+v, and the drives say %+v; %v", listed.Buckets, counted.Buckets, err)
+}
+
+// hasUnfinishedAbort reports whether a part of an aborted upload still has a shard.
+func (w *world) hasUnfinishedAbort() (found bool) {
+	l := w.cur.control.Layout()
+	w.eachShard(func(_ *disk.Drive, r *disk.ShardRow) {
+		upload := r.Address
+		if found || upload.Kind != metadata.KindPart {
+			return
+		}
+		upload.Kind, upload.Part = metadata.KindUpload, 0
+		view, err := w.cur.meta.Read(w.cur.ctx, l.Group(l.PartitionOf(upload.Bucket, upload.Key)), upload, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+		found = err == nil && (view.State == nil || view.State.Current == nil || view.State.Current.Status == metadata.UploadAborted)
+	})
+	return found
 }
 
 func (w *world) session(c *client, bucket, key string) *session {

@@ -16,10 +16,10 @@ import (
 )
 
 // This file replaces drives and decides which drive may lose data permanently. The store guarantees
-// W − k spare shards when it acknowledges a write, and m spare shards once all repairs are done.
+// at most one spare shard when it acknowledges a write, and m spare shards once all repairs are done.
 // Therefore only one drive at a time, the "weak" drive, may lose data: its shards can be corrupted
 // and it can be replaced, at any time and repeatedly. Another drive can become the weak drive only
-// while the store is fully healed. If the profile has no spare shard (2+1), a drive is replaced
+// while the store is fully healed. If the profile has no spare shard (m = 1), a drive is replaced
 // only while the store is fully healed, and clients run during the rebuild.
 
 // live returns the slots whose drives belong to the store or are being added.
@@ -203,33 +203,58 @@ func (w *world) checkReplaced() {
 	}
 }
 
-// checkWhole checks that all shards exist for all referenced object data, including older versions
-// and parts.
+// checkWhole checks that every shard of all referenced object data, including older versions and
+// parts, is on the drive that the layout assigns to it, and that no drive outside its partition has a
+// copy. A member can have a surplus copy: if a drive leaves a partition and a widening adds it again
+// before it has deleted its moved shards, it keeps them until the data is deleted or re-encoded.
 func (w *world) checkWhole() {
 	type chunk struct {
 		data erasure.DataID
 		num  uint32
 	}
-	holders := map[chunk][]uint16{}
+	indexes := map[chunk]map[uint16]int{} // the shard index on each drive
 	rows := map[chunk]*disk.ShardRow{}
 	w.eachShard(func(d *disk.Drive, r *disk.ShardRow) {
 		at := chunk{r.ID.Data, r.ID.Chunk}
-		holders[at], rows[at] = append(holders[at], d.Num()), r
-	})
-	bodies := w.bodies()
-	for at, nums := range holders {
-		n := w.profile.N()
-		if b, ok := bodies[at.data]; ok {
-			n = b.data.Profile.N()
+		if indexes[at] == nil {
+			indexes[at] = map[uint16]int{}
 		}
-		if len(nums) == n {
+		indexes[at][d.Num()], rows[at] = int(r.ID.Index), r
+	})
+	bodies, l := w.bodies(), w.cur.control.Layout()
+	for at, got := range indexes {
+		a := rows[at].Address
+		g := l.Group(l.ChunkPartition(at.data, at.num, l.PartitionOf(a.Bucket, a.Key)))
+		complete := len(got) == w.profile.N()
+		b, known := bodies[at.data]
+		if known {
+			complete = w.isPlaced(g, &b.data, got)
+		}
+		if complete {
 			continue
 		}
-		named, err := w.namedElsewhere(rows[at])
-		if err != nil || named {
-			w.failf("chunk %d of %v of %s has shards on drives %v only, although nothing is left to repair (%v)", at.num, at.data, rows[at].Address.Key, nums, err)
+		if named, err := w.namedElsewhere(rows[at]); err != nil || named {
+			w.failf("nothing is left to repair, but chunk %d of %v of %s (profile %v, drives %v) has these shards by drive: %v (%v)",
+				at.num, at.data, a.Key, b.data.Profile, g.Drives, got, err)
 		}
 	}
+}
+
+// isPlaced reports whether the shard indexes by drive satisfy checkWhole for a chunk of d in g.
+func (w *world) isPlaced(g placement.Group, d *metadata.Data, indexes map[uint16]int) bool {
+	places := g.Places(d.Profile, d.Width, d.ID)
+	for want, place := range places {
+		if got, ok := indexes[g.Drives[place]]; !ok || got != want {
+			return false
+		}
+	}
+	for num := range indexes {
+		if g.Position(num) < 0 {
+			return false
+		}
+	}
+	widened := w.grid != nil && w.grid.wider
+	return len(places) == d.Profile.N() && (widened || len(indexes) == len(places))
 }
 
 // checkHealthy runs the store's own integrity check and requires a healthy result.
