@@ -208,8 +208,9 @@ func (k *Control) ask(ctx context.Context, node disk.ID, method uint16, payload 
 //
 // A node that has not applied this node's registration denies the request as if this node had been
 // removed. That can be a former leader, or a new one that is still applying its log. Because callers
-// treat a denial as final, askLeader returns it only if the other node's state is recent enough.
-// Otherwise it returns the reply of a node that is not the leader, so that the caller retries.
+// treat a denial as final, askLeader then checks the other node's state. If that is recent enough, it
+// repeats the request once. Otherwise it reports that the node is not the leader, so that the caller
+// retries.
 func (k *Control) askLeader(ctx context.Context, node disk.ID, method uint16, payload []byte, timeout time.Duration) (*reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

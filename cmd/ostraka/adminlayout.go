@@ -241,6 +241,9 @@ func printPlan(w io.Writer, r *admin.PlanReport) error {
 		} else if d.NoWrites > 0 {
 			says = fmt.Sprintf("all data remains readable, %d partitions become unwritable", d.NoWrites)
 		}
+		if d.Name == "zone " {
+			d.Name = "the unnamed zone"
+		}
 		fmt.Fprintf(t, "if %s fails\t%s\n", d.Name, says)
 	}
 	for _, why := range r.Reasons {

@@ -40,7 +40,7 @@ func describeUnreachable(err error, at string) string {
 	case err == nil:
 		return "it has not responded yet"
 	case rejectedOurCertificate(err):
-		return "it rejects this node's certificate: the clock of one of the two nodes is wrong by days"
+		return "it rejects this node's certificate: either this node was removed from the cluster, or the clock of one of the two nodes is wrong by days"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("connection refused at %s: no process is listening there, or a firewall blocks the port", at)
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
