@@ -12,6 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/salvage"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -49,7 +51,7 @@ func (x *disaster) read(key string) (string, error) {
 }
 
 // checkSafety checks the safety decision for every drive and every pair of drives. Corruption may go
-// unnoticed only in objects that do not await repair.
+// unnoticed only in objects that do not await repair on a remaining drive.
 func (x *disaster) checkSafety(healed, online inventory) {
 	for i, a := range x.drives {
 		for _, b := range x.drives[i:] {
@@ -65,13 +67,27 @@ func (x *disaster) checkSafety(healed, online inventory) {
 				if v.etag == "" || !online.canDecode(d) {
 					continue
 				}
-				awaitsRepair := x.rotKnown || !healed.hasRecord(key, v.etag) && online.fewestShards(d, false) < d.Profile.N()
+				awaitsRepair := x.rotKnown || !healed.hasRecord(key, v.etag) && online.fewestShards(d, false) < d.Profile.N() &&
+					(d.Chunks() > 1 || x.lacksShard(rest, key, d))
 				if !rest.hasRecord(key, v.etag) || rest.fewestShards(d, awaitsRepair) < int(d.Profile.Data) {
 					x.failf("losing drives %v is reported as safe, but loses %s", drives, key)
 				}
 			}
 		}
 	}
+}
+
+// lacksShard reports whether one of the given drives is missing its shard of the first chunk of d.
+func (x *disaster) lacksShard(drives inventory, key string, d metadata.Data) bool {
+	l := x.cur.control.Layout()
+	b, _ := x.cur.control.Bucket(plainBucket)
+	g := l.Group(l.PartitionOf(b.ID, []byte(key)))
+	for index, place := range g.Places(d.Profile, d.Width, d.ID) {
+		if h, ok := drives[g.Drives[place]]; ok && !h.shards[erasure.ShardID{Data: d.ID, Index: uint8(index)}] {
+			return true
+		}
+	}
+	return false
 }
 
 // checkStatus checks that, until a loss is accepted, each read returns the acknowledged value or
