@@ -128,6 +128,8 @@ func TestFailedRepairKeepsAShardThatHasNoRow(t *testing.T) {
 	c := shardChunk{b.data.ID, 0}
 	check(t, b.put(d))
 	check(t, d.deleteRow(c))
+	_, err := b.stream(d)
+	wantKind(t, err, errs.Exists) // The repair must check its sources first.
 	w, err := b.streamReplacement(d)
 	check(t, err)
 	check(t, d.sweepShards(0))

@@ -170,9 +170,6 @@ func (d *Drive) createFile(w *shardWriter) error {
 	if err != nil {
 		return err
 	}
-	if row != nil && !w.spec.Replace {
-		return errs.E("disk.CreateShard", errs.Exists, "shard already exists")
-	}
 	var file vfsx.Writer
 	w.path = d.shardPath(w.spec.ID)
 	if row == nil {
@@ -180,6 +177,9 @@ func (d *Drive) createFile(w *shardWriter) error {
 	}
 	// A file without a row is kept too, because it may have been acknowledged; see recoverFile.
 	if row != nil || errs.Is(err, errs.Exists) {
+		if !w.spec.Replace && (row != nil || d.location != "") {
+			return errs.E("disk.CreateShard", errs.Exists, "shard already exists")
+		}
 		w.path, w.replacing = w.path+replacementSuffix, true
 		if err := d.removeFile(w.path); err != nil { // An earlier process may have left the file.
 			return err
