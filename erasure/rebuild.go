@@ -33,7 +33,7 @@ func (e *RebuildError) Unwrap() []error {
 	return all
 }
 
-// Rebuild reconstructs the missing shards of c from any k others and writes them to the sinks, byte
+// Rebuild reconstructs the missing shards of c from k blocks per stripe and writes them to the sinks, byte
 // for byte as Encode did. It uses only verified blocks, and opens the missing shards only with
 // ReuseBlocks. As with Encode, the sink's owner is responsible for making the file durable.
 //

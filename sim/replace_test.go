@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -253,7 +254,7 @@ func (w *world) isPlaced(g placement.Group, d *metadata.Data, indexes map[uint16
 			return false
 		}
 	}
-	widened := w.grid != nil && w.grid.wider
+	widened := w.grid != nil && w.grid.plans > 1 && cmp.Or(int(d.Width), g.First, len(g.Drives)) < len(g.Drives)
 	return len(places) == d.Profile.N() && (widened || len(indexes) == len(places))
 }
 
