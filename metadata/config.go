@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"time"
@@ -130,6 +131,12 @@ type Operation struct {
 	// state is known to be chosen.
 	Apply func(base *State, named []Version) (*Change, error)
 }
+
+// ErrUnchanged is the error that Operation.Apply returns for a client's write whose result is the base
+// state, such as the deletion of a missing key. Before the caller gets it, the base state is chosen
+// again under the operation's ballot. Otherwise, an earlier write that failed after it reached an
+// offline drive could still take effect when that drive returns.
+var ErrUnchanged = errors.New("metadata: the record already has the requested state")
 
 // Change is the new content of a register. The proposer fills in the remaining fields of the state,
 // such as State.Ring and State.Index.

@@ -407,7 +407,7 @@ func (p *proposer) choose() step {
 	}
 	change, err := p.op.Apply(p.base, p.versions)
 	if err != nil {
-		if chosen && !p.sent || p.mut.noFinish {
+		if chosen && !p.sent && !errors.Is(err, ErrUnchanged) || p.mut.noFinish {
 			p.phase, p.err = phaseDone, err
 			p.view = View{State: p.base, Ballot: p.baseAt, Versions: p.versions}
 			return stepDone

@@ -94,7 +94,10 @@ func (s *Store) deleteVersion(ctx context.Context, op string, p *place, o *Delet
 					return nil, &needRow{need}
 				}
 				if v = knownAs(v, *o.VersionID); v == nil {
-					return nil, nothing{}
+					if id == (metadata.VersionID{}) {
+						return nil, metadata.ErrUnchanged
+					}
+					return nil, nothing{} // A client cannot know the version ID of a failed write.
 				}
 				if err := checkDelete(op, p, o, v); err != nil {
 					return nil, err

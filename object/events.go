@@ -232,12 +232,12 @@ func versionsOf(of about, state Versioning, base *metadata.State, r rows, c *met
 }
 
 // deleteMissing returns the change for deleting a nonexistent key in an unversioned bucket.
-// Normally there is nothing to do. If a notification rule matches the deletion, it returns an empty
+// Normally the state is unchanged. If a notification rule matches the deletion, it returns an empty
 // change to carry the event. AWS sends an event in this case too, so that DeleteObjects produces
 // one message per key.
 func deleteMissing(p *place, base *metadata.State) (*metadata.Change, error) {
 	if p.bucket.Config.Notification().Asks("ObjectRemoved:Delete", string(p.key)) == nil {
-		return nil, nothing{}
+		return nil, metadata.ErrUnchanged
 	}
 	return keep(base), nil
 }

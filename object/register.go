@@ -33,7 +33,7 @@ type decide func(base *metadata.State, r rows, rm *removal) (*metadata.Change, e
 
 // update runs one operation on a register of p until it is committed or fails. If d returns
 // needRow, needRows or needCompleted, update fetches the rows or marks the upload, and retries. If
-// d returns nothing{}, update succeeds without a change.
+// d returns nothing{} or metadata.ErrUnchanged, update succeeds without a change.
 func (s *Store) update(ctx context.Context, op string, p *place, a metadata.Address, o metadata.Operation, d decide) (outcome, error) {
 	return s.updateBody(ctx, op, p, a, o, d, nil)
 }
@@ -156,7 +156,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 		var some needRows
 		var up *needCompleted
 		switch {
-		case errors.As(err, &nothing{}):
+		case errors.As(err, &nothing{}), errors.Is(err, metadata.ErrUnchanged):
 			return outcome{}, nil
 		case errors.Is(err, errEventsFull):
 			if err := events.wait(ctx, s, op, p); err != nil {

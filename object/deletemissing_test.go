@@ -1,0 +1,70 @@
+package object
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+)
+
+// A PUT fails after one drive has accepted it, and that drive misses the following deletion. The
+// object must not appear when the drive returns.
+func TestDeletionOfAMissingKeyOverrulesAFailedWrite(t *testing.T) {
+	null := "null"
+	for name, keys := range map[string][]DeleteRequest{
+		"key":          {{Key: "k"}},
+		"null version": {{Key: "k", DeleteOptions: DeleteOptions{VersionID: &null}}},
+		"batch":        {{Key: "k"}, {Key: "other"}},
+	} {
+		for _, tombstone := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", tombstone ", tombstone), func(t *testing.T) {
+				ctx, s := t.Context(), newStack(t, stackOptions{})
+				s.bucketFor("bkt", Unversioned)
+				s.down[4].Store(true) // Each write now waits for all other drives.
+				if tombstone {
+					_, err := s.put("bkt", "k", []byte("old"), PutOptions{})
+					errOf(t, err)
+					_, err = s.Delete(ctx, "bkt", "k", DeleteOptions{})
+					errOf(t, err)
+				}
+				s.putOnFirstDriveOnly(t, "bkt", "k")
+				s.down[4].Store(false)
+				s.down[1].Store(true)
+				results, err := s.DeleteMany(ctx, "bkt", keys)
+				errOf(t, err)
+				errOf(t, results[0].Err)
+				s.down[1].Store(false)
+				s.down[4].Store(true)
+
+				// Unlike a read, this write is certain to consult drive 1.
+				_, err = s.put("bkt", "k", []byte("new"), PutOptions{If: Conditions{IfNoneMatch: []string{"*"}}})
+				if err != nil {
+					t.Errorf("the deleted key exists: %v", err)
+				}
+			})
+		}
+	}
+}
+
+// putOnFirstDriveOnly runs a PUT that fails after drive 1 has accepted it. Drive 4 must be offline.
+func (s *stack) putOnFirstDriveOnly(t *testing.T, bucket, key string) {
+	t.Helper()
+	var arrived sync.WaitGroup
+	var once [4]sync.Once
+	arrived.Add(3)
+	arrive := func(drive uint16) { once[drive].Do(arrived.Done) }
+	fault := func(drive uint16, op string) error {
+		if op != "accept" || drive == 1 {
+			return nil
+		}
+		arrive(drive)
+		arrived.Wait()
+		return errCut
+	}
+	s.took.Store(&arrive)
+	s.fault.Store(&fault)
+	defer s.took.Store(nil)
+	defer s.fault.Store(nil)
+	if _, err := s.put(bucket, key, []byte("failed"), PutOptions{}); err == nil {
+		t.Fatal("the PUT succeeded with one drive")
+	}
+}
