@@ -171,14 +171,15 @@ func TestDeletingMissingKeyRecordsEvent(t *testing.T) {
 			t.Errorf("%s: %+v", key, list[0].Versions)
 		}
 	}
-	// If no notification rule matches deletions, deleting a missing key must not write a record.
+	// If no notification rule matches deletions, deleting a missing key must not record an event.
 	n := bucket.Notification{Rules: []bucket.NotificationRule{{ID: "new", Target: "target", Events: []string{"s3:ObjectCreated:*"}}}}
 	errOf(t, s.Store.SetBucketConfig(t.Context(), b, bucket.NotificationDocument, n.Encode()))
 	b, _ = s.control.Bucket("bkt")
 	_, err = s.Store.Delete(t.Context(), b, "other", DeleteOptions{})
 	errOf(t, err)
 	a := metadata.Address{Kind: metadata.KindObject, Bucket: b.ID, Key: []byte("other")}
-	if view, err := s.Store.meta.Read(t.Context(), s.Store.groupOf(a), a, metadata.ReadOptions{BucketEpoch: b.Epoch}); err != nil || view.State != nil {
+	view, err := s.Store.meta.Read(t.Context(), s.Store.groupOf(a), a, metadata.ReadOptions{BucketEpoch: b.Epoch})
+	if err != nil || view.State == nil || view.State.Current != nil || len(view.State.Events) > 0 {
 		t.Errorf("%+v, %v", view, err)
 	}
 }
