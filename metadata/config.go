@@ -138,6 +138,10 @@ type Operation struct {
 // offline drive could still take effect when that drive returns.
 var ErrUnchanged = errors.New("metadata: the record already has the requested state")
 
+// ErrSomeDrivesFull is the cause of an Unavailable error if full and offline drives together prevented
+// an operation. The operation had no effect.
+var ErrSomeDrivesFull = errors.New("some drives are full")
+
 // Change is the new content of a register. The proposer fills in the remaining fields of the state,
 // such as State.Ring and State.Index.
 type Change struct {

@@ -332,8 +332,9 @@ func (p *proposer) fail() step {
 	case counts[errs.Full] > 0 && p.q.N-counts[errs.Full] < max(p.need(), p.q.W):
 		p.err = errs.E(op, errs.Full, "too few drives have free space")
 	case counts[errs.Full] > 0:
-		p.err = errs.E(op, errs.Unavailable, fmt.Sprintf("too few drives can accept the write: %d of the %d drives for this key responded, %d of those are full, and %d are required",
-			p.answered()+counts[errs.Full], p.q.N, counts[errs.Full], max(p.need(), p.q.W)))
+		p.err = &errs.Error{Op: op, Kind: errs.Unavailable, Err: ErrSomeDrivesFull, Msg: fmt.Sprintf(
+			"too few drives can accept the write: %d of the %d drives for this key responded, %d of those are full, and %d are required",
+			p.answered()+counts[errs.Full], p.q.N, counts[errs.Full], max(p.need(), p.q.W))}
 	default:
 		p.err = tooFew(op, p.answered(), p.q.N, max(p.need(), p.q.W))
 	}

@@ -94,10 +94,7 @@ func (s *Store) deleteVersion(ctx context.Context, op string, p *place, o *Delet
 					return nil, &needRow{need}
 				}
 				if v = knownAs(v, *o.VersionID); v == nil {
-					if id == (metadata.VersionID{}) {
-						return nil, metadata.ErrUnchanged
-					}
-					return nil, nothing{} // A client cannot know the version ID of a failed write.
+					return nil, metadata.ErrUnchanged
 				}
 				if err := checkDelete(op, p, o, v); err != nil {
 					return nil, err

@@ -1,9 +1,14 @@
 package object
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 )
 
 // A PUT fails after one drive has accepted it, and that drive misses the following deletion. The
@@ -67,4 +72,33 @@ func (s *stack) putOnFirstDriveOnly(t *testing.T, bucket, key string) {
 	if _, err := s.put(bucket, key, []byte("failed"), PutOptions{}); err == nil {
 		t.Fatal("the PUT succeeded with one drive")
 	}
+}
+
+// withoutRowRoom is a set of drives that reject operations that free no space.
+type withoutRowRoom struct{ replicas }
+
+func (all withoutRowRoom) Replica(num uint16) (metadata.Replica, bool) {
+	d, ok := all.replicas.Replica(num)
+	return nearlyFullDrive{d}, ok
+}
+
+type nearlyFullDrive struct{ metadata.Replica }
+
+func (d nearlyFullDrive) Prepare(ctx context.Context, m *metadata.PrepareRequest) (*metadata.PrepareReply, error) {
+	if m.Grows {
+		return nil, errs.E("test", errs.Full, "drive is full")
+	}
+	return d.Replica.Prepare(ctx, m)
+}
+
+func TestDeletionOfAMissingKeyWritesNothingToFullDrives(t *testing.T) {
+	ctx, s := t.Context(), newStack(t, stackOptions{})
+	s.bucketFor("bkt", Unversioned)
+	s.down[4].Store(true)
+	accepted := func(drive uint16) { t.Errorf("drive %d stored a record", drive) }
+	s.took.Store(&accepted)
+	meta := metadata.NewClient(metadata.ClientConfig{Replicas: withoutRowRoom{replicas{s, false}}})
+	g := s.gateway(meta, stackOptions{})
+	_, err := g.Delete(ctx, "bkt", "k", DeleteOptions{})
+	errOf(t, errors.Join(err, g.Close(ctx), meta.Close(ctx)))
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -153,6 +154,10 @@ func TestDeleteEventSurvivesBucketDeletion(t *testing.T) {
 // Like AWS, the store records an event for each key in a delete request, whether or not the key
 // existed.
 func TestDeletingMissingKeyRecordsEvent(t *testing.T) {
+	synctest.Test(t, testDeletingMissingKey) // In real time, a drive could exceed agreementTimeout.
+}
+
+func testDeletingMissingKey(t *testing.T) {
 	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Unversioned)
 	b := s.tell(t, "bkt")
@@ -171,15 +176,14 @@ func TestDeletingMissingKeyRecordsEvent(t *testing.T) {
 			t.Errorf("%s: %+v", key, list[0].Versions)
 		}
 	}
-	// If no notification rule matches deletions, deleting a missing key must not record an event.
+	// If no notification rule matches deletions, deleting a missing key must not write a record.
 	n := bucket.Notification{Rules: []bucket.NotificationRule{{ID: "new", Target: "target", Events: []string{"s3:ObjectCreated:*"}}}}
 	errOf(t, s.Store.SetBucketConfig(t.Context(), b, bucket.NotificationDocument, n.Encode()))
 	b, _ = s.control.Bucket("bkt")
 	_, err = s.Store.Delete(t.Context(), b, "other", DeleteOptions{})
 	errOf(t, err)
 	a := metadata.Address{Kind: metadata.KindObject, Bucket: b.ID, Key: []byte("other")}
-	view, err := s.Store.meta.Read(t.Context(), s.Store.groupOf(a), a, metadata.ReadOptions{BucketEpoch: b.Epoch})
-	if err != nil || view.State == nil || view.State.Current != nil || len(view.State.Events) > 0 {
+	if view, err := s.Store.meta.Read(t.Context(), s.Store.groupOf(a), a, metadata.ReadOptions{BucketEpoch: b.Epoch}); err != nil || view.State != nil {
 		t.Errorf("%+v, %v", view, err)
 	}
 }

@@ -103,6 +103,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 	var made proposals
 	var events eventWait
 	var loss lossCheck
+	var unchanged unchangedUpdate
 	if o.ID == 0 {
 		o.ID = newOpID()
 	}
@@ -120,7 +121,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 			err = events.admit(base, c)
 		}
 		made.last = c
-		return c, err
+		return c, unchanged.filter(base, err)
 	}
 	pin := o.Pin
 	o.Pin = func(ctx context.Context, b metadata.Ballot) error {
@@ -156,8 +157,13 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 		var some needRows
 		var up *needCompleted
 		switch {
-		case errors.As(err, &nothing{}), errors.Is(err, metadata.ErrUnchanged):
+		case errors.As(err, &nothing{}), unchanged.isFinished(&o, err):
 			return outcome{}, nil
+		case errors.Is(err, errCheckMembers):
+			if s.membersAgree(ctx, p, a, unchanged.base) {
+				return outcome{}, nil
+			}
+			unchanged.writes, o.Grows = true, true
 		case errors.Is(err, errEventsFull):
 			if err := events.wait(ctx, s, op, p); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)
