@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"time"
@@ -104,6 +103,10 @@ type Operation struct {
 	// Grows means that the operation uses more space and frees none, as with a delete marker.
 	// Nearly full drives reject such operations, so that operations that free space can still run.
 	Grows bool
+	// If Overrules is true and Apply returns an error, the base state is chosen again before the
+	// caller gets that error. An earlier write that failed can then no longer take effect. This is
+	// omitted if a drive of the quorum is full, because it can create a row. Persist must be empty.
+	Overrules bool
 	// Pin, if set, protects the shards of every chunk after the first from deletion (see
 	// Acceptor.Pin). It is called once for each ballot b, between the Prepare and Accept phases. It
 	// may return nil only after it has pinned a shard quorum of each such chunk under b.
@@ -131,16 +134,6 @@ type Operation struct {
 	// state is known to be chosen.
 	Apply func(base *State, named []Version) (*Change, error)
 }
-
-// ErrUnchanged is the error that Operation.Apply returns for a client's write whose result is the base
-// state, such as the deletion of a missing key. Before the caller gets it, the base state is chosen
-// again under the operation's ballot. Otherwise, an earlier write that failed after it reached an
-// offline drive could still take effect when that drive returns.
-var ErrUnchanged = errors.New("metadata: the record already has the requested state")
-
-// ErrSomeDrivesFull is the cause of an Unavailable error if full and offline drives together prevented
-// an operation. The operation had no effect.
-var ErrSomeDrivesFull = errors.New("some drives are full")
 
 // Change is the new content of a register. The proposer fills in the remaining fields of the state,
 // such as State.Ring and State.Index.

@@ -332,9 +332,8 @@ func (p *proposer) fail() step {
 	case counts[errs.Full] > 0 && p.q.N-counts[errs.Full] < max(p.need(), p.q.W):
 		p.err = errs.E(op, errs.Full, "too few drives have free space")
 	case counts[errs.Full] > 0:
-		p.err = &errs.Error{Op: op, Kind: errs.Unavailable, Err: ErrSomeDrivesFull, Msg: fmt.Sprintf(
-			"too few drives can accept the write: %d of the %d drives for this key responded, %d of those are full, and %d are required",
-			p.answered()+counts[errs.Full], p.q.N, counts[errs.Full], max(p.need(), p.q.W))}
+		p.err = errs.E(op, errs.Unavailable, fmt.Sprintf("too few drives can accept the write: %d of the %d drives for this key responded, %d of those are full, and %d are required",
+			p.answered()+counts[errs.Full], p.q.N, counts[errs.Full], max(p.need(), p.q.W)))
 	default:
 		p.err = tooFew(op, p.answered(), p.q.N, max(p.need(), p.q.W))
 	}
@@ -408,7 +407,7 @@ func (p *proposer) choose() step {
 	}
 	change, err := p.op.Apply(p.base, p.versions)
 	if err != nil {
-		if chosen && !p.sent && !errors.Is(err, ErrUnchanged) || p.mut.noFinish {
+		if chosen && !p.sent && !p.overrules() || p.mut.noFinish {
 			p.phase, p.err = phaseDone, err
 			p.view = View{State: p.base, Ballot: p.baseAt, Versions: p.versions}
 			return stepDone
@@ -429,6 +428,11 @@ func (p *proposer) choose() step {
 		return p.propose(p.base, true, nil)
 	}
 	return p.propose(next, false, nil)
+}
+
+// overrules reports whether Operation.Overrules applies in this round.
+func (p *proposer) overrules() bool {
+	return p.op.Overrules && !slices.ContainsFunc(p.promises, func(r *PrepareReply) bool { return r != nil && !r.Have })
 }
 
 // refuse fails the operation with err, but only after it has proposed the base state again and that

@@ -228,7 +228,7 @@ func (s *Store) annotate(
 		case had:
 			list = slices.Delete(list, i, i+1)
 		case made == nil:
-			return nil, metadata.ErrUnchanged
+			return nil, unchanged{base}
 		case len(list) >= MaxAnnotations:
 			return nil, fail(op, &Failure{Reason: ErrAnnotationLimit, Bucket: p.bucket.Name, Key: string(p.key)})
 		default:

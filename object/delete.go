@@ -94,7 +94,7 @@ func (s *Store) deleteVersion(ctx context.Context, op string, p *place, o *Delet
 					return nil, &needRow{need}
 				}
 				if v = knownAs(v, *o.VersionID); v == nil {
-					return nil, metadata.ErrUnchanged
+					return nil, unchanged{base}
 				}
 				if err := checkDelete(op, p, o, v); err != nil {
 					return nil, err

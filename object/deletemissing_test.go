@@ -74,21 +74,22 @@ func (s *stack) putOnFirstDriveOnly(t *testing.T, bucket, key string) {
 	}
 }
 
-// withoutRowRoom is a set of drives that reject operations that free no space.
-type withoutRowRoom struct{ replicas }
+// fullReplicas is a set of drives whose free space is just below the reserve.
+type fullReplicas struct{ replicas }
 
-func (all withoutRowRoom) Replica(num uint16) (metadata.Replica, bool) {
+func (all fullReplicas) Replica(num uint16) (metadata.Replica, bool) {
 	d, ok := all.replicas.Replica(num)
-	return nearlyFullDrive{d}, ok
+	return fullReplica{d}, ok
 }
 
-type nearlyFullDrive struct{ metadata.Replica }
+type fullReplica struct{ metadata.Replica }
 
-func (d nearlyFullDrive) Prepare(ctx context.Context, m *metadata.PrepareRequest) (*metadata.PrepareReply, error) {
-	if m.Grows {
-		return nil, errs.E("test", errs.Full, "drive is full")
+func (d fullReplica) Prepare(ctx context.Context, m *metadata.PrepareRequest) (*metadata.PrepareReply, error) {
+	r, err := d.Replica.Prepare(ctx, m)
+	if err == nil && m.Room {
+		r.Have, r.PersistKind = false, uint8(errs.Full)
 	}
-	return d.Replica.Prepare(ctx, m)
+	return r, err
 }
 
 func TestDeletionOfAMissingKeyWritesNothingToFullDrives(t *testing.T) {
@@ -97,7 +98,7 @@ func TestDeletionOfAMissingKeyWritesNothingToFullDrives(t *testing.T) {
 	s.down[4].Store(true)
 	accepted := func(drive uint16) { t.Errorf("drive %d stored a record", drive) }
 	s.took.Store(&accepted)
-	meta := metadata.NewClient(metadata.ClientConfig{Replicas: withoutRowRoom{replicas{s, false}}})
+	meta := metadata.NewClient(metadata.ClientConfig{Replicas: fullReplicas{replicas{s, false}}})
 	g := s.gateway(meta, stackOptions{})
 	_, err := g.Delete(ctx, "bkt", "k", DeleteOptions{})
 	errOf(t, errors.Join(err, g.Close(ctx), meta.Close(ctx)))

@@ -237,7 +237,7 @@ func versionsOf(of about, state Versioning, base *metadata.State, r rows, c *met
 // one message per key.
 func deleteMissing(p *place, base *metadata.State) (*metadata.Change, error) {
 	if p.bucket.Config.Notification().Asks("ObjectRemoved:Delete", string(p.key)) == nil {
-		return nil, metadata.ErrUnchanged
+		return nil, unchanged{base}
 	}
 	return keep(base), nil
 }

@@ -33,7 +33,7 @@ type decide func(base *metadata.State, r rows, rm *removal) (*metadata.Change, e
 
 // update runs one operation on a register of p until it is committed or fails. If d returns
 // needRow, needRows or needCompleted, update fetches the rows or marks the upload, and retries. If
-// d returns nothing{} or metadata.ErrUnchanged, update succeeds without a change.
+// d returns nothing{} or unchanged{}, update succeeds without a change.
 func (s *Store) update(ctx context.Context, op string, p *place, a metadata.Address, o metadata.Operation, d decide) (outcome, error) {
 	return s.updateBody(ctx, op, p, a, o, d, nil)
 }
@@ -103,7 +103,6 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 	var made proposals
 	var events eventWait
 	var loss lossCheck
-	var unchanged unchangedUpdate
 	if o.ID == 0 {
 		o.ID = newOpID()
 	}
@@ -121,7 +120,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 			err = events.admit(base, c)
 		}
 		made.last = c
-		return c, unchanged.filter(base, err)
+		return c, err
 	}
 	pin := o.Pin
 	o.Pin = func(ctx context.Context, b metadata.Ballot) error {
@@ -156,14 +155,15 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 		var row *needRow
 		var some needRows
 		var up *needCompleted
+		var same unchanged
 		switch {
-		case errors.As(err, &nothing{}), unchanged.isFinished(&o, err):
+		case errors.As(err, &nothing{}):
 			return outcome{}, nil
-		case errors.Is(err, errCheckMembers):
-			if s.membersAgree(ctx, p, a, unchanged.base) {
+		case errors.As(err, &same):
+			if o.Overrules || s.membersAgree(ctx, p, a, same.base) {
 				return outcome{}, nil
 			}
-			unchanged.writes, o.Grows = true, true
+			o.Overrules = true
 		case errors.Is(err, errEventsFull):
 			if err := events.wait(ctx, s, op, p); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)
