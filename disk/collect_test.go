@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -71,7 +72,11 @@ func rowsOnly(t *testing.T, d *Drive) []erasure.ShardID {
 	return files
 }
 
-func TestGarbageFilesShareOneSync(t *testing.T) {
+// Virtual time keeps the startup sweep paused. The sweep would sync for each file that it finds after
+// the collection has deleted the file's row.
+func TestGarbageFilesShareOneSync(t *testing.T) { synctest.Test(t, testGarbageFilesShareOneSync) }
+
+func testGarbageFilesShareOneSync(t *testing.T) {
 	d, fs, dead := driveWithDeadFiles(t, garbagePage+20)
 	before := d.Info().Syncs
 	if err := d.collect(bg); err != nil {

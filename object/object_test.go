@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/checksum"
@@ -130,7 +131,9 @@ func TestUploadMarkersWithoutKeyHash(t *testing.T) {
 	}
 }
 
-func TestMultipart(t *testing.T) {
+func TestMultipart(t *testing.T) { synctest.Test(t, testMultipart) }
+
+func testMultipart(t *testing.T) {
 	s := newStack(t, stackOptions{})
 	ctx := context.Background()
 	s.bucketFor("bkt", Unversioned)
@@ -200,6 +203,7 @@ func TestMultipart(t *testing.T) {
 	if err != nil || cp.Info.ETag != hex.EncodeToString(sum[:]) || cp.Info.PartCount != 0 {
 		t.Fatalf("copy: %+v, %v", cp, err)
 	}
+	synctest.Wait() // The last shard of a write can be stored after the response.
 	in, err := s.Inspect(ctx, "bkt", "big", true)
 	if err != nil || len(in.Shards) == 0 {
 		t.Fatalf("inspect: %v", err)
