@@ -426,7 +426,8 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 		w.err = err
 	}
 	w.busy = false
-	w.aborted = w.aborted || err != nil && w.replacing // No row ever refers to a replacement's name.
+	// Remove a failed replacement. That is safe, because no row refers to its temporary name.
+	w.aborted = w.aborted || err != nil && w.replacing
 	aborted := w.aborted
 	if !aborted {
 		w.file = nil

@@ -430,7 +430,8 @@ func (p *proposer) choose() step {
 	return p.propose(next, false, nil)
 }
 
-// overrules reports whether Operation.Overrules applies in this round.
+// overrules reports whether Operation.Overrules applies in this round. The Prepare of such an
+// operation sets Room, so Have means that the drive has free space.
 func (p *proposer) overrules() bool {
 	return p.op.Overrules && !slices.ContainsFunc(p.promises, func(r *PrepareReply) bool { return r != nil && !r.Have })
 }
