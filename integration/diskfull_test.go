@@ -276,6 +276,16 @@ func TestFaultAllDrivesFull(t *testing.T) {
 	for i := range s.dirs {
 		restore = append(restore, s.stuff(i))
 	}
+	// A drive measures its free space once a second. Until it notices the change, it can accept a
+	// small object, which fits in the preallocated log. Such an object must remain readable.
+	const earlyKey = "stuffed/early"
+	earlyBody := randomBody(3, 4*kib)
+	earlyErr := c.put(t.Context(), earlyKey, earlyBody)
+	t.Logf("the first PUT without free space returned %v", earlyErr)
+	if status, _ := answered(earlyErr); earlyErr != nil && status < 500 {
+		t.Errorf("first PUT without free space: %v, want success or a 5xx", earlyErr)
+	}
+	s.waitState(time.Minute, 0, "online")
 	for i, key := range keys[10:20] {
 		err := c.put(t.Context(), fmt.Sprintf("stuffed/%d", i), randomBody(4, 4*kib))
 		if status, _ := answered(err); status < 500 {
@@ -303,6 +313,11 @@ func TestFaultAllDrivesFull(t *testing.T) {
 		}
 	}
 	h.check(s, "room for rows again")
+	if earlyErr == nil {
+		if got, err := c.get(t.Context(), earlyKey); err != nil || !bytes.Equal(got, earlyBody) {
+			t.Errorf("GET %s: %v, %v; want the acknowledged %v", earlyKey, contentOf(got), err, contentOf(earlyBody))
+		}
+	}
 
 	half := keys[20 : 20+(len(keys)-20)/2]
 	h.remove(c, half)
