@@ -21,8 +21,13 @@ type wire struct {
 	err  error   // first error from writing buffered bytes
 }
 
-// heldBytes is the size of the write buffer: four TLS records, including their overhead.
-const heldBytes = 4 * (16<<10 + 64)
+const (
+	// heldRecords is the number of TLS records per write. With 4, large transfers use over 10% more
+	// CPU time, and 66 are no faster. A connection has a buffer only while it writes a batch.
+	heldRecords = 16
+	// heldBytes is the size of the write buffer, including the records' overhead.
+	heldBytes = heldRecords * (16<<10 + 64)
+)
 
 var heldBuffers = sync.Pool{New: func() any { b := make([]byte, 0, heldBytes); return &b }}
 

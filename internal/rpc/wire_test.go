@@ -38,7 +38,7 @@ func TestWireBatchesRecordsUntilFlush(t *testing.T) {
 	write(record) // written immediately
 	w.hold()
 	var want []byte
-	for range 10 {
+	for range 2*heldRecords + 2 {
 		write(record)
 		want = append(want, record...)
 	}
@@ -54,7 +54,7 @@ func TestWireBatchesRecordsUntilFlush(t *testing.T) {
 		t.Errorf("%d bytes came out of %d, or in another order", len(got), len(want))
 	}
 	if n := len(below.all); n != 1+3+1+1+1 {
-		t.Errorf("%d writes; want one at once, ten records in three, a long one, one, and one at once", n)
+		t.Errorf("%d writes; want 7: one before the batch, three for its records, the large one, the flush, and one after it", n)
 	}
 }
 
