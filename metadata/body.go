@@ -87,7 +87,7 @@ func (p *proposer) prepare(h Header, a *Address, pos int) *PrepareRequest {
 	if s := p.persist(pos); p.op != nil && p.op.WithBody {
 		m.Room = s != nil
 	} else {
-		m.Persist, m.Room = s, p.op != nil && p.op.Overrules
+		m.Persist, m.Room = s, p.op != nil && p.op.Overrule == OverruleUnlessFull
 	}
 	return m
 }

@@ -84,6 +84,19 @@ type ReadOptions struct {
 	Unannotated bool
 }
 
+// Overrule selects whether the base state is chosen again before the caller gets an error from
+// Operation.Apply. An earlier write that failed can then no longer take effect.
+type Overrule uint8
+
+const (
+	// OverruleNever writes only if the error would otherwise depend on a state that is not chosen.
+	OverruleNever Overrule = iota
+	// OverruleUnlessFull omits the write if a drive of the quorum is full, because it can create a row.
+	OverruleUnlessFull
+	// OverruleAlways may use the drives' reserve, like a deletion.
+	OverruleAlways
+)
+
 // Operation is one change of one register.
 type Operation struct {
 	// ID identifies the operation and is required. It is either random, or derived from the request
@@ -103,10 +116,8 @@ type Operation struct {
 	// Grows means that the operation uses more space and frees none, as with a delete marker.
 	// Nearly full drives reject such operations, so that operations that free space can still run.
 	Grows bool
-	// If Overrules is true and Apply returns an error, the base state is chosen again before the
-	// caller gets that error. An earlier write that failed can then no longer take effect. This is
-	// omitted if a drive of the quorum is full, because it can create a row. Persist must be empty.
-	Overrules bool
+	// Overrule selects what happens if Apply returns an error. If it is set, Persist must be empty.
+	Overrule Overrule
 	// Pin, if set, protects the shards of every chunk after the first from deletion (see
 	// Acceptor.Pin). It is called once for each ballot b, between the Prepare and Accept phases. It
 	// may return nil only after it has pinned a shard quorum of each such chunk under b.

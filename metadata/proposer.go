@@ -430,10 +430,13 @@ func (p *proposer) choose() step {
 	return p.propose(next, false, nil)
 }
 
-// overrules reports whether Operation.Overrules applies in this round. The Prepare of such an
-// operation sets Room, so Have means that the drive has free space.
+// overrules reports whether Operation.Overrule applies in this round.
 func (p *proposer) overrules() bool {
-	return p.op.Overrules && !slices.ContainsFunc(p.promises, func(r *PrepareReply) bool { return r != nil && !r.Have })
+	if p.op.Overrule == OverruleUnlessFull {
+		// The Prepare set Room, so Have means that the drive has free space.
+		return !slices.ContainsFunc(p.promises, func(r *PrepareReply) bool { return r != nil && !r.Have })
+	}
+	return p.op.Overrule == OverruleAlways
 }
 
 // refuse fails the operation with err, but only after it has proposed the base state again and that

@@ -188,6 +188,8 @@ func (c *proc) write(b *body, sent Ballot) {
 	op := &Operation{ID: OpID(c.op), Sent: sent, Apply: func(base *State, named []Version) (*Change, error) { return c.withEvent(c.apply(b, base, named)) }}
 	if b != nil {
 		c.persisted(op, b)
+	} else {
+		op.Overrule = Overrule(c.op % 3) // Every mode must be safe.
 	}
 	if c.kind == opDelv {
 		op.Query = Query{Seqs: c.s.seqsOf[c.v], Below: ^uint64(0)}

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -102,4 +105,64 @@ func TestDeletionOfAMissingKeyWritesNothingToFullDrives(t *testing.T) {
 	g := s.gateway(meta, stackOptions{})
 	_, err := g.Delete(ctx, "bkt", "k", DeleteOptions{})
 	errOf(t, errors.Join(err, g.Close(ctx), meta.Close(ctx)))
+}
+
+// withoutFirstDrive keeps drive 1 out of every quorum.
+type withoutFirstDrive struct{ fullReplicas }
+
+func (all withoutFirstDrive) Replica(num uint16) (metadata.Replica, bool) {
+	d, ok := all.fullReplicas.Replica(num)
+	return d, ok && num != 1
+}
+
+func TestDeletionOverrulesAKnownFailedWriteOnFullDrives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, s := t.Context(), newStack(t, stackOptions{})
+		s.bucketFor("bkt", Unversioned)
+		s.down[4].Store(true)
+		s.putOnFirstDriveOnly(t, "bkt", "k")
+		s.down[4].Store(false)
+		meta := metadata.NewClient(metadata.ClientConfig{Replicas: withoutFirstDrive{fullReplicas{replicas{s, false}}}})
+		g := s.gateway(meta, stackOptions{})
+		_, err := g.Delete(ctx, "bkt", "k", DeleteOptions{})
+		errOf(t, errors.Join(err, g.Close(ctx), meta.Close(ctx)))
+
+		s.down[4].Store(true)
+		if _, err := s.put("bkt", "k", []byte("new"), PutOptions{If: Conditions{IfNoneMatch: []string{"*"}}}); err != nil {
+			t.Errorf("the deleted key exists: %v", err)
+		}
+	})
+}
+
+func TestDeletionsOfMissingKeysWaitOnceForASlowDrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, s := t.Context(), newStack(t, stackOptions{})
+		s.bucketFor("bkt", Unversioned)
+		// Only the queries of all members are delayed, and only drive 2 exceeds their timeout.
+		drives := &distantDrives{replicas: replicas{s, true}, roundTrip: agreementTimeout / 5}
+		drives.slow.Store(2)
+		meta := metadata.NewClient(metadata.ClientConfig{Replicas: replicas{s, false}})
+		defer meta.Close(ctx)
+		g := s.gateway(meta, stackOptions{tune: func(c *Config) { c.Drives = drives }})
+		defer g.Close(ctx)
+		check := func(key string, wantTimeout, wantTombstone bool) {
+			t.Helper()
+			var wrote atomic.Bool
+			accepted := func(uint16) { wrote.Store(true) }
+			s.took.Store(&accepted)
+			began := time.Now()
+			_, err := g.Delete(ctx, "bkt", key, DeleteOptions{})
+			errOf(t, err)
+			took := time.Since(began)
+			synctest.Wait()
+			if (took >= agreementTimeout) != wantTimeout || wrote.Load() != wantTombstone {
+				t.Errorf("DELETE %s took %v, tombstone %v; want timeout %v, tombstone %v", key, took, wrote.Load(), wantTimeout, wantTombstone)
+			}
+		}
+		check("first", true, true)
+		check("second", false, true)
+		drives.slow.Store(0)
+		time.Sleep(slowMemberPause)
+		check("recovered", false, false)
+	})
 }

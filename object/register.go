@@ -160,10 +160,12 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 		case errors.As(err, &nothing{}):
 			return outcome{}, nil
 		case errors.As(err, &same):
-			if o.Overrules || s.membersAgree(ctx, p, a, same.base) {
+			if o.Overrule != metadata.OverruleNever {
+				return outcome{}, nil // This was the second round.
+			}
+			if o.Overrule = s.checkMembers(ctx, p, a, same.base); o.Overrule == metadata.OverruleNever {
 				return outcome{}, nil
 			}
-			o.Overrules = true
 		case errors.Is(err, errEventsFull):
 			if err := events.wait(ctx, s, op, p); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)

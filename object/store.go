@@ -149,6 +149,8 @@ type Store struct {
 	quotas   quotas
 	usage    usageCache
 
+	slowMembers slowMembers
+
 	// background tracks goroutines that outlive their request, such as cleanups after failures.
 	background sync.WaitGroup
 	ending     chan struct{} // closed when Close starts, which ends all delays
