@@ -91,7 +91,7 @@ type Overrule uint8
 const (
 	// OverruleNever writes only if the error would otherwise depend on a state that is not chosen.
 	OverruleNever Overrule = iota
-	// OverruleUnlessFull omits the write if a drive of the quorum is full, because it can create a row.
+	// OverruleUnlessFull omits the write, which can create a row, if a drive of the quorum is full.
 	OverruleUnlessFull
 	// OverruleAlways may use the drives' reserve, like a deletion.
 	OverruleAlways
@@ -116,7 +116,7 @@ type Operation struct {
 	// Grows means that the operation uses more space and frees none, as with a delete marker.
 	// Nearly full drives reject such operations, so that operations that free space can still run.
 	Grows bool
-	// Overrule selects what happens if Apply returns an error. If it is set, Persist must be empty.
+	// Overrule applies if Apply returns an error. If it is set, Persist must be empty.
 	Overrule Overrule
 	// Pin, if set, protects the shards of every chunk after the first from deletion (see
 	// Acceptor.Pin). It is called once for each ballot b, between the Prepare and Accept phases. It

@@ -134,7 +134,7 @@ func TestDeletionOverrulesAKnownFailedWriteOnFullDrives(t *testing.T) {
 	})
 }
 
-func TestDeletionsOfMissingKeysWaitOnceForASlowDrive(t *testing.T) {
+func TestDeletionsOfMissingKeysRarelyWaitForASlowDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, s := t.Context(), newStack(t, stackOptions{})
 		s.bucketFor("bkt", Unversioned)
@@ -161,8 +161,18 @@ func TestDeletionsOfMissingKeysWaitOnceForASlowDrive(t *testing.T) {
 		}
 		check("first", true, true)
 		check("second", false, true)
+		time.Sleep(time.Minute)
+		check("still-slow", true, true)
+		time.Sleep(maxSlowMemberPause - time.Second)
+		check("within-the-long-pause", false, true)
 		drives.slow.Store(0)
-		time.Sleep(slowMemberPause)
+		time.Sleep(time.Second)
 		check("recovered", false, false)
+
+		drives.slow.Store(2)
+		check("short-stall", true, true)
+		drives.slow.Store(0)
+		time.Sleep(agreementTimeout)
+		check("after-the-short-stall", false, false)
 	})
 }

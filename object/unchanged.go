@@ -13,8 +13,8 @@ import (
 // agreementTimeout is how long an unchanged update waits for a slow member before it writes instead.
 const agreementTimeout = 250 * time.Millisecond
 
-// slowMemberPause is how long later updates skip that member, so that they do not each wait for it.
-const slowMemberPause = 5 * time.Second
+// maxSlowMemberPause limits how long later updates write without querying that member.
+const maxSlowMemberPause = 5 * time.Second
 
 // unchanged is the error that a decide callback returns if a client's write needs no change, such as
 // the deletion of a missing key. Unlike with nothing{}, the update overrules any failed write that a
@@ -24,8 +24,8 @@ type unchanged struct{ base *metadata.State }
 
 func (unchanged) Error() string { return "object: the record already has the requested state" }
 
-// checkMembers asks every member whether it has a state other than the given one, and returns what an
-// unchanged update must do about failed writes.
+// checkMembers compares every member's state with the given one, and returns the Overrule mode for
+// an unchanged update.
 func (s *Store) checkMembers(ctx context.Context, p *place, a metadata.Address, state *metadata.State) metadata.Overrule {
 	limited, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
@@ -40,13 +40,15 @@ func (s *Store) checkMembers(ctx context.Context, p *place, a metadata.Address, 
 		}
 		r, err := d.Read(limited, &metadata.ReadRequest{Address: a,
 			Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: p.bucket.Epoch}})
-		switch {
-		case err != nil:
+		if err != nil {
 			unknown.Store(true)
 			if errs.Is(err, errs.Timeout) && ctx.Err() == nil {
 				s.slowMembers.add(num)
 			}
-		case r.Row != nil && (state == nil || r.Row.State.ID != state.ID):
+			return
+		}
+		s.slowMembers.remove(num)
+		if r.Row != nil && (state == nil || r.Row.State.ID != state.ID) {
 			differs.Store(true)
 			cancel()
 		}
@@ -60,14 +62,27 @@ func (s *Store) checkMembers(ctx context.Context, p *place, a metadata.Address, 
 	return metadata.OverruleNever
 }
 
-// slowMembers is the set of drives that exceeded agreementTimeout within the last slowMemberPause.
+// slowMembers is the set of drives that are not queried because they exceeded agreementTimeout. A
+// drive stays in the set for as long again as it has been slow. A short stall thus causes few
+// unnecessary writes, and a hung drive delays few updates.
 type slowMembers struct {
-	since sync.Map // drive number → time.Time
+	stalls sync.Map // drive number → memberStall
 }
 
-func (m *slowMembers) add(drive uint16) { m.since.Store(drive, time.Now()) }
+type memberStall struct{ began, nextQuery time.Time }
+
+func (m *slowMembers) add(drive uint16) {
+	now := time.Now()
+	began := now.Add(-agreementTimeout)
+	if stall, ok := m.stalls.Load(drive); ok {
+		began = stall.(memberStall).began
+	}
+	m.stalls.Store(drive, memberStall{began, now.Add(min(now.Sub(began), maxSlowMemberPause))})
+}
+
+func (m *slowMembers) remove(drive uint16) { m.stalls.Delete(drive) }
 
 func (m *slowMembers) has(drive uint16) bool {
-	since, ok := m.since.Load(drive)
-	return ok && time.Since(since.(time.Time)) < slowMemberPause
+	stall, ok := m.stalls.Load(drive)
+	return ok && time.Now().Before(stall.(memberStall).nextQuery)
 }

@@ -22,7 +22,7 @@ type wire struct {
 }
 
 const (
-	// heldRecords is the number of TLS records per write. With 4, large transfers use over 10% more
+	// heldRecords is the number of TLS records per write. With 4, large downloads use over 10% more
 	// CPU time, and 66 are no faster. A connection has a buffer only while it writes a batch.
 	heldRecords = 16
 	// heldBytes is the size of the write buffer, including the records' overhead.
