@@ -62,9 +62,9 @@ func (s *Store) checkMembers(ctx context.Context, p *place, a metadata.Address, 
 	return metadata.OverruleNever
 }
 
-// slowMembers is the set of drives that are not queried because they exceeded agreementTimeout. A
-// drive stays in the set for as long again as it has been slow. A short stall thus causes few
-// unnecessary writes, and a hung drive delays few updates.
+// slowMembers is the set of drives that are not queried because they exceeded agreementTimeout. The
+// pause grows with the time since the first timeout, until a query succeeds. A single short stall
+// thus causes few unnecessary writes, and a hung drive delays few updates.
 type slowMembers struct {
 	stalls sync.Map // drive number → memberStall
 }
