@@ -116,7 +116,7 @@ type Operation struct {
 	// Grows means that the operation uses more space and frees none, as with a delete marker.
 	// Nearly full drives reject such operations, so that operations that free space can still run.
 	Grows bool
-	// Overrule applies if Apply returns an error. If it is set, Persist must be empty.
+	// Overrule is used if Apply returns an error. If it is set, Persist must be empty.
 	Overrule Overrule
 	// Pin, if set, protects the shards of every chunk after the first from deletion (see
 	// Acceptor.Pin). It is called once for each ballot b, between the Prepare and Accept phases. It
