@@ -230,6 +230,7 @@ func (r *Runner) Pass(ctx context.Context) error {
 // an operator's request.
 func (r *Runner) Trigger() {
 	r.Parts.Passes.RetryAll()
+	r.Parts.Orphans.ScheduleRetry()
 	r.Parts.Recoding.Hurry()
 	r.Parts.Moves.Soon.Store(true)
 	r.AskPass.Kick()

@@ -58,7 +58,7 @@ func (r *Runner) Status() health.Status {
 		why("%d records could not be repaired although their drives are online", at.Failing)
 	}
 	if s.Blocked > 0 {
-		why("%d records or shards are waiting for offline drives", s.Blocked)
+		why("%d records or shards are waiting for offline drives or for a retry", s.Blocked)
 	}
 	for i := range lost {
 		a := &lost[i]

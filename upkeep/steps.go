@@ -16,7 +16,7 @@ func (r *Runner) Upkeep(ctx context.Context) error {
 	if r.Paused() || ctx.Err() != nil {
 		return err
 	}
-	err = errors.Join(err, r.Parts.Tombs.Drop(ctx), r.Parts.Orphans.RescanUndecided(ctx))
+	err = errors.Join(err, r.Parts.Tombs.Drop(ctx), r.Parts.Orphans.RetrySkipped(ctx))
 	if r.Parts.Moves.Plans != nil {
 		err = errors.Join(err, r.Parts.Leaving.RemoveMoved(ctx))
 	}

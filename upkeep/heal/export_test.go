@@ -43,3 +43,6 @@ func Order(list []*task) (keys []string) {
 	}
 	return keys
 }
+
+// SetRetryLimit sets how many skipped shards of each kind are listed per drive.
+func (h *Orphans) SetRetryLimit(n int) { h.retryLimit = n }

@@ -3,7 +3,6 @@ package heal
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -34,17 +33,18 @@ type Orphans struct {
 	sweep     *sweep.Sweep[orphanState, disk.ShardRow]
 	// seen holds the chunks that this collection has examined. Only the sweeping goroutine uses it.
 	seen map[orphanID]bool
+	// backoff delays the next retry of the skipped shards. Only the sweeping goroutine uses it.
+	backoff    pause
+	retryLimit int
 
-	mu sync.Mutex // guards the fields below
-	// aside counts, for each drive, the possible orphans that were skipped because drives did not
-	// respond.
-	aside map[uint16]int
-	again bool // the skipped shards should be examined again
+	mu       sync.Mutex               // guards the fields below
+	skipped  map[uint16]skippedShards // by drive
+	retryNow bool                     // ScheduleRetry was called
 }
 
 // NewOrphans returns an Orphans that scans each drive once per the given interval.
 func NewOrphans(e *work.Env, g *Garbage, endRecode func(ctx context.Context, a metadata.Address) error, every time.Duration) *Orphans {
-	h := &Orphans{Env: e, garbage: g, endRecode: endRecode, every: every, aside: make(map[uint16]int)}
+	h := &Orphans{Env: e, garbage: g, endRecode: endRecode, every: every, retryLimit: orphanRetryLimit, skipped: make(map[uint16]skippedShards)}
 	h.sweep = sweep.NewSweep(e, work.JobOrphans, func(s *orphanState) *sweep.Walk { return &s.Walk }, sweep.ShardRows, h)
 	return h
 }
@@ -72,33 +72,22 @@ func (h *Orphans) Orphans(ctx context.Context, age time.Duration) (removed int, 
 	return removed, errs.Wrap("heal.Orphans", errors.Join(fails...))
 }
 
-// collectDrive collects the orphans of one drive. If drives do not respond, it may be impossible to
-// tell whether a shard is an orphan. Such shards are kept, counted and retried in the next pass.
+// collectDrive collects the orphans of one drive. If the scan finishes, its result replaces the
+// drive's skipped shards.
 func (h *Orphans) collectDrive(ctx context.Context, d node.Drive, before time.Time, seen map[orphanID]bool) (removed int, err error) {
-	aside := 0
+	var s orphanState
 	err = sweep.Pages(ctx, h.Env, d, sweep.ShardRows, func(rows []disk.ShardRow) error {
-		gone, left, err := h.collectPage(ctx, d, before, seen, rows)
-		removed, aside = removed+gone, aside+left
-		return err
+		return h.collectPage(ctx, d, before, seen, rows, &s)
 	})
-	h.setUndecided(d.Num(), aside)
-	return removed, err
-}
-
-// setUndecided records how many possible orphans on a drive were skipped because drives did not
-// respond.
-func (h *Orphans) setUndecided(num uint16, n int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.aside[num] = n; n == 0 {
-		delete(h.aside, num)
+	if err == nil {
+		h.setSkipped(d.Num(), s.skippedShards)
 	}
+	return s.Removed, err
 }
 
-// collectPage deletes the orphans in one page of shard rows. It examines only shards that were
-// persisted before the given time and have not been examined yet. The result left is the number of
-// shards for which it could not tell whether they are orphans.
-func (h *Orphans) collectPage(ctx context.Context, d node.Drive, before time.Time, seen map[orphanID]bool, rows []disk.ShardRow) (removed, left int, err error) {
+// collectPage deletes the orphans in one page of shard rows, and adds the results to s. It examines
+// only shards that were persisted before the given time and have not been examined yet.
+func (h *Orphans) collectPage(ctx context.Context, d node.Drive, before time.Time, seen map[orphanID]bool, rows []disk.ShardRow, s *orphanState) error {
 	l := h.Layout()
 	for i := range rows {
 		r := &rows[i]
@@ -112,24 +101,23 @@ func (h *Orphans) collectPage(ctx context.Context, d node.Drive, before time.Tim
 		gone, err := h.CollectShard(ctx, l, d, r)
 		if err != nil {
 			if ctx.Err() != nil {
-				return removed, left, err
+				return err
 			}
-			left++
-			h.Logger.Debug("failed to determine whether a shard is orphaned", "drive", d.Num(), "shard", r.ID.String(), "err", err)
+			s.add(r, err, h.retryLimit)
+			h.Logger.Debug("failed to collect a possibly orphaned shard", "drive", d.Num(), "shard", r.ID.String(), "err", err)
 		}
 		if gone {
-			removed++
+			s.Removed++
 		}
 	}
-	return removed, left, nil
+	return nil
 }
 
 // orphanState is the state of orphan collection that is stored on each drive.
 type orphanState struct {
 	sweep.Periodic
-	// Removed counts the chunks that the current walk deleted. Aside counts the possible orphans
-	// that it had to skip.
-	Removed, Aside int `json:",omitzero"`
+	skippedShards
+	Removed int `json:",omitzero"` // chunks that the current walk deleted
 }
 
 // Collect runs orphan collection on the local drives that are due.
@@ -148,16 +136,14 @@ func (h *Orphans) Due(ctx context.Context, d node.Drive, s *orphanState) (bool, 
 }
 
 // Begin resets the counters for a new walk.
-func (h *Orphans) Begin(s *orphanState) { s.Removed, s.Aside = 0, 0 }
+func (h *Orphans) Begin(s *orphanState) { s.Removed, s.skippedShards = 0, skippedShards{} }
 
 // May reports whether the collection may continue.
 func (h *Orphans) May(*orphanState) bool { return !h.Paused() && !h.Came.Load() }
 
 // Visit examines one page of shards.
 func (h *Orphans) Visit(ctx context.Context, d node.Drive, s *orphanState, rows []disk.ShardRow) error {
-	removed, left, err := h.collectPage(ctx, d, h.Now().Add(-h.OrphanAge), h.seen, rows)
-	s.Removed, s.Aside = s.Removed+removed, s.Aside+left
-	return err
+	return h.collectPage(ctx, d, h.Now().Add(-h.OrphanAge), h.seen, rows, s)
 }
 
 // End records that a drive's collection has finished.
@@ -165,13 +151,9 @@ func (h *Orphans) End(d node.Drive, s *orphanState) {
 	if s.Removed > 0 {
 		h.Logger.Info("removed orphaned shards", "drive", d.Num(), "chunks", s.Removed)
 	}
-	h.setUndecided(d.Num(), s.Aside)
-	if _, away := h.Members(h.Layout()); len(away) == 0 {
-		// all drives are online now, so any that did not respond during the walk has returned
-		h.scheduleRescan()
-	}
+	h.setSkipped(d.Num(), s.skippedShards)
 	s.Periodic.End()
-	s.Removed, s.Aside = 0, 0
+	s.Removed, s.skippedShards = 0, skippedShards{}
 }
 
 // CollectShard examines one shard of d, and deletes its chunk from all drives if the data is
@@ -287,64 +269,4 @@ func (h *Orphans) endAborted(ctx context.Context, l *placement.Layout, part *met
 		return nil
 	}
 	return h.garbage.parts(ctx, l, g, epoch, &a, part.Upload)
-}
-
-// pruneUndecided drops the counts of skipped shards for drives that are neither local nor in the
-// layout. Those drives were replaced or drained, so their shards no longer matter.
-func (h *Orphans) pruneUndecided(l *placement.Layout, here map[uint16]bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for num := range h.aside {
-		if _, member := l.Drive(num); !member && !here[num] {
-			delete(h.aside, num)
-		}
-	}
-}
-
-// scheduleRescan schedules another examination of the possible orphans that were skipped.
-func (h *Orphans) scheduleRescan() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.aside) > 0 {
-		h.again = true
-		h.AskUpkeep.Kick()
-	}
-}
-
-// RescanUndecided rescans the drives on which possible orphans were skipped. It does so after a
-// drive has come back online. Otherwise those shards would count as blocked until the next
-// collection.
-func (h *Orphans) RescanUndecided(ctx context.Context) error {
-	h.mu.Lock()
-	var list []uint16
-	if h.again {
-		list = slices.Collect(maps.Keys(h.aside))
-	}
-	h.again = false
-	h.mu.Unlock()
-	seen := make(map[orphanID]bool)
-	var fails []error
-	for _, d := range h.Local() {
-		if slices.Contains(list, d.Num()) {
-			_, err := h.collectDrive(ctx, d, h.Now().Add(-h.OrphanAge), seen)
-			fails = append(fails, err)
-		}
-	}
-	err := errors.Join(fails...)
-	if err != nil {
-		h.mu.Lock()
-		h.again = true
-		h.mu.Unlock()
-	}
-	return err
-}
-
-// SetAside returns the number of possible orphans that were skipped because drives did not respond.
-func (h *Orphans) SetAside() (n int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, of := range h.aside {
-		n += of
-	}
-	return n
 }

@@ -70,7 +70,7 @@ func (h *Returned) Back(num uint16) {
 	h.add(num)
 	h.mu.Unlock()
 	h.Passes.prioritize(num)
-	h.orphans.scheduleRescan()
+	h.orphans.ScheduleRetry()
 	if l := h.Layout(); l != nil && work.Placed(l, num) {
 		// a newly added drive cannot have missed anything
 		h.Doubts.TaintAway(num)
@@ -115,7 +115,7 @@ func (h *Returned) PollDrives(ctx context.Context) {
 		now[d.Num()] = true
 		if !h.here[d.Num()] {
 			h.add(d.Num())
-			h.orphans.scheduleRescan()
+			h.orphans.ScheduleRetry()
 			h.Passes.RetryAll() // most retries are waiting for drives
 			h.AskUpkeep.Kick()
 		}
@@ -123,7 +123,7 @@ func (h *Returned) PollDrives(ctx context.Context) {
 	h.here = now
 	h.mu.Unlock()
 	l := h.Layout()
-	h.orphans.pruneUndecided(l, now)
+	h.orphans.pruneSkipped(l, now)
 	away := make(map[uint16]bool)
 	for _, m := range l.Drives() {
 		if !h.InService(m.Num) && work.Placed(l, m.Num) {
@@ -137,7 +137,7 @@ func (h *Returned) PollDrives(ctx context.Context) {
 	defer h.mu.Unlock()
 	for num := range h.away {
 		if !away[num] {
-			h.orphans.scheduleRescan()
+			h.orphans.ScheduleRetry()
 		}
 	}
 	h.away = away

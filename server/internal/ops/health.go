@@ -465,7 +465,7 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 		add(health.StateDegraded, "%d records could not be repaired although their drives are online", other.Failing)
 	}
 	if other.Blocked > 0 && s.Blocked == 0 {
-		add(health.StateDegraded, "%d records or shards are waiting for offline drives", other.Blocked)
+		add(health.StateDegraded, "%d records or shards are waiting for offline drives or for a retry", other.Blocked)
 	}
 	if other.Backlog > 0 && s.Backlog == 0 {
 		add(health.StateWorking, "%s", other.DescribeBacklog())
