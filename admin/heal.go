@@ -53,7 +53,7 @@ type HealStatus struct {
 	// check. It is null if unknown.
 	ReadFrom *time.Time `json:"read_from"`
 	Backlog  int        `json:"backlog"` // records that need repair; the largest count of any node, at most 100,000
-	Blocked  int        `json:"blocked"` // the part of Backlog that is waiting for drives
+	Blocked  int        `json:"blocked"` // the records in Backlog, and the possibly orphaned shards, that are waiting for drives or for a retry
 	Active   int        `json:"active"`  // records being repaired now
 	// MoreBacklog is true if too many records need repair to count them, so that Backlog is a lower bound.
 	MoreBacklog bool `json:"more_backlog"`

@@ -20,7 +20,7 @@ func newHealDescs(d func(name, help string, labels ...string) *prometheus.Desc) 
 	return healDescs{
 		state:             d("ostraka_heal_state", "1 for the current healing state (healthy, working, degraded or unknown), 0 for the others.", "state"),
 		wants:             d("ostraka_heal_wanting_registers", "Metadata records (objects and parts) that need repair. If more than 100,000 need repair, the value can be too low."),
-		blocked:           d("ostraka_heal_blocked_registers", "Records that need repair but are waiting for offline drives."),
+		blocked:           d("ostraka_heal_blocked_registers", "Records that need repair, and possibly orphaned shards, that are waiting for offline drives or for a retry."),
 		lost:              d("ostraka_heal_lost_registers", "Records with too few intact shards to be recovered. The value is capped at 10, even if more are lost."),
 		missingKeys:       d("ostraka_heal_missing_key_versions", "Object versions and parts with a missing encryption key, as found by the integrity check."),
 		active:            d("ostraka_heal_active_registers", "Records that are being repaired now."),

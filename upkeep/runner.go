@@ -254,8 +254,11 @@ func (r *Runner) Lead() { r.AskJobs.Kick() }
 
 // StartCheck requests an integrity check that reads every shard. If such a check is already
 // running, the new check starts after it. If the running check verifies only that shards exist, the
-// new check replaces it.
-func (r *Runner) StartCheck() { r.Parts.Doubts.StartCheck() }
+// new check replaces it. StartCheck also retries the shards that orphan collection skipped.
+func (r *Runner) StartCheck() {
+	r.Parts.Doubts.StartCheck()
+	r.Parts.Orphans.ScheduleRetry()
+}
 
 // CheckAnswer handles a message from another process about the integrity check. It returns an
 // Unavailable error if this process is not the coordinator or has not loaded the check's state yet.

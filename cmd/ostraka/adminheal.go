@@ -194,5 +194,5 @@ func pendingRepairs(h *admin.HealStatus) string {
 	if h.MoreBacklog {
 		n += " or more"
 	}
-	return fmt.Sprintf("%s pending (%s waiting for drives)", n, humanize.Comma(int64(h.Blocked)))
+	return fmt.Sprintf("%s pending (%s waiting for drives or a retry)", n, humanize.Comma(int64(h.Blocked)))
 }

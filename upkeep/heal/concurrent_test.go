@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep"
+	"github.com/ostraka/ostraka/upkeep/health"
 )
 
 // hook is a drive that calls f at a chosen point of a repair. If n is set, the hooks that share n
@@ -287,4 +288,27 @@ func TestPartWithoutUploadIsCollected(t *testing.T) {
 		}
 	}
 	w.Reads("k", want)
+}
+
+func TestWriteDuringRepairIsNotAFailure(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	w.Put("k", 175<<10)
+	w.Heal()
+	d, _ := w.Shards(1)
+	overwriting := &hook{Drive: d, n: new(atomic.Int32), at: 1, f: func() {
+		w.Put("k", 100)
+		w.Settle()
+	}}
+	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{1: overwriting}) })
+	w.Ask(1, "k")
+	w.Heal()
+	if s := w.Healer.Status(); s.State != health.StateWorking || s.Backlog != 1 || s.Failed != 0 {
+		t.Errorf("the status is %+v, want working with one pending repair and no failure", s)
+	}
+	w.Heal()
+	if n := w.Healer.Status().Backlog; n != 0 {
+		t.Errorf("%d repairs are pending after the retry, want 0", n)
+	}
+	w.Whole("k")
 }

@@ -8,7 +8,7 @@ import (
 
 // These declarations export internals for this package's tests.
 
-const Failed = failed
+const Changed = changed
 
 const FirstPause = firstPause
 

@@ -1,6 +1,7 @@
 package heal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -204,6 +205,7 @@ func (h *Orphans) CollectShard(ctx context.Context, l *placement.Layout, d node.
 	}
 	cg := l.Group(l.ChunkPartition(r.ID.Data, r.ID.Chunk, g.Partition))
 	var fails []error
+	var rejected error
 	places := work.Holders(cg)
 	if !slices.Contains(places, d.Num()) {
 		// the drive has the shard although the layout no longer assigns it there
@@ -215,11 +217,14 @@ func (h *Orphans) CollectShard(ctx context.Context, l *placement.Layout, d node.
 			continue // the drive collects its own orphans when it returns
 		}
 		err := holder.DeleteShard(ctx, r.Address, r.ID.Data, r.ID.Chunk, guard)
-		if err != nil && !errs.Is(err, errs.NotFound) {
+		if errs.Is(err, errs.Conflict) {
+			rejected = err
+		} else if err != nil && !errs.Is(err, errs.NotFound) {
 			fails = append(fails, err)
 		}
 	}
-	return len(fails) == 0, errors.Join(fails...)
+	err = cmp.Or(errors.Join(fails...), rejected) // A rejection must not hide another drive's error.
+	return err == nil, err
 }
 
 // uploadNamed reports whether any version of the key references the part's upload.

@@ -100,13 +100,17 @@ func (h *Orphans) RetrySkipped(ctx context.Context) error {
 }
 
 // retryDrive retries the listed shards of one drive. It scans the drive for unlisted shards only
-// after the list has room for them, so that a persistent error does not cause repeated scans.
+// if the list is no longer full, so that a persistent error does not cause repeated scans.
 func (h *Orphans) retryDrive(ctx context.Context, d node.Drive, s skippedShards) error {
 	rows, unlisted := slices.Concat(s.failed, s.contended), s.Failures-len(s.failed)
 	next := skippedShards{Failures: unlisted}
 	for i := range rows {
-		if err := h.Pace.Take(ctx, work.NominalBytes); err != nil || !h.May(nil) {
+		if err := h.Pace.Take(ctx, work.NominalBytes); err != nil {
 			return err
+		}
+		if !h.May(nil) {
+			h.ScheduleRetry()
+			return nil
 		}
 		if _, err := h.CollectShard(ctx, h.Layout(), d, &rows[i]); err != nil {
 			next.add(&rows[i], err, h.retryLimit)

@@ -116,16 +116,52 @@ func TestFailedOrphanCollectionIsRetriedWithBackoff(t *testing.T) {
 	w.wantCollected(orphan)
 }
 
-func TestTriggerCancelsOrphanBackoff(t *testing.T) {
+func TestRequestsCancelOrphanBackoff(t *testing.T) {
 	t.Parallel()
-	w, orphan, d := worldWithOrphan(t)
-	d.beforeDelete = tooManyOpenFiles
+	for name, request := range map[string]func(*world){
+		"trigger": func(w *world) { w.Healer.Trigger() },
+		"integrity check": func(w *world) {
+			w.Healer.StartCheck()
+			w.Check()
+		},
+		"interrupted retry": func(w *world) {
+			w.Healer.Trigger()
+			w.Healer.Came.Store(true)
+			if err := w.Healer.Parts.Orphans.RetrySkipped(w.T.Context()); err != nil {
+				w.T.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, orphan, d := worldWithOrphan(t)
+			d.beforeDelete = tooManyOpenFiles
+			w.Upkeep()
+			w.Upkeep()
+			d.beforeDelete = nil
+			request(w)
+			w.Upkeep()
+			w.wantCollected(orphan)
+		})
+	}
+}
+
+func TestRejectedOrphanDeletionDoesNotHideAnError(t *testing.T) {
+	t.Parallel()
+	w, _, _ := worldWithOrphan(t)
+	calls, drives := 0, map[uint16]node.Drive{}
+	for _, d := range w.Healer.Config.Local() {
+		drives[d.Num()] = &hookedDrive{Drive: d, beforeDelete: func() error {
+			if calls++; calls%len(drives) == 1 {
+				return errs.E("test", errs.Conflict, "the shard is in use")
+			}
+			return tooManyOpenFiles()
+		}}
+	}
+	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(drives) })
 	w.Upkeep()
-	w.Upkeep()
-	d.beforeDelete = nil
-	w.Healer.Trigger()
-	w.Upkeep()
-	w.wantCollected(orphan)
+	if n := w.Healer.Status().Blocked; n != 2 {
+		t.Errorf("%d blocked shards, want 2", n)
+	}
 }
 
 func TestOrphansBeyondTheRetryLimitAreFoundByAScan(t *testing.T) {

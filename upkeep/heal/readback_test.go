@@ -78,7 +78,7 @@ func TestConcurrentOverwriteIsNotReportedVerified(t *testing.T) {
 	w.Heal()
 	by := w.hooked(2, func() { w.Put("k", 200); w.Settle() })
 	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(by) })
-	if got, err := w.Healer.Parts.Passes.Repairs.Register(t.Context(), w.taskOf("k")); got != heal.Failed {
+	if got, err := w.Healer.Parts.Passes.Repairs.Register(t.Context(), w.taskOf("k")); got != heal.Changed || got >= heal.Verified {
 		t.Errorf("a register that was overwritten meanwhile: outcome %d, %v", got, err)
 	}
 	if got, err := w.Healer.Parts.Passes.Repairs.Register(t.Context(), w.taskOf("k")); got != heal.Whole || err != nil {

@@ -15,7 +15,8 @@ import (
 type outcome uint8
 
 const (
-	failed   outcome = iota // an error or a concurrent change occurred; retry
+	failed   outcome = iota // an error occurred, or damage remains; retry
+	changed                 // no damage remains, but a concurrent write created a state that is not verified; retry
 	blocked                 // repaired as far as possible while drives are offline
 	Verified                // verified on every drive; released data is waiting for its grace period to pass
 	whole                   // verified on every drive, and nothing is left to do
@@ -149,8 +150,11 @@ func (h *Repairs) repairRegister(ctx context.Context, t *task) (outcome, error) 
 	if err != nil {
 		return failed, errs.Wrap(op, err)
 	}
-	if bad.damaged > 0 || !work.SameState(view, again) {
+	if bad.damaged > 0 {
 		return failed, nil
+	}
+	if !work.SameState(view, again) {
+		return changed, nil
 	}
 	t.sound = &sound{state: work.StateOf(again), away: away, wide: !narrow, epoch: g.Epoch, layout: l.Number()}
 	if len(away) == 0 && len(t.positions) > 1 && awaitsCollection(again.State) {

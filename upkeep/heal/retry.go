@@ -17,6 +17,7 @@ type pause struct {
 	length  time.Duration
 	until   time.Time
 	blocked bool   // waiting for offline drives
+	changed bool   // a concurrent write interrupted the verification, which is not a failure
 	late    bool   // the register is verified, and only released data in its grace period remains
 	full    bool   // a drive was full
 	short   bool   // too few intact shards were found
@@ -67,20 +68,20 @@ func (h *Passes) repairRecord(ctx context.Context, t *task) {
 	}
 	p.length = retry.Backoff{First: firstPause, Max: longestPause}.Next(p.length)
 	p.until = h.Now().Add(p.length)
-	p.late = false
+	p.late, p.changed = false, got == changed
 	p.short = errors.Is(err, errShort) || errors.As(err, new(*erasure.ShardsError))
 	if p.full = full(err); p.full {
 		h.room.short = true
 	}
 	p.blocked = got == blocked && err == nil || errorSeverity(err) < 0 && !errors.Is(err, ErrLost)
+	if got == failed && err == nil {
+		err = ErrChanged
+	}
 	if err != nil {
 		h.progress.LastErr = err.Error()
 	}
-	if !p.blocked {
+	if !p.blocked && !p.changed {
 		h.progress.Failed++
-		if err == nil {
-			err = ErrChanged
-		}
 		h.Logger.Info("failed to repair a record; will retry", "bucket", t.Addr.Bucket, "err", err)
 	}
 }
@@ -153,7 +154,7 @@ func (h *Passes) Standing() standing {
 		switch {
 		case r.blocked:
 			s.Blocked++
-		case !r.late:
+		case !r.late && !r.changed:
 			s.Failing++
 		}
 	}

@@ -58,7 +58,7 @@ type Status struct {
 	Read        time.Time
 	Backlog     int    // registers that need repair
 	MoreBacklog bool   // Backlog is a lower bound, because the work lists exceed one pass
-	Blocked     int    // registers that wait for offline drives; none of their data is deleted
+	Blocked     int    // registers and possible orphans that wait for offline drives or for a retry
 	Active      int    // registers being repaired now
 	Failed      uint64 // attempts since startup that failed with all drives online
 	LastErr     string // the last failure since startup, if any

@@ -164,7 +164,7 @@ export default {
   work: 'Healing and integrity checks',
   idle: 'No repairs are pending.',
   backlog: (n: string, more: boolean) => `Metadata records awaiting repair: ${n}${more ? ' or more' : ''}`,
-  blocked: (n: string) => `Repairs waiting for offline drives: ${n}`,
+  blocked: (n: string) => `Repairs waiting for offline drives or a retry: ${n}`,
   kinds: { rebuild: 'Drive rebuild', move: 'Rebalance', check: 'Integrity check', recode: 'Re-encoding', merge: 'Deduplication' } as Record<string, string>,
   onDrive: (n: number) => `Drive ${n}`,
   left: (t: string) => `${t} remaining`,
