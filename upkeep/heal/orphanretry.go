@@ -8,7 +8,6 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/work"
@@ -94,8 +93,7 @@ func (h *Orphans) RetrySkipped(ctx context.Context) error {
 			fails = append(fails, h.retryDrive(ctx, d, s))
 		}
 	}
-	length := max(firstPause, retry.Backoff{Max: longestPause}.Next(h.backoff.length))
-	h.backoff = pause{length: length, until: h.Now().Add(length)}
+	h.backoff.extend(h.Now())
 	return errors.Join(fails...)
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// pause is the retry state of a register whose last repair attempt did not finish.
+// pause is the retry state of a register whose last repair attempt did not finish. Orphan collection
+// uses only its length and end time.
 type pause struct {
 	length  time.Duration
 	until   time.Time
@@ -27,6 +28,12 @@ type pause struct {
 // over reports whether the pause has expired.
 func (p *pause) over(now time.Time) bool {
 	return !now.Before(p.until) || p.until.Sub(now) > longestPause // the clock was set back
+}
+
+// extend starts the next pause. Its length doubles each time, from firstPause to longestPause.
+func (p *pause) extend(now time.Time) {
+	p.length = max(firstPause, retry.Backoff{Max: longestPause}.Next(p.length))
+	p.until = now.Add(p.length)
 }
 
 // repairRecord repairs one register, and updates the counters and its retry state.
@@ -53,7 +60,7 @@ func (h *Passes) repairRecord(ctx context.Context, t *task) {
 	}
 	p := h.retry[t.Key]
 	if p == nil {
-		p = &pause{length: firstPause / 2}
+		p = &pause{}
 		h.retry[t.Key] = p
 	}
 	if p.sound = t.sound; p.sound != nil {
@@ -66,8 +73,7 @@ func (h *Passes) repairRecord(ctx context.Context, t *task) {
 		*p = pause{length: firstPause, until: h.Now().Add(firstPause), late: true, sound: p.sound}
 		return
 	}
-	p.length = retry.Backoff{First: firstPause, Max: longestPause}.Next(p.length)
-	p.until = h.Now().Add(p.length)
+	p.extend(h.Now())
 	p.late, p.changed = false, got == changed
 	p.short = errors.Is(err, errShort) || errors.As(err, new(*erasure.ShardsError))
 	if p.full = full(err); p.full {
