@@ -13,6 +13,8 @@ func TestReleasedFeaturesKeepTheirVersion(t *testing.T) {
 			SharedData, SmallObjects, BatchedUpdates, Append, Notifications, Annotations},
 		3: {InventoryLayout, AccountLimits, UnknownActions, NewActions, RateLimits, CompatMode, MinIOIdentities, Import,
 			KMSPrecedence, ForeignVersions, Rewind, MetadataDirs, BrokerTargets, Replication},
+		4: {PausedBuckets, RecoveryFiles, LostPartitions, DefaultCORS, HotSpares, Iceberg, ReservedSuffixes, NodeScans,
+			RemoteSettings, EncryptedQueries, ReplicationChecks, RewindTimes, ClosedBuckets, BlockRepair},
 	}
 	for version, features := range released {
 		for _, f := range features {
