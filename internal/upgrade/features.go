@@ -67,4 +67,6 @@ var (
 	ClosedBuckets     = define(4, "closing imported buckets whose protective settings cannot be copied")
 
 	BlockRepair = define(4, "repair of a damaged shard from its own intact blocks")
+
+	VersionChecks = define(5, "rechecks of delete markers, tags and locks at MinIO replication destinations")
 )
