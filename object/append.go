@@ -250,9 +250,10 @@ func (a *smallAhead) at(o *Object, i int) ([]byte, error) {
 			n++
 		}
 		a.from, a.got = i, make([]smallBody, n)
+		missing := o.missingTally()
 		each(n, n, func(j int) {
 			p := &o.pieces[i+j]
-			a.got[j].body, a.got[j].err = o.s.inlineBody(o.ctx, o.p.group, p.addr, p.data, nil)
+			a.got[j].body, a.got[j].err = o.s.inlineBody(o.ctx, o.p.group, p.addr, p.data, nil, missing)
 		})
 	}
 	return a.got[i-a.from].body, a.got[i-a.from].err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -33,7 +34,8 @@ type Object struct {
 	small  smallAhead
 	wary   bool // verify block checksums even if a transform authenticates the data
 
-	version *metadata.Version // the version being read; nil for internal reads
+	version *metadata.Version // the version being read; nil if the read is not of a version's content
+	missing *atomic.Uint64    // see missingTally
 }
 
 // piece is a byte range within the data of one data ID.
@@ -86,6 +88,7 @@ func (s *Store) open(ctx context.Context, op string, bucket Bucket, key string, 
 				return obj, nil
 			}
 			id = obj.pieces[0].data.ID
+			obj.countMissing()
 		case v.Manifest != nil && lacksShards(err):
 			id = v.Manifest.ID
 		default:
@@ -311,11 +314,11 @@ func (o *Object) openFirst(view *metadata.View) error {
 		if view != nil && first.addr.Kind == metadata.KindObject {
 			have = view.Inline
 		}
-		body, err := o.s.inlineBody(o.ctx, o.p.group, first.addr, first.data, have)
+		body, err := o.s.inlineBody(o.ctx, o.p.group, first.addr, first.data, have, &o.s.stats.damaged)
 		o.body = body
 		return err
 	}
-	a, err := o.s.openAt(o.ctx, o.p, first, o.Length)
+	a, err := o.s.openAt(o.ctx, o.p, first, o.Length, o.missingTally())
 	o.ahead = a
 	return err
 }
@@ -325,12 +328,19 @@ func (o *Object) openFirst(view *metadata.View) error {
 //
 // It recovers mid-stream in two cases. If the version was re-encoded, it continues with the new
 // data. If encrypted data fails authentication, it rereads the data with checksums to identify and
-// skip the damaged shards.
+// skip the damaged shards. If the version and its data were removed, it fails with ErrReplaced.
 func (o *Object) WriteTo(w io.Writer) (int64, error) {
 	c := counter{w: w}
 	for i := 0; ; i++ {
 		err := o.writePieces(&c)
-		if err == nil || i == attempts || !(gone(err) && o.resumeIfReencoded("Get", c.n) || o.enableChecksumsAfter(err) && o.resume(o.rest("Get", o.version, c.n))) {
+		replaced := o.countMissing()
+		switch {
+		case err == nil:
+			return c.n, nil
+		case i < attempts && gone(err) && o.resumeIfReencoded("Get", c.n):
+		case replaced && gone(err):
+			return c.n, replacedError("Get")
+		case i == attempts || !o.enableChecksumsAfter(err) || !o.resume(o.rest("Get", o.version, c.n)):
 			return c.n, err
 		}
 	}
@@ -376,13 +386,13 @@ func (o *Object) writePiece(w io.Writer, i int) error {
 // writeChunks writes one piece that is stored in shard files. While it writes a chunk, it opens the
 // next one, which may belong to the next piece.
 func (o *Object) writeChunks(w io.Writer, i int) error {
-	p := o.pieces[i]
+	p, missing := o.pieces[i], o.missingTally()
 	for p.n > 0 {
 		cur := o.ahead
 		o.ahead = nil
 		if cur == nil {
 			var err error
-			if cur, err = o.s.openAt(o.ctx, o.p, &p, o.Length); err != nil {
+			if cur, err = o.s.openAt(o.ctx, o.p, &p, o.Length, missing); err != nil {
 				return err
 			}
 		}
@@ -400,7 +410,7 @@ func (o *Object) writeChunks(w io.Writer, i int) error {
 		var ahead *opened
 		if want != nil {
 			// on failure, the open is retried when the chunk is needed
-			opening.Go(func() { ahead, _ = o.s.openAt(o.ctx, o.p, want, o.Length) })
+			opening.Go(func() { ahead, _ = o.s.openAt(o.ctx, o.p, want, o.Length, missing) })
 		}
 		err := cur.r.WriteRange(o.ctx, w, p.off-cur.start, step)
 		opening.Wait()

@@ -224,7 +224,7 @@ func (m *merging) run(ctx context.Context) error {
 
 // stored opens a version for reading its bytes as they are stored, without undoing transforms.
 func (m *merging) stored(ctx context.Context, v *metadata.Version) (o *Object, parts []manifestPart, err error) {
-	o = &Object{ctx: ctx, s: m.s, p: m.p}
+	o = &Object{ctx: ctx, s: m.s, p: m.p, version: v}
 	add := func(d *metadata.Data, a metadata.Address) {
 		if d.Size > 0 {
 			o.pieces = append(o.pieces, piece{data: d, addr: a, n: d.Size})

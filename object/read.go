@@ -22,8 +22,8 @@ type opened struct {
 func (c *opened) close() { c.r.Close() } //nolint:errcheck // files that were only read
 
 // openAt opens the chunk that contains the first byte of pc. length is the length of the whole
-// response, which decides whether the block cache is used.
-func (s *Store) openAt(ctx context.Context, p *place, pc *piece, length int64) (*opened, error) {
+// response, which decides whether the block cache is used. Missing shards are added to missing.
+func (s *Store) openAt(ctx context.Context, p *place, pc *piece, length int64, missing *atomic.Uint64) (*opened, error) {
 	d := pc.data
 	i := uint32(pc.off / d.ChunkSize)
 	c := &opened{start: int64(i) * d.ChunkSize}
@@ -47,8 +47,12 @@ func (s *Store) openAt(ctx context.Context, p *place, pc *piece, length int64) (
 	cache := s.cache.reader(length)
 	c.r, err = erasure.OpenChunk(ctx, chunk, open, erasure.ReadOptions{Coders: s.coders, Cache: cache, Unverified: pc.sealed && cache == nil,
 		Order: s.shardOrder(g, positions, int(d.Profile.Data)),
-		OnDamage: func(int, error) {
-			s.stats.damaged.Add(1)
+		OnDamage: func(_ int, err error) {
+			if errs.Is(err, errs.NotFound) {
+				missing.Add(1)
+			} else {
+				s.stats.damaged.Add(1)
+			}
 			s.requestRepair(keyGroup, addr)
 		}})
 	span.End(err)
@@ -119,7 +123,10 @@ func (s *Store) callWithFallback(g placement.Group, position int, f func(node.Dr
 
 // inlineBody returns data that is stored inline in the metadata database. It uses the shards that
 // were already read (have, indexed by position), and fetches more from the drives if necessary.
-func (s *Store) inlineBody(ctx context.Context, g placement.Group, addr metadata.Address, d *metadata.Data, have [][]byte) ([]byte, error) {
+// Missing shards are added to missing.
+func (s *Store) inlineBody(
+	ctx context.Context, g placement.Group, addr metadata.Address, d *metadata.Data, have [][]byte, missing *atomic.Uint64,
+) ([]byte, error) {
 	positions := g.Places(d.Profile, d.Width, d.ID)
 	if positions == nil {
 		return nil, errs.E("object.inline", errs.Corrupt, "the object has more shards than its partition has drives")
@@ -133,7 +140,7 @@ func (s *Store) inlineBody(ctx context.Context, g placement.Group, addr metadata
 		}
 	}
 	if n < int(d.Profile.Data) {
-		if err := s.fetchInline(ctx, g, addr, d, positions, got); err != nil {
+		if err := s.fetchInline(ctx, g, addr, d, positions, got, missing); err != nil {
 			return nil, err
 		}
 	}
@@ -142,7 +149,9 @@ func (s *Store) inlineBody(ctx context.Context, g placement.Group, addr metadata
 }
 
 // fetchInline fetches the inline shards that are missing from got.
-func (s *Store) fetchInline(ctx context.Context, g placement.Group, addr metadata.Address, d *metadata.Data, positions []int, got [][]byte) error {
+func (s *Store) fetchInline(
+	ctx context.Context, g placement.Group, addr metadata.Address, d *metadata.Data, positions []int, got [][]byte, missing *atomic.Uint64,
+) error {
 	bad := make([]error, len(positions))
 	// Stop waiting for slow drives once enough shards have arrived.
 	ctx, enough := context.WithCancel(ctx)
@@ -193,8 +202,9 @@ func (s *Store) fetchInline(ctx context.Context, g placement.Group, addr metadat
 			se.Unreachable = append(se.Unreachable, j)
 		}
 	}
-	if lost := len(se.Missing) + len(se.Damaged); lost > 0 {
-		s.stats.damaged.Add(uint64(lost))
+	if len(se.Missing)+len(se.Damaged) > 0 {
+		missing.Add(uint64(len(se.Missing)))
+		s.stats.damaged.Add(uint64(len(se.Damaged)))
 		s.requestRepair(g, addr)
 	}
 	switch {
@@ -215,12 +225,12 @@ func (s *Store) readBody(ctx context.Context, p *place, addr metadata.Address, d
 		return nil, errs.E("object.read", errs.Unsupported, "the part list is stored in a format that this version does not support")
 	}
 	if d.Inline() {
-		return s.inlineBody(ctx, p.group, addr, d, have)
+		return s.inlineBody(ctx, p.group, addr, d, have, &s.stats.damaged)
 	}
 	buf := make(appender, 0, d.Size)
 	pc := piece{data: d, addr: addr, n: d.Size}
 	for pc.n > 0 {
-		c, err := s.openAt(ctx, p, &pc, d.Size)
+		c, err := s.openAt(ctx, p, &pc, d.Size, &s.stats.damaged)
 		if err != nil {
 			return nil, err
 		}

@@ -282,6 +282,11 @@ func (h *Handler) explain(c *call, err error) *failure {
 	if errors.As(err, &reason) {
 		return explainObject(c, &object.Failure{Reason: reason}).because(err)
 	}
+	if errors.Is(err, object.ErrReplaced) {
+		f := fail("SlowDown", "The object was overwritten or deleted while it was being read. Please try again.")
+		f.expected = true
+		return f.because(err)
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fail("SlowDown", outage(errs.As("s3api", errs.Timeout, err))).because(err)
 	}

@@ -1,12 +1,14 @@
 package s3api
 
 import (
+	"errors"
 	"math/rand/v2"
 	"net/http"
 	"strconv"
 	"strings"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/object"
 )
 
 // response is a successful response. At most one of body and stream is set.
@@ -115,7 +117,11 @@ func (c *call) write(p *response) bool {
 		return true
 	}
 	c.rec.Err = err
-	if c.ctx.Err() == nil && !lw.failed {
+	switch {
+	case errors.Is(err, object.ErrReplaced):
+		c.h.Logger.Info("download interrupted because the object was overwritten or deleted",
+			"request", c.rec.RequestID, "bucket", c.bucket, "key", c.key, "sent", lw.n)
+	case c.ctx.Err() == nil && !lw.failed:
 		c.h.Logger.Error("response aborted", "request", c.rec.RequestID, "operation", c.rec.Operation, "bucket", c.bucket, "key", c.key, "sent", lw.n, "error", err)
 	}
 	return false

@@ -53,7 +53,7 @@ func (t *transfer) read(ctx context.Context, part *object.PartInfo, w io.Writer)
 // isReplaced reports whether err means that the source no longer has the data of the transfer.
 func isReplaced(err error) bool {
 	return errors.Is(err, object.ErrNoSuchKey) || errors.Is(err, object.ErrNoSuchVersion) ||
-		errors.Is(err, object.ErrNoSuchBucket) || errors.Is(err, object.ErrPrecondition)
+		errors.Is(err, object.ErrNoSuchBucket) || errors.Is(err, object.ErrPrecondition) || errors.Is(err, object.ErrReplaced)
 }
 
 func sourceError(err error) error {
