@@ -111,6 +111,9 @@ type Error struct {
 	// Version 2.
 	Expires, ServerTime time.Time
 	Life                time.Duration
+	// RequestTime and MaxSkew are set, with ServerTime, if Reason is ReasonRequestTimeTooSkewed.
+	RequestTime time.Time
+	MaxSkew     time.Duration
 	// Headers lists the unsigned headers, if Reason is ReasonHeadersNotSigned.
 	Headers []string
 	// Field is the field that is missing from a POST form.

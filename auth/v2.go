@@ -149,6 +149,11 @@ func (v *Verifier) verifyV2(r *http.Request, c *claimV2, params []param) (*Reque
 		return nil, err
 	}
 	host, id, err := v.matchV2(r, c, by, params, amz)
+	if i := slices.IndexFunc(amz, func(h param) bool { return h.name == cloudFrontID }); i >= 0 && err != nil && err.Reason == ReasonSignatureDoesNotMatch {
+		// Only a proxy behind CloudFront can have signed this header.
+		amz = slices.Delete(amz, i, i+1)
+		host, id, err = v.matchV2(r, c, by, params, amz)
+	}
 	if err != nil {
 		return nil, err
 	}

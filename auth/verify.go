@@ -309,23 +309,30 @@ func (v *Verifier) checkScope(c claim, service string) *Error {
 
 func (v *Verifier) checkTime(c claim) *Error {
 	const op = "auth.checkTime"
-	ahead := c.time.Sub(v.cfg.Now())
+	now := v.cfg.Now()
+	ahead := c.time.Sub(now)
 	switch {
 	case c.presigned && ahead > v.cfg.MaxSkew:
 		return refuse(op, ReasonNotYetValid, "Request is not yet valid")
 	case c.presigned && (c.expires == 0 || -ahead > c.expires):
-		return expired(op, c.time.Add(c.expires), v.cfg.Now(), c.expires)
+		return expired(op, c.time.Add(c.expires), now, c.expires)
 	case !c.presigned && (ahead > v.cfg.MaxSkew || -ahead > v.cfg.MaxSkew):
-		return refuse(op, ReasonRequestTimeTooSkewed, "The difference between the request time and the current time is too large.")
+		e := refuse(op, ReasonRequestTimeTooSkewed, "The difference between the request time and the current time is too large.")
+		e.RequestTime, e.ServerTime, e.MaxSkew = c.time, now, v.cfg.MaxSkew
+		return e
 	}
 	return nil
 }
 
 const amzPrefix = "x-amz-"
 
+// cloudFrontID is a header that CloudFront adds to each request that it forwards, so the client
+// cannot sign it. It only identifies the request, and the server ignores it.
+const cloudFrontID = "x-amz-cf-id"
+
 // checkUnsigned rejects x-amz-* headers that the signature does not cover. Otherwise the holder of
 // a presigned URL could add a copy source or ACL that its signer never authorized. The payload hash
-// is exempt for presigned URLs, because it only adds a restriction.
+// is exempt for presigned URLs, because it only adds a restriction. So is cloudFrontID.
 func checkUnsigned(r *http.Request, c claim) *Error {
 	var unsigned []string
 	for name := range r.Header {
@@ -335,7 +342,7 @@ func checkUnsigned(r *http.Request, c claim) *Error {
 		if name = strings.ToLower(name); slices.Contains(c.signed, name) {
 			continue
 		}
-		if c.presigned && name == "x-amz-content-sha256" {
+		if name == cloudFrontID || c.presigned && name == "x-amz-content-sha256" {
 			continue
 		}
 		unsigned = append(unsigned, name)

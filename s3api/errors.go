@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -256,6 +257,9 @@ var kindCodes = map[errs.Kind]string{
 
 // explain converts any error into the failure that is sent to the client.
 func (h *Handler) explain(c *call, err error) *failure {
+	if errors.Is(err, httpfront.ErrStalled) {
+		return fail("RequestTimeout", "").because(err) // Clients retry it, unlike IncompleteBody.
+	}
 	var f *failure
 	if errors.As(err, &f) {
 		return f
@@ -447,6 +451,8 @@ func authFailure(err error) *failure {
 			f.with("Expires", e.Expires.UTC().Format(time.RFC3339)).with("ServerTime", e.ServerTime.UTC().Format(time.RFC3339))
 		}
 	case auth.ReasonRequestTimeTooSkewed:
+		f.with("RequestTime", e.RequestTime.UTC().Format("20060102T150405Z")).with("ServerTime", e.ServerTime.UTC().Format(time.RFC3339)).
+			with("MaxAllowedSkewMilliseconds", strconv.FormatInt(e.MaxSkew.Milliseconds(), 10))
 	}
 	if e.Region != "" {
 		f.extras = append(f.extras, field{"Region", e.Region})

@@ -2,8 +2,10 @@ package httpfront
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"time"
 )
 
@@ -60,11 +62,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// ErrStalled is the cause of a failed read of a request body whose client stopped sending.
+var ErrStalled = errors.New("the client stopped sending the request body")
+
 // body is a request body. One goroutine reads at a time.
 type body struct {
 	io.ReadCloser
-	x     *exchange
-	ended bool // the body was read to EOF
+	x       *exchange
+	ended   bool // the body was read to EOF
+	stalled bool // a read timed out
 }
 
 // Close does nothing. net/http closes the body after linger has drained it.
@@ -76,6 +82,9 @@ func (b *body) Read(p []byte) (int, error) {
 	b.x.reading.Store(0)
 	if errors.Is(err, io.EOF) {
 		b.ended = true
+	} else if errors.Is(err, os.ErrDeadlineExceeded) {
+		b.stalled = true
+		err = fmt.Errorf("%w: %w", ErrStalled, err)
 	}
 	return n, err
 }
@@ -155,6 +164,10 @@ func (a *responseWriter) WriteHeader(status int) {
 		// If the request body is still unread by then, the connection may have to be closed (see
 		// ServeHTTP), so announce that now.
 		if a.unread != nil && !a.unread.ended && h.Get("Content-Length") == "" {
+			a.last = true
+		}
+		// After a failed read, net/http cancels every later request on the connection.
+		if a.unread != nil && a.unread.stalled {
 			a.last = true
 		}
 		if a.last {

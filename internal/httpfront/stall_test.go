@@ -96,6 +96,7 @@ func TestStalledUploadGetsAnErrorResponse(t *testing.T) {
 		addr, client := https(t, Config{Patience: Patience{Send: short}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_, err := io.Copy(io.Discard, r.Body)
 			ended <- err
+			w.Header().Set("Content-Length", "0")
 			w.WriteHeader(http.StatusBadRequest)
 		})}, h2)
 		r, w := io.Pipe()
@@ -106,8 +107,11 @@ func TestStalledUploadGetsAnErrorResponse(t *testing.T) {
 			t.Fatal(err)
 		}
 		resp.Body.Close() //nolint:errcheck // nothing is in it
-		if err := <-ended; !errors.Is(err, os.ErrDeadlineExceeded) || resp.StatusCode != http.StatusBadRequest {
+		if err := <-ended; !errors.Is(err, ErrStalled) || !errors.Is(err, os.ErrDeadlineExceeded) || resp.StatusCode != http.StatusBadRequest {
 			t.Errorf("the handler read %v, the client got %s", err, resp.Status)
+		}
+		if !h2 && !resp.Close {
+			t.Error("the response allows the client to reuse the connection")
 		}
 	})
 }

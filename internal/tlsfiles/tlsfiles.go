@@ -68,13 +68,16 @@ func Load(certFile, keyFile string, now func() time.Time, log *slog.Logger) (*Pa
 }
 
 // Config returns a server configuration with TLS 1.2 and later.
+//
+// It selects HTTP/2 only for clients that do not offer HTTP/1.1. All uploads on an HTTP/2 connection
+// share one flow-control window, which limits them to 1 MiB per round trip (RFC 9113, section 5.2).
 func (p *Pair) Config() *tls.Config {
 	if p.acme != nil {
-		return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1", acme.ALPNProto}, GetCertificate: p.acmeCertificate}
+		return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1", "h2", acme.ALPNProto}, GetCertificate: p.acmeCertificate}
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
-		NextProtos: []string{"h2", "http/1.1"},
+		NextProtos: []string{"http/1.1", "h2"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return p.Certificate(), nil
 		},
