@@ -115,9 +115,10 @@ func (s *Store) PutAnnotation(ctx context.Context, bucket Bucket, key, name stri
 		return Info{}, Annotation{}, err
 	}
 	of := versionSelector{versionID: o.VersionID, id: v.ID}
-	info, err = s.annotate(ctx, op, p, &of, &o, name, made, func(d decide) (outcome, error) {
+	w.query = metadata.Query{Seqs: []uint64{v.Seq}}
+	info, err = s.annotate(ctx, op, p, of, &o, name, made, func(d decide) (outcome, error) {
 		return w.commit(ctx, op, p, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-			if at, err := of.in(op, p, base, r); err != nil || !bytes.Equal(at.Encryption, v.Encryption) {
+			if at, err := of.in(op, p, base, r, rm); err != nil || !bytes.Equal(at.Encryption, v.Encryption) {
 				if err == nil {
 					err = errs.E("object."+op, errs.Conflict, "the object was replaced during the request, and the new object has different encryption settings or keys")
 				}
@@ -180,8 +181,8 @@ func (s *Store) DeleteAnnotation(ctx context.Context, bucket Bucket, key, name s
 		return Info{}, err
 	}
 	of := versionSelector{versionID: o.VersionID, id: v.ID}
-	return s.annotate(ctx, op, p, &of, &o, name, nil, func(d decide) (outcome, error) {
-		return s.update(ctx, op, p, p.object(), metadata.Operation{}, d)
+	return s.annotate(ctx, op, p, of, &o, name, nil, func(d decide) (outcome, error) {
+		return s.update(ctx, op, p, p.object(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}}, d)
 	})
 }
 
@@ -191,34 +192,33 @@ func (s *Store) annotate(
 	ctx context.Context,
 	op string,
 	p *place,
-	of *versionSelector,
+	of versionSelector,
 	o *AnnotationOptions,
 	name string,
 	made *metadata.Annotation,
 	round func(decide) (outcome, error),
 ) (Info, error) {
-	said := make(map[*metadata.Change]Info, 1)
 	event, about := "ObjectAnnotation:Delete", &EventAnnotation{Name: name}
 	if made != nil {
 		event, about.Size, about.ETag = "ObjectAnnotation:Put", made.Size, made.ETag
 	}
-	done, err := round(s.withAnnotationEvent(ctx, p, event, about, aboutNew, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		at, err := of.in(op, p, base, r)
+	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, Info, error) {
+		at, err := of.in(op, p, base, r, rm)
 		if err == nil {
 			err = o.checkRequest(op, p, at)
 		}
 		if err != nil {
-			return nil, err
+			return nil, Info{}, err
 		}
 		next, list := *at, slices.Clone(at.Annotations)
-		said[nil] = infoOf(p.bucket, string(p.key), &next, base.Current.Seq == next.Seq)
+		info := infoOf(p.bucket, string(p.key), at, base.Current.Seq == at.Seq)
 		i, had := annotationOf(at, name)
 		var dead []metadata.DeadData
 		if had {
 			// Deleting and replacing both destroy the old text, so Object Lock applies to both.
 			rm.bypass = o.BypassGovernance
 			if err := rm.checkUnlocked(at); err != nil {
-				return nil, err
+				return nil, info, err
 			}
 			dead = []metadata.DeadData{{Data: list[i].Data}}
 		}
@@ -228,19 +228,19 @@ func (s *Store) annotate(
 		case had:
 			list = slices.Delete(list, i, i+1)
 		case made == nil:
-			return nil, unchanged{base}
+			return nil, info, unchanged{base}
 		case len(list) >= MaxAnnotations:
-			return nil, fail(op, &Failure{Reason: ErrAnnotationLimit, Bucket: p.bucket.Name, Key: string(p.key)})
+			return nil, info, fail(op, &Failure{Reason: ErrAnnotationLimit, Bucket: p.bucket.Name, Key: string(p.key)})
 		default:
 			list = slices.Insert(list, i, *made)
 		}
 		next.Annotate(list)
 		c := replaceInPlace(base, &next)
 		c.Dead = dead
-		said[c] = said[nil]
-		return c, nil
-	}))
-	return said[done.change], err
+		return c, info, nil
+	})
+	done, err := round(s.withAnnotationEvent(ctx, p, event, about, aboutNew, d))
+	return result(done, err), err
 }
 
 // annotationOf returns the index of the named annotation, or its insertion index and false.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/md5" //nolint:gosec // S3 defines ETags by it; nothing relies on it for protection.
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,7 +62,22 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 			return Info{}, err
 		}
 		end(true)
-		if st, err = s.beginCompletion(ctx, op, p, id, st, list, etag, &o, begin); err != nil {
+		st, err = s.beginCompletion(ctx, op, p, id, st, list, etag, &o, begin)
+		if rejected := new(Failure); errors.As(err, &rejected) {
+			// The rejection is true only if the upload is still open. Otherwise another request has
+			// completed or aborted it, and the checks may have seen the upload's own object, or
+			// missed parts that were already removed.
+			var readErr error
+			switch st, readErr = s.readUpload(ctx, op, p, id); {
+			case readErr != nil:
+				err = readErr
+			case st == nil:
+				err = noUpload(op, p, uploadID)
+			case st.Current.Status != metadata.UploadOpen:
+				err = nil
+			}
+		}
+		if err != nil {
 			return Info{}, err
 		}
 	}
@@ -121,8 +137,8 @@ func listETag(op string, p *place, uploadID string, list []CompletedPart) (strin
 }
 
 // beginCompletion validates the parts, stores the manifest and moves the upload from open to
-// completing. It returns the upload's resulting state, which may come from a concurrent completion.
-// It calls begin after the validation and before the first write.
+// completing. It returns the upload's resulting state. It calls begin after the validation and
+// before the first write.
 func (s *Store) beginCompletion(
 	ctx context.Context,
 	op string,
@@ -207,9 +223,8 @@ func (s *Store) beginCompletion(
 		return nil, err
 	}
 	v.Manifest = w.data
-	lost := false
 	done, err := w.commit(ctx, op, p, func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
-		if lost = base == nil || base.Current == nil || base.Current.Status != metadata.UploadOpen; lost {
+		if at := currentOf(base); at == nil || at.Status != metadata.UploadOpen {
 			return nil, noUpload(op, p, hex.EncodeToString(id[:]))
 		}
 		c := keep(base)
@@ -218,23 +233,15 @@ func (s *Store) beginCompletion(
 		c.Current = &next
 		return c, nil
 	})
-	if err == nil && done.view.State.Current == nil {
+	if err != nil {
+		return nil, err
+	}
+	if done.view.State.Current == nil {
 		// Another proposer committed this change on this request's behalf, and the upload has since
 		// been aborted and cleared.
 		return nil, noUpload(op, p, hex.EncodeToString(id[:]))
 	}
-	if err == nil {
-		return done.view.State, nil
-	}
-	if !lost {
-		return nil, err
-	}
-	// Another request completed or aborted the upload first. The caller checks which.
-	now, e := s.readUpload(ctx, op, p, id)
-	if e == nil && now == nil {
-		e = err
-	}
-	return now, e
+	return done.view.State, nil
 }
 
 // checkListSums checks the algorithms of the part checksums in the list. Only the upload's

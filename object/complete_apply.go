@@ -22,7 +22,6 @@ func completionOp(id metadata.UploadID) metadata.OpID {
 func (s *Store) finishCompletion(ctx context.Context, op string, p *place, id metadata.UploadID, st *metadata.State, o *CompleteOptions, ahead *early) (Info, error) {
 	v := st.Current.Completed
 	salt, now := newSalt(), s.now()
-	over := false
 	var imported *insertion
 	operation := metadata.Operation{ID: completionOp(id)}
 	if o.Origin != nil {
@@ -33,7 +32,7 @@ func (s *Store) finishCompletion(ctx context.Context, op string, p *place, id me
 		operation.Query = imported.query
 	}
 	apply := func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		if over = holds(base, id); over {
+		if holds(base, id) {
 			return nil, nothing{}
 		}
 		// The completion may have been applied earlier without leaving a trace in this record:
@@ -47,7 +46,6 @@ func (s *Store) finishCompletion(ctx context.Context, op string, p *place, id me
 			return nil, err
 		}
 		if again == nil || again.Current.Status != metadata.UploadCompleting {
-			over = true
 			return nil, nothing{}
 		}
 		if err := checkCompletion(op, p, &o.If, st.Current.Since, base); err != nil {
@@ -74,11 +72,11 @@ func (s *Store) finishCompletion(ctx context.Context, op string, p *place, id me
 	if done.view != nil && done.view.State != nil {
 		at = versionOf(done.view.State, id)
 	}
-	if over || at == nil || len(done.view.State.Shared) > 0 && sharers(done.view.State, at) != nil {
+	if at == nil || len(at.Tail) > 0 || len(done.view.State.Shared) > 0 && sharers(done.view.State, at) != nil {
 		// The operation has finished, but this round's state does not identify the version that it
 		// created. There are three possible reasons: the completion was applied and its version was
-		// then replaced; the completion was canceled, possibly between two rounds of this update;
-		// or the object was copied onto itself and this round found the copy.
+		// then replaced or appended to; the completion was canceled, possibly between two rounds of
+		// this update; or the object was copied onto itself and this round found the copy.
 		return s.completionResult(ctx, op, p, id)
 	}
 	final := *at
@@ -88,7 +86,7 @@ func (s *Store) finishCompletion(ctx context.Context, op string, p *place, id me
 		s.log.Debug("failed to mark an upload as completed; will retry", "bucket", p.bucket.Name, "error", err)
 	}
 	s.cleanup(func(ctx context.Context) { s.cleanUpCompleted(ctx, p, id, v.Manifest) })
-	return infoOf(p.bucket, string(p.key), &final, imported == nil || imported.latest), nil
+	return infoOf(p.bucket, string(p.key), &final, imported == nil || holds(done.view.State, id)), nil
 }
 
 // completing reports whether the upload is in a state in which its object may already exist
@@ -121,23 +119,24 @@ func (s *Store) completionResult(ctx context.Context, op string, p *place, id me
 	if err != nil {
 		return Info{}, err
 	}
-	if st == nil || st.Current.Completed == nil || st.Current.Status == metadata.UploadAborted {
-		return Info{}, noUpload(op, p, hex.EncodeToString(id[:]))
-	}
 	if completing(st) {
 		v, seen, err := s.findUploadVersion(ctx, op, p, id)
 		if err != nil {
 			return Info{}, err
 		}
-		if !seen {
-			return Info{}, noUpload(op, p, hex.EncodeToString(id[:]))
+		if seen {
+			if err := s.markCompleted(ctx, op, p, id, v); err != nil {
+				return Info{}, err
+			}
 		}
-		if err := s.markCompleted(ctx, op, p, id, v); err != nil {
+		// Read the upload again. Another process may have marked it completed first, and then
+		// replaced the version or copied it onto itself.
+		if st, err = s.readUpload(ctx, op, p, id); err != nil {
 			return Info{}, err
 		}
-		// Read the upload again: another process may have marked it completed first, and v may be a
-		// copy of the original version.
-		return s.completionResult(ctx, op, p, id)
+	}
+	if st == nil || st.Current.Completed == nil || st.Current.Status != metadata.UploadCompleted {
+		return Info{}, noUpload(op, p, hex.EncodeToString(id[:]))
 	}
 	return infoOf(p.bucket, string(p.key), st.Current.Completed, true), nil
 }

@@ -34,34 +34,25 @@ func (s *Store) delete(ctx context.Context, op string, p *place, o *DeleteOption
 		return s.deleteVersion(ctx, op, p, o)
 	}
 	salt, now := newSalt(), s.now()
-	var res DeleteResult
-	said := make(map[*metadata.Change]DeleteResult, 1)
+	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, DeleteResult, error) {
+		res := DeleteResult{Versioning: p.bucket.Versioning}
+		if err := checkDelete(op, p, o, currentOf(base)); err != nil {
+			return nil, res, err
+		}
+		rm.bypass = o.BypassGovernance
+		marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: o.Owner}
+		c, err := deleteCurrent(base, r, marker, p.bucket.Versioning, salt, now, rm)
+		if err == (nothing{}) {
+			c, err = deleteMissing(p, base)
+		}
+		if p.bucket.Versioning != Unversioned {
+			res.DeleteMarker, res.VersionID = true, formatVersionID(marker.ID)
+		}
+		return c, res, err
+	})
 	done, err := s.update(ctx, op, p, p.object(), metadata.Operation{Grows: p.bucket.Versioning == Enabled},
-		s.withEvent(ctx, p, "ObjectRemoved:Delete", aboutCurrent, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-			var cur *metadata.Version
-			if base != nil {
-				cur = base.Current
-			}
-			if err := checkDelete(op, p, o, cur); err != nil {
-				return nil, err
-			}
-			rm.bypass = o.BypassGovernance
-			marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: o.Owner}
-			c, err := deleteCurrent(base, r, marker, p.bucket.Versioning, salt, now, rm)
-			if err == (nothing{}) {
-				c, err = deleteMissing(p, base)
-			}
-			res = DeleteResult{Versioning: p.bucket.Versioning}
-			if err == nil && p.bucket.Versioning != Unversioned {
-				res.DeleteMarker, res.VersionID = true, formatVersionID(marker.ID)
-			}
-			said[c] = res
-			return c, err
-		}))
-	if done.change != nil {
-		res = said[done.change]
-	}
-	return res, err
+		s.withEvent(ctx, p, "ObjectRemoved:Delete", aboutCurrent, d))
+	return result(done, err), err
 }
 
 func checkDelete(op string, p *place, o *DeleteOptions, v *metadata.Version) error {
@@ -82,32 +73,33 @@ func (s *Store) deleteVersion(ctx context.Context, op string, p *place, o *Delet
 		if id != (metadata.VersionID{}) {
 			q.Seqs = []uint64{seqOf(id)}
 		}
-		// Record for each attempted change whether it removes a delete marker, because the version
-		// ID "null" may refer to a different version in each attempt.
-		marker := make(map[*metadata.Change]bool, 1)
-		var seen *metadata.State
-		done, err := s.update(ctx, op, p, p.object(), metadata.Operation{Query: q},
-			s.withEvent(ctx, p, "ObjectRemoved:Delete", aboutGone, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-				seen = base
-				v, need := find(base, r, id)
-				if need != 0 && r.bySeq(need) == nil && id == (metadata.VersionID{}) {
-					return nil, &needRow{need}
-				}
-				if v = knownAs(v, *o.VersionID); v == nil {
-					return nil, unchanged{base}
-				}
-				if err := checkDelete(op, p, o, v); err != nil {
-					return nil, err
-				}
-				rm.bypass = o.BypassGovernance
-				c, err := removeVersion(base, r, v, rm)
-				marker[c] = v.Kind == metadata.VersionDeleteMarker
-				return c, err
-			}))
-		if found = done.view != nil; done.change != nil {
-			res.DeleteMarker = marker[done.change]
+		type lookup struct {
+			base   *metadata.State
+			marker bool // The version ID "null" may refer to a different version in each round.
 		}
-		return found, seen, err
+		d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, lookup, error) {
+			seen := lookup{base: base}
+			v, need := find(base, r, id)
+			if need != 0 {
+				if _, err := rm.version(base, r, need); err != nil {
+					return nil, seen, err
+				}
+			}
+			if v = knownAs(v, *o.VersionID); v == nil {
+				return nil, seen, unchanged{base}
+			}
+			if err := checkDelete(op, p, o, v); err != nil {
+				return nil, seen, err
+			}
+			rm.bypass, seen.marker = o.BypassGovernance, v.Kind == metadata.VersionDeleteMarker
+			c, err := removeVersion(base, r, v, rm)
+			return c, seen, err
+		})
+		done, err := s.update(ctx, op, p, p.object(), metadata.Operation{Query: q},
+			s.withEvent(ctx, p, "ObjectRemoved:Delete", aboutGone, d))
+		seen := result(done, err)
+		found, res.DeleteMarker = done.view != nil, seen.marker
+		return found, seen.base, err
 	})
 	if err == nil && !found {
 		err = checkDelete(op, p, o, nil)

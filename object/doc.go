@@ -34,8 +34,8 @@
 // # Where to read
 //
 // Start with store.go (the Store and its configuration), place.go (locating the registers of a
-// key), register.go (reading and updating a register) and record.go (the changes that requests make
-// to a record). The requests are in these files:
+// key), register.go (reading and updating a register), round.go (the rules for an update's callback)
+// and record.go (the changes that requests make to a record). The requests are in these files:
 //
 //	put.go            PUT; write.go writes the shards, commit.go commits them, and
 //	                  origin.go handles versions imported from another store

@@ -266,8 +266,8 @@ func (s *Store) Transition(ctx context.Context, a metadata.Address, known metada
 // reclass changes the class of a version whose data already has the new class's profile.
 func (r *recoding) reclass(ctx context.Context) error {
 	_, err := r.s.update(ctx, r.op, r.p, r.p.object(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{r.v.Seq}}},
-		r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, _ *removal) (*metadata.Change, error) {
-			at, err := r.still(base, rs)
+		r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
+			at, err := r.still(base, rs, rm)
 			if err != nil {
 				return nil, err
 			}

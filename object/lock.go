@@ -70,7 +70,8 @@ type removal struct {
 	bypass    bool                       // bypass governance retention
 	completed map[metadata.UploadID]bool // uploads that are known to be completed
 
-	ballot metadata.Ballot // of the current round
+	ballot    metadata.Ballot // of the current round
+	requested []uint64        // the version rows that the current round has requested
 	// timedSeqs makes the sequence numbers of new versions comparable across sites. See nextSeq.
 	timedSeqs bool
 	// changes describes each proposed change for the bucket's listeners; see withListeners.

@@ -30,57 +30,48 @@ func (s *Store) modify(ctx context.Context, op string, bucket Bucket, key string
 	if err != nil {
 		return Info{}, err
 	}
-	seq, of := v.Seq, versionSelector{versionID: versionID, id: v.ID, asked: v.Seq}
-	// Record the result of each attempted change, because without a version ID each round may find
-	// a different version.
-	said := make(map[*metadata.Change]Info, 1)
-	done, err := s.update(ctx, op, p, p.object(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{seq}}, Grows: op == modifying},
-		s.withEvent(ctx, p, eventOfChange, aboutChange, func(base *metadata.State, r rows, _ *removal) (*metadata.Change, error) {
-			at, err := of.in(op, p, base, r)
-			if err != nil {
-				return nil, err
+	of := versionSelector{versionID: versionID, id: v.ID}
+	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, Info, error) {
+		at, err := of.in(op, p, base, r, rm)
+		if err != nil {
+			return nil, Info{}, err
+		}
+		next := *at
+		if err := change(&next); err != nil {
+			return nil, Info{}, err
+		}
+		if at.RetainUntil != 0 {
+			if now := s.c.Locks.Now(); weakensRetention(at, &next, bypass, now.Unix()) {
+				return nil, Info{}, errLocked(op, at, now)
 			}
-			next := *at
-			if err := change(&next); err != nil {
-				return nil, err
-			}
-			if at.RetainUntil != 0 {
-				if now := s.c.Locks.Now(); weakensRetention(at, &next, bypass, now.Unix()) {
-					return nil, errLocked(op, at, now)
-				}
-			}
-			c := replaceInPlace(base, &next)
-			said[c] = infoOf(p.bucket, key, &next, base.Current.Seq == next.Seq)
-			return c, nil
-		}))
-	return said[done.change], err
+		}
+		return replaceInPlace(base, &next), infoOf(p.bucket, key, &next, base.Current.Seq == next.Seq), nil
+	})
+	o := metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}, Grows: op == modifying}
+	done, err := s.update(ctx, op, p, p.object(), o, s.withEvent(ctx, p, eventOfChange, aboutChange, d))
+	return result(done, err), err
 }
 
 // versionSelector selects the version that a request changes. Each round resolves it again.
 type versionSelector struct {
 	versionID *string            // from the request; nil selects the version that is current in the round
 	id        metadata.VersionID // versionID, parsed
-	// asked is the sequence number of the row requested for the last round. If that row is absent,
-	// the version was removed.
-	asked uint64
 }
 
 // in returns the selected version from the state base and the rows r, or the S3 error for a missing
 // version.
-func (f *versionSelector) in(op string, p *place, base *metadata.State, r rows) (at *metadata.Version, err error) {
-	if f.versionID == nil {
-		if base != nil {
-			at = base.Current
-		}
-	} else {
+func (f versionSelector) in(op string, p *place, base *metadata.State, r rows, rm *removal) (*metadata.Version, error) {
+	at := currentOf(base)
+	if f.versionID != nil {
 		// The null version may have been replaced by a different one.
 		var need uint64
-		if at, need = find(base, r, f.id); need != 0 && need != f.asked {
-			f.asked = need
-			return nil, &needRow{need}
+		if at, need = find(base, r, f.id); need != 0 {
+			if _, err := rm.version(base, r, need); err != nil {
+				return nil, err
+			}
 		}
 	}
-	if at == nil || !at.IsLive() {
+	if !at.IsLive() {
 		return nil, fail(op, missingVersionFailure(p.bucket.Name, string(p.key), f.versionID, at))
 	}
 	return at, nil

@@ -108,13 +108,12 @@ func (g *Origin) describe(ctx context.Context, s *Store, op string, p *place, v 
 
 // insertion is the position at which an imported version is to be stored.
 type insertion struct {
-	op     string
-	p      *place
-	older  string            // Origin.Older
-	newer  *metadata.Version // nil if the version becomes current
-	query  metadata.Query    // selects both neighbors
-	salt   [8]byte
-	latest bool // the last change that was computed makes the version current
+	op    string
+	p     *place
+	older string            // Origin.Older
+	newer *metadata.Version // nil if the version becomes current
+	query metadata.Query    // selects both neighbors
+	salt  [8]byte
 
 	replica  *Replica  // if set, replaces older and newer
 	id       string    // the replica's version ID
@@ -158,7 +157,7 @@ func (in *insertion) apply(base *metadata.State, r rows, v *metadata.Version, rm
 		c, err := push(base, r, v, Unversioned, in.salt, time.Time{}, rm)
 		if err == nil {
 			v.ModTime, v.Seq = modified, v.Seq+importGap
-			c.NextSeq, c.NullSeq, in.latest = v.Seq+1, v.Seq, true
+			c.NextSeq, c.NullSeq = v.Seq+1, v.Seq
 		}
 		return c, err
 	}
@@ -195,7 +194,7 @@ func (in *insertion) insert(c *metadata.Change, v *metadata.Version, rm *removal
 		c.NullSeq = v.Seq
 	}
 	noncurrent := v
-	if in.latest = c.Current == nil || c.Current.Seq < v.Seq; in.latest {
+	if c.Current == nil || c.Current.Seq < v.Seq {
 		// As in push, the upload of the version that becomes noncurrent must be marked completed.
 		if err := rm.check(c.Current); err != nil {
 			return nil, err
@@ -228,7 +227,7 @@ func (s *Store) importObject(ctx context.Context, op string, p *place, w *writte
 		return Info{}, err
 	}
 	w.query = in.query
-	_, err = w.commit(ctx, op, p, in.withEvent(ctx, s, createdBy(op), func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
+	done, err := w.commit(ctx, op, p, in.withEvent(ctx, s, createdBy(op), func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
 		if err := checkWrite(op, p, &o.If, base); err != nil {
 			return nil, err
 		}
@@ -238,7 +237,7 @@ func (s *Store) importObject(ctx context.Context, op string, p *place, w *writte
 	if err != nil {
 		return Info{}, err
 	}
-	return infoOf(p.bucket, string(p.key), v, in.latest), nil
+	return infoOf(p.bucket, string(p.key), v, done.change.Current.Data == w.data), nil
 }
 
 // importMarker stores an imported delete marker.

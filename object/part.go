@@ -165,7 +165,17 @@ func (s *Store) ListParts(ctx context.Context, bucket Bucket, key, uploadID stri
 		res.Next = number
 		return true
 	})
-	return res, err
+	if err == nil {
+		// Parts are removed once the upload has ended, so the list is complete only if it is still open.
+		st, err = s.readUpload(ctx, op, p, id)
+	}
+	switch {
+	case err != nil:
+		return ListPartsResult{}, err
+	case st == nil || st.Current.Status != metadata.UploadOpen:
+		return ListPartsResult{}, noUpload(op, p, uploadID)
+	}
+	return res, nil
 }
 
 // eachPart calls f for the part registers of an upload in ascending order, until f returns false.

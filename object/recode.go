@@ -86,8 +86,8 @@ func (r *recoding) beside(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		_, err = w.commit(ctx, r.op, r.p, func(base *metadata.State, rs rows, _ *removal) (*metadata.Change, error) {
-			at, err := r.still(base, rs)
+		_, err = w.commit(ctx, r.op, r.p, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
+			at, err := r.still(base, rs, rm)
 			if err != nil {
 				return nil, err
 			}
@@ -137,7 +137,6 @@ type recoding struct {
 	was  string            // the original class
 	pace func(context.Context, int) error
 
-	asked bool // the version's row has been requested
 	named bool // the version references the new data
 	// may is an optional callback that the record update calls to check that the storage class
 	// transition is still valid. It is nil if the class does not change.
@@ -159,8 +158,8 @@ func (r *recoding) single(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = w.commit(ctx, r.op, r.p, r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, _ *removal) (*metadata.Change, error) {
-		at, err := r.still(base, rs)
+	_, err = w.commit(ctx, r.op, r.p, r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
+		at, err := r.still(base, rs, rm)
 		if err != nil {
 			return nil, err
 		}
@@ -204,18 +203,17 @@ func (r *recoding) rename(base *metadata.State, rs rows, at *metadata.Version, s
 
 // still checks that the version being re-encoded is unchanged in the state base, and returns that
 // version. It returns a Conflict error if the version was removed or changed.
-func (r *recoding) still(base *metadata.State, rs rows) (*metadata.Version, error) {
-	if at := atSeq(base, rs, r.v.Seq); at != nil {
-		if at.Class != r.was || r.may != nil && !r.may(base, at) {
-			return nil, r.conflict("the object version changed while it was being re-encoded")
-		}
-		return at, nil
+func (r *recoding) still(base *metadata.State, rs rows, rm *removal) (*metadata.Version, error) {
+	at, err := rm.version(base, rs, r.v.Seq)
+	switch {
+	case err != nil:
+		return nil, err
+	case at == nil:
+		return nil, r.conflict("the version no longer exists")
+	case at.Class != r.was || r.may != nil && !r.may(base, at):
+		return nil, r.conflict("the object version changed while it was being re-encoded")
 	}
-	if base != nil && base.Current != nil && r.v.Seq < base.Current.Seq && !r.asked {
-		r.asked = true
-		return nil, &needRow{r.v.Seq}
-	}
-	return nil, r.conflict("the version no longer exists")
+	return at, nil
 }
 
 func (r *recoding) done(err error, size int64) error {

@@ -28,7 +28,7 @@ func (s *Store) read(ctx context.Context, op string, p *place, a metadata.Addres
 }
 
 // decide is a callback that computes the change that an update makes to the state base. It may be
-// called several times.
+// called several times; see round.go for the rules that follow from this.
 type decide func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error)
 
 // update runs one operation on a register of p until it is committed or fails. If d returns
@@ -106,7 +106,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 	if o.ID == 0 {
 		o.ID = newOpID()
 	}
-	o.Round = func(b metadata.Ballot) { rm.ballot = b }
+	o.Round = func(b metadata.Ballot) { rm.ballot, rm.requested = b, o.Query.Seqs }
 	o.Apply = func(base *metadata.State, named []metadata.Version) (c *metadata.Change, err error) {
 		c, err = d(base, rows(named), rm)
 		if err == nil && a.Kind == metadata.KindObject && involvesReplication(p, base, c) {

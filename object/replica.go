@@ -158,25 +158,26 @@ func (r Replicator) Update(ctx context.Context, b Bucket, key, versionID string,
 			return Info{}, errs.Wrap("object."+op, err)
 		}
 	}
-	of := versionSelector{versionID: &versionID, id: v.ID, asked: v.Seq}
+	of := versionSelector{versionID: &versionID, id: v.ID}
 	now := r.s.now()
 	expired := r.s.evadesDefaultRetention(&p.bucket, &u.Lock)
-	var info Info
-	_, err = r.s.update(ctx, op, p, p.object(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}},
-		r.s.withEvent(ctx, p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
-			at, err := of.in(op, p, base, rs)
-			if err != nil {
-				return nil, err
-			}
-			next := *at
-			m := marking{p: p, ballot: rm.ballot, now: now, rules: p.bucket.Config.Replication()}
-			changed, err := u.mergeInto(&next, &m, rm.locks.Now().Unix(), expired)
-			if info = infoOf(p.bucket, key, &next, base.Current.Seq == next.Seq); err != nil || !changed {
-				return nil, cmp.Or[error](err, nothing{})
-			}
-			return replaceInPlace(base, &next), nil
-		}))
-	return info, err
+	d, result := withResult(func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, Info, error) {
+		at, err := of.in(op, p, base, rs, rm)
+		if err != nil {
+			return nil, Info{}, err
+		}
+		next := *at
+		m := marking{p: p, ballot: rm.ballot, now: now, rules: p.bucket.Config.Replication()}
+		changed, err := u.mergeInto(&next, &m, rm.locks.Now().Unix(), expired)
+		info := infoOf(p.bucket, key, &next, base.Current.Seq == next.Seq)
+		if err != nil || !changed {
+			return nil, info, cmp.Or[error](err, nothing{})
+		}
+		return replaceInPlace(base, &next), info, nil
+	})
+	o := metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}}
+	done, err := r.s.update(ctx, op, p, p.object(), o, r.s.withEvent(ctx, p, eventOfChange, aboutChange, d))
+	return result(done, err), err
 }
 
 // mergeInto merges u into v. lockTime is the time of the Object Lock clock, in Unix seconds. If

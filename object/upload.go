@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -189,7 +190,16 @@ func (s *Store) AbortUpload(ctx context.Context, bucket Bucket, key, uploadID st
 	if err != nil {
 		return err
 	}
-	if err := s.abort(ctx, op, p, id, st); err != nil {
+	// A status never recurs, so the loop ends after a few attempts.
+	for err = s.abort(ctx, op, p, id, st); errors.Is(err, errStatusChanged); err = s.abort(ctx, op, p, id, st) {
+		if st, err = s.readUpload(ctx, op, p, id); err != nil {
+			return err
+		}
+		if st == nil {
+			return noUpload(op, p, uploadID)
+		}
+	}
+	if err != nil {
 		return err
 	}
 	// From here on no part is referenced, and any part added later is removed again. The cleanup of
@@ -198,7 +208,7 @@ func (s *Store) AbortUpload(ctx context.Context, bucket Bucket, key, uploadID st
 }
 
 // abort moves an upload from the status in st to aborted. It returns ErrNoSuchUpload if the
-// completion was applied or the upload has otherwise finished.
+// completion was applied or the upload has otherwise finished, and errStatusChanged if st is outdated.
 //
 // An upload in status completing first moves to aborting. A consensus round that applies the
 // completion checks this status after collecting its promises, so from then on only rounds that
@@ -232,12 +242,14 @@ func (s *Store) abort(ctx context.Context, op string, p *place, id metadata.Uplo
 	return s.setStatus(ctx, op, p, id, from, metadata.UploadAborted)
 }
 
-// setStatus changes an upload's status. It returns ErrNoSuchUpload if the status is not from.
+var errStatusChanged = errs.E("object.AbortUpload", errs.Conflict, "the upload's status changed concurrently")
+
+// setStatus changes an upload's status. It returns errStatusChanged if the status is not from.
 func (s *Store) setStatus(ctx context.Context, op string, p *place, id metadata.UploadID, from, to metadata.UploadStatus) error {
 	_, err := s.update(ctx, op, p, p.upload(id), metadata.Operation{},
 		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
 			if base == nil || base.Current == nil || base.Current.Status != from {
-				return nil, noUpload(op, p, hex.EncodeToString(id[:]))
+				return nil, errStatusChanged
 			}
 			c := keep(base)
 			next := *base.Current

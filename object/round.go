@@ -1,0 +1,58 @@
+package object
+
+import (
+	"slices"
+
+	"github.com/ostraka/ostraka/metadata"
+)
+
+// An update calls its decide callback once per round, on any number of rounds, and the change that
+// is committed is not always the last one computed. A callback must therefore keep no state between
+// calls, and must repeat every check that its change depends on:
+//
+//   - Look up a version with removal.version. It requests a row that has not been read, so that nil
+//     always means that the version does not exist.
+//   - Return the result for the caller through withResult instead of assigning to a variable.
+//   - Compare a version that was read earlier with sameWrite. A sequence number alone does not
+//     identify the content, because an append keeps it, and a deleted key can reuse it.
+
+// version returns the version seq of base, or nil if there is none. If the round has not read that
+// row, it returns a needRow error, which the callback must return.
+func (r *removal) version(base *metadata.State, rs rows, seq uint64) (*metadata.Version, error) {
+	v := atSeq(base, rs, seq)
+	if v == nil && currentOf(base) != nil && seq < base.Current.Seq && !slices.Contains(r.requested, seq) {
+		return nil, &needRow{seq}
+	}
+	return v, nil
+}
+
+// sameWrite reports whether at is the version was, with no append since. Its attributes and the
+// encoding of its data may differ. at may be nil.
+func sameWrite(at, was *metadata.Version) bool {
+	return at != nil && at.Seq == was.Seq && at.ID == was.ID && at.Kind == was.Kind &&
+		at.ModTime == was.ModTime && at.Size == was.Size && at.ETag == was.ETag
+}
+
+// withResult converts a callback that also computes a result into a decide callback. After the
+// update has succeeded, the returned function gives the result that belongs to the committed change
+// or, if no change was needed, the result of the last round. After a failed update, it gives the
+// zero value.
+func withResult[T any](
+	f func(base *metadata.State, r rows, rm *removal) (*metadata.Change, T, error),
+) (decide, func(outcome, error) T) {
+	results := make(map[*metadata.Change]T, 1)
+	d := func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
+		c, result, err := f(base, r, rm)
+		if err != nil {
+			c = nil
+		}
+		results[c] = result
+		return c, err
+	}
+	return d, func(done outcome, err error) (result T) {
+		if err == nil {
+			result = results[done.change]
+		}
+		return result
+	}
+}
