@@ -13,7 +13,9 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
 export PATH := $(CURDIR)/bin/tools/bin:$(PATH)
 export INSTALL
 
-VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+# The tag of the commit, or else the commit, which the binary reports with the coming release.
+VERSION := $(shell git describe --tags --exact-match --match 'v*' --dirty 2>/dev/null || \
+	git describe --always --exclude '*' --dirty 2>/dev/null || echo unknown)
 UNIT     = $(shell go list ./... 2>/dev/null | grep -v '/integration')
 TIME    ?= 10s
 SEEDS   ?= 1000000
@@ -202,6 +204,13 @@ console: $(CONSOLE_PACKAGES) ## generate the console's API types and build conso
 .PHONY: docs
 docs: ## regenerate the CLI, configuration and metrics references and the OpenAPI description
 	go test -count=1 -run 'Reference|OpenAPI|MetricsPage' ./cmd/ostraka ./internal/config ./server -args -update
+
+.PHONY: site
+site: ## build the manual as a searchable site in bin/site; SOURCE is the URL of the repository
+	@.ci/tools mkdocs
+	rm -rf bin/site-source
+	go run ./internal/site -out bin/site-source $(if $(SOURCE),-source '$(SOURCE)')
+	mkdocs build --config-file bin/site-source/mkdocs.yml --site-dir $(CURDIR)/bin/site
 
 .PHONY: screenshots
 screenshots: build $(CONSOLE_PACKAGES) ## retake the console screenshots in docs/images; takes a few minutes
