@@ -165,7 +165,7 @@ func TestCanStopWaitsForANodeToCatchUp(t *testing.T) {
 func TestFaultClusterRollingRestart(t *testing.T) {
 	needLong(t, "restarting seven processes under load takes minutes")
 	t.Run("same version", func(t *testing.T) { rollBehindHAProxy(t, "") })
-	t.Run("upgrade", func(t *testing.T) { rollBehindHAProxy(t, releases[len(releases)-1].binary(t)) })
+	t.Run("upgrade", func(t *testing.T) { rollBehindHAProxy(t, previousRelease.binary(t)) })
 }
 
 // rollBehindHAProxy starts a cluster with the binary from, or with the binary under test if from is

@@ -98,7 +98,7 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 			t.Errorf("info for people: %v: %s%s", err, out, stderr)
 		}
 		m.stop(time.Minute)
-		if _, err := os.Stat(m.dirs[0] + "/ostraka.recovery"); err == nil {
+		if _, err := os.Stat(m.dirs[0] + "/ostraka.recovery"); err == nil && r.clusterVersion < 4 {
 			t.Error("a recovery file was written before finalizing, although the last release would not update it")
 		}
 		m.runs(old)
@@ -207,10 +207,7 @@ func TestNodesOfAClusterGoBackToTheLastRelease(t *testing.T) {
 	eachRelease(t, testNodeDowngrade)
 }
 
-func testNodeDowngrade(t *testing.T, r *release, old string) {
-	if r != releases[0] && r != releases[len(releases)-1] {
-		needLong(t, "by default, only the oldest and the newest release go through eight restarts")
-	}
+func testNodeDowngrade(t *testing.T, _ *release, old string) {
 	body := randomBody(1, 200_000)
 	all := formerCluster(t, old, body)
 	written := []string{"bucket"}

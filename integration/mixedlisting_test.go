@@ -7,13 +7,10 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// Nodes with several drives merge listings, which earlier releases cannot do. Every node must list
-// the same names before, during and after an upgrade.
+// Nodes with several drives merge listings, which releases before 0.4.0 cannot do. Every node must
+// list the same names before, during and after an upgrade.
 func TestListingsDuringAnUpgrade(t *testing.T) {
-	eachRelease(t, func(t *testing.T, r *release, old string) {
-		if r != releases[len(releases)-1] {
-			needLong(t, "by default, only one release is upgraded")
-		}
+	eachRelease(t, func(t *testing.T, _ *release, old string) {
 		body := randomBody(1, 100)
 		all := formerClusterOf(t, old, 2, body)
 		for _, key := range []string{"a/1", "a/2", "b", "c/1"} {

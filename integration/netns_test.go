@@ -43,7 +43,7 @@ func inOwnNetwork(t *testing.T) bool {
 	}
 	args := []string{"-test.run=^" + t.Name() + "$" + subtestsOf(flag.Lookup("test.run").Value.String()), "-test.v", "-test.count=1", "-test.timeout=3h",
 		"-ostraka=" + *exe, fmt.Sprintf("-seed=%d", *seedFlag), fmt.Sprintf("-long=%v", *long), fmt.Sprintf("-require-faults=%v", *requireFaults),
-		fmt.Sprintf("-require-aws=%v", *requireAWS), "-dist=" + *distDir, "-released-ostraka=" + *releasedExe, "-v3-ostraka=" + *version3Exe}
+		fmt.Sprintf("-require-aws=%v", *requireAWS), "-dist=" + *distDir, "-releases=" + *releaseDir}
 	if testing.Short() {
 		args = append(args, "-test.short")
 	}

@@ -15,25 +15,25 @@ import (
 
 // release is an earlier build that this build must interoperate with and upgrade from.
 type release struct {
-	commit         string
-	clusterVersion int
-	prebuilt       *string // flag that names its binary; if empty, it is built from the history
+	version, commit string
+	clusterVersion  int
 
 	once        sync.Once
 	exe, notRun string
 	err         error
 }
 
-var (
-	releasedExe = flag.String("released-ostraka", "", "the binary of commit e4740a2; by default it is built from the history")
-	version3Exe = flag.String("v3-ostraka", "", "the binary of commit 9f32b127; by default it is built from the history")
-)
+var releaseDir = flag.String("releases", "", "`directory` with binaries of earlier releases, named like ostraka-0.4.0 (default: build them from the history)")
 
 var releases = []*release{
-	{commit: "6c2bf5f8911abfa14c76c7a22d0bb512e0650f2c", clusterVersion: 0, prebuilt: formerExe},
-	{commit: "e4740a2f1dda88fb5e3b4c06a7442d9266312fef", clusterVersion: 2, prebuilt: releasedExe},
-	{commit: "9f32b1271d33c04fe75be11195d6b238adae2d78", clusterVersion: 3, prebuilt: version3Exe},
+	{version: "0.1.0", commit: "6c2bf5f8911abfa14c76c7a22d0bb512e0650f2c", clusterVersion: 0},
+	{version: "0.2.0", commit: "e4740a2f1dda88fb5e3b4c06a7442d9266312fef", clusterVersion: 2},
+	{version: "0.3.0", commit: "9f32b1271d33c04fe75be11195d6b238adae2d78", clusterVersion: 3},
+	{version: "0.4.0", commit: "6efc50d66d691df2120f6ac6a1b72c2ccb859092", clusterVersion: 4},
 }
+
+// previousRelease is the only release that tests use without -long.
+var previousRelease = releases[len(releases)-1]
 
 // releaseAt returns the release that introduced a cluster version.
 func releaseAt(clusterVersion int) *release {
@@ -44,7 +44,7 @@ func releaseAt(clusterVersion int) *release {
 func eachRelease(t *testing.T, test func(t *testing.T, r *release, exe string)) {
 	t.Parallel()
 	for _, r := range releases {
-		t.Run(r.commit[:7], func(t *testing.T) {
+		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()
 			test(t, r, r.binary(t))
 		})
@@ -55,8 +55,11 @@ func eachRelease(t *testing.T, test func(t *testing.T, r *release, exe string)) 
 // test does not run.
 func (r *release) binary(t *testing.T) string {
 	t.Helper()
-	if *r.prebuilt != "" {
-		return *r.prebuilt
+	if r != previousRelease {
+		needLong(t, "builds release "+r.version)
+	}
+	if *releaseDir != "" {
+		return filepath.Join(*releaseDir, "ostraka-"+r.version)
 	}
 	r.once.Do(func() { r.exe, r.notRun, r.err = buildRelease(r.commit) })
 	if r.err != nil {
