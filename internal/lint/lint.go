@@ -2,7 +2,8 @@
 // import which, and which modules must never be linked. Its test applies the rules to the source
 // tree, and `make lint` runs that test.
 //
-// The package does not parse source code. It checks the import graph that `go list` prints.
+// The rules apply to the import graph that `go list` prints. Further tests of this package check the
+// manual, and limit the growth of the public API and of the largest types.
 package lint
 
 import (

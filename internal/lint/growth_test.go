@@ -1,0 +1,115 @@
+package lint
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// maxMethods is the highest number of methods that a type in server or its subpackages may declare.
+// A type that needs more has several jobs: move one of them into a feature module or a package.
+const maxMethods = 40
+
+// largestTypes gives the number of methods that the largest types may have. Lower a limit when you
+// remove methods, and never raise one.
+var largestTypes = map[string]int{
+	"cluster.Control": 203,
+	"disk.Drive":      172,
+	"object.Store":    190,
+	"s3api.call":      184,
+}
+
+// maxNolint is the number of directives for linters that the project does not run. Never raise it.
+const maxNolint = 207
+
+// eachGoFile calls visit with the path and the text of every Go file of the module.
+func eachGoFile(t *testing.T, visit func(file, text string)) {
+	t.Helper()
+	tree := os.DirFS(root(t))
+	err := fs.WalkDir(tree, ".", func(file string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && isGenerated(file):
+			return fs.SkipDir
+		case path.Ext(file) == ".go":
+			visit(file, readText(t, tree, file))
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTypesDoNotExceedTheirMethodLimits(t *testing.T) {
+	counts := map[string]int{}
+	eachGoFile(t, func(name, text string) {
+		if strings.HasSuffix(name, "_test.go") {
+			return
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, decl := range file.Decls {
+			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv != nil {
+				receiver, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*"), "[")
+				counts[path.Dir(name)+"."+receiver]++
+			}
+		}
+	})
+	for name := range largestTypes {
+		if counts[name] == 0 {
+			t.Errorf("found no methods of %s", name)
+		}
+	}
+	for name, n := range counts {
+		limit, limited := largestTypes[name]
+		if strings.HasPrefix(name, "server.") || strings.HasPrefix(name, "server/") {
+			limit, limited = maxMethods, true
+		}
+		if limited && n > limit {
+			t.Errorf("%s has %d methods, and the limit is %d: give the new work its own type", name, n, limit)
+		}
+	}
+}
+
+func TestNoNewNolintDirectives(t *testing.T) {
+	const directive = "//" + "nolint:"
+	count := 0
+	eachGoFile(t, func(_, text string) { count += strings.Count(text, directive) })
+	if count > maxNolint {
+		t.Errorf("found %d %s comments, want at most %d: the linters that they name do not run", count, directive, maxNolint)
+	}
+}
+
+// The importable packages of the releases must not move, and all later ones must be internal.
+func TestImportablePackagesAreThoseOfTheReleases(t *testing.T) {
+	released := strings.Fields(readText(t, os.DirFS("testdata"), "offered/packages"))
+	found := map[string]bool{}
+	eachGoFile(t, func(file, text string) {
+		dir := path.Dir(file)
+		if !strings.HasSuffix(file, "_test.go") && !strings.Contains("\n"+text, "\npackage main\n") &&
+			!slices.Contains(strings.Split(dir, "/"), "internal") {
+			found[dir] = true
+		}
+	})
+	for dir := range found {
+		if !slices.Contains(released, dir) {
+			t.Errorf("the package %s is new and importable: move it under an internal directory", dir)
+		}
+	}
+	for _, dir := range released {
+		if !found[dir] {
+			t.Errorf("the released package %s is missing", dir)
+		}
+	}
+}
