@@ -52,18 +52,6 @@ func (p *Peers) Load() (most int) {
 	return most
 }
 
-// Forget closes the client of a node that has left the cluster. A later call to Client creates a
-// new one.
-func (p *Peers) Forget(node [16]byte) {
-	p.mu.Lock()
-	cl := p.clients[node]
-	delete(p.clients, node)
-	p.mu.Unlock()
-	if cl != nil {
-		_ = cl.Close() // cannot fail
-	}
-}
-
 // Close closes all clients, and waits for them.
 func (p *Peers) Close() {
 	p.mu.Lock()
