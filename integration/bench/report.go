@@ -56,7 +56,6 @@ func (r report) sections() []section {
 		{manualPage, "results", table(r.mainRows(), peersIn(r.mainRows()))},
 		{manualPage, "https", table(r[httpsSuite], peersIn(r[httpsSuite]))},
 		{manualPage, "latency", latencyTable(r[latencySuite])},
-		{manualPage, "baseline", baselineTable(slices.Concat(r.mainRows(), r[latencySuite]))},
 	}
 }
 
@@ -64,7 +63,9 @@ func (r report) chart() string { return rateChart(r.mainRows(), peersIn(r.mainRo
 
 func (r report) String() string {
 	var b strings.Builder
-	for _, s := range r.sections() {
+	// The comparison with another Ostraka build is printed, but is not part of the manual.
+	baseline := section{name: "baseline", table: baselineTable(slices.Concat(r.mainRows(), r[latencySuite]))}
+	for _, s := range append(r.sections(), baseline) {
 		if s.table != "" {
 			fmt.Fprintf(&b, "\n%s:\n\n%s", s.name, s.table)
 		}

@@ -46,13 +46,15 @@ func TestPublishReplacesOnlyGeneratedTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line, name := range map[string]string{
-		"| GET 4 KiB | 7.0 (7.0–7.0) | **3.0** (3.0–3.0) | 7.0 (7.0–7.0) | **3.0** (3.0–3.0) |\n":       readme,
+		"| GET 4 KiB | 7.0 | **3.0** | 7.0 | **3.0** |\n":                                               readme,
 		"| 6.0 (6.0–6.0) | 0.50 (0.50–0.50) | 0.50 (0.50–0.50) | **3.0** (3.0–3.0) | 1.0 (1.0–1.0) |\n": manualPage,
-		"| 4 (1 ms, one slow node) | GET 4 KiB | 7.0 (7.0–7.0) | **3.0** (3.0–3.0) |\n":                 manualPage,
 	} {
 		if n := strings.Count(read(root, name), line); n != 1 {
 			t.Errorf("%s contains %q %d times, want once", name, line, n)
 		}
+	}
+	if want := "| 4 (1 ms, one slow node) | GET 4 KiB | 7.0 (7.0–7.0) | **3.0** (3.0–3.0) |\n"; !strings.Contains(second.String(), want) {
+		t.Errorf("the printed report does not contain the baseline row %q:\n%s", want, second)
 	}
 	prose := func(text string) []string {
 		return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return line == "" || line[0] == '|' || line == "Not measured." })
