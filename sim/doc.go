@@ -1,4 +1,6 @@
-// Package sim is the second tier of the simulation. It runs the whole store, from the drives to the
+// Package sim is level L2 of the fault tests (docs/internals/testing.md).
+//
+// It runs the whole store, from the drives to the
 // S3 endpoint, in one process inside testing/synctest. Time is virtual. The drives are in-memory
 // file systems whose crash clones keep synced data and lose the rest at random.
 //
@@ -25,10 +27,10 @@
 //   - Every shard is referenced by a record, and every shard file by a row. After everything is
 //     deleted, no drive has a shard row or file.
 //
-// A seed reproduces the schedule but not the exact run, because goroutine order, map order and
+// A seed reproduces the faults but not the exact run, because goroutine order, map order and
 // random IDs do not derive from it. To reproduce a failure, repeat its seed:
 //
-//	go test ./sim -run TestSim -count 50 -failfast -args -seed N -keep DIR
+//	go test ./sim -run 'TestSim$' -count 50 -failfast -args -seed N -keep DIR
 //
 // # Faults and checks
 //
@@ -111,7 +113,7 @@
 //
 // # Replication
 //
-// TestSimReplication runs two stores (sites), of which the first is a cluster for every third seed.
+// TestSimReplication runs two or three stores (sites), of which the first is a cluster for every third seed.
 // A versioned bucket is replicated one way or, for even seeds, both ways. An unversioned bucket is
 // mirrored. Both sites suffer faults, and the link between them is cut, delays requests and loses
 // responses. Whenever a watermark or a wait claims that a change was delivered, the other site must
