@@ -14,9 +14,11 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -27,15 +29,21 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-// version is set by the linker, or by main.
+// nextRelease is the number of the coming release. A build without a Git tag reports it.
+const nextRelease = "v0.5.0"
+
+// version is a Git tag or a commit that the linker sets. main replaces it with the result of
+// versionOf.
 var version = unknown
 
 const unknown = "unknown"
 
+// pseudoVersion matches the module versions that Go derives from a commit without a tag.
+var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})(\+dirty)?$`)
+
 func main() {
-	if info, ok := debug.ReadBuildInfo(); ok && version == unknown {
-		version = versionOf(info)
-	}
+	info, _ := debug.ReadBuildInfo()
+	version = versionOf(version, info)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	p := process{name: filepath.Base(os.Args[0]), args: os.Args[1:], environ: environ(),
 		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, interrupted: stop, terminal: terminal}
@@ -44,25 +52,23 @@ func main() {
 	os.Exit(code)
 }
 
-// versionOf returns the module version recorded by the Go toolchain, or the commit if there is
-// none.
-func versionOf(info *debug.BuildInfo) string {
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
-	revision, dirty := "", ""
-	for _, s := range info.Settings {
-		switch {
-		case s.Key == "vcs.revision":
-			revision = s.Value[:min(len(s.Value), 12)]
-		case s.Key == "vcs.modified" && s.Value == "true":
-			dirty = "-dirty"
+// versionOf returns the tag of a build, or else nextRelease and the commit, such as
+// v0.5.0-dev+0123abcd. It prefers the linker's value to the one that the Go toolchain recorded in
+// info, which may be nil.
+func versionOf(linked string, info *debug.BuildInfo) string {
+	if linked == unknown && info != nil && strings.HasPrefix(info.Main.Version, "v") {
+		linked = info.Main.Version
+		if m := pseudoVersion.FindStringSubmatch(linked); m != nil {
+			linked = m[1] + strings.Replace(m[2], "+", "-", 1)
 		}
 	}
-	if revision == "" {
-		return unknown
+	switch {
+	case strings.HasPrefix(linked, "v"):
+		return linked
+	case linked == unknown:
+		return nextRelease + "-dev"
 	}
-	return revision + dirty
+	return nextRelease + "-dev+" + linked
 }
 
 // process gives commands access to their environment, so that tests can replace it.

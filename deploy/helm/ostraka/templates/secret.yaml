@@ -1,6 +1,6 @@
 {{- /*
 Anyone with the cluster secret can join as a node. The rollout controller generates it, so that
-rendering the chart always gives the same result. Version 0.1.0 of the chart generated it here, and
+rendering the chart always gives the same result. The chart of release 0.2.0 generated it here, and
 such a Secret remains part of its release.
 */}}
 {{- $name := printf "%s-cluster" (include "ostraka.name" .) }}
