@@ -16,10 +16,10 @@ var flagMutations = flag.Bool("mutations", false, "rebuild the disaster simulati
 func TestSimDisasterMutations(t *testing.T) {
 	for _, m := range []struct{ name, file, from, to, want string }{
 		{"corrupt shards count as intact", "upkeep/heal/audit.go",
-			"case errs.Is(err, errs.Corrupt):\n\t\t\tis = max(is, shardPossible)", "case errs.Is(err, errs.Corrupt):\nreturn shardIntact",
+			"case errs.Is(err, errs.Corrupt):\n\t\t\tevidence = max(evidence, shardUncertain)", "case errs.Is(err, errs.Corrupt):\nreturn shardIntact",
 			"is reported as safe"},
 		{"shards without a record are collected", "upkeep/heal/orphan.go",
-			"if h.Losses().HoldsShards(", "if false && h.Losses().HoldsShards(", "has deleted a shard"},
+			"if o.Losses().HoldsShards(", "if false && o.Losses().HoldsShards(", "has deleted a shard"},
 		{"a rolled-back drive votes", "server/engine/returning.go",
 			"w.Advance(ctx, idle)", "_, _ = w, ctx", "in service after a rollback"},
 	} {

@@ -17,19 +17,20 @@ import (
 )
 
 const (
-	auditAtOnce = 8 // registers that an audit verifies concurrently
-	// auditTries is the number of attempts per register. An attempt can find too few shards because the
-	// write is still in flight, or because the shards are being moved.
-	auditTries = 3
+	auditConcurrency = 8 // registers that an audit verifies concurrently
+	// auditAttempts is the number of attempts per register. An attempt can find too few shards
+	// because the write is still in flight, or because the shards are being moved.
+	auditAttempts = 3
 	// maxAuditFindings is the number of findings after which an audit stops, because the answer is clear.
 	maxAuditFindings = 32
 )
 
-// reliance is the extent to which data needs the drives that are to be removed, in ascending order.
-type reliance uint8
+// driveDependence is the extent to which data needs the drives that are to be removed, in ascending
+// order.
+type driveDependence uint8
 
 const (
-	independent reliance = iota
+	independent driveDependence = iota
 	weakened
 	unverified
 	dependent
@@ -38,13 +39,13 @@ const (
 // audit is a call of Audit in progress.
 type audit struct {
 	*work.Env
-	drives     map[uint16]node.Drive // the online drives
-	rebuilding map[uint16]bool
-	without    []uint16
+	onlineDrives  map[uint16]node.Drive // the online drives
+	rebuilding    map[uint16]bool
+	removedDrives []uint16
 
-	mu     sync.Mutex      // guards the fields below
-	found  map[string]bool // registers that are counted in result
-	result health.Audit
+	mu      sync.Mutex      // guards the fields below
+	counted map[string]bool // registers that are counted in result
+	result  health.Audit
 }
 
 // Audit verifies that the registers on the work lists of the online drives, local or remote, can be
@@ -53,106 +54,114 @@ type audit struct {
 //
 // Audit judges each register by its current shards instead of waiting for its repair. It therefore
 // succeeds under a write load that never lets the lists become empty.
-func Audit(ctx context.Context, e *work.Env, online map[uint16]node.Drive, rebuilding map[uint16]bool, without []uint16) health.Audit {
-	var silent []uint16
-	a := &audit{Env: e, drives: online, rebuilding: rebuilding, without: without, found: map[string]bool{}}
+func Audit(
+	ctx context.Context, env *work.Env, online map[uint16]node.Drive, rebuilding map[uint16]bool,
+	removedDrives []uint16,
+) health.Audit {
+	var unresponsive []uint16
+	a := &audit{Env: env, onlineDrives: online, rebuilding: rebuilding, removedDrives: removedDrives, counted: map[string]bool{}}
 	var running sync.WaitGroup
-	slots, complete := make(chan struct{}, auditAtOnce), true
+	slots, complete := make(chan struct{}, auditConcurrency), true
 	// A decision moves a register from the first list to the second, so the opposite order could miss it.
-	for _, read := range []listReader{readUnsettled, readRepairs} {
-		silent = append(silent, a.eachListed(ctx, read, func(row metadata.RepairRow) bool {
-			if complete = complete && ctx.Err() == nil && !a.hasEnough(); complete && a.isSuspect(row) {
+	for _, readList := range []listReader{readUnsettled, readRepairs} {
+		unresponsive = append(unresponsive, a.forEachListedRegister(ctx, readList, func(row metadata.RepairRow) bool {
+			if complete = complete && ctx.Err() == nil && !a.hasEnoughFindings(); complete && a.isSuspect(row) {
 				slots <- struct{}{}
 				running.Go(func() {
 					defer func() { <-slots }()
-					a.check(ctx, row.Address)
+					a.auditRegister(ctx, row.Address)
 				})
 			}
 			return complete
 		})...)
 	}
 	running.Wait()
-	a.result.Without, a.result.Complete = without, complete && ctx.Err() == nil
-	slices.Sort(silent)
-	a.result.Silent = slices.Compact(silent)
+	a.result.Without, a.result.Complete = removedDrives, complete && ctx.Err() == nil
+	slices.Sort(unresponsive)
+	a.result.Silent = slices.Compact(unresponsive)
 	return a.result
 }
 
-func (a *audit) removes(num uint16) bool { return slices.Contains(a.without, num) }
-func (a *audit) remains(num uint16) bool { return a.drives[num] != nil && !a.removes(num) }
+func (a *audit) isRemoved(num uint16) bool   { return slices.Contains(a.removedDrives, num) }
+func (a *audit) isRemaining(num uint16) bool { return a.onlineDrives[num] != nil && !a.isRemoved(num) }
 
-func (a *audit) hasEnough() bool {
+func (a *audit) hasEnoughFindings() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return len(a.found) >= maxAuditFindings
+	return len(a.counted) >= maxAuditFindings
 }
 
 // isSuspect reports whether a row casts doubt on a drive that the decision relies on. The rows that
 // accumulate while a drive is offline list only that drive, and need no verification.
 func (a *audit) isSuspect(row metadata.RepairRow) bool {
-	l := a.Layout()
-	g := l.Group(l.PartitionOf(row.Address.Bucket, row.Address.Key))
-	all := true // A row that lists every member also stands for chunks in other partitions.
-	for pos, num := range g.Drives {
+	layout := a.Layout()
+	group := layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key))
+	allListed := true // A row that lists every member also stands for chunks in other partitions.
+	for pos, num := range group.Drives {
 		listed := slices.Contains(row.Positions, uint8(pos))
-		if listed && a.remains(num) && !a.rebuilding[num] {
+		if listed && a.isRemaining(num) && !a.rebuilding[num] {
 			return true
 		}
-		all = all && listed
+		allListed = allListed && listed
 	}
-	return all || len(row.Positions) == 0
+	return allListed || len(row.Positions) == 0
 }
 
-// check verifies one register and adds it to the result.
-func (a *audit) check(ctx context.Context, addr metadata.Address) {
-	is := a.verifyRegister(ctx, addr)
-	if is == independent {
+// auditRegister verifies one register and adds it to the result.
+func (a *audit) auditRegister(ctx context.Context, addr metadata.Address) {
+	dependence := a.verifyRegister(ctx, addr)
+	if dependence == independent {
 		return
 	}
 	if _, exists, err := a.Buckets.BucketEpoch(ctx, addr.Bucket); err == nil && !exists {
 		return
 	}
-	for try := 1; try < auditTries && retry.Sleep(ctx, markSettleTime); try++ {
-		if is = a.verifyRegister(ctx, addr); is == independent {
+	for attempt := 1; attempt < auditAttempts && retry.Sleep(ctx, markSettleTime); attempt++ {
+		if dependence = a.verifyRegister(ctx, addr); dependence == independent {
 			return
 		}
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	key := string(append(addr.AppendTo(nil), byte(is)))
-	if !a.found[key] {
-		f := [...]*health.Finding{weakened: &a.result.Weakened, unverified: &a.result.Unverified, dependent: &a.result.Dependent}[is]
-		a.found[key], f.Count, f.Example = true, f.Count+1, fmt.Sprintf("bucket %d, key %q", addr.Bucket, addr.Key)
+	key := string(append(addr.AppendTo(nil), byte(dependence)))
+	if !a.counted[key] {
+		finding := [...]*health.Finding{weakened: &a.result.Weakened, unverified: &a.result.Unverified,
+			dependent: &a.result.Dependent}[dependence]
+		a.counted[key], finding.Count, finding.Example = true, finding.Count+1,
+			fmt.Sprintf("bucket %d, key %q", addr.Bucket, addr.Key)
 	}
 }
 
-func (a *audit) verifyRegister(ctx context.Context, addr metadata.Address) (is reliance) {
-	l := a.Layout()
-	g := l.Group(l.PartitionOf(addr.Bucket, addr.Key))
-	views := a.candidates(ctx, g, addr)
+func (a *audit) verifyRegister(ctx context.Context, addr metadata.Address) (dependence driveDependence) {
+	layout := a.Layout()
+	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
+	views := a.candidateStates(ctx, group, addr)
 	if views == nil {
 		return unverified
 	}
 	for _, view := range views {
-		err := a.Bodies(ctx, g, addr, view, func(d *metadata.Data) error {
-			for i := uint32(0); i < d.Chunks() && is != dependent && ctx.Err() == nil; i++ {
-				is = max(is, a.verifyChunk(ctx, work.ChunkGroup(l, g, d, i), d, work.ChunkOf(addr, d, i)))
+		err := a.Bodies(ctx, group, addr, view, func(data *metadata.Data) error {
+			for chunkIndex := uint32(0); chunkIndex < data.Chunks() && dependence != dependent && ctx.Err() == nil; chunkIndex++ {
+				dependence = max(dependence,
+					a.verifyChunk(ctx, work.ChunkGroup(layout, group, data, chunkIndex), data,
+						work.ChunkOf(addr, data, chunkIndex)))
 			}
 			return ctx.Err()
 		})
 		if err != nil {
-			is = max(is, unverified)
+			dependence = max(dependence, unverified)
 		}
 	}
-	return is
+	return dependence
 }
 
-// candidates returns the states of a register that a read could return, or nil if they are unknown.
-// Without a write quorum, a read cannot settle an interrupted write, so the members' rows are used.
-func (a *audit) candidates(ctx context.Context, g placement.Group, addr metadata.Address) []*metadata.View {
-	members := slices.DeleteFunc(slices.Clone(g.Drives), func(num uint16) bool { return a.drives[num] == nil })
-	if len(members) >= g.Quorum.W {
-		view, err := a.Meta.Read(ctx, g, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+// candidateStates returns the states of a register that a read could return, or nil if they are
+// unknown. Without a write quorum, a read cannot settle an interrupted write, so the members' rows
+// are used.
+func (a *audit) candidateStates(ctx context.Context, group placement.Group, addr metadata.Address) []*metadata.View {
+	members := slices.DeleteFunc(slices.Clone(group.Drives), func(num uint16) bool { return a.onlineDrives[num] == nil })
+	if len(members) >= group.Quorum.W {
+		view, err := a.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 		if err != nil {
 			return nil
 		}
@@ -160,55 +169,58 @@ func (a *audit) candidates(ctx context.Context, g placement.Group, addr metadata
 	}
 	views, replies := []*metadata.View{}, 0
 	for _, num := range members {
-		header := metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: ^uint64(0)}
-		r, err := a.drives[num].Read(ctx, &metadata.ReadRequest{Header: header, Address: addr})
+		header := metadata.Header{Drive: num, Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: ^uint64(0)}
+		reply, err := a.onlineDrives[num].Read(ctx, &metadata.ReadRequest{Header: header, Address: addr})
 		if err != nil {
 			continue
 		}
 		replies++
-		if r.Row != nil && !slices.ContainsFunc(views, func(v *metadata.View) bool { return v.State.ID == r.Row.State.ID }) {
-			views = append(views, &metadata.View{State: &r.Row.State, Ballot: r.Row.Ballot})
+		if reply.Row != nil && !slices.ContainsFunc(views,
+			func(v *metadata.View) bool { return v.State.ID == reply.Row.State.ID }) {
+			views = append(views, &metadata.View{State: &reply.Row.State, Ballot: reply.Row.Ballot})
 		}
 	}
-	if replies < g.Quorum.R {
+	if replies < group.Quorum.R {
 		return nil
 	}
 	return views
 }
 
 // verifyChunk reads the shards of a chunk on the remaining drives, until it has found enough.
-func (a *audit) verifyChunk(ctx context.Context, g placement.Group, d *metadata.Data, c erasure.Chunk) reliance {
-	places, err := work.PlacesOf(g, d)
+func (a *audit) verifyChunk(
+	ctx context.Context, group placement.Group, data *metadata.Data, chunk erasure.Chunk,
+) driveDependence {
+	positions, err := work.PlacesOf(group, data)
 	if err != nil {
 		return unverified
 	}
-	holders := make([][]uint16, len(places)) // by shard: the source drive of a move, and the member
-	k, want := int(d.Profile.Data), 0
-	for j, pos := range places {
-		holders[j] = []uint16{g.Drives[pos]}
-		if former, ok := g.FormerAt(pos); ok {
-			holders[j] = []uint16{former, g.Drives[pos]}
+	holders := make([][]uint16, len(positions)) // by shard: the source drive of a move, and the member
+	k, required := int(data.Profile.Data), 0
+	for shardIndex, pos := range positions {
+		holders[shardIndex] = []uint16{group.Drives[pos]}
+		if source, ok := group.FormerAt(pos); ok {
+			holders[shardIndex] = []uint16{source, group.Drives[pos]}
 		}
-		for _, num := range holders[j] {
-			if a.removes(num) && a.drives[num] != nil {
-				want = placement.ShardQuorum(d.Profile, g.Spread)
-			} else if a.removes(num) {
-				want = max(want, k)
+		for _, num := range holders[shardIndex] {
+			if a.isRemoved(num) && a.onlineDrives[num] != nil {
+				required = placement.ShardQuorum(data.Profile, group.Spread)
+			} else if a.isRemoved(num) {
+				required = max(required, k)
 			}
 		}
 	}
-	var shards [shardIntact + 1]int
-	for j := 0; j < len(holders) && shards[shardIntact] < want; j++ {
-		shards[a.verifyShard(ctx, holders[j], c, j)]++
+	var shardCounts [shardIntact + 1]int
+	for shardIndex := 0; shardIndex < len(holders) && shardCounts[shardIntact] < required; shardIndex++ {
+		shardCounts[a.verifyShard(ctx, holders[shardIndex], chunk, shardIndex)]++
 	}
-	switch intact := shards[shardIntact]; {
-	case intact >= want:
+	switch intact := shardCounts[shardIntact]; {
+	case intact >= required:
 		return independent
 	case intact >= k:
 		return weakened
-	case intact+shards[shardUnread] >= k:
+	case intact+shardCounts[shardUnreachable] >= k:
 		return unverified
-	case len(holders)-shards[shardMissing] < k:
+	case len(holders)-shardCounts[shardMissing] < k:
 		return independent // The data is already lost, and must not block the rebuild of other data.
 	}
 	return dependent
@@ -218,26 +230,26 @@ func (a *audit) verifyChunk(ctx context.Context, g placement.Group, d *metadata.
 type shardEvidence uint8
 
 const (
-	shardMissing  shardEvidence = iota
-	shardPossible               // partly damaged, or on a drive that does not count
-	shardUnread                 // on a remaining drive that failed to respond
+	shardMissing     shardEvidence = iota
+	shardUncertain                 // partly damaged, or on a drive that does not count
+	shardUnreachable               // on a remaining drive that failed to respond
 	shardIntact
 )
 
-func (a *audit) verifyShard(ctx context.Context, holders []uint16, c erasure.Chunk, j int) (is shardEvidence) {
+func (a *audit) verifyShard(ctx context.Context, holders []uint16, chunk erasure.Chunk, shardIndex int) (evidence shardEvidence) {
 	for _, num := range holders {
-		if !a.remains(num) {
-			is = max(is, shardPossible)
+		if !a.isRemaining(num) {
+			evidence = max(evidence, shardUncertain)
 			continue
 		}
-		switch err := a.drives[num].VerifyShard(ctx, c, j, func(context.Context, int) error { return nil }); {
+		switch err := a.onlineDrives[num].VerifyShard(ctx, chunk, shardIndex, func(context.Context, int) error { return nil }); {
 		case err == nil:
 			return shardIntact
 		case errs.Is(err, errs.Corrupt):
-			is = max(is, shardPossible)
+			evidence = max(evidence, shardUncertain)
 		case !errs.Is(err, errs.NotFound):
-			is = shardUnread
+			evidence = shardUnreachable
 		}
 	}
-	return is
+	return evidence
 }

@@ -10,74 +10,75 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// catchUpFor is how long after a drive's return the writes that it missed are repaired with
+// catchUpPeriod is how long after a drive's return the writes that it missed are repaired with
 // priority. The limit keeps the backlog of a long absence from slowing down requests for hours.
-const catchUpFor = 15 * time.Minute
+const catchUpPeriod = 15 * time.Minute
 
 // prioritize gives priority to the repairs of a drive that has just returned. A running pass ends
 // early, so that the next one starts with these repairs.
-func (h *Passes) prioritize(num uint16) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.returnedAt[num] = h.Now()
-	h.returns.Add(1)
+func (p *Passes) prioritize(num uint16) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.returnedAt[num] = p.Now()
+	p.driveReturns.Add(1)
 }
 
-// catchingUp returns the online drives that came back no more than catchUpFor ago. The caller must
-// hold h.mu.
-func (h *Passes) catchingUp(now time.Time, here map[uint16]bool) (list []uint16) {
-	for num, at := range h.returnedAt {
+// catchingUpDrives returns the online drives that came back no more than catchUpPeriod ago. The
+// caller must hold p.mu.
+func (p *Passes) catchingUpDrives(now time.Time, online map[uint16]bool) (drives []uint16) {
+	for num, returnedAt := range p.returnedAt {
 		switch {
-		case now.Sub(at) > catchUpFor:
-			delete(h.returnedAt, num)
-		case here[num]:
-			list = append(list, num)
+		case now.Sub(returnedAt) > catchUpPeriod:
+			delete(p.returnedAt, num)
+		case online[num]:
+			drives = append(drives, num)
 		}
 	}
-	return list
+	return drives
 }
 
 // missedBy reports whether the task's repair rows list one of the given drives.
-func (t *task) missedBy(l *placement.Layout, drives []uint16) bool {
+func (task *repairTask) missedBy(layout *placement.Layout, drives []uint16) bool {
 	if len(drives) == 0 {
 		return false
 	}
-	g := l.Group(l.PartitionOf(t.Addr.Bucket, t.Addr.Key))
-	return slices.ContainsFunc(t.positions, func(p uint8) bool {
-		return int(p) < len(g.Drives) && slices.Contains(drives, g.Drives[p])
+	group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
+	return slices.ContainsFunc(task.positions, func(pos uint8) bool {
+		return int(pos) < len(group.Drives) && slices.Contains(drives, group.Drives[pos])
 	})
 }
 
-// lists reports whether the task's repair rows list all of the given member indexes.
-func (t *task) lists(positions []uint8) bool {
-	return !slices.ContainsFunc(positions, func(p uint8) bool { return !slices.Contains(t.positions, p) })
+// listsPositions reports whether the task's repair rows list all of the given member indexes.
+func (task *repairTask) listsPositions(positions []uint8) bool {
+	return !slices.ContainsFunc(positions, func(pos uint8) bool { return !slices.Contains(task.positions, pos) })
 }
 
 // listedRepairs returns the registers that have repair rows on the given drives, by key. The result
 // can be incomplete.
-func (h *Passes) listedRepairs(ctx context.Context, drives []node.Drive) map[string]*task {
-	by := map[string]*task{}
-	get := func(a metadata.Address) *task {
-		k := string(a.AppendTo(nil))
-		if by[k] == nil {
-			by[k] = &task{Addr: a, Key: k}
+func (p *Passes) listedRepairs(ctx context.Context, drives []node.Drive) map[string]*repairTask {
+	tasks := map[string]*repairTask{}
+	taskFor := func(addr metadata.Address) *repairTask {
+		key := string(addr.AppendTo(nil))
+		if tasks[key] == nil {
+			tasks[key] = &repairTask{Addr: addr, Key: key}
 		}
-		return by[k]
+		return tasks[key]
 	}
-	for _, d := range drives {
+	for _, drive := range drives {
 		// If this misses a register, the caller just queues that register again.
-		_ = h.repairsOf(ctx, d, get, by)
+		_ = p.readAllRepairRows(ctx, drive, taskFor, tasks)
 	}
-	return by
+	return tasks
 }
 
-// rank returns the primary sort key of a task; remaining redundancy is the secondary key. Registers
-// that have no redundancy left come first. Other writes that a returned drive missed come second.
-func (t *task) rank() int {
+// priorityClass returns the primary sort key of a task; remaining redundancy is the secondary key.
+// Registers that have no redundancy left come first. Other writes that a returned drive missed come
+// second.
+func (task *repairTask) priorityClass() int {
 	switch {
-	case t.spare <= 0:
+	case task.redundancy <= 0:
 		return 0
-	case t.catchUp:
+	case task.catchUp:
 		return 1
 	}
 	return 2

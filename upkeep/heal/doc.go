@@ -4,7 +4,7 @@
 //
 // # Work lists
 //
-// All work lists are stored durably on the drives (lists.go). There are three:
+// All work lists are stored durably on the drives (worklists.go). There are three:
 //
 //   - Repair rows: a member of a register's partition is missing the row or a shard.
 //   - Unsettled marks: a write was accepted, and a crash may have occurred before its decision.
@@ -47,6 +47,6 @@
 // Dead data is deleted through the work lists (garbage.go). Once a day, according to a timestamp on
 // each drive, unreferenced shards older than a day are examined (orphan.go). They are deleted if a
 // consensus round on their register shows that no write can still reference them. A tombstone is
-// dropped soon after the deletion, once all members have it as decided (tomb.go). If too few drives
-// respond, nothing is deleted: the item is counted as blocked and retried.
+// dropped soon after the deletion, once all members have it as decided (tombstones.go). If
+// too few drives respond, nothing is deleted: the item is counted as blocked and retried.
 package heal

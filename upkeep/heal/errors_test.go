@@ -17,7 +17,7 @@ func TestFullIsFoundAmongOtherErrors(t *testing.T) {
 		{nil, false}, {other, false}, {full1, true}, {errs.Wrap("x", full1), true}, {errs.As("x", errs.Drive, full1), true},
 		{errs.Wrap("x", errors.Join(other, errs.Wrap("y", full1))), true}, {errors.Join(other, other), false},
 	} {
-		if got := full(c.err); got != c.want {
+		if got := isDriveFull(c.err); got != c.want {
 			t.Errorf("%v: %v", c.err, got)
 		}
 	}

@@ -8,41 +8,43 @@ import (
 
 // These declarations export internals for this package's tests.
 
-const Changed = changed
+const Changed = changedConcurrently
 
-const FirstPause = firstPause
+const FirstPause = minBackoff
 
-const SettlesWithin = settlesWithin
+const SettlesWithin = settleTimeout
 
-const Whole = whole
+const Whole = fullyRepaired
 
-type Task = task
+type Task = repairTask
 
-func TaskOf(a metadata.Address) *task { return &task{Addr: a, Key: string(a.AppendTo(nil))} }
+func TaskOf(addr metadata.Address) *repairTask {
+	return &repairTask{Addr: addr, Key: string(addr.AppendTo(nil))}
+}
 
-func (h *Passes) Gather(ctx context.Context) ([]*task, error) { return h.readWorkLists(ctx) }
+func (p *Passes) Gather(ctx context.Context) ([]*repairTask, error) { return p.readWorkLists(ctx) }
 
-func (h *Repairs) Register(ctx context.Context, t *task) (outcome, error) {
-	return h.repairRegister(ctx, t)
+func (r *Repairs) Register(ctx context.Context, task *repairTask) (repairOutcome, error) {
+	return r.repairRegister(ctx, task)
 }
 
 // Remember sets the limit on tracked tombstones.
-func (h *Tombs) Remember(most int) { h.most = most }
+func (t *Tombs) Remember(limit int) { t.maxCandidates = limit }
 
 // Remembered returns the number of tracked tombstones.
-func (h *Tombs) Remembered() int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return len(h.at)
+func (t *Tombs) Remembered() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.candidates)
 }
 
 // Order returns the keys of the tasks in the order in which a pass starts them.
-func Order(list []*task) (keys []string) {
-	for _, t := range newQueue(list).unknown {
-		keys = append(keys, string(t.Addr.Key))
+func Order(tasks []*repairTask) (keys []string) {
+	for _, task := range newTaskQueue(tasks).unmeasured {
+		keys = append(keys, string(task.Addr.Key))
 	}
 	return keys
 }
 
 // SetRetryLimit sets how many skipped shards of each kind are listed per drive.
-func (h *Orphans) SetRetryLimit(n int) { h.retryLimit = n }
+func (o *Orphans) SetRetryLimit(n int) { o.retryLimit = n }

@@ -8,13 +8,13 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// room tracks full drives. Registers that are blocked by a full drive back off exponentially, and
-// are retried immediately once the drive has free space.
-type room struct {
-	short bool            // a repair has failed with errs.Full since the last poll
-	full  map[uint16]bool // local drives that were full at the last poll
-	again bool            // a drive has free space again, and the retries have not been triggered
-	told  time.Time
+// freeSpaceState tracks full drives. Registers that are blocked by a full drive back off
+// exponentially, and are retried immediately once the drive has free space.
+type freeSpaceState struct {
+	repairHitFull bool            // a repair has failed with errs.Full since the last poll
+	fullDrives    map[uint16]bool // local drives that were full at the last poll
+	retryDue      bool            // a drive has free space again, and the retries have not been triggered
+	lastRetry     time.Time
 }
 
 // fullRetryInterval is the minimum interval between two retries that are triggered by a drive
@@ -24,32 +24,32 @@ const fullRetryInterval = time.Minute
 
 // pollFreeSpace detects local drives that are no longer full. It queries the drives only while
 // repairs are waiting for free space.
-func (h *Passes) pollFreeSpace(ctx context.Context, local []node.Drive) {
-	h.mu.Lock()
-	ask := h.room.short || len(h.room.full) > 0
-	h.mu.Unlock()
+func (p *Passes) pollFreeSpace(ctx context.Context, local []node.Drive) {
+	p.mu.Lock()
+	needsPoll := p.freeSpace.repairHitFull || len(p.freeSpace.fullDrives) > 0
+	p.mu.Unlock()
 	full := make(map[uint16]bool)
-	for i := 0; ask && i < len(local); i++ {
-		if h.IsFull(ctx, local[i]) {
+	for i := 0; needsPoll && i < len(local); i++ {
+		if p.IsFull(ctx, local[i]) {
 			full[local[i].Num()] = true
 		}
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := &h.room
-	r.again = r.again || r.short && len(full) == 0
-	for num := range r.full {
-		r.again = r.again || !full[num]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	space := &p.freeSpace
+	space.retryDue = space.retryDue || space.repairHitFull && len(full) == 0
+	for num := range space.fullDrives {
+		space.retryDue = space.retryDue || !full[num]
 	}
-	r.short, r.full = r.short && ctx.Err() != nil, full
-	now := h.Now()
-	if !r.again || !r.told.IsZero() && !work.Passed(now, r.told, fullRetryInterval) {
+	space.repairHitFull, space.fullDrives = space.repairHitFull && ctx.Err() != nil, full
+	now := p.Now()
+	if !space.retryDue || !space.lastRetry.IsZero() && !work.Passed(now, space.lastRetry, fullRetryInterval) {
 		return
 	}
-	r.again, r.told = false, now
-	for _, p := range h.retry {
-		if p.full {
-			p.until, p.length = time.Time{}, firstPause/2
+	space.retryDue, space.lastRetry = false, now
+	for _, retryState := range p.backoffs {
+		if retryState.driveFull {
+			retryState.until, retryState.delay = time.Time{}, minBackoff/2
 		}
 	}
 }

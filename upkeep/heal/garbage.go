@@ -17,182 +17,190 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// maxGraces limits the number of data IDs whose grace period is tracked.
-const maxGraces = 1 << 18
+// maxGracePeriods limits the number of data IDs whose grace period is tracked.
+const maxGracePeriods = 1 << 18
 
 // Garbage deletes dead data that a single drive cannot collect on its own.
 type Garbage struct {
 	*work.Env
-	Removed atomic.Uint64 // data IDs deleted from every drive that held them
-	graces  int           // maximum number of entries in the grace period map below
+	Removed    atomic.Uint64 // data IDs deleted from every drive that held them
+	maxTracked int           // maximum number of entries in the grace period map below
 
-	mu    sync.Mutex             // guards the fields below
-	since map[erasure.DataID]met // when each dead data ID was seen; graceOver limits the size
-	swept time.Time              // when stale entries were last pruned from the map above
+	mu           sync.Mutex                     // guards the fields below
+	gracePeriods map[erasure.DataID]gracePeriod // when each dead data ID was seen; graceExpired limits the size
+	lastPruned   time.Time                      // when stale entries were last pruned from the map above
 }
 
 // NewGarbage returns a Garbage. Grace periods are kept in memory and restart with each process.
-func NewGarbage(e *work.Env) *Garbage {
-	return &Garbage{Env: e, graces: maxGraces, since: make(map[erasure.DataID]met)}
+func NewGarbage(env *work.Env) *Garbage {
+	return &Garbage{Env: env, maxTracked: maxGracePeriods, gracePeriods: make(map[erasure.DataID]gracePeriod)}
 }
 
 // collectDeadList deletes the data in a register's dead list (State.Dead) that drives cannot
 // collect on their own. That is data with several chunks, and the parts of dead manifests. The
 // result done is false if any entry has to wait.
-func (h *Garbage) collectDeadList(ctx context.Context, a metadata.Address, st *metadata.State) (done bool, err error) {
-	if st == nil || a.Kind == metadata.KindPart && st.Current != nil {
+func (g *Garbage) collectDeadList(ctx context.Context, addr metadata.Address, state *metadata.State) (done bool, err error) {
+	if state == nil || addr.Kind == metadata.KindPart && state.Current != nil {
 		// while the upload is open, a completion may reference a part's replaced data
 		return true, nil
 	}
 	done = true
-	var fails []error
-	for i := range st.Dead {
-		d := &st.Dead[i]
-		if !spansDrives(d) {
+	var failures []error
+	for i := range state.Dead {
+		dead := &state.Dead[i]
+		if !spansDrives(dead) {
 			continue
 		}
-		if !h.graceOver(d.Data.ID) {
+		if !g.graceExpired(dead.Data.ID) {
 			done = false
 			continue
 		}
 		// Once a chosen state has released data, no proposal can reference that data again. It is
 		// therefore safe to delete it with a guard ballot that is higher than every real ballot.
-		err := h.dead(ctx, &metadata.GarbageRow{Address: a, Dead: *d, Guard: metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}})
+		err := g.deleteDeadData(ctx, &metadata.GarbageRow{Address: addr, Dead: *dead,
+			Guard: metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}})
 		if err != nil {
 			done = false
-			fails = append(fails, err)
+			failures = append(failures, err)
 			continue
 		}
-		h.forget(d.Data.ID)
+		g.recordDeletion(dead.Data.ID)
 	}
-	return done, errors.Join(fails...)
+	return done, errors.Join(failures...)
 }
 
-// dead deletes all shards of one piece of released data. If the data is a manifest, its parts are
-// deleted first. The entry is then removed from the register's list of released data (State.Dead).
-func (h *Garbage) dead(ctx context.Context, r *metadata.GarbageRow) error {
+// deleteDeadData deletes all shards of one piece of released data. If the data is a manifest, its
+// parts are deleted first. The entry is then removed from the register's list of released data
+// (State.Dead).
+func (g *Garbage) deleteDeadData(ctx context.Context, row *metadata.GarbageRow) error {
 	const op = "heal.dead"
-	l := h.Layout()
-	g := l.Group(l.PartitionOf(r.Address.Bucket, r.Address.Key))
-	epoch, ok, err := h.Buckets.BucketEpoch(ctx, r.Address.Bucket)
+	layout := g.Layout()
+	group := layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key))
+	epoch, bucketExists, err := g.Buckets.BucketEpoch(ctx, row.Address.Bucket)
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
-	if r.Dead.Manifest && ok {
-		if err := h.parts(ctx, l, g, epoch, &r.Address, r.Dead.Upload); err != nil {
+	if row.Dead.Manifest && bucketExists {
+		if err := g.deleteUpload(ctx, layout, group, epoch, &row.Address, row.Dead.Upload); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
-	var offline error
-	for i := range r.Dead.Data.Chunks() {
-		cg := g
-		if i > 0 {
-			cg = l.Group(l.ChunkPartition(r.Dead.Data.ID, i, g.Partition))
+	var offlineErr error
+	for chunkIndex := range row.Dead.Data.Chunks() {
+		chunkGroup := group
+		if chunkIndex > 0 {
+			chunkGroup = layout.Group(layout.ChunkPartition(row.Dead.Data.ID, chunkIndex, group.Partition))
 		}
-		for _, num := range work.Holders(cg) {
-			d, ok := h.Drive(num)
-			if _, there := l.Drive(num); !there || h.Retired(num) {
+		for _, num := range work.Holders(chunkGroup) {
+			drive, ok := g.Drive(num)
+			if _, inLayout := layout.Drive(num); !inLayout || g.Retired(num) {
 				continue // a current or previous member that is permanently lost
 			}
 			if !ok {
-				offline = errs.E(op, errs.Unavailable, "cannot finish garbage collection: a drive that might hold unused shards is offline")
+				offlineErr = errs.E(op, errs.Unavailable,
+					"cannot finish garbage collection: a drive that might hold unused shards is offline")
 				continue
 			}
-			if err := d.DeleteShard(ctx, r.Address, r.Dead.Data.ID, i, r.Guard); err != nil {
+			if err := drive.DeleteShard(ctx, row.Address, row.Dead.Data.ID, chunkIndex, row.Guard); err != nil {
 				return errs.Wrap(op, err)
 			}
 		}
 	}
-	if offline != nil {
-		return offline
+	if offlineErr != nil {
+		return offlineErr
 	}
-	if !ok {
+	if !bucketExists {
 		epoch = ^uint64(0) // The highest epoch passes the fence of the deleted bucket.
 	}
-	return errs.Wrap(op, h.clearDead(ctx, g, epoch, r))
+	return errs.Wrap(op, g.clearDead(ctx, group, epoch, row))
 }
 
-// parts removes the registers of an upload whose object was deleted. It first replaces the parts
-// with tombstones, which releases their data, and then the upload itself.
-func (h *Garbage) parts(ctx context.Context, l *placement.Layout, g placement.Group, epoch uint64, a *metadata.Address, upload metadata.UploadID) error {
+// deleteUpload removes the registers of an upload whose object was deleted. It first replaces the
+// parts with tombstones, which releases their data, and then the upload itself.
+func (g *Garbage) deleteUpload(
+	ctx context.Context, layout *placement.Layout, group placement.Group, epoch uint64, addr *metadata.Address,
+	upload metadata.UploadID,
+) error {
 	var offline []uint16
-	for _, d := range l.Drives() {
-		if _, ok := h.Drive(d.Num); !ok {
-			offline = append(offline, d.Num)
+	for _, member := range layout.Drives() {
+		if _, ok := g.Drive(member.Num); !ok {
+			offline = append(offline, member.Num)
 		}
 	}
-	cover, err := l.Cover(0, offline...)
+	cover, err := layout.Cover(0, offline...)
 	if err != nil {
 		return err
 	}
-	from := uint32(1)
+	nextPart := uint32(1)
 	for {
-		p, err := h.Meta.Scan(ctx, cover, metadata.ScanOptions{Kind: metadata.KindPart, Bucket: a.Bucket, BucketEpoch: epoch,
-			Prefix: a.Key, Upload: upload, From: from, Limit: 1000})
+		page, err := g.Meta.Scan(ctx, cover,
+			metadata.ScanOptions{Kind: metadata.KindPart, Bucket: addr.Bucket, BucketEpoch: epoch,
+				Prefix: addr.Key, Upload: upload, From: nextPart, Limit: 1000})
 		if err != nil {
 			return err
 		}
-		numbers := make([]int, len(p.Items))
-		for i := range p.Items {
-			numbers[i], from = int(p.Items[i].Address.Part), p.Items[i].Address.Part+1
+		partNumbers := make([]int, len(page.Items))
+		for i := range page.Items {
+			partNumbers[i], nextPart = int(page.Items[i].Address.Part), page.Items[i].Address.Part+1
 		}
-		if err := h.Buckets.DropParts(ctx, a.Bucket, a.Key, upload, numbers); err != nil {
+		if err := g.Buckets.DropParts(ctx, addr.Bucket, addr.Key, upload, partNumbers); err != nil {
 			return err
 		}
-		if !p.Truncated || len(p.Items) == 0 {
+		if !page.Truncated || len(page.Items) == 0 {
 			break
 		}
 	}
-	return h.writeTombstone(ctx, g, epoch, metadata.Address{Kind: metadata.KindUpload, Bucket: a.Bucket, Key: a.Key, Upload: upload})
+	return g.writeTombstone(ctx, group, epoch,
+		metadata.Address{Kind: metadata.KindUpload, Bucket: addr.Bucket, Key: addr.Key, Upload: upload})
 }
 
 // writeTombstone replaces a register's state with a tombstone. A register with noncurrent versions
 // is left unchanged. For an object register, writeTombstone is called only if the bucket has been
 // deleted, which means that the bucket was verified to have no versions.
-func (h *Garbage) writeTombstone(ctx context.Context, g placement.Group, epoch uint64, a metadata.Address) error {
-	_, err := h.Meta.Update(ctx, g, a, metadata.Operation{ID: newOpID(), BucketEpoch: epoch,
+func (g *Garbage) writeTombstone(ctx context.Context, group placement.Group, epoch uint64, addr metadata.Address) error {
+	_, err := g.Meta.Update(ctx, group, addr, metadata.Operation{ID: newOpID(), BucketEpoch: epoch,
 		Apply: func(base *metadata.State, _ []metadata.Version) (*metadata.Change, error) {
 			if base == nil || base.Current == nil || base.Older > 0 {
-				return nil, errNothing
+				return nil, errNoChange
 			}
-			if a.Kind == metadata.KindObject {
+			if addr.Kind == metadata.KindObject {
 				return &metadata.Change{NextSeq: base.NextSeq, Dead: base.Current.Dead()}, nil
 			}
 			// Data in a part's State.Dead list is not collected while the part exists. Clear the
 			// list, so that the data becomes garbage.
-			c := &metadata.Change{NextSeq: base.NextSeq}
+			change := &metadata.Change{NextSeq: base.NextSeq}
 			for i := range base.Dead {
-				c.ClearDead = append(c.ClearDead, base.Dead[i].Data.ID)
+				change.ClearDead = append(change.ClearDead, base.Dead[i].Data.ID)
 			}
-			return c, nil
+			return change, nil
 		}})
-	if errors.Is(err, errNothing) {
+	if errors.Is(err, errNoChange) {
 		return nil
 	}
 	return err
 }
 
-// errNothing stops an operation that has nothing to change.
-var errNothing = errs.E("heal.apply", errs.Precondition, "the metadata record needs no change")
+// errNoChange stops an operation that has nothing to change.
+var errNoChange = errs.E("heal.apply", errs.Precondition, "the metadata record needs no change")
 
 // clearDead removes an entry from its register's list of released data (State.Dead).
-func (h *Garbage) clearDead(ctx context.Context, g placement.Group, epoch uint64, r *metadata.GarbageRow) error {
-	_, err := h.Meta.Update(ctx, g, r.Address, metadata.Operation{ID: newOpID(), BucketEpoch: epoch,
+func (g *Garbage) clearDead(ctx context.Context, group placement.Group, epoch uint64, row *metadata.GarbageRow) error {
+	_, err := g.Meta.Update(ctx, group, row.Address, metadata.Operation{ID: newOpID(), BucketEpoch: epoch,
 		Apply: func(base *metadata.State, _ []metadata.Version) (*metadata.Change, error) {
 			if base == nil {
-				return nil, errNothing
+				return nil, errNoChange
 			}
 			listed := false
 			for i := range base.Dead {
-				listed = listed || base.Dead[i].Data.ID == r.Dead.Data.ID
+				listed = listed || base.Dead[i].Data.ID == row.Dead.Data.ID
 			}
 			if !listed {
-				return nil, errNothing
+				return nil, errNoChange
 			}
 			return &metadata.Change{Current: base.Current, Older: base.Older, NextSeq: base.NextSeq, NullSeq: base.NullSeq,
-				ClearDead: []erasure.DataID{r.Dead.Data.ID}}, nil
+				ClearDead: []erasure.DataID{row.Dead.Data.ID}}, nil
 		}})
-	if errors.Is(err, errNothing) {
+	if errors.Is(err, errNoChange) {
 		return nil
 	}
 	return err
@@ -205,71 +213,72 @@ func newOpID() metadata.OpID {
 	return metadata.OpID(binary.BigEndian.Uint64(b[:]) | 1)
 }
 
-// forget stops tracking the grace period of deleted data, and counts the deletion.
-func (h *Garbage) forget(id erasure.DataID) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.since, id)
-	h.Removed.Add(1)
+// recordDeletion stops tracking the grace period of deleted data, and counts the deletion.
+func (g *Garbage) recordDeletion(id erasure.DataID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.gracePeriods, id)
+	g.Removed.Add(1)
 }
 
-// forgetAll stops tracking the grace periods of garbage that was deleted from single drives.
-func (h *Garbage) forgetAll(ids map[erasure.DataID]bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+// stopTracking stops tracking the grace periods of garbage that was deleted from single drives.
+func (g *Garbage) stopTracking(ids map[erasure.DataID]bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	for id := range ids {
-		delete(h.since, id)
+		delete(g.gracePeriods, id)
 	}
 }
 
-// spansDrives reports whether released data has shards or parts that a drive cannot find from its
-// own rows.
-func spansDrives(d *metadata.DeadData) bool { return d.Manifest || d.Data.Chunks() > 1 }
+// spansDrives reports whether released data has shards or parts that a drive cannot find from
+// its own rows.
+func spansDrives(dead *metadata.DeadData) bool { return dead.Manifest || dead.Data.Chunks() > 1 }
 
 // awaitsCollection reports whether a state lists released data that healing must delete.
-func awaitsCollection(st *metadata.State) bool {
-	return st != nil &&
-		slices.ContainsFunc(st.Dead, func(d metadata.DeadData) bool { return spansDrives(&d) })
+func awaitsCollection(state *metadata.State) bool {
+	return state != nil &&
+		slices.ContainsFunc(state.Dead, func(dead metadata.DeadData) bool { return spansDrives(&dead) })
 }
 
-// graceOver reports whether the grace period of a piece of released data has passed. The first call
-// for an ID starts the grace period. If the map h.since is full, the grace period starts only when
-// a later call finds space for the ID.
-func (h *Garbage) graceOver(id erasure.DataID) bool {
-	now := h.Now()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	m, ok := h.since[id]
-	if !ok || m.first.After(now) {
-		if h.pruneGraces(now); ok || len(h.since) < h.graces {
-			h.since[id] = met{now, now}
+// graceExpired reports whether the grace period of a piece of released data has passed. The first
+// call for an ID starts the grace period. If the map g.gracePeriods is full, the grace period
+// starts only when a later call finds space for the ID.
+func (g *Garbage) graceExpired(id erasure.DataID) bool {
+	now := g.Now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	period, tracked := g.gracePeriods[id]
+	if !tracked || period.firstSeen.After(now) {
+		if g.pruneGracePeriods(now); tracked || len(g.gracePeriods) < g.maxTracked {
+			g.gracePeriods[id] = gracePeriod{now, now}
 		}
 		return false
 	}
-	m.last = now
-	h.since[id] = m
-	return now.Sub(m.first) >= h.Grace
+	period.lastQueried = now
+	g.gracePeriods[id] = period
+	return now.Sub(period.firstSeen) >= g.Grace
 }
 
-// met records when dead data was first seen and last queried.
-type met struct{ first, last time.Time }
+// gracePeriod records when dead data was first seen and last queried.
+type gracePeriod struct{ firstSeen, lastQueried time.Time }
 
-// pruneGraces periodically removes the entries of h.since that are no longer queried. That happens
-// if the data was deleted by another process, or without a call to Garbage.forget. If the data does
-// still exist, its grace period restarts. The caller must hold h.mu.
-func (h *Garbage) pruneGraces(now time.Time) {
-	unasked := max(unaskedAfter, 2*h.Grace)
-	if !work.Passed(now, h.swept, unasked/2) {
+// pruneGracePeriods periodically removes the entries of g.gracePeriods that are no longer queried.
+// That happens if the data was deleted by another process, or without a call to
+// Garbage.recordDeletion. If the data does still exist, its grace period restarts. The caller must
+// hold g.mu.
+func (g *Garbage) pruneGracePeriods(now time.Time) {
+	idleTimeout := max(graceIdleTimeout, 2*g.Grace)
+	if !work.Passed(now, g.lastPruned, idleTimeout/2) {
 		return
 	}
-	h.swept = now
-	for id, m := range h.since {
-		if work.Passed(now, m.last, unasked) {
-			delete(h.since, id)
+	g.lastPruned = now
+	for id, period := range g.gracePeriods {
+		if work.Passed(now, period.lastQueried, idleTimeout) {
+			delete(g.gracePeriods, id)
 		}
 	}
 }
 
-// unaskedAfter is how long an entry of Garbage.since is kept without being queried. It exceeds the
-// longest retry backoff.
-const unaskedAfter = time.Hour
+// graceIdleTimeout is how long an entry of Garbage.gracePeriods is kept without being queried. It
+// exceeds the longest retry backoff.
+const graceIdleTimeout = time.Hour

@@ -18,11 +18,11 @@ import (
 type Lost struct {
 	log *slog.Logger
 
-	mu      sync.Mutex         // guards the fields below
-	list    []metadata.Address // at most MaxLost, in order of discovery
-	more    bool               // more registers are lost than the list can hold
-	changed bool               // the list has changed since it was persisted
-	emptied bool               // the work lists of all drives were read and were empty
+	mu             sync.Mutex         // guards the fields below
+	registers      []metadata.Address // at most MaxLost, in order of discovery
+	truncated      bool               // more registers are lost than the list can hold
+	dirty          bool               // the list has changed since it was persisted
+	workListsEmpty bool               // the work lists of all drives were read and were empty
 }
 
 // NewLost returns an empty list.
@@ -31,70 +31,71 @@ func NewLost(log *slog.Logger) *Lost { return &Lost{log: log} }
 // MaxLost is the maximum number of registers in the list.
 const MaxLost = 10
 
-// index returns the index of a register in the list, or -1. The caller must hold l.mu.
-func (l *Lost) index(a metadata.Address) int {
-	return slices.IndexFunc(l.list, func(b metadata.Address) bool { return sweep.Compare(&a, &b) == 0 })
+// indexOf returns the index of a register in the list, or -1. The caller must hold l.mu.
+func (l *Lost) indexOf(addr metadata.Address) int {
+	return slices.IndexFunc(l.registers, func(other metadata.Address) bool { return sweep.Compare(&addr, &other) == 0 })
 }
 
-// found removes a register from the list after it was repaired or deleted.
-func (l *Lost) found(a metadata.Address) {
+// remove removes a register from the list after it was repaired or deleted.
+func (l *Lost) remove(addr metadata.Address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := l.index(a); i >= 0 {
+	if i := l.indexOf(addr); i >= 0 {
 		// Repair passes will rediscover any registers that did not fit.
-		l.list, l.more, l.changed = slices.Delete(l.list, i, i+1), false, true
+		l.registers, l.truncated, l.dirty = slices.Delete(l.registers, i, i+1), false, true
 	}
 }
 
-// addLost adds a register to the list.
-func (l *Lost) addLost(a metadata.Address) {
+// add adds a register to the list.
+func (l *Lost) add(addr metadata.Address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.index(a) >= 0:
+	case l.indexOf(addr) >= 0:
 		return
-	case len(l.list) >= MaxLost:
-		l.more = true
+	case len(l.registers) >= MaxLost:
+		l.truncated = true
 		return
 	}
-	l.list, l.changed, l.emptied = append(l.list, a), true, false
-	l.log.Error("data is lost: too few intact shards remain", "bucket", a.Bucket, "key", string(a.Key))
+	l.registers, l.dirty, l.workListsEmpty = append(l.registers, addr), true, false
+	l.log.Error("data is lost: too few intact shards remain", "bucket", addr.Bucket, "key", string(addr.Key))
 }
 
 // Cursors returns the list in its persistent form and marks it as persisted.
-func (l *Lost) Cursors() (names []sweep.Cursor) {
+func (l *Lost) Cursors() (cursors []sweep.Cursor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.changed = false
-	for i := range l.list {
-		names = append(names, sweep.CursorOf(&l.list[i]))
+	l.dirty = false
+	for i := range l.registers {
+		cursors = append(cursors, sweep.CursorOf(&l.registers[i]))
 	}
-	return names
+	return cursors
 }
 
 // Take adds previously persisted entries to the list.
-func (l *Lost) Take(names []sweep.Cursor) {
+func (l *Lost) Take(cursors []sweep.Cursor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, c := range names {
-		if a := c.Address(); a != nil && l.index(*a) < 0 && len(l.list) < MaxLost {
-			l.list = append(l.list, *a)
+	for _, cursor := range cursors {
+		if addr := cursor.Address(); addr != nil && l.indexOf(*addr) < 0 && len(l.registers) < MaxLost {
+			l.registers = append(l.registers, *addr)
 		}
 	}
 }
 
-// Names returns the registers known to be lost. The result more is true if the list is incomplete.
+// Names returns the registers known to be lost. The result truncated is true if the list is
+// incomplete.
 func (l *Lost) Names() (list []metadata.Address, more bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.list), l.more
+	return slices.Clone(l.registers), l.truncated
 }
 
-// listsRead records whether a pass found the work lists of all drives empty.
-func (l *Lost) listsRead(empty bool) {
+// setWorkListsEmpty records whether a pass found the work lists of all drives empty.
+func (l *Lost) setWorkListsEmpty(empty bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.emptied = empty
+	l.workListsEmpty = empty
 }
 
 // Unkept reports whether the list needs to be persisted.
@@ -105,15 +106,15 @@ func (l *Lost) listsRead(empty bool) {
 func (l *Lost) Unkept() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.list) > 0 && l.emptied {
-		l.list, l.more, l.changed = nil, false, true
+	if len(l.registers) > 0 && l.workListsEmpty {
+		l.registers, l.truncated, l.dirty = nil, false, true
 	}
-	return l.changed
+	return l.dirty
 }
 
 // KeepAgain marks the list as changed after a failed attempt to persist it.
 func (l *Lost) KeepAgain() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.changed = true
+	l.dirty = true
 }

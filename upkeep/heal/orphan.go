@@ -28,14 +28,14 @@ type orphanID struct {
 type Orphans struct {
 	*work.Env
 	garbage *Garbage
-	// endRecode, if set, cleans up the upload of an interrupted re-encoding.
-	endRecode func(ctx context.Context, a metadata.Address) error
-	every     time.Duration // interval between collections
-	sweep     *sweep.Sweep[orphanState, disk.ShardRow]
+	// cleanUpRecode, if set, cleans up the upload of an interrupted re-encoding.
+	cleanUpRecode func(ctx context.Context, addr metadata.Address) error
+	interval      time.Duration // interval between collections
+	sweep         *sweep.Sweep[orphanState, disk.ShardRow]
 	// seen holds the chunks that this collection has examined. Only the sweeping goroutine uses it.
 	seen map[orphanID]bool
 	// backoff delays the next retry of the skipped shards. Only the sweeping goroutine uses it.
-	backoff    pause
+	backoff    backoffState
 	retryLimit int
 
 	mu       sync.Mutex               // guards the fields below
@@ -44,10 +44,15 @@ type Orphans struct {
 }
 
 // NewOrphans returns an Orphans that scans each drive once per the given interval.
-func NewOrphans(e *work.Env, g *Garbage, endRecode func(ctx context.Context, a metadata.Address) error, every time.Duration) *Orphans {
-	h := &Orphans{Env: e, garbage: g, endRecode: endRecode, every: every, retryLimit: orphanRetryLimit, skipped: make(map[uint16]skippedShards)}
-	h.sweep = sweep.NewSweep(e, work.JobOrphans, func(s *orphanState) *sweep.Walk { return &s.Walk }, sweep.ShardRows, h)
-	return h
+func NewOrphans(
+	env *work.Env, garbage *Garbage, cleanUpRecode func(ctx context.Context, addr metadata.Address) error,
+	interval time.Duration,
+) *Orphans {
+	o := &Orphans{Env: env, garbage: garbage, cleanUpRecode: cleanUpRecode, interval: interval,
+		retryLimit: orphanRetryLimit, skipped: make(map[uint16]skippedShards)}
+	o.sweep = sweep.NewSweep(env, work.JobOrphans, func(state *orphanState) *sweep.Walk { return &state.Walk },
+		sweep.ShardRows, o)
+	return o
 }
 
 // Orphans deletes unreferenced shards that are older than the given age from the local drives, and
@@ -57,58 +62,64 @@ func NewOrphans(e *work.Env, g *Garbage, endRecode func(ctx context.Context, a m
 // A consensus round on the shard's register decides whether the shard is an orphan. That round
 // fences off older writers. A writer that was only delayed therefore either finds its shards
 // deleted, or has already obtained a promise that protects them.
-func (h *Orphans) Orphans(ctx context.Context, age time.Duration) (removed int, err error) {
-	l := h.Layout()
-	if l == nil {
+func (o *Orphans) Orphans(ctx context.Context, age time.Duration) (removed int, err error) {
+	layout := o.Layout()
+	if layout == nil {
 		return 0, nil
 	}
-	h.NewPass()
+	o.NewPass()
 	seen := make(map[orphanID]bool)
-	var fails []error
-	for _, d := range h.Local() {
-		n, err := h.collectDrive(ctx, d, h.Now().Add(-age), seen)
+	var failures []error
+	for _, drive := range o.Local() {
+		n, err := o.collectDrive(ctx, drive, o.Now().Add(-age), seen)
 		removed += n
-		fails = append(fails, err)
+		failures = append(failures, err)
 	}
-	return removed, errs.Wrap("heal.Orphans", errors.Join(fails...))
+	return removed, errs.Wrap("heal.Orphans", errors.Join(failures...))
 }
 
 // collectDrive collects the orphans of one drive. If the scan finishes, its result replaces the
 // drive's skipped shards.
-func (h *Orphans) collectDrive(ctx context.Context, d node.Drive, before time.Time, seen map[orphanID]bool) (removed int, err error) {
-	var s orphanState
-	err = sweep.Pages(ctx, h.Env, d, sweep.ShardRows, func(rows []disk.ShardRow) error {
-		return h.collectPage(ctx, d, before, seen, rows, &s)
+func (o *Orphans) collectDrive(
+	ctx context.Context, drive node.Drive, before time.Time, seen map[orphanID]bool,
+) (removed int, err error) {
+	var state orphanState
+	err = sweep.Pages(ctx, o.Env, drive, sweep.ShardRows, func(rows []disk.ShardRow) error {
+		return o.collectPage(ctx, drive, before, seen, rows, &state)
 	})
 	if err == nil {
-		h.setSkipped(d.Num(), s.skippedShards)
+		o.setSkipped(drive.Num(), state.skippedShards)
 	}
-	return s.Removed, err
+	return state.Removed, err
 }
 
-// collectPage deletes the orphans in one page of shard rows, and adds the results to s. It examines
-// only shards that were persisted before the given time and have not been examined yet.
-func (h *Orphans) collectPage(ctx context.Context, d node.Drive, before time.Time, seen map[orphanID]bool, rows []disk.ShardRow, s *orphanState) error {
-	l := h.Layout()
+// collectPage deletes the orphans in one page of shard rows, and adds the results to state. It
+// examines only shards that were persisted before the given time and have not been examined yet.
+func (o *Orphans) collectPage(
+	ctx context.Context, drive node.Drive, before time.Time, seen map[orphanID]bool, rows []disk.ShardRow,
+	state *orphanState,
+) error {
+	layout := o.Layout()
 	for i := range rows {
-		r := &rows[i]
-		id := orphanID{r.ID.Data, r.ID.Chunk}
-		if !r.Persisted.Before(before) || seen[id] {
+		row := &rows[i]
+		id := orphanID{row.ID.Data, row.ID.Chunk}
+		if !row.Persisted.Before(before) || seen[id] {
 			continue
 		}
-		if len(seen) < maxPending {
+		if len(seen) < maxTasksPerPass {
 			seen[id] = true
 		}
-		gone, err := h.CollectShard(ctx, l, d, r)
+		deleted, err := o.CollectShard(ctx, layout, drive, row)
 		if err != nil {
 			if ctx.Err() != nil {
 				return err
 			}
-			s.add(r, err, h.retryLimit)
-			h.Logger.Debug("failed to collect a possibly orphaned shard", "drive", d.Num(), "shard", r.ID.String(), "err", err)
+			state.add(row, err, o.retryLimit)
+			o.Logger.Debug("failed to collect a possibly orphaned shard", "drive", drive.Num(),
+				"shard", row.ID.String(), "err", err)
 		}
-		if gone {
-			s.Removed++
+		if deleted {
+			state.Removed++
 		}
 	}
 	return nil
@@ -122,67 +133,69 @@ type orphanState struct {
 }
 
 // Collect runs orphan collection on the local drives that are due.
-func (h *Orphans) Collect(ctx context.Context) error {
-	h.seen = make(map[orphanID]bool)
-	var fails []error
-	for _, d := range h.Local() {
-		fails = append(fails, h.sweep.Drive(ctx, d))
+func (o *Orphans) Collect(ctx context.Context) error {
+	o.seen = make(map[orphanID]bool)
+	var failures []error
+	for _, drive := range o.Local() {
+		failures = append(failures, o.sweep.Drive(ctx, drive))
 	}
-	return errors.Join(fails...)
+	return errors.Join(failures...)
 }
 
 // Due reports whether the orphans of a drive are to be collected.
-func (h *Orphans) Due(ctx context.Context, d node.Drive, s *orphanState) (bool, error) {
-	return s.Periodic.Due(h.Now(), h.every, func() error { return h.sweep.Keep(ctx, d, s) })
+func (o *Orphans) Due(ctx context.Context, drive node.Drive, state *orphanState) (bool, error) {
+	return state.Periodic.Due(o.Now(), o.interval, func() error { return o.sweep.Keep(ctx, drive, state) })
 }
 
 // Begin resets the counters for a new walk.
-func (h *Orphans) Begin(s *orphanState) { s.Removed, s.skippedShards = 0, skippedShards{} }
+func (o *Orphans) Begin(state *orphanState) { state.Removed, state.skippedShards = 0, skippedShards{} }
 
 // May reports whether the collection may continue.
-func (h *Orphans) May(*orphanState) bool { return !h.Paused() && !h.Came.Load() }
+func (o *Orphans) May(*orphanState) bool { return !o.Paused() && !o.Came.Load() }
 
 // Visit examines one page of shards.
-func (h *Orphans) Visit(ctx context.Context, d node.Drive, s *orphanState, rows []disk.ShardRow) error {
-	return h.collectPage(ctx, d, h.Now().Add(-h.OrphanAge), h.seen, rows, s)
+func (o *Orphans) Visit(ctx context.Context, drive node.Drive, state *orphanState, rows []disk.ShardRow) error {
+	return o.collectPage(ctx, drive, o.Now().Add(-o.OrphanAge), o.seen, rows, state)
 }
 
 // End records that a drive's collection has finished.
-func (h *Orphans) End(d node.Drive, s *orphanState) {
-	if s.Removed > 0 {
-		h.Logger.Info("removed orphaned shards", "drive", d.Num(), "chunks", s.Removed)
+func (o *Orphans) End(drive node.Drive, state *orphanState) {
+	if state.Removed > 0 {
+		o.Logger.Info("removed orphaned shards", "drive", drive.Num(), "chunks", state.Removed)
 	}
-	h.setSkipped(d.Num(), s.skippedShards)
-	s.Periodic.End()
-	s.Removed, s.skippedShards = 0, skippedShards{}
+	o.setSkipped(drive.Num(), state.skippedShards)
+	state.Periodic.End()
+	state.Removed, state.skippedShards = 0, skippedShards{}
 }
 
-// CollectShard examines one shard of d, and deletes its chunk from all drives if the data is
+// CollectShard examines one shard of drive, and deletes its chunk from all drives if the data is
 // unreferenced. A write of that data that is still in progress then fails.
-func (h *Orphans) CollectShard(ctx context.Context, l *placement.Layout, d node.Drive, r *disk.ShardRow) (gone bool, err error) {
-	if h.Losses().HoldsShards(l.PartitionOf(r.Address.Bucket, r.Address.Key)) {
+func (o *Orphans) CollectShard(
+	ctx context.Context, layout *placement.Layout, drive node.Drive, row *disk.ShardRow,
+) (deleted bool, err error) {
+	if o.Losses().HoldsShards(layout.PartitionOf(row.Address.Bucket, row.Address.Key)) {
 		return false, nil // The shard's record may be on a lost drive.
 	}
-	if r.Address.Kind == metadata.KindPart {
-		if err := h.endAborted(ctx, l, &r.Address); err != nil {
+	if row.Address.Kind == metadata.KindPart {
+		if err := o.removeAbortedUpload(ctx, layout, &row.Address); err != nil {
 			return false, err
 		}
 	}
 	// Check the drive's own row first. That is cheap, and shows for nearly all shards that they are
 	// referenced.
-	if named, err := d.Names(ctx, r.Address, r.ID.Data); err != nil || named {
+	if referenced, err := drive.Names(ctx, row.Address, row.ID.Data); err != nil || referenced {
 		return false, err
 	}
-	g := l.Group(l.PartitionOf(r.Address.Bucket, r.Address.Key))
-	epoch, ok, err := h.Buckets.BucketEpoch(ctx, r.Address.Bucket)
+	group := layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key))
+	epoch, bucketExists, err := o.Buckets.BucketEpoch(ctx, row.Address.Bucket)
 	if err != nil {
 		return false, err
 	}
-	if !ok {
+	if !bucketExists {
 		// the highest epoch gets past the fence that the bucket deletion left on the drives
 		epoch = ^uint64(0)
 	}
-	view, err := h.Meta.Read(ctx, g, r.Address, metadata.ReadOptions{BucketEpoch: epoch})
+	view, err := o.Meta.Read(ctx, group, row.Address, metadata.ReadOptions{BucketEpoch: epoch})
 	if err != nil {
 		return false, err
 	}
@@ -190,68 +203,71 @@ func (h *Orphans) CollectShard(ctx context.Context, l *placement.Layout, d node.
 	// a manifest in State.Dead as referenced and leave it to garbage collection, which removes the
 	// upload first. If the manifest were deleted first, an integrity check would report the
 	// upload's data as lost.
-	named := ok && view.State != nil &&
-		slices.ContainsFunc(view.State.Dead, func(d metadata.DeadData) bool { return d.Manifest && d.Data.ID == r.ID.Data })
-	err = h.Bodies(ctx, g, r.Address, view, func(b *metadata.Data) error {
-		named = named || b.ID == r.ID.Data
+	referenced := bucketExists && view.State != nil &&
+		slices.ContainsFunc(view.State.Dead,
+			func(dead metadata.DeadData) bool { return dead.Manifest && dead.Data.ID == row.ID.Data })
+	err = o.Bodies(ctx, group, row.Address, view, func(data *metadata.Data) error {
+		referenced = referenced || data.ID == row.ID.Data
 		return nil
 	})
-	if err != nil || named {
+	if err != nil || referenced {
 		return false, err
 	}
-	guard, free, err := h.Meta.Orphan(ctx, g, r.Address, r.ID.Data, epoch)
-	if err != nil || !free {
+	guard, unreferenced, err := o.Meta.Orphan(ctx, group, row.Address, row.ID.Data, epoch)
+	if err != nil || !unreferenced {
 		return false, err
 	}
-	cg := l.Group(l.ChunkPartition(r.ID.Data, r.ID.Chunk, g.Partition))
-	var fails []error
+	chunkGroup := layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, group.Partition))
+	var failures []error
 	var rejected error
-	places := work.Holders(cg)
-	if !slices.Contains(places, d.Num()) {
+	holders := work.Holders(chunkGroup)
+	if !slices.Contains(holders, drive.Num()) {
 		// the drive has the shard although the layout no longer assigns it there
-		places = append(places, d.Num())
+		holders = append(holders, drive.Num())
 	}
-	for _, num := range places {
-		holder, ok := h.Drive(num)
+	for _, num := range holders {
+		holder, ok := o.Drive(num)
 		if !ok {
 			continue // the drive collects its own orphans when it returns
 		}
-		err := holder.DeleteShard(ctx, r.Address, r.ID.Data, r.ID.Chunk, guard)
+		err := holder.DeleteShard(ctx, row.Address, row.ID.Data, row.ID.Chunk, guard)
 		if errs.Is(err, errs.Conflict) {
 			rejected = err
 		} else if err != nil && !errs.Is(err, errs.NotFound) {
-			fails = append(fails, err)
+			failures = append(failures, err)
 		}
 	}
-	err = cmp.Or(errors.Join(fails...), rejected) // A rejection must not hide another drive's error.
+	err = cmp.Or(errors.Join(failures...), rejected) // A rejection must not hide another drive's error.
 	return err == nil, err
 }
 
-// uploadNamed reports whether any version of the key references the part's upload.
-func (h *Orphans) uploadNamed(ctx context.Context, g placement.Group, epoch uint64, part *metadata.Address) (named bool, err error) {
-	a := metadata.Address{Kind: metadata.KindObject, Bucket: part.Bucket, Key: part.Key}
-	view, err := h.Meta.Read(ctx, g, a, metadata.ReadOptions{BucketEpoch: epoch})
+// isUploadReferenced reports whether any version of the key references the part's upload.
+func (o *Orphans) isUploadReferenced(
+	ctx context.Context, group placement.Group, epoch uint64, part *metadata.Address,
+) (referenced bool, err error) {
+	addr := metadata.Address{Kind: metadata.KindObject, Bucket: part.Bucket, Key: part.Key}
+	view, err := o.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: epoch})
 	if err != nil {
 		return false, err
 	}
-	err = h.EachVersion(ctx, g, a, view, func(v *metadata.Version) error {
-		named = named || v.Upload == part.Upload
+	err = o.EachVersion(ctx, group, addr, view, func(version *metadata.Version) error {
+		referenced = referenced || version.Upload == part.Upload
 		return nil
 	})
-	return named, err
+	return referenced, err
 }
 
-// endAborted removes the registers of a part's upload if the upload was aborted or no longer
-// exists. Such an upload can never be completed. Its parts still exist only if a process crashed
-// before removing them.
-func (h *Orphans) endAborted(ctx context.Context, l *placement.Layout, part *metadata.Address) error {
-	epoch, ok, err := h.Buckets.BucketEpoch(ctx, part.Bucket)
-	if err != nil || !ok {
+// removeAbortedUpload removes the registers of a part's upload if the upload was aborted or no
+// longer exists. Such an upload can never be completed. Its parts still exist only if a process
+// crashed before removing them.
+func (o *Orphans) removeAbortedUpload(ctx context.Context, layout *placement.Layout, part *metadata.Address) error {
+	epoch, bucketExists, err := o.Buckets.BucketEpoch(ctx, part.Bucket)
+	if err != nil || !bucketExists {
 		return err
 	}
-	g := l.Group(l.PartitionOf(part.Bucket, part.Key))
-	a := metadata.Address{Kind: metadata.KindUpload, Bucket: part.Bucket, Key: part.Key, Upload: part.Upload}
-	view, err := h.Meta.Read(ctx, g, a, metadata.ReadOptions{BucketEpoch: epoch})
+	group := layout.Group(layout.PartitionOf(part.Bucket, part.Key))
+	addr := metadata.Address{Kind: metadata.KindUpload, Bucket: part.Bucket, Key: part.Key, Upload: part.Upload}
+	view, err := o.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: epoch})
 	if err != nil {
 		return err
 	}
@@ -259,19 +275,19 @@ func (h *Orphans) endAborted(ctx context.Context, l *placement.Layout, part *met
 		// The upload has no record: its tombstone was dropped or never existed. This part was
 		// committed after the upload had finished, and its writer crashed before noticing that. No
 		// version referenced the upload when it finished, and none can start to reference it later.
-		switch named, err := h.uploadNamed(ctx, g, epoch, part); {
+		switch referenced, err := o.isUploadReferenced(ctx, group, epoch, part); {
 		case err != nil:
 			return err
-		case named:
+		case referenced:
 			return errs.E("heal.endAborted", errs.Corrupt, "an object version refers to a multipart upload whose metadata is missing")
 		}
-		return h.garbage.parts(ctx, l, g, epoch, &a, part.Upload)
+		return o.garbage.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
 	}
-	if cur := view.State.Current; cur != nil && cur.Status != metadata.UploadAborted {
-		if cur.Completed != nil && cur.Completed.Upload != part.Upload && h.endRecode != nil {
-			return h.endRecode(ctx, *part)
+	if current := view.State.Current; current != nil && current.Status != metadata.UploadAborted {
+		if current.Completed != nil && current.Completed.Upload != part.Upload && o.cleanUpRecode != nil {
+			return o.cleanUpRecode(ctx, *part)
 		}
 		return nil
 	}
-	return h.garbage.parts(ctx, l, g, epoch, &a, part.Upload)
+	return o.garbage.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
 }

@@ -41,96 +41,97 @@ func (s *skippedShards) add(row *disk.ShardRow, err error, limit int) {
 }
 
 // setSkipped replaces the skipped shards of a drive.
-func (h *Orphans) setSkipped(num uint16, s skippedShards) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.skipped[num] = s; s.Failures == 0 && len(s.contended) == 0 {
-		delete(h.skipped, num)
+func (o *Orphans) setSkipped(num uint16, skipped skippedShards) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.skipped[num] = skipped; skipped.Failures == 0 && len(skipped.contended) == 0 {
+		delete(o.skipped, num)
 	}
 }
 
 // pruneSkipped drops the skipped shards of drives that are neither local nor in the layout. Those
 // drives were replaced or drained, so their shards no longer matter.
-func (h *Orphans) pruneSkipped(l *placement.Layout, here map[uint16]bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for num := range h.skipped {
-		if _, member := l.Drive(num); !member && !here[num] {
-			delete(h.skipped, num)
+func (o *Orphans) pruneSkipped(layout *placement.Layout, local map[uint16]bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for num := range o.skipped {
+		if _, member := layout.Drive(num); !member && !local[num] {
+			delete(o.skipped, num)
 		}
 	}
 }
 
 // ScheduleRetry requests an immediate retry of the skipped shards, and resets the backoff.
-func (h *Orphans) ScheduleRetry() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.skipped) > 0 {
-		h.retryNow = true
-		h.AskUpkeep.Kick()
+func (o *Orphans) ScheduleRetry() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.skipped) > 0 {
+		o.retryNow = true
+		o.AskUpkeep.Kick()
 	}
 }
 
 // RetrySkipped examines the skipped shards again. If all drives are online, it does so with
 // exponential backoff. Otherwise, it waits for ScheduleRetry, which is called when a drive returns.
-func (h *Orphans) RetrySkipped(ctx context.Context) error {
-	h.mu.Lock()
-	skipped, requested := maps.Clone(h.skipped), h.retryNow
-	h.retryNow = false
-	h.mu.Unlock()
+func (o *Orphans) RetrySkipped(ctx context.Context) error {
+	o.mu.Lock()
+	skipped, requested := maps.Clone(o.skipped), o.retryNow
+	o.retryNow = false
+	o.mu.Unlock()
 	if requested || len(skipped) == 0 {
-		h.backoff = pause{}
+		o.backoff = backoffState{}
 	}
-	if len(skipped) == 0 || !h.backoff.over(h.Now()) {
+	if len(skipped) == 0 || !o.backoff.expired(o.Now()) {
 		return nil
 	}
-	if _, away := h.Members(h.Layout()); len(away) > 0 && !requested {
+	if _, offline := o.Members(o.Layout()); len(offline) > 0 && !requested {
 		return nil
 	}
-	var fails []error
-	for _, d := range h.Local() {
-		if s, ok := skipped[d.Num()]; ok {
-			fails = append(fails, h.retryDrive(ctx, d, s))
+	var failures []error
+	for _, drive := range o.Local() {
+		if driveSkipped, ok := skipped[drive.Num()]; ok {
+			failures = append(failures, o.retryDrive(ctx, drive, driveSkipped))
 		}
 	}
-	h.backoff.extend(h.Now())
-	return errors.Join(fails...)
+	o.backoff.extend(o.Now())
+	return errors.Join(failures...)
 }
 
 // retryDrive retries the listed shards of one drive. It scans the drive for unlisted shards only
 // if the list is no longer full, so that a persistent error does not cause repeated scans.
-func (h *Orphans) retryDrive(ctx context.Context, d node.Drive, s skippedShards) error {
-	rows, unlisted := slices.Concat(s.failed, s.contended), s.Failures-len(s.failed)
+func (o *Orphans) retryDrive(ctx context.Context, drive node.Drive, skipped skippedShards) error {
+	rows, unlisted := slices.Concat(skipped.failed, skipped.contended), skipped.Failures-len(skipped.failed)
 	next := skippedShards{Failures: unlisted}
 	for i := range rows {
-		if err := h.Pace.Take(ctx, work.NominalBytes); err != nil {
+		if err := o.Pace.Take(ctx, work.NominalBytes); err != nil {
 			return err
 		}
-		if !h.May(nil) {
-			h.ScheduleRetry()
+		if !o.May(nil) {
+			o.ScheduleRetry()
 			return nil
 		}
-		if _, err := h.CollectShard(ctx, h.Layout(), d, &rows[i]); err != nil {
-			next.add(&rows[i], err, h.retryLimit)
+		if _, err := o.CollectShard(ctx, o.Layout(), drive, &rows[i]); err != nil {
+			next.add(&rows[i], err, o.retryLimit)
 		}
 	}
-	h.setSkipped(d.Num(), next)
+	o.setSkipped(drive.Num(), next)
 	if next.lastErr != nil && ctx.Err() == nil {
-		h.Logger.Warn("failed to collect possibly orphaned shards; will retry", "drive", d.Num(), "shards", next.Failures, "err", next.lastErr)
+		o.Logger.Warn("failed to collect possibly orphaned shards; will retry", "drive", drive.Num(),
+			"shards", next.Failures, "err", next.lastErr)
 	}
-	if unlisted == 0 || len(next.failed) == h.retryLimit {
+	if unlisted == 0 || len(next.failed) == o.retryLimit {
 		return nil
 	}
-	_, err := h.collectDrive(ctx, d, h.Now().Add(-h.OrphanAge), make(map[orphanID]bool))
+	_, err := o.collectDrive(ctx, drive, o.Now().Add(-o.OrphanAge), make(map[orphanID]bool))
 	return err
 }
 
 // SetAside returns the number of possible orphans that were skipped because of an error.
-func (h *Orphans) SetAside() (n int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, s := range h.skipped {
-		n += s.Failures
+func (o *Orphans) SetAside() (n int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, skipped := range o.skipped {
+		n += skipped.Failures
 	}
 	return n
 }

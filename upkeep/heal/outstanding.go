@@ -16,124 +16,128 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// settlesWithin is how long a write may take to reach all members. A write that a drive still marks
+// settleTimeout is how long a write may take to reach all members. A write that a drive still marks
 // as unsettled after this time counts as outstanding. Younger writes are still in flight.
-const settlesWithin = firstPause
+const settleTimeout = minBackoff
 
 // Outstanding reads the work lists of the local drives and reports the data that may be missing
-// from some drives. It fills in every field of the result except Behind and OldProfiles. The result
-// covers all writes that were acknowledged at least settlesWithin ago.
+// from some drives. It fills in every field of the result except Behind and OldProfiles. The
+// result covers all writes that were acknowledged at least settleTimeout ago.
 //
 // The result omits registers that are on a work list but are not missing anything. Examples are
 // registers that only need to be marked as decided, or that wait for released data to be deleted.
 //
 // Outstanding changes nothing, and returns no later than when ctx is done.
-func (h *Passes) Outstanding(ctx context.Context) health.Outstanding {
-	return h.outstanding(ctx, h.localNumbers(), h.Local(), nil)
+func (p *Passes) Outstanding(ctx context.Context) health.Outstanding {
+	return p.collectOutstanding(ctx, p.localDriveNumbers(), p.Local(), nil)
 }
 
-// outstanding implements Outstanding and Survey. It reads the work lists of the given drives. The
-// argument all holds the numbers of all drives of interest; those whose lists were not read are
-// reported in the Silent field. The argument survey is nil for Outstanding.
-func (h *Passes) outstanding(ctx context.Context, all []uint16, drives []node.Drive, survey *health.Survey) health.Outstanding {
+// collectOutstanding implements Outstanding and Survey. It reads the work lists of the given
+// drives. The argument driveNums holds the numbers of all drives of interest; those whose lists
+// were not read are reported in the Silent field. The argument survey is nil for Outstanding.
+func (p *Passes) collectOutstanding(
+	ctx context.Context, driveNums []uint16, drives []node.Drive, survey *health.Survey,
+) health.Outstanding {
 	strict := survey != nil && survey.Strict
-	var o health.Outstanding
-	l := h.Layout()
-	if l == nil {
-		return o
+	var result health.Outstanding
+	layout := p.Layout()
+	if layout == nil {
+		return result
 	}
-	type read struct {
+	type listResult struct {
 		drive uint16
-		by    map[string]*task
+		tasks map[string]*repairTask
 		err   error
 	}
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards the map below
-	reads := map[uint16]read{}
-	for _, d := range drives {
+	listResults := map[uint16]listResult{}
+	for _, drive := range drives {
 		wg.Go(func() {
-			by, err := h.readOutstanding(ctx, d, strict)
+			driveTasks, err := p.readOutstanding(ctx, drive, strict)
 			mu.Lock()
 			defer mu.Unlock()
-			reads[d.Num()] = read{d.Num(), by, err}
+			listResults[drive.Num()] = listResult{drive.Num(), driveTasks, err}
 		})
 	}
 	wg.Wait()
-	tasks := map[string]*task{}
-	for _, num := range all {
-		r, ok := reads[num]
-		if !ok || r.err != nil {
-			o.Silent = append(o.Silent, num)
+	tasks := map[string]*repairTask{}
+	for _, num := range driveNums {
+		listed, ok := listResults[num]
+		if !ok || listed.err != nil {
+			result.Silent = append(result.Silent, num)
 		}
-		o.More = o.More || len(r.by) >= maxPending
-		for k, t := range r.by {
-			if in := tasks[k]; in != nil {
-				in.positions, in.unsettled = append(in.positions, t.positions...), append(in.unsettled, t.unsettled...)
-				in.repair = append(in.repair, t.repair...)
+		result.More = result.More || len(listed.tasks) >= maxTasksPerPass
+		for key, task := range listed.tasks {
+			if merged := tasks[key]; merged != nil {
+				merged.positions, merged.unsettledOn = append(merged.positions, task.positions...),
+					append(merged.unsettledOn, task.unsettledOn...)
+				merged.repairRows = append(merged.repairRows, task.repairRows...)
 			} else {
-				tasks[k] = t
+				tasks[key] = task
 			}
 		}
 	}
-	h.dropComplete(ctx, l, tasks)
-	found := h.stillVerified(ctx, l, tasks)
-	var checked map[string]health.Readability
+	p.dropComplete(ctx, layout, tasks)
+	verifications := p.stillVerified(ctx, layout, tasks)
+	var readability map[string]health.Readability
 	if strict {
-		h.dropIntact(ctx, l, tasks)
+		p.dropIntact(ctx, layout, tasks)
 	} else if survey != nil {
-		checked = h.checkReadability(ctx, l, tasks, found)
+		readability = p.checkReadability(ctx, layout, tasks, verifications)
 	}
-	wants := map[string]*health.Want{}
-	for _, t := range tasks {
-		g := l.Group(l.PartitionOf(t.Addr.Bucket, t.Addr.Key))
-		var drives []uint16
-		for _, p := range t.positions {
-			if int(p) < len(g.Drives) {
-				drives = append(drives, g.Drives[p])
+	wantsByKey := map[string]*health.Want{}
+	for _, task := range tasks {
+		group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
+		var affected []uint16
+		for _, pos := range task.positions {
+			if int(pos) < len(group.Drives) {
+				affected = append(affected, group.Drives[pos])
 			}
 		}
-		is := found[t.Key]
+		verified := verifications[task.Key]
 		switch {
-		case is != nil && is.wide: // a later chunk may be on any of the offline drives
-			drives = slices.Clone(is.away)
-		case is != nil:
-			drives = slices.DeleteFunc(drives, func(num uint16) bool { return !slices.Contains(is.away, num) })
+		case verified != nil && verified.spansPartitions: // a later chunk may be on any of the offline drives
+			affected = slices.Clone(verified.offline)
+		case verified != nil:
+			affected = slices.DeleteFunc(affected, func(num uint16) bool { return !slices.Contains(verified.offline, num) })
 		}
-		slices.Sort(drives)
-		drives = slices.Compact(drives)
+		slices.Sort(affected)
+		affected = slices.Compact(affected)
 		switch {
-		case is != nil && len(drives) == 0:
+		case verified != nil && len(affected) == 0:
 			continue // only waiting for dead data to be deleted
-		case is == nil && (len(t.unsettled) > 0 || len(drives) == len(g.Drives)):
+		case verified == nil && (len(task.unsettledOn) > 0 || len(affected) == len(group.Drives)):
 			// The affected drives are unknown. A repair row that lists every member does not
 			// identify a drive, and the shards of chunks after the first are in other partitions.
-			drives = nil
+			affected = nil
 		}
-		key := strconv.Itoa(int(g.Partition))
-		for _, d := range drives {
-			key += "," + strconv.Itoa(int(d))
+		key := strconv.Itoa(int(group.Partition))
+		for _, num := range affected {
+			key += "," + strconv.Itoa(int(num))
 		}
-		if key += " " + string(checked[t.Key]); wants[key] == nil {
-			wants[key] = &health.Want{Partition: g.Partition, Drives: drives, Checked: checked[t.Key]}
+		if key += " " + string(readability[task.Key]); wantsByKey[key] == nil {
+			wantsByKey[key] = &health.Want{Partition: group.Partition, Drives: affected, Checked: readability[task.Key]}
 		}
-		wants[key].Registers++
+		wantsByKey[key].Registers++
 	}
-	for _, key := range slices.Sorted(maps.Keys(wants)) {
-		o.Wants = append(o.Wants, *wants[key])
+	for _, key := range slices.Sorted(maps.Keys(wantsByKey)) {
+		result.Wants = append(result.Wants, *wantsByKey[key])
 	}
-	slices.Sort(o.Silent)
-	return o
+	slices.Sort(result.Silent)
+	return result
 }
 
 const (
 	// maxCompleteChecks is the maximum number of registers that Outstanding checks on the drives.
-	// Any further registers count as needing repair. completeAtOnce is the number of concurrent
-	// checks.
-	maxCompleteChecks = 256
-	completeAtOnce    = 4
-	// lateFor is how long the shards of a verified register are assumed to stay intact, in
-	// multiples of the interval between passes. After that time, a pass has read them again.
-	lateFor = 3
+	// Any further registers count as needing repair. completeCheckConcurrency is the number of
+	// concurrent checks.
+	maxCompleteChecks        = 256
+	completeCheckConcurrency = 4
+	// verificationValidPasses is how long the shards of a verified register are assumed to stay
+	// intact, in multiples of the interval between passes. After that time, a pass has read them
+	// again.
+	verificationValidPasses = 3
 )
 
 // dropComplete removes the tasks whose registers are fully stored.
@@ -144,24 +148,25 @@ const (
 // A repair row, however, may refer to a shard that exists but is damaged. A task with repair rows
 // is therefore removed only under two conditions: a pass has recently verified the register, and
 // the existence check shows that no incomplete write has happened since.
-func (h *Passes) dropComplete(ctx context.Context, l *placement.Layout, tasks map[string]*task) {
-	now := h.Now()
-	var look []*task
-	h.mu.Lock()
-	for k, t := range tasks {
-		p := h.retry[k]
-		late := p != nil && p.late && (!p.over(now) || now.Sub(p.until) < lateFor*h.Every)
-		if (late || len(t.repair) == 0) && len(look) < maxCompleteChecks {
-			look = append(look, t)
+func (p *Passes) dropComplete(ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask) {
+	now := p.Now()
+	var toCheck []*repairTask
+	p.mu.Lock()
+	for key, task := range tasks {
+		retryState := p.backoffs[key]
+		recentlyVerified := retryState != nil && retryState.awaitingGrace &&
+			(!retryState.expired(now) || now.Sub(retryState.until) < verificationValidPasses*p.Every)
+		if (recentlyVerified || len(task.repairRows) == 0) && len(toCheck) < maxCompleteChecks {
+			toCheck = append(toCheck, task)
 		}
 	}
-	h.mu.Unlock()
+	p.mu.Unlock()
 	var mu sync.Mutex // guards tasks
-	work.Each(completeAtOnce, look, func(t *task) {
-		if h.complete(ctx, l, t.Addr) {
+	work.Each(completeCheckConcurrency, toCheck, func(task *repairTask) {
+		if p.isFullyStored(ctx, layout, task.Addr) {
 			mu.Lock()
 			defer mu.Unlock()
-			delete(tasks, t.Key)
+			delete(tasks, task.Key)
 		}
 	})
 }
@@ -171,35 +176,42 @@ func (h *Passes) dropComplete(ctx context.Context, l *placement.Layout, tasks ma
 // has not been written or reported as damaged since.
 //
 // It returns nil if all drives are online, because dropComplete then checks every member.
-func (h *Passes) stillVerified(ctx context.Context, l *placement.Layout, tasks map[string]*task) map[string]*sound {
-	here := func(num uint16) bool { _, ok := h.Drive(num); return ok }
-	all := true
-	for _, d := range l.Drives() {
-		all = all && here(d.Num)
+func (p *Passes) stillVerified(
+	ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask,
+) map[string]*verification {
+	isOnline := func(num uint16) bool { _, ok := p.Drive(num); return ok }
+	allOnline := true
+	for _, member := range layout.Drives() {
+		allOnline = allOnline && isOnline(member.Num)
 	}
-	if all {
+	if allOnline {
 		return nil
 	}
-	found := map[string]*sound{}
-	h.mu.Lock()
-	for k, t := range tasks {
-		p := h.retry[k]
-		if p == nil || p.sound == nil || len(t.unsettled) > 0 || len(t.repair) == 0 || len(found) >= maxVerifiedChecks ||
-			slices.ContainsFunc(t.repair, func(a asked) bool {
-				return !slices.ContainsFunc(p.sound.asked, func(b asked) bool { return a.num == b.num && a.at == b.at })
+	verifications := map[string]*verification{}
+	p.mu.Lock()
+	for key, task := range tasks {
+		retryState := p.backoffs[key]
+		if retryState == nil || retryState.verified == nil || len(task.unsettledOn) > 0 || len(task.repairRows) == 0 ||
+			len(verifications) >= maxVerifiedChecks ||
+			slices.ContainsFunc(task.repairRows, func(row repairRowRef) bool {
+				return !slices.ContainsFunc(retryState.verified.repairRows, func(verifiedRow repairRowRef) bool {
+					return row.drive == verifiedRow.drive && row.requestID == verifiedRow.requestID
+				})
 			}) {
 			continue
 		}
-		found[k] = p.sound
+		verifications[key] = retryState.verified
 	}
-	h.mu.Unlock()
-	maps.DeleteFunc(found, func(k string, is *sound) bool {
+	p.mu.Unlock()
+	maps.DeleteFunc(verifications, func(key string, verified *verification) bool {
 		// Discard the result if a drive has come back online and the data spans several partitions.
 		// That drive may be missing a shard of a later chunk. Such a chunk is in another partition,
 		// and a health.Want can describe only the register's own partition.
-		return is.wide && (l.Number() != is.layout || slices.ContainsFunc(is.away, here)) || !h.hasVerifiedState(ctx, l, tasks[k], is)
+		return verified.spansPartitions &&
+			(layout.Number() != verified.layoutNumber || slices.ContainsFunc(verified.offline, isOnline)) ||
+			!p.hasVerifiedState(ctx, layout, tasks[key], verified)
 	})
-	return found
+	return verifications
 }
 
 // maxVerifiedChecks limits the number of registers that stillVerified reads from local drives.
@@ -207,51 +219,54 @@ const maxVerifiedChecks = 10_000
 
 // hasVerifiedState reports whether the register is still in the state that a pass verified. It
 // reads the row from a local drive that has a repair row for the register.
-func (h *Passes) hasVerifiedState(ctx context.Context, l *placement.Layout, t *task, is *sound) bool {
-	g := l.Group(l.PartitionOf(t.Addr.Bucket, t.Addr.Key))
-	num := t.repair[0].num
-	d, ok := h.Drive(num)
-	if !ok || g.Position(num) < 0 || g.Epoch != is.epoch {
+func (p *Passes) hasVerifiedState(ctx context.Context, layout *placement.Layout, task *repairTask, verified *verification) bool {
+	group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
+	num := task.repairRows[0].drive
+	drive, ok := p.Drive(num)
+	if !ok || group.Position(num) < 0 || group.Epoch != verified.epoch {
 		return false
 	}
-	r, err := d.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: ^uint64(0)}, Address: t.Addr})
+	reply, err := drive.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: num, Partition: group.Partition,
+		Epoch: group.Epoch, BucketEpoch: ^uint64(0)}, Address: task.Addr})
 	switch {
 	case err != nil:
 		return false
-	case r.Row == nil:
-		return is.state.IsZero()
+	case reply.Row == nil:
+		return verified.state.IsZero()
 	}
-	return r.Row.State.ID == is.state
+	return reply.Row.State.ID == verified.state
 }
 
-// complete reports whether all members have the same row for a register, and every shard is present
-// with the correct length. It also returns false if that cannot be determined cheaply.
-func (h *Passes) complete(ctx context.Context, l *placement.Layout, a metadata.Address) bool {
-	g := l.Group(l.PartitionOf(a.Bucket, a.Key))
+// isFullyStored reports whether all members have the same row for a register, and every shard is
+// present with the correct length. It also returns false if that cannot be determined cheaply.
+func (p *Passes) isFullyStored(ctx context.Context, layout *placement.Layout, addr metadata.Address) bool {
+	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
 	var row *metadata.Row
-	for pos, num := range g.Drives {
-		d, ok := h.Drive(num)
+	for pos, num := range group.Drives {
+		drive, ok := p.Drive(num)
 		if !ok {
 			return false
 		}
-		r, err := d.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: ^uint64(0)}, Address: a})
-		if err != nil || pos > 0 && (r.Row == nil) != (row == nil) || row != nil && r.Row.State.ID != row.State.ID {
+		reply, err := drive.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: num,
+			Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: ^uint64(0)}, Address: addr})
+		if err != nil || pos > 0 && (reply.Row == nil) != (row == nil) || row != nil && reply.Row.State.ID != row.State.ID {
 			return false
 		}
-		row = r.Row
+		row = reply.Row
 	}
 	if row == nil {
 		return true
 	}
-	incomplete := errs.E("heal.complete", errs.NotFound, "cannot confirm that the object has all its shards: one is missing, or there are too many to check")
-	bodies := 0
-	return h.Bodies(ctx, g, a, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(d *metadata.Data) error {
-		if bodies++; bodies > maxMeasuredData || d.Chunks() > maxMeasuredChunks {
-			return incomplete
+	errIncomplete := errs.E("heal.complete", errs.NotFound,
+		"cannot confirm that the object has all its shards: one is missing, or there are too many to check")
+	dataCount := 0
+	return p.Bodies(ctx, group, addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(data *metadata.Data) error {
+		if dataCount++; dataCount > maxMeasuredData || data.Chunks() > maxMeasuredChunks {
+			return errIncomplete
 		}
-		for i := range d.Chunks() {
-			if h.Spare(ctx, l, g, d, i) < int(d.Profile.Parity) {
-				return incomplete
+		for chunkIndex := range data.Chunks() {
+			if p.Spare(ctx, layout, group, data, chunkIndex) < int(data.Profile.Parity) {
+				return errIncomplete
 			}
 		}
 		return nil
@@ -260,53 +275,53 @@ func (h *Passes) complete(ctx context.Context, l *placement.Layout, a metadata.A
 
 // readOutstanding reads one drive's repair rows, and the writes that the drive has marked as
 // unsettled for too long. If the argument strict is true, it also reads recent unsettled writes.
-func (h *Passes) readOutstanding(ctx context.Context, d node.Drive, strict bool) (map[string]*task, error) {
-	by := make(map[string]*task)
-	get := func(a metadata.Address) *task {
-		k := string(a.AppendTo(nil))
-		if by[k] == nil {
-			by[k] = &task{Addr: a, Key: k}
+func (p *Passes) readOutstanding(ctx context.Context, drive node.Drive, strict bool) (map[string]*repairTask, error) {
+	tasks := make(map[string]*repairTask)
+	taskFor := func(addr metadata.Address) *repairTask {
+		key := string(addr.AppendTo(nil))
+		if tasks[key] == nil {
+			tasks[key] = &repairTask{Addr: addr, Key: key}
 		}
-		return by[k]
+		return tasks[key]
 	}
 	// Read the unsettled writes before the repair rows. A decision moves a register from the first
 	// list to the second, so the opposite order could miss the register in both lists.
-	readMarks := h.oldMarks
+	readMarks := p.overdueMarks
 	if strict {
-		readMarks = h.lastingMarks
+		readMarks = p.persistentMarks
 	}
-	marks, err := readMarks(ctx, d)
-	err = errors.Join(err, h.repairsOf(ctx, d, get, by))
-	for _, a := range marks {
-		if len(by) >= maxPending {
+	marks, err := readMarks(ctx, drive)
+	err = errors.Join(err, p.readAllRepairRows(ctx, drive, taskFor, tasks))
+	for _, addr := range marks {
+		if len(tasks) >= maxTasksPerPass {
 			break
 		}
-		t := get(a)
-		t.unsettled = append(t.unsettled, d.Num())
+		task := taskFor(addr)
+		task.unsettledOn = append(task.unsettledOn, drive.Num())
 	}
-	return by, err
+	return tasks, err
 }
 
-// oldMarks returns the registers with a write that a drive has marked as unsettled for too long. It
-// returns at most about maxPending registers.
-func (h *Passes) oldMarks(ctx context.Context, d node.Drive) (marks []metadata.Address, err error) {
-	now := h.Now()
-	old, ahead := now.Add(-settlesWithin).UnixNano(), now.Add(work.ClockSkew).UnixNano()
+// overdueMarks returns the registers with a write that a drive has marked as unsettled for too
+// long. It returns at most about maxTasksPerPass registers.
+func (p *Passes) overdueMarks(ctx context.Context, drive node.Drive) (marks []metadata.Address, err error) {
+	now := p.Now()
+	overdueBefore, futureAfter := now.Add(-settleTimeout).UnixNano(), now.Add(work.ClockSkew).UnixNano()
 	var after *metadata.Address
-	for len(marks) < maxPending {
-		list, err := d.Unsettled(ctx, after, work.ListPage)
+	for len(marks) < maxTasksPerPass {
+		rows, err := drive.Unsettled(ctx, after, work.ListPage)
 		if err != nil {
 			return marks, err
 		}
-		for i := range list {
-			if list[i].Since <= old || list[i].Since > ahead {
-				marks = append(marks, list[i].Address)
+		for i := range rows {
+			if rows[i].Since <= overdueBefore || rows[i].Since > futureAfter {
+				marks = append(marks, rows[i].Address)
 			}
 		}
-		if len(list) < work.ListPage {
+		if len(rows) < work.ListPage {
 			break
 		}
-		after = &list[len(list)-1].Address
+		after = &rows[len(rows)-1].Address
 	}
 	return marks, nil
 }

@@ -14,15 +14,15 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// sound is the result of fully verifying a register on all drives that responded. It must not be
-// modified once it is stored in the register's retry state (pause.sound).
-type sound struct {
-	state  metadata.Ballot // the verified state
-	asked  []asked         // the repair rows at that time; a later row may report new damage
-	away   []uint16        // drives that did not respond and may be missing rows or shards
-	wide   bool            // some shards may be on drives outside the register's partition
-	epoch  uint64          // the partition's epoch
-	layout uint64          // the layout number
+// verification is the result of fully verifying a register on all drives that responded. It must
+// not be modified once it is stored in the register's retry state (backoffState.verified).
+type verification struct {
+	state           metadata.Ballot // the verified state
+	repairRows      []repairRowRef  // the repair rows at that time; a later row may report new damage
+	offline         []uint16        // drives that did not respond and may be missing rows or shards
+	spansPartitions bool            // some shards may be on drives outside the register's partition
+	epoch           uint64          // the partition's epoch
+	layoutNumber    uint64          // the layout number
 }
 
 // Passes processes the work lists of the local drives, starting with the registers that have the
@@ -37,135 +37,137 @@ type Passes struct {
 	// settleAfter is how long a write may stay unsettled (not confirmed for all members). After
 	// this time, the write counts as abandoned by its writer.
 	settleAfter time.Duration
-	Limits      limits
+	Limits      passLimits
 
-	mu       sync.Mutex // guards the fields below
-	progress health.Progress
-	read     uint64            // the value of Lists.asked when the lists were last read
-	backlog  int               // registers seen on the lists so far
-	partial  bool              // the last pass read only a part of the lists
-	retry    map[string]*pause // registers in backoff, by address
-	room     room
+	mu              sync.Mutex // guards the fields below
+	progress        health.Progress
+	nudgesSeen      uint64                   // the value of Lists.nudges when the lists were last read
+	backlog         int                      // registers seen on the lists so far
+	listsPartlyRead bool                     // the last pass read only a part of the lists
+	backoffs        map[string]*backoffState // registers in backoff, by address
+	freeSpace       freeSpaceState
 	// returnedAt holds the time at which each drive came back online. An entry exists only while
 	// the drive's repairs have priority.
 	returnedAt map[uint16]time.Time
 
-	returns atomic.Uint64 // number of calls to Passes.prioritize
+	driveReturns atomic.Uint64 // number of calls to Passes.prioritize
 
 	// The fields below are used only by the goroutine that runs passes.
 	Gathering time.Duration // how long it took to read the lists
-	// The from field holds the cursors into each drive's work lists. The turn field selects which
-	// drive and which list are read first.
-	from map[uint16]places
-	turn int
+	// The cursors field holds the cursors into each drive's work lists. The rotation field selects
+	// which drive and which list are read first.
+	cursors  map[uint16]workListCursors
+	rotation int
 }
 
 const (
-	maxPending   = 100_000 // registers in one pass
-	firstPause   = 5 * time.Second
-	longestPause = 10 * time.Minute
+	maxTasksPerPass = 100_000 // registers in one pass
+	minBackoff      = 5 * time.Second
+	maxBackoff      = 10 * time.Minute
 )
 
-// limits holds the sizes that tests reduce.
-type limits struct {
+// passLimits holds the sizes that tests reduce.
+type passLimits struct {
 	Pending int // registers per pass; the rest wait for the next pass
 	Page    int // work list rows per read
 }
 
 // NewPasses returns a Passes. settleAfter is how long a write may stay unsettled (not confirmed for
 // all members) before it counts as abandoned by its writer.
-func NewPasses(r *Repairs, settleAfter time.Duration) *Passes {
-	return &Passes{Env: r.Env, lists: r.Lists, Tombs: r.tombs, garbage: r.garbage, Lost: r.lost, Repairs: r, settleAfter: settleAfter,
-		Limits: limits{maxPending, work.ListPage}, retry: make(map[string]*pause), from: make(map[uint16]places),
+func NewPasses(repairs *Repairs, settleAfter time.Duration) *Passes {
+	return &Passes{Env: repairs.Env, lists: repairs.Lists, Tombs: repairs.tombs, garbage: repairs.garbage,
+		Lost: repairs.lost, Repairs: repairs, settleAfter: settleAfter,
+		Limits: passLimits{maxTasksPerPass, work.ListPage}, backoffs: make(map[string]*backoffState),
+		cursors:    make(map[uint16]workListCursors),
 		returnedAt: make(map[uint16]time.Time)}
 }
 
 // Pass processes the work lists of the local drives once. It skips registers that are in backoff.
-func (h *Passes) Pass(ctx context.Context) error {
-	if h.Layout() == nil {
+func (p *Passes) Pass(ctx context.Context) error {
+	if p.Layout() == nil {
 		return nil
 	}
-	if err := h.Buckets.ResumeDeletions(ctx); err != nil && ctx.Err() == nil {
-		h.Logger.Info("failed to finish a bucket deletion; will retry", "err", err)
+	if err := p.Buckets.ResumeDeletions(ctx); err != nil && ctx.Err() == nil {
+		p.Logger.Info("failed to finish a bucket deletion; will retry", "err", err)
 	}
-	begun, asked, returns := time.Now(), h.lists.asked.Load(), h.returns.Load()
-	tasks, err := h.readWorkLists(ctx)
-	h.Gathering = time.Since(begun)
+	started, nudges, driveReturns := time.Now(), p.lists.nudges.Load(), p.driveReturns.Load()
+	tasks, err := p.readWorkLists(ctx)
+	p.Gathering = time.Since(started)
 	if err != nil {
 		return errs.Wrap("heal.Pass", err)
 	}
-	if h.Paused() {
+	if p.Paused() {
 		tasks = nil
 	}
-	h.mu.Lock()
-	h.progress.Pending = len(tasks)
-	h.progress.Passes++
-	h.read = asked
-	h.mu.Unlock()
-	q := newQueue(tasks)
-	catchingUp := slices.ContainsFunc(tasks, func(t *task) bool { return t.catchUp })
+	p.mu.Lock()
+	p.progress.Pending = len(tasks)
+	p.progress.Passes++
+	p.nudgesSeen = nudges
+	p.mu.Unlock()
+	queue := newTaskQueue(tasks)
+	catchingUp := slices.ContainsFunc(tasks, func(task *repairTask) bool { return task.catchUp })
 	var wg sync.WaitGroup
-	for range min(h.Concurrency, len(tasks)) {
+	for range min(p.Concurrency, len(tasks)) {
 		wg.Go(func() {
-			for ctx.Err() == nil && !h.Paused() && h.returns.Load() == returns {
-				for _, t := range q.takeUnmeasured(lookAhead) {
-					h.measureRedundancy(ctx, t)
-					q.addMeasured(t)
+			for ctx.Err() == nil && !p.Paused() && p.driveReturns.Load() == driveReturns {
+				for _, task := range queue.takeUnmeasured(measureBatchSize) {
+					p.measureRedundancy(ctx, task)
+					queue.addMeasured(task)
 				}
-				t := q.next()
-				if t == nil {
+				task := queue.next()
+				if task == nil {
 					return
 				}
 				ctx := ctx
-				if catchingUp && (t.catchUp || t.spare <= 0) {
+				if catchingUp && (task.catchUp || task.redundancy <= 0) {
 					ctx = work.WithPriority(ctx)
 				}
-				if h.Pace.Take(ctx, work.NominalBytes) != nil {
+				if p.Pace.Take(ctx, work.NominalBytes) != nil {
 					return
 				}
-				h.repairRecord(ctx, t)
+				p.runTask(ctx, task)
 			}
 		})
 	}
 	wg.Wait()
-	if len(tasks) >= h.Limits.Pending || len(tasks) > 0 && h.returns.Load() != returns { // there may be more
-		h.lists.Nudge()
+	if len(tasks) >= p.Limits.Pending || len(tasks) > 0 && p.driveReturns.Load() != driveReturns { // there may be more
+		p.lists.Nudge()
 	}
 	return errs.Wrap("heal.Pass", ctx.Err())
 }
 
 const (
-	// noBodies is the redundancy assigned to a register without data, which needs only its rows
-	// repaired.
-	noBodies = 1 << 10
+	// noDataRedundancy is the redundancy assigned to a register without data, which needs only its
+	// rows repaired.
+	noDataRedundancy = 1 << 10
 	// maxMeasuredData limits how many data IDs of a register are examined. maxMeasuredChunks limits
 	// how many chunks of each are examined.
 	maxMeasuredData, maxMeasuredChunks = 16, 16
-	// lookAhead is the number of tasks whose redundancy is measured before each repair.
-	lookAhead = 32
+	// measureBatchSize is the number of tasks whose redundancy is measured before each repair.
+	measureBatchSize = 32
 )
 
 // measureRedundancy measures a register's remaining redundancy by counting its existing shards. It
 // is cheap, because it reads only rows. If it fails, the estimate is unchanged.
-func (h *Passes) measureRedundancy(ctx context.Context, t *task) {
-	l := h.Layout()
-	g := l.Group(l.PartitionOf(t.Addr.Bucket, t.Addr.Key))
-	view, err := h.Meta.Read(ctx, g, t.Addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+func (p *Passes) measureRedundancy(ctx context.Context, task *repairTask) {
+	layout := p.Layout()
+	group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
+	view, err := p.Meta.Read(ctx, group, task.Addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 	if err != nil {
 		return
 	}
-	spare, bodies := noBodies, 0
-	enough := errors.New("enough")
-	err = h.Bodies(ctx, g, t.Addr, view, func(d *metadata.Data) error {
-		for i := range min(d.Chunks(), maxMeasuredChunks) {
-			spare = min(spare, h.Spare(ctx, l, g, d, i))
+	redundancy, dataCount := noDataRedundancy, 0
+	errLimitReached := errors.New("enough")
+	err = p.Bodies(ctx, group, task.Addr, view, func(data *metadata.Data) error {
+		for chunkIndex := range min(data.Chunks(), maxMeasuredChunks) {
+			redundancy = min(redundancy, p.Spare(ctx, layout, group, data, chunkIndex))
 		}
-		if bodies++; bodies == maxMeasuredData {
-			return enough
+		if dataCount++; dataCount == maxMeasuredData {
+			return errLimitReached
 		}
 		return ctx.Err()
 	})
-	if err == nil || errors.Is(err, enough) {
-		t.spare = spare
+	if err == nil || errors.Is(err, errLimitReached) {
+		task.redundancy = redundancy
 	}
 }

@@ -7,76 +7,77 @@ import (
 	"sync"
 )
 
-// queue orders the tasks of a pass. Before each repair, the redundancy of a few more tasks is
+// taskQueue orders the tasks of a pass. Before each repair, the redundancy of a few more tasks is
 // measured, and the measured task with the least redundancy is repaired next. It is safe for
 // concurrent use.
-type queue struct {
-	mu      sync.Mutex // guards the fields below
-	unknown []*task    // not yet measured, sorted by estimated urgency
+type taskQueue struct {
+	mu         sync.Mutex    // guards the fields below
+	unmeasured []*repairTask // not yet measured, sorted by estimated urgency
 	// number of tasks that takeUnmeasured has handed out and addMeasured has not received yet
-	looking int
-	known   tasks
-	more    sync.Cond // uses mu; signaled when q.known or q.looking changes
+	measuring int
+	measured  taskHeap
+	changed   sync.Cond // uses mu; signaled when q.measured or q.measuring changes
 }
 
-func newQueue(list []*task) *queue {
-	q := &queue{unknown: slices.Clone(list)}
-	slices.SortFunc(q.unknown, compareTasks)
-	q.more.L = &q.mu
+func newTaskQueue(tasks []*repairTask) *taskQueue {
+	q := &taskQueue{unmeasured: slices.Clone(tasks)}
+	slices.SortFunc(q.unmeasured, compareTasks)
+	q.changed.L = &q.mu
 	return q
 }
 
-func compareTasks(a, b *task) int {
-	return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.spare, b.spare), cmp.Compare(a.Key, b.Key))
+func compareTasks(a, b *repairTask) int {
+	return cmp.Or(cmp.Compare(a.priorityClass(), b.priorityClass()), cmp.Compare(a.redundancy, b.redundancy),
+		cmp.Compare(a.Key, b.Key))
 }
 
 // takeUnmeasured takes up to n tasks to measure. The caller must return each with addMeasured.
-func (q *queue) takeUnmeasured(n int) []*task {
+func (q *taskQueue) takeUnmeasured(n int) []*repairTask {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n = min(n, len(q.unknown))
-	list := q.unknown[:n:n]
-	q.unknown = q.unknown[n:]
-	q.looking += n
-	return list
+	n = min(n, len(q.unmeasured))
+	tasks := q.unmeasured[:n:n]
+	q.unmeasured = q.unmeasured[n:]
+	q.measuring += n
+	return tasks
 }
 
-func (q *queue) addMeasured(t *task) {
+func (q *taskQueue) addMeasured(task *repairTask) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	heap.Push(&q.known, t)
-	q.looking--
-	q.more.Broadcast()
+	heap.Push(&q.measured, task)
+	q.measuring--
+	q.changed.Broadcast()
 }
 
 // next takes the most urgent measured task, waiting for measurements in progress if necessary. It
 // returns nil if there is none.
-func (q *queue) next() *task {
+func (q *taskQueue) next() *repairTask {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for len(q.known) == 0 && q.looking > 0 {
-		q.more.Wait()
+	for len(q.measured) == 0 && q.measuring > 0 {
+		q.changed.Wait()
 	}
-	if len(q.known) == 0 {
+	if len(q.measured) == 0 {
 		return nil
 	}
-	return heap.Pop(&q.known).(*task)
+	return heap.Pop(&q.measured).(*repairTask)
 }
 
-// tasks is a heap of tasks by urgency.
-type tasks []*task
+// taskHeap is a heap of tasks by urgency.
+type taskHeap []*repairTask
 
-func (t tasks) Len() int { return len(t) }
+func (h taskHeap) Len() int { return len(h) }
 
-func (t tasks) Less(i, j int) bool { return compareTasks(t[i], t[j]) < 0 }
+func (h taskHeap) Less(i, j int) bool { return compareTasks(h[i], h[j]) < 0 }
 
-func (t tasks) Swap(i, j int) { t[i], t[j] = t[j], t[i] }
+func (h taskHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 
-func (t *tasks) Push(x any) { *t = append(*t, x.(*task)) }
+func (h *taskHeap) Push(x any) { *h = append(*h, x.(*repairTask)) }
 
-func (t *tasks) Pop() any {
-	n := len(*t) - 1
-	x := (*t)[n]
-	*t = (*t)[:n]
-	return x
+func (h *taskHeap) Pop() any {
+	n := len(*h) - 1
+	last := (*h)[n]
+	*h = (*h)[:n]
+	return last
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// outcome is the result of an attempt to repair a register.
-type outcome uint8
+// repairOutcome is the result of an attempt to repair a register.
+type repairOutcome uint8
 
 const (
-	failed   outcome = iota // an error occurred, or damage remains; retry
-	changed                 // no damage remains, but a concurrent write created a state that is not verified; retry
-	blocked                 // repaired as far as possible while drives are offline
-	Verified                // verified on every drive; released data is waiting for its grace period to pass
-	whole                   // verified on every drive, and nothing is left to do
+	repairFailed        repairOutcome = iota // an error occurred, or damage remains; retry
+	changedConcurrently                      // no damage remains, but a concurrent write created a state that is not verified; retry
+	repairBlocked                            // repaired as far as possible while drives are offline
+	Verified                                 // verified on every drive; released data is waiting for its grace period to pass
+	fullyRepaired                            // verified on every drive, and nothing is left to do
 )
 
 // Repairs brings individual registers up to date with their chosen state.
@@ -39,162 +39,168 @@ func NewRepairs(lists *Lists, shards *Shards, tombs *Tombs, garbage *Garbage) *R
 
 // repairRegister brings the shards and rows of one register up to date with its chosen state. It
 // then removes the members that it verified from the repair rows.
-func (h *Repairs) repairRegister(ctx context.Context, t *task) (outcome, error) {
+func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairOutcome, error) {
 	const op = "heal.register"
-	l := h.Layout()
-	g := l.Group(l.PartitionOf(t.Addr.Bucket, t.Addr.Key))
-	_, ok, err := h.Buckets.BucketEpoch(ctx, t.Addr.Bucket)
+	layout := r.Layout()
+	group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
+	_, ok, err := r.Buckets.BucketEpoch(ctx, task.Addr.Bucket)
 	if err != nil {
-		return failed, errs.Wrap(op, err)
+		return repairFailed, errs.Wrap(op, err)
 	}
 	// Use the highest bucket epoch to bypass the fence of a bucket deletion. That is safe, because
 	// a repair proposes nothing new.
-	read := metadata.ReadOptions{BucketEpoch: ^uint64(0)}
+	readOptions := metadata.ReadOptions{BucketEpoch: ^uint64(0)}
 	if !ok {
 		// The bucket was deleted after it had been fenced against writes and verified to be empty.
 		// The released data of its last objects may still be on the drives.
-		view, err := h.Meta.Read(ctx, g, t.Addr, read)
+		view, err := r.Meta.Read(ctx, group, task.Addr, readOptions)
 		if err == nil && view.State != nil && view.State.Current != nil {
 			// The register still has a version. It comes from a write that only a few drives had
 			// accepted when the bucket was checked for emptiness, and none of those drives took
 			// part in the check. The write was never acknowledged, and nothing else would remove
 			// it.
-			if err = h.garbage.writeTombstone(ctx, g, ^uint64(0), t.Addr); err == nil {
-				view, err = h.Meta.Read(ctx, g, t.Addr, read)
+			if err = r.garbage.writeTombstone(ctx, group, ^uint64(0), task.Addr); err == nil {
+				view, err = r.Meta.Read(ctx, group, task.Addr, readOptions)
 			}
 		}
 		if err != nil {
-			return failed, errs.Wrap(op, err)
+			return repairFailed, errs.Wrap(op, err)
 		}
 		// A member that missed the tombstone still references the data in its row. Update the
 		// members now. Otherwise such a member would never delete the data: not as garbage, not as
 		// an orphan, and not through State.Dead.
-		var here []int
-		for pos, num := range g.Drives {
-			if _, ok := h.Drive(num); ok {
-				here = append(here, pos)
+		var online []int
+		for pos, num := range group.Drives {
+			if _, ok := r.Drive(num); ok {
+				online = append(online, pos)
 			}
 		}
-		if err := h.Meta.Resync(ctx, g, t.Addr, here); err != nil {
-			return failed, errs.Wrap(op, err)
+		if err := r.Meta.Resync(ctx, group, task.Addr, online); err != nil {
+			return repairFailed, errs.Wrap(op, err)
 		}
 		// the bucket is deleted, so none of the register's data needs to be verified
-		t.sound = &sound{state: work.StateOf(view), epoch: g.Epoch, layout: l.Number()}
-		switch done, err := h.garbage.collectDeadList(ctx, t.Addr, view.State); {
-		case err != nil || len(here) < len(g.Drives):
-			return blocked, err
-		case !done:
+		task.verified = &verification{state: work.StateOf(view), epoch: group.Epoch, layoutNumber: layout.Number()}
+		switch finished, err := r.garbage.collectDeadList(ctx, task.Addr, view.State); {
+		case err != nil || len(online) < len(group.Drives):
+			return repairBlocked, err
+		case !finished:
 			return Verified, nil
 		}
-		return whole, h.Lists.clear(ctx, t, g, nil, t.positions)
+		return fullyRepaired, r.Lists.clearEntries(ctx, task, group, nil, task.positions)
 	}
-	view, err := h.Meta.Read(ctx, g, t.Addr, read)
+	view, err := r.Meta.Read(ctx, group, task.Addr, readOptions)
 	if err != nil {
-		return failed, errs.Wrap(op, err)
+		return repairFailed, errs.Wrap(op, err)
 	}
-	var bad bad
-	var fails []error
-	narrow := true // all shards are in the register's own partition
-	err = h.Bodies(ctx, g, t.Addr, view, func(d *metadata.Data) error {
-		narrow = narrow && d.Chunks() <= 1
-		for i := range d.Chunks() {
-			b, err := h.Shards.Chunk(ctx, l, g, t.Addr, d, i)
-			bad.away, bad.damaged = append(bad.away, b.away...), bad.damaged+b.damaged
-			fails = append(fails, err)
+	var problems shardProblems
+	var failures []error
+	singlePartition := true // all shards are in the register's own partition
+	err = r.Bodies(ctx, group, task.Addr, view, func(data *metadata.Data) error {
+		singlePartition = singlePartition && data.Chunks() <= 1
+		for chunkIndex := range data.Chunks() {
+			chunkProblems, err := r.Shards.Chunk(ctx, layout, group, task.Addr, data, chunkIndex)
+			problems.offline, problems.damaged = append(problems.offline, chunkProblems.offline...),
+				problems.damaged+chunkProblems.damaged
+			failures = append(failures, err)
 		}
 		return ctx.Err()
 	})
-	if err = errors.Join(append(fails, err)...); err != nil {
+	if err = errors.Join(append(failures, err)...); err != nil {
 		if errors.Is(err, ErrLost) {
-			err = h.confirmLoss(ctx, t, l, g, view, err)
+			err = r.confirmLoss(ctx, task, layout, group, view, err)
 		}
-		return failed, errs.Wrap(op, err)
+		return repairFailed, errs.Wrap(op, err)
 	}
-	var here []int // indexes of the online members
-	var done []uint8
-	away := slices.Clone(bad.away)
-	// The variable unnamed is true if a member could not be checked and no repair row lists that
-	// member. The unsettled mark that a write left may then be the only record that the member is
-	// missing something.
-	unnamed := false
-	for pos, num := range g.Drives {
+	var online []int // indexes of the online members
+	var finished []uint8
+	offline := slices.Clone(problems.offline)
+	// The variable hasUnlistedMember is true if a member could not be checked and no repair row
+	// lists that member. The unsettled mark that a write left may then be the only record that the
+	// member is missing something.
+	hasUnlistedMember := false
+	for pos, num := range group.Drives {
 		// the drive was offline during the shard check, but may be online again
-		missed := slices.Contains(bad.away, num)
-		unnamed = unnamed || missed && !slices.Contains(t.positions, uint8(pos))
-		if _, ok := h.Drive(num); !ok {
-			away = append(away, num)
+		unchecked := slices.Contains(problems.offline, num)
+		hasUnlistedMember = hasUnlistedMember || unchecked && !slices.Contains(task.positions, uint8(pos))
+		if _, ok := r.Drive(num); !ok {
+			offline = append(offline, num)
 			continue
 		}
-		here = append(here, pos)
-		if !missed {
-			done = append(done, uint8(pos))
+		online = append(online, pos)
+		if !unchecked {
+			finished = append(finished, uint8(pos))
 		}
 	}
 	// Update the rows only after the shards. Updating the rows also removes the register's
 	// unsettled mark, which until then is the record that shards may be missing. If some shards are
 	// still missing, first add a repair row to take over that role.
 	settled := work.StateOf(view)
-	if unnamed && len(t.unsettled) == 0 {
+	if hasUnlistedMember && len(task.unsettledOn) == 0 {
 		settled = metadata.Ballot{} // the zero ballot keeps the unsettled marks on other drives
 	}
-	if len(bad.away)+bad.damaged > 0 && len(t.repair) == 0 || unnamed && len(t.unsettled) > 0 {
-		if err := h.Lists.keep(ctx, t, g); err != nil {
-			return failed, errs.Wrap(op, err)
+	if len(problems.offline)+problems.damaged > 0 && len(task.repairRows) == 0 || hasUnlistedMember && len(task.unsettledOn) > 0 {
+		if err := r.Lists.queueForAllMembers(ctx, task, group); err != nil {
+			return repairFailed, errs.Wrap(op, err)
 		}
 	}
-	if err := h.Meta.ResyncVerified(ctx, g, t.Addr, here, settled); err != nil {
-		return failed, errs.Wrap(op, err)
+	if err := r.Meta.ResyncVerified(ctx, group, task.Addr, online, settled); err != nil {
+		return repairFailed, errs.Wrap(op, err)
 	}
 	// Only this state was verified, so check that the register has not changed.
-	again, err := h.Meta.Read(ctx, g, t.Addr, read)
+	reread, err := r.Meta.Read(ctx, group, task.Addr, readOptions)
 	if err != nil {
-		return failed, errs.Wrap(op, err)
+		return repairFailed, errs.Wrap(op, err)
 	}
-	if bad.damaged > 0 {
-		return failed, nil
+	if problems.damaged > 0 {
+		return repairFailed, nil
 	}
-	if !work.SameState(view, again) {
-		return changed, nil
+	if !work.SameState(view, reread) {
+		return changedConcurrently, nil
 	}
-	t.sound = &sound{state: work.StateOf(again), away: away, wide: !narrow, epoch: g.Epoch, layout: l.Number()}
-	if len(away) == 0 && len(t.positions) > 1 && awaitsCollection(again.State) {
+	task.verified = &verification{state: work.StateOf(reread), offline: offline, spansPartitions: !singlePartition,
+		epoch: group.Epoch, layoutNumber: layout.Number()}
+	if len(offline) == 0 && len(task.positions) > 1 && awaitsCollection(reread.State) {
 		// The repair rows stay until the released data is deleted. Remove the verified members now,
 		// so that they do not count as incomplete if another drive fails in the meantime. This must
 		// precede the deletion, which changes the verified state.
-		if err := h.Lists.clearRows(ctx, t, g, again, done, true); err != nil {
-			return failed, errs.Wrap(op, err)
+		if err := r.Lists.clearRepairRows(ctx, task, group, reread, finished, true); err != nil {
+			return repairFailed, errs.Wrap(op, err)
 		}
 	}
-	over, err := h.garbage.collectDeadList(ctx, t.Addr, again.State)
+	collected, err := r.garbage.collectDeadList(ctx, task.Addr, reread.State)
 	switch {
-	case !narrow && len(bad.away) > 0:
+	case !singlePartition && len(problems.offline) > 0:
 		// Keep all repair rows. They can list only members of the register's own partition. They
 		// therefore cannot say which drive is missing a shard of a chunk in another partition.
-		return blocked, err
-	case len(away) > 0 || err != nil:
+		return repairBlocked, err
+	case len(offline) > 0 || err != nil:
 		// Remove the verified members from the repair rows. Otherwise every drive that ever missed
 		// a write would appear incomplete until the last offline drive returns. Offline members
 		// stay in the repair rows, and the drives keep their unsettled marks. A repair row is also
 		// kept if released data is still waiting to be deleted.
-		return blocked, errors.Join(err, h.Lists.clearRows(ctx, t, g, again, done, !over))
-	case !over:
+		return repairBlocked, errors.Join(err, r.Lists.clearRepairRows(ctx, task, group, reread, finished, !collected))
+	case !collected:
 		return Verified, nil
 	}
-	if again.State != nil && again.State.Current == nil {
-		h.tombs.Hint(&t.Addr)
+	if reread.State != nil && reread.State.Current == nil {
+		r.tombs.Hint(&task.Addr)
 	}
-	return whole, h.Lists.clear(ctx, t, g, again, done)
+	return fullyRepaired, r.Lists.clearEntries(ctx, task, group, reread, finished)
 }
 
 // confirmLoss confirms and records that a register's data has too few shards. It still updates the
 // rows, and keeps a repair row on the lists.
-func (h *Repairs) confirmLoss(ctx context.Context, t *task, l *placement.Layout, g placement.Group, view *metadata.View, lost error) error {
+func (r *Repairs) confirmLoss(
+	ctx context.Context, task *repairTask, layout *placement.Layout, group placement.Group, view *metadata.View,
+	lossErr error,
+) error {
 	// Shards that are being moved can be located only with the current layout. If the search used
 	// an older layout, not finding them does not prove that they are lost.
-	now := h.Layout()
-	err := h.Bodies(ctx, g, t.Addr, view, func(d *metadata.Data) error {
-		for i := range d.Chunks() {
-			if work.ChunkGroup(l, g, d, i).Epoch != work.ChunkGroup(now, now.Group(g.Partition), d, i).Epoch {
+	currentLayout := r.Layout()
+	err := r.Bodies(ctx, group, task.Addr, view, func(data *metadata.Data) error {
+		for chunkIndex := range data.Chunks() {
+			if work.ChunkGroup(layout, group, data, chunkIndex).Epoch != work.ChunkGroup(currentLayout,
+				currentLayout.Group(group.Partition), data, chunkIndex).Epoch {
 				return errs.E("heal.foundLost", errs.Conflict, "the partition moved to other drives during the check")
 			}
 		}
@@ -203,29 +209,29 @@ func (h *Repairs) confirmLoss(ctx context.Context, t *task, l *placement.Layout,
 	if err != nil {
 		return err
 	}
-	again, err := h.Meta.Read(ctx, g, t.Addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+	reread, err := r.Meta.Read(ctx, group, task.Addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 	if err != nil {
 		return err
 	}
-	if !work.SameState(view, again) {
+	if !work.SameState(view, reread) {
 		return errs.E("heal.foundLost", errs.Conflict, "the record changed concurrently")
 	}
-	if len(t.repair) == 0 {
-		if err := h.Lists.keep(ctx, t, g); err != nil {
+	if len(task.repairRows) == 0 {
+		if err := r.Lists.queueForAllMembers(ctx, task, group); err != nil {
 			return err
 		}
 	}
-	var here []int
-	for pos, num := range g.Drives {
-		if _, ok := h.Drive(num); ok {
-			here = append(here, pos)
+	var online []int
+	for pos, num := range group.Drives {
+		if _, ok := r.Drive(num); ok {
+			online = append(online, pos)
 		}
 	}
-	if err := h.Meta.ResyncVerified(ctx, g, t.Addr, here, work.StateOf(again)); err != nil {
+	if err := r.Meta.ResyncVerified(ctx, group, task.Addr, online, work.StateOf(reread)); err != nil {
 		return err
 	}
-	h.lost.addLost(t.Addr)
-	return lost
+	r.lost.add(task.Addr)
+	return lossErr
 }
 
 // ErrUnkept reports that a register could not be repaired and that no drive stored a repair row for
@@ -234,13 +240,13 @@ var ErrUnkept = errs.E("heal.mend", errs.Unavailable, "failed to queue the unfin
 
 // RepairRecord repairs a register immediately. If the repair is incomplete, it adds a repair row.
 // If that fails too, the error includes ErrUnkept.
-func (h *Repairs) RepairRecord(ctx context.Context, a metadata.Address) (outcome, error) {
-	got, err := h.repairRegister(ctx, &task{Addr: a, Key: string(a.AppendTo(nil))})
-	if got < Verified || err != nil {
-		if kept := h.Lists.Ask(ctx, a); kept != nil {
-			return got, errors.Join(ErrUnkept, kept, err)
+func (r *Repairs) RepairRecord(ctx context.Context, addr metadata.Address) (repairOutcome, error) {
+	result, err := r.repairRegister(ctx, &repairTask{Addr: addr, Key: string(addr.AppendTo(nil))})
+	if result < Verified || err != nil {
+		if queueErr := r.Lists.Ask(ctx, addr); queueErr != nil {
+			return result, errors.Join(ErrUnkept, queueErr, err)
 		}
-		h.Lists.Nudge()
+		r.Lists.Nudge()
 	}
-	return got, err
+	return result, err
 }

@@ -12,83 +12,84 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// pause is the retry state of a register whose last repair attempt did not finish. Orphan collection
-// uses only its length and end time.
-type pause struct {
-	length  time.Duration
-	until   time.Time
-	blocked bool   // waiting for offline drives
-	changed bool   // a concurrent write interrupted the verification, which is not a failure
-	late    bool   // the register is verified, and only released data in its grace period remains
-	full    bool   // a drive was full
-	short   bool   // too few intact shards were found
-	sound   *sound // the result of the last attempt; nil if verification was incomplete
+// backoffState is the retry state of a register whose last repair attempt did not finish. Orphan
+// collection uses only its delay and end time.
+type backoffState struct {
+	delay               time.Duration
+	until               time.Time
+	blocked             bool          // waiting for offline drives
+	changedConcurrently bool          // a concurrent write interrupted the verification, which is not a failure
+	awaitingGrace       bool          // the register is verified, and only released data in its grace period remains
+	driveFull           bool          // a drive was full
+	tooFewShards        bool          // too few intact shards were found
+	verified            *verification // the result of the last attempt; nil if verification was incomplete
 }
 
-// over reports whether the pause has expired.
-func (p *pause) over(now time.Time) bool {
-	return !now.Before(p.until) || p.until.Sub(now) > longestPause // the clock was set back
+// expired reports whether the backoff has expired.
+func (b *backoffState) expired(now time.Time) bool {
+	return !now.Before(b.until) || b.until.Sub(now) > maxBackoff // the clock was set back
 }
 
-// extend starts the next pause. Its length doubles each time, from firstPause to longestPause.
-func (p *pause) extend(now time.Time) {
-	p.length = max(firstPause, retry.Backoff{Max: longestPause}.Next(p.length))
-	p.until = now.Add(p.length)
+// extend starts the next backoff. Its delay doubles each time, from minBackoff to maxBackoff.
+func (b *backoffState) extend(now time.Time) {
+	b.delay = max(minBackoff, retry.Backoff{Max: maxBackoff}.Next(b.delay))
+	b.until = now.Add(b.delay)
 }
 
-// repairRecord repairs one register, and updates the counters and its retry state.
-func (h *Passes) repairRecord(ctx context.Context, t *task) {
-	h.mu.Lock()
-	h.progress.Active++
-	h.mu.Unlock()
-	got, err := h.Repairs.repairRegister(ctx, t)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.progress.Active--
-	h.progress.Pending--
-	if got >= Verified && err == nil {
-		h.Lost.found(t.Addr)
+// runTask repairs one register, and updates the counters and its retry state.
+func (p *Passes) runTask(ctx context.Context, task *repairTask) {
+	p.mu.Lock()
+	p.progress.Active++
+	p.mu.Unlock()
+	result, err := p.Repairs.repairRegister(ctx, task)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.progress.Active--
+	p.progress.Pending--
+	if result >= Verified && err == nil {
+		p.Lost.remove(task.Addr)
 	}
-	if got == whole && err == nil {
-		h.progress.Repaired++
-		h.backlog = max(h.backlog-1, 0)
-		delete(h.retry, t.Key)
+	if result == fullyRepaired && err == nil {
+		p.progress.Repaired++
+		p.backlog = max(p.backlog-1, 0)
+		delete(p.backoffs, task.Key)
 		return
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	p := h.retry[t.Key]
-	if p == nil {
-		p = &pause{}
-		h.retry[t.Key] = p
+	retryState := p.backoffs[task.Key]
+	if retryState == nil {
+		retryState = &backoffState{}
+		p.backoffs[task.Key] = retryState
 	}
-	if p.sound = t.sound; p.sound != nil {
-		p.sound.asked = slices.Clone(t.repair)
+	if retryState.verified = task.verified; retryState.verified != nil {
+		retryState.verified.repairRows = slices.Clone(task.repairRows)
 	}
-	if got == Verified && err == nil {
-		if !p.late {
-			h.backlog = max(h.backlog-1, 0)
+	if result == Verified && err == nil {
+		if !retryState.awaitingGrace {
+			p.backlog = max(p.backlog-1, 0)
 		}
-		*p = pause{length: firstPause, until: h.Now().Add(firstPause), late: true, sound: p.sound}
+		*retryState = backoffState{delay: minBackoff, until: p.Now().Add(minBackoff), awaitingGrace: true,
+			verified: retryState.verified}
 		return
 	}
-	p.extend(h.Now())
-	p.late, p.changed = false, got == changed
-	p.short = errors.Is(err, errShort) || errors.As(err, new(*erasure.ShardsError))
-	if p.full = full(err); p.full {
-		h.room.short = true
+	retryState.extend(p.Now())
+	retryState.awaitingGrace, retryState.changedConcurrently = false, result == changedConcurrently
+	retryState.tooFewShards = errors.Is(err, errTooFewShards) || errors.As(err, new(*erasure.ShardsError))
+	if retryState.driveFull = isDriveFull(err); retryState.driveFull {
+		p.freeSpace.repairHitFull = true
 	}
-	p.blocked = got == blocked && err == nil || errorSeverity(err) < 0 && !errors.Is(err, ErrLost)
-	if got == failed && err == nil {
+	retryState.blocked = result == repairBlocked && err == nil || errorSeverity(err) < 0 && !errors.Is(err, ErrLost)
+	if result == repairFailed && err == nil {
 		err = ErrChanged
 	}
 	if err != nil {
-		h.progress.LastErr = err.Error()
+		p.progress.LastErr = err.Error()
 	}
-	if !p.blocked && !p.changed {
-		h.progress.Failed++
-		h.Logger.Info("failed to repair a record; will retry", "bucket", t.Addr.Bucket, "err", err)
+	if !retryState.blocked && !retryState.changedConcurrently {
+		p.progress.Failed++
+		p.Logger.Info("failed to repair a record; will retry", "bucket", task.Addr.Bucket, "err", err)
 	}
 }
 
@@ -110,40 +111,40 @@ func errorSeverity(err error) int {
 	return 1
 }
 
-// full reports whether any error in err's tree has the kind Full.
-func full(err error) bool {
+// isDriveFull reports whether any error in err's tree has the kind Full.
+func isDriveFull(err error) bool {
 	switch e := err.(type) {
 	case nil:
 		return false
 	case *errs.Error:
-		return e.Kind == errs.Full || full(e.Err)
+		return e.Kind == errs.Full || isDriveFull(e.Err)
 	case interface{ Unwrap() []error }:
-		return slices.ContainsFunc(e.Unwrap(), full)
+		return slices.ContainsFunc(e.Unwrap(), isDriveFull)
 	case interface{ Unwrap() error }:
-		return full(e.Unwrap())
+		return isDriveFull(e.Unwrap())
 	}
 	return errs.Is(err, errs.Full)
 }
 
 // Idle reports whether the work lists have been read and were empty.
-func (h *Passes) Idle() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.backlog == 0 && !h.partial && h.progress.Passes > 0
+func (p *Passes) Idle() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.backlog == 0 && !p.listsPartlyRead && p.progress.Passes > 0
 }
 
 // RetryAll clears all backoff state, so that the next pass retries every register.
-func (h *Passes) RetryAll() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	clear(h.retry)
+func (p *Passes) RetryAll() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	clear(p.backoffs)
 }
 
 // Snapshot returns the progress of the repair passes.
-func (h *Passes) Snapshot() health.Progress { return h.Standing().Progress }
+func (p *Passes) Snapshot() health.Progress { return p.Standing().Progress }
 
-// standing is the part of the status that comes from the repair passes.
-type standing struct {
+// passStatus is the part of the status that comes from the repair passes.
+type passStatus struct {
 	health.Progress
 	Backlog     int
 	MoreBacklog bool // Backlog is a lower bound
@@ -152,21 +153,21 @@ type standing struct {
 }
 
 // Standing returns the status of the repair passes.
-func (h *Passes) Standing() standing {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	s := standing{Progress: h.progress}
-	for _, r := range h.retry {
+func (p *Passes) Standing() passStatus {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	status := passStatus{Progress: p.progress}
+	for _, retryState := range p.backoffs {
 		switch {
-		case r.blocked:
-			s.Blocked++
-		case !r.late && !r.changed:
-			s.Failing++
+		case retryState.blocked:
+			status.Blocked++
+		case !retryState.awaitingGrace && !retryState.changedConcurrently:
+			status.Failing++
 		}
 	}
-	s.Backlog, s.Unread = h.backlog, h.progress.Passes == 0 || h.read != h.lists.asked.Load()
-	if h.partial { // Clients take a backlog of zero to mean that healing has finished.
-		s.Backlog, s.MoreBacklog = max(s.Backlog, 1), true
+	status.Backlog, status.Unread = p.backlog, p.progress.Passes == 0 || p.nudgesSeen != p.lists.nudges.Load()
+	if p.listsPartlyRead { // Clients take a backlog of zero to mean that healing has finished.
+		status.Backlog, status.MoreBacklog = max(status.Backlog, 1), true
 	}
-	return s
+	return status
 }

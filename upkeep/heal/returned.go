@@ -38,241 +38,249 @@ type Returned struct {
 	// JoinEpochs installs the epochs that began while a member was offline.
 	JoinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error
 
-	mu   sync.Mutex      // guards the fields below
-	here map[uint16]bool // the local drives at the last poll
-	todo map[uint16]bool // drives that returned and have not been compared since
-	// times counts the returns of each drive. A comparison is invalid if the drive returns again
-	// during it.
-	times map[uint16]uint64
-	away  map[uint16]bool // drives of any process that were offline at the last poll
-	// epochs is the number of a layout. All epochs of that layout are known to be installed on all
-	// local drives. It is 0 if the drives must be checked.
-	epochs uint64
+	mu          sync.Mutex      // guards the fields below
+	localDrives map[uint16]bool // the local drives at the last poll
+	uncompared  map[uint16]bool // drives that returned and have not been compared since
+	// returnCounts counts the returns of each drive. A comparison is invalid if the drive returns
+	// again during it.
+	returnCounts map[uint16]uint64
+	offline      map[uint16]bool // drives of any process that were offline at the last poll
+	// epochsLayout is the number of a layout. All epochs of that layout are known to be installed
+	// on all local drives. It is 0 if the drives must be checked.
+	epochsLayout uint64
 }
 
 // NewReturned returns a Returned. The last argument is a function that installs the epochs that
 // began while a member was offline.
-func NewReturned(p *Passes, o *Orphans, d *Doubts, join func(ctx context.Context, drive uint16, groups []placement.Group) error) *Returned {
-	return &Returned{Env: p.Env, lists: p.lists, Passes: p, orphans: o, Doubts: d, JoinEpochs: join,
-		here: make(map[uint16]bool), todo: make(map[uint16]bool), times: make(map[uint16]uint64)}
+func NewReturned(
+	passes *Passes, orphans *Orphans, doubts *Doubts,
+	joinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error,
+) *Returned {
+	return &Returned{Env: passes.Env, lists: passes.lists, Passes: passes, orphans: orphans, Doubts: doubts,
+		JoinEpochs:  joinEpochs,
+		localDrives: make(map[uint16]bool), uncompared: make(map[uint16]bool), returnCounts: make(map[uint16]uint64)}
 }
 
-// add records that a drive has returned. The caller must hold r.mu.
-func (r *Returned) add(num uint16) {
-	r.todo[num] = true
-	r.times[num]++
+// recordReturn records that a drive has returned. The caller must hold r.mu.
+func (r *Returned) recordReturn(num uint16) {
+	r.uncompared[num] = true
+	r.returnCounts[num]++
 	r.Came.Store(true)
 }
 
 // Back records that a local drive has returned after being offline.
-func (h *Returned) Back(num uint16) {
-	h.mu.Lock()
-	h.add(num)
-	h.mu.Unlock()
-	h.Passes.prioritize(num)
-	h.orphans.ScheduleRetry()
-	if l := h.Layout(); l != nil && work.Placed(l, num) {
+func (r *Returned) Back(num uint16) {
+	r.mu.Lock()
+	r.recordReturn(num)
+	r.mu.Unlock()
+	r.Passes.prioritize(num)
+	r.orphans.ScheduleRetry()
+	if layout := r.Layout(); layout != nil && work.Placed(layout, num) {
 		// a newly added drive cannot have missed anything
-		h.Doubts.TaintAway(num)
+		r.Doubts.TaintAway(num)
 	}
 }
 
 // Returns counts how often a drive has come back online since this process started.
-func (h *Returned) Returns(num uint16) uint64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.times[num]
+func (r *Returned) Returns(num uint16) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.returnCounts[num]
 }
 
 // Pending reports whether any returned drive has not yet been compared with the others.
-func (h *Returned) Pending() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return len(h.todo) > 0
+func (r *Returned) Pending() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.uncompared) > 0
 }
 
 // Behind returns those of the given local drives that have not been compared with the other drives
 // yet. The result is sorted.
-func (h *Returned) Behind(local []uint16) (list []uint16) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (r *Returned) Behind(local []uint16) (behind []uint16) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, num := range local {
-		if !h.here[num] || h.todo[num] {
-			list = append(list, num)
+		if !r.localDrives[num] || r.uncompared[num] {
+			behind = append(behind, num)
 		}
 	}
-	slices.Sort(list)
-	return list
+	slices.Sort(behind)
+	return behind
 }
 
 // PollDrives detects drives that have gone offline or returned.
-func (h *Returned) PollDrives(ctx context.Context) {
-	local := h.Open()
-	h.Passes.pollFreeSpace(ctx, local)
-	h.mu.Lock()
-	now := make(map[uint16]bool, len(local))
-	for _, d := range local {
-		now[d.Num()] = true
-		if !h.here[d.Num()] {
-			h.add(d.Num())
-			h.orphans.ScheduleRetry()
-			h.Passes.RetryAll() // most retries are waiting for drives
-			h.AskUpkeep.Kick()
+func (r *Returned) PollDrives(ctx context.Context) {
+	local := r.Open()
+	r.Passes.pollFreeSpace(ctx, local)
+	r.mu.Lock()
+	localNums := make(map[uint16]bool, len(local))
+	for _, drive := range local {
+		localNums[drive.Num()] = true
+		if !r.localDrives[drive.Num()] {
+			r.recordReturn(drive.Num())
+			r.orphans.ScheduleRetry()
+			r.Passes.RetryAll() // most retries are waiting for drives
+			r.AskUpkeep.Kick()
 		}
 	}
-	h.here = now
-	h.mu.Unlock()
-	l := h.Layout()
-	h.orphans.pruneSkipped(l, now)
-	away := make(map[uint16]bool)
-	for _, m := range l.Drives() {
-		if !h.InService(m.Num) && work.Placed(l, m.Num) {
-			away[m.Num] = true
+	r.localDrives = localNums
+	r.mu.Unlock()
+	layout := r.Layout()
+	r.orphans.pruneSkipped(layout, localNums)
+	offline := make(map[uint16]bool)
+	for _, member := range layout.Drives() {
+		if !r.InService(member.Num) && work.Placed(layout, member.Num) {
+			offline[member.Num] = true
 		}
 	}
-	if len(away) > 0 {
-		h.Doubts.TaintAway(slices.Collect(maps.Keys(away))...)
+	if len(offline) > 0 {
+		r.Doubts.TaintAway(slices.Collect(maps.Keys(offline))...)
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for num := range h.away {
-		if !away[num] {
-			h.orphans.ScheduleRetry()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for num := range r.offline {
+		if !offline[num] {
+			r.orphans.ScheduleRetry()
 		}
 	}
-	h.away = away
+	r.offline = offline
 }
 
 // Compare compares the returned drives with the others and queues the necessary repairs.
-func (h *Returned) Compare(ctx context.Context) error {
-	// clear the flag before reading h.todo, so that a drive that returns later triggers another run
-	h.Came.Store(false)
-	h.mu.Lock()
-	var todo []uint16
-	times := make(map[uint16]uint64)
-	for num := range h.todo {
-		todo = append(todo, num)
-		times[num] = h.times[num]
+func (r *Returned) Compare(ctx context.Context) error {
+	// clear the flag before reading r.uncompared, so that a drive that returns later triggers
+	// another run
+	r.Came.Store(false)
+	r.mu.Lock()
+	var uncompared []uint16
+	returnCounts := make(map[uint16]uint64)
+	for num := range r.uncompared {
+		uncompared = append(uncompared, num)
+		returnCounts[num] = r.returnCounts[num]
 	}
-	h.mu.Unlock()
-	slices.Sort(todo)
-	l := h.Layout()
-	fails := []error{h.join(ctx, l, todo)}
-	for _, num := range todo {
-		if _, member := l.Drive(num); member {
-			d, ok := h.Drive(num)
+	r.mu.Unlock()
+	slices.Sort(uncompared)
+	layout := r.Layout()
+	failures := []error{r.installMissedEpochs(ctx, layout, uncompared)}
+	for _, num := range uncompared {
+		if _, member := layout.Drive(num); member {
+			drive, ok := r.Drive(num)
 			if !ok {
 				continue
 			}
-			if err := h.compare(ctx, l, d); err != nil {
-				fails = append(fails, err)
+			if err := r.compareDrive(ctx, layout, drive); err != nil {
+				failures = append(failures, err)
 				continue
 			}
 		}
-		h.mu.Lock()
-		if h.times[num] == times[num] {
-			delete(h.todo, num)
+		r.mu.Lock()
+		if r.returnCounts[num] == returnCounts[num] {
+			delete(r.uncompared, num)
 		} else {
-			h.AskUpkeep.Kick()
+			r.AskUpkeep.Kick()
 		}
-		h.mu.Unlock()
+		r.mu.Unlock()
 	}
-	return errors.Join(fails...)
+	return errors.Join(failures...)
 }
 
-// join installs the epochs of partitions that changed members while a drive was offline or
-// unresponsive. It checks all local drives if the layout is new, and otherwise only the returned
-// ones.
-func (h *Returned) join(ctx context.Context, l *placement.Layout, returned []uint16) error {
-	h.mu.Lock()
-	all := h.epochs != l.Number()
-	h.mu.Unlock()
-	var fails []error
-	answers := make(map[uint16]bool)
-	for _, d := range h.Local() {
-		answers[d.Num()] = true
-		if _, member := l.Drive(d.Num()); !member || !all && !slices.Contains(returned, d.Num()) {
+// installMissedEpochs installs the epochs of partitions that changed members while a drive was
+// offline or unresponsive. It checks all local drives if the layout is new, and otherwise only the
+// returned ones.
+func (r *Returned) installMissedEpochs(ctx context.Context, layout *placement.Layout, returned []uint16) error {
+	r.mu.Lock()
+	layoutChanged := r.epochsLayout != layout.Number()
+	r.mu.Unlock()
+	var failures []error
+	responsive := make(map[uint16]bool)
+	for _, drive := range r.Local() {
+		responsive[drive.Num()] = true
+		if _, member := layout.Drive(drive.Num()); !member || !layoutChanged && !slices.Contains(returned, drive.Num()) {
 			continue
 		}
 		var groups []placement.Group
-		partitions := l.PartitionsOf(d.Num())
-		partitions = slices.DeleteFunc(partitions, func(p uint32) bool { return l.Group(p).Epoch <= 1 })
+		partitions := layout.PartitionsOf(drive.Num())
+		partitions = slices.DeleteFunc(partitions, func(partition uint32) bool { return layout.Group(partition).Epoch <= 1 })
 		if len(partitions) == 0 {
 			continue
 		}
-		epochs, err := d.Installed(ctx, partitions)
+		epochs, err := drive.Installed(ctx, partitions)
 		for i := 0; err == nil && i < len(epochs); i++ {
-			if g := l.Group(partitions[i]); epochs[i] < g.Epoch {
-				groups = append(groups, g)
+			if group := layout.Group(partitions[i]); epochs[i] < group.Epoch {
+				groups = append(groups, group)
 			}
 		}
 		if err == nil && len(groups) > 0 {
-			err = h.JoinEpochs(ctx, d.Num(), groups)
+			err = r.JoinEpochs(ctx, drive.Num(), groups)
 		}
-		fails = append(fails, err)
+		failures = append(failures, err)
 	}
-	err := errors.Join(fails...)
+	err := errors.Join(failures...)
 	// An unresponsive drive was skipped above. That drive never went offline, so nothing will
 	// report that it is back.
-	hangs := slices.ContainsFunc(h.Open(), func(d node.Drive) bool { return !answers[d.Num()] })
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.epochs = l.Number(); err != nil || hangs {
-		h.epochs = 0 // check again; a drive cannot serve a partition until its epoch is installed
+	anyUnresponsive := slices.ContainsFunc(r.Open(), func(drive node.Drive) bool { return !responsive[drive.Num()] })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.epochsLayout = layout.Number(); err != nil || anyUnresponsive {
+		r.epochsLayout = 0 // check again; a drive cannot serve a partition until its epoch is installed
 	}
 	return err
 }
 
-// compare finds the rows that a drive is missing and queues repairs for them.
-func (h *Returned) compare(ctx context.Context, l *placement.Layout, d node.Drive) error {
-	all, _ := h.Members(l)
-	var here []node.Drive
-	for _, o := range all {
-		switch late, err := h.Incomplete(ctx, o); {
+// compareDrive finds the rows that a drive is missing and queues repairs for them.
+func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, drive node.Drive) error {
+	members, _ := r.Members(layout)
+	var comparedDrives []node.Drive
+	for _, other := range members {
+		switch rebuilding, err := r.Incomplete(ctx, other); {
 		case err != nil:
 			return err
-		case !late:
-			here = append(here, o)
-		case o.Num() == d.Num():
+		case !rebuilding:
+			comparedDrives = append(comparedDrives, other)
+		case other.Num() == drive.Num():
 			return nil // its rebuild brings it up to date
 		}
 	}
-	differ, err := sweep.Differing(ctx, l, d, here)
-	if err != nil || len(differ) == 0 {
+	differingSlices, err := sweep.Differing(ctx, layout, drive, comparedDrives)
+	if err != nil || len(differingSlices) == 0 {
 		return err
 	}
-	n, listed := 0, h.Passes.listedRepairs(ctx, here)
+	missed, listed := 0, r.Passes.listedRepairs(ctx, comparedDrives)
 	// The drive has not caught up until it has been compared, so the comparison has priority too.
-	err = sweep.ReadSlices(work.WithPriority(ctx), h.Env, l, here, differ, func(list []sweep.Register) error {
-		for i := range list {
-			r := &list[i]
+	err = sweep.ReadSlices(work.WithPriority(ctx), r.Env, layout, comparedDrives, differingSlices, func(registers []sweep.Register) error {
+		for i := range registers {
+			register := &registers[i]
 			// Skip members that are the destination of an unfinished move. The move job copies
 			// their rows.
-			moving := func(num uint16) bool {
-				_, ok := r.Group.FormerAt(r.Group.Position(num))
+			isMoving := func(num uint16) bool {
+				_, ok := register.Group.FormerAt(register.Group.Position(num))
 				return ok
 			}
-			compared := func(num uint16) bool {
-				return !moving(num) && slices.ContainsFunc(here, func(d node.Drive) bool { return d.Num() == num })
+			isCompared := func(num uint16) bool {
+				return !isMoving(num) && slices.ContainsFunc(comparedDrives,
+					func(drive node.Drive) bool { return drive.Num() == num })
 			}
-			if r.Unsettled || r.Group.Position(d.Num()) < 0 || moving(d.Num()) || r.Equal(compared) {
+			if register.Unsettled || register.Group.Position(drive.Num()) < 0 || isMoving(drive.Num()) ||
+				register.Equal(isCompared) {
 				continue // already on a work list as an unsettled write, or no repair is needed
 			}
-			n++
-			outdated := outdatedPositions(r, compared, d.Num())
-			if t := listed[string(r.Addr.AppendTo(nil))]; t != nil && t.lists(outdated) {
+			missed++
+			outdated := outdatedPositions(register, isCompared, drive.Num())
+			if task := listed[string(register.Addr.AppendTo(nil))]; task != nil && task.listsPositions(outdated) {
 				continue // Another repair row would make the running repair start over.
 			}
-			if err := h.lists.keepPositions(ctx, &task{Addr: r.Addr}, r.Group, outdated); err != nil {
+			if err := r.lists.queueForPositions(ctx, &repairTask{Addr: register.Addr}, register.Group, outdated); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	if n > 0 {
-		h.Logger.Info("a drive missed writes while it was offline; repairing", "drive", d.Num(), "key_ranges", len(differ), "records", n)
-		h.Passes.prioritize(d.Num())
-		h.lists.Nudge()
+	if missed > 0 {
+		r.Logger.Info("a drive missed writes while it was offline; repairing", "drive", drive.Num(),
+			"key_ranges", len(differingSlices), "records", missed)
+		r.Passes.prioritize(drive.Num())
+		r.lists.Nudge()
 	}
 	return err
 }
@@ -281,15 +289,15 @@ func (h *Returned) compare(ctx context.Context, l *placement.Layout, d node.Driv
 // newest row. The repair row lists only these members, so that the status can tell which drives are
 // catching up. If the rows only need to be marked as decided, the result is the index of the drive
 // that came back online.
-func outdatedPositions(r *sweep.Register, compared func(num uint16) bool, returned uint16) (list []uint8) {
-	top, _ := r.Top()
-	for pos, row := range r.Rows {
-		if compared(r.Group.Drives[pos]) && (row == nil || row.State.ID != top.State.ID) {
-			list = append(list, uint8(pos))
+func outdatedPositions(register *sweep.Register, isCompared func(num uint16) bool, returned uint16) (positions []uint8) {
+	newest, _ := register.Top()
+	for pos, row := range register.Rows {
+		if isCompared(register.Group.Drives[pos]) && (row == nil || row.State.ID != newest.State.ID) {
+			positions = append(positions, uint8(pos))
 		}
 	}
-	if list == nil {
-		return []uint8{uint8(r.Group.Position(returned))}
+	if positions == nil {
+		return []uint8{uint8(register.Group.Position(returned))}
 	}
-	return list
+	return positions
 }

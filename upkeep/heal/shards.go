@@ -26,13 +26,13 @@ type Shards struct {
 	*work.Env
 	lists          *Lists
 	features       upgrade.Gate
-	copies         *bufpool.Pool
+	copyBuffers    *bufpool.Pool
 	Written, Bytes atomic.Int64 // shards written and read back, and total bytes written
 }
 
 // NewShards returns a Shards.
-func NewShards(e *work.Env, lists *Lists, features upgrade.Gate) *Shards {
-	return &Shards{Env: e, lists: lists, features: features, copies: bufpool.New(bufpool.Options{})}
+func NewShards(env *work.Env, lists *Lists, features upgrade.Gate) *Shards {
+	return &Shards{Env: env, lists: lists, features: features, copyBuffers: bufpool.New(bufpool.Options{})}
 }
 
 // ShardState is the result of checking one shard.
@@ -50,150 +50,158 @@ type ShardState struct {
 	Former node.Drive
 }
 
-// bad summarizes the shards that are not known to be intact.
-type bad struct {
-	away    []uint16 // offline drives that should have a shard
+// shardProblems summarizes the shards that are not known to be intact.
+type shardProblems struct {
+	offline []uint16 // offline drives that should have a shard
 	damaged int      // shards on online drives that could not be repaired
 }
 
 var (
-	// errShort means that too few of the reachable shards are intact.
-	errShort = errs.E("heal.chunk", errs.Unavailable, "too few intact shards were found")
+	// errTooFewShards means that too few of the reachable shards are intact.
+	errTooFewShards = errs.E("heal.chunk", errs.Unavailable, "too few intact shards were found")
 	// ErrLost means that too few shards are intact although all of them were reachable.
 	ErrLost = errs.E("heal.chunk", errs.Corrupt, "data is lost: all drives are online, but too few intact shards remain")
 )
 
 // Chunk verifies every shard of one chunk and rewrites those that are missing or damaged. It
 // returns the shards that remain bad.
-func (h *Shards) Chunk(ctx context.Context, l *placement.Layout, g placement.Group, a metadata.Address, d *metadata.Data, i uint32) (b bad, err error) {
-	cg := work.ChunkGroup(l, g, d, i)
-	c := work.ChunkOf(a, d, i)
-	places, err := work.PlacesOf(cg, d)
+func (s *Shards) Chunk(
+	ctx context.Context, layout *placement.Layout, group placement.Group, addr metadata.Address, data *metadata.Data,
+	chunkIndex uint32,
+) (problems shardProblems, err error) {
+	chunkGroup := work.ChunkGroup(layout, group, data, chunkIndex)
+	chunk := work.ChunkOf(addr, data, chunkIndex)
+	positions, err := work.PlacesOf(chunkGroup, data)
 	if err != nil {
-		return b, err
+		return problems, err
 	}
-	shards := make([]ShardState, d.Profile.N())
-	var todo []int
-	known := true // the state of every shard is known, except on permanently lost drives
-	for j := range shards {
-		s := &shards[j]
-		s.Num = cg.Drives[places[j]]
-		s.Former = h.Former(cg, places[j])
-		if num, ok := cg.FormerAt(places[j]); ok && s.Former == nil {
-			_, there := l.Drive(num)
+	shards := make([]ShardState, data.Profile.N())
+	var toRebuild []int
+	allStatesKnown := true // the state of every shard is known, except on permanently lost drives
+	for shardIndex := range shards {
+		shard := &shards[shardIndex]
+		shard.Num = chunkGroup.Drives[positions[shardIndex]]
+		shard.Former = s.Former(chunkGroup, positions[shardIndex])
+		if num, ok := chunkGroup.FormerAt(positions[shardIndex]); ok && shard.Former == nil {
+			_, inLayout := layout.Drive(num)
 			// the source drive of the move may have the shard, unless that drive is permanently
 			// lost
-			known = known && (!there || h.Retired(num))
+			allStatesKnown = allStatesKnown && (!inLayout || s.Retired(num))
 		}
-		if s.Drive, _ = h.Drive(s.Num); s.Drive == nil {
-			b.away = append(b.away, s.Num)
-			known = known && h.Retired(s.Num)
+		if shard.Drive, _ = s.Drive(shard.Num); shard.Drive == nil {
+			problems.offline = append(problems.offline, shard.Num)
+			allStatesKnown = allStatesKnown && s.Retired(shard.Num)
 			continue
 		}
-		err := h.VerifyShard(ctx, s.Drive, c, j)
+		err := s.VerifyShard(ctx, shard.Drive, chunk, shardIndex)
 		switch {
 		case err == nil:
-			s.Good = true
+			shard.Good = true
 		case errs.Is(err, errs.Corrupt):
-			h.Logger.Warn("found a damaged shard", "drive", s.Num, "shard", c.Shard(j).String(), "err", err)
-			s.damaged = true
-			todo = append(todo, j)
+			s.Logger.Warn("found a damaged shard", "drive", shard.Num, "shard", chunk.Shard(shardIndex).String(), "err", err)
+			shard.damaged = true
+			toRebuild = append(toRebuild, shardIndex)
 		case errs.Is(err, errs.NotFound):
-			todo = append(todo, j)
+			toRebuild = append(toRebuild, shardIndex)
 		case errs.Is(err, errs.Timeout) && ctx.Err() == nil:
-			s.Drive = nil
-			b.away = append(b.away, s.Num)
-			known = false
-		case !d.Inline() && errs.Is(err, errs.Drive) && isResponsive(ctx, s.Drive, c):
+			shard.Drive = nil
+			problems.offline = append(problems.offline, shard.Num)
+			allStatesKnown = false
+		case !data.Inline() && errs.Is(err, errs.Drive) && isResponsive(ctx, shard.Drive, chunk):
 			// An unreadable sector can be repaired only by writing a new file. The readable blocks
 			// are still usable as a source.
-			h.Logger.Warn("found an unreadable shard", "drive", s.Num, "shard", c.Shard(j).String(), "err", err)
-			s.damaged = true
-			todo = append(todo, j)
+			s.Logger.Warn("found an unreadable shard", "drive", shard.Num, "shard", chunk.Shard(shardIndex).String(), "err", err)
+			shard.damaged = true
+			toRebuild = append(toRebuild, shardIndex)
 		default: // the drive is not healthy enough to write to
-			b.damaged++
-			known = false
+			problems.damaged++
+			allStatesKnown = false
 		}
 	}
-	if len(todo) == 0 {
-		return b, nil
+	if len(toRebuild) == 0 {
+		return problems, nil
 	}
-	if d.Inline() {
-		err = h.rebuildInline(ctx, a, d, shards, todo)
+	if data.Inline() {
+		err = s.rebuildInline(ctx, addr, data, shards, toRebuild)
 	} else {
-		err = h.RebuildFiles(ctx, a, d, c, shards, todo)
+		err = s.RebuildFiles(ctx, addr, data, chunk, shards, toRebuild)
 	}
-	if known && errors.Is(err, errShort) {
+	if allStatesKnown && errors.Is(err, errTooFewShards) {
 		err = errors.Join(ErrLost, err)
 	}
-	for _, j := range todo {
-		if !shards[j].Good {
-			b.damaged++
+	for _, shardIndex := range toRebuild {
+		if !shards[shardIndex].Good {
+			problems.damaged++
 		}
 	}
-	return b, err
+	return problems, err
 }
 
 // isResponsive reports whether a drive that failed to read a shard is otherwise working. A failed
 // drive rejects every call.
-func isResponsive(ctx context.Context, d node.Drive, c erasure.Chunk) bool {
-	_, err := d.ShardRows(ctx, c.Data, c.Index, 1)
+func isResponsive(ctx context.Context, drive node.Drive, chunk erasure.Chunk) bool {
+	_, err := drive.ShardRows(ctx, chunk.Data, chunk.Index, 1)
 	return err == nil
 }
 
 // rebuildInline rewrites inline shards.
-func (h *Shards) rebuildInline(ctx context.Context, a metadata.Address, d *metadata.Data, shards []ShardState, todo []int) error {
+func (s *Shards) rebuildInline(
+	ctx context.Context, addr metadata.Address, data *metadata.Data, shards []ShardState, toRebuild []int,
+) error {
 	rows := make([][]byte, len(shards))
-	sources := 0
-	for j := range shards {
-		s := &shards[j]
-		if s.Good {
-			sources++
-			row, err := s.Drive.InlineShard(ctx, d.ID)
+	sourceCount := 0
+	for shardIndex := range shards {
+		shard := &shards[shardIndex]
+		if shard.Good {
+			sourceCount++
+			row, err := shard.Drive.InlineShard(ctx, data.ID)
 			if err != nil {
 				continue // RebuildInline fails if too few sources remain
 			}
-			rows[j] = row
-		} else if s.Former != nil {
-			if row, err := s.Former.InlineShard(ctx, d.ID); err == nil && row != nil && erasure.VerifyInline(d.Profile, d.ID, d.Size, j, row) == nil {
-				rows[j] = row
-				sources++
+			rows[shardIndex] = row
+		} else if shard.Former != nil {
+			if row, err := shard.Former.InlineShard(ctx, data.ID); err == nil && row != nil &&
+				erasure.VerifyInline(data.Profile, data.ID, data.Size, shardIndex, row) == nil {
+				rows[shardIndex] = row
+				sourceCount++
 			}
 		}
 	}
-	made := make([][]byte, len(shards))
-	var lacking []int // shards that cannot be copied from a source drive
-	for _, j := range todo {
-		if made[j] = rows[j]; made[j] == nil {
-			lacking = append(lacking, j)
+	results := make([][]byte, len(shards))
+	var toReconstruct []int // shards that cannot be copied from a source drive
+	for _, shardIndex := range toRebuild {
+		if results[shardIndex] = rows[shardIndex]; results[shardIndex] == nil {
+			toReconstruct = append(toReconstruct, shardIndex)
 		}
 	}
-	var fails []error
-	if len(lacking) > 0 {
-		rebuilt, err := h.Coders.RebuildInline(d.Profile, d.ID, d.Size, rows, lacking)
-		if sources < int(d.Profile.Data) {
-			err = errors.Join(errShort, err)
+	var failures []error
+	if len(toReconstruct) > 0 {
+		rebuilt, err := s.Coders.RebuildInline(data.Profile, data.ID, data.Size, rows, toReconstruct)
+		if sourceCount < int(data.Profile.Data) {
+			err = errors.Join(errTooFewShards, err)
 		}
-		fails = append(fails, err)
-		for _, j := range lacking {
+		failures = append(failures, err)
+		for _, shardIndex := range toReconstruct {
 			if err == nil {
-				made[j] = rebuilt[j]
+				results[shardIndex] = rebuilt[shardIndex]
 			}
 		}
 	}
-	for _, j := range todo {
-		s := &shards[j]
-		if made[j] == nil {
+	for _, shardIndex := range toRebuild {
+		shard := &shards[shardIndex]
+		if results[shardIndex] == nil {
 			continue
 		}
-		if err := s.Drive.PersistShard(ctx, a, &metadata.Persist{Data: *d, Index: uint8(j), Inline: made[j]}); err != nil {
-			fails = append(fails, err)
+		if err := shard.Drive.PersistShard(ctx, addr,
+			&metadata.Persist{Data: *data, Index: uint8(shardIndex), Inline: results[shardIndex]}); err != nil {
+			failures = append(failures, err)
 			continue
 		}
-		fails = append(fails, h.verifyWritten(ctx, erasure.Chunk{Data: d.ID, Profile: d.Profile, Size: d.Size}, j, s))
-		h.Bytes.Add(int64(len(made[j])))
+		failures = append(failures, s.verifyWritten(ctx,
+			erasure.Chunk{Data: data.ID, Profile: data.Profile, Size: data.Size}, shardIndex, shard))
+		s.Bytes.Add(int64(len(results[shardIndex])))
 	}
-	return errors.Join(fails...)
+	return errors.Join(failures...)
 }
 
 // RebuildFiles rewrites the shard files with the indexes in todo.
@@ -203,45 +211,49 @@ func (h *Shards) rebuildInline(ctx context.Context, a metadata.Address, d *metad
 // sources are known to be sufficient. That is the case if k shards are good. Otherwise the damaged
 // shards are handled one at a time, each after a trial run has reconstructed every stripe. Once no
 // node can run such a release, the sources include the damaged file itself.
-func (h *Shards) RebuildFiles(ctx context.Context, a metadata.Address, d *metadata.Data, c erasure.Chunk, shards []ShardState, todo []int) error {
+func (s *Shards) RebuildFiles(
+	ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shards []ShardState,
+	toRebuild []int,
+) error {
 	var missing, damaged []int
-	for _, j := range todo {
+	for _, shardIndex := range toRebuild {
 		// If the shard is being moved, copy it from its source drive. If the copy would replace a
 		// damaged shard, verify the source first.
-		if s := &shards[j]; s.Former != nil && (!s.damaged || h.VerifyShard(ctx, s.Former, c, j) == nil) {
-			if h.copyShard(ctx, a, d, c, j, s, s.Former.OpenShard) == nil {
+		if shard := &shards[shardIndex]; shard.Former != nil &&
+			(!shard.damaged || s.VerifyShard(ctx, shard.Former, chunk, shardIndex) == nil) {
+			if s.copyShard(ctx, addr, data, chunk, shardIndex, shard, shard.Former.OpenShard) == nil {
 				continue
 			}
 		}
-		if shards[j].damaged {
-			damaged = append(damaged, j)
+		if shards[shardIndex].damaged {
+			damaged = append(damaged, shardIndex)
 		} else {
-			missing = append(missing, j)
+			missing = append(missing, shardIndex)
 		}
 	}
-	var fails []error
+	var failures []error
 	if len(missing) > 0 {
-		err := h.writeFiles(ctx, a, d, c, shards, missing)
+		err := s.writeFiles(ctx, addr, data, chunk, shards, missing)
 		// If no shard was unreachable, the failure means that too few intact shards remain.
-		if few := (*erasure.ShardsError)(nil); errors.As(err, &few) && len(few.Unreachable) == 0 {
-			err = errors.Join(errShort, err)
+		if shardsErr := (*erasure.ShardsError)(nil); errors.As(err, &shardsErr) && len(shardsErr.Unreachable) == 0 {
+			err = errors.Join(errTooFewShards, err)
 		}
-		fails = append(fails, err)
+		failures = append(failures, err)
 	}
 	for len(damaged) > 0 {
-		if countGood(shards) >= int(c.Profile.Data) {
-			fails = append(fails, h.writeFiles(ctx, a, d, c, shards, damaged))
+		if countGood(shards) >= int(chunk.Profile.Data) {
+			failures = append(failures, s.writeFiles(ctx, addr, data, chunk, shards, damaged))
 			break
 		}
-		j := damaged[0]
+		shardIndex := damaged[0]
 		damaged = damaged[1:]
-		err := h.tryRebuild(ctx, c, shards, j)
+		err := s.tryRebuild(ctx, chunk, shards, shardIndex)
 		if err == nil {
-			err = h.writeFiles(ctx, a, d, c, shards, []int{j})
+			err = s.writeFiles(ctx, addr, data, chunk, shards, []int{shardIndex})
 		}
-		fails = append(fails, err)
+		failures = append(failures, err)
 	}
-	return errors.Join(fails...)
+	return errors.Join(failures...)
 }
 
 func countGood(shards []ShardState) (n int) {
@@ -253,36 +265,39 @@ func countGood(shards []ShardState) (n int) {
 	return n
 }
 
-// discard is the sink of a trial run.
-type discard struct{}
+// discardSink is the sink of a trial run.
+type discardSink struct{}
 
-func (discard) Write(context.Context, []byte) error { return nil }
+func (discardSink) Write(context.Context, []byte) error { return nil }
 
-// sources returns a function that opens the existing shards. Every block read from them is
+// sourceOpener returns a function that opens the existing shards. Every block read from them is
 // verified.
-func sources(c erasure.Chunk, shards []ShardState) func(context.Context, int) (erasure.Source, error) {
-	return func(ctx context.Context, j int) (erasure.Source, error) {
-		s := &shards[j]
+func sourceOpener(chunk erasure.Chunk, shards []ShardState) func(context.Context, int) (erasure.Source, error) {
+	return func(ctx context.Context, shardIndex int) (erasure.Source, error) {
+		shard := &shards[shardIndex]
 		err := errs.E("heal.open", errs.NotFound, "the shard is unavailable and cannot be used for the rebuild")
-		if s.Good || s.damaged {
+		if shard.Good || shard.damaged {
 			var src erasure.Source
-			if src, err = s.Drive.OpenShard(ctx, c.Shard(j)); err == nil {
+			if src, err = shard.Drive.OpenShard(ctx, chunk.Shard(shardIndex)); err == nil {
 				return src, nil
 			}
 		}
-		if s.Former != nil {
-			return s.Former.OpenShard(ctx, c.Shard(j))
+		if shard.Former != nil {
+			return shard.Former.OpenShard(ctx, chunk.Shard(shardIndex))
 		}
 		return nil, err
 	}
 }
 
 // persistFile makes a shard file durable and records its existence.
-func persistFile(ctx context.Context, a metadata.Address, d *metadata.Data, c erasure.Chunk, j int, to node.Drive) error {
-	if c.Index == 0 {
-		return to.PersistShard(ctx, a, &metadata.Persist{Data: *d, Index: uint8(j)})
+func persistFile(
+	ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shardIndex int,
+	dest node.Drive,
+) error {
+	if chunk.Index == 0 {
+		return dest.PersistShard(ctx, addr, &metadata.Persist{Data: *data, Index: uint8(shardIndex)})
 	}
-	return to.PersistChunk(ctx, d.ID, c.Index)
+	return dest.PersistChunk(ctx, data.ID, chunk.Index)
 }
 
 // createShard creates the file for a missing or damaged shard. For a damaged shard, the caller must have
@@ -290,27 +305,33 @@ func persistFile(ctx context.Context, a metadata.Address, d *metadata.Data, c er
 //
 // A shard that was missing may exist by now, for example as a copy from a retired drive, and the
 // object may depend on it. It is replaced only if checkSources confirms that it can be rewritten.
-func createShard(ctx context.Context, s *ShardState, c erasure.Chunk, j int, checkSources func() error) (disk.ShardWriter, error) {
-	spec := disk.ShardSpec{ID: c.Shard(j), FileSize: erasure.ShardFileSize(c.Profile, c.Size), Owner: c.Owner, Replace: s.damaged}
-	w, err := s.Drive.CreateShard(ctx, spec)
+func createShard(
+	ctx context.Context, shard *ShardState, chunk erasure.Chunk, shardIndex int, checkSources func() error,
+) (disk.ShardWriter, error) {
+	spec := disk.ShardSpec{ID: chunk.Shard(shardIndex), FileSize: erasure.ShardFileSize(chunk.Profile, chunk.Size),
+		Owner: chunk.Owner, Replace: shard.damaged}
+	writer, err := shard.Drive.CreateShard(ctx, spec)
 	if spec.Replace || !errs.Is(err, errs.Exists) {
-		return w, err
+		return writer, err
 	}
 	if err := checkSources(); err != nil {
 		return nil, err
 	}
 	spec.Replace = true
-	return s.Drive.CreateShard(ctx, spec)
+	return shard.Drive.CreateShard(ctx, spec)
 }
 
 // tryRebuild reconstructs a shard without writing it.
-func (h *Shards) tryRebuild(ctx context.Context, c erasure.Chunk, shards []ShardState, j int) error {
-	return h.rebuild(ctx, c, shards, map[int]erasure.Sink{j: discard{}}, nil)
+func (s *Shards) tryRebuild(ctx context.Context, chunk erasure.Chunk, shards []ShardState, shardIndex int) error {
+	return s.rebuildWithTimeout(ctx, chunk, shards, map[int]erasure.Sink{shardIndex: discardSink{}}, nil)
 }
 
 // writeFiles replaces the shards with the indexes in todo. Each file is complete and synced before
 // a database row records its existence.
-func (h *Shards) writeFiles(ctx context.Context, a metadata.Address, d *metadata.Data, c erasure.Chunk, shards []ShardState, todo []int) error {
+func (s *Shards) writeFiles(
+	ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shards []ShardState,
+	toRebuild []int,
+) error {
 	sinks := map[int]erasure.Sink{}
 	aborts := map[int]func(){}
 	defer func() {
@@ -318,116 +339,121 @@ func (h *Shards) writeFiles(ctx context.Context, a metadata.Address, d *metadata
 			abort()
 		}
 	}()
-	var fails []error
-	size := erasure.ShardFileSize(c.Profile, c.Size)
-	for _, j := range todo {
-		w, err := createShard(ctx, &shards[j], c, j, func() error { return h.tryRebuild(ctx, c, shards, j) })
+	var failures []error
+	size := erasure.ShardFileSize(chunk.Profile, chunk.Size)
+	for _, shardIndex := range toRebuild {
+		writer, err := createShard(ctx, &shards[shardIndex], chunk, shardIndex,
+			func() error { return s.tryRebuild(ctx, chunk, shards, shardIndex) })
 		if err != nil {
-			fails = append(fails, err)
+			failures = append(failures, err)
 			continue
 		}
-		sinks[j], aborts[j] = w, func() { w.Abort() }
+		sinks[shardIndex], aborts[shardIndex] = writer, func() { writer.Abort() }
 	}
 	if len(sinks) == 0 {
-		return errors.Join(fails...)
+		return errors.Join(failures...)
 	}
-	err := h.rebuild(ctx, c, shards, sinks, func(j int, err error) {
-		if shards[j].Presumed {
-			h.lists.Note(a)
+	err := s.rebuildWithTimeout(ctx, chunk, shards, sinks, func(shardIndex int, err error) {
+		if shards[shardIndex].Presumed {
+			s.lists.Note(addr)
 		}
 	})
-	var partly *erasure.RebuildError
-	if err != nil && !errors.As(err, &partly) {
-		return errors.Join(append(fails, err)...)
+	var partialErr *erasure.RebuildError
+	if err != nil && !errors.As(err, &partialErr) {
+		return errors.Join(append(failures, err)...)
 	}
-	for _, j := range slices.Sorted(mapKeys(sinks)) {
-		if partly != nil && partly.Failed[j] != nil {
-			fails = append(fails, partly.Failed[j])
+	for _, shardIndex := range slices.Sorted(mapKeys(sinks)) {
+		if partialErr != nil && partialErr.Failed[shardIndex] != nil {
+			failures = append(failures, partialErr.Failed[shardIndex])
 			continue
 		}
-		s := &shards[j]
-		if err = persistFile(ctx, a, d, c, j, s.Drive); err != nil {
-			fails = append(fails, err)
+		shard := &shards[shardIndex]
+		if err = persistFile(ctx, addr, data, chunk, shardIndex, shard.Drive); err != nil {
+			failures = append(failures, err)
 			continue
 		}
-		delete(aborts, j)
-		fails = append(fails, h.verifyWritten(ctx, c, j, s))
-		h.Bytes.Add(size)
+		delete(aborts, shardIndex)
+		failures = append(failures, s.verifyWritten(ctx, chunk, shardIndex, shard))
+		s.Bytes.Add(size)
 	}
-	return errors.Join(fails...)
+	return errors.Join(failures...)
 }
 
 // copyShard copies a shard file from another drive, such as the source drive of a move. It does not
 // verify the source. It reads the copy back instead, and marks it as damaged if verification fails.
-func (h *Shards) copyShard(ctx context.Context, a metadata.Address, d *metadata.Data, c erasure.Chunk, j int, s *ShardState,
+func (s *Shards) copyShard(ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shardIndex int, shard *ShardState,
 	open func(context.Context, erasure.ShardID) (erasure.Source, error),
 ) error {
-	src, err := open(ctx, c.Shard(j))
+	src, err := open(ctx, chunk.Shard(shardIndex))
 	if err != nil {
 		return err
 	}
 	defer src.Close() //nolint:errcheck // a file that was only read
-	size := erasure.ShardFileSize(c.Profile, c.Size)
-	w, err := createShard(ctx, s, c, j, func() error { return erasure.VerifyShard(ctx, src, c, j, h.Coders) })
+	size := erasure.ShardFileSize(chunk.Profile, chunk.Size)
+	writer, err := createShard(ctx, shard, chunk, shardIndex,
+		func() error { return erasure.VerifyShard(ctx, src, chunk, shardIndex, s.Coders) })
 	if err != nil {
 		return err
 	}
-	if err := h.copyFile(ctx, src, w, size); err != nil {
-		w.Abort()
+	if err := s.copyFile(ctx, src, writer, size); err != nil {
+		writer.Abort()
 		return err
 	}
-	if err := persistFile(ctx, a, d, c, j, s.Drive); err != nil {
-		w.Abort()
+	if err := persistFile(ctx, addr, data, chunk, shardIndex, shard.Drive); err != nil {
+		writer.Abort()
 		return err
 	}
-	h.Bytes.Add(size)
-	err = h.verifyWritten(ctx, c, j, s)
-	s.damaged = errs.Is(err, errs.Corrupt)
+	s.Bytes.Add(size)
+	err = s.verifyWritten(ctx, chunk, shardIndex, shard)
+	shard.damaged = errs.Is(err, errs.Corrupt)
 	return err
 }
 
-func (h *Shards) copyFile(ctx context.Context, src erasure.Source, to erasure.Sink, size int64) error {
-	buf := h.copies.Get(copyPiece)
+func (s *Shards) copyFile(ctx context.Context, src erasure.Source, dest erasure.Sink, size int64) error {
+	buf := s.copyBuffers.Get(copyBufferSize)
 	defer buf.Release()
-	for off := int64(0); off < size; {
-		p := buf.Bytes()[:min(copyPiece, size-off)]
-		if err := h.Pace.Take(ctx, 2*len(p)); err != nil {
+	for offset := int64(0); offset < size; {
+		piece := buf.Bytes()[:min(copyBufferSize, size-offset)]
+		if err := s.Pace.Take(ctx, 2*len(piece)); err != nil {
 			return err
 		}
-		n, err := src.ReadAt(ctx, p, off)
-		if n < len(p) {
+		n, err := src.ReadAt(ctx, piece, offset)
+		if n < len(piece) {
 			return errs.As("heal.copyFile", errs.Corrupt, errors.Join(err, errs.E("heal.copyFile", errs.Corrupt, "the shard is shorter than expected")))
 		}
-		if err := to.Write(ctx, p); err != nil {
+		if err := dest.Write(ctx, piece); err != nil {
 			return err
 		}
-		off += int64(n)
+		offset += int64(n)
 	}
 	return nil
 }
 
-// copyPiece is the number of bytes copied at a time.
-const copyPiece = 1 << 20
+// copyBufferSize is the number of bytes copied at a time.
+const copyBufferSize = 1 << 20
 
-// rebuild runs erasure.Rebuild with a timeout and the background rate limit. timedSink reports a
-// stalled write, and the erasure reader replaces a stalled source with another shard. The timeout
-// covers all other delays.
+// rebuildWithTimeout runs erasure.Rebuild with a timeout and the background rate limit. timedSink
+// reports a stalled write, and the erasure reader replaces a stalled source with another shard. The
+// timeout covers all other delays.
 //
 // The callback may be nil. Otherwise it is called for each missing or corrupt source, from any
 // goroutine.
-func (h *Shards) rebuild(ctx context.Context, c erasure.Chunk, shards []ShardState, sinks map[int]erasure.Sink, damaged func(j int, err error)) error {
-	size := erasure.ShardFileSize(c.Profile, c.Size)
+func (s *Shards) rebuildWithTimeout(
+	ctx context.Context, chunk erasure.Chunk, shards []ShardState, sinks map[int]erasure.Sink,
+	onDamage func(shardIndex int, err error),
+) error {
+	size := erasure.ShardFileSize(chunk.Profile, chunk.Size)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	w := new(work.Stopwatch)
+	throttled := new(work.Stopwatch)
 	var mu sync.Mutex // guards the timer, whose callback resets it
 	mu.Lock()
 	var timer *time.Timer
-	timer = time.AfterFunc(h.Bound(size*int64(int(c.Profile.Data)+len(sinks))), func() {
+	timer = time.AfterFunc(s.Bound(size*int64(int(chunk.Profile.Data)+len(sinks))), func() {
 		mu.Lock()
 		defer mu.Unlock()
-		if more := w.Take(); more > 0 {
-			timer.Reset(more)
+		if extension := throttled.Take(); extension > 0 {
+			timer.Reset(extension)
 			return
 		}
 		cancel(context.DeadlineExceeded)
@@ -438,42 +464,44 @@ func (h *Shards) rebuild(ctx context.Context, c erasure.Chunk, shards []ShardSta
 		defer mu.Unlock()
 		timer.Stop()
 	}()
-	timed := make(map[int]erasure.Sink, len(sinks))
-	reuse := h.features.Supports(upgrade.BlockRepair) && countGood(shards) < int(c.Profile.Data)
-	for j, s := range sinks {
-		reuse = reuse && shards[j].damaged
+	timedSinks := make(map[int]erasure.Sink, len(sinks))
+	reuseBlocks := s.features.Supports(upgrade.BlockRepair) && countGood(shards) < int(chunk.Profile.Data)
+	for shardIndex, sink := range sinks {
+		reuseBlocks = reuseBlocks && shards[shardIndex].damaged
 		// Charge the reads to the rate limit together with the writes that they produce.
-		timed[j] = timedSink{s, h.BoundedDrives, shards[j].Num, w.Pausing(h.Pace.Take), 1 + int(c.Profile.Data)/len(sinks)}
+		timedSinks[shardIndex] = timedSink{sink, s.BoundedDrives, shards[shardIndex].Num,
+			throttled.Pausing(s.Pace.Take), 1 + int(chunk.Profile.Data)/len(sinks)}
 	}
-	return erasure.Rebuild(ctx, c, sources(c, shards), timed, erasure.ReadOptions{Coders: h.Coders, OnDamage: damaged, ReuseBlocks: reuse})
+	return erasure.Rebuild(ctx, chunk, sourceOpener(chunk, shards), timedSinks,
+		erasure.ReadOptions{Coders: s.Coders, OnDamage: onDamage, ReuseBlocks: reuseBlocks})
 }
 
 // timedSink reports writes that take too long. It cannot abandon them, because the buffer belongs
 // to the caller.
 type timedSink struct {
 	erasure.Sink
-	h      *work.BoundedDrives
-	num    uint16
-	pace   func(context.Context, int) error
-	factor int // bytes of I/O charged per byte written
+	bounded  *work.BoundedDrives
+	drive    uint16
+	throttle func(context.Context, int) error
+	ioFactor int // bytes of I/O charged per byte written
 }
 
 func (s timedSink) Write(ctx context.Context, p []byte) error {
-	if err := s.pace(ctx, len(p)*s.factor); err != nil {
+	if err := s.throttle(ctx, len(p)*s.ioFactor); err != nil {
 		return err
 	}
-	timer := time.AfterFunc(s.h.Bound(int64(len(p))), func() { s.h.Late(s.num) })
+	timer := time.AfterFunc(s.bounded.Bound(int64(len(p))), func() { s.bounded.Late(s.drive) })
 	defer timer.Stop()
 	return s.Sink.Write(ctx, p)
 }
 
 // verifyWritten reads a written shard back. Only then does the shard count as repaired.
-func (h *Shards) verifyWritten(ctx context.Context, c erasure.Chunk, j int, s *ShardState) error {
-	if err := h.VerifyShard(ctx, s.Drive, c, j); err != nil {
+func (s *Shards) verifyWritten(ctx context.Context, chunk erasure.Chunk, shardIndex int, shard *ShardState) error {
+	if err := s.VerifyShard(ctx, shard.Drive, chunk, shardIndex); err != nil {
 		return err
 	}
-	s.Good = true
-	h.Written.Add(1)
+	shard.Good = true
+	s.Written.Add(1)
 	return nil
 }
 

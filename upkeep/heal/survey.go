@@ -30,54 +30,55 @@ const (
 // Survey is like Outstanding, but can read the work lists of remote drives, and checks whether the
 // listed registers are still readable while drives are offline. It uses only calls that older
 // releases also serve.
-func (h *Passes) Survey(ctx context.Context, s health.Survey) health.Outstanding {
-	all, drives := s.Drives, []node.Drive(nil)
-	if all == nil {
-		all, drives = h.localNumbers(), h.Local()
+func (p *Passes) Survey(ctx context.Context, survey health.Survey) health.Outstanding {
+	driveNums, drives := survey.Drives, []node.Drive(nil)
+	if driveNums == nil {
+		driveNums, drives = p.localDriveNumbers(), p.Local()
 	}
-	for _, num := range s.Drives {
-		if d, ok := h.Drive(num); ok {
-			drives = append(drives, d)
+	for _, num := range survey.Drives {
+		if drive, ok := p.Drive(num); ok {
+			drives = append(drives, drive)
 		}
 	}
-	return h.outstanding(ctx, all, drives, &s)
+	return p.collectOutstanding(ctx, driveNums, drives, &survey)
 }
 
-// localNumbers returns the numbers of the open local drives.
-func (h *Passes) localNumbers() (list []uint16) {
-	for _, d := range h.Open() {
-		list = append(list, d.Num())
+// localDriveNumbers returns the numbers of the open local drives.
+func (p *Passes) localDriveNumbers() (nums []uint16) {
+	for _, drive := range p.Open() {
+		nums = append(nums, drive.Num())
 	}
-	return list
+	return nums
 }
 
-// lastingMarks returns the registers that have the same unsettled write in two reads of a drive,
-// markSettleTime apart. Unlike oldMarks, it includes writes that were acknowledged a moment ago and
-// have not reached all drives. It also does not depend on the clock of the drive's node.
-func (h *Passes) lastingMarks(ctx context.Context, d node.Drive) (marks []metadata.Address, err error) {
-	each := func(f func(key string, row *metadata.UnsettledRow)) error {
+// persistentMarks returns the registers that have the same unsettled write in two reads of a drive,
+// markSettleTime apart. Unlike overdueMarks, it includes writes that were acknowledged a moment ago
+// and have not reached all drives. It also does not depend on the clock of the drive's node.
+func (p *Passes) persistentMarks(ctx context.Context, drive node.Drive) (marks []metadata.Address, err error) {
+	forEachMark := func(visit func(key string, row *metadata.UnsettledRow)) error {
 		var after *metadata.Address
-		for n := 0; n < maxPending; n += work.ListPage {
-			list, err := d.Unsettled(ctx, after, work.ListPage)
-			for i := range list {
-				f(string(list[i].Address.AppendTo(nil)), &list[i])
+		for n := 0; n < maxTasksPerPass; n += work.ListPage {
+			rows, err := drive.Unsettled(ctx, after, work.ListPage)
+			for i := range rows {
+				visit(string(rows[i].Address.AppendTo(nil)), &rows[i])
 			}
-			if err != nil || len(list) < work.ListPage {
+			if err != nil || len(rows) < work.ListPage {
 				return err
 			}
-			after = &list[len(list)-1].Address
+			after = &rows[len(rows)-1].Address
 		}
 		return errs.E("heal.Survey", errs.Busy, "stopped checking the drive's unfinished writes, because there are too many")
 	}
-	since := map[string]int64{}
-	if err := each(func(key string, row *metadata.UnsettledRow) { since[key] = row.Since }); err != nil || len(since) == 0 {
+	markedAt := map[string]int64{}
+	if err := forEachMark(func(key string, row *metadata.UnsettledRow) { markedAt[key] = row.Since }); err != nil ||
+		len(markedAt) == 0 {
 		return nil, err
 	}
 	if !retry.Sleep(ctx, markSettleTime) {
 		return nil, ctx.Err()
 	}
-	err = each(func(key string, row *metadata.UnsettledRow) {
-		if first, ok := since[key]; ok && first == row.Since {
+	err = forEachMark(func(key string, row *metadata.UnsettledRow) {
+		if firstMarkedAt, ok := markedAt[key]; ok && firstMarkedAt == row.Since {
 			marks = append(marks, row.Address)
 		}
 	})
@@ -88,45 +89,45 @@ func (h *Passes) lastingMarks(ctx context.Context, d node.Drive) (marks []metada
 // frequently, its repair row stays on the work list. Without dropIntact, such a row could delay a
 // safety decision indefinitely. dropIntact does nothing if there are too many tasks to read their
 // shards.
-func (h *Passes) dropIntact(ctx context.Context, l *placement.Layout, tasks map[string]*task) {
+func (p *Passes) dropIntact(ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask) {
 	if len(tasks) > maxCompleteChecks {
 		return
 	}
-	var list []*task
-	for _, t := range tasks {
-		list = append(list, t)
+	var toCheck []*repairTask
+	for _, task := range tasks {
+		toCheck = append(toCheck, task)
 	}
 	var incomplete atomic.Int32
 	var mu sync.Mutex // guards tasks
-	work.Each(completeAtOnce, list, func(t *task) {
+	work.Each(completeCheckConcurrency, toCheck, func(task *repairTask) {
 		switch {
 		case ctx.Err() != nil || incomplete.Load() >= maxIncomplete:
-		case h.complete(ctx, l, t.Addr) && h.intact(ctx, l, t.Addr):
+		case p.isFullyStored(ctx, layout, task.Addr) && p.isIntact(ctx, layout, task.Addr):
 			mu.Lock()
 			defer mu.Unlock()
-			delete(tasks, t.Key)
+			delete(tasks, task.Key)
 		default:
 			incomplete.Add(1)
 		}
 	})
 }
 
-// intact reports whether every shard of a register passes verification. It returns false for data
+// isIntact reports whether every shard of a register passes verification. It returns false for data
 // that is too large to read quickly.
-func (h *Passes) intact(ctx context.Context, l *placement.Layout, a metadata.Address) bool {
-	unverified := errs.E("heal.intact", errs.Unavailable, "a shard could not be verified as intact")
-	unlimited := func(context.Context, int) error { return nil }
-	return h.eachData(ctx, l, a, func(g placement.Group, d *metadata.Data) error {
-		for i := range d.Chunks() {
-			cg := work.ChunkGroup(l, g, d, i)
-			places, err := work.PlacesOf(cg, d)
-			if err != nil || d.Size > maxVerifiedSize {
-				return unverified
+func (p *Passes) isIntact(ctx context.Context, layout *placement.Layout, addr metadata.Address) bool {
+	errUnverified := errs.E("heal.intact", errs.Unavailable, "a shard could not be verified as intact")
+	noThrottle := func(context.Context, int) error { return nil }
+	return p.forEachData(ctx, layout, addr, func(group placement.Group, data *metadata.Data) error {
+		for chunkIndex := range data.Chunks() {
+			chunkGroup := work.ChunkGroup(layout, group, data, chunkIndex)
+			positions, err := work.PlacesOf(chunkGroup, data)
+			if err != nil || data.Size > maxVerifiedSize {
+				return errUnverified
 			}
-			for j, pos := range places {
-				drive, ok := h.Drive(cg.Drives[pos])
-				if !ok || drive.VerifyShard(ctx, work.ChunkOf(a, d, i), j, unlimited) != nil {
-					return unverified
+			for shardIndex, pos := range positions {
+				drive, ok := p.Drive(chunkGroup.Drives[pos])
+				if !ok || drive.VerifyShard(ctx, work.ChunkOf(addr, data, chunkIndex), shardIndex, noThrottle) != nil {
+					return errUnverified
 				}
 			}
 		}
@@ -134,20 +135,23 @@ func (h *Passes) intact(ctx context.Context, l *placement.Layout, a metadata.Add
 	}) == nil
 }
 
-// eachData reads a register and calls f for the data that it references. It fails if there are more
-// than maxMeasuredData items.
-func (h *Passes) eachData(ctx context.Context, l *placement.Layout, a metadata.Address, f func(placement.Group, *metadata.Data) error) error {
-	g := l.Group(l.PartitionOf(a.Bucket, a.Key))
-	view, err := h.Meta.Read(ctx, g, a, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+// forEachData reads a register and calls visit for the data that it references. It fails if there
+// are more than maxMeasuredData items.
+func (p *Passes) forEachData(
+	ctx context.Context, layout *placement.Layout, addr metadata.Address,
+	visit func(placement.Group, *metadata.Data) error,
+) error {
+	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
+	view, err := p.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 	if err != nil {
 		return err
 	}
-	n := 0
-	return h.Bodies(ctx, g, a, view, func(d *metadata.Data) error {
-		if n++; n > maxMeasuredData || d.Chunks() > maxMeasuredChunks {
+	dataCount := 0
+	return p.Bodies(ctx, group, addr, view, func(data *metadata.Data) error {
+		if dataCount++; dataCount > maxMeasuredData || data.Chunks() > maxMeasuredChunks {
 			return errs.E("heal.eachData", errs.Busy, "skipped checking an object, because it has too many shards")
 		}
-		return f(g, d)
+		return visit(group, data)
 	})
 }
 
@@ -157,44 +161,44 @@ const maxReadabilityChecks = 64
 // checkReadability checks whether registers are still readable despite the offline drives. It
 // counts the shards of some of the registers at risk, and returns the results by task key. It uses
 // at most half of the time that ctx allows.
-func (h *Passes) checkReadability(
-	ctx context.Context, l *placement.Layout, tasks map[string]*task, verified map[string]*sound,
+func (p *Passes) checkReadability(
+	ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask, verified map[string]*verification,
 ) map[string]health.Readability {
-	here, complete := map[uint16]bool{}, true
-	for _, d := range l.Drives() {
-		_, here[d.Num] = h.Drive(d.Num)
-		complete = complete && here[d.Num]
+	online, allOnline := map[uint16]bool{}, true
+	for _, member := range layout.Drives() {
+		_, online[member.Num] = p.Drive(member.Num)
+		allOnline = allOnline && online[member.Num]
 	}
-	if complete {
+	if allOnline {
 		return nil
 	}
-	var list []*task
+	var toCheck []*repairTask
 	for _, wasVerified := range []bool{false, true} { // Start with the unverified registers.
-		for _, t := range tasks {
-			if len(list) < maxReadabilityChecks && (verified[t.Key] != nil) == wasVerified &&
-				(len(t.unsettled) > 0 || estimate(l, t, here) < 0) {
-				list = append(list, t)
+		for _, task := range tasks {
+			if len(toCheck) < maxReadabilityChecks && (verified[task.Key] != nil) == wasVerified &&
+				(len(task.unsettledOn) > 0 || estimateRedundancy(layout, task, online) < 0) {
+				toCheck = append(toCheck, task)
 			}
 		}
 	}
-	if end, ok := ctx.Deadline(); ok {
+	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
 	var mu sync.Mutex // guards the map below
-	found := map[string]health.Readability{}
-	work.Each(completeAtOnce, list, func(t *task) {
-		is := health.Readable
-		h.mu.Lock()
-		if p := h.retry[t.Key]; p != nil && p.short {
-			is = health.Unchecked // Some of the shards that exist may be damaged.
+	results := map[string]health.Readability{}
+	work.Each(completeCheckConcurrency, toCheck, func(task *repairTask) {
+		readability := health.Readable
+		p.mu.Lock()
+		if retryState := p.backoffs[task.Key]; retryState != nil && retryState.tooFewShards {
+			readability = health.Unchecked // Some of the shards that exist may be damaged.
 		}
-		h.mu.Unlock()
-		err := h.eachData(ctx, l, t.Addr, func(g placement.Group, d *metadata.Data) error {
-			for i := range d.Chunks() {
-				if h.Spare(ctx, l, g, d, i) < 0 {
-					is = health.Unreadable
+		p.mu.Unlock()
+		err := p.forEachData(ctx, layout, task.Addr, func(group placement.Group, data *metadata.Data) error {
+			for chunkIndex := range data.Chunks() {
+				if p.Spare(ctx, layout, group, data, chunkIndex) < 0 {
+					readability = health.Unreadable
 				}
 			}
 			return ctx.Err()
@@ -202,30 +206,31 @@ func (h *Passes) checkReadability(
 		if err == nil {
 			mu.Lock()
 			defer mu.Unlock()
-			found[t.Key] = is
+			results[task.Key] = readability
 		}
 	})
-	return found
+	return results
 }
 
 // MissingEpochs returns those of the given drives that cannot serve one of their partitions,
 // because they were offline when its members changed. It includes drives that do not respond.
-func (h *Returned) MissingEpochs(ctx context.Context, drives []uint16) (list []uint16) {
-	l := h.Layout()
+func (r *Returned) MissingEpochs(ctx context.Context, drives []uint16) (behindDrives []uint16) {
+	layout := r.Layout()
 	for _, num := range drives {
-		partitions := slices.DeleteFunc(l.PartitionsOf(num), func(p uint32) bool { return l.Group(p).Epoch <= 1 })
-		d, ok := h.Drive(num)
+		partitions := slices.DeleteFunc(layout.PartitionsOf(num),
+			func(partition uint32) bool { return layout.Group(partition).Epoch <= 1 })
+		drive, ok := r.Drive(num)
 		if !ok || len(partitions) == 0 {
 			continue
 		}
-		epochs, err := d.Installed(ctx, partitions)
+		epochs, err := drive.Installed(ctx, partitions)
 		behind := err != nil || len(epochs) != len(partitions)
 		for i := 0; !behind && i < len(epochs); i++ {
-			behind = epochs[i] < l.Group(partitions[i]).Epoch
+			behind = epochs[i] < layout.Group(partitions[i]).Epoch
 		}
 		if behind {
-			list = append(list, num)
+			behindDrives = append(behindDrives, num)
 		}
 	}
-	return list
+	return behindDrives
 }

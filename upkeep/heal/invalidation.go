@@ -19,53 +19,54 @@ type Doubts struct {
 	*work.Env
 
 	mu sync.Mutex // guards the fields below
-	// why the result of the last check is invalid; empty if there is no unpersisted reason
-	why  string
-	away map[uint16]bool // drives that were offline, not yet persisted
-	// events counts how often a drive went offline or returned. If it changes during a check, that
-	// check is invalid.
-	events uint64
-	wanted bool // StartCheck was called
+	// reason is why the result of the last check is invalid. It is empty once it has been
+	// persisted.
+	reason  string
+	offline map[uint16]bool // drives that were offline, not yet persisted
+	// driveEvents counts how often a drive went offline or returned. If it changes during a check,
+	// that check is invalid.
+	driveEvents    uint64
+	checkRequested bool // StartCheck was called
 }
 
 // NewDoubts returns an empty Doubts.
-func NewDoubts(e *work.Env) *Doubts { return &Doubts{Env: e, away: make(map[uint16]bool)} }
+func NewDoubts(env *work.Env) *Doubts { return &Doubts{Env: env, offline: make(map[uint16]bool)} }
 
 // StartCheck requests an integrity check that reads every shard. If such a check is already
 // running, the new check starts after it. If the running check verifies only that shards exist, the
 // new check replaces it.
 func (d *Doubts) StartCheck() {
 	d.mu.Lock()
-	d.wanted = true
+	d.checkRequested = true
 	d.mu.Unlock()
 	d.AskJobs.Kick()
 }
 
 // Taint invalidates the result of the last check until the next one finishes.
-func (d *Doubts) Taint(why string) {
+func (d *Doubts) Taint(reason string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.why == "" || d.why == WasAway {
-		d.why = why
+	if d.reason == "" || d.reason == WasAway {
+		d.reason = reason
 	}
 }
 
 // TaintAway records that drives have been offline since the last check. Without arguments, it
 // applies to all drives.
 func (d *Doubts) TaintAway(nums ...uint16) {
-	if l := d.Layout(); len(nums) == 0 && l != nil {
-		for _, m := range l.Drives() {
-			nums = append(nums, m.Num)
+	if layout := d.Layout(); len(nums) == 0 && layout != nil {
+		for _, member := range layout.Drives() {
+			nums = append(nums, member.Num)
 		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.events++
+	d.driveEvents++
 	for _, num := range nums {
-		d.away[num] = true
+		d.offline[num] = true
 	}
-	if d.why == "" {
-		d.why = WasAway
+	if d.reason == "" {
+		d.reason = WasAway
 	}
 }
 
@@ -73,14 +74,14 @@ func (d *Doubts) TaintAway(nums ...uint16) {
 func (d *Doubts) Events() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.events
+	return d.driveEvents
 }
 
 // Wanted reports whether a check has been requested and has not started.
 func (d *Doubts) Wanted() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.wanted
+	return d.checkRequested
 }
 
 // Granted clears the request for a check. It is called once the check has started or the process
@@ -88,34 +89,34 @@ func (d *Doubts) Wanted() bool {
 func (d *Doubts) Granted() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.wanted = false
+	d.checkRequested = false
 }
 
 // Why returns the reason to distrust the last check, if that reason is not yet persisted. It also
 // returns the drives that were offline, sorted.
-func (d *Doubts) Why() (why string, away []uint16) {
+func (d *Doubts) Why() (reason string, offline []uint16) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.why, slices.Sorted(maps.Keys(d.away))
+	return d.reason, slices.Sorted(maps.Keys(d.offline))
 }
 
 // Kept clears the given reason and offline drives, as returned by Why. It is called once they have
 // been persisted or passed to the process that coordinates checks.
-func (d *Doubts) Kept(why string, away []uint16) {
+func (d *Doubts) Kept(reason string, offline []uint16) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.why == why {
-		d.why = ""
+	if d.reason == reason {
+		d.reason = ""
 	}
-	for _, num := range away {
-		delete(d.away, num)
+	for _, num := range offline {
+		delete(d.offline, num)
 	}
 }
 
 // KeptAll is like Kept for all drives.
-func (d *Doubts) KeptAll(why string) {
-	d.Kept(why, nil)
+func (d *Doubts) KeptAll(reason string) {
+	d.Kept(reason, nil)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	clear(d.away)
+	clear(d.offline)
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
-// A copy of drive 1 has the second shard that each object needs. The walk pauses after every data ID.
+// A copy of drive 1 has the second shard that each object needs. The walk pauses after every data
+// ID.
 func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
 	t.Parallel()
 	w, want := newWorld(t, object.Unversioned), map[string][]byte{}
@@ -43,7 +44,8 @@ func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
 		cursor, unused = next, unused+n.Unused
 	}
 	if calls != len(want)+1 || unused != 1 {
-		t.Errorf("%d calls found %d unused shards, want one call for each of %d objects, and 1 unused shard", calls, unused, len(want)+1)
+		t.Errorf("%d calls found %d unused shards, want one call for each of %d objects, and 1 unused shard", calls,
+			unused, len(want)+1)
 	}
 	w.Heal()
 	for key, body := range want {
@@ -70,7 +72,8 @@ func TestFailingRepairKeepsAShardThatWasJustAttached(t *testing.T) {
 	var attached atomic.Bool
 	attach := upkeeptest.Fault(func(_ uint16, request any) error {
 		if _, creates := request.(disk.ShardSpec); creates && !attached.Swap(true) {
-			if n, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), old, "", func() bool { return true }); err != nil || n.Copied != 1 {
+			if n, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), old, "",
+				func() bool { return true }); err != nil || n.Copied != 1 {
 				t.Errorf("attaching the old drive: %+v, %v", n, err)
 			}
 		}

@@ -1,0 +1,192 @@
+package heal
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/upkeep/work"
+)
+
+// This file copies shards from a retired drive to the drives that are missing them. The retired
+// drive's records are never used, because they may be outdated. A shard is immutable, so it is
+// valid for as long as the committed record references its data ID.
+
+// Restored counts the shards of a retired drive by what was done with them.
+type Restored struct {
+	Copied  int // verified, and written to the drive that was missing the shard
+	Present int // the responsible drive has an intact copy
+	Unused  int // no committed record references the shard
+	Damaged int // needed or unidentifiable, but damaged on the retired drive too
+	// Failed counts the shards that could not be checked or written, and Problem is the first
+	// cause.
+	Failed  int
+	Problem error
+}
+
+// The two parts of a walk over a retired drive. A cursor is one of them, followed by the data ID at
+// which the walk continues.
+const (
+	cursorFiles  = "files:"
+	cursorInline = "inline:"
+)
+
+var errSourceDamaged = errors.New("the retired drive's shard is damaged")
+
+// RestoreFrom copies the needed shards of a retired drive, starting at cursor. An empty cursor is
+// the start. It pauses once more returns false, and returns the cursor at which to continue, or ""
+// at the end. It is safe to repeat.
+func (s *Shards) RestoreFrom(
+	ctx context.Context, retired *disk.ReadOnly, cursor string, more func() bool,
+) (counts Restored, next string, err error) {
+	var from erasure.DataID
+	idText, inline := strings.CutPrefix(cursor, cursorInline)
+	if cursor != "" {
+		if from, err = erasure.ParseDataID(strings.TrimPrefix(idText, cursorFiles)); err != nil {
+			return counts, "", errs.E("heal.RestoreFrom", errs.Invalid, "the cursor is invalid")
+		}
+	}
+	// pauses reports whether to stop before id. It never stops at the first data ID, so that each
+	// call makes progress, or between the shards of one data ID.
+	var last erasure.DataID
+	shouldPause := func(cursorPrefix string, id erasure.DataID) bool {
+		if id != last && last != (erasure.DataID{}) && !more() || ctx.Err() != nil {
+			next = cursorPrefix + id.String()
+		}
+		last = id
+		return next != ""
+	}
+	for dir := int(from[0]); !inline && dir < disk.ShardDirs; dir++ {
+		ids, err := retired.ShardFiles(byte(dir))
+		if err != nil {
+			counts.count(false, fmt.Errorf("failed to list shard files: %w", err))
+		}
+		for _, id := range slices.DeleteFunc(ids, func(id erasure.ShardID) bool { return bytes.Compare(id.Data[:], from[:]) < 0 }) {
+			if shouldPause(cursorFiles, id.Data) {
+				return counts, next, ctx.Err()
+			}
+			s.restoreFile(ctx, retired, id, &counts)
+		}
+	}
+	if !inline {
+		from = erasure.DataID{}
+	}
+	err = retired.EachInlineShard(from, func(row *disk.ShardRow) bool {
+		if shouldPause(cursorInline, row.ID.Data) {
+			return false
+		}
+		s.restoreShard(ctx, row.Address, row.ID, &counts, func(data *metadata.Data, _ erasure.Chunk, shard *ShardState) error {
+			return s.restoreInline(ctx, row, data, shard)
+		})
+		return true
+	})
+	if err != nil {
+		counts.count(false, fmt.Errorf("failed to read the shards of small objects: %w", err))
+	}
+	return counts, next, ctx.Err()
+}
+
+func (r *Restored) count(copied bool, err error) {
+	switch {
+	case errors.Is(err, errSourceDamaged):
+		r.Damaged++
+	case err != nil:
+		if r.Failed++; r.Problem == nil {
+			r.Problem = err
+		}
+	case copied:
+		r.Copied++
+	default:
+		r.Present++
+	}
+}
+
+func (s *Shards) restoreFile(ctx context.Context, retired *disk.ReadOnly, id erasure.ShardID, counts *Restored) {
+	src, err := retired.OpenShard(ctx, id)
+	if err != nil {
+		counts.count(false, errSourceDamaged)
+		return
+	}
+	defer src.Close() //nolint:errcheck // The file is only read.
+	header, err := erasure.ReadHeader(ctx, src)
+	if err != nil {
+		counts.count(false, errSourceDamaged)
+		return
+	}
+	addr, shardIndex := disk.OwnerAddress(header.Chunk.Owner), int(id.Index)
+	s.restoreShard(ctx, addr, id, counts, func(data *metadata.Data, chunk erasure.Chunk, shard *ShardState) error {
+		// The copy replaces a damaged file, which may have the only intact copy of some blocks.
+		if erasure.VerifyShard(ctx, src, chunk, shardIndex, s.Coders) != nil {
+			return errSourceDamaged
+		}
+		return s.copyShard(ctx, addr, data, chunk, shardIndex, shard, retired.OpenShard)
+	})
+}
+
+func (s *Shards) restoreInline(ctx context.Context, row *disk.ShardRow, data *metadata.Data, shard *ShardState) error {
+	shardIndex := int(row.ID.Index)
+	if erasure.VerifyInline(data.Profile, data.ID, data.Size, shardIndex, row.Inline) != nil {
+		return errSourceDamaged
+	}
+	// The write may outlive this call if the drive hangs, so it gets its own copy.
+	if err := shard.Drive.PersistShard(ctx, row.Address,
+		&metadata.Persist{Data: *data, Index: row.ID.Index, Inline: bytes.Clone(row.Inline)}); err != nil {
+		return err
+	}
+	return s.verifyWritten(ctx, erasure.Chunk{Data: data.ID, Profile: data.Profile, Size: data.Size}, shardIndex, shard)
+}
+
+// restoreShard calls write if the committed record at a references the shard, and the responsible
+// drive has no intact copy. It then queues a repair, which restores the record's other shards.
+func (s *Shards) restoreShard(ctx context.Context, addr metadata.Address, id erasure.ShardID, counts *Restored,
+	write func(*metadata.Data, erasure.Chunk, *ShardState) error,
+) {
+	layout := s.Layout()
+	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
+	var data *metadata.Data
+	view, err := s.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+	if err == nil {
+		err = s.Bodies(ctx, group, addr, view, func(candidate *metadata.Data) error {
+			if candidate.ID == id.Data && id.Chunk < candidate.Chunks() && int(id.Index) < candidate.Profile.N() {
+				data = candidate
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		counts.count(false, err)
+		return
+	}
+	if data == nil {
+		counts.Unused++
+		return
+	}
+	chunkGroup, chunk := work.ChunkGroup(layout, group, data, id.Chunk), work.ChunkOf(addr, data, id.Chunk)
+	positions, err := work.PlacesOf(chunkGroup, data)
+	if err != nil {
+		counts.count(false, err)
+		return
+	}
+	shard := &ShardState{Num: chunkGroup.Drives[positions[id.Index]]}
+	if shard.Drive, _ = s.Drive(shard.Num); shard.Drive == nil {
+		counts.count(false, fmt.Errorf("drive %d is offline; bring it back or replace it", shard.Num))
+		return
+	}
+	err = s.VerifyShard(ctx, shard.Drive, chunk, int(id.Index))
+	if !errs.Is(err, errs.NotFound) && !errs.Is(err, errs.Corrupt) && !errs.Is(err, errs.Drive) {
+		counts.count(false, err)
+		return
+	}
+	if err = write(data, chunk, shard); err == nil {
+		err = s.lists.Ask(ctx, addr)
+		s.lists.Nudge()
+	}
+	counts.count(true, err)
+}

@@ -1,0 +1,188 @@
+package heal
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/work"
+)
+
+// Lists adds repair rows to the drives' work lists and removes them.
+type Lists struct {
+	*work.Env
+	nudges atomic.Uint64 // number of calls to Nudge
+
+	mu            sync.Mutex         // guards the list below
+	damageReports []metadata.Address // registers in which damage was noticed
+}
+
+// NewLists returns a Lists.
+func NewLists(env *work.Env) *Lists { return &Lists{Env: env} }
+
+// Nudge requests a repair pass after a request or scrub has queued a repair. It is cheap and may be
+// called at any rate, because passes are at least a second apart.
+func (l *Lists) Nudge() {
+	l.nudges.Add(1)
+	l.AskPass.Kick()
+}
+
+// repairRowRef is a snapshot of a repair row on one drive, taken when the row was read or written.
+type repairRowRef struct {
+	drive     uint16
+	requestID uint64  // metadata.RepairRow.Asked
+	positions []uint8 // indexes of the members that the row lists for repair
+}
+
+// repairTask is a register that needs repair.
+type repairTask struct {
+	Addr       metadata.Address
+	Key        string
+	positions  []uint8        // indexes of the members that its repair rows list
+	repairRows []repairRowRef // its repair rows
+	// drives that have flagged a write to the register as possibly missing on other members
+	unsettledOn []uint16
+	// redundancy is the number of further shards that can be lost without losing data. It is an
+	// estimate until the shards have been counted.
+	redundancy int
+	verified   *verification // nil unless the register was verified
+	// catchUp is set if a drive that recently came back online may be missing the register.
+	catchUp bool
+}
+
+// queueForAllMembers queues a repair of the register. It adds a repair row that lists all members
+// to each online member.
+func (l *Lists) queueForAllMembers(ctx context.Context, task *repairTask, group placement.Group) error {
+	var positions []uint8
+	for pos := range group.Drives {
+		positions = append(positions, uint8(pos))
+	}
+	return l.queueForPositions(ctx, task, group, positions)
+}
+
+// queueForPositions is like Lists.queueForAllMembers, but the repair row lists only the members
+// with the given indexes.
+func (l *Lists) queueForPositions(ctx context.Context, task *repairTask, group placement.Group, positions []uint8) error {
+	row := metadata.RepairRow{Address: task.Addr, Partition: group.Partition, Positions: positions, Asked: metadata.NewAsked()}
+	var failures []error
+	for _, num := range group.Drives {
+		drive, ok := l.Drive(num)
+		if !ok {
+			continue
+		}
+		if err := drive.AddRepair(ctx, row); err != nil {
+			failures = append(failures, err)
+			continue
+		}
+		task.repairRows = append(task.repairRows, repairRowRef{num, row.Asked, row.Positions})
+	}
+	if len(task.repairRows) > 0 {
+		task.positions = row.Positions
+		return nil
+	}
+	return errors.Join(append(failures, errs.E("heal.keep", errs.Unavailable,
+		"failed to queue a repair: no drive could store it"))...)
+}
+
+// Ask queues a repair of a register. It adds a repair row that lists all members to each online
+// member.
+func (l *Lists) Ask(ctx context.Context, addr metadata.Address) error {
+	layout := l.Layout()
+	return l.AskMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
+}
+
+// AskMembers is like Ask for the members of a given group.
+func (l *Lists) AskMembers(ctx context.Context, group placement.Group, addr metadata.Address) error {
+	return l.queueForAllMembers(ctx, &repairTask{Addr: addr}, group)
+}
+
+// clearEntries removes the register from the work lists of the drives that listed it. Repairs that
+// were requested after the lists were read stay on the lists. If the view is nil, the entries are
+// cleared regardless of which state the drives' rows hold.
+func (l *Lists) clearEntries(
+	ctx context.Context, task *repairTask, group placement.Group, view *metadata.View, positions []uint8,
+) error {
+	failures := []error{l.clearRepairRows(ctx, task, group, view, positions, false)}
+	for _, num := range task.unsettledOn {
+		drive, ok := l.Drive(num)
+		if !ok {
+			continue
+		}
+		// Resync has already cleared the unsettled mark for the current row. The mark may also list
+		// earlier writes whose data the row still references. Only the ClearUnsettled call below
+		// clears those.
+		mark := metadata.UnsettledRow{Address: task.Addr, Partition: group.Partition}
+		if view != nil && view.State != nil {
+			mark.State = view.State.ID
+		}
+		failures = append(failures, drive.ClearUnsettled(ctx, mark))
+	}
+	return errors.Join(failures...)
+}
+
+// clearRepairRows is like Lists.clearEntries, but clears only repair rows. If the argument
+// keepListed is true, each repair row continues to list at least one member (any one), so that the
+// register stays on the work list.
+func (l *Lists) clearRepairRows(
+	ctx context.Context, task *repairTask, group placement.Group, view *metadata.View, positions []uint8,
+	keepListed bool,
+) error {
+	var failures []error
+	for _, ref := range task.repairRows {
+		num := ref.drive
+		drive, ok := l.Drive(num)
+		if !ok {
+			continue
+		}
+		cleared := positions
+		if keepListed && !slices.ContainsFunc(ref.positions,
+			func(pos uint8) bool { return !slices.Contains(cleared, pos) }) && len(ref.positions) > 0 {
+			cleared = slices.DeleteFunc(slices.Clone(cleared), func(pos uint8) bool { return pos == ref.positions[0] })
+		}
+		row := metadata.RepairRow{Address: task.Addr, Partition: group.Partition, Positions: cleared, Asked: ref.requestID}
+		if view != nil && view.State != nil {
+			row.State = view.State.ID
+		}
+		if group.Position(num) < 0 {
+			row.State = metadata.Ballot{} // the drive is no longer a member, so its row is irrelevant
+		}
+		failures = append(failures, drive.ClearRepair(ctx, row))
+	}
+	return errors.Join(failures...)
+}
+
+// Note remembers a damaged register so that QueueNoted can queue a repair. It never blocks.
+func (l *Lists) Note(addr metadata.Address) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.damageReports) < maxDamageReports {
+		l.damageReports = append(l.damageReports, addr)
+	}
+}
+
+const maxDamageReports = 4096
+
+// QueueNoted adds repair rows for the registers passed to Note.
+func (l *Lists) QueueNoted(ctx context.Context) {
+	l.mu.Lock()
+	reports := l.damageReports
+	l.damageReports = nil
+	l.mu.Unlock()
+	seen := make(map[string]bool)
+	for _, addr := range reports {
+		if key := string(addr.AppendTo(nil)); !seen[key] {
+			seen[key] = true
+			if err := l.Ask(ctx, addr); err != nil {
+				l.Note(addr)
+			}
+		}
+	}
+	if len(seen) > 0 {
+		l.Nudge()
+	}
+}
