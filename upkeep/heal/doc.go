@@ -18,6 +18,8 @@
 //	→ rebuild bad shards, persist them and read them back
 //	→ update the rows → delete dead data → clear the list entries
 //
+// The decisions between these steps are pure functions (repairplan.go).
+//
 // Registers with the least remaining redundancy come first (pass.go). The order is first estimated
 // from the repair rows and then refined by counting shards.
 //

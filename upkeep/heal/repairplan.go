@@ -1,0 +1,117 @@
+package heal
+
+import "slices"
+
+// This file has the decisions of a register's repair, without I/O. register.go collects the facts
+// and carries out the plan.
+
+// repairOutcome is the result of an attempt to repair a register, from worst to best.
+type repairOutcome uint8
+
+const (
+	// repairFailed means that an error occurred, or that damage remains.
+	repairFailed repairOutcome = iota
+	// changedConcurrently means that no damage remains, but a concurrent write created a state that
+	// is not verified.
+	changedConcurrently
+	// repairBlocked means that the register is repaired as far as possible while drives are offline.
+	repairBlocked
+	// Verified means that the register is verified on every drive, and that released data is waiting
+	// for its grace period to pass.
+	Verified
+	// fullyRepaired means that the register is verified on every drive, and nothing is left to do.
+	fullyRepaired
+)
+
+// shardReport is the result of repairing the shards of all chunks of a register.
+type shardReport struct {
+	shardProblems
+	// spansPartitions is true if some data has several chunks. Chunks after the first may be on
+	// drives outside the register's partition.
+	spansPartitions bool
+}
+
+// repairFacts describes a register after its shards were repaired and before its rows are updated.
+type repairFacts struct {
+	members          []uint16 // the drives of the register's partition
+	online           []int    // indexes of the members that are online after the shard repair
+	shards           shardReport
+	listed           []uint8 // indexes of the members that the repair rows list
+	hasRepairRow     bool
+	hasUnsettledMark bool
+}
+
+// repairPlan specifies the remaining steps of a repair. Its invariant is that a shard that may be
+// missing always has an entry on a work list: a repair row or an unsettled mark.
+type repairPlan struct {
+	verified []uint8  // indexes of the online members whose shards were all checked
+	offline  []uint16 // drives that may be missing a row or a shard; may contain duplicates
+
+	// queueRepair adds a repair row for all members before the rows are updated. The repair row
+	// takes over from the unsettled mark, which the update removes.
+	queueRepair bool
+	// keepUnsettledMarks preserves the marks that other drives may have. Such a mark may be the
+	// only record that an unchecked member is missing something.
+	keepUnsettledMarks bool
+	// damageRemains ends the repair after the row update, and leaves the repair rows unchanged.
+	damageRemains bool
+	// trimBeforeCollection removes the verified members from repair rows that must stay until
+	// released data is deleted. The members then do not count as incomplete if another drive fails
+	// in the meantime. This must precede the deletion, which changes the verified state.
+	trimBeforeCollection bool
+	// keepAllListed prevents removing any member from the repair rows. The rows can list only
+	// members of the register's own partition, so they cannot identify the drive that is missing a
+	// shard in another partition.
+	keepAllListed bool
+}
+
+// planRepair decides how to continue a repair after the shards.
+func planRepair(facts repairFacts) repairPlan {
+	shards := facts.shards
+	plan := repairPlan{offline: slices.Clone(shards.offline), damageRemains: shards.damaged > 0}
+	uncheckedAndUnlisted := false // A member was not checked, and no repair row lists it.
+	for pos, num := range facts.members {
+		// A drive that was offline during the shard repair may be online again.
+		unchecked := slices.Contains(shards.offline, num)
+		if unchecked && !slices.Contains(facts.listed, uint8(pos)) {
+			uncheckedAndUnlisted = true
+		}
+		switch {
+		case !slices.Contains(facts.online, pos):
+			plan.offline = append(plan.offline, num)
+		case !unchecked:
+			plan.verified = append(plan.verified, uint8(pos))
+		}
+	}
+	shardsIncomplete := len(shards.offline) > 0 || plan.damageRemains
+	plan.queueRepair = shardsIncomplete && !facts.hasRepairRow || uncheckedAndUnlisted && facts.hasUnsettledMark
+	plan.keepUnsettledMarks = uncheckedAndUnlisted && !facts.hasUnsettledMark
+	plan.trimBeforeCollection = len(plan.offline) == 0 && len(facts.listed) > 1
+	plan.keepAllListed = shards.spansPartitions && len(shards.offline) > 0
+	return plan
+}
+
+// workListUpdate is the change to the work lists with which a repair ends.
+type workListUpdate uint8
+
+const (
+	keepEntries           workListUpdate = iota // change nothing
+	removeVerifiedMembers                       // keep unsettled marks and the other listed members
+	removeEntries                               // remove the repair rows and the unsettled marks
+)
+
+// conclude decides how a repair ends if no damage remains and the register has not changed. The
+// arguments are the result of deleting the register's released data.
+func (p repairPlan) conclude(collected, collectionFailed bool) (repairOutcome, workListUpdate) {
+	switch {
+	case p.keepAllListed:
+		return repairBlocked, keepEntries
+	case len(p.offline) > 0 || collectionFailed:
+		// If the verified members stayed listed, every drive that ever missed a write would appear
+		// incomplete until the last offline drive returns.
+		return repairBlocked, removeVerifiedMembers
+	case !collected:
+		return Verified, keepEntries
+	}
+	return fullyRepaired, removeEntries
+}

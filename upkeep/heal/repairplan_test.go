@@ -1,0 +1,95 @@
+package heal
+
+import (
+	"reflect"
+	"testing"
+)
+
+// The partition has the drives 11, 12 and 13. Drive 20 stores a later chunk.
+func TestPlanRepair(t *testing.T) {
+	allOnline, allMembers := []int{0, 1, 2}, []uint8{0, 1, 2}
+	unchecked := func(drive uint16, spansPartitions bool) shardReport {
+		return shardReport{shardProblems{offline: []uint16{drive}}, spansPartitions}
+	}
+	damaged := shardReport{shardProblems: shardProblems{damaged: 1}}
+	for name, tc := range map[string]struct {
+		facts repairFacts
+		want  repairPlan
+	}{
+		"intact": {
+			repairFacts{online: allOnline, listed: []uint8{1}, hasRepairRow: true},
+			repairPlan{verified: allMembers},
+		},
+		"intact, with several chunks and an unsettled mark": {
+			repairFacts{online: allOnline, shards: shardReport{spansPartitions: true}, hasUnsettledMark: true},
+			repairPlan{verified: allMembers},
+		},
+		"intact, with several listed members": {
+			repairFacts{online: allOnline, listed: []uint8{0, 1}, hasRepairRow: true},
+			repairPlan{verified: allMembers, trimBeforeCollection: true},
+		},
+		"damaged, with a repair row": {
+			repairFacts{online: allOnline, shards: damaged, listed: []uint8{1}, hasRepairRow: true},
+			repairPlan{verified: allMembers, damageRemains: true},
+		},
+		"damaged, without a repair row": {
+			repairFacts{online: allOnline, shards: damaged, hasUnsettledMark: true},
+			repairPlan{verified: allMembers, damageRemains: true, queueRepair: true},
+		},
+		"offline member is listed": {
+			repairFacts{online: []int{0, 1}, shards: unchecked(13, false), listed: allMembers, hasRepairRow: true, hasUnsettledMark: true},
+			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}},
+		},
+		"offline member is not listed": {
+			repairFacts{online: []int{0, 1}, shards: unchecked(13, false), listed: []uint8{0}, hasRepairRow: true},
+			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}, keepUnsettledMarks: true},
+		},
+		"offline member has only an unsettled mark": {
+			repairFacts{online: []int{0, 1}, shards: unchecked(13, false), listed: []uint8{0}, hasRepairRow: true, hasUnsettledMark: true},
+			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}, queueRepair: true},
+		},
+		"offline member, and no work list entry": {
+			repairFacts{online: []int{0, 1}, shards: unchecked(13, false)},
+			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}, queueRepair: true, keepUnsettledMarks: true},
+		},
+		"member returned after the shard repair": {
+			repairFacts{online: allOnline, shards: unchecked(13, false), listed: allMembers, hasRepairRow: true},
+			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13}},
+		},
+		"member went offline after the shard repair": {
+			repairFacts{online: []int{1, 2}, shards: shardReport{spansPartitions: true}, listed: allMembers, hasRepairRow: true},
+			repairPlan{verified: []uint8{1, 2}, offline: []uint16{11}},
+		},
+		"drive of a later chunk is offline": {
+			repairFacts{online: allOnline, shards: unchecked(20, true), hasUnsettledMark: true},
+			repairPlan{verified: allMembers, offline: []uint16{20}, queueRepair: true, keepAllListed: true},
+		},
+	} {
+		tc.facts.members = []uint16{11, 12, 13}
+		if got := planRepair(tc.facts); !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("%s: the plan is\n%+v, want\n%+v", name, got, tc.want)
+		}
+	}
+}
+
+func TestConcludeRepair(t *testing.T) {
+	offline := []uint16{13}
+	for name, tc := range map[string]struct {
+		plan                        repairPlan
+		collected, collectionFailed bool
+		outcome                     repairOutcome
+		update                      workListUpdate
+	}{
+		"nothing is left":                   {repairPlan{}, true, false, fullyRepaired, removeEntries},
+		"grace period is running":           {repairPlan{}, false, false, Verified, keepEntries},
+		"garbage collection failed":         {repairPlan{}, false, true, repairBlocked, removeVerifiedMembers},
+		"member is offline":                 {repairPlan{offline: offline}, true, false, repairBlocked, removeVerifiedMembers},
+		"member is offline in grace period": {repairPlan{offline: offline}, false, false, repairBlocked, removeVerifiedMembers},
+		"later chunk may be incomplete":     {repairPlan{offline: offline, keepAllListed: true}, true, false, repairBlocked, keepEntries},
+	} {
+		outcome, update := tc.plan.conclude(tc.collected, tc.collectionFailed)
+		if outcome != tc.outcome || update != tc.update {
+			t.Errorf("%s: got outcome %d and work list update %d, want %d and %d", name, outcome, update, tc.outcome, tc.update)
+		}
+	}
+}
