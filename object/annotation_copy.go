@@ -144,12 +144,15 @@ func (c *annotationCopy) reread(ctx context.Context, p *place) ([]metadata.Annot
 		if _, _, err := c.s.lookup(ctx, c.op, p, c.versionID, false); err != nil {
 			return nil, sourceFailure(c.op, err)
 		}
-	} else if slices.EqualFunc(v.Annotations, c.src.version.Annotations, func(a, b metadata.Annotation) bool {
-		return a.Name == b.Name && a.ETag == b.ETag && a.ModTime == b.ModTime
-	}) {
+	} else if slices.EqualFunc(v.Annotations, c.src.version.Annotations, sameAnnotationWrite) {
 		return v.Annotations, nil
 	}
 	return nil, errs.E("object."+c.op, errs.Conflict, "the source's annotations changed during the copy")
+}
+
+// sameAnnotationWrite reports whether a and b are the same annotation, possibly re-encoded.
+func sameAnnotationWrite(a, b metadata.Annotation) bool {
+	return a.Name == b.Name && a.ETag == b.ETag && a.ModTime == b.ModTime
 }
 
 // persist makes the data of one annotation durable.
@@ -267,15 +270,14 @@ func (c *annotationCopy) moves() bool {
 
 // place sets the annotations of the new version, made, when an object is copied onto itself. The
 // argument at is the source version, and change is the record update that creates the copy. place
-// returns errMoved if the source has changed.
+// returns errMoved if the bucket's versioning state has changed whether the source is removed.
 func (c *annotationCopy) place(base *metadata.State, change *metadata.Change, at, made *metadata.Version) error {
 	if c == nil {
 		return nil
 	}
-	same := slices.EqualFunc(at.Annotations, c.src.version.Annotations, func(a, b metadata.Annotation) bool { return a.Data.ID == b.Data.ID })
 	goes := slices.Contains(change.Drop, at.Seq) ||
 		base.Current.Seq == at.Seq && !slices.ContainsFunc(change.Put, func(v metadata.Version) bool { return v.Seq == at.Seq })
-	if !same || goes != c.moves() {
+	if goes != c.moves() {
 		return errMoved
 	}
 	if goes {

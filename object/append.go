@@ -30,9 +30,6 @@ func (s *Store) appendTo(ctx context.Context, op string, p *place, body io.Reade
 	if err := s.requireFeature(op, upgrade.Append); err != nil {
 		return Info{}, err
 	}
-	if p.bucket.Versioning != Unversioned {
-		return Info{}, fail(op, &Failure{Reason: ErrAppendVersions, Bucket: p.bucket.Name, Key: string(p.key)})
-	}
 	// Fail early, before the body is read. The authoritative check runs in the commit below.
 	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{})
 	if err != nil {
@@ -144,6 +141,9 @@ type Continuer interface {
 // checkAppend checks whether the request may append to the object in base. v holds the request's
 // other attributes. They must match the object's, because an append cannot change them.
 func checkAppend(op string, p *place, base *metadata.State, v *metadata.Version, o *PutOptions) error {
+	if p.bucket.Versioning != Unversioned { // The bucket is reloaded if a commit is retried.
+		return fail(op, &Failure{Reason: ErrAppendVersions, Bucket: p.bucket.Name, Key: string(p.key)})
+	}
 	if err := checkWrite(op, p, &o.If, base); err != nil {
 		return err
 	}

@@ -222,3 +222,19 @@ func TestAppendingChangesNothingElse(t *testing.T) {
 		t.Errorf("with members that would take it for dead: %v", err)
 	}
 }
+
+func TestAppendFailsIfVersioningIsEnabledBeforeItsCommit(t *testing.T) {
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Unversioned)
+	putWith(t, s.Named, "k", []byte("one"))
+	b, _ := s.control.Bucket("bkt")
+	p := placeIn(s.control.Layout(), b, []byte("k"))
+	o := &PutOptions{Size: 3, Append: new(int64(3)), Verify: func(Sums) error {
+		errOf(t, s.SetVersioning(t.Context(), "bkt", Enabled))
+		return s.refresh(t.Context(), "Put", p, true) // as after a stale reply
+	}}
+	_, err := s.appendTo(t.Context(), "Put", p, bytes.NewReader([]byte("two")), &metadata.Version{Kind: metadata.VersionObject}, o)
+	if !errors.Is(err, ErrAppendVersions) {
+		t.Errorf("got %v, want %v", err, ErrAppendVersions)
+	}
+}

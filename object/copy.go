@@ -14,22 +14,36 @@ import (
 
 // Copy creates a new version of key from a version of srcKey. The data is read and written again,
 // so a multipart source becomes a single-part object with a new ETag. A copy of an object onto
-// itself reuses the existing data (see selfcopy.go).
+// itself reuses the existing data (see selfcopy.go). It starts over if the source changes before the
+// commit, and fails with a Busy error if that keeps happening.
 func (s *Store) Copy(ctx context.Context, srcBucket Bucket, srcKey string, bucket Bucket, key string, o CopyOptions) (CopyResult, error) {
-	for i := 0; ; i++ {
-		r, err := s.copy(ctx, srcBucket, srcKey, bucket, key, &o, i < selfTries)
+	var progress copyProgress
+	for range attempts {
+		r, err := s.copy(ctx, srcBucket, srcKey, bucket, key, &o, &progress)
 		switch {
 		case errors.Is(err, errCrowded):
-			i = selfTries
+			progress.mustRewrite = true
 		case !errors.Is(err, errMoved):
 			return r, err
+		case progress.rewrites == maxRewrites:
+			return CopyResult{}, errSourceBusy
 		}
 	}
+	return CopyResult{}, errSourceBusy
 }
 
-// copy makes one attempt at Copy. If inPlace is set, it may return errMoved or errCrowded, and the
+// copyProgress is the state that the attempts of one copy share.
+type copyProgress struct {
+	mustRewrite bool   // the copy cannot share the data of its source
+	rewrites    int    // attempts that have started to copy the data
+	ahead       *early // set once CopyOptions.Begun has been called
+}
+
+// copy makes one attempt at Copy. A copy onto itself may return errMoved or errCrowded, and the
 // caller must retry.
-func (s *Store) copy(ctx context.Context, srcBucket Bucket, srcKey string, bucket Bucket, key string, o *CopyOptions, inPlace bool) (CopyResult, error) {
+func (s *Store) copy(
+	ctx context.Context, srcBucket Bucket, srcKey string, bucket Bucket, key string, o *CopyOptions, progress *copyProgress,
+) (CopyResult, error) {
 	const op = "Copy"
 	p, err := s.locate(ctx, op, bucket, key, true)
 	if err != nil {
@@ -49,6 +63,12 @@ func (s *Store) copy(ctx context.Context, srcBucket Bucket, srcKey string, bucke
 	if self && o.SourceVersionID == nil && !o.ReplaceMeta && !o.ReplaceTags && !o.ForceChange && put.Class == "" &&
 		bytes.Equal(src.Info.Encryption, put.Encryption) {
 		return CopyResult{}, fail(op, &Failure{Reason: ErrCopySelf, Bucket: bucket.Name, Key: key})
+	}
+	if self {
+		put.selfSource = &selfSource{version: src.version, current: o.SourceVersionID == nil, annotations: o.Annotations != nil}
+	}
+	if err := progress.ahead.setSource(op, src.sourceVersion()); err != nil {
+		return CopyResult{}, err
 	}
 	if !o.ReplaceMeta {
 		put.Headers, put.Meta = copiedHeaders(src.Info.Headers, o.Put.Headers), src.Info.Meta
@@ -78,20 +98,21 @@ func (s *Store) copy(ctx context.Context, srcBucket Bucket, srcKey string, bucke
 	}
 	stored := false
 	defer func() { end(stored) }()
-	if self && inPlace && s.inPlace(src, v, o) {
-		info, err := s.copyInPlace(ctx, op, p, src, v, &put.If, with)
+	put.annotationCopy = with
+	if self && !progress.mustRewrite && s.inPlace(src, v, o) {
+		info, err := s.copyInPlace(ctx, op, p, v, &put, progress.ahead)
 		stored = err == nil
 		return CopyResult{Info: info, SourceVersionID: src.sourceVersion()}, err
 	}
-	var ahead *early
-	if o.Begun != nil {
-		ahead = &early{state: p.bucket.Versioning, salt: newSalt(), now: s.now, lead: earlyLead(p.bucket), floor: next}
-		o.Begun(&Underway{SourceVersionID: src.sourceVersion(), early: ahead})
+	progress.rewrites++
+	if o.Begun != nil && progress.ahead == nil {
+		progress.ahead = &early{state: p.bucket.Versioning, salt: newSalt(), now: s.now, lead: earlyLead(p.bucket),
+			floor: next, source: src.sourceVersion()}
+		o.Begun(&Underway{SourceVersionID: src.sourceVersion(), early: progress.ahead})
 	}
-	put.annotationCopy = with
 	var info Info
 	err = src.feed(func(body io.Reader) (err error) {
-		info, err = s.put(ctx, op, p, body, v, &put, ahead)
+		info, err = s.put(ctx, op, p, body, v, &put, progress.ahead)
 		return err
 	})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 // Underway represents a copy or multipart completion that has passed all of its preliminary checks,
 // so the caller can start the HTTP response while the slow work is still in progress.
 type Underway struct {
-	// SourceVersionID is as in CopyResult.
+	// SourceVersionID is the ID of the source when the work starts. Use Source to report it.
 	SourceVersionID string
 	early           *early
 }
@@ -31,6 +31,20 @@ func (u *Underway) VersionID() string {
 	return u.early.announceID()
 }
 
+// Source returns CopyResult.SourceVersionID. The first call fixes it: a copy onto itself then fails
+// with a Busy error instead of starting over with a different version. Source may be called from any
+// goroutine while the operation runs.
+func (u *Underway) Source() string {
+	e := u.early
+	if e == nil {
+		return u.SourceVersionID
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.sourceAnnounced = true
+	return e.source
+}
+
 // early holds the state for choosing a version ID before the version is committed. The ID encodes
 // the version's sequence number. If the ID is not requested before the commit, the version gets the
 // next sequence number as usual. Otherwise the version gets a much higher number, which leaves a
@@ -48,6 +62,9 @@ type early struct {
 	// of the version that was last proposed. It is 0 if there is neither.
 	seq uint64
 	id  metadata.VersionID // ID of the same version; zero for the null version
+
+	source          string // the version ID of a copy's source
+	sourceAnnounced bool
 }
 
 // earlyGap is the minimum number of sequence numbers left free for concurrent writes.
@@ -79,6 +96,20 @@ func (e *early) announceID() string {
 	}
 	e.told = true
 	return formatVersionID(e.id)
+}
+
+// setSource records the source of a copy that starts over. It fails if another has been announced.
+func (e *early) setSource(op, versionID string) error {
+	if e == nil {
+		return nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.sourceAnnounced && e.source != versionID {
+		return errs.E("object."+op, errs.Busy, "the object was overwritten while it was being copied onto itself")
+	}
+	e.source = versionID
+	return nil
 }
 
 // place assigns the announced version ID to v, which the change c has just made the current

@@ -156,8 +156,11 @@ func (s *Store) readVersion(
 			return nil, nil, err
 		}
 		v, need := find(view.State, rows(view.Versions), id)
-		if need == 0 || i == attempts || slices.Contains(ro.Query.Seqs, need) {
+		if need == 0 || slices.Contains(ro.Query.Seqs, need) {
 			return v, view, nil
+		}
+		if i == attempts {
+			return nil, nil, errs.E("object."+op, errs.Busy, "the null version was replaced during every attempt to read it")
 		}
 		ro.Query.Seqs = []uint64{need}
 	}

@@ -347,54 +347,53 @@ func (m *merging) merge(ctx context.Context, kept *sameBody, others []sameBody) 
 	for i := range others {
 		seqs = append(seqs, others[i].seqs...)
 	}
-	var round Merged
-	out, err := m.s.update(ctx, m.op, m.p, m.p.object(), metadata.Operation{Query: metadata.Query{Seqs: seqs}},
-		func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-			round = Merged{}
-			to := atSeq(base, r, kept.v.Seq)
-			if !hasSameData(to, kept.v) {
-				return nil, errMoved
-			}
-			if exceedsSharingLimit(base, to, len(seqs)-1) {
-				return nil, errCrowded
-			}
-			// A multipart upload must be marked completed before its data is shared or loses its
-			// last reference.
-			if err := rm.check(to); err != nil {
-				return nil, err
-			}
-			c := keep(base)
-			c.Share = shares(to)
-			for i := range others {
-				for _, seq := range others[i].seqs {
-					at := atSeq(base, r, seq)
-					if !hasSameData(at, others[i].v) {
-						return nil, errMoved
-					}
-					if err := rm.check(at); err != nil {
-						return nil, err
-					}
-					next := *at
-					if next.Data, next.Manifest, next.Upload = to.Data, to.Manifest, to.Upload; seq == c.Current.Seq {
-						c.Current = &next
-					} else {
-						c.Put = append(c.Put, next)
-					}
-					round.Versions++
+	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (_ *metadata.Change, round Merged, _ error) {
+		to := atSeq(base, r, kept.v.Seq)
+		if !hasSameData(to, kept.v) {
+			return nil, round, errMoved
+		}
+		if exceedsSharingLimit(base, to, len(seqs)-1) {
+			return nil, round, errCrowded
+		}
+		// A multipart upload must be marked completed before its data is shared or loses its last
+		// reference.
+		if err := rm.check(to); err != nil {
+			return nil, round, err
+		}
+		c := keep(base)
+		c.Share = shares(to)
+		for i := range others {
+			for _, seq := range others[i].seqs {
+				at := atSeq(base, r, seq)
+				if !hasSameData(at, others[i].v) {
+					return nil, round, errMoved
 				}
-				c.Dead = append(c.Dead, others[i].v.Dead()...)
-				if !slices.ContainsFunc(sharers(base, others[i].v), func(seq uint64) bool { return !slices.Contains(seqs, seq) }) {
-					round.Bytes += others[i].v.Size
+				if err := rm.check(at); err != nil {
+					return nil, round, err
 				}
+				next := *at
+				if next.Data, next.Manifest, next.Upload = to.Data, to.Manifest, to.Upload; seq == c.Current.Seq {
+					c.Current = &next
+				} else {
+					c.Put = append(c.Put, next)
+				}
+				round.Versions++
 			}
-			return c, nil
-		})
+			c.Dead = append(c.Dead, others[i].v.Dead()...)
+			if !slices.ContainsFunc(sharers(base, others[i].v), func(seq uint64) bool { return !slices.Contains(seqs, seq) }) {
+				round.Bytes += others[i].v.Size
+			}
+		}
+		return c, round, nil
+	})
+	out, err := m.s.update(ctx, m.op, m.p, m.p.object(), metadata.Operation{Query: metadata.Query{Seqs: seqs}}, d)
 	if errors.Is(err, errMoved) {
 		return nil // the next sweep reevaluates the key
 	}
 	if err != nil || out.change == nil {
 		return err
 	}
+	round := result(out, err)
 	kept.named += round.Versions
 	m.shared += round.Versions
 	m.done.Versions += round.Versions

@@ -150,7 +150,7 @@ func (s *Store) put(ctx context.Context, op string, p *place, body io.Reader, v 
 	if o.Origin != nil {
 		return s.importObject(ctx, op, p, w, v, o)
 	}
-	w.with = o.annotationCopy
+	w.with, w.query = o.annotationCopy, o.selfSource.query()
 	if err = w.with.write(ctx, v); err == nil {
 		err = s.retain(ctx, op, &p.bucket, v)
 	}
@@ -161,6 +161,9 @@ func (s *Store) put(ctx context.Context, op string, p *place, body io.Reader, v 
 	salt, now := newSalt(), s.now()
 	done, err := w.commit(ctx, op, p, s.withEvent(ctx, p, createdBy(op), aboutNew, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
 		if err := checkWrite(op, p, &o.If, base); err != nil {
+			return nil, err
+		}
+		if _, err := o.selfSource.in(base, r, rm); err != nil {
 			return nil, err
 		}
 		next := *v

@@ -242,7 +242,7 @@ func (r *recoding) rewrite(ctx context.Context, from, to metadata.Address, d *me
 	if sum, ok := storedSum(d); ok {
 		proof = expectedDigest([]metadata.Checksum{sum}, "")
 	}
-	src := &Object{Length: d.Size, ctx: ctx, s: r.s, p: r.p}
+	src := &Object{Length: d.Size, ctx: ctx, s: r.s, p: r.p, version: r.v}
 	if d.Size > 0 {
 		src.pieces = []piece{{data: d, addr: from, n: d.Size}}
 	}

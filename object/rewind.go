@@ -355,7 +355,8 @@ func (r *Rewind) shareData(
 	if err != nil {
 		return err
 	}
-	_, err = s.copyInPlace(ctx, op, p, source, restored, c, annotations)
+	put := &PutOptions{If: *c, annotationCopy: annotations, selfSource: &selfSource{version: target, annotations: annotations != nil}}
+	_, err = s.copyInPlace(ctx, op, p, restored, put, nil)
 	end(err == nil)
 	if errors.Is(err, errCrowded) {
 		return errMoved
@@ -376,11 +377,17 @@ func (r *Rewind) copyData(ctx context.Context, s *Store, p *place, target, resto
 	}
 	_, err = s.copy(ctx, p.bucket, key, p.bucket, key, &CopyOptions{
 		SourceVersionID: new(versionIDOf(target)), SourceInvert: r.Invert, ReplaceMeta: true, ReplaceTags: true, Annotations: r.Form,
+		CheckSource: func(now Info) error { // The restored attributes were authorized and taken from target.
+			if !slices.Equal(now.Tags, target.Tags) || !bytes.Equal(now.ACL, target.ACL) {
+				return errMoved
+			}
+			return nil
+		},
 		Put: PutOptions{
 			Headers: restored.Headers, Meta: restored.Meta, Tags: restored.Tags, Class: restored.Class, Owner: restored.Owner,
 			ACL: restored.ACL, Encryption: restored.Encryption, Transforms: steps, DrawnETag: drawn, If: *c,
 		},
-	}, false)
+	}, &copyProgress{mustRewrite: true})
 	return err
 }
 

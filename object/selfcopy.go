@@ -1,6 +1,7 @@
 package object
 
 import (
+	"bytes"
 	"context"
 	"slices"
 
@@ -20,6 +21,9 @@ import (
 //
 // The bytes are still copied if the copy needs different encryption, compression or erasure
 // profile, or a checksum that the source does not have.
+//
+// Either way, the copy reads and writes one key, and must do both at the same instant. Its commit
+// therefore requires that the source is unchanged (see selfSource).
 
 const (
 	// maxSharers limits the versions that share one data ID, and maxShared limits the versions with
@@ -27,9 +31,8 @@ const (
 	// head row. Beyond them, the data is copied.
 	maxSharers = 128
 	maxShared  = 1024
-	// selfTries is the number of attempts to share the data of a source that keeps changing. After
-	// that, the bytes are copied.
-	selfTries = 3
+	// maxRewrites limits how often a copy rewrites the data of a source that keeps changing.
+	maxRewrites = 3
 )
 
 // errMoved means that the source of a copy has changed since it was read. errCrowded means that no
@@ -38,6 +41,47 @@ var (
 	errMoved   = errs.E("object.Copy", errs.Conflict, "the source has changed")
 	errCrowded = errs.E("object.Copy", errs.Conflict, "the source's stored data is already shared by the maximum number of object versions")
 )
+
+var errSourceBusy = errs.E("object.Copy", errs.Busy, "the object changed during every attempt to copy it onto itself")
+
+// selfSource is the source of a copy onto itself, as it was read and authorized.
+type selfSource struct {
+	version     *metadata.Version
+	current     bool // the request names no version, so the source must still be current
+	annotations bool // the annotations are copied
+}
+
+// query returns the query for the row that the commit needs.
+func (f *selfSource) query() metadata.Query {
+	if f == nil || f.current {
+		return metadata.Query{}
+	}
+	return metadata.Query{Seqs: []uint64{f.version.Seq}}
+}
+
+// in returns the source as it is in base. It returns errMoved if anything has changed that the copy
+// takes from the source, or that its conditions and authorization depend on. Re-encoding and
+// replication marks are not changes. If f is nil, in does nothing.
+func (f *selfSource) in(base *metadata.State, r rows, rm *removal) (at *metadata.Version, err error) {
+	switch {
+	case f == nil:
+		return nil, nil
+	case f.current:
+		at = currentOf(base)
+	default:
+		if at, err = rm.version(base, r, f.version.Seq); err != nil {
+			return nil, err
+		}
+	}
+	was := f.version
+	if !sameWrite(at, was) || at.Owner != was.Owner || !bytes.Equal(at.ACL, was.ACL) ||
+		!bytes.Equal(at.Encryption, was.Encryption) || !slices.Equal(at.Tags, was.Tags) ||
+		!slices.Equal(at.Headers, was.Headers) || !slices.Equal(at.Meta, was.Meta) ||
+		f.annotations && !slices.EqualFunc(at.Annotations, was.Annotations, sameAnnotationWrite) {
+		return nil, errMoved
+	}
+	return at, nil
+}
 
 // inPlace reports whether v, a copy of src onto itself, can share the data of src.
 func (s *Store) inPlace(src *Object, v *metadata.Version, o *CopyOptions) bool {
@@ -92,13 +136,15 @@ func matchesTransforms(d *metadata.Data, of *Info, steps []Transform) bool {
 	return len(done) == 0
 }
 
-// copyInPlace commits v, a copy of src onto itself, as the current version with the data of src. If
-// it returns errMoved or errCrowded, nothing has changed.
-func (s *Store) copyInPlace(ctx context.Context, op string, p *place, src *Object, v *metadata.Version, c *Conditions, with *annotationCopy) (Info, error) {
+// copyInPlace commits v as the current version, with the data of put.selfSource. Of the other options,
+// it uses only the conditions and the annotations. ahead may be nil. If it returns errMoved or
+// errCrowded, nothing has changed.
+func (s *Store) copyInPlace(ctx context.Context, op string, p *place, v *metadata.Version, put *PutOptions, ahead *early) (Info, error) {
+	src, with := put.selfSource, put.annotationCopy
 	if err := s.retain(ctx, op, &p.bucket, v); err != nil {
 		return Info{}, err
 	}
-	o := metadata.Operation{Query: metadata.Query{Seqs: []uint64{src.seq}}, Grows: true}
+	o := metadata.Operation{Query: src.query(), Grows: true}
 	if with != nil && !with.moves() {
 		if err := with.write(ctx, v); err != nil {
 			return Info{}, err
@@ -108,12 +154,15 @@ func (s *Store) copyInPlace(ctx context.Context, op string, p *place, src *Objec
 	salt, now := newSalt(), s.now()
 	done, err := s.update(ctx, op, p, p.object(), o,
 		s.withEvent(ctx, p, createdBy(op), aboutNew, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-			if err := checkWrite(op, p, c, base); err != nil {
+			if err := checkWrite(op, p, &put.If, base); err != nil {
 				return nil, err
 			}
-			// Compare the tags because the request was authorized against them.
-			at := atSeq(base, r, src.seq)
-			if !at.IsLive() || at.ModTime != src.Info.ModTime.UnixNano() || !slices.Equal(at.Tags, src.Info.Tags) || at.Data == nil && at.Manifest == nil {
+			at, err := src.in(base, r, rm)
+			if err != nil {
+				return nil, err
+			}
+			// The class of the source determines whether its data suits the copy.
+			if at.Class != src.version.Class || at.Data == nil && at.Manifest == nil {
 				return nil, errMoved
 			}
 			if crowded(base, at) || len(at.Tail) > 0 {
@@ -130,6 +179,9 @@ func (s *Store) copyInPlace(ctx context.Context, op string, p *place, src *Objec
 			change, err := push(base, r, &next, p.bucket.Versioning, salt, now, rm)
 			if err == nil {
 				err = with.place(base, change, at, &next)
+			}
+			if err == nil {
+				err = ahead.place(op, base, change, &next)
 			}
 			if err != nil {
 				return nil, err

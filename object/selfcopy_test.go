@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/checksum"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -125,25 +127,157 @@ func TestACopyOntoItselfKeepsItsConditions(t *testing.T) {
 	}
 }
 
-// If the object is overwritten during a copy onto itself, the copy must read the source again
-// instead of restoring the old content.
-func TestSelfCopyRereadsChangedSource(t *testing.T) {
-	ctx := context.Background()
+// selfCopyModes are the options of a copy that shares its source's data, and of one that rewrites it.
+var selfCopyModes = map[string]PutOptions{"shared": {}, "rewritten": {Checksums: []checksum.Algorithm{checksum.SHA256}}}
+
+// copyDuring copies the key k onto itself, and calls rival between each read of the source and the
+// commit. It returns the number of attempts.
+func (s *stack) copyDuring(bucket string, o CopyOptions, rival func(attempt int) error) (n int, r CopyResult, err error) {
+	o.ReplaceMeta = true
+	o.CheckSource = func(Info) error {
+		n++
+		return rival(n)
+	}
+	r, err = s.Copy(context.Background(), bucket, "k", bucket, "k", o)
+	return n, r, err
+}
+
+func TestSelfCopyNeverUndoesAWrite(t *testing.T) {
+	ctx := t.Context()
+	s := newStack(t, stackOptions{})
+	writes := map[string]func(bucket string) error{
+		"put":    func(b string) error { _, err := s.put(b, "k", []byte("new"), PutOptions{}); return err },
+		"delete": func(b string) error { _, err := s.Delete(ctx, b, "k", DeleteOptions{}); return err },
+		"append": func(b string) error {
+			_, err := s.put(b, "k", []byte("+"), PutOptions{Append: new(int64(3))})
+			return err
+		},
+		"tag": func(b string) error {
+			_, err := s.Modify(ctx, b, "k", nil, func(v *metadata.Version) error { v.Tags = tagged("new"); return nil })
+			return err
+		},
+		"annotate": func(b string) error {
+			_, err := s.PutAnnotation(ctx, b, "k", "n", strings.NewReader("x"), AnnotationOptions{Size: 1})
+			return err
+		},
+	}
+	observe := func(bucket string) string {
+		info, data, err := s.get(bucket, "k", GetOptions{annotations: true})
+		return fmt.Sprintf("%q, tags %v, %d annotations, missing %v", data, info.Tags, info.Annotations, errors.Is(err, ErrNoSuchKey))
+	}
+	plain := func(*Info) ([]Transform, bool, error) { return nil, false, nil }
+	for i, c := range []struct {
+		state  Versioning
+		source *string
+	}{{Unversioned, nil}, {Unversioned, new(NullVersion)}, {Suspended, nil}, {Suspended, new(NullVersion)}, {Enabled, nil}} {
+		bucket := fmt.Sprint("bucket-", i)
+		s.bucketFor(bucket, c.state)
+		for mode, put := range selfCopyModes {
+			for name, write := range writes {
+				if name == "append" && c.state != Unversioned {
+					continue
+				}
+				_, err := s.put(bucket, "k", []byte("old"), PutOptions{})
+				errOf(t, err)
+				var want string
+				_, _, err = s.copyDuring(bucket, CopyOptions{SourceVersionID: c.source, Put: put, Annotations: plain}, func(attempt int) error {
+					if attempt == 1 {
+						errOf(t, write(bucket))
+						want = observe(bucket)
+					}
+					return nil
+				})
+				if got := observe(bucket); got != want || (err != nil) != (name == "delete") {
+					t.Errorf("case %d, %s, %s: the copy returned %v and left %s; want %s", i, mode, name, err, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestSelfCopyThatStartsOver(t *testing.T) {
+	for mode, put := range selfCopyModes {
+		t.Run(mode, func(t *testing.T) {
+			s := newStack(t, stackOptions{})
+			s.bucketFor("bkt", Enabled)
+			last := putWith(t, s.Named, "k", body(0, 100))
+			overwrite := func(times int) func(int) error {
+				return func(attempt int) error {
+					if attempt <= times {
+						last = putWith(t, s.Named, "k", []byte(last.VersionID))
+					}
+					return nil
+				}
+			}
+			_, _, err := s.copyDuring("bkt", CopyOptions{Put: put, SourceIf: Conditions{IfMatch: []string{last.ETag}}}, overwrite(1))
+			if !errors.Is(err, ErrPrecondition) {
+				t.Errorf("a condition on the old source: got %v, want a failed precondition", err)
+			}
+
+			n, _, err := s.copyDuring("bkt", CopyOptions{Put: put}, overwrite(100))
+			if want := map[string]int{"shared": attempts, "rewritten": maxRewrites}[mode]; !errs.Is(err, errs.Busy) || n != want {
+				t.Errorf("a source that keeps changing: got %v after %d attempts, want Busy after %d", err, n, want)
+			}
+
+			old := last
+			n, r, err := s.copyDuring("bkt", CopyOptions{Put: put, SourceVersionID: &old.VersionID}, overwrite(1))
+			if err != nil || n != 1 || r.Info.ETag != old.ETag {
+				t.Errorf("a named source that becomes noncurrent: got ETag %s, %v after %d attempts", r.Info.ETag, err, n)
+			}
+		})
+	}
+}
+
+func TestSelfCopyKeepsWhatItHasAnnounced(t *testing.T) {
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Enabled)
+	for _, announceSource := range []bool{false, true} {
+		putWith(t, s.Named, "k", []byte("old"))
+		var begun []*Underway
+		var newer Info
+		var id string
+		o := CopyOptions{Put: selfCopyModes["rewritten"], Begun: func(u *Underway) {
+			begun, id = append(begun, u), u.VersionID()
+			if announceSource {
+				u.Source()
+			}
+			newer = putWith(t, s.Named, "k", []byte("new"))
+		}}
+		_, r, err := s.copyDuring("bkt", o, func(int) error { return nil })
+		switch {
+		case len(begun) != 1:
+			t.Errorf("Begun was called %d times, want once", len(begun))
+		case announceSource && !errs.Is(err, errs.Busy):
+			t.Errorf("got %v after the announced source was overwritten, want Busy", err)
+		case !announceSource && (err != nil || r.Info.VersionID != id || begun[0].Source() != newer.VersionID):
+			t.Errorf("got version %s of %s, %v; want %s of %s", r.Info.VersionID, begun[0].Source(), err, id, newer.VersionID)
+		}
+	}
+}
+
+func TestSelfCopyIgnoresReencodingAndReplicationMarks(t *testing.T) {
 	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Unversioned)
-	_, err := s.put("bkt", "k", body(1, 5000), PutOptions{})
-	errOf(t, err)
-	tries := 0
-	_, err = s.Copy(ctx, "bkt", "k", "bkt", "k", CopyOptions{ReplaceMeta: true, CheckSource: func(Info) error {
-		if tries++; tries == 1 {
-			_, err := s.put("bkt", "k", body(2, 5000), PutOptions{})
+	want := body(1, 5000)
+	for mode, put := range selfCopyModes {
+		s.reduce(1, 1)
+		_, err := s.put("bkt", "k", want, PutOptions{Class: ClassReduced})
+		errOf(t, err)
+		put.Class = ClassReduced
+		n, _, err := s.copyDuring("bkt", CopyOptions{Put: put}, func(int) error {
+			s.reduce(1, 3)
+			if n, err := recodeKey(s.Named, s.addressOf("bkt").Bucket, "k", []uint64{s.versionsAt(t, "bkt", "k")[0].Seq}, atOnce); n != 1 {
+				return fmt.Errorf("nothing was re-encoded: %w", err)
+			}
+			_, err := s.Modify(t.Context(), "bkt", "k", nil, func(v *metadata.Version) error {
+				v.Replication = (&ReplicationState{Stamps: Stamps{Tags: 1}}).encode()
+				return nil
+			})
 			return err
+		})
+		if _, got, readErr := s.get("bkt", "k", GetOptions{}); err != nil || n != 1 || !bytes.Equal(got, want) {
+			t.Errorf("%s: got %v after %d attempts; then read %d bytes, %v", mode, err, n, len(got), readErr)
 		}
-		return nil
-	}})
-	errOf(t, err)
-	if _, got, err := s.get("bkt", "k", GetOptions{}); err != nil || !bytes.Equal(got, body(2, 5000)) || tries != 2 {
-		t.Errorf("after %d looks at the source, %d bytes are not those that were written meanwhile, %v", tries, len(got), err)
 	}
 }
 

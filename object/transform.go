@@ -30,9 +30,10 @@ type Transform interface {
 	// StoredSize returns the exact number of bytes that Reader produces for size bytes of input.
 	// The shard files are created for that size. It is called after Reader.
 	StoredSize(size int64) int64
-	// Reader returns a reader for the stored bytes, and is called once. The returned reader reads
-	// body to the end, without starting a goroutine for that, and passes on body's errors. If body
-	// ends before size bytes, the returned reader ends early too.
+	// Reader returns a reader for the stored bytes. The returned reader reads body to the end,
+	// without starting a goroutine for that, and passes on body's errors. If body ends before size
+	// bytes, the returned reader ends early too. A copy that starts over calls Reader again with a
+	// different body; nothing of the earlier call, such as a nonce, may then be reused.
 	Reader(body io.Reader, size int64) io.Reader
 	// Record returns the parameters that an Inverter needs, or kind 0 if the data was not changed.
 	// It is called after the reader is exhausted.

@@ -136,6 +136,7 @@ type PutOptions struct {
 	Append *int64
 
 	annotationCopy *annotationCopy // the annotations of a copy's source
+	selfSource     *selfSource     // set for a copy of an object onto itself
 }
 
 // Range is an HTTP byte range.
@@ -208,7 +209,8 @@ type CopyOptions struct {
 	// the Store does not compare, such as the website redirect or encryption.
 	ForceChange bool
 	// CheckSource, if set, is called with the source before any data is copied, for example to
-	// authorize by tag or check an SSE-C key.
+	// authorize by tag or check an SSE-C key. If a copy onto itself starts over, CheckSource is called
+	// again and must repeat all of its checks.
 	CheckSource func(Info) error
 	// Annotations, if set, copies the source's annotations and determines how they are stored.
 	Annotations AnnotationForm

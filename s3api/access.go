@@ -217,6 +217,7 @@ type source struct {
 	copySource
 	bucket    bucket.Bucket
 	undecided string // action whose authorization depends on the object's record
+	allowed   bool   // that action has been allowed for a record
 
 	annotations bool // whether annotations are copied
 }
@@ -253,11 +254,14 @@ func (c *call) allowSource(from copySource) (*source, error) {
 // check completes authorization with the source's record, before any data is copied. tags is true
 // if the tags are copied too.
 func (s *source) check(c *call, record *object.Info, tags bool) error {
+	// A copy onto itself can start over with a different record, so every call decides again.
 	if s.undecided != "" {
 		if err := c.allow(s.undecided, s.target(record)); err != nil {
 			return c.hideReason(err, &s.bucket, s.key)
 		}
-		s.undecided = ""
+		if !s.allowed { // Later calls may come from the goroutine that reads the source.
+			s.allowed = true
+		}
 	}
 	if err := s.checkAnnotations(c, record); err != nil {
 		return err
@@ -281,13 +285,16 @@ func (s *source) error(c *call, err error) error {
 	if errors.As(err, &f) && f.Bucket == c.bucket && f.Key == c.key && (s.key != c.key || s.bucket.ID != c.info.ID) {
 		return err // The error concerns the destination.
 	}
-	if record, known := recordOf(err); known && s.undecided != "" {
+	record, known := recordOf(err)
+	// If the source was allowed, only a later attempt can have found it different or missing.
+	undecided := s.undecided != "" && (!s.allowed || record != nil)
+	if known && undecided {
 		// An error without a record, such as an invalid version ID, is treated like a missing object.
 		if denied := c.allow(s.undecided, s.target(cmp.Or(record, new(object.Info)))); denied != nil {
 			return c.hideReason(denied, &s.bucket, s.key)
 		}
 	}
-	return c.hideMissing(err, &s.bucket, s.key, s.undecided != "")
+	return c.hideMissing(err, &s.bucket, s.key, undecided)
 }
 
 // named returns *version, or "" if version is nil.

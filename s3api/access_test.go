@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/object"
 )
 
 // rules is a Decider that applies auth.RootOnly and then the given function.
@@ -200,4 +202,45 @@ func TestACopyTellsNoMoreOfMissingKeysThanARead(t *testing.T) {
 			}
 		}
 	}, func(c *Config) { c.Decider = rules(blind) })
+}
+
+// retagging is a Store in which the source of a copy gets the tag private=yes after it was authorized.
+type retagging struct{ Store }
+
+func (s retagging) Copy(
+	ctx context.Context, from object.Bucket, source string, to object.Bucket, key string, o object.CopyOptions,
+) (object.CopyResult, error) {
+	check := o.CheckSource
+	o.CheckSource = func(i object.Info) error {
+		if err := check(i); err != nil {
+			return err
+		}
+		tags := []metadata.Field{{Name: "private", Value: "yes"}}
+		_, err := s.Put(ctx, from, source, strings.NewReader("secret"), object.PutOptions{Size: 6, Tags: tags})
+		return err
+	}
+	return s.Store.Copy(ctx, from, source, to, key, o)
+}
+
+func TestSelfCopyIsAuthorizedAgainIfItsSourceChanges(t *testing.T) {
+	private := func(r *auth.AccessRequest) error {
+		switch tag, unread := r.Keys.ConditionKey("s3:ExistingObjectTag/private"); {
+		case r.Action != "s3:GetObject":
+		case unread:
+			return auth.ErrUndecided
+		case tag != nil:
+			return errNo
+		}
+		return nil
+	}
+	w := newWorld(t, func(c *Config) { c.Store, c.Decider = retagging{realStore(t)}, rules(private) })
+	w.want(200, "PUT", "/bucket", "")
+	for _, conditional := range []bool{false, true} {
+		etag := w.want(200, "PUT", "/bucket/k", "public").Header.Get("ETag")
+		headers := []string{"X-Amz-Copy-Source", "bucket/k", "X-Amz-Tagging-Directive", "REPLACE"}
+		if conditional {
+			headers = append(headers, "X-Amz-Copy-Source-If-Match", etag)
+		}
+		w.want(403, "PUT", "/bucket/k", "", headers...)
+	}
 }

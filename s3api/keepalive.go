@@ -83,8 +83,8 @@ func (c *call) beginDocument(k *keepalive, u *object.Underway) {
 	if k.told != "" {
 		header["x-amz-version-id"] = []string{k.told}
 	}
-	if u.SourceVersionID != "" {
-		header["x-amz-copy-source-version-id"] = []string{u.SourceVersionID}
+	if source := u.Source(); source != "" {
+		header["x-amz-copy-source-version-id"] = []string{source}
 	}
 	c.head(http.StatusOK)
 	// If this write fails, so does the next one, whose error is checked.

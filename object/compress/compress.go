@@ -64,7 +64,7 @@ type body struct {
 
 // Reader implements object.Transform. If it tries to compress, it reads all of r before returning.
 func (b *body) Reader(r io.Reader, size int64) io.Reader {
-	b.stored = size
+	b.frames, b.stored = nil, size
 	if size < least || size > largest {
 		return r
 	}

@@ -130,3 +130,16 @@ func FuzzOpen(f *testing.F) {
 		}
 	})
 }
+
+// A copy that starts over uses its transform again.
+func TestTransformKeepsNothingOfAnEarlierBody(t *testing.T) {
+	b := newCompressor(t).Transform()
+	for _, size := range []int{least, 10} {
+		if _, err := io.ReadAll(b.Reader(bytes.NewReader(make([]byte, size)), int64(size))); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := b.Record().Kind != 0, size == least; got != want {
+			t.Errorf("%d bytes are recorded as compressed: %v, want %v", size, got, want)
+		}
+	}
+}
