@@ -114,6 +114,7 @@ func (f *fake) handlerOf(l *placement.Layout, change ...func(*Config)) *Handler 
 	m := NewMetrics(Sources{Drives: f, Samples: s, Stats: func() object.Stats { return object.Stats{CacheHits: 3} }, Backlog: f, Healer: fakeHealer{f}, Version: "v",
 		Usage: func(context.Context) *Usage { return f.known }, HasLeader: func() bool { return !f.leaderless }})
 	m.Observe(context.Background(), &s3api.Record{Operation: "PutObject", Status: 503, Code: "SlowDown", Err: errs.E("x", errs.Unavailable, "")})
+	m.Observe(context.Background(), &s3api.Record{Operation: "DeleteObject", Status: 503, Err: errs.As("x", errs.Unknown, metadata.ErrContention)})
 	c := Config{Version: "v", Profile: "2+2", Cluster: [16]byte{1, 2}, Started: time.Now(), Layout: func() *placement.Layout { return l },
 		Buckets: func() int { return 3 }, Operator: f, Healer: fakeHealer{f}, Settings: f, Usage: f, Drives: f, Samples: s, Inspector: f, Backlog: f, Verifier: f, Decider: auth.RootOnly{}, Owner: "a",
 		Ready: func(context.Context) error { return f.ready }, NoLeader: func() string { return map[bool]string{true: "drive 3 is away"}[f.leaderless] }, Metrics: m.Handler()}
@@ -160,7 +161,8 @@ func TestResponses(t *testing.T) {
 			`ostraka_bucket_objects{bucket="b",state="delete_marker"} 4`, `ostraka_bucket_objects{bucket="b",state="upload"} 5`, "ostraka_usage_exact_timestamp_seconds 50"}},
 		{name: "metrics", target: "/-/metrics", status: 200, has: []string{`ostraka_drive_state{path="/d1",state="online"} 1`, `ostraka_drive_state{path="/d2",state="absent"} 1`,
 			`ostraka_drive_free_bytes{path="/d1"} 40`, "ostraka_cache_hits_total 3", "ostraka_repair_backlog 7",
-			`ostraka_requests_total{code="SlowDown",operation="PutObject",status="503"} 1`, `ostraka_quorum_failures_total{kind="unavailable"} 1`, "go_goroutines"}},
+			`ostraka_requests_total{code="SlowDown",operation="PutObject",status="503"} 1`, `ostraka_quorum_failures_total{kind="unavailable"} 1`,
+			`ostraka_quorum_failures_total{kind="outcome unknown"} 0`, "go_goroutines"}},
 		{name: "status", target: "/-/admin/v1/status", status: 200, has: []string{`"path": "/d2"`, `"absent"`, "its directory is gone", `"repair_backlog": 7`}},
 		{name: "status of nobody", target: "/-/admin/v1/status", change: func(f *fake) { f.id = auth.Identity{Anonymous: true} }, status: 403},
 		{name: "status of a user that is not root", target: "/-/admin/v1/status", change: func(f *fake) { f.id.Root = false }, status: 403},

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/upkeep/merge"
@@ -128,7 +130,8 @@ func (m *Metrics) Observe(_ context.Context, r *s3api.Record) {
 	m.first.WithLabelValues(op).Observe(r.FirstByte.Seconds())
 	m.received.Add(float64(max(r.BytesIn, 0)))
 	m.sent.Add(float64(max(r.BytesOut, 0)))
-	if k := errs.KindOf(r.Err); r.Err != nil && (k == errs.Unavailable || k == errs.Unknown) {
+	k := errs.KindOf(r.Err)
+	if (k == errs.Unavailable || k == errs.Unknown) && !errors.Is(r.Err, metadata.ErrContention) {
 		m.quorum.WithLabelValues(k.String()).Inc()
 	}
 }

@@ -907,11 +907,14 @@ func (a *Acceptor) query(addr *Address, row *Row, q *Query) (list []Version, err
 		list = append(list, v)
 	}
 	if q.Below != 0 {
-		below, _, err := a.versions(addr, q.Below, 1)
+		below, _, err := a.versions(addr, q.Below, min(max(q.Page, 1), maxPage))
 		if err != nil {
 			return nil, err
 		}
 		for _, v := range below {
+			if q.Page > 0 {
+				v.Listed()
+			}
 			if !slices.Contains(q.Seqs, v.Seq) {
 				list = append(list, v)
 			}

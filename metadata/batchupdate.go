@@ -79,7 +79,7 @@ func (t *Turn) Update(ctx context.Context, g placement.Group, a Address, op Oper
 		return nil, err
 	}
 	defer c.work.Done()
-	p := newProposer(g.Quorum, a.Kind, &op, mutations{})
+	p := c.newWriter(g.Quorum, a.Kind, &op)
 	j := &joined{round: round{c: c, g: &g, a: &a, p: p, bucketEpoch: op.BucketEpoch}, ctx: ctx, done: make(chan struct{})}
 	p.begin(c.ballot(Ballot{}))
 	t.over = true

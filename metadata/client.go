@@ -33,6 +33,8 @@ type Client struct {
 	times  responseTimes
 	shares atomic.Pointer[shares] // cached for the layout of the last listing
 
+	finished finishedOps
+
 	mu       sync.RWMutex // guards the fields below
 	closed   bool
 	deciders map[uint16]*decider

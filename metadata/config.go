@@ -101,7 +101,10 @@ const (
 type Operation struct {
 	// ID identifies the operation and is required. It is either random, or derived from the request
 	// so that a retry has the same ID.
-	ID          OpID
+	ID OpID
+	// SingleUse promises that no caller, in any process, uses ID again once an Update with it has
+	// succeeded. The ID can then leave State.Ring early, which makes room for other writers.
+	SingleUse   bool
 	Query       Query
 	BucketEpoch uint64
 	// indexed like Group.Drives; a nil entry or an empty slice persists nothing

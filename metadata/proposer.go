@@ -11,13 +11,6 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-const (
-	maxRingKept = 8
-	// ringWindow is how long an operation stays in State.Ring, the list of recently applied
-	// operations. It is measured in ballot counter units, which are microseconds.
-	ringWindow = 60e6
-)
-
 // proposer is the state machine of one operation on one register. It takes events and returns
 // steps, without a clock or I/O. The driver (Client or a simulator) sends the requested messages
 // and reports the results.
@@ -35,7 +28,7 @@ type proposer struct {
 	// again, so that this state becomes chosen.
 	op    *Operation
 	query Query // the version rows that the round requests
-	kept  int   // maximum number of recent operations in State.Ring
+	ring  ringPolicy
 	mut   mutations
 
 	phase    phase
@@ -64,6 +57,7 @@ type proposer struct {
 	making    bool   // this round only gets p.base chosen, so that the next round can build on it
 	sure      Ballot // ID of the state that was chosen by the last round in which p.making was true
 	chosen    bool   // p.state is known to be chosen
+	preempted bool   // some round of the operation met a higher ballot
 
 	orphan     erasure.DataID // if not zero, the round searches for references to this data
 	referenced bool           // a reference to the data in p.orphan was found
@@ -94,7 +88,7 @@ const (
 )
 
 func newProposer(q placement.Quorum, kind RegisterKind, op *Operation, mut mutations) *proposer {
-	p := &proposer{q: q, kind: kind, op: op, mut: mut, kept: maxRingKept}
+	p := &proposer{q: q, kind: kind, op: op, mut: mut, ring: ringPolicy{quiet: quietRing, contended: record.MaxRing}}
 	if op != nil {
 		p.query = op.Query
 		p.sent, p.first = !op.Sent.IsZero(), op.Sent
@@ -258,7 +252,7 @@ func (p *proposer) expire() step {
 }
 
 func (p *proposer) retry() step {
-	p.phase = phaseIdle
+	p.phase, p.preempted = phaseIdle, p.preempted || p.refused > 0
 	return stepRetry
 }
 
@@ -397,6 +391,9 @@ func (p *proposer) choose() step {
 	if p.sent && !p.mut.noRing && !low.Less(p.first) {
 		p.phase, p.abandoned = phaseDone, true
 		p.err = errs.E("metadata.Update", errs.Unknown, "it is no longer possible to determine whether the write succeeded")
+		if p.preempted {
+			p.err = errs.As("metadata.Update", errs.Unknown, ErrContention)
+		}
 		return stepDone
 	}
 	if !p.persisted() {
@@ -491,11 +488,7 @@ func (p *proposer) next(c *Change, low Ballot) *State {
 			s.Dead = append(s.Dead, d)
 		}
 	}
-	s.Ring = append(s.Ring, RingEntry{Op: p.op.ID, Ballot: p.ballot})
-	for len(s.Ring) > p.kept || s.Ring[0].Ballot.Counter+ringWindow < p.ballot.Counter {
-		s.Low = record.MaxBallot(s.Low, s.Ring[0].Ballot)
-		s.Ring = s.Ring[1:]
-	}
+	p.ring.add(s, RingEntry{Op: p.op.ID, Ballot: p.ballot}, p.preempted)
 	return s
 }
 
@@ -579,6 +572,15 @@ func (p *proposer) catchUpFailed(pos int) step {
 	return p.counted()
 }
 
+// catchUpPreempted is like catchUpFailed, for the case that the drives that accepted the state have
+// already replaced it. No drive has failed, so the operation is retried if it misses its quorum.
+func (p *proposer) catchUpPreempted(pos int) step {
+	if p.phase == phaseAccept && !p.heard[pos] {
+		p.refused++
+	}
+	return p.catchUpFailed(pos)
+}
+
 // counted returns the next step, given the acknowledgements received so far.
 func (p *proposer) counted() step {
 	acks, behind := count(p.acks), count(p.behind)
@@ -635,7 +637,7 @@ func (p *proposer) abortWith(cause error) {
 	kind := errs.Unavailable
 	if p.sent {
 		kind = errs.Unknown
-	} else if k := errs.KindOf(cause); k == errs.Canceled || k == errs.Timeout {
+	} else if k := errs.KindOf(cause); k == errs.Canceled || k == errs.Timeout || k == errs.Busy {
 		kind = k
 	}
 	p.err = errs.As("metadata.Update", kind, cause)

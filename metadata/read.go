@@ -12,8 +12,8 @@ import (
 )
 
 // Read returns the chosen state of one register. If the newest state is not known to be chosen,
-// Read first runs a round that makes it chosen. Errors are of kind Unavailable, Stale, Canceled or
-// Timeout.
+// Read first runs a round that makes it chosen. Errors are of kind Unavailable, Stale, Busy,
+// Canceled or Timeout.
 func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadOptions) (*View, error) {
 	if err := a.Check(); err != nil {
 		return nil, err

@@ -295,7 +295,10 @@ func (c *proc) update(reg *register, op *Operation, finish func(p *proposer)) {
 
 func (c *proc) newProposer(reg *register, op *Operation) *proposer {
 	p := newProposer(c.group(reg.part).Quorum, reg.addr.Kind, op, c.s.mut)
-	p.kept = 2
+	p.ring = ringPolicy{quiet: 2, contended: 2}
+	if c.s.with.contention {
+		p.ring = ringPolicy{quiet: 1, contended: 3, finished: c.s.finished}
+	}
 	return p
 }
 
@@ -470,6 +473,10 @@ func (c *proc) catchUp(pos int) {
 		return a.Versions(context.Background(), m)
 	}, func(r *VersionsReply, err error) {
 		if !c.on(stage) || p.phase != phaseAccept {
+			return
+		}
+		if c.s.with.contention && (errs.Is(err, errs.Stale) || err == nil && (r.Row == nil || r.Row.State.ID != p.state.ID)) {
+			c.next(p.catchUpPreempted(pos))
 			return
 		}
 		if err != nil || r.Row == nil || r.Row.State.ID != p.state.ID || m.Body && r.Body == nil && copyFor(g, p.state, nil, pos) != nil {

@@ -200,6 +200,9 @@ func (c *proc) write(b *body, sent Ballot) {
 	c.update(c.reg, op, func(p *proposer) {
 		switch kind := errs.KindOf(p.err); {
 		case p.err == nil:
+			if c.s.with.contention {
+				c.s.finished.add(op.ID)
+			}
 			c.end(resOK, "")
 		case p.err == errLacks:
 			c.ensureCompleted(c.lacks, func(ok bool) {

@@ -103,6 +103,8 @@ type features struct {
 	turns  bool // members are force-removed during a membership change
 	events bool // changes create notification events
 	drops  bool // tombstones of many registers are dropped together
+	// the ring omits finished operations and grows under contention; preempted catch-ups are retried
+	contention bool
 }
 
 type sim struct {
@@ -147,6 +149,7 @@ type sim struct {
 	viaCodec bool
 	promises int
 	notes    simNotes
+	finished *finishedOps // with features.contention; shared by all gateways, so that more is omitted
 }
 
 func (s *sim) tr(format string, args ...any) {
@@ -217,6 +220,10 @@ func newSim(seed uint64, cfg simConfig, mut mutations, trace bool) *sim {
 	s.drawSharing(seed)
 	s.drawEvents(seed)
 	s.drawDrops(seed)
+	s.with.contention = mut == (mutations{}) && rand.New(rand.NewPCG(seed, 53)).IntN(2) == 0
+	if s.with.contention {
+		s.finished = new(finishedOps)
+	}
 	n := cfg.q.N
 	shift := 0
 	if s.with.wide {

@@ -12,6 +12,11 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
+// ErrContention is in the chain of an error if an operation failed because of other writers of the
+// same key, and not because of the drives. The error's kind is Unknown if the operation may have
+// been applied, and otherwise Busy.
+var ErrContention = errs.E("metadata.Update", errs.Busy, "too many concurrent writes to this key")
+
 // Update changes one register and returns the state that it wrote. If another proposer had already
 // completed an operation with the same ID, it returns the newest state.
 //
@@ -37,14 +42,25 @@ func (c *Client) Update(ctx context.Context, g placement.Group, a Address, op Op
 		return nil, err
 	}
 	defer unlock()
-	p := newProposer(g.Quorum, a.Kind, &op, mutations{})
+	p := c.newWriter(g.Quorum, a.Kind, &op)
 	c.propose(ctx, &g, &a, p, op.BucketEpoch)
 	return c.result(p)
 }
 
+// newWriter returns the proposer for an operation of this client.
+func (c *Client) newWriter(q placement.Quorum, kind RegisterKind, op *Operation) *proposer {
+	p := newProposer(q, kind, op, mutations{})
+	p.ring.finished = &c.finished
+	return p
+}
+
+// result returns the outcome of p, which has ended.
 func (c *Client) result(p *proposer) (*View, error) {
 	if p.err != nil {
 		return nil, p.err
+	}
+	if p.op != nil && p.op.SingleUse {
+		c.finished.add(p.op.ID)
 	}
 	return &p.view, nil
 }
@@ -83,7 +99,7 @@ func (c *Client) propose(ctx context.Context, g *placement.Group, a *Address, p 
 	var took time.Duration // duration of the last round
 	for try := 0; ; try++ {
 		if try >= c.Attempts {
-			p.abortWith(errs.E("metadata.Update", errs.Busy, "too many concurrent writes to this key"))
+			p.abortWith(ErrContention)
 			return
 		}
 		if try > 0 && !c.pause(ctx, try, took) {
@@ -254,7 +270,11 @@ func (r *round) catchUp(ctx context.Context) step {
 			if full, body, err = r.c.fullState(ctx, r.g, r.a, p.state, p.acks, p.identity && p.state.WithBody); err != nil {
 				r.c.Logger.Debug("failed to read the full metadata record, which is needed to update drives that missed writes", "err", err)
 				full, loaded = nil, false
-				if next := p.catchUpFailed(pos); p.phase != phaseAccept {
+				failed := p.catchUpFailed
+				if errs.Is(err, errs.Stale) {
+					failed = p.catchUpPreempted
+				}
+				if next := failed(pos); p.phase != phaseAccept {
 					return next
 				}
 				continue

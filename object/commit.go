@@ -16,7 +16,8 @@ import (
 
 // operation returns the commit operation that persists and pins the written data.
 func (w *written) operation(p *place) metadata.Operation {
-	o := metadata.Operation{ID: newOpID(), Persist: w.persist, Need: w.need, WithBody: w.copied, Query: w.query, Unwritten: w.unwritten}
+	o := metadata.Operation{ID: newOpID(), SingleUse: true, Persist: w.persist, Need: w.need,
+		WithBody: w.copied, Query: w.query, Unwritten: w.unwritten}
 	if !w.data.Inline() {
 		o.Lacking = func() bool { return w.lost.Load() || w.unpinned.Load() }
 	}

@@ -13,7 +13,7 @@ import (
 // still SlowDown, which every SDK retries.
 var outages = map[errs.Kind]string{
 	errs.Unavailable: "Too few drives are available for this request",
-	errs.Unknown:     "Too few drives responded to determine whether the change was applied",
+	errs.Unknown:     "It is unknown whether the change was applied",
 	errs.Stale:       "The cluster's layout is changing",
 	errs.Behind:      "A drive is catching up on missed writes",
 	errs.Drive:       "A drive that this request needs is offline or faulty",

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 )
 
 func TestAnOutageSaysWhatIsWrong(t *testing.T) {
@@ -20,6 +21,8 @@ func TestAnOutageSaysWhatIsWrong(t *testing.T) {
 		{errs.As("x", errs.Unavailable, &erasure.ShardsError{Unreachable: []int{1, 2}}), "2 shards of the object are on unreachable drives"},
 		{errs.E("x", errs.Unavailable, ""), "Too few drives are available for this request. Please try again."},
 		{errs.E("x", errs.Unknown, ""), "whether the change was applied. Please"},
+		{errs.As("x", errs.Unknown, metadata.ErrContention),
+			"<Message>It is unknown whether the change was applied: too many concurrent writes to this key. Please"},
 		{errs.E("x", errs.Drive, ""), "offline or faulty"},
 		{errs.E("x", errs.Timeout, ""), "did not respond in time"},
 		{errs.E("x", errs.Stale, ""), "layout is changing"},

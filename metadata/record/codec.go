@@ -523,7 +523,7 @@ func (s *State) unmarshalState(b []byte, at Ballot, x extent, over *Version) err
 		case 7:
 			s.NullSeq = f.Uint64()
 		case 8:
-			if f.Room(len(s.Ring), maxRing) {
+			if f.Room(len(s.Ring), MaxRing) {
 				r := RingEntry{Ballot: s.ID}
 				f.Message(r.unmarshal)
 				s.Ring = append(s.Ring, r)

@@ -64,7 +64,10 @@ func putQuery(b []byte, num fields.Number, q *Query) []byte {
 	if len(q.Seqs) == 0 && q.Below == 0 {
 		return b
 	}
-	return fields.AppendMessage(b, num, func(b []byte) []byte { return fields.AppendUint(fields.AppendUints(b, 1, q.Seqs), 2, q.Below) })
+	return fields.AppendMessage(b, num, func(b []byte) []byte {
+		b = fields.AppendUint(fields.AppendUints(b, 1, q.Seqs), 2, q.Below)
+		return fields.AppendUint(b, 1000, uint64(q.Page))
+	})
 }
 
 func (f *Reader) query(q *Query) {
@@ -76,6 +79,8 @@ func (f *Reader) query(q *Query) {
 				q.Seqs = fields.Uints[uint64](&f.Reader, maxFields)
 			case 2:
 				q.Below = f.Uint64()
+			case 1000:
+				q.Page = int(f.Uint16())
 			default:
 				f.Unknown()
 			}

@@ -84,6 +84,7 @@ func samples() map[string]codec {
 		"prepare-grows":       &PrepareRequest{Header: h, Address: a, Ballot: b, Grows: true},
 		"read-unannotated":    &ReadRequest{Header: h, Address: a, Unannotated: true},
 		"read-spare":          &ReadRequest{Header: h, Address: a, Inline: true, Spare: true},
+		"read-page":           &ReadRequest{Header: h, Address: a, Query: Query{Below: 9, Page: 1001}},
 		"versions-body":       &VersionsRequest{Header: h, Address: a, Body: true},
 		"versions-listed":     &VersionsRequest{Header: h, Address: a, Listed: true},
 		"versions-reply-body": &VersionsReply{Body: []byte("i")},

@@ -19,6 +19,10 @@ type Query struct {
 	// version that becomes current if the current version is deleted. 0 selects no row, and ^0
 	// selects the newest row.
 	Below uint64
+	// Page, if not zero, makes Below select up to this many rows, newest first. They may omit the
+	// fields that listings do not show (see Version.Listed). A drive returns fewer rows if they are
+	// large. Older builds ignore this field and return one row.
+	Page int
 }
 
 // Persist tells a drive to make its shard of chunk 0 durable. An inline shard is included in the

@@ -45,7 +45,7 @@ const (
 	MaxTail        = 1024     // entries of Version.Tail
 	MaxAnnotations = 1024     // entries of Version.Annotations
 	MaxEvents      = 64       // entries of State.Events
-	maxRing        = 64       // entries of State.Ring that the decoder accepts
+	MaxRing        = 64       // entries of State.Ring that the decoder accepts
 	MaxPositions   = 64       // members of a partition
 	maxOpaque      = 64 << 10 // bytes of an opaque field, and of a message's optional fields
 	maxInline      = 1 << 20  // bytes of an inline shard row
