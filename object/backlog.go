@@ -179,14 +179,12 @@ func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, 
 			continue
 		case err != nil:
 			return k, errs.Wrap("object."+op, err)
-		case paged:
-			again, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true, Query: metadata.Query{Seqs: []uint64{st.Current.Seq}}})
+		case paged && attempt == 0:
+			again, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true})
 			if err != nil {
 				return k, err
 			}
-			// As in findImported, paging misses no version while the newest one exists.
-			newest := atSeq(again.State, rows(again.Versions), st.Current.Seq)
-			if newest == nil || newest.ID != st.Current.ID || attempt == 0 && again.State.ID != st.ID {
+			if again.State == nil || again.State.ID != st.ID {
 				continue
 			}
 		}
@@ -195,12 +193,12 @@ func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, 
 		}
 		return k, err
 	}
-	return KeyBacklog{}, errs.E("object."+op, errs.Busy, "the versions of the object are being deleted; try again")
+	return KeyBacklog{}, errs.E("object."+op, errs.Busy, "the layout changed during every attempt to read the versions")
 }
 
 // Newest examines the versions of a key from the current one down to the sequence number oldest. It
 // returns the newest version that has a mark for the destination, or nil, and the sequence number of the
-// newest version that has been delivered there, or 0. It can miss a version during a concurrent deletion.
+// newest version that has been delivered there, or 0.
 func (r Replicator) Newest(
 	ctx context.Context, a metadata.Address, destination string, oldest uint64,
 ) (marked *MarkedVersion, delivered uint64, err error) {

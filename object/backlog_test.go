@@ -385,8 +385,8 @@ func TestTimedSequenceNumbersDoNotLookImported(t *testing.T) {
 		{metadata.Version{Seq: timed + 1}, false}, // written after versioning was suspended
 		{metadata.Version{Seq: importGap + 1}, true},
 	} {
-		if hasImportedTime(&c.v) != c.imported || (versionMarkerOf(&c.v) != versionIDOf(&c.v)) != c.imported {
-			t.Errorf("version %d has the marker %s; imported: %v", c.v.Seq, versionMarkerOf(&c.v), hasImportedTime(&c.v))
+		if hasImportedTime(&c.v) != c.imported || (versionMarkerOf(&c.v, true) != versionIDOf(&c.v)) != c.imported {
+			t.Errorf("version %d has the marker %s; imported: %v", c.v.Seq, versionMarkerOf(&c.v, true), hasImportedTime(&c.v))
 		}
 	}
 }

@@ -84,10 +84,8 @@ func (s *Store) findImported(ctx context.Context, op string, p *place, text stri
 	if !validForeignID(text) {
 		return nil, nil, nil
 	}
-	ro := metadata.ReadOptions{Unannotated: true}
-	var searched *metadata.Version // the current version at the start of the last complete search
-	for range attempts {
-		view, err := s.read(ctx, op, p, p.object(), ro)
+	for attempt := 1; ; attempt++ {
+		view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Unannotated: true})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -100,13 +98,6 @@ func (s *Store) findImported(ctx context.Context, op string, p *place, text stri
 		case st.Older == 0:
 			return nil, st, nil
 		}
-		// A search misses a version that is current while its page is read. That requires the
-		// deletion of all newer versions, so a miss is final if the newest one still exists.
-		if searched != nil {
-			if v := atSeq(st, rows(view.Versions), searched.Seq); v != nil && v.ID == searched.ID {
-				return nil, st, nil
-			}
-		}
 		var v *metadata.Version
 		err = s.eachOlder(ctx, p, st, func(row *metadata.Version) (bool, error) {
 			if row.ForeignID == text {
@@ -115,19 +106,17 @@ func (s *Store) findImported(ctx context.Context, op string, p *place, text stri
 			return v == nil, nil
 		})
 		switch {
-		case err == nil && v != nil:
-			return v, st, nil
 		case err == nil:
-			searched, ro.Query.Seqs = st.Current, []uint64{st.Current.Seq}
-		case !s.isStalePlace(p, err): // Otherwise the next read follows the partition.
+			return v, st, nil
+		case attempt == attempts || !s.isStalePlace(p, err): // Otherwise the next read follows the partition.
 			return nil, nil, errs.Wrap("object."+op, err)
 		}
 	}
-	return nil, nil, errs.E("object."+op, errs.Busy, "the versions of the object are being deleted; try again")
 }
 
 // eachOlder calls f for the noncurrent versions of st, newest first, until it returns false. They
-// may come from a later state, and have only the fields that listings need.
+// may come from a later state, and have only the fields that listings need. No version that exists
+// throughout is missed, even if it becomes current.
 func (s *Store) eachOlder(ctx context.Context, p *place, st *metadata.State, f func(*metadata.Version) (bool, error)) error {
 	addr := p.object()
 	for below, size := st.Current.Seq, firstPage; ; size = searchPage {

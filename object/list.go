@@ -210,7 +210,8 @@ func (s *Store) ListVersions(ctx context.Context, bucket Bucket, o ListVersionsO
 					describe = infoOf
 				}
 				res.Versions = append(res.Versions, describe(b, string(it.Address.Key), it.Version, it.Latest))
-				res.NextKeyMarker, res.NextVersionMarker = string(it.Address.Key), versionMarkerOf(it.Version)
+				res.NextKeyMarker = string(it.Address.Key)
+				res.NextVersionMarker = versionMarkerOf(it.Version, it.State.Older == 0)
 			}
 		}
 		res.Truncated = page.Truncated
@@ -225,14 +226,16 @@ func (s *Store) ListVersions(ctx context.Context, bucket Bucket, o ListVersionsO
 	}
 }
 
-// positionPrefix starts the listing marker of an imported version. The version's sequence number
-// follows it. The foreign ID would be a poor marker: it no longer has a position once the version
-// is deleted, and clients often delete a page before they request the next one.
+// positionPrefix starts the listing marker of a version whose ID does not contain its position: a
+// null version or an imported version. The version's sequence number follows it. The ID would be a
+// poor marker: it no longer has a position once the version is deleted or replaced, and clients
+// often delete a page before they request the next one.
 const positionPrefix = "position-"
 
-// versionMarkerOf returns the marker that continues a listing after v.
-func versionMarkerOf(v *metadata.Version) string {
-	if v.ForeignID != "" || isImportedNull(v) {
+// versionMarkerOf returns the marker that continues a listing after v. If v is the only version of
+// its key, the marker "null" is sufficient, because any version that follows it was written later.
+func versionMarkerOf(v *metadata.Version, only bool) string {
+	if v.ForeignID != "" || isImportedNull(v) || v.ID == (metadata.VersionID{}) && !only {
 		return positionPrefix + strconv.FormatUint(v.Seq, 10)
 	}
 	return formatVersionID(v.ID)
@@ -266,11 +269,12 @@ func (s *Store) markerSeq(ctx context.Context, op string, b Bucket, key, marker 
 		return 0, err
 	case v != nil:
 		return v.Seq, nil
-	case !native:
-		// The imported version was deleted. Listing the key again may repeat versions, but omits none.
+	case !native || marker == NullVersion:
+		// The version was deleted, and its ID does not show where it was. Listing the key again may
+		// repeat versions, but omits none.
 		return ^uint64(0), nil
 	}
-	return seqOf(id), nil // 0 if the null version was removed; the listing then continues after the key
+	return seqOf(id), nil
 }
 
 // ListUploads lists the multipart uploads in progress, ordered by key and then by start time.

@@ -73,16 +73,20 @@ func (s *listing) readVersions(ctx context.Context, r *sweep.Register, below uin
 		return nil, 0, nil
 	}
 	if below == 0 {
-		list, below = append(list, top.State.Current), ^uint64(0)
-	}
-	if top.State.Older == 0 {
-		return list, 0, nil
+		if list = append(list, top.State.Current); top.State.Older == 0 {
+			return list, 0, nil
+		}
+		below = top.State.Current.Seq
 	}
 	d := s.newestHolder(r)
 	reply, err := d.Copy(ctx, &metadata.VersionsRequest{Header: metadata.Header{Drive: d.Num(), Partition: r.Group.Partition},
 		Address: r.Addr, Below: below, Limit: concurrency})
 	if err != nil {
 		return nil, 0, err
+	}
+	// If newer versions were deleted, one of the remaining versions is no longer a row.
+	if row := reply.Row; row != nil && row.State.Current != nil && row.State.Current.Seq < below {
+		list = append(list, row.State.Current)
 	}
 	for i := range reply.Versions {
 		if list = append(list, &reply.Versions[i]); reply.More {

@@ -1,0 +1,57 @@
+package lost_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep"
+	"github.com/ostraka/ostraka/upkeep/lost"
+	"github.com/ostraka/ostraka/upkeep/upkeeptest"
+)
+
+// copyHook is a drive that calls before ahead of each read of version rows.
+type copyHook struct {
+	node.Drive
+	before func()
+}
+
+func (d copyHook) Copy(ctx context.Context, m *metadata.VersionsRequest) (*metadata.VersionsReply, error) {
+	d.before()
+	return d.Drive.Copy(ctx, m)
+}
+
+func TestListFindsVersionThatBecomesCurrent(t *testing.T) {
+	w := upkeeptest.New(t, object.Enabled)
+	w.Put("k", 175<<10)
+	w.Heal()
+	for num := range uint16(3) {
+		w.Vanish(1+num, "k")
+	}
+	marker, err := w.Store.Delete(t.Context(), "bkt", "k", object.DeleteOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Settle()
+	removeMarker := func() {
+		if _, err := w.Store.Delete(t.Context(), "bkt", "k", object.DeleteOptions{VersionID: &marker.VersionID}); err != nil {
+			t.Error(err)
+		}
+		w.Settle()
+	}
+	hooked := map[uint16]node.Drive{}
+	for num := uint16(1); num <= 4; num++ {
+		d, _ := w.Shards(num)
+		hooked[num] = copyHook{d, removeMarker}
+	}
+	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(hooked) })
+	l := lost.Lister{Env: w.Healer.Env, Objects: w.Store.Store, Bucket: w.Control.BucketByID}
+	page, err := l.List(t.Context(), lost.Query{})
+	isLost := func(e lost.Entry) bool { return e.State == lost.Lost && !e.Deleted }
+	if err != nil || !slices.ContainsFunc(page.Entries, isLost) {
+		t.Errorf("got %+v and %v, want the lost version", page.Entries, err)
+	}
+}
