@@ -78,6 +78,7 @@ type Due struct {
 	Version int    // index into the versions passed to Lifecycle.Due
 	Class   string // target class of a transition
 	Rule    string // rule ID
+	Newer   int    // number of newer noncurrent versions that the rule retains
 	since   time.Time
 }
 
@@ -203,9 +204,9 @@ func (d *decision) when(t time.Time, held bool) bool {
 }
 
 // ends records an expiration if it is due. If several rules apply, the one that was due first wins.
-func (d *decision) ends(action LifecycleAction, t time.Time, held bool) {
+func (d *decision) ends(action LifecycleAction, t time.Time, held bool, keep int) {
 	if d.when(t, held) && (d.end.Action == 0 || t.Before(d.end.since)) {
-		d.end = Due{Action: action, Rule: d.rule, since: t}
+		d.end = Due{Action: action, Rule: d.rule, Newer: keep, since: t}
 	}
 }
 
@@ -220,20 +221,26 @@ func (d *decision) current(r *LifecycleRule, alone bool, day Day) {
 	}
 	switch {
 	case e.Days != nil:
-		d.ends(action, day.After(d.v.Made, *e.Days), held)
+		d.ends(action, day.After(d.v.Made, *e.Days), held, 0)
 	case e.Date != nil:
-		d.ends(action, e.Date.Time, held)
+		d.ends(action, e.Date.Time, held, 0)
 	case e.ExpiredObjectDeleteMarker != nil && *e.ExpiredObjectDeleteMarker && d.v.Marker:
-		d.ends(Remove, d.v.Made, held)
+		d.ends(Remove, d.v.Made, held, 0)
 	}
 }
 
-// fewer reports whether the number of newer noncurrent versions is below the number to retain.
-func fewer(newer int, keep *int) bool { return keep != nil && newer < *keep }
+// retained returns the value of an optional NewerNoncurrentVersions.
+func retained(keep *int) int {
+	if keep == nil {
+		return 0
+	}
+	return *keep
+}
 
 func (d *decision) noncurrent(r *LifecycleRule, since time.Time, newer int, day Day) {
 	if e := r.NoncurrentVersionExpiration; e != nil {
-		d.ends(Remove, day.After(since, e.NoncurrentDays), d.held || fewer(newer, e.NewerNoncurrentVersions))
+		keep := retained(e.NewerNoncurrentVersions)
+		d.ends(Remove, day.After(since, e.NoncurrentDays), d.held || newer < keep, keep)
 	}
 }
 
@@ -242,26 +249,27 @@ const smallest = 128 << 10
 
 func (d *decision) transitions(l *Lifecycle, r *LifecycleRule, m *Match, i int, versions []Aged, newer int, day Day) {
 	small := d.v.Size < smallest && m.Larger == nil && m.Smaller == nil
-	to := func(class string, t time.Time, held bool) {
+	to := func(class string, t time.Time, keep int) {
+		held := d.held || newer < keep
 		if small && (l.MinimumSize != VariesByClass || rank(class) < rank("GLACIER")) || rank(class) <= rank(d.v.Class) && (held || t.After(d.at)) {
 			return
 		}
-		if next := (Due{Action: Transition, Class: class, Rule: d.rule, since: t}); d.when(t, held) && (d.class.Action == 0 || cheaper(&next, &d.class)) {
+		if next := (Due{Action: Transition, Class: class, Rule: d.rule, Newer: keep, since: t}); d.when(t, held) && (d.class.Action == 0 || cheaper(&next, &d.class)) {
 			d.class = next
 		}
 	}
 	if i > 0 {
 		for _, t := range r.NoncurrentVersionTransitions {
-			to(t.StorageClass, day.After(versions[i-1].supersededAt(), t.NoncurrentDays), d.held || fewer(newer, t.NewerNoncurrentVersions))
+			to(t.StorageClass, day.After(versions[i-1].supersededAt(), t.NoncurrentDays), retained(t.NewerNoncurrentVersions))
 		}
 		return
 	}
 	for _, t := range r.Transitions {
 		switch {
 		case t.Days != nil:
-			to(t.StorageClass, day.After(d.v.Made, *t.Days), d.held)
+			to(t.StorageClass, day.After(d.v.Made, *t.Days), 0)
 		case t.Date != nil:
-			to(t.StorageClass, t.Date.Time, d.held)
+			to(t.StorageClass, t.Date.Time, 0)
 		}
 	}
 }

@@ -12,9 +12,9 @@ import (
 )
 
 // This file applies lifecycle actions, using the same record updates as client requests. An action
-// skips locked versions, and does nothing if the record has changed since the action was chosen.
-// Package bucket decides which actions are due, and package upkeep/lifecycle finds the affected
-// keys.
+// skips locked versions, and does nothing if the record has changed since the action was chosen,
+// unless a Basis shows that the action is still due. Package bucket decides which actions are due,
+// and package upkeep/lifecycle finds the affected keys.
 
 // BucketsWithLifecycle returns the buckets that have enabled lifecycle rules. It omits buckets that
 // are paused or being imported, whose rules wait.
@@ -52,6 +52,9 @@ type Expiry struct {
 	Versions []uint64
 	// Current, if true, also deletes the current version, like a DELETE without a version ID.
 	Current bool
+	// Basis, if set, allows noncurrent versions to be removed after the record has changed. Expiring
+	// the current version or a lone delete marker always requires that no write has intervened.
+	Basis *Basis
 }
 
 // Expired summarizes the result of an Expiry.
@@ -84,16 +87,18 @@ func (s *Store) expire(ctx context.Context, x *Expiry, turn *metadata.Turn) (all
 		return all, err
 	}
 	p.turn, p.unmarked = turn, true // As on AWS, lifecycle actions are not replicated.
-	e := &expiring{s: s, op: op, p: p, at: x.State}
+	e := &expiring{s: s, op: op, p: p, at: x.State, basis: x.Basis}
 	for left := x.Versions; len(left) > 0; {
-		n := min(len(left), expiredAtOnce)
-		later, err := e.versions(ctx, left[:n])
+		n, err := e.versions(ctx, left[:min(len(left), expiredAtOnce)])
 		if err != nil {
 			return e.all, err
 		}
-		left = append(later, left[n:]...)
+		left = left[n:]
 	}
-	if x.Current {
+	switch {
+	case e.skipped:
+		err = e.conflict()
+	case x.Current:
 		err = e.current(ctx)
 	}
 	return e.all, err
@@ -101,121 +106,147 @@ func (s *Store) expire(ctx context.Context, x *Expiry, turn *metadata.Turn) (all
 
 // expiring holds the state of Expire for one key.
 type expiring struct {
-	s   *Store
-	op  string
-	p   *place
-	at  metadata.Ballot // ID of the state that the record must still have for the expiry to apply
-	all Expired
+	s     *Store
+	op    string
+	p     *place
+	basis *Basis // may be nil
+
+	at      metadata.Ballot // ID that the record's state has if no other write has intervened
+	all     Expired
+	skipped bool // a version was kept because it has changed
 }
 
-// round runs the update d if the record is still in the expected state. Otherwise it returns a
-// Conflict error.
-func (e *expiring) round(ctx context.Context, o metadata.Operation, of about, d decide) (done bool, err error) {
-	before := e.at
+// round runs the update d, and records the resulting state. d is not called for an empty record.
+func (e *expiring) round(ctx context.Context, o metadata.Operation, of about, d decide) (outcome, error) {
 	d = e.s.withEvent(ctx, e.p, "LifecycleExpiration:Delete", of, d)
 	out, err := e.s.update(ctx, e.op, e.p, e.p.object(), o, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		if base == nil || base.Current == nil || base.ID != before {
+		if currentOf(base) == nil {
 			return nil, e.conflict()
 		}
 		return d(base, r, rm)
 	})
 	switch {
 	case err != nil || out.change == nil:
-		return false, err
-	case out.view.State.Prev != before:
-		e.at = metadata.Ballot{} // another writer has changed the record since
+	case out.view.State.Prev != e.at:
+		e.at = metadata.Ballot{} // another writer has changed the record
 	default:
 		e.at = out.view.State.ID
 		e.all.Empty = out.view.State.Current == nil
 	}
-	return true, nil
+	return out, err
 }
 
 func (e *expiring) conflict() error {
 	return errs.E("object."+e.op, errs.Conflict, "the key changed concurrently")
 }
 
-// versions removes versions in one round, and returns those that need another round.
-func (e *expiring) versions(ctx context.Context, seqs []uint64) (later []uint64, err error) {
-	var gone Expired
-	done, err := e.round(ctx, metadata.Operation{Query: metadata.Query{Seqs: seqs}}, aboutGone, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		gone, later = Expired{}, nil
-		if base.Older == 0 { // the only version, which must be a delete marker
-			if base.Current.Kind != metadata.VersionDeleteMarker || !slices.Equal(seqs, []uint64{base.Current.Seq}) {
-				return nil, e.conflict()
-			}
-			if awaitsDelivery(base.Current) {
-				gone.Locked++
-				return nil, nothing{}
-			}
-			gone.Markers++
-			return removeVersion(base, r, base.Current, rm)
+// expiredBatch is the result of a round that removes versions.
+type expiredBatch struct {
+	Expired
+	handled int  // number of versions that were removed or kept
+	skipped bool // as in expiring
+}
+
+// versions removes versions in one round. It returns how many of them it has handled, which is at
+// least one. The others need another round.
+func (e *expiring) versions(ctx context.Context, seqs []uint64) (handled int, err error) {
+	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, expiredBatch, error) {
+		switch {
+		case base.ID != e.at && (e.basis == nil || base.Older == 0):
+			return nil, expiredBatch{}, e.conflict()
+		case base.Older == 0:
+			return e.removeLoneMarker(base, rm, seqs)
 		}
-		c := keep(base)
-		for _, seq := range seqs {
-			v := r.bySeq(seq)
-			if v == nil {
-				return nil, &needRow{seq}
-			}
-			dead, err := rm.take(v)
-			switch {
-			case errors.Is(err, ErrLocked), awaitsDelivery(v):
-				gone.Locked++
-				continue
-			case err != nil && len(c.Drop) > 0:
-				// The version's upload must first be marked completed, so leave the version for a
-				// later round.
-				later = append(later, seq)
-				continue
-			case err != nil:
-				return nil, err
-			}
-			c.Dead, c.Drop = append(c.Dead, dead...), append(c.Drop, seq)
-			c.Older--
-			if seq == c.NullSeq {
-				c.NullSeq = 0
-			}
-			if v.Kind == metadata.VersionDeleteMarker {
-				gone.Markers++
-			} else {
-				gone.Versions++
-				gone.Bytes += v.Size
-			}
-		}
-		if len(c.Drop) == 0 {
-			return nil, nothing{}
-		}
-		return c, nil
+		return e.removeNoncurrent(base, r, rm, seqs)
 	})
-	if err != nil {
-		return nil, err
+	out, err := e.round(ctx, metadata.Operation{Query: metadata.Query{Seqs: e.basis.rowsFor(seqs)}}, aboutGone, d)
+	batch := result(out, err)
+	e.skipped = e.skipped || batch.skipped
+	e.all.Locked += batch.Locked
+	e.all.Versions += batch.Versions
+	e.all.Markers += batch.Markers
+	e.all.Bytes += batch.Bytes
+	return batch.handled, err
+}
+
+// removeLoneMarker removes the only version of base, which must be the delete marker in seqs.
+func (e *expiring) removeLoneMarker(base *metadata.State, rm *removal, seqs []uint64) (*metadata.Change, expiredBatch, error) {
+	batch := expiredBatch{handled: 1}
+	if base.Current.Kind != metadata.VersionDeleteMarker || !slices.Equal(seqs, []uint64{base.Current.Seq}) {
+		return nil, batch, e.conflict()
 	}
-	e.all.Locked += gone.Locked
-	if done {
-		e.all.Versions += gone.Versions
-		e.all.Markers += gone.Markers
-		e.all.Bytes += gone.Bytes
+	if awaitsDelivery(base.Current) {
+		batch.Locked++
+		return nil, batch, nothing{}
 	}
-	return later, nil
+	batch.Markers++
+	c, err := removeVersion(base, nil, base.Current, rm)
+	return c, batch, err
+}
+
+// removeNoncurrent removes those of the given versions that are still due. It works strictly in
+// order, because removing a successor first would make a version look changed.
+func (e *expiring) removeNoncurrent(base *metadata.State, r rows, rm *removal, seqs []uint64) (*metadata.Change, expiredBatch, error) {
+	var batch expiredBatch
+	c := keep(base)
+	for ; batch.handled < len(seqs); batch.handled++ {
+		seq := seqs[batch.handled]
+		v := r.bySeq(seq)
+		if v == nil || e.basis != nil && !e.basis.stillDue(base, r, seq, base.ID == e.at) {
+			batch.skipped = true
+			continue
+		}
+		dead, err := rm.take(v)
+		switch {
+		case errors.Is(err, ErrLocked), awaitsDelivery(v):
+			batch.Locked++
+			continue
+		case err != nil && len(c.Drop) > 0:
+			// The version's upload must first be marked completed, so leave it for the next round.
+			return c, batch, nil
+		case err != nil:
+			return nil, batch, err
+		}
+		c.Dead, c.Drop = append(c.Dead, dead...), append(c.Drop, seq)
+		c.Older--
+		if seq == c.NullSeq {
+			c.NullSeq = 0
+		}
+		if v.Kind == metadata.VersionDeleteMarker {
+			batch.Markers++
+		} else {
+			batch.Versions++
+			batch.Bytes += v.Size
+		}
+	}
+	if len(c.Drop) == 0 {
+		return nil, batch, nothing{}
+	}
+	return c, batch, nil
 }
 
 // current deletes the current version, like a DELETE without a version ID.
 func (e *expiring) current(ctx context.Context) error {
 	b := &e.p.bucket
-	var was metadata.Version
 	salt := newSalt()
-	done, err := e.round(ctx, metadata.Operation{Grows: b.Versioning == Enabled}, aboutCurrent, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		if was = *base.Current; awaitsDelivery(&was) {
-			return nil, errAwaitingReplication
+	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, *metadata.Version, error) {
+		switch {
+		case base.ID != e.at:
+			return nil, nil, e.conflict()
+		case awaitsDelivery(base.Current):
+			return nil, nil, errAwaitingReplication
 		}
 		marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: b.Owner}
-		return deleteCurrent(base, r, marker, b.Versioning, salt, e.s.now(), rm)
+		c, err := deleteCurrent(base, r, marker, b.Versioning, salt, e.s.now(), rm)
+		return c, base.Current, err
 	})
+	out, err := e.round(ctx, metadata.Operation{Grows: b.Versioning == Enabled}, aboutCurrent, d)
+	was := result(out, err)
 	switch {
 	case errors.Is(err, ErrLocked), errors.Is(err, errAwaitingReplication):
 		e.all.Locked++
 		return nil
-	case err != nil || !done:
+	case err != nil || out.change == nil:
 		return err
 	case b.Versioning == Unversioned || b.Versioning == Suspended && was.ID == (metadata.VersionID{}):
 		e.all.Versions++
@@ -230,7 +261,10 @@ func (e *expiring) current(ctx context.Context) error {
 // Transition changes the storage class of a version, and re-encodes its data if the new class has a
 // different profile. Its errors are those of Recode. known is the ID of the state on which the
 // transition was decided. Transition does nothing if the record has changed since, or if the
-// version is replaced or retagged while its data is being written.
+// version is replaced, appended to or retagged while its data is being written.
+//
+// If ctx has a Basis (see WithBasis), the transition must also be due by it at the commit. known may
+// then be zero, which allows other changes to the record.
 func (s *Store) Transition(ctx context.Context, a metadata.Address, known metadata.Ballot, seq uint64, class string, pace func(context.Context, int) error) (done bool, size int64, err error) {
 	const op = "Transition"
 	class, ok := s.normalClass(class)
@@ -241,19 +275,29 @@ func (s *Store) Transition(ctx context.Context, a metadata.Address, known metada
 	if p == nil || err != nil {
 		return false, 0, err
 	}
-	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{seq}}})
-	if err != nil || view.State == nil || view.State.ID != known {
+	basis, _ := ctx.Value(basisKey{}).(*Basis)
+	needed := basis.rowsFor([]uint64{seq})
+	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: metadata.Query{Seqs: needed}})
+	if err != nil || view.State == nil || view.State.ID != known && (basis == nil || !known.IsZero()) {
 		return false, 0, err
 	}
 	v := atSeq(view.State, rows(view.Versions), seq)
 	if !v.IsLive() {
 		return false, 0, nil
 	}
-	next, current, was := *v, view.State.Current.Seq == seq, v.Tags
+	next, current := *v, view.State.Current.Seq == seq
 	next.Class = class
-	r := &recoding{s: s, op: op, p: p, v: &next, was: v.Class, pace: pace, may: func(base *metadata.State, at *metadata.Version) bool {
-		return (base.Current.Seq == seq) == current && slices.Equal(at.Tags, was)
-	}}
+	r := &recoding{s: s, op: op, p: p, v: &next, was: v.Class, pace: pace}
+	r.may = func(base *metadata.State, rs rows, at *metadata.Version) bool {
+		return sameWrite(at, v) && (base.Current.Seq == seq) == current && slices.Equal(at.Tags, v.Tags) &&
+			(basis == nil || basis.stillDue(base, rs, seq, view.State.ID == basis.State))
+	}
+	if basis != nil {
+		r.needed = needed
+		if i, _ := basis.index(seq); !r.may(view.State, rows(view.Versions), v) || basis.Versions[i].Class != v.Class {
+			return false, 0, nil
+		}
+	}
 	if err = r.run(ctx); err == nil && !r.named {
 		err = r.reclass(ctx)
 	}

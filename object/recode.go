@@ -140,9 +140,10 @@ type recoding struct {
 	named bool // the version references the new data
 	// may is an optional callback that the record update calls to check that the storage class
 	// transition is still valid. It is nil if the class does not change.
-	may    func(base *metadata.State, at *metadata.Version) bool
-	bodies int   // data IDs written and committed
-	size   int64 // their total size
+	may    func(base *metadata.State, rs rows, at *metadata.Version) bool
+	needed []uint64 // the version rows that may examines
+	bodies int      // data IDs written and committed
+	size   int64    // their total size
 }
 
 // conflict returns the error for a version that changed during re-encoding.
@@ -204,13 +205,16 @@ func (r *recoding) rename(base *metadata.State, rs rows, at *metadata.Version, s
 // still checks that the version being re-encoded is unchanged in the state base, and returns that
 // version. It returns a Conflict error if the version was removed or changed.
 func (r *recoding) still(base *metadata.State, rs rows, rm *removal) (*metadata.Version, error) {
+	if err := rm.require(r.needed); err != nil {
+		return nil, err
+	}
 	at, err := rm.version(base, rs, r.v.Seq)
 	switch {
 	case err != nil:
 		return nil, err
 	case at == nil:
 		return nil, r.conflict("the version no longer exists")
-	case at.Class != r.was || r.may != nil && !r.may(base, at):
+	case at.Class != r.was || r.may != nil && !r.may(base, rs, at):
 		return nil, r.conflict("the object version changed while it was being re-encoded")
 	}
 	return at, nil

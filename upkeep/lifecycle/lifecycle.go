@@ -4,7 +4,8 @@
 // Once a day, starting at midnight UTC, each process walks its drives (package sweep). It visits
 // only buckets with rules, and only if an action can have become due since the last walk. Package
 // bucket decides from the drive's rows which actions are due. Package object applies each action in
-// a round that does nothing if the record has changed since that decision.
+// a round that does nothing if the record has changed since that decision. Once a key is found to
+// change, the rounds check only what each action depends on (object.Basis).
 //
 // Actions run on behalf of the bucket. No policy is evaluated, and locked versions are kept.
 package lifecycle

@@ -27,6 +27,10 @@ type record struct {
 	// versions holds the key's versions, newest first. It includes noncurrent versions only if the
 	// rules need them.
 	versions []metadata.Version
+	// changing is set once the record has changed during its evaluation. Its versions may then come
+	// from several states, and actions no longer require an unchanged record. Other keys are spared
+	// the additional rows that the commits must read for this.
+	changing bool
 	err      error // if set, no action can be applied
 	// the result of expiring this key in a batch, or nil if the key was not batched
 	first *expired
@@ -52,7 +56,21 @@ func (r *record) expiry(due []bucket.Due) *object.Expiry {
 	if len(x.Versions) == 0 && !x.Current {
 		return nil
 	}
+	if r.changing {
+		x.Basis = r.basis(due)
+	}
 	return x
+}
+
+// basis returns the facts on which the due actions depend.
+func (r *record) basis(due []bucket.Due) *object.Basis {
+	b := &object.Basis{State: r.state.ID, Versions: r.versions, Newer: map[uint64]int{}}
+	for _, d := range due {
+		if d.Newer > 0 {
+			b.Newer[r.versions[d.Version].Seq] = d.Newer
+		}
+	}
+	return b
 }
 
 // due returns the actions that are due for the key, and the time at which the next action may
@@ -93,7 +111,11 @@ func (a *Aging) Visit(ctx context.Context, d node.Drive, s *state, rows []metada
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			s.next(begun) // the key is changing or has no quorum; retry in the next walk
+			s.next(begun) // retry in the next walk
+			if _, own := a.mine(ctx, r.group, d); own {
+				r.err = err // reported as a failure
+				list = append(list, r)
+			}
 			continue
 		}
 		if r.state == nil || r.state.Current == nil {
@@ -140,8 +162,8 @@ func (a *Aging) loadVersions(ctx context.Context, r *record, d node.Drive, decid
 	if r.state.Older == 0 || r.state.Current.IsLive() && !r.bucket.Config.Lifecycle().LooksBack() {
 		return nil
 	}
-	for below := ^uint64(0); ; {
-		page, more, err := work.VersionsOf(ctx, members, r.group, r.addr, r.state.ID, below)
+	for below := r.state.Current.Seq; ; {
+		page, more, err := r.olderVersions(ctx, members, below)
 		if err != nil {
 			return err
 		}
@@ -151,6 +173,31 @@ func (a *Aging) loadVersions(ctx context.Context, r *record, d node.Drive, decid
 		}
 		below = page[len(page)-1].Seq
 	}
+}
+
+// olderVersions reads a page of version rows from a member that has the record's state or a later one.
+func (r *record) olderVersions(ctx context.Context, members []node.Drive, below uint64) ([]metadata.Version, bool, error) {
+	for _, d := range members {
+		reply, err := d.Versions(ctx, &metadata.VersionsRequest{
+			Header:  metadata.Header{Drive: d.Num(), Partition: r.group.Partition, Epoch: r.group.Epoch},
+			Address: r.addr, Below: below, Limit: work.ListPage, Listed: true,
+		})
+		switch {
+		case err != nil:
+			continue
+		case reply.Row == nil:
+			if len(members) == 1 { // The key was deleted since this drive listed it.
+				r.changing = true
+				return nil, false, nil
+			}
+		case reply.Row.State.ID == r.state.ID:
+			return reply.Versions, reply.More, nil
+		case reply.Row.State.Index > r.state.Index:
+			r.changing = true
+			return reply.Versions, reply.More, nil
+		}
+	}
+	return nil, false, errs.E("lifecycle.olderVersions", errs.Unavailable, "no online drive has an up-to-date list of the object's versions")
 }
 
 // abortTime returns when an upload is due to be aborted, or zero for never.
@@ -210,7 +257,8 @@ func (a *Aging) refreshBuckets(ctx context.Context, list []*record) []*record {
 			x.bucket, x.err = a.store.LatestBucket(ctx, r.bucket.Name)
 			known[r.bucket.ID] = x
 		}
-		if r.err = x.err; r.err != nil {
+		if x.err != nil {
+			r.err = x.err
 			return errors.Is(r.err, object.ErrNoSuchBucket)
 		}
 		same := x.bucket.ID == r.bucket.ID
@@ -270,6 +318,9 @@ func (a *Aging) key(ctx context.Context, r *record, at time.Time, done *Done) er
 		}
 	}()
 	tried := map[uint64]bool{} // versions whose transition was attempted
+	// A client can create versions that are due as fast as they are transitioned. Those that follow
+	// the second evaluation wait for the next walk.
+	newest := ^uint64(0)
 	for n := 0; ; n++ {
 		due, _ := r.due(at, a.day)
 		if r.first == nil && len(due) > 0 {
@@ -279,10 +330,13 @@ func (a *Aging) key(ctx context.Context, r *record, at time.Time, done *Done) er
 			}
 			due, _ = r.due(at, a.day)
 		}
-		i := slices.IndexFunc(due, func(x bucket.Due) bool { return x.Action == bucket.Transition && !tried[r.versions[x.Version].Seq] })
+		i := slices.IndexFunc(due, func(x bucket.Due) bool {
+			seq := r.versions[x.Version].Seq
+			return x.Action == bucket.Transition && !tried[seq] && seq <= newest
+		})
 		if i >= 0 {
 			v := &r.versions[due[i].Version]
-			moved, err := a.transition(ctx, r, v, due[i].Class, done)
+			moved, err := a.transition(object.WithBasis(ctx, r.basis(due)), r, v, due[i].Class, done)
 			if err != nil {
 				fails = append(fails, err)
 			}
@@ -321,14 +375,19 @@ func (a *Aging) key(ctx context.Context, r *record, at time.Time, done *Done) er
 		if err := a.loadVersions(ctx, r, nil, false); err != nil || r.state == nil {
 			return errors.Join(append(fails, err)...)
 		}
+		r.changing, newest = true, min(newest, r.state.Current.Seq)
 	}
 	return errors.Join(fails...)
 }
 
 func (a *Aging) transition(ctx context.Context, r *record, v *metadata.Version, class string, done *Done) (moved bool, err error) {
+	known := r.state.ID
+	if r.changing {
+		known = metadata.Ballot{}
+	}
 	err = a.Rewriting(ctx, v.Size, func(ctx context.Context, pace func(context.Context, int) error) (err error) {
 		var size int64
-		moved, size, err = a.store.Transition(ctx, r.addr, r.state.ID, v.Seq, class, pace)
+		moved, size, err = a.store.Transition(ctx, r.addr, known, v.Seq, class, pace)
 		if done.Moved += size; moved {
 			done.Transitions++
 		}
