@@ -16,33 +16,36 @@ import (
 func TestAppendedDataIsRepairedAndCollected(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
-	rnd := rand.New(rand.NewPCG(seed, 1))
+	rng := rand.New(rand.NewPCG(seed, 1))
 	ctx := context.Background()
 	w := newWorld(t, object.Unversioned)
 	var want []byte
-	check := func(what string) {
+	check := func(when string) {
 		t.Helper()
 		if _, got, err := w.Get("k", object.GetOptions{}); err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("seed %d, %s: %d bytes, want %d, %v", seed, what, len(got), len(want), err)
+			t.Fatalf("seed %d, %s: the object has the wrong content: %d bytes, want %d (error: %v)", seed, when,
+				len(got), len(want), err)
 		}
 	}
 	for step := range 25 {
-		if op := rnd.IntN(6); op < 3 || step == 0 {
-			at, more := int64(len(want)), bytes.Repeat([]byte{byte(step)}, []int{100, 20 << 10, 75 << 10, 200 << 10}[rnd.IntN(4)])
-			if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(more), object.PutOptions{Size: int64(len(more)), Append: &at, Class: object.ClassReduced}); err != nil {
+		if op := rng.IntN(6); op < 3 || step == 0 {
+			offset, appended := int64(len(want)),
+				bytes.Repeat([]byte{byte(step)}, []int{100, 20 << 10, 75 << 10, 200 << 10}[rng.IntN(4)])
+			if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(appended),
+				object.PutOptions{Size: int64(len(appended)), Append: &offset, Class: object.ClassReduced}); err != nil {
 				t.Fatal(err)
 			}
-			want = append(want, more...)
+			want = append(want, appended...)
 		} else if op == 3 {
-			to := [][2]uint8{{3, 1}, {2, 1}, {1, 1}}[rnd.IntN(3)]
-			w.Reduce(to[0], to[1])
+			profile := [][2]uint8{{3, 1}, {2, 1}, {1, 1}}[rng.IntN(3)]
+			w.Reduce(profile[0], profile[1])
 			if _, err := w.RecodeKey(w.Store, "k", nil); err != nil {
 				t.Fatal(err)
 			}
 		} else if op == 4 {
 			w.Down[1].Store(true)
 			w.Heal()
-			check("with a drive away")
+			check("with a drive offline")
 			w.Down[1].Store(false)
 			w.Healer.Returned(1)
 		} else if _, err := w.Healer.Orphans(ctx, time.Minute); err != nil {
@@ -55,7 +58,7 @@ func TestAppendedDataIsRepairedAndCollected(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Swept()
-	check("swept")
+	check("after garbage collection")
 	if _, err := w.Store.Delete(ctx, "bkt", "k", object.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}

@@ -82,8 +82,10 @@ func Audit(
 	return a.result
 }
 
-func (a *audit) isRemoved(num uint16) bool   { return slices.Contains(a.removedDrives, num) }
-func (a *audit) isRemaining(num uint16) bool { return a.onlineDrives[num] != nil && !a.isRemoved(num) }
+func (a *audit) isRemoved(driveNum uint16) bool { return slices.Contains(a.removedDrives, driveNum) }
+func (a *audit) isRemaining(driveNum uint16) bool {
+	return a.onlineDrives[driveNum] != nil && !a.isRemoved(driveNum)
+}
 
 func (a *audit) hasEnoughFindings() bool {
 	a.mu.Lock()
@@ -97,9 +99,9 @@ func (a *audit) isSuspect(row metadata.RepairRow) bool {
 	layout := a.Layout()
 	group := layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key))
 	allListed := true // A row that lists every member also stands for chunks in other partitions.
-	for pos, num := range group.Drives {
+	for pos, driveNum := range group.Drives {
 		listed := slices.Contains(row.Positions, uint8(pos))
-		if listed && a.isRemaining(num) && !a.rebuilding[num] {
+		if listed && a.isRemaining(driveNum) && !a.rebuilding[driveNum] {
 			return true
 		}
 		allListed = allListed && listed
@@ -159,7 +161,8 @@ func (a *audit) verifyRegister(ctx context.Context, addr metadata.Address) (depe
 // unknown. Without a write quorum, a read cannot settle an interrupted write, so the members' rows
 // are used.
 func (a *audit) candidateStates(ctx context.Context, group placement.Group, addr metadata.Address) []*metadata.View {
-	members := slices.DeleteFunc(slices.Clone(group.Drives), func(num uint16) bool { return a.onlineDrives[num] == nil })
+	members := slices.DeleteFunc(slices.Clone(group.Drives),
+		func(driveNum uint16) bool { return a.onlineDrives[driveNum] == nil })
 	if len(members) >= group.Quorum.W {
 		view, err := a.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 		if err != nil {
@@ -168,15 +171,15 @@ func (a *audit) candidateStates(ctx context.Context, group placement.Group, addr
 		return []*metadata.View{view}
 	}
 	views, replies := []*metadata.View{}, 0
-	for _, num := range members {
-		header := metadata.Header{Drive: num, Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: ^uint64(0)}
-		reply, err := a.onlineDrives[num].Read(ctx, &metadata.ReadRequest{Header: header, Address: addr})
+	for _, driveNum := range members {
+		header := metadata.Header{Drive: driveNum, Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: ^uint64(0)}
+		reply, err := a.onlineDrives[driveNum].Read(ctx, &metadata.ReadRequest{Header: header, Address: addr})
 		if err != nil {
 			continue
 		}
 		replies++
 		if reply.Row != nil && !slices.ContainsFunc(views,
-			func(v *metadata.View) bool { return v.State.ID == reply.Row.State.ID }) {
+			func(view *metadata.View) bool { return view.State.ID == reply.Row.State.ID }) {
 			views = append(views, &metadata.View{State: &reply.Row.State, Ballot: reply.Row.Ballot})
 		}
 	}
@@ -195,17 +198,17 @@ func (a *audit) verifyChunk(
 		return unverified
 	}
 	holders := make([][]uint16, len(positions)) // by shard: the source drive of a move, and the member
-	k, required := int(data.Profile.Data), 0
+	dataShards, required := int(data.Profile.Data), 0
 	for shardIndex, pos := range positions {
 		holders[shardIndex] = []uint16{group.Drives[pos]}
 		if source, ok := group.FormerAt(pos); ok {
 			holders[shardIndex] = []uint16{source, group.Drives[pos]}
 		}
-		for _, num := range holders[shardIndex] {
-			if a.isRemoved(num) && a.onlineDrives[num] != nil {
+		for _, driveNum := range holders[shardIndex] {
+			if a.isRemoved(driveNum) && a.onlineDrives[driveNum] != nil {
 				required = placement.ShardQuorum(data.Profile, group.Spread)
-			} else if a.isRemoved(num) {
-				required = max(required, k)
+			} else if a.isRemoved(driveNum) {
+				required = max(required, dataShards)
 			}
 		}
 	}
@@ -216,11 +219,11 @@ func (a *audit) verifyChunk(
 	switch intact := shardCounts[shardIntact]; {
 	case intact >= required:
 		return independent
-	case intact >= k:
+	case intact >= dataShards:
 		return weakened
-	case intact+shardCounts[shardUnreachable] >= k:
+	case intact+shardCounts[shardUnreachable] >= dataShards:
 		return unverified
-	case len(holders)-shardCounts[shardMissing] < k:
+	case len(holders)-shardCounts[shardMissing] < dataShards:
 		return independent // The data is already lost, and must not block the rebuild of other data.
 	}
 	return dependent
@@ -237,12 +240,12 @@ const (
 )
 
 func (a *audit) verifyShard(ctx context.Context, holders []uint16, chunk erasure.Chunk, shardIndex int) (evidence shardEvidence) {
-	for _, num := range holders {
-		if !a.isRemaining(num) {
+	for _, driveNum := range holders {
+		if !a.isRemaining(driveNum) {
 			evidence = max(evidence, shardUncertain)
 			continue
 		}
-		switch err := a.onlineDrives[num].VerifyShard(ctx, chunk, shardIndex, func(context.Context, int) error { return nil }); {
+		switch err := a.onlineDrives[driveNum].VerifyShard(ctx, chunk, shardIndex, func(context.Context, int) error { return nil }); {
 		case err == nil:
 			return shardIntact
 		case errs.Is(err, errs.Corrupt):

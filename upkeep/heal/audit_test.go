@@ -17,9 +17,9 @@ import (
 
 func (w *world) onlineDrives() map[uint16]node.Drive {
 	online := map[uint16]node.Drive{}
-	for _, d := range w.Healer.Layout().Drives() {
-		if drive, ok := w.Shards(d.Num); ok {
-			online[d.Num] = drive
+	for _, member := range w.Healer.Layout().Drives() {
+		if drive, ok := w.Shards(member.Num); ok {
+			online[member.Num] = drive
 		}
 	}
 	return online
@@ -28,7 +28,7 @@ func (w *world) onlineDrives() map[uint16]node.Drive {
 // Each case removes drive 4 from a 2+2 layout, while an object with two chunks awaits repair.
 func TestAuditVerifiesTheShardsOfPendingRecords(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		offline, missing, damaged       []uint16
 		dependent, weakened, unverified int
 	}{
@@ -46,32 +46,33 @@ func TestAuditVerifiesTheShardsOfPendingRecords(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
 			w.Put("key", 75<<10)
 			w.Settle()
-			g, _, d := w.registerOf("key")
-			for j, pos := range g.Places(d.Profile, d.Width, d.ID) {
-				if slices.Contains(c.damaged, g.Drives[pos]) {
-					w.Flip(g.Drives[pos], erasure.ShardID{Data: d.ID, Index: uint8(j)}, 5000)
+			group, _, data := w.registerOf("key")
+			for shardIndex, pos := range group.Places(data.Profile, data.Width, data.ID) {
+				if slices.Contains(tc.damaged, group.Drives[pos]) {
+					w.Flip(group.Drives[pos], erasure.ShardID{Data: data.ID, Index: uint8(shardIndex)}, 5000)
 				}
 			}
-			for _, num := range c.missing {
-				w.Vanish(num, "key")
+			for _, driveNum := range tc.missing {
+				w.Vanish(driveNum, "key")
 			}
 			w.Ask(1, "key")
 			w.Ask(2, "key")
-			for _, num := range c.offline {
-				w.Down[num].Store(true)
+			for _, driveNum := range tc.offline {
+				w.Down[driveNum].Store(true)
 			}
-			a := heal.Audit(t.Context(), w.Healer.Env, w.onlineDrives(), nil, []uint16{4})
-			if !a.Complete || a.Dependent.Count != c.dependent || a.Weakened.Count != c.weakened || a.Unverified.Count != c.unverified {
-				t.Errorf("got %+v, want %+v", a, c)
+			result := heal.Audit(t.Context(), w.Healer.Env, w.onlineDrives(), nil, []uint16{4})
+			if !result.Complete || result.Dependent.Count != tc.dependent || result.Weakened.Count != tc.weakened ||
+				result.Unverified.Count != tc.unverified {
+				t.Errorf("the audit returned %+v, want a complete audit with the counts of %+v", result, tc)
 			}
 		})
 	}
 }
 
-// unlistable is a drive whose repair list cannot be read.
-type unlistable struct{ node.Drive }
+// unlistableDrive is a drive whose repair list cannot be read.
+type unlistableDrive struct{ node.Drive }
 
-func (unlistable) Repairs(context.Context, *metadata.Address, int) ([]metadata.RepairRow, error) {
+func (unlistableDrive) Repairs(context.Context, *metadata.Address, int) ([]metadata.RepairRow, error) {
 	return nil, errs.E("test", errs.Drive, "read error")
 }
 
@@ -87,13 +88,14 @@ func TestAuditReadsEveryPageAndReportsUnreadableLists(t *testing.T) {
 	}
 	w.Ask(1, "z")
 	online := w.onlineDrives()
-	online[2] = unlistable{online[2]}
-	if a := heal.Audit(t.Context(), w.Healer.Env, online, nil, []uint16{4}); a.Dependent.Count != 1 || !slices.Equal(a.Silent, []uint16{2}) {
-		t.Errorf("got %+v, want one dependent record and the silent drive 2", a)
+	online[2] = unlistableDrive{online[2]}
+	if result := heal.Audit(t.Context(), w.Healer.Env, online, nil, []uint16{4}); result.Dependent.Count != 1 ||
+		!slices.Equal(result.Silent, []uint16{2}) {
+		t.Errorf("the audit returned %+v, want one dependent record, and drive 2 reported as unresponsive", result)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if a := heal.Audit(ctx, w.Healer.Env, online, nil, []uint16{4}); a.Complete {
-		t.Errorf("a canceled audit is complete: %+v", a)
+	if result := heal.Audit(ctx, w.Healer.Env, online, nil, []uint16{4}); result.Complete {
+		t.Errorf("a canceled audit is reported as complete: %+v", result)
 	}
 }

@@ -27,39 +27,40 @@ func TestDamagedShardIsRepairedFromItsOwnIntactBlocks(t *testing.T) {
 	}()
 	want := w.Put("k", 4*erasure.BlockSize)
 	w.Heal()
-	l, a := w.Control.Layout(), metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("k")}
-	g := l.Group(l.PartitionOf(a.Bucket, a.Key))
-	view, err := w.Meta.Read(ctx, g, a, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+	layout, addr := w.Control.Layout(), metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("k")}
+	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
+	view, err := w.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := view.State.Current.Data
-	flip := func(shard, block int) {
-		drive := g.Drives[g.Places(d.Profile, d.Width, d.ID)[shard]]
-		w.Flip(drive, erasure.ShardID{Data: d.ID, Index: uint8(shard)}, 4096+int64(block)*erasure.BlockSize)
+	data := view.State.Current.Data
+	corruptBlock := func(shard, block int) {
+		drive := group.Drives[group.Places(data.Profile, data.Width, data.ID)[shard]]
+		w.Flip(drive, erasure.ShardID{Data: data.ID, Index: uint8(shard)}, 4096+int64(block)*erasure.BlockSize)
 	}
-	expect := func(want object.Availability) {
+	expectAvailability := func(want object.Availability) {
 		t.Helper()
-		b, _ := w.Control.BucketByID(a.Bucket)
-		if got := w.Store.Availability(ctx, b, a.Key, view.State.Current, true); got != want {
+		bucket, _ := w.Control.BucketByID(addr.Bucket)
+		if got := w.Store.Availability(ctx, bucket, addr.Key, view.State.Current, true); got != want {
 			t.Errorf("the availability is %d, want %d", got, want)
 		}
 	}
 	for shard := range 4 {
-		flip(shard, shard/2)
+		corruptBlock(shard, shard/2)
 	}
-	expect(object.DataAvailable)
+	expectAvailability(object.DataAvailable)
 	w.Down[1].Store(true)
-	expect(object.DataOffline)
+	expectAvailability(object.DataOffline)
 	w.Down[1].Store(false)
-	flip(0, 1)
-	expect(object.DataLost)
-	flip(0, 1)
+	corruptBlock(0, 1)
+	expectAvailability(object.DataLost)
+	corruptBlock(0, 1)
 
 	// Before finalization, a drive might remove the file that the repair needs.
-	before := heal.NewShards(w.Healer.Env, w.Healer.Parts.Lists, upgrade.At(3))
-	if _, err := before.Chunk(ctx, l, g, a, d, 0); err == nil || before.Bytes.Load() != 0 {
-		t.Errorf("at cluster version 3, the repair wrote %d bytes and returned %v", before.Bytes.Load(), err)
+	oldVersionShards := heal.NewShards(w.Healer.Env, w.Healer.Parts.Lists, upgrade.At(3))
+	if _, err := oldVersionShards.Chunk(ctx, layout, group, addr, data, 0); err == nil || oldVersionShards.Bytes.Load() != 0 {
+		t.Errorf("at cluster version 3, the repair wrote %d bytes and returned %v, want 0 bytes and an error",
+			oldVersionShards.Bytes.Load(), err)
 	}
 	w.Ask(1, "k")
 	w.Heal()

@@ -16,22 +16,22 @@ const catchUpPeriod = 15 * time.Minute
 
 // prioritize gives priority to the repairs of a drive that has just returned. A running pass ends
 // early, so that the next one starts with these repairs.
-func (p *Passes) prioritize(num uint16) {
+func (p *Passes) prioritize(driveNum uint16) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.returnedAt[num] = p.Now()
+	p.returnedAt[driveNum] = p.Now()
 	p.driveReturns.Add(1)
 }
 
 // catchingUpDrives returns the online drives that came back no more than catchUpPeriod ago. The
 // caller must hold p.mu.
 func (p *Passes) catchingUpDrives(now time.Time, online map[uint16]bool) (drives []uint16) {
-	for num, returnedAt := range p.returnedAt {
+	for driveNum, returnedAt := range p.returnedAt {
 		switch {
 		case now.Sub(returnedAt) > catchUpPeriod:
-			delete(p.returnedAt, num)
-		case online[num]:
-			drives = append(drives, num)
+			delete(p.returnedAt, driveNum)
+		case online[driveNum]:
+			drives = append(drives, driveNum)
 		}
 	}
 	return drives

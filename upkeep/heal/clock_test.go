@@ -9,10 +9,10 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
-// pass advances the clock and runs a repair pass.
-func (w *world) pass(later time.Duration) {
+// runPassAfter advances the clock and runs a repair pass.
+func (w *world) runPassAfter(delay time.Duration) {
 	w.T.Helper()
-	w.Clock.Pass(later)
+	w.Clock.Pass(delay)
 	if err := w.Healer.Pass(context.Background()); err != nil {
 		w.T.Fatal(err)
 	}
@@ -28,47 +28,49 @@ func TestBackwardClockChangeDoesNotDelayWork(t *testing.T) {
 	w.Delete("small")
 	w.Delete("large")
 	w.Settle()
-	w.with(lossy{world: w}) // Drop all decision messages.
+	w.useReplicas(lossyDrives{world: w}) // Drop all decision messages.
 	w.Put("undecided", 100)
-	w.with(w)
+	w.useReplicas(w)
 	w.Clock.Pass(-24 * time.Hour)
 	if unsettled, garbage := w.Marks(); unsettled == 0 || garbage == 0 {
-		t.Fatalf("%d marks and %d garbage rows lie in the future", unsettled, garbage)
+		t.Fatalf("test setup: %d unsettled marks and %d garbage rows have future timestamps, want some of each",
+			unsettled, garbage)
 	}
 	// No shard may be deleted during the grace period, regardless of the timestamps in the garbage
 	// rows.
-	dead := 0
-	for _, d := range w.Healer.Config.Local() {
-		rows, err := d.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
+	shardsBefore := 0
+	for _, drive := range w.Healer.Config.Local() {
+		rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
 		if err != nil {
 			t.Fatal(err)
 		}
-		dead += len(rows)
+		shardsBefore += len(rows)
 	}
-	w.pass(time.Second)
-	w.pass(w.Healer.Config.Grace / 2)
-	left := 0
-	for _, d := range w.Healer.Config.Local() {
-		rows, err := d.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
+	w.runPassAfter(time.Second)
+	w.runPassAfter(w.Healer.Config.Grace / 2)
+	shardsAfter := 0
+	for _, drive := range w.Healer.Config.Local() {
+		rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
 		if err != nil {
 			t.Fatal(err)
 		}
-		left += len(rows)
+		shardsAfter += len(rows)
 	}
-	if left != dead {
-		t.Errorf("%d of %d shards were removed within the grace", dead-left, dead)
+	if shardsAfter != shardsBefore {
+		t.Errorf("%d of %d shards were deleted during the grace period, want none", shardsBefore-shardsAfter, shardsBefore)
 	}
 	for range 8 {
-		w.pass(2 * time.Minute)
+		w.runPassAfter(2 * time.Minute)
 		w.Settle()
 	}
 	if unsettled, garbage := w.Marks(); unsettled != 0 || garbage != 0 {
-		t.Errorf("%d marks and %d garbage rows are left after a quarter of an hour", unsettled, garbage)
+		t.Errorf("%d unsettled marks and %d garbage rows remain after 16 minutes, want none", unsettled, garbage)
 	}
-	for _, d := range w.Healer.Config.Local() {
-		rows, err := d.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
+	for _, drive := range w.Healer.Config.Local() {
+		rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
 		if err != nil || len(rows) != 1 {
-			t.Errorf("drive %d has %d shards, not the one of the object that is there: %v", d.Num(), len(rows), err)
+			t.Errorf("drive %d has %d shards, want only the shard of the remaining object (error: %v)", drive.Num(),
+				len(rows), err)
 		}
 	}
 	w.Whole("undecided")

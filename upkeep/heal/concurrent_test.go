@@ -16,31 +16,33 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// hook is a drive that calls f at a chosen point of a repair. If n is set, the hooks that share n
-// count their shard verifications in it, and f is called after verification number at. If n is nil,
-// f is called before a repair row is cleared.
-type hook struct {
+// repairHookDrive is a drive that runs its callback at a chosen point of a repair. If verifications
+// is set, the drives that share it count their shard verifications in it, and the callback runs
+// after verification number triggerAt. Otherwise, the callback runs before a repair row is cleared.
+type repairHookDrive struct {
 	node.Drive
-	n  *atomic.Int32
-	at int32
-	f  func()
+	verifications *atomic.Int32
+	triggerAt     int32
+	callback      func()
 }
 
-func (h *hook) VerifyShard(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
-	err := h.Drive.VerifyShard(ctx, c, index, throttle)
-	if h.n != nil && h.n.Add(1) == h.at {
-		h.f()
+func (h *repairHookDrive) VerifyShard(
+	ctx context.Context, chunk erasure.Chunk, index int, throttle func(context.Context, int) error,
+) error {
+	err := h.Drive.VerifyShard(ctx, chunk, index, throttle)
+	if h.verifications != nil && h.verifications.Add(1) == h.triggerAt {
+		h.callback()
 	}
 	return err
 }
 
-func (h *hook) ClearRepair(ctx context.Context, r metadata.RepairRow) error {
-	if h.f != nil && h.n == nil {
-		f := h.f
-		h.f = nil
-		f()
+func (h *repairHookDrive) ClearRepair(ctx context.Context, row metadata.RepairRow) error {
+	if h.callback != nil && h.verifications == nil {
+		callback := h.callback
+		h.callback = nil
+		callback()
 	}
-	return h.Drive.ClearRepair(ctx, r)
+	return h.Drive.ClearRepair(ctx, row)
 }
 
 // A shard is corrupted after a repair has verified it, and a read reports the damage before that
@@ -52,13 +54,13 @@ func TestDamageReportedDuringRepairStaysQueued(t *testing.T) {
 	w.Put("k", 175<<10) // 3 chunks x 4 shards
 	w.Heal()
 	id := w.DataOf("k")
-	in, _ := w.Store.Inspect(context.Background(), "bkt", "k", false)
-	var n atomic.Int32
-	by := map[uint16]node.Drive{}
-	f := func() {
-		for _, s := range in.Shards {
-			if s.Chunk == 0 && s.Index == 0 {
-				w.Flip(s.Drive, erasure.ShardID{Data: id, Chunk: 0, Index: 0}, 4096+17)
+	inspection, _ := w.Store.Inspect(context.Background(), "bkt", "k", false)
+	var verifications atomic.Int32
+	drives := map[uint16]node.Drive{}
+	callback := func() {
+		for _, shard := range inspection.Shards {
+			if shard.Chunk == 0 && shard.Index == 0 {
+				w.Flip(shard.Drive, erasure.ShardID{Data: id, Chunk: 0, Index: 0}, 4096+17)
 			}
 		}
 		obj, err := w.Store.Get(context.Background(), "bkt", "k", object.GetOptions{})
@@ -76,16 +78,16 @@ func TestDamageReportedDuringRepairStaysQueued(t *testing.T) {
 		}
 	}
 	for i := uint16(1); i <= 4; i++ {
-		d, _ := w.Shards(i)
-		by[i] = &hook{Drive: d, n: &n, at: 9, f: f}
+		drive, _ := w.Shards(i)
+		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 9, callback: callback}
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(by) })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	for i := uint16(1); i <= 4; i++ {
 		w.Ask(i, "k")
 	}
 	w.Heal()
-	if n.Load() < 9 {
-		t.Fatalf("%d shards were verified: nothing came between", n.Load())
+	if verifications.Load() < 9 {
+		t.Fatalf("test setup: only %d shards were verified, so the damage was never injected", verifications.Load())
 	}
 	for range 3 {
 		w.Heal()
@@ -96,92 +98,97 @@ func TestDamageReportedDuringRepairStaysQueued(t *testing.T) {
 // A new write arrives while a repair is verifying the previous state. The write is missing a shard,
 // and its gateway crashes before reporting that. The repair must not clear the new write's
 // unsettled mark.
-func TestAWriteDuringARepairIsNotSettledByIt(t *testing.T) {
+func TestRepairKeepsUnsettledMarkOfConcurrentWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.Put("k", 100)
 	w.Settle()
 	// Simulate a writer that crashed after its accepts, which leaves k with an unsettled mark but
 	// no repair row.
-	w.crashPut(t, "k", -1)
-	var n atomic.Int32
-	by := map[uint16]node.Drive{}
+	w.putAndCrash(t, "k", -1)
+	var verifications atomic.Int32
+	drives := map[uint16]node.Drive{}
 	for i := uint16(1); i <= 4; i++ {
-		d, _ := w.Shards(i)
-		by[i] = &hook{Drive: d, n: &n, at: 3, f: func() { w.crashPut(t, "k", 3) }}
+		drive, _ := w.Shards(i)
+		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 3,
+			callback: func() { w.putAndCrash(t, "k", 3) }}
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(by) })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	w.Heal()
 	w.Settle()
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 	for range 4 {
 		w.Heal()
 	}
 	w.Whole("k")
 }
 
-// crashPut simulates a writer that crashes before sending its decision. All members accept a small
-// object for key, and all except the member at position lacking persist their inline shard.
-func (w *world) crashPut(t *testing.T, key string, lacking int) {
+// putAndCrash simulates a writer that crashes before sending its decision. All members accept a
+// small object for key, and all except the member at position missingPos persist their inline
+// shard.
+func (w *world) putAndCrash(t *testing.T, key string, missingPos int) {
 	ctx := context.Background()
-	a := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}
-	g := w.Control.Present.Group(w.Control.Present.PartitionOf(1, a.Key))
-	body := bytes.Repeat([]byte("x"), 100)
-	data := metadata.Data{ID: erasure.NewDataID(), Profile: erasure.Profile{Data: 2, Parity: 2}, Size: int64(len(body))}
-	rows, err := erasure.EncodeInline(data.Profile, data.ID, body)
+	addr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}
+	group := w.Control.Present.Group(w.Control.Present.PartitionOf(1, addr.Key))
+	content := bytes.Repeat([]byte("x"), 100)
+	data := metadata.Data{ID: erasure.NewDataID(), Profile: erasure.Profile{Data: 2, Parity: 2}, Size: int64(len(content))}
+	rows, err := erasure.EncodeInline(data.Profile, data.ID, content)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := metadata.Ballot{Counter: uint64(w.Clock.Now().UnixMicro()) + uint64(crashPuts.Add(1)), Proposer: 77}
+	ballot := metadata.Ballot{Counter: uint64(w.Clock.Now().UnixMicro()) + uint64(crashedPutCount.Add(1)), Proposer: 77}
 	var prev *metadata.State
-	for pos, num := range g.Drives {
-		d, _ := w.Shards(num)
-		m := &metadata.PrepareRequest{Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: 1}, Address: a, Ballot: b}
-		if pos != lacking {
-			places := g.Places(data.Profile, 0, data.ID)
-			for j, p := range places {
-				if p == pos {
-					m.Persist = &metadata.Persist{Data: data, Index: uint8(j), Inline: rows[j]}
+	for pos, driveNum := range group.Drives {
+		drive, _ := w.Shards(driveNum)
+		request := &metadata.PrepareRequest{Header: metadata.Header{Drive: driveNum, Partition: group.Partition,
+			Epoch: group.Epoch, BucketEpoch: 1}, Address: addr, Ballot: ballot}
+		if pos != missingPos {
+			positions := group.Places(data.Profile, 0, data.ID)
+			for shardIndex, shardPos := range positions {
+				if shardPos == pos {
+					request.Persist = &metadata.Persist{Data: data, Index: uint8(shardIndex), Inline: rows[shardIndex]}
 				}
 			}
 		}
-		r, err := d.Prepare(ctx, m)
-		if err != nil || !r.Promised {
-			t.Fatal(err, r)
+		reply, err := drive.Prepare(ctx, request)
+		if err != nil || !reply.Promised {
+			t.Fatalf("the drive did not promise the ballot: reply %+v, error %v", reply, err)
 		}
-		if r.Row != nil {
-			prev = &r.Row.State
+		if reply.Row != nil {
+			prev = &reply.Row.State
 		}
 	}
-	s := metadata.State{ID: b, Current: &metadata.Version{Seq: 1, Kind: metadata.VersionObject, Data: &data, Size: data.Size, ETag: "e"}, NextSeq: 2}
+	state := metadata.State{ID: ballot, Current: &metadata.Version{Seq: 1, Kind: metadata.VersionObject, Data: &data,
+		Size: data.Size, ETag: "e"}, NextSeq: 2}
 	if prev != nil {
-		s.Prev, s.Index, s.Current.Seq, s.NextSeq = prev.ID, prev.Index+1, prev.NextSeq, prev.NextSeq+1
+		state.Prev, state.Index, state.Current.Seq, state.NextSeq = prev.ID, prev.Index+1, prev.NextSeq, prev.NextSeq+1
 		if prev.Current != nil && prev.Current.Data != nil {
-			s.Dead = append(s.Dead, metadata.DeadData{Data: *prev.Current.Data})
+			state.Dead = append(state.Dead, metadata.DeadData{Data: *prev.Current.Data})
 		}
 	}
-	for _, num := range g.Drives {
-		d, _ := w.Shards(num)
-		r, err := d.Accept(ctx, &metadata.AcceptRequest{Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: 1}, Address: a, Ballot: b, State: s})
-		if err != nil || !r.Accepted {
-			t.Fatal(err, r)
+	for _, driveNum := range group.Drives {
+		drive, _ := w.Shards(driveNum)
+		reply, err := drive.Accept(ctx, &metadata.AcceptRequest{Header: metadata.Header{Drive: driveNum,
+			Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: 1}, Address: addr, Ballot: ballot, State: state})
+		if err != nil || !reply.Accepted {
+			t.Fatalf("the drive did not accept the state: reply %+v, error %v", reply, err)
 		}
 	}
 }
 
-var crashPuts atomic.Int64
+var crashedPutCount atomic.Int64
 
 // A repair finds that a register has no state. Before the repair clears the old repair rows, a
 // write adds a new repair row, which must survive.
 func TestRepairOfEmptyRegisterKeepsNewRepairRow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
-	by := map[uint16]node.Drive{}
-	var once atomic.Bool
+	drives := map[uint16]node.Drive{}
+	var triggered atomic.Bool
 	for i := uint16(1); i <= 4; i++ {
-		d, _ := w.Shards(i)
-		by[i] = &hook{Drive: d, f: func() {
-			if once.Swap(true) {
+		drive, _ := w.Shards(i)
+		drives[i] = &repairHookDrive{Drive: drive, callback: func() {
+			if triggered.Swap(true) {
 				return
 			}
 			// Drive 3 misses the write and returns immediately.
@@ -191,7 +198,7 @@ func TestRepairOfEmptyRegisterKeepsNewRepairRow(t *testing.T) {
 			w.Settle()
 		}}
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(by) })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	for i := uint16(1); i <= 4; i++ {
 		w.Ask(i, "k")
 	}
@@ -200,10 +207,10 @@ func TestRepairOfEmptyRegisterKeepsNewRepairRow(t *testing.T) {
 	if err := w.Healer.Pass(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	if !once.Load() {
-		t.Fatal("no repair row was cleared: nothing came between")
+	if !triggered.Load() {
+		t.Fatal("test setup: no repair row was cleared, so the concurrent write never ran")
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 	for range 4 {
 		w.Heal()
 	}
@@ -224,50 +231,51 @@ func TestPartWithoutUploadIsCollected(t *testing.T) {
 	for i := uint16(1); i <= 4; i++ {
 		before[i] = w.ShardsOn(i)
 	}
-	up, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
+	upload, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.Store.PutPart(ctx, "bkt", "k", up.UploadID, 1, bytes.NewReader(make([]byte, 100)), object.PartOptions{Size: 100}); err != nil {
+	if _, err := w.Store.PutPart(ctx, "bkt", "k", upload.UploadID, 1, bytes.NewReader(make([]byte, 100)),
+		object.PartOptions{Size: 100}); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.Store.AbortUpload(ctx, "bkt", "k", up.UploadID); err != nil {
+	if err := w.Store.AbortUpload(ctx, "bkt", "k", upload.UploadID); err != nil {
 		t.Fatal(err)
 	}
-	raw, err := hex.DecodeString(up.UploadID)
+	raw, err := hex.DecodeString(upload.UploadID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ua := metadata.Address{Kind: metadata.KindUpload, Bucket: 1, Key: []byte("k"), Upload: metadata.UploadID(raw)}
-	g := w.Control.Present.Group(w.Control.Present.PartitionOf(1, ua.Key))
-	forgotten := func() bool {
-		v, err := w.Meta.Read(ctx, g, ua, metadata.ReadOptions{BucketEpoch: 1})
+	uploadAddr := metadata.Address{Kind: metadata.KindUpload, Bucket: 1, Key: []byte("k"), Upload: metadata.UploadID(raw)}
+	group := w.Control.Present.Group(w.Control.Present.PartitionOf(1, uploadAddr.Key))
+	tombstoneDropped := func() bool {
+		view, err := w.Meta.Read(ctx, group, uploadAddr, metadata.ReadOptions{BucketEpoch: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return v.State == nil
+		return view.State == nil
 	}
-	for i := 0; !forgotten(); i++ {
+	for i := 0; !tombstoneDropped(); i++ {
 		if i == 20 {
-			t.Fatal("the upload's register is never forgotten")
+			t.Fatal("the aborted upload's tombstone was not dropped after 20 passes")
 		}
 		w.Heal()
 		w.Clock.Pass(25 * time.Hour)
 		w.Upkeep()
 	}
-	a := ua
-	a.Kind, a.Part = metadata.KindPart, 2
-	body := bytes.Repeat([]byte("x"), 100)
+	addr := uploadAddr
+	addr.Kind, addr.Part = metadata.KindPart, 2
+	content := bytes.Repeat([]byte("x"), 100)
 	data := metadata.Data{ID: erasure.NewDataID(), Profile: erasure.Profile{Data: 2, Parity: 2}, Size: 100}
-	rows, err := erasure.EncodeInline(data.Profile, data.ID, body)
+	rows, err := erasure.EncodeInline(data.Profile, data.ID, content)
 	if err != nil {
 		t.Fatal(err)
 	}
 	persist := make([]*metadata.Persist, 4)
-	for j, pos := range g.Places(data.Profile, 0, data.ID) {
-		persist[pos] = &metadata.Persist{Data: data, Index: uint8(j), Inline: rows[j]}
+	for shardIndex, pos := range group.Places(data.Profile, 0, data.ID) {
+		persist[pos] = &metadata.Persist{Data: data, Index: uint8(shardIndex), Inline: rows[shardIndex]}
 	}
-	_, err = w.Meta.Update(ctx, g, a, metadata.Operation{ID: 5, BucketEpoch: 1, Persist: persist, Need: 3,
+	_, err = w.Meta.Update(ctx, group, addr, metadata.Operation{ID: 5, BucketEpoch: 1, Persist: persist, Need: 3,
 		Apply: func(base *metadata.State, _ []metadata.Version) (*metadata.Change, error) {
 			return &metadata.Change{Current: &metadata.Version{Seq: 1, Kind: metadata.VersionPart, Data: &data, Size: 100, ETag: "e"}, NextSeq: 2}, nil
 		}})
@@ -283,8 +291,8 @@ func TestPartWithoutUploadIsCollected(t *testing.T) {
 		w.Upkeep()
 	}
 	for i := uint16(1); i <= 4; i++ {
-		if n := w.ShardsOn(i); n != before[i] {
-			t.Errorf("drive %d has %d shards, want %d", i, n, before[i])
+		if count := w.ShardsOn(i); count != before[i] {
+			t.Errorf("drive %d has %d shards, want %d", i, count, before[i])
 		}
 	}
 	w.Reads("k", want)
@@ -295,20 +303,20 @@ func TestWriteDuringRepairIsNotAFailure(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Put("k", 175<<10)
 	w.Heal()
-	d, _ := w.Shards(1)
-	overwriting := &hook{Drive: d, n: new(atomic.Int32), at: 1, f: func() {
+	drive, _ := w.Shards(1)
+	overwriting := &repairHookDrive{Drive: drive, verifications: new(atomic.Int32), triggerAt: 1, callback: func() {
 		w.Put("k", 100)
 		w.Settle()
 	}}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{1: overwriting}) })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: overwriting}) })
 	w.Ask(1, "k")
 	w.Heal()
-	if s := w.Healer.Status(); s.State != health.StateWorking || s.Backlog != 1 || s.Failed != 0 {
-		t.Errorf("the status is %+v, want working with one pending repair and no failure", s)
+	if status := w.Healer.Status(); status.State != health.StateWorking || status.Backlog != 1 || status.Failed != 0 {
+		t.Errorf("the status is %+v, want working with one pending repair and no failure", status)
 	}
 	w.Heal()
-	if n := w.Healer.Status().Backlog; n != 0 {
-		t.Errorf("%d repairs are pending after the retry, want 0", n)
+	if count := w.Healer.Status().Backlog; count != 0 {
+		t.Errorf("%d repairs are pending after the retry, want 0", count)
 	}
 	w.Whole("k")
 }

@@ -7,18 +7,18 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-func TestFullIsFoundAmongOtherErrors(t *testing.T) {
-	full1 := errs.E("disk", errs.Full, "drive is full")
-	other := errs.E("disk", errs.Drive, "gone")
-	for _, c := range []struct {
+func TestDriveFullErrorIsFoundInJoinedErrors(t *testing.T) {
+	fullErr := errs.E("disk", errs.Full, "drive is full")
+	other := errs.E("disk", errs.Drive, "the drive has failed")
+	for _, tc := range []struct {
 		err  error
 		want bool
 	}{
-		{nil, false}, {other, false}, {full1, true}, {errs.Wrap("x", full1), true}, {errs.As("x", errs.Drive, full1), true},
-		{errs.Wrap("x", errors.Join(other, errs.Wrap("y", full1))), true}, {errors.Join(other, other), false},
+		{nil, false}, {other, false}, {fullErr, true}, {errs.Wrap("x", fullErr), true}, {errs.As("x", errs.Drive, fullErr), true},
+		{errs.Wrap("x", errors.Join(other, errs.Wrap("y", fullErr))), true}, {errors.Join(other, other), false},
 	} {
-		if got := isDriveFull(c.err); got != c.want {
-			t.Errorf("%v: %v", c.err, got)
+		if got := isDriveFull(tc.err); got != tc.want {
+			t.Errorf("isDriveFull(%v) = %v, want %v", tc.err, got, tc.want)
 		}
 	}
 }

@@ -8,13 +8,13 @@ import (
 
 // These declarations export internals for this package's tests.
 
-const Changed = changedConcurrently
+const ChangedConcurrently = changedConcurrently
 
-const FirstPause = minBackoff
+const MinBackoff = minBackoff
 
-const SettlesWithin = settleTimeout
+const SettleTimeout = settleTimeout
 
-const Whole = fullyRepaired
+const FullyRepaired = fullyRepaired
 
 type Task = repairTask
 
@@ -22,24 +22,26 @@ func TaskOf(addr metadata.Address) *repairTask {
 	return &repairTask{Addr: addr, Key: string(addr.AppendTo(nil))}
 }
 
-func (p *Passes) Gather(ctx context.Context) ([]*repairTask, error) { return p.readWorkLists(ctx) }
+func (p *Passes) ReadWorkLists(ctx context.Context) ([]*repairTask, error) {
+	return p.readWorkLists(ctx)
+}
 
-func (r *Repairs) Register(ctx context.Context, task *repairTask) (repairOutcome, error) {
+func (r *Repairs) RepairRegister(ctx context.Context, task *repairTask) (repairOutcome, error) {
 	return r.repairRegister(ctx, task)
 }
 
-// Remember sets the limit on tracked tombstones.
-func (t *Tombs) Remember(limit int) { t.maxCandidates = limit }
+// SetMaxCandidates sets the limit on tracked tombstones.
+func (t *Tombs) SetMaxCandidates(limit int) { t.maxCandidates = limit }
 
-// Remembered returns the number of tracked tombstones.
-func (t *Tombs) Remembered() int {
+// CandidateCount returns the number of tracked tombstones.
+func (t *Tombs) CandidateCount() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.candidates)
 }
 
-// Order returns the keys of the tasks in the order in which a pass starts them.
-func Order(tasks []*repairTask) (keys []string) {
+// TaskOrder returns the keys of the tasks in the order in which a pass starts them.
+func TaskOrder(tasks []*repairTask) (keys []string) {
 	for _, task := range newTaskQueue(tasks).unmeasured {
 		keys = append(keys, string(task.Addr.Key))
 	}
@@ -47,4 +49,4 @@ func Order(tasks []*repairTask) (keys []string) {
 }
 
 // SetRetryLimit sets how many skipped shards of each kind are listed per drive.
-func (o *Orphans) SetRetryLimit(n int) { o.retryLimit = n }
+func (o *Orphans) SetRetryLimit(limit int) { o.retryLimit = limit }

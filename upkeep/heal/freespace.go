@@ -38,8 +38,8 @@ func (p *Passes) pollFreeSpace(ctx context.Context, local []node.Drive) {
 	defer p.mu.Unlock()
 	space := &p.freeSpace
 	space.retryDue = space.retryDue || space.repairHitFull && len(full) == 0
-	for num := range space.fullDrives {
-		space.retryDue = space.retryDue || !full[num]
+	for driveNum := range space.fullDrives {
+		space.retryDue = space.retryDue || !full[driveNum]
 	}
 	space.repairHitFull, space.fullDrives = space.repairHitFull && ctx.Err() != nil, full
 	now := p.Now()

@@ -15,36 +15,36 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// narrow is a drive that rejects new shards while full is set.
-type narrow struct {
+// fullDrive is a drive that rejects new shards while full is set.
+type fullDrive struct {
 	node.Drive
-	full    atomic.Bool
-	refused atomic.Int64
+	full     atomic.Bool
+	rejected atomic.Int64
 }
 
-func (d *narrow) room() error {
+func (d *fullDrive) checkSpace() error {
 	if d.full.Load() {
-		d.refused.Add(1)
+		d.rejected.Add(1)
 		return errs.E("disk", errs.Full, "drive is full")
 	}
 	return nil
 }
 
-func (d *narrow) CreateShard(ctx context.Context, s disk.ShardSpec) (disk.ShardWriter, error) {
-	if err := d.room(); err != nil {
+func (d *fullDrive) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.ShardWriter, error) {
+	if err := d.checkSpace(); err != nil {
 		return nil, err
 	}
-	return d.Drive.CreateShard(ctx, s)
+	return d.Drive.CreateShard(ctx, spec)
 }
 
-func (d *narrow) PersistShard(ctx context.Context, a metadata.Address, s *metadata.Persist) error {
-	if err := d.room(); err != nil {
+func (d *fullDrive) PersistShard(ctx context.Context, addr metadata.Address, persist *metadata.Persist) error {
+	if err := d.checkSpace(); err != nil {
 		return err
 	}
-	return d.Drive.PersistShard(ctx, a, s)
+	return d.Drive.PersistShard(ctx, addr, persist)
 }
 
-func (d *narrow) Info() disk.DriveInfo {
+func (d *fullDrive) Info() disk.DriveInfo {
 	if d.full.Load() {
 		return disk.DriveInfo{State: disk.StateFull}
 	}
@@ -57,41 +57,41 @@ func TestRepairsResumeWhenDriveHasFreeSpace(t *testing.T) {
 	w.Put("small", 100)
 	w.Put("large", 75<<10)
 	w.Heal()
-	d, _ := w.Shards(1)
-	tight := &narrow{Drive: d}
-	tight.full.Store(true)
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{1: tight}) })
-	others := w.Healer.Config.Local
-	w.Rewire(func(c *upkeep.Config) {
-		c.Local = func() []node.Drive {
-			list := others()
+	drive, _ := w.Shards(1)
+	limited := &fullDrive{Drive: drive}
+	limited.full.Store(true)
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: limited}) })
+	localDrives := w.Healer.Config.Local
+	w.Rewire(func(config *upkeep.Config) {
+		config.Local = func() []node.Drive {
+			list := localDrives()
 			for i := range list {
 				if list[i].Num() == 1 {
-					list[i] = tight
+					list[i] = limited
 				}
 			}
 			return list
 		}
 	})
-	for _, k := range []string{"small", "large"} {
-		w.Vanish(1, k)
-		w.Ask(2, k)
+	for _, key := range []string{"small", "large"} {
+		w.Vanish(1, key)
+		w.Ask(2, key)
 	}
 	for range 60 {
-		w.pass(10 * time.Second)
+		w.runPassAfter(10 * time.Second)
 	}
-	if s := w.Healer.Status(); s.State != health.StateDegraded || s.Backlog != 2 {
-		t.Fatalf("while the drive is full: %+v", s)
+	if status := w.Healer.Status(); status.State != health.StateDegraded || status.Backlog != 2 {
+		t.Fatalf("while the drive is full, the status is %+v, want degraded with a backlog of 2", status)
 	}
-	if n := tight.refused.Load(); n < 2 || n > 2*12 {
-		t.Errorf("the full drive was asked %d times in ten minutes", n)
+	if count := limited.rejected.Load(); count < 2 || count > 2*12 {
+		t.Errorf("the full drive received %d writes in ten minutes, want 2 to 24", count)
 	}
-	tight.full.Store(false)
-	w.pass(10 * time.Second)
+	limited.full.Store(false)
+	w.runPassAfter(10 * time.Second)
 	w.Whole("small")
 	w.Whole("large")
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 }
 
@@ -103,11 +103,11 @@ func TestBackoffEndsWhenDriveReturns(t *testing.T) {
 	w.Down[3].Store(true)
 	w.Ask(1, "k")
 	for range 30 {
-		w.pass(10 * time.Second)
+		w.runPassAfter(10 * time.Second)
 	}
 	w.Down[3].Store(false) // The drive comes back online without a call to Returned.
-	w.pass(time.Second)
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	w.runPassAfter(time.Second)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 }

@@ -91,9 +91,9 @@ func (g *Garbage) deleteDeadData(ctx context.Context, row *metadata.GarbageRow) 
 		if chunkIndex > 0 {
 			chunkGroup = layout.Group(layout.ChunkPartition(row.Dead.Data.ID, chunkIndex, group.Partition))
 		}
-		for _, num := range work.Holders(chunkGroup) {
-			drive, ok := g.Drive(num)
-			if _, inLayout := layout.Drive(num); !inLayout || g.Retired(num) {
+		for _, driveNum := range work.Holders(chunkGroup) {
+			drive, ok := g.Drive(driveNum)
+			if _, inLayout := layout.Drive(driveNum); !inLayout || g.Retired(driveNum) {
 				continue // a current or previous member that is permanently lost
 			}
 			if !ok {

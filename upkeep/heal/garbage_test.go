@@ -9,38 +9,38 @@ import (
 )
 
 // The table of grace periods must evict unused entries. If another process deletes some data, this
-// process never queries that data ID again and never calls forget for it.
+// process never queries that data ID again and never calls recordDeletion for it.
 func TestGraceTableIsBounded(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
-	h := NewGarbage(&work.Env{Now: func() time.Time { return now }, Grace: time.Minute})
-	h.maxTracked = 3
+	garbage := NewGarbage(&work.Env{Now: func() time.Time { return now }, Grace: time.Minute})
+	garbage.maxTracked = 3
 	ids := make([]erasure.DataID, 5)
 	for i := range ids {
 		ids[i] = erasure.NewDataID()
-		if h.graceExpired(ids[i]) {
-			t.Fatal("a grace was over at once")
+		if garbage.graceExpired(ids[i]) {
+			t.Fatal("the grace period of new data expired immediately")
 		}
 	}
-	now = now.Add(h.Grace)
+	now = now.Add(garbage.Grace)
 	for i, id := range ids {
-		if over := h.graceExpired(id); over != (i < 3) {
-			t.Errorf("body %d of 5, with room for 3: its grace is over: %v", i, over)
+		if expired := garbage.graceExpired(id); expired != (i < 3) {
+			t.Errorf("data ID %d of 5: grace period expired = %v, want true only for the 3 IDs that fit in the table", i, expired)
 		}
 	}
 	for range 4 { // only the first ID is queried
 		now = now.Add(graceIdleTimeout / 2)
-		if !h.graceExpired(ids[0]) {
-			t.Error("the grace of what is asked for began anew")
+		if !garbage.graceExpired(ids[0]) {
+			t.Error("the grace period of a regularly queried data ID restarted")
 		}
 	}
-	if h.graceExpired(ids[4]) {
-		t.Error("a grace was over at once")
+	if garbage.graceExpired(ids[4]) {
+		t.Error("the grace period of new data expired immediately")
 	}
-	if n := len(h.gracePeriods); n != 2 {
-		t.Errorf("%d bodies are remembered, two are asked for", n)
+	if count := len(garbage.gracePeriods); count != 2 {
+		t.Errorf("%d data IDs are tracked, want only the 2 that are still queried", count)
 	}
-	now = now.Add(h.Grace)
-	if !h.graceExpired(ids[4]) {
-		t.Error("the grace of what there is room for now does not end")
+	now = now.Add(garbage.Grace)
+	if !garbage.graceExpired(ids[4]) {
+		t.Error("the grace period of a data ID does not expire although the table now has space for it")
 	}
 }

@@ -14,40 +14,44 @@ import (
 	"github.com/ostraka/ostraka/upkeep"
 )
 
-// hung is a drive whose VerifyShard or CreateShard calls block until release is closed, regardless
-// of their context.
-type hung struct {
+// hungDrive is a drive whose VerifyShard or CreateShard calls block until release is closed,
+// regardless of their context.
+type hungDrive struct {
 	node.Drive
-	verify, create bool
-	release        chan struct{}
-	calls          atomic.Int32
+	hangInVerify, hangInCreate bool
+	release                    chan struct{}
+	hungCalls                  atomic.Int32
 }
 
-func (d *hung) wait(hangs bool) {
+func (d *hungDrive) hangIf(hangs bool) {
 	if hangs {
-		d.calls.Add(1)
+		d.hungCalls.Add(1)
 		<-d.release
 	}
 }
 
-func (d *hung) VerifyShard(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
-	d.wait(d.verify)
-	return d.Drive.VerifyShard(ctx, c, index, throttle)
+func (d *hungDrive) VerifyShard(
+	ctx context.Context, chunk erasure.Chunk, index int, throttle func(context.Context, int) error,
+) error {
+	d.hangIf(d.hangInVerify)
+	return d.Drive.VerifyShard(ctx, chunk, index, throttle)
 }
 
-func (d *hung) CreateShard(ctx context.Context, s disk.ShardSpec) (disk.ShardWriter, error) {
-	d.wait(d.create)
-	return d.Drive.CreateShard(ctx, s)
+func (d *hungDrive) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.ShardWriter, error) {
+	d.hangIf(d.hangInCreate)
+	return d.Drive.CreateShard(ctx, spec)
 }
 
-// lose deletes the shards of key from a drive without changing the record, and queues a repair.
-func (w *world) lose(num uint16, key string) {
+// deleteShardsAndQueueRepair deletes the shards of key from a drive without changing the record,
+// and queues a repair.
+func (w *world) deleteShardsAndQueueRepair(driveNum uint16, key string) {
 	w.T.Helper()
-	d, _ := w.Shards(num)
-	stranger := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
+	drive, _ := w.Shards(driveNum)
+	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
 	id := w.DataOf(key)
 	for chunk := range uint32(2) {
-		if err := d.DeleteShard(context.Background(), stranger, id, chunk, metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
+		if err := drive.DeleteShard(context.Background(), unrelatedAddr, id, chunk,
+			metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
 			w.T.Fatal(err)
 		}
 	}
@@ -55,36 +59,36 @@ func (w *world) lose(num uint16, key string) {
 }
 
 func TestDriveThatHangsDoesNotStopRepairs(t *testing.T) {
-	for name, d := range map[string]*hung{"while it verifies": {verify: true}, "while it begins a shard": {create: true}} {
+	for name, d := range map[string]*hungDrive{"in VerifyShard": {hangInVerify: true}, "in CreateShard": {hangInCreate: true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, object.Unversioned)
 				keys := []string{"a", "b", "c", "d", "e", "f"}
-				for _, k := range keys {
-					w.Put(k, 75<<10)
+				for _, key := range keys {
+					w.Put(key, 75<<10)
 				}
 				w.Heal()
-				for _, k := range keys {
-					w.lose(2, k)
-					if d.create {
-						w.lose(1, k)
+				for _, key := range keys {
+					w.deleteShardsAndQueueRepair(2, key)
+					if d.hangInCreate {
+						w.deleteShardsAndQueueRepair(1, key)
 					}
 				}
 				d.Drive, _ = w.Shards(1)
 				d.release = make(chan struct{})
-				w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{1: d}) })
+				w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: d}) })
 				before := w.Healer.Progress().Shards
 				for range 3 {
 					w.Heal()
 				}
-				if n := w.Healer.Progress().Shards - before; n < int64(len(keys)) {
-					t.Errorf("%d shards were written beside the drive that hangs: %+v", n, w.Healer.Progress())
+				if count := w.Healer.Progress().Shards - before; count < int64(len(keys)) {
+					t.Errorf("only %d shards were repaired on other drives while one drive hung, want one per key; progress: %+v", count, w.Healer.Progress())
 				}
-				if n := d.calls.Load(); n > int32(w.Healer.Config.Concurrency) {
-					t.Errorf("%d calls hang in the drive", n)
+				if count := d.hungCalls.Load(); count > int32(w.Healer.Config.Concurrency) {
+					t.Errorf("%d calls are blocked in the hung drive, want no more than the repair concurrency", count)
 				}
 				if w.Repairs() < len(keys) {
-					t.Errorf("%d repair rows are left while the drive hangs", w.Repairs())
+					t.Errorf("only %d repair rows remain while the drive hangs, want at least one per key", w.Repairs())
 				}
 				close(d.release)
 				if err := w.Healer.Wait(context.Background()); err != nil {
@@ -93,11 +97,11 @@ func TestDriveThatHangsDoesNotStopRepairs(t *testing.T) {
 				for range 2 {
 					w.Heal()
 				}
-				for _, k := range keys {
-					w.Whole(k)
+				for _, key := range keys {
+					w.Whole(key)
 				}
-				if n := w.Repairs(); n != 0 {
-					t.Errorf("%d repair rows are left: %+v", n, w.Healer.Progress())
+				if count := w.Repairs(); count != 0 {
+					t.Errorf("%d repair rows remain, want 0; progress: %+v", count, w.Healer.Progress())
 				}
 			})
 		})

@@ -33,38 +33,39 @@ func TestDriveIsRepairedAfterOutage(t *testing.T) {
 	}
 	w.Heal()
 	if w.Repairs() == 0 {
-		t.Fatal("nothing is to be repaired while a drive is away")
+		t.Fatal("no repair was queued for the writes that the offline drive missed")
 	}
 	w.Down[1].Store(false)
 	w.Heal()
 	w.Heal()
-	for key, b := range want {
+	for key, content := range want {
 		w.Whole(key)
 		// After the repair, every object must be readable from any two drives.
 		for i := 1; i <= 4; i++ {
-			for j := 1; j < i; j++ {
+			for other := 1; other < i; other++ {
 				w.Down[i].Store(true)
-				w.Down[j].Store(true)
+				w.Down[other].Store(true)
 				obj, err := w.Store.Get(ctx, "bkt", key, object.GetOptions{})
 				if err != nil {
-					t.Fatalf("%s without drives %d and %d: %v", key, i, j, err)
+					t.Fatalf("failed to get %s with drives %d and %d offline: %v", key, i, other, err)
 				}
 				var got bytes.Buffer
 				_, err = obj.WriteTo(&got)
 				obj.Close()
-				if err != nil || !bytes.Equal(got.Bytes(), b) {
-					t.Fatalf("%s without drives %d and %d: %d bytes, %v", key, i, j, got.Len(), err)
+				if err != nil || !bytes.Equal(got.Bytes(), content) {
+					t.Fatalf("object %s has the wrong content with drives %d and %d offline: read %d bytes (error: %v)",
+						key, i, other, got.Len(), err)
 				}
 				w.Down[i].Store(false)
-				w.Down[j].Store(false)
+				w.Down[other].Store(false)
 			}
 		}
 	}
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left: %+v", n, w.Healer.Progress())
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0; progress: %+v", count, w.Healer.Progress())
 	}
-	if p := w.Healer.Progress(); p.Shards == 0 || p.Repaired == 0 || p.Failed != 0 {
-		t.Errorf("progress: %+v", p)
+	if progress := w.Healer.Progress(); progress.Shards == 0 || progress.Repaired == 0 || progress.Failed != 0 {
+		t.Errorf("the progress is %+v, want rebuilt shards, repaired records and no failures", progress)
 	}
 }
 
@@ -74,26 +75,27 @@ func TestDamagedShardsFoundByReadsAreRepaired(t *testing.T) {
 	ctx := context.Background()
 	w.Put("k", 175<<10)
 	w.Heal()
-	in, err := w.Store.Inspect(ctx, "bkt", "k", false)
+	inspection, err := w.Store.Inspect(ctx, "bkt", "k", false)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// Delete one shard of each chunk without changing the object's record.
-	id, err := erasure.ParseDataID(in.DataID)
+	id, err := erasure.ParseDataID(inspection.DataID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	stranger := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
-	for _, s := range in.Shards {
-		if s.Index != 0 {
+	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
+	for _, shard := range inspection.Shards {
+		if shard.Index != 0 {
 			continue
 		}
-		d, _ := w.Shards(s.Drive)
-		if err := d.DeleteShard(ctx, stranger, id, uint32(s.Chunk), metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
+		drive, _ := w.Shards(shard.Drive)
+		if err := drive.DeleteShard(ctx, unrelatedAddr, id, uint32(shard.Chunk),
+			metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := d.StatShard(ctx, erasure.ShardID{Data: id, Chunk: uint32(s.Chunk)}); !errs.Is(err, errs.NotFound) {
-			t.Fatalf("the shard is still there: %v", err)
+		if _, err := drive.StatShard(ctx, erasure.ShardID{Data: id, Chunk: uint32(shard.Chunk)}); !errs.Is(err, errs.NotFound) {
+			t.Fatalf("StatShard of the deleted shard returned %v, want NotFound", err)
 		}
 	}
 	obj, err := w.Store.Get(ctx, "bkt", "k", object.GetOptions{})
@@ -102,36 +104,37 @@ func TestDamagedShardsFoundByReadsAreRepaired(t *testing.T) {
 	}
 	var got bytes.Buffer
 	if _, err := obj.WriteTo(&got); err != nil || got.Len() != 175<<10 {
-		t.Fatalf("degraded get: %d bytes, %v", got.Len(), err)
+		t.Fatalf("the degraded read returned %d bytes, want the whole object (error: %v)", got.Len(), err)
 	}
 	obj.Close()
 	if err := w.Store.Flush(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if w.Repairs() == 0 {
-		t.Fatal("the read left no repair row")
+		t.Fatal("the degraded read did not queue a repair")
 	}
 	w.Heal()
 	w.Whole("k")
 }
 
-func TestReplacedMultipartObjectLeavesNothing(t *testing.T) {
+func TestReplacedMultipartObjectIsFullyCollected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	ctx := context.Background()
-	up, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
+	upload, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var list []object.CompletedPart
 	for i, size := range []int{150 << 10, 100, 75 << 10} {
-		p, err := w.Store.PutPart(ctx, "bkt", "k", up.UploadID, i+1, bytes.NewReader(make([]byte, size)), object.PartOptions{Size: int64(size)})
+		part, err := w.Store.PutPart(ctx, "bkt", "k", upload.UploadID, i+1, bytes.NewReader(make([]byte, size)),
+			object.PartOptions{Size: int64(size)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		list = append(list, object.CompletedPart{Number: i + 1, ETag: p.ETag})
+		list = append(list, object.CompletedPart{Number: i + 1, ETag: part.ETag})
 	}
-	if _, err := w.Store.CompleteUpload(ctx, "bkt", "k", up.UploadID, list, object.CompleteOptions{}); err != nil {
+	if _, err := w.Store.CompleteUpload(ctx, "bkt", "k", upload.UploadID, list, object.CompleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	w.Settle()
@@ -141,43 +144,43 @@ func TestReplacedMultipartObjectLeavesNothing(t *testing.T) {
 		w.Heal()
 	}
 	w.Whole("k")
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left: %+v", n, w.Healer.Progress())
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0; progress: %+v", count, w.Healer.Progress())
 	}
 	// Each drive's sweeper deletes the shards on its own garbage list. So besides the new data, a
 	// drive may still have only single-chunk data that is on that list.
 	for num := range w.Down {
-		d, ok := w.Shards(uint16(num))
+		drive, ok := w.Shards(uint16(num))
 		if !ok {
 			continue
 		}
-		rows, err := d.ShardRows(ctx, erasure.DataID{}, 0, 1000)
+		rows, err := drive.ShardRows(ctx, erasure.DataID{}, 0, 1000)
 		if err != nil {
 			t.Fatal(err)
 		}
-		garbage, err := d.Garbage(ctx, w.Clock.Now().Add(time.Hour), 1000)
+		garbage, err := drive.Garbage(ctx, w.Clock.Now().Add(time.Hour), 1000)
 		if err != nil {
 			t.Fatal(err)
 		}
 		listed := map[erasure.DataID]bool{}
-		for _, g := range garbage {
-			listed[g.Dead.Data.ID] = true
+		for _, garbageRow := range garbage {
+			listed[garbageRow.Dead.Data.ID] = true
 		}
-		in, err := w.Store.Inspect(ctx, "bkt", "k", false)
+		inspection, err := w.Store.Inspect(ctx, "bkt", "k", false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, r := range rows {
-			if r.ID.Chunk > 0 {
-				t.Errorf("drive %d still has %v", num, r.ID)
+		for _, row := range rows {
+			if row.ID.Chunk > 0 {
+				t.Errorf("drive %d still has shard %v of the overwritten object", num, row.ID)
 			}
-			if r.ID.Data.String() != in.DataID && !listed[r.ID.Data] {
-				t.Errorf("drive %d has %v, which nothing lists", num, r.ID)
+			if row.ID.Data.String() != inspection.DataID && !listed[row.ID.Data] {
+				t.Errorf("drive %d has shard %v, which is neither referenced nor on the garbage list", num, row.ID)
 			}
 		}
 	}
-	if p := w.Healer.Progress(); p.Removed == 0 {
-		t.Errorf("progress: %+v", p)
+	if progress := w.Healer.Progress(); progress.Removed == 0 {
+		t.Errorf("the progress is %+v, want some dead data to be removed", progress)
 	}
 }
 
@@ -195,22 +198,22 @@ func TestCrashBetweenAcceptAndDecision(t *testing.T) {
 	}
 	w.Whole("k")
 	for num := range w.Down {
-		d, ok := w.Shards(uint16(num))
+		drive, ok := w.Shards(uint16(num))
 		if !ok {
 			continue
 		}
-		left, err := d.Unsettled(ctx, nil, 1000)
-		if err != nil || len(left) != 0 {
-			t.Errorf("drive %d: unsettled %v, %v", num, left, err)
+		marks, err := drive.Unsettled(ctx, nil, 1000)
+		if err != nil || len(marks) != 0 {
+			t.Errorf("drive %d has the unsettled marks %v, want none (error: %v)", num, marks, err)
 		}
 	}
 	versions, err := w.Store.ListVersions(ctx, "bkt", object.ListVersionsOptions{Limit: 10})
 	if err != nil || len(versions.Versions) != 3 {
-		t.Fatalf("versions: %+v, %v", versions, err)
+		t.Fatalf("ListVersions returned %+v, want 3 versions (error: %v)", versions, err)
 	}
 }
 
-func TestOrphansAreRemovedAndNothingElse(t *testing.T) {
+func TestOrphanCollectionKeepsReferencedShards(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Enabled)
 	ctx := context.Background()
@@ -220,45 +223,46 @@ func TestOrphansAreRemovedAndNothingElse(t *testing.T) {
 	// Simulate a gateway that crashed after persisting shards for k. It leaves inline shards and a
 	// chunk other than chunk 0.
 	addr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("k")}
-	g := w.Control.Present.Group(w.Control.Present.PartitionOf(1, addr.Key))
-	body := []byte("never named")
-	dead := metadata.Data{ID: erasure.NewDataID(), Profile: erasure.Profile{Data: 2, Parity: 2}, Size: int64(len(body))}
-	rows, err := erasure.EncodeInline(dead.Profile, dead.ID, body)
+	group := w.Control.Present.Group(w.Control.Present.PartitionOf(1, addr.Key))
+	content := []byte("never named")
+	orphan := metadata.Data{ID: erasure.NewDataID(), Profile: erasure.Profile{Data: 2, Parity: 2}, Size: int64(len(content))}
+	rows, err := erasure.EncodeInline(orphan.Profile, orphan.ID, content)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for pos, num := range g.Drives {
-		d, _ := w.Shards(num)
-		if err := d.PersistShard(ctx, addr, &metadata.Persist{Data: dead, Index: uint8(pos), Inline: rows[pos]}); err != nil {
+	for pos, driveNum := range group.Drives {
+		drive, _ := w.Shards(driveNum)
+		if err := drive.PersistShard(ctx, addr,
+			&metadata.Persist{Data: orphan, Index: uint8(pos), Inline: rows[pos]}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n, err := w.Healer.Orphans(ctx, time.Hour); err != nil || n != 0 {
-		t.Fatalf("young orphans: %d, %v", n, err)
+	if count, err := w.Healer.Orphans(ctx, time.Hour); err != nil || count != 0 {
+		t.Fatalf("collected %d orphans before their minimum age, want 0 (error: %v)", count, err)
 	}
 	w.Clock.Pass(2 * time.Hour)
-	if n, err := w.Healer.Orphans(ctx, time.Hour); err != nil || n != 1 {
-		t.Fatalf("old orphans: %d, %v", n, err)
+	if count, err := w.Healer.Orphans(ctx, time.Hour); err != nil || count != 1 {
+		t.Fatalf("collected %d orphans after their minimum age, want 1 (error: %v)", count, err)
 	}
-	for _, num := range g.Drives {
-		d, _ := w.Shards(num)
-		if _, err := d.InlineShard(ctx, dead.ID); !errs.Is(err, errs.NotFound) {
-			t.Errorf("drive %d still has the orphan: %v", num, err)
+	for _, driveNum := range group.Drives {
+		drive, _ := w.Shards(driveNum)
+		if _, err := drive.InlineShard(ctx, orphan.ID); !errs.Is(err, errs.NotFound) {
+			t.Errorf("reading the collected orphan from drive %d returned %v, want NotFound", driveNum, err)
 		}
 	}
 	w.Whole("k")
 	versions, err := w.Store.ListVersions(ctx, "bkt", object.ListVersionsOptions{Limit: 10})
 	if err != nil || len(versions.Versions) != 2 {
-		t.Fatalf("versions: %+v, %v", versions, err)
+		t.Fatalf("ListVersions returned %+v, want 2 versions (error: %v)", versions, err)
 	}
-	for _, v := range versions.Versions {
-		obj, err := w.Store.Get(ctx, "bkt", "k", object.GetOptions{VersionID: &v.VersionID})
+	for _, version := range versions.Versions {
+		obj, err := w.Store.Get(ctx, "bkt", "k", object.GetOptions{VersionID: &version.VersionID})
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got bytes.Buffer
-		if _, err := obj.WriteTo(&got); err != nil || int64(got.Len()) != v.Size {
-			t.Errorf("version %s: %d bytes, %v", v.VersionID, got.Len(), err)
+		if _, err := obj.WriteTo(&got); err != nil || int64(got.Len()) != version.Size {
+			t.Errorf("reading version %s returned %d bytes, want its full size (error: %v)", version.VersionID, got.Len(), err)
 		}
 		obj.Close()
 	}
@@ -272,40 +276,41 @@ func TestDamageInEveryShardIsRepairedStripeByStripe(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		// If true, two drives are offline, so repair is impossible and must not destroy any data.
-		away   bool
-		shards int
-	}{{"all here", false, 4}, {"three of four", false, 3}, {"two away", true, 2}} {
+		twoOffline    bool
+		damagedShards int
+	}{{"all four damaged", false, 4}, {"three of four damaged", false, 3}, {"two drives offline", true, 2}} {
 		t.Run(tc.name, func(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
 			ctx := context.Background()
-			old := w.Store
+			originalStore := w.Store
 			w.Store = objecttest.Named{Store: object.New(object.Config{Control: w.Control, Drives: w, Meta: w.Meta, Now: w.Clock.Now, CacheBytes: -1})}
-			defer func() { w.Store = old }()
-			defer func(s objecttest.Named) {
-				if err := s.Close(ctx); err != nil {
+			defer func() { w.Store = originalStore }()
+			defer func(store objecttest.Named) {
+				if err := store.Close(ctx); err != nil {
 					t.Error(err)
 				}
 			}(w.Store)
 			want := w.Put("k", 8*erasure.BlockSize) // four stripes of two blocks
-			in, err := w.Store.Inspect(ctx, "bkt", "k", false)
+			inspection, err := w.Store.Inspect(ctx, "bkt", "k", false)
 			if err != nil {
 				t.Fatal(err)
 			}
-			id, err := erasure.ParseDataID(in.DataID)
+			id, err := erasure.ParseDataID(inspection.DataID)
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, s := range in.Shards {
-				if s.Index < tc.shards {
-					w.Flip(s.Drive, erasure.ShardID{Data: id, Index: uint8(s.Index)}, 4096+int64(s.Index)*erasure.BlockSize+17)
-				} else if tc.away {
-					w.Down[s.Drive].Store(true)
+			for _, shard := range inspection.Shards {
+				if shard.Index < tc.damagedShards {
+					w.Flip(shard.Drive, erasure.ShardID{Data: id, Index: uint8(shard.Index)},
+						4096+int64(shard.Index)*erasure.BlockSize+17)
+				} else if tc.twoOffline {
+					w.Down[shard.Drive].Store(true)
 				}
 			}
 			row := metadata.RepairRow{Address: metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("k")}, Positions: []uint8{0}}
-			for _, d := range w.Healer.Config.Local() {
+			for _, drive := range w.Healer.Config.Local() {
 				row.Partition = w.Control.Present.PartitionOf(1, []byte("k"))
-				if err := d.AddRepair(ctx, row); err != nil {
+				if err := drive.AddRepair(ctx, row); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -322,7 +327,7 @@ func TestDamageInEveryShardIsRepairedStripeByStripe(t *testing.T) {
 				defer obj.Close()
 				var got bytes.Buffer
 				if _, err := obj.WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
-					t.Fatalf("%d bytes, %v", got.Len(), err)
+					t.Fatalf("the object has the wrong content: read %d bytes (error: %v)", got.Len(), err)
 				}
 			}
 			read()
@@ -351,20 +356,20 @@ func TestDeletedBucketLeavesNoLargeObjects(t *testing.T) {
 	for range 4 {
 		w.Heal()
 	}
-	for _, d := range w.Healer.Config.Local() {
-		rows, err := d.ShardRows(ctx, erasure.DataID{}, 0, 1000)
+	for _, drive := range w.Healer.Config.Local() {
+		rows, err := drive.ShardRows(ctx, erasure.DataID{}, 0, 1000)
 		if err != nil || len(rows) != 0 {
-			t.Errorf("drive %d still has %d shards: %v", d.Num(), len(rows), err)
+			t.Errorf("drive %d still has %d shards of the deleted bucket, want 0 (error: %v)", drive.Num(), len(rows), err)
 		}
 	}
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 	// A tombstone that still listed the data would be queued for repair by every later scan.
 	w.Clock.Pass(time.Hour)
 	w.Collected()
-	if n := w.Heads(); n != 0 {
-		t.Errorf("%d tombstones are left", n)
+	if count := w.Heads(); count != 0 {
+		t.Errorf("%d tombstones remain, want 0", count)
 	}
 }
 
@@ -391,33 +396,33 @@ func TestRowsOfDeletedBucketAreRepairedBeforeClearing(t *testing.T) {
 	w.Heal()
 	w.Heal()
 	if w.Repairs() == 0 {
-		t.Fatal("a member is away, and nothing asks for a repair of its rows")
+		t.Fatal("no repair was queued for the rows of the offline member")
 	}
 	w.Down[1].Store(false)
-	d, _ := w.Shards(1)
-	for key, a := range addrs {
-		if named, err := d.Names(ctx, a, ids[key]); err != nil || !named {
-			t.Fatalf("%s: the member that was away did not miss the deletion: %v", key, err)
+	drive, _ := w.Shards(1)
+	for key, addr := range addrs {
+		if referenced, err := drive.Names(ctx, addr, ids[key]); err != nil || !referenced {
+			t.Fatalf("test setup: the offline member did not miss the deletion of %s (error: %v)", key, err)
 		}
 	}
 	for range 4 {
 		w.Heal()
 	}
-	for key, a := range addrs {
-		if named, err := d.Names(ctx, a, ids[key]); err != nil || named {
-			t.Errorf("%s: the member that was away still names the data: %v", key, err)
+	for key, addr := range addrs {
+		if referenced, err := drive.Names(ctx, addr, ids[key]); err != nil || referenced {
+			t.Errorf("after the repair, the returned member still references the data of %s (error: %v)", key, err)
 		}
 	}
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 	w.Clock.Pass(48 * time.Hour)
 	if _, err := w.Healer.Orphans(ctx, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	for key, id := range ids {
-		if n := w.shardsOf(id); n != 0 {
-			t.Errorf("%s: %d shards are left", key, n)
+		if count := w.countShards(id); count != 0 {
+			t.Errorf("the deleted object %s still has %d shards, want 0", key, count)
 		}
 	}
 }
@@ -431,13 +436,14 @@ func TestPartialWriteInDeletedBucketIsCollected(t *testing.T) {
 		t.Run(fmt.Sprint(size, " bytes"), func(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
 			ctx := context.Background()
-			var others sync.WaitGroup
-			others.Add(1)
-			w.with(lossy{world: w, refuse: map[uint16]bool{1: true, 2: true, 3: true}, others: &others})
+			var otherAccepts sync.WaitGroup
+			otherAccepts.Add(1)
+			w.useReplicas(lossyDrives{world: w, rejecting: map[uint16]bool{1: true, 2: true, 3: true},
+				otherAccepts: &otherAccepts})
 			if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(make([]byte, size)), object.PutOptions{Size: int64(size)}); !errs.Is(err, errs.Unknown) {
-				t.Fatalf("put with one accept: %v", err)
+				t.Fatalf("a put that only one drive accepted returned %v, want an unknown outcome", err)
 			}
-			w.with(w)
+			w.useReplicas(w)
 			w.Down[4].Store(true)
 			w.Control.Gone = true
 			w.Heal()
@@ -445,8 +451,8 @@ func TestPartialWriteInDeletedBucketIsCollected(t *testing.T) {
 			for range 6 {
 				w.Heal()
 			}
-			if n := w.Repairs(); n != 0 {
-				t.Errorf("%d repair rows are left", n)
+			if count := w.Repairs(); count != 0 {
+				t.Errorf("%d repair rows remain, want 0", count)
 			}
 			w.Clock.Pass(48 * time.Hour)
 			for range 3 {
@@ -457,68 +463,70 @@ func TestPartialWriteInDeletedBucketIsCollected(t *testing.T) {
 				}
 				w.Heal()
 			}
-			for _, d := range w.Healer.Config.Local() {
-				if rows, err := d.ShardRows(ctx, erasure.DataID{}, 0, 1000); err != nil || len(rows) != 0 {
-					t.Errorf("drive %d has %d shards of a bucket that is gone: %v", d.Num(), len(rows), err)
+			for _, drive := range w.Healer.Config.Local() {
+				if rows, err := drive.ShardRows(ctx, erasure.DataID{}, 0, 1000); err != nil || len(rows) != 0 {
+					t.Errorf("drive %d has %d shards of the deleted bucket, want 0 (error: %v)", drive.Num(), len(rows), err)
 				}
 			}
 		})
 	}
 }
 
-// lossy wraps the world's drives so that they drop all decision messages. In addition, drive num
-// cannot verify shards.
-type lossy struct {
+// lossyDrives wraps the world's drives so that they drop all decision messages. In addition,
+// unreadableDrive cannot verify shards.
+type lossyDrives struct {
 	*world
-	num    uint16
-	refuse map[uint16]bool // drives that reject every Accept, once the other drives have accepted
-	others *sync.WaitGroup // counts the accepts that the rejecting drives wait for
+	unreadableDrive uint16
+	rejecting       map[uint16]bool // drives that reject every Accept, once the other drives have accepted
+	otherAccepts    *sync.WaitGroup // counts the accepts that the rejecting drives wait for
 }
 
 type lossyDrive struct {
 	node.Drive
-	unreadable, refuses bool
-	others              *sync.WaitGroup
+	unreadable, rejects bool
+	otherAccepts        *sync.WaitGroup
 }
 
-func (d lossyDrive) Accept(ctx context.Context, m *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
-	if d.refuses {
-		d.others.Wait()
+func (d lossyDrive) Accept(ctx context.Context, request *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
+	if d.rejects {
+		d.otherAccepts.Wait()
 		return nil, errs.E("test", errs.Drive, "lost")
 	}
-	if d.others != nil {
-		defer d.others.Done()
+	if d.otherAccepts != nil {
+		defer d.otherAccepts.Done()
 	}
-	return d.Drive.Accept(ctx, m)
+	return d.Drive.Accept(ctx, request)
 }
 
 func (d lossyDrive) Decide(context.Context, []metadata.Decision) error {
 	return errs.E("test", errs.Drive, "lost")
 }
 
-func (d lossyDrive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
+func (d lossyDrive) VerifyShard(
+	ctx context.Context, chunk erasure.Chunk, index int, throttle func(context.Context, int) error,
+) error {
 	if d.unreadable {
 		return errs.E("test", errs.Drive, "cannot be read now")
 	}
-	return d.Drive.VerifyShard(ctx, c, index, throttle)
+	return d.Drive.VerifyShard(ctx, chunk, index, throttle)
 }
 
-func (l lossy) Shards(num uint16) (node.Drive, bool) {
-	d, ok := l.World.Shards(num)
-	return lossyDrive{d, num == l.num, l.refuse[num], l.others}, ok
+func (l lossyDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := l.World.Shards(driveNum)
+	return lossyDrive{drive, driveNum == l.unreadableDrive, l.rejecting[driveNum], l.otherAccepts}, ok
 }
 
-func (l lossy) Replica(num uint16) (metadata.Replica, bool) { return l.Shards(num) }
+func (l lossyDrives) Replica(driveNum uint16) (metadata.Replica, bool) { return l.Shards(driveNum) }
 
-// with replaces the world's metadata client with one that uses the replicas r.
-func (w *world) with(r metadata.Replicas) {
+// useReplicas replaces the world's metadata client with one that uses the given replicas.
+func (w *world) useReplicas(replicas metadata.Replicas) {
 	w.T.Helper()
 	if err := w.Meta.Close(context.Background()); err != nil {
 		w.T.Fatal(err)
 	}
-	c := w.Meta.ClientConfig
-	c.Replicas = r
-	*w.Meta = *metadata.NewClient(c) //nolint:govet // nobody uses it now
+	config := w.Meta.ClientConfig
+	config.Replicas = replicas
+	*w.Meta = *metadata.NewClient(config) //nolint:govet // The client is not in use.
 }
 
 // If a pass settles a register but cannot verify all of its shards, the unverified shards must stay
@@ -527,65 +535,68 @@ func TestSettlingKeepsUnverifiedShardsQueued(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	ctx := context.Background()
-	w.with(lossy{world: w})
+	w.useReplicas(lossyDrives{world: w})
 	w.Put("k", 25<<10)
-	w.with(w)
-	in, err := w.Store.Inspect(ctx, "bkt", "k", false)
+	w.useReplicas(w)
+	inspection, err := w.Store.Inspect(ctx, "bkt", "k", false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := erasure.ParseDataID(in.DataID)
+	id, err := erasure.ParseDataID(inspection.DataID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	num := in.Shards[0].Drive
-	stranger := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
-	d, _ := w.Shards(num)
-	if err := d.DeleteShard(ctx, stranger, id, 0, metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
+	driveNum := inspection.Shards[0].Drive
+	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
+	drive, _ := w.Shards(driveNum)
+	if err := drive.DeleteShard(ctx, unrelatedAddr, id, 0,
+		metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
 		t.Fatal(err)
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = lossy{world: w, num: num} })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = lossyDrives{world: w, unreadableDrive: driveNum} })
 	w.Heal()
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 	for range 2 {
 		w.Heal()
 	}
 	w.Whole("k")
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 }
 
 // A reader that completes an undecided write does not know which shards the writer stored. It must
 // therefore leave the register unsettled, so that repair verifies the shards.
-func TestReadersSettleNothing(t *testing.T) {
+func TestReadsKeepUnsettledMarks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	ctx := context.Background()
-	var others sync.WaitGroup
-	others.Add(2)
-	w.with(lossy{world: w, refuse: map[uint16]bool{1: true, 2: true}, others: &others})
-	body := make([]byte, 25<<10)
-	if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(body), object.PutOptions{Size: int64(len(body))}); !errs.Is(err, errs.Unknown) {
-		t.Fatalf("put with two accepts: %v", err)
+	var otherAccepts sync.WaitGroup
+	otherAccepts.Add(2)
+	w.useReplicas(lossyDrives{world: w, rejecting: map[uint16]bool{1: true, 2: true}, otherAccepts: &otherAccepts})
+	content := make([]byte, 25<<10)
+	if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(content),
+		object.PutOptions{Size: int64(len(content))}); !errs.Is(err, errs.Unknown) {
+		t.Fatalf("a put that only two drives accepted returned %v, want an unknown outcome", err)
 	}
-	w.with(w)
-	in, err := w.Store.Inspect(ctx, "bkt", "k", false) // This read completes the undecided write.
-	for try := 0; err != nil && try < 100; try++ {
+	w.useReplicas(w)
+	inspection, err := w.Store.Inspect(ctx, "bkt", "k", false) // This read completes the undecided write.
+	for attempt := 0; err != nil && attempt < 100; attempt++ {
 		// Retry, because a read may reach only the two drives that rejected the write and then
 		// correctly finds no object.
-		in, err = w.Store.Inspect(ctx, "bkt", "k", false)
+		inspection, err = w.Store.Inspect(ctx, "bkt", "k", false)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := erasure.ParseDataID(in.DataID)
+	id, err := erasure.ParseDataID(inspection.DataID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	stranger := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
-	d, _ := w.Shards(in.Shards[3].Drive)
-	if err := d.DeleteShard(ctx, stranger, id, 0, metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
+	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
+	drive, _ := w.Shards(inspection.Shards[3].Drive)
+	if err := drive.DeleteShard(ctx, unrelatedAddr, id, 0,
+		metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
 		t.Fatal(err)
 	}
 	// Several passes are needed if the failed put left a partial shard. The first pass aborts the
@@ -594,35 +605,36 @@ func TestReadersSettleNothing(t *testing.T) {
 		w.Heal()
 	}
 	w.Whole("k")
-	for _, d := range w.Healer.Config.Local() {
-		if left, err := d.Unsettled(ctx, nil, 1000); err != nil || len(left) != 0 {
-			t.Errorf("drive %d: unsettled %v, %v", d.Num(), left, err)
+	for _, drive := range w.Healer.Config.Local() {
+		if marks, err := drive.Unsettled(ctx, nil, 1000); err != nil || len(marks) != 0 {
+			t.Errorf("drive %d has the unsettled marks %v, want none (error: %v)", drive.Num(), marks, err)
 		}
 	}
 }
 
-// unpinned wraps the world's drives so that drive num fails to store any chunk after chunk 0.
-type unpinned struct {
+// chunkFailingDrives wraps the world's drives so that failingDrive fails to store any chunk after
+// chunk 0.
+type chunkFailingDrives struct {
 	*world
-	num uint16
+	failingDrive uint16
 }
 
-type unpinnedDrive struct{ node.Drive }
+type chunkFailingDrive struct{ node.Drive }
 
-func (d unpinnedDrive) Pin(context.Context, *metadata.PinRequest) (*metadata.PinReply, error) {
+func (d chunkFailingDrive) Pin(context.Context, *metadata.PinRequest) (*metadata.PinReply, error) {
 	return nil, errs.E("test", errs.Timeout, "slow")
 }
 
-func (d unpinnedDrive) PersistChunk(context.Context, erasure.DataID, uint32) error {
+func (d chunkFailingDrive) PersistChunk(context.Context, erasure.DataID, uint32) error {
 	return errs.E("test", errs.Timeout, "slow")
 }
 
-func (u unpinned) Shards(num uint16) (node.Drive, bool) {
-	d, ok := u.World.Shards(num)
-	if ok && num == u.num {
-		d = unpinnedDrive{d}
+func (u chunkFailingDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := u.World.Shards(driveNum)
+	if ok && driveNum == u.failingDrive {
+		drive = chunkFailingDrive{drive}
 	}
-	return d, ok
+	return drive, ok
 }
 
 // If a drive stores the record and chunk 0 but fails to store a later chunk, repair must restore
@@ -631,21 +643,22 @@ func TestLaterChunksThatWereNotPinnedAreRepaired(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	ctx := context.Background()
-	s := objecttest.Named{Store: object.New(object.Config{Control: w.Control, Drives: unpinned{w, 2}, Meta: w.Meta, Now: w.Clock.Now, InlineLimit: 4 << 10,
+	store := objecttest.Named{Store: object.New(object.Config{Control: w.Control, Drives: chunkFailingDrives{w, 2},
+		Meta: w.Meta, Now: w.Clock.Now, InlineLimit: 4 << 10,
 		ChunkSize: 64 << 10, CacheBytes: -1})}
-	body := make([]byte, 175<<10)
-	if _, err := s.Put(ctx, "bkt", "k", bytes.NewReader(body), object.PutOptions{Size: int64(len(body))}); err != nil {
+	content := make([]byte, 175<<10)
+	if _, err := store.Put(ctx, "bkt", "k", bytes.NewReader(content), object.PutOptions{Size: int64(len(content))}); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Close(ctx); err != nil { // Close discards the shards that were not persisted.
+	if err := store.Close(ctx); err != nil { // Close discards the shards that were not persisted.
 		t.Fatal(err)
 	}
 	for range 2 {
 		w.Heal()
 	}
 	w.Whole("k")
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 }
 
@@ -657,25 +670,26 @@ func TestPartsOfInterruptedAbortAreCollected(t *testing.T) {
 	ctx := context.Background()
 	var ids []string
 	for range 2 {
-		up, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
+		upload, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.Store.PutPart(ctx, "bkt", "k", up.UploadID, 1, bytes.NewReader(make([]byte, 25<<10)), object.PartOptions{Size: 25 << 10}); err != nil {
+		if _, err := w.Store.PutPart(ctx, "bkt", "k", upload.UploadID, 1, bytes.NewReader(make([]byte, 25<<10)),
+			object.PartOptions{Size: 25 << 10}); err != nil {
 			t.Fatal(err)
 		}
-		ids = append(ids, up.UploadID)
+		ids = append(ids, upload.UploadID)
 	}
-	a := metadata.Address{Kind: metadata.KindUpload, Bucket: 1, Key: []byte("k")}
-	if _, err := hex.Decode(a.Upload[:], []byte(ids[0])); err != nil {
+	addr := metadata.Address{Kind: metadata.KindUpload, Bucket: 1, Key: []byte("k")}
+	if _, err := hex.Decode(addr.Upload[:], []byte(ids[0])); err != nil {
 		t.Fatal(err)
 	}
-	g := w.Control.Present.Group(w.Control.Present.PartitionOf(1, a.Key))
-	_, err := w.Meta.Update(ctx, g, a, metadata.Operation{ID: 7, BucketEpoch: 1,
+	group := w.Control.Present.Group(w.Control.Present.PartitionOf(1, addr.Key))
+	_, err := w.Meta.Update(ctx, group, addr, metadata.Operation{ID: 7, BucketEpoch: 1,
 		Apply: func(base *metadata.State, _ []metadata.Version) (*metadata.Change, error) {
-			v := *base.Current
-			v.Status = metadata.UploadAborted
-			return &metadata.Change{Current: &v, NextSeq: base.NextSeq}, nil
+			version := *base.Current
+			version.Status = metadata.UploadAborted
+			return &metadata.Change{Current: &version, NextSeq: base.NextSeq}, nil
 		}})
 	if err != nil {
 		t.Fatal(err)
@@ -685,14 +699,14 @@ func TestPartsOfInterruptedAbortAreCollected(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, kind := range []metadata.RegisterKind{metadata.KindUpload, metadata.KindPart} {
-		a.Kind, a.Part = kind, uint32(kind-metadata.KindUpload)
-		v, err := w.Meta.Read(ctx, g, a, metadata.ReadOptions{BucketEpoch: 1})
-		if err != nil || v.State == nil || v.State.Current != nil {
-			t.Errorf("register of kind %d is still there: %+v, %v", kind, v, err)
+		addr.Kind, addr.Part = kind, uint32(kind-metadata.KindUpload)
+		view, err := w.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: 1})
+		if err != nil || view.State == nil || view.State.Current != nil {
+			t.Errorf("the aborted upload's register of kind %d is %+v, want a tombstone (error: %v)", kind, view, err)
 		}
 	}
 	if parts, err := w.Store.ListParts(ctx, "bkt", "k", ids[1], 0, 10); err != nil || len(parts.Parts) != 1 {
-		t.Errorf("the open upload: %+v, %v", parts, err)
+		t.Errorf("the open upload has the parts %+v, want 1 part (error: %v)", parts, err)
 	}
 }
 
@@ -711,23 +725,23 @@ func TestBlockedRegistersDoNotHideOthers(t *testing.T) {
 	w.Ask(3, "z")
 	for range 40 {
 		// The registers at the front of the work lists are all blocked by the offline drive.
-		w.pass(time.Minute)
-		if s := w.Healer.Status(); s.Backlog == 0 {
-			t.Fatalf("nothing is to be done while a drive is away: %+v", s)
+		w.runPassAfter(time.Minute)
+		if status := w.Healer.Status(); status.Backlog == 0 {
+			t.Fatalf("while a drive is offline, the status is %+v, want a backlog", status)
 		}
 	}
 	id := w.DataOf("z")
-	d, _ := w.Shards(2)
-	rows, err := d.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
-	if err != nil || !slices.ContainsFunc(rows, func(r disk.ShardRow) bool { return r.ID.Data == id }) {
-		t.Errorf("the last register on the lists was never repaired: %v, %+v", err, w.Healer.Progress())
+	drive, _ := w.Shards(2)
+	rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
+	if err != nil || !slices.ContainsFunc(rows, func(row disk.ShardRow) bool { return row.ID.Data == id }) {
+		t.Errorf("the last register on the work lists was never repaired (error: %v); progress: %+v", err, w.Healer.Progress())
 	}
 	w.Down[1].Store(false)
 	for range 40 {
 		w.Heal()
 	}
-	if n, s := w.Repairs(), w.Healer.Status(); n != 0 || s.Backlog != 0 {
-		t.Errorf("with all drives: %d repair rows are left, %+v", n, s)
+	if count, status := w.Repairs(), w.Healer.Status(); count != 0 || status.Backlog != 0 {
+		t.Errorf("with all drives online, %d repair rows remain and the status is %+v, want no backlog", count, status)
 	}
 	w.Whole("z")
 }
@@ -745,12 +759,14 @@ func TestBacklogLargerThanOnePassIsReportedAsALowerBound(t *testing.T) {
 		w.Ask(3, fmt.Sprint("a", i))
 	}
 	for range 20 {
-		w.pass(time.Second)
-		if n, s := w.Repairs(), w.Healer.Status(); n > 0 && (s.Backlog == 0 || !s.MoreBacklog || passes.Idle()) {
-			t.Fatalf("%d repairs are left, but the status is %+v (idle: %v)", n, s, passes.Idle())
+		w.runPassAfter(time.Second)
+		if count, status := w.Repairs(), w.Healer.Status(); count > 0 &&
+			(status.Backlog == 0 || !status.MoreBacklog || passes.Idle()) {
+			t.Fatalf("%d repairs are left, but the status is %+v (idle: %v)", count, status, passes.Idle())
 		}
 	}
-	if n, s := w.Repairs(), w.Healer.Status(); n != 0 || s.Backlog != 0 || s.MoreBacklog || !passes.Idle() {
-		t.Errorf("after the last pass, %d repairs are left, and the status is %+v", n, s)
+	if count, status := w.Repairs(), w.Healer.Status(); count != 0 || status.Backlog != 0 || status.MoreBacklog ||
+		!passes.Idle() {
+		t.Errorf("after the last pass, %d repair rows remain and the status is %+v, want idle without a backlog", count, status)
 	}
 }

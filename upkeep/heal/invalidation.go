@@ -53,17 +53,17 @@ func (d *Doubts) Taint(reason string) {
 
 // TaintAway records that drives have been offline since the last check. Without arguments, it
 // applies to all drives.
-func (d *Doubts) TaintAway(nums ...uint16) {
-	if layout := d.Layout(); len(nums) == 0 && layout != nil {
+func (d *Doubts) TaintAway(driveNums ...uint16) {
+	if layout := d.Layout(); len(driveNums) == 0 && layout != nil {
 		for _, member := range layout.Drives() {
-			nums = append(nums, member.Num)
+			driveNums = append(driveNums, member.Num)
 		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.driveEvents++
-	for _, num := range nums {
-		d.offline[num] = true
+	for _, driveNum := range driveNums {
+		d.offline[driveNum] = true
 	}
 	if d.reason == "" {
 		d.reason = WasAway
@@ -108,8 +108,8 @@ func (d *Doubts) Kept(reason string, offline []uint16) {
 	if d.reason == reason {
 		d.reason = ""
 	}
-	for _, num := range offline {
-		delete(d.offline, num)
+	for _, driveNum := range offline {
+		delete(d.offline, driveNum)
 	}
 }
 

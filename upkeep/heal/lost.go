@@ -83,8 +83,7 @@ func (l *Lost) Take(cursors []sweep.Cursor) {
 	}
 }
 
-// Names returns the registers known to be lost. The result truncated is true if the list is
-// incomplete.
+// Names returns the registers known to be lost. The result more is true if the list is incomplete.
 func (l *Lost) Names() (list []metadata.Address, more bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

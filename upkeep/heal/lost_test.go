@@ -23,8 +23,8 @@ func TestUnavailableDataIsNotReportedLost(t *testing.T) {
 	w.Down[3].Store(true) // Of the two intact shards, one is now on an offline drive.
 	w.Ask(4, "k")
 	w.Heal()
-	if s := w.Healer.Status(); upkeeptest.Names(&s, "k") || s.State != health.StateDegraded {
-		t.Fatalf("with a drive away: %+v", s)
+	if status := w.Healer.Status(); upkeeptest.Names(&status, "k") || status.State != health.StateDegraded {
+		t.Fatalf("with a drive offline, the status is %+v, want degraded without lost objects", status)
 	}
 	w.Down[3].Store(false)
 	w.Heal()
@@ -42,42 +42,43 @@ func TestShardsMovedConcurrentlyAreNotLost(t *testing.T) {
 		w.Vanish(i, "k")
 		w.Ask(i, "k")
 	}
-	old := w.Healer.Config.Layout
-	l := old()
-	next, err := l.WithDrive(placement.Drive{Num: 99, ID: [16]byte{99}})
+	originalLayout := w.Healer.Config.Layout
+	layout := originalLayout()
+	next, err := layout.WithDrive(placement.Drive{Num: 99, ID: [16]byte{99}})
 	if err == nil {
-		next, err = next.Swap(1, 99, []uint32{l.PartitionOf(1, []byte("k"))})
+		next, err = next.Swap(1, 99, []uint32{layout.PartitionOf(1, []byte("k"))})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	var published atomic.Bool
-	w.Rewire(func(c *upkeep.Config) {
-		c.Layout = func() *placement.Layout {
+	w.Rewire(func(config *upkeep.Config) {
+		config.Layout = func() *placement.Layout {
 			if published.Load() {
 				return next
 			}
-			return l
+			return layout
 		}
 	})
-	var n atomic.Int32
-	by := map[uint16]node.Drive{}
+	var verifications atomic.Int32
+	drives := map[uint16]node.Drive{}
 	for i := uint16(1); i <= 4; i++ {
-		d, _ := w.Shards(i)
-		by[i] = &hook{Drive: d, n: &n, at: 4, f: func() { published.Store(true) }}
+		drive, _ := w.Shards(i)
+		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 4,
+			callback: func() { published.Store(true) }}
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(by) })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	w.Heal()
 	if !published.Load() {
-		t.Fatal("no shard was looked at")
+		t.Fatal("test setup: the repair verified too few shards to trigger the layout change")
 	}
-	if s := w.Healer.Status(); upkeeptest.Names(&s, "k") {
-		t.Errorf("it counts as lost: %q", s.Why)
+	if status := w.Healer.Status(); upkeeptest.Names(&status, "k") {
+		t.Errorf("the object is reported as lost although its partition moved during the repair: %q", status.Why)
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Layout, c.Drives = old, w })
+	w.Rewire(func(config *upkeep.Config) { config.Layout, config.Drives = originalLayout, w })
 	w.Heal()
-	if s := w.Healer.Status(); !upkeeptest.Names(&s, "k") {
-		t.Errorf("nothing moves, and it does not count as lost: %q", s.Why)
+	if status := w.Healer.Status(); !upkeeptest.Names(&status, "k") {
+		t.Errorf("the object is not reported as lost although the layout is stable: %q", status.Why)
 	}
 }
 
@@ -95,8 +96,8 @@ func TestReplacedManifestIsNotReportedAsLost(t *testing.T) {
 	w.Heal()
 	w.Reduce(3, 1)
 	w.Pass(2 * time.Hour)
-	if n, err := w.RecodeKey(w.Store, "k", nil); n == 0 || err != nil {
-		t.Fatalf("re-encoded %d parts: %v", n, err)
+	if count, err := w.RecodeKey(w.Store, "k", nil); count == 0 || err != nil {
+		t.Fatalf("re-encoded %d parts, want at least 1 (error: %v)", count, err)
 	}
 	w.Settle()
 	if _, err := w.Healer.Orphans(ctx, time.Hour); err != nil {
@@ -107,7 +108,7 @@ func TestReplacedManifestIsNotReportedAsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if lost, _ := w.Healer.Lost(); len(lost) > 0 {
-		t.Errorf("reported as lost: %+v", lost)
+		t.Errorf("these records are wrongly reported as lost: %+v", lost)
 	}
 	w.Reads("k", want)
 	w.Swept()

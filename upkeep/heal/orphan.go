@@ -71,8 +71,8 @@ func (o *Orphans) Orphans(ctx context.Context, age time.Duration) (removed int, 
 	seen := make(map[orphanID]bool)
 	var failures []error
 	for _, drive := range o.Local() {
-		n, err := o.collectDrive(ctx, drive, o.Now().Add(-age), seen)
-		removed += n
+		removedHere, err := o.collectDrive(ctx, drive, o.Now().Add(-age), seen)
+		removed += removedHere
 		failures = append(failures, err)
 	}
 	return removed, errs.Wrap("heal.Orphans", errors.Join(failures...))
@@ -168,7 +168,7 @@ func (o *Orphans) End(drive node.Drive, state *orphanState) {
 	state.Removed, state.skippedShards = 0, skippedShards{}
 }
 
-// CollectShard examines one shard of drive, and deletes its chunk from all drives if the data is
+// CollectShard examines one shard of a drive, and deletes its chunk from all drives if the data is
 // unreferenced. A write of that data that is still in progress then fails.
 func (o *Orphans) CollectShard(
 	ctx context.Context, layout *placement.Layout, drive node.Drive, row *disk.ShardRow,
@@ -225,8 +225,8 @@ func (o *Orphans) CollectShard(
 		// the drive has the shard although the layout no longer assigns it there
 		holders = append(holders, drive.Num())
 	}
-	for _, num := range holders {
-		holder, ok := o.Drive(num)
+	for _, driveNum := range holders {
+		holder, ok := o.Drive(driveNum)
 		if !ok {
 			continue // the drive collects its own orphans when it returns
 		}

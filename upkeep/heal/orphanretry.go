@@ -41,11 +41,11 @@ func (s *skippedShards) add(row *disk.ShardRow, err error, limit int) {
 }
 
 // setSkipped replaces the skipped shards of a drive.
-func (o *Orphans) setSkipped(num uint16, skipped skippedShards) {
+func (o *Orphans) setSkipped(driveNum uint16, skipped skippedShards) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.skipped[num] = skipped; skipped.Failures == 0 && len(skipped.contended) == 0 {
-		delete(o.skipped, num)
+	if o.skipped[driveNum] = skipped; skipped.Failures == 0 && len(skipped.contended) == 0 {
+		delete(o.skipped, driveNum)
 	}
 }
 
@@ -54,9 +54,9 @@ func (o *Orphans) setSkipped(num uint16, skipped skippedShards) {
 func (o *Orphans) pruneSkipped(layout *placement.Layout, local map[uint16]bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for num := range o.skipped {
-		if _, member := layout.Drive(num); !member && !local[num] {
-			delete(o.skipped, num)
+	for driveNum := range o.skipped {
+		if _, member := layout.Drive(driveNum); !member && !local[driveNum] {
+			delete(o.skipped, driveNum)
 		}
 	}
 }
@@ -127,11 +127,11 @@ func (o *Orphans) retryDrive(ctx context.Context, drive node.Drive, skipped skip
 }
 
 // SetAside returns the number of possible orphans that were skipped because of an error.
-func (o *Orphans) SetAside() (n int) {
+func (o *Orphans) SetAside() (count int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, skipped := range o.skipped {
-		n += skipped.Failures
+		count += skipped.Failures
 	}
-	return n
+	return count
 }

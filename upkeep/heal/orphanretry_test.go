@@ -15,51 +15,56 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// hookedDrive calls beforeDelete before each DeleteShard, and counts deletions and shard listings.
-type hookedDrive struct {
+// deleteHookDrive calls beforeDelete before each DeleteShard, and counts deletions and shard
+// listings.
+type deleteHookDrive struct {
 	node.Drive
 	beforeDelete      func() error
 	deletes, listings int
 }
 
-func (d *hookedDrive) DeleteShard(ctx context.Context, a metadata.Address, id erasure.DataID, chunk uint32, guard metadata.Ballot) error {
-	d.deletes++
-	if d.beforeDelete != nil {
-		if err := d.beforeDelete(); err != nil {
+func (drive *deleteHookDrive) DeleteShard(
+	ctx context.Context, addr metadata.Address, id erasure.DataID, chunk uint32, guard metadata.Ballot,
+) error {
+	drive.deletes++
+	if drive.beforeDelete != nil {
+		if err := drive.beforeDelete(); err != nil {
 			return err
 		}
 	}
-	return d.Drive.DeleteShard(ctx, a, id, chunk, guard)
+	return drive.Drive.DeleteShard(ctx, addr, id, chunk, guard)
 }
 
-func (d *hookedDrive) ShardRows(ctx context.Context, after erasure.DataID, chunk uint32, limit int) ([]disk.ShardRow, error) {
-	d.listings++
-	return d.Drive.ShardRows(ctx, after, chunk, limit)
+func (drive *deleteHookDrive) ShardRows(
+	ctx context.Context, after erasure.DataID, chunk uint32, limit int,
+) ([]disk.ShardRow, error) {
+	drive.listings++
+	return drive.Drive.ShardRows(ctx, after, chunk, limit)
 }
 
 // worldWithOrphan returns a world in which orphan collection is due for two chunks of the key "k".
 // The hooked drive is the first that the collection scans.
-func worldWithOrphan(t *testing.T) (*world, erasure.DataID, *hookedDrive) {
+func worldWithOrphan(t *testing.T) (*world, erasure.DataID, *deleteHookDrive) {
 	t.Helper()
 	w := newWorld(t, object.Unversioned)
 	w.Put("k", 100)
-	orphan := w.orphan("k")
+	orphan := w.createOrphan("k")
 	w.Heal()
 	w.Upkeep()
 	w.Healer.StartCheck()
 	w.Check()
 	local := w.Healer.Config.Local()
-	d := &hookedDrive{Drive: local[0]}
-	w.Rewire(func(c *upkeep.Config) {
-		c.Drives = w.Patched(map[uint16]node.Drive{d.Num(): d})
-		c.Local = func() []node.Drive { return append([]node.Drive{d}, local[1:]...) }
+	drive := &deleteHookDrive{Drive: local[0]}
+	w.Rewire(func(config *upkeep.Config) {
+		config.Drives = w.Patched(map[uint16]node.Drive{drive.Num(): drive})
+		config.Local = func() []node.Drive { return append([]node.Drive{drive}, local[1:]...) }
 	})
 	w.Clock.Pass(25 * time.Hour)
-	return w, orphan.ID, d
+	return w, orphan.ID, drive
 }
 
-// upkeepFor runs the maintenance every ten seconds of the given period.
-func (w *world) upkeepFor(period time.Duration) {
+// runUpkeepFor runs the maintenance every ten seconds of the given period.
+func (w *world) runUpkeepFor(period time.Duration) {
 	w.T.Helper()
 	for range period / (10 * time.Second) {
 		w.Upkeep()
@@ -67,10 +72,10 @@ func (w *world) upkeepFor(period time.Duration) {
 	}
 }
 
-func (w *world) wantCollected(orphan erasure.DataID) {
+func (w *world) assertCollected(orphan erasure.DataID) {
 	w.T.Helper()
-	if n, s := w.shardsOf(orphan), w.Healer.Status(); n != 0 || s.State != health.StateHealthy {
-		w.T.Errorf("%d shards of the orphan remain, and the state is %s %q; want 0 and healthy", n, s.State, s.Why)
+	if count, status := w.countShards(orphan), w.Healer.Status(); count != 0 || status.State != health.StateHealthy {
+		w.T.Errorf("%d shards of the orphan remain, and the state is %s %q; want 0 and healthy", count, status.State, status.Why)
 	}
 	w.Whole("k")
 }
@@ -80,40 +85,40 @@ func tooManyOpenFiles() error { return errs.E("test", errs.Busy, "too many open 
 // A write between the collector's round and its deletion makes the drive reject the deletion.
 func TestOrphanOfBusyKeyDoesNotDegradeTheStatus(t *testing.T) {
 	t.Parallel()
-	w, orphan, d := worldWithOrphan(t)
-	d.beforeDelete = func() error {
+	w, orphan, drive := worldWithOrphan(t)
+	drive.beforeDelete = func() error {
 		w.Put("k", 100)
 		w.Settle()
 		return nil
 	}
-	w.upkeepFor(time.Minute)
-	if w.shardsOf(orphan) == 0 {
+	w.runUpkeepFor(time.Minute)
+	if w.countShards(orphan) == 0 {
 		t.Fatal("the drive deleted the shard despite a newer write")
 	}
-	if s := w.Healer.Status(); s.State != health.StateHealthy {
-		t.Errorf("the state is %s %q, want healthy", s.State, s.Why)
+	if status := w.Healer.Status(); status.State != health.StateHealthy {
+		t.Errorf("the state is %s %q, want healthy", status.State, status.Why)
 	}
-	d.beforeDelete = nil
-	w.upkeepFor(2 * time.Minute)
-	w.wantCollected(orphan)
+	drive.beforeDelete = nil
+	w.runUpkeepFor(2 * time.Minute)
+	w.assertCollected(orphan)
 }
 
 func TestFailedOrphanCollectionIsRetriedWithBackoff(t *testing.T) {
 	t.Parallel()
-	w, orphan, d := worldWithOrphan(t)
-	d.beforeDelete = tooManyOpenFiles
+	w, orphan, drive := worldWithOrphan(t)
+	drive.beforeDelete = tooManyOpenFiles
 	w.Upkeep()
-	d.deletes, d.listings = 0, 0
-	w.upkeepFor(time.Hour)
-	if retries := d.deletes / 2; retries < 6 || retries > 15 || d.listings != 0 {
-		t.Errorf("%d retries and %d scans of the drive in an hour, want 6 to 15 retries and no scan", retries, d.listings)
+	drive.deletes, drive.listings = 0, 0
+	w.runUpkeepFor(time.Hour)
+	if retries := drive.deletes / 2; retries < 6 || retries > 15 || drive.listings != 0 {
+		t.Errorf("%d retries and %d scans of the drive in an hour, want 6 to 15 retries and no scan", retries, drive.listings)
 	}
-	if s := w.Healer.Status(); s.State != health.StateDegraded || s.Blocked != 2 {
-		t.Errorf("the state is %s with %d blocked shards, want degraded with 2", s.State, s.Blocked)
+	if status := w.Healer.Status(); status.State != health.StateDegraded || status.Blocked != 2 {
+		t.Errorf("the state is %s with %d blocked shards, want degraded with 2", status.State, status.Blocked)
 	}
-	d.beforeDelete = nil
-	w.upkeepFor(11 * time.Minute)
-	w.wantCollected(orphan)
+	drive.beforeDelete = nil
+	w.runUpkeepFor(11 * time.Minute)
+	w.assertCollected(orphan)
 }
 
 func TestRequestsCancelOrphanBackoff(t *testing.T) {
@@ -133,14 +138,14 @@ func TestRequestsCancelOrphanBackoff(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, orphan, d := worldWithOrphan(t)
-			d.beforeDelete = tooManyOpenFiles
+			w, orphan, drive := worldWithOrphan(t)
+			drive.beforeDelete = tooManyOpenFiles
 			w.Upkeep()
 			w.Upkeep()
-			d.beforeDelete = nil
+			drive.beforeDelete = nil
 			request(w)
 			w.Upkeep()
-			w.wantCollected(orphan)
+			w.assertCollected(orphan)
 		})
 	}
 }
@@ -149,33 +154,33 @@ func TestRejectedOrphanDeletionDoesNotHideAnError(t *testing.T) {
 	t.Parallel()
 	w, _, _ := worldWithOrphan(t)
 	calls, drives := 0, map[uint16]node.Drive{}
-	for _, d := range w.Healer.Config.Local() {
-		drives[d.Num()] = &hookedDrive{Drive: d, beforeDelete: func() error {
+	for _, drive := range w.Healer.Config.Local() {
+		drives[drive.Num()] = &deleteHookDrive{Drive: drive, beforeDelete: func() error {
 			if calls++; calls%len(drives) == 1 {
 				return errs.E("test", errs.Conflict, "the shard is in use")
 			}
 			return tooManyOpenFiles()
 		}}
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(drives) })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	w.Upkeep()
-	if n := w.Healer.Status().Blocked; n != 2 {
-		t.Errorf("%d blocked shards, want 2", n)
+	if count := w.Healer.Status().Blocked; count != 2 {
+		t.Errorf("%d blocked shards, want 2", count)
 	}
 }
 
 func TestOrphansBeyondTheRetryLimitAreFoundByAScan(t *testing.T) {
 	t.Parallel()
-	w, orphan, d := worldWithOrphan(t)
+	w, orphan, drive := worldWithOrphan(t)
 	w.Healer.Parts.Orphans.SetRetryLimit(1)
-	d.beforeDelete = tooManyOpenFiles
+	drive.beforeDelete = tooManyOpenFiles
 	w.Upkeep()
-	d.listings = 0
-	w.upkeepFor(time.Minute)
-	if n := w.Healer.Status().Blocked; n != 2 || d.listings != 0 {
-		t.Errorf("%d blocked shards and %d scans while the error persists, want 2 and 0", n, d.listings)
+	drive.listings = 0
+	w.runUpkeepFor(time.Minute)
+	if count := w.Healer.Status().Blocked; count != 2 || drive.listings != 0 {
+		t.Errorf("%d blocked shards and %d scans while the error persists, want 2 and 0", count, drive.listings)
 	}
-	d.beforeDelete = nil
-	w.upkeepFor(2 * time.Minute)
-	w.wantCollected(orphan)
+	drive.beforeDelete = nil
+	w.runUpkeepFor(2 * time.Minute)
+	w.assertCollected(orphan)
 }

@@ -62,10 +62,10 @@ func (p *Passes) collectOutstanding(
 	}
 	wg.Wait()
 	tasks := map[string]*repairTask{}
-	for _, num := range driveNums {
-		listed, ok := listResults[num]
+	for _, driveNum := range driveNums {
+		listed, ok := listResults[driveNum]
 		if !ok || listed.err != nil {
-			result.Silent = append(result.Silent, num)
+			result.Silent = append(result.Silent, driveNum)
 		}
 		result.More = result.More || len(listed.tasks) >= maxTasksPerPass
 		for key, task := range listed.tasks {
@@ -100,7 +100,8 @@ func (p *Passes) collectOutstanding(
 		case verified != nil && verified.spansPartitions: // a later chunk may be on any of the offline drives
 			affected = slices.Clone(verified.offline)
 		case verified != nil:
-			affected = slices.DeleteFunc(affected, func(num uint16) bool { return !slices.Contains(verified.offline, num) })
+			affected = slices.DeleteFunc(affected,
+				func(driveNum uint16) bool { return !slices.Contains(verified.offline, driveNum) })
 		}
 		slices.Sort(affected)
 		affected = slices.Compact(affected)
@@ -113,8 +114,8 @@ func (p *Passes) collectOutstanding(
 			affected = nil
 		}
 		key := strconv.Itoa(int(group.Partition))
-		for _, num := range affected {
-			key += "," + strconv.Itoa(int(num))
+		for _, driveNum := range affected {
+			key += "," + strconv.Itoa(int(driveNum))
 		}
 		if key += " " + string(readability[task.Key]); wantsByKey[key] == nil {
 			wantsByKey[key] = &health.Want{Partition: group.Partition, Drives: affected, Checked: readability[task.Key]}
@@ -179,7 +180,7 @@ func (p *Passes) dropComplete(ctx context.Context, layout *placement.Layout, tas
 func (p *Passes) stillVerified(
 	ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask,
 ) map[string]*verification {
-	isOnline := func(num uint16) bool { _, ok := p.Drive(num); return ok }
+	isOnline := func(driveNum uint16) bool { _, ok := p.Drive(driveNum); return ok }
 	allOnline := true
 	for _, member := range layout.Drives() {
 		allOnline = allOnline && isOnline(member.Num)
@@ -221,12 +222,12 @@ const maxVerifiedChecks = 10_000
 // reads the row from a local drive that has a repair row for the register.
 func (p *Passes) hasVerifiedState(ctx context.Context, layout *placement.Layout, task *repairTask, verified *verification) bool {
 	group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
-	num := task.repairRows[0].drive
-	drive, ok := p.Drive(num)
-	if !ok || group.Position(num) < 0 || group.Epoch != verified.epoch {
+	driveNum := task.repairRows[0].drive
+	drive, ok := p.Drive(driveNum)
+	if !ok || group.Position(driveNum) < 0 || group.Epoch != verified.epoch {
 		return false
 	}
-	reply, err := drive.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: num, Partition: group.Partition,
+	reply, err := drive.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: driveNum, Partition: group.Partition,
 		Epoch: group.Epoch, BucketEpoch: ^uint64(0)}, Address: task.Addr})
 	switch {
 	case err != nil:
@@ -242,12 +243,12 @@ func (p *Passes) hasVerifiedState(ctx context.Context, layout *placement.Layout,
 func (p *Passes) isFullyStored(ctx context.Context, layout *placement.Layout, addr metadata.Address) bool {
 	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
 	var row *metadata.Row
-	for pos, num := range group.Drives {
-		drive, ok := p.Drive(num)
+	for pos, driveNum := range group.Drives {
+		drive, ok := p.Drive(driveNum)
 		if !ok {
 			return false
 		}
-		reply, err := drive.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: num,
+		reply, err := drive.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: driveNum,
 			Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: ^uint64(0)}, Address: addr})
 		if err != nil || pos > 0 && (reply.Row == nil) != (row == nil) || row != nil && reply.Row.State.ID != row.State.ID {
 			return false

@@ -17,31 +17,31 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// registers returns the total number of outstanding registers, and the number that are outstanding
-// only on the given drive.
-func registers(o *health.Outstanding, drive uint16) (all, only int) {
-	for _, w := range o.Wants {
-		all += w.Registers
-		if slices.Equal(w.Drives, []uint16{drive}) {
-			only += w.Registers
+// countOutstanding returns the total number of outstanding registers, and the number that are
+// outstanding only on the given drive.
+func countOutstanding(outstanding *health.Outstanding, drive uint16) (total, onDriveOnly int) {
+	for _, want := range outstanding.Wants {
+		total += want.Registers
+		if slices.Equal(want.Drives, []uint16{drive}) {
+			onDriveOnly += want.Registers
 		}
 	}
-	return all, only
+	return total, onDriveOnly
 }
 
 // Writes that a drive missed must be reported as outstanding until they are repaired. With healing
 // paused, the drive's return alone must not clear them.
-func TestADriveThatMissedWritesIsOutstandingUntilItIsRepaired(t *testing.T) {
+func TestMissedWritesAreOutstandingUntilRepaired(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	w := newWorld(t, object.Unversioned)
 	if got := w.Healer.Outstanding(ctx); len(got.Behind) != 4 {
-		t.Errorf("before anything was compared, drives %v are behind; want all", got.Behind)
+		t.Errorf("before any comparison, drives %v are behind, want all 4", got.Behind)
 	}
 	w.Heal()
 	w.Upkeep()
 	if got := w.Healer.Outstanding(ctx); len(got.Behind)+len(got.Silent)+len(got.Wants) != 0 || got.More {
-		t.Errorf("over equal drives: %+v", got)
+		t.Errorf("with all drives in sync, Outstanding returned %+v, want nothing outstanding", got)
 	}
 	w.Healer.Configure(health.Settings{Paused: true})
 	w.Down[1].Store(true)
@@ -52,17 +52,17 @@ func TestADriveThatMissedWritesIsOutstandingUntilItIsRepaired(t *testing.T) {
 	w.Down[1].Store(false)
 	w.Heal()
 	got := w.Healer.Outstanding(ctx)
-	if all, only := registers(&got, 1); all != 2 || only == 0 || !slices.Equal(got.Behind, []uint16{1}) {
-		t.Errorf("drive 1 came back and lacks two records: %+v", got)
+	if total, onDriveOnly := countOutstanding(&got, 1); total != 2 || onDriveOnly == 0 || !slices.Equal(got.Behind, []uint16{1}) {
+		t.Errorf("Outstanding returned %+v, want two records missing and drive 1 behind", got)
 	}
 	w.Upkeep()
 	if got = w.Healer.Outstanding(ctx); len(got.Behind) != 0 || len(got.Wants) == 0 {
-		t.Errorf("compared, and not repaired: %+v", got)
+		t.Errorf("after the comparison and before the repair, Outstanding returned %+v, want missing records and no drive behind", got)
 	}
 	w.Healer.Configure(health.Settings{})
 	w.Heal()
 	if got = w.Healer.Outstanding(ctx); len(got.Behind)+len(got.Silent)+len(got.Wants) != 0 {
-		t.Errorf("repaired: %+v", got)
+		t.Errorf("after the repair, Outstanding returned %+v, want nothing outstanding", got)
 	}
 }
 
@@ -72,11 +72,11 @@ func TestReturnedDriveIsComparedImmediately(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.Healer.Parts.Returned.PollDrives(context.Background())
-	for _, what := range []string{"drives were found", "one returned"} {
+	for _, when := range []string{"after the drives were opened", "after a drive returned"} {
 		select {
 		case <-w.Healer.AskUpkeep:
 		default:
-			t.Errorf("%s, and nothing asks to compare", what)
+			t.Errorf("no comparison of the drives was requested %s", when)
 		}
 		w.Healer.Returned(1)
 	}
@@ -84,32 +84,32 @@ func TestReturnedDriveIsComparedImmediately(t *testing.T) {
 
 // A drive whose work lists cannot be read must be reported as silent, not treated as having empty
 // lists.
-func TestUnreadableWorkListsAreReportedSilent(t *testing.T) {
+func TestDriveWithUnreadableWorkListsIsReportedUnresponsive(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.Heal()
 	w.Upkeep()
-	open := w.Healer.Config.Local
-	w.Rewire(func(c *upkeep.Config) {
-		c.Local = func() (out []node.Drive) {
-			for _, d := range open() {
-				if d.Num() == 2 {
-					d = mute{d}
+	localDrives := w.Healer.Config.Local
+	w.Rewire(func(config *upkeep.Config) {
+		config.Local = func() (drives []node.Drive) {
+			for _, drive := range localDrives() {
+				if drive.Num() == 2 {
+					drive = unresponsiveDrive{drive}
 				}
-				out = append(out, d)
+				drives = append(drives, drive)
 			}
-			return out
+			return drives
 		}
 	})
 	if got := w.Healer.Outstanding(context.Background()); !slices.Equal(got.Silent, []uint16{2}) {
-		t.Errorf("drives %v are silent, want 2", got.Silent)
+		t.Errorf("drives %v are reported as unresponsive, want drive 2", got.Silent)
 	}
 }
 
-// mute is a drive whose work lists cannot be read.
-type mute struct{ node.Drive }
+// unresponsiveDrive is a drive whose work lists cannot be read.
+type unresponsiveDrive struct{ node.Drive }
 
-func (mute) Repairs(context.Context, *metadata.Address, int) ([]metadata.RepairRow, error) {
+func (unresponsiveDrive) Repairs(context.Context, *metadata.Address, int) ([]metadata.RepairRow, error) {
 	return nil, context.DeadlineExceeded
 }
 
@@ -123,42 +123,44 @@ func TestMarkThatBecomesRepairRowIsOutstanding(t *testing.T) {
 	w.Put("a", 10)
 	w.Settle()
 	w.Down[1].Store(false)
-	open := w.Healer.Config.Local
-	w.Rewire(func(c *upkeep.Config) {
-		c.Local = func() (out []node.Drive) {
-			for _, d := range open() {
-				out = append(out, &deciding{Drive: d})
+	localDrives := w.Healer.Config.Local
+	w.Rewire(func(config *upkeep.Config) {
+		config.Local = func() (drives []node.Drive) {
+			for _, drive := range localDrives() {
+				drives = append(drives, &decidingDrive{Drive: drive})
 			}
-			return out
+			return drives
 		}
 	})
 	got := w.Healer.Outstanding(t.Context())
-	if all, _ := registers(&got, 1); all != 1 {
-		t.Errorf("drive 1 lacks a record: %+v", got)
+	if total, _ := countOutstanding(&got, 1); total != 1 {
+		t.Errorf("Outstanding returned %+v, want the one record that drive 1 missed", got)
 	}
 }
 
-// deciding is a drive on which a decision arrives between two list queries. The first query sees
-// the drive's repair rows as unsettled marks, and later queries see them as repair rows.
-type deciding struct {
+// decidingDrive is a drive on which a decision arrives between two list queries. The first query
+// sees the drive's repair rows as unsettled marks, and later queries see them as repair rows.
+type decidingDrive struct {
 	node.Drive
 	decided atomic.Bool
 }
 
-func (d *deciding) Repairs(ctx context.Context, after *metadata.Address, limit int) ([]metadata.RepairRow, error) {
+func (d *decidingDrive) Repairs(ctx context.Context, after *metadata.Address, limit int) ([]metadata.RepairRow, error) {
 	if !d.decided.Swap(true) {
 		return nil, nil
 	}
 	return d.Drive.Repairs(ctx, after, limit)
 }
 
-func (d *deciding) Unsettled(ctx context.Context, after *metadata.Address, limit int) (marks []metadata.UnsettledRow, err error) {
+func (d *decidingDrive) Unsettled(
+	ctx context.Context, after *metadata.Address, limit int,
+) (marks []metadata.UnsettledRow, err error) {
 	if d.decided.Swap(true) {
 		return nil, nil
 	}
 	rows, err := d.Drive.Repairs(ctx, after, limit)
-	for _, r := range rows {
-		marks = append(marks, metadata.UnsettledRow{Address: r.Address})
+	for _, row := range rows {
+		marks = append(marks, metadata.UnsettledRow{Address: row.Address})
 	}
 	return marks, err
 }
@@ -169,62 +171,63 @@ func TestPendingCleanupIsNotOutstanding(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	w := newWorld(t, object.Unversioned)
-	up, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
+	upload, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	part, err := w.Store.PutPart(ctx, "bkt", "k", up.UploadID, 1, bytes.NewReader(make([]byte, 75<<10)), object.PartOptions{Size: 75 << 10})
+	part, err := w.Store.PutPart(ctx, "bkt", "k", upload.UploadID, 1, bytes.NewReader(make([]byte, 75<<10)),
+		object.PartOptions{Size: 75 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}
-	list := []object.CompletedPart{{Number: 1, ETag: part.ETag}}
-	if _, err := w.Store.CompleteUpload(ctx, "bkt", "k", up.UploadID, list, object.CompleteOptions{}); err != nil {
+	parts := []object.CompletedPart{{Number: 1, ETag: part.ETag}}
+	if _, err := w.Store.CompleteUpload(ctx, "bkt", "k", upload.UploadID, parts, object.CompleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	w.Heal()
 	w.Upkeep()
-	want := func(n int, when string) {
+	expectOutstanding := func(count int, when string) {
 		t.Helper()
 		got := w.Healer.Outstanding(ctx)
-		if all, _ := registers(&got, 0); all != n || len(got.Behind)+len(got.Silent) != 0 || got.More {
-			t.Errorf("%s %d records are outstanding, want %d: %+v", when, all, n, got)
+		if total, _ := countOutstanding(&got, 0); total != count || len(got.Behind)+len(got.Silent) != 0 || got.More {
+			t.Errorf("%s, %d records are outstanding, want %d: %+v", when, total, count, got)
 		}
 	}
-	want(0, "at first")
+	expectOutstanding(0, "before any overwrite")
 
 	// All drives accept this write, but none receives the decision.
-	w.with(lossy{world: w})
+	w.useReplicas(lossyDrives{world: w})
 	w.Put("undecided", 75<<10)
 	w.Settle()
-	w.with(w)
-	w.Clock.Pass(heal.SettlesWithin)
-	if n, _ := w.Marks(); n == 0 {
-		t.Fatal("all is decided")
+	w.useReplicas(w)
+	w.Clock.Pass(heal.SettleTimeout)
+	if count, _ := w.Marks(); count == 0 {
+		t.Fatal("test setup: the undecided write left no unsettled mark")
 	}
-	want(0, "with marks and no lack")
+	expectOutstanding(0, "with unsettled marks and no missing shard")
 	w.Vanish(1, "undecided")
-	want(1, "with marks and a lack")
+	expectOutstanding(1, "with unsettled marks and a missing shard")
 	w.Heal()
 
 	// The overwritten data keeps the register on the work lists until its grace period ends.
 	w.Put("k", 100)
 	w.Settle()
-	w.pass(time.Second)
-	w.pass(heal.FirstPause)
+	w.runPassAfter(time.Second)
+	w.runPassAfter(heal.MinBackoff)
 	if w.Repairs() == 0 {
-		t.Fatal("nothing waits for its grace")
+		t.Fatal("test setup: no repair row waits for the grace period of the overwritten data")
 	}
 	for range 4 {
-		want(0, "while dead data waits")
+		expectOutstanding(0, "during the grace period of the overwritten data")
 		w.Clock.Pass(2 * time.Second)
 	}
 	w.Down[1].Store(true)
 	w.Put("k", 100)
 	w.Settle()
 	w.Down[1].Store(false)
-	want(1, "after a drive missed a write of the same")
+	expectOutstanding(1, "after a drive missed another write of the key")
 	w.Clock.Pass(time.Minute)
-	want(1, "a minute later")
+	expectOutstanding(1, "a minute later")
 }
 
 // While one drive is offline, a register stays on the work lists because its dead data cannot be
@@ -244,55 +247,58 @@ func TestVerifiedDrivesAreNotOutstandingDuringOutage(t *testing.T) {
 			w.Heal()
 			w.Upkeep()
 			w.Down[1].Store(true)
-			l := w.Control.Present
-			row := metadata.RepairRow{Address: metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("k")}, Partition: l.PartitionOf(1, []byte("k"))}
-			for pos, num := range l.Group(row.Partition).Drives {
-				if num != 1 {
+			layout := w.Control.Present
+			row := metadata.RepairRow{Address: metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("k")},
+				Partition: layout.PartitionOf(1, []byte("k"))}
+			for pos, driveNum := range layout.Group(row.Partition).Drives {
+				if driveNum != 1 {
 					row.Positions = append(row.Positions, uint8(pos))
 				}
 			}
-			for _, d := range w.Healer.Local() {
-				if err := d.AddRepair(ctx, row); err != nil {
+			for _, drive := range w.Healer.Local() {
+				if err := drive.AddRepair(ctx, row); err != nil {
 					t.Fatal(err)
 				}
 			}
-			outstanding := func(when string, want int) {
+			expectOutstanding := func(when string, want int) {
 				t.Helper()
 				got := w.Healer.Outstanding(ctx)
-				others := 0
-				for _, x := range got.Wants {
-					if x.Drives == nil || slices.ContainsFunc(x.Drives, func(num uint16) bool { return num != 1 }) {
-						others += x.Registers
+				onOnlineDrives := 0
+				for _, entry := range got.Wants {
+					if entry.Drives == nil ||
+						slices.ContainsFunc(entry.Drives, func(driveNum uint16) bool { return driveNum != 1 }) {
+						onOnlineDrives += entry.Registers
 					}
 				}
-				if others != want {
-					t.Errorf("%s %d records may lack something on a drive that is here, want %d: %+v", when, others, want, got.Wants)
+				if onOnlineDrives != want {
+					t.Errorf("%s, %d records are outstanding on online drives, want %d: %+v", when, onOnlineDrives,
+						want, got.Wants)
 				}
 			}
-			outstanding("before a pass", 1)
-			w.pass(heal.FirstPause)
-			outstanding("after a pass", 0)
+			expectOutstanding("before a pass", 1)
+			w.runPassAfter(heal.MinBackoff)
+			expectOutstanding("after a pass", 0)
 			// The grace period ends, but the offline drive prevents deleting the dead data.
-			w.pass(2 * time.Minute)
-			w.pass(heal.FirstPause)
-			outstanding("when what is dead could go", 0)
+			w.runPassAfter(2 * time.Minute)
+			w.runPassAfter(heal.MinBackoff)
+			expectOutstanding("after the grace period", 0)
 			if w.Repairs() == 0 {
-				t.Error("nothing says that something dead is left")
+				t.Error("no repair row remains although the dead data has not been deleted from the offline drive")
 			}
-			for _, d := range w.Healer.Local() {
-				if err := d.AddRepair(ctx, row); err != nil {
+			for _, drive := range w.Healer.Local() {
+				if err := drive.AddRepair(ctx, row); err != nil {
 					t.Fatal(err)
 				}
 			}
-			outstanding("after somebody asked again", 1)
+			expectOutstanding("after a new repair request", 1)
 
 			w.Down[1].Store(false)
 			w.Upkeep()
-			w.pass(10 * time.Minute)
-			w.pass(2 * time.Minute)
+			w.runPassAfter(10 * time.Minute)
+			w.runPassAfter(2 * time.Minute)
 			w.Heal()
-			if n := w.Repairs(); n != 0 {
-				t.Errorf("%d repair rows are left when all drives are back", n)
+			if count := w.Repairs(); count != 0 {
+				t.Errorf("%d repair rows remain with all drives online, want 0", count)
 			}
 		})
 	}
@@ -309,10 +315,10 @@ func TestRepairedDrivesAreNotListedWhileOverwrittenDataAwaitsDeletion(t *testing
 			w := newWorld(t, object.Unversioned)
 			w.Put("key", 768<<10)
 			w.Settle()
-			w.missWrite(1, "key")
-			w.missWrite(2, "key")
+			w.putWithDriveOffline(1, "key")
+			w.putWithDriveOffline(2, "key")
 			if graceOver { // Reading the work lists starts the grace period.
-				if _, err := w.Healer.Parts.Passes.Gather(t.Context()); err != nil {
+				if _, err := w.Healer.Parts.Passes.ReadWorkLists(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -29,11 +29,11 @@ type verification struct {
 // least remaining redundancy.
 type Passes struct {
 	*work.Env
-	lists   *Lists
-	Tombs   *Tombs
-	garbage *Garbage
-	Lost    *Lost
-	Repairs *Repairs
+	workLists *Lists
+	Tombs     *Tombs
+	garbage   *Garbage
+	Lost      *Lost
+	Repairs   *Repairs
 	// settleAfter is how long a write may stay unsettled (not confirmed for all members). After
 	// this time, the write counts as abandoned by its writer.
 	settleAfter time.Duration
@@ -75,7 +75,7 @@ type passLimits struct {
 // NewPasses returns a Passes. settleAfter is how long a write may stay unsettled (not confirmed for
 // all members) before it counts as abandoned by its writer.
 func NewPasses(repairs *Repairs, settleAfter time.Duration) *Passes {
-	return &Passes{Env: repairs.Env, lists: repairs.Lists, Tombs: repairs.tombs, garbage: repairs.garbage,
+	return &Passes{Env: repairs.Env, workLists: repairs.Lists, Tombs: repairs.tombstones, garbage: repairs.garbage,
 		Lost: repairs.lost, Repairs: repairs, settleAfter: settleAfter,
 		Limits: passLimits{maxTasksPerPass, work.ListPage}, backoffs: make(map[string]*backoffState),
 		cursors:    make(map[uint16]workListCursors),
@@ -90,7 +90,7 @@ func (p *Passes) Pass(ctx context.Context) error {
 	if err := p.Buckets.ResumeDeletions(ctx); err != nil && ctx.Err() == nil {
 		p.Logger.Info("failed to finish a bucket deletion; will retry", "err", err)
 	}
-	started, nudges, driveReturns := time.Now(), p.lists.nudges.Load(), p.driveReturns.Load()
+	started, nudges, driveReturns := time.Now(), p.workLists.nudges.Load(), p.driveReturns.Load()
 	tasks, err := p.readWorkLists(ctx)
 	p.Gathering = time.Since(started)
 	if err != nil {
@@ -131,7 +131,7 @@ func (p *Passes) Pass(ctx context.Context) error {
 	}
 	wg.Wait()
 	if len(tasks) >= p.Limits.Pending || len(tasks) > 0 && p.driveReturns.Load() != driveReturns { // there may be more
-		p.lists.Nudge()
+		p.workLists.Nudge()
 	}
 	return errs.Wrap("heal.Pass", ctx.Err())
 }

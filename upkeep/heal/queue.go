@@ -32,13 +32,13 @@ func compareTasks(a, b *repairTask) int {
 }
 
 // takeUnmeasured takes up to n tasks to measure. The caller must return each with addMeasured.
-func (q *taskQueue) takeUnmeasured(n int) []*repairTask {
+func (q *taskQueue) takeUnmeasured(limit int) []*repairTask {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n = min(n, len(q.unmeasured))
-	tasks := q.unmeasured[:n:n]
-	q.unmeasured = q.unmeasured[n:]
-	q.measuring += n
+	limit = min(limit, len(q.unmeasured))
+	tasks := q.unmeasured[:limit:limit]
+	q.unmeasured = q.unmeasured[limit:]
+	q.measuring += limit
 	return tasks
 }
 
@@ -76,8 +76,8 @@ func (h taskHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 func (h *taskHeap) Push(x any) { *h = append(*h, x.(*repairTask)) }
 
 func (h *taskHeap) Pop() any {
-	n := len(*h) - 1
-	last := (*h)[n]
-	*h = (*h)[:n]
+	lastIndex := len(*h) - 1
+	last := (*h)[lastIndex]
+	*h = (*h)[:lastIndex]
 	return last
 }

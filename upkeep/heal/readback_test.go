@@ -20,50 +20,53 @@ import (
 
 // taskOf returns a repair task for key.
 func (w *world) taskOf(key string) *heal.Task {
-	a := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}
-	return heal.TaskOf(a)
+	addr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}
+	return heal.TaskOf(addr)
 }
 
-// rotting is a drive that accepts every shard but then reports it as damaged.
-type rotting struct {
+// corruptingDrive is a drive that accepts every shard but then reports it as damaged.
+type corruptingDrive struct {
 	node.Drive
 	wrote atomic.Bool
 }
 
-func (d *rotting) PersistShard(ctx context.Context, a metadata.Address, s *metadata.Persist) error {
+func (d *corruptingDrive) PersistShard(ctx context.Context, addr metadata.Address, persist *metadata.Persist) error {
 	d.wrote.Store(true)
-	return d.Drive.PersistShard(ctx, a, s)
+	return d.Drive.PersistShard(ctx, addr, persist)
 }
 
-func (d *rotting) VerifyShard(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
+func (d *corruptingDrive) VerifyShard(
+	ctx context.Context, chunk erasure.Chunk, index int, throttle func(context.Context, int) error,
+) error {
 	if d.wrote.Load() {
 		return errs.E("test", errs.Corrupt, "a block fails its checksum")
 	}
-	return d.Drive.VerifyShard(ctx, c, index, throttle)
+	return d.Drive.VerifyShard(ctx, chunk, index, throttle)
 }
 
 func TestRepairRequiresSuccessfulReadBack(t *testing.T) {
 	t.Parallel()
-	for name, size := range map[string]int{"a small body": 100, "a large body": 50 << 10} {
+	for name, size := range map[string]int{"inline shard": 100, "shard file": 50 << 10} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
 			w.Put("k", size)
 			w.Heal()
 			w.Vanish(1, "k")
-			d, _ := w.Shards(1)
-			sick := &rotting{Drive: d}
-			w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{1: sick}) })
+			drive, _ := w.Shards(1)
+			faulty := &corruptingDrive{Drive: drive}
+			w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: faulty}) })
 			w.Ask(2, "k")
 			before := w.Healer.Progress()
 			w.Heal()
-			if p := w.Healer.Progress(); !sick.wrote.Load() || p.Repaired != before.Repaired || p.Shards != before.Shards || w.Repairs() == 0 {
-				t.Errorf("written %v; %d repair rows; %+v, before %+v", sick.wrote.Load(), w.Repairs(), p, before)
+			if progress := w.Healer.Progress(); !faulty.wrote.Load() || progress.Repaired != before.Repaired ||
+				progress.Shards != before.Shards || w.Repairs() == 0 {
+				t.Errorf("shard written: %v, %d repair rows, progress %+v, earlier %+v; want a written shard that does not count as repaired", faulty.wrote.Load(), w.Repairs(), progress, before)
 			}
-			w.Rewire(func(c *upkeep.Config) { c.Drives = w })
+			w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 			w.Heal()
 			w.Whole("k")
-			if n := w.Repairs(); n != 0 {
-				t.Errorf("%d repair rows are left", n)
+			if count := w.Repairs(); count != 0 {
+				t.Errorf("%d repair rows remain, want 0", count)
 			}
 		})
 	}
@@ -76,25 +79,27 @@ func TestConcurrentOverwriteIsNotReportedVerified(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Put("k", 100)
 	w.Heal()
-	by := w.hooked(2, func() { w.Put("k", 200); w.Settle() })
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(by) })
-	if got, err := w.Healer.Parts.Passes.Repairs.Register(t.Context(), w.taskOf("k")); got != heal.Changed || got >= heal.Verified {
-		t.Errorf("a register that was overwritten meanwhile: outcome %d, %v", got, err)
+	drives := w.drivesWithVerifyHook(2, func() { w.Put("k", 200); w.Settle() })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
+	if result, err := w.Healer.Parts.Passes.Repairs.RepairRegister(t.Context(),
+		w.taskOf("k")); result != heal.ChangedConcurrently || result >= heal.Verified {
+		t.Errorf("the repair of a concurrently overwritten register returned outcome %d and error %v, want changedConcurrently", result, err)
 	}
-	if got, err := w.Healer.Parts.Passes.Repairs.Register(t.Context(), w.taskOf("k")); got != heal.Whole || err != nil {
-		t.Errorf("when nobody writes: outcome %d, %v", got, err)
+	if result, err := w.Healer.Parts.Passes.Repairs.RepairRegister(t.Context(),
+		w.taskOf("k")); result != heal.FullyRepaired || err != nil {
+		t.Errorf("the repair without concurrent writes returned outcome %d and error %v, want fullyRepaired", result, err)
 	}
 }
 
-// hooked wraps the world's drives so that f is called after shard verification number at, counted
-// across all drives.
-func (w *world) hooked(at int32, f func()) map[uint16]node.Drive {
-	by, n := map[uint16]node.Drive{}, new(atomic.Int32)
+// drivesWithVerifyHook wraps the world's drives so that callback is called after shard verification
+// number triggerAt, counted across all drives.
+func (w *world) drivesWithVerifyHook(triggerAt int32, callback func()) map[uint16]node.Drive {
+	drives, verifications := map[uint16]node.Drive{}, new(atomic.Int32)
 	for i := uint16(1); i <= 4; i++ {
-		d, _ := w.Shards(i)
-		by[i] = &hook{Drive: d, n: n, at: at, f: f}
+		drive, _ := w.Shards(i)
+		drives[i] = &repairHookDrive{Drive: drive, verifications: verifications, triggerAt: triggerAt, callback: callback}
 	}
-	return by
+	return drives
 }
 
 // A repair finds too few shards, but the object has been overwritten concurrently and the record no
@@ -104,18 +109,18 @@ func TestConcurrentOverwriteIsNotReportedLost(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Put("k", 75<<10)
 	w.Heal()
-	for num := range uint16(3) {
-		w.Vanish(num+1, "k")
+	for driveNum := range uint16(3) {
+		w.Vanish(driveNum+1, "k")
 	}
 	w.Ask(4, "k")
-	w.Rewire(func(c *upkeep.Config) {
-		c.Drives = w.Patched(w.hooked(4, func() { w.Put("k", 100); w.Settle() }))
+	w.Rewire(func(config *upkeep.Config) {
+		config.Drives = w.Patched(w.drivesWithVerifyHook(4, func() { w.Put("k", 100); w.Settle() }))
 	})
 	w.Heal()
-	if s := w.Healer.Status(); upkeeptest.Names(&s, "k") {
-		t.Errorf("what was written anew counts as lost: %q", s.Why)
+	if status := w.Healer.Status(); upkeeptest.Names(&status, "k") {
+		t.Errorf("the overwritten object is reported as lost: %q", status.Why)
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 	for range 4 {
 		w.Heal()
 	}
@@ -129,12 +134,12 @@ func TestConcurrentOverwriteIsNotReportedLost(t *testing.T) {
 func TestUnverifiedMarksBecomeRepairRows(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
-	w.crashPut(t, "k", 3)
-	l := w.Control.Layout()
-	num := l.Group(l.PartitionOf(1, []byte("k"))).Drives[3]
-	d, _ := w.Shards(num)
-	w.Rewire(func(c *upkeep.Config) {
-		c.Drives = w.Patched(map[uint16]node.Drive{num: lossyDrive{Drive: d, unreadable: true}})
+	w.putAndCrash(t, "k", 3)
+	layout := w.Control.Layout()
+	driveNum := layout.Group(layout.PartitionOf(1, []byte("k"))).Drives[3]
+	drive, _ := w.Shards(driveNum)
+	w.Rewire(func(config *upkeep.Config) {
+		config.Drives = w.Patched(map[uint16]node.Drive{driveNum: lossyDrive{Drive: drive, unreadable: true}})
 	})
 	w.Clock.Pass(time.Hour)
 	w.Healer.Trigger()
@@ -142,9 +147,9 @@ func TestUnverifiedMarksBecomeRepairRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	if marks, _ := w.Marks(); marks == 0 && w.Repairs() == 0 {
-		t.Error("neither a mark nor a repair row is left")
+		t.Error("the unverified shard has neither an unsettled mark nor a repair row")
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 	for range 2 {
 		w.Heal()
 	}
@@ -156,17 +161,17 @@ func TestUnverifiedMarksBecomeRepairRows(t *testing.T) {
 func TestMarksOfLostDataBecomeRepairRows(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
-	w.crashPut(t, "k", -1)
-	for num := range uint16(3) {
-		w.Vanish(num+1, "k")
+	w.putAndCrash(t, "k", -1)
+	for driveNum := range uint16(3) {
+		w.Vanish(driveNum+1, "k")
 	}
 	w.Clock.Pass(time.Hour)
 	w.Healer.Trigger()
 	if err := w.Healer.Pass(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if s := w.Healer.Status(); !upkeeptest.Names(&s, "k") || w.Repairs() == 0 {
-		t.Errorf("%d repair rows for what is lost; %q", w.Repairs(), s.Why)
+	if status := w.Healer.Status(); !upkeeptest.Names(&status, "k") || w.Repairs() == 0 {
+		t.Errorf("the lost object has %d repair rows and the status reports %q, want a repair row and the object listed as lost", w.Repairs(), status.Why)
 	}
 }
 
@@ -177,13 +182,13 @@ func TestDeadDataStaysListedWhileADriveIsOffline(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Put("k", 175<<10)
 	w.Heal()
-	old := w.DataOf("k")
-	has := func(num uint16) bool {
-		rows, err := w.Set.Open()[num-1].ShardRows(t.Context(), erasure.DataID{}, 0, 100)
+	oldID := w.DataOf("k")
+	hasOldShards := func(driveNum uint16) bool {
+		rows, err := w.Set.Open()[driveNum-1].ShardRows(t.Context(), erasure.DataID{}, 0, 100)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return slices.ContainsFunc(rows, func(r disk.ShardRow) bool { return r.ID.Data == old })
+		return slices.ContainsFunc(rows, func(row disk.ShardRow) bool { return row.ID.Data == oldID })
 	}
 	w.Put("k", 100)
 	w.Settle()
@@ -191,20 +196,20 @@ func TestDeadDataStaysListedWhileADriveIsOffline(t *testing.T) {
 	for range 4 {
 		w.Heal()
 	}
-	for _, num := range []uint16{1, 2, 4} {
-		if has(num) {
-			t.Errorf("drive %d, which is here, has shards of the dead body: %+v", num, w.Healer.Progress())
+	for _, driveNum := range []uint16{1, 2, 4} {
+		if hasOldShards(driveNum) {
+			t.Errorf("online drive %d still has shards of the overwritten data; progress: %+v", driveNum, w.Healer.Progress())
 		}
 	}
-	if !has(3) {
-		t.Fatal("the drive that is away has let go of its shards: this shows nothing")
+	if !hasOldShards(3) {
+		t.Fatal("test setup: the offline drive no longer has shards of the overwritten data")
 	}
 	w.Down[3].Store(false)
 	for range 4 {
 		w.Heal()
 	}
-	if has(3) {
-		t.Error("the drive that was away keeps shards of the dead body")
+	if hasOldShards(3) {
+		t.Error("the returned drive still has shards of the overwritten data")
 	}
 	w.Settle()
 	w.Whole("k")

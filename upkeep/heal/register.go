@@ -13,16 +13,17 @@ import (
 // Repairs brings individual registers up to date with their chosen state.
 type Repairs struct {
 	*work.Env
-	Lists   *Lists
-	Shards  *Shards
-	tombs   *Tombs
-	garbage *Garbage
-	lost    *Lost
+	Lists      *Lists
+	Shards     *Shards
+	tombstones *Tombs
+	garbage    *Garbage
+	lost       *Lost
 }
 
 // NewRepairs returns a Repairs that uses the given components.
-func NewRepairs(lists *Lists, shards *Shards, tombs *Tombs, garbage *Garbage) *Repairs {
-	return &Repairs{Env: lists.Env, Lists: lists, Shards: shards, tombs: tombs, garbage: garbage, lost: NewLost(lists.Logger)}
+func NewRepairs(workLists *Lists, shards *Shards, tombstones *Tombs, garbage *Garbage) *Repairs {
+	return &Repairs{Env: workLists.Env, Lists: workLists, Shards: shards, tombstones: tombstones, garbage: garbage,
+		lost: NewLost(workLists.Logger)}
 }
 
 // opRepair is the operation name in the errors of repairRegister and its steps.
@@ -36,8 +37,8 @@ func (r *Repairs) readForRepair(ctx context.Context, group placement.Group, addr
 
 // onlinePositions returns the indexes of the group's members that are online.
 func (r *Repairs) onlinePositions(group placement.Group) (online []int) {
-	for pos, num := range group.Drives {
-		if _, ok := r.Drive(num); ok {
+	for pos, driveNum := range group.Drives {
+		if _, ok := r.Drive(driveNum); ok {
 			online = append(online, pos)
 		}
 	}
@@ -149,7 +150,7 @@ func (r *Repairs) finishRepair(
 		err = errors.Join(err, r.Lists.clearRepairRows(ctx, task, group, view, plan.verified, !collected))
 	case removeEntries:
 		if view.State != nil && view.State.Current == nil {
-			r.tombs.Hint(&task.Addr)
+			r.tombstones.Hint(&task.Addr)
 		}
 		err = r.Lists.clearEntries(ctx, task, group, view, plan.verified)
 	}

@@ -70,15 +70,15 @@ func planRepair(facts repairFacts) repairPlan {
 	shards := facts.shards
 	plan := repairPlan{offline: slices.Clone(shards.offline), damageRemains: shards.damaged > 0}
 	uncheckedAndUnlisted := false // A member was not checked, and no repair row lists it.
-	for pos, num := range facts.members {
+	for pos, driveNum := range facts.members {
 		// A drive that was offline during the shard repair may be online again.
-		unchecked := slices.Contains(shards.offline, num)
+		unchecked := slices.Contains(shards.offline, driveNum)
 		if unchecked && !slices.Contains(facts.listed, uint8(pos)) {
 			uncheckedAndUnlisted = true
 		}
 		switch {
 		case !slices.Contains(facts.online, pos):
-			plan.offline = append(plan.offline, num)
+			plan.offline = append(plan.offline, driveNum)
 		case !unchecked:
 			plan.verified = append(plan.verified, uint8(pos))
 		}

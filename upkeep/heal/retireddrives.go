@@ -185,8 +185,8 @@ func (s *Shards) restoreShard(ctx context.Context, addr metadata.Address, id era
 		return
 	}
 	if err = write(data, chunk, shard); err == nil {
-		err = s.lists.Ask(ctx, addr)
-		s.lists.Nudge()
+		err = s.workLists.Ask(ctx, addr)
+		s.workLists.Nudge()
 	}
 	counts.count(true, err)
 }

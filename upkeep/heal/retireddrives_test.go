@@ -23,33 +23,34 @@ func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
 	}
 	w.Put("deleted", 25<<10)
 	w.Heal()
-	old, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
-	if err != nil || old.Damage != nil {
-		t.Fatalf("opening the copy: %v, %+v", err, old)
+	retired, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
+	if err != nil || retired.Damage != nil {
+		t.Fatalf("failed to open the copy of the drive: %v, %+v", err, retired)
 	}
-	defer old.Close()
+	defer retired.Close()
 	w.Delete("deleted")
 	for key := range want {
-		for num := range uint16(3) {
-			w.Vanish(num+1, key)
+		for driveNum := range uint16(3) {
+			w.Vanish(driveNum+1, key)
 		}
 	}
 
 	calls, unused := 0, 0
 	for cursor := ""; calls == 0 || cursor != ""; calls++ {
-		n, next, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), old, cursor, func() bool { return false })
-		if err != nil || n.Failed+n.Damaged+n.Present > 0 || calls > 10 {
-			t.Fatalf("call %d at %q: %+v, %v", calls, cursor, n, err)
+		counts, next, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retired, cursor, func() bool { return false })
+		if err != nil || counts.Failed+counts.Damaged+counts.Present > 0 || calls > 10 {
+			t.Fatalf("RestoreFrom call %d at cursor %q returned %+v and error %v, want only copied and unused shards",
+				calls, cursor, counts, err)
 		}
-		cursor, unused = next, unused+n.Unused
+		cursor, unused = next, unused+counts.Unused
 	}
 	if calls != len(want)+1 || unused != 1 {
 		t.Errorf("%d calls found %d unused shards, want one call for each of %d objects, and 1 unused shard", calls,
 			unused, len(want)+1)
 	}
 	w.Heal()
-	for key, body := range want {
-		w.Reads(key, body)
+	for key, content := range want {
+		w.Reads(key, content)
 		w.Whole(key)
 	}
 }
@@ -61,20 +62,20 @@ func TestFailingRepairKeepsAShardThatWasJustAttached(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	want := w.Put("photo", 25<<10)
 	w.Heal()
-	old, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
+	retired, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer old.Close()
-	for num := range uint16(3) {
-		w.Vanish(num+1, "photo")
+	defer retired.Close()
+	for driveNum := range uint16(3) {
+		w.Vanish(driveNum+1, "photo")
 	}
 	var attached atomic.Bool
 	attach := upkeeptest.Fault(func(_ uint16, request any) error {
 		if _, creates := request.(disk.ShardSpec); creates && !attached.Swap(true) {
-			if n, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), old, "",
-				func() bool { return true }); err != nil || n.Copied != 1 {
-				t.Errorf("attaching the old drive: %+v, %v", n, err)
+			if counts, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retired, "",
+				func() bool { return true }); err != nil || counts.Copied != 1 {
+				t.Errorf("attaching the old drive returned %+v and error %v, want 1 copied shard", counts, err)
 			}
 		}
 		return nil

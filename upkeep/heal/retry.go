@@ -165,7 +165,7 @@ func (p *Passes) Standing() passStatus {
 			status.Failing++
 		}
 	}
-	status.Backlog, status.Unread = p.backlog, p.progress.Passes == 0 || p.nudgesSeen != p.lists.nudges.Load()
+	status.Backlog, status.Unread = p.backlog, p.progress.Passes == 0 || p.nudgesSeen != p.workLists.nudges.Load()
 	if p.listsPartlyRead { // Clients take a backlog of zero to mean that healing has finished.
 		status.Backlog, status.MoreBacklog = max(status.Backlog, 1), true
 	}

@@ -31,10 +31,10 @@ import (
 // row remains until every shard has been read back from its drive.
 type Returned struct {
 	*work.Env
-	lists   *Lists
-	Passes  *Passes
-	orphans *Orphans
-	Doubts  *Doubts
+	workLists *Lists
+	Passes    *Passes
+	orphans   *Orphans
+	Doubts    *Doubts
 	// JoinEpochs installs the epochs that began while a member was offline.
 	JoinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error
 
@@ -56,36 +56,36 @@ func NewReturned(
 	passes *Passes, orphans *Orphans, doubts *Doubts,
 	joinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error,
 ) *Returned {
-	return &Returned{Env: passes.Env, lists: passes.lists, Passes: passes, orphans: orphans, Doubts: doubts,
+	return &Returned{Env: passes.Env, workLists: passes.workLists, Passes: passes, orphans: orphans, Doubts: doubts,
 		JoinEpochs:  joinEpochs,
 		localDrives: make(map[uint16]bool), uncompared: make(map[uint16]bool), returnCounts: make(map[uint16]uint64)}
 }
 
 // recordReturn records that a drive has returned. The caller must hold r.mu.
-func (r *Returned) recordReturn(num uint16) {
-	r.uncompared[num] = true
-	r.returnCounts[num]++
+func (r *Returned) recordReturn(driveNum uint16) {
+	r.uncompared[driveNum] = true
+	r.returnCounts[driveNum]++
 	r.Came.Store(true)
 }
 
 // Back records that a local drive has returned after being offline.
-func (r *Returned) Back(num uint16) {
+func (r *Returned) Back(driveNum uint16) {
 	r.mu.Lock()
-	r.recordReturn(num)
+	r.recordReturn(driveNum)
 	r.mu.Unlock()
-	r.Passes.prioritize(num)
+	r.Passes.prioritize(driveNum)
 	r.orphans.ScheduleRetry()
-	if layout := r.Layout(); layout != nil && work.Placed(layout, num) {
+	if layout := r.Layout(); layout != nil && work.Placed(layout, driveNum) {
 		// a newly added drive cannot have missed anything
-		r.Doubts.TaintAway(num)
+		r.Doubts.TaintAway(driveNum)
 	}
 }
 
 // Returns counts how often a drive has come back online since this process started.
-func (r *Returned) Returns(num uint16) uint64 {
+func (r *Returned) Returns(driveNum uint16) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.returnCounts[num]
+	return r.returnCounts[driveNum]
 }
 
 // Pending reports whether any returned drive has not yet been compared with the others.
@@ -100,9 +100,9 @@ func (r *Returned) Pending() bool {
 func (r *Returned) Behind(local []uint16) (behind []uint16) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, num := range local {
-		if !r.localDrives[num] || r.uncompared[num] {
-			behind = append(behind, num)
+	for _, driveNum := range local {
+		if !r.localDrives[driveNum] || r.uncompared[driveNum] {
+			behind = append(behind, driveNum)
 		}
 	}
 	slices.Sort(behind)
@@ -139,8 +139,8 @@ func (r *Returned) PollDrives(ctx context.Context) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for num := range r.offline {
-		if !offline[num] {
+	for driveNum := range r.offline {
+		if !offline[driveNum] {
 			r.orphans.ScheduleRetry()
 		}
 	}
@@ -155,17 +155,17 @@ func (r *Returned) Compare(ctx context.Context) error {
 	r.mu.Lock()
 	var uncompared []uint16
 	returnCounts := make(map[uint16]uint64)
-	for num := range r.uncompared {
-		uncompared = append(uncompared, num)
-		returnCounts[num] = r.returnCounts[num]
+	for driveNum := range r.uncompared {
+		uncompared = append(uncompared, driveNum)
+		returnCounts[driveNum] = r.returnCounts[driveNum]
 	}
 	r.mu.Unlock()
 	slices.Sort(uncompared)
 	layout := r.Layout()
 	failures := []error{r.installMissedEpochs(ctx, layout, uncompared)}
-	for _, num := range uncompared {
-		if _, member := layout.Drive(num); member {
-			drive, ok := r.Drive(num)
+	for _, driveNum := range uncompared {
+		if _, member := layout.Drive(driveNum); member {
+			drive, ok := r.Drive(driveNum)
 			if !ok {
 				continue
 			}
@@ -175,8 +175,8 @@ func (r *Returned) Compare(ctx context.Context) error {
 			}
 		}
 		r.mu.Lock()
-		if r.returnCounts[num] == returnCounts[num] {
-			delete(r.uncompared, num)
+		if r.returnCounts[driveNum] == returnCounts[driveNum] {
+			delete(r.uncompared, driveNum)
 		} else {
 			r.AskUpkeep.Kick()
 		}
@@ -253,13 +253,13 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 			register := &registers[i]
 			// Skip members that are the destination of an unfinished move. The move job copies
 			// their rows.
-			isMoving := func(num uint16) bool {
-				_, ok := register.Group.FormerAt(register.Group.Position(num))
+			isMoving := func(driveNum uint16) bool {
+				_, ok := register.Group.FormerAt(register.Group.Position(driveNum))
 				return ok
 			}
-			isCompared := func(num uint16) bool {
-				return !isMoving(num) && slices.ContainsFunc(comparedDrives,
-					func(drive node.Drive) bool { return drive.Num() == num })
+			isCompared := func(driveNum uint16) bool {
+				return !isMoving(driveNum) && slices.ContainsFunc(comparedDrives,
+					func(drive node.Drive) bool { return drive.Num() == driveNum })
 			}
 			if register.Unsettled || register.Group.Position(drive.Num()) < 0 || isMoving(drive.Num()) ||
 				register.Equal(isCompared) {
@@ -270,7 +270,7 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 			if task := listed[string(register.Addr.AppendTo(nil))]; task != nil && task.listsPositions(outdated) {
 				continue // Another repair row would make the running repair start over.
 			}
-			if err := r.lists.queueForPositions(ctx, &repairTask{Addr: register.Addr}, register.Group, outdated); err != nil {
+			if err := r.workLists.queueForPositions(ctx, &repairTask{Addr: register.Addr}, register.Group, outdated); err != nil {
 				return err
 			}
 		}
@@ -280,7 +280,7 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 		r.Logger.Info("a drive missed writes while it was offline; repairing", "drive", drive.Num(),
 			"key_ranges", len(differingSlices), "records", missed)
 		r.Passes.prioritize(drive.Num())
-		r.lists.Nudge()
+		r.workLists.Nudge()
 	}
 	return err
 }
@@ -289,7 +289,7 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 // newest row. The repair row lists only these members, so that the status can tell which drives are
 // catching up. If the rows only need to be marked as decided, the result is the index of the drive
 // that came back online.
-func outdatedPositions(register *sweep.Register, isCompared func(num uint16) bool, returned uint16) (positions []uint8) {
+func outdatedPositions(register *sweep.Register, isCompared func(driveNum uint16) bool, returned uint16) (positions []uint8) {
 	newest, _ := register.Top()
 	for pos, row := range register.Rows {
 		if isCompared(register.Group.Drives[pos]) && (row == nil || row.State.ID != newest.State.ID) {

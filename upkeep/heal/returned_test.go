@@ -16,41 +16,41 @@ import (
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
-// watched wraps the world's drives and counts the Rows and Digests calls.
-type watched struct {
+// countingDrives wraps the world's drives and counts the Rows and Digests calls.
+type countingDrives struct {
 	*world
-	mu              sync.Mutex // guards the fields below
-	rows, digests   int
-	partial         []uint16 // slices requested by the most recent Rows call
-	wholeDriveScans int
+	mu                      sync.Mutex // guards the fields below
+	rowsCalls, digestsCalls int
+	lastSlices              []uint16 // slices requested by the most recent Rows call
+	wholeDriveScans         int
 }
 
-type watchedDrive struct {
+type countingDrive struct {
 	node.Drive
-	w *watched
+	counters *countingDrives
 }
 
-func (d watchedDrive) Rows(ctx context.Context, m *metadata.RowsRequest) (*metadata.RowsReply, error) {
-	d.w.mu.Lock()
-	d.w.rows++
-	d.w.partial = m.Slices
-	if m.Slices == nil {
-		d.w.wholeDriveScans++
+func (d countingDrive) Rows(ctx context.Context, request *metadata.RowsRequest) (*metadata.RowsReply, error) {
+	d.counters.mu.Lock()
+	d.counters.rowsCalls++
+	d.counters.lastSlices = request.Slices
+	if request.Slices == nil {
+		d.counters.wholeDriveScans++
 	}
-	d.w.mu.Unlock()
-	return d.Drive.Rows(ctx, m)
+	d.counters.mu.Unlock()
+	return d.Drive.Rows(ctx, request)
 }
 
-func (d watchedDrive) Digests(ctx context.Context) ([]metadata.Digest, error) {
-	d.w.mu.Lock()
-	d.w.digests++
-	d.w.mu.Unlock()
+func (d countingDrive) Digests(ctx context.Context) ([]metadata.Digest, error) {
+	d.counters.mu.Lock()
+	d.counters.digestsCalls++
+	d.counters.mu.Unlock()
 	return d.Drive.Digests(ctx)
 }
 
-func (w *watched) Shards(num uint16) (node.Drive, bool) {
-	d, ok := w.World.Shards(num)
-	return watchedDrive{d, w}, ok
+func (w *countingDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := w.World.Shards(driveNum)
+	return countingDrive{drive, w}, ok
 }
 
 func TestDriveThatReturnsIsComparedByDigests(t *testing.T) {
@@ -58,17 +58,17 @@ func TestDriveThatReturnsIsComparedByDigests(t *testing.T) {
 	w := newWorld(t, object.Enabled)
 	w.Fill(20)
 	w.Heal()
-	watch := &watched{world: w}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = watch })
-	w.Rewire(func(c *upkeep.Config) { c.OrphanEvery = -1 })
+	counters := &countingDrives{world: w}
+	w.Rewire(func(config *upkeep.Config) { config.Drives = counters })
+	w.Rewire(func(config *upkeep.Config) { config.OrphanEvery = -1 })
 	w.Upkeep()
-	if watch.digests == 0 || watch.rows != 0 {
-		t.Fatalf("equal drives: %d exchanges of digests, %d scans", watch.digests, watch.rows)
+	if counters.digestsCalls == 0 || counters.rowsCalls != 0 {
+		t.Fatalf("comparing identical drives took %d digest requests and %d row scans, want some digest requests and no scan", counters.digestsCalls, counters.rowsCalls)
 	}
-	watch.digests = 0
+	counters.digestsCalls = 0
 	w.Upkeep()
-	if watch.digests != 0 {
-		t.Errorf("nobody came back, and %d digests were asked for", watch.digests)
+	if counters.digestsCalls != 0 {
+		t.Errorf("%d digests were requested although no drive returned, want 0", counters.digestsCalls)
 	}
 	// The drive misses writes while it is offline, and the repair rows for those writes are lost.
 	// Only comparing digests can reveal the missed writes.
@@ -77,13 +77,13 @@ func TestDriveThatReturnsIsComparedByDigests(t *testing.T) {
 	w.Put("new", 75<<10)
 	w.Heal()
 	ctx := context.Background()
-	for _, d := range w.Healer.Config.Local() {
-		list, err := d.Repairs(ctx, nil, 1000)
+	for _, drive := range w.Healer.Config.Local() {
+		list, err := drive.Repairs(ctx, nil, 1000)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, r := range list {
-			if err := d.ClearRepair(ctx, r); err != nil {
+		for _, row := range list {
+			if err := drive.ClearRepair(ctx, row); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -91,17 +91,17 @@ func TestDriveThatReturnsIsComparedByDigests(t *testing.T) {
 	w.Down[1].Store(false)
 	w.Healer.Returned(1)
 	w.Upkeep()
-	if watch.rows == 0 || watch.wholeDriveScans != 0 || len(watch.partial) > 2 {
-		t.Errorf("%d pages of rows were read, %d of them of all slices, of %d slices", watch.rows, watch.wholeDriveScans, len(watch.partial))
+	if counters.rowsCalls == 0 || counters.wholeDriveScans != 0 || len(counters.lastSlices) > 2 {
+		t.Errorf("the comparison read %d pages of rows, with %d whole-drive scans and %d key ranges; want only the 2 changed key ranges", counters.rowsCalls, counters.wholeDriveScans, len(counters.lastSlices))
 	}
 	if w.Repairs() == 0 {
-		t.Fatal("the differences left no repair rows")
+		t.Fatal("the comparison queued no repair for the writes that the drive missed")
 	}
 	w.Heal()
 	w.Whole("key-003")
 	w.Whole("new")
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 }
 
@@ -116,89 +116,90 @@ func TestRegistersWithTheLeastRedundancyComeFirst(t *testing.T) {
 	w.Heal()
 	// Every repair row lists one position, but the register with the last key is actually missing
 	// two shards.
-	for _, k := range keys {
-		w.Vanish(1, k)
-		d, _ := w.Shards(1)
-		g := w.Control.Present.Group(w.Control.Present.PartitionOf(1, []byte(k)))
-		err := d.AddRepair(context.Background(), metadata.RepairRow{Partition: g.Partition, Positions: []uint8{uint8(g.Position(1))},
-			Address: metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(k)}})
+	for _, key := range keys {
+		w.Vanish(1, key)
+		drive, _ := w.Shards(1)
+		group := w.Control.Present.Group(w.Control.Present.PartitionOf(1, []byte(key)))
+		err := drive.AddRepair(context.Background(),
+			metadata.RepairRow{Partition: group.Partition, Positions: []uint8{uint8(group.Position(1))},
+				Address: metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}})
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	last := keys[len(keys)-1]
 	w.Vanish(2, last)
-	order := &ordered{world: w}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = order })
-	w.Rewire(func(c *upkeep.Config) { c.Concurrency = 1 })
+	recorder := &orderRecorder{world: w}
+	w.Rewire(func(config *upkeep.Config) { config.Drives = recorder })
+	w.Rewire(func(config *upkeep.Config) { config.Concurrency = 1 })
 	w.Heal()
-	if len(order.keys) != len(keys) || order.keys[0] != last && order.keys[1] != last {
-		t.Errorf("the order was %v", order.keys)
+	if len(recorder.keys) != len(keys) || recorder.keys[0] != last && recorder.keys[1] != last {
+		t.Errorf("the repair order was %v, want all keys, with the least redundant key among the first two", recorder.keys)
 	}
-	for _, k := range keys {
-		w.Whole(k)
+	for _, key := range keys {
+		w.Whole(key)
 	}
 }
 
-// ordered wraps the world's drives and records the order in which keys receive new shards.
-type ordered struct {
+// orderRecorder wraps the world's drives and records the order in which keys receive new shards.
+type orderRecorder struct {
 	*world
 	mu   sync.Mutex // guards keys
 	keys []string
 }
 
-type orderedDrive struct {
+type orderRecordingDrive struct {
 	node.Drive
-	o *ordered
+	recorder *orderRecorder
 }
 
-func (d orderedDrive) PersistShard(ctx context.Context, a metadata.Address, s *metadata.Persist) error {
-	d.o.mu.Lock()
-	if k := string(a.Key); !slices.Contains(d.o.keys, k) {
-		d.o.keys = append(d.o.keys, k)
+func (d orderRecordingDrive) PersistShard(ctx context.Context, addr metadata.Address, persist *metadata.Persist) error {
+	d.recorder.mu.Lock()
+	if key := string(addr.Key); !slices.Contains(d.recorder.keys, key) {
+		d.recorder.keys = append(d.recorder.keys, key)
 	}
-	d.o.mu.Unlock()
-	return d.Drive.PersistShard(ctx, a, s)
+	d.recorder.mu.Unlock()
+	return d.Drive.PersistShard(ctx, addr, persist)
 }
 
-func (o *ordered) Shards(num uint16) (node.Drive, bool) {
-	d, ok := o.World.Shards(num)
-	return orderedDrive{d, o}, ok
+func (o *orderRecorder) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := o.World.Shards(driveNum)
+	return orderRecordingDrive{drive, o}, ok
 }
 
-// againDrive calls again from Digests, which lets a test simulate that the drive comes back online
-// a second time while it is being compared.
-type againDrive struct {
+// digestHookDrive calls onDigests from Digests, which lets a test simulate that the drive comes
+// back online a second time while it is being compared.
+type digestHookDrive struct {
 	node.Drive
-	again func()
+	onDigests func()
 }
 
-func (d againDrive) Digests(ctx context.Context) ([]metadata.Digest, error) {
+func (d digestHookDrive) Digests(ctx context.Context) ([]metadata.Digest, error) {
 	list, err := d.Drive.Digests(ctx)
-	d.again()
+	d.onDigests()
 	return list, err
 }
 
-type againDrives struct {
+type digestHookDrives struct {
 	*world
-	again func(num uint16)
+	onDigests func(driveNum uint16)
 }
 
-func (w againDrives) Shards(num uint16) (node.Drive, bool) {
-	d, ok := w.World.Shards(num)
-	return againDrive{d, func() { w.again(num) }}, ok
+func (w digestHookDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := w.World.Shards(driveNum)
+	return digestHookDrive{drive, func() { w.onDigests(driveNum) }}, ok
 }
 
-func TestADriveThatReturnsDuringItsComparisonIsComparedAgain(t *testing.T) {
+func TestDriveThatReturnsDuringComparisonIsComparedAgain(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.Put("k", 100)
 	w.Heal()
 	w.Upkeep()
 	compared := 0
-	w.Rewire(func(c *upkeep.Config) {
-		c.Drives = againDrives{w, func(num uint16) {
-			if num != 1 {
+	w.Rewire(func(config *upkeep.Config) {
+		config.Drives = digestHookDrives{w, func(driveNum uint16) {
+			if driveNum != 1 {
 				return
 			}
 			if compared++; compared == 1 {
@@ -210,27 +211,27 @@ func TestADriveThatReturnsDuringItsComparisonIsComparedAgain(t *testing.T) {
 	for want := 1; want <= 2; want++ {
 		w.Upkeep()
 		if compared != want {
-			t.Fatalf("compared %d times, want %d", compared, want)
+			t.Fatalf("the drive was compared %d times, want %d", compared, want)
 		}
-		if todo := w.Healer.Parts.Returned.Pending(); todo != (want == 1) {
-			t.Fatalf("after %d comparisons it is still to be compared: %v", want, todo)
+		if pending := w.Healer.Parts.Returned.Pending(); pending != (want == 1) {
+			t.Fatalf("after %d comparisons, Pending() = %v, want true only after the first", want, pending)
 		}
 	}
 	w.Upkeep()
 	if compared != 2 {
-		t.Errorf("compared %d times, and it came back twice", compared)
+		t.Errorf("the drive was compared %d times, want once for each of its 2 returns", compared)
 	}
 }
 
-// searchedDrive is a drive that calls f whenever its rows are read.
-type searchedDrive struct {
+// rowsHookDrive is a drive that calls onRows whenever its rows are read.
+type rowsHookDrive struct {
 	node.Drive
-	f func()
+	onRows func()
 }
 
-func (d searchedDrive) Rows(ctx context.Context, m *metadata.RowsRequest) (*metadata.RowsReply, error) {
-	d.f()
-	return d.Drive.Rows(ctx, m)
+func (d rowsHookDrive) Rows(ctx context.Context, request *metadata.RowsRequest) (*metadata.RowsReply, error) {
+	d.onRows()
+	return d.Drive.Rows(ctx, request)
 }
 
 // A drive that comes back online cannot serve the partitions whose members changed until background
@@ -247,10 +248,10 @@ func TestReturnedDriveInterruptsScan(t *testing.T) {
 	w.Clock.Pass(25 * time.Hour)
 	var reads atomic.Int32
 	local := w.Healer.Config.Local
-	w.Rewire(func(c *upkeep.Config) {
-		c.Local = func() (list []node.Drive) {
-			for _, d := range local() {
-				list = append(list, searchedDrive{d, func() {
+	w.Rewire(func(config *upkeep.Config) {
+		config.Local = func() (list []node.Drive) {
+			for _, drive := range local() {
+				list = append(list, rowsHookDrive{drive, func() {
 					if reads.Add(1) == 2 {
 						w.Healer.Returned(3)
 					}
@@ -261,10 +262,10 @@ func TestReturnedDriveInterruptsScan(t *testing.T) {
 	})
 	w.Upkeep()
 	if !w.Healer.Parts.Returned.Pending() || reads.Load() != 2 {
-		t.Errorf("%d pages were searched, the second when a drive came back", reads.Load())
+		t.Errorf("the scan read %d pages, want it to stop after page 2, when a drive returned", reads.Load())
 	}
 	w.Upkeep()
 	if w.Healer.Parts.Returned.Pending() || reads.Load() < 4*3 {
-		t.Errorf("%d pages were searched in all, of 3 and more on each of 4 drives", reads.Load())
+		t.Errorf("the resumed scan read %d pages in total, want at least 3 on each of 4 drives, and no pending comparison", reads.Load())
 	}
 }

@@ -24,15 +24,15 @@ import (
 // Shards verifies shards and rewrites those that are missing or damaged.
 type Shards struct {
 	*work.Env
-	lists          *Lists
+	workLists      *Lists
 	features       upgrade.Gate
 	copyBuffers    *bufpool.Pool
 	Written, Bytes atomic.Int64 // shards written and read back, and total bytes written
 }
 
 // NewShards returns a Shards.
-func NewShards(env *work.Env, lists *Lists, features upgrade.Gate) *Shards {
-	return &Shards{Env: env, lists: lists, features: features, copyBuffers: bufpool.New(bufpool.Options{})}
+func NewShards(env *work.Env, workLists *Lists, features upgrade.Gate) *Shards {
+	return &Shards{Env: env, workLists: workLists, features: features, copyBuffers: bufpool.New(bufpool.Options{})}
 }
 
 // ShardState is the result of checking one shard.
@@ -82,11 +82,11 @@ func (s *Shards) Chunk(
 		shard := &shards[shardIndex]
 		shard.Num = chunkGroup.Drives[positions[shardIndex]]
 		shard.Former = s.Former(chunkGroup, positions[shardIndex])
-		if num, ok := chunkGroup.FormerAt(positions[shardIndex]); ok && shard.Former == nil {
-			_, inLayout := layout.Drive(num)
+		if driveNum, ok := chunkGroup.FormerAt(positions[shardIndex]); ok && shard.Former == nil {
+			_, inLayout := layout.Drive(driveNum)
 			// the source drive of the move may have the shard, unless that drive is permanently
 			// lost
-			allStatesKnown = allStatesKnown && (!inLayout || s.Retired(num))
+			allStatesKnown = allStatesKnown && (!inLayout || s.Retired(driveNum))
 		}
 		if shard.Drive, _ = s.Drive(shard.Num); shard.Drive == nil {
 			problems.offline = append(problems.offline, shard.Num)
@@ -204,7 +204,7 @@ func (s *Shards) rebuildInline(
 	return errors.Join(failures...)
 }
 
-// RebuildFiles rewrites the shard files with the indexes in todo.
+// RebuildFiles rewrites the shard files with the indexes in toRebuild.
 //
 // A drive keeps a damaged file until its replacement is durable, but releases up to 9f32b127 remove
 // the file first, which destroys its intact blocks. A damaged file is therefore replaced only if the
@@ -256,13 +256,13 @@ func (s *Shards) RebuildFiles(
 	return errors.Join(failures...)
 }
 
-func countGood(shards []ShardState) (n int) {
+func countGood(shards []ShardState) (count int) {
 	for i := range shards {
 		if shards[i].Good {
-			n++
+			count++
 		}
 	}
-	return n
+	return count
 }
 
 // discardSink is the sink of a trial run.
@@ -326,8 +326,8 @@ func (s *Shards) tryRebuild(ctx context.Context, chunk erasure.Chunk, shards []S
 	return s.rebuildWithTimeout(ctx, chunk, shards, map[int]erasure.Sink{shardIndex: discardSink{}}, nil)
 }
 
-// writeFiles replaces the shards with the indexes in todo. Each file is complete and synced before
-// a database row records its existence.
+// writeFiles replaces the shards with the indexes in toRebuild. Each file is complete and synced
+// before a database row records its existence.
 func (s *Shards) writeFiles(
 	ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shards []ShardState,
 	toRebuild []int,
@@ -355,7 +355,7 @@ func (s *Shards) writeFiles(
 	}
 	err := s.rebuildWithTimeout(ctx, chunk, shards, sinks, func(shardIndex int, err error) {
 		if shards[shardIndex].Presumed {
-			s.lists.Note(addr)
+			s.workLists.Note(addr)
 		}
 	})
 	var partialErr *erasure.RebuildError
@@ -417,14 +417,14 @@ func (s *Shards) copyFile(ctx context.Context, src erasure.Source, dest erasure.
 		if err := s.Pace.Take(ctx, 2*len(piece)); err != nil {
 			return err
 		}
-		n, err := src.ReadAt(ctx, piece, offset)
-		if n < len(piece) {
+		bytesRead, err := src.ReadAt(ctx, piece, offset)
+		if bytesRead < len(piece) {
 			return errs.As("heal.copyFile", errs.Corrupt, errors.Join(err, errs.E("heal.copyFile", errs.Corrupt, "the shard is shorter than expected")))
 		}
 		if err := dest.Write(ctx, piece); err != nil {
 			return err
 		}
-		offset += int64(n)
+		offset += int64(bytesRead)
 	}
 	return nil
 }

@@ -35,8 +35,8 @@ func (p *Passes) Survey(ctx context.Context, survey health.Survey) health.Outsta
 	if driveNums == nil {
 		driveNums, drives = p.localDriveNumbers(), p.Local()
 	}
-	for _, num := range survey.Drives {
-		if drive, ok := p.Drive(num); ok {
+	for _, driveNum := range survey.Drives {
+		if drive, ok := p.Drive(driveNum); ok {
 			drives = append(drives, drive)
 		}
 	}
@@ -44,11 +44,11 @@ func (p *Passes) Survey(ctx context.Context, survey health.Survey) health.Outsta
 }
 
 // localDriveNumbers returns the numbers of the open local drives.
-func (p *Passes) localDriveNumbers() (nums []uint16) {
+func (p *Passes) localDriveNumbers() (driveNums []uint16) {
 	for _, drive := range p.Open() {
-		nums = append(nums, drive.Num())
+		driveNums = append(driveNums, drive.Num())
 	}
-	return nums
+	return driveNums
 }
 
 // persistentMarks returns the registers that have the same unsettled write in two reads of a drive,
@@ -57,7 +57,7 @@ func (p *Passes) localDriveNumbers() (nums []uint16) {
 func (p *Passes) persistentMarks(ctx context.Context, drive node.Drive) (marks []metadata.Address, err error) {
 	forEachMark := func(visit func(key string, row *metadata.UnsettledRow)) error {
 		var after *metadata.Address
-		for n := 0; n < maxTasksPerPass; n += work.ListPage {
+		for rowsRead := 0; rowsRead < maxTasksPerPass; rowsRead += work.ListPage {
 			rows, err := drive.Unsettled(ctx, after, work.ListPage)
 			for i := range rows {
 				visit(string(rows[i].Address.AppendTo(nil)), &rows[i])
@@ -216,10 +216,10 @@ func (p *Passes) checkReadability(
 // because they were offline when its members changed. It includes drives that do not respond.
 func (r *Returned) MissingEpochs(ctx context.Context, drives []uint16) (behindDrives []uint16) {
 	layout := r.Layout()
-	for _, num := range drives {
-		partitions := slices.DeleteFunc(layout.PartitionsOf(num),
+	for _, driveNum := range drives {
+		partitions := slices.DeleteFunc(layout.PartitionsOf(driveNum),
 			func(partition uint32) bool { return layout.Group(partition).Epoch <= 1 })
-		drive, ok := r.Drive(num)
+		drive, ok := r.Drive(driveNum)
 		if !ok || len(partitions) == 0 {
 			continue
 		}
@@ -229,7 +229,7 @@ func (r *Returned) MissingEpochs(ctx context.Context, drives []uint16) (behindDr
 			behind = epochs[i] < layout.Group(partitions[i]).Epoch
 		}
 		if behind {
-			behindDrives = append(behindDrives, num)
+			behindDrives = append(behindDrives, driveNum)
 		}
 	}
 	return behindDrives

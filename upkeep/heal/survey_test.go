@@ -10,8 +10,8 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// missWrite stores an object while a drive is offline.
-func (w *world) missWrite(drive uint16, key string) {
+// putWithDriveOffline stores an object while a drive is offline.
+func (w *world) putWithDriveOffline(drive uint16, key string) {
 	w.Down[drive].Store(true)
 	w.Put(key, 20<<10)
 	w.Settle()
@@ -21,31 +21,31 @@ func (w *world) missWrite(drive uint16, key string) {
 func TestWritesThatAReturnedDriveMissedAreRepairedFirst(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
-	w.missWrite(1, "a")
-	w.missWrite(2, "z")
+	w.putWithDriveOffline(1, "a")
+	w.putWithDriveOffline(2, "z")
 	w.Healer.Returned(2)
-	tasks, err := w.Healer.Parts.Passes.Gather(t.Context())
-	if got := heal.Order(tasks); err != nil || !slices.Equal(got, []string{"z", "a"}) {
-		t.Errorf("the order is %q (%v), want z before a", got, err)
+	tasks, err := w.Healer.Parts.Passes.ReadWorkLists(t.Context())
+	if got := heal.TaskOrder(tasks); err != nil || !slices.Equal(got, []string{"z", "a"}) {
+		t.Errorf("the repair order is %q (error: %v), want z before a", got, err)
 	}
 }
 
 func TestSurveyFindsMissedWritesInTheListsOfOtherDrives(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
-	w.missWrite(1, "a")
+	w.putWithDriveOffline(1, "a")
 	strict := health.Survey{Drives: []uint16{2, 3}, Strict: true}
 	got := w.Healer.Survey(t.Context(), strict)
-	if all, _ := registers(&got, 1); all != 1 || len(got.Silent) != 0 {
-		t.Errorf("before the repair: got %+v, want one record", got)
+	if total, _ := countOutstanding(&got, 1); total != 1 || len(got.Silent) != 0 {
+		t.Errorf("before the repair, the survey returned %+v, want one record", got)
 	}
 	w.Heal()
 	if got := w.Healer.Survey(t.Context(), strict); len(got.Wants) != 0 {
-		t.Errorf("after the repair: got %+v, want no records", got)
+		t.Errorf("after the repair, the survey returned %+v, want no records", got)
 	}
 	w.Down[3].Store(true)
 	if got := w.Healer.Survey(t.Context(), strict); !slices.Equal(got.Silent, []uint16{3}) {
-		t.Errorf("got the silent drives %v, want 3", got.Silent)
+		t.Errorf("drives %v are reported as unresponsive, want drive 3", got.Silent)
 	}
 }
 
@@ -53,14 +53,14 @@ func TestSurveyFindsMissedWritesInTheListsOfOtherDrives(t *testing.T) {
 func TestStrictSurveyOmitsIntactRecords(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
-	w.missWrite(1, "hot")
+	w.putWithDriveOffline(1, "hot")
 	w.Put("hot", 75<<10)
 	w.Settle()
 	if got := w.Healer.Survey(t.Context(), health.Survey{}); len(got.Wants) != 1 {
-		t.Fatalf("got %+v, want the repair row of the first write", got)
+		t.Fatalf("the survey returned %+v, want the repair row of the first write", got)
 	}
 	if got := w.Healer.Survey(t.Context(), health.Survey{Strict: true}); len(got.Wants) != 0 {
-		t.Errorf("got %+v, want no records", got)
+		t.Errorf("the strict survey returned %+v, want no records", got)
 	}
 }
 
@@ -71,10 +71,10 @@ func TestSurveyDoesNotReportDamagedShardsAsReadable(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Put("key", 75<<10)
 	w.Settle()
-	g, _, d := w.registerOf("key")
-	for j, pos := range g.Places(d.Profile, d.Width, d.ID) {
-		if g.Drives[pos] == 1 {
-			w.Flip(1, erasure.ShardID{Data: d.ID, Index: uint8(j)}, 5000)
+	group, _, data := w.registerOf("key")
+	for shardIndex, pos := range group.Places(data.Profile, data.Width, data.ID) {
+		if group.Drives[pos] == 1 {
+			w.Flip(1, erasure.ShardID{Data: data.ID, Index: uint8(shardIndex)}, 5000)
 		}
 	}
 	w.Ask(2, "key")
@@ -83,6 +83,6 @@ func TestSurveyDoesNotReportDamagedShardsAsReadable(t *testing.T) {
 	w.Heal()
 	got := w.Healer.Survey(t.Context(), health.Survey{})
 	if len(got.Wants) != 1 || got.Wants[0].Checked == health.Readable {
-		t.Errorf("got %+v, want one record that is not known to be readable", got.Wants)
+		t.Errorf("the survey returned %+v, want one record that is not known to be readable", got.Wants)
 	}
 }

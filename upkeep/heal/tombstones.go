@@ -23,7 +23,7 @@ import (
 // every walk. Once per OrphanEvery it also scans each drive for tombstones that it missed.
 type Tombs struct {
 	*work.Env
-	lists         *Lists
+	workLists     *Lists
 	interval      time.Duration // interval between scans for missed tombstones
 	maxCandidates int           // maximum number of entries in the map of candidates, Tombs.candidates
 	sweep         *sweep.Sweep[sweep.Periodic, metadata.RegisterRow]
@@ -43,8 +43,8 @@ type Tombs struct {
 }
 
 // NewTombs returns a Tombs that scans each drive for missed tombstones once per the given interval.
-func NewTombs(env *work.Env, lists *Lists, interval time.Duration) *Tombs {
-	t := &Tombs{Env: env, lists: lists, interval: interval, maxCandidates: maxTombstoneCandidates,
+func NewTombs(env *work.Env, workLists *Lists, interval time.Duration) *Tombs {
+	t := &Tombs{Env: env, workLists: workLists, interval: interval, maxCandidates: maxTombstoneCandidates,
 		candidates: make(map[string]*tombstoneCandidate), overflowSlices: make(map[uint16]time.Time),
 		blockedSlices: make(map[uint16]metadata.Address), hintedUntil: make(map[uint16]int64)}
 	t.sweep = sweep.NewSweep(env, work.JobTombs, func(state *sweep.Periodic) *sweep.Walk { return &state.Walk },
@@ -121,8 +121,8 @@ func (t *Tombs) addCandidate(addr *metadata.Address, delay time.Duration) {
 // prevents dropping its tombstone. Blocked tombstones may fill only half of the map of candidates,
 // so that other tombstones can still be dropped.
 func (t *Tombs) blockedByOfflineDrive(layout *placement.Layout, addr *metadata.Address) bool {
-	return layout != nil && slices.ContainsFunc(layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)).Drives, func(num uint16) bool {
-		_, ok := t.Drive(num)
+	return layout != nil && slices.ContainsFunc(layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)).Drives, func(driveNum uint16) bool {
+		_, ok := t.Drive(driveNum)
 		return !ok
 	})
 }
@@ -302,7 +302,7 @@ func (t *Tombs) scheduleCleanup(addr *metadata.Address, row *metadata.Row) {
 	}
 	if !(addr.Kind == metadata.KindPart && state.Current != nil) &&
 		slices.ContainsFunc(state.Dead, func(dead metadata.DeadData) bool { return spansDrives(&dead) }) {
-		t.lists.Note(*addr)
+		t.workLists.Note(*addr)
 	}
 }
 
@@ -335,7 +335,7 @@ func (t *Tombs) May(*sweep.Periodic) bool { return !t.Paused() && !t.Came.Load()
 // visited again until the next scan.
 func (t *Tombs) Visit(ctx context.Context, _ node.Drive, _ *sweep.Periodic, rows []metadata.RegisterRow) error {
 	t.scheduleCleanups(rows)
-	t.lists.QueueNoted(ctx)
+	t.workLists.QueueNoted(ctx)
 	return nil
 }
 

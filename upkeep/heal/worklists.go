@@ -70,8 +70,8 @@ func (l *Lists) queueForAllMembers(ctx context.Context, task *repairTask, group 
 func (l *Lists) queueForPositions(ctx context.Context, task *repairTask, group placement.Group, positions []uint8) error {
 	row := metadata.RepairRow{Address: task.Addr, Partition: group.Partition, Positions: positions, Asked: metadata.NewAsked()}
 	var failures []error
-	for _, num := range group.Drives {
-		drive, ok := l.Drive(num)
+	for _, driveNum := range group.Drives {
+		drive, ok := l.Drive(driveNum)
 		if !ok {
 			continue
 		}
@@ -79,7 +79,7 @@ func (l *Lists) queueForPositions(ctx context.Context, task *repairTask, group p
 			failures = append(failures, err)
 			continue
 		}
-		task.repairRows = append(task.repairRows, repairRowRef{num, row.Asked, row.Positions})
+		task.repairRows = append(task.repairRows, repairRowRef{driveNum, row.Asked, row.Positions})
 	}
 	if len(task.repairRows) > 0 {
 		task.positions = row.Positions
@@ -108,8 +108,8 @@ func (l *Lists) clearEntries(
 	ctx context.Context, task *repairTask, group placement.Group, view *metadata.View, positions []uint8,
 ) error {
 	failures := []error{l.clearRepairRows(ctx, task, group, view, positions, false)}
-	for _, num := range task.unsettledOn {
-		drive, ok := l.Drive(num)
+	for _, driveNum := range task.unsettledOn {
+		drive, ok := l.Drive(driveNum)
 		if !ok {
 			continue
 		}
@@ -134,8 +134,8 @@ func (l *Lists) clearRepairRows(
 ) error {
 	var failures []error
 	for _, ref := range task.repairRows {
-		num := ref.drive
-		drive, ok := l.Drive(num)
+		driveNum := ref.drive
+		drive, ok := l.Drive(driveNum)
 		if !ok {
 			continue
 		}
@@ -148,7 +148,7 @@ func (l *Lists) clearRepairRows(
 		if view != nil && view.State != nil {
 			row.State = view.State.ID
 		}
-		if group.Position(num) < 0 {
+		if group.Position(driveNum) < 0 {
 			row.State = metadata.Ballot{} // the drive is no longer a member, so its row is irrelevant
 		}
 		failures = append(failures, drive.ClearRepair(ctx, row))

@@ -133,8 +133,8 @@ func (p *Passes) dueTasks(tasks map[string]*repairTask) []*repairTask {
 func estimateRedundancy(layout *placement.Layout, task *repairTask, online map[uint16]bool) int {
 	group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
 	redundancy := int(group.Profile.Parity)
-	for pos, num := range group.Drives {
-		if !online[num] || slices.Contains(task.positions, uint8(pos)) {
+	for pos, driveNum := range group.Drives {
+		if !online[driveNum] || slices.Contains(task.positions, uint8(pos)) {
 			redundancy--
 		}
 	}
