@@ -24,13 +24,13 @@ import (
 // checks read new data once or twice, in addition to the reads by scrubs.
 type Check struct {
 	*work.Env
-	shards   *heal.Shards
-	tombs    *heal.Tombs
-	lost     *heal.Lost
-	repairs  *heal.Repairs
-	passes   *heal.Passes
-	returned *heal.Returned
-	doubts   *heal.Doubts
+	shards     *heal.Shards
+	tombstones *heal.Tombs
+	lost       *heal.Lost
+	repairs    *heal.Repairs
+	passes     *heal.Passes
+	returned   *heal.Returned
+	doubts     *heal.Doubts
 	// Checks coordinates the check between processes. If nil, this process runs it.
 	Checks Checks
 	// CheckEvery is the minimum interval between automatic checks. A negative value disables them.
@@ -39,28 +39,29 @@ type Check struct {
 	Keys KeyCheck
 
 	// The fields below are used only by the jobs goroutine.
-	state    checkState
-	loaded   bool
-	meter    work.Meter
-	lostRead bool // this process's list of lost registers has been loaded
-	again    again
+	state          checkState
+	loaded         bool
+	meter          work.Meter
+	lostListLoaded bool // this process's list of lost registers has been loaded
+	partial        partialCheckState
 
-	mu     sync.Mutex // guards the fields below
-	shown  checkState // a copy of the state field, for Status
-	job    health.Job // the running check
-	survey survey
-	// In a cluster, the knows field is true if this process is the coordinator and has loaded the
-	// state. Otherwise, the reported field holds the coordinator's last report.
-	knows    bool
-	reported reported
+	mu             sync.Mutex // guards the fields below
+	publishedState checkState // a copy of the state field, for Status
+	job            health.Job // the running check
+	survey         coverageSurvey
+	// In a cluster, the isLoadedCoordinator field is true if this process is the coordinator and
+	// has loaded the state. Otherwise, the lastReport field holds the coordinator's last report.
+	isLoadedCoordinator bool
+	lastReport          coordinatorReport
 }
 
 // NewCheck returns a Check. The last argument is the minimum interval between automatic checks. A
 // negative value disables them.
-func NewCheck(r *heal.Returned, checks Checks, every time.Duration) *Check {
-	p := r.Passes
-	return &Check{Env: p.Env, shards: p.Repairs.Shards, tombs: p.Tombs, lost: p.Lost, repairs: p.Repairs, passes: p, returned: r, doubts: r.Doubts,
-		Checks: checks, CheckEvery: every}
+func NewCheck(returned *heal.Returned, checks Checks, interval time.Duration) *Check {
+	passes := returned.Passes
+	return &Check{Env: passes.Env, shards: passes.Repairs.Shards, tombstones: passes.Tombs, lost: passes.Lost,
+		repairs: passes.Repairs, passes: passes, returned: returned, doubts: returned.Doubts,
+		Checks: checks, CheckEvery: interval}
 }
 
 // checkState is the state of the check, stored on every local drive.
@@ -98,378 +99,385 @@ type checkState struct {
 	VerifiedKeys KeyFindings `json:",omitzero"`
 }
 
-// loadCheck reads the newest copy of the state.
-func (h *Check) loadCheck(ctx context.Context) error {
-	if h.loaded {
+// loadState reads the newest copy of the state.
+func (c *Check) loadState(ctx context.Context) error {
+	if c.loaded {
 		return nil
 	}
-	n := 0
-	var fails []error
-	for _, d := range h.checkDrives() {
-		var s checkState
-		if err := h.Load(ctx, d, work.JobCheck, &s); err != nil {
-			fails = append(fails, err)
+	loadedCopies := 0
+	var failures []error
+	for _, drive := range c.stateDrives() {
+		var stored checkState
+		if err := c.Load(ctx, drive, work.JobCheck, &stored); err != nil {
+			failures = append(failures, err)
 			continue
 		}
-		if n++; s.Serial > h.state.Serial {
-			h.state = s
+		if loadedCopies++; stored.Serial > c.state.Serial {
+			c.state = stored
 		}
 	}
-	if n == 0 {
-		return errors.Join(append(fails, errs.E("verify.check", errs.Unavailable, "no drive is online"))...)
+	if loadedCopies == 0 {
+		return errors.Join(append(failures, errs.E("verify.check", errs.Unavailable, "no drive is online"))...)
 	}
-	if s := &h.state; s.VerifiedFrom.IsZero() { // saved by a release without this field
-		s.VerifiedFrom, s.Read = s.Verified, s.Verified
+	if state := &c.state; state.VerifiedFrom.IsZero() { // saved by a release without this field
+		state.VerifiedFrom, state.Read = state.Verified, state.Verified
 	}
-	h.loaded = true
-	h.lost.Take(h.state.Lost)
-	h.updateStatus(health.JobRunning, nil)
-	h.mu.Lock()
-	h.knows = true
-	h.mu.Unlock()
+	c.loaded = true
+	c.lost.Take(c.state.Lost)
+	c.updateStatus(health.JobRunning, nil)
+	c.mu.Lock()
+	c.isLoadedCoordinator = true
+	c.mu.Unlock()
 	return nil
 }
 
-// saveCheck saves the state on the local drives. In a cluster, the state at the start and at the
-// end of a check is saved on all online drives instead. saveCheck succeeds if at least one drive
+// saveState saves the state on the local drives. In a cluster, the state at the start and at the
+// end of a check is saved on all online drives instead. saveState succeeds if at least one drive
 // has stored the state.
-func (h *Check) saveCheck(ctx context.Context) error {
-	s := &h.state
-	s.Serial++
-	if h.Checks == nil {
-		s.Lost = h.lost.Cursors()
+func (c *Check) saveState(ctx context.Context) error {
+	state := &c.state
+	state.Serial++
+	if c.Checks == nil {
+		state.Lost = c.lost.Cursors()
 	}
-	drives := h.Local()
-	if s.After == nil {
-		drives = h.checkDrives()
+	drives := c.Local()
+	if state.After == nil {
+		drives = c.stateDrives()
 	}
-	n := 0
-	var fails []error
-	for _, d := range drives {
-		if err := work.Save(ctx, d, work.JobCheck, s); err != nil {
-			fails = append(fails, err)
+	savedCopies := 0
+	var failures []error
+	for _, drive := range drives {
+		if err := work.Save(ctx, drive, work.JobCheck, state); err != nil {
+			failures = append(failures, err)
 			continue
 		}
-		n++
+		savedCopies++
 	}
-	if n == 0 {
-		return errors.Join(append(fails, errs.E("verify.check", errs.Unavailable, "failed to save the integrity check's progress: no drive could store it"))...)
+	if savedCopies == 0 {
+		return errors.Join(append(failures,
+			errs.E("verify.check", errs.Unavailable,
+				"failed to save the integrity check's progress: no drive could store it"))...)
 	}
 	return nil
 }
 
 // updateStatus updates the job's status.
-func (h *Check) updateStatus(state string, err error) {
-	s := &h.state
-	h.meter.Mark(h.Now(), s.Done, s.Bytes)
-	j := health.Job{Kind: health.KindCheck, State: state, Begun: s.Begun, Done: s.Done, Total: max(s.Total, s.Done), Shards: s.Shards, Bytes: s.Bytes,
-		Phase: phaseOf(s), Bad: s.Bad, Repaired: s.Repaired}
+func (c *Check) updateStatus(jobState string, err error) {
+	state := &c.state
+	c.meter.Mark(c.Now(), state.Done, state.Bytes)
+	job := health.Job{Kind: health.KindCheck, State: jobState, Begun: state.Begun, Done: state.Done,
+		Total: max(state.Total, state.Done), Shards: state.Shards, Bytes: state.Bytes,
+		Phase: phaseOf(state), Bad: state.Bad, Repaired: state.Repaired}
 	if err != nil {
-		j.LastErr = err.Error()
+		job.LastErr = err.Error()
 	}
-	if state == health.JobRunning {
-		h.meter.Fill(&j, s.TotalBytes)
+	if jobState == health.JobRunning {
+		c.meter.Fill(&job, state.TotalBytes)
 	} else {
-		h.meter = work.Meter{}
+		c.meter = work.Meter{}
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.shown, h.job = *s, j
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.publishedState, c.job = *state, job
 }
 
 // Work starts a check if one is due, and advances it as far as possible. If another process is the
 // coordinator, Work exchanges status with it instead.
-func (h *Check) Work(ctx context.Context) error {
-	if !h.isCoordinator() {
-		return h.followCheck(ctx)
+func (c *Check) Work(ctx context.Context) error {
+	if !c.isCoordinator() {
+		return c.syncWithCoordinator(ctx)
 	}
-	if err := h.loadCheck(ctx); err != nil {
+	if err := c.loadState(ctx); err != nil {
 		return err
 	}
-	s := &h.state
-	if err := h.persistTaint(ctx); err != nil {
+	state := &c.state
+	if err := c.persistTaint(ctx); err != nil {
 		return err
 	}
-	if err := h.KeepLost(ctx); err != nil {
+	if err := c.KeepLost(ctx); err != nil {
 		return err
 	}
-	h.refreshSurvey(ctx)
-	if due := h.checkDue(); due != notDue && (s.Begun.IsZero() || s.Light && due == dueAsked) {
-		h.beginCheck(ctx, due)
-		if err := h.saveCheck(ctx); err != nil {
+	c.refreshSurvey(ctx)
+	if due := c.reasonToCheck(); due != notDue && (state.Begun.IsZero() || state.Light && due == dueRequested) {
+		c.startCheck(ctx, due)
+		if err := c.saveState(ctx); err != nil {
 			return err
 		}
 	}
-	if s.Begun.IsZero() {
-		return h.checkReturned(ctx)
+	if state.Begun.IsZero() {
+		return c.runPartialCheck(ctx)
 	}
-	if h.Paused() {
-		h.updateStatus(health.JobPaused, nil)
+	if c.Paused() {
+		c.updateStatus(health.JobPaused, nil)
 		return nil
 	}
-	err := h.checkAll(ctx)
+	err := c.checkRemaining(ctx)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if err != nil {
-		h.updateStatus(health.JobWaiting, err)
+		c.updateStatus(health.JobWaiting, err)
 	}
-	return h.KeepLost(ctx)
+	return c.KeepLost(ctx)
 }
 
 // persistTaint persists any new reason why the last result is invalid.
-func (h *Check) persistTaint(ctx context.Context) error {
-	why, met := h.doubts.Why()
-	s := &h.state
+func (c *Check) persistTaint(ctx context.Context) error {
+	reason, newlyOffline := c.doubts.Why()
+	state := &c.state
 	// An older release does not record which drives were offline. An empty list means all drives.
-	known := s.Tainted != heal.WasAway || len(s.Away) > 0
-	away, changed := addAway(s.Away, met)
-	if !known {
-		away, changed = nil, false
+	offlineKnown := state.Tainted != heal.WasAway || len(state.Away) > 0
+	offline, changed := mergeDrives(state.Away, newlyOffline)
+	if !offlineKnown {
+		offline, changed = nil, false
 	}
-	s.Away = away
-	for _, at := range []*string{&s.Tainted, &s.Again} {
-		if why != "" && (*at == "" || *at == heal.WasAway && why != heal.WasAway) && (at == &s.Tainted || !s.Begun.IsZero()) {
-			*at, changed = why, true
+	state.Away = offline
+	for _, field := range []*string{&state.Tainted, &state.Again} {
+		if reason != "" && (*field == "" || *field == heal.WasAway && reason != heal.WasAway) &&
+			(field == &state.Tainted || !state.Begun.IsZero()) {
+			*field, changed = reason, true
 		}
 	}
 	if changed {
-		if err := h.saveCheck(ctx); err != nil {
+		if err := c.saveState(ctx); err != nil {
 			return err
 		}
-		h.mu.Lock()
-		h.shown.Tainted, h.shown.Away = s.Tainted, s.Away
-		h.mu.Unlock()
+		c.mu.Lock()
+		c.publishedState.Tainted, c.publishedState.Away = state.Tainted, state.Away
+		c.mu.Unlock()
 	}
-	if known {
-		h.doubts.Kept(why, away)
+	if offlineKnown {
+		c.doubts.Kept(reason, offline)
 	} else {
-		h.doubts.KeptAll(why)
+		c.doubts.KeptAll(reason)
 	}
 	return nil
 }
 
-// due is the reason for starting a check.
-type due uint8
+// checkReason is the reason for starting a check.
+type checkReason uint8
 
 const (
-	notDue   due = iota
-	dueAsked     // a check was requested
-	dueProof     // there is no valid result
-	// dueAgain means that the last check is old and that shards must be read again. Either the
+	notDue           checkReason = iota
+	dueRequested                 // a check was requested
+	dueNoValidResult             // there is no valid result
+	// dueFullRead means that the last check is old and that shards must be read again. Either the
 	// scrubs are late, or most shards are newer than the last scrub.
-	dueAgain
-	dueLight // the last check is old, and checking that the shards exist is enough
+	dueFullRead
+	duePresenceOnly // the last check is old, and checking that the shards exist is enough
 )
 
-// checkDue returns the reason to start a check, if any. A requested check is always due. If no
+// reasonToCheck returns the reason to start a check, if any. A requested check is always due. If no
 // other work is pending, a check is also due in two cases:
 //
 //   - The last check is old.
 //   - There is no valid result, and the last attempt to get one was at least CheckEvery ago.
-func (h *Check) checkDue() due {
-	s := &h.state
-	now := h.Now()
-	_, away := h.Members(h.Layout())
-	moving := h.Replacing() || h.PlanOpen()
-	if h.doubts.Wanted() {
-		return dueAsked
+func (c *Check) reasonToCheck() checkReason {
+	state := &c.state
+	now := c.Now()
+	_, offline := c.Members(c.Layout())
+	moving := c.Replacing() || c.PlanOpen()
+	if c.doubts.Wanted() {
+		return dueRequested
 	}
-	set := h.Settings()
-	calm := len(away) == 0 && !moving && h.passes.Idle() && !set.Paused
-	period := set.ScrubPeriod
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	settings := c.Settings()
+	idle := len(offline) == 0 && !moving && c.passes.Idle() && !settings.Paused
+	period := settings.ScrubPeriod
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch {
-	case !calm || h.CheckEvery < 0:
-	case s.Verified.IsZero() || s.Tainted != "" && s.Tainted != heal.WasAway:
+	case !idle || c.CheckEvery < 0:
+	case state.Verified.IsZero() || state.Tainted != "" && state.Tainted != heal.WasAway:
 		// a result that is invalid only because a drive was offline needs just a partial check
-		if s.Auto.IsZero() || work.Passed(now, s.Auto, h.CheckEvery) {
-			return dueProof
+		if state.Auto.IsZero() || work.Passed(now, state.Auto, c.CheckEvery) {
+			return dueNoValidResult
 		}
-	case !work.Passed(now, s.Verified, min(h.CheckEvery, period/2)):
-	case h.survey.fresh || work.Passed(now, h.survey.Read, 2*period) && !set.ScrubPaused:
-		return dueAgain
+	case !work.Passed(now, state.Verified, min(c.CheckEvery, period/2)):
+	case c.survey.mostlyUnread || work.Passed(now, c.survey.Read, 2*period) && !settings.ScrubPaused:
+		return dueFullRead
 	default:
-		return dueLight
+		return duePresenceOnly
 	}
 	return notDue
 }
 
-func (h *Check) beginCheck(ctx context.Context, why due) {
-	s := &h.state
-	now := h.Now()
-	*s = checkState{Serial: s.Serial, Begun: now, Light: why == dueLight, Verified: s.Verified, VerifiedFrom: s.VerifiedFrom, Read: s.Read,
-		VerifiedRegisters: s.VerifiedRegisters, VerifiedShards: s.VerifiedShards, VerifiedBytes: s.VerifiedBytes, Tainted: s.Tainted, Away: s.Away, Auto: s.Auto,
-		VerifiedKeys: s.VerifiedKeys}
-	if why == dueProof {
-		s.Auto = now
+func (c *Check) startCheck(ctx context.Context, reason checkReason) {
+	state := &c.state
+	now := c.Now()
+	*state = checkState{Serial: state.Serial, Begun: now, Light: reason == duePresenceOnly, Verified: state.Verified,
+		VerifiedFrom: state.VerifiedFrom, Read: state.Read,
+		VerifiedRegisters: state.VerifiedRegisters, VerifiedShards: state.VerifiedShards,
+		VerifiedBytes: state.VerifiedBytes, Tainted: state.Tainted, Away: state.Away, Auto: state.Auto,
+		VerifiedKeys: state.VerifiedKeys}
+	if reason == dueNoValidResult {
+		state.Auto = now
 	}
-	if s.Tainted == "" && !s.Verified.IsZero() {
-		s.Total = s.VerifiedRegisters
+	if state.Tainted == "" && !state.Verified.IsZero() {
+		state.Total = state.VerifiedRegisters
 	}
-	for _, d := range h.Local() {
-		if shards, bytes, err := d.ShardUsage(ctx); err == nil {
-			s.TotalBytes += bytes
-			s.Total = max(s.Total, shards)
+	for _, drive := range c.Local() {
+		if shards, bytes, err := drive.ShardUsage(ctx); err == nil {
+			state.TotalBytes += bytes
+			state.Total = max(state.Total, shards)
 		}
 	}
-	h.doubts.Granted()
-	h.meter = work.Meter{}
+	c.doubts.Granted()
+	c.meter = work.Meter{}
 }
 
-// checkAll walks the remaining registers and finishes the check.
-func (h *Check) checkAll(ctx context.Context) error {
-	s := &h.state
-	for !s.Walked {
-		h.updateStatus(health.JobRunning, nil)
-		if h.Paused() {
-			h.updateStatus(health.JobPaused, nil)
+// checkRemaining walks the remaining registers and finishes the check.
+func (c *Check) checkRemaining(ctx context.Context) error {
+	state := &c.state
+	for !state.Walked {
+		c.updateStatus(health.JobRunning, nil)
+		if c.Paused() {
+			c.updateStatus(health.JobPaused, nil)
 			return nil
 		}
-		if !h.isCoordinator() {
+		if !c.isCoordinator() {
 			return nil // another process continues it
 		}
-		if h.Replacing() {
-			h.AskJobs.Kick()
+		if c.Replacing() {
+			c.AskJobs.Kick()
 			return errs.E("verify.check", errs.Busy, "a drive is being replaced")
 		}
-		if h.PlanOpen() {
+		if c.PlanOpen() {
 			return errs.E("verify.check", errs.Busy, "data is moving to other drives")
 		}
-		if err := h.checkPage(ctx); err != nil {
+		if err := c.checkPage(ctx); err != nil {
 			return errs.Wrap("verify.check", err)
 		}
-		if err := h.saveCheck(ctx); err != nil {
+		if err := c.saveState(ctx); err != nil {
 			return err
 		}
 	}
-	if !h.isCoordinator() {
+	if !c.isCoordinator() {
 		return nil
 	}
-	return h.endCheck(ctx)
+	return c.finishCheck(ctx)
 }
 
-// endCheck finishes the check if all findings are repaired and all drives are online.
-func (h *Check) endCheck(ctx context.Context) error {
+// finishCheck finishes the check if all findings are repaired and all drives are online.
+func (c *Check) finishCheck(ctx context.Context) error {
 	const op = "verify.check"
-	s := &h.state
-	if err := h.persistTaint(ctx); err != nil {
+	state := &c.state
+	if err := c.persistTaint(ctx); err != nil {
 		return err
 	}
-	left := 0
-	if s.Bad > s.Repaired { // unrepaired findings stay on the work lists until they are repaired
-		for _, d := range h.checkDrives() {
-			list, err := d.Repairs(ctx, nil, 1)
+	pendingRepairs := 0
+	if state.Bad > state.Repaired { // unrepaired findings stay on the work lists until they are repaired
+		for _, drive := range c.stateDrives() {
+			rows, err := drive.Repairs(ctx, nil, 1)
 			if err != nil {
 				return errs.Wrap(op, err)
 			}
-			left += len(list)
+			pendingRepairs += len(rows)
 		}
 	}
-	if left > 0 {
+	if pendingRepairs > 0 {
 		return errs.E(op, errs.Unavailable, "some problems could not be repaired yet")
 	}
-	if _, gone := h.Members(h.Layout()); len(gone) > 0 {
+	if _, offline := c.Members(c.Layout()); len(offline) > 0 {
 		return errs.E(op, errs.Unavailable, "a drive is offline")
 	}
-	before := *s
-	s.Repaired = s.Bad
-	s.Total = s.Done
-	s.Verified, s.VerifiedRegisters, s.VerifiedShards, s.VerifiedBytes = h.Now(), s.Done, s.Shards, s.Bytes
-	s.VerifiedFrom = s.Begun
-	s.VerifiedKeys, s.Keys = s.Keys, KeyFindings{}
-	if !s.Light {
-		s.Read = s.Begun
+	before := *state
+	state.Repaired = state.Bad
+	state.Total = state.Done
+	state.Verified, state.VerifiedRegisters, state.VerifiedShards, state.VerifiedBytes = c.Now(), state.Done,
+		state.Shards, state.Bytes
+	state.VerifiedFrom = state.Begun
+	state.VerifiedKeys, state.Keys = state.Keys, KeyFindings{}
+	if !state.Light {
+		state.Read = state.Begun
 	}
-	if s.Tainted, s.Again = s.Again, ""; s.Tainted != heal.WasAway {
-		s.Away = nil
+	if state.Tainted, state.Again = state.Again, ""; state.Tainted != heal.WasAway {
+		state.Away = nil
 	}
-	s.Begun, s.Light, s.After, s.Walked = time.Time{}, false, nil, false
+	state.Begun, state.Light, state.After, state.Walked = time.Time{}, false, nil, false
 	// Commit point: the data now counts as verified.
-	if err := h.saveCheck(ctx); err != nil {
-		*s = before
+	if err := c.saveState(ctx); err != nil {
+		*state = before
 		return err
 	}
-	h.updateStatus(health.JobDone, nil)
-	h.mu.Lock()
-	h.job.Begun, h.job.Ended, h.job.Phase = before.Begun, s.Verified, phaseOf(&before)
-	h.EndJob(h.job)
-	h.survey.at = time.Time{}
-	h.mu.Unlock()
-	what := "integrity check finished: all data was verified"
-	if s.Done == 0 {
-		what = "integrity check finished: it found no data to verify"
+	c.updateStatus(health.JobDone, nil)
+	c.mu.Lock()
+	c.job.Begun, c.job.Ended, c.job.Phase = before.Begun, state.Verified, phaseOf(&before)
+	c.EndJob(c.job)
+	c.survey.computedAt = time.Time{}
+	c.mu.Unlock()
+	message := "integrity check finished: all data was verified"
+	if state.Done == 0 {
+		message = "integrity check finished: it found no data to verify"
 	} else if before.Light {
-		what = "integrity check finished: all shards are present"
+		message = "integrity check finished: all shards are present"
 	}
-	if keys := s.VerifiedKeys; keys.Missing > 0 || keys.Unchecked > 0 {
-		what = "integrity check finished: all shards are present, but some encryption keys are missing or unavailable"
-		h.Logger.Error("the integrity check found encrypted data whose key is missing or unavailable",
+	if keys := state.VerifiedKeys; keys.Missing > 0 || keys.Unchecked > 0 {
+		message = "integrity check finished: all shards are present, but some encryption keys are missing or unavailable"
+		c.Logger.Error("the integrity check found encrypted data whose key is missing or unavailable",
 			"missing", keys.Missing, "unchecked", keys.Unchecked, "examples", keys.Examples, "cause", keys.Cause)
 	}
-	h.Logger.Info(what, "records", s.Done, "shards", s.Shards, "bytes", s.Bytes, "repaired", s.Repaired)
-	h.refreshSurvey(ctx)
+	c.Logger.Info(message, "records", state.Done, "shards", state.Shards, "bytes", state.Bytes, "repaired", state.Repaired)
+	c.refreshSurvey(ctx)
 	return nil
 }
 
 // checkPage verifies and repairs the next page of registers. It advances the cursor only when each
 // register is either verified or has a repair row. The check cannot finish while such a repair row
 // exists.
-func (h *Check) checkPage(ctx context.Context) error {
-	s := &h.state
-	l := h.Layout()
-	h.NewPass()
-	here, away := h.Members(l)
-	if len(away) > 0 {
+func (c *Check) checkPage(ctx context.Context) error {
+	state := &c.state
+	layout := c.Layout()
+	c.NewPass()
+	online, offline := c.Members(layout)
+	if len(offline) > 0 {
 		return errs.E("verify.checkPage", errs.Unavailable, "the integrity check cannot run while a drive is offline")
 	}
-	for _, d := range here {
-		if late, err := h.Incomplete(ctx, d); late || err != nil {
+	for _, drive := range online {
+		if rebuilding, err := c.Incomplete(ctx, drive); rebuilding || err != nil {
 			return errors.Join(err, errs.E("verify.checkPage", errs.Busy, "a drive is being rebuilt"))
 		}
 	}
-	p, err := h.verifyPage(ctx, l, here, s.After.Address(), nil, s.Light, nil)
+	page, err := c.verifyPage(ctx, layout, online, state.After.Address(), nil, state.Light, nil)
 	if err != nil {
 		return err
 	}
-	keys, err := h.checkKeys(ctx, p.list, s.Keys)
+	keys, err := c.checkKeys(ctx, page.checked, state.Keys)
 	if err != nil {
 		return err
 	}
-	s.Keys = keys
-	s.Bad += p.found
-	s.Repaired += p.repaired
-	s.Done += p.registers
-	s.Shards += p.shards
-	s.Bytes += p.bytes
-	s.After, s.Walked = sweep.CursorOf(p.next), !p.more
+	state.Keys = keys
+	state.Bad += page.findings
+	state.Repaired += page.repaired
+	state.Done += page.registers
+	state.Shards += page.shards
+	state.Bytes += page.bytes
+	state.After, state.Walked = sweep.CursorOf(page.next), !page.more
 	return nil
 }
 
 // KeepLost persists the list of lost data if it has changed.
-func (h *Check) KeepLost(ctx context.Context) error {
-	load, keep := h.loadCheck, h.saveCheck
-	if h.Checks != nil {
-		load, keep = h.loadOwnLost, h.saveOwnLost
+func (c *Check) KeepLost(ctx context.Context) error {
+	load, save := c.loadState, c.saveState
+	if c.Checks != nil {
+		load, save = c.loadLocalLostList, c.saveLocalLostList
 	}
 	if err := load(ctx); err != nil {
 		return err
 	}
-	if !h.lost.Unkept() {
+	if !c.lost.Unkept() {
 		return nil
 	}
-	err := keep(ctx)
+	err := save(ctx)
 	if err != nil {
-		h.lost.KeepAgain()
+		c.lost.KeepAgain()
 	}
 	return err
 }
 
 // Standing returns the check's state, the status of the running job, and the survey of data written
 // since the last check.
-func (h *Check) Standing() (checkState, health.Job, survey) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.shown, h.job, h.survey
+func (c *Check) Standing() (checkState, health.Job, coverageSurvey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.publishedState, c.job, c.survey
 }

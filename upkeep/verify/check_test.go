@@ -25,49 +25,50 @@ func TestHealthyRequiresFinishedCheck(t *testing.T) {
 	w := newWorld(t, object.Enabled)
 	want := w.Fill(30)
 	w.Heal()
-	if s := w.Healer.Status(); s.State == health.StateHealthy {
-		t.Fatalf("healthy before any check: %+v", s)
+	if status := w.Healer.Status(); status.State == health.StateHealthy {
+		t.Fatalf("the status is healthy before any integrity check: %+v", status)
 	}
 	w.Healer.StartCheck()
-	s := w.Check()
-	if s.State != health.StateHealthy || len(s.Why) != 0 || !s.Verified.Equal(w.Clock.Now()) {
-		t.Fatalf("after the check: %+v", s)
+	status := w.Check()
+	if status.State != health.StateHealthy || len(status.Why) != 0 || !status.Verified.Equal(w.Clock.Now()) {
+		t.Fatalf("after the check, the status is %+v, want healthy and verified now", status)
 	}
-	if s.VerifiedRegisters < int64(len(want)) || s.VerifiedShards < 4*s.VerifiedRegisters || s.VerifiedBytes == 0 {
-		t.Errorf("%d registers, %d shards, %d bytes were verified", s.VerifiedRegisters, s.VerifiedShards, s.VerifiedBytes)
+	if status.VerifiedRegisters < int64(len(want)) || status.VerifiedShards < 4*status.VerifiedRegisters ||
+		status.VerifiedBytes == 0 {
+		t.Errorf("the check verified %d registers, %d shards and %d bytes, want every object with at least 4 shards each", status.VerifiedRegisters, status.VerifiedShards, status.VerifiedBytes)
 	}
-	if len(s.Jobs) != 1 || s.Jobs[0].State != health.JobDone || s.Jobs[0].Bad != 0 {
-		t.Errorf("jobs: %+v", s.Jobs)
+	if len(status.Jobs) != 1 || status.Jobs[0].State != health.JobDone || status.Jobs[0].Bad != 0 {
+		t.Errorf("the jobs are %+v, want one finished check without findings", status.Jobs)
 	}
 	// After a restart, the check result must be loaded from the drives.
-	verified := s.Verified
+	verified := status.Verified
 	w.Clock.Pass(time.Hour)
 	w.Reborn()
 	w.Heal()
-	if s := w.Check(); s.State != health.StateHealthy || !s.Verified.Equal(verified) {
-		t.Errorf("after a restart: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(verified) {
+		t.Errorf("after a restart, the status is %+v, want healthy with the saved check result", status)
 	}
 	// A drive that goes offline invalidates the check result, and the result stays invalid when the
 	// drive comes back.
 	w.Down[1].Store(true)
 	w.Heal()
-	if s := w.Check(); s.State != health.StateDegraded {
-		t.Errorf("with a drive away: %+v", s)
+	if status := w.Check(); status.State != health.StateDegraded {
+		t.Errorf("with a drive offline, the status is %+v, want degraded", status)
 	}
 	w.Down[1].Store(false)
 	w.Heal()
 	w.Reborn()
 	w.Heal()
-	if s := w.Check(); s.State == health.StateHealthy || !s.Verified.Equal(verified) {
-		t.Errorf("after a drive was away: %+v", s)
+	if status := w.Check(); status.State == health.StateHealthy || !status.Verified.Equal(verified) {
+		t.Errorf("after a drive outage, the status is %+v, want it not healthy, with the time of the old check", status)
 	}
 	w.Healer.StartCheck()
-	if s := w.Check(); s.State != health.StateHealthy || s.Verified.Equal(verified) {
-		t.Errorf("after another check: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy || status.Verified.Equal(verified) {
+		t.Errorf("after another check, the status is %+v, want healthy with a new check time", status)
 	}
 }
 
-func TestCheckFindsAndRepairs(t *testing.T) {
+func TestCheckRepairsMissingShards(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.Fill(14)
@@ -76,9 +77,9 @@ func TestCheckFindsAndRepairs(t *testing.T) {
 	w.Vanish(1, "key-002")
 	w.Vanish(2, "key-006")
 	w.Healer.StartCheck()
-	s := w.Check()
-	if s.State != health.StateHealthy || len(s.Jobs) == 0 || s.Jobs[0].Bad != 2 || s.Jobs[0].Repaired != 2 {
-		t.Fatalf("after the check: %+v", s)
+	status := w.Check()
+	if status.State != health.StateHealthy || len(status.Jobs) == 0 || status.Jobs[0].Bad != 2 || status.Jobs[0].Repaired != 2 {
+		t.Fatalf("after the check, the status is %+v, want healthy with 2 findings, both repaired", status)
 	}
 	w.Whole("key-002")
 	w.Whole("key-006")
@@ -89,16 +90,16 @@ func TestCheckDoesNotPassWithUnrepairableDamage(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Fill(7)
 	w.Heal()
-	for num := range uint16(3) { // Leave only one of the four shards, too few to rebuild 2+2 data.
-		w.Vanish(num+1, "key-006")
+	for driveNum := range uint16(3) { // Leave only one of the four shards, too few to rebuild 2+2 data.
+		w.Vanish(driveNum+1, "key-006")
 	}
 	w.Healer.StartCheck()
-	s := w.Check()
-	if s.State == health.StateHealthy || !s.Verified.IsZero() || w.Repairs() == 0 {
-		t.Fatalf("after the check: %+v", s)
+	status := w.Check()
+	if status.State == health.StateHealthy || !status.Verified.IsZero() || w.Repairs() == 0 {
+		t.Fatalf("with unrepairable damage, the status is %+v, want it unverified and not healthy, with a queued repair", status)
 	}
-	if len(s.Jobs) != 1 || s.Jobs[0].State != health.JobWaiting || s.Jobs[0].Bad != 1 {
-		t.Errorf("jobs: %+v", s.Jobs)
+	if len(status.Jobs) != 1 || status.Jobs[0].State != health.JobWaiting || status.Jobs[0].Bad != 1 {
+		t.Errorf("the jobs are %+v, want one waiting check with 1 finding", status.Jobs)
 	}
 	// Deleting the lost object makes the cluster healthy again.
 	if _, err := w.Store.Delete(context.Background(), "bkt", "key-006", object.DeleteOptions{}); err != nil {
@@ -107,8 +108,8 @@ func TestCheckDoesNotPassWithUnrepairableDamage(t *testing.T) {
 	for range 4 {
 		w.Heal()
 	}
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("after the deletion: %+v, %+v", s, w.Healer.Progress())
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Errorf("after deleting the lost object, the status is %+v, want healthy; progress: %+v", status, w.Healer.Progress())
 	}
 }
 
@@ -120,38 +121,39 @@ func TestCheckResumesAfterRestartAndWaitsForDrives(t *testing.T) {
 	}
 	w.Heal()
 	w.Healer.StartCheck()
-	h := w.Healer
+	runner := w.Healer
 	ctx := context.Background()
-	if err := h.Parts.Check.LoadCheck(ctx); err != nil {
+	if err := runner.Parts.Check.LoadState(ctx); err != nil {
 		t.Fatal(err)
 	}
-	h.Parts.Check.BeginCheck(ctx, verify.DueAsked)
-	if err := h.Parts.Check.CheckPage(ctx); err != nil {
+	runner.Parts.Check.StartCheckFor(ctx, verify.DueRequested)
+	if err := runner.Parts.Check.CheckPage(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.Parts.Check.SaveCheck(ctx); err != nil {
+	if err := runner.Parts.Check.SaveState(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if h.Parts.Check.State().Walked || h.Parts.Check.State().Done == 0 {
-		t.Fatalf("after one page: %+v", h.Parts.Check.State())
+	if runner.Parts.Check.State().Walked || runner.Parts.Check.State().Done == 0 {
+		t.Fatalf("after one page, the check's state is %+v, want partial progress", runner.Parts.Check.State())
 	}
 	w.Reborn()
 	w.Down[2].Store(true)
 	w.Heal()
-	s := w.Check()
-	if i := slices.IndexFunc(s.Jobs, func(j health.Job) bool { return j.State == health.JobWaiting }); i < 0 || s.Jobs[i].Done < upkeeptest.Page {
-		t.Fatalf("with a drive away: %+v", s)
+	status := w.Check()
+	if i := slices.IndexFunc(status.Jobs, func(job health.Job) bool { return job.State == health.JobWaiting }); i < 0 ||
+		status.Jobs[i].Done < upkeeptest.Page {
+		t.Fatalf("with a drive offline, the status is %+v, want a waiting check that has kept its progress", status)
 	}
 	w.Down[2].Store(false)
-	if s = w.Check(); s.VerifiedRegisters != upkeeptest.Page+10 || s.Jobs[0].State != health.JobDone {
-		t.Errorf("at the end: %+v", s)
+	if status = w.Check(); status.VerifiedRegisters != upkeeptest.Page+10 || status.Jobs[0].State != health.JobDone {
+		t.Errorf("after the drive returned, the status is %+v, want a finished check of all registers", status)
 	}
-	if s.State == health.StateHealthy {
-		t.Errorf("a drive was away while it was checked: %+v", s)
+	if status.State == health.StateHealthy {
+		t.Errorf("the status is healthy although a drive was offline during the check: %+v", status)
 	}
 	w.Healer.StartCheck()
-	if s = w.Check(); s.State != health.StateHealthy {
-		t.Errorf("after the next check: %+v", s)
+	if status = w.Check(); status.State != health.StateHealthy {
+		t.Errorf("after the next check, the status is %+v, want healthy", status)
 	}
 }
 
@@ -162,22 +164,22 @@ func TestPausedCheckMakesNoProgress(t *testing.T) {
 	w.Heal()
 	w.Healer.Configure(health.Settings{Paused: true})
 	w.Healer.StartCheck()
-	if s := w.Check(); s.Jobs[0].State != health.JobPaused || !s.Verified.IsZero() {
-		t.Fatalf("paused: %+v", s)
+	if status := w.Check(); status.Jobs[0].State != health.JobPaused || !status.Verified.IsZero() {
+		t.Fatalf("while healing is paused, the status is %+v, want a paused, unfinished check", status)
 	}
 	w.Healer.Configure(health.Settings{})
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("after the pause: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Errorf("after resuming, the status is %+v, want healthy", status)
 	}
 }
 
-// stalled wraps the world's drives so that verifying shards and storing repair rows time out, as if
-// the process had been suspended for longer than the call timeout.
-type stalled struct{ *world }
+// stalledDrives wraps the world's drives so that verifying shards and storing repair rows time out,
+// as if the process had been suspended for longer than the call timeout.
+type stalledDrives struct{ *world }
 
 type stalledDrive struct{ node.Drive }
 
-var errStalled = errs.E("test", errs.Timeout, "the drive does not answer in time")
+var errStalled = errs.E("test", errs.Timeout, "the drive did not respond in time")
 
 func (stalledDrive) InlineShards(context.Context, []erasure.DataID) ([][]byte, error) {
 	return nil, errStalled
@@ -189,9 +191,9 @@ func (stalledDrive) VerifyShard(context.Context, erasure.Chunk, int, func(contex
 
 func (stalledDrive) AddRepair(context.Context, metadata.RepairRow) error { return errStalled }
 
-func (s stalled) Shards(num uint16) (node.Drive, bool) {
-	d, ok := s.World.Shards(num)
-	return stalledDrive{d}, ok
+func (s stalledDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := s.World.Shards(driveNum)
+	return stalledDrive{drive}, ok
 }
 
 func TestCheckDoesNotPassIfRepairCannotBeQueued(t *testing.T) {
@@ -201,15 +203,15 @@ func TestCheckDoesNotPassIfRepairCannotBeQueued(t *testing.T) {
 	w.Heal()
 	w.Vanish(1, "key-003")
 	w.Healer.StartCheck()
-	w.Rewire(func(c *upkeep.Config) { c.Drives = stalled{w} })
-	s := w.Check()
-	if s.State == health.StateHealthy || w.Healer.Parts.Check.State().Done != 0 {
-		t.Fatalf("while no drive answers: %+v", s)
+	w.Rewire(func(config *upkeep.Config) { config.Drives = stalledDrives{w} })
+	status := w.Check()
+	if status.State == health.StateHealthy || w.Healer.Parts.Check.State().Done != 0 {
+		t.Fatalf("while no drive responds, the status is %+v, want it not healthy, and no check progress", status)
 	}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 	w.Heal()
-	if s = w.Check(); s.State != health.StateHealthy || s.Jobs[0].Bad != 1 || s.Jobs[0].Repaired != 1 {
-		t.Errorf("after they answer again: %+v", s)
+	if status = w.Check(); status.State != health.StateHealthy || status.Jobs[0].Bad != 1 || status.Jobs[0].Repaired != 1 {
+		t.Errorf("after the drives respond again, the status is %+v, want healthy with 1 repaired finding", status)
 	}
 	w.Whole("key-003")
 }
@@ -220,26 +222,26 @@ func TestNotHealthyUntilWorkListsAreRead(t *testing.T) {
 	w.Fill(10)
 	w.Heal()
 	w.Healer.StartCheck()
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Fatalf("after the check: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Fatalf("after the check, the status is %+v, want healthy", status)
 	}
 	// Simulate a reader that finds a missing shard: it queues a repair and calls Nudge.
 	w.Vanish(1, "key-003")
 	w.Ask(2, "key-003")
 	w.Healer.Nudge()
-	if s := w.Check(); s.State != health.StateWorking {
-		t.Errorf("with %d repair rows: %+v", w.Repairs(), s)
+	if status := w.Check(); status.State != health.StateWorking {
+		t.Errorf("with %d repair rows, the status is %+v, want working", w.Repairs(), status)
 	}
 	w.Reborn()
-	if s := w.Check(); s.State != health.StateUnknown {
-		t.Errorf("a new process, with %d repair rows: %+v", w.Repairs(), s)
+	if status := w.Check(); status.State != health.StateUnknown {
+		t.Errorf("after a restart with %d unread repair rows, the status is %+v, want unknown", w.Repairs(), status)
 	}
 	w.Heal()
-	if s := w.Healer.Status(); s.State == health.StateHealthy {
-		t.Errorf("before the drives were compared: %+v", s)
+	if status := w.Healer.Status(); status.State == health.StateHealthy {
+		t.Errorf("the status is healthy before the drives were compared: %+v", status)
 	}
-	if s := w.Check(); s.State != health.StateHealthy || w.Repairs() != 0 {
-		t.Errorf("after a pass, with %d repair rows: %+v", w.Repairs(), s)
+	if status := w.Check(); status.State != health.StateHealthy || w.Repairs() != 0 {
+		t.Errorf("after a pass, %d repair rows remain and the status is %+v, want 0 and healthy", w.Repairs(), status)
 	}
 	// A drive that goes offline and comes back between two passes must invalidate the check result,
 	// regardless of which writes it missed.
@@ -248,19 +250,20 @@ func TestNotHealthyUntilWorkListsAreRead(t *testing.T) {
 	w.Settle()
 	w.Down[1].Store(false)
 	w.Healer.Returned(1)
-	if s := w.Healer.Status(); s.State != health.StateWorking {
-		t.Errorf("a drive came back: %+v", s)
+	if status := w.Healer.Status(); status.State != health.StateWorking {
+		t.Errorf("after a drive returned, the status is %+v, want working", status)
 	}
 	w.Heal()
 	w.Heal()
-	if s := w.Check(); s.State != health.StateUnknown || w.Repairs() != 0 {
-		t.Errorf("after it was brought up, with %d repair rows: %+v", w.Repairs(), s)
+	if status := w.Check(); status.State != health.StateUnknown || w.Repairs() != 0 {
+		t.Errorf("after the drive caught up, %d repair rows remain and the status is %+v, want 0 and unknown",
+			w.Repairs(), status)
 	}
 }
 
-// calm runs passes and jobs until the health state is stable, as on an idle server, and returns the
-// status.
-func (w *world) calm() health.Status {
+// runUntilStable runs passes and jobs until the health state is stable, as on an idle server, and
+// returns the status.
+func (w *world) runUntilStable() health.Status {
 	w.T.Helper()
 	w.Heal()
 	for range 3 {
@@ -275,25 +278,26 @@ func TestNewDataIsReportedAndCheckedAutomatically(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	w := newWorld(t, object.Unversioned)
-	w.Rewire(func(c *upkeep.Config) { c.CheckEvery = 7 * day })
-	s := w.calm()
-	if s.State != health.StateHealthy || s.VerifiedRegisters != 0 || s.Since != 0 {
-		t.Fatalf("an empty store: %+v", s)
+	w.Rewire(func(config *upkeep.Config) { config.CheckEvery = 7 * day })
+	status := w.runUntilStable()
+	if status.State != health.StateHealthy || status.VerifiedRegisters != 0 || status.Since != 0 {
+		t.Fatalf("the status of an empty store is %+v, want healthy with no verified or new data", status)
 	}
-	first := s.Verified
+	firstCheck := status.Verified
 	shards := w.putSevenKeys()
 	w.Clock.Pass(time.Hour)
-	if s = w.Check(); s.State != health.StateHealthy || s.Since != shards || s.VerifiedRegisters != 0 {
-		t.Errorf("got %+v, want a healthy store with %d new shards", s, shards)
+	if status = w.Check(); status.State != health.StateHealthy || status.Since != shards || status.VerifiedRegisters != 0 {
+		t.Errorf("the status is %+v, want healthy with %d new shards", status, shards)
 	}
 	w.Vanish(1, "key-006")
 	w.Clock.Pass(6 * day)
-	if s = w.calm(); !s.Verified.Equal(first) {
-		t.Errorf("a check within a week of the last: %+v", s)
+	if status = w.runUntilStable(); !status.Verified.Equal(firstCheck) {
+		t.Errorf("an automatic check ran less than a week after the previous one: %+v", status)
 	}
 	w.Clock.Pass(day)
-	if s = w.calm(); s.State != health.StateHealthy || s.VerifiedRegisters != 7 || s.Since > 4 || !s.Read.Equal(s.VerifiedFrom) {
-		t.Errorf("after a week: %+v", s)
+	if status = w.runUntilStable(); status.State != health.StateHealthy || status.VerifiedRegisters != 7 ||
+		status.Since > 4 || !status.Read.Equal(status.VerifiedFrom) {
+		t.Errorf("after a week, the status is %+v, want healthy after a full check of 7 registers", status)
 	}
 	w.Whole("key-006")
 }
@@ -304,40 +308,41 @@ func TestAutomaticRecheckReadsNoShards(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	w := newWorld(t, object.Unversioned)
-	w.Rewire(func(c *upkeep.Config) { c.CheckEvery = 7 * day })
+	w.Rewire(func(config *upkeep.Config) { config.CheckEvery = 7 * day })
 	w.Fill(14)
-	s := w.calm()
-	if s.State != health.StateHealthy || s.Jobs[0].Phase != "" {
-		t.Fatalf("after the first: %+v", s)
+	status := w.runUntilStable()
+	if status.State != health.StateHealthy || status.Jobs[0].Phase != "" {
+		t.Fatalf("after the first check, the status is %+v, want healthy after a full check", status)
 	}
-	read := s.Read
+	lastFullRead := status.Read
 	w.Vanish(1, "key-006")
 	w.Vanish(2, "key-003")
-	w.damage(3, "key-013")
+	w.corruptShard(3, "key-013")
 	w.Clock.Pass(8 * day)
-	s = w.calm()
-	if s.State != health.StateHealthy || !s.Verified.After(read.Add(8*day)) || !s.Read.Equal(read) || s.Jobs[0].Phase != health.PhasePresence || s.Jobs[0].Repaired != 2 {
-		t.Errorf("after a week: %+v", s)
+	status = w.runUntilStable()
+	if status.State != health.StateHealthy || !status.Verified.After(lastFullRead.Add(8*day)) ||
+		!status.Read.Equal(lastFullRead) || status.Jobs[0].Phase != health.PhasePresence || status.Jobs[0].Repaired != 2 {
+		t.Errorf("after a week, the status is %+v, want healthy after a presence-only check with 2 repairs", status)
 	}
 	w.Whole("key-006")
 	w.Whole("key-003")
-	for num := uint16(1); num <= 4; num++ {
-		w.Healer.StartScrub(num)
-		w.scrubbed(num)
+	for driveNum := uint16(1); driveNum <= 4; driveNum++ {
+		w.Healer.StartScrub(driveNum)
+		w.runDueScrubSteps(driveNum)
 	}
 	if w.Repairs() == 0 {
-		t.Error("the scrub did not find what was left to it")
+		t.Error("the scrub did not find the corrupt shard that the presence-only check skipped")
 	}
-	s = w.calm()
+	status = w.runUntilStable()
 	w.Whole("key-013")
 	// A check that an operator requests must read all data, even if a presence-only check is
 	// already running.
-	w.damage(3, "key-013")
+	w.corruptShard(3, "key-013")
 	w.Clock.Pass(8 * day)
-	w.Healer.Parts.Check.BeginCheck(context.Background(), verify.DueLight)
+	w.Healer.Parts.Check.StartCheckFor(context.Background(), verify.DuePresenceOnly)
 	w.Healer.StartCheck()
-	if s = w.Check(); s.State != health.StateHealthy || s.Jobs[0].Phase != "" || s.Jobs[0].Repaired != 1 {
-		t.Errorf("after one that was asked for: %+v", s)
+	if status = w.Check(); status.State != health.StateHealthy || status.Jobs[0].Phase != "" || status.Jobs[0].Repaired != 1 {
+		t.Errorf("after a requested check, the status is %+v, want healthy after a full check with 1 repair", status)
 	}
 }
 
@@ -352,20 +357,20 @@ func (w *world) putSevenKeys() (shards int64) {
 	return 4 * (5 + 2 + 3) // The last two objects have two and three chunks.
 }
 
-// damage flips a bit in the shard of key's first chunk that is stored on drive num.
-func (w *world) damage(num uint16, key string) {
+// corruptShard flips a bit in the shard of key's first chunk that is stored on the given drive.
+func (w *world) corruptShard(driveNum uint16, key string) {
 	w.T.Helper()
-	in, err := w.Store.Inspect(context.Background(), "bkt", key, false)
+	inspection, err := w.Store.Inspect(context.Background(), "bkt", key, false)
 	if err != nil {
 		w.T.Fatal(err)
 	}
-	for _, s := range in.Shards {
-		if s.Drive == num && s.Chunk == 0 {
-			w.Flip(num, erasure.ShardID{Data: w.DataOf(key), Index: uint8(s.Index)}, 4096+17)
+	for _, shard := range inspection.Shards {
+		if shard.Drive == driveNum && shard.Chunk == 0 {
+			w.Flip(driveNum, erasure.ShardID{Data: w.DataOf(key), Index: uint8(shard.Index)}, 4096+17)
 			return
 		}
 	}
-	w.T.Fatalf("%s has no shard on drive %d", key, num)
+	w.T.Fatalf("%s has no shard on drive %d", key, driveNum)
 }
 
 // If automatic checks and scrubs are disabled, the last check result eventually expires, and the
@@ -379,27 +384,27 @@ func TestCheckResultExpires(t *testing.T) {
 	w.Healer.StartCheck()
 	w.Check()
 	w.Clock.Pass(29 * day)
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("after 29 days: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Errorf("29 days after the check, the status is %+v, want healthy", status)
 	}
 	w.Clock.Pass(2 * day)
-	if s := w.Check(); s.State != health.StateUnknown || len(s.Why) != 1 {
-		t.Errorf("after 31 days: %+v", s)
+	if status := w.Check(); status.State != health.StateUnknown || len(status.Why) != 1 {
+		t.Errorf("31 days after the check, the status is %+v, want unknown with one reason", status)
 	}
 	// Presence-only checks do not prove that the data is readable.
-	w.Rewire(func(c *upkeep.Config) { c.CheckEvery = 7 * day })
+	w.Rewire(func(config *upkeep.Config) { config.CheckEvery = 7 * day })
 	w.Healer.Configure(health.Settings{ScrubPaused: true})
-	if s := w.calm(); s.State != health.StateHealthy {
-		t.Errorf("after a check: %+v", s)
+	if status := w.runUntilStable(); status.State != health.StateHealthy {
+		t.Errorf("after an automatic check, the status is %+v, want healthy", status)
 	}
 	w.Clock.Pass(45 * day)
-	if s := w.calm(); s.State != health.StateUnknown || len(s.Why) != 1 {
-		t.Errorf("nothing was read for 76 days: %+v", s)
+	if status := w.runUntilStable(); status.State != health.StateUnknown || len(status.Why) != 1 {
+		t.Errorf("after 76 days without reading any shard, the status is %+v, want unknown with one reason", status)
 	}
 	w.Healer.Configure(health.Settings{})
 	w.Clock.Pass(7 * day)
-	if s := w.calm(); s.State != health.StateHealthy || s.Since != 0 {
-		t.Errorf("once it may be read again: %+v", s)
+	if status := w.runUntilStable(); status.State != health.StateHealthy || status.Since != 0 {
+		t.Errorf("after resuming scrubs, the status is %+v, want healthy with no unchecked shards", status)
 	}
 }
 
@@ -411,68 +416,73 @@ func TestCheckDoesNotFinishWhileADriveIsOffline(t *testing.T) {
 	w.Fill(7)
 	w.Heal()
 	ctx := context.Background()
-	h := w.Healer
-	if err := h.Parts.Check.LoadCheck(ctx); err != nil {
+	runner := w.Healer
+	if err := runner.Parts.Check.LoadState(ctx); err != nil {
 		t.Fatal(err)
 	}
-	h.Parts.Check.BeginCheck(ctx, verify.DueAsked)
-	for !h.Parts.Check.State().Walked {
-		if err := h.Parts.Check.CheckPage(ctx); err != nil {
+	runner.Parts.Check.StartCheckFor(ctx, verify.DueRequested)
+	for !runner.Parts.Check.State().Walked {
+		if err := runner.Parts.Check.CheckPage(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
 	w.Down[3].Store(true)
-	if err := h.Parts.Check.EndCheck(ctx); !errs.Is(err, errs.Unavailable) || !h.Status().Verified.IsZero() {
-		t.Errorf("with a drive away: %v, %+v", err, h.Status())
+	if err := runner.Parts.Check.FinishCheck(ctx); !errs.Is(err, errs.Unavailable) || !runner.Status().Verified.IsZero() {
+		t.Errorf("with a drive offline, finishing the check returned %v and the status %+v, want Unavailable and no result", err, runner.Status())
 	}
 	w.Down[3].Store(false)
-	if err := h.Parts.Check.EndCheck(ctx); err != nil || h.Status().Verified.IsZero() {
-		t.Errorf("with all drives: %v, %+v", err, h.Status())
+	if err := runner.Parts.Check.FinishCheck(ctx); err != nil || runner.Status().Verified.IsZero() {
+		t.Errorf("with all drives online, finishing the check returned %v and the status %+v, want a check result", err,
+			runner.Status())
 	}
 }
 
-// listed is a drive that counts how often its shards are listed.
-type listed struct {
+// listCountingDrive is a drive that counts how often its shards are listed.
+type listCountingDrive struct {
 	*disk.Drive
-	times *atomic.Int64
+	listings *atomic.Int64
 }
 
-func (d listed) ShardRows(ctx context.Context, after erasure.DataID, chunk uint32, limit int) ([]disk.ShardRow, error) {
-	d.times.Add(1)
+func (d listCountingDrive) ShardRows(
+	ctx context.Context, after erasure.DataID, chunk uint32, limit int,
+) ([]disk.ShardRow, error) {
+	d.listings.Add(1)
 	return d.Drive.ShardRows(ctx, after, chunk, limit)
 }
 
 func TestIdleDrivesAreNotResampled(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
-	var times atomic.Int64
-	w.Rewire(func(c *upkeep.Config) {
-		c.CheckEvery = 24 * time.Hour
-		local := c.Local
-		c.Local = func() (out []node.Drive) {
-			for _, d := range local() {
-				own, _ := w.Set.Local(d.Num())
-				out = append(out, listed{own, &times})
+	var listCalls atomic.Int64
+	w.Rewire(func(config *upkeep.Config) {
+		config.CheckEvery = 24 * time.Hour
+		local := config.Local
+		config.Local = func() (drives []node.Drive) {
+			for _, drive := range local() {
+				localDrive, _ := w.Set.Local(drive.Num())
+				drives = append(drives, listCountingDrive{localDrive, &listCalls})
 			}
-			return out
+			return drives
 		}
 	})
-	w.calm()
-	look := func() (since, listings int64) {
-		times.Store(0)
+	w.runUntilStable()
+	runSurvey := func() (newShards, listings int64) {
+		listCalls.Store(0)
 		w.Clock.Pass(2 * time.Minute)
 		if err := w.Healer.Parts.Check.Work(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		_, _, s := w.Healer.Parts.Check.Standing()
-		return s.Since, times.Load()
+		_, _, survey := w.Healer.Parts.Check.Standing()
+		return survey.Since, listCalls.Load()
 	}
 	w.Clock.Pass(time.Minute)
 	shards := w.putSevenKeys()
-	if since, listings := look(); since != shards || listings == 0 {
-		t.Fatalf("after writes: %d new shards by %d listings, want %d", since, listings, shards)
+	if newShards, listings := runSurvey(); newShards != shards || listings == 0 {
+		t.Fatalf("after writes, the survey found %d new shards in %d listings, want %d shards and at least one listing",
+			newShards, listings, shards)
 	}
-	if since, listings := look(); since != shards || listings != 0 {
-		t.Errorf("at rest: %d new shards by %d listings, want %d by none", since, listings, shards)
+	if newShards, listings := runSurvey(); newShards != shards || listings != 0 {
+		t.Errorf("while idle, the survey found %d new shards in %d listings, want %d shards and no listing", newShards,
+			listings, shards)
 	}
 }

@@ -29,8 +29,8 @@ type Checks interface {
 	Exchange(ctx context.Context, note []byte) (answer []byte, err error)
 }
 
-// checkNote is the message that a process sends to the coordinator.
-type checkNote struct {
+// checkMessage is the message that a process sends to the coordinator.
+type checkMessage struct {
 	Taint string   // why the last result is invalid, if a reason is known
 	Away  []uint16 // if Taint is WasAway, the offline drives; empty if unknown
 	Want  bool     // a check was requested
@@ -46,206 +46,207 @@ type checkReport struct {
 }
 
 // isCoordinator reports whether this process is the coordinator.
-func (h *Check) isCoordinator() bool { return h.Checks == nil || h.Checks.Mine() }
+func (c *Check) isCoordinator() bool { return c.Checks == nil || c.Checks.Mine() }
 
 // CheckAnswer handles a message from another process. It returns an Unavailable error if this
 // process is not the coordinator or has not loaded the check's state yet.
-func (h *Check) CheckAnswer(note []byte) ([]byte, error) {
+func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 	const op = "verify.CheckAnswer"
-	var n checkNote
-	if err := json.Unmarshal(note, &n); err != nil {
+	var message checkMessage
+	if err := json.Unmarshal(request, &message); err != nil {
 		return nil, errs.As(op, errs.Invalid, err)
 	}
-	if !h.isCoordinator() {
+	if !c.isCoordinator() {
 		return nil, errs.E(op, errs.Unavailable, "another node runs the integrity check")
 	}
-	h.mu.Lock()
-	knows := h.knows
-	h.mu.Unlock()
-	if !knows {
+	c.mu.Lock()
+	loaded := c.isLoadedCoordinator
+	c.mu.Unlock()
+	if !loaded {
 		return nil, errs.E(op, errs.Unavailable, "the integrity check's progress has not been loaded yet")
 	}
-	if n.Taint == heal.WasAway {
-		h.doubts.TaintAway(n.Away...)
-	} else if n.Taint != "" {
-		h.doubts.Taint(n.Taint)
+	if message.Taint == heal.WasAway {
+		c.doubts.TaintAway(message.Away...)
+	} else if message.Taint != "" {
+		c.doubts.Taint(message.Taint)
 	}
-	if n.Want {
-		h.doubts.StartCheck()
+	if message.Want {
+		c.doubts.StartCheck()
 	}
-	var r checkReport
+	var report checkReport
 	// Read the unpersisted reason to distrust the last check before reading the state. If the
 	// reason is persisted in between, the state includes it.
-	why, _ := h.doubts.Why()
-	lost, more := h.lost.Names()
-	h.mu.Lock()
-	r.State, r.Job, r.MoreLost = h.shown, h.job, more
-	h.mu.Unlock()
-	if r.State.Tainted == "" {
-		r.State.Tainted = why
+	reason, _ := c.doubts.Why()
+	lost, more := c.lost.Names()
+	c.mu.Lock()
+	report.State, report.Job, report.MoreLost = c.publishedState, c.job, more
+	c.mu.Unlock()
+	if report.State.Tainted == "" {
+		report.State.Tainted = reason
 	}
-	for _, j := range h.Ended() {
-		if j.Kind == health.KindCheck {
-			r.Ended = append(r.Ended, j)
+	for _, job := range c.Ended() {
+		if job.Kind == health.KindCheck {
+			report.Ended = append(report.Ended, job)
 		}
 	}
 	for i := range lost {
-		r.Lost = append(r.Lost, sweep.CursorOf(&lost[i]))
+		report.Lost = append(report.Lost, sweep.CursorOf(&lost[i]))
 	}
-	b, err := json.Marshal(&r)
-	return b, errs.As(op, errs.Internal, err)
+	encoded, err := json.Marshal(&report)
+	return encoded, errs.As(op, errs.Internal, err)
 }
 
-// followCheck sends this process's findings to the coordinator and adopts its report.
-func (h *Check) followCheck(ctx context.Context) error {
-	n := checkNote{Want: h.doubts.Wanted()}
-	if n.Taint, n.Away = h.doubts.Why(); n.Taint != heal.WasAway {
-		n.Away = nil
+// syncWithCoordinator sends this process's findings to the coordinator and adopts its report.
+func (c *Check) syncWithCoordinator(ctx context.Context) error {
+	message := checkMessage{Want: c.doubts.Wanted()}
+	if message.Taint, message.Away = c.doubts.Why(); message.Taint != heal.WasAway {
+		message.Away = nil
 	}
-	h.mu.Lock()
-	h.knows = false
-	h.mu.Unlock()
-	h.loaded = false // reload the state from the drives on becoming the coordinator
-	if err := h.KeepLost(ctx); err != nil {
+	c.mu.Lock()
+	c.isLoadedCoordinator = false
+	c.mu.Unlock()
+	c.loaded = false // reload the state from the drives on becoming the coordinator
+	if err := c.KeepLost(ctx); err != nil {
 		return err
 	}
-	note, err := json.Marshal(&n)
+	request, err := json.Marshal(&message)
 	if err != nil {
 		return errs.As("verify.followCheck", errs.Internal, err)
 	}
-	answer, err := h.Checks.Exchange(ctx, note)
-	var r checkReport
+	response, err := c.Checks.Exchange(ctx, request)
+	var report checkReport
 	if err == nil {
-		err = json.Unmarshal(answer, &r)
+		err = json.Unmarshal(response, &report)
 	}
 	if err != nil {
-		h.Logger.Debug("the node that runs the integrity check is not responding", "err", err)
-		if h.state.Serial > 0 {
+		c.Logger.Debug("the node that runs the integrity check is not responding", "err", err)
+		if c.state.Serial > 0 {
 			return nil // retried on the next call
 		}
-		return h.loadFromDrives(ctx) // fall back to the state on the drives
+		return c.loadFromDrives(ctx) // fall back to the state on the drives
 	}
-	h.state = r.State
-	h.mu.Lock()
-	h.shown, h.job = r.State, r.Job
-	h.reported = reported{more: r.MoreLost, ended: r.Ended}
-	for _, c := range r.Lost {
-		if a := c.Address(); a != nil {
-			h.reported.lost = append(h.reported.lost, *a)
+	c.state = report.State
+	c.mu.Lock()
+	c.publishedState, c.job = report.State, report.Job
+	c.lastReport = coordinatorReport{moreLost: report.MoreLost, finishedJobs: report.Ended}
+	for _, cursor := range report.Lost {
+		if addr := cursor.Address(); addr != nil {
+			c.lastReport.lost = append(c.lastReport.lost, *addr)
 		}
 	}
-	h.mu.Unlock()
-	h.doubts.Kept(n.Taint, n.Away) // the adopted state includes the reason
-	if n.Want {
-		h.doubts.Granted()
+	c.mu.Unlock()
+	c.doubts.Kept(message.Taint, message.Away) // the adopted state includes the reason
+	if message.Want {
+		c.doubts.Granted()
 	}
-	h.refreshSurvey(ctx)
+	c.refreshSurvey(ctx)
 	return nil
 }
 
 // loadFromDrives loads the state from the drives while no report from the coordinator is available.
-func (h *Check) loadFromDrives(ctx context.Context) error {
-	err := h.loadCheck(ctx)
-	h.loaded = false
-	h.mu.Lock()
-	h.knows = false
-	h.mu.Unlock()
+func (c *Check) loadFromDrives(ctx context.Context) error {
+	err := c.loadState(ctx)
+	c.loaded = false
+	c.mu.Lock()
+	c.isLoadedCoordinator = false
+	c.mu.Unlock()
 	return err
 }
 
-// reported holds the parts of the coordinator's report other than its state. It is guarded by
-// Check.mu.
-type reported struct {
-	lost  []metadata.Address
-	more  bool
-	ended []health.Job
+// coordinatorReport holds the parts of the coordinator's report other than its state. It is guarded
+// by Check.mu.
+type coordinatorReport struct {
+	lost         []metadata.Address
+	moreLost     bool
+	finishedJobs []health.Job
 }
 
 // Lost returns the first few records that have too few intact shards, as far as this process or the
 // coordinator knows. The result more is true if there are others.
-func (h *Check) Lost() (list []metadata.Address, more bool) {
-	list, more = h.lost.Names()
-	own := list
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.checkedElsewhere() {
-		more = more || h.reported.more
-		for _, a := range h.reported.lost {
-			if slices.ContainsFunc(own, func(b metadata.Address) bool { return sweep.Compare(&a, &b) == 0 }) {
+func (c *Check) Lost() (lost []metadata.Address, more bool) {
+	lost, more = c.lost.Names()
+	local := lost
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.checkedElsewhere() {
+		more = more || c.lastReport.moreLost
+		for _, addr := range c.lastReport.lost {
+			if slices.ContainsFunc(local, func(other metadata.Address) bool { return sweep.Compare(&addr, &other) == 0 }) {
 				continue
 			}
-			if len(list) == heal.MaxLost {
+			if len(lost) == heal.MaxLost {
 				more = true
 				break
 			}
-			list = append(list, a)
+			lost = append(lost, addr)
 		}
 	}
-	return list, more
+	return lost, more
 }
 
 // EndedJobs returns the finished jobs, newest first, including checks run by other processes.
-func (h *Check) EndedJobs() []health.Job {
-	ended := h.Ended()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !h.checkedElsewhere() {
-		return ended
+func (c *Check) EndedJobs() []health.Job {
+	finished := c.Ended()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.checkedElsewhere() {
+		return finished
 	}
-	list := slices.DeleteFunc(slices.Clone(ended), func(j health.Job) bool { return j.Kind == health.KindCheck })
-	list = append(list, h.reported.ended...)
-	slices.SortStableFunc(list, func(a, b health.Job) int { return b.Ended.Compare(a.Ended) })
-	return list
+	jobs := slices.DeleteFunc(slices.Clone(finished), func(job health.Job) bool { return job.Kind == health.KindCheck })
+	jobs = append(jobs, c.lastReport.finishedJobs...)
+	slices.SortStableFunc(jobs, func(a, b health.Job) int { return b.Ended.Compare(a.Ended) })
+	return jobs
 }
 
 // checkedElsewhere reports whether the check's status comes from another process. The caller must
-// hold h.mu.
-func (h *Check) checkedElsewhere() bool { return h.Checks != nil && !h.knows }
+// hold c.mu.
+func (c *Check) checkedElsewhere() bool { return c.Checks != nil && !c.isLoadedCoordinator }
 
-// checkDrives returns the drives that may have a copy of the check's state.
-func (h *Check) checkDrives() []node.Drive {
-	l := h.Layout()
-	if h.Checks == nil || l == nil {
-		return h.Local()
+// stateDrives returns the drives that may have a copy of the check's state.
+func (c *Check) stateDrives() []node.Drive {
+	layout := c.Layout()
+	if c.Checks == nil || layout == nil {
+		return c.Local()
 	}
-	here, _ := h.Members(l)
-	return here
+	online, _ := c.Members(layout)
+	return online
 }
 
-// ownLost is the list of lost registers that a cluster process stores on its local drives.
-type ownLost struct{ Names []sweep.Cursor }
+// localLostList is the list of lost registers that a cluster process stores on its local drives.
+type localLostList struct{ Names []sweep.Cursor }
 
-// loadOwnLost loads this process's list of lost registers, once.
-func (h *Check) loadOwnLost(ctx context.Context) error {
-	if h.lostRead {
+// loadLocalLostList loads this process's list of lost registers, once.
+func (c *Check) loadLocalLostList(ctx context.Context) error {
+	if c.lostListLoaded {
 		return nil
 	}
-	for _, d := range h.Local() {
-		var s ownLost
-		if err := h.Load(ctx, d, work.JobLost, &s); err != nil {
+	for _, drive := range c.Local() {
+		var stored localLostList
+		if err := c.Load(ctx, drive, work.JobLost, &stored); err != nil {
 			return err
 		}
-		h.lost.Take(s.Names)
+		c.lost.Take(stored.Names)
 	}
-	h.lostRead = true
+	c.lostListLoaded = true
 	return nil
 }
 
-// saveOwnLost saves this process's list of lost registers on the local drives. It succeeds if at
-// least one drive stores the list.
-func (h *Check) saveOwnLost(ctx context.Context) error {
-	s := ownLost{Names: h.lost.Cursors()}
-	n := 0
-	var fails []error
-	for _, d := range h.Local() {
-		if err := work.Save(ctx, d, work.JobLost, &s); err != nil {
-			fails = append(fails, err)
+// saveLocalLostList saves this process's list of lost registers on the local drives. It succeeds if
+// at least one drive stores the list.
+func (c *Check) saveLocalLostList(ctx context.Context) error {
+	stored := localLostList{Names: c.lost.Cursors()}
+	savedCopies := 0
+	var failures []error
+	for _, drive := range c.Local() {
+		if err := work.Save(ctx, drive, work.JobLost, &stored); err != nil {
+			failures = append(failures, err)
 			continue
 		}
-		n++
+		savedCopies++
 	}
-	if n == 0 {
-		return errors.Join(append(fails, errs.E("verify.keepLost", errs.Unavailable, "failed to save the list of lost objects: no drive could store it"))...)
+	if savedCopies == 0 {
+		return errors.Join(append(failures,
+			errs.E("verify.keepLost", errs.Unavailable, "failed to save the list of lost objects: no drive could store it"))...)
 	}
 	return nil
 }

@@ -14,71 +14,72 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// several is a cluster of two processes.
-type several struct {
-	healers [2]*upkeep.Runner
-	one     atomic.Int64 // the index of the coordinator
-	// pages is the number of calls to Mine after which the other process becomes the coordinator.
-	// If it is 0, the coordinator never changes.
-	pages atomic.Int64
-	cut   atomic.Bool
+// twoProcesses is a cluster of two processes.
+type twoProcesses struct {
+	runners     [2]*upkeep.Runner
+	coordinator atomic.Int64 // the index of the coordinator
+	// callsUntilHandover is the number of calls to Mine after which the other process becomes the
+	// coordinator. If it is 0, the coordinator never changes.
+	callsUntilHandover atomic.Int64
+	disconnected       atomic.Bool
 }
 
-// member implements Checks for one of the processes.
-type member struct {
-	s  *several
-	me int64
+// clusterMember implements Checks for one of the processes.
+type clusterMember struct {
+	cluster *twoProcesses
+	index   int64
 }
 
-func (m member) Mine() bool {
-	if m.s.one.Load() == m.me && m.s.pages.Load() > 0 && m.s.pages.Add(-1) == 0 {
-		m.s.one.Store(1 - m.me)
+func (m clusterMember) Mine() bool {
+	if m.cluster.coordinator.Load() == m.index && m.cluster.callsUntilHandover.Load() > 0 &&
+		m.cluster.callsUntilHandover.Add(-1) == 0 {
+		m.cluster.coordinator.Store(1 - m.index)
 	}
-	return m.s.one.Load() == m.me
+	return m.cluster.coordinator.Load() == m.index
 }
 
-func (m member) Exchange(_ context.Context, note []byte) ([]byte, error) {
-	if m.s.cut.Load() {
-		return nil, errs.E("test", errs.Unavailable, "cut off")
+func (m clusterMember) Exchange(_ context.Context, request []byte) ([]byte, error) {
+	if m.cluster.disconnected.Load() {
+		return nil, errs.E("test", errs.Unavailable, "the coordinator is unreachable")
 	}
-	return m.s.healers[1-m.me].CheckAnswer(note)
+	return m.cluster.runners[1-m.index].CheckAnswer(request)
 }
 
-// two splits the world into two processes, each with half of the drives.
-func (w *world) two() *several {
-	s := &several{}
-	for i := range s.healers {
-		c := w.Healer.Config
-		c.Checks = member{s, int64(i)}
-		c.Local = func() (out []node.Drive) {
+// splitIntoTwoProcesses splits the world into two processes, each with half of the drives.
+func (w *world) splitIntoTwoProcesses() *twoProcesses {
+	procs := &twoProcesses{}
+	for i := range procs.runners {
+		config := w.Healer.Config
+		config.Checks = clusterMember{procs, int64(i)}
+		config.Local = func() (drives []node.Drive) {
 			for num := range w.Down {
-				if d, ok := w.Shards(uint16(num)); ok && num%2 == i {
-					out = append(out, d)
+				if drive, ok := w.Shards(uint16(num)); ok && num%2 == i {
+					drives = append(drives, drive)
 				}
 			}
-			return out
+			return drives
 		}
-		s.healers[i] = upkeep.New(c)
+		procs.runners[i] = upkeep.New(config)
 	}
-	return s
+	return procs
 }
 
-// work runs Pass, Upkeep and the jobs in both processes.
-func (s *several) work(t *testing.T) {
+// runJobs runs Pass, Upkeep and the jobs in both processes.
+func (procs *twoProcesses) runJobs(t *testing.T) {
 	t.Helper()
 	ctx := context.Background()
-	for _, h := range s.healers {
-		h.Trigger()
-		if err := h.Pass(ctx); err != nil {
+	for _, runner := range procs.runners {
+		runner.Trigger()
+		if err := runner.Pass(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.Upkeep(ctx); err != nil {
+		if err := runner.Upkeep(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.Pass(ctx); err != nil {
+		if err := runner.Pass(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.Work(ctx); err != nil {
+		if err := runner.Work(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -89,38 +90,46 @@ func TestCoordinatorSharesCheckResult(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Fill(24)
 	w.Heal()
-	s := w.two()
-	a, b := s.healers[0], s.healers[1]
-	b.StartCheck() // Request the check on the process that is not the coordinator.
-	s.work(t)
-	s.work(t)
-	sa, sb := a.Status(), b.Status()
-	if sa.State != health.StateHealthy || sb.State != health.StateHealthy {
-		t.Fatalf("the one that checks: %s %q; the other: %s %q", sa.State, sa.Why, sb.State, sb.Why)
+	procs := w.splitIntoTwoProcesses()
+	first, second := procs.runners[0], procs.runners[1]
+	second.StartCheck() // Request the check on the process that is not the coordinator.
+	procs.runJobs(t)
+	procs.runJobs(t)
+	firstStatus, secondStatus := first.Status(), second.Status()
+	if firstStatus.State != health.StateHealthy || secondStatus.State != health.StateHealthy {
+		t.Fatalf("the coordinator reports %s %q and the follower %s %q, want both healthy", firstStatus.State,
+			firstStatus.Why, secondStatus.State, secondStatus.Why)
 	}
-	if !sb.Verified.Equal(sa.Verified) || sb.VerifiedShards != sa.VerifiedShards || sa.VerifiedShards == 0 {
-		t.Errorf("they tell of different checks: %+v; %+v", sa, sb)
+	if !secondStatus.Verified.Equal(firstStatus.Verified) ||
+		secondStatus.VerifiedShards != firstStatus.VerifiedShards || firstStatus.VerifiedShards == 0 {
+		t.Errorf("the coordinator and the follower report different check results: %+v and %+v", firstStatus, secondStatus)
 	}
-	if n := len(b.Ended()); n != 0 || len(sb.Jobs) != 1 || sb.Jobs[0].Kind != health.KindCheck || sb.Jobs[0].State != health.JobDone {
-		t.Errorf("the other has %d jobs that ended itself, and tells of %+v", n, sb.Jobs)
+	if count := len(second.Ended()); count != 0 || len(secondStatus.Jobs) != 1 ||
+		secondStatus.Jobs[0].Kind != health.KindCheck || secondStatus.Jobs[0].State != health.JobDone {
+		t.Errorf("the follower finished %d jobs itself and reports %+v, want 0 and the coordinator's finished check",
+			count, secondStatus.Jobs)
 	}
 	// A problem that the non-coordinator observes must invalidate the check result in both
 	// processes.
-	b.Parts.Doubts.Taint("a drive was away")
-	if st := b.Status(); st.State == health.StateHealthy {
-		t.Error("healthy, and a drive was away")
+	second.Parts.Doubts.Taint("a drive was away")
+	if status := second.Status(); status.State == health.StateHealthy {
+		t.Error("the follower reports healthy although it observed a drive outage")
 	}
-	s.work(t)
-	if sa, sb = a.Status(), b.Status(); sa.State == health.StateHealthy || sb.State == health.StateHealthy {
-		t.Errorf("a drive was away: %s, %s", sa.State, sb.State)
+	procs.runJobs(t)
+	if firstStatus, secondStatus = first.Status(), second.Status(); firstStatus.State == health.StateHealthy ||
+		secondStatus.State == health.StateHealthy {
+		t.Errorf("after a drive outage, the coordinator reports %s and the follower %s, want neither healthy",
+			firstStatus.State, secondStatus.State)
 	}
-	a.StartCheck()
-	s.work(t)
+	first.StartCheck()
+	procs.runJobs(t)
 	// From here on, the two processes cannot exchange any further reports.
-	s.cut.Store(true)
-	s.work(t)
-	if sa, sb = a.Status(), b.Status(); sa.State != health.StateHealthy || sb.State != health.StateHealthy {
-		t.Errorf("after another check: %s %q; %s %q", sa.State, sa.Why, sb.State, sb.Why)
+	procs.disconnected.Store(true)
+	procs.runJobs(t)
+	if firstStatus, secondStatus = first.Status(), second.Status(); firstStatus.State != health.StateHealthy ||
+		secondStatus.State != health.StateHealthy {
+		t.Errorf("after another check, the coordinator reports %s %q and the follower %s %q, want both healthy",
+			firstStatus.State, firstStatus.Why, secondStatus.State, secondStatus.Why)
 	}
 }
 
@@ -131,36 +140,38 @@ func TestCheckResumesInAnotherProcess(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Fill(24)
 	w.Heal()
-	s := w.two()
-	a, b := s.healers[0], s.healers[1]
-	s.work(t)
-	a.StartCheck()
-	s.pages.Store(3) // Mine is called at the start, before the first page and after that page.
+	procs := w.splitIntoTwoProcesses()
+	first, second := procs.runners[0], procs.runners[1]
+	procs.runJobs(t)
+	first.StartCheck()
+	procs.callsUntilHandover.Store(3) // Mine is called at the start, before the first page and after that page.
 	ctx := context.Background()
-	if err := a.Work(ctx); err != nil {
+	if err := first.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if s.one.Load() != 1 || !a.Status().Verified.IsZero() {
-		t.Fatalf("the first process was not stopped in the middle: %+v", a.Status())
+	if procs.coordinator.Load() != 1 || !first.Status().Verified.IsZero() {
+		t.Fatalf("test setup: the coordinator did not change during the check: %+v", first.Status())
 	}
-	done := a.Parts.Check.State().Shards
-	if done == 0 {
-		t.Fatal("the first process has read nothing")
+	shardsRead := first.Parts.Check.State().Shards
+	if shardsRead == 0 {
+		t.Fatal("test setup: the first coordinator verified no shards")
 	}
-	s.work(t)
-	s.work(t)
-	if sa, sb := a.Status(), b.Status(); sb.Verified.IsZero() || sb.VerifiedShards != done || !sa.Verified.Equal(sb.Verified) {
-		t.Errorf("%d shards were read; the second process tells of %+v, the first of %+v", done, sb, sa)
+	procs.runJobs(t)
+	procs.runJobs(t)
+	if firstStatus, secondStatus := first.Status(), second.Status(); secondStatus.Verified.IsZero() ||
+		secondStatus.VerifiedShards != shardsRead || !firstStatus.Verified.Equal(secondStatus.Verified) {
+		t.Errorf("want both processes to report one check of %d shards; the second reports %+v, and the first %+v",
+			shardsRead, secondStatus, firstStatus)
 	}
 	// The result is stored on all drives, so it is available after a restart even if no coordinator
 	// responds.
-	s = w.two()
-	s.one.Store(-1)
-	s.cut.Store(true)
-	s.work(t)
-	for i, h := range s.healers {
-		if h.Status().Verified.IsZero() {
-			t.Errorf("process %d has forgotten the check", i)
+	procs = w.splitIntoTwoProcesses()
+	procs.coordinator.Store(-1)
+	procs.disconnected.Store(true)
+	procs.runJobs(t)
+	for i, runner := range procs.runners {
+		if runner.Status().Verified.IsZero() {
+			t.Errorf("process %d has no check result after a restart", i)
 		}
 	}
 }
@@ -173,25 +184,25 @@ func TestUnassignedDriveDoesNotCountAsOffline(t *testing.T) {
 	w.Fill(6)
 	w.Heal()
 	w.Healer.StartCheck()
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Fatalf("before: %s %q", s.State, s.Why)
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Fatalf("before adding a drive, the state is %s %q, want healthy", status.State, status.Why)
 	}
-	if err := w.Relayout(func(l *placement.Layout) (*placement.Layout, error) {
-		return l.WithDrive(placement.Drive{Num: 9, ID: [16]byte{9}})
+	if err := w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) {
+		return layout.WithDrive(placement.Drive{Num: 9, ID: [16]byte{9}})
 	}); err != nil {
 		t.Fatal(err)
 	}
 	w.Heal()
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("with a drive that is not open yet: %s %q", s.State, s.Why)
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Errorf("with a new drive that is not open yet, the state is %s %q, want healthy", status.State, status.Why)
 	}
 	w.Healer.Returned(9)
 	w.Heal()
 	w.Upkeep()
 	w.Heal()
-	for _, why := range w.Check().Why {
-		if strings.Contains(why, "away") {
-			t.Errorf("once it is open: %s", why)
+	for _, reason := range w.Check().Why {
+		if strings.Contains(reason, "away") {
+			t.Errorf("the newly opened drive is reported as having been offline: %s", reason)
 		}
 	}
 }

@@ -4,7 +4,7 @@
 // of every shard. The state is healthy if a check finished within the scrub period with nothing
 // left to repair, no drive has been offline or replaced since, and no work is pending. The result
 // survives restarts. In a cluster, one process coordinates the check for all (coordinator.go). Data
-// written since the last check is reported separately (survey.go), and a new check starts
+// written since the last check is reported separately (coverage.go), and a new check starts
 // automatically before the last one is too old. A drive that goes offline invalidates the result,
 // and a partial check restores it (partial.go).
 //

@@ -9,38 +9,38 @@ import (
 
 // These declarations export internals for this package's tests.
 
-const DueAsked = dueAsked
+const DueRequested = dueRequested
 
-const DueLight = dueLight
+const DuePresenceOnly = duePresenceOnly
 
-const ScrubShards = scrubShards
+const ScrubStepShards = scrubStepShards
 
-func (h *Check) Again() *again { return &h.again }
+func (c *Check) PartialState() *partialCheckState { return &c.partial }
 
-func (h *Check) BeginCheck(ctx context.Context, why due) { h.beginCheck(ctx, why) }
+func (c *Check) StartCheckFor(ctx context.Context, reason checkReason) { c.startCheck(ctx, reason) }
 
-func (h *Check) CheckPage(ctx context.Context) error { return h.checkPage(ctx) }
+func (c *Check) CheckPage(ctx context.Context) error { return c.checkPage(ctx) }
 
-func (h *Check) EndCheck(ctx context.Context) error { return h.endCheck(ctx) }
+func (c *Check) FinishCheck(ctx context.Context) error { return c.finishCheck(ctx) }
 
-func (h *Check) KeepTaint(ctx context.Context) error { return h.persistTaint(ctx) }
+func (c *Check) PersistTaint(ctx context.Context) error { return c.persistTaint(ctx) }
 
-func (h *Check) LoadCheck(ctx context.Context) error { return h.loadCheck(ctx) }
+func (c *Check) LoadState(ctx context.Context) error { return c.loadState(ctx) }
 
-func (h *Check) SaveCheck(ctx context.Context) error { return h.saveCheck(ctx) }
+func (c *Check) SaveState(ctx context.Context) error { return c.saveState(ctx) }
 
-func (h *Check) State() *checkState { return &h.state }
+func (c *Check) State() *checkState { return &c.state }
 
-// Begun returns the scrub state of a drive and marks the scrub as running, without starting its
-// goroutine.
-func (h *Scrubs) Begun(num uint16) *scrubbing {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	s := h.scrubOf(num)
-	s.Running = true
-	return s
+// MarkRunning returns the scrub state of a drive and marks the scrub as running, without starting
+// its goroutine.
+func (sc *Scrubs) MarkRunning(driveNum uint16) *driveScrub {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	scrub := sc.scrubOf(driveNum)
+	scrub.Running = true
+	return scrub
 }
 
-func (h *Scrubs) ScrubStep(ctx context.Context, d node.Drive, s *scrubbing) (time.Duration, error) {
-	return h.scrubStep(ctx, d, s)
+func (sc *Scrubs) ScrubStep(ctx context.Context, drive node.Drive, scrub *driveScrub) (time.Duration, error) {
+	return sc.scrubStep(ctx, drive, scrub)
 }

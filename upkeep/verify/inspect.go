@@ -19,168 +19,181 @@ import (
 // verifiedPage is the result of verifying one page, and the start of the next.
 type verifiedPage struct {
 	registers, shards, bytes int64
-	found, repaired          int64
-	list                     []sweep.Register
+	findings, repaired       int64
+	checked                  []sweep.Register
 	next                     *metadata.Address
 	more                     bool
 }
 
 // verifyPage verifies and repairs one page of registers, starting after the given address. If the
-// argument named only is not nil, it lists the slices of the key hash space to read. The last two
-// arguments are passed to Check.inspect.
-func (h *Check) verifyPage(ctx context.Context, l *placement.Layout, here []node.Drive, after *metadata.Address, only []uint16, light bool, of func(num uint16) bool) (p verifiedPage, err error) {
-	w, err := sweep.Read(ctx, h.Env, l, here, after, only)
+// argument named keySlices is not nil, it lists the slices of the key hash space to read. The last
+// two arguments are passed to Check.inspectRegisters.
+func (c *Check) verifyPage(
+	ctx context.Context, layout *placement.Layout, online []node.Drive, after *metadata.Address, keySlices []uint16,
+	presenceOnly bool, includesDrive func(driveNum uint16) bool,
+) (page verifiedPage, err error) {
+	walked, err := sweep.Read(ctx, c.Env, layout, online, after, keySlices)
 	if err != nil {
-		return p, err
+		return page, err
 	}
-	if err := h.Pace.Take(ctx, len(w.List)*work.NominalBytes); err != nil {
-		return p, err
+	if err := c.Pace.Take(ctx, len(walked.List)*work.NominalBytes); err != nil {
+		return page, err
 	}
-	bad, shards, bytes := h.inspect(ctx, l, w.List, light, of)
+	failed, shards, bytes := c.inspectRegisters(ctx, layout, walked.List, presenceOnly, includesDrive)
 	if ctx.Err() != nil {
-		return p, ctx.Err()
+		return page, ctx.Err()
 	}
-	for at := range w.List {
-		r := &w.List[at]
-		if !bad[at] {
-			if row, _ := r.Top(); row != nil && row.State.Current == nil {
-				h.tombs.Hint(&r.Addr)
+	for index := range walked.List {
+		register := &walked.List[index]
+		if !failed[index] {
+			if row, _ := register.Top(); row != nil && row.State.Current == nil {
+				c.tombstones.Hint(&register.Addr)
 			}
 			continue
 		}
-		written := h.shards.Written.Load()
-		got, err := h.repairs.RepairRecord(ctx, r.Addr)
+		written := c.shards.Written.Load()
+		result, err := c.repairs.RepairRecord(ctx, register.Addr)
 		if ctx.Err() != nil {
-			return p, ctx.Err()
+			return page, ctx.Err()
 		}
 		switch {
 		case errors.Is(err, heal.ErrUnkept):
-			return p, err
-		case got < heal.Verified || err != nil:
-			p.found++
+			return page, err
+		case result < heal.Verified || err != nil:
+			page.findings++
 			if err == nil {
 				err = heal.ErrChanged
 			}
-			h.Logger.Warn("the integrity check found damage that cannot be repaired yet", "bucket", r.Addr.Bucket, "err", err)
-		case h.shards.Written.Load() != written || !r.Equal(func(uint16) bool { return true }) && !r.Unsettled:
-			p.found++
-			p.repaired++
+			c.Logger.Warn("the integrity check found damage that cannot be repaired yet", "bucket",
+				register.Addr.Bucket, "err", err)
+		case c.shards.Written.Load() != written || !register.Equal(func(uint16) bool { return true }) && !register.Unsettled:
+			page.findings++
+			page.repaired++
 		}
 		// Otherwise the mismatch came from a concurrent write, and nothing is missing.
 	}
-	p.list = w.List
-	p.registers, p.shards, p.bytes, p.next, p.more = int64(len(w.List)), shards, bytes, w.Next, w.More
-	return p, nil
+	page.checked = walked.List
+	page.registers, page.shards, page.bytes, page.next, page.more = int64(len(walked.List)), shards, bytes, walked.Next,
+		walked.More
+	return page, nil
 }
 
-// inspect checks that the listed registers have equal, decided rows on all members, and verifies
-// their shards. The first result tells, for each register, whether it failed.
+// inspectRegisters checks that the listed registers have equal, decided rows on all members, and
+// verifies their shards. The first result tells, for each register, whether it failed.
 //
-// If the argument light is true, inspect checks only that each shard is present with the correct
+// If the argument presenceOnly is true, it checks only that each shard is present with the correct
 // length. The callback selects the drives whose shards are checked. If it is nil, all drives are
 // checked.
-func (h *Check) inspect(ctx context.Context, l *placement.Layout, list []sweep.Register, light bool, of func(num uint16) bool) (bad []bool, shards, bytes int64) {
-	bad = make([]bool, len(list))
-	type place struct {
-		at   int
-		d    metadata.Data
-		j    int
-		size int
+func (c *Check) inspectRegisters(
+	ctx context.Context, layout *placement.Layout, registers []sweep.Register, presenceOnly bool,
+	includesDrive func(driveNum uint16) bool,
+) (failed []bool, shards, bytes int64) {
+	failed = make([]bool, len(registers))
+	type inlineShard struct {
+		register   int
+		data       metadata.Data
+		shardIndex int
+		size       int
 	}
-	inline := make(map[uint16][]place) // by drive
-	type large struct {
-		at    int
-		chunk erasure.Chunk
-		num   uint16
-		j     int
+	inline := make(map[uint16][]inlineShard) // by drive
+	type fileShard struct {
+		register   int
+		chunk      erasure.Chunk
+		drive      uint16
+		shardIndex int
 	}
-	var larges []large
-	for at := range list {
-		r := &list[at]
-		if !r.Equal(func(uint16) bool { return true }) {
-			bad[at] = true
+	var fileShards []fileShard
+	for index := range registers {
+		register := &registers[index]
+		if !register.Equal(func(uint16) bool { return true }) {
+			failed[index] = true
 			continue
 		}
-		row, _ := r.Top()
-		err := h.Bodies(ctx, r.Group, r.Addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(d *metadata.Data) error {
-			for i := range d.Chunks() {
-				cg := work.ChunkGroup(l, r.Group, d, i)
-				places, err := work.PlacesOf(cg, d)
+		row, _ := register.Top()
+		err := c.Bodies(ctx, register.Group, register.Addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(data *metadata.Data) error {
+			for chunkIndex := range data.Chunks() {
+				chunkGroup := work.ChunkGroup(layout, register.Group, data, chunkIndex)
+				positions, err := work.PlacesOf(chunkGroup, data)
 				if err != nil {
 					return err
 				}
-				for j, pos := range places {
-					if num := cg.Drives[pos]; of != nil && !of(num) {
+				for shardIndex, pos := range positions {
+					if driveNum := chunkGroup.Drives[pos]; includesDrive != nil && !includesDrive(driveNum) {
 						continue
-					} else if d.Inline() && !light {
-						inline[num] = append(inline[num], place{at, *d, j, work.InlineSize(d)})
+					} else if data.Inline() && !presenceOnly {
+						inline[driveNum] = append(inline[driveNum], inlineShard{index, *data, shardIndex, work.InlineSize(data)})
 					} else {
-						larges = append(larges, large{at, work.ChunkOf(r.Addr, d, i), num, j})
+						fileShards = append(fileShards,
+							fileShard{index, work.ChunkOf(register.Addr, data, chunkIndex), driveNum, shardIndex})
 					}
 				}
 			}
 			return ctx.Err()
 		})
-		bad[at] = err != nil
+		failed[index] = err != nil
 	}
 	var mu sync.Mutex // guards the three results
 	var wg sync.WaitGroup
-	for num, places := range inline {
+	for driveNum, pending := range inline {
 		wg.Go(func() { // one goroutine per drive
-			for len(places) > 0 {
-				n, size := 0, 0
-				for n < len(places) && n < work.SmallBatch && (n == 0 || size < work.SmallBytes) {
-					size += places[n].size
-					n++
+			for len(pending) > 0 {
+				batchLen, size := 0, 0
+				for batchLen < len(pending) && batchLen < work.SmallBatch && (batchLen == 0 || size < work.SmallBytes) {
+					size += pending[batchLen].size
+					batchLen++
 				}
-				rows := h.inlineOf(ctx, num, size, n, func(i int) erasure.DataID { return places[i].d.ID })
+				rows := c.readInlineShards(ctx, driveNum, size, batchLen,
+					func(i int) erasure.DataID { return pending[i].data.ID })
 				mu.Lock()
-				for i, p := range places[:n] {
-					if rows == nil || rows[i] == nil || erasure.VerifyInline(p.d.Profile, p.d.ID, p.d.Size, p.j, rows[i]) != nil {
-						bad[p.at] = true
+				for i, shard := range pending[:batchLen] {
+					if rows == nil || rows[i] == nil ||
+						erasure.VerifyInline(shard.data.Profile, shard.data.ID, shard.data.Size, shard.shardIndex,
+							rows[i]) != nil {
+						failed[shard.register] = true
 					}
 					shards++
-					bytes += int64(p.size)
+					bytes += int64(shard.size)
 				}
 				mu.Unlock()
-				places = places[n:]
+				pending = pending[batchLen:]
 			}
 		})
 	}
 	wg.Wait()
-	work.Each(h.Concurrency, larges, func(x large) {
+	work.Each(c.Concurrency, fileShards, func(shard fileShard) {
 		var err error = errs.E("verify.inspect", errs.Unavailable, "the drive is offline")
-		size := erasure.ShardFileSize(x.chunk.Profile, x.chunk.Size)
-		if d, ok := h.Drive(x.num); ok && light {
-			var st disk.ShardStat
-			if err = h.Pace.Take(ctx, work.NominalBytes/8); err == nil {
-				st, err = d.StatShard(ctx, x.chunk.Shard(x.j))
+		size := erasure.ShardFileSize(shard.chunk.Profile, shard.chunk.Size)
+		if drive, ok := c.Drive(shard.drive); ok && presenceOnly {
+			var stat disk.ShardStat
+			if err = c.Pace.Take(ctx, work.NominalBytes/8); err == nil {
+				stat, err = drive.StatShard(ctx, shard.chunk.Shard(shard.shardIndex))
 			}
-			size = st.Row.Size
+			size = stat.Row.Size
 		} else if ok {
-			err = h.VerifyShard(ctx, d, x.chunk, x.j)
+			err = c.VerifyShard(ctx, drive, shard.chunk, shard.shardIndex)
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		bad[x.at] = bad[x.at] || err != nil
+		failed[shard.register] = failed[shard.register] || err != nil
 		shards++
 		bytes += size
 	})
-	return bad, shards, bytes
+	return failed, shards, bytes
 }
 
-// inlineOf reads n inline shards from a drive. It returns nil if the drive does not respond.
-func (h *Check) inlineOf(ctx context.Context, num uint16, size, n int, id func(int) erasure.DataID) [][]byte {
-	d, ok := h.Drive(num)
-	if !ok || h.Pace.Take(ctx, size) != nil {
+// readInlineShards reads a number of inline shards from a drive. It returns nil if the drive does
+// not respond.
+func (c *Check) readInlineShards(ctx context.Context, driveNum uint16, size, count int, idAt func(int) erasure.DataID) [][]byte {
+	drive, ok := c.Drive(driveNum)
+	if !ok || c.Pace.Take(ctx, size) != nil {
 		return nil
 	}
-	ids := make([]erasure.DataID, n)
+	ids := make([]erasure.DataID, count)
 	for i := range ids {
-		ids[i] = id(i)
+		ids[i] = idAt(i)
 	}
-	rows, err := d.InlineShards(ctx, ids)
-	if err != nil || len(rows) != n {
+	rows, err := drive.InlineShards(ctx, ids)
+	if err != nil || len(rows) != count {
 		return nil
 	}
 	return rows

@@ -16,7 +16,7 @@ import (
 // missing, it returns an error of kind NotFound. The public text of that error names the object and
 // the key. Any other error means that the keys could not be checked. A KeyCheck is called
 // concurrently.
-type KeyCheck func(ctx context.Context, at *metadata.Address, v *metadata.Version) error
+type KeyCheck func(ctx context.Context, addr *metadata.Address, version *metadata.Version) error
 
 // KeyFindings are the results of a KeyCheck over many versions. Repairs cannot resolve them.
 type KeyFindings struct {
@@ -54,42 +54,42 @@ func (f KeyFindings) Describe() (messages []string) {
 
 // KeyFindings returns the findings of the last complete check, or those of the running check once
 // it has found more.
-func (s *checkState) KeyFindings() KeyFindings {
-	if s.Keys.Missing > s.VerifiedKeys.Missing {
-		return s.Keys
+func (state *checkState) KeyFindings() KeyFindings {
+	if state.Keys.Missing > state.VerifiedKeys.Missing {
+		return state.Keys
 	}
-	return s.VerifiedKeys
+	return state.VerifiedKeys
 }
 
 // checkKeys checks the encryption keys of all versions of the listed registers. It adds the new
 // findings to the given ones and returns the result.
-func (h *Check) checkKeys(ctx context.Context, list []sweep.Register, found KeyFindings) (KeyFindings, error) {
-	if h.Keys == nil {
-		return found, nil
+func (c *Check) checkKeys(ctx context.Context, registers []sweep.Register, findings KeyFindings) (KeyFindings, error) {
+	if c.Keys == nil {
+		return findings, nil
 	}
-	failures := make([][]error, len(list))
-	indexes := make([]int, len(list))
+	failures := make([][]error, len(registers))
+	indexes := make([]int, len(registers))
 	for i := range indexes {
 		indexes[i] = i
 	}
-	work.Each(h.Concurrency, indexes, func(i int) {
-		r := &list[i]
-		row, _ := r.Top()
+	work.Each(c.Concurrency, indexes, func(i int) {
+		register := &registers[i]
+		row, _ := register.Top()
 		if row == nil {
 			return
 		}
 		// Reading older versions fails in only two cases, and neither needs handling here. If the
 		// register changed during the check, the next check covers it. If a drive went offline,
 		// this check becomes invalid anyway.
-		_ = h.EachVersion(ctx, r.Group, r.Addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(v *metadata.Version) error {
-			if err := h.Keys(ctx, &r.Addr, v); err != nil {
+		_ = c.EachVersion(ctx, register.Group, register.Addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(version *metadata.Version) error {
+			if err := c.Keys(ctx, &register.Addr, version); err != nil {
 				failures[i] = append(failures[i], err)
 			}
 			return ctx.Err()
 		})
 	})
 	for _, err := range slices.Concat(failures...) {
-		found.add(err)
+		findings.add(err)
 	}
-	return found, ctx.Err()
+	return findings, ctx.Err()
 }

@@ -18,11 +18,11 @@ func TestCheckReportsVersionsWhoseKeyIsMissing(t *testing.T) {
 		w.Put("ledger", size)
 	}
 	w.Heal()
-	// check runs an integrity check in which looking up the encryption keys of the two noncurrent
-	// versions fails with err.
-	check := func(err error) health.Status {
-		w.Healer.Parts.Check.Keys = func(_ context.Context, _ *metadata.Address, v *metadata.Version) error {
-			if v.Size == 30 {
+	// runCheck runs an integrity check in which looking up the encryption keys of the two
+	// noncurrent versions fails with err.
+	runCheck := func(err error) health.Status {
+		w.Healer.Parts.Check.Keys = func(_ context.Context, _ *metadata.Address, version *metadata.Version) error {
+			if version.Size == 30 {
 				return nil
 			}
 			return err
@@ -30,19 +30,22 @@ func TestCheckReportsVersionsWhoseKeyIsMissing(t *testing.T) {
 		w.Healer.StartCheck()
 		return w.Check()
 	}
-	expect := func(when string, s health.Status, state string, missing int64, reason string) {
+	expect := func(when string, status health.Status, state string, missing int64, reason string) {
 		t.Helper()
-		if s.State != state || s.MissingKeys != missing || !strings.Contains(strings.Join(s.Why, "\n"), reason) {
-			t.Errorf("%s: state %s, %d missing keys, reasons %q; want %s, %d and %q", when, s.State, s.MissingKeys, s.Why, state, missing, reason)
+		if status.State != state || status.MissingKeys != missing || !strings.Contains(strings.Join(status.Why, "\n"), reason) {
+			t.Errorf("%s: state %s, %d missing keys, reasons %q; want %s, %d and %q", when, status.State,
+				status.MissingKeys, status.Why, state, missing, reason)
 		}
 	}
-	expect("missing key", check(errs.E("test", errs.NotFound, "ledger lost its key")), health.StateDegraded, 2, "ledger lost its key")
+	expect("missing key", runCheck(errs.E("test", errs.NotFound, "ledger lost its key")), health.StateDegraded, 2,
+		"ledger lost its key")
 	w.Reborn()
-	if err := w.Healer.Parts.Check.LoadCheck(t.Context()); err != nil {
+	if err := w.Healer.Parts.Check.LoadState(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	expect("after a restart", w.Healer.Status(), health.StateDegraded, 2, "ledger lost its key")
 	w.Heal()
-	expect("KMS offline", check(errs.E("test", errs.Unavailable, "the KMS is offline")), health.StateUnknown, 0, "the KMS is offline")
-	expect("key restored", check(nil), health.StateHealthy, 0, "")
+	expect("KMS offline", runCheck(errs.E("test", errs.Unavailable, "the KMS is offline")), health.StateUnknown, 0,
+		"the KMS is offline")
+	expect("key restored", runCheck(nil), health.StateHealthy, 0, "")
 }

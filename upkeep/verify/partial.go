@@ -22,107 +22,109 @@ import (
 // The coordinator runs the partial check between full checks. The partial check starts over if
 // another drive goes offline or the process restarts.
 
-// again is the state of the partial check, which examines drives that came back online. Only the
-// jobs goroutine uses it.
-type again struct {
-	Seen    uint64 // the result of Doubts.Events when the current partial check started
-	Running bool
-	after   sweep.Cursor
-	begun   time.Time
-	shards  int64
-	next    time.Time // earliest start of the next partial check
+// partialCheckState is the state of the partial check, which examines drives that came back online.
+// Only the jobs goroutine uses it.
+type partialCheckState struct {
+	Seen      uint64 // the result of Doubts.Events when the current partial check started
+	Running   bool
+	cursor    sweep.Cursor
+	started   time.Time
+	shards    int64
+	notBefore time.Time // earliest start of the next partial check
 }
 
-// recheckRestFactor is the delay between partial checks, as a multiple of their duration. Without
-// it, a drive that repeatedly goes offline would keep the other drives busy with checks.
-const recheckRestFactor = 4
+// partialCheckDelayFactor is the delay between partial checks, as a multiple of their duration.
+// Without it, a drive that repeatedly goes offline would keep the other drives busy with checks.
+const partialCheckDelayFactor = 4
 
 // PartialCheckDue reports whether a partial check is enough to make the last result valid again. A
 // partial check examines only the drives that came back online.
-func (h *Check) PartialCheckDue(s *checkState) bool {
-	return s.Tainted == heal.WasAway && !s.Verified.IsZero() && s.Begun.IsZero() && h.CheckEvery >= 0 && !h.Paused()
+func (c *Check) PartialCheckDue(state *checkState) bool {
+	return state.Tainted == heal.WasAway && !state.Verified.IsZero() && state.Begun.IsZero() && c.CheckEvery >= 0 && !c.Paused()
 }
 
-// checkReturned runs the partial check of returned drives, if no other work is pending.
-func (h *Check) checkReturned(ctx context.Context) error {
-	s, a := &h.state, &h.again
-	l := h.Layout()
-	here, away := h.Members(l)
-	events := h.doubts.Events()
-	if !h.PartialCheckDue(s) || len(away) > 0 || h.Replacing() || h.PlanOpen() || h.returned.Pending() || !h.passes.Idle() || h.Now().Before(a.next) {
-		a.Running = false
+// runPartialCheck runs the partial check of returned drives, if no other work is pending.
+func (c *Check) runPartialCheck(ctx context.Context) error {
+	state, partial := &c.state, &c.partial
+	layout := c.Layout()
+	online, offline := c.Members(layout)
+	events := c.doubts.Events()
+	if !c.PartialCheckDue(state) || len(offline) > 0 || c.Replacing() || c.PlanOpen() || c.returned.Pending() ||
+		!c.passes.Idle() || c.Now().Before(partial.notBefore) {
+		partial.Running = false
 		return nil
 	}
-	for _, d := range here {
-		if late, err := h.Incomplete(ctx, d); late || err != nil {
+	for _, drive := range online {
+		if rebuilding, err := c.Incomplete(ctx, drive); rebuilding || err != nil {
 			return err
 		}
 	}
-	if !a.Running || a.Seen != events {
-		a.Running, a.Seen, a.after, a.begun, a.shards = true, events, nil, h.Now(), 0
+	if !partial.Running || partial.Seen != events {
+		partial.Running, partial.Seen, partial.cursor, partial.started, partial.shards = true, events, nil, c.Now(), 0
 	}
-	was := s.Away
-	if len(was) == 0 { // saved by a release that did not record the drives
-		for _, d := range l.Drives() {
-			was = append(was, d.Num)
+	returnedDrives := state.Away
+	if len(returnedDrives) == 0 { // saved by a release that did not record the drives
+		for _, member := range layout.Drives() {
+			returnedDrives = append(returnedDrives, member.Num)
 		}
 	}
-	of := func(num uint16) bool { return slices.Contains(was, num) }
-	only := sweep.SlicesWith(l, of)
-	for more := len(only) > 0; more; {
-		if h.Paused() || !h.isCoordinator() || h.Replacing() || h.PlanOpen() {
+	includesDrive := func(driveNum uint16) bool { return slices.Contains(returnedDrives, driveNum) }
+	keySlices := sweep.SlicesWith(layout, includesDrive)
+	for more := len(keySlices) > 0; more; {
+		if c.Paused() || !c.isCoordinator() || c.Replacing() || c.PlanOpen() {
 			return nil // resumed later
 		}
-		if h.doubts.Wanted() {
+		if c.doubts.Wanted() {
 			return nil // the requested full check supersedes it
 		}
-		p, err := h.verifyPage(ctx, l, here, a.after.Address(), only, true, of)
+		page, err := c.verifyPage(ctx, layout, online, partial.cursor.Address(), keySlices, true, includesDrive)
 		if err != nil {
 			return errs.Wrap("verify.lookAgain", err)
 		}
-		if p.found > p.repaired {
+		if page.findings > page.repaired {
 			return errs.E("verify.lookAgain", errs.Unavailable, "some problems could not be repaired yet")
 		}
-		a.shards += p.shards
-		a.after, more = sweep.CursorOf(p.next), p.more
-		if h.doubts.Events() != a.Seen {
+		partial.shards += page.shards
+		partial.cursor, more = sweep.CursorOf(page.next), page.more
+		if c.doubts.Events() != partial.Seen {
 			return nil // the next call starts over
 		}
 	}
-	if _, away := h.Members(l); len(away) > 0 || l.Number() != h.Layout().Number() {
+	if _, offline := c.Members(layout); len(offline) > 0 || layout.Number() != c.Layout().Number() {
 		return nil
 	}
-	a.Running = false
-	if err := h.persistTaint(ctx); err != nil {
+	partial.Running = false
+	if err := c.persistTaint(ctx); err != nil {
 		return err
 	}
-	if h.doubts.Events() != a.Seen || s.Tainted != heal.WasAway {
+	if c.doubts.Events() != partial.Seen || state.Tainted != heal.WasAway {
 		return nil
 	}
-	before := *s
-	s.Tainted, s.Away = "", nil
+	before := *state
+	state.Tainted, state.Away = "", nil
 	// Commit point: the last result is valid again.
-	if err := h.saveCheck(ctx); err != nil {
-		*s = before
+	if err := c.saveState(ctx); err != nil {
+		*state = before
 		return err
 	}
-	now := h.Now()
-	a.next = now.Add(recheckRestFactor * now.Sub(a.begun))
-	h.mu.Lock()
-	h.shown = *s
-	h.mu.Unlock()
-	h.Logger.Info("checked the drives that came back online; no data is missing", "drives", was, "shards", a.shards)
+	now := c.Now()
+	partial.notBefore = now.Add(partialCheckDelayFactor * now.Sub(partial.started))
+	c.mu.Lock()
+	c.publishedState = *state
+	c.mu.Unlock()
+	c.Logger.Info("checked the drives that came back online; no data is missing", "drives", returnedDrives,
+		"shards", partial.shards)
 	return nil
 }
 
-// addAway adds the drives of the second list to the first list. It returns the result and reports
-// whether any drive was added.
-func addAway(list, since []uint16) ([]uint16, bool) {
+// mergeDrives adds the drives of the second list to the first list. It returns the result and
+// reports whether any drive was added.
+func mergeDrives(drives, added []uint16) ([]uint16, bool) {
 	changed := false
-	for _, num := range since {
-		if !slices.Contains(list, num) {
-			list, changed = append(slices.Clone(list), num), true
+	for _, driveNum := range added {
+		if !slices.Contains(drives, driveNum) {
+			drives, changed = append(slices.Clone(drives), driveNum), true
 		}
 	}
-	return list, changed
+	return drives, changed
 }

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	scrubShards = 64 // shards per step
-	scrubTick   = 10 * time.Second
+	scrubStepShards   = 64 // shards per step
+	drivePollInterval = 10 * time.Second
 	// scrubSpread is the fraction of the period over which a round is spread. The rest is slack.
 	scrubSpread = 0.95
 )
@@ -38,24 +38,24 @@ type scrubState struct {
 	LastDone  time.Time
 }
 
-// next returns when the next step of a scrub is due, which is never in the past. The second result
-// is true if that step starts a round. Rounds start one period apart, and their steps are spread
-// evenly over the period.
-func (s *scrubState) next(now time.Time, period time.Duration) (at time.Time, begin bool) {
+// nextStep returns when the next step of a scrub is due, which is never in the past. The second
+// result is true if that step starts a round. Rounds start one period apart, and their steps are
+// spread evenly over the period.
+func (s *scrubState) nextStep(now time.Time, period time.Duration) (dueAt time.Time, startsRound bool) {
 	if s.Begun.IsZero() {
 		if s.LastBegun.IsZero() || s.Fast {
 			return now, true
 		}
-		return later(now, s.LastBegun.Add(period)), true
+		return laterOf(now, s.LastBegun.Add(period)), true
 	}
 	if s.Fast || s.Total <= 0 {
 		return now, false
 	}
-	part := min(float64(s.Shards)/float64(s.Total), 1)
-	return later(now, s.Begun.Add(time.Duration(part*scrubSpread*float64(period)))), false
+	fractionDone := min(float64(s.Shards)/float64(s.Total), 1)
+	return laterOf(now, s.Begun.Add(time.Duration(fractionDone*scrubSpread*float64(period)))), false
 }
 
-func later(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}
@@ -65,82 +65,82 @@ func later(a, b time.Time) time.Time {
 // Scrubs makes each local drive verify its shards, spread evenly over a period.
 type Scrubs struct {
 	*work.Env
-	lists *heal.Lists
-	Ask   work.Signal // requests a reevaluation of the schedule
+	workLists *heal.Lists
+	Ask       work.Signal // requests a reevaluation of the schedule
 
 	mu     sync.Mutex // guards drives
-	drives map[uint16]*scrubbing
+	drives map[uint16]*driveScrub
 }
 
 // NewScrubs returns a Scrubs.
-func NewScrubs(e *work.Env, lists *heal.Lists) *Scrubs {
-	return &Scrubs{Env: e, lists: lists, Ask: work.NewSignal(), drives: make(map[uint16]*scrubbing)}
+func NewScrubs(env *work.Env, workLists *heal.Lists) *Scrubs {
+	return &Scrubs{Env: env, workLists: workLists, Ask: work.NewSignal(), drives: make(map[uint16]*driveScrub)}
 }
 
-// scrubbing is the scrub of one local drive. Only the drive's scrub goroutine uses the State field.
-// Scrubs.mu guards the other fields.
-type scrubbing struct {
+// driveScrub is the scrub of one local drive. Only the drive's scrub goroutine uses the State
+// field. Scrubs.mu guards the other fields.
+type driveScrub struct {
 	State scrubState
 	wake  work.Signal // wakes the goroutine
 
-	shown   scrubState
-	waiting bool // no round is in progress, or the scrub failed
-	Running bool // the goroutine is running
-	wanted  bool // StartScrub was called
-	known   bool // the shown field is valid
+	publishedState scrubState
+	waiting        bool // no round is in progress, or the scrub failed
+	Running        bool // the goroutine is running
+	requested      bool // StartScrub was called
+	published      bool // the publishedState field is valid
 }
 
 // StartScrub starts a scrub of one local drive immediately, or of all if drive is 0. A scrub in
 // progress continues at the full background rate.
-func (h *Scrubs) StartScrub(drive uint16) {
-	local := h.Open()
-	h.mu.Lock()
-	for _, d := range local {
-		if drive == 0 || d.Num() == drive {
-			h.scrubOf(d.Num()).wanted = true
+func (sc *Scrubs) StartScrub(driveNum uint16) {
+	local := sc.Open()
+	sc.mu.Lock()
+	for _, drive := range local {
+		if driveNum == 0 || drive.Num() == driveNum {
+			sc.scrubOf(drive.Num()).requested = true
 		}
 	}
-	h.mu.Unlock()
-	h.Ask.Kick()
+	sc.mu.Unlock()
+	sc.Ask.Kick()
 }
 
-// scrubOf returns the scrub of a drive. The caller must hold h.mu.
-func (h *Scrubs) scrubOf(num uint16) *scrubbing {
-	if h.drives[num] == nil {
-		h.drives[num] = &scrubbing{wake: work.NewSignal()}
+// scrubOf returns the scrub of a drive. The caller must hold sc.mu.
+func (sc *Scrubs) scrubOf(driveNum uint16) *driveScrub {
+	if sc.drives[driveNum] == nil {
+		sc.drives[driveNum] = &driveScrub{wake: work.NewSignal()}
 	}
-	return h.drives[num]
+	return sc.drives[driveNum]
 }
 
 // Run runs one goroutine per local drive until ctx is done, and waits for them.
-func (h *Scrubs) Run(ctx context.Context) {
+func (sc *Scrubs) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
-		for _, d := range h.Local() {
-			h.mu.Lock()
-			s := h.scrubOf(d.Num())
-			begin := !s.Running
-			s.Running = true
-			h.mu.Unlock()
-			if begin {
+		for _, drive := range sc.Local() {
+			sc.mu.Lock()
+			scrub := sc.scrubOf(drive.Num())
+			needsStart := !scrub.Running
+			scrub.Running = true
+			sc.mu.Unlock()
+			if needsStart {
 				wg.Go(func() {
-					h.scrubDrive(ctx, d, s)
-					h.mu.Lock()
-					s.Running, s.waiting = false, true
-					h.mu.Unlock()
+					sc.scrubDrive(ctx, drive, scrub)
+					sc.mu.Lock()
+					scrub.Running, scrub.waiting = false, true
+					sc.mu.Unlock()
 				})
 			}
 		}
-		timer := time.NewTimer(scrubTick)
+		timer := time.NewTimer(drivePollInterval)
 		select {
 		case <-timer.C:
-		case <-h.Ask: // the settings changed, or a scrub was requested
-			h.mu.Lock()
-			for _, s := range h.drives {
-				s.wake.Kick()
+		case <-sc.Ask: // the settings changed, or a scrub was requested
+			sc.mu.Lock()
+			for _, scrub := range sc.drives {
+				scrub.wake.Kick()
 			}
-			h.mu.Unlock()
+			sc.mu.Unlock()
 		case <-ctx.Done():
 			timer.Stop()
 			return
@@ -150,17 +150,17 @@ func (h *Scrubs) Run(ctx context.Context) {
 }
 
 // scrubDrive scrubs one drive until the drive fails or goes offline, or ctx is done. Between steps,
-// it sleeps until the next step is due or it is woken. It sleeps for at most h.Every, so that it
+// it sleeps until the next step is due or it is woken. It sleeps for at most sc.Every, so that it
 // notices an offline drive.
-func (h *Scrubs) scrubDrive(ctx context.Context, d node.Drive, s *scrubbing) {
-	if err := h.Load(ctx, d, work.JobScrub, &s.State); err != nil {
+func (sc *Scrubs) scrubDrive(ctx context.Context, drive node.Drive, scrub *driveScrub) {
+	if err := sc.Load(ctx, drive, work.JobScrub, &scrub.State); err != nil {
 		return
 	}
 	for {
-		wait, err := h.scrubStep(ctx, d, s)
+		wait, err := sc.scrubStep(ctx, drive, scrub)
 		if err != nil {
 			if ctx.Err() == nil {
-				h.Logger.Info("a scrub is blocked; will retry", "drive", d.Num(), "err", err)
+				sc.Logger.Info("a scrub is blocked; will retry", "drive", drive.Num(), "err", err)
 			}
 			return
 		}
@@ -168,125 +168,128 @@ func (h *Scrubs) scrubDrive(ctx context.Context, d node.Drive, s *scrubbing) {
 			timer := time.NewTimer(wait)
 			select {
 			case <-timer.C:
-			case <-s.wake:
+			case <-scrub.wake:
 			case <-ctx.Done():
 			}
 			timer.Stop()
 		}
-		if ctx.Err() != nil || !slices.ContainsFunc(h.Open(), func(l node.Drive) bool { return l.Num() == d.Num() }) {
+		if ctx.Err() != nil || !slices.ContainsFunc(sc.Open(),
+			func(local node.Drive) bool { return local.Num() == drive.Num() }) {
 			return
 		}
 	}
 }
 
 // scrubStep verifies a drive's next shards if they are due. Otherwise it returns how long to wait.
-func (h *Scrubs) scrubStep(ctx context.Context, d node.Drive, s *scrubbing) (wait time.Duration, err error) {
-	st := &s.State
-	now := h.Now()
-	set := h.Settings()
-	paused, period := set.ScrubPaused, set.ScrubPeriod
-	h.mu.Lock()
-	if s.wanted {
-		s.wanted, st.Fast = false, true
+func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveScrub) (wait time.Duration, err error) {
+	state := &scrub.State
+	now := sc.Now()
+	settings := sc.Settings()
+	paused, period := settings.ScrubPaused, settings.ScrubPeriod
+	sc.mu.Lock()
+	if scrub.requested {
+		scrub.requested, state.Fast = false, true
 	}
-	at, begin := st.next(now, period)
-	rests := paused || at.After(now)
-	s.shown, s.known, s.waiting = *st, true, rests && st.Begun.IsZero()
-	h.mu.Unlock()
-	if rests {
-		if wait = max(h.Every, time.Second); !paused {
-			wait = min(wait, at.Sub(now))
+	dueAt, startsRound := state.nextStep(now, period)
+	mustWait := paused || dueAt.After(now)
+	scrub.publishedState, scrub.published, scrub.waiting = *state, true, mustWait && state.Begun.IsZero()
+	sc.mu.Unlock()
+	if mustWait {
+		if wait = max(sc.Every, time.Second); !paused {
+			wait = min(wait, dueAt.Sub(now))
 		}
 		return wait, ctx.Err()
 	}
 	// A step takes effect only once its findings and progress are saved. Otherwise it is repeated.
-	after := *st
-	if begin {
-		after = scrubState{Begun: now, Fast: st.Fast, LastBegun: now, PrevBegun: st.LastBegun, LastDone: st.LastDone}
-		if after.Total, _, err = d.ShardUsage(ctx); err != nil {
+	next := *state
+	if startsRound {
+		next = scrubState{Begun: now, Fast: state.Fast, LastBegun: now, PrevBegun: state.LastBegun, LastDone: state.LastDone}
+		if next.Total, _, err = drive.ShardUsage(ctx); err != nil {
 			return 0, err
 		}
 	}
-	from := erasure.ShardID{Chunk: after.Chunk}
-	copy(from.Data[:], after.After)
-	r, err := d.Scrub(ctx, from, scrubShards, h.Pace.Take)
-	after.After, after.Chunk = r.Next.Data[:], r.Next.Chunk
-	after.Shards += int64(r.Shards)
-	after.Bytes += r.Bytes
-	for i := range r.Bad {
-		if kept := h.queueRepair(ctx, d, &r.Bad[i]); kept != nil {
-			return 0, kept
+	from := erasure.ShardID{Chunk: next.Chunk}
+	copy(from.Data[:], next.After)
+	result, err := drive.Scrub(ctx, from, scrubStepShards, sc.Pace.Take)
+	next.After, next.Chunk = result.Next.Data[:], result.Next.Chunk
+	next.Shards += int64(result.Shards)
+	next.Bytes += result.Bytes
+	for i := range result.Bad {
+		if queueErr := sc.queueRepair(ctx, drive, &result.Bad[i]); queueErr != nil {
+			return 0, queueErr
 		}
-		after.Bad++
+		next.Bad++
 	}
 	if err != nil {
 		return 0, err
 	}
-	if !r.More {
+	if !result.More {
 		// The round is finished. Keep its counts for the status until the next one starts.
-		after.Begun, after.Fast, after.LastDone = time.Time{}, false, h.Now()
-		after.After, after.Chunk = nil, 0
-		h.Logger.Info("finished scrubbing a drive", "drive", d.Num(), "shards", after.Shards, "bytes", after.Bytes, "damaged", after.Bad)
+		next.Begun, next.Fast, next.LastDone = time.Time{}, false, sc.Now()
+		next.After, next.Chunk = nil, 0
+		sc.Logger.Info("finished scrubbing a drive", "drive", drive.Num(), "shards", next.Shards, "bytes", next.Bytes,
+			"damaged", next.Bad)
 	}
-	if err := work.Save(ctx, d, work.JobScrub, &after); err != nil {
+	if err := work.Save(ctx, drive, work.JobScrub, &next); err != nil {
 		return 0, err
 	}
-	*st = after
-	h.mu.Lock()
-	s.shown, s.waiting = *st, st.Begun.IsZero()
-	h.mu.Unlock()
+	*state = next
+	sc.mu.Lock()
+	scrub.publishedState, scrub.waiting = *state, state.Begun.IsZero()
+	sc.mu.Unlock()
 	return 0, nil
 }
 
 // queueRepair queues a repair for a damaged shard.
-func (h *Scrubs) queueRepair(ctx context.Context, d node.Drive, f *disk.ScrubFinding) error {
-	h.Logger.Warn("a scrub found a damaged shard", "drive", d.Num(), "shard", f.Row.ID.String(), "err", f.Err)
-	l := h.Layout()
-	if l == nil {
+func (sc *Scrubs) queueRepair(ctx context.Context, drive node.Drive, finding *disk.ScrubFinding) error {
+	sc.Logger.Warn("a scrub found a damaged shard", "drive", drive.Num(), "shard", finding.Row.ID.String(), "err", finding.Err)
+	layout := sc.Layout()
+	if layout == nil {
 		return nil
 	}
-	a := f.Row.Address
-	g := l.Group(l.PartitionOf(a.Bucket, a.Key))
-	row := metadata.RepairRow{Address: a, Partition: g.Partition}
-	if f.Row.ID.Chunk == 0 {
-		if pos := g.Position(d.Num()); pos >= 0 {
+	addr := finding.Row.Address
+	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
+	row := metadata.RepairRow{Address: addr, Partition: group.Partition}
+	if finding.Row.ID.Chunk == 0 {
+		if pos := group.Position(drive.Num()); pos >= 0 {
 			row.Positions = []uint8{uint8(pos)}
 		}
 	}
 	if row.Positions == nil {
-		for pos := range g.Drives {
+		for pos := range group.Drives {
 			row.Positions = append(row.Positions, uint8(pos))
 		}
 	}
-	if err := d.AddRepair(ctx, row); err != nil {
+	if err := drive.AddRepair(ctx, row); err != nil {
 		return err
 	}
-	h.lists.Nudge()
+	sc.workLists.Nudge()
 	return nil
 }
 
 // Scrubs returns the scrub progress of the local drives, sorted by drive number.
-func (h *Scrubs) Scrubs() []health.ScrubStatus {
-	local, set := h.Open(), h.Settings()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	var list []health.ScrubStatus
-	for _, d := range local {
-		s := h.scrubOf(d.Num())
-		st := &s.shown
-		o := health.ScrubStatus{Drive: d.Num(), State: health.JobRunning, Begun: st.Begun, LastDone: st.LastDone, Shards: st.Shards, Bytes: st.Bytes,
-			Bad: st.Bad, Period: set.ScrubPeriod}
-		if st.Total > 0 && !st.Begun.IsZero() {
-			o.Done = min(float64(st.Shards)/float64(st.Total), 1)
+func (sc *Scrubs) Scrubs() []health.ScrubStatus {
+	local, settings := sc.Open(), sc.Settings()
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	var statuses []health.ScrubStatus
+	for _, drive := range local {
+		scrub := sc.scrubOf(drive.Num())
+		state := &scrub.publishedState
+		status := health.ScrubStatus{Drive: drive.Num(), State: health.JobRunning, Begun: state.Begun,
+			LastDone: state.LastDone, Shards: state.Shards, Bytes: state.Bytes,
+			Bad: state.Bad, Period: settings.ScrubPeriod}
+		if state.Total > 0 && !state.Begun.IsZero() {
+			status.Done = min(float64(state.Shards)/float64(state.Total), 1)
 		}
 		switch {
-		case set.ScrubPaused:
-			o.State = health.JobPaused
-		case s.waiting || !s.Running || !s.known:
-			o.State = health.JobWaiting
+		case settings.ScrubPaused:
+			status.State = health.JobPaused
+		case scrub.waiting || !scrub.Running || !scrub.published:
+			status.State = health.JobWaiting
 		}
-		list = append(list, o)
+		statuses = append(statuses, status)
 	}
-	slices.SortFunc(list, func(a, b health.ScrubStatus) int { return int(a.Drive) - int(b.Drive) })
-	return list
+	slices.SortFunc(statuses, func(a, b health.ScrubStatus) int { return int(a.Drive) - int(b.Drive) })
+	return statuses
 }

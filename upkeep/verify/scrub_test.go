@@ -15,25 +15,25 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// scrubbed runs scrub steps on a drive for as long as a step is due.
-func (w *world) scrubbed(num uint16) int {
+// runDueScrubSteps runs scrub steps on a drive for as long as a step is due.
+func (w *world) runDueScrubSteps(driveNum uint16) int {
 	w.T.Helper()
 	ctx := context.Background()
-	d, ok := w.Healer.Drive(num)
+	drive, ok := w.Healer.Drive(driveNum)
 	if !ok {
-		w.T.Fatal("the drive is away")
+		w.T.Fatal("the drive to scrub is offline")
 	}
-	s := w.Healer.Parts.Scrubs.Begun(num)
-	if err := w.Healer.Load(ctx, d, work.JobScrub, &s.State); err != nil {
+	scrub := w.Healer.Parts.Scrubs.MarkRunning(driveNum)
+	if err := w.Healer.Load(ctx, drive, work.JobScrub, &scrub.State); err != nil {
 		w.T.Fatal(err)
 	}
-	for n := 0; ; n++ {
-		wait, err := w.Healer.Parts.Scrubs.ScrubStep(ctx, d, s)
+	for count := 0; ; count++ {
+		wait, err := w.Healer.Parts.Scrubs.ScrubStep(ctx, drive, scrub)
 		if err != nil {
 			w.T.Fatal(err)
 		}
 		if wait > 0 {
-			return n
+			return count
 		}
 	}
 }
@@ -43,96 +43,97 @@ func TestScrubFindsDamageAndHealingRepairsIt(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Fill(14)
 	w.Heal()
-	in, err := w.Store.Inspect(context.Background(), "bkt", "key-006", false)
+	inspection, err := w.Store.Inspect(context.Background(), "bkt", "key-006", false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := erasure.ParseDataID(in.DataID)
+	id, err := erasure.ParseDataID(inspection.DataID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	shard := in.Shards[len(in.Shards)-1] // Pick a shard of the last chunk.
+	shard := inspection.Shards[len(inspection.Shards)-1] // Pick a shard of the last chunk.
 	w.Flip(shard.Drive, erasure.ShardID{Data: id, Chunk: uint32(shard.Chunk), Index: uint8(shard.Index)}, 4096+17)
-	for num := uint16(1); num <= 4; num++ {
-		w.Healer.StartScrub(num)
-		w.scrubbed(num)
+	for driveNum := uint16(1); driveNum <= 4; driveNum++ {
+		w.Healer.StartScrub(driveNum)
+		w.runDueScrubSteps(driveNum)
 	}
-	bad := int64(0)
-	for _, s := range w.Healer.Scrubs() {
-		bad += s.Bad
-		if s.State != health.JobWaiting || s.LastDone.IsZero() || s.Shards == 0 {
-			t.Errorf("after a round: %+v", s)
+	damaged := int64(0)
+	for _, status := range w.Healer.Scrubs() {
+		damaged += status.Bad
+		if status.State != health.JobWaiting || status.LastDone.IsZero() || status.Shards == 0 {
+			t.Errorf("after a round, the scrub status is %+v, want a finished round with verified shards", status)
 		}
 	}
-	if bad != 1 || w.Repairs() == 0 {
-		t.Fatalf("%d findings, %d repair rows", bad, w.Repairs())
+	if damaged != 1 || w.Repairs() == 0 {
+		t.Fatalf("the scrubs found %d damaged shards and queued %d repair rows, want 1 and at least 1", damaged, w.Repairs())
 	}
 	w.Heal()
 	w.Whole("key-006")
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 }
 
 func TestScrubResumesAfterRestart(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
-	for i := range 5 * verify.ScrubShards {
+	for i := range 5 * verify.ScrubStepShards {
 		w.Put(fmt.Sprintf("k%04d", i), 10)
 	}
 	w.Heal()
-	if n := w.scrubbed(1); n == 0 {
-		t.Fatal("the first step is not made at once")
+	if count := w.runDueScrubSteps(1); count == 0 {
+		t.Fatal("the first scrub step did not run immediately")
 	}
-	s := w.Healer.Scrubs()[0]
-	if s.Begun.IsZero() || s.Done <= 0 || s.Done > 0.5 || s.Shards != verify.ScrubShards {
-		t.Fatalf("after the first step: %+v", s)
+	status := w.Healer.Scrubs()[0]
+	if status.Begun.IsZero() || status.Done <= 0 || status.Done > 0.5 || status.Shards != verify.ScrubStepShards {
+		t.Fatalf("after the first step, the scrub status is %+v, want a running round with one step's shards", status)
 	}
 	w.Reborn()
 	w.Clock.Pass(15 * 24 * time.Hour)
-	w.scrubbed(1)
-	if s = w.Healer.Scrubs()[0]; s.Done < 0.5 || s.Done > 0.9 {
-		t.Errorf("in the middle: %+v", s)
+	w.runDueScrubSteps(1)
+	if status = w.Healer.Scrubs()[0]; status.Done < 0.5 || status.Done > 0.9 {
+		t.Errorf("after half of the period, the scrub status is %+v, want 50 to 90 percent done", status)
 	}
 	w.Healer.Configure(health.Settings{ScrubPaused: true})
 	w.Clock.Pass(14 * 24 * time.Hour)
-	if n := w.scrubbed(1); n != 0 || w.Healer.Scrubs()[0].State != health.JobPaused {
-		t.Errorf("%d steps while paused: %+v", n, w.Healer.Scrubs()[0])
+	if count := w.runDueScrubSteps(1); count != 0 || w.Healer.Scrubs()[0].State != health.JobPaused {
+		t.Errorf("the paused scrub ran %d steps and has the status %+v, want 0 and paused", count, w.Healer.Scrubs()[0])
 	}
 	w.Healer.Configure(health.Settings{})
-	w.scrubbed(1)
-	if s = w.Healer.Scrubs()[0]; s.LastDone.IsZero() || !s.Begun.IsZero() || s.Shards < 5*verify.ScrubShards || s.Bad != 0 {
-		t.Errorf("at the end: %+v", s)
+	w.runDueScrubSteps(1)
+	if status = w.Healer.Scrubs()[0]; status.LastDone.IsZero() || !status.Begun.IsZero() ||
+		status.Shards < 5*verify.ScrubStepShards || status.Bad != 0 {
+		t.Errorf("after the period, the scrub status is %+v, want a finished round without damage", status)
 	}
-	if n := w.scrubbed(1); n != 0 {
-		t.Errorf("%d steps of a round that is not due", n)
+	if count := w.runDueScrubSteps(1); count != 0 {
+		t.Errorf("the scrub ran %d steps before the next round was due, want 0", count)
 	}
 }
 
-// keepsNothing is a drive that rejects repair rows.
-type keepsNothing struct{ node.Drive }
+// repairRejectingDrive is a drive that rejects repair rows.
+type repairRejectingDrive struct{ node.Drive }
 
-func (keepsNothing) AddRepair(context.Context, metadata.RepairRow) error { return errStalled }
+func (repairRejectingDrive) AddRepair(context.Context, metadata.RepairRow) error { return errStalled }
 
-func TestUnqueuedScrubFindingIsFoundAgain(t *testing.T) {
+func TestScrubRepeatsStepIfRepairCannotBeQueued(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.Put("k", 75<<10)
 	w.Heal()
-	w.damage(1, "k")
+	w.corruptShard(1, "k")
 	ctx := context.Background()
-	d, _ := w.Shards(1)
+	drive, _ := w.Shards(1)
 	w.Healer.StartScrub(1)
-	s := w.Healer.Parts.Scrubs.Begun(1)
-	if _, err := w.Healer.Parts.Scrubs.ScrubStep(ctx, keepsNothing{d}, s); err == nil {
-		t.Error("a finding that no drive kept is no error")
+	scrub := w.Healer.Parts.Scrubs.MarkRunning(1)
+	if _, err := w.Healer.Parts.Scrubs.ScrubStep(ctx, repairRejectingDrive{drive}, scrub); err == nil {
+		t.Error("the scrub step succeeded although its repair could not be queued")
 	}
-	if n := w.Repairs(); n != 0 {
-		t.Fatalf("%d repair rows", n)
+	if count := w.Repairs(); count != 0 {
+		t.Fatalf("%d repair rows exist although the drive rejected them, want 0", count)
 	}
-	w.scrubbed(1)
-	if n := w.Repairs(); n == 0 {
-		t.Error("the step was not made again")
+	w.runDueScrubSteps(1)
+	if count := w.Repairs(); count == 0 {
+		t.Error("the failed scrub step was not repeated: no repair is queued")
 	}
 	w.Heal()
 	w.Whole("k")

@@ -8,7 +8,7 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
-func TestCheckClaimsVerifiedDataOnlyIfItFoundSome(t *testing.T) {
+func TestCheckOfEmptyStoreDoesNotLogVerifiedData(t *testing.T) {
 	t.Parallel()
 	for objects, want := range []string{"it found no data to verify", "all data was verified"} {
 		w, log := newWorld(t, object.Unversioned), new(strings.Builder)

@@ -17,26 +17,27 @@ func TestSavedStateStaysReadable(t *testing.T) {
 		`"Ended":"2027-01-15T08:00:42Z","Done":43,"Total":44,"Shards":45,"Bytes":46,"BytesPerSecond":47,` +
 		`"RegistersPerSecond":48,"Remaining":49,"Bad":50,"Repaired":51,"LastErr":"a","Moves":53,` +
 		`"MovesDone":54,"Swaps":55,"Pause":56,"LongestPause":57}`
-	for _, c := range []struct {
-		name string
-		v    any
-		want string
+	for _, tc := range []struct {
+		name  string
+		state any
+		want  string
 	}{
 		{"check", new(checkState), check},
 		{"scrub", new(scrubState),
 			`{"Begun":"2027-01-15T08:00:02Z","Fast":true,"After":"BQY=","Chunk":7,"Total":8,"Shards":9,` +
 				`"Bytes":10,"Bad":11,"LastBegun":"2027-01-15T08:00:12Z","PrevBegun":"2027-01-15T08:00:13Z",` +
 				`"LastDone":"2027-01-15T08:00:14Z"}`},
-		{"lost", new(ownLost), `{"Names":["BAU=","Bwg="]}`},
-		{"a note on the check", new(checkNote), `{"Taint":"c","Away":[4,5],"Want":true}`},
-		{"the answer to it", new(checkReport), `{"State":` + check + `,"Job":` + job + `,"Ended":[` + job + `],"Lost":["aWo=","bG0="],"MoreLost":true}`},
+		{"lost", new(localLostList), `{"Names":["BAU=","Bwg="]}`},
+		{"check message", new(checkMessage), `{"Taint":"c","Away":[4,5],"Want":true}`},
+		{"check report", new(checkReport), `{"State":` + check + `,"Job":` + job + `,"Ended":[` + job + `],"Lost":["aWo=","bG0="],"MoreLost":true}`},
 	} {
-		if err := json.Unmarshal([]byte(c.want), c.v); err != nil {
-			t.Errorf("%s: %v", c.name, err)
+		if err := json.Unmarshal([]byte(tc.want), tc.state); err != nil {
+			t.Errorf("failed to decode the saved state of %s: %v", tc.name, err)
 			continue
 		}
-		if b, err := json.Marshal(c.v); err != nil || string(b) != c.want {
-			t.Errorf("%s:\n got %s\nwant %s (%v)", c.name, b, c.want, err)
+		if encoded, err := json.Marshal(tc.state); err != nil || string(encoded) != tc.want {
+			t.Errorf("the saved state of %s changed in a round trip:\n got %s\nwant %s (error: %v)", tc.name, encoded,
+				tc.want, err)
 		}
 	}
 }

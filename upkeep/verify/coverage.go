@@ -1,0 +1,105 @@
+package verify
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/work"
+)
+
+// coverageSurvey describes how much of the data the last check and the scrubs have covered.
+type coverageSurvey struct {
+	computedAt time.Time // when it was computed; zero forces a new survey
+	// every local shard that existed at this time has since been read; zero if unknown
+	Read         time.Time
+	Since        int64 // local shards written after the last check started
+	mostlyUnread bool  // most shards were written after the time in the Read field
+
+	// The survey is computed from a sample of the shards. The sample depends only on the two fields
+	// below and the Read field. While those are unchanged, the sample is reused, so that idle
+	// drives are not read.
+	checkStarted time.Time         // when the last check started
+	marks        []disk.ShardsMark // identifies the set of shards on each local drive; nil if unknown
+}
+
+const surveyInterval = time.Minute
+
+// refreshSurvey refreshes the survey if it is old. If a drive does not respond, the old survey is
+// kept.
+func (c *Check) refreshSurvey(ctx context.Context) {
+	now := c.Now()
+	c.mu.Lock()
+	last := c.survey
+	c.mu.Unlock()
+	outdated := last.computedAt.IsZero() || work.Passed(now, last.computedAt, surveyInterval)
+	if !outdated || c.state.Verified.IsZero() {
+		return
+	}
+	survey, err := c.computeSurvey(ctx, c.Local(), last)
+	if err != nil {
+		c.Logger.Debug("failed to determine which data was written since the last integrity check", "err", err)
+		return
+	}
+	survey.computedAt = now
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.survey = survey
+}
+
+func (c *Check) computeSurvey(ctx context.Context, drives []node.Drive, last coverageSurvey) (survey coverageSurvey, err error) {
+	state := &c.state
+	for i, drive := range drives {
+		var scrub scrubState
+		if err := c.Load(ctx, drive, work.JobScrub, &scrub); err != nil {
+			return survey, err
+		}
+		if readAt := laterOf(state.Read, scrub.lastRoundStart()); i == 0 || readAt.Before(survey.Read) {
+			survey.Read = readAt
+		}
+	}
+	survey.checkStarted, survey.marks = state.VerifiedFrom, work.ShardsMarks(drives)
+	if survey.marks != nil && slices.Equal(survey.marks, last.marks) && survey.checkStarted.Equal(last.checkStarted) &&
+		survey.Read.Equal(last.Read) {
+		return last, nil
+	}
+	var total, unread, sinceCheck float64
+	for _, drive := range drives {
+		err := disk.SampleShards(ctx, drive, func(row *disk.ShardRow, weight float64) {
+			total += weight
+			if !row.Persisted.Before(survey.Read) {
+				unread += weight
+			}
+			if !row.Persisted.Before(state.VerifiedFrom) {
+				sinceCheck += weight
+			}
+		})
+		if err != nil {
+			return survey, err
+		}
+	}
+	survey.Since, survey.mostlyUnread = int64(sinceCheck), 2*unread > total
+	return survey, nil
+}
+
+// lastRoundStart returns the start of the last finished scrub round, or zero if there is none.
+func (s *scrubState) lastRoundStart() time.Time {
+	switch {
+	case s.LastDone.IsZero():
+		return time.Time{}
+	case s.Begun.IsZero():
+		return s.LastBegun
+	}
+	return s.PrevBegun
+}
+
+// phaseOf returns the job phase of a check.
+func phaseOf(state *checkState) string {
+	if state.Light {
+		return health.PhasePresence
+	}
+	return ""
+}
