@@ -21,9 +21,9 @@ import (
 // verified. If the data was deleted or re-encoded in the meantime, garbage collection has missed the
 // source drive, which no longer has the register. Such shards are collected as orphans.
 
-// leftState is a drive's progress in deleting shards that have moved to other drives. It is stored
-// on the drive.
-type leftState struct {
+// cleanupState is a drive's progress in deleting shards that have moved to other drives. It is
+// stored on the drive.
+type cleanupState struct {
 	Layout uint64    // the layout for which all shards have been processed
 	Seen   uint64    // the newest layout that this drive has seen
 	Since  time.Time // when it first saw that layout, or finished the first scan
@@ -36,109 +36,118 @@ type Leaving struct {
 	*work.Env
 	// Orphans, if set, collects the moved shards of data that no longer exists. If nil, they remain
 	// until the periodic orphan collection.
-	Orphans *heal.Orphans
-	lists   *heal.Lists
+	Orphans   *heal.Orphans
+	workLists *heal.Lists
 }
 
-// rescanGraces is the number of grace periods between the two scans of a drive, during which the
-// other drives delete their shards of released data.
-const rescanGraces = 3
+// rescanGracePeriods is the number of grace periods between the two scans of a drive, during which
+// the other drives delete their shards of released data.
+const rescanGracePeriods = 3
 
 // errStillStored means that unreferenced data may still have shards on the drives of its partition.
 var errStillStored = errors.New("other drives may still have shards of the unreferenced data")
 
 // NewLeaving returns a Leaving.
-func NewLeaving(lists *heal.Lists) *Leaving { return &Leaving{Env: lists.Env, lists: lists} }
+func NewLeaving(workLists *heal.Lists) *Leaving {
+	return &Leaving{Env: workLists.Env, workLists: workLists}
+}
 
 // RemoveMoved deletes the local shards that have moved to other drives. It waits until no move is
 // in progress and the read grace period has passed, so that gateways have the new layout.
-func (h *Leaving) RemoveMoved(ctx context.Context) error {
-	l := h.Layout()
-	if h.PlanOpen() {
+func (l *Leaving) RemoveMoved(ctx context.Context) error {
+	layout := l.Layout()
+	if l.PlanOpen() {
 		return nil
 	}
-	var fails []error
-	for _, d := range h.Local() {
-		fails = append(fails, h.cleanDrive(ctx, l, d))
+	var failures []error
+	for _, drive := range l.Local() {
+		failures = append(failures, l.cleanDrive(ctx, layout, drive))
 	}
-	return errs.Wrap("rebalance.letGo", errors.Join(fails...))
+	return errs.Wrap("rebalance.letGo", errors.Join(failures...))
 }
 
-func (h *Leaving) cleanDrive(ctx context.Context, l *placement.Layout, d node.Drive) error {
-	var s leftState
-	if err := h.Load(ctx, d, work.JobLeft, &s); err != nil || s.Layout == l.Number() {
+func (l *Leaving) cleanDrive(ctx context.Context, layout *placement.Layout, drive node.Drive) error {
+	var state cleanupState
+	if err := l.Load(ctx, drive, work.JobLeft, &state); err != nil || state.Layout == layout.Number() {
 		return err
 	}
-	now := h.Now()
-	if s.Seen != l.Number() {
-		s.Seen, s.Since, s.Again = l.Number(), now, false
-		return work.Save(ctx, d, work.JobLeft, &s)
+	now := l.Now()
+	if state.Seen != layout.Number() {
+		state.Seen, state.Since, state.Again = layout.Number(), now, false
+		return work.Save(ctx, drive, work.JobLeft, &state)
 	}
-	if !work.Passed(now, s.Since, h.Grace) || s.Again && !work.Passed(now, s.Since, rescanGraces*h.Grace) {
+	if !work.Passed(now, state.Since, l.Grace) || state.Again && !work.Passed(now, state.Since, rescanGracePeriods*l.Grace) {
 		return nil
 	}
-	removed, left, stored, err := h.removeAllDisplaced(ctx, l, d)
+	removed, remaining, stillStored, err := l.removeAllDisplaced(ctx, layout, drive)
 	if removed > 0 {
-		h.Logger.Info("removed shards that have moved to other drives", "drive", d.Num(), "shards", removed)
+		l.Logger.Info("removed shards that have moved to other drives", "drive", drive.Num(), "shards", removed)
 	}
-	if err != nil || left > 0 {
+	if err != nil || remaining > 0 {
 		return err
 	}
-	if stored && !s.Again {
-		s.Again, s.Since = true, h.Now()
+	if stillStored && !state.Again {
+		state.Again, state.Since = true, l.Now()
 	} else {
-		s.Layout = l.Number()
+		state.Layout = layout.Number()
 	}
-	return work.Save(ctx, d, work.JobLeft, &s)
+	return work.Save(ctx, drive, work.JobLeft, &state)
 }
 
 // removeAllDisplaced scans a drive and deletes the shards that no longer belong on it. The result
-// left counts the shards that cannot be deleted yet, and stored reports errStillStored for others.
-func (h *Leaving) removeAllDisplaced(ctx context.Context, l *placement.Layout, d node.Drive) (removed, left int, stored bool, err error) {
-	err = sweep.Pages(ctx, h.Env, d, sweep.ShardRows, func(rows []disk.ShardRow) error {
+// remaining counts the shards that cannot be deleted yet, and stillStored reports errStillStored
+// for others.
+func (l *Leaving) removeAllDisplaced(
+	ctx context.Context, layout *placement.Layout, drive node.Drive,
+) (removed, remaining int, stillStored bool, err error) {
+	err = sweep.Pages(ctx, l.Env, drive, sweep.ShardRows, func(rows []disk.ShardRow) error {
 		for i := range rows {
-			if !displaced(l, d.Num(), &rows[i]) {
+			if !isDisplaced(layout, drive.Num(), &rows[i]) {
 				continue
 			}
-			switch gone, err := h.removeDisplaced(ctx, l, d, &rows[i]); {
+			switch deleted, err := l.removeDisplaced(ctx, layout, drive, &rows[i]); {
 			case ctx.Err() != nil:
 				return ctx.Err()
-			case gone:
+			case deleted:
 				removed++
 			case errors.Is(err, errStillStored):
-				stored = true
+				stillStored = true
 			case err != nil:
-				left++
-				h.Logger.Debug("a shard has moved to another drive, but its old copy cannot be deleted yet", "drive", d.Num(), "shard", rows[i].ID.String(), "err", err)
+				remaining++
+				l.Logger.Debug("a shard has moved to another drive, but its old copy cannot be deleted yet", "drive",
+					drive.Num(), "shard", rows[i].ID.String(), "err", err)
 			}
 		}
 		return nil
 	})
-	return removed, left, stored, err
+	return removed, remaining, stillStored, err
 }
 
-// displaced reports whether a drive is neither a member nor a source drive of the shard's
+// isDisplaced reports whether a drive is neither a member nor a source drive of the shard's
 // partition.
-func displaced(l *placement.Layout, num uint16, r *disk.ShardRow) bool {
-	g := l.Group(l.ChunkPartition(r.ID.Data, r.ID.Chunk, l.PartitionOf(r.Address.Bucket, r.Address.Key)))
-	return g.Position(num) < 0 && !slices.Contains(g.Former, num)
+func isDisplaced(layout *placement.Layout, driveNum uint16, row *disk.ShardRow) bool {
+	group := layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk,
+		layout.PartitionOf(row.Address.Bucket, row.Address.Key)))
+	return group.Position(driveNum) < 0 && !slices.Contains(group.Former, driveNum)
 }
 
-// removeDisplaced deletes a shard that no longer belongs on d, after verifying the copy on the
-// shard's new drive.
-func (h *Leaving) removeDisplaced(ctx context.Context, l *placement.Layout, d node.Drive, r *disk.ShardRow) (gone bool, err error) {
+// removeDisplaced deletes a shard that no longer belongs on a drive, after verifying the copy on
+// the shard's new drive.
+func (l *Leaving) removeDisplaced(
+	ctx context.Context, layout *placement.Layout, drive node.Drive, row *disk.ShardRow,
+) (deleted bool, err error) {
 	const op = "rebalance.removeDisplaced"
-	a := r.Address
-	g := l.Group(l.PartitionOf(a.Bucket, a.Key))
-	view, err := h.Meta.Read(ctx, g, a, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+	addr := row.Address
+	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
+	view, err := l.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 	if err != nil {
 		return false, err
 	}
 	var data *metadata.Data
-	err = h.Bodies(ctx, g, a, view, func(b *metadata.Data) error {
-		if b.ID == r.ID.Data {
-			c := *b
-			data = &c
+	err = l.Bodies(ctx, group, addr, view, func(candidate *metadata.Data) error {
+		if candidate.ID == row.ID.Data {
+			clone := *candidate
+			data = &clone
 		}
 		return nil
 	})
@@ -146,58 +155,63 @@ func (h *Leaving) removeDisplaced(ctx context.Context, l *placement.Layout, d no
 		return false, err
 	}
 	if data == nil {
-		return h.removeUnreferenced(ctx, l, d, r)
+		return l.removeUnreferenced(ctx, layout, drive, row)
 	}
-	cg := work.ChunkGroup(l, g, data, r.ID.Chunk)
-	places, err := work.PlacesOf(cg, data)
+	chunkGroup := work.ChunkGroup(layout, group, data, row.ID.Chunk)
+	positions, err := work.PlacesOf(chunkGroup, data)
 	if err != nil {
 		return false, err
 	}
-	if int(r.ID.Index) >= len(places) {
+	if int(row.ID.Index) >= len(positions) {
 		return false, errs.E(op, errs.Corrupt, "a shard's index is out of range for its erasure profile")
 	}
-	if _, moving := cg.FormerAt(places[r.ID.Index]); moving {
+	if _, moving := chunkGroup.FormerAt(positions[row.ID.Index]); moving {
 		return false, errs.E(op, errs.Busy, "the shard is still being moved to another drive")
 	}
-	to, ok := h.Drive(cg.Drives[places[r.ID.Index]])
+	dest, ok := l.Drive(chunkGroup.Drives[positions[row.ID.Index]])
 	if !ok {
 		return false, errs.E(op, errs.Unavailable, "the shard's destination drive is offline")
 	}
-	if err := h.VerifyShard(ctx, to, work.ChunkOf(a, data, r.ID.Chunk), int(r.ID.Index)); err != nil {
-		return false, errors.Join(err, h.lists.Ask(ctx, a))
+	if err := l.VerifyShard(ctx, dest, work.ChunkOf(addr, data, row.ID.Chunk), int(row.ID.Index)); err != nil {
+		return false, errors.Join(err, l.workLists.Ask(ctx, addr))
 	}
-	if h.Layout() != l {
+	if l.Layout() != layout {
 		return false, errs.E(op, errs.Stale, "the layout changed concurrently")
 	}
 	// If this drive still stores the key's record or another chunk, its row may still reference the
 	// data, and the drive would reject the deletion. Pass a dummy address so that the drive
 	// consults no row.
-	err = d.DeleteShard(ctx, noRegister, r.ID.Data, r.ID.Chunk, metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)})
+	err = drive.DeleteShard(ctx, nonexistentAddress, row.ID.Data, row.ID.Chunk,
+		metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)})
 	return err == nil || errs.Is(err, errs.NotFound), err
 }
 
 // removeUnreferenced collects a displaced shard that its register does not reference. Orphan
 // collection would fail a write that is still in progress, so it runs only if no drive of the
 // partition has a shard of the chunk. Such a write could not succeed anyway.
-func (h *Leaving) removeUnreferenced(ctx context.Context, l *placement.Layout, d node.Drive, r *disk.ShardRow) (gone bool, err error) {
-	if h.Orphans == nil {
+func (l *Leaving) removeUnreferenced(
+	ctx context.Context, layout *placement.Layout, drive node.Drive, row *disk.ShardRow,
+) (deleted bool, err error) {
+	if l.Orphans == nil {
 		return false, nil
 	}
-	for _, num := range work.Holders(l.Group(l.ChunkPartition(r.ID.Data, r.ID.Chunk, l.PartitionOf(r.Address.Bucket, r.Address.Key)))) {
-		holder, ok := h.Drive(num)
+	for _, driveNum := range work.Holders(layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk,
+		layout.PartitionOf(row.Address.Bucket, row.Address.Key)))) {
+		holder, ok := l.Drive(driveNum)
 		if !ok {
 			return false, errStillStored
 		}
-		if next, err := work.ShardFrom(ctx, holder, r.ID.Data, r.ID.Chunk); err != nil || next != nil && next.ID.Chunk == r.ID.Chunk {
+		if next, err := work.ShardFrom(ctx, holder, row.ID.Data, row.ID.Chunk); err != nil ||
+			next != nil && next.ID.Chunk == row.ID.Chunk {
 			return false, errStillStored
 		}
 	}
 	// If this fails, the periodic collection tries again.
-	if gone, err = h.Orphans.CollectShard(ctx, l, d, r); err != nil {
+	if deleted, err = l.Orphans.CollectShard(ctx, layout, drive, row); err != nil {
 		return false, errStillStored
 	}
-	return gone, nil
+	return deleted, nil
 }
 
-// noRegister is the address of a register that cannot exist, because bucket IDs start at 1.
-var noRegister = metadata.Address{Kind: metadata.KindObject, Key: []byte("displaced")}
+// nonexistentAddress is the address of a register that cannot exist, because bucket IDs start at 1.
+var nonexistentAddress = metadata.Address{Kind: metadata.KindObject, Key: []byte("displaced")}

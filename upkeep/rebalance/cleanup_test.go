@@ -21,16 +21,16 @@ func TestSourceDriveDropsShardsOfDeletedObjects(t *testing.T) {
 		want[key] = w.Put(key, 20<<10)
 	}
 	w.Heal()
-	p := w.planned()
-	p.open(w.drain(1))
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1))
 	for range 10 {
 		if err := w.Healer.Work(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
 	before := w.ShardsOn(1)
-	if _, open := p.Plan(); open || before == 0 {
-		t.Fatalf("the plan is open: %t; the source drive has %d shards", open, before)
+	if _, open := control.Plan(); open || before == 0 {
+		t.Fatalf("test setup: the plan is open: %t, and the source drive has %d shards, want a finished plan and some shards", open, before)
 	}
 	for key := range want {
 		w.Delete(key)
@@ -40,13 +40,14 @@ func TestSourceDriveDropsShardsOfDeletedObjects(t *testing.T) {
 		w.Upkeep()
 	}
 	if got := w.ShardsOn(1); got != before {
-		t.Fatalf("the source drive has %d of %d shards while the other drives have theirs", got, before)
+		t.Fatalf("the source drive kept only %d of %d shards while the other drives still have theirs, want all", got, before)
 	}
-	// The drives of this world do not collect their garbage by themselves.
-	for _, d := range w.Healer.Config.Local() {
-		rows, err := d.ShardRows(ctx, erasure.DataID{}, 0, 1000)
-		for i := 0; err == nil && d.Num() != 1 && i < len(rows); i++ {
-			err = d.DeleteShard(ctx, rows[i].Address, rows[i].ID.Data, rows[i].ID.Chunk, metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)})
+	// The test drives do not collect their garbage automatically.
+	for _, drive := range w.Healer.Config.Local() {
+		rows, err := drive.ShardRows(ctx, erasure.DataID{}, 0, 1000)
+		for i := 0; err == nil && drive.Num() != 1 && i < len(rows); i++ {
+			err = drive.DeleteShard(ctx, rows[i].Address, rows[i].ID.Data, rows[i].ID.Chunk,
+				metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -55,6 +56,6 @@ func TestSourceDriveDropsShardsOfDeletedObjects(t *testing.T) {
 	w.Pass(4 * time.Minute)
 	w.Upkeep()
 	if got := w.ShardsOn(1); got != 0 {
-		t.Errorf("the source drive still has %d of %d shards", got, before)
+		t.Errorf("the source drive still has %d of %d shards, want 0", got, before)
 	}
 }

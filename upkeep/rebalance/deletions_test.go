@@ -9,50 +9,50 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-func TestAChangeOfMembersLetsDeletionsThrough(t *testing.T) {
+func TestMembershipChangeWaitsForBucketDeletions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var under []metadata.Fence
-		d := &Deletions{list: func() []metadata.Fence { return under }}
-		waited := func() time.Duration {
-			begun := time.Now()
-			d.waitForDeletions(context.Background())
-			return time.Since(begun)
+		var active []metadata.Fence
+		deletions := &Deletions{activeFences: func() []metadata.Fence { return active }}
+		measureWait := func() time.Duration {
+			started := time.Now()
+			deletions.waitForDeletions(context.Background())
+			return time.Since(started)
 		}
-		if w := waited(); w != 0 {
-			t.Errorf("no deletion: waited %v", w)
+		if elapsed := measureWait(); elapsed != 0 {
+			t.Errorf("waited %v without a bucket deletion, want 0", elapsed)
 		}
-		ends := time.Now().Add(100 * time.Millisecond)
-		d.list = func() []metadata.Fence {
-			if time.Now().Before(ends) {
+		deadline := time.Now().Add(100 * time.Millisecond)
+		deletions.activeFences = func() []metadata.Fence {
+			if time.Now().Before(deadline) {
 				return []metadata.Fence{{Bucket: 1, Epoch: 2}}
 			}
 			return nil
 		}
-		if w := waited(); w < 100*time.Millisecond || w > 100*time.Millisecond+deletionLook {
-			t.Errorf("a deletion of 100 ms: waited %v", w)
+		if elapsed := measureWait(); elapsed < 100*time.Millisecond || elapsed > 100*time.Millisecond+deletionPollInterval {
+			t.Errorf("waited %v for a bucket deletion of 100 ms, want 100 ms plus at most one poll interval", elapsed)
 		}
-		d.list = func() []metadata.Fence { return under }
-		under = []metadata.Fence{{Bucket: 7, Epoch: 2}}
-		if w := waited(); w != deletionGoesFirst {
-			t.Errorf("a deletion without end: waited %v, want %v", w, deletionGoesFirst)
+		deletions.activeFences = func() []metadata.Fence { return active }
+		active = []metadata.Fence{{Bucket: 7, Epoch: 2}}
+		if elapsed := measureWait(); elapsed != maxDeletionWait {
+			t.Errorf("waited %v for a bucket deletion that never finishes, want %v", elapsed, maxDeletionWait)
 		}
-		if w := waited(); w != 0 {
-			t.Errorf("the next batch: waited %v more for the same deletion", w)
+		if elapsed := measureWait(); elapsed != 0 {
+			t.Errorf("the next batch waited %v more for the same bucket deletion, want 0", elapsed)
 		}
-		under = append(under, metadata.Fence{Bucket: 7, Epoch: 4})
-		if w := waited(); w != deletionGoesFirst {
-			t.Errorf("another deletion: waited %v, want %v", w, deletionGoesFirst)
+		active = append(active, metadata.Fence{Bucket: 7, Epoch: 4})
+		if elapsed := measureWait(); elapsed != maxDeletionWait {
+			t.Errorf("waited %v for another bucket deletion, want %v", elapsed, maxDeletionWait)
 		}
-		under = nil
-		if waited(); len(d.yielded) > 0 {
-			t.Errorf("%v is kept of deletions that are over", d.yielded)
+		active = nil
+		if measureWait(); len(deletions.waited) > 0 {
+			t.Errorf("finished bucket deletions are still tracked: %v", deletions.waited)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
-		under = []metadata.Fence{{Bucket: 8, Epoch: 2}}
-		begun := time.Now()
-		if d.waitForDeletions(ctx); time.Since(begun) != 0 {
-			t.Error("it waited although it was ended")
+		active = []metadata.Fence{{Bucket: 8, Epoch: 2}}
+		started := time.Now()
+		if deletions.waitForDeletions(ctx); time.Since(started) != 0 {
+			t.Error("waitForDeletions waited although its context was canceled")
 		}
 	})
 }

@@ -12,62 +12,72 @@ import (
 
 const AllLayouts = allLayouts
 
-const BegunEvery = begunEvery
+const BlockedRetryInterval = blockedRetryInterval
 
-const FewRows = fewRows
+const SmallTransferRows = smallTransferRows
 
-const FirstBatch = firstBatch
+const InitialBatchSize = initialBatchSize
 
 const LongPause = longPause
 
-const MaxBehind = maxBehind
+const MaxRetryListBytes = maxRetryListBytes
 
-const MaxRests = maxRests
+const MaxBackoffDoublings = maxBackoffDoublings
 
 const ShortPause = shortPause
 
-const SoonTries = soonTries
+const MaxImmediateRetries = maxImmediateRetries
 
-func (h *Filler) Fill(ctx context.Context, to node.Drive, list []*small) { h.fill(ctx, to, list) }
-
-func (h *Moves) BeginRound(ctx context.Context, m *mover) error { return h.beginRound(ctx, m) }
-
-func (h *Moves) Current() *mover { return h.mover }
-
-func (h *Moves) LoadMover(ctx context.Context, m *mover) error { return h.loadMover(ctx, m) }
-
-func (h *Moves) MoveMembers(ctx context.Context, m *mover, begunOnly bool) error {
-	return h.moveMembers(ctx, m, begunOnly)
+func (f *Filler) Fill(ctx context.Context, dest node.Drive, shards []*inlineShardTask) {
+	f.fillInline(ctx, dest, shards)
 }
 
-func (h *Moves) MoveShards(ctx context.Context, m *mover) error { return h.moveShards(ctx, m) }
+func (m *Moves) StartWalk(ctx context.Context, run *planRun) error { return m.startWalk(ctx, run) }
 
-func (h *Moves) MoveSwap(ctx context.Context, m *mover, l *placement.Layout, batch []placement.Move) (metadata.SwapReport, error) {
-	return h.moveSwap(ctx, m, l, batch)
+func (m *Moves) Current() *planRun { return m.current }
+
+func (m *Moves) LoadProgress(ctx context.Context, run *planRun) error {
+	return m.loadProgress(ctx, run)
 }
 
-func (h *Moves) NextMoves(l *placement.Layout, m *mover, stay map[placement.Move]bool, begunOnly bool) ([]placement.Move, bool) {
-	return h.nextMoves(l, m, stay, begunOnly)
+func (m *Moves) ChangeMembers(ctx context.Context, run *planRun, startedOnly bool) error {
+	return m.changeMembers(ctx, run, startedOnly)
 }
 
-func (h *Rebuilds) FillNewcomer(ctx context.Context, b *rebuild, urgent func() bool) error {
-	return h.fillReplacement(ctx, b, urgent)
+func (m *Moves) MoveShards(ctx context.Context, run *planRun) error { return m.moveShards(ctx, run) }
+
+func (m *Moves) SwapBatch(
+	ctx context.Context, run *planRun, layout *placement.Layout, batch []placement.Move,
+) (metadata.SwapReport, error) {
+	return m.swapBatch(ctx, run, layout, batch)
 }
 
-func (h *Rebuilds) Filler() *Filler { return h.filler }
+func (m *Moves) NextMoves(
+	layout *placement.Layout, run *planRun, skipped map[placement.Move]bool, startedOnly bool,
+) ([]placement.Move, bool) {
+	return m.nextMoves(layout, run, skipped, startedOnly)
+}
 
-func (h *Rebuilds) MoveIn(ctx context.Context, b *rebuild) error { return h.joinPartitions(ctx, b) }
+func (r *Rebuilds) FillReplacement(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
+	return r.fillReplacement(ctx, rebuild, shouldYield)
+}
 
-type PlanMover = mover
+func (r *Rebuilds) Filler() *Filler { return r.filler }
 
-type MoverState = moverState
+func (r *Rebuilds) JoinPartitions(ctx context.Context, rebuild *rebuildJob) error {
+	return r.joinPartitions(ctx, rebuild)
+}
 
-type Rebuild = rebuild
+type PlanRun = planRun
 
-type Small = small
+type MoveProgress = moveProgress
 
-var Displaced = displaced
+type Rebuild = rebuildJob
 
-var NewMover = newMover
+type InlineShardTask = inlineShardTask
 
-var PublishedOf = publishedOf
+var IsDisplaced = isDisplaced
+
+var NewPlanRun = newPlanRun
+
+var PublishedMoves = publishedMoves

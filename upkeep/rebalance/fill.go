@@ -17,46 +17,47 @@ import (
 )
 
 const (
-	installAtOnce = 64 // rows written concurrently, so that they share syncs
-	// maxBehind limits the total size in bytes of the addresses that are kept for retry
+	installConcurrency = 64 // rows written concurrently, so that they share syncs
+	// maxRetryListBytes limits the total size in bytes of the addresses that are kept for retry
 	// (fillState.Behind). At the limit, copying waits until retries have shortened the list.
-	maxBehind = 32 << 10
-	// verifyRounds limits how often rows are compared. If every round repaired its differences, any
-	// that remain are due to concurrent writes.
-	verifyRounds = 4
+	maxRetryListBytes = 32 << 10
+	// maxVerifyRounds limits how often rows are compared. If every round repaired its differences,
+	// any that remain are due to concurrent writes.
+	maxVerifyRounds = 4
 )
 
-// filling describes a job that copies rows and shards to destination drives, for a rebuild
+// fillJob describes a job that copies rows and shards to destination drives, for a rebuild
 // (rebuild.go) or a move (move.go). The job walks all registers in address order. For each
 // register, it first copies the shards from the source drive of the move. If that is not possible,
 // it reconstructs them from the other shards. It reads the new shards back to verify them, and then
 // installs the row.
-type filling struct {
-	state  *fillState
-	drives map[uint16]node.Drive // the destination drives
-	// want selects the partition members to fill, by group and member index. If nil, the
+type fillJob struct {
+	state        *fillState
+	destinations map[uint16]node.Drive // the destination drives
+	// selectsMember selects the partition members to fill, by group and member index. If nil, the
 	// destination drives are filled in all of their partitions.
-	want func(g placement.Group, position int) bool
-	save func(context.Context) error // persists the state field
-	show func()                      // publishes progress
+	selectsMember   func(group placement.Group, position int) bool
+	save            func(context.Context) error // persists the state field
+	publishProgress func()                      // publishes progress
 }
 
-// Filler copies rows and shards to the destination drives of rebuilds and moves. See filling.
+// Filler copies rows and shards to the destination drives of rebuilds and moves. See fillJob.
 type Filler struct {
 	*work.Env
-	lists   *heal.Lists
-	shards  *heal.Shards
-	repairs *heal.Repairs
-	// keepLost persists the list of lost data.
-	keepLost func(context.Context) error
+	workLists *heal.Lists
+	shards    *heal.Shards
+	repairs   *heal.Repairs
+	// saveLostList persists the list of lost data.
+	saveLostList func(context.Context) error
 }
 
-// NewFiller returns a Filler. keepLost persists the list of lost data.
-func NewFiller(r *heal.Repairs, keepLost func(context.Context) error) *Filler {
-	return &Filler{Env: r.Env, lists: r.Lists, shards: r.Shards, repairs: r, keepLost: keepLost}
+// NewFiller returns a Filler. saveLostList persists the list of lost data.
+func NewFiller(repairs *heal.Repairs, saveLostList func(context.Context) error) *Filler {
+	return &Filler{Env: repairs.Env, workLists: repairs.Lists, shards: repairs.Shards, repairs: repairs,
+		saveLostList: saveLostList}
 }
 
-// fillState is the persistent progress of a filling job. After a restart, the work done since the
+// fillState is the persistent progress of a fillJob. After a restart, the work done since the
 // last save is repeated, and finds that its results already exist.
 type fillState struct {
 	After         sweep.Cursor
@@ -68,157 +69,162 @@ type fillState struct {
 	Behind        []sweep.Cursor // registers that failed and must be retried
 }
 
-func (s *fillState) BytesOfBehind() (n int) {
-	for _, c := range s.Behind {
-		n += len(c)
+func (s *fillState) BytesOfBehind() (size int) {
+	for _, cursor := range s.Behind {
+		size += len(cursor)
 	}
-	return n
+	return size
 }
 
-// targets runs the callback for each member of g that is being filled, with the member's index and
-// its drive.
-func (f *filling) targets(g placement.Group, found func(position int, to node.Drive)) {
-	for pos, num := range g.Drives {
-		if to := f.drives[num]; to != nil && (f.want == nil || f.want(g, pos)) {
-			found(pos, to)
+// forEachTarget runs the callback for each member of a group that is being filled, with the
+// member's index and its drive.
+func (f *fillJob) forEachTarget(group placement.Group, visit func(position int, dest node.Drive)) {
+	for pos, driveNum := range group.Drives {
+		if dest := f.destinations[driveNum]; dest != nil && (f.selectsMember == nil || f.selectsMember(group, pos)) {
+			visit(pos, dest)
 		}
 	}
 }
 
 // fillPage copies the next page of registers to the destination drives.
-func (h *Filler) fillPage(ctx context.Context, f *filling) error {
-	l := h.Layout()
-	online, offline := h.Members(l)
-	var empty []uint16
-	for num := range f.drives {
-		if !slices.ContainsFunc(online, func(d node.Drive) bool { return d.Num() == num }) {
+func (f *Filler) fillPage(ctx context.Context, fill *fillJob) error {
+	layout := f.Layout()
+	online, offline := f.Members(layout)
+	var emptyDrives []uint16
+	for driveNum := range fill.destinations {
+		if !slices.ContainsFunc(online, func(drive node.Drive) bool { return drive.Num() == driveNum }) {
 			return errs.E("rebalance.fillPage", errs.Unavailable, "the new drive is not in service")
 		}
-		if f.want == nil {
-			empty = append(empty, num) // a drive being rebuilt does not count toward a quorum
+		if fill.selectsMember == nil {
+			emptyDrives = append(emptyDrives, driveNum) // a drive being rebuilt does not count toward a quorum
 		}
 	}
-	if !h.findsAllRecords(l, offline, empty) {
-		return errUnreadable
+	if !f.findsAllRecords(layout, offline, emptyDrives) {
+		return errNoReadQuorum
 	}
-	w, err := sweep.Read(ctx, h.Env, l, online, f.state.After.Address(), nil)
+	page, err := sweep.Read(ctx, f.Env, layout, online, fill.state.After.Address(), nil)
 	if err != nil {
 		return err
 	}
-	if err := h.Pace.Take(ctx, len(w.List)*work.NominalBytes); err != nil {
+	if err := f.Pace.Take(ctx, len(page.List)*work.NominalBytes); err != nil {
 		return err
 	}
-	failed := h.copyRegisters(ctx, f, l, w.List)
+	failed := f.copyRegisters(ctx, fill, layout, page.List)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	h.lists.QueueNoted(ctx)
-	for _, a := range failed {
-		c := sweep.CursorOf(a)
-		if len(c)+f.state.BytesOfBehind() > maxBehind {
+	f.workLists.QueueNoted(ctx)
+	for _, addr := range failed {
+		cursor := sweep.CursorOf(addr)
+		if len(cursor)+fill.state.BytesOfBehind() > maxRetryListBytes {
 			// Retry the failed registers now to shorten the list. This also removes those whose
 			// data is lost.
-			if err := h.retryFailed(ctx, f); ctx.Err() != nil || len(c)+f.state.BytesOfBehind() > maxBehind {
+			if err := f.retryFailed(ctx, fill); ctx.Err() != nil || len(cursor)+fill.state.BytesOfBehind() > maxRetryListBytes {
 				return errors.Join(err, errs.E("rebalance.fillPage", errs.Unavailable, "too many records could not be copied to the new drive"))
 			}
 		}
-		f.state.Behind = append(f.state.Behind, c)
-		f.state.Bad++
+		fill.state.Behind = append(fill.state.Behind, cursor)
+		fill.state.Bad++
 	}
-	f.state.Done += int64(len(w.List))
-	f.state.After, f.state.Walked = sweep.CursorOf(w.Next), !w.More
-	return f.save(ctx) // commit point: this page is not visited again
+	fill.state.Done += int64(len(page.List))
+	fill.state.After, fill.state.Walked = sweep.CursorOf(page.Next), !page.More
+	return fill.save(ctx) // commit point: this page is not visited again
 }
 
 // copyRegisters copies the missing rows and shards of the listed registers to the destination
 // drives. It returns the registers that failed.
-func (h *Filler) copyRegisters(ctx context.Context, f *filling, l *placement.Layout, list []sweep.Register) (failed []*metadata.Address) {
-	bad := make([]error, len(list))
-	fills := make(map[uint16][]*small) // by drive
+func (f *Filler) copyRegisters(
+	ctx context.Context, fill *fillJob, layout *placement.Layout, registers []sweep.Register,
+) (failed []*metadata.Address) {
+	failures := make([]error, len(registers))
+	inlineTasks := make(map[uint16][]*inlineShardTask) // by drive
 	// for each entry of the map above, the index of its register in the list
 	owners := make(map[uint16][]int)
-	type large struct {
-		at   int
-		data metadata.Data
-		i    uint32
-		to   node.Drive
+	type chunkTask struct {
+		register   int
+		data       metadata.Data
+		chunkIndex uint32
+		dest       node.Drive
 	}
-	var larges []large
-	for at := range list {
-		r := &list[at]
-		view, err := r.Chosen(ctx, h.Meta)
+	var chunkTasks []chunkTask
+	for index := range registers {
+		register := &registers[index]
+		view, err := register.Chosen(ctx, f.Meta)
 		if err == nil {
-			err = h.Bodies(ctx, r.Group, r.Addr, view, func(d *metadata.Data) error {
-				for i := range d.Chunks() {
-					cg := work.ChunkGroup(l, r.Group, d, i)
-					places, err := work.PlacesOf(cg, d)
+			err = f.Bodies(ctx, register.Group, register.Addr, view, func(data *metadata.Data) error {
+				for chunkIndex := range data.Chunks() {
+					chunkGroup := work.ChunkGroup(layout, register.Group, data, chunkIndex)
+					positions, err := work.PlacesOf(chunkGroup, data)
 					if err != nil {
 						return err
 					}
-					f.targets(cg, func(pos int, to node.Drive) {
-						switch j := slices.Index(places, pos); {
-						case j < 0:
-						case d.Inline():
-							fills[to.Num()] = append(fills[to.Num()], &small{Addr: r.Addr, Group: r.Group, Data: *d, Index: j})
-							owners[to.Num()] = append(owners[to.Num()], at)
+					fill.forEachTarget(chunkGroup, func(pos int, dest node.Drive) {
+						switch shardIndex := slices.Index(positions, pos); {
+						case shardIndex < 0:
+						case data.Inline():
+							inlineTasks[dest.Num()] = append(inlineTasks[dest.Num()],
+								&inlineShardTask{Addr: register.Addr, Group: register.Group, Data: *data, Index: shardIndex})
+							owners[dest.Num()] = append(owners[dest.Num()], index)
 						default:
-							larges = append(larges, large{at, *d, i, to})
+							chunkTasks = append(chunkTasks, chunkTask{index, *data, chunkIndex, dest})
 						}
 					})
 				}
 				return ctx.Err()
 			})
 		}
-		bad[at] = err
+		failures[index] = err
 	}
-	for num, list := range fills {
-		h.fill(ctx, f.drives[num], list)
-		for i, s := range list {
-			if at := owners[num][i]; s.Err != nil && bad[at] == nil {
-				bad[at] = s.Err
+	for driveNum, shards := range inlineTasks {
+		f.fillInline(ctx, fill.destinations[driveNum], shards)
+		for i, shard := range shards {
+			if index := owners[driveNum][i]; shard.Err != nil && failures[index] == nil {
+				failures[index] = shard.Err
 			}
-			if s.Written {
-				f.state.Shards++
-				f.state.Bytes += int64(s.shardBytes())
+			if shard.Written {
+				fill.state.Shards++
+				fill.state.Bytes += int64(shard.shardBytes())
 			}
 		}
 	}
-	var mu sync.Mutex // guards the error slice, f.state.Shards and f.state.Bytes
-	work.Each(h.Concurrency, larges, func(x large) {
-		r := &list[x.at]
-		written, err := h.fillChunk(ctx, l, r.Group, r.Addr, &x.data, x.i, x.to)
+	var mu sync.Mutex // guards the error slice, fill.state.Shards and fill.state.Bytes
+	work.Each(f.Concurrency, chunkTasks, func(task chunkTask) {
+		register := &registers[task.register]
+		written, err := f.fillChunk(ctx, layout, register.Group, register.Addr, &task.data, task.chunkIndex, task.dest)
 		mu.Lock()
 		defer mu.Unlock()
-		if err != nil && bad[x.at] == nil {
-			bad[x.at] = err
+		if err != nil && failures[task.register] == nil {
+			failures[task.register] = err
 		}
 		if written > 0 {
-			f.state.Shards++
-			f.state.Bytes += written
+			fill.state.Shards++
+			fill.state.Bytes += written
 		}
-		f.show()
+		fill.publishProgress()
 	})
-	type place struct {
-		at, pos int
-		to      node.Drive
+	type rowTask struct {
+		register, pos int
+		dest          node.Drive
 	}
-	var rows []place
-	for at := range list {
-		if bad[at] == nil {
-			f.targets(list[at].Group, func(pos int, to node.Drive) { rows = append(rows, place{at, pos, to}) })
+	var rowTasks []rowTask
+	for index := range registers {
+		if failures[index] == nil {
+			fill.forEachTarget(registers[index].Group,
+				func(pos int, dest node.Drive) { rowTasks = append(rowTasks, rowTask{index, pos, dest}) })
 		}
 	}
-	work.Each(installAtOnce, rows, func(x place) {
-		if err := h.installRow(ctx, &list[x.at], x.pos, x.to); err != nil {
+	work.Each(installConcurrency, rowTasks, func(task rowTask) {
+		if err := f.installRow(ctx, &registers[task.register], task.pos, task.dest); err != nil {
 			mu.Lock()
-			bad[x.at] = err
+			failures[task.register] = err
 			mu.Unlock()
 		}
 	})
-	for at, err := range bad {
+	for index, err := range failures {
 		if err != nil {
-			h.Logger.Info("failed to copy a record to the new drive; will retry", "bucket", list[at].Addr.Bucket, "err", err)
-			failed = append(failed, &list[at].Addr)
+			f.Logger.Info("failed to copy a record to the new drive; will retry", "bucket",
+				registers[index].Addr.Bucket, "err", err)
+			failed = append(failed, &registers[index].Addr)
 		}
 	}
 	return failed
@@ -227,120 +233,126 @@ func (h *Filler) copyRegisters(ctx context.Context, f *filling, l *placement.Lay
 // fillChunk ensures that the destination drive has an intact shard of one chunk. It normally writes
 // only that shard. The other shards serve as sources, and only the parts that are read are
 // verified.
-func (h *Filler) fillChunk(ctx context.Context, l *placement.Layout, g placement.Group, a metadata.Address, d *metadata.Data, i uint32, to node.Drive) (written int64, err error) {
-	cg, c := work.ChunkGroup(l, g, d, i), work.ChunkOf(a, d, i)
-	places, err := work.PlacesOf(cg, d)
+func (f *Filler) fillChunk(
+	ctx context.Context, layout *placement.Layout, group placement.Group, addr metadata.Address, data *metadata.Data,
+	chunkIndex uint32, dest node.Drive,
+) (written int64, err error) {
+	chunkGroup, chunk := work.ChunkGroup(layout, group, data, chunkIndex), work.ChunkOf(addr, data, chunkIndex)
+	positions, err := work.PlacesOf(chunkGroup, data)
 	if err != nil {
 		return 0, err
 	}
-	j := slices.Index(places, cg.Position(to.Num()))
-	err = h.VerifyShard(ctx, to, c, j)
+	shardIndex := slices.Index(positions, chunkGroup.Position(dest.Num()))
+	err = f.VerifyShard(ctx, dest, chunk, shardIndex)
 	if err == nil || ctx.Err() != nil {
 		return 0, err
 	}
 	if errs.Is(err, errs.NotFound) {
-		shards := make([]heal.ShardState, d.Profile.N())
-		for x := range shards {
-			s := &shards[x]
-			s.Num = cg.Drives[places[x]]
-			s.Former = h.Former(cg, places[x])
-			if s.Drive, _ = h.Drive(s.Num); x != j {
-				s.Good = s.Drive != nil
-				s.Presumed = true
+		shards := make([]heal.ShardState, data.Profile.N())
+		for index := range shards {
+			shard := &shards[index]
+			shard.Num = chunkGroup.Drives[positions[index]]
+			shard.Former = f.Former(chunkGroup, positions[index])
+			if shard.Drive, _ = f.Drive(shard.Num); index != shardIndex {
+				shard.Good = shard.Drive != nil
+				shard.Presumed = true
 			}
 		}
-		shards[j].Drive = to
-		if err = h.shards.RebuildFiles(ctx, a, d, c, shards, []int{j}); err == nil && shards[j].Good {
-			return erasure.ShardFileSize(c.Profile, c.Size), nil
+		shards[shardIndex].Drive = dest
+		if err = f.shards.RebuildFiles(ctx, addr, data, chunk, shards, []int{shardIndex}); err == nil && shards[shardIndex].Good {
+			return erasure.ShardFileSize(chunk.Profile, chunk.Size), nil
 		}
 	}
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}
 	// The shard or one of its sources is damaged. Verify and repair all shards of the chunk.
-	if _, err := h.shards.Chunk(ctx, l, g, a, d, i); errors.Is(err, heal.ErrLost) {
+	if _, err := f.shards.Chunk(ctx, layout, group, addr, data, chunkIndex); errors.Is(err, heal.ErrLost) {
 		// The record may have changed since it was read. Only RepairRecord, which rereads it,
 		// reports a loss.
 		return 0, errs.E("rebalance.fillChunk", errs.Unavailable, "too few shards were found; will reread the object's metadata in case it has changed")
 	} else if err != nil {
 		return 0, err
 	}
-	if err := h.VerifyShard(ctx, to, c, j); err != nil {
+	if err := f.VerifyShard(ctx, dest, chunk, shardIndex); err != nil {
 		return 0, err
 	}
-	return erasure.ShardFileSize(c.Profile, c.Size), nil
+	return erasure.ShardFileSize(chunk.Profile, chunk.Size), nil
 }
 
 // installRow installs the chosen row of a register on the destination drive, which is the member
 // with index pos.
-func (h *Filler) installRow(ctx context.Context, r *sweep.Register, pos int, to node.Drive) error {
-	row, chosen := r.Top()
-	if own := r.Rows[pos]; chosen && own != nil && own.Decided && own.State.ID == row.State.ID {
+func (f *Filler) installRow(ctx context.Context, register *sweep.Register, pos int, dest node.Drive) error {
+	row, chosen := register.Top()
+	if destRow := register.Rows[pos]; chosen && destRow != nil && destRow.Decided && destRow.State.ID == row.State.ID {
 		return nil
 	}
 	if chosen && row.State.Older == 0 {
-		m := &metadata.InstallRequest{Header: metadata.Header{Drive: to.Num(), Partition: r.Group.Partition, Epoch: r.Group.Epoch},
-			Address: r.Addr, Row: *row}
-		m.Row.Decided, m.Row.Undo = true, nil
-		if to.Install(ctx, m) == nil {
+		request := &metadata.InstallRequest{Header: metadata.Header{Drive: dest.Num(),
+			Partition: register.Group.Partition, Epoch: register.Group.Epoch},
+			Address: register.Addr, Row: *row}
+		request.Row.Decided, request.Row.Undo = true, nil
+		if dest.Install(ctx, request) == nil {
 			return nil
 		}
 	}
 	// Not all of the register's shards were verified. Pass the zero ballot so that the drives keep
 	// their unsettled marks, the reminders to check the write.
-	return h.Meta.ResyncVerified(ctx, r.Group, r.Addr, []int{pos}, metadata.Ballot{})
+	return f.Meta.ResyncVerified(ctx, register.Group, register.Addr, []int{pos}, metadata.Ballot{})
 }
 
 // reconcile retries the failed registers, compares the destination drives with all other drives,
 // and repairs the differences. The callback selects the slices of the key hash space to compare. If
 // it is nil, all slices are compared.
-func (h *Filler) reconcile(ctx context.Context, f *filling, among func(slice uint16) bool) error {
-	if err := h.retryFailed(ctx, f); err != nil {
+func (f *Filler) reconcile(ctx context.Context, fill *fillJob, includesSlice func(slice uint16) bool) error {
+	if err := f.retryFailed(ctx, fill); err != nil {
 		return err
 	}
-	for num, to := range f.drives {
-		if err := h.reconcileDrive(ctx, f, num, to, among); err != nil {
+	for driveNum, dest := range fill.destinations {
+		if err := f.reconcileDrive(ctx, fill, driveNum, dest, includesSlice); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (h *Filler) reconcileDrive(ctx context.Context, f *filling, num uint16, to node.Drive, among func(slice uint16) bool) error {
+func (f *Filler) reconcileDrive(
+	ctx context.Context, fill *fillJob, driveNum uint16, dest node.Drive, includesSlice func(slice uint16) bool,
+) error {
 	const op = "rebalance.verify"
-	for range verifyRounds {
-		if h.Paused() {
+	for range maxVerifyRounds {
+		if f.Paused() {
 			return errs.E(op, errs.Busy, "healing is paused")
 		}
-		l := h.Layout()
-		online, offline := h.Members(l)
+		layout := f.Layout()
+		online, offline := f.Members(layout)
 		// A permanently lost drive need not be compared.
-		if offline = slices.DeleteFunc(offline, h.Retired); len(offline) > 0 {
+		if offline = slices.DeleteFunc(offline, f.Retired); len(offline) > 0 {
 			return errs.E(op, errs.Unavailable, "cannot verify the new drive's records: another drive that is needed for the comparison is offline")
 		}
-		differ, err := sweep.Differing(ctx, l, to, online)
-		if among != nil {
-			differ = slices.DeleteFunc(differ, func(s uint16) bool { return !among(s) })
+		differingSlices, err := sweep.Differing(ctx, layout, dest, online)
+		if includesSlice != nil {
+			differingSlices = slices.DeleteFunc(differingSlices, func(slice uint16) bool { return !includesSlice(slice) })
 		}
-		if err != nil || len(differ) == 0 {
+		if err != nil || len(differingSlices) == 0 {
 			return err
 		}
-		n := 0
-		err = sweep.ReadSlices(ctx, h.Env, l, online, differ, func(list []sweep.Register) error {
-			list = slices.DeleteFunc(list, func(r sweep.Register) bool {
-				pos := r.Group.Position(num)
-				top, chosen := r.Top()
-				return pos < 0 || chosen && r.Rows[pos] != nil && r.Rows[pos].State.ID == top.State.ID
+		differing := 0
+		err = sweep.ReadSlices(ctx, f.Env, layout, online, differingSlices, func(registers []sweep.Register) error {
+			registers = slices.DeleteFunc(registers, func(register sweep.Register) bool {
+				pos := register.Group.Position(driveNum)
+				newest, chosen := register.Top()
+				return pos < 0 || chosen && register.Rows[pos] != nil && register.Rows[pos].State.ID == newest.State.ID
 			})
-			n += len(list)
-			left, lost := h.repairEach(ctx, h.copyRegisters(ctx, f, l, list))
-			f.state.Bad += int64(lost)
-			if len(left) > 0 {
+			differing += len(registers)
+			unrepaired, lost := f.repairEach(ctx, f.copyRegisters(ctx, fill, layout, registers))
+			fill.state.Bad += int64(lost)
+			if len(unrepaired) > 0 {
 				return errs.E(op, errs.Unavailable, "the new drive is missing records that could not be copied")
 			}
 			return ctx.Err()
 		})
-		if err != nil || n == 0 {
+		if err != nil || differing == 0 {
 			return err
 		}
 	}
@@ -350,54 +362,55 @@ func (h *Filler) reconcileDrive(ctx context.Context, f *filling, num uint16, to 
 // repairEach individually repairs registers that failed in a batch, and returns those that need
 // another attempt. A register whose data is lost is only counted. It keeps its repair row and is
 // listed in the status.
-func (h *Filler) repairEach(ctx context.Context, list []*metadata.Address) (left []*metadata.Address, lost int) {
-	for _, a := range list {
+func (f *Filler) repairEach(ctx context.Context, addrs []*metadata.Address) (unrepaired []*metadata.Address, lost int) {
+	for _, addr := range addrs {
 		if ctx.Err() != nil {
-			return append(left, a), lost
+			return append(unrepaired, addr), lost
 		}
-		l := h.Layout()
-		switch got, err := h.repairs.RepairRecord(ctx, *a); {
+		layout := f.Layout()
+		switch result, err := f.repairs.RepairRecord(ctx, *addr); {
 		case errors.Is(err, heal.ErrLost) && !errors.Is(err, heal.ErrUnkept):
 			lost++
-		case lacksWriteQuorum(l.Group(l.PartitionOf(a.Bucket, a.Key)), h.Retired) && !errors.Is(err, heal.ErrUnkept):
+		case lacksWriteQuorum(layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), f.Retired) &&
+			!errors.Is(err, heal.ErrUnkept):
 			// The repair row takes over. The partition's restart may be waiting for this job.
-		case got < heal.Verified || err != nil:
-			left = append(left, a)
+		case result < heal.Verified || err != nil:
+			unrepaired = append(unrepaired, addr)
 		}
 	}
-	return left, lost
+	return unrepaired, lost
 }
 
-// retryFailed retries the registers that failed earlier, which are listed in f.state.Behind.
-func (h *Filler) retryFailed(ctx context.Context, f *filling) error {
-	s := f.state
-	if len(s.Behind) == 0 {
+// retryFailed retries the registers that failed earlier, which are listed in fill.state.Behind.
+func (f *Filler) retryFailed(ctx context.Context, fill *fillJob) error {
+	state := fill.state
+	if len(state.Behind) == 0 {
 		return nil
 	}
-	l := h.Layout()
-	var list []sweep.Register
-	for _, c := range s.Behind {
-		if a := c.Address(); a != nil {
-			list = append(list, sweep.UnreadRegister(l, a))
+	layout := f.Layout()
+	var registers []sweep.Register
+	for _, cursor := range state.Behind {
+		if addr := cursor.Address(); addr != nil {
+			registers = append(registers, sweep.UnreadRegister(layout, addr))
 		}
 	}
-	left, lost := h.repairEach(ctx, h.copyRegisters(ctx, f, l, list))
+	unrepaired, lost := f.repairEach(ctx, f.copyRegisters(ctx, fill, layout, registers))
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	// Persist the list of lost data before removing those registers from the retry list.
-	if err := h.keepLost(ctx); err != nil {
+	if err := f.saveLostList(ctx); err != nil {
 		return err
 	}
-	s.Repaired += int64(len(s.Behind) - len(left) - lost)
-	s.Behind = nil
-	for _, a := range left {
-		s.Behind = append(s.Behind, sweep.CursorOf(a))
+	state.Repaired += int64(len(state.Behind) - len(unrepaired) - lost)
+	state.Behind = nil
+	for _, addr := range unrepaired {
+		state.Behind = append(state.Behind, sweep.CursorOf(addr))
 	}
-	if err := f.save(ctx); err != nil {
+	if err := fill.save(ctx); err != nil {
 		return err
 	}
-	if len(left) > 0 {
+	if len(unrepaired) > 0 {
 		return errs.E("rebalance.catchUp", errs.Unavailable, "some records could not be copied to the new drive yet")
 	}
 	return nil

@@ -11,57 +11,62 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// succeeds reports whether m assigns a successor to a force-removed drive that was still receiving
-// shards for that position.
-func (p *plans) succeeds(m placement.Move) bool {
-	_, moving := p.w.Control.Layout().Group(m.Partition).FormerAt(m.Position)
-	return moving && p.w.Replaces.IsRetired(m.From)
+// assignsSuccessor reports whether move assigns a successor to a force-removed drive that was still
+// receiving shards for that position.
+func (control *fakeMoveControl) assignsSuccessor(move placement.Move) bool {
+	_, moving := control.w.Control.Layout().Group(move.Partition).FormerAt(move.Position)
+	return moving && control.w.Replaces.IsRetired(move.From)
 }
 
-// succeed applies a move for which succeeds is true. The shards that were moving to the
-// force-removed drive now move to its successor.
-func (p *plans) succeed(m placement.Move) error {
-	err := p.w.Relayout(func(l *placement.Layout) (*placement.Layout, error) {
-		return l.Swap(m.From, m.To, []uint32{m.Partition})
+// applySuccessor applies a move for which assignsSuccessor is true. The shards that were moving to
+// the force-removed drive now move to its successor.
+func (control *fakeMoveControl) applySuccessor(move placement.Move) error {
+	err := control.w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) {
+		return layout.Swap(move.From, move.To, []uint32{move.Partition})
 	})
-	p.plan.Moves = slices.DeleteFunc(p.plan.Moves, func(x placement.PlannedMove) bool { return x.Move == m })
-	for i := range p.plan.Moves {
-		if x := &p.plan.Moves[i]; x.Partition == m.Partition && x.Position == m.Position {
-			x.To = m.To
+	control.plan.Moves = slices.DeleteFunc(control.plan.Moves,
+		func(planned placement.PlannedMove) bool { return planned.Move == move })
+	for i := range control.plan.Moves {
+		if planned := &control.plan.Moves[i]; planned.Partition == move.Partition && planned.Position == move.Position {
+			planned.To = move.To
 		}
 	}
 	return err
 }
 
-// giveUp force-removes a drive without a replacement. The pending moves to that drive are
+// forceRemove force-removes a drive without a replacement. The pending moves to that drive are
 // reassigned to other drives.
-func (w *world) giveUp(p *plans, num uint16) {
+func (w *world) forceRemove(control *fakeMoveControl, driveNum uint16) {
 	w.Replaces.Mu.Lock()
-	w.Replaces.Retired = append(w.Replaces.Retired, num)
+	w.Replaces.Retired = append(w.Replaces.Retired, driveNum)
 	w.Replaces.Mu.Unlock()
-	w.Rewire(func(c *upkeep.Config) { c.Retired = w.Replaces.IsRetired })
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.plan == nil {
+	w.Rewire(func(config *upkeep.Config) { config.Retired = w.Replaces.IsRetired })
+	control.mu.Lock()
+	defer control.mu.Unlock()
+	if control.plan == nil {
 		return
 	}
-	p.term++
-	l := w.Control.Layout()
-	var first []placement.PlannedMove
-	for _, m := range p.plan.Moves {
-		if m.To != num || m.State != placement.MovePublished {
+	control.term++
+	layout := w.Control.Layout()
+	var reassigned []placement.PlannedMove
+	for _, move := range control.plan.Moves {
+		if move.To != driveNum || move.State != placement.MovePublished {
 			continue
 		}
-		g := l.Group(m.Partition)
-		for _, d := range l.Drives() {
-			if g.Position(d.Num) < 0 && !slices.Contains(g.Former, d.Num) {
-				first = append(first, placement.PlannedMove{Move: placement.Move{Partition: m.Partition, Position: m.Position, From: num, To: d.Num}})
+		group := layout.Group(move.Partition)
+		for _, member := range layout.Drives() {
+			if group.Position(member.Num) < 0 && !slices.Contains(group.Former, member.Num) {
+				reassigned = append(reassigned,
+					placement.PlannedMove{Move: placement.Move{Partition: move.Partition, Position: move.Position,
+						From: driveNum, To: member.Num}})
 				break
 			}
 		}
 	}
-	p.plan.Moves = slices.DeleteFunc(p.plan.Moves, func(m placement.PlannedMove) bool { return m.To == num && m.State == placement.MovePlanned })
-	p.plan.Moves = append(first, p.plan.Moves...)
+	control.plan.Moves = slices.DeleteFunc(control.plan.Moves, func(move placement.PlannedMove) bool {
+		return move.To == driveNum && move.State == placement.MovePlanned
+	})
+	control.plan.Moves = append(reassigned, control.plan.Moves...)
 }
 
 // Draining an offline drive cannot finish while the drive may still come back. After the drive is
@@ -72,34 +77,34 @@ func TestDrainOfDeadDriveFinishesAfterForceRemoval(t *testing.T) {
 	w := newWorldOf(t, object.Enabled, 6)
 	want := w.Fill(24)
 	w.Heal()
-	p := w.planned()
+	control := w.installFakeMoveControl()
 	w.Down[2].Store(true)
 	w.Put("while-away", 75<<10)
 	w.Settle()
-	p.open(w.drain(2), 2)
+	control.startPlan(w.drainMoves(2), 2)
 	for range 6 {
 		w.Upkeep()
 		if err := w.Healer.Work(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, ok := p.Plan(); !ok {
-		t.Fatal("the drain has ended, although the drive may come back")
+	if _, ok := control.Plan(); !ok {
+		t.Fatal("the drain finished although the offline drive may still return")
 	}
-	w.giveUp(p, 2)
-	w.moved(p)
-	l := w.Control.Layout()
-	if _, ok := l.Drive(2); ok || len(l.Moving()) > 0 {
-		t.Fatalf("drive 2 is still in the layout, or shards are moving: %v", l.Moving())
+	w.forceRemove(control, 2)
+	w.runPlanToCompletion(control)
+	layout := w.Control.Layout()
+	if _, ok := layout.Drive(2); ok || len(layout.Moving()) > 0 {
+		t.Fatalf("drive 2 is still in the layout, or shards are moving: %v", layout.Moving())
 	}
 	w.Heal()
 	w.Heal()
 	w.EqualDigests()
 	w.Same(want)
-	w.enough(want)
+	w.assertReadableWithAnyDriveOffline(want)
 	w.Healer.StartCheck()
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("after the drain: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Errorf("after the drain, the status is %+v, want healthy without the drained drives", status)
 	}
 }
 
@@ -110,19 +115,19 @@ func TestForceRemovingTwoDrivesOfAPartition(t *testing.T) {
 	w := newWorldOf(t, object.Enabled, 7)
 	want := w.Fill(24)
 	w.Heal()
-	p := w.planned()
-	l := w.Control.Layout()
-	var list []placement.Move
-	for part := range l.Partitions() {
-		row := slices.Clone(l.Group(part).Drives)
-		for pos, num := range l.Group(part).Drives {
-			if num > 2 {
+	control := w.installFakeMoveControl()
+	layout := w.Control.Layout()
+	var moves []placement.Move
+	for partition := range layout.Partitions() {
+		members := slices.Clone(layout.Group(partition).Drives)
+		for pos, driveNum := range layout.Group(partition).Drives {
+			if driveNum > 2 {
 				continue
 			}
-			for to := uint16(3); ; to++ {
-				if !slices.Contains(row, to) {
-					row = append(row, to)
-					list = append(list, placement.Move{Partition: part, Position: pos, From: num, To: to})
+			for dest := uint16(3); ; dest++ {
+				if !slices.Contains(members, dest) {
+					members = append(members, dest)
+					moves = append(moves, placement.Move{Partition: partition, Position: pos, From: driveNum, To: dest})
 					break
 				}
 			}
@@ -130,16 +135,16 @@ func TestForceRemovingTwoDrivesOfAPartition(t *testing.T) {
 	}
 	w.Down[1].Store(true)
 	w.Down[2].Store(true)
-	w.giveUp(p, 1)
-	w.giveUp(p, 2)
-	p.open(list, 1, 2)
-	w.moved(p)
+	w.forceRemove(control, 1)
+	w.forceRemove(control, 2)
+	control.startPlan(moves, 1, 2)
+	w.runPlanToCompletion(control)
 	w.Heal()
 	w.Heal()
 	w.Same(want)
 	w.Healer.StartCheck()
-	if s := w.Check(); s.State != health.StateHealthy || len(w.Control.Layout().Drives()) != 5 {
-		t.Errorf("after the drain: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy || len(w.Control.Layout().Drives()) != 5 {
+		t.Errorf("after the drain, the status is %+v, want healthy without the drained drives", status)
 	}
 }
 
@@ -150,23 +155,23 @@ func TestForceRemovedDestinationDriveGetsSuccessor(t *testing.T) {
 	w := newWorldOf(t, object.Enabled, 6)
 	want := w.Fill(24)
 	w.Heal()
-	p := w.planned()
-	p.open(w.drain(1), 1)
-	m := p.mover()
-	if err := w.Healer.Parts.Moves.MoveMembers(context.Background(), m, false); err != nil {
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1), 1)
+	run := control.takeOver()
+	if err := w.Healer.Parts.Moves.ChangeMembers(context.Background(), run, false); err != nil {
 		t.Fatal(err)
 	}
 	moving := w.Control.Layout().Moving()
 	if len(moving) == 0 {
-		t.Fatal("nothing is moving")
+		t.Fatal("test setup: no shards are moving")
 	}
 	dead := moving[0].To
 	w.Down[dead].Store(true)
-	w.giveUp(p, dead)
-	// rest moves the positions that the failed drive had before this plan.
-	var rest []placement.Move
+	w.forceRemove(control, dead)
+	// The second plan moves the positions that the failed drive had before this plan.
+	var remaining []placement.Move
 	for range 30 {
-		if _, open := p.Plan(); !open {
+		if _, open := control.Plan(); !open {
 			break
 		}
 		w.Upkeep()
@@ -174,26 +179,27 @@ func TestForceRemovedDestinationDriveGetsSuccessor(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if plan, open := p.Plan(); open {
-		t.Fatalf("the plan does not end: %+v\n%+v", plan.Moves, w.Healer.Status())
+	if plan, open := control.Plan(); open {
+		t.Fatalf("the plan did not finish; remaining moves: %+v\nstatus: %+v", plan.Moves, w.Healer.Status())
 	}
-	l := w.Control.Layout()
-	for _, part := range l.PartitionsOf(dead) {
-		g := l.Group(part)
-		for _, d := range l.Drives() {
-			if g.Position(d.Num) < 0 {
-				rest = append(rest, placement.Move{Partition: part, Position: g.Position(dead), From: dead, To: d.Num})
+	layout := w.Control.Layout()
+	for _, partition := range layout.PartitionsOf(dead) {
+		group := layout.Group(partition)
+		for _, member := range layout.Drives() {
+			if group.Position(member.Num) < 0 {
+				remaining = append(remaining,
+					placement.Move{Partition: partition, Position: group.Position(dead), From: dead, To: member.Num})
 				break
 			}
 		}
 	}
-	p.open(rest, dead)
-	w.moved(p)
+	control.startPlan(remaining, dead)
+	w.runPlanToCompletion(control)
 	w.Heal()
 	w.Heal()
 	w.Same(want)
 	w.Healer.StartCheck()
-	if s := w.Check(); s.State != health.StateHealthy || len(w.Control.Layout().Drives()) != 4 {
-		t.Errorf("after all: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy || len(w.Control.Layout().Drives()) != 4 {
+		t.Errorf("after both plans, the status is %+v, want healthy with 4 drives", status)
 	}
 }

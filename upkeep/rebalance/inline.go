@@ -16,223 +16,227 @@ import (
 // Inline shards are rebuilt in batches: one call to each source, one synced write to the
 // destination drive, and one call to read them back.
 
-// small is an inline shard that belongs on the drive being filled.
-type small struct {
+// inlineShardTask is an inline shard that belongs on the drive being filled.
+type inlineShardTask struct {
 	Addr    metadata.Address
 	Group   placement.Group
 	Data    metadata.Data
 	Index   int   // shard index
 	Err     error // nil if the shard is present and was read back
 	Written bool
-	rows    [][]byte        // source shards, by index
-	asked   map[uint16]bool // drives already queried
+	sources [][]byte        // source shards, by index
+	queried map[uint16]bool // drives already queried
 }
 
-func (s *small) shardBytes() int { return work.InlineSize(&s.Data) }
+func (s *inlineShardTask) shardBytes() int { return work.InlineSize(&s.Data) }
 
-// fill ensures that the destination drive has an intact copy of every listed shard. Existing shards
-// are verified. The others are rebuilt, persisted and read back.
-func (h *Filler) fill(ctx context.Context, to node.Drive, list []*small) {
-	for len(list) > 0 {
-		n, size := 0, 0
-		for n < len(list) && n < work.SmallBatch && (n == 0 || size < work.SmallBytes) {
-			size += list[n].shardBytes()
-			n++
+// fillInline ensures that the destination drive has an intact copy of every listed shard. Existing
+// shards are verified. The others are rebuilt, persisted and read back.
+func (f *Filler) fillInline(ctx context.Context, dest node.Drive, shards []*inlineShardTask) {
+	for len(shards) > 0 {
+		batchLen, size := 0, 0
+		for batchLen < len(shards) && batchLen < work.SmallBatch && (batchLen == 0 || size < work.SmallBytes) {
+			size += shards[batchLen].shardBytes()
+			batchLen++
 		}
-		h.fillBatch(ctx, to, list[:n], size)
-		list = list[n:]
+		f.fillInlineBatch(ctx, dest, shards[:batchLen], size)
+		shards = shards[batchLen:]
 	}
 }
 
-func (h *Filler) fillBatch(ctx context.Context, to node.Drive, list []*small, size int) {
-	if err := h.Pace.Take(ctx, size); err != nil {
-		failAll(list, err)
+func (f *Filler) fillInlineBatch(ctx context.Context, dest node.Drive, shards []*inlineShardTask, size int) {
+	if err := f.Pace.Take(ctx, size); err != nil {
+		failAll(shards, err)
 		return
 	}
-	todo := h.readBack(ctx, to, list)
-	if len(todo) == 0 {
+	missing := f.readBack(ctx, dest, shards)
+	if len(missing) == 0 {
 		return
 	}
 	size = 0
-	for _, s := range todo {
+	for _, shard := range missing {
 		// k source reads, the write and the read-back
-		size += s.shardBytes() * (int(s.Data.Profile.Data) + 2)
-		s.rows, s.asked = make([][]byte, s.Data.Profile.N()), make(map[uint16]bool)
+		size += shard.shardBytes() * (int(shard.Data.Profile.Data) + 2)
+		shard.sources, shard.queried = make([][]byte, shard.Data.Profile.N()), make(map[uint16]bool)
 	}
-	if err := h.Pace.Take(ctx, size); err != nil {
-		failAll(todo, err)
+	if err := f.Pace.Take(ctx, size); err != nil {
+		failAll(missing, err)
 		return
 	}
-	h.fetchFromSources(ctx, to, todo)
+	f.fetchMovingShards(ctx, dest, missing)
 	// Fetch k sources first, and the rest only if one of those is missing or damaged.
-	h.fetch(ctx, to, todo, fetchEnough)
-	h.fetch(ctx, to, todo, fetchPresent)
-	h.fetch(ctx, to, todo, fetchMoveSources)
-	var persist []disk.InlineShard
-	var persisted []*small
-	for _, s := range todo {
-		own := s.rows[s.Index]
-		if own == nil {
-			made, err := h.Coders.RebuildInline(s.Data.Profile, s.Data.ID, s.Data.Size, s.rows, []int{s.Index})
-			if s.Err = err; err == nil {
-				own = made[s.Index]
+	f.fetchSources(ctx, dest, missing, fetchEnough)
+	f.fetchSources(ctx, dest, missing, fetchAllMembers)
+	f.fetchSources(ctx, dest, missing, fetchMoveSources)
+	var toPersist []disk.InlineShard
+	var persisted []*inlineShardTask
+	for _, shard := range missing {
+		content := shard.sources[shard.Index]
+		if content == nil {
+			rebuilt, err := f.Coders.RebuildInline(shard.Data.Profile, shard.Data.ID, shard.Data.Size, shard.sources,
+				[]int{shard.Index})
+			if shard.Err = err; err == nil {
+				content = rebuilt[shard.Index]
 			}
 		}
-		if s.rows = nil; s.Err == nil {
-			persist = append(persist, disk.InlineShard{Address: s.Addr,
-				Persist: metadata.Persist{Data: s.Data, Index: uint8(s.Index), Inline: own}})
-			persisted = append(persisted, s)
+		if shard.sources = nil; shard.Err == nil {
+			toPersist = append(toPersist, disk.InlineShard{Address: shard.Addr,
+				Persist: metadata.Persist{Data: shard.Data, Index: uint8(shard.Index), Inline: content}})
+			persisted = append(persisted, shard)
 		}
 	}
 	if len(persisted) == 0 {
 		return
 	}
-	if err := to.PersistInline(ctx, persist); err != nil {
+	if err := dest.PersistInline(ctx, toPersist); err != nil {
 		failAll(persisted, err)
 		return
 	}
-	for _, s := range h.readBack(ctx, to, persisted) {
-		s.Err = errs.E("rebalance.fill", errs.Corrupt, "a shard is missing immediately after it was written")
+	for _, shard := range f.readBack(ctx, dest, persisted) {
+		shard.Err = errs.E("rebalance.fill", errs.Corrupt, "a shard is missing immediately after it was written")
 	}
-	for _, s := range persisted {
-		if s.Err == nil {
-			s.Written = true
-			h.shards.Written.Add(1)
-			h.shards.Bytes.Add(int64(s.shardBytes()))
+	for _, shard := range persisted {
+		if shard.Err == nil {
+			shard.Written = true
+			f.shards.Written.Add(1)
+			f.shards.Bytes.Add(int64(shard.shardBytes()))
 		}
 	}
 }
 
-func failAll(list []*small, err error) {
-	for _, s := range list {
-		s.Err = err
+func failAll(shards []*inlineShardTask, err error) {
+	for _, shard := range shards {
+		shard.Err = err
 	}
 }
 
 // readBack reads the listed shards from the destination drive, and returns those that are missing
 // or damaged.
-func (h *Filler) readBack(ctx context.Context, to node.Drive, list []*small) (todo []*small) {
-	ids := make([]erasure.DataID, len(list))
-	for i, s := range list {
-		ids[i] = s.Data.ID
+func (f *Filler) readBack(ctx context.Context, dest node.Drive, shards []*inlineShardTask) (missing []*inlineShardTask) {
+	ids := make([]erasure.DataID, len(shards))
+	for i, shard := range shards {
+		ids[i] = shard.Data.ID
 	}
-	rows, err := to.InlineShards(ctx, ids)
+	rows, err := dest.InlineShards(ctx, ids)
 	if err == nil && len(rows) != len(ids) {
 		err = errs.E("rebalance.readBack", errs.Internal, "a response has the wrong number of shards")
 	}
 	if err != nil {
-		failAll(list, err)
+		failAll(shards, err)
 		return nil
 	}
-	for i, s := range list {
-		if rows[i] == nil || erasure.VerifyInline(s.Data.Profile, s.Data.ID, s.Data.Size, s.Index, rows[i]) != nil {
-			todo = append(todo, s)
+	for i, shard := range shards {
+		if rows[i] == nil || erasure.VerifyInline(shard.Data.Profile, shard.Data.ID, shard.Data.Size, shard.Index,
+			rows[i]) != nil {
+			missing = append(missing, shard)
 		}
 	}
-	return todo
+	return missing
 }
 
-// fetchFromSources fetches the shards that are being moved from their source drives, which have
+// fetchMovingShards fetches the shards that are being moved from their source drives, which have
 // most of them.
-func (h *Filler) fetchFromSources(ctx context.Context, to node.Drive, list []*small) {
-	by := make(map[uint16][]*small)
-	for _, s := range list {
-		places := s.Group.Places(s.Data.Profile, s.Data.Width, s.Data.ID)
-		if num, ok := s.Group.FormerAt(places[s.Index]); ok {
-			by[num] = append(by[num], s)
+func (f *Filler) fetchMovingShards(ctx context.Context, dest node.Drive, shards []*inlineShardTask) {
+	bySource := make(map[uint16][]*inlineShardTask)
+	for _, shard := range shards {
+		positions := shard.Group.Places(shard.Data.Profile, shard.Data.Width, shard.Data.ID)
+		if driveNum, ok := shard.Group.FormerAt(positions[shard.Index]); ok {
+			bySource[driveNum] = append(bySource[driveNum], shard)
 		}
 	}
-	for num, wants := range by {
-		d, ok := h.Drive(num)
+	for driveNum, wanted := range bySource {
+		drive, ok := f.Drive(driveNum)
 		if !ok {
 			continue
 		}
-		ids := make([]erasure.DataID, len(wants))
-		for i, s := range wants {
-			ids[i] = s.Data.ID
+		ids := make([]erasure.DataID, len(wanted))
+		for i, shard := range wanted {
+			ids[i] = shard.Data.ID
 		}
-		rows, err := d.InlineShards(ctx, ids)
+		rows, err := drive.InlineShards(ctx, ids)
 		if err != nil || len(rows) != len(ids) {
-			h.Logger.Debug("failed to read shards", "drive", num, "err", err)
+			f.Logger.Debug("failed to read shards", "drive", driveNum, "err", err)
 			continue
 		}
-		for i, s := range wants {
-			if rows[i] != nil && erasure.VerifyInline(s.Data.Profile, s.Data.ID, s.Data.Size, s.Index, rows[i]) == nil {
-				s.rows[s.Index] = rows[i]
+		for i, shard := range wanted {
+			if rows[i] != nil && erasure.VerifyInline(shard.Data.Profile, shard.Data.ID, shard.Data.Size, shard.Index,
+				rows[i]) == nil {
+				shard.sources[shard.Index] = rows[i]
 			}
 		}
 	}
 }
 
-// The modes of Filler.fetch.
+// The modes of Filler.fetchSources.
 const (
 	// query k drives per shard; for a member that is still being filled, query its source drive
 	fetchEnough      = iota
-	fetchPresent     // for shards with fewer than k sources, query the remaining members
-	fetchMoveSources // like fetchPresent, but query the source drives of unfinished moves
+	fetchAllMembers  // for shards with fewer than k sources, query the remaining members
+	fetchMoveSources // like fetchAllMembers, but query the source drives of unfinished moves
 )
 
-// fetch reads the sources needed to rebuild the shards in list.
-func (h *Filler) fetch(ctx context.Context, to node.Drive, list []*small, whom int) {
-	type want struct {
-		s      *small
-		j      int
-		moving bool // the shard may be on the other drive of a move
+// fetchSources reads the sources needed to rebuild the given shards.
+func (f *Filler) fetchSources(ctx context.Context, dest node.Drive, shards []*inlineShardTask, mode int) {
+	type sourceRead struct {
+		shard      *inlineShardTask
+		shardIndex int
+		moving     bool // the shard may be on the other drive of a move
 	}
-	by := make(map[uint16][]want)
+	readsByDrive := make(map[uint16][]sourceRead)
 	drives := make(map[uint16]node.Drive)
-	for i, s := range list {
-		k, n := int(s.Data.Profile.Data), s.Data.Profile.N()
-		have := 0
-		for _, r := range s.rows {
-			if r != nil {
-				have++
+	for i, shard := range shards {
+		dataShards, totalShards := int(shard.Data.Profile.Data), shard.Data.Profile.N()
+		available := 0
+		for _, source := range shard.sources {
+			if source != nil {
+				available++
 			}
 		}
-		if have >= k || s.rows[s.Index] != nil {
+		if available >= dataShards || shard.sources[shard.Index] != nil {
 			continue
 		}
-		places := s.Group.Places(s.Data.Profile, s.Data.Width, s.Data.ID)
-		for x := 0; x < n && (whom != fetchEnough || have < k); x++ {
-			j := (i + x) % n // spreads the load
-			num := s.Group.Drives[places[j]]
-			former, moving := s.Group.FormerAt(places[j])
-			if moving && whom != fetchPresent {
-				num = former // the source drive still has most of its shards
+		positions := shard.Group.Places(shard.Data.Profile, shard.Data.Width, shard.Data.ID)
+		for offset := 0; offset < totalShards && (mode != fetchEnough || available < dataShards); offset++ {
+			shardIndex := (i + offset) % totalShards // spreads the load
+			driveNum := shard.Group.Drives[positions[shardIndex]]
+			source, moving := shard.Group.FormerAt(positions[shardIndex])
+			if moving && mode != fetchAllMembers {
+				driveNum = source // the source drive still has most of its shards
 			}
-			if j == s.Index || s.asked[num] || s.rows[j] != nil || num == to.Num() {
+			if shardIndex == shard.Index || shard.queried[driveNum] || shard.sources[shardIndex] != nil ||
+				driveNum == dest.Num() {
 				continue
 			}
-			if drives[num] == nil {
-				d, ok := h.Drive(num)
+			if drives[driveNum] == nil {
+				drive, ok := f.Drive(driveNum)
 				if !ok {
 					continue
 				}
-				drives[num] = d
+				drives[driveNum] = drive
 			}
-			s.asked[num] = true
-			by[num] = append(by[num], want{s, j, moving})
-			have++
+			shard.queried[driveNum] = true
+			readsByDrive[driveNum] = append(readsByDrive[driveNum], sourceRead{shard, shardIndex, moving})
+			available++
 		}
 	}
 	var wg sync.WaitGroup
-	for num, wants := range by {
+	for driveNum, reads := range readsByDrive {
 		wg.Go(func() { // one goroutine per drive; each writes to different elements
-			ids := make([]erasure.DataID, len(wants))
-			for i, w := range wants {
-				ids[i] = w.s.Data.ID
+			ids := make([]erasure.DataID, len(reads))
+			for i, read := range reads {
+				ids[i] = read.shard.Data.ID
 			}
-			rows, err := drives[num].InlineShards(ctx, ids)
+			rows, err := drives[driveNum].InlineShards(ctx, ids)
 			if err != nil || len(rows) != len(ids) {
-				h.Logger.Debug("failed to read shards", "drive", num, "err", err)
+				f.Logger.Debug("failed to read shards", "drive", driveNum, "err", err)
 				return
 			}
-			for i, w := range wants {
-				d := &w.s.Data
-				if rows[i] != nil && erasure.VerifyInline(d.Profile, d.ID, d.Size, w.j, rows[i]) == nil {
-					w.s.rows[w.j] = rows[i]
-				} else if !w.moving {
-					h.lists.Note(w.s.Addr) // missing or damaged on a drive that should have it
+			for i, read := range reads {
+				data := &read.shard.Data
+				if rows[i] != nil && erasure.VerifyInline(data.Profile, data.ID, data.Size, read.shardIndex, rows[i]) == nil {
+					read.shard.sources[read.shardIndex] = rows[i]
+				} else if !read.moving {
+					f.workLists.Note(read.shard.Addr) // missing or damaged on a drive that should have it
 				}
 			}
 		})

@@ -16,22 +16,22 @@ import (
 	"github.com/ostraka/ostraka/upkeep/rebalance"
 )
 
-// misread is a drive that corrupts one byte of each inline shard that it returns. It stops after
-// the first inline shard is written to it, unless ever is set.
-type misread struct {
+// corruptingDrive is a drive that corrupts one byte of each inline shard that it returns. It stops
+// after the first inline shard is written to it, unless alwaysCorrupt is set.
+type corruptingDrive struct {
 	node.Drive
-	ever bool
+	alwaysCorrupt bool
 
 	mu      sync.Mutex // guards written
 	written int        // inline shards written
 }
 
-func (d *misread) InlineShards(ctx context.Context, ids []erasure.DataID) ([][]byte, error) {
+func (d *corruptingDrive) InlineShards(ctx context.Context, ids []erasure.DataID) ([][]byte, error) {
 	rows, err := d.Drive.InlineShards(ctx, ids)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i := range rows {
-		if rows[i] != nil && (d.ever || d.written == 0) {
+		if rows[i] != nil && (d.alwaysCorrupt || d.written == 0) {
 			rows[i] = bytes.Clone(rows[i])
 			rows[i][len(rows[i])-1] ^= 1
 		}
@@ -39,37 +39,39 @@ func (d *misread) InlineShards(ctx context.Context, ids []erasure.DataID) ([][]b
 	return rows, err
 }
 
-func (d *misread) PersistInline(ctx context.Context, list []disk.InlineShard) error {
+func (d *corruptingDrive) PersistInline(ctx context.Context, list []disk.InlineShard) error {
 	d.mu.Lock()
 	d.written += len(list)
 	d.mu.Unlock()
 	return d.Drive.PersistInline(ctx, list)
 }
 
-// smallsOf returns, for each key, the inline shard that belongs on drive num.
-func (w *world) smallsOf(num uint16, keys ...string) (list []*rebalance.Small) {
+// inlineTasksFor returns, for each key, the inline shard that belongs on a drive.
+func (w *world) inlineTasksFor(driveNum uint16, keys ...string) (shards []*rebalance.InlineShardTask) {
 	w.T.Helper()
-	l := w.Control.Layout()
+	layout := w.Control.Layout()
 	for _, key := range keys {
-		a := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}
-		g := l.Group(l.PartitionOf(1, a.Key))
-		view, err := w.Meta.Read(context.Background(), g, a, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+		addr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}
+		group := layout.Group(layout.PartitionOf(1, addr.Key))
+		view, err := w.Meta.Read(context.Background(), group, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 		if err != nil {
 			w.T.Fatal(err)
 		}
-		d := view.State.Current.Data
-		places := g.Places(d.Profile, d.Width, d.ID)
-		list = append(list, &rebalance.Small{Addr: a, Group: g, Data: *d, Index: slices.Index(places, g.Position(num))})
+		data := view.State.Current.Data
+		positions := group.Places(data.Profile, data.Width, data.ID)
+		shards = append(shards, &rebalance.InlineShardTask{Addr: addr, Group: group, Data: *data,
+			Index: slices.Index(positions, group.Position(driveNum))})
 	}
-	return list
+	return shards
 }
 
-// fillOf rebuilds the inline shards of the given keys that belong on drive 2, and writes them to d.
-func (w *world) fillOf(d node.Drive, keys ...string) []*rebalance.Small {
+// rebuildInlineShards rebuilds the inline shards of the given keys that belong on drive 2, and
+// writes them to the given drive.
+func (w *world) rebuildInlineShards(drive node.Drive, keys ...string) []*rebalance.InlineShardTask {
 	w.T.Helper()
-	list := w.smallsOf(2, keys...)
-	w.Healer.Parts.Rebuilds.Filler().Fill(context.Background(), d, list)
-	return list
+	shards := w.inlineTasksFor(2, keys...)
+	w.Healer.Parts.Rebuilds.Filler().Fill(context.Background(), drive, shards)
+	return shards
 }
 
 func TestInlineShardCountsOnlyAfterReadBack(t *testing.T) {
@@ -78,29 +80,32 @@ func TestInlineShardCountsOnlyAfterReadBack(t *testing.T) {
 	w.Put("a", 100)
 	w.Put("b", 2000)
 	w.Heal()
-	d, _ := w.Shards(2)
-	sick := &misread{Drive: d}
-	for _, s := range w.fillOf(sick, "a", "b") {
-		if s.Err != nil || !s.Written {
-			t.Errorf("%s, which was damaged: written %v, %v", s.Addr.Key, s.Written, s.Err)
+	drive, _ := w.Shards(2)
+	faulty := &corruptingDrive{Drive: drive}
+	for _, shard := range w.rebuildInlineShards(faulty, "a", "b") {
+		if shard.Err != nil || !shard.Written {
+			t.Errorf("the damaged shard of %s: written = %v and error = %v, want it rewritten", shard.Addr.Key,
+				shard.Written, shard.Err)
 		}
 	}
-	for _, s := range w.fillOf(sick, "a", "b") {
-		if s.Err != nil || s.Written {
-			t.Errorf("%s, which is right: written %v, %v", s.Addr.Key, s.Written, s.Err)
+	for _, shard := range w.rebuildInlineShards(faulty, "a", "b") {
+		if shard.Err != nil || shard.Written {
+			t.Errorf("the intact shard of %s: written = %v and error = %v, want it left unchanged", shard.Addr.Key,
+				shard.Written, shard.Err)
 		}
 	}
-	if sick.written != 2 {
-		t.Errorf("%d shards were written, want the two that were damaged", sick.written)
+	if faulty.written != 2 {
+		t.Errorf("%d shards were written, want the two that were damaged", faulty.written)
 	}
-	sick.ever = true
+	faulty.alwaysCorrupt = true
 	before := w.Healer.Parts.Shards.Written.Load()
-	for _, s := range w.fillOf(sick, "a", "b") {
-		if !errs.Is(s.Err, errs.Corrupt) || s.Written {
-			t.Errorf("%s, which is never read as it was written: written %v, %v", s.Addr.Key, s.Written, s.Err)
+	for _, shard := range w.rebuildInlineShards(faulty, "a", "b") {
+		if !errs.Is(shard.Err, errs.Corrupt) || shard.Written {
+			t.Errorf("the shard of %s that fails its read-back: written = %v and error = %v, want false and Corrupt",
+				shard.Addr.Key, shard.Written, shard.Err)
 		}
 	}
-	if n := w.Healer.Parts.Shards.Written.Load() - before; n != 0 {
-		t.Errorf("%d shards count as written anew", n)
+	if count := w.Healer.Parts.Shards.Written.Load() - before; count != 0 {
+		t.Errorf("%d shards count as rewritten although their read-back failed, want 0", count)
 	}
 }

@@ -23,12 +23,12 @@ func TestMemberOfflineDuringSwapRejoins(t *testing.T) {
 	w.Heal()
 	w.Replace(1, 6)
 	w.Down[2].Store(true)
-	if err := w.Healer.Parts.Rebuilds.MoveIn(context.Background(), w.mover(6)); err != nil {
+	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), w.takeOverReplacement(6)); err != nil {
 		t.Fatal(err)
 	}
-	for _, k := range []string{"key-003", "key-006", "new"} {
+	for _, key := range []string{"key-003", "key-006", "new"} {
 		// The three online drives acknowledge the write.
-		want[k] = w.Put(k, 75<<10)
+		want[key] = w.Put(key, 75<<10)
 	}
 	w.Delete("key-004")
 	delete(want, "key-004")
@@ -36,24 +36,24 @@ func TestMemberOfflineDuringSwapRejoins(t *testing.T) {
 	w.Reborn() // Restart, so that a different process must install the new epochs on drive 2.
 	w.Upkeep()
 	w.Down[2].Store(false)
-	if serves, all := w.installed(2); serves == all {
-		t.Fatal("the member that was away serves the new epochs: nobody told it")
+	if installed, total := w.countInstalledEpochs(2); installed == total {
+		t.Fatal("test setup: the offline member already has the new epochs installed")
 	}
 	// When drive 2 comes back, too few other members are online to determine the floor of the new
 	// epoch. The rejoin must be retried later, although the drive's return is reported only once.
-	for _, num := range []uint16{3, 4, 5, 6} {
-		w.Down[num].Store(true)
+	for _, driveNum := range []uint16{3, 4, 5, 6} {
+		w.Down[driveNum].Store(true)
 	}
 	w.Healer.Returned(2)
 	if err := w.Healer.Upkeep(context.Background()); err == nil {
-		t.Error("the member joined, although nobody could tell it the epoch's floor")
+		t.Error("the member rejoined although too few members were online to report the epoch's ballot floor")
 	}
-	for _, num := range []uint16{3, 4, 5, 6} {
-		w.Down[num].Store(false)
+	for _, driveNum := range []uint16{3, 4, 5, 6} {
+		w.Down[driveNum].Store(false)
 	}
 	w.Upkeep()
-	if serves, all := w.installed(2); serves != all {
-		t.Fatalf("it serves %d of %d partitions", serves, all)
+	if installed, total := w.countInstalledEpochs(2); installed != total {
+		t.Fatalf("the returned member has the current epoch in %d of %d partitions, want all", installed, total)
 	}
 	w.Rebuilt()
 	for range 3 {
@@ -62,8 +62,8 @@ func TestMemberOfflineDuringSwapRejoins(t *testing.T) {
 	}
 	w.EqualDigests()
 	w.Same(want)
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("in the end: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Errorf("after the rebuild, the status is %+v, want healthy", status)
 	}
 }
 
@@ -79,38 +79,38 @@ func TestMemberHungDuringSwapRejoins(t *testing.T) {
 		w.Upkeep()
 		w.Replace(1, 6)
 		w.Down[2].Store(true) // Drive 2 misses only the swap.
-		if err := w.Healer.Parts.Rebuilds.MoveIn(ctx, w.mover(6)); err != nil {
+		if err := w.Healer.Parts.Rebuilds.JoinPartitions(ctx, w.takeOverReplacement(6)); err != nil {
 			t.Fatal(err)
 		}
 		w.Down[2].Store(false)
-		d, _ := w.Shards(2)
-		sick := &upkeeptest.HungInline{Drive: d, Release: make(chan struct{})}
-		w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{2: sick}) })
-		called, _ := w.Healer.Drive(2)
-		if _, err := called.InlineShards(ctx, nil); !errs.Is(err, errs.Timeout) {
-			t.Fatalf("a call to the drive that hangs: %v", err)
+		drive, _ := w.Shards(2)
+		faulty := &upkeeptest.HungInline{Drive: drive, Release: make(chan struct{})}
+		w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{2: faulty}) })
+		bounded, _ := w.Healer.Drive(2)
+		if _, err := bounded.InlineShards(ctx, nil); !errs.Is(err, errs.Timeout) {
+			t.Fatalf("a call to the hung drive returned %v, want a timeout", err)
 		}
 		_ = w.Healer.Upkeep(ctx) // Errors are expected because drive 2 hangs.
-		if serves, all := w.installed(2); serves == all {
-			t.Fatal("the member that hung serves the new epochs: nobody told it")
+		if installed, total := w.countInstalledEpochs(2); installed == total {
+			t.Fatal("test setup: the hung member already has the new epochs installed")
 		}
-		close(sick.Release)
+		close(faulty.Release)
 		if err := w.Healer.Wait(ctx); err != nil {
 			t.Fatal(err)
 		}
-		w.Rewire(func(c *upkeep.Config) { c.Drives = w })
+		w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 		w.Heal()
 		w.Upkeep()
-		if serves, all := w.installed(2); serves != all {
-			t.Fatalf("it answers again, and serves %d of %d partitions", serves, all)
+		if installed, total := w.countInstalledEpochs(2); installed != total {
+			t.Fatalf("the member that responds again has the current epoch in %d of %d partitions, want all", installed, total)
 		}
 		w.Rebuilt()
 		for range 2 {
 			w.Heal()
 			w.Upkeep()
 		}
-		if n := w.Repairs(); n != 0 {
-			t.Errorf("%d repair rows are left", n)
+		if count := w.Repairs(); count != 0 {
+			t.Errorf("%d repair rows remain, want 0", count)
 		}
 		w.EqualDigests()
 		w.Same(want)
@@ -124,7 +124,7 @@ func TestTombstonesAreDroppedAfterASwapThatCopiedEverything(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	// Disable orphan collection, because its consensus round would rewrite the tombstone.
-	w.Rewire(func(c *upkeep.Config) { c.OrphanEvery = -1 })
+	w.Rewire(func(config *upkeep.Config) { config.OrphanEvery = -1 })
 	w.Put("k", 100)
 	w.Put("stays", 100)
 	w.Heal()
@@ -132,7 +132,7 @@ func TestTombstonesAreDroppedAfterASwapThatCopiedEverything(t *testing.T) {
 	w.Settle()
 	w.Replace(1, 6)
 	w.Down[2].Store(true)
-	if err := w.Healer.Parts.Rebuilds.MoveIn(context.Background(), w.mover(6)); err != nil {
+	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), w.takeOverReplacement(6)); err != nil {
 		t.Fatal(err)
 	}
 	w.Down[2].Store(false)
@@ -144,30 +144,30 @@ func TestTombstonesAreDroppedAfterASwapThatCopiedEverything(t *testing.T) {
 		w.Clock.Pass(time.Hour)
 		w.Upkeep()
 	}
-	if n := w.Heads(); n != 4 {
-		t.Errorf("%d heads are left, not one on each of 4 drives: %+v", n, w.Healer.Progress())
+	if count := w.Heads(); count != 4 {
+		t.Errorf("%d object rows remain, want one on each of 4 drives; progress: %+v", count, w.Healer.Progress())
 	}
 	w.Whole("stays")
 }
 
-// installed returns the number of partitions for which drive num has the current epoch installed,
-// and the total number of the drive's partitions.
-func (w *world) installed(num uint16) (serves, all int) {
+// countInstalledEpochs returns the number of partitions for which a drive has the current epoch
+// installed, and the total number of the drive's partitions.
+func (w *world) countInstalledEpochs(driveNum uint16) (installed, total int) {
 	w.T.Helper()
-	l := w.Control.Layout()
-	partitions := l.PartitionsOf(num)
-	d, ok := w.Shards(num)
+	layout := w.Control.Layout()
+	partitions := layout.PartitionsOf(driveNum)
+	drive, ok := w.Shards(driveNum)
 	if !ok {
-		w.T.Fatalf("drive %d is away", num)
+		w.T.Fatalf("drive %d is offline", driveNum)
 	}
-	epochs, err := d.Installed(context.Background(), partitions)
+	epochs, err := drive.Installed(context.Background(), partitions)
 	if err != nil {
 		w.T.Fatal(err)
 	}
-	for i, p := range partitions {
-		if epochs[i] == l.Group(p).Epoch {
-			serves++
+	for i, partition := range partitions {
+		if epochs[i] == layout.Group(partition).Epoch {
+			installed++
 		}
 	}
-	return serves, len(partitions)
+	return installed, len(partitions)
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// mover is the job that executes the moves of a plan. Only the jobs goroutine uses it, except for
+// planRun is the job that executes the moves of a plan. Only the jobs goroutine uses it, except for
 // the fields guarded by Moves.mu. It has three phases:
 //
 //   - Membership: the destination drives become partition members in batches, with
@@ -40,25 +40,25 @@ import (
 // Progress is stored on the local drives and on some destination drives, so that any process can
 // resume the job. A walk covers the moves that were published when it started. Later moves are
 // covered by the next walk.
-type mover struct {
+type planRun struct {
 	Plan MovePlan
 	Term uint64 // 0 until this process has taken over the plan
-	// again is true if this process must take over the plan again to get a higher term. Unfinished
-	// or failed moves can be retried only under a higher term.
-	again  bool
-	fails  int             // consecutive attempts that left partitions blocked
-	tried  time.Time       // the last attempt that included the blocked partitions
-	Size   int             // partitions in the next batch
-	whole  int             // batch size if all rows are copied while partitions are blocked
-	kept   map[uint16]bool // destination drives on which the state was stored
-	State  moverState
-	Loaded bool
-	meter  work.Meter
-	job    health.Job // guarded by Moves.mu
+	// needsNewTerm is true if this process must take over the plan again to get a higher term.
+	// Unfinished or failed moves can be retried only under a higher term.
+	needsNewTerm    bool
+	blockedAttempts int             // consecutive attempts that left partitions blocked
+	lastAttempt     time.Time       // the last attempt that included the blocked partitions
+	Size            int             // partitions in the next batch
+	fullCopyBatch   int             // batch size if all rows are copied while partitions are blocked
+	savedOn         map[uint16]bool // destination drives on which the state was stored
+	State           moveProgress
+	Loaded          bool
+	meter           work.Meter
+	job             health.Job // guarded by Moves.mu
 }
 
-// moverState is the progress of the move job, stored on the drives.
-type moverState struct {
+// moveProgress is the progress of the move job, stored on the drives.
+type moveProgress struct {
 	Serial uint64
 	Plan   uint64
 	// Round is the hash of the moves that the current walk covers, or 0 if there is no walk. The
@@ -71,12 +71,12 @@ type moverState struct {
 	Pause, Longest time.Duration // total and longest time that partitions were blocked
 }
 
-func newMover(plan MovePlan) *mover {
-	return &mover{
-		Plan: plan,
-		Size: firstBatch,
-		kept: make(map[uint16]bool),
-		job:  health.Job{Kind: health.KindMove, State: health.JobRunning, Phase: health.PhaseMembership, Begun: time.Unix(0, plan.Begun)},
+func newPlanRun(plan MovePlan) *planRun {
+	return &planRun{
+		Plan:    plan,
+		Size:    initialBatchSize,
+		savedOn: make(map[uint16]bool),
+		job:     health.Job{Kind: health.KindMove, State: health.JobRunning, Phase: health.PhaseMembership, Begun: time.Unix(0, plan.Begun)},
 	}
 }
 
@@ -84,7 +84,7 @@ func newMover(plan MovePlan) *mover {
 // it.
 type Moves struct {
 	*work.Env
-	lists     *heal.Lists
+	workLists *heal.Lists
 	repairs   *heal.Repairs
 	filler    *Filler
 	rebuilds  *Rebuilds // replacements of lost drives have priority
@@ -96,468 +96,479 @@ type Moves struct {
 	Batch     int                     // maximum partitions per membership change
 	Soon      atomic.Bool             // retry partitions that are in backoff
 
-	mu    sync.Mutex // guards the mover field, and the job status that it points to
-	mover *mover
+	mu      sync.Mutex // guards the current field, and the job status that it points to
+	current *planRun
 }
 
 const (
 	// These constants control the batch size, which is the number of partitions that are blocked
-	// together. Each plan starts with a size of firstBatch, and moveBatch is the maximum. The size
-	// grows if a batch was blocked for less than shortPause, and shrinks if it was blocked for more
-	// than longPause.
+	// together. Each plan starts with a size of initialBatchSize, and maxBatchSize is the maximum.
+	// The size grows if a batch was blocked for less than shortPause, and shrinks if it was blocked
+	// for more than longPause.
 	//
-	// If a batch transferred at most fewRows rows, its size was not the cause of any delay. The
-	// size then grows unless the batch was blocked for more than longPause, and does not shrink
-	// below firstBatch.
+	// If a batch transferred at most smallTransferRows rows, its size was not the cause of any
+	// delay. The size then grows unless the batch was blocked for more than longPause, and does not
+	// shrink below initialBatchSize.
 	//
 	// If all rows must be copied while the partitions are blocked, a batch is limited to about
-	// wholeRows rows.
-	moveBatch  = 128
-	firstBatch = 16
-	fewRows    = 256
-	wholeRows  = 1024
-	shortPause = time.Second
-	longPause  = 3 * time.Second
-	// begunEvery is how often a walk is interrupted to retry blocked partitions. Once more than
-	// soonTries attempts have failed, the interval doubles with each failure. It doubles at most
-	// maxRests times, to 4 minutes.
-	begunEvery = 30 * time.Second
-	maxRests   = 3
+	// maxFullCopyRows rows.
+	maxBatchSize      = 128
+	initialBatchSize  = 16
+	smallTransferRows = 256
+	maxFullCopyRows   = 1024
+	shortPause        = time.Second
+	longPause         = 3 * time.Second
+	// blockedRetryInterval is how often a walk is interrupted to retry blocked partitions. Once
+	// more than maxImmediateRetries attempts have failed, the interval doubles with each failure.
+	// It doubles at most maxBackoffDoublings times, to 4 minutes.
+	blockedRetryInterval = 30 * time.Second
+	maxBackoffDoublings  = 3
 	// firstSwapTimeout is how long a membership change keeps partitions blocked while it waits for
 	// a slow drive that it needs. The timeout doubles with each consecutive attempt, up to
 	// CallTimeout.
 	firstSwapTimeout = 2 * time.Second
-	// keepers is the maximum number of destination drives that store the progress, in addition to
-	// the local drives.
-	keepers = 3
+	// maxProgressDrives is the maximum number of destination drives that store the progress, in
+	// addition to the local drives.
+	maxProgressDrives = 3
 )
 
 // NewMoves returns a Moves. If plans is nil, there are never any moves.
-func NewMoves(r *Rebuilds, plans MoveControl) *Moves {
-	f := r.filler
-	return &Moves{Env: r.Env, lists: f.lists, repairs: f.repairs, filler: f, rebuilds: r, doubts: r.doubts, deletions: r.deletions, Plans: plans,
-		Mover: r.Mover, Fences: r.Fences, Batch: moveBatch}
+func NewMoves(rebuilds *Rebuilds, plans MoveControl) *Moves {
+	filler := rebuilds.filler
+	return &Moves{Env: rebuilds.Env, workLists: filler.workLists, repairs: filler.repairs, filler: filler,
+		rebuilds: rebuilds, doubts: rebuilds.doubts, deletions: rebuilds.deletions, Plans: plans,
+		Mover: rebuilds.Mover, Fences: rebuilds.Fences, Batch: maxBatchSize}
 }
 
 // Open reports whether any process is executing a plan or still has shards to move.
-func (h *Moves) Open() bool {
-	if h.Plans == nil {
+func (m *Moves) Open() bool {
+	if m.Plans == nil {
 		return false
 	}
-	if _, ok := h.Plans.Plan(); ok {
+	if _, ok := m.Plans.Plan(); ok {
 		return true
 	}
-	return len(h.Layout().Moving()) > 0
+	return len(m.Layout().Moving()) > 0
 }
 
-// Work advances the plan that is in progress. If begunOnly is set, it only finishes the membership
-// changes that are blocking partitions.
-func (h *Moves) Work(ctx context.Context, begunOnly bool) error {
-	if h.Plans == nil {
+// Work advances the plan that is in progress. If startedOnly is set, it only finishes the
+// membership changes that are blocking partitions.
+func (m *Moves) Work(ctx context.Context, startedOnly bool) error {
+	if m.Plans == nil {
 		return nil
 	}
-	plan, ok := h.Plans.Plan()
-	m := h.mover
-	if m != nil && (!ok || m.Plan.ID != plan.ID) {
-		h.endMover(ctx, m)
-		m = nil
+	plan, ok := m.Plans.Plan()
+	run := m.current
+	if run != nil && (!ok || run.Plan.ID != plan.ID) {
+		m.finishRun(ctx, run)
+		run = nil
 	}
-	if ok && plan.Elsewhere && m != nil {
-		h.Logger.Info("another node has taken over the layout plan", "plan", plan.ID)
-		h.mu.Lock()
-		h.mover = nil // the progress remains on the drives
-		h.mu.Unlock()
+	if ok && plan.Elsewhere && run != nil {
+		m.Logger.Info("another node has taken over the layout plan", "plan", plan.ID)
+		m.mu.Lock()
+		m.current = nil // the progress remains on the drives
+		m.mu.Unlock()
 	}
 	if !ok || plan.Elsewhere {
 		return nil
 	}
-	if m == nil {
-		m = newMover(plan)
-		h.mu.Lock()
-		h.mover = m
-		h.mu.Unlock()
+	if run == nil {
+		run = newPlanRun(plan)
+		m.mu.Lock()
+		m.current = run
+		m.mu.Unlock()
 	}
-	m.Plan = plan
-	if h.Soon.Swap(false) {
-		m.tried = time.Time{} // a drive may have returned
+	run.Plan = plan
+	if m.Soon.Swap(false) {
+		run.lastAttempt = time.Time{} // a drive may have returned
 	}
-	if begunOnly && (!m.blocksPartitions() || m.rests(h.Now())) {
+	if startedOnly && (!run.blocksPartitions() || run.inBackoff(m.Now())) {
 		return nil
 	}
-	h.NewPass()
-	err := h.advancePlan(ctx, m, begunOnly)
+	m.NewPass()
+	err := m.advancePlan(ctx, run, startedOnly)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if err != nil {
 		if errs.Is(err, errs.Stale) {
-			m.Term = 0 // another process took over the plan; check again
+			run.Term = 0 // another process took over the plan; check again
 		}
-		h.Logger.Info("the layout plan is blocked; will retry", "plan", plan.ID, "err", err)
-		h.updateStatus(m, func(j *health.Job) { j.State, j.LastErr = health.JobWaiting, err.Error() })
+		m.Logger.Info("the layout plan is blocked; will retry", "plan", plan.ID, "err", err)
+		m.updateStatus(run, func(job *health.Job) { job.State, job.LastErr = health.JobWaiting, err.Error() })
 	}
 	return nil
 }
 
 // advancePlan advances a plan as far as possible.
-func (h *Moves) advancePlan(ctx context.Context, m *mover, begunOnly bool) error {
+func (m *Moves) advancePlan(ctx context.Context, run *planRun, startedOnly bool) error {
 	const op = "rebalance.move"
-	if err := h.loadMover(ctx, m); err != nil {
+	if err := m.loadProgress(ctx, run); err != nil {
 		return errs.Wrap(op, err)
 	}
-	if m.Term == 0 || m.again {
-		term, err := h.Plans.TakeOverPlan(ctx, m.Plan.ID)
+	if run.Term == 0 || run.needsNewTerm {
+		term, err := m.Plans.TakeOverPlan(ctx, run.Plan.ID)
 		if err != nil {
 			return errs.Wrap(op, err)
 		}
-		m.Term, m.again = term, false
+		run.Term, run.needsNewTerm = term, false
 	}
-	h.updateStatus(m, func(j *health.Job) { j.State, j.Phase, j.LastErr = health.JobRunning, health.PhaseMembership, "" })
-	waits := h.moveMembers(ctx, m, begunOnly)
+	m.updateStatus(run, func(job *health.Job) {
+		job.State, job.Phase, job.LastErr = health.JobRunning, health.PhaseMembership, ""
+	})
+	blockedErr := m.changeMembers(ctx, run, startedOnly)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if m.fails > 0 && m.fails <= soonTries {
-		h.AskJobs.Kick() // partitions are blocked
-		return errs.Wrap(op, waits)
+	if run.blockedAttempts > 0 && run.blockedAttempts <= maxImmediateRetries {
+		m.AskJobs.Kick() // partitions are blocked
+		return errs.Wrap(op, blockedErr)
 	}
-	if begunOnly || errs.Is(waits, errs.Stale) {
-		return errs.Wrap(op, waits)
+	if startedOnly || errs.Is(blockedErr, errs.Stale) {
+		return errs.Wrap(op, blockedErr)
 	}
-	if h.Paused() {
-		h.updateStatus(m, func(j *health.Job) { j.State = health.JobPaused })
+	if m.Paused() {
+		m.updateStatus(run, func(job *health.Job) { job.State = health.JobPaused })
 		return nil
 	}
-	if err := h.moveShards(ctx, m); err != nil {
-		return errs.Wrap(op, errors.Join(waits, err))
+	if err := m.moveShards(ctx, run); err != nil {
+		return errs.Wrap(op, errors.Join(blockedErr, err))
 	}
-	plan, ok := h.Plans.Plan()
-	if !ok || plan.ID != m.Plan.ID {
-		h.endMover(ctx, m)
+	plan, ok := m.Plans.Plan()
+	if !ok || plan.ID != run.Plan.ID {
+		m.finishRun(ctx, run)
 		return nil
 	}
-	m.Plan = plan
+	run.Plan = plan
 	switch {
-	case waits != nil:
-		return errs.Wrap(op, waits)
+	case blockedErr != nil:
+		return errs.Wrap(op, blockedErr)
 	case len(plan.Moves) > 0:
-		h.AskJobs.Kick() // continue with each partition's next move
+		m.AskJobs.Kick() // continue with each partition's next move
 		return nil
 	}
-	lost := plan.Lost != nil && slices.ContainsFunc(plan.Leaving, plan.Lost)
-	for _, num := range plan.Leaving {
-		if !plan.lost(num) && h.Losses().HoldsAnyShards() { // Moves copy only referenced shards.
-			waits = errs.E(op, errs.Busy, "a drained drive might have shards that are kept after a data loss; see `ostraka admin lost release`")
+	removesLostDrive := plan.Lost != nil && slices.ContainsFunc(plan.Leaving, plan.Lost)
+	for _, driveNum := range plan.Leaving {
+		if !plan.isLost(driveNum) && m.Losses().HoldsAnyShards() { // Moves copy only referenced shards.
+			blockedErr = errs.E(op, errs.Busy, "a drained drive might have shards that are kept after a data loss; see `ostraka admin lost release`")
 			continue
 		}
-		if err := h.Plans.ReleaseDrive(ctx, plan.ID, m.Term, num); err != nil {
+		if err := m.Plans.ReleaseDrive(ctx, plan.ID, run.Term, driveNum); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
-	if plan, ok := h.Plans.Plan(); !ok || plan.ID != m.Plan.ID {
-		h.endMover(ctx, m)
-		if lost {
-			h.doubts.StartCheck() // verify the data that was rebuilt without the lost drives
+	if plan, ok := m.Plans.Plan(); !ok || plan.ID != run.Plan.ID {
+		m.finishRun(ctx, run)
+		if removesLostDrive {
+			m.doubts.StartCheck() // verify the data that was rebuilt without the lost drives
 		}
 	}
-	return waits
+	return blockedErr
 }
 
-// endMover records the end of a plan and deletes its saved progress.
-func (h *Moves) endMover(ctx context.Context, m *mover) {
-	h.updateStatus(m, func(j *health.Job) { j.State, j.Ended = health.JobDone, h.Now() })
-	h.mu.Lock()
-	h.mover = nil
-	h.EndJob(m.job)
-	h.mu.Unlock()
-	if m.Loaded {
-		h.Logger.Info("finished the moves of a layout plan", "plan", m.Plan.ID, "shards", m.State.Shards, "bytes", m.State.Bytes,
-			"swaps", m.State.Swaps, "longest_pause", m.State.Longest)
+// finishRun records the end of a plan and deletes its saved progress.
+func (m *Moves) finishRun(ctx context.Context, run *planRun) {
+	m.updateStatus(run, func(job *health.Job) { job.State, job.Ended = health.JobDone, m.Now() })
+	m.mu.Lock()
+	m.current = nil
+	m.EndJob(run.job)
+	m.mu.Unlock()
+	if run.Loaded {
+		m.Logger.Info("finished the moves of a layout plan", "plan", run.Plan.ID, "shards", run.State.Shards,
+			"bytes", run.State.Bytes,
+			"swaps", run.State.Swaps, "longest_pause", run.State.Longest)
 	}
-	drives := h.Local()
-	for num := range m.kept {
-		if d, ok := h.Drive(num); ok {
-			drives = append(drives, d)
+	drives := m.Local()
+	for driveNum := range run.savedOn {
+		if drive, ok := m.Drive(driveNum); ok {
+			drives = append(drives, drive)
 		}
 	}
-	for _, d := range drives {
-		if err := d.SetJob(ctx, work.JobMove, nil); err != nil {
-			h.Logger.Debug("failed to delete the saved progress of a layout plan", "drive", d.Num(), "err", err)
+	for _, drive := range drives {
+		if err := drive.SetJob(ctx, work.JobMove, nil); err != nil {
+			m.Logger.Debug("failed to delete the saved progress of a layout plan", "drive", drive.Num(), "err", err)
 		}
 	}
-	h.AskUpkeep.Kick() // source drives can now delete moved shards
+	m.AskUpkeep.Kick() // source drives can now delete moved shards
 }
 
 // updateStatus updates the job's status.
-func (h *Moves) updateStatus(m *mover, f func(*health.Job)) {
-	s := &m.State
-	m.meter.Mark(h.Now(), s.Done, s.Bytes)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	j := &m.job
-	j.Done, j.Total, j.Shards, j.Bytes, j.Bad, j.Repaired = s.Done, max(s.Total, s.Done), s.Shards, s.Bytes, s.Bad, s.Repaired
-	j.Swaps, j.Pause, j.LongestPause = s.Swaps, s.Pause, s.Longest
-	j.Moves, j.MovesDone = m.Plan.Total, m.Plan.Done
-	f(j)
-	j.Remaining = 0
-	if j.State == health.JobRunning {
-		m.meter.Fill(j, s.TotalBytes)
+func (m *Moves) updateStatus(run *planRun, update func(*health.Job)) {
+	state := &run.State
+	run.meter.Mark(m.Now(), state.Done, state.Bytes)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	job := &run.job
+	job.Done, job.Total, job.Shards, job.Bytes, job.Bad, job.Repaired = state.Done, max(state.Total, state.Done),
+		state.Shards, state.Bytes, state.Bad, state.Repaired
+	job.Swaps, job.Pause, job.LongestPause = state.Swaps, state.Pause, state.Longest
+	job.Moves, job.MovesDone = run.Plan.Total, run.Plan.Done
+	update(job)
+	job.Remaining = 0
+	if job.State == health.JobRunning {
+		run.meter.Fill(job, state.TotalBytes)
 	} else {
-		j.RegistersPerSecond, j.BytesPerSecond = 0, 0
-		m.meter = work.Meter{}
+		job.RegistersPerSecond, job.BytesPerSecond = 0, 0
+		run.meter = work.Meter{}
 	}
 }
 
-// loadMover loads the saved progress, which another process may have written.
-func (h *Moves) loadMover(ctx context.Context, m *mover) error {
-	if m.Loaded {
+// loadProgress loads the saved progress, which another process may have written.
+func (m *Moves) loadProgress(ctx context.Context, run *planRun) error {
+	if run.Loaded {
 		return nil
 	}
-	drives := h.Local()
-	for _, num := range destinationsOf(publishedOf(m.Plan.Moves, allLayouts)) {
-		if d, ok := h.Drive(num); ok && !slices.ContainsFunc(drives, func(o node.Drive) bool { return o.Num() == num }) {
-			drives = append(drives, d)
+	drives := m.Local()
+	for _, driveNum := range destinationsOf(publishedMoves(run.Plan.Moves, allLayouts)) {
+		if drive, ok := m.Drive(driveNum); ok &&
+			!slices.ContainsFunc(drives, func(other node.Drive) bool { return other.Num() == driveNum }) {
+			drives = append(drives, drive)
 		}
 	}
-	n := 0
-	var fails []error
-	var best moverState
-	for _, d := range drives {
-		var s moverState
-		if err := h.Load(ctx, d, work.JobMove, &s); err != nil {
-			fails = append(fails, err)
+	loadedCopies := 0
+	var failures []error
+	var best moveProgress
+	for _, drive := range drives {
+		var state moveProgress
+		if err := m.Load(ctx, drive, work.JobMove, &state); err != nil {
+			failures = append(failures, err)
 			continue
 		}
-		if n++; s.Plan == m.Plan.ID {
-			serial := max(s.Serial, best.Serial)
-			if best.Plan == 0 || best.behind(&s, m.Plan.Moves) {
-				best = s
+		if loadedCopies++; state.Plan == run.Plan.ID {
+			serial := max(state.Serial, best.Serial)
+			if best.Plan == 0 || best.isBehind(&state, run.Plan.Moves) {
+				best = state
 			}
 			best.Serial = serial
 		}
 	}
-	if n == 0 {
-		return errors.Join(append(fails, errs.E("rebalance.move", errs.Unavailable, "no drive is online"))...)
+	if loadedCopies == 0 {
+		return errors.Join(append(failures, errs.E("rebalance.move", errs.Unavailable, "no drive is online"))...)
 	}
-	best.Plan = m.Plan.ID
-	m.State, m.Loaded = best, true
+	best.Plan = run.Plan.ID
+	run.State, run.Loaded = best, true
 	return nil
 }
 
-// behind reports whether o has progressed further than s. Two processes may both have executed the
-// plan, and the progress of either is valid.
-func (s *moverState) behind(o *moverState, list []placement.PlannedMove) bool {
-	valid := func(s *moverState) bool { return s.Round != 0 && roundOf(publishedOf(list, s.Upto)) == s.Round }
-	a, b := s.After.Address(), o.After.Address()
+// isBehind reports whether other has progressed further than s. Two processes may both have
+// executed the plan, and the progress of either is valid.
+func (s *moveProgress) isBehind(other *moveProgress, moves []placement.PlannedMove) bool {
+	valid := func(s *moveProgress) bool { return s.Round != 0 && hashMoves(publishedMoves(moves, s.Upto)) == s.Round }
+	cursor, otherCursor := s.After.Address(), other.After.Address()
 	switch {
-	case !valid(s) || !valid(o):
-		return !valid(s) && (valid(o) || s.Serial < o.Serial)
-	case s.Upto != o.Upto:
-		return s.Upto < o.Upto
-	case s.Walked || o.Walked:
+	case !valid(s) || !valid(other):
+		return !valid(s) && (valid(other) || s.Serial < other.Serial)
+	case s.Upto != other.Upto:
+		return s.Upto < other.Upto
+	case s.Walked || other.Walked:
 		return !s.Walked
-	case a == nil || b == nil:
-		return b != nil
+	case cursor == nil || otherCursor == nil:
+		return otherCursor != nil
 	}
-	return sweep.Compare(a, b) < 0
+	return sweep.Compare(cursor, otherCursor) < 0
 }
 
 // destinationsOf returns the destination drives of the moves, sorted.
-func destinationsOf(list []placement.Move) (nums []uint16) {
-	for _, x := range list {
-		nums = append(nums, x.To)
+func destinationsOf(moves []placement.Move) (driveNums []uint16) {
+	for _, move := range moves {
+		driveNums = append(driveNums, move.To)
 	}
-	slices.Sort(nums)
-	return slices.Compact(nums)
+	slices.Sort(driveNums)
+	return slices.Compact(driveNums)
 }
 
 // progressDrives returns the drives that store the progress of the move job.
-func (h *Moves) progressDrives(m *mover) []node.Drive {
-	drives := h.Local()
-	n := 0
-	for _, num := range destinationsOf(m.State.Moves) {
-		if d, ok := h.Drive(num); ok && n < keepers && !slices.ContainsFunc(drives, func(o node.Drive) bool { return o.Num() == num }) {
-			drives = append(drives, d)
-			m.kept[num] = true
-			n++
+func (m *Moves) progressDrives(run *planRun) []node.Drive {
+	drives := m.Local()
+	added := 0
+	for _, driveNum := range destinationsOf(run.State.Moves) {
+		if drive, ok := m.Drive(driveNum); ok && added < maxProgressDrives &&
+			!slices.ContainsFunc(drives, func(other node.Drive) bool { return other.Num() == driveNum }) {
+			drives = append(drives, drive)
+			run.savedOn[driveNum] = true
+			added++
 		}
 	}
 	return drives
 }
 
-// saveMover stores the progress. It succeeds if at least one drive stores it.
-func (h *Moves) saveMover(ctx context.Context, m *mover) error {
-	m.State.Serial++
-	drives := h.progressDrives(m)
-	fails := make([]error, len(drives))
+// saveProgress stores the progress. It succeeds if at least one drive stores it.
+func (m *Moves) saveProgress(ctx context.Context, run *planRun) error {
+	run.State.Serial++
+	drives := m.progressDrives(run)
+	failures := make([]error, len(drives))
 	indexes := make([]int, len(drives))
 	for i := range indexes {
 		indexes[i] = i
 	}
-	work.Each(max(len(drives), 1), indexes, func(i int) { fails[i] = work.Save(ctx, drives[i], work.JobMove, &m.State) })
-	if !slices.Contains(fails, nil) {
-		return errors.Join(append(fails, errs.E("rebalance.move", errs.Unavailable, "failed to save the plan's progress: no drive could store it"))...)
+	work.Each(max(len(drives), 1), indexes, func(i int) { failures[i] = work.Save(ctx, drives[i], work.JobMove, &run.State) })
+	if !slices.Contains(failures, nil) {
+		return errors.Join(append(failures,
+			errs.E("rebalance.move", errs.Unavailable, "failed to save the plan's progress: no drive could store it"))...)
 	}
 	return nil
 }
 
 // moveShards copies the shards of the moves whose membership change is published, and then
 // completes those moves.
-func (h *Moves) moveShards(ctx context.Context, m *mover) error {
+func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 	const op = "rebalance.moveShards"
-	if err := h.beginRound(ctx, m); err != nil || len(m.State.Moves) == 0 {
+	if err := m.startWalk(ctx, run); err != nil || len(run.State.Moves) == 0 {
 		return err
 	}
-	f := &filling{state: &m.State.fillState, drives: make(map[uint16]node.Drive), show: func() { h.updateStatus(m, func(*health.Job) {}) },
-		save: func(ctx context.Context) error { return h.saveMover(ctx, m) }}
-	type place struct {
+	fill := &fillJob{state: &run.State.fillState, destinations: make(map[uint16]node.Drive),
+		publishProgress: func() { m.updateStatus(run, func(*health.Job) {}) },
+		save:            func(ctx context.Context) error { return m.saveProgress(ctx, run) }}
+	type slot struct {
 		partition uint32
 		position  int
 	}
-	places, slicesIn := make(map[place]bool), make(map[uint16]bool)
-	l := h.Layout()
-	for _, x := range m.State.Moves {
-		to, ok := h.Drive(x.To)
+	slots, movedSlices := make(map[slot]bool), make(map[uint16]bool)
+	layout := m.Layout()
+	for _, move := range run.State.Moves {
+		dest, ok := m.Drive(move.To)
 		if !ok {
-			return errs.E(op, errs.Unavailable, fmt.Sprintf("destination drive %d is not in service", x.To))
+			return errs.E(op, errs.Unavailable, fmt.Sprintf("destination drive %d is not in service", move.To))
 		}
-		f.drives[x.To] = to
-		places[place{x.Partition, x.Position}] = true
-		for s := range uint16(placement.Slices) {
-			if first, n := sweep.PartitionsIn(l, s); first <= x.Partition && x.Partition < first+n {
-				slicesIn[s] = true
+		fill.destinations[move.To] = dest
+		slots[slot{move.Partition, move.Position}] = true
+		for slice := range uint16(placement.Slices) {
+			if first, count := sweep.PartitionsIn(layout, slice); first <= move.Partition && move.Partition < first+count {
+				movedSlices[slice] = true
 			}
 		}
 	}
-	f.want = func(g placement.Group, pos int) bool { return places[place{g.Partition, pos}] }
+	fill.selectsMember = func(group placement.Group, pos int) bool { return slots[slot{group.Partition, pos}] }
 	// Remove the source drives' rows before their shards, because a drive does not delete released
 	// data that its rows still reference. Offline drives are retried below.
-	if err := h.removeSourceRows(ctx, l, m, false); err != nil {
+	if err := m.removeSourceRows(ctx, layout, run, false); err != nil {
 		return err
 	}
-	for !m.State.Walked {
-		h.updateStatus(m, func(j *health.Job) { j.State, j.Phase = health.JobRunning, health.PhaseShards })
-		if h.Paused() {
-			h.updateStatus(m, func(j *health.Job) { j.State = health.JobPaused })
+	for !run.State.Walked {
+		m.updateStatus(run, func(job *health.Job) { job.State, job.Phase = health.JobRunning, health.PhaseShards })
+		if m.Paused() {
+			m.updateStatus(run, func(job *health.Job) { job.State = health.JobPaused })
 			return errs.E(op, errs.Busy, "healing is paused")
 		}
-		if h.rebuilds.joinPending() {
-			h.AskJobs.Kick() // the replacement of a lost drive must join first
+		if m.rebuilds.joinPending() {
+			m.AskJobs.Kick() // the replacement of a lost drive must join first
 			return errs.E(op, errs.Busy, "a drive is being replaced")
 		}
-		if m.blocksPartitions() && work.Passed(h.Now(), m.tried, m.rest()) {
-			h.AskJobs.Kick()
+		if run.blocksPartitions() && work.Passed(m.Now(), run.lastAttempt, run.backoff()) {
+			m.AskJobs.Kick()
 			return errs.E(op, errs.Busy, "some partitions are blocked until they finish switching to new drives")
 		}
-		if err := h.filler.fillPage(ctx, f); err != nil {
+		if err := m.filler.fillPage(ctx, fill); err != nil {
 			return err
 		}
 	}
-	h.updateStatus(m, func(j *health.Job) { j.State, j.Phase = health.JobRunning, health.PhaseVerify })
-	if err := h.filler.reconcile(ctx, f, func(s uint16) bool { return slicesIn[s] }); err != nil {
+	m.updateStatus(run, func(job *health.Job) { job.State, job.Phase = health.JobRunning, health.PhaseVerify })
+	if err := m.filler.reconcile(ctx, fill, func(slice uint16) bool { return movedSlices[slice] }); err != nil {
 		return err
 	}
-	if err := h.removeSourceRows(ctx, h.Layout(), m, true); err != nil {
+	if err := m.removeSourceRows(ctx, m.Layout(), run, true); err != nil {
 		return err
 	}
-	if err := h.checkSourceDrives(ctx, m, f); err != nil {
+	if err := m.checkSourceDrives(ctx, run, fill); err != nil {
 		return err
 	}
-	if plan, ok := h.Plans.Plan(); !ok || plan.ID != m.Plan.ID || roundOf(publishedOf(plan.Moves, m.State.Upto)) != m.State.Round {
+	if plan, ok := m.Plans.Plan(); !ok || plan.ID != run.Plan.ID ||
+		hashMoves(publishedMoves(plan.Moves, run.State.Upto)) != run.State.Round {
 		return errs.E(op, errs.Stale, "the layout plan changed while its shard moves were being processed")
 	}
-	if err := h.Plans.MovesDone(ctx, m.Plan.ID, m.Term, m.State.Moves); err != nil {
+	if err := m.Plans.MovesDone(ctx, run.Plan.ID, run.Term, run.State.Moves); err != nil {
 		return err
 	}
-	m.Plan.Done += len(m.State.Moves)
-	m.State.Round, m.State.Upto = 0, 0
-	return h.saveMover(ctx, m)
+	run.Plan.Done += len(run.State.Moves)
+	run.State.Round, run.State.Upto = 0, 0
+	return m.saveProgress(ctx, run)
 }
 
 // blocksPartitions reports whether the plan has started moves that block their partitions.
-func (m *mover) blocksPartitions() bool {
-	return slices.ContainsFunc(m.Plan.Moves, func(x placement.PlannedMove) bool { return x.State == placement.MoveBegun })
+func (r *planRun) blocksPartitions() bool {
+	return slices.ContainsFunc(r.Plan.Moves, func(move placement.PlannedMove) bool { return move.State == placement.MoveBegun })
 }
 
 // PartitionsBlocked reports whether partitions are blocked by moves that this process should retry
 // now. Other jobs call it to decide whether to yield, because the plan may be assigned to this
 // process while those jobs are running.
-func (h *Moves) PartitionsBlocked() bool {
-	if h.Plans == nil {
+func (m *Moves) PartitionsBlocked() bool {
+	if m.Plans == nil {
 		return false
 	}
-	plan, ok := h.Plans.Plan()
-	if !ok || plan.Elsewhere || !(&mover{Plan: plan}).blocksPartitions() {
+	plan, ok := m.Plans.Plan()
+	if !ok || plan.Elsewhere || !(&planRun{Plan: plan}).blocksPartitions() {
 		return false
 	}
-	m := h.mover
-	return m == nil || m.Plan.ID != plan.ID || work.Passed(h.Now(), m.tried, m.rest())
+	run := m.current
+	return run == nil || run.Plan.ID != plan.ID || work.Passed(m.Now(), run.lastAttempt, run.backoff())
 }
 
 // allLayouts is greater than every layout number.
 const allLayouts = ^uint64(0)
 
-// publishedOf returns the moves that are published and are waiting for their shards. It includes
+// publishedMoves returns the moves that are published and are waiting for their shards. It includes
 // only moves published in layouts up to the given layout number.
-func publishedOf(list []placement.PlannedMove, upto uint64) (out []placement.Move) {
-	for _, x := range list {
-		if x.State == placement.MovePublished && x.At <= upto {
-			out = append(out, x.Move)
+func publishedMoves(moves []placement.PlannedMove, maxLayout uint64) (published []placement.Move) {
+	for _, move := range moves {
+		if move.State == placement.MovePublished && move.At <= maxLayout {
+			published = append(published, move.Move)
 		}
 	}
-	return out
+	return published
 }
 
-// roundOf returns a hash of a list of moves, or 0 if it is empty.
-func roundOf(list []placement.Move) uint64 {
-	if len(list) == 0 {
+// hashMoves returns a hash of a list of moves, or 0 if it is empty.
+func hashMoves(moves []placement.Move) uint64 {
+	if len(moves) == 0 {
 		return 0
 	}
-	var b []byte
-	for _, x := range list {
-		b = binary.BigEndian.AppendUint32(b, x.Partition)
-		b = binary.BigEndian.AppendUint32(b, uint32(x.Position))
-		b = binary.BigEndian.AppendUint16(b, x.From)
-		b = binary.BigEndian.AppendUint16(b, x.To)
+	var encoded []byte
+	for _, move := range moves {
+		encoded = binary.BigEndian.AppendUint32(encoded, move.Partition)
+		encoded = binary.BigEndian.AppendUint32(encoded, uint32(move.Position))
+		encoded = binary.BigEndian.AppendUint16(encoded, move.From)
+		encoded = binary.BigEndian.AppendUint16(encoded, move.To)
 	}
-	return max(xxh3.Hash(b), 1)
+	return max(xxh3.Hash(encoded), 1)
 }
 
-// beginRound starts a walk, unless one for the same moves is in progress.
-func (h *Moves) beginRound(ctx context.Context, m *mover) error {
-	plan, ok := h.Plans.Plan()
-	if !ok || plan.ID != m.Plan.ID {
+// startWalk starts a walk, unless one for the same moves is in progress.
+func (m *Moves) startWalk(ctx context.Context, run *planRun) error {
+	plan, ok := m.Plans.Plan()
+	if !ok || plan.ID != run.Plan.ID {
 		return errs.E("rebalance.moveShards", errs.Stale, "the plan has finished")
 	}
-	m.Plan = plan
-	s := &m.State
-	if s.Moves = publishedOf(plan.Moves, s.Upto); s.Round != 0 && roundOf(s.Moves) == s.Round {
+	run.Plan = plan
+	state := &run.State
+	if state.Moves = publishedMoves(plan.Moves, state.Upto); state.Round != 0 && hashMoves(state.Moves) == state.Round {
 		return nil
 	}
-	s.Moves = publishedOf(plan.Moves, allLayouts)
-	var upto uint64
-	for _, x := range plan.Moves {
-		if x.State == placement.MovePublished {
-			upto = max(upto, x.At)
+	state.Moves = publishedMoves(plan.Moves, allLayouts)
+	var maxLayout uint64
+	for _, move := range plan.Moves {
+		if move.State == placement.MovePublished {
+			maxLayout = max(maxLayout, move.At)
 		}
 	}
-	s.Round, s.Upto = roundOf(s.Moves), upto
-	s.After, s.Walked, s.Behind, s.Done, s.Total, s.TotalBytes = nil, onlyJoined(s.Moves), nil, 0, 0, 0
-	here, _ := h.Members(h.Layout())
-	for _, d := range here {
-		if shards, _, err := d.ShardUsage(ctx); err == nil {
-			s.Total = max(s.Total, shards) // the best estimate of the number of registers
+	state.Round, state.Upto = hashMoves(state.Moves), maxLayout
+	state.After, state.Walked, state.Behind, state.Done, state.Total, state.TotalBytes = nil, onlyWidening(state.Moves),
+		nil, 0, 0, 0
+	online, _ := m.Members(m.Layout())
+	for _, drive := range online {
+		if shards, _, err := drive.ShardUsage(ctx); err == nil {
+			state.Total = max(state.Total, shards) // the best estimate of the number of registers
 		}
 	}
-	return h.saveMover(ctx, m)
+	return m.saveProgress(ctx, run)
 }
 
 // Running returns the status of the move job, if there is one.
-func (h *Moves) Running() (j health.Job, ok bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.mover == nil {
-		return j, false
+func (m *Moves) Running() (job health.Job, ok bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.current == nil {
+		return job, false
 	}
-	return h.mover.job, true
+	return m.current.job, true
 }

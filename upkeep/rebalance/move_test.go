@@ -25,166 +25,171 @@ import (
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
-// plans is a fake MoveControl.
-type plans struct {
-	w         *world
-	mu        sync.Mutex // guards the fields below
-	plan      *rebalance.MovePlan
-	term      uint64
-	last      uint64
-	elsewhere bool
-	// fail, if set, can make the named call fail before it has any effect.
-	fail func(call string) error
+// fakeMoveControl is a fake MoveControl.
+type fakeMoveControl struct {
+	w             *world
+	mu            sync.Mutex // guards the fields below
+	plan          *rebalance.MovePlan
+	term          uint64
+	lastID        uint64
+	runsElsewhere bool
+	// failHook, if set, can make the named call fail before it has any effect.
+	failHook func(call string) error
 }
 
-func (p *plans) Plan() (rebalance.MovePlan, bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.plan == nil {
+func (control *fakeMoveControl) Plan() (rebalance.MovePlan, bool) {
+	control.mu.Lock()
+	defer control.mu.Unlock()
+	if control.plan == nil {
 		return rebalance.MovePlan{}, false
 	}
-	c := *p.plan
-	c.Moves, c.Leaving = slices.Clone(c.Moves), slices.Clone(c.Leaving)
-	c.Lost, c.Elsewhere = p.w.Replaces.IsRetired, p.elsewhere
-	return c, true
+	plan := *control.plan
+	plan.Moves, plan.Leaving = slices.Clone(plan.Moves), slices.Clone(plan.Leaving)
+	plan.Lost, plan.Elsewhere = control.w.Replaces.IsRetired, control.runsElsewhere
+	return plan, true
 }
 
-// open starts a plan with the given moves and the drives that are to leave the layout.
-func (p *plans) open(list []placement.Move, leaving ...uint16) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.last += 1000 // Keep plan IDs distinct from replacement IDs.
-	p.plan = &rebalance.MovePlan{MovePlan: cluster.MovePlan{ID: p.last, Begun: p.w.Clock.Now().UnixNano(), Total: len(list), Leaving: leaving}}
-	for _, m := range list {
-		p.plan.Moves = append(p.plan.Moves, placement.PlannedMove{Move: m})
+// startPlan starts a plan with the given moves and the drives that are to leave the layout.
+func (control *fakeMoveControl) startPlan(moves []placement.Move, leaving ...uint16) {
+	control.mu.Lock()
+	defer control.mu.Unlock()
+	control.lastID += 1000 // Keep plan IDs distinct from replacement IDs.
+	control.plan = &rebalance.MovePlan{MovePlan: cluster.MovePlan{ID: control.lastID,
+		Begun: control.w.Clock.Now().UnixNano(), Total: len(moves), Leaving: leaving}}
+	for _, move := range moves {
+		control.plan.Moves = append(control.plan.Moves, placement.PlannedMove{Move: move})
 	}
 }
 
-// step implements the control plane call with the given name. It runs f if id and term match the
-// open plan.
-func (p *plans) step(call string, id, term uint64, f func() error) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.fail != nil {
-		if err := p.fail(call); err != nil {
+// handleCall implements the control plane call with the given name. It runs apply if id and term
+// match the open plan.
+func (control *fakeMoveControl) handleCall(call string, id, term uint64, apply func() error) error {
+	control.mu.Lock()
+	defer control.mu.Unlock()
+	if control.failHook != nil {
+		if err := control.failHook(call); err != nil {
 			return err
 		}
 	}
 	switch {
-	case p.plan == nil || p.plan.ID != id:
+	case control.plan == nil || control.plan.ID != id:
 		return errs.E("test", errs.NotFound, "no such plan")
-	case term != p.term:
+	case term != control.term:
 		return errs.E("test", errs.Stale, "taken over")
 	}
-	err := f()
-	if len(p.plan.Moves) == 0 && len(p.plan.Leaving) == 0 {
-		p.plan = nil
+	err := apply()
+	if len(control.plan.Moves) == 0 && len(control.plan.Leaving) == 0 {
+		control.plan = nil
 	}
 	return err
 }
 
-func (p *plans) TakeOverPlan(_ context.Context, id uint64) (uint64, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.term++
-	return p.term, nil
+func (control *fakeMoveControl) TakeOverPlan(_ context.Context, id uint64) (uint64, error) {
+	control.mu.Lock()
+	defer control.mu.Unlock()
+	control.term++
+	return control.term, nil
 }
 
-func (p *plans) at(m placement.Move) *placement.PlannedMove {
-	i := slices.IndexFunc(p.plan.Moves, func(x placement.PlannedMove) bool { return x.Move == m })
+func (control *fakeMoveControl) findMove(move placement.Move) *placement.PlannedMove {
+	i := slices.IndexFunc(control.plan.Moves, func(planned placement.PlannedMove) bool { return planned.Move == move })
 	if i < 0 {
 		return nil
 	}
-	return &p.plan.Moves[i]
+	return &control.plan.Moves[i]
 }
 
-func (p *plans) BeginMoves(_ context.Context, id, term uint64, list []placement.Move) error {
-	return p.step("begin", id, term, func() error {
-		for _, m := range list {
-			if x := p.at(m); x.State == placement.MovePlanned {
-				x.State = placement.MoveBegun
+func (control *fakeMoveControl) BeginMoves(_ context.Context, id, term uint64, moves []placement.Move) error {
+	return control.handleCall("begin", id, term, func() error {
+		for _, move := range moves {
+			if planned := control.findMove(move); planned.State == placement.MovePlanned {
+				planned.State = placement.MoveBegun
 			}
 		}
 		return nil
 	})
 }
 
-func (p *plans) PublishMoves(_ context.Context, id, term uint64, list []placement.Move, spreads []int, _ []metadata.Fence) error {
-	return p.step("publish", id, term, func() error {
-		var todo []placement.Move
-		var fs []int
-		for i, m := range list {
-			switch x := p.at(m); {
-			case x.State == placement.MovePlanned:
-				return errs.E("test", errs.Invalid, "a move was not begun")
-			case x.State == placement.MoveBegun && p.succeeds(m):
-				if err := p.succeed(m); err != nil {
+func (control *fakeMoveControl) PublishMoves(
+	_ context.Context, id, term uint64, moves []placement.Move, spreads []int, _ []metadata.Fence,
+) error {
+	return control.handleCall("publish", id, term, func() error {
+		var toPublish []placement.Move
+		var moveSpreads []int
+		for i, move := range moves {
+			switch planned := control.findMove(move); {
+			case planned.State == placement.MovePlanned:
+				return errs.E("test", errs.Invalid, "a move was published before it had started")
+			case planned.State == placement.MoveBegun && control.assignsSuccessor(move):
+				if err := control.applySuccessor(move); err != nil {
 					return err
 				}
-			case x.State == placement.MoveBegun:
-				todo, fs = append(todo, m), append(fs, spreads[i])
+			case planned.State == placement.MoveBegun:
+				toPublish, moveSpreads = append(toPublish, move), append(moveSpreads, spreads[i])
 			}
 		}
-		if len(todo) == 0 {
+		if len(toPublish) == 0 {
 			return nil
 		}
-		return p.w.Relayout(func(l *placement.Layout) (*placement.Layout, error) {
-			n, err := l.Move(todo, fs)
-			for _, m := range todo {
+		return control.w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) {
+			next, err := layout.Move(toPublish, moveSpreads)
+			for _, move := range toPublish {
 				if err == nil {
-					x := p.at(m)
-					x.State, x.At = placement.MovePublished, n.Number()
+					planned := control.findMove(move)
+					planned.State, planned.At = placement.MovePublished, next.Number()
 				}
 			}
-			return n, err
+			return next, err
 		})
 	})
 }
 
-func (p *plans) MovesDone(_ context.Context, id, term uint64, list []placement.Move) error {
-	return p.step("done", id, term, func() error {
-		p.plan.Moves = slices.DeleteFunc(p.plan.Moves, func(x placement.PlannedMove) bool { return slices.Contains(list, x.Move) })
-		p.plan.Done += len(list)
-		return p.w.Relayout(func(l *placement.Layout) (*placement.Layout, error) { return l.Moved(list), nil })
+func (control *fakeMoveControl) MovesDone(_ context.Context, id, term uint64, moves []placement.Move) error {
+	return control.handleCall("done", id, term, func() error {
+		control.plan.Moves = slices.DeleteFunc(control.plan.Moves,
+			func(move placement.PlannedMove) bool { return slices.Contains(moves, move.Move) })
+		control.plan.Done += len(moves)
+		return control.w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) { return layout.Moved(moves), nil })
 	})
 }
 
-func (p *plans) ReleaseDrive(_ context.Context, id, term uint64, num uint16) error {
-	return p.step("release", id, term, func() error {
-		p.plan.Leaving = slices.DeleteFunc(p.plan.Leaving, func(n uint16) bool { return n == num })
-		return p.w.Relayout(func(l *placement.Layout) (*placement.Layout, error) { return l.Without(num) })
+func (control *fakeMoveControl) ReleaseDrive(_ context.Context, id, term uint64, driveNum uint16) error {
+	return control.handleCall("release", id, term, func() error {
+		control.plan.Leaving = slices.DeleteFunc(control.plan.Leaving, func(leaving uint16) bool { return leaving == driveNum })
+		return control.w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) { return layout.Without(driveNum) })
 	})
 }
 
-// planned installs a fake MoveControl in the world and returns it. Runners that are created later
-// use it too.
-func (w *world) planned() *plans {
-	p := &plans{w: w}
-	w.Rewire(func(c *upkeep.Config) { c.Moves = p })
-	return p
+// installFakeMoveControl installs a fake MoveControl in the world and returns it. Runners that are
+// created later use it too.
+func (w *world) installFakeMoveControl() *fakeMoveControl {
+	control := &fakeMoveControl{w: w}
+	w.Rewire(func(config *upkeep.Config) { config.Moves = control })
+	return control
 }
 
-// drain returns moves that distribute all positions of a drive over the others.
-func (w *world) drain(num uint16) (list []placement.Move) {
-	l := w.Control.Layout()
-	for i, p := range l.PartitionsOf(num) {
-		g := l.Group(p)
+// drainMoves returns moves that distribute all positions of a drive over the others.
+func (w *world) drainMoves(driveNum uint16) (moves []placement.Move) {
+	layout := w.Control.Layout()
+	for i, partition := range layout.PartitionsOf(driveNum) {
+		group := layout.Group(partition)
 		var free []uint16
-		for _, d := range l.Drives() {
-			if g.Position(d.Num) < 0 {
-				free = append(free, d.Num)
+		for _, member := range layout.Drives() {
+			if group.Position(member.Num) < 0 {
+				free = append(free, member.Num)
 			}
 		}
-		list = append(list, placement.Move{Partition: p, Position: g.Position(num), From: num, To: free[i%len(free)]})
+		moves = append(moves, placement.Move{Partition: partition, Position: group.Position(driveNum), From: driveNum,
+			To: free[i%len(free)]})
 	}
-	return list
+	return moves
 }
 
-// moved runs the jobs until the plan has finished and no displaced shard remains.
-func (w *world) moved(p *plans) {
+// runPlanToCompletion runs the jobs until the plan has finished and no displaced shard remains.
+func (w *world) runPlanToCompletion(control *fakeMoveControl) {
 	w.T.Helper()
 	for range 30 {
-		if _, ok := p.Plan(); !ok {
+		if _, ok := control.Plan(); !ok {
 			for range 3 {
 				w.Clock.Pass(2 * time.Minute)
 				w.Upkeep()
@@ -197,110 +202,111 @@ func (w *world) moved(p *plans) {
 			w.T.Fatal(err)
 		}
 	}
-	plan, _ := p.Plan()
-	w.T.Fatalf("the moves do not end: %+v\n%+v", plan.Moves, w.Healer.Status())
+	plan, _ := control.Plan()
+	w.T.Fatalf("the plan did not finish; remaining moves: %+v\nstatus: %+v", plan.Moves, w.Healer.Status())
 }
 
-// displaced runs orphan collection and returns the shards that are on the wrong drive. It excludes
-// shards on a drive's garbage list, which the drive deletes itself.
-func (w *world) displaced() (list []string) {
+// displacedShards runs orphan collection and returns the shards that are on the wrong drive. It
+// excludes shards on a drive's garbage list, which the drive deletes itself.
+func (w *world) displacedShards() (displaced []string) {
 	w.T.Helper()
 	for range 3 {
 		w.Clock.Pass(25 * time.Hour)
 		w.Upkeep()
 	}
-	l := w.Control.Layout()
+	layout := w.Control.Layout()
 	for num := range w.Down {
-		d, ok := w.Set.Shards(uint16(num))
-		if _, there := l.Drive(uint16(num)); !ok || !there {
+		drive, ok := w.Set.Shards(uint16(num))
+		if _, inLayout := layout.Drive(uint16(num)); !ok || !inLayout {
 			continue
 		}
-		rows, err := d.ShardRows(context.Background(), erasure.DataID{}, 0, 10000)
+		rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 10000)
 		if err != nil {
 			w.T.Fatal(err)
 		}
-		garbage, err := d.Garbage(context.Background(), w.Clock.Now().Add(time.Hour), 10000)
+		garbage, err := drive.Garbage(context.Background(), w.Clock.Now().Add(time.Hour), 10000)
 		if err != nil {
 			w.T.Fatal(err)
 		}
 		listed := make(map[erasure.DataID]bool)
-		for _, g := range garbage {
-			listed[g.Dead.Data.ID] = true
+		for _, garbageRow := range garbage {
+			listed[garbageRow.Dead.Data.ID] = true
 		}
 		for i := range rows {
-			if !listed[rows[i].ID.Data] && rebalance.Displaced(l, uint16(num), &rows[i]) {
-				list = append(list, fmt.Sprintf("drive %d: %v", num, rows[i].ID))
+			if !listed[rows[i].ID.Data] && rebalance.IsDisplaced(layout, uint16(num), &rows[i]) {
+				displaced = append(displaced, fmt.Sprintf("drive %d: %v", num, rows[i].ID))
 			}
 		}
 	}
-	return list
+	return displaced
 }
 
-// enough fails the test unless every object is readable whichever single drive is offline.
-func (w *world) enough(want map[string][]byte) {
+// assertReadableWithAnyDriveOffline fails the test unless every object is readable whichever single
+// drive is offline.
+func (w *world) assertReadableWithAnyDriveOffline(want map[string][]byte) {
 	w.T.Helper()
 	for num := range w.Down {
 		if _, ok := w.Set.Shards(uint16(num)); !ok {
 			continue
 		}
 		w.Down[num].Store(true)
-		for key, body := range want {
-			w.Reads(key, body)
+		for key, content := range want {
+			w.Reads(key, content)
 		}
 		w.Down[num].Store(false)
 	}
 }
 
-func TestADrainedDriveIsEmptyAndLeaves(t *testing.T) {
+func TestDrainedDriveIsEmptiedAndRemoved(t *testing.T) {
 	t.Parallel()
 	w := newWorldOf(t, object.Enabled, 6)
 	want := w.Fill(24)
 	w.Delete("key-007")
 	delete(want, "key-007")
 	w.Heal()
-	p := w.planned()
-	p.open(w.drain(2), 2)
-	w.moved(p)
-	l := w.Control.Layout()
-	if _, ok := l.Drive(2); ok || len(l.Moving()) > 0 {
-		t.Fatalf("drive 2 is still in the layout, or shards are moving: %v", l.Moving())
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(2), 2)
+	w.runPlanToCompletion(control)
+	layout := w.Control.Layout()
+	if _, ok := layout.Drive(2); ok || len(layout.Moving()) > 0 {
+		t.Fatalf("drive 2 is still in the layout, or shards are moving: %v", layout.Moving())
 	}
-	j := w.Healer.Status().Jobs
-	i := slices.IndexFunc(j, func(j health.Job) bool { return j.Kind == health.KindMove })
-	if i < 0 || j[i].State != health.JobDone || j[i].Shards == 0 || j[i].Swaps == 0 || j[i].Bad != 0 {
-		t.Errorf("the job: %+v", j)
+	jobs := w.Healer.Status().Jobs
+	i := slices.IndexFunc(jobs, func(job health.Job) bool { return job.Kind == health.KindMove })
+	if i < 0 || jobs[i].State != health.JobDone || jobs[i].Shards == 0 || jobs[i].Swaps == 0 || jobs[i].Bad != 0 {
+		t.Errorf("the jobs are %+v, want a finished move job with copied shards and no failures", jobs)
 	} else {
-		t.Logf("%d changes of members", j[i].Swaps)
+		t.Logf("%d membership changes", jobs[i].Swaps)
 	}
 	w.Heal()
 	w.EqualDigests()
 	w.Same(want)
-	w.enough(want)
-	if list := w.displaced(); len(list) > 0 {
-		t.Errorf("shards lie where they do not belong: %v", list)
+	w.assertReadableWithAnyDriveOffline(want)
+	if displaced := w.displacedShards(); len(displaced) > 0 {
+		t.Errorf("these shards remain on drives that no longer own them: %v", displaced)
 	}
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 	w.Healer.StartCheck()
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("after the moves: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Errorf("after the moves, the status is %+v, want healthy", status)
 	}
 }
 
 // One plan moves positions off a drive, and a second plan moves them back. Between the plans,
 // objects are overwritten and deleted, and their tombstones are dropped. No old data may reappear.
-func TestMovesThereAndBackLeaveNothing(t *testing.T) {
+func TestMovingPartitionsBackResurrectsNoData(t *testing.T) {
 	t.Parallel()
 	w := newWorldOf(t, object.Unversioned, 5)
 	want := w.Fill(24)
 	w.Heal()
-	p := w.planned()
-	there := w.drain(1)
-	p.open(there)
-	w.moved(p)
-	if list := w.displaced(); len(list) > 0 {
-		t.Errorf("drive 1 let not go of %v", list)
+	control := w.installFakeMoveControl()
+	outbound := w.drainMoves(1)
+	control.startPlan(outbound)
+	w.runPlanToCompletion(control)
+	if displaced := w.displacedShards(); len(displaced) > 0 {
+		t.Errorf("drained drive 1 did not delete these shards: %v", displaced)
 	}
 	for i := range 24 {
 		key := fmt.Sprintf("key-%03d", i)
@@ -319,30 +325,31 @@ func TestMovesThereAndBackLeaveNothing(t *testing.T) {
 		w.Heal()
 		w.Upkeep()
 	}
-	var back []placement.Move
-	for _, m := range there {
-		back = append(back, placement.Move{Partition: m.Partition, Position: m.Position, From: m.To, To: m.From})
+	var inbound []placement.Move
+	for _, move := range outbound {
+		inbound = append(inbound, placement.Move{Partition: move.Partition, Position: move.Position, From: move.To,
+			To: move.From})
 	}
-	p.open(back)
-	w.moved(p)
+	control.startPlan(inbound)
+	w.runPlanToCompletion(control)
 	for range 3 {
 		w.Heal()
 		w.Upkeep()
 	}
 	w.EqualDigests()
 	w.Same(want)
-	w.enough(want)
+	w.assertReadableWithAnyDriveOffline(want)
 	for i := range 24 {
 		key := fmt.Sprintf("key-%03d", i)
 		if _, ok := want[key]; ok {
 			continue
 		}
 		if _, err := w.Store.Get(context.Background(), "bkt", key, object.GetOptions{}); !errs.Is(err, errs.NotFound) {
-			t.Errorf("%s, which was deleted: %v", key, err)
+			t.Errorf("reading the deleted object %s returned %v, want NotFound", key, err)
 		}
 	}
-	if list := w.displaced(); len(list) > 0 {
-		t.Errorf("shards lie where they do not belong: %v", list)
+	if displaced := w.displacedShards(); len(displaced) > 0 {
+		t.Errorf("these shards remain on drives that no longer own them: %v", displaced)
 	}
 }
 
@@ -353,32 +360,32 @@ func TestReadersFallBackToSourceDrive(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 5)
 	want := w.Fill(20)
 	w.Heal()
-	p := w.planned()
-	p.open(w.drain(1))
-	m := p.mover()
-	if err := w.Healer.Parts.Moves.MoveMembers(context.Background(), m, false); err != nil {
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1))
+	run := control.takeOver()
+	if err := w.Healer.Parts.Moves.ChangeMembers(context.Background(), run, false); err != nil {
 		t.Fatal(err)
 	}
 	if len(w.Control.Layout().Moving()) == 0 {
-		t.Fatal("nothing is moving")
+		t.Fatal("test setup: no shards are moving")
 	}
-	w.enough(want)
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows for shards that are on their way", n)
+	w.assertReadableWithAnyDriveOffline(want)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("reads queued %d repair rows for shards that are being moved, want 0", count)
 	}
 	// Overwrite every object. The old shards on the source drive must be deleted too.
 	for key := range want {
 		want[key] = w.Put(key, len(want[key])+1)
 	}
-	w.moved(p)
+	w.runPlanToCompletion(control)
 	for range 4 {
 		w.Heal()
 		w.Upkeep()
 	}
 	w.EqualDigests()
 	w.Same(want)
-	if list := w.displaced(); len(list) > 0 {
-		t.Errorf("shards lie where they do not belong: %v", list)
+	if displaced := w.displacedShards(); len(displaced) > 0 {
+		t.Errorf("these shards remain on drives that no longer own them: %v", displaced)
 	}
 }
 
@@ -389,21 +396,21 @@ func TestLostSourceDriveIsRebuiltFromOthers(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 5)
 	want := w.Fill(20)
 	w.Heal()
-	p := w.planned()
-	list := w.drain(1)
-	p.open(list[:len(list)/2+1])
-	m := p.mover()
-	if err := w.Healer.Parts.Moves.MoveMembers(context.Background(), m, false); err != nil {
+	control := w.installFakeMoveControl()
+	moves := w.drainMoves(1)
+	control.startPlan(moves[:len(moves)/2+1])
+	run := control.takeOver()
+	if err := w.Healer.Parts.Moves.ChangeMembers(context.Background(), run, false); err != nil {
 		t.Fatal(err)
 	}
 	w.Replace(1, 9)
 	w.Rebuilt()
-	w.moved(p)
+	w.runPlanToCompletion(control)
 	w.Heal()
 	w.Heal()
 	w.EqualDigests()
 	w.Same(want)
-	w.enough(want)
+	w.assertReadableWithAnyDriveOffline(want)
 }
 
 // A control plane call fails in each phase of a move in turn, and a new mover must resume the plan.
@@ -415,30 +422,30 @@ func TestMoverResumesAfterFailureInAnyPhase(t *testing.T) {
 			w := newWorldOf(t, object.Unversioned, 5)
 			want := w.Fill(10)
 			w.Heal()
-			p := w.planned()
+			control := w.installFakeMoveControl()
 			w.Healer.Parts.Moves.Batch = 2
-			n := 0
-			p.fail = func(c string) error {
-				if c != call {
+			calls := 0
+			control.failHook = func(name string) error {
+				if name != call {
 					return nil
 				}
-				if n++; n%2 == 1 && n < 6 {
+				if calls++; calls%2 == 1 && calls < 6 {
 					return errs.E("test", errs.Unavailable, "no leader")
 				}
 				return nil
 			}
-			p.open(w.drain(1), 1)
+			control.startPlan(w.drainMoves(1), 1)
 			for range 6 {
 				_ = w.Healer.Work(context.Background())
 				if call != "publish" {
 					// After a failed publish, the partitions are blocked and cannot be read.
-					w.enoughOnce(want)
+					w.assertReadable(want)
 				}
 				w.Reborn()
-				w.Rewire(func(c *upkeep.Config) { c.Moves = p })
+				w.Rewire(func(config *upkeep.Config) { config.Moves = control })
 				w.Healer.Parts.Moves.Batch = 2
 			}
-			w.moved(p)
+			w.runPlanToCompletion(control)
 			w.Heal()
 			w.EqualDigests()
 			w.Same(want)
@@ -446,51 +453,51 @@ func TestMoverResumesAfterFailureInAnyPhase(t *testing.T) {
 	}
 }
 
-// enoughOnce fails the test unless all objects are readable with all drives online.
-func (w *world) enoughOnce(want map[string][]byte) {
+// assertReadable fails the test unless all objects are readable with all drives online.
+func (w *world) assertReadable(want map[string][]byte) {
 	w.T.Helper()
-	for key, body := range want {
-		w.Reads(key, body)
+	for key, content := range want {
+		w.Reads(key, content)
 	}
 }
 
-// timed is a Mover that measures the duration of membership changes. It uses the wall clock,
+// timingMover is a Mover that measures the duration of membership changes. It uses the wall clock,
 // because the world's clock does not advance during a call.
-type timed struct {
+type timingMover struct {
 	rebalance.Mover
-	n            int
-	all, longest time.Duration
+	swaps          int
+	total, longest time.Duration
 }
 
-func (m *timed) Swap(ctx context.Context, s metadata.Swap) (metadata.SwapReport, error) {
-	begun := time.Now()
-	r, err := m.Mover.Swap(ctx, s)
-	d := time.Since(begun)
-	m.n++
-	m.all += d
-	m.longest = max(m.longest, d)
-	return r, err
+func (m *timingMover) Swap(ctx context.Context, swap metadata.Swap) (metadata.SwapReport, error) {
+	started := time.Now()
+	report, err := m.Mover.Swap(ctx, swap)
+	elapsed := time.Since(started)
+	m.swaps++
+	m.total += elapsed
+	m.longest = max(m.longest, elapsed)
+	return report, err
 }
 
-// writers returns the number of concurrent writers that load tests use. With -short there is only
-// one, which leaves a CPU for the background work.
-func writers() int {
+// writerCount returns the number of concurrent writers that load tests use. With -short there is
+// only one, which leaves a CPU for the background work.
+func writerCount() int {
 	if testing.Short() {
 		return 1
 	}
 	return 2
 }
 
-// underLoad runs f while other goroutines write objects of the given sizes, read them and list
-// them. It records the final contents in want, runs healing, and returns the number of client
+// runUnderLoad runs work while other goroutines write objects of the given sizes, read them and
+// list them. It records the final contents in want, runs healing, and returns the number of client
 // operations.
-func (w *world) underLoad(sizes []int, want map[string][]byte, f func()) (ops int) {
+func (w *world) runUnderLoad(sizes []int, want map[string][]byte, work func()) (ops int) {
 	w.T.Helper()
 	ctx := context.Background()
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards want and ops
-	for g := range writers() {
+	for writer := range writerCount() {
 		wg.Go(func() {
 			for i := 0; ; i++ {
 				select {
@@ -498,10 +505,10 @@ func (w *world) underLoad(sizes []int, want map[string][]byte, f func()) (ops in
 					return
 				default:
 				}
-				key := fmt.Sprintf("g%d-%03d", g, 7*i%20)
-				body := w.operate(ctx, key, i, sizes)
+				key := fmt.Sprintf("g%d-%03d", writer, 7*i%20)
+				content := w.runClientOperation(ctx, key, i, sizes)
 				mu.Lock()
-				if want[key] = body; body == nil {
+				if want[key] = content; content == nil {
 					delete(want, key)
 				}
 				ops++
@@ -509,7 +516,7 @@ func (w *world) underLoad(sizes []int, want map[string][]byte, f func()) (ops in
 			}
 		})
 	}
-	f()
+	work()
 	close(stop)
 	wg.Wait()
 	for range 4 {
@@ -519,34 +526,35 @@ func (w *world) underLoad(sizes []int, want map[string][]byte, f func()) (ops in
 	return ops
 }
 
-// operate performs the i-th operation on a key: either a delete, or a write, read and listing. It
-// returns the key's new content.
-func (w *world) operate(ctx context.Context, key string, i int, sizes []int) []byte {
+// runClientOperation performs the i-th operation on a key: either a delete, or a write, read and
+// listing. It returns the key's new content.
+func (w *world) runClientOperation(ctx context.Context, key string, i int, sizes []int) []byte {
 	if i%5 == 4 {
 		if _, err := w.Store.Delete(ctx, "bkt", key, object.DeleteOptions{}); err != nil {
-			w.T.Errorf("delete: %v", err)
+			w.T.Errorf("delete failed: %v", err)
 		}
 		return nil
 	}
-	body := bytes.Repeat([]byte{byte(i)}, sizes[i%len(sizes)])
-	if _, err := w.Store.Put(ctx, "bkt", key, bytes.NewReader(body), object.PutOptions{Size: int64(len(body))}); err != nil {
-		w.T.Errorf("put: %v", err)
+	content := bytes.Repeat([]byte{byte(i)}, sizes[i%len(sizes)])
+	if _, err := w.Store.Put(ctx, "bkt", key, bytes.NewReader(content),
+		object.PutOptions{Size: int64(len(content))}); err != nil {
+		w.T.Errorf("put failed: %v", err)
 	}
 	obj, err := w.Store.Get(ctx, "bkt", key, object.GetOptions{})
 	if err != nil {
-		w.T.Errorf("get: %v", err)
-		return body
+		w.T.Errorf("get failed: %v", err)
+		return content
 	}
 	var got bytes.Buffer
-	if _, err := obj.WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), body) {
-		w.T.Errorf("%s: %d bytes, not %d: %v", key, got.Len(), len(body), err)
+	if _, err := obj.WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), content) {
+		w.T.Errorf("object %s has the wrong content: %d bytes, want %d (error: %v)", key, got.Len(), len(content), err)
 	}
 	obj.Close()
 	page, err := w.Store.List(ctx, "bkt", object.ListOptions{Prefix: key, Limit: 2})
 	if err != nil || len(page.Objects) != 1 {
-		w.T.Errorf("list of %s: %d, %v", key, len(page.Objects), err)
+		w.T.Errorf("listing the prefix %s returned %d objects, want 1 (error: %v)", key, len(page.Objects), err)
 	}
-	return body
+	return content
 }
 
 // Writes, reads and listings continue while a drive is drained.
@@ -555,17 +563,18 @@ func TestMovesUnderLoad(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 6)
 	want := w.Fill(20)
 	w.Heal()
-	p := w.planned()
+	control := w.installFakeMoveControl()
 	w.Healer.Parts.Moves.Batch = 2
-	p.open(w.drain(3), 3)
-	clock := &timed{Mover: w.Healer.Config.Mover}
-	w.Rewire(func(c *upkeep.Config) { c.Mover = clock })
-	ops := w.underLoad([]int{10, 3000, 75 << 10}, want, func() { w.moved(p) })
-	t.Logf("%d operations meanwhile; %d changes of members, %v each, %v the longest", ops, clock.n, clock.all/time.Duration(max(clock.n, 1)), clock.longest)
+	control.startPlan(w.drainMoves(3), 3)
+	timer := &timingMover{Mover: w.Healer.Config.Mover}
+	w.Rewire(func(config *upkeep.Config) { config.Mover = timer })
+	ops := w.runUnderLoad([]int{10, 3000, 75 << 10}, want, func() { w.runPlanToCompletion(control) })
+	t.Logf("%d concurrent operations; %d membership changes, taking %v on average and %v at most", ops, timer.swaps,
+		timer.total/time.Duration(max(timer.swaps, 1)), timer.longest)
 	w.EqualDigests()
 	w.Same(want)
 	if _, ok := w.Control.Layout().Drive(3); ok {
-		t.Error("the drive is still in the layout")
+		t.Error("the drained drive is still in the layout")
 	}
 }
 
@@ -587,13 +596,13 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 			w := newWorldOf(t, object.Unversioned, 5)
 			want := w.Fill(12)
 			w.Heal()
-			p := w.planned()
-			p.open(w.drain(1), 1)
+			control := w.installFakeMoveControl()
+			control.startPlan(w.drainMoves(1), 1)
 			w.Vanish(2, "key-006") // Also give healing some work to do.
 			w.Ask(3, "key-006")
 			w.Stop()
 			var mu sync.Mutex // guards left and armed
-			left, armed := rng.Int64N(limit), false
+			opsUntilCrash, armed := rng.Int64N(limit), false
 			faulty := errorfs.Wrap(w.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
 					return nil
@@ -603,7 +612,7 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 				if !armed {
 					return nil
 				}
-				if left--; left < 0 {
+				if opsUntilCrash--; opsUntilCrash < 0 {
 					crashed = true
 					return errorfs.ErrInjected
 				}
@@ -611,7 +620,7 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 			}))
 			w.Crashed = true
 			w.Start(faulty)
-			w.Rewire(func(c *upkeep.Config) { c.Moves = p })
+			w.Rewire(func(config *upkeep.Config) { config.Moves = control })
 			w.Healer.Parts.Moves.Batch = 3
 			mu.Lock()
 			armed = true
@@ -623,24 +632,24 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 				_ = w.Healer.Upkeep(context.Background())
 			}
 			mu.Lock()
-			after := w.FS.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
+			crashedFS := w.FS.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
 			mu.Unlock()
 			w.Stop()
-			w.FS, w.Crashed = after, false
+			w.FS, w.Crashed = crashedFS, false
 			w.Start(w.FS)
-			w.Rewire(func(c *upkeep.Config) { c.Moves = p })
-			w.moved(p)
+			w.Rewire(func(config *upkeep.Config) { config.Moves = control })
+			w.runPlanToCompletion(control)
 			for range 3 {
 				w.Heal()
 			}
 			w.EqualDigests()
 			w.Same(want)
-			if n := w.Repairs(); n != 0 {
-				t.Errorf("%d repair rows are left", n)
+			if count := w.Repairs(); count != 0 {
+				t.Errorf("%d repair rows remain, want 0", count)
 			}
 		})
 		if t.Failed() {
-			t.Fatalf("seed %d, round %d", seed, round)
+			t.Fatalf("failed with seed %d in round %d", seed, round)
 		}
 		if !crashed {
 			limit = max(limit/2, 50)
@@ -650,31 +659,31 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 	}
 }
 
-// late wraps the world's drives and delays the first Accept that references object data until go_
-// is closed.
-type late struct {
+// delayedAccepts wraps the world's drives and delays the first Accept that references object data
+// until release is closed.
+type delayedAccepts struct {
 	*world
 	reached chan *metadata.AcceptRequest
-	go_     chan struct{}
+	release chan struct{}
 	once    sync.Once
 }
 
-type lateDrive struct {
+type delayedAcceptDrive struct {
 	metadata.Replica
-	o *late
+	delay *delayedAccepts
 }
 
-func (o *late) Replica(num uint16) (metadata.Replica, bool) {
-	d, ok := o.World.Replica(num)
-	return lateDrive{d, o}, ok
+func (o *delayedAccepts) Replica(driveNum uint16) (metadata.Replica, bool) {
+	replica, ok := o.World.Replica(driveNum)
+	return delayedAcceptDrive{replica, o}, ok
 }
 
-func (d lateDrive) Accept(ctx context.Context, m *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
-	if m.State.Current != nil && string(m.Address.Key) == "big" {
-		d.o.once.Do(func() { d.o.reached <- m })
-		<-d.o.go_
+func (d delayedAcceptDrive) Accept(ctx context.Context, request *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
+	if request.State.Current != nil && string(request.Address.Key) == "big" {
+		d.delay.once.Do(func() { d.delay.reached <- request })
+		<-d.delay.release
 	}
-	return d.Replica.Accept(ctx, m)
+	return d.Replica.Accept(ctx, request)
 }
 
 // A write pins a shard of a chunk after chunk 0 on a drive. Before the write's Accept arrives, that
@@ -687,74 +696,76 @@ func TestPinnedShardOfInFlightWriteIsNotLeftBehind(t *testing.T) {
 	w.Heal()
 	ctx := context.Background()
 	w.Settle() // No request may be in flight while the replicas are replaced below.
-	o := &late{world: w, reached: make(chan *metadata.AcceptRequest, 1), go_: make(chan struct{})}
-	letGo := sync.OnceFunc(func() { close(o.go_) })
+	delay := &delayedAccepts{world: w, reached: make(chan *metadata.AcceptRequest, 1), release: make(chan struct{})}
+	release := sync.OnceFunc(func() { close(delay.release) })
 	// Release the write even if the test fails, because stopping the world waits for all writes.
-	defer letGo()
-	w.Meta.Replicas = o
+	defer release()
+	w.Meta.Replicas = delay
 	// Give the Runner its own client, like a separate process.
-	other := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now, SettleAfter: 50 * time.Millisecond})
-	w.Rewire(func(c *upkeep.Config) { c.Meta, c.Mover = other, other })
+	runnerClient := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now, SettleAfter: 50 * time.Millisecond})
+	w.Rewire(func(config *upkeep.Config) { config.Meta, config.Mover = runnerClient, runnerClient })
 	// The object has eleven chunks, so some of them are placed in other partitions.
-	body := bytes.Repeat([]byte("pinned "), 100<<10)
+	content := bytes.Repeat([]byte("pinned "), 100<<10)
 	done := make(chan error, 1)
-	go func() { // The goroutine exits when letGo releases the write.
-		_, err := w.Store.Put(ctx, "bkt", "big", bytes.NewReader(body), object.PutOptions{Size: int64(len(body))})
+	go func() { // The goroutine exits once the write is released.
+		_, err := w.Store.Put(ctx, "bkt", "big", bytes.NewReader(content), object.PutOptions{Size: int64(len(content))})
 		done <- err
 	}()
-	m := <-o.reached
-	l := w.Control.Layout()
-	key := l.PartitionOf(1, []byte("big"))
-	var list []placement.Move
-	for i := uint32(1); i < m.State.Current.Data.Chunks(); i++ {
-		g := l.Group(l.ChunkPartition(m.State.Current.Data.ID, i, key))
-		if g.Partition == key || slices.ContainsFunc(list, func(x placement.Move) bool { return x.Partition == g.Partition }) {
+	request := <-delay.reached
+	layout := w.Control.Layout()
+	keyPartition := layout.PartitionOf(1, []byte("big"))
+	var moves []placement.Move
+	for chunkIndex := uint32(1); chunkIndex < request.State.Current.Data.Chunks(); chunkIndex++ {
+		group := layout.Group(layout.ChunkPartition(request.State.Current.Data.ID, chunkIndex, keyPartition))
+		if group.Partition == keyPartition ||
+			slices.ContainsFunc(moves, func(move placement.Move) bool { return move.Partition == group.Partition }) {
 			continue
 		}
-		for _, d := range l.Drives() {
-			if g.Position(d.Num) < 0 {
-				list = append(list, placement.Move{Partition: g.Partition, Position: 1, From: g.Drives[1], To: d.Num})
+		for _, member := range layout.Drives() {
+			if group.Position(member.Num) < 0 {
+				moves = append(moves, placement.Move{Partition: group.Partition, Position: 1, From: group.Drives[1],
+					To: member.Num})
 			}
 		}
 	}
-	if len(list) == 0 {
-		t.Fatal("no chunk lies elsewhere than the key")
+	if len(moves) == 0 {
+		t.Fatal("test setup: no chunk is stored outside the key's partition")
 	}
-	p := w.planned()
-	p.open(list)
+	control := w.installFakeMoveControl()
+	control.startPlan(moves)
 	for range 10 {
-		if _, ok := p.Plan(); !ok {
+		if _, ok := control.Plan(); !ok {
 			break
 		}
 		if err := w.Healer.Work(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if plan, ok := p.Plan(); ok {
-		t.Fatalf("the moves do not end: %+v %+v", plan, w.Healer.Status())
+	if plan, ok := control.Plan(); ok {
+		t.Fatalf("the plan did not finish: %+v\nstatus: %+v", plan, w.Healer.Status())
 	}
-	letGo()
+	release()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
 	w.Settle()
 	w.Meta.Replicas = w
-	in, err := w.Store.Inspect(ctx, "bkt", "big", false)
+	inspection, err := w.Store.Inspect(ctx, "bkt", "big", false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range in.Shards {
-		if s.Status != object.ShardPresent && w.Repairs() == 0 {
-			t.Errorf("shard %+v is missing, and nobody knows", s)
+	for _, shard := range inspection.Shards {
+		if shard.Status != object.ShardPresent && w.Repairs() == 0 {
+			t.Errorf("shard %+v is missing, and no repair is queued", shard)
 		}
 	}
 	for range 3 {
 		w.Heal()
 		w.Upkeep()
 	}
-	w.Reads("big", body)
+	w.Reads("big", content)
 	w.Whole("big")
-	if err := other.Close(ctx); err != nil {
+	if err := runnerClient.Close(ctx); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -21,59 +21,61 @@ import (
 // The mover's saved state must fit in disk.MaxJob bytes even with the maximum number of moves and
 // of failed registers.
 func TestMoverStateFitsSizeLimit(t *testing.T) {
-	var s rebalance.MoverState
-	for p := range uint32(1 << 14) {
-		s.Moves = append(s.Moves, placement.Move{Partition: p, Position: 5, From: 1000, To: 1001})
+	var state rebalance.MoveProgress
+	for partition := range uint32(1 << 14) {
+		state.Moves = append(state.Moves, placement.Move{Partition: partition, Position: 5, From: 1000, To: 1001})
 	}
-	for s.BytesOfBehind() < rebalance.MaxBehind {
-		s.Behind = append(s.Behind, make(sweep.Cursor, 1024))
+	for state.BytesOfBehind() < rebalance.MaxRetryListBytes {
+		state.Behind = append(state.Behind, make(sweep.Cursor, 1024))
 	}
-	s.After = make(sweep.Cursor, 1100)
-	b, err := json.Marshal(&s)
-	if err != nil || len(b) > disk.MaxJob {
-		t.Errorf("%d bytes, %v; a drive keeps %d", len(b), err, disk.MaxJob)
+	state.After = make(sweep.Cursor, 1100)
+	encoded, err := json.Marshal(&state)
+	if err != nil || len(encoded) > disk.MaxJob {
+		t.Errorf("the saved state has %d bytes (error: %v), but a drive stores at most %d", len(encoded), err, disk.MaxJob)
 	}
 }
 
-// only returns a Runner that simulates a process whose only local drive is num.
-func (w *world) only(num uint16) *upkeep.Runner {
-	c := w.Healer.Config
-	c.Local = func() []node.Drive {
-		d, ok := w.Shards(num)
+// runnerWithDrive returns a Runner that simulates a process whose only local drive is driveNum.
+func (w *world) runnerWithDrive(driveNum uint16) *upkeep.Runner {
+	config := w.Healer.Config
+	config.Local = func() []node.Drive {
+		drive, ok := w.Shards(driveNum)
 		if !ok {
 			return nil
 		}
-		return []node.Drive{d}
+		return []node.Drive{drive}
 	}
-	return upkeep.New(c)
+	return upkeep.New(config)
 }
 
-func noLeader() error { return errs.E("test", errs.Unavailable, "no leader") }
+func noLeaderError() error { return errs.E("test", errs.Unavailable, "no leader") }
 
-// refusing returns a hook for plans.fail that fails every call with the given name.
-func refusing(name string) func(string) error {
+// failCallsNamed returns a hook for fakeMoveControl.failHook that fails every call with the given
+// name.
+func failCallsNamed(name string) func(string) error {
 	return func(call string) error {
 		if call == name {
-			return noLeader()
+			return noLeaderError()
 		}
 		return nil
 	}
 }
 
-// mover takes over the open plan and returns a mover for it. The mover is marked as loaded, so it
-// does not read saved state.
-func (p *plans) mover() *rebalance.PlanMover {
-	plan, _ := p.Plan()
-	m := rebalance.NewMover(plan)
-	m.Loaded = true
-	m.Term, _ = p.TakeOverPlan(context.Background(), plan.ID)
-	return m
+// takeOver takes over the open plan and returns a mover for it. The mover is marked as loaded, so
+// it does not read saved state.
+func (control *fakeMoveControl) takeOver() *rebalance.PlanRun {
+	plan, _ := control.Plan()
+	run := rebalance.NewPlanRun(plan)
+	run.Loaded = true
+	run.Term, _ = control.TakeOverPlan(context.Background(), plan.ID)
+	return run
 }
 
-// published returns the moves that have been published but whose shards have not been moved yet.
-func (p *plans) published() []placement.Move {
-	plan, _ := p.Plan()
-	return rebalance.PublishedOf(plan.Moves, rebalance.AllLayouts)
+// publishedMoves returns the moves that have been published but whose shards have not been moved
+// yet.
+func (control *fakeMoveControl) publishedMoves() []placement.Move {
+	plan, _ := control.Plan()
+	return rebalance.PublishedMoves(plan.Moves, rebalance.AllLayouts)
 }
 
 // The process that owns drive 2 has walked all registers when the process that owns drive 6 takes
@@ -83,33 +85,34 @@ func TestAnotherProcessResumesMoves(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 6)
 	want := w.Fill(24)
 	w.Heal()
-	p := w.planned()
-	p.open(w.drain(1), 1)
-	p.fail = refusing("done")
-	all, first, second := w.Healer, w.only(2), w.only(6)
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1), 1)
+	control.failHook = failCallsNamed("done")
+	original, first, second := w.Healer, w.runnerWithDrive(2), w.runnerWithDrive(6)
 	ctx := context.Background()
 	if err := first.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
-	was := first.Parts.Moves.Current().State
-	if !was.Walked || was.Round == 0 {
-		t.Fatalf("the first mover was to walk all registers: %+v", was)
+	before := first.Parts.Moves.Current().State
+	if !before.Walked || before.Round == 0 {
+		t.Fatalf("test setup: the first mover did not walk all registers: %+v", before)
 	}
-	plan, _ := p.Plan()
-	m := rebalance.NewMover(plan)
-	if err := second.Parts.Moves.LoadMover(ctx, m); err != nil {
+	plan, _ := control.Plan()
+	run := rebalance.NewPlanRun(plan)
+	if err := second.Parts.Moves.LoadProgress(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	if err := second.Parts.Moves.BeginRound(ctx, m); err != nil {
+	if err := second.Parts.Moves.StartWalk(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	if s := m.State; !s.Walked || s.Round != was.Round || s.Serial < was.Serial || len(s.Moves) != len(was.Moves) {
-		t.Errorf("the second mover begins with %+v, want what the first had: %+v", s, was)
+	if state := run.State; !state.Walked || state.Round != before.Round || state.Serial < before.Serial ||
+		len(state.Moves) != len(before.Moves) {
+		t.Errorf("the second mover starts with the state %+v, want the first mover's state %+v", state, before)
 	}
-	p.fail = nil
+	control.failHook = nil
 	w.Healer = second
-	w.moved(p)
-	w.Healer = all
+	w.runPlanToCompletion(control)
+	w.Healer = original
 	w.Same(want)
 }
 
@@ -120,31 +123,31 @@ func TestSupersededMoverKeepsSavedProgress(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 5)
 	want := w.Fill(12)
 	w.Heal()
-	p := w.planned()
-	p.open(w.drain(1), 1)
-	p.fail = refusing("done")
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1), 1)
+	control.failHook = failCallsNamed("done")
 	ctx := context.Background()
 	if err := w.Healer.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
-	was := w.Healer.Parts.Moves.Current().State
-	p.elsewhere = true
+	before := w.Healer.Parts.Moves.Current().State
+	control.runsElsewhere = true
 	if err := w.Healer.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if w.Healer.Parts.Moves.Current() != nil || len(w.Healer.Ended()) > 0 {
-		t.Errorf("it is still the mover, or a job has ended: %+v", w.Healer.Ended())
+		t.Errorf("the superseded process is still the mover, or reports a finished job: %+v", w.Healer.Ended())
 	}
 	if !w.Healer.PlanOpen() {
-		t.Error("no plan is open, while another process makes it")
+		t.Error("PlanOpen() = false while another process executes the plan")
 	}
-	p.elsewhere, p.fail = false, nil
-	plan, _ := p.Plan()
-	m := rebalance.NewMover(plan)
-	if err := w.Healer.Parts.Moves.LoadMover(ctx, m); err != nil || m.State.Round != was.Round || !m.State.Walked {
-		t.Errorf("the mover begins with %+v, want %+v: %v", m.State, was, err)
+	control.runsElsewhere, control.failHook = false, nil
+	plan, _ := control.Plan()
+	run := rebalance.NewPlanRun(plan)
+	if err := w.Healer.Parts.Moves.LoadProgress(ctx, run); err != nil || run.State.Round != before.Round || !run.State.Walked {
+		t.Errorf("the resumed mover starts with the state %+v, want %+v (error: %v)", run.State, before, err)
 	}
-	w.moved(p)
+	w.runPlanToCompletion(control)
 	w.Same(want)
 }
 
@@ -155,42 +158,43 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 5)
 	w.Fill(12)
 	w.Heal()
-	p := w.planned()
-	list := w.drain(1)
-	p.open(list)
+	control := w.installFakeMoveControl()
+	moves := w.drainMoves(1)
+	control.startPlan(moves)
 	ctx := context.Background()
-	m := p.mover()
-	members := func() {
-		m.Plan, _ = p.Plan()
-		m.Term, _ = p.TakeOverPlan(ctx, m.Plan.ID)
-		_ = w.Healer.Parts.Moves.MoveMembers(ctx, m, false)
+	run := control.takeOver()
+	changeMembers := func() {
+		run.Plan, _ = control.Plan()
+		run.Term, _ = control.TakeOverPlan(ctx, run.Plan.ID)
+		_ = w.Healer.Parts.Moves.ChangeMembers(ctx, run, false)
 	}
 	w.Healer.Parts.Moves.Batch = 1
-	p.fail = func(call string) error {
-		if call == "publish" && 2*len(rebalance.PublishedOf(p.plan.Moves, rebalance.AllLayouts)) >= len(list) {
-			return noLeader()
+	control.failHook = func(call string) error {
+		if call == "publish" && 2*len(rebalance.PublishedMoves(control.plan.Moves, rebalance.AllLayouts)) >= len(moves) {
+			return noLeaderError()
 		}
 		return nil
 	}
-	members()
-	if err := w.Healer.Parts.Moves.BeginRound(ctx, m); err != nil {
+	changeMembers()
+	if err := w.Healer.Parts.Moves.StartWalk(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	round, first := m.State.Round, len(m.State.Moves)
-	if first == 0 || first != len(p.published()) {
-		t.Fatalf("the walk is for %d moves, of %d that are published", first, len(p.published()))
+	round, coveredMoves := run.State.Round, len(run.State.Moves)
+	if coveredMoves == 0 || coveredMoves != len(control.publishedMoves()) {
+		t.Fatalf("the walk covers %d moves, want all %d published moves", coveredMoves, len(control.publishedMoves()))
 	}
-	m.State.Walked = true
-	p.fail = nil
-	members()
-	if n := len(p.published()); n <= first {
-		t.Fatalf("%d moves are published, as before", n)
+	run.State.Walked = true
+	control.failHook = nil
+	changeMembers()
+	if count := len(control.publishedMoves()); count <= coveredMoves {
+		t.Fatalf("test setup: still only %d moves are published", count)
 	}
-	if err := w.Healer.Parts.Moves.BeginRound(ctx, m); err != nil {
+	if err := w.Healer.Parts.Moves.StartWalk(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	if m.State.Round != round || len(m.State.Moves) != first || !m.State.Walked {
-		t.Errorf("the walk for %d moves was begun anew, for %d", first, len(m.State.Moves))
+	if run.State.Round != round || len(run.State.Moves) != coveredMoves || !run.State.Walked {
+		t.Errorf("the walk for %d moves restarted with %d moves, want it to keep its progress", coveredMoves,
+			len(run.State.Moves))
 	}
 }
 
@@ -201,28 +205,28 @@ func TestBlockedPartitionsInterruptWalk(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 5)
 	want := w.Fill(12)
 	w.Heal()
-	p := w.planned()
-	p.open(w.drain(1))
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1))
 	ctx := context.Background()
-	m := p.mover()
+	run := control.takeOver()
 	w.Healer.Parts.Moves.Batch = 1
-	n := 0
-	p.fail = func(call string) error {
+	count := 0
+	control.failHook = func(call string) error {
 		if call == "publish" {
-			if n++; n == 3 {
-				return noLeader()
+			if count++; count == 3 {
+				return noLeaderError()
 			}
 		}
 		return nil
 	}
-	if err := w.Healer.Parts.Moves.MoveMembers(ctx, m, false); err == nil {
-		t.Fatal("the third batch was to fail")
+	if err := w.Healer.Parts.Moves.ChangeMembers(ctx, run, false); err == nil {
+		t.Fatal("test setup: publishing the third batch did not fail")
 	}
-	w.Clock.Pass(2 * rebalance.BegunEvery)
-	if err := w.Healer.Parts.Moves.MoveShards(ctx, m); !errs.Is(err, errs.Busy) || m.State.Walked {
-		t.Errorf("the walk goes on while partitions stand still: %v", err)
+	w.Clock.Pass(2 * rebalance.BlockedRetryInterval)
+	if err := w.Healer.Parts.Moves.MoveShards(ctx, run); !errs.Is(err, errs.Busy) || run.State.Walked {
+		t.Errorf("the walk returned %v while partitions were blocked, want it interrupted with Busy", err)
 	}
-	w.moved(p)
+	w.runPlanToCompletion(control)
 	w.Same(want)
 }
 
@@ -234,28 +238,29 @@ func TestBlockedPartitionsInterruptRebuild(t *testing.T) {
 	want := w.Fill(12)
 	w.Heal()
 	w.Replace(1, 7)
-	p := w.planned()
-	p.plan = nil
-	b := w.mover(7)
-	if err := w.Healer.Parts.Rebuilds.MoveIn(context.Background(), b); err != nil {
+	control := w.installFakeMoveControl()
+	control.plan = nil
+	rebuild := w.takeOverReplacement(7)
+	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), rebuild); err != nil {
 		t.Fatal(err)
 	}
-	p.open(w.drain(2))
-	p.plan.Moves[0].State = placement.MoveBegun
-	p.elsewhere = true
+	control.startPlan(w.drainMoves(2))
+	control.plan.Moves[0].State = placement.MoveBegun
+	control.runsElsewhere = true
 	if w.Healer.Parts.Moves.PartitionsBlocked() {
-		t.Error("another process is the mover, and this one does not go on")
+		t.Error("PartitionsBlocked() = true although another process executes the plan")
 	}
-	p.elsewhere = false
+	control.runsElsewhere = false
 	for range 3 {
-		if err := w.Healer.Parts.Rebuilds.FillNewcomer(context.Background(), b, w.Healer.Parts.Moves.PartitionsBlocked); err != nil {
+		if err := w.Healer.Parts.Rebuilds.FillReplacement(context.Background(), rebuild,
+			w.Healer.Parts.Moves.PartitionsBlocked); err != nil {
 			t.Fatal(err)
 		}
 		if len(w.Replaces.List()) == 0 {
-			t.Fatal("the drive is filled to the end, and partitions stand still meanwhile")
+			t.Fatal("the rebuild ran to completion while partitions were blocked, want it to yield")
 		}
 	}
-	w.moved(p)
+	w.runPlanToCompletion(control)
 	w.Rebuilt()
 	w.Heal()
 	w.Same(want)
@@ -269,11 +274,11 @@ func TestMovesDoNotWaitForDeadData(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 5)
 	want := w.Fill(12)
 	w.Heal()
-	p := w.planned()
-	p.open(w.drain(1))
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1))
 	ctx := context.Background()
-	m := p.mover()
-	if err := w.Healer.Parts.Moves.MoveMembers(ctx, m, false); err != nil {
+	run := control.takeOver()
+	if err := w.Healer.Parts.Moves.ChangeMembers(ctx, run, false); err != nil {
 		t.Fatal(err)
 	}
 	w.Down[3].Store(true)
@@ -282,39 +287,39 @@ func TestMovesDoNotWaitForDeadData(t *testing.T) {
 	}
 	w.Settle()
 	w.Down[3].Store(false)
-	if err := w.Healer.Parts.Moves.MoveShards(ctx, m); err != nil {
-		t.Errorf("the moves wait: %v", err)
+	if err := w.Healer.Parts.Moves.MoveShards(ctx, run); err != nil {
+		t.Errorf("the moves are blocked by overwritten data: %v", err)
 	}
-	if n := len(p.published()); n > 0 {
-		t.Errorf("%d moves are not over", n)
+	if count := len(control.publishedMoves()); count > 0 {
+		t.Errorf("%d moves are unfinished, want 0", count)
 	}
-	w.moved(p)
+	w.runPlanToCompletion(control)
 	for range 4 {
 		w.Heal()
 		w.Upkeep()
 	}
 	w.Same(want)
-	if list := w.displaced(); len(list) > 0 {
-		t.Errorf("shards lie where they do not belong: %v", list)
+	if displaced := w.displacedShards(); len(displaced) > 0 {
+		t.Errorf("these shards remain on drives that no longer own them: %v", displaced)
 	}
 }
 
-// pausing is a fake Mover that changes nothing. It records the batch sizes and reports that each
+// slowMover is a fake Mover that changes nothing. It records the batch sizes and reports that each
 // swap blocked its partitions for the duration pause.
-type pausing struct {
+type slowMover struct {
 	rebalance.Mover
 	pause time.Duration
 	rows  int
 	sizes []int
 }
 
-func (m *pausing) Swap(_ context.Context, s metadata.Swap) (metadata.SwapReport, error) {
-	m.sizes = append(m.sizes, len(s.Groups))
-	r := metadata.SwapReport{Pause: m.pause, Rows: m.rows}
-	for _, g := range s.Groups {
-		r.Swapped = append(r.Swapped, g.Partition)
+func (m *slowMover) Swap(_ context.Context, swap metadata.Swap) (metadata.SwapReport, error) {
+	m.sizes = append(m.sizes, len(swap.Groups))
+	report := metadata.SwapReport{Pause: m.pause, Rows: m.rows}
+	for _, group := range swap.Groups {
+		report.Swapped = append(report.Swapped, group.Partition)
 	}
-	return r, noLeader()
+	return report, noLeaderError()
 }
 
 // The batch size must shrink after a swap that blocked its partitions for a long time, and grow
@@ -322,63 +327,63 @@ func (m *pausing) Swap(_ context.Context, s metadata.Swap) (metadata.SwapReport,
 func TestBatchSizeAdaptsToPause(t *testing.T) {
 	t.Parallel()
 	w := newWorldOf(t, object.Unversioned, 5)
-	p := w.planned()
-	p.open(w.drain(1))
-	plan, _ := p.Plan()
-	m := rebalance.NewMover(plan)
-	swap := &pausing{}
-	w.Rewire(func(c *upkeep.Config) { c.Mover = swap })
-	l := w.Control.Layout()
-	after := func(pause time.Duration, want int) {
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1))
+	plan, _ := control.Plan()
+	run := rebalance.NewPlanRun(plan)
+	mover := &slowMover{}
+	w.Rewire(func(config *upkeep.Config) { config.Mover = mover })
+	layout := w.Control.Layout()
+	expectBatchSize := func(pause time.Duration, want int) {
 		t.Helper()
-		swap.pause = pause
-		list, _ := w.Healer.Parts.Moves.NextMoves(l, m, map[placement.Move]bool{}, false)
-		_, _ = w.Healer.Parts.Moves.MoveSwap(context.Background(), m, l, list)
-		if m.Size != want {
-			t.Errorf("after a pause of %v the next batch has %d, want %d", pause, m.Size, want)
+		mover.pause = pause
+		moves, _ := w.Healer.Parts.Moves.NextMoves(layout, run, map[placement.Move]bool{}, false)
+		_, _ = w.Healer.Parts.Moves.SwapBatch(context.Background(), run, layout, moves)
+		if run.Size != want {
+			t.Errorf("after partitions were blocked for %v, the batch size is %d, want %d", pause, run.Size, want)
 		}
 	}
-	m.Size = 1
-	swap.rows = rebalance.FewRows + 1
-	after(rebalance.ShortPause/2, 2)
-	after(2*rebalance.ShortPause, 2)
-	after(2*rebalance.LongPause, 1)
-	after(2*rebalance.LongPause, 1)
-	swap.rows = rebalance.FewRows
-	after(2*rebalance.ShortPause, 2)
-	after(2*rebalance.LongPause, 2)
-	m.Size = 4 * rebalance.FirstBatch
-	after(2*rebalance.LongPause, 2*rebalance.FirstBatch)
-	after(2*rebalance.LongPause, rebalance.FirstBatch)
-	after(2*rebalance.LongPause, rebalance.FirstBatch)
-	swap.sizes = swap.sizes[:4] // Check only the first batches, because the plan has few moves.
-	if !slices.Equal(swap.sizes, []int{1, 2, 2, 1}) {
-		t.Errorf("the batches had %v partitions", swap.sizes)
+	run.Size = 1
+	mover.rows = rebalance.SmallTransferRows + 1
+	expectBatchSize(rebalance.ShortPause/2, 2)
+	expectBatchSize(2*rebalance.ShortPause, 2)
+	expectBatchSize(2*rebalance.LongPause, 1)
+	expectBatchSize(2*rebalance.LongPause, 1)
+	mover.rows = rebalance.SmallTransferRows
+	expectBatchSize(2*rebalance.ShortPause, 2)
+	expectBatchSize(2*rebalance.LongPause, 2)
+	run.Size = 4 * rebalance.InitialBatchSize
+	expectBatchSize(2*rebalance.LongPause, 2*rebalance.InitialBatchSize)
+	expectBatchSize(2*rebalance.LongPause, rebalance.InitialBatchSize)
+	expectBatchSize(2*rebalance.LongPause, rebalance.InitialBatchSize)
+	mover.sizes = mover.sizes[:4] // Check only the first batches, because the plan has few moves.
+	if !slices.Equal(mover.sizes, []int{1, 2, 2, 1}) {
+		t.Errorf("the batch sizes were %v, want [1 2 2 1]", mover.sizes)
 	}
 }
 
-// halting is a Mover that, while halts is set, reports all partitions as left wedged, as happens if
-// too few drives respond.
-type halting struct {
+// wedgingMover is a Mover that, while wedges is set, reports all partitions as left wedged, as
+// happens if too few drives respond.
+type wedgingMover struct {
 	rebalance.Mover
-	halts    bool
-	patience []time.Duration // the timeout of each call
+	wedges   bool
+	timeouts []time.Duration // the timeout of each call
 }
 
-func (m *halting) Swap(ctx context.Context, s metadata.Swap) (metadata.SwapReport, error) {
-	if !m.halts {
-		return m.Mover.Swap(ctx, s)
+func (m *wedgingMover) Swap(ctx context.Context, swap metadata.Swap) (metadata.SwapReport, error) {
+	if !m.wedges {
+		return m.Mover.Swap(ctx, swap)
 	}
-	m.patience = append(m.patience, s.Patience)
-	var r metadata.SwapReport
-	for _, g := range s.Groups {
-		r.Skipped, r.Wedged = append(r.Skipped, g.Partition), append(r.Wedged, g.Partition)
+	m.timeouts = append(m.timeouts, swap.Patience)
+	var report metadata.SwapReport
+	for _, group := range swap.Groups {
+		report.Skipped, report.Wedged = append(report.Skipped, group.Partition), append(report.Wedged, group.Partition)
 	}
-	return r, errs.E("test", errs.Unavailable, "too few drives answered")
+	return report, errs.E("test", errs.Unavailable, "too few drives responded")
 }
 
-// kicked reports whether a run of the jobs was requested since the last call.
-func (w *world) kicked() bool {
+// jobsRequested reports whether a run of the jobs was requested since the last call.
+func (w *world) jobsRequested() bool {
 	select {
 	case <-w.Healer.AskJobs:
 		return true
@@ -387,12 +392,13 @@ func (w *world) kicked() bool {
 	}
 }
 
-// growing fails the test unless the timeouts of successive attempts doubled up to CallTimeout.
-func (m *halting) growing(t *testing.T, h *upkeep.Runner) {
+// assertTimeoutsDoubled fails the test unless the timeouts of successive attempts doubled up to
+// CallTimeout.
+func (m *wedgingMover) assertTimeoutsDoubled(t *testing.T, runner *upkeep.Runner) {
 	t.Helper()
-	want := []time.Duration{2 * time.Second, 4 * time.Second, 8 * time.Second, 16 * time.Second, h.Config.CallTimeout}
-	if got := slices.Compact(slices.Clone(m.patience)); !slices.Equal(got, want) {
-		t.Errorf("the tries had a patience of %v, want %v", got, want)
+	want := []time.Duration{2 * time.Second, 4 * time.Second, 8 * time.Second, 16 * time.Second, runner.Config.CallTimeout}
+	if got := slices.Compact(slices.Clone(m.timeouts)); !slices.Equal(got, want) {
+		t.Errorf("the attempts had the timeouts %v, want %v", got, want)
 	}
 }
 
@@ -403,47 +409,47 @@ func TestSkippedBlockedPartitionsAreRetried(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 5)
 	want := w.Fill(12)
 	w.Heal()
-	p := w.planned()
-	p.open(w.drain(1))
-	swap := &halting{Mover: w.Healer.Config.Mover, halts: true}
-	w.Rewire(func(c *upkeep.Config) { c.Mover = swap })
-	tries := func() int {
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1))
+	mover := &wedgingMover{Mover: w.Healer.Config.Mover, wedges: true}
+	w.Rewire(func(config *upkeep.Config) { config.Mover = mover })
+	runAndCountAttempts := func() int {
 		t.Helper()
-		was := len(swap.patience)
+		before := len(mover.timeouts)
 		if err := w.Healer.Work(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		return len(swap.patience) - was
+		return len(mover.timeouts) - before
 	}
-	w.kicked()
-	for i := range rebalance.SoonTries / 2 { // Each run of the jobs makes two attempts.
-		if n := tries(); n == 0 || !w.kicked() {
-			t.Fatalf("after %d tries, the last of %d batches, it does not go on at once", i, n)
+	w.jobsRequested()
+	for i := range rebalance.MaxImmediateRetries / 2 { // Each run of the jobs makes two attempts.
+		if count := runAndCountAttempts(); count == 0 || !w.jobsRequested() {
+			t.Fatalf("run %d attempted %d batches, want at least one and an immediate retry", i, count)
 		}
 	}
-	tries() // This run makes the last immediate retry and one further attempt.
-	w.kicked()
-	swap.growing(t, w.Healer)
-	if tries() > 0 || w.kicked() {
-		t.Error("it goes on at once for ever")
+	runAndCountAttempts() // This run makes the last immediate retry and one further attempt.
+	w.jobsRequested()
+	mover.assertTimeoutsDoubled(t, w.Healer)
+	if runAndCountAttempts() > 0 || w.jobsRequested() {
+		t.Error("the mover still retries immediately after the limit, want it to back off")
 	}
 	for i := range 5 {
-		rest := rebalance.BegunEvery << min(i, rebalance.MaxRests)
-		w.Clock.Pass(rest - time.Second)
-		if n := tries(); n > 0 {
-			t.Errorf("rest %d ended before %v", i, rest)
+		backoff := rebalance.BlockedRetryInterval << min(i, rebalance.MaxBackoffDoublings)
+		w.Clock.Pass(backoff - time.Second)
+		if count := runAndCountAttempts(); count > 0 {
+			t.Errorf("backoff %d ended before %v", i, backoff)
 		}
 		w.Clock.Pass(time.Second)
-		if n := tries(); n == 0 {
-			t.Errorf("rest %d is longer than %v", i, rest)
+		if count := runAndCountAttempts(); count == 0 {
+			t.Errorf("backoff %d lasted longer than %v", i, backoff)
 		}
 	}
 	w.Healer.Trigger()
-	if n := tries(); n == 0 {
-		t.Error("a drive may be back, and it rests")
+	if count := runAndCountAttempts(); count == 0 {
+		t.Error("the mover stays in backoff although a drive may have returned")
 	}
-	swap.halts = false
-	w.moved(p)
+	mover.wedges = false
+	w.runPlanToCompletion(control)
 	w.Same(want)
 }
 
@@ -455,19 +461,19 @@ func TestReplacementRetriesBlockedPartitions(t *testing.T) {
 	want := w.Fill(12)
 	w.Heal()
 	w.Replace(1, 7)
-	swap := &halting{Mover: w.Healer.Config.Mover, halts: true}
-	w.Rewire(func(c *upkeep.Config) { c.Mover = swap })
-	w.kicked()
+	mover := &wedgingMover{Mover: w.Healer.Config.Mover, wedges: true}
+	w.Rewire(func(config *upkeep.Config) { config.Mover = mover })
+	w.jobsRequested()
 	for i := range 6 {
 		if err := w.Healer.Work(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if !w.kicked() {
-			t.Errorf("after try %d it does not go on at once", i)
+		if !w.jobsRequested() {
+			t.Errorf("no immediate retry was requested after attempt %d", i)
 		}
 	}
-	swap.growing(t, w.Healer)
-	swap.halts = false
+	mover.assertTimeoutsDoubled(t, w.Healer)
+	mover.wedges = false
 	w.Rebuilt()
 	w.Heal()
 	w.Same(want)

@@ -15,27 +15,28 @@ import (
 // abandonedID is the ID of a replacement that a forced removal has canceled.
 const abandonedID = 99
 
-// wedge starts a new term of a transition, which wedges a partition on some drives and then stops.
-func (w *world) wedge(id uint64, partition uint32, drives ...uint16) {
+// wedgePartition starts a new term of a transition, which wedges a partition on some drives and
+// then stops.
+func (w *world) wedgePartition(id uint64, partition uint32, drives ...uint16) {
 	w.T.Helper()
 	term, _ := w.TakeOver(w.T.Context(), id)
-	for _, num := range drives {
-		d, _ := w.Shards(num)
-		m := &metadata.WedgeRequest{Drive: num, Transition: id, Term: term,
+	for _, driveNum := range drives {
+		drive, _ := w.Shards(driveNum)
+		request := &metadata.WedgeRequest{Drive: driveNum, Transition: id, Term: term,
 			Partitions: []uint32{partition}, Epochs: []uint64{w.Control.Layout().Group(partition).Epoch}}
-		r, err := d.Wedge(w.T.Context(), m)
+		reply, err := drive.Wedge(w.T.Context(), request)
 		if err == nil {
-			m.Floor = metadata.Ballot{Counter: r.Hint.Counter + 1<<30, Proposer: 1}
-			r, err = d.Wedge(w.T.Context(), m)
+			request.Floor = metadata.Ballot{Counter: reply.Hint.Counter + 1<<30, Proposer: 1}
+			reply, err = drive.Wedge(w.T.Context(), request)
 		}
-		if err != nil || !r.Done || len(r.Refused) > 0 {
-			w.T.Fatalf("wedging drive %d: %+v, %v", num, r, err)
+		if err != nil || !reply.Done || len(reply.Refused) > 0 {
+			w.T.Fatalf("failed to wedge the partition on drive %d: reply %+v, error %v", driveNum, reply, err)
 		}
 	}
 }
 
 func TestReplacementsUnblockPartitionsThatOtherTransitionsHaveWedged(t *testing.T) {
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		lost     []uint16
 		wedgedBy map[uint16]uint64 // by survivor
 	}{
@@ -46,11 +47,11 @@ func TestReplacementsUnblockPartitionsThatOtherTransitionsHaveWedged(t *testing.
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
 			small := w.Put("small", 100)
-			loss := w.lose(c.lost...)
-			loss.drives, loss.abandoned = c.lost, []uint64{abandonedID}
-			for p := range w.Control.Layout().Partitions() {
-				for num, id := range c.wedgedBy {
-					w.wedge(id, p, num)
+			loss := w.loseDrives(tc.lost...)
+			loss.drives, loss.abandoned = tc.lost, []uint64{abandonedID}
+			for partition := range w.Control.Layout().Partitions() {
+				for driveNum, id := range tc.wedgedBy {
+					w.wedgePartition(id, partition, driveNum)
 				}
 			}
 			w.Rebuilt()
@@ -64,53 +65,56 @@ func TestReplacementsUnblockPartitionsThatOtherTransitionsHaveWedged(t *testing.
 func TestPlanUnblocksAnAbandonedPartitionWhileItsShardsMove(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 6)
 	large := w.Put("large", 40<<10)
-	loss, p, l := w.lose(), w.planned(), w.Control.Layout()
-	g := l.Group(l.PartitionOf(1, []byte("large")))
-	free := slices.DeleteFunc([]uint16{1, 2, 3, 4, 5, 6}, func(num uint16) bool { return g.Position(num) >= 0 })
-	p.open([]placement.Move{
-		{Partition: g.Partition, Position: 0, From: g.Drives[0], To: free[0]},
-		{Partition: g.Partition, Position: 1, From: g.Drives[1], To: free[1]},
+	loss, control, layout := w.loseDrives(), w.installFakeMoveControl(), w.Control.Layout()
+	group := layout.Group(layout.PartitionOf(1, []byte("large")))
+	free := slices.DeleteFunc([]uint16{1, 2, 3, 4, 5, 6}, func(driveNum uint16) bool { return group.Position(driveNum) >= 0 })
+	control.startPlan([]placement.Move{
+		{Partition: group.Partition, Position: 0, From: group.Drives[0], To: free[0]},
+		{Partition: group.Partition, Position: 1, From: group.Drives[1], To: free[1]},
 	})
-	if err := w.moveMembers(p); err != nil {
+	if err := w.runMembershipPhase(control); err != nil {
 		t.Fatal(err)
 	}
-	w.Down[g.Drives[1]].Store(true)
-	w.giveUp(p, g.Drives[1])
+	w.Down[group.Drives[1]].Store(true)
+	w.forceRemove(control, group.Drives[1])
 	w.Replaces.Terms = map[uint64]uint64{}
-	w.wedge(abandonedID, g.Partition, free[0], g.Drives[2], g.Drives[3])
-	loss.abandoned, p.plan.Abandoned = []uint64{abandonedID}, []uint64{abandonedID}
-	w.moved(p)
+	w.wedgePartition(abandonedID, group.Partition, free[0], group.Drives[2], group.Drives[3])
+	loss.abandoned, control.plan.Abandoned = []uint64{abandonedID}, []uint64{abandonedID}
+	w.runPlanToCompletion(control)
 	w.Reads("large", large)
 	w.Reads("large", w.Put("large", 100))
 }
 
-// moveMembers runs the membership phase of a plan once.
-func (w *world) moveMembers(p *plans) error {
-	plan, _ := p.Plan()
-	m := rebalance.NewMover(plan)
-	m.Term, _ = p.TakeOverPlan(w.T.Context(), plan.ID)
-	return w.Healer.Parts.Moves.MoveMembers(w.T.Context(), m, false)
+// runMembershipPhase runs the membership phase of a plan once.
+func (w *world) runMembershipPhase(control *fakeMoveControl) error {
+	plan, _ := control.Plan()
+	run := rebalance.NewPlanRun(plan)
+	run.Term, _ = control.TakeOverPlan(w.T.Context(), plan.ID)
+	return w.Healer.Parts.Moves.ChangeMembers(w.T.Context(), run, false)
 }
 
-// haltingOnce is a Mover whose first swap leaves its partitions wedged. Later swaps are rejected.
-type haltingOnce struct{ halting }
+// wedgeOnceMover is a Mover whose first swap leaves its partitions wedged. Later swaps are
+// rejected.
+type wedgeOnceMover struct{ wedgingMover }
 
-func (m *haltingOnce) Swap(ctx context.Context, s metadata.Swap) (metadata.SwapReport, error) {
-	r, err := m.halting.Swap(ctx, s)
-	if len(m.patience) > 1 {
-		r.Wedged = nil
+func (m *wedgeOnceMover) Swap(ctx context.Context, swap metadata.Swap) (metadata.SwapReport, error) {
+	report, err := m.wedgingMover.Swap(ctx, swap)
+	if len(m.timeouts) > 1 {
+		report.Wedged = nil
 	}
-	return r, err
+	return report, err
 }
 
 func TestFailedTakeoverOfAnAbandonedPartitionIsRetriedImmediately(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 5)
-	p := w.planned()
-	p.open(w.drain(1)[:1])
-	p.plan.Abandoned = []uint64{abandonedID}
-	w.Rewire(func(c *upkeep.Config) { c.Mover = &haltingOnce{halting{Mover: c.Mover, halts: true}} })
-	w.kicked()
-	if err := w.Healer.Parts.Moves.Work(t.Context(), false); err != nil || !w.kicked() {
+	control := w.installFakeMoveControl()
+	control.startPlan(w.drainMoves(1)[:1])
+	control.plan.Abandoned = []uint64{abandonedID}
+	w.Rewire(func(config *upkeep.Config) {
+		config.Mover = &wedgeOnceMover{wedgingMover{Mover: config.Mover, wedges: true}}
+	})
+	w.jobsRequested()
+	if err := w.Healer.Parts.Moves.Work(t.Context(), false); err != nil || !w.jobsRequested() {
 		t.Errorf("no retry was requested for the blocked partition; error: %v", err)
 	}
 }
@@ -121,22 +125,24 @@ func TestPlanAndRebuildFinishTogetherAfterAnAbandonedReplacement(t *testing.T) {
 	w := newWorldOf(t, object.Enabled, 7)
 	w.Fill(28)
 	want := w.Fill(28)
-	loss, p := w.lose(1), w.planned()
+	loss, control := w.loseDrives(1), w.installFakeMoveControl()
 	w.Down[2].Store(true)
-	w.giveUp(p, 2)
+	w.forceRemove(control, 2)
 	loss.abandoned = []uint64{abandonedID}
-	l := w.Control.Layout()
-	for _, partition := range l.PartitionsOf(2) {
-		w.wedge(abandonedID, partition, slices.DeleteFunc(slices.Clone(l.Group(partition).Drives), w.Replaces.IsRetired)...)
+	layout := w.Control.Layout()
+	for _, partition := range layout.PartitionsOf(2) {
+		w.wedgePartition(abandonedID, partition,
+			slices.DeleteFunc(slices.Clone(layout.Group(partition).Drives), w.Replaces.IsRetired)...)
 	}
 	w.Check()
 	if list := w.Replaces.List(); len(list) != 1 || !list[0].Joined {
 		t.Fatalf("got the replacements %+v, want one that has joined and is blocked", list)
 	}
-	extra := slices.DeleteFunc(w.drain(10), func(m placement.Move) bool { return m.To == 2 || l.Group(m.Partition).Position(2) >= 0 })
-	p.open(append(w.drain(2), extra[0]), 2)
-	p.plan.Abandoned = loss.abandoned
-	w.moved(p)
+	extra := slices.DeleteFunc(w.drainMoves(10),
+		func(move placement.Move) bool { return move.To == 2 || layout.Group(move.Partition).Position(2) >= 0 })
+	control.startPlan(append(w.drainMoves(2), extra[0]), 2)
+	control.plan.Abandoned = loss.abandoned
+	w.runPlanToCompletion(control)
 	w.Rebuilt()
 	w.Same(want)
 }

@@ -19,18 +19,21 @@ import (
 const noQuorumAdvice = "; bring the drives back, or see `ostraka admin lost accept`"
 
 var (
-	errNotJoined  = errs.E("rebalance.join", errs.Unavailable, "some partitions could not be reassigned yet: too few of their drives respond"+noQuorumAdvice)
-	errUnreadable = errs.E("rebalance.fillPage", errs.Unavailable, "some partitions have no read quorum"+noQuorumAdvice)
+	errNotJoined    = errs.E("rebalance.join", errs.Unavailable, "some partitions could not be reassigned yet: too few of their drives respond"+noQuorumAdvice)
+	errNoReadQuorum = errs.E("rebalance.fillPage", errs.Unavailable, "some partitions have no read quorum"+noQuorumAdvice)
 )
 
 // findsAllRecords reports whether a walk without the offline drives finds every record that still
 // exists. Each partition needs a read quorum, to which empty drives do not count, or all of its
 // surviving members.
-func (h *Filler) findsAllRecords(l *placement.Layout, offline, empty []uint16) bool {
-	unusable := func(num uint16) bool { return slices.Contains(offline, num) || slices.Contains(empty, num) }
-	mayReturn := func(num uint16) bool { return slices.Contains(offline, num) && !h.Retired(num) }
-	for p := range l.Partitions() {
-		if g := l.Group(p); cluster.Survivors(g, unusable) < g.Quorum.R && slices.ContainsFunc(g.Drives, mayReturn) {
+func (f *Filler) findsAllRecords(layout *placement.Layout, offline, empty []uint16) bool {
+	unusable := func(driveNum uint16) bool {
+		return slices.Contains(offline, driveNum) || slices.Contains(empty, driveNum)
+	}
+	mayReturn := func(driveNum uint16) bool { return slices.Contains(offline, driveNum) && !f.Retired(driveNum) }
+	for partition := range layout.Partitions() {
+		if group := layout.Group(partition); cluster.Survivors(group, unusable) < group.Quorum.R &&
+			slices.ContainsFunc(group.Drives, mayReturn) {
 			return false
 		}
 	}
@@ -39,8 +42,8 @@ func (h *Filler) findsAllRecords(l *placement.Layout, offline, empty []uint16) b
 
 // lacksWriteQuorum reports whether a partition cannot be written until retired members are
 // replaced.
-func lacksWriteQuorum(g placement.Group, retired func(uint16) bool) bool {
-	return cluster.Survivors(g, retired) < g.Quorum.W
+func lacksWriteQuorum(group placement.Group, retired func(uint16) bool) bool {
+	return cluster.Survivors(group, retired) < group.Quorum.W
 }
 
 // partialState is the progress of fillPartially.
@@ -52,38 +55,40 @@ type partialState struct {
 
 // fillPartially rebuilds what it can while a replacement waits for partitions without a quorum. It
 // ignores records that fail, because the replacement does not finish without a complete walk.
-func (h *Rebuilds) fillPartially(ctx context.Context, b *rebuild, urgent func() bool) error {
-	to, ok := h.Drive(b.Replacement.New)
-	partitions := len(h.Layout().PartitionsOf(b.Replacement.New))
+func (r *Rebuilds) fillPartially(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
+	dest, ok := r.Drive(rebuild.Replacement.New)
+	partitions := len(r.Layout().PartitionsOf(rebuild.Replacement.New))
 	if !ok || partitions == 0 {
 		return nil
 	}
-	s := &b.state.Partial
-	if s.Partitions != partitions {
-		*s = partialState{Partitions: partitions}
+	progress := &rebuild.state.Partial
+	if progress.Partitions != partitions {
+		*progress = partialState{Partitions: partitions}
 	}
-	f := &filling{state: &b.state.fillState, drives: map[uint16]node.Drive{to.Num(): to}, show: func() { h.show(b, func(*health.Job) {}) }}
-	for !s.Walked && !h.Paused() && !h.joinPending() && !urgent() {
-		l := h.Layout()
-		online, offline := h.Members(l)
-		page, err := sweep.Read(ctx, h.Env, l, online, s.After.Address(), nil)
+	fill := &fillJob{state: &rebuild.state.fillState, destinations: map[uint16]node.Drive{dest.Num(): dest},
+		publishProgress: func() { r.updateStatus(rebuild, func(*health.Job) {}) }}
+	for !progress.Walked && !r.Paused() && !r.joinPending() && !shouldYield() {
+		layout := r.Layout()
+		online, offline := r.Members(layout)
+		page, err := sweep.Read(ctx, r.Env, layout, online, progress.After.Address(), nil)
 		if err != nil {
 			return err
 		}
-		if err := h.Pace.Take(ctx, len(page.List)*work.NominalBytes); err != nil {
+		if err := r.Pace.Take(ctx, len(page.List)*work.NominalBytes); err != nil {
 			return err
 		}
-		h.filler.copyRegisters(ctx, f, l, slices.DeleteFunc(page.List, func(r sweep.Register) bool {
-			return cluster.Survivors(r.Group, func(num uint16) bool { return slices.Contains(offline, num) }) < r.Group.Quorum.R
+		r.filler.copyRegisters(ctx, fill, layout, slices.DeleteFunc(page.List, func(register sweep.Register) bool {
+			return cluster.Survivors(register.Group,
+				func(driveNum uint16) bool { return slices.Contains(offline, driveNum) }) < register.Group.Quorum.R
 		}))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		s.After, s.Walked = sweep.CursorOf(page.Next), !page.More
-		if err := work.Save(ctx, to, work.JobRebuild, &b.state); err != nil {
+		progress.After, progress.Walked = sweep.CursorOf(page.Next), !page.More
+		if err := work.Save(ctx, dest, work.JobRebuild, &rebuild.state); err != nil {
 			return err
 		}
-		f.show()
+		fill.publishProgress()
 	}
 	return nil
 }

@@ -18,43 +18,43 @@ type MovePlan struct {
 	Abandoned []uint64          // see cluster.State.Abandoned
 }
 
-func (p *MovePlan) lost(num uint16) bool { return p.Lost != nil && p.Lost(num) }
+func (p *MovePlan) isLost(driveNum uint16) bool { return p.Lost != nil && p.Lost(driveNum) }
 
-// pending returns the unpublished moves in the order of execution: started moves, moves off lost
-// drives, and the rest. Until its lost members are replaced, a partition may be unable to make any
-// other move.
-func (p *MovePlan) pending() []placement.PlannedMove {
+// pendingMoves returns the unpublished moves in the order of execution: started moves, moves off
+// lost drives, and the rest. Until its lost members are replaced, a partition may be unable to make
+// any other move.
+func (p *MovePlan) pendingMoves() []placement.PlannedMove {
 	var started, urgent, rest []placement.PlannedMove
-	for _, x := range p.Moves {
+	for _, move := range p.Moves {
 		switch {
-		case x.State == placement.MovePublished:
-		case x.State == placement.MoveBegun:
-			started = append(started, x)
-		case p.lost(x.From):
-			urgent = append(urgent, x)
+		case move.State == placement.MovePublished:
+		case move.State == placement.MoveBegun:
+			started = append(started, move)
+		case p.isLost(move.From):
+			urgent = append(urgent, move)
 		default:
-			rest = append(rest, x)
+			rest = append(rest, move)
 		}
 	}
 	return slices.Concat(started, urgent, rest)
 }
 
-// mayMove reports whether the move x can start now. Normally that requires that no shards of the
-// partition are moving. However, x may replace a force-removed member if that member was still
-// receiving shards, or if the shards might wait for x: the partition has no write quorum, or an
-// abandoned replacement may have blocked it.
-func (p *MovePlan) mayMove(l *placement.Layout, x placement.Move) bool {
-	g := l.Group(x.Partition)
-	if g.Former == nil {
-		return l.MayMove(x) == nil
+// canStart reports whether a move can start now. Normally that requires that no shards of the
+// partition are moving. However, the move may replace a force-removed member if that member was
+// still receiving shards, or if the shards might wait for the move: the partition has no write
+// quorum, or an abandoned replacement may have blocked it.
+func (p *MovePlan) canStart(layout *placement.Layout, move placement.Move) bool {
+	group := layout.Group(move.Partition)
+	if group.Former == nil {
+		return layout.MayMove(move) == nil
 	}
-	if !p.lost(x.From) {
+	if !p.isLost(move.From) {
 		return false
 	}
-	if _, moving := g.FormerAt(x.Position); !moving {
-		return (lacksWriteQuorum(g, p.lost) || len(p.Abandoned) > 0) && l.MayMove(x) == nil
+	if _, moving := group.FormerAt(move.Position); !moving {
+		return (lacksWriteQuorum(group, p.isLost) || len(p.Abandoned) > 0) && layout.MayMove(move) == nil
 	}
-	_, err := l.Swap(x.From, x.To, []uint32{x.Partition})
+	_, err := layout.Swap(move.From, move.To, []uint32{move.Partition})
 	return err == nil
 }
 
@@ -67,13 +67,13 @@ type MoveControl interface {
 	TakeOverPlan(ctx context.Context, id uint64) (term uint64, err error)
 	// BeginMoves records that the partitions of the moves are about to be blocked for their
 	// membership change.
-	BeginMoves(ctx context.Context, id, term uint64, list []placement.Move) error
+	BeginMoves(ctx context.Context, id, term uint64, moves []placement.Move) error
 	// PublishMoves makes the destination drives members and sets each partition's
 	// placement.Group.Spread. The last argument holds the bucket fences that were sent to the
 	// members of the new epochs.
-	PublishMoves(ctx context.Context, id, term uint64, list []placement.Move, spreads []int, fences []metadata.Fence) error
+	PublishMoves(ctx context.Context, id, term uint64, moves []placement.Move, spreads []int, fences []metadata.Fence) error
 	// MovesDone records that all shards of the moves were verified on their destination drives.
-	MovesDone(ctx context.Context, id, term uint64, list []placement.Move) error
+	MovesDone(ctx context.Context, id, term uint64, moves []placement.Move) error
 	// ReleaseDrive removes a drive that no longer has any role from the layout.
-	ReleaseDrive(ctx context.Context, id, term uint64, num uint16) error
+	ReleaseDrive(ctx context.Context, id, term uint64, driveNum uint16) error
 }

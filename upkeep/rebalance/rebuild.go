@@ -17,14 +17,14 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// soonTries is how many consecutive times a membership change is retried immediately, if a failed
-// attempt may have left partitions blocked.
-const soonTries = 60
+// maxImmediateRetries is how many consecutive times a membership change is retried immediately, if
+// a failed attempt may have left partitions blocked.
+const maxImmediateRetries = 60
 
-// swapBatch is the number of partitions per membership change.
-const swapBatch = 256
+// swapBatchSize is the number of partitions per membership change.
+const swapBatchSize = 256
 
-// rebuild is the job that fills a replacement drive. Only the jobs goroutine uses it, except for
+// rebuildJob is the job that fills a replacement drive. Only the jobs goroutine uses it, except for
 // the fields guarded by Rebuilds.mu. It has three phases:
 //
 //   - Membership: the replacement drive takes the old drive's place in each partition, with
@@ -42,19 +42,19 @@ const swapBatch = 256
 // last save is repeated, and finds that its results already exist. A concurrent overwrite or
 // deletion leaves at most an unreferenced shard. Orphan collection treats that shard like one from
 // a crashed writer.
-type rebuild struct {
+type rebuildJob struct {
 	Replacement
 	Term uint64 // 0 until this process has taken over the replacement
 	// time of the last attempt to make the new drive a member; guarded by Rebuilds.mu
-	tried time.Time
+	lastAttempt time.Time
 	// The wedged field is true if an unfinished membership change has left partitions blocked. The
-	// fails field counts the failed attempts since then. Both are guarded by Rebuilds.mu.
-	wedged bool
-	fails  int
-	state  rebuildState
-	known  bool // the state field has been loaded from the replacement drive
-	meter  work.Meter
-	job    health.Job // guarded by Rebuilds.mu
+	// failedAttempts field counts the failed attempts since then. Both are guarded by Rebuilds.mu.
+	wedged         bool
+	failedAttempts int
+	state          rebuildState
+	loaded         bool // the state field has been loaded from the replacement drive
+	meter          work.Meter
+	job            health.Job // guarded by Rebuilds.mu
 }
 
 // Rebuilds runs the replacements whose new drive is local.
@@ -70,15 +70,19 @@ type Rebuilds struct {
 	Fences       func() []metadata.Fence // optional
 	Batch        int                     // partitions per membership change
 
-	mu   sync.Mutex          // guards the map below, and the fields of each rebuild that say so
-	jobs map[uint64]*rebuild // by replacement ID
+	mu   sync.Mutex             // guards the map below, and the fields of each rebuild that say so
+	jobs map[uint64]*rebuildJob // by replacement ID
 }
 
 // NewRebuilds returns a Rebuilds. The last argument is a function that returns the bucket epochs
 // that a membership change must carry over. It may be nil.
-func NewRebuilds(f *Filler, d *heal.Doubts, deletions *Deletions, list func() []Replacement, c Control, m Mover, fences func() []metadata.Fence) *Rebuilds {
-	return &Rebuilds{Env: f.Env, filler: f, doubts: d, deletions: deletions, Replacements: list, Control: c, Mover: m, Fences: fences,
-		Batch: swapBatch, jobs: make(map[uint64]*rebuild)}
+func NewRebuilds(
+	filler *Filler, doubts *heal.Doubts, deletions *Deletions, replacements func() []Replacement, control Control,
+	mover Mover, fences func() []metadata.Fence,
+) *Rebuilds {
+	return &Rebuilds{Env: filler.Env, filler: filler, doubts: doubts, deletions: deletions, Replacements: replacements,
+		Control: control, Mover: mover, Fences: fences,
+		Batch: swapBatchSize, jobs: make(map[uint64]*rebuildJob)}
 }
 
 // rebuildState is the progress that is stored on the replacement drive.
@@ -91,316 +95,333 @@ type rebuildState struct {
 
 // Work advances the replacements whose new drive is local, one at a time. It stops early if the
 // callback reports that other work has priority.
-func (h *Rebuilds) Work(ctx context.Context, urgent func() bool) error {
-	list := h.Replacements()
-	h.mu.Lock()
-	for id := range h.jobs {
-		if !slices.ContainsFunc(list, func(r Replacement) bool { return r.ID == id }) {
-			delete(h.jobs, id)
+func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
+	replacements := r.Replacements()
+	r.mu.Lock()
+	for id := range r.jobs {
+		if !slices.ContainsFunc(replacements, func(replacement Replacement) bool { return replacement.ID == id }) {
+			delete(r.jobs, id)
 		}
 	}
-	var jobs []*rebuild
-	for _, r := range list {
-		b := h.jobs[r.ID]
-		if b == nil || b.Replacement.New != r.New {
-			b = &rebuild{job: health.Job{Kind: health.KindRebuild, Drive: r.New, State: health.JobRunning, Phase: health.PhaseMembership, Begun: r.Begun}}
-			h.jobs[r.ID] = b
+	var jobs []*rebuildJob
+	for _, replacement := range replacements {
+		rebuild := r.jobs[replacement.ID]
+		if rebuild == nil || rebuild.Replacement.New != replacement.New {
+			rebuild = &rebuildJob{job: health.Job{Kind: health.KindRebuild, Drive: replacement.New,
+				State: health.JobRunning, Phase: health.PhaseMembership, Begun: replacement.Begun}}
+			r.jobs[replacement.ID] = rebuild
 		}
-		b.Replacement = r
-		jobs = append(jobs, b)
+		rebuild.Replacement = replacement
+		jobs = append(jobs, rebuild)
 	}
-	h.mu.Unlock()
+	r.mu.Unlock()
 	// Make all replacement drives members before filling any of them. Until a replacement has
 	// joined, every new write is stored on one drive fewer. A partition changes one member at a
 	// time, so older replacements join first.
-	var waiting []*rebuild // for partitions without a quorum
-	step := func(b *rebuild, f func(context.Context, *rebuild) error) bool {
-		err := f(ctx, b)
+	var waiting []*rebuildJob // for partitions without a quorum
+	runStep := func(rebuild *rebuildJob, step func(context.Context, *rebuildJob) error) bool {
+		err := step(ctx, rebuild)
 		if err != nil && ctx.Err() == nil {
 			if errs.Is(err, errs.Stale) {
-				b.Term = 0 // another process took over the replacement; check again
+				rebuild.Term = 0 // another process took over the replacement; check again
 			}
-			h.Logger.Info("a drive rebuild is blocked; will retry", "drive", b.Replacement.New, "err", err)
-			h.show(b, func(j *health.Job) { j.State, j.LastErr = health.JobWaiting, err.Error() })
+			r.Logger.Info("a drive rebuild is blocked; will retry", "drive", rebuild.Replacement.New, "err", err)
+			r.updateStatus(rebuild, func(job *health.Job) { job.State, job.LastErr = health.JobWaiting, err.Error() })
 		}
-		if errors.Is(err, errNotJoined) || errors.Is(err, errUnreadable) || b.wedged {
-			waiting = append(waiting, b)
+		if errors.Is(err, errNotJoined) || errors.Is(err, errNoReadQuorum) || rebuild.wedged {
+			waiting = append(waiting, rebuild)
 		}
 		return err == nil
 	}
-	var in []*rebuild
-	for _, b := range jobs {
-		h.doubts.Taint("a drive was replaced")
-		h.show(b, func(*health.Job) { b.tried = h.Now() })
-		if b.Replacement.Joined && h.Paused() {
-			h.show(b, func(j *health.Job) { j.State = health.JobPaused })
+	var joined []*rebuildJob
+	for _, rebuild := range jobs {
+		r.doubts.Taint("a drive was replaced")
+		r.updateStatus(rebuild, func(*health.Job) { rebuild.lastAttempt = r.Now() })
+		if rebuild.Replacement.Joined && r.Paused() {
+			r.updateStatus(rebuild, func(job *health.Job) { job.State = health.JobPaused })
 			continue
 		}
-		if step(b, h.beginRebuild) {
-			in = append(in, b)
+		if runStep(rebuild, r.startRebuild) {
+			joined = append(joined, rebuild)
 			continue
 		}
-		h.mu.Lock()
-		if b.fails++; b.soon() {
-			h.AskJobs.Kick()
+		r.mu.Lock()
+		if rebuild.failedAttempts++; rebuild.retriesImmediately() {
+			r.AskJobs.Kick()
 		}
-		h.mu.Unlock()
+		r.mu.Unlock()
 	}
-	for _, b := range in {
+	for _, rebuild := range joined {
 		if ctx.Err() == nil {
-			step(b, func(ctx context.Context, b *rebuild) error { return h.fillReplacement(ctx, b, urgent) })
+			runStep(rebuild, func(ctx context.Context, rebuild *rebuildJob) error {
+				return r.fillReplacement(ctx, rebuild, shouldYield)
+			})
 		}
 	}
-	for _, b := range waiting {
-		if err := h.fillPartially(ctx, b, urgent); err != nil && ctx.Err() == nil {
-			h.Logger.Info("failed to rebuild the partitions that have a quorum; will retry", "drive", b.Replacement.New, "err", err)
+	for _, rebuild := range waiting {
+		if err := r.fillPartially(ctx, rebuild, shouldYield); err != nil && ctx.Err() == nil {
+			r.Logger.Info("failed to rebuild the partitions that have a quorum; will retry", "drive",
+				rebuild.Replacement.New, "err", err)
 		}
 	}
 	return ctx.Err()
 }
 
-// show updates the status of a rebuild.
-func (h *Rebuilds) show(b *rebuild, f func(*health.Job)) {
-	b.meter.Mark(h.Now(), b.state.Done, b.state.Bytes)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	s := &b.state
-	b.job.Done, b.job.Total, b.job.Shards, b.job.Bytes, b.job.Bad, b.job.Repaired = s.Done, max(s.Total, s.Done), s.Shards, s.Bytes, s.Bad, s.Repaired
-	f(&b.job)
-	b.job.Remaining = 0
-	if b.job.State == health.JobRunning {
-		b.meter.Fill(&b.job, s.TotalBytes)
+// updateStatus updates the status of a rebuild.
+func (r *Rebuilds) updateStatus(rebuild *rebuildJob, update func(*health.Job)) {
+	rebuild.meter.Mark(r.Now(), rebuild.state.Done, rebuild.state.Bytes)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	state := &rebuild.state
+	rebuild.job.Done, rebuild.job.Total, rebuild.job.Shards, rebuild.job.Bytes, rebuild.job.Bad, rebuild.job.Repaired = state.Done, max(state.Total, state.Done), state.Shards, state.Bytes, state.Bad, state.Repaired
+	update(&rebuild.job)
+	rebuild.job.Remaining = 0
+	if rebuild.job.State == health.JobRunning {
+		rebuild.meter.Fill(&rebuild.job, state.TotalBytes)
 	} else {
-		b.job.RegistersPerSecond, b.job.BytesPerSecond = 0, 0
-		b.meter = work.Meter{}
+		rebuild.job.RegistersPerSecond, rebuild.job.BytesPerSecond = 0, 0
+		rebuild.meter = work.Meter{}
 	}
 }
 
-// beginRebuild makes the replacement drive a member of all of the old drive's partitions.
-func (h *Rebuilds) beginRebuild(ctx context.Context, b *rebuild) error {
+// startRebuild makes the replacement drive a member of all of the old drive's partitions.
+func (r *Rebuilds) startRebuild(ctx context.Context, rebuild *rebuildJob) error {
 	const op = "rebalance.rebuild"
-	if h.InService(b.Replacement.Old) {
+	if r.InService(rebuild.Replacement.Old) {
 		return errs.E(op, errs.Busy, "the drive being replaced is still in service")
 	}
-	h.NewPass()
-	to, ok := h.Drive(b.Replacement.New)
+	r.NewPass()
+	dest, ok := r.Drive(rebuild.Replacement.New)
 	if !ok {
 		return errs.E(op, errs.Unavailable, "the new drive is not in service")
 	}
-	if !b.known {
-		if err := h.loadRebuild(ctx, b, to); err != nil {
+	if !rebuild.loaded {
+		if err := r.loadProgress(ctx, rebuild, dest); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
-	if b.Term == 0 {
-		term, err := h.Control.TakeOver(ctx, b.Replacement.ID)
+	if rebuild.Term == 0 {
+		term, err := r.Control.TakeOver(ctx, rebuild.Replacement.ID)
 		if err != nil {
 			return errs.Wrap(op, err)
 		}
-		b.Term = term
+		rebuild.Term = term
 	}
-	if b.Replacement.Joined {
+	if rebuild.Replacement.Joined {
 		return nil
 	}
-	h.show(b, func(j *health.Job) { j.State, j.Phase = health.JobRunning, health.PhaseMembership })
-	return errs.Wrap(op, h.joinPartitions(ctx, b))
+	r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Phase = health.JobRunning, health.PhaseMembership })
+	return errs.Wrap(op, r.joinPartitions(ctx, rebuild))
 }
 
-// soon reports whether to retry the membership change immediately. The caller must hold
-// Rebuilds.mu.
-func (b *rebuild) soon() bool { return b.wedged && b.fails <= soonTries }
+// retriesImmediately reports whether to retry the membership change immediately. The caller must
+// hold Rebuilds.mu.
+func (j *rebuildJob) retriesImmediately() bool {
+	return j.wedged && j.failedAttempts <= maxImmediateRetries
+}
 
-// moveAgain is the interval between attempts to make a replacement drive a member, while other
-// replacement drives are being filled.
-const moveAgain = time.Minute
+// joinRetryInterval is the interval between attempts to make a replacement drive a member, while
+// other replacement drives are being filled.
+const joinRetryInterval = time.Minute
 
 // joinPending reports whether a replacement drive is due for an attempt to join.
-func (h *Rebuilds) joinPending() bool {
-	list, now := h.Replacements(), h.Now()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.ContainsFunc(list, func(r Replacement) bool {
-		b := h.jobs[r.ID]
-		return !r.Joined && (b == nil || b.soon() || now.Sub(b.tried) >= moveAgain)
+func (r *Rebuilds) joinPending() bool {
+	replacements, now := r.Replacements(), r.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(replacements, func(replacement Replacement) bool {
+		rebuild := r.jobs[replacement.ID]
+		return !replacement.Joined && (rebuild == nil || rebuild.retriesImmediately() ||
+			now.Sub(rebuild.lastAttempt) >= joinRetryInterval)
 	})
 }
 
 // fillReplacement copies rows and shards to a replacement drive that has joined, and finishes the
 // replacement.
-func (h *Rebuilds) fillReplacement(ctx context.Context, b *rebuild, urgent func() bool) error {
+func (r *Rebuilds) fillReplacement(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
 	const op = "rebalance.rebuild"
-	to, ok := h.Drive(b.Replacement.New)
+	dest, ok := r.Drive(rebuild.Replacement.New)
 	if !ok {
 		return errs.E(op, errs.Unavailable, "the new drive is not in service")
 	}
-	f := &filling{state: &b.state.fillState, drives: map[uint16]node.Drive{b.Replacement.New: to}, show: func() { h.show(b, func(*health.Job) {}) },
-		save: func(ctx context.Context) error { return work.Save(ctx, to, work.JobRebuild, &b.state) }}
-	for !b.state.Walked {
-		h.show(b, func(j *health.Job) { j.State, j.Phase, j.LastErr = health.JobRunning, health.PhaseShards, "" })
-		if h.Paused() {
-			h.show(b, func(j *health.Job) { j.State = health.JobPaused })
+	fill := &fillJob{state: &rebuild.state.fillState,
+		destinations:    map[uint16]node.Drive{rebuild.Replacement.New: dest},
+		publishProgress: func() { r.updateStatus(rebuild, func(*health.Job) {}) },
+		save:            func(ctx context.Context) error { return work.Save(ctx, dest, work.JobRebuild, &rebuild.state) }}
+	for !rebuild.state.Walked {
+		r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Phase, job.LastErr = health.JobRunning, health.PhaseShards, "" })
+		if r.Paused() {
+			r.updateStatus(rebuild, func(job *health.Job) { job.State = health.JobPaused })
 			return nil
 		}
-		if h.joinPending() {
-			h.AskJobs.Kick() // another replacement must join first
+		if r.joinPending() {
+			r.AskJobs.Kick() // another replacement must join first
 			return nil
 		}
-		if err := h.filler.fillPage(ctx, f); err != nil {
+		if err := r.filler.fillPage(ctx, fill); err != nil {
 			return errs.Wrap(op, err)
 		}
-		if urgent() {
+		if shouldYield() {
 			break
 		}
 	}
-	if urgent() {
-		h.AskJobs.Kick() // the blocked moves of a plan have priority
+	if shouldYield() {
+		r.AskJobs.Kick() // the blocked moves of a plan have priority
 		return nil
 	}
-	h.show(b, func(j *health.Job) { j.State, j.Phase, j.LastErr = health.JobRunning, health.PhaseVerify, "" })
-	if err := h.filler.reconcile(ctx, f, nil); err != nil {
+	r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Phase, job.LastErr = health.JobRunning, health.PhaseVerify, "" })
+	if err := r.filler.reconcile(ctx, fill, nil); err != nil {
 		return errs.Wrap(op, err)
 	}
 	// Commit point: the replacement is finished. The rest is cleanup.
-	if err := h.Control.FinishReplace(ctx, b.Replacement.ID, b.Term); err != nil {
+	if err := r.Control.FinishReplace(ctx, rebuild.Replacement.ID, rebuild.Term); err != nil {
 		return errs.Wrap(op, err)
 	}
-	b.state.Total = b.state.Done
-	h.show(b, func(j *health.Job) { j.State, j.Ended = health.JobDone, h.Now() })
-	h.Logger.Info("finished rebuilding a drive", "drive", b.Replacement.New, "records", b.state.Done, "shards", b.state.Shards, "bytes", b.state.Bytes,
-		"lost", max(b.state.Bad-b.state.Repaired, 0)) // a state saved by an earlier version may have Repaired > Bad
-	h.mu.Lock()
-	h.EndJob(b.job)
-	delete(h.jobs, b.Replacement.ID)
-	h.mu.Unlock()
-	h.doubts.StartCheck()
-	return errs.Wrap(op, to.SetJob(ctx, work.JobRebuild, nil))
+	rebuild.state.Total = rebuild.state.Done
+	r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Ended = health.JobDone, r.Now() })
+	r.Logger.Info("finished rebuilding a drive", "drive", rebuild.Replacement.New, "records", rebuild.state.Done,
+		"shards", rebuild.state.Shards, "bytes", rebuild.state.Bytes,
+		"lost", max(rebuild.state.Bad-rebuild.state.Repaired, 0)) // a state saved by an earlier version may have Repaired > Bad
+	r.mu.Lock()
+	r.EndJob(rebuild.job)
+	delete(r.jobs, rebuild.Replacement.ID)
+	r.mu.Unlock()
+	r.doubts.StartCheck()
+	return errs.Wrap(op, dest.SetJob(ctx, work.JobRebuild, nil))
 }
 
-func (h *Rebuilds) loadRebuild(ctx context.Context, b *rebuild, to node.Drive) error {
-	var s rebuildState
-	if err := h.Load(ctx, to, work.JobRebuild, &s); err != nil {
+func (r *Rebuilds) loadProgress(ctx context.Context, rebuild *rebuildJob, dest node.Drive) error {
+	var state rebuildState
+	if err := r.Load(ctx, dest, work.JobRebuild, &state); err != nil {
 		return err
 	}
-	if s.Replacement != b.Replacement.ID {
-		s = rebuildState{Replacement: b.Replacement.ID, Begun: b.Replacement.Begun}
+	if state.Replacement != rebuild.Replacement.ID {
+		state = rebuildState{Replacement: rebuild.Replacement.ID, Begun: rebuild.Replacement.Begun}
 		// Estimate the amount of work from the usage of the other drives.
-		l := h.Layout()
-		here, _ := h.Members(l)
-		for _, d := range here {
-			if d.Num() != b.Replacement.New {
-				if shards, bytes, err := d.ShardUsage(ctx); err == nil {
-					s.Total, s.TotalBytes = max(s.Total, shards), max(s.TotalBytes, bytes)
+		layout := r.Layout()
+		online, _ := r.Members(layout)
+		for _, drive := range online {
+			if drive.Num() != rebuild.Replacement.New {
+				if shards, bytes, err := drive.ShardUsage(ctx); err == nil {
+					state.Total, state.TotalBytes = max(state.Total, shards), max(state.TotalBytes, bytes)
 				}
 			}
 		}
 	}
 	// The saved state also tells other jobs that the drive is nearly empty; see
 	// work.Env.Incomplete.
-	if err := work.Save(ctx, to, work.JobRebuild, &s); err != nil {
+	if err := work.Save(ctx, dest, work.JobRebuild, &state); err != nil {
 		return err
 	}
-	b.state, b.known = s, true
+	rebuild.state, rebuild.loaded = state, true
 	return nil
 }
 
 // joinPartitions replaces the old drive with the new one in all of its partitions. Partitions that
 // cannot change now do not delay the others.
-func (h *Rebuilds) joinPartitions(ctx context.Context, b *rebuild) error {
+func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) error {
 	const op = "rebalance.moveIn"
-	stay := make(map[uint32]bool) // partitions that could not change
-	stand := 0                    // how many of them are blocked
+	skipped := make(map[uint32]bool) // partitions that could not change
+	blocked := 0                     // how many of them are blocked
 	for {
-		l := h.Layout()
-		todo := slices.DeleteFunc(l.PartitionsOf(b.Replacement.Old), func(p uint32) bool { return stay[p] })
-		if len(todo) == 0 {
+		layout := r.Layout()
+		remaining := slices.DeleteFunc(layout.PartitionsOf(rebuild.Replacement.Old),
+			func(partition uint32) bool { return skipped[partition] })
+		if len(remaining) == 0 {
 			break
 		}
-		done, err := h.swap(ctx, b, l, todo[:min(len(todo), h.Batch)])
+		report, err := r.swapPartitions(ctx, rebuild, layout, remaining[:min(len(remaining), r.Batch)])
 		if err != nil {
-			h.markBlocked(b)
+			r.markBlocked(rebuild)
 			return err
 		}
-		for _, p := range done.Skipped {
-			stay[p] = true
+		for _, partition := range report.Skipped {
+			skipped[partition] = true
 		}
-		stand += len(done.Wedged)
+		blocked += len(report.Wedged)
 	}
-	if stand > 0 {
-		h.markBlocked(b)
-		return errs.E(op, errs.Unavailable, fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", stand)+noQuorumAdvice)
+	if blocked > 0 {
+		r.markBlocked(rebuild)
+		return errs.E(op, errs.Unavailable,
+			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blocked)+noQuorumAdvice)
 	}
-	h.mu.Lock()
-	b.wedged, b.fails = false, 0
-	h.mu.Unlock()
-	if len(stay) > 0 {
-		b.Term = 0
+	r.mu.Lock()
+	rebuild.wedged, rebuild.failedAttempts = false, 0
+	r.mu.Unlock()
+	if len(skipped) > 0 {
+		rebuild.Term = 0
 		return errNotJoined
 	}
-	if err := h.Control.FinishMembership(ctx, b.Replacement.ID, b.Term); err != nil {
+	if err := r.Control.FinishMembership(ctx, rebuild.Replacement.ID, rebuild.Term); err != nil {
 		return err
 	}
-	h.mu.Lock()
-	b.Replacement.Joined = true
-	h.mu.Unlock()
+	r.mu.Lock()
+	rebuild.Replacement.Joined = true
+	r.mu.Unlock()
 	return nil
 }
 
 // markBlocked records that partitions are blocked. The unfinished changes are resumed under a
 // higher term.
-func (h *Rebuilds) markBlocked(b *rebuild) {
-	b.Term = 0
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !b.wedged {
-		b.wedged, b.fails = true, 0
+func (r *Rebuilds) markBlocked(rebuild *rebuildJob) {
+	rebuild.Term = 0
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !rebuild.wedged {
+		rebuild.wedged, rebuild.failedAttempts = true, 0
 	}
 }
 
-// swap makes the replacement drive a member of the given partitions. Partitions that are skipped
-// for lack of drives are not an error.
-func (h *Rebuilds) swap(ctx context.Context, b *rebuild, l *placement.Layout, partitions []uint32) (done metadata.SwapReport, err error) {
-	m := metadata.Swap{Transition: b.Replacement.ID, Term: b.Term, Old: b.Replacement.Old, New: b.Replacement.New, OldGone: true, Layout: l,
+// swapPartitions makes the replacement drive a member of the given partitions. Partitions that are
+// skipped for lack of drives are not an error.
+func (r *Rebuilds) swapPartitions(
+	ctx context.Context, rebuild *rebuildJob, layout *placement.Layout, partitions []uint32,
+) (report metadata.SwapReport, err error) {
+	change := metadata.Swap{Transition: rebuild.Replacement.ID, Term: rebuild.Term, Old: rebuild.Replacement.Old,
+		New: rebuild.Replacement.New, OldGone: true, Layout: layout,
 		Publish: func(ctx context.Context, partitions []uint32) error {
-			return h.Control.PublishSwap(ctx, b.Replacement.ID, b.Term, partitions)
+			return r.Control.PublishSwap(ctx, rebuild.Replacement.ID, rebuild.Term, partitions)
 		}}
-	losses, local := h.Losses(), h.Replacements()
-	m.Lost, m.Superseded = losses.AcceptedAsLost, losses.SupersededAttempts(l)
-	m.Yield = func(g placement.Group) bool {
-		return losses.MustYield(b.ID, g) || slices.ContainsFunc(local, func(r Replacement) bool { return r.ID < b.ID && g.Position(r.Old) >= 0 })
+	losses, local := r.Losses(), r.Replacements()
+	change.Lost, change.Superseded = losses.AcceptedAsLost, losses.SupersededAttempts(layout)
+	change.Yield = func(group placement.Group) bool {
+		return losses.MustYield(rebuild.ID, group) || slices.ContainsFunc(local, func(replacement Replacement) bool {
+			return replacement.ID < rebuild.ID && group.Position(replacement.Old) >= 0
+		})
 	}
-	for _, p := range partitions {
-		m.Groups = append(m.Groups, l.Group(p))
+	for _, partition := range partitions {
+		change.Groups = append(change.Groups, layout.Group(partition))
 	}
-	h.mu.Lock()
-	fails := 0
-	if b.wedged {
-		fails = b.fails
+	r.mu.Lock()
+	failedAttempts := 0
+	if rebuild.wedged {
+		failedAttempts = rebuild.failedAttempts
 	}
-	h.mu.Unlock()
-	m.Patience = swapTimeout(fails, h.Timeout)
-	h.deletions.waitForDeletions(ctx)
-	if h.Fences != nil {
-		m.Fences = h.Fences()
+	r.mu.Unlock()
+	change.Patience = swapTimeout(failedAttempts, r.Timeout)
+	r.deletions.waitForDeletions(ctx)
+	if r.Fences != nil {
+		change.Fences = r.Fences()
 	}
-	done, err = h.Mover.Swap(ctx, m)
+	report, err = r.Mover.Swap(ctx, change)
 	switch {
-	case len(done.Skipped) == len(partitions) && ctx.Err() == nil:
-		return done, nil
-	case err == nil && h.Layout().Number() <= l.Number():
+	case len(report.Skipped) == len(partitions) && ctx.Err() == nil:
+		return report, nil
+	case err == nil && r.Layout().Number() <= layout.Number():
 		err = errs.E("rebalance.swap", errs.Unavailable, "this node has not received the new layout yet")
 	}
-	return done, err
+	return report, err
 }
 
 // Running returns the rebuilds in progress, ordered by start time.
-func (h *Rebuilds) Running() (list []health.Job) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, b := range h.jobs {
-		list = append(list, b.job)
+func (r *Rebuilds) Running() (jobs []health.Job) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, rebuild := range r.jobs {
+		jobs = append(jobs, rebuild.job)
 	}
-	slices.SortFunc(list, func(a, b health.Job) int { return a.Begun.Compare(b.Begun) })
-	return list
+	slices.SortFunc(jobs, func(x, y health.Job) int { return x.Begun.Compare(y.Begun) })
+	return jobs
 }
 
 // Replacement describes a new drive that replaces a permanently lost one.
@@ -428,7 +449,7 @@ type Control interface {
 
 // Mover changes the members of partitions. metadata.Client implements it.
 type Mover interface {
-	Swap(ctx context.Context, m metadata.Swap) (metadata.SwapReport, error)
+	Swap(ctx context.Context, swap metadata.Swap) (metadata.SwapReport, error)
 	// Join installs the epochs that began while a member was offline.
 	Join(ctx context.Context, drive uint16, groups []placement.Group) error
 }

@@ -40,19 +40,20 @@ func TestReplacedDriveIsRebuiltAndVerified(t *testing.T) {
 			// This write happens before the replacement drive becomes a member.
 			want["late"] = w.Put("late", 175<<10)
 			w.Rebuilt()
-			s := w.Healer.Status()
-			if len(s.Jobs) == 0 {
-				t.Fatalf("no job: %+v", s)
+			status := w.Healer.Status()
+			if len(status.Jobs) == 0 {
+				t.Fatalf("the status has no job: %+v", status)
 			}
-			i := slices.IndexFunc(s.Jobs, func(j health.Job) bool { return j.Kind == health.KindRebuild })
-			if j := s.Jobs[i]; j.State != health.JobDone || j.Drive != 9 || j.Done < int64(len(want)) || j.Shards < 30 || j.Bytes == 0 || j.Bad != 0 {
-				t.Errorf("the job: %+v", j)
+			i := slices.IndexFunc(status.Jobs, func(job health.Job) bool { return job.Kind == health.KindRebuild })
+			if job := status.Jobs[i]; job.State != health.JobDone || job.Drive != 9 || job.Done < int64(len(want)) ||
+				job.Shards < 30 || job.Bytes == 0 || job.Bad != 0 {
+				t.Errorf("the job is %+v, want a finished rebuild of drive 9 with copied shards and no failures", job)
 			}
 			w.Heal()
 			w.EqualDigests()
 			w.Same(want)
-			if s := w.Check(); s.State != health.StateHealthy {
-				t.Errorf("after the rebuild: %+v", s)
+			if status := w.Check(); status.State != health.StateHealthy {
+				t.Errorf("after the rebuild, the status is %+v, want healthy", status)
 			}
 		})
 	}
@@ -63,66 +64,66 @@ func TestRebuildResumesAfterRestarts(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	want := map[string][]byte{}
 	for i := range 3*upkeeptest.Page + 20 {
-		k := fmt.Sprintf("k%05d", i)
-		want[k] = w.Put(k, 20)
+		key := fmt.Sprintf("k%05d", i)
+		want[key] = w.Put(key, 20)
 	}
 	w.Heal()
 	w.Replace(2, 7)
-	counted := &persisting{world: w}
+	counters := &writeCountingDrives{world: w}
 	for pages := 0; len(w.Replaces.List()) > 0; pages++ {
 		if pages > 10 {
-			t.Fatalf("%+v", w.Healer.Status())
+			t.Fatalf("the rebuild did not finish after 10 restarts: %+v", w.Healer.Status())
 		}
 		w.Reborn() // Restart, so that only the saved state is available.
-		w.Rewire(func(c *upkeep.Config) { c.Drives = counted })
+		w.Rewire(func(config *upkeep.Config) { config.Drives = counters })
 		ctx, cancel := context.WithCancel(context.Background())
-		counted.stop, counted.now = cancel, 0
+		counters.stop, counters.writtenSinceRestart = cancel, 0
 		_ = w.Healer.Work(ctx) // The work is canceled after about one page.
 		cancel()
 	}
-	if n := counted.persist; n < len(want) || n > len(want)+len(want)/2 {
-		t.Errorf("%d shards were persisted for %d objects", n, len(want))
+	if count := counters.written; count < len(want) || count > len(want)+len(want)/2 {
+		t.Errorf("%d shards were written for %d objects, want 1 to 1.5 per object", count, len(want))
 	}
 	w.Heal()
 	w.EqualDigests()
-	for _, k := range []string{"k00000", "k00050", "k00115"} {
-		w.Whole(k)
+	for _, key := range []string{"k00000", "k00050", "k00115"} {
+		w.Whole(key)
 	}
 }
 
-// persisting wraps the world's drives and counts the inline shards written. It calls stop when the
-// rebuild saves its progress after writing some shards.
-type persisting struct {
+// writeCountingDrives wraps the world's drives and counts the inline shards written. It calls stop
+// when the rebuild saves its progress after writing some shards.
+type writeCountingDrives struct {
 	*world
-	stop         func()
-	persist, now int // shards written in total and since the last restart
+	stop                         func()
+	written, writtenSinceRestart int // shards written in total and since the last restart
 }
 
-type persistingDrive struct {
+type writeCountingDrive struct {
 	node.Drive
-	s *persisting
+	counters *writeCountingDrives
 }
 
-func (d persistingDrive) PersistInline(ctx context.Context, list []disk.InlineShard) error {
-	d.s.persist += len(list)
-	d.s.now += len(list)
+func (d writeCountingDrive) PersistInline(ctx context.Context, list []disk.InlineShard) error {
+	d.counters.written += len(list)
+	d.counters.writtenSinceRestart += len(list)
 	return d.Drive.PersistInline(ctx, list)
 }
 
-func (d persistingDrive) SetJob(ctx context.Context, name string, value []byte) error {
+func (d writeCountingDrive) SetJob(ctx context.Context, name string, value []byte) error {
 	err := d.Drive.SetJob(ctx, name, value)
-	if name == work.JobRebuild && d.s.now > 0 && value != nil {
-		d.s.stop()
+	if name == work.JobRebuild && d.counters.writtenSinceRestart > 0 && value != nil {
+		d.counters.stop()
 	}
 	return err
 }
 
-func (s *persisting) Shards(num uint16) (node.Drive, bool) {
-	d, ok := s.World.Shards(num)
-	return persistingDrive{d, s}, ok
+func (s *writeCountingDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := s.World.Shards(driveNum)
+	return writeCountingDrive{drive, s}, ok
 }
 
-func TestRebuildUnderWritersAndAnotherLoss(t *testing.T) {
+func TestRebuildWithConcurrentWriters(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	want := w.Fill(30)
@@ -132,7 +133,7 @@ func TestRebuildUnderWritersAndAnotherLoss(t *testing.T) {
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards want
-	for g := range writers() {
+	for writer := range writerCount() {
 		wg.Go(func() {
 			for i := 0; ; i++ {
 				select {
@@ -140,26 +141,27 @@ func TestRebuildUnderWritersAndAnotherLoss(t *testing.T) {
 					return
 				default:
 				}
-				key := fmt.Sprintf("key-%03d", (7*i+g)%40)
-				if i%40%2 != g {
+				key := fmt.Sprintf("key-%03d", (7*i+writer)%40)
+				if i%40%2 != writer {
 					continue // Each key is written by only one goroutine.
 				}
-				key = fmt.Sprintf("g%d-%s", g, key)
+				key = fmt.Sprintf("g%d-%s", writer, key)
 				if i%5 == 4 {
 					if _, err := w.Store.Delete(ctx, "bkt", key, object.DeleteOptions{}); err != nil {
-						t.Errorf("delete: %v", err)
+						t.Errorf("delete failed: %v", err)
 					}
 					mu.Lock()
 					delete(want, key)
 					mu.Unlock()
 					continue
 				}
-				body := bytes.Repeat([]byte{byte(i)}, []int{10, 3000, 75 << 10}[i%3])
-				if _, err := w.Store.Put(ctx, "bkt", key, bytes.NewReader(body), object.PutOptions{Size: int64(len(body))}); err != nil {
-					t.Errorf("put: %v", err)
+				content := bytes.Repeat([]byte{byte(i)}, []int{10, 3000, 75 << 10}[i%3])
+				if _, err := w.Store.Put(ctx, "bkt", key, bytes.NewReader(content),
+					object.PutOptions{Size: int64(len(content))}); err != nil {
+					t.Errorf("put failed: %v", err)
 				}
 				mu.Lock()
-				want[key] = body
+				want[key] = content
 				mu.Unlock()
 			}
 		})
@@ -181,8 +183,8 @@ func TestRebuildWaitsForDriveThatGoesOffline(t *testing.T) {
 	want := w.Fill(20)
 	w.Heal()
 	w.Replace(1, 6)
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w })
-	if err := w.Healer.Parts.Rebuilds.MoveIn(context.Background(), w.mover(6)); err != nil {
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
+	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), w.takeOverReplacement(6)); err != nil {
 		t.Fatal(err)
 	}
 	w.Down[2].Store(true)
@@ -191,9 +193,10 @@ func TestRebuildWaitsForDriveThatGoesOffline(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := w.Healer.Status()
-	if len(w.Replaces.List()) != 1 || len(s.Jobs) == 0 || s.Jobs[0].State != health.JobWaiting || s.Jobs[0].Phase != health.PhaseVerify || s.Jobs[0].Done == 0 {
-		t.Fatalf("with another drive away: %+v", s)
+	status := w.Healer.Status()
+	if len(w.Replaces.List()) != 1 || len(status.Jobs) == 0 || status.Jobs[0].State != health.JobWaiting ||
+		status.Jobs[0].Phase != health.PhaseVerify || status.Jobs[0].Done == 0 {
+		t.Fatalf("with another drive offline, the status is %+v, want the rebuild to wait in its verification phase", status)
 	}
 	w.Down[2].Store(false)
 	w.Rebuilt()
@@ -210,7 +213,7 @@ func TestRebuildDoesNotCountMoreRepairsThanFindings(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.Replace(1, 6)
-	if err := w.Healer.Parts.Rebuilds.MoveIn(t.Context(), w.mover(6)); err != nil {
+	if err := w.Healer.Parts.Rebuilds.JoinPartitions(t.Context(), w.takeOverReplacement(6)); err != nil {
 		t.Fatal(err)
 	}
 	w.Down[2].Store(true) // With drive 2 offline, the rebuild stops before its final comparison.
@@ -224,21 +227,22 @@ func TestRebuildDoesNotCountMoreRepairsThanFindings(t *testing.T) {
 	w.Down[6].Store(false)
 	w.Rebuilt()
 	jobs := w.Healer.Status().Jobs
-	if j := jobs[slices.IndexFunc(jobs, func(j health.Job) bool { return j.Kind == health.KindRebuild })]; j.Bad != j.Repaired {
-		t.Errorf("%d findings and %d repairs, want equal numbers", j.Bad, j.Repaired)
+	if job := jobs[slices.IndexFunc(jobs,
+		func(job health.Job) bool { return job.Kind == health.KindRebuild })]; job.Bad != job.Repaired {
+		t.Errorf("%d findings and %d repairs, want equal numbers", job.Bad, job.Repaired)
 	}
 	w.Whole("missed")
 }
 
-// mover takes over the first open replacement and returns its Rebuild. Tests use it to run single
-// steps, like a process that crashes partway through.
-func (w *world) mover(num uint16) *rebalance.Rebuild {
-	r := w.Replaces.List()[0]
-	term, err := w.TakeOver(context.Background(), r.ID)
+// takeOverReplacement takes over the first open replacement and returns its Rebuild. Tests use it
+// to run single steps, like a process that crashes partway through.
+func (w *world) takeOverReplacement(driveNum uint16) *rebalance.Rebuild {
+	replacement := w.Replaces.List()[0]
+	term, err := w.TakeOver(context.Background(), replacement.ID)
 	if err != nil {
 		w.T.Fatal(err)
 	}
-	return &rebalance.Rebuild{Replacement: r, Term: term}
+	return &rebalance.Rebuild{Replacement: replacement, Term: term}
 }
 
 // If an object is overwritten or deleted while the rebuild is copying one of its shards, that shard
@@ -249,35 +253,35 @@ func TestShardsDeletedDuringRebuildBecomeOrphans(t *testing.T) {
 	w.Put("k", 100)
 	w.Put("big", 175<<10)
 	w.Heal()
-	old := []erasure.DataID{w.DataOf("k"), w.DataOf("big")}
+	oldIDs := []erasure.DataID{w.DataOf("k"), w.DataOf("big")}
 	w.Replace(1, 6)
-	racing := &overwriting{world: w, do: func() {
+	hooks := &persistHookDrives{world: w, beforePersist: func() {
 		w.Put("k", 200)
 		w.Delete("big")
 		w.Settle()
 	}}
-	w.Rewire(func(c *upkeep.Config) { c.Drives = racing })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = hooks })
 	w.Rebuilt()
-	w.Rewire(func(c *upkeep.Config) { c.Drives = w })
-	if racing.do != nil {
-		t.Fatal("nothing was overwritten")
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
+	if hooks.beforePersist != nil {
+		t.Fatal("test setup: no object was overwritten during the rebuild")
 	}
 	for range 4 {
 		w.Heal()
 		w.Upkeep()
 		w.Clock.Pass(25 * time.Hour)
 	}
-	for i, id := range old {
+	for i, id := range oldIDs {
 		// Check only the replacement drive. The other drives leave this data to their sweepers, but
 		// the replacement drive has no garbage row for it.
-		d, _ := w.Shards(6)
-		rows, err := d.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
+		drive, _ := w.Shards(6)
+		rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, r := range rows {
-			if r.ID.Data == id {
-				t.Errorf("body %d: the newcomer still has %v", i, r.ID)
+		for _, row := range rows {
+			if row.ID.Data == id {
+				t.Errorf("deleted data %d: the replacement drive still has shard %v", i, row.ID)
 			}
 		}
 	}
@@ -285,33 +289,33 @@ func TestShardsDeletedDuringRebuildBecomeOrphans(t *testing.T) {
 	w.EqualDigests()
 }
 
-// overwriting wraps the world's drives and calls do once, after the rebuild has read the rows and
-// before it writes the first shard.
-type overwriting struct {
+// persistHookDrives wraps the world's drives and calls beforePersist once, after the rebuild has
+// read the rows and before it writes the first shard.
+type persistHookDrives struct {
 	*world
-	mu sync.Mutex // guards do
-	do func()
+	mu            sync.Mutex // guards beforePersist
+	beforePersist func()
 }
 
-type overwritingDrive struct {
+type persistHookDrive struct {
 	node.Drive
-	o *overwriting
+	hooks *persistHookDrives
 }
 
-func (d overwritingDrive) PersistInline(ctx context.Context, list []disk.InlineShard) error {
-	d.o.mu.Lock()
-	do := d.o.do
-	d.o.do = nil
-	d.o.mu.Unlock()
-	if do != nil {
-		do()
+func (d persistHookDrive) PersistInline(ctx context.Context, list []disk.InlineShard) error {
+	d.hooks.mu.Lock()
+	hook := d.hooks.beforePersist
+	d.hooks.beforePersist = nil
+	d.hooks.mu.Unlock()
+	if hook != nil {
+		hook()
 	}
 	return d.Drive.PersistInline(ctx, list)
 }
 
-func (o *overwriting) Shards(num uint16) (node.Drive, bool) {
-	d, ok := o.World.Shards(num)
-	return overwritingDrive{d, o}, ok
+func (o *persistHookDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := o.World.Shards(driveNum)
+	return persistHookDrive{drive, o}, ok
 }
 
 // The power fails at a random file operation during healing and replacement, and some unsynced data
@@ -337,7 +341,7 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 			w.Ask(3, "key-006")
 			w.Stop()
 			var mu sync.Mutex // guards left and armed
-			left, armed := rng.Int64N(limit), false
+			opsUntilCrash, armed := rng.Int64N(limit), false
 			faulty := errorfs.Wrap(w.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
 					return nil
@@ -347,7 +351,7 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 				if !armed {
 					return nil
 				}
-				if left--; left < 0 {
+				if opsUntilCrash--; opsUntilCrash < 0 {
 					crashed = true
 					return errorfs.ErrInjected
 				}
@@ -361,14 +365,14 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 			_ = w.Healer.Pass(context.Background())
 			_ = w.Healer.Work(context.Background())
 			mu.Lock()
-			after := w.FS.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
+			crashedFS := w.FS.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
 			mu.Unlock()
 			w.Stop()
-			w.FS, w.Crashed = after, false
+			w.FS, w.Crashed = crashedFS, false
 			w.Start(w.FS)
-			for _, p := range w.Set.Status() {
-				if !p.Open {
-					t.Fatalf("%s does not open: %v", p.Path, p.Err)
+			for _, pathStatus := range w.Set.Status() {
+				if !pathStatus.Open {
+					t.Fatalf("failed to open drive %s after the crash: %v", pathStatus.Path, pathStatus.Err)
 				}
 			}
 			w.Rebuilt()
@@ -377,12 +381,12 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 			}
 			w.EqualDigests()
 			w.Same(want)
-			if n := w.Repairs(); n != 0 {
-				t.Errorf("%d repair rows are left", n)
+			if count := w.Repairs(); count != 0 {
+				t.Errorf("%d repair rows remain, want 0", count)
 			}
 		})
 		if t.Failed() {
-			t.Fatalf("seed %d, round %d", seed, round)
+			t.Fatalf("failed with seed %d in round %d", seed, round)
 		}
 		if !crashed {
 			limit = max(limit/2, 50)
@@ -407,22 +411,22 @@ func TestTwoConcurrentReplacements(t *testing.T) {
 		w.Heal()
 		w.EqualDigests()
 		w.Same(want)
-		if s := w.Check(); s.State != health.StateHealthy {
-			t.Errorf("after both: %+v", s)
+		if status := w.Check(); status.State != health.StateHealthy {
+			t.Errorf("after both replacements, the status is %+v, want healthy", status)
 		}
 	})
 }
 
-// publishing wraps the world so that the next fails calls to PublishSwap fail, which leaves
-// partitions wedged.
-type publishing struct {
+// flakyPublisher wraps the world so that the next failuresLeft calls to PublishSwap fail, which
+// leaves partitions wedged.
+type flakyPublisher struct {
 	*world
-	fails int
+	failuresLeft int
 }
 
-func (p *publishing) PublishSwap(ctx context.Context, id, term uint64, partitions []uint32) error {
-	if p.fails > 0 {
-		p.fails--
+func (p *flakyPublisher) PublishSwap(ctx context.Context, id, term uint64, partitions []uint32) error {
+	if p.failuresLeft > 0 {
+		p.failuresLeft--
 		return errs.E("test", errs.Unavailable, "no leader")
 	}
 	return p.World.PublishSwap(ctx, id, term, partitions)
@@ -433,20 +437,22 @@ func TestPausedHealingLeavesNoPartitionWedged(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	want := w.Fill(10)
 	w.Heal()
-	w.Rewire(func(c *upkeep.Config) { c.Control = &publishing{w, 1} })
+	w.Rewire(func(config *upkeep.Config) { config.Control = &flakyPublisher{w, 1} })
 	w.Replace(1, 9)
 	w.Check() // This leaves partitions wedged, because the swap cannot be published.
 	w.Healer.Configure(health.Settings{Paused: true})
-	s := w.Check()
+	status := w.Check()
 	for key := range want {
-		l := w.Control.Layout()
-		a := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}
-		if _, err := w.Meta.Read(context.Background(), l.Group(l.PartitionOf(1, a.Key)), a, metadata.ReadOptions{BucketEpoch: 1}); err != nil {
-			t.Errorf("%s, while healing is paused: %v", key, err)
+		layout := w.Control.Layout()
+		addr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte(key)}
+		if _, err := w.Meta.Read(context.Background(), layout.Group(layout.PartitionOf(1, addr.Key)), addr,
+			metadata.ReadOptions{BucketEpoch: 1}); err != nil {
+			t.Errorf("failed to read %s while healing is paused: %v", key, err)
 		}
 	}
-	if r := w.Replaces.List(); len(r) != 1 || !r[0].Joined || s.Jobs[0].State != health.JobPaused || s.Jobs[0].Done != 0 {
-		t.Errorf("only the membership is to change: %+v", s.Jobs)
+	if replacements := w.Replaces.List(); len(replacements) != 1 || !replacements[0].Joined ||
+		status.Jobs[0].State != health.JobPaused || status.Jobs[0].Done != 0 {
+		t.Errorf("the jobs are %+v, want a paused rebuild that has changed the membership and copied nothing", status.Jobs)
 	}
 	w.Healer.Configure(health.Settings{})
 	w.Rebuilt()
@@ -460,19 +466,19 @@ func TestInterruptedSwapIsRetriedImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldOf(t, object.Unversioned, 4)
 		w.Fill(5)
-		w.Rewire(func(c *upkeep.Config) { c.Every = time.Hour })
-		w.Rewire(func(c *upkeep.Config) { c.Control = &publishing{w, 3} })
+		w.Rewire(func(config *upkeep.Config) { config.Every = time.Hour })
+		w.Rewire(func(config *upkeep.Config) { config.Control = &flakyPublisher{w, 3} })
 		w.Replace(1, 9)
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
 		wg.Go(func() { w.Healer.Run(ctx) })
-		begun := time.Now() // The test runs in virtual time.
-		w.Until("the newcomer is a member", func(health.Status) bool {
-			r := w.Replaces.List()
-			return len(r) == 0 || r[0].Joined
+		started := time.Now() // The test runs in virtual time.
+		w.Until("the replacement drive is a member", func(health.Status) bool {
+			replacements := w.Replaces.List()
+			return len(replacements) == 0 || replacements[0].Joined
 		})
-		if d := time.Since(begun); d > 10*time.Second {
-			t.Errorf("it took %v", d)
+		if elapsed := time.Since(started); elapsed > 10*time.Second {
+			t.Errorf("the replacement drive became a member after %v, want at most 10 s", elapsed)
 		}
 		cancel()
 		wg.Wait()
@@ -488,30 +494,30 @@ func TestPartitionsThatCannotChangeDoNotBlockOthers(t *testing.T) {
 	w.Replace(1, 9)
 	// Take two more members of the old drive's first partition offline, so that this partition
 	// cannot change its members.
-	l := w.Control.Layout()
-	away := 0
-	for _, num := range l.Group(l.PartitionsOf(1)[0]).Drives {
-		if num != 1 && away < 2 {
-			w.Down[num].Store(true)
-			away++
+	layout := w.Control.Layout()
+	offline := 0
+	for _, driveNum := range layout.Group(layout.PartitionsOf(1)[0]).Drives {
+		if driveNum != 1 && offline < 2 {
+			w.Down[driveNum].Store(true)
+			offline++
 		}
 	}
-	before := len(l.PartitionsOf(1))
+	before := len(layout.PartitionsOf(1))
 	w.Check()
-	l = w.Control.Layout()
-	for _, p := range l.PartitionsOf(1) {
-		here := 0
-		for _, num := range l.Group(p).Drives {
-			if num != 1 && !w.Down[num].Load() {
-				here++
+	layout = w.Control.Layout()
+	for _, partition := range layout.PartitionsOf(1) {
+		online := 0
+		for _, driveNum := range layout.Group(partition).Drives {
+			if driveNum != 1 && !w.Down[driveNum].Load() {
+				online++
 			}
 		}
-		if here >= 2 {
-			t.Errorf("partition %d has %d members here, and still waits", p, here)
+		if online >= 2 {
+			t.Errorf("partition %d has %d online members, but was not reassigned", partition, online)
 		}
 	}
-	if left := len(l.PartitionsOf(1)); left == 0 || left == before {
-		t.Fatalf("%d of %d partitions wait: this shows nothing", left, before)
+	if remaining := len(layout.PartitionsOf(1)); remaining == 0 || remaining == before {
+		t.Fatalf("test setup: %d of %d partitions could not be reassigned, want some but not all", remaining, before)
 	}
 	for i := range w.Down {
 		w.Down[i].Store(false)

@@ -29,40 +29,40 @@ type acceptedLoss struct {
 	abandoned []uint64
 }
 
-func (x *acceptedLoss) AcceptedAsLost(g placement.Group) []uint16 {
-	return slices.DeleteFunc(slices.Clone(x.drives), func(num uint16) bool { return g.Position(num) < 0 })
+func (loss *acceptedLoss) AcceptedAsLost(group placement.Group) []uint16 {
+	return slices.DeleteFunc(slices.Clone(loss.drives), func(driveNum uint16) bool { return group.Position(driveNum) < 0 })
 }
-func (x *acceptedLoss) MustYield(uint64, placement.Group) bool { return false }
-func (x *acceptedLoss) HoldsShards(uint32) bool                { return !x.released }
-func (x *acceptedLoss) HoldsAnyShards() bool                   { return !x.released }
+func (loss *acceptedLoss) MustYield(uint64, placement.Group) bool { return false }
+func (loss *acceptedLoss) HoldsShards(uint32) bool                { return !loss.released }
+func (loss *acceptedLoss) HoldsAnyShards() bool                   { return !loss.released }
 
-func (x *acceptedLoss) SupersededAttempts(*placement.Layout) metadata.Superseded {
-	x.replaces.Mu.Lock()
-	defer x.replaces.Mu.Unlock()
-	terms := maps.Clone(x.replaces.Terms)
-	for _, id := range x.abandoned {
+func (loss *acceptedLoss) SupersededAttempts(*placement.Layout) metadata.Superseded {
+	loss.replaces.Mu.Lock()
+	defer loss.replaces.Mu.Unlock()
+	terms := maps.Clone(loss.replaces.Terms)
+	for _, id := range loss.abandoned {
 		terms[id] = math.MaxUint64
 	}
 	return terms
 }
 
-// lose replaces drives with the drives 10 and up. The result accepts no loss yet.
-func (w *world) lose(drives ...uint16) *acceptedLoss {
+// loseDrives replaces drives with the drives 10 and up. The result accepts no loss yet.
+func (w *world) loseDrives(drives ...uint16) *acceptedLoss {
 	w.Heal() // A write can succeed without the drive that survives.
-	x := &acceptedLoss{replaces: w.Replaces}
-	w.Healer.Config.Retired, w.Healer.Config.Losses = w.Replaces.IsRetired, func() work.Losses { return x }
+	loss := &acceptedLoss{replaces: w.Replaces}
+	w.Healer.Config.Retired, w.Healer.Config.Losses = w.Replaces.IsRetired, func() work.Losses { return loss }
 	w.Reborn()
-	for i, num := range drives {
-		w.Replace(num, uint16(10+i))
+	for i, driveNum := range drives {
+		w.Replace(driveNum, uint16(10+i))
 	}
-	return x
+	return loss
 }
 
-func (w *world) wantNoRestart(when string) {
+func (w *world) assertNoRestart(when string) {
 	w.T.Helper()
 	w.Check()
-	if g := w.Control.Layout().Group(0); g.Epoch != 1 {
-		w.T.Fatalf("the partition restarted %s: %+v", when, g)
+	if group := w.Control.Layout().Group(0); group.Epoch != 1 {
+		w.T.Fatalf("the partition restarted %s: %+v", when, group)
 	}
 }
 
@@ -71,17 +71,17 @@ func TestRestartNeedsAcceptanceAndEverySurvivor(t *testing.T) {
 	w.Put("small", 50)
 	small := w.Put("small", 100)
 	w.Put("large", 100<<10)
-	loss := w.lose(1, 2, 3)
-	w.wantNoRestart("without acceptance")
+	loss := w.loseDrives(1, 2, 3)
+	w.assertNoRestart("without acceptance")
 	loss.drives = []uint16{1, 2, 3}
 	w.Down[4].Store(true)
-	w.wantNoRestart("without its survivor")
+	w.assertNoRestart("without its survivor")
 	w.Down[4].Store(false)
 	w.Rebuilt()
 	w.Reads("small", small)
 	w.EqualDigests()
-	if s := w.Check(); s.State == health.StateHealthy {
-		t.Errorf("status with a lost object: %+v", s)
+	if status := w.Check(); status.State == health.StateHealthy {
+		t.Errorf("the status is healthy although an object is lost: %+v", status)
 	}
 	w.Reads("large", w.Put("large", 90<<10))
 }
@@ -94,24 +94,24 @@ func (failingPublish) PublishSwap(context.Context, uint64, uint64, []uint32) err
 }
 
 func TestInterruptedRestartSurvivesAnotherLoss(t *testing.T) {
-	for name, dies := range map[string]uint16{"the survivor": 4, "the new drive": 10} {
+	for name, lostDrive := range map[string]uint16{"the survivor": 4, "the new drive": 10} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
 			small := w.Put("small", 100)
-			loss := w.lose(1, 2, 3)
+			loss := w.loseDrives(1, 2, 3)
 			loss.drives = []uint16{1, 2, 3}
-			w.Rewire(func(c *upkeep.Config) { c.Control = failingPublish{w} })
-			w.wantNoRestart("without publishing")
+			w.Rewire(func(config *upkeep.Config) { config.Control = failingPublish{w} })
+			w.assertNoRestart("without publishing")
 			w.Healer.Config.Control = w
 			w.Reborn()
-			if w.Replace(dies, 13); dies == 10 {
+			if w.Replace(lostDrive, 13); lostDrive == 10 {
 				w.Replaces.Open[0].New = 13 // The control plane passes the replacement on.
 			} else {
-				w.wantNoRestart("without a second acceptance")
-				loss.drives = append(loss.drives, dies)
+				w.assertNoRestart("without a second acceptance")
+				loss.drives = append(loss.drives, lostDrive)
 			}
 			w.Rebuilt()
-			if dies == 10 {
+			if lostDrive == 10 {
 				w.Reads("small", small)
 			}
 			want := w.Fill(7)
@@ -126,13 +126,14 @@ func TestShardsWithoutARecordAreKeptUntilRelease(t *testing.T) {
 	w.Put("large", 175<<10)
 	w.Heal() // A write can succeed without the drive that survives.
 	w.ForgetRecord(4, "large")
-	loss := w.lose(1, 2, 3)
+	loss := w.loseDrives(1, 2, 3)
 	loss.drives = []uint16{1, 2, 3}
 	w.Rebuilt()
 	for _, want := range []int{3, 0} {
 		w.Heal()
 		if _, err := w.Healer.Orphans(t.Context(), time.Minute); err != nil || w.ShardsOn(4) != want {
-			t.Fatalf("released %v: %d shards remain, want %d; %v", loss.released, w.ShardsOn(4), want, err)
+			t.Fatalf("with the loss released = %v, %d shards remain, want %d (error: %v)", loss.released, w.ShardsOn(4),
+				want, err)
 		}
 		loss.released = true
 	}
@@ -143,38 +144,39 @@ func TestPartitionsWithAQuorumAreRebuiltWithoutAcceptance(t *testing.T) {
 	want := w.Fill(42)
 	dead := slices.Clone(w.Control.Layout().Group(0).Drives[:3])
 	before := w.Control.Layout()
-	w.lose(dead...)
+	w.loseDrives(dead...)
 	w.Check()
 	rebuilt := 0
-	for key, body := range want {
-		g := before.Group(before.PartitionOf(1, []byte(key)))
-		if left := cluster.Survivors(g, w.Replaces.IsRetired); left >= 2 && left < 4 && len(body) > 0 && len(body) < 64<<10 {
+	for key, content := range want {
+		group := before.Group(before.PartitionOf(1, []byte(key)))
+		if survivors := cluster.Survivors(group, w.Replaces.IsRetired); survivors >= 2 && survivors < 4 &&
+			len(content) > 0 && len(content) < 64<<10 {
 			w.Whole(key)
 			rebuilt++
 		}
 	}
-	if w.wantNoRestart("without acceptance"); rebuilt == 0 {
-		t.Fatal("no key was in a damaged partition with a quorum")
+	if w.assertNoRestart("without acceptance"); rebuilt == 0 {
+		t.Fatal("test setup: no key was in a damaged partition with a quorum")
 	}
 }
 
 func TestPlanUnblocksThePartitionsOfAnAbandonedReplacement(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 6)
 	want := w.Fill(14)
-	moves := w.drain(2)
-	loss := w.lose(2)
-	w.Rewire(func(c *upkeep.Config) { c.Control = failingPublish{w} })
+	moves := w.drainMoves(2)
+	loss := w.loseDrives(2)
+	w.Rewire(func(config *upkeep.Config) { config.Control = failingPublish{w} })
 	w.Check()
-	p := w.planned()
+	control := w.installFakeMoveControl()
 	w.Down[10].Store(true)
-	w.giveUp(p, 10)
+	w.forceRemove(control, 10)
 	abandoned := w.Replaces.List()[0].ID
 	w.Replaces.Open = nil
-	p.open(moves, 2, 10)
+	control.startPlan(moves, 2, 10)
 	if w.Check(); len(w.Control.Layout().PartitionsOf(2)) == 0 {
-		t.Fatal("the replacement has not blocked any partition")
+		t.Fatal("test setup: the replacement has not blocked any partition")
 	}
 	loss.abandoned = []uint64{abandoned}
-	w.moved(p)
+	w.runPlanToCompletion(control)
 	w.Same(want)
 }

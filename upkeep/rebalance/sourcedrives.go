@@ -15,89 +15,91 @@ import (
 )
 
 // removeSourceRows removes the rows of moved partitions from their source drives. If the argument
-// all is true, it fails unless it has processed every source drive that is not permanently lost.
-func (h *Moves) removeSourceRows(ctx context.Context, l *placement.Layout, m *mover, all bool) error {
-	by := make(map[uint16][]uint32)
-	for _, x := range m.State.Moves {
-		if !x.Joins() {
-			by[x.From] = append(by[x.From], x.Partition)
+// requireAll is true, it fails unless it has processed every source drive that is not permanently
+// lost.
+func (m *Moves) removeSourceRows(ctx context.Context, layout *placement.Layout, run *planRun, requireAll bool) error {
+	partitionsBySource := make(map[uint16][]uint32)
+	for _, move := range run.State.Moves {
+		if !move.Joins() {
+			partitionsBySource[move.From] = append(partitionsBySource[move.From], move.Partition)
 		}
 	}
-	for num, partitions := range by {
-		if m.Plan.Lost != nil && m.Plan.Lost(num) {
+	for driveNum, partitions := range partitionsBySource {
+		if run.Plan.Lost != nil && run.Plan.Lost(driveNum) {
 			continue
 		}
-		d, ok := h.Drive(num)
+		drive, ok := m.Drive(driveNum)
 		if !ok {
-			if all {
-				return errs.E("rebalance.leave", errs.Unavailable, fmt.Sprintf("drive %d is offline and might still hold shards that must move to other drives", num))
+			if requireAll {
+				return errs.E("rebalance.leave", errs.Unavailable,
+					fmt.Sprintf("drive %d is offline and might still hold shards that must move to other drives", driveNum))
 			}
 			continue
 		}
-		if err := h.leave(ctx, l, d, partitions); err != nil {
-			if all || ctx.Err() != nil {
+		if err := m.cleanUpSourceDrive(ctx, layout, drive, partitions); err != nil {
+			if requireAll || ctx.Err() != nil {
 				return err
 			}
-			h.Logger.Debug("failed to delete a drive's old copies of metadata that has moved to other drives; will retry", "drive", num, "err", err)
+			m.Logger.Debug("failed to delete a drive's old copies of metadata that has moved to other drives; will retry", "drive", driveNum, "err", err)
 		}
 	}
 	return nil
 }
 
-// leave cleans up drive d after partitions have moved off it. It transfers the drive's work list
-// entries for these partitions to the current members. It then removes the drive's rows of these
-// partitions.
-func (h *Moves) leave(ctx context.Context, l *placement.Layout, d node.Drive, partitions []uint32) error {
-	gone := make(map[uint32]bool, len(partitions))
-	for _, p := range partitions {
-		gone[p] = l.Group(p).Position(d.Num()) < 0
+// cleanUpSourceDrive cleans up a drive after partitions have moved off it. It transfers the drive's
+// work list entries for these partitions to the current members. It then removes the drive's rows
+// of these partitions.
+func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout, drive node.Drive, partitions []uint32) error {
+	departed := make(map[uint32]bool, len(partitions))
+	for _, partition := range partitions {
+		departed[partition] = layout.Group(partition).Position(drive.Num()) < 0
 	}
-	hand := func(a metadata.Address) error {
-		return h.lists.AskMembers(ctx, l.Group(l.PartitionOf(a.Bucket, a.Key)), a)
+	transferEntry := func(addr metadata.Address) error {
+		return m.workLists.AskMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
 	}
 	var after *metadata.Address
 	for {
-		list, err := d.Repairs(ctx, after, work.ListPage)
+		rows, err := drive.Repairs(ctx, after, work.ListPage)
 		if err != nil {
 			return err
 		}
-		for i := range list {
-			r := &list[i]
-			if !gone[l.PartitionOf(r.Address.Bucket, r.Address.Key)] {
+		for i := range rows {
+			row := &rows[i]
+			if !departed[layout.PartitionOf(row.Address.Bucket, row.Address.Key)] {
 				continue
 			}
-			if err := hand(r.Address); err != nil {
+			if err := transferEntry(row.Address); err != nil {
 				return err
 			}
-			if err := d.ClearRepair(ctx, *r); err != nil {
+			if err := drive.ClearRepair(ctx, *row); err != nil {
 				return err
 			}
 		}
-		if len(list) < work.ListPage {
+		if len(rows) < work.ListPage {
 			break
 		}
-		after = &list[len(list)-1].Address
+		after = &rows[len(rows)-1].Address
 	}
 	after = nil
 	for {
-		list, err := d.Unsettled(ctx, after, work.ListPage)
+		rows, err := drive.Unsettled(ctx, after, work.ListPage)
 		if err != nil {
 			return err
 		}
-		for i := range list {
-			if a := list[i].Address; gone[l.PartitionOf(a.Bucket, a.Key)] {
-				if err := hand(a); err != nil {
+		for i := range rows {
+			if addr := rows[i].Address; departed[layout.PartitionOf(addr.Bucket, addr.Key)] {
+				if err := transferEntry(addr); err != nil {
 					// no need to clear this entry: Leave removes it together with the row
 					return err
 				}
 			}
 		}
-		if len(list) < work.ListPage {
+		if len(rows) < work.ListPage {
 			break
 		}
-		after = &list[len(list)-1].Address
+		after = &rows[len(rows)-1].Address
 	}
-	_, err := h.Meta.Leave(ctx, l, d.Num(), partitions)
+	_, err := m.Meta.Leave(ctx, layout, drive.Num(), partitions)
 	return err
 }
 
@@ -111,111 +113,116 @@ const checkConcurrency = 8
 // An unreferenced shard may belong to a write in flight, which counted the shard as stored before
 // the move. A consensus round on the register preempts such a write and forces it to count its
 // shards again.
-func (h *Moves) checkSourceDrives(ctx context.Context, m *mover, f *filling) error {
-	var froms []uint16
-	for _, x := range m.State.Moves {
-		if !x.Joins() && (m.Plan.Lost == nil || !m.Plan.Lost(x.From)) {
-			froms = append(froms, x.From)
+func (m *Moves) checkSourceDrives(ctx context.Context, run *planRun, fill *fillJob) error {
+	var sources []uint16
+	for _, move := range run.State.Moves {
+		if !move.Joins() && (run.Plan.Lost == nil || !run.Plan.Lost(move.From)) {
+			sources = append(sources, move.From)
 		}
 	}
-	slices.Sort(froms)
-	for _, num := range slices.Compact(froms) {
-		d, ok := h.Drive(num)
+	slices.Sort(sources)
+	for _, driveNum := range slices.Compact(sources) {
+		drive, ok := m.Drive(driveNum)
 		if !ok {
-			return errs.E("rebalance.judgeFormers", errs.Unavailable, fmt.Sprintf("drive %d is offline and might still hold shards that must move to other drives", num))
+			return errs.E("rebalance.judgeFormers", errs.Unavailable,
+				fmt.Sprintf("drive %d is offline and might still hold shards that must move to other drives", driveNum))
 		}
-		if err := h.checkSourceDrive(ctx, f, d); err != nil {
+		if err := m.checkSourceDrive(ctx, fill, drive); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (h *Moves) checkSourceDrive(ctx context.Context, f *filling, d node.Drive) error {
-	l := h.Layout()
+func (m *Moves) checkSourceDrive(ctx context.Context, fill *fillJob, drive node.Drive) error {
+	layout := m.Layout()
 	var last disk.ShardRow
 	for {
-		if h.Paused() {
+		if m.Paused() {
 			return errs.E("rebalance.judgeFormer", errs.Busy, "healing is paused")
 		}
-		rows, err := d.ShardRows(ctx, last.ID.Data, last.ID.Chunk, work.ListPage)
+		rows, err := drive.ShardRows(ctx, last.ID.Data, last.ID.Chunk, work.ListPage)
 		if err != nil {
 			return err
 		}
-		fails := make([]error, len(rows))
+		failures := make([]error, len(rows))
 		var indexes []int
 		for i := range rows {
 			indexes = append(indexes, i)
 		}
 		work.Each(checkConcurrency, indexes, func(i int) {
-			r := &rows[i]
-			cg := l.Group(l.ChunkPartition(r.ID.Data, r.ID.Chunk, l.PartitionOf(r.Address.Bucket, r.Address.Key)))
-			pos := slices.Index(cg.Former, d.Num())
-			if pos < 0 || !f.want(cg, pos) {
+			row := &rows[i]
+			chunkGroup := layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk,
+				layout.PartitionOf(row.Address.Bucket, row.Address.Key)))
+			pos := slices.Index(chunkGroup.Former, drive.Num())
+			if pos < 0 || !fill.selectsMember(chunkGroup, pos) {
 				return
 			}
-			to := f.drives[cg.Drives[pos]]
-			if to == nil {
-				fails[i] = errs.E("rebalance.judgeFormer", errs.Stale, "the partition was reassigned to other drives during the check")
+			dest := fill.destinations[chunkGroup.Drives[pos]]
+			if dest == nil {
+				failures[i] = errs.E("rebalance.judgeFormer", errs.Stale,
+					"the partition was reassigned to other drives during the check")
 				return
 			}
-			if st, err := to.StatShard(ctx, r.ID); err == nil && st.Row.ID == r.ID {
+			if stat, err := dest.StatShard(ctx, row.ID); err == nil && stat.Row.ID == row.ID {
 				return // written by a client, or copied and verified by the walk
 			}
-			fails[i] = h.checkSourceShard(ctx, f, l, r, to)
+			failures[i] = m.checkSourceShard(ctx, fill, layout, row, dest)
 		})
-		if err := errors.Join(fails...); err != nil {
+		if err := errors.Join(failures...); err != nil {
 			return err
 		}
 		if len(rows) < work.ListPage {
 			return ctx.Err()
 		}
 		last = rows[len(rows)-1]
-		if err := h.Pace.Take(ctx, len(rows)*work.NominalBytes/8); err != nil {
+		if err := m.Pace.Take(ctx, len(rows)*work.NominalBytes/8); err != nil {
 			return err
 		}
 	}
 }
 
 // checkSourceShard handles a shard that is on the source drive but not on the destination drive.
-func (h *Moves) checkSourceShard(ctx context.Context, f *filling, l *placement.Layout, r *disk.ShardRow, to node.Drive) error {
-	a := r.Address
-	g := l.Group(l.PartitionOf(a.Bucket, a.Key))
-	named, dead, err := h.NamedBy(ctx, g, a, r.ID.Data)
+func (m *Moves) checkSourceShard(
+	ctx context.Context, fill *fillJob, layout *placement.Layout, row *disk.ShardRow, dest node.Drive,
+) error {
+	addr := row.Address
+	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
+	referenced, dead, err := m.NamedBy(ctx, group, addr, row.ID.Data)
 	if err != nil || dead {
 		return err
 	}
-	if !named {
-		epoch, ok, err := h.Buckets.BucketEpoch(ctx, a.Bucket)
+	if !referenced {
+		epoch, bucketExists, err := m.Buckets.BucketEpoch(ctx, addr.Bucket)
 		if err != nil {
 			return err
 		}
-		if !ok {
+		if !bucketExists {
 			epoch = ^uint64(0)
 		}
 		// This round forces any write that was about to reference the shard to prepare again and
 		// recount its shards. The source drive is no longer a member, so its shard no longer
 		// counts.
-		if _, free, err := h.Meta.Orphan(ctx, g, a, r.ID.Data, epoch); err != nil || free {
+		if _, unreferenced, err := m.Meta.Orphan(ctx, group, addr, row.ID.Data, epoch); err != nil || unreferenced {
 			return err
 		}
 		// A proposal references the shard. Either the round above has decided that proposal, or the
 		// following read does.
-		if named, dead, err = h.NamedBy(ctx, g, a, r.ID.Data); err != nil || dead {
+		if referenced, dead, err = m.NamedBy(ctx, group, addr, row.ID.Data); err != nil || dead {
 			return err
 		}
-		if !named {
+		if !referenced {
 			return errs.E("rebalance.judgeShard", errs.Conflict, "a write in progress might still need a shard on the source drive")
 		}
 	}
-	if _, err := h.repairs.RepairRecord(ctx, a); err != nil {
+	if _, err := m.repairs.RepairRecord(ctx, addr); err != nil {
 		return err
 	}
-	if _, err := to.StatShard(ctx, r.ID); err == nil {
+	if _, err := dest.StatShard(ctx, row.ID); err == nil {
 		return nil
 	}
 	// The data may have been deleted concurrently. Otherwise the repair did not reach this shard.
-	if named, _, err = h.NamedBy(ctx, g, a, r.ID.Data); err != nil || !named {
+	if referenced, _, err = m.NamedBy(ctx, group, addr, row.ID.Data); err != nil || !referenced {
 		return err
 	}
 	return errs.E("rebalance.judgeShard", errs.Unavailable, "a shard could not be copied to its new drive yet")

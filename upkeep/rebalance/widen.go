@@ -10,50 +10,51 @@ import (
 // where they are. Only rows are copied, unless the new drives already received them while the
 // partition was blocked.
 
-// mayJoin reports whether enough drives appear to be online to start widening a partition. There
-// are three conditions:
+// canStartWidening reports whether enough drives appear to be online to start widening a partition.
+// There are three conditions:
 //
 //   - All new drives are online.
 //   - Enough members are online to end the partition's current epoch.
 //   - The online members and the new drives together form a write quorum, which must have all rows
 //     when the new epoch begins.
-func (h *Moves) mayJoin(l *placement.Layout, list []placement.Move) bool {
-	for _, x := range list {
-		if _, ok := h.Drive(x.To); !ok {
+func (m *Moves) canStartWidening(layout *placement.Layout, moves []placement.Move) bool {
+	for _, move := range moves {
+		if _, ok := m.Drive(move.To); !ok {
 			return false
 		}
 	}
-	g := l.Group(list[0].Partition)
-	stay := h.onlineOthers(g, list[0])
-	return stay >= max(g.Quorum.Z, g.Quorum.N-g.Quorum.W+1, g.Quorum.N/2+1) && stay+len(list) >= max(g.Quorum.W, l.Next(list).Quorum.W)
+	group := layout.Group(moves[0].Partition)
+	online := m.onlineOthers(group, moves[0])
+	return online >= max(group.Quorum.Z, group.Quorum.N-group.Quorum.W+1, group.Quorum.N/2+1) &&
+		online+len(moves) >= max(group.Quorum.W, layout.Next(moves).Quorum.W)
 }
 
-// joinsWhole is like copiesRows for widening a partition. It reports whether so few members are
-// online that the new drives must receive every row while the partition is blocked.
-func (h *Moves) joinsWhole(l *placement.Layout, list []placement.Move) bool {
-	g := l.Group(list[0].Partition)
-	return h.onlineOthers(g, list[0]) < max(g.Quorum.W, l.Next(list).Quorum.W)
+// wideningNeedsFullCopy is like needsFullCopy for widening a partition. It reports whether so few
+// members are online that the new drives must receive every row while the partition is blocked.
+func (m *Moves) wideningNeedsFullCopy(layout *placement.Layout, moves []placement.Move) bool {
+	group := layout.Group(moves[0].Partition)
+	return m.onlineOthers(group, moves[0]) < max(group.Quorum.W, layout.Next(moves).Quorum.W)
 }
 
-// onlyJoined reports whether all moves only widen partitions. No shards need to be copied then, and
-// the comparison with the other members finds any missing rows.
-func onlyJoined(list []placement.Move) bool {
-	return !slices.ContainsFunc(list, func(x placement.Move) bool { return !x.Joins() })
+// onlyWidening reports whether all moves only widen partitions. No shards need to be copied then,
+// and the comparison with the other members finds any missing rows.
+func onlyWidening(moves []placement.Move) bool {
+	return !slices.ContainsFunc(moves, func(move placement.Move) bool { return !move.Joins() })
 }
 
-// joining returns the plan's moves that widen a partition, or nil if they cannot be made now.
-func (p *MovePlan) joining(l *placement.Layout, partition uint32) (list []placement.Move) {
-	g := l.Group(partition)
-	for _, x := range p.Moves {
-		if x.Partition == partition && x.Joins() && x.State != placement.MovePublished {
-			if l.MayMove(x.Move) != nil {
+// wideningMoves returns the plan's moves that widen a partition, or nil if they cannot be made now.
+func (p *MovePlan) wideningMoves(layout *placement.Layout, partition uint32) (moves []placement.Move) {
+	group := layout.Group(partition)
+	for _, move := range p.Moves {
+		if move.Partition == partition && move.Joins() && move.State != placement.MovePublished {
+			if layout.MayMove(move.Move) != nil {
 				return nil
 			}
-			list = append(list, x.Move)
+			moves = append(moves, move.Move)
 		}
 	}
-	if g.Former != nil || len(g.Drives)+len(list) != l.N() {
+	if group.Former != nil || len(group.Drives)+len(moves) != layout.N() {
 		return nil
 	}
-	return list
+	return moves
 }

@@ -13,53 +13,53 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// newLoneWorld returns a world whose partitions are all on its first drive, without parity, and
-// that has n−1 newly added drives.
-func newLoneWorld(t *testing.T, versioning object.Versioning, n int) *world {
+// newSingleDriveWorld returns a world whose partitions are all on its first drive, without parity,
+// and that has n−1 newly added drives.
+func newSingleDriveWorld(t *testing.T, versioning object.Versioning, driveCount int) *world {
 	t.Helper()
-	w := newWorldOf(t, versioning, n)
+	w := newWorldOf(t, versioning, driveCount)
 	drives := w.Control.Layout().Drives()
-	l, err := placement.NewLayout(drives[:1], erasure.Profile{Data: 1}, 3)
-	for _, d := range drives[1:] {
+	layout, err := placement.NewLayout(drives[:1], erasure.Profile{Data: 1}, 3)
+	for _, member := range drives[1:] {
 		if err == nil {
-			l, err = l.WithDrive(d)
+			layout, err = layout.WithDrive(member)
 		}
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Control.Present = l
+	w.Control.Present = layout
 	return w
 }
 
 // widen changes the erasure profile to k+m and opens a plan that extends every partition to k+m
 // drives.
-func (w *world) widen(p *plans, k, m uint8) {
+func (w *world) widen(control *fakeMoveControl, k, m uint8) {
 	w.T.Helper()
-	prof := erasure.Profile{Data: k, Parity: m}
-	if err := w.Relayout(func(l *placement.Layout) (*placement.Layout, error) {
-		return l.WithProfile(prof, placement.ReducedProfile(prof))
+	profile := erasure.Profile{Data: k, Parity: m}
+	if err := w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) {
+		return layout.WithProfile(profile, placement.ReducedProfile(profile))
 	}); err != nil {
 		w.T.Fatal(err)
 	}
-	l := w.Control.Layout()
-	var list []placement.Move
-	for part := range l.Partitions() {
-		g := l.Group(part)
-		drives := slices.Clone(l.Drives())
-		for i, pos := int(part), len(g.Drives); pos < l.N(); i++ {
-			if d := drives[i%len(drives)]; g.Position(d.Num) < 0 {
-				list = append(list, placement.Move{Partition: part, Position: pos, To: d.Num})
+	layout := w.Control.Layout()
+	var moves []placement.Move
+	for partition := range layout.Partitions() {
+		group := layout.Group(partition)
+		drives := slices.Clone(layout.Drives())
+		for i, pos := int(partition), len(group.Drives); pos < layout.N(); i++ {
+			if member := drives[i%len(drives)]; group.Position(member.Num) < 0 {
+				moves = append(moves, placement.Move{Partition: partition, Position: pos, To: member.Num})
 				pos++
 			}
 		}
 	}
-	p.open(list)
+	control.startPlan(moves)
 }
 
-// recodeAllOf re-encodes all data that has an outdated erasure profile. It retries a few times,
+// recodeAll re-encodes all data that has an outdated erasure profile. It retries a few times,
 // because a slow drive can make an attempt fail.
-func (w *world) recodeAllOf() {
+func (w *world) recodeAll() {
 	w.T.Helper()
 	for range 5 {
 		if err := w.Recode(); err == nil && w.Old() == 0 {
@@ -68,67 +68,69 @@ func (w *world) recodeAllOf() {
 		w.Heal()
 		w.Clock.Pass(time.Hour)
 	}
-	w.T.Fatalf("%d bodies are not re-coded: %+v", w.Old(), w.Healer.Status().Jobs)
+	w.T.Fatalf("%d data IDs were not re-encoded; jobs: %+v", w.Old(), w.Healer.Status().Jobs)
 }
 
 func TestSingleDriveExpandsToMany(t *testing.T) {
 	t.Parallel()
-	w := newLoneWorld(t, object.Enabled, 6)
+	w := newSingleDriveWorld(t, object.Enabled, 6)
 	want := w.Fill(24)
 	w.Delete("key-007")
 	delete(want, "key-007")
 	w.Heal()
-	p := w.planned()
-	w.widen(p, 2, 2)
-	w.moved(p)
-	l := w.Control.Layout()
-	if l.Widening() || l.Group(3).Quorum.W != 3 {
-		t.Fatalf("%d partitions are narrow, %+v", l.Narrow(), l.Group(3))
+	control := w.installFakeMoveControl()
+	w.widen(control, 2, 2)
+	w.runPlanToCompletion(control)
+	layout := w.Control.Layout()
+	if layout.Widening() || layout.Group(3).Quorum.W != 3 {
+		t.Fatalf("%d partitions were not widened, or this one does not have a write quorum of 3: %+v", layout.Narrow(),
+			layout.Group(3))
 	}
-	j := w.Healer.Status().Jobs
-	if i := slices.IndexFunc(j, func(j health.Job) bool { return j.Kind == health.KindMove }); i < 0 || j[i].State != health.JobDone || j[i].Swaps == 0 || j[i].MovesDone != 24 {
-		t.Errorf("the job: %+v", j)
+	jobs := w.Healer.Status().Jobs
+	if i := slices.IndexFunc(jobs, func(job health.Job) bool { return job.Kind == health.KindMove }); i < 0 ||
+		jobs[i].State != health.JobDone || jobs[i].Swaps == 0 || jobs[i].MovesDone != 24 {
+		t.Errorf("the jobs are %+v, want a finished move job with 24 moves", jobs)
 	}
 	w.EqualDigests()
 	w.Same(want)
 	want["new"], want["new and large"] = w.Put("new", 100), w.Put("new and large", 175<<10)
 	// Data written before the expansion is still stored on a single drive. All background jobs must
 	// find it there.
-	w.Vanish(l.Group(l.PartitionOf(1, []byte("new and large"))).Drives[3], "new and large")
+	w.Vanish(layout.Group(layout.PartitionOf(1, []byte("new and large"))).Drives[3], "new and large")
 	w.Healer.StartCheck()
-	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("after the check: %+v", s)
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Errorf("after the check, the status is %+v, want healthy", status)
 	}
 	for key := range want {
 		w.Whole(key)
 	}
 	if w.Old() == 0 {
-		t.Fatal("nothing is left of the old profile: this shows nothing")
+		t.Fatal("test setup: no data has the old erasure profile")
 	}
 	if !w.Healer.Outstanding(t.Context()).OldProfiles {
-		t.Error("it does not tell that data of the old profile may be there")
+		t.Error("OldProfiles = false although data with the old erasure profile exists")
 	}
-	w.recodeAllOf()
+	w.recodeAll()
 	if w.Healer.Outstanding(t.Context()).OldProfiles {
 		if err := w.Recode(); err != nil { // This walk finds no data left to re-encode.
 			t.Fatal(err)
 		}
 		w.Clock.Pass(time.Hour)
 		if err := w.Recode(); err != nil || w.Healer.Outstanding(t.Context()).OldProfiles {
-			t.Errorf("all is re-coded, and it tells that data of the old profile may be there: %v", err)
+			t.Errorf("OldProfiles = true after all data was re-encoded, or re-encoding failed: %v", err)
 		}
 	}
 	w.Collected()
 	w.EqualDigests()
 	w.Same(want)
-	w.enough(want)
-	if list := w.displaced(); len(list) > 0 {
-		t.Errorf("shards lie where they do not belong: %v", list)
+	w.assertReadableWithAnyDriveOffline(want)
+	if displaced := w.displacedShards(); len(displaced) > 0 {
+		t.Errorf("these shards remain on drives that no longer own them: %v", displaced)
 	}
 	w.Heal() // Repair any writes that slow drives missed.
 	w.Heal()
-	if n := w.Repairs(); n != 0 {
-		t.Errorf("%d repair rows are left", n)
+	if count := w.Repairs(); count != 0 {
+		t.Errorf("%d repair rows remain, want 0", count)
 	}
 }
 
@@ -136,55 +138,56 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 // existing data has been re-encoded to the new profile.
 func TestDrivesOfAWidenedPartitionAreDrainedAndReplaced(t *testing.T) {
 	t.Parallel()
-	w := newLoneWorld(t, object.Unversioned, 6)
+	w := newSingleDriveWorld(t, object.Unversioned, 6)
 	want := w.Fill(16)
 	w.Heal()
-	p := w.planned()
-	w.widen(p, 2, 2)
-	w.moved(p)
+	control := w.installFakeMoveControl()
+	w.widen(control, 2, 2)
+	w.runPlanToCompletion(control)
 	for i := range 6 {
 		key := fmt.Sprint("wide-", i)
 		want[key] = w.Put(key, 75<<10*(i%3))
 	}
 	w.Heal()
-	p.open(w.drain(1), 1) // Drive 1 stores all data that has the old profile.
-	w.moved(p)
-	l := w.Control.Layout()
-	if _, there := l.Drive(1); there {
-		t.Fatal("drive 1 is still in the layout")
+	control.startPlan(w.drainMoves(1), 1) // Drive 1 stores all data that has the old profile.
+	w.runPlanToCompletion(control)
+	layout := w.Control.Layout()
+	if _, inLayout := layout.Drive(1); inLayout {
+		t.Fatal("drained drive 1 is still in the layout")
 	}
 	w.EqualDigests()
 	w.Same(want)
-	if list := w.displaced(); len(list) > 0 {
-		t.Errorf("shards lie where they do not belong: %v", list)
+	if displaced := w.displacedShards(); len(displaced) > 0 {
+		t.Errorf("these shards remain on drives that no longer own them: %v", displaced)
 	}
 	w.Same(want)
-	w.recodeAllOf()
+	w.recodeAll()
 	w.Collected()
 	w.Replace(2, 9)
 	w.Rebuilt()
 	w.Heal()
 	w.EqualDigests()
 	w.Same(want)
-	w.enough(want)
+	w.assertReadableWithAnyDriveOffline(want)
 }
 
 // Writes, reads and listings continue while partitions are widened.
-func TestPartitionsBecomeWiderUnderLoad(t *testing.T) {
+func TestWideningUnderLoad(t *testing.T) {
 	t.Parallel()
-	w := newLoneWorld(t, object.Unversioned, 5)
+	w := newSingleDriveWorld(t, object.Unversioned, 5)
 	want := w.Fill(20)
 	w.Heal()
-	p := w.planned()
+	control := w.installFakeMoveControl()
 	w.Healer.Parts.Moves.Batch = 2
-	w.widen(p, 2, 2)
-	clock := &timed{Mover: w.Healer.Config.Mover}
-	w.Rewire(func(c *upkeep.Config) { c.Mover = clock })
-	ops := w.underLoad([]int{10, 3000, 75 << 10, 175 << 10}, want, func() { w.moved(p) })
-	t.Logf("%d operations meanwhile; %d changes of members, %v each, %v the longest", ops, clock.n, clock.all/time.Duration(max(clock.n, 1)), clock.longest)
+	w.widen(control, 2, 2)
+	timer := &timingMover{Mover: w.Healer.Config.Mover}
+	w.Rewire(func(config *upkeep.Config) { config.Mover = timer })
+	ops := w.runUnderLoad([]int{10, 3000, 75 << 10, 175 << 10}, want, func() { w.runPlanToCompletion(control) })
+	t.Logf("%d concurrent operations; %d membership changes, taking %v on average and %v at most", ops, timer.swaps,
+		timer.total/time.Duration(max(timer.swaps, 1)), timer.longest)
 	w.EqualDigests()
 	w.Same(want)
 	if w.Control.Layout().Widening() {
-		t.Error("partitions are narrow")
+		t.Error("some partitions were not widened")
 	}
 }

@@ -14,6 +14,6 @@ func newWorld(t *testing.T, versioning object.Versioning) *world {
 	return &world{upkeeptest.New(t, versioning)}
 }
 
-func newWorldOf(t testing.TB, versioning object.Versioning, n int) *world {
-	return &world{upkeeptest.NewOf(t, versioning, n)}
+func newWorldOf(t testing.TB, versioning object.Versioning, driveCount int) *world {
+	return &world{upkeeptest.NewOf(t, versioning, driveCount)}
 }
