@@ -13,32 +13,34 @@ import (
 func TestSwapQuorumsIntersect(t *testing.T) {
 	for n := 1; n <= 7; n++ {
 		for m := 0; m < n; m++ {
-			q := placement.RecordQuorum(erasure.Profile{Data: uint8(n - m), Parity: uint8(m)}, 1)
-			for _, gone := range []bool{false, true} {
-				var enough []uint
-				for set := range uint(1) << n {
-					s := NewChange(q, 0, gone, Broken{})
-					s.Wedge(s.Newcomer())
-					for seat := range n {
-						if set>>seat&1 == 1 && s.Asks(seat) {
-							s.Wedge(seat)
+			quorum := placement.RecordQuorum(erasure.Profile{Data: uint8(n - m), Parity: uint8(m)}, 1)
+			for _, oldLost := range []bool{false, true} {
+				var sufficientSets []uint
+				for driveSet := range uint(1) << n {
+					change := NewChange(quorum, 0, oldLost, Broken{})
+					change.Wedge(change.Newcomer())
+					for index := range n {
+						if driveSet>>index&1 == 1 && change.Asks(index) {
+							change.Wedge(index)
 						}
 					}
-					if gone && set&1 == 1 || !s.Wedged() {
+					if oldLost && driveSet&1 == 1 || !change.Wedged() {
 						continue
 					}
-					enough = append(enough, set)
-					size := count(s.held[:n])
-					if size+q.W <= n {
-						t.Fatalf("n=%d W=%d: %b does not meet every write", n, q.W, set)
+					sufficientSets = append(sufficientSets, driveSet)
+					size := countTrue(change.wedged[:n])
+					if size+quorum.W <= n {
+						t.Fatalf("n=%d W=%d: the wedged drives %b do not intersect every write quorum", n, quorum.W, driveSet)
 					}
-					if silent := size + map[bool]int{true: 1}[gone]; n-silent >= q.R {
-						t.Fatalf("n=%d R=%d: enough for a read are left by %b", n, q.R, set)
+					if stopped := size + map[bool]int{true: 1}[oldLost]; n-stopped >= quorum.R {
+						t.Fatalf("n=%d R=%d: the drives outside the wedged set %b still form a read quorum", n,
+							quorum.R, driveSet)
 					}
 				}
-				for _, a := range enough {
-					if i := slices.IndexFunc(enough, func(b uint) bool { return a&b == 0 }); i >= 0 {
-						t.Fatalf("n=%d gone=%v: %b and %b do not meet", n, gone, a, enough[i])
+				for _, a := range sufficientSets {
+					if i := slices.IndexFunc(sufficientSets, func(b uint) bool { return a&b == 0 }); i >= 0 {
+						t.Fatalf("n=%d, old drive lost=%v: the sufficient drive sets %b and %b do not intersect", n,
+							oldLost, a, sufficientSets[i])
 					}
 				}
 			}
@@ -49,45 +51,47 @@ func TestSwapQuorumsIntersect(t *testing.T) {
 // A membership change spreads a partition over more failure domains, which raises the write quorum
 // W by one. The next epoch's initial state (the image) must then be stored on the new, larger
 // number of drives.
-func TestChangedQuorumIntersectsTheImage(t *testing.T) {
-	prof := erasure.Profile{Data: 4, Parity: 2}
-	narrow, wide := placement.RecordQuorum(prof, 2), placement.RecordQuorum(prof, 1)
+func TestRowsAreCopiedToTheLargerWriteQuorum(t *testing.T) {
+	profile := erasure.Profile{Data: 4, Parity: 2}
+	narrow, wide := placement.RecordQuorum(profile, 2), placement.RecordQuorum(profile, 1)
 	if narrow.W >= wide.W {
-		t.Fatalf("W is %d and %d: this shows nothing", narrow.W, wide.W)
+		t.Fatalf("test setup: the write quorums are %d and %d, want the first to be smaller", narrow.W, wide.W)
 	}
-	for gone := range 3 {
+	for offline := range 3 {
 		for _, next := range []placement.Quorum{narrow, wide} {
-			s := NewChange(narrow, 0, false, Broken{})
-			s.w = max(s.w, next.W)
-			for seat := range s.q.N + 1 {
-				if seat == 0 || seat > gone {
-					s.Here(seat)
+			change := NewChange(narrow, 0, false, Broken{})
+			change.requiredCopies = max(change.requiredCopies, next.W)
+			for index := range change.quorum.N + 1 {
+				if index == 0 || index > offline {
+					change.Here(index)
 				}
 			}
 			// The online members that stay, plus the replacement drive once it has all rows, must
 			// form a write quorum in both the old and the new epoch.
-			n := s.q.N - 1 - gone + 1
-			if want := n >= next.W && n >= narrow.W; s.Enough() != want {
-				t.Errorf("%d members away, W %d → %d: enough is %v", gone, narrow.W, next.W, s.Enough())
+			nextMembers := change.quorum.N - 1 - offline + 1
+			if want := nextMembers >= next.W && nextMembers >= narrow.W; change.Enough() != want {
+				t.Errorf("%d members offline, W %d → %d: Enough() = %v, want %v", offline, narrow.W, next.W,
+					change.Enough(), want)
 			}
-			if !s.Enough() {
+			if !change.Enough() {
 				continue
 			}
-			for seat := range s.q.N + 1 {
-				if s.present[seat] {
-					s.Wedge(seat)
+			for index := range change.quorum.N + 1 {
+				if change.reachable[index] {
+					change.Wedge(index)
 				}
 			}
-			if !s.Wedged() || s.full != (n-1 < s.w) {
-				t.Errorf("%d members away, W %d → %d: full is %v", gone, narrow.W, next.W, s.full)
+			if !change.Wedged() || change.copyAllRows != (nextMembers-1 < change.requiredCopies) {
+				t.Errorf("%d members offline, W %d → %d: want Wedged(), and all rows copied only if too few members remain; copyAllRows = %v", offline, narrow.W, next.W, change.copyAllRows)
 			}
 			installed := 0
-			for seat := range s.q.N + 1 {
-				if ready := installed >= max(next.W, narrow.W); s.Ready() != ready {
-					t.Errorf("%d installed of W %d → %d: ready is %v", installed, narrow.W, next.W, s.Ready())
+			for index := range change.quorum.N + 1 {
+				if ready := installed >= max(next.W, narrow.W); change.Ready() != ready {
+					t.Errorf("epoch installed on %d drives, W %d → %d: Ready() = %v, want %v", installed, narrow.W,
+						next.W, change.Ready(), ready)
 				}
-				if s.Counts(seat) {
-					s.Begin(seat)
+				if change.Counts(index) {
+					change.Begin(index)
 					installed++
 				}
 			}
@@ -98,29 +102,31 @@ func TestChangedQuorumIntersectsTheImage(t *testing.T) {
 // Ends must correctly predict whether Swap can finish a membership change that has already started,
 // given the number of members that remain.
 func TestMembersRequiredToFinishAStartedChange(t *testing.T) {
-	quorum := func(k, m, f int) placement.Quorum {
-		return placement.RecordQuorum(erasure.Profile{Data: uint8(k), Parity: uint8(m)}, f)
+	quorumOf := func(k, m, spread int) placement.Quorum {
+		return placement.RecordQuorum(erasure.Profile{Data: uint8(k), Parity: uint8(m)}, spread)
 	}
-	for _, c := range []struct {
-		name    string
-		q, next placement.Quorum
-		// members needed to replace a working (lives) or dead (one) drive; 0 if impossible
-		lives, one int
+	for _, tc := range []struct {
+		name         string
+		quorum, next placement.Quorum
+		// members needed to replace a working drive and a dead drive; 0 if impossible
+		minIfOldAlive, minIfOldDead int
 	}{
-		{"1+1", quorum(1, 1, 1), quorum(1, 1, 1), 2, 1},
-		{"2+2", quorum(2, 2, 1), quorum(2, 2, 1), 3, 2},
-		{"4+2", quorum(4, 2, 1), quorum(4, 2, 1), 5, 4},
-		{"4+2 that is spread more evenly", quorum(4, 2, 2), quorum(4, 2, 1), 5, 4},
-		{"8+4", quorum(8, 4, 1), quorum(8, 4, 1), 9, 8},
-		{"1+1 becomes 2+2", quorum(1, 1, 1), quorum(2, 2, 1), 2, 0},
-		{"4+2 becomes 8+4", quorum(4, 2, 1), quorum(8, 4, 1), 4, 0},
+		{"1+1", quorumOf(1, 1, 1), quorumOf(1, 1, 1), 2, 1},
+		{"2+2", quorumOf(2, 2, 1), quorumOf(2, 2, 1), 3, 2},
+		{"4+2", quorumOf(4, 2, 1), quorumOf(4, 2, 1), 5, 4},
+		{"4+2 that is spread more evenly", quorumOf(4, 2, 2), quorumOf(4, 2, 1), 5, 4},
+		{"8+4", quorumOf(8, 4, 1), quorumOf(8, 4, 1), 9, 8},
+		{"1+1 becomes 2+2", quorumOf(1, 1, 1), quorumOf(2, 2, 1), 2, 0},
+		{"4+2 becomes 8+4", quorumOf(4, 2, 1), quorumOf(8, 4, 1), 4, 0},
 	} {
-		for left := range c.q.N + 1 {
-			if got := Ends(c.q, c.next, left, false); got != (left >= c.lives) {
-				t.Errorf("%s with %d left: %v", c.name, left, got)
+		for available := range tc.quorum.N + 1 {
+			if got := Ends(tc.quorum, tc.next, available, false); got != (available >= tc.minIfOldAlive) {
+				t.Errorf("%s with %d members available: Ends() = %v, want %v", tc.name, available, got, !got)
 			}
-			if c.one > 0 && left < c.q.N && Ends(c.q, c.next, left, true) != (left >= c.one) {
-				t.Errorf("%s with %d left, who leaves is dead: %v", c.name, left, left < c.one)
+			if tc.minIfOldDead > 0 && available < tc.quorum.N &&
+				Ends(tc.quorum, tc.next, available, true) != (available >= tc.minIfOldDead) {
+				t.Errorf("%s with %d members available and the old drive dead: Ends() = %v, want %v", tc.name,
+					available, available < tc.minIfOldDead, available >= tc.minIfOldDead)
 			}
 		}
 	}

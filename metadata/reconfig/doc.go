@@ -10,6 +10,6 @@
 // current epoch. It then copies the rows that differ, installs the next epoch and publishes it.
 //
 // join.go reinstates a member that was offline when an epoch started. leave.go removes the rows of
-// a drive that is no longer a member. survive.go determines whether a partition survives the
+// a drive that is no longer a member. survival.go determines whether a partition survives the
 // permanent loss of members.
 package reconfig

@@ -15,116 +15,118 @@ import (
 // The drive keeps its old rows, and repair updates them later. That is safe for two reasons. Each
 // new epoch has a lower bound for ballots (its floor), and all of the old rows are below it. In
 // addition, the drive's undecided rows get void ballots, which rank below all others.
-func (c *Mover) Join(ctx context.Context, drive uint16, groups []placement.Group) error {
+func (m *Mover) Join(ctx context.Context, drive uint16, groups []placement.Group) error {
 	const op = "metadata.Join"
-	m, err := c.Drive(drive)
+	replica, err := m.Drive(drive)
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
-	var short error
+	var tooFewErr error
 	for len(groups) > 0 {
-		n := min(len(groups), record.MaxBatch)
-		err := c.join(ctx, drive, m, groups[:n])
-		if err != nil && !errors.Is(err, errTooFew) {
+		batchLen := min(len(groups), record.MaxBatch)
+		err := m.join(ctx, drive, replica, groups[:batchLen])
+		if err != nil && !errors.Is(err, errTooFewDrives) {
 			return errs.Wrap(op, err)
 		}
 		if err != nil {
-			short = err
+			tooFewErr = err
 		}
-		groups = groups[n:]
+		groups = groups[batchLen:]
 	}
-	return errs.Wrap(op, short)
+	return errs.Wrap(op, tooFewErr)
 }
 
-var errTooFew = errs.E("metadata.Join", errs.Unavailable, "too few of the partition's drives responded")
+var errTooFewDrives = errs.E("metadata.Join", errs.Unavailable, "too few of the partition's drives responded")
 
-func (c *Mover) join(ctx context.Context, drive uint16, m Membership, groups []placement.Group) error {
+func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, groups []placement.Group) error {
 	var partitions []uint32
-	for _, g := range groups {
-		partitions = append(partitions, g.Partition)
+	for _, group := range groups {
+		partitions = append(partitions, group.Partition)
 	}
-	call, cancel := context.WithTimeout(ctx, c.CallTimeout)
-	have, err := m.Installed(call, partitions)
+	callCtx, cancel := context.WithTimeout(ctx, m.CallTimeout)
+	installed, err := replica.Installed(callCtx, partitions)
 	cancel()
-	if err != nil || len(have) != len(groups) {
+	if err != nil || len(installed) != len(groups) {
 		return errors.Join(err, ctx.Err())
 	}
-	asks := map[uint16]*record.WedgeRequest{}
+	requests := map[uint16]*record.WedgeRequest{}
 	var order []uint16
-	for i, g := range groups {
-		if g.Position(drive) < 0 || g.Epoch < 2 || have[i] >= g.Epoch {
+	for i, group := range groups {
+		if group.Position(drive) < 0 || group.Epoch < 2 || installed[i] >= group.Epoch {
 			continue
 		}
-		for _, num := range g.Drives {
-			if num == drive {
+		for _, driveNum := range group.Drives {
+			if driveNum == drive {
 				continue
 			}
-			if asks[num] == nil {
-				asks[num] = &record.WedgeRequest{Drive: num}
-				order = append(order, num)
+			if requests[driveNum] == nil {
+				requests[driveNum] = &record.WedgeRequest{Drive: driveNum}
+				order = append(order, driveNum)
 			}
-			asks[num].Partitions, asks[num].Epochs = append(asks[num].Partitions, g.Partition), append(asks[num].Epochs, g.Epoch)
+			requests[driveNum].Partitions, requests[driveNum].Epochs = append(requests[driveNum].Partitions,
+				group.Partition), append(requests[driveNum].Epochs, group.Epoch)
 		}
 	}
-	type heard struct {
+	type epochReports struct {
 		members int
 		floor   record.Ballot
 	}
-	what := map[uint32]*heard{}
+	reportsByPartition := map[uint32]*epochReports{}
 	fences := map[uint64]uint64{}
-	for _, num := range order {
-		member, err := c.Drive(num)
+	for _, driveNum := range order {
+		member, err := m.Drive(driveNum)
 		if err != nil {
 			continue
 		}
-		q := asks[num]
-		call, cancel := context.WithTimeout(ctx, c.CallTimeout)
-		r, err := member.Wedge(call, q)
+		request := requests[driveNum]
+		callCtx, cancel := context.WithTimeout(ctx, m.CallTimeout)
+		reply, err := member.Wedge(callCtx, request)
 		cancel()
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err != nil || len(r.Floors) != len(q.Partitions) || len(r.Installed) != len(q.Partitions) {
+		if err != nil || len(reply.Floors) != len(request.Partitions) || len(reply.Installed) != len(request.Partitions) {
 			continue
 		}
-		for i, p := range q.Partitions {
-			h := what[p]
-			if h == nil {
-				h = new(heard)
-				what[p] = h
+		for i, partition := range request.Partitions {
+			reports := reportsByPartition[partition]
+			if reports == nil {
+				reports = new(epochReports)
+				reportsByPartition[partition] = reports
 			}
-			if r.Installed[i] >= q.Epochs[i] {
-				h.members++
-				h.floor = record.MaxBallot(h.floor, r.Floors[i])
+			if reply.Installed[i] >= request.Epochs[i] {
+				reports.members++
+				reports.floor = record.MaxBallot(reports.floor, reply.Floors[i])
 			}
 		}
-		for _, f := range r.Fences {
-			fences[f.Bucket] = max(fences[f.Bucket], f.Epoch)
+		for _, fence := range reply.Fences {
+			fences[fence.Bucket] = max(fences[fence.Bucket], fence.Epoch)
 		}
 	}
-	in := &record.InstallEpochRequest{Drive: drive}
-	var short error
-	for i, g := range groups {
-		if g.Position(drive) < 0 || g.Epoch < 2 || have[i] >= g.Epoch {
+	install := &record.InstallEpochRequest{Drive: drive}
+	var tooFewErr error
+	for i, group := range groups {
+		if group.Position(drive) < 0 || group.Epoch < 2 || installed[i] >= group.Epoch {
 			continue
 		}
-		h := what[g.Partition]
-		if h == nil || h.members < g.Quorum.N-g.Quorum.W+1 {
-			short = errTooFew
+		reports := reportsByPartition[group.Partition]
+		if reports == nil || reports.members < group.Quorum.N-group.Quorum.W+1 {
+			tooFewErr = errTooFewDrives
 			continue
 		}
-		in.Partitions, in.Epochs, in.Floors = append(in.Partitions, g.Partition), append(in.Epochs, g.Epoch), append(in.Floors, h.floor)
+		install.Partitions, install.Epochs, install.Floors = append(install.Partitions, group.Partition),
+			append(install.Epochs, group.Epoch), append(install.Floors, reports.floor)
 	}
-	if len(in.Partitions) == 0 {
-		return short
+	if len(install.Partitions) == 0 {
+		return tooFewErr
 	}
 	for bucket, epoch := range fences {
-		in.Fences = append(in.Fences, record.Fence{Bucket: bucket, Epoch: epoch})
+		install.Fences = append(install.Fences, record.Fence{Bucket: bucket, Epoch: epoch})
 	}
-	call, cancel = context.WithTimeout(ctx, c.CallTimeout)
+	callCtx, cancel = context.WithTimeout(ctx, m.CallTimeout)
 	defer cancel()
-	if err := m.InstallEpoch(call, in); err != nil {
+	if err := replica.InstallEpoch(callCtx, install); err != nil {
 		return err
 	}
-	return short
+	return tooFewErr
 }

@@ -14,13 +14,13 @@ import (
 type Membership interface {
 	// Digests returns one digest for each of the placement.Slices slices of the key hash space.
 	Digests(ctx context.Context) ([]record.Digest, error)
-	Rows(ctx context.Context, m *record.RowsRequest) (*record.RowsReply, error)
-	Lookup(ctx context.Context, m *record.LookupRequest) (*record.RowsReply, error)
+	Rows(ctx context.Context, request *record.RowsRequest) (*record.RowsReply, error)
+	Lookup(ctx context.Context, request *record.LookupRequest) (*record.RowsReply, error)
 	// Copy is like Replica.Versions, but ignores the partition's epoch.
-	Copy(ctx context.Context, m *record.VersionsRequest) (*record.VersionsReply, error)
-	Wedge(ctx context.Context, m *record.WedgeRequest) (*record.WedgeReply, error)
-	Transfer(ctx context.Context, m *record.TransferRequest) (*record.TransferReply, error)
-	InstallEpoch(ctx context.Context, m *record.InstallEpochRequest) error
+	Copy(ctx context.Context, request *record.VersionsRequest) (*record.VersionsReply, error)
+	Wedge(ctx context.Context, request *record.WedgeRequest) (*record.WedgeReply, error)
+	Transfer(ctx context.Context, request *record.TransferRequest) (*record.TransferReply, error)
+	InstallEpoch(ctx context.Context, request *record.InstallEpochRequest) error
 	// Installed returns, for each partition, the epoch in which the drive was installed, or 0 if it
 	// never was. Members of epoch 1 need no installation.
 	Installed(ctx context.Context, partitions []uint32) ([]uint64, error)

@@ -11,7 +11,7 @@ import (
 // state and no goroutine that outlives a call.
 type Mover struct {
 	// Drive finds a drive by its number.
-	Drive func(num uint16) (Membership, error)
+	Drive func(driveNum uint16) (Membership, error)
 	// Ballot returns a new, unique ballot that is higher than the given ballot.
 	Ballot func(seen record.Ballot) record.Ballot
 	Now    func() time.Time

@@ -1,0 +1,51 @@
+package reconfig
+
+import "github.com/ostraka/ostraka/placement"
+
+// Survival describes whether a partition survives the permanent loss of members.
+type Survival struct {
+	// Replaceable means that the remaining members know every chosen state, so the lost members can
+	// be replaced. Otherwise the partition is blocked until a lost member returns.
+	Replaceable bool
+	// Certain means that replacement is safe even if the lost members are still running. Otherwise,
+	// a lost member that is only cut off from the rest could still serve clients in the previous
+	// epoch.
+	Certain bool
+}
+
+// SurvivalOf evaluates a partition with the given quorum. The argument available is the number of
+// members that remain.
+func SurvivalOf(quorum placement.Quorum, available int) Survival {
+	if available >= quorum.N {
+		return Survival{true, true}
+	}
+	change := NewChange(quorum, quorum.N-1, true, Broken{})
+	for index := range min(max(available, 0), quorum.N-1) {
+		change.wedged[index] = true
+	}
+	change.wedged[change.Newcomer()] = true
+	ok := change.hasQuorum(change.wedged)
+	return Survival{Replaceable: ok, Certain: ok && available >= quorum.Z}
+}
+
+// Ends reports whether a started membership change can finish if all joining drives are available.
+// The argument available is the number of old members that are available. The first two arguments
+// are the quorums of the old and the new epoch.
+//
+// If the new epoch has more members, the change is a widening. Otherwise it is a replacement. In
+// that case the count includes the replaced drive, unless the argument oldLost is true.
+func Ends(quorum, next placement.Quorum, available int, oldLost bool) bool {
+	change, first := NewWidening(quorum, next, Broken{}), 0
+	if next.N == quorum.N {
+		change = NewChange(quorum, 0, oldLost, Broken{})
+		change.requiredCopies = max(change.requiredCopies, next.W)
+		if oldLost {
+			first = 1
+		}
+	}
+	change.Began()
+	for index := range change.wedged {
+		change.wedged[index] = first <= index && index < first+available || change.Joins(index)
+	}
+	return change.Wedged() && change.Carried()
+}

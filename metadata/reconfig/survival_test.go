@@ -1,0 +1,36 @@
+package reconfig
+
+import (
+	"testing"
+
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/placement"
+)
+
+func TestSurvivalFollowsFromTheQuorums(t *testing.T) {
+	for _, tc := range []struct {
+		k, m, spread int
+		// minimum number of remaining members for each Survival field to be true
+		minCertain, minReplaceable int
+	}{
+		{1, 1, 1, 2, 1},
+		{2, 1, 1, 2, 2},
+		{2, 2, 1, 3, 2},
+		{4, 2, 1, 4, 4},
+		{4, 2, 2, 3, 3},
+		{8, 4, 1, 8, 8},
+		{6, 6, 1, 7, 6},
+	} {
+		quorum := placement.RecordQuorum(erasure.Profile{Data: uint8(tc.k), Parity: uint8(tc.m)}, tc.spread)
+		for available := range quorum.N {
+			got := SurvivalOf(quorum, available)
+			if want := (Survival{available >= tc.minReplaceable, available >= tc.minCertain}); got != want {
+				t.Errorf("%d+%d, spread %d, %d of %d members remain: SurvivalOf() = %+v, want %+v", tc.k, tc.m,
+					tc.spread, available, quorum.N, got, want)
+			}
+		}
+		if got := SurvivalOf(quorum, quorum.N); got != (Survival{true, true}) {
+			t.Errorf("%d+%d, all members remain: SurvivalOf() = %+v, want replaceable and certain", tc.k, tc.m, got)
+		}
+	}
+}
