@@ -16,7 +16,7 @@ const (
 	levelBucket
 	levelObject
 	levelTags    // a bucket, through the S3 Control tagging API; see resourcetags.go
-	levelWebsite // a page of a bucket website; see pages.go
+	levelWebsite // a page of a bucket website; see websiteendpoint.go
 )
 
 // operation is a row of the operation table. It specifies how to recognize a request, the
