@@ -524,7 +524,7 @@ func (r *swapRun) copyRegisters(ctx context.Context, rows []record.RegisterRow) 
 				return err
 			}
 			if len(reply.Rows) != len(request.Addresses) {
-				return errs.E("metadata.carry", errs.Internal, "internal error: a drive returned the wrong number of metadata records")
+				return errs.E("metadata.copyRows", errs.Internal, "internal error: a drive returned the wrong number of metadata records")
 			}
 			for i, entry := range entriesByDrive[drive] {
 				entry.rows[slices.Index(entry.part.drives, drive.driveNum)] = reply.Rows[i].Row
@@ -652,7 +652,7 @@ func (b *transferBatcher) flush(ctx context.Context) error {
 		}
 		for _, i := range reply.Behind {
 			if int(i) >= len(pending.rows) {
-				return errs.E("metadata.carry", errs.Internal, "internal error: a drive's response refers to a metadata record that was not in the request")
+				return errs.E("metadata.copyRows", errs.Internal, "internal error: a drive's response refers to a metadata record that was not in the request")
 			}
 			row := pending.rows[i]
 			if err = b.run.addVersions(ctx, pending.sources[i], &row, pending.targets[i]); err != nil {
@@ -694,7 +694,7 @@ func (r *swapRun) sendWithVersions(ctx context.Context, drive *swapDrive, rows [
 		withoutData.Body = nil
 		err = r.sendWithVersions(ctx, drive, []record.TransferRow{withoutData})
 	case err == nil && len(reply.Behind) > 0:
-		err = errs.E("metadata.carry", errs.Behind, "a drive reported missing versions in a copied metadata record, although all versions were sent")
+		err = errs.E("metadata.copyRows", errs.Behind, "a drive reported missing versions in a copied metadata record, although all versions were sent")
 	}
 	return err
 }
@@ -709,7 +709,7 @@ func (r *swapRun) transferRequest(drive *swapDrive, rows []record.TransferRow) *
 // data. The partition is stopped (wedged), so neither can change concurrently.
 func (r *swapRun) addVersions(ctx context.Context, drive *swapDrive, row *record.TransferRow, target participant) error {
 	if row.State.Older > record.MaxVersions {
-		return record.TooManyVersions("metadata.carry", &row.Address, &row.State)
+		return record.TooManyVersions("metadata.copyRows", &row.Address, &row.State)
 	}
 	request := &record.VersionsRequest{Header: record.Header{Drive: drive.driveNum, Partition: row.Partition},
 		Address: row.Address, Below: ^uint64(0), Limit: maxPageRows,
@@ -720,7 +720,7 @@ func (r *swapRun) addVersions(ctx context.Context, drive *swapDrive, row *record
 			return err
 		}
 		if reply.Row == nil || reply.Row.State.ID != row.State.ID {
-			return errs.E("metadata.carry", errs.Stale, "the record changed concurrently")
+			return errs.E("metadata.copyRows", errs.Stale, "the record changed concurrently")
 		}
 		if reply.Body != nil {
 			row.Body = target.inlineCopy(row.State.Current.Data, reply.Body)
@@ -789,7 +789,7 @@ func (r *swapRun) copyDiffering(ctx context.Context) error {
 func (r *swapRun) readDigests(ctx context.Context) error {
 	return r.forEachDrive(ctx, func(ctx context.Context, drive *swapDrive) (err error) {
 		if drive.digests, err = drive.replica.Digests(ctx); err == nil && len(drive.digests) != placement.Slices {
-			err = errs.E("metadata.carry", errs.Internal, "internal error: a drive returned the wrong number of metadata checksums")
+			err = errs.E("metadata.copyRows", errs.Internal, "internal error: a drive returned the wrong number of metadata checksums")
 		}
 		return err
 	})

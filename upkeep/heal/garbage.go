@@ -73,7 +73,7 @@ func (g *Garbage) collectDeadList(ctx context.Context, addr metadata.Address, st
 // parts are deleted first. The entry is then removed from the register's list of released data
 // (State.Dead).
 func (g *Garbage) deleteDeadData(ctx context.Context, row *metadata.GarbageRow) error {
-	const op = "heal.dead"
+	const op = "heal.deleteDeadData"
 	layout := g.Layout()
 	group := layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key))
 	epoch, bucketExists, err := g.Buckets.BucketEpoch(ctx, row.Address.Bucket)

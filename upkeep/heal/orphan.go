@@ -279,7 +279,7 @@ func (o *Orphans) removeAbortedUpload(ctx context.Context, layout *placement.Lay
 		case err != nil:
 			return err
 		case referenced:
-			return errs.E("heal.endAborted", errs.Corrupt, "an object version refers to a multipart upload whose metadata is missing")
+			return errs.E("heal.removeAbortedUpload", errs.Corrupt, "an object version refers to a multipart upload whose metadata is missing")
 		}
 		return o.garbage.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
 	}

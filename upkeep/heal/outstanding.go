@@ -258,7 +258,7 @@ func (p *Passes) isFullyStored(ctx context.Context, layout *placement.Layout, ad
 	if row == nil {
 		return true
 	}
-	errIncomplete := errs.E("heal.complete", errs.NotFound,
+	errIncomplete := errs.E("heal.isFullyStored", errs.NotFound,
 		"cannot confirm that the object has all its shards: one is missing, or there are too many to check")
 	dataCount := 0
 	return p.Bodies(ctx, group, addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(data *metadata.Data) error {

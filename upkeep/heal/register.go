@@ -27,7 +27,7 @@ func NewRepairs(workLists *Lists, shards *Shards, tombstones *Tombs, garbage *Ga
 }
 
 // opRepair is the operation name in the errors of repairRegister and its steps.
-const opRepair = "heal.register"
+const opRepair = "heal.repairRegister"
 
 // readForRepair reads a register's chosen state. It uses the highest bucket epoch to bypass the
 // fence of a bucket deletion. That is safe, because a repair proposes nothing new.
@@ -205,7 +205,7 @@ func (r *Repairs) confirmLoss(
 		for chunkIndex := range data.Chunks() {
 			if work.ChunkGroup(layout, group, data, chunkIndex).Epoch != work.ChunkGroup(currentLayout,
 				currentLayout.Group(group.Partition), data, chunkIndex).Epoch {
-				return errs.E("heal.foundLost", errs.Conflict, "the partition moved to other drives during the check")
+				return errs.E("heal.confirmLoss", errs.Conflict, "the partition moved to other drives during the check")
 			}
 		}
 		return nil
@@ -218,7 +218,7 @@ func (r *Repairs) confirmLoss(
 		return err
 	}
 	if !work.SameState(view, reread) {
-		return errs.E("heal.foundLost", errs.Conflict, "the record changed concurrently")
+		return errs.E("heal.confirmLoss", errs.Conflict, "the record changed concurrently")
 	}
 	if len(task.repairRows) == 0 {
 		if err := r.Lists.queueForAllMembers(ctx, task, group); err != nil {
@@ -234,7 +234,7 @@ func (r *Repairs) confirmLoss(
 
 // ErrUnkept reports that a register could not be repaired and that no drive stored a repair row for
 // it. The caller must not advance past the register.
-var ErrUnkept = errs.E("heal.mend", errs.Unavailable, "failed to queue the unfinished repair: no drive could store it")
+var ErrUnkept = errs.E("heal.RepairRecord", errs.Unavailable, "failed to queue the unfinished repair: no drive could store it")
 
 // RepairRecord repairs a register immediately. If the repair is incomplete, it adds a repair row.
 // If that fails too, the error includes ErrUnkept.

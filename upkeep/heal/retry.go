@@ -94,7 +94,7 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 }
 
 // ErrChanged reports that a register could not be verified although no operation failed.
-var ErrChanged = errs.E("heal.register", errs.Conflict, "the object changed during the repair, or its damaged data has been overwritten")
+var ErrChanged = errs.E("heal.repairRegister", errs.Conflict, "the object changed during the repair, or its damaged data has been overwritten")
 
 // errorSeverity classifies an error. It returns -1 for a transient error such as an offline drive,
 // 0 for nil, and 1 for any other error.

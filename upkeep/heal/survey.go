@@ -115,7 +115,7 @@ func (p *Passes) dropIntact(ctx context.Context, layout *placement.Layout, tasks
 // isIntact reports whether every shard of a register passes verification. It returns false for data
 // that is too large to read quickly.
 func (p *Passes) isIntact(ctx context.Context, layout *placement.Layout, addr metadata.Address) bool {
-	errUnverified := errs.E("heal.intact", errs.Unavailable, "a shard could not be verified as intact")
+	errUnverified := errs.E("heal.isIntact", errs.Unavailable, "a shard could not be verified as intact")
 	noThrottle := func(context.Context, int) error { return nil }
 	return p.forEachData(ctx, layout, addr, func(group placement.Group, data *metadata.Data) error {
 		for chunkIndex := range data.Chunks() {
@@ -149,7 +149,7 @@ func (p *Passes) forEachData(
 	dataCount := 0
 	return p.Bodies(ctx, group, addr, view, func(data *metadata.Data) error {
 		if dataCount++; dataCount > maxMeasuredData || data.Chunks() > maxMeasuredChunks {
-			return errs.E("heal.eachData", errs.Busy, "skipped checking an object, because it has too many shards")
+			return errs.E("heal.forEachData", errs.Busy, "skipped checking an object, because it has too many shards")
 		}
 		return visit(group, data)
 	})

@@ -85,7 +85,7 @@ func (l *Lists) queueForPositions(ctx context.Context, task *repairTask, group p
 		task.positions = row.Positions
 		return nil
 	}
-	return errors.Join(append(failures, errs.E("heal.keep", errs.Unavailable,
+	return errors.Join(append(failures, errs.E("heal.queueRepair", errs.Unavailable,
 		"failed to queue a repair: no drive could store it"))...)
 }
 

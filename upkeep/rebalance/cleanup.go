@@ -63,7 +63,7 @@ func (l *Leaving) RemoveMoved(ctx context.Context) error {
 	for _, drive := range l.Local() {
 		failures = append(failures, l.cleanDrive(ctx, layout, drive))
 	}
-	return errs.Wrap("rebalance.letGo", errors.Join(failures...))
+	return errs.Wrap("rebalance.RemoveMoved", errors.Join(failures...))
 }
 
 func (l *Leaving) cleanDrive(ctx context.Context, layout *placement.Layout, drive node.Drive) error {

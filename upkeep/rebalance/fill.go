@@ -411,7 +411,7 @@ func (f *Filler) retryFailed(ctx context.Context, fill *fillJob) error {
 		return err
 	}
 	if len(unrepaired) > 0 {
-		return errs.E("rebalance.catchUp", errs.Unavailable, "some records could not be copied to the new drive yet")
+		return errs.E("rebalance.retryFailed", errs.Unavailable, "some records could not be copied to the new drive yet")
 	}
 	return nil
 }

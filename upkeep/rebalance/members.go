@@ -19,7 +19,7 @@ const blockedPlanAdvice = "; `ostraka admin layout show` explains how to continu
 
 // changeMembers performs as many of the plan's membership changes as are currently possible.
 func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly bool) error {
-	const op = "rebalance.moveMembers"
+	const op = "rebalance.changeMembers"
 	skipped := make(map[placement.Move]bool) // moves that could not be made
 	blocked := 0                             // how many of their partitions are blocked
 	inBackoff := run.inBackoff(m.Now())
@@ -268,7 +268,7 @@ func (m *Moves) swapBatch(
 	case len(report.Skipped) == len(swap.Groups) && ctx.Err() == nil:
 		return report, nil
 	case err == nil && m.Layout().Number() <= layout.Number():
-		err = errs.E("rebalance.moveSwap", errs.Unavailable, "this node has not received the new layout yet")
+		err = errs.E("rebalance.swapBatch", errs.Unavailable, "this node has not received the new layout yet")
 	}
 	return report, err
 }

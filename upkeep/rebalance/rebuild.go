@@ -320,7 +320,7 @@ func (r *Rebuilds) loadProgress(ctx context.Context, rebuild *rebuildJob, dest n
 // joinPartitions replaces the old drive with the new one in all of its partitions. Partitions that
 // cannot change now do not delay the others.
 func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) error {
-	const op = "rebalance.moveIn"
+	const op = "rebalance.joinPartitions"
 	skipped := make(map[uint32]bool) // partitions that could not change
 	blocked := 0                     // how many of them are blocked
 	for {

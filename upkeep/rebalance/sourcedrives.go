@@ -31,7 +31,7 @@ func (m *Moves) removeSourceRows(ctx context.Context, layout *placement.Layout, 
 		drive, ok := m.Drive(driveNum)
 		if !ok {
 			if requireAll {
-				return errs.E("rebalance.leave", errs.Unavailable,
+				return errs.E("rebalance.removeSourceRows", errs.Unavailable,
 					fmt.Sprintf("drive %d is offline and might still hold shards that must move to other drives", driveNum))
 			}
 			continue
@@ -124,7 +124,7 @@ func (m *Moves) checkSourceDrives(ctx context.Context, run *planRun, fill *fillJ
 	for _, driveNum := range slices.Compact(sources) {
 		drive, ok := m.Drive(driveNum)
 		if !ok {
-			return errs.E("rebalance.judgeFormers", errs.Unavailable,
+			return errs.E("rebalance.checkSourceDrives", errs.Unavailable,
 				fmt.Sprintf("drive %d is offline and might still hold shards that must move to other drives", driveNum))
 		}
 		if err := m.checkSourceDrive(ctx, fill, drive); err != nil {
@@ -139,7 +139,7 @@ func (m *Moves) checkSourceDrive(ctx context.Context, fill *fillJob, drive node.
 	var last disk.ShardRow
 	for {
 		if m.Paused() {
-			return errs.E("rebalance.judgeFormer", errs.Busy, "healing is paused")
+			return errs.E("rebalance.checkSourceDrive", errs.Busy, "healing is paused")
 		}
 		rows, err := drive.ShardRows(ctx, last.ID.Data, last.ID.Chunk, work.ListPage)
 		if err != nil {
@@ -160,7 +160,7 @@ func (m *Moves) checkSourceDrive(ctx context.Context, fill *fillJob, drive node.
 			}
 			dest := fill.destinations[chunkGroup.Drives[pos]]
 			if dest == nil {
-				failures[i] = errs.E("rebalance.judgeFormer", errs.Stale,
+				failures[i] = errs.E("rebalance.checkSourceDrive", errs.Stale,
 					"the partition was reassigned to other drives during the check")
 				return
 			}
@@ -212,7 +212,7 @@ func (m *Moves) checkSourceShard(
 			return err
 		}
 		if !referenced {
-			return errs.E("rebalance.judgeShard", errs.Conflict, "a write in progress might still need a shard on the source drive")
+			return errs.E("rebalance.checkSourceShard", errs.Conflict, "a write in progress might still need a shard on the source drive")
 		}
 	}
 	if _, err := m.repairs.RepairRecord(ctx, addr); err != nil {
@@ -225,5 +225,5 @@ func (m *Moves) checkSourceShard(
 	if referenced, _, err = m.NamedBy(ctx, group, addr, row.ID.Data); err != nil || !referenced {
 		return err
 	}
-	return errs.E("rebalance.judgeShard", errs.Unavailable, "a shard could not be copied to its new drive yet")
+	return errs.E("rebalance.checkSourceShard", errs.Unavailable, "a shard could not be copied to its new drive yet")
 }

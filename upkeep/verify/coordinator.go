@@ -111,7 +111,7 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 	}
 	request, err := json.Marshal(&message)
 	if err != nil {
-		return errs.As("verify.followCheck", errs.Internal, err)
+		return errs.As("verify.syncWithCoordinator", errs.Internal, err)
 	}
 	response, err := c.Checks.Exchange(ctx, request)
 	var report checkReport
@@ -246,7 +246,7 @@ func (c *Check) saveLocalLostList(ctx context.Context) error {
 	}
 	if savedCopies == 0 {
 		return errors.Join(append(failures,
-			errs.E("verify.keepLost", errs.Unavailable, "failed to save the list of lost objects: no drive could store it"))...)
+			errs.E("verify.saveLostList", errs.Unavailable, "failed to save the list of lost objects: no drive could store it"))...)
 	}
 	return nil
 }

@@ -79,10 +79,10 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		}
 		page, err := c.verifyPage(ctx, layout, online, partial.cursor.Address(), keySlices, true, includesDrive)
 		if err != nil {
-			return errs.Wrap("verify.lookAgain", err)
+			return errs.Wrap("verify.partialCheck", err)
 		}
 		if page.findings > page.repaired {
-			return errs.E("verify.lookAgain", errs.Unavailable, "some problems could not be repaired yet")
+			return errs.E("verify.partialCheck", errs.Unavailable, "some problems could not be repaired yet")
 		}
 		partial.shards += page.shards
 		partial.cursor, more = sweep.CursorOf(page.next), page.more
