@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -107,25 +108,13 @@ type reported struct {
 }
 
 // nudge wakes the agent for an immediate round.
-func (k *Control) nudge() {
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
-}
+func (k *Control) nudge() { signal(k.wake) }
 
 // agent runs the loop that reports this node's status to the leader. It returns when Close is
 // called.
 func (k *Control) agent() {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := untilClosed(k)
 	defer cancel()
-	go func() { // This goroutine exits when ctx is canceled, which happens before Close returns.
-		select {
-		case <-k.closing:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
 	tick := time.NewTicker(stewardEvery)
 	defer tick.Stop()
 	without := 0 // consecutive rounds without a local Raft server
@@ -220,7 +209,7 @@ func (k *Control) makeReport() *report {
 
 // greet sends a hello to the next peer in round-robin order. If no leader is known, it sends a
 // hello to many peers. If a peer belongs to a later generation (a Raft cluster that a later Recover
-// started), greet fetches that peer's state.
+// started), greet fetches that peer's state. If it is merely ahead, the Follower catches up.
 func (k *Control) greet(ctx context.Context, round int) {
 	peers := k.peers()
 	if len(peers) == 0 {
@@ -238,6 +227,7 @@ func (k *Control) greet(ctx context.Context, round int) {
 			r, err := k.ask(ctx, node, methodHello, appendGenerationID(nil, own), callTimeout/2)
 			if err == nil {
 				k.recordPeerClock(node, r.clock)
+				k.Follower.observeIndex(node, r.gen, r.index)
 			}
 			if err == nil && (r.gen.compare(own) > 0 || !k.State().Initialized() && r.index > 0) {
 				k.pull(ctx, node)
@@ -266,6 +256,11 @@ func (k *Control) peers() (list []disk.ID) {
 // pull fetches another node's state, and adopts that state if it is newer than the local one. The
 // fetched state contains only committed changes. pull reports whether it received a usable state.
 func (k *Control) pull(ctx context.Context, node disk.ID) bool {
+	if own := k.State(); own.Supports(upgrade.GatewayRole) {
+		if _, known := own.Node(node); known && !own.isStorageNode(node) {
+			return false // Gateways are not trusted.
+		}
+	}
 	raw := k.askState(ctx, node)
 	if len(raw) == 0 {
 		return false

@@ -108,6 +108,9 @@ const (
 
 // Control is this process's part of the control plane.
 type Control struct {
+	// Follower catches up without the leader. It is nil in a draft.
+	Follower *Follower
+
 	c     Config
 	log   *slog.Logger
 	state atomic.Pointer[State]
@@ -141,7 +144,7 @@ type Control struct {
 	ledSince time.Time
 	// handed holds the states that peers are currently fetching; see statepages.go.
 	handed []*State
-	recent recentChanges // recent holds the latest changes, which gateways poll for.
+	recent recentChanges // recent holds the latest changes, which gateways and lagging nodes fetch.
 	// runsHeard lists the node processes that have reported to this leader; see starts.go.
 	runsHeard map[runOf]lastHeard
 	starting  []uint16 // drives that should start a server; guarded by membership, not mu
@@ -262,6 +265,7 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 		start:      random(),
 		wake:       make(chan struct{}, 1),
 	}
+	k.Follower = newFollower(k)
 	k.state.Store(emptyState())
 	loader, loaded := copyLoader{}, make([]loadedCopy, len(c.Drives))
 	for i, d := range c.Drives {
@@ -295,6 +299,7 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 			k.startMemory()
 		}
 		k.tasks.Go(k.agent)
+		k.tasks.Go(k.Follower.run)
 	}
 	return k, ctx.Err()
 }
@@ -333,13 +338,10 @@ func (k *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 		k.log.Error("a drive's copy of the control plane was written by a newer version and is left unchanged; upgrade this node", "drive", d.Num, "err", err)
 		return
 	}
-	if s := k.State(); err == nil && old != nil && old.gen != s.gen && old.newerThan(s) {
-		k.enter(old)
+	if err == nil && old != nil {
+		adopt(k, old)
 	}
 	k.mu.Lock()
-	if err == nil && old != nil && old.newerThan(k.State()) {
-		k.show(old)
-	}
 	s := k.State()
 	cp := &copyOf{kv: d.KV, log: k.log.With("drive", d.Num), tasks: &k.tasks, gen: s.gen}
 	if err == nil {
@@ -359,6 +361,30 @@ func (k *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 	k.await(s.Applied, cp)
 }
 
+// adopt makes the state from a drive's copy the current state if it is newer.
+func adopt(k *Control, s *State) {
+	if own := k.State(); s.gen != own.gen && s.newerThan(own) {
+		k.enter(s)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if s.newerThan(k.State()) {
+		k.show(s)
+	}
+}
+
+// AdoptCopy loads the copy on a returning drive if it is newer than the current state. Call it before
+// the drive serves requests: its replies carry the node's revision, which must include every change
+// that the drive has stored. DriveReturned reports a damaged copy later.
+func AdoptCopy(k *Control, kv metadata.KV) {
+	if !k.clustered() {
+		return
+	}
+	if s, err := readCopy(kv); err == nil && s != nil {
+		adopt(k, s)
+	}
+}
+
 // copyOn returns the writer that maintains a drive's copy of the control plane state. It returns
 // nil if the drive is not online on this node.
 func (k *Control) copyOn(num uint16) *copyOf {
@@ -368,10 +394,12 @@ func (k *Control) copyOn(num uint16) *copyOf {
 }
 
 // publish installs s as the current state if s is newer, and starts writing s to every local drive.
+// If raw is set, it is the command that led from index prev to s. A command never changes the
+// generation, so it is ignored if the process has entered another one in the meantime.
 func (k *Control) publish(prev uint64, raw []byte, s *State) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !s.newerThan(k.State()) {
+	if own := k.State(); !s.newerThan(own) || raw != nil && s.gen != own.gen {
 		return
 	}
 	k.show(s)
@@ -517,10 +545,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if l.Index <= f.s.Applied {
 		return nil // The state that was loaded from a drive already includes this entry.
 	}
-	c, err := decodeCommand(l.Data)
-	if err == nil && f.k.c.unknown != 0 && c.op == f.k.c.unknown {
-		err = errs.E("cluster.decode", errs.Unsupported, "the control plane command requires a newer version of Ostraka")
-	}
+	c, err := decodeSupported(l.Data, f.k.c.unknown)
 	if err != nil {
 		f.stop = err
 		f.k.behind(f.v, l.Index, err)
@@ -531,6 +556,15 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.s = next
 	f.k.publish(prev, l.Data, next)
 	return result
+}
+
+// decodeSupported decodes a command. unknown is Config.unknown.
+func decodeSupported(raw []byte, unknown opCode) (*command, error) {
+	c, err := decodeCommand(raw)
+	if err == nil && unknown != 0 && c.op == unknown {
+		err = errs.E("cluster.decode", errs.Unsupported, "the control plane command requires a newer version of Ostraka")
+	}
+	return c, err
 }
 
 // Snapshot returns the state, which is immutable. It fails once an entry could not be applied,
@@ -555,9 +589,9 @@ func (k *Control) behind(v *voter, index uint64, err error) {
 	}
 	// Always use kind Unsupported, so that the rows of other local voters are not treated as
 	// damaged.
-	err = &errs.Error{Op: "cluster.apply", Kind: errs.Unsupported, Msg: what + " has stopped participating in the control plane and serves requests from its last known state", Err: err}
+	err = &errs.Error{Op: "cluster.apply", Kind: errs.Unsupported, Msg: what + " has stopped participating in the control plane and cannot apply further changes", Err: err}
 	if k.old.Swap(&err) == nil {
-		k.log.Error(what+" has stopped participating in the control plane and serves requests from its last known state", "entry", index, "err", errs.Public(err))
+		k.log.Error(what+" has stopped participating in the control plane and cannot apply further changes", "entry", index, "err", errs.Public(err))
 	}
 	v.trans.cut()
 	k.tasks.Go(func() { k.stopVoter(v.num, v) })

@@ -52,14 +52,15 @@ func GatewayMay(from disk.ID, change []byte) error {
 const (
 	followWait  = time.Second // how long a follow request waits for a change
 	followBytes = 4 << 20     // bytes of changes per response; a single change may exceed it
-	maxRecent   = 1024        // number of changes retained for gateways
+	maxRecent   = 1024        // number of changes retained for other processes
 	recentBytes = 16 << 20    // total size of the retained changes
 )
 
-// recentChange is a change in the redacted form that gateways receive.
+// recentChange is an applied change.
 type recentChange struct {
 	prev, index uint64
 	raw         []byte
+	redacted    []byte // the form that gateways receive; usually the same slice as raw
 }
 
 // recentChanges holds the latest changes, without gaps.
@@ -76,7 +77,7 @@ func (r *recentChanges) add(prev uint64, raw []byte, s *State, conceal func([]by
 	if raw == nil {
 		return
 	}
-	x := recentChange{prev, s.Applied, concealed(raw, s, conceal)}
+	x := recentChange{prev, s.Applied, raw, concealed(raw, s, conceal)}
 	r.list = append(r.list, x)
 	for r.bytes += len(x.raw); len(r.list) > 1 && (len(r.list) > maxRecent || r.bytes > recentBytes); r.list = r.list[1:] {
 		r.bytes -= len(r.list[0].raw)
@@ -156,13 +157,13 @@ func (k *Control) handlePublicState(s *State, payload []byte, r *reply) error {
 	return k.handleStateFor(s, payload, r, s.Supports(upgrade.GatewayRole))
 }
 
-// followRequest encodes a gateway's request for new changes. The request holds the generation (see
-// generationID) and the log index of the gateway's current state.
+// followRequest encodes a request for new changes. The request holds the generation (see
+// generationID) and the log index of the requester's state.
 func followRequest(s *State) []byte { return copiedRequest(s.gen.generationID, s.Applied) }
 
 // handleFollow returns the changes after the requested index, waiting up to followWait for one. A
-// reply with no changes but a different index means that the gateway must fetch the whole state.
-func (k *Control) handleFollow(ctx context.Context, payload []byte, r *reply) error {
+// reply with no changes but a different index means that the requester must fetch the whole state.
+func (k *Control) handleFollow(ctx context.Context, payload []byte, r *reply, withSecrets bool) error {
 	gen, index, err := decodeCopiedRequest(payload)
 	if err != nil {
 		return err
@@ -191,7 +192,11 @@ func (k *Control) handleFollow(ctx context.Context, payload []byte, r *reply) er
 	list, _ := k.recent.since(index)
 	k.mu.Unlock()
 	for _, x := range list {
-		r.changes = append(r.changes, fields.AppendBytes(fields.AppendUint(nil, 1, x.index), 2, x.raw))
+		raw := x.redacted
+		if withSecrets {
+			raw = x.raw
+		}
+		r.changes = append(r.changes, fields.AppendBytes(fields.AppendUint(nil, 1, x.index), 2, raw))
 	}
 	return nil
 }
@@ -202,15 +207,8 @@ func (k *Control) follows() bool { return k.c.Gateway && k.State().Supports(upgr
 
 // follower keeps the state of a gateway up to date until Close.
 func (k *Control) follower() {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := untilClosed(k)
 	defer cancel()
-	go func() { // This goroutine exits when ctx is canceled, which happens before Close returns.
-		select {
-		case <-k.closing:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
 	for failed := 0; ctx.Err() == nil; {
 		changed := k.Changed()
 		if !k.follows() || k.Behind() != nil {
@@ -235,7 +233,7 @@ func (k *Control) follower() {
 // state.
 func (k *Control) followOnce(ctx context.Context, failed int) bool {
 	node := k.leaderNode()
-	if s := k.State(); node == (disk.ID{}) || node == k.self() || failed%2 == 1 {
+	if s := k.State(); !s.isStorageNode(node) || failed%2 == 1 {
 		var list []disk.ID
 		for _, n := range s.nodes {
 			if n.Roles&RoleStorage != 0 && n.ID != k.self() {
@@ -248,20 +246,13 @@ func (k *Control) followOnce(ctx context.Context, failed int) bool {
 		node = list[failed/2%len(list)]
 	}
 	s := k.State()
-	r, err := k.ask(ctx, node, methodFollow, followRequest(s), followWait+callTimeout)
+	r, err := fetchChanges(ctx, k, node, followWait+callTimeout)
 	if err != nil {
 		k.log.Debug("failed to fetch control plane changes from a node", "node", node, "err", err)
 		return false
 	}
-	for _, raw := range r.changes {
-		if s, err = applyFollowed(s, raw); err != nil {
-			k.outdated(err)
-			return true
-		}
-	}
 	switch {
 	case len(r.changes) > 0:
-		k.publish(0, nil, s)
 	case r.gen.compare(s.gen.generationID) > 0 || r.gen == s.gen.generationID && r.index > s.Applied:
 		k.pull(ctx, node)
 	case r.gen != s.gen.generationID || r.index < s.Applied:
@@ -270,30 +261,30 @@ func (k *Control) followOnce(ctx context.Context, failed int) bool {
 	return true
 }
 
-// applyFollowed applies a change received from a node.
-func applyFollowed(s *State, b []byte) (*State, error) {
+// applyFollowed applies a change received from a node, and returns the new state and the command.
+// unknown is Config.unknown.
+func applyFollowed(s *State, b []byte, unknown opCode) (next *State, raw []byte, err error) {
 	var index uint64
-	var raw []byte
-	err := eachField(b, func(f field) (known bool, err error) {
+	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
 			index = f.u
 		case 2:
-			raw = f.bytes
+			raw = bytes.Clone(f.bytes)
 		default:
 			return false, nil
 		}
 		return true, nil
 	})
 	if err != nil || index <= s.Applied {
-		return s, err
+		return s, nil, err
 	}
-	c, err := decodeCommand(bytes.Clone(raw))
+	c, err := decodeSupported(raw, unknown)
 	if err != nil {
-		return s, err
+		return s, nil, err
 	}
-	next, _ := s.applyOnce(index, c)
-	return next, nil
+	next, _ = s.applyOnce(index, c)
+	return next, raw, nil
 }
 
 // outdated records that this build cannot decode a change.
@@ -301,7 +292,7 @@ func (k *Control) outdated(err error) {
 	err = &errs.Error{
 		Op:   "cluster.follow",
 		Kind: errs.Unsupported,
-		Msg:  "a control plane change requires a newer version; until you upgrade this gateway, it serves requests from its last known state",
+		Msg:  "a control plane change requires a newer version; until you upgrade this gateway, it cannot apply further changes",
 		Err:  err,
 	}
 	if k.old.Swap(&err) == nil {

@@ -46,7 +46,8 @@ const (
 	methodPublic   = 1008 // get the redacted state for a gateway
 	// methodHeard checks whether another process with this node's ID reports to the leader; see
 	// starts.go.
-	methodHeard = 1009
+	methodHeard   = 1009
+	methodChanges = 1010 // like methodFollow, but for nodes, so the changes include secrets
 )
 
 // callTimeout limits a request to another node, so that a request to a hung leader is retried.
@@ -120,7 +121,7 @@ type reply struct {
 	servers []string
 	known   bool     // The requesting node is in the state.
 	more    []byte   // if set, the next page starts after this document
-	changes [][]byte // changes after the gateway's index
+	changes [][]byte // changes after the requested index
 	clock   int64    // the responder's time in Unix milliseconds
 }
 
@@ -282,13 +283,13 @@ func (k *Control) Handle(ctx context.Context, from disk.ID, method uint16, paylo
 	case methodReport:
 		err = k.handleReport(ctx, from, payload, r)
 	case methodCopied:
-		err = k.handleCopied(ctx, payload, r)
+		err = k.handleCopied(ctx, from, payload, r)
 	case methodState:
 		err = k.handleState(s, payload, r)
 	case methodEvacuate:
 		err = k.handleEvacuate(ctx, payload, r)
-	case methodFollow:
-		err = k.handleFollow(ctx, payload, r)
+	case methodFollow, methodChanges:
+		err = k.handleFollow(ctx, payload, r, method == methodChanges)
 	case methodHeard:
 		err = k.handleHeard(ctx, from, payload, r)
 	case methodPublic:
@@ -406,11 +407,12 @@ func decodeCopiedRequest(payload []byte) (gen generationID, index uint64, err er
 
 // handleCopied waits until the local drives have written the state up to the requested log index,
 // and replies with the drives that have.
-func (k *Control) handleCopied(ctx context.Context, payload []byte, r *reply) error {
+func (k *Control) handleCopied(ctx context.Context, from disk.ID, payload []byte, r *reply) error {
 	gen, index, err := decodeCopiedRequest(payload)
 	if err != nil {
 		return err
 	}
+	k.Follower.observeIndex(from, gen, index)
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	if k.waitFor(ctx, gen, index) != nil || k.State().gen.generationID != gen {

@@ -9,29 +9,23 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/placement"
 )
 
 // This file compares and derives states outside of Raft, for recovery files and restores.
 
 // Revision identifies the last command that a state includes.
-type Revision struct {
-	Generation uint64 `json:"generation"`
-	// Started and Tag distinguish generations that have the same number; see generationID.
-	Started int64  `json:"started"`
-	Tag     uint64 `json:"tag"`
-	Index   uint64 `json:"index"`
-}
+type Revision = freshness.Revision
 
 // Revision returns the revision of s.
 func (s *State) Revision() Revision {
 	g, index := s.content()
-	return Revision{g.number, g.at, g.tag, index}
+	return g.revision(index)
 }
 
-// Compare returns a positive number if r is newer than o, a negative one if it is older, and otherwise 0.
-func (r Revision) Compare(o Revision) int {
-	return cmp.Or(generationID{r.Generation, r.Started, r.Tag}.compare(generationID{o.Generation, o.Started, o.Tag}), cmp.Compare(r.Index, o.Index))
+func (g generationID) revision(index uint64) Revision {
+	return Revision{Generation: g.number, Started: g.at, Tag: g.tag, Index: index}
 }
 
 // Established reports whether the control plane exists, and is not the result of an interrupted recovery.

@@ -70,6 +70,8 @@ type Options struct {
 	// concurrently for the same drive.
 	OnLost   func(num uint16, err error)
 	OnReturn func(num uint16)
+	// BeforeService, if set, is called for each drive that was opened, before requests can reach it.
+	BeforeService func(d *disk.Drive)
 }
 
 // Set manages the drives of this process. It is safe for concurrent use.
@@ -458,6 +460,9 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 		d.MetadataPlace()
 		if w := s.witness.Load(); w != nil {
 			w.observe(ctx, d) // This drive must not form a quorum with one that it knows to be rolled back.
+		}
+		if s.o.BeforeService != nil {
+			s.o.BeforeService(d)
 		}
 	} else {
 		status := disk.StatusOf(err)

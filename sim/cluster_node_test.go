@@ -16,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -201,8 +202,8 @@ func (s *server) enlist(m *machine) {
 	})
 	served := gateway{m.links, s.set.Set}
 	node.Serve(mux, served.Shards, node.ServeOptions{})
-	x.rpc = rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: self, Logger: m.w.log, Allow: m.w.grid.countCall})
-	x.peers = rpc.NewPeers(x.dialRPC, rpc.ClientConfig{Self: self, Logger: m.w.log})
+	x.rpc = rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: self, Logger: m.w.log, Allow: m.w.grid.countCall, Revision: x.revision})
+	x.peers = rpc.NewPeers(x.dialRPC, rpc.ClientConfig{Self: self, Logger: m.w.log, Observe: x.observe})
 	x.nodes = &engine.Nodes{Self: id, Drives: s.set, Fleet: node.NewFleet(node.FleetConfig{Self: id, Local: served, Client: x.peers.Client}), View: x.view,
 		Reach: node.NewReach(func(ctx context.Context, to disk.ID) error {
 			_, err := x.peers.Client(to).Call(ctx, 1000, nil)
@@ -215,6 +216,21 @@ func (s *server) enlist(m *machine) {
 			return x.Call(ctx, to, uint16(usageMethod), nil)
 		}}
 	n.begin(s)
+}
+
+// revision returns the control plane revision that the process sends with its replies.
+func (x *member) revision() (r freshness.Revision) {
+	if c := x.control.Load(); c != nil {
+		r = c.State().Revision()
+	}
+	return r
+}
+
+// observe passes the revision in a reply to the control plane.
+func (x *member) observe(from [16]byte, r freshness.Revision) {
+	if c := x.control.Load(); c != nil {
+		c.Follower.Observe(from, r)
+	}
 }
 
 // openNode opens the control plane. The node either creates the cluster, joins it, or restarts as

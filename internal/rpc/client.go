@@ -13,6 +13,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tracing"
 )
@@ -35,6 +36,9 @@ type ClientConfig struct {
 	// Allow, if set, is called before a request is sent, and can reject it. It must not block. The
 	// caller receives its error, for which NotSent is true.
 	Allow func(to Peer, method Method) error
+	// Observe, if set, receives the control plane revision in each reply before the caller receives
+	// the reply. The revision is zero if the peer sends none. It must not block.
+	Observe func(node [16]byte, r freshness.Revision)
 }
 
 const (
@@ -589,11 +593,11 @@ func (c *clientConn) frame(_ *conn, f frame) error {
 		if err != nil {
 			return err
 		}
-		remote, load, err := parseReply(head)
+		remote, report, err := parseReply(head)
 		if err != nil {
 			return err
 		}
-		c.cl.recordLoad(load)
+		c.record(report)
 		if err := c.discard(f.size - f.head); err != nil {
 			return err
 		}
@@ -615,17 +619,25 @@ func (c *clientConn) frame(_ *conn, f frame) error {
 	return errs.E("rpc.read", errs.Invalid, "unexpected frame type from the server")
 }
 
+// record processes the peer's report in a reply or end frame.
+func (c *clientConn) record(n nodeReport) {
+	c.cl.recordLoad(n.load)
+	if observe := c.cl.c.Observe; observe != nil {
+		observe(c.peer.Node, n.revision)
+	}
+}
+
 // reply handles a reply frame.
 func (c *clientConn) reply(f frame) error {
 	head, err := c.head(f)
 	if err != nil {
 		return err
 	}
-	remote, load, err := parseReply(head)
+	remote, report, err := parseReply(head)
 	if err != nil {
 		return err
 	}
-	c.cl.recordLoad(load)
+	c.record(report)
 	c.mu.Lock()
 	ca := c.calls[f.id]
 	delete(c.calls, f.id)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
+	"github.com/ostraka/ostraka/internal/freshness"
 )
 
 // unsent marks an error of a request that was certainly not executed.
@@ -66,24 +67,48 @@ func ParseError(b []byte) (remote, bad error) {
 	return remote, bad
 }
 
-// replyLoad is the reply field for the node's number of active requests. It is optional, because
-// version 1 does not have it.
-const replyLoad = fields.Optional
+// These reply fields describe the responding node. They are optional, because older versions do not
+// have them.
+const (
+	replyLoad = fields.Optional + iota
+	replyIndex
+	replyGeneration
+	replyStarted
+	replyTag
+)
 
-// appendReply appends the head of a reply or end frame. A load of 0 is omitted.
-func appendReply(b []byte, err error, load int) []byte {
-	return fields.AppendUint(AppendError(b, err), replyLoad, uint64(max(load, 0)))
+// nodeReport is the information about the responding node in a reply or end frame.
+type nodeReport struct {
+	load     int // active requests
+	revision freshness.Revision
+}
+
+// appendReply appends the head of a reply or end frame. Zero values are omitted.
+func appendReply(b []byte, err error, n nodeReport) []byte {
+	b = fields.AppendUint(AppendError(b, err), replyLoad, uint64(max(n.load, 0)))
+	b = fields.AppendUint(b, replyIndex, n.revision.Index)
+	b = fields.AppendUint(b, replyGeneration, n.revision.Generation)
+	b = fields.AppendUint(b, replyStarted, uint64(n.revision.Started))
+	return fields.AppendUint(b, replyTag, n.revision.Tag)
 }
 
 // parseReply is the inverse of appendReply.
-func parseReply(b []byte) (remote error, load int, bad error) {
+func parseReply(b []byte) (remote error, n nodeReport, bad error) {
 	var e errs.Error
 	failed := false
 	f := fields.Read(&format, b)
 	for f.Next() {
 		switch f.Num {
 		case replyLoad:
-			load = int(min(f.Uint64(), maxLoad))
+			n.load = int(min(f.Uint64(), maxLoad))
+		case replyIndex:
+			n.revision.Index = f.Uint64()
+		case replyGeneration:
+			n.revision.Generation = f.Uint64()
+		case replyStarted:
+			n.revision.Started = int64(f.Uint64())
+		case replyTag:
+			n.revision.Tag = f.Uint64()
 		case errKind:
 			e.Kind, failed = kindOf(f.Uint64())
 		case errOp:
@@ -95,9 +120,9 @@ func parseReply(b []byte) (remote error, load int, bad error) {
 		}
 	}
 	if err := f.Err(); err != nil || !failed {
-		return nil, load, err
+		return nil, n, err
 	}
-	return &e, load, nil
+	return &e, n, nil
 }
 
 // kindOf decodes an error kind, where 0 means no error. A kind from a newer version becomes

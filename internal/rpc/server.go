@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
 )
 
 // Peer is the node at the other end.
@@ -90,6 +91,9 @@ type ServerConfig struct {
 	// Load, if set, returns the node's number of active requests, which is sent with each reply. It
 	// must not block.
 	Load func() int
+	// Revision, if set, returns the revision of the node's control plane state, which is sent with
+	// each reply. It must not block.
+	Revision func() freshness.Revision
 	// Allow, if set, authorizes a peer to use a method. It is called before any handler, with the
 	// context of ServeConn, and must not block. Its error is returned to the peer.
 	Allow func(ctx context.Context, from Peer, method Method) error
@@ -385,7 +389,8 @@ func (sc *serverConn) replyFromReader(f frame, err error) {
 	if f.typ == frameOpen {
 		t = frameEnd
 	}
-	head := sc.replyHead(err)
+	var room [64]byte
+	head := sc.replyHead(room[:0], err)
 	sc.mu.Lock()
 	if sc.err == nil {
 		sc.queue = append(appendFrame(sc.queue, t, f.id, len(head), 0), head...)
@@ -463,7 +468,8 @@ func (sc *serverConn) answer(t frameType, id uint32, payload []byte, release fun
 	if err != nil {
 		payload = nil
 	}
-	head := sc.replyHead(err)
+	var room [64]byte
+	head := sc.replyHead(room[:0], err)
 	if len(payload) <= copyLimit {
 		_, _ = sc.put(sc.ctx, func(b []byte) ([]byte, error) {
 			return append(append(appendFrame(b, t, id, len(head), len(payload)), head...), payload...), nil
@@ -477,13 +483,16 @@ func (sc *serverConn) answer(t frameType, id uint32, payload []byte, release fun
 	}
 }
 
-// replyHead encodes the head of a reply or end frame.
-func (sc *serverConn) replyHead(err error) []byte {
-	load := 0
+// replyHead appends the head of a reply or end frame to b.
+func (sc *serverConn) replyHead(b []byte, err error) []byte {
+	var n nodeReport
 	if sc.peer.Version >= loadVersion && sc.s.c.Load != nil {
-		load = sc.s.c.Load()
+		n.load = sc.s.c.Load()
 	}
-	return appendReply(nil, err, load)
+	if sc.peer.Version >= loadVersion && sc.s.c.Revision != nil {
+		n.revision = sc.s.c.Revision()
+	}
+	return appendReply(b, err, n)
 }
 
 // payloads pools the buffers for small requests.

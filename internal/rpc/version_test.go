@@ -39,10 +39,10 @@ func samplesOf(version uint32) []sample {
 		{"call", framed(frameCall, 1, request, []byte("payload"))},
 		{"open", framed(frameOpen, 2, request, []byte("first"))},
 		{"cancel", framed(frameCancel, 2, nil, nil)},
-		{"reply", framed(frameReply, 1, appendReply(nil, nil, 0), []byte("answer"))},
-		{"error", framed(frameReply, 1, appendReply(nil, failure, 0), nil)},
-		{"end", framed(frameEnd, 2, appendReply(nil, nil, 0), nil)},
-		{"end with error", framed(frameEnd, 2, appendReply(nil, failure, 0), nil)},
+		{"reply", framed(frameReply, 1, appendReply(nil, nil, nodeReport{}), []byte("answer"))},
+		{"error", framed(frameReply, 1, appendReply(nil, failure, nodeReport{}), nil)},
+		{"end", framed(frameEnd, 2, appendReply(nil, nil, nodeReport{}), nil)},
+		{"end with error", framed(frameEnd, 2, appendReply(nil, failure, nodeReport{}), nil)},
 		{"data", framed(frameData, 2, nil, []byte("data"))},
 		{"window", framed(frameWindow, 2, nil, []byte{0, 0, 4, 0})},
 		{"eos", framed(frameEOS, 2, nil, nil)},
@@ -51,9 +51,9 @@ func samplesOf(version uint32) []sample {
 		{"goaway", framed(frameGoAway, 0, nil, []byte{9, 0, 0, 0})},
 	}
 	if version >= loadVersion {
-		list = append(list, sample{"reply with load", framed(frameReply, 1, appendReply(nil, nil, 300), []byte("answer"))},
-			sample{"error with load", framed(frameReply, 1, appendReply(nil, failure, 1), nil)},
-			sample{"end with load", framed(frameEnd, 2, appendReply(nil, nil, 1), nil)})
+		list = append(list, sample{"reply with load", framed(frameReply, 1, appendReply(nil, nil, nodeReport{load: 300}), []byte("answer"))},
+			sample{"error with load", framed(frameReply, 1, appendReply(nil, failure, nodeReport{load: 1}), nil)},
+			sample{"end with load", framed(frameEnd, 2, appendReply(nil, nil, nodeReport{load: 1}), nil)})
 	}
 	return list
 }
@@ -101,7 +101,7 @@ func TestVersionOnePeerReceivesNoNewerFields(t *testing.T) {
 			if _, err := a.Write(append(append(appendFrame(nil, frameCall, 1, len(head), 3), head...), "abc"...)); err != nil {
 				t.Fatal(err)
 			}
-			said := appendReply(nil, nil, 7)
+			said := appendReply(nil, nil, nodeReport{load: 7})
 			if version == 1 {
 				said = nil
 			}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -46,6 +47,11 @@ func OpenDrives(ctx context.Context, paths []string, o node.Options) (*Drives, e
 		}
 		if repair := d.repairs.Load(); repair != nil {
 			(*repair)(num)
+		}
+	}
+	o.BeforeService = func(opened *disk.Drive) {
+		if c := d.control.Load(); c != nil {
+			cluster.AdoptCopy(c, opened.Control())
 		}
 	}
 	o.ConfirmMembers = d.confirmMembers
