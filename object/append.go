@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5" //nolint:gosec // S3 defines ETags by it; nothing relies on it for protection.
 	"fmt"
@@ -104,6 +105,7 @@ func (s *Store) appendTo(ctx context.Context, op string, p *place, body io.Reade
 		next.Checksums = appendedSums(at, &w.sums)
 		next.Size += w.sums.Size
 		next.ETag = fmt.Sprintf("%x-%d", md5.Sum([]byte(at.ETag+" "+etag)), partCount(&next)) //nolint:gosec // see the import
+		next.FirstModTime = firstModTime(at)
 		next.ModTime = max(now.UnixNano(), at.ModTime+1)
 		return replaceInPlace(base, &next), nil
 	}))
@@ -115,10 +117,13 @@ func (s *Store) appendTo(ctx context.Context, op string, p *place, body io.Reade
 	return i, nil
 }
 
+// firstModTime returns a time that stays the same when v is appended to.
+func firstModTime(v *metadata.Version) int64 { return cmp.Or(v.FirstModTime, v.ModTime) }
+
 // asUploaded returns v as its multipart upload created it, without later appends and annotations.
 func asUploaded(v *metadata.Version) *metadata.Version {
 	own := *v
-	own.Tail = nil
+	own.Tail, own.FirstModTime = nil, 0
 	own.Annotate(nil)
 	return &own
 }

@@ -9,7 +9,7 @@ import (
 
 // Re-encoding does not change the content of a version, but its old data is deleted after a grace
 // period. A reader that takes longer continues at the same offset in the new data. This never mixes
-// versions, because a sequence number is never reused within a key.
+// versions, because it requires the same version, to which at most bytes were appended.
 
 // resumeIfReencoded is called when a response fails because shards are missing. The argument done
 // is the number of bytes already sent. If the version now has different data, resumeIfReencoded
@@ -19,7 +19,7 @@ func (o *Object) resumeIfReencoded(op string, done int64) bool {
 		return false
 	}
 	v, err := o.s.versionAt(o.ctx, op, o.p, o.seq)
-	if err != nil || v == nil || v.ETag != o.Info.ETag || v.Size != o.Info.Size {
+	if err != nil || !continues(v, o.version) {
 		return false
 	}
 	rest := o.rest(op, v, done)
@@ -29,6 +29,12 @@ func (o *Object) resumeIfReencoded(op string, done int64) bool {
 	}
 	o.version = v
 	return o.resume(rest)
+}
+
+// continues reports whether v, which may be nil, is the version was with any number of appends. The
+// caller has compared their sequence numbers, but a key that is deleted and created again can reuse one.
+func continues(v, was *metadata.Version) bool {
+	return sameWrite(v, was) || v != nil && firstModTime(v) == firstModTime(was) && len(v.Tail) > len(was.Tail)
 }
 
 // rest returns the pieces of v's data that make up the remainder of the response. The argument done

@@ -229,6 +229,7 @@ func (v *Version) AppendTo(b []byte) []byte {
 	}
 	b = fields.AppendBytes(b, fieldACL, v.ACL)
 	b = fields.AppendBytes(b, fieldEncryption, v.Encryption)
+	b = fields.AppendUint(b, fieldFirstModTime, uint64(v.FirstModTime))
 	return append(b, v.Extra...)
 }
 
@@ -361,6 +362,8 @@ func (v *Version) unmarshal(b []byte, nest bool, x extent) error {
 			v.ACL = f.Bytes(maxOpaque)
 		case fieldEncryption:
 			v.Encryption = f.Bytes(maxOpaque)
+		case fieldFirstModTime:
+			v.FirstModTime = int64(f.Uint64())
 		default:
 			v.Extra = f.Keep(v.Extra)
 		}

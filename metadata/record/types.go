@@ -176,6 +176,9 @@ type Version struct {
 	// Tail lists the data appended to the object, in order. It is encoded as a mandatory field,
 	// which older builds reject, because a build that ignored it would collect the data as garbage.
 	Tail []Appended
+	// FirstModTime is the ModTime that the version had before its appends, or 0. It identifies the
+	// version, whose ModTime, ETag and data IDs can all change, and whose Seq can be reused.
+	FirstModTime int64
 	// Annotations are sorted by name. They are encoded as a mandatory field for the same reason as
 	// Tail. Annotated is their total size in bytes, and is set even if Annotations was omitted.
 	Annotations []Annotation

@@ -31,6 +31,10 @@ const fieldACL = 1003
 // serving ciphertext as content.
 const fieldEncryption = 1004
 
+// fieldFirstModTime is the field number of Version.FirstModTime. The field is optional: older builds
+// preserve it, and without it a read only fails in a case in which it could have continued.
+const fieldFirstModTime = 1005
+
 // Decoder limits. They bound memory and work, and each is far above the values that the rest of the
 // system produces.
 const (

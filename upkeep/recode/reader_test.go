@@ -113,6 +113,46 @@ func TestReaderHandlesPartlyReencodedObject(t *testing.T) {
 	}
 }
 
+func TestReaderContinuesAfterAppendsAndReencoding(t *testing.T) {
+	t.Parallel()
+	for _, recreated := range []bool{false, true} {
+		w := newWorld(t, object.Unversioned)
+		var size int64
+		add := func(b byte, n int) {
+			o := object.PutOptions{Size: int64(n), Append: new(size), Class: object.ClassReduced}
+			if _, err := w.Store.Put(t.Context(), "bkt", "k", bytes.NewReader(bytes.Repeat([]byte{b}, n)), o); err != nil {
+				t.Error(err)
+			}
+			size += int64(n)
+		}
+		add(1, 2<<20)
+		got, _, err := w.slow(object.GetOptions{}, func() {
+			if recreated { // Once the tombstone is dropped, the new object has the same sequence number.
+				w.Delete("k")
+				for i := 0; w.Heads() > 0 && i < 10; i++ {
+					w.Heal()
+					w.Upkeep()
+				}
+				if n := w.Heads(); n > 0 {
+					t.Errorf("%d records are left", n)
+				}
+				size = 0
+				add(9, 2<<20)
+			}
+			add(2, 100)
+			add(3, 100)
+			w.Reduce(1, 1)
+			if _, err := w.RecodeKey(w.Store, "k", nil); err != nil {
+				t.Error(err)
+			}
+			w.Swept()
+		})
+		if (err != nil) != recreated || (len(got) == 2<<20) == recreated || bytes.Count(got, []byte{1}) != len(got) {
+			t.Errorf("recreated %v: read %d bytes, of which %d are correct, %v", recreated, len(got), bytes.Count(got, []byte{1}), err)
+		}
+	}
+}
+
 // If an object is overwritten and its old data is deleted during a read, the read must fail instead
 // of continuing from the new version.
 func TestReaderDoesNotContinueInAnotherVersion(t *testing.T) {
