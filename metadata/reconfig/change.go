@@ -42,54 +42,55 @@ type Change struct {
 	requiredCopies int
 	oldIndex       int  // index of the drive being replaced; -1 when widening
 	oldLost        bool // the replaced drive will never serve again and is not contacted
-	broken         Broken
+	disabledRules  Broken
 	nextQuorum     placement.Quorum // the next epoch's quorum, when widening
 
-	// retired is nil unless the change is forced. It then lists the indexes of the retired members.
-	retired []int
+	// retiredIndexes is nil unless the change is forced. It then lists the indexes of the retired
+	// members.
+	retiredIndexes []int
 
 	reachable []bool // by drive index: the drive responded before anything was changed
 	// by drive index: the drive has stopped serving the old epoch and has not failed since
-	wedged      []bool
-	installed   []bool
-	started     bool // the transition has already stopped the old epoch on a drive
-	resumeOnly  bool // the change may be resumed, but not started
-	copyAllRows bool // joining drives count only if they receive every row
+	wedged         []bool
+	epochInstalled []bool
+	started        bool // the transition has already stopped the old epoch on a drive
+	resumeOnly     bool // the change may be resumed, but not started
+	copyAllRows    bool // joining drives count only if they receive every row
 }
 
-func NewChange(quorum placement.Quorum, oldIndex int, oldLost bool, broken Broken) *Change {
+func NewChange(quorum placement.Quorum, oldIndex int, oldLost bool, disabledRules Broken) *Change {
 	participants := quorum.N + 1
-	return &Change{quorum: quorum, requiredCopies: quorum.W, oldIndex: oldIndex, oldLost: oldLost, broken: broken,
-		reachable: make([]bool, participants), wedged: make([]bool, participants), installed: make([]bool, participants)}
+	return &Change{quorum: quorum, requiredCopies: quorum.W, oldIndex: oldIndex, oldLost: oldLost, disabledRules: disabledRules,
+		reachable: make([]bool, participants), wedged: make([]bool, participants), epochInstalled: make([]bool, participants)}
 }
 
 // NewWidening returns a Change in which no member leaves and joining drives widen the partition to
 // next.N members.
-func NewWidening(quorum, next placement.Quorum, broken Broken) *Change {
-	c := NewChange(quorum, -1, false, broken)
+func NewWidening(quorum, next placement.Quorum, disabledRules Broken) *Change {
+	c := NewChange(quorum, -1, false, disabledRules)
 	c.nextQuorum = next
-	if !broken.OldQuorum {
+	if !disabledRules.OldQuorum {
 		c.requiredCopies = max(quorum.W, next.W)
 	}
-	c.reachable, c.wedged, c.installed = make([]bool, next.N), make([]bool, next.N), make([]bool, next.N)
+	c.reachable, c.wedged, c.epochInstalled = make([]bool, next.N), make([]bool, next.N), make([]bool, next.N)
 	return c
 }
 
 // force makes a replacement proceed without a quorum. The argument lists the indexes of the retired
 // members, including the replaced one. All other members and the joining drive must then take part
 // in every step. Chosen states can be lost; see docs/internals/restarting-partitions.md.
-func (c *Change) force(retired []int) {
-	c.retired, c.requiredCopies = retired, c.quorum.N-len(retired)+1
+func (c *Change) force(retiredIndexes []int) {
+	c.retiredIndexes, c.requiredCopies = retiredIndexes, c.quorum.N-len(retiredIndexes)+1
 }
 
 // coversWriteQuorums reports whether the listed members are enough to compute the image. Any n−W+1
 // members overlap every write quorum, so together they know every chosen state and every accepted
 // ballot. A forced change needs all survivors instead.
-func (c *Change) coversWriteQuorums(flags []bool) bool {
-	if c.retired != nil {
-		return countTrue(flags[:c.quorum.N]) == c.quorum.N-len(c.retired)
+func (c *Change) coversWriteQuorums(selectedDrives []bool) bool {
+	if c.retiredIndexes != nil {
+		return countTrue(selectedDrives[:c.quorum.N]) == c.quorum.N-len(c.retiredIndexes)
 	}
-	return countTrue(flags[:c.quorum.N]) >= c.quorum.N-c.quorum.W+1
+	return countTrue(selectedDrives[:c.quorum.N]) >= c.quorum.N-c.quorum.W+1
 }
 
 // Position converts the index of a drive within this change to the drive's index
@@ -111,7 +112,7 @@ func (c *Change) Joins(index int) bool { return index >= c.quorum.N }
 // are contacted, except a replaced drive that is permanently lost, and the retired members in a
 // forced change.
 func (c *Change) Asks(index int) bool {
-	return (index != c.oldIndex || !c.oldLost) && !slices.Contains(c.retired, index)
+	return (index != c.oldIndex || !c.oldLost) && !slices.Contains(c.retiredIndexes, index)
 }
 
 // Target reports whether the drive with the given index is a member of the next epoch.
@@ -133,7 +134,7 @@ func (c *Change) Wedge(index int) { c.wedged[index] = true }
 func (c *Change) Lose(index int) { c.wedged[index] = false }
 
 // Begin records that the next epoch is installed on the drive with the given index.
-func (c *Change) Begin(index int) { c.installed[index] = true }
+func (c *Change) Begin(index int) { c.epochInstalled[index] = true }
 
 // Enough reports whether enough drives have responded to start. If not, the driver must change
 // nothing. A new change requires all joining drives. A change that has already started must finish
@@ -145,56 +146,57 @@ func (c *Change) Enough() bool {
 // Wedged reports whether enough drives have stopped serving the old epoch for the change to
 // continue. It also determines whether joining drives must receive every row.
 func (c *Change) Wedged() bool {
-	c.copyAllRows = c.countRemaining(c.wedged) < c.requiredCopies && !c.broken.BareJoin
+	c.copyAllRows = c.countRemainingMembers(c.wedged) < c.requiredCopies && !c.disabledRules.BareJoin
 	return c.hasQuorum(c.wedged)
 }
 
-// countRemaining counts the drives that are flagged in the list and are members of both the old and
-// the new epoch.
-func (c *Change) countRemaining(flags []bool) int {
+// countRemainingMembers counts the drives that are flagged in the list and are members of both the
+// old and the new epoch.
+func (c *Change) countRemainingMembers(selectedDrives []bool) int {
 	count := 0
-	for index, ok := range flags[:c.quorum.N] {
-		if ok && c.Target(index) {
+	for index, selected := range selectedDrives[:c.quorum.N] {
+		if selected && c.Target(index) {
 			count++
 		}
 	}
 	return count
 }
 
-func (c *Change) hasQuorum(flags []bool) bool {
+func (c *Change) hasQuorum(selectedDrives []bool) bool {
 	quorum := c.quorum
-	reporting := countTrue(flags[:quorum.N]) // old members that report their rows
-	stopped := reporting                     // old members that will never respond in the old epoch again
+	reportingMembers := countTrue(selectedDrives[:quorum.N]) // old members that report their rows
+	stoppedMembers := reportingMembers                       // old members that will never respond in the old epoch again
 	if c.oldLost {
-		stopped++
+		stoppedMembers++
 	}
 	// Count the drives that can hold the image, which is the set of rows that the next epoch begins
 	// with. If enough old members remain, they are sufficient. Joining drives are then not needed,
 	// and an unreachable one is treated as an offline member. Otherwise the joining drives receive
 	// every row and are counted together with the remaining members.
-	imageHolders := c.countRemaining(flags) + countTrue(flags[c.Newcomer():])
-	if c.broken.NewZ && c.oldIndex < 0 {
-		return reporting > 0 && countTrue(flags) >= c.nextQuorum.Z
+	imageHolders := c.countRemainingMembers(selectedDrives) + countTrue(selectedDrives[c.Newcomer():])
+	if c.disabledRules.NewZ && c.oldIndex < 0 {
+		return reportingMembers > 0 && countTrue(selectedDrives) >= c.nextQuorum.Z
 	}
-	if c.retired != nil || c.broken.WedgeTooFew {
-		return flags[c.Newcomer()] && c.coversWriteQuorums(flags)
+	if c.retiredIndexes != nil || c.disabledRules.WedgeTooFew {
+		return selectedDrives[c.Newcomer()] && c.coversWriteQuorums(selectedDrives)
 	}
 	// A transition can have several coordinators in succession. Each one stops (wedges) a set of
 	// drives and gives them a lower bound for ballots (the floor). Any two of these sets must
 	// overlap, so that the later floor is above the earlier one. The common drive must be an old
 	// member, because joining drives may have failed. A majority of the old members is therefore
 	// required.
-	members := quorum.N
+	memberCount := quorum.N
 	if c.oldLost {
-		members--
+		memberCount--
 	}
-	return c.coversWriteQuorums(flags) && stopped >= quorum.Z && imageHolders >= c.requiredCopies && 2*reporting > members
+	return c.coversWriteQuorums(selectedDrives) && stoppedMembers >= quorum.Z && imageHolders >= c.requiredCopies &&
+		2*reportingMembers > memberCount
 }
 
 // Counts reports whether the drive with the given index will have all rows of the next epoch once
 // copying has finished.
 func (c *Change) Counts(index int) bool {
-	return c.wedged[index] && c.Target(index) && (!c.Joins(index) || c.copyAllRows || c.broken.BareJoin)
+	return c.wedged[index] && c.Target(index) && (!c.Joins(index) || c.copyAllRows || c.disabledRules.BareJoin)
 }
 
 // Begins reports whether the next epoch is to be installed on the drive with the given index.
@@ -213,14 +215,14 @@ func (c *Change) Carried() bool {
 }
 
 // Ready reports whether the next epoch may be published.
-func (c *Change) Ready() bool { return c.countFullCopies(c.installed) >= c.requiredCopies }
+func (c *Change) Ready() bool { return c.countFullCopies(c.epochInstalled) >= c.requiredCopies }
 
 // Spares reports whether the change can continue without some drives, so that the driver need not
-// wait for them. The callback selects those drives by index. The argument wedged must be true if
+// wait for them. The callback selects those drives by index. The argument wedgeDone must be true if
 // the wedge phase, which stops the old epoch on the drives, is complete.
-func (c *Change) Spares(wedged bool, isExcluded func(index int) bool) bool {
+func (c *Change) Spares(wedgeDone bool, isExcluded func(index int) bool) bool {
 	candidates := c.reachable
-	if wedged {
+	if wedgeDone {
 		candidates = c.wedged
 	}
 	usable := make([]bool, len(candidates))
@@ -229,17 +231,17 @@ func (c *Change) Spares(wedged bool, isExcluded func(index int) bool) bool {
 		// yet may respond at any moment.
 		usable[index] = !isExcluded(index) && candidates[index]
 	}
-	if !wedged {
+	if !wedgeDone {
 		// with fewer remaining members, every row would have to be copied
-		return c.hasQuorum(usable) && c.countRemaining(usable) >= c.requiredCopies
+		return c.hasQuorum(usable) && c.countRemainingMembers(usable) >= c.requiredCopies
 	}
 	return c.countFullCopies(usable) >= c.requiredCopies && c.coversWriteQuorums(usable)
 }
 
-func (c *Change) countFullCopies(flags []bool) int {
+func (c *Change) countFullCopies(selectedDrives []bool) int {
 	count := 0
-	for index, ok := range flags {
-		if ok && c.Counts(index) {
+	for index, selected := range selectedDrives {
+		if selected && c.Counts(index) {
 			count++
 		}
 	}
@@ -286,7 +288,7 @@ func (c *Change) Judge(rows []*record.Row, floor record.Ballot) (newest *record.
 			// member may hold another state under a higher ballot, and that state must not outrank
 			// this one later.
 			targets = append(targets, index)
-		case row.Ballot.Less(newest.Ballot) && !c.broken.NoLevel:
+		case row.Ballot.Less(newest.Ballot) && !c.disabledRules.NoLevel:
 			// The drive has the state, but under a ballot that is too low. The state was chosen, or
 			// was confirmed against another write, under a higher ballot. An offline member may
 			// have a row with a ballot between the two, and that row must not outrank this state.

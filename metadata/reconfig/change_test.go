@@ -12,8 +12,8 @@ import (
 // mover's quorum must also include a drive that has every chosen state.
 func TestSwapQuorumsIntersect(t *testing.T) {
 	for n := 1; n <= 7; n++ {
-		for m := 0; m < n; m++ {
-			quorum := placement.RecordQuorum(erasure.Profile{Data: uint8(n - m), Parity: uint8(m)}, 1)
+		for parityShards := 0; parityShards < n; parityShards++ {
+			quorum := placement.RecordQuorum(erasure.Profile{Data: uint8(n - parityShards), Parity: uint8(parityShards)}, 1)
 			for _, oldLost := range []bool{false, true} {
 				var sufficientSets []uint
 				for driveSet := range uint(1) << n {
@@ -28,19 +28,21 @@ func TestSwapQuorumsIntersect(t *testing.T) {
 						continue
 					}
 					sufficientSets = append(sufficientSets, driveSet)
-					size := countTrue(change.wedged[:n])
-					if size+quorum.W <= n {
-						t.Fatalf("n=%d W=%d: the wedged drives %b do not intersect every write quorum", n, quorum.W, driveSet)
+					wedgedCount := countTrue(change.wedged[:n])
+					if wedgedCount+quorum.W <= n {
+						t.Fatalf("n=%d W=%d: the wedged drives (bit mask %b) do not intersect every write quorum", n,
+							quorum.W, driveSet)
 					}
-					if stopped := size + map[bool]int{true: 1}[oldLost]; n-stopped >= quorum.R {
-						t.Fatalf("n=%d R=%d: the drives outside the wedged set %b still form a read quorum", n,
+					if stoppedCount := wedgedCount + map[bool]int{true: 1}[oldLost]; n-stoppedCount >= quorum.R {
+						t.Fatalf("n=%d R=%d: the drives outside the wedged set (bit mask %b) still form a read quorum", n,
 							quorum.R, driveSet)
 					}
 				}
-				for _, a := range sufficientSets {
-					if i := slices.IndexFunc(sufficientSets, func(b uint) bool { return a&b == 0 }); i >= 0 {
-						t.Fatalf("n=%d, old drive lost=%v: the sufficient drive sets %b and %b do not intersect", n,
-							oldLost, a, sufficientSets[i])
+				for _, firstSet := range sufficientSets {
+					if i := slices.IndexFunc(sufficientSets,
+						func(secondSet uint) bool { return firstSet&secondSet == 0 }); i >= 0 {
+						t.Fatalf("n=%d, old drive lost=%v: the sufficient drive sets (bit masks %b and %b) do not intersect", n,
+							oldLost, firstSet, sufficientSets[i])
 					}
 				}
 			}
@@ -53,24 +55,25 @@ func TestSwapQuorumsIntersect(t *testing.T) {
 // number of drives.
 func TestRowsAreCopiedToTheLargerWriteQuorum(t *testing.T) {
 	profile := erasure.Profile{Data: 4, Parity: 2}
-	narrow, wide := placement.RecordQuorum(profile, 2), placement.RecordQuorum(profile, 1)
-	if narrow.W >= wide.W {
-		t.Fatalf("test setup: the write quorums are %d and %d, want the first to be smaller", narrow.W, wide.W)
+	smallerQuorum, largerQuorum := placement.RecordQuorum(profile, 2), placement.RecordQuorum(profile, 1)
+	if smallerQuorum.W >= largerQuorum.W {
+		t.Fatalf("test setup: the write quorums are %d and %d, want the first to be smaller", smallerQuorum.W, largerQuorum.W)
 	}
-	for offline := range 3 {
-		for _, next := range []placement.Quorum{narrow, wide} {
-			change := NewChange(narrow, 0, false, Broken{})
-			change.requiredCopies = max(change.requiredCopies, next.W)
+	for offlineCount := range 3 {
+		for _, nextQuorum := range []placement.Quorum{smallerQuorum, largerQuorum} {
+			change := NewChange(smallerQuorum, 0, false, Broken{})
+			change.requiredCopies = max(change.requiredCopies, nextQuorum.W)
 			for index := range change.quorum.N + 1 {
-				if index == 0 || index > offline {
+				if index == 0 || index > offlineCount {
 					change.Here(index)
 				}
 			}
 			// The online members that stay, plus the replacement drive once it has all rows, must
 			// form a write quorum in both the old and the new epoch.
-			nextMembers := change.quorum.N - 1 - offline + 1
-			if want := nextMembers >= next.W && nextMembers >= narrow.W; change.Enough() != want {
-				t.Errorf("%d members offline, W %d → %d: Enough() = %v, want %v", offline, narrow.W, next.W,
+			nextMemberCount := change.quorum.N - 1 - offlineCount + 1
+			if want := nextMemberCount >= nextQuorum.W && nextMemberCount >= smallerQuorum.W; change.Enough() != want {
+				t.Errorf("%d members offline, write quorum changing from %d to %d: Enough() = %v, want %v",
+					offlineCount, smallerQuorum.W, nextQuorum.W,
 					change.Enough(), want)
 			}
 			if !change.Enough() {
@@ -81,18 +84,21 @@ func TestRowsAreCopiedToTheLargerWriteQuorum(t *testing.T) {
 					change.Wedge(index)
 				}
 			}
-			if !change.Wedged() || change.copyAllRows != (nextMembers-1 < change.requiredCopies) {
-				t.Errorf("%d members offline, W %d → %d: want Wedged(), and all rows copied only if too few members remain; copyAllRows = %v", offline, narrow.W, next.W, change.copyAllRows)
+			if !change.Wedged() || change.copyAllRows != (nextMemberCount-1 < change.requiredCopies) {
+				t.Errorf("%d members offline, write quorum changing from %d to %d: Wedged() = %v and copyAllRows = %v, want true and %v",
+					offlineCount, smallerQuorum.W, nextQuorum.W, change.Wedged(), change.copyAllRows,
+					nextMemberCount-1 < change.requiredCopies)
 			}
-			installed := 0
+			installedCount := 0
 			for index := range change.quorum.N + 1 {
-				if ready := installed >= max(next.W, narrow.W); change.Ready() != ready {
-					t.Errorf("epoch installed on %d drives, W %d → %d: Ready() = %v, want %v", installed, narrow.W,
-						next.W, change.Ready(), ready)
+				if ready := installedCount >= max(nextQuorum.W, smallerQuorum.W); change.Ready() != ready {
+					t.Errorf("epoch installed on %d drives, write quorum changing from %d to %d: Ready() = %v, want %v",
+						installedCount, smallerQuorum.W,
+						nextQuorum.W, change.Ready(), ready)
 				}
 				if change.Counts(index) {
 					change.Begin(index)
-					installed++
+					installedCount++
 				}
 			}
 		}
@@ -102,12 +108,12 @@ func TestRowsAreCopiedToTheLargerWriteQuorum(t *testing.T) {
 // Ends must correctly predict whether Swap can finish a membership change that has already started,
 // given the number of members that remain.
 func TestMembersRequiredToFinishAStartedChange(t *testing.T) {
-	quorumOf := func(k, m, spread int) placement.Quorum {
-		return placement.RecordQuorum(erasure.Profile{Data: uint8(k), Parity: uint8(m)}, spread)
+	quorumOf := func(dataShards, parityShards, spread int) placement.Quorum {
+		return placement.RecordQuorum(erasure.Profile{Data: uint8(dataShards), Parity: uint8(parityShards)}, spread)
 	}
 	for _, tc := range []struct {
-		name         string
-		quorum, next placement.Quorum
+		name               string
+		quorum, nextQuorum placement.Quorum
 		// members needed to replace a working drive and a dead drive; 0 if impossible
 		minIfOldAlive, minIfOldDead int
 	}{
@@ -119,14 +125,14 @@ func TestMembersRequiredToFinishAStartedChange(t *testing.T) {
 		{"1+1 becomes 2+2", quorumOf(1, 1, 1), quorumOf(2, 2, 1), 2, 0},
 		{"4+2 becomes 8+4", quorumOf(4, 2, 1), quorumOf(8, 4, 1), 4, 0},
 	} {
-		for available := range tc.quorum.N + 1 {
-			if got := Ends(tc.quorum, tc.next, available, false); got != (available >= tc.minIfOldAlive) {
-				t.Errorf("%s with %d members available: Ends() = %v, want %v", tc.name, available, got, !got)
+		for availableMembers := range tc.quorum.N + 1 {
+			if got := Ends(tc.quorum, tc.nextQuorum, availableMembers, false); got != (availableMembers >= tc.minIfOldAlive) {
+				t.Errorf("%s with %d members available: Ends() = %v, want %v", tc.name, availableMembers, got, !got)
 			}
-			if tc.minIfOldDead > 0 && available < tc.quorum.N &&
-				Ends(tc.quorum, tc.next, available, true) != (available >= tc.minIfOldDead) {
+			if tc.minIfOldDead > 0 && availableMembers < tc.quorum.N &&
+				Ends(tc.quorum, tc.nextQuorum, availableMembers, true) != (availableMembers >= tc.minIfOldDead) {
 				t.Errorf("%s with %d members available and the old drive dead: Ends() = %v, want %v", tc.name,
-					available, available < tc.minIfOldDead, available >= tc.minIfOldDead)
+					availableMembers, availableMembers < tc.minIfOldDead, availableMembers >= tc.minIfOldDead)
 			}
 		}
 	}

@@ -44,15 +44,15 @@ func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, grou
 		partitions = append(partitions, group.Partition)
 	}
 	callCtx, cancel := context.WithTimeout(ctx, m.CallTimeout)
-	installed, err := replica.Installed(callCtx, partitions)
+	installedEpochs, err := replica.Installed(callCtx, partitions)
 	cancel()
-	if err != nil || len(installed) != len(groups) {
+	if err != nil || len(installedEpochs) != len(groups) {
 		return errors.Join(err, ctx.Err())
 	}
 	requests := map[uint16]*record.WedgeRequest{}
-	var order []uint16
+	var peerDrives []uint16
 	for i, group := range groups {
-		if group.Position(drive) < 0 || group.Epoch < 2 || installed[i] >= group.Epoch {
+		if group.Position(drive) < 0 || group.Epoch < 2 || installedEpochs[i] >= group.Epoch {
 			continue
 		}
 		for _, driveNum := range group.Drives {
@@ -61,26 +61,26 @@ func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, grou
 			}
 			if requests[driveNum] == nil {
 				requests[driveNum] = &record.WedgeRequest{Drive: driveNum}
-				order = append(order, driveNum)
+				peerDrives = append(peerDrives, driveNum)
 			}
 			requests[driveNum].Partitions, requests[driveNum].Epochs = append(requests[driveNum].Partitions,
 				group.Partition), append(requests[driveNum].Epochs, group.Epoch)
 		}
 	}
 	type epochReports struct {
-		members int
-		floor   record.Ballot
+		installedMembers int
+		floor            record.Ballot
 	}
 	reportsByPartition := map[uint32]*epochReports{}
 	fences := map[uint64]uint64{}
-	for _, driveNum := range order {
-		member, err := m.Drive(driveNum)
+	for _, driveNum := range peerDrives {
+		peer, err := m.Drive(driveNum)
 		if err != nil {
 			continue
 		}
 		request := requests[driveNum]
 		callCtx, cancel := context.WithTimeout(ctx, m.CallTimeout)
-		reply, err := member.Wedge(callCtx, request)
+		reply, err := peer.Wedge(callCtx, request)
 		cancel()
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -95,7 +95,7 @@ func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, grou
 				reportsByPartition[partition] = reports
 			}
 			if reply.Installed[i] >= request.Epochs[i] {
-				reports.members++
+				reports.installedMembers++
 				reports.floor = record.MaxBallot(reports.floor, reply.Floors[i])
 			}
 		}
@@ -103,29 +103,30 @@ func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, grou
 			fences[fence.Bucket] = max(fences[fence.Bucket], fence.Epoch)
 		}
 	}
-	install := &record.InstallEpochRequest{Drive: drive}
+	installRequest := &record.InstallEpochRequest{Drive: drive}
 	var tooFewErr error
 	for i, group := range groups {
-		if group.Position(drive) < 0 || group.Epoch < 2 || installed[i] >= group.Epoch {
+		if group.Position(drive) < 0 || group.Epoch < 2 || installedEpochs[i] >= group.Epoch {
 			continue
 		}
 		reports := reportsByPartition[group.Partition]
-		if reports == nil || reports.members < group.Quorum.N-group.Quorum.W+1 {
+		if reports == nil || reports.installedMembers < group.Quorum.N-group.Quorum.W+1 {
 			tooFewErr = errTooFewDrives
 			continue
 		}
-		install.Partitions, install.Epochs, install.Floors = append(install.Partitions, group.Partition),
-			append(install.Epochs, group.Epoch), append(install.Floors, reports.floor)
+		installRequest.Partitions, installRequest.Epochs, installRequest.Floors = append(installRequest.Partitions,
+			group.Partition),
+			append(installRequest.Epochs, group.Epoch), append(installRequest.Floors, reports.floor)
 	}
-	if len(install.Partitions) == 0 {
+	if len(installRequest.Partitions) == 0 {
 		return tooFewErr
 	}
 	for bucket, epoch := range fences {
-		install.Fences = append(install.Fences, record.Fence{Bucket: bucket, Epoch: epoch})
+		installRequest.Fences = append(installRequest.Fences, record.Fence{Bucket: bucket, Epoch: epoch})
 	}
 	callCtx, cancel = context.WithTimeout(ctx, m.CallTimeout)
 	defer cancel()
-	if err := replica.InstallEpoch(callCtx, install); err != nil {
+	if err := replica.InstallEpoch(callCtx, installRequest); err != nil {
 		return err
 	}
 	return tooFewErr

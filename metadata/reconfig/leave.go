@@ -23,9 +23,10 @@ import (
 func (r *swapRun) clearJoiningDrives(ctx context.Context) error {
 	for _, drive := range r.drives {
 		var partitions []uint32
-		for _, member := range drive.memberships {
-			if member.part.Joins(member.index) && !member.part.emptied[member.index] && member.part.reachable[member.index] {
-				partitions = append(partitions, member.part.group.Partition)
+		for _, membership := range drive.memberships {
+			if membership.partition.Joins(membership.index) && !membership.partition.hasNoOldRows[membership.index] &&
+				membership.partition.reachable[membership.index] {
+				partitions = append(partitions, membership.partition.group.Partition)
 			}
 		}
 		if len(partitions) == 0 {
@@ -39,8 +40,8 @@ func (r *swapRun) clearJoiningDrives(ctx context.Context) error {
 			return ctx.Err()
 		}
 		drive.err = err
-		for _, member := range drive.memberships {
-			member.part.reachable[member.index] = false
+		for _, membership := range drive.memberships {
+			membership.partition.reachable[membership.index] = false
 		}
 		r.markFailed(drive)
 		// In partitions where the change has already started, continue and treat the joining drive
@@ -77,13 +78,13 @@ func (m *Mover) leave(ctx context.Context, layout *placement.Layout, drive uint1
 	if len(digests) != placement.Slices {
 		return 0, errs.E("metadata.leave", errs.Internal, "internal error: a drive returned the wrong number of metadata checksums")
 	}
-	leaving := make(map[uint32]bool, len(partitions))
+	leftPartitions := make(map[uint32]bool, len(partitions))
 	// the nonempty key hash slices of the partitions; a slice may also contain other partitions
 	var keySlices []uint16
 	for _, partition := range partitions {
-		leaving[partition] = true
-		first, count := sliceRange(layout, partition)
-		for slice := first; slice < first+uint16(count); slice++ {
+		leftPartitions[partition] = true
+		firstSlice, sliceCount := sliceRange(layout, partition)
+		for slice := firstSlice; slice < firstSlice+uint16(sliceCount); slice++ {
 			if digests[slice] != (record.Digest{}) {
 				keySlices = append(keySlices, slice)
 			}
@@ -103,7 +104,7 @@ func (m *Mover) leave(ctx context.Context, layout *placement.Layout, drive uint1
 		request := &record.TransferRequest{Drive: drive}
 		for i := range page.Rows {
 			addr := page.Rows[i].Address
-			if partition := layout.PartitionOf(addr.Bucket, addr.Key); leaving[partition] {
+			if partition := layout.PartitionOf(addr.Bucket, addr.Key); leftPartitions[partition] {
 				request.Rows = append(request.Rows, record.TransferRow{Address: addr, Partition: partition})
 			}
 		}

@@ -13,39 +13,39 @@ type Survival struct {
 	Certain bool
 }
 
-// SurvivalOf evaluates a partition with the given quorum. The argument available is the number of
-// members that remain.
-func SurvivalOf(quorum placement.Quorum, available int) Survival {
-	if available >= quorum.N {
+// SurvivalOf evaluates a partition with the given quorum. The argument availableMembers is the
+// number of members that remain.
+func SurvivalOf(quorum placement.Quorum, availableMembers int) Survival {
+	if availableMembers >= quorum.N {
 		return Survival{true, true}
 	}
 	change := NewChange(quorum, quorum.N-1, true, Broken{})
-	for index := range min(max(available, 0), quorum.N-1) {
+	for index := range min(max(availableMembers, 0), quorum.N-1) {
 		change.wedged[index] = true
 	}
 	change.wedged[change.Newcomer()] = true
-	ok := change.hasQuorum(change.wedged)
-	return Survival{Replaceable: ok, Certain: ok && available >= quorum.Z}
+	replaceable := change.hasQuorum(change.wedged)
+	return Survival{Replaceable: replaceable, Certain: replaceable && availableMembers >= quorum.Z}
 }
 
 // Ends reports whether a started membership change can finish if all joining drives are available.
-// The argument available is the number of old members that are available. The first two arguments
-// are the quorums of the old and the new epoch.
+// The argument availableMembers is the number of old members that are available. The first two
+// arguments are the quorums of the old and the new epoch.
 //
 // If the new epoch has more members, the change is a widening. Otherwise it is a replacement. In
 // that case the count includes the replaced drive, unless the argument oldLost is true.
-func Ends(quorum, next placement.Quorum, available int, oldLost bool) bool {
-	change, first := NewWidening(quorum, next, Broken{}), 0
-	if next.N == quorum.N {
+func Ends(quorum, nextQuorum placement.Quorum, availableMembers int, oldLost bool) bool {
+	change, firstAvailable := NewWidening(quorum, nextQuorum, Broken{}), 0
+	if nextQuorum.N == quorum.N {
 		change = NewChange(quorum, 0, oldLost, Broken{})
-		change.requiredCopies = max(change.requiredCopies, next.W)
+		change.requiredCopies = max(change.requiredCopies, nextQuorum.W)
 		if oldLost {
-			first = 1
+			firstAvailable = 1
 		}
 	}
 	change.Began()
 	for index := range change.wedged {
-		change.wedged[index] = first <= index && index < first+available || change.Joins(index)
+		change.wedged[index] = firstAvailable <= index && index < firstAvailable+availableMembers || change.Joins(index)
 	}
 	return change.Wedged() && change.Carried()
 }

@@ -9,7 +9,7 @@ import (
 
 func TestSurvivalFollowsFromTheQuorums(t *testing.T) {
 	for _, tc := range []struct {
-		k, m, spread int
+		dataShards, parityShards, spread int
 		// minimum number of remaining members for each Survival field to be true
 		minCertain, minReplaceable int
 	}{
@@ -21,16 +21,18 @@ func TestSurvivalFollowsFromTheQuorums(t *testing.T) {
 		{8, 4, 1, 8, 8},
 		{6, 6, 1, 7, 6},
 	} {
-		quorum := placement.RecordQuorum(erasure.Profile{Data: uint8(tc.k), Parity: uint8(tc.m)}, tc.spread)
-		for available := range quorum.N {
-			got := SurvivalOf(quorum, available)
-			if want := (Survival{available >= tc.minReplaceable, available >= tc.minCertain}); got != want {
-				t.Errorf("%d+%d, spread %d, %d of %d members remain: SurvivalOf() = %+v, want %+v", tc.k, tc.m,
-					tc.spread, available, quorum.N, got, want)
+		quorum := placement.RecordQuorum(erasure.Profile{Data: uint8(tc.dataShards), Parity: uint8(tc.parityShards)}, tc.spread)
+		for availableMembers := range quorum.N {
+			got := SurvivalOf(quorum, availableMembers)
+			if want := (Survival{availableMembers >= tc.minReplaceable, availableMembers >= tc.minCertain}); got != want {
+				t.Errorf("%d+%d, spread %d, %d of %d members remain: SurvivalOf() = %+v, want %+v", tc.dataShards,
+					tc.parityShards,
+					tc.spread, availableMembers, quorum.N, got, want)
 			}
 		}
 		if got := SurvivalOf(quorum, quorum.N); got != (Survival{true, true}) {
-			t.Errorf("%d+%d, all members remain: SurvivalOf() = %+v, want replaceable and certain", tc.k, tc.m, got)
+			t.Errorf("%d+%d, all members remain: SurvivalOf() = %+v, want replaceable and certain", tc.dataShards,
+				tc.parityShards, got)
 		}
 	}
 }

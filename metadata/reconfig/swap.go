@@ -43,19 +43,19 @@ func (m *Mover) Swap(ctx context.Context, swap Swap) (SwapReport, error) {
 
 // swapRun is one run of Swap.
 type swapRun struct {
-	mover        *Mover
-	swap         *Swap
-	partitions   []*swapPartition
-	drives       []*swapDrive
-	active       map[uint32]*swapPartition // the partitions that are still in progress
-	floor        record.Ballot
-	fences       map[uint64]uint64
-	copied       map[string]bool
-	report       SwapReport
-	wedgeStarted bool          // this term may have stopped the old epoch on some members
-	blocked      atomic.Bool   // partitions are blocked
-	wedgeDone    bool          // the phase that stops the old epoch on the drives is complete
-	slowest      time.Duration // longest response time so far
+	mover            *Mover
+	swap             *Swap
+	partitions       []*swapPartition
+	drives           []*swapDrive
+	activePartitions map[uint32]*swapPartition // the partitions that are still in progress
+	floor            record.Ballot
+	fences           map[uint64]uint64
+	copiedRegisters  map[string]bool
+	report           SwapReport
+	wedgeStarted     bool          // this term may have stopped the old epoch on some members
+	blocked          atomic.Bool   // partitions are blocked
+	wedgeDone        bool          // the phase that stops the old epoch on the drives is complete
+	slowestResponse  time.Duration // longest response time so far
 }
 
 // swapPartition is the state of one partition in a Swap.
@@ -64,21 +64,21 @@ type swapPartition struct {
 	group  placement.Group
 	drives []uint16 // drive numbers, by their index in the Change
 	// indexed like drives: the transition already wedged this joining drive, so it has no old rows
-	emptied []bool
+	hasNoOldRows []bool
 }
 
 // swapDrive is the state of one drive in a Swap, including its index in each partition.
 type swapDrive struct {
 	driveNum    uint16
 	replica     Membership
-	memberships []participant
+	memberships []driveMembership
 	digests     []record.Digest
 	err         error // error of the last step
 }
 
-type participant struct {
-	part  *swapPartition
-	index int
+type driveMembership struct {
+	partition *swapPartition
+	index     int
 }
 
 func (m *Mover) newSwapRun(swap *Swap) (*swapRun, error) {
@@ -89,72 +89,73 @@ func (m *Mover) newSwapRun(swap *Swap) (*swapRun, error) {
 		swap.Join != nil && len(swap.Join) != len(swap.Next) {
 		return nil, errs.E(op, errs.Invalid, "internal error: invalid request to change a partition's drives")
 	}
-	run := &swapRun{mover: m, swap: swap, fences: map[uint64]uint64{}, copied: map[string]bool{}}
+	run := &swapRun{mover: m, swap: swap, fences: map[uint64]uint64{}, copiedRegisters: map[string]bool{}}
 	for _, fence := range swap.Fences {
 		run.fences[fence.Bucket] = max(run.fences[fence.Bucket], fence.Epoch)
 	}
-	byNumber := map[uint16]*swapDrive{}
+	drivesByNumber := map[uint16]*swapDrive{}
 	for i := range swap.Groups {
-		part, err := swap.newPartition(i, m.Broken)
+		partition, err := swap.newPartition(i, m.Broken)
 		if err != nil {
 			return nil, err
 		}
-		part.emptied, part.resumeOnly = make([]bool, len(part.drives)), swap.Yield != nil && swap.Yield(part.group)
-		run.partitions = append(run.partitions, part)
-		for index, driveNum := range part.drives {
-			if !part.Asks(index) {
-				part.drives[index] = noDrive
+		partition.hasNoOldRows, partition.resumeOnly = make([]bool, len(partition.drives)), swap.Yield != nil &&
+			swap.Yield(partition.group)
+		run.partitions = append(run.partitions, partition)
+		for index, driveNum := range partition.drives {
+			if !partition.Asks(index) {
+				partition.drives[index] = noDrive
 				continue
 			}
-			drive := byNumber[driveNum]
+			drive := drivesByNumber[driveNum]
 			if drive == nil {
 				drive = &swapDrive{driveNum: driveNum}
 				drive.replica, drive.err = m.Drive(driveNum)
-				byNumber[driveNum] = drive
+				drivesByNumber[driveNum] = drive
 				run.drives = append(run.drives, drive)
 			}
-			drive.memberships = append(drive.memberships, participant{part, index})
+			drive.memberships = append(drive.memberships, driveMembership{partition, index})
 		}
 	}
 	return run, nil
 }
 
 // newPartition builds the swapPartition for group i. It gives each participating drive an index.
-func (s *Swap) newPartition(i int, broken Broken) (*swapPartition, error) {
+func (s *Swap) newPartition(i int, disabledRules Broken) (*swapPartition, error) {
 	const op = "metadata.Swap"
 	group := s.Groups[i]
-	part := &swapPartition{group: group, drives: slices.Clone(group.Drives)}
+	partition := &swapPartition{group: group, drives: slices.Clone(group.Drives)}
 	if s.Join != nil {
-		part.drives = append(part.drives, s.Join[i]...)
-		if len(group.Drives) != group.Quorum.N || len(s.Join[i]) == 0 || len(part.drives) != s.Next[i].N ||
-			len(slices.Compact(slices.Sorted(slices.Values(part.drives)))) != len(part.drives) {
+		partition.drives = append(partition.drives, s.Join[i]...)
+		if len(group.Drives) != group.Quorum.N || len(s.Join[i]) == 0 || len(partition.drives) != s.Next[i].N ||
+			len(slices.Compact(slices.Sorted(slices.Values(partition.drives)))) != len(partition.drives) {
 			return nil, errs.E(op, errs.Invalid, "cannot add drives to the partition: it already uses one of them, or the drive count does not match the erasure profile")
 		}
-		part.Change = NewWidening(group.Quorum, s.Next[i], broken)
-		return part, nil
+		partition.Change = NewWidening(group.Quorum, s.Next[i], disabledRules)
+		return partition, nil
 	}
 	oldIndex := group.Position(s.Old)
 	if oldIndex < 0 || group.Position(s.New) >= 0 || len(group.Drives) != group.Quorum.N {
 		return nil, errs.E(op, errs.Invalid, "a partition does not contain the drive to be replaced, or already contains its replacement")
 	}
-	part.drives = append(part.drives, s.New)
-	part.Change = NewChange(group.Quorum, oldIndex, s.OldGone, broken)
-	next := group.Quorum
+	partition.drives = append(partition.drives, s.New)
+	partition.Change = NewChange(group.Quorum, oldIndex, s.OldGone, disabledRules)
+	nextQuorum := group.Quorum
 	if s.Next != nil {
-		next = s.Next[i]
+		nextQuorum = s.Next[i]
 	}
-	part.requiredCopies = max(part.requiredCopies, next.W)
+	partition.requiredCopies = max(partition.requiredCopies, nextQuorum.W)
 	if s.Lost == nil || !s.OldGone {
-		return part, nil
+		return partition, nil
 	}
-	var retired []int
+	var retiredIndexes []int
 	for _, driveNum := range s.Lost(group) {
-		retired = append(retired, group.Position(driveNum))
+		retiredIndexes = append(retiredIndexes, group.Position(driveNum))
 	}
-	if slices.Contains(retired, oldIndex) && !Ends(group.Quorum, next, group.Quorum.N-len(retired), true) {
-		part.force(retired)
+	if slices.Contains(retiredIndexes, oldIndex) && !Ends(group.Quorum, nextQuorum, group.Quorum.N-len(retiredIndexes), true) {
+		partition.force(retiredIndexes)
 	}
-	return part, nil
+	return partition, nil
 }
 
 func (r *swapRun) run(ctx context.Context) (SwapReport, error) {
@@ -200,15 +201,15 @@ func (r *swapRun) switchEpochs(ctx context.Context) error {
 	if err := r.installEpochs(ctx); err != nil {
 		return err
 	}
-	ready := r.retainPartitions((*Change).Ready)
-	if len(ready) == 0 {
+	readyPartitions := r.retainPartitions((*Change).Ready)
+	if len(readyPartitions) == 0 {
 		return nil
 	}
 	// Commit point: from here on, the installed drives serve the next epoch.
-	if err := r.swap.Publish(ctx, ready); err != nil {
+	if err := r.swap.Publish(ctx, readyPartitions); err != nil {
 		return err
 	}
-	r.report.Swapped = ready
+	r.report.Swapped = readyPartitions
 	return nil
 }
 
@@ -216,23 +217,25 @@ func (r *swapRun) switchEpochs(ctx context.Context) error {
 // skipped.
 func (r *swapRun) retainPartitions(keep func(*Change) bool) (kept []uint32) {
 	var remaining []*swapPartition
-	r.active = map[uint32]*swapPartition{}
-	for _, part := range r.partitions {
-		if !keep(part.Change) {
-			r.report.Skipped = append(r.report.Skipped, part.group.Partition)
-			if r.wedgeStarted || part.started {
-				r.report.Wedged = append(r.report.Wedged, part.group.Partition)
+	r.activePartitions = map[uint32]*swapPartition{}
+	for _, partition := range r.partitions {
+		if !keep(partition.Change) {
+			r.report.Skipped = append(r.report.Skipped, partition.group.Partition)
+			if r.wedgeStarted || partition.started {
+				r.report.Wedged = append(r.report.Wedged, partition.group.Partition)
 			}
 			continue
 		}
-		remaining = append(remaining, part)
-		kept = append(kept, part.group.Partition)
-		r.active[part.group.Partition] = part
+		remaining = append(remaining, partition)
+		kept = append(kept, partition.group.Partition)
+		r.activePartitions[partition.group.Partition] = partition
 	}
 	r.partitions = remaining
 	for _, drive := range r.drives {
 		drive.memberships = slices.DeleteFunc(drive.memberships,
-			func(member participant) bool { return r.active[member.part.group.Partition] != member.part })
+			func(membership driveMembership) bool {
+				return r.activePartitions[membership.partition.group.Partition] != membership.partition
+			})
 	}
 	return kept
 }
@@ -246,7 +249,7 @@ func (r *swapRun) forEachDrive(ctx context.Context, call func(context.Context, *
 func (r *swapRun) forEachDriveWithin(
 	ctx context.Context, timeout time.Duration, call func(context.Context, *swapDrive) error,
 ) error {
-	waiting := map[*swapDrive]context.CancelFunc{}
+	pendingCalls := map[*swapDrive]context.CancelFunc{}
 	finished := make(chan *swapDrive, len(r.drives))
 	started := time.Now()
 	for _, drive := range r.drives {
@@ -254,7 +257,7 @@ func (r *swapRun) forEachDriveWithin(
 			continue
 		}
 		callCtx, cancel := context.WithTimeout(ctx, timeout)
-		waiting[drive] = cancel
+		pendingCalls[drive] = cancel
 		go func() { // the loop below waits for this goroutine
 			drive.err = call(callCtx, drive)
 			finished <- drive
@@ -262,23 +265,23 @@ func (r *swapRun) forEachDriveWithin(
 	}
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
-	for len(waiting) > 0 {
+	for len(pendingCalls) > 0 {
 		select {
 		case drive := <-finished:
-			waiting[drive]()
-			delete(waiting, drive)
+			pendingCalls[drive]()
+			delete(pendingCalls, drive)
 			if drive.err == nil {
-				r.slowest = max(r.slowest, time.Since(started))
+				r.slowestResponse = max(r.slowestResponse, time.Since(started))
 			}
 			switch {
 			case !r.blocked.Load():
-			case r.canProceedWithout(waiting):
+			case r.canProceedWithout(pendingCalls):
 				timer.Reset(min(timeout, r.scaleTimeout(optionalDriveTimeout)))
-			case 2*len(waiting) <= len(r.drives):
+			case 2*len(pendingCalls) <= len(r.drives):
 				timer.Reset(min(timeout, r.requiredTimeout()))
 			}
 		case <-timer.C:
-			for _, cancel := range waiting {
+			for _, cancel := range pendingCalls {
 				cancel()
 			}
 		}
@@ -293,7 +296,9 @@ func (r *swapRun) forEachDriveWithin(
 
 // scaleTimeout returns the given limit or three times the slowest response time so far, whichever
 // is longer. This extends timeouts on slow machines.
-func (r *swapRun) scaleTimeout(timeout time.Duration) time.Duration { return max(timeout, 3*r.slowest) }
+func (r *swapRun) scaleTimeout(timeout time.Duration) time.Duration {
+	return max(timeout, 3*r.slowestResponse)
+}
 
 // requiredTimeout returns how long to wait for a required drive while partitions are blocked.
 func (r *swapRun) requiredTimeout() time.Duration {
@@ -302,14 +307,14 @@ func (r *swapRun) requiredTimeout() time.Duration {
 
 // canProceedWithout reports whether every partition can continue without the drives that have
 // failed or have not responded yet. The argument holds the drives that have not responded yet.
-func (r *swapRun) canProceedWithout(waiting map[*swapDrive]context.CancelFunc) bool {
+func (r *swapRun) canProceedWithout(pendingCalls map[*swapDrive]context.CancelFunc) bool {
 	unavailable := map[uint16]bool{}
 	for _, drive := range r.drives {
-		_, pending := waiting[drive]
+		_, pending := pendingCalls[drive]
 		unavailable[drive.driveNum] = pending || drive.err != nil
 	}
-	return !slices.ContainsFunc(r.partitions, func(part *swapPartition) bool {
-		return !part.Spares(r.wedgeDone, func(index int) bool { return unavailable[part.drives[index]] })
+	return !slices.ContainsFunc(r.partitions, func(partition *swapPartition) bool {
+		return !partition.Spares(r.wedgeDone, func(index int) bool { return unavailable[partition.drives[index]] })
 	})
 }
 
@@ -317,8 +322,8 @@ func (r *swapRun) markFailed(drive *swapDrive) {
 	if len(drive.memberships) > 0 {
 		r.mover.Logger.Debug("a request to a drive failed during a layout change", "drive", drive.driveNum, "err", drive.err)
 	}
-	for _, member := range drive.memberships {
-		member.part.Lose(member.index)
+	for _, membership := range drive.memberships {
+		membership.partition.Lose(membership.index)
 	}
 	drive.memberships = nil
 }
@@ -326,9 +331,9 @@ func (r *swapRun) markFailed(drive *swapDrive) {
 func (r *swapRun) wedgeRequest(drive *swapDrive, floor record.Ballot) *record.WedgeRequest {
 	request := &record.WedgeRequest{Drive: drive.driveNum, Transition: r.swap.Transition, Term: r.swap.Term,
 		Floor: floor, Superseded: r.swap.Superseded}
-	for _, member := range drive.memberships {
-		request.Partitions, request.Epochs = append(request.Partitions, member.part.group.Partition),
-			append(request.Epochs, member.part.group.Epoch)
+	for _, membership := range drive.memberships {
+		request.Partitions, request.Epochs = append(request.Partitions, membership.partition.group.Partition),
+			append(request.Epochs, membership.partition.group.Epoch)
 	}
 	return request
 }
@@ -344,14 +349,14 @@ func (r *swapRun) probeDrives(ctx context.Context) error {
 		mu.Lock()
 		defer mu.Unlock()
 		r.floor = record.MaxBallot(r.floor, reply.Hint)
-		for _, member := range drive.memberships {
-			if !slices.Contains(reply.Refused, member.part.group.Partition) {
-				member.part.Here(member.index)
+		for _, membership := range drive.memberships {
+			if !slices.Contains(reply.Refused, membership.partition.group.Partition) {
+				membership.partition.Here(membership.index)
 			}
-			if slices.Contains(reply.Begun, member.part.group.Partition) {
+			if slices.Contains(reply.Begun, membership.partition.group.Partition) {
 				r.blocked.Store(true)
-				member.part.Began()
-				member.part.emptied[member.index] = true
+				membership.partition.Began()
+				membership.partition.hasNoOldRows[membership.index] = true
 			}
 		}
 		return nil
@@ -386,11 +391,11 @@ func (r *swapRun) wedge(ctx context.Context) error {
 			for _, fence := range reply.Fences {
 				r.fences[fence.Bucket] = max(r.fences[fence.Bucket], fence.Epoch)
 			}
-			for _, member := range drive.memberships {
-				if reply.Done && !slices.Contains(reply.Refused, member.part.group.Partition) {
-					member.part.Wedge(member.index)
+			for _, membership := range drive.memberships {
+				if reply.Done && !slices.Contains(reply.Refused, membership.partition.group.Partition) {
+					membership.partition.Wedge(membership.index)
 				} else {
-					member.part.Lose(member.index)
+					membership.partition.Lose(membership.index)
 				}
 			}
 		}
@@ -414,7 +419,7 @@ func (r *swapRun) copyUnsettled(ctx context.Context) error {
 	for i, drive := range r.drives {
 		requests[drive] = &record.RowsRequest{Slices: keySlices[i], Limit: copyBatchRows, Marked: true}
 	}
-	var mu sync.Mutex // guards first
+	var mu sync.Mutex // guards firstPages
 	// Request the first page from all drives concurrently. It is usually the only page.
 	err := r.forEachDrive(ctx, func(ctx context.Context, drive *swapDrive) error {
 		if len(requests[drive].Slices) == 0 {
@@ -434,9 +439,9 @@ func (r *swapRun) copyUnsettled(ctx context.Context) error {
 			continue
 		}
 		if err = r.copyRegisters(ctx, reply.Rows); err == nil && reply.More && reply.Next != nil {
-			next := *requests[drive]
-			next.After = reply.Next
-			err = r.copyPages(ctx, drive, &next)
+			nextRequest := *requests[drive]
+			nextRequest.After = reply.Next
+			err = r.copyPages(ctx, drive, &nextRequest)
 		}
 	}
 	return err
@@ -463,21 +468,21 @@ func (r *swapRun) copyPages(ctx context.Context, drive *swapDrive, request *reco
 		if !reply.More || reply.Next == nil {
 			return nil
 		}
-		next := *request
-		next.After = reply.Next
-		request = &next
+		nextRequest := *request
+		nextRequest.After = reply.Next
+		request = &nextRequest
 	}
 	return nil
 }
 
 // slicesOf returns, in ascending order, the digest slices that cover a drive's partitions. It
 // includes only the partitions that the callback selects.
-func (r *swapRun) slicesOf(drive *swapDrive, includes func(*swapPartition) bool) (keySlices []uint16) {
-	for _, member := range drive.memberships {
-		if includes(member.part) {
-			first, count := r.sliceRange(member.part.group.Partition)
-			for i := range count {
-				keySlices = append(keySlices, first+uint16(i))
+func (r *swapRun) slicesOf(drive *swapDrive, includesPartition func(*swapPartition) bool) (keySlices []uint16) {
+	for _, membership := range drive.memberships {
+		if includesPartition(membership.partition) {
+			firstSlice, sliceCount := r.sliceRange(membership.partition.group.Partition)
+			for i := range sliceCount {
+				keySlices = append(keySlices, firstSlice+uint16(i))
 			}
 		}
 	}
@@ -486,33 +491,33 @@ func (r *swapRun) slicesOf(drive *swapDrive, includes func(*swapPartition) bool)
 }
 
 // sliceRange returns the range of digest slices that covers a partition.
-func (r *swapRun) sliceRange(partition uint32) (first uint16, count int) {
+func (r *swapRun) sliceRange(partition uint32) (firstSlice uint16, sliceCount int) {
 	return sliceRange(r.swap.Layout, partition)
 }
 
-func sliceRange(layout *placement.Layout, partition uint32) (first uint16, count int) {
+func sliceRange(layout *placement.Layout, partition uint32) (firstSlice uint16, sliceCount int) {
 	bits := int(layout.Bits())
 	if bits > placement.SliceBits {
 		return uint16(partition >> (bits - placement.SliceBits)), 1
 	}
-	count = 1 << (placement.SliceBits - bits)
-	return uint16(int(partition) * count), count
+	sliceCount = 1 << (placement.SliceBits - bits)
+	return uint16(int(partition) * sliceCount), sliceCount
 }
 
 // copyRegisters copies registers to the drives that need them. It first rereads their rows from all
 // drives.
 func (r *swapRun) copyRegisters(ctx context.Context, rows []record.RegisterRow) error {
 	type pendingRegister struct {
-		addr record.Address
-		part *swapPartition
-		rows []*record.Row // indexed like swapPartition.drives
+		addr      record.Address
+		partition *swapPartition
+		rows      []*record.Row // indexed like swapPartition.drives
 	}
 	var batch []*pendingRegister
 	requests := map[*swapDrive]*record.LookupRequest{}
-	entriesByDrive := map[*swapDrive][]*pendingRegister{}
+	registersByDrive := map[*swapDrive][]*pendingRegister{}
 	flush := func() error {
 		defer func() {
-			batch, requests, entriesByDrive = nil, map[*swapDrive]*record.LookupRequest{}, map[*swapDrive][]*pendingRegister{}
+			batch, requests, registersByDrive = nil, map[*swapDrive]*record.LookupRequest{}, map[*swapDrive][]*pendingRegister{}
 		}()
 		err := r.forEachDrive(ctx, func(ctx context.Context, drive *swapDrive) error {
 			request := requests[drive]
@@ -524,10 +529,11 @@ func (r *swapRun) copyRegisters(ctx context.Context, rows []record.RegisterRow) 
 				return err
 			}
 			if len(reply.Rows) != len(request.Addresses) {
-				return errs.E("metadata.copyRows", errs.Internal, "internal error: a drive returned the wrong number of metadata records")
+				return errs.E("metadata.copyRegisters", errs.Internal,
+					"internal error: a drive returned the wrong number of metadata records")
 			}
-			for i, entry := range entriesByDrive[drive] {
-				entry.rows[slices.Index(entry.part.drives, drive.driveNum)] = reply.Rows[i].Row
+			for i, register := range registersByDrive[drive] {
+				register.rows[slices.Index(register.partition.drives, drive.driveNum)] = reply.Rows[i].Row
 			}
 			return nil
 		})
@@ -535,15 +541,15 @@ func (r *swapRun) copyRegisters(ctx context.Context, rows []record.RegisterRow) 
 			return err
 		}
 		batcher := r.newTransferBatcher()
-		for _, entry := range batch {
-			newest, decided, source, targets := entry.part.Judge(entry.rows, r.floor)
+		for _, register := range batch {
+			newest, decided, source, targets := register.partition.Judge(register.rows, r.floor)
 			if len(targets) == 0 {
 				continue
 			}
 			r.report.Rows += len(targets)
-			row := record.TransferRow{Address: entry.addr, Partition: entry.part.group.Partition, Decided: decided,
+			row := record.TransferRow{Address: register.addr, Partition: register.partition.group.Partition, Decided: decided,
 				State: newest.State}
-			if err := batcher.add(ctx, entry.part, source, targets, row); err != nil {
+			if err := batcher.add(ctx, register.partition, source, targets, row); err != nil {
 				return err
 			}
 		}
@@ -551,27 +557,27 @@ func (r *swapRun) copyRegisters(ctx context.Context, rows []record.RegisterRow) 
 	}
 	for i := range rows {
 		addr := rows[i].Address
-		part := r.active[r.swap.Layout.PartitionOf(addr.Bucket, addr.Key)]
-		if part == nil {
+		partition := r.activePartitions[r.swap.Layout.PartitionOf(addr.Bucket, addr.Key)]
+		if partition == nil {
 			continue
 		}
-		if key := string(addr.AppendTo(nil)); r.copied[key] {
+		if key := string(addr.AppendTo(nil)); r.copiedRegisters[key] {
 			continue
-		} else if len(r.copied) < maxTrackedRegisters {
-			r.copied[key] = true
+		} else if len(r.copiedRegisters) < maxTrackedRegisters {
+			r.copiedRegisters[key] = true
 		}
-		entry := &pendingRegister{addr: addr, part: part, rows: make([]*record.Row, len(part.drives))}
-		batch = append(batch, entry)
+		register := &pendingRegister{addr: addr, partition: partition, rows: make([]*record.Row, len(partition.drives))}
+		batch = append(batch, register)
 		for _, drive := range r.drives {
-			index := slices.Index(part.drives, drive.driveNum)
-			if drive.err != nil || index < 0 || !part.wedged[index] {
+			index := slices.Index(partition.drives, drive.driveNum)
+			if drive.err != nil || index < 0 || !partition.wedged[index] {
 				continue
 			}
 			if requests[drive] == nil {
 				requests[drive] = new(record.LookupRequest)
 			}
-			requests[drive].Addresses, entriesByDrive[drive] = append(requests[drive].Addresses, addr),
-				append(entriesByDrive[drive], entry)
+			requests[drive].Addresses, registersByDrive[drive] = append(requests[drive].Addresses, addr),
+				append(registersByDrive[drive], register)
 		}
 		if len(batch) == copyBatchRows {
 			if err := flush(); err != nil {
@@ -593,8 +599,8 @@ type transferBatcher struct {
 
 type transferQueue struct {
 	rows    []record.TransferRow
-	sources []*swapDrive  // by row: a drive that has the version rows
-	targets []participant // by row
+	sources []*swapDrive      // by row: a drive that has the version rows
+	targets []driveMembership // by row
 }
 
 func (r *swapRun) newTransferBatcher() *transferBatcher {
@@ -610,17 +616,20 @@ func (r *swapRun) driveByNumber(driveNum uint16) *swapDrive {
 	return nil
 }
 
-func (b *transferBatcher) add(ctx context.Context, part *swapPartition, source int, targets []int, row record.TransferRow) error {
+func (b *transferBatcher) add(
+	ctx context.Context, partition *swapPartition, source int, targets []int, row record.TransferRow,
+) error {
 	for _, index := range targets {
-		drive := b.run.driveByNumber(part.drives[index])
-		pending := b.queue[drive]
-		if pending == nil {
-			pending = new(transferQueue)
-			b.queue[drive] = pending
+		drive := b.run.driveByNumber(partition.drives[index])
+		driveQueue := b.queue[drive]
+		if driveQueue == nil {
+			driveQueue = new(transferQueue)
+			b.queue[drive] = driveQueue
 		}
-		pending.rows, pending.sources, pending.targets = append(pending.rows, row),
-			append(pending.sources, b.run.driveByNumber(part.drives[source])), append(pending.targets, participant{part, index})
-		if len(pending.rows) >= copyBatchRows {
+		driveQueue.rows, driveQueue.sources, driveQueue.targets = append(driveQueue.rows, row),
+			append(driveQueue.sources, b.run.driveByNumber(partition.drives[source])),
+			append(driveQueue.targets, driveMembership{partition, index})
+		if len(driveQueue.rows) >= copyBatchRows {
 			if err := b.flush(ctx); err != nil {
 				return err
 			}
@@ -635,11 +644,11 @@ func (b *transferBatcher) flush(ctx context.Context) error {
 	queue := b.queue
 	b.queue = map[*swapDrive]*transferQueue{}
 	return b.run.forEachDriveWithin(ctx, b.run.mover.PersistTimeout, func(ctx context.Context, drive *swapDrive) error {
-		pending := queue[drive]
-		if pending == nil {
+		driveQueue := queue[drive]
+		if driveQueue == nil {
 			return nil
 		}
-		reply, err := drive.replica.Transfer(ctx, b.run.transferRequest(drive, pending.rows))
+		reply, err := drive.replica.Transfer(ctx, b.run.transferRequest(drive, driveQueue.rows))
 		if err != nil {
 			return err
 		}
@@ -651,11 +660,12 @@ func (b *transferBatcher) flush(ctx context.Context) error {
 			return err
 		}
 		for _, i := range reply.Behind {
-			if int(i) >= len(pending.rows) {
-				return errs.E("metadata.copyRows", errs.Internal, "internal error: a drive's response refers to a metadata record that was not in the request")
+			if int(i) >= len(driveQueue.rows) {
+				return errs.E("metadata.flush", errs.Internal,
+					"internal error: a drive's response refers to a metadata record that was not in the request")
 			}
-			row := pending.rows[i]
-			if err = b.run.addVersions(ctx, pending.sources[i], &row, pending.targets[i]); err != nil {
+			row := driveQueue.rows[i]
+			if err = b.run.addVersions(ctx, driveQueue.sources[i], &row, driveQueue.targets[i]); err != nil {
 				return err
 			}
 			if row.Body != nil {
@@ -689,12 +699,13 @@ func (r *swapRun) sendWithVersions(ctx context.Context, drive *swapDrive, rows [
 		if err = r.sendWithVersions(ctx, drive, rows[:len(rows)/2]); err == nil {
 			err = r.sendWithVersions(ctx, drive, rows[len(rows)/2:])
 		}
-	case damaged && rows[0].Body != nil && r.active[rows[0].Partition].retired != nil:
+	case damaged && rows[0].Body != nil && r.activePartitions[rows[0].Partition].retiredIndexes != nil:
 		withoutData := rows[0]
 		withoutData.Body = nil
 		err = r.sendWithVersions(ctx, drive, []record.TransferRow{withoutData})
 	case err == nil && len(reply.Behind) > 0:
-		err = errs.E("metadata.copyRows", errs.Behind, "a drive reported missing versions in a copied metadata record, although all versions were sent")
+		err = errs.E("metadata.sendWithVersions", errs.Behind,
+			"a drive reported missing versions in a copied metadata record, although all versions were sent")
 	}
 	return err
 }
@@ -707,9 +718,9 @@ func (r *swapRun) transferRequest(drive *swapDrive, rows []record.TransferRow) *
 // addVersions completes a transfer row with the version rows of its state, which it reads from the
 // given drive. If the state is not known to be chosen, it also adds the inline copy of the object
 // data. The partition is stopped (wedged), so neither can change concurrently.
-func (r *swapRun) addVersions(ctx context.Context, drive *swapDrive, row *record.TransferRow, target participant) error {
+func (r *swapRun) addVersions(ctx context.Context, drive *swapDrive, row *record.TransferRow, target driveMembership) error {
 	if row.State.Older > record.MaxVersions {
-		return record.TooManyVersions("metadata.copyRows", &row.Address, &row.State)
+		return record.TooManyVersions("metadata.addVersions", &row.Address, &row.State)
 	}
 	request := &record.VersionsRequest{Header: record.Header{Drive: drive.driveNum, Partition: row.Partition},
 		Address: row.Address, Below: ^uint64(0), Limit: maxPageRows,
@@ -720,7 +731,7 @@ func (r *swapRun) addVersions(ctx context.Context, drive *swapDrive, row *record
 			return err
 		}
 		if reply.Row == nil || reply.Row.State.ID != row.State.ID {
-			return errs.E("metadata.copyRows", errs.Stale, "the record changed concurrently")
+			return errs.E("metadata.addVersions", errs.Stale, "the record changed concurrently")
 		}
 		if reply.Body != nil {
 			row.Body = target.inlineCopy(row.State.Current.Data, reply.Body)
@@ -729,21 +740,21 @@ func (r *swapRun) addVersions(ctx context.Context, drive *swapDrive, row *record
 		if !reply.More || len(reply.Versions) == 0 {
 			return nil
 		}
-		next := *request
-		next.Below, next.Body = reply.Versions[len(reply.Versions)-1].Seq, false
-		request = &next
+		nextRequest := *request
+		nextRequest.Below, nextRequest.Body = reply.Versions[len(reply.Versions)-1].Seq, false
+		request = &nextRequest
 	}
 }
 
 // inlineCopy builds the Persist that stores inline data on the drive that p refers to. The argument
-// copied is another member's copy of the data. inlineCopy returns nil if the drive is not supposed
+// content is another member's copy of the data. inlineCopy returns nil if the drive is not supposed
 // to store a copy.
-func (p participant) inlineCopy(data *record.Data, copied []byte) *record.Persist {
-	shardIndex := slices.Index(p.part.group.Places(data.Profile, data.Width, data.ID), p.part.Position(p.index))
+func (p driveMembership) inlineCopy(data *record.Data, content []byte) *record.Persist {
+	shardIndex := slices.Index(p.partition.group.Places(data.Profile, data.Width, data.ID), p.partition.Position(p.index))
 	if shardIndex < 0 {
 		return nil
 	}
-	return &record.Persist{Data: *data, Index: uint8(shardIndex), Inline: copied}
+	return &record.Persist{Data: *data, Index: uint8(shardIndex), Inline: content}
 }
 
 // copyDiffering copies the remaining rows that differ between drives. Afterward, all drives that
@@ -751,7 +762,7 @@ func (p participant) inlineCopy(data *record.Data, copied []byte) *record.Persis
 // slice, it compares all rows instead of the digests.
 func (r *swapRun) copyDiffering(ctx context.Context) error {
 	digestsPerPartition := r.swap.Layout.Bits() <= placement.SliceBits
-	r.copied = map[string]bool{}
+	r.copiedRegisters = map[string]bool{}
 	digestsFresh := false // nothing was copied since the digests were read; there is no other writer
 	for _, drive := range r.drives {
 		if digestsPerPartition && !digestsFresh {
@@ -760,7 +771,7 @@ func (r *swapRun) copyDiffering(ctx context.Context) error {
 			}
 			digestsFresh = true
 		}
-		keySlices := r.slicesOf(drive, func(part *swapPartition) bool { return !digestsPerPartition || !r.digestsMatch(part, true) })
+		keySlices := r.slicesOf(drive, func(partition *swapPartition) bool { return !digestsPerPartition || !r.digestsMatch(partition, true) })
 		if len(keySlices) == 0 {
 			continue
 		}
@@ -778,18 +789,19 @@ func (r *swapRun) copyDiffering(ctx context.Context) error {
 			return err
 		}
 	}
-	matching := map[*Change]bool{}
-	for _, part := range r.partitions {
-		matching[part.Change] = r.digestsMatch(part, false)
+	digestsEqual := map[*Change]bool{}
+	for _, partition := range r.partitions {
+		digestsEqual[partition.Change] = r.digestsMatch(partition, false)
 	}
-	r.retainPartitions(func(change *Change) bool { return change.Carried() && matching[change] })
+	r.retainPartitions(func(change *Change) bool { return change.Carried() && digestsEqual[change] })
 	return nil
 }
 
 func (r *swapRun) readDigests(ctx context.Context) error {
 	return r.forEachDrive(ctx, func(ctx context.Context, drive *swapDrive) (err error) {
 		if drive.digests, err = drive.replica.Digests(ctx); err == nil && len(drive.digests) != placement.Slices {
-			err = errs.E("metadata.copyRows", errs.Internal, "internal error: a drive returned the wrong number of metadata checksums")
+			err = errs.E("metadata.readDigests", errs.Internal,
+				"internal error: a drive returned the wrong number of metadata checksums")
 		}
 		return err
 	})
@@ -797,20 +809,20 @@ func (r *swapRun) readDigests(ctx context.Context) error {
 
 // digestsMatch reports whether the drives that must have the next epoch's rows all have the same
 // states in a partition. If the argument includeLeaving is true, the leaving drive is compared too.
-func (r *swapRun) digestsMatch(part *swapPartition, includeLeaving bool) bool {
-	first, count := r.sliceRange(part.group.Partition)
-	var want []record.Digest
+func (r *swapRun) digestsMatch(partition *swapPartition, includeLeaving bool) bool {
+	firstSlice, sliceCount := r.sliceRange(partition.group.Partition)
+	var previousDigests []record.Digest
 	for _, drive := range r.drives {
-		index := slices.Index(part.drives, drive.driveNum)
+		index := slices.Index(partition.drives, drive.driveNum)
 		if drive.err != nil || index < 0 ||
-			!part.Counts(index) && !(includeLeaving && part.wedged[index] && !part.Target(index)) {
+			!partition.Counts(index) && !(includeLeaving && partition.wedged[index] && !partition.Target(index)) {
 			continue
 		}
-		got := drive.digests[first : int(first)+count]
-		if want != nil && !slices.Equal(got, want) {
+		driveDigests := drive.digests[firstSlice : int(firstSlice)+sliceCount]
+		if previousDigests != nil && !slices.Equal(driveDigests, previousDigests) {
 			return false
 		}
-		want = got
+		previousDigests = driveDigests
 	}
 	return true
 }
@@ -826,17 +838,17 @@ func (r *swapRun) installEpochs(ctx context.Context) error {
 	return r.forEachDrive(ctx, func(ctx context.Context, drive *swapDrive) error {
 		request := &record.InstallEpochRequest{Drive: drive.driveNum, Transition: r.swap.Transition, Term: r.swap.Term,
 			Fences: fences}
-		var members []participant
-		for _, member := range drive.memberships {
-			if !member.part.Begins(member.index) {
+		var toInstall []driveMembership
+		for _, membership := range drive.memberships {
+			if !membership.partition.Begins(membership.index) {
 				continue
 			}
-			members = append(members, member)
-			request.Partitions, request.Epochs = append(request.Partitions, member.part.group.Partition),
-				append(request.Epochs, member.part.group.Epoch+1)
+			toInstall = append(toInstall, membership)
+			request.Partitions, request.Epochs = append(request.Partitions, membership.partition.group.Partition),
+				append(request.Epochs, membership.partition.group.Epoch+1)
 			request.Floors = append(request.Floors, r.floor)
 		}
-		if len(members) == 0 {
+		if len(toInstall) == 0 {
 			return nil
 		}
 		if err := drive.replica.InstallEpoch(ctx, request); err != nil {
@@ -844,8 +856,8 @@ func (r *swapRun) installEpochs(ctx context.Context) error {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		for _, member := range members {
-			member.part.Begin(member.index)
+		for _, membership := range toInstall {
+			membership.partition.Begin(membership.index)
 		}
 		return nil
 	})

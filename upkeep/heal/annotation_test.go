@@ -22,12 +22,12 @@ func TestAnnotationsAreRepairedAndCollected(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	want := map[string]map[string]string{}
 	keepEncoding := func(*object.Info) ([]object.Transform, bool, error) { return nil, false, nil }
-	check := func(when string) {
+	assertContents := func(when string) {
 		t.Helper()
 		for key, annotations := range want {
-			list, err := w.Store.Annotations(ctx, "bkt", key, nil)
-			if err != nil || len(list) != len(annotations) {
-				t.Fatalf("seed %d, %s: object %s has %d annotations, want %d (error: %v)", seed, when, key, len(list),
+			stored, err := w.Store.Annotations(ctx, "bkt", key, nil)
+			if err != nil || len(stored) != len(annotations) {
+				t.Fatalf("seed %d, %s: object %s has %d annotations, want %d (error: %v)", seed, when, key, len(stored),
 					len(annotations), err)
 			}
 			for name, text := range annotations {
@@ -48,16 +48,20 @@ func TestAnnotationsAreRepairedAndCollected(t *testing.T) {
 	}
 	for step := range 25 {
 		key, name := []string{"a", "b"}[rng.IntN(2)], fmt.Sprint("n", rng.IntN(3))
+		var operation string
 		var err error
-		switch op := rng.IntN(10); {
-		case op < 4:
+		switch choice := rng.IntN(10); {
+		case choice < 4:
+			operation = "putting an annotation on object " + key
 			text := strings.Repeat(fmt.Sprint(step%10), []int{1, 5000, 70 << 10, 400 << 10}[rng.IntN(4)])
 			_, err = w.Store.PutAnnotation(ctx, "bkt", key, name, strings.NewReader(text), object.AnnotationOptions{Size: int64(len(text))})
 			want[key][name] = text
-		case op == 4:
+		case choice == 4:
+			operation = "deleting an annotation of object " + key
 			_, err = w.Store.DeleteAnnotation(ctx, "bkt", key, name, object.AnnotationOptions{})
 			delete(want[key], name)
-		case op < 7: // Copy the key onto itself, or copy the other key over it.
+		case choice < 7: // Copy the key onto itself, or copy the other key over it.
+			operation = "copying to object " + key
 			sourceKey := []string{"a", "b"}[rng.IntN(2)]
 			_, err = w.Store.Copy(ctx, "bkt", sourceKey, "bkt", key,
 				object.CopyOptions{ReplaceMeta: true, Annotations: keepEncoding,
@@ -67,24 +71,27 @@ func TestAnnotationsAreRepairedAndCollected(t *testing.T) {
 				annotations[name] = text
 			}
 			want[key] = annotations
-		case op == 7:
+		case choice == 7:
+			operation = "re-encoding object " + key
 			profile := [][2]uint8{{3, 1}, {2, 1}, {1, 1}}[rng.IntN(3)]
 			w.Reduce(profile[0], profile[1])
 			_, err = w.RecodeKey(w.Store, key, nil)
-		case op == 8:
+		case choice == 8:
+			operation = "a drive outage"
 			w.Down[1].Store(true)
 			w.Heal()
-			check("with a drive offline")
+			assertContents("with a drive offline")
 			w.Down[1].Store(false)
 			w.Healer.Returned(1)
 		default:
+			operation = "orphan collection"
 			_, err = w.Healer.Orphans(ctx, time.Minute)
 		}
 		if err != nil {
-			t.Fatalf("seed %d: step %d failed: %v", seed, step, err)
+			t.Fatalf("seed %d: step %d (%s) failed: %v", seed, step, operation, err)
 		}
 		w.Heal()
-		check(fmt.Sprint("step ", step))
+		assertContents(fmt.Sprintf("after step %d (%s)", step, operation))
 	}
 	for key := range want {
 		if _, err := w.RecodeKey(w.Store, key, nil); err != nil {
@@ -92,7 +99,7 @@ func TestAnnotationsAreRepairedAndCollected(t *testing.T) {
 		}
 	}
 	w.Swept()
-	check("after garbage collection")
+	assertContents("after garbage collection")
 	for key := range want {
 		w.Delete(key)
 	}

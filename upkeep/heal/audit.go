@@ -39,13 +39,13 @@ const (
 // audit is a call of Audit in progress.
 type audit struct {
 	*work.Env
-	onlineDrives  map[uint16]node.Drive // the online drives
-	rebuilding    map[uint16]bool
-	removedDrives []uint16
+	onlineDrives     map[uint16]node.Drive // the online drives
+	rebuildingDrives map[uint16]bool
+	removedDrives    []uint16
 
-	mu      sync.Mutex      // guards the fields below
-	counted map[string]bool // registers that are counted in result
-	result  health.Audit
+	mu               sync.Mutex      // guards the fields below
+	countedRegisters map[string]bool // registers that are counted in result
+	result           health.Audit
 }
 
 // Audit verifies that the registers on the work lists of the online drives, local or remote, can be
@@ -55,30 +55,31 @@ type audit struct {
 // Audit judges each register by its current shards instead of waiting for its repair. It therefore
 // succeeds under a write load that never lets the lists become empty.
 func Audit(
-	ctx context.Context, env *work.Env, online map[uint16]node.Drive, rebuilding map[uint16]bool,
+	ctx context.Context, env *work.Env, online map[uint16]node.Drive, rebuildingDrives map[uint16]bool,
 	removedDrives []uint16,
 ) health.Audit {
-	var unresponsive []uint16
-	a := &audit{Env: env, onlineDrives: online, rebuilding: rebuilding, removedDrives: removedDrives, counted: map[string]bool{}}
-	var running sync.WaitGroup
-	slots, complete := make(chan struct{}, auditConcurrency), true
+	var unresponsiveDrives []uint16
+	a := &audit{Env: env, onlineDrives: online, rebuildingDrives: rebuildingDrives, removedDrives: removedDrives,
+		countedRegisters: map[string]bool{}}
+	var wg sync.WaitGroup
+	concurrencySlots, complete := make(chan struct{}, auditConcurrency), true
 	// A decision moves a register from the first list to the second, so the opposite order could miss it.
 	for _, readList := range []listReader{readUnsettled, readRepairs} {
-		unresponsive = append(unresponsive, a.forEachListedRegister(ctx, readList, func(row metadata.RepairRow) bool {
+		unresponsiveDrives = append(unresponsiveDrives, a.forEachListedRegister(ctx, readList, func(row metadata.RepairRow) bool {
 			if complete = complete && ctx.Err() == nil && !a.hasEnoughFindings(); complete && a.isSuspect(row) {
-				slots <- struct{}{}
-				running.Go(func() {
-					defer func() { <-slots }()
+				concurrencySlots <- struct{}{}
+				wg.Go(func() {
+					defer func() { <-concurrencySlots }()
 					a.auditRegister(ctx, row.Address)
 				})
 			}
 			return complete
 		})...)
 	}
-	running.Wait()
+	wg.Wait()
 	a.result.Without, a.result.Complete = removedDrives, complete && ctx.Err() == nil
-	slices.Sort(unresponsive)
-	a.result.Silent = slices.Compact(unresponsive)
+	slices.Sort(unresponsiveDrives)
+	a.result.Silent = slices.Compact(unresponsiveDrives)
 	return a.result
 }
 
@@ -90,7 +91,7 @@ func (a *audit) isRemaining(driveNum uint16) bool {
 func (a *audit) hasEnoughFindings() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return len(a.counted) >= maxAuditFindings
+	return len(a.countedRegisters) >= maxAuditFindings
 }
 
 // isSuspect reports whether a row casts doubt on a drive that the decision relies on. The rows that
@@ -101,7 +102,7 @@ func (a *audit) isSuspect(row metadata.RepairRow) bool {
 	allListed := true // A row that lists every member also stands for chunks in other partitions.
 	for pos, driveNum := range group.Drives {
 		listed := slices.Contains(row.Positions, uint8(pos))
-		if listed && a.isRemaining(driveNum) && !a.rebuilding[driveNum] {
+		if listed && a.isRemaining(driveNum) && !a.rebuildingDrives[driveNum] {
 			return true
 		}
 		allListed = allListed && listed
@@ -126,10 +127,10 @@ func (a *audit) auditRegister(ctx context.Context, addr metadata.Address) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	key := string(append(addr.AppendTo(nil), byte(dependence)))
-	if !a.counted[key] {
+	if !a.countedRegisters[key] {
 		finding := [...]*health.Finding{weakened: &a.result.Weakened, unverified: &a.result.Unverified,
 			dependent: &a.result.Dependent}[dependence]
-		a.counted[key], finding.Count, finding.Example = true, finding.Count+1,
+		a.countedRegisters[key], finding.Count, finding.Example = true, finding.Count+1,
 			fmt.Sprintf("bucket %d, key %q", addr.Bucket, addr.Key)
 	}
 }
@@ -170,20 +171,20 @@ func (a *audit) candidateStates(ctx context.Context, group placement.Group, addr
 		}
 		return []*metadata.View{view}
 	}
-	views, replies := []*metadata.View{}, 0
+	views, replyCount := []*metadata.View{}, 0
 	for _, driveNum := range members {
 		header := metadata.Header{Drive: driveNum, Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: ^uint64(0)}
 		reply, err := a.onlineDrives[driveNum].Read(ctx, &metadata.ReadRequest{Header: header, Address: addr})
 		if err != nil {
 			continue
 		}
-		replies++
+		replyCount++
 		if reply.Row != nil && !slices.ContainsFunc(views,
 			func(view *metadata.View) bool { return view.State.ID == reply.Row.State.ID }) {
 			views = append(views, &metadata.View{State: &reply.Row.State, Ballot: reply.Row.Ballot})
 		}
 	}
-	if replies < group.Quorum.R {
+	if replyCount < group.Quorum.R {
 		return nil
 	}
 	return views
@@ -198,7 +199,7 @@ func (a *audit) verifyChunk(
 		return unverified
 	}
 	holders := make([][]uint16, len(positions)) // by shard: the source drive of a move, and the member
-	dataShards, required := int(data.Profile.Data), 0
+	dataShards, requiredShards := int(data.Profile.Data), 0
 	for shardIndex, pos := range positions {
 		holders[shardIndex] = []uint16{group.Drives[pos]}
 		if source, ok := group.FormerAt(pos); ok {
@@ -206,18 +207,18 @@ func (a *audit) verifyChunk(
 		}
 		for _, driveNum := range holders[shardIndex] {
 			if a.isRemoved(driveNum) && a.onlineDrives[driveNum] != nil {
-				required = placement.ShardQuorum(data.Profile, group.Spread)
+				requiredShards = placement.ShardQuorum(data.Profile, group.Spread)
 			} else if a.isRemoved(driveNum) {
-				required = max(required, dataShards)
+				requiredShards = max(requiredShards, dataShards)
 			}
 		}
 	}
 	var shardCounts [shardIntact + 1]int
-	for shardIndex := 0; shardIndex < len(holders) && shardCounts[shardIntact] < required; shardIndex++ {
+	for shardIndex := 0; shardIndex < len(holders) && shardCounts[shardIntact] < requiredShards; shardIndex++ {
 		shardCounts[a.verifyShard(ctx, holders[shardIndex], chunk, shardIndex)]++
 	}
 	switch intact := shardCounts[shardIntact]; {
-	case intact >= required:
+	case intact >= requiredShards:
 		return independent
 	case intact >= dataShards:
 		return weakened

@@ -29,17 +29,18 @@ func (w *world) onlineDrives() map[uint16]node.Drive {
 func TestAuditVerifiesTheShardsOfPendingRecords(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		offline, missing, damaged       []uint16
-		dependent, weakened, unverified int
+		offlineDrives, missingOn, damagedOn []uint16
+		dependent, weakened, unverified     int
 	}{
-		"intact":                       {},
-		"no write quorum":              {offline: []uint16{3, 4}},
-		"no read quorum":               {offline: []uint16{2, 3, 4}, unverified: 1},
-		"just enough shards":           {offline: []uint16{4}, missing: []uint16{1}},
-		"an online drive could help":   {missing: []uint16{1}, weakened: 1},
-		"one missing and one damaged":  {offline: []uint16{4}, missing: []uint16{1}, damaged: []uint16{2}, dependent: 1},
-		"damaged without write quorum": {offline: []uint16{3, 4}, damaged: []uint16{2}, dependent: 1},
-		"lost regardless":              {offline: []uint16{4}, missing: []uint16{1, 2, 3}},
+		"intact":                     {},
+		"no write quorum":            {offlineDrives: []uint16{3, 4}},
+		"no read quorum":             {offlineDrives: []uint16{2, 3, 4}, unverified: 1},
+		"just enough shards":         {offlineDrives: []uint16{4}, missingOn: []uint16{1}},
+		"an online drive could help": {missingOn: []uint16{1}, weakened: 1},
+		"one missing and one damaged": {offlineDrives: []uint16{4}, missingOn: []uint16{1}, damagedOn: []uint16{2},
+			dependent: 1},
+		"damaged without write quorum": {offlineDrives: []uint16{3, 4}, damagedOn: []uint16{2}, dependent: 1},
+		"lost regardless":              {offlineDrives: []uint16{4}, missingOn: []uint16{1, 2, 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -48,22 +49,23 @@ func TestAuditVerifiesTheShardsOfPendingRecords(t *testing.T) {
 			w.Settle()
 			group, _, data := w.registerOf("key")
 			for shardIndex, pos := range group.Places(data.Profile, data.Width, data.ID) {
-				if slices.Contains(tc.damaged, group.Drives[pos]) {
+				if slices.Contains(tc.damagedOn, group.Drives[pos]) {
 					w.Flip(group.Drives[pos], erasure.ShardID{Data: data.ID, Index: uint8(shardIndex)}, 5000)
 				}
 			}
-			for _, driveNum := range tc.missing {
+			for _, driveNum := range tc.missingOn {
 				w.Vanish(driveNum, "key")
 			}
 			w.Ask(1, "key")
 			w.Ask(2, "key")
-			for _, driveNum := range tc.offline {
+			for _, driveNum := range tc.offlineDrives {
 				w.Down[driveNum].Store(true)
 			}
 			result := heal.Audit(t.Context(), w.Healer.Env, w.onlineDrives(), nil, []uint16{4})
 			if !result.Complete || result.Dependent.Count != tc.dependent || result.Weakened.Count != tc.weakened ||
 				result.Unverified.Count != tc.unverified {
-				t.Errorf("the audit returned %+v, want a complete audit with the counts of %+v", result, tc)
+				t.Errorf("the audit returned %+v, want a complete audit with %d dependent, %d weakened and %d unverified records",
+					result, tc.dependent, tc.weakened, tc.unverified)
 			}
 		})
 	}

@@ -24,10 +24,10 @@ func readRepairs(ctx context.Context, drive node.Drive, after *metadata.Address)
 
 // readUnsettled returns the unsettled writes as repair rows that list no member.
 func readUnsettled(ctx context.Context, drive node.Drive, after *metadata.Address) ([]metadata.RepairRow, error) {
-	list, err := drive.Unsettled(ctx, after, work.ListPage)
-	rows := make([]metadata.RepairRow, len(list))
-	for i := range list {
-		rows[i].Address = list[i].Address
+	marks, err := drive.Unsettled(ctx, after, work.ListPage)
+	rows := make([]metadata.RepairRow, len(marks))
+	for i := range marks {
+		rows[i].Address = marks[i].Address
 	}
 	return rows, err
 }
@@ -45,7 +45,7 @@ type listCursor struct {
 // length. It returns the drives whose list could not be read.
 func (a *audit) forEachListedRegister(
 	ctx context.Context, readList listReader, visit func(metadata.RepairRow) bool,
-) (unresponsive []uint16) {
+) (unresponsiveDrives []uint16) {
 	var cursors []*listCursor
 	for _, drive := range a.onlineDrives {
 		cursors = append(cursors, &listCursor{drive: drive})
@@ -54,22 +54,23 @@ func (a *audit) forEachListedRegister(
 	for {
 		for _, cursor := range cursors {
 			if len(cursor.rows) == 0 && !cursor.lastPage && a.nextPage(ctx, readList, cursor) != nil {
-				unresponsive = append(unresponsive, cursor.drive.Num())
+				unresponsiveDrives = append(unresponsiveDrives, cursor.drive.Num())
 			}
 		}
 		if cursors = slices.DeleteFunc(cursors,
 			func(cursor *listCursor) bool { return len(cursor.rows) == 0 }); len(cursors) == 0 {
-			return unresponsive
+			return unresponsiveDrives
 		}
-		first := slices.MinFunc(cursors, func(x, y *listCursor) int { return sweep.Compare(&x.rows[0].Address, &y.rows[0].Address) })
-		row := metadata.RepairRow{Address: first.rows[0].Address}
+		lowestCursor := slices.MinFunc(cursors,
+			func(x, y *listCursor) int { return sweep.Compare(&x.rows[0].Address, &y.rows[0].Address) })
+		row := metadata.RepairRow{Address: lowestCursor.rows[0].Address}
 		for _, cursor := range cursors {
 			if sweep.Compare(&cursor.rows[0].Address, &row.Address) == 0 {
 				row.Positions, cursor.rows = append(row.Positions, cursor.rows[0].Positions...), cursor.rows[1:]
 			}
 		}
 		if !visit(row) {
-			return unresponsive
+			return unresponsiveDrives
 		}
 	}
 }

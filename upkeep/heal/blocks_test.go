@@ -17,13 +17,13 @@ import (
 func TestDamagedShardIsRepairedFromItsOwnIntactBlocks(t *testing.T) {
 	t.Parallel()
 	w, ctx := newWorld(t, object.Unversioned), context.Background()
-	smallChunks := w.Store
+	originalStore := w.Store
 	w.Store = objecttest.Named{Store: object.New(object.Config{Control: w.Control, Drives: w, Meta: w.Meta, Now: w.Clock.Now, CacheBytes: -1})}
 	defer func() {
 		if err := w.Store.Close(ctx); err != nil {
 			t.Error(err)
 		}
-		w.Store = smallChunks
+		w.Store = originalStore
 	}()
 	want := w.Put("k", 4*erasure.BlockSize)
 	w.Heal()
@@ -42,7 +42,7 @@ func TestDamagedShardIsRepairedFromItsOwnIntactBlocks(t *testing.T) {
 		t.Helper()
 		bucket, _ := w.Control.BucketByID(addr.Bucket)
 		if got := w.Store.Availability(ctx, bucket, addr.Key, view.State.Current, true); got != want {
-			t.Errorf("the availability is %d, want %d", got, want)
+			t.Errorf("the availability of the damaged object is %d, want %d (see object.Availability)", got, want)
 		}
 	}
 	for shard := range 4 {

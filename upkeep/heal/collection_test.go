@@ -33,7 +33,8 @@ func TestTombstonesAreDroppedSoon(t *testing.T) {
 		w.Upkeep()
 	}
 	if count := w.Heads(); count != 4 {
-		t.Errorf("%d object rows remain, want one on each of 4 drives; progress: %+v", count, w.Healer.Progress())
+		t.Errorf("after tombstone collection, %d object rows remain, want 4 (the live object on each drive); progress: %+v",
+			count, w.Healer.Progress())
 	}
 	w.Whole("stays")
 	w.Put("k00", 10)
@@ -63,7 +64,7 @@ func TestDroppedTombstoneIsNotHintedAgain(t *testing.T) {
 		w.Upkeep()
 	}
 	if count := w.Heads(); count != 0 {
-		t.Errorf("%d object rows remain, want all tombstones dropped", count)
+		t.Errorf("%d tombstone rows remain after the objects were deleted and collected, want 0", count)
 	}
 	w.Put("back", 100)
 	w.Delete("back")
@@ -84,7 +85,7 @@ func TestTombstonesStayWhileADriveIsOffline(t *testing.T) {
 		w.Upkeep()
 	}
 	if count := w.Heads(); count != 3 {
-		t.Fatalf("the 3 online drives have %d tombstone rows, want 3", count)
+		t.Fatalf("after a deletion with one drive offline, the 3 online drives have %d tombstone rows, want 3", count)
 	}
 	w.Down[1].Store(false)
 	w.Healer.Returned(1)
@@ -93,7 +94,7 @@ func TestTombstonesStayWhileADriveIsOffline(t *testing.T) {
 		w.Upkeep()
 	}
 	if count := w.Heads(); count != 0 {
-		t.Errorf("%d object rows remain, want all tombstones dropped", count)
+		t.Errorf("%d tombstone rows remain after the objects were deleted and collected, want 0", count)
 	}
 	if _, err := w.Store.Get(context.Background(), "bkt", "k", object.GetOptions{}); !errs.Is(err, errs.NotFound) {
 		t.Errorf("reading the deleted object returned %v, want NotFound", err)
@@ -132,9 +133,9 @@ func TestDailyScanFindsMissedTombstones(t *testing.T) {
 func clearGarbageLists(w *world) {
 	w.T.Helper()
 	for _, drive := range w.Healer.Config.Local() {
-		list, err := drive.Garbage(context.Background(), w.Clock.Now().Add(time.Hour), 100)
+		garbage, err := drive.Garbage(context.Background(), w.Clock.Now().Add(time.Hour), 100)
 		if err == nil {
-			err = drive.ClearGarbage(context.Background(), list)
+			err = drive.ClearGarbage(context.Background(), garbage)
 		}
 		if err != nil {
 			w.T.Fatal(err)
@@ -162,17 +163,18 @@ func TestTombstonesBeyondTableLimitAreDropped(t *testing.T) {
 		for i := range 8 {
 			w.Heal()
 			if tombstones := w.Healer.Parts.Tombs; i == 1 { // By now the scan has found some tombstones.
-				before := tombstones.Dropped.Load()
+				droppedBefore := tombstones.Dropped.Load()
 				w.Healer.Came.Store(true)
-				if err := tombstones.Drop(t.Context()); err != nil || tombstones.Dropped.Load() != before {
+				if err := tombstones.Drop(t.Context()); err != nil || tombstones.Dropped.Load() != droppedBefore {
 					t.Errorf("%d tombstones were dropped before a returned drive had caught up, want 0 (error: %v)",
-						tombstones.Dropped.Load()-before, err)
+						tombstones.Dropped.Load()-droppedBefore, err)
 				}
 			}
 			w.Upkeep()
 		}
 		if count := w.Heads(); count != 4 {
-			t.Errorf("%d object rows remain, want one on each of 4 drives; progress: %+v", count, w.Healer.Progress())
+			t.Errorf("after tombstone collection, %d object rows remain, want 4 (the live object on each drive); progress: %+v",
+				count, w.Healer.Progress())
 		}
 	})
 }
@@ -202,8 +204,8 @@ func TestBlockedTombstonesDoNotDelayOthers(t *testing.T) {
 			w.Upkeep()
 		}
 		if count, want := w.Heads(), blockedKeys*(layout.N()-1); blockedKeys < 8 || count != want {
-			t.Errorf("%d tombstone rows remain, but the %d keys that offline drive %d blocks have %d; progress: %+v",
-				count, blockedKeys, offlineDrive, want, w.Healer.Progress())
+			t.Errorf("with drive %d offline, %d tombstone rows remain, want the %d rows of its %d keys (at least 8 keys); progress: %+v",
+				offlineDrive, count, want, blockedKeys, w.Healer.Progress())
 		}
 		w.Down[offlineDrive].Store(false)
 		w.Healer.Returned(offlineDrive)
@@ -287,7 +289,7 @@ func TestDailyScanFindsUnlistedDeadManifest(t *testing.T) {
 			w.Healer.Progress())
 	}
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0; progress: %+v", count, w.Healer.Progress())
+		t.Errorf("%d repair rows remain after healing, want 0; progress: %+v", count, w.Healer.Progress())
 	}
 	w.Whole("k")
 }
@@ -355,7 +357,7 @@ func TestOrphansAreCollectedByADurableSchedule(t *testing.T) {
 		w.Upkeep()
 	}
 	if count := w.countShards(orphan.ID); count != 0 {
-		t.Errorf("%d orphaned shards remain in all chunks, want 0", count)
+		t.Errorf("%d orphaned shards remain after 25 hours with hourly restarts, want 0", count)
 	}
 	w.Whole("k")
 }
@@ -386,10 +388,10 @@ func TestOrphansAreKeptWithoutWriteQuorum(t *testing.T) {
 		w.Upkeep()
 	}
 	if count := w.countShards(orphan.ID); count != 0 {
-		t.Errorf("%d orphaned shards remain, want 0", count)
+		t.Errorf("%d orphaned shards remain after a collection with all drives online, want 0", count)
 	}
 	if count := w.countShards(liveData); count != 12 {
-		t.Errorf("the live object has %d shards, want 12", count)
+		t.Errorf("after orphan collection, the live object has %d shards, want 12", count)
 	}
 	if status := w.Healer.Status(); status.Blocked != 0 {
 		t.Errorf("with all drives online, the status is %+v, want no blocked shards", status)
@@ -416,7 +418,7 @@ func TestSkippedOrphansAreRetriedWhenDrivesReturn(t *testing.T) {
 	w.Heal() // The pass detects that the drives are back online.
 	w.Upkeep()
 	if count := w.countShards(orphan.ID); count != 0 {
-		t.Errorf("%d orphaned shards remain, want 0", count)
+		t.Errorf("%d orphaned shards remain after a collection with all drives online, want 0", count)
 	}
 	if status := w.Healer.Status(); status.Blocked != 0 {
 		t.Errorf("%d shards are still blocked after the drives returned, want 0", status.Blocked)
@@ -478,7 +480,7 @@ func TestSkippedOrphansOfReplacedDriveStopCounting(t *testing.T) {
 			w.Healer.Parts.Orphans.SetAside(), status)
 	}
 	if count := w.countShards(orphan.ID); count != 0 {
-		t.Errorf("%d orphaned shards remain, want 0", count)
+		t.Errorf("%d orphaned shards remain after a collection with all drives online, want 0", count)
 	}
 	w.Whole("k")
 }

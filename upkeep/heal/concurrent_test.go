@@ -16,14 +16,14 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// repairHookDrive is a drive that runs its callback at a chosen point of a repair. If verifications
-// is set, the drives that share it count their shard verifications in it, and the callback runs
-// after verification number triggerAt. Otherwise, the callback runs before a repair row is cleared.
+// repairHookDrive is a drive that calls onTrigger at a chosen point of a repair. If verifications
+// is set, the drives that share it count their shard verifications in it, and onTrigger runs
+// after verification number triggerAt. Otherwise, onTrigger runs before a repair row is cleared.
 type repairHookDrive struct {
 	node.Drive
 	verifications *atomic.Int32
 	triggerAt     int32
-	callback      func()
+	onTrigger     func()
 }
 
 func (h *repairHookDrive) VerifyShard(
@@ -31,16 +31,16 @@ func (h *repairHookDrive) VerifyShard(
 ) error {
 	err := h.Drive.VerifyShard(ctx, chunk, index, throttle)
 	if h.verifications != nil && h.verifications.Add(1) == h.triggerAt {
-		h.callback()
+		h.onTrigger()
 	}
 	return err
 }
 
 func (h *repairHookDrive) ClearRepair(ctx context.Context, row metadata.RepairRow) error {
-	if h.callback != nil && h.verifications == nil {
-		callback := h.callback
-		h.callback = nil
-		callback()
+	if h.onTrigger != nil && h.verifications == nil {
+		onTrigger := h.onTrigger
+		h.onTrigger = nil
+		onTrigger()
 	}
 	return h.Drive.ClearRepair(ctx, row)
 }
@@ -57,7 +57,7 @@ func TestDamageReportedDuringRepairStaysQueued(t *testing.T) {
 	inspection, _ := w.Store.Inspect(context.Background(), "bkt", "k", false)
 	var verifications atomic.Int32
 	drives := map[uint16]node.Drive{}
-	callback := func() {
+	corruptAndRead := func() {
 		for _, shard := range inspection.Shards {
 			if shard.Chunk == 0 && shard.Index == 0 {
 				w.Flip(shard.Drive, erasure.ShardID{Data: id, Chunk: 0, Index: 0}, 4096+17)
@@ -79,7 +79,7 @@ func TestDamageReportedDuringRepairStaysQueued(t *testing.T) {
 	}
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
-		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 9, callback: callback}
+		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 9, onTrigger: corruptAndRead}
 	}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	for i := uint16(1); i <= 4; i++ {
@@ -111,7 +111,7 @@ func TestRepairKeepsUnsettledMarkOfConcurrentWrite(t *testing.T) {
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
 		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 3,
-			callback: func() { w.putAndCrash(t, "k", 3) }}
+			onTrigger: func() { w.putAndCrash(t, "k", 3) }}
 	}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	w.Heal()
@@ -137,7 +137,7 @@ func (w *world) putAndCrash(t *testing.T, key string, missingPos int) {
 		t.Fatal(err)
 	}
 	ballot := metadata.Ballot{Counter: uint64(w.Clock.Now().UnixMicro()) + uint64(crashedPutCount.Add(1)), Proposer: 77}
-	var prev *metadata.State
+	var previousState *metadata.State
 	for pos, driveNum := range group.Drives {
 		drive, _ := w.Shards(driveNum)
 		request := &metadata.PrepareRequest{Header: metadata.Header{Drive: driveNum, Partition: group.Partition,
@@ -155,15 +155,16 @@ func (w *world) putAndCrash(t *testing.T, key string, missingPos int) {
 			t.Fatalf("the drive did not promise the ballot: reply %+v, error %v", reply, err)
 		}
 		if reply.Row != nil {
-			prev = &reply.Row.State
+			previousState = &reply.Row.State
 		}
 	}
 	state := metadata.State{ID: ballot, Current: &metadata.Version{Seq: 1, Kind: metadata.VersionObject, Data: &data,
 		Size: data.Size, ETag: "e"}, NextSeq: 2}
-	if prev != nil {
-		state.Prev, state.Index, state.Current.Seq, state.NextSeq = prev.ID, prev.Index+1, prev.NextSeq, prev.NextSeq+1
-		if prev.Current != nil && prev.Current.Data != nil {
-			state.Dead = append(state.Dead, metadata.DeadData{Data: *prev.Current.Data})
+	if previousState != nil {
+		state.Prev, state.Index, state.Current.Seq, state.NextSeq = previousState.ID, previousState.Index+1,
+			previousState.NextSeq, previousState.NextSeq+1
+		if previousState.Current != nil && previousState.Current.Data != nil {
+			state.Dead = append(state.Dead, metadata.DeadData{Data: *previousState.Current.Data})
 		}
 	}
 	for _, driveNum := range group.Drives {
@@ -187,7 +188,7 @@ func TestRepairOfEmptyRegisterKeepsNewRepairRow(t *testing.T) {
 	var triggered atomic.Bool
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
-		drives[i] = &repairHookDrive{Drive: drive, callback: func() {
+		drives[i] = &repairHookDrive{Drive: drive, onTrigger: func() {
 			if triggered.Swap(true) {
 				return
 			}
@@ -224,12 +225,12 @@ func TestPartWithoutUploadIsCollected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	ctx := context.Background()
-	want, complete := w.Upload("k", 25<<10, 5)
-	complete()
+	want, completeUpload := w.Upload("k", 25<<10, 5)
+	completeUpload()
 	w.Heal()
-	before := make([]int, 5)
+	shardsBefore := make([]int, 5)
 	for i := uint16(1); i <= 4; i++ {
-		before[i] = w.ShardsOn(i)
+		shardsBefore[i] = w.ShardsOn(i)
 	}
 	upload, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
 	if err != nil {
@@ -242,11 +243,11 @@ func TestPartWithoutUploadIsCollected(t *testing.T) {
 	if err := w.Store.AbortUpload(ctx, "bkt", "k", upload.UploadID); err != nil {
 		t.Fatal(err)
 	}
-	raw, err := hex.DecodeString(upload.UploadID)
+	uploadID, err := hex.DecodeString(upload.UploadID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	uploadAddr := metadata.Address{Kind: metadata.KindUpload, Bucket: 1, Key: []byte("k"), Upload: metadata.UploadID(raw)}
+	uploadAddr := metadata.Address{Kind: metadata.KindUpload, Bucket: 1, Key: []byte("k"), Upload: metadata.UploadID(uploadID)}
 	group := w.Control.Present.Group(w.Control.Present.PartitionOf(1, uploadAddr.Key))
 	tombstoneDropped := func() bool {
 		view, err := w.Meta.Read(ctx, group, uploadAddr, metadata.ReadOptions{BucketEpoch: 1})
@@ -291,8 +292,9 @@ func TestPartWithoutUploadIsCollected(t *testing.T) {
 		w.Upkeep()
 	}
 	for i := uint16(1); i <= 4; i++ {
-		if count := w.ShardsOn(i); count != before[i] {
-			t.Errorf("drive %d has %d shards, want %d", i, count, before[i])
+		if count := w.ShardsOn(i); count != shardsBefore[i] {
+			t.Errorf("after the stray part was collected, drive %d has %d shards, want the %d of the completed upload",
+				i, count, shardsBefore[i])
 		}
 	}
 	w.Reads("k", want)
@@ -304,15 +306,15 @@ func TestWriteDuringRepairIsNotAFailure(t *testing.T) {
 	w.Put("k", 175<<10)
 	w.Heal()
 	drive, _ := w.Shards(1)
-	overwriting := &repairHookDrive{Drive: drive, verifications: new(atomic.Int32), triggerAt: 1, callback: func() {
+	overwritingDrive := &repairHookDrive{Drive: drive, verifications: new(atomic.Int32), triggerAt: 1, onTrigger: func() {
 		w.Put("k", 100)
 		w.Settle()
 	}}
-	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: overwriting}) })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: overwritingDrive}) })
 	w.Ask(1, "k")
 	w.Heal()
 	if status := w.Healer.Status(); status.State != health.StateWorking || status.Backlog != 1 || status.Failed != 0 {
-		t.Errorf("the status is %+v, want working with one pending repair and no failure", status)
+		t.Errorf("after an overwrite during a repair, the status is %+v, want working with one pending repair and no failure", status)
 	}
 	w.Heal()
 	if count := w.Healer.Status().Backlog; count != 0 {

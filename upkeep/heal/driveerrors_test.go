@@ -80,13 +80,13 @@ func TestUnreadableShardIsRewritten(t *testing.T) {
 	w.Put("k", 75<<10)
 	w.Heal()
 	drive, _ := w.Shards(1)
-	faulty := &badSectorDrive{Drive: drive, badData: w.DataOf("k")}
-	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: faulty}) })
+	faultyDrive := &badSectorDrive{Drive: drive, badData: w.DataOf("k")}
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: faultyDrive}) })
 	w.Ask(2, "k")
 	w.Heal()
-	if !faulty.rewritten || w.Repairs() != 0 {
-		t.Fatalf("the unreadable shard was rewritten: %v, and %d repair rows remain, want true and 0; progress: %+v",
-			faulty.rewritten, w.Repairs(), w.Healer.Progress())
+	if !faultyDrive.rewritten || w.Repairs() != 0 {
+		t.Fatalf("after repairing an unreadable shard: rewritten = %v with %d repair rows left, want true and 0; progress: %+v",
+			faultyDrive.rewritten, w.Repairs(), w.Healer.Progress())
 	}
 	w.Whole("k")
 }
@@ -97,13 +97,13 @@ func TestFailedDriveIsNotWrittenTo(t *testing.T) {
 	w.Put("k", 75<<10)
 	w.Heal()
 	drive, _ := w.Shards(1)
-	faulty := &badSectorDrive{Drive: drive, badData: w.DataOf("k"), failed: true}
-	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: faulty}) })
+	faultyDrive := &badSectorDrive{Drive: drive, badData: w.DataOf("k"), failed: true}
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: faultyDrive}) })
 	w.Ask(2, "k")
 	w.Heal()
-	if faulty.rewritten || w.Repairs() == 0 {
-		t.Fatalf("the failed drive was written to: %v, and %d repair rows remain, want false and at least 1",
-			faulty.rewritten, w.Repairs())
+	if faultyDrive.rewritten || w.Repairs() == 0 {
+		t.Fatalf("after a repair on a failed drive: shard rewritten = %v with %d repair rows left, want false and at least 1",
+			faultyDrive.rewritten, w.Repairs())
 	}
 	w.Whole("k")
 }
@@ -129,7 +129,7 @@ func TestPassContinuesIfResumingDeletionsFails(t *testing.T) {
 	w.Rewire(func(config *upkeep.Config) { config.Buckets = buckets })
 	w.Heal()
 	if buckets.resumeCalls != 1 {
-		t.Errorf("ResumeDeletions was called %d times, want 1", buckets.resumeCalls)
+		t.Errorf("ResumeDeletions was called %d times in one repair pass, want 1", buckets.resumeCalls)
 	}
 	w.Whole("k")
 }

@@ -9,13 +9,14 @@ import (
 
 func TestDriveFullErrorIsFoundInJoinedErrors(t *testing.T) {
 	fullErr := errs.E("disk", errs.Full, "drive is full")
-	other := errs.E("disk", errs.Drive, "the drive has failed")
+	driveErr := errs.E("disk", errs.Drive, "the drive has failed")
 	for _, tc := range []struct {
 		err  error
 		want bool
 	}{
-		{nil, false}, {other, false}, {fullErr, true}, {errs.Wrap("x", fullErr), true}, {errs.As("x", errs.Drive, fullErr), true},
-		{errs.Wrap("x", errors.Join(other, errs.Wrap("y", fullErr))), true}, {errors.Join(other, other), false},
+		{nil, false}, {driveErr, false}, {fullErr, true}, {errs.Wrap("x", fullErr), true},
+		{errs.As("x", errs.Drive, fullErr), true},
+		{errs.Wrap("x", errors.Join(driveErr, errs.Wrap("y", fullErr))), true}, {errors.Join(driveErr, driveErr), false},
 	} {
 		if got := isDriveFull(tc.err); got != tc.want {
 			t.Errorf("isDriveFull(%v) = %v, want %v", tc.err, got, tc.want)

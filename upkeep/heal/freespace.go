@@ -24,24 +24,24 @@ const fullRetryInterval = time.Minute
 
 // pollFreeSpace detects local drives that are no longer full. It queries the drives only while
 // repairs are waiting for free space.
-func (p *Passes) pollFreeSpace(ctx context.Context, local []node.Drive) {
+func (p *Passes) pollFreeSpace(ctx context.Context, localDrives []node.Drive) {
 	p.mu.Lock()
 	needsPoll := p.freeSpace.repairHitFull || len(p.freeSpace.fullDrives) > 0
 	p.mu.Unlock()
-	full := make(map[uint16]bool)
-	for i := 0; needsPoll && i < len(local); i++ {
-		if p.IsFull(ctx, local[i]) {
-			full[local[i].Num()] = true
+	fullDrives := make(map[uint16]bool)
+	for i := 0; needsPoll && i < len(localDrives); i++ {
+		if p.IsFull(ctx, localDrives[i]) {
+			fullDrives[localDrives[i].Num()] = true
 		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	space := &p.freeSpace
-	space.retryDue = space.retryDue || space.repairHitFull && len(full) == 0
+	space.retryDue = space.retryDue || space.repairHitFull && len(fullDrives) == 0
 	for driveNum := range space.fullDrives {
-		space.retryDue = space.retryDue || !full[driveNum]
+		space.retryDue = space.retryDue || !fullDrives[driveNum]
 	}
-	space.repairHitFull, space.fullDrives = space.repairHitFull && ctx.Err() != nil, full
+	space.repairHitFull, space.fullDrives = space.repairHitFull && ctx.Err() != nil, fullDrives
 	now := p.Now()
 	if !space.retryDue || !space.lastRetry.IsZero() && !work.Passed(now, space.lastRetry, fullRetryInterval) {
 		return

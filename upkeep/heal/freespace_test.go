@@ -18,13 +18,13 @@ import (
 // fullDrive is a drive that rejects new shards while full is set.
 type fullDrive struct {
 	node.Drive
-	full     atomic.Bool
-	rejected atomic.Int64
+	full           atomic.Bool
+	rejectedWrites atomic.Int64
 }
 
 func (d *fullDrive) checkSpace() error {
 	if d.full.Load() {
-		d.rejected.Add(1)
+		d.rejectedWrites.Add(1)
 		return errs.E("disk", errs.Full, "drive is full")
 	}
 	return nil
@@ -58,19 +58,19 @@ func TestRepairsResumeWhenDriveHasFreeSpace(t *testing.T) {
 	w.Put("large", 75<<10)
 	w.Heal()
 	drive, _ := w.Shards(1)
-	limited := &fullDrive{Drive: drive}
-	limited.full.Store(true)
-	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: limited}) })
+	driveWithoutSpace := &fullDrive{Drive: drive}
+	driveWithoutSpace.full.Store(true)
+	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: driveWithoutSpace}) })
 	localDrives := w.Healer.Config.Local
 	w.Rewire(func(config *upkeep.Config) {
 		config.Local = func() []node.Drive {
-			list := localDrives()
-			for i := range list {
-				if list[i].Num() == 1 {
-					list[i] = limited
+			drives := localDrives()
+			for i := range drives {
+				if drives[i].Num() == 1 {
+					drives[i] = driveWithoutSpace
 				}
 			}
-			return list
+			return drives
 		}
 	})
 	for _, key := range []string{"small", "large"} {
@@ -83,15 +83,15 @@ func TestRepairsResumeWhenDriveHasFreeSpace(t *testing.T) {
 	if status := w.Healer.Status(); status.State != health.StateDegraded || status.Backlog != 2 {
 		t.Fatalf("while the drive is full, the status is %+v, want degraded with a backlog of 2", status)
 	}
-	if count := limited.rejected.Load(); count < 2 || count > 2*12 {
+	if count := driveWithoutSpace.rejectedWrites.Load(); count < 2 || count > 2*12 {
 		t.Errorf("the full drive received %d writes in ten minutes, want 2 to 24", count)
 	}
-	limited.full.Store(false)
+	driveWithoutSpace.full.Store(false)
 	w.runPassAfter(10 * time.Second)
 	w.Whole("small")
 	w.Whole("large")
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after the drive regained free space, want 0", count)
 	}
 }
 
@@ -108,6 +108,6 @@ func TestBackoffEndsWhenDriveReturns(t *testing.T) {
 	w.Down[3].Store(false) // The drive comes back online without a call to Returned.
 	w.runPassAfter(time.Second)
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after the drive returned, want 0", count)
 	}
 }

@@ -127,13 +127,13 @@ func (g *Garbage) deleteUpload(
 			offline = append(offline, member.Num)
 		}
 	}
-	cover, err := layout.Cover(0, offline...)
+	scanCover, err := layout.Cover(0, offline...)
 	if err != nil {
 		return err
 	}
 	nextPart := uint32(1)
 	for {
-		page, err := g.Meta.Scan(ctx, cover,
+		page, err := g.Meta.Scan(ctx, scanCover,
 			metadata.ScanOptions{Kind: metadata.KindPart, Bucket: addr.Bucket, BucketEpoch: epoch,
 				Prefix: addr.Key, Upload: upload, From: nextPart, Limit: 1000})
 		if err != nil {
@@ -181,7 +181,7 @@ func (g *Garbage) writeTombstone(ctx context.Context, group placement.Group, epo
 }
 
 // errNoChange stops an operation that has nothing to change.
-var errNoChange = errs.E("heal.apply", errs.Precondition, "the metadata record needs no change")
+var errNoChange = errs.E("heal.Garbage", errs.Precondition, "the metadata record needs no change")
 
 // clearDead removes an entry from its register's list of released data (State.Dead).
 func (g *Garbage) clearDead(ctx context.Context, group placement.Group, epoch uint64, row *metadata.GarbageRow) error {
@@ -208,9 +208,9 @@ func (g *Garbage) clearDead(ctx context.Context, group placement.Group, epoch ui
 
 // newOpID generates a random operation ID.
 func newOpID() metadata.OpID {
-	var b [8]byte
-	rand.Read(b[:])
-	return metadata.OpID(binary.BigEndian.Uint64(b[:]) | 1)
+	var randomBytes [8]byte
+	rand.Read(randomBytes[:])
+	return metadata.OpID(binary.BigEndian.Uint64(randomBytes[:]) | 1)
 }
 
 // recordDeletion stops tracking the grace period of deleted data, and counts the deletion.

@@ -47,7 +47,7 @@ func (d *hungDrive) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.
 func (w *world) deleteShardsAndQueueRepair(driveNum uint16, key string) {
 	w.T.Helper()
 	drive, _ := w.Shards(driveNum)
-	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
+	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("unrelated")}
 	id := w.DataOf(key)
 	for chunk := range uint32(2) {
 		if err := drive.DeleteShard(context.Background(), unrelatedAddr, id, chunk,
@@ -59,7 +59,8 @@ func (w *world) deleteShardsAndQueueRepair(driveNum uint16, key string) {
 }
 
 func TestDriveThatHangsDoesNotStopRepairs(t *testing.T) {
-	for name, d := range map[string]*hungDrive{"in VerifyShard": {hangInVerify: true}, "in CreateShard": {hangInCreate: true}} {
+	for name, hung := range map[string]*hungDrive{"in VerifyShard": {hangInVerify: true},
+		"in CreateShard": {hangInCreate: true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, object.Unversioned)
@@ -70,27 +71,29 @@ func TestDriveThatHangsDoesNotStopRepairs(t *testing.T) {
 				w.Heal()
 				for _, key := range keys {
 					w.deleteShardsAndQueueRepair(2, key)
-					if d.hangInCreate {
+					if hung.hangInCreate {
 						w.deleteShardsAndQueueRepair(1, key)
 					}
 				}
-				d.Drive, _ = w.Shards(1)
-				d.release = make(chan struct{})
-				w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: d}) })
-				before := w.Healer.Progress().Shards
+				hung.Drive, _ = w.Shards(1)
+				hung.release = make(chan struct{})
+				w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: hung}) })
+				shardsBefore := w.Healer.Progress().Shards
 				for range 3 {
 					w.Heal()
 				}
-				if count := w.Healer.Progress().Shards - before; count < int64(len(keys)) {
-					t.Errorf("only %d shards were repaired on other drives while one drive hung, want one per key; progress: %+v", count, w.Healer.Progress())
+				if count := w.Healer.Progress().Shards - shardsBefore; count < int64(len(keys)) {
+					t.Errorf("only %d shards were repaired on other drives while one drive hung, want at least %d; progress: %+v",
+						count, len(keys), w.Healer.Progress())
 				}
-				if count := d.hungCalls.Load(); count > int32(w.Healer.Config.Concurrency) {
-					t.Errorf("%d calls are blocked in the hung drive, want no more than the repair concurrency", count)
+				if count := hung.hungCalls.Load(); count > int32(w.Healer.Config.Concurrency) {
+					t.Errorf("%d calls are blocked in the hung drive, want at most %d (the repair concurrency)",
+						count, w.Healer.Config.Concurrency)
 				}
 				if w.Repairs() < len(keys) {
-					t.Errorf("only %d repair rows remain while the drive hangs, want at least one per key", w.Repairs())
+					t.Errorf("only %d repair rows remain while the drive hangs, want at least %d", w.Repairs(), len(keys))
 				}
-				close(d.release)
+				close(hung.release)
 				if err := w.Healer.Wait(context.Background()); err != nil {
 					t.Fatal(err)
 				}
@@ -101,7 +104,8 @@ func TestDriveThatHangsDoesNotStopRepairs(t *testing.T) {
 					w.Whole(key)
 				}
 				if count := w.Repairs(); count != 0 {
-					t.Errorf("%d repair rows remain, want 0; progress: %+v", count, w.Healer.Progress())
+					t.Errorf("%d repair rows remain after the hung drive recovered, want 0; progress: %+v", count,
+						w.Healer.Progress())
 				}
 			})
 		})

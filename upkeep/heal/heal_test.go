@@ -42,30 +42,30 @@ func TestDriveIsRepairedAfterOutage(t *testing.T) {
 		w.Whole(key)
 		// After the repair, every object must be readable from any two drives.
 		for i := 1; i <= 4; i++ {
-			for other := 1; other < i; other++ {
+			for otherDrive := 1; otherDrive < i; otherDrive++ {
 				w.Down[i].Store(true)
-				w.Down[other].Store(true)
+				w.Down[otherDrive].Store(true)
 				obj, err := w.Store.Get(ctx, "bkt", key, object.GetOptions{})
 				if err != nil {
-					t.Fatalf("failed to get %s with drives %d and %d offline: %v", key, i, other, err)
+					t.Fatalf("failed to get %s with drives %d and %d offline: %v", key, i, otherDrive, err)
 				}
 				var got bytes.Buffer
 				_, err = obj.WriteTo(&got)
 				obj.Close()
 				if err != nil || !bytes.Equal(got.Bytes(), content) {
-					t.Fatalf("object %s has the wrong content with drives %d and %d offline: read %d bytes (error: %v)",
-						key, i, other, got.Len(), err)
+					t.Fatalf("object %s has the wrong content with drives %d and %d offline: read %d bytes, want %d (error: %v)",
+						key, i, otherDrive, got.Len(), len(content), err)
 				}
 				w.Down[i].Store(false)
-				w.Down[other].Store(false)
+				w.Down[otherDrive].Store(false)
 			}
 		}
 	}
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0; progress: %+v", count, w.Healer.Progress())
+		t.Errorf("%d repair rows remain after healing, want 0; progress: %+v", count, w.Healer.Progress())
 	}
 	if progress := w.Healer.Progress(); progress.Shards == 0 || progress.Repaired == 0 || progress.Failed != 0 {
-		t.Errorf("the progress is %+v, want rebuilt shards, repaired records and no failures", progress)
+		t.Errorf("after the outage was repaired, the progress is %+v, want rebuilt shards, repaired records and no failures", progress)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestDamagedShardsFoundByReadsAreRepaired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
+	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("unrelated")}
 	for _, shard := range inspection.Shards {
 		if shard.Index != 0 {
 			continue
@@ -104,7 +104,7 @@ func TestDamagedShardsFoundByReadsAreRepaired(t *testing.T) {
 	}
 	var got bytes.Buffer
 	if _, err := obj.WriteTo(&got); err != nil || got.Len() != 175<<10 {
-		t.Fatalf("the degraded read returned %d bytes, want the whole object (error: %v)", got.Len(), err)
+		t.Fatalf("the degraded read returned %d bytes, want %d (error: %v)", got.Len(), 175<<10, err)
 	}
 	obj.Close()
 	if err := w.Store.Flush(ctx); err != nil {
@@ -125,16 +125,16 @@ func TestReplacedMultipartObjectIsFullyCollected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var list []object.CompletedPart
+	var completedParts []object.CompletedPart
 	for i, size := range []int{150 << 10, 100, 75 << 10} {
 		part, err := w.Store.PutPart(ctx, "bkt", "k", upload.UploadID, i+1, bytes.NewReader(make([]byte, size)),
 			object.PartOptions{Size: int64(size)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		list = append(list, object.CompletedPart{Number: i + 1, ETag: part.ETag})
+		completedParts = append(completedParts, object.CompletedPart{Number: i + 1, ETag: part.ETag})
 	}
-	if _, err := w.Store.CompleteUpload(ctx, "bkt", "k", upload.UploadID, list, object.CompleteOptions{}); err != nil {
+	if _, err := w.Store.CompleteUpload(ctx, "bkt", "k", upload.UploadID, completedParts, object.CompleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	w.Settle()
@@ -145,12 +145,12 @@ func TestReplacedMultipartObjectIsFullyCollected(t *testing.T) {
 	}
 	w.Whole("k")
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0; progress: %+v", count, w.Healer.Progress())
+		t.Errorf("%d repair rows remain after healing, want 0; progress: %+v", count, w.Healer.Progress())
 	}
 	// Each drive's sweeper deletes the shards on its own garbage list. So besides the new data, a
 	// drive may still have only single-chunk data that is on that list.
-	for num := range w.Down {
-		drive, ok := w.Shards(uint16(num))
+	for driveNum := range w.Down {
+		drive, ok := w.Shards(uint16(driveNum))
 		if !ok {
 			continue
 		}
@@ -162,9 +162,9 @@ func TestReplacedMultipartObjectIsFullyCollected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		listed := map[erasure.DataID]bool{}
+		onGarbageList := map[erasure.DataID]bool{}
 		for _, garbageRow := range garbage {
-			listed[garbageRow.Dead.Data.ID] = true
+			onGarbageList[garbageRow.Dead.Data.ID] = true
 		}
 		inspection, err := w.Store.Inspect(ctx, "bkt", "k", false)
 		if err != nil {
@@ -172,15 +172,15 @@ func TestReplacedMultipartObjectIsFullyCollected(t *testing.T) {
 		}
 		for _, row := range rows {
 			if row.ID.Chunk > 0 {
-				t.Errorf("drive %d still has shard %v of the overwritten object", num, row.ID)
+				t.Errorf("drive %d still has shard %v of the overwritten object", driveNum, row.ID)
 			}
-			if row.ID.Data.String() != inspection.DataID && !listed[row.ID.Data] {
-				t.Errorf("drive %d has shard %v, which is neither referenced nor on the garbage list", num, row.ID)
+			if row.ID.Data.String() != inspection.DataID && !onGarbageList[row.ID.Data] {
+				t.Errorf("drive %d has shard %v, which is neither referenced nor on the garbage list", driveNum, row.ID)
 			}
 		}
 	}
 	if progress := w.Healer.Progress(); progress.Removed == 0 {
-		t.Errorf("the progress is %+v, want some dead data to be removed", progress)
+		t.Errorf("after the multipart object was overwritten, the progress is %+v, want Removed > 0", progress)
 	}
 }
 
@@ -197,19 +197,19 @@ func TestCrashBetweenAcceptAndDecision(t *testing.T) {
 		w.Heal()
 	}
 	w.Whole("k")
-	for num := range w.Down {
-		drive, ok := w.Shards(uint16(num))
+	for driveNum := range w.Down {
+		drive, ok := w.Shards(uint16(driveNum))
 		if !ok {
 			continue
 		}
 		marks, err := drive.Unsettled(ctx, nil, 1000)
 		if err != nil || len(marks) != 0 {
-			t.Errorf("drive %d has the unsettled marks %v, want none (error: %v)", num, marks, err)
+			t.Errorf("after healing, drive %d has the unsettled marks %v, want none (error: %v)", driveNum, marks, err)
 		}
 	}
 	versions, err := w.Store.ListVersions(ctx, "bkt", object.ListVersionsOptions{Limit: 10})
 	if err != nil || len(versions.Versions) != 3 {
-		t.Fatalf("ListVersions returned %+v, want 3 versions (error: %v)", versions, err)
+		t.Fatalf("after healing, ListVersions returned %+v, want 3 versions (error: %v)", versions, err)
 	}
 }
 
@@ -224,7 +224,7 @@ func TestOrphanCollectionKeepsReferencedShards(t *testing.T) {
 	// chunk other than chunk 0.
 	addr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("k")}
 	group := w.Control.Present.Group(w.Control.Present.PartitionOf(1, addr.Key))
-	content := []byte("never named")
+	content := []byte("no referrer")
 	orphan := metadata.Data{ID: erasure.NewDataID(), Profile: erasure.Profile{Data: 2, Parity: 2}, Size: int64(len(content))}
 	rows, err := erasure.EncodeInline(orphan.Profile, orphan.ID, content)
 	if err != nil {
@@ -253,7 +253,7 @@ func TestOrphanCollectionKeepsReferencedShards(t *testing.T) {
 	w.Whole("k")
 	versions, err := w.Store.ListVersions(ctx, "bkt", object.ListVersionsOptions{Limit: 10})
 	if err != nil || len(versions.Versions) != 2 {
-		t.Fatalf("ListVersions returned %+v, want 2 versions (error: %v)", versions, err)
+		t.Fatalf("after orphan collection, ListVersions returned %+v, want 2 versions (error: %v)", versions, err)
 	}
 	for _, version := range versions.Versions {
 		obj, err := w.Store.Get(ctx, "bkt", "k", object.GetOptions{VersionID: &version.VersionID})
@@ -262,7 +262,7 @@ func TestOrphanCollectionKeepsReferencedShards(t *testing.T) {
 		}
 		var got bytes.Buffer
 		if _, err := obj.WriteTo(&got); err != nil || int64(got.Len()) != version.Size {
-			t.Errorf("reading version %s returned %d bytes, want its full size (error: %v)", version.VersionID, got.Len(), err)
+			t.Errorf("reading version %s returned %d bytes, want %d (error: %v)", version.VersionID, got.Len(), version.Size, err)
 		}
 		obj.Close()
 	}
@@ -318,7 +318,7 @@ func TestDamageInEveryShardIsRepairedStripeByStripe(t *testing.T) {
 			for i := range w.Down {
 				w.Down[i].Store(false)
 			}
-			read := func() {
+			assertReadable := func() {
 				t.Helper()
 				obj, err := w.Store.Get(ctx, "bkt", "k", object.GetOptions{})
 				if err != nil {
@@ -327,13 +327,13 @@ func TestDamageInEveryShardIsRepairedStripeByStripe(t *testing.T) {
 				defer obj.Close()
 				var got bytes.Buffer
 				if _, err := obj.WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
-					t.Fatalf("the object has the wrong content: read %d bytes (error: %v)", got.Len(), err)
+					t.Fatalf("the object has the wrong content: read %d bytes, want %d (error: %v)", got.Len(), len(want), err)
 				}
 			}
-			read()
+			assertReadable()
 			w.Heal()
 			w.Whole("k")
-			read()
+			assertReadable()
 		})
 	}
 }
@@ -363,13 +363,13 @@ func TestDeletedBucketLeavesNoLargeObjects(t *testing.T) {
 		}
 	}
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after healing, want 0", count)
 	}
 	// A tombstone that still listed the data would be queued for repair by every later scan.
 	w.Clock.Pass(time.Hour)
 	w.Collected()
 	if count := w.Heads(); count != 0 {
-		t.Errorf("%d tombstones remain, want 0", count)
+		t.Errorf("%d tombstones of the deleted bucket remain, want 0", count)
 	}
 }
 
@@ -414,7 +414,7 @@ func TestRowsOfDeletedBucketAreRepairedBeforeClearing(t *testing.T) {
 		}
 	}
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after healing, want 0", count)
 	}
 	w.Clock.Pass(48 * time.Hour)
 	if _, err := w.Healer.Orphans(ctx, time.Hour); err != nil {
@@ -438,7 +438,7 @@ func TestPartialWriteInDeletedBucketIsCollected(t *testing.T) {
 			ctx := context.Background()
 			var otherAccepts sync.WaitGroup
 			otherAccepts.Add(1)
-			w.useReplicas(lossyDrives{world: w, rejecting: map[uint16]bool{1: true, 2: true, 3: true},
+			w.useReplicas(lossyDrives{world: w, rejectingDrives: map[uint16]bool{1: true, 2: true, 3: true},
 				otherAccepts: &otherAccepts})
 			if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(make([]byte, size)), object.PutOptions{Size: int64(size)}); !errs.Is(err, errs.Unknown) {
 				t.Fatalf("a put that only one drive accepted returned %v, want an unknown outcome", err)
@@ -452,7 +452,7 @@ func TestPartialWriteInDeletedBucketIsCollected(t *testing.T) {
 				w.Heal()
 			}
 			if count := w.Repairs(); count != 0 {
-				t.Errorf("%d repair rows remain, want 0", count)
+				t.Errorf("%d repair rows remain after healing, want 0", count)
 			}
 			w.Clock.Pass(48 * time.Hour)
 			for range 3 {
@@ -477,20 +477,20 @@ func TestPartialWriteInDeletedBucketIsCollected(t *testing.T) {
 type lossyDrives struct {
 	*world
 	unreadableDrive uint16
-	rejecting       map[uint16]bool // drives that reject every Accept, once the other drives have accepted
+	rejectingDrives map[uint16]bool // drives that reject every Accept, once the other drives have accepted
 	otherAccepts    *sync.WaitGroup // counts the accepts that the rejecting drives wait for
 }
 
 type lossyDrive struct {
 	node.Drive
-	unreadable, rejects bool
-	otherAccepts        *sync.WaitGroup
+	unreadable, rejectsAccepts bool
+	otherAccepts               *sync.WaitGroup
 }
 
 func (d lossyDrive) Accept(ctx context.Context, request *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
-	if d.rejects {
+	if d.rejectsAccepts {
 		d.otherAccepts.Wait()
-		return nil, errs.E("test", errs.Drive, "lost")
+		return nil, errs.E("test", errs.Drive, "the message was dropped")
 	}
 	if d.otherAccepts != nil {
 		defer d.otherAccepts.Done()
@@ -499,21 +499,21 @@ func (d lossyDrive) Accept(ctx context.Context, request *metadata.AcceptRequest)
 }
 
 func (d lossyDrive) Decide(context.Context, []metadata.Decision) error {
-	return errs.E("test", errs.Drive, "lost")
+	return errs.E("test", errs.Drive, "the message was dropped")
 }
 
 func (d lossyDrive) VerifyShard(
 	ctx context.Context, chunk erasure.Chunk, index int, throttle func(context.Context, int) error,
 ) error {
 	if d.unreadable {
-		return errs.E("test", errs.Drive, "cannot be read now")
+		return errs.E("test", errs.Drive, "the shard is temporarily unreadable")
 	}
 	return d.Drive.VerifyShard(ctx, chunk, index, throttle)
 }
 
 func (l lossyDrives) Shards(driveNum uint16) (node.Drive, bool) {
 	drive, ok := l.World.Shards(driveNum)
-	return lossyDrive{drive, driveNum == l.unreadableDrive, l.rejecting[driveNum], l.otherAccepts}, ok
+	return lossyDrive{drive, driveNum == l.unreadableDrive, l.rejectingDrives[driveNum], l.otherAccepts}, ok
 }
 
 func (l lossyDrives) Replica(driveNum uint16) (metadata.Replica, bool) { return l.Shards(driveNum) }
@@ -547,7 +547,7 @@ func TestSettlingKeepsUnverifiedShardsQueued(t *testing.T) {
 		t.Fatal(err)
 	}
 	driveNum := inspection.Shards[0].Drive
-	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
+	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("unrelated")}
 	drive, _ := w.Shards(driveNum)
 	if err := drive.DeleteShard(ctx, unrelatedAddr, id, 0,
 		metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
@@ -561,7 +561,7 @@ func TestSettlingKeepsUnverifiedShardsQueued(t *testing.T) {
 	}
 	w.Whole("k")
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after healing, want 0", count)
 	}
 }
 
@@ -573,7 +573,7 @@ func TestReadsKeepUnsettledMarks(t *testing.T) {
 	ctx := context.Background()
 	var otherAccepts sync.WaitGroup
 	otherAccepts.Add(2)
-	w.useReplicas(lossyDrives{world: w, rejecting: map[uint16]bool{1: true, 2: true}, otherAccepts: &otherAccepts})
+	w.useReplicas(lossyDrives{world: w, rejectingDrives: map[uint16]bool{1: true, 2: true}, otherAccepts: &otherAccepts})
 	content := make([]byte, 25<<10)
 	if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(content),
 		object.PutOptions{Size: int64(len(content))}); !errs.Is(err, errs.Unknown) {
@@ -593,7 +593,7 @@ func TestReadsKeepUnsettledMarks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")}
+	unrelatedAddr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("unrelated")}
 	drive, _ := w.Shards(inspection.Shards[3].Drive)
 	if err := drive.DeleteShard(ctx, unrelatedAddr, id, 0,
 		metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
@@ -607,7 +607,7 @@ func TestReadsKeepUnsettledMarks(t *testing.T) {
 	w.Whole("k")
 	for _, drive := range w.Healer.Config.Local() {
 		if marks, err := drive.Unsettled(ctx, nil, 1000); err != nil || len(marks) != 0 {
-			t.Errorf("drive %d has the unsettled marks %v, want none (error: %v)", drive.Num(), marks, err)
+			t.Errorf("after healing, drive %d has the unsettled marks %v, want none (error: %v)", drive.Num(), marks, err)
 		}
 	}
 }
@@ -622,16 +622,16 @@ type chunkFailingDrives struct {
 type chunkFailingDrive struct{ node.Drive }
 
 func (d chunkFailingDrive) Pin(context.Context, *metadata.PinRequest) (*metadata.PinReply, error) {
-	return nil, errs.E("test", errs.Timeout, "slow")
+	return nil, errs.E("test", errs.Timeout, "the drive did not store the chunk in time")
 }
 
 func (d chunkFailingDrive) PersistChunk(context.Context, erasure.DataID, uint32) error {
-	return errs.E("test", errs.Timeout, "slow")
+	return errs.E("test", errs.Timeout, "the drive did not store the chunk in time")
 }
 
-func (u chunkFailingDrives) Shards(driveNum uint16) (node.Drive, bool) {
-	drive, ok := u.World.Shards(driveNum)
-	if ok && driveNum == u.failingDrive {
+func (d chunkFailingDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := d.World.Shards(driveNum)
+	if ok && driveNum == d.failingDrive {
 		drive = chunkFailingDrive{drive}
 	}
 	return drive, ok
@@ -658,7 +658,7 @@ func TestLaterChunksThatWereNotPinnedAreRepaired(t *testing.T) {
 	}
 	w.Whole("k")
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after healing, want 0", count)
 	}
 }
 
@@ -668,7 +668,7 @@ func TestPartsOfInterruptedAbortAreCollected(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	ctx := context.Background()
-	var ids []string
+	var uploadIDs []string
 	for range 2 {
 		upload, err := w.Store.CreateUpload(ctx, "bkt", "k", object.UploadOptions{})
 		if err != nil {
@@ -678,10 +678,10 @@ func TestPartsOfInterruptedAbortAreCollected(t *testing.T) {
 			object.PartOptions{Size: 25 << 10}); err != nil {
 			t.Fatal(err)
 		}
-		ids = append(ids, upload.UploadID)
+		uploadIDs = append(uploadIDs, upload.UploadID)
 	}
 	addr := metadata.Address{Kind: metadata.KindUpload, Bucket: 1, Key: []byte("k")}
-	if _, err := hex.Decode(addr.Upload[:], []byte(ids[0])); err != nil {
+	if _, err := hex.Decode(addr.Upload[:], []byte(uploadIDs[0])); err != nil {
 		t.Fatal(err)
 	}
 	group := w.Control.Present.Group(w.Control.Present.PartitionOf(1, addr.Key))
@@ -705,8 +705,9 @@ func TestPartsOfInterruptedAbortAreCollected(t *testing.T) {
 			t.Errorf("the aborted upload's register of kind %d is %+v, want a tombstone (error: %v)", kind, view, err)
 		}
 	}
-	if parts, err := w.Store.ListParts(ctx, "bkt", "k", ids[1], 0, 10); err != nil || len(parts.Parts) != 1 {
-		t.Errorf("the open upload has the parts %+v, want 1 part (error: %v)", parts, err)
+	if parts, err := w.Store.ListParts(ctx, "bkt", "k", uploadIDs[1], 0, 10); err != nil || len(parts.Parts) != 1 {
+		t.Errorf("after orphan collection, the upload that was not aborted has the parts %+v, want 1 part (error: %v)",
+			parts, err)
 	}
 }
 
@@ -762,7 +763,8 @@ func TestBacklogLargerThanOnePassIsReportedAsALowerBound(t *testing.T) {
 		w.runPassAfter(time.Second)
 		if count, status := w.Repairs(), w.Healer.Status(); count > 0 &&
 			(status.Backlog == 0 || !status.MoreBacklog || passes.Idle()) {
-			t.Fatalf("%d repairs are left, but the status is %+v (idle: %v)", count, status, passes.Idle())
+			t.Fatalf("%d repairs are left, but the status is %+v and Idle() = %v, want a backlog with MoreBacklog set, and false",
+				count, status, passes.Idle())
 		}
 	}
 	if count, status := w.Repairs(), w.Healer.Status(); count != 0 || status.Backlog != 0 || status.MoreBacklog ||

@@ -44,18 +44,18 @@ func TestShardsMovedConcurrentlyAreNotLost(t *testing.T) {
 	}
 	originalLayout := w.Healer.Config.Layout
 	layout := originalLayout()
-	next, err := layout.WithDrive(placement.Drive{Num: 99, ID: [16]byte{99}})
+	nextLayout, err := layout.WithDrive(placement.Drive{Num: 99, ID: [16]byte{99}})
 	if err == nil {
-		next, err = next.Swap(1, 99, []uint32{layout.PartitionOf(1, []byte("k"))})
+		nextLayout, err = nextLayout.Swap(1, 99, []uint32{layout.PartitionOf(1, []byte("k"))})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	var published atomic.Bool
+	var layoutChanged atomic.Bool
 	w.Rewire(func(config *upkeep.Config) {
 		config.Layout = func() *placement.Layout {
-			if published.Load() {
-				return next
+			if layoutChanged.Load() {
+				return nextLayout
 			}
 			return layout
 		}
@@ -65,11 +65,11 @@ func TestShardsMovedConcurrentlyAreNotLost(t *testing.T) {
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
 		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 4,
-			callback: func() { published.Store(true) }}
+			onTrigger: func() { layoutChanged.Store(true) }}
 	}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	w.Heal()
-	if !published.Load() {
+	if !layoutChanged.Load() {
 		t.Fatal("test setup: the repair verified too few shards to trigger the layout change")
 	}
 	if status := w.Healer.Status(); upkeeptest.Names(&status, "k") {
@@ -88,8 +88,8 @@ func TestShardsMovedConcurrentlyAreNotLost(t *testing.T) {
 func TestReplacedManifestIsNotReportedAsLost(t *testing.T) {
 	t.Parallel()
 	w, ctx := newWorld(t, object.Unversioned), t.Context()
-	want, complete := w.Upload("k", 20<<10, 900)
-	complete()
+	want, completeUpload := w.Upload("k", 20<<10, 900)
+	completeUpload()
 	w.Heal()
 	w.Vanish(1, "k")
 	w.Ask(1, "k")
@@ -97,7 +97,7 @@ func TestReplacedManifestIsNotReportedAsLost(t *testing.T) {
 	w.Reduce(3, 1)
 	w.Pass(2 * time.Hour)
 	if count, err := w.RecodeKey(w.Store, "k", nil); count == 0 || err != nil {
-		t.Fatalf("re-encoded %d parts, want at least 1 (error: %v)", count, err)
+		t.Fatalf("test setup: re-encoded %d parts of the multipart object, want at least 1 (error: %v)", count, err)
 	}
 	w.Settle()
 	if _, err := w.Healer.Orphans(ctx, time.Hour); err != nil {
@@ -108,7 +108,7 @@ func TestReplacedManifestIsNotReportedAsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if lost, _ := w.Healer.Lost(); len(lost) > 0 {
-		t.Errorf("these records are wrongly reported as lost: %+v", lost)
+		t.Errorf("after re-encoding and orphan collection, the records %+v are reported as lost, want none", lost)
 	}
 	w.Reads("k", want)
 	w.Swept()

@@ -71,7 +71,7 @@ func TestLaterChunkOnOfflineDriveStaysQueued(t *testing.T) {
 	}, 0)
 	drive, _ := w.Shards(driveNum)
 	maxBallot := metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}
-	if err := drive.DeleteShard(ctx, metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("stranger")},
+	if err := drive.DeleteShard(ctx, metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("unrelated")},
 		chunk.Data, chunk.Index, maxBallot); err != nil {
 		t.Fatal(err)
 	}
@@ -99,23 +99,24 @@ func TestLaterChunkOnOfflineDriveStaysQueued(t *testing.T) {
 // the object.
 func TestLaterChunksMissingOnReturnedDriveAreOutstanding(t *testing.T) {
 	t.Parallel()
-	const num = 8
+	const offlineDrive = 8
 	w := newWorldOf(t, object.Unversioned, 8)
 	w.Heal()
-	w.Down[num].Store(true)
+	w.Down[offlineDrive].Store(true)
 	w.Upkeep()
 	w.putWithChunkOutsidePartition(func(key string) {
 		w.Put(key, 768<<10)
 		w.Settle()
-	}, num)
+	}, offlineDrive)
 	expectOutstanding := func(when string) {
 		t.Helper()
 		got := w.Healer.Outstanding(context.Background())
 		for _, want := range got.Wants {
 			// Once the drive is online, Drives must be nil, because the drive's missing shards
 			// cannot be attributed to a partition.
-			if want.Drives != nil && (!slices.Contains(want.Drives, num) || !w.Down[num].Load()) {
-				t.Errorf("%s, missing shards are attributed to drives %v, but drive %d is missing shards in other partitions", when, want.Drives, num)
+			if want.Drives != nil && (!slices.Contains(want.Drives, offlineDrive) || !w.Down[offlineDrive].Load()) {
+				t.Errorf("%s, missing shards are attributed to drives %v, but drive %d is missing shards in other partitions",
+					when, want.Drives, offlineDrive)
 			}
 		}
 		if len(got.Wants) == 0 {
@@ -126,12 +127,12 @@ func TestLaterChunksMissingOnReturnedDriveAreOutstanding(t *testing.T) {
 	w.runPassAfter(10 * time.Minute)
 	w.runPassAfter(10 * time.Minute)
 	expectOutstanding("after passes with the drive offline")
-	w.Down[num].Store(false)
+	w.Down[offlineDrive].Store(false)
 	expectOutstanding("after the drive returned")
 	w.Down[1].Store(true)
 	expectOutstanding("after the drive returned and another went offline")
 	w.Down[1].Store(false)
-	w.Healer.Returned(num)
+	w.Healer.Returned(offlineDrive)
 	w.Upkeep()
 	expectOutstanding("after the drive was compared")
 }
@@ -144,12 +145,12 @@ type returningDrives struct {
 	offlineLookups *int
 }
 
-func (b returningDrives) Shards(driveNum uint16) (node.Drive, bool) {
-	if driveNum == b.drive && *b.offlineLookups > 0 {
-		*b.offlineLookups--
+func (d returningDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	if driveNum == d.drive && *d.offlineLookups > 0 {
+		*d.offlineLookups--
 		return nil, false
 	}
-	return b.World.Shards(driveNum)
+	return d.World.Shards(driveNum)
 }
 
 // If a drive comes back online in the middle of a repair, its shard has not been checked. The drive
@@ -170,7 +171,8 @@ func TestDriveThatReturnsDuringRepairIsRepaired(t *testing.T) {
 			w.Healer.NewPass()
 			tasks, err := w.Healer.Parts.Passes.ReadWorkLists(ctx)
 			if err != nil || len(tasks) != 1 {
-				t.Fatalf("%d registers are on the work lists, want 1 (error: %v)", len(tasks), err)
+				t.Fatalf("after a drive missed one write, %d registers are on the work lists, want 1 (error: %v)",
+					len(tasks), err)
 			}
 			if _, err := w.Healer.Parts.Passes.Repairs.RepairRegister(ctx, tasks[0]); err != nil {
 				t.Log(err)
@@ -188,7 +190,7 @@ func TestDriveThatReturnsDuringRepairIsRepaired(t *testing.T) {
 // checked, even if the register already has a repair row for a different drive.
 func TestMarkForUncheckedDriveIsPreserved(t *testing.T) {
 	t.Parallel()
-	const num = 2
+	const offlineDrive = 2
 	ctx := context.Background()
 	for _, hasDeadData := range []bool{false, true} {
 		// If hasDeadData is true, the register also has dead data in its grace period, which
@@ -206,19 +208,19 @@ func TestMarkForUncheckedDriveIsPreserved(t *testing.T) {
 				w.Put("k", 25<<10)
 				w.useReplicas(w)
 				group, addr, data := w.registerOf("k")
-				drive, _ := w.Shards(num)
+				drive, _ := w.Shards(offlineDrive)
 				maxBallot := metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}
 				if err := drive.DeleteShard(ctx,
 					metadata.Address{Kind: metadata.KindObject, Bucket: 1,
-						Key: []byte("stranger")}, data.ID, 0, maxBallot); err != nil {
+						Key: []byte("unrelated")}, data.ID, 0, maxBallot); err != nil {
 					t.Fatal(err)
 				}
 				otherPos := uint8(0)
-				if group.Drives[0] == num {
+				if group.Drives[0] == offlineDrive {
 					otherPos = 1
 				}
 				for _, drive := range w.Healer.Local() {
-					if drive.Num() == num {
+					if drive.Num() == offlineDrive {
 						continue
 					}
 					if err := drive.AddRepair(ctx,
@@ -227,7 +229,7 @@ func TestMarkForUncheckedDriveIsPreserved(t *testing.T) {
 					}
 				}
 				lookupsLeft := offlineLookups
-				w.Rewire(func(config *upkeep.Config) { config.Drives = returningDrives{w, num, &lookupsLeft} })
+				w.Rewire(func(config *upkeep.Config) { config.Drives = returningDrives{w, offlineDrive, &lookupsLeft} })
 				for range 3 {
 					w.runPassAfter(time.Hour)
 					w.Settle()

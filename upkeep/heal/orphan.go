@@ -32,8 +32,9 @@ type Orphans struct {
 	cleanUpRecode func(ctx context.Context, addr metadata.Address) error
 	interval      time.Duration // interval between collections
 	sweep         *sweep.Sweep[orphanState, disk.ShardRow]
-	// seen holds the chunks that this collection has examined. Only the sweeping goroutine uses it.
-	seen map[orphanID]bool
+	// examinedChunks holds the chunks that this collection has examined. Only the sweeping
+	// goroutine uses it.
+	examinedChunks map[orphanID]bool
 	// backoff delays the next retry of the skipped shards. Only the sweeping goroutine uses it.
 	backoff    backoffState
 	retryLimit int
@@ -68,11 +69,11 @@ func (o *Orphans) Orphans(ctx context.Context, age time.Duration) (removed int, 
 		return 0, nil
 	}
 	o.NewPass()
-	seen := make(map[orphanID]bool)
+	examinedChunks := make(map[orphanID]bool)
 	var failures []error
 	for _, drive := range o.Local() {
-		removedHere, err := o.collectDrive(ctx, drive, o.Now().Add(-age), seen)
-		removed += removedHere
+		removedOnDrive, err := o.collectDrive(ctx, drive, o.Now().Add(-age), examinedChunks)
+		removed += removedOnDrive
 		failures = append(failures, err)
 	}
 	return removed, errs.Wrap("heal.Orphans", errors.Join(failures...))
@@ -81,11 +82,11 @@ func (o *Orphans) Orphans(ctx context.Context, age time.Duration) (removed int, 
 // collectDrive collects the orphans of one drive. If the scan finishes, its result replaces the
 // drive's skipped shards.
 func (o *Orphans) collectDrive(
-	ctx context.Context, drive node.Drive, before time.Time, seen map[orphanID]bool,
+	ctx context.Context, drive node.Drive, persistedBefore time.Time, examinedChunks map[orphanID]bool,
 ) (removed int, err error) {
 	var state orphanState
 	err = sweep.Pages(ctx, o.Env, drive, sweep.ShardRows, func(rows []disk.ShardRow) error {
-		return o.collectPage(ctx, drive, before, seen, rows, &state)
+		return o.collectPage(ctx, drive, persistedBefore, examinedChunks, rows, &state)
 	})
 	if err == nil {
 		o.setSkipped(drive.Num(), state.skippedShards)
@@ -96,18 +97,18 @@ func (o *Orphans) collectDrive(
 // collectPage deletes the orphans in one page of shard rows, and adds the results to state. It
 // examines only shards that were persisted before the given time and have not been examined yet.
 func (o *Orphans) collectPage(
-	ctx context.Context, drive node.Drive, before time.Time, seen map[orphanID]bool, rows []disk.ShardRow,
+	ctx context.Context, drive node.Drive, persistedBefore time.Time, examinedChunks map[orphanID]bool, rows []disk.ShardRow,
 	state *orphanState,
 ) error {
 	layout := o.Layout()
 	for i := range rows {
 		row := &rows[i]
 		id := orphanID{row.ID.Data, row.ID.Chunk}
-		if !row.Persisted.Before(before) || seen[id] {
+		if !row.Persisted.Before(persistedBefore) || examinedChunks[id] {
 			continue
 		}
-		if len(seen) < maxTasksPerPass {
-			seen[id] = true
+		if len(examinedChunks) < maxTasksPerPass {
+			examinedChunks[id] = true
 		}
 		deleted, err := o.CollectShard(ctx, layout, drive, row)
 		if err != nil {
@@ -134,7 +135,7 @@ type orphanState struct {
 
 // Collect runs orphan collection on the local drives that are due.
 func (o *Orphans) Collect(ctx context.Context) error {
-	o.seen = make(map[orphanID]bool)
+	o.examinedChunks = make(map[orphanID]bool)
 	var failures []error
 	for _, drive := range o.Local() {
 		failures = append(failures, o.sweep.Drive(ctx, drive))
@@ -155,7 +156,7 @@ func (o *Orphans) May(*orphanState) bool { return !o.Paused() && !o.Came.Load() 
 
 // Visit examines one page of shards.
 func (o *Orphans) Visit(ctx context.Context, drive node.Drive, state *orphanState, rows []disk.ShardRow) error {
-	return o.collectPage(ctx, drive, o.Now().Add(-o.OrphanAge), o.seen, rows, state)
+	return o.collectPage(ctx, drive, o.Now().Add(-o.OrphanAge), o.examinedChunks, rows, state)
 }
 
 // End records that a drive's collection has finished.
@@ -219,7 +220,7 @@ func (o *Orphans) CollectShard(
 	}
 	chunkGroup := layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, group.Partition))
 	var failures []error
-	var rejected error
+	var conflictErr error
 	holders := work.Holders(chunkGroup)
 	if !slices.Contains(holders, drive.Num()) {
 		// the drive has the shard although the layout no longer assigns it there
@@ -232,12 +233,12 @@ func (o *Orphans) CollectShard(
 		}
 		err := holder.DeleteShard(ctx, row.Address, row.ID.Data, row.ID.Chunk, guard)
 		if errs.Is(err, errs.Conflict) {
-			rejected = err
+			conflictErr = err
 		} else if err != nil && !errs.Is(err, errs.NotFound) {
 			failures = append(failures, err)
 		}
 	}
-	err = cmp.Or(errors.Join(failures...), rejected) // A rejection must not hide another drive's error.
+	err = cmp.Or(errors.Join(failures...), conflictErr) // A rejection must not hide another drive's error.
 	return err == nil, err
 }
 

@@ -55,7 +55,7 @@ func (o *Orphans) pruneSkipped(layout *placement.Layout, local map[uint16]bool) 
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for driveNum := range o.skipped {
-		if _, member := layout.Drive(driveNum); !member && !local[driveNum] {
+		if _, inLayout := layout.Drive(driveNum); !inLayout && !local[driveNum] {
 			delete(o.skipped, driveNum)
 		}
 	}
@@ -75,16 +75,16 @@ func (o *Orphans) ScheduleRetry() {
 // exponential backoff. Otherwise, it waits for ScheduleRetry, which is called when a drive returns.
 func (o *Orphans) RetrySkipped(ctx context.Context) error {
 	o.mu.Lock()
-	skipped, requested := maps.Clone(o.skipped), o.retryNow
+	skipped, retryRequested := maps.Clone(o.skipped), o.retryNow
 	o.retryNow = false
 	o.mu.Unlock()
-	if requested || len(skipped) == 0 {
+	if retryRequested || len(skipped) == 0 {
 		o.backoff = backoffState{}
 	}
 	if len(skipped) == 0 || !o.backoff.expired(o.Now()) {
 		return nil
 	}
-	if _, offline := o.Members(o.Layout()); len(offline) > 0 && !requested {
+	if _, offline := o.Members(o.Layout()); len(offline) > 0 && !retryRequested {
 		return nil
 	}
 	var failures []error
@@ -100,8 +100,8 @@ func (o *Orphans) RetrySkipped(ctx context.Context) error {
 // retryDrive retries the listed shards of one drive. It scans the drive for unlisted shards only
 // if the list is no longer full, so that a persistent error does not cause repeated scans.
 func (o *Orphans) retryDrive(ctx context.Context, drive node.Drive, skipped skippedShards) error {
-	rows, unlisted := slices.Concat(skipped.failed, skipped.contended), skipped.Failures-len(skipped.failed)
-	next := skippedShards{Failures: unlisted}
+	rows, unlistedFailures := slices.Concat(skipped.failed, skipped.contended), skipped.Failures-len(skipped.failed)
+	stillSkipped := skippedShards{Failures: unlistedFailures}
 	for i := range rows {
 		if err := o.Pace.Take(ctx, work.NominalBytes); err != nil {
 			return err
@@ -111,15 +111,15 @@ func (o *Orphans) retryDrive(ctx context.Context, drive node.Drive, skipped skip
 			return nil
 		}
 		if _, err := o.CollectShard(ctx, o.Layout(), drive, &rows[i]); err != nil {
-			next.add(&rows[i], err, o.retryLimit)
+			stillSkipped.add(&rows[i], err, o.retryLimit)
 		}
 	}
-	o.setSkipped(drive.Num(), next)
-	if next.lastErr != nil && ctx.Err() == nil {
+	o.setSkipped(drive.Num(), stillSkipped)
+	if stillSkipped.lastErr != nil && ctx.Err() == nil {
 		o.Logger.Warn("failed to collect possibly orphaned shards; will retry", "drive", drive.Num(),
-			"shards", next.Failures, "err", next.lastErr)
+			"shards", stillSkipped.Failures, "err", stillSkipped.lastErr)
 	}
-	if unlisted == 0 || len(next.failed) == o.retryLimit {
+	if unlistedFailures == 0 || len(stillSkipped.failed) == o.retryLimit {
 		return nil
 	}
 	_, err := o.collectDrive(ctx, drive, o.Now().Add(-o.OrphanAge), make(map[orphanID]bool))

@@ -75,7 +75,8 @@ func (w *world) runUpkeepFor(period time.Duration) {
 func (w *world) assertCollected(orphan erasure.DataID) {
 	w.T.Helper()
 	if count, status := w.countShards(orphan), w.Healer.Status(); count != 0 || status.State != health.StateHealthy {
-		w.T.Errorf("%d shards of the orphan remain, and the state is %s %q; want 0 and healthy", count, status.State, status.Why)
+		w.T.Errorf("after the retry, %d orphaned shards remain, and the state is %s %q; want 0 and healthy", count,
+			status.State, status.Why)
 	}
 	w.Whole("k")
 }
@@ -93,10 +94,10 @@ func TestOrphanOfBusyKeyDoesNotDegradeTheStatus(t *testing.T) {
 	}
 	w.runUpkeepFor(time.Minute)
 	if w.countShards(orphan) == 0 {
-		t.Fatal("the drive deleted the shard despite a newer write")
+		t.Fatal("the orphaned shards were deleted although a newer write to the key should have prevented that")
 	}
 	if status := w.Healer.Status(); status.State != health.StateHealthy {
-		t.Errorf("the state is %s %q, want healthy", status.State, status.Why)
+		t.Errorf("while writes delay orphan collection, the state is %s %q, want healthy", status.State, status.Why)
 	}
 	drive.beforeDelete = nil
 	w.runUpkeepFor(2 * time.Minute)
@@ -111,10 +112,12 @@ func TestFailedOrphanCollectionIsRetriedWithBackoff(t *testing.T) {
 	drive.deletes, drive.listings = 0, 0
 	w.runUpkeepFor(time.Hour)
 	if retries := drive.deletes / 2; retries < 6 || retries > 15 || drive.listings != 0 {
-		t.Errorf("%d retries and %d scans of the drive in an hour, want 6 to 15 retries and no scan", retries, drive.listings)
+		t.Errorf("in an hour of failing deletions, orphan collection made %d retries and %d drive scans, want 6 to 15 retries and no scan",
+			retries, drive.listings)
 	}
 	if status := w.Healer.Status(); status.State != health.StateDegraded || status.Blocked != 2 {
-		t.Errorf("the state is %s with %d blocked shards, want degraded with 2", status.State, status.Blocked)
+		t.Errorf("while deletions fail, the state is %s with %d blocked shards, want degraded with 2", status.State,
+			status.Blocked)
 	}
 	drive.beforeDelete = nil
 	w.runUpkeepFor(11 * time.Minute)
@@ -165,7 +168,7 @@ func TestRejectedOrphanDeletionDoesNotHideAnError(t *testing.T) {
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	w.Upkeep()
 	if count := w.Healer.Status().Blocked; count != 2 {
-		t.Errorf("%d blocked shards, want 2", count)
+		t.Errorf("after one drive rejected each deletion and the others failed, %d shards are blocked, want 2", count)
 	}
 }
 
@@ -178,7 +181,8 @@ func TestOrphansBeyondTheRetryLimitAreFoundByAScan(t *testing.T) {
 	drive.listings = 0
 	w.runUpkeepFor(time.Minute)
 	if count := w.Healer.Status().Blocked; count != 2 || drive.listings != 0 {
-		t.Errorf("%d blocked shards and %d scans while the error persists, want 2 and 0", count, drive.listings)
+		t.Errorf("while deletions fail, %d shards are blocked and the drive was scanned %d times, want 2 and 0", count,
+			drive.listings)
 	}
 	drive.beforeDelete = nil
 	w.runUpkeepFor(2 * time.Minute)

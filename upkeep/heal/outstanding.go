@@ -63,16 +63,16 @@ func (p *Passes) collectOutstanding(
 	wg.Wait()
 	tasks := map[string]*repairTask{}
 	for _, driveNum := range driveNums {
-		listed, ok := listResults[driveNum]
-		if !ok || listed.err != nil {
+		driveResult, ok := listResults[driveNum]
+		if !ok || driveResult.err != nil {
 			result.Silent = append(result.Silent, driveNum)
 		}
-		result.More = result.More || len(listed.tasks) >= maxTasksPerPass
-		for key, task := range listed.tasks {
-			if merged := tasks[key]; merged != nil {
-				merged.positions, merged.unsettledOn = append(merged.positions, task.positions...),
-					append(merged.unsettledOn, task.unsettledOn...)
-				merged.repairRows = append(merged.repairRows, task.repairRows...)
+		result.More = result.More || len(driveResult.tasks) >= maxTasksPerPass
+		for key, task := range driveResult.tasks {
+			if existingTask := tasks[key]; existingTask != nil {
+				existingTask.positions, existingTask.unsettledOn = append(existingTask.positions, task.positions...),
+					append(existingTask.unsettledOn, task.unsettledOn...)
+				existingTask.repairRows = append(existingTask.repairRows, task.repairRows...)
 			} else {
 				tasks[key] = task
 			}
@@ -89,36 +89,36 @@ func (p *Passes) collectOutstanding(
 	wantsByKey := map[string]*health.Want{}
 	for _, task := range tasks {
 		group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
-		var affected []uint16
+		var affectedDrives []uint16
 		for _, pos := range task.positions {
 			if int(pos) < len(group.Drives) {
-				affected = append(affected, group.Drives[pos])
+				affectedDrives = append(affectedDrives, group.Drives[pos])
 			}
 		}
 		verified := verifications[task.Key]
 		switch {
 		case verified != nil && verified.spansPartitions: // a later chunk may be on any of the offline drives
-			affected = slices.Clone(verified.offline)
+			affectedDrives = slices.Clone(verified.offline)
 		case verified != nil:
-			affected = slices.DeleteFunc(affected,
+			affectedDrives = slices.DeleteFunc(affectedDrives,
 				func(driveNum uint16) bool { return !slices.Contains(verified.offline, driveNum) })
 		}
-		slices.Sort(affected)
-		affected = slices.Compact(affected)
+		slices.Sort(affectedDrives)
+		affectedDrives = slices.Compact(affectedDrives)
 		switch {
-		case verified != nil && len(affected) == 0:
+		case verified != nil && len(affectedDrives) == 0:
 			continue // only waiting for dead data to be deleted
-		case verified == nil && (len(task.unsettledOn) > 0 || len(affected) == len(group.Drives)):
+		case verified == nil && (len(task.unsettledOn) > 0 || len(affectedDrives) == len(group.Drives)):
 			// The affected drives are unknown. A repair row that lists every member does not
 			// identify a drive, and the shards of chunks after the first are in other partitions.
-			affected = nil
+			affectedDrives = nil
 		}
 		key := strconv.Itoa(int(group.Partition))
-		for _, driveNum := range affected {
+		for _, driveNum := range affectedDrives {
 			key += "," + strconv.Itoa(int(driveNum))
 		}
 		if key += " " + string(readability[task.Key]); wantsByKey[key] == nil {
-			wantsByKey[key] = &health.Want{Partition: group.Partition, Drives: affected, Checked: readability[task.Key]}
+			wantsByKey[key] = &health.Want{Partition: group.Partition, Drives: affectedDrives, Checked: readability[task.Key]}
 		}
 		wantsByKey[key].Registers++
 	}
@@ -155,7 +155,7 @@ func (p *Passes) dropComplete(ctx context.Context, layout *placement.Layout, tas
 	p.mu.Lock()
 	for key, task := range tasks {
 		retryState := p.backoffs[key]
-		recentlyVerified := retryState != nil && retryState.awaitingGrace &&
+		recentlyVerified := retryState != nil && retryState.awaitingGracePeriod &&
 			(!retryState.expired(now) || now.Sub(retryState.until) < verificationValidPasses*p.Every)
 		if (recentlyVerified || len(task.repairRows) == 0) && len(toCheck) < maxCompleteChecks {
 			toCheck = append(toCheck, task)

@@ -53,7 +53,7 @@ func TestMissedWritesAreOutstandingUntilRepaired(t *testing.T) {
 	w.Heal()
 	got := w.Healer.Outstanding(ctx)
 	if total, onDriveOnly := countOutstanding(&got, 1); total != 2 || onDriveOnly == 0 || !slices.Equal(got.Behind, []uint16{1}) {
-		t.Errorf("Outstanding returned %+v, want two records missing and drive 1 behind", got)
+		t.Errorf("after drive 1 missed two writes, Outstanding returned %+v, want two records missing and drive 1 behind", got)
 	}
 	w.Upkeep()
 	if got = w.Healer.Outstanding(ctx); len(got.Behind) != 0 || len(got.Wants) == 0 {
@@ -102,7 +102,7 @@ func TestDriveWithUnreadableWorkListsIsReportedUnresponsive(t *testing.T) {
 		}
 	})
 	if got := w.Healer.Outstanding(context.Background()); !slices.Equal(got.Silent, []uint16{2}) {
-		t.Errorf("drives %v are reported as unresponsive, want drive 2", got.Silent)
+		t.Errorf("drives %v are reported as unresponsive, want only drive 2, whose work lists cannot be read", got.Silent)
 	}
 }
 
@@ -332,7 +332,8 @@ func TestRepairedDrivesAreNotListedWhileOverwrittenDataAwaitsDeletion(t *testing
 			w.Down[3].Store(true)
 			for _, want := range w.Healer.Outstanding(t.Context()).Wants {
 				if len(want.Drives) != 1 {
-					t.Errorf("the repair rows list drives %v, want one placeholder", want.Drives)
+					t.Errorf("after the repair, the repair rows list drives %v, want only the one drive that keeps the record queued",
+						want.Drives)
 				}
 			}
 		})

@@ -157,7 +157,7 @@ func (p *Passes) measureRedundancy(ctx context.Context, task *repairTask) {
 		return
 	}
 	redundancy, dataCount := noDataRedundancy, 0
-	errLimitReached := errors.New("enough")
+	errLimitReached := errors.New("reached the limit of data IDs to measure")
 	err = p.Bodies(ctx, group, task.Addr, view, func(data *metadata.Data) error {
 		for chunkIndex := range min(data.Chunks(), maxMeasuredChunks) {
 			redundancy = min(redundancy, p.Spare(ctx, layout, group, data, chunkIndex))

@@ -31,7 +31,7 @@ func compareTasks(a, b *repairTask) int {
 		cmp.Compare(a.Key, b.Key))
 }
 
-// takeUnmeasured takes up to n tasks to measure. The caller must return each with addMeasured.
+// takeUnmeasured takes up to limit tasks to measure. The caller must return each with addMeasured.
 func (q *taskQueue) takeUnmeasured(limit int) []*repairTask {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -53,20 +53,21 @@ func TestRepairRequiresSuccessfulReadBack(t *testing.T) {
 			w.Heal()
 			w.Vanish(1, "k")
 			drive, _ := w.Shards(1)
-			faulty := &corruptingDrive{Drive: drive}
-			w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: faulty}) })
+			faultyDrive := &corruptingDrive{Drive: drive}
+			w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: faultyDrive}) })
 			w.Ask(2, "k")
-			before := w.Healer.Progress()
+			progressBefore := w.Healer.Progress()
 			w.Heal()
-			if progress := w.Healer.Progress(); !faulty.wrote.Load() || progress.Repaired != before.Repaired ||
-				progress.Shards != before.Shards || w.Repairs() == 0 {
-				t.Errorf("shard written: %v, %d repair rows, progress %+v, earlier %+v; want a written shard that does not count as repaired", faulty.wrote.Load(), w.Repairs(), progress, before)
+			if progress := w.Healer.Progress(); !faultyDrive.wrote.Load() || progress.Repaired != progressBefore.Repaired ||
+				progress.Shards != progressBefore.Shards || w.Repairs() == 0 {
+				t.Errorf("after a failed read-back: shard written = %v, %d repair rows, progress %+v; want true, at least 1, and the repair counts of %+v",
+					faultyDrive.wrote.Load(), w.Repairs(), progress, progressBefore)
 			}
 			w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 			w.Heal()
 			w.Whole("k")
 			if count := w.Repairs(); count != 0 {
-				t.Errorf("%d repair rows remain, want 0", count)
+				t.Errorf("%d repair rows remain after healing, want 0", count)
 			}
 		})
 	}
@@ -83,21 +84,23 @@ func TestConcurrentOverwriteIsNotReportedVerified(t *testing.T) {
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	if result, err := w.Healer.Parts.Passes.Repairs.RepairRegister(t.Context(),
 		w.taskOf("k")); result != heal.ChangedConcurrently || result >= heal.Verified {
-		t.Errorf("the repair of a concurrently overwritten register returned outcome %d and error %v, want changedConcurrently", result, err)
+		t.Errorf("the repair of a concurrently overwritten register returned outcome %d and error %v, want %d (changedConcurrently)",
+			result, err, heal.ChangedConcurrently)
 	}
 	if result, err := w.Healer.Parts.Passes.Repairs.RepairRegister(t.Context(),
 		w.taskOf("k")); result != heal.FullyRepaired || err != nil {
-		t.Errorf("the repair without concurrent writes returned outcome %d and error %v, want fullyRepaired", result, err)
+		t.Errorf("the repair without concurrent writes returned outcome %d and error %v, want %d (fullyRepaired)",
+			result, err, heal.FullyRepaired)
 	}
 }
 
-// drivesWithVerifyHook wraps the world's drives so that callback is called after shard verification
-// number triggerAt, counted across all drives.
-func (w *world) drivesWithVerifyHook(triggerAt int32, callback func()) map[uint16]node.Drive {
+// drivesWithVerifyHook wraps the world's drives so that onTrigger is called after shard
+// verification number triggerAt, counted across all drives.
+func (w *world) drivesWithVerifyHook(triggerAt int32, onTrigger func()) map[uint16]node.Drive {
 	drives, verifications := map[uint16]node.Drive{}, new(atomic.Int32)
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
-		drives[i] = &repairHookDrive{Drive: drive, verifications: verifications, triggerAt: triggerAt, callback: callback}
+		drives[i] = &repairHookDrive{Drive: drive, verifications: verifications, triggerAt: triggerAt, onTrigger: onTrigger}
 	}
 	return drives
 }

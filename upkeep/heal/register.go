@@ -74,7 +74,7 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		members:          group.Drives,
 		online:           online,
 		shards:           shards,
-		listed:           task.positions,
+		listedPositions:  task.positions,
 		hasRepairRow:     len(task.repairRows) > 0,
 		hasUnsettledMark: len(task.unsettledOn) > 0,
 	})

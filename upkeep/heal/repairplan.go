@@ -36,7 +36,7 @@ type repairFacts struct {
 	members          []uint16 // the drives of the register's partition
 	online           []int    // indexes of the members that are online after the shard repair
 	shards           shardReport
-	listed           []uint8 // indexes of the members that the repair rows list
+	listedPositions  []uint8 // indexes of the members that the repair rows list
 	hasRepairRow     bool
 	hasUnsettledMark bool
 }
@@ -73,7 +73,7 @@ func planRepair(facts repairFacts) repairPlan {
 	for pos, driveNum := range facts.members {
 		// A drive that was offline during the shard repair may be online again.
 		unchecked := slices.Contains(shards.offline, driveNum)
-		if unchecked && !slices.Contains(facts.listed, uint8(pos)) {
+		if unchecked && !slices.Contains(facts.listedPositions, uint8(pos)) {
 			uncheckedAndUnlisted = true
 		}
 		switch {
@@ -86,7 +86,7 @@ func planRepair(facts repairFacts) repairPlan {
 	shardsIncomplete := len(shards.offline) > 0 || plan.damageRemains
 	plan.queueRepair = shardsIncomplete && !facts.hasRepairRow || uncheckedAndUnlisted && facts.hasUnsettledMark
 	plan.keepUnsettledMarks = uncheckedAndUnlisted && !facts.hasUnsettledMark
-	plan.trimBeforeCollection = len(plan.offline) == 0 && len(facts.listed) > 1
+	plan.trimBeforeCollection = len(plan.offline) == 0 && len(facts.listedPositions) > 1
 	plan.keepAllListed = shards.spansPartitions && len(shards.offline) > 0
 	return plan
 }

@@ -8,7 +8,7 @@ import (
 // The partition has the drives 11, 12 and 13. Drive 20 stores a later chunk.
 func TestPlanRepair(t *testing.T) {
 	allOnline, allMembers := []int{0, 1, 2}, []uint8{0, 1, 2}
-	unchecked := func(drive uint16, spansPartitions bool) shardReport {
+	uncheckedShardOn := func(drive uint16, spansPartitions bool) shardReport {
 		return shardReport{shardProblems{offline: []uint16{drive}}, spansPartitions}
 	}
 	damaged := shardReport{shardProblems: shardProblems{damaged: 1}}
@@ -17,7 +17,7 @@ func TestPlanRepair(t *testing.T) {
 		want  repairPlan
 	}{
 		"intact": {
-			repairFacts{online: allOnline, listed: []uint8{1}, hasRepairRow: true},
+			repairFacts{online: allOnline, listedPositions: []uint8{1}, hasRepairRow: true},
 			repairPlan{verified: allMembers},
 		},
 		"intact, with several chunks and an unsettled mark": {
@@ -25,11 +25,11 @@ func TestPlanRepair(t *testing.T) {
 			repairPlan{verified: allMembers},
 		},
 		"intact, with several listed members": {
-			repairFacts{online: allOnline, listed: []uint8{0, 1}, hasRepairRow: true},
+			repairFacts{online: allOnline, listedPositions: []uint8{0, 1}, hasRepairRow: true},
 			repairPlan{verified: allMembers, trimBeforeCollection: true},
 		},
 		"damaged, with a repair row": {
-			repairFacts{online: allOnline, shards: damaged, listed: []uint8{1}, hasRepairRow: true},
+			repairFacts{online: allOnline, shards: damaged, listedPositions: []uint8{1}, hasRepairRow: true},
 			repairPlan{verified: allMembers, damageRemains: true},
 		},
 		"damaged, without a repair row": {
@@ -37,37 +37,41 @@ func TestPlanRepair(t *testing.T) {
 			repairPlan{verified: allMembers, damageRemains: true, queueRepair: true},
 		},
 		"offline member is listed": {
-			repairFacts{online: []int{0, 1}, shards: unchecked(13, false), listed: allMembers, hasRepairRow: true, hasUnsettledMark: true},
+			repairFacts{online: []int{0, 1}, shards: uncheckedShardOn(13, false), listedPositions: allMembers,
+				hasRepairRow: true, hasUnsettledMark: true},
 			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}},
 		},
 		"offline member is not listed": {
-			repairFacts{online: []int{0, 1}, shards: unchecked(13, false), listed: []uint8{0}, hasRepairRow: true},
+			repairFacts{online: []int{0, 1}, shards: uncheckedShardOn(13, false), listedPositions: []uint8{0},
+				hasRepairRow: true},
 			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}, keepUnsettledMarks: true},
 		},
 		"offline member has only an unsettled mark": {
-			repairFacts{online: []int{0, 1}, shards: unchecked(13, false), listed: []uint8{0}, hasRepairRow: true, hasUnsettledMark: true},
+			repairFacts{online: []int{0, 1}, shards: uncheckedShardOn(13, false), listedPositions: []uint8{0},
+				hasRepairRow: true, hasUnsettledMark: true},
 			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}, queueRepair: true},
 		},
 		"offline member, and no work list entry": {
-			repairFacts{online: []int{0, 1}, shards: unchecked(13, false)},
+			repairFacts{online: []int{0, 1}, shards: uncheckedShardOn(13, false)},
 			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}, queueRepair: true, keepUnsettledMarks: true},
 		},
 		"member returned after the shard repair": {
-			repairFacts{online: allOnline, shards: unchecked(13, false), listed: allMembers, hasRepairRow: true},
+			repairFacts{online: allOnline, shards: uncheckedShardOn(13, false), listedPositions: allMembers, hasRepairRow: true},
 			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13}},
 		},
 		"member went offline after the shard repair": {
-			repairFacts{online: []int{1, 2}, shards: shardReport{spansPartitions: true}, listed: allMembers, hasRepairRow: true},
+			repairFacts{online: []int{1, 2}, shards: shardReport{spansPartitions: true}, listedPositions: allMembers,
+				hasRepairRow: true},
 			repairPlan{verified: []uint8{1, 2}, offline: []uint16{11}},
 		},
 		"drive of a later chunk is offline": {
-			repairFacts{online: allOnline, shards: unchecked(20, true), hasUnsettledMark: true},
+			repairFacts{online: allOnline, shards: uncheckedShardOn(20, true), hasUnsettledMark: true},
 			repairPlan{verified: allMembers, offline: []uint16{20}, queueRepair: true, keepAllListed: true},
 		},
 	} {
 		tc.facts.members = []uint16{11, 12, 13}
 		if got := planRepair(tc.facts); !reflect.DeepEqual(got, tc.want) {
-			t.Errorf("%s: the plan is\n%+v, want\n%+v", name, got, tc.want)
+			t.Errorf("%s: planRepair() =\n%+v, want\n%+v", name, got, tc.want)
 		}
 	}
 }
@@ -89,7 +93,8 @@ func TestConcludeRepair(t *testing.T) {
 	} {
 		outcome, update := tc.plan.conclude(tc.collected, tc.collectionFailed)
 		if outcome != tc.outcome || update != tc.update {
-			t.Errorf("%s: got outcome %d and work list update %d, want %d and %d", name, outcome, update, tc.outcome, tc.update)
+			t.Errorf("%s: conclude() returned outcome %d and work list update %d, want %d and %d", name, outcome,
+				update, tc.outcome, tc.update)
 		}
 	}
 }

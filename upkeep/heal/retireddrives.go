@@ -41,44 +41,44 @@ const (
 var errSourceDamaged = errors.New("the retired drive's shard is damaged")
 
 // RestoreFrom copies the needed shards of a retired drive, starting at cursor. An empty cursor is
-// the start. It pauses once more returns false, and returns the cursor at which to continue, or ""
-// at the end. It is safe to repeat.
+// the start. It pauses once mayContinue returns false, and returns the cursor at which to continue,
+// or "" at the end. It is safe to repeat.
 func (s *Shards) RestoreFrom(
-	ctx context.Context, retired *disk.ReadOnly, cursor string, more func() bool,
+	ctx context.Context, retiredDrive *disk.ReadOnly, cursor string, mayContinue func() bool,
 ) (counts Restored, next string, err error) {
-	var from erasure.DataID
-	idText, inline := strings.CutPrefix(cursor, cursorInline)
+	var startID erasure.DataID
+	idText, inInlinePhase := strings.CutPrefix(cursor, cursorInline)
 	if cursor != "" {
-		if from, err = erasure.ParseDataID(strings.TrimPrefix(idText, cursorFiles)); err != nil {
+		if startID, err = erasure.ParseDataID(strings.TrimPrefix(idText, cursorFiles)); err != nil {
 			return counts, "", errs.E("heal.RestoreFrom", errs.Invalid, "the cursor is invalid")
 		}
 	}
-	// pauses reports whether to stop before id. It never stops at the first data ID, so that each
-	// call makes progress, or between the shards of one data ID.
-	var last erasure.DataID
+	// shouldPause reports whether to stop before id. It never stops at the first data ID, so that
+	// each call makes progress, or between the shards of one data ID.
+	var previousID erasure.DataID
 	shouldPause := func(cursorPrefix string, id erasure.DataID) bool {
-		if id != last && last != (erasure.DataID{}) && !more() || ctx.Err() != nil {
+		if id != previousID && previousID != (erasure.DataID{}) && !mayContinue() || ctx.Err() != nil {
 			next = cursorPrefix + id.String()
 		}
-		last = id
+		previousID = id
 		return next != ""
 	}
-	for dir := int(from[0]); !inline && dir < disk.ShardDirs; dir++ {
-		ids, err := retired.ShardFiles(byte(dir))
+	for dir := int(startID[0]); !inInlinePhase && dir < disk.ShardDirs; dir++ {
+		ids, err := retiredDrive.ShardFiles(byte(dir))
 		if err != nil {
 			counts.count(false, fmt.Errorf("failed to list shard files: %w", err))
 		}
-		for _, id := range slices.DeleteFunc(ids, func(id erasure.ShardID) bool { return bytes.Compare(id.Data[:], from[:]) < 0 }) {
+		for _, id := range slices.DeleteFunc(ids, func(id erasure.ShardID) bool { return bytes.Compare(id.Data[:], startID[:]) < 0 }) {
 			if shouldPause(cursorFiles, id.Data) {
 				return counts, next, ctx.Err()
 			}
-			s.restoreFile(ctx, retired, id, &counts)
+			s.restoreFile(ctx, retiredDrive, id, &counts)
 		}
 	}
-	if !inline {
-		from = erasure.DataID{}
+	if !inInlinePhase {
+		startID = erasure.DataID{}
 	}
-	err = retired.EachInlineShard(from, func(row *disk.ShardRow) bool {
+	err = retiredDrive.EachInlineShard(startID, func(row *disk.ShardRow) bool {
 		if shouldPause(cursorInline, row.ID.Data) {
 			return false
 		}
@@ -108,8 +108,8 @@ func (r *Restored) count(copied bool, err error) {
 	}
 }
 
-func (s *Shards) restoreFile(ctx context.Context, retired *disk.ReadOnly, id erasure.ShardID, counts *Restored) {
-	src, err := retired.OpenShard(ctx, id)
+func (s *Shards) restoreFile(ctx context.Context, retiredDrive *disk.ReadOnly, id erasure.ShardID, counts *Restored) {
+	src, err := retiredDrive.OpenShard(ctx, id)
 	if err != nil {
 		counts.count(false, errSourceDamaged)
 		return
@@ -126,7 +126,7 @@ func (s *Shards) restoreFile(ctx context.Context, retired *disk.ReadOnly, id era
 		if erasure.VerifyShard(ctx, src, chunk, shardIndex, s.Coders) != nil {
 			return errSourceDamaged
 		}
-		return s.copyShard(ctx, addr, data, chunk, shardIndex, shard, retired.OpenShard)
+		return s.copyShard(ctx, addr, data, chunk, shardIndex, shard, retiredDrive.OpenShard)
 	})
 }
 
@@ -143,8 +143,9 @@ func (s *Shards) restoreInline(ctx context.Context, row *disk.ShardRow, data *me
 	return s.verifyWritten(ctx, erasure.Chunk{Data: data.ID, Profile: data.Profile, Size: data.Size}, shardIndex, shard)
 }
 
-// restoreShard calls write if the committed record at a references the shard, and the responsible
-// drive has no intact copy. It then queues a repair, which restores the record's other shards.
+// restoreShard calls write if the committed record at addr references the shard, and the
+// responsible drive has no intact copy. It then queues a repair, which restores the record's other
+// shards.
 func (s *Shards) restoreShard(ctx context.Context, addr metadata.Address, id erasure.ShardID, counts *Restored,
 	write func(*metadata.Data, erasure.Chunk, *ShardState) error,
 ) {

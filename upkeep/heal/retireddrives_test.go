@@ -23,11 +23,11 @@ func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
 	}
 	w.Put("deleted", 25<<10)
 	w.Heal()
-	retired, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
-	if err != nil || retired.Damage != nil {
-		t.Fatalf("failed to open the copy of the drive: %v, %+v", err, retired)
+	retiredDrive, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
+	if err != nil || retiredDrive.Damage != nil {
+		t.Fatalf("opening the copy of the drive returned %+v and error %v, want an undamaged drive", retiredDrive, err)
 	}
-	defer retired.Close()
+	defer retiredDrive.Close()
 	w.Delete("deleted")
 	for key := range want {
 		for driveNum := range uint16(3) {
@@ -35,18 +35,18 @@ func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
 		}
 	}
 
-	calls, unused := 0, 0
+	calls, unusedShards := 0, 0
 	for cursor := ""; calls == 0 || cursor != ""; calls++ {
-		counts, next, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retired, cursor, func() bool { return false })
+		counts, next, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retiredDrive, cursor, func() bool { return false })
 		if err != nil || counts.Failed+counts.Damaged+counts.Present > 0 || calls > 10 {
 			t.Fatalf("RestoreFrom call %d at cursor %q returned %+v and error %v, want only copied and unused shards",
 				calls, cursor, counts, err)
 		}
-		cursor, unused = next, unused+counts.Unused
+		cursor, unusedShards = next, unusedShards+counts.Unused
 	}
-	if calls != len(want)+1 || unused != 1 {
-		t.Errorf("%d calls found %d unused shards, want one call for each of %d objects, and 1 unused shard", calls,
-			unused, len(want)+1)
+	if calls != len(want)+1 || unusedShards != 1 {
+		t.Errorf("RestoreFrom took %d calls and found %d unused shards, want %d calls (one per object) and 1 unused shard", calls,
+			unusedShards, len(want)+1)
 	}
 	w.Heal()
 	for key, content := range want {
@@ -62,25 +62,25 @@ func TestFailingRepairKeepsAShardThatWasJustAttached(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	want := w.Put("photo", 25<<10)
 	w.Heal()
-	retired, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
+	retiredDrive, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer retired.Close()
+	defer retiredDrive.Close()
 	for driveNum := range uint16(3) {
 		w.Vanish(driveNum+1, "photo")
 	}
 	var attached atomic.Bool
-	attach := upkeeptest.Fault(func(_ uint16, request any) error {
-		if _, creates := request.(disk.ShardSpec); creates && !attached.Swap(true) {
-			if counts, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retired, "",
+	attachRetiredDrive := upkeeptest.Fault(func(_ uint16, request any) error {
+		if _, createsShard := request.(disk.ShardSpec); createsShard && !attached.Swap(true) {
+			if counts, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retiredDrive, "",
 				func() bool { return true }); err != nil || counts.Copied != 1 {
 				t.Errorf("attaching the old drive returned %+v and error %v, want 1 copied shard", counts, err)
 			}
 		}
 		return nil
 	})
-	w.Fault.Store(&attach)
+	w.Fault.Store(&attachRetiredDrive)
 	w.Ask(4, "photo")
 	w.Heal()
 	w.Reads("photo", want)

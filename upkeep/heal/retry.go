@@ -19,7 +19,7 @@ type backoffState struct {
 	until               time.Time
 	blocked             bool          // waiting for offline drives
 	changedConcurrently bool          // a concurrent write interrupted the verification, which is not a failure
-	awaitingGrace       bool          // the register is verified, and only released data in its grace period remains
+	awaitingGracePeriod bool          // the register is verified, and only released data in its grace period remains
 	driveFull           bool          // a drive was full
 	tooFewShards        bool          // too few intact shards were found
 	verified            *verification // the result of the last attempt; nil if verification was incomplete
@@ -67,15 +67,15 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 		retryState.verified.repairRows = slices.Clone(task.repairRows)
 	}
 	if result == Verified && err == nil {
-		if !retryState.awaitingGrace {
+		if !retryState.awaitingGracePeriod {
 			p.backlog = max(p.backlog-1, 0)
 		}
-		*retryState = backoffState{delay: minBackoff, until: p.Now().Add(minBackoff), awaitingGrace: true,
+		*retryState = backoffState{delay: minBackoff, until: p.Now().Add(minBackoff), awaitingGracePeriod: true,
 			verified: retryState.verified}
 		return
 	}
 	retryState.extend(p.Now())
-	retryState.awaitingGrace, retryState.changedConcurrently = false, result == changedConcurrently
+	retryState.awaitingGracePeriod, retryState.changedConcurrently = false, result == changedConcurrently
 	retryState.tooFewShards = errors.Is(err, errTooFewShards) || errors.As(err, new(*erasure.ShardsError))
 	if retryState.driveFull = isDriveFull(err); retryState.driveFull {
 		p.freeSpace.repairHitFull = true
@@ -161,7 +161,7 @@ func (p *Passes) Standing() passStatus {
 		switch {
 		case retryState.blocked:
 			status.Blocked++
-		case !retryState.awaitingGrace && !retryState.changedConcurrently:
+		case !retryState.awaitingGracePeriod && !retryState.changedConcurrently:
 			status.Failing++
 		}
 	}

@@ -45,9 +45,9 @@ type Returned struct {
 	// again during it.
 	returnCounts map[uint16]uint64
 	offline      map[uint16]bool // drives of any process that were offline at the last poll
-	// epochsLayout is the number of a layout. All epochs of that layout are known to be installed
-	// on all local drives. It is 0 if the drives must be checked.
-	epochsLayout uint64
+	// epochsCheckedLayout is the number of a layout. All epochs of that layout are known to be
+	// installed on all local drives. It is 0 if the drives must be checked.
+	epochsCheckedLayout uint64
 }
 
 // NewReturned returns a Returned. The last argument is a function that installs the epochs that
@@ -164,7 +164,7 @@ func (r *Returned) Compare(ctx context.Context) error {
 	layout := r.Layout()
 	failures := []error{r.installMissedEpochs(ctx, layout, uncompared)}
 	for _, driveNum := range uncompared {
-		if _, member := layout.Drive(driveNum); member {
+		if _, inLayout := layout.Drive(driveNum); inLayout {
 			drive, ok := r.Drive(driveNum)
 			if !ok {
 				continue
@@ -188,15 +188,16 @@ func (r *Returned) Compare(ctx context.Context) error {
 // installMissedEpochs installs the epochs of partitions that changed members while a drive was
 // offline or unresponsive. It checks all local drives if the layout is new, and otherwise only the
 // returned ones.
-func (r *Returned) installMissedEpochs(ctx context.Context, layout *placement.Layout, returned []uint16) error {
+func (r *Returned) installMissedEpochs(ctx context.Context, layout *placement.Layout, returnedDrives []uint16) error {
 	r.mu.Lock()
-	layoutChanged := r.epochsLayout != layout.Number()
+	layoutChanged := r.epochsCheckedLayout != layout.Number()
 	r.mu.Unlock()
 	var failures []error
 	responsive := make(map[uint16]bool)
 	for _, drive := range r.Local() {
 		responsive[drive.Num()] = true
-		if _, member := layout.Drive(drive.Num()); !member || !layoutChanged && !slices.Contains(returned, drive.Num()) {
+		if _, inLayout := layout.Drive(drive.Num()); !inLayout ||
+			!layoutChanged && !slices.Contains(returnedDrives, drive.Num()) {
 			continue
 		}
 		var groups []placement.Group
@@ -222,8 +223,8 @@ func (r *Returned) installMissedEpochs(ctx context.Context, layout *placement.La
 	anyUnresponsive := slices.ContainsFunc(r.Open(), func(drive node.Drive) bool { return !responsive[drive.Num()] })
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.epochsLayout = layout.Number(); err != nil || anyUnresponsive {
-		r.epochsLayout = 0 // check again; a drive cannot serve a partition until its epoch is installed
+	if r.epochsCheckedLayout = layout.Number(); err != nil || anyUnresponsive {
+		r.epochsCheckedLayout = 0 // check again; a drive cannot serve a partition until its epoch is installed
 	}
 	return err
 }
@@ -232,13 +233,13 @@ func (r *Returned) installMissedEpochs(ctx context.Context, layout *placement.La
 func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, drive node.Drive) error {
 	members, _ := r.Members(layout)
 	var comparedDrives []node.Drive
-	for _, other := range members {
-		switch rebuilding, err := r.Incomplete(ctx, other); {
+	for _, memberDrive := range members {
+		switch rebuilding, err := r.Incomplete(ctx, memberDrive); {
 		case err != nil:
 			return err
 		case !rebuilding:
-			comparedDrives = append(comparedDrives, other)
-		case other.Num() == drive.Num():
+			comparedDrives = append(comparedDrives, memberDrive)
+		case memberDrive.Num() == drive.Num():
 			return nil // its rebuild brings it up to date
 		}
 	}
@@ -246,7 +247,7 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 	if err != nil || len(differingSlices) == 0 {
 		return err
 	}
-	missed, listed := 0, r.Passes.listedRepairs(ctx, comparedDrives)
+	missedRecords, queuedRepairs := 0, r.Passes.listedRepairs(ctx, comparedDrives)
 	// The drive has not caught up until it has been compared, so the comparison has priority too.
 	err = sweep.ReadSlices(work.WithPriority(ctx), r.Env, layout, comparedDrives, differingSlices, func(registers []sweep.Register) error {
 		for i := range registers {
@@ -265,20 +266,21 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 				register.Equal(isCompared) {
 				continue // already on a work list as an unsettled write, or no repair is needed
 			}
-			missed++
-			outdated := outdatedPositions(register, isCompared, drive.Num())
-			if task := listed[string(register.Addr.AppendTo(nil))]; task != nil && task.listsPositions(outdated) {
+			missedRecords++
+			stalePositions := outdatedPositions(register, isCompared, drive.Num())
+			if task := queuedRepairs[string(register.Addr.AppendTo(nil))]; task != nil && task.listsPositions(stalePositions) {
 				continue // Another repair row would make the running repair start over.
 			}
-			if err := r.workLists.queueForPositions(ctx, &repairTask{Addr: register.Addr}, register.Group, outdated); err != nil {
+			if err := r.workLists.queueForPositions(ctx, &repairTask{Addr: register.Addr}, register.Group,
+				stalePositions); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	if missed > 0 {
+	if missedRecords > 0 {
 		r.Logger.Info("a drive missed writes while it was offline; repairing", "drive", drive.Num(),
-			"key_ranges", len(differingSlices), "records", missed)
+			"key_ranges", len(differingSlices), "records", missedRecords)
 		r.Passes.prioritize(drive.Num())
 		r.workLists.Nudge()
 	}
@@ -289,7 +291,9 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 // newest row. The repair row lists only these members, so that the status can tell which drives are
 // catching up. If the rows only need to be marked as decided, the result is the index of the drive
 // that came back online.
-func outdatedPositions(register *sweep.Register, isCompared func(driveNum uint16) bool, returned uint16) (positions []uint8) {
+func outdatedPositions(
+	register *sweep.Register, isCompared func(driveNum uint16) bool, returnedDrive uint16,
+) (positions []uint8) {
 	newest, _ := register.Top()
 	for pos, row := range register.Rows {
 		if isCompared(register.Group.Drives[pos]) && (row == nil || row.State.ID != newest.State.ID) {
@@ -297,7 +301,7 @@ func outdatedPositions(register *sweep.Register, isCompared func(driveNum uint16
 		}
 	}
 	if positions == nil {
-		return []uint8{uint8(register.Group.Position(returned))}
+		return []uint8{uint8(register.Group.Position(returnedDrive))}
 	}
 	return positions
 }

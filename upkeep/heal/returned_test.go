@@ -48,9 +48,9 @@ func (d countingDrive) Digests(ctx context.Context) ([]metadata.Digest, error) {
 	return d.Drive.Digests(ctx)
 }
 
-func (w *countingDrives) Shards(driveNum uint16) (node.Drive, bool) {
-	drive, ok := w.World.Shards(driveNum)
-	return countingDrive{drive, w}, ok
+func (d *countingDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := d.World.Shards(driveNum)
+	return countingDrive{drive, d}, ok
 }
 
 func TestDriveThatReturnsIsComparedByDigests(t *testing.T) {
@@ -101,7 +101,7 @@ func TestDriveThatReturnsIsComparedByDigests(t *testing.T) {
 	w.Whole("key-003")
 	w.Whole("new")
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after healing, want 0", count)
 	}
 }
 
@@ -127,14 +127,15 @@ func TestRegistersWithTheLeastRedundancyComeFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	last := keys[len(keys)-1]
-	w.Vanish(2, last)
+	leastRedundantKey := keys[len(keys)-1]
+	w.Vanish(2, leastRedundantKey)
 	recorder := &orderRecorder{world: w}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = recorder })
 	w.Rewire(func(config *upkeep.Config) { config.Concurrency = 1 })
 	w.Heal()
-	if len(recorder.keys) != len(keys) || recorder.keys[0] != last && recorder.keys[1] != last {
-		t.Errorf("the repair order was %v, want all keys, with the least redundant key among the first two", recorder.keys)
+	if len(recorder.keys) != len(keys) || recorder.keys[0] != leastRedundantKey && recorder.keys[1] != leastRedundantKey {
+		t.Errorf("the repair order was %v, want all %d keys, with the least redundant key %s among the first two",
+			recorder.keys, len(keys), leastRedundantKey)
 	}
 	for _, key := range keys {
 		w.Whole(key)
@@ -185,9 +186,9 @@ type digestHookDrives struct {
 	onDigests func(driveNum uint16)
 }
 
-func (w digestHookDrives) Shards(driveNum uint16) (node.Drive, bool) {
-	drive, ok := w.World.Shards(driveNum)
-	return digestHookDrive{drive, func() { w.onDigests(driveNum) }}, ok
+func (d digestHookDrives) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := d.World.Shards(driveNum)
+	return digestHookDrive{drive, func() { d.onDigests(driveNum) }}, ok
 }
 
 func TestDriveThatReturnsDuringComparisonIsComparedAgain(t *testing.T) {
@@ -196,13 +197,13 @@ func TestDriveThatReturnsDuringComparisonIsComparedAgain(t *testing.T) {
 	w.Put("k", 100)
 	w.Heal()
 	w.Upkeep()
-	compared := 0
+	comparisons := 0
 	w.Rewire(func(config *upkeep.Config) {
 		config.Drives = digestHookDrives{w, func(driveNum uint16) {
 			if driveNum != 1 {
 				return
 			}
-			if compared++; compared == 1 {
+			if comparisons++; comparisons == 1 {
 				w.Healer.Returned(1)
 			}
 		}}
@@ -210,16 +211,16 @@ func TestDriveThatReturnsDuringComparisonIsComparedAgain(t *testing.T) {
 	w.Healer.Returned(1)
 	for want := 1; want <= 2; want++ {
 		w.Upkeep()
-		if compared != want {
-			t.Fatalf("the drive was compared %d times, want %d", compared, want)
+		if comparisons != want {
+			t.Fatalf("the returned drive was compared %d times in %d maintenance runs, want once per run", comparisons, want)
 		}
 		if pending := w.Healer.Parts.Returned.Pending(); pending != (want == 1) {
 			t.Fatalf("after %d comparisons, Pending() = %v, want true only after the first", want, pending)
 		}
 	}
 	w.Upkeep()
-	if compared != 2 {
-		t.Errorf("the drive was compared %d times, want once for each of its 2 returns", compared)
+	if comparisons != 2 {
+		t.Errorf("the drive was compared %d times, want once for each of its 2 returns", comparisons)
 	}
 }
 
@@ -246,13 +247,13 @@ func TestReturnedDriveInterruptsScan(t *testing.T) {
 	w.Heal()
 	w.Upkeep()
 	w.Clock.Pass(25 * time.Hour)
-	var reads atomic.Int32
+	var pagesRead atomic.Int32
 	local := w.Healer.Config.Local
 	w.Rewire(func(config *upkeep.Config) {
 		config.Local = func() (list []node.Drive) {
 			for _, drive := range local() {
 				list = append(list, rowsHookDrive{drive, func() {
-					if reads.Add(1) == 2 {
+					if pagesRead.Add(1) == 2 {
 						w.Healer.Returned(3)
 					}
 				}})
@@ -261,11 +262,13 @@ func TestReturnedDriveInterruptsScan(t *testing.T) {
 		}
 	})
 	w.Upkeep()
-	if !w.Healer.Parts.Returned.Pending() || reads.Load() != 2 {
-		t.Errorf("the scan read %d pages, want it to stop after page 2, when a drive returned", reads.Load())
+	if !w.Healer.Parts.Returned.Pending() || pagesRead.Load() != 2 {
+		t.Errorf("a drive returned during page 2: the scan read %d pages and Pending() = %v, want 2 and true",
+			pagesRead.Load(), w.Healer.Parts.Returned.Pending())
 	}
 	w.Upkeep()
-	if w.Healer.Parts.Returned.Pending() || reads.Load() < 4*3 {
-		t.Errorf("the resumed scan read %d pages in total, want at least 3 on each of 4 drives, and no pending comparison", reads.Load())
+	if w.Healer.Parts.Returned.Pending() || pagesRead.Load() < 4*3 {
+		t.Errorf("after resuming, the scan has read %d pages and Pending() = %v, want at least 12 and false",
+			pagesRead.Load(), w.Healer.Parts.Returned.Pending())
 	}
 }

@@ -47,10 +47,10 @@ func runSelfCopyWorkload(t *testing.T, w *world, rng *rand.Rand) {
 		}
 		return append(versions, savedVersion{id, content})
 	}
-	keys := map[string][]savedVersion{}
-	check := func(when string) {
+	versionsByKey := map[string][]savedVersion{}
+	assertContents := func(when string) {
 		t.Helper()
-		for key, versions := range keys {
+		for key, versions := range versionsByKey {
 			for i := range versions {
 				if _, got, err := w.Get(key, object.GetOptions{VersionID: &versions[i].id}); err != nil ||
 					!bytes.Equal(got, versions[i].content) {
@@ -63,10 +63,10 @@ func runSelfCopyWorkload(t *testing.T, w *world, rng *rand.Rand) {
 	lastAction := ""
 	for step := range 40 {
 		key := []string{"a", "b"}[rng.IntN(2)]
-		versions := keys[key]
+		versions := versionsByKey[key]
 		size := []int{100, 20 << 10, 175 << 10, 300 << 10}[rng.IntN(4)]
-		switch op := rng.IntN(17); {
-		case op < 2 || len(versions) == 0:
+		switch choice := rng.IntN(17); {
+		case choice < 2 || len(versions) == 0:
 			content := bytes.Repeat([]byte{byte(step), key[0]}, size/2)
 			class := []string{"", object.ClassReduced}[rng.IntN(2)]
 			i, err := w.Store.Put(ctx, "bkt", key, bytes.NewReader(content),
@@ -75,17 +75,17 @@ func runSelfCopyWorkload(t *testing.T, w *world, rng *rand.Rand) {
 				t.Fatal(err)
 			}
 			lastAction = "a PUT"
-			keys[key] = addVersion(versions, i.VersionID, content)
-		case op == 2:
-			content, complete := w.Upload(key, 75<<10, size, 900+step)
-			complete()
+			versionsByKey[key] = addVersion(versions, i.VersionID, content)
+		case choice == 2:
+			content, completeUpload := w.Upload(key, 75<<10, size, 900+step)
+			completeUpload()
 			i, err := w.Store.Head(ctx, "bkt", key, object.GetOptions{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			lastAction = "an upload"
-			keys[key] = addVersion(versions, i.Info.VersionID, content)
-		case op < 8:
+			versionsByKey[key] = addVersion(versions, i.Info.VersionID, content)
+		case choice < 8:
 			source := versions[rng.IntN(len(versions))]
 			copied, err := w.Store.Copy(ctx, "bkt", key, "bkt", key,
 				object.CopyOptions{ReplaceMeta: true, SourceVersionID: &source.id,
@@ -94,15 +94,15 @@ func runSelfCopyWorkload(t *testing.T, w *world, rng *rand.Rand) {
 				t.Fatal(err)
 			}
 			lastAction = "a copy"
-			keys[key] = addVersion(versions, copied.Info.VersionID, source.content)
-		case op < 11:
+			versionsByKey[key] = addVersion(versions, copied.Info.VersionID, source.content)
+		case choice < 11:
 			i := rng.IntN(len(versions))
 			if _, err := w.Store.Delete(ctx, "bkt", key, object.DeleteOptions{VersionID: &versions[i].id}); err != nil {
 				t.Fatal(err)
 			}
 			lastAction = "a deletion"
-			keys[key] = slices.Delete(versions, i, i+1)
-		case op == 11:
+			versionsByKey[key] = slices.Delete(versions, i, i+1)
+		case choice == 11:
 			w.Clock.Pass(2 * time.Hour)
 			profile := []erasure.Profile{{Data: 3, Parity: 1}, {Data: 2, Parity: 1}, {Data: 1, Parity: 1}}[rng.IntN(3)]
 			w.Reduce(profile.Data, profile.Parity)
@@ -110,7 +110,7 @@ func runSelfCopyWorkload(t *testing.T, w *world, rng *rand.Rand) {
 				t.Fatal(err)
 			}
 			lastAction = "a re-encoding"
-		case op > 13:
+		case choice > 13:
 			source := versions[rng.IntN(len(versions))]
 			i, err := w.Store.Head(ctx, "bkt", key, object.GetOptions{VersionID: &source.id})
 			if err != nil {
@@ -126,11 +126,11 @@ func runSelfCopyWorkload(t *testing.T, w *world, rng *rand.Rand) {
 			}
 			w.Merge()
 			lastAction = "an unchanged upload"
-			keys[key] = addVersion(versions, uploaded.VersionID, source.content)
-		case op == 12:
+			versionsByKey[key] = addVersion(versions, uploaded.VersionID, source.content)
+		case choice == 12:
 			w.Down[1].Store(true)
 			w.Heal()
-			check("with a drive offline")
+			assertContents("with a drive offline")
 			w.Down[1].Store(false)
 			w.Healer.Returned(1)
 			lastAction = "a drive outage"
@@ -142,18 +142,18 @@ func runSelfCopyWorkload(t *testing.T, w *world, rng *rand.Rand) {
 		}
 		if rng.IntN(2) == 0 {
 			w.Heal()
-			check(fmt.Sprintf("step %d, %s", step, lastAction))
+			assertContents(fmt.Sprintf("step %d, %s", step, lastAction))
 		}
 	}
-	for key := range keys {
+	for key := range versionsByKey {
 		w.Clock.Pass(2 * time.Hour)
 		if _, err := w.RecodeKey(w.Store, key, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	w.Swept()
-	check("after garbage collection")
-	for key, versions := range keys {
+	assertContents("after garbage collection")
+	for key, versions := range versionsByKey {
 		for i := range versions {
 			if _, err := w.Store.Delete(ctx, "bkt", key, object.DeleteOptions{VersionID: &versions[i].id}); err != nil {
 				t.Fatal(err)

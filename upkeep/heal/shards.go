@@ -58,9 +58,9 @@ type shardProblems struct {
 
 var (
 	// errTooFewShards means that too few of the reachable shards are intact.
-	errTooFewShards = errs.E("heal.chunk", errs.Unavailable, "too few intact shards were found")
+	errTooFewShards = errs.E("heal.Chunk", errs.Unavailable, "too few intact shards were found")
 	// ErrLost means that too few shards are intact although all of them were reachable.
-	ErrLost = errs.E("heal.chunk", errs.Corrupt, "data is lost: all drives are online, but too few intact shards remain")
+	ErrLost = errs.E("heal.Chunk", errs.Corrupt, "data is lost: all drives are online, but too few intact shards remain")
 )
 
 // Chunk verifies every shard of one chunk and rewrites those that are missing or damaged. It
@@ -167,10 +167,10 @@ func (s *Shards) rebuildInline(
 			}
 		}
 	}
-	results := make([][]byte, len(shards))
+	repairedShards := make([][]byte, len(shards))
 	var toReconstruct []int // shards that cannot be copied from a source drive
 	for _, shardIndex := range toRebuild {
-		if results[shardIndex] = rows[shardIndex]; results[shardIndex] == nil {
+		if repairedShards[shardIndex] = rows[shardIndex]; repairedShards[shardIndex] == nil {
 			toReconstruct = append(toReconstruct, shardIndex)
 		}
 	}
@@ -183,23 +183,23 @@ func (s *Shards) rebuildInline(
 		failures = append(failures, err)
 		for _, shardIndex := range toReconstruct {
 			if err == nil {
-				results[shardIndex] = rebuilt[shardIndex]
+				repairedShards[shardIndex] = rebuilt[shardIndex]
 			}
 		}
 	}
 	for _, shardIndex := range toRebuild {
 		shard := &shards[shardIndex]
-		if results[shardIndex] == nil {
+		if repairedShards[shardIndex] == nil {
 			continue
 		}
 		if err := shard.Drive.PersistShard(ctx, addr,
-			&metadata.Persist{Data: *data, Index: uint8(shardIndex), Inline: results[shardIndex]}); err != nil {
+			&metadata.Persist{Data: *data, Index: uint8(shardIndex), Inline: repairedShards[shardIndex]}); err != nil {
 			failures = append(failures, err)
 			continue
 		}
 		failures = append(failures, s.verifyWritten(ctx,
 			erasure.Chunk{Data: data.ID, Profile: data.Profile, Size: data.Size}, shardIndex, shard))
-		s.Bytes.Add(int64(len(results[shardIndex])))
+		s.Bytes.Add(int64(len(repairedShards[shardIndex])))
 	}
 	return errors.Join(failures...)
 }
@@ -275,7 +275,7 @@ func (discardSink) Write(context.Context, []byte) error { return nil }
 func sourceOpener(chunk erasure.Chunk, shards []ShardState) func(context.Context, int) (erasure.Source, error) {
 	return func(ctx context.Context, shardIndex int) (erasure.Source, error) {
 		shard := &shards[shardIndex]
-		err := errs.E("heal.open", errs.NotFound, "the shard is unavailable and cannot be used for the rebuild")
+		err := errs.E("heal.sourceOpener", errs.NotFound, "the shard is unavailable and cannot be used for the rebuild")
 		if shard.Good || shard.damaged {
 			var src erasure.Source
 			if src, err = shard.Drive.OpenShard(ctx, chunk.Shard(shardIndex)); err == nil {
@@ -445,14 +445,14 @@ func (s *Shards) rebuildWithTimeout(
 	size := erasure.ShardFileSize(chunk.Profile, chunk.Size)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	throttled := new(work.Stopwatch)
+	throttledTime := new(work.Stopwatch)
 	var mu sync.Mutex // guards the timer, whose callback resets it
 	mu.Lock()
 	var timer *time.Timer
 	timer = time.AfterFunc(s.Bound(size*int64(int(chunk.Profile.Data)+len(sinks))), func() {
 		mu.Lock()
 		defer mu.Unlock()
-		if extension := throttled.Take(); extension > 0 {
+		if extension := throttledTime.Take(); extension > 0 {
 			timer.Reset(extension)
 			return
 		}
@@ -470,7 +470,7 @@ func (s *Shards) rebuildWithTimeout(
 		reuseBlocks = reuseBlocks && shards[shardIndex].damaged
 		// Charge the reads to the rate limit together with the writes that they produce.
 		timedSinks[shardIndex] = timedSink{sink, s.BoundedDrives, shards[shardIndex].Num,
-			throttled.Pausing(s.Pace.Take), 1 + int(chunk.Profile.Data)/len(sinks)}
+			throttledTime.Pausing(s.Pace.Take), 1 + int(chunk.Profile.Data)/len(sinks)}
 	}
 	return erasure.Rebuild(ctx, chunk, sourceOpener(chunk, shards), timedSinks,
 		erasure.ReadOptions{Coders: s.Coders, OnDamage: onDamage, ReuseBlocks: reuseBlocks})
@@ -480,17 +480,17 @@ func (s *Shards) rebuildWithTimeout(
 // to the caller.
 type timedSink struct {
 	erasure.Sink
-	bounded  *work.BoundedDrives
-	drive    uint16
-	throttle func(context.Context, int) error
-	ioFactor int // bytes of I/O charged per byte written
+	boundedDrives *work.BoundedDrives
+	drive         uint16
+	throttle      func(context.Context, int) error
+	ioFactor      int // bytes of I/O charged per byte written
 }
 
 func (s timedSink) Write(ctx context.Context, p []byte) error {
 	if err := s.throttle(ctx, len(p)*s.ioFactor); err != nil {
 		return err
 	}
-	timer := time.AfterFunc(s.bounded.Bound(int64(len(p))), func() { s.bounded.Late(s.drive) })
+	timer := time.AfterFunc(s.boundedDrives.Bound(int64(len(p))), func() { s.boundedDrives.Late(s.drive) })
 	defer timer.Stop()
 	return s.Sink.Write(ctx, p)
 }

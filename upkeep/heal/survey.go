@@ -97,17 +97,17 @@ func (p *Passes) dropIntact(ctx context.Context, layout *placement.Layout, tasks
 	for _, task := range tasks {
 		toCheck = append(toCheck, task)
 	}
-	var incomplete atomic.Int32
+	var incompleteCount atomic.Int32
 	var mu sync.Mutex // guards tasks
 	work.Each(completeCheckConcurrency, toCheck, func(task *repairTask) {
 		switch {
-		case ctx.Err() != nil || incomplete.Load() >= maxIncomplete:
+		case ctx.Err() != nil || incompleteCount.Load() >= maxIncomplete:
 		case p.isFullyStored(ctx, layout, task.Addr) && p.isIntact(ctx, layout, task.Addr):
 			mu.Lock()
 			defer mu.Unlock()
 			delete(tasks, task.Key)
 		default:
-			incomplete.Add(1)
+			incompleteCount.Add(1)
 		}
 	})
 }

@@ -26,7 +26,7 @@ func TestWritesThatAReturnedDriveMissedAreRepairedFirst(t *testing.T) {
 	w.Healer.Returned(2)
 	tasks, err := w.Healer.Parts.Passes.ReadWorkLists(t.Context())
 	if got := heal.TaskOrder(tasks); err != nil || !slices.Equal(got, []string{"z", "a"}) {
-		t.Errorf("the repair order is %q (error: %v), want z before a", got, err)
+		t.Errorf("the repair order is %q (error: %v), want z, which the returned drive missed, before a", got, err)
 	}
 }
 
@@ -34,18 +34,18 @@ func TestSurveyFindsMissedWritesInTheListsOfOtherDrives(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.putWithDriveOffline(1, "a")
-	strict := health.Survey{Drives: []uint16{2, 3}, Strict: true}
-	got := w.Healer.Survey(t.Context(), strict)
+	strictSurvey := health.Survey{Drives: []uint16{2, 3}, Strict: true}
+	got := w.Healer.Survey(t.Context(), strictSurvey)
 	if total, _ := countOutstanding(&got, 1); total != 1 || len(got.Silent) != 0 {
 		t.Errorf("before the repair, the survey returned %+v, want one record", got)
 	}
 	w.Heal()
-	if got := w.Healer.Survey(t.Context(), strict); len(got.Wants) != 0 {
+	if got := w.Healer.Survey(t.Context(), strictSurvey); len(got.Wants) != 0 {
 		t.Errorf("after the repair, the survey returned %+v, want no records", got)
 	}
 	w.Down[3].Store(true)
-	if got := w.Healer.Survey(t.Context(), strict); !slices.Equal(got.Silent, []uint16{3}) {
-		t.Errorf("drives %v are reported as unresponsive, want drive 3", got.Silent)
+	if got := w.Healer.Survey(t.Context(), strictSurvey); !slices.Equal(got.Silent, []uint16{3}) {
+		t.Errorf("the survey reports drives %v as unresponsive, want only offline drive 3", got.Silent)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestStrictSurveyOmitsIntactRecords(t *testing.T) {
 		t.Fatalf("the survey returned %+v, want the repair row of the first write", got)
 	}
 	if got := w.Healer.Survey(t.Context(), health.Survey{Strict: true}); len(got.Wants) != 0 {
-		t.Errorf("the strict survey returned %+v, want no records", got)
+		t.Errorf("with all shards intact, the strict survey returned %+v, want no records", got)
 	}
 }
 
@@ -83,6 +83,7 @@ func TestSurveyDoesNotReportDamagedShardsAsReadable(t *testing.T) {
 	w.Heal()
 	got := w.Healer.Survey(t.Context(), health.Survey{})
 	if len(got.Wants) != 1 || got.Wants[0].Checked == health.Readable {
-		t.Errorf("the survey returned %+v, want one record that is not known to be readable", got.Wants)
+		t.Errorf("with two drives offline and a damaged shard, the survey returned %+v, want one record that is not known to be readable",
+			got.Wants)
 	}
 }

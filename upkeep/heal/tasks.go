@@ -22,9 +22,9 @@ type workListCursors struct {
 	repairs, unsettled *metadata.Address
 }
 
-// retryMapSizeFactor limits the size of Passes.backoffs, as a multiple of the number of registers
+// backoffMapSizeFactor limits the size of Passes.backoffs, as a multiple of the number of registers
 // per pass.
-const retryMapSizeFactor = 4
+const backoffMapSizeFactor = 4
 
 // readWorkLists reads the work lists of the local drives and returns one task per register that is
 // due.
@@ -40,8 +40,8 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 		return task
 	}
 	var failures []error
-	futureDated := make(map[erasure.DataID]bool)
-	defer func() { p.garbage.stopTracking(futureDated) }()
+	futureDatedIDs := make(map[erasure.DataID]bool)
+	defer func() { p.garbage.stopTracking(futureDatedIDs) }()
 	local := p.Local()
 	readAll := true // every list was read from start to end
 	for i := range local {
@@ -63,7 +63,7 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 		moreInSecond, secondErr := readSecond()
 		readAll = readAll && !moreInFirst && !moreInSecond
 		p.cursors[drive.Num()] = cursors
-		err := errors.Join(firstErr, secondErr, p.adoptGarbage(ctx, drive, taskFor, futureDated))
+		err := errors.Join(firstErr, secondErr, p.adoptGarbage(ctx, drive, taskFor, futureDatedIDs))
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -85,7 +85,7 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 			}
 		}
 		p.backlog = len(tasks)
-	case len(p.backoffs) > retryMapSizeFactor*p.Limits.Pending:
+	case len(p.backoffs) > backoffMapSizeFactor*p.Limits.Pending:
 		clear(p.backoffs) // there is no way to know which entries are still on the lists
 		fallthrough
 	default:
@@ -93,7 +93,7 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 	}
 	p.Lost.setWorkListsEmpty(readAll && len(tasks) == 0 && len(failures) == 0 && len(local) == len(p.Layout().Drives()))
 	for key := range tasks {
-		if retryState := p.backoffs[key]; retryState != nil && retryState.awaitingGrace && readAll {
+		if retryState := p.backoffs[key]; retryState != nil && retryState.awaitingGracePeriod && readAll {
 			p.backlog--
 		}
 	}
@@ -116,12 +116,12 @@ func (p *Passes) dueTasks(tasks map[string]*repairTask) []*repairTask {
 	due := make([]*repairTask, 0, len(tasks))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	returned := p.catchingUpDrives(now, online)
+	returnedDrives := p.catchingUpDrives(now, online)
 	for key, task := range tasks {
 		if retryState := p.backoffs[key]; retryState == nil || retryState.expired(now) {
 			// A register that only waits for its dead data to be deleted is not missing anything.
 			task.redundancy, task.catchUp = estimateRedundancy(layout, task, online), (retryState == nil ||
-				!retryState.awaitingGrace) && task.missedBy(layout, returned)
+				!retryState.awaitingGracePeriod) && task.missedBy(layout, returnedDrives)
 			due = append(due, task)
 		}
 	}
@@ -217,7 +217,7 @@ func (p *Passes) readUnsettledMarks(
 // data ID to the set in the last argument.
 func (p *Passes) adoptGarbage(
 	ctx context.Context, drive node.Drive, taskFor func(metadata.Address) *repairTask,
-	futureDated map[erasure.DataID]bool,
+	futureDatedIDs map[erasure.DataID]bool,
 ) error {
 	rows, err := drive.Garbage(ctx, time.Unix(0, math.MaxInt64), garbagePageSize) // of any age
 	if err != nil {
@@ -225,7 +225,7 @@ func (p *Passes) adoptGarbage(
 	}
 	p.Tombs.HintGarbage(drive.Num(), rows, len(rows) == garbagePageSize)
 	futureAfter := p.Now().Add(work.ClockSkew).UnixNano()
-	var handled []metadata.GarbageRow
+	var handledRows []metadata.GarbageRow
 	for i := range rows {
 		garbage := &rows[i]
 		if !spansDrives(&garbage.Dead) {
@@ -239,8 +239,8 @@ func (p *Passes) adoptGarbage(
 						"drive", drive.Num(), "err", err)
 					continue
 				}
-				futureDated[garbage.Dead.Data.ID] = true
-				handled = append(handled, *garbage)
+				futureDatedIDs[garbage.Dead.Data.ID] = true
+				handledRows = append(handledRows, *garbage)
 			}
 			continue
 		}
@@ -248,7 +248,7 @@ func (p *Passes) adoptGarbage(
 			// The register of a removed part has no State.Dead list, so the garbage row is the only
 			// record of this data.
 			if p.garbage.graceExpired(garbage.Dead.Data.ID) && p.garbage.deleteDeadData(ctx, garbage) == nil {
-				handled = append(handled, *garbage)
+				handledRows = append(handledRows, *garbage)
 				p.garbage.recordDeletion(garbage.Dead.Data.ID)
 			}
 			continue
@@ -264,12 +264,12 @@ func (p *Passes) adoptGarbage(
 		if !slices.Contains(task.positions, row.Positions[0]) {
 			task.positions = append(task.positions, row.Positions[0])
 		}
-		handled = append(handled, *garbage)
+		handledRows = append(handledRows, *garbage)
 	}
-	if len(handled) == 0 {
+	if len(handledRows) == 0 {
 		return nil
 	}
-	return drive.ClearGarbage(ctx, handled)
+	return drive.ClearGarbage(ctx, handledRows)
 }
 
 // garbagePageSize is the number of garbage rows per drive that one pass examines.

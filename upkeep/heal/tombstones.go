@@ -86,14 +86,14 @@ func (t *Tombs) Hint(addr *metadata.Address) { t.addCandidate(addr, tombstoneDel
 func (t *Tombs) HintGarbage(drive uint16, rows []metadata.GarbageRow, truncated bool) {
 	visibleBefore := t.Now().Add(-garbageVisibilityDelay).UnixNano()
 	t.mu.Lock()
-	from := min(t.hintedUntil[drive], visibleBefore) // the clock may have been set back
+	hintFrom := min(t.hintedUntil[drive], visibleBefore) // the clock may have been set back
 	t.hintedUntil[drive] = visibleBefore
 	if truncated {
 		t.hintedUntil[drive] = min(visibleBefore, rows[len(rows)-1].At)
 	}
 	t.mu.Unlock()
 	for i := range rows {
-		if rows[i].At >= from {
+		if rows[i].At >= hintFrom {
 			t.Hint(&rows[i].Address)
 		}
 	}

@@ -85,7 +85,7 @@ func (l *Lists) queueForPositions(ctx context.Context, task *repairTask, group p
 		task.positions = row.Positions
 		return nil
 	}
-	return errors.Join(append(failures, errs.E("heal.queueRepair", errs.Unavailable,
+	return errors.Join(append(failures, errs.E("heal.queueForPositions", errs.Unavailable,
 		"failed to queue a repair: no drive could store it"))...)
 }
 
@@ -133,18 +133,20 @@ func (l *Lists) clearRepairRows(
 	keepListed bool,
 ) error {
 	var failures []error
-	for _, ref := range task.repairRows {
-		driveNum := ref.drive
+	for _, repairRow := range task.repairRows {
+		driveNum := repairRow.drive
 		drive, ok := l.Drive(driveNum)
 		if !ok {
 			continue
 		}
-		cleared := positions
-		if keepListed && !slices.ContainsFunc(ref.positions,
-			func(pos uint8) bool { return !slices.Contains(cleared, pos) }) && len(ref.positions) > 0 {
-			cleared = slices.DeleteFunc(slices.Clone(cleared), func(pos uint8) bool { return pos == ref.positions[0] })
+		positionsToClear := positions
+		if keepListed && !slices.ContainsFunc(repairRow.positions,
+			func(pos uint8) bool { return !slices.Contains(positionsToClear, pos) }) && len(repairRow.positions) > 0 {
+			positionsToClear = slices.DeleteFunc(slices.Clone(positionsToClear),
+				func(pos uint8) bool { return pos == repairRow.positions[0] })
 		}
-		row := metadata.RepairRow{Address: task.Addr, Partition: group.Partition, Positions: cleared, Asked: ref.requestID}
+		row := metadata.RepairRow{Address: task.Addr, Partition: group.Partition, Positions: positionsToClear,
+			Asked: repairRow.requestID}
 		if view != nil && view.State != nil {
 			row.State = view.State.ID
 		}
@@ -173,16 +175,16 @@ func (l *Lists) QueueNoted(ctx context.Context) {
 	reports := l.damageReports
 	l.damageReports = nil
 	l.mu.Unlock()
-	seen := make(map[string]bool)
+	queuedKeys := make(map[string]bool)
 	for _, addr := range reports {
-		if key := string(addr.AppendTo(nil)); !seen[key] {
-			seen[key] = true
+		if key := string(addr.AppendTo(nil)); !queuedKeys[key] {
+			queuedKeys[key] = true
 			if err := l.Ask(ctx, addr); err != nil {
 				l.Note(addr)
 			}
 		}
 	}
-	if len(seen) > 0 {
+	if len(queuedKeys) > 0 {
 		l.Nudge()
 	}
 }

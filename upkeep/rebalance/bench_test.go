@@ -19,8 +19,8 @@ func cpuTime() time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// benchmarkRebuild replaces one of four in-memory drives (2+2) that hold n objects, and reports the
-// rebuild's cost per object, excluding the integrity check that follows.
+// benchmarkRebuild replaces one of four in-memory drives (2+2) that hold objectCount objects, and
+// reports the rebuild's cost per object, excluding the integrity check that follows.
 func benchmarkRebuild(b *testing.B, objectCount, size int) {
 	w := newWorldOf(b, object.Unversioned, 4)
 	for i := range objectCount {

@@ -79,11 +79,11 @@ func (l *Leaving) cleanDrive(ctx context.Context, layout *placement.Layout, driv
 	if !work.Passed(now, state.Since, l.Grace) || state.Again && !work.Passed(now, state.Since, rescanGracePeriods*l.Grace) {
 		return nil
 	}
-	removed, remaining, stillStored, err := l.removeAllDisplaced(ctx, layout, drive)
+	removed, blockedShards, stillStored, err := l.removeAllDisplaced(ctx, layout, drive)
 	if removed > 0 {
 		l.Logger.Info("removed shards that have moved to other drives", "drive", drive.Num(), "shards", removed)
 	}
-	if err != nil || remaining > 0 {
+	if err != nil || blockedShards > 0 {
 		return err
 	}
 	if stillStored && !state.Again {
@@ -95,11 +95,11 @@ func (l *Leaving) cleanDrive(ctx context.Context, layout *placement.Layout, driv
 }
 
 // removeAllDisplaced scans a drive and deletes the shards that no longer belong on it. The result
-// remaining counts the shards that cannot be deleted yet, and stillStored reports errStillStored
-// for others.
+// blockedShards counts the shards that cannot be deleted yet, and stillStored reports
+// errStillStored for others.
 func (l *Leaving) removeAllDisplaced(
 	ctx context.Context, layout *placement.Layout, drive node.Drive,
-) (removed, remaining int, stillStored bool, err error) {
+) (removed, blockedShards int, stillStored bool, err error) {
 	err = sweep.Pages(ctx, l.Env, drive, sweep.ShardRows, func(rows []disk.ShardRow) error {
 		for i := range rows {
 			if !isDisplaced(layout, drive.Num(), &rows[i]) {
@@ -113,14 +113,14 @@ func (l *Leaving) removeAllDisplaced(
 			case errors.Is(err, errStillStored):
 				stillStored = true
 			case err != nil:
-				remaining++
+				blockedShards++
 				l.Logger.Debug("a shard has moved to another drive, but its old copy cannot be deleted yet", "drive",
 					drive.Num(), "shard", rows[i].ID.String(), "err", err)
 			}
 		}
 		return nil
 	})
-	return removed, remaining, stillStored, err
+	return removed, blockedShards, stillStored, err
 }
 
 // isDisplaced reports whether a drive is neither a member nor a source drive of the shard's
@@ -201,8 +201,8 @@ func (l *Leaving) removeUnreferenced(
 		if !ok {
 			return false, errStillStored
 		}
-		if next, err := work.ShardFrom(ctx, holder, row.ID.Data, row.ID.Chunk); err != nil ||
-			next != nil && next.ID.Chunk == row.ID.Chunk {
+		if nextShard, err := work.ShardFrom(ctx, holder, row.ID.Data, row.ID.Chunk); err != nil ||
+			nextShard != nil && nextShard.ID.Chunk == row.ID.Chunk {
 			return false, errStillStored
 		}
 	}

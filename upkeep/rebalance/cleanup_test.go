@@ -28,9 +28,9 @@ func TestSourceDriveDropsShardsOfDeletedObjects(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	before := w.ShardsOn(1)
-	if _, open := control.Plan(); open || before == 0 {
-		t.Fatalf("test setup: the plan is open: %t, and the source drive has %d shards, want a finished plan and some shards", open, before)
+	shardsBefore := w.ShardsOn(1)
+	if _, open := control.Plan(); open || shardsBefore == 0 {
+		t.Fatalf("test setup: plan open = %t and the source drive has %d shards, want false and at least 1", open, shardsBefore)
 	}
 	for key := range want {
 		w.Delete(key)
@@ -39,8 +39,9 @@ func TestSourceDriveDropsShardsOfDeletedObjects(t *testing.T) {
 		w.Pass(2 * time.Minute)
 		w.Upkeep()
 	}
-	if got := w.ShardsOn(1); got != before {
-		t.Fatalf("the source drive kept only %d of %d shards while the other drives still have theirs, want all", got, before)
+	if got := w.ShardsOn(1); got != shardsBefore {
+		t.Fatalf("the source drive kept only %d of %d shards while the other drives still have theirs, want all", got,
+			shardsBefore)
 	}
 	// The test drives do not collect their garbage automatically.
 	for _, drive := range w.Healer.Config.Local() {
@@ -56,6 +57,7 @@ func TestSourceDriveDropsShardsOfDeletedObjects(t *testing.T) {
 	w.Pass(4 * time.Minute)
 	w.Upkeep()
 	if got := w.ShardsOn(1); got != 0 {
-		t.Errorf("the source drive still has %d of %d shards, want 0", got, before)
+		t.Errorf("after the other drives deleted their shards, the source drive still has %d of %d shards, want 0", got,
+			shardsBefore)
 	}
 }

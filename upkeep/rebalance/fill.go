@@ -139,7 +139,7 @@ func (f *Filler) copyRegisters(
 	failures := make([]error, len(registers))
 	inlineTasks := make(map[uint16][]*inlineShardTask) // by drive
 	// for each entry of the map above, the index of its register in the list
-	owners := make(map[uint16][]int)
+	registerIndexes := make(map[uint16][]int)
 	type chunkTask struct {
 		register   int
 		data       metadata.Data
@@ -164,7 +164,7 @@ func (f *Filler) copyRegisters(
 						case data.Inline():
 							inlineTasks[dest.Num()] = append(inlineTasks[dest.Num()],
 								&inlineShardTask{Addr: register.Addr, Group: register.Group, Data: *data, Index: shardIndex})
-							owners[dest.Num()] = append(owners[dest.Num()], index)
+							registerIndexes[dest.Num()] = append(registerIndexes[dest.Num()], index)
 						default:
 							chunkTasks = append(chunkTasks, chunkTask{index, *data, chunkIndex, dest})
 						}
@@ -178,7 +178,7 @@ func (f *Filler) copyRegisters(
 	for driveNum, shards := range inlineTasks {
 		f.fillInline(ctx, fill.destinations[driveNum], shards)
 		for i, shard := range shards {
-			if index := owners[driveNum][i]; shard.Err != nil && failures[index] == nil {
+			if index := registerIndexes[driveNum][i]; shard.Err != nil && failures[index] == nil {
 				failures[index] = shard.Err
 			}
 			if shard.Written {
@@ -319,7 +319,7 @@ func (f *Filler) reconcile(ctx context.Context, fill *fillJob, includesSlice fun
 func (f *Filler) reconcileDrive(
 	ctx context.Context, fill *fillJob, driveNum uint16, dest node.Drive, includesSlice func(slice uint16) bool,
 ) error {
-	const op = "rebalance.verify"
+	const op = "rebalance.reconcileDrive"
 	for range maxVerifyRounds {
 		if f.Paused() {
 			return errs.E(op, errs.Busy, "healing is paused")
@@ -337,22 +337,22 @@ func (f *Filler) reconcileDrive(
 		if err != nil || len(differingSlices) == 0 {
 			return err
 		}
-		differing := 0
+		differingRecords := 0
 		err = sweep.ReadSlices(ctx, f.Env, layout, online, differingSlices, func(registers []sweep.Register) error {
 			registers = slices.DeleteFunc(registers, func(register sweep.Register) bool {
 				pos := register.Group.Position(driveNum)
 				newest, chosen := register.Top()
 				return pos < 0 || chosen && register.Rows[pos] != nil && register.Rows[pos].State.ID == newest.State.ID
 			})
-			differing += len(registers)
-			unrepaired, lost := f.repairEach(ctx, f.copyRegisters(ctx, fill, layout, registers))
-			fill.state.Bad += int64(lost)
+			differingRecords += len(registers)
+			unrepaired, lostCount := f.repairEach(ctx, f.copyRegisters(ctx, fill, layout, registers))
+			fill.state.Bad += int64(lostCount)
 			if len(unrepaired) > 0 {
 				return errs.E(op, errs.Unavailable, "the new drive is missing records that could not be copied")
 			}
 			return ctx.Err()
 		})
-		if err != nil || differing == 0 {
+		if err != nil || differingRecords == 0 {
 			return err
 		}
 	}
@@ -362,15 +362,15 @@ func (f *Filler) reconcileDrive(
 // repairEach individually repairs registers that failed in a batch, and returns those that need
 // another attempt. A register whose data is lost is only counted. It keeps its repair row and is
 // listed in the status.
-func (f *Filler) repairEach(ctx context.Context, addrs []*metadata.Address) (unrepaired []*metadata.Address, lost int) {
+func (f *Filler) repairEach(ctx context.Context, addrs []*metadata.Address) (unrepaired []*metadata.Address, lostCount int) {
 	for _, addr := range addrs {
 		if ctx.Err() != nil {
-			return append(unrepaired, addr), lost
+			return append(unrepaired, addr), lostCount
 		}
 		layout := f.Layout()
 		switch result, err := f.repairs.RepairRecord(ctx, *addr); {
 		case errors.Is(err, heal.ErrLost) && !errors.Is(err, heal.ErrUnkept):
-			lost++
+			lostCount++
 		case lacksWriteQuorum(layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), f.Retired) &&
 			!errors.Is(err, heal.ErrUnkept):
 			// The repair row takes over. The partition's restart may be waiting for this job.
@@ -378,7 +378,7 @@ func (f *Filler) repairEach(ctx context.Context, addrs []*metadata.Address) (unr
 			unrepaired = append(unrepaired, addr)
 		}
 	}
-	return unrepaired, lost
+	return unrepaired, lostCount
 }
 
 // retryFailed retries the registers that failed earlier, which are listed in fill.state.Behind.
@@ -394,7 +394,7 @@ func (f *Filler) retryFailed(ctx context.Context, fill *fillJob) error {
 			registers = append(registers, sweep.UnreadRegister(layout, addr))
 		}
 	}
-	unrepaired, lost := f.repairEach(ctx, f.copyRegisters(ctx, fill, layout, registers))
+	unrepaired, lostCount := f.repairEach(ctx, f.copyRegisters(ctx, fill, layout, registers))
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -402,7 +402,7 @@ func (f *Filler) retryFailed(ctx context.Context, fill *fillJob) error {
 	if err := f.saveLostList(ctx); err != nil {
 		return err
 	}
-	state.Repaired += int64(len(state.Behind) - len(unrepaired) - lost)
+	state.Repaired += int64(len(state.Behind) - len(unrepaired) - lostCount)
 	state.Behind = nil
 	for _, addr := range unrepaired {
 		state.Behind = append(state.Behind, sweep.CursorOf(addr))

@@ -95,7 +95,8 @@ func TestDrainOfDeadDriveFinishesAfterForceRemoval(t *testing.T) {
 	w.runPlanToCompletion(control)
 	layout := w.Control.Layout()
 	if _, ok := layout.Drive(2); ok || len(layout.Moving()) > 0 {
-		t.Fatalf("drive 2 is still in the layout, or shards are moving: %v", layout.Moving())
+		t.Fatalf("after the plan, drive 2 in the layout = %v and the unfinished moves are %v, want false and none",
+			ok, layout.Moving())
 	}
 	w.Heal()
 	w.Heal()
@@ -104,7 +105,7 @@ func TestDrainOfDeadDriveFinishesAfterForceRemoval(t *testing.T) {
 	w.assertReadableWithAnyDriveOffline(want)
 	w.Healer.StartCheck()
 	if status := w.Check(); status.State != health.StateHealthy {
-		t.Errorf("after the drain, the status is %+v, want healthy without the drained drives", status)
+		t.Errorf("after force-removing the dead drive, the status is %+v, want healthy", status)
 	}
 }
 
@@ -144,7 +145,8 @@ func TestForceRemovingTwoDrivesOfAPartition(t *testing.T) {
 	w.Same(want)
 	w.Healer.StartCheck()
 	if status := w.Check(); status.State != health.StateHealthy || len(w.Control.Layout().Drives()) != 5 {
-		t.Errorf("after the drain, the status is %+v, want healthy without the drained drives", status)
+		t.Errorf("after force-removing two drives, the status is %+v with %d drives in the layout, want healthy with 5",
+			status, len(w.Control.Layout().Drives()))
 	}
 }
 
@@ -165,11 +167,11 @@ func TestForceRemovedDestinationDriveGetsSuccessor(t *testing.T) {
 	if len(moving) == 0 {
 		t.Fatal("test setup: no shards are moving")
 	}
-	dead := moving[0].To
-	w.Down[dead].Store(true)
-	w.forceRemove(control, dead)
+	deadDrive := moving[0].To
+	w.Down[deadDrive].Store(true)
+	w.forceRemove(control, deadDrive)
 	// The second plan moves the positions that the failed drive had before this plan.
-	var remaining []placement.Move
+	var remainingMoves []placement.Move
 	for range 30 {
 		if _, open := control.Plan(); !open {
 			break
@@ -183,23 +185,24 @@ func TestForceRemovedDestinationDriveGetsSuccessor(t *testing.T) {
 		t.Fatalf("the plan did not finish; remaining moves: %+v\nstatus: %+v", plan.Moves, w.Healer.Status())
 	}
 	layout := w.Control.Layout()
-	for _, partition := range layout.PartitionsOf(dead) {
+	for _, partition := range layout.PartitionsOf(deadDrive) {
 		group := layout.Group(partition)
 		for _, member := range layout.Drives() {
 			if group.Position(member.Num) < 0 {
-				remaining = append(remaining,
-					placement.Move{Partition: partition, Position: group.Position(dead), From: dead, To: member.Num})
+				remainingMoves = append(remainingMoves,
+					placement.Move{Partition: partition, Position: group.Position(deadDrive), From: deadDrive, To: member.Num})
 				break
 			}
 		}
 	}
-	control.startPlan(remaining, dead)
+	control.startPlan(remainingMoves, deadDrive)
 	w.runPlanToCompletion(control)
 	w.Heal()
 	w.Heal()
 	w.Same(want)
 	w.Healer.StartCheck()
 	if status := w.Check(); status.State != health.StateHealthy || len(w.Control.Layout().Drives()) != 4 {
-		t.Errorf("after both plans, the status is %+v, want healthy with 4 drives", status)
+		t.Errorf("after both plans, the status is %+v with %d drives in the layout, want healthy with 4",
+			status, len(w.Control.Layout().Drives()))
 	}
 }

@@ -93,7 +93,7 @@ func (f *Filler) fillInlineBatch(ctx context.Context, dest node.Drive, shards []
 		return
 	}
 	for _, shard := range f.readBack(ctx, dest, persisted) {
-		shard.Err = errs.E("rebalance.fill", errs.Corrupt, "a shard is missing immediately after it was written")
+		shard.Err = errs.E("rebalance.fillInlineBatch", errs.Corrupt, "a shard is missing immediately after it was written")
 	}
 	for _, shard := range persisted {
 		if shard.Err == nil {
@@ -144,13 +144,13 @@ func (f *Filler) fetchMovingShards(ctx context.Context, dest node.Drive, shards 
 			bySource[driveNum] = append(bySource[driveNum], shard)
 		}
 	}
-	for driveNum, wanted := range bySource {
+	for driveNum, sourceShards := range bySource {
 		drive, ok := f.Drive(driveNum)
 		if !ok {
 			continue
 		}
-		ids := make([]erasure.DataID, len(wanted))
-		for i, shard := range wanted {
+		ids := make([]erasure.DataID, len(sourceShards))
+		for i, shard := range sourceShards {
 			ids[i] = shard.Data.ID
 		}
 		rows, err := drive.InlineShards(ctx, ids)
@@ -158,7 +158,7 @@ func (f *Filler) fetchMovingShards(ctx context.Context, dest node.Drive, shards 
 			f.Logger.Debug("failed to read shards", "drive", driveNum, "err", err)
 			continue
 		}
-		for i, shard := range wanted {
+		for i, shard := range sourceShards {
 			if rows[i] != nil && erasure.VerifyInline(shard.Data.Profile, shard.Data.ID, shard.Data.Size, shard.Index,
 				rows[i]) == nil {
 				shard.sources[shard.Index] = rows[i]
@@ -186,17 +186,17 @@ func (f *Filler) fetchSources(ctx context.Context, dest node.Drive, shards []*in
 	drives := make(map[uint16]node.Drive)
 	for i, shard := range shards {
 		dataShards, totalShards := int(shard.Data.Profile.Data), shard.Data.Profile.N()
-		available := 0
+		sourceCount := 0
 		for _, source := range shard.sources {
 			if source != nil {
-				available++
+				sourceCount++
 			}
 		}
-		if available >= dataShards || shard.sources[shard.Index] != nil {
+		if sourceCount >= dataShards || shard.sources[shard.Index] != nil {
 			continue
 		}
 		positions := shard.Group.Places(shard.Data.Profile, shard.Data.Width, shard.Data.ID)
-		for offset := 0; offset < totalShards && (mode != fetchEnough || available < dataShards); offset++ {
+		for offset := 0; offset < totalShards && (mode != fetchEnough || sourceCount < dataShards); offset++ {
 			shardIndex := (i + offset) % totalShards // spreads the load
 			driveNum := shard.Group.Drives[positions[shardIndex]]
 			source, moving := shard.Group.FormerAt(positions[shardIndex])
@@ -216,7 +216,7 @@ func (f *Filler) fetchSources(ctx context.Context, dest node.Drive, shards []*in
 			}
 			shard.queried[driveNum] = true
 			readsByDrive[driveNum] = append(readsByDrive[driveNum], sourceRead{shard, shardIndex, moving})
-			available++
+			sourceCount++
 		}
 	}
 	var wg sync.WaitGroup

@@ -81,31 +81,31 @@ func TestInlineShardCountsOnlyAfterReadBack(t *testing.T) {
 	w.Put("b", 2000)
 	w.Heal()
 	drive, _ := w.Shards(2)
-	faulty := &corruptingDrive{Drive: drive}
-	for _, shard := range w.rebuildInlineShards(faulty, "a", "b") {
+	faultyDrive := &corruptingDrive{Drive: drive}
+	for _, shard := range w.rebuildInlineShards(faultyDrive, "a", "b") {
 		if shard.Err != nil || !shard.Written {
 			t.Errorf("the damaged shard of %s: written = %v and error = %v, want it rewritten", shard.Addr.Key,
 				shard.Written, shard.Err)
 		}
 	}
-	for _, shard := range w.rebuildInlineShards(faulty, "a", "b") {
+	for _, shard := range w.rebuildInlineShards(faultyDrive, "a", "b") {
 		if shard.Err != nil || shard.Written {
 			t.Errorf("the intact shard of %s: written = %v and error = %v, want it left unchanged", shard.Addr.Key,
 				shard.Written, shard.Err)
 		}
 	}
-	if faulty.written != 2 {
-		t.Errorf("%d shards were written, want the two that were damaged", faulty.written)
+	if faultyDrive.written != 2 {
+		t.Errorf("%d shards were written, want the two that were damaged", faultyDrive.written)
 	}
-	faulty.alwaysCorrupt = true
-	before := w.Healer.Parts.Shards.Written.Load()
-	for _, shard := range w.rebuildInlineShards(faulty, "a", "b") {
+	faultyDrive.alwaysCorrupt = true
+	writtenBefore := w.Healer.Parts.Shards.Written.Load()
+	for _, shard := range w.rebuildInlineShards(faultyDrive, "a", "b") {
 		if !errs.Is(shard.Err, errs.Corrupt) || shard.Written {
 			t.Errorf("the shard of %s that fails its read-back: written = %v and error = %v, want false and Corrupt",
 				shard.Addr.Key, shard.Written, shard.Err)
 		}
 	}
-	if count := w.Healer.Parts.Shards.Written.Load() - before; count != 0 {
+	if count := w.Healer.Parts.Shards.Written.Load() - writtenBefore; count != 0 {
 		t.Errorf("%d shards count as rewritten although their read-back failed, want 0", count)
 	}
 }

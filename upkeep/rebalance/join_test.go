@@ -23,7 +23,7 @@ func TestMemberOfflineDuringSwapRejoins(t *testing.T) {
 	w.Heal()
 	w.Replace(1, 6)
 	w.Down[2].Store(true)
-	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), w.takeOverReplacement(6)); err != nil {
+	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), w.takeOverReplacement()); err != nil {
 		t.Fatal(err)
 	}
 	for _, key := range []string{"key-003", "key-006", "new"} {
@@ -79,22 +79,22 @@ func TestMemberHungDuringSwapRejoins(t *testing.T) {
 		w.Upkeep()
 		w.Replace(1, 6)
 		w.Down[2].Store(true) // Drive 2 misses only the swap.
-		if err := w.Healer.Parts.Rebuilds.JoinPartitions(ctx, w.takeOverReplacement(6)); err != nil {
+		if err := w.Healer.Parts.Rebuilds.JoinPartitions(ctx, w.takeOverReplacement()); err != nil {
 			t.Fatal(err)
 		}
 		w.Down[2].Store(false)
 		drive, _ := w.Shards(2)
-		faulty := &upkeeptest.HungInline{Drive: drive, Release: make(chan struct{})}
-		w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{2: faulty}) })
-		bounded, _ := w.Healer.Drive(2)
-		if _, err := bounded.InlineShards(ctx, nil); !errs.Is(err, errs.Timeout) {
+		faultyDrive := &upkeeptest.HungInline{Drive: drive, Release: make(chan struct{})}
+		w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{2: faultyDrive}) })
+		driveWithTimeout, _ := w.Healer.Drive(2)
+		if _, err := driveWithTimeout.InlineShards(ctx, nil); !errs.Is(err, errs.Timeout) {
 			t.Fatalf("a call to the hung drive returned %v, want a timeout", err)
 		}
 		_ = w.Healer.Upkeep(ctx) // Errors are expected because drive 2 hangs.
 		if installed, total := w.countInstalledEpochs(2); installed == total {
 			t.Fatal("test setup: the hung member already has the new epochs installed")
 		}
-		close(faulty.Release)
+		close(faultyDrive.Release)
 		if err := w.Healer.Wait(ctx); err != nil {
 			t.Fatal(err)
 		}
@@ -110,7 +110,7 @@ func TestMemberHungDuringSwapRejoins(t *testing.T) {
 			w.Upkeep()
 		}
 		if count := w.Repairs(); count != 0 {
-			t.Errorf("%d repair rows remain, want 0", count)
+			t.Errorf("%d repair rows remain after the member rejoined, want 0", count)
 		}
 		w.EqualDigests()
 		w.Same(want)
@@ -132,7 +132,7 @@ func TestTombstonesAreDroppedAfterASwapThatCopiedEverything(t *testing.T) {
 	w.Settle()
 	w.Replace(1, 6)
 	w.Down[2].Store(true)
-	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), w.takeOverReplacement(6)); err != nil {
+	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), w.takeOverReplacement()); err != nil {
 		t.Fatal(err)
 	}
 	w.Down[2].Store(false)
@@ -145,7 +145,8 @@ func TestTombstonesAreDroppedAfterASwapThatCopiedEverything(t *testing.T) {
 		w.Upkeep()
 	}
 	if count := w.Heads(); count != 4 {
-		t.Errorf("%d object rows remain, want one on each of 4 drives; progress: %+v", count, w.Healer.Progress())
+		t.Errorf("after tombstone collection, %d object rows remain, want 4 (the live object on each drive); progress: %+v",
+			count, w.Healer.Progress())
 	}
 	w.Whole("stays")
 }
@@ -158,7 +159,7 @@ func (w *world) countInstalledEpochs(driveNum uint16) (installed, total int) {
 	partitions := layout.PartitionsOf(driveNum)
 	drive, ok := w.Shards(driveNum)
 	if !ok {
-		w.T.Fatalf("drive %d is offline", driveNum)
+		w.T.Fatalf("cannot read the installed epochs of drive %d, because it is offline", driveNum)
 	}
 	epochs, err := drive.Installed(context.Background(), partitions)
 	if err != nil {

@@ -21,7 +21,7 @@ const blockedPlanAdvice = "; `ostraka admin layout show` explains how to continu
 func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly bool) error {
 	const op = "rebalance.changeMembers"
 	skipped := make(map[placement.Move]bool) // moves that could not be made
-	blocked := 0                             // how many of their partitions are blocked
+	blockedPartitions := 0                   // how many of their partitions are blocked
 	inBackoff := run.inBackoff(m.Now())
 	for _, move := range run.Plan.Moves {
 		if inBackoff && move.State == placement.MoveBegun {
@@ -57,7 +57,7 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly boo
 				skipped[move] = true
 			}
 		}
-		blocked += len(report.Wedged)
+		blockedPartitions += len(report.Wedged)
 		plan, ok := m.Plans.Plan()
 		if !ok || plan.ID != run.Plan.ID {
 			return errs.E(op, errs.Stale, "the plan has finished")
@@ -66,10 +66,11 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly boo
 		m.updateStatus(run, func(*health.Job) {})
 	}
 	switch {
-	case blocked > 0:
+	case blockedPartitions > 0:
 		run.markBlocked()
 		return errs.E(op, errs.Unavailable,
-			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blocked)+blockedPlanAdvice)
+			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time",
+				blockedPartitions)+blockedPlanAdvice)
 	case !inBackoff:
 		run.blockedAttempts = 0
 	}
@@ -115,16 +116,16 @@ func swapTimeout(failedAttempts int, limit time.Duration) time.Duration {
 func (m *Moves) nextMoves(
 	layout *placement.Layout, run *planRun, skipped map[placement.Move]bool, startedOnly bool,
 ) (batch []placement.Move, started bool) {
-	limit, pending, losses := min(m.Batch, max(run.Size, 1)), run.Plan.pendingMoves(), m.Losses()
+	limit, pendingMoves, losses := min(m.Batch, max(run.Size, 1)), run.Plan.pendingMoves(), m.Losses()
 	for _, state := range []placement.MoveState{placement.MoveBegun, placement.MovePlanned} {
 		if state == placement.MovePlanned && startedOnly {
 			break
 		}
-		seen := make(map[uint32]bool) // partitions with an earlier move in the plan
-		partitions := 0               // partitions in the batch
-		for _, move := range pending {
-			isFirstMove := !seen[move.Partition]
-			seen[move.Partition] = true
+		seenPartitions := make(map[uint32]bool) // partitions with an earlier move in the plan
+		partitionCount := 0                     // partitions in the batch
+		for _, move := range pendingMoves {
+			isFirstMove := !seenPartitions[move.Partition]
+			seenPartitions[move.Partition] = true
 			if move.State != state || skipped[move.Move] || state == placement.MovePlanned && !isFirstMove ||
 				!run.Plan.canStart(layout, move.Move) {
 				continue
@@ -134,15 +135,16 @@ func (m *Moves) nextMoves(
 					func(other placement.Move) bool { return other.Partition == move.Partition || !other.Joins() }) {
 					continue
 				}
-				widening := run.Plan.wideningMoves(layout, move.Partition)
-				if widening == nil || state == placement.MovePlanned && !m.canStartWidening(layout, widening) {
+				wideningMoves := run.Plan.wideningMoves(layout, move.Partition)
+				if wideningMoves == nil || state == placement.MovePlanned && !m.canStartWidening(layout, wideningMoves) {
 					skipped[move.Move] = true
 					continue
 				}
-				if batch = append(batch, widening...); partitions == 0 && m.wideningNeedsFullCopy(layout, widening) {
+				if batch = append(batch, wideningMoves...); partitionCount == 0 &&
+					m.wideningNeedsFullCopy(layout, wideningMoves) {
 					limit = min(limit, max(run.fullCopyBatch, 1))
 				}
-				if partitions++; partitions == limit {
+				if partitionCount++; partitionCount == limit {
 					break
 				}
 				continue
@@ -286,17 +288,17 @@ func (r *planRun) membershipChange(
 		swap.OldGone = r.Plan.isLost(swap.Old)
 	}
 	for len(batch) > 0 {
-		partitionMoves := 1
-		for partitionMoves < len(batch) && batch[partitionMoves].Partition == batch[0].Partition {
-			partitionMoves++
+		moveCount := 1
+		for moveCount < len(batch) && batch[moveCount].Partition == batch[0].Partition {
+			moveCount++
 		}
-		group, next := layout.Group(batch[0].Partition), layout.Next(batch[:partitionMoves])
-		swap.Groups, swap.Next = append(swap.Groups, group), append(swap.Next, next.Quorum)
+		group, nextGroup := layout.Group(batch[0].Partition), layout.Next(batch[:moveCount])
+		swap.Groups, swap.Next = append(swap.Groups, group), append(swap.Next, nextGroup.Quorum)
 		if batch[0].Joins() {
-			swap.Join = append(swap.Join, next.Drives[len(group.Drives):])
+			swap.Join = append(swap.Join, nextGroup.Drives[len(group.Drives):])
 		}
-		spreads[group.Partition] = next.Spread
-		batch = batch[partitionMoves:]
+		spreads[group.Partition] = nextGroup.Spread
+		batch = batch[moveCount:]
 	}
 	return swap, spreads
 }

@@ -202,7 +202,7 @@ func (m *Moves) Work(ctx context.Context, startedOnly bool) error {
 
 // advancePlan advances a plan as far as possible.
 func (m *Moves) advancePlan(ctx context.Context, run *planRun, startedOnly bool) error {
-	const op = "rebalance.move"
+	const op = "rebalance.advancePlan"
 	if err := m.loadProgress(ctx, run); err != nil {
 		return errs.Wrap(op, err)
 	}
@@ -327,7 +327,7 @@ func (m *Moves) loadProgress(ctx context.Context, run *planRun) error {
 	}
 	loadedCopies := 0
 	var failures []error
-	var best moveProgress
+	var furthestProgress moveProgress
 	for _, drive := range drives {
 		var state moveProgress
 		if err := m.Load(ctx, drive, work.JobMove, &state); err != nil {
@@ -335,29 +335,29 @@ func (m *Moves) loadProgress(ctx context.Context, run *planRun) error {
 			continue
 		}
 		if loadedCopies++; state.Plan == run.Plan.ID {
-			serial := max(state.Serial, best.Serial)
-			if best.Plan == 0 || best.isBehind(&state, run.Plan.Moves) {
-				best = state
+			serial := max(state.Serial, furthestProgress.Serial)
+			if furthestProgress.Plan == 0 || furthestProgress.isBehind(&state, run.Plan.Moves) {
+				furthestProgress = state
 			}
-			best.Serial = serial
+			furthestProgress.Serial = serial
 		}
 	}
 	if loadedCopies == 0 {
-		return errors.Join(append(failures, errs.E("rebalance.move", errs.Unavailable, "no drive is online"))...)
+		return errors.Join(append(failures, errs.E("rebalance.loadProgress", errs.Unavailable, "no drive is online"))...)
 	}
-	best.Plan = run.Plan.ID
-	run.State, run.Loaded = best, true
+	furthestProgress.Plan = run.Plan.ID
+	run.State, run.Loaded = furthestProgress, true
 	return nil
 }
 
 // isBehind reports whether other has progressed further than s. Two processes may both have
 // executed the plan, and the progress of either is valid.
 func (s *moveProgress) isBehind(other *moveProgress, moves []placement.PlannedMove) bool {
-	valid := func(s *moveProgress) bool { return s.Round != 0 && hashMoves(publishedMoves(moves, s.Upto)) == s.Round }
+	coversPublishedMoves := func(s *moveProgress) bool { return s.Round != 0 && hashMoves(publishedMoves(moves, s.Upto)) == s.Round }
 	cursor, otherCursor := s.After.Address(), other.After.Address()
 	switch {
-	case !valid(s) || !valid(other):
-		return !valid(s) && (valid(other) || s.Serial < other.Serial)
+	case !coversPublishedMoves(s) || !coversPublishedMoves(other):
+		return !coversPublishedMoves(s) && (coversPublishedMoves(other) || s.Serial < other.Serial)
 	case s.Upto != other.Upto:
 		return s.Upto < other.Upto
 	case s.Walked || other.Walked:
@@ -380,13 +380,13 @@ func destinationsOf(moves []placement.Move) (driveNums []uint16) {
 // progressDrives returns the drives that store the progress of the move job.
 func (m *Moves) progressDrives(run *planRun) []node.Drive {
 	drives := m.Local()
-	added := 0
+	addedDrives := 0
 	for _, driveNum := range destinationsOf(run.State.Moves) {
-		if drive, ok := m.Drive(driveNum); ok && added < maxProgressDrives &&
+		if drive, ok := m.Drive(driveNum); ok && addedDrives < maxProgressDrives &&
 			!slices.ContainsFunc(drives, func(other node.Drive) bool { return other.Num() == driveNum }) {
 			drives = append(drives, drive)
 			run.savedOn[driveNum] = true
-			added++
+			addedDrives++
 		}
 	}
 	return drives
@@ -404,7 +404,7 @@ func (m *Moves) saveProgress(ctx context.Context, run *planRun) error {
 	work.Each(max(len(drives), 1), indexes, func(i int) { failures[i] = work.Save(ctx, drives[i], work.JobMove, &run.State) })
 	if !slices.Contains(failures, nil) {
 		return errors.Join(append(failures,
-			errs.E("rebalance.move", errs.Unavailable, "failed to save the plan's progress: no drive could store it"))...)
+			errs.E("rebalance.saveProgress", errs.Unavailable, "failed to save the plan's progress: no drive could store it"))...)
 	}
 	return nil
 }
@@ -419,11 +419,11 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 	fill := &fillJob{state: &run.State.fillState, destinations: make(map[uint16]node.Drive),
 		publishProgress: func() { m.updateStatus(run, func(*health.Job) {}) },
 		save:            func(ctx context.Context) error { return m.saveProgress(ctx, run) }}
-	type slot struct {
+	type memberSlot struct {
 		partition uint32
 		position  int
 	}
-	slots, movedSlices := make(map[slot]bool), make(map[uint16]bool)
+	movedSlots, movedSlices := make(map[memberSlot]bool), make(map[uint16]bool)
 	layout := m.Layout()
 	for _, move := range run.State.Moves {
 		dest, ok := m.Drive(move.To)
@@ -431,14 +431,14 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 			return errs.E(op, errs.Unavailable, fmt.Sprintf("destination drive %d is not in service", move.To))
 		}
 		fill.destinations[move.To] = dest
-		slots[slot{move.Partition, move.Position}] = true
+		movedSlots[memberSlot{move.Partition, move.Position}] = true
 		for slice := range uint16(placement.Slices) {
 			if first, count := sweep.PartitionsIn(layout, slice); first <= move.Partition && move.Partition < first+count {
 				movedSlices[slice] = true
 			}
 		}
 	}
-	fill.selectsMember = func(group placement.Group, pos int) bool { return slots[slot{group.Partition, pos}] }
+	fill.selectsMember = func(group placement.Group, pos int) bool { return movedSlots[memberSlot{group.Partition, pos}] }
 	// Remove the source drives' rows before their shards, because a drive does not delete released
 	// data that its rows still reference. Offline drives are retried below.
 	if err := m.removeSourceRows(ctx, layout, run, false); err != nil {
@@ -537,7 +537,7 @@ func hashMoves(moves []placement.Move) uint64 {
 func (m *Moves) startWalk(ctx context.Context, run *planRun) error {
 	plan, ok := m.Plans.Plan()
 	if !ok || plan.ID != run.Plan.ID {
-		return errs.E("rebalance.moveShards", errs.Stale, "the plan has finished")
+		return errs.E("rebalance.startWalk", errs.Stale, "the plan has finished")
 	}
 	run.Plan = plan
 	state := &run.State

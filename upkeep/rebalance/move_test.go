@@ -75,7 +75,7 @@ func (control *fakeMoveControl) handleCall(call string, id, term uint64, apply f
 	case control.plan == nil || control.plan.ID != id:
 		return errs.E("test", errs.NotFound, "no such plan")
 	case term != control.term:
-		return errs.E("test", errs.Stale, "taken over")
+		return errs.E("test", errs.Stale, "another process has taken over the plan")
 	}
 	err := apply()
 	if len(control.plan.Moves) == 0 && len(control.plan.Leaving) == 0 {
@@ -173,14 +173,14 @@ func (w *world) drainMoves(driveNum uint16) (moves []placement.Move) {
 	layout := w.Control.Layout()
 	for i, partition := range layout.PartitionsOf(driveNum) {
 		group := layout.Group(partition)
-		var free []uint16
+		var nonMembers []uint16
 		for _, member := range layout.Drives() {
 			if group.Position(member.Num) < 0 {
-				free = append(free, member.Num)
+				nonMembers = append(nonMembers, member.Num)
 			}
 		}
 		moves = append(moves, placement.Move{Partition: partition, Position: group.Position(driveNum), From: driveNum,
-			To: free[i%len(free)]})
+			To: nonMembers[i%len(nonMembers)]})
 	}
 	return moves
 }
@@ -215,9 +215,9 @@ func (w *world) displacedShards() (displaced []string) {
 		w.Upkeep()
 	}
 	layout := w.Control.Layout()
-	for num := range w.Down {
-		drive, ok := w.Set.Shards(uint16(num))
-		if _, inLayout := layout.Drive(uint16(num)); !ok || !inLayout {
+	for driveNum := range w.Down {
+		drive, ok := w.Set.Shards(uint16(driveNum))
+		if _, inLayout := layout.Drive(uint16(driveNum)); !ok || !inLayout {
 			continue
 		}
 		rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 10000)
@@ -228,13 +228,13 @@ func (w *world) displacedShards() (displaced []string) {
 		if err != nil {
 			w.T.Fatal(err)
 		}
-		listed := make(map[erasure.DataID]bool)
+		onGarbageList := make(map[erasure.DataID]bool)
 		for _, garbageRow := range garbage {
-			listed[garbageRow.Dead.Data.ID] = true
+			onGarbageList[garbageRow.Dead.Data.ID] = true
 		}
 		for i := range rows {
-			if !listed[rows[i].ID.Data] && rebalance.IsDisplaced(layout, uint16(num), &rows[i]) {
-				displaced = append(displaced, fmt.Sprintf("drive %d: %v", num, rows[i].ID))
+			if !onGarbageList[rows[i].ID.Data] && rebalance.IsDisplaced(layout, uint16(driveNum), &rows[i]) {
+				displaced = append(displaced, fmt.Sprintf("drive %d: %v", driveNum, rows[i].ID))
 			}
 		}
 	}
@@ -245,15 +245,15 @@ func (w *world) displacedShards() (displaced []string) {
 // drive is offline.
 func (w *world) assertReadableWithAnyDriveOffline(want map[string][]byte) {
 	w.T.Helper()
-	for num := range w.Down {
-		if _, ok := w.Set.Shards(uint16(num)); !ok {
+	for driveNum := range w.Down {
+		if _, ok := w.Set.Shards(uint16(driveNum)); !ok {
 			continue
 		}
-		w.Down[num].Store(true)
+		w.Down[driveNum].Store(true)
 		for key, content := range want {
 			w.Reads(key, content)
 		}
-		w.Down[num].Store(false)
+		w.Down[driveNum].Store(false)
 	}
 }
 
@@ -269,12 +269,13 @@ func TestDrainedDriveIsEmptiedAndRemoved(t *testing.T) {
 	w.runPlanToCompletion(control)
 	layout := w.Control.Layout()
 	if _, ok := layout.Drive(2); ok || len(layout.Moving()) > 0 {
-		t.Fatalf("drive 2 is still in the layout, or shards are moving: %v", layout.Moving())
+		t.Fatalf("after the plan, drive 2 in the layout = %v and the unfinished moves are %v, want false and none",
+			ok, layout.Moving())
 	}
 	jobs := w.Healer.Status().Jobs
 	i := slices.IndexFunc(jobs, func(job health.Job) bool { return job.Kind == health.KindMove })
 	if i < 0 || jobs[i].State != health.JobDone || jobs[i].Shards == 0 || jobs[i].Swaps == 0 || jobs[i].Bad != 0 {
-		t.Errorf("the jobs are %+v, want a finished move job with copied shards and no failures", jobs)
+		t.Errorf("after the drain, the jobs are %+v, want a finished move job with copied shards and no failures", jobs)
 	} else {
 		t.Logf("%d membership changes", jobs[i].Swaps)
 	}
@@ -286,7 +287,7 @@ func TestDrainedDriveIsEmptiedAndRemoved(t *testing.T) {
 		t.Errorf("these shards remain on drives that no longer own them: %v", displaced)
 	}
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after the drain, want 0", count)
 	}
 	w.Healer.StartCheck()
 	if status := w.Check(); status.State != health.StateHealthy {
@@ -302,8 +303,8 @@ func TestMovingPartitionsBackResurrectsNoData(t *testing.T) {
 	want := w.Fill(24)
 	w.Heal()
 	control := w.installFakeMoveControl()
-	outbound := w.drainMoves(1)
-	control.startPlan(outbound)
+	movesOffDrive := w.drainMoves(1)
+	control.startPlan(movesOffDrive)
 	w.runPlanToCompletion(control)
 	if displaced := w.displacedShards(); len(displaced) > 0 {
 		t.Errorf("drained drive 1 did not delete these shards: %v", displaced)
@@ -325,12 +326,12 @@ func TestMovingPartitionsBackResurrectsNoData(t *testing.T) {
 		w.Heal()
 		w.Upkeep()
 	}
-	var inbound []placement.Move
-	for _, move := range outbound {
-		inbound = append(inbound, placement.Move{Partition: move.Partition, Position: move.Position, From: move.To,
+	var movesBack []placement.Move
+	for _, move := range movesOffDrive {
+		movesBack = append(movesBack, placement.Move{Partition: move.Partition, Position: move.Position, From: move.To,
 			To: move.From})
 	}
-	control.startPlan(inbound)
+	control.startPlan(movesBack)
 	w.runPlanToCompletion(control)
 	for range 3 {
 		w.Heal()
@@ -488,10 +489,10 @@ func writerCount() int {
 	return 2
 }
 
-// runUnderLoad runs work while other goroutines write objects of the given sizes, read them and
-// list them. It records the final contents in want, runs healing, and returns the number of client
-// operations.
-func (w *world) runUnderLoad(sizes []int, want map[string][]byte, work func()) (ops int) {
+// runUnderLoad runs backgroundJob while other goroutines write objects of the given sizes, read
+// them and list them. It records the final contents in want, runs healing, and returns the number
+// of client operations.
+func (w *world) runUnderLoad(sizes []int, want map[string][]byte, backgroundJob func()) (ops int) {
 	w.T.Helper()
 	ctx := context.Background()
 	stop := make(chan struct{})
@@ -516,7 +517,7 @@ func (w *world) runUnderLoad(sizes []int, want map[string][]byte, work func()) (
 			}
 		})
 	}
-	work()
+	backgroundJob()
 	close(stop)
 	wg.Wait()
 	for range 4 {
@@ -531,18 +532,18 @@ func (w *world) runUnderLoad(sizes []int, want map[string][]byte, work func()) (
 func (w *world) runClientOperation(ctx context.Context, key string, i int, sizes []int) []byte {
 	if i%5 == 4 {
 		if _, err := w.Store.Delete(ctx, "bkt", key, object.DeleteOptions{}); err != nil {
-			w.T.Errorf("delete failed: %v", err)
+			w.T.Errorf("deleting %s concurrently with the background job failed: %v", key, err)
 		}
 		return nil
 	}
 	content := bytes.Repeat([]byte{byte(i)}, sizes[i%len(sizes)])
 	if _, err := w.Store.Put(ctx, "bkt", key, bytes.NewReader(content),
 		object.PutOptions{Size: int64(len(content))}); err != nil {
-		w.T.Errorf("put failed: %v", err)
+		w.T.Errorf("writing %s concurrently with the background job failed: %v", key, err)
 	}
 	obj, err := w.Store.Get(ctx, "bkt", key, object.GetOptions{})
 	if err != nil {
-		w.T.Errorf("get failed: %v", err)
+		w.T.Errorf("reading %s concurrently with the background job failed: %v", key, err)
 		return content
 	}
 	var got bytes.Buffer
@@ -566,11 +567,11 @@ func TestMovesUnderLoad(t *testing.T) {
 	control := w.installFakeMoveControl()
 	w.Healer.Parts.Moves.Batch = 2
 	control.startPlan(w.drainMoves(3), 3)
-	timer := &timingMover{Mover: w.Healer.Config.Mover}
-	w.Rewire(func(config *upkeep.Config) { config.Mover = timer })
+	timedMover := &timingMover{Mover: w.Healer.Config.Mover}
+	w.Rewire(func(config *upkeep.Config) { config.Mover = timedMover })
 	ops := w.runUnderLoad([]int{10, 3000, 75 << 10}, want, func() { w.runPlanToCompletion(control) })
-	t.Logf("%d concurrent operations; %d membership changes, taking %v on average and %v at most", ops, timer.swaps,
-		timer.total/time.Duration(max(timer.swaps, 1)), timer.longest)
+	t.Logf("%d concurrent operations; %d membership changes, taking %v on average and %v at most", ops, timedMover.swaps,
+		timedMover.total/time.Duration(max(timedMover.swaps, 1)), timedMover.longest)
 	w.EqualDigests()
 	w.Same(want)
 	if _, ok := w.Control.Layout().Drive(3); ok {
@@ -589,7 +590,7 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 	if testing.Short() {
 		rounds = 2
 	}
-	limit := int64(400)
+	maxOpsUntilCrash := int64(400)
 	for round := range rounds {
 		crashed := false
 		t.Run(fmt.Sprint("round ", round), func(t *testing.T) {
@@ -601,9 +602,9 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 			w.Vanish(2, "key-006") // Also give healing some work to do.
 			w.Ask(3, "key-006")
 			w.Stop()
-			var mu sync.Mutex // guards left and armed
-			opsUntilCrash, armed := rng.Int64N(limit), false
-			faulty := errorfs.Wrap(w.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			var mu sync.Mutex // guards opsUntilCrash and armed
+			opsUntilCrash, armed := rng.Int64N(maxOpsUntilCrash), false
+			faultyFS := errorfs.Wrap(w.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
 					return nil
 				}
@@ -619,7 +620,7 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 				return nil
 			}))
 			w.Crashed = true
-			w.Start(faulty)
+			w.Start(faultyFS)
 			w.Rewire(func(config *upkeep.Config) { config.Moves = control })
 			w.Healer.Parts.Moves.Batch = 3
 			mu.Lock()
@@ -645,32 +646,32 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 			w.EqualDigests()
 			w.Same(want)
 			if count := w.Repairs(); count != 0 {
-				t.Errorf("%d repair rows remain, want 0", count)
+				t.Errorf("%d repair rows remain after the crash recovery, want 0", count)
 			}
 		})
 		if t.Failed() {
-			t.Fatalf("failed with seed %d in round %d", seed, round)
+			t.Fatalf("crash recovery failed with seed %d in round %d", seed, round)
 		}
 		if !crashed {
-			limit = max(limit/2, 50)
+			maxOpsUntilCrash = max(maxOpsUntilCrash/2, 50)
 		} else {
-			limit += limit / 8
+			maxOpsUntilCrash += maxOpsUntilCrash / 8
 		}
 	}
 }
 
-// delayedAccepts wraps the world's drives and delays the first Accept that references object data
-// until release is closed.
+// delayedAccepts wraps the world's drives and delays the Accepts that reference the data of the
+// object "big" until release is closed.
 type delayedAccepts struct {
 	*world
-	reached chan *metadata.AcceptRequest
-	release chan struct{}
-	once    sync.Once
+	firstRequest chan *metadata.AcceptRequest
+	release      chan struct{}
+	once         sync.Once
 }
 
 type delayedAcceptDrive struct {
 	metadata.Replica
-	delay *delayedAccepts
+	delayed *delayedAccepts
 }
 
 func (o *delayedAccepts) Replica(driveNum uint16) (metadata.Replica, bool) {
@@ -680,8 +681,8 @@ func (o *delayedAccepts) Replica(driveNum uint16) (metadata.Replica, bool) {
 
 func (d delayedAcceptDrive) Accept(ctx context.Context, request *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
 	if request.State.Current != nil && string(request.Address.Key) == "big" {
-		d.delay.once.Do(func() { d.delay.reached <- request })
-		<-d.delay.release
+		d.delayed.once.Do(func() { d.delayed.firstRequest <- request })
+		<-d.delayed.release
 	}
 	return d.Replica.Accept(ctx, request)
 }
@@ -696,11 +697,11 @@ func TestPinnedShardOfInFlightWriteIsNotLeftBehind(t *testing.T) {
 	w.Heal()
 	ctx := context.Background()
 	w.Settle() // No request may be in flight while the replicas are replaced below.
-	delay := &delayedAccepts{world: w, reached: make(chan *metadata.AcceptRequest, 1), release: make(chan struct{})}
-	release := sync.OnceFunc(func() { close(delay.release) })
+	delayed := &delayedAccepts{world: w, firstRequest: make(chan *metadata.AcceptRequest, 1), release: make(chan struct{})}
+	release := sync.OnceFunc(func() { close(delayed.release) })
 	// Release the write even if the test fails, because stopping the world waits for all writes.
 	defer release()
-	w.Meta.Replicas = delay
+	w.Meta.Replicas = delayed
 	// Give the Runner its own client, like a separate process.
 	runnerClient := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now, SettleAfter: 50 * time.Millisecond})
 	w.Rewire(func(config *upkeep.Config) { config.Meta, config.Mover = runnerClient, runnerClient })
@@ -711,7 +712,7 @@ func TestPinnedShardOfInFlightWriteIsNotLeftBehind(t *testing.T) {
 		_, err := w.Store.Put(ctx, "bkt", "big", bytes.NewReader(content), object.PutOptions{Size: int64(len(content))})
 		done <- err
 	}()
-	request := <-delay.reached
+	request := <-delayed.firstRequest
 	layout := w.Control.Layout()
 	keyPartition := layout.PartitionOf(1, []byte("big"))
 	var moves []placement.Move

@@ -88,31 +88,31 @@ func TestAnotherProcessResumesMoves(t *testing.T) {
 	control := w.installFakeMoveControl()
 	control.startPlan(w.drainMoves(1), 1)
 	control.failHook = failCallsNamed("done")
-	original, first, second := w.Healer, w.runnerWithDrive(2), w.runnerWithDrive(6)
+	originalRunner, firstRunner, secondRunner := w.Healer, w.runnerWithDrive(2), w.runnerWithDrive(6)
 	ctx := context.Background()
-	if err := first.Work(ctx); err != nil {
+	if err := firstRunner.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
-	before := first.Parts.Moves.Current().State
-	if !before.Walked || before.Round == 0 {
-		t.Fatalf("test setup: the first mover did not walk all registers: %+v", before)
+	savedProgress := firstRunner.Parts.Moves.Current().State
+	if !savedProgress.Walked || savedProgress.Round == 0 {
+		t.Fatalf("test setup: the first mover did not walk all registers: %+v", savedProgress)
 	}
 	plan, _ := control.Plan()
 	run := rebalance.NewPlanRun(plan)
-	if err := second.Parts.Moves.LoadProgress(ctx, run); err != nil {
+	if err := secondRunner.Parts.Moves.LoadProgress(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	if err := second.Parts.Moves.StartWalk(ctx, run); err != nil {
+	if err := secondRunner.Parts.Moves.StartWalk(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	if state := run.State; !state.Walked || state.Round != before.Round || state.Serial < before.Serial ||
-		len(state.Moves) != len(before.Moves) {
-		t.Errorf("the second mover starts with the state %+v, want the first mover's state %+v", state, before)
+	if state := run.State; !state.Walked || state.Round != savedProgress.Round || state.Serial < savedProgress.Serial ||
+		len(state.Moves) != len(savedProgress.Moves) {
+		t.Errorf("the second mover starts with the state %+v, want the first mover's state %+v", state, savedProgress)
 	}
 	control.failHook = nil
-	w.Healer = second
+	w.Healer = secondRunner
 	w.runPlanToCompletion(control)
-	w.Healer = original
+	w.Healer = originalRunner
 	w.Same(want)
 }
 
@@ -130,13 +130,14 @@ func TestSupersededMoverKeepsSavedProgress(t *testing.T) {
 	if err := w.Healer.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
-	before := w.Healer.Parts.Moves.Current().State
+	savedProgress := w.Healer.Parts.Moves.Current().State
 	control.runsElsewhere = true
 	if err := w.Healer.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if w.Healer.Parts.Moves.Current() != nil || len(w.Healer.Ended()) > 0 {
-		t.Errorf("the superseded process is still the mover, or reports a finished job: %+v", w.Healer.Ended())
+		t.Errorf("after another process took over, this process has the running job %+v and the finished jobs %+v, want none",
+			w.Healer.Parts.Moves.Current(), w.Healer.Ended())
 	}
 	if !w.Healer.PlanOpen() {
 		t.Error("PlanOpen() = false while another process executes the plan")
@@ -144,8 +145,9 @@ func TestSupersededMoverKeepsSavedProgress(t *testing.T) {
 	control.runsElsewhere, control.failHook = false, nil
 	plan, _ := control.Plan()
 	run := rebalance.NewPlanRun(plan)
-	if err := w.Healer.Parts.Moves.LoadProgress(ctx, run); err != nil || run.State.Round != before.Round || !run.State.Walked {
-		t.Errorf("the resumed mover starts with the state %+v, want %+v (error: %v)", run.State, before, err)
+	if err := w.Healer.Parts.Moves.LoadProgress(ctx, run); err != nil || run.State.Round != savedProgress.Round ||
+		!run.State.Walked {
+		t.Errorf("the resumed mover starts with the state %+v, want %+v (error: %v)", run.State, savedProgress, err)
 	}
 	w.runPlanToCompletion(control)
 	w.Same(want)
@@ -179,7 +181,7 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 	if err := w.Healer.Parts.Moves.StartWalk(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	round, coveredMoves := run.State.Round, len(run.State.Moves)
+	walkHash, coveredMoves := run.State.Round, len(run.State.Moves)
 	if coveredMoves == 0 || coveredMoves != len(control.publishedMoves()) {
 		t.Fatalf("the walk covers %d moves, want all %d published moves", coveredMoves, len(control.publishedMoves()))
 	}
@@ -187,12 +189,12 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 	control.failHook = nil
 	changeMembers()
 	if count := len(control.publishedMoves()); count <= coveredMoves {
-		t.Fatalf("test setup: still only %d moves are published", count)
+		t.Fatalf("test setup: %d moves are published after the second membership phase, want more than %d", count, coveredMoves)
 	}
 	if err := w.Healer.Parts.Moves.StartWalk(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	if run.State.Round != round || len(run.State.Moves) != coveredMoves || !run.State.Walked {
+	if run.State.Round != walkHash || len(run.State.Moves) != coveredMoves || !run.State.Walked {
 		t.Errorf("the walk for %d moves restarted with %d moves, want it to keep its progress", coveredMoves,
 			len(run.State.Moves))
 	}
@@ -210,10 +212,10 @@ func TestBlockedPartitionsInterruptWalk(t *testing.T) {
 	ctx := context.Background()
 	run := control.takeOver()
 	w.Healer.Parts.Moves.Batch = 1
-	count := 0
+	publishCalls := 0
 	control.failHook = func(call string) error {
 		if call == "publish" {
-			if count++; count == 3 {
+			if publishCalls++; publishCalls == 3 {
 				return noLeaderError()
 			}
 		}
@@ -240,7 +242,7 @@ func TestBlockedPartitionsInterruptRebuild(t *testing.T) {
 	w.Replace(1, 7)
 	control := w.installFakeMoveControl()
 	control.plan = nil
-	rebuild := w.takeOverReplacement(7)
+	rebuild := w.takeOverReplacement()
 	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), rebuild); err != nil {
 		t.Fatal(err)
 	}
@@ -291,7 +293,7 @@ func TestMovesDoNotWaitForDeadData(t *testing.T) {
 		t.Errorf("the moves are blocked by overwritten data: %v", err)
 	}
 	if count := len(control.publishedMoves()); count > 0 {
-		t.Errorf("%d moves are unfinished, want 0", count)
+		t.Errorf("%d moves are unfinished after their objects were overwritten, want 0", count)
 	}
 	w.runPlanToCompletion(control)
 	for range 4 {
@@ -304,17 +306,17 @@ func TestMovesDoNotWaitForDeadData(t *testing.T) {
 	}
 }
 
-// slowMover is a fake Mover that changes nothing. It records the batch sizes and reports that each
-// swap blocked its partitions for the duration pause.
-type slowMover struct {
+// pauseReportingMover is a fake Mover that changes nothing. It records the batch sizes and reports
+// that each swap blocked its partitions for the duration pause.
+type pauseReportingMover struct {
 	rebalance.Mover
-	pause time.Duration
-	rows  int
-	sizes []int
+	pause      time.Duration
+	rows       int
+	batchSizes []int
 }
 
-func (m *slowMover) Swap(_ context.Context, swap metadata.Swap) (metadata.SwapReport, error) {
-	m.sizes = append(m.sizes, len(swap.Groups))
+func (m *pauseReportingMover) Swap(_ context.Context, swap metadata.Swap) (metadata.SwapReport, error) {
+	m.batchSizes = append(m.batchSizes, len(swap.Groups))
 	report := metadata.SwapReport{Pause: m.pause, Rows: m.rows}
 	for _, group := range swap.Groups {
 		report.Swapped = append(report.Swapped, group.Partition)
@@ -331,7 +333,7 @@ func TestBatchSizeAdaptsToPause(t *testing.T) {
 	control.startPlan(w.drainMoves(1))
 	plan, _ := control.Plan()
 	run := rebalance.NewPlanRun(plan)
-	mover := &slowMover{}
+	mover := &pauseReportingMover{}
 	w.Rewire(func(config *upkeep.Config) { config.Mover = mover })
 	layout := w.Control.Layout()
 	expectBatchSize := func(pause time.Duration, want int) {
@@ -356,9 +358,9 @@ func TestBatchSizeAdaptsToPause(t *testing.T) {
 	expectBatchSize(2*rebalance.LongPause, 2*rebalance.InitialBatchSize)
 	expectBatchSize(2*rebalance.LongPause, rebalance.InitialBatchSize)
 	expectBatchSize(2*rebalance.LongPause, rebalance.InitialBatchSize)
-	mover.sizes = mover.sizes[:4] // Check only the first batches, because the plan has few moves.
-	if !slices.Equal(mover.sizes, []int{1, 2, 2, 1}) {
-		t.Errorf("the batch sizes were %v, want [1 2 2 1]", mover.sizes)
+	mover.batchSizes = mover.batchSizes[:4] // Check only the first batches, because the plan has few moves.
+	if !slices.Equal(mover.batchSizes, []int{1, 2, 2, 1}) {
+		t.Errorf("the first four membership changes had the batch sizes %v, want [1 2 2 1]", mover.batchSizes)
 	}
 }
 
@@ -398,7 +400,7 @@ func (m *wedgingMover) assertTimeoutsDoubled(t *testing.T, runner *upkeep.Runner
 	t.Helper()
 	want := []time.Duration{2 * time.Second, 4 * time.Second, 8 * time.Second, 16 * time.Second, runner.Config.CallTimeout}
 	if got := slices.Compact(slices.Clone(m.timeouts)); !slices.Equal(got, want) {
-		t.Errorf("the attempts had the timeouts %v, want %v", got, want)
+		t.Errorf("the retries of the blocked membership change had the timeouts %v, want %v", got, want)
 	}
 }
 
@@ -415,16 +417,17 @@ func TestSkippedBlockedPartitionsAreRetried(t *testing.T) {
 	w.Rewire(func(config *upkeep.Config) { config.Mover = mover })
 	runAndCountAttempts := func() int {
 		t.Helper()
-		before := len(mover.timeouts)
+		attemptsBefore := len(mover.timeouts)
 		if err := w.Healer.Work(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		return len(mover.timeouts) - before
+		return len(mover.timeouts) - attemptsBefore
 	}
 	w.jobsRequested()
 	for i := range rebalance.MaxImmediateRetries / 2 { // Each run of the jobs makes two attempts.
 		if count := runAndCountAttempts(); count == 0 || !w.jobsRequested() {
-			t.Fatalf("run %d attempted %d batches, want at least one and an immediate retry", i, count)
+			t.Fatalf("with partitions blocked, job run %d attempted %d membership changes, want at least 1 and a request for an immediate retry",
+				i, count)
 		}
 	}
 	runAndCountAttempts() // This run makes the last immediate retry and one further attempt.
@@ -437,11 +440,11 @@ func TestSkippedBlockedPartitionsAreRetried(t *testing.T) {
 		backoff := rebalance.BlockedRetryInterval << min(i, rebalance.MaxBackoffDoublings)
 		w.Clock.Pass(backoff - time.Second)
 		if count := runAndCountAttempts(); count > 0 {
-			t.Errorf("backoff %d ended before %v", i, backoff)
+			t.Errorf("retry %d of the blocked partitions ran before its backoff of %v had passed", i, backoff)
 		}
 		w.Clock.Pass(time.Second)
 		if count := runAndCountAttempts(); count == 0 {
-			t.Errorf("backoff %d lasted longer than %v", i, backoff)
+			t.Errorf("retry %d of the blocked partitions did not run after its backoff of %v", i, backoff)
 		}
 	}
 	w.Healer.Trigger()
@@ -469,7 +472,7 @@ func TestReplacementRetriesBlockedPartitions(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !w.jobsRequested() {
-			t.Errorf("no immediate retry was requested after attempt %d", i)
+			t.Errorf("attempt %d left partitions blocked, but no immediate retry was requested", i)
 		}
 	}
 	mover.assertTimeoutsDoubled(t, w.Healer)

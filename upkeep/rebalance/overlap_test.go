@@ -37,25 +37,25 @@ func (w *world) wedgePartition(id uint64, partition uint32, drives ...uint16) {
 
 func TestReplacementsUnblockPartitionsThatOtherTransitionsHaveWedged(t *testing.T) {
 	for name, tc := range map[string]struct {
-		lost     []uint16
-		wedgedBy map[uint16]uint64 // by survivor
+		lostDrives []uint16
+		wedgedBy   map[uint16]uint64 // by survivor
 	}{
-		"each replacement has one survivor":         {[]uint16{1, 2}, map[uint16]uint64{3: 10, 4: 11}},
-		"an abandoned replacement has one survivor": {[]uint16{1, 2}, map[uint16]uint64{3: abandonedID, 4: 11}},
-		"an abandoned replacement has the last one": {[]uint16{1, 2, 3}, map[uint16]uint64{4: abandonedID}},
+		"each replacement has wedged one survivor":              {[]uint16{1, 2}, map[uint16]uint64{3: 10, 4: 11}},
+		"an abandoned replacement has wedged one survivor":      {[]uint16{1, 2}, map[uint16]uint64{3: abandonedID, 4: 11}},
+		"an abandoned replacement has wedged the only survivor": {[]uint16{1, 2, 3}, map[uint16]uint64{4: abandonedID}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
-			small := w.Put("small", 100)
-			loss := w.loseDrives(tc.lost...)
-			loss.drives, loss.abandoned = tc.lost, []uint64{abandonedID}
+			smallContent := w.Put("small", 100)
+			loss := w.loseDrives(tc.lostDrives...)
+			loss.drives, loss.abandoned = tc.lostDrives, []uint64{abandonedID}
 			for partition := range w.Control.Layout().Partitions() {
 				for driveNum, id := range tc.wedgedBy {
 					w.wedgePartition(id, partition, driveNum)
 				}
 			}
 			w.Rebuilt()
-			w.Reads("small", small)
+			w.Reads("small", smallContent)
 			w.Reads("small", w.Put("small", 200))
 		})
 	}
@@ -64,13 +64,14 @@ func TestReplacementsUnblockPartitionsThatOtherTransitionsHaveWedged(t *testing.
 // The shards of the first move cannot arrive until the second move has unblocked the partition.
 func TestPlanUnblocksAnAbandonedPartitionWhileItsShardsMove(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 6)
-	large := w.Put("large", 40<<10)
+	largeContent := w.Put("large", 40<<10)
 	loss, control, layout := w.loseDrives(), w.installFakeMoveControl(), w.Control.Layout()
 	group := layout.Group(layout.PartitionOf(1, []byte("large")))
-	free := slices.DeleteFunc([]uint16{1, 2, 3, 4, 5, 6}, func(driveNum uint16) bool { return group.Position(driveNum) >= 0 })
+	nonMembers := slices.DeleteFunc([]uint16{1, 2, 3, 4, 5, 6},
+		func(driveNum uint16) bool { return group.Position(driveNum) >= 0 })
 	control.startPlan([]placement.Move{
-		{Partition: group.Partition, Position: 0, From: group.Drives[0], To: free[0]},
-		{Partition: group.Partition, Position: 1, From: group.Drives[1], To: free[1]},
+		{Partition: group.Partition, Position: 0, From: group.Drives[0], To: nonMembers[0]},
+		{Partition: group.Partition, Position: 1, From: group.Drives[1], To: nonMembers[1]},
 	})
 	if err := w.runMembershipPhase(control); err != nil {
 		t.Fatal(err)
@@ -78,10 +79,10 @@ func TestPlanUnblocksAnAbandonedPartitionWhileItsShardsMove(t *testing.T) {
 	w.Down[group.Drives[1]].Store(true)
 	w.forceRemove(control, group.Drives[1])
 	w.Replaces.Terms = map[uint64]uint64{}
-	w.wedgePartition(abandonedID, group.Partition, free[0], group.Drives[2], group.Drives[3])
+	w.wedgePartition(abandonedID, group.Partition, nonMembers[0], group.Drives[2], group.Drives[3])
 	loss.abandoned, control.plan.Abandoned = []uint64{abandonedID}, []uint64{abandonedID}
 	w.runPlanToCompletion(control)
-	w.Reads("large", large)
+	w.Reads("large", largeContent)
 	w.Reads("large", w.Put("large", 100))
 }
 
@@ -135,12 +136,12 @@ func TestPlanAndRebuildFinishTogetherAfterAnAbandonedReplacement(t *testing.T) {
 			slices.DeleteFunc(slices.Clone(layout.Group(partition).Drives), w.Replaces.IsRetired)...)
 	}
 	w.Check()
-	if list := w.Replaces.List(); len(list) != 1 || !list[0].Joined {
-		t.Fatalf("got the replacements %+v, want one that has joined and is blocked", list)
+	if replacements := w.Replaces.List(); len(replacements) != 1 || !replacements[0].Joined {
+		t.Fatalf("test setup: the open replacements are %+v, want one that has joined and is blocked", replacements)
 	}
-	extra := slices.DeleteFunc(w.drainMoves(10),
+	movesOffReplacement := slices.DeleteFunc(w.drainMoves(10),
 		func(move placement.Move) bool { return move.To == 2 || layout.Group(move.Partition).Position(2) >= 0 })
-	control.startPlan(append(w.drainMoves(2), extra[0]), 2)
+	control.startPlan(append(w.drainMoves(2), movesOffReplacement[0]), 2)
 	control.plan.Abandoned = loss.abandoned
 	w.runPlanToCompletion(control)
 	w.Rebuilt()

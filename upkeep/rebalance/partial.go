@@ -19,16 +19,17 @@ import (
 const noQuorumAdvice = "; bring the drives back, or see `ostraka admin lost accept`"
 
 var (
-	errNotJoined    = errs.E("rebalance.join", errs.Unavailable, "some partitions could not be reassigned yet: too few of their drives respond"+noQuorumAdvice)
+	errNotJoined = errs.E("rebalance.joinPartitions", errs.Unavailable,
+		"some partitions could not be reassigned yet: too few of their drives respond"+noQuorumAdvice)
 	errNoReadQuorum = errs.E("rebalance.fillPage", errs.Unavailable, "some partitions have no read quorum"+noQuorumAdvice)
 )
 
 // findsAllRecords reports whether a walk without the offline drives finds every record that still
 // exists. Each partition needs a read quorum, to which empty drives do not count, or all of its
 // surviving members.
-func (f *Filler) findsAllRecords(layout *placement.Layout, offline, empty []uint16) bool {
+func (f *Filler) findsAllRecords(layout *placement.Layout, offline, emptyDrives []uint16) bool {
 	unusable := func(driveNum uint16) bool {
-		return slices.Contains(offline, driveNum) || slices.Contains(empty, driveNum)
+		return slices.Contains(offline, driveNum) || slices.Contains(emptyDrives, driveNum)
 	}
 	mayReturn := func(driveNum uint16) bool { return slices.Contains(offline, driveNum) && !f.Retired(driveNum) }
 	for partition := range layout.Partitions() {
@@ -57,13 +58,13 @@ type partialState struct {
 // ignores records that fail, because the replacement does not finish without a complete walk.
 func (r *Rebuilds) fillPartially(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
 	dest, ok := r.Drive(rebuild.Replacement.New)
-	partitions := len(r.Layout().PartitionsOf(rebuild.Replacement.New))
-	if !ok || partitions == 0 {
+	partitionCount := len(r.Layout().PartitionsOf(rebuild.Replacement.New))
+	if !ok || partitionCount == 0 {
 		return nil
 	}
 	progress := &rebuild.state.Partial
-	if progress.Partitions != partitions {
-		*progress = partialState{Partitions: partitions}
+	if progress.Partitions != partitionCount {
+		*progress = partialState{Partitions: partitionCount}
 	}
 	fill := &fillJob{state: &rebuild.state.fillState, destinations: map[uint16]node.Drive{dest.Num(): dest},
 		publishProgress: func() { r.updateStatus(rebuild, func(*health.Job) {}) }}

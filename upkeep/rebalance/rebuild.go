@@ -118,7 +118,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	// Make all replacement drives members before filling any of them. Until a replacement has
 	// joined, every new write is stored on one drive fewer. A partition changes one member at a
 	// time, so older replacements join first.
-	var waiting []*rebuildJob // for partitions without a quorum
+	var awaitingQuorum []*rebuildJob // for partitions without a quorum
 	runStep := func(rebuild *rebuildJob, step func(context.Context, *rebuildJob) error) bool {
 		err := step(ctx, rebuild)
 		if err != nil && ctx.Err() == nil {
@@ -129,7 +129,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 			r.updateStatus(rebuild, func(job *health.Job) { job.State, job.LastErr = health.JobWaiting, err.Error() })
 		}
 		if errors.Is(err, errNotJoined) || errors.Is(err, errNoReadQuorum) || rebuild.wedged {
-			waiting = append(waiting, rebuild)
+			awaitingQuorum = append(awaitingQuorum, rebuild)
 		}
 		return err == nil
 	}
@@ -158,7 +158,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 			})
 		}
 	}
-	for _, rebuild := range waiting {
+	for _, rebuild := range awaitingQuorum {
 		if err := r.fillPartially(ctx, rebuild, shouldYield); err != nil && ctx.Err() == nil {
 			r.Logger.Info("failed to rebuild the partitions that have a quorum; will retry", "drive",
 				rebuild.Replacement.New, "err", err)
@@ -186,7 +186,7 @@ func (r *Rebuilds) updateStatus(rebuild *rebuildJob, update func(*health.Job)) {
 
 // startRebuild makes the replacement drive a member of all of the old drive's partitions.
 func (r *Rebuilds) startRebuild(ctx context.Context, rebuild *rebuildJob) error {
-	const op = "rebalance.rebuild"
+	const op = "rebalance.startRebuild"
 	if r.InService(rebuild.Replacement.Old) {
 		return errs.E(op, errs.Busy, "the drive being replaced is still in service")
 	}
@@ -239,7 +239,7 @@ func (r *Rebuilds) joinPending() bool {
 // fillReplacement copies rows and shards to a replacement drive that has joined, and finishes the
 // replacement.
 func (r *Rebuilds) fillReplacement(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
-	const op = "rebalance.rebuild"
+	const op = "rebalance.fillReplacement"
 	dest, ok := r.Drive(rebuild.Replacement.New)
 	if !ok {
 		return errs.E(op, errs.Unavailable, "the new drive is not in service")
@@ -322,7 +322,7 @@ func (r *Rebuilds) loadProgress(ctx context.Context, rebuild *rebuildJob, dest n
 func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) error {
 	const op = "rebalance.joinPartitions"
 	skipped := make(map[uint32]bool) // partitions that could not change
-	blocked := 0                     // how many of them are blocked
+	blockedPartitions := 0           // how many of them are blocked
 	for {
 		layout := r.Layout()
 		remaining := slices.DeleteFunc(layout.PartitionsOf(rebuild.Replacement.Old),
@@ -338,12 +338,12 @@ func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) erro
 		for _, partition := range report.Skipped {
 			skipped[partition] = true
 		}
-		blocked += len(report.Wedged)
+		blockedPartitions += len(report.Wedged)
 	}
-	if blocked > 0 {
+	if blockedPartitions > 0 {
 		r.markBlocked(rebuild)
 		return errs.E(op, errs.Unavailable,
-			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blocked)+noQuorumAdvice)
+			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blockedPartitions)+noQuorumAdvice)
 	}
 	r.mu.Lock()
 	rebuild.wedged, rebuild.failedAttempts = false, 0
@@ -377,20 +377,20 @@ func (r *Rebuilds) markBlocked(rebuild *rebuildJob) {
 func (r *Rebuilds) swapPartitions(
 	ctx context.Context, rebuild *rebuildJob, layout *placement.Layout, partitions []uint32,
 ) (report metadata.SwapReport, err error) {
-	change := metadata.Swap{Transition: rebuild.Replacement.ID, Term: rebuild.Term, Old: rebuild.Replacement.Old,
+	swap := metadata.Swap{Transition: rebuild.Replacement.ID, Term: rebuild.Term, Old: rebuild.Replacement.Old,
 		New: rebuild.Replacement.New, OldGone: true, Layout: layout,
 		Publish: func(ctx context.Context, partitions []uint32) error {
 			return r.Control.PublishSwap(ctx, rebuild.Replacement.ID, rebuild.Term, partitions)
 		}}
-	losses, local := r.Losses(), r.Replacements()
-	change.Lost, change.Superseded = losses.AcceptedAsLost, losses.SupersededAttempts(layout)
-	change.Yield = func(group placement.Group) bool {
-		return losses.MustYield(rebuild.ID, group) || slices.ContainsFunc(local, func(replacement Replacement) bool {
+	losses, localReplacements := r.Losses(), r.Replacements()
+	swap.Lost, swap.Superseded = losses.AcceptedAsLost, losses.SupersededAttempts(layout)
+	swap.Yield = func(group placement.Group) bool {
+		return losses.MustYield(rebuild.ID, group) || slices.ContainsFunc(localReplacements, func(replacement Replacement) bool {
 			return replacement.ID < rebuild.ID && group.Position(replacement.Old) >= 0
 		})
 	}
 	for _, partition := range partitions {
-		change.Groups = append(change.Groups, layout.Group(partition))
+		swap.Groups = append(swap.Groups, layout.Group(partition))
 	}
 	r.mu.Lock()
 	failedAttempts := 0
@@ -398,17 +398,17 @@ func (r *Rebuilds) swapPartitions(
 		failedAttempts = rebuild.failedAttempts
 	}
 	r.mu.Unlock()
-	change.Patience = swapTimeout(failedAttempts, r.Timeout)
+	swap.Patience = swapTimeout(failedAttempts, r.Timeout)
 	r.deletions.waitForDeletions(ctx)
 	if r.Fences != nil {
-		change.Fences = r.Fences()
+		swap.Fences = r.Fences()
 	}
-	report, err = r.Mover.Swap(ctx, change)
+	report, err = r.Mover.Swap(ctx, swap)
 	switch {
 	case len(report.Skipped) == len(partitions) && ctx.Err() == nil:
 		return report, nil
 	case err == nil && r.Layout().Number() <= layout.Number():
-		err = errs.E("rebalance.swap", errs.Unavailable, "this node has not received the new layout yet")
+		err = errs.E("rebalance.swapPartitions", errs.Unavailable, "this node has not received the new layout yet")
 	}
 	return report, err
 }

@@ -42,12 +42,12 @@ func TestReplacedDriveIsRebuiltAndVerified(t *testing.T) {
 			w.Rebuilt()
 			status := w.Healer.Status()
 			if len(status.Jobs) == 0 {
-				t.Fatalf("the status has no job: %+v", status)
+				t.Fatalf("after the rebuild, the status is %+v, want it to list the rebuild job", status)
 			}
 			i := slices.IndexFunc(status.Jobs, func(job health.Job) bool { return job.Kind == health.KindRebuild })
 			if job := status.Jobs[i]; job.State != health.JobDone || job.Drive != 9 || job.Done < int64(len(want)) ||
 				job.Shards < 30 || job.Bytes == 0 || job.Bad != 0 {
-				t.Errorf("the job is %+v, want a finished rebuild of drive 9 with copied shards and no failures", job)
+				t.Errorf("the rebuild job is %+v, want a finished rebuild of drive 9 with copied shards and no failures", job)
 			}
 			w.Heal()
 			w.EqualDigests()
@@ -70,14 +70,14 @@ func TestRebuildResumesAfterRestarts(t *testing.T) {
 	w.Heal()
 	w.Replace(2, 7)
 	counters := &writeCountingDrives{world: w}
-	for pages := 0; len(w.Replaces.List()) > 0; pages++ {
-		if pages > 10 {
+	for restarts := 0; len(w.Replaces.List()) > 0; restarts++ {
+		if restarts > 10 {
 			t.Fatalf("the rebuild did not finish after 10 restarts: %+v", w.Healer.Status())
 		}
 		w.Reborn() // Restart, so that only the saved state is available.
 		w.Rewire(func(config *upkeep.Config) { config.Drives = counters })
 		ctx, cancel := context.WithCancel(context.Background())
-		counters.stop, counters.writtenSinceRestart = cancel, 0
+		counters.stopWork, counters.writtenSinceRestart = cancel, 0
 		_ = w.Healer.Work(ctx) // The work is canceled after about one page.
 		cancel()
 	}
@@ -91,11 +91,11 @@ func TestRebuildResumesAfterRestarts(t *testing.T) {
 	}
 }
 
-// writeCountingDrives wraps the world's drives and counts the inline shards written. It calls stop
-// when the rebuild saves its progress after writing some shards.
+// writeCountingDrives wraps the world's drives and counts the inline shards written. It calls
+// stopWork when the rebuild saves its progress after writing some shards.
 type writeCountingDrives struct {
 	*world
-	stop                         func()
+	stopWork                     func()
 	written, writtenSinceRestart int // shards written in total and since the last restart
 }
 
@@ -113,7 +113,7 @@ func (d writeCountingDrive) PersistInline(ctx context.Context, list []disk.Inlin
 func (d writeCountingDrive) SetJob(ctx context.Context, name string, value []byte) error {
 	err := d.Drive.SetJob(ctx, name, value)
 	if name == work.JobRebuild && d.counters.writtenSinceRestart > 0 && value != nil {
-		d.counters.stop()
+		d.counters.stopWork()
 	}
 	return err
 }
@@ -130,14 +130,14 @@ func TestRebuildWithConcurrentWriters(t *testing.T) {
 	w.Heal()
 	w.Replace(3, 8)
 	ctx := context.Background()
-	stop := make(chan struct{})
+	stopWork := make(chan struct{})
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards want
 	for writer := range writerCount() {
 		wg.Go(func() {
 			for i := 0; ; i++ {
 				select {
-				case <-stop:
+				case <-stopWork:
 					return
 				default:
 				}
@@ -148,7 +148,7 @@ func TestRebuildWithConcurrentWriters(t *testing.T) {
 				key = fmt.Sprintf("g%d-%s", writer, key)
 				if i%5 == 4 {
 					if _, err := w.Store.Delete(ctx, "bkt", key, object.DeleteOptions{}); err != nil {
-						t.Errorf("delete failed: %v", err)
+						t.Errorf("deleting %s concurrently with the background job failed: %v", key, err)
 					}
 					mu.Lock()
 					delete(want, key)
@@ -158,7 +158,7 @@ func TestRebuildWithConcurrentWriters(t *testing.T) {
 				content := bytes.Repeat([]byte{byte(i)}, []int{10, 3000, 75 << 10}[i%3])
 				if _, err := w.Store.Put(ctx, "bkt", key, bytes.NewReader(content),
 					object.PutOptions{Size: int64(len(content))}); err != nil {
-					t.Errorf("put failed: %v", err)
+					t.Errorf("writing %s concurrently with the background job failed: %v", key, err)
 				}
 				mu.Lock()
 				want[key] = content
@@ -167,7 +167,7 @@ func TestRebuildWithConcurrentWriters(t *testing.T) {
 		})
 	}
 	w.Rebuilt()
-	close(stop)
+	close(stopWork)
 	wg.Wait()
 	for range 4 {
 		w.Heal()
@@ -184,7 +184,7 @@ func TestRebuildWaitsForDriveThatGoesOffline(t *testing.T) {
 	w.Heal()
 	w.Replace(1, 6)
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
-	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), w.takeOverReplacement(6)); err != nil {
+	if err := w.Healer.Parts.Rebuilds.JoinPartitions(context.Background(), w.takeOverReplacement()); err != nil {
 		t.Fatal(err)
 	}
 	w.Down[2].Store(true)
@@ -213,7 +213,7 @@ func TestRebuildDoesNotCountMoreRepairsThanFindings(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.Replace(1, 6)
-	if err := w.Healer.Parts.Rebuilds.JoinPartitions(t.Context(), w.takeOverReplacement(6)); err != nil {
+	if err := w.Healer.Parts.Rebuilds.JoinPartitions(t.Context(), w.takeOverReplacement()); err != nil {
 		t.Fatal(err)
 	}
 	w.Down[2].Store(true) // With drive 2 offline, the rebuild stops before its final comparison.
@@ -229,14 +229,14 @@ func TestRebuildDoesNotCountMoreRepairsThanFindings(t *testing.T) {
 	jobs := w.Healer.Status().Jobs
 	if job := jobs[slices.IndexFunc(jobs,
 		func(job health.Job) bool { return job.Kind == health.KindRebuild })]; job.Bad != job.Repaired {
-		t.Errorf("%d findings and %d repairs, want equal numbers", job.Bad, job.Repaired)
+		t.Errorf("the rebuild counted %d findings and %d repairs, want equal numbers", job.Bad, job.Repaired)
 	}
 	w.Whole("missed")
 }
 
 // takeOverReplacement takes over the first open replacement and returns its Rebuild. Tests use it
 // to run single steps, like a process that crashes partway through.
-func (w *world) takeOverReplacement(driveNum uint16) *rebalance.Rebuild {
+func (w *world) takeOverReplacement() *rebalance.Rebuild {
 	replacement := w.Replaces.List()[0]
 	term, err := w.TakeOver(context.Background(), replacement.ID)
 	if err != nil {
@@ -271,7 +271,7 @@ func TestShardsDeletedDuringRebuildBecomeOrphans(t *testing.T) {
 		w.Upkeep()
 		w.Clock.Pass(25 * time.Hour)
 	}
-	for i, id := range oldIDs {
+	for _, id := range oldIDs {
 		// Check only the replacement drive. The other drives leave this data to their sweepers, but
 		// the replacement drive has no garbage row for it.
 		drive, _ := w.Shards(6)
@@ -281,7 +281,7 @@ func TestShardsDeletedDuringRebuildBecomeOrphans(t *testing.T) {
 		}
 		for _, row := range rows {
 			if row.ID.Data == id {
-				t.Errorf("deleted data %d: the replacement drive still has shard %v", i, row.ID)
+				t.Errorf("after orphan collection, the replacement drive still has shard %v of deleted data", row.ID)
 			}
 		}
 	}
@@ -329,7 +329,7 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 	if testing.Short() {
 		rounds = 3
 	}
-	limit := int64(400)
+	maxOpsUntilCrash := int64(400)
 	for round := range rounds {
 		crashed := false
 		t.Run(fmt.Sprint("round ", round), func(t *testing.T) {
@@ -340,9 +340,9 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 			w.Vanish(2, "key-006") // Also give healing some work to do.
 			w.Ask(3, "key-006")
 			w.Stop()
-			var mu sync.Mutex // guards left and armed
-			opsUntilCrash, armed := rng.Int64N(limit), false
-			faulty := errorfs.Wrap(w.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			var mu sync.Mutex // guards opsUntilCrash and armed
+			opsUntilCrash, armed := rng.Int64N(maxOpsUntilCrash), false
+			faultyFS := errorfs.Wrap(w.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
 					return nil
 				}
@@ -358,7 +358,7 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 				return nil
 			}))
 			w.Crashed = true
-			w.Start(faulty)
+			w.Start(faultyFS)
 			mu.Lock()
 			armed = true
 			mu.Unlock()
@@ -382,16 +382,16 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 			w.EqualDigests()
 			w.Same(want)
 			if count := w.Repairs(); count != 0 {
-				t.Errorf("%d repair rows remain, want 0", count)
+				t.Errorf("%d repair rows remain after the crash recovery, want 0", count)
 			}
 		})
 		if t.Failed() {
-			t.Fatalf("failed with seed %d in round %d", seed, round)
+			t.Fatalf("crash recovery failed with seed %d in round %d", seed, round)
 		}
 		if !crashed {
-			limit = max(limit/2, 50)
+			maxOpsUntilCrash = max(maxOpsUntilCrash/2, 50)
 		} else {
-			limit += limit / 8
+			maxOpsUntilCrash += maxOpsUntilCrash / 8
 		}
 	}
 }
@@ -452,7 +452,8 @@ func TestPausedHealingLeavesNoPartitionWedged(t *testing.T) {
 	}
 	if replacements := w.Replaces.List(); len(replacements) != 1 || !replacements[0].Joined ||
 		status.Jobs[0].State != health.JobPaused || status.Jobs[0].Done != 0 {
-		t.Errorf("the jobs are %+v, want a paused rebuild that has changed the membership and copied nothing", status.Jobs)
+		t.Errorf("while healing is paused, the jobs are %+v, want a paused rebuild that has changed the membership and copied nothing",
+			status.Jobs)
 	}
 	w.Healer.Configure(health.Settings{})
 	w.Rebuilt()
@@ -495,29 +496,29 @@ func TestPartitionsThatCannotChangeDoNotBlockOthers(t *testing.T) {
 	// Take two more members of the old drive's first partition offline, so that this partition
 	// cannot change its members.
 	layout := w.Control.Layout()
-	offline := 0
+	offlineCount := 0
 	for _, driveNum := range layout.Group(layout.PartitionsOf(1)[0]).Drives {
-		if driveNum != 1 && offline < 2 {
+		if driveNum != 1 && offlineCount < 2 {
 			w.Down[driveNum].Store(true)
-			offline++
+			offlineCount++
 		}
 	}
-	before := len(layout.PartitionsOf(1))
+	partitionsBefore := len(layout.PartitionsOf(1))
 	w.Check()
 	layout = w.Control.Layout()
 	for _, partition := range layout.PartitionsOf(1) {
-		online := 0
+		onlineCount := 0
 		for _, driveNum := range layout.Group(partition).Drives {
 			if driveNum != 1 && !w.Down[driveNum].Load() {
-				online++
+				onlineCount++
 			}
 		}
-		if online >= 2 {
-			t.Errorf("partition %d has %d online members, but was not reassigned", partition, online)
+		if onlineCount >= 2 {
+			t.Errorf("partition %d has %d online members, but was not reassigned", partition, onlineCount)
 		}
 	}
-	if remaining := len(layout.PartitionsOf(1)); remaining == 0 || remaining == before {
-		t.Fatalf("test setup: %d of %d partitions could not be reassigned, want some but not all", remaining, before)
+	if remaining := len(layout.PartitionsOf(1)); remaining == 0 || remaining == partitionsBefore {
+		t.Fatalf("test setup: %d of %d partitions could not be reassigned, want some but not all", remaining, partitionsBefore)
 	}
 	for i := range w.Down {
 		w.Down[i].Store(false)

@@ -62,23 +62,23 @@ func (w *world) assertNoRestart(when string) {
 	w.T.Helper()
 	w.Check()
 	if group := w.Control.Layout().Group(0); group.Epoch != 1 {
-		w.T.Fatalf("the partition restarted %s: %+v", when, group)
+		w.T.Fatalf("partition 0 was restarted %s: its group is %+v, want epoch 1", when, group)
 	}
 }
 
 func TestRestartNeedsAcceptanceAndEverySurvivor(t *testing.T) {
 	w := newWorld(t, object.Enabled)
 	w.Put("small", 50)
-	small := w.Put("small", 100)
+	smallContent := w.Put("small", 100)
 	w.Put("large", 100<<10)
 	loss := w.loseDrives(1, 2, 3)
-	w.assertNoRestart("without acceptance")
+	w.assertNoRestart("before the loss was accepted")
 	loss.drives = []uint16{1, 2, 3}
 	w.Down[4].Store(true)
-	w.assertNoRestart("without its survivor")
+	w.assertNoRestart("while its only surviving drive was offline")
 	w.Down[4].Store(false)
 	w.Rebuilt()
-	w.Reads("small", small)
+	w.Reads("small", smallContent)
 	w.EqualDigests()
 	if status := w.Check(); status.State == health.StateHealthy {
 		t.Errorf("the status is healthy although an object is lost: %+v", status)
@@ -86,10 +86,10 @@ func TestRestartNeedsAcceptanceAndEverySurvivor(t *testing.T) {
 	w.Reads("large", w.Put("large", 90<<10))
 }
 
-// failingPublish simulates a crash just before the commit point of a swap.
-type failingPublish struct{ rebalance.Control }
+// failingPublisher simulates a crash just before the commit point of a swap.
+type failingPublisher struct{ rebalance.Control }
 
-func (failingPublish) PublishSwap(context.Context, uint64, uint64, []uint32) error {
+func (failingPublisher) PublishSwap(context.Context, uint64, uint64, []uint32) error {
 	return errors.New("crash")
 }
 
@@ -97,22 +97,22 @@ func TestInterruptedRestartSurvivesAnotherLoss(t *testing.T) {
 	for name, lostDrive := range map[string]uint16{"the survivor": 4, "the new drive": 10} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
-			small := w.Put("small", 100)
+			smallContent := w.Put("small", 100)
 			loss := w.loseDrives(1, 2, 3)
 			loss.drives = []uint16{1, 2, 3}
-			w.Rewire(func(config *upkeep.Config) { config.Control = failingPublish{w} })
-			w.assertNoRestart("without publishing")
+			w.Rewire(func(config *upkeep.Config) { config.Control = failingPublisher{w} })
+			w.assertNoRestart("although publishing the new epoch failed")
 			w.Healer.Config.Control = w
 			w.Reborn()
 			if w.Replace(lostDrive, 13); lostDrive == 10 {
 				w.Replaces.Open[0].New = 13 // The control plane passes the replacement on.
 			} else {
-				w.assertNoRestart("without a second acceptance")
+				w.assertNoRestart("before the second loss was accepted")
 				loss.drives = append(loss.drives, lostDrive)
 			}
 			w.Rebuilt()
 			if lostDrive == 10 {
-				w.Reads("small", small)
+				w.Reads("small", smallContent)
 			}
 			want := w.Fill(7)
 			w.Heal()
@@ -132,7 +132,8 @@ func TestShardsWithoutARecordAreKeptUntilRelease(t *testing.T) {
 	for _, want := range []int{3, 0} {
 		w.Heal()
 		if _, err := w.Healer.Orphans(t.Context(), time.Minute); err != nil || w.ShardsOn(4) != want {
-			t.Fatalf("with the loss released = %v, %d shards remain, want %d (error: %v)", loss.released, w.ShardsOn(4),
+			t.Fatalf("after orphan collection with released = %v, the surviving drive has %d shards without a record, want %d (error: %v)",
+				loss.released, w.ShardsOn(4),
 				want, err)
 		}
 		loss.released = true
@@ -142,20 +143,20 @@ func TestShardsWithoutARecordAreKeptUntilRelease(t *testing.T) {
 func TestPartitionsWithAQuorumAreRebuiltWithoutAcceptance(t *testing.T) {
 	w := newWorldOf(t, object.Unversioned, 6)
 	want := w.Fill(42)
-	dead := slices.Clone(w.Control.Layout().Group(0).Drives[:3])
-	before := w.Control.Layout()
-	w.loseDrives(dead...)
+	deadDrives := slices.Clone(w.Control.Layout().Group(0).Drives[:3])
+	originalLayout := w.Control.Layout()
+	w.loseDrives(deadDrives...)
 	w.Check()
-	rebuilt := 0
+	rebuiltKeys := 0
 	for key, content := range want {
-		group := before.Group(before.PartitionOf(1, []byte(key)))
+		group := originalLayout.Group(originalLayout.PartitionOf(1, []byte(key)))
 		if survivors := cluster.Survivors(group, w.Replaces.IsRetired); survivors >= 2 && survivors < 4 &&
 			len(content) > 0 && len(content) < 64<<10 {
 			w.Whole(key)
-			rebuilt++
+			rebuiltKeys++
 		}
 	}
-	if w.assertNoRestart("without acceptance"); rebuilt == 0 {
+	if w.assertNoRestart("before the loss was accepted"); rebuiltKeys == 0 {
 		t.Fatal("test setup: no key was in a damaged partition with a quorum")
 	}
 }
@@ -165,18 +166,18 @@ func TestPlanUnblocksThePartitionsOfAnAbandonedReplacement(t *testing.T) {
 	want := w.Fill(14)
 	moves := w.drainMoves(2)
 	loss := w.loseDrives(2)
-	w.Rewire(func(config *upkeep.Config) { config.Control = failingPublish{w} })
+	w.Rewire(func(config *upkeep.Config) { config.Control = failingPublisher{w} })
 	w.Check()
 	control := w.installFakeMoveControl()
 	w.Down[10].Store(true)
 	w.forceRemove(control, 10)
-	abandoned := w.Replaces.List()[0].ID
+	abandonedReplacement := w.Replaces.List()[0].ID
 	w.Replaces.Open = nil
 	control.startPlan(moves, 2, 10)
 	if w.Check(); len(w.Control.Layout().PartitionsOf(2)) == 0 {
 		t.Fatal("test setup: the replacement has not blocked any partition")
 	}
-	loss.abandoned = []uint64{abandoned}
+	loss.abandoned = []uint64{abandonedReplacement}
 	w.runPlanToCompletion(control)
 	w.Same(want)
 }

@@ -50,9 +50,9 @@ func (m *Moves) removeSourceRows(ctx context.Context, layout *placement.Layout, 
 // work list entries for these partitions to the current members. It then removes the drive's rows
 // of these partitions.
 func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout, drive node.Drive, partitions []uint32) error {
-	departed := make(map[uint32]bool, len(partitions))
+	leftPartitions := make(map[uint32]bool, len(partitions))
 	for _, partition := range partitions {
-		departed[partition] = layout.Group(partition).Position(drive.Num()) < 0
+		leftPartitions[partition] = layout.Group(partition).Position(drive.Num()) < 0
 	}
 	transferEntry := func(addr metadata.Address) error {
 		return m.workLists.AskMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
@@ -65,7 +65,7 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 		}
 		for i := range rows {
 			row := &rows[i]
-			if !departed[layout.PartitionOf(row.Address.Bucket, row.Address.Key)] {
+			if !leftPartitions[layout.PartitionOf(row.Address.Bucket, row.Address.Key)] {
 				continue
 			}
 			if err := transferEntry(row.Address); err != nil {
@@ -87,7 +87,7 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 			return err
 		}
 		for i := range rows {
-			if addr := rows[i].Address; departed[layout.PartitionOf(addr.Bucket, addr.Key)] {
+			if addr := rows[i].Address; leftPartitions[layout.PartitionOf(addr.Bucket, addr.Key)] {
 				if err := transferEntry(addr); err != nil {
 					// no need to clear this entry: Leave removes it together with the row
 					return err
@@ -136,12 +136,12 @@ func (m *Moves) checkSourceDrives(ctx context.Context, run *planRun, fill *fillJ
 
 func (m *Moves) checkSourceDrive(ctx context.Context, fill *fillJob, drive node.Drive) error {
 	layout := m.Layout()
-	var last disk.ShardRow
+	var lastRow disk.ShardRow
 	for {
 		if m.Paused() {
 			return errs.E("rebalance.checkSourceDrive", errs.Busy, "healing is paused")
 		}
-		rows, err := drive.ShardRows(ctx, last.ID.Data, last.ID.Chunk, work.ListPage)
+		rows, err := drive.ShardRows(ctx, lastRow.ID.Data, lastRow.ID.Chunk, work.ListPage)
 		if err != nil {
 			return err
 		}
@@ -175,7 +175,7 @@ func (m *Moves) checkSourceDrive(ctx context.Context, fill *fillJob, drive node.
 		if len(rows) < work.ListPage {
 			return ctx.Err()
 		}
-		last = rows[len(rows)-1]
+		lastRow = rows[len(rows)-1]
 		if err := m.Pace.Take(ctx, len(rows)*work.NominalBytes/8); err != nil {
 			return err
 		}

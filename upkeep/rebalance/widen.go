@@ -24,9 +24,9 @@ func (m *Moves) canStartWidening(layout *placement.Layout, moves []placement.Mov
 		}
 	}
 	group := layout.Group(moves[0].Partition)
-	online := m.onlineOthers(group, moves[0])
-	return online >= max(group.Quorum.Z, group.Quorum.N-group.Quorum.W+1, group.Quorum.N/2+1) &&
-		online+len(moves) >= max(group.Quorum.W, layout.Next(moves).Quorum.W)
+	onlineMembers := m.onlineOthers(group, moves[0])
+	return onlineMembers >= max(group.Quorum.Z, group.Quorum.N-group.Quorum.W+1, group.Quorum.N/2+1) &&
+		onlineMembers+len(moves) >= max(group.Quorum.W, layout.Next(moves).Quorum.W)
 }
 
 // wideningNeedsFullCopy is like needsFullCopy for widening a partition. It reports whether so few

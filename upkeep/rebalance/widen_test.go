@@ -14,7 +14,7 @@ import (
 )
 
 // newSingleDriveWorld returns a world whose partitions are all on its first drive, without parity,
-// and that has n−1 newly added drives.
+// and whose other drives are newly added.
 func newSingleDriveWorld(t *testing.T, versioning object.Versioning, driveCount int) *world {
 	t.Helper()
 	w := newWorldOf(t, versioning, driveCount)
@@ -34,9 +34,9 @@ func newSingleDriveWorld(t *testing.T, versioning object.Versioning, driveCount 
 
 // widen changes the erasure profile to k+m and opens a plan that extends every partition to k+m
 // drives.
-func (w *world) widen(control *fakeMoveControl, k, m uint8) {
+func (w *world) widen(control *fakeMoveControl, dataShards, parityShards uint8) {
 	w.T.Helper()
-	profile := erasure.Profile{Data: k, Parity: m}
+	profile := erasure.Profile{Data: dataShards, Parity: parityShards}
 	if err := w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) {
 		return layout.WithProfile(profile, placement.ReducedProfile(profile))
 	}); err != nil {
@@ -83,13 +83,13 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 	w.runPlanToCompletion(control)
 	layout := w.Control.Layout()
 	if layout.Widening() || layout.Group(3).Quorum.W != 3 {
-		t.Fatalf("%d partitions were not widened, or this one does not have a write quorum of 3: %+v", layout.Narrow(),
-			layout.Group(3))
+		t.Fatalf("after the plan, %d partitions are not widened and partition 3 has a write quorum of %d, want 0 and 3",
+			layout.Narrow(), layout.Group(3).Quorum.W)
 	}
 	jobs := w.Healer.Status().Jobs
 	if i := slices.IndexFunc(jobs, func(job health.Job) bool { return job.Kind == health.KindMove }); i < 0 ||
 		jobs[i].State != health.JobDone || jobs[i].Swaps == 0 || jobs[i].MovesDone != 24 {
-		t.Errorf("the jobs are %+v, want a finished move job with 24 moves", jobs)
+		t.Errorf("after widening, the jobs are %+v, want a finished move job with 24 moves", jobs)
 	}
 	w.EqualDigests()
 	w.Same(want)
@@ -117,7 +117,8 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 		}
 		w.Clock.Pass(time.Hour)
 		if err := w.Recode(); err != nil || w.Healer.Outstanding(t.Context()).OldProfiles {
-			t.Errorf("OldProfiles = true after all data was re-encoded, or re-encoding failed: %v", err)
+			t.Errorf("after all data was re-encoded, OldProfiles = %v, want false (error: %v)",
+				w.Healer.Outstanding(t.Context()).OldProfiles, err)
 		}
 	}
 	w.Collected()
@@ -130,7 +131,7 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 	w.Heal() // Repair any writes that slow drives missed.
 	w.Heal()
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after widening and re-encoding, want 0", count)
 	}
 }
 
@@ -180,14 +181,14 @@ func TestWideningUnderLoad(t *testing.T) {
 	control := w.installFakeMoveControl()
 	w.Healer.Parts.Moves.Batch = 2
 	w.widen(control, 2, 2)
-	timer := &timingMover{Mover: w.Healer.Config.Mover}
-	w.Rewire(func(config *upkeep.Config) { config.Mover = timer })
+	timedMover := &timingMover{Mover: w.Healer.Config.Mover}
+	w.Rewire(func(config *upkeep.Config) { config.Mover = timedMover })
 	ops := w.runUnderLoad([]int{10, 3000, 75 << 10, 175 << 10}, want, func() { w.runPlanToCompletion(control) })
-	t.Logf("%d concurrent operations; %d membership changes, taking %v on average and %v at most", ops, timer.swaps,
-		timer.total/time.Duration(max(timer.swaps, 1)), timer.longest)
+	t.Logf("%d concurrent operations; %d membership changes, taking %v on average and %v at most", ops, timedMover.swaps,
+		timedMover.total/time.Duration(max(timedMover.swaps, 1)), timedMover.longest)
 	w.EqualDigests()
 	w.Same(want)
 	if w.Control.Layout().Widening() {
-		t.Error("some partitions were not widened")
+		t.Errorf("after the plan, %d partitions are not widened, want 0", w.Control.Layout().Narrow())
 	}
 }

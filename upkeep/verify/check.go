@@ -40,7 +40,7 @@ type Check struct {
 
 	// The fields below are used only by the jobs goroutine.
 	state          checkState
-	loaded         bool
+	stateLoaded    bool
 	meter          work.Meter
 	lostListLoaded bool // this process's list of lost registers has been loaded
 	partial        partialCheckState
@@ -101,7 +101,7 @@ type checkState struct {
 
 // loadState reads the newest copy of the state.
 func (c *Check) loadState(ctx context.Context) error {
-	if c.loaded {
+	if c.stateLoaded {
 		return nil
 	}
 	loadedCopies := 0
@@ -117,12 +117,12 @@ func (c *Check) loadState(ctx context.Context) error {
 		}
 	}
 	if loadedCopies == 0 {
-		return errors.Join(append(failures, errs.E("verify.check", errs.Unavailable, "no drive is online"))...)
+		return errors.Join(append(failures, errs.E("verify.loadState", errs.Unavailable, "no drive is online"))...)
 	}
 	if state := &c.state; state.VerifiedFrom.IsZero() { // saved by a release without this field
 		state.VerifiedFrom, state.Read = state.Verified, state.Verified
 	}
-	c.loaded = true
+	c.stateLoaded = true
 	c.lost.Take(c.state.Lost)
 	c.updateStatus(health.JobRunning, nil)
 	c.mu.Lock()
@@ -155,7 +155,7 @@ func (c *Check) saveState(ctx context.Context) error {
 	}
 	if savedCopies == 0 {
 		return errors.Join(append(failures,
-			errs.E("verify.check", errs.Unavailable,
+			errs.E("verify.saveState", errs.Unavailable,
 				"failed to save the integrity check's progress: no drive could store it"))...)
 	}
 	return nil
@@ -198,8 +198,8 @@ func (c *Check) Work(ctx context.Context) error {
 		return err
 	}
 	c.refreshSurvey(ctx)
-	if due := c.reasonToCheck(); due != notDue && (state.Begun.IsZero() || state.Light && due == dueRequested) {
-		c.startCheck(ctx, due)
+	if reason := c.reasonToCheck(); reason != notDue && (state.Begun.IsZero() || state.Light && reason == dueRequested) {
+		c.startCheck(ctx, reason)
 		if err := c.saveState(ctx); err != nil {
 			return err
 		}
@@ -276,12 +276,12 @@ func (c *Check) reasonToCheck() checkReason {
 	state := &c.state
 	now := c.Now()
 	_, offline := c.Members(c.Layout())
-	moving := c.Replacing() || c.PlanOpen()
+	dataMoving := c.Replacing() || c.PlanOpen()
 	if c.doubts.Wanted() {
 		return dueRequested
 	}
 	settings := c.Settings()
-	idle := len(offline) == 0 && !moving && c.passes.Idle() && !settings.Paused
+	idle := len(offline) == 0 && !dataMoving && c.passes.Idle() && !settings.Paused
 	period := settings.ScrubPeriod
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -339,13 +339,13 @@ func (c *Check) checkRemaining(ctx context.Context) error {
 		}
 		if c.Replacing() {
 			c.AskJobs.Kick()
-			return errs.E("verify.check", errs.Busy, "a drive is being replaced")
+			return errs.E("verify.checkRemaining", errs.Busy, "a drive is being replaced")
 		}
 		if c.PlanOpen() {
-			return errs.E("verify.check", errs.Busy, "data is moving to other drives")
+			return errs.E("verify.checkRemaining", errs.Busy, "data is moving to other drives")
 		}
 		if err := c.checkPage(ctx); err != nil {
-			return errs.Wrap("verify.check", err)
+			return errs.Wrap("verify.checkRemaining", err)
 		}
 		if err := c.saveState(ctx); err != nil {
 			return err
@@ -359,7 +359,7 @@ func (c *Check) checkRemaining(ctx context.Context) error {
 
 // finishCheck finishes the check if all findings are repaired and all drives are online.
 func (c *Check) finishCheck(ctx context.Context) error {
-	const op = "verify.check"
+	const op = "verify.finishCheck"
 	state := &c.state
 	if err := c.persistTaint(ctx); err != nil {
 		return err
@@ -380,7 +380,7 @@ func (c *Check) finishCheck(ctx context.Context) error {
 	if _, offline := c.Members(c.Layout()); len(offline) > 0 {
 		return errs.E(op, errs.Unavailable, "a drive is offline")
 	}
-	before := *state
+	previousState := *state
 	state.Repaired = state.Bad
 	state.Total = state.Done
 	state.Verified, state.VerifiedRegisters, state.VerifiedShards, state.VerifiedBytes = c.Now(), state.Done,
@@ -396,19 +396,19 @@ func (c *Check) finishCheck(ctx context.Context) error {
 	state.Begun, state.Light, state.After, state.Walked = time.Time{}, false, nil, false
 	// Commit point: the data now counts as verified.
 	if err := c.saveState(ctx); err != nil {
-		*state = before
+		*state = previousState
 		return err
 	}
 	c.updateStatus(health.JobDone, nil)
 	c.mu.Lock()
-	c.job.Begun, c.job.Ended, c.job.Phase = before.Begun, state.Verified, phaseOf(&before)
+	c.job.Begun, c.job.Ended, c.job.Phase = previousState.Begun, state.Verified, phaseOf(&previousState)
 	c.EndJob(c.job)
 	c.survey.computedAt = time.Time{}
 	c.mu.Unlock()
 	message := "integrity check finished: all data was verified"
 	if state.Done == 0 {
 		message = "integrity check finished: it found no data to verify"
-	} else if before.Light {
+	} else if previousState.Light {
 		message = "integrity check finished: all shards are present"
 	}
 	if keys := state.VerifiedKeys; keys.Missing > 0 || keys.Unchecked > 0 {
@@ -441,7 +441,7 @@ func (c *Check) checkPage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	keys, err := c.checkKeys(ctx, page.checked, state.Keys)
+	keys, err := c.checkKeys(ctx, page.checkedRegisters, state.Keys)
 	if err != nil {
 		return err
 	}

@@ -38,14 +38,14 @@ func TestHealthyRequiresFinishedCheck(t *testing.T) {
 		t.Errorf("the check verified %d registers, %d shards and %d bytes, want every object with at least 4 shards each", status.VerifiedRegisters, status.VerifiedShards, status.VerifiedBytes)
 	}
 	if len(status.Jobs) != 1 || status.Jobs[0].State != health.JobDone || status.Jobs[0].Bad != 0 {
-		t.Errorf("the jobs are %+v, want one finished check without findings", status.Jobs)
+		t.Errorf("after checking intact data, the jobs are %+v, want one finished check without findings", status.Jobs)
 	}
 	// After a restart, the check result must be loaded from the drives.
-	verified := status.Verified
+	lastCheckTime := status.Verified
 	w.Clock.Pass(time.Hour)
 	w.Reborn()
 	w.Heal()
-	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(verified) {
+	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(lastCheckTime) {
 		t.Errorf("after a restart, the status is %+v, want healthy with the saved check result", status)
 	}
 	// A drive that goes offline invalidates the check result, and the result stays invalid when the
@@ -59,11 +59,11 @@ func TestHealthyRequiresFinishedCheck(t *testing.T) {
 	w.Heal()
 	w.Reborn()
 	w.Heal()
-	if status := w.Check(); status.State == health.StateHealthy || !status.Verified.Equal(verified) {
+	if status := w.Check(); status.State == health.StateHealthy || !status.Verified.Equal(lastCheckTime) {
 		t.Errorf("after a drive outage, the status is %+v, want it not healthy, with the time of the old check", status)
 	}
 	w.Healer.StartCheck()
-	if status := w.Check(); status.State != health.StateHealthy || status.Verified.Equal(verified) {
+	if status := w.Check(); status.State != health.StateHealthy || status.Verified.Equal(lastCheckTime) {
 		t.Errorf("after another check, the status is %+v, want healthy with a new check time", status)
 	}
 }
@@ -99,7 +99,7 @@ func TestCheckDoesNotPassWithUnrepairableDamage(t *testing.T) {
 		t.Fatalf("with unrepairable damage, the status is %+v, want it unverified and not healthy, with a queued repair", status)
 	}
 	if len(status.Jobs) != 1 || status.Jobs[0].State != health.JobWaiting || status.Jobs[0].Bad != 1 {
-		t.Errorf("the jobs are %+v, want one waiting check with 1 finding", status.Jobs)
+		t.Errorf("with unrepairable damage, the jobs are %+v, want one waiting check with 1 finding", status.Jobs)
 	}
 	// Deleting the lost object makes the cluster healthy again.
 	if _, err := w.Store.Delete(context.Background(), "bkt", "key-006", object.DeleteOptions{}); err != nil {
@@ -283,15 +283,15 @@ func TestNewDataIsReportedAndCheckedAutomatically(t *testing.T) {
 	if status.State != health.StateHealthy || status.VerifiedRegisters != 0 || status.Since != 0 {
 		t.Fatalf("the status of an empty store is %+v, want healthy with no verified or new data", status)
 	}
-	firstCheck := status.Verified
+	firstCheckTime := status.Verified
 	shards := w.putSevenKeys()
 	w.Clock.Pass(time.Hour)
 	if status = w.Check(); status.State != health.StateHealthy || status.Since != shards || status.VerifiedRegisters != 0 {
-		t.Errorf("the status is %+v, want healthy with %d new shards", status, shards)
+		t.Errorf("after writes since the last check, the status is %+v, want healthy with %d new shards", status, shards)
 	}
 	w.Vanish(1, "key-006")
 	w.Clock.Pass(6 * day)
-	if status = w.runUntilStable(); !status.Verified.Equal(firstCheck) {
+	if status = w.runUntilStable(); !status.Verified.Equal(firstCheckTime) {
 		t.Errorf("an automatic check ran less than a week after the previous one: %+v", status)
 	}
 	w.Clock.Pass(day)

@@ -60,9 +60,9 @@ func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 		return nil, errs.E(op, errs.Unavailable, "another node runs the integrity check")
 	}
 	c.mu.Lock()
-	loaded := c.isLoadedCoordinator
+	stateLoaded := c.isLoadedCoordinator
 	c.mu.Unlock()
-	if !loaded {
+	if !stateLoaded {
 		return nil, errs.E(op, errs.Unavailable, "the integrity check's progress has not been loaded yet")
 	}
 	if message.Taint == heal.WasAway {
@@ -105,7 +105,7 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 	c.mu.Lock()
 	c.isLoadedCoordinator = false
 	c.mu.Unlock()
-	c.loaded = false // reload the state from the drives on becoming the coordinator
+	c.stateLoaded = false // reload the state from the drives on becoming the coordinator
 	if err := c.KeepLost(ctx); err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 // loadFromDrives loads the state from the drives while no report from the coordinator is available.
 func (c *Check) loadFromDrives(ctx context.Context) error {
 	err := c.loadState(ctx)
-	c.loaded = false
+	c.stateLoaded = false
 	c.mu.Lock()
 	c.isLoadedCoordinator = false
 	c.mu.Unlock()
@@ -165,13 +165,13 @@ type coordinatorReport struct {
 // coordinator knows. The result more is true if there are others.
 func (c *Check) Lost() (lost []metadata.Address, more bool) {
 	lost, more = c.lost.Names()
-	local := lost
+	locallyLost := lost
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.checkedElsewhere() {
 		more = more || c.lastReport.moreLost
 		for _, addr := range c.lastReport.lost {
-			if slices.ContainsFunc(local, func(other metadata.Address) bool { return sweep.Compare(&addr, &other) == 0 }) {
+			if slices.ContainsFunc(locallyLost, func(other metadata.Address) bool { return sweep.Compare(&addr, &other) == 0 }) {
 				continue
 			}
 			if len(lost) == heal.MaxLost {
@@ -246,7 +246,8 @@ func (c *Check) saveLocalLostList(ctx context.Context) error {
 	}
 	if savedCopies == 0 {
 		return errors.Join(append(failures,
-			errs.E("verify.saveLostList", errs.Unavailable, "failed to save the list of lost objects: no drive could store it"))...)
+			errs.E("verify.saveLocalLostList", errs.Unavailable,
+				"failed to save the list of lost objects: no drive could store it"))...)
 	}
 	return nil
 }

@@ -52,8 +52,8 @@ func (w *world) splitIntoTwoProcesses() *twoProcesses {
 		config := w.Healer.Config
 		config.Checks = clusterMember{procs, int64(i)}
 		config.Local = func() (drives []node.Drive) {
-			for num := range w.Down {
-				if drive, ok := w.Shards(uint16(num)); ok && num%2 == i {
+			for driveNum := range w.Down {
+				if drive, ok := w.Shards(uint16(driveNum)); ok && driveNum%2 == i {
 					drives = append(drives, drive)
 				}
 			}
@@ -91,42 +91,43 @@ func TestCoordinatorSharesCheckResult(t *testing.T) {
 	w.Fill(24)
 	w.Heal()
 	procs := w.splitIntoTwoProcesses()
-	first, second := procs.runners[0], procs.runners[1]
-	second.StartCheck() // Request the check on the process that is not the coordinator.
+	firstRunner, secondRunner := procs.runners[0], procs.runners[1]
+	secondRunner.StartCheck() // Request the check on the process that is not the coordinator.
 	procs.runJobs(t)
 	procs.runJobs(t)
-	firstStatus, secondStatus := first.Status(), second.Status()
+	firstStatus, secondStatus := firstRunner.Status(), secondRunner.Status()
 	if firstStatus.State != health.StateHealthy || secondStatus.State != health.StateHealthy {
-		t.Fatalf("the coordinator reports %s %q and the follower %s %q, want both healthy", firstStatus.State,
+		t.Fatalf("after a check that the follower requested, the coordinator reports %s %q and the follower %s %q, want both healthy",
+			firstStatus.State,
 			firstStatus.Why, secondStatus.State, secondStatus.Why)
 	}
 	if !secondStatus.Verified.Equal(firstStatus.Verified) ||
 		secondStatus.VerifiedShards != firstStatus.VerifiedShards || firstStatus.VerifiedShards == 0 {
 		t.Errorf("the coordinator and the follower report different check results: %+v and %+v", firstStatus, secondStatus)
 	}
-	if count := len(second.Ended()); count != 0 || len(secondStatus.Jobs) != 1 ||
+	if count := len(secondRunner.Ended()); count != 0 || len(secondStatus.Jobs) != 1 ||
 		secondStatus.Jobs[0].Kind != health.KindCheck || secondStatus.Jobs[0].State != health.JobDone {
 		t.Errorf("the follower finished %d jobs itself and reports %+v, want 0 and the coordinator's finished check",
 			count, secondStatus.Jobs)
 	}
 	// A problem that the non-coordinator observes must invalidate the check result in both
 	// processes.
-	second.Parts.Doubts.Taint("a drive was away")
-	if status := second.Status(); status.State == health.StateHealthy {
+	secondRunner.Parts.Doubts.Taint("a drive was away")
+	if status := secondRunner.Status(); status.State == health.StateHealthy {
 		t.Error("the follower reports healthy although it observed a drive outage")
 	}
 	procs.runJobs(t)
-	if firstStatus, secondStatus = first.Status(), second.Status(); firstStatus.State == health.StateHealthy ||
+	if firstStatus, secondStatus = firstRunner.Status(), secondRunner.Status(); firstStatus.State == health.StateHealthy ||
 		secondStatus.State == health.StateHealthy {
 		t.Errorf("after a drive outage, the coordinator reports %s and the follower %s, want neither healthy",
 			firstStatus.State, secondStatus.State)
 	}
-	first.StartCheck()
+	firstRunner.StartCheck()
 	procs.runJobs(t)
 	// From here on, the two processes cannot exchange any further reports.
 	procs.disconnected.Store(true)
 	procs.runJobs(t)
-	if firstStatus, secondStatus = first.Status(), second.Status(); firstStatus.State != health.StateHealthy ||
+	if firstStatus, secondStatus = firstRunner.Status(), secondRunner.Status(); firstStatus.State != health.StateHealthy ||
 		secondStatus.State != health.StateHealthy {
 		t.Errorf("after another check, the coordinator reports %s %q and the follower %s %q, want both healthy",
 			firstStatus.State, firstStatus.Why, secondStatus.State, secondStatus.Why)
@@ -141,27 +142,27 @@ func TestCheckResumesInAnotherProcess(t *testing.T) {
 	w.Fill(24)
 	w.Heal()
 	procs := w.splitIntoTwoProcesses()
-	first, second := procs.runners[0], procs.runners[1]
+	firstRunner, secondRunner := procs.runners[0], procs.runners[1]
 	procs.runJobs(t)
-	first.StartCheck()
+	firstRunner.StartCheck()
 	procs.callsUntilHandover.Store(3) // Mine is called at the start, before the first page and after that page.
 	ctx := context.Background()
-	if err := first.Work(ctx); err != nil {
+	if err := firstRunner.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if procs.coordinator.Load() != 1 || !first.Status().Verified.IsZero() {
-		t.Fatalf("test setup: the coordinator did not change during the check: %+v", first.Status())
+	if procs.coordinator.Load() != 1 || !firstRunner.Status().Verified.IsZero() {
+		t.Fatalf("test setup: the coordinator did not change during the check: %+v", firstRunner.Status())
 	}
-	shardsRead := first.Parts.Check.State().Shards
+	shardsRead := firstRunner.Parts.Check.State().Shards
 	if shardsRead == 0 {
 		t.Fatal("test setup: the first coordinator verified no shards")
 	}
 	procs.runJobs(t)
 	procs.runJobs(t)
-	if firstStatus, secondStatus := first.Status(), second.Status(); secondStatus.Verified.IsZero() ||
+	if firstStatus, secondStatus := firstRunner.Status(), secondRunner.Status(); secondStatus.Verified.IsZero() ||
 		secondStatus.VerifiedShards != shardsRead || !firstStatus.Verified.Equal(secondStatus.Verified) {
-		t.Errorf("want both processes to report one check of %d shards; the second reports %+v, and the first %+v",
-			shardsRead, secondStatus, firstStatus)
+		t.Errorf("after the handover, the new coordinator reports %+v and the old one %+v, want the same finished check of %d shards",
+			secondStatus, firstStatus, shardsRead)
 	}
 	// The result is stored on all drives, so it is available after a restart even if no coordinator
 	// responds.

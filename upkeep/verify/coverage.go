@@ -22,8 +22,8 @@ type coverageSurvey struct {
 	// The survey is computed from a sample of the shards. The sample depends only on the two fields
 	// below and the Read field. While those are unchanged, the sample is reused, so that idle
 	// drives are not read.
-	checkStarted time.Time         // when the last check started
-	marks        []disk.ShardsMark // identifies the set of shards on each local drive; nil if unknown
+	checkStarted  time.Time         // when the last check started
+	shardSetMarks []disk.ShardsMark // identifies the set of shards on each local drive; nil if unknown
 }
 
 const surveyInterval = time.Minute
@@ -33,13 +33,13 @@ const surveyInterval = time.Minute
 func (c *Check) refreshSurvey(ctx context.Context) {
 	now := c.Now()
 	c.mu.Lock()
-	last := c.survey
+	previousSurvey := c.survey
 	c.mu.Unlock()
-	outdated := last.computedAt.IsZero() || work.Passed(now, last.computedAt, surveyInterval)
+	outdated := previousSurvey.computedAt.IsZero() || work.Passed(now, previousSurvey.computedAt, surveyInterval)
 	if !outdated || c.state.Verified.IsZero() {
 		return
 	}
-	survey, err := c.computeSurvey(ctx, c.Local(), last)
+	survey, err := c.computeSurvey(ctx, c.Local(), previousSurvey)
 	if err != nil {
 		c.Logger.Debug("failed to determine which data was written since the last integrity check", "err", err)
 		return
@@ -50,7 +50,9 @@ func (c *Check) refreshSurvey(ctx context.Context) {
 	c.survey = survey
 }
 
-func (c *Check) computeSurvey(ctx context.Context, drives []node.Drive, last coverageSurvey) (survey coverageSurvey, err error) {
+func (c *Check) computeSurvey(
+	ctx context.Context, drives []node.Drive, previousSurvey coverageSurvey,
+) (survey coverageSurvey, err error) {
 	state := &c.state
 	for i, drive := range drives {
 		var scrub scrubState
@@ -61,27 +63,28 @@ func (c *Check) computeSurvey(ctx context.Context, drives []node.Drive, last cov
 			survey.Read = readAt
 		}
 	}
-	survey.checkStarted, survey.marks = state.VerifiedFrom, work.ShardsMarks(drives)
-	if survey.marks != nil && slices.Equal(survey.marks, last.marks) && survey.checkStarted.Equal(last.checkStarted) &&
-		survey.Read.Equal(last.Read) {
-		return last, nil
+	survey.checkStarted, survey.shardSetMarks = state.VerifiedFrom, work.ShardsMarks(drives)
+	if survey.shardSetMarks != nil && slices.Equal(survey.shardSetMarks, previousSurvey.shardSetMarks) &&
+		survey.checkStarted.Equal(previousSurvey.checkStarted) &&
+		survey.Read.Equal(previousSurvey.Read) {
+		return previousSurvey, nil
 	}
-	var total, unread, sinceCheck float64
+	var totalShards, unreadShards, shardsSinceCheck float64
 	for _, drive := range drives {
 		err := disk.SampleShards(ctx, drive, func(row *disk.ShardRow, weight float64) {
-			total += weight
+			totalShards += weight
 			if !row.Persisted.Before(survey.Read) {
-				unread += weight
+				unreadShards += weight
 			}
 			if !row.Persisted.Before(state.VerifiedFrom) {
-				sinceCheck += weight
+				shardsSinceCheck += weight
 			}
 		})
 		if err != nil {
 			return survey, err
 		}
 	}
-	survey.Since, survey.mostlyUnread = int64(sinceCheck), 2*unread > total
+	survey.Since, survey.mostlyUnread = int64(shardsSinceCheck), 2*unreadShards > totalShards
 	return survey, nil
 }
 

@@ -20,7 +20,7 @@ import (
 type verifiedPage struct {
 	registers, shards, bytes int64
 	findings, repaired       int64
-	checked                  []sweep.Register
+	checkedRegisters         []sweep.Register
 	next                     *metadata.Address
 	more                     bool
 }
@@ -32,26 +32,26 @@ func (c *Check) verifyPage(
 	ctx context.Context, layout *placement.Layout, online []node.Drive, after *metadata.Address, keySlices []uint16,
 	presenceOnly bool, includesDrive func(driveNum uint16) bool,
 ) (page verifiedPage, err error) {
-	walked, err := sweep.Read(ctx, c.Env, layout, online, after, keySlices)
+	registerPage, err := sweep.Read(ctx, c.Env, layout, online, after, keySlices)
 	if err != nil {
 		return page, err
 	}
-	if err := c.Pace.Take(ctx, len(walked.List)*work.NominalBytes); err != nil {
+	if err := c.Pace.Take(ctx, len(registerPage.List)*work.NominalBytes); err != nil {
 		return page, err
 	}
-	failed, shards, bytes := c.inspectRegisters(ctx, layout, walked.List, presenceOnly, includesDrive)
+	failed, shards, bytes := c.inspectRegisters(ctx, layout, registerPage.List, presenceOnly, includesDrive)
 	if ctx.Err() != nil {
 		return page, ctx.Err()
 	}
-	for index := range walked.List {
-		register := &walked.List[index]
+	for index := range registerPage.List {
+		register := &registerPage.List[index]
 		if !failed[index] {
 			if row, _ := register.Top(); row != nil && row.State.Current == nil {
 				c.tombstones.Hint(&register.Addr)
 			}
 			continue
 		}
-		written := c.shards.Written.Load()
+		writtenBefore := c.shards.Written.Load()
 		result, err := c.repairs.RepairRecord(ctx, register.Addr)
 		if ctx.Err() != nil {
 			return page, ctx.Err()
@@ -66,15 +66,17 @@ func (c *Check) verifyPage(
 			}
 			c.Logger.Warn("the integrity check found damage that cannot be repaired yet", "bucket",
 				register.Addr.Bucket, "err", err)
-		case c.shards.Written.Load() != written || !register.Equal(func(uint16) bool { return true }) && !register.Unsettled:
+		case c.shards.Written.Load() != writtenBefore || !register.Equal(func(uint16) bool { return true }) &&
+			!register.Unsettled:
 			page.findings++
 			page.repaired++
 		}
 		// Otherwise the mismatch came from a concurrent write, and nothing is missing.
 	}
-	page.checked = walked.List
-	page.registers, page.shards, page.bytes, page.next, page.more = int64(len(walked.List)), shards, bytes, walked.Next,
-		walked.More
+	page.checkedRegisters = registerPage.List
+	page.registers, page.shards, page.bytes, page.next, page.more = int64(len(registerPage.List)), shards, bytes,
+		registerPage.Next,
+		registerPage.More
 	return page, nil
 }
 
@@ -95,7 +97,7 @@ func (c *Check) inspectRegisters(
 		shardIndex int
 		size       int
 	}
-	inline := make(map[uint16][]inlineShard) // by drive
+	inlineByDrive := make(map[uint16][]inlineShard) // by drive
 	type fileShard struct {
 		register   int
 		chunk      erasure.Chunk
@@ -121,7 +123,8 @@ func (c *Check) inspectRegisters(
 					if driveNum := chunkGroup.Drives[pos]; includesDrive != nil && !includesDrive(driveNum) {
 						continue
 					} else if data.Inline() && !presenceOnly {
-						inline[driveNum] = append(inline[driveNum], inlineShard{index, *data, shardIndex, work.InlineSize(data)})
+						inlineByDrive[driveNum] = append(inlineByDrive[driveNum],
+							inlineShard{index, *data, shardIndex, work.InlineSize(data)})
 					} else {
 						fileShards = append(fileShards,
 							fileShard{index, work.ChunkOf(register.Addr, data, chunkIndex), driveNum, shardIndex})
@@ -134,7 +137,7 @@ func (c *Check) inspectRegisters(
 	}
 	var mu sync.Mutex // guards the three results
 	var wg sync.WaitGroup
-	for driveNum, pending := range inline {
+	for driveNum, pending := range inlineByDrive {
 		wg.Go(func() { // one goroutine per drive
 			for len(pending) > 0 {
 				batchLen, size := 0, 0
@@ -161,7 +164,7 @@ func (c *Check) inspectRegisters(
 	}
 	wg.Wait()
 	work.Each(c.Concurrency, fileShards, func(shard fileShard) {
-		var err error = errs.E("verify.inspect", errs.Unavailable, "the drive is offline")
+		var err error = errs.E("verify.inspectRegisters", errs.Unavailable, "the drive is offline")
 		size := erasure.ShardFileSize(shard.chunk.Profile, shard.chunk.Size)
 		if drive, ok := c.Drive(shard.drive); ok && presenceOnly {
 			var stat disk.ShardStat

@@ -30,22 +30,22 @@ func TestCheckReportsVersionsWhoseKeyIsMissing(t *testing.T) {
 		w.Healer.StartCheck()
 		return w.Check()
 	}
-	expect := func(when string, status health.Status, state string, missing int64, reason string) {
+	expectStatus := func(when string, status health.Status, state string, missing int64, reason string) {
 		t.Helper()
 		if status.State != state || status.MissingKeys != missing || !strings.Contains(strings.Join(status.Why, "\n"), reason) {
 			t.Errorf("%s: state %s, %d missing keys, reasons %q; want %s, %d and %q", when, status.State,
 				status.MissingKeys, status.Why, state, missing, reason)
 		}
 	}
-	expect("missing key", runCheck(errs.E("test", errs.NotFound, "ledger lost its key")), health.StateDegraded, 2,
+	expectStatus("missing key", runCheck(errs.E("test", errs.NotFound, "ledger lost its key")), health.StateDegraded, 2,
 		"ledger lost its key")
 	w.Reborn()
 	if err := w.Healer.Parts.Check.LoadState(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	expect("after a restart", w.Healer.Status(), health.StateDegraded, 2, "ledger lost its key")
+	expectStatus("after a restart", w.Healer.Status(), health.StateDegraded, 2, "ledger lost its key")
 	w.Heal()
-	expect("KMS offline", runCheck(errs.E("test", errs.Unavailable, "the KMS is offline")), health.StateUnknown, 0,
+	expectStatus("KMS offline", runCheck(errs.E("test", errs.Unavailable, "the KMS is offline")), health.StateUnknown, 0,
 		"the KMS is offline")
-	expect("key restored", runCheck(nil), health.StateHealthy, 0, "")
+	expectStatus("key restored", runCheck(nil), health.StateHealthy, 0, "")
 }

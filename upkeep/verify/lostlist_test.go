@@ -32,7 +32,7 @@ func TestRebuildFinishesDespiteLostData(t *testing.T) {
 	status := w.Healer.Status()
 	i := slices.IndexFunc(status.Jobs, func(job health.Job) bool { return job.Kind == health.KindRebuild })
 	if i < 0 || status.Jobs[i].State != health.JobDone || status.Jobs[i].Bad-status.Jobs[i].Repaired != int64(len(lostKeys)) {
-		t.Fatalf("the jobs are %+v, want a finished rebuild with 2 unrepaired records", status.Jobs)
+		t.Fatalf("with two objects lost, the jobs are %+v, want a finished rebuild with 2 unrepaired records", status.Jobs)
 	}
 	expectLost := func(when string, status health.Status) {
 		t.Helper()
@@ -58,7 +58,7 @@ func TestRebuildFinishesDespiteLostData(t *testing.T) {
 	w.EqualDigests() // Every drive has the records of the lost objects.
 	w.Same(want)
 	if len(w.Healer.Status().Why) > 10 || w.Repairs() == 0 {
-		t.Errorf("%d repair rows remain and the status reasons are %q, want some repair rows and at most 10 reasons",
+		t.Errorf("with two objects lost, %d repair rows remain and the status reasons are %q, want some repair rows and at most 10 reasons",
 			w.Repairs(), w.Healer.Status().Why)
 	}
 	// Delete one object and overwrite the other.
@@ -97,15 +97,16 @@ func TestLostListIsBounded(t *testing.T) {
 	}
 	w.Healer.StartCheck()
 	status := w.Check()
-	listed := 0
+	listedCount := 0
 	for i := range 3 * heal.MaxLost {
 		if upkeeptest.Names(&status, fmt.Sprintf("k%03d", i)) {
-			listed++
+			listedCount++
 		}
 	}
-	if listed != heal.MaxLost || !slices.ContainsFunc(status.Why,
+	if listedCount != heal.MaxLost || !slices.ContainsFunc(status.Why,
 		func(reason string) bool { return strings.Contains(reason, "more objects") }) {
-		t.Errorf("the status lists %d lost objects, want MaxLost and a note that there are more: %q", listed, status.Why)
+		t.Errorf("the status lists %d lost objects, want %d and a note that there are more: %q", listedCount,
+			heal.MaxLost, status.Why)
 	}
 	// Deleting the objects empties the work lists without any repair. Empty lists prove that no
 	// lost data remains.
@@ -119,6 +120,6 @@ func TestLostListIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if stillLost, _ := w.Healer.Lost(); len(stillLost) != 0 {
-		t.Errorf("objects are still listed as lost after all were deleted; earlier status: %+v", status)
+		t.Errorf("after all objects were deleted, %+v are still listed as lost, want none", stillLost)
 	}
 }

@@ -48,7 +48,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 	state, partial := &c.state, &c.partial
 	layout := c.Layout()
 	online, offline := c.Members(layout)
-	events := c.doubts.Events()
+	driveEvents := c.doubts.Events()
 	if !c.PartialCheckDue(state) || len(offline) > 0 || c.Replacing() || c.PlanOpen() || c.returned.Pending() ||
 		!c.passes.Idle() || c.Now().Before(partial.notBefore) {
 		partial.Running = false
@@ -59,8 +59,8 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 			return err
 		}
 	}
-	if !partial.Running || partial.Seen != events {
-		partial.Running, partial.Seen, partial.cursor, partial.started, partial.shards = true, events, nil, c.Now(), 0
+	if !partial.Running || partial.Seen != driveEvents {
+		partial.Running, partial.Seen, partial.cursor, partial.started, partial.shards = true, driveEvents, nil, c.Now(), 0
 	}
 	returnedDrives := state.Away
 	if len(returnedDrives) == 0 { // saved by a release that did not record the drives
@@ -79,10 +79,10 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		}
 		page, err := c.verifyPage(ctx, layout, online, partial.cursor.Address(), keySlices, true, includesDrive)
 		if err != nil {
-			return errs.Wrap("verify.partialCheck", err)
+			return errs.Wrap("verify.runPartialCheck", err)
 		}
 		if page.findings > page.repaired {
-			return errs.E("verify.partialCheck", errs.Unavailable, "some problems could not be repaired yet")
+			return errs.E("verify.runPartialCheck", errs.Unavailable, "some problems could not be repaired yet")
 		}
 		partial.shards += page.shards
 		partial.cursor, more = sweep.CursorOf(page.next), page.more
@@ -100,11 +100,11 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 	if c.doubts.Events() != partial.Seen || state.Tainted != heal.WasAway {
 		return nil
 	}
-	before := *state
+	previousState := *state
 	state.Tainted, state.Away = "", nil
 	// Commit point: the last result is valid again.
 	if err := c.saveState(ctx); err != nil {
-		*state = before
+		*state = previousState
 		return err
 	}
 	now := c.Now()

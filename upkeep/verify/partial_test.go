@@ -24,7 +24,7 @@ func TestPartialCheckRestoresHealthAfterBriefOutage(t *testing.T) {
 	if status.State != health.StateHealthy {
 		t.Fatalf("after a check, the status is %+v, want healthy", status)
 	}
-	verified := status.Verified
+	lastCheckTime := status.Verified
 	noop := func() {}
 	simulateOutage := func(driveNum uint16, duringOutage, afterReturn func()) health.Status {
 		t.Helper()
@@ -41,7 +41,7 @@ func TestPartialCheckRestoresHealthAfterBriefOutage(t *testing.T) {
 		return w.Check()
 	}
 	if status := simulateOutage(1, func() { w.Put("key-003", 100); w.Put("new", 75<<10) },
-		noop); status.State != health.StateHealthy || !status.Verified.Equal(verified) {
+		noop); status.State != health.StateHealthy || !status.Verified.Equal(lastCheckTime) {
 		t.Errorf("after a drive outage, the status is %+v, want healthy without a new full check", status)
 	}
 	w.Whole("key-003")
@@ -91,7 +91,7 @@ func TestOutageDuringPartialCheckInvalidatesIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.Equal(runner.Parts.Check.State().Away, []uint16{1}) || runner.Status().State != health.StateWorking {
-		t.Fatalf("the check's state is %+v and the status is %+v, want drive 1 recorded as offline, and working",
+		t.Fatalf("after an outage of drive 1, the check's state is %+v and the status is %+v, want Away = [1] and working",
 			runner.Parts.Check.State(), runner.Status())
 	}
 	runner.Parts.Doubts.TaintAway(2) // Simulate an outage during the partial check.
@@ -100,12 +100,12 @@ func TestOutageDuringPartialCheckInvalidatesIt(t *testing.T) {
 		t.Errorf("after a second outage, the status is %+v, want healthy", status)
 	}
 	// If the result was invalidated for any reason other than an outage, a full check is required.
-	verified := runner.Status().Verified
+	lastCheckTime := runner.Status().Verified
 	runner.Parts.Doubts.Taint("a drive was replaced")
 	runner.Parts.Doubts.TaintAway(1)
 	w.Clock.Pass(time.Hour)
 	w.Heal()
-	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.After(verified) {
+	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.After(lastCheckTime) {
 		t.Errorf("after a drive replacement, the status is %+v, want healthy after a new full check", status)
 	}
 }
@@ -128,7 +128,7 @@ func TestRunIsHealthySoonAfterOutage(t *testing.T) {
 		w.Until("the healthy state after the drive's return",
 			func(status health.Status) bool { return status.State == health.StateHealthy })
 		if elapsed := w.Clock.Now().Sub(returnedAt); elapsed > 5*time.Minute {
-			t.Errorf("the store became healthy again after %v, want at most 5 minutes", elapsed)
+			t.Errorf("the state became healthy %v after the drive returned, want at most 5 minutes", elapsed)
 		}
 		cancel()
 		wg.Wait()

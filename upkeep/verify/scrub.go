@@ -201,39 +201,39 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 		return wait, ctx.Err()
 	}
 	// A step takes effect only once its findings and progress are saved. Otherwise it is repeated.
-	next := *state
+	nextState := *state
 	if startsRound {
-		next = scrubState{Begun: now, Fast: state.Fast, LastBegun: now, PrevBegun: state.LastBegun, LastDone: state.LastDone}
-		if next.Total, _, err = drive.ShardUsage(ctx); err != nil {
+		nextState = scrubState{Begun: now, Fast: state.Fast, LastBegun: now, PrevBegun: state.LastBegun, LastDone: state.LastDone}
+		if nextState.Total, _, err = drive.ShardUsage(ctx); err != nil {
 			return 0, err
 		}
 	}
-	from := erasure.ShardID{Chunk: next.Chunk}
-	copy(from.Data[:], next.After)
-	result, err := drive.Scrub(ctx, from, scrubStepShards, sc.Pace.Take)
-	next.After, next.Chunk = result.Next.Data[:], result.Next.Chunk
-	next.Shards += int64(result.Shards)
-	next.Bytes += result.Bytes
+	startShard := erasure.ShardID{Chunk: nextState.Chunk}
+	copy(startShard.Data[:], nextState.After)
+	result, err := drive.Scrub(ctx, startShard, scrubStepShards, sc.Pace.Take)
+	nextState.After, nextState.Chunk = result.Next.Data[:], result.Next.Chunk
+	nextState.Shards += int64(result.Shards)
+	nextState.Bytes += result.Bytes
 	for i := range result.Bad {
 		if queueErr := sc.queueRepair(ctx, drive, &result.Bad[i]); queueErr != nil {
 			return 0, queueErr
 		}
-		next.Bad++
+		nextState.Bad++
 	}
 	if err != nil {
 		return 0, err
 	}
 	if !result.More {
 		// The round is finished. Keep its counts for the status until the next one starts.
-		next.Begun, next.Fast, next.LastDone = time.Time{}, false, sc.Now()
-		next.After, next.Chunk = nil, 0
-		sc.Logger.Info("finished scrubbing a drive", "drive", drive.Num(), "shards", next.Shards, "bytes", next.Bytes,
-			"damaged", next.Bad)
+		nextState.Begun, nextState.Fast, nextState.LastDone = time.Time{}, false, sc.Now()
+		nextState.After, nextState.Chunk = nil, 0
+		sc.Logger.Info("finished scrubbing a drive", "drive", drive.Num(), "shards", nextState.Shards, "bytes", nextState.Bytes,
+			"damaged", nextState.Bad)
 	}
-	if err := work.Save(ctx, drive, work.JobScrub, &next); err != nil {
+	if err := work.Save(ctx, drive, work.JobScrub, &nextState); err != nil {
 		return 0, err
 	}
-	*state = next
+	*state = nextState
 	sc.mu.Lock()
 	scrub.publishedState, scrub.waiting = *state, state.Begun.IsZero()
 	sc.mu.Unlock()

@@ -21,7 +21,7 @@ func (w *world) runDueScrubSteps(driveNum uint16) int {
 	ctx := context.Background()
 	drive, ok := w.Healer.Drive(driveNum)
 	if !ok {
-		w.T.Fatal("the drive to scrub is offline")
+		w.T.Fatalf("test setup: cannot scrub drive %d, because it is offline", driveNum)
 	}
 	scrub := w.Healer.Parts.Scrubs.MarkRunning(driveNum)
 	if err := w.Healer.Load(ctx, drive, work.JobScrub, &scrub.State); err != nil {
@@ -70,7 +70,7 @@ func TestScrubFindsDamageAndHealingRepairsIt(t *testing.T) {
 	w.Heal()
 	w.Whole("key-006")
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain, want 0", count)
+		t.Errorf("%d repair rows remain after healing the damaged shard, want 0", count)
 	}
 }
 

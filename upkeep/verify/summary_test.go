@@ -10,15 +10,15 @@ import (
 
 func TestCheckOfEmptyStoreDoesNotLogVerifiedData(t *testing.T) {
 	t.Parallel()
-	for objects, want := range []string{"it found no data to verify", "all data was verified"} {
+	for objectCount, want := range []string{"it found no data to verify", "all data was verified"} {
 		w, log := newWorld(t, object.Unversioned), new(strings.Builder)
 		w.Healer.Config.Logger = slog.New(slog.NewTextHandler(log, nil))
 		w.Reborn()
-		w.Fill(objects)
+		w.Fill(objectCount)
 		w.Heal()
 		w.Healer.StartCheck()
 		if w.Check(); !strings.Contains(log.String(), want) {
-			t.Errorf("%d objects: got the log %q, want %q", objects, log, want)
+			t.Errorf("the check of %d objects logged %q, want the log to contain %q", objectCount, log, want)
 		}
 	}
 }
