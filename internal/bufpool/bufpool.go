@@ -70,8 +70,12 @@ type Pool struct {
 	maxIdle int64
 	poison  bool
 	now     func() time.Time
+	newSlab func() *slab // replaced in tests
 
 	doubles atomic.Uint64
+
+	// growing is held while a slab is mapped. Acquire it before mu.
+	growing sync.Mutex
 
 	// mu guards all fields below.
 	mu     sync.Mutex
@@ -100,7 +104,7 @@ func New(o Options) *Pool {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &Pool{maxIdle: max(o.MaxIdle, 0), poison: o.Poison, now: o.Now, idle: make(map[int][]*Buf)}
+	return &Pool{maxIdle: max(o.MaxIdle, 0), poison: o.Poison, now: o.Now, newSlab: newSlab, idle: make(map[int][]*Buf)}
 }
 
 // Get returns a buffer of n bytes with one reference. Its content is arbitrary. n may be 0.
@@ -145,6 +149,33 @@ func (p *Pool) Get(n int) *Buf {
 func (p *Pool) cut(size int) *Buf {
 	b := &Buf{pool: p}
 	b.refs.Store(1)
+	if !p.cutExisting(b, size) {
+		// Map one slab at a time. Callers that waited meanwhile can often share the new slab.
+		p.mu.Unlock()
+		p.growing.Lock()
+		defer p.growing.Unlock()
+		p.mu.Lock()
+		if !p.cutExisting(b, size) {
+			p.stats.Maps++
+			p.mu.Unlock()
+			if b.slab = p.newSlab(); p.poison {
+				poison(b.slab.mem)
+			}
+			b.mem = b.slab.cut(size)
+			p.mu.Lock()
+			p.slabs = append(p.slabs, b.slab)
+		}
+	}
+	p.mu.Unlock()
+	if p.poison {
+		checkPoison(b.mem)
+	}
+	return b
+}
+
+// cutExisting gives b memory from the first slab that has room, and reports whether there was one.
+// The caller must hold mu.
+func (p *Pool) cutExisting(b *Buf, size int) bool {
 	for _, s := range p.slabs {
 		free := s.used == 0
 		if b.mem = s.cut(size); b.mem != nil {
@@ -152,26 +183,11 @@ func (p *Pool) cut(size int) *Buf {
 				p.stats.Idle -= slabSize
 			}
 			p.stats.Hits++
-			p.mu.Unlock()
 			b.slab = s
-			if p.poison {
-				checkPoison(b.mem)
-			}
-			return b
+			return true
 		}
 	}
-	p.stats.Maps++
-	p.mu.Unlock()
-
-	b.slab = newSlab()
-	if p.poison {
-		poison(b.slab.mem)
-	}
-	b.mem = b.slab.cut(size)
-	p.mu.Lock()
-	p.slabs = append(p.slabs, b.slab)
-	p.mu.Unlock()
-	return b
+	return false
 }
 
 // Stats returns a snapshot.

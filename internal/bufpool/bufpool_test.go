@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -139,6 +140,30 @@ func TestBuffersShareHugePages(t *testing.T) {
 	p.Trim(0)
 	if s := p.Stats(); len(p.slabs) != 0 || s.Idle != 0 || s.Maps != s.Unmaps {
 		t.Fatalf("seed %d: after a trim %+v", seed, s)
+	}
+}
+
+func TestBurstMapsOnlyTheSlabsThatItFills(t *testing.T) {
+	const callers = 16
+	p := New(Options{})
+	defer p.Close()
+	p.newSlab = func() *slab {
+		for p.Stats().Gets < callers { // All callers arrive while the first slab is being mapped.
+			runtime.Gosched()
+		}
+		return newSlab()
+	}
+	bufs := make([]*Buf, callers)
+	var wg sync.WaitGroup
+	for i := range bufs {
+		wg.Go(func() { bufs[i] = p.Get(slabSize / 8) })
+	}
+	wg.Wait()
+	if maps := p.Stats().Maps; maps != callers/8 {
+		t.Errorf("%d slabs were mapped, want %d", maps, callers/8)
+	}
+	for _, b := range bufs {
+		b.Release()
 	}
 }
 
