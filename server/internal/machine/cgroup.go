@@ -11,8 +11,9 @@ import (
 // is none. system is the root file system.
 //
 // /proc/self/cgroup contains the path of the process's group, and the limits of all its ancestors
-// apply too; see cgroups(7). MemoryMax= in a systemd unit sets such a limit. In a container, the
-// path may be relative to the host, while the container's own group is mounted as the root.
+// apply too; see cgroups(7). MemoryMax= in a systemd unit sets such a limit. MemoryHigh= counts too,
+// because the kernel throttles a process that exceeds it. In a container, the path may be relative
+// to the host, while the container's own group is mounted as the root.
 func CgroupMemoryLimit(system fs.FS) (least int64) {
 	raw, err := fs.ReadFile(system, "proc/self/cgroup")
 	if err != nil {
@@ -37,10 +38,10 @@ func CgroupMemoryLimit(system fs.FS) (least int64) {
 		if len(f) != 3 {
 			continue
 		}
-		kind, name := "cgroup", "memory.limit_in_bytes"
+		kind, names := "cgroup", []string{"memory.limit_in_bytes"}
 		switch {
 		case f[0] == "0" && f[1] == "":
-			kind, name = "cgroup2", "memory.max"
+			kind, names = "cgroup2", []string{"memory.max", "memory.high"}
 		case !strings.Contains(","+f[1]+",", ",memory,"):
 			continue
 		}
@@ -54,7 +55,9 @@ func CgroupMemoryLimit(system fs.FS) (least int64) {
 				at = strings.TrimPrefix(at, m.root)
 			}
 			for at = path.Clean("/" + at); ; at = path.Dir(at) {
-				look(path.Join(m.point, at), name)
+				for _, name := range names {
+					look(path.Join(m.point, at), name)
+				}
 				if at == "/" {
 					break
 				}

@@ -19,6 +19,8 @@ func TestLowestCgroupLimitApplies(t *testing.T) {
 		{"MemoryMax= of a unit", "0::/system.slice/ostraka.service\n", v2,
 			map[string]string{"sys/fs/cgroup/system.slice/ostraka.service/memory.max": "536870912\n",
 				"sys/fs/cgroup/system.slice/memory.max": "max\n"}, 512 << 20},
+		{"MemoryHigh= below MemoryMax=", "0::/o.service\n", v2,
+			map[string]string{"sys/fs/cgroup/o.service/memory.max": "2147483648\n", "sys/fs/cgroup/o.service/memory.high": "536870912\n"}, 512 << 20},
 		{"that of its slice is less", "0::/a.slice/b.slice/o.service\n", v2,
 			map[string]string{"sys/fs/cgroup/a.slice/b.slice/o.service/memory.max": "2147483648\n",
 				"sys/fs/cgroup/a.slice/memory.max": "1073741824\n"}, 1 << 30},
