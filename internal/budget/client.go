@@ -1,0 +1,90 @@
+package budget
+
+import "context"
+
+// Kernel memory that is charged for a client's connection.
+const (
+	// SocketBytes covers the unsent data of a download, or the unread data of an upload.
+	SocketBytes = 128 << 10
+	// wideSocketBytes is the additional cost of a wide send queue.
+	wideSocketBytes = 1 << 20
+)
+
+// Conn is the request on whose behalf a Client transfers data.
+type Conn interface {
+	// BeginStream is called on the request's goroutine before a large transfer asks for admission.
+	// From then on the budget limits the request, which can give up its concurrency slot.
+	BeginStream()
+	// WidenSendQueue switches the connection between a queue of unsent data that fits in SocketBytes
+	// and one of 1 MiB.
+	WidenSendQueue(wide bool)
+}
+
+// Client is a context that charges the transfers made with it to a client. It is a struct, so that
+// a request can embed it instead of allocating a context.
+type Client struct {
+	context.Context
+	Owner Owner
+	Conn  Conn // optional
+}
+
+type (
+	clientKey struct{}
+	nestedKey struct{}
+)
+
+// Value implements context.Context.
+func (c *Client) Value(key any) any {
+	if key == (clientKey{}) {
+		return c
+	}
+	return c.Context.Value(key)
+}
+
+// Nested returns a context whose transfers are charged, but never wait or fail. Use it for a small,
+// bounded number of transfers on behalf of a stream that already holds a lease.
+func Nested(ctx context.Context) context.Context { return context.WithValue(ctx, nestedKey{}, true) }
+
+// Transfer describes a read or write of object data.
+type Transfer struct {
+	Cost
+	Write bool
+	// Short marks a read whose result fits in the socket's buffer.
+	Short bool
+	// Bucket is the owner of a transfer without a Client.
+	Bucket string
+}
+
+// AdmitTransfer is like Admit. It chooses the share and the owner by the Client in ctx, and adds the
+// cost of the client's connection.
+func (b *Budget) AdmitTransfer(ctx context.Context, t Transfer) (*Lease, error) {
+	if b == nil {
+		return nil, nil
+	}
+	client, _ := ctx.Value(clientKey{}).(*Client)
+	kind, owner := BackgroundReads, Owner{Account: t.Bucket}
+	switch {
+	case client == nil && t.Write:
+		kind = BackgroundWrites
+	case client == nil:
+	case t.Write:
+		kind, owner = Uploads, client.Owner
+	case t.Short:
+		kind, owner = Other, client.Owner
+	default:
+		kind, owner = Downloads, client.Owner
+	}
+	if ctx.Value(nestedKey{}) != nil {
+		return b.Charge(kind, owner, t.Cost), nil
+	}
+	if client == nil || client.Conn == nil || kind == Other {
+		return b.Admit(ctx, kind, owner, t.Cost)
+	}
+	client.Conn.BeginStream()
+	t.Bytes += SocketBytes
+	l, err := b.Admit(ctx, kind, owner, t.Cost)
+	if err == nil && kind == Downloads {
+		l.conn = client.Conn
+	}
+	return l, err
+}
