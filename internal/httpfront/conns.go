@@ -59,6 +59,7 @@ func (l *boundListener) Accept() (net.Conn, error) {
 			return nil, err // net/http retries after a temporary error.
 		}
 		if l.c.admit(conn) {
+			limitUnsent(conn, narrowSendQueue)
 			return conn, nil
 		}
 		_ = conn.Close() // Nothing was sent on it.

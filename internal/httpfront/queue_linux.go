@@ -9,19 +9,27 @@ import (
 
 // queued returns the number of bytes in a connection's send queue, or -1 if it is unknown.
 func queued(conn net.Conn) int {
-	c, ok := netConn(conn).(syscall.Conn)
-	if !ok {
-		return -1
-	}
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return -1
-	}
 	n := -1
-	_ = raw.Control(func(fd uintptr) { // This fails for a closed connection, leaving -1.
-		if left, err := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ); err == nil {
+	withSocket(conn, func(fd int) {
+		if left, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ); err == nil {
 			n = left
 		}
 	})
 	return n
+}
+
+// limitUnsent makes writes to conn block while its send queue has n bytes that were not sent yet.
+func limitUnsent(conn net.Conn, n int) {
+	withSocket(conn, func(fd int) {
+		_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, n) // This fails unless conn uses TCP.
+	})
+}
+
+// withSocket calls f with the descriptor of conn, unless conn is closed or is not a socket.
+func withSocket(conn net.Conn, f func(fd int)) {
+	if c, ok := netConn(conn).(syscall.Conn); ok {
+		if raw, err := c.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { f(int(fd)) })
+		}
+	}
 }

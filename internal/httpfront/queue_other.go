@@ -5,3 +5,5 @@ package httpfront
 import "net"
 
 func queued(net.Conn) int { return -1 }
+
+func limitUnsent(net.Conn, int) {}

@@ -36,6 +36,9 @@ func TestDrainingTheSendQueueCountsAsProgress(t *testing.T) {
 			t.Error("who has read nothing for 50 seconds was let go")
 		}
 		pass(20, 1)
+		if (&Server{watch: w}).RelieveLate() {
+			t.Error("a pause of 70 seconds ended a download in favor of its own account")
+		}
 		if !w.relieve() {
 			t.Error("who has read a few bytes in 70 seconds keeps others waiting")
 		}

@@ -18,8 +18,8 @@ type Patience struct {
 	// reasons. For example, a database may be busy restoring the data that it has received so far,
 	// and a proxy that has buffered a gigabyte reads no more until its own client has caught up.
 	Take time.Duration
-	// Crowded is the timeout that applies instead of Take when other requests are waiting for a
-	// slot.
+	// Crowded is the timeout that applies instead of Take when other requests are waiting for
+	// the resources of the response.
 	Crowded time.Duration
 }
 
@@ -169,8 +169,11 @@ func interruptIfStalled(at *atomic.Int64, limit int64, set func(time.Time) error
 }
 
 // relieve implements Server.Relieve.
-func (w *watch) relieve() bool {
-	limit := w.now() - int64(w.Crowded)
+func (w *watch) relieve() bool { return w.abortLongestStalled(w.Crowded) }
+
+// abortLongestStalled aborts the response that has been stalled longest, if that is longer than d.
+func (w *watch) abortLongestStalled(d time.Duration) bool {
+	limit := w.now() - int64(d)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var longest *exchange
