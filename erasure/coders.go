@@ -44,7 +44,6 @@ type Coders struct {
 	pool    *bufpool.Pool
 	codecs  sync.Map // Profile → reedsolomon.Encoder
 	latency latency
-	readers atomic.Int64 // active WriteRange calls, which share readMemory
 	late    atomic.Int64 // hedged reads that have not finished
 
 	// mu guards running.
@@ -157,7 +156,8 @@ func (c *Coders) reconstruct(p Profile, shards [][]byte, required []bool) error 
 	return errs.Wrap("erasure.reconstruct", rs.ReconstructSome(shards, required))
 }
 
-// latency estimates the 95th percentile of read latency. A sample above the estimate raises it by a
+// latency estimates the 95th percentile of the latency of reading up to 1 MiB.
+// A sample above the estimate raises it by a
 // small step, and a sample below lowers it by 1/19 of that step.
 type latency struct{ p95 atomic.Int64 }
 

@@ -9,7 +9,7 @@
 //   - Every returned byte was verified, or was decoded from k verified blocks.
 //   - A shard file is a function of (Chunk, index, data): a rebuilt shard is byte-identical.
 //   - A buffer passed to a Write or ReadAt that hangs is not reused until that call returns.
-//   - Memory per stream is bounded: see EncoderOptions and ReadOptions.
+//   - Memory per stream is bounded: see Flow, EncoderOptions and ReadOptions.
 //   - The stream's Coders counts every goroutine, and Coders.Wait waits for them.
 //
 // # Shard file, version 1

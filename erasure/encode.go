@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -19,7 +21,8 @@ var ErrLagging = errors.New("stopped writing this shard because its drive fell b
 // errAbsent is the error of a nil sink.
 var errAbsent = errs.E("erasure.Encode", errs.Unavailable, "no drive is available to store this shard")
 
-// EncoderOptions configures an Encoder. The zero value is valid.
+// EncoderOptions configures an Encoder. The zero value is valid. Group and Memory apply only to
+// streams without a Flow.
 type EncoderOptions struct {
 	// Coders is the state shared with other encoders and readers. If nil, a private one is created.
 	Coders *Coders
@@ -124,6 +127,11 @@ func (r Result) Stored() int {
 // r is read on the calling goroutine, and its Read must return when ctx is done. After a failure,
 // Encode waits up to LagTimeout for the writers to return, so that the caller can clean up.
 func (e *Encoder) Encode(ctx context.Context, c Chunk, r io.Reader, need int, sinks []Sink) (Result, error) {
+	return e.EncodeFlow(ctx, c, r, need, sinks, nil)
+}
+
+// EncodeFlow is like Encode. If f is not nil, it determines how much is written at a time.
+func (e *Encoder) EncodeFlow(ctx context.Context, c Chunk, r io.Reader, need int, sinks []Sink, f *Flow) (Result, error) {
 	const op = "erasure.Encode"
 	if err := c.check(op); err != nil {
 		return Result{}, err
@@ -132,7 +140,7 @@ func (e *Encoder) Encode(ctx context.Context, c Chunk, r io.Reader, need int, si
 	if len(sinks) != n || need < 0 || need > n {
 		return Result{}, errs.E(op, errs.Invalid, fmt.Sprintf("internal error: invalid shard writer counts (%d given, %d required) for erasure profile %s", len(sinks), need, c.Profile))
 	}
-	s, err := e.newStream(ctx, c, need, sinks)
+	s, err := e.newStream(ctx, c, need, sinks, f)
 	if err != nil {
 		return Result{}, err
 	}
@@ -143,11 +151,15 @@ func (e *Encoder) Encode(ctx context.Context, c Chunk, r io.Reader, need int, si
 
 // reserve chooses the group size and depth of a new stream and charges its buffers to the memory
 // budget. A stream gets at most a fifth of the remaining budget, so that many can start together.
-func (e *Encoder) reserve(c Chunk, g geometry) (group, depth int, bytes int64, err error) {
+// A stream with a Flow is charged elsewhere.
+func (e *Encoder) reserve(c Chunk, g geometry, f *Flow) (group, depth int, bytes int64, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.stuck >= e.o.MaxStuck {
 		return 0, 0, 0, errs.E("erasure.Encode", errs.Busy, fmt.Sprintf("%d shard writers are not responding", e.stuck))
+	}
+	if f != nil {
+		return 0, e.o.Depth, 0, nil
 	}
 	perBlock := int64(c.Profile.N()) * BlockSize
 	group, depth = e.o.Group, e.o.Depth
@@ -172,7 +184,8 @@ type stream struct {
 	c        Chunk
 	g        geometry
 	need     int
-	group    int // stripes per group
+	flow     *Flow // may be nil
+	group    int   // stripes per group, without a flow
 	depth    int
 	reserved int64
 	sums     [][]byte // per shard, the checksum table for its footer
@@ -194,12 +207,24 @@ type stream struct {
 type group struct {
 	seq     int
 	buf     *bufpool.Buf
-	region  int // length of a region
+	region  int           // length of a region
+	length  int           // bytes to write from each region
+	meter   *budget.Meter // counts buf until its last reference is released; may be nil
+	refs    atomic.Int32
 	pending int // live writers that have not finished this group
 	done    time.Time
 }
 
-func (g *group) shard(j int) []byte { return g.buf.Bytes()[j*g.region : (j+1)*g.region] }
+func (g *group) shard(j int) []byte { return g.buf.Bytes()[j*g.region:][:g.length] }
+
+// release drops a reference to the group's buffer.
+func (g *group) release() {
+	if g.refs.Add(-1) == 0 {
+		size := int64(g.buf.Cap())
+		g.buf.Release()
+		g.meter.Give(size)
+	}
+}
 
 // writer feeds one sink from its queue.
 type writer struct {
@@ -217,13 +242,13 @@ type writer struct {
 	wake    chan struct{}
 }
 
-func (e *Encoder) newStream(ctx context.Context, c Chunk, need int, sinks []Sink) (*stream, error) {
+func (e *Encoder) newStream(ctx context.Context, c Chunk, need int, sinks []Sink, f *Flow) (*stream, error) {
 	g := geometryOf(c.Profile, c.Size)
-	groupLen, depth, reserved, err := e.reserve(c, g)
+	groupLen, depth, reserved, err := e.reserve(c, g, f)
 	if err != nil {
 		return nil, err
 	}
-	s := &stream{e: e, c: c, g: g, need: need, group: groupLen, depth: depth, reserved: reserved,
+	s := &stream{e: e, c: c, g: g, need: need, flow: f, group: groupLen, depth: depth, reserved: reserved,
 		outer: ctx, event: make(chan struct{}, 1), writers: make([]*writer, g.n), sums: make([][]byte, g.n)}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	table := g.blocks() * sumSize
@@ -253,43 +278,74 @@ func (s *stream) close() {
 
 // run reads, encodes and dispatches all groups, and waits until they are written.
 func (s *stream) run(r io.Reader) error {
-	blocks := s.g.blocks()
-	for a := 0; ; a += s.group {
-		if err := s.waitRoom(); err != nil {
+	for a := 0; ; {
+		stripes, err := s.nextGroup(a)
+		if err == nil {
+			a, err = s.fill(r, a, min(a+stripes, s.g.blocks()))
+		}
+		if err != nil {
 			return err
 		}
-		b := min(a+s.group, blocks)
-		if err := s.fill(r, a, b); err != nil {
-			return err
-		}
-		if b == blocks {
-			break
+		if a == s.g.blocks() {
+			return s.waitWritten()
 		}
 	}
-	return s.waitWritten()
+}
+
+// nextGroup waits until the stream may fill a group that starts at stripe a, and returns its number of
+// stripes. With a flow, it also charges the group's buffer.
+func (s *stream) nextGroup(a int) (stripes int, err error) {
+	if s.flow == nil {
+		return s.group, s.waitRoom(s.depth)
+	}
+	stripes, depth := max(s.flow.stripes(s.g), 1), s.depth
+	if stripes == maxStripes { // Such a group takes long enough to even out the drives' delays.
+		depth = 2
+	}
+	if err := s.waitRoom(depth); err != nil {
+		return 0, err
+	}
+	for ; stripes > 0; stripes /= 2 {
+		if s.flow.meter.Take(s.g.groupMemory(a, stripes)) {
+			return stripes, nil
+		}
+	}
+	// The admission covers one stripe, which is available once all earlier groups are written.
+	if err := s.waitRoom(1); err != nil {
+		return 0, err
+	}
+	s.flow.meter.Force(s.g.groupMemory(a, 1))
+	return 1, nil
 }
 
 // fill reads stripes [a, b) directly into their shard regions in a new group, encodes them, and
-// dispatches the group to the writers.
-func (s *stream) fill(r io.Reader, a, b int) error {
-	head, foot := 0, 0
+// dispatches the group to the writers. It returns the next stripe, which is before b if the input has
+// become slow.
+func (s *stream) fill(r io.Reader, a, b int) (next int, err error) {
+	gr := &group{region: s.g.groupRegion(a, b)}
+	gr.buf, gr.length = s.e.coders.pool.Get(gr.region*s.g.n), gr.region
+	gr.refs.Store(1)
+	if s.flow != nil {
+		gr.meter = s.flow.meter
+	}
+	began := time.Now()
+	if next, err = s.fillGroup(r, gr, a, b, began.Add(2*stepTime)); err != nil {
+		gr.release()
+		return 0, err
+	}
+	if s.flow != nil {
+		s.flow.observe(int64(s.g.k*s.g.span(a, next)), time.Since(began))
+	}
+	s.dispatch(gr)
+	return next, nil
+}
+
+// fillGroup implements fill. With a flow, it ends the group early once the deadline has passed.
+func (s *stream) fillGroup(r io.Reader, gr *group, a, b int, deadline time.Time) (next int, err error) {
+	head := 0
 	if a == 0 {
 		head = headerSize
 	}
-	if b == s.g.blocks() {
-		foot = s.g.footerLen()
-	}
-	gr := &group{region: head + s.g.span(a, b) + foot}
-	gr.buf = s.e.coders.pool.Get(gr.region * s.g.n)
-	if err := s.fillGroup(r, gr, a, b, head, foot); err != nil {
-		gr.buf.Release()
-		return err
-	}
-	s.dispatch(gr)
-	return nil
-}
-
-func (s *stream) fillGroup(r io.Reader, gr *group, a, b, head, foot int) error {
 	shards := make([][]byte, s.g.n)
 	for j := range shards {
 		if head > 0 {
@@ -304,26 +360,30 @@ func (s *stream) fillGroup(r io.Reader, gr *group, a, b, head, foot int) error {
 			if j < s.g.k {
 				n := s.g.content(t, j)
 				if err := s.read(r, shards[j][:n]); err != nil {
-					return err
+					return 0, err
 				}
 				clear(shards[j][n:])
 			}
 		}
 		if err := s.e.coders.encode(s.c.Profile, shards); err != nil {
-			return err
+			return 0, err
 		}
 		for j, p := range shards {
 			// Compute the checksums now, while the stripe is still in the CPU cache.
 			putSum(s.sums[j][t*sumSize:], blockSum(s.c.Shard(j), t, p))
 		}
 		at += stored
+		if s.flow != nil && t+1 < b && time.Now().After(deadline) {
+			gr.length = at
+			return t + 1, nil
+		}
 	}
-	if foot > 0 {
+	if b == s.g.blocks() {
 		for j := range shards {
 			encodeFooter(gr.shard(j)[at:], s.c, j, s.sums[j])
 		}
 	}
-	return nil
+	return b, nil
 }
 
 // read fills p from r.
@@ -367,19 +427,19 @@ func (s *stream) dispatch(gr *group) {
 	s.sent++
 	for _, w := range s.writers {
 		if w.err == nil {
-			gr.buf.Retain()
+			gr.refs.Add(1)
 			gr.pending++
 			w.queue = append(w.queue, gr)
 			poke(w.wake)
 		}
 	}
 	s.groups = append(s.groups, gr)
-	gr.buf.Release() // the writers' references remain
+	gr.release() // the writers' references remain
 }
 
-// waitRoom waits until fewer than s.depth groups are in flight, so that another may be filled.
-func (s *stream) waitRoom() error {
-	return s.wait(s.e.o.LagTimeout, func() bool { return len(s.groups) < s.depth })
+// waitRoom waits until fewer than depth groups are in flight, so that another may be filled.
+func (s *stream) waitRoom(depth int) error {
+	return s.wait(s.e.o.LagTimeout, func() bool { return len(s.groups) < depth })
 }
 
 // waitWritten waits until every writer has finished or been dropped. Once the required number of
@@ -511,7 +571,7 @@ func (s *stream) drop(w *writer, err error) {
 		}
 	}
 	for _, gr := range w.queue {
-		gr.buf.Release()
+		gr.release()
 	}
 	w.queue = nil
 	poke(w.wake)
@@ -599,7 +659,7 @@ func (w *writer) run() {
 		s.mu.Unlock()
 
 		err := w.sink.Write(s.ctx, gr.shard(w.index))
-		gr.buf.Release()
+		gr.release()
 
 		s.mu.Lock()
 		w.busy = false

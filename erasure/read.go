@@ -30,8 +30,8 @@ type ReadOptions struct {
 	// that touches fewer than k data shards is read from exactly those shards if they work.
 	Order []int
 	// ReadAhead is the number of stripe groups fetched ahead of the group being written. The
-	// default is 1, and a negative value disables read-ahead. A group is up to 1 MiB per shard and
-	// about 2 MiB of data.
+	// default is 1, and a negative value disables read-ahead. Without a Flow, a group is up to 1 MiB
+	// per shard and about 2 MiB of data.
 	ReadAhead int
 	// Cache, if set, is consulted first and is offered every block that was read.
 	Cache BlockCache
@@ -97,7 +97,7 @@ type ChunkReader struct {
 	coders  *Coders
 	release func()
 	order   []*shard // shards in order of preference, without the excluded ones
-	group   int      // stripes per segment
+	group   int      // stripes per segment, without a Flow
 	ctx     context.Context
 	cancel  context.CancelFunc
 
@@ -216,6 +216,11 @@ func (r *ChunkReader) Close() error {
 // error from w, the error of ctx, or errs.Invalid. The slices passed to w are valid only during the
 // Write.
 func (r *ChunkReader) WriteRange(ctx context.Context, w io.Writer, off, n int64) error {
+	return r.WriteFlow(ctx, w, off, n, nil)
+}
+
+// WriteFlow is like WriteRange. If f is not nil, it determines how much is read at a time.
+func (r *ChunkReader) WriteFlow(ctx context.Context, w io.Writer, off, n int64, f *Flow) error {
 	const op = "erasure.WriteRange"
 	if off < 0 || n < 0 || off > r.c.Size-n {
 		return errs.E(op, errs.Invalid, fmt.Sprintf("range %d+%d is outside a chunk of %d bytes", off, n, r.c.Size))
@@ -223,49 +228,17 @@ func (r *ChunkReader) WriteRange(ctx context.Context, w io.Writer, off, n int64)
 	if n == 0 {
 		return nil
 	}
-	r.coders.readers.Add(1)
-	defer r.coders.readers.Add(-1)
 	fetching, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
-
-	var ahead []*segment // started, oldest first
-	defer func() {
-		for _, s := range ahead {
-			s.finish()
-		}
-	}()
-	next, end := off, off+n
-	for next < end || len(ahead) > 0 {
-		for next < end && len(ahead) <= max(r.o.ReadAhead, 0) {
-			var s *segment
-			s, next = r.segmentAt(next, end)
-			s.start(fetching)
-			ahead = append(ahead, s)
-		}
-		s := ahead[0]
-		for damaged := true; damaged; {
-			if err := s.collect(fetching); err != nil {
-				if ctx.Err() != nil {
-					return errs.Wrap(op, ctx.Err())
-				}
-				return err
-			}
-			err := s.emit(w)
-			if damaged = err == errDamaged; err != nil && !damaged {
-				return err
-			}
-		}
-		s.finish()
-		ahead = ahead[1:]
-	}
-	return nil
+	d := &download{r: r, w: w, flow: f, fetching: fetching, sent: off, end: off + n}
+	return d.run(ctx)
 }
 
-// segmentAt returns the next segment to read for the byte range [off, end), and the offset at which
-// that segment ends. If the range covers only some blocks of a stripe, that stripe becomes a
-// separate segment, so that no block outside the range is read.
-func (r *ChunkReader) segmentAt(off, end int64) (*segment, int64) {
+// segmentAt returns the next segment to read for the byte range [off, end), with up to the given
+// number of stripes. If the range covers only some blocks of a stripe, that stripe becomes a separate
+// segment, so that no block outside the range is read.
+func (r *ChunkReader) segmentAt(off, end int64, stripes int) *segment {
 	stripe := int64(r.g.k) * BlockSize
 	a := int(off / stripe)
 	last := r.blockAt(end - 1)
@@ -281,22 +254,12 @@ func (r *ChunkReader) segmentAt(off, end int64) (*segment, int64) {
 	if first == 0 && to == r.g.k-1 {
 		// The range covers this whole stripe, so extend the segment with the whole stripes that
 		// follow.
-		for group := r.groupNow(); s.b-s.a < group && (last+1)/r.g.k > s.b; {
+		for s.b-s.a < stripes && (last+1)/r.g.k > s.b {
 			s.b++
 		}
 	}
 	s.to = min(int64(s.b)*stripe, end)
-	return s, s.to
-}
-
-// readMemory is the target size in bytes of the segments of all readers together, excluding hedged
-// reads. Segments get smaller as the number of readers grows.
-const readMemory = 32 << 20
-
-// groupNow returns how many whole stripes a segment may have.
-func (r *ChunkReader) groupNow() int {
-	segments := max(r.coders.readers.Load(), 1) * int64(max(r.o.ReadAhead, 0)+1)
-	return max(1, min(r.group, int(readMemory/segments/int64(r.g.k*BlockSize))))
+	return s
 }
 
 // blockAt returns the number, in data order, of the block that contains the byte at off.

@@ -28,7 +28,15 @@ type segment struct {
 	blocks [][]byte
 	// asRead has one entry for each entry of s.blocks. It is true if the block was read from a
 	// shard, and false if it was cached or decoded.
-	asRead []bool
+	asRead   []bool
+	emitting int // number in the chunk of the block that emit is writing
+
+	// The following are set only for a segment of a Flow.
+	flow     *Flow
+	charged  int64 // bytes that are counted in flow.meter
+	single   bool  // the segment is one block, and has memory only for that; see mayWiden
+	widened  bool  // charged now allows for a whole stripe
+	decoding bool  // the segment holds a decoder slot
 
 	// Guarded by r.mu.
 	tries    []*attempt // by shard; nil if no read was started
@@ -89,6 +97,15 @@ func (s *segment) start(ctx context.Context) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if s.single {
+		// Reading other shards costs k times the memory and I/O, so even a slow shard is preferred.
+		// If it cannot be used, collect reads the others.
+		x := r.shards[slices.Index(ask, true)]
+		if !x.failed && (x.hanging == 0 || len(s.candidates()) <= r.g.k) {
+			s.launch(x)
+		}
+		return
+	}
 	direct := s.wanted < r.g.k
 	for j, a := range ask {
 		direct = direct && (!a || r.shards[j].healthy())
@@ -195,13 +212,20 @@ func (s *segment) deliver(x *shard, t *attempt, res attempt) {
 // damaged block, collect is called again.
 func (s *segment) collect(ctx context.Context) error {
 	r := s.r
-	hedge := r.hedgeAfter()
+	hedge := r.hedgeAfter() * mebibytes(s.b-s.a)
 	var timer *time.Timer
 	for {
 		r.mu.Lock()
 		now := time.Now()
 		wait := s.hedge(now, hedge)
 		short, lost := s.assess()
+		var slots chan struct{} // not nil while the segment waits for a decoder slot
+		if short > 0 {
+			var ok bool
+			if ok, slots = s.mayWiden(); !ok {
+				short = 0
+			}
+		}
 		for _, x := range s.candidates() {
 			if short <= 0 {
 				break
@@ -240,11 +264,17 @@ func (s *segment) collect(ctx context.Context) error {
 		select {
 		case <-s.event:
 		case <-expired:
+		case slots <- struct{}{}:
+			s.decoding = true
 		case <-ctx.Done():
 			return errs.Wrap("erasure.read", ctx.Err())
 		}
 	}
 }
+
+// mebibytes returns the size of a read of the given number of blocks, in the unit of the latency
+// estimate.
+func mebibytes(blocks int) time.Duration { return time.Duration((blocks*BlockSize + 1<<20 - 1) >> 20) }
 
 // hedge marks overdue reads as late and returns the time until the next read is overdue, or 0 if
 // there is none. The caller holds r.mu.
@@ -503,6 +533,7 @@ func (s *segment) emit(w io.Writer) error {
 			if !hit && r.o.Cache != nil {
 				r.o.Cache.Put(r.c.Data, r.c.Index, uint32(block), p)
 			}
+			s.emitting = block
 			wrote, err := w.Write(p[lo:hi])
 			if err == nil && int64(wrote) < hi-lo {
 				err = io.ErrShortWrite
@@ -535,6 +566,13 @@ func (s *segment) finish() {
 		s.decoded.Release()
 		s.decoded = nil
 	}
+	if s.flow != nil {
+		s.flow.meter.Give(s.charged)
+		if s.decoding {
+			<-s.flow.lease.Decoders()
+		}
+		s.charged, s.decoding = 0, false
+	}
 }
 
 // fetch reads blocks [a, b) of x.
@@ -564,7 +602,7 @@ func (r *ChunkReader) fetch(ctx context.Context, x *shard, a, b int) attempt {
 		}
 		return attempt{err: err}
 	}
-	r.coders.latency.observe(time.Since(began))
+	r.coders.latency.observe(time.Since(began) / mebibytes(b-a))
 	if foot > 0 {
 		if table, err = r.setTable(x, buf.Bytes()[stored:]); err != nil {
 			buf.Release()

@@ -1,0 +1,231 @@
+package erasure
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// download is the state of one call of WriteFlow. It plans the segments, and is the writer to which
+// they are emitted.
+//
+// A write blocks for as long as the client does not read. If a segment takes too long, a timer
+// therefore sheds the download: it releases all buffers but the one that is being written. The
+// download then continues with smaller segments.
+type download struct {
+	r         *ChunkReader
+	w         io.Writer
+	flow      *Flow // if nil, segments have a fixed size and are never shed
+	fetching  context.Context
+	sent, end int64 // offsets in the chunk: of the next byte to write, and of the end of the range
+	timer     *time.Timer
+
+	// mu guards the fields below. The timer's goroutine uses ahead and its segments only while writing
+	// is set, so the download's own goroutine needs no lock for them at other times.
+	mu       sync.Mutex
+	ahead    []*segment // started, oldest first
+	writing  bool
+	deadline time.Time // of the segment that is being emitted
+	kept     func()    // set by shed; releases the block that is being written
+}
+
+// errShed means that the download has released its segments, and must plan new ones.
+var errShed = errors.New("the buffers of a slow download were released")
+
+// run writes the range. ctx is the caller's context.
+func (d *download) run(ctx context.Context) error {
+	defer d.release()
+	for d.sent < d.end {
+		d.plan()
+		s, from, took := d.ahead[0], d.sent, time.Duration(0)
+		err := errDamaged
+		for err == errDamaged {
+			if err := s.collect(d.fetching); err != nil {
+				if ctx.Err() != nil {
+					return errs.Wrap("erasure.WriteRange", ctx.Err())
+				}
+				return err
+			}
+			began := time.Now()
+			err = d.emit(s, began)
+			took += time.Since(began)
+		}
+		switch {
+		case err == nil:
+			s.finish()
+			d.ahead = d.ahead[1:]
+		case !errors.Is(err, errShed):
+			return err
+		}
+		if d.flow != nil {
+			if d.flow.observe(d.sent-from, took); d.flow.Fast() && d.end-d.sent > startBytes {
+				d.flow.lease.WidenSocket()
+			}
+		}
+	}
+	return nil
+}
+
+// plan starts the next segment if there is none, and more to read ahead.
+func (d *download) plan() {
+	for len(d.ahead) <= max(d.r.o.ReadAhead, 0) {
+		off := d.sent
+		if n := len(d.ahead); n > 0 {
+			if off = d.ahead[n-1].to; off == d.end || d.ahead[n-1].single {
+				return
+			}
+		}
+		s := d.largestSegment(off)
+		if s == nil && len(d.ahead) > 0 {
+			return
+		}
+		if s == nil {
+			s = d.singleBlock(off)
+		}
+		s.start(d.fetching)
+		d.ahead = append(d.ahead, s)
+	}
+}
+
+// largestSegment returns the largest segment at off that suits the client's speed and the budget, or
+// nil if there is none. Its charge allows for hedged reads and decoded blocks.
+func (d *download) largestSegment(off int64) *segment {
+	r := d.r
+	if d.flow == nil {
+		return r.segmentAt(off, d.end, r.group)
+	}
+	for stripes := d.flow.stripes(r.g); stripes > 0; stripes /= 2 {
+		s := r.segmentAt(off, d.end, stripes)
+		if n := int64(r.g.n * r.g.span(s.a, s.b)); d.flow.meter.Take(n) {
+			s.flow, s.charged = d.flow, n
+			return s
+		}
+	}
+	return nil
+}
+
+// singleBlock returns a segment for the rest of the block at off.
+func (d *download) singleBlock(off int64) *segment {
+	g, block := d.r.g, d.r.blockAt(off)
+	t, j := block/g.k, block%g.k
+	s := d.r.segmentAt(off, min(d.end, g.bodyOff(t, j)+int64(g.content(t, j))), 1)
+	s.flow, s.charged, s.single = d.flow, int64(g.span(t, t+1)), true
+	d.flow.meter.Force(s.charged)
+	return s
+}
+
+// emit writes a collected segment, and watches the time that this takes.
+func (d *download) emit(s *segment, now time.Time) error {
+	if d.flow == nil || s.single {
+		return s.emit(d)
+	}
+	d.mu.Lock()
+	d.deadline = now.Add(2 * stepTime)
+	d.mu.Unlock()
+	if d.timer == nil {
+		d.timer = time.AfterFunc(2*stepTime, d.expire)
+	} else {
+		d.timer.Reset(2 * stepTime)
+	}
+	defer d.timer.Stop()
+	return s.emit(d)
+}
+
+// Write implements io.Writer for segment.emit. It returns errShed if it wrote p, but the segment is
+// finished.
+func (d *download) Write(p []byte) (n int, err error) {
+	if d.flow == nil {
+		n, err = d.w.Write(p)
+		d.sent += int64(n)
+		return n, err
+	}
+	d.mu.Lock()
+	// A single block may have been decoded from a whole stripe, which must not wait for the client.
+	if d.writing = true; d.ahead[0].single || d.overdue() {
+		d.shed()
+	}
+	d.mu.Unlock()
+
+	n, err = d.w.Write(p)
+	d.sent += int64(n)
+
+	d.mu.Lock()
+	kept := d.kept
+	d.writing, d.kept = false, nil
+	d.mu.Unlock()
+	if kept != nil {
+		if kept(); err == nil && n == len(p) {
+			err = errShed
+		}
+	}
+	return n, err
+}
+
+// expire runs on the timer's goroutine.
+func (d *download) expire() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.writing && d.kept == nil && d.overdue() {
+		d.shed()
+	}
+}
+
+// overdue reports whether the current segment has taken too long. The caller holds mu.
+func (d *download) overdue() bool { return !time.Now().Before(d.deadline) }
+
+// shed finishes all segments, and keeps only the buffer of the block that is being written. The
+// caller holds mu.
+func (d *download) shed() {
+	d.kept = d.ahead[0].keepEmitting()
+	d.release()
+}
+
+func (d *download) release() {
+	for _, s := range d.ahead {
+		s.finish()
+	}
+	d.ahead = nil
+}
+
+// keepEmitting makes the block that emit is writing outlive the segment, and returns a function that
+// releases it. The charge for its buffer goes with it.
+func (s *segment) keepEmitting() func() {
+	var release func()
+	t, j := s.emitting/s.r.g.k, s.emitting%s.r.g.k
+	size, buf := BlockSize, s.decoded
+	if hit, ok := s.hits[s.emitting]; ok {
+		delete(s.hits, s.emitting)
+		release = hit.release
+	} else {
+		if s.asRead[(t-s.a)*s.r.g.n+j] {
+			buf = s.tries[j].buf
+		}
+		buf.Retain()
+		size, release = buf.Cap(), buf.Release
+	}
+	meter, charged := s.flow.meter, min(int64(size), s.charged)
+	s.charged -= charged
+	return func() {
+		release()
+		meter.Give(charged)
+	}
+}
+
+// mayWiden reports whether the segment may read more shards than those that it wants. A single block
+// needs memory for that, from the budget or else with a decoder slot. If the result is false, the
+// caller can wait for a slot by sending to the returned channel, and must then set s.decoding.
+func (s *segment) mayWiden() (ok bool, slots chan struct{}) {
+	if !s.single || s.widened || s.decoding {
+		return true, nil
+	}
+	if n := int64(s.r.g.n * s.r.g.span(s.a, s.b)); s.flow.meter.Take(n) {
+		s.charged, s.widened = s.charged+n, true
+		return true, nil
+	}
+	slots = s.flow.lease.Decoders()
+	return slots == nil, slots
+}
