@@ -83,6 +83,13 @@ func (d *Decrypter) Writer(w io.Writer, off, n int64) io.WriteCloser {
 // large network writes are cheaper.
 const together = 1 << 20
 
+// WriteSizer is a destination of plaintext that chooses how much is collected for one write.
+type WriteSizer interface {
+	// WriteSize returns the size of the buffer in bytes. It is called again after each write, and may
+	// then return more.
+	WriteSize() int
+}
+
 type decryptWriter struct {
 	d     *Decrypter
 	w     io.Writer
@@ -106,13 +113,11 @@ func (w *decryptWriter) Write(p []byte) (done int, err error) {
 			break
 		}
 		size := int(w.d.end(w.next) - w.next*int64(w.d.grid))
-		if w.buf == nil {
-			w.borrow(int(min(max(int64(w.d.grid), together), w.d.end(w.last)-w.next*int64(w.d.grid))))
-		}
 		if w.have == 0 && w.end+size > len(w.buf) {
 			if w.err = w.flush(); w.err != nil {
 				break
 			}
+			w.growBuffer()
 		}
 		stored := p[done:]
 		if w.have == 0 && len(stored) >= size {
@@ -131,7 +136,18 @@ func (w *decryptWriter) Write(p []byte) (done int, err error) {
 	return done, w.err
 }
 
-func (w *decryptWriter) borrow(size int) {
+// growBuffer replaces the buffer, which must be empty, if a larger one is wanted.
+func (w *decryptWriter) growBuffer() {
+	size := together
+	if s, ok := w.w.(WriteSizer); ok {
+		size = s.WriteSize()
+	}
+	if size = int(min(max(int64(w.d.grid), int64(size)), w.d.end(w.last)-w.next*int64(w.d.grid))); size <= len(w.buf) {
+		return
+	}
+	if w.free != nil {
+		w.free()
+	}
 	if w.d.Buffers == nil {
 		w.buf = make([]byte, size)
 		return

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/rpc/rpctest"
@@ -29,10 +30,13 @@ type farNode struct {
 }
 
 // newFarNode serves d, until the test ends.
-func newFarNode(t testing.TB, d node.Drive) *farNode {
+func newFarNode(t testing.TB, d node.Drive) *farNode { return newLimitedNode(t, d, nil) }
+
+// newLimitedNode is like newFarNode, with a budget.
+func newLimitedNode(t testing.TB, d node.Drive, b *budget.Budget) *farNode {
 	mux := rpc.NewMux()
 	pool := bufpool.New(bufpool.Options{Poison: true})
-	node.Serve(mux, func(num uint16) (node.Drive, bool) { return d, num == d.Num() }, node.ServeOptions{Pool: pool})
+	node.Serve(mux, func(num uint16) (node.Drive, bool) { return d, num == d.Num() }, node.ServeOptions{Pool: pool, Budget: b})
 	f := &farNode{server: rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: other, Pool: pool})}
 	t.Cleanup(func() {
 		over, cancel := context.WithCancel(bg)

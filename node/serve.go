@@ -11,6 +11,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
@@ -32,6 +33,8 @@ type ServeOptions struct {
 	Pool *bufpool.Pool    // read buffers; if nil, a new pool is created
 	Now  func() time.Time // if nil, time.Now is used
 	Load *Load            // if set, counts the requests from other nodes
+	// Budget, if set, limits the shards that other nodes have open, and the buffers of their reads.
+	Budget *budget.Budget
 }
 
 // foreground lists the methods that serve client requests.
@@ -275,6 +278,13 @@ func (s *server) openShard(ctx context.Context, from rpc.Peer, open []byte, st r
 	if err := m.Unmarshal(b); err != nil {
 		return err
 	}
+	// The peer can read another shard instead of waiting. It takes errs.Busy to mean that the state of
+	// this shard is unknown.
+	lease, err := s.o.Budget.TryAdmit(budget.Peers, budgetOwner(ctx, from), budget.Cost{Files: 1})
+	if err != nil {
+		return err
+	}
+	defer lease.Release()
 	src, err := d.OpenShard(ctx, erasure.ShardID(m.ID))
 	if err != nil {
 		return err
@@ -304,6 +314,15 @@ func (s *server) openShard(ctx context.Context, from rpc.Peer, open []byte, st r
 		return nil
 	}
 	return err
+}
+
+// budgetOwner returns the owner of a peer's request. A peer's background work counts separately, so
+// that its clients cannot lock out its repairs.
+func budgetOwner(ctx context.Context, from rpc.Peer) budget.Owner {
+	if rpc.MetaOf(ctx).Priority >= rpc.Background {
+		return budget.Owner{Account: "background " + string(from.Node[:])}
+	}
+	return budget.Owner{Account: string(from.Node[:])}
 }
 
 // releaseSource releases one reference to a source, and closes the source if that was the last
@@ -340,13 +359,21 @@ func (s *server) readShard(ctx context.Context, from rpc.Peer, b []byte) ([]byte
 		return nil, nil, errs.E(op, errs.Unavailable, "the shard is no longer open")
 	}
 	defer s.releaseSource(os)
-	buf := s.o.Pool.Get(int(m.Length))
-	n, err := os.src.ReadAt(ctx, buf.Bytes(), m.Offset)
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-		buf.Release()
+	lease, err := s.o.Budget.Admit(ctx, budget.Peers, budgetOwner(ctx, from), budget.Cost{Bytes: int64(m.Length)})
+	if err != nil {
 		return nil, nil, err
 	}
-	return buf.Bytes()[:n], buf.Release, nil
+	buf := s.o.Pool.Get(int(m.Length))
+	release := func() {
+		buf.Release()
+		lease.Release()
+	}
+	n, err := os.src.ReadAt(ctx, buf.Bytes(), m.Offset)
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		release()
+		return nil, nil, err
+	}
+	return buf.Bytes()[:n], release, nil
 }
 
 // Message types of the verification streams, given by the first byte. ← means from server to

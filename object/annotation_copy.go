@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -111,7 +112,7 @@ func (c *annotationCopy) writeRemaining(ctx context.Context, p *place, list []me
 			return
 		}
 		failed[i] = from[i].feed(func(body io.Reader) error {
-			w, made, err := c.s.writeAnnotation(ctx, c.op, c.p, of, list[i].Name, body, &to[i])
+			w, made, err := c.s.writeAnnotation(budget.Nested(ctx), c.op, c.p, of, list[i].Name, body, &to[i])
 			if err == nil {
 				c.list[i], c.bodies[i] = *made, w
 				err = c.persist(ctx, w)

@@ -32,6 +32,7 @@ type Object struct {
 	rows   [][]byte // inline shards of the data or manifest read with the record, by position
 	ahead  *opened  // reader for the first chunk, if the first piece is not inline
 	small  smallAhead
+	stream readStream
 	wary   bool // verify block checksums even if a transform authenticates the data
 
 	version *metadata.Version // the version being read; nil if the read is not of a version's content
@@ -309,8 +310,17 @@ func (o *Object) planBody(op string, v *metadata.Version, offset, n, size int64)
 	return nil
 }
 
-// openFirst opens the first piece, so that a failure is reported before the response starts.
-func (o *Object) openFirst(view *metadata.View) error {
+// openFirst admits the read and opens the first piece, so that a failure is reported before the
+// response starts.
+func (o *Object) openFirst(view *metadata.View) (err error) {
+	if o.stream, err = admitRead(o); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			o.stream.lease.Release()
+		}
+	}()
 	first := &o.pieces[0]
 	if first.data.Inline() {
 		var have [][]byte
@@ -333,6 +343,7 @@ func (o *Object) openFirst(view *metadata.View) error {
 // data. If encrypted data fails authentication, it rereads the data with checksums to identify and
 // skip the damaged shards. If the version and its data were removed, it fails with ErrReplaced.
 func (o *Object) WriteTo(w io.Writer) (int64, error) {
+	defer o.stream.lease.Release()
 	c := counter{w: w}
 	for i := 0; ; i++ {
 		err := o.writePieces(&c)
@@ -354,7 +365,9 @@ func (o *Object) writePieces(w io.Writer) error {
 	for i := range o.pieces {
 		var err error
 		if v := o.pieces[i].view; v != nil {
-			err = v.write(w, func(w io.Writer) error { return o.writePiece(w, i) })
+			sized, done := o.stream.sized(w)
+			err = v.write(sized, func(w io.Writer) error { return o.writePiece(w, i) })
+			done()
 		} else {
 			err = o.writePiece(w, i)
 		}
@@ -386,8 +399,8 @@ func (o *Object) writePiece(w io.Writer, i int) error {
 	return errs.As("object.Get", errs.Canceled, err)
 }
 
-// writeChunks writes one piece that is stored in shard files. While it writes a chunk, it opens the
-// next one, which may belong to the next piece.
+// writeChunks writes one piece that is stored in shard files. While it writes a chunk to a fast
+// client, it opens the next one, which may belong to the next piece.
 func (o *Object) writeChunks(w io.Writer, i int) error {
 	p, missing := o.pieces[i], o.missingTally()
 	for p.n > 0 {
@@ -411,11 +424,11 @@ func (o *Object) writeChunks(w io.Writer, i int) error {
 		}
 		var opening sync.WaitGroup
 		var ahead *opened
-		if want != nil {
+		if want != nil && o.stream.mayOpenAhead() {
 			// on failure, the open is retried when the chunk is needed
 			opening.Go(func() { ahead, _ = o.s.openAt(o.ctx, o.p, want, o.Length, missing) })
 		}
-		err := cur.r.WriteRange(o.ctx, w, p.off-cur.start, step)
+		err := cur.r.WriteFlow(o.ctx, w, p.off-cur.start, step, o.stream.flow)
 		opening.Wait()
 		cur.close()
 		o.ahead = ahead
@@ -427,12 +440,17 @@ func (o *Object) writeChunks(w io.Writer, i int) error {
 	return nil
 }
 
-// Close releases the open readers. Do not call WriteTo after Close.
+// Close releases the open readers and the read's part of the budget. Do not call WriteTo after Close.
 func (o *Object) Close() error {
+	o.closeReaders()
+	o.stream.lease.Release()
+	return nil
+}
+
+func (o *Object) closeReaders() {
 	if o.ahead != nil {
 		o.ahead.close()
 		o.ahead = nil
 	}
 	o.body = nil
-	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/metadata"
@@ -32,13 +33,16 @@ type hasher struct {
 	slow   []hash.Hash  // the other entries of sums
 	quick  *xxh3.Hasher // nil if not requested
 
+	lease *budget.Lease // the admission of the write, if it needs one
+	meter *budget.Meter // counts the blocks of the ring
+
 	beside *hashing       // nil if hashing is synchronous
 	cur    *bufpool.Buf   // block being filled
 	n      int            // bytes in cur
 	places chan struct{}  // semaphore; each block holds a slot until it is hashed
 	full   chan hashBlock // blocks waiting to be hashed
 	queued bool           // the hasher is waiting for a hashing round or is in one; guarded by beside.mu
-	ended  bool           // no more blocks will be added; guarded by beside.mu
+	ended  bool           // the reader waits until all blocks are hashed; guarded by beside.mu
 }
 
 // new returns a hasher for a body of size bytes. The caller must close it.
@@ -117,6 +121,10 @@ func (h *hasher) enqueue(p []byte) {
 	for len(p) > 0 {
 		if h.cur == nil {
 			h.places <- struct{}{}
+			if !h.meter.Take(blockSize) {
+				h.beside.drain(h) // The admission covers one block.
+				h.meter.Force(blockSize)
+			}
 			h.cur = h.beside.pool.Get(blockSize)
 			h.n = 0
 		}
@@ -155,7 +163,7 @@ func (h *hasher) finish() (Sums, error) {
 			return Sums{}, err
 		}
 	}
-	h.close()
+	h.wait()
 	out := Sums{Size: h.size - h.left}
 	if h.md5 != nil {
 		out.MD5 = h.md5.Sum(nil)
@@ -169,8 +177,14 @@ func (h *hasher) finish() (Sums, error) {
 	return out, nil
 }
 
-// close waits until all blocks are hashed and released. It is idempotent.
+// close releases all blocks and the lease. It is idempotent.
 func (h *hasher) close() {
+	h.wait()
+	h.lease.Release()
+}
+
+// wait waits until all blocks are hashed and released. It is idempotent.
+func (h *hasher) wait() {
 	if h.beside == nil {
 		return
 	}

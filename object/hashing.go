@@ -74,6 +74,23 @@ func (g *hashing) leave(h *hasher) {
 	}
 }
 
+// drain blocks until all of h's pending blocks are hashed. The caller must hold one slot in h.places.
+func (g *hashing) drain(h *hasher) {
+	g.mu.Lock()
+	h.ended = true
+	g.begin()
+	g.mu.Unlock()
+	for range cap(h.places) - 1 {
+		h.places <- struct{}{}
+	}
+	for range cap(h.places) - 1 {
+		<-h.places
+	}
+	g.mu.Lock()
+	h.ended = false
+	g.mu.Unlock()
+}
+
 // add queues a block. The caller must have acquired a slot in h.places for it.
 func (g *hashing) add(h *hasher, b hashBlock) {
 	g.mu.Lock()
@@ -165,6 +182,7 @@ func (h *hasher) hashed(b hashBlock) (more bool) {
 	more = len(h.full) > 0
 	h.queued = more
 	b.buf.Release()
+	h.meter.Give(blockSize)
 	<-h.places // h may be closed after this, unless it has more blocks
 	return more
 }

@@ -56,7 +56,7 @@ func (o *Object) resume(rest []piece) bool {
 	if rest == nil {
 		return false
 	}
-	o.Close() //nolint:errcheck // files that were only read
+	o.closeReaders()
 	o.pieces, o.rows, o.small = rest, nil, smallAhead{}
 	o.s.stats.rereads.Add(1)
 	return true

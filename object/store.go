@@ -8,6 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/live"
@@ -62,6 +63,7 @@ type Config struct {
 	Coders    *erasure.Coders // shared codecs and buffers; created if nil
 	Encoder   *erasure.Encoder
 	Buffers   *bufpool.Pool
+	Budget    *budget.Budget // if set, admits transfers of data that is not inline; see streams.go
 	Logger    *slog.Logger
 	Now       func() time.Time
 	// InlineLimit is the largest size that is stored inline in the metadata database. Zero means 64

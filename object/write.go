@@ -28,6 +28,7 @@ type written struct {
 	// alive.
 	data    *metadata.Data
 	form    *form
+	flow    *erasure.Flow // nil if the write needs no admission
 	sums    Sums
 	persist []*metadata.Persist // indexed by position in the key's partition
 	need    int                 // shard quorum for persist
@@ -100,9 +101,16 @@ func (s *Store) writeIn(ctx context.Context, op string, p *place, addr metadata.
 			return nil, errs.Wrap("object."+op, err)
 		}
 	}
+	var flow *erasure.Flow
+	if addr.Kind != metadata.KindUpload { // A manifest is not a client's body.
+		var err error
+		if flow, err = admitWrite(ctx, s, p, class, h, f, chunk); err != nil {
+			return nil, errs.Wrap("object."+op, err)
+		}
+	}
 	ctx, span := tracing.Begin(ctx, "take the body")
 	stored, size := f.apply(h, h.size)
-	w := &written{s: s, addr: addr, form: f, data: &metadata.Data{ID: s.newDataID(size), Size: size}}
+	w := &written{s: s, addr: addr, form: f, flow: flow, data: &metadata.Data{ID: s.newDataID(size), Size: size}}
 	if size > int64(s.c.InlineLimit) {
 		w.data.ChunkSize = chunk
 	}
@@ -311,8 +319,8 @@ func (w *written) encode(ctx context.Context, c *chunkShards, size int64, stored
 			sinks[j] = sw
 		}
 	}
-	res, err := w.s.encoder.Encode(ctx, erasure.Chunk{Data: w.data.ID, Index: c.index, Profile: w.data.Profile,
-		Size: size, Owner: w.owner()}, stored, c.need, sinks)
+	res, err := w.s.encoder.EncodeFlow(ctx, erasure.Chunk{Data: w.data.ID, Index: c.index, Profile: w.data.Profile,
+		Size: size, Owner: w.owner()}, stored, c.need, sinks, w.flow)
 	for j, e := range res.Failed {
 		if e != nil && c.writers[j] != nil {
 			w.s.log.Debug("stopped writing a shard to a slow or failed drive", "drive", c.drive(j), "data", w.data.ID, "chunk", c.index, "error", e)

@@ -99,6 +99,14 @@ func (b *body) Reader(r io.Reader, size int64) io.Reader {
 	return bytes.NewReader(out)
 }
 
+// BufferSize implements object.Buffering. The input and the output are both in memory.
+func (b *body) BufferSize(size int64) int64 {
+	if size < least || size > largest {
+		return 0
+	}
+	return 2 * size
+}
+
 func shrinks(to, from int) bool { return to <= from-from/8 }
 
 type failing struct{ err error }
