@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -20,9 +21,10 @@ const slotWait = 10 * time.Second
 // slots are held in reserve: an account may take one only if it has fewer running requests than
 // there are free slots. A freed slot goes to the waiting account with the fewest running requests.
 type limiter struct {
-	strangers chan struct{} // slots for anonymous requests; nil if there is no limit
-	relieve   func() bool   // see Config.Relieve; may be nil
-	spare     int           // slots reserved for other accounts
+	strangers chan struct{}  // slots for anonymous requests; nil if there is no limit
+	relieve   func() bool    // see Config.Relieve; may be nil
+	spare     int            // slots reserved for other accounts
+	budget    *budget.Budget // counts rejections; may be nil
 
 	mu       sync.Mutex // guards the fields below
 	free     int
@@ -46,7 +48,7 @@ type waiter struct {
 }
 
 func newLimiter(c *Config) *limiter {
-	p := &limiter{relieve: c.Relieve, free: c.MaxRequests, spare: max(c.MaxRequests/16, 1), accounts: map[string]*tenant{}}
+	p := &limiter{relieve: c.Relieve, budget: c.Budget, free: c.MaxRequests, spare: max(c.MaxRequests/16, 1), accounts: map[string]*tenant{}}
 	if c.MaxRequests > 0 {
 		p.strangers = make(chan struct{}, max(c.MaxRequests/16, 4))
 	}
@@ -90,6 +92,9 @@ func (p *limiter) take(ctx context.Context, account string, stranger bool) (leav
 		return leave, nil
 	}
 	w.gone = true
+	if p.budget != nil && ctx.Err() == nil {
+		p.budget.SlotRejections().Record()
+	}
 	return nil, err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/httpfront"
@@ -266,6 +267,11 @@ func (h *Handler) explain(c *call, err error) *failure {
 	}
 	if f := authFailure(err); f != nil {
 		return f.because(err)
+	}
+	if errors.Is(err, budget.ErrExhausted) {
+		f := fail("SlowDown", outage(err)).because(err)
+		f.expected = true // The server logs a summary instead.
+		return f
 	}
 	var tooBig *http.MaxBytesError
 	if errors.As(err, &tooBig) {

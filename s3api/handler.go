@@ -21,6 +21,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/audit"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/internal/origin"
@@ -121,6 +122,9 @@ type Config struct {
 	// SlowDown. Zero means no limit. Anonymous requests to non-public buckets have a separate limit
 	// of one sixteenth of it.
 	MaxRequests int
+	// Budget, if set, limits buffered bodies, and should be the budget of Store. Requests with a body
+	// then have MaxRequests slots of their own, and a large transfer gives up its slot.
+	Budget *budget.Budget
 	// RateLimits, if set, limits the requests and bytes per second of accounts, users and buckets.
 	RateLimits RateLimits
 	// Relieve, if set, is called when MaxRequests is reached. It may abort a request that is only
@@ -149,6 +153,7 @@ type Handler struct {
 	table   *table
 	others  *mux.Router
 	limiter *limiter
+	senders *limiter // for requests with a body
 	// hostBucket returns the bucket of a virtual-hosted-style request, or "" for a path-style one.
 	hostBucket func(host string) string
 	// hostWebsite returns the bucket that is served as a website under host, or "".
@@ -189,6 +194,9 @@ func New(c Config) *Handler {
 	}
 	h.hostID = base64.StdEncoding.EncodeToString([]byte(h.hostID))
 	h.limiter = newLimiter(&c)
+	if h.senders = h.limiter; c.Budget != nil {
+		h.senders = newLimiter(&c)
+	}
 	h.others = h.nonS3Routes()
 	return h
 }
@@ -240,6 +248,7 @@ type call struct {
 	noErrorPage     *failure     // error from reading the website's error document
 	wrote           bool         // whether the response header has been sent
 	keepalive       *keepalive   // keepalive of a long operation whose response has started, or nil
+	usage           usage
 }
 
 // serve handles one request and reports it to the Observer.
@@ -277,7 +286,11 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
 // run handles the request and writes the response. It returns false if the connection must be
 // aborted.
 func (c *call) run(to route) bool {
+	defer c.usage.releaseBodies()
 	resp, err := c.answer(to)
+	if err == nil {
+		err = c.usage.reserveResponse(resp)
+	}
 	c.settleRateLimits(err)
 	if err != nil {
 		f := c.h.explain(c, err)
@@ -309,7 +322,8 @@ func (c *call) answer(to route) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer leave()
+	c.ctx = c.usage.begin(c, leave)
+	defer c.usage.releaseSlot()
 	if c.level != levelService && c.op.name != "CreateBucket" {
 		if c.info, c.missing = c.findBucket(c.bucket); c.missing == nil {
 			c.bucket, c.rec.Bucket = c.info.Name, c.info.Name
@@ -356,8 +370,12 @@ func (c *call) answer(to route) (*response, error) {
 
 // enter authenticates the request and acquires a concurrency slot.
 func (c *call) enter() (leave func(), err error) {
+	slots := c.h.limiter
+	if c.r.ContentLength != 0 {
+		slots = c.h.senders
+	}
 	if c.op.sender != nil {
-		if leave, err = c.h.limiter.take(c.ctx, "", true); err != nil {
+		if leave, err = slots.take(c.ctx, "", true); err != nil {
 			return nil, err
 		}
 		known := c.ctx
@@ -372,7 +390,7 @@ func (c *call) enter() (leave func(), err error) {
 			return nil, err
 		}
 		c.ctx = known
-		return c.h.limiter.take(c.ctx, c.auth.Identity.AccountID, false)
+		return slots.take(c.ctx, c.auth.Identity.AccountID, false)
 	}
 	c.r.Body = &countingBody{ReadCloser: c.r.Body, n: &c.rec.BytesIn}
 	if err := c.authenticate(); err != nil {
@@ -388,7 +406,7 @@ func (c *call) enter() (leave func(), err error) {
 	if stranger {
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
 	}
-	return c.h.limiter.take(c.ctx, c.auth.Identity.AccountID, stranger)
+	return slots.take(c.ctx, c.auth.Identity.AccountID, stranger)
 }
 
 // address decodes the bucket name, object key and query parameters from the request's URL.
@@ -524,7 +542,7 @@ func (c *call) readPlain(limit int64) (string, error) {
 	if size > limit {
 		return "", fail("MaxMessageLengthExceeded", "").with("MaxMessageLengthBytes", strconv.FormatInt(limit, 10))
 	}
-	body, err := io.ReadAll(io.LimitReader(c.auth.Body, limit+1))
+	body, err := c.usage.readAll(c.auth.Body, size, limit)
 	if err != nil {
 		return "", err
 	}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/share"
 	"github.com/ostraka/ostraka/object"
@@ -54,13 +55,14 @@ type Handler struct {
 	reject            func(http.ResponseWriter, error)
 	operator          string // canonical ID of the operator's account
 	accounts, callers *share.Slots
+	budget            *budget.Budget
 }
 
 // New returns a handler that reads objects through an S3 handler with the configuration c, and
 // passes requests for other paths to c.Next. verifier verifies the download's signature, and reject
 // writes an error response. The operator's account is the one whose canonical ID is c.StoreID.
 func New(c s3api.Config, verifier s3api.Verifier, reject func(http.ResponseWriter, error)) *Handler {
-	h := &Handler{verifier: verifier, next: c.Next, reject: reject, operator: c.StoreID,
+	h := &Handler{verifier: verifier, next: c.Next, reject: reject, operator: c.StoreID, budget: c.Budget,
 		accounts: share.New(accountLimits), callers: share.New(callerLimits)}
 	c.Verifier, c.Next, c.Query, c.MaxRequests, c.Relieve = verified{}, nil, nil, 0, nil
 	h.s3 = s3api.New(c)
@@ -100,6 +102,11 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	directory, err := h.budget.Admit(r.Context(), budget.Other, s3api.BudgetOwner(&signed.Identity, h.operator), directoryCost(objects))
+	if err != nil {
+		return err
+	}
+	defer directory.Release()
 	header := w.Header()
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -125,6 +132,15 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 		panic(http.ErrAbortHandler)
 	}
 	return nil
+}
+
+// directoryCost returns the memory that the list of objects and the ZIP file's directory take.
+func directoryCost(objects []listed) (c budget.Cost) {
+	const entryBytes = 300 // apart from the two copies of the key
+	for i := range objects {
+		c.Bytes += entryBytes + 2*int64(len(objects[i].Key))
+	}
+	return c
 }
 
 func parseQuery(raw string) (bucket, prefix string, dryRun bool, err error) {

@@ -1,0 +1,98 @@
+package s3api
+
+import (
+	"context"
+	"io"
+	"net/http"
+
+	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/internal/budget"
+	"github.com/ostraka/ostraka/internal/httpfront"
+)
+
+const (
+	// smallDocument is the largest buffered body that is not charged to the budget. The limits on
+	// requests and connections bound the memory of such bodies.
+	smallDocument = 64 << 10
+	// documentCopies is the memory of a request document, as read and as parsed, relative to its size.
+	documentCopies = 3
+)
+
+// usage tracks what one request holds of the server's capacity: its concurrency slot, and the leases
+// of its buffered bodies. Package object admits transfers of object data itself, and finds the
+// request in the context. Only the request's goroutine uses a usage.
+type usage struct {
+	c                 *call
+	client            budget.Client
+	leave             func() // releases the slot; nil once that is done
+	request, response *budget.Lease
+}
+
+// BudgetOwner returns the owner that the bodies of an identity are charged to. Anonymous clients
+// count as one tenant.
+func BudgetOwner(id *auth.Identity, storeID string) budget.Owner {
+	if id.Anonymous {
+		return budget.Owner{}
+	}
+	return budget.Owner{Account: id.AccountID, Operator: id.AccountID == storeID}
+}
+
+// begin takes over the slot of the authenticated request c, and returns its new context.
+func (u *usage) begin(c *call, leave func()) context.Context {
+	if u.c, u.leave = c, leave; c.h.Budget == nil {
+		return c.ctx
+	}
+	u.client = budget.Client{Context: c.ctx, Owner: BudgetOwner(&c.auth.Identity, c.h.StoreID), Conn: u}
+	return &u.client
+}
+
+// BeginStream implements budget.Conn.
+func (u *usage) BeginStream() { u.releaseSlot() }
+
+// WidenSendQueue implements budget.Conn.
+func (u *usage) WidenSendQueue(wide bool) { httpfront.WidenSendQueue(u.c.r, wide) }
+
+func (u *usage) releaseSlot() {
+	if leave := u.leave; leave != nil {
+		u.leave = nil
+		leave()
+	}
+}
+
+func (u *usage) releaseBodies() {
+	u.request.Release()
+	u.response.Release()
+}
+
+// readAll reads up to limit+1 bytes of the request body, whose size is negative if it is unknown. If
+// the body is large, readAll first waits for the budget.
+func (u *usage) readAll(body io.Reader, size, limit int64) ([]byte, error) {
+	head, err := io.ReadAll(io.LimitReader(body, min(limit, smallDocument)+1))
+	if n := int64(len(head)); err != nil || n <= smallDocument || n > limit {
+		return head, err
+	}
+	if size < 0 {
+		size = limit
+	}
+	if u.request, err = u.c.h.Budget.Admit(u.c.ctx, budget.Other, u.client.Owner, budget.Cost{Bytes: documentCopies * size}); err != nil {
+		return nil, err
+	}
+	rest, err := io.ReadAll(io.LimitReader(body, limit+1-int64(len(head))))
+	return append(head, rest...), err
+}
+
+// reserveResponse charges a large buffered response, which stays in memory for as long as the client
+// takes to read it. Only the response to a GET can be refused, because other requests have had their
+// effect.
+func (u *usage) reserveResponse(p *response) (err error) {
+	if len(p.body) <= smallDocument {
+		return nil
+	}
+	b, cost := u.c.h.Budget, budget.Cost{Bytes: int64(cap(p.body)) + budget.SocketBytes}
+	if u.c.r.Method == http.MethodGet {
+		u.response, err = b.TryAdmit(budget.Other, u.client.Owner, cost)
+	} else {
+		u.response = b.Charge(budget.Other, u.client.Owner, cost)
+	}
+	return err
+}
