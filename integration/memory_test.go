@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,7 +44,7 @@ func putStream(ctx context.Context, c *s3.Client, bucket, key string, b *body) e
 }
 
 func TestMemoryStaysBoundedUnderConcurrentLargeBodies(t *testing.T) {
-	s := start(t, 4)
+	s := start(t, 4, "--memory-limit", "256MiB")
 	c := s.s3()
 	bucket := s.bucket(t, "memory")
 	const each, many = 64 * mib, 16
@@ -154,7 +155,13 @@ func TestTenThousandParts(t *testing.T) {
 	}
 }
 
-func TestCgroupMemoryLimitIsRespected(t *testing.T) {
+// lastCgroup numbers the control groups of this process.
+var lastCgroup atomic.Int32
+
+// limitMemory makes the server start in a new control group with a memory limit, and returns the
+// group's directory.
+func (s *server) limitMemory(t *testing.T, bytes int64) (outer string) {
+	t.Helper()
 	if os.Geteuid() != 0 {
 		lacking(t, "a control group, because this user is not root")
 	}
@@ -163,37 +170,44 @@ func TestCgroupMemoryLimitIsRespected(t *testing.T) {
 		lacking(t, "a control group: "+err.Error())
 	}
 	// The outer cgroup has the limit, like a systemd slice. The server runs in the inner cgroup.
-	var outer, file string
+	name := fmt.Sprintf("ostraka-test-%d-%d", os.Getpid(), lastCgroup.Add(1))
 	for line := range strings.Lines(string(raw)) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		for _, c := range []struct {
 			is         bool
 			root, file string
 		}{{f[1] == "memory", "/sys/fs/cgroup/memory", "memory.limit_in_bytes"}, {f[0] == "0" && outer == "", "/sys/fs/cgroup", "memory.max"}} {
-			dir := filepath.Join(c.root, f[2], fmt.Sprintf("ostraka-test-%d", os.Getpid()))
+			dir := filepath.Join(c.root, f[2], name)
 			if !c.is || os.MkdirAll(filepath.Join(dir, "inner"), 0o755) != nil {
 				continue
 			}
-			t.Cleanup(func() { _, _ = os.Remove(filepath.Join(dir, "inner")), os.Remove(dir) })
-			if os.WriteFile(filepath.Join(dir, c.file), []byte("536870912"), 0o644) == nil {
-				outer, file = dir, c.file
+			t.Cleanup(func() {
+				s.kill() // A group with a process cannot be removed.
+				_, _ = os.Remove(filepath.Join(dir, "inner")), os.Remove(dir)
+			})
+			if os.WriteFile(filepath.Join(dir, c.file), fmt.Append(nil, bytes), 0o644) == nil {
+				outer = dir
 			}
 		}
 	}
 	if outer == "" {
 		lacking(t, "a control group with a limit: none can be made here")
 	}
-	script := filepath.Join(t.TempDir(), "in-group")
+	s.exe = filepath.Join(t.TempDir(), "in-group")
 	text := fmt.Sprintf("#!/bin/sh\necho $$ > %s/inner/cgroup.procs && exec %s \"$@\"\n", outer, *exe)
-	if err := os.WriteFile(script, []byte(text), 0o755); err != nil {
+	if err := os.WriteFile(s.exe, []byte(text), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	return outer
+}
+
+func TestCgroupMemoryLimitIsRespected(t *testing.T) {
 	s := newServer(t, 4, "--log-level", "debug")
-	s.exe = script
+	group := s.limitMemory(t, 512*mib)
 	s.start()
 	if want := "msg=memory limit=134217728"; !strings.Contains(s.log.String(), want) {
 		// The heap limit is a quarter of the cgroup limit.
-		t.Errorf("%s/%s is 512 MiB, and the log does not say %q:\n%s", outer, file, want, s.log.Tail())
+		t.Errorf("%s is limited to 512 MiB, and the log does not say %q:\n%s", group, want, s.log.Tail())
 	}
 	// More concurrent uploads than fit in memory must queue, without an out-of-memory kill.
 	c, bucket := s.s3(), s.bucket(t, "crowd")

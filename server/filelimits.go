@@ -3,9 +3,11 @@ package server
 import (
 	"fmt"
 	"log/slog"
+	"runtime"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/config"
 )
 
@@ -13,7 +15,8 @@ import (
 // fail if they cannot open a file.
 type fileLimits struct {
 	store    int // open tables and logs per metadata database
-	requests int // concurrent S3 requests
+	shards   int // open shard files of all streams
+	requests int // concurrent S3 requests without a body, and as many again with one
 	conns    int // client connections
 }
 
@@ -21,7 +24,7 @@ type fileLimits struct {
 type limits struct {
 	fileLimits
 	memoryLimits
-	relieve func() bool // aborts one request that is only waiting for its client, if there is any
+	bodies budget.Config
 }
 
 // These constants bound each share of the file descriptors, and reserve resources for other uses.
@@ -32,13 +35,15 @@ const (
 	leastStore   = 16
 	leastServing = 4
 	leastConns   = 16
-	mostConns    = 20000
 	ownFiles     = 60  // standard streams, listeners, locks, operator connections and the Go runtime
 	nodeFiles    = 400 // connections to and from other nodes, in a cluster
 	connMemory   = 64 << 10
-	// bodyMemory is the buffer memory of one large request, in bytes, when the buffer pool is
-	// contended and all drives are slow.
-	bodyMemory = 4 << 20
+	// requestMemory is the heap memory of one request, such as a listing, apart from its body.
+	requestMemory = 2 << 20
+	// More requests than requestsPerCPU would only wait for a CPU. Requests also wait for drives, so
+	// even a small machine may run baseRequests.
+	requestsPerCPU = 256
+	baseRequests   = 1024
 )
 
 // openFiles returns the process's open file limit. The Go runtime raises the soft limit to the hard
@@ -51,35 +56,35 @@ func openFiles() int {
 	return int(min(l.Cur, 1<<30))
 }
 
-// divideFiles divides the given number of file descriptors among the metadata databases, requests
-// and connections. Each request needs a descriptor for its connection, and one for each local drive
-// that holds one of its shards; width is the maximum number of such drives. The shares are also
-// limited by memory, which is the heap limit in bytes. Request buffers are allocated outside the
-// heap.
-func divideFiles(files int, memory int64, drives, width int, inCluster bool) fileLimits {
+// divideFiles divides the given number of file descriptors among the metadata databases, connections
+// and shard files. Connections and requests are also limited by memory, which is the heap limit in
+// bytes.
+func divideFiles(files int, memory int64, cpus, drives int, inCluster bool) fileLimits {
 	left := files - ownFiles
 	if inCluster {
 		left -= min(nodeFiles, files/4)
 	}
-	s := fileLimits{store: mostStore, requests: maxRequests}
+	s, mostConns := fileLimits{store: mostStore}, left
 	if drives > 0 {
 		s.store = min(max(left/4/drives, leastStore), mostStore)
 		left -= s.store * drives
+		mostConns = left / 2
 	}
-	s.requests = max(min(left/2/(width+1), int(memory/bodyMemory), maxRequests), leastServing)
-	left -= s.requests * width
-	s.conns = max(min(left, mostConns, int(memory/4/connMemory)), leastConns)
+	s.conns = max(min(mostConns, int(memory/2/connMemory)), leastConns)
+	s.shards = max(left-s.conns, 0)
+	s.requests = max(min(s.conns/2, int(memory/requestMemory), max(cpus*requestsPerCPU, baseRequests)), leastServing)
 	return s
 }
 
-// processFileLimits divides the process's open file limit, and warns if it is too low.
-func processFileLimits(cfg *config.Server, memory int64, log *slog.Logger) fileLimits {
-	files := openFiles()
-	s := divideFiles(files, memory, len(cfg.Drives), min(len(cfg.Drives), 16), cfg.InCluster())
-	log.Debug("open files", "limit", files, "record_store", s.store, "requests", s.requests, "connections", s.conns)
-	if s.requests < min(maxRequests/4, int(memory/bodyMemory)) {
+// processLimits divides the process's open files and memory, and warns if the open file limit is too
+// low. heap is the heap limit in bytes.
+func processLimits(cfg *config.Server, heap int64, log *slog.Logger) limits {
+	files, drives := openFiles(), len(cfg.Drives)
+	s := divideFiles(files, heap, runtime.GOMAXPROCS(0), drives, cfg.InCluster())
+	log.Debug("open files", "limit", files, "record_store", s.store, "shards", s.shards, "requests", s.requests, "connections", s.conns)
+	if s.requests < min(baseRequests/4, int(heap/requestMemory)) {
 		log.Warn(fmt.Sprintf("the open file limit of %d allows only %d concurrent requests and %d connections: raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
 			files, s.requests, s.conns))
 	}
-	return s
+	return limits{s, divideMemory(heap, drives), divideBodies(bodyMemory(cfg.MemoryLimit, machineMemory()), heap, s, drives, cfg.InCluster())}
 }

@@ -1,6 +1,10 @@
 package server
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/ostraka/ostraka/internal/budget"
+)
 
 func TestFileDescriptorsAreDividedWithinTheLimit(t *testing.T) {
 	const memory = 4 << 30
@@ -8,23 +12,40 @@ func TestFileDescriptorsAreDividedWithinTheLimit(t *testing.T) {
 		files, drives int
 		cluster       bool
 	}{{256, 4, false}, {1024, 4, false}, {1024, 12, true}, {4096, 12, true}, {65536, 36, true}, {1 << 20, 4, false}, {1024, 0, true}} {
-		width := min(c.drives, 16)
-		s := divideFiles(c.files, memory, c.drives, width, c.cluster)
-		if sum := s.store*c.drives + s.requests*width + s.conns; sum > c.files-ownFiles {
-			t.Errorf("%+v: %+v are %d files", c, s, sum)
+		s := divideFiles(c.files, memory, 2, c.drives, c.cluster)
+		sum, bytes := int64(s.store*c.drives+s.conns), int64(0)
+		bodies := divideBodies(memory, memory, s, c.drives, c.cluster)
+		for k, l := range bodies.Limits {
+			if c.drives > 0 {
+				sum += l.Files
+			}
+			if budget.Kind(k) != budget.Other {
+				bytes += l.Bytes
+			}
 		}
-		if s.conns < s.requests || s.requests < leastServing {
-			t.Errorf("%+v: %+v serves nobody", c, s)
+		if sum > int64(c.files-ownFiles) || bytes+int64(bodies.Decoders)*decoderMemory > memory {
+			t.Errorf("%+v: %+v and %+v are %d files and %d bytes", c, s, bodies, sum, bytes)
 		}
-	}
-	if s := divideFiles(1<<20, memory, 4, 4, false); s.requests != maxRequests || s.store != mostStore || s.conns < 4000 {
-		t.Errorf("without a limit: %+v", s)
-	}
-	if s := divideFiles(1<<20, 128<<20, 4, 4, false); s.requests != 32 {
-		t.Errorf("with 128 MiB for bodies: %+v", s)
+		if s.conns < s.requests || s.requests < leastServing || bodies.Streams >= int64(s.conns) {
+			t.Errorf("%+v: %+v leaves no connections for requests", c, s)
+		}
 	}
 	// If the file descriptor limit is too low to be divided, each share must still get its minimum.
-	if s := divideFiles(64, memory, 4, 4, false); s.requests != leastServing || s.conns != leastConns || s.store != leastStore {
+	if s := divideFiles(64, memory, 2, 4, false); s.requests < leastServing || s.conns != leastConns || s.store != leastStore {
 		t.Errorf("with 64 files: %+v", s)
+	}
+}
+
+func TestLimitsFollowTheMachine(t *testing.T) {
+	for _, c := range []struct {
+		heap                  int64
+		cpus, requests, conns int
+	}{{128 << 20, 2, 64, 1024}, {256 << 20, 32, 128, 2048}, {4 << 30, 2, 1024, 32768}, {32 << 30, 32, 8192, 262144}} {
+		if s := divideFiles(1<<20, c.heap, c.cpus, 4, false); s.requests != c.requests || s.conns != c.conns || s.store != mostStore {
+			t.Errorf("%+v: got %+v", c, s)
+		}
+	}
+	if set, unset := bodyMemory(512<<20, 10<<30), bodyMemory(0, 10<<30); set != 256<<20 || unset != 4<<30 {
+		t.Errorf("%d bytes for bodies with a memory limit, and %d without", set, unset)
 	}
 }

@@ -17,8 +17,7 @@ const minMemory = 128 << 20
 
 // LimitMemory sets the soft limit of the Go heap, and returns it. The limit is GOMEMLIMIT if that
 // is set, otherwise half of the requested process memory, otherwise a quarter of the memory of the
-// machine or control group. The same amount again is left for object data in flight, which is
-// buffered outside the heap.
+// machine or control group. Object data in flight is buffered outside the heap; see bodyMemory.
 func LimitMemory(asked config.Size, gomemlimit string) int64 {
 	if gomemlimit != "" {
 		return debug.SetMemoryLimit(-1) // The runtime has already applied GOMEMLIMIT.

@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/accountlimits"
 	"github.com/ostraka/ostraka/server/internal/feature/accounts"
 	"github.com/ostraka/ostraka/server/internal/feature/backup"
+	"github.com/ostraka/ostraka/server/internal/feature/bodies"
 	"github.com/ostraka/ostraka/server/internal/feature/compression"
 	"github.com/ostraka/ostraka/server/internal/feature/dataloss"
 	"github.com/ostraka/ostraka/server/internal/feature/growth"
@@ -33,6 +34,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		accountlimits.Module(env, s.process.metricsRestricted),
 		accounts.Module(env),
 		backup.Module(s.backups()),
+		bodies.Module(env),
 		s.compat.Module(),
 		compression.Module(env),
 		dataloss.Module(env, s.control.Cluster()),
@@ -56,7 +58,7 @@ func (s *stack) backups() backup.Service {
 
 // openModules creates the feature modules. The engine must be open.
 func (s *stack) openModules(cfg *config.Server, log *slog.Logger) {
-	s.env = feature.Env{Settings: cfg, Control: s.control, Engine: s.engine, IAM: s.iam, Operator: s.operatorAccount(), Logger: log}
+	s.env = feature.Env{Settings: cfg, Control: s.control, Engine: s.engine, IAM: s.iam, Budget: s.budget, Operator: s.operatorAccount(), Logger: log}
 	s.rates = ratelimit.NewEnforcer(s.control.State)
 	s.catalog = iceberg.New(iceberg.Config{Env: s.env, Encryption: s.encryption, Compression: s.compressor, RateLimits: s.rates,
 		MinIOMode: s.minioMode, Rewinding: rewind.InProgress(s.env)})

@@ -196,7 +196,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		go pair.Tell(serving) // exits when serving is done
 	}
 	served := make(chan error, 1)
-	shares := processFileLimits(cfg, p.Memory, log)
+	shares := processLimits(cfg, p.Memory, log)
 	web := openConsole(cfg, l.Addr(), p.Version, log)
 	draining, drain := context.WithCancel(context.Background())
 	defer drain()
@@ -210,6 +210,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	}
 	defer web.serve(serving, accepts)()
 	front := httpfront.New(accepts)
+	shares.bodies.Relieve = relieveFrom(front)
 	// Every return path below waits for this goroutine by receiving from the channel.
 	go func() { served <- serveListeners(serving, front, l, accepts, operators) }()
 	st, err := open(
@@ -218,7 +219,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		cfg,
 		nodes,
 		processInfo{version: p.Version, metricsAllowed: access.allow, metricsRestricted: access.restricted(cfg), pair: pair, logs: logs, draining: draining},
-		limits{shares, divideMemory(p.Memory, len(cfg.Drives)), front.Relieve},
+		shares,
 		entry.setWaitReason,
 		log,
 	)

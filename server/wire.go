@@ -26,6 +26,7 @@ import (
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -64,8 +65,7 @@ import (
 
 // These are the resource limits and timeouts of a process.
 const (
-	maxRequests = 1024      // concurrent S3 requests; more get SlowDown
-	memTables   = 128 << 20 // maximum total size of the memtables of all metadata databases
+	memTables = 128 << 20 // maximum total size of the memtables of all metadata databases
 	// maxMemTable is the maximum size of one memtable. Smaller memtables make PUTs more expensive,
 	// and larger ones do not help.
 	maxMemTable       = 4 << 20
@@ -84,8 +84,9 @@ type stack struct {
 	peers   peers          // the other processes, if any
 	control *controlplane.Control
 	engine  *engine.Engine
-	buffers *bufpool.Pool // shared by all streams
-	gateway bool          // this process has the gateway role
+	buffers *bufpool.Pool  // shared by all streams
+	budget  *budget.Budget // for all request and response bodies
+	gateway bool           // this process has the gateway role
 	locks   *lockclock.Clock
 
 	compressor *compress.Compressor // for object data
@@ -164,7 +165,7 @@ func open(
 	waits func(reason string),
 	log *slog.Logger,
 ) (_ *stack, err error) {
-	s := &stack{stop: end, reportWaiting: waits, limits: limits, process: process, gateway: cfg.Role == config.GatewayRole}
+	s := &stack{stop: end, reportWaiting: waits, limits: limits, budget: budget.New(limits.bodies), process: process, gateway: cfg.Role == config.GatewayRole}
 	s.stopping = func() bool { return ctx.Err() != nil }
 	defer func() {
 		if err != nil {
@@ -366,7 +367,7 @@ func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 	s.engine = engine.New(engine.Config{
 		Drives: s.drives, Control: s.control, Cluster: s.peers, Logger: log,
 		Objects: object.Config{
-			Buffers: s.buffers, CacheBytes: cache, MinPartSize: int64(cfg.TestMinPartSize), ChunkSize: int64(cfg.TestChunkSize),
+			Buffers: s.buffers, Budget: s.budget, CacheBytes: cache, MinPartSize: int64(cfg.TestMinPartSize), ChunkSize: int64(cfg.TestChunkSize),
 			Late:         openFiles() / 4,
 			AccountQuota: quota.NewAccounts(s.control).Get,
 			ClassProfile: s.classes.Get, Features: s.supports, ReadEndings: s.peers.readEndings, OrderedIDs: s.peers.orderedIDs,
@@ -553,7 +554,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	s3Config := s3api.Config{
 		MinIO: s.minioMode, StoreID: s.account(),
 		Store: s3api.Adapt(s.engine.Objects), Verifier: verifier, Decider: decider, Domains: cfg.Domains, WebsiteDomains: cfg.WebsiteDomains, OwnHosts: cfg.Names(), Region: cfg.Region, AnyRegion: true,
-		ObserveTouched: s.process.logs.access != nil, Proxies: cfg.Proxies, Schemes: schemes, Logger: log, MaxRequests: s.limits.requests, Relieve: s.limits.relieve, OwnerName: s.iam.OwnerName,
+		ObserveTouched: s.process.logs.access != nil, Proxies: cfg.Proxies, Schemes: schemes, Logger: log, MaxRequests: s.limits.requests, OwnerName: s.iam.OwnerName,
 		Features: s.supports, Targets: s.targets, Accounts: s.iam, OpenBuckets: cfg.OpenBuckets, Public: s.isPublicBucket,
 		Compression: s.compressor, Encryption: s.encryption, EncryptBuckets: cfg.EncryptBuckets, QuickETags: cfg.QuickETags,
 	}
@@ -584,7 +585,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	}
 	observers, s3Config.Changes = append(observers, &s.streams), &s.streams
 	s3Config.Observer = append(observers, logs)
-	s3Config.RateLimits = s.rates
+	s3Config.RateLimits, s3Config.Budget = s.rates, s.budget
 	s3Config.Next = archive.New(s3Config, adminVerifier, admin.Refuse)
 	s3Handler := s3api.New(s3Config)
 	s.s3 = s3Handler

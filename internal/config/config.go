@@ -250,7 +250,7 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		{"tls-key", "PEM `FILE` containing the private key for --tls-cert"},
 		{"cache-size", "`SIZE` of the memory cache for decoded blocks of object data, such as 256MiB; 0 disables it"},
 		{"memory-limit", "soft memory limit (`SIZE`), excluding --cache-size. Half is for the Go heap (GOMEMLIMIT overrides this), and half for " +
-			"object data in flight. New requests wait if no memory is left for object data (default: half of the machine's memory)"},
+			"object data in flight. Transfers wait if no memory is left for object data (default: a quarter of the machine's memory for the heap, and two fifths for object data)"},
 		{"log-level", "log `LEVEL`: debug, info, warn or error"},
 		{"log-format", "log `FORMAT`: text or json"},
 		{"operator-address", "additional `HOST:PORT` for health checks, metrics and the admin API; if set, --address no longer serves metrics or readiness details"},

@@ -18,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -69,7 +70,8 @@ type Env struct {
 	Control  Control
 	Engine   *engine.Engine
 	IAM      *iam.Store
-	Operator iam.Account // the account that operates the store
+	Budget   *budget.Budget // for request and response bodies; charge buffered ones to budget.Other
+	Operator iam.Account    // the account that operates the store
 	Logger   *slog.Logger
 }
 

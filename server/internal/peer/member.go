@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
@@ -56,6 +57,7 @@ type Config struct {
 	Drives   *engine.Drives
 	Host     Host
 	Version  string // version of this build
+	Capacity Capacity
 	// Requests returns the number of client requests that this process is serving.
 	Requests func() int
 	// ReportWaiting receives the reason why startup is blocked, for readiness probes.
@@ -64,6 +66,12 @@ type Config struct {
 	// has started as the same node.
 	Stop   context.CancelCauseFunc
 	Logger *slog.Logger
+}
+
+// Capacity limits what this process does for the others. The zero value selects defaults.
+type Capacity struct {
+	Budget         *budget.Budget // for the shards that they read
+	Calls, Streams int            // concurrent ones, per process
 }
 
 // Member is this process's membership in a cluster. It joins the cluster, keeps the node's record
@@ -94,7 +102,7 @@ func NewMember(c Config) *Member {
 		self = disk.NewID()
 	}
 	mesh := newMesh(c.Settings, c.Listener, self, c.ReportWaiting, c.Requests, c.Logger.With("node", self.String()[:8]))
-	mesh.stop = c.Stop
+	mesh.stop, mesh.capacity = c.Stop, c.Capacity
 	c.Host.OnClose(mesh.close)
 	m := &Member{Proxy: &Proxy{mesh: mesh}, cfg: c.Settings, log: c.Logger, host: c.Host, version: c.Version, drives: c.Drives, mesh: mesh}
 	mesh.Handle(methodAdmin, m.Proxy.serveForwarded)

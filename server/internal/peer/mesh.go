@@ -59,12 +59,13 @@ type Mesh struct {
 	cluster disk.ID
 	mux     *rpc.Mux
 
-	manager atomic.Pointer[trust.Manager]
-	group   atomic.Pointer[gossip.Group]
-	control atomic.Pointer[cluster.Control]
-	peers   atomic.Pointer[rpc.Peers]
-	hub     atomic.Pointer[live.Hub]
-	server  *rpc.Server
+	manager  atomic.Pointer[trust.Manager]
+	group    atomic.Pointer[gossip.Group]
+	control  atomic.Pointer[cluster.Control]
+	peers    atomic.Pointer[rpc.Peers]
+	hub      atomic.Pointer[live.Hub]
+	server   *rpc.Server
+	capacity Capacity
 	// claim, if set, is called during start, once this process can reach other nodes but before it
 	// is announced through gossip.
 	claim func() error
@@ -365,8 +366,9 @@ func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, 
 		return err
 	}
 	id := rpc.Identity{Cluster: m.cluster, Node: m.self, Oldest: m.cfg.TestProtocol.Oldest, Newest: m.cfg.TestProtocol.Newest, Floor: m.minProtocol, Start: m.startToken}
-	node.Serve(m.mux, drives, node.ServeOptions{Load: &m.load})
-	m.server = rpc.NewServer(rpc.ServerConfig{Mux: m.mux, Self: id, Load: m.localLoad, Revision: m.revision, Allow: m.authorize, Logger: m.log})
+	node.Serve(m.mux, drives, node.ServeOptions{Load: &m.load, Budget: m.capacity.Budget})
+	m.server = rpc.NewServer(rpc.ServerConfig{Mux: m.mux, Self: id, Load: m.localLoad, Revision: m.revision, Allow: m.authorize, Logger: m.log,
+		MaxCalls: m.capacity.Calls, MaxStreams: m.capacity.Streams})
 	m.peers.Store(rpc.NewPeers(func(ctx context.Context, to [16]byte) (net.Conn, error) { return m.Dial(ctx, to, RPCProtocol) },
 		rpc.ClientConfig{Self: id, Allow: m.rejectSuperseded, Observe: m.observe, Logger: m.log}))
 	m.manager.Store(manager)

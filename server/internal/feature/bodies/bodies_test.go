@@ -1,0 +1,32 @@
+package bodies
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/budget"
+	"github.com/ostraka/ostraka/server/internal/feature"
+)
+
+func TestWarningsNameTheExhaustedLimitsForAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(budget.Config{Limits: [budget.Kinds]budget.Limit{budget.Uploads: {Streams: 1}}})
+		warnings := Module(feature.Env{Budget: b}).Warnings
+		if _, err := b.TryAdmit(budget.Uploads, budget.Owner{}, budget.Cost{}); err != nil || len(warnings()) != 0 {
+			t.Fatalf("the first upload: %v, %q", err, warnings())
+		}
+		if _, err := b.TryAdmit(budget.Uploads, budget.Owner{}, budget.Cost{}); err == nil {
+			t.Fatal("the second upload was admitted")
+		}
+		b.SlotRejections().Record()
+		if list := warnings(); len(list) != 2 || !strings.Contains(list[0], "concurrent requests") || !strings.Contains(list[1], "`uploads`") {
+			t.Errorf("warnings after two rejections: %q", list)
+		}
+		time.Sleep(warnFor + time.Second)
+		if list := warnings(); len(list) != 0 {
+			t.Errorf("warnings remain: %q", list)
+		}
+	})
+}
