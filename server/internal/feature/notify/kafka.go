@@ -46,7 +46,7 @@ func configureKafka(s Settings, u *brokerURL, config *tls.Config) (connector, er
 	}
 	discover := u.flag("discover", false)
 	options := []kgo.Opt{
-		kgo.SeedBrokers(u.hosts...), kgo.ClientID("ostraka"), kgo.DisableClientMetrics(),
+		kgo.ClientID("ostraka"), kgo.DisableClientMetrics(),
 		kgo.DefaultProduceTopic(u.path), kgo.AllowAutoTopicCreation(), kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(0),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		// Only one event per key is in flight, so order does not need an idempotent producer, which
@@ -66,7 +66,8 @@ func configureKafka(s Settings, u *brokerURL, config *tls.Config) (connector, er
 	default:
 		options = append(options, kgo.SASL(plain.Auth{User: login.User, Pass: login.Pass}.AsMechanism()))
 	}
-	return func(ctx context.Context, sockets *sockets) (_ session, err error) {
+	// Each client has one seed broker, because it would wait for a seed that hangs.
+	return connectFirst(u.hosts, func(ctx context.Context, sockets *sockets, seed string) (_ session, err error) {
 		k := new(kafkaSession)
 		dial := func(ctx context.Context, _, address string) (conn net.Conn, err error) {
 			if discover || isListedHost(ctx, u.hosts, address) {
@@ -81,7 +82,7 @@ func configureKafka(s Settings, u *brokerURL, config *tls.Config) (connector, er
 			}
 			return conn, err
 		}
-		if k.client, err = kgo.NewClient(append(slices.Clip(options), kgo.Dialer(dial))...); err != nil {
+		if k.client, err = kgo.NewClient(append(slices.Clip(options), kgo.SeedBrokers(seed), kgo.Dialer(dial))...); err != nil {
 			return nil, err
 		}
 		if err := k.client.Ping(ctx); err != nil { // Unlike producing, this reports why a login fails.
@@ -89,7 +90,53 @@ func configureKafka(s Settings, u *brokerURL, config *tls.Config) (connector, er
 			return nil, err
 		}
 		return k, nil
-	}, nil
+	}), nil
+}
+
+// nextSeedAfter is how long a seed broker may take to respond before the next one is tried too.
+const nextSeedAfter = 500 * time.Millisecond
+
+// connectFirst returns a connector that uses the first host to respond. It starts with one host, and
+// adds another whenever an attempt fails or is late. connect must return when its context is done.
+func connectFirst(hosts []string, connect func(ctx context.Context, s *sockets, host string) (session, error)) connector {
+	type outcome struct {
+		session session
+		err     error
+	}
+	return func(ctx context.Context, s *sockets) (first session, _ error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		outcomes, running, untried := make(chan outcome), 0, hosts
+		var failures []string
+		for more := true; more || running > 0; more = first == nil && len(untried) > 0 {
+			var late <-chan time.Time
+			if more {
+				host := untried[0]
+				untried, running, late = untried[1:], running+1, time.After(nextSeedAfter)
+				go func() {
+					c, err := connect(ctx, s, host)
+					outcomes <- outcome{c, err}
+				}()
+			}
+			select {
+			case <-late:
+			case o := <-outcomes:
+				switch running--; {
+				case o.err == nil && first == nil:
+					first = o.session
+					cancel()
+				case o.err == nil:
+					o.session.close()
+				case !slices.Contains(failures, o.err.Error()):
+					failures = append(failures, o.err.Error())
+				}
+			}
+		}
+		if first == nil {
+			return nil, errors.New(strings.Join(failures, "; "))
+		}
+		return first, nil
+	}
 }
 
 // isListedHost reports whether address is on one of the listed hosts, by name or by IP address. Like

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -44,5 +46,87 @@ func TestKafkaRejectsOnlyTheOversizedMessage(t *testing.T) {
 				t.Fatalf("message %d: got %v, want only message %d to be rejected", i, err, oversized)
 			}
 		}
+	}
+}
+
+func TestKafkaSkipsASeedBrokerThatHangs(t *testing.T) {
+	t.Parallel()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "events"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	hung, err := net.Listen("tcp", "127.0.0.1:0") // The kernel accepts connections, and nothing reads them.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hung.Close()
+	s, err := newSender(Settings{URL: "kafka://" + hung.Addr().String() + "," + cluster.ListenAddrs()[0] + "/events", Format: formatAWS})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	for range 6 { // A delivery can time out on an overloaded machine.
+		if err = s.Send(t.Context(), []byte("event")); err == nil {
+			return
+		}
+	}
+	t.Error(err)
+}
+
+// namedSession is a session that records whether it was closed.
+type namedSession struct {
+	session
+	host   string
+	closed bool
+}
+
+func (s *namedSession) close() { s.closed = true }
+
+func TestConnectFirst(t *testing.T) {
+	for _, c := range []struct {
+		hosts []string
+		want  string // the host, or the error
+		took  time.Duration
+	}{
+		{[]string{"good", "hung"}, "good", 0},
+		{[]string{"down", "good"}, "good", 0},
+		{[]string{"hung", "hung", "good"}, "good", 2 * nextSeedAfter},
+		{[]string{"slow", "hung", "down"}, "slow", 5 * time.Second},
+		{[]string{"slow", "good"}, "good", 5 * time.Second},
+		{[]string{"down", "down", "hung"}, "refused; context deadline exceeded", deliveryTimeout},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), deliveryTimeout)
+			defer cancel()
+			opened, start := make(chan *namedSession, len(c.hosts)), time.Now()
+			s, err := connectFirst(c.hosts, func(ctx context.Context, _ *sockets, host string) (session, error) {
+				switch host {
+				case "down":
+					return nil, errors.New("refused")
+				case "hung":
+					<-ctx.Done()
+					return nil, ctx.Err()
+				case "slow": // It succeeds even if it is canceled.
+					time.Sleep(5 * time.Second)
+				}
+				s := &namedSession{host: host}
+				opened <- s
+				return s, nil
+			})(ctx, nil)
+			got := fmt.Sprint(err)
+			if err == nil {
+				got = s.(*namedSession).host
+			}
+			if took := time.Since(start); got != c.want || took != c.took {
+				t.Errorf("%q: got %q after %v, want %q after %v", c.hosts, got, took, c.want, c.took)
+			}
+			close(opened)
+			for o := range opened {
+				if o.closed == (o == s) {
+					t.Errorf("%q: the session with %s is closed: %v", c.hosts, o.host, o.closed)
+				}
+			}
+		})
 	}
 }
