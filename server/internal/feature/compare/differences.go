@@ -131,9 +131,9 @@ func listedDifference(a *remote.Attributes, local *object.Info) string {
 		return "the user metadata differs"
 	case !sameFields(a.Tags, local.Tags, func(x, y string) bool { return x == y }):
 		return "the tags differ"
-	case !SameRetention(&a.Lock, &local.Lock):
+	case !SameRetention(&a.Lock, &local.Lock) && !(a.Lock.RetainMode == local.RetainMode && a.RetentionFollowsHold(time.Now())):
 		return "the retention differs"
-	case a.Lock.LegalHold != local.LegalHold:
+	case a.LocalLock().LegalHold != local.LegalHold:
 		return "the legal hold differs"
 	case object.ShownClass(LocalClass(a.Class)) != object.ShownClass(local.Class):
 		return "the storage class differs"

@@ -359,6 +359,7 @@ func (r *replicas) archivedDifference(ctx context.Context, x pair) (string, erro
 // determine: the storage class, the encryption, and the defaults for retention and the content type.
 func (r *replicas) attributeDifference(ctx context.Context, a remote.Attributes, x pair) string {
 	l := x.local
+	a.EventHold = false                                                        // It comes from the destination's default retention.
 	if a.Class, a.Encryption = l.Class, ""; !l.RetainUntil.After(time.Now()) { // Most stores reject an expired retention.
 		a.Lock.RetainMode, a.Lock.RetainUntil = l.RetainMode, l.RetainUntil
 	}

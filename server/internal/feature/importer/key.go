@@ -203,8 +203,12 @@ func (c *copier) updateAttributes(ctx context.Context, v *remote.Version, l *obj
 			return err
 		}
 	}
-	if a.Lock.LegalHold != l.LegalHold {
-		if _, err := c.Objects.Hold(ctx, c.Local, l.Key, &l.VersionID, a.Lock.LegalHold); err != nil {
+	if note := eventHoldNote(a); note != "" {
+		c.progress.note(note)
+	}
+	hold := a.LocalLock().LegalHold
+	if hold && !l.LegalHold {
+		if _, err := c.Objects.Hold(ctx, c.Local, l.Key, &l.VersionID, true); err != nil {
 			return err
 		}
 	}
@@ -215,6 +219,11 @@ func (c *copier) updateAttributes(ctx context.Context, v *remote.Version, l *obj
 			_, err = c.Objects.Retain(ctx, c.Local, l.Key, &l.VersionID, time.Time{}, 0, true)
 		}
 		if err != nil {
+			return err
+		}
+	}
+	if !hold && l.LegalHold { // This comes second, because the new retention may take over from the hold.
+		if _, err := c.Objects.Hold(ctx, c.Local, l.Key, &l.VersionID, false); err != nil {
 			return err
 		}
 	}

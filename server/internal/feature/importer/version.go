@@ -56,12 +56,12 @@ func (c *copier) copyVersion(ctx context.Context, v *remote.Version, origin *obj
 		return err
 	}
 	defer t.source.Close()
-	origin.Lock = t.source.Lock
+	origin.Lock = t.source.LocalLock()
 	var note string
 	if t.encryption, note, err = encryptionFor(ctx, c.Encryption, &c.Local, t.source.Attributes); err != nil {
 		return err
 	}
-	for _, text := range []string{note, classNote(t.source.Attributes), partsNote(v, parts)} {
+	for _, text := range []string{note, classNote(t.source.Attributes), eventHoldNote(t.source.Attributes), partsNote(v, parts)} {
 		if text != "" {
 			c.progress.note(text)
 		}
@@ -85,6 +85,14 @@ func classNote(a *remote.Attributes) string {
 		return ""
 	}
 	return fmt.Sprintf("objects of the storage class %.64q are stored as STANDARD", a.Class)
+}
+
+func eventHoldNote(a *remote.Attributes) string {
+	if !a.EventHold {
+		return ""
+	}
+	return "versions under an Object Lock event hold have a legal hold instead; " +
+		"before you remove it, extend their retention by the event hold's duration"
 }
 
 func partsNote(v *remote.Version, parts []remote.Part) string {

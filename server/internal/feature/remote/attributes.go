@@ -3,6 +3,7 @@ package remote
 import (
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -24,6 +25,26 @@ type Attributes struct {
 	Encryption string             // "", bucket.AES256 or bucket.AWSKMS
 	KMSKey     string             // the ID or ARN of the key, as the remote names it
 	Checksum   *metadata.Checksum // nil if the remote reports none
+	// EventHold is true if the version is under an Object Lock event hold. It then stays protected
+	// until the hold is released, and for EventHoldDays after that.
+	EventHold     bool
+	EventHoldDays int
+}
+
+// LocalLock returns the lock of a local copy. Ostraka has no event holds, so a legal hold provides
+// the open-ended protection.
+func (a *Attributes) LocalLock() object.Lock {
+	l := a.Lock
+	if a.EventHold {
+		l.LegalHold, l.HoldOff = true, false
+	}
+	return l
+}
+
+// RetentionFollowsHold reports whether the retain-until date may be only the result of the event
+// hold. Such a date moves with the current time, so a copy cannot match it.
+func (a *Attributes) RetentionFollowsHold(now time.Time) bool {
+	return a.EventHold && a.Lock.RetainUntil.Before(now.AddDate(0, 0, a.EventHoldDays+1))
 }
 
 // storedHeaders lists the headers that are stored with an object.
@@ -61,10 +82,19 @@ func parseAttributes(h http.Header) (*Attributes, error) {
 			}
 		}
 	}
+	if a.Checksum == nil {
+		a.Checksum = googleChecksum(h)
+	}
+	if a.EventHold = strings.EqualFold(h.Get("X-Amz-Object-Lock-Event-Hold"), "ON"); a.EventHold {
+		days, _ := strconv.ParseUint(h.Get("X-Amz-Object-Lock-Event-Hold-Duration-Days"), 10, 16)
+		years, _ := strconv.ParseUint(h.Get("X-Amz-Object-Lock-Event-Hold-Duration-Years"), 10, 8)
+		a.EventHoldDays = int(days + 366*years)
+	}
 	hold := strings.ToUpper(h.Get("X-Amz-Object-Lock-Legal-Hold"))
 	a.Lock.LegalHold, a.Lock.HoldOff = hold == "ON", hold == "OFF"
-	if mode := strings.ToUpper(h.Get("X-Amz-Object-Lock-Mode")); mode != "" {
-		until, err := time.Parse(time.RFC3339, h.Get("X-Amz-Object-Lock-Retain-Until-Date"))
+	mode, date := strings.ToUpper(h.Get("X-Amz-Object-Lock-Mode")), h.Get("X-Amz-Object-Lock-Retain-Until-Date")
+	if mode != "" && (date != "" || !a.EventHold) {
+		until, err := time.Parse(time.RFC3339, date)
 		a.Lock.RetainMode = map[string]uint8{"GOVERNANCE": bucket.Governance, "COMPLIANCE": bucket.Compliance}[mode]
 		if err != nil || a.Lock.RetainMode == 0 {
 			return nil, errs.E(op, errs.Invalid, "the remote reports invalid Object Lock retention settings")
@@ -72,6 +102,20 @@ func parseAttributes(h http.Header) (*Attributes, error) {
 		a.Lock.RetainUntil = until.Add(time.Second - 1).Truncate(time.Second).UTC() // Package object also rounds up.
 	}
 	return a, nil
+}
+
+// googleChecksum returns the CRC32C that Google Cloud Storage reports for all objects, or nil. The
+// ETag of a composite object is opaque, even if it looks like an MD5:
+// https://cloud.google.com/storage/docs/hashes-etags
+func googleChecksum(h http.Header) *metadata.Checksum {
+	for hash := range strings.SplitSeq(strings.Join(h.Values("X-Goog-Hash"), ","), ",") {
+		if text, ok := strings.CutPrefix(strings.TrimSpace(hash), "crc32c="); ok {
+			if sum, err := checksum.CRC32C.Decode(text); err == nil {
+				return &metadata.Checksum{Algorithm: uint8(checksum.CRC32C), Value: sum}
+			}
+		}
+	}
+	return nil
 }
 
 // SortFields sorts fields by name.

@@ -133,9 +133,11 @@ func TestPartsOfSize(t *testing.T) {
 func FuzzParseAttributes(f *testing.F) {
 	f.Add("COMPLIANCE", "2030-01-02T03:04:05.678Z", "NhCmhg==-3")
 	f.Add("other", "", "-")
+	f.Add("", "", "md5=,crc32c=4waSgw==")
 	f.Fuzz(func(t *testing.T, mode, until, sum string) {
 		a, err := parseAttributes(http.Header{
-			"X-Amz-Object-Lock-Mode": {mode}, "X-Amz-Object-Lock-Retain-Until-Date": {until}, "X-Amz-Checksum-Crc32": {sum}})
+			"X-Amz-Object-Lock-Mode": {mode}, "X-Amz-Object-Lock-Retain-Until-Date": {until}, "X-Amz-Checksum-Crc32": {sum},
+			"X-Goog-Hash": {sum}})
 		if err == nil && ((mode != "") != (a.Lock.RetainMode != 0) || a.Checksum != nil && len(a.Checksum.Value) != 4) {
 			t.Errorf("got %+v", a)
 		}
