@@ -10,10 +10,12 @@ import (
 type capacityDescs struct {
 	readable, writable, mayLose, mayLoseDisks, total, free *prometheus.Desc
 	unreadable, known, catchUp                             *prometheus.Desc
+	inodes                                                 inodeDescs
 }
 
 func newCapacityDescs(d func(name, help string, labels ...string) *prometheus.Desc) capacityDescs {
 	return capacityDescs{
+		inodes:       newInodeDescs(d),
 		readable:     d("ostraka_readable", "1 if the online drives of the cluster have enough shards to read all data, otherwise 0."),
 		unreadable:   d("ostraka_unreadable_records", "Metadata records whose data is currently unreadable, because some drives missed the write and the online drives have too few shards."),
 		known:        d("ostraka_health_known", "1 if this process knows the state of all online drives. If 0, the other metrics might understate how much data is unreadable."),
@@ -27,7 +29,8 @@ func newCapacityDescs(d func(name, help string, labels ...string) *prometheus.De
 }
 
 func (r *capacityDescs) describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{r.readable, r.writable, r.mayLose, r.mayLoseDisks, r.total, r.free, r.unreadable, r.known, r.catchUp} {
+	for _, d := range []*prometheus.Desc{r.readable, r.writable, r.mayLose, r.mayLoseDisks, r.total, r.free, r.unreadable, r.known, r.catchUp,
+		r.inodes.total, r.inodes.free, r.inodes.reserve} {
 		ch <- d
 	}
 }
@@ -36,6 +39,7 @@ func (r *capacityDescs) collect(ctx context.Context, redundancy func(context.Con
 	room := capacityOf(list)
 	gauge(r.total, float64(room.total))
 	gauge(r.free, float64(room.free))
+	r.inodes.collect(list, gauge)
 	if redundancy == nil {
 		return
 	}

@@ -64,6 +64,8 @@ type DriveStatus struct {
 	// Reserve is the reserved space, which is included in Free. The drive is full when its free
 	// space falls below this amount.
 	Reserve uint64 `json:"reserve_bytes,omitempty"`
+	// omitted if the file system does not report its inodes
+	Inodes *InodeStatus `json:"inodes,omitempty"`
 	// FileSystem and Disk name the drive's file system and physical disk, if known. Drives of one
 	// node share their free space if they have the same FileSystem, and fail together if they have
 	// the same Disk.
@@ -87,6 +89,8 @@ type MetadataStatus struct {
 	Reserve    uint64 `json:"reserve_bytes,omitempty"`
 	FileSystem string `json:"file_system,omitempty"`
 	Disk       string `json:"disk,omitempty"`
+	// omitted if the file system does not report its inodes
+	Inodes *InodeStatus `json:"inodes,omitempty"`
 	// RiskAccepted is true if the drive's node runs with --accept-metadata-risk.
 	RiskAccepted bool `json:"risk_accepted,omitempty"`
 }
@@ -136,11 +140,12 @@ func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []DriveSt
 		s, sampled := samples[p.Num]
 		if sampled && p.Known {
 			d.Total, d.Free, d.Reserve, d.Stale = s.Info.Total, s.Info.Avail, s.Info.Reserve, s.Stale
+			d.Inodes = inodeStatusOf(s.Info.Inodes)
 			d.ReadErrors, d.WriteErrors = s.Info.ReadErrors, s.Info.WriteErrors
 			d.FileSystem, d.Disk = s.Info.Place.FileSystem, s.Info.Place.Disk
 			if m := s.Info.Metadata; m != nil {
 				d.Metadata = &MetadataStatus{Path: m.Path, Used: s.Info.StoreBytes, Total: m.Total, Free: m.Avail, Reserve: m.Reserve,
-					FileSystem: m.Place.FileSystem, Disk: m.Place.Disk, RiskAccepted: p.MetadataRiskAccepted}
+					FileSystem: m.Place.FileSystem, Disk: m.Place.Disk, Inodes: inodeStatusOf(m.Inodes), RiskAccepted: p.MetadataRiskAccepted}
 			}
 		}
 		switch {

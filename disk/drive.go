@@ -50,7 +50,7 @@ type Options struct {
 	// be read through the page cache. Zero disables this.
 	PageCache int64
 	// ReserveBytes is the free space below which new shards are rejected. A negative value disables
-	// the reserve.
+	// the reserve, and that of inodes.
 	//
 	// The default is 5% of the file system or 1 GiB, whichever is less. It is raised to the size of
 	// eight memtables if that is more, but on a small file system only up to a quarter of its size.
@@ -381,7 +381,7 @@ func (d *Drive) storeFailed(err error) error {
 		return err
 	case vfsx.NoRoom(err):
 		return &StatusError{Path: d.path, Status: Unreadable, Err: err,
-			Detail: "has a metadata database that cannot be opened because the disk is full; free some space (see \"Drives are full\" in docs/operations/troubleshooting.md)"}
+			Detail: "has a metadata database that cannot be opened because the disk is full or has no free inodes; free some space (see \"Drives are full\" in docs/operations/troubleshooting.md)"}
 	case errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || vfsx.Exhausted(err) || f != nil:
 		return &StatusError{Path: d.path, Status: Unreadable, Detail: "has a metadata database that cannot be opened", Err: err}
 	}

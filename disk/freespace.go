@@ -7,6 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 // usageSample caches the file system's free space and tracks allocations against it.
@@ -30,6 +31,8 @@ type usageSample struct {
 	// unmade counts the bytes that were granted to shard files but are not allocated on disk yet.
 	// The next sample will still report them as free.
 	unmade uint64
+	inodes Inodes
+	files  uint64 // shard files granted since this sample was taken
 }
 
 // usageEvery is how long a free space sample stays valid, unless shards use it up sooner.
@@ -77,6 +80,8 @@ func (u *usageSample) grantSpace(size uint64, file bool, spare func(reserve uint
 	defer u.mu.Unlock()
 	keep := u.reserve - spare(u.reserve)
 	switch {
+	case !u.allowsInodes(spare, retry):
+		return false
 	case !u.known:
 	case u.avail < max(keep, keep/2+size)+u.given:
 		if u.avail >= keep { // Some of the granted space may have been freed.
@@ -91,6 +96,7 @@ func (u *usageSample) grantSpace(size uint64, file bool, spare func(reserve uint
 	u.lately += size
 	if file {
 		u.unmade += size
+		u.files++
 	}
 	return true
 }
@@ -103,11 +109,11 @@ func (u *usageSample) markAllocated(size uint64) {
 	u.mu.Unlock()
 }
 
-// full reports whether the sample is below the reserve.
+// full reports whether the sample is below the reserve of bytes or inodes.
 func (u *usageSample) full() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.valid && u.known && u.avail < u.reserve
+	return u.valid && (u.known && u.avail < u.reserve || u.inodes.low())
 }
 
 // databaseUsage returns the sample of the file system that holds the metadata database.
@@ -143,7 +149,7 @@ func (d *Drive) newSample(u *usageSample, now time.Time) {
 	u.mu.Lock()
 	// Space that is granted from now on may or may not show up in the new sample. To be safe, it is
 	// subtracted from that sample.
-	u.given, u.lately = u.unmade, 0
+	u.given, u.lately, u.files = u.unmade, 0, 0
 	u.mu.Unlock()
 	du, err := d.fs.GetDiskUsage(dir)
 	reserve, compacting := d.o.Reserve(du.TotalBytes), uint64(0)
@@ -155,9 +161,11 @@ func (d *Drive) newSample(u *usageSample, now time.Time) {
 			reserve += d.o.Beside()
 		}
 	}
+	inodes, freeInodes := vfsx.CountInodes(d.fs, dir)
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.at, u.valid, u.known = now, true, err == nil
+	u.at, u.valid, u.known = now, true, err == nil && du.TotalBytes > 0
+	u.inodes = Inodes{Total: inodes, Free: freeInodes, Reserve: d.o.inodeReserve(inodes)}
 	u.total, u.avail, u.reserve, u.compacting = du.TotalBytes, du.AvailBytes, reserve, compacting
 }
 
@@ -227,7 +235,7 @@ func eighthOfReserve(reserve uint64) uint64 { return reserve / 8 }
 func half(reserve uint64) uint64            { return reserve / 2 }
 
 // reserveSpace grants space for a write of the given size in bytes. It returns errs.Full if free
-// space is below the reserve.
+// space or free inodes are below the reserve.
 //
 // A fast drive can write more than the whole reserve between two free space samples. The drive
 // therefore counts the granted bytes, and takes a new sample when the grants have used up the
@@ -242,11 +250,11 @@ func (d *Drive) reserveSpace(size int64, file bool, spare func(reserve uint64) u
 			inDatabase, size = size, 0
 		}
 		if !d.grant(d.metaUsage, inDatabase, false, spare) {
-			return errs.E("disk", errs.Full, metadataFull)
+			return errs.E("disk", errs.Full, d.metaUsage.reasonFull(metadataFull, metadataInodesLow))
 		}
 	}
 	if !d.grant(&d.usage, size, file, spare) {
-		return errs.E("disk", errs.Full, "drive is full")
+		return errs.E("disk", errs.Full, d.usage.reasonFull("drive is full", inodesLow))
 	}
 	return nil
 }

@@ -27,11 +27,12 @@ type DriveInfo struct {
 	Identity Identity
 	Path     string
 	State    State
-	Reason   string    // why it is quarantined or retired, or that its metadata directory is full
+	Reason   string    // why it is quarantined or retired, or is full despite free space
 	Since    time.Time // when it was quarantined or retired
 	// Total and Avail are the file system's size and free space in bytes, or 0 if unknown. Reserve
 	// is the free space below which new shards are rejected.
 	Total, Avail, Reserve uint64
+	Inodes                Inodes
 	// Place is the file system and the disk that the drive is on.
 	Place devices.Place
 	// Metadata describes the drive's metadata location. It is nil if the database is on the drive.
@@ -56,6 +57,7 @@ type DriveInfo struct {
 type MetadataInfo struct {
 	Path                  string
 	Total, Avail, Reserve uint64
+	Inodes                Inodes
 	Place                 devices.Place
 }
 
@@ -85,12 +87,15 @@ func (d *Drive) Info() DriveInfo {
 			i.State = StateFull
 		}
 	}
+	if i.Inodes = d.usage.sampledInodes(); i.Inodes.low() {
+		i.State, i.Reason = StateFull, inodesLow
+	}
 	if m := i.Metadata; m != nil {
 		if total, avail, known := d.sample(d.metaUsage); known {
 			m.Total, m.Avail, m.Reserve = total, avail, d.metaUsage.kept()
 		}
-		if m.Avail < m.Reserve {
-			i.State, i.Reason = StateFull, metadataFull
+		if m.Inodes = d.metaUsage.sampledInodes(); m.Avail < m.Reserve || m.Inodes.low() {
+			i.State, i.Reason = StateFull, d.metaUsage.reasonFull(metadataFull, metadataInodesLow)
 		}
 	}
 	if m := d.store.metrics(); m != nil {

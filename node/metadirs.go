@@ -50,8 +50,15 @@ func (s *Set) checkMetadataDirs(paths []string) error {
 // free space than its reserve.
 func (s *Set) hasRoom(dir string) bool {
 	du, err := s.fs.GetDiskUsage(dir)
-	return err == nil && du.AvailBytes > s.o.Disk.Reserve(du.TotalBytes)/2 && vfsx.TryRoom(s.fs, dir) == nil
+	if err != nil || du.TotalBytes > 0 && du.AvailBytes <= s.o.Disk.Reserve(du.TotalBytes)/2 {
+		return false
+	}
+	inodes, free := vfsx.CountInodes(s.fs, dir)
+	return (inodes == 0 || free >= inodesToReopen) && vfsx.TryRoom(s.fs, dir) == nil
 }
+
+// inodesToReopen is enough free inodes to open a metadata database and delete objects.
+const inodesToReopen = 32
 
 // Site holds the directories of a drive. Either one may be empty.
 type Site struct {

@@ -183,7 +183,7 @@ func printStatus(w io.Writer, s *admin.Status) error {
 }
 
 func printDriveRows(t io.Writer, list []admin.DriveStatus) {
-	fmt.Fprint(t, "DRIVE\tSTATE\tROLE\tFREE\tTOTAL\tERRORS\tPATH\n")
+	fmt.Fprint(t, "DRIVE\tSTATE\tROLE\tFREE\tTOTAL\tFREE INODES\tERRORS\tPATH\n")
 	for _, d := range list {
 		num, free, total, errors := "-", "-", "-", "-"
 		if d.Number != nil {
@@ -196,11 +196,20 @@ func printDriveRows(t io.Writer, list []admin.DriveStatus) {
 		if d.Stale {
 			state += " (not responding)"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", num, state, driveRole(d.Role), free, total, errors, strings.TrimSpace(d.Path+"  "+d.Reason))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", num, state, driveRole(d.Role), free, total, freeInodes(d.Inodes), errors,
+			strings.TrimSpace(d.Path+"  "+d.Reason))
 		if m := d.Metadata; m != nil && m.Total > 0 {
-			fmt.Fprintf(t, "\t\tmetadata\t%s\t%s\t\t%s\n", humanize.IBytes(m.Free), humanize.IBytes(m.Total), m.Path)
+			fmt.Fprintf(t, "\t\tmetadata\t%s\t%s\t%s\t\t%s\n", humanize.IBytes(m.Free), humanize.IBytes(m.Total), freeInodes(m.Inodes), m.Path)
 		}
 	}
+}
+
+// freeInodes formats the free inodes of a file system, which may be unknown.
+func freeInodes(n *admin.InodeStatus) string {
+	if n == nil {
+		return "-"
+	}
+	return fmt.Sprintf("%.0f%%", 100*float64(n.Free)/float64(n.Total))
 }
 
 // driveRole returns the display name of a drive's role in the admin API.

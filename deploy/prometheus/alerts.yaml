@@ -105,6 +105,13 @@ groups:
         annotations:
           summary: "The metadata disk of drive {{ $labels.path }} on {{ $labels.instance }} has less than 20% free space"
           description: When it is full, all of its drives reject writes. Move the metadata to a larger disk, or delete objects.
+      - alert: OstrakaInodesAlmostExhausted
+        expr: (ostraka_drive_free_inodes - ostraka_drive_reserve_inodes) / ostraka_drive_total_inodes < 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Drive {{ $labels.path }} of {{ $labels.instance }} has few free inodes
+          description: A drive without free inodes rejects new data, even if it has free space. Delete objects, or add drives.
       - alert: OstrakaCertificateEnds
         expr: ostraka_tls_certificate_days_left < 14
         for: 1h

@@ -183,6 +183,24 @@ tests:
             exp_annotations:
               summary: Drive /d1 of a has less than 10% free space
               description: A full drive rejects new data. Run `ostraka admin drive list` to compare the drives, then free space or rebalance.
+  - name: one drive has few inodes left above its reserve
+    interval: 1m
+    input_series:
+      - {series: 'ostraka_drive_free_inodes{job="s3",instance="a",path="/d1",location="drive"}', values: "12x20"}
+      - {series: 'ostraka_drive_reserve_inodes{job="s3",instance="a",path="/d1",location="drive"}', values: "5x20"}
+      - {series: 'ostraka_drive_total_inodes{job="s3",instance="a",path="/d1",location="drive"}', values: "100x20"}
+      - {series: 'ostraka_drive_free_inodes{job="s3",instance="a",path="/d2",location="drive"}', values: "60x20"}
+      - {series: 'ostraka_drive_reserve_inodes{job="s3",instance="a",path="/d2",location="drive"}', values: "5x20"}
+      - {series: 'ostraka_drive_total_inodes{job="s3",instance="a",path="/d2",location="drive"}', values: "100x20"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: OstrakaInodesAlmostExhausted}
+      - eval_time: 12m
+        alertname: OstrakaInodesAlmostExhausted
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s3, instance: a, path: /d1, location: drive}
+            exp_annotations:
+              summary: Drive /d1 of a has few free inodes
+              description: A drive without free inodes rejects new data, even if it has free space. Delete objects, or add drives.
   - name: a node and a gateway drop event notifications
     interval: 1m
     input_series:
