@@ -92,10 +92,13 @@ func TestCopiesWithAnnotationsFinishInTheSmallestBudget(t *testing.T) {
 			if _, err := s.Copy(t.Context(), "bkt", "source", "bkt", key, CopyOptions{Annotations: func(*Info) ([]Transform, bool, error) { return nil, false, nil }}); err != nil {
 				t.Error(err)
 			}
-			if info, got, err := s.get("bkt", key, GetOptions{}); err != nil || !bytes.Equal(got, want) || info.ETag != source.ETag || info.Annotations != 1 {
+			if info, got, err := s.get("bkt", key, GetOptions{}); err != nil || !bytes.Equal(got, want) || info.ETag != source.ETag {
 				t.Errorf("%s: %d bytes, %+v, %v", key, len(got), info, err)
 			}
 		})
 	}
 	copies.Wait()
+	if got := s.annotations("copy0", "", nil); got["a"] != string(note) {
+		t.Errorf("the copy's annotation has %d bytes, want %d", len(got["a"]), len(note))
+	}
 }
