@@ -60,6 +60,10 @@ type Config struct {
 	// PresignedV2 are disabled if it is nil: version 2 signs the bucket name rather than the host,
 	// so the verifier and the handler must derive the same bucket.
 	HostBucket func(host string) string
+	// Refresh, if set, is called by Verify and VerifyService once a signature is valid. It brings the
+	// keys and permissions up to date, and the credentials are then checked again. After an error, the
+	// request fails with ReasonUnavailable.
+	Refresh func(r *http.Request, id *Identity) error
 }
 
 // Verifier verifies requests. It is safe for concurrent use.
@@ -136,6 +140,9 @@ func (v *Verifier) Verify(r *http.Request) (*Request, error) { return v.VerifySe
 // services other than s3, a request without x-amz-content-sha256 has its body read, up to 1 MiB.
 func (v *Verifier) VerifyService(r *http.Request, service string) (*Request, error) {
 	out, err := v.verify(r, service)
+	if err == nil {
+		err = v.confirm(r, &out.Identity)
+	}
 	if err != nil {
 		return nil, err // Avoid returning a typed nil.
 	}

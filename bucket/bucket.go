@@ -32,7 +32,7 @@ type Bucket struct {
 	Owner      string // canonical ID of the account; never empty
 	Region     string // as given at creation; empty means the server's region
 	Created    time.Time
-	Epoch      uint64 // incremented when a deletion starts or is canceled, and when an import starts or ends
+	Epoch      uint64 // incremented by every change that the drives must enforce against outdated writers
 	Deleting   bool
 	Versioning Versioning
 	ObjectLock bool

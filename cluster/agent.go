@@ -634,6 +634,7 @@ func (k *Control) reviewMembership(leader *voter) {
 		}
 	}
 	k.removeInactiveGateways(s, now)
+	retryConfirmation(k)
 }
 
 const maxSteps = 32 // maxSteps limits the Raft membership changes in one call of reviewMembership.

@@ -262,7 +262,7 @@ func retryableReadError(err error) error {
 
 // repeat applies a change that is safe to submit twice. While the outcome is unknown, for example
 // after a leader failure, it retries for up to twice ChangeTimeout. The boolean result is true if
-// an earlier attempt may have taken effect.
+// an earlier attempt may have taken effect. A change of settings is also confirmed; see confirm.go.
 func (k *Control) repeat(ctx context.Context, c *command) (result any, asked bool, err error) {
 	if k.networked() && c.change == (changeID{}) {
 		rand.Read(c.change[:]) //nolint:errcheck // never fails
@@ -270,6 +270,9 @@ func (k *Control) repeat(ctx context.Context, c *command) (result any, asked boo
 	end := time.Now().Add(2 * k.c.ChangeTimeout)
 	for {
 		result, err = k.changeOnce(ctx, c)
+		if err == nil && c.changesSettings() {
+			return result, asked, confirmSettings(ctx, k)
+		}
 		if !errs.Is(err, errs.Unknown) || ctx.Err() != nil || time.Now().After(end) {
 			return result, asked, err
 		}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
 	"maps"
@@ -66,11 +67,29 @@ func (s *State) configured(key string, value []byte) (*bucket.Bucket, error) {
 		// A new epoch lets the drives reject writes from processes that have not seen this change.
 		b.Epoch++
 	}
+	s.raiseEpochFor(&b, name, value)
 	b.Config = b.Config.With(name, value)
 	if name == bucket.ReplicationDocument && s.replicatesSuspended(&b) {
 		return nil, errs.E(op, errs.Precondition, suspendedReplication)
 	}
 	return &b, s.configureWarehouse(&b, name)
+}
+
+// raiseEpochFor starts a new epoch of b if setting a document to value changes the retention or
+// encryption of new objects.
+func (s *State) raiseEpochFor(b *bucket.Bucket, name string, value []byte) {
+	if name == bucket.LockDocument || name == bucket.EncryptionDocument {
+		was := b.Config.Document(name)
+		s.raiseEpochIf(b, !bytes.Equal(was, value) || (was == nil) != (value == nil))
+	}
+}
+
+// raiseEpochIf starts a new epoch of b if a setting that decides what a write does has changed. A
+// deletion in progress keeps its epoch, and raises it if it is canceled.
+func (s *State) raiseEpochIf(b *bucket.Bucket, changed bool) {
+	if changed && !b.Deleting && s.Supports(upgrade.CurrentSettings) {
+		b.Epoch++
+	}
 }
 
 // configureWarehouse is called after the named document of b has changed. It rejects a combination that
@@ -191,7 +210,7 @@ func (k *Control) changeBucketConfig(ctx context.Context, id uint64, name string
 		if b, _ := k.State().BucketByID(id); b.Config.Document(name) != nil {
 			return errs.E("cluster.SetBucketConfig", errs.Stale, "another request created the configuration at the same time; try again")
 		}
-		return nil
+		return confirmSettings(ctx, k) // An earlier attempt may have removed the document.
 	}
 	if value == nil {
 		return k.DeleteDocument(ctx, bucketCollection, d.Key, d.Revision)

@@ -456,7 +456,17 @@ func (k *Control) await(index uint64, copies ...*copyOf) (have []*copyOf) {
 func (k *Control) copied(ctx context.Context, index uint64) bool {
 	for end := time.Now().Add(k.c.ChangeTimeout); ; {
 		have := k.numbers(k.await(index))
-		if s := k.State(); !s.Initialized() || s.enoughCopies(k.onlineDriveNums(), have) || k.clustered() && k.copiedElsewhere(ctx, index, have) {
+		s := k.State()
+		if !s.Initialized() {
+			return true
+		}
+		here := k.onlineDriveNums()
+		enough := func(have []uint16) bool { return s.enoughCopies(here, have) }
+		done := enough(have)
+		if !done && k.clustered() {
+			_, done = copiesElsewhere(ctx, k, index, here, have, enough)
+		}
+		if done {
 			return true
 		}
 		if time.Now().After(end) {

@@ -48,6 +48,7 @@ const (
 	// starts.go.
 	methodHeard   = 1009
 	methodChanges = 1010 // like methodFollow, but for nodes, so the changes include secrets
+	methodConfirm = 1011 // have the leader confirm a log index; see confirm.go
 )
 
 // callTimeout limits a request to another node, so that a request to a hung leader is retried.
@@ -290,6 +291,8 @@ func (k *Control) Handle(ctx context.Context, from disk.ID, method uint16, paylo
 		err = k.handleEvacuate(ctx, payload, r)
 	case methodFollow, methodChanges:
 		err = k.handleFollow(ctx, payload, r, method == methodChanges)
+	case methodConfirm:
+		err = handleConfirm(ctx, k, payload, r)
 	case methodHeard:
 		err = k.handleHeard(ctx, from, payload, r)
 	case methodPublic:
@@ -441,12 +444,10 @@ func (k *Control) waitFor(ctx context.Context, gen generationID, index uint64) e
 	}
 }
 
-// copiedElsewhere asks the other nodes which of their drives have stored the state up to the given
-// log index. It reports whether those drives, together with the given local ones, are enough to
-// acknowledge the change.
-func (k *Control) copiedElsewhere(ctx context.Context, index uint64, have []uint16) bool {
+// copiesElsewhere asks the other nodes that have any of the given drives which of their drives have
+// stored the state up to a log index. It adds those drives to have, until they are enough.
+func copiesElsewhere(ctx context.Context, k *Control, index uint64, here, have []uint16, enough func(have []uint16) bool) ([]uint16, bool) {
 	s := k.State()
-	here := k.onlineDriveNums()
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -469,11 +470,11 @@ func (k *Control) copiedElsewhere(ctx context.Context, index uint64, have []uint
 	}
 	for ; waiting > 0; waiting-- {
 		have = append(have, <-answers...)
-		if s.enoughCopies(here, have) {
-			return true
+		if enough(have) {
+			return have, true
 		}
 	}
-	return s.enoughCopies(here, have)
+	return have, false
 }
 
 func evacuateRequest(num uint16) []byte { return protowire.AppendVarint(nil, uint64(num)) }

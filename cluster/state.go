@@ -244,11 +244,13 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		if b.Config.Replication() != nil && c.versioning != b.Versioning && s.Supports(upgrade.Replication) {
 			return refuse(errs.Precondition, "the versioning state of a bucket with replication rules cannot be changed")
 		}
+		s.raiseEpochIf(&b, b.Versioning != c.versioning)
 		b.Versioning = c.versioning
 	case opSetConfig:
 		if _, documented := s.Document(bucketCollection, configurationKey(b.ID, c.document)); documented {
 			return refuse(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, but the setting has been converted to the new one")
 		}
+		s.raiseEpochFor(&b, c.document, c.value)
 		b.Config = b.Config.With(c.document, c.value)
 		if err := s.configureWarehouse(&b, c.document); err != nil {
 			return refuse(errs.Precondition, errs.Public(err))

@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
@@ -89,6 +89,12 @@ func (s *Store) HeadBucket(ctx context.Context, name string) (Bucket, error) {
 	const op = "HeadBucket"
 	b, ok := s.control.Bucket(name)
 	if !ok && WellFormedBucketName(name) {
+		if err := freshness.Prove(ctx); err != nil { // This finds a new bucket even without a leader.
+			return Bucket{}, err
+		}
+		b, ok = s.control.Bucket(name)
+	}
+	if !ok && WellFormedBucketName(name) {
 		if err := s.control.Refresh(ctx); err != nil {
 			return Bucket{}, errs.Wrap("object."+op, err)
 		}
@@ -128,7 +134,10 @@ func (s *Store) SetVersioning(ctx context.Context, bucket Bucket, v Versioning) 
 	if errs.Is(err, errs.Precondition) { // Object Lock was enabled concurrently
 		return fail(op, &Failure{Reason: ErrInvalidBucketState, Bucket: b.Name})
 	}
-	return errs.Wrap("object."+op, err)
+	if err != nil {
+		return errs.Wrap("object."+op, err)
+	}
+	return fenceSettings(ctx, s, op, b)
 }
 
 // SetBucketConfig stores one configuration document of a bucket, or removes it if value is nil. It
@@ -157,8 +166,12 @@ func (s *Store) SetBucketConfig(ctx context.Context, handle Bucket, document str
 }
 
 // fenceRules is called after a document has changed. If the document holds replication rules, it
-// fences the bucket, so that every write that starts afterwards is marked according to them.
+// fences the bucket, so that every write that starts afterwards is marked according to them. It
+// does the same for Object Lock and default encryption.
 func fenceRules(ctx context.Context, s *Store, op string, b Bucket, document string) error {
+	if document == bucket.LockDocument || document == bucket.EncryptionDocument {
+		return fenceSettings(ctx, s, op, b)
+	}
 	if document != bucket.ReplicationDocument || s.drives == nil { // A draft has no drives.
 		return nil
 	}
@@ -400,47 +413,61 @@ func (s *Store) endUpload(ctx context.Context, op string, p *place, id metadata.
 // reachable drive. It succeeds if at least n−W+1 members of every partition store the epoch, which
 // leaves too few other members for a write quorum. A drive rejects the request while one of its
 // partitions is changing epochs; fence then retries.
-func (s *Store) fence(ctx context.Context, b Bucket) error {
+func (s *Store) fence(ctx context.Context, b Bucket) error { return fenceDrives(ctx, s, b, true) }
+
+// fenceDrives implements Store.fence. Unless all is set, it waits only briefly for the remaining drives
+// once enough have the fence.
+func fenceDrives(ctx context.Context, s *Store, b Bucket, all bool) error {
 	var wait retryBudget
 	for {
-		stale, err := s.fenceOnce(ctx, b)
+		stale, err := s.fenceOnce(ctx, b, all)
 		if err == nil || !stale || !wait.pause(ctx) {
 			return err
 		}
 	}
 }
 
+// fenceGrace is how long fenceDrives waits for drives that it does not need.
+const fenceGrace = 250 * time.Millisecond
+
 // fenceOnce sends the fence to every drive once. stale reports that a drive asked for a retry.
-func (s *Store) fenceOnce(ctx context.Context, b Bucket) (stale bool, err error) {
+func (s *Store) fenceOnce(ctx context.Context, b Bucket, all bool) (stale bool, err error) {
 	const op = "object.fence"
 	l, err := s.layout("fence")
 	if err != nil {
 		return false, err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	drives := l.Drives()
-	fenced := make([]atomic.Bool, len(drives))
-	var refused atomic.Bool
+	var mu sync.Mutex // guards stale and the variables below
+	fenced := make(map[uint16]bool, len(drives))
+	var next uint32 // The partitions below this one have enough fences.
+	var grace *time.Timer
 	each(len(drives), drivesAtOnce, func(i int) {
-		d, ok := s.drives.Shards(drives[i].Num)
+		num := drives[i].Num
+		d, ok := s.drives.Shards(num)
 		if !ok {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, s.c.CallTimeout)
-		defer cancel()
-		err := d.Fence(ctx, &metadata.FenceRequest{Header: metadata.Header{Drive: drives[i].Num}, Bucket: b.ID, Epoch: b.Epoch})
-		fenced[i].Store(err == nil)
-		if errs.Is(err, errs.Stale) {
-			refused.Store(true)
+		call, end := context.WithTimeout(ctx, s.c.CallTimeout)
+		defer end()
+		err := d.Fence(call, &metadata.FenceRequest{Header: metadata.Header{Drive: num}, Bucket: b.ID, Epoch: b.Epoch})
+		mu.Lock()
+		defer mu.Unlock()
+		fenced[num], stale = err == nil, stale || errs.Is(err, errs.Stale)
+		for next < l.Partitions() && fencedEnough(l.Group(next), fenced) {
+			next++
+		}
+		if next == l.Partitions() && !all && grace == nil {
+			grace = time.AfterFunc(fenceGrace, cancel)
 		}
 	})
-	yes := make(map[uint16]bool, len(drives))
-	for i := range drives {
-		yes[drives[i].Num] = fenced[i].Load()
+	if grace != nil {
+		grace.Stop()
 	}
-	for p := range l.Partitions() {
-		if g := l.Group(p); !fencedEnough(g, yes) {
-			return refused.Load(), errs.E(op, errs.Unavailable, fmt.Sprintf("cannot block writes to the bucket: too few drives of partition %d responded", p))
-		}
+	if next < l.Partitions() {
+		return stale, errs.E(op, errs.Unavailable, fmt.Sprintf("cannot block writes to the bucket: too few drives of partition %d responded", next))
 	}
 	return false, nil
 }

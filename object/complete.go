@@ -209,7 +209,7 @@ func (s *Store) beginCompletion(
 	if o.Origin != nil {
 		err = o.Origin.describe(ctx, s, op, p, v)
 	} else {
-		err = s.retain(ctx, op, &p.bucket, v)
+		err = s.retain(ctx, op, p, v)
 	}
 	if err != nil {
 		return nil, err
@@ -229,7 +229,7 @@ func (s *Store) beginCompletion(
 		}
 		c := keep(base)
 		next := *base.Current
-		next.Status, next.Completed = metadata.UploadCompleting, v
+		next.Status, next.Completed = metadata.UploadCompleting, new(*v)
 		c.Current = &next
 		return c, nil
 	})

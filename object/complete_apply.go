@@ -20,7 +20,14 @@ func completionOp(id metadata.UploadID) metadata.OpID {
 // then marks the upload completed. The argument ahead, if not nil, provides a version ID that may
 // already have been sent to the client.
 func (s *Store) finishCompletion(ctx context.Context, op string, p *place, id metadata.UploadID, st *metadata.State, o *CompleteOptions, ahead *early) (Info, error) {
-	v := st.Current.Completed
+	v := new(*st.Current.Completed)
+	if o.Origin == nil && st.Current.RetainUntil == 0 {
+		// The default retention may have changed since the completion began.
+		v.RetainMode, v.RetainUntil = 0, 0
+		if err := s.retain(ctx, op, p, v); err != nil {
+			return Info{}, err
+		}
+	}
 	salt, now := newSalt(), s.now()
 	var imported *insertion
 	operation := metadata.Operation{ID: completionOp(id)}

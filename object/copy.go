@@ -46,6 +46,9 @@ func (s *Store) copy(
 ) (CopyResult, error) {
 	const op = "Copy"
 	p, err := s.locate(ctx, op, bucket, key, true)
+	if err == nil && !o.Put.OwnEncryption {
+		err = p.useDefaultEncryption(op, bucket)
+	}
 	if err != nil {
 		return CopyResult{}, err
 	}

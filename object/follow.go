@@ -115,13 +115,21 @@ func (s *Store) follow(ctx context.Context, op string, p *place, write bool, w *
 	return errs.As("object."+op, errs.Unavailable, cause)
 }
 
-// refresh updates p from the control plane. If there is no leader, it uses the local state, which
-// may still be newer than p. If p does not change, the caller should wait.
+// refresh updates p from the control plane. It asks the leader unless other nodes have provided a
+// newer state. If p does not change, the caller should wait.
 func (s *Store) refresh(ctx context.Context, op string, p *place, write bool) error {
-	asked := s.control.Refresh(ctx)
+	var asked error
+	if !advancedLocally(ctx, s, p) {
+		asked = s.control.Refresh(ctx)
+	}
 	if ctx.Err() != nil {
 		return errs.Wrap("object."+op, ctx.Err())
 	}
+	return reload(ctx, s, op, p, write, asked)
+}
+
+// reload updates p from the local state. asked is the error of a preceding request to the leader.
+func reload(ctx context.Context, s *Store, op string, p *place, write bool, asked error) error {
 	l, err := s.layout(op) // Read the layout before the bucket, as locate does.
 	if err != nil {
 		return err
@@ -145,8 +153,10 @@ func (s *Store) refresh(ctx context.Context, op string, p *place, write bool) er
 	next.retryBudget = p.retryBudget
 	next.annotations = p.annotations
 	next.unmarked, next.recounted = p.unmarked, p.recounted
+	next.defaults, next.checked = p.defaults, p.checked
+	was := p.bucket.Config
 	*p = *next
-	return nil
+	return reapplyDefaults(ctx, s, op, p, was)
 }
 
 // unknownIfSent changes the kind of err to Unknown if the operation has sent an Accept. The write

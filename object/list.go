@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -94,6 +95,11 @@ func (s *Store) scanBy(ctx context.Context, op string, b *Bucket, o metadata.Sca
 		}
 		o.Bucket, o.BucketEpoch = b.ID, b.Epoch
 		page, err := try(ctx, cover, o)
+		if err == nil {
+			if _, err := freshness.AfterQuorum(ctx); err != nil {
+				return metadata.ScanPage{}, err
+			}
+		}
 		if err == nil || !errs.Is(err, errs.Stale) && (!errs.Is(err, errs.Unavailable) || s.control.Layout().Number() == l.Number()) {
 			return page, errs.Wrap("object."+op, err)
 		}

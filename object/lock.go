@@ -159,9 +159,12 @@ func lockSeconds(t time.Time) int64 {
 
 // retain applies the bucket's default retention to v, starting now, unless v has a retention of its
 // own. It then registers v's retention with the lock clock. Call it after the data is written and
-// before the commit.
-func (s *Store) retain(ctx context.Context, op string, b *Bucket, v *metadata.Version) error {
-	if r := b.Config.Retention(); r.Mode != 0 && v.RetainUntil == 0 {
+// before the commit. If the default changes, a refresh of p updates v.
+func (s *Store) retain(ctx context.Context, op string, p *place, v *metadata.Version) error {
+	if v.RetainUntil == 0 {
+		p.defaults.retained = v
+	}
+	if r := p.bucket.Config.Retention(); r.Mode != 0 && v.RetainUntil == 0 {
 		from := s.now()
 		if now := s.c.Locks.Now(); now.After(from) { // the wall clock is behind
 			from = now

@@ -98,7 +98,7 @@ func (g *Origin) describe(ctx context.Context, s *Store, op string, p *place, v 
 		if s.evadesDefaultRetention(&p.bucket, &g.Lock) {
 			v.RetainMode, v.RetainUntil = 0, 0
 		}
-		return s.retain(ctx, op, &p.bucket, v)
+		return s.retain(ctx, op, p, v)
 	}
 	if v.RetainUntil == 0 {
 		return nil

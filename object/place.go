@@ -21,6 +21,9 @@ type place struct {
 	annotations bool               // read records with their annotations
 	turn        *metadata.Turn     // if set, batches the key's first update with those of other keys
 
+	defaults defaults
+	checked  bool // bucket is at least as new as the state that the request's freshness.Check found
+
 	unmarked  bool // changes are not marked for replication
 	recounted bool // the change brings its own count of versions with pending marks
 }

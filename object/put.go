@@ -21,6 +21,9 @@ import (
 func (s *Store) Put(ctx context.Context, bucket Bucket, key string, body io.Reader, o PutOptions) (Info, error) {
 	const op = "Put"
 	p, err := s.locate(ctx, op, bucket, key, true)
+	if err == nil && !o.OwnEncryption {
+		err = p.useDefaultEncryption(op, bucket)
+	}
 	if err != nil {
 		return Info{}, err
 	}
@@ -152,7 +155,7 @@ func (s *Store) put(ctx context.Context, op string, p *place, body io.Reader, v 
 	}
 	w.with, w.query = o.annotationCopy, o.selfSource.query()
 	if err = w.with.write(ctx, v); err == nil {
-		err = s.retain(ctx, op, &p.bucket, v)
+		err = s.retain(ctx, op, p, v)
 	}
 	if err != nil {
 		w.abort()

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -18,6 +19,11 @@ func (s *Store) read(ctx context.Context, op string, p *place, a metadata.Addres
 	for {
 		o.BucketEpoch = p.bucket.Epoch
 		v, err := s.meta.Read(ctx, p.group, a, o)
+		if err == nil {
+			if _, err := freshness.AfterQuorum(ctx); err != nil {
+				return nil, err
+			}
+		}
 		if err == nil || !s.isStalePlace(p, err) {
 			return v, errs.Wrap("object."+op, err)
 		}
@@ -104,10 +110,13 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 	var events eventWait
 	var loss lossCheck
 	if o.ID == 0 {
-		o.ID = newOpID()
+		o.ID, o.SingleUse = newOpID(), true
 	}
 	o.Round = func(b metadata.Ballot) { rm.ballot, rm.requested = b, o.Query.Seqs }
 	o.Apply = func(base *metadata.State, named []metadata.Version) (c *metadata.Change, err error) {
+		if err := checkSettings(ctx, s, p); err != nil {
+			return nil, err
+		}
 		c, err = d(base, rows(named), rm)
 		if err == nil && a.Kind == metadata.KindObject && involvesReplication(p, base, c) {
 			m := marking{p: p, ballot: rm.ballot, now: s.now(), rules: p.bucket.Config.Replication(),
@@ -165,6 +174,10 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 			}
 			if o.Overrule = s.checkMembers(ctx, p, a, same.base); o.Overrule == metadata.OverruleNever {
 				return outcome{}, nil
+			}
+		case errors.Is(err, errBucketChanged):
+			if err := reload(ctx, s, op, p, true, nil); err != nil {
+				return outcome{}, unknownIfSent(op, &o, err)
 			}
 		case errors.Is(err, errEventsFull):
 			if err := events.wait(ctx, s, op, p); err != nil {

@@ -141,7 +141,7 @@ func matchesTransforms(d *metadata.Data, of *Info, steps []Transform) bool {
 // errCrowded, nothing has changed.
 func (s *Store) copyInPlace(ctx context.Context, op string, p *place, v *metadata.Version, put *PutOptions, ahead *early) (Info, error) {
 	src, with := put.selfSource, put.annotationCopy
-	if err := s.retain(ctx, op, &p.bucket, v); err != nil {
+	if err := s.retain(ctx, op, p, v); err != nil {
 		return Info{}, err
 	}
 	o := metadata.Operation{Query: src.query(), Grows: true}

@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/live"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
@@ -54,6 +55,8 @@ type Config struct {
 
 	Control Control
 	Drives  Drives
+	// Freshness, if set, fetches changes from other nodes if drives reject a request as outdated.
+	Freshness freshness.Source
 	// Far reports whether a drive belongs to another process. Reads of large objects prefer local
 	// drives. If nil, all drives are local.
 	Far func(drive uint16) bool

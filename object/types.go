@@ -128,7 +128,10 @@ type PutOptions struct {
 	// client's bytes.
 	Transforms []Transform
 	Encryption []byte // as in Info
-	If         Conditions
+	// OwnEncryption means that Encryption does not depend on the bucket's default. Otherwise the write
+	// fails with errs.Unavailable if that default differs from the one in the bucket handle.
+	OwnEncryption bool
+	If            Conditions
 	Lock
 	Origin *Origin // set for a version imported from another store; not allowed for copies
 	// Append, if set, appends the body to the object at this offset, which must equal the object's

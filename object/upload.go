@@ -31,6 +31,9 @@ import (
 func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o UploadOptions) (Upload, error) {
 	const op = "CreateUpload"
 	p, err := s.locate(ctx, op, bucket, key, true)
+	if err == nil {
+		err = p.useDefaultEncryption(op, bucket)
+	}
 	if err != nil {
 		return Upload{}, err
 	}

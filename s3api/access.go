@@ -140,6 +140,9 @@ type accessQuery struct {
 	auth.AccessRequest
 	c  *call
 	on target
+	// These fields are set for checkedCall.decisions.
+	result  error
+	earlier *accessQuery
 }
 
 // allow authorizes an action on a target for the caller.
@@ -161,6 +164,7 @@ func (c *call) allow(action string, on target) error {
 		q.Object = q
 	}
 	err := auth.Decide(c.ctx, c.h.Decider, &q.AccessRequest)
+	c.checked.record(q, err)
 	if c.uncharged && err == nil {
 		c.granted = true
 	}

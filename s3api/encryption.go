@@ -187,6 +187,7 @@ func (c *call) codec() transforms.Codec {
 // encrypt sets the options that encrypt a new object as the request or bucket specifies.
 func (c *call) encrypt(o *object.PutOptions) error {
 	s, key, err := c.newEncryption()
+	o.OwnEncryption = key != nil || c.r.Header.Get(sseHeader) != ""
 	o.NoMD5 = c.h.QuickETags && c.r.Header.Get("Content-Md5") == ""
 	if err != nil || s == nil {
 		o.Transforms = c.compression()

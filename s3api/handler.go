@@ -23,6 +23,7 @@ import (
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/internal/origin"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -109,6 +110,9 @@ type Config struct {
 	Changes ChangeFeed
 	// Features reports the features that the cluster supports. If nil, it supports all of them.
 	Features upgrade.Gate
+	// Freshness, if set, is used to make sure that no request acts on outdated settings. A cluster
+	// needs it; see recheck.go.
+	Freshness freshness.Source
 	// Observer, if set, is called for every request.
 	Observer Observer
 	// ObserveTouched makes each Record list the additional objects that the request affected (see
@@ -249,11 +253,12 @@ type call struct {
 	wrote           bool         // whether the response header has been sent
 	keepalive       *keepalive   // keepalive of a long operation whose response has started, or nil
 	usage           usage
+	checked         *checkedCall // nil unless Config.Freshness is set
 }
 
 // serve handles one request and reports it to the Observer.
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
-	c := &call{h: h, w: w, r: r, ctx: r.Context(), level: to.level}
+	c := newCall(h, w, r, to.level)
 	from := h.Proxies.Client(r)
 	c.rec = Record{
 		RequestID: requestID(), Method: r.Method, Start: h.Now(), RemoteAddr: r.RemoteAddr, Host: r.Host,
@@ -324,6 +329,15 @@ func (c *call) answer(to route) (*response, error) {
 	}
 	c.ctx = c.usage.begin(c, leave)
 	defer c.usage.releaseSlot()
+	if c.checked != nil {
+		return c.checked.dispatch()
+	}
+	return dispatch(c)
+}
+
+// dispatch runs the steps of answer that follow authentication.
+func dispatch(c *call) (*response, error) {
+	h := c.h
 	if c.level != levelService && c.op.name != "CreateBucket" {
 		if c.info, c.missing = c.findBucket(c.bucket); c.missing == nil {
 			c.bucket, c.rec.Bucket = c.info.Name, c.info.Name

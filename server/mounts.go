@@ -14,10 +14,14 @@ func (s *stack) withMounts(cfg *config.Server, front feature.Front, next http.Ha
 	if s.gateway {
 		front.Forward = s.member.Proxy.ForMounts(cfg.Proxies)
 	}
+	var guard settingsGuard
+	if !s.gateway { // The node that receives a forwarded request checks it.
+		guard.source = s.engine.Freshness
+	}
 	handlers := map[string]http.Handler{}
 	for _, m := range s.modules {
 		for _, mount := range m.Mounts {
-			handlers[mount.Path] = s.countInFlight(mount.Handler(front))
+			handlers[mount.Path] = s.countInFlight(guard.mount(mount.Handler(front)))
 		}
 	}
 	find := func(uri string) http.Handler {

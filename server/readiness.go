@@ -4,12 +4,16 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/peer"
 )
+
+// maxLag is how long a process stays ready while it fails to catch up with another node.
+const maxLag = 5 * time.Second
 
 // readiness reports whether the server can serve requests, and explains why not.
 type readiness struct {
@@ -31,6 +35,9 @@ func (s readiness) ready(context.Context) error {
 	}
 	if err := s.control.Behind(); err != nil {
 		return err
+	}
+	if lag := s.control.Follower.Lag(); lag > maxLag {
+		return errs.E(op, errs.Unavailable, fmt.Sprintf("another node has newer settings, and fetching them has failed for %v", lag.Round(time.Second)))
 	}
 	if s.creatingBuckets() {
 		return errs.E(op, errs.Unavailable, "the startup buckets are still being created")
@@ -88,9 +95,14 @@ func (s readiness) noLeader() string {
 }
 
 // copyWarnings returns a warning for each node for which, since its last start, the cluster has
-// rejected a process that was running on a copy of the node's drives.
+// rejected a process that was running on a copy of the node's drives. It also warns of
+// unconfirmed settings, which are missing from too many copies of the control plane.
 func (s readiness) copyWarnings() (list []string) {
 	st := s.control.State()
+	if st.HasUnconfirmedSettings() {
+		list = append(list, "a change of access or bucket settings is unconfirmed: too few drives have stored it, "+
+			"so a node that is cut off might still use the old settings; bring the offline nodes back or remove them")
+	}
 	for _, n := range st.Nodes() {
 		if at, ok := st.RefusedCopy(n.ID); ok {
 			list = append(list, fmt.Sprintf("a copy of node %s, or an older snapshot of its drives, was started at %s and rejected", controlplane.NodeName(n), at.UTC().Format("2006-01-02 15:04:05 UTC")))

@@ -404,6 +404,7 @@ func (s *stack) startUpkeep(ctx context.Context, cfg *config.Server, log *slog.L
 	s.peers.attachEngine()
 	if cfg.Role != config.GatewayRole { // Repairs run on the nodes that have the drives.
 		s.upkeepJobs.Go(func() { h.Run(ctx) })
+		s.upkeepJobs.Go(func() { engine.FinishFences(ctx, s.control.Cluster(), s.drives) })
 		s.upkeepJobs.Go(func() { s.driveOps.Replacer.Run(ctx) })
 	}
 	s.onClose(func(ctx context.Context) error {
@@ -463,7 +464,7 @@ func (s *stack) openDirs() (dirs []string) {
 // openHandlers creates the HTTP handlers for S3, IAM and the admin API.
 func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	authConfig := auth.Config{Region: cfg.Region, AnyRegion: true}
-	s.keys.ConfigureVerifier(&authConfig)
+	s.keys.ConfigureVerifier(&authConfig, s.engine.Freshness)
 	schemes := map[string]string{}
 	for _, h := range cfg.Public {
 		authConfig.PublicHosts = append(authConfig.PublicHosts, h.Host)
@@ -473,7 +474,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	}
 	// Create this verifier before Signature Version 2 is enabled, because such signatures do not
 	// cover the contents of admin requests.
-	adminVerifier := auth.NewVerifier(authConfig)
+	adminVerifier := auth.NewVerifier(settingsGuard{s.engine.Freshness, s.account()}.configure(authConfig))
 	s.startStreams(cfg, adminVerifier)
 	authConfig.V2, authConfig.PostV2, authConfig.HostBucket = cfg.SigV2, cfg.SigV2 || cfg.SigV2Presigned, s3api.HostBucketBeside(cfg.Domains, cfg.Names())
 	authConfig.PresignedV2, authConfig.FormChecksums = cfg.SigV2Presigned, cfg.OpenBuckets
@@ -497,6 +498,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		Redundancy: func(ctx context.Context) admin.Redundancy { return s.admin.Redundancy(ctx) }})
 	s.metrics = metrics
 	metrics.Gauge("ostraka_requests_in_flight", "S3 requests in flight.", s.inFlight.Load)
+	addSettingsMetrics(metrics, s.control.Cluster())
 	history := admin.NewHistory(metrics)
 	s.background(history.Run)
 	status := readiness{control: s.control, peers: s.peers, member: s.member, applyingState: s.isDeclaring, creatingBuckets: s.creatingBuckets.Load}
@@ -564,6 +566,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		adminConfig.Declarer = s.declare
 	}
 	s.declareForJobs.Store(s.declare)
+	s3Config.Freshness = s.engine.Freshness // A declared state is applied after a refresh.
 	spares := newSpares(s, cfg, &adminConfig, log)
 	s.admin = admin.New(adminConfig)
 	s.background(spares.Run)

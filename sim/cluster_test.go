@@ -61,6 +61,7 @@ type grid struct {
 	alone    bool       // the deployment started as a single node
 	cuts     int        // number of "cut" faults so far
 	wider    bool       // widening the partitions to the run's profile was requested
+	without  string     // the protection against outdated settings that is disabled, or ""
 	stock    []stocked
 	booting  sync.WaitGroup
 	recoding chan struct{} // capacity 1; signals that object data is being re-encoded
@@ -83,6 +84,9 @@ func newGrid(seed uint64, tracing bool, o options) *world {
 	sh := from[rng.IntN(len(from))]
 	if o.dense {
 		sh = shape{erasure.Profile{Data: 2, Parity: 2}, []int{2, 2, 2}, 3, false}
+	}
+	if o.shape != nil {
+		sh = *o.shape
 	}
 	w := &world{profile: sh.profile, seed: seed, rng: rng, began: time.Now(), faults: map[string]int{}, tracing: tracing,
 		log: slog.New(slog.DiscardHandler), raft: true, brief: true}
@@ -330,12 +334,6 @@ func (g *grid) found() error {
 	}
 	if err := g.putStock(ctx, s); err != nil {
 		return err
-	}
-	for _, m := range g.all() {
-		// A node that has not seen the versioning change would write unversioned objects.
-		if err := m.process().raft.Refresh(ctx); err != nil {
-			return err
-		}
 	}
 	return nil
 }

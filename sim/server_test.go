@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/cluster/lockclock"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -137,6 +138,11 @@ func (s *server) assemble(c engine.Cluster, now func() engine.Members, lost func
 			objects.Locks = locks
 		}
 	}
+	if s.w.lacks(theFence) {
+		objects.Features = func(f *upgrade.Feature) bool { return f != upgrade.CurrentSettings }
+	} else if s.raft != nil {
+		s.healing.Go(func() { engine.FinishFences(s.ctx, s.raft, s.set) })
+	}
 	s.engine = engine.New(engine.Config{Drives: s.set, Control: s.control, Cluster: c, Logger: log, Now: s.now, Upkeep: u, Objects: objects})
 	s.meta, s.store = s.engine.Meta, objecttest.Named{Store: s.engine.Objects}
 	slow.Named = s.store
@@ -150,9 +156,13 @@ func (s *server) assemble(c engine.Cluster, now func() engine.Members, lost func
 			s.healing.Go(func() { s.sender.Run(s.ctx) })
 		}
 	}
-	verifier := auth.NewVerifier(auth.Config{Keys: rootKey{}, AnyRegion: true, Now: s.now})
+	source := s.engine.Freshness
+	if s.w.lacks(theRevisionCheck) {
+		source = nil
+	}
+	verifier := auth.NewVerifier(auth.Config{Keys: stateKeys{s}, AnyRegion: true, Now: s.now})
 	s.handler = s3api.New(s3api.Config{Store: s3api.Adapt(s.store.Store), Verifier: verifier, Authorizer: auth.RootOnly{}, AnyRegion: true,
-		Logger: log, Now: s.now, MaxRequests: 100, HostID: "sim", Encryption: s.keys.encryption()})
+		Logger: log, Now: s.now, MaxRequests: 100, HostID: "sim", Freshness: source, Encryption: s.keys.encryption()})
 }
 
 // now returns the time by this process's clock.

@@ -41,11 +41,12 @@ const hungAfter = 10 * time.Minute
 
 type options struct {
 	faults  []string
-	cluster bool // simulate a cluster of several processes
-	brief   bool // simulate minutes of virtual time instead of hours
-	alone   bool // the cluster starts as a single node
-	dense   bool // every node has several drives
-	bereave bool // one of the cluster's nodes fails permanently
+	cluster bool   // simulate a cluster of several processes
+	brief   bool   // simulate minutes of virtual time instead of hours
+	alone   bool   // the cluster starts as a single node
+	dense   bool   // every node has several drives
+	bereave bool   // one of the cluster's nodes fails permanently
+	shape   *shape // if set, replaces the cluster's random shape
 }
 
 func TestSim(t *testing.T) {

@@ -159,7 +159,13 @@ func (c *Table) ReopenBucket(_ context.Context, id, epoch uint64) error {
 
 // SetVersioning implements object.Control.
 func (c *Table) SetVersioning(_ context.Context, id uint64, v bucket.Versioning) error {
-	return c.edit(id, func(b *bucket.Bucket) error { b.Versioning = v; return nil })
+	return c.edit(id, func(b *bucket.Bucket) error {
+		if b.Versioning != v {
+			b.Versioning = v
+			b.Epoch++
+		}
+		return nil
+	})
 }
 
 // SetBucketConfig implements object.Control.
@@ -174,7 +180,8 @@ func (c *Table) ChangeBucketConfig(_ context.Context, id uint64, doc string, cha
 		if err != nil {
 			return err
 		}
-		if doc == bucket.ImportDocument || doc == bucket.IcebergDocument || doc == bucket.ReplicationDocument {
+		switch doc {
+		case bucket.ImportDocument, bucket.IcebergDocument, bucket.ReplicationDocument, bucket.LockDocument, bucket.EncryptionDocument:
 			b.Epoch++
 		}
 		b.Config = b.Config.With(doc, value)

@@ -68,5 +68,6 @@ var (
 
 	BlockRepair = define(4, "repair of a damaged shard from its own intact blocks")
 
-	VersionChecks = define(5, "rechecks of delete markers, tags and locks at MinIO replication destinations")
+	CurrentSettings = define(5, "enforcement of changed access and bucket settings on nodes that are cut off")
+	VersionChecks   = define(5, "rechecks of delete markers, tags and locks at MinIO replication destinations")
 )

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -33,11 +34,15 @@ type Engine struct {
 	Meta    *metadata.Client
 	Objects *object.Store
 	Healer  *upkeep.Runner // The caller must start it with Run.
+	// Freshness tells whether the local copy of the control plane is current. It is nil in a
+	// standalone server, whose copy always is.
+	Freshness freshness.Source
 
 	// mover is a separate metadata client for changes of partition membership.
 	mover *metadata.Client
 
 	control Plane
+	prober  *prober // nil in a standalone server
 }
 
 // New assembles an Engine.
@@ -47,7 +52,13 @@ func New(c Config) *Engine {
 	nodeScans := func() bool { return c.Objects.Features == nil || c.Objects.Features.Supports(upgrade.NodeScans) }
 	e.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: all, Far: all.Far, NodeScans: nodeScans, Logger: c.Logger, Now: c.Now})
 
+	if member, ok := c.Cluster.(interface{ nodes() *Nodes }); ok {
+		e.prober = newProber(member.nodes(), e.Meta)
+		e.Freshness = e.prober
+	}
+
 	o, u := c.Objects, c.Upkeep
+	o.Freshness = e.Freshness
 	o.Retired, u.Retired = c.Control.Retired, c.Control.Retired
 	if control, ok := c.Control.(interface{ State() *cluster.State }); ok { // A simulated control plane has no losses.
 		o.MayHaveLostData = func() bool { return mayHaveLostData(control.State()) }
@@ -104,6 +115,9 @@ func (s eventSender) Adopt(a metadata.Address, at metadata.Ballot, lost func()) 
 // for work that is stuck on a hung drive.
 func (e *Engine) Close(ctx context.Context) error {
 	var failed []error
+	if e.prober != nil {
+		e.prober.close()
+	}
 	if e.mover != nil {
 		failed = append(failed, e.mover.Close(ctx))
 	}

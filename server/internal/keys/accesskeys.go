@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/internal/peer"
@@ -35,8 +36,9 @@ const (
 )
 
 // ConfigureVerifier sets the access keys that a signature verifier accepts. In a cluster it also
-// makes a gateway fetch unknown keys from nodes, and makes a node serve these requests.
-func (m *Manager) ConfigureVerifier(c *auth.Config) {
+// makes a gateway fetch unknown keys from nodes, and makes a node serve these requests. source
+// is nil in a standalone server.
+func (m *Manager) ConfigureVerifier(c *auth.Config, source freshness.Source) {
 	mesh, refresh := m.c.Mesh, m.c.Control.Refresh
 	c.SessionKeys = allKeys{&m.Root.rootSource, m}
 	switch {
@@ -45,10 +47,18 @@ func (m *Manager) ConfigureVerifier(c *auth.Config) {
 		c.SessionSigningKeys = m.remoteKeys(c.SessionKeys)
 	default:
 		// Gateways get the cluster's root keys, not those in the settings of this node.
-		all := freshKeys{allKeys{&m.Root.stored, m}, refresh}
-		mesh.Handle(peer.MethodSigningKey, func(ctx context.Context, q []byte) ([]byte, error) { return serveSigningKey(ctx, all, q, time.Now()) })
-		mesh.Handle(peer.MethodSignedV2, func(ctx context.Context, q []byte) ([]byte, error) { return serveSignedV2(ctx, all, q) })
-		c.SessionKeys = freshKeys{c.SessionKeys, refresh}
+		all := freshKeys{allKeys{&m.Root.stored, m}, source.Prove, refresh}
+		serve := func(method rpc.Method, answer func(context.Context, []byte) ([]byte, error)) {
+			mesh.Handle(method, func(ctx context.Context, q []byte) ([]byte, error) {
+				if err := proveForGateway(ctx, source.Prove, &m.Root.stored, q); err != nil {
+					return nil, err
+				}
+				return answer(ctx, q)
+			})
+		}
+		serve(peer.MethodSigningKey, func(ctx context.Context, q []byte) ([]byte, error) { return serveSigningKey(ctx, all, q, time.Now()) })
+		serve(peer.MethodSignedV2, func(ctx context.Context, q []byte) ([]byte, error) { return serveSignedV2(ctx, all, q) })
+		c.SessionKeys = freshKeys{c.SessionKeys, source.Prove, refresh}
 	}
 }
 
@@ -151,6 +161,7 @@ type cachedKey struct {
 	done   chan struct{}
 	answer keyResponse
 	err    error
+	asked  time.Time // The result is at least as new as this time.
 	until  time.Time
 }
 
@@ -204,7 +215,7 @@ func (a *remoteKeys) find(of cacheKey) (k *cachedKey, mine bool) {
 		// keys are looked up again when they are next used.
 		clear(a.cached)
 	}
-	k = &cachedKey{done: make(chan struct{})}
+	k = &cachedKey{done: make(chan struct{}), asked: now}
 	a.cached[of] = k
 	return k, true
 }
@@ -215,7 +226,7 @@ func (a *remoteKeys) storeResult(k *cachedKey, answer keyResponse, err error) {
 	k.answer, k.err = answer, err
 	switch {
 	case err == nil:
-		k.until = a.now().Add(keyLife)
+		k.until = k.asked.Add(keyLife)
 	case errs.Is(err, errs.NotFound):
 		k.until = a.now().Add(unknownLife)
 	default:

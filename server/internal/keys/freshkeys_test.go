@@ -7,6 +7,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/httpfront"
+	"github.com/ostraka/ostraka/internal/rootkeys"
 )
 
 // known is a fake source of access keys in which each key's secret equals its ID.
@@ -18,7 +19,7 @@ func (k known) Secret(_ context.Context, c auth.KeyClaim) (string, auth.Identity
 
 func TestNewlyCreatedAccessKeyIsAccepted(t *testing.T) {
 	keys, asked := known{"old": true}, 0
-	f := freshKeys{keys, func(ctx context.Context) error {
+	f := freshKeys{keys, func(context.Context) error { return nil }, func(ctx context.Context) error {
 		if asked++; !httpfront.IsUntrustedClient(ctx) {
 			t.Error("the leader is asked as if for somebody who is known")
 		}
@@ -36,5 +37,26 @@ func TestNewlyCreatedAccessKeyIsAccepted(t *testing.T) {
 	f.refresh = func(context.Context) error { return errs.E("test", errs.Unavailable, "no leader") }
 	if _, _, ok := f.Secret(t.Context(), auth.KeyClaim{AccessKeyID: "none"}); ok {
 		t.Error("without a leader everybody is known")
+	}
+}
+
+func TestNewAccessKeyIsAcceptedWithoutTheLeader(t *testing.T) {
+	keys := known{}
+	f := freshKeys{keys, func(context.Context) error {
+		keys["new"] = true
+		return nil
+	}, func(context.Context) error { return errs.E("test", errs.Unavailable, "no leader") }}
+	if _, _, ok := f.Secret(t.Context(), auth.KeyClaim{AccessKeyID: "new"}); !ok {
+		t.Error("the key was rejected")
+	}
+}
+
+func TestNodeWithoutAQuorumRenewsOnlyTheRootKeysOfGateways(t *testing.T) {
+	root := &rootSource{given: rootkeys.Keys{Access: "root", Secret: "secret"}}
+	noQuorum := func(context.Context) error { return errs.E("test", errs.Unavailable, "no quorum") }
+	for key, want := range map[string]bool{"root": true, "user": false} {
+		if err := proveForGateway(t.Context(), noQuorum, root, []byte(`{"access_key":"`+key+`"}`)); (err == nil) != want {
+			t.Errorf("key %s: error %v, want it to be served: %v", key, err, want)
+		}
 	}
 }

@@ -29,6 +29,7 @@ var gatewayMethods = map[rpc.Method]bool{
 	1003: true, // get the status of a process's control plane copy
 	1007: true, // get recent control plane changes, without secrets
 	1008: true, // get the control plane state, without secrets
+	1011: true, // wait until enough drives have stored a change
 
 	methodStream:       true, // only with the credentials of a client that may read the stream
 	methodCountStreams: true,

@@ -1,0 +1,44 @@
+package auth
+
+import (
+	"context"
+	"net/http"
+)
+
+// Recheck returns an error if credentials that v has verified were revoked or changed since. It ignores
+// the expiry of a session, which counts only at the start of a request. A process without secrets
+// cannot tell, and relies on the lifetime of its cached signing keys. Every error is an *Error.
+func (v *Verifier) Recheck(ctx context.Context, id *Identity) error {
+	if err := v.recheck(ctx, id); err != nil {
+		return err
+	}
+	return nil
+}
+
+func (v *Verifier) recheck(ctx context.Context, id *Identity) *Error {
+	const op = "auth.Recheck"
+	if id.Anonymous || v.cfg.SessionSigningKeys != nil {
+		return nil
+	}
+	_, now, err := v.lookup(ctx, op, KeyClaim{id.AccessKeyID, id.SessionToken})
+	if err != nil {
+		return err
+	}
+	newSecret := now.Origin != nil && id.Origin != nil && now.Origin.AsOf != id.Origin.AsOf
+	if newSecret || now.AccountID != id.AccountID || now.UniqueID != id.UniqueID || now.UserARN != id.UserARN {
+		return refuse(op, ReasonUnavailable, "The credentials changed during the request. Please try again.")
+	}
+	return nil
+}
+
+// confirm runs Config.Refresh for a verified request, and then checks its credentials again.
+func (v *Verifier) confirm(r *http.Request, id *Identity) *Error {
+	if v.cfg.Refresh == nil || id.Anonymous {
+		return nil
+	}
+	if err := v.cfg.Refresh(r, id); err != nil {
+		return refuseFor("auth.Verify", ReasonUnavailable,
+			"This server cannot verify that its settings are current. Please try again, or use another server.", err)
+	}
+	return v.recheck(r.Context(), id)
+}

@@ -1,0 +1,194 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
+)
+
+// This file confirms changes of access and bucket settings. A change is confirmed once n−R+1 members
+// of every partition have stored it, because every quorum then includes a node that reports it. See
+// docs/internals/decisions/0032-current-settings.md.
+
+// UnconfirmedCollection has one empty document while an acknowledged change is unconfirmed. The
+// document's revision is above that of every such change.
+const UnconfirmedCollection = "unconfirmed"
+
+const (
+	unconfirmedKey = "settings"
+	// confirmTimeout is how long a change waits for drives that are online but slow.
+	confirmTimeout = 4 * time.Second
+)
+
+// HasUnconfirmedSettings reports whether too few drives have stored an acknowledged change of access or
+// bucket settings. A node that is cut off from the others may then still use the old value.
+func (s *State) HasUnconfirmedSettings() bool {
+	_, ok := s.Document(UnconfirmedCollection, unconfirmedKey)
+	return ok
+}
+
+// changesSettings reports whether c changes access or a bucket's settings.
+func (c *command) changesSettings() bool {
+	switch c.op {
+	case opCreateBucket, opFinishDelete, opSetVersioning, opSetConfig, opPutKey, opDeleteKey:
+		return true
+	case opPutDocument:
+		name := strings.TrimPrefix(c.collection, SecretCollection)
+		return name == bucketCollection || name == "keys" || // the root keys
+			strings.HasPrefix(name, "iam-") && !strings.HasPrefix(name, "iam-used-")
+	}
+	return false
+}
+
+// confirmSettings waits until the leader has confirmed the local state, or has recorded that it
+// cannot. Otherwise the error is of kind Unknown.
+func confirmSettings(ctx context.Context, k *Control) error {
+	s := k.State()
+	if !k.clustered() || !s.Supports(upgrade.CurrentSettings) || len(s.DrivesOf(s.nodes[0].ID)) == len(s.layout.Drives()) {
+		return nil // If one node has all drives, every quorum reports that node's state.
+	}
+	gen := s.gen.generationID
+	err := k.withLeader(ctx, func(*voter, time.Duration) error {
+		return confirmOnLeader(ctx, k, gen, s.Applied)
+	}, func(node disk.ID, timeout time.Duration) (done bool, err error) {
+		r, err := k.askLeader(ctx, node, methodConfirm, copiedRequest(gen, s.Applied), max(timeout, callTimeout))
+		if err != nil || !r.leads {
+			return false, nil
+		}
+		return true, r.failed
+	})
+	if err != nil {
+		return &errs.Error{Op: "cluster.confirm", Kind: errs.Unknown, Err: err,
+			Msg: "the change was accepted, but might not be in effect on all servers yet; repeat the request"}
+	}
+	return nil
+}
+
+// handleConfirm confirms a log index if this process is the leader.
+func handleConfirm(ctx context.Context, k *Control, payload []byte, r *reply) error {
+	gen, index, err := decodeCopiedRequest(payload)
+	if err == nil && k.leader() != nil {
+		k.answer(r, confirmOnLeader(ctx, k, gen, index))
+	}
+	return err
+}
+
+// confirmOnLeader waits until a log index is confirmed. If that is impossible or takes too long, it
+// records the change as unconfirmed.
+func confirmOnLeader(ctx context.Context, k *Control, gen generationID, index uint64) error {
+	waiting, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	if err := k.waitFor(waiting, gen, index); err != nil {
+		return err
+	}
+	for {
+		s, online := k.State(), k.onlineDriveNums()
+		if s.gen.generationID != gen {
+			return errs.E("cluster.confirm", errs.Unavailable, "the control plane has been recovered since the change")
+		}
+		// Nodes that have not reported yet may be online. Once they are known to be missing, further
+		// changes do not wait for them.
+		asked := s.lasting()
+		if s.HasUnconfirmedSettings() {
+			asked = online
+		}
+		have, confirmed := storedInEveryQuorum(waiting, k, index, asked)
+		if confirmed {
+			return nil
+		}
+		if s.HasUnconfirmedSettings() || waiting.Err() != nil || !newCoverage(s).add(slices.Concat(have, k.onlineDriveNums())) {
+			return markUnconfirmed(k, index)
+		}
+		select {
+		case <-time.After(heartbeat / 10):
+		case <-waiting.Done():
+		}
+	}
+}
+
+// storedInEveryQuorum asks the nodes of the given drives once which drives have stored a log index.
+// It uses the layout of the current state, which must include that index.
+func storedInEveryQuorum(ctx context.Context, k *Control, index uint64, asked []uint16) (have []uint16, confirmed bool) {
+	c := newCoverage(k.State())
+	have = k.numbers(k.await(index))
+	if c.add(have) {
+		return have, true
+	}
+	return copiesElsewhere(ctx, k, index, asked, have, c.add)
+}
+
+// markUnconfirmed makes sure that the document in UnconfirmedCollection is newer than a log index.
+// It continues even if the client has disconnected.
+func markUnconfirmed(k *Control, index uint64) error {
+	ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
+	defer cancel()
+	for {
+		d, exists := k.State().Document(UnconfirmedCollection, unconfirmedKey)
+		if d.Revision > index {
+			return nil
+		}
+		_, err := k.changeDocument(ctx, "cluster.confirm",
+			&command{op: opPutDocument, collection: UnconfirmedCollection, document: unconfirmedKey, epoch: d.Revision, value: []byte{}})
+		if err == nil && !exists {
+			k.log.Warn("too few drives have stored a change of access or bucket settings; a node that is cut off might use the old settings")
+		}
+		if !errs.Is(err, errs.Stale) || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// retryConfirmation deletes the document in UnconfirmedCollection once its revision is confirmed.
+// The leader calls it periodically.
+func retryConfirmation(k *Control) {
+	s, online := k.State(), k.onlineDriveNums()
+	d, exists := s.Document(UnconfirmedCollection, unconfirmedKey)
+	if !exists || !newCoverage(s).add(online) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
+	defer cancel()
+	if _, confirmed := storedInEveryQuorum(ctx, k, d.Revision, online); confirmed && k.DeleteDocument(ctx, d.Collection, d.Key, d.Revision) == nil {
+		k.log.Info("all changes of access and bucket settings are confirmed")
+	}
+}
+
+// coverage decides whether a growing set of drives intersects every read quorum of a layout.
+type coverage struct {
+	s    *State
+	has  []bool // by drive number
+	next uint32 // The partitions below this one are covered.
+}
+
+// newCoverage starts with the retired drives, which take part in no quorum.
+func newCoverage(s *State) *coverage {
+	c := &coverage{s: s, has: make([]bool, int(s.topDrive())+1)}
+	c.add(s.retired)
+	return c
+}
+
+// add adds drives, and reports whether the set now has n−R+1 members of every partition.
+func (c *coverage) add(nums []uint16) bool {
+	for _, num := range nums {
+		if int(num) < len(c.has) {
+			c.has[num] = true
+		}
+	}
+	for l := c.s.layout; c.next < l.Partitions(); c.next++ {
+		g, missing := l.Group(c.next), 0
+		for _, num := range g.Drives {
+			if !c.has[num] {
+				missing++
+			}
+		}
+		if missing >= g.Quorum.R {
+			return false
+		}
+	}
+	return true
+}
