@@ -131,8 +131,8 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 		}
 		return err
 	}
-	// A version that is promoted to current during the walk can be missed, so walk again unless the
-	// newest version still exists.
+	// The versions that need a mark can depend on which one is the newest, so walk again if that
+	// version is deleted during the walk.
 	for range attempts {
 		view, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true})
 		if err != nil || view.State == nil {
