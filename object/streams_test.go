@@ -98,7 +98,7 @@ func TestCopiesWithAnnotationsFinishInTheSmallestBudget(t *testing.T) {
 		})
 	}
 	copies.Wait()
-	if got := s.annotations("copy0", "", nil); got["a"] != string(note) {
+	if got := s.annotations("copy0", NullVersion, nil); got["a"] != string(note) {
 		t.Errorf("the copy's annotation has %d bytes, want %d", len(got["a"]), len(note))
 	}
 }
