@@ -74,7 +74,7 @@ type ReplicationStatus struct {
 	// MissingReplicas counts the versions from other sites that the destination does not have, and that no
 	// rule forwards or skips. Pending includes them.
 	MissingReplicas int64 `json:"missing_replicas,omitempty"`
-	// Rechecks counts the keys that are being verified after a request with an unknown outcome.
+	// Rechecks counts the keys that are being verified because a delayed request may still arrive.
 	Rechecks int64 `json:"rechecks,omitempty"`
 	// TagsDropped means that objects have been copied without their tags since the last resync.
 	// TagsDroppedKey is the first such object.

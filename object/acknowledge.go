@@ -21,7 +21,7 @@ const (
 	Failed                        // a retry will not help; the mark stays pending with Ack.Failure
 	InProgress                    // the attempt is still running, or was interrupted; store Ack.Note
 	Dropped                       // the bucket no longer has a rule for the mark; remove it
-	Started                       // Ack.Attempt is about to send requests to an unordered destination
+	Started                       // Ack.Attempt is about to send requests that are harmful if they arrive late
 	Stalled                       // several attempts have failed; store Ack.Failure as Mark.Problem
 	Present                       // the destination has the relayed version already
 	Absent                        // the destination is missing the relayed version; set Mark.Missing
@@ -50,6 +50,12 @@ type Ack struct {
 	Attempt    uint64
 	Unanswered bool
 	Content    Content // what the attempt sends
+	// Request replaces Content if the attempt can affect only its own version. MayRepeat keeps it in the
+	// key's check even if all requests were answered.
+	Request   VersionRequest
+	MayRepeat bool
+	// Hiding is set if the attempt may have added an object to a destination that orders versions itself.
+	Hiding *Hiding
 }
 
 // KeyAcks holds up to MaxAcks outcomes for one key. A round stores at most one notification event,
@@ -59,7 +65,7 @@ type KeyAcks struct {
 	Acks    []Ack
 }
 
-// MaxAcks is the maximum number of versions that one round changes.
+// MaxAcks is the maximum number of versions that one round acknowledges or marks.
 const MaxAcks = 64
 
 // Acknowledge stores outcomes. The keys must be distinct, and their rounds are batched. It returns
@@ -75,10 +81,12 @@ func (r Replicator) Acknowledge(ctx context.Context, list []KeyAcks) []error {
 		p.turn = turn
 		var q metadata.Query
 		for _, a := range list[i].Acks {
-			if a.Seq != 0 && !slices.Contains(q.Seqs, a.Seq) {
-				q.Seqs = append(q.Seqs, a.Seq)
+			if q.Seqs = append(q.Seqs, a.Seq); a.Hiding != nil {
+				q.Seqs = append(q.Seqs, a.Hiding.Nearest)
 			}
 		}
+		slices.Sort(q.Seqs)
+		q.Seqs = slices.DeleteFunc(slices.Compact(q.Seqs), func(seq uint64) bool { return seq == 0 })
 		now := r.s.now()
 		apply := func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
 			if base == nil {
@@ -182,6 +190,9 @@ func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 		if err != nil {
 			return err
 		}
+	}
+	if a.Hiding != nil {
+		return e.resendMarkers(a, m)
 	}
 	if mirror || expected && !a.LatestOnly || !a.SentData || !a.mayOverwrite() || current == nil || current.Seq <= a.Seq {
 		return nil

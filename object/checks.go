@@ -30,6 +30,9 @@ type Check struct {
 	// Promoted is the sequence number of a version that has become current through the removal of a newer
 	// one, or 0. A destination that keeps one version per key must receive it again.
 	Promoted uint64
+	// Requests lists up to MaxDoubtful requests that may still change single versions, oldest first.
+	// Doubted also covers them.
+	Requests []VersionRequest
 
 	sending       Content         // of Attempt
 	doubtful      []Content       // of the requests with an unknown outcome, oldest first
@@ -80,6 +83,9 @@ func (c *Check) appendTo(b []byte) []byte {
 	for i := range c.doubtful {
 		b = fields.AppendMessage(b, 9, c.doubtful[i].appendTo)
 	}
+	for i := range c.Requests {
+		b = fields.AppendMessage(b, 10, c.Requests[i].appendTo)
+	}
 	return b
 }
 
@@ -107,6 +113,10 @@ func (c *Check) unmarshal(b []byte) error {
 			var content Content
 			f.Message(content.unmarshal)
 			c.doubtful = append(c.doubtful, content)
+		case 10:
+			var q VersionRequest
+			f.Message(q.unmarshal)
+			c.Requests = append(c.Requests, q)
 		default:
 			f.Unknown()
 		}
@@ -161,6 +171,9 @@ func (m *marking) promoted(v *metadata.Version, key *ReplicationState) error {
 
 // trackAttempt stores the start or the end of the attempt that a reports.
 func (e *markEdit) trackAttempt(a *Ack, m *marking, mirror bool) error {
+	if a.Request.Seq != 0 {
+		return e.trackRequest(a, m)
+	}
 	removed := !mirror && atSeq(e.base, e.r, a.Seq) == nil
 	return e.editCheck(a.Destination, func(c *Check) {
 		// An attempt that has not ended belongs to a process that has crashed or is still sending. A
@@ -236,7 +249,7 @@ func (r Replicator) EndDoubt(ctx context.Context, a metadata.Address, read Check
 	return r.editKey(ctx, a, 0, func(e *markEdit, _ *marking) error {
 		return e.editCheck(read.Destination, func(c *Check) {
 			if c.Attempt == read.Attempt && c.Doubted == read.Doubted {
-				c.Attempt, c.Doubted, c.doubtful = 0, metadata.Ballot{}, nil
+				c.Attempt, c.Doubted, c.doubtful, c.Requests = 0, metadata.Ballot{}, nil, nil
 			}
 		})
 	})

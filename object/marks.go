@@ -52,6 +52,9 @@ type Mark struct {
 // Pending reports whether a change has not been delivered yet.
 func (m *Mark) Pending() bool { return !m.First.IsZero() }
 
+// Resyncing reports whether a resync requires the version's data to be sent.
+func (m *Mark) Resyncing() bool { return m.resync != 0 && !m.Delivered }
+
 // Stamps order the changes to the mutable attributes of a version across sites. Zero means that the
 // attribute has not been changed.
 type Stamps struct{ Tags, Retention, Hold uint64 }

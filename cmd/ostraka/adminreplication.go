@@ -288,7 +288,7 @@ func printReplication(w io.Writer, l *admin.ReplicationList) error {
 				fmt.Fprintf(w, "\n%s to %s: tags dropped: the destination has stored objects without their tags%s\n", b.Bucket, d.Destination, example)
 			}
 			if d.Rechecks > 0 {
-				fmt.Fprintf(w, "\n%s to %s: rechecking %s after requests with an unknown outcome\n",
+				fmt.Fprintf(w, "\n%s to %s: rechecking %s for delayed requests\n",
 					b.Bucket, d.Destination, countOf(d.Rechecks, "key"))
 			}
 			if d.Failed > 0 {

@@ -89,17 +89,22 @@ func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklo
 			return false, err
 		}
 	}
+	hiding, err := l.findHiding(ctx, a, destination, transfers)
+	if err != nil {
+		return false, err
+	}
 	var acks []object.Ack
 	var failed error
 	for _, t := range transfers {
 		ack, err := l.transfer(ctx, a, destination, t)
+		ack.Hiding = hiding[t]
 		switch {
 		case err == nil:
 			acks, more = append(acks, ack), partial
 		case errors.Is(err, errDeferred):
-		case ack.Unordered && !errors.Is(err, ErrChanged), ack.Attempt != 0:
+		case ack.Unordered && !errors.Is(err, ErrChanged), ack.Attempt != 0, ack.Hiding != nil && ack.Unanswered:
 			// The request may have been applied although it failed, and after a newer one.
-			ack.Outcome, ack.Note, ack.Unordered = object.InProgress, "", !errors.Is(err, ErrChanged)
+			ack.Outcome, ack.Note, ack.Unordered = object.InProgress, "", ack.Unordered && !errors.Is(err, ErrChanged)
 			acks, failed = append(acks, ack), err
 		default:
 			failed = err
@@ -108,8 +113,8 @@ func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklo
 			break
 		}
 		// If the destination orders versions by their arrival, this one must not be sent again after
-		// the next one, even after a crash.
-		if ack.Unordered || object.HasReplicationEvents(k.Bucket, key) {
+		// the next one, even after a crash. An attempt must end before the next one starts.
+		if ack.Unordered || ack.Attempt != 0 || object.HasReplicationEvents(k.Bucket, key) {
 			if err := l.acknowledge(ctx, a, acks...); err != nil {
 				return false, err
 			}
@@ -117,6 +122,53 @@ func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklo
 		}
 	}
 	return more, cmp.Or(l.acknowledge(ctx, a, acks...), failed)
+}
+
+// findHiding returns the delete markers that must follow each of the transfers that may add an object
+// to an ordered destination. The transfers are sorted by sequence number.
+func (l *lane) findHiding(ctx context.Context, a metadata.Address, d Destination, transfers []*Transfer) (map[*Transfer]*object.Hiding, error) {
+	hiding := map[*Transfer]*object.Hiding{}
+	var markers []uint64
+	for _, t := range transfers {
+		v := t.Version
+		if !isOrdered(d, t) || v.DeleteMarker || isAttributesOnly(d, t) {
+			continue
+		}
+		if len(hiding) == 0 && !v.IsLatest {
+			var err error
+			if markers, err = l.s.marks.Markers(ctx, a, v.Seq); err != nil {
+				return nil, Unreadable(err)
+			}
+		}
+		hiding[t] = &object.Hiding{Queued: transfers[len(transfers)-1].Version.Seq}
+		if i, _ := slices.BinarySearch(markers, v.Seq); i < len(markers) {
+			hiding[t].Nearest = markers[i]
+		}
+	}
+	return hiding, nil
+}
+
+// isOrdered reports whether the destination puts the version of t in its original position.
+func isOrdered(d Destination, t *Transfer) bool {
+	return t.Version != nil && d.Ordered() && t.Source.Versioning != object.Unversioned
+}
+
+// isAttributesOnly reports whether the destination has had the version of t. It then gets only the tags
+// and the lock, so that a version that was deleted there does not return, except through a resync.
+func isAttributesOnly(d Destination, t *Transfer) bool {
+	state, id := &t.Version.State, d.Identity()
+	passed := slices.Contains(state.Via, id.ID)
+	switch {
+	case t.Mark.Relayed:
+		return passed || t.Mark.Delivered
+	case !isOrdered(d, t), t.Version.DeleteMarker, t.Mark.Resyncing():
+		return false
+	case t.Mark.Delivered && (t.Rule.Readded == "" || t.Rule.Existing): // Otherwise, it may be another store.
+		return true
+	case t.Rule.Replicas == bucket.ForwardReplicas:
+		return passed
+	}
+	return state.Replica && bucket.DestinationState{Identity: id.ID, HasRules: id.HasRules}.IsOriginOf(state.Via)
 }
 
 // isDue reports whether m is pending and has not failed permanently. m may be nil.
@@ -150,7 +202,7 @@ func ruleFor(t *Transfer, destination string) *bucket.ReplicationRule {
 func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Destination, t *Transfer) (object.Ack, error) {
 	ack := object.Ack{Destination: l.id.destination, Last: t.Mark.Last, Outcome: object.Delivered, Rule: t.Rule.ID}
 	if !t.Superseded {
-		ack.Unordered = !destination.Ordered() || t.Source.Versioning == object.Unversioned
+		ack.Unordered = !isOrdered(destination, t)
 		ack.SentData, ack.LatestOnly = !t.Mark.Delivered, destination.LatestOnly()
 	}
 	t.Throttle = func(ctx context.Context, n int) error { return l.throttle(ctx, t.Rule.ID, n) }
@@ -163,9 +215,7 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 		}
 	} else {
 		ack.Content = object.ContentOf(&v.Info)
-		// A bucket that has had the version gets only its attributes, so that a deleted version
-		// does not return.
-		t.AttributesOnly = t.Mark.Relayed && (t.Mark.Delivered || slices.Contains(v.State.Via, destination.Identity().ID))
+		t.AttributesOnly, t.Announce = isAttributesOnly(destination, t), l.announcer(a, v, &ack)
 		if ack.Seq = v.Seq; ack.SentData && !t.AttributesOnly {
 			size = v.Size
 		}
@@ -220,13 +270,17 @@ func (l *lane) startAttempt(ctx context.Context, a metadata.Address, ack *object
 	if !ack.Unordered || !l.s.marks.SupportsChecks() {
 		return nil
 	}
-	ack.Attempt = rand.Uint64() | 1 //nolint:gosec // It only distinguishes attempts.
+	ack.Attempt = newAttempt()
 	started := object.Ack{Seq: ack.Seq, Destination: ack.Destination, Last: ack.Last, Outcome: object.Started,
 		Attempt: ack.Attempt, Content: ack.Content}
 	if err := l.acknowledge(ctx, a, started); err != nil {
 		return Unreadable(err)
 	}
 	return nil
+}
+
+func newAttempt() uint64 {
+	return rand.Uint64() | 1 //nolint:gosec // It only distinguishes attempts.
 }
 
 // reportStall stores the reason why a key keeps failing in its oldest due mark, so that the status on any

@@ -68,8 +68,9 @@ type Destination interface {
 	// Has reports whether the destination has a version that this site has not sent. It changes nothing.
 	Has(ctx context.Context, t *Transfer) (bool, error)
 	// Verify compares the key's current state at the destination with a version or deletion that was
-	// delivered. It changes nothing, and is called only if Ordered is false. It attributes a difference to
-	// a delayed request only if the copy matches an element of Transfer.Delayed.
+	// delivered. If Ordered is true, it examines only the copy of that version, and is called only after
+	// Transfer.Announce. It changes nothing, and attributes a difference to a delayed request only if the
+	// copy matches an element of Transfer.Delayed or Transfer.Requests.
 	Verify(ctx context.Context, t *Transfer) (Difference, error)
 }
 
@@ -85,6 +86,9 @@ type Transfer struct {
 	// SaveNote durably replaces the mark's note, so that an interrupted transfer can be resumed. A
 	// note has at most object.MaxMarkNote bytes.
 	SaveNote func(ctx context.Context, note string) error
+	// Announce must succeed before an ordered destination receives a request that does harm if it arrives
+	// late or twice. The version is then verified for some time. Repeated calls cost nothing.
+	Announce func(ctx context.Context) error
 	// Superseded means that the destination keeps only one version per key, and has received a newer
 	// one. Send must then only clean up after earlier attempts.
 	Superseded bool
@@ -94,6 +98,8 @@ type Transfer struct {
 	Pacer *Pacer
 	// Delayed holds the states that a delayed request can produce. It is set for Verify.
 	Delayed []object.Content
+	// Requests replaces Delayed at an ordered destination. It includes those for other versions of the key.
+	Requests []object.VersionRequest
 
 	// The Destination sets the fields below, whether or not it returns an error.
 

@@ -59,6 +59,7 @@ type lane struct {
 	rules    atomic.Pointer[laneRules]
 	pacer    Pacer
 	lookups  *rate.Limiter // for replicas that are known to be missing
+	answered *rate.Limiter // for rechecks of answered requests
 	// unfinished is set if the lane has seen work that it did not finish, so the next walk is urgent.
 	unfinished atomic.Bool
 
@@ -144,7 +145,7 @@ type ackRequest struct {
 func newLane(s *Sender, id laneID, status LaneStatus, stop context.CancelFunc) *lane {
 	return &lane{s: s, id: id, name: status.Bucket, stop: stop, offered: keyQueue{added: work.NewSignal()}, slots: make(chan struct{}, keysAtOnce),
 		large: make(chan struct{}, largeAtOnce), acks: make(chan ackRequest, keysAtOnce), changing: make(chan struct{}, 1),
-		lookups: rate.NewLimiter(missingPerSecond, missingBurst), status: status,
+		lookups: rate.NewLimiter(missingPerSecond, missingBurst), answered: rate.NewLimiter(answeredPerSecond, answeredBurst), status: status,
 		busy: map[string]bool{}, troubled: map[string]trouble{}, deferred: map[string]bool{},
 		doubts: map[string]doubt{}, reminders: map[string]time.Time{}}
 }

@@ -40,7 +40,7 @@ type Status struct {
 	Missing int64
 	// Stalled lists the first changes that keep failing temporarily, and the first missing replicas.
 	Stalled []Failure
-	// Rechecks counts the keys whose copies are being verified after a request with an unknown outcome.
+	// Rechecks counts the keys whose copies are being verified because a request may still arrive.
 	Rechecks int64
 	State    bucket.DestinationState
 	// Backfilling means that existing objects are still being marked, so Pending is incomplete.
@@ -55,6 +55,7 @@ type Status struct {
 	first, last metadata.Ballot // the lowest Mark.First, and the highest ballot of a record with a mark
 	firstFailed metadata.Ballot // the lowest Mark.First in a record with a failure
 	doubtful    []string        // the first keys that have had a request with an unknown outcome
+	answered    []string        // the first keys that only a duplicate of a request can change
 	rules       rulesID
 	number      uint64 // of the survey, in the order in which this process started them
 }
@@ -301,8 +302,12 @@ func (s *Status) add(key string, k *object.KeyBacklog) {
 		s.Rechecks++
 	}
 	// A pending change may be a repair, which the watermark has already passed.
-	if (rechecked || !c.Doubted.IsZero()) && len(s.doubtful) < maxDoubtful {
-		s.doubtful = append(s.doubtful, key)
+	list := &s.doubtful
+	if c.Answered() {
+		list = &s.answered
+	}
+	if (rechecked || !c.Doubted.IsZero()) && len(*list) < maxDoubtful {
+		*list = append(*list, key)
 	}
 	if !ok {
 		return

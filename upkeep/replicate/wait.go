@@ -91,11 +91,11 @@ func (s *Sender) Confirm(ctx context.Context, name string, surveyed []Status) (c
 		if status.State = b.Config.DestinationState(status.Destination); status.Problem() != "" {
 			return false, errs.E(op, errs.Precondition, "replication to "+status.Destination+" is incomplete: "+status.Problem())
 		}
-		reopened, err := s.verifyCopies(ctx, b, &status)
+		pending, err := s.verifyCopies(ctx, b, &status)
 		if err != nil {
 			return false, errs.E(op, errs.Unavailable, "cannot recheck the copies at "+status.Destination+": "+err.Error())
 		}
-		confirmed = confirmed && !reopened
+		confirmed = confirmed && !pending
 	}
 	return confirmed, nil
 }

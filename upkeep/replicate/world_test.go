@@ -294,6 +294,8 @@ type remote struct {
 	unreadable   error         // the result of Verify, if set
 	limit        *rate.Limiter // rejects the requests above a rate, if set
 	rejected     int
+	// opened, if set, receives the transfers instead. Set it before a sender starts.
+	opened replicate.Destination
 }
 
 // A fault runs before a request arrives. If it returns an error, the request has no effect.
@@ -334,6 +336,9 @@ func (r *remote) of(key string) (history []string, tags string) {
 }
 
 func (r *remote) Open(context.Context, object.Bucket, *bucket.ReplicationRule) (replicate.Destination, error) {
+	if r.opened != nil {
+		return r.opened, nil
+	}
 	return r, nil
 }
 

@@ -49,9 +49,9 @@ func (s keyState) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// inspectionOf returns the inspection of a destination in the state current.
-func inspectionOf(t *testing.T, source, delayed, current keyState) inspection {
-	server := httptest.NewServer(current)
+// siteOf returns the bucket "copy" of a store.
+func siteOf(t *testing.T, store http.Handler) *site {
+	server := httptest.NewServer(store)
 	t.Cleanup(server.Close)
 	client, err := remote.NewClient(remote.Config{URL: server.URL, Region: "us-east-1", Credentials: auth.Credentials{AccessKeyID: "k", Secret: "s"}})
 	if err != nil {
@@ -62,7 +62,12 @@ func inspectionOf(t *testing.T, source, delayed, current keyState) inspection {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return inspection{&transfer{destination: &destination{site: &site{Bucket: b}, protocol: S3}, Transfer: &replicate.Transfer{Key: "key",
+	return &site{Bucket: b}
+}
+
+// inspectionOf returns the inspection of a destination in the state current.
+func inspectionOf(t *testing.T, source, delayed, current keyState) inspection {
+	return inspection{&transfer{destination: &destination{site: siteOf(t, current), protocol: S3}, Transfer: &replicate.Transfer{Key: "key",
 		Rule: &bucket.ReplicationRule{}, Version: &object.MarkedVersion{Info: *source.info()}, Delayed: []object.Content{object.ContentOf(delayed.info())}}}}
 }
 

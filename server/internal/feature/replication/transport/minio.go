@@ -39,13 +39,15 @@ func (t minioTransfer) sendToMinIO(ctx context.Context) error {
 	if v.DeleteMarker {
 		return t.sendMarkerToMinIO(ctx, id)
 	}
-	if t.Mark.Delivered || v.Size > smallSize || v.PartCount > 0 || id == object.NullVersion {
+	if t.Mark.Delivered || t.AttributesOnly || v.Size > smallSize || v.PartCount > 0 || id == object.NullVersion {
 		resp, err := t.do(ctx, t.request(http.MethodHead, "versionId", id))
 		switch status := responseOf(err).Status; {
 		case err == nil && (id != object.NullVersion || unquote(resp.Header.Get("Etag")) == v.ETag):
 			return t.updateAttributes(ctx, id)
 		case err != nil && status != http.StatusNotFound && status != http.StatusMethodNotAllowed:
 			return err
+		case t.AttributesOnly:
+			return nil
 		}
 	}
 	put := t.request(http.MethodPut, "versionId", id)
@@ -63,7 +65,7 @@ func (t minioTransfer) sendToMinIO(ctx context.Context) error {
 
 // sendMarkerToMinIO creates a delete marker with the given ID. If MinIO already has that marker, the
 // same request removes it. The marker is therefore looked up before and after each request, which also
-// restores it after a concurrent transfer.
+// restores it after a concurrent transfer. A recheck restores it after a delayed request.
 func (t minioTransfer) sendMarkerToMinIO(ctx context.Context, id string) error {
 	const attempts = 3
 	var failed error
@@ -85,6 +87,9 @@ func (t minioTransfer) sendMarkerToMinIO(ctx context.Context, id string) error {
 			return failed
 		case attempt == attempts:
 			return errors.New("the destination accepted a delete marker, but did not store it")
+		}
+		if err := t.Announce(ctx); err != nil {
+			return err
 		}
 		r := t.request(http.MethodDelete, "versionId", id)
 		r.Header = t.minioHeader()

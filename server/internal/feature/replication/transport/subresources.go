@@ -92,6 +92,11 @@ func (t *transfer) putSubresource(ctx context.Context, s subresource, id string,
 	if supported, err = t.supports(ctx, s, id); !supported {
 		return false, err
 	}
+	if t.protocol == MinIO { // It does not reject an outdated change.
+		if err := t.Announce(ctx); err != nil {
+			return true, err
+		}
+	}
 	r := t.versionRequest(http.MethodPut, id, s.name, "")
 	if bypass {
 		r.Header.Set("X-Amz-Bypass-Governance-Retention", "true")

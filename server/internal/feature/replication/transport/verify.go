@@ -80,6 +80,12 @@ func (d *destination) Verify(ctx context.Context, of *replicate.Transfer) (repli
 }
 
 func (t inspection) verify(ctx context.Context) (replicate.Difference, error) {
+	switch t.protocol {
+	case Ostraka:
+		return replicate.Same, nil // The requests were sent to a store that it has replaced.
+	case MinIO:
+		return t.verifyVersion(ctx)
+	}
 	v := t.Version
 	current, err := t.site.Current(ctx, t.Key)
 	absent, deleted := current == nil || current.DeleteMarker, v == nil || v.DeleteMarker
@@ -145,19 +151,24 @@ func (t inspection) hasSameMetadata(h http.Header) bool {
 // hasSameTags reports whether the current copy has the version's tags, as far as the destination stores
 // and reveals them.
 func (t inspection) hasSameTags(ctx context.Context) (bool, error) {
-	document, _, err := t.readSubresource(ctx, tagging, "")
+	tags, readable, err := t.storedTags(ctx, "")
+	return !readable || object.HashTags(tags) == object.HashTags(t.Version.Tags), err
+}
+
+// storedTags returns the tags of a copy, or of the current one if id is empty. readable is false if the
+// destination does not store or reveal them.
+func (t inspection) storedTags(ctx context.Context, id string) (tags []metadata.Field, readable bool, err error) {
+	document, _, err := t.readSubresource(ctx, tagging, id)
 	var stored struct {
 		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
 	}
 	if rejectsObject(responseOf(err)) || err == nil && (document == nil || xml.Unmarshal(document, &stored) != nil) {
-		return true, nil
+		return nil, false, nil
 	}
-	if len(stored.Tags) == 0 && t.Source.Config.DestinationState(t.Rule.Destination()).TagsDropped != "" {
-		return true, err
+	for _, tag := range stored.Tags {
+		tags = append(tags, metadata.Field{Name: tag.Key, Value: tag.Value})
 	}
-	return len(stored.Tags) == len(t.Version.Tags) && !slices.ContainsFunc(stored.Tags, func(tag struct{ Key, Value string }) bool {
-		return !slices.Contains(t.Version.Tags, metadata.Field{Name: tag.Key, Value: tag.Value})
-	}), err
+	return tags, len(tags) > 0 || t.Source.Config.DestinationState(t.Rule.Destination()).TagsDropped == "", err
 }
 
 // hasSameLock reports whether a response has the version's legal hold and retention, if it shows them.
