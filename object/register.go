@@ -190,7 +190,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 			if err := s.follow(ctx, op, p, true, &wait, err); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)
 			}
-		case i == attempts:
+		case i == attempts && !errs.Is(err, errs.Unknown): // Busy would claim that nothing was applied.
 			return outcome{}, errs.As("object."+op, errs.Busy, err)
 		case errors.Is(err, errCountShards):
 			i++

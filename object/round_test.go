@@ -244,3 +244,27 @@ func TestCompletionResultSurvivesAnOverwrite(t *testing.T) {
 		t.Errorf("got %d bytes, %v; want the 100 bytes of the upload", got.Size, err)
 	}
 }
+
+// Any other error would make the caller delete data that the record may reference.
+func TestUnknownOutcomeOfLastAttemptIsReported(t *testing.T) {
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Enabled)
+	p, _, err := NewReplicator(s.Store).place(t.Context(), "Test", s.addressOf("bkt"))
+	noError(t, err)
+	s.fault.Store(new(func(drive uint16, op string) error {
+		if op == "accept" && drive != p.group.Drives[0] {
+			return errCut
+		}
+		return nil
+	}))
+	apply := func(base *metadata.State, _ rows, rm *removal) (*metadata.Change, error) {
+		if n := len(rm.requested); n < attempts {
+			return nil, &needRow{uint64(n + 1)}
+		}
+		return keep(base), nil
+	}
+	_, err = s.Store.update(t.Context(), "Test", p, p.object(), metadata.Operation{}, apply)
+	if !errs.Is(err, errs.Unknown) {
+		t.Errorf("got %v of kind %v, want an unknown outcome", err, errs.KindOf(err))
+	}
+}
