@@ -190,8 +190,8 @@ type ScanOptions struct {
 	// for KindUpload: continue with the uploads of the key in After that follow this upload ID
 	AfterSub []byte
 	// AfterSeq makes ScanVersions resume within the versions of the key in the After field. The
-	// scan continues with the versions whose sequence numbers are below AfterSeq. Zero skips that
-	// key.
+	// scan continues with the versions whose sequence numbers are below AfterSeq. That key is
+	// skipped if AfterSeq is zero or if the key does not start with Prefix.
 	AfterSeq uint64
 	Limit    int
 	// for KindPart: the upload whose parts are listed; Prefix holds its object key

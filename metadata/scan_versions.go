@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"bytes"
 	"context"
 	"math"
 
@@ -19,8 +20,9 @@ func (c *Client) ScanVersions(ctx context.Context, cover placement.Cover, o Scan
 	limit := pageLimit(o.Limit)
 	l := c.newListing(cover, o, func(s *State) bool { return s.Current != nil })
 	var page ScanPage
-	if o.AfterSeq != 0 && len(o.After) > 0 && !o.AfterPrefix {
-		// Continue within the key at which the last page ended.
+	if o.AfterSeq != 0 && len(o.After) > 0 && !o.AfterPrefix && bytes.HasPrefix(o.After, o.Prefix) {
+		// Continue within the key at which the last page ended. The client chooses that key, and
+		// may be authorized to list only the prefix.
 		a := Address{Kind: KindObject, Bucket: o.Bucket, Key: o.After}
 		v, err := c.Read(ctx, l.group(a.Key), a, ReadOptions{BucketEpoch: o.BucketEpoch})
 		if err != nil {

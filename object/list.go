@@ -194,7 +194,7 @@ func (s *Store) ListVersions(ctx context.Context, bucket Bucket, o ListVersionsO
 	so := metadata.ScanOptions{Kind: metadata.KindObject, Prefix: bytesOrNil(o.Prefix), Delimiter: bytesOrNil(o.Delimiter),
 		After: bytesOrNil(o.KeyMarker), AfterPrefix: o.VersionMarker == "" && isPrefix(o.KeyMarker, o.Prefix, o.Delimiter)}
 	if o.VersionMarker != "" {
-		if so.AfterSeq, err = s.markerSeq(ctx, op, b, o.KeyMarker, o.VersionMarker); err != nil {
+		if so.AfterSeq, err = s.markerSeq(ctx, op, b, o.Prefix, o.KeyMarker, o.VersionMarker); err != nil {
 			return ListVersionsResult{}, err
 		}
 	}
@@ -248,7 +248,7 @@ func versionMarkerOf(v *metadata.Version, only bool) string {
 }
 
 // markerSeq returns the sequence number after which a version listing continues.
-func (s *Store) markerSeq(ctx context.Context, op string, b Bucket, key, marker string) (uint64, error) {
+func (s *Store) markerSeq(ctx context.Context, op string, b Bucket, prefix, key, marker string) (uint64, error) {
 	invalid := fail(op, &Failure{Reason: ErrInvalidVersionID, Bucket: b.Name, Key: key, VersionID: marker})
 	if key == "" {
 		return 0, invalid
@@ -259,7 +259,8 @@ func (s *Store) markerSeq(ctx context.Context, op string, b Bucket, key, marker 
 		}
 	}
 	id, native := parseVersionID(marker)
-	if checkKey(key) != nil {
+	// The response must not depend on a key outside the prefix, which the client may not list.
+	if checkKey(key) != nil || !strings.HasPrefix(key, prefix) {
 		if !native {
 			return 0, invalid
 		}

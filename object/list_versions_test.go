@@ -1,6 +1,7 @@
 package object
 
 import (
+	"errors"
 	"slices"
 	"testing"
 )
@@ -75,5 +76,47 @@ func TestFinishedWritesLeaveTheListOfRecentOperations(t *testing.T) {
 	}
 	if st := s.stateOfKey(t, "bkt"); len(st.Ring) > 2 {
 		t.Errorf("the record lists %d operations, want at most 2", len(st.Ring))
+	}
+	noError(t, s.SetVersioning(t.Context(), "bkt", Enabled))
+	for range 12 { // Updates without data get their IDs elsewhere.
+		_, err := s.Delete(t.Context(), "bkt", "k", DeleteOptions{})
+		noError(t, err)
+	}
+	if st := s.stateOfKey(t, "bkt"); len(st.Ring) > 2 {
+		t.Errorf("after deletions, the record lists %d operations, want at most 2", len(st.Ring))
+	}
+}
+
+// A policy can restrict listings to a prefix, so markers must not reveal keys outside of it.
+func TestVersionMarkerDoesNotListKeyOutsidePrefix(t *testing.T) {
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Enabled)
+	var newest Info
+	for _, key := range []string{"a", "a", "public/k", "z", "z"} {
+		var err error
+		newest, err = s.put("bkt", key, nil, PutOptions{})
+		noError(t, err)
+	}
+	for key, want := range map[string][]string{"a": {"public/k"}, "z": nil} {
+		for _, marker := range []string{NullVersion, newest.VersionID, "position-18446744073709551615"} {
+			o := ListVersionsOptions{Prefix: "public/", KeyMarker: key, VersionMarker: marker, Limit: 9}
+			page, err := s.ListVersions(t.Context(), "bkt", o)
+			noError(t, err)
+			var got []string
+			for _, v := range page.Versions {
+				got = append(got, v.Key)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("got %q after the markers %q and %q, want %q", got, key, marker, want)
+			}
+		}
+	}
+	_, err := s.put("bkt", "imported", nil, PutOptions{Origin: &Origin{VersionID: "foreign", ModTime: importedAt}})
+	noError(t, err)
+	for _, key := range []string{"imported", "missing"} {
+		o := ListVersionsOptions{Prefix: "public/", KeyMarker: key, VersionMarker: "foreign", Limit: 9}
+		if _, err := s.ListVersions(t.Context(), "bkt", o); !errors.Is(err, ErrInvalidVersionID) {
+			t.Errorf("got %v for an imported ID as the marker of %q, want an invalid version ID", err, key)
+		}
 	}
 }
