@@ -161,6 +161,9 @@ func missing(l *object.Info) string {
 		return "it does not exist at the remote: its replication is pending"
 	case object.ReplicationFailed:
 		return "it does not exist at the remote: its replication has failed"
+	case object.ReplicationCompleted, object.ReplicationReplica: // Version deletions are not replicated.
+		return "it does not exist at the remote: if a client deleted it there, delete it here too; " +
+			"otherwise, run `ostraka admin replication resync`"
 	}
 	return "it does not exist at the remote; to send it, run `ostraka admin replication resync`"
 }

@@ -30,6 +30,7 @@ func TestReplicaListingsAreCompared(t *testing.T) {
 		{"a noncurrent version was deleted there", "2=b 1=a", "2=b", "ids", "", "noncurrent"},
 		{"a noncurrent version was never delivered", "2=b p1=a", "2=b", "ids", "pending", ""},
 		{"the remote has lost the key", "2=b 1=a", "", "ids", "resync", "noncurrent"},
+		{"the current version was deleted there", "2=b 1=a", "1=a", "ids", "if a client deleted it there", ""},
 		{"a delete marker is missing", "n2=- 1=a", "1=a", "ids", "does not exist", ""},
 		{"the ID was not kept", "1=a", "x=a", "ids", "does not exist", "only at the remote"},
 		{"another order", "2=b 1=a", "1=a 2=b", "ids", "order", ""},
