@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"bytes"
 	"encoding/json"
 	"net/http"
 	"strings"
 
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 )
 
 // AuditEntry is one line of the audit log.
@@ -24,14 +26,14 @@ func (h *Handler) audited(action string, do http.HandlerFunc) http.HandlerFunc {
 }
 
 // auditRequest adds the redacted request body to the audit entry. It does nothing if auditing is
-// off.
-func auditRequest(r *http.Request, body []byte) {
+// off, or if decodeBody would reject the body as too complex for the route's size limit.
+func auditRequest(r *http.Request, body []byte, limit int) {
 	e := audit.Cause(r.Context())
-	if e == nil {
+	if e == nil || jsonscan.Check(body, jsonscan.MaxElements(limit)) != nil {
 		return
 	}
 	var v any
-	d := json.NewDecoder(strings.NewReader(string(body)))
+	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber()
 	if d.Decode(&v) != nil {
 		return // The caller rejects a malformed body.

@@ -79,7 +79,7 @@ func (h *Handler) authorizeBucketUser(r *http.Request, signed *auth.Request, x R
 	} else if body, err := peekBody(signed); err != nil {
 		return r, err
 	} else {
-		auditRequest(r, body)
+		auditRequest(r, body, maxBody)
 		_ = json.Unmarshal(body, &target) // A malformed body selects no bucket, or the route rejects it.
 	}
 	// The response does not reveal whether the bucket exists.
@@ -180,7 +180,7 @@ func (h *Handler) relayToLeader(next handlerFunc) handlerFunc {
 				if body, err = peekBody(signed); err != nil {
 					return nil, err
 				}
-				auditRequest(r, body)
+				auditRequest(r, body, maxBody)
 			}
 			// If the leader is unreachable or runs an older version, this node can still serve a read.
 			if result, err := h.relay(r, body, n); err == nil || r.Method != http.MethodGet {

@@ -77,7 +77,7 @@ func (h *Handler) relayPost(x Route) handlerFunc {
 		if len(body) > maxBody || len(body) > 0 && json.Unmarshal(body, &t) != nil {
 			return x.handle(r, signed) // The route reports the invalid body.
 		}
-		auditRequest(r, body)
+		auditRequest(r, body, maxBody)
 		if x.Path == "scrub/start" && t == (driveTarget{}) {
 			result, err := x.handle(r, signed)
 			if err != nil {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 )
 
 // BasePath is the common prefix of all admin API paths.
@@ -155,10 +157,13 @@ func decodeBody[Q any](r *http.Request, signed *auth.Request, limit int) (*Q, er
 	if len(raw) > limit {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the request body exceeds %d bytes", limit))
 	}
-	auditRequest(r, raw)
+	if err := jsonscan.Check(raw, jsonscan.MaxElements(limit)); err != nil {
+		return nil, err
+	}
+	auditRequest(r, raw, limit)
 	q := new(Q)
 	if len(raw) > 0 {
-		d := json.NewDecoder(strings.NewReader(string(raw)))
+		d := json.NewDecoder(bytes.NewReader(raw))
 		d.DisallowUnknownFields()
 		if err := d.Decode(q); err != nil {
 			why := strings.TrimPrefix(err.Error(), "json: ")

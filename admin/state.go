@@ -37,7 +37,7 @@ type StateFile struct {
 const maxState = 2 * declare.MaxFile
 
 func (h *Handler) applyState(r *http.Request, q *StateRequest) (*declare.Report, error) {
-	s, err := declare.Parse([]byte(q.File))
+	s, err := declare.ParseRequest(q.File)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 )
 
 // maxPolicy bounds the base64 text of a POST policy.
@@ -194,6 +197,9 @@ func parsePolicy(text string) (policyDocument, *Error) {
 	raw, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
 		return bad("it is not base64.")
+	}
+	if err := jsonscan.Check(raw, jsonscan.MaxElements(maxPolicy)); err != nil {
+		return bad(errs.Public(err) + ".")
 	}
 	// A map is used because json matches struct fields case-insensitively.
 	var members map[string]json.RawMessage

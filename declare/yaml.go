@@ -27,6 +27,8 @@ type reader struct {
 	problems
 	blanks *problems // receives the fields without a value
 	left   int       // nodes that may still be read
+	// fromClient limits the size of policies, and counts a long scalar as several nodes.
+	fromClient bool
 }
 
 // problems collects the errors in a file.
@@ -80,7 +82,11 @@ func (r *reader) document(file []byte) (*yaml.Node, error) {
 
 // see resolves n if it is an alias, and counts it against maxNodes.
 func (r *reader) see(n *yaml.Node) *yaml.Node {
-	if r.left--; r.left == 0 {
+	before := r.left
+	if r.left--; r.fromClient {
+		r.left -= len(n.Value) / bytesPerNode
+	}
+	if before > 0 && r.left <= 0 {
 		r.refuse(n, "the file expands to too many YAML nodes; use fewer aliases")
 	}
 	if r.left <= 0 {
@@ -238,6 +244,11 @@ var switches = map[string]bool{"true": true, "yes": true, "on": true, "false": f
 
 // json reads a policy that is written as YAML or as a JSON string, and returns it as JSON.
 func (r *reader) json(n *yaml.Node, what string) string {
+	if r.fromClient && countExpanded(n, 0, maxPolicyNodes) > maxPolicyNodes {
+		r.refuse(n, "%s is too large", what)
+		r.left = 0 // Counting it again for each alias would be slow.
+		return ""
+	}
 	if n.Kind == yaml.ScalarNode {
 		inner, err := fromJSON(n.Value)
 		if err != nil || inner.Kind != yaml.MappingNode {

@@ -3,11 +3,13 @@ package s3api
 import (
 	"errors"
 	"net/http"
+	"strconv"
 
 	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
@@ -58,6 +60,9 @@ func policyStatus(public bool) *response {
 	return respond(x)
 }
 
+// maxPolicyElements allows one JSON element for every ten bytes of the largest policy.
+const maxPolicyElements = 2048
+
 func (h *Handler) putBucketPolicy(c *call) (*response, error) {
 	if err := c.policyOwner(); err != nil {
 		return nil, err
@@ -69,6 +74,9 @@ func (h *Handler) putBucketPolicy(c *call) (*response, error) {
 	text, err := c.readDocument(maxConfigBody)
 	if err != nil {
 		return nil, err
+	}
+	if elements, _ := jsonscan.Count(text); elements > maxPolicyElements {
+		return nil, fail("MalformedPolicy", "A policy can have at most "+strconv.Itoa(maxPolicyElements)+" JSON elements.")
 	}
 	text = c.accountsByID(text)
 	if h.Policies != nil {

@@ -15,9 +15,17 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/decodeerr"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 )
 
 // This file parses and validates lifecycle rules, using AWS's error messages.
+
+const (
+	// maxLifecycleElements limits a lifecycle file. It allows 24 elements for each of 1,000 rules.
+	maxLifecycleElements = 24_000
+	// maxRuleElements exceeds the children of a valid rule, which has at most two for each storage class.
+	maxRuleElements = 32
+)
 
 // ReadLifecycle parses the contents of a lifecycle file: a LifecycleConfiguration in XML, or the
 // JSON used by `aws s3api put-bucket-lifecycle-configuration` and
@@ -26,11 +34,18 @@ func ReadLifecycle(file string) (*bucket.Lifecycle, error) {
 	const op = "s3api.ReadLifecycle"
 	file = strings.TrimSpace(strings.TrimPrefix(file, "\uFEFF"))
 	if strings.HasPrefix(file, "<") {
+		if strings.Count(file, "<") > 2*maxLifecycleElements {
+			return nil, errs.E(op, errs.Invalid, "the rules have more than "+strconv.Itoa(maxLifecycleElements)+" elements")
+		}
 		l, err := parseLifecycle(file)
 		return l, errs.As(op, errs.Invalid, err)
 	}
+	text := []byte(file)
+	if err := jsonscan.Check(text, maxLifecycleElements); err != nil {
+		return nil, err
+	}
 	l := new(bucket.Lifecycle)
-	d := json.NewDecoder(bytes.NewReader([]byte(file)))
+	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	if err := d.Decode(l); err != nil {
 		return nil, &errs.Error{Op: op, Kind: errs.Invalid, Msg: "the rules must be XML, or JSON in the aws CLI's format: " + decodeerr.Text(err), Err: err}
@@ -54,11 +69,16 @@ func parseLifecycle(doc string) (*bucket.Lifecycle, error) {
 	return readLifecycleRules(root)
 }
 
+var errTooManyLifecycleRules = overLimit("A lifecycle configuration", bucket.MaxLifecycleRules, "rules")
+
 // readLifecycleRules is like parseLifecycle, for a document that has been parsed as XML.
 func readLifecycleRules(root *element) (*bucket.Lifecycle, error) {
 	l := new(bucket.Lifecycle)
 	if root.name != "LifecycleConfiguration" && root.name != "BucketLifecycleConfiguration" {
 		return nil, errXML
+	}
+	if len(root.kids) > bucket.MaxLifecycleRules {
+		return nil, errTooManyLifecycleRules
 	}
 	if err := members(root, readers{"Rule*": func(e *element) error {
 		l.Rules = append(l.Rules, bucket.LifecycleRule{})
@@ -121,6 +141,9 @@ func date(s string) (bucket.Date, error) { return bucket.ParseDate(strings.TrimS
 func truth(s string) (bool, error) { return xmlBool(&element{text: s}) }
 
 func lifecycleRule(e *element, r *bucket.LifecycleRule) error {
+	if len(e.kids) > maxRuleElements {
+		return overLimit("A lifecycle rule", maxRuleElements, "elements")
+	}
 	var id, status *string
 	err := members(e, readers{
 		"ID":     value(&id, plainText),
@@ -226,7 +249,7 @@ func checkLifecycle(l *bucket.Lifecycle) *failure {
 		return errXML
 	}
 	if len(l.Rules) > bucket.MaxLifecycleRules {
-		return overLimit("A lifecycle configuration", bucket.MaxLifecycleRules, "rules")
+		return errTooManyLifecycleRules
 	}
 	if l.MinimumSize != "" && l.MinimumSize != bucket.AllClasses128K && l.MinimumSize != bucket.VariesByClass {
 		return fail("InvalidRequest", "Invalid TransitionDefaultMinimumObjectSize found: "+l.MinimumSize)

@@ -183,8 +183,8 @@ func (e *element) child(name string) *element {
 
 // addMissingFilters makes the rules without Filter and Prefix apply to all objects, as in MinIO.
 func addMissingFilters(root *element) {
-	for i := range root.kids {
-		if rule := &root.kids[i]; rule.child("Filter") == nil && rule.child("Prefix") == nil {
+	for i := range min(len(root.kids), bucket.MaxLifecycleRules) { // Larger documents and rules are rejected.
+		if rule := &root.kids[i]; len(rule.kids) <= maxRuleElements && rule.child("Filter") == nil && rule.child("Prefix") == nil {
 			rule.kids = append(rule.kids, element{name: "Filter"})
 		}
 	}

@@ -109,7 +109,9 @@ func parseNotification(doc *element) (*bucket.Notification, error) {
 		if err != nil {
 			return nil, err
 		}
-		n.Rules = append(n.Rules, *r)
+		if n.Rules = append(n.Rules, *r); len(n.Rules) > bucket.MaxNotificationRules {
+			break // checkNotification reports it.
+		}
 	}
 	return n, checkNotification(n)
 }

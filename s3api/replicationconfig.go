@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -279,6 +280,9 @@ func parseReplication(doc *element) (role string, rules []parsedRule, err error)
 		return "", nil, errXML
 	}
 	err = members(doc, readers{"Role": leafText(&role), "Rule*": func(e *element) error {
+		if len(rules) == bucket.MaxReplicationRules {
+			return fail("InvalidRequest", "A bucket can have at most "+strconv.Itoa(bucket.MaxReplicationRules)+" replication rules")
+		}
 		rule, err := parseReplicationRule(e)
 		rules = append(rules, rule)
 		return err

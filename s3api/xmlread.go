@@ -230,15 +230,19 @@ func (p *xmlParser) attribute() (name, value string, ok bool) {
 // content parses the text and children of e, and stops with the cursor at e's end tag.
 func (p *xmlParser) content(e *element, depth int) bool {
 	var text string
-	pieces, first := 0, p.waiting
+	var joined strings.Builder // used only if the text has several pieces
+	first := p.waiting
 	add := func(s string) {
-		if s == "" {
-			return
-		}
-		if pieces++; pieces == 1 {
+		switch {
+		case text == "":
 			text = s
-		} else {
-			text += s
+		case s != "":
+			if joined.Len() == 0 {
+				joined.WriteString(text)
+			}
+			joined.Grow(len(s)) // Unlike WriteString, this doubles the capacity.
+			joined.WriteString(s)
+			text = joined.String()
 		}
 	}
 	for {
@@ -246,7 +250,7 @@ func (p *xmlParser) content(e *element, depth int) bool {
 		if !p.has("<") {
 			j = strings.IndexByte(p.s[p.i:], '<')
 		}
-		if j < 0 || pieces > 1000 {
+		if j < 0 {
 			return false
 		}
 		if j > 0 {

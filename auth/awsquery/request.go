@@ -8,6 +8,8 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+
+	"github.com/ostraka/ostraka/internal/jsonscan"
 )
 
 const (
@@ -15,6 +17,8 @@ const (
 	MaxForm = 1 << 20
 
 	maxParameters = 10000
+	// maxJSONElements limits the policies of a request together.
+	maxJSONElements = 16384
 )
 
 // Decode parses a form (the body of a POST or the query of a GET) and returns the operation's name
@@ -30,6 +34,10 @@ func (s *Service) Decode(form string) (operation string, request any, err error)
 	values, parseErr := url.ParseQuery(form)
 	if parseErr != nil {
 		return "", nil, MalformedQueryString.Errorf("The query string contains a syntax error.")
+	}
+
+	if countJSONElements(values) > maxJSONElements {
+		return "", nil, ValidationError.Errorf("The policies of the request have more than %d JSON elements.", maxJSONElements)
 	}
 
 	if !values.Has("Action") { // AWS redirects such requests to the product page.
@@ -51,6 +59,14 @@ func (s *Service) Decode(form string) (operation string, request any, err error)
 		return "", nil, err
 	}
 	return operation, v.Interface(), nil
+}
+
+func countJSONElements(values url.Values) (total int) {
+	for _, list := range values {
+		elements, _ := jsonscan.Count(list[0])
+		total += elements
+	}
+	return total
 }
 
 // decoder fills a request from form parameters and records their errors. For example,

@@ -111,7 +111,7 @@ func (c *call) block(b *bucket.PublicAccessBlock) error {
 }
 
 // maxBlock is the maximum size of the document in bytes.
-const maxBlock = 64 << 10
+const maxBlock = 8 << 10
 
 // readBlock parses a PublicAccessBlockConfiguration. Omitted settings are off, but the document
 // needs at least one, so that an empty or malformed request cannot lift the block.

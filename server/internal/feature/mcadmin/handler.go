@@ -23,6 +23,8 @@ import (
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/api"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
@@ -273,8 +275,19 @@ func (c *call) decode(v any, sealed bool) (err error) {
 			return err
 		}
 	}
+	if err := checkJSON(body); err != nil {
+		return err
+	}
 	if json.Unmarshal(body, v) != nil { // The error may quote a secret.
 		return invalid.Errorf("The request body is not the JSON object that this call expects.")
+	}
+	return nil
+}
+
+// checkJSON rejects a body that would take too much memory to decode.
+func checkJSON(body []byte) error {
+	if err := jsonscan.Check(body, jsonscan.MaxElements(maxBody)); err != nil {
+		return invalid.Errorf("The request body is invalid: %s.", errs.Public(err))
 	}
 	return nil
 }

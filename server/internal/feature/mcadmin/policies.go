@@ -110,6 +110,9 @@ func (h *Handler) logNotes(notes []string) {
 // addPolicy creates a policy or replaces its document.
 func addPolicy(c *call) (any, error) {
 	p, err := c.findPolicy(c.query.Get("name"))
+	if err == nil {
+		err = checkJSON(c.Body)
+	}
 	if err != nil {
 		return nil, err
 	}
