@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -102,7 +103,7 @@ func (c lakeClient) do(request string) (status int, response string) {
 	method, request, _ := strings.Cut(request, " ")
 	path, body, _ := strings.Cut(request, " ")
 	r, _ := http.NewRequest(method, c.s.url()+"/_iceberg/v1/lake/"+path, strings.NewReader(body))
-	if strings.Contains(path, "/vend") {
+	if strings.Contains(path, "/vend") || strings.Contains(body, `"vend`) {
 		r.Header.Set("X-Iceberg-Access-Delegation", "vended-credentials")
 	}
 	if c.authorize != nil {
@@ -126,6 +127,7 @@ func (c lakeClient) do(request string) (status int, response string) {
 type lakeTable struct {
 	File     string `json:"metadata-location"`
 	Config   map[string]string
+	Vended   []struct{ Config map[string]string } `json:"storage-credentials"`
 	Metadata struct {
 		Current   int64 `json:"current-snapshot-id"`
 		Sequence  int64 `json:"last-sequence-number"`
@@ -258,6 +260,48 @@ func TestIcebergAuthorization(t *testing.T) {
 	analyst.want(204, "DELETE namespaces/db/tables/mine?purgeRequested=False")
 }
 
+func TestIcebergCredentialsCoverTheDataPath(t *testing.T) {
+	t.Parallel()
+	s := startLake(t)
+	engineer, root := s.lakeClient(t, "ENGINEER"), rootLakeClient(t, s)
+	create := func(name, dataPath, more string) string {
+		return strings.Replace(createLakeTable(name, "db/mine/"+name), "{", `{"properties":{"write.data.path":"`+dataPath+`"},`+more, 1)
+	}
+	wantRights := func(x lakeTable, inside ...string) {
+		t.Helper()
+		for _, key := range []string{"db/mine/vended/1", "db/mine/vended2/1", "files é/1", "files é2/1"} {
+			if got := x.rights(t, s, key); (got == "get put list") != slices.Contains(inside, key) || got != "get put list" && got != "" {
+				t.Errorf("the credentials allow %q on %s, want access only to %q", got, key, inside)
+			}
+		}
+	}
+	refresh := func(c lakeClient, x lakeTable, want int) lakeTable {
+		t.Helper()
+		x = c.want(want, "GET "+strings.TrimPrefix(x.Config["client.refresh-credentials-endpoint"], "v1/lake/"))
+		if len(x.Vended) == 1 { // Java clients accept only one.
+			x.Config = x.Vended[0].Config
+		}
+		return x
+	}
+	staged := engineer.want(200, createDB, create("vended", "s3://lake/files é/", `"stage-create":true,`))
+	wantRights(refresh(engineer, staged, 200), "db/mine/vended/1", "files é/1")
+	refresh(s.lakeClient(t, "SERVICEREAD"), staged, 403)
+	created := engineer.want(200, create("vended", "s3://lake/files é", ""))
+	for _, x := range []lakeTable{staged, created, refresh(engineer, staged, 200), engineer.want(200, "GET namespaces/db/tables/vended")} {
+		wantRights(x, "db/mine/vended/1", "files é/1")
+	}
+	if got := s.lakeClient(t, "ANALYST").want(200, "GET namespaces/db/tables/vended"); len(got.Vended) != 1 || got.rights(t, s, "files é/1") != "" {
+		t.Errorf("the analyst has credentials for %d prefixes, or for the data path", len(got.Vended))
+	}
+
+	if _, err := s.s3().CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String("files")}); err != nil {
+		t.Fatal(err)
+	}
+	apart := root.want(200, create("vended2", "s3://files", ""))
+	wantRights(apart, "db/mine/vended2/1")
+	put(t, s.s3(func(o *s3.Options) { o.Credentials = credentials.StaticCredentialsProvider{Value: apart.credentials()} }), "files", "1", []byte("x"))
+}
+
 func TestIcebergAuthentication(t *testing.T) {
 	t.Parallel()
 	s := startLake(t)
@@ -379,8 +423,9 @@ func TestIcebergWithOtherFeatures(t *testing.T) {
 	restored.adminExit(0, "restore", warehouse)
 	restored.lakeClient(t, "ENGINEER").want(200, createDB)
 
-	// A full bucket rejects commits, but its tables can be dropped.
+	// A full bucket rejects commits, but its snapshots can be expired and its tables dropped.
 	engineer = s.lakeClient(t, "ENGINEER")
+	engineer.want(200, appendTo("full", lakeTable{}, 1))
 	s.declareLake(t, strings.Replace(lakeState, "iceberg: true", "iceberg: true, quota: 1KiB", 1), lakeSecret)
 	poll(t, time.Minute, 10*time.Millisecond, "the quota to apply", func() error {
 		if status, _ := engineer.do("POST namespaces/db/tables/t " + strings.Replace(setProperty, "b", time.Now().String(), 1)); status != 403 {
@@ -388,6 +433,9 @@ func TestIcebergWithOtherFeatures(t *testing.T) {
 		}
 		return nil
 	})
+	const expiry = `POST namespaces/db/tables/full {"updates":[{"action":"remove-snapshots","snapshot-ids":[1]}`
+	engineer.want(403, expiry+`,{"action":"set-properties","updates":{"a":"b"}}]}`)
+	engineer.want(200, expiry+"]}")
 	engineer.want(204, "DELETE namespaces/db/tables/full?purgeRequested=true")
 	s.declareLake(t, strings.Replace(lakeState, "iceberg: true", "iceberg: true, rate-limit: {requests: 1}", 1), lakeSecret)
 	poll(t, time.Minute, time.Millisecond, "the rate limit to apply", func() error {

@@ -96,3 +96,21 @@ func HasReplicas(ctx context.Context, s *Store, b Bucket) (bool, error) {
 		o.After, o.AfterPrefix, o.AfterSeq = page.After, page.AfterPrefix, page.AfterSeq
 	}
 }
+
+// ListWithMeta is like Store.List without a delimiter, but includes each object's user metadata. A
+// truncated page may be empty.
+func ListWithMeta(ctx context.Context, s *Store, b Bucket, o ListOptions) (ListResult, error) {
+	const op = "ListWithMeta"
+	b, err := s.bucket(ctx, op, b, false)
+	if err != nil {
+		return ListResult{}, err
+	}
+	var objects []Info
+	so := metadata.ScanOptions{Kind: metadata.KindObject, Prefix: bytesOrNil(o.Prefix), After: bytesOrNil(o.After), Limit: o.Limit, SkipDeleted: true}
+	page, err := s.scanEach(ctx, op, &b, so, func(it *metadata.ScanItem) {
+		if it.State != nil && it.State.Current.IsLive() {
+			objects = append(objects, infoOf(b, string(it.Address.Key), it.State.Current, true))
+		}
+	})
+	return ListResult{Bucket: b, Objects: objects, Truncated: page.Truncated, Next: string(page.After)}, err
+}

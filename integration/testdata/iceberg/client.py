@@ -1,11 +1,13 @@
-"""Uses the catalog through PyIceberg, with vended credentials only."""
+"""Uses the catalog through PyIceberg, with vended credentials except for add_files."""
 
 import os
 import sys
 
 import pyarrow as pa
+import pyarrow.parquet as pq
 from pyiceberg.catalog.rest import RestCatalog
 from pyiceberg.exceptions import CommitFailedException, NamespaceNotEmptyError, NoSuchTableError, TableAlreadyExistsError
+from pyiceberg.table import StaticTable
 from pyiceberg.types import DoubleType
 
 URI, KEY, SECRET = (os.environ["CATALOG_" + name] for name in ("URI", "KEY", "SECRET"))
@@ -65,6 +67,21 @@ def suite():
     catalog.purge_table("db.staged")
     assert not staged.io.new_input(staged.metadata_location).exists()
     raises(NamespaceNotEmptyError, catalog.drop_namespace, "db")
+
+    properties = {"write.data.path": "s3://lake/elsewhere", "write.metadata.compression-codec": "gzip"}
+    table = catalog.create_table("db.spread", SCHEMA, properties=properties)
+    table.append(rows((1, "a")))
+    assert ids(catalog.load_table("db.spread")) == [1]
+    assert StaticTable.from_metadata(table.metadata_location, table.io.properties).current_snapshot() == table.current_snapshot()
+
+    own_keys = RestCatalog("own", uri=URI, warehouse="lake", credential=f"{KEY}:{SECRET}", **{
+        "header.X-Iceberg-Access-Delegation": "", "s3.access-key-id": KEY, "s3.secret-access-key": SECRET,
+    })
+    table = own_keys.load_table("db.spread")
+    with table.io.new_output("s3://lake/incoming/1.parquet").create() as file:
+        pq.write_table(rows((2, "b")), file)
+    table.add_files(["s3://lake/incoming/1.parquet"])
+    assert ids(table) == [1, 2]
 
     signed = RestCatalog("signed", uri=URI, warehouse="arn:aws:s3:::lake", **{
         "rest.sigv4-enabled": "true", "rest.signing-name": "s3tables", "rest.signing-region": "us-east-1",

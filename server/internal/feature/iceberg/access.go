@@ -2,10 +2,7 @@ package iceberg
 
 import (
 	"cmp"
-	"encoding/json"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
@@ -70,6 +67,62 @@ func (c *call) allowSee(location string) error {
 		return nil
 	}
 	return err
+}
+
+// allowReach authorizes learning that a namespace exists. The caller needs to see its location, or a
+// table, view or namespace within it.
+func (c *call) allowReach(levels []string, e *entry) error {
+	denied := c.allowSee(e.Location)
+	if denied == nil || !c.maySearch() {
+		return denied
+	}
+	result := denied
+	for _, prefix := range []string{tablePrefix, namespacePrefix} {
+		err := c.scanNames(c.ctx, directory(prefix, levels), "", func(r *record) bool {
+			switch {
+			case r.Value == nil:
+			case r.Value.Kind == kindNamespace:
+				result = c.allowReach(parseKey(r.key), r.Value)
+			default:
+				result = c.allowSee(r.Value.Location)
+			}
+			return errs.Is(result, errs.Denied)
+		})
+		if err != nil || !errs.Is(result, errs.Denied) {
+			return cmp.Or(err, result)
+		}
+	}
+	return denied
+}
+
+// maySearch reports whether the catalog searches for the entries that the caller may see. Other accounts
+// can have access only to a bucket that is shared.
+func (c *call) maySearch() bool {
+	return c.signed.Identity.AccountID == c.bucket.Owner || c.bucket.Config.Shared()
+}
+
+// hideBehindTable converts the denial of a name such as db.t.snapshots or db.t$snapshots into 404 if the
+// caller may load db.t. Engines load the table for such a metadata table only after a 404. The result is
+// the same whether or not the name exists.
+func (c tableCall) hideBehindTable(denied error) error {
+	if !errs.Is(denied, errs.Denied) {
+		return denied
+	}
+	var bases []identifier
+	if last := len(c.namespace) - 1; last > 0 {
+		bases = append(bases, identifier{c.namespace[:last], c.namespace[last]})
+	}
+	if i := strings.LastIndexByte(c.name, '$'); i > 0 {
+		bases = append(bases, identifier{c.namespace, c.name[:i]})
+	}
+	for _, base := range bases {
+		if e, err := c.get(base.key()); err != nil {
+			return err
+		} else if e != nil && c.allowEntry(e, getObject) == nil {
+			return notFound(c.kind, c.id().levels())
+		}
+	}
+	return denied
 }
 
 // missing returns notFound if the caller may learn that a name does not exist, and otherwise the same
@@ -139,47 +192,3 @@ func (q query) ConditionKey(name string) (values []string, unread bool) {
 }
 
 func (c *call) region() string { return cmp.Or(c.bucket.Region, c.s.Settings.Region) }
-
-// storageConfig returns the client settings for this server's S3 endpoint.
-func (c *call) storageConfig() map[string]string {
-	return map[string]string{"s3.endpoint": c.endpoint, "s3.path-style-access": "true", "s3.region": c.region(), "client.region": c.region()}
-}
-
-type storageCredential struct {
-	Prefix string            `json:"prefix"`
-	Config map[string]string `json:"config"`
-}
-
-// vend returns temporary S3 credentials that have the caller's permissions within a location only.
-func (c *call) vend(location string) (storageCredential, error) {
-	made, err := c.s.IAM.NewNarrowedSession(&c.signed.Identity, narrowingPolicies(c.bucket.Name, location), time.Hour)
-	if err != nil {
-		return storageCredential{}, err
-	}
-	config := c.storageConfig()
-	config["s3.access-key-id"], config["s3.secret-access-key"], config["s3.session-token"] = made.AccessKeyID, made.Secret, made.SessionToken
-	config["s3.session-token-expires-at-ms"] = strconv.FormatInt(made.Expires.UnixMilli(), 10)
-	return storageCredential{Prefix: c.uri(location), Config: config}, nil
-}
-
-var escapePattern = strings.NewReplacer("*", "${*}", "?", "${?}", "$", "${$}")
-
-// narrowingPolicies returns policies that deny everything but the use of objects in a location. They
-// consist of Deny statements, because an Allow would add to the caller's own session policies.
-func narrowingPolicies(bucketName, location string) (policies []string) {
-	type statement = map[string]any
-	arn, keys := "arn:aws:s3:::"+bucketName, escapePattern.Replace(location)+"*"
-	onObjects := []auth.Action{getObject, putObject, deleteObject, "s3:PutObjectTagging", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"}
-	onBucket := []auth.Action{listBucket, "s3:GetBucketLocation"}
-	for _, s := range []statement{
-		{"NotAction": append(onBucket, onObjects...), "Resource": "*"},
-		{"Action": onObjects, "NotResource": arn + "/" + keys},
-		{"Action": onBucket, "NotResource": arn},
-		{"Action": listBucket, "Resource": "*", "Condition": statement{"StringNotLike": statement{"s3:prefix": keys}}},
-	} {
-		s["Effect"] = "Deny"
-		text, _ := json.Marshal(statement{"Version": "2012-10-17", "Statement": s}) // Strings always encode.
-		policies = append(policies, string(text))
-	}
-	return policies
-}

@@ -178,7 +178,7 @@ func (a *adoption) checkFiles(ctx context.Context, e *entry) (problem string, er
 // same state, even though the evidence of their transactions is removed afterwards.
 func (a *adoption) store(ctx context.Context) error {
 	for key, r := range a.stored {
-		if r.Intent != nil {
+		if r.Intent != nil || r.labeled != nil && !slices.Equal(r.labeled.label(), r.label()) { // Listings trust labels.
 			var err error
 			if a.stored[key], err = a.write(ctx, r, record{Value: r.Value, Txn: r.Txn}); err != nil {
 				return err

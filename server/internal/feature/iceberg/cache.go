@@ -9,8 +9,8 @@ import (
 // maxCachedBytes is the total size of the files in a metadataCache at which it is cleared.
 const maxCachedBytes = 2 * maxMetadataSize
 
-// metadataCache holds the results of recent commits by the SHA-256 of their files, so that the next
-// commit need not parse the file. It still reads and verifies the file.
+// metadataCache holds recently parsed metadata by the SHA-256 of its file, so that the next
+// request need not parse the file. It still reads and verifies the file.
 type metadataCache struct {
 	mu     sync.Mutex // guards the fields below
 	byHash map[string]cachedMetadata
@@ -22,22 +22,27 @@ type cachedMetadata struct {
 	size     int
 }
 
-// add passes the ownership of m to the cache.
-func (c *metadataCache) add(hash string, m tablemeta.Metadata, size int) {
+// add passes the ownership of m, which is the metadata of e, to the cache.
+func (c *metadataCache) add(e *entry, m tablemeta.Metadata, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bytes += size; c.bytes > maxCachedBytes || c.byHash == nil {
+	hash := string(e.Kind) + e.SHA256
+	if c.bytes += size - c.byHash[hash].size; c.bytes > maxCachedBytes || c.byHash == nil {
 		c.byHash, c.bytes = map[string]cachedMetadata{}, size
 	}
 	c.byHash[hash] = cachedMetadata{m, size}
 }
 
-// take removes metadata from the cache, so that the caller may change it. It returns nil on a miss.
-func (c *metadataCache) take(hash string) tablemeta.Metadata {
+// take removes the metadata of e from the cache, so that the caller may change it. On a miss, it parses raw.
+func (c *metadataCache) take(e *entry, raw []byte) (tablemeta.Metadata, error) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
+	hash := string(e.Kind) + e.SHA256
 	cached := c.byHash[hash]
 	delete(c.byHash, hash)
 	c.bytes -= cached.size
-	return cached.metadata
+	c.mu.Unlock()
+	if cached.metadata == nil {
+		return parseMetadata(e.Kind, raw)
+	}
+	return cached.metadata, nil
 }

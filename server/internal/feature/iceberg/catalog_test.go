@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
@@ -29,6 +30,7 @@ type memory struct {
 	objects map[string]memoryObject
 	history []map[string]memoryObject // the state after each write, if it is not nil
 	clock   int64
+	reads   int
 }
 
 type memoryObject struct {
@@ -42,13 +44,14 @@ func (m *memory) get(_ context.Context, key string, _ int64) ([]byte, *object.In
 	runtime.Gosched()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.reads++
 	if o, ok := m.objects[key]; ok {
 		return o.data, &o.info, nil
 	}
 	return nil, nil, nil
 }
 
-func (m *memory) put(_ context.Context, key string, data []byte, c object.Conditions) (string, error) {
+func (m *memory) put(_ context.Context, key string, data []byte, c object.Conditions, meta ...metadata.Field) (string, error) {
 	runtime.Gosched()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,7 +59,7 @@ func (m *memory) put(_ context.Context, key string, data []byte, c object.Condit
 		return "", errs.As("test", errs.Precondition, &object.Failure{Reason: object.ErrPrecondition})
 	}
 	m.clock++
-	m.objects[key] = memoryObject{data, object.Info{Key: key, ETag: digest(data), ModTime: time.Unix(m.clock, 0)}}
+	m.objects[key] = memoryObject{data, object.Info{Key: key, Size: int64(len(data)), Meta: meta, ETag: digest(data), ModTime: time.Unix(m.clock, 0)}}
 	if m.history != nil {
 		m.history = append(m.history, maps.Clone(m.objects))
 	}
@@ -74,7 +77,15 @@ func (m *memory) delete(_ context.Context, objects []object.Info) error {
 	return nil
 }
 
-func (m *memory) list(_ context.Context, o object.ListOptions) (page object.ListResult, _ error) {
+func (m *memory) list(ctx context.Context, o object.ListOptions) (object.ListResult, error) {
+	page, err := m.listWithMeta(ctx, o)
+	for i := range page.Objects {
+		page.Objects[i].Meta = nil
+	}
+	return page, err
+}
+
+func (m *memory) listWithMeta(_ context.Context, o object.ListOptions) (page object.ListResult, _ error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for key, x := range m.objects {
@@ -110,8 +121,8 @@ func (f *crashing) step(write func()) error {
 	return errCrashed
 }
 
-func (f *crashing) put(ctx context.Context, key string, data []byte, c object.Conditions) (etag string, err error) {
-	if crash := f.step(func() { etag, err = f.memory.put(ctx, key, data, c) }); crash != nil {
+func (f *crashing) put(ctx context.Context, key string, data []byte, c object.Conditions, meta ...metadata.Field) (etag string, err error) {
+	if crash := f.step(func() { etag, err = f.memory.put(ctx, key, data, c, meta...) }); crash != nil {
 		return "", crash
 	}
 	return etag, err
@@ -140,18 +151,15 @@ func newProcess(t *testing.T, f files) process {
 
 // do serves a request of the bucket's owner, such as "GET namespaces/a" or "POST namespaces {…}".
 func (p process) do(request string) (status int, response string) {
-	method, request, _ := strings.Cut(request, " ")
-	path, body, _ := strings.Cut(request, " ")
-	r := httptest.NewRequest(method, MountPath+"/v1/lake/"+path, http.NoBody)
-	c := &call{warehouse: p.warehouse, s: p.service, ctx: p.t.Context(), r: r, query: r.URL.Query(), body: []byte(body),
-		signed: &auth.Request{Identity: auth.Identity{AccountID: "owner", Root: true}}}
+	c := p.newCall(request)
 	var raw []byte
 	err := c.match()
 	if err == nil {
 		raw, err = c.encode(c.serve(c))
 	}
 	if err != nil {
-		return explain(err, c.isCommit()).Code, err.Error()
+		f := explain(err, c.isCommit())
+		return f.Code, f.Message
 	}
 	return http.StatusOK, string(raw)
 }
@@ -165,6 +173,14 @@ func (p process) want(status int, requests ...string) (response string) {
 		}
 	}
 	return response
+}
+
+func (p process) newCall(request string) *call {
+	method, request, _ := strings.Cut(request, " ")
+	path, body, _ := strings.Cut(request, " ")
+	r := httptest.NewRequest(method, MountPath+"/v1/lake/"+path, http.NoBody)
+	return &call{warehouse: p.warehouse, s: p.service, ctx: p.t.Context(), r: r, query: r.URL.Query(), body: []byte(body),
+		signed: &auth.Request{Identity: auth.Identity{AccountID: "owner", Root: true}}}
 }
 
 // state returns the names with their locations. It fails the test if an invariant is violated.
@@ -327,7 +343,7 @@ func TestConcurrentChangesKeepTheInvariants(t *testing.T) {
 	t.Log("seed", seed)
 	synctest.Test(t, func(t *testing.T) {
 		m, p := withTable(t)
-		p.want(200, createNamespace("kept"), createTable("kept", "x", "kept"))
+		p.want(200, createNamespace("kept"), createTable("kept", "x", "kept/x"))
 		var outcomes sync.Map
 		var writers sync.WaitGroup
 		for w := range uint64(6) {
@@ -360,7 +376,7 @@ func TestConcurrentChangesKeepTheInvariants(t *testing.T) {
 func TestLocationsAreDisjointAndInsideTheBucket(t *testing.T) {
 	_, p := withTable(t)
 	p.want(200, createTable("a", "sibling", "t2"), createTable("a", "deep", "x/y/z/"))
-	for _, location := range []string{"t", "t/", "t/sub", "x", "x/y", "", ".iceberg", ".iceberg/tables", "q/../t", "q//r", "/t"} {
+	for _, location := range []string{"t", "t/", "t/sub", "x", "x/y", "", "a", ".iceberg", ".iceberg/tables", "q/../t", "q//r", "/t"} {
 		p.want(400, createTable("a", "new", location), commitTo("a", "sibling", setLocation(location)))
 	}
 	p.want(400, strings.Replace(createTable("a", "new", "q"), "lake", "lake2", 1))
@@ -502,7 +518,7 @@ func TestAdoptionOfAPartialReplica(t *testing.T) {
 			}
 		}
 		q.state()
-		q.want(200, createNamespace("new"), createTable("new", "t", "new"))
+		q.want(200, createNamespace("new"), createTable("new", "t", "new/t"))
 	}
 	before := p.state()
 	if warnings, err := p.adopt(t.Context()); err != nil || warnings != nil || p.state() != before || refused == 0 {

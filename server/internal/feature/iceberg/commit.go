@@ -1,11 +1,13 @@
 package iceberg
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature/iceberg/tablemeta"
 )
 
@@ -20,15 +22,35 @@ type change struct {
 
 // commit changes a table or view. It responds with 409 only if the commit certainly has no effect.
 func (c tableCall) commit() (any, error) {
-	var q tablemeta.Commit
-	if err := c.decode(&q); err != nil {
+	first, err := c.read(c.ctx, c.id().key())
+	if err != nil {
 		return nil, err
 	}
-	attempts := committer{tableCall: c}
+	// A commit to a free name may create a table. Its location is in the body, so it is authorized later.
+	_, denied := c.find(first.get, c.id(), putObject, getObject)
+	if denied != nil && (c.kind != kindTable || first.Value != nil && first.Value.Kind == kindTable) {
+		return nil, denied
+	}
+	result, err := c.commitBody(first)
+	if err != nil && errs.Is(denied, errs.Denied) { // The caller may not learn that the name is free.
+		if status := explain(err, true).Code; status == http.StatusBadRequest || status == http.StatusConflict {
+			return nil, denied
+		}
+	}
+	return result, err
+}
+
+// commitBody decodes and runs a commit. first is the table's record.
+func (c tableCall) commitBody(first *record) (*loadResult, error) {
+	q, err := tablemeta.ParseCommit(c.json())
+	if err != nil {
+		return nil, err
+	}
+	attempts := committer{tableCall: c, first: first}
 	defer attempts.release()
 	var done *change
-	err := retryRaces(c.ctx, func() (err error) {
-		if done, err = attempts.tryCommit(&q); errors.Is(err, errLostRace) {
+	err = retryRaces(c.ctx, func() (err error) {
+		if done, err = attempts.tryCommit(q); errors.Is(err, errLostRace) {
 			c.s.retries.Inc()
 		}
 		return err
@@ -38,15 +60,18 @@ func (c tableCall) commit() (any, error) {
 	}
 	c.deleteExpired(done.entry, done.metadata, done.Expired)
 	if done.Changed {
-		c.s.committed.add(string(c.kind)+done.entry.SHA256, done.metadata, len(done.raw))
+		c.s.committed.add(done.entry, done.metadata, len(done.raw))
 	}
-	return &loadResult{File: c.uri(done.entry.File), metadata: done.raw}, nil
+	result := &loadResult{}
+	c.describe(result, done.entry, done.raw)
+	return result, nil
 }
 
 // committer runs the attempts of one commit.
 type committer struct {
 	tableCall
-	unlock func() // set once the commit holds the table's lock
+	first  *record // the table's record, for the first attempt
+	unlock func()  // set once the commit holds the table's lock
 }
 
 func (c *committer) release() {
@@ -67,7 +92,11 @@ func (c *committer) readCurrent(q *tablemeta.Commit) (*record, error) {
 	if c.unlock != nil {
 		return c.readForWrite(c.ctx, key)
 	}
-	current, err := c.read(c.ctx, key)
+	current := c.first
+	var err error
+	if c.first = nil; current == nil {
+		current, err = c.read(c.ctx, key)
+	}
 	if err != nil || c.creates(q, current) {
 		return current, err
 	}
@@ -96,7 +125,7 @@ func (c *committer) tryCommit(q *tablemeta.Commit) (*change, error) {
 	if x.location != x.entry.Location {
 		return c.commitMove(q)
 	}
-	if x.entry, x.raw, err = c.writeMetadata(*x.entry, x.metadata); err != nil {
+	if x.entry, x.raw, err = c.writeMetadata(quotaContext(c.ctx, q), *x.entry, x.metadata); err != nil {
 		return nil, err
 	}
 	// Commit point.
@@ -108,6 +137,14 @@ func (c *committer) tryCommit(q *tablemeta.Commit) (*change, error) {
 		return nil, unknownOutcome(err)
 	}
 	return x, nil
+}
+
+// quotaContext exempts an expiry of snapshots from quotas, because that is how a table frees space.
+func quotaContext(ctx context.Context, q *tablemeta.Commit) context.Context {
+	if q.OnlyRemoves() {
+		return object.WithoutQuota(ctx)
+	}
+	return ctx
 }
 
 // apply authorizes a commit and computes its effect. It writes nothing.
@@ -125,10 +162,8 @@ func (c tableCall) apply(q *tablemeta.Commit, get getter) (*change, error) {
 	if err != nil {
 		return nil, err
 	}
-	if x.metadata = c.s.committed.take(string(c.kind) + e.SHA256); x.metadata == nil {
-		if x.metadata, err = parseMetadata(c.kind, x.raw); err != nil {
-			return nil, err
-		}
+	if x.metadata, err = c.s.committed.take(e, x.raw); err != nil {
+		return nil, err
 	}
 	// A proxy or client may repeat a commit whose response was lost. A 409 would make the client delete
 	// files that the table uses.
@@ -150,14 +185,13 @@ func (c tableCall) commitNew(q *tablemeta.Commit, free bool) (*change, error) {
 	if _, err := t.Apply(q, "", time.Now().UnixMilli()); err != nil {
 		return nil, err
 	}
-	result, err := c.createFrom(c.id(), t)
+	created, result, err := c.createFrom(c.id(), t)
 	if f := (*failure)(nil); free && errors.As(err, &f) && f.Code == http.StatusConflict {
 		return nil, errLostRace // The new table may come from an earlier copy of this request.
 	} else if err != nil {
 		return nil, err
 	}
-	file, err := c.parseURI(result.File)
-	return &change{metadata: t, entry: &entry{File: file}, raw: result.metadata}, errs.As(op, errs.Internal, err)
+	return &change{metadata: t, entry: created, raw: result.metadata}, nil
 }
 
 // commitMove runs a commit that changes the location, and therefore the reservations.
@@ -174,17 +208,24 @@ func (c tableCall) commitMove(q *tablemeta.Commit) (x *change, err error) {
 			if err := c.allowEntry(x.entry, deleteObject); err != nil {
 				return err
 			}
+			parent, err := c.findNamespace(t.get, c.namespace, putObject)
+			if err == nil {
+				err = c.checkApartFrom(parent, x.location)
+			}
+			if err != nil {
+				return err
+			}
 			if err := t.reserve(x.location, x.entry.Location); err != nil {
 				return err
 			}
-			if moved.Shared, err = c.hasObjects(c.ctx, x.location); err != nil {
+			if moved.Shared, err = c.hasFiles(c.ctx, x.location); err != nil {
 				return err
 			}
 		}
 		if t.trial {
 			return nil
 		}
-		if x.entry, x.raw, err = c.writeMetadata(moved, x.metadata); err != nil {
+		if x.entry, x.raw, err = c.writeMetadata(c.ctx, moved, x.metadata); err != nil {
 			return err
 		}
 		t.onAbort = append(t.onAbort, func() { c.discard(x.entry) })

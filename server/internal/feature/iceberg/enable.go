@@ -47,7 +47,7 @@ func (s *Service) describe(ctx context.Context, name string) (*admin.IcebergStat
 	status.State = admin.IcebergEnabled
 	for _, prefix := range []string{namespacePrefix, tablePrefix, purgePrefix} {
 		counts := map[kind]*int{kindNamespace: &status.Namespaces, kindTable: &status.Tables, kindView: &status.Views, kindPurge: &status.Purges}
-		err = cmp.Or(err, w.scan(ctx, prefix, "", w.read, func(r *record) bool {
+		err = cmp.Or(err, w.scanNames(ctx, prefix, "", func(r *record) bool {
 			if status.PrefixInUse = true; r.Value != nil && counts[r.Value.Kind] != nil {
 				*counts[r.Value.Kind]++
 			}

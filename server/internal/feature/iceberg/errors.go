@@ -47,6 +47,15 @@ func alreadyExists(k kind, levels []string) error {
 	return fail(http.StatusConflict, "AlreadyExistsException", "%s already exists: %s", k.title(), strings.Join(levels, "."))
 }
 
+// nameTaken rejects a new table or view of the kind wanted. Like the other conflicts, it has the wording
+// that Iceberg's compatibility kit matches.
+func nameTaken(existing, wanted kind, levels []string) error {
+	if existing == wanted {
+		return alreadyExists(existing, levels)
+	}
+	return fail(http.StatusConflict, "AlreadyExistsException", "%s with same name already exists: %s", existing.title(), strings.Join(levels, "."))
+}
+
 func isCorrupt(err error) bool { return errs.Is(err, errs.Corrupt) }
 
 // explain converts an error into a response. commit is true for a request that commits to a table or

@@ -20,11 +20,13 @@ import (
 type files interface {
 	// get returns an object of at most limit bytes. If it does not exist, the Info is nil.
 	get(ctx context.Context, key string, limit int64) ([]byte, *object.Info, error)
-	// put stores a JSON document and returns its ETag.
-	put(ctx context.Context, key string, data []byte, condition object.Conditions) (string, error)
+	// put stores a JSON document, which may be compressed, and returns its ETag.
+	put(ctx context.Context, key string, data []byte, condition object.Conditions, meta ...metadata.Field) (string, error)
 	// delete deletes each object that still has the given ETag and time, if these are set.
 	delete(ctx context.Context, objects []object.Info) error
 	list(ctx context.Context, o object.ListOptions) (object.ListResult, error)
+	// listWithMeta is like list, but includes user metadata.
+	listWithMeta(ctx context.Context, o object.ListOptions) (object.ListResult, error)
 }
 
 // bucketFiles implements files, with the bucket's encryption and compression settings.
@@ -55,10 +57,13 @@ func (f bucketFiles) get(ctx context.Context, key string, limit int64) ([]byte, 
 	return data.Bytes(), &o.Info, err
 }
 
-func (f bucketFiles) put(ctx context.Context, key string, data []byte, condition object.Conditions) (string, error) {
+func (f bucketFiles) put(ctx context.Context, key string, data []byte, condition object.Conditions, meta ...metadata.Field) (string, error) {
 	o := object.PutOptions{
-		Size: int64(len(data)), Owner: f.bucket.Owner, If: condition,
+		Size: int64(len(data)), Owner: f.bucket.Owner, If: condition, Meta: meta,
 		Headers: []metadata.Field{{Name: "content-type", Value: "application/json"}},
+	}
+	if isGzip(data) {
+		o.Headers[0].Value = "application/gzip"
 	}
 	var settings *sse.Settings
 	if wanted := f.bucket.Config.Encryption(); wanted != nil && wanted.Algorithm != "" {
@@ -96,4 +101,8 @@ func (f bucketFiles) delete(ctx context.Context, objects []object.Info) error {
 
 func (f bucketFiles) list(ctx context.Context, o object.ListOptions) (object.ListResult, error) {
 	return f.Engine.Objects.List(ctx, f.bucket, o)
+}
+
+func (f bucketFiles) listWithMeta(ctx context.Context, o object.ListOptions) (object.ListResult, error) {
+	return object.ListWithMeta(ctx, f.Engine.Objects, f.bucket, o)
 }

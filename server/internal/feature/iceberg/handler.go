@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
@@ -95,6 +96,9 @@ type call struct {
 	signed *auth.Request
 	record s3api.Record
 
+	etag                    string // of the response
+	notModified, compressed bool
+
 	endpoint  string // the URL under which the client reaches S3
 	namespace []string
 	name      string
@@ -156,6 +160,8 @@ func (c *call) run(w http.ResponseWriter) (response []byte, err error) {
 		return nil, upgrade.Iceberg.NotFinalized(op, errs.Invalid)
 	case !c.isToken() && c.r.Header.Get("Authorization") == "":
 		return nil, unauthorized("the catalog requires an OAuth2 token or a SigV4 signature")
+	case c.isCommit():
+		limit = maxCommitSize
 	case c.isToken():
 		if limit = smallBody; admin.HopOf(c.r) != admin.ViaGateway { // The gateway has checked.
 			if err := c.checkTransport(); err != nil {
@@ -227,6 +233,11 @@ func (c *call) runInSlot() ([]byte, error) {
 		return nil, err
 	}
 	defer leaveAccount()
+	lease, err := c.admitBody()
+	if err != nil {
+		return nil, err
+	}
+	defer lease.Release()
 	leave, _, err := c.s.requests.acquire(c.ctx, "")
 	if err != nil {
 		return nil, err
@@ -317,18 +328,31 @@ func (c *call) config() (any, error) {
 	return map[string]any{"defaults": c.storageConfig(), "overrides": map[string]string{"prefix": c.bucket.Name}, "endpoints": endpoints}, nil
 }
 
+// json returns the request body without a byte order mark.
+func (c *call) json() []byte { return bytes.TrimPrefix(c.body, []byte("\uFEFF")) }
+
+// decode parses the request body. Authorize the request first, as far as its path allows that.
 func (c *call) decode(v any) error {
-	return tablemeta.Decode("request", bytes.TrimPrefix(c.body, []byte("\uFEFF")), v)
+	if err := jsonscan.Check(c.json(), tablemeta.MaxElements); err != nil {
+		return err
+	}
+	return tablemeta.Decode("request", c.json(), v)
 }
 
 func (c *call) encode(result any, err error) ([]byte, error) {
 	if err != nil || result == nil || c.method == http.MethodHead {
 		return nil, err
 	}
-	if r, ok := result.(*loadResult); ok {
-		return r.encode(), nil
+	var body []byte
+	if r, ok := result.(*loadResult); !ok {
+		body, err = json.Marshal(result)
+	} else if c.etag, c.notModified = r.etag, r.metadata == nil; !c.notModified {
+		body = r.encode()
 	}
-	return json.Marshal(result)
+	if c.compressed = len(body) >= minCompressedResponse && acceptsGzip(c.r.Header); c.compressed {
+		body = compressGzip(body)
+	}
+	return body, err
 }
 
 // respond sends the response and reports the request. It never sends Retry-After, which would make
@@ -350,9 +374,18 @@ func (c *call) respond(w http.ResponseWriter, body []byte, err error) {
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Amz-Request-Id", record.RequestID)
-	if body == nil {
+	if c.etag != "" {
+		w.Header()["ETag"] = []string{c.etag} // Java clients do not find the canonical spelling.
+	}
+	if c.compressed {
+		w.Header().Set("Content-Encoding", "gzip")
+	}
+	switch {
+	case c.notModified:
+		record.Status = http.StatusNotModified
+	case body == nil:
 		record.Status = http.StatusNoContent
-	} else {
+	default:
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	}

@@ -106,7 +106,7 @@ func (w *warehouse) fence(ctx context.Context, base string) error {
 // resolve replaces a record that has an intent with one that has the given value. It succeeds if
 // another writer was faster.
 func (w *warehouse) resolve(ctx context.Context, r *record, value *entry, txn string) (err error) {
-	// Replication rules need not copy deletions, so replicas receive an empty record instead.
+	// Replication rules need not copy deletions, so replicas receive an empty record instead. See sweep.
 	replicated := w.bucket.Config.Replication() != nil
 	if value != nil || replicated || w.bucket.Versioning != bucket.Unversioned {
 		r, err = w.write(ctx, r, record{Value: value, Txn: txn})

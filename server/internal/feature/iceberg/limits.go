@@ -2,6 +2,7 @@ package iceberg
 
 import (
 	"context"
+	"errors"
 	"hash/maphash"
 	"io"
 	"net/http"
@@ -11,12 +12,18 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
+	"github.com/ostraka/ostraka/s3api"
+	"github.com/ostraka/ostraka/server/internal/feature/iceberg/tablemeta"
 )
 
 const (
 	maxRequestSize = 4 << 20
-	bodyTimeout    = 30 * time.Second
+	// maxCommitSize fits the expiry of all snapshots: removing one takes no more bytes than storing it.
+	maxCommitSize = maxMetadataSize
+	bodyTimeout   = 30 * time.Second
 	// Request bodies are read before they are authenticated. Beyond smallBody bytes each, they share
 	// bodyBudget bytes.
 	smallBody  = 64 << 10
@@ -111,6 +118,22 @@ func (s *Service) readBody(w http.ResponseWriter, r *http.Request, limit int64) 
 		err = fail(http.StatusRequestEntityTooLarge, "BadRequestException", "the request body exceeds %d KiB", limit>>10)
 	}
 	return body, release, err
+}
+
+// admitBody reserves the memory for decoding the request's body in the server's budget, unless it is little.
+func (c *call) admitBody() (*budget.Lease, error) {
+	const copies, bytesPerElement = 5, 300
+	elements, _ := jsonscan.Count(c.body)
+	// A body with more elements is rejected, or consists of removals, which take no more than its copies.
+	cost := int64(copies*len(c.body) + bytesPerElement*min(elements, tablemeta.MaxElements))
+	if cost <= copies*smallBody {
+		return nil, nil
+	}
+	lease, err := c.s.Budget.Admit(c.ctx, budget.Other, s3api.BudgetOwner(&c.signed.Identity, c.s.Operator.Canonical), budget.Cost{Bytes: cost})
+	if errors.Is(err, budget.ErrExhausted) {
+		err = tooManyRequests("too many large requests: try again")
+	}
+	return lease, err
 }
 
 // failureThrottle limits failed attempts by key, in constant memory. Keys that collide share a limit.

@@ -40,21 +40,27 @@ func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
+// splitURI returns the bucket and the key in an s3:// URI.
+func splitURI(uri string) (name, key string, ok bool) {
+	scheme, rest, _ := strings.Cut(uri, "://")
+	name, key, _ = strings.Cut(rest, "/")
+	return name, key, scheme == "s3" || scheme == "s3a" || scheme == "s3n"
+}
+
 // parseURI returns the object key in an s3:// URI. It rejects keys that clients could normalize to
 // another key, and keys that are outside of the bucket or reserved.
 func (w *warehouse) parseURI(uri string) (string, error) {
-	scheme, rest, _ := strings.Cut(uri, "://")
-	name, key, _ := strings.Cut(rest, "/")
-	switch {
-	case !slices.Contains([]string{"s3", "s3a", "s3n"}, scheme) || name != w.bucket.Name || key == "":
+	switch name, key, ok := splitURI(uri); {
+	case !ok || name != w.bucket.Name || key == "":
 		return "", badRequest("the location %.200q must be a path under %s", uri, w.uri(""))
 	case strings.HasPrefix(key+"/", bucket.IcebergPrefix):
 		return "", badRequest("the prefix %s is reserved for the catalog", bucket.IcebergPrefix)
 	case len(key) > object.MaxKeyLen || !printable(key) ||
 		slices.ContainsFunc(strings.Split(key, "/"), func(s string) bool { return s == "" || s == "." || s == ".." }):
 		return "", badRequest("the location %.200q is too long, or has a control character or an empty, . or .. segment", uri)
+	default:
+		return key, nil
 	}
-	return key, nil
 }
 
 // parseLocation returns the key prefix of a location, with a trailing slash.
@@ -87,6 +93,14 @@ func segment(name string) string {
 // defaultLocation returns a new location for a table or view in a namespace.
 func defaultLocation(parent, name string) string {
 	return parent + segment(name) + "-" + uuid.NewString() + "/"
+}
+
+// checkApartFrom rejects a table location that would leave no room for other tables in its namespace.
+func (w *warehouse) checkApartFrom(namespace *entry, location string) error {
+	if strings.HasPrefix(namespace.Location, location) {
+		return badRequest("the location %s is that of the whole namespace, or contains it: choose a path under %s", w.uri(location), w.uri(namespace.Location))
+	}
+	return nil
 }
 
 // reserve reserves a location, and releases the location previous unless that is empty. It fails if

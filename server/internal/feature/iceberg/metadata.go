@@ -1,14 +1,12 @@
 package iceberg
 
 import (
-	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"io"
+	"net/http"
 	"path"
 	"strconv"
 	"strings"
@@ -22,26 +20,15 @@ import (
 
 // This file reads and writes metadata files.
 
-const maxMetadataSize = 16 << 20
+const (
+	maxMetadataSize = 16 << 20 // bytes, without compression
+	// maxMetadataElements limits the JSON elements of a file that a client registers.
+	maxMetadataElements = maxMetadataSize / 10
+)
 
 func digest(data []byte) string {
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:])
-}
-
-// decompress returns the JSON in a metadata file, which may be compressed with gzip.
-func decompress(data []byte) ([]byte, error) {
-	if !bytes.HasPrefix(data, []byte{0x1f, 0x8b}) {
-		return data, nil
-	}
-	r, err := gzip.NewReader(bytes.NewReader(data))
-	if err == nil {
-		data, err = io.ReadAll(io.LimitReader(r, maxMetadataSize+1))
-	}
-	if err != nil || len(data) > maxMetadataSize {
-		return nil, badRequest("the metadata file is damaged, or exceeds %d MiB when it is decompressed", maxMetadataSize>>20)
-	}
-	return data, nil
 }
 
 func parseMetadata(k kind, raw []byte) (tablemeta.Metadata, error) {
@@ -55,8 +42,11 @@ func parseMetadata(k kind, raw []byte) (tablemeta.Metadata, error) {
 // been changed, the error is of kind Corrupt.
 func (w *warehouse) readMetadata(ctx context.Context, e *entry) ([]byte, *object.Info, error) {
 	data, info, err := w.files.get(ctx, e.File, maxMetadataSize)
-	if errs.Is(err, errs.Invalid) || err == nil && (info == nil || digest(data) != e.SHA256) {
-		err = errs.E(op, errs.Corrupt, "the metadata file "+w.uri(e.File)+" is missing or was changed outside of the catalog")
+	if err == nil && info == nil {
+		message := "Failed to open input stream for file: " + w.uri(e.File) + " does not exist. Restore it, or register another metadata file"
+		err = &errs.Error{Op: op, Kind: errs.Corrupt, Msg: message, Err: fail(http.StatusNotFound, "NotFoundException", "%s", message)}
+	} else if errs.Is(err, errs.Invalid) || err == nil && digest(data) != e.SHA256 {
+		err = errs.E(op, errs.Corrupt, "the metadata file "+w.uri(e.File)+" was changed outside of the catalog")
 	}
 	if err != nil {
 		return nil, nil, err
@@ -78,7 +68,7 @@ func (c tableCall) loadMetadata(e *entry) ([]byte, error) {
 }
 
 // writeMetadata writes the next metadata file of e, and returns the entry that points to it.
-func (c tableCall) writeMetadata(e entry, m tablemeta.Metadata) (*entry, []byte, error) {
+func (c tableCall) writeMetadata(ctx context.Context, e entry, m tablemeta.Metadata) (*entry, []byte, error) {
 	raw := m.Encode()
 	if len(raw) > maxMetadataSize {
 		return nil, nil, badRequest("the metadata would exceed %d MiB: expire old snapshots", maxMetadataSize>>20)
@@ -96,11 +86,15 @@ func (c tableCall) writeMetadata(e entry, m tablemeta.Metadata) (*entry, []byte,
 		previous, _ := strconv.ParseUint(digits, 10, 31) // The name of a registered file may have no number.
 		version = previous + 1
 	}
-	e.File, e.SHA256 = fmt.Sprintf("%s%05d-%s.metadata.json", directory, version, uuid.NewString()), digest(raw)
+	stored, extension := raw, ""
+	if m.Head().Properties.Compressed() {
+		stored, extension = compressGzip(raw), ".gz"
+	}
+	e.File, e.SHA256 = fmt.Sprintf("%s%05d-%s%s.metadata.json", directory, version, uuid.NewString(), extension), digest(stored)
 	if err := c.allowEntry(&e, getObject, putObject); err != nil {
 		return nil, nil, err
 	}
-	_, err := c.files.put(c.ctx, e.File, raw, object.Conditions{})
+	_, err := c.files.put(ctx, e.File, stored, object.Conditions{})
 	return &e, raw, err
 }
 

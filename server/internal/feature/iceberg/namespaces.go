@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/internal/errs"
 )
 
 const (
@@ -108,13 +109,26 @@ func (c *call) loadNamespace() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.describeNamespace(c.namespace, e), c.allowSee(e.Location)
+	if c.allowSee(e.Location) != nil { // Access to a table does not reveal the properties of its namespace.
+		return namespaceBody{c.namespace, map[string]string{}}, c.allowReach(c.namespace, e)
+	}
+	return c.describeNamespace(c.namespace, e), nil
 }
 
 func (c *call) updateNamespace() (any, error) {
 	var q struct {
 		Removals []string          `json:"removals"`
 		Updates  map[string]string `json:"updates"`
+	}
+	findWritable := func(get getter) (*entry, error) {
+		e, err := c.findNamespace(get, c.namespace, putObject)
+		if err != nil {
+			return nil, err
+		}
+		return e, c.allowLocation(e.Location, putObject)
+	}
+	if _, err := findWritable(c.get); err != nil {
+		return nil, err
 	}
 	if err := c.decode(&q); err != nil {
 		return nil, err
@@ -129,10 +143,7 @@ func (c *call) updateNamespace() (any, error) {
 	}
 	var result map[string][]string
 	err := c.transact(c.ctx, func(t *txn) error {
-		old, err := c.findNamespace(t.get, c.namespace, putObject)
-		if err == nil {
-			err = c.allowLocation(old.Location, putObject)
-		}
+		old, err := findWritable(t.get)
 		if err != nil {
 			return err
 		}
@@ -212,7 +223,7 @@ func (c *call) listTables() (any, error) {
 }
 
 // list returns one page of the children of a namespace that have the call's kind. A caller who may not
-// list the namespace's location gets only the children that they may read.
+// list the namespace's location gets only the children that they may load.
 func (c *call) list(prefix string, parent []string) (names [][]string, next *string, err error) {
 	size := 0
 	if c.query.Has("pageToken") {
@@ -229,23 +240,34 @@ func (c *call) list(prefix string, parent []string) (names [][]string, next *str
 		return nil, nil, err
 	}
 	denied := c.allow(listBucket, e.Location, nil)
-	if denied != nil && c.signed.Identity.AccountID != c.bucket.Owner {
+	if denied != nil && !c.maySearch() {
 		return nil, nil, denied
 	}
 	names, prefix = [][]string{}, directory(prefix, parent)
 	last := ""
-	err = c.scan(c.ctx, prefix, prefix+string(after), c.read, func(r *record) bool {
+	var failed error
+	visible := func(r *record) bool {
+		err := c.allowSee(r.Value.Location)
+		if err != nil && c.kind == kindNamespace {
+			err = c.allowReach(parseKey(r.key), r.Value)
+		}
+		if !errs.Is(err, errs.Denied) {
+			failed = err
+		}
+		return err == nil
+	}
+	err = c.scanNames(c.ctx, prefix, prefix+string(after), func(r *record) bool {
 		switch {
-		case r.Value == nil || r.Value.Kind != c.kind || denied != nil && c.allowSee(r.Value.Location) != nil:
+		case r.Value == nil || r.Value.Kind != c.kind || denied != nil && !visible(r):
 		case size > 0 && len(names) == size:
 			next = new(base64.RawURLEncoding.EncodeToString([]byte(last[len(prefix):])))
 		default:
 			names, last = append(names, parseKey(r.key)), r.key
 		}
-		return next == nil
+		return next == nil && failed == nil
 	})
-	if err == nil && denied != nil && len(names)+len(after) == 0 {
-		err = c.allowSee(e.Location)
+	if err = cmp.Or(err, failed); err == nil && denied != nil && len(names) == 0 {
+		err = c.allowReach(parent, e)
 	}
 	return names, next, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/server/internal/feature/iceberg/tablemeta"
 )
 
 const (
@@ -30,24 +31,59 @@ func (w *warehouse) eachPage(ctx context.Context, location string, visit func([]
 	}
 }
 
-// dropAndPurge drops a table and deletes the objects in its location. It authorizes every object first,
-// so that the leader can finish the purge without the client.
-func (c tableCall) dropAndPurge() error {
-	key, purge := purgePrefix+rand.Text()+recordSuffix, &entry{Kind: kindPurge}
-	findPurgeable := func(get getter) (*entry, error) {
-		e, err := c.find(get, c.id(), deleteObject)
-		if err == nil && e.Shared {
-			err = badRequest("the table cannot be purged, because %s held objects before the table took it: "+
-				"drop or unregister the table without a purge, and delete its files through S3", c.uri(e.Location))
-		}
-		return e, err
+// findPurgeable authorizes dropping the request's table, and reports whether its files may be deleted.
+func (c tableCall) findPurgeable() (e *entry, ownsFiles bool, err error) {
+	e, raw, err := c.current(func(e *entry) ([]byte, error) {
+		raw, _, err := c.readMetadata(c.ctx, e)
+		return raw, err
+	}, deleteObject)
+	const advice = "drop or unregister the table without a purge, and delete its files through S3"
+	if isCorrupt(err) && e != nil {
+		return nil, false, badRequest("the table cannot be purged, because its metadata file is missing or damaged: " + advice)
+	} else if err != nil {
+		return nil, false, err
 	}
-	checked, err := findPurgeable(c.get)
+	properties, err := tablemeta.ParseProperties(raw)
+	if ownsFiles = properties.OwnsFiles(); err == nil && ownsFiles && e.Shared {
+		err = badRequest("the table cannot be purged, because %s held objects before the table took it: "+advice, c.uri(e.Location))
+	}
+	return e, ownsFiles, err
+}
+
+// dropAndPurge drops a table and, unless other tables may share them, deletes the objects in its location.
+func (c tableCall) dropAndPurge() error {
+	checked, ownsFiles, err := c.findPurgeable()
 	if err != nil {
 		return err
 	}
-	purge.Location = checked.Location
-	err = c.eachPage(c.ctx, purge.Location, func(objects []object.Info) (more bool, err error) {
+	// recheck fails if a commit has invalidated the decision. The transaction in which it runs fails if
+	// there is another commit afterwards.
+	recheck := func(t *txn) error {
+		e, err := c.find(t.get, c.id(), deleteObject)
+		if err != nil || e.File == checked.File && e.SHA256 == checked.SHA256 && e.Shared == checked.Shared {
+			return err
+		}
+		now, owns, err := c.findPurgeable()
+		if err == nil && (owns != ownsFiles || now.Location != checked.Location) {
+			err = badRequest("the table was moved, replaced or reconfigured during the request: check it, and drop it again")
+		}
+		return err
+	}
+	if ownsFiles {
+		return c.startPurge(checked.Location, recheck)
+	}
+	return c.transactOn(c.id(), func(t *txn) error {
+		t.set(c.id().key(), nil)
+		t.set(locationKey(checked.Location), nil)
+		return recheck(t)
+	})
+}
+
+// startPurge drops a table and deletes the objects in its location. It authorizes every object first, so
+// that the leader can finish the purge without the client.
+func (c tableCall) startPurge(location string, recheck func(*txn) error) error {
+	key, purge := purgePrefix+rand.Text()+recordSuffix, &entry{Kind: kindPurge, Location: location}
+	err := c.eachPage(c.ctx, purge.Location, func(objects []object.Info) (more bool, err error) {
 		for _, o := range objects {
 			if err = cmp.Or(err, c.allow(deleteObject, o.Key, nil)); o.ModTime.After(purge.Cutoff) {
 				purge.Cutoff = o.ModTime
@@ -59,13 +95,9 @@ func (c tableCall) dropAndPurge() error {
 		return err
 	}
 	err = c.transactOn(c.id(), func(t *txn) error {
-		e, err := findPurgeable(t.get)
-		if err == nil && e.Location != purge.Location {
-			err = badRequest("the table was moved or replaced during the request: check it, and drop it again")
-		}
 		t.set(c.id().key(), nil)
 		t.set(key, purge) // The location stays reserved.
-		return err
+		return recheck(t)
 	})
 	if err != nil {
 		return err
@@ -110,9 +142,12 @@ func (w *warehouse) finishPurges(ctx context.Context) (failed error) {
 	return cmp.Or(err, failed)
 }
 
-// runPurges calls finishPurges for every warehouse while this process is the leader.
+// runPurges calls finishPurges and sweep for every warehouse while this process is the leader.
 func (s *Service) runPurges(ctx context.Context) {
+	var swept map[uint64]string // the result of sweep, by bucket ID
 	for retry.Sleep(ctx, purgeInterval) {
+		previous := swept
+		swept = map[uint64]string{}
 		for _, b := range s.Control.State().Buckets() {
 			if !b.Config.IsWarehouse() || !s.Control.Leads() {
 				continue
@@ -120,6 +155,10 @@ func (s *Service) runPurges(ctx context.Context) {
 			turn, cancel := context.WithTimeout(ctx, purgeInterval) // A large purge must not starve other buckets.
 			if err := s.open(b).finishPurges(turn); err != nil && turn.Err() == nil {
 				s.Logger.Warn("failed to purge a dropped Iceberg table; will retry", "bucket", b.Name, "err", err)
+			}
+			var err error
+			if swept[b.ID], err = s.open(b).sweep(turn, previous[b.ID]); err != nil && turn.Err() == nil {
+				s.Logger.Warn("failed to delete the records of dropped Iceberg tables; will retry", "bucket", b.Name, "err", err)
 			}
 			cancel()
 		}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -66,8 +67,10 @@ type record struct {
 	Intent *intent  `json:"intent,omitempty"`
 	Keys   []string `json:"keys,omitempty"` // in the journal, the records that Txn changes
 
-	key  string
-	etag string // "" if the object does not exist
+	key         string
+	etag        string  // "" if the object does not exist
+	replication string  // the object's replication status
+	labeled     *record // the result of fromLabel
 	// undecided means that the transaction of Intent may still commit.
 	undecided bool
 }
@@ -134,7 +137,7 @@ func (w *warehouse) readRaw(ctx context.Context, key string) (*record, error) {
 	if err := json.Unmarshal(raw, r); err != nil || r.Format != recordFormat {
 		return nil, errs.E(op, errs.Corrupt, fmt.Sprintf("%q is not a catalog record that this version can read", key))
 	}
-	r.etag = info.ETag
+	r.etag, r.replication, r.labeled = info.ETag, info.Replication, fromLabel(info)
 	return r, nil
 }
 
@@ -154,7 +157,7 @@ func (w *warehouse) write(ctx context.Context, old *record, next record) (*recor
 	if i := next.Intent; i == nil || i.Value == nil || i.Value.Kind != kindNamespace {
 		ctx = object.WithoutQuota(ctx)
 	}
-	next.etag, err = w.files.put(ctx, old.key, raw, condition)
+	next.etag, err = w.files.put(ctx, old.key, raw, condition, next.label()...)
 	return &next, lostRace(err)
 }
 
@@ -171,29 +174,47 @@ const listConcurrency = 16
 
 // scan passes the records under a prefix that follow the key after to visit, in order, until visit
 // returns false. read is w.read or w.readRaw.
-func (w *warehouse) scan(ctx context.Context, prefix, after string, read func(context.Context, string) (*record, error), visit func(*record) bool) error {
-	for limit := listConcurrency; ; limit = object.MaxListKeys {
-		page, err := w.files.list(ctx, object.ListOptions{Prefix: prefix, After: after, Limit: limit})
+func (w *warehouse) scan(ctx context.Context, prefix, after string, read recordReader, visit func(*record) bool) error {
+	return scanListing(ctx, w.files.list, object.ListOptions{Prefix: prefix, After: after}, read, visit)
+}
+
+// scanNames is like scan with w.read, but much faster. Values may have only a Kind and a Location.
+func (w *warehouse) scanNames(ctx context.Context, prefix, after string, visit func(*record) bool) error {
+	return scanListing(ctx, w.files.listWithMeta, object.ListOptions{Prefix: prefix, After: after}, w.read, visit)
+}
+
+type (
+	recordReader func(ctx context.Context, key string) (*record, error)
+	lister       func(context.Context, object.ListOptions) (object.ListResult, error)
+)
+
+// scanListing reads only the records that the listing returns without a label.
+func scanListing(ctx context.Context, list lister, o object.ListOptions, read recordReader, visit func(*record) bool) error {
+	for o.Limit = listConcurrency; ; o.Limit = object.MaxListKeys {
+		page, err := list(ctx, o)
 		if err != nil {
 			return err
 		}
-		for rest := page.Objects; len(rest) > 0; rest = rest[min(len(rest), listConcurrency):] {
-			records, failures := make([]*record, min(len(rest), listConcurrency)), make([]error, listConcurrency)
+		for objects := range slices.Chunk(page.Objects, listConcurrency) {
+			var records [listConcurrency]*record
+			var failures [listConcurrency]error
 			var reading sync.WaitGroup
-			for i := range records {
-				reading.Go(func() { records[i], failures[i] = read(ctx, rest[i].Key) })
+			for i := range objects {
+				if records[i] = fromLabel(&objects[i]); records[i] == nil {
+					reading.Go(func() { records[i], failures[i] = read(ctx, objects[i].Key) })
+				}
 			}
 			reading.Wait()
-			if err := cmp.Or(failures...); err != nil {
+			if err := cmp.Or(failures[:]...); err != nil {
 				return err
 			}
-			for _, r := range records {
+			for _, r := range records[:len(objects)] {
 				if !visit(r) {
 					return nil
 				}
 			}
 		}
-		if after = page.Next; !page.Truncated {
+		if o.After = page.Next; !page.Truncated {
 			return nil
 		}
 	}
@@ -204,6 +225,15 @@ func (w *warehouse) hasEntry(ctx context.Context, prefix, except string) (found 
 	err = w.scan(ctx, prefix, "", w.read, func(r *record) bool {
 		found = r.Value != nil && r.key != except
 		return !found
+	})
+	return found, err
+}
+
+// hasFiles reports whether a location contains objects other than empty folder markers.
+func (w *warehouse) hasFiles(ctx context.Context, location string) (found bool, err error) {
+	err = w.eachPage(ctx, location, func(objects []object.Info) (more bool, err error) {
+		found = slices.ContainsFunc(objects, func(o object.Info) bool { return o.Size > 0 || !strings.HasSuffix(o.Key, "/") })
+		return !found, nil
 	})
 	return found, err
 }

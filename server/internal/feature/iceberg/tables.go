@@ -2,18 +2,18 @@ package iceberg
 
 import (
 	"cmp"
-	"encoding/json"
-	"net/url"
+	"net/http"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 	"github.com/ostraka/ostraka/server/internal/feature/iceberg/tablemeta"
 )
 
-// This file creates, loads, renames and drops tables and views. They share one set of names.
+// This file creates, renames and drops tables and views. They share one set of names.
 
 // tableCall is a request that concerns a table or a view, according to its kind.
 type tableCall struct{ *call }
@@ -21,39 +21,6 @@ type tableCall struct{ *call }
 func onTables(serve func(tableCall) (any, error)) func(*call) (any, error) {
 	return func(c *call) (any, error) { return serve(tableCall{c}) }
 }
-
-// loadResult is the response to a load, create, register or commit request.
-type loadResult struct {
-	File        string              `json:"metadata-location,omitempty"`
-	Config      map[string]string   `json:"config,omitempty"`
-	Credentials []storageCredential `json:"storage-credentials,omitempty"`
-	metadata    []byte
-}
-
-// encode returns the result as JSON, without scanning the metadata again.
-func (r *loadResult) encode() []byte {
-	out, _ := json.Marshal(r) // Strings always encode.
-	if out = out[:len(out)-1]; len(out) > 1 {
-		out = append(out, ',')
-	}
-	return append(append(append(out, `"metadata":`...), r.metadata...), '}')
-}
-
-// result returns a response without metadata, and with credentials if the client asks for them.
-func (c tableCall) result(id identifier, location string, staged bool) (*loadResult, error) {
-	if c.kind != kindTable || !strings.Contains(strings.Join(c.r.Header.Values("X-Iceberg-Access-Delegation"), ","), "vended-credentials") {
-		return &loadResult{}, nil
-	}
-	credential, err := c.vend(location)
-	if err == nil && !staged {
-		credential.Config["client.refresh-credentials-endpoint"] = "v1/" + c.bucket.Name + "/namespaces/" +
-			escapeName(strings.Join(id.Namespace, levelSeparator)) + "/tables/" + escapeName(id.Name) + "/credentials"
-	}
-	return &loadResult{Config: credential.Config, Credentials: []storageCredential{credential}}, err
-}
-
-// escapeName encodes a path segment so that it has the same meaning for all clients.
-func escapeName(name string) string { return strings.ReplaceAll(url.QueryEscape(name), "+", "%20") }
 
 // find returns an existing table or view, according to the call's kind, and authorizes actions on it.
 func (c tableCall) find(get getter, id identifier, actions ...auth.Action) (*entry, error) {
@@ -73,47 +40,15 @@ func (c tableCall) find(get getter, id identifier, actions ...auth.Action) (*ent
 
 func (c *call) id() identifier { return identifier{c.namespace, c.name} }
 
-func (c tableCall) exists() (any, error) {
-	_, err := c.find(c.get, c.id(), getObject)
-	return nil, err
-}
-
-func (c tableCall) load() (any, error) {
-	var failed *entry
-	for {
-		e, err := c.find(c.get, c.id(), getObject)
-		if err != nil {
-			return nil, err
-		}
-		raw, err := c.loadMetadata(e)
-		if isCorrupt(err) && (failed == nil || failed.File != e.File) {
-			failed = e // A later commit or a purge may have deleted the file.
-			continue
-		} else if err != nil {
-			return nil, err
-		}
-		result, err := c.result(c.id(), e.Location, false)
-		result.File, result.metadata = c.uri(e.File), raw
-		return result, err
-	}
-}
-
-func (c tableCall) credentials() (any, error) {
-	e, err := c.find(c.get, c.id(), getObject)
-	if err != nil {
-		return nil, err
-	}
-	credential, err := c.vend(e.Location)
-	return map[string][]storageCredential{"storage-credentials": {credential}}, err
-}
-
 // reportMetrics counts a client's scan or commit report.
 func (c tableCall) reportMetrics() (any, error) {
 	var q struct {
 		Type string `json:"report-type"`
 	}
-	_, err := c.exists()
-	if err := cmp.Or(err, c.decode(&q)); err != nil {
+	if _, err := c.find(c.get, c.id(), getObject); err != nil {
+		return nil, err
+	}
+	if err := c.decode(&q); err != nil {
 		return nil, err
 	}
 	if q.Type != "scan-report" && q.Type != "commit-report" {
@@ -123,9 +58,18 @@ func (c tableCall) reportMetrics() (any, error) {
 	return nil, nil
 }
 
+// claimMode tells why a request takes a name.
+type claimMode int
+
+const (
+	claimNew       claimMode = iota
+	claimRegister            // The table exists, so its location must be accepted as it is.
+	claimOverwrite           // Like claimRegister, but an entry of the same kind is replaced.
+)
+
 // claim authorizes a new table or view, checks that its name is free, and reserves its location. If uri
-// is empty, it chooses the location. If replace is set, it returns the entry that has the name.
-func (c tableCall) claim(t *txn, id identifier, uri string, replace bool) (location string, old *entry, err error) {
+// is empty, it chooses the location. It returns the entry that is replaced, if any.
+func (c tableCall) claim(t *txn, id identifier, uri string, mode claimMode) (location string, old *entry, err error) {
 	parent, err := c.findNamespace(t.get, id.Namespace, putObject)
 	if err != nil {
 		return "", nil, err
@@ -140,7 +84,7 @@ func (c tableCall) claim(t *txn, id identifier, uri string, replace bool) (locat
 	if old, err = t.get(id.key()); err != nil {
 		return "", nil, err
 	}
-	if replace = replace && old != nil && old.Kind == c.kind; replace {
+	if mode == claimOverwrite && old != nil && old.Kind == c.kind {
 		return location, old, cmp.Or(c.allowEntry(old, putObject, deleteObject), t.reserve(location, old.Location))
 	}
 	// Permission on some other location must not be enough to take a name in this namespace.
@@ -150,7 +94,10 @@ func (c tableCall) claim(t *txn, id identifier, uri string, replace bool) (locat
 		}
 	}
 	if old != nil {
-		return "", nil, alreadyExists(old.Kind, id.levels())
+		return "", nil, nameTaken(old.Kind, c.kind, id.levels())
+	}
+	if err := c.checkApartFrom(parent, location); err != nil && mode == claimNew {
+		return "", nil, err
 	}
 	return location, nil, t.reserve(location, "")
 }
@@ -178,56 +125,57 @@ func (c tableCall) create() (any, error) {
 	if q.Stage && c.kind == kindTable {
 		return c.stage(id, m)
 	}
-	return c.createFrom(id, m)
+	_, result, err := c.createFrom(id, m)
+	return result, err
 }
 
 // stage returns the metadata of a table that a later commit creates. It writes nothing.
 func (c tableCall) stage(id identifier, m tablemeta.Metadata) (*loadResult, error) {
 	h := m.Head()
-	location, _, err := c.claim(c.newTxn(c.ctx), id, h.Location, false)
+	location, _, err := c.claim(c.newTxn(c.ctx), id, h.Location, claimNew)
 	if err != nil {
 		return nil, err
 	}
-	used, err := c.hasObjects(c.ctx, location)
+	used, err := c.hasFiles(c.ctx, location)
 	if err != nil {
 		return nil, err
 	}
 	if h.Location = cmp.Or(h.Location, c.uri(location)); !used {
 		h.UUID = markEmpty(uuid.New(), location).String()
 	}
-	result, err := c.result(id, location, true)
+	result, err := c.result(id, location, h.Properties.DataPath(), true)
 	result.metadata = m.Encode()
 	return result, err
 }
 
 // createFrom creates a table or view with the given metadata, whose location may be empty.
-func (c tableCall) createFrom(id identifier, m tablemeta.Metadata) (result *loadResult, err error) {
+func (c tableCall) createFrom(id identifier, m tablemeta.Metadata) (created *entry, result *loadResult, err error) {
 	h := m.Head()
 	requested := h.Location
 	err = c.transact(c.ctx, func(t *txn) error {
-		location, _, err := c.claim(t, id, requested, false)
+		location, _, err := c.claim(t, id, requested, claimNew)
 		if err != nil || t.trial {
 			return err
 		}
 		e := entry{Kind: c.kind, Location: location}
 		if h.Location = cmp.Or(requested, c.uri(location)); requested != "" && !markedEmpty(h.UUID, location) {
-			if e.Shared, err = c.hasObjects(c.ctx, location); err != nil {
+			if e.Shared, err = c.hasFiles(c.ctx, location); err != nil {
 				return err
 			}
 		}
-		if result, err = c.result(id, location, false); err != nil {
+		if result, err = c.result(id, location, h.Properties.DataPath(), false); err != nil {
 			return err
 		}
-		created, raw, err := c.writeMetadata(e, m)
-		if err != nil {
+		var raw []byte
+		if created, raw, err = c.writeMetadata(c.ctx, e, m); err != nil {
 			return err
 		}
-		result.File, result.metadata = c.uri(created.File), raw
+		c.describe(result, created, raw)
 		t.onAbort = append(t.onAbort, func() { c.discard(created) })
 		t.set(id.key(), created)
 		return nil
 	})
-	return result, err
+	return created, result, err
 }
 
 func (c tableCall) register() (any, error) {
@@ -252,7 +200,7 @@ func (c tableCall) register() (any, error) {
 		return nil, err
 	}
 	raw, err := decompress(data)
-	if err != nil {
+	if err := cmp.Or(err, jsonscan.Check(raw, maxMetadataElements)); err != nil {
 		return nil, err
 	}
 	m, err := parseMetadata(c.kind, raw)
@@ -262,17 +210,22 @@ func (c tableCall) register() (any, error) {
 	if location, err := c.parseLocation(m.Head().Location); err != nil || !strings.HasPrefix(key, location) {
 		return nil, cmp.Or(err, badRequest("the metadata file must be within the location that it specifies, %s", c.uri(location)))
 	}
+	mode := claimRegister
+	if q.Overwrite {
+		mode = claimOverwrite
+	}
 	var result *loadResult
 	err = c.transact(c.ctx, func(t *txn) error {
-		location, old, err := c.claim(t, id, m.Head().Location, q.Overwrite)
+		location, old, err := c.claim(t, id, m.Head().Location, mode)
 		if err != nil || t.trial {
 			return err
 		}
 		// The catalog cannot tell the table's files from other objects in the location.
 		shared := old == nil || old.Location != location || old.Shared
-		t.set(id.key(), &entry{Kind: c.kind, Location: location, File: key, SHA256: digest(data), Shared: shared})
-		result, err = c.result(id, location, false)
-		result.File, result.metadata = c.uri(key), raw
+		e := &entry{Kind: c.kind, Location: location, File: key, SHA256: digest(data), Shared: shared}
+		t.set(id.key(), e)
+		result, err = c.result(id, location, m.Head().Properties.DataPath(), false)
+		c.describe(result, e, raw)
 		return err
 	})
 	return result, err
@@ -301,7 +254,8 @@ func (c tableCall) rename() (any, error) {
 		} else if old != nil {
 			// The reads are not a snapshot, so an identical rename may have committed between them.
 			_, err := c.find(c.get, q.Source, deleteObject)
-			return cmp.Or[error](err, alreadyExists(old.Kind, q.Destination.levels()))
+			return cmp.Or(err, fail(http.StatusConflict, "AlreadyExistsException", "Cannot rename %s to %s. %s already exists",
+				c.record.Key, strings.Join(q.Destination.levels(), "."), old.Kind.title()))
 		}
 		t.set(q.Source.key(), nil)
 		t.set(q.Destination.key(), e)

@@ -2,20 +2,17 @@ package tablemeta
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/google/uuid"
 )
 
-// maxUpdates limits the updates and the requirements of a commit. Java clients send one update for
-// each snapshot that they expire.
-const maxUpdates = 20000
-
-// Commit is the body of a request that changes a table or a view.
+// Commit is a request that changes a table or a view. See ParseCommit.
 type Commit struct {
-	Requirements list[requirement] `json:"requirements"`
-	Updates      list[update]      `json:"updates"`
+	Requirements list[requirement]
+	Updates      list[update]
 }
 
 // requirement has the fields of all requirements.
@@ -49,7 +46,7 @@ type update struct {
 	Order               *item[sortOrder]      `json:"sort-order"`
 	OrderID             int64                 `json:"sort-order-id"`
 	NewSnapshot         *item[snapshot]       `json:"snapshot"`
-	SnapshotIDs         []int64               `json:"snapshot-ids"`
+	SnapshotIDs         []int64               `json:"-"` // of any removal; set by ParseCommit
 	RefName             string                `json:"ref-name"`
 	Statistics          *item[statisticsFile] `json:"statistics"`
 	PartitionStatistics *item[statisticsFile] `json:"partition-statistics"`
@@ -88,12 +85,6 @@ var (
 
 // validate rejects unknown and incomplete requirements and updates.
 func (c *Commit) validate(requirements, updates map[string]string) error {
-	if c.Updates == nil {
-		return invalid(`the request has no "updates"`)
-	}
-	if len(c.Updates) > maxUpdates || len(c.Requirements) > maxUpdates {
-		return invalid("a commit can have at most %d updates and %[1]d requirements", maxUpdates)
-	}
 	for _, r := range c.Requirements {
 		required, known := requirements[r.v.Type]
 		if !known {
@@ -130,6 +121,13 @@ func (c *Commit) Creates() bool {
 	return slices.ContainsFunc(c.Requirements, func(r item[requirement]) bool { return r.v.Type == "assert-create" })
 }
 
+// OnlyRemoves reports whether the commit does no more than an expiry of snapshots does.
+func (c *Commit) OnlyRemoves() bool {
+	return !slices.ContainsFunc(c.Updates, func(u item[update]) bool {
+		return !strings.HasPrefix(u.v.Action, "remove-") || u.v.Action == "remove-properties"
+	})
+}
+
 // update applies an update to the common fields. It ignores all other updates.
 func (h *Header) update(u *update, maxVersion int) error {
 	switch u.Action {
@@ -150,12 +148,10 @@ func (h *Header) update(u *update, maxVersion int) error {
 	case "set-location":
 		h.Location = strings.TrimRight(u.Location, "/")
 	case "set-properties":
-		for name, value := range u.Properties {
-			if name == formatProperty {
-				return invalid("%s is not a property: use the update upgrade-format-version", name)
-			}
-			h.Properties[name] = value
+		if _, ok := u.Properties[formatProperty]; ok {
+			return invalid("%s is not a property: use the update upgrade-format-version", formatProperty)
 		}
+		return h.Properties.set(u.Properties)
 	case "remove-properties":
 		for _, name := range u.Removals {
 			delete(h.Properties, name)
@@ -165,13 +161,21 @@ func (h *Header) update(u *update, maxVersion int) error {
 }
 
 // addSchema adds a schema unless an equal one exists. It returns the IDs of the schema and of its
-// highest column.
-func (h *Header) addSchema(s item[schema], formatVersion int) (id, highest int64, err error) {
+// highest column. The schema may keep the violations of the existing schema with the ID base.
+func (h *Header) addSchema(s item[schema], formatVersion int, base int64) (id, highest int64, err error) {
 	c, err := readColumns(s, formatVersion, false)
-	if err == nil {
-		s, err = c.schema()
-	}
 	if err != nil {
+		return 0, 0, err
+	}
+	if old, ok := find(h.schemas, base); ok && len(c.violations) > 0 {
+		if inherited, err := readColumns(old, maxFormatVersion, false); err == nil {
+			maps.DeleteFunc(c.violations, func(v string, _ bool) bool { return inherited.violations[v] })
+		}
+	}
+	if len(c.violations) > 0 {
+		return 0, 0, invalid("%s", slices.Min(slices.Collect(maps.Keys(c.violations))))
+	}
+	if s, err = c.schema(); err != nil {
 		return 0, 0, err
 	}
 	return addUnique(&h.schemas, s, "schema-id", 0, sameSchema), c.highest, nil

@@ -13,10 +13,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 )
 
 // invalid returns an error of kind Invalid: the request can never succeed.
@@ -31,15 +31,17 @@ func conflict(format string, args ...any) error {
 
 // Decode parses JSON into v. Its error names the subject and is of kind Invalid.
 func Decode(subject string, raw []byte, v any) error {
-	var wrong *json.UnmarshalTypeError
-	switch err := json.Unmarshal(raw, v); {
-	case err == nil || errs.Is(err, errs.Invalid):
+	return explainDecoding(subject, json.Unmarshal(raw, v))
+}
+
+func explainDecoding(subject string, err error) error {
+	if err == nil || errs.Is(err, errs.Invalid) {
 		return err
-	case errors.As(err, &wrong):
-		return invalid("invalid %s: unexpected %.40s", strings.TrimSpace(subject+" "+wrong.Field), wrong.Value)
-	default:
-		return invalid("invalid %s: %v", subject, err)
 	}
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return invalid("invalid %s: unexpected %.40s", strings.TrimSpace(subject+" "+wrong.Field), wrong.Value)
+	}
+	return invalid("invalid %s: %v", subject, err)
 }
 
 // marshal encodes a value that consists of decoded JSON, which cannot fail.
@@ -135,6 +137,28 @@ func (x item[T]) with(name string, value any) (out item[T]) {
 // list is a JSON array of objects.
 type list[T any] []item[T]
 
+// UnmarshalJSON implements json.Unmarshaler. It allocates the list only once.
+func (l *list[T]) UnmarshalJSON(raw []byte) error {
+	var text array
+	if err := text.UnmarshalJSON(raw); err != nil || text == nil {
+		return err
+	}
+	n := 0
+	for element := range jsonscan.Elements(text) {
+		if n++; element[0] != '{' {
+			return invalid("expected a JSON object, not %.40s", element)
+		}
+	}
+	*l = make(list[T], 0, n)
+	for element := range jsonscan.Elements(text) {
+		*l = append(*l, item[T]{})
+		if err := (*l)[len(*l)-1].UnmarshalJSON(element); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // appendTo encodes the list without scanning its items again, as encoding/json would.
 func (l list[T]) appendTo(out []byte) []byte {
 	out = append(out, '[')
@@ -187,11 +211,17 @@ func addUnique[T identified](l *list[T], x item[T], idName string, first int64, 
 // lastAdded is the ID by which an update refers to the item that its commit added last.
 const lastAdded = -1
 
-// selectID sets *current to the ID of an existing item. added is nil if the commit has added none.
-func selectID[T identified](l list[T], noun string, id int64, added, current *int64) error {
+// resolveID returns the ID that an update refers to. added is nil if the commit has added no item.
+func resolveID(id int64, added *int64) int64 {
 	if id == lastAdded && added != nil {
-		id = *added
+		return *added
 	}
+	return id
+}
+
+// selectID sets *current to the ID of an existing item.
+func selectID[T identified](l list[T], noun string, id int64, added, current *int64) error {
+	id = resolveID(id, added)
 	if _, ok := find(l, id); !ok {
 		return invalid("there is no %s with the ID %d", noun, id)
 	}
@@ -205,13 +235,4 @@ func tree(raw []byte) (v any) {
 	d.UseNumber()
 	_ = d.Decode(&v) // Missing text decodes as nil.
 	return v
-}
-
-// positiveProperty returns a numeric property, which is at least 1.
-func positiveProperty(properties map[string]string, name string, otherwise int) int {
-	n, err := strconv.Atoi(properties[name])
-	if err != nil {
-		return otherwise
-	}
-	return max(n, 1)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"math"
 	"regexp"
 	"slices"
@@ -40,27 +41,44 @@ var (
 type columns struct {
 	formatVersion int
 	renumber      bool
-	types         map[int64]string // by original ID; "" for a nested type
+	byID          map[int64]column // by original ID
 	newIDs        map[int64]int64  // by original ID
+	topLevel      map[string]int64 // original IDs by name
 	highest       int64
 	root          map[string]any
+	// violations describes the broken rules that a stored schema may have, because it was registered or
+	// because an earlier release did not check them.
+	violations map[string]bool
+}
+
+type column struct {
+	typ      string // "" for a nested type
+	optional bool   // the column or one of its parents is optional
+	repeated bool   // the column is within a list or a map
 }
 
 // readColumns validates a schema. If renumber is set, the result has the IDs of a new table.
 func readColumns(s item[schema], formatVersion int, renumber bool) (*columns, error) {
-	c := &columns{formatVersion: formatVersion, renumber: renumber, types: map[int64]string{}, newIDs: map[int64]int64{}}
+	c := &columns{
+		formatVersion: formatVersion, renumber: renumber,
+		byID: map[int64]column{}, newIDs: map[int64]int64{}, topLevel: map[string]int64{}, violations: map[string]bool{},
+	}
 	c.root, _ = tree(s.raw).(map[string]any)
 	if c.root == nil || c.root["type"] != nil && c.root["type"] != "struct" {
 		return nil, invalid("a schema of the type struct is required")
 	}
 	c.root["type"] = "struct"
-	if _, err := c.visit(c.root, 0); err != nil {
+	if _, err := c.visit(c.root, column{}, 0); err != nil {
 		return nil, err
 	}
 	identifiers := slices.Clone(s.v.Identifiers)
 	for i, id := range identifiers {
-		if c.types[id] == "" {
+		switch x := c.byID[id]; {
+		case x.typ == "":
 			return nil, invalid("the identifier field %d is not a primitive column of the schema", id)
+		case x.optional || x.repeated || x.typ == "float" || x.typ == "double" || x.typ == "variant":
+			c.violations[fmt.Sprintf("the identifier field %d must be required, must not be a float, double or variant, "+
+				"and can be nested only in required structs", id)] = true
 		}
 		identifiers[i] = c.newIDs[id]
 	}
@@ -83,13 +101,13 @@ type child struct {
 
 // visit validates a type, and returns its name if it is primitive. Like Iceberg's reference
 // implementation, it numbers all children of a type before it descends.
-func (c *columns) visit(typ any, depth int) (string, error) {
+func (c *columns) visit(typ any, parent column, depth int) (string, error) {
 	if name, ok := typ.(string); ok {
 		switch {
 		case primitiveType.MatchString(name), version3Type.MatchString(name) && c.formatVersion >= 3:
 			return name, nil
 		case version3Type.MatchString(name):
-			return "", invalid("the type %.80s requires format version 3", name)
+			return "", invalid("the type %.80s is not supported until v3: set format-version to 3", name)
 		}
 		return "", invalid("unknown column type %.80q", name)
 	}
@@ -117,11 +135,30 @@ func (c *columns) visit(typ any, depth int) (string, error) {
 		c.highest = max(c.highest, c.newIDs[id])
 	}
 	for i, x := range children {
-		if c.types[ids[i]], err = c.visit(x.in[x.typ], depth+1); err != nil {
+		own := column{optional: parent.optional || x.in[x.required] == false, repeated: parent.repeated || x.id != "id"}
+		if own.typ, err = c.visit(x.in[x.typ], own, depth+1); err != nil {
 			return "", err
+		}
+		if c.byID[ids[i]] = own; x.id == "id" {
+			c.checkField(ids[i], own.typ, x.in)
+		}
+		if depth == 0 {
+			c.topLevel[x.in["name"].(string)] = ids[i]
 		}
 	}
 	return "", nil
+}
+
+// checkField records the violations of a struct's field.
+func (c *columns) checkField(id int64, typ string, field map[string]any) {
+	for _, name := range []string{"initial-default", "write-default"} {
+		if value := field[name]; value != nil && !validDefault(typ, value) {
+			c.violations[fmt.Sprintf("the %s of column %d is not a valid value of its type: %.80s", name, id, marshal(value))] = true
+		}
+	}
+	if typ == "unknown" && field["required"] == true {
+		c.violations[fmt.Sprintf("column %d has the type unknown, so it must be optional", id)] = true
+	}
 }
 
 func (c *columns) children(nested map[string]any) (children []child, err error) {
@@ -207,7 +244,7 @@ func withoutParameters(s string) string { return s[:strings.IndexAny(s+"(", "(["
 // checkSources returns an error unless each field applies a known transform to a suitable column.
 func (c *columns) checkSources(subject string, fields list[sourceField]) error {
 	for _, f := range fields {
-		typ, allowed := withoutParameters(c.types[f.v.source()]), transformSources[withoutParameters(f.v.Transform)]
+		typ, allowed := withoutParameters(c.byID[f.v.source()].typ), transformSources[withoutParameters(f.v.Transform)]
 		switch {
 		case !transformName.MatchString(f.v.Transform) || len(f.v.Sources) > 1:
 			return invalid("the %s has the unknown transform %.80q", subject, f.v.Transform)
@@ -217,6 +254,22 @@ func (c *columns) checkSources(subject string, fields list[sourceField]) error {
 		case !slices.Contains(strings.Fields(cmp.Or(allowed, typ)), typ):
 			return invalid("the %s applies %s to a column of the type %s", subject, f.v.Transform, typ)
 		}
+	}
+	return nil
+}
+
+// checkNewField applies the rules for a partition field or a sort field that a stored one may break.
+func (c *columns) checkNewField(f sourceField, partitions bool) error {
+	source, exists := c.byID[f.source()]
+	typ := withoutParameters(source.typ)
+	switch id, taken := c.topLevel[f.Name]; {
+	case f.Transform == "identity" && (typ == "variant" || typ == "geometry" || typ == "geography"):
+		return invalid("a table cannot be partitioned or sorted by a column of the type %s", typ)
+	case !partitions:
+	case source.repeated && f.Transform != "void":
+		return invalid("the partition field %.80q has its source within a list or a map", f.Name)
+	case taken && exists && id != f.source():
+		return invalid("the partition field %.80q has the name of a column that is not its source", f.Name)
 	}
 	return nil
 }

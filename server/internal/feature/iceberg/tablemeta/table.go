@@ -3,7 +3,6 @@ package tablemeta
 import (
 	"cmp"
 	"encoding/json"
-	"maps"
 	"strconv"
 
 	"github.com/google/uuid"
@@ -14,14 +13,13 @@ const (
 	maxFormatVersion     = 3
 	mainBranch           = "main"
 	noSnapshot           = -1
-	formatProperty       = "format-version"
 )
 
 // Header holds the fields that tables and views have in common.
 type Header struct {
 	UUID       string
 	Location   string
-	Properties map[string]string
+	Properties Properties
 
 	formatVersion int
 	schemas       list[schema]
@@ -233,6 +231,21 @@ func (t *Table) Encode() []byte {
 	return t.unknown.encode(fields)
 }
 
+// EncodeReferenced is like Encode, but omits the snapshots that no branch or tag points to.
+func (t *Table) EncodeReferenced() []byte {
+	referenced, reduced := map[int64]bool{}, *t
+	for _, r := range t.refs {
+		referenced[r.v.Snapshot] = true
+	}
+	reduced.snapshots = nil
+	for _, s := range t.snapshots {
+		if referenced[s.v.ID] {
+			reduced.snapshots = append(reduced.snapshots, s)
+		}
+	}
+	return reduced.Encode()
+}
+
 // ManifestList returns the manifest list of the current snapshot, or "" if there is none.
 func (t *Table) ManifestList() string {
 	s, _ := find(t.snapshots, t.currentSnapshot)
@@ -254,9 +267,7 @@ type Definition struct {
 // NewTable returns the first metadata of a table, without a location. It assigns new column IDs.
 func NewTable(d *Definition, nowMillis int64) (*Table, error) {
 	t := EmptyTable()
-	maps.Copy(t.Properties, d.Properties)
-	version, err := strconv.Atoi(cmp.Or(t.Properties[formatProperty], strconv.Itoa(defaultFormatVersion)))
-	delete(t.Properties, formatProperty)
+	version, err := strconv.Atoi(cmp.Or(d.Properties[formatProperty], strconv.Itoa(defaultFormatVersion)))
 	switch {
 	case err != nil:
 		return nil, invalid("the property %s must be a number", formatProperty)
@@ -264,7 +275,7 @@ func NewTable(d *Definition, nowMillis int64) (*Table, error) {
 		return nil, invalid("the request has no schema")
 	}
 	c, err := readColumns(*d.Schema, version, true)
-	if err != nil {
+	if err := cmp.Or(err, t.Properties.initialize(d.Properties)); err != nil {
 		return nil, err
 	}
 	var spec, order list[sourceField]
@@ -280,8 +291,7 @@ func NewTable(d *Definition, nowMillis int64) (*Table, error) {
 		return nil, err
 	}
 	type update = map[string]any
-	var commit Commit
-	err = Decode("table definition", marshal(update{"updates": []update{
+	commit, err := ParseCommit(marshal(update{"updates": []update{
 		{"action": "upgrade-format-version", "format-version": version},
 		{"action": "add-schema", "schema": c.root},
 		{"action": "set-current-schema", "schema-id": lastAdded},
@@ -289,9 +299,9 @@ func NewTable(d *Definition, nowMillis int64) (*Table, error) {
 		{"action": "set-default-spec", "spec-id": lastAdded},
 		{"action": "add-sort-order", "sort-order": sortOrder{Fields: c.renumbered(order)}},
 		{"action": "set-default-sort-order", "sort-order-id": lastAdded},
-	}}), &commit)
+	}}))
 	if err == nil {
-		_, err = t.Apply(&commit, "", nowMillis)
+		_, err = t.Apply(commit, "", nowMillis)
 	}
 	return t, err
 }

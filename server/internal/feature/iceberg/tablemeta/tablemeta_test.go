@@ -22,11 +22,11 @@ const (
 )
 
 func apply(m Metadata, requirements, updates string) (Result, error) {
-	var c Commit
-	if err := Decode("commit", []byte(`{"requirements":[`+requirements+`],"updates":[`+updates+`]}`), &c); err != nil {
+	c, err := ParseCommit([]byte(`{"requirements":[` + requirements + `],"updates":[` + updates + `]}`))
+	if err != nil {
 		return Result{}, err
 	}
-	return m.Apply(&c, "s3://b/t/old.json", 1000)
+	return m.Apply(c, "s3://b/t/old.json", 1000)
 }
 
 func mustParse(t *testing.T, raw string) *Table {

@@ -20,10 +20,10 @@ const maxClockSkewMillis = 60_000
 // tableChange is the state of a commit that is being applied to a table.
 type tableChange struct {
 	*Table
-	now                                int64
+	now                                int64 // the time of the commit, which is never before that of the last one
+	latest                             int64 // the latest time of a snapshot that may become current
 	addedSchema, addedSpec, addedOrder *int64
 	added                              map[int64]bool // the snapshots that the commit has added
-	removed                            []int64        // the snapshots whose removal is pending
 	pruneLog                           bool
 	redefined                          bool // whether the current schema, spec or sort order may have changed
 }
@@ -84,14 +84,15 @@ func (t *Table) Apply(c *Commit, file string, nowMillis int64) (Result, error) {
 	}
 	var before []byte
 	if file == "" {
-		t.formatVersion = defaultFormatVersion
+		// The first schema is current even before an update selects it. DuckDB relies on that.
+		t.formatVersion, t.currentSchema = defaultFormatVersion, 0
 		if i := slices.IndexFunc(c.Updates, func(u item[update]) bool { return u.v.Action == "upgrade-format-version" }); i >= 0 {
 			t.formatVersion = min(c.Updates[i].v.FormatVersion, maxFormatVersion)
 		}
 	} else if !slices.ContainsFunc(c.Updates, func(u item[update]) bool { return u.v.Action == "add-snapshot" }) {
 		before = t.Encode()
 	}
-	x := tableChange{Table: t, now: max(nowMillis, t.lastUpdated), added: map[int64]bool{}}
+	x := tableChange{Table: t, now: max(nowMillis, t.lastUpdated), latest: max(nowMillis+maxClockSkewMillis, t.lastUpdated), added: map[int64]bool{}}
 	for i := range c.Updates {
 		if err := x.apply(&c.Updates[i].v); err != nil {
 			return Result{}, err
@@ -103,7 +104,7 @@ func (t *Table) Apply(c *Commit, file string, nowMillis int64) (Result, error) {
 	result := Result{Changed: true}
 	if file != "" {
 		t.metadataLog = append(t.metadataLog, newItem(metadataLogEntry{file, t.lastUpdated}))
-		excess := max(len(t.metadataLog)-positiveProperty(t.Properties, "write.metadata.previous-versions-max", 100), 0)
+		excess := max(len(t.metadataLog)-t.Properties.positive("write.metadata.previous-versions-max", 100), 0)
 		for _, e := range t.metadataLog[:excess] {
 			result.Expired = append(result.Expired, e.v.File)
 		}
@@ -113,37 +114,38 @@ func (t *Table) Apply(c *Commit, file string, nowMillis int64) (Result, error) {
 	return result, nil
 }
 
+// check evaluates a requirement. Iceberg's compatibility kit matches the start of each message.
 func (t *Table) check(r *requirement, exists bool) error {
 	equal := func(subject string, want, is int64) error {
 		if want != is {
-			return conflict("Requirement failed: the %s has changed: expected %d, found %d", subject, want, is)
+			return conflict("Requirement failed: %s changed: expected %d, found %d", subject, want, is)
 		}
 		return nil
 	}
 	switch r.Type {
 	case "assert-create":
 		if exists {
-			return conflict("Requirement failed: the table already exists")
+			return conflict("Requirement failed: table already exists")
 		}
 	case "assert-table-uuid":
 		if !strings.EqualFold(r.UUID, t.UUID) {
-			return conflict("Requirement failed: the table UUID does not match: expected %.80s, found %s", r.UUID, t.UUID)
+			return conflict("Requirement failed: UUID does not match: expected %.80s, found %s", r.UUID, t.UUID)
 		}
 	case "assert-ref-snapshot-id":
 		switch is, ok := t.refs[r.Ref]; {
 		case ok && r.Snapshot == nil:
 			return conflict("Requirement failed: %s %.80s was created concurrently", is.v.Type, r.Ref)
 		case ok:
-			return equal("snapshot of "+is.v.Type+" "+r.Ref, *r.Snapshot, is.v.Snapshot)
+			return equal(is.v.Type+" "+r.Ref+" has", *r.Snapshot, is.v.Snapshot)
 		case r.Snapshot != nil:
-			return conflict("Requirement failed: the branch or tag %.80s is missing", r.Ref)
+			return conflict("Requirement failed: branch or tag %.80s is missing", r.Ref)
 		}
 	case "assert-last-assigned-field-id":
-		return equal("last assigned field ID", r.LastColumn, t.lastColumn)
+		return equal("last assigned field id", r.LastColumn, t.lastColumn)
 	case "assert-current-schema-id":
 		return equal("current schema", r.Schema, t.currentSchema)
 	case "assert-last-assigned-partition-id":
-		return equal("last assigned partition ID", *cmp.Or(r.LastPartition, new(int64(firstPartitionID-1))), t.lastPartition)
+		return equal("last assigned partition id", *cmp.Or(r.LastPartition, new(int64(firstPartitionID-1))), t.lastPartition)
 	case "assert-default-spec-id":
 		return equal("default partition spec", r.Spec, t.defaultSpec)
 	case "assert-default-sort-order-id":
@@ -153,17 +155,14 @@ func (t *Table) check(r *requirement, exists bool) error {
 }
 
 func (x *tableChange) apply(u *update) error {
-	if u.Action != "remove-snapshots" {
-		x.removeSnapshots()
-	}
 	switch u.Action {
 	case "add-schema":
-		id, highest, err := x.addSchema(*u.Schema, x.formatVersion)
+		id, highest, err := x.addSchema(*u.Schema, x.formatVersion, x.currentSchema)
 		x.addedSchema, x.lastColumn = &id, max(x.lastColumn, highest, int64(u.LastColumn))
 		return err
 	case "set-current-schema":
-		x.redefined = true
-		return selectID(x.schemas, "schema", u.SchemaID, x.addedSchema, &x.currentSchema)
+		// Here and below, finish checks that the ID exists, because a later update may add it.
+		x.redefined, x.currentSchema = true, resolveID(u.SchemaID, x.addedSchema)
 	case "remove-schemas":
 		if slices.Contains(u.SchemaIDs, x.currentSchema) {
 			return invalid("the current schema cannot be removed")
@@ -172,8 +171,7 @@ func (x *tableChange) apply(u *update) error {
 	case "add-spec":
 		return x.addSpec(*u.Spec)
 	case "set-default-spec":
-		x.redefined = true
-		return selectID(x.specs, "partition spec", u.SpecID, x.addedSpec, &x.defaultSpec)
+		x.redefined, x.defaultSpec = true, resolveID(u.SpecID, x.addedSpec)
 	case "remove-partition-specs":
 		if slices.Contains(u.SpecIDs, x.defaultSpec) {
 			return invalid("the default partition spec cannot be removed")
@@ -182,12 +180,11 @@ func (x *tableChange) apply(u *update) error {
 	case "add-sort-order":
 		return x.addOrder(*u.Order)
 	case "set-default-sort-order":
-		x.redefined = true
-		return selectID(x.orders, "sort order", u.OrderID, x.addedOrder, &x.defaultOrder)
+		x.redefined, x.defaultOrder = true, resolveID(u.OrderID, x.addedOrder)
 	case "add-snapshot":
 		return x.addSnapshot(*u.NewSnapshot)
 	case "remove-snapshots":
-		x.removed = append(x.removed, u.SnapshotIDs...)
+		x.removeSnapshots(u.SnapshotIDs)
 	case "set-snapshot-ref":
 		return x.setRef(u.RefName, u.ref)
 	case "remove-snapshot-ref":
@@ -195,11 +192,11 @@ func (x *tableChange) apply(u *update) error {
 	case "set-statistics":
 		return setStatistics(&x.statistics, *u.Statistics, "file-footer-size-in-bytes", "blob-metadata")
 	case "remove-statistics":
-		x.statistics = removeIDs(x.statistics, u.Snapshot)
+		x.statistics = removeIDs(x.statistics, u.SnapshotIDs...)
 	case "set-partition-statistics":
 		return setStatistics(&x.partitionStatistics, *u.PartitionStatistics)
 	case "remove-partition-statistics":
-		x.partitionStatistics = removeIDs(x.partitionStatistics, u.Snapshot)
+		x.partitionStatistics = removeIDs(x.partitionStatistics, u.SnapshotIDs...)
 	case "add-encryption-key":
 		if x.formatVersion < 3 {
 			return invalid("encryption keys require format version 3")
@@ -214,21 +211,37 @@ func (x *tableChange) apply(u *update) error {
 	return x.update(u, maxFormatVersion)
 }
 
-// checkSources validates fields against the current schema.
-func (x *tableChange) checkSources(subject string, fields list[sourceField]) error {
+// currentColumns returns the columns of the current schema.
+func (x *tableChange) currentColumns() (*columns, error) {
 	s, ok := find(x.schemas, x.currentSchema)
 	if !ok {
-		return invalid("a %s requires a current schema", subject)
+		return nil, invalid("there is no schema with the ID %d", x.currentSchema)
 	}
-	c, err := readColumns(s, maxFormatVersion, false)
+	return readColumns(s, maxFormatVersion, false)
+}
+
+// checkAdded validates the fields of a new partition spec or sort order against the current schema.
+// inherited are the fields of the default one.
+func (x *tableChange) checkAdded(subject string, fields, inherited list[sourceField]) error {
+	if len(fields) == 0 {
+		return nil
+	}
+	c, err := x.currentColumns()
 	if err != nil {
 		return err
+	}
+	for i, f := range fields {
+		err := c.checkNewField(f.v, subject == "partition spec")
+		if err != nil && !slices.ContainsFunc(inherited, func(old item[sourceField]) bool { return sameFields(fields[i:i+1], list[sourceField]{old}) }) {
+			return err
+		}
 	}
 	return c.checkSources(subject, fields)
 }
 
 func (x *tableChange) addSpec(spec item[partitionSpec]) error {
-	if err := x.checkSources("partition spec", spec.v.Fields); err != nil {
+	base, _ := find(x.specs, x.defaultSpec)
+	if err := x.checkAdded("partition spec", spec.v.Fields, base.v.Fields); err != nil {
 		return err
 	}
 	fields, last := list[sourceField]{}, x.lastPartition
@@ -277,8 +290,9 @@ func (x *tableChange) addOrder(order item[sortOrder]) error {
 		}
 	}
 	if len(order.v.Fields) > 0 {
+		base, _ := find(x.orders, x.defaultOrder)
 		x.addedOrder = new(addUnique(&x.orders, order, "order-id", 1, func(a, b sortOrder) bool { return sameFields(a.Fields, b.Fields) }))
-		return x.checkSources("sort order", order.v.Fields)
+		return x.checkAdded("sort order", order.v.Fields, base.v.Fields)
 	}
 	x.addedOrder = new(int64(0)) // This ID is reserved for the unsorted order.
 	if _, ok := find(x.orders, 0); !ok {
@@ -318,14 +332,9 @@ func (x *tableChange) addSnapshot(added item[snapshot]) error {
 
 const maxFutureMillis = 24 * 60 * 60 * 1000
 
-// removeSnapshots applies consecutive removals together.
-func (x *tableChange) removeSnapshots() {
-	if len(x.removed) == 0 {
-		return
-	}
-	x.snapshots = removeIDs(x.snapshots, x.removed...)
-	x.statistics, x.partitionStatistics = removeIDs(x.statistics, x.removed...), removeIDs(x.partitionStatistics, x.removed...)
-	x.removed, x.pruneLog = nil, true
+func (x *tableChange) removeSnapshots(removed []int64) {
+	x.snapshots, x.pruneLog = removeIDs(x.snapshots, removed...), true
+	x.statistics, x.partitionStatistics = removeIDs(x.statistics, removed...), removeIDs(x.partitionStatistics, removed...)
 	ids := x.snapshotIDs()
 	maps.DeleteFunc(x.refs, func(_ string, r item[ref]) bool { return !ids[r.v.Snapshot] })
 	if !ids[x.currentSnapshot] {
@@ -354,6 +363,9 @@ func (x *tableChange) setRef(name string, r ref) error {
 	if x.added[r.Snapshot] {
 		at = s.v.Timestamp
 	}
+	if at > x.latest { // Until that time, clients with a correct clock could not commit.
+		return invalid("the snapshot's timestamp is more than a minute in the future: check the client's clock")
+	}
 	if n := len(x.snapshotLog); n > 0 && at < x.snapshotLog[n-1].v.Timestamp-maxClockSkewMillis {
 		at = x.snapshotLog[n-1].v.Timestamp
 	}
@@ -379,7 +391,6 @@ func setStatistics(files *list[statisticsFile], f item[statisticsFile], required
 
 // finish completes and validates the metadata after the last update.
 func (x *tableChange) finish(created bool) error {
-	x.removeSnapshots()
 	if created && len(x.specs) == 0 {
 		x.specs = append(x.specs, newItem(partitionSpec{Fields: list[sourceField]{}}))
 	}
@@ -406,5 +417,9 @@ func (x *tableChange) finish(created bool) error {
 	}
 	spec, _ := find(x.specs, x.defaultSpec)
 	order, _ := find(x.orders, x.defaultOrder)
-	return cmp.Or(x.checkSources("partition spec", spec.v.Fields), x.checkSources("sort order", order.v.Fields))
+	c, err := x.currentColumns()
+	if err != nil {
+		return err
+	}
+	return cmp.Or(c.checkSources("partition spec", spec.v.Fields), c.checkSources("sort order", order.v.Fields))
 }

@@ -3,7 +3,6 @@ package tablemeta
 import (
 	"bytes"
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -65,23 +64,21 @@ func ParseView(raw []byte) (*View, error) {
 // NewView returns the first metadata of a view, without a location.
 func NewView(d *Definition, nowMillis int64) (*View, error) {
 	v := &View{Header: Header{UUID: uuid.NewString(), Properties: map[string]string{}, formatVersion: 1}}
-	maps.Copy(v.Properties, d.Properties)
 	var version item[viewVersion]
 	if d.Schema == nil || d.ViewVersion == nil {
 		return nil, invalid("the request needs a schema and a view-version")
 	}
-	if err := Decode("view-version", d.ViewVersion, &version); err != nil {
+	if err := cmp.Or(Decode("view-version", d.ViewVersion, &version), v.Properties.set(d.Properties)); err != nil {
 		return nil, err
 	}
 	type update = map[string]any
-	var commit Commit
-	err := Decode("view definition", marshal(update{"updates": []update{
+	commit, err := ParseCommit(marshal(update{"updates": []update{
 		{"action": "add-schema", "schema": d.Schema},
 		{"action": "add-view-version", "view-version": version.with("schema-id", lastAdded)},
 		{"action": "set-current-view-version", "view-version-id": lastAdded},
-	}}), &commit)
+	}}))
 	if err == nil {
-		_, err = v.Apply(&commit, "", nowMillis)
+		_, err = v.Apply(commit, "", nowMillis)
 	}
 	return v, err
 }
@@ -96,7 +93,7 @@ func (v *View) Apply(c *Commit, _ string, nowMillis int64) (Result, error) {
 	}
 	for _, r := range c.Requirements {
 		if !strings.EqualFold(r.v.UUID, v.UUID) {
-			return Result{}, conflict("Requirement failed: the view UUID does not match: expected %.80s, found %s", r.v.UUID, v.UUID)
+			return Result{}, conflict("Requirement failed: view UUID does not match: expected %.80s, found %s", r.v.UUID, v.UUID)
 		}
 	}
 	before, previous, oldVersions := v.Encode(), v.current, len(v.versions)
@@ -105,8 +102,9 @@ func (v *View) Apply(c *Commit, _ string, nowMillis int64) (Result, error) {
 		var err error
 		switch u := &c.Updates[i].v; u.Action {
 		case "add-schema":
+			base, _ := find(v.versions, previous)
 			addedSchema = new(int64)
-			*addedSchema, _, err = v.addSchema(*u.Schema, maxFormatVersion)
+			*addedSchema, _, err = v.addSchema(*u.Schema, maxFormatVersion, base.v.Schema)
 		case "add-view-version":
 			addedVersion = new(int64)
 			*addedVersion, err = v.addVersion(*u.Version, addedSchema)
@@ -128,7 +126,7 @@ func (v *View) Apply(c *Commit, _ string, nowMillis int64) (Result, error) {
 			return Result{}, err
 		}
 	}
-	v.expireVersions(max(positiveProperty(v.Properties, "version.history.num-entries", 10), len(v.versions)-oldVersions))
+	v.expireVersions(max(v.Properties.positive("version.history.num-entries", 10), len(v.versions)-oldVersions))
 	return Result{Changed: !bytes.Equal(before, v.Encode())}, nil
 }
 
