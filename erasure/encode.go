@@ -190,6 +190,11 @@ type stream struct {
 	reserved int64
 	sums     [][]byte // per shard, the checksum table for its footer
 
+	// carried is the input of a stripe that was incomplete when its group ended early. It is in the
+	// buffer of carriedIn, to which the stream holds a reference until the next group has copied it.
+	carried   [][]byte
+	carriedIn *group
+
 	ctx    context.Context // canceling it stops all writers
 	cancel context.CancelFunc
 	outer  context.Context // the caller's context
@@ -271,6 +276,7 @@ func (e *Encoder) newStream(ctx context.Context, c Chunk, need int, sinks []Sink
 // hold.
 func (s *stream) close() {
 	s.cancel()
+	s.dropCarried()
 	s.e.mu.Lock()
 	s.e.reserved -= s.reserved
 	s.e.mu.Unlock()
@@ -328,19 +334,27 @@ func (s *stream) fill(r io.Reader, a, b int) (next int, err error) {
 	if s.flow != nil {
 		gr.meter = s.flow.meter
 	}
-	began := time.Now()
-	if next, err = s.fillGroup(r, gr, a, b, began.Add(2*stepTime)); err != nil {
+	began, deadline := time.Now(), time.Time{}
+	if s.flow != nil && b-a > 1 {
+		deadline = began.Add(2 * stepTime)
+	}
+	if next, err = s.fillGroup(r, gr, a, b, deadline); err != nil {
 		gr.release()
 		return 0, err
 	}
 	if s.flow != nil {
 		s.flow.observe(int64(s.g.k*s.g.span(a, next)), time.Since(began))
 	}
-	s.dispatch(gr)
+	if next == a && a < b { // Not even one stripe is complete.
+		gr.release()
+	} else {
+		s.dispatch(gr)
+	}
 	return next, nil
 }
 
-// fillGroup implements fill. With a flow, it ends the group early once the deadline has passed.
+// fillGroup implements fill. If the deadline is not zero and passes, it ends the group before the
+// current stripe, and leaves that stripe's input in s.carried.
 func (s *stream) fillGroup(r io.Reader, gr *group, a, b int, deadline time.Time) (next int, err error) {
 	head := 0
 	if a == 0 {
@@ -359,8 +373,17 @@ func (s *stream) fillGroup(r io.Reader, gr *group, a, b int, deadline time.Time)
 			shards[j] = gr.shard(j)[at : at+stored]
 			if j < s.g.k {
 				n := s.g.content(t, j)
-				if err := s.read(r, shards[j][:n]); err != nil {
+				got, err := s.read(r, shards[j][:n], deadline)
+				if err != nil {
 					return 0, err
+				}
+				if got < n {
+					for i := range j {
+						s.carried = append(s.carried, shards[i][:s.g.content(t, i)])
+					}
+					s.carried, s.carriedIn, gr.length = append(s.carried, shards[j][:got]), gr, at
+					gr.refs.Add(1)
+					return t, nil
 				}
 				clear(shards[j][n:])
 			}
@@ -373,10 +396,6 @@ func (s *stream) fillGroup(r io.Reader, gr *group, a, b int, deadline time.Time)
 			putSum(s.sums[j][t*sumSize:], blockSum(s.c.Shard(j), t, p))
 		}
 		at += stored
-		if s.flow != nil && t+1 < b && time.Now().After(deadline) {
-			gr.length = at
-			return t + 1, nil
-		}
 	}
 	if b == s.g.blocks() {
 		for j := range shards {
@@ -386,37 +405,54 @@ func (s *stream) fillGroup(r io.Reader, gr *group, a, b int, deadline time.Time)
 	return b, nil
 }
 
-// read fills p from r.
-func (s *stream) read(r io.Reader, p []byte) error {
+// read fills p from s.carried and then from r, and returns the number of bytes. That is less than
+// len(p) only if the deadline, unless it is zero, has passed.
+func (s *stream) read(r io.Reader, p []byte, deadline time.Time) (got int, err error) {
 	const op = "erasure.Encode"
-	for empty := 0; len(p) > 0; {
+	if len(s.carried) > 0 { // Each element is the start of one block.
+		got = copy(p, s.carried[0])
+		if s.carried = s.carried[1:]; len(s.carried) == 0 {
+			s.dropCarried()
+		}
+	}
+	for empty := 0; got < len(p); {
 		if err := s.outer.Err(); err != nil {
-			return errs.Wrap(op, err)
+			return 0, errs.Wrap(op, err)
 		}
-		n, err := r.Read(p)
-		if n < 0 || n > len(p) {
-			return errs.E(op, errs.Internal, "the body reader returned an invalid byte count")
+		if !deadline.IsZero() && time.Now().After(deadline) {
+			break
 		}
-		p = p[n:]
+		n, err := r.Read(p[got:])
+		if n < 0 || n > len(p)-got {
+			return 0, errs.E(op, errs.Internal, "the body reader returned an invalid byte count")
+		}
+		got += n
 		switch {
-		case len(p) == 0:
+		case got == len(p):
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return &errs.Error{Op: op, Kind: errs.Incomplete, Msg: "the body is shorter than its declared size", Err: err}
+			return 0, &errs.Error{Op: op, Kind: errs.Incomplete, Msg: "the body is shorter than its declared size", Err: err}
 		case err != nil:
 			var known *errs.Error
 			if errors.As(err, &known) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-				return errs.Wrap(op, err)
+				return 0, errs.Wrap(op, err)
 			}
-			return errs.As(op, errs.Incomplete, err)
+			return 0, errs.As(op, errs.Incomplete, err)
 		case n == 0:
 			if empty++; empty == 100 {
-				return errs.As(op, errs.Incomplete, io.ErrNoProgress)
+				return 0, errs.As(op, errs.Incomplete, io.ErrNoProgress)
 			}
 		default:
 			empty = 0
 		}
 	}
-	return nil
+	return got, nil
+}
+
+func (s *stream) dropCarried() {
+	if s.carriedIn != nil {
+		s.carriedIn.release()
+	}
+	s.carried, s.carriedIn = nil, nil
 }
 
 // dispatch queues a group for each live writer.

@@ -47,7 +47,7 @@ func (c *pausing) Write(p []byte) (int, error) {
 
 func (c *pausing) Read(p []byte) (int, error) {
 	c.pause(c.at)
-	n := copy(p, c.data[c.at:])
+	n := copy(p[:min(len(p), 100_000)], c.data[c.at:])
 	c.at += n
 	return n, nil
 }
@@ -135,23 +135,23 @@ func TestSlowStreamsHoldTheMinimum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		coders, b, c := testCoders(t, true), testBudget(t, 1<<30), testChunk(Profile{4, 2}, 14<<20)
 		body := testBody(int(c.Size), 2)
-		slowAfter := func(fast int, most int64) func(int) {
+		slowAfter := func(fast, grace int, most int64) func(int) {
 			return func(at int) {
 				if at < fast {
 					return
 				}
 				time.Sleep(time.Second)
-				if held := coders.pool.Stats().InUse; at > fast+2<<20 && held > most {
+				if held := coders.pool.Stats().InUse; at > fast+grace && held > most {
 					t.Errorf("%d KiB held at offset %d, want at most %d KiB", held>>10, at, most>>10)
 				}
 			}
 		}
 		least := MinWriteMemory(c.Profile, c.Size)
 		s := &store{}
-		for _, m := range writeFlow(t, coders, c, &pausing{data: body, pause: slowAfter(2<<20, least)}, testFlow(t, b, least)) {
+		for _, m := range writeFlow(t, coders, c, &pausing{data: body, pause: slowAfter(2<<20, 400_000, least)}, testFlow(t, b, least)) {
 			s.files = append(s.files, &memFile{data: m.data})
 		}
-		client := &pausing{pause: slowAfter(0, BlockSize+32<<10)} // The last block is read with the footer.
+		client := &pausing{pause: slowAfter(0, 2<<20, BlockSize+32<<10)} // The last block is read with the footer.
 		if err := readFlow(coders, c, s, client, 0, c.Size, testFlow(t, b, MinReadMemory), ReadOptions{}); err != nil || !bytes.Equal(client.data, body) {
 			t.Errorf("%d bytes, %v", len(client.data), err)
 		}
