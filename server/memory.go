@@ -61,7 +61,7 @@ func divideMemory(limit int64, drives int) memoryLimits {
 		table: int(table),
 		// Blocks that do not fit in the block cache are read from the kernel's page cache.
 		records: max(min(limit/96, 1<<30), 2*stores*table+32<<20),
-		buffers: min(max(limit/8, 16<<20), 256<<20),
+		buffers: max(limit/8, 16<<20),
 		pages:   machineMemory() / 4 / stores,
 	}
 }
