@@ -3,13 +3,23 @@ package auth
 import (
 	"context"
 	"net/http"
+	"time"
 )
 
-// Recheck returns an error if credentials that v has verified were revoked or changed since. It ignores
-// the expiry of a session, which counts only at the start of a request. A process without secrets
-// cannot tell, and relies on the lifetime of its cached signing keys. Every error is an *Error.
-func (v *Verifier) Recheck(ctx context.Context, id *Identity) error {
-	if err := v.recheck(ctx, id); err != nil {
+type startKey struct{}
+
+// RequestStart returns the start of the request whose credentials Recheck is looking up with ctx. A key
+// source must judge the expiry of a key by that time.
+func RequestStart(ctx context.Context) (start time.Time, ok bool) {
+	start, ok = ctx.Value(startKey{}).(time.Time)
+	return start, ok
+}
+
+// Recheck returns an error if credentials that v has verified were revoked or changed since. Their
+// expiry counts only at the start of the request. A process without secrets cannot tell, and relies on
+// the lifetime of its cached signing keys. Every error is an *Error.
+func (v *Verifier) Recheck(ctx context.Context, id *Identity, start time.Time) error {
+	if err := v.recheck(context.WithValue(ctx, startKey{}, start), id); err != nil {
 		return err
 	}
 	return nil

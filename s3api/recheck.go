@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
@@ -30,7 +31,7 @@ var errOutdated = errs.E("s3api.recheck", errs.Unavailable, "access or bucket se
 
 // credentialChecker is a Verifier that can look up verified credentials again, such as *auth.Verifier.
 type credentialChecker interface {
-	Recheck(ctx context.Context, id *auth.Identity) error
+	Recheck(ctx context.Context, id *auth.Identity, start time.Time) error
 }
 
 // checkedCall is a request in a cluster. The call and its check share one allocation.
@@ -99,7 +100,7 @@ func (c *checkedCall) Recheck() error {
 	now := c.call
 	now.ctx, now.checked = freshness.Without(c.ctx), nil
 	if v, ok := c.h.Verifier.(credentialChecker); ok {
-		if err := v.Recheck(now.ctx, &c.auth.Identity); err != nil {
+		if err := v.Recheck(now.ctx, &c.auth.Identity, c.rec.Start); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
@@ -131,7 +132,12 @@ func (s *Store) Secret(ctx context.Context, c auth.KeyClaim) (string, auth.Ident
 		}
 		return "", auth.Identity{}, false
 	}
-	id, ok := s.holder(k, c.AccessKeyID)
+	id, ok := s.holder(k, c.AccessKeyID, s.now())
+	if !ok { // A service account may have expired during a long request.
+		if start, rechecked := auth.RequestStart(ctx); rechecked {
+			id, ok = s.holder(k, c.AccessKeyID, start)
+		}
+	}
 	if ok {
 		o.used.Store(s.now().Unix())
 	}
@@ -142,8 +148,8 @@ func (s *Store) Secret(ctx context.Context, c auth.KeyClaim) (string, auth.Ident
 	return o.secret, id, ok
 }
 
-// holder returns the identity of an access key's owner, and whether the key is active.
-func (s *Store) holder(k *keySecret, access string) (auth.Identity, bool) {
+// holder returns the identity of an access key's owner, and whether the key is active at now.
+func (s *Store) holder(k *keySecret, access string, now time.Time) (auth.Identity, bool) {
 	account, err := s.Account(k.Account)
 	if err != nil || !account.Closed.IsZero() {
 		return auth.Identity{}, false
@@ -161,7 +167,7 @@ func (s *Store) holder(k *keySecret, access string) (auth.Identity, bool) {
 	for _, x := range keys {
 		if x.ID == access {
 			id.ServiceAccount = x.Service != nil
-			return id, !x.Inactive && !x.Service.Expired(s.now())
+			return id, !x.Inactive && !x.Service.Expired(now)
 		}
 	}
 	return auth.Identity{}, false
