@@ -24,6 +24,7 @@ func TestDashboardAndAlertsUseExistingMetrics(t *testing.T) {
 	for _, name := range []string{"pending_objects", "pending_bytes", "failed_objects", "watermark_timestamp_seconds"} {
 		known["ostraka_replication_"+name] = true // These metrics are defined by the replication module.
 	}
+	known["ostraka_control_plane_lag_seconds"], known["ostraka_settings_unconfirmed"] = true, true // added by package server
 	for _, name := range []string{"lost_total", "abandoned_total"} {
 		known["ostraka_notifications_"+name] = true // These metrics are defined by the notify module.
 	}

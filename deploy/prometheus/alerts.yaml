@@ -84,6 +84,27 @@ groups:
         annotations:
           summary: The control plane has no leader, so the configuration cannot be changed
           description: A majority of the voters is offline. Bring their nodes back, or run `ostraka admin recover` as a last resort.
+      - alert: OstrakaCutOffFromLeader
+        expr: ostraka_control_plane_leader == 0 and on (job) max by (job) (ostraka_control_plane_leader) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach the control plane leader"
+          description: It serves objects, but cannot change the configuration. Check its network links to the other nodes.
+      - alert: OstrakaSettingsOutdated
+        expr: ostraka_control_plane_lag_seconds > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} fails to fetch the latest settings, and answers with 503"
+          description: Check its log and its network links to the other nodes.
+      - alert: OstrakaSettingsUnconfirmed
+        expr: max by (job) (ostraka_settings_unconfirmed) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A node that is cut off might still use old access or bucket settings
+          description: Too few drives have stored a change. Bring the offline nodes back, or remove them.
       - alert: OstrakaAlmostFull
         expr: ostraka_free_bytes / ostraka_total_bytes < 0.1
         for: 10m

@@ -22,6 +22,20 @@ tests:
       - {eval_time: 15m, alertname: OstrakaNoLeader}
       - {eval_time: 15m, alertname: OstrakaAlmostFull}
       - {eval_time: 15m, alertname: OstrakaErrors}
+  - name: one node is cut off from the leader
+    interval: 1m
+    input_series:
+      - {series: 'ostraka_control_plane_leader{job="s3",instance="a"}', values: "1x20"}
+      - {series: 'ostraka_control_plane_leader{job="s3",instance="b"}', values: "0x20"}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: OstrakaNoLeader}
+      - eval_time: 15m
+        alertname: OstrakaCutOffFromLeader
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s3, instance: b}
+            exp_annotations:
+              summary: b cannot reach the control plane leader
+              description: It serves objects, but cannot change the configuration. Check its network links to the other nodes.
   - name: a drive is offline and requests fail
     interval: 1m
     input_series:
