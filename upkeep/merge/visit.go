@@ -67,8 +67,8 @@ func (m *Merging) findCandidates(ctx context.Context, d node.Drive, g placement.
 		return nil, errs.E("merge.alike", errs.Busy, "the object's metadata is being updated")
 	}
 	versions := []metadata.Version{*w.Row.State.Current}
-	for below := ^uint64(0); ; {
-		page, more, err := work.VersionsOf(ctx, []node.Drive{d}, g, w.Address, w.Row.State.ID, below)
+	for below := w.Row.State.Current.Seq; ; {
+		page, more, err := work.VersionsOf(ctx, []node.Drive{d}, g, w.Address, &w.Row.State, below)
 		if err != nil {
 			return nil, err
 		}

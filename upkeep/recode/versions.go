@@ -52,8 +52,8 @@ func (r *Recoding) staleVersions(ctx context.Context, l *placement.Layout, g pla
 	if st.Older == 0 {
 		return list, nil
 	}
-	for below := ^uint64(0); ; {
-		versions, more, err := work.VersionsOf(ctx, members, g, w.Address, st.ID, below)
+	for below := st.Current.Seq; ; {
+		versions, more, err := work.VersionsOf(ctx, members, g, w.Address, st, below)
 		if err != nil {
 			return nil, err
 		}

@@ -157,7 +157,7 @@ func (w *World) Old() (n int) {
 			if row.Row.State.Older == 0 {
 				continue
 			}
-			versions, more, err := work.VersionsOf(ctx, []node.Drive{d}, g, row.Address, row.Row.State.ID, ^uint64(0))
+			versions, more, err := work.VersionsOf(ctx, []node.Drive{d}, g, row.Address, &row.Row.State, row.Row.State.Current.Seq)
 			if err != nil || more {
 				w.T.Fatal(err)
 			}

@@ -109,16 +109,26 @@ func (e *Env) versions(ctx context.Context, g placement.Group, a metadata.Addres
 	return nil, false, errs.E("work.versions", errs.Unavailable, "cannot continue listing the versions: the object has changed, or its drives are not responding")
 }
 
-// VersionsOf reads a page of the version rows of a state from one of the members that holds it.
-func VersionsOf(ctx context.Context, members []node.Drive, g placement.Group, a metadata.Address, id metadata.Ballot, below uint64) ([]metadata.Version, bool, error) {
+// VersionsOf reads a page of the versions whose Seq is less than below, which must not exceed that of
+// st.Current. They belong to st or to a later chosen state, and include a version that has become
+// current since. Successive calls therefore return every version that exists throughout.
+func VersionsOf(ctx context.Context, members []node.Drive, g placement.Group, a metadata.Address, st *metadata.State, below uint64) ([]metadata.Version, bool, error) {
 	for _, d := range members {
 		reply, err := d.Versions(ctx, &metadata.VersionsRequest{
 			Header:  metadata.Header{Drive: d.Num(), Partition: g.Partition, Epoch: g.Epoch},
 			Address: a, Below: below, Limit: ListPage,
 		})
-		if err == nil && reply.Row != nil && reply.Row.State.ID == id {
-			return reply.Versions, reply.More, nil
+		if err != nil || reply.Row == nil {
+			continue
 		}
+		now := &reply.Row.State
+		if now.ID != st.ID && (!reply.Row.Decided || now.Index <= st.Index) {
+			continue
+		}
+		if now.Current != nil && now.Current.Seq < below {
+			return append([]metadata.Version{*now.Current}, reply.Versions...), reply.More, nil
+		}
+		return reply.Versions, reply.More, nil
 	}
 	return nil, false, errs.E("work.recode", errs.Unavailable, "cannot continue listing the versions: the object has changed, or its drives are not responding")
 }
