@@ -118,10 +118,14 @@ func (s *Store) PutAnnotation(ctx context.Context, bucket Bucket, key, name stri
 	w.query = metadata.Query{Seqs: []uint64{v.Seq}}
 	info, err = s.annotate(ctx, op, p, of, &o, name, made, func(d decide) (outcome, error) {
 		return w.commit(ctx, op, p, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-			if at, err := of.in(op, p, base, r, rm); err != nil || !bytes.Equal(at.Encryption, v.Encryption) {
-				if err == nil {
-					err = errs.E("object."+op, errs.Conflict, "the object was replaced during the request, and the new object has different encryption settings or keys")
-				}
+			at, err := of.in(op, p, base, r, rm)
+			if err != nil {
+				return nil, err
+			}
+			if !bytes.Equal(at.Encryption, v.Encryption) {
+				return nil, errs.E("object."+op, errs.Conflict, "the object was replaced during the request, and the new object has different encryption settings or keys")
+			}
+			if err := checkSameProfile(s, op, p, v.Class, at.Class); err != nil {
 				return nil, err
 			}
 			return d(base, r, rm)

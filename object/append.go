@@ -79,6 +79,9 @@ func (s *Store) appendTo(ctx context.Context, op string, p *place, body io.Reade
 			return nil, err
 		}
 		at := currentOf(base)
+		if err := checkSameProfile(s, op, p, class, cmp.Or(at, v).Class); err != nil {
+			return nil, err
+		}
 		if at == nil {
 			next := *v
 			next.Size, next.Data, next.Checksums, next.ETag = w.sums.Size, w.data, part.Checksums, etag

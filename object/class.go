@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -53,4 +54,13 @@ func (s *Store) profileOf(p placement.Profiles, class string) erasure.Profile {
 		}
 	}
 	return p.Of(class)
+}
+
+// checkSameProfile returns a Busy error if data that was written for one storage class is about to
+// be added to a version whose class has a different erasure profile.
+func checkSameProfile(s *Store, op string, p *place, written, actual string) error {
+	if s.ProfileOf(p.layout, written, p.group.Partition) == s.ProfileOf(p.layout, actual, p.group.Partition) {
+		return nil
+	}
+	return errs.E("object."+op, errs.Busy, "the object's storage class changed during the request; send the request again")
 }

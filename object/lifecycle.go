@@ -89,7 +89,7 @@ func (s *Store) expire(ctx context.Context, x *Expiry, turn *metadata.Turn) (all
 	p.turn, p.unmarked = turn, true // As on AWS, lifecycle actions are not replicated.
 	e := &expiring{s: s, op: op, p: p, at: x.State, basis: x.Basis}
 	for left := x.Versions; len(left) > 0; {
-		n, err := e.versions(ctx, left[:min(len(left), expiredAtOnce)])
+		n, err := e.versions(ctx, e.basis.batch(left))
 		if err != nil {
 			return e.all, err
 		}
@@ -159,7 +159,7 @@ func (e *expiring) versions(ctx context.Context, seqs []uint64) (handled int, er
 		}
 		return e.removeNoncurrent(base, r, rm, seqs)
 	})
-	out, err := e.round(ctx, metadata.Operation{Query: metadata.Query{Seqs: e.basis.rowsFor(seqs)}}, aboutGone, d)
+	out, err := e.round(ctx, metadata.Operation{Query: e.basis.query(seqs)}, aboutGone, d)
 	batch := result(out, err)
 	e.skipped = e.skipped || batch.skipped
 	e.all.Locked += batch.Locked
@@ -238,6 +238,10 @@ func (e *expiring) current(ctx context.Context) error {
 		}
 		marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: b.Owner}
 		c, err := deleteCurrent(base, r, marker, b.Versioning, salt, e.s.now(), rm)
+		// In a suspended bucket, the marker also replaces a noncurrent null version.
+		if err == nil && slices.ContainsFunc(c.Drop, func(seq uint64) bool { return awaitsDelivery(r.bySeq(seq)) }) {
+			err = errAwaitingReplication
+		}
 		return c, base.Current, err
 	})
 	out, err := e.round(ctx, metadata.Operation{Grows: b.Versioning == Enabled}, aboutCurrent, d)
@@ -276,8 +280,8 @@ func (s *Store) Transition(ctx context.Context, a metadata.Address, known metada
 		return false, 0, err
 	}
 	basis, _ := ctx.Value(basisKey{}).(*Basis)
-	needed := basis.rowsFor([]uint64{seq})
-	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: metadata.Query{Seqs: needed}})
+	query := basis.query([]uint64{seq})
+	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: query})
 	if err != nil || view.State == nil || view.State.ID != known && (basis == nil || !known.IsZero()) {
 		return false, 0, err
 	}
@@ -287,13 +291,12 @@ func (s *Store) Transition(ctx context.Context, a metadata.Address, known metada
 	}
 	next, current := *v, view.State.Current.Seq == seq
 	next.Class = class
-	r := &recoding{s: s, op: op, p: p, v: &next, was: v.Class, pace: pace}
+	r := &recoding{s: s, op: op, p: p, v: &next, was: v.Class, pace: pace, query: query}
 	r.may = func(base *metadata.State, rs rows, at *metadata.Version) bool {
 		return sameWrite(at, v) && (base.Current.Seq == seq) == current && slices.Equal(at.Tags, v.Tags) &&
 			(basis == nil || basis.stillDue(base, rs, seq, view.State.ID == basis.State))
 	}
 	if basis != nil {
-		r.needed = needed
 		if i, _ := basis.index(seq); !r.may(view.State, rows(view.Versions), v) || basis.Versions[i].Class != v.Class {
 			return false, 0, nil
 		}
@@ -309,7 +312,7 @@ func (s *Store) Transition(ctx context.Context, a metadata.Address, known metada
 
 // reclass changes the class of a version whose data already has the new class's profile.
 func (r *recoding) reclass(ctx context.Context) error {
-	_, err := r.s.update(ctx, r.op, r.p, r.p.object(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{r.v.Seq}}},
+	_, err := r.s.update(ctx, r.op, r.p, r.p.object(), metadata.Operation{Query: r.query},
 		r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
 			at, err := r.still(base, rs, rm)
 			if err != nil {

@@ -24,6 +24,11 @@ type Basis struct {
 // actions start only on an unchanged record. AWS allows rules to retain 100.
 const maxCounted = 1000
 
+// maxSpan limits the rows that a round reads to find inserted versions. The search is incomplete if
+// a drive returns a shorter page (see metadata.Query.Page). That is safe, because an inserted version
+// can only postpone an action that was due.
+const maxSpan = 500
+
 type basisKey struct{}
 
 // WithBasis returns a context in which Store.Transition checks b.
@@ -35,16 +40,33 @@ func (b *Basis) index(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(b.Versions, seq, func(v metadata.Version, seq uint64) int { return cmp.Compare(seq, v.Seq) })
 }
 
-// rowsFor returns the rows that a round needs to act on the given versions: the versions, their
-// successors, and enough newer versions. b may be nil.
-func (b *Basis) rowsFor(seqs []uint64) []uint64 {
+// batch returns the longest prefix of seqs that one round can handle. seqs lists versions oldest
+// first. b may be nil.
+func (b *Basis) batch(seqs []uint64) []uint64 {
+	seqs = seqs[:min(len(seqs), expiredAtOnce)]
 	if b == nil {
 		return seqs
 	}
-	list, newest, newer := slices.Clone(seqs), len(b.Versions), 0
+	oldest, _ := b.index(seqs[0])
+	for n, seq := range seqs {
+		if i, _ := b.index(seq); oldest-i >= maxSpan {
+			return seqs[:n]
+		}
+	}
+	return seqs
+}
+
+// query selects the rows that a round needs to act on the given versions: the versions, their
+// successors, enough newer versions, and any version that has been inserted among them. For a single
+// version, all rows are complete. b may be nil.
+func (b *Basis) query(seqs []uint64) metadata.Query {
+	if b == nil {
+		return metadata.Query{Seqs: seqs}
+	}
+	list, oldest, newest, newer := slices.Clone(seqs), 0, len(b.Versions), 0
 	for _, seq := range seqs {
 		if i, ok := b.index(seq); ok && i > 0 {
-			list = append(list, b.Versions[i-1].Seq)
+			list, oldest = append(list, b.Versions[i-1].Seq), max(oldest, i)
 			if newest = min(newest, i); b.Newer[seq] <= maxCounted {
 				newer = max(newer, b.Newer[seq])
 			}
@@ -64,11 +86,18 @@ func (b *Basis) rowsFor(seqs []uint64) []uint64 {
 		count(&b.Versions[i])
 	}
 	slices.Sort(list)
-	return slices.Compact(list)
+	q := metadata.Query{Seqs: slices.Compact(list)}
+	if oldest > 0 {
+		q.Below = b.Versions[newest-1].Seq
+	}
+	if oldest > newest {
+		q.Page = oldest - newest + 1
+	}
+	return q
 }
 
 // stillDue reports whether the facts that made the action on version seq due are true in base. r must
-// result from a query for rowsFor. unchanged is true if no other write has followed the decision.
+// result from b.query. unchanged is true if no other write has followed the decision.
 func (b *Basis) stillDue(base *metadata.State, r rows, seq uint64, unchanged bool) bool {
 	i, ok := b.index(seq)
 	at := atSeq(base, r, seq)
@@ -83,14 +112,19 @@ func (b *Basis) stillDue(base *metadata.State, r rows, seq uint64, unchanged boo
 	if successor := atSeq(base, r, was.Seq); !sameWrite(successor, was) || !storedAt(successor).Equal(storedAt(was)) {
 		return false
 	}
-	missing := b.Newer[seq]
-	if missing > maxCounted {
-		return unchanged
-	}
-	for j := 0; j < len(r) && missing > 0; j++ {
-		if r[j].Seq > seq && r[j].IsLive() {
-			missing--
+	newer := 0
+	for j := range r {
+		if r[j].Seq <= seq {
+			continue
+		}
+		if _, known := b.index(r[j].Seq); !known {
+			// A replica or an imported version has been inserted. It is either the new successor, or
+			// has pushed older rows out of the page.
+			return false
+		}
+		if r[j].IsLive() {
+			newer++
 		}
 	}
-	return missing == 0
+	return newer >= b.Newer[seq] || unchanged && b.Newer[seq] > maxCounted
 }

@@ -3,7 +3,9 @@ package object
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -16,6 +18,20 @@ func (s *stack) basisOf(t *testing.T, bucket string) *Basis {
 	view, err := s.meta.Read(t.Context(), s.groupOf(a), a, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 	errOf(t, err)
 	return &Basis{State: view.State.ID, Versions: s.versionsAt(t, bucket, "k")}
+}
+
+func markForReplication(v *metadata.Version) {
+	var s ReplicationState
+	s.mark("site/to", metadata.Ballot{Counter: 1}, time.Unix(1, 0))
+	v.Replication = s.encode()
+}
+
+// insertReplicaAbove stores a replica of the key k directly above v.
+func (s *stack) insertReplicaAbove(t *testing.T, bucket string, v *metadata.Version) {
+	id := formatVersionID(newVersionID(v.Seq+1, [8]byte{1}))
+	o := &Origin{VersionID: id, ModTime: time.Unix(0, v.ModTime), Replica: &Replica{Seq: v.Seq + 1}}
+	_, err := s.put(bucket, "k", []byte("replica"), PutOptions{Origin: o})
+	noError(t, err)
 }
 
 // The key has five versions. The oldest is due, provided that it has three newer noncurrent versions.
@@ -40,6 +56,8 @@ func TestLifecycleActionChecksItsBasis(t *testing.T) {
 		errOf(t, err)
 	}
 	tag := func(v *metadata.Version) { v.Tags = tagged("keep") }
+	markPending := func() { modify(due, markForReplication) }
+	insert := func() { s.insertReplicaAbove(t, bucket, &basis.Versions[due]) }
 	suspendedPut := func() {
 		errOf(t, s.SetVersioning(ctx, bucket, Suspended))
 		put()
@@ -55,6 +73,8 @@ func TestLifecycleActionChecksItsBasis(t *testing.T) {
 		{"a tag on the successor", -1, 3, func() { modify(successor, tag) }, true, true},
 		{"a tag", -1, 3, func() { modify(due, tag) }, false, false},
 		{"a legal hold", -1, 3, func() { modify(due, func(v *metadata.Version) { v.LegalHold = true }) }, false, true},
+		{"a pending replication", -1, 3, markPending, false, true},
+		{"a replica becomes the successor", -1, 0, insert, false, false},
 		{"the successor is deleted", -1, 0, func() { remove(successor) }, false, false},
 		{"an unneeded version is deleted", -1, 2, func() { remove(1) }, true, true},
 		{"a retained version is deleted", -1, 3, func() { remove(1) }, false, false},
@@ -141,5 +161,49 @@ func TestAppendCancelsATransition(t *testing.T) {
 	done, _, err := g.Transition(context.Background(), s.addressOf("bkt"), basis.State, basis.Versions[0].Seq, "STANDARD_IA", atOnce)
 	if done || err != nil {
 		t.Errorf("got done %v, %v; want no transition", done, err)
+	}
+}
+
+func TestBatchKeepsTheVersionsBelowAnInsertedReplica(t *testing.T) {
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Enabled)
+	for range 5 {
+		putWith(t, s.Named, "k", []byte("data"))
+	}
+	basis := s.basisOf(t, "bkt")
+	v := basis.Versions
+	s.insertReplicaAbove(t, "bkt", &v[3])
+	x := Expiry{Address: s.addressOf("bkt"), State: basis.State, Basis: basis, Versions: []uint64{v[4].Seq, v[3].Seq, v[2].Seq, v[1].Seq}}
+	gone, fails := s.Expire(t.Context(), []Expiry{x})
+	left := rows(s.versionsAt(t, "bkt", "k"))
+	if gone[0].Versions != 2 || !errs.Is(fails[0], errs.Conflict) || left.bySeq(v[3].Seq) == nil {
+		t.Errorf("got %+v, %v; want a conflict and only the two versions above the replica removed", gone[0], fails[0])
+	}
+}
+
+func TestBatchSpansALimitedNumberOfVersions(t *testing.T) {
+	b := new(Basis)
+	for seq := uint64(2 * maxSpan); seq > 0; seq-- {
+		b.Versions = append(b.Versions, metadata.Version{Seq: seq})
+	}
+	got := b.batch([]uint64{1, maxSpan, maxSpan + 1})
+	if q := b.query(got); !slices.Equal(got, []uint64{1, maxSpan}) || q.Page != maxSpan || q.Below != maxSpan+1 {
+		t.Errorf("got the batch %v with the query %+v, want the first two versions and the %d rows that they span", got, q, maxSpan)
+	}
+}
+
+func TestExpirationKeepsANullVersionThatAwaitsReplication(t *testing.T) {
+	ctx := t.Context()
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Unversioned)
+	putWith(t, s.Named, "k", []byte("null"))
+	errOf(t, s.SetVersioning(ctx, "bkt", Enabled))
+	putWith(t, s.Named, "k", []byte("current"))
+	errOf(t, s.SetVersioning(ctx, "bkt", Suspended))
+	_, err := s.Modify(ctx, "bkt", "k", new(NullVersion), func(v *metadata.Version) error { markForReplication(v); return nil })
+	errOf(t, err)
+	gone, fails := s.Expire(ctx, []Expiry{{Address: s.addressOf("bkt"), State: s.basisOf(t, "bkt").State, Current: true}})
+	if _, got, err := s.get("bkt", "k", GetOptions{VersionID: new(NullVersion)}); err != nil || gone[0].Locked != 1 || fails[0] != nil {
+		t.Errorf("got %+v, %v; the null version reads %q, %v; want it kept", gone[0], fails[0], got, err)
 	}
 }

@@ -35,27 +35,42 @@ import (
 
 // Recode re-encodes the data of version seq of an object if its profile differs from that of a new
 // write. It calls pace with the combined number of bytes read and written. It returns the number of
-// data IDs that it rewrote and their size without parity. It succeeds if the version no longer
-// exists or needs no re-encoding.
+// data IDs that it rewrote and their size without parity. If the version no longer exists, Recode
+// continues with a newer current version, because a copy onto itself takes over the old data. It
+// succeeds if nothing needs re-encoding.
 //
 // An error has no effect that clients can see. Busy means that the caller should retry later,
-// because the object is too recent or the bucket is being deleted. Unavailable means that drives
-// are offline: the new data is committed only if every shard was written.
+// because the object is too recent or keeps being replaced, or the bucket is being deleted.
+// Unavailable means that drives are offline: the new data is committed only if every shard was
+// written.
 func (s *Store) Recode(ctx context.Context, a metadata.Address, seq uint64, pace func(context.Context, int) error) (bodies int, size int64, err error) {
 	const op = "Recode"
 	p, err := s.placeOfID(ctx, op, a.Bucket, a.Key)
 	if p == nil || err != nil {
 		return 0, 0, err
 	}
-	v, err := s.versionAt(ctx, op, p, seq)
-	if err != nil || !v.IsLive() {
-		return 0, 0, err
+	for try := range attempts {
+		view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{seq}}})
+		if err != nil {
+			return bodies, size, err
+		}
+		v := atSeq(view.State, rows(view.Versions), seq)
+		if v != nil && try > 0 {
+			return bodies, size, nil // Another process has re-encoded or transitioned the version.
+		}
+		if current := currentOf(view.State); v == nil && current != nil && current.Seq > seq {
+			v, seq = current, current.Seq
+		}
+		if !v.IsLive() {
+			return bodies, size, nil
+		}
+		r := &recoding{s: s, op: op, p: p, v: v, was: v.Class, pace: pace}
+		err = r.run(ctx)
+		if bodies, size = bodies+r.bodies, size+r.size; !errs.Is(err, errs.Conflict) {
+			return bodies, size, err
+		}
 	}
-	r := &recoding{s: s, op: op, p: p, v: v, was: v.Class, pace: pace}
-	if err = r.run(ctx); errs.Is(err, errs.Conflict) {
-		err = nil // overwritten, deleted, or re-encoded by another process
-	}
-	return r.bodies, r.size, err
+	return bodies, size, errs.E("object."+op, errs.Busy, "the object was replaced during every attempt to re-encode it")
 }
 
 // run rewrites all data of the version that does not have the profile of its class.
@@ -86,6 +101,7 @@ func (r *recoding) beside(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		w.query = r.query
 		_, err = w.commit(ctx, r.op, r.p, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
 			at, err := r.still(base, rs, rm)
 			if err != nil {
@@ -141,9 +157,9 @@ type recoding struct {
 	// may is an optional callback that the record update calls to check that the storage class
 	// transition is still valid. It is nil if the class does not change.
 	may    func(base *metadata.State, rs rows, at *metadata.Version) bool
-	needed []uint64 // the version rows that may examines
-	bodies int      // data IDs written and committed
-	size   int64    // their total size
+	query  metadata.Query // selects the version rows that may examines
+	bodies int            // data IDs written and committed
+	size   int64          // their total size
 }
 
 // conflict returns the error for a version that changed during re-encoding.
@@ -159,6 +175,7 @@ func (r *recoding) single(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.query = r.query
 	_, err = w.commit(ctx, r.op, r.p, r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
 		at, err := r.still(base, rs, rm)
 		if err != nil {
@@ -205,9 +222,6 @@ func (r *recoding) rename(base *metadata.State, rs rows, at *metadata.Version, s
 // still checks that the version being re-encoded is unchanged in the state base, and returns that
 // version. It returns a Conflict error if the version was removed or changed.
 func (r *recoding) still(base *metadata.State, rs rows, rm *removal) (*metadata.Version, error) {
-	if err := rm.require(r.needed); err != nil {
-		return nil, err
-	}
 	at, err := rm.version(base, rs, r.v.Seq)
 	switch {
 	case err != nil:

@@ -209,7 +209,7 @@ func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []m
 
 // commitUpload switches the version from the old parts to the new ones.
 func (r *recoding) commitUpload(ctx context.Context, id metadata.UploadID, manifest *metadata.Data) error {
-	_, err := r.s.update(ctx, r.op, r.p, r.p.object(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{r.v.Seq}}},
+	_, err := r.s.update(ctx, r.op, r.p, r.p.object(), metadata.Operation{Query: r.query},
 		r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
 			at, err := r.still(base, rs, rm)
 			switch {

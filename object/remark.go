@@ -104,11 +104,10 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 	wanted := func(s *ReplicationState, v *metadata.Version) bool { return x.wanted(p, s, s.Mark(x.destination), v) }
 	now := r.s.now()
 	flush := func(seqs []uint64) error {
-		n := 0
 		q := metadata.Query{Seqs: slices.DeleteFunc(slices.Clone(seqs), func(seq uint64) bool { return seq == 0 })}
-		apply := func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
-			if n = 0; base == nil {
-				return nil, nothing{}
+		d, result := withResult(func(base *metadata.State, rs rows, rm *removal) (_ *metadata.Change, n int, _ error) {
+			if base == nil {
+				return nil, 0, nothing{}
 			}
 			e := markEdit{base: base, r: rs, c: keep(base)}
 			for _, seq := range seqs {
@@ -120,15 +119,14 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 					x.change(s, rm.ballot, now)
 				})
 				if err != nil {
-					return nil, err
+					return nil, 0, err
 				}
 			}
-			return e.change()
-		}
-		_, err := r.s.update(ctx, op, p, a, metadata.Operation{Query: q, Grows: true}, apply)
-		if err == nil {
-			marked += n
-		}
+			c, err := e.change()
+			return c, n, err
+		})
+		done, err := r.s.update(ctx, op, p, a, metadata.Operation{Query: q, Grows: true}, d)
+		marked += result(done, err)
 		return err
 	}
 	// The versions that need a mark can depend on which one is the newest, so walk again if that

@@ -26,15 +26,6 @@ func (r *removal) version(base *metadata.State, rs rows, seq uint64) (*metadata.
 	return v, nil
 }
 
-// require returns a needRows error unless the round has requested all the given rows.
-func (r *removal) require(seqs []uint64) error {
-	missing := slices.DeleteFunc(slices.Clone(seqs), func(seq uint64) bool { return slices.Contains(r.requested, seq) })
-	if len(missing) > 0 {
-		return needRows(missing)
-	}
-	return nil
-}
-
 // sameWrite reports whether at is the version was, with no append since. Its attributes and the
 // encoding of its data may differ. at may be nil.
 func sameWrite(at, was *metadata.Version) bool {
