@@ -132,7 +132,7 @@ func TestParseXMLHasRoomForEveryTree(t *testing.T) {
 		}
 	}
 	for kids, ok := range map[int]bool{maxXMLNodes - 1: true, maxXMLNodes: false} {
-		if _, err := parseXML("<a>" + strings.Repeat("<b/>", kids) + "</a>"); (err == nil) != ok {
+		if _, err := parseXML("<a>" + strings.Repeat("\n<b/>", kids) + "</a>"); (err == nil) != ok {
 			t.Errorf("a root with %d children: %v", kids, err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -99,6 +100,18 @@ func TestLoadsTransferOnlyWhatTheClientNeeds(t *testing.T) {
 		t.Errorf("after a load with snapshots=refs, a commit has kept %s snapshots", got)
 	}
 	wantStatus(p, 200, loadT, etagOf(all))
+}
+
+// After a 304, a client keeps using the credentials of its cached response.
+func TestETagChangesBeforeCredentialsExpire(t *testing.T) {
+	c, e := tableCall{newProcess(t, newMemory()).newCall(loadT)}, &entry{File: "f"}
+	synctest.Test(t, func(*testing.T) {
+		plain, vended := c.etag(e, allSnapshots, false), c.etag(e, allSnapshots, true)
+		time.Sleep(credentialLife / 2)
+		if plain == vended || c.etag(e, allSnapshots, false) != plain || c.etag(e, allSnapshots, true) == vended {
+			t.Error("only the ETag of a response with credentials must depend on the time")
+		}
+	})
 }
 
 func TestMetadataFilesUseTheCompressionCodec(t *testing.T) {

@@ -165,6 +165,13 @@ func TestCompatibilityKit(t *testing.T) {
 			succeeds(update(`{"action":"remove-snapshot-ref","ref-name":"main"}`, schema(column("long")), spec(bucketField), order(3), setLocation("x"), addSnapshot(2)),
 				"metadata/snapshots/#=2", "metadata/snapshot-log/#=2", "metadata/metadata-log/#=2", "metadata/location=s3://lake/x"),
 		},
+		"ConcurrentReplaceTransactions, and those for Schema, PartitionSpec and SortOrder, replaceTableTransaction": {
+			succeeds(update(addSnapshot(1))), succeeds(update(schema(column("long")), spec(bucketField), order(1), addSnapshot(2))),
+			// The second replacement has no parent and the sequence number of the first.
+			succeeds(update(`{"action":"set-current-schema","schema-id":0},{"action":"set-default-spec","spec-id":0}`, order(2),
+				strings.Replace(addSnapshot(3), `"sequence-number":3`, `"sequence-number":2`, 1)),
+				"metadata/current-snapshot-id=3", "metadata/current-schema-id=0", "metadata/default-spec-id=0", "metadata/default-sort-order-id=2"),
+		},
 		"CreateTransaction, CompleteCreateTransaction, MultipleSchemas, V2, createTableTransaction, ViaTransactionThatAlreadyExistsAsView": {
 			succeeds(create("u", "", `,"stage-create":true`), "metadata-location=null"), {"HEAD namespaces/a/tables/u", 404, nil},
 			succeeds(commit("u", assertNew, `{"action":"upgrade-format-version","format-version":2}`, schema(""), spec(bucketField), order(1), setLocation("x"),
