@@ -21,7 +21,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/live"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/rpc"
@@ -141,21 +140,6 @@ func (m *Mesh) Load() int {
 		n = max(n, p.Load())
 	}
 	return n
-}
-
-// revision returns the control plane revision that this process reports. A gateway reports none.
-func (m *Mesh) revision() (r freshness.Revision) {
-	if c := m.control.Load(); c != nil && m.cfg.Role != config.GatewayRole {
-		r = c.State().Revision()
-	}
-	return r
-}
-
-// observe passes the revision in a node's reply to the control plane.
-func (m *Mesh) observe(from [16]byte, r freshness.Revision) {
-	if c := m.control.Load(); c != nil {
-		c.Follower.Observe(from, r)
-	}
 }
 
 // protocol returns the range of node protocol versions that this process supports.
@@ -367,10 +351,11 @@ func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, 
 	}
 	id := rpc.Identity{Cluster: m.cluster, Node: m.self, Oldest: m.cfg.TestProtocol.Oldest, Newest: m.cfg.TestProtocol.Newest, Floor: m.minProtocol, Start: m.startToken}
 	node.Serve(m.mux, drives, node.ServeOptions{Load: &m.load, Budget: m.capacity.Budget})
-	m.server = rpc.NewServer(rpc.ServerConfig{Mux: m.mux, Self: id, Load: m.localLoad, Revision: m.revision, Allow: m.authorize, Logger: m.log,
+	revs := revisions{&m.control, m.cfg.Role == config.GatewayRole}
+	m.server = rpc.NewServer(rpc.ServerConfig{Mux: m.mux, Self: id, Load: m.localLoad, Revision: revs.own, Allow: m.authorize, Logger: m.log,
 		MaxCalls: m.capacity.Calls, MaxStreams: m.capacity.Streams})
 	m.peers.Store(rpc.NewPeers(func(ctx context.Context, to [16]byte) (net.Conn, error) { return m.Dial(ctx, to, RPCProtocol) },
-		rpc.ClientConfig{Self: id, Allow: m.rejectSuperseded, Observe: m.observe, Logger: m.log}))
+		rpc.ClientConfig{Self: id, Allow: m.rejectSuperseded, Observe: revs.observe, Logger: m.log}))
 	m.manager.Store(manager)
 	m.running.Go(func() { manager.Run(m.ctx) })
 	m.running.Go(func() {
