@@ -46,6 +46,8 @@ func (t minioTransfer) sendToMinIO(ctx context.Context) error {
 			return t.updateAttributes(ctx, id)
 		case err != nil && status != http.StatusNotFound && status != http.StatusMethodNotAllowed:
 			return err
+		case t.AttributesOnly && status == http.StatusNotFound:
+			return t.confirmMissing(ctx, id, err)
 		case t.AttributesOnly:
 			return nil
 		}
@@ -59,6 +61,16 @@ func (t minioTransfer) sendToMinIO(ctx context.Context) error {
 	case err == nil && cmp.Or(stored, object.NullVersion) != id:
 		t.site.outdated.Store(true)
 		return replicate.Permanent("the destination did not keep the version ID: check that the destination bucket has versioning enabled and does not exclude this key from it")
+	}
+	return err
+}
+
+// confirmMissing returns nil if the destination states that a version does not exist. notFound is the
+// error of a HEAD request, which has no error code: it can also come from a proxy, or concern the bucket.
+func (t minioTransfer) confirmMissing(ctx context.Context, id string, notFound error) error {
+	exists, err := t.site.Exists(ctx, t.Key, id)
+	if exists {
+		return notFound
 	}
 	return err
 }

@@ -118,3 +118,22 @@ func TestMinIOReceivesNoUnannouncedChange(t *testing.T) {
 		}
 	}
 }
+
+func TestBare404DoesNotDropAChangeAtMinIO(t *testing.T) {
+	for _, methods := range [][]string{{http.MethodHead}, {http.MethodHead, http.MethodGet}} {
+		x := minioTransferOf(t, versionState{tag: "new"}, versionState{})
+		x.site, x.AttributesOnly = siteOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/copy/key" && slices.Contains(methods, r.Method) {
+				http.NotFound(w, r)
+				return
+			}
+			versionState{}.ServeHTTP(w, r)
+		})), true
+		if _, err := x.destination.Send(t.Context(), x.Transfer); err == nil || replicate.IsPermanent(err) {
+			t.Errorf("404 for %v: Send returned %v, want a temporary error", methods, err)
+		}
+		if _, err := x.destination.Verify(t.Context(), x.Transfer); err == nil {
+			t.Errorf("404 for %v: Verify returned no error", methods)
+		}
+	}
+}

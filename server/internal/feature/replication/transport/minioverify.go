@@ -26,9 +26,12 @@ func (t inspection) verifyVersion(ctx context.Context) (replicate.Difference, er
 		return replicate.OtherData, err
 	}
 	resp, err := t.do(ctx, t.request(http.MethodHead, "versionId", id))
-	if e := responseOf(err); e.Status == http.StatusNotFound || rejectsObject(e) {
-		return replicate.Same, nil // No request of the sender removes a version.
-	} else if err != nil {
+	switch e := responseOf(err); {
+	case e.Status == http.StatusNotFound: // No request of the sender removes a version.
+		return replicate.Same, minioTransfer(t).confirmMissing(ctx, id, err)
+	case rejectsObject(e):
+		return replicate.Same, nil
+	case err != nil:
 		return 0, err
 	}
 	tags, readable, err := t.storedTags(ctx, id)
