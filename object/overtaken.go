@@ -67,7 +67,7 @@ func (e *markEdit) resendMarkers(a *Ack, m *marking) error {
 }
 
 // mayBeOvertakenBy reports whether the destination may have had a marker, whose replication state is
-// s, before a's version.
+// s, before a's version, and should have it again.
 func (a *Ack) mayBeOvertakenBy(s *ReplicationState, marker *metadata.Version, p *place) bool {
 	switch mark := s.Mark(a.Destination); {
 	case mark == nil: // A client of the destination may have written the marker.
@@ -76,5 +76,7 @@ func (a *Ack) mayBeOvertakenBy(s *ReplicationState, marker *metadata.Version, p 
 	case mark.Pending(): // Another process may have sent it, and be about to clear the mark.
 		return marker.Seq > a.Hiding.Queued && !mark.Relayed && mark.Failure == ""
 	}
-	return true
+	// The mark may be left from an earlier rule. A rule that was disabled during the transfer still counts.
+	rule := p.bucket.Config.Replication().RuleFor(a.Destination, string(p.key), tagTest(marker))
+	return rule != nil && rule.DeleteMarkers
 }

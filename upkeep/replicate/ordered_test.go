@@ -212,6 +212,49 @@ func TestMarkerFromTheDestinationFollowsAVersion(t *testing.T) {
 	}
 }
 
+func TestResyncSendsNoMarkerThatTheRuleExcludes(t *testing.T) {
+	inWorld(t, object.Enabled, withMarkers, func(w *world) {
+		r := w.ordered(false)
+		w.noLeader = false // The leader runs the resync.
+		w.start()
+		w.put("k", "data")
+		w.delete("k")
+		w.wait()
+		w.setRules(bucket.ReplicationRule{})
+		r.remove(deleted) // A client restores the key at the destination.
+		w.check(w.sender.Resync(w.t.Context(), w.bucket(), destination))
+		w.wait()
+		r.want("data")
+	})
+}
+
+// A destination that lags behind a steady stream of deletions always has a marker in transit.
+func TestConfirmIgnoresANewMarkerButNotARepair(t *testing.T) {
+	inWorld(t, object.Enabled, withMarkers, func(w *world) {
+		r := w.ordered(true)
+		wantConfirmed := func(want bool) {
+			w.t.Helper()
+			got, err := w.sender.Confirm(w.t.Context(), source, []replicate.Status{w.survey()})
+			if got != want || err != nil {
+				w.t.Errorf("got %v, %v, want %v", got, err, want)
+			}
+		}
+		r.inject(delayFirst(deleted, 10*time.Second))
+		w.start()
+		w.delete("k")
+		pass(time.Second)
+		wantConfirmed(true)
+
+		w.wait()
+		r.inject(delayFirst(deleted, time.Minute))
+		r.repeat(0)
+		pass(30 * time.Second)
+		wantConfirmed(false)
+		w.wait()
+		r.want(deleted)
+	})
+}
+
 func TestMarkersInOrderAreSentOnce(t *testing.T) {
 	inWorld(t, object.Enabled, withMarkers, func(w *world) {
 		w.ordered(false)

@@ -48,7 +48,8 @@ func (s *Sender) verifyVersions(ctx context.Context, a metadata.Address, b objec
 	result := intact
 	for i := range versions {
 		mark := versions[i].State.Mark(c.Destination)
-		if mark == nil {
+		// The watermark covers the first delivery of a marker. A repair is backdated, so its ballots differ.
+		if mark == nil || versions[i].DeleteMarker && mark.First == mark.Last {
 			continue
 		}
 		t := &Transfer{Source: b, Key: string(a.Key), Version: &versions[i], Mark: *mark, Pacer: pacer, Requests: c.Requests}
