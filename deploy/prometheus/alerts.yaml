@@ -209,3 +209,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} dropped event notifications within the last hour"
           description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.
+      - alert: OstrakaBudgetExhausted
+        expr: rate(ostraka_budget_rejected_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps rejecting requests because its share for {{ $labels.share }} is exhausted"
+          description: Look for slow clients, raise `--memory-limit` or the open file limit, or add gateways.

@@ -236,3 +236,16 @@ tests:
               summary: gateway dropped event notifications within the last hour
               description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.
       - {eval_time: 70m, alertname: OstrakaNotificationsDropped}
+  - name: a share of the budget stays exhausted
+    interval: 1m
+    input_series:
+      - {series: 'ostraka_budget_rejected_total{job="s3",instance="a",share="downloads"}', values: "0+5x20"}
+      - {series: 'ostraka_budget_rejected_total{job="s3",instance="a",share="uploads"}', values: "0x4 9x15"}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: OstrakaBudgetExhausted
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s3, instance: a, share: downloads}
+            exp_annotations:
+              summary: a keeps rejecting requests because its share for downloads is exhausted
+              description: Look for slow clients, raise `--memory-limit` or the open file limit, or add gateways.
