@@ -113,11 +113,13 @@ func (v *Verifier) postV4(ctx context.Context, form map[string]string, policy st
 	if err := v.checkScope(claim{scope: s}, "s3"); err != nil {
 		return Identity{}, err
 	}
-	by, err := v.findSigningKey(ctx, op, KeyClaim{key, form["x-amz-security-token"]}, s)
+	signer := KeyClaim{key, form["x-amz-security-token"]}
+	by, err := v.findSigningKey(ctx, op, signer, s)
 	if err != nil {
 		return Identity{}, err
 	}
-	if !sameSignature(signature(by.key, policy), form["x-amz-signature"]) {
+	matches := func() bool { return sameSignature(signature(by.key, policy), form["x-amz-signature"]) }
+	if !matches() && (!v.updateSigningKey(ctx, op, signer, s, &by) || !matches()) {
 		return Identity{}, postMismatch(key, policy, form["x-amz-signature"])
 	}
 	by.good()

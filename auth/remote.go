@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"crypto/hmac"
 
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -64,6 +65,21 @@ func (v *Verifier) findSigningKey(ctx context.Context, op string, c KeyClaim, s 
 	return proof{id, key, func() { v.keys.keep(accessKeyID, secret, s, key) }}, nil
 }
 
+// updateSigningKey runs Config.UpdateKeys after a signature did not match. If the access key then has a
+// new secret, it replaces *by and returns true.
+func (v *Verifier) updateSigningKey(ctx context.Context, op string, c KeyClaim, s scope, by *proof) bool {
+	if v.cfg.UpdateKeys == nil {
+		return false
+	}
+	v.cfg.UpdateKeys(ctx)
+	now, err := v.findSigningKey(ctx, op, c, s)
+	if err != nil || hmac.Equal(now.key, by.key) {
+		return false
+	}
+	*by = now
+	return true
+}
+
 // signedV2 returns the index of the text that a Signature Version 2 signature matches, or -1.
 func (v *Verifier) signedV2(ctx context.Context, op string, c KeyClaim, signature string, texts []string) (which int, id Identity, refused *Error) {
 	if v.cfg.SessionSigningKeys != nil {
@@ -75,6 +91,11 @@ func (v *Verifier) signedV2(ctx context.Context, op string, c KeyClaim, signatur
 		return which, id, refused
 	}
 	secret, id, refused := v.lookup(ctx, op, c)
+	if which = SignedV2(secret, signature, texts); which >= 0 || refused != nil || v.cfg.UpdateKeys == nil {
+		return which, id, refused
+	}
+	v.cfg.UpdateKeys(ctx)
+	secret, id, refused = v.lookup(ctx, op, c)
 	return SignedV2(secret, signature, texts), id, refused
 }
 

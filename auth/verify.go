@@ -64,6 +64,9 @@ type Config struct {
 	// keys and permissions up to date, and the credentials are then checked again. After an error, the
 	// request fails with ReasonUnavailable.
 	Refresh func(r *http.Request, id *Identity) error
+	// UpdateKeys, if set, is called if a signature does not match. It tries to bring the keys up to
+	// date. If the key then has a new secret, the signature is verified again.
+	UpdateKeys func(ctx context.Context)
 }
 
 // Verifier verifies requests. It is safe for concurrent use.
@@ -174,7 +177,8 @@ func (v *Verifier) verify(r *http.Request, service string) (*Request, *Error) {
 		// date.
 		return nil, late
 	}
-	by, err := v.findSigningKey(r.Context(), op, KeyClaim{c.accessKeyID, c.token}, c.scope)
+	key := KeyClaim{c.accessKeyID, c.token}
+	by, err := v.findSigningKey(r.Context(), op, key, c.scope)
 	if err != nil {
 		return nil, err
 	}
@@ -188,13 +192,9 @@ func (v *Verifier) verify(r *http.Request, service string) (*Request, *Error) {
 	if err != nil {
 		return nil, err
 	}
-	payload, host, err := v.match(r, c, params, by.key, payloads)
-	var inQuery []string
-	if err != nil && c.presigned {
-		if with, names := withHeadersFromQuery(r, c.signed, params); names != nil {
-			inQuery = names
-			payload, host, err = v.match(with, c, params, by.key, payloads)
-		}
+	payload, host, inQuery, err := v.matchWithQuery(r, c, params, by.key, payloads)
+	if err != nil && err.Reason == ReasonSignatureDoesNotMatch && v.updateSigningKey(r.Context(), op, key, c.scope, &by) {
+		payload, host, inQuery, err = v.matchWithQuery(r, c, params, by.key, payloads)
 	}
 	if err != nil {
 		return nil, err
@@ -425,6 +425,19 @@ func payloadsOf(r *http.Request, c claim, params []param, service string) (paylo
 		form = []byte{}
 	}
 	return []string{HashPayload(form)}, form, nil
+}
+
+// matchWithQuery is like match, but also accepts a presigned URL that has signed headers in its query.
+// inQuery lists them.
+func (v *Verifier) matchWithQuery(r *http.Request, c claim, params []param, key []byte, payloads []string) (payload, host string, inQuery []string, err *Error) {
+	payload, host, err = v.match(r, c, params, key, payloads)
+	if err != nil && c.presigned {
+		if with, names := withHeadersFromQuery(r, c.signed, params); names != nil {
+			inQuery = names
+			payload, host, err = v.match(with, c, params, key, payloads)
+		}
+	}
+	return payload, host, inQuery, err
 }
 
 // match verifies the signature against each variant of the canonical request that the client may

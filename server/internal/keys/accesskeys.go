@@ -58,7 +58,8 @@ func (m *Manager) ConfigureVerifier(c *auth.Config, source freshness.Source) {
 		}
 		serve(peer.MethodSigningKey, func(ctx context.Context, q []byte) ([]byte, error) { return serveSigningKey(ctx, all, q, time.Now()) })
 		serve(peer.MethodSignedV2, func(ctx context.Context, q []byte) ([]byte, error) { return serveSignedV2(ctx, all, q) })
-		c.SessionKeys = freshKeys{c.SessionKeys, source.Prove, refresh}
+		fresh := freshKeys{c.SessionKeys, source.Prove, refresh}
+		c.SessionKeys, c.UpdateKeys = fresh, fresh.update
 	}
 }
 

@@ -44,6 +44,13 @@ func (f freshKeys) Secret(ctx context.Context, c auth.KeyClaim) (string, auth.Id
 	return "", auth.Identity{}, false
 }
 
+// update implements auth.Config.UpdateKeys. The key's secret may just have been changed on another node.
+func (f freshKeys) update(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, proveTimeout)
+	defer cancel()
+	_ = f.prove(ctx) // Without a quorum, the local state decides.
+}
+
 // proveForGateway brings the state up to date before a node answers a gateway's keyRequest. Otherwise a
 // node that is cut off would renew a revoked key forever. The root keys work even without a quorum,
 // because the operator needs them to see the status.
