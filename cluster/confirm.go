@@ -32,6 +32,10 @@ func (s *State) HasUnconfirmedSettings() bool {
 	return ok
 }
 
+// settingCollections lists the collections, other than IAM's, that decide the outcome of requests: bucket
+// settings, root keys, named encryption keys, and the compatibility mode, which changes access rules.
+var settingCollections = []string{bucketCollection, "keys", "named-keys", "compat"}
+
 // changesSettings reports whether c changes access or a bucket's settings.
 func (c *command) changesSettings() bool {
 	switch c.op {
@@ -39,8 +43,7 @@ func (c *command) changesSettings() bool {
 		return true
 	case opPutDocument:
 		name := strings.TrimPrefix(c.collection, SecretCollection)
-		return name == bucketCollection || name == "keys" || // the root keys
-			strings.HasPrefix(name, "iam-") && !strings.HasPrefix(name, "iam-used-")
+		return slices.Contains(settingCollections, name) || strings.HasPrefix(name, "iam-") && !strings.HasPrefix(name, "iam-used-")
 	}
 	return false
 }

@@ -145,6 +145,18 @@ func TestSettingHasAnUnknownOutcomeIfTheLeaderDoesNotConfirmIt(t *testing.T) {
 	})
 }
 
+func TestOnlyDocumentsThatDecideRequestsAreConfirmed(t *testing.T) {
+	for collection, want := range map[string]bool{
+		bucketCollection: true, SecretCollection + "keys": true, SecretCollection + "named-keys": true, "compat": true,
+		"iam-account": true, SecretCollection + "iam-key": true,
+		"iam-used-1": false, LossCollection: false, UnconfirmedCollection: false, startsCollection: false,
+	} {
+		if got := (&command{op: opPutDocument, collection: collection}).changesSettings(); got != want {
+			t.Errorf("%s: got %v, want %v", collection, got, want)
+		}
+	}
+}
+
 func TestWriteSettingsRaiseTheBucketEpochOnceFinalized(t *testing.T) {
 	for _, version := range []uint64{4, Version} {
 		s, _ := applyAll(emptyState(), &command{op: opInit, layout: testLayout(t, 3), version: version}, &command{op: opCreateBucket, bucket: bucket.Bucket{Name: "bkt"}})
