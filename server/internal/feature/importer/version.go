@@ -33,6 +33,7 @@ const abortTimeout = 30 * time.Second
 type transfer struct {
 	*copier
 	ctx        context.Context
+	local      object.Bucket // the revision of copier.Local whose defaults apply
 	version    *remote.Version
 	origin     *object.Origin
 	source     *remote.Object
@@ -51,14 +52,18 @@ func (c *copier) copyVersion(ctx context.Context, v *remote.Version, origin *obj
 	if err != nil {
 		return err
 	}
-	t := &transfer{copier: c, ctx: ctx, version: v, origin: origin, read: read, sum: xxh3.New()}
+	t := &transfer{copier: c, ctx: ctx, local: c.Local, version: v, origin: origin, read: read, sum: xxh3.New()}
+	// A pass can take days, and the store rejects data that was prepared for an earlier default encryption.
+	if b, err := c.Objects.HeadBucket(ctx, c.Local.Name); err == nil && b.ID == c.Local.ID {
+		t.local = b
+	}
 	if t.source, err = c.Source.Open(ctx, v); err != nil {
 		return err
 	}
 	defer t.source.Close()
 	origin.Lock = t.source.LocalLock()
 	var note string
-	if t.encryption, note, err = encryptionFor(ctx, c.Encryption, &c.Local, t.source.Attributes); err != nil {
+	if t.encryption, note, err = encryptionFor(ctx, c.Encryption, &t.local, t.source.Attributes); err != nil {
 		return err
 	}
 	for _, text := range []string{note, classNote(t.source.Attributes), eventHoldNote(t.source.Attributes), partsNote(v, parts)} {
@@ -164,7 +169,7 @@ func (c *copier) limited(ctx context.Context, source io.Reader) io.Reader {
 // transforms returns the transforms of the object, or of one part.
 func (t *transfer) transforms() ([]object.Transform, error) {
 	codec := transforms.Codec{Compression: t.Compression, Encryption: t.Encryption}
-	return codec.ForWrite(t.ctx, &t.Local, t.version.Key, t.encryption, crypt.Key{})
+	return codec.ForWrite(t.ctx, &t.local, t.version.Key, t.encryption, crypt.Key{})
 }
 
 func (t *transfer) encodedEncryption() []byte {
@@ -184,7 +189,7 @@ func errDamaged(by string) error {
 func (t *transfer) put() error {
 	a := t.source.Attributes
 	o := object.PutOptions{
-		Size: t.version.Size, Headers: a.Headers, Meta: a.Meta, Tags: a.Tags, Class: compare.LocalClass(a.Class), Owner: t.Local.Owner,
+		Size: t.version.Size, Headers: a.Headers, Meta: a.Meta, Tags: a.Tags, Class: compare.LocalClass(a.Class), Owner: t.local.Owner,
 		Encryption: t.encodedEncryption(), Origin: t.origin,
 	}
 	hasChecksum := a.Checksum != nil && !a.Checksum.Composite
@@ -202,7 +207,7 @@ func (t *transfer) put() error {
 	}
 	var err error
 	if o.Transforms, err = t.transforms(); err == nil {
-		_, err = t.Objects.Put(t.ctx, t.Local, t.version.Key, t, o)
+		_, err = t.Objects.Put(t.ctx, t.local, t.version.Key, t, o)
 	}
 	return err
 }
@@ -244,7 +249,7 @@ func (t *transfer) readAgain() error {
 func (t *transfer) upload(parts []remote.Part, original bool) (err error) {
 	a, key := t.source.Attributes, t.version.Key
 	o := object.UploadOptions{
-		Headers: a.Headers, Meta: a.Meta, Tags: a.Tags, Class: compare.LocalClass(a.Class), Owner: t.Local.Owner, Encryption: t.encodedEncryption(),
+		Headers: a.Headers, Meta: a.Meta, Tags: a.Tags, Class: compare.LocalClass(a.Class), Owner: t.local.Owner, Encryption: t.encodedEncryption(),
 	}
 	if sum := a.Checksum; sum != nil {
 		algorithm, kind := checksum.Algorithm(sum.Algorithm), checksum.FullObject
@@ -257,7 +262,7 @@ func (t *transfer) upload(parts []remote.Part, original bool) (err error) {
 			t.progress.note("some multipart objects have a CRC64NVME checksum instead of their original one")
 		}
 	}
-	upload, err := t.Objects.CreateUpload(t.ctx, t.Local, key, o)
+	upload, err := t.Objects.CreateUpload(t.ctx, t.local, key, o)
 	if err != nil {
 		return err
 	}
@@ -265,7 +270,7 @@ func (t *transfer) upload(parts []remote.Part, original bool) (err error) {
 		if err != nil {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), abortTimeout)
 			defer cancel()
-			_ = t.Objects.AbortUpload(ctx, t.Local, key, upload.UploadID) // Otherwise the next pass aborts it.
+			_ = t.Objects.AbortUpload(ctx, t.local, key, upload.UploadID) // Otherwise the next pass aborts it.
 		}
 	}()
 	// The ETag is the MD5 of the parts' MD5s or, if the source has no parts, of the data.
@@ -291,7 +296,7 @@ func (t *transfer) upload(parts []remote.Part, original bool) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err = t.Objects.CompleteUpload(t.ctx, t.Local, key, upload.UploadID, list, complete); errors.Is(err, object.ErrBadDigest) {
+	if _, err = t.Objects.CompleteUpload(t.ctx, t.local, key, upload.UploadID, list, complete); errors.Is(err, object.ErrBadDigest) {
 		return errDamaged("checksum")
 	}
 	return err
@@ -314,7 +319,7 @@ func (t *transfer) putParts(upload *object.Upload, parts []remote.Part, body io.
 		if o.Transforms, err = t.transforms(); err != nil {
 			return nil, err
 		}
-		stored, err := t.Objects.PutPart(t.ctx, t.Local, upload.Key, upload.UploadID, part.Number, io.LimitReader(body, part.Size), o)
+		stored, err := t.Objects.PutPart(t.ctx, t.local, upload.Key, upload.UploadID, part.Number, io.LimitReader(body, part.Size), o)
 		if err != nil {
 			return nil, err
 		}
