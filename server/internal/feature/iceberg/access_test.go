@@ -67,6 +67,22 @@ func TestDeniedCommitsDoNotRevealTheTable(t *testing.T) {
 	}
 }
 
+func TestStagedCredentialsDoNotRevealTheTable(t *testing.T) {
+	_, p := withTable(t)
+	p = p.as(prefixDecider("mine/"))
+	for _, location := range []string{"invalid", "s3://lake/mine/x", "s3://lake/other"} {
+		request := "GET namespaces/a/tables/%s/credentials?staged-location=" + location
+		if existing, missing := p.want(403, fmt.Sprintf(request, "t")), p.want(403, fmt.Sprintf(request, "absent")); existing != missing {
+			t.Errorf("%s: %q and %q", location, existing, missing)
+		}
+	}
+}
+
+func TestInvalidLocationsDoNotRevealTheNamespace(t *testing.T) {
+	_, p := withTable(t)
+	p.as(prefixDecider("mine/")).want(400, createTable("a", "x", ".."), createTable("absent", "x", ".."))
+}
+
 func TestLargeBodiesWaitForTheMemoryBudget(t *testing.T) {
 	p := newProcess(t, newMemory()).as(auth.RootOnly{})
 	synctest.Test(t, func(t *testing.T) {

@@ -1,13 +1,11 @@
 package iceberg
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature/iceberg/tablemeta"
 )
 
@@ -125,7 +123,7 @@ func (c *committer) tryCommit(q *tablemeta.Commit) (*change, error) {
 	if x.location != x.entry.Location {
 		return c.commitMove(q)
 	}
-	if x.entry, x.raw, err = c.writeMetadata(quotaContext(c.ctx, q), *x.entry, x.metadata); err != nil {
+	if x.entry, x.raw, err = c.writeMetadata(*x.entry, x.metadata, q.OnlyRemoves()); err != nil {
 		return nil, err
 	}
 	// Commit point.
@@ -137,14 +135,6 @@ func (c *committer) tryCommit(q *tablemeta.Commit) (*change, error) {
 		return nil, unknownOutcome(err)
 	}
 	return x, nil
-}
-
-// quotaContext exempts an expiry of snapshots from quotas, because that is how a table frees space.
-func quotaContext(ctx context.Context, q *tablemeta.Commit) context.Context {
-	if q.OnlyRemoves() {
-		return object.WithoutQuota(ctx)
-	}
-	return ctx
 }
 
 // apply authorizes a commit and computes its effect. It writes nothing.
@@ -225,7 +215,7 @@ func (c tableCall) commitMove(q *tablemeta.Commit) (x *change, err error) {
 		if t.trial {
 			return nil
 		}
-		if x.entry, x.raw, err = c.writeMetadata(c.ctx, moved, x.metadata); err != nil {
+		if x.entry, x.raw, err = c.writeMetadata(moved, x.metadata, false); err != nil {
 			return err
 		}
 		t.onAbort = append(t.onAbort, func() { c.discard(x.entry) })

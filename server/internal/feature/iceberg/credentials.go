@@ -79,7 +79,12 @@ func (c tableCall) findScope() (location, dataPath string, err error) {
 			return "", "", err
 		}
 		if e == nil || e.Kind != kindTable { // Otherwise, the create has been committed.
-			location, _, err = c.claim(c.newTxn(c.ctx), c.id(), staged, claimNew)
+			if location, _, err = c.claim(c.newTxn(c.ctx), c.id(), staged, claimNew); err != nil {
+				// The reason must not reveal that the name is free.
+				if denied := c.missing(c.id().levels(), getObject, nil); denied != nil {
+					err = denied
+				}
+			}
 			return location, c.query.Get("data-path"), err
 		}
 	}

@@ -10,8 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/server/internal/feature"
@@ -111,6 +113,43 @@ func TestETagChangesBeforeCredentialsExpire(t *testing.T) {
 		if plain == vended || c.etag(e, allSnapshots, false) != plain || c.etag(e, allSnapshots, true) == vended {
 			t.Error("only the ETag of a response with credentials must depend on the time")
 		}
+	})
+}
+
+// full is a bucket that rejects the metadata files that are written with the request's own context.
+type full struct {
+	*memory
+	request context.Context
+}
+
+func (f full) put(ctx context.Context, key string, data []byte, c object.Conditions, meta ...metadata.Field) (string, error) {
+	if ctx == f.request && strings.HasSuffix(key, ".metadata.json") {
+		return "", &object.Failure{Reason: object.ErrQuotaExceeded}
+	}
+	return f.memory.put(ctx, key, data, c, meta...)
+}
+
+func TestExpiryCannotGrowAFullBucketWithoutLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, roomy := withTable(t)
+		roomy = roomy.as(auth.RootOnly{})
+		p := newProcess(t, full{m, t.Context()})
+		p.service = roomy.service
+		for id := 1; id <= 4; id++ {
+			roomy.want(200, commitTo("a", "t", addSnapshot(id)))
+		}
+		expire := func(id int) string {
+			return commitTo("a", "t", fmt.Sprintf(`{"action":"remove-snapshots","snapshot-ids":[%d]}`, id))
+		}
+		p.want(403, commitTo("a", "t", setProperty("p")))
+		size := len(m.objects[fileOf(p.want(200, expire(1)))].data)
+		if !p.service.beyondQuota.of("owner").AllowN(time.Now(), dailyBytesBeyondQuota-size) {
+			t.Fatalf("a file of %d bytes has used more of the allowance", size)
+		}
+		p.want(403, expire(2))
+		roomy.want(200, expire(2))
+		time.Sleep(time.Minute)
+		p.want(200, expire(3))
 	})
 }
 

@@ -136,20 +136,20 @@ func (c *call) admitBody() (*budget.Lease, error) {
 	return lease, err
 }
 
-// failureThrottle limits failed attempts by key, in constant memory. Keys that collide share a limit.
-type failureThrottle struct {
+// keyedThrottle limits rates by key, in constant memory. Keys that collide share a limit.
+type keyedThrottle struct {
 	seed     maphash.Seed
 	limiters [4096]*rate.Limiter
 }
 
-func newFailureThrottle(perSecond rate.Limit, burst int) *failureThrottle {
-	t := &failureThrottle{seed: maphash.MakeSeed()}
+func newKeyedThrottle(perSecond rate.Limit, burst int) *keyedThrottle {
+	t := &keyedThrottle{seed: maphash.MakeSeed()}
 	for i := range t.limiters {
 		t.limiters[i] = rate.NewLimiter(perSecond, burst)
 	}
 	return t
 }
 
-func (t *failureThrottle) of(key string) *rate.Limiter {
+func (t *keyedThrottle) of(key string) *rate.Limiter {
 	return t.limiters[maphash.String(t.seed, key)%uint64(len(t.limiters))]
 }

@@ -5,11 +5,13 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net/http"
 	"path"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -24,6 +26,8 @@ const (
 	maxMetadataSize = 16 << 20 // bytes, without compression
 	// maxMetadataElements limits the JSON elements of a file that a client registers.
 	maxMetadataElements = maxMetadataSize / 10
+	// dailyBytesBeyondQuota limits what expiries in one account's buckets write beyond a quota, per process.
+	dailyBytesBeyondQuota = 1 << 30
 )
 
 func digest(data []byte) string {
@@ -67,8 +71,9 @@ func (c tableCall) loadMetadata(e *entry) ([]byte, error) {
 	return raw, c.allow(getObject, e.File, info)
 }
 
-// writeMetadata writes the next metadata file of e, and returns the entry that points to it.
-func (c tableCall) writeMetadata(ctx context.Context, e entry, m tablemeta.Metadata) (*entry, []byte, error) {
+// writeMetadata writes the next metadata file of e, and returns the entry that points to it. The
+// file of an expiry may exceed a quota.
+func (c tableCall) writeMetadata(e entry, m tablemeta.Metadata, expiry bool) (*entry, []byte, error) {
 	raw := m.Encode()
 	if len(raw) > maxMetadataSize {
 		return nil, nil, badRequest("the metadata would exceed %d MiB: expire old snapshots", maxMetadataSize>>20)
@@ -94,8 +99,22 @@ func (c tableCall) writeMetadata(ctx context.Context, e entry, m tablemeta.Metad
 	if err := c.allowEntry(&e, getObject, putObject); err != nil {
 		return nil, nil, err
 	}
-	_, err := c.files.put(ctx, e.File, stored, object.Conditions{})
+	_, err := c.files.put(c.ctx, e.File, stored, object.Conditions{})
+	if expiry && (errors.Is(err, object.ErrQuotaExceeded) || errors.Is(err, object.ErrAccountQuota)) {
+		err = c.putBeyondQuota(e.File, stored)
+	}
 	return &e, raw, err
+}
+
+// putBeyondQuota writes the metadata file of an expiry, which is how a table in a full bucket frees space.
+// Every expiry adds a whole file, however little it removes, so each account has a daily allowance.
+func (c tableCall) putBeyondQuota(key string, data []byte) error {
+	if !c.s.beyondQuota.of(c.bucket.Owner).AllowN(time.Now(), len(data)) {
+		return fail(http.StatusForbidden, "ForbiddenException", "the quota is exceeded, and snapshot expiry has used its extra %d MiB per day: "+
+			"delete old metadata files, raise the quota, or try again later", dailyBytesBeyondQuota>>20)
+	}
+	_, err := c.files.put(object.WithoutQuota(c.ctx), key, data, object.Conditions{})
+	return err
 }
 
 // discard deletes a metadata file that the catalog has written and that no record can refer to.

@@ -66,7 +66,8 @@ type Service struct {
 	committed metadataCache
 
 	requests, accounts           *keyedLimiter
-	keyFailures, addressFailures *failureThrottle
+	keyFailures, addressFailures *keyedThrottle
+	beyondQuota                  *keyedThrottle // bytes by account
 	bodyBytes                    atomic.Int64
 
 	retries prometheus.Counter
@@ -78,7 +79,8 @@ func New(c Config) *Service {
 	s := &Service{
 		Config: c, decider: c.IAM, routes: routes(),
 		requests: newKeyedLimiter(maxRequests), accounts: newKeyedLimiter(maxAccountRequests),
-		keyFailures: newFailureThrottle(0.2, 10), addressFailures: newFailureThrottle(5, 100),
+		keyFailures: newKeyedThrottle(0.2, 10), addressFailures: newKeyedThrottle(5, 100),
+		beyondQuota: newKeyedThrottle(dailyBytesBeyondQuota/(24*60*60), dailyBytesBeyondQuota),
 		retries: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "ostraka_iceberg_commit_retries_total", Help: "Iceberg commits that were checked again because another change to the table came first.",
 		}),

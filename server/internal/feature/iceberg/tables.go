@@ -70,6 +70,10 @@ const (
 // claim authorizes a new table or view, checks that its name is free, and reserves its location. If uri
 // is empty, it chooses the location. It returns the entry that is replaced, if any.
 func (c tableCall) claim(t *txn, id identifier, uri string, mode claimMode) (location string, old *entry, err error) {
+	// This comes first, so that an invalid location does not reveal whether the namespace exists.
+	if _, err := c.parseLocation(uri); err != nil && uri != "" {
+		return "", nil, err
+	}
 	parent, err := c.findNamespace(t.get, id.Namespace, putObject)
 	if err != nil {
 		return "", nil, err
@@ -167,7 +171,7 @@ func (c tableCall) createFrom(id identifier, m tablemeta.Metadata) (created *ent
 			return err
 		}
 		var raw []byte
-		if created, raw, err = c.writeMetadata(c.ctx, e, m); err != nil {
+		if created, raw, err = c.writeMetadata(e, m, false); err != nil {
 			return err
 		}
 		c.describe(result, created, raw)
