@@ -111,14 +111,15 @@ func decodingEndpoints(secret string) []endpoint {
 		{"s3", "PUT /lake?notification", 4 * mib, nil, []shape{{"<NotificationConfiguration>|<QueueConfiguration><Queue>arn:aws:sqs:us-east-1:123456789012:q" +
 			"</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration>|</NotificationConfiguration>", 0}}},
 		{"s3", "PUT /lake?policy", 64 * kib, nil, []shape{{numbers, 10_000}}},
-		// The route parses a policy several times in a row, so this row measures one pass.
+		// Routes parse a policy several times in a row, so the parser rows measure one pass.
 		{"parser", "PUT /lake?policy", 64 * kib, nil, []shape{{numbers, 2000}}},
 		{"form", "POST /lake", 64 * kib, postForm(secret), []shape{{`{"expiration":"2100-01-01T00:00:00Z","conditions":[|1,|1]}`, 4000}}},
 		{"s3", "PUT /v20180820/configuration/publicAccessBlock", 8 * kib, nil, []shape{{"<PublicAccessBlockConfiguration>|<a/>|", 0}}},
 		{"iam", "POST /", mib, inForm("CreatePolicy&PolicyName=p&PolicyDocument"), []shape{{numbers, 16_000}}},
 		{"iam", "POST /", mib, inForm("SimulateCustomPolicy&ActionNames.member.1=s3:GetObject&PolicyInputList.member.1"), []shape{{numbers, 3000}}},
 		{"iam", "POST /", mib, inForm("TagUser&x"), []shape{{"|&a=|", 9900}}},
-		{"s3", "PUT /minio/admin/v3/add-canned-policy?name=p", 128 * kib, nil, []shape{{numbers, 30_000}}},
+		{"s3", "PUT /minio/admin/v3/add-canned-policy?name=p", 128 * kib, nil, []shape{{numbers, 3000}}}, // just above the limit
+		{"parser", "PUT /minio/admin/v3/add-canned-policy?name=p", 128 * kib, nil, []shape{{numbers, 2990}}},
 		{"s3", "PUT /minio/admin/v3/update-group-members", 128 * kib, nil, []shape{{`{"members":[|"",|0]}`, 6000}}},
 		{"s3", "POST " + admin.BasePath + "iceberg/enable", 64 * kib, nil, []shape{{`{"x":[|{"":0},|0]}`, 2000}, {`{"bucket":"|` + "\xff" + `|"}`, 0}}},
 		{"s3", "POST " + admin.BasePath + "compare", mib, nil, []shape{{`{"extra_keys":[|"",|""]}`, 34_000}}},

@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/jsonscan"
 )
 
 // A MinIO policy is a managed policy that contains the translation, and remembers the original for
@@ -87,8 +88,15 @@ type translation struct {
 	notes        []string
 }
 
+// maxPolicyElements allows one JSON element for every 22 characters of the largest stored policy. Parsing
+// an element takes about 700 bytes.
+const maxPolicyElements = 3000
+
 func translate(what string, document []byte) (translation, error) {
 	t := translation{source: strings.TrimSpace(strings.TrimPrefix(string(document), "\ufeff"))}
+	if elements, _ := jsonscan.Count(document); elements > maxPolicyElements {
+		return t, malformedPolicy.Errorf("%s has more than %d JSON elements: split it, or use wildcards", what, maxPolicyElements)
+	}
 	if !json.Valid([]byte(t.source)) {
 		return t, malformedPolicy.Errorf("%s is not valid JSON", what)
 	}
