@@ -33,7 +33,7 @@ const (
 	imageProxy = "127.99.0.1:19998"
 )
 
-// fill adds the formats of cluster version 4 that need no restart.
+// fill adds the formats of cluster versions 4 and 5 that need no restart.
 func (f *imageFeatures) fill(t *testing.T, s *server) {
 	t.Helper()
 	s.adminExit(0, "notify", "set", "signed", "http://"+imageProxy+"/hook?signature=secret")
@@ -43,6 +43,7 @@ func (f *imageFeatures) fill(t *testing.T, s *server) {
 		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":["s3:GetObject","admin:GetIceberg"],"Resource":"*"}}`)
 	f.Reader = pairJSON{reader.keys.access, reader.keys.secret}
 	f.fillRemote(t, s)
+	f.fillVersionCheck(t, s)
 	f.fillWarehouse(t, s)
 }
 
@@ -119,7 +120,10 @@ func (f *imageFeatures) fillWarehouse(t *testing.T, s *server) {
 	c.want(200, appendTo("old", table, 1<<62+1), `POST namespaces/db/views {"name":"v","schema":`+lakeSchema+`,"view-version":{"version-id":1,
 		"timestamp-ms":1,"schema-id":0,"summary":{},"default-namespace":[],"representations":[{"type":"sql","sql":"select 1","dialect":"trino"}]}}`)
 	c.want(204, `POST tables/rename {"source":{"namespace":["db"],"name":"old"},"destination":{"namespace":["db"],"name":"t"}}`)
-	for _, path := range []string{"?parent=db", "/db%1Fnested%2C%20%C3%A9", "/db/tables", "/db/tables/t", "/db/views/v"} {
+	c.want(200, `POST namespaces/db/tables {"name":"gzipped","schema":`+lakeSchema+`,
+		"properties":{"write.metadata.compression-codec":"gzip"}}`)
+	for _, path := range []string{"?parent=db", "/db%1Fnested%2C%20%C3%A9", "/db/tables", "/db/tables/t",
+		"/db/tables/gzipped", "/db/views/v"} {
 		_, f.Catalog["GET namespaces"+path] = c.do("GET namespaces" + path)
 	}
 }
