@@ -112,7 +112,7 @@ func (c *annotationCopy) writeRemaining(ctx context.Context, p *place, list []me
 			return
 		}
 		failed[i] = from[i].feed(func(body io.Reader) error {
-			w, made, err := c.s.writeAnnotation(budget.Nested(ctx), c.op, c.p, of, list[i].Name, body, &to[i])
+			w, made, err := c.s.writeAnnotation(budget.NoWait(ctx), c.op, c.p, of, list[i].Name, body, &to[i])
 			if err == nil {
 				c.list[i], c.bodies[i] = *made, w
 				err = c.persist(ctx, w)

@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -44,7 +45,8 @@ func (h *Handler) Deliver(ctx context.Context, d *Delivery) error {
 	if err := c.encrypt(&o); err != nil { // With no headers, the bucket's default applies.
 		return err
 	}
-	_, err = h.Store.Put(ctx, target, d.Key, bytes.NewReader(d.Body), o)
+	// The body is already in memory, and more logs accumulate until it is written.
+	_, err = h.Store.Put(budget.NoWait(ctx), target, d.Key, bytes.NewReader(d.Body), o)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/object"
@@ -54,6 +55,25 @@ func TestSlowUploadsLeaveSlotsForOtherRequests(t *testing.T) {
 	close(store.leave)
 	if first, second := <-done, <-done; first != 200 || second != 200 {
 		t.Errorf("the uploads got %d and %d", first, second)
+	}
+}
+
+func TestDeliveryDoesNotQueueBehindBackgroundWrites(t *testing.T) {
+	b := budget.New(budget.Config{Limits: [budget.Kinds]budget.Limit{budget.BackgroundWrites: {Streams: 1}}})
+	store := slowPuts{blocking{newFake(), make(chan struct{}, 1), make(chan struct{})}, b}
+	close(store.leave)
+	w := newWorld(t, withPeople(people{}), func(c *Config) { c.Store, c.Budget = store, b })
+	w.want(200, "PUT", "/logs", "")
+	w.want(204, "PUT", "/logs?policy",
+		policyDoc(`"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/*"`))
+	source, err := store.HeadBucket(t.Context(), "logs")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Charge(budget.BackgroundWrites, budget.Owner{Account: "imported"}, budget.Cost{}).Release()
+	d := &Delivery{Service: auth.LogDelivery, Source: &source, Target: "logs", Key: "large", Type: "text/plain", Body: []byte("line\n")}
+	if err := w.handler.Deliver(t.Context(), d); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -11,7 +11,7 @@
 //
 // Streams therefore cannot deadlock, provided that a holder of a lease waits only for a share that
 // comes later in this order: Other, a share for reading, a share for writing. Work that cannot
-// follow the order uses Nested.
+// follow the order uses NoWait.
 //
 // The package only counts. It allocates nothing and does not know what a body is. A nil *Budget,
 // *Lease or *Meter has no limits.

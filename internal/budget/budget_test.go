@@ -125,15 +125,15 @@ func TestBackgroundWorkWaitsUntilCanceled(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		nested, err := b.AdmitTransfer(Nested(ctx), transfer)
+		charged, err := b.AdmitTransfer(NoWait(ctx), transfer)
 		if used := b.Stats(BackgroundWrites).Used.Bytes; err != nil || used != 20 {
-			t.Errorf("a nested transfer: %v, with %d bytes in use", err, used)
+			t.Errorf("a transfer that must not wait: %v, with %d bytes in use", err, used)
 		}
 		if _, err := b.AdmitTransfer(ctx, transfer); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want the error of the context", err)
 		}
 		first.Release()
-		nested.Release()
+		charged.Release()
 		checkUnused(t, b)
 	})
 }
@@ -162,6 +162,20 @@ func TestSocketIsCharged(t *testing.T) {
 	if l.Release(); conn.wide != 0 {
 		t.Error("the send queue stays wide")
 	}
+	checkUnused(t, b)
+}
+
+func TestDownloadThatDoesNotWaitIsChargedForItsSocket(t *testing.T) {
+	b, conn := withLimit(Limit{}), &fakeConn{}
+	l, err := b.AdmitTransfer(NoWait(&Client{Context: t.Context(), Owner: alice, Conn: conn}), Transfer{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.WidenSocket()
+	if used := b.Stats(Downloads).Used.Bytes; used != SocketBytes+wideSocketBytes || *conn != (fakeConn{0, 1}) {
+		t.Errorf("%d bytes in use, connection %+v", used, *conn)
+	}
+	l.Release()
 	checkUnused(t, b)
 }
 

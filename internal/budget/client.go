@@ -30,7 +30,7 @@ type Client struct {
 
 type (
 	clientKey struct{}
-	nestedKey struct{}
+	noWaitKey struct{}
 )
 
 // Value implements context.Context.
@@ -41,9 +41,10 @@ func (c *Client) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// Nested returns a context whose transfers are charged, but never wait or fail. Use it for a small,
-// bounded number of transfers on behalf of a stream that already holds a lease.
-func Nested(ctx context.Context) context.Context { return context.WithValue(ctx, nestedKey{}, true) }
+// NoWait returns a context whose transfers are charged, but never wait or fail. Use it only for work
+// whose concurrency has a small limit of its own: the steps of a request that is already admitted,
+// and brief transfers that must not queue behind throttled background work.
+func NoWait(ctx context.Context) context.Context { return context.WithValue(ctx, noWaitKey{}, true) }
 
 // Transfer describes a read or write of object data.
 type Transfer struct {
@@ -57,7 +58,7 @@ type Transfer struct {
 
 // AdmitTransfer is like Admit. It chooses the share and the owner by the Client in ctx, and adds the
 // cost of the client's connection.
-func (b *Budget) AdmitTransfer(ctx context.Context, t Transfer) (*Lease, error) {
+func (b *Budget) AdmitTransfer(ctx context.Context, t Transfer) (l *Lease, err error) {
 	if b == nil {
 		return nil, nil
 	}
@@ -74,16 +75,19 @@ func (b *Budget) AdmitTransfer(ctx context.Context, t Transfer) (*Lease, error) 
 	default:
 		kind, owner = Downloads, client.Owner
 	}
-	if ctx.Value(nestedKey{}) != nil {
-		return b.Charge(kind, owner, t.Cost), nil
+	hasSocket := client != nil && client.Conn != nil && kind != Other
+	if hasSocket {
+		t.Bytes += SocketBytes
 	}
-	if client == nil || client.Conn == nil || kind == Other {
-		return b.Admit(ctx, kind, owner, t.Cost)
+	if ctx.Value(noWaitKey{}) != nil { // This may not be the request's goroutine.
+		l = b.Charge(kind, owner, t.Cost)
+	} else {
+		if hasSocket {
+			client.Conn.BeginStream()
+		}
+		l, err = b.Admit(ctx, kind, owner, t.Cost)
 	}
-	client.Conn.BeginStream()
-	t.Bytes += SocketBytes
-	l, err := b.Admit(ctx, kind, owner, t.Cost)
-	if err == nil && kind == Downloads {
+	if err == nil && hasSocket && kind == Downloads {
 		l.conn = client.Conn
 	}
 	return l, err

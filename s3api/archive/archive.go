@@ -97,7 +97,10 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer release()
-	c := &client{s3: h.s3, outer: r.WithContext(context.WithValue(r.Context(), signedKey{}, signed)), bucket: bucket}
+	// The slot admits the whole download. If each object had to be admitted, the archive could fail
+	// halfway, and a client cannot resume it.
+	ctx := budget.NoWait(context.WithValue(r.Context(), signedKey{}, signed))
+	c := &client{s3: h.s3, outer: r.WithContext(ctx), bucket: bucket}
 	objects, err := c.list(prefix)
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/share"
 	"github.com/ostraka/ostraka/s3api"
@@ -98,6 +99,24 @@ func TestServerErrorAbortsTheDownload(t *testing.T) {
 		}()
 		_, _ = download(bucket{"a": "data", "b": "503"}, "bucket=photos")
 	})
+}
+
+func TestDownloadFinishesWhileOtherTransfersExhaustTheBudget(t *testing.T) {
+	b := budget.New(budget.Config{Limits: [budget.Kinds]budget.Limit{budget.Downloads: {Streams: 1}}})
+	defer b.Charge(budget.Downloads, budget.Owner{Account: "another"}, budget.Cost{}).Release()
+	admitting := func(w http.ResponseWriter, r *http.Request) {
+		lease, err := b.AdmitTransfer(&budget.Client{Context: r.Context()}, budget.Transfer{})
+		if err != nil {
+			t.Errorf("%s: %v", r.URL, err)
+		}
+		defer lease.Release()
+		bucket{"a": "data"}.ServeHTTP(w, r)
+	}
+	h := &Handler{verifier: signedByAnn{}, s3: http.HandlerFunc(admitting), budget: b, accounts: share.New(accountLimits), callers: share.New(callerLimits)}
+	w := httptest.NewRecorder()
+	if err := h.serve(w, httptest.NewRequest(http.MethodGet, Path+"?bucket=photos", nil)); err != nil || !strings.Contains(w.Body.String(), "data") {
+		t.Errorf("got %v and the archive %q", err, w.Body)
+	}
 }
 
 func TestInvalidAndOversizedDownloadsFailBeforeTheResponse(t *testing.T) {

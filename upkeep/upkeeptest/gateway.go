@@ -18,7 +18,7 @@ func (w *World) gateway() (*metadata.Client, objecttest.Named) {
 	// SettleAfter is real time. If it were short, a drive would miss writes on a busy machine.
 	meta := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now, SettleAfter: 10 * time.Second})
 	return meta, objecttest.Named{Store: object.New(object.Config{Control: w.Control, Drives: w, Meta: meta, Now: w.Clock.Now, InlineLimit: 4 << 10, CopyLimit: 1 << 10,
-		ChunkSize: 64 << 10, MinPartSize: 1, CacheBytes: -1, Events: w.Events, Retired: w.Replaces.IsRetired,
+		ChunkSize: 64 << 10, MinPartSize: 1, CacheBytes: -1, Events: w.Events, Budget: w.Budget, Retired: w.Replaces.IsRetired,
 		Held: func(ctx context.Context) (*object.Held, error) {
 			t, err := w.Healer.Parts.Usage.Collect(ctx)
 			if err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -106,6 +107,7 @@ type World struct {
 	Healer   *upkeep.Runner
 	Classes  map[string]erasure.Profile // storage classes with their own profile
 	Events   object.EventSender         // for gateways that are created from now on; may be nil
+	Budget   *budget.Budget             // likewise
 	Fault    atomic.Pointer[Fault]      // optional
 }
 
