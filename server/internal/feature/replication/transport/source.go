@@ -33,20 +33,31 @@ func (t *transfer) getOptions() object.GetOptions {
 	return o
 }
 
-// read writes a part of the source's data to w.
-func (t *transfer) read(ctx context.Context, part *object.PartInfo, w io.Writer) error {
-	if part.Size == 0 {
-		return nil
-	}
+// openPart opens a part of the source's data, which must not be empty. It waits for the budget.
+func (t *transfer) openPart(ctx context.Context, part *object.PartInfo) (*object.Object, error) {
 	options := t.getOptions()
 	if part.Size < t.Version.Size {
 		options.Range = &object.Range{First: part.Offset, Last: part.Offset + part.Size - 1}
 	}
 	o, err := t.Storage.Objects.Get(ctx, t.Source, t.Key, options)
-	if err == nil {
-		_, err = o.WriteTo(w)
-		o.Close() //nolint:errcheck // It was only read.
+	return o, sourceError(err)
+}
+
+// read writes a part of the source's data to w.
+func (t *transfer) read(ctx context.Context, part *object.PartInfo, w io.Writer) error {
+	if part.Size == 0 {
+		return nil
 	}
+	o, err := t.openPart(ctx, part)
+	if err != nil {
+		return err
+	}
+	return writeAndClose(o, w)
+}
+
+func writeAndClose(o *object.Object, w io.Writer) error {
+	_, err := o.WriteTo(w)
+	o.Close() //nolint:errcheck // It was only read.
 	return sourceError(err)
 }
 
@@ -125,11 +136,17 @@ func (t *transfer) sendData(ctx context.Context, r remote.Request, part *object.
 func (t *transfer) stream(ctx context.Context, r remote.Request, part *object.PartInfo) (*remote.Response, error) {
 	readCtx, stopReading := context.WithCancel(ctx)
 	defer stopReading()
+	// Open the source first. A request that waited for the budget would time out at the destination,
+	// and hold a part of the destination's budget until then.
+	o, err := t.openPart(readCtx, part)
+	if err != nil {
+		return nil, err
+	}
 	from, to := io.Pipe()
 	var reading sync.WaitGroup
 	var readErr error
 	reading.Go(func() {
-		err := t.read(readCtx, part, to)
+		err := writeAndClose(o, to)
 		if readCtx.Err() == nil { // Otherwise the request has ended first, and has the real cause.
 			readErr = err
 		}
