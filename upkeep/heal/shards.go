@@ -283,7 +283,10 @@ func sourceOpener(chunk erasure.Chunk, shards []ShardState) func(context.Context
 			}
 		}
 		if shard.Former != nil {
-			return shard.Former.OpenShard(ctx, chunk.Shard(shardIndex))
+			// A shard is missing only if both drives report that. Its own drive may just be busy.
+			if src, formerErr := shard.Former.OpenShard(ctx, chunk.Shard(shardIndex)); !errs.Is(formerErr, errs.NotFound) {
+				return src, formerErr
+			}
 		}
 		return nil, err
 	}
