@@ -8,6 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -30,6 +31,9 @@ type files interface {
 }
 
 // bucketFiles implements files, with the bucket's encryption and compression settings.
+//
+// Its transfers do not wait for the budget, where replication or an import could hold them up for
+// hours. The catalog limits its own concurrency.
 type bucketFiles struct {
 	*Config
 	bucket bucket.Bucket
@@ -40,7 +44,7 @@ func (f bucketFiles) codec() transforms.Codec {
 }
 
 func (f bucketFiles) get(ctx context.Context, key string, limit int64) ([]byte, *object.Info, error) {
-	o, err := f.Engine.Objects.Get(ctx, f.bucket, key, object.GetOptions{Invert: f.codec().Inverter(&f.bucket)})
+	o, err := f.Engine.Objects.Get(budget.NoWait(ctx), f.bucket, key, object.GetOptions{Invert: f.codec().Inverter(&f.bucket)})
 	if errors.Is(err, object.ErrNoSuchKey) {
 		return nil, nil, nil
 	} else if errors.Is(err, transforms.ErrCustomerKey) {
@@ -78,7 +82,7 @@ func (f bucketFiles) put(ctx context.Context, key string, data []byte, condition
 	if o.Transforms, err = f.codec().ForWrite(ctx, &f.bucket, key, settings, crypt.Key{}); err != nil {
 		return "", &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the bucket's encryption key is not available", Err: err}
 	}
-	info, err := f.Engine.Objects.Put(object.ByCatalog(ctx), f.bucket, key, bytes.NewReader(data), o)
+	info, err := f.Engine.Objects.Put(object.ByCatalog(budget.NoWait(ctx)), f.bucket, key, bytes.NewReader(data), o)
 	return info.ETag, err
 }
 
