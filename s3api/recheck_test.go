@@ -238,11 +238,11 @@ func TestLaggingNodeAuthorizesTheSourceOfACopyAgain(t *testing.T) {
 }
 
 func TestUploadIsRetriedIfASettingThatItHasAppliedChanges(t *testing.T) {
-	w := newLaggingWorld(t)
 	for document, value := range map[string][]byte{
 		bucket.CompressionDocument: []byte("1"),
 		bucket.EncryptionDocument:  (&bucket.Encryption{Algorithm: bucket.AES256}).Encode(),
 	} {
+		w := newLaggingWorld(t)
 		w.node.miss(func() {
 			if err := w.objects.SetBucketConfig(t.Context(), w.bucket(), document, value); err != nil {
 				t.Error(err)
@@ -252,6 +252,24 @@ func TestUploadIsRetriedIfASettingThatItHasAppliedChanges(t *testing.T) {
 		if got := w.want(200, "GET", "/bkt/k", "").body; got != "old" {
 			t.Errorf("%s: the object is %q after the failed upload", document, got)
 		}
+	}
+}
+
+func TestUploadIsRetriedOnlyForTheFirstNotificationRules(t *testing.T) {
+	w := newLaggingWorld(t)
+	rules := func(id string) []byte {
+		return (&bucket.Notification{Rules: []bucket.NotificationRule{{ID: id, Target: "arn", Events: []string{"s3:ObjectCreated:*"}}}}).Encode()
+	}
+	for _, c := range []struct {
+		document []byte
+		status   int
+	}{{rules("first"), http.StatusServiceUnavailable}, {rules("second"), http.StatusOK}, {nil, http.StatusOK}} {
+		w.node.miss(func() {
+			if err := w.objects.SetBucketConfig(t.Context(), w.bucket(), bucket.NotificationDocument, c.document); err != nil {
+				t.Error(err)
+			}
+		})
+		w.want(c.status, "PUT", "/bkt/k", "new")
 	}
 }
 
