@@ -73,12 +73,12 @@ test: ## run the unit tests, a simulation slice and minio-go against the binary;
 test-all: test lint clients race race-server ## run the unit tests, linters, real clients, browser, faults and race detector
 
 .PHONY: race
-race: ## run the unit tests and the simulations under the race detector; CI_BASE=COMMIT skips unaffected packages
+race: ## run the unit tests and the server simulations under the race detector; CI_BASE=COMMIT skips unaffected packages
 	@.ci/tools cc slapd
 	@export CGO_ENABLED=1; \
 	.ci/race parallel $(CONCURRENT) | xargs -r $(call gotest,race) -race -short -timeout 40m; \
 	.ci/race single $(CONCURRENT) | xargs -r $(call gotest,race-synctest) -race -cpu 1 -short -timeout 40m -skip '$(SIM)'; \
-	.ci/affected ./metadata ./sim | xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM)'
+	.ci/affected ./sim | xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM)'
 
 # Matches the integration tests of the features whose concurrent code runs only in the whole server.
 FEATURES := Import|Finish|Cutover|Migration|Replica|AutomaticGrant|Failover|Rewind|SameDisks|Broker|Kafka|NATS|AMQP|MinIOEvents|^TestNotifications|^TestStreams|^TestListeners
@@ -132,6 +132,7 @@ nightly-fuzz:
 	$(MAKE) --no-print-directory fuzz TIME=1m
 nightly-sim:
 	$(MAKE) --no-print-directory sim FROM=$(NIGHTLY_SEED) SEEDS=200000 RUNS=50
+	CGO_ENABLED=1 go test -count=1 -race -cpu 1 -timeout 30m -run '$(SIM)' ./metadata
 nightly-long: loops integration
 nightly-faults: powercut
 nightly-chart: chart
