@@ -59,7 +59,7 @@ func (l *boundListener) Accept() (net.Conn, error) {
 			return nil, err // net/http retries after a temporary error.
 		}
 		if l.c.admit(conn) {
-			limitUnsent(conn, narrowSendQueue)
+			limitUnsent(conn, l.c.defaultSendQueue())
 			return conn, nil
 		}
 		_ = conn.Close() // Nothing was sent on it.

@@ -10,6 +10,23 @@ const (
 	wideSendQueue   = 1 << 20
 )
 
+// wideShare is the inverse of the share of the connection limit that gets a wide queue by default.
+const wideShare = 256
+
+// connsKey is the context key for the conns of a request's server.
+type connsKey struct{}
+
+// defaultSendQueue returns the wide limit while few connections are open, so that a lightly loaded
+// server sends a response of 1 MiB without waiting. At most max/wideShare connections can have it.
+func (c *conns) defaultSendQueue() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.all) <= c.max/wideShare {
+		return wideSendQueue
+	}
+	return narrowSendQueue
+}
+
 // WidenSendQueue switches the connection of r between the default send queue and a wide one, which
 // costs a fast client fewer wakeups. It does nothing if other requests share the connection.
 func WidenSendQueue(r *http.Request, wide bool) {
@@ -19,6 +36,6 @@ func WidenSendQueue(r *http.Request, wide bool) {
 	case wide:
 		limitUnsent(conn, wideSendQueue)
 	default:
-		limitUnsent(conn, narrowSendQueue)
+		limitUnsent(conn, r.Context().Value(connsKey{}).(*conns).defaultSendQueue())
 	}
 }

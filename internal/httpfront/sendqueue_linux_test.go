@@ -16,17 +16,20 @@ func TestAcceptedConnectionsLimitUnsentData(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
+	all := newConns(wideShare, newWatch(DefaultPatience), slog.New(slog.DiscardHandler))
+	accept := func() net.Conn {
+		client, err := net.Dial("tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn, err := all.listener(l).Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _, _ = client.Close(), conn.Close() })
+		return conn
 	}
-	defer client.Close()
-	conn, err := newConns(0, newWatch(DefaultPatience), slog.New(slog.DiscardHandler)).listener(l).Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	check := func(want int) {
+	check := func(conn net.Conn, want int) {
 		t.Helper()
 		got := -1
 		withSocket(conn, func(fd int) { got, err = unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT) })
@@ -34,10 +37,16 @@ func TestAcceptedConnectionsLimitUnsentData(t *testing.T) {
 			t.Errorf("the limit is %d, %v; want %d", got, err, want)
 		}
 	}
-	check(narrowSendQueue)
-	r := (&http.Request{ProtoMajor: 1}).WithContext(context.WithValue(t.Context(), connKey{}, conn))
+	first, second := accept(), accept()
+	check(first, wideSendQueue)
+	check(second, narrowSendQueue)
+	ctx := context.WithValue(context.WithValue(t.Context(), connsKey{}, all), connKey{}, second)
+	r := (&http.Request{ProtoMajor: 1}).WithContext(ctx)
 	WidenSendQueue(r, true)
-	check(wideSendQueue)
+	check(second, wideSendQueue)
 	WidenSendQueue(r, false)
-	check(narrowSendQueue)
+	check(second, narrowSendQueue)
+	all.state(first, http.StateClosed)
+	WidenSendQueue(r, false)
+	check(second, wideSendQueue)
 }

@@ -83,7 +83,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		ErrorLog:          httpLog(log),
 		TLSConfig:         s.c.TLS.Clone(), // net/http modifies it, and listeners share it
 		ConnState:         s.conns.state,
-		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(context.WithValue(ctx, connsKey{}, s.conns), connKey{}, c)
+		},
 		// If the whole connection stalls, no stream can be reset, and its handlers would block
 		// forever.
 		HTTP2: &http.HTTP2Config{WriteByteTimeout: s.watch.Take},
