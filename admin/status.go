@@ -25,6 +25,7 @@ type Status struct {
 	Repairs  *int          `json:"repair_backlog"` // number of repair rows; null if unknown
 	// Finalization is present while the cluster is not finalized.
 	Finalization *Finalization `json:"finalization,omitempty"`
+	Warnings     []string      `json:"warnings,omitempty"` // the same as in GET nodes
 }
 
 // DriveStatus describes one drive or drive path.
@@ -104,6 +105,7 @@ func (h *Handler) status(r *http.Request) (Status, error) {
 		Missing:      h.missing(),
 		NoLeader:     h.noLeaderReason(),
 		Finalization: h.unfinalized(),
+		Warnings:     h.nodeWarnings(),
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), sampleWait)
 	defer cancel()

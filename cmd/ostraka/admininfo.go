@@ -78,10 +78,14 @@ func printInfo(w io.Writer, i *admin.Info) error {
 	fmt.Fprintf(t, "last verified\t%s\n", moment(i.Verified))
 	fmt.Fprintf(t, "buckets\t%s\n", humanize.Comma(int64(i.Buckets)))
 	printUnfinalized(t, i.Finalization)
-	for _, what := range i.Warnings {
-		fmt.Fprintf(t, "WARNING\t%s\n", what)
-	}
+	printWarnings(t, i.Warnings)
 	return t.Flush()
+}
+
+func printWarnings(t io.Writer, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintf(t, "WARNING\t%s\n", warning)
+	}
 }
 
 // printDelivery prints a line for each of the first failing targets of each kind, and counts the others.
@@ -177,6 +181,7 @@ func printStatus(w io.Writer, s *admin.Status) error {
 	}
 	fmt.Fprintf(t, "pending repairs\t%s\n", backlog)
 	printUnfinalized(t, s.Finalization)
+	printWarnings(t, s.Warnings)
 	fmt.Fprintln(t)
 	printDriveRows(t, s.Drives)
 	return t.Flush()

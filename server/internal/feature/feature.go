@@ -44,7 +44,7 @@ type Module struct {
 	Jobs []Job
 	// Metrics are added to the server's Prometheus registry.
 	Metrics []prometheus.Collector
-	// Warnings, if set, returns messages for `ostraka admin info`. It must not block.
+	// Warnings, if set, returns messages for `ostraka admin info` and `status`. It must not block.
 	Warnings func() []string
 	// FailingTargets, if set, returns the external targets to which this process knows that delivery
 	// fails. It must not block.

@@ -383,6 +383,7 @@ export type DriveStatus = {
   disk?: string
   file_system?: string
   free_bytes: number
+  inodes?: InodeStatus
   metadata?: MetadataStatus
   node?: string
   number: number | null
@@ -625,6 +626,12 @@ export type Info = {
   warnings?: string[]
 }
 
+export type InodeStatus = {
+  free: number
+  reserve: number
+  total: number
+}
+
 export type Job = {
   begun: string | null
   bytes: number
@@ -804,6 +811,7 @@ export type MetadataStatus = {
   disk?: string
   file_system?: string
   free_bytes: number
+  inodes?: InodeStatus
   path: string
   reserve_bytes?: number
   risk_accepted?: boolean
@@ -1468,6 +1476,7 @@ export type Status = {
   repair_backlog: number | null
   uptime_seconds: number
   version: string
+  warnings?: string[]
 }
 
 export type StopCheck = {
