@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -339,8 +340,8 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 		says         string
 	}{
 		{"another cluster", Identity{Cluster: [16]byte{2}, Node: nodeA.Node}, nodeB.Node, nodeA.Node, "another cluster"},
-		{"a version that is too new", Identity{Cluster: cluster, Node: nodeA.Node, Oldest: 8, Newest: 9}, nodeB.Node, nodeA.Node,
-			"this node supports 1 to 6, the peer 8 to 9"},
+		{"a version that is too new", Identity{Cluster: cluster, Node: nodeA.Node, Oldest: 98, Newest: 99}, nodeB.Node, nodeA.Node,
+			fmt.Sprintf("this node supports 1 to %d, the peer 98 to 99", NewestVersion)},
 		{"not the expected node", nodeA, [16]byte{0xc}, nodeA.Node, "not the expected node"},
 		{"another node than the certificate says", nodeA, nodeB.Node, [16]byte{0xc}, "not the expected node"},
 	} {
