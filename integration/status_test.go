@@ -31,6 +31,7 @@ type storeInfo struct {
 	Total, Free uint64
 	Redundancy  struct {
 		MayLose int  `json:"may_lose"`
+		Behind  int  `json:"behind"`
 		Disks   int  `json:"may_lose_disks"`
 		Writes  bool `json:"writable"`
 	}
@@ -64,12 +65,16 @@ func TestStatusReportsOfflineDrives(t *testing.T) {
 	if banner := s.log.String(); !strings.Contains(banner, "ALL DRIVES ARE ON ONE DISK") || strings.Contains(banner, "tolerates the loss of 2 drives") {
 		t.Errorf("the banner does not say that four directories are on one disk:\n%s", banner)
 	}
-	i, err := s.info()
-	if err != nil {
-		t.Fatal(err)
-	}
+	// After a start, drives count toward the redundancy only once they have been compared.
+	var i storeInfo
+	poll(t, time.Minute, 50*time.Millisecond, "the drives to be compared", func() (err error) {
+		if i, err = s.info(); err == nil && i.Redundancy.Behind > 0 {
+			err = errors.New("some drives are still catching up")
+		}
+		return err
+	})
 	if i.Redundancy.MayLose != 2 || i.Redundancy.Disks != 0 {
-		t.Errorf("%d drives and %d disks may be lost, want 2 and 0", i.Redundancy.MayLose, i.Redundancy.Disks)
+		t.Errorf("the redundancy is %+v, want that 2 drives and 0 disks may be lost", i.Redundancy)
 	}
 	one, err := s.metric("ostraka_drive_total_bytes", s.dirs[0])
 	if err != nil || uint64(one) != i.Total {
