@@ -100,7 +100,12 @@ func TestChartShortensOnlyNamesThatCannotStart(t *testing.T) {
 // With the same image and values, an upgrade of the chart must not change any pod.
 func TestChartKeepsTheDefaultsOfTheLastRelease(t *testing.T) {
 	t.Parallel()
-	old := releasedChart(t, releaseAt(3))
+	old := releasedChart(t, previousRelease)
+	// Chart.yaml selects the image, and its version is a label of the pods.
+	chart, err := os.ReadFile(chartDir + "/Chart.yaml")
+	if err := errors.Join(err, os.WriteFile(old+"/Chart.yaml", chart, 0o644)); err != nil {
+		t.Fatal(err)
+	}
 	for _, values := range []string{"nodes=1", "nodes=4,profile=4+2,tlsSecret=tls,rootKeysSecret=root,settings.cache-size=16777216,nodeSelector.disk=ssd"} {
 		before, err1 := renderChart(t, old, "store", "--set", values)
 		after, err2 := renderChart(t, chartDir, "store", "--set", values)
