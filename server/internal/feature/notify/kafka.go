@@ -47,7 +47,7 @@ func configureKafka(s Settings, u *brokerURL, config *tls.Config) (connector, er
 	discover := u.flag("discover", false)
 	options := []kgo.Opt{
 		kgo.ClientID("ostraka"), kgo.DisableClientMetrics(),
-		kgo.DefaultProduceTopic(u.path), kgo.AllowAutoTopicCreation(), kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(0),
+		kgo.DefaultProduceTopic(u.path), kgo.AllowAutoTopicCreation(), kgo.ProducerLinger(0),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		// Only one event per key is in flight, so order does not need an idempotent producer, which
 		// could not abandon a batch at its deadline.
@@ -82,7 +82,9 @@ func configureKafka(s Settings, u *brokerURL, config *tls.Config) (connector, er
 			}
 			return conn, err
 		}
-		if k.client, err = kgo.NewClient(append(slices.Clip(options), kgo.SeedBrokers(seed), kgo.Dialer(dial))...); err != nil {
+		// NewClient writes to the list of codecs, so clients must not share that option.
+		own := []kgo.Opt{kgo.SeedBrokers(seed), kgo.Dialer(dial), kgo.ProducerBatchCompression(codec)}
+		if k.client, err = kgo.NewClient(slices.Concat(options, own)...); err != nil {
 			return nil, err
 		}
 		if err := k.client.Ping(ctx); err != nil { // Unlike producing, this reports why a login fails.
