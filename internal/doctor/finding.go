@@ -1,0 +1,150 @@
+// Package doctor turns the known facts about a deployment into an ordered list of findings.
+//
+// Diagnose is a pure function, and the only source of recovery advice. Package admin gathers the
+// facts of a running server, and package salvage those of stopped drives. The doctor has no memory:
+// an operator follows the first finding, and then runs the doctor again.
+//
+// The advice keeps these rules:
+//
+//   - A drive that is offline, or that the doctor was not given, is never assumed to be lost.
+//   - If the advice depends on something that only the operator knows, the finding has several
+//     branches, and the harmless ones come first.
+//   - A flag that overrides a safety check appears only if the check cannot pass.
+//
+// The values of all constants in this file are part of the admin API. Each code has a section in
+// docs/operations/recovery.md.
+package doctor
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Diagnosis is the response of GET doctor, and the output of `ostraka doctor --json`.
+type Diagnosis struct {
+	// NeedsAttention is true if a finding has the severity error or warning.
+	NeedsAttention bool      `json:"needs_attention"`
+	Findings       []Finding `json:"findings"` // in the order in which to resolve them
+}
+
+// Finding is one problem, or one piece of work in progress.
+type Finding struct {
+	Code string `json:"code"` // a stable identifier, such as DRIVE_OFFLINE
+	// Severity is error (requests fail, or data is lost), warning (you need to act) or info.
+	Severity string   `json:"severity"`
+	Summary  string   `json:"summary"`           // one sentence
+	Details  []string `json:"details,omitempty"` // causes and affected items
+	Drives   []uint16 `json:"drives,omitempty"`  // the drives that the finding concerns
+	// Branches are alternatives. Follow the first one whose condition is true, and then run the
+	// doctor again.
+	Branches []Branch `json:"branches"`
+}
+
+// Branch is one way to resolve a finding.
+type Branch struct {
+	// If identifies a condition that only the operator can evaluate, such as can_return. It is
+	// omitted in the last branch, which applies otherwise.
+	If           string `json:"if,omitempty"`
+	Condition    string `json:"condition,omitempty"` // the condition in words
+	Steps        []Step `json:"steps"`
+	Irreversible bool   `json:"irreversible"` // true if a step cannot be undone
+}
+
+// Step is a command, or something that the operator does by other means.
+type Step struct {
+	Action string `json:"action"`         // run, or a manual action such as provide_drive
+	Text   string `json:"text,omitempty"` // the instruction in words
+	// Command is the argument list of the action run. It starts with "ostraka". The arguments
+	// NEW_DRIVE, OLD_DISK, BACKUP, DIRECTORY and DRIVE... are placeholders.
+	Command []string `json:"command,omitempty"`
+	Drives  []uint16 `json:"drives,omitempty"` // the drives that the step concerns
+	Node    string   `json:"node,omitempty"`   // the name of their node
+	Path    string   `json:"path,omitempty"`   // the drive's path, or a placeholder
+	Count   int      `json:"count,omitempty"`  // for add_nodes: the least number of new drives
+}
+
+// These are the values of Finding.Severity.
+const (
+	Error   = "error"
+	Warning = "warning"
+	Info    = "info"
+)
+
+// These are the values of Finding.Code, in the order in which findings are listed.
+const (
+	ServerUnreachable = "SERVER_UNREACHABLE"
+	DrivesNotGiven    = "DRIVES_NOT_GIVEN"
+	ControlPlaneLost  = "CONTROL_PLANE_LOST"
+	ServerStopped     = "SERVER_STOPPED"
+	NoLeader          = "NO_LEADER"
+	TooManyOffline    = "TOO_MANY_OFFLINE"
+	LossNotAccepted   = "LOSS_NOT_ACCEPTED"
+	HealingPaused     = "HEALING_PAUSED"
+	DriveOffline      = "DRIVE_OFFLINE"
+	NodeOffline       = "NODE_OFFLINE"
+	DrivesFull        = "DRIVES_FULL"
+	RebuildBlocked    = "REBUILD_BLOCKED"
+	NotReady          = "NOT_READY"
+	ObjectsLost       = "OBJECTS_LOST"
+	KeysMissing       = "KEYS_MISSING"
+	BucketsPrivate    = "BUCKETS_PRIVATE"
+	BucketsPaused     = "BUCKETS_PAUSED"
+	LossNotReleased   = "LOSS_NOT_RELEASED"
+	NodeNotRemoved    = "NODE_NOT_REMOVED"
+	RepairsFailing    = "REPAIRS_FAILING"
+	DeliveryFailing   = "DELIVERY_FAILING"
+	ServerWarning     = "SERVER_WARNING"
+	Repairing         = "REPAIRING"
+	NotVerified       = "NOT_VERIFIED"
+	NoRedundancy      = "NO_REDUNDANCY"
+	NotFinalized      = "NOT_FINALIZED"
+)
+
+// These are the values of Branch.If.
+const (
+	IfCanReturn   = "can_return"   // At least one of the finding's drives can return with its data.
+	IfNotSalvaged = "not_salvaged" // Salvage has not run since the drives failed.
+	IfOldDisk     = "old_disk"     // A retired drive is readable, and has not been attached yet.
+	IfHaveCopy    = "have_copy"    // A replica or backup has objects that were not copied back yet.
+	IfHaveBackup  = "have_backup"  // There is a backup of the control plane.
+	IfMoreDrives  = "more_drives"  // The deployment has readable drives that were not given.
+	IfStopped     = "stopped"      // The server is stopped, and has not failed to start.
+)
+
+// These are the values of Step.Action.
+const (
+	Run          = "run"           // Run Step.Command.
+	BringBack    = "bring_back"    // Reconnect Step.Drives, or start their node, if possible.
+	ShutDown     = "shut_down"     // Make sure that Step.Node has stopped permanently.
+	ProvideDrive = "provide_drive" // Mount an empty disk at Step.Path on Step.Node.
+	AddNodes     = "add_nodes"     // Join new nodes with at least Step.Count drives in total.
+	MountOldDisk = "mount_old_disk"
+	StopServers  = "stop_servers"
+	StartServers = "start_servers"
+	CopyBack     = "copy_back" // Upload objects from a replica or backup.
+	Review       = "review"    // Do what Step.Text says.
+	Wait         = "wait"      // The server needs only time.
+)
+
+// These placeholders stand for arguments that only the operator knows.
+const (
+	NewDrive  = "NEW_DRIVE" // one of the server's drive paths, with an empty disk
+	OldDisk   = "OLD_DISK"  // the mount point of a retired drive
+	Backup    = "BACKUP"    // a backup file of the control plane
+	Directory = "DIRECTORY" // the target of salvage
+	AllDrives = "DRIVE..."  // the paths of all readable drives, including retired ones
+)
+
+var plainArgument = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
+
+// Shell returns the step's command, quoted for a POSIX shell.
+func (s Step) Shell() string {
+	words := slices.Clone(s.Command)
+	for i, word := range words {
+		if !plainArgument.MatchString(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}
