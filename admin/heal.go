@@ -68,6 +68,8 @@ type HealStatus struct {
 	Rate     int64      `json:"rate_bytes_per_second"`
 	Lost     []LostData `json:"lost"`      // the first few records with lost data
 	MoreLost bool       `json:"more_lost"` // true if Lost is incomplete
+	// WrittenOff lists the first few records whose lost data an operator has written off.
+	WrittenOff []LostData `json:"written_off,omitempty"`
 }
 
 // LostData identifies a record that has too few intact shards, not counting shards on removed
@@ -100,7 +102,8 @@ type Job struct {
 	// Bad is the number of problems found. For a recode job, it is the number of items that are not
 	// re-encoded yet.
 	Bad       int64  `json:"findings"`
-	Repaired  int64  `json:"repaired"` // findings that were repaired
+	Repaired  int64  `json:"repaired"`       // findings that were repaired
+	Lost      int64  `json:"lost,omitempty"` // findings of a check whose data is lost
 	LastError string `json:"last_error,omitempty"`
 
 	// The following fields describe a job of kind move. Moves is the number of partition slots to

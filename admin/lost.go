@@ -1,12 +1,22 @@
 package admin
 
-import "time"
+import (
+	"crypto/sha256"
+	"fmt"
+	"time"
+)
 
-// LostEntry is a version or key that a loss of drives has affected.
+// These values of LostEntry.State describe data that cannot be recovered from the drives.
+const (
+	LostStateLost       = "lost"
+	LostStateWrittenOff = "written-off"
+)
+
+// LostEntry is a version, key or upload part that is affected by missing drives or damaged shards.
 type LostEntry struct {
-	// State is "lost" (too few shards exist), "unavailable" (needs an offline drive, or the restart
-	// of its partition), "uncertain" (the record may be outdated) or "unrecorded" (shards without a
-	// record).
+	// State is "lost" (too few intact shards exist), "written-off" (an operator has acknowledged the
+	// loss), "unavailable" (needs an offline drive, or the restart of its partition), "uncertain"
+	// (the record may be outdated) or "unrecorded" (shards without a record).
 	State     string    `json:"state"`
 	Bucket    string    `json:"bucket"`
 	Key       string    `json:"key"`
@@ -14,6 +24,45 @@ type LostEntry struct {
 	Deleted   bool      `json:"deleted,omitempty"` // a delete marker, or a deleted key
 	Size      int64     `json:"size,omitempty"`
 	Modified  time.Time `json:"modified,omitzero"`
+	// UploadID and Part identify a part of an incomplete multipart upload. Part is omitted if the
+	// list of parts of an interrupted completion is affected.
+	UploadID string `json:"upload_id,omitempty"`
+	Part     int    `json:"part,omitempty"`
+	// DataID identifies the unreadable data of an entry that is lost or written off.
+	DataID     string    `json:"data_id,omitempty"`
+	WrittenOff time.Time `json:"written_off,omitzero"` // when the entry was written off
+}
+
+// MaxWriteOffEntries is the maximum number of entries in a WriteOffRequest.
+const MaxWriteOffEntries = 16
+
+// WriteOffRequest is the body of POST lost/write-off.
+type WriteOffRequest struct {
+	// Entries holds 1 to 16 entries as GET lost returned them. Each data ID confirms the exact data
+	// that the operator has seen, so an object that was overwritten since is not written off.
+	Entries []LostEntry `json:"entries"`
+}
+
+// WriteOffResult is the response of POST lost/write-off.
+type WriteOffResult struct {
+	WrittenOff int               `json:"written_off"` // includes entries that were already written off
+	Skipped    []SkippedWriteOff `json:"skipped,omitempty"`
+}
+
+// SkippedWriteOff is an entry that was not written off.
+type SkippedWriteOff struct {
+	Entry  LostEntry `json:"entry"`
+	Reason string    `json:"reason"`
+}
+
+// WriteOffPlan returns the plan number that identifies exactly this list of entries.
+func WriteOffPlan(entries []LostEntry) string {
+	var list []byte
+	for _, e := range entries {
+		list = fmt.Appendf(list, "%q %q %q %q %d %q\n", e.Bucket, e.Key, e.VersionID, e.UploadID, e.Part, e.DataID)
+	}
+	sum := sha256.Sum256(list)
+	return fmt.Sprintf("w-%x", sum[:6])
 }
 
 // LostPage is the response of GET lost. A page can be empty although more pages follow.

@@ -40,6 +40,8 @@ type Redundancy struct {
 	// Unreadable counts the records in Doubtful that are known to have too few shards on the online
 	// drives.
 	Unreadable int `json:"unreadable,omitempty"`
+	// Lost counts the records in Unreadable whose data is lost and not written off, up to 10.
+	Lost int `json:"lost,omitempty"`
 	// CatchingUp counts the records in Wanting that an online drive is missing.
 	CatchingUp int `json:"catching_up,omitempty"`
 	// Unknown explains why more data may be unreadable than is reported. It is empty if the

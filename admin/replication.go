@@ -80,6 +80,11 @@ type ReplicationStatus struct {
 	// TagsDroppedKey is the first such object.
 	TagsDropped    bool   `json:"tags_dropped,omitempty"`
 	TagsDroppedKey string `json:"tags_dropped_key,omitempty"`
+	// WithheldDeletions counts the keys whose deletion was not sent, because their data was lost and
+	// the destination may have the only good copy. Withheld lists the first 100. A key stays listed
+	// until it is written again, or until a resync.
+	WithheldDeletions int64        `json:"withheld_deletions,omitempty"`
+	Withheld          []KeyProblem `json:"withheld,omitempty"`
 }
 
 // ReplicationAddRequest is the body of POST replication/add.
