@@ -1,5 +1,18 @@
 package admin
 
+import "time"
+
+// BackupStatus describes the automatic backups of one node since it started. A node writes a backup
+// at startup and after each change, so an old backup is current unless Error is set.
+type BackupStatus struct {
+	Dir         string     `json:"dir"`
+	LastSuccess *time.Time `json:"last_success,omitempty"` // omitted if no backup has been written yet
+	Error       string     `json:"error,omitempty"`        // why the last attempt failed
+	// OnDrive is the path of a drive of this node that shares a disk with Dir, or with whose metadata
+	// Dir shares a disk.
+	OnDrive string `json:"on_drive,omitempty"`
+}
+
 // MaxBackup is the maximum size of a request or response that contains a backup, in bytes.
 const MaxBackup = 512 << 20
 

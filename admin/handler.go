@@ -124,6 +124,8 @@ type Config struct {
 	Finalizer Finalizer
 	// Warnings, if set, returns human-readable warnings about the nodes.
 	Warnings func() []string
+	// Backup, if set, returns the status of this node's automatic backups, or nil if it has none.
+	Backup func() *BackupStatus
 	// FailingTargets, if set, returns the failing targets that the nodes report, and the names of the
 	// nodes that did not respond before ctx was done.
 	FailingTargets func(ctx context.Context) (failing []FailingTarget, unknown []string)

@@ -61,6 +61,8 @@ type Info struct {
 	Warnings []string `json:"warnings,omitempty"` // the same as in GET nodes
 	// Finalization is present while the cluster is not finalized.
 	Finalization *Finalization `json:"finalization,omitempty"`
+	// Backup is present if the node that responds has --backup-dir.
+	Backup *BackupStatus `json:"backup,omitempty"`
 	// Delivery reports failing replication destinations and notification targets.
 	Delivery *Delivery `json:"delivery,omitempty"`
 }
@@ -93,6 +95,9 @@ func (h *Handler) info(r *http.Request) (*Info, error) {
 		NoLeader:     h.noLeaderReason(),
 		Finalization: h.unfinalized(),
 		Warnings:     h.nodeWarnings(),
+	}
+	if h.Backup != nil {
+		i.Backup = h.Backup()
 	}
 	if h.MinIOMode != nil && h.MinIOMode() {
 		i.Compat = "minio"

@@ -53,7 +53,8 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 }
 
 func (s *stack) backups() backup.Service {
-	return backup.Service{Env: s.env, Control: s.control, Keys: s.keys, Recorder: s.recorder, Collections: s.collections}
+	return backup.Service{Env: s.env, Control: s.control, Keys: s.keys, Recorder: s.recorder, Outcome: &s.lastBackup,
+		Collections: s.collections}
 }
 
 // openModules creates the feature modules. The engine must be open.

@@ -134,6 +134,7 @@ type stack struct {
 
 	replication *replication.Service
 	recorder    *backup.Recorder
+	lastBackup  backup.Outcome
 
 	// stop shuts the server down if it must no longer serve. Server.Wait returns the cause.
 	stop context.CancelCauseFunc
@@ -546,6 +547,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	adminConfig.LeastParity = func(l *placement.Layout) safety.ClassParity { return ops.LeastParity(s.engine, l) }
 	adminConfig.AttachDrive = ops.Attacher{Drives: s.drives, Engine: s.engine, MetadataDirs: cfg.MetadataDirs}.Attach
 	adminConfig.Finalizer = ops.Finalizer{Control: s.control, OlderMembers: s.peers.olderMembers, Logger: log}
+	adminConfig.Backup = s.lastBackup.Status
 	adminConfig.Warnings = func() []string {
 		return slices.Concat(status.copyWarnings(), s.monitor.Warnings(), moduleList(s.modules).warnings())
 	}

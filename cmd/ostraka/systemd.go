@@ -57,7 +57,11 @@ func unitCommand(p process) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprint(p.stdout, dropIn(slices.Concat(cfg.Drives, cfg.Spares, cfg.MetadataDirs)))
+		paths := slices.Concat(cfg.Drives, cfg.Spares, cfg.MetadataDirs)
+		if cfg.BackupDir != "" {
+			paths = append(paths, cfg.BackupDir)
+		}
+		_, err = fmt.Fprint(p.stdout, dropIn(paths))
 		return err
 	}
 	config.AddFlags(c.Flags(), config.ServerRole)

@@ -8,7 +8,7 @@ import (
 
 func TestAUnitKnowsTheDrivesOfTheConfiguration(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ostraka.yaml")
-	if err := os.WriteFile(file, []byte("\xef\xbb\xbfdrives: ['/mnt/d{1...2}', '/mnt/100% \"full\"']\r\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("\xef\xbb\xbfdrives: ['/mnt/d{1...2}', '/mnt/100% \"full\"']\r\nbackup-dir: /safe\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	code, out, stderr := command(t, nil, "systemd-unit", "--config", file)
@@ -21,10 +21,13 @@ Wants=mnt-d2.mount
 After=mnt-d2.mount
 Wants=mnt.mount
 After=mnt.mount
+Wants=safe.mount
+After=safe.mount
 [Service]
 ReadWritePaths="-/mnt/d1"
 ReadWritePaths="-/mnt/d2"
 ReadWritePaths="-/mnt/100%% \"full\""
+ReadWritePaths="-/safe"
 `
 	if code != 0 || out != want {
 		t.Errorf("code %d, got\n%s%s, want\n%s", code, out, stderr, want)

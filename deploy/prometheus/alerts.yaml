@@ -202,6 +202,13 @@ groups:
         annotations:
           summary: "{{ $value }} changes cannot be replicated"
           description: Run `ostraka admin replication status`, fix the cause, and run `ostraka admin replication retry`.
+      - alert: OstrakaBackupFailing
+        expr: ostraka_backup_failing > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Automatic backups are failing
+          description: The backups lack recent users, keys and settings. `ostraka admin info` on this node shows the cause.
       - alert: OstrakaNotificationsDropped
         # Gateways export only the first counter, so a sum of the two would leave gateways out.
         expr: increase(ostraka_notifications_lost_total[1h]) > 0 or increase(ostraka_notifications_abandoned_total[1h]) > 0

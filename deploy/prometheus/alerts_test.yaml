@@ -181,6 +181,20 @@ tests:
             exp_annotations:
               summary: 3 changes cannot be replicated
               description: Run `ostraka admin replication status`, fix the cause, and run `ostraka admin replication retry`.
+  - name: backups fail on one node
+    interval: 1m
+    input_series:
+      - {series: 'ostraka_backup_failing{job="s3",instance="a"}', values: "1x20"}
+      - {series: 'ostraka_backup_failing{job="s3",instance="b"}', values: "0x20"}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: OstrakaBackupFailing}
+      - eval_time: 20m
+        alertname: OstrakaBackupFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s3, instance: a}
+            exp_annotations:
+              summary: Automatic backups are failing
+              description: The backups lack recent users, keys and settings. `ostraka admin info` on this node shows the cause.
   - name: one drive is almost full, and the other has free space
     interval: 1m
     input_series:

@@ -18,7 +18,7 @@ import (
 func Encrypt(file []byte, publicKeys []string) ([]byte, error) {
 	const op = "backup.Encrypt"
 	//lint:ignore SA1019 Most existing keys are X25519. This function also accepts post-quantum ones.
-	recipients, err := age.ParseRecipients(strings.NewReader(strings.Join(publicKeys, "\n")))
+	recipients, err := age.ParseRecipients(trimLines(strings.Join(publicKeys, "\n")))
 	if err != nil { // The cause could quote a private key.
 		return nil, errs.E(op, errs.Invalid, "--backup-recipient must be an age public key, which starts with age1; `age-keygen` creates one")
 	}
@@ -58,7 +58,7 @@ func ReadFile(path, identityFile string) ([]byte, error) {
 	if err != nil {
 		return bad("cannot read the --identity file", err)
 	}
-	identities, err := age.ParseIdentities(bytes.NewReader(keys))
+	identities, err := age.ParseIdentities(trimLines(string(keys)))
 	if err != nil { // The cause could quote a private key.
 		return bad("the --identity file must contain an unencrypted age private key, which starts with AGE-SECRET-KEY-", nil)
 	}
@@ -70,6 +70,15 @@ func ReadFile(path, identityFile string) ([]byte, error) {
 		return bad("cannot decrypt the backup", err)
 	}
 	return secretfile.Decode(raw), nil
+}
+
+// trimLines removes the white space around each line, which age does not accept around a key.
+func trimLines(text string) io.Reader {
+	trimmed := new(bytes.Buffer)
+	for line := range strings.Lines(text) {
+		trimmed.WriteString(strings.TrimSpace(line) + "\n")
+	}
+	return trimmed
 }
 
 // Load reads and parses a backup file. See ReadFile.

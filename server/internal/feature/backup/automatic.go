@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
+	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/config"
@@ -41,10 +41,7 @@ func CheckSettings(cfg *config.Server) error {
 }
 
 // automatic writes an encrypted backup to --backup-dir after changes.
-type automatic struct {
-	Service
-	failure atomic.Pointer[error] // of the last attempt; nil after a success
-}
+type automatic struct{ Service }
 
 // run writes backups until ctx is done. It does not wait for a directory that hangs.
 func (a *automatic) run(ctx context.Context) {
@@ -73,23 +70,18 @@ func (a *automatic) follow(ctx context.Context) {
 			}
 			continue
 		}
-		hung := time.AfterFunc(time.Minute, func() { a.failure.Store(&os.ErrDeadlineExceeded) })
+		hung := time.AfterFunc(time.Minute, func() { a.Outcome.record(os.ErrDeadlineExceeded) })
 		err := a.write(s)
 		if hung.Stop(); err == nil {
 			saved = s
-			a.failure.Store(nil)
-		} else if a.failure.Swap(&err) == nil {
+			drive := driveSharingDisk(a.Env.Settings.BackupDir, a.Recorder.drives())
+			a.Outcome.update(func(b *admin.BackupStatus) { b.OnDrive = drive })
+		}
+		if wasFailing := a.Outcome.record(err); err != nil && !wasFailing {
 			a.Env.Logger.Error("failed to write an automatic backup; will retry", "dir", a.Env.Settings.BackupDir, "err", err)
 		}
 		retry.Sleep(ctx, min(max(backupInterval, debtFactor*time.Since(began)), time.Minute))
 	}
-}
-
-func (a *automatic) warnings() []string {
-	if err := a.failure.Load(); err != nil {
-		return []string{fmt.Sprintf("automatic backups to %s are failing: %v", a.Env.Settings.BackupDir, *err)}
-	}
-	return nil
 }
 
 // write stores a backup of s under a name that sorts by revision. It does not create the directory, which may

@@ -37,6 +37,8 @@ type Service struct {
 	Keys    *keys.Manager
 	// Recorder supplies the warnings about recovery files.
 	Recorder *Recorder
+	// Outcome receives the results of automatic backups.
+	Outcome *Outcome
 	// Collections returns the declarations of all collections.
 	Collections func() docstore.Catalog
 }
@@ -50,14 +52,15 @@ func Module(s Service) feature.Module {
 	restore := func(r *http.Request, q *admin.RestoreRequest) (*admin.Restored, error) {
 		return s.Restore(r.Context(), q)
 	}
-	backups := &automatic{Service: s}
 	var jobs []feature.Job
 	if s.Env.Settings.BackupDir != "" {
-		jobs = append(jobs, backups.run)
+		s.Outcome.update(func(b *admin.BackupStatus) { b.Dir = s.Env.Settings.BackupDir })
+		jobs = append(jobs, (&automatic{s}).run)
 	}
 	return feature.Module{
 		Name: "backup", Jobs: jobs, Collections: docstore.Catalog{backup.Restores},
-		Warnings: func() []string { return append(s.Recorder.Warnings(), backups.warnings()...) },
+		Warnings: func() []string { return append(s.Recorder.Warnings(), s.Outcome.warnings()...) },
+		Metrics:  s.Outcome.metrics(),
 		Routes: []admin.Route{
 			// Returns a backup of the control plane. Package server/backup documents the format.
 			admin.Post("backup", "admin:BackUpControlPlane", create).If(!s.Env.IsGateway()).WithSecrets(),
