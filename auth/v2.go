@@ -32,6 +32,8 @@ var signedParamsV2 = paramSet(
 	"metadataTable", "ownershipControls", "policyStatus", "publicAccessBlock", "renameObject", "session",
 	// MinIO's extension for listening to changes
 	"events",
+	// the extension for searching, which can reveal tags and metadata
+	"ostraka-search",
 )
 
 func paramSet(names ...string) map[string]bool {

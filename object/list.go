@@ -140,8 +140,12 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 	if limit <= 0 {
 		return res, nil
 	}
-	so := metadata.ScanOptions{Kind: metadata.KindObject, Brief: true, Prefix: bytesOrNil(o.Prefix), Delimiter: bytesOrNil(o.Delimiter),
+	so := metadata.ScanOptions{Kind: metadata.KindObject, Brief: !o.Attributes, Prefix: bytesOrNil(o.Prefix), Delimiter: bytesOrNil(o.Delimiter),
 		SkipDeleted: true, After: bytesOrNil(o.After), AfterPrefix: isPrefix(o.After, o.Prefix, o.Delimiter)}
+	describe := listed
+	if o.Attributes {
+		describe = infoOf
+	}
 	for {
 		so.Limit = limit - len(res.Objects) - len(res.Prefixes)
 		page, err := s.scanEach(ctx, op, &b, so, func(it *metadata.ScanItem) {
@@ -154,7 +158,7 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 					res.Objects = slices.Grow(res.Objects, limit-fewObjects-len(res.Prefixes))
 				}
 				res.Next = string(it.Address.Key)
-				res.Objects = append(res.Objects, listed(b, res.Next, it.State.Current, true))
+				res.Objects = append(res.Objects, describe(b, res.Next, it.State.Current, true))
 			}
 		})
 		if err != nil {

@@ -236,12 +236,14 @@ type ListOptions struct {
 	// excludes all keys under it.
 	After string
 	Limit int // keys and common prefixes together, 0..1000
+	// Attributes includes the Headers, Meta, Tags, ACL and Encryption of each object.
+	Attributes bool
 }
 
 // ListResult is one page.
 type ListResult struct {
 	Bucket    Bucket
-	Objects   []Info // without Headers, Meta and Tags
+	Objects   []Info // See ListOptions.Attributes.
 	Prefixes  []string
 	Truncated bool
 	Next      string // ListOptions.After for the next page

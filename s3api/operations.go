@@ -343,6 +343,9 @@ var operations = []operation{
 		action: listenBucketAction, handler: (*Handler).listen},
 	{name: "ListenNotification", method: "GET", level: levelService, query: []string{"events"}, params: listenParams,
 		action: listenAccountAction, handler: (*Handler).listen},
+	// Ostraka's extension for searching.
+	{name: "SearchObjects", method: "GET", level: levelBucket, query: []string{"ostraka-search"}, params: searchParams,
+		action: "s3:ListBucket", handler: (*Handler).searchObjects},
 	// Browser requests, which are not in the service model.
 	{name: "GetPage", method: "GET", level: levelWebsite, sender: (*call).anybody, handler: (*Handler).page},
 	{name: "HeadPage", method: "HEAD", level: levelWebsite, sender: (*call).anybody, handler: (*Handler).page},

@@ -20,7 +20,8 @@ import (
 // and this file repeats the request's decisions. See docs/internals/decisions/0032-current-settings.md.
 
 // listsOrChangesKeys lists the operations on a bucket that query its drives.
-var listsOrChangesKeys = set("ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "DeleteObjects", "PostObject")
+var listsOrChangesKeys = set("ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "SearchObjects",
+	"DeleteObjects", "PostObject")
 
 // earlyDocuments lists the settings, other than encryption, that a write applies before it reads the
 // body. The object store detects a change of the default encryption itself.

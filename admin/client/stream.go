@@ -3,14 +3,11 @@ package client
 import (
 	"bufio"
 	"context"
-	"encoding/xml"
 	"io"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -34,13 +31,9 @@ func (c *Client) Stream(ctx context.Context, r Request, line func([]byte) error)
 // Listen is like Stream for the S3 operation ListenBucketNotification. It calls line with nil once
 // the server has accepted the request.
 func (c *Client) Listen(ctx context.Context, bucket string, query url.Values, line func([]byte) error) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(c.Endpoint, "/")+"/"+url.PathEscape(bucket), http.NoBody)
+	req, err := c.signBucketRequest(ctx, bucket, query)
 	if err != nil {
-		return errs.As(op, errs.Invalid, err)
-	}
-	req.URL.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20")
-	if err := auth.SignRequest(req, c.Credentials, c.Region, "s3", "", time.Now()); err != nil {
-		return errs.Wrap(op, err)
+		return err
 	}
 	return c.readLines(req, line)
 }
@@ -57,11 +50,7 @@ func (c *Client) readLines(req *http.Request, line func([]byte) error) error {
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxLine)) // The status is enough for an error.
-		var s3Error struct{ Message string }
-		if err = failure(resp, body); xml.Unmarshal(body, &s3Error) == nil && s3Error.Message != "" {
-			return errs.E(op, errs.KindOf(err), s3Error.Message)
-		}
-		return err
+		return s3Failure(resp, body)
 	}
 	if resp.Header.Get("Content-Type") == "application/xml" { // An older server lists the bucket.
 		return errs.E(op, errs.Unsupported, "the server does not support this command: upgrade it")

@@ -110,6 +110,7 @@ func adminCommand(p process) *cobra.Command {
 		scrubCommand(p, &e),
 		lostCommand(p, &e),
 		objectCommand(p, &e),
+		findCommand(p, &e),
 		usageCommand(p, &e),
 		profileCommand(p, &e),
 		traceCommand(p, &e),

@@ -57,7 +57,7 @@ var resources = map[string]string{
 	"DeleteObjectTagging": "OBJECT_TAGGING", "GetObjectTagging": "OBJECT_TAGGING", "PutObjectTagging": "OBJECT_TAGGING",
 	"GetObjectAttributes": "OBJECT_ATTRIBUTES", "GetBucketPolicy": "BUCKETPOLICY", "PutBucketPolicy": "BUCKETPOLICY", "DeleteBucketPolicy": "BUCKETPOLICY",
 	"GetBucketLogging": "LOGGING_STATUS", "PutBucketLogging": "LOGGING_STATUS", "GetObjectAcl": "ACL", "PutObjectAcl": "ACL",
-	"GetBucketAcl": "ACL", "PutBucketAcl": "ACL",
+	"GetBucketAcl": "ACL", "PutBucketAcl": "ACL", "SearchObjects": "BUCKET",
 }
 
 // appendOperation appends an operation name such as REST.PUT.OBJECT.

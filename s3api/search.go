@@ -1,0 +1,257 @@
+package s3api
+
+import (
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/object"
+)
+
+// This file implements SearchObjects, an extension that filters a recursive listing on the server.
+// The parameters are described in docs/reference/s3-compatibility.md.
+
+// Limits of one search request.
+const (
+	maxSearchKeys    = 10 * object.MaxListKeys // keys examined
+	maxSearchTime    = time.Second             // after which no further page of the listing is read
+	maxSearchName    = 255                     // bytes
+	maxSearchFilters = 10                      // tag parameters, and also meta parameters
+)
+
+var searchParams = []string{"prefix", "name", "min-size", "max-size", "modified-since", "modified-before",
+	"tag", "meta", "continuation-token", "max-keys", "encoding-type"}
+
+func (h *Handler) searchObjects(c *call) (*response, error) {
+	filter, err := parseSearchFilter(c.query)
+	if err != nil {
+		return nil, err
+	}
+	limit, err := c.query.count("max-keys", object.MaxListKeys)
+	if err != nil {
+		return nil, err
+	}
+	if limit == 0 {
+		return nil, invalid("max-keys", "0", "max-keys must be at least 1.")
+	}
+	encode, err := c.query.encoding()
+	if err != nil {
+		return nil, err
+	}
+	o := object.ListOptions{Prefix: c.query.get("prefix"), Limit: object.MaxListKeys, Attributes: len(filter.tags)+len(filter.meta) > 0}
+	if cursor, ok := c.query.lookup("continuation-token"); ok {
+		if o.After, err = parseToken(cursor); err != nil {
+			return nil, err
+		}
+	}
+	var found []object.Info
+	scanned, truncated := 0, true
+	for deadline := h.Now().Add(maxSearchTime); ; {
+		page, err := h.Store.List(c.ctx, c.info, o)
+		if err != nil {
+			return nil, err
+		}
+		rest := page.Objects
+		for ; len(rest) > 0 && len(found) < limit; rest = rest[1:] {
+			i := &rest[0]
+			if filter.matchesListed(i) && filter.matchesAttributes(c, i) {
+				found = append(found, *i)
+			}
+			o.After = i.Key
+			scanned++
+		}
+		truncated = page.Truncated || len(rest) > 0
+		if !truncated || len(found) == limit || scanned >= maxSearchKeys || h.Now().After(deadline) {
+			break
+		}
+	}
+	x := newXML("SearchObjectsResult", 640+len(found)*384)
+	x.elem("Name", c.bucket)
+	x.key("Prefix", o.Prefix, encode)
+	x.int("KeyCount", int64(len(found)))
+	x.int("ScannedCount", int64(scanned))
+	if truncated {
+		x.key("LastScannedKey", o.After, encode)
+		x.elem("NextContinuationToken", token(o.After))
+	}
+	x.listTail(&listParams{limit: limit, encode: encode}, truncated)
+	x.contents(c, found, encode, false, nil)
+	x.close("SearchObjectsResult")
+	return respond(x).setRegion(c), nil
+}
+
+// searchFilter holds the conditions of a search. An object must meet all of them.
+type searchFilter struct {
+	name             namePattern
+	folder           int // length of the prefix up to its last slash, which name does not search
+	minSize, maxSize int64
+	since, before    time.Time // The zero time means no limit.
+	tags, meta       []string  // Each element is NAME or NAME=VALUE.
+}
+
+func parseSearchFilter(q query) (*searchFilter, error) {
+	f := &searchFilter{folder: strings.LastIndexByte(q.get("prefix"), '/') + 1, maxSize: 1<<63 - 1}
+	for _, p := range q {
+		var err error
+		switch p.name {
+		case "name":
+			if len(p.value) > maxSearchName {
+				return nil, invalid(p.name, p.value, "The name must be at most "+strconv.Itoa(maxSearchName)+" bytes long.")
+			}
+			f.name = newNamePattern(p.value)
+		case "min-size":
+			f.minSize, err = parseSearchSize(p)
+		case "max-size":
+			f.maxSize, err = parseSearchSize(p)
+		case "modified-since":
+			f.since, err = parseTimestamp(p.name, p.value)
+		case "modified-before":
+			f.before, err = parseTimestamp(p.name, p.value)
+		case "tag":
+			f.tags, err = appendSearchField(f.tags, p)
+		case "meta":
+			f.meta, err = appendSearchField(f.meta, p)
+		case "delimiter", "start-after", "marker":
+			err = invalid(p.name, p.value, "A search does not accept this parameter.")
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return f, nil
+}
+
+func parseSearchSize(p param) (int64, error) {
+	n, err := strconv.ParseInt(p.value, 10, 64)
+	if err != nil || n < 0 {
+		return 0, invalid(p.name, p.value, p.name+" must be a number of bytes.")
+	}
+	return n, nil
+}
+
+func appendSearchField(list []string, p param) ([]string, error) {
+	switch {
+	case p.value == "" || p.value[0] == '=':
+		return nil, invalid(p.name, p.value, p.name+" must have the form NAME or NAME=VALUE.")
+	case len(list) == maxSearchFilters:
+		return nil, invalid(p.name, p.value, "A search accepts at most "+strconv.Itoa(maxSearchFilters)+" "+p.name+" parameters.")
+	}
+	return append(list, p.value), nil
+}
+
+// matchesListed evaluates the conditions on the fields that a listing shows.
+func (f *searchFilter) matchesListed(i *object.Info) bool {
+	if i.Size < f.minSize || i.Size > f.maxSize {
+		return false
+	}
+	if !f.since.IsZero() || !f.before.IsZero() {
+		precision := time.Second // Compare the time that xmlBuf.lastModified shows.
+		if i.ImportedTime {
+			precision = time.Millisecond
+		}
+		if t := i.ModTime.Truncate(precision); t.Before(f.since) || !f.before.IsZero() && !t.Before(f.before) {
+			return false
+		}
+	}
+	return f.name.matches(i.Key[f.folder:])
+}
+
+// matchesAttributes evaluates the conditions on tags and metadata. Attributes that the caller may
+// not read never match. Each permission is checked before its attributes are compared, so that the
+// duration of a search does not depend on them either.
+func (f *searchFilter) matchesAttributes(c *call, i *object.Info) bool {
+	on := target{bucket: &c.info, key: i.Key, object: i}
+	if len(f.tags) > 0 && c.allow(readTagsAction(false), on) != nil {
+		return false
+	}
+	if len(f.meta) > 0 {
+		// HeadObject returns the metadata of an SSE-C object only to a caller that has its key.
+		if _, err := checkCustomerKey(i, nil, false); err != nil || c.allow("s3:GetObject", on) != nil {
+			return false
+		}
+	}
+	for _, want := range f.tags {
+		if !matchesTag(i.Tags, want) {
+			return false
+		}
+	}
+	for _, want := range f.meta {
+		if !matchesMetadata(i, want) {
+			return false
+		}
+	}
+	return true
+}
+
+// matchesTag reports whether want is the key of a tag, or its key and value joined by "=". A key may
+// itself contain that character.
+func matchesTag(tags []metadata.Field, want string) bool {
+	return slices.ContainsFunc(tags, func(tag metadata.Field) bool {
+		rest, ok := strings.CutPrefix(want, tag.Name)
+		return ok && (rest == "" || rest[0] == '=' && rest[1:] == tag.Value)
+	})
+}
+
+// matchesMetadata reports whether want, which is NAME or NAME=VALUE, describes a stored header or a
+// field of the user metadata. Names are not case-sensitive, and may start with x-amz-meta-.
+func matchesMetadata(i *object.Info, want string) bool {
+	const prefix = "x-amz-meta-"
+	name, value, hasValue := strings.Cut(want, "=")
+	matches := func(f metadata.Field) bool { return strings.EqualFold(f.Name, name) && (!hasValue || f.Value == value) }
+	if len(name) > len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {
+		name = name[len(prefix):]
+	} else if slices.ContainsFunc(i.Headers, matches) {
+		return true
+	}
+	return slices.ContainsFunc(i.Meta, matches)
+}
+
+// namePattern matches keys regardless of case. A pattern without wildcards matches any part of a
+// key. A pattern with * or ? must match the key's last segment, or as many of its last segments as
+// the pattern has. The zero value matches every key.
+type namePattern struct {
+	text     string
+	segments int // zero if there are no wildcards
+}
+
+func newNamePattern(text string) namePattern {
+	text = foldName(text)
+	if !strings.ContainsAny(text, "*?") {
+		return namePattern{text: text}
+	}
+	// Brackets and backslashes are common in file names, so they are not special.
+	return namePattern{strings.NewReplacer(`\`, `\\`, `[`, `\[`).Replace(text), strings.Count(text, "/") + 1}
+}
+
+func (p namePattern) matches(key string) bool {
+	switch {
+	case p.text == "":
+		return true
+	case p.segments == 0:
+		return strings.Contains(foldName(key), p.text)
+	}
+	slash := len(key)
+	for n := 0; n < p.segments && slash >= 0; n++ {
+		slash = strings.LastIndexByte(key[:slash], '/')
+	}
+	ok, _ := path.Match(p.text, foldName(key[slash+1:])) // The escaped pattern is well-formed.
+	return ok
+}
+
+// foldName removes differences of case and of Unicode normalization. macOS stores an accented
+// letter as two code points, but a keyboard produces one.
+func foldName(s string) string {
+	for i := range len(s) {
+		if s[i] >= utf8.RuneSelf {
+			return norm.NFC.String(cases.Fold().String(s))
+		}
+	}
+	return strings.ToLower(s)
+}
