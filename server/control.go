@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -124,7 +125,7 @@ func (s *stack) formStore(ctx context.Context, cfg *config.Server, want erasure.
 			return err
 		}
 	}
-	l, err := s.drives.Sites(list).SharedDisks().NewLayout(list, want, placement.DefaultBits)
+	l, err := s.drives.Sites(list).SharedDisks().NewLayout(list, want, cmp.Or(cfg.TestLayoutBits, placement.DefaultBits))
 	if err == nil && cfg.RRSProfile != "" && cfg.Expect == 0 {
 		var p erasure.Profile
 		if p, err = controlplane.ParseProfile(cfg.RRSProfile); err == nil {

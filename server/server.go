@@ -164,21 +164,21 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	access.warnIfPublic(cfg, log)
 	// Listen before touching any drive, so that a start with an address in use does not create a
 	// store.
-	l, err := net.Listen("tcp", cfg.Address)
+	l, err := cfg.Network().Listen("tcp", cfg.Address)
 	if err != nil {
 		return &errs.Error{Op: "server", Kind: errs.Invalid, Msg: "cannot listen on " + cfg.Address, Err: err}
 	}
 	defer l.Close() // closing it again after Serve is harmless
 	var nodes net.Listener
 	if cfg.InCluster() {
-		if nodes, err = net.Listen("tcp", cfg.NodeAddress); err != nil {
+		if nodes, err = cfg.Network().Listen("tcp", cfg.NodeAddress); err != nil {
 			return &errs.Error{Op: "server", Kind: errs.Invalid, Msg: "cannot listen on " + cfg.NodeAddress + " for other nodes", Err: err}
 		}
 		defer nodes.Close() // closing it twice is harmless
 	}
 	var operators net.Listener
 	if cfg.OperatorAddress != "" {
-		if operators, err = net.Listen("tcp", cfg.OperatorAddress); err != nil {
+		if operators, err = cfg.Network().Listen("tcp", cfg.OperatorAddress); err != nil {
 			return &errs.Error{Op: "server", Kind: errs.Invalid, Msg: "cannot listen on " + cfg.OperatorAddress + " for operators", Err: err}
 		}
 		defer operators.Close() // closing it twice is harmless

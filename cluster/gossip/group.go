@@ -30,6 +30,8 @@ type Config struct {
 	// address if Bind has no host.
 	Advertise string
 	Keys      [][]byte // 32 bytes each; the first key encrypts
+	// Transport, if set, is used instead of sockets that are bound to Bind.
+	Transport Transport
 
 	Timing Timing           // Zero fields use the defaults.
 	Now    func() time.Time // for displayed times; defaults to time.Now
@@ -38,6 +40,9 @@ type Config struct {
 	// lookupOwn resolves the host of Advertise. If nil, the system's resolver is used.
 	lookupOwn func(ctx context.Context, host string) ([]netip.Addr, error)
 }
+
+// Transport carries the packets and connections of gossip.
+type Transport = memberlist.Transport
 
 // Timing holds the gossip intervals. The defaults suit a local network, and detect a failed process
 // within a few seconds.
@@ -171,7 +176,7 @@ func (g *Group) serfConfig(name string, tags map[string]string) (*serf.Config, e
 	logger := log.New(&serfLog{log: g.log, now: g.cfg.Now}, "", 0)
 	ml := memberlist.DefaultLANConfig()
 	ml.Logger, ml.LogOutput = logger, nil
-	ml.Keyring = g.keyring
+	ml.Keyring, ml.Transport = g.keyring, g.cfg.Transport
 	ml.ProbeInterval, ml.ProbeTimeout, ml.GossipInterval, ml.PushPullInterval = t.Probe, t.Answer, t.Gossip, t.Sync
 	ml.SuspicionMult, ml.TCPTimeout = t.Suspicion, t.TCP
 	ml.GossipToTheDeadTime = t.Sync

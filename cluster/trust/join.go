@@ -69,6 +69,7 @@ type Request struct {
 	// keys, so that it can start without other nodes.
 	Full bool
 
+	Dial   DialFunc         // defaults to that of a net.Dialer
 	Now    func() time.Time // defaults to time.Now
 	Logger *slog.Logger     // If nil, logs are discarded.
 }
@@ -149,8 +150,7 @@ func (r *Request) joinAt(ctx context.Context, address string, key *ecdsa.Private
 	const op = "trust.joinAt"
 	ctx, cancel := context.WithTimeout(ctx, joinTime)
 	defer cancel()
-	var d net.Dialer
-	raw, err := d.DialContext(ctx, "tcp", address)
+	raw, err := r.Dial.connect(ctx, address)
 	if err != nil {
 		return nil, errs.As(op, errs.Unavailable, err)
 	}

@@ -42,6 +42,7 @@ type Config struct {
 	// is taken as a sign that the clock is wrong.
 	AcceptExpiredAuthority bool
 
+	Dial   DialFunc         // defaults to that of a net.Dialer
 	Now    func() time.Time // defaults to time.Now
 	Logger *slog.Logger     // If nil, logs are discarded.
 }

@@ -219,8 +219,7 @@ func (m *Manager) serveConn(ctx context.Context, conn *tls.Conn, handlers map[st
 // kind Unavailable if the address is unreachable, Denied if the peer is not that node, or Timeout.
 func (m *Manager) Dial(ctx context.Context, address string, node [16]byte, protocol string) (*tls.Conn, error) {
 	const op = "trust.Dial"
-	var d net.Dialer
-	raw, err := d.DialContext(ctx, "tcp", address)
+	raw, err := m.cfg.Dial.connect(ctx, address)
 	if err != nil {
 		return nil, errs.As(op, dialKind(ctx), err)
 	}
@@ -242,6 +241,17 @@ func (m *Manager) Dial(ctx context.Context, address string, node [16]byte, proto
 		return nil, errs.E(op, errs.Denied, "the peer's certificate was revoked")
 	}
 	return conn, nil
+}
+
+// DialFunc opens a connection, like net.Dialer.DialContext.
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// connect opens a TCP connection. If f is nil, it uses a net.Dialer.
+func (f DialFunc) connect(ctx context.Context, address string) (net.Conn, error) {
+	if f == nil {
+		f = new(net.Dialer).DialContext
+	}
+	return f(ctx, "tcp", address)
 }
 
 // dialKind returns the error kind for a failed connection attempt.

@@ -160,6 +160,10 @@ type Server struct {
 	// TestOrphanAge sets both the age at which an unreferenced shard counts as an orphan and the
 	// interval between orphan and tombstone collection passes.
 	TestOrphanAge time.Duration `koanf:"unsafe-test-orphan-age"`
+	// TestNetwork and TestLayoutBits have no flags. They let a simulation replace the network, and
+	// create a store with fewer partitions.
+	TestNetwork    Network `koanf:"-"`
+	TestLayoutBits uint8   `koanf:"-"`
 }
 
 // unsafeTest lists the settings that only tests may use.

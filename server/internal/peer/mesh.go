@@ -301,7 +301,8 @@ func (m *Mesh) join(ctx context.Context) (*trust.Grant, error) {
 
 // requestJoin requests admission from the --join addresses, trying each once.
 func (m *Mesh) requestJoin(ctx context.Context, secret trust.Secret) (*trust.Grant, error) {
-	return trust.Join(ctx, trust.Request{Addresses: m.cfg.Join, Secret: secret, Node: m.self, Full: m.cfg.Role != config.GatewayRole, Now: m.now})
+	return trust.Join(ctx, trust.Request{Addresses: m.cfg.Join, Secret: secret, Node: m.self, Full: m.cfg.Role != config.GatewayRole,
+		Dial: m.cfg.Network().DialContext, Now: m.now})
 }
 
 // reenter obtains a new certificate with the cluster secret, for a gateway whose certificate has
@@ -345,7 +346,7 @@ func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, 
 		m.logClosed.Store(1)
 	}
 	manager, err := trust.NewManager(trust.Config{Node: m.self, State: state, Certificate: cert, Renew: m.renew, Enter: m.reenter, Admit: m.admit,
-		AcceptExpiredAuthority: m.cfg.AcceptExpiredAuthority, Now: m.now, Logger: m.log})
+		AcceptExpiredAuthority: m.cfg.AcceptExpiredAuthority, Dial: m.cfg.Network().DialContext, Now: m.now, Logger: m.log})
 	if err != nil {
 		return err
 	}
@@ -377,7 +378,9 @@ func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, 
 			return err
 		}
 	}
-	g, err := gossip.Start(gossip.Config{Tags: own, Bind: m.cfg.GossipAddress, Advertise: m.cfg.GossipAdvertised(), Keys: state.GossipKeys(), Logger: m.log})
+	transport, _ := m.cfg.Network().(gossip.Transport)
+	g, err := gossip.Start(gossip.Config{Tags: own, Bind: m.cfg.GossipAddress, Advertise: m.cfg.GossipAdvertised(),
+		Transport: transport, Keys: state.GossipKeys(), Logger: m.log})
 	if err != nil {
 		return err
 	}
