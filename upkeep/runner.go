@@ -254,9 +254,12 @@ func (r *Runner) Lead() { r.AskJobs.Kick() }
 
 // StartCheck requests an integrity check that reads every shard. If such a check is already
 // running, the new check starts after it. If the running check verifies only that shards exist, the
-// new check replaces it. StartCheck also retries the shards that orphan collection skipped.
+// new check replaces it. StartCheck also retries failed repairs, and the shards that orphan
+// collection skipped.
 func (r *Runner) StartCheck() {
 	r.Parts.Doubts.StartCheck()
+	r.Parts.Passes.RetryAll()
+	r.AskPass.Kick()
 	r.Parts.Orphans.ScheduleRetry()
 }
 

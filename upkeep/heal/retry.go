@@ -23,6 +23,28 @@ type backoffState struct {
 	driveFull           bool          // a drive was full
 	tooFewShards        bool          // too few intact shards were found
 	verified            *verification // the result of the last attempt; nil if verification was incomplete
+	// requests is repairTask.requests as of the last attempt, and rested is the time from which a new
+	// request ends the backoff.
+	requests uint64
+	rested   time.Time
+}
+
+// restFactor is the minimum pause after an attempt that found too few shards, as a multiple of its
+// duration. It limits the work that repeated reads of a lost object cause.
+const restFactor = 10
+
+// requests returns a number that changes whenever a repair of the task's register is requested.
+func (t *repairTask) requests() (sum uint64) {
+	for _, row := range t.repairRows {
+		sum += row.requestID
+	}
+	return sum
+}
+
+// isDue reports whether the task may be attempted again. If too few shards were found, a new request
+// shortens the backoff, because another node may have copied shards from a retired drive.
+func (b *backoffState) isDue(now time.Time, task *repairTask) bool {
+	return b.expired(now) || b.tooFewShards && b.requests != task.requests() && !now.Before(b.rested)
 }
 
 // expired reports whether the backoff has expired.
@@ -41,6 +63,7 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 	p.mu.Lock()
 	p.progress.Active++
 	p.mu.Unlock()
+	started := time.Now()
 	result, err := p.Repairs.repairRegister(ctx, task)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,6 +98,8 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 		return
 	}
 	retryState.extend(p.Now())
+	retryState.requests = task.requests()
+	retryState.rested = p.Now().Add(max(minBackoff, restFactor*time.Since(started)))
 	retryState.awaitingGracePeriod, retryState.changedConcurrently = false, result == changedConcurrently
 	retryState.tooFewShards = errors.Is(err, errTooFewShards) || errors.As(err, new(*erasure.ShardsError))
 	if retryState.driveFull = isDriveFull(err); retryState.driveFull {

@@ -118,7 +118,7 @@ func (p *Passes) dueTasks(tasks map[string]*repairTask) []*repairTask {
 	defer p.mu.Unlock()
 	returnedDrives := p.catchingUpDrives(now, online)
 	for key, task := range tasks {
-		if retryState := p.backoffs[key]; retryState == nil || retryState.expired(now) {
+		if retryState := p.backoffs[key]; retryState == nil || retryState.isDue(now, task) {
 			// A register that only waits for its dead data to be deleted is not missing anything.
 			task.redundancy, task.catchUp = estimateRedundancy(layout, task, online), (retryState == nil ||
 				!retryState.awaitingGracePeriod) && task.missedBy(layout, returnedDrives)
