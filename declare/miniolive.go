@@ -26,6 +26,8 @@ type MinIOSource struct {
 	// Host, if set, replaces the host of Endpoint in the path of imported entities. It lets a server that
 	// has moved to another address keep its entities.
 	Host string
+	// Export, if set, is the ZIP file of MinIO's IAM export. SyncMinIO then sends no request.
+	Export []byte
 }
 
 // get sends a request to MinIO's admin API. It fails with errs.Unsupported if the server does not
@@ -104,7 +106,10 @@ func (s *Store) syncMinIO(ctx context.Context, src MinIOSource, dryRun bool, cha
 	if err != nil {
 		return nil, errs.As("declare.ImportMinIO", errs.Invalid, err)
 	}
-	file, err := src.get(ctx, "export-iam", maxMember)
+	file := src.Export
+	if file == nil {
+		file, err = src.get(ctx, "export-iam", maxMember)
+	}
 	switch {
 	case errs.Is(err, errs.Denied):
 		return []string{skipped + "the credentials of the source lack the permission admin:ExportIAM"}, nil

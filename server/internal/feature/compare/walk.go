@@ -271,8 +271,11 @@ var ErrListingIncomplete = errs.E(op, errs.Unavailable, "the remote's listing en
 
 // Resolve fills in the source's versions of an unlisted key, by asking the source for it. If the source
 // does not list the key at all, the result consists of its current version, and of the local versions
-// that the source confirms. Resolve does nothing for a listed key.
+// that the source confirms. For a listed key, Resolve only returns remote.Version.Err.
 func (b *Buckets) Resolve(ctx context.Context, k *Key) (err error) {
+	if len(k.Source) > 0 && k.Source[0].Err != nil {
+		return k.Source[0].Err
+	}
 	if !k.Unlisted {
 		return nil
 	}

@@ -144,7 +144,7 @@ func (b *bucketPass) open(ctx context.Context) (_ *compare.Buckets, err error) {
 	} else if keys != nil {
 		pair.Extra = *keys
 	}
-	if pair.Source, err = b.client.OpenBucket(ctx, b.name); errs.Is(err, errs.NotFound) {
+	if pair.Source, err = b.source.OpenBucket(ctx, b.name); errs.Is(err, errs.NotFound) {
 		return nil, errs.E(op, errs.NotFound, strings.TrimSuffix(errs.Public(err), ".")+
 			"; to keep the local copy and continue the import without this bucket, run `ostraka admin import cancel "+b.remote+" "+b.name+" --release`")
 	} else if err != nil {
@@ -315,7 +315,7 @@ func (b *bucketPass) count(ctx context.Context) {
 	if b.snapshot().Status.Counted {
 		return
 	}
-	source, err := b.client.OpenBucket(ctx, b.name)
+	source, err := b.source.OpenBucket(ctx, b.name)
 	if err != nil {
 		return
 	}
@@ -337,14 +337,7 @@ func (b *bucketPass) count(ctx context.Context) {
 
 // copyQuota sets the source's quota. It is set last, so that it cannot reject the copies.
 func (b *bucketPass) copyQuota(ctx context.Context) error {
-	if isMinIO, err := b.client.IsMinIO(ctx); err != nil || !isMinIO {
-		return err
-	}
-	var bytes int64
-	err := b.client.Retry(ctx, func() (err error) {
-		bytes, err = minioSource(b.client).BucketQuota(ctx, b.name)
-		return err
-	})
+	bytes, err := b.source.BucketQuota(ctx, b.name)
 	if errs.Is(err, errs.Denied) {
 		b.note("the quota was not copied: the credentials of the remote lack the permission admin:GetBucketQuota")
 		return nil

@@ -73,8 +73,8 @@ func (c *copier) syncKey(ctx context.Context, k *compare.Key, read *int64) (*adm
 
 // worthRetrying reports whether another attempt may succeed although the source has not changed.
 func worthRetrying(err error) bool {
-	if _, byRemote := errors.AsType[*remote.ResponseError](err); byRemote {
-		return false // The client has already retried.
+	if _, byRemote := errors.AsType[*remote.ResponseError](err); byRemote || errors.Is(err, remote.ErrPermanent) {
+		return false // The source has already retried.
 	}
 	switch errs.KindOf(err) {
 	case errs.Unavailable, errs.Unknown, errs.Busy, errs.Timeout, errs.Conflict, errs.Stale, errs.Corrupt, errs.Drive:

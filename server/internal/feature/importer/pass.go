@@ -5,18 +5,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/bandwidth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/server/internal/feature/remote"
 )
 
 const (
@@ -33,7 +30,7 @@ type pass struct {
 	*service
 	remote  string
 	job     *job
-	client  *remote.Client
+	source  Source             // If nil, run connects to the remote.
 	url     string             // of the remote, once it is known
 	slots   chan struct{}      // limits the keys that are processed at a time, across buckets
 	listing chan struct{}      // limits the key ranges that are listed at a time, across buckets
@@ -104,13 +101,16 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 
 // run copies the identities and buckets and, for a finish, compares them. The result of each bucket is in
 // its record. The returned error concerns the whole remote.
-func (p *pass) run(ctx context.Context) (err error) {
-	if p.client, err = p.Remotes.Connect(ctx, p.remote); err != nil {
-		return err
+func (p *pass) run(ctx context.Context) error {
+	if p.source == nil {
+		client, err := p.Remotes.Connect(ctx, p.remote)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		client.OutageTimeout, client.OnOutage = outageTimeout, p.setOutage
+		p.source, p.url = liveSource{client}, client.URL
 	}
-	defer p.client.Close()
-	p.url = p.client.URL
-	p.client.OutageTimeout, p.client.OnOutage = outageTimeout, p.setOutage
 	// These failures do not keep the other buckets from being copied.
 	failure := p.adoptNewBuckets(ctx)
 	state := p.Control.State()
@@ -180,14 +180,17 @@ func (p *pass) adoptNewBuckets(ctx context.Context) (failure error) {
 	if !p.job.AllBuckets || len(p.job.Finish) > 0 {
 		return nil
 	}
-	// While the source is offline, the buckets' passes wait for it and report that.
-	client, err := p.connect(ctx, p.remote)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if p.job.State == admin.ImportFinishing {
-		client.OutageTimeout = outageTimeout // A finish must not miss a bucket.
+	client := p.source
+	if _, live := client.(liveSource); live {
+		// While the source is offline, the buckets' passes wait for it and report that.
+		impatient, err := p.connect(ctx, p.remote)
+		if err != nil {
+			return err
+		}
+		defer impatient.Close()
+		if client = impatient; p.job.State == admin.ImportFinishing {
+			impatient.OutageTimeout = outageTimeout // A finish must not miss a bucket.
+		}
 	}
 	names, err := p.unfinishedBuckets(ctx, client, p.remote)
 	if errs.Is(err, errs.Unavailable) && p.job.State == admin.ImportCopying {
@@ -209,30 +212,14 @@ func (p *pass) adoptNewBuckets(ctx context.Context) (failure error) {
 	return failure
 }
 
-func minioSource(c *remote.Client) declare.MinIOSource {
-	return declare.MinIOSource{Endpoint: c.URL, Region: cmp.Or(c.Region, "us-east-1"), Credentials: c.CurrentCredentials(), Client: c.HTTP}
-}
-
 // importIdentities copies the identities of a MinIO source, or only checks them. It returns notes about the
 // items that are lost, and the changes. host is job.IdentityHost.
-func (s *service) importIdentities(ctx context.Context, c *remote.Client, host string, dryRun bool) (notes, changes []string, err error) {
-	isMinIO, err := c.IsMinIO(ctx)
-	if err != nil || !isMinIO {
-		return []string{"users, policies and access keys are copied only from MinIO"}, nil, err
+func (s *service) importIdentities(ctx context.Context, source Source, host string, dryRun bool) (notes, changes []string, err error) {
+	report, err := source.SyncIdentities(ctx, s.Declared(), host, dryRun)
+	for _, change := range report.Changes {
+		changes = append(changes, change.String())
 	}
-	err = c.Retry(ctx, func() error {
-		source := minioSource(c)
-		source.Host = host
-		report, err := s.Declared().SyncMinIO(ctx, source, dryRun)
-		if notes = report.Notes; dryRun {
-			changes = nil // Each attempt starts from the same state.
-		}
-		for _, change := range report.Changes {
-			changes = append(changes, change.String())
-		}
-		return err
-	})
-	return truncateList(notes, "notes"), truncateList(changes, "changes"), err
+	return truncateList(report.Notes, "notes"), truncateList(changes, "changes"), err
 }
 
 func truncateList(list []string, noun string) []string {
@@ -246,9 +233,8 @@ func (p *pass) copyIdentities(ctx context.Context) error {
 	if !p.job.IdentitiesDue || p.job.SkipIdentities {
 		return nil
 	}
-	_, host, _ := strings.Cut(p.client.URL, "://")
-	host = cmp.Or(p.job.IdentityHost, host)
-	notes, changes, err := p.importIdentities(ctx, p.client, host, false)
+	host := cmp.Or(p.job.IdentityHost, identityHost(p.url))
+	notes, changes, err := p.importIdentities(ctx, p.source, host, false)
 	if err != nil {
 		return errs.E(op, errs.KindOf(err), "cannot copy the users and policies: "+admin.Explain(err))
 	}

@@ -53,7 +53,7 @@ func (r *settingsRun) planPublicAccess() (plan publicAccess, err error) {
 	if plan.block == nil {
 		plan.block = &bucket.PublicAccessBlock{BlockPublicACLs: true, IgnorePublicACLs: true}
 	}
-	if plan.block.RestrictPublicBuckets || r.options.AllowPublic {
+	if plan.block.RestrictPublicBuckets || r.options.AllowPublic || !r.source.IsLive() { // Nothing overrides a volume's policy.
 		return plan, nil
 	}
 	proven, err := r.readsAnonymously(config.Policy())

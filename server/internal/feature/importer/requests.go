@@ -23,15 +23,15 @@ const defaultConcurrency = 32
 var errReleasing = errs.E(op, errs.Precondition, "the import is ending, and its buckets are being switched from read-only to writable; try again in a moment")
 
 // connect returns a client for the duration of an admin request.
-func (s *service) connect(ctx context.Context, name string) (*remote.Client, error) {
+func (s *service) connect(ctx context.Context, name string) (liveSource, error) {
 	if name == "" {
-		return nil, errs.E(op, errs.Invalid, "the name of the remote is required")
+		return liveSource{}, errs.E(op, errs.Invalid, "the name of the remote is required")
 	}
 	client, err := s.Remotes.Connect(ctx, name)
 	if err == nil {
 		client.OutageTimeout = compare.RequestOutageTimeout
 	}
-	return client, err
+	return liveSource{client}, err
 }
 
 // start starts or resumes an import. When it returns, the buckets exist and are read-only.
@@ -157,7 +157,7 @@ func (s *service) addExtraKeys(ctx context.Context, name string, keys []string) 
 }
 
 // unfinishedBuckets returns the remote's buckets, except those that an earlier import has handed over.
-func (s *service) unfinishedBuckets(ctx context.Context, client *remote.Client, remoteName string) ([]string, error) {
+func (s *service) unfinishedBuckets(ctx context.Context, client Source, remoteName string) ([]string, error) {
 	names, err := client.Buckets(ctx)
 	if errs.Is(err, errs.Denied) {
 		return nil, errs.E(op, errs.Precondition, "the remote's credentials lack permission to list its buckets: specify the buckets to import")
@@ -179,7 +179,7 @@ func (s *service) unfinishedBuckets(ctx context.Context, client *remote.Client, 
 }
 
 // checkBucket returns the source bucket with the given name, or the reason why it cannot be imported.
-func (s *service) checkBucket(ctx context.Context, client *remote.Client, remoteName, name string) (*remote.Bucket, error) {
+func (s *service) checkBucket(ctx context.Context, client Source, remoteName, name string) (*remote.Bucket, error) {
 	refuse := func(reason string) (*remote.Bucket, error) {
 		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("cannot import the bucket %q: %s", name, reason))
 	}

@@ -66,7 +66,7 @@ func (c *copier) copyVersion(ctx context.Context, v *remote.Version, origin *obj
 	if t.encryption, note, err = encryptionFor(ctx, c.Encryption, &t.local, t.source.Attributes); err != nil {
 		return err
 	}
-	for _, text := range []string{note, classNote(t.source.Attributes), eventHoldNote(t.source.Attributes), partsNote(v, parts)} {
+	for _, text := range []string{note, t.source.VerifiedBy, classNote(t.source.Attributes), eventHoldNote(t.source.Attributes), partsNote(v, parts)} {
 		if text != "" {
 			c.progress.note(text)
 		}
@@ -185,6 +185,8 @@ func errDamaged(by string) error {
 	return errs.E(op, errs.Corrupt, "the data that the remote serves does not match its "+by)
 }
 
+var errStrictETag = &errs.Error{Op: op, Kind: errs.Corrupt, Msg: "the stored data does not match its ETag", Err: remote.ErrPermanent}
+
 // put copies the version as a single part.
 func (t *transfer) put() error {
 	a := t.source.Attributes
@@ -198,10 +200,10 @@ func (t *transfer) put() error {
 	}
 	o.Verify = func(sums object.Sums) error {
 		switch {
-		case !hasChecksum:
-			return t.verifyMD5(sums.MD5)
-		case !bytes.Equal(sums.Checksums[0].Value, a.Checksum.Value):
+		case hasChecksum && !bytes.Equal(sums.Checksums[0].Value, a.Checksum.Value):
 			return errDamaged("checksum")
+		case !hasChecksum || t.source.StrictETag:
+			return t.verifyMD5(sums.MD5)
 		}
 		return nil
 	}
@@ -218,15 +220,18 @@ func (t *transfer) verifyMD5(sum []byte) error {
 	switch etag, err := hex.DecodeString(t.version.ETag); {
 	case err == nil && bytes.Equal(etag, sum):
 		return nil
+	case t.source.StrictETag:
+		return errStrictETag
 	case err == nil && len(etag) == md5.Size && t.source.Encryption == "":
 		return errDamaged("ETag")
 	}
 	return t.readAgain()
 }
 
-// readAgain checks that a second read of the source returns the same data as the first.
+// readAgain checks that a second read of the source returns the same data as the first, unless the
+// source verifies its data.
 func (t *transfer) readAgain() error {
-	if t.version.Size == 0 {
+	if t.version.Size == 0 || t.source.VerifiedBy != "" {
 		return nil
 	}
 	source, err := t.Source.Open(t.ctx, t.version)
@@ -286,7 +291,9 @@ func (t *transfer) upload(parts []remote.Part, original bool) (err error) {
 	complete := object.CompleteOptions{Origin: t.origin}
 	switch {
 	case original && fmt.Sprintf("%x-%d", digest.Sum(nil), len(parts)) == t.version.ETag:
-	case o.ChecksumAlgorithm != checksum.None:
+	case t.source.StrictETag && original:
+		err = errStrictETag
+	case o.ChecksumAlgorithm != checksum.None && !t.source.StrictETag:
 		complete.Checksum, complete.ChecksumType = a.Checksum, o.ChecksumType
 	case !original:
 		err = t.verifyMD5(digest.Sum(nil))

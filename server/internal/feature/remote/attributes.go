@@ -52,8 +52,8 @@ var storedHeaders = []string{
 	"content-type", "cache-control", "content-disposition", "content-encoding", "content-language", "expires", object.RedirectHeader,
 }
 
-// parseAttributes reads everything except the tags from the header of a GET or HEAD response.
-func parseAttributes(h http.Header) (*Attributes, error) {
+// ParseAttributes reads everything except the tags from the header of a GET or HEAD response.
+func ParseAttributes(h http.Header) (*Attributes, error) {
 	a := &Attributes{Class: h.Get("X-Amz-Storage-Class"), KMSKey: h.Get("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id")}
 	if method := h.Get("X-Amz-Server-Side-Encryption"); strings.HasPrefix(method, bucket.AWSKMS) {
 		a.Encryption = bucket.AWSKMS

@@ -12,13 +12,13 @@ func TestGoogleHashProvidesTheChecksum(t *testing.T) {
 	const md5 = "md5=JfnnlDI7RTiF9RgfG2JNCw=="
 	want := checksum.CRC32C.Sum([]byte("123456789"))
 	for _, values := range [][]string{{"crc32c=4waSgw=="}, {md5, "crc32c=4waSgw=="}, {md5 + ", crc32c=4waSgw=="}} {
-		a, err := parseAttributes(http.Header{"X-Goog-Hash": values})
+		a, err := ParseAttributes(http.Header{"X-Goog-Hash": values})
 		if err != nil || a.Checksum == nil || a.Checksum.Algorithm != uint8(checksum.CRC32C) || !bytes.Equal(a.Checksum.Value, want) {
 			t.Errorf("%q: got %+v, %v; want the CRC32C %x", values, a, err, want)
 		}
 	}
 	for _, value := range []string{md5, "crc32c=", "crc32c=AAAA"} {
-		if a, err := parseAttributes(http.Header{"X-Goog-Hash": {value}}); err != nil || a.Checksum != nil {
+		if a, err := ParseAttributes(http.Header{"X-Goog-Hash": {value}}); err != nil || a.Checksum != nil {
 			t.Errorf("%q: got %+v, %v; want no checksum", value, a, err)
 		}
 	}
@@ -30,7 +30,7 @@ func TestEventHoldBecomesALegalHold(t *testing.T) {
 		hold, date string
 		want       bool
 	}{{"ON", date, true}, {"ON", "", true}, {"OFF", date, false}, {"", date, false}} {
-		a, err := parseAttributes(http.Header{
+		a, err := ParseAttributes(http.Header{
 			"X-Amz-Object-Lock-Mode": {"COMPLIANCE"}, "X-Amz-Object-Lock-Retain-Until-Date": {c.date}, "X-Amz-Object-Lock-Legal-Hold": {"OFF"},
 			"X-Amz-Object-Lock-Event-Hold": {c.hold}, "X-Amz-Object-Lock-Event-Hold-Duration-Days": {"30"}})
 		if err != nil {

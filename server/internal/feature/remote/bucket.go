@@ -17,6 +17,7 @@ import (
 
 // Bucket is a bucket of a remote. It is safe for concurrent use.
 type Bucket struct {
+	Reader
 	Name       string
 	Region     string
 	MinIO      bool              // the remote is a MinIO server
@@ -35,6 +36,7 @@ type Bucket struct {
 // OpenBucket looks up a bucket.
 func (c *Client) OpenBucket(ctx context.Context, name string) (_ *Bucket, err error) {
 	b := &Bucket{Name: name, client: c}
+	b.Reader = s3Reader{b}
 	defer func() {
 		if err != nil {
 			err = &errs.Error{Op: op, Kind: errs.KindOf(err), Msg: "cannot read the bucket " + name + ": " + errs.Public(err), Err: errors.Unwrap(err)}
@@ -67,7 +69,7 @@ func (c *Client) OpenBucket(ctx context.Context, name string) (_ *Bucket, err er
 // returns nil if the bucket has none or the remote does not support it. root is the name of the XML
 // element, or "" for JSON; some stores respond to an unknown subresource with a listing. Any other
 // response, such as a proxy's HTML page, is an error, because it does not show that the setting is absent.
-func (b *Bucket) Document(ctx context.Context, subresource, root string) ([]byte, error) {
+func (b s3Reader) Document(ctx context.Context, subresource, root string) ([]byte, error) {
 	_, body, err := b.client.fetch(ctx, request{url: b.url, region: b.Region, query: url.Values{subresource: {""}}})
 	switch {
 	case subresource == "policy" && responseOf(err).Status == http.StatusMethodNotAllowed:
@@ -137,4 +139,6 @@ type Version struct {
 	// Listed holds the user metadata, tags, lock and storage class if the listing includes them, as
 	// MinIO's does. Otherwise it is nil.
 	Listed *Attributes
+	// Err is set in the only entry of a key whose versions cannot be determined.
+	Err error
 }

@@ -44,6 +44,7 @@ func newMemoryClient(t *testing.T, c Config, h inMemory) *Client {
 
 func memoryBucket(t *testing.T, h inMemory) *Bucket {
 	b := &Bucket{Name: "bkt", client: newMemoryClient(t, Config{URL: "http://localhost"}, h)}
+	b.Reader = s3Reader{b}
 	b.setRegion(defaultRegion)
 	return b
 }

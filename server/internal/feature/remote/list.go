@@ -39,9 +39,9 @@ func (b *Bucket) Keys(ctx context.Context, after string) iter.Seq2[[]Version, er
 // KeysIn lists a range of keys. It yields all versions of a key at a time, newest first. Most stores
 // list keys in byte order, but not all. If a page cannot be read or is out of order, the last value has
 // an error.
-func (b *Bucket) KeysIn(ctx context.Context, r Range) iter.Seq2[[]Version, error] {
+func (b s3Reader) KeysIn(ctx context.Context, r Range) iter.Seq2[[]Version, error] {
 	return func(yield func([]Version, error) bool) {
-		l := &lister{Bucket: b, done: r.After, marker: marker{key: r.After}, withMetadata: b.MinIO && !b.OmitAttributes}
+		l := &lister{Bucket: b.Bucket, done: r.After, marker: marker{key: r.After}, withMetadata: b.MinIO && !b.OmitAttributes}
 		l.noScan = b.MinIO && r.Until != ""
 		for !l.ended {
 			started := time.Now()
@@ -61,8 +61,8 @@ func (b *Bucket) KeysIn(ctx context.Context, r Range) iter.Seq2[[]Version, error
 }
 
 // ListKey returns the listed versions of one key, newest first.
-func (b *Bucket) ListKey(ctx context.Context, key string) ([]Version, error) {
-	l := &lister{Bucket: b, prefix: key, maxKeys: 100, withMetadata: b.MinIO}
+func (b s3Reader) ListKey(ctx context.Context, key string) ([]Version, error) {
+	l := &lister{Bucket: b.Bucket, prefix: key, maxKeys: 100, withMetadata: b.MinIO}
 	for !l.ended {
 		keys, err := l.next(ctx)
 		if err != nil {

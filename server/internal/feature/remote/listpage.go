@@ -166,7 +166,7 @@ func (e *listEntry) attributes() *Attributes {
 	for _, f := range e.UserMetadata.Fields {
 		h.Set(f.XMLName.Local, f.Value)
 	}
-	a, err := parseAttributes(h)
+	a, err := ParseAttributes(h)
 	tags, tagsErr := url.ParseQuery(e.UserTags)
 	if err != nil || tagsErr != nil {
 		return nil

@@ -66,7 +66,7 @@ func (b *Bucket) attributes(ctx context.Context, v *Version, h http.Header, useL
 	if err := b.checkIdentity(v, h); err != nil {
 		return nil, err
 	}
-	a, err := parseAttributes(h)
+	a, err := ParseAttributes(h)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (b *Bucket) readFirstByte(ctx context.Context, key, id string, empty bool) 
 
 // Stat returns the current attributes of a version, except its checksum. It fails if the data cannot be
 // read.
-func (b *Bucket) Stat(ctx context.Context, v *Version) (*Attributes, error) {
+func (b s3Reader) Stat(ctx context.Context, v *Version) (*Attributes, error) {
 	header, err := b.readFirstByte(ctx, v.Key, v.ID, v.Size == 0)
 	if err != nil {
 		return nil, explainRead(err)
@@ -152,7 +152,7 @@ func (b *Bucket) Head(ctx context.Context, v *Version) (*Attributes, error) {
 
 // Exists reports whether the remote has a version or delete marker. It returns false only if the remote
 // states so with an S3 error code, because a proxy may respond with 404 for other reasons.
-func (b *Bucket) Exists(ctx context.Context, key, id string) (bool, error) {
+func (b s3Reader) Exists(ctx context.Context, key, id string) (bool, error) {
 	_, err := b.readFirstByte(ctx, key, id, false)
 	e := responseOf(err)
 	switch {
@@ -168,7 +168,7 @@ func (b *Bucket) Exists(ctx context.Context, key, id string) (bool, error) {
 
 // Current returns the current version or delete marker of a key, or nil if there is none. It works for
 // keys that the remote does not list. The modification time is accurate only to the second.
-func (b *Bucket) Current(ctx context.Context, key string) (*Version, error) {
+func (b s3Reader) Current(ctx context.Context, key string) (*Version, error) {
 	h, _, err := b.client.fetch(ctx, b.objectRequest(http.MethodHead, key, ""))
 	v := &Version{Key: key}
 	switch {
@@ -196,7 +196,7 @@ func (b *Bucket) Current(ctx context.Context, key string) (*Version, error) {
 
 // CheckPermissions returns an error if the credentials may not read the tags of v or, if locks is set,
 // its retention and legal hold. Without these permissions, S3 omits the attributes without an error.
-func (b *Bucket) CheckPermissions(ctx context.Context, v *Version, locks bool) error {
+func (b s3Reader) CheckPermissions(ctx context.Context, v *Version, locks bool) error {
 	subresources := []string{"tagging"}
 	if locks {
 		subresources = append(subresources, "retention", "legal-hold")
@@ -213,30 +213,27 @@ func (b *Bucket) CheckPermissions(ctx context.Context, v *Version, locks bool) e
 	return nil
 }
 
-// Object is a version that is open for reading. If the connection fails, Read continues at the same
-// offset. It is not safe for concurrent use.
-type Object struct {
-	*Attributes
-
+// download reads the data of a version. If the connection fails, Read continues at the same offset.
+type download struct {
 	ctx     context.Context
 	bucket  *Bucket
 	version *Version
 	offset  int64
 	body    io.ReadCloser // nil after a failure
-	err     error
 }
 
 // Open opens a version for reading. The caller must close the result.
-func (b *Bucket) Open(ctx context.Context, v *Version) (*Object, error) {
-	o := &Object{ctx: ctx, bucket: b, version: v}
+func (b s3Reader) Open(ctx context.Context, v *Version) (*Object, error) {
+	d := &download{ctx: ctx, bucket: b.Bucket, version: v}
 	var header http.Header
 	err := b.client.Retry(ctx, func() (err error) {
-		header, err = o.connect()
+		header, err = d.connect()
 		return err
 	})
 	if err != nil {
 		return nil, explainRead(err)
 	}
+	o := &Object{Body: d}
 	if o.Attributes, err = b.attributes(ctx, v, header, true); err != nil {
 		o.Close()
 		return nil, err
@@ -245,7 +242,7 @@ func (b *Bucket) Open(ctx context.Context, v *Version) (*Object, error) {
 }
 
 // connect requests the data from the current offset.
-func (o *Object) connect() (http.Header, error) {
+func (o *download) connect() (http.Header, error) {
 	v := o.version
 	r := o.bucket.objectRequest(http.MethodGet, v.Key, v.ID)
 	if o.offset == 0 {
@@ -271,12 +268,9 @@ func (o *Object) connect() (http.Header, error) {
 }
 
 // Read implements io.Reader. It returns io.EOF after exactly the listed number of bytes.
-func (o *Object) Read(p []byte) (n int, err error) {
+func (o *download) Read(p []byte) (n int, err error) {
 	left := o.version.Size - o.offset
-	switch {
-	case o.err != nil:
-		return 0, o.err
-	case left == 0:
+	if left == 0 {
 		return 0, io.EOF
 	}
 	p = p[:min(int64(len(p)), left)]
@@ -287,7 +281,7 @@ func (o *Object) Read(p []byte) (n int, err error) {
 			}
 		}
 		if n, err = o.body.Read(p); err != nil {
-			o.Close()
+			_ = o.Close()
 		}
 		if n > 0 {
 			return nil
@@ -295,17 +289,14 @@ func (o *Object) Read(p []byte) (n int, err error) {
 		return classify(err)
 	})
 	o.offset += int64(n)
-	o.err = explainRead(err)
-	return n, o.err
+	return n, explainRead(err)
 }
 
-// Err returns the error that Read has failed with, or nil.
-func (o *Object) Err() error { return o.err }
-
 // Close releases the connection.
-func (o *Object) Close() {
+func (o *download) Close() error {
 	if o.body != nil {
 		o.body.Close()
 		o.body = nil
 	}
+	return nil
 }

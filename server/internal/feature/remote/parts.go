@@ -28,7 +28,7 @@ func (v *Version) PartCount() int {
 
 // Parts returns the parts of v in order. Their numbers may have gaps. It returns nil if v is not a
 // multipart object, or if the remote does not reveal its part boundaries.
-func (b *Bucket) Parts(ctx context.Context, v *Version) ([]Part, error) {
+func (b s3Reader) Parts(ctx context.Context, v *Version) ([]Part, error) {
 	count := v.PartCount()
 	if count == 0 {
 		return nil, nil

@@ -135,7 +135,7 @@ func FuzzParseAttributes(f *testing.F) {
 	f.Add("other", "", "-")
 	f.Add("", "", "md5=,crc32c=4waSgw==")
 	f.Fuzz(func(t *testing.T, mode, until, sum string) {
-		a, err := parseAttributes(http.Header{
+		a, err := ParseAttributes(http.Header{
 			"X-Amz-Object-Lock-Mode": {mode}, "X-Amz-Object-Lock-Retain-Until-Date": {until}, "X-Amz-Checksum-Crc32": {sum},
 			"X-Goog-Hash": {sum}})
 		if err == nil && ((mode != "") != (a.Lock.RetainMode != 0) || a.Checksum != nil && len(a.Checksum.Value) != 4) {
