@@ -153,15 +153,18 @@ const layoutChangesProtocol = 2
 // stopped node is ignored if each of its drives is either retired or listed in the parameter dead.
 func (p Planner) requireSupport(what string, dead []uint16) error {
 	st := p.Control.State()
-	return checkSupport(st.Nodes(), p.Member.Mesh().View(), what, peer.LostNodes(st, p.Member.Nodes.Alive, dead))
+	return checkSupport(st.Version, st.Nodes(), p.Member.Mesh().View(), what, peer.LostNodes(st, p.Member.Nodes.Alive, dead))
 }
 
 // checkSupport implements requireSupport. It ignores the nodes listed in the parameter never. An
 // offline storage node is judged by the last version that it announced, because it may be a voter
 // and find the change in its Raft log when it returns. An offline gateway is ignored, because it
 // gets the current state from the other members when it starts.
-func checkSupport(nodes []cluster.Node, view *gossip.View, what string, never []disk.ID) error {
+func checkSupport(clusterVersion uint64, nodes []cluster.Node, view *gossip.View, what string, never []disk.ID) error {
 	const op = "server.Plan"
+	if clusterVersion > 0 { // It locks out all builds that precede layoutChangesProtocol.
+		return nil
+	}
 	for _, is := range view.Members {
 		n := slices.IndexFunc(nodes, func(n cluster.Node) bool { return n.ID == is.Tags.Node })
 		counts := is.State == gossip.Alive || n >= 0 && nodes[n].Roles&cluster.RoleStorage != 0

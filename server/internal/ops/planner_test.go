@@ -46,10 +46,18 @@ func TestLayoutChangeRequiresSupportOnAllNodes(t *testing.T) {
 		{"a gateway that is here does not", cluster.RoleGateway, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
 	} {
 		nodes := []cluster.Node{{ID: one, Roles: cluster.RoleStorage}, {ID: two, Roles: c.second}}
-		err := checkSupport(nodes, &gossip.View{Members: c.view}, "it", c.never)
+		err := checkSupport(0, nodes, &gossip.View{Members: c.view}, "it", c.never)
 		if (err != nil) != c.waits || c.waits && !errs.Is(err, errs.Precondition) {
 			t.Errorf("%s: %v", c.name, err)
 		}
+	}
+}
+
+// After a power cut, gossip has no version for the nodes that did not start again.
+func TestDeadNodesDoNotBlockEachOtherInAFinalizedCluster(t *testing.T) {
+	nodes := []cluster.Node{{ID: disk.ID{1}, Roles: cluster.RoleStorage}, {ID: disk.ID{2}, Roles: cluster.RoleStorage}}
+	if err := checkSupport(1, nodes, &gossip.View{}, "force-removing drives", []disk.ID{{1}}); err != nil {
+		t.Error(err)
 	}
 }
 
