@@ -39,7 +39,7 @@ gotest = go run $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --hide-sum
 	--jsonfile bin/results/$(1).json -- -count=1
 
 # Matches the names of the simulations.
-SIM := ^TestSim($$|[A-Z])
+SIM_TESTS := ^TestSim($$|[A-Z])
 
 # These packages start no goroutines and share no mutable state, so they skip the race detector.
 SEQUENTIAL := auth/awsquery|auth/policy|bucket|internal/(bytesize|fields|lint)|metadata/record|placement
@@ -77,8 +77,8 @@ race: ## run the unit tests and the server simulations under the race detector; 
 	@.ci/tools cc slapd
 	@export CGO_ENABLED=1; \
 	.ci/race parallel $(CONCURRENT) | xargs -r $(call gotest,race) -race -short -timeout 40m; \
-	.ci/race single $(CONCURRENT) | xargs -r $(call gotest,race-synctest) -race -cpu 1 -short -timeout 40m -skip '$(SIM)'; \
-	.ci/affected ./sim | xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM)'
+	.ci/race single $(CONCURRENT) | xargs -r $(call gotest,race-synctest) -race -cpu 1 -short -timeout 40m -skip '$(SIM_TESTS)'; \
+	.ci/affected ./sim | xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM_TESTS)'
 
 # Matches the integration tests of the features whose concurrent code runs only in the whole server.
 FEATURES := Import|Finish|Cutover|Migration|Replica|AutomaticGrant|Failover|Rewind|SameDisks|Broker|Kafka|NATS|AMQP|MinIOEvents|^TestNotifications|^TestStreams|^TestListeners
@@ -132,20 +132,34 @@ nightly-fuzz:
 	$(MAKE) --no-print-directory fuzz TIME=1m
 nightly-sim:
 	$(MAKE) --no-print-directory sim FROM=$(NIGHTLY_SEED) SEEDS=200000 RUNS=50
-	CGO_ENABLED=1 go test -count=1 -race -cpu 1 -timeout 30m -run '$(SIM)' ./metadata
+	CGO_ENABLED=1 go test -count=1 -race -cpu 1 -timeout 30m -run '$(SIM_TESTS)' ./metadata
 nightly-long: loops integration
 nightly-faults: powercut
 nightly-chart: chart
 
 .PHONY: loops
 loops: ## run the unit tests at full length, without the race detector
-	$(call gotest,loops) -timeout 60m -skip '$(SIM)' $(UNIT)
+	$(call gotest,loops) -timeout 60m -skip '$(SIM_TESTS)' $(UNIT)
 
 .PHONY: sim
 sim: ## simulate SEEDS register schedules, then RUNS single nodes and RUNS clusters, starting at seed FROM
-	go test -count=1 -timeout 0 -v -run '$(SIM)' ./metadata -args -seeds $(SEEDS) -from $(FROM)
-	go test -count=1 -timeout 0 -v -run '$(SIM)' ./sim -args -mutations -runs $(RUNS) -from $(FROM)
+	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./metadata -args -seeds $(SEEDS) -from $(FROM)
+	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./sim -args -mutations -runs $(RUNS) -from $(FROM)
 	go test -count=1 -timeout 0 -v -run '^TestSimCluster$$' ./sim -args -cluster -runs $(RUNS) -from $(FROM)
+
+REPLAY = go run ./internal/replay/replayer $(if $(SIM),-sim '$(SIM)') $(if $(SCHEDULE),-schedule $(SCHEDULE)) \
+	$(if $(SCHEDULES),-schedules $(SCHEDULES)) $(if $(ARGS),-args '$(ARGS)') $(if $(OVERLAY),-overlay '$(OVERLAY)') \
+	$(if $(KEEP),-keep '$(KEEP)')
+
+.PHONY: replay
+replay: ## run a simulation deterministically: SIM=server SEED=147 SCHEDULE=1; TRACE=1 prints its events, SCHEDULES=20 tries 20
+	@$(REPLAY) $(if $(SEED),-seed $(SEED)) $(if $(TRACE),-trace)
+
+.PHONY: replay-check
+replay-check: RUNS = 1
+replay-check: ## check that RUNS seeds (default 1) of each simulation replay exactly, starting at FROM; LOAD=1 adds CPU load
+	go test -count=1 ./internal/replay/replayer -args -overlay
+	@$(REPLAY) -check -seed $(FROM) -seeds $(RUNS) $(if $(LOAD),-load)
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for TIME (default 10s)

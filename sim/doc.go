@@ -27,10 +27,10 @@
 //   - Every shard is referenced by a record, and every shard file by a row. After everything is
 //     deleted, no drive has a shard row or file.
 //
-// A seed reproduces the faults but not the exact run, because goroutine order, map order and
-// random IDs do not derive from it. To reproduce a failure, repeat its seed:
+// A seed reproduces the faults. For an exact replay, a schedule seed also fixes goroutine order, map
+// order and random IDs (package internal/replay):
 //
-//	go test ./sim -run 'TestSim$' -count 50 -failfast -args -seed N -keep DIR
+//	make replay SIM=server SEED=147 SCHEDULE=1 TRACE=1
 //
 // # Faults and checks
 //

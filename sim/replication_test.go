@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/replay"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
@@ -546,6 +547,9 @@ func TestSimReplication(t *testing.T) {
 		for _, problem := range problems {
 			t.Errorf("seed %d: %s", seed, problem)
 		}
+		if len(problems) > 0 {
+			replay.LogCommand(t, seed)
+		}
 		proven += p.proven
 		for _, x := range p.sites {
 			for kind, n := range x.w.faults {
@@ -553,7 +557,7 @@ func TestSimReplication(t *testing.T) {
 			}
 		}
 	}
-	if t.Logf("%d runs, %d changes proven delivered, faults: %v", runs, proven, faults); proven == 0 {
+	if t.Logf("%d runs, %d changes proven delivered, faults: %v", runs, proven, faults); proven == 0 && *flagSeed == 0 {
 		t.Error("no watermark or wait covered any change")
 	}
 }

@@ -10,8 +10,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/ostraka/ostraka/internal/replay"
 )
 
 var (
@@ -23,6 +24,7 @@ var (
 	flagCluster = flag.Bool("cluster", false, "seeds are of clusters of several processes")
 	flagAlone   = flag.Bool("alone", false, "clusters begin on one machine, and lose a node at the end")
 	flagDense   = flag.Bool("dense", false, "every node of a cluster has several drives")
+	flagBrief   = flag.Bool("brief", false, "skip the idle hours of a single server, as the default runs do")
 	flagFaults  = flag.String("faults", "", "only these faults, by name, separated by commas")
 )
 
@@ -49,9 +51,17 @@ type options struct {
 	shape   *shape // if set, replaces the cluster's random shape
 }
 
+// flags returns the flags that select options which are otherwise implied by the absence of -seed.
+func (o options) flags() []string {
+	if o.brief && !*flagBrief {
+		return []string{"-brief"}
+	}
+	return nil
+}
+
 func TestSim(t *testing.T) {
 	runs, from := *flagRuns, *flagFrom
-	var o options
+	o := options{brief: *flagBrief}
 	if *flagCluster {
 		t.Skip("-cluster is given")
 	}
@@ -75,6 +85,9 @@ func playAll(t *testing.T, from uint64, runs int, o options) {
 	ops, virtual, faults := 0, time.Duration(0), map[string]int{}
 	for seed := from; seed < from+uint64(runs); seed++ {
 		w, d := play(t, seed, o)
+		if len(w.problems) > 0 {
+			replay.LogCommand(t, seed, o.flags()...)
+		}
 		ops += w.hist.count
 		virtual += d
 		for kind, n := range w.faults {
@@ -106,7 +119,7 @@ func play(t *testing.T, seed uint64, o options) (w *world, virtual time.Duration
 	// A goroutine that waits for a lock stops the virtual clock. The watchdog then prints the seed
 	// and the stacks instead of letting the test hang silently.
 	watchdog := time.AfterFunc(hungAfter, func() {
-		fmt.Fprintf(os.Stderr, "seed %d hangs\n%s\n", seed, stacks())
+		fmt.Fprintf(os.Stderr, "%s\nseed %d hangs; %s\n", stacks(), seed, replay.Command(t, seed, o.flags()...))
 		os.Exit(2)
 	})
 	defer watchdog.Stop()
@@ -152,8 +165,8 @@ func play(t *testing.T, seed uint64, o options) (w *world, virtual time.Duration
 	return w, virtual
 }
 
-// bubble runs f in a new synctest bubble. All goroutines must have exited when f returns. If any
-// remain, bubble returns their stacks.
+// bubble runs f in a new synctest bubble, which is deterministic under `make replay`. All goroutines
+// must have exited when f returns. If any remain, bubble returns their stacks.
 func bubble(t *testing.T, f func()) (problem string) {
 	t.Helper()
 	locks := heldLocks.Load()
@@ -174,7 +187,7 @@ func bubble(t *testing.T, f func()) (problem string) {
 			problem = fmt.Sprintf("%v\n%s", p, strings.Join(left, "\n\n"))
 		}
 	}()
-	synctest.Test(t, func(*testing.T) { f() })
+	replay.Test(t, func(*testing.T) { f() })
 	return ""
 }
 

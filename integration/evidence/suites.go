@@ -21,8 +21,9 @@ func (s *suite) logFile(dir string, batch int) string {
 }
 
 const (
-	goTest   = "go test -count=1 -timeout 1h -v "
-	simSeeds = " -runs $SEEDS -from $FROM"
+	goTest = "go test -count=1 -timeout 1h -v "
+	// replay runs each seed of a simulation with two schedule seeds, which also differ between batches.
+	replay   = "go run ./internal/replay/replayer -seed $FROM -seeds $SEEDS -schedule $FROM -schedules 2 -sim "
 	powercut = "bin/powercut -cuts 24 -seed $FROM"
 )
 
@@ -35,11 +36,11 @@ var suites = []*suite{
 	{"consensus", "Consensus protocol, simulated", 50_000,
 		goTest + "./metadata -run '^TestSim$' -args -seeds $SEEDS -from $FROM",
 		[]count{{"schedules", `: all +(\d+) schedules`}, {"operations", `: all .* (\d+) operations`}}},
-	{"server", "One server, simulated", 25, goTest + "./sim -run '^TestSim$' -args" + simSeeds, simCounts},
-	{"cluster", "Cluster, simulated", 5, goTest + "./sim -run '^TestSimCluster$' -args -cluster" + simSeeds, simCounts},
-	{"replication", "Replication, simulated", 12, goTest + "./sim -run '^TestSimReplication$' -args" + simSeeds,
+	{"server", "One server, simulated", 25, replay + "server", simCounts},
+	{"cluster", "Cluster, simulated", 5, replay + "cluster", simCounts},
+	{"replication", "Replication, simulated", 12, replay + "replication",
 		[]count{simCounts[0], {"delivered changes", `(\d+) changes proven`}}},
-	{"disaster", "More than m failures, simulated", 25, goTest + "./sim -run '^TestSimDisaster$' -args" + simSeeds,
+	{"disaster", "More than m failures, simulated", 25, replay + "disaster",
 		[]count{simCounts[0], {"verified objects", `(\d+) objects verified`}}},
 	{"powercut", "Power cuts on ext4", 1, powercut, powercutCounts},
 	{"powercut-metadata", "Power cuts with `--metadata-dir`", 1, powercut + " -metadata-disks 2", powercutCounts},

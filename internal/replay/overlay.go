@@ -1,0 +1,7 @@
+//go:build replay
+
+package replay
+
+import "runtime"
+
+func init() { start, stop = runtime.ReplayStart, runtime.ReplayStop }

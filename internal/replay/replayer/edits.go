@@ -1,0 +1,76 @@
+package main
+
+import _ "embed"
+
+var (
+	//go:embed overlay/runtime.go.txt
+	runtimeSource []byte
+	//go:embed overlay/maps.go.txt
+	mapsSource []byte
+)
+
+// additions are the files that the overlay adds, by their path below GOROOT/src.
+var additions = map[string][]byte{
+	"runtime/replay.go":               runtimeSource,
+	"internal/runtime/maps/replay.go": mapsSource,
+	"sync/replay.go":                  []byte("package sync\nimport \"runtime\"\nfunc replayYield() { runtime.ReplayYield() }\n"),
+}
+
+// An edit replaces text in one function of the standard library. In the replacement, $0 stands for
+// the original text. If the text is empty, the replacement becomes the function's first statement.
+type edit struct {
+	file     string // below GOROOT/src
+	function string // such as "rand" or "Mutex.Lock"
+	old, new string
+}
+
+const (
+	assignment = "hash := typ.Hasher(key, m.seed)"
+	stamp      = "$0; m.replayAssign(typ, hash)"
+)
+
+// edits call the code in additions. They add no lines, so stack traces match the installed source.
+// Any change to the overlay recompiles every package of the simulations.
+var edits = []edit{
+	// One goroutine of the bubble holds the turn.
+	{"runtime/proc.go", "runqput", "", "if replayEnqueue(gp) { return }"},
+	{"runtime/proc.go", "findRunnable", "if netpollinited() && netpollAnyWaiters() &&",
+		"if gp := replayPick(); gp != nil { return gp, false, false }; $0"},
+	{"runtime/proc.go", "park_m", "\n\tif bubble != nil {\n\t\tbubble.decActive()", "replayParked(gp)$0"},
+	{"runtime/proc.go", "gosched_m", "", "if replayHoldsTurn(gp) { goyield_m(gp) }"},
+	{"runtime/proc.go", "goyield_m", "", "replayEndTurn(gp)"},
+	{"runtime/proc.go", "goexit0", "", "replayEndTurn(gp)"},
+	{"runtime/coro.go", "coroswitch_m", "setGNoWB(&mp.curg, gnext)",
+		"$0; if replay.active && bubble != nil { replay.turn.set(gnext) }"},
+
+	// Schedules also differ between uncontended locks. RWMutex.Lock calls Mutex.Lock.
+	{"sync/mutex.go", "Mutex.Lock", "", "replayYield()"},
+	{"sync/rwmutex.go", "RWMutex.RLock", "", "replayYield()"},
+
+	// The seed drives all random choices. The number of threads varies, so they must not draw from it.
+	{"runtime/rand.go", "rand", "", "if x, ok := replayRand(); ok { return x }"},
+	{"runtime/rand.go", "mrandinit", "mp.cheaprand = rand()", "mp.cheaprand = bootstrapRand()"},
+	{"runtime/alg.go", "alginit", "bootstrapRand()", "replayNext(&replay.initStream)"},
+	{"runtime/alg.go", "initAlgAES", "bootstrapRand()", "replayNext(&replay.initStream)"},
+	{"runtime/select.go", "selectgo", "cheaprandn(", "replayChoice("},
+	{"runtime/time.go", "timer.maybeAdd", "cheaprand()", "replayChoice(1 << 31)"},
+
+	// Heap addresses have no effect. A select starts its timers in the order of their addresses.
+	{"runtime/select.go", "selectgo", "blockTimerChan(c)\n\t\t}\n\t}\n\n", "\n\t\t}\n\t}\n" +
+		"for _, i := range pollorder { if c := scases[i].c; c.timer != nil { blockTimerChan(c) } }\n"},
+	{"internal/runtime/maps/runtime.go", "runtime_mapassign", assignment, stamp},
+	{"internal/runtime/maps/runtime_fast32.go", "runtime_mapassign_fast32ptr", "m.seed)", stamp},
+	{"internal/runtime/maps/runtime_fast64.go", "runtime_mapassign_fast64ptr", "m.seed)", stamp},
+	{"internal/runtime/maps/map.go", "Map.PutSlot", assignment, stamp},
+	{"internal/runtime/maps/map.go", "Map.growToTable", assignment, stamp},
+	{"internal/runtime/maps/table.go", "Iter.Init", "it.clearSeq = m.clearSeq", "$0; it.replaySort()"},
+	{"internal/runtime/maps/table.go", "Iter.Next", "if it.dirIdx < 0 {",
+		"if it.dirIdx == replaySorted { it.replayNext(); return }; $0"},
+
+	// Real time and the collector have no effect.
+	{"runtime/sema.go", "internal_sync_nanotime", "", "if b := getg().bubble; b != nil { return b.now }"},
+	{"runtime/mgc.go", "GC", "",
+		"if gp := getg(); gp.bubble != nil { b := gp.bubble; gp.bubble = nil; GC(); gp.bubble = b; return }"},
+	{"runtime/mgc.go", "clearpools", "poolcleanup != nil", "$0 && !replay.active"},
+	{"runtime/mheap.go", "internal_weak_runtime_registerWeakPointer", "", "replayRetain(p)"},
+}
