@@ -3,9 +3,10 @@
 //
 // The console has no backend. It is an ordinary client of S3, IAM, STS and the admin API, which it
 // calls from the browser with the user's credentials, so it has exactly the user's permissions.
-// Gate allows these cross-origin requests.
+// Gate allows these cross-origin requests. If the browser cannot find the S3 port, WithAPI serves them
+// from the console's origin, in a sandbox.
 //
-// This package never sees credentials, sets no cookies and stores no state.
+// This package never reads credentials, sets no cookies and stores no state.
 package console
 
 import (
@@ -175,11 +176,14 @@ func (p *pages) servePage(w http.ResponseWriter, r *http.Request) {
 // connect only to S3 and the identity provider.
 func (p *pages) policy(r *http.Request, nonce string) string {
 	s3 := strings.TrimSpace(p.places.beside(r.Host, p.places.S3Port) + " " + p.places.PublicS3)
+	if p.places.PublicConsole == "" {
+		s3 = "'self' " + s3 // See WithAPI.
+	}
 	return strings.Join([]string{
 		"default-src 'none'",
 		"script-src 'self'",
 		"style-src 'self' 'nonce-" + nonce + "'",
-		"img-src 'self' data: " + s3,
+		"img-src 'self' data: " + strings.TrimPrefix(s3, "'self' "),
 		"media-src " + s3,
 		"connect-src " + s3 + p.oidc.origins(r.Context()),
 		"frame-src " + s3,

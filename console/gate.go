@@ -47,6 +47,7 @@ func (p *Places) admit(w http.ResponseWriter, r *http.Request, origin string) *h
 		return nil
 	}
 	header.Set("Access-Control-Expose-Headers", "*")
+	p.identify(w, r)
 	r = r.Clone(r.Context())
 	delete(r.Header, "Origin") // bypasses the bucket's CORS rules
 	return r

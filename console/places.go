@@ -21,6 +21,9 @@ type Places struct {
 	// PublicHosts lists, in lowercase, all hosts under which a proxy publishes S3. The console is
 	// not reachable on another port of these hosts.
 	PublicHosts []string
+
+	// Store, if set, returns a public identifier of the store, which is the same on all of its servers.
+	Store func() string
 }
 
 // beside returns the origin for host with its port replaced by port, in the form that browsers

@@ -2,11 +2,14 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/auth/iam/issuer"
@@ -15,8 +18,8 @@ import (
 	"github.com/ostraka/ostraka/internal/httpfront"
 )
 
-// consoleConns limits the connections to the console's address, which serves only a few static
-// files.
+// consoleConns limits the connections to the console's address, which serves a few static files,
+// and the API requests of browsers that cannot find the S3 port.
 const consoleConns = 64
 
 // issuerWait is how long a page load waits for the identity provider's discovery document if it is
@@ -30,6 +33,7 @@ type webConsole struct {
 	places *console.Places
 	pages  http.Handler
 	log    *slog.Logger
+	store  atomic.Pointer[string] // See console.Places.Store.
 }
 
 // openConsole opens the console's listener. s3 is the address of the S3 listener. If the console's
@@ -50,6 +54,8 @@ func openConsole(cfg *config.Server, s3 net.Addr, version string, log *slog.Logg
 	c := &webConsole{l: l, log: log, places: &console.Places{
 		Scheme: "http", S3Port: portOf(s3), ConsolePort: portOf(l.Addr()), PublicConsole: cfg.ConsoleURL, PublicHosts: cfg.Names(),
 	}}
+	c.store.Store(new("starting"))
+	c.places.Store = func() string { return *c.store.Load() }
 	if cfg.TLS() {
 		c.places.Scheme = "https"
 	}
@@ -100,6 +106,13 @@ func portOf(a net.Addr) string {
 	return port
 }
 
+// setStore publishes a hash of the store's ID, by which the page recognizes the S3 port.
+func (c *webConsole) setStore(id string) {
+	if c != nil {
+		c.store.Store(new(fmt.Sprintf("%.8x", sha256.Sum256([]byte("ostraka console "+id)))))
+	}
+}
+
 // gate wraps h so that the console's pages can make cross-origin requests to it.
 func (c *webConsole) gate(cfg *config.Server, h http.Handler) http.Handler {
 	if c == nil {
@@ -114,7 +127,7 @@ func (c *webConsole) serve(ctx context.Context, as httpfront.Config) (wait func(
 	if c == nil {
 		return func() {}
 	}
-	as.Handler, as.MaxConns, as.Leaving = c.pages, consoleConns, nil
+	as.Handler, as.MaxConns, as.Leaving = c.places.WithAPI(c.pages, as.Handler), consoleConns, nil
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() { // The returned function waits for this goroutine.

@@ -244,6 +244,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	if p.Opened != nil {
 		p.Opened()
 	}
+	web.setStore(st.account())
 	entry.open(traces.Handler(st.handler))
 	s.stack, s.address, s.console = st, l.Addr(), web.address()
 	opened()

@@ -11,10 +11,28 @@ export const start: Start = import.meta.env.DEV
 /** By which style elements are allowed that libraries make. */
 export const nonce = meta.dataset.nonce ?? ''
 
-/** The address of S3, IAM, STS and the admin API: behind the same proxy, or on the other port of the host that the browser asked. */
-export const endpoint = (() => {
+/** Returns the identifier of the store at an origin, or null if no Ostraka server there accepts this page. */
+async function storeAt(origin: string): Promise<string | null> {
+  try {
+    const response = await fetch(origin + '/-/ready', { credentials: 'omit', cache: 'no-store', signal: AbortSignal.timeout(5000) })
+    return response.headers.get('X-Ostraka-Store')
+  } catch {
+    return null
+  }
+}
+
+async function findEndpoint(): Promise<string> {
   if (start.publicS3 && location.origin === start.publicConsole) return start.publicS3
-  const url = new URL(location.origin)
-  url.port = start.s3Port
-  return url.origin
-})()
+  const s3 = new URL(location.origin)
+  s3.port = start.s3Port
+  if (import.meta.env.DEV || start.publicConsole) return s3.origin
+  // If a container publishes its ports under other numbers, this port is closed or belongs to another service.
+  const [own, other] = await Promise.all([storeAt(location.origin), storeAt(s3.origin)])
+  return own === null || own === other ? s3.origin : location.origin
+}
+
+/** The address of S3, IAM, STS and the admin API: behind the same proxy, on the S3 port of the page's host, or else on the console's own port. */
+export const endpoint = await findEndpoint()
+
+/** True if the S3 port was not found. The endpoint then accepts only signed requests, and is not meant for other clients. */
+export const s3PortUnknown = endpoint === location.origin

@@ -6,12 +6,14 @@ import { execFile } from 'node:child_process'
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
+import { connect, createServer as createTCPServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { Sha256 } from '@aws-crypto/sha256-js'
 import { AttachRolePolicyCommand, AttachUserPolicyCommand, CreateAccessKeyCommand, CreateRoleCommand, CreateUserCommand, IAMClient, PutUserPolicyCommand } from '@aws-sdk/client-iam'
 import { CreateBucketCommand, DeleteObjectCommand, DeletePublicAccessBlockCommand, GetBucketLifecycleConfigurationCommand, GetBucketReplicationCommand, GetObjectCommand, ListObjectsV2Command, PutBucketLifecycleConfigurationCommand, PutBucketNotificationConfigurationCommand, PutBucketPolicyCommand, PutBucketReplicationCommand, PutBucketVersioningCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
+import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
 import { SignatureV4 } from '@smithy/signature-v4'
 import { startProvider } from './provider.mjs'
 import { afar, keys, openBrowser, signIn, startStore } from './store.mjs'
@@ -852,6 +854,30 @@ const steps = {
     await page.getByText('SELECT * FROM orders').waitFor()
     await page.goto(`${afar(store.console)}/tables/absent`)
     await page.getByText('is not a warehouse').waitFor()
+  },
+
+  async 'the console works on a mapped port, where objects run in a sandbox'() {
+    const mapping = createTCPServer((outer) => {
+      const inner = connect(new URL(store.console).port, '127.0.0.1')
+      for (const [from, to] of [[outer, inner], [inner, outer]]) from.on('error', () => to.destroy()).pipe(to)
+    }).unref()
+    await new Promise((listening) => mapping.listen(0, '127.0.0.1', listening))
+    const origin = afar(`http://127.0.0.1:${mapping.address().port}`)
+    const Bucket = 'mapped'
+    await s3.send(new CreateBucketCommand({ Bucket }))
+    await s3.send(new PutObjectCommand({ Bucket, Key: 'page.html', ContentType: 'text/html', Body: '<h1>stored</h1><script>document.title = "ran"</script>' }))
+    const tab = await context.newPage()
+    await tab.route(afar(store.s3) + '/**', (route) => route.abort())
+    await tab.goto(`${origin}/objects/${Bucket}`)
+    await signIn(tab)
+    await tab.getByRole('link', { name: 'page.html' }).waitFor()
+    await tab.locator('input[type=file][multiple]').setInputFiles(file('mapped.txt', 'through the mapped port'))
+    await tab.getByRole('link', { name: /mapped\.txt/ }).click()
+    await tab.getByText('through the mapped port').waitFor()
+    const presigner = new S3Client({ endpoint: origin, region: 'us-east-1', credentials: keys, forcePathStyle: true })
+    await tab.goto(await getSignedUrl(presigner, new GetObjectCommand({ Bucket, Key: 'page.html' })))
+    assert.deepEqual(await tab.evaluate(() => [document.querySelector('h1').textContent, document.title, window.origin]), ['stored', '', 'null'])
+    await tab.close()
   },
 }
 

@@ -30,8 +30,8 @@ function kindOf(name: string, type: string): [Kind, string] | undefined {
 }
 
 /**
- * Shows what an object looks like. The browser fetches it from the origin of S3, which has no session, so that nothing in it can reach the console;
- * of pages the text is shown, and none of their scripts run.
+ * Shows what an object looks like. The browser fetches it from the origin of S3 or in a sandbox, so it cannot reach the console's session.
+ * An HTML page is shown as text.
  */
 export function Preview({ bucket, name, size, type }: { bucket: string; name: string; size: number; type: string }) {
   const { s3 } = useSession()

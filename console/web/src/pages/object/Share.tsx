@@ -8,7 +8,7 @@ import { Copy } from '../../parts/Copy'
 import { when } from '../../parts/format'
 import { Failed } from '../../parts/State'
 import { useSession } from '../../shell/session'
-import { endpoint } from '../../start'
+import { endpoint, s3PortUnknown } from '../../start'
 
 const lengths = [
   { value: '3600', label: t.hour },
@@ -57,7 +57,7 @@ function usePublicURL(bucket: string, key: string): string | undefined {
   const url = `${endpoint}/${bucket}/${key.split('/').map(encodeURIComponent).join('/')}`
   const { data } = useQuery({
     queryKey: ['object', bucket, key, 'public'],
-    enabled: !/(^|\/)\.\.?(\/|$)/.test(key), // A browser would resolve the dots, and request another object.
+    enabled: !s3PortUnknown && !/(^|\/)\.\.?(\/|$)/.test(key), // A browser would resolve the dots, and request another object.
     staleTime: 0,
     queryFn: async () => (await fetch(url, { method: 'HEAD', credentials: 'omit', cache: 'no-store' })).ok,
   })
