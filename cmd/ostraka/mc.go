@@ -3,10 +3,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
-	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -19,9 +19,9 @@ import (
 	"github.com/ostraka/ostraka/server"
 )
 
-// mcUsage is both the help and the error for everything except `mc ready`.
-const mcUsage = `this mc is part of Ostraka, and supports only "mc ready local" for health checks. ` +
-	`To create buckets, pass --buckets NAME,... to the server or set OSTRAKA_BUCKETS. ` +
+// mcUsage is both the help and the error for unsupported commands.
+const mcUsage = `this mc is part of Ostraka, and supports only "mc ready", "mc alias set" and "mc mb". ` +
+	`To create a public bucket, pass --buckets NAME:public to the server or set OSTRAKA_BUCKETS. ` +
 	`For other commands, run MinIO's own client, for example in a separate container`
 
 // mcPoll is the time between the checks of `mc ready`.
@@ -44,8 +44,17 @@ func mcCommand(p process) *cobra.Command {
 	root.SetOut(p.stdout)
 	root.SetErr(p.stderr)
 	root.SetFlagErrorFunc(func(*cobra.Command, error) error { return unsupported })
-	quiet := root.PersistentFlags().BoolP("quiet", "q", false, "print only errors")
-	root.PersistentFlags().Bool("insecure", true, "skip certificate verification; always on, because the check sends no credentials")
+	s := &mcSession{p: p}
+	root.PersistentFlags().BoolVarP(&s.quiet, "quiet", "q", false, "print only errors")
+	root.PersistentFlags().BoolVar(&s.insecure, "insecure", false, "skip certificate verification; a readiness check never verifies, because it sends no credentials")
+	root.PersistentFlags().StringVarP(&s.configDir, "config-dir", "C", "", "`DIRECTORY` for aliases (default: ~/.mc)")
+	root.PersistentFlags().Bool("no-color", true, "print no colors; always on")
+	parent := func(name string, child *cobra.Command) *cobra.Command {
+		c := &cobra.Command{Use: name, RunE: root.RunE}
+		c.AddCommand(child)
+		return c
+	}
+	root.AddCommand(s.makeBucketCommand(), parent("alias", s.setAliasCommand("set")), parent("config", parent("host", s.setAliasCommand("add"))))
 	root.AddCommand(&cobra.Command{
 		Use:   "ready ALIAS",
 		Short: "Wait until the server is ready",
@@ -54,11 +63,11 @@ func mcCommand(p process) *cobra.Command {
 				return unsupported
 			}
 			alias := strings.TrimSuffix(args[0], "/")
-			address, secure, err := mcTarget(p, alias)
+			address, secure, err := s.readyTarget(alias)
 			if err != nil {
 				return err
 			}
-			if err := waitUntilReady(cmd.Context(), p, address, secure, *quiet); err != nil || *quiet {
+			if err := waitUntilReady(cmd.Context(), p, address, secure, s.quiet); err != nil || s.quiet {
 				return err
 			}
 			_, err = fmt.Fprintf(p.stdout, "The cluster '%s' is ready\n", alias) // Scripts search for this text.
@@ -68,26 +77,23 @@ func mcCommand(p process) *cobra.Command {
 	return root
 }
 
-// mcTarget returns the server of an alias. As in MinIO's client, MC_HOST_ALIAS defines an alias.
-func mcTarget(p process, alias string) (address string, secure bool, err error) {
-	name := "MC_HOST_" + alias
-	value := p.getenv(name)
+// readyTarget returns the server of an alias.
+func (s *mcSession) readyTarget(name string) (address string, secure bool, err error) {
+	a, err := s.alias(name)
 	switch {
-	case value == "" && alias == "local":
-		return config.Probe(config.Sources{Environ: p.environ, Read: os.ReadFile})
-	case value == "":
-		return "", false, errs.E("mc", errs.Invalid, fmt.Sprintf("unknown alias %q; use \"mc ready local\", or set %s to the server's URL", alias, name))
+	case err != nil:
+		return "", false, err
+	case a == nil && name == "local":
+		return config.Probe(config.Sources{Environ: s.p.environ, Read: os.ReadFile})
+	case a == nil:
+		return "", false, errs.E("mc", errs.Invalid, fmt.Sprintf(`unknown alias %q; use "mc ready local", or set MC_HOST_%s to the server's URL`, name, name))
 	}
-	// The credentials are not needed, and can contain characters that are invalid in a URL.
-	scheme, rest, _ := strings.Cut(value, "://")
-	u, err := url.Parse(scheme + "://" + rest[strings.LastIndex(rest, "@")+1:])
-	if err != nil || u.Hostname() == "" || scheme != "http" && scheme != "https" {
-		return "", false, errs.E("mc", errs.Invalid, name+" must be a URL, such as http://localhost:9000")
+	u, err := a.parse()
+	if err != nil {
+		return "", false, err
 	}
-	if u.Port() == "" {
-		return net.JoinHostPort(u.Hostname(), map[string]string{"http": "80", "https": "443"}[scheme]), scheme == "https", nil
-	}
-	return u.Host, scheme == "https", nil
+	port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+	return net.JoinHostPort(u.Hostname(), port), u.Scheme == "https", nil
 }
 
 // waitUntilReady polls a server until it is ready or ctx is done. It prints each new reason for the

@@ -29,3 +29,14 @@ services:
     environment: {MINIO_ROOT_USER: developer, MINIO_ROOT_PASSWORD: developer-secret}
     volumes: ["store:/data"]
     healthcheck: {test: [CMD, ostraka, health]}
+---
+x-name: wget health check and a directory after the start
+services:
+  minio:
+    entrypoint: [sh, -c, "minio server /data & until wget -q --spider http://localhost:9000/minio/health/ready; do sleep 0.1; done; mkdir /data/uploads; touch /tmp/done; wait"]
+    environment: {MINIO_ROOT_USER: developer, MINIO_ROOT_PASSWORD: developer-secret}
+    volumes: ["store:/data"]
+    healthcheck: {test: [CMD-SHELL, "test -e /tmp/done && wget --no-verbose --tries=1 --spider http://localhost:9000/minio/health/live"]}
+  setup:
+    image: mc
+    x-script: MC_HOST_s=http://developer:developer-secret@minio:9000 mc stat s/uploads

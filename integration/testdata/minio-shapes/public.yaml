@@ -5,7 +5,6 @@
 # The image of "minio" is the one under test. A "setup" service with the image "mc" or "runner" is a
 # script that runs with the real clients. x-fails is the error that a file ends with.
 x-name: setup in the server's image
-x-fails: supports only "mc ready local"
 services:
   minio:
     command: server /data
