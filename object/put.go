@@ -30,7 +30,7 @@ func (s *Store) Put(ctx context.Context, bucket Bucket, key string, body io.Read
 	if o.Size < 0 {
 		return Info{}, errs.E("object."+op, errs.Invalid, "the body size is unknown")
 	}
-	if o.Size > MaxPutSize {
+	if o.Size > MaxPutSize && (!o.Oversized || o.Append != nil || o.Size > MaxObjectSize) {
 		return Info{}, fail(op, &Failure{Reason: ErrEntityTooLarge, Size: o.Size})
 	}
 	if o.Guessed && o.Size <= int64(s.c.InlineLimit) { // small enough to read and measure

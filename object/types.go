@@ -110,6 +110,7 @@ type Conditions struct {
 // PutOptions holds the options of Put.
 type PutOptions struct {
 	Size      int64 // required; a body of a different length causes an Incomplete error
+	Oversized bool  // Size may exceed MaxPutSize, except in an append
 	Guessed   bool  // Size is an estimate, within MaxShorter and MaxLonger
 	Headers   []metadata.Field
 	Meta      []metadata.Field

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"strconv"
@@ -109,6 +110,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 		err error
 	}
 	results := make([]outcome, len(keys))
+	resolved := make([]string, len(keys)) // The response repeats the keys as they were sent.
 	requests := make([]object.DeleteRequest, 0, len(keys))
 	indexes := make([]int, 0, len(keys))
 	for i, k := range keys {
@@ -120,7 +122,13 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 			results[i].err = fail("KeyTooLongError", "")
 			continue
 		}
-		on := target{bucket: &c.info, key: k.key, version: named(k.versionID), ifMatch: strings.Join(k.ifs.IfMatch, ",")}
+		key, err := resolveKey(c, &c.info, k.key)
+		if err != nil {
+			results[i].err = err
+			continue
+		}
+		resolved[i] = key
+		on := target{bucket: &c.info, key: key, version: named(k.versionID), ifMatch: strings.Join(k.ifs.IfMatch, ",")}
 		if results[i].err = c.allow(action, on); results[i].err != nil {
 			continue
 		}
@@ -129,7 +137,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 			results[i].err = err
 			continue
 		}
-		requests = append(requests, object.DeleteRequest{Key: k.key, DeleteOptions: object.DeleteOptions{
+		requests = append(requests, object.DeleteRequest{Key: key, DeleteOptions: object.DeleteOptions{
 			VersionID: k.versionID, If: k.ifs, Owner: c.newOwner(), BypassGovernance: bypass,
 		}})
 		indexes = append(indexes, i)
@@ -149,7 +157,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 	for i := range keys {
 		k, r := &keys[i], &results[i]
 		if r.err != nil && !(missing(r.err) && k.ifs.IfMatch == nil && k.ifs.MatchModTime.IsZero() && k.ifs.MatchSize == nil) {
-			c.touched("DeleteObject", &c.info, k.key, k.versionID, r.err)
+			c.touched("DeleteObject", &c.info, cmp.Or(resolved[i], k.key), k.versionID, r.err)
 			f := h.explain(c, r.err)
 			if f.httpStatus() >= 500 {
 				h.Logger.Error("delete failed", "request", c.rec.RequestID, "bucket", c.bucket, "key", k.key, "error", f)
@@ -164,7 +172,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 			x.close("Error")
 			continue
 		}
-		c.touched("DeleteObject", &c.info, k.key, k.versionID, nil)
+		c.touched("DeleteObject", &c.info, cmp.Or(resolved[i], k.key), k.versionID, nil)
 		if quiet || k.versionID == nil && !r.res.DeleteMarker && told[k.key] {
 			continue
 		}

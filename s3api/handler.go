@@ -86,6 +86,9 @@ type Config struct {
 	// MinIO, if set, reports whether the cluster is in MinIO compatibility mode, which includes
 	// OpenBuckets; see minio.go.
 	MinIO func() bool
+	// IgnoreLeadingSlash, if set, reports whether slashes at the start of a key are removed; see
+	// leadingslash.go.
+	IgnoreLeadingSlash func() bool
 	// DefaultOrigins, if set, returns the patterns of the origins that buckets without CORS rules
 	// allow; see corsdefault.go.
 	DefaultOrigins func() []string
@@ -323,6 +326,7 @@ func (c *call) answer(to route) (*response, error) {
 	if err := c.match(); err != nil {
 		return nil, err
 	}
+	dropForeignAuthorization(c)
 	leave, err := c.enter()
 	if err != nil {
 		return nil, err
@@ -354,6 +358,9 @@ func dispatch(c *call) (*response, error) {
 	}
 	if c.missing != nil {
 		return nil, c.explainHost(c.missing)
+	}
+	if err := trimLeadingSlashes(c); err != nil {
+		return nil, err
 	}
 	if err := c.authorizeOperation(); err != nil {
 		return nil, err

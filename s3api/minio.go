@@ -8,6 +8,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/checksum"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -22,6 +23,30 @@ func (h *Handler) minioMode() bool { return h.MinIO != nil && h.MinIO() }
 
 // openBuckets reports whether the behaviors of Config.OpenBuckets apply.
 func (h *Handler) openBuckets() bool { return h.OpenBuckets || h.minioMode() }
+
+// maxMinIOPutSize is MinIO's limit for a single PUT.
+const maxMinIOPutSize = 5 << 40
+
+// maxPutSize returns the size limit of the request's body.
+func maxPutSize(c *call) int64 {
+	if c.op.name == "PutObject" && c.h.minioMode() && (c.h.Features == nil || c.h.Features(upgrade.MinIODefaults)) {
+		return maxMinIOPutSize
+	}
+	return object.MaxPutSize
+}
+
+// dropForeignAuthorization removes an Authorization header without an AWS signature from a presigned
+// request, in the mode. Reverse proxies and HTTP clients add such headers, and MinIO ignores them.
+func dropForeignAuthorization(c *call) {
+	if !c.query.has("X-Amz-Signature") && !c.query.has("Signature") {
+		return
+	}
+	values := c.r.Header["Authorization"]
+	if values != nil && c.h.minioMode() && !slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, "AWS") }) {
+		c.r.Header = c.r.Header.Clone()
+		c.r.Header.Del("Authorization")
+	}
+}
 
 // withHint appends a sentence to the message that the client receives for err.
 func (c *call) withHint(err error, hint string) error {

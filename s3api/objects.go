@@ -92,8 +92,8 @@ func (c *call) announcedSize() (int64, error) {
 	if n < 0 {
 		return 0, fail("MissingContentLength", "")
 	}
-	if n > object.MaxPutSize {
-		return 0, fail("EntityTooLarge", "").with("ProposedSize", strconv.FormatInt(n, 10)).with("MaxSizeAllowed", strconv.FormatInt(object.MaxPutSize, 10))
+	if limit := maxPutSize(c); n > limit {
+		return 0, fail("EntityTooLarge", "").with("ProposedSize", strconv.FormatInt(n, 10)).with("MaxSizeAllowed", strconv.FormatInt(limit, 10))
 	}
 	return n, nil
 }
@@ -103,6 +103,7 @@ func (c *call) newObject() (o object.PutOptions, err error) {
 	if o.Size, err = c.announcedSize(); err != nil {
 		return o, err
 	}
+	o.Oversized = o.Size > object.MaxPutSize
 	if o.Headers, o.Meta, o.Class, err = c.attributes(); err != nil {
 		return o, err
 	}

@@ -35,7 +35,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		accounts.Module(env),
 		backup.Module(s.backups()),
 		bodies.Module(env),
-		s.compat.Module(),
+		s.compat.Module(env),
 		compression.Module(env),
 		dataloss.Module(env, s.control.Cluster()),
 		growth.Module(env),

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/audit"
@@ -13,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 // checkStartupBuckets rejects the names of --buckets that are invalid in every mode. It is called
@@ -43,7 +40,10 @@ func (s bucketCreator) start(ctx context.Context) error {
 		if err := s.createListed(ctx); err != nil {
 			return err
 		}
-		return s.adoptDirectories(ctx)
+		if s.bucketDirs == nil {
+			return nil
+		}
+		return s.bucketDirs.adopt(ctx)
 	}
 	if len(s.cfg.StartupBuckets()) == 0 {
 		return nil
@@ -85,28 +85,6 @@ func (s bucketCreator) createListed(ctx context.Context) error {
 	for _, b := range s.cfg.StartupBuckets() {
 		if _, err := s.ensureBucket(ctx, b); err != nil {
 			return err
-		}
-	}
-	return nil
-}
-
-// adoptDirectories creates a bucket for each empty directory in the drive. It then removes the
-// directory, so that a bucket that a client deletes does not return at the next start.
-func (s bucketCreator) adoptDirectories(ctx context.Context) error {
-	paths, err := machine.BucketDirectories(s.cfg)
-	if err != nil {
-		return errs.Wrap("server", err)
-	}
-	for _, path := range paths {
-		exists, err := s.ensureBucket(ctx, config.StartupBucket{Name: filepath.Base(path), Source: path})
-		if err != nil {
-			return err
-		}
-		if !exists {
-			continue
-		}
-		if err := syscall.Rmdir(path); err != nil { // It fails if the directory has gained an entry.
-			s.log.Debug("failed to remove the directory that requested a bucket", "path", path, "err", err)
 		}
 	}
 	return nil

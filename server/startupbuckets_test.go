@@ -128,6 +128,17 @@ func TestEmptyDirectoriesBecomeBuckets(t *testing.T) {
 		wantBuckets(t, s, "media")
 		b, _ := s.stack.control.Bucket("media")
 		mustSucceed(t, s.stack.engine.Objects.DeleteBucket(t.Context(), b))
+
+		mkdirs(t, drive, "running")
+		if status, _ := anonymously(t, s, "GET", "/running/key"); status != http.StatusForbidden {
+			t.Errorf("a read from the bucket of a new directory has status %d, want 403", status)
+		}
+		mkdirs(t, drive, "running")
+		b, _ = s.stack.control.Bucket("running")
+		mustSucceed(t, s.stack.bucketDirs.DeleteBucket(t.Context(), b))
+		if status, _ := anonymously(t, s, "GET", "/running/key"); status != http.StatusNotFound {
+			t.Errorf("a read from the deleted bucket has status %d, want 404", status)
+		}
 	})
 	mkdirs(t, drive, "later", "full/inner", "meta.old", "state")
 	mustSucceed(t, os.Symlink(t.TempDir(), filepath.Join(drive, "link")))
@@ -184,6 +195,29 @@ func TestOnlyNewStoresAllowAllOrigins(t *testing.T) {
 				if _, header := anonymously(t, s, "POST", path, "Origin", app); header.Get("Access-Control-Allow-Origin") != "" {
 					t.Errorf("with %q, %s allows another origin", c.env, path)
 				}
+			}
+		})
+	}
+}
+
+func TestOnlyNewStoresGetMinIODefaults(t *testing.T) {
+	t.Parallel()
+	created, existing := t.TempDir(), t.TempDir()
+	for _, c := range []struct {
+		drive, env string
+		want       bool
+	}{
+		{created, minioRoot, true},
+		{created, "OSTRAKA_COMPAT=aws", false},
+		{created, "OSTRAKA_COMPAT=minio OSTRAKA_MINIO_DEFAULTS=off", false},
+		{existing, "", false},
+		{existing, "OSTRAKA_COMPAT=minio MINIO_API_STALE_UPLOADS_EXPIRY=1h", false},
+		{existing, "OSTRAKA_MINIO_DEFAULTS=on", true},
+		{existing, "", true},
+	} {
+		withServer(t, c.drive, c.env, func(s *Server) {
+			if got := s.stack.env.MinIODefaults(); got != c.want {
+				t.Errorf("with %q, MinIO's defaults apply: %t, want %t", c.env, got, c.want)
 			}
 		})
 	}

@@ -101,7 +101,7 @@ func TestEveryCollectionThatATenantWritesIsCharged(t *testing.T) {
 	t.Parallel()
 	background := strings.Fields(`lock starts starts-refused restores losses usage-history key-problems storage-class secret-given unconfirmed`)
 	operatorOnly := strings.Fields(`
-		declared stop-reservation spare-claim account-limits account-quota rate-limit compat
+		declared stop-reservation spare-claim account-limits account-quota rate-limit compat compat-defaults
 		secret-keys secret-master-keys secret-named-keys secret-notify-target
 		secret-remote remote-grants import import-bucket import-keys`)
 	c := newTenantClient(t)

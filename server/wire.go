@@ -129,8 +129,10 @@ type stack struct {
 
 	classes *storageclass.Profiles
 	compat  *compat.Mode
-	rates   *ratelimit.Enforcer
-	catalog *iceberg.Service
+	// bucketDirs is nil unless directories in the drive stand for buckets.
+	bucketDirs *directoryBuckets
+	rates      *ratelimit.Enforcer
+	catalog    *iceberg.Service
 
 	replication *replication.Service
 	recorder    *backup.Recorder
@@ -563,6 +565,11 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		Compression: s.compressor, Encryption: s.encryption, EncryptBuckets: cfg.EncryptBuckets, QuickETags: cfg.QuickETags,
 	}
 	s3Config.DefaultOrigins, s3Config.Space = s.env.DefaultCORSOrigins, (&spaceReporter{stack: s}).visibleSpace
+	s3Config.IgnoreLeadingSlash = s.env.MinIODefaults
+	if machine.HasBucketDirectories(cfg) {
+		s.bucketDirs = &directoryBuckets{Store: s3Config.Store, creator: bucketCreator{s, cfg, log}, handled: map[string]bool{}}
+		s3Config.Store = s.bucketDirs
+	}
 	s3Config.Audit, s3Config.Replication = s.process.logs.audit, s.replication
 	if s.declare = s.openDeclared(iamHandler, s3Config); cfg.Role != config.GatewayRole {
 		adminConfig.Declarer = s.declare

@@ -114,7 +114,7 @@ func roleCommand(p process, c *cobra.Command, role config.Role) *cobra.Command {
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		load := func() (*config.Server, []string, error) {
 			cfg, warnings, err := config.Load(config.Sources{Role: role, Flags: cmd.Flags(), Environ: p.environ, Read: os.ReadFile, Args: args,
-				Inspect: server.InspectDrives})
+				Inspect: server.InspectDrives, AsMinIO: p.name == "minio" || p.name == "docker-entrypoint.sh"})
 			if err == nil && cfg.InCluster() && cfg.Name == "" {
 				if host, err := os.Hostname(); err == nil {
 					cfg.Name = host[:min(len(host), config.MaxName)]
@@ -268,6 +268,9 @@ func banner(w io.Writer, cfg *config.Server, at, console net.Addr, s server.Abou
 		fmt.Fprintf(t, "  root keys\tfrom the configuration (access key %s)\n", s.AccessKey)
 	} else {
 		fmt.Fprintf(t, "  root keys\tin %s (copied to every drive, readable only by you)\n", s.KeysFile)
+		if s.MinIOMode && s.Nodes == 0 {
+			fmt.Fprintln(t, "  \tTHESE KEYS ARE RANDOM: to choose your own, set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, and restart")
+		}
 		try = fmt.Sprintf("eval \"$(%s admin keys %s)\" && %s", os.Args[0], filepath.Dir(s.KeysFile), try)
 	}
 	if cfg.Role != config.NodeRole {

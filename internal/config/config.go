@@ -118,6 +118,12 @@ type Server struct {
 	// Compat selects the compatibility mode of the cluster: CompatAWS or CompatMinIO. If it is
 	// empty, the stored mode stays in effect.
 	Compat string `koanf:"compat"`
+	// MinIODefaults is "on" or "off". If it is empty, the stored setting stays in effect.
+	MinIODefaults string `koanf:"minio-defaults"`
+	// UploadExpiry and UploadCheckInterval come from MinIO's variables. Zero selects the default. If
+	// UploadExpiry is negative, uploads do not expire.
+	UploadExpiry        time.Duration `koanf:"-"`
+	UploadCheckInterval time.Duration `koanf:"-"`
 	// MinIOEnv contains the MINIO_ variables of the environment that are not empty, by name. It is
 	// nil unless the process starts in MinIO compatibility mode.
 	MinIOEnv map[string]Secret `koanf:"-"`
@@ -242,9 +248,11 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 	for _, f := range []struct{ name, usage string }{
 		{"address", address},
 		{"region", "`REGION` of buckets and request signatures"},
+		{"minio-defaults", "`on` or off, stored for the whole cluster: in MinIO mode, abort abandoned multipart uploads and ignore a key's leading slash " +
+			"(default: on for a store that is created in the mode)"},
 		{"compat", "compatibility `MODE`, stored for the whole cluster. The value minio accepts MinIO's environment variables, flags and mc admin calls, and implies " +
 			"--open-buckets. The value aws turns MinIO mode off. If you omit this flag, an existing deployment keeps its mode, " +
-			"and a new standalone server uses minio if MINIO_ROOT_USER or MINIO_ACCESS_KEY is set"},
+			"and a new standalone server uses minio if MINIO_ROOT_USER or MINIO_ACCESS_KEY is set, or if the program is named minio"},
 		{"profile", "erasure profile of a new deployment, as `K+M` data and parity shards, such as 2+2 (default: based on the number of drives)"},
 		{"rrs-profile", "erasure profile (`K+M`) of the REDUCED_REDUNDANCY storage class (default: one parity shard fewer than --profile)"},
 		{"class-profile", "erasure profiles of other storage classes, as `CLASS=K+M`, such as STANDARD_IA=4+2,GLACIER_IR=6+2. Unlisted classes use " +
@@ -342,6 +350,9 @@ type Sources struct {
 	// Inspect examines the drive directories. If it is nil, only the compat setting enables MinIO
 	// compatibility mode.
 	Inspect func(drives []string) DriveState
+	// AsMinIO is true if the program was started under one of MinIO's names. A new standalone store
+	// then starts in MinIO compatibility mode even without MinIO's root credentials.
+	AsMinIO bool
 }
 
 // Load merges the sources and validates the result. It also returns warnings for the caller to log.
@@ -564,6 +575,9 @@ func (s *Server) check(testing bool) error {
 				return bad("%s %q must be a host name without a port or leading dot", name, d)
 			}
 		}
+	}
+	if s.MinIODefaults != "" && s.MinIODefaults != "on" && s.MinIODefaults != "off" {
+		return bad("minio-defaults %q must be on or off", s.MinIODefaults)
 	}
 	if s.Compat != "" && s.Compat != CompatAWS && s.Compat != CompatMinIO {
 		return bad("compat %q must be minio or aws", s.Compat)

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/spf13/pflag"
@@ -202,7 +203,7 @@ func (m *minioSources) enabled(drives []string) bool {
 func (m *minioSources) automatic() bool {
 	s := m.s
 	return s.Compat == "" && s.Role == ServerRole && !s.InCluster() && s.RootAccessKey == "" && s.RootSecretKey == "" &&
-		(m.fileErr != nil || m.vars["MINIO_ROOT_USER"]+m.vars["MINIO_ROOT_USER_FILE"]+m.vars["MINIO_ACCESS_KEY"]+m.vars["MINIO_ACCESS_KEY_FILE"] != "")
+		(m.AsMinIO || m.fileErr != nil || m.vars["MINIO_ROOT_USER"]+m.vars["MINIO_ROOT_USER_FILE"]+m.vars["MINIO_ACCESS_KEY"]+m.vars["MINIO_ACCESS_KEY_FILE"] != "")
 }
 
 // apply sets the drives and, if the process starts in the mode, the settings that MinIO's variables
@@ -218,6 +219,11 @@ func (m *minioSources) apply() (err error) {
 	// variable, it could allow all origins.
 	if _, origins := m.get(minioOrigins); origins != "" {
 		m.s.CORSOrigins = splitList(origins)
+		for _, origin := range m.s.CORSOrigins {
+			if strings.ContainsAny(origin, `"'`) || strings.HasSuffix(origin, "/") {
+				m.warn("%s lists %s, which matches no browser: remove the quotes or the trailing slash", minioOrigins, origin)
+			}
+		}
 	}
 	if !m.enabled(m.s.Drives) {
 		return m.reject()
@@ -230,7 +236,7 @@ func (m *minioSources) apply() (err error) {
 		return err
 	}
 	m.network()
-	if err := cmp.Or(m.certificates(), m.switches()); err != nil {
+	if err := cmp.Or(m.certificates(), m.switches(), m.uploadExpiry()); err != nil {
 		return err
 	}
 	m.flags()
@@ -298,8 +304,14 @@ func (m *minioSources) rootKeys() error {
 		userName, passwordName = "MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"
 	}
 	switch {
-	case err != nil || user == "" && password == "":
+	case err != nil:
 		return err
+	case user == "" && password == "":
+		if m.AsMinIO && m.s.RootAccessKey == "" && !m.s.InCluster() {
+			m.warn("MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are not set, so the root credentials are random, and minioadmin does not work: " +
+				"set both variables, and restart the server")
+		}
+		return nil
 	case m.s.RootAccessKey != "" || m.s.RootSecretKey != "":
 		m.warn("%s and %s were ignored, because root-access-key and root-secret-key take precedence", userName, passwordName)
 		return nil
@@ -314,6 +326,9 @@ func (m *minioSources) rootKeys() error {
 	}
 	if slices.Contains([]string{"minioadmin", "minio123", "miniosecret", "password"}, password) || password == user {
 		m.warn("%s is a well-known default or equals the user name; change it before others can reach this server", passwordName)
+	}
+	if m.vars[minioEnvFile] != "" && strings.Contains(password, " #") && !slices.Contains(m.Environ, passwordName+"="+password) {
+		m.warn(`%s contains " #": as on MinIO, a comment after a value in %s is part of the value`, passwordName, minioEnvFile)
 	}
 	m.s.RootAccessKey, m.s.RootSecretKey, m.s.minioRoot = user, Secret(password), true
 	return nil
@@ -386,6 +401,25 @@ func (m *minioSources) switches() error {
 				return errs.E("config.Load", errs.Invalid, fmt.Sprintf("%s must be on or off, not %q", name, value))
 			}
 			apply(on)
+		}
+	}
+	return nil
+}
+
+// uploadExpiry applies the variables about abandoned multipart uploads.
+func (m *minioSources) uploadExpiry() error {
+	const prefix = "MINIO_API_STALE_UPLOADS_"
+	for name, to := range map[string]*time.Duration{prefix + "EXPIRY": &m.s.UploadExpiry, prefix + "CLEANUP_INTERVAL": &m.s.UploadCheckInterval} {
+		_, value := m.get(name)
+		d, err := time.ParseDuration(strings.TrimSpace(value))
+		switch {
+		case value == "":
+		case value == "off" && to == &m.s.UploadExpiry:
+			*to = -1
+		case err != nil || d < time.Second:
+			return errs.E("config.Load", errs.Invalid, fmt.Sprintf("%s must be a duration of at least one second, such as 48h, not %q", name, value))
+		default:
+			*to = d
 		}
 	}
 	return nil

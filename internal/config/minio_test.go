@@ -17,7 +17,8 @@ func loadMinIO(t *testing.T, state DriveState, args, env string) (*Server, strin
 	files := map[string]string{
 		"/run/secrets/user": "\ufefffiled\r\n", "/password": "two words\n", "/empty": "",
 		"/certs/public.crt": "certificate", "/home/.minio/certs/public.crt": "certificate",
-		"/config.env": "# MINIO_REGION=no\r\nexport MINIO_ROOT_USER=\"quoted\"\r\nMINIO_ROOT_PASSWORD='pass=word'\r\nMINIO_VOLUMES=/v{1...2}\r\n",
+		"/comment.env": "MINIO_ROOT_USER=admin\nMINIO_ROOT_PASSWORD=long-enough # change this\n",
+		"/config.env":  "# MINIO_REGION=no\r\nexport MINIO_ROOT_USER=\"quoted\"\r\nMINIO_ROOT_PASSWORD='pass=word'\r\nMINIO_VOLUMES=/v{1...2}\r\n",
 	}
 	flags := pflag.NewFlagSet("server", pflag.ContinueOnError)
 	AddFlags(flags, ServerRole)
@@ -91,6 +92,11 @@ func TestMinIOVariablesAndFlags(t *testing.T) {
 		{"", "MINIO_CONFIG_ENV_FILE=/config.env", func(s *Server) bool {
 			return s.RootAccessKey == "quoted" && s.RootSecretKey == "pass=word" && s.Region == "us-east-1" && slices.Equal(s.Drives, []string{"/v1", "/v2"})
 		}, ""},
+		{"/d", "MINIO_CONFIG_ENV_FILE=/comment.env", func(s *Server) bool { return s.RootSecretKey == "long-enough # change this" }, "is part of the value"},
+		{"/d", root + `MINIO_API_CORS_ALLOW_ORIGIN="https://a.test"`, func(s *Server) bool { return len(s.CORSOrigins) == 1 }, "remove the quotes"},
+		{"/d", root + "MINIO_API_CORS_ALLOW_ORIGIN=https://a.test/", func(s *Server) bool { return len(s.CORSOrigins) == 1 }, "trailing slash"},
+		{"/d", root + "MINIO_API_STALE_UPLOADS_EXPIRY=72h", func(s *Server) bool { return s.UploadExpiry.Hours() == 72 }, ""},
+		{"/d", root + "MINIO_API_STALE_UPLOADS_EXPIRY=off", func(s *Server) bool { return s.UploadExpiry < 0 }, ""},
 		{"-S /certs /d", root, func(s *Server) bool { return s.TLSKey == "/certs/private.key" }, ""},
 		{"/d", root + "HOME=/home", func(s *Server) bool { return s.TLSCert == "/home/.minio/certs/public.crt" }, ""},
 		{"--certs-dir /none /d", root, func(s *Server) bool { return !s.TLS() }, "no public.crt"},
@@ -107,6 +113,8 @@ func TestMinIOVariablesAndFlags(t *testing.T) {
 
 func TestMinIOSettingsAreRejectedByName(t *testing.T) {
 	for _, c := range []struct{ args, env, want string }{
+		{"/d", minioRootVariables + "MINIO_API_STALE_UPLOADS_EXPIRY=24", "such as 48h"},
+		{"--minio-defaults maybe /d", "", "on or off"},
 		{"--compat ceph /d", "", "minio or aws"},
 		{"--quiet /d", "", "requires --compat minio"},
 		{"http://node{1...4}/data", minioRootVariables, "ostraka admin import"},
@@ -160,4 +168,16 @@ func FuzzParseEnvFile(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestProgramNamedMinIOCreatesAStoreInTheMode(t *testing.T) {
+	for state, want := range map[DriveState]bool{DrivesNew: true, DrivesInMinIOMode: true, DrivesInUse: false} {
+		s, warnings, err := Load(Sources{Args: []string{"/data"}, AsMinIO: true, Inspect: func([]string) DriveState { return state }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if named := strings.Contains(strings.Join(warnings, " "), "MINIO_ROOT_USER"); s.StartsInMinIOMode() != want || named != want {
+			t.Errorf("drive state %d: mode %t, warnings %q; want mode %t", state, s.StartsInMinIOMode(), warnings, want)
+		}
+	}
 }

@@ -69,5 +69,6 @@ var (
 	BlockRepair = define(4, "repair of a damaged shard from its own intact blocks")
 
 	CurrentSettings = define(5, "enforcement of changed access and bucket settings on nodes that are cut off")
+	MinIODefaults   = define(5, "expiry of uploads, keys with a leading slash, and single PUTs above 5 GiB in MinIO mode")
 	VersionChecks   = define(5, "rechecks of delete markers, tags and locks at MinIO replication destinations")
 )

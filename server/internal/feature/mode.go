@@ -16,6 +16,17 @@ const (
 // exists only in stores that were created in MinIO compatibility mode.
 const CompatCORSKey = "cors"
 
+// MinIODefaultsCollection has a document under CompatKey if the cluster follows the defaults of MinIO
+// that affect existing data: it aborts abandoned uploads, and ignores a key's leading slash.
+const MinIODefaultsCollection = "compat-defaults"
+
+// MinIODefaults reports whether the settings of MinIODefaultsCollection are currently in effect.
+func (e Env) MinIODefaults() bool {
+	state := e.Control.State()
+	_, ok := state.Document(MinIODefaultsCollection, CompatKey)
+	return ok && MinIOMode(state)
+}
+
 // MinIOMode reports whether a cluster is in MinIO compatibility mode. The mode can change while a
 // process runs, so do not cache the result.
 func MinIOMode(state *cluster.State) bool {

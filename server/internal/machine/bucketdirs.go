@@ -22,15 +22,15 @@ var driveEntries = []string{"meta", "shards", "lock", "ostraka", "ostraka-node",
 // runtime copies them into a new volume that is mounted there.
 var imageDrives = []string{"d1", "d2", "d3", "d4"}
 
-// isMinIODrive reports whether the process has a single drive that it treats as MinIO would.
-func isMinIODrive(cfg *config.Server) bool {
+// HasBucketDirectories reports whether the process has a single drive that it treats as MinIO would.
+func HasBucketDirectories(cfg *config.Server) bool {
 	return cfg.StartsInMinIOMode() && !cfg.InCluster() && len(cfg.Drives) == 1
 }
 
 // IgnoredEntries returns the value of node.Options.Ignore: a function that selects the empty
 // directories that do not prevent formatting. It returns nil if the drives must be entirely empty.
 func IgnoredEntries(cfg *config.Server) func(path string) bool {
-	if !isMinIODrive(cfg) {
+	if !HasBucketDirectories(cfg) {
 		return nil
 	}
 	return isSpareDirectory
@@ -57,7 +57,7 @@ func isSpareDirectory(path string) bool {
 // BucketDirectories returns the paths of the empty directories that stand for buckets. Their names
 // are not validated.
 func BucketDirectories(cfg *config.Server) (paths []string, err error) {
-	if !isMinIODrive(cfg) {
+	if !HasBucketDirectories(cfg) {
 		return nil, nil
 	}
 	entries, err := os.ReadDir(cfg.Drives[0])

@@ -71,7 +71,7 @@ func (n *Markers) PrepareDrives() error {
 			}
 		}
 	}
-	if !isMinIODrive(n.cfg) {
+	if !HasBucketDirectories(n.cfg) {
 		return nil
 	}
 	path := paths[0]

@@ -26,6 +26,9 @@ const (
 
 var collection = &docstore.Collection[[]byte]{Name: feature.CompatCollection, Noun: "compatibility setting", Restore: docstore.Portable}
 
+// defaults is Local, because a restore must not make a store abort uploads or change keys.
+var defaults = &docstore.Collection[[]byte]{Name: feature.MinIODefaultsCollection, Noun: "compatibility setting", Restore: docstore.Local}
+
 // Mode keeps the stored mode in step with the settings of one process.
 type Mode struct {
 	settings *config.Server
@@ -34,17 +37,22 @@ type Mode struct {
 	log      *slog.Logger
 
 	pending string // the mode that is still to be stored, or ""
-	failure string // the last error that was logged
+	// pendingDefaults is the value of --minio-defaults if it is still to be stored, or "".
+	pendingDefaults string
+	failure         string // the last error that was logged
 }
 
 // Open stores the mode that the settings select. If the cluster cannot store it yet, the job of the
 // module does so later.
 func Open(ctx context.Context, settings *config.Server, control feature.Control, dirs func() []string, log *slog.Logger) (*Mode, error) {
-	m := &Mode{settings: settings, control: control, dirs: dirs, log: log, pending: settings.Compat}
+	m := &Mode{settings: settings, control: control, dirs: dirs, log: log, pending: settings.Compat, pendingDefaults: settings.MinIODefaults}
 	stored := m.stored()
 	if settings.Role == config.GatewayRole {
 		if settings.Compat != "" && (settings.Compat == config.CompatMinIO) != (stored == config.CompatMinIO) {
 			log.Warn("a gateway cannot change the compatibility mode of the cluster; set --compat on a node with drives", "compat", settings.Compat)
+		}
+		if settings.MinIODefaults != "" {
+			log.Warn("a gateway cannot change --minio-defaults; set it on a node with drives")
 		}
 		return m, nil
 	}
@@ -59,10 +67,16 @@ func Open(ctx context.Context, settings *config.Server, control feature.Control,
 				"so the MINIO_ variables no longer apply. Start the server again to run without them, or add --compat minio to turn the mode back on")
 		}
 	}
+	if m.pendingDefaults == "on" && !control.State().Supports(upgrade.MinIODefaults) {
+		log.Warn("--minio-defaults takes effect when the cluster upgrade is finalized")
+	}
 	if m.pending == config.CompatMinIO && !control.State().Supports(upgrade.CompatMode) {
 		log.Warn("--compat minio does not affect requests yet, because the cluster upgrade is not finalized; upgrade all nodes, then run `ostraka admin cluster finalize`")
 	}
 	m.sync(ctx)
+	if _, on := control.State().Document(defaults.Name, feature.CompatKey); !on && settings.UploadExpiry > 0 && m.pendingDefaults == "" {
+		log.Warn("MINIO_API_STALE_UPLOADS_EXPIRY has no effect, because this store does not expire uploads; start it with --minio-defaults on")
+	}
 	return m, nil
 }
 
@@ -73,14 +87,27 @@ func StoreDefaults(ctx context.Context, settings *config.Server, control feature
 	if !settings.StartsInMinIOMode() || !control.State().Supports(upgrade.DefaultCORS) {
 		return nil
 	}
+	if control.State().Supports(upgrade.MinIODefaults) {
+		if err := storeMinIODefaults(ctx, control, settings.MinIODefaults != "off"); err != nil {
+			return err
+		}
+	}
 	return collection.Set(ctx, docstore.On(control), feature.CompatCORSKey, new([]byte("*")))
 }
 
+func storeMinIODefaults(ctx context.Context, control feature.Control, on bool) (err error) {
+	if on {
+		return defaults.Set(ctx, docstore.On(control), feature.CompatKey, new([]byte("on")))
+	}
+	_, err = defaults.Delete(ctx, docstore.On(control), feature.CompatKey)
+	return err
+}
+
 // Module returns the compatibility mode feature.
-func (m *Mode) Module() feature.Module {
-	module := feature.Module{Name: "compat", Requires: upgrade.CompatMode, Collections: docstore.Catalog{collection}}
+func (m *Mode) Module(env feature.Env) feature.Module {
+	module := feature.Module{Name: "compat", Requires: upgrade.CompatMode, Collections: docstore.Catalog{collection, defaults}}
 	if m != nil && m.settings.Role != config.GatewayRole {
-		module.Jobs = []feature.Job{m.run}
+		module.Jobs = []feature.Job{m.run, func(ctx context.Context) { expireUploads(ctx, env) }}
 	}
 	return module
 }
@@ -99,6 +126,13 @@ func (m *Mode) stored() string {
 // sync stores the pending mode, and updates the drives.
 func (m *Mode) sync(ctx context.Context) {
 	err := m.store(ctx)
+	if err == nil && m.pendingDefaults != "" && m.control.State().Supports(upgrade.MinIODefaults) {
+		ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+		defer cancel()
+		if err = storeMinIODefaults(ctx, m.control, m.pendingDefaults == "on"); err == nil {
+			m.pendingDefaults = ""
+		}
+	}
 	if err == nil {
 		err = machine.RecordMode(m.dirs(), m.pending == config.CompatMinIO || m.pending == "" && m.stored() == config.CompatMinIO)
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/s3api"
 )
 
 const (
@@ -236,6 +237,7 @@ func (c *Client) sendOnce(ctx context.Context, r request) (*http.Response, error
 
 // roundTrip sends a signed request. It returns an error unless the status is 2xx.
 func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
+	req.Header.Set("User-Agent", s3api.RemoteUserAgent) // Signatures do not cover this header.
 	resp, err := c.HTTP.Do(req)
 	if err != nil {
 		return nil, classify(err)

@@ -1,0 +1,96 @@
+package s3api
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/object"
+)
+
+// MinIO removes the slashes at the start of a key, so an application that writes /a.png has the
+// object a.png. This file does the same if Config.IgnoreLeadingSlash applies. It runs after the
+// signature is verified, and before the request is authorized.
+
+// RemoteUserAgent identifies the requests that one store sends to another, to import, compare or
+// replicate objects. Their keys are used as they are.
+const RemoteUserAgent = "Ostraka"
+
+// trimLeadingSlashes rewrites the request's key and copy source.
+func trimLeadingSlashes(c *call) error {
+	if c.h.IgnoreLeadingSlash == nil || c.r.Header.Get(ReplicaProtocolHeader) != "" {
+		return nil
+	}
+	if c.r.Header.Get("X-Amz-Copy-Source") != "" {
+		if err := trimCopySource(c); err != nil {
+			return err
+		}
+	}
+	if !strings.HasPrefix(c.key, "/") {
+		return nil
+	}
+	if c.r.UserAgent() == RemoteUserAgent {
+		return authorizeHiding(c)
+	}
+	key, err := resolveKey(c, &c.info, c.key)
+	if err == nil {
+		c.key, c.rec.Key = key, key
+	}
+	return err
+}
+
+// authorizeHiding checks a write that keeps its leading slash. The new object hides the one without
+// the slash from some clients, so the caller must be allowed to write that one too.
+func authorizeHiding(c *call) error {
+	if c.r.Method != http.MethodPut && c.r.Method != http.MethodPost && c.r.Method != http.MethodDelete || !c.h.IgnoreLeadingSlash() {
+		return nil
+	}
+	key := c.key
+	defer func() { c.key, c.undecided = key, nil }()
+	if c.key = strings.TrimLeft(key, "/"); c.key == "" {
+		return nil
+	}
+	return c.authorizeOperation()
+}
+
+func trimCopySource(c *call) error {
+	from, err := c.copySource()
+	if err != nil || !strings.HasPrefix(from.key, "/") {
+		return nil // The handler reports an invalid source.
+	}
+	b, err := c.findBucket(from.bucket)
+	if err != nil {
+		return nil
+	}
+	key, err := resolveKey(c, &b, from.key)
+	if err != nil || key == from.key {
+		return err
+	}
+	source := url.QueryEscape(from.bucket + "/" + key)
+	if from.versionID != nil {
+		source += "?versionId=" + url.QueryEscape(*from.versionID)
+	}
+	c.r.Header = c.r.Header.Clone() // The conditions of policies also read this header.
+	c.r.Header.Set("X-Amz-Copy-Source", source)
+	return nil
+}
+
+// resolveKey returns the key that a client's key refers to. If a key with the leading slash has a
+// version, for example after an import, the slash stays. A client can then use every key that it
+// finds in a listing.
+func resolveKey(c *call, b *bucket.Bucket, key string) (string, error) {
+	trimmed := strings.TrimLeft(key, "/")
+	if trimmed == key || trimmed == "" || c.h.IgnoreLeadingSlash == nil || !c.h.IgnoreLeadingSlash() || c.r.UserAgent() == RemoteUserAgent {
+		return key, nil
+	}
+	_, err := c.h.Store.Head(c.ctx, *b, key, object.GetOptions{})
+	if f := (*object.Failure)(nil); err == nil || errors.As(err, &f) && f.DeleteMarker {
+		return key, nil
+	}
+	if missing(err) {
+		return trimmed, nil
+	}
+	return "", err
+}
