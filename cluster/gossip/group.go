@@ -106,8 +106,10 @@ type Group struct {
 
 	following sync.WaitGroup // the goroutine that runs followName
 
-	change sync.Mutex // serializes changes of tags and keys; guards tags
+	change sync.Mutex // serializes changes of tags, which can take seconds; guards tags
 	tags   Tags
+
+	keyChange sync.Mutex // serializes changes of keyring
 
 	mu       sync.Mutex // guards the fields below
 	serf     *serf.Serf // replaced if the advertised name resolves to a new address
@@ -410,8 +412,8 @@ func (g *Group) UpdateKeys(keys [][]byte) error {
 		return err
 	}
 	keys = clones(keys)
-	g.change.Lock()
-	defer g.change.Unlock()
+	g.keyChange.Lock()
+	defer g.keyChange.Unlock()
 	for _, k := range keys {
 		if err := g.keyring.AddKey(k); err != nil {
 			return errs.As(op, errs.Invalid, err)
