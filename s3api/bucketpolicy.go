@@ -45,6 +45,8 @@ func (h *Handler) getBucketPolicy(c *call) (*response, error) {
 
 func (h *Handler) getBucketPolicyStatus(c *call) (*response, error) {
 	switch {
+	case c.info.Config.Closed(): // Neither the policy nor the ACL is in effect.
+		return policyStatus(false), nil
 	case h.openBuckets():
 		return c.openPolicyStatus(), nil
 	case c.info.Config.Policy() == nil:

@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/origin"
@@ -51,6 +52,8 @@ type Config struct {
 	Features upgrade.Gate
 	// Region is the value of aws:RequestedRegion in STS and S3 Control requests.
 	Region string
+	// Bucket, if set, looks up a bucket, so that the policy simulator knows which buckets are closed.
+	Bucket func(name string) (bucket.Bucket, bool)
 	// Founded, if set, returns the creation time of the deployment and its operator account.
 	Founded func() time.Time
 	// Secrets provides the secrets of access keys. If nil, console sessions are unavailable.

@@ -26,6 +26,7 @@ type simulation struct {
 	owner     string
 	keys      keys
 	resources []string
+	closed    map[string]bool // the resources in buckets that only the root user can access
 }
 
 func simulateCustomPolicy(c *call, q *iamapi.SimulateCustomPolicyRequest) (*iamapi.SimulatePolicyResponse, error) {
@@ -178,6 +179,14 @@ func (s *simulation) read(c *call, q *iamapi.SimulateCustomPolicyRequest) error 
 	if len(s.resources)*len(q.ActionNames) > maxSimulated {
 		return iamapi.InvalidInput.Errorf("A simulation can include at most %d combinations of action and resource.", maxSimulated)
 	}
+	s.closed = map[string]bool{}
+	for _, arn := range s.resources {
+		if path, isS3 := strings.CutPrefix(arn, "arn:aws:s3:::"); isS3 && c.h.Bucket != nil {
+			name, _, _ := strings.Cut(path, "/")
+			b, ok := c.h.Bucket(name)
+			s.closed[arn] = ok && b.Owner == c.id.AccountID && b.Config.Closed() // Reveal nothing about other accounts.
+		}
+	}
 	s.context(q.ContextEntries)
 	if q.ResourcePolicy == nil {
 		return nil
@@ -315,7 +324,7 @@ func (s *simulation) decide(action, arn string) iamapi.ResourceSpecificResult {
 		r.Policy = openRole(r.Owner) // Test only the caller's policies.
 	}
 	d := policy.Evaluate(&r)
-	if s.disabled {
+	if s.disabled || s.closed[arn] {
 		d.Outcome = policy.ExplicitDeny
 	}
 	result := iamapi.ResourceSpecificResult{

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
+	"github.com/ostraka/ostraka/bucket"
 )
 
 const arnPrefix = "arn:aws:iam::" + iamtest.Operator + ":"
@@ -129,3 +130,25 @@ func TestSimulateCustomPolicy(t *testing.T) {
 
 // trustNothing is a policy that allows no S3 action.
 const trustNothing = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"ec2:*","Resource":"*"}]}`
+
+func TestSimulatorDeniesAccessToTheAccountsClosedBuckets(t *testing.T) {
+	w := newWorld(t)
+	w.api.Bucket = func(name string) (bucket.Bucket, bool) {
+		b := bucket.Bucket{Owner: iamtest.Canonical}
+		if name == "foreign" {
+			b.Owner = "another account"
+		}
+		if name != "open" {
+			b.Config = b.Config.With(bucket.ClosedDocument, []byte(bucket.ClosedByRestore))
+		}
+		return b, true
+	}
+	const all = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}`
+	for name, want := range map[string]string{"open": "allowed", "closed": "explicitDeny", "foreign": "allowed"} {
+		r := w.must("SimulateCustomPolicy", "PolicyInputList.member.1", all, "ActionNames.member.1", "s3:GetObject",
+			"ResourceArns.member.1", "arn:aws:s3:::"+name+"/k")
+		if got := r.one("EvaluationResults.member.EvalDecision"); got != want {
+			t.Errorf("bucket %s: got %s, want %s", name, got, want)
+		}
+	}
+}
