@@ -18,6 +18,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/origin"
@@ -58,6 +59,8 @@ type Config struct {
 	Bucket  func(name string) (bucket.Bucket, bool)
 	// BucketByID returns the bucket with an ID. If nil, lost objects are listed without bucket names.
 	BucketByID func(id uint64) (bucket.Bucket, bool)
+	// State returns the state of the control plane. If nil, the doctor route is disabled.
+	State func() *cluster.State
 	// MinIOMode, if set, reports whether the cluster is in MinIO compatibility mode.
 	MinIOMode func() bool
 

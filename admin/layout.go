@@ -179,13 +179,17 @@ type PlanReport struct {
 	// UsableAfter is in raw bytes, including parity. It is 0 if the capacity of a drive is unknown.
 	UsableAfter uint64 `json:"usable_bytes_after"`
 	// Limit is an upper bound on the usable bytes of any layout that meets the constraints.
-	Limit   uint64        `json:"usable_bytes_limit"`
-	Before  Exposure      `json:"may_lose_before"`
-	After   Exposure      `json:"may_lose_after"`
-	Drives  []DriveChange `json:"drives"`
-	Domains []DomainLoss  `json:"domains"`
-	Leaving []uint16      `json:"leaving,omitempty"`
-	Reasons []string      `json:"reasons,omitempty"` // why the plan is not ideal
+	Limit uint64 `json:"usable_bytes_limit"`
+	// ObjectBytesBefore and ObjectBytesAfter are UsableBefore and UsableAfter without parity: the size
+	// of the STANDARD objects that fit.
+	ObjectBytesBefore uint64        `json:"object_bytes_before"`
+	ObjectBytesAfter  uint64        `json:"object_bytes_after"`
+	Before            Exposure      `json:"may_lose_before"`
+	After             Exposure      `json:"may_lose_after"`
+	Drives            []DriveChange `json:"drives"`
+	Domains           []DomainLoss  `json:"domains"`
+	Leaving           []uint16      `json:"leaving,omitempty"`
+	Reasons           []string      `json:"reasons,omitempty"` // why the plan is not ideal
 	// Warning describes a risk of the plan that could not be checked because drives are offline.
 	Warning string `json:"warning,omitempty"`
 }
@@ -264,7 +268,7 @@ func (h *Handler) revertLayout(r *http.Request, q *RevertRequest) (*LayoutReport
 	if err := h.Planner.Revert(r.Context(), q.Plan); err != nil {
 		return nil, err
 	}
-	return new(h.Planner.Layout()), nil
+	return h.layout(r)
 }
 
 func (h *Handler) removeNode(r *http.Request, q *NodeRequest) (*NodeList, error) {
@@ -299,7 +303,13 @@ func (h *Handler) setZone(r *http.Request, q *ZoneRequest) (*NodeList, error) {
 	return h.nodes(r)
 }
 
-func (h *Handler) layout(*http.Request) (*LayoutReport, error) { return new(h.Planner.Layout()), nil }
+func (h *Handler) layout(r *http.Request) (*LayoutReport, error) {
+	l := h.Planner.Layout()
+	if l.Plan != nil {
+		l.Plan.Problem = h.planProblem(r.Context(), l.Plan)
+	}
+	return &l, nil
+}
 
 // errStandalone returns the error for a cluster-only route on a standalone server.
 func errStandalone() error {

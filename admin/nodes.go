@@ -113,9 +113,9 @@ func (h *Handler) missing() (list []string) {
 
 func (h *Handler) nodeWarnings() []string {
 	if h.Warnings == nil {
-		return nil
+		return h.bucketWarnings()
 	}
-	return h.Warnings()
+	return append(h.Warnings(), h.bucketWarnings()...)
 }
 
 func (h *Handler) nodes(r *http.Request) (*NodeList, error) { return h.nodeList(r), nil }

@@ -87,7 +87,7 @@ func (r Redundancy) String() string {
 			describeStalled(r.Still, r.Of, r.Until), r.Here, r.Members, r.ReadsNeed, r.WritesNeed, r.doubt("; "), r.spare())
 	case !r.Readable && (r.Unreadable == 0 || min(r.Here, r.Sound) < r.ReadsNeed):
 		return fmt.Sprintf("%d of %d drives per partition are online, %d of them with all their data; reads need %d: "+
-			"DATA IS UNAVAILABLE (see `ostraka admin lost list`)",
+			"DATA IS UNAVAILABLE",
 			r.Here, r.Members, r.Sound, r.ReadsNeed)
 	}
 	reads := "all data can be read"
@@ -122,6 +122,9 @@ func (r Redundancy) unwritable() string {
 func (r Redundancy) doubt(end string) string {
 	if r.Doubtful == 0 {
 		return ""
+	}
+	if r.Lost > 0 && r.Lost == r.Doubtful {
+		return "the data of at least " + pluralize(r.Lost, "record") + " is LOST" + end
 	}
 	return pluralize(r.Doubtful, "record") + " might be unreadable now" + end
 }

@@ -17,6 +17,8 @@ type Status struct {
 	Uptime  float64 `json:"uptime_seconds"`
 	Ready   bool    `json:"ready"`
 	Reason  string  `json:"reason,omitempty"` // why the server is not ready
+	// WritesReason explains why some writes fail. It is omitted if all partitions are writable.
+	WritesReason string `json:"writes_reason,omitempty"`
 	// descriptions of the unavailable parts of the cluster
 	Missing []string `json:"missing,omitempty"`
 	// NoLeader explains which operations are unavailable if the control plane has no leader.
@@ -27,6 +29,9 @@ type Status struct {
 	Finalization *Finalization `json:"finalization,omitempty"`
 	Warnings     []string      `json:"warnings,omitempty"` // the same as in GET nodes
 }
+
+// hotSpare is the Reason of an unused hot spare.
+const hotSpare = "hot spare"
 
 // DriveStatus describes one drive or drive path.
 type DriveStatus struct {
@@ -115,7 +120,7 @@ func (h *Handler) status(r *http.Request) (Status, error) {
 	if n, err := h.Backlog.Backlog(ctx); err == nil {
 		s.Repairs = &n
 	}
-	s.Drives = h.driveStatuses(r.Context())
+	s.Drives, s.WritesReason = h.driveStatuses(r.Context()), h.unwritableReason(r.Context())
 	return s, nil
 }
 
@@ -137,7 +142,7 @@ func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []DriveSt
 			d.Reason = p.Err.Error() // The full error includes the path.
 		}
 		if p.IdleSpare() {
-			d.Reason = "hot spare"
+			d.Reason = hotSpare
 		}
 		s, sampled := samples[p.Num]
 		if sampled && p.Known {

@@ -17,7 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-const dataLossPage = "docs/operations/data-loss.md"
+const recoverVoters = "ostraka admin recover --yes\n"
 
 // runbookOperator runs the admin commands of a runbook, and repeats each until it succeeds.
 type runbookOperator struct {
@@ -112,14 +112,13 @@ func (o *runbookOperator) lostKeys(out string) (keys []string) {
 func (o *runbookOperator) acceptLoss(afterAccept func()) {
 	t := o.t
 	t.Helper()
-	list := commandsOf(t, dataLossPage, "List the affected objects", "Accept the loss")
+	const list = "ostraka admin lost list --json"
 	lost := o.lostKeys(o.run(list))
-	accept := strings.SplitAfter(commandsOf(t, dataLossPage, "Accept the loss", "Restore the objects"), "\n")
-	o.run(accept[0])
+	o.run("ostraka admin lost accept")
 	wantText(t, o.s.adminExit(3, "lost", "accept", "1-000000000000"), "not the number of the current plan")
-	o.run(accept[1])
+	o.run("ostraka admin lost accept 1-5f0c2a9e41d7")
 	afterAccept()
-	o.run(accept[2])
+	o.run("ostraka admin lost report # repeat until the restart is complete")
 	wantText(t, o.s.adminExit(0, "paused", "list"), "photos")
 
 	c := o.s.s3(func(c *s3.Options) { c.RetryMaxAttempts = 1 })
@@ -141,7 +140,7 @@ func (o *runbookOperator) acceptLoss(afterAccept func()) {
 		t.Errorf("status with %d lost objects: %+v, %v", len(lost), h, err)
 	}
 	o.write(100)
-	wantText(t, o.run(commandsOf(t, dataLossPage, "Resume normal operation", "")), "released")
+	wantText(t, o.run("ostraka admin paused resume --all\nostraka admin lost release 1"), "released")
 	wantText(t, o.s.adminExit(0, "lost", "list", "--verify"), "0 lost, 0 unavailable, 0 uncertain, 0 unrecorded")
 }
 
@@ -156,12 +155,14 @@ func TestDataLossRunbookOnOneServer(t *testing.T) {
 		if err := cmp.Or(os.RemoveAll(s.dirs[i]), os.Mkdir(s.dirs[i], 0o700)); err != nil {
 			t.Fatal(err)
 		}
-		o.replace = append(o.replace, fmt.Sprint("/mnt/d", i+1), s.dirs[i])
 	}
 	s.launch()
 	wantText(t, o.run("ostraka admin lost list"), "0 lost", "offline")
 	wantText(t, s.adminExit(3, "lost", "accept"), "only offline (6, 7, 8)")
-	o.run(commandsOf(t, dataLossPage, "Recover the control plane", "Retire dead nodes"))
+	o.run(recoverVoters)
+	for i := 5; i < 8; i++ {
+		o.run(fmt.Sprintf("ostraka admin drive replace %s --old %d --force --no-wait", s.dirs[i], i+1))
+	}
 	o.acceptLoss(func() {
 		s.kill()
 		s.launch()
@@ -169,9 +170,8 @@ func TestDataLossRunbookOnOneServer(t *testing.T) {
 	s.waitHealthy(5 * time.Minute)
 }
 
-// loseNodes fills a 2+2 cluster of the nodes n1 to n4, kills the first ones, runs the script that
-// recovers the control plane, and adds new nodes.
-func loseNodes(t *testing.T, dead int, recovery string) *runbookOperator {
+// fillCluster creates and fills a 2+2 cluster of the nodes n1 to n4. The operator uses n4.
+func fillCluster(t *testing.T) (*runbookOperator, []*member) {
 	t.Helper()
 	nodes := []*member{newMember(t, "server", 1, nil, "n1", "--expect", "4", "--profile", "2+2")}
 	nodes[0].launch()
@@ -179,25 +179,31 @@ func loseNodes(t *testing.T, dead int, recovery string) *runbookOperator {
 		_, err := os.Stat(nodes[0].secret)
 		return err
 	})
-	add := func(n int, via *member) {
-		for range n {
-			nodes = append(nodes, newMember(t, "server", 1, via, fmt.Sprint("n", len(nodes)+1)))
-			nodes[len(nodes)-1].launch()
-		}
+	for i := 1; i < 4; i++ {
+		nodes = append(nodes, newMember(t, "server", 1, nodes[0], fmt.Sprint("n", i+1)))
+		nodes[i].launch()
 	}
-	add(3, nodes[0])
 	for _, m := range nodes {
 		poll(t, 2*time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
 	}
-	survivor := nodes[3]
-	survivor.makeBucket("photos")
-	o := &runbookOperator{t: t, s: survivor.server}
+	nodes[3].makeBucket("photos")
+	o := &runbookOperator{t: t, s: nodes[3].server}
 	o.write(0)
+	return o, nodes
+}
+
+// loseNodes fills a cluster, kills its first nodes, runs the script that recovers the control plane,
+// and adds new nodes.
+func loseNodes(t *testing.T, dead int, recovery string) *runbookOperator {
+	t.Helper()
+	o, nodes := fillCluster(t)
 	for _, m := range nodes[:dead] {
 		m.kill()
 	}
 	o.run(recovery)
-	add(dead, survivor)
+	for i := range dead {
+		newMember(t, "server", 1, nodes[3], fmt.Sprint("n", 5+i)).launch()
+	}
 	for i := range dead {
 		o.waitForLayout(fmt.Sprint("n", 5+i))
 	}
@@ -206,9 +212,11 @@ func loseNodes(t *testing.T, dead int, recovery string) *runbookOperator {
 
 func TestDataLossRunbookInACluster(t *testing.T) {
 	t.Parallel()
-	o := loseNodes(t, 3, commandsOf(t, dataLossPage, "Recover the control plane", "Retire the drives of a running server"))
-	o.run(commandsOf(t, dataLossPage, "Retire dead nodes", "List the affected objects"))
-	o.waitForLayout("ostraka admin lost accept")
+	o := loseNodes(t, 3, recoverVoters)
+	for i := range 3 {
+		o.run(fmt.Sprintf("ostraka admin node drain n%d --dead --accept-loss --yes", i+1))
+	}
+	o.waitForLayout("LOSS_NOT_ACCEPTED")
 	o.acceptLoss(func() {})
 	o.run("ostraka admin node remove n1\nostraka admin node remove n2\nostraka admin node remove n3")
 }
@@ -220,7 +228,7 @@ func TestRunbookForSeveralFailedNodes(t *testing.T) {
 		"Replacing several failed nodes", "Expanding a single node into a cluster"), "\n", 3)
 	o := loseNodes(t, 2, steps[0])
 	o.run(steps[1])
-	o.waitForLayout("node drain NAME --dead")
+	o.waitForLayout("blocked: ")
 	o.run(steps[2])
 	for key, want := range o.objects {
 		fetch(t, o.s.s3(), "photos", key, want)

@@ -43,7 +43,7 @@ func TestAdminReferenceIsCurrent(t *testing.T) {
 		t.Fatalf("%s does not contain the line %q (read error: %v)", file, marker, err)
 	}
 	s, _ := oneNode(t)
-	generated, err := openapi.Reference(append(s.admin.Routes(), admin.SelfServiceRoutes()...), os.DirFS(".."), "admin", "declare", "server")
+	generated, err := openapi.Reference(append(s.admin.Routes(), admin.SelfServiceRoutes()...), os.DirFS(".."), "admin", "declare", "internal/doctor", "server")
 	if err != nil {
 		t.Fatal(err)
 	}

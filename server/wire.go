@@ -519,6 +519,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		Buckets:        func() int { return len(s.control.State().Buckets()) },
 		Bucket:         s.control.Bucket,
 		BucketByID:     func(id uint64) (bucket.Bucket, bool) { return s.control.State().BucketByID(id) },
+		State:          s.control.State,
 		Operator:       s.driveOps,
 		Healer:         s.engine.Healer,
 		Settings:       ops.Settings{Control: s.control.Cluster(), Apply: s.engine.Healer.Configure},
@@ -555,7 +556,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	}
 	iamHandler := api.New(api.Config{MinIO: s.minioMode, Store: s.iam, Verifier: adminVerifier, Decider: decider, Refresh: s.control.Refresh, Proxies: cfg.Proxies, Logger: log,
 		Tokens: tokenVerifier(cfg, log), SignIns: s.ldap, OpenAccounts: cfg.OpenBuckets, Founded: func() time.Time { return creationTime(s.control.State(), s.drives) },
-		Features: s.supports, Region: cfg.Region, Audit: s.process.logs.audit, Secrets: authConfig.SessionKeys})
+		Features: s.supports, Region: cfg.Region, Audit: s.process.logs.audit, Secrets: authConfig.SessionKeys, Bucket: s.control.Bucket})
 	observers := s.process.logs.observe(metrics)
 	s3Config := s3api.Config{
 		MinIO: s.minioMode, StoreID: s.account(),

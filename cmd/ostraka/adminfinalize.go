@@ -40,7 +40,7 @@ func printUnfinalized(w io.Writer, f *admin.Finalization) {
 	if f == nil {
 		return
 	}
-	fmt.Fprintf(w, "not finalized\t%s: these features are unavailable until you run `ostraka admin cluster finalize`\n", strings.Join(f.Waiting, "; "))
+	fmt.Fprintf(w, "not finalized\tthese features are unavailable: %s\n", strings.Join(f.Waiting, "; "))
 	for _, what := range f.Older {
 		fmt.Fprintf(w, "\t%s\n", what)
 	}

@@ -53,7 +53,7 @@ all work is done and no drive is missing, and with code 1 if some work cannot be
 				f.node = node
 				return f.work(cmd.Context(), nil)
 			}
-			return show(cmd, p, e, request{method: http.MethodGet, path: "heal", query: nodeQuery(node)}, asJSON, printHeal)
+			return showWithAdvice(cmd, p, e, request{method: http.MethodGet, path: "heal", query: nodeQuery(node)}, asJSON, printHeal)
 		},
 	}
 	c.Flags().StringVar(&node, "node", "", "show the jobs of the node `NAME` (default: the node that receives the request)")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -33,7 +34,7 @@ func infoCommand(p process, e *endpoint) *cobra.Command {
 		Example: "  ostraka admin info",
 		Args:    exactly(0, "info takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(cmd, p, e, request{method: http.MethodGet, path: "info"}, asJSON, printInfo)
+			return showWithAdvice(cmd, p, e, request{method: http.MethodGet, path: "info"}, asJSON, printInfo)
 		},
 	}, &asJSON)
 }
@@ -91,7 +92,7 @@ func printWarnings(t io.Writer, warnings []string) {
 // printDelivery prints a line for each of the first failing targets of each kind, and counts the others.
 func printDelivery(w io.Writer, d *admin.Delivery) {
 	const maxLines = 10
-	printKind := func(kind, noun, command string, total int) {
+	printKind := func(kind, noun string, total int) {
 		printed := 0
 		for _, x := range d.Failing {
 			if x.Kind != kind || printed == maxLines {
@@ -108,11 +109,11 @@ func printDelivery(w io.Writer, d *admin.Delivery) {
 			printed++
 		}
 		if total > printed {
-			fmt.Fprintf(w, "FAILING\t%s in total; see `ostraka admin %s status`\n", countOf(int64(total), noun), command)
+			fmt.Fprintf(w, "FAILING\t%s in total\n", countOf(int64(total), noun))
 		}
 	}
-	printKind(admin.TargetReplication, "replication destination", "replication", d.FailingDestinations)
-	printKind(admin.TargetNotification, "notification target", "notify", d.FailingTargets)
+	printKind(admin.TargetReplication, "replication destination", d.FailingDestinations)
+	printKind(admin.TargetNotification, "notification target", d.FailingTargets)
 	if len(d.Unknown) > 0 {
 		fmt.Fprintf(w, "UNKNOWN\tno replication or notification status from %s\n", strings.Join(d.Unknown, ", "))
 	}
@@ -163,7 +164,7 @@ func statusCommand(p process, e *endpoint) *cobra.Command {
 		Short: "Show readiness, drives and pending repairs",
 		Args:  exactly(0, "status takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(cmd, p, e, request{method: http.MethodGet, path: "status"}, asJSON, printStatus)
+			return showWithAdvice(cmd, p, e, request{method: http.MethodGet, path: "status"}, asJSON, printStatus)
 		},
 	}, &asJSON)
 }
@@ -175,6 +176,9 @@ func printStatus(w io.Writer, s *admin.Status) error {
 		backlog = humanize.Comma(int64(*s.Repairs))
 	}
 	fmt.Fprintf(t, "version\t%s\nprofile\t%s\nready\t%s\n", s.Version, s.Profile, yes(s.Ready, s.Reason))
+	if s.WritesReason != "" {
+		fmt.Fprintf(t, "writes\tFAILING: %s\n", s.WritesReason)
+	}
 	printNoLeader(t, s.NoLeader)
 	for _, what := range s.Missing {
 		fmt.Fprintf(t, "MISSING\t%s\n", what)
@@ -188,7 +192,11 @@ func printStatus(w io.Writer, s *admin.Status) error {
 }
 
 func printDriveRows(t io.Writer, list []admin.DriveStatus) {
-	fmt.Fprint(t, "DRIVE\tSTATE\tROLE\tFREE\tTOTAL\tFREE INODES\tERRORS\tPATH\n")
+	node := func(string) string { return "" } // A standalone server has no such column.
+	if slices.ContainsFunc(list, func(d admin.DriveStatus) bool { return d.Node != "" }) {
+		node = func(name string) string { return name + "\t" }
+	}
+	fmt.Fprintf(t, "DRIVE\t%sSTATE\tROLE\tFREE\tTOTAL\tFREE INODES\tERRORS\tPATH\n", node("NODE"))
 	for _, d := range list {
 		num, free, total, errors := "-", "-", "-", "-"
 		if d.Number != nil {
@@ -201,10 +209,10 @@ func printDriveRows(t io.Writer, list []admin.DriveStatus) {
 		if d.Stale {
 			state += " (not responding)"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", num, state, driveRole(d.Role), free, total, freeInodes(d.Inodes), errors,
+		fmt.Fprintf(t, "%s\t%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", num, node(d.Node), state, driveRole(d.Role), free, total, freeInodes(d.Inodes), errors,
 			strings.TrimSpace(d.Path+"  "+d.Reason))
 		if m := d.Metadata; m != nil && m.Total > 0 {
-			fmt.Fprintf(t, "\t\tmetadata\t%s\t%s\t%s\t\t%s\n", humanize.IBytes(m.Free), humanize.IBytes(m.Total), freeInodes(m.Inodes), m.Path)
+			fmt.Fprintf(t, "\t%s\tmetadata\t%s\t%s\t%s\t\t%s\n", node(""), humanize.IBytes(m.Free), humanize.IBytes(m.Total), freeInodes(m.Inodes), m.Path)
 		}
 	}
 }

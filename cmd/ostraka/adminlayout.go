@@ -90,7 +90,7 @@ func layoutShowCommand(p process, e *endpoint) *cobra.Command {
 		Short: "Show each drive's share of the partitions, and rebalancing progress",
 		Args:  exactly(0, "show takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(cmd, p, e, request{method: http.MethodGet, path: "layout"}, asJSON, printLayout)
+			return showWithAdvice(cmd, p, e, request{method: http.MethodGet, path: "layout"}, asJSON, printLayout)
 		},
 	}, &asJSON)
 }
@@ -229,8 +229,12 @@ func printPlan(w io.Writer, r *admin.PlanReport) error {
 	if r.Widened > 0 {
 		fmt.Fprintf(t, "profile\t%d partitions will be widened to the erasure profile %s; their data is then re-encoded\n", r.Widened, r.Profile)
 	}
+	if r.ObjectBytesAfter > 0 {
+		fmt.Fprintf(t, "capacity\t%s usable for objects (currently %s)\n", bytesOf(int64(r.ObjectBytesAfter)), bytesOf(int64(r.ObjectBytesBefore)))
+	}
 	if r.UsableAfter > 0 {
-		fmt.Fprintf(t, "capacity\t%s usable (currently %s); the placement constraints allow at most %s\n", bytesOf(int64(r.UsableAfter)), bytesOf(int64(r.UsableBefore)), bytesOf(int64(r.Limit)))
+		fmt.Fprintf(t, "raw capacity\t%s including parity (currently %s); the placement constraints allow at most %s\n",
+			bytesOf(int64(r.UsableAfter)), bytesOf(int64(r.UsableBefore)), bytesOf(int64(r.Limit)))
 	}
 	fmt.Fprintf(t, "failure tolerance\tdrives %d, nodes %d, zones %d (current layout: drives %d, nodes %d, zones %d)\n", r.After.Drives, r.After.Nodes, r.After.Zones,
 		r.Before.Drives, r.Before.Nodes, r.Before.Zones)

@@ -121,7 +121,7 @@ To get started, run "ostraka server --help".`,
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return &errs.Error{Op: c.CommandPath(), Kind: errs.Invalid, Msg: fmt.Sprintf("%v; see %s --help", err, c.CommandPath())}
 	})
-	root.AddCommand(adminCommand(p), benchCommand(p), versionCommand(p), manCommand())
+	root.AddCommand(adminCommand(p), doctorCommand(p), benchCommand(p), versionCommand(p), manCommand())
 	root.AddCommand(serverCommands(p)...)
 	return root
 }

@@ -56,7 +56,7 @@ type Step struct {
 	Action string `json:"action"`         // run, or a manual action such as provide_drive
 	Text   string `json:"text,omitempty"` // the instruction in words
 	// Command is the argument list of the action run. It starts with "ostraka". The arguments
-	// NEW_DRIVE, OLD_DISK, BACKUP, DIRECTORY and DRIVE... are placeholders.
+	// NEW_DRIVE, OLD_DISK, BACKUP, PLAN, DIRECTORY and DRIVE... are placeholders.
 	Command []string `json:"command,omitempty"`
 	Drives  []uint16 `json:"drives,omitempty"` // the drives that the step concerns
 	Node    string   `json:"node,omitempty"`   // the name of their node
@@ -74,8 +74,8 @@ const (
 // These are the values of Finding.Code, in the order in which findings are listed.
 const (
 	ServerUnreachable = "SERVER_UNREACHABLE"
-	DrivesNotGiven    = "DRIVES_NOT_GIVEN"
 	ControlPlaneLost  = "CONTROL_PLANE_LOST"
+	DrivesNotGiven    = "DRIVES_NOT_GIVEN"
 	ServerStopped     = "SERVER_STOPPED"
 	NoLeader          = "NO_LEADER"
 	TooManyOffline    = "TOO_MANY_OFFLINE"
@@ -129,11 +129,12 @@ const (
 
 // These placeholders stand for arguments that only the operator knows.
 const (
-	NewDrive  = "NEW_DRIVE" // one of the server's drive paths, with an empty disk
-	OldDisk   = "OLD_DISK"  // the mount point of a retired drive
-	Backup    = "BACKUP"    // a backup file of the control plane
-	Directory = "DIRECTORY" // the target of salvage
-	AllDrives = "DRIVE..."  // the paths of all readable drives, including retired ones
+	NewDrive   = "NEW_DRIVE" // one of the server's drive paths, with an empty disk
+	OldDisk    = "OLD_DISK"  // the mount point of a retired drive
+	Backup     = "BACKUP"    // a backup file of the control plane
+	PlanNumber = "PLAN"      // the plan number that the previous command printed
+	Directory  = "DIRECTORY" // the target of salvage
+	AllDrives  = "DRIVE..."  // the paths of all readable drives, including retired ones
 )
 
 var plainArgument = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)

@@ -303,9 +303,12 @@ func (p Planner) report(plan *placement.Plan, l *placement.Layout) admin.PlanRep
 	r := admin.PlanReport{Layout: plan.Layout, Number: planNumber(plan), Moves: len(plan.Moves), Least: plan.Least, Widened: plan.Widened, Bytes: plan.Bytes, Reasons: plan.Reasons,
 		UsableBefore: plan.UsableBefore, UsableAfter: plan.UsableAfter, Limit: plan.Limit,
 		Before: exposure(plan.Before), After: exposure(plan.After), Leaving: plan.Leaving}
+	before, after := l.Profile(), l.Profile()
 	if plan.Profiles != (placement.Profiles{}) {
-		r.Profile = plan.Profiles.Standard.String()
+		r.Profile, after = plan.Profiles.Standard.String(), plan.Profiles.Standard
 	}
+	r.ObjectBytesBefore = r.UsableBefore / uint64(before.N()) * uint64(before.Data)
+	r.ObjectBytesAfter = r.UsableAfter / uint64(after.N()) * uint64(after.Data)
 	st := p.Control.State()
 	for _, c := range plan.Changes {
 		d, _ := l.Drive(c.Drive)
@@ -408,7 +411,7 @@ func (p Planner) Layout() admin.LayoutReport {
 				x.Moving++
 			}
 		}
-		r.Plan, x.Problem = x, planProblem(st, open, p.Member.Nodes.Here)
+		r.Plan = x
 	}
 	for _, e := range st.EndedPlans() {
 		r.History = append(r.History, admin.PlanRecord{ID: e.ID, Layout: e.Layout, Begun: time.Unix(0, e.Begun).UTC(), Done: e.Done, Reverted: e.Reverted})

@@ -3,7 +3,6 @@
 package paused
 
 import (
-	"fmt"
 	"net/http"
 	"slices"
 
@@ -20,7 +19,7 @@ const op = "paused.resume"
 func Module(env feature.Env) feature.Module {
 	s := service{env}
 	return feature.Module{
-		Name: "paused", Requires: upgrade.PausedBuckets, Warnings: s.warnings,
+		Name: "paused", Requires: upgrade.PausedBuckets,
 		Routes: []admin.Route{
 			// Lists the buckets whose replication and lifecycle rules a recovery has paused.
 			admin.Get("paused", "admin:ListPausedBuckets", s.list),
@@ -35,13 +34,6 @@ type service struct{ feature.Env }
 
 func (s service) buckets() []bucket.Bucket {
 	return slices.DeleteFunc(s.Control.State().Buckets(), func(b bucket.Bucket) bool { return b.Config.Paused() == "" })
-}
-
-func (s service) warnings() []string {
-	if n := len(s.buckets()); n > 0 {
-		return []string{fmt.Sprintf("replication and lifecycle rules are paused in %d of the buckets; see `ostraka admin paused list`", n)}
-	}
-	return nil
 }
 
 func (s service) list(*http.Request) (*admin.PausedBuckets, error) {

@@ -1,0 +1,330 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
+)
+
+// These are the types of the response of GET doctor.
+type (
+	Diagnosis = doctor.Diagnosis
+	Finding   = doctor.Finding
+	Branch    = doctor.Branch
+	Step      = doctor.Step
+)
+
+const (
+	maxNames = 10 // buckets or replicas that a finding names
+	// newDriveGrace is how long a replacement drive may take to appear before it counts as offline.
+	newDriveGrace = 30 * time.Second
+)
+
+// doctorRoute returns GET doctor. Its response depends on the caller's permissions.
+func (h *Handler) doctorRoute() Route {
+	// Returns the problems of the deployment in the order in which to resolve them, with advice. With
+	// `check=true`, it first runs the safety check for the offline drives, which can take over a
+	// minute and needs `admin:ReplaceDrive`. Buckets, keys and replicas are named only if the caller
+	// may list them.
+	route := Get("doctor", "admin:GetStatus", func(*http.Request) (*Diagnosis, error) { return nil, nil }, "check")
+	validate := route.handle
+	route.handle = func(r *http.Request, signed *auth.Request) (any, error) {
+		check, err := boolParameter("admin.doctor", "check", r.URL.Query().Get("check"))
+		if err == nil {
+			_, err = validate(r, signed)
+		}
+		if err != nil {
+			return nil, err
+		}
+		may := func(action auth.Action) bool { return h.authorize(r, &signed.Identity, action) == nil }
+		x := h.examine(r.Context(), may, check && may("admin:ReplaceDrive"))
+		if d := h.delivery(r, &signed.Identity); d != nil {
+			x.FailingDestinations, x.FailingTargets = d.FailingDestinations, d.FailingTargets
+		}
+		return doctor.Diagnose(&x.Facts), nil
+	}
+	return route.If(h.State != nil)
+}
+
+// examination gathers the facts of a running server for package doctor.
+type examination struct {
+	doctor.Facts
+	h     *Handler
+	state *cluster.State
+	may   func(auth.Action) bool // reports whether the caller has a permission
+}
+
+func noPermission(auth.Action) bool { return false }
+
+// examine gathers the facts. If check is set, it runs the full safety check for the offline drives.
+func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check bool) *examination {
+	x := &examination{h: h, state: h.State(), may: may}
+	ready, cancel := context.WithTimeout(ctx, sampleWait)
+	defer cancel()
+	if err := h.Ready(ready); err != nil {
+		x.NotReady = errs.Public(err)
+	}
+	if h.Config.NoLeader != nil {
+		x.NoLeader = h.Config.NoLeader()
+	}
+	if x.NoLeader != "" {
+		_, err := h.Operator.PlanRecovery(ctx)
+		x.VotersLost = err == nil
+	}
+	if h.Warnings != nil {
+		x.Warnings = h.Warnings()
+	}
+	pending, status := h.outstanding(ctx, false), h.Healer.Status()
+	r := h.reportedRedundancy(pending)
+	x.Unreadable, x.Unwritable, x.MustDrain = !r.Readable, !r.Writable, r.Still > 0
+	x.NoParity, x.NotFinalized = x.state.Layout().Profile().Parity == 0, h.unfinalized() != nil
+	x.addHealing(status)
+	x.addDrives(ctx)
+	x.addRebuilds()
+	x.addRemoval(ctx, pending, status.Jobs, check)
+	x.addLosses()
+	x.addPausedBuckets()
+	return x
+}
+
+func (x *examination) addHealing(s health.Status) {
+	x.HealingPaused, x.Failing, x.MissingKeys = s.Settings.Paused, s.Failing, s.MissingKeys
+	x.Unverified = s.State != health.StateHealthy
+	x.Working = s.State == health.StateWorking || slices.ContainsFunc(s.Jobs, func(j health.Job) bool { return j.State != health.JobDone })
+}
+
+// addDrives adds the offline and the full drives, and the offline nodes.
+func (x *examination) addDrives(ctx context.Context) {
+	nodes := map[uint16]doctor.Node{} // by drive
+	known := x.h.knownNodes()
+	for _, n := range known {
+		is := doctor.Node{Name: cmp.Or(n.Name, n.ID), Ref: n.ID, Offline: n.Unreachable}
+		namesake := func(other NodeStatus) bool { return other.Name == n.Name && other.ID != n.ID }
+		if n.Name != "" && n.Name[0] != '-' && !slices.ContainsFunc(known, namesake) {
+			is.Ref = n.Name
+		}
+		if n.State != "alive" {
+			is.Offline = "its state is " + n.State
+		}
+		for _, num := range n.Members {
+			nodes[num] = is
+		}
+		if len(n.Members) == 0 && n.State != "alive" && slices.Contains(n.Roles, "storage") {
+			x.IdleNodes = append(x.IdleNodes, is)
+		}
+	}
+	paths, l := x.h.driveStatuses(ctx), x.state.Layout()
+	x.Shortage = l.N()
+	for _, d := range l.Drives() {
+		if x.state.Retired(d.Num) {
+			continue
+		}
+		if nodes[d.Num].Offline == "" {
+			x.Shortage--
+		}
+		var at DriveStatus
+		if i := slices.IndexFunc(paths, func(p DriveStatus) bool { return p.Number != nil && uint16(*p.Number) == d.Num }); i >= 0 {
+			at = paths[i]
+		}
+		switch {
+		case at.State == string(node.PathFull): // A disk without a free byte is offline, but has not failed.
+			x.Full = append(x.Full, d.Num)
+		case !x.h.inService(d.Num) && !x.isAppearing(d.Num):
+			out := slices.Contains([]node.PathState{node.PathQuarantined, node.PathRetired, node.PathFaulty}, node.PathState(at.State))
+			x.Offline = append(x.Offline, doctor.Drive{Number: d.Num, Node: nodes[d.Num], Path: at.Path, Reason: cmp.Or(at.Reason, "it does not respond"),
+				Release: at.By == node.ByOperator, Reopen: out && at.By != node.ByOperator})
+		}
+	}
+	x.assignPaths(paths)
+}
+
+// isAppearing reports whether a drive belongs to a replacement that has only just started.
+func (x *examination) isAppearing(num uint16) bool {
+	return slices.ContainsFunc(x.h.Operator.Replacements(), func(r Replacement) bool {
+		return r.New == num && x.h.Now().Sub(r.Begun).Abs() < newDriveGrace
+	})
+}
+
+// assignPaths gives hot spares to the offline drives, and finds the paths of those that the server has
+// not seen since it started. It leaves a path unknown unless only one is possible.
+func (x *examination) assignPaths(paths []DriveStatus) {
+	spares, vacant := map[string][]string{}, map[string][]string{} // by node name
+	for _, p := range paths {
+		if p.Reason == hotSpare {
+			spares[p.Node] = append(spares[p.Node], p.Path)
+		} else if p.Number == nil {
+			vacant[p.Node] = append(vacant[p.Node], p.Path)
+		}
+	}
+	for i := range x.Offline {
+		d := &x.Offline[i]
+		on := d.Node.Name
+		if list := spares[on]; len(list) > 0 {
+			d.Spare, spares[on] = list[0], list[1:]
+		}
+		for _, p := range x.h.Drives.Status() {
+			if d.Path == "" && p.Was == d.Number && slices.Contains(vacant[on], p.Path) {
+				d.Path = p.Path
+			}
+		}
+		rival := func(o doctor.Drive) bool { return o.Number != d.Number && o.Node == d.Node && o.Path == "" }
+		vacant[on] = slices.DeleteFunc(vacant[on], func(path string) bool { return path == d.Path })
+		if d.Path == "" && len(vacant[on]) == 1 && !slices.ContainsFunc(x.Offline, rival) {
+			d.Path = vacant[on][0]
+		}
+	}
+}
+
+// addRebuilds adds the replacements and the layout plan.
+func (x *examination) addRebuilds() {
+	x.Layout, x.Unplanned = x.state.Layout().Number(), x.state.GivenUp()
+	if plan, ok := x.state.Plan(); ok {
+		x.Plan, x.Rebuilding = &doctor.Plan{ID: plan.ID, Reverted: plan.Reverted}, len(plan.Moves) > 0
+		x.Unplanned = slices.DeleteFunc(x.Unplanned, func(num uint16) bool { return slices.Contains(plan.Leaving, num) })
+	}
+	x.Rebuilding = x.Rebuilding || len(x.Unplanned) > 0
+	for _, r := range x.h.Operator.Replacements() {
+		x.Rebuilding = true
+		if r.Problem != "" {
+			x.Stalled = append(x.Stalled, fmt.Sprintf("drive %d at %s: %s", r.New, r.Path, r.Problem))
+		}
+		if r.Phase == health.PhaseMembership { // A plan cannot start yet.
+			x.Unplanned = nil
+		}
+	}
+}
+
+// addRemoval decides whether the offline drives can be retired without loss.
+func (x *examination) addRemoval(ctx context.Context, pending health.Outstanding, jobs []health.Job, check bool) {
+	var drives []uint16
+	for _, d := range x.Offline {
+		drives = append(drives, d.Number)
+	}
+	if len(drives) == 0 {
+		return
+	}
+	if stuck := x.state.LossesOf(drives); len(stuck.Stuck)+len(stuck.Begun) > 0 {
+		x.Removal = doctor.RemovalLossy
+		x.RemovalReasons = []string{fmt.Sprintf("%d of %d partitions have no quorum", len(stuck.Stuck)+len(stuck.Begun), x.state.Layout().Partitions())}
+		return
+	}
+	f := x.h.knownFacts(pending)
+	if check && x.h.replacing.TryLock() { // Otherwise another check or a change of drives is running.
+		f = x.h.SafetyFacts(ctx, drives, safety.Permanent)
+		f.Full = x.h.lastDriveReport().full
+		x.h.replacing.Unlock()
+	}
+	v := safety.Decide(f, drives, safety.Permanent)
+	if v.Answer == safety.Safe || v.Answer == safety.Unknown && !check {
+		return
+	}
+	copying := slices.ContainsFunc(jobs, func(j health.Job) bool {
+		return j.State == health.JobRunning && (j.Kind == health.KindMove || j.Kind == health.KindRebuild && j.Phase != health.PhaseVerify)
+	})
+	unfinished := f.Audit == nil || !f.Audit.Complete || len(f.Audit.Silent)+len(f.Outstanding.Silent)+v.Margin.Behind > 0
+	if x.Removal = doctor.RemovalLossy; copying || x.HealingPaused || v.Answer == safety.Unknown && unfinished {
+		x.Removal = doctor.RemovalUndecided
+	}
+	if f.Audit == nil || x.may("admin:ListLost") { // The result of an audit names keys.
+		x.RemovalReasons = v.Reasons
+	}
+}
+
+// addLosses adds the lost partitions and objects, and the replicas that may have copies.
+func (x *examination) addLosses() {
+	loss, _ := x.state.PendingLoss()
+	if x.HasRetired = len(loss.Drives) > 0; loss.Partitions != nil {
+		x.PendingLoss = &doctor.PendingLoss{Number: loss.Number, Partitions: len(loss.Partitions.List()),
+			MustFinalize: !x.state.Supports(upgrade.LostPartitions)}
+	}
+	for _, accepted := range x.state.Losses() {
+		x.Rebuilding = x.Rebuilding || x.state.Restarting(accepted) > 0
+		if accepted.Released == 0 && len(accepted.Partitions) > 0 {
+			x.HeldLosses = append(x.HeldLosses, accepted.ID)
+		}
+	}
+	var lost []metadata.Address
+	lost, x.Lost.More = x.h.Healer.Lost()
+	x.Lost.Count = len(lost)
+	if !x.may("admin:ListLost") {
+		return
+	}
+	for _, a := range lost {
+		if b, ok := x.state.BucketByID(a.Bucket); ok {
+			x.Lost.Names = append(x.Lost.Names, fmt.Sprintf("bucket %s, key %q", b.Name, a.Key))
+			x.addReplicas(&b)
+		}
+	}
+}
+
+func (x *examination) addPausedBuckets() {
+	named := x.may("admin:ListPausedBuckets")
+	add := func(to *doctor.Items, b *bucket.Bucket) {
+		if to.Count++; named && len(to.Names) < maxNames {
+			to.Names = append(to.Names, "bucket "+b.Name)
+			x.addReplicas(b)
+		}
+	}
+	for _, b := range x.state.Buckets() {
+		if b.Config.Paused() != "" {
+			add(&x.Paused, &b)
+		}
+		if b.Config.IsClosedByRestore() {
+			add(&x.Private, &b)
+		}
+	}
+}
+
+func (x *examination) addReplicas(b *bucket.Bucket) {
+	for _, destination := range b.Config.Replication().Destinations() {
+		text := fmt.Sprintf("%s (of bucket %s)", destination, b.Name)
+		if len(x.Replicas) < maxNames && !slices.Contains(x.Replicas, text) && x.may("admin:GetReplication") {
+			x.Replicas = append(x.Replicas, text)
+		}
+	}
+}
+
+// bucketWarnings returns the findings about paused and private buckets, for the field `warnings`. It
+// makes no network calls.
+func (h *Handler) bucketWarnings() (list []string) {
+	if h.State == nil {
+		return nil
+	}
+	x := &examination{h: h, state: h.State(), may: noPermission}
+	x.addPausedBuckets()
+	for _, f := range doctor.Diagnose(&x.Facts).Findings {
+		list = append(list, f.Brief())
+	}
+	return list
+}
+
+// planProblem returns the first finding that keeps the open plan from finishing, or "" if none does.
+func (h *Handler) planProblem(ctx context.Context, plan *OpenPlan) string {
+	if h.State == nil {
+		return ""
+	}
+	blocking := []string{doctor.TooManyOffline, doctor.LossNotAccepted, doctor.HealingPaused, doctor.DriveOffline, doctor.NodeOffline, doctor.RebuildBlocked}
+	if plan.Moving+plan.Planned == 0 && slices.ContainsFunc(plan.Leaving, h.inService) {
+		blocking = append(blocking, doctor.LossNotReleased)
+	}
+	for _, f := range doctor.Diagnose(&h.examine(ctx, noPermission, false).Facts).Findings {
+		if slices.Contains(blocking, f.Code) {
+			return f.Brief()
+		}
+	}
+	return ""
+}

@@ -1,0 +1,157 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/safety"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fourDriveControl returns a control plane with a 2+2 layout.
+func fourDriveControl(t *testing.T) *cluster.Control {
+	set, err := node.OpenSet(t.Context(), []string{t.TempDir()}, node.Options{WatchEvery: -1})
+	must(t, err)
+	t.Cleanup(func() { must(t, set.Close(context.Background())) })
+	c, err := cluster.Open(t.Context(), cluster.Config{Drives: []cluster.DriveStore{{Num: 1, KV: set.Open()[0].Control()}}})
+	must(t, err)
+	t.Cleanup(c.Close)
+	l := layoutOf(t, erasure.Profile{Data: 2, Parity: 2}, 4)
+	must(t, c.Init(t.Context(), [16]byte{9}, l, cluster.Account{ID: "a"}, cluster.AccessKey{ID: "root", Secret: "secret", Account: "a", Root: true}))
+	return c
+}
+
+// doctorFake returns a healthy server whose last drives are offline.
+func doctorFake(offline int) *fake {
+	f := newFake()
+	f.paths, f.heal.State = nil, health.StateHealthy
+	for i := range 4 {
+		p := node.PathStatus{Path: fmt.Sprint("/d", i+1), Num: uint16(i + 1), Known: true, Open: true}
+		if i >= 4-offline {
+			p.Open, p.State = false, node.PathAbsent
+		}
+		f.paths = append(f.paths, p)
+	}
+	return f
+}
+
+func (f *fake) doctorHandler(c *cluster.Control, denied deniedActions) *Handler {
+	return f.handlerOf(c.State().Layout(), func(cfg *Config) { cfg.State, cfg.Decider = c.State, denied })
+}
+
+// lastBranches describes each finding by its code and the last step of its last branch.
+func lastBranches(t *testing.T, h *Handler) string {
+	t.Helper()
+	var d Diagnosis
+	_, body := ask(t, h, http.MethodGet, BasePath+"doctor?check=true")
+	must(t, json.Unmarshal([]byte(body), &d))
+	var list []string
+	for _, f := range d.Findings {
+		steps := f.Branches[len(f.Branches)-1].Steps
+		last := steps[len(steps)-1]
+		list = append(list, strings.TrimSpace(f.Code+" "+last.Action+" "+strings.TrimPrefix(last.Shell(), "ostraka admin ")))
+	}
+	return strings.Join(list, "; ")
+}
+
+func TestDoctorOverridesTheSafetyCheckOnlyIfItCannotPass(t *testing.T) {
+	c := fourDriveControl(t)
+	const replace = "run drive replace /d4 --old 4 "
+	dependent := health.Audit{Complete: true, Dependent: health.Finding{Count: 1}}
+	for _, test := range []struct {
+		name    string
+		offline int
+		audit   health.Audit
+		change  func(*fake)
+		want    string
+	}{
+		{name: "healthy"},
+		{name: "one drive", offline: 1, audit: health.Audit{Complete: true}, want: "DRIVE_OFFLINE " + replace + "--yes --no-wait"},
+		{name: "three drives", offline: 3, want: "TOO_MANY_OFFLINE " + replace + "--force --yes --no-wait"},
+		{name: "an object needs the drive", offline: 1, audit: dependent, want: "TOO_MANY_OFFLINE " + replace + "--force --yes --no-wait"},
+		{name: "an unfinished audit", offline: 1, want: "DRIVE_OFFLINE wait"},
+		{name: "a running rebuild", offline: 1, audit: dependent, want: "DRIVE_OFFLINE wait; REPAIRING wait",
+			change: func(f *fake) { f.heal.Jobs = []health.Job{{Kind: health.KindRebuild, State: health.JobRunning}} }},
+		{name: "paused healing", offline: 1, audit: dependent, want: "HEALING_PAUSED run heal resume; DRIVE_OFFLINE wait",
+			change: func(f *fake) { f.heal.Settings.Paused = true }},
+		{name: "a disk without a free byte", offline: 1, want: "DRIVES_FULL review", change: func(f *fake) { f.paths[3].State = node.PathFull }},
+		{name: "a hot spare", offline: 1, audit: health.Audit{Complete: true}, want: "DRIVE_OFFLINE run drive replace /spare --old 4 --yes --no-wait",
+			change: func(f *fake) {
+				f.paths = append(f.paths, node.PathStatus{Path: "/spare", Spare: true, State: node.PathEmpty})
+			}},
+		{name: "two empty paths that could be either drive", offline: 2, audit: health.Audit{Complete: true},
+			want: "DRIVE_OFFLINE run drive replace NEW_DRIVE --old 3 --yes --no-wait; DRIVE_OFFLINE run drive replace NEW_DRIVE --old 4 --yes --no-wait",
+			change: func(f *fake) {
+				f.paths[2], f.paths[3] = node.PathStatus{Path: "/x", State: node.PathEmpty}, node.PathStatus{Path: "/y", State: node.PathEmpty}
+			}},
+	} {
+		f := doctorFake(test.offline)
+		if test.change != nil {
+			test.change(f)
+		}
+		h := f.doctorHandler(c, nil)
+		h.SafetyFacts = func(_ context.Context, drives []uint16, _ safety.Loss) *safety.Facts {
+			facts := h.knownFacts(f.outstanding)
+			facts.Audit, test.audit.Without = &test.audit, drives
+			return facts
+		}
+		if got := lastBranches(t, h); got != test.want || len(f.did) > 0 {
+			t.Errorf("%s: got %q after the changes %q, want %q", test.name, got, f.did, test.want)
+		}
+	}
+}
+
+func TestDoctorNamesOnlyWhatTheCallerMayList(t *testing.T) {
+	c := fourDriveControl(t)
+	create := func(name string, documents map[string]string) uint64 {
+		b, err := c.CreateBucket(t.Context(), bucket.Bucket{Name: name, Owner: "a"})
+		must(t, err)
+		for document, value := range documents {
+			must(t, c.SetBucketConfig(t.Context(), b.ID, document, []byte(value)))
+		}
+		return b.ID
+	}
+	create("closed-bucket", map[string]string{bucket.PausedDocument: "restored", bucket.ClosedDocument: bucket.ClosedByRestore})
+	f := doctorFake(0)
+	f.lost = []metadata.Address{{Bucket: create("damaged-bucket", nil), Key: []byte("secret-key")}}
+	for _, denied := range []deniedActions{nil, {"admin:ListLost", "admin:ListPausedBuckets"}} {
+		_, body := ask(t, f.doctorHandler(c, denied), http.MethodGet, BasePath+"doctor")
+		for text, want := range map[string]bool{doctor.ObjectsLost: true, doctor.BucketsPrivate: true,
+			"closed-bucket": denied == nil, "damaged-bucket": denied == nil, "secret-key": denied == nil} {
+			if strings.Contains(body, text) != want {
+				t.Errorf("without %v: the response contains %q: %t, want %t\n%s", denied, text, !want, want, body)
+			}
+		}
+	}
+	if _, body := ask(t, f.doctorHandler(c, nil), http.MethodGet, BasePath+"info"); !strings.Contains(body, "only root users have access") {
+		t.Errorf("info does not warn of the private bucket: %s", body)
+	}
+}
+
+func TestStatusReportsFailingWrites(t *testing.T) {
+	c := fourDriveControl(t)
+	for offline, want := range []string{"", "", "2 of 4 drives per partition are online, but writes need 3"} {
+		var s Status
+		_, body := ask(t, doctorFake(offline).doctorHandler(c, nil), http.MethodGet, BasePath+"status")
+		if must(t, json.Unmarshal([]byte(body), &s)); !s.Ready || s.WritesReason != want {
+			t.Errorf("with %d offline drives: ready is %t, and the reason is %q; want true and %q", offline, s.Ready, s.WritesReason, want)
+		}
+	}
+}

@@ -1,0 +1,289 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Diagnose returns the findings that follow from f. It does not modify f.
+func Diagnose(f *Facts) *Diagnosis {
+	d := diagnosis{Facts: f, findings: []Finding{}}
+	switch {
+	case f.Unreachable != "":
+		d.add(Finding{Code: ServerUnreachable, Severity: Error, Summary: "The server does not respond.", Details: []string{f.Unreachable}},
+			startIfStopped(), branch(run("doctor", AllDrives).saying("Stop all nodes, and examine their drives.")))
+	case f.Stopped != nil:
+		d.checkStoppedDrives()
+	default:
+		d.checkLeader()
+		d.checkQuorums()
+		d.checkDrives()
+		d.checkRebuilds()
+		d.checkObjects()
+		d.checkAftermath()
+		d.checkServices()
+		d.checkRedundancy()
+	}
+	urgent := slices.ContainsFunc(d.findings, func(x Finding) bool { return x.Severity != Info })
+	return &Diagnosis{NeedsAttention: urgent, Findings: d.findings}
+}
+
+// diagnosis is a call of Diagnose in progress.
+type diagnosis struct {
+	*Facts
+	findings []Finding
+}
+
+func (d *diagnosis) add(x Finding, branches ...Branch) {
+	x.Branches = branches
+	d.findings = append(d.findings, x)
+}
+
+// checkRebuilds covers replacements and plans that wait for the operator, and readiness.
+func (d *diagnosis) checkRebuilds() {
+	if len(d.Stalled) > 0 {
+		d.add(Finding{Code: RebuildBlocked, Severity: Warning, Summary: "A replacement cannot set up its new drive.", Details: d.Stalled},
+			branch(manual(Review, "Mount an empty disk that the server's user owns at the new drive's path.")))
+	}
+	x := Finding{Code: RebuildBlocked, Severity: Warning, Drives: d.Unplanned,
+		Summary: fmt.Sprintf("No plan rebuilds the data of the force-removed %s.", numbered(d.Unplanned))}
+	switch {
+	case len(d.Unplanned) == 0:
+	case d.Plan == nil:
+		d.add(x, branch(append(d.addNodes(), admin("layout", "apply", fmt.Sprint(d.Layout)))...))
+	case !d.Plan.Reverted:
+		d.add(x, branch(admin("layout", "revert", fmt.Sprint(d.Plan.ID)).saying("This cancels the running plan, so that a new one can start.")))
+	}
+	if d.NotReady != "" && len(d.Offline) == 0 && d.PendingLoss == nil {
+		d.add(Finding{Code: NotReady, Severity: Error, Summary: "The server is not ready for S3 requests.", Details: []string{d.NotReady}},
+			wait("The server becomes ready when the cause ends."))
+	}
+}
+
+// checkObjects covers the versions that are unreadable although their drives are online or retired.
+func (d *diagnosis) checkObjects() {
+	if d.Lost.any() {
+		var branches []Branch
+		if d.HasRetired {
+			branches = append(branches, branch(
+				Step{Action: MountOldDisk, Path: OldDisk, Text: "Mount the disk at " + OldDisk + " on this node. Read-only is enough."},
+				admin("drive", "attach", OldDisk), admin("heal", "start"),
+			).when(IfOldDisk, "a retired drive is readable, and you have not attached it yet"), salvageFirst())
+		}
+		last := irreversible(append(finalizeIf(d.NotFinalized), admin("lost", "write-off"),
+			admin("lost", "write-off", PlanNumber).saying("Confirm the list with its plan number. This deletes nothing."))...)
+		if len(d.Offline) > 0 || d.PendingLoss != nil {
+			last = wait("Resolve the findings about drives first.")
+		}
+		d.add(Finding{Code: ObjectsLost, Severity: Error, Details: d.Lost.Names,
+			Summary: fmt.Sprintf("Too few intact shards remain to read some versions of %s.", d.Lost.counted("key"))},
+			append(branches, d.copyBack(), last)...)
+	}
+	if d.MissingKeys > 0 {
+		d.add(Finding{Code: KeysMissing, Severity: Error,
+			Summary: fmt.Sprintf("The encryption key of %d object versions or parts is missing.", d.MissingKeys)},
+			branch(admin("restore", Backup), admin("heal", "start")).when(IfHaveBackup, "a backup contains the key"),
+			irreversible(admin("heal", "status"), manual(Review, "Overwrite or delete the objects that it names."), admin("heal", "start")))
+	}
+}
+
+// copyBack returns the branch that restores objects from a replica or backup.
+func (d *diagnosis) copyBack() Branch {
+	text := "Upload the listed objects from your replica or backup."
+	if len(d.Replicas) > 0 {
+		text += " These replicas may have a copy: " + strings.Join(d.Replicas, ", ") + "."
+	}
+	return branch(admin("lost", "list", "--verify"), manual(CopyBack, text)).
+		when(IfHaveCopy, "a replica or backup has objects that you have not copied back yet")
+}
+
+// checkAftermath covers the protections that a recovery leaves in place.
+func (d *diagnosis) checkAftermath() {
+	// The last steps of a recovery discard evidence, so they wait until its outcome is known.
+	finish := func(branches ...Branch) []Branch {
+		if d.Rebuilding || d.PendingLoss != nil || d.Removal == RemovalLossy || d.Lost.any() {
+			return []Branch{wait("Wait until the drives are rebuilt, and lost objects are restored or written off.")}
+		}
+		return branches
+	}
+	paused := fmt.Sprintf("lifecycle rules are paused in %d of the buckets.", d.Paused.Count)
+	switch {
+	case d.Private.Count > 0:
+		d.add(Finding{Code: BucketsPrivate, Severity: Error, Details: d.Private.Names, Summary: fmt.Sprintf(
+			"A restore made %s private, so only root users have access; replication and %s", d.Private.counted("bucket"), paused)},
+			d.copyBack(), irreversible(admin("paused", "list"),
+				manual(Review, "Check the policies and rules of these buckets, and the users of their accounts."),
+				admin("paused", "resume", "--all", "--open")))
+	case d.Paused.Count > 0:
+		d.add(Finding{Code: BucketsPaused, Severity: Warning, Details: d.Paused.Names, Summary: "Replication and " + paused},
+			finish(d.copyBack(), irreversible(admin("paused", "list"),
+				admin("paused", "resume", "--all").saying("Pending writes and deletions then reach the replicas.")))...)
+	}
+	for _, id := range d.HeldLosses {
+		d.add(Finding{Code: LossNotReleased, Severity: Warning,
+			Summary: fmt.Sprintf("The drives keep the unreferenced shards of the accepted loss %d.", id)},
+			finish(salvageFirst(), irreversible(admin("lost", "list").saying("Save this list, because the release clears its uncertain entries."),
+				admin("lost", "release", fmt.Sprint(id))))...)
+	}
+	for _, n := range d.IdleNodes {
+		d.add(Finding{Code: NodeNotRemoved, Severity: Warning, Summary: fmt.Sprintf("Node %s is offline, and has no drives in the layout.", n.Name)},
+			irreversible(admin("node", "remove", n.Ref).on(n).saying("The node can then join only as a new one.")))
+	}
+}
+
+// checkServices covers failures that do not affect S3 requests yet.
+func (d *diagnosis) checkServices() {
+	if d.Failing > 0 && !d.Lost.any() {
+		d.add(Finding{Code: RepairsFailing, Severity: Warning,
+			Summary: fmt.Sprintf("The repair of %s fails although all drives involved are online.", count(d.Failing, "record"))},
+			branch(admin("heal", "status").saying("Read the latest failure, and fix its cause."), admin("heal", "start")))
+	}
+	if n := d.FailingDestinations; n > 0 {
+		d.add(Finding{Code: DeliveryFailing, Severity: Warning, Summary: fmt.Sprintf("Replication to %s fails.", count(n, "destination"))},
+			branch(admin("replication", "status")))
+	}
+	if n := d.FailingTargets; n > 0 {
+		d.add(Finding{Code: DeliveryFailing, Severity: Warning, Summary: fmt.Sprintf("Event delivery to %s fails.", count(n, "target"))},
+			branch(admin("notify", "status")))
+	}
+	if n := len(d.Warnings); n > 0 {
+		d.add(Finding{Code: ServerWarning, Severity: Warning, Summary: fmt.Sprintf("The server reports %s.", count(n, "warning")), Details: d.Warnings},
+			branch(manual(Review, "Follow the instructions in each warning.")))
+	}
+}
+
+// checkRedundancy covers the states that need no action.
+func (d *diagnosis) checkRedundancy() {
+	switch {
+	case d.Working || d.Rebuilding:
+		d.add(Finding{Code: Repairing, Severity: Info, Summary: "Repairs, rebuilds or integrity checks are pending."},
+			wait("Follow them with `ostraka admin heal status --watch`."))
+	case d.Unverified && len(d.Offline) == 0 && !d.Lost.any():
+		d.add(Finding{Code: NotVerified, Severity: Info, Summary: "No recent integrity check has verified all data."}, branch(admin("heal", "start")))
+	}
+	if d.NoParity {
+		d.add(Finding{Code: NoRedundancy, Severity: Info, Summary: "The erasure profile has no parity, so a damaged drive loses data."},
+			branch(manual(Review, "Keep backups, or add drives and widen the erasure profile.")))
+	}
+	if d.NotFinalized {
+		d.add(Finding{Code: NotFinalized, Severity: Info, Summary: "The upgrade is not finalized, so some features are unavailable."},
+			irreversible(finalizeIf(true)...))
+	}
+}
+
+func finalizeIf(needed bool) []Step {
+	if !needed {
+		return nil
+	}
+	return []Step{admin("cluster", "finalize").saying("Upgrade all nodes first, because you cannot downgrade afterward.")}
+}
+
+// checkStoppedDrives covers the drives of a server that is not running.
+func (d *diagnosis) checkStoppedDrives() {
+	s := d.Stopped
+	moreDrives := branch(run(slices.Concat([]string{"doctor"}, s.Flags, []string{AllDrives})...).saying("Pass the drives of all nodes.")).
+		when(IfMoreDrives, "the deployment has other readable drives")
+	salvage := branch(salvageStep(s.Flags))
+	if !s.HasControlPlane {
+		branches := []Branch{moreDrives}
+		restore := func(backup ...string) Branch {
+			return irreversible(admin(append([]string{"restore", "--drive", s.RestoreAt}, backup...)...).saying("Run this as the server's user."),
+				manual(StartServers, "Start the node with this drive first, and then the others with --join."))
+		}
+		if s.RestoreAt != "" {
+			branches = append(branches, restore(Backup).when(IfHaveBackup, "you have a backup of the control plane"))
+		}
+		if s.HasRecoveryFile {
+			salvage = restore()
+		}
+		d.add(Finding{Code: ControlPlaneLost, Severity: Error, Details: s.Problems,
+			Summary: "None of the given drives has a usable copy of the control plane."}, append(branches, salvage)...)
+		return
+	}
+	if len(s.NotGiven) > 0 {
+		d.add(Finding{Code: DrivesNotGiven, Severity: Info, Drives: s.NotGiven,
+			Summary: fmt.Sprintf("The doctor has not examined %s.", numbered(s.NotGiven))},
+			moreDrives, wait("The running server reports whether it needs them."))
+	}
+	x := Finding{Code: ServerStopped, Severity: Info, Details: s.Problems, Summary: "The drives have a control plane, so the server can start."}
+	if len(s.Problems) > 0 {
+		x.Severity, x.Summary = Warning, "The drives have a control plane, but some of the given paths are unusable."
+	}
+	d.add(x, startIfStopped(), branch(manual(Review, "Look up the server's last log message in docs/operations/messages.md."),
+		salvageStep(s.Flags).saying("If that does not help, copy the objects to "+Directory+".")))
+}
+
+func startIfStopped() Branch {
+	return branch(manual(StartServers, "Start the server, or all nodes.")).when(IfStopped, "the server is stopped, and has not failed to start")
+}
+
+// salvageFirst returns the branch that copies all readable versions before a step that discards some.
+func salvageFirst() Branch {
+	return branch(manual(StopServers, "Stop all nodes."), salvageStep(nil), manual(StartServers, "Start the nodes.")).
+		when(IfNotSalvaged, "you have no other copy of the data, and have not run salvage since the failure")
+}
+
+func salvageStep(flags []string) Step {
+	return run(slices.Concat([]string{"salvage", "--to", Directory}, flags, []string{AllDrives})...).
+		saying("Copy the objects to " + Directory + ". Pass every readable drive, including retired ones.")
+}
+
+func run(args ...string) Step {
+	return Step{Action: Run, Command: append([]string{"ostraka"}, args...)}
+}
+
+func admin(args ...string) Step { return run(append([]string{"admin"}, args...)...) }
+
+func manual(action, text string) Step { return Step{Action: action, Text: text} }
+
+func (s Step) saying(text string) Step {
+	s.Text = text
+	return s
+}
+
+func branch(steps ...Step) Branch { return Branch{Steps: steps} }
+
+func irreversible(steps ...Step) Branch { return Branch{Steps: steps, Irreversible: true} }
+
+func wait(text string) Branch { return branch(manual(Wait, text)) }
+
+func (b Branch) when(id, condition string) Branch {
+	b.If, b.Condition = id, condition
+	return b
+}
+
+// Brief returns the finding in one line, for views that have no room for its branches.
+func (x Finding) Brief() string {
+	next := run("doctor")
+	if len(x.Branches) == 1 && len(x.Branches[0].Steps) == 1 && x.Branches[0].Steps[0].Action == Run {
+		next = x.Branches[0].Steps[0]
+	}
+	return strings.TrimSpace(x.Summary + " Run `" + next.Shell() + "`. " + next.Text)
+}
+
+func (x Items) any() bool { return x.Count > 0 || x.More }
+
+func (x Items) counted(noun string) string {
+	if x.More {
+		return "more than " + count(x.Count, noun)
+	}
+	return count(x.Count, noun)
+}
+
+// count formats a number with its noun, as in "1 key" or "2 keys".
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
+// numbered formats drive numbers as in "drive 1" or "drives 1, 2".
+func numbered(drives []uint16) string {
+	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(drives), "[]"), " ", ", ")
+	if len(drives) == 1 {
+		return "drive " + list
+	}
+	return "drives " + list
+}

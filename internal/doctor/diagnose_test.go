@@ -1,0 +1,68 @@
+package doctor
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+)
+
+// transcript has one line for each branch, with its condition and its steps.
+func transcript(f *Facts) string {
+	var lines []string
+	for _, x := range Diagnose(f).Findings {
+		for _, b := range x.Branches {
+			var steps []string
+			for _, s := range b.Steps {
+				steps = append(steps, cmp.Or(strings.TrimPrefix(s.Shell(), "ostraka "), s.Action))
+			}
+			lines = append(lines, strings.TrimSpace(x.Code+" "+b.If)+": "+strings.Join(steps, "; "))
+		}
+	}
+	return "\n" + strings.Join(lines, "\n")
+}
+
+func TestDiagnose(t *testing.T) {
+	n1, n2 := Node{Name: "n1", Ref: "n1", Offline: "failed"}, Node{Name: "n2", Ref: "n2"}
+	mixed := []Drive{{Number: 1, Node: n1}, {Number: 2, Node: n1}, {Number: 3, Node: n2, Path: "/d3", Reopen: true}}
+	for name, test := range map[string]struct {
+		facts Facts
+		want  string
+	}{
+		"healthy": {Facts{}, "\n"},
+		"within the tolerance": {Facts{Offline: mixed}, `
+DRIVE_OFFLINE can_return: bring_back; admin drive reopen /d3 --node n2
+DRIVE_OFFLINE: provide_drive; admin drive replace /d3 --old 3 --yes --no-wait
+NODE_OFFLINE can_return: bring_back
+NODE_OFFLINE: shut_down; admin node drain n1 --dead --yes`},
+		"beyond the tolerance": {Facts{Offline: mixed[:2], Removal: RemovalLossy, Shortage: 1, NoLeader: "x", VotersLost: true, PendingLoss: &PendingLoss{}}, `
+NO_LEADER can_return: bring_back
+NO_LEADER: admin recover --yes
+TOO_MANY_OFFLINE can_return: bring_back
+TOO_MANY_OFFLINE not_salvaged: stop_servers; salvage --to DIRECTORY DRIVE...; start_servers
+TOO_MANY_OFFLINE: shut_down; add_nodes; admin node drain n1 --dead --accept-loss --yes`},
+		"a restart in progress": {Facts{Rebuilding: true, Paused: Items{Count: 1}, HeldLosses: []uint64{1}}, `
+BUCKETS_PAUSED: wait
+LOSS_NOT_RELEASED: wait
+REPAIRING: wait`},
+		"bit rot": {Facts{Lost: Items{Count: 1}, Unverified: true, Failing: 1}, `
+OBJECTS_LOST have_copy: admin lost list --verify; copy_back
+OBJECTS_LOST: admin lost write-off; admin lost write-off PLAN`},
+		"a plan that ignores a dead drive": {Facts{Unplanned: []uint16{4}, Plan: &Plan{ID: 7}}, "\nREBUILD_BLOCKED: admin layout revert 7"},
+		"no parity":                        {Facts{NoParity: true}, "\nNO_REDUNDANCY: review"},
+		"a lost control plane": {Facts{Stopped: &Stopped{RestoreAt: "/d 1", HasRecoveryFile: true}}, `
+CONTROL_PLANE_LOST more_drives: doctor DRIVE...
+CONTROL_PLANE_LOST have_backup: admin restore --drive '/d 1' BACKUP; start_servers
+CONTROL_PLANE_LOST: admin restore --drive '/d 1'; start_servers`},
+	} {
+		if got := transcript(&test.facts); got != test.want {
+			t.Errorf("%s: got%s\nwant%s", name, got, test.want)
+		}
+	}
+}
+
+func TestLostObjectsNameTheirReplicas(t *testing.T) {
+	f := Diagnose(&Facts{Lost: Items{Count: 1}, Replicas: []string{"far/photos"}}).Findings[0]
+	if text := f.Branches[0].Steps[1].Text; !strings.Contains(text, "far/photos") {
+		t.Errorf("the step is %q, want it to name the replica", text)
+	}
+}

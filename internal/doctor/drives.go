@@ -1,0 +1,204 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// outage is one thing that has failed: a node with all its drives, or a drive of a running server.
+type outage []Drive
+
+// outages groups the offline drives. Single drives come first, because a drain needs their
+// replacements as destinations.
+func (d *diagnosis) outages() (list []outage) {
+	var nodes []outage
+	for _, drive := range d.Offline {
+		switch i := slices.IndexFunc(nodes, func(o outage) bool { return o[0].Node == drive.Node }); {
+		case drive.Node.Offline == "":
+			list = append(list, outage{drive})
+		case i < 0:
+			nodes = append(nodes, outage{drive})
+		default:
+			nodes[i] = append(nodes[i], drive)
+		}
+	}
+	return append(list, nodes...)
+}
+
+func (o outage) isNode() bool { return o[0].Node.Offline != "" }
+
+func numbers(drives []Drive) (list []uint16) {
+	for _, d := range drives {
+		list = append(list, d.Number)
+	}
+	return list
+}
+
+// String returns a name such as "node n1 (drives 1, 2)" or "drive 3 at /mnt/d3".
+func (o outage) String() string {
+	d, text := o[0], numbered(numbers(o))
+	if o.isNode() {
+		return fmt.Sprintf("node %s (%s)", d.Node.Name, text)
+	}
+	if d.Path != "" {
+		text += " at " + d.Path
+	}
+	if d.Node.Name != "" {
+		text += " on node " + d.Node.Name
+	}
+	return text
+}
+
+func (o outage) cause() string { return cmp.Or(o[0].Node.Offline, o[0].Reason) }
+
+// on records the node and the drives that a step concerns.
+func (s Step) on(n Node, drives ...Drive) Step {
+	s.Node, s.Drives = n.Name, numbers(drives)
+	return s
+}
+
+// bringBack returns the branch that returns the outages' drives to service.
+func bringBack(condition string, outages ...outage) Branch {
+	var steps []Step
+	for _, o := range outages {
+		d := o[0]
+		text := fmt.Sprintf("Check the disk, cable and mount of %s.", o)
+		if o.isNode() {
+			text = fmt.Sprintf("Start %s, and check its network and clock.", o)
+		}
+		steps = append(steps, Step{Action: BringBack, Text: text, Path: d.Path}.on(d.Node, o...))
+		switch {
+		case d.Release:
+			steps = append(steps, admin("drive", "release", fmt.Sprint(d.Number)).on(d.Node, d))
+		case d.Reopen:
+			reopen := admin("drive", "reopen", d.Path).on(d.Node, d)
+			if d.Node.Ref != "" {
+				reopen.Command = append(reopen.Command, "--node", d.Node.Ref)
+			}
+			steps = append(steps, reopen)
+		}
+	}
+	return branch(steps...).when(IfCanReturn, condition)
+}
+
+// retire returns the branch that retires the outages' drives, and rebuilds their data.
+func (d *diagnosis) retire(outages ...outage) Branch {
+	var force, acceptLoss []string
+	if d.Removal == RemovalLossy {
+		force, acceptLoss = []string{"--force"}, []string{"--accept-loss"}
+	}
+	var steps []Step
+	addNodes := d.addNodes()
+	for _, o := range outages {
+		drive, node, num := o[0], o[0].Node, fmt.Sprint(o[0].Number)
+		drain := func(kind, name string) {
+			steps = append(append(steps, addNodes...), admin(slices.Concat([]string{kind, "drain", name, "--dead"}, acceptLoss, []string{"--yes"})...).on(node, o...))
+			addNodes = nil
+		}
+		switch {
+		case o.isNode():
+			text := fmt.Sprintf("Make sure that %s stays shut down. To keep the failure tolerance, add a node in its place.", o)
+			steps = append(steps, manual(ShutDown, text).on(node, o...))
+			drain("node", node.Ref)
+		case d.MustDrain:
+			drain("drive", num)
+		default:
+			path := cmp.Or(drive.Spare, drive.Path, NewDrive)
+			if drive.Spare == "" {
+				text := fmt.Sprintf("Keep the disk of drive %s, and mount an empty one at %s.", num, path)
+				steps = append(steps, Step{Action: ProvideDrive, Text: text, Path: path}.on(node, drive))
+			}
+			steps = append(steps, admin(slices.Concat([]string{"drive", "replace", path, "--old", num}, force, []string{"--yes", "--no-wait"})...).on(node, drive))
+		}
+	}
+	return irreversible(steps...)
+}
+
+// addNodes returns the step that adds the drives that a forced removal needs, if it needs any.
+func (d *diagnosis) addNodes() []Step {
+	if d.Shortage <= 0 {
+		return nil
+	}
+	text := fmt.Sprintf("Add nodes with at least %s in total, and do not rebalance.", count(d.Shortage, "drive"))
+	return []Step{{Action: AddNodes, Text: text, Count: d.Shortage}}
+}
+
+func (d *diagnosis) checkLeader() {
+	x := Finding{Code: NoLeader, Severity: Error, Details: []string{d.NoLeader},
+		Summary: "The control plane has no leader, so buckets, users and drives cannot be changed."}
+	recoverVoters := irreversible(admin("recover", "--yes").saying("Never start a separate server on the offline drives afterward."))
+	switch {
+	case d.NoLeader == "":
+	case !d.VotersLost:
+		d.add(x, wait("The voters elect a leader within seconds if they can reach each other."))
+	case len(d.Offline) == 0:
+		d.add(x, recoverVoters)
+	default: // Any offline drive may have a newer state than the online ones.
+		x.Drives = numbers(d.Offline)
+		d.add(x, bringBack("an offline drive can return with its data", d.outages()...), recoverVoters)
+	}
+}
+
+// checkQuorums covers the failures that exceed the tolerance of the erasure profile.
+func (d *diagnosis) checkQuorums() {
+	if d.Removal == RemovalLossy {
+		outages, details := d.outages(), slices.Clone(d.RemovalReasons)
+		for _, o := range outages {
+			details = append(details, fmt.Sprintf("%s: %s", o, o.cause()))
+		}
+		drives := numbers(d.Offline)
+		d.add(Finding{Code: TooManyOffline, Severity: Error, Drives: drives, Details: details,
+			Summary: fmt.Sprintf("Some data may be unrecoverable without the offline %s%s.", numbered(drives), d.impact())},
+			bringBack("any of them can return with its data", outages...), salvageFirst(), d.retire(outages...))
+	} else if x := d.PendingLoss; x != nil {
+		d.add(Finding{Code: LossNotAccepted, Severity: Error,
+			Summary: fmt.Sprintf("The keys of %s are unavailable, because too many of their drives are retired.", count(x.Partitions, "partition"))},
+			salvageFirst(), irreversible(append(finalizeIf(x.MustFinalize), admin("lost", "list"),
+				admin("lost", "accept", x.Number).saying("Keys, retention periods and legal holds might revert, and deleted keys might reappear."))...))
+	}
+}
+
+// impact returns the end of a summary that says which requests fail.
+func (d *diagnosis) impact() string {
+	switch {
+	case d.Unreadable:
+		return ", and some reads fail"
+	case d.Unwritable:
+		return ", and some writes fail"
+	}
+	return ""
+}
+
+// checkDrives covers the failures that the erasure profile tolerates.
+func (d *diagnosis) checkDrives() {
+	if d.HealingPaused {
+		d.add(Finding{Code: HealingPaused, Severity: Warning, Summary: "Healing is paused, so nothing is repaired, rebuilt or moved."},
+			branch(admin("heal", "resume")))
+	}
+	severity := Warning
+	if d.Unreadable || d.Unwritable {
+		severity = Error
+	}
+	for _, o := range d.outages() {
+		if d.Removal == RemovalLossy {
+			break
+		}
+		x := Finding{Code: DriveOffline, Severity: severity, Drives: numbers(o), Details: []string{o.cause()},
+			Summary: fmt.Sprintf("%s is offline%s.", strings.ToUpper(o.String()[:1])+o.String()[1:], d.impact())}
+		if o.isNode() {
+			x.Code = NodeOffline
+		}
+		otherwise := d.retire(o)
+		if d.Removal == RemovalUndecided {
+			x.Details, otherwise = append(x.Details, d.RemovalReasons...), wait("It is not known yet whether it can be retired safely.")
+		}
+		d.add(x, bringBack("it can return with its data", o), otherwise)
+	}
+	if len(d.Full) > 0 {
+		d.add(Finding{Code: DrivesFull, Severity: severity, Drives: d.Full,
+			Summary: fmt.Sprintf("There is no free space on %s%s.", numbered(d.Full), d.impact())},
+			branch(admin("usage"), manual(Review, "Delete objects and old versions, or add drives and rebalance.")))
+	}
+}

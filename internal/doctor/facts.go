@@ -1,0 +1,117 @@
+package doctor
+
+// Facts is everything that the doctor knows. The zero value describes a healthy running server.
+type Facts struct {
+	// Unreachable is the error of connecting to the server. If it or Stopped is set, no other fact
+	// is known.
+	Unreachable string
+	Stopped     *Stopped
+
+	NotReady   string // why the server is not ready
+	NoLeader   string // why the control plane has no leader
+	VotersLost bool   // Too few voters are online to elect a leader.
+	Unreadable bool   // Some reads fail.
+	Unwritable bool   // Some writes fail.
+	NoParity   bool   // The erasure profile has no parity shards.
+
+	Offline []Drive // the drives of the layout that are neither online nor retired
+	// Removal tells whether all offline drives can be retired, and RemovalReasons why not.
+	Removal        Removal
+	RemovalReasons []string
+	// MustDrain is true if a membership change waits for offline drives, which prevents replacing them.
+	MustDrain bool
+	// Shortage is the number of drives that the erasure profile lacks without the offline nodes.
+	Shortage  int
+	Full      []uint16 // the drives without free space
+	IdleNodes []Node   // offline storage nodes that have no drives in the layout
+
+	Layout uint64 // the number of the layout
+	// Unplanned lists the force-removed drives whose partitions no plan reassigns, if a plan can start.
+	Unplanned []uint16
+	Plan      *Plan    // the layout plan in progress, if any
+	Stalled   []string // why replacements cannot set up their new drives
+	// Rebuilding is true while drives are being replaced, or partitions are moving or restarting.
+	Rebuilding bool
+	HasRetired bool // A drive has been replaced or force-removed.
+
+	PendingLoss *PendingLoss // partitions that need an accepted loss to restart, if any
+	HeldLosses  []uint64     // accepted losses that have not been released
+
+	Lost        Items    // keys with lost versions that are not written off
+	Replicas    []string // replication destinations of the buckets with lost or uncertain versions
+	MissingKeys int64    // object versions and parts whose encryption key is missing
+	Paused      Items    // buckets that a recovery has paused
+	Private     Items    // buckets that a restore has made private
+
+	HealingPaused bool
+	Failing       int  // records that could not be repaired although their drives are online
+	Working       bool // Repairs or background jobs are pending.
+	Unverified    bool // The health state is not "healthy".
+
+	FailingDestinations, FailingTargets int // of replication and of event notifications
+	Warnings                            []string
+	NotFinalized                        bool
+}
+
+// Items counts buckets or keys. Names lists some of them, if the caller may see them.
+type Items struct {
+	Count int
+	More  bool // Count is a lower bound.
+	Names []string
+}
+
+// Removal is the result of the safety check for retiring all offline drives.
+type Removal uint8
+
+// These are the values of Removal.
+const (
+	RemovalSafe      Removal = iota // The check passes, or has not run.
+	RemovalUndecided                // The check fails now, but work in progress may change that.
+	RemovalLossy                    // The check cannot pass without the offline drives.
+)
+
+// Drive is an offline drive.
+type Drive struct {
+	Number uint16
+	Node   Node   // zero in a standalone server
+	Path   string // empty if unknown
+	Reason string
+	// Release is true if an operator has quarantined the drive. Reopen is true if the server has taken
+	// it out of service, and does not retry.
+	Release, Reopen bool
+	Spare           string // the path of an empty hot spare on the same node, if any
+}
+
+// Node is a node of a cluster.
+type Node struct {
+	Name string
+	Ref  string // the argument that identifies the node: its name if that is unique, or else its ID
+	// Offline is the reason why the node does not serve requests, or empty if it does.
+	Offline string
+}
+
+// Plan is a layout plan in progress.
+type Plan struct {
+	ID       uint64
+	Reverted bool
+}
+
+// PendingLoss describes the partitions that have too few drives left.
+type PendingLoss struct {
+	Number       string // the plan number that `lost accept` needs
+	Partitions   int
+	MustFinalize bool // The cluster version is too old to accept a loss.
+}
+
+// Stopped describes the drives of a stopped server that were given to the doctor.
+type Stopped struct {
+	Flags    []string // arguments that every command needs in order to read the drives
+	Problems []string // why given drives are unusable
+	NotGiven []uint16 // the drives of the layout that were not found at any given path
+	// HasControlPlane is true if a usable drive has a readable copy of the control plane.
+	HasControlPlane bool
+	// RestoreAt is the usable drive with the newest recovery file, or else any usable drive.
+	// HasRecoveryFile is true if that file is enough for a restore.
+	RestoreAt       string
+	HasRecoveryFile bool
+}
