@@ -147,7 +147,7 @@ func (h *Handler) catchingUp(o health.Outstanding) (list []CatchUp) {
 // single drives, it is not Readable if any record is unreadable, and it says what is unknown.
 func (h *Handler) reportedRedundancy(o health.Outstanding) Redundancy {
 	r := h.redundancy(o, 0)
-	if r.Unreadable > 0 {
+	if r.Unreadable = max(r.Unreadable, r.Lost); r.Unreadable > 0 {
 		r.Readable = false
 	}
 	for _, w := range o.Wants {
@@ -155,14 +155,13 @@ func (h *Handler) reportedRedundancy(o health.Outstanding) Redundancy {
 			r.CatchingUp += w.Registers
 		}
 	}
-	lost, _ := h.Healer.Lost()
 	silent := slices.DeleteFunc(slices.Clone(o.Silent), func(num uint16) bool { return !h.inService(num) })
 	switch {
 	case len(silent) > 0:
 		r.Unknown = "the pending repairs of " + Numbered(silent) + " could not be read"
 	case o.More && r.Sound < r.Members:
 		r.Unknown = "the repair backlog is too large to check completely"
-	case r.Readable && r.Doubtful > len(lost):
+	case r.Readable && r.Doubtful > 0:
 		r.Unknown = "some records that are awaiting repair have not been checked yet"
 	case r.Readable && r.Sound < r.Members && h.LeastParity != nil:
 		f := h.knownFacts(o)

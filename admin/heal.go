@@ -40,7 +40,7 @@ type SettingsStore interface {
 type HealStatus struct {
 	State string   `json:"state"`         // healthy, working, degraded or unknown
 	Why   []string `json:"why,omitempty"` // human-readable reasons for State
-	// end of the last clean integrity check; null if none
+	// end of the last complete integrity check; null if none
 	Verified          *time.Time `json:"verified"`
 	VerifiedRegisters int64      `json:"verified_registers"`
 	VerifiedShards    int64      `json:"verified_shards"`
@@ -68,7 +68,7 @@ type HealStatus struct {
 	Rate     int64      `json:"rate_bytes_per_second"`
 	Lost     []LostData `json:"lost"`      // the first few records with lost data
 	MoreLost bool       `json:"more_lost"` // true if Lost is incomplete
-	// WrittenOff lists the first few records whose lost data an operator has written off.
+	// WrittenOff lists the first few keys whose lost data an operator has written off.
 	WrittenOff []LostData `json:"written_off,omitempty"`
 }
 
@@ -131,11 +131,14 @@ func (h *Handler) healStatus() *HealStatus {
 	for _, a := range lost {
 		out.Lost = append(out.Lost, LostData{Bucket: a.Bucket, BucketName: h.bucketName(a.Bucket), Key: string(a.Key)})
 	}
+	for _, key := range s.WrittenOff {
+		out.WrittenOff = append(out.WrittenOff, LostData{Bucket: key.Bucket, BucketName: h.bucketName(key.Bucket), Key: key.Name})
+	}
 	at := h.paths()
 	for _, j := range s.Jobs {
 		job := Job{Kind: j.Kind, Drive: j.Drive, Path: at[j.Drive], State: j.State, Phase: j.Phase, Begun: optionalTime(j.Begun), Ended: optionalTime(j.Ended),
 			Done: j.Done, Total: j.Total, Shards: j.Shards, Bytes: j.Bytes, BytesPerSecond: finite(j.BytesPerSecond),
-			RecordsPerSecond: finite(j.RegistersPerSecond), Bad: j.Bad, Repaired: j.Repaired, LastError: j.LastErr,
+			RecordsPerSecond: finite(j.RegistersPerSecond), Bad: j.Bad, Repaired: j.Repaired, Lost: j.Lost, LastError: j.LastErr,
 			Moves: j.Moves, MovesDone: j.MovesDone, Swaps: j.Swaps, Pause: j.Pause.Seconds(), LongestPause: j.LongestPause.Seconds()}
 		if j.Remaining > 0 {
 			sec := j.Remaining.Seconds()

@@ -10,6 +10,7 @@ import (
 type healDescs struct {
 	state, wants, blocked, lost, active, failures, paused, rate    *prometheus.Desc
 	verified, verifiedRegisters, verifiedBytes, since, missingKeys *prometheus.Desc
+	writtenOff                                                     *prometheus.Desc
 
 	jobRunning, jobDone, jobTotal, jobShards, jobBytes, jobLeft, jobFound, jobRepaired *prometheus.Desc
 
@@ -21,16 +22,17 @@ func newHealDescs(d func(name, help string, labels ...string) *prometheus.Desc) 
 		state:             d("ostraka_heal_state", "1 for the current healing state (healthy, working, degraded or unknown), 0 for the others.", "state"),
 		wants:             d("ostraka_heal_wanting_registers", "Metadata records (objects and parts) that need repair. If more than 100,000 need repair, the value can be too low."),
 		blocked:           d("ostraka_heal_blocked_registers", "Records that need repair, and possibly orphaned shards, that are waiting for offline drives or for a retry."),
-		lost:              d("ostraka_heal_lost_registers", "Records with too few intact shards to be recovered. The value is capped at 10, even if more are lost."),
+		lost:              d("ostraka_heal_lost_registers", "Records with too few intact shards to be recovered, unless they are written off. The value is capped at 10."),
+		writtenOff:        d("ostraka_heal_written_off_registers", "Keys whose lost data an operator has written off. The value is capped at 10."),
 		missingKeys:       d("ostraka_heal_missing_key_versions", "Object versions and parts with a missing encryption key, as found by the integrity check."),
 		active:            d("ostraka_heal_active_registers", "Records that are being repaired now."),
 		failures:          d("ostraka_heal_failures_total", "Repairs that failed although all drives were online."),
 		paused:            d("ostraka_heal_paused", "1 if an operator has paused repairs, rebuilds and integrity checks, otherwise 0."),
 		rate:              d("ostraka_heal_rate_limit_bytes_per_second", "I/O rate limit of background work, or 0 if it is unlimited."),
-		verified:          d("ostraka_heal_verified_timestamp_seconds", "Unix time at which an integrity check last finished without problems, or 0 if none has."),
-		verifiedRegisters: d("ostraka_heal_verified_registers", "Metadata records verified by the last integrity check that found no problems."),
+		verified:          d("ostraka_heal_verified_timestamp_seconds", "Unix time at which an integrity check last finished, or 0 if none has."),
+		verifiedRegisters: d("ostraka_heal_verified_registers", "Metadata records verified by the last complete integrity check."),
 		since:             d("ostraka_heal_written_since_shards", "Shards written to this process's drives since the last integrity check started."),
-		verifiedBytes:     d("ostraka_heal_verified_bytes", "Shard bytes verified by the last integrity check that found no problems."),
+		verifiedBytes:     d("ostraka_heal_verified_bytes", "Shard bytes verified by the last complete integrity check."),
 
 		jobRunning:  d("ostraka_heal_job_running", "1 if the background job is running; 0 if it is paused, waiting or done.", "kind", "path"),
 		jobDone:     d("ostraka_heal_job_done_registers", "Records that the job has processed.", "kind", "path"),
@@ -53,7 +55,7 @@ func newHealDescs(d func(name, help string, labels ...string) *prometheus.Desc) 
 func (h *healDescs) describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{h.state, h.wants, h.blocked, h.lost, h.active, h.failures, h.paused, h.rate, h.verified, h.verifiedRegisters,
 		h.verifiedBytes, h.since, h.jobRunning, h.jobDone, h.jobTotal, h.jobShards, h.jobBytes, h.jobLeft, h.jobFound, h.jobRepaired, h.scrubRunning,
-		h.scrubProgress, h.scrubLast, h.scrubShards, h.scrubBytes, h.scrubFound, h.missingKeys} {
+		h.scrubProgress, h.scrubLast, h.scrubShards, h.scrubBytes, h.scrubFound, h.missingKeys, h.writtenOff} {
 		ch <- d
 	}
 }
@@ -69,6 +71,7 @@ func (h *healDescs) collect(from Healer, at map[uint16]string, gauge func(*prome
 	gauge(h.blocked, float64(s.Blocked))
 	lost, _ := from.Lost()
 	gauge(h.lost, float64(len(lost)))
+	gauge(h.writtenOff, float64(len(s.WrittenOff)))
 	gauge(h.missingKeys, float64(s.MissingKeys))
 	gauge(h.active, float64(s.Active))
 	count(h.failures, s.Failed)

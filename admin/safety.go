@@ -60,8 +60,11 @@ func (h *Handler) cachedRedundancy(ctx context.Context) Redundancy {
 // drive with that number is treated as offline.
 func (h *Handler) redundancy(o health.Outstanding, gone uint16) Redundancy {
 	r := h.knownRedundancy(o, gone)
-	lost, _ := h.Healer.Lost()
-	r.Doubtful = max(r.Doubtful, len(lost))
+	lost, more := h.Healer.Lost()
+	if r.Lost = len(lost); more { // The list is refilled only after its entries have left it.
+		r.Lost = max(r.Lost, 1)
+	}
+	r.Doubtful = max(r.Doubtful, r.Lost)
 	return r
 }
 

@@ -30,6 +30,7 @@ type (
 	Header              = record.Header
 	Event               = record.Event
 	Held                = record.Held
+	WriteOff            = record.WriteOff
 	InstallEpochRequest = record.InstallEpochRequest
 	InstallRequest      = record.InstallRequest
 	LookupRequest       = record.LookupRequest

@@ -79,6 +79,7 @@ var forGateways = map[rpc.Method]bool{
 	mPrepare: true, mAccept: true, mPrepareMany: true, mAcceptMany: true, mDecide: true, mRead: true, mVersions: true, mPin: true, mScan: true, mFence: true, mAcceptPieces: true,
 	mCreateShard: true, mAbortShard: true, mOpenShard: true, mReadShard: true, mInlineShard: true, mPersistChunk: true, mStatShard: true,
 	mVerifyShard: true, mDeleteShard: true, mAddRepair: true, mScanNode: true,
+	mRepairs: true, // Before a replicated deletion, a gateway looks for known damage.
 	// These two provide statistics for admin requests that arrive through a gateway.
 	mShardUsage: true, mJob: true,
 }

@@ -3,138 +3,177 @@ package object
 import (
 	"context"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
 
-// Availability describes whether enough shards of a version exist. Higher values are worse.
-type Availability uint8
-
-// The values of Availability.
-const (
-	DataAvailable Availability = iota
-	DataOffline                // too few shards were found, but drives that did not respond may have the rest
-	DataLost                   // too few shards exist on the drives that are not retired
-)
-
-// Availability counts the shards of a version of a key. It needs no quorum. If verify is set, it
-// reads the shards, and counts only their intact blocks.
-func (s *Store) Availability(ctx context.Context, b Bucket, key []byte, v *metadata.Version, verify bool) Availability {
-	return s.availability(ctx, placeIn(s.control.Layout(), b, key), v, verify, false)
+// ShardExaminer gathers the facts about shards that package loss classifies. It needs no quorum.
+type ShardExaminer struct {
+	Drive   func(num uint16) (node.Drive, bool)
+	Layout  func() *placement.Layout
+	Retired func(num uint16) bool // optional
+	Coders  *erasure.Coders
+	Timeout time.Duration // for reading one shard
 }
 
-// availability implements Availability. If skipComplete is set, it does not read the chunks that
-// have all of their shards.
-func (s *Store) availability(ctx context.Context, p *place, v *metadata.Version, verify, skipComplete bool) Availability {
-	worst := DataAvailable
-	count := func(d *metadata.Data) {
-		for i := uint32(0); i < d.Chunks() && worst != DataLost; i++ {
-			if !skipComplete || s.chunkAvailability(ctx, p, d, i, d.Profile.N(), false) != DataAvailable {
-				worst = max(worst, s.chunkAvailability(ctx, p, d, i, int(d.Profile.Data), verify))
-			}
-		}
+// Chunk examines a chunk of d, whose record is in the given partition. Unless verify is set, it
+// assumes that a shard is intact if it exists and has the right length.
+func (x ShardExaminer) Chunk(ctx context.Context, partition uint32, d *metadata.Data, chunk uint32, verify bool) loss.Chunk {
+	g := x.group(partition, d, chunk)
+	facts, holders := x.count(ctx, g, d, chunk, int(d.Profile.Data), false)
+	if verify && facts.Intact+facts.Damaged >= facts.Needed {
+		facts, holders = x.count(ctx, g, d, chunk, facts.Needed, true)
 	}
-	for d := range v.Bodies {
-		count(d)
+	if facts.NeedsDecoding() {
+		facts.Decoding = x.decode(ctx, chunkOf(d, chunk), holders)
 	}
-	if v.Manifest == nil || worst != DataAvailable {
-		return worst
-	}
-	parts, err := s.manifestOf(ctx, "Availability", p, v.Upload, v.Manifest, nil)
-	if err != nil {
-		verify, skipComplete = true, false // The manifest has enough shards, so they are damaged or have just gone offline.
-		count(v.Manifest)
-		return max(worst, DataOffline)
-	}
-	for i := range parts {
-		count(&parts[i].data)
-	}
-	return worst
+	now := x.group(partition, d, chunk)
+	facts.Moved = now.Epoch != g.Epoch || !slices.Equal(now.Former, g.Former)
+	return facts
 }
 
-// chunkAvailability reports whether a chunk has the needed number of shards.
-func (s *Store) chunkAvailability(ctx context.Context, p *place, d *metadata.Data, chunk uint32, needed int, verify bool) Availability {
-	l := s.control.Layout()
-	g := l.Group(l.ChunkPartition(d.ID, chunk, p.group.Partition))
+func (x ShardExaminer) group(partition uint32, d *metadata.Data, chunk uint32) placement.Group {
+	l := x.Layout()
+	return l.Group(l.ChunkPartition(d.ID, chunk, partition))
+}
+
+// count examines the shards of a chunk until the needed number is intact. It also returns the drive
+// with the best copy of each shard, or nil.
+func (x ShardExaminer) count(
+	ctx context.Context, g placement.Group, d *metadata.Data, chunk uint32, needed int, verify bool,
+) (loss.Chunk, []node.Drive) {
 	positions := g.Places(d.Profile, d.Width, d.ID)
-	found, unknown := 0, d.Profile.N()-len(positions)
-	for index, position := range positions {
-		shard := s.shardAvailability(ctx, g.Drives[position], d, chunk, index, verify)
-		if source, moving := g.FormerAt(position); moving && shard != DataAvailable {
-			shard = min(shard, s.shardAvailability(ctx, source, d, chunk, index, verify))
+	// If positions are missing, this process's layout is older than the data.
+	facts := loss.Chunk{Needed: needed, Unanswered: d.Profile.N() - len(positions)}
+	best := make([]node.Drive, d.Profile.N())
+	for index := 0; index < len(positions) && facts.Intact < needed; index++ {
+		holders, intact := []uint16{g.Drives[positions[index]]}, false
+		if source, moving := g.FormerAt(positions[index]); moving {
+			holders = append(holders, source)
 		}
-		if shard == DataOffline {
-			unknown++
-		} else if shard == DataAvailable {
-			if found++; found == needed {
-				return DataAvailable
+		for i := 0; i < len(holders) && !intact; i++ {
+			switch drive, err := x.check(ctx, holders[i], d, chunk, index, verify); {
+			case err == nil:
+				best[index], intact = drive, true
+			case errs.Is(err, errs.NotFound):
+			case !errs.Is(err, errs.Corrupt):
+				facts.Unanswered++
+			case !d.Inline(): // An inline shard is a single block.
+				best[index] = drive
 			}
 		}
+		if intact {
+			facts.Intact++
+		} else if best[index] != nil {
+			facts.Damaged++
+		}
 	}
-	if found+unknown >= needed {
-		return DataOffline
-	}
-	// Damaged files can still have enough intact blocks for every stripe.
-	if verify && !d.Inline() && s.chunkAvailability(ctx, p, d, chunk, needed, false) != DataLost {
-		return s.stripeAvailability(ctx, g, d, chunk)
-	}
-	return DataLost
+	return facts, best
 }
 
-// stripeAvailability reads a chunk from the drives of g that are not retired, and reports whether
-// every stripe can be decoded.
-func (s *Store) stripeAvailability(ctx context.Context, g placement.Group, d *metadata.Data, chunk uint32) Availability {
-	const op = "object.Availability"
-	c, positions := chunkOf(d, chunk), g.Places(d.Profile, d.Width, d.ID)
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(len(positions))*s.c.CallTimeout)
-	defer cancel()
-	openOn := func(ctx context.Context, num uint16, index int) (erasure.Source, error) {
-		if s.c.Retired != nil && s.c.Retired(num) {
-			return nil, errs.E(op, errs.NotFound, "the drive is retired")
-		}
-		drive, ok := s.drives.Shards(num)
-		if !ok {
-			return nil, errs.E(op, errs.Drive, "the drive is offline")
-		}
-		return drive.OpenShard(ctx, c.Shard(index))
+func (x ShardExaminer) check(
+	ctx context.Context, num uint16, d *metadata.Data, chunk uint32, index int, verify bool,
+) (node.Drive, error) {
+	if _, inLayout := x.Layout().Drive(num); !inLayout || x.Retired != nil && x.Retired(num) {
+		return nil, errs.E("object.ShardExaminer", errs.NotFound, "the drive is retired")
 	}
+	ctx, cancel := context.WithTimeout(ctx, x.Timeout)
+	defer cancel()
+	drive, ok := x.Drive(num)
+	if !ok {
+		return nil, errs.E("object.ShardExaminer", errs.Drive, "the drive is offline")
+	}
+	_, err := statShardOn(ctx, drive, d, chunk, index, verify)
+	return drive, err
+}
+
+// decode reads every stripe of a chunk.
+func (x ShardExaminer) decode(ctx context.Context, c erasure.Chunk, holders []node.Drive) loss.Decoding {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(len(holders))*x.Timeout)
+	defer cancel()
 	r, err := erasure.OpenChunk(ctx, c, func(ctx context.Context, index int) (erasure.Source, error) {
-		src, err := openOn(ctx, g.Drives[positions[index]], index)
-		if source, moving := g.FormerAt(positions[index]); moving && errs.Is(err, errs.NotFound) {
-			return openOn(ctx, source, index)
+		if holders[index] == nil {
+			return nil, errs.E("object.ShardExaminer", errs.NotFound, "the shard was not found")
 		}
-		return src, err
-	}, erasure.ReadOptions{Coders: s.coders})
+		return holders[index].OpenShard(ctx, c.Shard(index))
+	}, erasure.ReadOptions{Coders: x.Coders})
 	if err == nil {
 		err = r.WriteRange(ctx, io.Discard, 0, c.Size)
 		_ = r.Close() // The files were only read.
 	}
 	switch {
 	case err == nil:
-		return DataAvailable
+		return loss.Decoded
 	case errs.Is(err, errs.Corrupt):
-		return DataLost
+		return loss.TooFewBlocks
 	}
-	return DataOffline
+	return loss.NotDecoded
 }
 
-func (s *Store) shardAvailability(ctx context.Context, drive uint16, d *metadata.Data, chunk uint32, index int, verify bool) Availability {
-	if s.c.Retired != nil && s.c.Retired(drive) {
-		return DataLost
+// Finding is the result of examining the shards of a version.
+type Finding struct {
+	Worst loss.Chunk
+	// Data identifies the data that Worst belongs to. If Worst belongs to a part of a multipart
+	// object, Data identifies the manifest, and Part is the part's number.
+	Data erasure.DataID
+	Part uint32
+}
+
+// readDepth selects the chunks whose shards an examination reads, instead of counting them.
+type readDepth uint8
+
+const (
+	readNone readDepth = iota
+	readIncomplete
+	readAll
+)
+
+// examine examines the data of v until it finds a lost chunk. v can also be a part or an upload.
+func examine(ctx context.Context, s *Store, p *place, v *metadata.Version, depth readDepth) (found Finding) {
+	x := ShardExaminer{Drive: s.drives.Shards, Layout: s.control.Layout, Retired: s.c.Retired, Coders: s.coders, Timeout: s.c.CallTimeout}
+	add := func(d *metadata.Data, id erasure.DataID, part uint32) {
+		for i := uint32(0); i < d.Chunks() && found.Worst.State() != loss.Lost; i++ {
+			if depth == readIncomplete {
+				if all, _ := x.count(ctx, x.group(p.group.Partition, d, i), d, i, d.Profile.N(), false); all.State() == loss.Readable {
+					continue
+				}
+			}
+			if c := x.Chunk(ctx, p.group.Partition, d, i, depth != readNone); c.State() > found.Worst.State() {
+				found = Finding{c, id, part}
+			}
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.c.CallTimeout)
-	defer cancel()
-	switch _, err := s.statShard(ctx, drive, d, chunk, index, verify); {
-	case err == nil:
-		return DataAvailable
-	case errs.Is(err, errs.NotFound), errs.Is(err, errs.Corrupt):
-		return DataLost
+	for at := v; at != nil; at = at.Completed {
+		for d := range at.Bodies {
+			add(d, d.ID, 0)
+		}
 	}
-	return DataOffline
+	if v.Manifest == nil || found.Worst.State() != loss.Readable {
+		return found
+	}
+	parts, err := s.manifestOf(ctx, "Examine", p, v.Upload, v.Manifest, nil)
+	if err != nil {
+		// The manifest has enough shards, so they are damaged or have just gone offline.
+		found, depth = Finding{Worst: loss.Chunk{Needed: 1, Unanswered: 1}, Data: v.Manifest.ID}, readAll
+		add(v.Manifest, v.Manifest.ID, 0)
+		return found
+	}
+	first := 0 // Starting with the part that was written off usually saves reading the others.
+	if v.WriteOff != nil {
+		first = max(0, slices.IndexFunc(parts, func(part manifestPart) bool { return part.info.Number == int(v.WriteOff.Part) }))
+	}
+	for i := range parts {
+		part := &parts[(first+i)%len(parts)]
+		add(&part.data, v.Manifest.ID, uint32(part.info.Number))
+	}
+	return found
 }
 
 // VersionIDOf returns the ID by which clients refer to v.

@@ -29,7 +29,7 @@ func TestRemovalOfALostVersionIsNotReplicated(t *testing.T) {
 			s.acknowledge("bkt", ackOf(s.backlog("bkt").Versions[0], Delivered))
 			_, err = s.Delete(t.Context(), "bkt", "k", DeleteOptions{})
 			errOf(t, err)
-			if pending := s.stateOfKey(t, "bkt").Backlog.Any(); pending == lost {
+			if pending := len(s.backlog("bkt").Totals) > 0; pending == lost {
 				t.Errorf("versioning %v, lost %v: pending is %v, want %v", versioning, lost, pending, !lost)
 			}
 		}
@@ -70,7 +70,7 @@ func TestRemovalOfADamagedVersionIsNotReplicated(t *testing.T) {
 	s.acknowledge("bkt", ackOf(s.backlog("bkt").Versions[0], Delivered))
 	_, err = s.Delete(t.Context(), "bkt", "k", DeleteOptions{})
 	errOf(t, err)
-	if s.stateOfKey(t, "bkt").Backlog.Any() {
+	if len(s.backlog("bkt").Totals) > 0 {
 		t.Error("the deletion is pending, and would remove the only intact copy")
 	}
 }
@@ -149,7 +149,7 @@ func TestDeletionOfANewVersionReadsOnlyIncompleteChunks(t *testing.T) {
 		s.acknowledge("bkt", ackOf(s.backlog("bkt").Versions[0], Delivered))
 		_, err = s.Delete(t.Context(), "bkt", "k", DeleteOptions{})
 		errOf(t, err)
-		if pending := s.stateOfKey(t, "bkt").Backlog.Any(); pending != complete {
+		if pending := len(s.backlog("bkt").Totals) > 0; pending != complete {
 			t.Errorf("complete %v: pending is %v, want %v", complete, pending, complete)
 		}
 	}

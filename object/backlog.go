@@ -66,6 +66,8 @@ type KeyBacklog struct {
 	Deletion []Mark
 	// Checks holds the unfinished checks of the key's copies.
 	Checks []Check
+	// Withheld lists the destinations to which the key's deletion was not sent, because its data was lost.
+	Withheld []string
 	// Versions holds the oldest versions that have a pending mark, oldest first.
 	Versions []MarkedVersion
 	// Totals summarizes all pending marks by destination, including those beyond Versions.
@@ -149,7 +151,7 @@ func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, 
 			return k, errs.Wrap("object."+op, err)
 		}
 		k.Deletion = slices.DeleteFunc(deletion.Marks, func(m Mark) bool { return !m.Pending() })
-		k.Checks = deletion.Checks
+		k.Checks, k.Withheld = deletion.Checks, deletion.withheld
 		for i := range k.Checks {
 			k.count([]Mark{k.Checks[i].promotion()}, 0)
 		}

@@ -299,7 +299,7 @@ func (s *Store) pickPage(ctx context.Context, op string, p *place, id metadata.U
 		switch {
 		case n < c.Number:
 			return true // uploaded but not listed
-		case n > c.Number || v.Data == nil || !strings.EqualFold(strings.Trim(c.ETag, `"`), v.ETag) || !containsChecksums(c.Checksums, v.Checksums):
+		case n > c.Number || v.Data == nil || v.IsWrittenOff() || !strings.EqualFold(strings.Trim(c.ETag, `"`), v.ETag) || !containsChecksums(c.Checksums, v.Checksums):
 			return false
 		case v.Size < s.c.MinPartSize && n < smallFrom:
 			bad = &Failure{Reason: ErrEntityTooSmall, Size: v.Size}

@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 )
 
 // Inspect reports the location and status of the record rows and shards of the current version. If
@@ -149,6 +150,11 @@ func (s *Store) statShard(ctx context.Context, num uint16, d *metadata.Data, chu
 	if !ok {
 		return 0, errs.E("object.Inspect", errs.Drive, fmt.Sprintf("drive %d is offline", num))
 	}
+	return statShardOn(ctx, dr, d, chunk, index, verify)
+}
+
+// statShardOn returns the size of a shard on a drive. If verify is set, it also reads the shard.
+func statShardOn(ctx context.Context, dr node.Drive, d *metadata.Data, chunk uint32, index int, verify bool) (int64, error) {
 	c := chunkOf(d, chunk)
 	st, err := dr.StatShard(ctx, c.Shard(index))
 	if err != nil {
@@ -160,7 +166,7 @@ func (s *Store) statShard(ctx context.Context, num uint16, d *metadata.Data, chu
 			err = erasure.VerifyInline(d.Profile, d.ID, d.Size, index, row)
 		}
 	} else if verify {
-		err = dr.VerifyShard(ctx, c, index, nil)
+		err = dr.VerifyShard(ctx, c, index, func(context.Context, int) error { return nil })
 	}
 	return st.Row.Size, err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -13,21 +14,44 @@ import (
 
 func (s *Store) mayHaveLostData() bool { return s.c.MayHaveLostData != nil && s.c.MayHaveLostData() }
 
-// isLost reports whether v is an object whose data is lost, or a delete marker that was written over
-// one. The error is of kind Unavailable if that depends on offline drives.
+// isLost reports whether v is an object whose data is lost or written off, or a delete marker that
+// was written over one. It reads shards only if damage is known or drives were lost. The error is of
+// kind Unavailable if the answer depends on offline drives.
 func (s *Store) isLost(ctx context.Context, p *place, v *metadata.Version) (bool, error) {
-	if !v.IsLive() || !s.mayHaveLostData() {
-		return hidesLost(v), nil
+	const op = "isLost"
+	if !v.IsLive() || v.IsWrittenOff() {
+		return v.IsLive() || hidesLost(v), nil
 	}
-	// A version from after the loss can still have older data, for example after an append. A lost
-	// chunk cannot have been rebuilt, however, so only chunks with missing shards need to be read.
-	skipComplete := s.c.AfterLosses != nil && s.c.AfterLosses(storedAt(v))
-	result := s.availability(ctx, p, v, true, skipComplete)
-	if result == DataOffline {
-		return false, errs.E("object.isLost", errs.Unavailable, fmt.Sprintf("cannot replicate the deletion of %q, "+
+	depth := readAll
+	switch {
+	case v.WriteOff != nil || findDamage(ctx, s, p): // A listed version omits data that its mark may name.
+	case !s.mayHaveLostData():
+		return false, nil
+	case s.c.AfterLosses != nil && s.c.AfterLosses(storedAt(v)):
+		// A version from after the loss can still have older data, for example after an append. A lost
+		// chunk cannot have been rebuilt, however, so only chunks with missing shards need to be read.
+		depth = readIncomplete
+	}
+	found := examine(ctx, s, p, v, depth)
+	if found.Worst.State() == loss.Readable && v.WriteOff == nil {
+		return false, nil
+	}
+	again, err := s.versionAt(ctx, op, p, v.Seq)
+	facts := loss.Facts{Worst: found.Worst, StillReferenced: again.References(found.Data), WrittenOff: again.IsWrittenOff()}
+	state := loss.Classify(facts)
+	if err == nil && state == loss.Unavailable && facts.StillReferenced {
+		err = errs.E("object."+op, errs.Unavailable, fmt.Sprintf("cannot replicate the deletion of %q, "+
 			"because drives with the data of version %s are offline or cannot read it; bring them back or replace them", p.key, versionIDOf(v)))
 	}
-	return result == DataLost, nil
+	return state >= loss.Lost, err
+}
+
+// prepareRemoval looks for known damage before an update that may remove a version. Otherwise
+// lossCheck would have to interrupt the update's first round.
+func prepareRemoval(ctx context.Context, s *Store, p *place) {
+	if !p.unmarked && p.bucket.Config.Replication() != nil {
+		findDamage(ctx, s, p)
+	}
 }
 
 // hidesLost reports whether v is a delete marker that was written over a lost version.
@@ -63,9 +87,9 @@ func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *met
 	switch {
 	case !removes || p.unmarked || p.bucket.Config.Replication() == nil:
 		return false, nil
-	case hidesLost(was):
+	case hidesLost(was) || was.IsWrittenOff():
 		return true, nil
-	case !s.mayHaveLostData():
+	case p.damage == damageNone && !s.mayHaveLostData():
 		return false, nil
 	case k.counted && !k.lost && !was.IsLive(): // Concurrent deletions add markers over the same object.
 	case !k.counted || k.version.Seq != was.Seq || k.version.ModTime != was.ModTime:
@@ -77,6 +101,9 @@ func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *met
 
 // count examines the current version or, if that is a delete marker, the object behind it.
 func (k *lossCheck) count(ctx context.Context, s *Store, p *place) (err error) {
+	if !findDamage(ctx, s, p) && !s.mayHaveLostData() {
+		return nil
+	}
 	v := k.version
 	if !v.IsLive() {
 		v, err = s.newestObject(ctx, p)

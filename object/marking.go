@@ -21,6 +21,7 @@ type marking struct {
 	checks bool // the cluster supports upgrade.ReplicationChecks
 	// removesLost means that the change removes a version whose data is lost. See lossCheck.
 	removesLost bool
+	withholds   bool // the cluster supports upgrade.WriteOffs, which includes withheld deletions
 }
 
 // involvesReplication reports whether c may need marks, stamps or a new count of pending versions.
@@ -56,7 +57,13 @@ func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error 
 	if c.Current != nil {
 		c.Current = new(*c.Current)
 	}
+	if restoresKey(base, c) {
+		deletion.withheld = nil
+	}
 	if m.removesLost {
+		if m.withholds {
+			m.withhold(base, c, &deletion)
+		}
 		deletion.Checks = nil // A check would make the destination match the removal.
 		if m.checks && addsMarker(base, c) {
 			c.Current.Replication = (&ReplicationState{hidesLost: true}).encode()
@@ -71,7 +78,7 @@ func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error 
 			return err
 		}
 	}
-	backlog.Deletion, backlog.Deleting = deletion.encode(), deletion.pending() || len(deletion.Checks) > 0
+	backlog.Deletion, backlog.Deleting = deletion.encode(), deletion.pending() || len(deletion.Checks)+len(deletion.withheld) > 0
 	if c.Backlog == nil || !m.p.recounted {
 		backlog.Pending = pendingAfter(base, r, c)
 	}

@@ -74,6 +74,9 @@ type ReplicationState struct {
 	// hidesLost is set in a delete marker that was written over a lost version. The marker is never
 	// replicated, even after that version is removed. It requires upgrade.ReplicationChecks.
 	hidesLost bool
+	// withheld is set only in metadata.Backlog.Deletion. It lists the destinations to which the key's
+	// deletion was not sent, because its data was lost. It requires upgrade.WriteOffs.
+	withheld []string
 }
 
 // storedAt returns the time from which v has existed at this site. For a replica, that is not its
@@ -182,7 +185,11 @@ func (s *ReplicationState) encode() []byte {
 	for i := range s.Checks {
 		b = fields.AppendMessage(b, 8, s.Checks[i].appendTo)
 	}
-	return fields.AppendBool(b, 9, s.hidesLost)
+	b = fields.AppendBool(b, 9, s.hidesLost)
+	for _, destination := range s.withheld {
+		b = fields.AppendString(b, 10, destination)
+	}
+	return b
 }
 
 func (m *Mark) appendTo(b []byte) []byte {
@@ -223,6 +230,8 @@ func parseReplication(b []byte) (s ReplicationState, err error) {
 			s.Checks = append(s.Checks, c)
 		case 9:
 			s.hidesLost = f.Bool()
+		case 10:
+			s.withheld = append(s.withheld, f.String(maxNoteText))
 		default:
 			f.Unknown()
 		}

@@ -24,6 +24,8 @@ type place struct {
 	defaults defaults
 	checked  bool // bucket is at least as new as the state that the request's freshness.Check found
 
+	damage damageKnowledge // see findDamage
+
 	unmarked  bool // changes are not marked for replication
 	recounted bool // the change brings its own count of versions with pending marks
 }

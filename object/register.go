@@ -120,7 +120,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 		c, err = d(base, rows(named), rm)
 		if err == nil && a.Kind == metadata.KindObject && involvesReplication(p, base, c) {
 			m := marking{p: p, ballot: rm.ballot, now: s.now(), rules: p.bucket.Config.Replication(),
-				checks: s.c.Features.Supports(upgrade.ReplicationChecks)}
+				checks: s.c.Features.Supports(upgrade.ReplicationChecks), withholds: s.c.Features.Supports(upgrade.WriteOffs)}
 			if m.removesLost, err = loss.removesLost(s, p, base, c); err == nil {
 				err = m.apply(base, rows(named), c)
 			}

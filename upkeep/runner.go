@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -38,6 +39,8 @@ type Config struct {
 	// Recoder re-encodes data whose profile no longer matches its storage class. If nil,
 	// re-encoding is disabled.
 	Recoder recode.Recoder
+	// WriteOffs maintains the write-offs in records. It is required if records can have any.
+	WriteOffs *object.Losses
 	// Lifecycle applies lifecycle actions. If nil, lifecycle rules are not applied. Day is the
 	// length of a day for these rules.
 	Lifecycle lifecycle.Store
@@ -189,6 +192,7 @@ func New(c Config) *Runner {
 	p := Parts{Lists: heal.NewLists(e), Garbage: heal.NewGarbage(e), Doubts: heal.NewDoubts(e)}
 	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists, c.Features), heal.NewTombs(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)
 	repairs := heal.NewRepairs(p.Lists, p.Shards, p.Tombs, p.Garbage)
+	repairs.WriteOffs = c.WriteOffs
 	p.Passes = heal.NewPasses(repairs, c.SettleAfter)
 	p.Recoding = recode.NewRecoding(e, c.Recoder, c.ClassProfiles)
 	var endRecode func(context.Context, metadata.Address) error

@@ -64,6 +64,9 @@ func (r *Runner) Status() health.Status {
 		a := &lost[i]
 		why("bucket %d, key %q: data is lost, too few intact shards remain", a.Bucket, a.Key)
 	}
+	for _, a := range r.Parts.Passes.Lost.WrittenOff() {
+		s.AddWrittenOff(health.Key{Bucket: a.Bucket, Name: string(a.Key)}, heal.MaxLost)
+	}
 	if moreLost {
 		why("more objects have lost data than are listed here")
 	}
@@ -106,7 +109,7 @@ func (r *Runner) Status() health.Status {
 		why("a drive was last fully read on %s, more than 2.5 scrub periods ago", day(s.Read))
 	}
 	switch {
-	case len(away) > 0 || at.Failing > 0 || s.Blocked > 0 || len(lost) > 0 || keys.Missing > 0:
+	case len(away) > 0 || at.Failing > 0 || s.Blocked > 0 || len(lost) > 0 || moreLost || keys.Missing > 0:
 		s.State = health.StateDegraded
 	case len(s.Why) == 0:
 		s.State = health.StateHealthy

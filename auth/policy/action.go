@@ -16,7 +16,7 @@ GetIceberg SetIceberg
 ListPausedBuckets ResumeBuckets
 GetReplication SetReplication GrantRemote
 ListNodes SetNodeZone ReadmitNode RemoveNode ReserveNode
-ListLost AcceptLoss ReleaseLoss
+ListLost AcceptLoss ReleaseLoss WriteOffLoss
 GetLayout PlanLayout ApplyLayout RevertLayout
 ListNotificationTargets PutNotificationTarget RemoveNotificationTarget TestNotificationTarget
 ListRemotes SetRemote RemoveRemote ListImports CheckImport StartImport FinishImport CancelImport CompareBuckets
@@ -162,11 +162,14 @@ admin:GetReplication admin:SetReplication admin:GrantRemote
 admin:ListRemotes admin:SetRemote admin:RemoveRemote admin:CompareBuckets
 admin:ListImports admin:CheckImport admin:StartImport admin:FinishImport admin:CancelImport
 s3:ListenBucketNotification s3:ListenNotification admin:TraceRequests admin:GetTop
-admin:ReserveNode ` + version4Actions
+admin:ReserveNode ` + version4Actions + " " + version5Actions
 
 // version4Actions lists the actions that were added with cluster version 4.
 const version4Actions = `admin:GetIceberg admin:SetIceberg admin:ListPausedBuckets admin:ResumeBuckets
 admin:ListLost admin:AcceptLoss admin:ReleaseLoss`
+
+// version5Actions lists the actions that were added with cluster version 5.
+const version5Actions = `admin:WriteOffLoss`
 
 var newActionSet = func() (set actionSet) {
 	for _, name := range strings.Fields(newActions) {
@@ -182,10 +185,10 @@ func onlyNew(s actionSet) bool {
 	return some && s == actionSet{}
 }
 
-// onlyVersion4 reports whether s has actions, and all of them are in version4Actions.
-func onlyVersion4(s actionSet) bool {
+// onlyAmong reports whether s has actions, and all of them are among the given names.
+func onlyAmong(s actionSet, names string) bool {
 	var added actionSet
-	for _, name := range strings.Fields(version4Actions) {
+	for _, name := range strings.Fields(names) {
 		added.add(actionByName[name])
 	}
 	some := s != actionSet{}

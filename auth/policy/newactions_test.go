@@ -23,3 +23,15 @@ func TestNewActionFindsElementsThatOlderVersionsReject(t *testing.T) {
 		}
 	}
 }
+
+func TestVersion5ActionFindsElementsThatVersion4Rejects(t *testing.T) {
+	for element, want := range map[string]bool{"admin:WriteOffLoss": true, "admin:WriteOff*": true, "admin:*Loss": false, "admin:ListLost": false} {
+		p, err := Parse(Managed, `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Action":"`+element+`","Resource":"*"}}`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := p.Version5Action() != ""; got != want {
+			t.Errorf("%s requires version 5: %v, want %v", element, got, want)
+		}
+	}
+}

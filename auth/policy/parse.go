@@ -17,6 +17,7 @@ type Policy struct {
 	unknown    []string // see UnknownActions
 	newAction  string   // see NewAction
 	version4   string   // see Version4Action
+	version5   string   // see Version5Action
 }
 
 // statement is a compiled policy statement.
@@ -65,7 +66,8 @@ func parse(p *parser, source string, beside ...string) (*Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Policy{source: source, kind: p.kind, statements: statements, unknown: p.unknown, newAction: p.newAction, version4: p.version4}, nil
+	return &Policy{source: source, kind: p.kind, statements: statements, unknown: p.unknown, newAction: p.newAction, version4: p.version4,
+		version5: p.version5}, nil
 }
 
 // UnknownActions returns the nonexistent actions that ParseLenient accepted. Do not modify the
@@ -78,6 +80,9 @@ func (p *Policy) NewAction() string { return p.newAction }
 
 // Version4Action is like NewAction for the actions that were added with cluster version 4.
 func (p *Policy) Version4Action() string { return p.version4 }
+
+// Version5Action is like NewAction for the actions that were added with cluster version 5.
+func (p *Policy) Version5Action() string { return p.version5 }
 
 // String returns the policy's original text.
 func (p *Policy) String() string { return p.source }
@@ -121,6 +126,7 @@ type parser struct {
 	unknown   []string // the nonexistent actions found so far
 	newAction string   // see Policy.NewAction
 	version4  string   // see Policy.Version4Action
+	version5  string   // see Policy.Version5Action
 }
 
 // refuse returns a parse error. about is AWS's phrase for the problem, or "" for the generic
@@ -432,8 +438,11 @@ func (p *parser) actions(s *statement, m map[string]*node, place string, itself,
 			return p.refuse("Action does not apply to any resource(s) in statement", places[i], "%q", v)
 		}
 		if onlyNew(set) {
-			if p.newAction = v; onlyVersion4(set) {
+			if p.newAction = v; onlyAmong(set, version4Actions+" "+version5Actions) {
 				p.version4 = v
+			}
+			if onlyAmong(set, version5Actions) {
+				p.version5 = v
 			}
 		}
 		if !not && strings.Contains(strings.ToLower(v), "replicate") {

@@ -130,6 +130,10 @@ func printHeal(w io.Writer, h *admin.HealStatus) error {
 	if h.MoreLost {
 		fmt.Fprint(t, "\tand more\n")
 	}
+	for i, x := range h.WrittenOff {
+		bucket := cmp.Or(x.BucketName, fmt.Sprintf("with ID %d", x.Bucket))
+		fmt.Fprintf(t, "%s\tbucket %s, key %q\n", map[bool]string{true: "written off"}[i == 0], bucket, x.Key)
+	}
 	if h.Failures > 0 {
 		fmt.Fprintf(t, "failures\t%s since the server started; latest: %s\n", humanize.Comma(int64(h.Failures)), h.LastError)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -21,18 +22,19 @@ import (
 const lostPageTimeout = 6 * time.Hour
 
 func lostCommand(p process, e *endpoint) *cobra.Command {
-	return group("lost", "List lost objects, and recover from losing too many drives",
-		lostListCommand(p, e), lostAcceptCommand(p, e), lostReportCommand(p, e), lostReleaseCommand(p, e))
+	return group("lost", "List and write off lost objects, and recover from losing too many drives",
+		lostListCommand(p, e), lostWriteOffCommand(p, e), lostAcceptCommand(p, e), lostReportCommand(p, e), lostReleaseCommand(p, e))
 }
 
 func lostListCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON, verify bool
 	c := jsonFlag(&cobra.Command{
 		Use:   "list",
-		Short: "List every object version that missing drives affect",
+		Short: "List the versions and uploads that missing drives or damaged shards affect",
 		Long: `Examines all records on the online drives. It needs no quorum. Each entry has one of these states:
 
-  lost         Too few shards exist on the drives that are not retired.
+  lost         Too few intact shards exist on the drives that are not retired.
+  written-off  An operator has acknowledged the loss with "lost write-off".
   unavailable  The version needs an offline drive, or the restart of its partition.
   uncertain    The newest surviving record might be outdated.
   unrecorded   Shards of a write exist, but no surviving record refers to them.
@@ -42,24 +44,41 @@ With --json, each entry is one line. The last line has the totals, and what the 
 		Args:    exactly(0, "list takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			summary := lostSummary{Totals: map[string]int{}}
-			query := url.Values{"verify": {strconv.FormatBool(verify)}}
-			for {
-				var page admin.LostPage
-				_, err := e.send(cmd.Context(), request{method: http.MethodGet, path: "lost", query: query, timeout: lostPageTimeout}, &page)
-				if err == nil {
-					err = summary.printPage(p.stdout, &page, asJSON)
-				}
-				if err != nil {
-					return err
-				}
-				if query.Set("cursor", page.Next); page.Next == "" {
-					return summary.print(p.stdout, asJSON)
-				}
+			err := eachLostPage(cmd.Context(), e, verify, func(page *admin.LostPage) error { return summary.printPage(p.stdout, page, asJSON) })
+			if err != nil {
+				return err
 			}
+			return summary.print(p.stdout, asJSON)
 		},
 	}, &asJSON)
-	c.Flags().BoolVar(&verify, "verify", false, "read the shards, to also find objects that are lost because shards are damaged")
+	c.Flags().BoolVar(&verify, "verify", false, "read all shards, to also find damage that no read or check has reported")
 	return c
+}
+
+// eachLostPage calls visit for each page of the list of affected objects.
+func eachLostPage(ctx context.Context, e *endpoint, verify bool, visit func(*admin.LostPage) error) error {
+	query := url.Values{"verify": {strconv.FormatBool(verify)}}
+	for {
+		var page admin.LostPage
+		_, err := e.send(ctx, request{method: http.MethodGet, path: "lost", query: query, timeout: lostPageTimeout}, &page)
+		if err == nil {
+			err = visit(&page)
+		}
+		if query.Set("cursor", page.Next); err != nil || page.Next == "" {
+			return err
+		}
+	}
+}
+
+// describeLost formats an entry as one line.
+func describeLost(x *admin.LostEntry) string {
+	version := oneLine(cmp.Or(x.VersionID, "-"))
+	if x.UploadID != "" {
+		version = fmt.Sprintf("upload %s, part %d", x.UploadID, x.Part)
+	} else if x.Deleted {
+		version += " (deleted)"
+	}
+	return fmt.Sprintf("%-11s  %s  %q  %s", x.State, x.Bucket, x.Key, version)
 }
 
 // lostSummary is the end of the output of `lost list`.
@@ -78,11 +97,7 @@ func (s *lostSummary) printPage(w io.Writer, page *admin.LostPage, asJSON bool) 
 		if s.Totals[x.State]++; asJSON {
 			err = json.NewEncoder(w).Encode(x)
 		} else {
-			version := cmp.Or(x.VersionID, "-")
-			if x.Deleted {
-				version += " (deleted)"
-			}
-			_, err = fmt.Fprintf(w, "%-11s  %s  %q  %s\n", x.State, x.Bucket, x.Key, version)
+			_, err = fmt.Fprintln(w, describeLost(&x))
 		}
 		if err != nil {
 			return err
@@ -96,8 +111,12 @@ func (s *lostSummary) print(w io.Writer, asJSON bool) error {
 		return json.NewEncoder(w).Encode(s)
 	}
 	t := table(w)
-	fmt.Fprintf(t, "%d lost, %d unavailable, %d uncertain, %d unrecorded\n",
+	fmt.Fprintf(t, "%d lost, %d unavailable, %d uncertain, %d unrecorded",
 		s.Totals["lost"], s.Totals["unavailable"], s.Totals["uncertain"], s.Totals["unrecorded"])
+	if n := s.Totals[admin.LostStateWrittenOff]; n > 0 {
+		fmt.Fprintf(t, ", %d written off", n)
+	}
+	fmt.Fprintln(t)
 	for _, text := range s.Unknown {
 		fmt.Fprintf(t, "unknown\t%s\n", text)
 	}

@@ -287,6 +287,11 @@ func printReplication(w io.Writer, l *admin.ReplicationList) error {
 				}
 				fmt.Fprintf(w, "\n%s to %s: tags dropped: the destination has stored objects without their tags%s\n", b.Bucket, d.Destination, example)
 			}
+			if d.WithheldDeletions > 0 {
+				fmt.Fprintf(w, "\n%s to %s: %s withheld; the destination may have the only good copy, so copy it back or delete it there\n",
+					b.Bucket, d.Destination, countOf(d.WithheldDeletions, "deletion"))
+				printKeyProblems(w, b.Bucket, d.Withheld)
+			}
 			if d.Rechecks > 0 {
 				fmt.Fprintf(w, "\n%s to %s: rechecking %s for delayed requests\n",
 					b.Bucket, d.Destination, countOf(d.Rechecks, "key"))

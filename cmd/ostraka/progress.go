@@ -70,6 +70,9 @@ func counts(j *admin.Job) (parts []string) {
 	case j.Bad > 0:
 		parts = append(parts, fmt.Sprintf("%s findings, %s repaired", humanize.Comma(j.Bad), humanize.Comma(j.Repaired)))
 	}
+	if j.Lost > 0 {
+		parts = append(parts, humanize.Comma(j.Lost)+" lost")
+	}
 	switch {
 	case j.State == "done" && j.Begun != nil && j.Ended != nil:
 		parts = append(parts, "took "+duration(j.Ended.Sub(*j.Begun)))

@@ -71,4 +71,6 @@ var (
 	CurrentSettings = define(5, "enforcement of changed access and bucket settings on nodes that are cut off")
 	MinIODefaults   = define(5, "expiry of uploads, keys with a leading slash, and single PUTs above 5 GiB in MinIO mode")
 	VersionChecks   = define(5, "rechecks of delete markers, tags and locks at MinIO replication destinations")
+
+	WriteOffs = define(5, "write-offs of lost data, and the list of withheld deletions")
 )

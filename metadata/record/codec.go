@@ -230,6 +230,9 @@ func (v *Version) AppendTo(b []byte) []byte {
 	b = fields.AppendBytes(b, fieldACL, v.ACL)
 	b = fields.AppendBytes(b, fieldEncryption, v.Encryption)
 	b = fields.AppendUint(b, fieldFirstModTime, uint64(v.FirstModTime))
+	if v.WriteOff != nil {
+		b = fields.AppendMessage(b, fieldWriteOff, v.WriteOff.appendTo)
+	}
 	return append(b, v.Extra...)
 }
 
@@ -364,6 +367,9 @@ func (v *Version) unmarshal(b []byte, nest bool, x extent) error {
 			v.Encryption = f.Bytes(maxOpaque)
 		case fieldFirstModTime:
 			v.FirstModTime = int64(f.Uint64())
+		case fieldWriteOff:
+			v.WriteOff = new(WriteOff)
+			f.Message(v.WriteOff.unmarshal)
 		default:
 			v.Extra = f.Keep(v.Extra)
 		}

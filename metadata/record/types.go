@@ -204,6 +204,8 @@ type Version struct {
 	// Since is a snapshot of the key's register at the time when the upload started. A conditional
 	// completion uses the snapshot to detect later writes. It is nil if no snapshot was recorded.
 	Since *Held
+	// WriteOff is nil unless an operator has written off the data. Use IsWrittenOff to test it.
+	WriteOff *WriteOff
 	// Extra holds optional fields that this build does not know, byte for byte.
 	Extra []byte
 }

@@ -35,6 +35,10 @@ const fieldEncryption = 1004
 // preserve it, and without it a read only fails in a case in which it could have continued.
 const fieldFirstModTime = 1005
 
+// fieldWriteOff is the field number of Version.WriteOff. The field is written only from cluster
+// version 5. It is optional, so that `ostraka salvage` of an older build can still read the record.
+const fieldWriteOff = 1006
+
 // Decoder limits. They bound memory and work, and each is far above the values that the rest of the
 // system produces.
 const (

@@ -79,7 +79,7 @@ func New(c Config) *Engine {
 	if u.Recoder == nil {
 		u.Recoder = e.Objects
 	}
-	u.Lifecycle, u.Merger, u.Notify = e.Objects, e.Objects, e.Objects
+	u.Lifecycle, u.Merger, u.Notify, u.WriteOffs = e.Objects, e.Objects, e.Objects, object.NewLosses(e.Objects)
 	if u.Local == nil {
 		u.Local = func() (open []node.Drive) {
 			for _, d := range c.Drives.Open() {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/lost"
 )
 
@@ -107,8 +109,36 @@ func (x Losses) Uncertain() map[uint32]time.Time {
 
 // List returns one page of the affected objects.
 func (x Losses) List(ctx context.Context, q lost.Query) (lost.Page, error) {
-	l := lost.Lister{Env: x.Engine.Healer.Env, Objects: x.Engine.Objects, Bucket: x.Control.State().BucketByID, Uncertain: x.Uncertain()}
+	l := lost.Lister{Env: x.Engine.Healer.Env, Objects: x.Engine.Objects, Bucket: x.Control.State().BucketByID, Uncertain: x.Uncertain(),
+		Report: x.Engine.Healer.Parts.Passes.Repairs.ReportLoss}
 	return l.List(ctx, q)
+}
+
+// WriteOff writes off one entry of List. See object.Losses.WriteOff for the errors.
+func (x Losses) WriteOff(ctx context.Context, e lost.Entry) error {
+	return x.WriteOffAll(ctx, []lost.Entry{e})[0]
+}
+
+// WriteOffAll is like WriteOff for several entries. It returns one error, possibly nil, for each.
+func (x Losses) WriteOffAll(ctx context.Context, entries []lost.Entry) []error {
+	failures := make([]error, len(entries))
+	var keys []health.Key
+	for i, e := range entries {
+		b, err := x.Engine.Objects.HeadBucket(ctx, e.Bucket)
+		if err == nil {
+			item := object.LostItem{Key: e.Key, VersionID: e.VersionID, UploadID: e.UploadID, Part: e.Part, Data: e.Data}
+			err = object.NewLosses(x.Engine.Objects).WriteOff(ctx, b, item)
+		}
+		if failures[i] = err; err == nil {
+			keys = append(keys, health.Key{Bucket: b.ID, Name: e.Key})
+		}
+	}
+	for _, key := range slices.Compact(keys) {
+		if err := x.Engine.Healer.Parts.Passes.AfterWriteOff(ctx, key.Bucket, []byte(key.Name)); err != nil {
+			x.Engine.Healer.Logger.Info("failed to remove a written-off record from the repair queues; will retry", "bucket", key.Bucket, "err", err)
+		}
+	}
+	return failures
 }
 
 // mayHaveLostData reports whether a loss was accepted, or retired drives are still being rebuilt.

@@ -143,7 +143,8 @@ func (a *audit) verifyRegister(ctx context.Context, addr metadata.Address) (depe
 		return unverified
 	}
 	for _, view := range views {
-		err := a.Bodies(ctx, group, addr, view, func(data *metadata.Data) error {
+		needed := func(v *metadata.Version) bool { return !v.IsWrittenOff() }
+		err := a.BodiesOf(ctx, group, addr, view, needed, func(data *metadata.Data) error {
 			for chunkIndex := uint32(0); chunkIndex < data.Chunks() && dependence != dependent && ctx.Err() == nil; chunkIndex++ {
 				dependence = max(dependence,
 					a.verifyChunk(ctx, work.ChunkGroup(layout, group, data, chunkIndex), data,

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -38,22 +39,22 @@ func TestDamagedShardIsRepairedFromItsOwnIntactBlocks(t *testing.T) {
 		drive := group.Drives[group.Places(data.Profile, data.Width, data.ID)[shard]]
 		w.Flip(drive, erasure.ShardID{Data: data.ID, Index: uint8(shard)}, 4096+int64(block)*erasure.BlockSize)
 	}
-	expectAvailability := func(want object.Availability) {
+	expectAvailability := func(want loss.State) {
 		t.Helper()
 		bucket, _ := w.Control.BucketByID(addr.Bucket)
-		if got := w.Store.Availability(ctx, bucket, addr.Key, view.State.Current, true); got != want {
-			t.Errorf("the availability of the damaged object is %d, want %d (see object.Availability)", got, want)
+		if got := object.NewLosses(w.Store.Store).Examine(ctx, bucket, addr.Key, view.State.Current, true).Worst.State(); got != want {
+			t.Errorf("the availability of the damaged object is %d, want %d (see loss.State)", got, want)
 		}
 	}
 	for shard := range 4 {
 		corruptBlock(shard, shard/2)
 	}
-	expectAvailability(object.DataAvailable)
+	expectAvailability(loss.Readable)
 	w.Down[1].Store(true)
-	expectAvailability(object.DataOffline)
+	expectAvailability(loss.Unavailable)
 	w.Down[1].Store(false)
 	corruptBlock(0, 1)
-	expectAvailability(object.DataLost)
+	expectAvailability(loss.Lost)
 	corruptBlock(0, 1)
 
 	// Before finalization, a drive might remove the file that the repair needs.

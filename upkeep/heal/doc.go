@@ -35,14 +35,14 @@
 //
 // # Data loss
 //
-// Data is lost if all drives that may hold its shards are online and respond, and too few intact
-// shards remain (lost.go). The register keeps its repair row and is retried, because a shard may
-// still reappear. Its rows are repaired as usual and nothing is deleted.
+// If a chunk cannot be rebuilt, package loss decides whether it is lost. A lost register keeps its
+// repair row and is retried, because a shard may still reappear. Its rows and its other chunks are
+// repaired as usual, and nothing is deleted.
 //
-// Lost data does not block a rebuild. In the finished job, the counter Bad then exceeds the counter
-// Repaired by the number of lost registers. No integrity check passes, however, so the state is
-// degraded. The status lists up to ten such registers by bucket and key, across restarts, until
-// they are repaired, overwritten or deleted.
+// Lost data does not block a rebuild or an integrity check. In the finished job, the counter Bad
+// then exceeds the counter Repaired by the number of lost registers. The state is degraded, and the
+// status lists up to ten such registers (lost.go), until they are repaired, overwritten, deleted or
+// written off. A written-off register leaves the work lists, and each check retries it (writeoff.go).
 //
 // # Garbage collection
 //

@@ -9,76 +9,98 @@ import (
 	"github.com/ostraka/ostraka/upkeep/sweep"
 )
 
-// Lost lists registers whose data has too few intact shards on all drives combined. A shard may
-// still reappear, so these registers stay on the work lists until they are repaired, overwritten or
-// deleted. A register is never removed because its data is lost.
+// Lost lists the first few registers whose data is lost, and the first few whose loss is written
+// off. A shard may still reappear, so lost registers stay on the work lists until they are repaired,
+// overwritten, deleted or written off. A register is never removed because its data is lost.
 //
-// The list is persisted with the state of the integrity check. In a cluster, each process persists
-// its own list separately.
+// The lists are persisted with the state of the integrity check. In a cluster, each process persists
+// its own lists separately.
 type Lost struct {
 	log *slog.Logger
 
-	mu             sync.Mutex         // guards the fields below
-	registers      []metadata.Address // at most MaxLost, in order of discovery
-	truncated      bool               // more registers are lost than the list can hold
-	dirty          bool               // the list has changed since it was persisted
-	workListsEmpty bool               // the work lists of all drives were read and were empty
+	mu                    sync.Mutex         // guards the fields below
+	registers, writtenOff []metadata.Address // each at most MaxLost, in order of discovery
+	truncated             bool               // more registers are lost than the list can hold
+	dirty                 bool               // a list has changed since it was persisted
 }
 
-// NewLost returns an empty list.
+// NewLost returns empty lists.
 func NewLost(log *slog.Logger) *Lost { return &Lost{log: log} }
 
-// MaxLost is the maximum number of registers in the list.
+// MaxLost is the maximum number of registers in a list.
 const MaxLost = 10
 
-// indexOf returns the index of a register in the list, or -1. The caller must hold l.mu.
-func (l *Lost) indexOf(addr metadata.Address) int {
-	return slices.IndexFunc(l.registers, func(other metadata.Address) bool { return sweep.Compare(&addr, &other) == 0 })
+func indexOf(list []metadata.Address, addr metadata.Address) int {
+	return slices.IndexFunc(list, func(other metadata.Address) bool { return sweep.Compare(&addr, &other) == 0 })
 }
 
-// remove removes a register from the list after it was repaired or deleted.
+// set adds a register to a list if there is room, or removes it. It reports whether the list has
+// changed. The caller must hold l.mu.
+func (l *Lost) set(list *[]metadata.Address, addr metadata.Address, listed bool) bool {
+	switch i := indexOf(*list, addr); {
+	case listed && i < 0 && len(*list) < MaxLost:
+		*list = append(*list, addr)
+	case !listed && i >= 0:
+		*list = slices.Delete(*list, i, i+1)
+	default:
+		return false
+	}
+	l.dirty = true
+	return true
+}
+
+// remove removes a register from the lost ones.
 func (l *Lost) remove(addr metadata.Address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := l.indexOf(addr); i >= 0 {
-		// Repair passes will rediscover any registers that did not fit.
-		l.registers, l.truncated, l.dirty = slices.Delete(l.registers, i, i+1), false, true
-	}
+	l.set(&l.registers, addr, false)
 }
 
-// add adds a register to the list.
+// add adds a register to the lost ones.
 func (l *Lost) add(addr metadata.Address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch {
-	case l.indexOf(addr) >= 0:
-		return
-	case len(l.registers) >= MaxLost:
-		l.truncated = true
-		return
+	if l.set(&l.registers, addr, true) {
+		l.log.Error("data is lost: too few intact shards remain", "bucket", addr.Bucket, "key", string(addr.Key))
 	}
-	l.registers, l.dirty, l.workListsEmpty = append(l.registers, addr), true, false
-	l.log.Error("data is lost: too few intact shards remain", "bucket", addr.Bucket, "key", string(addr.Key))
+	l.truncated = l.truncated || indexOf(l.registers, addr) < 0
 }
 
-// Cursors returns the list in its persistent form and marks it as persisted.
-func (l *Lost) Cursors() (cursors []sweep.Cursor) {
+func (l *Lost) setWrittenOff(addr metadata.Address, writtenOff bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.set(&l.writtenOff, addr, writtenOff)
+}
+
+func (l *Lost) resetTruncated() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.truncated = false
+}
+
+// Cursors returns the lists in their persistent form and marks them as persisted.
+func (l *Lost) Cursors() (lost, writtenOff []sweep.Cursor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dirty = false
 	for i := range l.registers {
-		cursors = append(cursors, sweep.CursorOf(&l.registers[i]))
+		lost = append(lost, sweep.CursorOf(&l.registers[i]))
 	}
-	return cursors
+	for i := range l.writtenOff {
+		writtenOff = append(writtenOff, sweep.CursorOf(&l.writtenOff[i]))
+	}
+	return lost, writtenOff
 }
 
-// Take adds previously persisted entries to the list.
-func (l *Lost) Take(cursors []sweep.Cursor) {
+// Take adds previously persisted entries to the lists.
+func (l *Lost) Take(lost, writtenOff []sweep.Cursor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, cursor := range cursors {
-		if addr := cursor.Address(); addr != nil && l.indexOf(*addr) < 0 && len(l.registers) < MaxLost {
-			l.registers = append(l.registers, *addr)
+	for list, cursors := range map[*[]metadata.Address][]sweep.Cursor{&l.registers: lost, &l.writtenOff: writtenOff} {
+		for _, cursor := range cursors {
+			if addr := cursor.Address(); addr != nil {
+				l.set(list, *addr, true)
+			}
 		}
 	}
 }
@@ -90,28 +112,21 @@ func (l *Lost) Names() (list []metadata.Address, more bool) {
 	return slices.Clone(l.registers), l.truncated
 }
 
-// setWorkListsEmpty records whether a pass found the work lists of all drives empty.
-func (l *Lost) setWorkListsEmpty(empty bool) {
+// WrittenOff returns the first few registers whose loss is written off.
+func (l *Lost) WrittenOff() []metadata.Address {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.workListsEmpty = empty
+	return slices.Clone(l.writtenOff)
 }
 
-// Unkept reports whether the list needs to be persisted.
-//
-// It also clears the list if a pass found all work lists empty. A register with lost data stays on
-// the work lists for as long as it exists, so empty work lists mean that the lost objects were
-// deleted.
+// Unkept reports whether the lists need to be persisted.
 func (l *Lost) Unkept() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.registers) > 0 && l.workListsEmpty {
-		l.registers, l.truncated, l.dirty = nil, false, true
-	}
 	return l.dirty
 }
 
-// KeepAgain marks the list as changed after a failed attempt to persist it.
+// KeepAgain marks the lists as changed after a failed attempt to persist them.
 func (l *Lost) KeepAgain() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

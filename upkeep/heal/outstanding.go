@@ -278,13 +278,7 @@ func (p *Passes) isFullyStored(ctx context.Context, layout *placement.Layout, ad
 // unsettled for too long. If the argument strict is true, it also reads recent unsettled writes.
 func (p *Passes) readOutstanding(ctx context.Context, drive node.Drive, strict bool) (map[string]*repairTask, error) {
 	tasks := make(map[string]*repairTask)
-	taskFor := func(addr metadata.Address) *repairTask {
-		key := string(addr.AppendTo(nil))
-		if tasks[key] == nil {
-			tasks[key] = &repairTask{Addr: addr, Key: key}
-		}
-		return tasks[key]
-	}
+	taskFor := func(addr metadata.Address) *repairTask { return taskIn(tasks, addr) }
 	// Read the unsettled writes before the repair rows. A decision moves a register from the first
 	// list to the second, so the opposite order could miss the register in both lists.
 	readMarks := p.overdueMarks

@@ -96,13 +96,15 @@ func (p *Passes) Pass(ctx context.Context) error {
 	if err != nil {
 		return errs.Wrap("heal.Pass", err)
 	}
-	if p.Paused() {
+	paused := p.Paused()
+	if paused {
 		tasks = nil
 	}
 	p.mu.Lock()
 	p.progress.Pending = len(tasks)
 	p.progress.Passes++
 	p.nudgesSeen = nudges
+	readAll := !p.listsPartlyRead
 	p.mu.Unlock()
 	queue := newTaskQueue(tasks)
 	catchingUp := slices.ContainsFunc(tasks, func(task *repairTask) bool { return task.catchUp })
@@ -130,6 +132,7 @@ func (p *Passes) Pass(ctx context.Context) error {
 		})
 	}
 	wg.Wait()
+	p.refillLostList(readAll && !paused && !p.Paused() && ctx.Err() == nil && p.driveReturns.Load() == driveReturns)
 	if len(tasks) >= p.Limits.Pending || len(tasks) > 0 && p.driveReturns.Load() != driveReturns { // there may be more
 		p.workLists.Nudge()
 	}

@@ -5,7 +5,9 @@ import (
 	"errors"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
@@ -13,8 +15,10 @@ import (
 // Repairs brings individual registers up to date with their chosen state.
 type Repairs struct {
 	*work.Env
-	Lists      *Lists
-	Shards     *Shards
+	Lists  *Lists
+	Shards *Shards
+	// WriteOffs is required if records can have write-offs.
+	WriteOffs  *object.Losses
 	tombstones *Tombs
 	garbage    *Garbage
 	lost       *Lost
@@ -63,11 +67,21 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		return repairFailed, errs.Wrap(opRepair, err)
 	}
 	shards, err := r.repairShards(ctx, layout, group, task.Addr, view)
-	if errors.Is(err, ErrLost) {
-		err = r.confirmLoss(ctx, task, layout, group, view, err)
+	state := loss.Readable
+	if len(shards.lost) > 0 || shards.hasWriteOff && err == nil {
+		var readErr error
+		if state, readErr = r.classifyRegister(ctx, group, task.Addr, shards.lost); readErr != nil {
+			return repairFailed, errs.Wrap(opRepair, readErr)
+		}
+	}
+	if task.writtenOff = state == loss.WrittenOff; state == loss.Lost {
+		err = errors.Join(r.recordLoss(ctx, task, group, view), err)
 	}
 	if err != nil {
 		return repairFailed, errs.Wrap(opRepair, err)
+	}
+	if shards.damaged == 0 && (len(shards.offline) == 0 || task.writtenOff) {
+		r.lost.remove(task.Addr)
 	}
 	online := r.onlinePositions(group)
 	plan := planRepair(repairFacts{
@@ -102,12 +116,20 @@ func (r *Repairs) repairShards(
 	ctx context.Context, layout *placement.Layout, group placement.Group, addr metadata.Address, view *metadata.View,
 ) (report shardReport, err error) {
 	var failures []error
-	err = r.Bodies(ctx, group, addr, view, func(data *metadata.Data) error {
+	report.lost = lostChunks{}
+	noteWriteOff := func(v *metadata.Version) bool {
+		report.hasWriteOff = report.hasWriteOff || v.WriteOff != nil
+		return true
+	}
+	err = r.BodiesOf(ctx, group, addr, view, noteWriteOff, func(data *metadata.Data) error {
 		report.spansPartitions = report.spansPartitions || data.Chunks() > 1
 		for chunkIndex := range data.Chunks() {
 			problems, err := r.Shards.Chunk(ctx, layout, group, addr, data, chunkIndex)
 			report.offline = append(report.offline, problems.offline...)
 			report.damaged += problems.damaged
+			if errors.Is(err, ErrLost) {
+				report.lost[data.ID], err = problems.evidence, problems.uncarried
+			}
 			failures = append(failures, err)
 		}
 		return ctx.Err()
@@ -192,44 +214,49 @@ func (r *Repairs) repairInDeletedBucket(
 	return fullyRepaired, r.Lists.clearEntries(ctx, task, group, nil, task.positions)
 }
 
-// confirmLoss confirms and records that a register's data has too few shards. It still updates the
-// rows, and keeps a repair row on the lists.
-func (r *Repairs) confirmLoss(
-	ctx context.Context, task *repairTask, layout *placement.Layout, group placement.Group, view *metadata.View,
-	lossErr error,
-) error {
-	// Shards that are being moved can be located only with the current layout. If the search used
-	// an older layout, not finding them does not prove that they are lost.
-	currentLayout := r.Layout()
-	err := r.Bodies(ctx, group, task.Addr, view, func(data *metadata.Data) error {
-		for chunkIndex := range data.Chunks() {
-			if work.ChunkGroup(layout, group, data, chunkIndex).Epoch != work.ChunkGroup(currentLayout,
-				currentLayout.Group(group.Partition), data, chunkIndex).Epoch {
-				return errs.E("heal.confirmLoss", errs.Conflict, "the partition moved to other drives during the check")
-			}
+// recordLoss lists a register as lost, and returns ErrLost if it succeeds. It still updates the
+// rows. It leaves a repair row on every online member, because deletions look for it there.
+func (r *Repairs) recordLoss(ctx context.Context, task *repairTask, group placement.Group, view *metadata.View) error {
+	r.lost.add(task.Addr)
+	online, listed := r.onlinePositions(group), 0
+	queued, _ := r.Lists.memberRows(ctx, group, task.Addr, task.Addr.Kind) // An unread row is written again.
+	for _, row := range taskIn(queued, task.Addr).repairRows {
+		if len(row.positions) >= len(group.Drives) {
+			listed++
 		}
-		return nil
-	})
-	if err != nil {
-		return err
 	}
-	reread, err := r.readForRepair(ctx, group, task.Addr)
-	if err != nil {
-		return err
-	}
-	if !work.SameState(view, reread) {
-		return errs.E("heal.confirmLoss", errs.Conflict, "the record changed concurrently")
-	}
-	if len(task.repairRows) == 0 {
+	if listed < len(online) { // A needless request would end the backoff on other nodes.
 		if err := r.Lists.queueForAllMembers(ctx, task, group); err != nil {
 			return err
 		}
 	}
-	if err := r.Meta.ResyncVerified(ctx, group, task.Addr, r.onlinePositions(group), work.StateOf(reread)); err != nil {
+	if err := r.Meta.ResyncVerified(ctx, group, task.Addr, online, work.StateOf(view)); err != nil {
 		return err
 	}
-	r.lost.add(task.Addr)
-	return lossErr
+	return errors.Join(ErrLost, errTooFewShards)
+}
+
+// ReportLoss lists a register that the caller has found to be lost. It queues a repair, unless the
+// caller has seen one.
+func (r *Repairs) ReportLoss(ctx context.Context, addr metadata.Address, queued bool) error {
+	if r.lost.add(addr); queued {
+		return nil
+	}
+	defer r.Lists.Nudge()
+	return r.Lists.Ask(ctx, addr)
+}
+
+// Classify attempts to repair a register, and returns Lost or WrittenOff if that is the state of
+// its data. Otherwise it returns Readable, or Unavailable if the attempt failed.
+func (r *Repairs) Classify(ctx context.Context, addr metadata.Address) loss.State {
+	task := taskIn(map[string]*repairTask{}, addr)
+	switch _, err := r.repairRegister(ctx, task); {
+	case errors.Is(err, ErrLost):
+		return loss.Lost
+	case err != nil:
+		return loss.Unavailable
+	}
+	return loss.Classify(loss.Facts{WrittenOff: task.writtenOff})
 }
 
 // ErrUnkept reports that a register could not be repaired and that no drive stored a repair row for

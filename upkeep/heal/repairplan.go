@@ -29,6 +29,8 @@ type shardReport struct {
 	// spansPartitions is true if some data has several chunks. Chunks after the first may be on
 	// drives outside the register's partition.
 	spansPartitions bool
+	lost            lostChunks // Their shards do not count as damaged.
+	hasWriteOff     bool       // A version has a write-off, which may be void.
 }
 
 // repairFacts describes a register after its shards were repaired and before its rows are updated.

@@ -9,7 +9,7 @@ import (
 func TestPlanRepair(t *testing.T) {
 	allOnline, allMembers := []int{0, 1, 2}, []uint8{0, 1, 2}
 	uncheckedShardOn := func(drive uint16, spansPartitions bool) shardReport {
-		return shardReport{shardProblems{offline: []uint16{drive}}, spansPartitions}
+		return shardReport{shardProblems: shardProblems{offline: []uint16{drive}}, spansPartitions: spansPartitions}
 	}
 	damaged := shardReport{shardProblems: shardProblems{damaged: 1}}
 	for name, tc := range map[string]struct {

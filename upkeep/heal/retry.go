@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
@@ -17,12 +18,13 @@ import (
 type backoffState struct {
 	delay               time.Duration
 	until               time.Time
-	blocked             bool          // waiting for offline drives
-	changedConcurrently bool          // a concurrent write interrupted the verification, which is not a failure
-	awaitingGracePeriod bool          // the register is verified, and only released data in its grace period remains
-	driveFull           bool          // a drive was full
-	tooFewShards        bool          // too few intact shards were found
-	verified            *verification // the result of the last attempt; nil if verification was incomplete
+	blocked             bool              // waiting for offline drives
+	changedConcurrently bool              // a concurrent write interrupted the verification, which is not a failure
+	awaitingGracePeriod bool              // the register is verified, and only released data in its grace period remains
+	driveFull           bool              // a drive was full
+	tooFewShards        bool              // too few intact shards were found
+	verified            *verification     // the result of the last attempt; nil if verification was incomplete
+	lost                *metadata.Address // the register, if its data was found to be lost
 	// requests is repairTask.requests as of the last attempt, and rested is the time from which a new
 	// request ends the backoff.
 	requests uint64
@@ -33,8 +35,10 @@ type backoffState struct {
 // duration. It limits the work that repeated reads of a lost object cause.
 const restFactor = 10
 
-// requests returns a number that changes whenever a repair of the task's register is requested.
-func (t *repairTask) requests() (sum uint64) {
+// requests returns a number that changes whenever a repair of the task's register is requested, or a
+// register that is listed as lost is written.
+func (t *repairTask) requests() uint64 {
+	sum := t.state.Counter
 	for _, row := range t.repairRows {
 		sum += row.requestID
 	}
@@ -88,6 +92,11 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 	}
 	if retryState.verified = task.verified; retryState.verified != nil {
 		retryState.verified.repairRows = slices.Clone(task.repairRows)
+	}
+	if errors.Is(err, ErrLost) {
+		retryState.lost = &task.Addr
+	} else if err == nil {
+		retryState.lost = nil
 	}
 	if result == Verified && err == nil {
 		if !retryState.awaitingGracePeriod {
@@ -151,11 +160,17 @@ func isDriveFull(err error) bool {
 	return errs.Is(err, errs.Full)
 }
 
-// Idle reports whether the work lists have been read and were empty.
+// Idle reports whether the work lists have been read, and held only registers whose data is lost.
 func (p *Passes) Idle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.backlog == 0 && !p.listsPartlyRead && p.progress.Passes > 0
+	lost := 0
+	for _, retryState := range p.backoffs {
+		if retryState.lost != nil {
+			lost++
+		}
+	}
+	return p.backlog <= lost && !p.listsPartlyRead && p.progress.Passes > 0
 }
 
 // RetryAll clears all backoff state, so that the next pass retries every register.

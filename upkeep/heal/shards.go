@@ -14,9 +14,11 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
@@ -54,12 +56,16 @@ type ShardState struct {
 type shardProblems struct {
 	offline []uint16 // offline drives that should have a shard
 	damaged int      // shards on online drives that could not be repaired
+	// evidence is the result of examining a chunk that could not be rebuilt.
+	evidence loss.Chunk
+	// uncarried is set if a lost chunk has shards that a move must still copy to their new drives.
+	uncarried error
 }
 
 var (
 	// errTooFewShards means that too few of the reachable shards are intact.
 	errTooFewShards = errs.E("heal.Chunk", errs.Unavailable, "too few intact shards were found")
-	// ErrLost means that too few shards are intact although all of them were reachable.
+	// ErrLost means that package loss classifies the data as lost.
 	ErrLost = errs.E("heal.Chunk", errs.Corrupt, "data is lost: all drives are online, but too few intact shards remain")
 )
 
@@ -77,20 +83,12 @@ func (s *Shards) Chunk(
 	}
 	shards := make([]ShardState, data.Profile.N())
 	var toRebuild []int
-	allStatesKnown := true // the state of every shard is known, except on permanently lost drives
 	for shardIndex := range shards {
 		shard := &shards[shardIndex]
 		shard.Num = chunkGroup.Drives[positions[shardIndex]]
 		shard.Former = s.Former(chunkGroup, positions[shardIndex])
-		if driveNum, ok := chunkGroup.FormerAt(positions[shardIndex]); ok && shard.Former == nil {
-			_, inLayout := layout.Drive(driveNum)
-			// the source drive of the move may have the shard, unless that drive is permanently
-			// lost
-			allStatesKnown = allStatesKnown && (!inLayout || s.Retired(driveNum))
-		}
 		if shard.Drive, _ = s.Drive(shard.Num); shard.Drive == nil {
 			problems.offline = append(problems.offline, shard.Num)
-			allStatesKnown = allStatesKnown && s.Retired(shard.Num)
 			continue
 		}
 		err := s.VerifyShard(ctx, shard.Drive, chunk, shardIndex)
@@ -106,7 +104,6 @@ func (s *Shards) Chunk(
 		case errs.Is(err, errs.Timeout) && ctx.Err() == nil:
 			shard.Drive = nil
 			problems.offline = append(problems.offline, shard.Num)
-			allStatesKnown = false
 		case !data.Inline() && errs.Is(err, errs.Drive) && isResponsive(ctx, shard.Drive, chunk):
 			// An unreadable sector can be repaired only by writing a new file. The readable blocks
 			// are still usable as a source.
@@ -115,7 +112,6 @@ func (s *Shards) Chunk(
 			toRebuild = append(toRebuild, shardIndex)
 		default: // the drive is not healthy enough to write to
 			problems.damaged++
-			allStatesKnown = false
 		}
 	}
 	if len(toRebuild) == 0 {
@@ -126,8 +122,12 @@ func (s *Shards) Chunk(
 	} else {
 		err = s.RebuildFiles(ctx, addr, data, chunk, shards, toRebuild)
 	}
-	if allStatesKnown && errors.Is(err, errTooFewShards) {
-		err = errors.Join(ErrLost, err)
+	if err != nil && countGood(shards) < int(data.Profile.Data) && s.Pace.Take(ctx, work.NominalBytes) == nil {
+		examiner := object.ShardExaminer{Drive: s.Drive, Layout: s.Layout, Retired: s.Retired, Coders: s.Coders, Timeout: s.Bound(chunk.Size)}
+		if problems.evidence = examiner.Chunk(ctx, group.Partition, data, chunkIndex, true); problems.evidence.State() == loss.Lost {
+			problems.uncarried = s.carry(ctx, addr, data, chunk, shards)
+			return problems, errors.Join(ErrLost, err)
+		}
 	}
 	for _, shardIndex := range toRebuild {
 		if !shards[shardIndex].Good {
@@ -135,6 +135,25 @@ func (s *Shards) Chunk(
 		}
 	}
 	return problems, err
+}
+
+// carry returns nil if the source drives of moves have nothing left that could help to recover a
+// lost chunk. It copies damaged files too, because they can have intact blocks.
+func (s *Shards) carry(ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shards []ShardState) error {
+	for shardIndex := range shards {
+		shard := &shards[shardIndex]
+		if shard.Former == nil || shard.Good {
+			continue
+		}
+		err := s.VerifyShard(ctx, shard.Former, chunk, shardIndex)
+		if errs.Is(err, errs.Corrupt) && !data.Inline() && !shard.damaged && shard.Drive != nil {
+			err = s.copyShard(ctx, addr, data, chunk, shardIndex, shard, shard.Former.OpenShard)
+		}
+		if !errs.Is(err, errs.NotFound) && !errs.Is(err, errs.Corrupt) {
+			return errors.Join(errs.E("heal.carry", errs.Unavailable, "a shard of lost data could not be copied to its new drive yet"), err)
+		}
+	}
+	return nil
 }
 
 // isResponsive reports whether a drive that failed to read a shard is otherwise working. A failed

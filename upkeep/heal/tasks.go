@@ -30,15 +30,7 @@ const backoffMapSizeFactor = 4
 // due.
 func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 	tasks := make(map[string]*repairTask)
-	taskFor := func(addr metadata.Address) *repairTask {
-		key := string(addr.AppendTo(nil))
-		task := tasks[key]
-		if task == nil {
-			task = &repairTask{Addr: addr, Key: key}
-			tasks[key] = task
-		}
-		return task
-	}
+	taskFor := func(addr metadata.Address) *repairTask { return taskIn(tasks, addr) }
 	var failures []error
 	futureDatedIDs := make(map[erasure.DataID]bool)
 	defer func() { p.garbage.stopTracking(futureDatedIDs) }()
@@ -72,6 +64,7 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 			p.Logger.Debug("failed to read a drive's repair queues", "drive", drive.Num(), "err", err)
 		}
 	}
+	p.reviewLostLists(ctx, tasks)
 	if !readAll {
 		p.rotation++ // start with a different drive and list next time
 	}
@@ -91,7 +84,6 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 	default:
 		p.backlog = max(p.backlog, len(tasks))
 	}
-	p.Lost.setWorkListsEmpty(readAll && len(tasks) == 0 && len(failures) == 0 && len(local) == len(p.Layout().Drives()))
 	for key := range tasks {
 		if retryState := p.backoffs[key]; retryState != nil && retryState.awaitingGracePeriod && readAll {
 			p.backlog--
@@ -161,13 +153,7 @@ func (p *Passes) readRepairRows(
 			return nil, false, err
 		}
 		for i := range rows {
-			task := taskFor(rows[i].Address)
-			task.repairRows = append(task.repairRows, repairRowRef{drive.Num(), rows[i].Asked, rows[i].Positions})
-			for _, pos := range rows[i].Positions {
-				if !slices.Contains(task.positions, pos) {
-					task.positions = append(task.positions, pos)
-				}
-			}
+			taskFor(rows[i].Address).addRow(drive.Num(), &rows[i])
 		}
 		if len(rows) < p.Limits.Page {
 			return nil, false, nil
@@ -259,11 +245,7 @@ func (p *Passes) adoptGarbage(
 			return err
 		}
 		p.garbage.graceExpired(garbage.Dead.Data.ID) // start the grace period
-		task := taskFor(garbage.Address)
-		task.repairRows = append(task.repairRows, repairRowRef{drive.Num(), row.Asked, row.Positions})
-		if !slices.Contains(task.positions, row.Positions[0]) {
-			task.positions = append(task.positions, row.Positions[0])
-		}
+		taskFor(garbage.Address).addRow(drive.Num(), &row)
 		handledRows = append(handledRows, *garbage)
 	}
 	if len(handledRows) == 0 {

@@ -53,6 +53,28 @@ type repairTask struct {
 	verified   *verification // nil unless the register was verified
 	// catchUp is set if a drive that recently came back online may be missing the register.
 	catchUp bool
+	// state is the register's present state if it is on the list of lost registers.
+	state      metadata.Ballot
+	writtenOff bool // The last attempt found that all of the register's lost data is written off.
+}
+
+// taskIn returns the task of a register, and adds it to the map if necessary.
+func taskIn(tasks map[string]*repairTask, addr metadata.Address) *repairTask {
+	key := string(addr.AppendTo(nil))
+	if tasks[key] == nil {
+		tasks[key] = &repairTask{Addr: addr, Key: key}
+	}
+	return tasks[key]
+}
+
+// addRow adds a drive's repair row to the task.
+func (t *repairTask) addRow(driveNum uint16, row *metadata.RepairRow) {
+	t.repairRows = append(t.repairRows, repairRowRef{driveNum, row.Asked, row.Positions})
+	for _, pos := range row.Positions {
+		if !slices.Contains(t.positions, pos) {
+			t.positions = append(t.positions, pos)
+		}
+	}
 }
 
 // queueForAllMembers queues a repair of the register. It adds a repair row that lists all members

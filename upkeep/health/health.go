@@ -4,6 +4,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -43,11 +44,11 @@ const (
 type Status struct {
 	State string   // StateHealthy, StateWorking, StateDegraded or StateUnknown
 	Why   []string // human-readable reasons; empty when healthy
-	// Verified is when the last integrity check without findings finished, or zero if none has. The
+	// Verified is when the last integrity check finished, or zero if none has. The
 	// next three fields count the data that it verified.
 	Verified                                         time.Time
 	VerifiedRegisters, VerifiedShards, VerifiedBytes int64
-	// VerifiedFrom is when the last check without findings started. The Since field counts the
+	// VerifiedFrom is when that check started. The Since field counts the
 	// shards on the local drives that were written after that time. The count is exact up to 1,000
 	// per drive and estimated above that. It is at most a minute old.
 	VerifiedFrom time.Time
@@ -69,6 +70,21 @@ type Status struct {
 	MissingKeys int64
 	// Failing is the number of registers that could not be repaired although their drives are online.
 	Failing int
+	// WrittenOff lists the first few keys whose lost data an operator has written off.
+	WrittenOff []Key `json:",omitempty"`
+}
+
+// Key identifies an object key.
+type Key struct {
+	Bucket uint64
+	Name   string
+}
+
+// AddWrittenOff adds a key to WrittenOff, unless it is listed or the list has limit entries.
+func (s *Status) AddWrittenOff(key Key, limit int) {
+	if len(s.WrittenOff) < limit && !slices.Contains(s.WrittenOff, key) {
+		s.WrittenOff = append(slices.Clip(s.WrittenOff), key) // Copies of s share the slice.
+	}
 }
 
 // DescribeBacklog returns the entry of Why that reports the backlog.
@@ -194,6 +210,7 @@ type Job struct {
 	// Bad counts the problems found, and Repaired the problems repaired. For a recode, Bad counts
 	// data that is not yet re-encoded.
 	Bad, Repaired int64
+	Lost          int64 `json:",omitempty"` // the problems of a check whose data is lost
 	LastErr       string
 	// The remaining fields apply to moves. Moves and MovesDone count the planned and finished
 	// moves. Swaps counts membership changes, each of which blocks a batch of partitions. Pause is

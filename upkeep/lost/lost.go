@@ -1,5 +1,6 @@
-// Package lost lists the objects that a loss of drives has affected. It reads the raw records and
-// the shard lists of the online drives, so it needs no quorum. It changes no record.
+// Package lost lists the objects and upload parts that missing drives or damaged shards affect. It
+// reads the raw records and the shard lists of the online drives, so it needs no quorum. It changes
+// no record.
 package lost
 
 import (
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -23,7 +25,8 @@ type State string
 
 // The values of State.
 const (
-	Lost        State = "lost"        // too few shards exist
+	Lost        State = "lost"        // too few intact shards exist
+	WrittenOff  State = "written-off" // an operator has acknowledged the loss
 	Unavailable State = "unavailable" // needs an offline drive, or the restart of its partition
 	Uncertain   State = "uncertain"   // the newest surviving record may be outdated
 	Unrecorded  State = "unrecorded"  // shards exist that no surviving record references
@@ -37,12 +40,17 @@ type Entry struct {
 	Deleted     bool   // a delete marker, or a deleted key
 	Size        int64
 	Modified    time.Time
+	// UploadID and Part are set instead of VersionID for the data of an incomplete upload.
+	UploadID   string
+	Part       int
+	Data       erasure.DataID // set in the states Lost and WrittenOff; see object.Finding
+	WrittenOff time.Time
 }
 
 // Query selects a page.
 type Query struct {
 	Cursor string // Page.Next of the previous page
-	Verify bool   // read the shards, instead of checking that they exist
+	Verify bool   // read all shards, and not only those of keys with known damage
 }
 
 // Page is one step of a listing. It can be empty although more pages follow.
@@ -56,6 +64,8 @@ type Lister struct {
 	*work.Env
 	Objects *object.Store
 	Bucket  func(id uint64) (object.Bucket, bool)
+	// Report, if set, is called with each lost register, and whether its key has a repair row.
+	Report func(ctx context.Context, a metadata.Address, queued bool) error
 	// Uncertain holds the partitions whose surviving records may be missing committed writes, each
 	// with the time of the last such write.
 	Uncertain map[uint32]time.Time
@@ -82,6 +92,7 @@ type listing struct {
 	verify  bool
 	end     time.Time
 	entries []Entry
+	damaged map[string]bool // the keys of the page that have known damage; see keyOf
 }
 
 // List returns one page.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -224,6 +225,10 @@ func (m *Moves) checkSourceShard(
 	// The data may have been deleted concurrently. Otherwise the repair did not reach this shard.
 	if referenced, _, err = m.NamedBy(ctx, group, addr, row.ID.Data); err != nil || !referenced {
 		return err
+	}
+	// The repair of written-off data fails until everything that might be usable has been copied.
+	if m.repairs.Classify(ctx, addr) == loss.WrittenOff {
+		return nil
 	}
 	return errs.E("rebalance.checkSourceShard", errs.Unavailable, "a shard could not be copied to its new drive yet")
 }

@@ -30,7 +30,7 @@ func (r *Recoding) staleVersions(ctx context.Context, l *placement.Layout, g pla
 		for d := range v.Bodies {
 			old = old || !d.Suits(want)
 		}
-		if old && v.IsLive() {
+		if old && v.IsLive() && !v.IsWrittenOff() {
 			list = append(list, staleVersion{w.Address, v.Seq, v.Size})
 		}
 	}
@@ -93,7 +93,7 @@ func (r *Recoding) hasStalePart(ctx context.Context, l *placement.Layout, g plac
 	}
 	switch cur := view.State.Current; cur.Status {
 	case metadata.UploadOpen, metadata.UploadCompleting, metadata.UploadAborting:
-		return part.Data != nil && part.Data.Profile != r.Recoder.ProfileOf(l, cur.Class, g.Partition)
+		return part.Data != nil && !part.IsWrittenOff() && part.Data.Profile != r.Recoder.ProfileOf(l, cur.Class, g.Partition)
 	}
 	return false
 }

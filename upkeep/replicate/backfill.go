@@ -144,6 +144,11 @@ func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination 
 	if err := s.marks.Fence(ctx, b); err != nil {
 		return err
 	}
+	if r.All && r.After == "" {
+		if err := s.forgetWithheld(ctx, b, destination); err != nil {
+			return err
+		}
+	}
 	resync := fnv.New64a()
 	resync.Write([]byte(r.Resync + "/" + r.Readded))
 	mark := func(a metadata.Address) (int, error) {
@@ -178,6 +183,21 @@ func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination 
 			*stored = r
 		}
 		return nil
+	})
+}
+
+// forgetWithheld clears the report of withheld deletions. The listing of a resync omits deleted keys,
+// so it uses the drives' indexes.
+func (s *Sender) forgetWithheld(ctx context.Context, b object.Bucket, destination string) error {
+	return s.eachIndexed(ctx, b, func(keys []string) error {
+		return inParallel(len(keys), func(i int) error {
+			a := addressOf(b.ID, keys[i])
+			k, err := s.marks.Backlog(ctx, a, 0, nil)
+			if err != nil || !slices.Contains(k.Withheld, destination) {
+				return err
+			}
+			return s.marks.ForgetWithheld(ctx, a, destination)
+		})
 	})
 }
 

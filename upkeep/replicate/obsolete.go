@@ -27,6 +27,7 @@ func hasObsoleteMarks(k *object.KeyBacklog, key string) bool {
 		}
 	}
 	return slices.ContainsFunc(k.Deletion, func(m object.Mark) bool { return isObsolete(k.Bucket, key, &m, true) }) ||
+		slices.ContainsFunc(k.Withheld, func(d string) bool { return !slices.Contains(destinationsOf(k.Bucket), d) }) ||
 		slices.ContainsFunc(k.Checks, func(c object.Check) bool { return !slices.Contains(destinationsOf(k.Bucket), c.Destination) })
 }
 
@@ -60,7 +61,7 @@ func (s *Sender) clean(ctx context.Context) (failed error) {
 func (s *Sender) dropUnconfigured(ctx context.Context, a metadata.Address) error {
 	for {
 		k, err := s.marks.Backlog(ctx, a, 0, nil)
-		if err != nil || len(k.Totals)+len(k.Checks) == 0 {
+		if err != nil || len(k.Totals)+len(k.Checks)+len(k.Withheld) == 0 {
 			return err
 		}
 		// The marks may come from a rule that this process has not received yet.
@@ -73,6 +74,13 @@ func (s *Sender) dropUnconfigured(ctx context.Context, a metadata.Address) error
 		for _, c := range k.Checks {
 			if !slices.Contains(destinationsOf(b), c.Destination) {
 				if err := s.marks.DropCheck(ctx, a, c.Destination); err != nil {
+					return err
+				}
+			}
+		}
+		for _, destination := range k.Withheld {
+			if !slices.Contains(destinationsOf(b), destination) {
+				if err := s.marks.ForgetWithheld(ctx, a, destination); err != nil {
 					return err
 				}
 			}

@@ -42,7 +42,11 @@ type Status struct {
 	Stalled []Failure
 	// Rechecks counts the keys whose copies are being verified because a request may still arrive.
 	Rechecks int64
-	State    bucket.DestinationState
+	// Withheld counts the keys whose deletion was not sent, because their data was lost. WithheldKeys
+	// lists the first ones. They are not pending, and do not hold back the watermark.
+	Withheld     int64
+	WithheldKeys []string
+	State        bucket.DestinationState
 	// Backfilling means that existing objects are still being marked, so Pending is incomplete.
 	Backfilling bool
 	// Disabled means that all rules of the destination are disabled, so changes are not being marked.
@@ -295,6 +299,11 @@ func (s *Sender) Survey(ctx context.Context, name string) ([]Status, error) {
 
 // add includes the backlog of one key.
 func (s *Status) add(key string, k *object.KeyBacklog) {
+	if slices.Contains(k.Withheld, s.Destination) {
+		if s.Withheld++; len(s.WithheldKeys) < maxFailures {
+			s.WithheldKeys = append(s.WithheldKeys, key)
+		}
+	}
 	t, ok := k.Totals[s.Destination]
 	c := k.Check(s.Destination)
 	rechecked := c.Doubtful() && t.Count == t.Missing

@@ -203,6 +203,7 @@ func (w *World) Start(fs vfs.FS) {
 			CheckEvery:    -1,
 			Page:          Page,
 			Recoder:       w.Store,
+			WriteOffs:     object.NewLosses(w.Store.Store),
 			Lifecycle:     w.Store.Store,
 			Merger:        w.Store,
 			Replacements:  w.Replaces.List,

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/loss"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/sweep"
@@ -44,6 +46,8 @@ type Check struct {
 	meter          work.Meter
 	lostListLoaded bool // this process's list of lost registers has been loaded
 	partial        partialCheckState
+	// knownLost holds up to maxKnownLost registers that the running check has found to be lost.
+	knownLost map[string]bool
 
 	mu             sync.Mutex // guards the fields below
 	publishedState checkState // a copy of the state field, for Status
@@ -76,6 +80,7 @@ type checkState struct {
 	Shards, Bytes int64
 	TotalBytes    int64
 	Bad, Repaired int64
+	LostRecords   int64 `json:",omitempty"` // the findings whose data is lost
 	// The last finished check.
 	Verified          time.Time // when it finished; zero if none has
 	VerifiedFrom      time.Time // when it started; it may have missed later writes
@@ -91,8 +96,9 @@ type checkState struct {
 	// result will be valid.
 	Again string
 	// Auto is when a check last started automatically because there was no valid result.
-	Auto time.Time
-	Lost []sweep.Cursor // up to heal.MaxLost registers whose data is lost
+	Auto       time.Time
+	Lost       []sweep.Cursor // up to heal.MaxLost registers whose data is lost
+	WrittenOff []sweep.Cursor `json:",omitempty"` // likewise, for losses that are written off
 	// Keys holds the encryption key problems that the running check has found, and VerifiedKeys
 	// those that the last complete check found.
 	Keys         KeyFindings `json:",omitzero"`
@@ -123,7 +129,7 @@ func (c *Check) loadState(ctx context.Context) error {
 		state.VerifiedFrom, state.Read = state.Verified, state.Verified
 	}
 	c.stateLoaded = true
-	c.lost.Take(c.state.Lost)
+	c.lost.Take(c.state.Lost, c.state.WrittenOff)
 	c.updateStatus(health.JobRunning, nil)
 	c.mu.Lock()
 	c.isLoadedCoordinator = true
@@ -138,7 +144,7 @@ func (c *Check) saveState(ctx context.Context) error {
 	state := &c.state
 	state.Serial++
 	if c.Checks == nil {
-		state.Lost = c.lost.Cursors()
+		state.Lost, state.WrittenOff = c.lost.Cursors()
 	}
 	drives := c.Local()
 	if state.After == nil {
@@ -167,7 +173,7 @@ func (c *Check) updateStatus(jobState string, err error) {
 	c.meter.Mark(c.Now(), state.Done, state.Bytes)
 	job := health.Job{Kind: health.KindCheck, State: jobState, Begun: state.Begun, Done: state.Done,
 		Total: max(state.Total, state.Done), Shards: state.Shards, Bytes: state.Bytes,
-		Phase: phaseOf(state), Bad: state.Bad, Repaired: state.Repaired}
+		Phase: phaseOf(state), Bad: state.Bad, Repaired: state.Repaired, Lost: state.LostRecords}
 	if err != nil {
 		job.LastErr = err.Error()
 	}
@@ -322,7 +328,7 @@ func (c *Check) startCheck(ctx context.Context, reason checkReason) {
 		}
 	}
 	c.doubts.Granted()
-	c.meter = work.Meter{}
+	c.meter, c.knownLost = work.Meter{}, nil
 }
 
 // checkRemaining walks the remaining registers and finishes the check.
@@ -357,31 +363,24 @@ func (c *Check) checkRemaining(ctx context.Context) error {
 	return c.finishCheck(ctx)
 }
 
-// finishCheck finishes the check if all findings are repaired and all drives are online.
+// finishCheck finishes the check if all findings are repaired or lost, and all drives are online.
 func (c *Check) finishCheck(ctx context.Context) error {
 	const op = "verify.finishCheck"
 	state := &c.state
 	if err := c.persistTaint(ctx); err != nil {
 		return err
 	}
-	pendingRepairs := 0
-	if state.Bad > state.Repaired { // unrepaired findings stay on the work lists until they are repaired
-		for _, drive := range c.stateDrives() {
-			rows, err := drive.Repairs(ctx, nil, 1)
-			if err != nil {
-				return errs.Wrap(op, err)
-			}
-			pendingRepairs += len(rows)
+	if state.Bad > state.Repaired+state.LostRecords {
+		if err := c.requireOnlyLosses(ctx); err != nil {
+			return errs.Wrap(op, err)
 		}
-	}
-	if pendingRepairs > 0 {
-		return errs.E(op, errs.Unavailable, "some problems could not be repaired yet")
 	}
 	if _, offline := c.Members(c.Layout()); len(offline) > 0 {
 		return errs.E(op, errs.Unavailable, "a drive is offline")
 	}
 	previousState := *state
-	state.Repaired = state.Bad
+	state.LostRecords = min(max(state.LostRecords, int64(len(c.knownLost))), state.Bad-state.Repaired)
+	state.Repaired = state.Bad - state.LostRecords
 	state.Total = state.Done
 	state.Verified, state.VerifiedRegisters, state.VerifiedShards, state.VerifiedBytes = c.Now(), state.Done,
 		state.Shards, state.Bytes
@@ -416,14 +415,53 @@ func (c *Check) finishCheck(ctx context.Context) error {
 		c.Logger.Error("the integrity check found encrypted data whose key is missing or unavailable",
 			"missing", keys.Missing, "unchecked", keys.Unchecked, "examples", keys.Examples, "cause", keys.Cause)
 	}
-	c.Logger.Info(message, "records", state.Done, "shards", state.Shards, "bytes", state.Bytes, "repaired", state.Repaired)
+	if lost, _ := c.lost.Names(); state.LostRecords > 0 || len(lost) > 0 {
+		message = "integrity check finished: some data is lost; run `ostraka admin lost list`"
+	}
+	c.knownLost = nil
+	c.Logger.Info(message, "lost", state.LostRecords, "records", state.Done, "shards", state.Shards, "bytes", state.Bytes, "repaired", state.Repaired)
 	c.refreshSurvey(ctx)
+	return nil
+}
+
+// maxKnownLost limits the memory of Check.knownLost. Further registers are examined again if needed.
+const maxKnownLost = 100_000
+
+func (c *Check) rememberLost(addr *metadata.Address) {
+	if c.knownLost == nil {
+		c.knownLost = map[string]bool{}
+	}
+	if len(c.knownLost) < maxKnownLost {
+		c.knownLost[string(addr.AppendTo(nil))] = true
+	}
+}
+
+// requireOnlyLosses fails unless the data of all registers on the work lists is lost. Other findings
+// stay on the lists until they are repaired.
+func (c *Check) requireOnlyLosses(ctx context.Context) error {
+	for _, drive := range c.stateDrives() {
+		var after *metadata.Address
+		for more := true; more; {
+			rows, err := drive.Repairs(ctx, after, work.ListPage)
+			if err != nil {
+				return err
+			}
+			for i := range rows {
+				after = &rows[i].Address
+				if !c.knownLost[string(after.AppendTo(nil))] && c.repairs.Classify(ctx, *after) != loss.Lost {
+					return errs.E("verify.finishCheck", errs.Unavailable, "some problems could not be repaired yet")
+				}
+				c.rememberLost(after)
+			}
+			more = len(rows) == work.ListPage
+		}
+	}
 	return nil
 }
 
 // checkPage verifies and repairs the next page of registers. It advances the cursor only when each
 // register is either verified or has a repair row. The check cannot finish while such a repair row
-// exists.
+// exists, unless the data is lost.
 func (c *Check) checkPage(ctx context.Context) error {
 	state := &c.state
 	layout := c.Layout()
@@ -448,6 +486,10 @@ func (c *Check) checkPage(ctx context.Context) error {
 	state.Keys = keys
 	state.Bad += page.findings
 	state.Repaired += page.repaired
+	state.LostRecords += int64(len(page.lost))
+	for i := range page.lost {
+		c.rememberLost(&page.lost[i])
+	}
 	state.Done += page.registers
 	state.Shards += page.shards
 	state.Bytes += page.bytes

@@ -85,7 +85,7 @@ func TestCheckRepairsMissingShards(t *testing.T) {
 	w.Whole("key-006")
 }
 
-func TestCheckDoesNotPassWithUnrepairableDamage(t *testing.T) {
+func TestCheckFinishesAndReportsLostData(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.Fill(7)
@@ -95,11 +95,11 @@ func TestCheckDoesNotPassWithUnrepairableDamage(t *testing.T) {
 	}
 	w.Healer.StartCheck()
 	status := w.Check()
-	if status.State == health.StateHealthy || !status.Verified.IsZero() || w.Repairs() == 0 {
-		t.Fatalf("with unrepairable damage, the status is %+v, want it unverified and not healthy, with a queued repair", status)
+	if status.State != health.StateDegraded || w.Repairs() == 0 {
+		t.Fatalf("with unrepairable damage, the status is %+v, want degraded, with a queued repair", status)
 	}
-	if len(status.Jobs) != 1 || status.Jobs[0].State != health.JobWaiting || status.Jobs[0].Bad != 1 {
-		t.Errorf("with unrepairable damage, the jobs are %+v, want one waiting check with 1 finding", status.Jobs)
+	if len(status.Jobs) != 1 || status.Jobs[0].State != health.JobDone || status.Jobs[0].Lost != 1 || status.Jobs[0].Repaired != 0 {
+		t.Errorf("with unrepairable damage, the jobs are %+v, want one finished check with 1 loss", status.Jobs)
 	}
 	// Deleting the lost object makes the cluster healthy again.
 	if _, err := w.Store.Delete(context.Background(), "bkt", "key-006", object.DeleteOptions{}); err != nil {

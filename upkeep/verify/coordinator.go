@@ -213,7 +213,10 @@ func (c *Check) stateDrives() []node.Drive {
 }
 
 // localLostList is the list of lost registers that a cluster process stores on its local drives.
-type localLostList struct{ Names []sweep.Cursor }
+type localLostList struct {
+	Names      []sweep.Cursor
+	WrittenOff []sweep.Cursor `json:",omitempty"`
+}
 
 // loadLocalLostList loads this process's list of lost registers, once.
 func (c *Check) loadLocalLostList(ctx context.Context) error {
@@ -225,7 +228,7 @@ func (c *Check) loadLocalLostList(ctx context.Context) error {
 		if err := c.Load(ctx, drive, work.JobLost, &stored); err != nil {
 			return err
 		}
-		c.lost.Take(stored.Names)
+		c.lost.Take(stored.Names, stored.WrittenOff)
 	}
 	c.lostListLoaded = true
 	return nil
@@ -234,7 +237,8 @@ func (c *Check) loadLocalLostList(ctx context.Context) error {
 // saveLocalLostList saves this process's list of lost registers on the local drives. It succeeds if
 // at least one drive stores the list.
 func (c *Check) saveLocalLostList(ctx context.Context) error {
-	stored := localLostList{Names: c.lost.Cursors()}
+	var stored localLostList
+	stored.Names, stored.WrittenOff = c.lost.Cursors()
 	savedCopies := 0
 	var failures []error
 	for _, drive := range c.Local() {

@@ -20,6 +20,7 @@ import (
 type verifiedPage struct {
 	registers, shards, bytes int64
 	findings, repaired       int64
+	lost                     []metadata.Address // the findings whose data is lost
 	checkedRegisters         []sweep.Register
 	next                     *metadata.Address
 	more                     bool
@@ -59,6 +60,9 @@ func (c *Check) verifyPage(
 		switch {
 		case errors.Is(err, heal.ErrUnkept):
 			return page, err
+		case errors.Is(err, heal.ErrLost):
+			page.findings++
+			page.lost = append(page.lost, register.Addr)
 		case result < heal.Verified || err != nil:
 			page.findings++
 			if err == nil {
@@ -112,7 +116,12 @@ func (c *Check) inspectRegisters(
 			continue
 		}
 		row, _ := register.Top()
-		err := c.Bodies(ctx, register.Group, register.Addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(data *metadata.Data) error {
+		hasWriteOff := false // The repair examines such a version, and removes the mark if it is readable.
+		unmarked := func(v *metadata.Version) bool {
+			hasWriteOff = hasWriteOff || v.WriteOff != nil
+			return !hasWriteOff
+		}
+		err := c.BodiesOf(ctx, register.Group, register.Addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, unmarked, func(data *metadata.Data) error {
 			for chunkIndex := range data.Chunks() {
 				chunkGroup := work.ChunkGroup(layout, register.Group, data, chunkIndex)
 				positions, err := work.PlacesOf(chunkGroup, data)
@@ -133,7 +142,7 @@ func (c *Check) inspectRegisters(
 			}
 			return ctx.Err()
 		})
-		failed[index] = err != nil
+		failed[index] = err != nil || hasWriteOff
 	}
 	var mu sync.Mutex // guards the three results
 	var wg sync.WaitGroup

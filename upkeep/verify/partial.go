@@ -81,7 +81,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		if err != nil {
 			return errs.Wrap("verify.runPartialCheck", err)
 		}
-		if page.findings > page.repaired {
+		if page.findings > page.repaired+int64(len(page.lost)) {
 			return errs.E("verify.runPartialCheck", errs.Unavailable, "some problems could not be repaired yet")
 		}
 		partial.shards += page.shards

@@ -23,6 +23,14 @@ const (
 
 // Bodies calls f once for each data ID that the register's state and version rows reference.
 func (e *Env) Bodies(ctx context.Context, g placement.Group, a metadata.Address, view *metadata.View, f func(*metadata.Data) error) error {
+	return e.BodiesOf(ctx, g, a, view, func(*metadata.Version) bool { return true }, f)
+}
+
+// BodiesOf is like Bodies, but only for the versions for which include returns true.
+func (e *Env) BodiesOf(
+	ctx context.Context, g placement.Group, a metadata.Address, view *metadata.View,
+	include func(*metadata.Version) bool, f func(*metadata.Data) error,
+) error {
 	if view.State == nil {
 		return nil
 	}
@@ -33,6 +41,9 @@ func (e *Env) Bodies(ctx context.Context, g placement.Group, a metadata.Address,
 		shared[view.State.Shared[i].ID] = true
 	}
 	named := func(v *metadata.Version) error {
+		if !include(v) {
+			return nil
+		}
 		for ; v != nil; v = v.Completed {
 			for d := range v.Bodies {
 				if first, of := shared[d.ID]; of && !first {

@@ -14,16 +14,20 @@ import (
 // policy and would deny every request by a principal that has it.
 func (c *call) parsePolicy(kind policy.Kind, text string) (*policy.Policy, error) {
 	p, err := policy.ParseLenient(kind, text)
-	if err == nil && p.NewAction() != "" && !c.h.Features.Supports(upgrade.NewActions) {
-		why := errs.Public(upgrade.NewActions.NotFinalized("api.parsePolicy", errs.Precondition))
-		return nil, policy.NewError(iamapi.MalformedPolicyDocument.Code, fmt.Sprintf("The action %q cannot be used yet: %s", p.NewAction(), why))
-	}
-	if err == nil && p.Version4Action() != "" && !c.h.Features.Supports(upgrade.Iceberg) {
-		why := errs.Public(upgrade.Iceberg.NotFinalized("api.parsePolicy", errs.Precondition))
-		return nil, policy.NewError(iamapi.MalformedPolicyDocument.Code, fmt.Sprintf("The action %q cannot be used yet: %s", p.Version4Action(), why))
-	}
-	if err != nil || len(p.UnknownActions()) == 0 || c.h.Features.Supports(upgrade.UnknownActions) {
+	if err != nil {
 		return p, err
+	}
+	for _, added := range []struct {
+		action  string
+		feature *upgrade.Feature
+	}{{p.NewAction(), upgrade.NewActions}, {p.Version4Action(), upgrade.Iceberg}, {p.Version5Action(), upgrade.WriteOffs}} {
+		if added.action != "" && !c.h.Features.Supports(added.feature) {
+			why := errs.Public(added.feature.NotFinalized("api.parsePolicy", errs.Precondition))
+			return nil, policy.NewError(iamapi.MalformedPolicyDocument.Code, fmt.Sprintf("The action %q cannot be used yet: %s", added.action, why))
+		}
+	}
+	if len(p.UnknownActions()) == 0 || c.h.Features.Supports(upgrade.UnknownActions) {
+		return p, nil
 	}
 	why := errs.Public(upgrade.UnknownActions.NotFinalized("api.parsePolicy", errs.Precondition))
 	message := fmt.Sprintf("The action %q does not exist, and %s", p.UnknownActions()[0], why)

@@ -458,7 +458,10 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 	if r.older {
 		other.Backlog, other.MoreBacklog = countRecords(r.Outstanding), r.Outstanding.More
 	}
-	if len(r.Lost) > 0 {
+	for _, key := range other.WrittenOff {
+		s.AddWrittenOff(key, heal.MaxLost)
+	}
+	if len(r.Lost) > 0 || r.MoreLost {
 		add(health.StateDegraded, "some objects have lost data")
 	}
 	if other.Failing > 0 {

@@ -17,7 +17,7 @@ func TestMethodsAllowedForGateways(t *testing.T) {
 		20, 21, 22, // batched prepare and accept, and accept for a record with very many versions
 		25,                                 // a merged scan of several drives
 		30, 31, 32, 33, 34, 36, 37, 38, 39, // shards: create, abort, open, read, inline, seal a chunk, stat, verify, delete
-		44, 60, 63, // usage, job status, and repair requests
+		44, 60, 62, 63, // usage, job status, and reading and adding repair requests
 		1000, 1001, 1002, 1003, 1007, 1008, 1011, // control plane methods that expose no secrets
 		2000, 2001, 2003, 2004, 2005, 2006, 2010,
 		2012, // data keys of objects, which a gateway caches for a minute

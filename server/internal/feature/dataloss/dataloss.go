@@ -1,4 +1,5 @@
-// Package dataloss serves the admin routes that list lost objects and accept a loss of drives.
+// Package dataloss serves the admin routes that list and write off lost objects, and accept a
+// loss of drives.
 package dataloss
 
 import (
@@ -11,6 +12,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/engine"
@@ -27,8 +29,12 @@ type service struct {
 func Module(env feature.Env, control *cluster.Control) feature.Module {
 	s := service{engine.Losses{Engine: env.Engine, Control: control}, env.Logger}
 	return feature.Module{Name: "data loss", Requires: upgrade.LostPartitions, Routes: []admin.Route{
-		// Lists one page of the object versions that missing drives affect. It needs no quorum.
+		// Lists one page of the object versions and upload parts that missing drives or damaged
+		// shards affect. It needs no quorum. It queues a repair for each loss that it finds.
 		admin.Get("lost", "admin:ListLost", s.list, "cursor", "verify"),
+		// Verifies the given entries again, and writes off those that are lost. It deletes nothing,
+		// and requires cluster version 5.
+		admin.Post("lost/write-off", "admin:WriteOffLoss", s.writeOff),
 		// Shows what accepting the loss would do. It changes nothing.
 		admin.Get("lost/plan", "admin:ListLost", s.plan),
 		// Lists the accepted losses.
@@ -52,8 +58,12 @@ func (s service) list(r *http.Request) (*admin.LostPage, error) {
 	}
 	out := &admin.LostPage{Entries: []admin.LostEntry{}, Next: page.Next}
 	for _, e := range page.Entries {
-		out.Entries = append(out.Entries, admin.LostEntry{State: string(e.State), Bucket: e.Bucket, Key: e.Key, VersionID: e.VersionID,
-			Deleted: e.Deleted, Size: e.Size, Modified: e.Modified})
+		x := admin.LostEntry{State: string(e.State), Bucket: e.Bucket, Key: e.Key, VersionID: e.VersionID,
+			Deleted: e.Deleted, Size: e.Size, Modified: e.Modified, UploadID: e.UploadID, Part: e.Part, WrittenOff: e.WrittenOff}
+		if e.Data != (erasure.DataID{}) {
+			x.DataID = e.Data.String()
+		}
+		out.Entries = append(out.Entries, x)
 	}
 	if n := len(s.Uncertain()); n > 0 {
 		out.Unknown = append(out.Unknown, fmt.Sprintf("in %d of %d partitions, writes and deletions might have reached only the missing drives; "+
@@ -63,9 +73,38 @@ func (s service) list(r *http.Request) (*admin.LostPage, error) {
 		out.Unknown = append(out.Unknown, admin.AreGiven(offline)+" offline and could not be examined")
 	}
 	if !verify {
-		out.Unknown = append(out.Unknown, "shards were counted but not read, so damaged shards count as present; use --verify to read them")
+		out.Unknown = append(out.Unknown, "shards were counted but not read, except for keys with known damage; use --verify to read them all")
 	}
-	out.Unknown = append(out.Unknown, "incomplete multipart uploads were not examined")
+	return out, nil
+}
+
+func (s service) writeOff(r *http.Request, q *admin.WriteOffRequest) (*admin.WriteOffResult, error) {
+	const op = "dataloss.writeOff"
+	if !s.Control.State().Supports(upgrade.WriteOffs) {
+		return nil, upgrade.WriteOffs.NotFinalized(op, errs.Precondition)
+	}
+	if len(q.Entries) == 0 || len(q.Entries) > admin.MaxWriteOffEntries {
+		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("specify between 1 and %d entries", admin.MaxWriteOffEntries))
+	}
+	var entries []lost.Entry
+	for i, x := range q.Entries {
+		id, err := erasure.ParseDataID(x.DataID)
+		if err != nil || x.Bucket == "" || x.Key == "" || (x.VersionID == "") == (x.UploadID == "") {
+			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("entry %d must have the bucket, key, data_id, and "+
+				"either the version_id or the upload_id, as the list of lost objects shows them", i+1))
+		}
+		entries = append(entries, lost.Entry{Bucket: x.Bucket, Key: x.Key, VersionID: x.VersionID, UploadID: x.UploadID, Part: x.Part, Data: id})
+	}
+	out := new(admin.WriteOffResult)
+	for i, err := range s.WriteOffAll(r.Context(), entries) {
+		x := q.Entries[i]
+		if err != nil {
+			out.Skipped = append(out.Skipped, admin.SkippedWriteOff{Entry: x, Reason: errs.Public(err)})
+			continue
+		}
+		out.WrittenOff++
+		s.log.Warn("an operator wrote off lost data", "bucket", x.Bucket, "key", x.Key, "version", x.VersionID, "upload", x.UploadID, "part", x.Part)
+	}
 	return out, nil
 }
 

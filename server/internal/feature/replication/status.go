@@ -105,7 +105,7 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 // redact removes the remote's address from a status and, unless the caller may list them, the keys.
 func redact(status *admin.ReplicationStatus, mayList bool) {
 	if status.Error = remote.WithoutAddress(status.Error); !mayList {
-		status.Failures, status.Stalled, status.TagsDroppedKey = nil, nil, ""
+		status.Failures, status.Stalled, status.Withheld, status.TagsDroppedKey = nil, nil, nil, ""
 	}
 	for _, list := range [][]admin.KeyProblem{status.Failures, status.Stalled} {
 		for i := range list {
@@ -166,6 +166,10 @@ func describeDestination(destination string, survey *replicate.Status, enabled b
 		Pending: survey.Pending, PendingBytes: survey.Bytes, Failed: survey.Failed, Oldest: feature.OptionalTime(survey.Oldest),
 		Watermark: feature.OptionalTime(survey.Watermark), Surveyed: feature.OptionalTime(survey.Surveyed),
 		MissingReplicas: survey.Missing, Rechecks: survey.Rechecks, TagsDropped: survey.State.TagsDropped != "", TagsDroppedKey: survey.State.TagsDropped}
+	out.WithheldDeletions = survey.Withheld
+	for _, key := range survey.WithheldKeys {
+		out.Withheld = append(out.Withheld, admin.KeyProblem{Key: key, Problem: "its data was lost here, so its deletion was not sent"})
+	}
 	for _, f := range survey.Failures {
 		out.Failures = append(out.Failures, admin.KeyProblem{Key: f.Key, VersionID: f.VersionID, Problem: f.Reason})
 	}

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ostraka/ostraka/admin"
+)
+
+func TestWriteOffConfirmsTheExactList(t *testing.T) {
+	s := newStore(t, 4)
+	s.s3(http.MethodPut, "/bucket", nil)
+	for _, key := range []string{"a", "b", "c"} {
+		if code, body := s.s3(http.MethodPut, "/bucket/"+key, bytes.Repeat([]byte(key), 100_000)); code != http.StatusOK {
+			t.Fatalf("PUT: %d %s", code, body)
+		}
+	}
+	s.must(nil, "heal", "start", "--watch")
+	s.must([]string{"nothing to write off"}, "lost", "write-off")
+	for _, dir := range s.dirs[:3] {
+		files, _ := filepath.Glob(filepath.Join(dir, "shards", "*", "*"))
+		for _, file := range files {
+			content, err := os.ReadFile(file)
+			if err == nil {
+				content[len(content)/2] ^= 1
+				err = os.WriteFile(file, content, 0o600)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if code, out, _ := s.admin("heal", "start", "--watch"); code != 1 || !strings.Contains(out, "LOST") || !strings.Contains(out, "3 lost") {
+		t.Errorf("a check with losses: code %d, want 1 and a report:\n%s", code, out)
+	}
+	decode := func(into any, args ...string) {
+		t.Helper()
+		if err := json.Unmarshal([]byte(s.must(nil, append(args, "--json")...)), into); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var drives admin.DriveList
+	if decode(&drives, "drive", "list"); drives.Redundancy.Lost != 3 || drives.Redundancy.Readable {
+		t.Errorf("the redundancy is %+v, want 3 lost records, and not readable", drives.Redundancy)
+	}
+
+	var list writeOffList
+	decode(&list, "lost", "write-off")
+	s.s3(http.MethodDelete, "/bucket/c", nil)
+	if code, _, stderr := s.admin("lost", "write-off", list.Number); code != 1 || !strings.Contains(stderr, "nothing was written off") {
+		t.Errorf("confirming an outdated list: code %d, want 1: %s", code, stderr)
+	}
+	decode(&list, "lost", "write-off", "--prefix", "a")
+	s.must([]string{"1 of 1 written off"}, "lost", "write-off", list.Number, "--prefix", "a")
+	s.must([]string{"1 lost", "1 written off"}, "lost", "list")
+	words := strings.Fields(s.must([]string{`"b"`, "Nothing has changed yet"}, "lost", "write-off"))
+	s.must([]string{"1 of 1 written off"}, "lost", "write-off", words[len(words)-1])
+
+	s.stop() // A restart ends the repair backoff of the deleted object.
+	s.start(4)
+	s.must(nil, "heal", "start", "--watch")
+	var status admin.HealStatus
+	if decode(&status, "heal", "status"); len(status.Lost) != 0 || len(status.WrittenOff) != 2 {
+		t.Errorf("the status is %+v, want 2 write-offs and no loss", status)
+	}
+}
