@@ -66,7 +66,7 @@ func (c *copier) copyVersion(ctx context.Context, v *remote.Version, origin *obj
 	if t.encryption, note, err = encryptionFor(ctx, c.Encryption, &t.local, t.source.Attributes); err != nil {
 		return err
 	}
-	for _, text := range []string{note, t.source.VerifiedBy, classNote(t.source.Attributes), eventHoldNote(t.source.Attributes), partsNote(v, parts)} {
+	for _, text := range []string{note, classNote(t.source.Attributes), eventHoldNote(t.source.Attributes), partsNote(v, parts)} {
 		if text != "" {
 			c.progress.note(text)
 		}
@@ -222,7 +222,7 @@ func (t *transfer) verifyMD5(sum []byte) error {
 		return nil
 	case t.source.StrictETag:
 		return errStrictETag
-	case err == nil && len(etag) == md5.Size && t.source.Encryption == "":
+	case err == nil && len(etag) == md5.Size && t.source.Encryption == "" && t.source.VerifiedBy == "":
 		return errDamaged("ETag")
 	}
 	return t.readAgain()
@@ -231,7 +231,11 @@ func (t *transfer) verifyMD5(sum []byte) error {
 // readAgain checks that a second read of the source returns the same data as the first, unless the
 // source verifies its data.
 func (t *transfer) readAgain() error {
-	if t.version.Size == 0 || t.source.VerifiedBy != "" {
+	if t.version.Size == 0 {
+		return nil
+	}
+	if t.source.VerifiedBy != "" {
+		t.progress.note(t.source.VerifiedBy)
 		return nil
 	}
 	source, err := t.Source.Open(t.ctx, t.version)

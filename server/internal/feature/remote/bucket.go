@@ -141,4 +141,6 @@ type Version struct {
 	Listed *Attributes
 	// Err is set in the only entry of a key whose versions cannot be determined.
 	Err error
+	// Handle, if set, lets the Reader that listed the version find its data.
+	Handle any
 }

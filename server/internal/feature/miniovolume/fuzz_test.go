@@ -1,0 +1,70 @@
+package miniovolume
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/ostraka/ostraka/server/internal/feature/miniovolume/volumetest"
+)
+
+// FuzzMetadata decodes xl.meta, and reads the versions that it describes from the files of a real key.
+func FuzzMetadata(f *testing.F) {
+	dirs := volumetest.Extract(f, "2025-01-1")
+	for _, key := range []string{"plain/compressed/multipart.log", "plain/multipart-checksum", "plain/headers", "versions/history", "locked/later"} {
+		data, err := os.ReadFile(dirs[0] + "/" + key + "/xl.meta")
+		must(f, err)
+		f.Add(data)
+	}
+	v := open(f, dirs)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if data = slices.Clone(data); len(data) > metaHeaderSize { // A valid checksum exposes the decoder.
+			if end := metaHeaderSize + int64(binary.BigEndian.Uint32(data[9:])); end+5 <= int64(len(data)) {
+				binary.BigEndian.PutUint32(data[end+1:], uint32(xxhash.Sum64(data[metaHeaderSize:end])))
+			}
+		}
+		versions, _ := decodeMeta(bytes.NewReader(data), int64(len(data)))
+		chosen, _ := vote([][]*version{versions}, []error{nil}, []bool{false})
+		item := &Item{}
+		item.setVersions(chosen)
+		for i := range item.Versions {
+			x, err := locate(&item.Versions[i])
+			if err != nil {
+				continue
+			}
+			x.path = "plain/compressed/multipart.log"
+			_, _ = x.attributes()
+			decodeChecksum([]byte(x.internal["crc"]))
+			r := v.newReader(t.Context(), x, true)
+			if n, err := io.Copy(io.Discard, r); err == nil && n != item.Versions[i].Size {
+				t.Errorf("read %d bytes without an error, want %d", n, item.Versions[i].Size)
+			}
+			r.Close()
+		}
+	})
+}
+
+func FuzzSystemFiles(f *testing.F) {
+	v := open(f, volumetest.ExtractMetadata(f, "2025-01-1"))
+	for _, dir := range []string{Identities, BucketSettings} {
+		for item := range v.Walk(f.Context(), dir, "") {
+			data, err := v.readCurrent(f.Context(), item.Versions)
+			must(f, err)
+			f.Add(data)
+		}
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if documents, err := decodeBucketSettings(data); err != nil && documents != nil {
+			t.Error("got both settings and an error")
+		}
+		decodeChecksum(data)
+		for _, kind := range identityKinds() {
+			_, _ = kind.convert(data)
+		}
+	})
+}
