@@ -3,6 +3,7 @@ package miniovolume
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"io"
 	"os"
 	"slices"
@@ -12,6 +13,26 @@ import (
 
 	"github.com/ostraka/ostraka/server/internal/feature/miniovolume/volumetest"
 )
+
+// A flipped bit must neither change a version, nor make a damaged file look unsupported.
+func TestEveryFlippedBitInTheMetadataIsDetected(t *testing.T) {
+	data, err := os.ReadFile(volumetest.ExtractMetadata(t, "2025-01-1")[0] + "/plain/headers/xl.meta")
+	must(t, err)
+	want, err := decodeMeta(bytes.NewReader(data), int64(len(data)))
+	must(t, err)
+	for bit := range 8 * len(data) {
+		data[bit/8] ^= 1 << (bit % 8)
+		got, err := decodeMeta(bytes.NewReader(data), int64(len(data)))
+		if !errors.Is(err, errMalformed) && (len(got) != 1 || got[0].identity != want[0].identity) {
+			t.Errorf("bit %d: %d versions, error %v", bit, len(got), err)
+		}
+		data[bit/8] ^= 1 << (bit % 8)
+	}
+	binary.BigEndian.PutUint32(data[9:], maxMetaSize+1)
+	if _, err := decodeMeta(bytes.NewReader(append(data, make([]byte, 4<<10)...)), 2*maxMetaSize); !errors.Is(err, errTooManyVersions) {
+		t.Errorf("oversized metadata: %v", err)
+	}
+}
 
 // FuzzMetadata decodes xl.meta, and reads the versions that it describes from the files of a real key.
 func FuzzMetadata(f *testing.F) {

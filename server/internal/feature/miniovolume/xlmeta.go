@@ -26,14 +26,18 @@ import (
 
 const (
 	metaHeaderSize = 13
-	maxMetaSize    = 64 << 20 // without inline shards; about 150,000 versions
+	maxMetaSize    = 64 << 20 // without inline shards
+	maxVersions    = 200_000  // of one key
 	maxBlockSize   = 16 << 20
 	maxPartSize    = 1 << 46 // keeps sums of sizes from overflowing
 
 	internalPrefix = "x-minio-internal-"
 )
 
-var errMalformed = errors.New("xl.meta is damaged")
+var (
+	errMalformed       = errors.New("xl.meta is damaged")
+	errTooManyVersions = unsupported("it has more than 200,000 versions, or more than 64 MiB of metadata")
+)
 
 // span is a range of a file.
 type span struct{ offset, length int64 }
@@ -104,22 +108,30 @@ func (x *version) checkSupported() (size int64, err error) {
 func decodeMeta(file io.ReaderAt, size int64) ([]*version, error) {
 	r := &window{file: file, size: size}
 	header := r.read(0, metaHeaderSize)
-	switch {
-	case len(header) < metaHeaderSize || string(header[:4]) != "XL2 ":
-		return nil, r.failure()
-	case string(header[4:6]) == "\x01\x00" && header[6] < 3 && header[7] == 0 && !isCurrentLayout(r, header), string(header[4:8]) == "1   ":
-		return nil, unsupported("its xl.meta has the format of an old MinIO release")
-	case !isCurrentLayout(r, header) || string(header[4:8]) != "\x01\x00\x03\x00":
+	if len(header) < metaHeaderSize || string(header[:4]) != "XL2 " {
 		return nil, r.failure()
 	}
-	length := int64(binary.BigEndian.Uint32(header[9:]))
-	d := &decoder{rest: r.read(metaHeaderSize, length)}
+	release, length := string(header[4:8]), int64(binary.BigEndian.Uint32(header[9:]))
+	if length > maxMetaSize && length < size {
+		return nil, errTooManyVersions
+	}
+	body := checkedBody(r, header[8], length)
+	switch {
+	case body == nil && slices.Contains([]string{"\x01\x00\x00\x00", "\x01\x00\x01\x00", "\x01\x00\x02\x00", "1   "}, release):
+		return nil, unsupported("its xl.meta has the format of an old MinIO release")
+	case body == nil || release != "\x01\x00\x03\x00":
+		return nil, r.failure()
+	}
+	d := &decoder{rest: body}
 	if headerVersion, bodyVersion := d.int(), d.int(); headerVersion > 3 || bodyVersion > 3 {
 		return nil, unsupported("its xl.meta has the unknown version %d.%d", headerVersion, bodyVersion)
 	}
 	var versions []*version
 	byID := map[string]*version{}
 	for n := d.int(); n > 0 && d.err == nil; n-- {
+		if n > maxVersions {
+			return nil, errTooManyVersions
+		}
 		d.bytes() // The header repeats fields of the body.
 		x, err := decodeVersion(d.bytes())
 		if err != nil {
@@ -136,14 +148,17 @@ func decodeMeta(file io.ReaderAt, size int64) ([]*version, error) {
 	return versions, nil
 }
 
-// isCurrentLayout reports whether the metadata has a valid checksum, and starts with a version number.
-func isCurrentLayout(r *window, header []byte) bool {
-	length := int64(binary.BigEndian.Uint32(header[9:]))
-	if header[8] != 0xc6 || length > maxMetaSize {
-		return false
+// checkedBody returns the content of the bin32, or nil unless it matches its checksum and starts with a
+// version number.
+func checkedBody(r *window, marker byte, length int64) []byte {
+	if marker != 0xc6 || length > maxMetaSize {
+		return nil
 	}
 	b := r.read(metaHeaderSize, length+5)
-	return int64(len(b)) == length+5 && b[0] < 0x80 && binary.BigEndian.Uint32(b[length+1:]) == uint32(xxhash.Sum64(b[:length]))
+	if int64(len(b)) < length+5 || b[0] >= 0x80 || binary.BigEndian.Uint32(b[length+1:]) != uint32(xxhash.Sum64(b[:length])) {
+		return nil
+	}
+	return b[:length]
 }
 
 // findInlineShards sets version.inlineShard, up to the first damaged entry. The flag that marks a
