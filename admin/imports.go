@@ -92,6 +92,26 @@ type ImportCancelRequest struct {
 	Buckets []string `json:"buckets,omitempty"` // the buckets to release; if empty, all of the remote's
 }
 
+// DeleteMinIOFilesRequest is the body of POST imports/delete-minio-files.
+type DeleteMinIOFilesRequest struct {
+	DryRun bool `json:"dry_run,omitempty"` // delete nothing, and only describe the files
+	// AcceptChanges confirms the deletion even if the response has changes or an accepted loss.
+	AcceptChanges bool `json:"accept_changes,omitempty"`
+}
+
+// MinIOFiles describes the files that MinIO has left on a converted volume.
+type MinIOFiles struct {
+	Deleted bool  `json:"deleted"` // false in a dry run, unless an earlier request has deleted the files
+	Objects int64 `json:"objects"` // keys that this request deletes, or would delete
+	Kept    int64 `json:"kept"`    // skipped and changed items; if there are any, .minio.sys is kept too
+	// ChangeCount counts the objects, bucket settings and identities that have changed since the conversion.
+	ChangeCount int64    `json:"change_count"`
+	Changes     []string `json:"changes,omitempty"` // the first 1,000
+	// AcceptedLoss means that an operator has accepted a data loss in this store.
+	AcceptedLoss bool   `json:"accepted_loss,omitempty"`
+	Obstacle     string `json:"obstacle,omitempty"` // why the store is not proven intact, which prevents the deletion
+}
+
 // ImportList is the response of GET imports and of the routes that change an import.
 type ImportList struct {
 	Imports []Import `json:"imports"`

@@ -67,6 +67,8 @@ type KeyProblem struct {
 	Key       string `json:"key"` // empty if the problem concerns the whole bucket
 	VersionID string `json:"version_id,omitempty"`
 	Problem   string `json:"problem"`
+	// Unreadable means that the source's copy is damaged. It is used only within the server.
+	Unreadable bool `json:"-"`
 }
 
 // CompareRequest is the body of POST compare. It requests one page of a comparison.

@@ -37,7 +37,7 @@ func (d *directoryBuckets) adopt(ctx context.Context) error {
 		return errs.Wrap("server", err)
 	}
 	for _, path := range paths {
-		if d.handled[path] {
+		if d.handled[path] || d.creator.conversion.IsMinIOBucket(filepath.Base(path)) {
 			continue
 		}
 		exists, err := d.creator.ensureBucket(ctx, config.StartupBucket{Name: filepath.Base(path), Source: path})

@@ -30,7 +30,10 @@ type frontend struct {
 	reason      atomic.Pointer[string]
 	handler     http.Handler // valid once opened is closed
 	opened      chan struct{}
-	ended       <-chan struct{} // closed when the process is stopping
+
+	// After stopHolding is called, holding is done, and requests fail without waiting for the handler.
+	holding     context.Context
+	stopHolding context.CancelFunc
 
 	hostBucket   func(host string) string // extracts the bucket from a host name, as s3api does
 	probes       readinessProbes
@@ -52,8 +55,9 @@ func hostBucket(cfg *config.Server) func(host string) string {
 }
 
 func newFrontend(ctx context.Context, s3 bool) *frontend {
-	f := &frontend{s3: s3, hold: holdRequests, held: make(chan struct{}, maxHeld), opened: make(chan struct{}), ended: ctx.Done(),
+	f := &frontend{s3: s3, hold: holdRequests, held: make(chan struct{}, maxHeld), opened: make(chan struct{}),
 		hostBucket: func(string) string { return "" }}
+	f.holding, f.stopHolding = context.WithCancel(ctx)
 	f.setWaitReason("this process is starting")
 	return f
 }
@@ -90,7 +94,7 @@ func (f *frontend) awaitHandler(r *http.Request) bool {
 	case <-f.opened:
 		return true
 	case <-timer.C:
-	case <-f.ended:
+	case <-f.holding.Done():
 	case <-r.Context().Done():
 	}
 	return false

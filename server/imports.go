@@ -5,6 +5,7 @@ import (
 
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/feature/compare"
+	"github.com/ostraka/ostraka/server/internal/feature/conversion"
 	"github.com/ostraka/ostraka/server/internal/feature/importer"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 	"github.com/ostraka/ostraka/server/internal/feature/replication"
@@ -17,10 +18,12 @@ func remoteModules(s *stack, env feature.Env) []feature.Module {
 	storage := compare.Storage{Objects: env.Engine.Objects, Encryption: s.encryption, Compression: s.compressor, StoreID: env.Operator.Canonical}
 	s.replication = replication.New(env, transport.New(transport.Config{Storage: storage, Remotes: remotes}))
 	imports, rules := importer.Guard(env), replication.Guard(env)
+	s.imports = importer.Config{Env: env, Storage: storage, Remotes: remotes, Declared: s.declareForJobs.Load, HasTarget: s.targets.Has}
 	return []feature.Module{
 		remotes.Module(func(name string, removing bool) error { return cmp.Or(imports(name, removing), rules(name, removing)) }),
 		compare.Module(storage, remotes, s.replication.KeepsVersions),
 		s.replication.Module(s.process.metricsRestricted),
-		importer.Module(importer.Config{Env: env, Storage: storage, Remotes: remotes, Declared: s.declareForJobs.Load, HasTarget: s.targets.Has}),
+		importer.Module(s.imports),
+		conversion.Module(env, s.conversion),
 	}
 }

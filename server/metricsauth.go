@@ -157,6 +157,7 @@ type processInfo struct {
 	pair              *tlsfiles.Pair
 	logs              requestLogs
 	draining          context.Context // done when shutdown starts to wait for running requests; may be nil
+	stopHolding       func()          // makes requests fail immediately until startup is complete; may be nil
 }
 
 // certificateLeft returns a function that reports the certificate's remaining validity, or nil

@@ -46,8 +46,10 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/feature/backup"
 	"github.com/ostraka/ostraka/server/internal/feature/compat"
+	"github.com/ostraka/ostraka/server/internal/feature/conversion"
 	"github.com/ostraka/ostraka/server/internal/feature/growth"
 	"github.com/ostraka/ostraka/server/internal/feature/iceberg"
+	"github.com/ostraka/ostraka/server/internal/feature/importer"
 	"github.com/ostraka/ostraka/server/internal/feature/mcadmin"
 	"github.com/ostraka/ostraka/server/internal/feature/notify"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
@@ -136,6 +138,8 @@ type stack struct {
 
 	replication *replication.Service
 	recorder    *backup.Recorder
+	imports     importer.Config
+	conversion  *conversion.Conversion // nil unless the drives hold or held a MinIO volume
 	lastBackup  backup.Outcome
 
 	// stop shuts the server down if it must no longer serve. Server.Wait returns the cause.
@@ -177,10 +181,6 @@ func open(
 			err = errors.Join(err, s.close(closing))
 		}
 	}()
-	want, err := configuredProfile(cfg)
-	if err != nil {
-		return nil, err
-	}
 	if err := checkStartupBuckets(cfg); err != nil {
 		return nil, err
 	}
@@ -202,6 +202,13 @@ func open(
 			return nil, err
 		}
 		warnReadableFile(log, "kms-file", s.kms.SecretFile(), "anyone with this file can use the KMS with this server's credentials")
+	}
+	if cfg, err = prepareConversion(ctx, s, cfg, log); err != nil {
+		return nil, err
+	}
+	want, err := configuredProfile(cfg)
+	if err != nil {
+		return nil, err
 	}
 	if err := s.openDrives(ctx, cfg, log); err != nil {
 		return nil, err
@@ -244,6 +251,9 @@ func open(
 	s.startUpkeep(ctx, cfg, log)
 	s.openHandlers(cfg, log)
 	s.hub.AwaitSubscribers(ctx)
+	if err := finishConversion(ctx, s); err != nil {
+		return nil, err
+	}
 	if err := (bucketCreator{s, cfg, log}).start(ctx); err != nil {
 		return nil, err
 	}
@@ -335,6 +345,11 @@ func (s *stack) openDrives(ctx context.Context, cfg *config.Server, log *slog.Lo
 	s.onClose(set.Close)
 	if set.Fresh() {
 		return nil // The drives are about to join a cluster.
+	}
+	if s.conversion.Pending() {
+		if err := s.conversion.Bind(set.Set); err != nil {
+			return err
+		}
 	}
 	s.markers.Update(set.Set, true)
 	if set.Forming() && cfg.StartsInMinIOMode() { // A restart must find the mode even if this start is interrupted.

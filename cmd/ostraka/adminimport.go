@@ -21,7 +21,7 @@ import (
 func importCommand(p process, e *endpoint) *cobra.Command {
 	c := group("import", "Import buckets from another S3 store",
 		importStartCommand(p, e), importStatusCommand(p, e), importFinishCommand(p, e), importOpenCommand(p, e),
-		importCancelCommand(p, e))
+		importCancelCommand(p, e), deleteMinIOFilesCommand(p, e))
 	c.Long = `Copies buckets from another S3 store, which you first define as a remote (see
 "ostraka admin remote"). The copy includes all versions, version IDs, modification times, ETags,
 tags, locks and settings. If the remote is MinIO, the import also copies users, groups, policies

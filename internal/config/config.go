@@ -124,6 +124,12 @@ type Server struct {
 	// UploadExpiry is negative, uploads do not expire.
 	UploadExpiry        time.Duration `koanf:"-"`
 	UploadCheckInterval time.Duration `koanf:"-"`
+	// ConvertSkipUnreadable lets the conversion of a MinIO volume continue without unreadable objects.
+	ConvertSkipUnreadable bool `koanf:"convert-skip-unreadable"`
+	// ConvertFormatDrives lists the drive paths that a conversion may use although they hold no MinIO drive.
+	ConvertFormatDrives []string `koanf:"convert-format-drive"`
+	// MinIORandomETags is set by MinIO's --no-compat flag. The ETags of its volume are then no digests.
+	MinIORandomETags bool `koanf:"-"`
 	// MinIOEnv contains the MINIO_ variables of the environment that are not empty, by name. It is
 	// nil unless the process starts in MinIO compatibility mode.
 	MinIOEnv map[string]Secret `koanf:"-"`

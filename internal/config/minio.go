@@ -50,7 +50,7 @@ const (
 
 var (
 	// minioFlags lists the flags of `minio server` that are not settings.
-	minioFlags = []string{"quiet", "json", "certs-dir", "anonymous", "config-dir", "ftp", "sftp"}
+	minioFlags = []string{"quiet", "json", "certs-dir", "anonymous", "config-dir", "ftp", "sftp", "no-compat"}
 	// passedOn matches the variables that features read from Server.MinIOEnv.
 	passedOn = regexp.MustCompile(`^MINIO_NOTIFY_(WEBHOOK|KAFKA|NATS|AMQP)_`)
 	// injected matches the variables that Kubernetes sets for a service named minio.
@@ -75,12 +75,18 @@ var minioAlternatives = map[string]string{
 // compat setting or automatically.
 func (s *Server) StartsInMinIOMode() bool { return s.Compat == CompatMinIO || s.MinIOEnv != nil }
 
-// addMinIOFlags defines minioFlags. They are hidden, because they work only in the mode.
+// addMinIOFlags defines the flags of the conversion, and minioFlags. The latter are hidden, because
+// they work only in the mode.
 func addMinIOFlags(flags *pflag.FlagSet) {
+	addSwitch(flags, "convert-skip-unreadable", false, "convert a MinIO volume even if some objects are unreadable, "+
+		"and list them in .ostraka/conversion-report.txt. Unreadable policies and bucket settings always stop the conversion")
+	flags.StringSlice("convert-format-drive", nil, "convert a MinIO volume although its drive at `DIRECTORY` is lost, "+
+		"and create a new drive there; repeatable")
 	const usage = "accepted for compatibility with `minio server`; requires --compat minio"
 	flags.BoolP("quiet", "q", false, usage)
 	flags.Bool("json", false, usage)
 	flags.Bool("anonymous", false, usage)
+	flags.Bool("no-compat", false, usage)
 	flags.StringP("certs-dir", "S", "", usage)
 	flags.StringP("config-dir", "C", "", usage)
 	flags.StringArray("ftp", nil, usage)
@@ -426,6 +432,7 @@ func (m *minioSources) uploadExpiry() error {
 }
 
 func (m *minioSources) flags() {
+	m.s.MinIORandomETags, _ = m.Flags.GetBool("no-compat")
 	if m.s.Quiet, _ = m.Flags.GetBool("quiet"); m.s.Quiet && !m.given("log-level") {
 		m.s.LogLevel = "warn"
 	}

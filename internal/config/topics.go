@@ -23,7 +23,7 @@ var topics = []struct {
 	{"Encryption", []string{"master-key-file", "kms-file", "encrypt-buckets"}},
 	{"Buckets and users", []string{"open-buckets", "quick-etags", "buckets", "apply"}},
 	{"Backup", []string{"backup-dir", "backup-recipient"}},
-	{"MinIO compatibility", []string{"compat", "minio-defaults"}},
+	{"MinIO compatibility", []string{"compat", "minio-defaults", "convert-skip-unreadable", "convert-format-drive"}},
 	{"Web console", []string{"console-address", "console-url", "console-oidc-issuer", "console-oidc-client", "console-oidc-role"}},
 	{"Memory", []string{"cache-size", "memory-limit"}},
 	{"Logging", []string{"log-level", "log-format", "access-log", "access-log-format", "audit-log"}},

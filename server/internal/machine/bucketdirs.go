@@ -60,9 +60,10 @@ func BucketDirectories(cfg *config.Server) (paths []string, err error) {
 	if !HasBucketDirectories(cfg) {
 		return nil, nil
 	}
-	entries, err := os.ReadDir(cfg.Drives[0])
+	dir := DiskOf(cfg.Drives[0])
+	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		name, path := e.Name(), filepath.Join(cfg.Drives[0], e.Name())
+		name, path := e.Name(), filepath.Join(dir, e.Name())
 		if name[0] != '.' && name != "lost+found" && !slices.Contains(imageDrives, name) && isSpareDirectory(path) && !isConfigured(cfg, path) {
 			paths = append(paths, path)
 		}

@@ -67,6 +67,7 @@ func NewMarkers(cfg *config.Server, log *slog.Logger) *Markers { return &Markers
 
 // files returns the possible locations of a directory's marker.
 func (n *Markers) files(path string) []string {
+	path = DiskOf(path) // The marker must be outside the disk.
 	files := []string{filepath.Join(filepath.Dir(path), markerDir, filepath.Base(path))}
 	if n.cfg.StateDirectory != "" {
 		sum := sha256.Sum256([]byte(path))

@@ -21,11 +21,30 @@ const modeFile = "compat-minio"
 
 const modeFileText = "This store is in MinIO compatibility mode. To end the mode, start the server with --compat aws.\n"
 
+// convertedDrive is the path of a drive within a directory of a converted MinIO volume. It leaves
+// markerDir itself to markers and to the conversion's files.
+const convertedDrive = markerDir + "/drive"
+
+// ConvertedDrive returns the path of the drive that the conversion of a MinIO volume creates in dir.
+func ConvertedDrive(dir string) string { return filepath.Join(dir, convertedDrive) }
+
+// DiskOf returns the directory that is mounted for a drive: the drive's own path, unless that is a
+// result of ConvertedDrive.
+func DiskOf(path string) string {
+	if dir := filepath.Dir(filepath.Dir(path)); ConvertedDrive(dir) == path {
+		return dir
+	}
+	return path
+}
+
 // InspectDrives returns what drive directories reveal about the compatibility mode. It changes
 // nothing.
 func InspectDrives(paths []string) config.DriveState {
 	state := config.DrivesNew
 	for _, path := range paths {
+		if exists(ConvertedDrive(path)) {
+			path = ConvertedDrive(path)
+		}
 		if exists(filepath.Join(path, modeFile)) {
 			return config.DrivesInMinIOMode
 		}
@@ -54,18 +73,16 @@ func RecordMode(dirs []string, minio bool) error {
 	return errors.Join(failed...)
 }
 
-// PrepareDrives rejects MinIO's drives. In MinIO compatibility mode, it also creates the only
+// PrepareDrives rejects paths inside a drive. In MinIO compatibility mode, it also creates the only
 // directory of a standalone server, as MinIO does. Call it before the drives are opened.
 func (n *Markers) PrepareDrives() error {
 	paths := n.cfg.Drives
 	if !slices.ContainsFunc(paths, func(path string) bool { return disk.Inspect(vfs.Default, path).Identity != nil }) {
 		for _, path := range paths {
-			if exists(filepath.Join(path, ".minio.sys")) {
-				return errs.E("server", errs.Invalid, path+" is a MinIO drive, which Ostraka cannot read; nothing was changed. Start Ostraka "+
-					"with an empty directory, and copy the data from the running MinIO with `ostraka admin import` (docs/guides/migrating-from-minio.md)")
-			}
 			// The image's default command would otherwise create an empty store in /data/d1 to /data/d4.
-			if parent := filepath.Dir(path); slices.Contains(imageDrives, filepath.Base(path)) && exists(filepath.Join(parent, disk.IdentityFile)) {
+			parent := filepath.Dir(path)
+			isDrive := exists(filepath.Join(parent, disk.IdentityFile)) || exists(ConvertedDrive(parent)) || exists(filepath.Join(parent, ".minio.sys"))
+			if isDrive && slices.Contains(imageDrives, filepath.Base(path)) {
 				return errs.E("server", errs.Invalid,
 					path+" is inside the drive "+parent+"; nothing was changed. To use its data, start with "+parent+" as the drive")
 			}

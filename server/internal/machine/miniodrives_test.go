@@ -26,7 +26,8 @@ func TestPrepareDrives(t *testing.T) {
 		{name: "cluster", drives: []string{"data"}, compat: "minio", node: "127.0.0.1:7000", lacks: "data"},
 		{name: "new volume", dirs: image, drives: []string{"data"}, compat: "minio", exists: "data/d4"},
 		{name: "inside a drive", dirs: append(image[:4:4], "data/ostraka.json"), drives: image, failure: "is inside the drive"},
-		{name: "MinIO drive", dirs: []string{"a", "b/.minio.sys"}, drives: []string{"a", "b"}, exists: "b/.minio.sys", failure: "ostraka admin import"},
+		{name: "inside a MinIO drive", dirs: []string{"data/.minio.sys"}, drives: image, failure: "is inside the drive"},
+		{name: "inside a converted drive", dirs: []string{"data/.ostraka/drive"}, drives: image, failure: "is inside the drive"},
 	} {
 		root := t.TempDir()
 		for _, dir := range c.dirs {

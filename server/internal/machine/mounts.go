@@ -81,8 +81,9 @@ func mountOf(list []mount, path string) (mount, bool) {
 	}
 }
 
-// mountedAt reports whether a file system is mounted at the directory itself.
+// mountedAt reports whether a file system is mounted at the directory itself, or at DiskOf(path).
 func mountedAt(path string) bool {
+	path = DiskOf(path)
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}

@@ -68,7 +68,8 @@ func Problem(ctx context.Context, k *Key, versionID string, err error) (*admin.K
 	if EndsWalk(ctx, err) {
 		return nil, err
 	}
-	return &admin.KeyProblem{Key: k.Name, VersionID: versionID, Problem: admin.Explain(err)}, nil
+	unreadable := errors.Is(err, remote.ErrPermanent) && errs.Is(err, errs.Corrupt)
+	return &admin.KeyProblem{Key: k.Name, VersionID: versionID, Problem: admin.Explain(err), Unreadable: unreadable}, nil
 }
 
 // ListingDifference describes the first difference between the two version lists, or returns "".

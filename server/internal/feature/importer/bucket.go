@@ -36,6 +36,8 @@ type bucketPass struct {
 
 	mu     sync.Mutex // guards the fields below
 	record *record
+	// failure is the error that record.Status.Error describes, if it occurred in this process.
+	failure error
 	// listed is the position of the listing. pending holds, by Key.Position, the position before each key
 	// that is in progress, and before the first key with a problem.
 	listed  cursor
@@ -121,7 +123,7 @@ func (b *bucketPass) end(ctx context.Context, success string, err error) {
 	b.change(func(r *record) {
 		r.Status.State, r.Cursor = success, cursor{}
 		if err != nil {
-			r.Status.Error = admin.Explain(err)
+			r.Status.Error, b.failure = admin.Explain(err), err
 		}
 		if err != nil || r.Status.ProblemCount > 0 {
 			r.Status.State = admin.BucketProblems

@@ -36,9 +36,17 @@ type pass struct {
 	listing chan struct{}      // limits the key ranges that are listed at a time, across buckets
 	limiter *bandwidth.Limiter // nil if the bandwidth is unlimited
 	buckets []*bucketPass
+	// skip is set only for a Volume. It reports whether a problem with a key is tolerated.
+	skip func(bucket string, p *admin.KeyProblem) bool
 
 	mu     sync.Mutex // guards outage
 	outage string     // why the pass is waiting for the source
+}
+
+func newPass(s *service, name string, j *job) *pass {
+	slots := max(j.Concurrency, 1)
+	return &pass{service: s, remote: name, job: j, slots: make(chan struct{}, slots), listing: make(chan struct{}, min(slots, maxRanges)),
+		limiter: bandwidth.New(float64(j.Bandwidth))}
 }
 
 // runPass runs the current pass of a job and stores its outcome. An error means that the outcome was not
@@ -48,9 +56,7 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 	if err := s.Control.Refresh(ctx); err != nil {
 		return err
 	}
-	p := &pass{service: s, remote: name, job: j, slots: make(chan struct{}, max(j.Concurrency, 1))}
-	p.listing = make(chan struct{}, min(cap(p.slots), maxRanges))
-	p.limiter = bandwidth.New(float64(j.Bandwidth))
+	p := newPass(s, name, j)
 	if j.State == admin.ImportReleasing {
 		return p.releaseBuckets(ctx)
 	}
@@ -256,7 +262,7 @@ func (p *pass) saveProgress(ctx context.Context) {
 
 // count measures the buckets whose size is not known yet, so that the remaining time can be estimated.
 func (p *pass) count(ctx context.Context) {
-	if !retry.Sleep(ctx, countDelay) {
+	if p.remote == volumeName || !retry.Sleep(ctx, countDelay) { // The size of a volume is known.
 		return
 	}
 	for _, b := range p.buckets {

@@ -141,6 +141,9 @@ func (w *bucketWalk) visitKey(ctx context.Context, k *compare.Key) (err error) {
 	versions, bytes := k.Size()
 	read := int64(0)
 	problem, err := w.visit(ctx, k, &read)
+	if problem != nil && w.skip != nil && w.skip(w.name, problem) {
+		problem = nil
+	}
 	if err == nil {
 		w.keyDone(k.Position, versions, bytes-read, problem)
 	}

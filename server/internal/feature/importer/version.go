@@ -181,11 +181,13 @@ func (t *transfer) encodedEncryption() []byte {
 
 var errTwoReads = errs.E(op, errs.Corrupt, "two reads of the same object from the remote returned different data")
 
-func errDamaged(by string) error {
-	return errs.E(op, errs.Corrupt, "the data that the remote serves does not match its "+by)
+// damaged returns the error for data that does not match a digest.
+func (t *transfer) damaged(digest string) error {
+	if t.source.StrictETag || t.source.VerifiedBy != "" { // The data comes from local disks, not from a network.
+		return &errs.Error{Op: op, Kind: errs.Corrupt, Msg: "the stored data does not match its " + digest, Err: remote.ErrPermanent}
+	}
+	return errs.E(op, errs.Corrupt, "the data that the remote serves does not match its "+digest)
 }
-
-var errStrictETag = &errs.Error{Op: op, Kind: errs.Corrupt, Msg: "the stored data does not match its ETag", Err: remote.ErrPermanent}
 
 // put copies the version as a single part.
 func (t *transfer) put() error {
@@ -201,7 +203,7 @@ func (t *transfer) put() error {
 	o.Verify = func(sums object.Sums) error {
 		switch {
 		case hasChecksum && !bytes.Equal(sums.Checksums[0].Value, a.Checksum.Value):
-			return errDamaged("checksum")
+			return t.damaged("checksum")
 		case !hasChecksum || t.source.StrictETag:
 			return t.verifyMD5(sums.MD5)
 		}
@@ -221,9 +223,9 @@ func (t *transfer) verifyMD5(sum []byte) error {
 	case err == nil && bytes.Equal(etag, sum):
 		return nil
 	case t.source.StrictETag:
-		return errStrictETag
+		return t.damaged("ETag")
 	case err == nil && len(etag) == md5.Size && t.source.Encryption == "" && t.source.VerifiedBy == "":
-		return errDamaged("ETag")
+		return t.damaged("ETag")
 	}
 	return t.readAgain()
 }
@@ -296,7 +298,7 @@ func (t *transfer) upload(parts []remote.Part, original bool) (err error) {
 	switch {
 	case original && fmt.Sprintf("%x-%d", digest.Sum(nil), len(parts)) == t.version.ETag:
 	case t.source.StrictETag && original:
-		err = errStrictETag
+		err = t.damaged("ETag")
 	case o.ChecksumAlgorithm != checksum.None && !t.source.StrictETag:
 		complete.Checksum, complete.ChecksumType = a.Checksum, o.ChecksumType
 	case !original:
@@ -308,7 +310,7 @@ func (t *transfer) upload(parts []remote.Part, original bool) (err error) {
 		return err
 	}
 	if _, err = t.Objects.CompleteUpload(t.ctx, t.local, key, upload.UploadID, list, complete); errors.Is(err, object.ErrBadDigest) {
-		return errDamaged("checksum")
+		return t.damaged("checksum")
 	}
 	return err
 }

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+func deleteMinIOFilesCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON, sure bool
+	var q admin.DeleteMinIOFilesRequest
+	c := &cobra.Command{
+		Use: "delete-minio-files", Short: "Delete MinIO's files after its volume was converted",
+		Args: exactly(0, "delete-minio-files takes no argument"),
+		Long: `Frees the space of MinIO's files in the directories that the server has converted. Afterwards, you
+cannot return to MinIO. The command requires a full integrity check that started after the
+conversion and found no losses. If you interrupt the command, run it again.
+
+Only objects that were converted are deleted. Objects that the conversion skipped, or that MinIO has
+written since, are kept together with .minio.sys. If MinIO's objects or identities have changed, the
+command lists the changes, and requires --accept-changes or a second confirmation.`,
+		Example: "  ostraka admin heal start --watch\n  ostraka admin import delete-minio-files",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			call := func(q admin.DeleteMinIOFilesRequest) request { // The server reads the metadata of every object.
+				return request{method: http.MethodPost, path: "imports/delete-minio-files", body: q, timeout: 7 * 24 * time.Hour}
+			}
+			if q.DryRun || asJSON && sure {
+				return show(cmd, p, e, call(q), asJSON, printMinIOFiles)
+			}
+			if err := p.mayGoOn(sure, asJSON); err != nil {
+				return err
+			}
+			var plan admin.MinIOFiles
+			if _, err := e.send(cmd.Context(), call(admin.DeleteMinIOFilesRequest{DryRun: true}), &plan); err != nil {
+				return err
+			}
+			if err := printMinIOFiles(p.stdout, &plan); err != nil || plan.Deleted {
+				return err
+			}
+			if plan.Obstacle != "" {
+				return errs.E("admin", errs.Precondition, "nothing was deleted: "+oneLine(plan.Obstacle))
+			}
+			if err := p.ask(sure); err != nil {
+				return err
+			}
+			if (plan.ChangeCount > 0 || plan.AcceptedLoss) && !q.AcceptChanges && !sure {
+				fmt.Fprintln(p.stdout, "MinIO's files may have data that this store lacks.")
+				if err := p.ask(false); err != nil {
+					return err
+				}
+				q.AcceptChanges = true
+			}
+			return show(cmd, p, e, call(q), false, printMinIOFiles)
+		},
+	}
+	c.Flags().BoolVar(&q.DryRun, "dry-run", false, "delete nothing; count the objects, and list MinIO's changes since the conversion")
+	c.Flags().BoolVar(&q.AcceptChanges, "accept-changes", false, "proceed even if MinIO's data has changed, or if you have accepted a data loss in this store")
+	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
+	return jsonFlag(c, &asJSON)
+}
+
+func printMinIOFiles(w io.Writer, f *admin.MinIOFiles) error {
+	verb := "deleted"
+	if !f.Deleted {
+		verb = "would delete"
+		for _, change := range f.Changes {
+			fmt.Fprintln(w, oneLine(change))
+		}
+		if f.ChangeCount > 0 {
+			fmt.Fprintf(w, "%s in MinIO since the conversion (%d listed)\n", countOf(f.ChangeCount, "change"), len(f.Changes))
+		}
+		if f.AcceptedLoss {
+			fmt.Fprintln(w, "warning: this store has lost data, which MinIO's files may still have")
+		}
+		if f.Obstacle != "" {
+			fmt.Fprintln(w, "not possible yet:", oneLine(f.Obstacle))
+		}
+	}
+	_, err := fmt.Fprintf(w, "%s %s of MinIO; %s kept\n", verb, countOf(f.Objects, "object"), countOf(f.Kept, "skipped or changed item"))
+	return err
+}

@@ -1,0 +1,244 @@
+package conversion
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/server/internal/feature"
+	"github.com/ostraka/ostraka/server/internal/feature/miniovolume"
+	"github.com/ostraka/ostraka/upkeep/health"
+)
+
+const (
+	maxChanges    = 1000 // listed in a response
+	deleteCommand = "ostraka admin import delete-minio-files"
+)
+
+type service struct {
+	*Conversion // nil if the drives were not converted
+	env         feature.Env
+}
+
+// Module returns the feature that watches and deletes MinIO's files after a conversion. c may be nil.
+func Module(env feature.Env, c *Conversion) feature.Module {
+	s := service{c, env}
+	m := feature.Module{
+		Name: "conversion",
+		Routes: []admin.Route{
+			// Deletes MinIO's files from the volume that this node has converted, and responds when that is
+			// done. Fails with 412 without an integrity check since the conversion, or if changes are not
+			// accepted.
+			admin.Post("imports/delete-minio-files", "admin:FinishImport", s.deleteFiles),
+		},
+	}
+	if c != nil {
+		m.Warnings = func() []string {
+			if text := c.warning.Load(); text != nil {
+				return []string{*text}
+			}
+			return nil
+		}
+	}
+	return m
+}
+
+// WarnOfChanges warns if MinIO's objects or identities differ from those that were converted. It reads
+// all their metadata, so call it in the background, after Run.
+func (c *Conversion) WarnOfChanges(ctx context.Context) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.record.State != complete || !slices.ContainsFunc(c.dirs, miniovolume.Detect) {
+		return
+	}
+	switch found, err := c.sweep(ctx, false); {
+	case ctx.Err() != nil:
+	case err != nil:
+		c.log.Warn("cannot check whether MinIO's data has changed since the conversion", "err", admin.Explain(err))
+	case found.ChangeCount > 0:
+		const text = "MinIO's objects or identities have changed since the conversion, and Ostraka does not have these changes; " +
+			"list them with `" + deleteCommand + " --dry-run`. To abandon Ostraka's own writes and convert again, " + startOver
+		c.warning.Store(new(text))
+		c.log.Warn(text, "changes", found.ChangeCount, "first", found.Changes[0])
+	default:
+		c.log.Info("MinIO's files are unchanged since the conversion; to free their space, run `" + deleteCommand + "`")
+	}
+}
+
+func (s service) deleteFiles(r *http.Request, q *admin.DeleteMinIOFilesRequest) (*admin.MinIOFiles, error) {
+	if s.Conversion == nil {
+		return nil, errs.E(op, errs.NotFound, "this server was not started on a converted MinIO volume")
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found := &admin.MinIOFiles{}
+	if s.record.State == deleted || !slices.ContainsFunc(s.dirs, miniovolume.Detect) {
+		found.Deleted = true
+		return found, nil
+	}
+	if s.record.State < deletingSystem {
+		var err error
+		if found, err = s.sweep(r.Context(), false); err != nil {
+			return nil, err
+		}
+	}
+	// An accepted loss ends the store's own reports of it, but MinIO may still have the objects.
+	found.AcceptedLoss = len(s.env.Control.State().Losses()) > 0
+	found.Obstacle = s.integrityObstacle(s.env.Engine.Healer.Status())
+	switch {
+	case q.DryRun:
+		return found, nil
+	case found.Obstacle != "":
+		return nil, refusal("%s; nothing was deleted", found.Obstacle)
+	case (found.ChangeCount > 0 || found.AcceptedLoss) && !q.AcceptChanges:
+		return nil, refusal("MinIO's files may have data that this store lacks; nothing was deleted. Review `%s --dry-run`, then add --accept-changes", deleteCommand)
+	}
+	s.log.Warn("deleting MinIO's files, as an operator has requested", "objects", found.Objects, "kept", found.Kept)
+	if err := s.deleteAll(r.Context(), found); err != nil {
+		return nil, errs.E(op, errs.KindOf(err), "MinIO's files are only partly deleted: "+admin.Explain(err)+"; run the command again to continue")
+	}
+	s.warning.Store(nil)
+	found.Deleted = true
+	return found, nil
+}
+
+// integrityObstacle explains why the store is not proven to be intact, or returns "".
+func (c *Conversion) integrityObstacle(status health.Status) string {
+	switch {
+	case !status.VerifiedFrom.After(c.record.Completed) || !status.Read.After(c.record.Completed):
+		return "no integrity check has read all data since the conversion: run `ostraka admin heal start --watch`"
+	case status.State != health.StateHealthy:
+		return fmt.Sprintf("the store is %s instead of healthy (%s): see `ostraka admin heal status`", status.State, strings.Join(status.Why, "; "))
+	}
+	return ""
+}
+
+// deleteAll deletes the converted objects, and then the rest of the volume unless some items are kept.
+// These need .minio.sys to stay readable for MinIO.
+func (c *Conversion) deleteAll(ctx context.Context, found *admin.MinIOFiles) error {
+	dirs := c.mountedDisks()
+	if c.record.State < deletingSystem {
+		if err := c.advance(deletingObjects, dirs); err != nil {
+			return err
+		}
+		left, err := c.sweep(ctx, true)
+		if err != nil {
+			return err
+		}
+		if found.Objects, found.Kept = left.Objects, left.Kept; left.Kept > 0 {
+			return c.advance(deleted, dirs)
+		}
+		if err := c.advance(deletingSystem, dirs); err != nil {
+			return err
+		}
+	}
+	for _, dir := range dirs {
+		if !slices.Contains(c.record.Emptied, dir) {
+			continue
+		}
+		for _, bucket := range c.record.Buckets {
+			removeEmpty(filepath.Join(dir, bucket))
+		}
+		if err := os.RemoveAll(filepath.Join(dir, ".minio.sys")); err != nil {
+			return err
+		}
+	}
+	return c.advance(deleted, dirs)
+}
+
+// removeEmpty removes the directories of a tree that contain no files. It follows no links.
+func removeEmpty(dir string) {
+	if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
+		return
+	}
+	entries, _ := os.ReadDir(dir) // An unreadable directory stays.
+	for _, e := range entries {
+		removeEmpty(filepath.Join(dir, e.Name()))
+	}
+	_ = os.Remove(dir) // It fails if files remain.
+}
+
+// sweep compares the volume with the manifest. If remove is set, it deletes the objects that were
+// converted and have not changed since.
+func (c *Conversion) sweep(ctx context.Context, remove bool) (*admin.MinIOFiles, error) {
+	v, err := c.openVolume()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	var roots []*os.Root
+	c.record.Emptied = nil
+	for _, d := range v.Drives {
+		if remove && d.Err == nil {
+			root, err := os.OpenRoot(d.Dir)
+			if err != nil {
+				return nil, err
+			}
+			defer root.Close()
+			roots, c.record.Emptied = append(roots, root), append(c.record.Emptied, d.Dir)
+		}
+	}
+	found := &admin.MinIOFiles{}
+	return found, c.eachItem(ctx, v, func(was, now *entry) error {
+		change := describeChange(was, now)
+		if change != "" && (now.Exists || c.record.State == complete) { // An earlier attempt deleted some objects.
+			if found.ChangeCount++; len(found.Changes) < maxChanges {
+				found.Changes = append(found.Changes, change)
+			}
+		}
+		_, skipped := slices.BinarySearch(c.record.Skipped, objectName(now.Bucket, now.Key))
+		switch {
+		case now.Exists && (change != "" || now.Unreadable), skipped && now.item != nil:
+			found.Kept++
+		case was != nil && now.item != nil && now.isObject():
+			if now.Exists {
+				found.Objects++
+			}
+			for _, root := range roots {
+				if err := removeObject(root, now.item); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// removeObject deletes one key from one drive. Its directory may also contain other keys. The metadata
+// goes last, because a later attempt needs it to find the parts.
+func removeObject(root *os.Root, item *miniovolume.Item) error {
+	remove := func(name string) error {
+		if err := root.Remove(name); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
+	for _, name := range item.DataDirs {
+		dir := path.Join(item.Path, name)
+		entries, _ := fs.ReadDir(root.FS(), dir) // Inline objects have no such directory.
+		for _, e := range entries {
+			if e.Type().IsRegular() && strings.HasPrefix(e.Name(), "part.") {
+				if err := remove(path.Join(dir, e.Name())); err != nil {
+					return err
+				}
+			}
+		}
+		_ = root.Remove(dir) // It fails if other files remain.
+	}
+	if err := remove(path.Join(item.Path, "xl.meta")); err != nil {
+		return err
+	}
+	for dir := item.Path; strings.Contains(dir, "/") && root.Remove(dir) == nil; { // The bucket stays.
+		dir = path.Dir(dir)
+	}
+	return nil
+}

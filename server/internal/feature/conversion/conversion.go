@@ -1,0 +1,299 @@
+// Package conversion converts a MinIO volume into a store on the same disks, once, while the server
+// starts. Package miniovolume reads the volume, and package importer copies and compares it.
+//
+// Each of MinIO's directories gets these entries:
+//
+//	.ostraka/drive/                 the new drive
+//	.ostraka/conversion.json        the record, which has the state of the conversion
+//	.ostraka/conversion-items.gz    the manifest, which lists MinIO's objects and identities
+//	.ostraka/conversion-report.txt  everything that was skipped or changed, for the operator
+//
+// The record is not in the control plane, so no restore can make a conversion run again.
+//
+// Invariants:
+//
+//   - The server serves no request until the record of every disk says that the conversion is
+//     complete. Once any record says so, nothing is imported again.
+//   - The conversion writes only to a store that it has created.
+//   - MinIO's files change only if the operator requests their deletion (cleanup.go).
+package conversion
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/server/internal/feature/miniovolume"
+	"github.com/ostraka/ostraka/server/internal/machine"
+)
+
+const (
+	op           = "conversion"
+	recordFile   = "conversion.json"
+	manifestFile = "conversion-items.gz"
+	reportFile   = "conversion-report.txt"
+
+	liveImport = "run MinIO, and copy its data with `ostraka admin import` (docs/guides/migrating-from-minio.md)"
+	startOver  = "delete " + config.NotesDirectory + " on every disk, and start with --new-store"
+)
+
+// state is the progress of a conversion. It only increases. The values are stored.
+type state int
+
+const (
+	notStarted state = iota
+	converting
+	complete
+	deletingObjects
+	deletingSystem // The objects are deleted, and .minio.sys is next.
+	deleted
+)
+
+// record is the content of recordFile.
+type record struct {
+	State     state     `json:"state"`
+	Store     disk.ID   `json:"store,omitzero"` // zero until the drives are formatted
+	Completed time.Time `json:"completed,omitzero"`
+	Buckets   []string  `json:"buckets,omitempty"`
+	// Skipped holds the sorted results of objectName for the keys that were not converted entirely.
+	Skipped []string `json:"skipped,omitempty"`
+	// Emptied lists the directories from which the objects were deleted. Any other directory is not known
+	// to belong to this volume.
+	Emptied []string `json:"emptied,omitempty"`
+}
+
+// objectName returns a name for a key that is safe for JSON and terminals.
+func objectName(bucket, key string) string { return fmt.Sprintf("%q", bucket+"/"+key) }
+
+// Conversion is the conversion of the volume that a server was started on. It may be complete.
+type Conversion struct {
+	// Settings are the server's settings, with the paths of the new drives.
+	Settings *config.Server
+
+	dirs []string // MinIO's directories
+	log  *slog.Logger
+
+	// The following fields are set only between Prepare and the end of Run.
+	locks        []*os.File
+	volume       *miniovolume.Volume
+	inventory    *miniovolume.Inventory
+	notes        []string
+	reportStatus func(string)
+
+	warning atomic.Pointer[string]   // set if MinIO's data has changed
+	buckets atomic.Pointer[[]string] // record.Buckets, once Run has succeeded
+
+	mu     sync.Mutex // guards record once the server runs, and serializes the walks of the volume
+	record record
+}
+
+// Find returns the conversion of the drive directories in cfg, or nil if they neither hold nor held a
+// MinIO volume. It changes nothing.
+func Find(cfg *config.Server, log *slog.Logger) (*Conversion, error) {
+	c := &Conversion{Settings: new(*cfg), log: log}
+	c.Settings.Drives = nil
+	plainDrive := false // Some path refers directly to a drive.
+	for _, path := range cfg.Drives {
+		path, err := filepath.Abs(path)
+		if err != nil {
+			return nil, errs.As(op, errs.Invalid, err)
+		}
+		dir := machine.DiskOf(path)
+		if dir == path && !isDrive(path) {
+			path = machine.ConvertedDrive(dir)
+		} else {
+			plainDrive = true
+		}
+		c.dirs, c.Settings.Drives = append(c.dirs, dir), append(c.Settings.Drives, path)
+	}
+	c.readRecord()
+	minio, formatted := slices.IndexFunc(c.dirs, miniovolume.Detect), slices.ContainsFunc(c.Settings.Drives, isDrive)
+	switch {
+	case c.record.State >= complete && !formatted:
+		return nil, refusal("the MinIO volume in %s was already converted, but the drives of that store are missing. Are all disks "+
+			"mounted? To abandon all writes since then and convert again, %s", c.dirs[0], startOver)
+	case c.record.State >= complete:
+		return c, nil
+	case c.record.State == converting:
+	case plainDrive, minio < 0 && !formatted:
+		return nil, nil
+	case minio < 0: // Every disk that had a record has been replaced.
+		c.record.State = deleted
+		return c, nil
+	}
+	for _, dir := range c.dirs {
+		own := filepath.Join(dir, config.NotesDirectory)
+		if c.record.State == notStarted && isDrive(machine.ConvertedDrive(dir)) {
+			own = machine.ConvertedDrive(dir)
+		}
+		if isDrive(own) {
+			return nil, refusal("%s holds a store that no recorded conversion has created; nothing was changed. To use that store, "+
+				"specify this path as the drive. To convert MinIO's volume instead, move the store away on every disk", own)
+		}
+	}
+	switch dir := c.dirs[max(minio, 0)]; {
+	case !cfg.StartsInMinIOMode():
+		return nil, errs.E(op, errs.Invalid, dir+" is a MinIO drive; nothing was changed. To convert it, start with --compat minio and "+
+			"MinIO's root credentials. Otherwise, start Ostraka with an empty directory, "+liveImport)
+	case cfg.InCluster():
+		return nil, errs.E(op, errs.Invalid, dir+" is a MinIO drive, which only a standalone server can convert. "+
+			"Start without --node-address, and add it after the conversion")
+	case cfg.RootAccessKey == "":
+		return nil, errs.E(op, errs.Invalid, "converting the MinIO drive "+dir+" requires root credentials; nothing was changed. Set "+
+			"MINIO_ROOT_USER and MINIO_ROOT_PASSWORD as you did for MinIO. If MinIO ran without them, both were minioadmin")
+	}
+	return c, nil
+}
+
+func refusal(format string, args ...any) error {
+	return errs.E(op, errs.Precondition, fmt.Sprintf(format, args...))
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+func isDrive(path string) bool { return exists(filepath.Join(path, disk.IdentityFile)) }
+
+// pathOf returns the path of one of the conversion's files on a disk.
+func pathOf(dir, file string) string { return filepath.Join(dir, config.NotesDirectory, file) }
+
+// Pending reports whether the volume has yet to be converted. Call it only during startup.
+func (c *Conversion) Pending() bool { return c != nil && c.record.State < complete }
+
+// IsMinIOBucket reports whether a directory on the first disk may be one of MinIO's buckets. Such a
+// directory must neither be removed nor be taken as a request for a new bucket. c may be nil.
+func (c *Conversion) IsMinIOBucket(name string) bool {
+	if c == nil || !miniovolume.Detect(c.dirs[0]) {
+		return false
+	}
+	buckets := c.buckets.Load()
+	return buckets == nil || slices.Contains(*buckets, name) || exists(filepath.Join(c.dirs[0], miniovolume.BucketSettings, name))
+}
+
+// readRecord loads the most advanced record. It ignores unreadable copies: a conversion runs only if
+// all disks have a record, and Find rejects drives without any.
+func (c *Conversion) readRecord() {
+	for _, dir := range c.dirs {
+		if r := recordOn(dir); r.State > c.record.State || r.State == c.record.State && c.record.Store.IsZero() {
+			c.record = r
+		}
+	}
+}
+
+func recordOn(dir string) (r record) {
+	raw, err := os.ReadFile(pathOf(dir, recordFile))
+	if err != nil || json.Unmarshal(raw, &r) != nil {
+		return record{}
+	}
+	return r
+}
+
+// advance durably stores the record with a new state on the given disks.
+func (c *Conversion) advance(next state, dirs []string) error {
+	r := c.record
+	r.State = next
+	raw, err := json.Marshal(r)
+	if err == nil {
+		err = store(dirs, recordFile, append(raw, '\n'))
+	}
+	if err == nil {
+		c.record = r
+	}
+	return err
+}
+
+func store(dirs []string, file string, content []byte) error {
+	for _, dir := range dirs {
+		if err := vfsx.StorePrivate(pathOf(dir, file), string(content)); err != nil {
+			return &errs.Error{Op: op, Kind: errs.KindOf(err), Msg: "cannot write " + pathOf(dir, file), Err: err}
+		}
+	}
+	return nil
+}
+
+// mountedDisks returns the directories that have their new drive.
+func (c *Conversion) mountedDisks() []string {
+	return slices.DeleteFunc(slices.Clone(c.dirs), func(dir string) bool { return !isDrive(machine.ConvertedDrive(dir)) })
+}
+
+// Prepare checks that a pending conversion can succeed, chooses the erasure profile in c.Settings, and
+// creates the drive directories. reportStatus receives the progress. Call Close afterwards.
+func (c *Conversion) Prepare(ctx context.Context, reportStatus func(string)) error {
+	c.reportStatus = reportStatus
+	if err := c.lock(); err != nil {
+		return err
+	}
+	if err := c.check(ctx); err != nil {
+		return err
+	}
+	for _, dir := range c.dirs {
+		drive := machine.ConvertedDrive(dir)
+		if err := os.MkdirAll(drive, 0o750); err != nil {
+			return &errs.Error{Op: op, Kind: errs.Invalid, Msg: "cannot create the drive " + drive, Err: err}
+		}
+		if err := vfsx.SyncDir(vfs.Default, dir); err != nil {
+			return errs.Wrap(op, err)
+		}
+	}
+	return c.advance(converting, c.dirs)
+}
+
+// lock keeps a second process from resetting the record. The drives' own locks come too late for that.
+func (c *Conversion) lock() error {
+	busy := false
+	for _, dir := range c.dirs {
+		if f, err := os.Open(dir); err == nil { // Otherwise, check reports the directory.
+			c.locks = append(c.locks, f)
+			// Some network file systems cannot lock a directory.
+			busy = busy || errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+		}
+	}
+	if c.readRecord(); busy || !c.Pending() {
+		return refusal("another process is converting %s, or a directory is specified twice", c.dirs[0])
+	}
+	return nil
+}
+
+// Close releases MinIO's directories. It can be repeated.
+func (c *Conversion) Close() {
+	for _, f := range c.locks {
+		_ = f.Close() // It was only read.
+	}
+	if c.volume != nil {
+		c.volume.Close()
+	}
+	c.locks, c.volume = nil, nil
+}
+
+// Bind ties a pending conversion to the store on the open drives. Call it before the store is marked
+// as formed.
+func (c *Conversion) Bind(drives *node.Set) error {
+	if !drives.Forming() && drives.Cluster() != c.record.Store {
+		return refusal("%s holds a store that this conversion has not created. Move that store away on every disk", c.Settings.Drives[0])
+	}
+	for _, p := range drives.Status() {
+		if !p.Open && !p.IdleSpare() {
+			return refusal("the conversion needs all of its drives, but %s is offline (%v). Bring the disk back, or %s", p.Path, p.Err, startOver)
+		}
+	}
+	c.record.Store = drives.Cluster()
+	return c.advance(converting, c.dirs)
+}

@@ -1,0 +1,161 @@
+package conversion
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/server/internal/feature/importer"
+)
+
+const progressInterval = 10 * time.Second
+
+// Run completes the conversion unless it is complete, and makes the buckets writable. The server must
+// not serve requests before Run has returned. After an error, the next start resumes the conversion.
+func (c *Conversion) Run(ctx context.Context, imports importer.Config) error {
+	if c.Pending() {
+		if err := c.convert(ctx, imports); err != nil {
+			return err
+		}
+		c.Close()
+	}
+	// A disk lacks the current record if it was replaced, or if a crash interrupted advance.
+	stale := slices.DeleteFunc(c.mountedDisks(), func(dir string) bool { return recordOn(dir).State == c.record.State })
+	if err := c.advance(c.record.State, stale); err != nil {
+		c.log.Warn("failed to copy the record of the conversion to a disk", "err", err)
+	}
+	c.buckets.Store(new(c.record.Buckets))
+	return importer.ReleaseVolume(ctx, imports)
+}
+
+func (c *Conversion) convert(ctx context.Context, imports importer.Config) error {
+	started := time.Now()
+	c.log.Info("copying MinIO's objects", "buckets", len(c.inventory.Buckets), "versions", c.inventory.Versions,
+		"size", humanize.IBytes(uint64(c.inventory.Bytes)), "profile", c.Settings.Profile)
+	c.reportStatus("converting a MinIO volume: copying its objects")
+	// The manifest comes first. If MinIO is still running, any change that the copy misses then differs
+	// from the manifest, so it is reported and not deleted.
+	if err := c.writeManifest(ctx); err != nil {
+		return interrupted(ctx, err)
+	}
+	problems := &problemLog{skipUnreadable: c.Settings.ConvertSkipUnreadable, skipped: map[string]string{}}
+	volume := importer.NewVolume(imports, c.volume, problems.skip)
+	logging, stop := context.WithCancel(ctx)
+	var logger sync.WaitGroup
+	logger.Go(func() { c.logProgress(logging, volume) })
+	notes, err := volume.Import(ctx)
+	stop()
+	logger.Wait()
+	switch {
+	case problems.unreadable.count > 0 && ctx.Err() == nil:
+		return refusal("some of MinIO's objects are unreadable: %s. %s", &problems.unreadable, skipHint)
+	case err != nil:
+		return interrupted(ctx, err)
+	}
+	c.notes = append(c.notes, notes...)
+	c.record.Completed, c.record.Buckets = time.Now().UTC(), c.inventory.Buckets
+	c.record.Skipped = slices.Sorted(maps.Keys(problems.skipped))
+	if err := store(c.dirs, reportFile, c.report(problems.skipped)); err != nil {
+		return interrupted(ctx, err)
+	}
+	// Commit point: once one disk has this record, nothing is imported again.
+	if err := c.advance(complete, c.dirs); err != nil {
+		return interrupted(ctx, err)
+	}
+	for _, note := range c.notes {
+		c.log.Warn("the converted store differs from MinIO", "note", note)
+	}
+	if n := len(c.record.Skipped); n > 0 {
+		c.log.Error("skipped unreadable objects of MinIO", "objects", n, "report", pathOf(c.dirs[0], reportFile))
+	}
+	c.log.Info("converted the MinIO volume", "took", time.Since(started).Round(time.Millisecond), "report", pathOf(c.dirs[0], reportFile))
+	return nil
+}
+
+// interrupted explains how to continue after a failure.
+func interrupted(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return errs.E(op, errs.Canceled, "the conversion of the MinIO volume resumes at the next start")
+	}
+	if errs.Is(err, errs.Full) {
+		return refusal("a disk is full, so the MinIO volume is not converted yet: %s. Free some space, and start again to resume", admin.Explain(err))
+	}
+	return refusal("the MinIO volume is not converted yet: %s. MinIO's files are unchanged. Make sure that MinIO is stopped, remove the cause, "+
+		"and start again to resume. To start over, %s. Otherwise, %s", admin.Explain(err), startOver, liveImport)
+}
+
+// problemLog decides which of the importer's problems are tolerated.
+type problemLog struct {
+	skipUnreadable bool
+
+	mu         sync.Mutex        // guards the fields below
+	skipped    map[string]string // the reasons, by objectName
+	unreadable examples          // if skipUnreadable is false
+}
+
+// skip reports whether the conversion continues without some versions of a key.
+func (l *problemLog) skip(bucket string, p *admin.KeyProblem) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	name := objectName(bucket, p.Key)
+	switch {
+	case l.skipped[name] != "": // The comparison finds the missing versions again.
+	case p.Unreadable && l.skipUnreadable:
+		l.skipped[name] = fmt.Sprintf("%q", p.Problem)
+	case p.Unreadable:
+		l.unreadable.add(name + ": " + p.Problem)
+	}
+	return l.skipped[name] != ""
+}
+
+func (c *Conversion) report(skipped map[string]string) []byte {
+	text := fmt.Appendf(nil, "The MinIO volume in %s was converted at %s.\nIt had %d buckets with %d versions and %d bytes.\n",
+		strings.Join(c.dirs, " "), c.record.Completed.Format(time.RFC3339), len(c.inventory.Buckets), c.inventory.Versions, c.inventory.Bytes)
+	if len(skipped) > 0 {
+		text = append(text, "Each skipped key lacks some or all of its versions, so an older version may be its current one.\n"...)
+	}
+	for _, name := range c.record.Skipped {
+		text = fmt.Appendf(text, "skipped: %s: %s\n", name, skipped[name])
+	}
+	for _, note := range c.notes {
+		text = fmt.Appendf(text, "note: %q\n", note)
+	}
+	return text
+}
+
+// logProgress reports the progress of the current phase, until ctx is done.
+func (c *Conversion) logProgress(ctx context.Context, volume *importer.Volume) {
+	var e estimator
+	for retry.Sleep(ctx, progressInterval) {
+		phase, done := volume.Progress(c.inventory.Versions, c.inventory.Bytes)
+		left := e.remaining(phase, done)
+		c.log.Info("converting the MinIO volume", "phase", phase, "percent", int(100*done), "remaining", left)
+		c.reportStatus(fmt.Sprintf("converting a MinIO volume: %s, %d%% done, remaining time %s", phase, int(100*done), left))
+	}
+}
+
+// estimator predicts the remaining time of a phase. It favors recent intervals, because a resumed
+// conversion passes quickly over the keys that it has already copied.
+type estimator struct {
+	phase      string
+	done, rate float64 // fractions of the phase; the rate is per progressInterval
+}
+
+func (e *estimator) remaining(phase string, done float64) string {
+	if phase != e.phase {
+		*e = estimator{phase: phase, rate: done}
+	}
+	if e.rate, e.done = 0.7*e.rate+0.3*(done-e.done), done; e.rate < 1e-7 {
+		return "unknown"
+	}
+	return time.Duration((1 - done) / e.rate * float64(progressInterval)).Round(time.Second).String()
+}

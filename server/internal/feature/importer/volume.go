@@ -1,0 +1,105 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/audit"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/object"
+)
+
+// volumeName takes the place of a remote's name in the import of a volume. No remote can have it.
+const volumeName = "MinIO volume"
+
+// Volume is one attempt to import a source that does not change, while the server serves no clients. It
+// is a finishing pass without a stored job, so the admin routes and the leader never run it.
+type Volume struct{ pass *pass }
+
+// NewVolume prepares an import of all buckets and identities of source. skip is called concurrently
+// for each problem with a key, and reports whether the import can succeed despite it.
+func NewVolume(c Config, source Source, skip func(bucket string, p *admin.KeyProblem) bool) *Volume {
+	// A new pass number makes the pass start at the first key, in case the source has changed since the
+	// last attempt. It copies only the versions that are missing.
+	j := &job{State: admin.ImportFinishing, Pass: 1, Concurrency: defaultConcurrency, AllBuckets: true}
+	for _, r := range records.All(c.Control.State()) {
+		j.Pass = max(j.Pass, r.Pass+1)
+	}
+	p := newPass(&service{Config: c}, volumeName, j)
+	p.source, p.skip = source, skip
+	return &Volume{p}
+}
+
+// Import copies and compares everything, and returns notes about all that was not kept. The buckets
+// stay read-only until ReleaseVolume.
+func (v *Volume) Import(ctx context.Context) (notes []string, err error) {
+	p := v.pass
+	ctx = object.ByImport(audit.WithCause(ctx, &audit.Entry{Action: "import", Principal: "server"}))
+	if notes, _, err = p.importIdentities(ctx, p.source, identityHost(""), false); err != nil {
+		return nil, errs.E(op, errs.KindOf(err), "cannot copy the users and policies: "+admin.Explain(err))
+	}
+	if err := cmp.Or(p.run(ctx), ctx.Err()); err != nil {
+		return nil, err
+	}
+	var failures []string
+	kind := errs.Precondition
+	for _, b := range p.buckets {
+		r := b.snapshot()
+		switch status := r.Status; {
+		case status.Error != "":
+			if failures = append(failures, b.name+": "+status.Error); errs.Is(b.failure, errs.Full) {
+				kind = errs.Full
+			}
+		case status.ProblemCount > 0:
+			first := status.Problems[0]
+			failures = append(failures, fmt.Sprintf("%q: %s (problems in this bucket: %d)", b.name+"/"+first.Key, first.Problem, status.ProblemCount))
+		case status.State != admin.BucketVerified:
+			failures = append(failures, b.name+" was not compared")
+		}
+		dropped, warnings, others := sortedNotes(r.Settings)
+		for _, note := range slices.Concat(dropped, warnings, r.Status.Notes, others) {
+			notes = append(notes, b.name+": "+note)
+		}
+	}
+	if len(failures) > 0 {
+		return nil, errs.E(op, kind, strings.Join(failures[:min(len(failures), maxBucketNotes)], "; "))
+	}
+	return notes, nil
+}
+
+// Progress returns the current phase, and the fraction of it that is done, given the size of the source.
+// It can be called while Import runs.
+func (v *Volume) Progress(versions, bytes int64) (phase string, fraction float64) {
+	done := map[string]int64{}
+	for _, r := range records.All(v.pass.Control.State()) {
+		if s := r.Status; r.Remote == volumeName && r.Pass == v.pass.job.Pass {
+			if s.State == admin.BucketComparing || s.State == admin.BucketVerified {
+				done[admin.BucketComparing] += s.Versions
+			}
+			done[admin.BucketCopying] += s.Bytes + versionCost*s.Versions
+		}
+	}
+	if n, ok := done[admin.BucketComparing]; ok { // A comparison reads no data.
+		return admin.BucketComparing, min(float64(n)/float64(max(versions, 1)), 1)
+	}
+	return admin.BucketCopying, min(float64(done[admin.BucketCopying])/float64(max(bytes+versionCost*versions, 1)), 1)
+}
+
+// ReleaseVolume hands the buckets of an imported volume over to clients. It can be repeated, and then
+// changes nothing.
+func ReleaseVolume(ctx context.Context, c Config) error {
+	s, buckets := &service{Config: c}, readOnlyBuckets(c.Control.State(), volumeName)
+	for _, b := range buckets {
+		if err := s.release(ctx, volumeName, b, admin.BucketFinished); err != nil {
+			return err
+		}
+	}
+	if len(buckets) == 0 {
+		return nil
+	}
+	return s.removeStatus(ctx, volumeName)
+}
