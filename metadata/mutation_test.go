@@ -67,38 +67,22 @@ func (m mutations) moves() bool {
 	return m.WedgeTooFew || m.noFloorTravels || m.noReballot || m.NoLevel || m.noVoid || m.staleMover || m.staleList || m.awayGone
 }
 
-// unshown lists the mutations that no schedule has detected so far. Each entry records the
-// configuration that was searched. Its argument field explains why the rule is needed anyway and
-// how many schedules were tried. For mutations that affect membership changes, every schedule
-// included such a change. The -mutations flag searches for these mutations too.
-var unshown = []struct {
-	mutant
-	argument string
-}{
-	{mutant{"a state over an absent row does not inherit the floor", mutations{noFloorLow: true}, 3, 0, 10000},
-		"An operation that stood still with an Accept out may have been finished by another, deleted, and its tombstone dropped: the ring that " +
-			"named it is gone with the row. Only a low at the floor, which is above its first ballot, keeps it from being applied again. " +
-			"93,295 schedules, each with tombstones."},
-	{mutant{"a new epoch begins without a floor", mutations{noFloorTravels: true}, 3, 0, 10000},
-		"A member that was away keeps what it accepted below the floor, and the newcomer has nothing: an Accept that was promised in the old " +
-			"epoch is refused by its epoch alone. The floor also keeps a dropped tombstone's key from being written under an older ballot. It can " +
-			"only show where a ballot of the new epoch is below one of the old: the wedged drives keep F, and any W hear one of them unless the newcomer had to get every row. " +
-			"77,917 schedules, and 56,695 of n=5, W=3."},
-	{mutant{"what is undecided keeps its ballot in a new epoch", mutations{noReballot: true}, 5, 0, 10000},
-		"A member that was away may hold another undecided row above the one that the image chose. When it joins, its row would be the newest, " +
-			"and outrank what the new epoch has decided on, unless the image lies above every ballot of the old epoch. Since what such a member " +
-			"holds undecided becomes void, only a row that it knows as decided can do so. 68,944 schedules of n=5, W=3."},
-	{mutant{"a member of the image keeps the lower ballot of what is decided", mutations{Broken: reconfig.Broken{NoLevel: true}}, 5, 0, 10000},
-		"A member that was away may know the state before as decided, under a ballot between the two: TestAChosenWriteIsNotOutrankedByTheOneBefore " +
-			"shows it, message by message. 47,391 schedules."},
-	{mutant{"a member that was away keeps the rank of what it holds undecided", mutations{noVoid: true}, 5, 0, 10000},
-		"It may have been refused for good since, by a round that a member of the image missed: TestAWriteThatWasRefusedForGoodDoesNotReturnWithItsDrive " +
-			"shows it, message by message. 55,627 schedules, and 48,156 of both this and the mutation above."},
-	{mutant{"an abort from completing does not say so first", mutations{noAborting: true}, 3, 0, 10000},
-		"The object's ring forgets in time that the completion was refused. Somebody who looked at the upload before it said aborted then " +
-			"applies it in a later round, acknowledges it, and its parts go. 22,213 schedules, each with uploads."},
-	{mutant{"both of these", mutations{Broken: reconfig.Broken{NoLevel: true}, noVoid: true}, 5, 0, 10000},
-		"See the two above."},
+// directed lists the mutations that random schedules have not detected in 20,000 to 100,000 runs
+// each. A directed test constructs the schedule that each of them needs. The -mutations flag searches
+// for these mutations too.
+var directed = []mutant{
+	// TestRetryDoesNotRestoreAKeyWhoseTombstoneWasDropped
+	{"a state over an absent row does not inherit the floor", mutations{noFloorLow: true}, 3, 0, 10000},
+	// TestRetryDoesNotRestoreAKeyOnAReplacementDrive
+	{"a new epoch begins without a floor", mutations{noFloorTravels: true}, 3, 0, 10000},
+	// TestCarriedWriteIsNotOutrankedByAReturningMember
+	{"an undecided row keeps its ballot in a new epoch", mutations{noReballot: true}, 5, 0, 10000},
+	// TestAChosenWriteIsNotOutrankedByTheOneBefore
+	{"a member keeps the lower ballot of a decided row", mutations{Broken: reconfig.Broken{NoLevel: true}}, 5, 0, 10000},
+	// TestAWriteThatWasRefusedForGoodDoesNotReturnWithItsDrive
+	{"a returning member keeps the ballots of its undecided rows", mutations{noVoid: true}, 5, 0, 10000},
+	// TestCompletionFailsAfterTheRingHasForgottenItsAbort in package object, which implements this rule
+	{"an abort skips the status aborting", mutations{noAborting: true}, 3, 0, 10000},
 }
 
 func TestSimCatchesEachMutation(t *testing.T) {
@@ -119,13 +103,10 @@ func TestSimCatchesEachMutation(t *testing.T) {
 			t.Logf("%v, seed %d: %s", simConfigs[m.config], r.first, r.problem)
 		})
 	}
-	for _, m := range unshown {
-		t.Run(m.name, func(t *testing.T) {
-			if !*simMutations {
-				t.Skip("no schedule is known: " + m.argument)
-			}
-			m.search(ctx, t)
-		})
+	if *simMutations {
+		for _, m := range directed {
+			t.Run(m.name, func(t *testing.T) { m.search(ctx, t) })
+		}
 	}
 }
 
