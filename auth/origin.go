@@ -14,4 +14,7 @@ type Origin struct {
 	Fingerprint string `json:"f,omitempty"`
 	// AsOf is a time in Unix milliseconds. A secret that is set later revokes the Origin.
 	AsOf int64 `json:"t,omitempty"`
+	// Reactivations is the number of times that the key had been reactivated. The next time revokes
+	// the Origin.
+	Reactivations uint32 `json:"r,omitempty"`
 }

@@ -49,6 +49,8 @@ type AccessKey struct {
 	Created  time.Time `json:"created"`
 	// Service is set if the key is a service account.
 	Service *ServiceAccount `json:"service,omitempty"`
+	// Reactivations is counted by Store.SetKeyStatus, from cluster version 5.
+	Reactivations uint32 `json:"reactivations,omitempty"`
 }
 
 // User is an IAM user.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // This file handles access keys with externally chosen IDs and secrets: those imported from another
@@ -120,12 +121,22 @@ func (s *Store) PutKey(ctx context.Context, account, user string, key AccessKey,
 	}
 	return s.changeKeys(ctx, account, user, func(keys []AccessKey) ([]AccessKey, error) {
 		if i := slices.IndexFunc(keys, func(k AccessKey) bool { return k.ID == id }); i >= 0 {
-			keys[i].Inactive, keys[i].Service = key.Inactive, cmp.Or(key.Service, keys[i].Service)
+			s.SetKeyStatus(&keys[i], key.Inactive)
+			keys[i].Service = cmp.Or(key.Service, keys[i].Service)
 			return keys, nil
 		}
 		key.Created = s.now().UTC().Truncate(time.Second)
 		return append(keys, key), CheckKeyLimit(keys, key)
 	})
+}
+
+// SetKeyStatus changes the status in a key's entry, which the caller must then store. A reactivation
+// is counted, so that the sessions and jobs that the deactivation ended stay revoked.
+func (s *Store) SetKeyStatus(k *AccessKey, inactive bool) {
+	if k.Inactive && !inactive && s.config.Features.Supports(upgrade.KeyReactivation) {
+		k.Reactivations++
+	}
+	k.Inactive = inactive
 }
 
 // SwitchKey activates or deactivates an access key. user is as for GiveKey.
@@ -135,7 +146,7 @@ func (s *Store) SwitchKey(ctx context.Context, account, user, id string, inactiv
 		if i < 0 {
 			return nil, errs.E("iam.SwitchKey", errs.NotFound, "no such access key: "+id)
 		}
-		keys[i].Inactive = inactive
+		s.SetKeyStatus(&keys[i], inactive)
 		return keys, nil
 	})
 }

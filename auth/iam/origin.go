@@ -62,7 +62,8 @@ func (s *Store) OriginRevoked(o *auth.Origin) bool {
 		return set > o.AsOf || !slices.ContainsFunc(secrets, func(secret string) bool { return s.hasFingerprint(o, secret) })
 	}
 	// If a key becomes a service account, its earlier sessions and jobs would escape the new policy.
-	if k := &keys[i]; k.Inactive || o.Service != (k.Service != nil) || k.Service.Expired(s.now()) {
+	if k := &keys[i]; k.Inactive || k.Reactivations != o.Reactivations ||
+		o.Service != (k.Service != nil) || k.Service.Expired(s.now()) {
 		return true
 	}
 	current, stored, err := s.secret(o.Key)

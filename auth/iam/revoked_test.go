@@ -1,14 +1,17 @@
 package iam_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
+	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/cluster/clustertest"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 func TestRevokedSince(t *testing.T) {
@@ -29,9 +32,39 @@ func TestRevokedSince(t *testing.T) {
 	}
 	after("creating the key", s.GiveKey(ctx, iamtest.Operator, u.ID, "annskey", "a long secret", false), [3]bool{})
 	after("deactivating it", s.SwitchKey(ctx, iamtest.Operator, u.ID, "annskey", true), [3]bool{true, true, false})
-	after("activating it", s.SwitchKey(ctx, iamtest.Operator, u.ID, "annskey", false), [3]bool{})
+	after("activating it", s.SwitchKey(ctx, iamtest.Operator, u.ID, "annskey", false), [3]bool{true, true, false})
+	_, key, _ = s.Secret(ctx, auth.KeyClaim{AccessKeyID: "annskey"})
+	session.Origin = key.Origin
+	after("starting again with the active key", nil, [3]bool{})
 	after("ending all sessions", s.EndSessions(ctx, iamtest.Operator), [3]bool{false, true, true})
 	after("deleting the key", s.TakeKey(ctx, iamtest.Operator, u.ID, "annskey"), [3]bool{true, true, true})
+}
+
+func TestDeactivatingAKeyEndsItsSessionsPermanently(t *testing.T) {
+	for _, version := range []uint64{4, upgrade.Version} {
+		ctx, s := t.Context(), iamtest.New(new(clustertest.Documents), iam.Config{Features: upgrade.At(version)})
+		u := must(s.Users.Create(ctx, iamtest.Operator, newUser("ann")))
+		give := func(inactive bool) error {
+			return s.GiveKey(ctx, iamtest.Operator, u.ID, "annskey", "a long secret", inactive)
+		}
+		flip := func(inactive bool) error { return s.SwitchKey(ctx, iamtest.Operator, u.ID, "annskey", inactive) }
+		works := func(c iam.Credentials) bool {
+			_, _, ok := s.Secret(ctx, auth.KeyClaim{AccessKeyID: c.AccessKeyID, SessionToken: c.SessionToken})
+			return ok
+		}
+		for _, setStatus := range []func(bool) error{give, flip} {
+			err := setStatus(false)
+			_, id, _ := s.Secret(ctx, auth.KeyClaim{AccessKeyID: "annskey"})
+			session := must(s.NewSession(iamtest.Operator, u.ID, auth.Session{Type: policy.User, By: "annskey", Origin: id.Origin}, time.Hour))
+			if err := errors.Join(err, setStatus(false)); err != nil || !works(session) {
+				t.Fatalf("version %d: a session of the active key does not work (%v)", version, err)
+			}
+			// Nodes of version 4 would issue sessions without the count, so it stays zero until finalization.
+			if err := errors.Join(setStatus(true), setStatus(false)); err != nil || works(session) != (version == 4) {
+				t.Errorf("version %d: after a reactivation (%v), the old session works: %v", version, err, works(session))
+			}
+		}
+	}
 }
 
 func TestJobsEndWithTheirSecret(t *testing.T) {

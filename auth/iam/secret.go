@@ -132,27 +132,28 @@ func (s *Store) Secret(ctx context.Context, c auth.KeyClaim) (string, auth.Ident
 		}
 		return "", auth.Identity{}, false
 	}
-	id, ok := s.holder(k, c.AccessKeyID, s.now())
+	id, reactivations, ok := s.holder(k, c.AccessKeyID, s.now())
 	if !ok { // A service account may have expired during a long request.
 		if start, rechecked := auth.RequestStart(ctx); rechecked {
-			id, ok = s.holder(k, c.AccessKeyID, start)
+			id, reactivations, ok = s.holder(k, c.AccessKeyID, start)
 		}
 	}
 	if ok {
 		o.used.Store(s.now().Unix())
 	}
-	if id.Origin = o.origin; id.ServiceAccount {
+	if id.Origin = o.origin; id.ServiceAccount || reactivations > 0 {
 		id.Origin = new(*o.origin)
-		id.Origin.Service = true
+		id.Origin.Service, id.Origin.Reactivations = id.ServiceAccount, reactivations
 	}
 	return o.secret, id, ok
 }
 
-// holder returns the identity of an access key's owner, and whether the key is active at now.
-func (s *Store) holder(k *keySecret, access string, now time.Time) (auth.Identity, bool) {
+// holder returns the identity of an access key's owner, the key's AccessKey.Reactivations, and whether
+// the key is active at now.
+func (s *Store) holder(k *keySecret, access string, now time.Time) (auth.Identity, uint32, bool) {
 	account, err := s.Account(k.Account)
 	if err != nil || !account.Closed.IsZero() {
-		return auth.Identity{}, false
+		return auth.Identity{}, 0, false
 	}
 	id := account.identity()
 	id.AccessKeyID = access
@@ -160,17 +161,17 @@ func (s *Store) holder(k *keySecret, access string, now time.Time) (auth.Identit
 	if id.Root = k.User == ""; !id.Root {
 		u, err := s.Users.ByID(k.Account, k.User)
 		if err != nil || u.Disabled {
-			return auth.Identity{}, false
+			return auth.Identity{}, 0, false
 		}
 		keys, id.UniqueID, id.UserName, id.UserARN = u.Keys, u.ID, u.Name, ARN(account.ID, "user", &u.Entity)
 	}
 	for _, x := range keys {
 		if x.ID == access {
 			id.ServiceAccount = x.Service != nil
-			return id, !x.Inactive && !x.Service.Expired(now)
+			return id, x.Reactivations, !x.Inactive && !x.Service.Expired(now)
 		}
 	}
-	return auth.Identity{}, false
+	return auth.Identity{}, 0, false
 }
 
 func (a *Account) identity() auth.Identity {

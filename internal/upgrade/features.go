@@ -73,4 +73,6 @@ var (
 	VersionChecks   = define(5, "rechecks of delete markers, tags and locks at MinIO replication destinations")
 
 	WriteOffs = define(5, "write-offs of lost data, and the list of withheld deletions")
+
+	KeyReactivation = define(5, "keeping the sessions of a reactivated access key revoked")
 )

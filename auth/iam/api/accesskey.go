@@ -160,7 +160,7 @@ func updateAccessKey(c *call, q *iamapi.UpdateAccessKeyRequest) error {
 		if why := c.suspension(o, &keys[i]); why != "" && q.Status == "Active" && !keys[i].Inactive {
 			return nil, iamapi.InvalidInput.Errorf("%s", why)
 		}
-		keys[i].Inactive = q.Status != "Active"
+		c.store().SetKeyStatus(&keys[i], q.Status != "Active")
 		return keys, nil
 	})
 }

@@ -183,7 +183,9 @@ func updateServiceAccount(c *call) (any, error) {
 		a := *k.Service
 		a.Name, a.Description, k.Service = cmp.Or(q.NewName, a.Name), cmp.Or(q.NewDescription, a.Description), &a
 		if notes, err = restrict(&a, k.ID, q.NewPolicy, q.NewExpiration); err == nil && q.NewStatus != "" {
-			k.Inactive, err = parseStatus(q.NewStatus)
+			var inactive bool
+			inactive, err = parseStatus(q.NewStatus)
+			c.IAM.SetKeyStatus(k, inactive)
 		}
 		return err
 	}
