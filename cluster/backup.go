@@ -90,12 +90,8 @@ func (s *State) restored(drives []uint16) *State {
 	// Use this build's cluster version. The cluster may have been finalized at a later version
 	// since the backup, and older builds must then not read its data.
 	next.Version = Version
-	// An earlier restore of this backup has already used the IDs after the gap, and the drives may
-	// still have the objects of those buckets. The time skips these IDs too. In microseconds, the gap
-	// is about one second, and IDs stay below 2^53, so JSON clients read them exactly. Only this
-	// process reads the clock: the other nodes receive the resulting state.
-	next.nextID = max(s.nextID+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
-	// The same applies to plans and replacements. One with a repeated ID could undo a membership change
+	next.skipBucketNumbers()
+	// Skip the IDs of plans and replacements too. One with a repeated ID could undo a membership change
 	// that its predecessor has published.
 	next.lastReplacement = max(s.lastReplacement+restoredGap, uint64(max(time.Now().UnixMilli(), 0)))
 	// The drives reject a mover whose term is below one that they have seen.
@@ -108,13 +104,6 @@ func (s *State) restored(drives []uint16) *State {
 		next.moves.plan.Term += restoredGap
 	}
 	next.lastDrive = slices.Max(append(drives, s.lastDrive))
-	// Replication rules, imports and attempts to delete a bucket raise its epoch. The drives would
-	// reject all writes with the epoch in the backup. The time keeps the epoch rising if the same
-	// backup, or an older one, is restored again.
-	for _, b := range s.Buckets() {
-		b.Epoch = max(b.Epoch+restoredGap, uint64(time.Now().UnixMilli()))
-		next.put(&b)
-	}
 	// Drop the records that count each node's process starts (see starts.go). The drives have
 	// recorded more starts than the backup has. If the records were kept, the cluster would mistake
 	// the nodes for clones. The drives' ceilings stay, because they are still lower bounds.
@@ -128,4 +117,19 @@ func (s *State) restored(drives []uint16) *State {
 		}
 	}
 	return &next
+}
+
+// skipBucketNumbers skips the bucket IDs and epochs that lost changes may have issued. s must be a
+// state that is not published yet.
+//
+// The drives may still have the objects of a forgotten bucket, and reject all writes with an epoch
+// below a forgotten one. The time keeps the numbers rising if the same state, or an older one, is
+// restored again. In microseconds, the gap is about one second, and IDs stay below 2^53, so JSON
+// clients read them exactly. Only this process reads the clock: the other nodes receive the state.
+func (s *State) skipBucketNumbers() {
+	s.nextID = max(s.nextID+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
+	for _, b := range s.Buckets() {
+		b.Epoch = max(b.Epoch+restoredGap, uint64(max(time.Now().UnixMilli(), 0)))
+		s.put(&b)
+	}
 }

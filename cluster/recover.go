@@ -281,6 +281,7 @@ func (k *Control) makeVoters(ctx context.Context, r Recovery) (Recovery, error) 
 		id := generationID{k.tried, time.Now().UnixNano(), random()}
 		k.mu.Unlock()
 		next := s.nextGeneration(id)
+		next.skipBucketNumbers() // The missing drives may have changes that s lacks.
 		r.Generation, r.Applied, r.Drives = id.number, s.Applied, nil
 		var conf raft.Configuration
 		for _, c := range chosen {

@@ -67,7 +67,11 @@ func settle(k *Control) {
 // contentOf returns the encoding of s without its applied index and generation.
 func contentOf(s *State) []byte {
 	bare := *s
-	bare.Applied, bare.gen = 0, generation{}
+	bare.Applied, bare.gen, bare.nextID = 0, generation{}, 0
+	for _, b := range s.Buckets() { // A recovery raises the epochs and the next ID.
+		b.Epoch = 0
+		bare.put(&b)
+	}
 	return bare.encode()
 }
 
@@ -198,6 +202,35 @@ func recoverOne(t *testing.T, n int, lost []uint16, cold bool) {
 	if s.gen.number != 1 || len(s.Replacements()) != 1 || s.Settings().HealRate != 77 {
 		t.Errorf("generation %d, replacements %v, %+v", s.gen.number, s.Replacements(), s.Settings())
 	}
+}
+
+func TestRecoverySkipsTheBucketEpochsAndIDsOfLostChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		k, stores := founded(t, 3)
+		outdated := crashed(map[uint16]*memKV{3: stores[3]})
+		fenced, _ := k.State().Bucket("bbb")
+		if err := k.SetVersioning(ctx, fenced.ID, bucket.Enabled); err != nil {
+			t.Fatal(err)
+		}
+		createWithin(t, k, 5*time.Second, "forgotten")
+		fenced, _ = k.State().Bucket("bbb")
+		forgotten, _ := k.State().Bucket("forgotten")
+		settle(k)
+
+		k = openStores(t, outdated)
+		defer settle(k)
+		if _, err := k.Recover(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if b, _ := k.State().Bucket("bbb"); b.Versioning == bucket.Enabled || b.Epoch <= fenced.Epoch {
+			t.Errorf("got %+v, want the old settings with an epoch above %d, which a returning drive requires", b, fenced.Epoch)
+		}
+		createWithin(t, k, 5*time.Second, "new")
+		if b, _ := k.State().Bucket("new"); b.ID <= forgotten.ID {
+			t.Errorf("the new bucket has the ID %d, want one above the forgotten bucket's %d", b.ID, forgotten.ID)
+		}
+	})
 }
 
 func TestRecoveryIsRefusedWhileAMajorityIsHere(t *testing.T) {
@@ -590,7 +623,8 @@ func TestTheOrderOfStates(t *testing.T) {
 
 func TestGenerationsRoundTrip(t *testing.T) {
 	s, _ := emptyState().apply(1, &command{op: opInit, layout: testLayout(t, 3), account: Account{"a", "b"}, key: testKey})
-	if len(s.encode()) != len(contentOf(s))+2 {
+	bare := *s
+	if bare.Applied, bare.gen = 0, (generation{}); len(s.encode()) != len(bare.encode())+2 {
 		t.Error("a first generation is not encoded as before there were others")
 	}
 	s = s.nextGeneration(generationID{3, 4, 5}).nextGeneration(generationID{6, 1 << 62, ^uint64(0)})
