@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
@@ -185,6 +187,47 @@ func TestSweepKeepsIntactShardsThatTheMetadataDoesNotList(t *testing.T) {
 			t.Error("an incomplete shard was kept")
 		}
 	}
+}
+
+func TestSweepKeepsADamagedShardOnlyAsASourceOfBlocks(t *testing.T) {
+	t.Parallel()
+	fs := vfs.NewCrashableMem()
+	d := makeSSDDrive(t, fs, ssdOptions())
+	copied := snapshot(fs)
+	b := newBody(newRand(t), 300_000, false)
+	check(t, b.put(d))
+	after, id := snapshot(fs), b.spec().ID
+	mustClose(t, d)
+	restore(t, after, copied, "ssd")
+	flip(t, after, d.shardPath(id), 100_000)
+
+	d = openDrive(t, after, ssdOptions())
+	check(t, d.sweepShards(0))
+	src, err := d.OpenShard(bg, id)
+	check(t, err)
+	check(t, src.Close())
+	_, err = d.StatShard(bg, id)
+	wantKind(t, err, errs.Corrupt)
+	wantKind(t, b.persist(d), errs.NotFound)
+	if have, err := (shardStore{d}).Have(bg, id.Data, 0); have || err != nil {
+		t.Errorf("Have returned %v and %v, but a write must not count the shard", have, err)
+	}
+	if repairs, err := d.Repairs(bg, nil, 10); len(repairs) != 1 || string(repairs[0].Address.Key) != string(testAddr.Key) {
+		t.Errorf("the queued repairs are %+v (%v), want one for the shard's key", repairs, err)
+	}
+	if rows, err := d.ShardRows(bg, erasure.DataID{}, 0, 10); len(rows) != 1 {
+		t.Errorf("orphan collection needs the shard's row, but got %+v (%v)", rows, err)
+	}
+
+	spec := b.spec()
+	spec.Replace = true
+	w, err := d.CreateShard(bg, spec)
+	check(t, err)
+	f, err := fs.Open(d.shardPath(id))
+	check(t, err)
+	intact, err := io.ReadAll(f)
+	check(t, errors.Join(err, f.Close(), w.Write(bg, intact), b.persist(d)))
+	checkBodies(t, "after the repair", d, []body{b})
 }
 
 func TestIdleDriveKeepsItsGeneration(t *testing.T) {

@@ -6,45 +6,58 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
+	"github.com/ostraka/ostraka/metadata"
 )
 
 // recoverFile is the startup sweep's counterpart of removeUnused for a drive that has a metadata
 // location. On such a drive, a missing row does not prove that the shard was never acknowledged:
 // the database may be a copy from the last seconds before a crash, which has the current
-// generation. recoverFile therefore gives an intact file a row, and leaves the decision to orphan
-// collection, which consults a quorum. It removes only a file that fails verification, or that was
-// superseded by another shard of the same chunk.
+// generation. recoverFile therefore gives the file a row, and leaves the decision to orphan
+// collection, which consults a quorum. It queues a repair if the file is damaged. It removes only a
+// file without a valid header, or one that was superseded by another shard of the same chunk.
 func (d *Drive) recoverFile(id erasure.ShardID) (removed bool, err error) {
+	row, removed, err := d.adoptOrRemove(id)
+	if err == nil && row != nil && row.isRemnant() {
+		// The acceptor's locks precede the shard's, so that one must have been released. The drive has
+		// no layout, but a repair verifies every shard, whichever member its row lists.
+		err = d.acceptor.AddRepair(metadata.RepairRow{Address: row.Address, Positions: []uint8{0}})
+	}
+	return removed, err
+}
+
+// adoptOrRemove returns the row of the file if the file is kept.
+func (d *Drive) adoptOrRemove(id erasure.ShardID) (_ *ShardRow, removed bool, err error) {
 	c := shardChunk{id.Data, id.Chunk}
 	defer d.lockShard(c).Unlock()
 	if w := d.writer(c); w != nil && !w.replacing {
-		return false, nil
+		return nil, false, nil
 	}
 	row, err := d.row(c)
 	if err != nil || row != nil && row.ID == id && row.Inline == nil {
-		return false, err
+		return row, false, err
 	}
 	name := d.shardPath(id)
 	superseded := row != nil
 	if row != nil && row.Inline == nil {
 		_, err := d.fs.Stat(d.shardPath(row.ID))
 		if superseded = err == nil; err != nil && !vfsx.IsNotExist(err) {
-			return false, err
+			return nil, false, err
 		}
 	}
 	if !superseded {
 		switch row, err := d.rowFromFile(id); {
 		case err == nil:
-			return false, d.adoptFile(name, row)
+			return row, false, d.adoptFile(name, row)
 		case !errs.Is(err, errs.Corrupt):
-			return false, err
+			return nil, false, err
 		}
 	}
 	err = d.removeFile(name)
-	return err == nil, err
+	return nil, err == nil, err
 }
 
-// rowFromFile verifies every checksum of a shard file, and returns the row that describes it.
+// rowFromFile verifies every checksum of a shard file, and returns the row that describes it. The
+// error is of kind Corrupt only if the header is damaged.
 func (d *Drive) rowFromFile(id erasure.ShardID) (*ShardRow, error) {
 	name := d.shardPath(id)
 	r, err := d.files.Open(name)
@@ -60,13 +73,16 @@ func (d *Drive) rowFromFile(id erasure.ShardID) (*ShardRow, error) {
 	if h.ID() != id {
 		return nil, errs.E("disk.sweep", errs.Corrupt, "the shard header belongs to another shard")
 	}
-	if err := erasure.VerifyShard(d.ctx, src, h.Chunk, int(id.Index), nil); err != nil {
+	row := &ShardRow{ID: id, Address: OwnerAddress(h.Chunk.Owner), Persisted: d.o.Now()}
+	if err := erasure.VerifyShard(d.ctx, src, h.Chunk, int(id.Index), nil); err == nil {
+		row.Size = r.Size()
+	} else if !errs.Is(err, errs.Corrupt) {
 		return nil, err
 	}
-	return &ShardRow{ID: id, Size: r.Size(), Address: OwnerAddress(h.Chunk.Owner), Persisted: d.o.Now()}, nil
+	return row, nil
 }
 
-// adoptFile makes a verified shard file durable, and then writes its row.
+// adoptFile makes a shard file durable, and then writes its row.
 func (d *Drive) adoptFile(name string, row *ShardRow) error {
 	f, err := d.fs.OpenReadWrite(name, vfsx.WriteCategory)
 	if err != nil {

@@ -32,7 +32,8 @@ func parseShardKey(b []byte) (id erasure.DataID, chunk uint32, ok bool) {
 }
 
 // ShardRow records that a shard is present on this drive, complete and durable. The metadata
-// consensus protocol counts a shard only if its row exists.
+// consensus protocol counts a shard only if its row exists. The exception is a file row with Size 0;
+// see isRemnant.
 type ShardRow struct {
 	ID     erasure.ShardID
 	Inline []byte // the inline shard, or nil if the shard is a file
@@ -47,6 +48,11 @@ type ShardRow struct {
 	Profile  erasure.Profile
 	BodySize int64
 }
+
+// isRemnant reports whether the row describes a damaged file that was found without a row. The file
+// may be a torn upload, so it is only a source of intact blocks, and never counts as stored. No file
+// has the row's size, so every release reports the shard as corrupt.
+func (r *ShardRow) isRemnant() bool { return r.Inline == nil && r.Size == 0 }
 
 // Field numbers of a shard row. Readers must reject unknown fields numbered below 1000.
 const (

@@ -476,7 +476,7 @@ func (s shardStore) PersistChunk(_ context.Context, id erasure.DataID, chunk uin
 // Have implements metadata.Shards.
 func (s shardStore) Have(_ context.Context, id erasure.DataID, chunk uint32) (bool, error) {
 	r, err := s.d.row(shardChunk{id, chunk})
-	return r != nil, err
+	return r != nil && !r.isRemnant(), err
 }
 
 // Inline implements metadata.Shards.
@@ -521,7 +521,7 @@ func (d *Drive) persist(c shardChunk, addr *metadata.Address, index int) error {
 			return err
 		case row != nil && index >= 0 && int(row.ID.Index) != index:
 			return errs.E(op, errs.NotFound, fmt.Sprintf("this drive has shard %d of the data, but shard %d was requested", row.ID.Index, index))
-		case row != nil:
+		case row != nil && !row.isRemnant():
 			return nil
 		}
 	}
@@ -745,6 +745,8 @@ func (d *Drive) stat(id erasure.ShardID) (ShardStat, error) {
 		return st, d.noFile(name, errs.E(op, errs.Corrupt, "the shard file is missing"))
 	case err != nil:
 		return st, d.readFailed(name, err)
+	case row.isRemnant():
+		return st, errs.E(op, errs.Corrupt, "the shard file is damaged or incomplete")
 	case fi.Size() != row.Size:
 		return st, errs.E(op, errs.Corrupt, fmt.Sprintf("the shard file has %d bytes, expected %d", fi.Size(), row.Size))
 	}
