@@ -109,16 +109,39 @@ func (w *Witness) observe(ctx context.Context, drives ...*disk.Drive) {
 	}
 }
 
+// hasMajority reports whether the working drives outnumber the other recorded drives that have not
+// been replaced.
+func (w *Witness) hasMajority(drives []*disk.Drive) bool {
+	w.mu.Lock()
+	absent := maps.Clone(w.ceilings)
+	w.mu.Unlock()
+	maps.DeleteFunc(absent, func(num uint16, _ uint64) bool { return w.set.isReplaced(num) })
+	working := 0
+	for _, d := range drives {
+		if d.Fault() == nil {
+			working++
+			delete(absent, d.Num())
+		}
+	}
+	return working > len(absent)
+}
+
 // Advance raises the ceilings of the drives that were written since the last call, and records them
 // on all drives. Copies of those drives that were taken earlier are then detected. If idle is true,
 // it raises the ceilings of all drives. A drive that fails is skipped until the next call.
+//
+// It raises nothing unless most drives are open. Otherwise drives that were restored together could
+// overtake the ceilings that the absent drives have recorded for them.
 func (w *Witness) Advance(ctx context.Context, idle bool) {
 	drives := slices.DeleteFunc(w.set.Open(), func(d *disk.Drive) bool { return d.Fault() != nil })
 	w.observe(ctx, drives...) // A record must be read before it is overwritten.
 	if len(drives) < 2 {
 		return // No other drive could record the ceiling, and raising it could hide a rollback.
 	}
-	ceilings := w.set.RaiseCeilings(ctx, idle)
+	var ceilings map[uint16]uint64
+	if w.hasMajority(drives) {
+		ceilings = w.set.RaiseCeilings(ctx, idle)
+	}
 	w.mu.Lock()
 	for num, ceiling := range ceilings {
 		w.ceilings[num] = max(w.ceilings[num], ceiling)

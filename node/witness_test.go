@@ -81,6 +81,31 @@ func TestStartWithOneDriveDoesNotHideARollback(t *testing.T) {
 	wantStates(t, s, "d1=quarantined d2=open d3=open")
 }
 
+func TestRestoredDrivesThatRanAloneAreDetected(t *testing.T) {
+	var paths []string
+	for range 4 {
+		paths = append(paths, filepath.Join(t.TempDir(), "drive"))
+		if err := os.Mkdir(paths[len(paths)-1], 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run := func(paths []string) error {
+		s := openSet(t, vfs.Default, paths, nil)
+		w := node.NewWitness(bg, s)
+		w.Advance(bg, true)
+		w.Advance(bg, true)
+		return errors.Join(s.MarkFormed(bg), s.Close(bg))
+	}
+	a, b := paths[0], paths[1]
+	if err := errors.Join(run(paths), os.CopyFS(a+".old", os.DirFS(a)), os.CopyFS(b+".old", os.DirFS(b)), run(paths),
+		os.RemoveAll(a), os.RemoveAll(b), os.Rename(a+".old", a), os.Rename(b+".old", b), run(paths[:2]), run(paths[:2])); err != nil {
+		t.Fatal(err)
+	}
+	s := openSet(t, vfs.Default, paths, nil)
+	node.NewWitness(bg, s)
+	wantStates(t, s, "drive=quarantined drive=quarantined drive=open drive=open")
+}
+
 // The control plane of a server that was just expanded into a cluster has no ceilings.
 func TestRollbackIsRememberedInACluster(t *testing.T) {
 	paths := withRolledBackDrive(t)
