@@ -21,6 +21,9 @@ const (
 	MarkExisting                      // versions that match a rule and were never marked; replicas only if the rule relays them
 )
 
+const failureNewerLost = "a newer version of the key is lost, so this one could become current at the destination; " +
+	"upload the object again or remove the newer versions, then retry"
+
 // remarking describes a change to the marks that a key has for one destination.
 type remarking struct {
 	destination string
@@ -94,7 +97,8 @@ func (r Replicator) ResendNewest(ctx context.Context, a metadata.Address, old Ma
 }
 
 // remark applies x, and returns the number of versions that it selected. It adds no mark to a delete
-// marker that covers a lost version.
+// marker that covers a lost version. If the newest object is lost, the older versions fail instead of
+// becoming pending, because one of them would become current at the destination.
 func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking) (marked int, err error) {
 	const op = "Mark"
 	p, exists, err := r.place(ctx, op, a)
@@ -103,6 +107,7 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 	}
 	wanted := func(s *ReplicationState, v *metadata.Version) bool { return x.wanted(p, s, s.Mark(x.destination), v) }
 	now := r.s.now()
+	var withheldBelow uint64 // the sequence number of the newest object, if it is lost
 	flush := func(seqs []uint64) error {
 		q := metadata.Query{Seqs: slices.DeleteFunc(slices.Clone(seqs), func(seq uint64) bool { return seq == 0 })}
 		d, result := withResult(func(base *metadata.State, rs rows, rm *removal) (_ *metadata.Change, n int, _ error) {
@@ -115,8 +120,11 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 					if !wanted(s, v) {
 						return
 					}
-					n++
-					x.change(s, rm.ballot, now)
+					if x.change(s, rm.ballot, now); seq != 0 && seq < withheldBelow {
+						s.Mark(x.destination).Failure = failureNewerLost
+					} else {
+						n++
+					}
 				})
 				if err != nil {
 					return nil, 0, err
@@ -142,6 +150,7 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 			seqs = append(seqs, 0)
 		}
 		paged, lost := false, lostMarkers{found: map[uint64]bool{}}
+		var top *metadata.Version // the newest version that decides what the destination serves
 		if st.Current != nil {
 			paged, err = r.eachVersion(ctx, p, st, func(v *metadata.Version) (bool, error) {
 				s, err := parseReplication(v.Replication)
@@ -152,11 +161,21 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 				if selected {
 					seqs = append(seqs, v.Seq)
 				}
+				if top == nil && (v.IsLive() || hidesLost(v) || !unmarked) {
+					top = v
+				}
 				// A delete marker that has a mark was written while its object was intact.
 				return !x.newestOnly || unmarked, lost.visit(ctx, r.s, p, v, selected && unmarked)
 			})
 		}
 		seqs = slices.DeleteFunc(seqs, func(seq uint64) bool { return lost.found[seq] })
+		belowTop := func(seq uint64) bool { return seq != 0 && top != nil && seq < top.Seq }
+		if withheldBelow = 0; err == nil && !x.newestOnly && slices.ContainsFunc(seqs, belowTop) {
+			var topLost bool
+			if topLost, err = r.s.isLost(ctx, p, top); topLost {
+				withheldBelow = top.Seq
+			}
+		}
 		// Mark the oldest versions first, so that a destination that orders versions by their
 		// arrival never gets an old one after a newer one.
 		slices.Reverse(seqs)
