@@ -191,6 +191,11 @@ func TestOldDiskSuppliesShardsAfterAReplacement(t *testing.T) {
 	}
 
 	wantText(t, s.adminExit(2, "drive", "attach", t.TempDir()), "is not a drive of this deployment")
+	link := filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(s.dirs[0], link); err != nil {
+		t.Fatal(err)
+	}
+	wantText(t, s.adminExit(3, "drive", "attach", link), "is in use")
 	before := fingerprint(t, old)
 	wantText(t, s.adminExit(0, "drive", "attach", old), "shards of drive 3", "0 damaged, 0 failed")
 	h.check(s, "after attaching the old disk")

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
@@ -83,5 +85,56 @@ func TestFailingRepairKeepsAShardThatWasJustAttached(t *testing.T) {
 	w.Fault.Store(&attachRetiredDrive)
 	w.Ask(4, "photo")
 	w.Heal()
+	w.Reads("photo", want)
+}
+
+func TestRepairOfALostObjectIsRetriedWithoutItsBackoff(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	want := w.Put("photo", 25<<10)
+	w.Heal()
+	retiredDrive, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer retiredDrive.Close()
+	for driveNum := range uint16(3) {
+		w.Vanish(driveNum+1, "photo")
+	}
+	addr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("photo")}
+	if err := w.Healer.Parts.Lists.Ask(t.Context(), addr); err != nil {
+		t.Fatal(err)
+	}
+	// attempts runs a pass after the given time, and returns the number of repairs that failed in it.
+	attempts := func(after time.Duration) int {
+		before := w.Healer.Parts.Passes.Snapshot().Failed
+		w.Pass(after)
+		if err := w.Healer.Pass(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return int(w.Healer.Parts.Passes.Snapshot().Failed - before)
+	}
+	reachLongestBackoff := func() {
+		for range 8 {
+			attempts(time.Hour)
+		}
+		if n := attempts(time.Minute); n != 0 {
+			t.Fatalf("%d attempts during the backoff, want none", n)
+		}
+	}
+
+	reachLongestBackoff()
+	w.Healer.StartCheck()
+	if n := attempts(0); n != 1 {
+		t.Errorf("%d attempts after an operator started a check, want 1", n)
+	}
+
+	reachLongestBackoff()
+	counts, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retiredDrive, "", func() bool { return true })
+	if err != nil || counts.Copied != 1 {
+		t.Fatalf("RestoreFrom returned %+v and error %v, want one copied shard", counts, err)
+	}
+	attempts(time.Minute)
+	w.Whole("photo")
 	w.Reads("photo", want)
 }

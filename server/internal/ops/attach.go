@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -10,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/server/engine"
+	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 // attachStep is how long one request works. It is shorter than the timeouts of common proxies.
@@ -27,6 +29,9 @@ func (a Attacher) Attach(ctx context.Context, path, cursor string) (*admin.Attac
 	const op = "server.Attach"
 	if in := disk.Inspect(vfs.Default, path); in.Identity == nil || in.Identity.Cluster != a.Drives.Cluster() {
 		return nil, errs.E(op, errs.Invalid, path+" is not a drive of this deployment; check that its disk is mounted, and select its node with --node")
+	}
+	if a.isOpen(path) {
+		return nil, errs.E(op, errs.Precondition, path+" is in use by a running server; specify the old disk, which is no longer in service")
 	}
 	old, err := disk.OpenReadOnly(vfs.Default, path, disk.Options{MetadataDirs: a.MetadataDirs})
 	if err != nil {
@@ -47,4 +52,18 @@ func (a Attacher) Attach(ctx context.Context, path, cursor string) (*admin.Attac
 		result.Warning = "the drive's metadata is missing or damaged, so shards of small objects may be missed: " + admin.Explain(old.Damage)
 	}
 	return result, nil
+}
+
+// isOpen reports whether this or another process has the drive at path open.
+func (a Attacher) isOpen(path string) bool {
+	given, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+	for _, p := range a.Drives.Status() {
+		if own, err := os.Stat(p.Path); err == nil && os.SameFile(given, own) {
+			return p.Open
+		}
+	}
+	return machine.DriveInUse(path)
 }
