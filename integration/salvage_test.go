@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -29,6 +30,7 @@ type salvageLine struct {
 	Status, Reason, Bucket, Key, Path, Annotation string
 	Current                                       bool
 	DeleteMarker                                  bool `json:"delete_marker"`
+	MayBeIntact                                   bool `json:"may_be_intact"`
 }
 
 // salvage runs the command and returns its report and its messages. If wantExit is negative, the exit
@@ -246,12 +248,27 @@ func TestSalvage(t *testing.T) {
 			if body, exists := bodies[l.Key]; !exists || len(body) > 500 {
 				want = "lost"
 			}
-			if l.Status != want || l.Reason == "" {
+			if l.Status != want || l.Reason == "" || l.MayBeIntact != (want == "lost") {
 				t.Errorf("%+v: want the status %s and a reason", l, want)
 			}
 		}
 		if len(lines) < len(bodies) {
 			t.Errorf("the report has %d lines, want at least %d", len(lines), len(bodies))
+		}
+	})
+
+	t.Run("only all drives prove a loss", func(t *testing.T) {
+		damaged := copyOf(t, s)
+		for _, dir := range damaged.dirs[:3] {
+			for _, file := range regularFiles(t, filepath.Join(dir, "shards")) {
+				flipBytes(t, file, 5000)
+			}
+		}
+		for _, dirs := range [][]string{damaged.dirs, damaged.dirs[:3]} {
+			lines, _ := salvage(t, 1, append([]string{"--to", t.TempDir(), "--prefix", "large"}, dirs...)...)
+			if len(lines) != 1 || lines[0].Status != "lost" || lines[0].MayBeIntact != (len(dirs) == 3) {
+				t.Errorf("with %d of 4 drives: got %+v", len(dirs), lines)
+			}
 		}
 	})
 
@@ -294,6 +311,47 @@ func TestSalvage(t *testing.T) {
 		_, refusal := salvage(t, 2, append([]string{"--to", filepath.Join(s.dirs[1], "out")}, s.dirs...)...)
 		wantText(t, refusal, "never writes to the drives")
 	})
+}
+
+// With 2+1 on six drives, some partitions have two or three members among the last three drives.
+func TestSalvageReadsTheOldDisksOfAnAcceptedLoss(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, 6, "--profile", "2+1", "--shutdown-delay", "0s")
+	s.start()
+	bucket, c, bodies := s.bucket(t, "photos"), s.s3(), map[string][]byte{}
+	for i := range 150 { // One partition in 20 loses all its drives.
+		bodies[fmt.Sprint(i)] = randomBody(uint64(i), []int{500, 30_000, 70_000}[i%3])
+		put(t, c, bucket, fmt.Sprint(i), bodies[fmt.Sprint(i)])
+	}
+	s.stop(time.Minute)
+	var old []string
+	for _, dir := range s.dirs[3:] {
+		if old = append(old, dir+".old"); cmp.Or(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)) != nil {
+			t.Fatal("cannot swap the disks")
+		}
+	}
+	s.launch()
+	o := &runbookOperator{t: t, s: s}
+	o.run("ostraka admin recover --yes")
+	for i, dir := range s.dirs[3:] {
+		o.run(fmt.Sprintf("ostraka admin drive replace %s --old %d --force --no-wait", dir, i+4))
+	}
+	s.adminExit(0, "lost", "accept", regexp.MustCompile(`\b1-[0-9a-f]{12}\b`).FindString(s.adminExit(0, "lost", "accept")))
+	o.run("ostraka admin lost report # until the restart is complete")
+	s.stop(time.Minute)
+
+	_, messages := salvage(t, 1, append([]string{"--to", t.TempDir()}, s.dirs...)...)
+	wantText(t, messages, "retired drives [4 5 6]")
+	to := t.TempDir()
+	lines, _ := salvage(t, 0, slices.Concat([]string{"--to", to}, s.dirs, old)...)
+	for _, l := range lines {
+		if l.Current && bytes.Equal(readSalvaged(t, to, l), bodies[l.Key]) {
+			delete(bodies, l.Key)
+		}
+	}
+	if len(bodies) > 0 {
+		t.Errorf("salvage omitted the keys %q", slices.Sorted(maps.Keys(bodies)))
+	}
 }
 
 // The server is killed, so the records are only in the write-ahead log, which is then damaged.

@@ -25,33 +25,36 @@ func Describe(b Bucket, key string, v *metadata.Version, latest bool) Info {
 
 // WriteContent writes the version's content, as a client would receive it, to w.
 func (d *Detached) WriteContent(ctx context.Context, w io.Writer) error {
-	const op = "object.Detached"
-	v, out := d.Version, &counter{w: w}
+	return d.WriteRange(ctx, w, 0, d.Version.Size)
+}
+
+// WriteRange is like WriteContent for the n bytes that start at offset off.
+func (d *Detached) WriteRange(ctx context.Context, w io.Writer, off, n int64) (err error) {
+	var start int64 // the offset of the next piece
+	write := func(data *metadata.Data, size int64) {
+		if from, to := max(off-start, 0), min(off+n-start, size); err == nil && from < to {
+			err = d.writePiece(ctx, w, data, from, to-from, size)
+		}
+		start += size
+	}
+	v := d.Version
 	switch {
 	case v.Manifest != nil:
-		parts, err := d.parts(ctx)
-		if err != nil {
-			return err
-		}
+		var parts []manifestPart
+		parts, err = d.parts(ctx)
 		for i := range parts {
-			if err := d.WriteData(ctx, out, &parts[i].data, parts[i].info.Size); err != nil {
-				return err
-			}
+			write(&parts[i].data, parts[i].info.Size)
 		}
 	case v.Data != nil:
-		if err := d.WriteData(ctx, out, v.Data, v.Size-v.TailSize()); err != nil {
-			return err
-		}
+		write(v.Data, v.Size-v.TailSize())
 	}
 	for i := range v.Tail {
-		if err := d.WriteData(ctx, out, &v.Tail[i].Data, v.Tail[i].Size); err != nil {
-			return err
-		}
+		write(&v.Tail[i].Data, v.Tail[i].Size)
 	}
-	if out.n != v.Size {
-		return errs.E(op, errs.Corrupt, "the object's data does not add up to its size")
+	if err == nil && start != v.Size {
+		return errs.E("object.Detached", errs.Corrupt, "the object's data does not add up to its size")
 	}
-	return nil
+	return err
 }
 
 func (d *Detached) parts(ctx context.Context) ([]manifestPart, error) {
@@ -72,8 +75,12 @@ func (d *Detached) WriteData(ctx context.Context, w io.Writer, data *metadata.Da
 	if size == 0 {
 		return nil
 	}
+	return d.writePiece(ctx, w, data, 0, size, size)
+}
+
+func (d *Detached) writePiece(ctx context.Context, w io.Writer, data *metadata.Data, off, n, size int64) error {
 	o := &Object{ctx: ctx, invert: d.Invert, Info: d.Info}
-	p, err := o.pieceOf("Detached", data, metadata.Address{}, 0, size, size)
+	p, err := o.pieceOf("Detached", data, metadata.Address{}, off, n, size)
 	if err != nil {
 		return err
 	}

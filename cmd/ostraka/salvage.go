@@ -50,8 +50,9 @@ of one deployment. Pass as many as you have. The command never writes to them, a
 anything at the target. To resume an interrupted run, repeat the command.
 
 Standard output has one line of JSON for each version, with its path at the target and its status:
-recovered, uncertain (the data is intact, but may be outdated) or lost. The exit code is 1 if a
-version is lost, or if too few drives were given to find every version.
+recovered, uncertain (the data is intact, but may be outdated), lost, or rejected (by the target).
+The exit code is 1 if a version is lost or rejected, or if too few drives were given to find every
+version.
 
 See docs/operations/salvage.md.`,
 		Example: `  ostraka salvage --to /mnt/rescue '/mnt/d{1...4}' > report.jsonl
@@ -178,7 +179,11 @@ func (f *salvageFlags) openBucket(ctx context.Context, p process) (*salvage.S3, 
 // runSalvage prints the report to stdout, and the progress and the summary to stderr.
 func runSalvage(ctx context.Context, p process, o salvage.Options) error {
 	describe := func(s salvage.Summary) string {
-		return fmt.Sprintf("%d recovered, %d uncertain, %d lost, %s", s.Recovered, s.Uncertain, s.Lost, humanize.IBytes(uint64(s.Bytes)))
+		text := fmt.Sprintf("%d recovered, %d uncertain, %d lost, %s", s.Recovered, s.Uncertain, s.Lost, humanize.IBytes(uint64(s.Bytes)))
+		if s.Rejected > 0 {
+			text += fmt.Sprintf("; %d rejected by the target", s.Rejected)
+		}
+		return text
 	}
 	var progress salvage.Summary
 	shown, report := time.Now(), json.NewEncoder(p.stdout)
@@ -203,6 +208,9 @@ func runSalvage(ctx context.Context, p process, o salvage.Options) error {
 	case summary.Lost > 0:
 		return errs.E("salvage", errs.Corrupt, fmt.Sprintf("%d versions could not be read; the report gives the reasons. "+
 			"If you have more drives or keys, add them and run the command again", summary.Lost))
+	case summary.Rejected > 0:
+		return errs.E("salvage", errs.Corrupt, fmt.Sprintf("the target rejected %d versions; the report gives the reasons. "+
+			"Fix the cause and run the command again, or salvage them to a directory", summary.Rejected))
 	case summary.Incomplete:
 		return errs.E("salvage", errs.Corrupt, "versions may be missing from the report. If you have more drives, add them and run the command again")
 	}

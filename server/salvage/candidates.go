@@ -85,7 +85,7 @@ func (r *run) isCandidate(c *erasure.Chunk) bool {
 		referenced = refersTo(v.Version, c)
 		return !referenced
 	})
-	return !referenced && (!record.quorum || unreadable > 0)
+	return !referenced && (!record.quorum || record.restarted || unreadable > 0)
 }
 
 func refersTo(v *metadata.Version, c *erasure.Chunk) bool {
@@ -108,14 +108,17 @@ func (r *run) candidateItem(chunks []erasure.Chunk) *item {
 	for _, c := range chunks {
 		it.Size += c.Size
 	}
-	it.write = func(ctx context.Context, w io.Writer) error {
+	it.write = func(ctx context.Context, w io.Writer, off, n int64) error {
 		for i, c := range chunks {
 			if int(c.Index) != i {
 				return errs.E(op, errs.Corrupt, fmt.Sprintf("no drive has a shard of chunk %d", i))
 			}
-			if err := r.readChunk(ctx, c, w, 0, c.Size); err != nil {
-				return err
+			if from, to := max(off, 0), min(off+n, c.Size); from < to {
+				if err := r.readChunk(ctx, c, w, from, to-from); err != nil {
+					return err
+				}
 			}
+			off -= c.Size
 		}
 		return nil
 	}

@@ -118,7 +118,7 @@ func (d *Directory) open(_ context.Context, name string, l *Line) (io.ReadCloser
 	return f, info.ModTime().Equal(l.Modified) && l.Modified.Nanosecond() != 0, err
 }
 
-func (d *Directory) create(_ context.Context, name string, l *Line, write func(io.Writer) error) error {
+func (d *Directory) create(ctx context.Context, name string, l *Line, write writeFunc) error {
 	partial := partialPrefix + rand.Text()
 	f, err := d.root.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -126,7 +126,7 @@ func (d *Directory) create(_ context.Context, name string, l *Line, write func(i
 	}
 	defer d.root.Remove(partial) //nolint:errcheck // The next run removes a leftover.
 	buffered := bufio.NewWriterSize(f, int(min(l.Size+1, 64<<10)))
-	if err = write(buffered); err == nil {
+	if err = write(ctx, buffered, 0, l.Size); err == nil {
 		err = buffered.Flush()
 	}
 	if err == nil && !l.Modified.IsZero() {

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"golang.org/x/sys/unix"
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
@@ -19,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 const (
@@ -38,7 +36,9 @@ type source struct {
 	// state is the newest copy of the control plane on the drives, or else their newest recovery file. It is nil
 	// if neither is readable.
 	state *cluster.State
-	warn  func(string)
+	// restarted holds the partitions whose members may lack committed records after an accepted loss.
+	restarted map[uint32]bool
+	warn      func(string)
 }
 
 // database is the metadata database of one drive.
@@ -80,6 +80,7 @@ func openSource(ctx context.Context, o *Options) (*source, error) {
 		s.useRecoveryFile(o.Backup)
 	}
 	s.chooseMembers(ctx)
+	s.findRestarted()
 	return s, nil
 }
 
@@ -107,7 +108,7 @@ func (s *source) useRecoveryFile(saved *backup.Backup) {
 }
 
 func (s *source) add(path string, o disk.Options) error {
-	if isLocked(path) {
+	if machine.DriveInUse(path) {
 		return errs.E(op, errs.Precondition, "drive "+path+" is in use: stop the server first, or salvage from a snapshot of the drives")
 	}
 	d, err := disk.OpenReadOnly(vfs.Default, path, o)
@@ -156,17 +157,6 @@ func (s *source) addDetachedMetadata(o disk.Options) error {
 	return nil
 }
 
-// isLocked reports whether another process has the drive open.
-func isLocked(path string) bool {
-	f, err := os.Open(filepath.Join(path, "lock"))
-	if err != nil {
-		return false
-	}
-	defer f.Close() //nolint:errcheck // The file is only read.
-	lock := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
-	return unix.FcntlFlock(f.Fd(), unix.F_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
-}
-
 // chooseMembers selects the databases that count toward quorums. A database that may have lost an
 // acknowledged write is only evidence.
 func (s *source) chooseMembers(ctx context.Context) {
@@ -198,6 +188,41 @@ func (s *source) chooseMembers(ctx context.Context) {
 			db.member, chosen[id.Num] = id.Num, true
 		}
 	}
+}
+
+// findRestarted sets s.restarted. A loss counts until it is released, and afterward if one of its drives
+// was given.
+func (s *source) findRestarted() {
+	s.restarted = map[uint32]bool{}
+	if s.state == nil {
+		return
+	}
+	for _, loss := range s.state.Losses() {
+		given := func(d *disk.ReadOnly) bool { return d.Identity != nil && slices.Contains(loss.Drives, d.Identity.Num) }
+		if loss.Released == 0 || slices.ContainsFunc(s.drives, given) {
+			for _, p := range loss.Uncertain.List() {
+				s.restarted[p] = true
+			}
+		}
+	}
+}
+
+// missingLostDrives returns the drives of unreleased losses whose databases were not given.
+func (s *source) missingLostDrives() (missing []uint16) {
+	if len(s.restarted) == 0 {
+		return nil
+	}
+	for _, loss := range s.state.Losses() {
+		if loss.Released == 0 && len(loss.Uncertain) > 0 {
+			missing = slices.Clone(loss.Drives) // It includes the drives of earlier losses.
+		}
+	}
+	for _, db := range s.databases {
+		if id := db.drive.Identity; id != nil && db.drive.Damage == nil {
+			missing = slices.DeleteFunc(missing, func(num uint16) bool { return num == id.Num })
+		}
+	}
+	return missing
 }
 
 // groupOf returns the members of a key's partition. The group is empty if the layout is unknown.

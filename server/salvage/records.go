@@ -5,6 +5,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // Reasons why a version is uncertain.
@@ -12,6 +13,7 @@ const (
 	reasonNoQuorum    = "too few drives have its record, so it may have been overwritten or deleted"
 	reasonUnconfirmed = "its write was in progress when the drives stopped, so it may not have been acknowledged"
 	reasonSuperseded  = "a later write, which may not have been acknowledged, replaced or deleted it"
+	reasonRestarted   = "its partition was restarted after a data loss, and the current and the retired drives disagree about it"
 	reasonNoBucket    = "its bucket is not in the control plane, so the bucket may have been deleted"
 	reasonNoRecord    = "no record refers to this data, so it may be deleted, outdated, incomplete, compressed or encrypted"
 )
@@ -26,13 +28,40 @@ type record struct {
 	quorum bool
 	// committed is true if newest is known to have been committed.
 	committed bool
+	// restarted is true if the key's partition was restarted after a loss. The members' record then
+	// need not descend from the one on retired drives. If they differ, older is the older of the two.
+	restarted bool
+	older     *record
 }
 
-// merge chooses among the copies of a record, as a read of the consensus protocol does. With a read
-// quorum, only the partition's members count. Without one, every copy is evidence.
+// merge returns the record of a key.
 func (s *source) merge(a metadata.Address, copies []metadata.StoredCopy) *record {
-	r := &record{address: a, copies: copies}
-	g, members := s.groupOf(a.Bucket, a.Key), 0
+	g := s.groupOf(a.Bucket, a.Key)
+	if !s.restarted[g.Partition] {
+		return s.choose(a, g, copies)
+	}
+	others := slices.Clone(copies)
+	for i := range others {
+		if s.databases[i].isMemberOf(g) {
+			others[i].Row = nil
+		}
+	}
+	r, retired := s.choose(a, g, copies), s.choose(a, placement.Group{}, others)
+	switch {
+	case retired.newest == nil:
+	case r.newest == nil || r.newest.State.ID.Less(retired.newest.State.ID):
+		r, retired.older = retired, r
+	case r.newest.State.ID != retired.newest.State.ID:
+		r.older = retired
+	}
+	r.restarted = true
+	return r
+}
+
+// choose chooses among the copies of a record, as a read of the consensus protocol does. With a read
+// quorum of g, only its members count. Without one, every copy is evidence.
+func (s *source) choose(a metadata.Address, g placement.Group, copies []metadata.StoredCopy) *record {
+	r, members := &record{address: a, copies: copies}, 0
 	for i, c := range copies {
 		if c.Err == nil && s.databases[i].isMemberOf(g) {
 			members++
@@ -82,12 +111,36 @@ type version struct {
 // eachVersion calls f for the versions of r, newest first, until f returns false. It returns the
 // number of older versions that the record lists but no database could supply.
 func (s *source) eachVersion(r *record, f func(version) bool) (unreadable uint64) {
+	if r.older == nil {
+		return s.eachChosenVersion(r, f)
+	}
+	type content struct {
+		seq  uint64
+		size int64
+	}
+	seen, more := map[content]bool{}, true
+	unreadable = s.eachChosenVersion(r, func(v version) bool {
+		seen[content{v.Seq, v.Size}], more = true, f(v)
+		return more
+	})
+	if !more {
+		return 0
+	}
+	return unreadable + s.eachChosenVersion(r.older, func(v version) bool {
+		return seen[content{v.Seq, v.Size}] || f(version{Version: v.Version, superseded: true, doubt: reasonRestarted})
+	})
+}
+
+// eachChosenVersion is like eachVersion, but ignores r.older.
+func (s *source) eachChosenVersion(r *record, f func(version) bool) (unreadable uint64) {
 	if r.newest == nil {
 		return 0
 	}
 	state := &r.newest.State
 	doubt := func(v *metadata.Version) string {
 		switch {
+		case !r.quorum && r.restarted:
+			return reasonRestarted
 		case !r.quorum:
 			return reasonNoQuorum
 		case !r.committed && (v == state.Current || slices.ContainsFunc(state.Delta.Put, func(p metadata.Version) bool { return p.Seq == v.Seq })):

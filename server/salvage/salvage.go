@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"strings"
 	"sync"
@@ -59,6 +58,7 @@ const (
 	Recovered Status = "recovered" // the data is verified, and the version is known to exist
 	Uncertain Status = "uncertain" // the data is verified, but the version may be outdated
 	Lost      Status = "lost"      // the data could not be read, so nothing was written
+	Rejected  Status = "rejected"  // the target does not accept the version
 )
 
 // Line is the report on one version, annotation or piece of data without a record.
@@ -81,12 +81,16 @@ type Line struct {
 	Headers  map[string]string `json:"headers,omitempty"`
 	Metadata map[string]string `json:"metadata,omitempty"`
 	Tags     map[string]string `json:"tags,omitempty"`
+	// MayBeIntact means that the status is Lost, but that another drive or key may recover the version.
+	MayBeIntact bool `json:"may_be_intact,omitempty"`
+	// TagsDropped means that this run wrote the object, but its copy may lack the tags.
+	TagsDropped bool `json:"tags_dropped,omitempty"`
 }
 
 // Summary counts the lines of a run.
 type Summary struct {
-	Recovered, Uncertain, Lost int64
-	Bytes                      int64 // of the recovered and uncertain lines
+	Recovered, Uncertain, Lost, Rejected int64
+	Bytes                                int64 // of the recovered and uncertain lines
 	// Incomplete is true if versions may exist that the report does not list, because too few drives
 	// or records were readable.
 	Incomplete bool
@@ -97,6 +101,9 @@ func (s *Summary) Add(l *Line) {
 	switch l.Status {
 	case Lost:
 		s.Lost++
+		return
+	case Rejected:
+		s.Rejected++
 		return
 	case Recovered:
 		s.Recovered++
@@ -120,10 +127,16 @@ type run struct {
 	summary Summary
 }
 
-// Run copies the selected versions from the drives to the target. A version that cannot be read is
-// reported and does not end the run, but a failure of the target does. It is safe to repeat a run:
-// a version that the target already has is reported again, and is not written again.
+// Run copies the selected versions from the drives to the target. A version that cannot be read, or
+// that the target rejects, is reported and does not end the run. A failure of the whole target does.
+// It is safe to repeat a run: a version that the target already has is reported again, and is not
+// written again.
 func Run(ctx context.Context, o Options) (_ Summary, err error) {
+	if to, ok := o.Target.(*S3); ok {
+		if err := to.connect(ctx); err != nil {
+			return Summary{}, &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "cannot access the target bucket", Err: err}
+		}
+	}
 	src, err := openSource(ctx, &o)
 	defer func() { err = errors.Join(err, src.close()) }()
 	if err != nil {
@@ -206,6 +219,9 @@ func (r *run) findVersions(ctx context.Context) (missing bool) {
 	if missing = !r.hasAllQuorums(); missing {
 		r.incomplete("too few intact drives were given to find every record; data without a record is written to " + treeCandidates)
 	}
+	if absent := r.missingLostDrives(); len(absent) > 0 {
+		r.incomplete(fmt.Sprintf("a data loss was accepted, and records may exist only on the retired drives %v, whose metadata was not given", absent))
+	}
 	var databases []metadata.KV
 	for _, db := range r.databases {
 		databases = append(databases, db.KV)
@@ -226,14 +242,14 @@ func (r *run) findVersions(ctx context.Context) (missing bool) {
 		})
 		if unreadable > 0 {
 			missing = true
-			r.submit(ctx, &item{Line: Line{Status: Lost, Bucket: b.Name, Key: string(a.Key),
+			r.submit(ctx, &item{Line: Line{Status: Lost, MayBeIntact: true, Bucket: b.Name, Key: string(a.Key),
 				Reason: fmt.Sprintf("the records of %d older versions are unreadable", unreadable)}})
 		}
 	}
 	if m.Damaged() {
 		r.incomplete("parts of the metadata are unreadable, so records may be missing")
 	}
-	return missing || m.Damaged()
+	return missing || m.Damaged() || len(r.restarted) > 0
 }
 
 func (r *run) incomplete(why string) {
@@ -261,14 +277,16 @@ func (r *run) submitVersion(ctx context.Context, b *bucket.Bucket, key string, v
 	it.Current, it.DeleteMarker, it.Size, it.ETag, it.Modified = v.current, info.DeleteMarker, v.Size, v.ETag, info.ModTime
 	it.Headers, it.Metadata, it.Tags = fieldMap(v.Headers), fieldMap(v.Meta), fieldMap(v.Tags)
 	if !info.DeleteMarker {
-		it.write = d.WriteContent
+		it.write = d.WriteRange
 	}
 	r.submit(ctx, &it)
 	for i := range v.Annotations {
 		a, it := &v.Annotations[i], base
 		it.tree, it.suffix, it.id = treeAnnotations, info.VersionID+"."+a.Name, a.Data.ID.String()
 		it.Annotation, it.Size, it.ETag, it.Modified = a.Name, a.Size, a.ETag, time.Unix(0, a.ModTime).UTC()
-		it.write = func(ctx context.Context, w io.Writer) error { return d.WriteData(ctx, w, &a.Data, a.Size) }
+		annotation := *d
+		annotation.Version = &metadata.Version{Data: &a.Data, Size: a.Size}
+		it.write = annotation.WriteRange
 		r.submit(ctx, &it)
 	}
 }
@@ -292,8 +310,12 @@ func (r *run) submit(ctx context.Context, it *item) {
 func (r *run) copyItem(ctx context.Context, it *item) error {
 	if it.write != nil && ctx.Err() == nil {
 		var unreadable *sourceError
+		var rejected *rejectedError
 		if err := store(ctx, r.o.Target, it); errors.As(err, &unreadable) {
+			it.MayBeIntact = !r.provesLoss(unreadable.cause, it.Status == Recovered)
 			it.Status, it.Reason = Lost, unreadable.Error()
+		} else if errors.As(err, &rejected) {
+			it.Status, it.Reason, it.TagsDropped = Rejected, rejected.reason, false
 		} else if err != nil && ctx.Err() == nil {
 			return &errs.Error{Op: op, Kind: errs.Unavailable, Err: err,
 				Msg: fmt.Sprintf("failed to write %q of bucket %s to the target; fix the cause and run the command again", it.Key, it.Bucket)}
@@ -304,6 +326,8 @@ func (r *run) copyItem(ctx context.Context, it *item) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.summary.Add(&it.Line)
+	if r.summary.Add(&it.Line); it.TagsDropped {
+		r.warn(fmt.Sprintf("the target has not accepted the tags of %q; they are in the report", it.Path))
+	}
 	return r.o.Report(&it.Line)
 }

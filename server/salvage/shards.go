@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -15,6 +17,34 @@ import (
 type decoder struct {
 	*source
 	coders *erasure.Coders
+}
+
+// shortageError means that the given drives have too few intact shards of a chunk.
+type shortageError struct {
+	error
+	chunk loss.Chunk
+}
+
+func (e *shortageError) Unwrap() error { return e.error }
+
+func tooFew(c loss.Chunk, message string) error {
+	return &shortageError{errs.E(op, errs.Corrupt, message), c}
+}
+
+// provesLoss reports whether a failed read shows that no further drive or key can help. referenced
+// means that a quorum shows the version to exist. A drive that was not given has not answered.
+func (d decoder) provesLoss(err error, referenced bool) bool {
+	short, ok := errors.AsType[*shortageError](err)
+	if !ok || d.state == nil {
+		return false
+	}
+	facts := loss.Facts{Worst: short.chunk, StillReferenced: referenced}
+	for _, listed := range d.state.Layout().Drives() {
+		if !d.state.Retired(listed.Num) && !slices.ContainsFunc(d.databases, func(db database) bool { return db.member == listed.Num }) {
+			facts.Worst.Unanswered++
+		}
+	}
+	return loss.Classify(facts) == loss.Lost
 }
 
 // readStored writes n verified bytes of data, starting at offset off, to w.
@@ -40,9 +70,12 @@ func (d decoder) readStored(ctx context.Context, data *metadata.Data, w io.Write
 }
 
 func (d decoder) readInline(data *metadata.Data) ([]byte, error) {
-	rows, found := make([][]byte, data.Profile.N()), 0
+	rows, found, unreadable := make([][]byte, data.Profile.N()), 0, 0
 	for _, db := range d.databases {
 		row, err := db.drive.ShardRow(data.ID, 0)
+		if err != nil {
+			unreadable++
+		}
 		if err != nil || row == nil {
 			continue
 		}
@@ -54,7 +87,8 @@ func (d decoder) readInline(data *metadata.Data) ([]byte, error) {
 			}
 		}
 	}
-	return nil, errs.E(op, errs.Corrupt, fmt.Sprintf("found %d intact shards, but %d are needed", found, data.Profile.Data))
+	return nil, tooFew(loss.Chunk{Needed: int(data.Profile.Data), Intact: found, Unanswered: unreadable},
+		fmt.Sprintf("found %d intact shards, but %d are needed", found, data.Profile.Data))
 }
 
 func (d decoder) readChunk(ctx context.Context, c erasure.Chunk, w io.Writer, off, n int64) error {
@@ -65,8 +99,9 @@ func (d decoder) readChunk(ctx context.Context, c erasure.Chunk, w io.Writer, of
 		r.Close() //nolint:errcheck // The files are only read.
 	}
 	if few, ok := errors.AsType[*erasure.ShardsError](err); ok {
-		return errs.E(op, errs.Corrupt, fmt.Sprintf("chunk %d needs %d of its %d shards, but %d are missing and %d are damaged or unreadable",
-			c.Index, c.Profile.Data, c.Profile.N(), len(few.Missing), len(few.Damaged)+len(few.Unreachable)))
+		return tooFew(loss.Chunk{Needed: int(c.Profile.Data), Unanswered: len(few.Unreachable), Decoding: loss.TooFewBlocks},
+			fmt.Sprintf("chunk %d needs %d of its %d shards, but %d are missing and %d are damaged or unreadable",
+				c.Index, c.Profile.Data, c.Profile.N(), len(few.Missing), len(few.Damaged)+len(few.Unreachable)))
 	}
 	return err
 }

@@ -36,9 +36,17 @@ type Target interface {
 	// errBadName if another entry is in the way. same is true if the entry is known to be a copy of l.
 	open(ctx context.Context, name string, l *Line) (content io.ReadCloser, same bool, err error)
 	// create atomically creates an entry with the bytes that write produces. It fails with
-	// fs.ErrExist instead of replacing an entry. It may fail with errBadName.
-	create(ctx context.Context, name string, l *Line, write func(io.Writer) error) error
+	// fs.ErrExist instead of replacing an entry. It may fail with errBadName or a *rejectedError.
+	create(ctx context.Context, name string, l *Line, write writeFunc) error
 }
+
+// writeFunc writes n bytes of an item's content, starting at offset off, to w.
+type writeFunc = func(ctx context.Context, w io.Writer, off, n int64) error
+
+// rejectedError means that the target does not accept one item, but may accept others.
+type rejectedError struct{ reason string }
+
+func (e *rejectedError) Error() string { return e.reason }
 
 // item is something to write to the target and to report.
 type item struct {
@@ -47,7 +55,7 @@ type item struct {
 	suffix string // distinguishes the items of one key; empty for a current version
 	id     string // identifies the content
 	// write produces the content. If it is nil, the item is only reported.
-	write func(ctx context.Context, w io.Writer) error
+	write writeFunc
 }
 
 // names returns the names under which the item may be stored, best first. They depend only on the
@@ -116,9 +124,9 @@ func (w *watchedWriter) Write(p []byte) (int, error) {
 // store writes the item under the first of its names that is free, unless the target already has
 // it. It sets the item's Path. If the item cannot be read, the error is a *sourceError.
 func store(ctx context.Context, t Target, it *item) error {
-	write := func(w io.Writer) error {
+	write := func(ctx context.Context, w io.Writer, off, n int64) error {
 		out := &watchedWriter{w: w}
-		if err := it.write(ctx, out); err != nil && out.err == nil {
+		if err := it.write(ctx, out, off, n); err != nil && out.err == nil {
 			return &sourceError{err}
 		}
 		return out.err
@@ -129,7 +137,10 @@ func store(ctx context.Context, t Target, it *item) error {
 		}
 		err := compare(ctx, t, name, &it.Line, write)
 		if errors.Is(err, fs.ErrNotExist) {
-			err = t.create(ctx, name, &it.Line, write)
+			if err = t.create(ctx, name, &it.Line, write); errors.Is(err, fs.ErrExist) &&
+				compare(ctx, t, name, &it.Line, write) == nil {
+				err = nil // The response to an earlier attempt was lost.
+			}
 		}
 		if err == nil {
 			it.Path = name
@@ -138,12 +149,12 @@ func store(ctx context.Context, t Target, it *item) error {
 			return err
 		}
 	}
-	return errors.New("other files occupy all of its names; use an empty target")
+	return &rejectedError{"all of its names are occupied or invalid at the target"}
 }
 
 // compare returns nil if the entry has the bytes that write produces, and fs.ErrExist if it has
 // other bytes.
-func compare(ctx context.Context, t Target, name string, l *Line, write func(io.Writer) error) error {
+func compare(ctx context.Context, t Target, name string, l *Line, write writeFunc) error {
 	content, same, err := t.open(ctx, name, l)
 	if err != nil {
 		return err
@@ -156,7 +167,7 @@ func compare(ctx context.Context, t Target, name string, l *Line, write func(io.
 	if _, err := io.Copy(got, content); err != nil {
 		return err
 	}
-	if err := write(want); err != nil {
+	if err := write(ctx, want, 0, l.Size); err != nil {
 		return err
 	}
 	if !bytes.Equal(want.Sum(nil), got.Sum(nil)) {

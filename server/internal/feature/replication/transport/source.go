@@ -34,13 +34,21 @@ func (t *transfer) getOptions() object.GetOptions {
 }
 
 // openPart opens a part of the source's data, which must not be empty. It waits for the budget.
-func (t *transfer) openPart(ctx context.Context, part *object.PartInfo) (*object.Object, error) {
+// The caller must call the result exactly once.
+func (t *transfer) openPart(ctx context.Context, part *object.PartInfo) (writeAndClose func(io.Writer) error, _ error) {
+	if t.direct != nil {
+		return func(w io.Writer) error { return sourceError(t.direct.read(ctx, w, part.Offset, part.Size)) }, nil
+	}
 	options := t.getOptions()
 	if part.Size < t.Version.Size {
 		options.Range = &object.Range{First: part.Offset, Last: part.Offset + part.Size - 1}
 	}
 	o, err := t.Storage.Objects.Get(ctx, t.Source, t.Key, options)
-	return o, sourceError(err)
+	return func(w io.Writer) error {
+		_, err := o.WriteTo(w)
+		o.Close() //nolint:errcheck // It was only read.
+		return sourceError(err)
+	}, sourceError(err)
 }
 
 // read writes a part of the source's data to w.
@@ -48,17 +56,11 @@ func (t *transfer) read(ctx context.Context, part *object.PartInfo, w io.Writer)
 	if part.Size == 0 {
 		return nil
 	}
-	o, err := t.openPart(ctx, part)
+	writeAndClose, err := t.openPart(ctx, part)
 	if err != nil {
 		return err
 	}
-	return writeAndClose(o, w)
-}
-
-func writeAndClose(o *object.Object, w io.Writer) error {
-	_, err := o.WriteTo(w)
-	o.Close() //nolint:errcheck // It was only read.
-	return sourceError(err)
+	return writeAndClose(w)
 }
 
 // isReplaced reports whether err means that the source no longer has the data of the transfer.
@@ -82,7 +84,7 @@ func sourceError(err error) error {
 // sourceParts returns the parts that the version was uploaded in, or nil if it was not a multipart
 // upload, or if data has been appended since.
 func (t *transfer) sourceParts(ctx context.Context) ([]object.PartInfo, error) {
-	if t.Version.PartCount == 0 {
+	if t.Version.PartCount == 0 || t.direct != nil {
 		return nil, nil
 	}
 	info, parts, _, err := t.Storage.Objects.Parts(ctx, t.Source, t.Key, t.getOptions().VersionID, 0, object.MaxParts)
@@ -138,7 +140,7 @@ func (t *transfer) stream(ctx context.Context, r remote.Request, part *object.Pa
 	defer stopReading()
 	// Open the source first. A request that waited for the budget would time out at the destination,
 	// and hold a part of the destination's budget until then.
-	o, err := t.openPart(readCtx, part)
+	writeAndClose, err := t.openPart(readCtx, part)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +148,7 @@ func (t *transfer) stream(ctx context.Context, r remote.Request, part *object.Pa
 	var reading sync.WaitGroup
 	var readErr error
 	reading.Go(func() {
-		err := writeAndClose(o, to)
+		err := writeAndClose(to)
 		if readCtx.Err() == nil { // Otherwise the request has ended first, and has the real cause.
 			readErr = err
 		}

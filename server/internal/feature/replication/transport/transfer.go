@@ -33,6 +33,7 @@ type transfer struct {
 	encryption  *sse.Settings         // of the source; nil if it is not encrypted
 	withoutTags bool                  // the destination has rejected the tags, and the rule drops them
 	rejection   *remote.ResponseError // the cause of a permanent failure, if it was a response
+	direct      *directUpload         // if set, the data has no source bucket
 }
 
 // note is the stored state of a version's transfer, in object.Mark.Note.
@@ -117,6 +118,8 @@ func (t *transfer) send(ctx context.Context) (err error) {
 	switch {
 	case t.encryption != nil && t.encryption.Method == sse.Customer:
 		return replicate.Permanent("the object is encrypted with a customer-provided key (SSE-C), which the server does not have")
+	case t.direct != nil:
+		return t.direct.send(ctx, t)
 	case t.protocol == Ostraka:
 		return replicaTransfer{t}.sendToOstraka(ctx)
 	case t.protocol == MinIO:

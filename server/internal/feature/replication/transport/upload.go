@@ -90,6 +90,10 @@ func (t *transfer) upload(ctx context.Context, parts []object.PartInfo, create r
 func (t *transfer) createUpload(ctx context.Context, r remote.Request) error {
 	r.Method, r.Query = http.MethodPost, maps.Clone(r.Query) // The caller may use its request again.
 	r.Query.Set("uploads", "")
+	if t.direct != nil && !t.site.MinIO { // S3 evaluates the condition at the completion, and MinIO also here.
+		r.Header = r.Header.Clone()
+		r.Header.Del("If-None-Match")
+	}
 	resp, err := t.do(ctx, r)
 	if err != nil {
 		return err
