@@ -28,8 +28,8 @@ func (s *server) notSetBack() {
 
 // setBack rolls all drives of a machine back to an earlier state, as restoring a snapshot would,
 // and starts the machine. The rolled-back drives must not come online. Afterwards, setBack restores
-// the latest state and readmits the node, as an operator would.
-func (g *grid) setBack() {
+// the latest state and readmits the node, as an operator would. It calls happened if it rolls back.
+func (g *grid) setBack(happened func()) {
 	w := g.w
 	store := g.storage()
 	m := store[w.rng.IntN(len(store))]
@@ -70,7 +70,7 @@ func (g *grid) setBack() {
 		}
 	}
 	if known {
-		w.count("a machine was set back")
+		happened()
 		m.old.Store(true)
 		for i, d := range m.drives {
 			d.replug(images[i])

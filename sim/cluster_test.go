@@ -68,6 +68,8 @@ type grid struct {
 	recoded  atomic.Int64  // number of completed re-encodings
 	merged   atomic.Int64  // number of listing requests that a node merged from several drives
 
+	contention *contention // nil unless the run is a contention simulation
+
 	mu sync.Mutex // guards doubt
 	// doubt records which machine wrongly considers which other machine failed, by machine number.
 	// If the value is true, the suspicion flaps every second.
@@ -99,7 +101,9 @@ func newGrid(seed uint64, tracing bool, o options) *world {
 	g := &grid{w: w, wires: newWires(rand.New(rand.NewPCG(rng.Uint64(), 4))), doubt: map[[2]int]bool{}, alone: sh.alone, recoding: make(chan struct{}, 1)}
 	g.wires.late = []time.Duration{0, 2 * time.Millisecond, 20 * time.Millisecond}[rng.IntN(3)]
 	g.wires.twice = rng.IntN(2) == 0
-	w.grid = g
+	if w.grid = g; o.contention {
+		g.contention = &contention{w: w, contents: map[string][]byte{}, joined: map[string]string{}}
+	}
 	for i, n := range sh.drives {
 		g.machines = append(g.machines, w.newMachine(i, fmt.Sprintf("z%d", i%sh.zones), n))
 	}
@@ -375,6 +379,10 @@ func (g *grid) run(o options) {
 		w.failf("the cluster cannot be made: %v", err)
 		return
 	}
+	if o.contention {
+		g.contend(o)
+		return
+	}
 	var clients []*client
 	for i := range 3 + w.rng.IntN(3) {
 		clients = append(clients, &client{w: w, num: i, rng: rand.New(rand.NewPCG(w.rng.Uint64(), 5))})
@@ -443,8 +451,8 @@ var clusterFaults = []string{"cut", "cut", "cut-zone", "one-way", "one-way", "po
 	"clock", "set-back", "no-control", "stale", "suspect", "flap", "plan", "plan"}
 
 // fault injects a random fault. It returns a function that undoes the fault, or nil if there is
-// nothing to undo.
-func (g *grid) fault(o options) func() {
+// nothing to undo. If the fault has an effect, it is counted under its kind and the given situations.
+func (g *grid) fault(o options, situations ...string) func() {
 	w := g.w
 	kind := clusterFaults[w.rng.IntN(len(clusterFaults))]
 	if len(o.faults) > 0 {
@@ -452,11 +460,22 @@ func (g *grid) fault(o options) func() {
 	}
 	list := g.all()
 	m := list[w.rng.IntN(len(list))]
-	w.count(kind)
+	happened := func() {
+		w.count(kind)
+		for _, s := range situations {
+			w.count(s)
+		}
+	}
+	happenedIf := func(condition bool) {
+		if condition {
+			happened()
+		}
+	}
 	w.tracef("fault: %s of %s", kind, m.name)
 	switch kind {
 	case "none":
 	case "cut":
+		happened()
 		mend := g.part(func(o *machine) bool { return o == m }, true, true)
 		if g.cuts++; g.cuts%2 == 0 {
 			return mend
@@ -469,18 +488,27 @@ func (g *grid) fault(o options) func() {
 			mend()
 		}
 	case "cut-zone":
+		happenedIf(slices.ContainsFunc(list, func(o *machine) bool { return o.zone != m.zone }))
 		return g.part(func(o *machine) bool { return o.zone == m.zone }, true, true)
 	case "one-way":
+		happened()
 		out := w.rng.IntN(2) == 0
 		return g.part(func(o *machine) bool { return o == m }, out, !out)
 	case "power", "leader":
 		if kind == "leader" {
 			m = g.leader(m)
 		}
+		if m == g.leader(nil) && len(situations) > 0 {
+			w.count(g.phase())
+		} else if m != g.leader(nil) {
+			kind = "power"
+		}
+		happenedIf(m.process() != nil)
 		m.powerCut(w.rng.IntN(2) == 0)
 		sleep(time.Duration(w.rng.IntN(60)) * time.Second)
 		m.bootLater()
 	case "power-all":
+		happenedIf(len(g.running()) > 0)
 		for _, i := range w.rng.Perm(len(list)) {
 			list[i].powerCut(w.rng.IntN(2) == 0)
 		}
@@ -489,6 +517,7 @@ func (g *grid) fault(o options) func() {
 			list[i].bootLater()
 		}
 	case "restart":
+		happenedIf(m.process() != nil)
 		m.shutDown()
 		m.bootLater()
 	case "hang", "slow":
@@ -496,16 +525,17 @@ func (g *grid) fault(o options) func() {
 		m = store[w.rng.IntN(len(store))]
 		d := m.drives[w.rng.IntN(len(m.drives))]
 		if kind == "hang" {
-			m.links.hang(d.num, 60*time.Second)
+			m.links.hang(d.num, 60*time.Second, happened)
 			break
 		}
-		m.links.slowDown(d.num, time.Duration(1+w.rng.IntN(3000))*time.Millisecond)
-		return func() { m.links.slowDown(d.num, 0) }
+		return m.links.slowDown(d.num, time.Duration(1+w.rng.IntN(3000))*time.Millisecond, happened)
 	case "clock":
+		happened()
 		m.setClock(time.Duration(w.rng.IntN(3)-1)*24*time.Hour + time.Duration(w.rng.Int64N(int64(time.Hour))))
 	case "set-back":
-		g.setBack()
+		g.setBack(happened)
 	case "no-control":
+		happened()
 		// After a plan, some drives may not have learned yet that they are partition members.
 		calm := g.calm() && (g.plans == 0 || len(g.used()) == 0) && g.calm()
 		for _, o := range list {
@@ -517,6 +547,7 @@ func (g *grid) fault(o options) func() {
 		}
 		return func() { g.wires.edit(func() { clear(g.wires.deaf) }) }
 	case "stale": // The machine loses the control plane and continues with its cached state.
+		happenedIf(m.process() != nil)
 		g.wires.edit(func() { g.wires.deaf[m.num] = true })
 		g.wires.reset()
 		if w.rng.IntN(2) == 0 {
@@ -527,20 +558,22 @@ func (g *grid) fault(o options) func() {
 			g.wires.edit(func() { delete(g.wires.deaf, m.num) })
 		}
 	case "suspect", "flap":
+		suspected := false
 		g.mu.Lock()
 		for _, by := range list {
 			if w.rng.IntN(3) > 0 {
-				g.doubt[[2]int{by.num, m.num}] = kind == "flap"
+				g.doubt[[2]int{by.num, m.num}], suspected = kind == "flap", suspected || by != m
 			}
 		}
 		g.mu.Unlock()
+		happenedIf(suspected)
 		return func() {
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			clear(g.doubt)
 		}
 	case "plan":
-		g.plan()
+		happenedIf(g.plan())
 	}
 	return nil
 }
@@ -686,14 +719,23 @@ func (g *grid) leader(other *machine) *machine {
 }
 
 // plan applies a rebalancing plan that adds a machine, drains a machine, or does both. A fault may
-// hit the mover while the plan runs.
-func (g *grid) plan() {
+// hit the mover while the plan runs. It reports whether a plan was applied.
+func (g *grid) plan() bool {
+	s, id := g.beginPlan()
+	if s != nil {
+		g.trouble(s, id)
+	}
+	return s != nil
+}
+
+// beginPlan applies a random plan. It returns the process that has applied it, or nil, and its ID.
+func (g *grid) beginPlan() (*server, uint64) {
 	w := g.w
 	store := g.storage()
 	kind := w.rng.IntN(3)
 	if kind != 1 { // A new machine joins.
 		if len(store) >= 6 {
-			return
+			return nil, 0
 		}
 		zone := store[w.rng.IntN(len(store))].zone
 		m := w.newMachine(len(g.machines), zone, 1+w.rng.IntN(2))
@@ -713,17 +755,17 @@ func (g *grid) plan() {
 	}
 	s := store[w.rng.IntN(len(store))].process()
 	if s == nil {
-		return
+		return nil, 0
 	}
 	p, id, err := g.apply(s, leaving)
 	if err != nil {
-		return
+		return nil, 0
 	}
 	w.count("planned")
 	if comes := slices.ContainsFunc(p.Changes, func(c placement.DriveChange) bool { return c.Before == 0 && c.After > 0 }); comes && len(p.Leaving) > 0 {
 		w.count("added and drained together")
 	}
-	g.trouble(s, id)
+	return s, id
 }
 
 // apply has process s create and apply a plan that uses all drives except those of leaving and

@@ -49,6 +49,7 @@
 //	18  one drive full            low (watermark), full (ENOSPC)    → histories, shards
 //	21  a drive hangs for 60 s    hang, slow                        → histories, statuses
 //	22  bit flips at rest         flip, on the weak drive           → every byte; later repaired
+//	    … without a spare shard   flip or replace with m = 1        → only objects below k shards are lost
 //	23  more flips than parity    TestMoreDamageThanParityIsAnErrorAndNeverWrongBytes
 //	28  a drive is replaced       replace, repeatedly               → histories, integrity check
 //	29  m drives lost             at the end of every run           → every key
@@ -64,6 +65,8 @@
 //	43  mover crash               power during replace              → the replacement finishes
 //	47  bucket deletion and PUT   churn                             → history of the whole bucket
 //	    profile change            REDUCED_REDUNDANCY is re-encoded  → all of the above
+//
+// A run's summary counts a fault only if it had an effect.
 //
 // # Features
 //
@@ -110,6 +113,25 @@
 // objects is read during plans whenever no fault is active, to check that every chunk always has k
 // reachable shards. A batch of a few hundred runs fails if one of these situations never occurred
 // (clusterReached).
+//
+// # Contention
+//
+// In TestSimContention, six clients race on a few keys through all processes of a cluster, with the
+// operations of object.Store. Each round has a new bucket: unversioned, with Object Lock, or with
+// versioning that the clients enable and suspend. Lifecycle rules, notifications and re-encoding run
+// throughout. One round adds a fault, and one a layout change. After each round, the requests on each
+// key must be linearizable against a model of its versions, tags, locks, annotations and uploads:
+//
+//   - An error such as NoSuchVersion must be true at some instant of its request, like a result.
+//   - A failed write has no effect, unless its outcome is reported as unknown, or it has several
+//     commits.
+//   - Each entry of a paged listing exists at some instant of the listing, in that order, and each
+//     omitted version is absent at some instant.
+//   - Before the first fault or layout change, no client request fails as unavailable.
+//
+// TestContentionCoversEveryOperation fails if an operation is neither in the workload nor exempted.
+// With -planted, TestSimContentionMutations restores six races that earlier releases had, and
+// checks that each is found and replays.
 //
 // # Replication
 //

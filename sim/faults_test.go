@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -12,7 +13,8 @@ import (
 var faultNames = []string{"hang", "slow", "pull", "write-eio", "short-write", "sync-eio", "read-eio", "low", "full", "flip", "power", "restart", "clock", "majority", "replace", "replace"}
 
 // fault injects a random fault. It returns a function that undoes the fault, or nil if there is
-// nothing to undo.
+// nothing to undo. A fault is counted only if it has an effect: an I/O error, for example, when an
+// operation returns it.
 func (w *world) fault(o options) func() {
 	kind := faultNames[w.rng.IntN(len(faultNames))]
 	if len(o.faults) > 0 {
@@ -21,18 +23,21 @@ func (w *world) fault(o options) func() {
 	live := w.live()
 	d := live[w.rng.IntN(len(live))]
 	num := d.num
-	w.count(kind)
+	happened := func() { w.count(kind) }
+	d.armed.arm(kind, happened) // Only the faults of the file system fire it.
 	w.tracef("fault: %s of drive %d", kind, num)
 	switch kind {
 	case "none":
 	case "hang":
-		w.links.hang(num, 60*time.Second)
+		w.links.hang(num, 60*time.Second, happened)
 	case "slow":
-		w.links.slowDown(num, time.Duration(1+w.rng.IntN(5000))*time.Millisecond)
-		return func() { w.links.slowDown(num, 0) }
+		return w.links.slowDown(num, time.Duration(1+w.rng.IntN(5000))*time.Millisecond, happened)
 	case "pull":
-		d.gone.Store(true)
-		return func() { w.replug(d) }
+		w.countIf(!d.gone.Swap(true), kind)
+		return func() {
+			w.loseSpareless(d)
+			w.replug(d)
+		}
 	case "write-eio":
 		d.mu.Lock()
 		d.writeEIO = true
@@ -64,36 +69,44 @@ func (w *world) fault(o options) func() {
 		}
 	case "low":
 		d.low.Store(true)
-		return func() { d.low.Store(false) }
+		return func() {
+			w.loseSpareless(d)
+			d.low.Store(false)
+		}
 	case "full":
 		d.full.Store(true)
 		return func() { d.full.Store(false) }
 	case "flip":
-		w.flip(w.weak, 3)
+		w.countIf(w.flip(w.weak, 3), kind)
 	case "power":
+		w.countIf(w.cur != nil, kind)
 		w.powerCut()
 		sleep(time.Duration(w.rng.IntN(120)) * time.Second)
 		w.boot()
 	case "restart":
+		w.countIf(w.cur != nil, kind)
 		w.shutDown()
 		w.boot()
 	case "clock":
-		w.skew.Store(int64(w.rng.IntN(3)-1) * int64(24*time.Hour))
+		skew := int64(w.rng.IntN(3)-1) * int64(24*time.Hour)
+		w.countIf(w.skew.Swap(skew) != skew, kind)
 		w.ahead.Store(max(w.ahead.Load(), w.skew.Load()))
 		return func() { w.skew.Store(0) }
 	case "majority":
 		var away []*simDrive
+		pulled := false
 		for _, j := range w.rng.Perm(len(live))[:len(live)/2+1] {
-			live[j].gone.Store(true)
+			pulled = !live[j].gone.Swap(true) || pulled
 			away = append(away, live[j])
 		}
+		w.countIf(pulled, kind)
 		return func() {
 			for _, d := range away {
 				w.replug(d)
 			}
 		}
 	case "replace":
-		if w.spare() {
+		if w.mayLoseShards() {
 			return w.replace(w.weak)
 		}
 	}
@@ -102,6 +115,24 @@ func (w *world) fault(o options) func() {
 
 // count records one occurrence of a fault or situation.
 func (w *world) count(kind string) { w.addCount(kind, 1) }
+
+func (w *world) countIf(happened bool, kind string) {
+	if happened {
+		w.count(kind)
+	}
+}
+
+// triggers holds callbacks for faults that are set up now, and affect an operation later or never.
+type triggers struct{ byName sync.Map }
+
+func (t *triggers) arm(name string, happened func()) { t.byName.Store(name, happened) }
+
+// fire calls the callback for a fault, unless it has already been called.
+func (t *triggers) fire(name string) {
+	if happened, ok := t.byName.LoadAndDelete(name); ok {
+		happened.(func())()
+	}
+}
 
 // addCount records n occurrences and returns the total. It is safe for concurrent use.
 func (w *world) addCount(kind string, n int) int {
@@ -123,17 +154,22 @@ func (w *world) replug(d *simDrive) {
 	sleep(20 * time.Second)
 }
 
-// spare reports whether the profile tolerates the permanent loss of a shard at any time. When a
-// write is acknowledged, the store guarantees a spare shard only if m is at least 2. With 1+1, both
-// drives store the record, but a full or slow drive can miss its shard.
-func (w *world) spare() bool { return w.profile.Parity >= 2 }
+// mayLoseShards reports whether the weak drive may lose shards permanently at any time. With m = 1,
+// that can lose objects (see shardloss_test.go), which the models of features and replication do not
+// allow for.
+func (w *world) mayLoseShards() bool {
+	return w.profile.Parity >= 2 || w.profile.Parity == 1 && w.features == nil && w.site == nil
+}
 
-// flip corrupts up to count shard files on a drive, if the profile tolerates it.
-func (w *world) flip(d *simDrive, count int) {
-	if !w.spare() {
-		return
+// flip corrupts up to count shard files on a drive, and reports whether it has corrupted any.
+func (w *world) flip(d *simDrive, count int) bool {
+	if !w.mayLoseShards() {
+		return false
 	}
-	w.flipped += damage(d, count, w.rng.IntN)
+	files := damage(d, count, w.rng.IntN)
+	w.flipped += len(files)
+	w.recordLoss(files, nil)
+	return len(files) > 0
 }
 
 // shardFiles lists the shard files on a medium.
@@ -161,37 +197,38 @@ func shardFiles(d *simDrive) (out []string) {
 	return out
 }
 
-// damage flips one bit in each of up to count shard files.
-func damage(d *simDrive, count int, intn func(int) int) (done int) {
+// damage flips one bit in each of up to count shard files, and returns their names.
+func damage(d *simDrive, count int, intn func(int) int) (done []string) {
 	files := shardFiles(d)
-	for ; len(files) > 0 && done < count; done++ {
+	for ; len(files) > 0 && count > 0; count-- {
 		i := intn(len(files))
-		flipBit(d, files[i], intn)
+		if flipBit(d, files[i], intn) {
+			done = append(done, files[i])
+		}
 		files = slices.Delete(files, i, i+1)
 	}
 	return done
 }
 
-func flipBit(d *simDrive, name string, intn func(int) int) {
+func flipBit(d *simDrive, name string, intn func(int) int) bool {
 	d.mu.Lock()
 	m := d.cur.fs
 	d.mu.Unlock()
 	f, err := m.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return
+		return false
 	}
 	defer f.Close()
 	fi, err := f.Stat()
 	if err != nil || fi.Size() == 0 {
-		return
+		return false
 	}
 	off := int64(intn(int(fi.Size())))
 	var b [1]byte
 	if _, err := f.ReadAt(b[:], off); err != nil {
-		return
+		return false
 	}
 	b[0] ^= 1 << intn(8)
-	if _, err := f.WriteAt(b[:], off); err == nil {
-		_ = f.Sync()
-	}
+	_, err = f.WriteAt(b[:], off)
+	return err == nil && f.Sync() == nil
 }

@@ -51,7 +51,7 @@ type modelVersion struct {
 
 // enableFeatures adds the feature client to every fourth seed.
 func (w *world) enableFeatures() {
-	if w.seed%4 != 2 {
+	if w.seed%4 != 2 || w.grid != nil && w.grid.contention != nil {
 		return
 	}
 	// Keys and backups need the real control plane, so enable it more often.

@@ -38,6 +38,8 @@ type simDrive struct {
 	low  atomic.Bool // free space is below the watermark
 	full atomic.Bool // writes fail with ENOSPC
 
+	armed triggers // the faults that have not affected an operation yet, by name
+
 	// mu guards the fields below.
 	mu  sync.Mutex
 	rng *rand.Rand
@@ -92,12 +94,14 @@ func eio(op, name string, err error) error { return &fs.PathError{Op: op, Path: 
 // error, if any.
 func (d *simDrive) change(op, name string) error {
 	if d.full.Load() && (op == "write" || op == "create" || op == "mkdir") {
+		d.armed.fire("full")
 		return eio(op, name, syscall.ENOSPC)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.writeEIO {
 		d.writeEIO = false
+		d.armed.fire("write-eio")
 		return eio(op, name, syscall.EIO)
 	}
 	return nil
@@ -109,6 +113,7 @@ func (d *simDrive) sync(name string) error {
 	defer d.mu.Unlock()
 	if d.syncEIO {
 		d.syncEIO = false
+		d.armed.fire("sync-eio")
 		if d.unwritten == nil {
 			d.unwritten = map[string]failedSync{}
 		}
@@ -122,6 +127,7 @@ func (d *simDrive) read(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.readEIO > 0 && isShard(name) && d.rng.Float64() < d.readEIO {
+		d.armed.fire("read-eio")
 		return eio("read", name, syscall.EIO)
 	}
 	return nil
@@ -310,8 +316,10 @@ func (f *simFS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 	switch {
 	case d.full.Load():
 		avail = 0
+		d.armed.fire("full")
 	case d.low.Load():
 		avail = 1 << 20
+		d.armed.fire("low")
 	}
 	return vfs.DiskUsage{AvailBytes: avail, TotalBytes: 1 << 40, UsedBytes: 1<<40 - avail}, nil
 }
@@ -365,6 +373,7 @@ func (f *simFile) writing(p []byte) (int, error) {
 	defer f.d.mu.Unlock()
 	if f.d.shortOnce && len(p) > 1 {
 		f.d.shortOnce = false
+		f.d.armed.fire("short-write")
 		// Cut the write inside a log record, not in the zero padding after it.
 		return len(bytes.TrimRight(p, "\x00")) / 2, io.ErrShortWrite
 	}

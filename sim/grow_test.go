@@ -241,13 +241,9 @@ func (g *grid) busy(clients []*client) (end func()) {
 // strike injects a random fault during the named phase, and returns a function that undoes the
 // fault.
 func (g *grid) strike(phase string) (undo func()) {
-	w := g.w
-	if w.rng.IntN(3) == 0 {
-		w.count(g.phase())
-	}
-	w.count("struck " + phase)
 	if undo = g.fault(
 		options{faults: []string{"power", "power", "leader", "leader", "cut", "cut", "one-way", "restart", "hang", "slow", "clock", "stale", "no-control", "power-all", "cut-zone"}},
+		"struck "+phase,
 	); undo == nil {
 		undo = func() {}
 	}

@@ -105,7 +105,11 @@ func (w *world) judge() {
 	}
 	c := &client{w: w, num: 100, rng: rand.New(rand.NewPCG(w.seed, 6))}
 	all := append(slices.Clone(plainKeys), counterKey)
-	if !w.await("empty lists of work", w.quiet) {
+	// A lost object stays in the work lists until it is deleted.
+	if !w.await("empty lists of work", func() bool {
+		quiet := w.quiet()
+		return w.checkSurvivors(c) && quiet || w.failed()
+	}) || w.failed() {
 		return
 	}
 	// Reading detects corrupted shards and queues their repair.

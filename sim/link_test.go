@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -19,6 +20,8 @@ import (
 // Hangs are injected here instead of in the file system, because a drive holds locks during I/O,
 // and a goroutine that waits for a lock stops the virtual clock.
 type links struct {
+	armed triggers // the hangs and slowdowns that have not delayed a call yet
+
 	// mu guards the fields below.
 	mu    sync.Mutex
 	rng   *rand.Rand
@@ -34,11 +37,14 @@ func (l *links) pass(ctx context.Context, num uint16) (late bool, err error) {
 	l.mu.Lock()
 	d := time.Duration(0)
 	if most := max(l.slow, l.extra[num]); most > 0 && l.rng.IntN(4) > 0 {
-		d = time.Duration(l.rng.Int64N(int64(most)))
+		if d = time.Duration(l.rng.Int64N(int64(most))); d > l.slow {
+			l.armed.fire(fmt.Sprint("slow", num))
+		}
 	}
 	if t, ok := l.until[num]; ok {
 		if left := time.Until(t); left > 0 {
 			d += left
+			l.armed.fire(fmt.Sprint("hang", num))
 		} else {
 			delete(l.until, num)
 		}
@@ -65,13 +71,22 @@ func (l *links) atLeast(d time.Duration) {
 	l.slow = max(l.slow, d)
 }
 
-func (l *links) hang(num uint16, d time.Duration) {
+// hang blocks the calls to a drive for the time d, and calls happened if it blocks one.
+func (l *links) hang(num uint16, d time.Duration, happened func()) {
+	l.armed.arm(fmt.Sprint("hang", num), happened)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.until[num] = time.Now().Add(d)
 }
 
-func (l *links) slowDown(num uint16, most time.Duration) {
+// slowDown delays the calls to a drive until undo is called, and calls happened if it delays one.
+func (l *links) slowDown(num uint16, most time.Duration, happened func()) (undo func()) {
+	l.armed.arm(fmt.Sprint("slow", num), happened)
+	l.setDelay(num, most)
+	return func() { l.setDelay(num, 0) }
+}
+
+func (l *links) setDelay(num uint16, most time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.extra[num] = most

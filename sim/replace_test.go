@@ -20,8 +20,8 @@ import (
 // at most one spare shard when it acknowledges a write, and m spare shards once all repairs are done.
 // Therefore only one drive at a time, the "weak" drive, may lose data: its shards can be corrupted
 // and it can be replaced, at any time and repeatedly. Another drive can become the weak drive only
-// while the store is fully healed. If the profile has no spare shard (m = 1), a drive is replaced
-// only while the store is fully healed, and clients run during the rebuild.
+// while the store is fully healed. With m = 1, a write may have no spare shard, and the loss of the
+// weak drive then loses its object; shardloss_test.go decides which objects must survive.
 
 // live returns the slots whose drives belong to the store or are being added.
 func (w *world) live() (out []*simDrive) {
@@ -70,9 +70,11 @@ func (w *world) replace(d *simDrive) func() {
 	} else {
 		d.gone.Store(true)
 		sleep(20 * time.Second) // Wait until the server notices that the drive is missing.
+		w.recordLoss(nil, d)
 		d.replug(newDisk(d.dir))
 		d.gone.Store(false)
 	}
+	w.count("replace")
 	if others := slices.DeleteFunc(w.live(), func(o *simDrive) bool { return o == d || o == at }); len(others) > 0 && w.rng.IntN(3) == 0 {
 		o := others[w.rng.IntN(len(others))]
 		w.tracef("meanwhile drive %d is away", o.num)
@@ -84,7 +86,7 @@ func (w *world) replace(d *simDrive) func() {
 	w.pursue()
 	for range w.rng.IntN(4) {
 		sleep(time.Duration(w.rng.Int64N(int64([]time.Duration{400 * time.Millisecond, 4 * time.Second, 20 * time.Second}[w.rng.IntN(3)]))))
-		w.count(w.stage())
+		w.countIf(w.cur != nil, w.stage())
 		w.powerCut()
 		sleep(time.Duration(w.rng.IntN(30)) * time.Second)
 		w.boot()
@@ -135,15 +137,20 @@ func (w *world) pursue() {
 		}
 		if err == nil {
 			w.tracef("drive %d is replaced by %d in %s", r.Old, r.New, r.Path)
-			for _, d := range w.drives {
-				d.retired = d.retired || d.num == r.Old
+			var old *simDrive
+			for _, d := range w.live() {
+				if d.num == r.Old {
+					old, d.retired = d, true
+				}
 			}
 			at := w.wanted.at
 			at.num, at.retired = r.New, false
 			w.weak, w.wanted = at, nil
 			w.olds = append(w.olds, r.Old)
 			w.count("replaced")
-			w.cur.replacer.Ask()
+			if w.cur.replacer.Ask(); old != at {
+				w.recordRetirement(old)
+			}
 			return
 		}
 		w.tracef("the replacement does not begin: %v", err)
@@ -154,7 +161,7 @@ func (w *world) pursue() {
 }
 
 // rest sometimes waits until the store is fully healed, and then picks a new weak drive. If the
-// profile tolerates no loss under load, rest may also replace that drive.
+// run tolerates no loss under load, rest may also replace that drive.
 func (w *world) rest() func() {
 	if w.rng.IntN(3) > 0 || !w.replaceable() || w.flipped > 0 {
 		return nil
@@ -167,7 +174,7 @@ func (w *world) rest() func() {
 			live := w.live()
 			w.weak = live[w.rng.IntN(len(live))]
 			w.tracef("everything is whole; drive %d is the weak one now", w.weak.num)
-			if !w.spare() && w.rng.IntN(2) == 0 {
+			if !w.mayLoseShards() && w.rng.IntN(2) == 0 {
 				return w.replace(w.weak)
 			}
 			return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -138,6 +139,12 @@ func (s *server) assemble(c engine.Cluster, now func() engine.Members, lost func
 			objects.Locks = locks
 		}
 	}
+	racing := s.member != nil && s.w.grid.contention != nil
+	if racing {
+		c := s.w.grid.contention
+		u.Targets, objects.ClassProfile = c, c.classProfile
+		u.ClassProfiles = func() string { return strconv.FormatBool(c.recast.Load()) }
+	}
 	if s.w.lacks(theFence) {
 		objects.Features = func(f *upgrade.Feature) bool { return f != upgrade.CurrentSettings }
 	} else if s.raft != nil {
@@ -145,7 +152,9 @@ func (s *server) assemble(c engine.Cluster, now func() engine.Members, lost func
 	}
 	s.engine = engine.New(engine.Config{Drives: s.set, Control: s.control, Cluster: c, Logger: log, Now: s.now, Upkeep: u, Objects: objects})
 	s.meta, s.store = s.engine.Meta, objecttest.Named{Store: s.engine.Objects}
-	slow.Named = s.store
+	if slow.Named = s.store; racing {
+		s.w.grid.contention.recordLifecycle(s)
+	}
 	s.healer.Store(s.engine.Healer)
 	if len(s.set.Status()) > 0 {
 		// Only nodes with drives run repairs, because the repair queues are stored on the drives.

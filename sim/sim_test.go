@@ -24,7 +24,7 @@ var (
 	flagCluster = flag.Bool("cluster", false, "seeds are of clusters of several processes")
 	flagAlone   = flag.Bool("alone", false, "clusters begin on one machine, and lose a node at the end")
 	flagDense   = flag.Bool("dense", false, "every node of a cluster has several drives")
-	flagBrief   = flag.Bool("brief", false, "skip the idle hours of a single server, as the default runs do")
+	flagBrief   = flag.Bool("brief", false, "skip the idle hours of a single server and most contention rounds, as the default runs do")
 	flagFaults  = flag.String("faults", "", "only these faults, by name, separated by commas")
 )
 
@@ -49,6 +49,8 @@ type options struct {
 	dense   bool   // every node has several drives
 	bereave bool   // one of the cluster's nodes fails permanently
 	shape   *shape // if set, replaces the cluster's random shape
+
+	contention bool // race on a few keys with every operation, instead of injecting many faults
 }
 
 // flags returns the flags that select options which are otherwise implied by the absence of -seed.

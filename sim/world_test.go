@@ -49,6 +49,10 @@ type world struct {
 
 	detectRollbacks bool // the drives of a single node record each other's progress, which is expensive
 
+	// remaining holds, for each chunk that a fault has taken a shard from, the lowest number of intact
+	// shards that a fault has left. It is used only if m = 1, and only by the main goroutine.
+	remaining map[chunkID]int
+
 	features *features // nil in most runs; see enableFeatures
 	site     *site     // nil unless the run replicates between two stores
 	hist     *history

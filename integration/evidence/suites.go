@@ -38,6 +38,7 @@ var suites = []*suite{
 		[]count{{"schedules", `: all +(\d+) schedules`}, {"operations", `: all .* (\d+) operations`}}},
 	{"server", "One server, simulated", 25, replay + "server", simCounts},
 	{"cluster", "Cluster, simulated", 5, replay + "cluster", simCounts},
+	{"contention", "Races on one key, simulated", 5, replay + "contention", simCounts},
 	{"replication", "Replication, simulated", 12, replay + "replication",
 		[]count{simCounts[0], {"delivered changes", `(\d+) changes proven`}}},
 	{"disaster", "More than m failures, simulated", 25, replay + "disaster",

@@ -21,7 +21,7 @@ import (
 )
 
 // simulations lists the simulations that run by default. The test of "cluster" is TestSimCluster.
-const simulations = "server,cluster,replication,disaster"
+const simulations = "server,cluster,contention,replication,disaster"
 
 // packages are the directories whose tests can use package replay.
 var packages = []string{"sim", "cmd/ostraka"}

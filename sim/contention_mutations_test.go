@@ -1,0 +1,130 @@
+package sim
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+var flagPlanted = flag.Bool("planted", false, "rebuild the contention simulation with deliberate races, and check that it fails")
+
+// sourceEdit replaces a text that must occur exactly once in a file. In to, PLANTED stands for a
+// condition that is true if the edit's bug is selected.
+type sourceEdit struct{ file, from, to string }
+
+// plantedRaces restores the races that release 0.4.0 had. All of them are compiled into one binary,
+// and an environment variable selects one.
+var plantedRaces = []struct {
+	name  string
+	edits []sourceEdit
+	want  string // a pattern for the report of the simulation
+}{
+	{"a copy onto itself rewrites an outdated source", []sourceEdit{
+		{"object/put.go", "o.selfSource.in(base, r, rm); err != nil", "o.selfSource.in(base, r, rm); err != nil && !PLANTED"},
+	}, `\] Copy .* from its version`},
+	{"a copy onto itself shares a source that is no longer current", []sourceEdit{
+		{"object/selfcopy.go", "src, with := put.selfSource, put.annotationCopy",
+			"src, with := put.selfSource, put.annotationCopy; src.current = src.current && !PLANTED"},
+	}, `\] Copy .* from its version current`},
+	{"a listing combines the current version with the rows of a later state", []sourceEdit{
+		{"metadata/scan_versions.go", "s, more = p.state, p.more",
+			"for PLANTED && len(p.rows) > 0 && p.rows[0].Seq >= s.Current.Seq { p.rows = p.rows[1:] }\n" +
+				"if PLANTED { p.state = s }\ns, more = p.state, p.more"},
+	}, `impossible:\s+\S+ ListVersions .* omits`},
+	{"a listing continues after the ID null", []sourceEdit{
+		{"object/list.go", "&& !only {", "&& !only && !PLANTED {"},
+		{"object/list.go", "|| marker == NullVersion:", "|| marker == NullVersion && !PLANTED:"},
+	}, `impossible:\s+\S+ ListVersions |a listing repeats version`},
+	{"a repeated round reports an existing version as missing", []sourceEdit{
+		{"object/lock.go", "type removal struct {", "type removal struct {\nasked uint64"},
+		{"object/modify.go", "find(base, r, f.id); need != 0 {",
+			"find(base, r, f.id); need != 0 && (!PLANTED || need != rm.asked) {\nrm.asked = need"},
+		{"object/annotation.go", "w.query = metadata.Query{Seqs: []uint64{v.Seq}}", "if !PLANTED { w.query.Seqs = []uint64{v.Seq} }"},
+	}, `impossible:\s+\S+ (\w+Annotation|Modify) .* The specified version does not exist`},
+	{"a completion takes its own object for a rival's", []sourceEdit{
+		{"object/complete.go", "errors.As(err, &rejected) {", "errors.As(err, &rejected) && !(PLANTED && rejected.Reason == ErrPrecondition) {"},
+	}, `impossible:\s+\S+ CompleteUpload .* pre-conditions`},
+}
+
+const plantedVariable = "OSTRAKA_SIM_PLANTED_RACE"
+
+// plantedSources returns the files that differ from the module's source, by relative path.
+func plantedSources(t *testing.T) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	for _, race := range plantedRaces {
+		for _, e := range race.edits {
+			if files[e.file] == "" {
+				files[e.file] = string(must(os.ReadFile("../" + e.file)))
+			}
+			if n := strings.Count(files[e.file], e.from); n != 1 {
+				t.Fatalf("%s contains %q %d times; update plantedRaces", e.file, e.from, n)
+			}
+			to := strings.ReplaceAll(e.to, "PLANTED", fmt.Sprintf("(plantedRace == %q)", race.name))
+			files[e.file] = strings.Replace(files[e.file], e.from, to, 1)
+			pkg := filepath.Dir(e.file)
+			files[pkg+"/planted.go"] = fmt.Sprintf("package %s\nimport \"os\"\nvar plantedRace = os.Getenv(%q)\n", pkg, plantedVariable)
+		}
+	}
+	return files
+}
+
+func TestPlantedRacesMatchTheSource(t *testing.T) { plantedSources(t) }
+
+// Each planted race must be found within ten minutes, and its run must then repeat exactly ten times.
+func TestSimContentionMutations(t *testing.T) {
+	if !*flagPlanted {
+		t.Skip("needs -planted, because it rebuilds the simulation")
+	}
+	dir, replace := t.TempDir(), map[string]string{}
+	for file, source := range plantedSources(t) {
+		mutant := filepath.Join(dir, strings.ReplaceAll(file, "/", "-"))
+		replace[must(filepath.Abs("../"+file))] = mutant
+		must(0, os.WriteFile(mutant, []byte(source), 0o600))
+	}
+	overlay, replayer := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "replayer")
+	must(0, os.WriteFile(overlay, must(json.Marshal(map[string]any{"Replace": replace})), 0o600))
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", replayer, "../internal/replay/replayer").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	run := func(race string, seed uint64) (report string, failed bool) {
+		cmd := exec.CommandContext(t.Context(), replayer, "-sim=contention", "-args=-brief", "-overlay", overlay, "-keep", dir, fmt.Sprint("-seed=", seed))
+		cmd.Dir, cmd.Env = "..", append(os.Environ(), plantedVariable+"="+race)
+		out, err := cmd.CombinedOutput()
+		return string(out), err != nil
+	}
+	if report, failed := run("", *flagFrom); failed { // This run also builds the binary.
+		t.Fatalf("the simulation fails without a planted race:\n%s", report)
+	}
+	for _, race := range plantedRaces {
+		t.Run(race.name, func(t *testing.T) {
+			began := time.Now()
+			for seed := *flagFrom; time.Since(began) < 10*time.Minute; seed++ {
+				report, failed := run(race.name, seed)
+				if !failed {
+					continue
+				}
+				if !regexp.MustCompile(race.want).MatchString(report) {
+					t.Fatalf("seed %d fails, but its report does not match %q:\n%s", seed, race.want, report)
+				}
+				t.Logf("seed %d finds the race after %v", seed, time.Since(began).Round(time.Second))
+				hash := regexp.MustCompile(`trace \w+`)
+				for range 10 {
+					again, failed := run(race.name, seed)
+					if want, got := hash.FindString(report), hash.FindString(again); !failed || want == "" || got != want {
+						t.Fatalf("seed %d does not repeat; the first run:\n%s\na later run:\n%s", seed, report, again)
+					}
+				}
+				return
+			}
+			t.Error("no run found the race")
+		})
+	}
+}

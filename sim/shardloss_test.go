@@ -1,0 +1,348 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/loss"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/object"
+)
+
+// This file decides which objects must survive if m = 1. A write is then acknowledged without a spare
+// shard if one drive is slow, offline or full, and a fault on another drive loses the object. Each
+// fault that destroys shards therefore counts the shards that it leaves on the disks. An object may be
+// lost only if a fault left fewer than k of them; the store itself must never lose the last ones.
+
+type chunkID struct {
+	data  erasure.DataID
+	index uint32
+}
+
+// durableShards returns the chunks of which a disk would have a shard after a power cut, and whether
+// that shard is intact. It reads a copy of the disk, so it also works if the drive is offline.
+func (w *world) durableShards(d *simDrive) map[chunkID]bool {
+	d.mu.Lock()
+	image := d.cur.fs.CrashClone(vfs.CrashCloneCfg{})
+	for name, s := range d.unwritten {
+		s.revert(image, name)
+	}
+	d.mu.Unlock()
+	ctx := context.Background()
+	drive, err := disk.Open(ctx, image, d.dir, disk.Options{MemTableSize: 512 << 10, SweepEvery: -1})
+	if status := new(disk.StatusError); errors.As(err, &status) {
+		w.tracef("the disk in %s holds no usable drive: %v", d.dir, err)
+		return nil
+	}
+	must(0, err)
+	defer func() { must(0, drive.Close(ctx)) }()
+	shards := map[chunkID]bool{}
+	for last, more := (erasure.ShardID{}), true; more; {
+		rows := must(drive.ShardRows(ctx, last.Data, last.Chunk, 500))
+		for _, r := range rows {
+			last = r.ID
+			err := drive.VerifyShard(ctx, erasure.Chunk{Data: last.Data, Index: last.Chunk}, int(last.Index), nil)
+			shards[chunkID{last.Data, last.Chunk}] = err == nil
+		}
+		more = len(rows) > 0
+	}
+	return shards
+}
+
+// intactShards counts the intact shards of every chunk on the store's disks, except for one that may
+// be nil.
+func (w *world) intactShards(except *simDrive) map[chunkID]int {
+	counts := map[chunkID]int{}
+	for _, d := range w.live() {
+		if d == except {
+			continue
+		}
+		for chunk, intact := range w.durableShards(d) {
+			if intact {
+				counts[chunk]++
+			}
+		}
+	}
+	return counts
+}
+
+// recordLoss records that a fault has corrupted the given shard files, or destroys a whole disk.
+func (w *world) recordLoss(files []string, destroyed *simDrive) {
+	if w.profile.Parity != 1 || !w.mayLoseShards() {
+		return // No object may be lost.
+	}
+	var hit []chunkID
+	for _, file := range files {
+		fields := strings.Split(path.Base(file), ".") // data ID, chunk, shard index
+		hit = append(hit, chunkID{must(erasure.ParseDataID(fields[0])), uint32(must(strconv.Atoi(fields[1])))})
+	}
+	if destroyed != nil {
+		for chunk := range w.durableShards(destroyed) {
+			hit = append(hit, chunk)
+		}
+	}
+	if len(hit) == 0 {
+		return
+	}
+	if w.remaining == nil {
+		w.remaining = map[chunkID]int{}
+	}
+	counts := w.intactShards(destroyed)
+	for _, chunk := range hit {
+		if was, ok := w.remaining[chunk]; !ok || counts[chunk] < was {
+			w.remaining[chunk] = counts[chunk]
+		}
+	}
+}
+
+// loseSpareless damages or destroys the weak drive while the drive d is still missing shards. It does
+// so for half of the seeds with m = 1, because independent faults would rarely lose an object.
+func (w *world) loseSpareless(d *simDrive) {
+	if w.profile.Parity != 1 || !w.mayLoseShards() || d == w.weak || w.seed%4 > 1 {
+		return
+	}
+	if w.rng.IntN(2) == 0 {
+		w.countIf(w.flip(w.weak, 20), "flip")
+	} else if undo := w.replace(w.weak); undo != nil {
+		undo()
+	}
+}
+
+// recordRetirement is like recordLoss for a drive that was replaced although it still works. It
+// receives shards until the process has closed it.
+func (w *world) recordRetirement(d *simDrive) {
+	for range 1000 {
+		if _, open := w.cur.set.Local(d.num); !open {
+			break
+		}
+		sleep(10 * time.Millisecond)
+	}
+	w.recordLoss(nil, d)
+}
+
+// checkSurvivors checks that exactly the versions with enough intact shards are available, and that a
+// fault is to blame for each of the others. It deletes those, so that the remaining checks can require
+// a healthy store, and returns false if it has deleted any. All drives must be online.
+func (w *world) checkSurvivors(c *client) (complete bool) {
+	if len(w.remaining) == 0 {
+		return true
+	}
+	w.endUploads() // Their parts may be lost too.
+	s, complete := w.cur, true
+	var counts map[chunkID]int
+	for _, name := range []string{plainBucket, versionedBucket, churnBucket} {
+		page, err := s.store.ListVersions(s.ctx, name, object.ListVersionsOptions{Limit: object.MaxListKeys})
+		if err != nil && !errs.Is(err, errs.NotFound) {
+			w.failf("list the versions of %s: %v", name, err)
+		}
+		for _, info := range page.Versions {
+			if info.DeleteMarker {
+				continue
+			}
+			if counts == nil {
+				counts = w.intactShards(nil)
+			}
+			if o := w.session(c, name, info.Key); !o.survives(page.Bucket, info.VersionID, counts) {
+				o.removeLost(info.VersionID)
+				complete = false
+			}
+		}
+	}
+	return complete
+}
+
+// survives checks one version against the numbers of intact shards, and reports whether all of its
+// data can be repaired.
+func (o *session) survives(b object.Bucket, id string, counts map[chunkID]int) bool {
+	w, what := o.w, fmt.Sprintf("version %s of %s/%s", id, o.bucket, o.key)
+	v, needed, optional, err := o.dataOfVersion(b, id)
+	if err != nil {
+		w.failf("read the records of %s: %v", what, err)
+		return true
+	}
+	lacksShards := func(d *metadata.Data) (lacks bool) {
+		for i := range d.Chunks() {
+			chunk, k := chunkID{d.ID, i}, int(d.Profile.Data)
+			if counts[chunk] >= k {
+				continue
+			}
+			lacks = true
+			if left, hit := w.remaining[chunk]; (!hit || left >= k) && slices.Contains(needed, d) {
+				w.failf("the store has lost %s: chunk %d of %v has %d intact shards and needs %d, but no fault left so few",
+					what, i, d.ID, counts[chunk], k)
+			}
+		}
+		return lacks
+	}
+	lost, doubtful := slices.ContainsFunc(needed, lacksShards), slices.ContainsFunc(optional, lacksShards)
+	_, res := o.fetch(o.ctx, object.GetOptions{VersionID: &id})
+	state := object.NewLosses(o.s.store.Store).Examine(o.ctx, b, []byte(o.key), v, true).Worst.State()
+	switch {
+	case res != "ok" && res != "unknown":
+		w.failf("a GET of %s ends as %s", what, res)
+	case !lost && !doubtful && (res != "ok" || state != loss.Readable):
+		w.failf("%s has enough shards, but a GET ends as %s, and the store finds it %v", what, res, state)
+	case lost && res != "ok" && state != loss.Lost:
+		// A GET can still succeed from the cache, or if only a part of a shard that it skips is corrupt.
+		w.failf("%s has too few shards, but the store finds it %v", what, state)
+	}
+	w.countIf(lost, "object lost")
+	return !lost && !doubtful
+}
+
+// dataOfVersion reads a version and the data that it needs. If a part was uploaded again during the
+// completion, only one of its uploads is needed; these are returned as optional.
+func (o *session) dataOfVersion(b object.Bucket, id string) (v *metadata.Version, needed, optional []*metadata.Data, err error) {
+	l, a := o.s.control.Layout(), metadata.Address{Kind: metadata.KindObject, Bucket: b.ID, Key: []byte(o.key)}
+	group, options := l.Group(l.PartitionOf(a.Bucket, a.Key)), metadata.ReadOptions{BucketEpoch: b.Epoch}
+	var seq uint64
+	if id != object.NullVersion {
+		seq = must(strconv.ParseUint(id[:16], 16, 64))
+		options.Query.Seqs = []uint64{seq}
+	}
+	view, err := o.s.meta.Read(o.ctx, group, a, options)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if v = view.State.Current; seq != 0 && v.Seq != seq {
+		v = &view.Versions[0]
+	}
+	needed = slices.Collect(v.Bodies)
+	for a.Kind, a.Upload, a.Part = metadata.KindPart, v.Upload, 1; a.Part <= v.PartCount; a.Part++ {
+		part, err := o.s.meta.Read(o.ctx, group, a, metadata.ReadOptions{BucketEpoch: b.Epoch})
+		switch {
+		case err != nil:
+			return nil, nil, nil, err
+		case part.State == nil || part.State.Current == nil:
+			return nil, nil, nil, fmt.Errorf("part %d has no record", a.Part)
+		case len(part.State.Dead) == 0:
+			needed = append(needed, part.State.Current.Data)
+			continue
+		}
+		optional = append(optional, part.State.Current.Data)
+		for i := range part.State.Dead {
+			optional = append(optional, &part.State.Dead[i].Data)
+		}
+	}
+	return v, needed, optional, nil
+}
+
+// removeLost deletes a lost version, as an operator would.
+func (o *session) removeLost(id string) {
+	w := o.w
+	// Delete the key first, because the history cannot express that an older version becomes current.
+	o.begin()
+	_, err := o.s.store.Delete(o.ctx, o.bucket, o.key, object.DeleteOptions{Owner: rootAccount})
+	o.end(input{op: "del", key: max(slices.Index(churnNames[:], o.key), 0)}, o.outcome(err), 0)
+	if err == nil {
+		_, err = o.s.store.Delete(o.ctx, o.bucket, o.key, object.DeleteOptions{VersionID: &id})
+	}
+	if w.tracef("lost version %s of %s/%s is deleted: %v", id, o.bucket, o.key, err); err != nil {
+		w.failf("delete the lost version %s of %s/%s: %v", id, o.bucket, o.key, err)
+	}
+	w.versions = slices.DeleteFunc(w.versions, func(v version) bool { return v.id == id })
+}
+
+func TestOnlyObjectsWithoutASpareShardMayBeLost(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		profile erasure.Profile
+		// unrecorded also corrupts the second drive, as a bug in the store might.
+		unrecorded bool
+	}{
+		{"1+1", erasure.Profile{Data: 1, Parity: 1}, false},
+		{"2+1", erasure.Profile{Data: 2, Parity: 1}, false},
+		{"a loss without a fault", erasure.Profile{Data: 1, Parity: 1}, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			left := bubble(t, func() {
+				const seed = 1
+				w := newWorldOf(seed, rand.New(rand.NewPCG(seed, 3)), c.profile, c.profile.N(), false)
+				w.cache, w.raft = -1, false
+				defer w.bury()
+				defer w.shutDown()
+				if !w.boot() {
+					t.Fatal(w.problems)
+				}
+				ctx, s := context.Background(), w.cur.store
+				for _, name := range []string{plainBucket, versionedBucket} {
+					must(s.CreateBucket(ctx, name, object.CreateBucketOptions{Owner: rootAccount}))
+				}
+				put := func(key string) {
+					v := w.values.single(chunkSize/2, 0)
+					must(s.Put(ctx, plainBucket, key, bytes.NewReader(v.body), object.PutOptions{Size: int64(len(v.body))}))
+					sleep(time.Minute)
+				}
+				put("redundant")
+				w.drives[1].low.Store(true)
+				sleep(time.Minute)
+				put("exposed")
+				wreck(t, w.drives[0])
+				if w.recordLoss(shardFiles(w.drives[0]), nil); c.unrecorded {
+					wreck(t, w.drives[1])
+				}
+				w.drives[1].low.Store(false)
+				if w.checkSurvivors(&client{w: w, rng: w.rng}) {
+					t.Error("the check found no lost object")
+				}
+				if c.unrecorded {
+					if len(w.problems) != 1 || !strings.Contains(w.problems[0], "the store has lost version null of plain/redundant") {
+						t.Errorf("got the problems %q, want only the loss of the redundant object", w.problems)
+					}
+					return
+				}
+				if len(w.problems) > 0 || w.faults["object lost"] != 1 {
+					t.Errorf("got the problems %q and %d lost objects, want none and 1", w.problems, w.faults["object lost"])
+				}
+				o := must(s.Get(ctx, plainBucket, "redundant", object.GetOptions{}))
+				defer o.Close()
+				must(o.WriteTo(io.Discard))
+			})
+			if left != "" {
+				t.Error(left)
+			}
+		})
+	}
+}
+
+func TestFaultsWithoutAnEffectAreNotCounted(t *testing.T) {
+	left := bubble(t, func() {
+		const seed = 1
+		w := newWorldOf(seed, rand.New(rand.NewPCG(seed, 3)), erasure.Profile{Data: 1}, 1, false)
+		w.raft = false
+		defer w.bury()
+		defer w.shutDown()
+		if !w.boot() {
+			t.Fatal(w.problems)
+		}
+		// Without parity, no shard may be lost, and an empty store reads no shard.
+		for _, kind := range []string{"flip", "replace", "read-eio", "write-eio"} {
+			w.fault(options{faults: []string{kind}})
+		}
+		ctx, s := context.Background(), w.cur.store
+		must(s.CreateBucket(ctx, plainBucket, object.CreateBucketOptions{Owner: rootAccount}))
+		_, _ = s.Put(ctx, plainBucket, "k", strings.NewReader("x"), object.PutOptions{Size: 1})
+		w.shutDown()
+		if got, want := fmt.Sprint(w.faults), "map[write-eio:1]"; got != want {
+			t.Errorf("counted %s, want %s", got, want)
+		}
+	})
+	if left != "" {
+		t.Error(left)
+	}
+}
