@@ -120,21 +120,17 @@ func versionOf(st *metadata.State, id metadata.UploadID) *metadata.Version {
 	return nil
 }
 
-// completionResult returns the result of a completion that has already finished.
+// completionResult returns the result of a completion that has finished or is being aborted.
 func (s *Store) completionResult(ctx context.Context, op string, p *place, id metadata.UploadID) (Info, error) {
 	st, err := s.readUpload(ctx, op, p, id)
 	if err != nil {
 		return Info{}, err
 	}
 	if completing(st) {
-		v, seen, err := s.findUploadVersion(ctx, op, p, id)
-		if err != nil {
+		// During an abort, a round that started earlier can still apply the completion. Preempt it,
+		// or the object could appear after this request has reported that there is no such upload.
+		if _, err := s.settleCompletion(ctx, op, p, id, st.Current.Status == metadata.UploadAborting); err != nil {
 			return Info{}, err
-		}
-		if seen {
-			if err := s.markCompleted(ctx, op, p, id, v); err != nil {
-				return Info{}, err
-			}
 		}
 		// Read the upload again. Another process may have marked it completed first, and then
 		// replaced the version or copied it onto itself.
