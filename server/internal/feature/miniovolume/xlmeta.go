@@ -32,6 +32,7 @@ const (
 	maxPartSize    = 1 << 46 // keeps sums of sizes from overflowing
 
 	internalPrefix = "x-minio-internal-"
+	s2Method       = "klauspost/compress/s2"
 )
 
 var (
@@ -93,7 +94,7 @@ func (x *version) checkSupported() (size int64, err error) {
 	if x.internal["transition-status"] == "complete" {
 		return 0, unsupported("it was moved to the tier %.64q", x.internal["transition-tier"])
 	}
-	if method := x.internal["compression"]; method != "" && method != "klauspost/compress/s2" {
+	if method := x.internal["compression"]; method != "" && method != s2Method {
 		return 0, unsupported("it is compressed with %.64q", method)
 	}
 	for _, p := range x.parts {
@@ -265,6 +266,11 @@ func (x *version) hasValidShards() bool {
 
 // setParts combines the parallel lists of xl.meta, and reports whether they are consistent.
 func (x *version) setParts(numbers, storedSizes, sizes []int64) bool {
+	// If an object is copied onto itself, the release of 2023-08 drops the compression method, and then
+	// serves the compressed bytes. The sizes still show it, and the ETag verifies the result.
+	if !x.isCompressed() && len(sizes) == len(storedSizes) && !slices.Equal(sizes, storedSizes) && slices.Max(sizes) > 0 {
+		x.internal["compression"] = s2Method
+	}
 	if !x.isCompressed() {
 		sizes = storedSizes
 	} else if total, err := strconv.ParseInt(x.internal["actual-size"], 10, 64); err == nil && len(numbers) == 1 {

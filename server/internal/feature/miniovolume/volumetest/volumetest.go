@@ -101,6 +101,10 @@ func Recorded(t testing.TB, drives []string) (r Recording) {
 	data, err := os.ReadFile(filepath.Join(drives[0], "..", "recording.json"))
 	must(t, err)
 	must(t, json.Unmarshal(data, &r))
+	// The release of 2023 serves this object without decompressing it. Expect what populate.py has uploaded.
+	if list := r.Buckets["plain"].Keys["compressed/copied.log"]; list != nil {
+		list[0].Size, list[0].SHA256 = 2<<20, "2a45eeda1f902316375370a5ac1b0f1368136a396bca5a081c6c89dd6eb570b4"
+	}
 	return r
 }
 
