@@ -241,6 +241,7 @@ func (g *grid) busy(clients []*client) (end func()) {
 // strike injects a random fault during the named phase, and returns a function that undoes the
 // fault.
 func (g *grid) strike(phase string) (undo func()) {
+	g.w.rng.IntN(3) // Without this draw, growingSeed and other known seeds would have other schedules.
 	if undo = g.fault(
 		options{faults: []string{"power", "power", "leader", "leader", "cut", "cut", "one-way", "restart", "hang", "slow", "clock", "stale", "no-control", "power-all", "cut-zone"}},
 		"struck "+phase,
