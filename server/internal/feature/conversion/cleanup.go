@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -134,7 +135,13 @@ func (c *Conversion) deleteAll(ctx context.Context, found *admin.MinIOFiles) err
 		if err != nil {
 			return err
 		}
-		if found.Objects, found.Kept = left.Objects, left.Kept; left.Kept > 0 {
+		found.Objects, found.Kept = left.Objects, left.Kept
+		for _, dir := range c.record.Emptied {
+			for _, bucket := range c.record.Buckets {
+				removeEmpty(filepath.Join(dir, bucket), left.Kept > 0)
+			}
+		}
+		if left.Kept > 0 {
 			return c.advance(deleted, dirs)
 		}
 		if err := c.advance(deletingSystem, dirs); err != nil {
@@ -145,9 +152,6 @@ func (c *Conversion) deleteAll(ctx context.Context, found *admin.MinIOFiles) err
 		if !slices.Contains(c.record.Emptied, dir) {
 			continue
 		}
-		for _, bucket := range c.record.Buckets {
-			removeEmpty(filepath.Join(dir, bucket))
-		}
 		if err := os.RemoveAll(filepath.Join(dir, ".minio.sys")); err != nil {
 			return err
 		}
@@ -156,15 +160,22 @@ func (c *Conversion) deleteAll(ctx context.Context, found *admin.MinIOFiles) err
 }
 
 // removeEmpty removes the directories of a tree that contain no files. It follows no links.
-func removeEmpty(dir string) {
-	if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
+func removeEmpty(dir string, keepTop bool) {
+	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
+	if err != nil {
 		return
 	}
-	entries, _ := os.ReadDir(dir) // An unreadable directory stays.
-	for _, e := range entries {
-		removeEmpty(filepath.Join(dir, e.Name()))
+	defer f.Close()
+	for err == nil { // A directory can have millions of entries.
+		var names []string
+		names, err = f.Readdirnames(1000)
+		for _, name := range names {
+			removeEmpty(filepath.Join(dir, name), false)
+		}
 	}
-	_ = os.Remove(dir) // It fails if files remain.
+	if !keepTop {
+		_ = syscall.Rmdir(dir) // It fails if files remain.
+	}
 }
 
 // sweep compares the volume with the manifest. If remove is set, it deletes the objects that were
@@ -213,8 +224,8 @@ func (c *Conversion) sweep(ctx context.Context, remove bool) (*admin.MinIOFiles,
 	})
 }
 
-// removeObject deletes one key from one drive. Its directory may also contain other keys. The metadata
-// goes last, because a later attempt needs it to find the parts.
+// removeObject deletes one key from one drive. It leaves the key's directory, in which the walk still
+// looks for other keys. The metadata goes last, because a later attempt needs it to find the parts.
 func removeObject(root *os.Root, item *miniovolume.Item) error {
 	remove := func(name string) error {
 		if err := root.Remove(name); !errors.Is(err, fs.ErrNotExist) {
@@ -232,13 +243,6 @@ func removeObject(root *os.Root, item *miniovolume.Item) error {
 				}
 			}
 		}
-		_ = root.Remove(dir) // It fails if other files remain.
 	}
-	if err := remove(path.Join(item.Path, "xl.meta")); err != nil {
-		return err
-	}
-	for dir := item.Path; strings.Contains(dir, "/") && root.Remove(dir) == nil; { // The bucket stays.
-		dir = path.Dir(dir)
-	}
-	return nil
+	return remove(path.Join(item.Path, "xl.meta"))
 }
