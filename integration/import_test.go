@@ -488,7 +488,7 @@ func wantSameParts(t *testing.T, source, copied *s3.Client) {
 // TestMigrationGuideAsWritten runs the commands of the guide against a real MinIO.
 func TestMigrationGuideAsWritten(t *testing.T) {
 	t.Parallel()
-	script := commandsOf(t, "docs/guides/migrating-from-minio.md", "Migrate in five commands", "What is copied")
+	script := commandsOf(t, "docs/guides/migrating-from-minio.md", "Importing from a running MinIO", "Unsupported features")
 	if n := strings.Count(script, "\n"); n != 5 {
 		t.Errorf("the guide has %d commands, want 5", n)
 	}
