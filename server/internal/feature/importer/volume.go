@@ -48,6 +48,7 @@ func (v *Volume) Import(ctx context.Context) (notes []string, err error) {
 	var failures []string
 	kind := errs.Precondition
 	for _, b := range p.buckets {
+		_ = b.save(ctx) // A later attempt skips the copied objects, so it needs their notes. A full disk is reported below.
 		r := b.snapshot()
 		switch status := r.Status; {
 		case status.Error != "":
