@@ -83,6 +83,8 @@ func (p *Passes) collectOutstanding(
 	var readability map[string]health.Readability
 	if strict {
 		p.dropIntact(ctx, layout, tasks)
+	} else if verifications == nil { // All drives are online.
+		readability = p.undecodable(tasks)
 	} else if survey != nil {
 		readability = p.checkReadability(ctx, layout, tasks, verifications)
 	}

@@ -212,6 +212,20 @@ func (p *Passes) checkReadability(
 	return results
 }
 
+// undecodable returns the registers whose last repair could not read enough shards without proving a
+// loss, for example because online drives report read errors.
+func (p *Passes) undecodable(tasks map[string]*repairTask) map[string]health.Readability {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	results := map[string]health.Readability{}
+	for key := range tasks {
+		if retryState := p.backoffs[key]; retryState != nil && retryState.tooFewShards && retryState.lost == nil {
+			results[key] = health.Unreadable
+		}
+	}
+	return results
+}
+
 // MissingEpochs returns those of the given drives that cannot serve one of their partitions,
 // because they were offline when its members changed. It includes drives that do not respond.
 func (r *Returned) MissingEpochs(ctx context.Context, drives []uint16) (behindDrives []uint16) {

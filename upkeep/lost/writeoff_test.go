@@ -1,11 +1,13 @@
 package lost_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -268,5 +270,39 @@ func TestWrittenOffVersionDoesNotBlockReencoding(t *testing.T) {
 	}
 	if err := w.WriteOff(w.Affected(true)...); err != nil || blocked() {
 		t.Errorf("after the write-off (error: %v), re-encoding has not finished", err)
+	}
+}
+
+// failingReads is an online drive that cannot read any shard.
+type failingReads struct{ node.Drive }
+
+var errSector = errs.E("test", errs.Drive, "input/output error")
+
+func (failingReads) VerifyShard(context.Context, erasure.Chunk, int, func(context.Context, int) error) error {
+	return errSector
+}
+
+func (failingReads) OpenShard(context.Context, erasure.ShardID) (erasure.Source, error) {
+	return nil, errSector
+}
+
+func TestReadErrorsAreReportedButDoNotProveALoss(t *testing.T) {
+	t.Parallel()
+	w := upkeeptest.New(t, object.Unversioned)
+	w.Put("k", 20<<10)
+	w.Heal()
+	failing := map[uint16]node.Drive{}
+	for num := uint16(1); num <= 3; num++ {
+		d, _ := w.Shards(num)
+		failing[num] = failingReads{d}
+	}
+	w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(failing) })
+	w.Ask(1, "k")
+	w.Heal()
+	if status := w.Healer.Status(); status.State != health.StateDegraded || upkeeptest.Names(&status, "k") {
+		t.Errorf("the status is %+v, want degraded without a loss", status)
+	}
+	if wants := w.Healer.Outstanding(t.Context()).Wants; len(wants) != 1 || wants[0].Checked != health.Unreadable {
+		t.Errorf("the pending repairs are %+v, want one unreadable record", wants)
 	}
 }
