@@ -147,6 +147,7 @@ func (h *Handler) catchingUp(o health.Outstanding) (list []CatchUp) {
 // single drives, it is not Readable if any record is unreadable, and it says what is unknown.
 func (h *Handler) reportedRedundancy(o health.Outstanding) Redundancy {
 	r := h.redundancy(o, 0)
+	r.MissingKeys = h.Healer.Status().MissingKeys
 	if r.Unreadable = max(r.Unreadable, r.Lost); r.Unreadable > 0 {
 		r.Readable = false
 	}

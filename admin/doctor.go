@@ -104,7 +104,8 @@ func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check
 func (x *examination) addHealing(s health.Status) {
 	x.HealingPaused, x.Failing, x.MissingKeys = s.Settings.Paused, s.Failing, s.MissingKeys
 	x.Unverified = s.State != health.StateHealthy
-	x.Working = s.State == health.StateWorking || slices.ContainsFunc(s.Jobs, func(j health.Job) bool { return j.State != health.JobDone })
+	x.Working = s.State == health.StateWorking || s.Backlog+s.Blocked > 0 || s.AwaitsRecoding ||
+		slices.ContainsFunc(s.Jobs, func(j health.Job) bool { return j.State != health.JobDone })
 }
 
 // addDrives adds the offline and the full drives, and the offline nodes.

@@ -155,3 +155,21 @@ func TestStatusReportsFailingWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestNoViewHidesAKnownUnreadableVersion(t *testing.T) {
+	c := fourDriveControl(t)
+	for code, change := range map[string]func(*fake){
+		doctor.ObjectsLost: func(f *fake) { f.lost = []metadata.Address{{Bucket: 1}} },
+		doctor.KeysMissing: func(f *fake) { f.heal.MissingKeys = 1 },
+	} {
+		f := doctorFake(0)
+		change(f)
+		h := f.doctorHandler(c, nil)
+		if text := h.Redundancy(t.Context()).String(); strings.Contains(text, "all data can be read") {
+			t.Errorf("%s: the redundancy is %q", code, text)
+		}
+		if got := lastBranches(t, h); !strings.HasPrefix(got, code) {
+			t.Errorf("the findings are %q, want %s", got, code)
+		}
+	}
+}

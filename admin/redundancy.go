@@ -42,6 +42,8 @@ type Redundancy struct {
 	Unreadable int `json:"unreadable,omitempty"`
 	// Lost counts the records in Unreadable whose data is lost and not written off, up to 10.
 	Lost int `json:"lost,omitempty"`
+	// MissingKeys counts the object versions and parts that cannot be decrypted.
+	MissingKeys int64 `json:"missing_keys,omitempty"`
 	// CatchingUp counts the records in Wanting that an online drive is missing.
 	CatchingUp int `json:"catching_up,omitempty"`
 	// Unknown explains why more data may be unreadable than is reported. It is empty if the
@@ -91,8 +93,8 @@ func (r Redundancy) String() string {
 			r.Here, r.Members, r.Sound, r.ReadsNeed)
 	}
 	reads := "all data can be read"
-	if r.Doubtful > 0 {
-		reads = r.doubt(", ") + "all other data can be read"
+	if doubt := r.doubt(", "); doubt != "" {
+		reads = doubt + "all other data can be read"
 	}
 	switch {
 	case !r.Writable && r.Here >= r.WritesNeed && r.Crowded > 0:
@@ -117,16 +119,18 @@ func (r Redundancy) unwritable() string {
 	return fmt.Sprintf("%d of %d drives per partition are online, but writes need %d", r.Here, r.Members, max(r.WritesNeed, r.ReadsNeed))
 }
 
-// doubt returns a phrase that says how many records may be unreadable, with the string end
-// appended. It returns "" if there are no such records.
-func (r Redundancy) doubt(end string) string {
-	if r.Doubtful == 0 {
-		return ""
-	}
+// doubt describes the data that is or may be unreadable. It ends each phrase with the string end, and
+// returns "" if there is no such data.
+func (r Redundancy) doubt(end string) (text string) {
 	if r.Lost > 0 && r.Lost == r.Doubtful {
-		return "the data of at least " + pluralize(r.Lost, "record") + " is LOST" + end
+		text = "the data of at least " + pluralize(r.Lost, "record") + " is LOST" + end
+	} else if r.Doubtful > 0 {
+		text = pluralize(r.Doubtful, "record") + " might be unreadable now" + end
 	}
-	return pluralize(r.Doubtful, "record") + " might be unreadable now" + end
+	if r.MissingKeys > 0 {
+		text += pluralize(int(r.MissingKeys), "version") + " cannot be decrypted" + end
+	}
+	return text
 }
 
 func (r Redundancy) spare() string {

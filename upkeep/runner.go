@@ -30,6 +30,8 @@ type Config struct {
 	Layout  func() *placement.Layout // the current layout; nil until the first is applied
 	Buckets work.Buckets
 	Drives  work.Drives
+	// NameOfBucket, if set, returns a bucket's name for messages, or "" if the bucket does not exist.
+	NameOfBucket func(id uint64) string
 	// Local returns this process's open drives, whose work lists the Runner processes. Drives that
 	// have the Info method of disk.Drive are also checked for being full.
 	Local func() []node.Drive
@@ -187,7 +189,7 @@ func New(c Config) *Runner {
 	e := &work.Env{BoundedDrives: work.NewBoundedDrives(c.Drives, c.Local, c.CallTimeout, c.Logger), Meta: c.Meta, Layout: c.Layout, Buckets: c.Buckets,
 		Coders: c.Coders, Logger: c.Logger, Now: c.Now, Retired: c.Retired, Concurrency: c.Concurrency, Page: c.Page, Every: c.Every, Grace: c.Grace,
 		OrphanAge: c.OrphanAge, Pace: work.NewPace(c.Load, c.Now), AskPass: work.NewSignal(), AskJobs: work.NewSignal(), AskUpkeep: work.NewSignal()}
-	e.AcceptedLosses = c.Losses
+	e.AcceptedLosses, e.NameOfBucket = c.Losses, c.NameOfBucket
 	e.Replacing = func() bool { return len(c.Replacements()) > 0 }
 	p := Parts{Lists: heal.NewLists(e), Garbage: heal.NewGarbage(e), Doubts: heal.NewDoubts(e)}
 	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists, c.Features), heal.NewTombs(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)

@@ -34,6 +34,7 @@ func (r *Runner) Status() health.Status {
 		VerifiedFrom: c.VerifiedFrom, Since: survey.Since, Read: survey.Read,
 		Backlog: at.Backlog, Blocked: at.Blocked + r.Parts.Orphans.SetAside(), Active: at.Active, Failed: at.Failed, LastErr: at.LastErr, Settings: set,
 		Failing: at.Failing, MoreBacklog: at.MoreBacklog}
+	s.AwaitsRecoding = r.Parts.Recoding.Pending(r.localNumbers())
 	s.Jobs = append(s.Jobs, rebuilds...)
 	if moves {
 		s.Jobs = append(s.Jobs, move)
@@ -62,7 +63,7 @@ func (r *Runner) Status() health.Status {
 	}
 	for i := range lost {
 		a := &lost[i]
-		why("bucket %d, key %q: data is lost, too few intact shards remain", a.Bucket, a.Key)
+		why("bucket %s, key %q: data is lost, too few intact shards remain", r.BucketName(a.Bucket), a.Key)
 	}
 	for _, a := range r.Parts.Passes.Lost.WrittenOff() {
 		s.AddWrittenOff(health.Key{Bucket: a.Bucket, Name: string(a.Key)}, heal.MaxLost)
@@ -80,6 +81,8 @@ func (r *Runner) Status() health.Status {
 	}
 	if recodes {
 		why("objects are being re-encoded to their storage class's erasure profile")
+	} else if s.AwaitsRecoding {
+		why(health.AwaitingRecoding)
 	}
 	if s.Backlog > 0 {
 		why("%s", s.DescribeBacklog())
@@ -113,7 +116,7 @@ func (r *Runner) Status() health.Status {
 		s.State = health.StateDegraded
 	case len(s.Why) == 0:
 		s.State = health.StateHealthy
-	case running || s.Backlog > 0 || behind || at.Passes > 0 && at.Unread || r.Parts.Check.PartialCheckDue(&c):
+	case running || s.AwaitsRecoding || s.Backlog > 0 || behind || at.Passes > 0 && at.Unread || r.Parts.Check.PartialCheckDue(&c):
 		s.State = health.StateWorking
 	default:
 		s.State = health.StateUnknown

@@ -73,6 +73,10 @@ func New(c Config) *Engine {
 
 	u.Meta, u.Buckets, u.Logger, u.Now, u.Features = e.Meta, e.Objects, c.Logger, c.Now, o.Features
 	u.Control, u.Fences, u.Deletions = c.Control, func() []metadata.Fence { return fences(c.Control) }, func() []metadata.Fence { return deletions(c.Control) }
+	u.NameOfBucket = func(id uint64) string {
+		b, _ := c.Control.BucketByID(id)
+		return b.Name
+	}
 	if u.Layout == nil {
 		u.Layout = c.Control.Layout
 	}

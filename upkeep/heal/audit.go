@@ -131,7 +131,7 @@ func (a *audit) auditRegister(ctx context.Context, addr metadata.Address) {
 		finding := [...]*health.Finding{weakened: &a.result.Weakened, unverified: &a.result.Unverified,
 			dependent: &a.result.Dependent}[dependence]
 		a.countedRegisters[key], finding.Count, finding.Example = true, finding.Count+1,
-			fmt.Sprintf("bucket %d, key %q", addr.Bucket, addr.Key)
+			fmt.Sprintf("bucket %s, key %q", a.BucketName(addr.Bucket), addr.Key)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/upkeep/sweep"
+	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 // Lost lists the first few registers whose data is lost, and the first few whose loss is written
@@ -16,7 +17,8 @@ import (
 // The lists are persisted with the state of the integrity check. In a cluster, each process persists
 // its own lists separately.
 type Lost struct {
-	log *slog.Logger
+	log        *slog.Logger
+	bucketName func(id uint64) string
 
 	mu                    sync.Mutex         // guards the fields below
 	registers, writtenOff []metadata.Address // each at most MaxLost, in order of discovery
@@ -25,7 +27,7 @@ type Lost struct {
 }
 
 // NewLost returns empty lists.
-func NewLost(log *slog.Logger) *Lost { return &Lost{log: log} }
+func NewLost(log *slog.Logger) *Lost { return &Lost{log: log, bucketName: new(work.Env).BucketName} }
 
 // MaxLost is the maximum number of registers in a list.
 const MaxLost = 10
@@ -61,7 +63,7 @@ func (l *Lost) add(addr metadata.Address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.set(&l.registers, addr, true) {
-		l.log.Error("data is lost: too few intact shards remain", "bucket", addr.Bucket, "key", string(addr.Key))
+		l.log.Error("data is lost: too few intact shards remain", "bucket", l.bucketName(addr.Bucket), "key", string(addr.Key))
 	}
 	l.truncated = l.truncated || indexOf(l.registers, addr) < 0
 }

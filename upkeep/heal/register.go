@@ -27,7 +27,7 @@ type Repairs struct {
 // NewRepairs returns a Repairs that uses the given components.
 func NewRepairs(workLists *Lists, shards *Shards, tombstones *Tombs, garbage *Garbage) *Repairs {
 	return &Repairs{Env: workLists.Env, Lists: workLists, Shards: shards, tombstones: tombstones, garbage: garbage,
-		lost: NewLost(workLists.Logger)}
+		lost: &Lost{log: workLists.Logger, bucketName: workLists.BucketName}}
 }
 
 // opRepair is the operation name in the errors of repairRegister and its steps.

@@ -68,6 +68,8 @@ type Status struct {
 	// MissingKeys is the number of object versions and parts whose encryption key the check did not
 	// find.
 	MissingKeys int64
+	// AwaitsRecoding is true after the erasure profile was widened, until the objects are re-encoded.
+	AwaitsRecoding bool `json:",omitempty"`
 	// Failing is the number of registers that could not be repaired although their drives are online.
 	Failing int
 	// WrittenOff lists the first few keys whose lost data an operator has written off.
@@ -86,6 +88,9 @@ func (s *Status) AddWrittenOff(key Key, limit int) {
 		s.WrittenOff = append(slices.Clip(s.WrittenOff), key) // Copies of s share the slice.
 	}
 }
+
+// AwaitingRecoding is the entry of Why that reports AwaitsRecoding.
+const AwaitingRecoding = "objects may have the failure tolerance of the previous erasure profile until they are re-encoded"
 
 // DescribeBacklog returns the entry of Why that reports the backlog.
 func (s *Status) DescribeBacklog() string {

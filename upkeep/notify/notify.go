@@ -259,7 +259,7 @@ func (n *Notifier) enqueueEvents(a *metadata.Address, st *metadata.State) {
 		is := &st.Events[i]
 		change, err := object.ParseEvent(is.Note)
 		if err != nil { // a newer build may be able to parse it
-			n.Logger.Warn("failed to parse a pending notification event", "bucket", a.Bucket, "err", err)
+			n.Logger.Warn("failed to parse a pending notification event", "bucket", n.BucketName(a.Bucket), "err", err)
 			continue
 		}
 		for _, route := range change.PendingRoutes() {

@@ -15,8 +15,6 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-const blockedPlanAdvice = "; `ostraka admin layout show` explains how to continue"
-
 // changeMembers performs as many of the plan's membership changes as are currently possible.
 func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly bool) error {
 	const op = "rebalance.changeMembers"
@@ -70,7 +68,7 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly boo
 		run.markBlocked()
 		return errs.E(op, errs.Unavailable,
 			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time",
-				blockedPartitions)+blockedPlanAdvice)
+				blockedPartitions)+seeDoctor)
 	case !inBackoff:
 		run.blockedAttempts = 0
 	}
@@ -78,7 +76,7 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly boo
 		run.needsNewTerm = run.needsNewTerm || len(skipped) > skippedForBackoff // the moves in backoff were not attempted
 		return errs.E(op, errs.Unavailable,
 			fmt.Sprintf("%d shard moves could not start yet: too few drives of their partitions respond",
-				len(skipped))+blockedPlanAdvice)
+				len(skipped))+seeDoctor)
 	}
 	return ctx.Err()
 }

@@ -15,13 +15,13 @@ import (
 
 // This file keeps partitions without a quorum from delaying the rebuild of the others.
 
-// noQuorumAdvice ends the errors of jobs that wait for partitions without a quorum.
-const noQuorumAdvice = "; bring the drives back, or see `ostraka admin lost accept`"
+// seeDoctor ends the errors of jobs that may need the operator.
+const seeDoctor = "; see `ostraka doctor`"
 
 var (
 	errNotJoined = errs.E("rebalance.joinPartitions", errs.Unavailable,
-		"some partitions could not be reassigned yet: too few of their drives respond"+noQuorumAdvice)
-	errNoReadQuorum = errs.E("rebalance.fillPage", errs.Unavailable, "some partitions have no read quorum"+noQuorumAdvice)
+		"some partitions could not be reassigned yet: too few of their drives respond"+seeDoctor)
+	errNoReadQuorum = errs.E("rebalance.fillPage", errs.Unavailable, "some partitions have no read quorum"+seeDoctor)
 )
 
 // findsAllRecords reports whether a walk without the offline drives finds every record that still

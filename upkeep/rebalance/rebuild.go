@@ -343,7 +343,7 @@ func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) erro
 	if blockedPartitions > 0 {
 		r.markBlocked(rebuild)
 		return errs.E(op, errs.Unavailable,
-			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blockedPartitions)+noQuorumAdvice)
+			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blockedPartitions)+seeDoctor)
 	}
 	r.mu.Lock()
 	rebuild.wedged, rebuild.failedAttempts = false, 0

@@ -98,8 +98,8 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 	// find it there.
 	w.Vanish(layout.Group(layout.PartitionOf(1, []byte("new and large"))).Drives[3], "new and large")
 	w.Healer.StartCheck()
-	if status := w.Check(); status.State != health.StateHealthy {
-		t.Errorf("after the check, the status is %+v, want healthy", status)
+	if status := w.Check(); status.State != health.StateWorking || !slices.Equal(status.Why, []string{health.AwaitingRecoding}) {
+		t.Errorf("after the check, the status is %+v, want only the re-encoding to be pending", status)
 	}
 	for key := range want {
 		w.Whole(key)
@@ -120,6 +120,9 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 			t.Errorf("after all data was re-encoded, OldProfiles = %v, want false (error: %v)",
 				w.Healer.Outstanding(t.Context()).OldProfiles, err)
 		}
+	}
+	if w.Healer.Status().AwaitsRecoding {
+		t.Error("AwaitsRecoding = true after all data was re-encoded")
 	}
 	w.Collected()
 	w.EqualDigests()

@@ -90,11 +90,14 @@ type Recoding struct {
 	meter  work.Meter
 	asked  map[uint16]time.Time // per local drive, when the other drives' progress was last queried
 
-	mu     sync.Mutex // guards the fields below
-	job    health.Job
-	clean  map[uint16]string // by local drive: recodeState.Clean
-	active bool              // there is known to be data to re-encode
-	soon   bool              // retry failed versions in the next run
+	mu    sync.Mutex // guards the fields below
+	job   health.Job
+	clean map[uint16]string // by local drive: recodeState.Clean
+	// postponed holds, by local drive, the profiles under which its last walk left only data that a
+	// later daily walk re-encodes.
+	postponed map[uint16]string
+	active    bool // there is known to be data to re-encode
+	soon      bool // retry failed versions in the next run
 }
 
 // NewRecoding returns a Recoding. The last argument may be nil. Otherwise it is a function that
@@ -247,12 +250,30 @@ func profilesOf(l *placement.Layout) string {
 }
 
 func (r *Recoding) recordClean(num uint16, s *recodeState) {
+	l := r.Layout()
+	onlyLate := s.Mark == r.fingerprint(l) && !s.Ended.IsZero() && s.Left+s.Others == 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.clean == nil {
-		r.clean = make(map[uint16]string)
+		r.clean, r.postponed = make(map[uint16]string), make(map[uint16]string)
 	}
 	r.clean[num] = s.Clean
+	if onlyLate {
+		r.postponed[num] = profilesOf(l)
+	}
+}
+
+// Pending reports whether objects on the local drives may still have the profile from before a
+// widening. Unlike OldProfiles, it ignores incomplete uploads, which a client can keep open forever.
+func (r *Recoding) Pending(local []uint16) bool {
+	l := r.Layout()
+	if r.Recoder == nil || l == nil || len(l.Profiles()) == 1 {
+		return false
+	}
+	profiles := profilesOf(l)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(local, func(num uint16) bool { return r.clean[num] != profiles && r.postponed[num] != profiles })
 }
 
 // OldProfiles reports whether, according to the local drives, data in widened partitions may still

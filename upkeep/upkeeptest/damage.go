@@ -276,6 +276,6 @@ func (d *HungInline) InlineShards(ctx context.Context, ids []erasure.DataID) ([]
 // Names reports whether the status lists key as lost.
 func Names(s *health.Status, key string) bool {
 	return slices.ContainsFunc(s.Why, func(why string) bool {
-		return strings.Contains(why, fmt.Sprintf("bucket 1, key %q: data is lost", key))
+		return strings.Contains(why, fmt.Sprintf("bucket with ID 1, key %q: data is lost", key))
 	})
 }

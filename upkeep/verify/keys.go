@@ -42,12 +42,10 @@ func (f *KeyFindings) add(err error) {
 // Describe returns the findings as messages for operators.
 func (f KeyFindings) Describe() (messages []string) {
 	if f.Missing > 0 {
-		messages = append(slices.Clone(f.Examples), fmt.Sprintf("the encryption key of %d object versions or parts is missing: "+
-			"restore a backup that contains the key, then run `ostraka admin heal start`", f.Missing))
+		messages = append(slices.Clone(f.Examples), fmt.Sprintf("the encryption key of %d object versions or parts is missing", f.Missing))
 	}
 	if f.Unchecked > 0 {
-		messages = append(messages, fmt.Sprintf("the encryption key of %d object versions or parts could not be checked: %s; "+
-			"fix that, then run `ostraka admin heal start`", f.Unchecked, f.Cause))
+		messages = append(messages, fmt.Sprintf("the encryption key of %d object versions or parts could not be checked: %s", f.Unchecked, f.Cause))
 	}
 	return messages
 }

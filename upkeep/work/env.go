@@ -13,6 +13,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,6 +48,8 @@ type Env struct {
 	// Retired reports whether a drive is permanently out of service, even if it is still in the
 	// layout.
 	Retired func(num uint16) bool
+	// NameOfBucket is optional. Use the BucketName method.
+	NameOfBucket func(id uint64) string
 	// AcceptedLosses is optional. Use the Losses method.
 	AcceptedLosses func() Losses
 	// PlanOpen reports whether any process is executing a layout plan. Replacing reports whether a
@@ -136,4 +139,14 @@ func Save(ctx context.Context, d node.Drive, name string, v any) error {
 		return errs.As("work.save", errs.Internal, err)
 	}
 	return d.SetJob(ctx, name, b)
+}
+
+// BucketName returns the name of a bucket for a message, or its ID if the name is unknown.
+func (e *Env) BucketName(id uint64) string {
+	if e.NameOfBucket != nil {
+		if name := e.NameOfBucket(id); name != "" {
+			return name
+		}
+	}
+	return "with ID " + strconv.FormatUint(id, 10)
 }

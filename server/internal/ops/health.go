@@ -464,6 +464,14 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 	if len(r.Lost) > 0 || r.MoreLost {
 		add(health.StateDegraded, "some objects have lost data")
 	}
+	if other.MissingKeys > s.MissingKeys {
+		s.MissingKeys = other.MissingKeys
+		add(health.StateDegraded, "the encryption key of %d object versions or parts is missing", other.MissingKeys)
+	}
+	if other.AwaitsRecoding && !s.AwaitsRecoding {
+		s.AwaitsRecoding = true
+		add(health.StateWorking, health.AwaitingRecoding)
+	}
 	if other.Failing > 0 {
 		add(health.StateDegraded, "%d records could not be repaired although their drives are online", other.Failing)
 	}
