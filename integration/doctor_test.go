@@ -58,6 +58,7 @@ type drill struct {
 	plan     string   // the last plan number of `lost write-off`
 	reported string   // the output of all lost commands
 	ran      []string // all commands
+	failures int      // commands that failed
 	codes    []string // the findings that were followed
 }
 
@@ -132,7 +133,9 @@ func (d *drill) follow(x diagnosis) error {
 				continue
 			}
 			if err := d.perform(s); err != nil {
-				d.t.Logf("%s: %v", f.Code, err)
+				if d.failures++; d.failures > 100 {
+					d.t.Fatalf("the advice keeps failing: %s: %v", f.Code, err)
+				}
 				return err
 			}
 		}
@@ -235,7 +238,6 @@ func (d *drill) runAdvised(command []string) error {
 		}
 	}
 	d.ran = append(d.ran, strings.Join(args, " "))
-	d.t.Log("ostraka", strings.Join(args, " "))
 	if args[0] == "doctor" {
 		d.stopAll()
 		before := fingerprint(d.t, d.s.dirs...)
@@ -246,6 +248,7 @@ func (d *drill) runAdvised(command []string) error {
 		return cmp.Or(err, d.follow(x))
 	}
 	out, stderr, err := d.s.ostraka(args...)
+	d.t.Logf("ostraka %s: %v %.200s", strings.Join(args, " "), err, stderr)
 	switch {
 	case args[0] == "salvage" && strings.Contains(stderr, "finished:"): // It exits with 1 if versions are lost.
 	case err != nil:

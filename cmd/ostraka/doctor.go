@@ -178,10 +178,10 @@ func printAdvice(ctx context.Context, w io.Writer, e *endpoint) error {
 	if _, err := e.send(ctx, request{method: http.MethodGet, path: "doctor", timeout: adviceTimeout}, &d); err != nil {
 		return nil
 	}
-	shown := []string{doctor.ServerWarning, doctor.BucketsPrivate, doctor.BucketsPaused, doctor.Repairing, doctor.NotVerified, doctor.NoRedundancy}
+	shown := []string{doctor.ServerWarning, doctor.BucketsPrivate, doctor.BucketsPaused}
 	t, gap := table(w), "\n"
 	for _, f := range d.Findings {
-		if !slices.Contains(shown, f.Code) {
+		if f.Code == doctor.NotFinalized || f.Severity != doctor.Info && !slices.Contains(shown, f.Code) {
 			fmt.Fprintf(t, "%s%s\t%s\n", gap, singleLine.Replace(f.Code), singleLine.Replace(f.Brief()))
 			gap = ""
 		}

@@ -155,11 +155,13 @@ func (d *diagnosis) checkServices() {
 
 // checkRedundancy covers the states that need no action.
 func (d *diagnosis) checkRedundancy() {
+	follow := wait("Follow them with `ostraka admin heal status --watch`.")
 	switch {
+	case d.impact() != "" && !slices.ContainsFunc(d.findings, func(x Finding) bool { return x.Severity == Error }):
+		d.add(Finding{Code: Repairing, Severity: Error, Summary: "Repairs are pending" + d.impact() + "."}, follow)
 	case d.Working || d.Rebuilding:
-		d.add(Finding{Code: Repairing, Severity: Info, Summary: "Repairs, rebuilds or integrity checks are pending."},
-			wait("Follow them with `ostraka admin heal status --watch`."))
-	case d.Unverified && len(d.Offline) == 0 && !d.Lost.any():
+		d.add(Finding{Code: Repairing, Severity: Info, Summary: "Repairs, rebuilds or integrity checks are pending."}, follow)
+	case d.Unverified && len(d.Offline) == 0 && !d.Lost.any() && d.MissingKeys == 0:
 		d.add(Finding{Code: NotVerified, Severity: Info, Summary: "No recent integrity check has verified all data."}, branch(admin("heal", "start")))
 	}
 	if d.NoParity {

@@ -60,6 +60,14 @@ CONTROL_PLANE_LOST: admin restore --drive '/d 1'; start_servers`},
 	}
 }
 
+func TestFailingRequestsAlwaysNeedAttention(t *testing.T) {
+	for _, f := range []Facts{{Unreadable: true}, {Unwritable: true, Working: true}} {
+		if d := Diagnose(&f); !d.NeedsAttention {
+			t.Errorf("%+v: got %+v, want a finding that needs attention", f, d.Findings)
+		}
+	}
+}
+
 func TestLostObjectsNameTheirReplicas(t *testing.T) {
 	f := Diagnose(&Facts{Lost: Items{Count: 1}, Replicas: []string{"far/photos"}}).Findings[0]
 	if text := f.Branches[0].Steps[1].Text; !strings.Contains(text, "far/photos") {

@@ -1,0 +1,184 @@
+//go:build linux
+
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/doctor"
+)
+
+// randomFacts returns facts in which each problem is present with some probability.
+func randomFacts(r *rand.Rand) *doctor.Facts {
+	is := func() bool { return r.IntN(3) == 0 }
+	number := func() int { return max(r.IntN(6)-3, 0) }
+	text := func() string { return strings.Repeat("a reason", number()) }
+	list := func() []string { return strings.Fields(text()) }
+	drives := func() []uint16 { return []uint16{7, 8}[:number()] }
+	switch r.IntN(10) {
+	case 0:
+		return &doctor.Facts{Unreachable: "connection refused"}
+	case 1, 2:
+		return &doctor.Facts{Stopped: &doctor.Stopped{Flags: []string{"--metadata-dir", "/ssd"}, Problems: list(), NotGiven: drives(),
+			HasControlPlane: is(), RestoreAt: "/mnt/my disk", HasRecoveryFile: is()}}
+	}
+	f := &doctor.Facts{NotReady: text(), NoLeader: text(), VotersLost: is(), Unreadable: is(), Unwritable: is(), NoParity: is(), MustDrain: is(),
+		Shortage: number(), Full: drives(), Layout: 5, Unplanned: drives(), Stalled: list(), Rebuilding: is(), HasRetired: is(),
+		HeldLosses: []uint64{1, 2}[:number()], Lost: doctor.Items{Count: number()}, Replicas: list(), MissingKeys: int64(number()),
+		Paused: doctor.Items{Count: number()}, Private: doctor.Items{Count: number()}, HealingPaused: is(), Failing: number(), Working: is(),
+		Unverified: is(), FailingDestinations: number(), FailingTargets: number(), Warnings: list(), NotFinalized: is()}
+	node := doctor.Node{Name: "it's n1", Ref: "it's n1", Offline: text()}
+	for _, num := range drives() {
+		f.Offline = append(f.Offline, doctor.Drive{Number: num, Node: node, Path: "/mnt/$(d)", Release: is(), Reopen: is()})
+		f.Removal = doctor.Removal(r.IntN(3))
+	}
+	if is() {
+		f.Plan, f.IdleNodes = &doctor.Plan{ID: 3}, []doctor.Node{node}
+	}
+	if is() {
+		f.PendingLoss = &doctor.PendingLoss{Number: "1-5f0c2a9e41d7", Partitions: 9, MustFinalize: is()}
+	}
+	return f
+}
+
+func TestDoctorAdviceParsesAndHasARunbook(t *testing.T) {
+	const seed = 1
+	r := rand.New(rand.NewPCG(seed, 0))
+	matches := func(file, pattern string) (list []string) {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range regexp.MustCompile(pattern).FindAllSubmatch(text, -1) {
+			list = append(list, string(m[1]))
+		}
+		return list
+	}
+	codes := matches("../../docs/operations/recovery.md", `(?m)^#+ ([A-Z_]+)$`)
+	commands, seen := map[string][]string{}, map[string]bool{}
+	for range 3000 {
+		facts := randomFacts(r)
+		findings := doctor.Diagnose(facts).Findings
+		if !slices.IsSortedFunc(findings, func(a, b doctor.Finding) int {
+			return slices.Index(codes, strings.Replace(a.Code, "NODE_OFF", "DRIVE_OFF", 1)) - slices.Index(codes, strings.Replace(b.Code, "NODE_OFF", "DRIVE_OFF", 1))
+		}) {
+			t.Fatalf("seed %d: the findings are not in the order of the runbook's sections: %+v", seed, findings)
+		}
+		for _, f := range findings {
+			seen[f.Code] = true
+			for i, b := range f.Branches {
+				if (b.If == "") != (i == len(f.Branches)-1) || len(b.Steps) == 0 || i == 0 && b.If != "" && b.Irreversible {
+					t.Fatalf("seed %d: want a harmless first branch, and a condition in all but the last: %+v", seed, f)
+				}
+				for _, s := range b.Steps {
+					overrides := slices.Contains(s.Command, "--force") || slices.Contains(s.Command, "--accept-loss")
+					if overrides && (facts.Removal != doctor.RemovalLossy || !b.Irreversible) {
+						t.Fatalf("seed %d: %q overrides a safety check without need or warning: %+v", seed, s.Command, facts)
+					}
+					if s.Action == doctor.Run {
+						commands[s.Shell()] = s.Command
+					}
+				}
+			}
+		}
+	}
+	if got := slices.Sorted(maps.Keys(seen)); !slices.Equal(got, slices.Sorted(slices.Values(codes))) {
+		t.Errorf("the doctor has the codes %q, but the runbook has the sections %q", got, codes)
+	}
+	var script, want strings.Builder
+	for quoted, args := range commands {
+		c, rest, err := rootCommand(process{stdout: io.Discard, stderr: io.Discard}).Find(args[1:])
+		if err == nil {
+			err = c.ParseFlags(rest)
+		}
+		if err == nil {
+			err = c.ValidateArgs(c.Flags().Args())
+		}
+		if err != nil || c.HasSubCommands() {
+			t.Errorf("`%s` is not a valid command: %v", quoted, err)
+		}
+		script.WriteString(`printf '%s\n' ` + quoted + "\n")
+		want.WriteString(strings.Join(args, "\n") + "\n")
+	}
+	if got, err := exec.Command("sh", "-c", script.String()).Output(); err != nil || string(got) != want.String() {
+		t.Errorf("a shell splits the commands into %q (%v), want %q", got, err, &want)
+	}
+}
+
+// runDoctor runs the doctor, and returns its exit code and all of its output.
+func runDoctor(t *testing.T, args ...string) (code int, out string) {
+	t.Helper()
+	var b bytes.Buffer
+	code = run(t.Context(), process{args: append([]string{"doctor"}, args...), environ: rootEnv, stdout: &b, stderr: &b})
+	return code, b.String()
+}
+
+func TestDoctorCommand(t *testing.T) {
+	s := newStore(t, 4)
+	want := func(wantCode int, args []string, texts ...string) string {
+		t.Helper()
+		code, out := runDoctor(t, args...)
+		if code != wantCode || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) }) {
+			t.Errorf("doctor %q: exit code %d, want %d and %q:\n%s", args, code, wantCode, texts, out)
+		}
+		return out
+	}
+	online := []string{"--endpoint", s.url}
+	s.compared()
+	want(0, online, "Nothing needs attention")
+
+	s.must(nil, "drive", "quarantine", "2", "--force")
+	want(1, online, "DRIVE_OFFLINE (warning): Drive 2 at "+s.dirs[1]+" is offline.", "ostraka admin drive release 2 --endpoint "+s.url,
+		"Otherwise (CANNOT BE UNDONE):", "ostraka admin drive replace "+s.dirs[1]+" --old 2 --yes")
+	s.must([]string{"DRIVE_OFFLINE", "Run `ostraka doctor`"}, "heal", "status")
+	s.must(nil, "drive", "release", "2")
+	s.must(nil, "heal", "pause")
+	s.must([]string{"HEALING_PAUSED", "Run `ostraka admin heal resume`"}, "info")
+
+	s.stop()
+	want(1, online, "SERVER_UNREACHABLE", "ostraka doctor DRIVE...")
+	var d doctor.Diagnosis
+	if err := json.Unmarshal([]byte(want(0, []string{"--json", s.dirs[0]})), &d); err != nil || len(d.Findings) != 2 ||
+		!slices.Equal(d.Findings[0].Drives, []uint16{2, 3, 4}) || d.Findings[0].Code != doctor.DrivesNotGiven {
+		t.Errorf("with one of four drives: %+v, %v; want DRIVES_NOT_GIVEN and SERVER_STOPPED", d, err)
+	}
+	want(1, append([]string{t.TempDir()}, s.dirs...), "SERVER_STOPPED (warning)", "no readable drive identity")
+	want(2, append(online, s.dirs[0]), "either drives or --endpoint")
+	for _, dir := range s.dirs {
+		if err := os.RemoveAll(dir + "/meta"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if out := want(1, s.dirs, "CONTROL_PLANE_LOST", "ostraka salvage --to DIRECTORY DRIVE..."); strings.Contains(out, "restore") {
+		t.Errorf("the doctor advises a restore, which needs the metadata databases:\n%s", out)
+	}
+}
+
+func TestDoctorOutputCannotBeForged(t *testing.T) {
+	forged := "n1\n      ostraka admin lost accept"
+	out := formatDiagnosis(doctor.Diagnose(&doctor.Facts{Offline: []doctor.Drive{{Number: 1, Node: doctor.Node{Name: forged, Ref: forged, Offline: forged}}}}))
+	if strings.Contains(out, forged) {
+		t.Errorf("a node's name adds a line:\n%s", out)
+	}
+}
+
+func TestDriveListHasANodeColumnOnlyInACluster(t *testing.T) {
+	for node, want := range map[string]string{"": "DRIVE\tSTATE\t", "n1": "DRIVE\tNODE\tSTATE\t"} {
+		var b strings.Builder
+		printDriveRows(&b, []admin.DriveStatus{{Node: node, State: "online"}})
+		if header, row, _ := strings.Cut(b.String(), "\n"); !strings.HasPrefix(header, want) || !strings.Contains(row, node+"\tonline") {
+			t.Errorf("with node %q, the list is %q", node, &b)
+		}
+	}
+}
