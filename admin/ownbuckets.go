@@ -20,6 +20,13 @@ type UsableBucket struct {
 	Bucket  string    `json:"bucket"`
 	Created time.Time `json:"created"`
 	Shared  bool      `json:"shared,omitempty"` // true if another account owns the bucket
+	// ReadOnly is true while the bucket rejects writes because it is being imported.
+	ReadOnly bool `json:"read_only,omitempty"`
+	// Closed is true if a restore or an import has limited access to the root user of the owner.
+	Closed bool `json:"closed,omitempty"`
+	// Paused is true if replication and lifecycle rules are paused. It is omitted for a shared bucket.
+	Paused    bool `json:"paused,omitempty"`
+	Warehouse bool `json:"warehouse,omitempty"` // true if the bucket has an Iceberg catalog
 }
 
 // serveUsableBuckets lists the buckets that the caller can use. It accepts any valid signature. It
@@ -46,7 +53,9 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		if auth.CanUseBucket(r.Context(), h.Decider, &signed.Identity, keys, &b) {
-			usable = append(usable, UsableBucket{Bucket: b.Name, Created: b.Created, Shared: shared})
+			usable = append(usable, UsableBucket{Bucket: b.Name, Created: b.Created, Shared: shared,
+				ReadOnly: b.Config.ImportedFrom() != "", Closed: b.Config.Closed(),
+				Paused: !shared && b.Config.Paused() != "", Warehouse: b.Config.IsWarehouse()})
 		}
 	}
 	slices.SortFunc(usable, func(a, b UsableBucket) int { return strings.Compare(a.Bucket, b.Bucket) })

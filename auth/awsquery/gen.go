@@ -59,12 +59,13 @@ var expressions = map[string]string{
 // "app" or "ann@example.net".
 const accessKeyIDLimit = "Min: 3, Max: 128, Pattern: `[\\u0021-\\u007E]+`"
 
-// extensions adds response fields that AWS does not have, by structure name. They describe the
-// identities that come from MinIO. AWS's SDKs ignore unknown elements.
+// extensions adds fields that AWS does not have, by structure name. They describe service accounts
+// and disabled identities. AWS's SDKs ignore unknown elements of a response.
 var extensions = map[string]string{
 	"AccessKeyMetadata": "ServiceAccount *ServiceAccount",
 	"Group":             "Disabled *bool",
 	"GroupDetail":       "Disabled *bool",
+	"UpdateUserRequest": "Disabled *bool",
 	"User":              "Disabled *bool",
 	"UserDetail":        "Disabled *bool",
 }

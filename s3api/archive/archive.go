@@ -1,6 +1,6 @@
-// Package archive streams the objects under a prefix as a ZIP file. It serves the web console's
-// folder download, because a browser on a plain HTTP page cannot stream a file that it assembles
-// itself.
+// Package archive streams the objects under a prefix, or a selection of them, as a ZIP file. It
+// serves the web console's downloads, because a browser on a plain HTTP page cannot stream a file
+// that it assembles itself.
 //
 // The package has no access to storage. It lists and reads the objects through an S3 handler, as
 // the caller, so that policies, encryption, rate limits and access logs apply to each object.
@@ -15,6 +15,7 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -101,7 +102,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	// halfway, and a client cannot resume it.
 	ctx := budget.NoWait(context.WithValue(r.Context(), signedKey{}, signed))
 	c := &client{s3: h.s3, outer: r.WithContext(ctx), bucket: bucket}
-	objects, err := c.list(prefix)
+	objects, err := c.listSelection(prefix, r.URL.Query()["item"])
 	if err != nil {
 		return err
 	}
@@ -155,7 +156,7 @@ func parseQuery(raw string) (bucket, prefix string, dryRun bool, err error) {
 		return invalid("malformed query string")
 	}
 	for name := range q {
-		if name != "bucket" && name != "prefix" && name != "dry_run" && !strings.HasPrefix(strings.ToLower(name), "x-amz-") {
+		if name != "bucket" && name != "prefix" && name != "item" && name != "dry_run" && !strings.HasPrefix(strings.ToLower(name), "x-amz-") {
 			return invalid(fmt.Sprintf("unknown query parameter %q", name))
 		}
 	}
@@ -165,6 +166,8 @@ func parseQuery(raw string) (bucket, prefix string, dryRun bool, err error) {
 		return invalid("the query parameter bucket must be a valid bucket name")
 	case prefix != "" && !strings.HasSuffix(prefix, "/"):
 		return invalid("the query parameter prefix must be empty or end with a slash")
+	case slices.Contains(q["item"], ""):
+		return invalid("the query parameter item must not be empty")
 	case dry != "" && dry != "true" && dry != "false":
 		return invalid("dry_run must be true or false")
 	default:

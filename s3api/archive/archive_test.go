@@ -30,7 +30,11 @@ type bucket map[string]string
 
 func (b bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if key := strings.TrimPrefix(r.URL.Path, "/photos/"); key != "" {
-		if status, err := strconv.Atoi(b[key]); err == nil {
+		content, exists := b[key]
+		if !exists {
+			content = "404"
+		}
+		if status, err := strconv.Atoi(content); err == nil {
 			w.WriteHeader(status)
 			fmt.Fprintf(w, "<Error><Code>Code%d</Code></Error>", status)
 			return
@@ -40,7 +44,9 @@ func (b bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	fmt.Fprint(w, "<ListBucketResult>")
 	for _, key := range slices.Sorted(maps.Keys(b)) {
-		fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", url.QueryEscape(key), len(b[key]))
+		if strings.HasPrefix(key, r.URL.Query().Get("prefix")) {
+			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", url.QueryEscape(key), len(b[key]))
+		}
 	}
 	fmt.Fprint(w, "</ListBucketResult>")
 }
@@ -56,11 +62,10 @@ func download(b bucket, query string) (*httptest.ResponseRecorder, error) {
 	return w, h.serve(w, httptest.NewRequest(http.MethodGet, Path+"?"+query, nil))
 }
 
-func TestArchiveHasSafePathsAndListsSkippedObjects(t *testing.T) {
-	w, err := download(bucket{
-		"a/b/": "", "a/b/ä +%.txt": "one", "a/b/../../up": "two", "a/b//c": "three", `a/b/..\c:d`: "four",
-		"a/b/empty/": "", "a/b/full/": "five", "a/b/secret": "403",
-	}, "bucket=photos&prefix=a/b/")
+// extract downloads an archive, and returns the response and the content of each file.
+func extract(t *testing.T, b bucket, query string) (*httptest.ResponseRecorder, map[string]string) {
+	t.Helper()
+	w, err := download(b, query)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,8 +83,28 @@ func TestArchiveHasSafePathsAndListsSkippedObjects(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if _, seen := got[f.Name]; seen {
+			t.Errorf("the archive has %s twice", f.Name)
+		}
 		got[f.Name] = string(content)
 	}
+	return w, got
+}
+
+func TestArchiveHasOnlyTheSelectedItems(t *testing.T) {
+	_, got := extract(t, bucket{"a/one": "x", "a/one.bak": "no", "a/sub/b": "y", "a/sub/c": "z", "a/two": "no", "a/deleted.bak": "no"},
+		"bucket=photos&prefix=a/&item=sub/c&item=one&item=sub/&item=one&item=deleted")
+	want := map[string]string{"a/one": "x", "a/sub/b": "y", "a/sub/c": "z", skippedList: "\"a/deleted\": Code404\n"}
+	if !maps.Equal(got, want) {
+		t.Errorf("the archive has %q, want %q", got, want)
+	}
+}
+
+func TestArchiveHasSafePathsAndListsSkippedObjects(t *testing.T) {
+	w, got := extract(t, bucket{
+		"a/b/": "", "a/b/ä +%.txt": "one", "a/b/../../up": "two", "a/b//c": "three", `a/b/..\c:d`: "four",
+		"a/b/empty/": "", "a/b/full/": "five", "a/b/secret": "403",
+	}, "bucket=photos&prefix=a/b/")
 	want := map[string]string{
 		"b/": "", "b/ä +%.txt": "one", "b/%2E%2E/%2E%2E/up": "two", "b/%2F/c": "three", "b/..%5Cc%3Ad": "four",
 		"b/empty/": "", "b/full/%2F": "five", skippedList: "\"a/b/secret\": Code403\n",
@@ -126,6 +151,7 @@ func TestInvalidAndOversizedDownloadsFailBeforeTheResponse(t *testing.T) {
 	}
 	for query, b := range map[string]bucket{
 		"bucket=a/b": nil, "bucket=photos&prefix=a": nil, "bucket=photos&dry_run=1": nil, "bucket=photos&x=1": nil, "bucket=photos": large,
+		"bucket=photos&item=": nil,
 	} {
 		if w, err := download(b, query); !errs.Is(err, errs.Invalid) || w.Body.Len() > 0 {
 			t.Errorf("%s: %v after %d bytes", query, err, w.Body.Len())

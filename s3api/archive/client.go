@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,36 +31,79 @@ type listed struct {
 	skipped      string // the S3 error code, if the object could not be read
 }
 
-// list returns all objects under prefix, or an error if they exceed the limits of an archive.
-func (c *client) list(prefix string) (all []listed, err error) {
+// listSelection returns the objects of a download, or an error if they exceed the limits of an
+// archive. Each item is the rest of a key after prefix, or a subfolder if it ends with a slash.
+// Without items, all objects under prefix are selected.
+func (c *client) listSelection(prefix string, items []string) ([]listed, error) {
+	if len(items) == 0 {
+		items = []string{""}
+	}
+	var s selection
+	folder := "" // the last subfolder, whose contents are already selected
+	for _, item := range slices.Compact(slices.Sorted(slices.Values(items))) {
+		if folder != "" && strings.HasPrefix(item, folder) {
+			continue
+		}
+		single := item != "" && !strings.HasSuffix(item, "/")
+		if !single {
+			folder = item
+		}
+		if err := c.list(&s, prefix+item, single); err != nil {
+			return nil, err
+		}
+	}
+	return s.objects, nil
+}
+
+// selection collects the objects of a download.
+type selection struct {
+	objects  []listed
+	keyBytes int
+}
+
+// list adds the objects under prefix to s. If single is true, it adds only the key that equals
+// prefix. It does so even if that object does not exist, so that the archive reports it as missing.
+func (c *client) list(s *selection, prefix string, single bool) (err error) {
 	const op = "archive.list"
-	query, keyBytes := url.Values{"list-type": {"2"}, "prefix": {prefix}, "encoding-type": {"url"}}, 0
+	query := url.Values{"list-type": {"2"}, "prefix": {prefix}, "encoding-type": {"url"}}
+	if single {
+		query.Set("max-keys", "1") // A key sorts before all keys that it is a prefix of.
+	}
 	for {
 		var body bytes.Buffer
 		if failed, err := c.send("", query, func() (io.Writer, error) { return &body, nil }); err != nil {
-			return nil, err
+			return err
 		} else if failed != nil {
-			return nil, failed.asError()
+			return failed.asError()
 		}
 		var page struct {
 			Contents              []listed
 			NextContinuationToken string
 		}
 		if err := xml.Unmarshal(body.Bytes(), &page); err != nil {
-			return nil, errs.As(op, errs.Internal, err)
+			return errs.As(op, errs.Internal, err)
+		}
+		for i := range page.Contents {
+			o := &page.Contents[i]
+			if o.Key, err = url.QueryUnescape(o.Key); err != nil {
+				return errs.As(op, errs.Internal, err)
+			}
+		}
+		if single {
+			if len(page.Contents) == 0 || page.Contents[0].Key != prefix {
+				page.Contents = []listed{{Key: prefix}}
+			}
+			page.Contents = page.Contents[:1]
 		}
 		for _, o := range page.Contents {
-			if o.Key, err = url.QueryUnescape(o.Key); err != nil {
-				return nil, errs.As(op, errs.Internal, err)
-			}
-			all, keyBytes = append(all, o), keyBytes+len(o.Key)
+			s.objects, s.keyBytes = append(s.objects, o), s.keyBytes+len(o.Key)
 		}
-		if len(all) > maxObjects || keyBytes > maxKeyBytes {
-			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("a ZIP download is limited to %d objects and %d MiB of object names; "+
+		if len(s.objects) > maxObjects || s.keyBytes > maxKeyBytes {
+			return errs.E(op, errs.Invalid, fmt.Sprintf("a ZIP download is limited to %d objects and %d MiB of object names; "+
 				"download the subfolders separately, or use an S3 client such as rclone", maxObjects, maxKeyBytes>>20))
 		}
-		if page.NextContinuationToken == "" {
-			return all, nil
+		if single || page.NextContinuationToken == "" {
+			return nil
 		}
 		query.Set("continuation-token", page.NextContinuationToken)
 	}

@@ -1111,6 +1111,7 @@ type (
 		UserName    string  `aws:"existingUserNameType,required"`
 		NewPath     *string `aws:"pathType"`
 		NewUserName *string `aws:"userNameType"`
+		Disabled    *bool
 	}
 	User struct {
 		Path                string    `aws:"pathType,required"`

@@ -84,7 +84,7 @@ func status(k iam.AccessKey) string {
 func (c *call) suspension(o *keyOwner, k *iam.AccessKey) string {
 	switch {
 	case o.disabled:
-		return "The user " + o.name + " is disabled. Enable it with `mc admin user enable`, or with `disabled: false` in a declared state."
+		return "The user " + o.name + " is disabled. Enable it in the console, with `mc admin user enable`, or with `disabled: false` in a declared state."
 	case k.Service.Expired(c.h.Now()):
 		return "The service account has expired. Change its expiry time with `mc admin accesskey edit`, or in a declared state."
 	}

@@ -66,3 +66,36 @@ func TestDisabledUsersAndServiceAccountsAreShown(t *testing.T) {
 	w.as(root, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", "ann", "Status", "Active").refused("InvalidInput", "activating a disabled user's key")
 	w.must("UpdateAccessKey", "UserName", "ann", "AccessKeyId", "ann", "Status", "Inactive")
 }
+
+func TestUpdateUserDisablesAndEnablesAUser(t *testing.T) {
+	w := newWorld(t)
+	w.make("User", "ann")
+	w.make("User", "bob")
+	allow := func(actions string) {
+		w.must("PutUserPolicy", "UserName", "bob", "PolicyName", "users", "PolicyDocument",
+			`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":[`+actions+`],"Resource":"*"}]}`)
+	}
+	disable := func(name string, more ...string) *reply {
+		return w.as(w.user("bob"), "UpdateUser", append([]string{"UserName", name, "Disabled", "true"}, more...)...)
+	}
+	want := func(disabled bool) {
+		t.Helper()
+		if got := w.must("GetUser", "UserName", "ann").has("User.Disabled"); got != disabled {
+			t.Fatalf("the user is disabled: %t, want %t", got, disabled)
+		}
+	}
+	for _, action := range []string{`"iam:UpdateUser"`, `"iam:UpdateAccessKey"`} {
+		allow(action)
+		disable("ann").refused("AccessDenied", "disabling a user with only "+action)
+	}
+	allow(`"iam:UpdateUser","iam:UpdateAccessKey"`)
+	disable("bob").refused("InvalidInput", "disabling the caller")
+	disable("ann", "NewUserName", "anna").refused("InvalidInput", "disabling and renaming together")
+	want(false)
+	disable("ann")
+	want(true)
+	w.must("UpdateUser", "UserName", "ann", "NewPath", "/former/")
+	want(true)
+	w.must("UpdateUser", "UserName", "ann", "Disabled", "false")
+	want(false)
+}

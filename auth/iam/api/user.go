@@ -5,6 +5,7 @@ import (
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // noSuch converts a NotFound error to AWS's NoSuchEntity error.
@@ -117,13 +118,40 @@ func listUsers(c *call, q *iamapi.ListUsersRequest) (*iamapi.ListUsersResponse, 
 }
 
 // updateUser renames a user or changes its path. The operation is authorized on both the old and
-// the new ARN.
+// the new ARN. With the extension Disabled, it disables or enables the user instead.
 func updateUser(c *call, q *iamapi.UpdateUserRequest) error {
+	if q.Disabled != nil {
+		return setUserDisabled(c, q)
+	}
 	name := q.UserName
 	if q.NewUserName != nil {
 		name = *q.NewUserName
 	}
 	return users.rename(c, q.UserName, name, q.NewPath)
+}
+
+// setUserDisabled suspends or resumes all credentials of a user. In addition to iam:UpdateUser, it
+// needs iam:UpdateAccessKey, as `mc admin user disable` does.
+func setUserDisabled(c *call, q *iamapi.UpdateUserRequest) error {
+	_, err := users.change(c, q.UserName, nil, func(u *iam.User) error {
+		more := resourceTags(u.Tags)
+		if u.Boundary != "" {
+			more["iam:PermissionsBoundary"] = []string{c.policyARN(u.Boundary)}
+		}
+		switch err := c.allowAs("iam:UpdateAccessKey", iam.ARN(c.account(), "user", &u.Entity), more); {
+		case err != nil:
+			return err
+		case q.NewUserName != nil || q.NewPath != nil:
+			return iamapi.InvalidInput.Errorf("Disabled cannot be combined with NewUserName or NewPath.")
+		case *q.Disabled && u.ID == c.id.UniqueID:
+			return iamapi.InvalidInput.Errorf("You cannot disable your own user.")
+		case !c.h.Features.Supports(upgrade.MinIOIdentities):
+			return iamapi.InvalidInput.Errorf("Users can be disabled only after `ostraka admin cluster finalize`.")
+		}
+		u.Disabled = *q.Disabled
+		return nil
+	})
+	return err
 }
 
 func deleteUser(c *call, q *iamapi.DeleteUserRequest) error {
