@@ -104,7 +104,9 @@ func (s *search) from(done []byte, state keyState) bool {
 // report describes the first step that no order explains, and the changes around it.
 func (s *search) report() string {
 	next, deadline := s.candidates(s.mostDone)
-	stuck := next[slices.IndexFunc(next, func(i int) bool { return s.steps[i].ret == deadline })]
+	// A request's last step is the one that states its result.
+	next = slices.DeleteFunc(next, func(i int) bool { return s.steps[i].ret != deadline })
+	stuck := next[len(next)-1]
 	line := func(i int) string {
 		x := &s.steps[i]
 		return fmt.Sprintf("    [%d,%s] %s\n", x.call, strings.Replace(fmt.Sprint(x.ret), fmt.Sprint(int64(forever)), "∞", 1), x.text)
