@@ -105,6 +105,7 @@ type Group struct {
 	joiner  *joiner
 
 	following sync.WaitGroup // the goroutine that runs followName
+	leaving   sync.WaitGroup // the goroutine of Leave
 
 	change sync.Mutex // serializes changes of tags, which can take seconds; guards tags
 	tags   Tags
@@ -450,7 +451,7 @@ func (g *Group) Join(addresses []string) { g.joiner.add(addresses) }
 func (g *Group) Leave(ctx context.Context) error {
 	const op = "gossip.Leave"
 	done := make(chan error, 1)
-	g.running.Go(func() { done <- g.current().Leave() })
+	g.leaving.Go(func() { done <- g.current().Leave() })
 	select {
 	case err := <-done:
 		return errs.As(op, errs.Unavailable, err)
@@ -459,11 +460,12 @@ func (g *Group) Leave(ctx context.Context) error {
 	}
 }
 
-// Close stops gossip and waits for its goroutines, which can take seconds if a join attempt is in
-// progress. Without a prior Leave, peers mark this process as failed.
+// Close stops gossip and waits for its goroutines, which can take seconds if a join attempt or
+// Leave is in progress. Without a prior Leave, peers mark this process as failed.
 func (g *Group) Close() error {
 	g.cancel()
 	g.following.Wait()
+	g.leaving.Wait() // memberlist panics if it is shut down while serf is leaving.
 	err := g.current().Shutdown()
 	g.stop()
 	g.running.Wait()
