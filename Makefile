@@ -132,7 +132,7 @@ nightly-fuzz:
 	$(MAKE) --no-print-directory fuzz TIME=1m
 nightly-sim:
 	$(MAKE) --no-print-directory sim FROM=$(NIGHTLY_SEED) SEEDS=200000 RUNS=50
-	CGO_ENABLED=1 go test -count=1 -race -cpu 1 -timeout 30m -run '$(SIM_TESTS)' ./metadata
+	CGO_ENABLED=1 go test -count=1 -race -cpu 1 -timeout 30m -run '$(SIM_TESTS)' ./metadata ./cmd/ostraka
 nightly-long: loops integration
 nightly-faults: powercut
 nightly-chart: chart
@@ -144,7 +144,8 @@ loops: ## run the unit tests at full length, without the race detector
 .PHONY: sim
 sim: ## simulate SEEDS register schedules, then RUNS single nodes and RUNS clusters, starting at seed FROM
 	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./metadata -args -seeds $(SEEDS) -from $(FROM)
-	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./sim -args -mutations -runs $(RUNS) -from $(FROM)
+	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./sim -args -runs $(RUNS) -from $(FROM)
+	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./cmd/ostraka -args -mutations -runs $(RUNS) -from $(FROM)
 	go test -count=1 -timeout 0 -v -run '^TestSimCluster$$' ./sim -args -cluster -runs $(RUNS) -from $(FROM)
 	go test -count=1 -timeout 0 -v -run '^TestSimContentionMutations$$' ./sim -args -planted -from $(FROM)
 

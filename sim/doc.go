@@ -142,12 +142,7 @@
 // have acknowledged it. At the end, both sites must have the same versions, tags and data.
 // TestSimReplicationMutations checks that deliberate bugs in the delivery make these runs fail.
 //
-// # Disasters
-//
-// TestSimDisaster goes beyond m failures on one server. Drives are destroyed, swapped, corrupted,
-// rolled back or temporarily offline, and the power fails during the recovery. The run compares the
-// safety decision, the status, salvage, the list of lost objects and the recovered store with an
-// inventory of the disks. With -mutations, TestSimDisasterMutations checks that it detects bugs.
+// TestSimDisaster is in cmd/ostraka, because it runs the real commands.
 //
 // A drive hang is injected between the gateway and the drive, not in the file system. Drives hold
 // locks during I/O, and a goroutine that waits for a lock stops the virtual clock.

@@ -88,10 +88,6 @@ func (w *world) start(ctx context.Context) (_ *server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.detectRollbacks {
-		run := s.set.DetectRollbacks(ctx)
-		s.healing.Go(func() { run(s.ctx) })
-	}
 	if err := s.openControl(ctx, log); err != nil {
 		return nil, err
 	}

@@ -47,8 +47,6 @@ type world struct {
 	faultsMu sync.Mutex
 	faults   map[string]int // number of occurrences of each fault or situation
 
-	detectRollbacks bool // the drives of a single node record each other's progress, which is expensive
-
 	// remaining holds, for each chunk that a fault has taken a shard from, the lowest number of intact
 	// shards that a fault has left. It is used only if m = 1, and only by the main goroutine.
 	remaining map[chunkID]int

@@ -41,7 +41,7 @@ var suites = []*suite{
 	{"contention", "Races on one key, simulated", 5, replay + "contention", simCounts},
 	{"replication", "Replication, simulated", 12, replay + "replication",
 		[]count{simCounts[0], {"delivered changes", `(\d+) changes proven`}}},
-	{"disaster", "More than m failures, simulated", 25, replay + "disaster",
+	{"disaster", "More than m failures, simulated", 6, replay + "disaster",
 		[]count{simCounts[0], {"verified objects", `(\d+) objects verified`}}},
 	{"powercut", "Power cuts on ext4", 1, powercut, powercutCounts},
 	{"powercut-metadata", "Power cuts with `--metadata-dir`", 1, powercut + " -metadata-disks 2", powercutCounts},

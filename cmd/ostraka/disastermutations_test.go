@@ -1,4 +1,6 @@
-package sim
+//go:build linux
+
+package main
 
 import (
 	"encoding/json"
@@ -12,8 +14,11 @@ import (
 
 var flagMutations = flag.Bool("mutations", false, "rebuild the disaster simulation with deliberate bugs, and check that it fails")
 
-// Without -mutations, this test only checks that the mutations still apply to the source.
+// Without -mutations, this test is skipped. It still fails if a mutation no longer fits the source.
 func TestSimDisasterMutations(t *testing.T) {
+	if !*flagMutations {
+		defer t.Skip("the mutations are built and run only with -mutations")
+	}
 	for _, m := range []struct{ name, file, from, to, want string }{
 		{"corrupt shards count as intact", "upkeep/heal/audit.go",
 			"case errs.Is(err, errs.Corrupt):\n\t\t\tevidence = max(evidence, shardUncertain)", "case errs.Is(err, errs.Corrupt):\nreturn shardIntact",
@@ -24,17 +29,17 @@ func TestSimDisasterMutations(t *testing.T) {
 			"w.Advance(ctx, idle)", "_, _ = w, ctx", "in service after a rollback"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
-			file := must(filepath.Abs("../" + m.file))
+			file := must(filepath.Abs("../../" + m.file))
 			source := string(must(os.ReadFile(file)))
 			if !strings.Contains(source, m.from) {
 				t.Fatalf("%s does not contain %q", m.file, m.from)
 			}
 			if !*flagMutations {
-				return
+				t.SkipNow()
 			}
 			dir := t.TempDir()
-			must(0, os.WriteFile(dir+"/mutant.go", []byte(strings.ReplaceAll(source, m.from, m.to)), 0o600))
-			must(0, os.WriteFile(dir+"/overlay", must(json.Marshal(map[string]any{"Replace": map[string]string{file: dir + "/mutant.go"}})), 0o600))
+			check(os.WriteFile(dir+"/mutant.go", []byte(strings.ReplaceAll(source, m.from, m.to)), 0o600))
+			check(os.WriteFile(dir+"/overlay", must(json.Marshal(map[string]any{"Replace": map[string]string{file: dir + "/mutant.go"}})), 0o600))
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", dir+"/overlay", "-failfast",
 				"-run", "^TestSimDisaster$", ".", "-args", "-runs", "99").CombinedOutput()
 			if t.Logf("%s", out); !strings.Contains(string(out), m.want) {
