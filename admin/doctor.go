@@ -253,7 +253,9 @@ func (x *examination) addLosses() {
 			MustFinalize: !x.state.Supports(upgrade.LostPartitions)}
 	}
 	for _, accepted := range x.state.Losses() {
-		x.Rebuilding = x.Rebuilding || x.state.Restarting(accepted) > 0
+		if x.state.Restarting(accepted) > 0 {
+			x.Rebuilding, x.Restarting = true, true
+		}
 		if accepted.Released == 0 && len(accepted.Partitions) > 0 {
 			x.HeldLosses = append(x.HeldLosses, accepted.ID)
 		}

@@ -75,6 +75,8 @@ func (d *diagnosis) checkObjects() {
 			admin("lost", "write-off", PlanNumber).saying("Confirm the list with its plan number. This deletes nothing."))...)
 		if len(d.Offline) > 0 || d.PendingLoss != nil {
 			last = wait("Resolve the findings about drives first.")
+		} else if d.Restarting { // A write-off needs a write quorum, and the restart does not need a write-off.
+			last = wait("Wait until `ostraka admin lost report` shows that the restart is complete.")
 		}
 		d.add(Finding{Code: ObjectsLost, Severity: Error, Details: d.Lost.Names,
 			Summary: fmt.Sprintf("Too few intact shards remain to read some versions of %s.", d.Lost.counted("key"))},

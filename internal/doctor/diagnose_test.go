@@ -44,6 +44,9 @@ TOO_MANY_OFFLINE: shut_down; add_nodes; admin node drain n1 --dead --accept-loss
 BUCKETS_PAUSED: wait
 LOSS_NOT_RELEASED: wait
 REPAIRING: wait`},
+		"lost objects during a restart": {Facts{Lost: Items{Count: 1}, Restarting: true}, `
+OBJECTS_LOST have_copy: admin lost list --verify; copy_back
+OBJECTS_LOST: wait`},
 		"bit rot": {Facts{Lost: Items{Count: 1}, Unverified: true, Failing: 1}, `
 OBJECTS_LOST have_copy: admin lost list --verify; copy_back
 OBJECTS_LOST: admin lost write-off; admin lost write-off PLAN`},

@@ -32,6 +32,7 @@ type Facts struct {
 	Stalled   []string // why replacements cannot set up their new drives
 	// Rebuilding is true while drives are being replaced, or partitions are moving or restarting.
 	Rebuilding bool
+	Restarting bool // The partitions of an accepted loss still have retired members.
 	HasRetired bool // A drive has been replaced or force-removed.
 
 	PendingLoss *PendingLoss // partitions that need an accepted loss to restart, if any
