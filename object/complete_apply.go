@@ -239,7 +239,8 @@ func (s *Store) settleCompletion(ctx context.Context, op string, p *place, id me
 	if err != nil {
 		return false, err
 	}
-	return now == nil || now.Current.Status == metadata.UploadCompleted, nil
+	// A missing record is no sign of a completion, because another abort may have removed it.
+	return now != nil && now.Current.Status == metadata.UploadCompleted, nil
 }
 
 // cleanUpCompleted deletes the parts of a completed upload that are not in its manifest. For parts

@@ -65,3 +65,16 @@ func TestCompletionsAgreeDuringAnAbort(t *testing.T) {
 			retried, first, abort, head)
 	}
 }
+
+// Another abort finishes, and removes the upload's record, while this one settles the completion.
+func TestOverlappingAbortDoesNotReportACompletion(t *testing.T) {
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Unversioned)
+	id, list := s.openUpload(t, "bkt")
+	s.interruptCompletion(t, id, list)
+	g := s.racedBy(t, "prepare", metadata.KindObject, func() { noError(t, s.AbortUpload(t.Context(), "bkt", "k", id)) })
+	err := g.AbortUpload(t.Context(), "bkt", "k", id)
+	if f := new(Failure); !errors.As(err, &f) || f.Reason != ErrNoSuchUpload || f.Completed {
+		t.Errorf("got %v (%+v), want NoSuchUpload for an upload that was not completed", err, *f)
+	}
+}
