@@ -43,7 +43,11 @@ SIM_TESTS := ^TestSim($$|[A-Z])
 
 # These packages start no goroutines and share no mutable state, so they skip the race detector.
 SEQUENTIAL := auth/awsquery|auth/policy|bucket|internal/(bytesize|fields|lint)|metadata/record|placement
+# `make race` runs these packages through the simulations and the server's tests. Their own tests take
+# as long again under the race detector, so they have the target race-storage.
+STORAGE    := /(erasure|disk|metadata|node|cluster|object|upkeep)(/|$$)
 CONCURRENT  = $(shell go list ./... 2>/dev/null | grep -vE '/integration|/($(SEQUENTIAL))$$')
+RACE        = $(shell printf '%s\n' $(CONCURRENT) | grep -vE '$(STORAGE)')
 
 # The programs that the integration tests run.
 CLIENT_TOOLS := aws chromium npm strace ss nginx slapd haproxy s3cmd s3fs nats-server kcat minio mc pyiceberg
@@ -70,15 +74,23 @@ test: ## run the unit tests, a simulation slice and minio-go against the binary;
 	@$(call gotest,test) -short -timeout 30m $(UNIT) ./integration ./integration/bench ./integration/evidence
 
 .PHONY: test-all
-test-all: test lint clients race race-server ## run the unit tests, linters, real clients, browser, faults and race detector
+test-all: test lint clients race race-storage race-server ## run the unit tests, linters, real clients, browser, faults and race detector
+
+# $(call race,NAME) runs the unit tests of the packages in RACE under the race detector.
+race = .ci/race parallel $(RACE) | xargs -r $(call gotest,$(1)) -race -short -timeout 40m; \
+	.ci/race single $(RACE) | xargs -r $(call gotest,$(1)-synctest) -race -cpu 1 -short -timeout 40m -skip '$(SIM_TESTS)'
 
 .PHONY: race
-race: ## run the unit tests and the server simulations under the race detector; CI_BASE=COMMIT skips unaffected packages
+race: ## run the simulations and the unit tests above the storage layers under the race detector; CI_BASE=COMMIT skips unaffected packages
 	@.ci/tools cc slapd
-	@export CGO_ENABLED=1; \
-	.ci/race parallel $(CONCURRENT) | xargs -r $(call gotest,race) -race -short -timeout 40m; \
-	.ci/race single $(CONCURRENT) | xargs -r $(call gotest,race-synctest) -race -cpu 1 -short -timeout 40m -skip '$(SIM_TESTS)'; \
+	@export CGO_ENABLED=1; $(call race,race); \
 	.ci/affected ./sim | xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM_TESTS)'
+
+.PHONY: race-storage
+race-storage: RACE = $(shell printf '%s\n' $(CONCURRENT) | grep -E '$(STORAGE)')
+race-storage: ## run the unit tests of the storage layers under the race detector
+	@.ci/tools cc
+	@export CGO_ENABLED=1; $(call race,race-storage)
 
 # Matches the integration tests of the features whose concurrent code runs only in the whole server.
 FEATURES := Import|Finish|Cutover|Migration|Replica|AutomaticGrant|Failover|Rewind|SameDisks|Broker|Kafka|NATS|AMQP|MinIOEvents|^TestNotifications|^TestStreams|^TestListeners
@@ -95,7 +107,7 @@ race-server: client-tools ## test imports, replication, rewinds, brokers and str
 # Fills the build cache for `make race` without running a test.
 .PHONY: race-build
 race-build:
-	@CGO_ENABLED=1 go list -race -test -export $(CONCURRENT) >/dev/null
+	@CGO_ENABLED=1 go list -race -test -export $(RACE) >/dev/null
 
 .PHONY: client-tools
 client-tools:
@@ -133,7 +145,7 @@ nightly-fuzz:
 nightly-sim:
 	$(MAKE) --no-print-directory sim FROM=$(NIGHTLY_SEED) SEEDS=200000 RUNS=50
 	CGO_ENABLED=1 go test -count=1 -race -cpu 1 -timeout 30m -run '$(SIM_TESTS)' ./metadata ./cmd/ostraka
-nightly-long: loops integration
+nightly-long: loops race-storage integration
 nightly-faults: powercut
 nightly-chart: chart
 

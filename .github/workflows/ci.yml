@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [test, clients, race, race-server, static, replay]
+        part: [test, clients, race, race-storage, race-server, static, replay]
     env:
       CI_BASE: ${{ github.event.pull_request.base.sha }} # Pushes and releases run everything.
     steps:
