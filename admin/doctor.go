@@ -66,6 +66,8 @@ type examination struct {
 	h     *Handler
 	state *cluster.State
 	may   func(auth.Action) bool // reports whether the caller has a permission
+	// awaited is true if a drive is out of service but has not failed, because it is full or new.
+	awaited bool
 }
 
 func noPermission(auth.Action) bool { return false }
@@ -141,10 +143,15 @@ func (x *examination) addDrives(ctx context.Context) {
 		if i := slices.IndexFunc(paths, func(p DriveStatus) bool { return p.Number != nil && uint16(*p.Number) == d.Num }); i >= 0 {
 			at = paths[i]
 		}
-		switch {
-		case at.State == string(node.PathFull): // A disk without a free byte is offline, but has not failed.
+		full := at.State == string(node.PathFull)
+		if full {
 			x.Full = append(x.Full, d.Num)
-		case !x.h.inService(d.Num) && !x.isAppearing(d.Num):
+		}
+		switch {
+		case x.h.inService(d.Num):
+		case full || x.isAppearing(d.Num):
+			x.awaited, x.OfflineFull = true, x.OfflineFull || full
+		default:
 			out := slices.Contains([]node.PathState{node.PathQuarantined, node.PathRetired, node.PathFaulty}, node.PathState(at.State))
 			x.Offline = append(x.Offline, doctor.Drive{Number: d.Num, Node: nodes[d.Num], Path: at.Path, Reason: cmp.Or(at.Reason, "it does not respond"),
 				Release: at.By == node.ByOperator, Reopen: out && at.By != node.ByOperator})
@@ -237,7 +244,9 @@ func (x *examination) addRemoval(ctx context.Context, pending health.Outstanding
 		return j.State == health.JobRunning && (j.Kind == health.KindMove || j.Kind == health.KindRebuild && j.Phase != health.PhaseVerify)
 	})
 	unfinished := f.Audit == nil || !f.Audit.Complete || len(f.Audit.Silent)+len(f.Outstanding.Silent)+v.Margin.Behind > 0
-	if x.Removal = doctor.RemovalLossy; copying || x.HealingPaused || v.Answer == safety.Unknown && unfinished {
+	// A record is unverified after a timeout. Only without a write quorum can it stay so forever.
+	unfinished = unfinished || f.Audit.Unverified.Count > 0 && !x.Unwritable
+	if x.Removal = doctor.RemovalLossy; copying || x.awaited || x.HealingPaused || v.Answer == safety.Unknown && unfinished {
 		x.Removal = doctor.RemovalUndecided
 	}
 	if f.Audit == nil || x.may("admin:ListLost") { // The result of an audit names keys.

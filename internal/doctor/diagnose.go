@@ -12,7 +12,8 @@ func Diagnose(f *Facts) *Diagnosis {
 	switch {
 	case f.Unreachable != "":
 		d.add(Finding{Code: ServerUnreachable, Severity: Error, Summary: "The server does not respond.", Details: []string{f.Unreachable}},
-			startIfStopped(), branch(run("doctor", AllDrives).saying("Stop all nodes, and examine their drives.")))
+			startIfStopped(), branch(manual(Review, "Check --endpoint and the network. In a cluster, query another node."),
+				run("doctor", AllDrives).saying("Only if no node starts: stop them all, and examine their drives.")))
 	case f.Stopped != nil:
 		d.checkStoppedDrives()
 	default:
@@ -55,7 +56,7 @@ func (d *diagnosis) checkRebuilds() {
 	case !d.Plan.Reverted:
 		d.add(x, branch(admin("layout", "revert", fmt.Sprint(d.Plan.ID)).saying("This cancels the running plan, so that a new one can start.")))
 	}
-	if d.NotReady != "" && len(d.Offline) == 0 && d.PendingLoss == nil {
+	if d.NotReady != "" && (len(d.Offline) == 0 || d.impact() == "") && d.PendingLoss == nil {
 		d.add(Finding{Code: NotReady, Severity: Error, Summary: "The server is not ready for S3 requests.", Details: []string{d.NotReady}},
 			wait("The server becomes ready when the cause ends."))
 	}
@@ -80,23 +81,28 @@ func (d *diagnosis) checkObjects() {
 		}
 		d.add(Finding{Code: ObjectsLost, Severity: Error, Details: d.Lost.Names,
 			Summary: fmt.Sprintf("Too few intact shards remain to read some versions of %s.", d.Lost.counted("key"))},
-			append(branches, d.copyBack(), last)...)
+			append(branches, d.copyBack(listLost()), last)...)
 	}
 	if d.MissingKeys > 0 {
 		d.add(Finding{Code: KeysMissing, Severity: Error,
 			Summary: fmt.Sprintf("The encryption key of %d object versions or parts is missing.", d.MissingKeys)},
-			branch(admin("restore", Backup), admin("heal", "start")).when(IfHaveBackup, "a backup contains the key"),
-			irreversible(admin("heal", "status"), manual(Review, "Overwrite or delete the objects that it names."), admin("heal", "start")))
+			branch(admin("restore", Backup).saying("Deleted users and access keys also return. Review them with --dry-run first."),
+				admin("heal", "start")).when(IfHaveBackup, "a backup contains the key"),
+			d.copyBack(admin("heal", "status")),
+			irreversible(admin("heal", "status"), manual(Review, "Delete the objects that it names. The deletions also reach any replica."),
+				admin("heal", "start")))
 	}
 }
 
-// copyBack returns the branch that restores objects from a replica or backup.
-func (d *diagnosis) copyBack() Branch {
+func listLost() Step { return admin("lost", "list", "--verify") }
+
+// copyBack returns the branch that restores the objects that list names from a replica or backup.
+func (d *diagnosis) copyBack(list Step) Branch {
 	text := "Upload the listed objects from your replica or backup."
 	if len(d.Replicas) > 0 {
 		text += " These replicas may have a copy: " + strings.Join(d.Replicas, ", ") + "."
 	}
-	return branch(admin("lost", "list", "--verify"), manual(CopyBack, text)).
+	return branch(list, manual(CopyBack, text)).
 		when(IfHaveCopy, "a replica or backup has objects that you have not copied back yet")
 }
 
@@ -109,18 +115,19 @@ func (d *diagnosis) checkAftermath() {
 		}
 		return branches
 	}
+	const resuming = "Lifecycle rules then apply again, and pending writes and deletions reach the replicas."
 	paused := fmt.Sprintf("lifecycle rules are paused in %d of the buckets.", d.Paused.Count)
 	switch {
 	case d.Private.Count > 0:
 		d.add(Finding{Code: BucketsPrivate, Severity: Error, Details: d.Private.Names, Summary: fmt.Sprintf(
 			"A restore made %s private, so only root users have access; replication and %s", d.Private.counted("bucket"), paused)},
-			d.copyBack(), irreversible(admin("paused", "list"),
+			d.copyBack(listLost()), irreversible(admin("paused", "list"),
 				manual(Review, "Check the policies and rules of these buckets, and the users of their accounts."),
-				admin("paused", "resume", "--all", "--open")))
+				admin("paused", "resume", "--all", "--open").saying(resuming)))
 	case d.Paused.Count > 0:
 		d.add(Finding{Code: BucketsPaused, Severity: Warning, Details: d.Paused.Names, Summary: "Replication and " + paused},
-			finish(d.copyBack(), irreversible(admin("paused", "list"),
-				admin("paused", "resume", "--all").saying("Pending writes and deletions then reach the replicas.")))...)
+			finish(d.copyBack(listLost()), irreversible(admin("paused", "list"),
+				admin("paused", "resume", "--all").saying(resuming)))...)
 	}
 	for _, id := range d.HeldLosses {
 		d.add(Finding{Code: LossNotReleased, Severity: Warning,
@@ -130,6 +137,7 @@ func (d *diagnosis) checkAftermath() {
 	}
 	for _, n := range d.IdleNodes {
 		d.add(Finding{Code: NodeNotRemoved, Severity: Warning, Summary: fmt.Sprintf("Node %s is offline, and has no drives in the layout.", n.Name)},
+			branch(Step{Action: BringBack, Text: "Start it, and check its network and clock."}.on(n)).when(IfCanReturn, "you still want to use the node"),
 			irreversible(admin("node", "remove", n.Ref).on(n).saying("The node can then join only as a new one.")))
 	}
 }
@@ -191,15 +199,15 @@ func (d *diagnosis) checkStoppedDrives() {
 	salvage := branch(salvageStep(s.Flags))
 	if !s.HasControlPlane {
 		branches := []Branch{moreDrives}
-		restore := func(backup ...string) Branch {
-			return irreversible(admin(append([]string{"restore", "--drive", s.RestoreAt}, backup...)...).saying("Run this as the server's user."),
+		restore := func(effect string, backup ...string) Branch {
+			return irreversible(admin(append([]string{"restore", "--drive", s.RestoreAt}, backup...)...).saying(effect+" Run this as the server's user."),
 				manual(StartServers, "Start the node with this drive first, and then the others with --join."))
 		}
 		if s.RestoreAt != "" {
-			branches = append(branches, restore(Backup).when(IfHaveBackup, "you have a backup of the control plane"))
+			branches = append(branches, restore("Users and policies revert to the backup.", Backup).when(IfHaveBackup, "you have a backup of the control plane"))
 		}
 		if s.HasRecoveryFile {
-			salvage = restore()
+			salvage = restore("Users and bucket policies are lost.")
 		}
 		d.add(Finding{Code: ControlPlaneLost, Severity: Error, Details: s.Problems,
 			Summary: "None of the given drives has a usable copy of the control plane."}, append(branches, salvage)...)
@@ -210,7 +218,8 @@ func (d *diagnosis) checkStoppedDrives() {
 			Summary: fmt.Sprintf("The doctor has not examined %s.", numbered(s.NotGiven))},
 			moreDrives, wait("The running server reports whether it needs them."))
 	}
-	x := Finding{Code: ServerStopped, Severity: Info, Details: s.Problems, Summary: "The drives have a control plane, so the server can start."}
+	x := Finding{Code: ServerStopped, Severity: Info, Details: s.Problems,
+		Summary: "The drives have a control plane; only a running server can check their objects."}
 	if len(s.Problems) > 0 {
 		x.Severity, x.Summary = Warning, "The drives have a control plane, but some of the given paths are unusable."
 	}
@@ -260,8 +269,10 @@ func (b Branch) when(id, condition string) Branch {
 // Brief returns the finding in one line, for views that have no room for its branches.
 func (x Finding) Brief() string {
 	next := run("doctor")
-	if len(x.Branches) == 1 && len(x.Branches[0].Steps) == 1 && x.Branches[0].Steps[0].Action == Run {
-		next = x.Branches[0].Steps[0]
+	if b := x.Branches; len(b) == 1 && len(b[0].Steps) == 1 && b[0].Steps[0].Action == Run {
+		if next = b[0].Steps[0]; b[0].Irreversible {
+			next.Text = "This cannot be undone. " + next.Text
+		}
 	}
 	return strings.TrimSpace(x.Summary + " Run `" + next.Shell() + "`. " + next.Text)
 }

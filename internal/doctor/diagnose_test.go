@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -50,6 +51,23 @@ OBJECTS_LOST: wait`},
 		"bit rot": {Facts{Lost: Items{Count: 1}, Unverified: true, Failing: 1}, `
 OBJECTS_LOST have_copy: admin lost list --verify; copy_back
 OBJECTS_LOST: admin lost write-off; admin lost write-off PLAN`},
+		"a silent node without drives": {Facts{IdleNodes: []Node{n1}}, `
+NODE_NOT_REMOVED can_return: bring_back
+NODE_NOT_REMOVED: admin node remove n1`},
+		"voters on full disks": {Facts{NoLeader: "x", VotersLost: true, Full: []uint16{1, 2}, OfflineFull: true}, `
+NO_LEADER: wait
+DRIVES_FULL: admin usage; review`},
+		"not ready although the offline drive is tolerated": {Facts{NotReady: "x", Offline: mixed[:1]}, `
+NODE_OFFLINE can_return: bring_back
+NODE_OFFLINE: shut_down; admin node drain n1 --dead --yes
+NOT_READY: wait`},
+		"a missing key": {Facts{MissingKeys: 1}, `
+KEYS_MISSING have_backup: admin restore BACKUP; admin heal start
+KEYS_MISSING have_copy: admin heal status; copy_back
+KEYS_MISSING: admin heal status; review; admin heal start`},
+		"an unreachable server": {Facts{Unreachable: "x"}, `
+SERVER_UNREACHABLE stopped: start_servers
+SERVER_UNREACHABLE: review; doctor DRIVE...`},
 		"a plan that ignores a dead drive": {Facts{Unplanned: []uint16{4}, Plan: &Plan{ID: 7}}, "\nREBUILD_BLOCKED: admin layout revert 7"},
 		"no parity":                        {Facts{NoParity: true}, "\nNO_REDUNDANCY: review"},
 		"a lost control plane": {Facts{Stopped: &Stopped{RestoreAt: "/d 1", HasRecoveryFile: true}}, `
@@ -68,6 +86,22 @@ func TestFailingRequestsAlwaysNeedAttention(t *testing.T) {
 		if d := Diagnose(&f); !d.NeedsAttention {
 			t.Errorf("%+v: got %+v, want a finding that needs attention", f, d.Findings)
 		}
+	}
+}
+
+func TestAdviceStatesWhatItLoses(t *testing.T) {
+	for want, f := range map[string]Facts{
+		"become unreadable":            {Offline: []Drive{{Number: 1}}, Removal: RemovalLossy},
+		"deletions reach the replicas": {Private: Items{Count: 1}},
+		"bucket policies are lost":     {Stopped: &Stopped{RestoreAt: "/d1", HasRecoveryFile: true}},
+		"access keys also return":      {MissingKeys: 1},
+	} {
+		if got := fmt.Sprint(Diagnose(&f).Findings); !strings.Contains(got, want) {
+			t.Errorf("the findings %s do not contain %q", got, want)
+		}
+	}
+	if got := Diagnose(&Facts{NoLeader: "x", VotersLost: true}).Findings[0].Brief(); !strings.Contains(got, "cannot be undone") {
+		t.Errorf("the brief form %q does not warn of an irreversible command", got)
 	}
 }
 

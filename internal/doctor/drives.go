@@ -113,6 +113,9 @@ func (d *diagnosis) retire(outages ...outage) Branch {
 			steps = append(steps, admin(slices.Concat([]string{"drive", "replace", path, "--old", num}, force, []string{"--yes", "--no-wait"})...).on(node, drive))
 		}
 	}
+	if i := slices.IndexFunc(steps, func(s Step) bool { return s.Action == Run }); i >= 0 && d.Removal == RemovalLossy {
+		steps[i].Text = "This overrides the safety check. Objects that need these drives become unreadable."
+	}
 	return irreversible(steps...)
 }
 
@@ -129,6 +132,9 @@ func (d *diagnosis) checkLeader() {
 	x := Finding{Code: NoLeader, Severity: Error, Details: []string{d.NoLeader},
 		Summary: "The control plane has no leader, so buckets, users and drives cannot be changed."}
 	recoverVoters := irreversible(admin("recover", "--yes").saying("Never start a separate server on the offline drives afterward."))
+	if d.OfflineFull {
+		recoverVoters = wait("A full drive may be a voter. Resolve " + DrivesFull + " first.")
+	}
 	switch {
 	case d.NoLeader == "":
 	case !d.VotersLost:
@@ -192,13 +198,14 @@ func (d *diagnosis) checkDrives() {
 		}
 		otherwise := d.retire(o)
 		if d.Removal == RemovalUndecided {
-			x.Details, otherwise = append(x.Details, d.RemovalReasons...), wait("It is not known yet whether it can be retired safely.")
+			x.Details = append(x.Details, d.RemovalReasons...)
+			otherwise = wait("It is not known yet whether it can be retired safely. If this persists, see docs/operations/replacing-drives.md.")
 		}
 		d.add(x, bringBack("it can return with its data", o), otherwise)
 	}
 	if len(d.Full) > 0 {
 		d.add(Finding{Code: DrivesFull, Severity: severity, Drives: d.Full,
 			Summary: fmt.Sprintf("There is no free space on %s%s.", numbered(d.Full), d.impact())},
-			branch(admin("usage"), manual(Review, "Delete objects and old versions, or add drives and rebalance.")))
+			branch(admin("usage"), manual(Review, "Delete other programs' files, or objects and old versions, or add drives and rebalance.")))
 	}
 }

@@ -21,9 +21,10 @@ type Facts struct {
 	// MustDrain is true if a membership change waits for offline drives, which prevents replacing them.
 	MustDrain bool
 	// Shortage is the number of drives that the erasure profile lacks without the offline nodes.
-	Shortage  int
-	Full      []uint16 // the drives without free space
-	IdleNodes []Node   // offline storage nodes that have no drives in the layout
+	Shortage    int
+	Full        []uint16 // the drives without free space
+	OfflineFull bool     // One of them is out of service until its disk has free space.
+	IdleNodes   []Node   // offline storage nodes that have no drives in the layout
 
 	Layout uint64 // the number of the layout
 	// Unplanned lists the force-removed drives whose partitions no plan reassigns, if a plan can start.

@@ -103,7 +103,7 @@ const (
 
 // These are the values of Branch.If.
 const (
-	IfCanReturn   = "can_return"   // At least one of the finding's drives can return with its data.
+	IfCanReturn   = "can_return"   // The finding's node, or one of its drives, can return with its data.
 	IfNotSalvaged = "not_salvaged" // Salvage has not run since the drives failed.
 	IfOldDisk     = "old_disk"     // A retired drive is readable, and has not been attached yet.
 	IfHaveCopy    = "have_copy"    // A replica or backup has objects that were not copied back yet.
