@@ -101,6 +101,10 @@ func (s *server) minioFiles(t *testing.T) map[string][sha256.Size]byte {
 func (s *server) contents() []string {
 	s.t.Helper()
 	state := regexp.MustCompile(`/minio/[^/\s]+/|(?m)^#.*$|\b\d{12}\b`).ReplaceAllString(s.rootAdmin(0, "export"), "")
+	// MinIO returns the actions and resources of a policy in varying order.
+	state = regexp.MustCompile(`\[[^][\n]*\]`).ReplaceAllStringFunc(state, func(list string) string {
+		return fmt.Sprint(slices.Sorted(strings.SplitSeq(list[1:len(list)-1], ", ")))
+	})
 	c, lines := s.asMinIORoot(), strings.Split(state, "\n")
 	buckets, err := c.ListBuckets(s.t.Context())
 	c.ok(err)
