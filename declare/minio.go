@@ -54,13 +54,15 @@ type (
 		Secret  string          `json:"secretKey"`
 		Policy  json.RawMessage `json:"sessionPolicy"`
 		Claims  map[string]any  `json:"claims"`
-		Status  string          `json:"status"` // on or off
-		Expires time.Time       `json:"expiration"`
+		Status  string          `json:"status"`     // on or off
+		Expires *time.Time      `json:"expiration"` // nil if unknown; in 1970 or earlier if the account does not expire
 
 		Name        string `json:"name"`
 		Description string `json:"description"`
 	}
 )
+
+func (a minioAccount) hasExpiry() bool { return a.Expires != nil && a.Expires.Year() > 1970 }
 
 // minioExport is the content of the zip.
 type minioExport struct {
@@ -104,6 +106,8 @@ type minioOptions struct {
 	// taken, if set, reports whether the name of a user, group or policy belongs to an unrelated
 	// entity. text is the translation of a policy.
 	taken func(kind, name, text string) bool
+	// expiries holds the expiry times that the export omits, by access key.
+	expiries map[string]time.Time
 }
 
 // FromMinIO converts a MinIO export. If root is the name of MinIO's root user, its service accounts
@@ -196,6 +200,10 @@ func (m *minio) convertAll(root string) {
 		} else {
 			m.note("skipped access key %s: its parent %s is not a user in the export; if the parent is MinIO's root user, specify it with --minio-root", id, a.Parent)
 		}
+	}
+	if slices.ContainsFunc(slices.Collect(maps.Values(m.accounts)), func(a minioAccount) bool { return a.Expires == nil }) {
+		m.note("the export omits the expiry time of service accounts, so they no longer expire: " +
+			"compare them with MinIO's, and set the times with `mc admin user svcacct edit --expiry`")
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.ofOthers)) {
 		m.note("skipped the LDAP or OpenID Connect identity %s: attach its policies (%s) to a role that the identity can assume", name, m.ofOthers[name].Policy)
@@ -295,6 +303,12 @@ func (m *minio) read(file []byte) error {
 	}
 	if found == 0 {
 		return errs.E(op, errs.Invalid, "the ZIP file was not created by `mc admin cluster iam export`: it contains none of the expected files, such as users.json")
+	}
+	for id, a := range m.accounts {
+		if at, listed := m.expiries[id]; listed && a.Expires == nil {
+			a.Expires = &at
+			m.accounts[id] = a
+		}
 	}
 	return nil
 }
@@ -414,7 +428,7 @@ func (m *minio) rootUser(name string) {
 func (m *minio) serviceAccount(id string, parent *User, inactive bool) {
 	a := m.accounts[id]
 	service := &iam.ServiceAccount{Name: a.Name, Description: a.Description}
-	if a.Expires.Year() > 1970 {
+	if a.hasExpiry() {
 		service.Expires = a.Expires.UTC()
 	}
 	if !IsBlankMinIOPolicy(a.Policy) {
@@ -441,7 +455,7 @@ func (m *minio) serviceAccount(id string, parent *User, inactive bool) {
 func (m *minio) account(id string, parent *User, inactive bool) {
 	a := m.accounts[id]
 	inactive = inactive || isOff(a.Status)
-	ends := a.Expires.Year() > 1970
+	ends := a.hasExpiry()
 	limited := !IsBlankMinIOPolicy(a.Policy)
 	if parent != nil && !limited && !ends && len(parent.Keys) < iam.MaxKeys {
 		m.key(parent, id, a.Secret, inactive)

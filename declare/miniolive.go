@@ -28,6 +28,9 @@ type MinIOSource struct {
 	Host string
 	// Export, if set, is the ZIP file of MinIO's IAM export. SyncMinIO then sends no request.
 	Export []byte
+	// Decrypt, if set, returns the message in an encrypted response of the admin API. It is needed for
+	// the expiry times of service accounts, if the export omits them.
+	Decrypt func(ctx context.Context, body []byte, secret string) ([]byte, error)
 }
 
 // get sends a request to MinIO's admin API. It fails with errs.Unsupported if the server does not
@@ -126,7 +129,11 @@ func (s *Store) syncMinIO(ctx context.Context, src MinIOSource, dryRun bool, cha
 	if err != nil {
 		return []string{skipped + errs.Public(err)}, nil
 	}
-	if in.Imported, err = fromMinIO(file, root, minioOptions{taken: in.taken}); err != nil {
+	expiries, err := src.listExpiries(ctx, file, root)
+	if err != nil {
+		return nil, err
+	}
+	if in.Imported, err = fromMinIO(file, root, minioOptions{taken: in.taken, expiries: expiries}); err != nil {
 		return nil, err
 	}
 	if root != "" && (s.IsRootKey == nil || !s.IsRootKey(root)) {
@@ -161,6 +168,41 @@ func (s *Store) syncMinIO(ctx context.Context, src MinIOSource, dryRun bool, cha
 		}
 	}
 	return append(in.Notes, report.Notes...), err
+}
+
+// listExpiries requests the expiry times that an export omits, as that of MinIO's release of 2023-08 does.
+// The result lacks the service accounts that the source does not list.
+func (src MinIOSource) listExpiries(ctx context.Context, file []byte, root string) (map[string]time.Time, error) {
+	m := newMinIO(minioOptions{})
+	if err := m.read(file); err != nil || src.Decrypt == nil {
+		return nil, err
+	}
+	expiries, listed := map[string]time.Time{}, map[string]bool{}
+	for _, a := range m.accounts {
+		if _, isUser := m.users[a.Parent]; a.Expires != nil || listed[a.Parent] || !isUser && a.Parent != root {
+			continue
+		}
+		listed[a.Parent] = true
+		body, err := src.get(ctx, "list-service-accounts?user="+url.QueryEscape(a.Parent), maxMember)
+		if err == nil {
+			body, err = src.Decrypt(ctx, body, src.Credentials.Secret)
+		}
+		if errs.Is(err, errs.Unavailable) || ctx.Err() != nil {
+			return nil, cmp.Or(ctx.Err(), err)
+		}
+		var list struct {
+			Accounts []struct {
+				AccessKey  string
+				Expiration time.Time
+			}
+		}
+		if err == nil && json.Unmarshal(body, &list) == nil {
+			for _, account := range list.Accounts {
+				expiries[account.AccessKey] = account.Expiration
+			}
+		}
+	}
+	return expiries, nil
 }
 
 // minioRoot returns the name of MinIO's root user if c are its credentials, and otherwise "". The

@@ -1,6 +1,7 @@
 package declare
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -203,4 +204,22 @@ func TestBucketQuotaOfASource(t *testing.T) {
 			t.Errorf("%s: got %d and %v, want %d", body, got, err, want)
 		}
 	}
+}
+
+// MinIO's release of 2023-08 omits the expiry times from its export, but lists them.
+func TestALiveImportKeepsExpiryTimesThatTheExportOmits(t *testing.T) {
+	const note = "omits the expiry time"
+	files := maps.Clone(minioFiles)
+	files["svcaccts.json"] = `{"TEMPORARY":{"parent":"ann","secretKey":"secret-of-temporary"},"PERMANENT":{"parent":"ann","secretKey":"secret-of-permanent"}}`
+	w, m := newWorld(t), newFakeMinIO(t, files)
+	if notes := w.importFrom(m, true); !strings.Contains(notes, note) {
+		t.Errorf("without a listing, no note says %q:\n%s", note, notes)
+	}
+	m.Decrypt = func(context.Context, []byte, string) ([]byte, error) {
+		return []byte(`{"accounts":[{"accessKey":"TEMPORARY","expiration":"2001-02-03T04:05:06Z"},{"accessKey":"PERMANENT"}]}`), nil
+	}
+	if notes := w.importFrom(m, false); strings.Contains(notes, note) {
+		t.Errorf("with a listing, a note says %q:\n%s", note, notes)
+	}
+	w.checkKeys("after the import", map[string]bool{"TEMPORARY s3:GetObject c/k": false, "PERMANENT s3:GetObject c/k": true})
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/declare"
+	"github.com/ostraka/ostraka/server/internal/feature/mcadmin"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 )
 
@@ -25,6 +26,7 @@ type liveSource struct{ *remote.Client }
 func (c liveSource) adminAPI(host string) declare.MinIOSource {
 	return declare.MinIOSource{
 		Endpoint: c.URL, Region: cmp.Or(c.Region, "us-east-1"), Credentials: c.CurrentCredentials(), Client: c.HTTP, Host: host,
+		Decrypt: mcadmin.Decrypt,
 	}
 }
 

@@ -117,3 +117,8 @@ func decrypt(body []byte, keyOf keyFunc) ([]byte, error) {
 	}
 	return message, nil
 }
+
+// Decrypt returns the message in an encrypted response of MinIO's admin API. secret has signed the request.
+func Decrypt(ctx context.Context, body []byte, secret string) ([]byte, error) {
+	return decrypt(body, newHasher().keysOf(ctx, secret))
+}
