@@ -132,6 +132,11 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 		if results[i].err = c.allow(action, on); results[i].err != nil {
 			continue
 		}
+		if hidden := hiddenKey(c, key); hidden != "" { // A delete marker hides that key too.
+			if results[i].err = c.allow(action, target{bucket: on.bucket, key: hidden, version: on.version, ifMatch: on.ifMatch}); results[i].err != nil {
+				continue
+			}
+		}
 		bypass, err := c.bypass(on)
 		if err != nil {
 			results[i].err = err

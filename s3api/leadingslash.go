@@ -18,9 +18,22 @@ import (
 // replicate objects. Their keys are used as they are.
 const RemoteUserAgent = "Ostraka"
 
+// keepsLeadingSlash reports whether a request claims to come from another store. Any client can claim that.
+func keepsLeadingSlash(c *call) bool {
+	return c.r.UserAgent() == RemoteUserAgent || c.r.Header.Get(ReplicaProtocolHeader) != ""
+}
+
+// hiddenKey returns the key without leading slashes that the request would hide by writing key, or "".
+func hiddenKey(c *call, key string) string {
+	if !strings.HasPrefix(key, "/") || !keepsLeadingSlash(c) || c.h.IgnoreLeadingSlash == nil || !c.h.IgnoreLeadingSlash() {
+		return ""
+	}
+	return strings.TrimLeft(key, "/")
+}
+
 // trimLeadingSlashes rewrites the request's key and copy source.
 func trimLeadingSlashes(c *call) error {
-	if c.h.IgnoreLeadingSlash == nil || c.r.Header.Get(ReplicaProtocolHeader) != "" {
+	if c.h.IgnoreLeadingSlash == nil {
 		return nil
 	}
 	if c.r.Header.Get("X-Amz-Copy-Source") != "" {
@@ -31,7 +44,7 @@ func trimLeadingSlashes(c *call) error {
 	if !strings.HasPrefix(c.key, "/") {
 		return nil
 	}
-	if c.r.UserAgent() == RemoteUserAgent {
+	if keepsLeadingSlash(c) {
 		return authorizeHiding(c)
 	}
 	key, err := resolveKey(c, &c.info, c.key)
@@ -44,12 +57,12 @@ func trimLeadingSlashes(c *call) error {
 // authorizeHiding checks a write that keeps its leading slash. The new object hides the one without
 // the slash from some clients, so the caller must be allowed to write that one too.
 func authorizeHiding(c *call) error {
-	if c.r.Method != http.MethodPut && c.r.Method != http.MethodPost && c.r.Method != http.MethodDelete || !c.h.IgnoreLeadingSlash() {
+	if c.r.Method != http.MethodPut && c.r.Method != http.MethodPost && c.r.Method != http.MethodDelete {
 		return nil
 	}
 	key := c.key
 	defer func() { c.key, c.undecided = key, nil }()
-	if c.key = strings.TrimLeft(key, "/"); c.key == "" {
+	if c.key = hiddenKey(c, key); c.key == "" {
 		return nil
 	}
 	return c.authorizeOperation()
@@ -82,7 +95,7 @@ func trimCopySource(c *call) error {
 // finds in a listing.
 func resolveKey(c *call, b *bucket.Bucket, key string) (string, error) {
 	trimmed := strings.TrimLeft(key, "/")
-	if trimmed == key || trimmed == "" || c.h.IgnoreLeadingSlash == nil || !c.h.IgnoreLeadingSlash() || c.r.UserAgent() == RemoteUserAgent {
+	if trimmed == key || trimmed == "" || c.h.IgnoreLeadingSlash == nil || !c.h.IgnoreLeadingSlash() || keepsLeadingSlash(c) {
 		return key, nil
 	}
 	_, err := c.h.Store.Head(c.ctx, *b, key, object.GetOptions{})

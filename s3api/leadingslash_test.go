@@ -9,6 +9,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/signer"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/object"
 )
 
 func TestLeadingSlashIsRemovedBeforeAuthorization(t *testing.T) {
@@ -61,6 +62,18 @@ func TestLeadingSlashIsRemovedBeforeAuthorization(t *testing.T) {
 	if got := strings.Join(keysIn(w.search("list-type=2")), ","); got != "/copy,avatars/a+b c.png,copy,imported,secret" {
 		t.Errorf("the bucket has the keys %s", got)
 	}
+
+	// A delete marker or a replica would hide the object too, and make later writes keep the slash.
+	w.want(200, "PUT", "/bucket?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+	result = w.want(200, "POST", "/bucket?delete", body, "Content-Md5", contentMD5(body), "User-Agent", RemoteUserAgent).body
+	if !strings.Contains(result, "<Deleted><Key>/imported</Key>") || !strings.Contains(result, "<Error><Key>/secret</Key><Code>AccessDenied") {
+		t.Errorf("DeleteObjects of a mirror returned %s", result)
+	}
+	replica := testReplica(1, "one", object.Stamps{}).headers("x")
+	w.want(403, "PUT", "/bucket//secret", "x", replica...)
+	w.want(403, "PUT", "/bucket//secret", "")
+	w.want(200, "PUT", "/bucket//replica", "x", replica...)
+	w.want(404, "GET", "/bucket/replica", "")
 }
 
 func TestPresignedRequestIgnoresAForeignAuthorizationInMinIOMode(t *testing.T) {
