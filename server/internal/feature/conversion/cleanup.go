@@ -92,9 +92,7 @@ func (s service) deleteFiles(r *http.Request, q *admin.DeleteMinIOFilesRequest) 
 			return nil, err
 		}
 	}
-	// An accepted loss ends the store's own reports of it, but MinIO may still have the objects.
-	found.AcceptedLoss = len(s.env.Control.State().Losses()) > 0
-	found.Obstacle = s.integrityObstacle(s.env.Engine.Healer.Status())
+	s.describeIntegrity(found, s.env.Engine.Healer.Status(), len(s.env.Control.State().Losses()))
 	switch {
 	case q.DryRun:
 		return found, nil
@@ -112,6 +110,13 @@ func (s service) deleteFiles(r *http.Request, q *admin.DeleteMinIOFilesRequest) 
 	return found, nil
 }
 
+// describeIntegrity sets the fields of found that concern this store. losses counts its accepted losses.
+func (c *Conversion) describeIntegrity(found *admin.MinIOFiles, status health.Status, losses int) {
+	// A store is healthy again after its losses are accepted or written off, but MinIO may still have the objects.
+	found.AcceptedLoss = losses > 0 || len(status.WrittenOff) > 0
+	found.Obstacle = c.integrityObstacle(status)
+}
+
 // integrityObstacle explains why the store is not proven to be intact, or returns "".
 func (c *Conversion) integrityObstacle(status health.Status) string {
 	switch {
@@ -124,7 +129,8 @@ func (c *Conversion) integrityObstacle(status health.Status) string {
 }
 
 // deleteAll deletes the converted objects, and then the rest of the volume unless some items are kept.
-// These need .minio.sys to stay readable for MinIO.
+// These need .minio.sys to stay readable for MinIO. The deletion then stays unfinished, so that it can be
+// repeated once they are readable or deleted.
 func (c *Conversion) deleteAll(ctx context.Context, found *admin.MinIOFiles) error {
 	dirs := c.mountedDisks()
 	if c.record.State < deletingSystem {
@@ -142,7 +148,7 @@ func (c *Conversion) deleteAll(ctx context.Context, found *admin.MinIOFiles) err
 			}
 		}
 		if left.Kept > 0 {
-			return c.advance(deleted, dirs)
+			return nil
 		}
 		if err := c.advance(deletingSystem, dirs); err != nil {
 			return err
@@ -206,9 +212,8 @@ func (c *Conversion) sweep(ctx context.Context, remove bool) (*admin.MinIOFiles,
 				found.Changes = append(found.Changes, change)
 			}
 		}
-		_, skipped := slices.BinarySearch(c.record.Skipped, objectName(now.Bucket, now.Key))
 		switch {
-		case now.Exists && (change != "" || now.Unreadable), skipped && now.item != nil:
+		case now.Exists && (change != "" || now.Unreadable), now.item != nil && c.record.wasSkipped(now.Bucket, now.Key):
 			found.Kept++
 		case was != nil && now.item != nil && now.isObject():
 			if now.Exists {

@@ -78,6 +78,24 @@ type record struct {
 	Emptied []string `json:"emptied,omitempty"`
 }
 
+// wasSkipped reports whether a key, or a directory above it, was not converted entirely. The manifest can
+// list the keys of such a directory, if the directory failed only while it was being copied.
+func (r *record) wasSkipped(bucket, key string) bool {
+	listed := func(key string) bool {
+		_, found := slices.BinarySearch(r.Skipped, objectName(bucket, key))
+		return found
+	}
+	if len(r.Skipped) == 0 {
+		return false
+	}
+	for i := range len(key) {
+		if key[i] == '/' && listed(key[:i+1]) {
+			return true
+		}
+	}
+	return listed(key) || listed("/") // This key stands for the bucket's own directory.
+}
+
 // objectName returns a name for a key that is safe for JSON and terminals.
 func objectName(bucket, key string) string { return fmt.Sprintf("%q", bucket+"/"+key) }
 
@@ -125,7 +143,10 @@ func Find(cfg *config.Server, log *slog.Logger) (*Conversion, error) {
 	c.readRecord()
 	minio, formatted := slices.IndexFunc(c.dirs, miniovolume.Detect), slices.ContainsFunc(c.Settings.Drives, isDrive)
 	switch {
-	case c.record.State >= complete && !formatted:
+	case c.record.State > complete && !formatted:
+		return nil, refusal("the MinIO volume in %s was converted, and MinIO's files were deleted, but the drives of the converted store are "+
+			"missing. Are all disks mounted? If the drives are lost, restore your data from a backup into empty directories", c.dirs[0])
+	case c.record.State == complete && !formatted:
 		return nil, refusal("the MinIO volume in %s was already converted, but the drives of that store are missing. Are all disks "+
 			"mounted? To abandon all writes since then and convert again, %s", c.dirs[0], startOver)
 	case c.record.State >= complete:

@@ -85,6 +85,7 @@ func TestFind(t *testing.T) {
 		{name: "complete, with the mode off", files: []string{minio, drive, recordIn("a", complete)},
 			change: func(s *config.Server) { *s = config.Server{Drives: s.Drives, Compat: config.CompatAWS} }, want: "complete"},
 		{name: "complete, but the drives are lost", files: []string{minio, recordIn("a", complete)}, want: "already converted"},
+		{name: "the drives are lost, and MinIO's objects are deleted", files: []string{minio, recordIn("a", deletingObjects)}, want: "from a backup"},
 		{name: "all disks were replaced", files: []string{drive}, want: "complete"},
 	} {
 		root := t.TempDir()
@@ -170,6 +171,34 @@ func TestDeletionNeedsAFullCheckWithoutLosses(t *testing.T) {
 		if got := c.integrityObstacle(status); (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestWrittenOffDataCountsAsALoss(t *testing.T) {
+	var found admin.MinIOFiles
+	status := health.Status{State: health.StateHealthy}
+	if new(Conversion).describeIntegrity(&found, status, 0); found.AcceptedLoss {
+		t.Error("a store without losses reports one")
+	}
+	status.WrittenOff = []health.Key{{Bucket: 1, Name: "key"}}
+	if new(Conversion).describeIntegrity(&found, status, 0); !found.AcceptedLoss {
+		t.Error("MinIO's copy of a written-off object would be deleted without a second confirmation")
+	}
+}
+
+func TestEveryDiskRecordsTheCompletion(t *testing.T) {
+	c := &Conversion{dirs: []string{t.TempDir(), t.TempDir()}, log: slog.New(slog.DiscardHandler)}
+	for _, dir := range c.dirs {
+		write(t, pathOf(dir, "drive/ostraka.json"), "")
+	}
+	must(t, c.advance(converting, c.dirs))
+	must(t, c.advance(complete, c.dirs[:1]))
+	obstacle := pathOf(c.dirs[1], recordFile+".new") // It makes the write fail, also for root.
+	write(t, obstacle+"/file", "")
+	wantError(t, c.copyRecord(), "has not recorded", c.dirs[1])
+	must(t, os.RemoveAll(obstacle))
+	if must(t, c.copyRecord()); recordOn(c.dirs[1]).State != complete {
+		t.Error("the second disk lacks the completion")
 	}
 }
 
@@ -279,6 +308,27 @@ func TestDeletionKeepsSkippedChangedAndForeignFiles(t *testing.T) {
 		if got := leftovers(t, dir); !slices.Equal(got, want) || found.Kept != 3 || !exists(dir+"/.minio.sys/format.json") {
 			t.Errorf("%d items were kept, and %s has %q; want %q and .minio.sys", found.Kept, dir, got, want)
 		}
+	}
+}
+
+// A directory can be readable for the manifest, fail while it is being copied, and recover.
+func TestDeletionKeepsTheKeysOfSkippedDirectories(t *testing.T) {
+	t.Parallel()
+	c := converted(t, objectName("plain", "dir/sub/"), objectName("public", "/"))
+	found := &admin.MinIOFiles{}
+	must(t, c.deleteAll(t.Context(), found))
+	want := []string{"plain/dir/sub/deep/file/xl.meta", "plain/dir/sub__XLDIR__/xl.meta", "public/index.html/xl.meta"}
+	if got := leftovers(t, c.dirs[0]); !slices.Equal(got, want) || found.Kept != 3 {
+		t.Fatalf("%d items were kept, with the files %q; want %q", found.Kept, got, want)
+	}
+
+	t.Log("once the operator has deleted the kept objects, the command deletes the rest")
+	for _, dir := range c.dirs {
+		must(t, os.RemoveAll(dir+"/plain/dir"))
+		must(t, os.RemoveAll(dir+"/public/index.html"))
+	}
+	if must(t, c.deleteAll(t.Context(), found)); exists(c.dirs[0] + "/.minio.sys") {
+		t.Errorf(".minio.sys was kept, with %d items", found.Kept)
 	}
 }
 

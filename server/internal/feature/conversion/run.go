@@ -28,13 +28,29 @@ func (c *Conversion) Run(ctx context.Context, imports importer.Config) error {
 		}
 		c.Close()
 	}
-	// A disk lacks the current record if it was replaced, or if a crash interrupted advance.
-	stale := slices.DeleteFunc(c.mountedDisks(), func(dir string) bool { return recordOn(dir).State == c.record.State })
-	if err := c.advance(c.record.State, stale); err != nil {
-		c.log.Warn("failed to copy the record of the conversion to a disk", "err", err)
+	if err := c.copyRecord(); err != nil {
+		return err
 	}
 	c.buckets.Store(new(c.record.Buckets))
 	return importer.ReleaseVolume(ctx, imports)
+}
+
+// copyRecord updates the disks that lack the current record, because they were replaced or a crash
+// interrupted advance. It fails if a disk would resume the conversion after a loss of the other records.
+func (c *Conversion) copyRecord() error {
+	for _, dir := range c.mountedDisks() {
+		old := recordOn(dir).State
+		if old == c.record.State {
+			continue
+		}
+		if err := c.advance(c.record.State, []string{dir}); err != nil && old == converting {
+			return refusal("the MinIO volume is converted, but a disk has not recorded that: %s. "+
+				"Make the disk writable or unmount it, and start again", admin.Explain(err))
+		} else if err != nil {
+			c.log.Warn("failed to copy the record of the conversion to a disk", "err", err)
+		}
+	}
+	return nil
 }
 
 func (c *Conversion) convert(ctx context.Context, imports importer.Config) error {
