@@ -3,6 +3,7 @@ package miniovolume
 import (
 	"cmp"
 	"context"
+	"encoding/xml"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,8 +100,11 @@ func (in *inspection) inspectBucket(ctx context.Context, name string) {
 	if !object.WellFormedBucketName(name) {
 		in.report(Unsupported, name, "", unsupported("the bucket's name does not follow the naming rules of S3"))
 	}
-	_, err := in.OpenBucket(ctx, name)
+	b, err := in.OpenBucket(ctx, name)
 	if err == nil {
+		if document, _ := b.Document(ctx, "versioning", ""); hasVersioningExclusions(document) {
+			in.found(Finding{Kind: Note, Bucket: name, Text: "the prefixes and folders that MinIO excludes from versioning are now versioned too"})
+		}
 		_, err = in.BucketQuota(ctx, name)
 	}
 	in.report(UnreadableSetting, name, "", err)
@@ -120,6 +124,14 @@ func (in *inspection) inspectBucket(ctx context.Context, name string) {
 			}
 		}
 	}
+}
+
+func hasVersioningExclusions(document []byte) bool {
+	var config struct {
+		ExcludedPrefixes []struct{}
+		ExcludeFolders   bool
+	}
+	return xml.Unmarshal(document, &config) == nil && (len(config.ExcludedPrefixes) > 0 || config.ExcludeFolders)
 }
 
 // inspectVersion adds the allocated size of a version's files, and checks that it has enough of them.
@@ -196,8 +208,18 @@ func (in *inspection) checkSubsystem(name, target string, values map[string]stri
 	restricts := func(key, text string) {
 		in.found(Finding{Kind: Restriction, Key: name + " " + key, Text: name + " " + key + text})
 	}
+	ignores := func(key, variable string) {
+		in.found(Finding{Kind: Note, Text: fmt.Sprintf("MinIO's setting %s %s=%.100q is not converted: set %s instead", name, key, values[key], variable)})
+	}
 	switch {
+	case name == "site" && values["region"] != "":
+		ignores("region", "MINIO_SITE_REGION")
+	case name == "region" && values["name"] != "":
+		ignores("name", "MINIO_SITE_REGION")
 	case name == "api":
+		if expiry := values["stale_uploads_expiry"]; expiry != "" && expiry != "24h" {
+			ignores("stale_uploads_expiry", "MINIO_API_STALE_UPLOADS_EXPIRY")
+		}
 		if isOff("root_access") {
 			restricts("root_access", "=off")
 		}
@@ -216,6 +238,7 @@ func (in *inspection) checkSubsystem(name, target string, values map[string]stri
 	case name == "etcd" && values["endpoints"] != "":
 		in.found(Finding{Kind: Unsupported, Text: "the identities are stored in etcd"})
 	case name == "identity_openid" && values["config_url"] != "", name == "identity_plugin" && values["url"] != "",
+		name == "compression" && values["enable"] == "on",
 		(strings.HasPrefix(name, "notify_") || strings.HasPrefix(name, "audit_")) && (target != "_" || values["enable"] == "on"):
 		in.found(Finding{Kind: Note, Text: fmt.Sprintf("MinIO's setting %.100q is not converted", strings.TrimSuffix(name+":"+target, ":_"))})
 	}

@@ -365,6 +365,8 @@ func TestStoredSettingsThatRestrictAccess(t *testing.T) {
 		"identity_ldap server_addr=example.com": {Restriction}, "identity_ldap server_addr=example.com enable=off": nil,
 		"etcd endpoints=https://example.com": {Unsupported}, "identity_openid config_url=https://example.com": {Note},
 		"notify_webhook enable=on": {Note}, "api cors_allow_origin=* root_access=on": nil,
+		"site region=eu-west-1": {Note}, "site region=": nil, "api stale_uploads_expiry=168h": {Note}, "api stale_uploads_expiry=24h": nil,
+		"compression enable=on": {Note}, "compression enable=off": nil,
 	} {
 		var got []FindingKind
 		words, values := strings.Fields(setting), map[string]string{}
@@ -375,6 +377,17 @@ func TestStoredSettingsThatRestrictAccess(t *testing.T) {
 		(&inspection{found: func(f Finding) { got = append(got, f.Kind) }}).checkSubsystem(words[0], "_", values)
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, want %v", setting, got, want)
+		}
+	}
+}
+
+func TestVersioningExclusionsAreDetected(t *testing.T) {
+	for elements, want := range map[string]bool{
+		"": false, "<ExcludeFolders>false</ExcludeFolders>": false, "<ExcludeFolders>true</ExcludeFolders>": true,
+		"<ExcludedPrefixes><Prefix>tmp/</Prefix></ExcludedPrefixes>": true,
+	} {
+		if got := hasVersioningExclusions([]byte("<VersioningConfiguration><Status>Enabled</Status>" + elements + "</VersioningConfiguration>")); got != want {
+			t.Errorf("%q: got %t, want %t", elements, got, want)
 		}
 	}
 }
