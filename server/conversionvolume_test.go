@@ -154,3 +154,17 @@ func TestConversionVerifiesETags(t *testing.T) {
 		t.Errorf("the log does not mention the object whose ETag is not a digest:\n%s", log)
 	}
 }
+
+func TestConversionDropsABucketThatMinIODeletedAfterAFailedAttempt(t *testing.T) {
+	t.Parallel()
+	dirs := volumetest.Extract(t, "two-sets") // One of its objects does not match its ETag.
+	if _, _, err := convertVolume(t, dirs, ""); err == nil {
+		t.Fatal("the first attempt succeeded")
+	}
+	for _, dir := range dirs {
+		mustSucceed(t, errors.Join(os.RemoveAll(dir+"/plain"), os.RemoveAll(dir+"/.minio.sys/buckets/plain")))
+	}
+	s, _, err := convertVolume(t, dirs, "")
+	mustSucceed(t, err)
+	wantBuckets(t, s, "replicated")
+}

@@ -45,6 +45,10 @@ func (v *Volume) Import(ctx context.Context) (notes []string, err error) {
 	if err := cmp.Or(p.run(ctx), ctx.Err()); err != nil {
 		return nil, err
 	}
+	names, err := p.source.Buckets(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var failures []string
 	kind := errs.Precondition
 	for _, b := range p.buckets {
@@ -60,6 +64,11 @@ func (v *Volume) Import(ctx context.Context) (notes []string, err error) {
 			failures = append(failures, fmt.Sprintf("%q: %s (problems in this bucket: %d)", b.name+"/"+first.Key, first.Problem, status.ProblemCount))
 		case status.State != admin.BucketVerified:
 			failures = append(failures, b.name+" was not compared")
+		case !slices.Contains(names, b.name): // MinIO has deleted the bucket since an earlier attempt, so the pass has emptied it.
+			if err := p.Objects.DeleteBucket(ctx, b.local); err != nil {
+				return nil, err
+			}
+			continue
 		}
 		dropped, warnings, others := sortedNotes(r.Settings)
 		for _, note := range slices.Concat(dropped, warnings, r.Status.Notes, others) {
