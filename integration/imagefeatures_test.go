@@ -134,6 +134,22 @@ func (f *imageFeatures) compare(t *testing.T, s *server) {
 	if f == nil {
 		return
 	}
+	f.compareAdmin(t, s)
+	c := rootLakeClient(t, s)
+	for request, want := range f.Catalog {
+		if status, got := c.do(request); status != http.StatusOK || got != want {
+			t.Errorf("%s: %d %s, want %s", request, status, got, want)
+		}
+	}
+	reader := newImportClient(t, s.addr, f.Reader.Access, f.Reader.Secret)
+	reader.wantData(reservedBucket, "key", "", reservedData)
+	for _, bucket := range f.Closed {
+		reader.wantDenied(bucket, "key")
+	}
+}
+
+func (f *imageFeatures) compareAdmin(t *testing.T, s *server) {
+	t.Helper()
 	for command, parts := range f.Admin {
 		poll(t, 3*time.Minute, 200*time.Millisecond, "the recorded output of admin "+command, func() error {
 			out, stderr, err := s.ostraka(strings.Fields("admin " + command + " --json")...)
@@ -146,17 +162,6 @@ func (f *imageFeatures) compare(t *testing.T, s *server) {
 			}
 			return nil
 		})
-	}
-	c := rootLakeClient(t, s)
-	for request, want := range f.Catalog {
-		if status, got := c.do(request); status != http.StatusOK || got != want {
-			t.Errorf("%s: %d %s, want %s", request, status, got, want)
-		}
-	}
-	reader := newImportClient(t, s.addr, f.Reader.Access, f.Reader.Secret)
-	reader.wantData(reservedBucket, "key", "", reservedData)
-	for _, bucket := range f.Closed {
-		reader.wantDenied(bucket, "key")
 	}
 }
 
