@@ -121,6 +121,8 @@ func TestShardsLeaveSpaceForCompactions(t *testing.T) {
 	mem := vfs.NewMem()
 	o, clock := testOptions(), newClock()
 	o.Now, o.ReserveBytes = clock.Now, 1<<20
+	// One flush leaves too little in level 0 to start a compaction, which would end the need for space.
+	o.MemTableSize = 16 << 20
 	var beside uint64 // space needed by other drives on the file system
 	o.Beside = func() uint64 { return beside }
 	d := makeDrive(t, mem, o)
