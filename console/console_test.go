@@ -148,7 +148,7 @@ func TestPages(t *testing.T) {
 		}
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
-		if !strings.Contains(w.Header().Get("Content-Security-Policy"), "connect-src http://example.com:9000 "+want) {
+		if !strings.Contains(w.Header().Get("Content-Security-Policy"), "connect-src 'self' http://example.com:9000 "+want) {
 			t.Errorf("with token endpoint %q the policy is %s", tokens, w.Header())
 		}
 	}
