@@ -3,7 +3,8 @@
 // If SCREENSHOTS names a directory, each page that is checked for accessibility is saved there.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { connect, createServer as createTCPServer } from 'node:net'
@@ -12,7 +13,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { Sha256 } from '@aws-crypto/sha256-js'
 import { AttachRolePolicyCommand, AttachUserPolicyCommand, CreateAccessKeyCommand, CreateRoleCommand, CreateUserCommand, IAMClient, PutUserPolicyCommand } from '@aws-sdk/client-iam'
-import { CreateBucketCommand, DeleteObjectCommand, DeletePublicAccessBlockCommand, GetBucketLifecycleConfigurationCommand, GetBucketReplicationCommand, GetObjectCommand, ListObjectsV2Command, PutBucketLifecycleConfigurationCommand, PutBucketNotificationConfigurationCommand, PutBucketPolicyCommand, PutBucketReplicationCommand, PutBucketVersioningCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
+import { CreateBucketCommand, DeleteBucketCommand, DeleteObjectCommand, DeletePublicAccessBlockCommand, GetBucketLifecycleConfigurationCommand, GetBucketReplicationCommand, GetObjectCommand, ListObjectsV2Command, PutBucketLifecycleConfigurationCommand, PutBucketNotificationConfigurationCommand, PutBucketPolicyCommand, PutBucketReplicationCommand, PutBucketVersioningCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
 import { SignatureV4 } from '@smithy/signature-v4'
 import { startProvider } from './provider.mjs'
@@ -62,6 +63,32 @@ async function accessible(what, within = 'html') {
   }
 }
 
+/** Runs a check at desktop width and at phone width. */
+async function atBothWidths(check) {
+  for (const [width, height] of [[1280, 800], [375, 700]]) {
+    await page.setViewportSize({ width, height })
+    await check(width < 768)
+  }
+  await page.setViewportSize({ width: 1280, height: 800 })
+}
+
+/** Checks that a part of the page is accessible, and that the page needs no horizontal scrolling. */
+async function usable(what, within) {
+  const { width } = page.viewportSize()
+  await accessible(`${what} at ${width}`, within)
+  assert.ok((await page.evaluate(() => document.documentElement.scrollWidth)) <= width, `${what} is wider than ${width} pixels`)
+}
+
+/** Lets `change` edit the responses of an admin route. */
+const rewrite = (path, change) =>
+  page.route(new RegExp(`admin/v1/${path}$`), async (route) => {
+    const url = new URL(route.request().url())
+    const response = await route.fetch({ url: store.s3 + url.pathname, headers: { ...route.request().headers(), host: url.host } })
+    const json = await response.json()
+    change(json)
+    await route.fulfill({ response, json })
+  })
+
 const button = (name) => page.getByRole('button', { name, exact: true })
 const heading = (name) => page.getByRole('heading', { name, exact: true }).waitFor()
 /** Waits until a notice with exactly this text has been shown, even if it has disappeared again. */
@@ -85,8 +112,10 @@ const s3 = new S3Client({ endpoint: store.s3, region: 'us-east-1', credentials: 
 const stored = () => page.evaluate(() => JSON.stringify([{ ...localStorage }, { ...sessionStorage }]))
 const banner = page.getByRole('status', { name: 'Cluster health' })
 const readOnly = 'arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess'
-const admin = (...args) =>
-  promisify(execFile)(process.argv[2], ['admin', ...args, '--endpoint', store.s3, '--access-key', keys.accessKeyId, '--secret-key', keys.secretAccessKey])
+const adminOf = (server, ...args) =>
+  promisify(execFile)(process.argv[2], ['admin', ...args, '--endpoint', server.s3, '--access-key', keys.accessKeyId, '--secret-key', keys.secretAccessKey])
+const admin = (...args) => adminOf(store, ...args)
+const findings = page.getByRole('region', { name: 'Findings' })
 
 async function createVersionedBucket(Bucket) {
   await s3.send(new CreateBucketCommand({ Bucket }))
@@ -373,6 +402,9 @@ const steps = {
     await page.getByText('Healthy').waitFor({ state: 'detached' })
     await page.locator('.o-tile[data-state=bad] svg').waitFor()
     await accessible('a failed drive', '.o-zones')
+    await findings.getByText('DRIVE_OFFLINE').waitFor()
+    assert.match(await findings.innerText(), /If it can return with its data:[^]*Otherwise: This cannot be undone[^]*ostraka admin drive /)
+    await atBothWidths(() => usable('a finding', '[aria-label=Findings]'))
     await page.getByRole('link', { name: 'Accounts', exact: true }).click()
     await banner.getByRole('link', { name: 'View details' }).click()
     mkdirSync(drive) // a new, empty disk
@@ -388,20 +420,43 @@ const steps = {
 
   async 'catch-up progress and unknown health are shown'() {
     let change = (info) => (info.catching_up = [{ node: 'node1', drives: [4], remaining_records: 400 }])
-    const path = /admin\/v1\/info$/
-    await page.route(path, async (route) => {
-      const url = new URL(route.request().url())
-      const response = await route.fetch({ url: store.s3 + url.pathname, headers: { ...route.request().headers(), host: url.host } })
-      const json = await response.json()
-      change(json)
-      await route.fulfill({ response, json })
-    })
+    await rewrite('info', (info) => change(info))
     await page.getByText('400 records remaining').waitFor()
     change = (info) => (info.redundancy.unknown = 'the leader is unreachable')
     await page.getByText('the leader is unreachable').waitFor()
     await page.getByRole('link', { name: 'Accounts', exact: true }).click()
     await banner.getByText('Health unknown').waitFor()
     await page.unrouteAll({ behavior: 'wait' })
+  },
+
+  async 'the cluster is not healthy after a restore has closed a bucket, or if the doctor fails'() {
+    const steps = [{ action: 'review', text: 'Read `ostraka admin paused list`.' }, { action: 'run', command: ['ostraka', 'admin', 'drive', 'attach', "/mnt/ann's disk"] }]
+    const finding = { code: 'BUCKETS_PRIVATE', severity: 'error', summary: 'A restore made 1 bucket private.', details: ['key "a`b`<i>c"'], branches: [{ irreversible: true, steps }] }
+    await s3.send(new CreateBucketCommand({ Bucket: 'restored' }))
+    await rewrite('doctor', (diagnosis) => Object.assign(diagnosis, { needs_attention: true, findings: [finding] }))
+    await rewrite('paused', (paused) => (paused.buckets = [{ bucket: 'restored', private: true, reason: 'restore' }]))
+    await rewrite('buckets/mine', ({ buckets }) => Object.assign(buckets.find((b) => b.bucket === 'restored'), { closed: true, paused: true }))
+    await page.route(/restored\/\?policyStatus/, (route) => route.fulfill({ headers: { 'Access-Control-Allow-Origin': '*' }, body: '<PolicyStatus><IsPublic>true</IsPublic></PolicyStatus>' }))
+    await atBothWidths(async (phone) => {
+      await Promise.all([page.waitForResponse(/restored\/\?policyStatus/), page.goto(`${afar(store.console)}/buckets`)])
+      await banner.getByText('Action required. A restore made 1 bucket private.').waitFor()
+      await page.getByRole('row', { name: phone ? /^restored Closed Paused/ : /^restored Closed Paused .* Private/ }).waitFor()
+      await usable('a closed bucket', 'main')
+      assert.equal(await page.getByText('Public', { exact: true }).count(), 0)
+      await banner.getByRole('link', { name: 'View details' }).click()
+      await findings.locator('code', { hasText: /^ostraka admin paused list$/ }).waitFor()
+      assert.equal(await findings.locator('pre').innerText(), `ostraka admin drive attach '/mnt/ann'\\''s disk'`)
+      await findings.getByText(finding.details[0], { exact: true }).waitFor()
+      await page.getByText('restored (closed)').waitFor()
+      assert.equal(await page.getByText('Healthy').count(), 0)
+    })
+    await page.unrouteAll({ behavior: 'wait' })
+    await page.route(/admin\/v1\/doctor$/, (route) => route.abort())
+    await page.reload()
+    await page.getByText('Health unknown').waitFor()
+    await page.unrouteAll({ behavior: 'wait' })
+    await page.getByText('Health unknown').waitFor({ state: 'detached' })
+    await s3.send(new DeleteBucketCommand({ Bucket: 'restored' }))
   },
 
   async 'a user is created with an access key and a validated policy'() {
@@ -688,7 +743,7 @@ const steps = {
     await card.getByRole('list', { name: 'Failed to replicate 1 object' }).getByText(/denied \(version .*\): ./).waitFor()
     await card.getByText('Pending: 1 object, 8 B').waitFor()
     await accessible('replication', '#replication')
-    await banner.getByText('Replication failing').waitFor()
+    await banner.getByText('Replication to 1 destination fails.').waitFor()
     await banner.getByRole('link', { name: 'View details' }).click()
     await page.getByRole('row', { name: /reports → site\/copies.*Rule tagged.*Failing.*Failed to replicate 1 object.*denied: / }).waitFor()
     await accessible('all rules')
@@ -791,7 +846,7 @@ const steps = {
     await accessible('all targets')
     status = 200
     await page.getByRole('row', { name: /flaky.*Delivering/ }).waitFor()
-    await page.getByText('Notifications failing').waitFor({ state: 'detached' })
+    await page.getByText('Event delivery to 1 target fails.').waitFor({ state: 'detached' })
   },
 
   async 'disabled identities and service accounts are marked'() {
@@ -839,7 +894,10 @@ const steps = {
     const version = { 'version-id': 1, 'schema-id': 0, 'timestamp-ms': Date.now(), summary: {}, 'default-namespace': ['sales'], representations }
     await catalog(`${inner}/views`, { name: 'recent', schema, 'view-version': version, properties: {} })
 
-    await page.goto(`${afar(store.console)}/objects/lake`)
+    await page.goto(`${afar(store.console)}/buckets`)
+    await atBothWidths(() => page.getByRole('row', { name: /^lake Iceberg/ }).waitFor())
+    await page.getByRole('link', { name: 'lake' }).click()
+    await page.getByText('This bucket is an Iceberg warehouse').waitFor()
     for (const name of ['Iceberg tables', 'sales', 'é (1)']) await page.getByRole('link', { name, exact: true }).click()
     await page.getByRole('row', { name: 'recent View' }).waitFor()
     await accessible('a namespace')
@@ -854,6 +912,39 @@ const steps = {
     await page.getByText('SELECT * FROM orders').waitFor()
     await page.goto(`${afar(store.console)}/tables/absent`)
     await page.getByText('is not a warehouse').waitFor()
+  },
+
+  async 'the cluster page shows a hot spare, the last backup and a lost version'() {
+    const [spare, backups] = ['spare', 'backups'].map((name) => mkdtempSync(join(tmpdir(), `ostraka-console-${name}-`)))
+    const recipient = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p'
+    const other = await startStore(process.argv[2], { drives: 3, args: ['--profile', '2+1', '--spare', spare, '--backup-dir', backups, '--backup-recipient', recipient] })
+    try {
+      const client = new S3Client({ endpoint: other.s3, region: 'us-east-1', credentials: keys, forcePathStyle: true })
+      await client.send(new CreateBucketCommand({ Bucket: 'films' }))
+      await client.send(new PutObjectCommand({ Bucket: 'films', Key: 'rotten', Body: randomBytes(1 << 20) }))
+      const files = other.paths.flatMap((drive) => readdirSync(drive, { recursive: true }).filter((name) => !name.startsWith('meta')).map((name) => join(drive, name)))
+      const shards = files.filter((name) => Math.abs((statSync(name, { throwIfNoEntry: false })?.size ?? 0) - (1 << 19)) < 10_000)
+      for (const shard of shards) writeFileSync(shard, readFileSync(shard).fill(0, 100_000, 200_000))
+      await assert.rejects(adminOf(other, 'heal', 'start', '--watch'), { code: 1 })
+      await page.goto(`${afar(other.console)}/store`)
+      await signIn(page)
+      await atBothWidths(async () => {
+        await findings.getByText('OBJECTS_LOST').waitFor()
+        await page.getByRole('button', { name: `Hot spare. ${spare}` }).waitFor()
+        await page.getByText(`, in ${backups}.`).waitFor()
+        await usable('a cluster with a loss', 'main')
+        assert.doesNotMatch(await page.locator('main').innerText(), /Healthy|`/)
+        await openDialog(button('List lost versions'))
+        await page.getByText('The scan is complete. Found: 1').waitFor()
+        await page.getByRole('row', { name: /films\/rotten.* Lost/ }).waitFor()
+        await usable('lost versions', '[role=dialog]')
+        await page.keyboard.press('Escape')
+      })
+      await page.goto(afar(store.console))
+    } finally {
+      await other.stop()
+      for (const dir of [spare, backups]) rmSync(dir, { recursive: true })
+    }
   },
 
   async 'the console works on a mapped port, where objects run in a sandbox'() {

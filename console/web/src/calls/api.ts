@@ -5,6 +5,7 @@ export type GetResponses = {
   'accounts/limits': Limits
   'buckets/mine': UsableBuckets
   compression: CompressedBuckets
+  doctor: DoctorDiagnosis
   drives: DriveList
   'encryption-keys': NamedKeys
   heal: HealStatus
@@ -71,6 +72,7 @@ export type PostRequests = {
   'iceberg/enable': IcebergEnableRequest
   'imports/cancel': ImportCancelRequest
   'imports/check': ImportCheckRequest
+  'imports/delete-minio-files': DeleteMinIOFilesRequest
   'imports/finish': ImportFinishRequest
   'imports/open': ImportOpenRequest
   'imports/start': ImportRequest
@@ -81,6 +83,7 @@ export type PostRequests = {
   'lifecycle/try': LifecycleTry
   'lost/accept': AcceptLossRequest
   'lost/release': ReleaseLossRequest
+  'lost/write-off': WriteOffRequest
   'master-keys/export': Record<string, never>
   'master-keys/import': MasterKeyFile
   'master-keys/rotate': Record<string, never>
@@ -145,6 +148,7 @@ export type PostResponses = {
   'iceberg/enable': IcebergStatus
   'imports/cancel': ImportList
   'imports/check': ImportCheck
+  'imports/delete-minio-files': MinIOFiles
   'imports/finish': ImportList
   'imports/open': ImportList
   'imports/start': ImportList
@@ -155,6 +159,7 @@ export type PostResponses = {
   'lifecycle/try': LifecycleTrial
   'lost/accept': LossReport
   'lost/release': LossReport
+  'lost/write-off': WriteOffResult
   'master-keys/export': MasterKeyFile
   'master-keys/import': MasterKeys
   'master-keys/rotate': MasterKeys
@@ -262,6 +267,13 @@ export type BackupFile = {
   secret_backup: string
 }
 
+export type BackupStatus = {
+  dir: string
+  error?: string
+  last_success?: string
+  on_drive?: string
+}
+
 export type BucketPage = {
   bytes: number
   excluded?: KeyProblem[]
@@ -327,6 +339,11 @@ export type CompressedBuckets = {
 export type CompressionRequest = {
   bucket?: string
   on?: boolean | null
+}
+
+export type DeleteMinIOFilesRequest = {
+  accept_changes?: boolean
+  dry_run?: boolean
 }
 
 export type Delivery = {
@@ -473,6 +490,7 @@ export type HealStatus = {
   verified_registers: number
   verified_shards: number
   why?: string[]
+  written_off?: LostData[]
   written_since_shards: number
 }
 
@@ -590,6 +608,7 @@ export type ImportRequest = {
 }
 
 export type Info = {
+  backup?: BackupStatus
   buckets: number
   catching_up?: CatchUp[]
   cluster: string
@@ -643,6 +662,7 @@ export type Job = {
   kind: string
   last_error?: string
   longest_pause_seconds?: number
+  lost?: number
   moves?: number
   moves_done?: number
   path?: string
@@ -774,13 +794,17 @@ export type LostData = {
 }
 
 export type LostEntry = {
-  bucket: string
+  bucket?: string
+  data_id?: string
   deleted?: boolean
-  key: string
+  key?: string
   modified?: string
+  part?: number
   size?: number
-  state: string
+  state?: string
+  upload_id?: string
   version_id?: string
+  written_off?: string
 }
 
 export type LostPage = {
@@ -817,6 +841,16 @@ export type MetadataStatus = {
   risk_accepted?: boolean
   total_bytes: number
   used_bytes: number
+}
+
+export type MinIOFiles = {
+  accepted_loss?: boolean
+  change_count: number
+  changes?: string[]
+  deleted: boolean
+  kept: number
+  objects: number
+  obstacle?: string
 }
 
 export type Mine = {
@@ -1016,6 +1050,8 @@ export type PlanReport = {
   may_lose_after: Exposure
   may_lose_before: Exposure
   moves: number
+  object_bytes_after: number
+  object_bytes_before: number
   plan_number: string
   profile?: string
   reasons?: string[]
@@ -1094,6 +1130,7 @@ export type Redundancy = {
   disks?: number
   doubtful: number
   here: number
+  lost?: number
   may_lose: number
   may_lose_disks: number
   may_lose_nodes?: number
@@ -1271,6 +1308,8 @@ export type ReplicationStatus = {
   tags_dropped?: boolean
   tags_dropped_key?: string
   watermark?: string
+  withheld?: KeyProblem[]
+  withheld_deletions?: number
 }
 
 export type ReplicationWait = {
@@ -1453,6 +1492,11 @@ export type ShardReport = {
   state: string
 }
 
+export type SkippedWriteOff = {
+  entry: LostEntry
+  reason: string
+}
+
 export type StateFile = {
   file: string
 }
@@ -1477,6 +1521,7 @@ export type Status = {
   uptime_seconds: number
   version: string
   warnings?: string[]
+  writes_reason?: string
 }
 
 export type StopCheck = {
@@ -1565,8 +1610,12 @@ export type Unreserved = {
 
 export type UsableBucket = {
   bucket: string
+  closed?: boolean
   created: string
+  paused?: boolean
+  read_only?: boolean
   shared?: boolean
+  warehouse?: boolean
 }
 
 export type UsableBuckets = {
@@ -1585,6 +1634,15 @@ export type Usage = {
 export type Voter = {
   drive: number
   here: boolean
+}
+
+export type WriteOffRequest = {
+  entries?: LostEntry[] | null
+}
+
+export type WriteOffResult = {
+  skipped?: SkippedWriteOff[]
+  written_off: number
 }
 
 export type ZoneRequest = {
@@ -1610,4 +1668,35 @@ export type DeclareReport = {
   failed?: number
   notes?: string[]
   removals?: DeclareRemoval[]
+}
+
+export type DoctorBranch = {
+  condition?: string
+  if?: string
+  irreversible: boolean
+  steps: DoctorStep[] | null
+}
+
+export type DoctorDiagnosis = {
+  findings: DoctorFinding[] | null
+  needs_attention: boolean
+}
+
+export type DoctorFinding = {
+  branches: DoctorBranch[] | null
+  code: string
+  details?: string[]
+  drives?: number[]
+  severity: string
+  summary: string
+}
+
+export type DoctorStep = {
+  action: string
+  command?: string[]
+  count?: number
+  drives?: number[]
+  node?: string
+  path?: string
+  text?: string
 }

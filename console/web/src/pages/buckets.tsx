@@ -4,7 +4,7 @@ import { type Bucket, CreateBucketCommand, DeleteBucketCommand, GetBucketPolicyS
 import { useMemo, useState } from 'react'
 import t from '#text/buckets'
 import common from '#text/common'
-import type { Mine } from '../calls/api'
+import type { Mine, UsableBucket } from '../calls/api'
 import { failureOf } from '../calls/failure'
 import { useMay } from '../calls/may'
 import type { Session } from '../calls/session'
@@ -17,10 +17,11 @@ import { Page } from '../parts/Page'
 import { go, Link, to } from '../parts/router'
 import { Failed, Loaded, Nothing } from '../parts/State'
 import { useSession } from '../shell/session'
+import { BucketMarks } from './object/BucketMarks'
 
 type Access = 'public' | 'private' | undefined
 
-type Row = { bucket: Bucket; name: string; bytes?: number; objects?: number; quota?: number; access: Access }
+type Row = { bucket: Bucket; name: string; bytes?: number; objects?: number; quota?: number; access: Access; state?: UsableBucket }
 
 const sum = (u: Mine, of: 'objects' | 'bytes') => (u.buckets ?? []).reduce((n, b) => n + b[of], 0)
 
@@ -35,13 +36,14 @@ export async function listBuckets(s3: S3Client): Promise<Bucket[]> {
 }
 
 /** Returns the buckets that the user can list or use. `listed` is false if the user may not list the account's buckets. */
-async function visibleBuckets({ s3, admin }: Session): Promise<{ all: Bucket[]; listed: boolean }> {
+async function visibleBuckets({ s3, admin }: Session): Promise<{ all: Bucket[]; listed: boolean; states: Map<string, UsableBucket> }> {
   const [own, usable] = await Promise.allSettled([listBuckets(s3), admin.get('buckets/mine')])
   if (own.status === 'rejected' && failureOf(own.reason).kind !== 'denied') throw own.reason
   // A reverse proxy may block the admin API. The user can then still open a bucket by name.
-  const more = usable.status === 'fulfilled' ? (usable.value.buckets ?? []).map((b) => ({ Name: b.bucket, CreationDate: new Date(b.created) })) : []
+  const states = usable.status === 'fulfilled' ? (usable.value.buckets ?? []) : []
+  const more = states.map((b) => ({ Name: b.bucket, CreationDate: new Date(b.created) }))
   const byName = new Map([...more, ...(own.status === 'fulfilled' ? own.value : [])].map((b) => [b.Name, b]))
-  return { all: [...byName.values()], listed: own.status === 'fulfilled' }
+  return { all: [...byName.values()], listed: own.status === 'fulfilled', states: new Map(states.map((b) => [b.bucket, b])) }
 }
 
 export default function Buckets() {
@@ -63,7 +65,9 @@ export default function Buckets() {
       .map((bucket): Row => {
         const name = bucket.Name!
         const of = held.get(name)
-        return { bucket, name, objects: of?.objects, bytes: of?.bytes, quota: of?.quota_bytes, access: access.get(name) }
+        const state = buckets.data?.states.get(name)
+        // The policy status is cached, and may be older than the restore that closed the bucket.
+        return { bucket, name, objects: of?.objects, bytes: of?.bytes, quota: of?.quota_bytes, access: state?.closed ? 'private' : access.get(name), state }
       })
   }, [buckets.data, usage.data, access, like])
 
@@ -74,9 +78,12 @@ export default function Buckets() {
         title: t.name,
         by: (r) => r.name,
         cell: (r) => (
-          <Link className="o-name" href={to('objects', r.name)}>
-            {r.name}
-          </Link>
+          <Group gap="2px 6px">
+            <Link className="o-name" href={to('objects', r.name)}>
+              {r.name}
+            </Link>
+            <BucketMarks of={r.state} />
+          </Group>
         ),
       },
       { id: 'objects', title: t.objects, number: true, wide: true, by: (r) => r.objects ?? -1, cell: (r) => (r.objects === undefined ? '–' : count(r.objects)) },

@@ -5,6 +5,7 @@ import t from '#text/delivery'
 import replication from '#text/replication'
 import type { NotifyTarget, ReplicationRule, ReplicationStatus } from '../calls/api'
 import { useMay } from '../calls/may'
+import { Message } from '../parts/Code'
 import { type Column, DataTable } from '../parts/DataTable'
 import { ago, bytes, count, when } from '../parts/format'
 import { IconWarning } from '../parts/icons'
@@ -104,7 +105,7 @@ function Detail({ text, color = 'dimmed' }: { text?: string | false; color?: str
   if (!text) return null
   return (
     <Text size="xs" c={color} mt={2} maw={520} className={color === 'dimmed' ? undefined : 'o-sentence'}>
-      {text}
+      <Message text={text} />
     </Text>
   )
 }

@@ -2,6 +2,7 @@ import { Alert, Badge, Code, Group, List, Paper, Progress, Stack, Text, Title } 
 import { useQuery } from '@tanstack/react-query'
 import t from '#text/imports'
 import type { Import, ImportBucket } from '../calls/api'
+import { Message } from '../parts/Code'
 import { type Column, DataTable } from '../parts/DataTable'
 import { ago, bytes, count, lasting } from '../parts/format'
 import { IconDownload, IconWarning } from '../parts/icons'
@@ -87,7 +88,7 @@ function ImportCard({ of: x }: { of: Import }) {
         {facts.length > 0 && <Text size="sm">{facts.join(' · ')}</Text>}
         {x.error && (
           <Alert color="red" variant="light" icon={<IconWarning />}>
-            {x.error}
+            <Message text={x.error} />
           </Alert>
         )}
         <DataTable label={t.buckets(x.remote)} columns={columns} rows={buckets} rowKey={(b) => b.name} />
@@ -97,7 +98,7 @@ function ImportCard({ of: x }: { of: Import }) {
             <summary>{t.notes(count(notes.length))}</summary>
             <List size="sm" mt="xs" style={wrapped}>
               {notes.map((note, i) => (
-                <List.Item key={i}>{note}</List.Item>
+                <List.Item key={i}><Message text={note} /></List.Item>
               ))}
             </List>
           </details>
@@ -113,7 +114,7 @@ function Problems({ of: b }: { of: ImportBucket }) {
   return (
     <Alert color={b.state === 'incomplete' ? 'red' : 'yellow'} variant="light" icon={<IconWarning />} title={t.problemsIn(b.name)} role="status">
       <List size="sm" style={wrapped}>
-        {b.error && <List.Item>{b.error}</List.Item>}
+        {b.error && <List.Item><Message text={b.error} /></List.Item>}
         {problems.map((p, i) => (
           <List.Item key={i}>
             {p.key && (
@@ -124,10 +125,10 @@ function Problems({ of: b }: { of: ImportBucket }) {
                 {p.version_id && p.version_id !== 'null' ? ` (${t.version(p.version_id)}): ` : ': '}
               </>
             )}
-            {p.problem}
+            <Message text={p.problem} />
           </List.Item>
         ))}
-        {b.problem_count > problems.length && <List.Item>{t.moreProblems(count(b.problem_count - problems.length))}</List.Item>}
+        {b.problem_count > problems.length && <List.Item><Message text={t.moreProblems(count(b.problem_count - problems.length))} /></List.Item>}
       </List>
     </Alert>
   )

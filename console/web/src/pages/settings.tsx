@@ -11,6 +11,7 @@ import { Page } from '../parts/Page'
 import { Link, to, usePlace } from '../parts/router'
 import { Loaded, Nothing } from '../parts/State'
 import { useSession } from '../shell/session'
+import { BucketMarks, useBucketState } from './object/BucketMarks'
 import { Acl } from './settings/Acl'
 import { Compression } from './settings/Compression'
 import { Cors } from './settings/Cors'
@@ -59,6 +60,7 @@ const askedOfStore = actions.filter((a) => a.startsWith('admin:')) // which are 
 export default function Settings() {
   const bucket = usePlace().name
   const { s3 } = useSession()
+  const state = useBucketState(bucket)
   const there = useQuery({
     queryKey: ['there', bucket],
     queryFn: async () => {
@@ -87,6 +89,7 @@ export default function Settings() {
         </Breadcrumbs>
       }
     >
+      <BucketMarks of={state} explain />
       <Loaded of={there}>{(is) => (is ? <All key={bucket} bucket={bucket} /> : <Nothing icon={<IconBucket />} title={t.noBucket(bucket)} />)}</Loaded>
     </Page>
   )

@@ -1,9 +1,10 @@
-import { Alert, Anchor, Group, Paper, Progress, SimpleGrid, Stack, Text } from '@mantine/core'
+import { Anchor, Group, Paper, Progress, SimpleGrid, Stack, Text } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import t from '#text/store'
 import type { HealStatus, Info, Job } from '../calls/api'
 import { useMay } from '../calls/may'
+import { Message } from '../parts/Code'
 import { ago, bytes, lasting, usageColor, when } from '../parts/format'
 import { IconCheck, IconRefresh, IconWarning } from '../parts/icons'
 import { Page } from '../parts/Page'
@@ -11,10 +12,12 @@ import { Link, to } from '../parts/router'
 import { Loaded } from '../parts/State'
 import { useSession } from '../shell/session'
 import { CatchingUp } from './store/CatchingUp'
+import { Findings } from './store/Findings'
 import { Held } from './store/Held'
-import { healthOf } from './store/health'
+import { type Health, useHealth } from './store/health'
 import { LayoutBar } from './store/Layout'
 import { DriveMap } from './store/Map'
+import { Safeguards } from './store/Safeguards'
 import { Traffic } from './store/Traffic'
 import { Work } from './store/Work'
 
@@ -25,7 +28,7 @@ export default function Store() {
   const { admin } = useSession()
   const may = useMay(['admin:ListDrives', 'admin:ListNodes', 'admin:GetHealing', 'admin:GetLayout'])
   const every = { refetchInterval: 5_000 }
-  const info = useQuery({ queryKey: ['info'], queryFn: () => admin.get('info'), ...every })
+  const { info, health, findings } = useHealth(every.refetchInterval)
   const drives = useQuery({ queryKey: ['drives'], queryFn: () => admin.get('drives'), enabled: may['admin:ListDrives'], ...every })
   const nodes = useQuery({ queryKey: ['nodes'], queryFn: () => admin.get('nodes'), enabled: may['admin:ListNodes'], ...every })
   const heal = useQuery({ queryKey: ['heal'], queryFn: () => admin.get('heal'), enabled: may['admin:GetHealing'], ...every })
@@ -34,7 +37,8 @@ export default function Store() {
       <Loaded of={info}>
         {(i) => (
           <>
-            <HealthCard of={i} heal={heal.data} stale={info.isError} />
+            {health && <HealthCard health={health} of={i} heal={heal.data} />}
+            <Findings findings={findings} />
             <CatchingUp nodes={i.catching_up ?? []} />
             <Figures of={i} heal={heal.data} />
           </>
@@ -46,14 +50,14 @@ export default function Store() {
         </DriveMap>
       )}</Loaded>}
       {may['admin:GetHealing'] && <Loaded of={heal} quiet={info.isPending}>{(h) => <Work heal={h} but={may['admin:GetLayout'] ? moves : undefined} replacements={drives.data?.replacements ?? []} />}</Loaded>}
+      {info.data && <Safeguards drives={drives.data?.drives ?? undefined} backup={info.data.backup} />}
       <Traffic />
       <Held />
     </Page>
   )
 }
 
-function HealthCard({ of: i, heal, stale }: { of: Info; heal?: HealStatus; stale: boolean }) {
-  const h = stale ? { level: 'warning', ...t.unknown, why: [] } : healthOf(i)
+function HealthCard({ health: h, of: i, heal }: { health: Health; of: Info; heal?: HealStatus }) {
   const may = useMay(['admin:GetReplication', 'admin:ListNotificationTargets'])
   const failing = !!(i.delivery?.failing_destinations || i.delivery?.failing_targets)
   const verified = h.level === 'good' && !!heal?.verified_registers && heal.verified_from
@@ -66,12 +70,14 @@ function HealthCard({ of: i, heal, stale }: { of: Info; heal?: HealStatus; stale
             {h.word}
           </Text>
           <Text size="sm">
-            {h.text} {verified && t.verifiedAt(when(verified))}
+            <Message text={h.text} /> {verified && t.verifiedAt(when(verified))}
           </Text>
           {h.why.length > 0 && (
             <ul className="o-why">
               {h.why.map((w) => (
-                <li key={w}>{w}</li>
+                <li key={w}>
+                  <Message text={w} />
+                </li>
               ))}
             </ul>
           )}
@@ -82,11 +88,6 @@ function HealthCard({ of: i, heal, stale }: { of: Info; heal?: HealStatus; stale
           )}
         </div>
       </Group>
-      {i.finalization && (
-        <Alert mt="sm" color="blue" variant="light" title={t.finalize}>
-          {t.finalizeWhy}
-        </Alert>
-      )}
     </Paper>
   )
 }

@@ -4,6 +4,7 @@ import type { ReactNode } from 'react'
 import t from '#text/common'
 import { type Failure, failureOf } from '../calls/failure'
 import { endpoint } from '../start'
+import { Message } from './Code'
 import { IconWarning } from './icons'
 
 /** What is said of a failure: what it means, and what the store said itself. */
@@ -19,7 +20,9 @@ export function Failed({ error, heading, again }: { error: unknown; heading?: st
   const { title, text } = failureText(f)
   return (
     <Alert color="red" variant="light" icon={<IconWarning />} title={heading ?? title} role="alert">
-      <Text size="sm">{text}</Text>
+      <Text size="sm">
+        <Message text={text} />
+      </Text>
       {f.kind === 'unreachable' && endpoint.startsWith('https:') && (
         <Anchor href={endpoint} target="_blank" rel="noopener" size="sm">
           {t.failed.certificate}
@@ -61,7 +64,7 @@ export function Stale({ error, again }: { error: unknown; again: () => void }) {
     <Alert color="yellow" variant="light" icon={<IconWarning />} mb="sm" role="status">
       <Group justify="space-between" gap="xs">
         <Text size="sm">
-          {t.failed.stale} {title}. {text}
+          {t.failed.stale} {title}. <Message text={text} />
         </Text>
         <Button size="compact-xs" variant="default" onClick={again}>
           {t.again}

@@ -2,6 +2,7 @@ import { Notification, Portal, Stack } from '@mantine/core'
 import { useSyncExternalStore } from 'react'
 import t from '#text/common'
 import { failureOf } from '../calls/failure'
+import { Message } from './Code'
 import { IconCheck, IconWarning } from './icons'
 import { failureText } from './State'
 
@@ -49,7 +50,7 @@ export function Notices() {
             onClose={() => drop(n.id)}
             closeButtonProps={{ 'aria-label': t.close }}
           >
-            {n.text}
+            {n.text && <Message text={n.text} />}
           </Notification>
         ))}
       </Stack>

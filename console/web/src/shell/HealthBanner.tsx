@@ -1,10 +1,10 @@
 import { useQuery } from '@tanstack/react-query'
 import t from '#text/store'
-import { type Health, healthOf } from '../pages/store/health'
+import { type Health, useHealth } from '../pages/store/health'
+import { Message } from '../parts/Code'
 import { IconWarning } from '../parts/icons'
 import { Link, to } from '../parts/router'
 import { endpoint } from '../start'
-import { useSession } from './session'
 
 type Readiness = { status?: string; writes?: boolean; missing?: string[]; no_leader?: string }
 
@@ -26,19 +26,18 @@ async function publicHealth(): Promise<Omit<Health, 'why'> | null> {
 
 /** Shows above a page that the cluster is degraded or failing, or that its health is unknown. Operators get the details of the Cluster page. */
 export function HealthBanner({ operator, seesDelivery }: { operator: boolean; seesDelivery: boolean }) {
-  const { admin } = useSession()
-  const info = useQuery({ queryKey: ['info'], queryFn: () => admin.get('info'), enabled: operator, refetchInterval })
+  const detailed = useHealth(refetchInterval, operator).health
   const ready = useQuery({ queryKey: ['ready'], queryFn: publicHealth, enabled: !operator, refetchInterval })
-  const health: Omit<Health, 'why'> | null | undefined = !operator ? ready.data : info.isError ? { level: 'warning', ...t.unknown } : info.data && healthOf(info.data)
+  const health: Omit<Health, 'why'> | null | undefined = operator ? detailed : ready.data
   // Of the background work, only healing means that redundancy is reduced.
-  if (!health || health.level === 'good' || (health.level === 'busy' && health.word !== t.repairing.word)) return null
+  if (!health || health.level === 'good' || health.text === t.doctorDenied.text || (health.level === 'busy' && health.word !== t.repairing.word)) return null
   return (
     <div className="o-health o-banner" data-level={health.level} role="status" aria-label={t.banner.label}>
       <span className="o-health-icon">
         <IconWarning />
       </span>
       <span>
-        <strong>{health.word}.</strong> {health.text} {operator && <Link href={to((seesDelivery && health.link) || 'store')}>{t.banner.details}</Link>}
+        <strong>{health.word}.</strong> <Message text={health.text} /> {operator && <Link href={to((seesDelivery && health.link) || 'store')}>{t.banner.details}</Link>}
       </span>
     </div>
   )

@@ -5,6 +5,7 @@ import type { Failure } from '../calls/failure'
 import { signInByProvider } from '../calls/oidc'
 import { Session } from '../calls/session'
 import { changeRequired, keysOfDirectory, keysOfUser } from '../calls/signin'
+import { Message } from '../parts/Code'
 import { IconWarning, Mark } from '../parts/icons'
 import { Failed } from '../parts/State'
 import { endpoint, start } from '../start'
@@ -78,7 +79,7 @@ export function SignIn({ expired, enter }: { expired: boolean; enter: (session: 
         )}
         {waits && (
           <Alert color="yellow" icon={<IconWarning />} title={t.notReady} role="status">
-            {waits}
+            <Message text={waits} />
           </Alert>
         )}
         <Paper withBorder p="lg" radius="lg" shadow="xs">

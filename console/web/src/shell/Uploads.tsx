@@ -4,6 +4,7 @@ import common from '#text/common'
 import t from '#text/uploads'
 import type { Upload } from '../calls/upload'
 import { failureOf } from '../calls/failure'
+import { Message } from '../parts/Code'
 import { bytes, lasting } from '../parts/format'
 import { IconCheck, IconChevron, IconRefresh, IconWarning } from '../parts/icons'
 import { failureText } from '../parts/State'
@@ -110,7 +111,7 @@ function One({ of: u }: { of: Upload }) {
         )}
         {u.state === 'failed' && (
           <Text size="xs" className="o-bad">
-            {Object.values(failureText(failureOf(u.error))).join('. ')}
+            <Message text={Object.values(failureText(failureOf(u.error))).join('. ')} />
           </Text>
         )}
       </div>

@@ -1,6 +1,7 @@
 import { Alert, Box, Button, Group, Stack, Text, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import t from '#text/activity'
+import { Message } from '../../parts/Code'
 import { type Column, DataTable } from '../../parts/DataTable'
 import { bytes, count } from '../../parts/format'
 import { Failed } from '../../parts/State'
@@ -65,7 +66,7 @@ export function Trace() {
       {rows.length > 0 && <DataTable label={t.trace} columns={columns} rows={rows} rowKey={(r) => r.id} />}
       <Text size="sm" c="dimmed">
         {rows.length === 0 && (running ? t.waiting : t.notStarted)}
-        {rows.length === maxRows && t.newest(maxRows)}
+        {rows.length === maxRows && <Message text={t.newest(maxRows)} />}
       </Text>
     </Stack>
   )

@@ -4,6 +4,7 @@ import { useEffect, useState } from 'react'
 import t from '#text/rewind'
 import type { Rewind, RewindCounts, RewindKey, RewindPreview } from '../../calls/api'
 import { failureOf } from '../../calls/failure'
+import { Message } from '../../parts/Code'
 import { Facts } from '../../parts/Facts'
 import { Form } from '../../parts/Form'
 import { ago, bytes, count, exactTime } from '../../parts/format'
@@ -80,7 +81,7 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
       {p?.warnings?.map((warning) => (
         <Alert key={warning} color="yellow" variant="light" icon={<IconWarning />}>
           <Text size="sm" className="o-sentence">
-            {warning}
+            <Message text={warning} />
           </Text>
         </Alert>
       ))}
@@ -122,7 +123,7 @@ export function RewindJob({ bucket }: { bucket: string }) {
         {status.isError && <Stale error={status.error} again={() => void status.refetch()} />}
         {job.error && (
           <Alert color={isActive(job) ? 'yellow' : 'red'} variant="light" icon={<IconWarning />}>
-            {job.error}
+            <Message text={job.error} />
           </Alert>
         )}
         <Outcomes counts={counts} labels={t.outcomes} title={counts.failed > 0 ? t.keysLeft : t.keysKept} keys={job.keys ?? []} total={counts.no_version + counts.skipped + counts.failed} />

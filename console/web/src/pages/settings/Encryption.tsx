@@ -3,6 +3,7 @@ import { GetBucketEncryptionCommand, PutBucketEncryptionCommand, type ServerSide
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/settings'
 import { useMay } from '../../calls/may'
+import { Message } from '../../parts/Code'
 import { IconPlus } from '../../parts/icons'
 import { done, failed } from '../../parts/notices'
 import { useSession } from '../../shell/session'
@@ -70,7 +71,7 @@ export function Encryption({ bucket, may }: Of) {
                 className="o-grow"
                 maw={420}
                 label={x.key}
-                description={mayKeys['admin:CreateEncryptionKey'] ? x.keyYours : x.keyWhy}
+                description={mayKeys['admin:CreateEncryptionKey'] ? x.keyYours : <Message text={x.keyWhy} />}
                 placeholder="alias/aws/s3"
                 data={keys.data?.keys?.map((k) => k.name) ?? []}
                 value={v.key}

@@ -7,6 +7,7 @@ import t from '#text/settings'
 import type { NotifyTarget } from '../../calls/api'
 import { Failure, failureOf } from '../../calls/failure'
 import { useMay } from '../../calls/may'
+import { Message } from '../../parts/Code'
 import { IconClose, IconPlus, IconWarning } from '../../parts/icons'
 import { useSession } from '../../shell/session'
 import { RemoveTarget, TargetForm, TargetList } from './NotificationTargets'
@@ -101,7 +102,7 @@ export function Notifications({ bucket, may }: Of) {
             ))}
             {mayPut && targets?.length === 0 && (
               <Text size="sm" c="dimmed">
-                {mayMake ? x.noTargets : x.noTargetsYours}
+                <Message text={mayMake ? x.noTargets : x.noTargetsYours} />
               </Text>
             )}
             {mayPut && (

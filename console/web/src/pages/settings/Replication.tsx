@@ -5,6 +5,7 @@ import t from '#text/replication'
 import type { BucketReplication, KeyProblem, ReplicationRule, ReplicationStatus } from '../../calls/api'
 import { useMay } from '../../calls/may'
 import { Ask } from '../../parts/Ask'
+import { Message } from '../../parts/Code'
 import { ago, bytes, count, exactTime } from '../../parts/format'
 import { IconPencil, IconPlus, IconTrash, IconWarning } from '../../parts/icons'
 import { Failed, Loaded } from '../../parts/State'
@@ -107,7 +108,7 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
         {d.error && (
           <Alert color="red" variant="light" icon={<IconWarning />} role="status">
             <Text size="sm" className="o-sentence">
-              {d.error}
+              <Message text={d.error} />
             </Text>
           </Alert>
         )}
@@ -168,7 +169,7 @@ function Rule({ rule, of, open }: { rule: ReplicationRule; of: BucketReplication
         </Text>
         {rule.warnings?.map((warning) => (
           <Text key={warning} size="xs" className="o-warns o-sentence">
-            {warning}
+            <Message text={warning} />
           </Text>
         ))}
         {open && !editable && (

@@ -3,6 +3,7 @@ import { useQuery } from '@tanstack/react-query'
 import text from '#text/store'
 import type { NodeStatus, Reservation } from '../../calls/api'
 import { failureOf } from '../../calls/failure'
+import { Message } from '../../parts/Code'
 import { when } from '../../parts/format'
 import { useSession } from '../../shell/session'
 
@@ -43,7 +44,7 @@ export function CanStopDetails({ node }: { node: NodeStatus }) {
           <ul className="o-why">
             {result.reasons.map((reason) => (
               <li key={reason} className="o-sentence">
-                {reason}
+                <Message text={reason} />
               </li>
             ))}
           </ul>

@@ -5,6 +5,7 @@ import common from '#text/common'
 import t from '#text/store'
 import type { DriveRequest, DriveStatus, ReplaceAnswer, ReplaceRequest } from '../../calls/api'
 import { useMay } from '../../calls/may'
+import { Message } from '../../parts/Code'
 import { Facts } from '../../parts/Facts'
 import { bytes, when } from '../../parts/format'
 import { done } from '../../parts/notices'
@@ -56,7 +57,7 @@ export function DrivePanel({ drive: d, all, self, alone, close }: { drive: Drive
           of={[
             [t.path, <span className="o-mono">{d.path}</span>],
             [t.node, d.node],
-            [t.reason, d.reason],
+            [t.reason, d.reason && <Message text={d.reason} />],
             [t.since, d.since && when(d.since)],
             [t.role, d.role && (t.roles[d.role] ?? d.role)],
             [t.capacity, d.total_bytes > 0 && t.freeOf(bytes(d.free_bytes), bytes(d.total_bytes))],
@@ -72,12 +73,12 @@ export function DrivePanel({ drive: d, all, self, alone, close }: { drive: Drive
             <Text size="sm">{act.path === 'drives/replace' ? t.replaceConfirm(act.plan.old!, d.path) : act.path === 'drives/quarantine' ? t.quarantineConfirm : t.releaseConfirm}</Text>
             {act.plan.warnings?.map((w) => (
               <Text key={w} size="sm" className="o-sentence">
-                {w}
+                <Message text={w} />
               </Text>
             ))}
             {act.plan.refused && (
               <Alert color="red" variant="light">
-                <Text size="sm" className="o-sentence">{act.plan.refused}</Text>
+                <Text size="sm" className="o-sentence"><Message text={act.plan.refused} /></Text>
                 <Checkbox mt="sm" size="sm" label={t.force} checked={force} onChange={(e) => setForce(e.currentTarget.checked)} />
               </Alert>
             )}

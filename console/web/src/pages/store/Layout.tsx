@@ -5,6 +5,7 @@ import common from '#text/common'
 import t from '#text/store'
 import type { Exposure, Job, LayoutReport, NodeStatus, PlanReport } from '../../calls/api'
 import { useMay } from '../../calls/may'
+import { Message } from '../../parts/Code'
 import { Facts } from '../../parts/Facts'
 import { bytes, count, lasting } from '../../parts/format'
 import { done } from '../../parts/notices'
@@ -114,7 +115,7 @@ function Planning({ layout, nodes, mayApply, close }: { layout: LayoutReport; no
             />
             {p.reasons?.map((r) => (
               <Text key={r} size="sm" c="dimmed" className="o-sentence">
-                {r}
+                <Message text={r} />
               </Text>
             ))}
             <Places of={p} />

@@ -7,6 +7,7 @@ import { IconWarning } from '../../parts/icons'
 import { CanStopBadge } from './CanStop'
 import { DrivePanel } from './DrivePanel'
 import { NodePanel } from './NodePanel'
+import { isSpare } from './Safeguards'
 
 const colors: Record<string, string> = { online: 'good', full: 'warning', empty: 'none', replaced: 'none', retired: 'bad', absent: 'bad', faulty: 'bad', foreign: 'bad', quarantined: 'warning' }
 
@@ -58,8 +59,8 @@ export function DriveMap({ drives, nodes, children }: { drives: DriveStatus[]; n
                     <Group gap={6}>
                       {drives.length === 0 && node?.drive_numbers?.map((n) => <Tile key={n} state="absent" number={n} />)}
                       {drives.map((d, i) => (
-                        <UnstyledButton key={i} onClick={() => setOpen(d)} aria-label={`${t.driveName(d.number, t.states[d.state])}. ${d.path}`}>
-                          <Tile state={d.state} number={d.number} used={d.total_bytes ? 1 - d.free_bytes / d.total_bytes : undefined} title={`${d.path}: ${t.states[d.state]}, ${bytes(d.free_bytes)}`} />
+                        <UnstyledButton key={i} onClick={() => setOpen(d)} aria-label={`${isSpare(d) ? t.hotSpare : t.driveName(d.number, t.states[d.state])}. ${d.path}`}>
+                          <Tile state={d.state} number={d.number} spare={isSpare(d)} used={d.total_bytes ? 1 - d.free_bytes / d.total_bytes : undefined} title={`${d.path}: ${t.states[d.state]}, ${bytes(d.free_bytes)}`} />
                         </UnstyledButton>
                       ))}
                     </Group>
@@ -76,12 +77,12 @@ export function DriveMap({ drives, nodes, children }: { drives: DriveStatus[]; n
   )
 }
 
-function Tile({ state, number, used, title }: { state: string; number: number | null; used?: number; title?: string }) {
+function Tile({ state, number, spare, used, title }: { state: string; number: number | null; spare?: boolean; used?: number; title?: string }) {
   // An empty directory in the place of a numbered drive is a failed drive. Without a number, it is a spare.
   const level = state === 'empty' && number !== null ? 'bad' : colors[state]
   return (
     <div className="o-tile" data-state={level} title={title}>
-      <span>{number ?? '–'}</span>
+      <span>{number ?? (spare ? t.spare : '–')}</span>
       {level === 'bad' && <IconWarning size={18} />}
       {level !== 'bad' && used !== undefined && (
         <i>

@@ -1,11 +1,13 @@
-import { Alert, Button, Group, Paper, Progress, Stack, Text, Title } from '@mantine/core'
+import { Button, Group, Paper, Progress, Stack, Text, Title } from '@mantine/core'
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import t from '#text/store'
 import type { HealStatus, Job, Replacement } from '../../calls/api'
 import { useMay } from '../../calls/may'
+import { Message } from '../../parts/Code'
 import { ago, bytes, count, lasting } from '../../parts/format'
 import { failed } from '../../parts/notices'
 import { useSession } from '../../shell/session'
+import { Lost } from './Lost'
 
 /** What the store does to keep the data whole. */
 export function Work({ heal, replacements, but }: { heal: HealStatus; replacements: Replacement[]; but?: (j: Job) => boolean }) {
@@ -14,7 +16,7 @@ export function Work({ heal, replacements, but }: { heal: HealStatus; replacemen
   const may = useMay(['admin:StartCheck', 'admin:SetHealing'])
   const ask = useMutation({
     mutationFn: (what: 'start' | 'pause' | 'resume') => admin.post(`heal/${what}`),
-    onSettled: () => answers.invalidateQueries({ queryKey: ['heal'] }),
+    onSettled: () => Promise.all(['heal', 'info'].map((key) => answers.invalidateQueries({ queryKey: [key] }))),
     onError: failed,
   })
   const jobs = heal.jobs ?? []
@@ -40,11 +42,7 @@ export function Work({ heal, replacements, but }: { heal: HealStatus; replacemen
           )}
         </Group>
       </Group>
-      {!!heal.lost?.length && (
-        <Alert color="red" title={t.lost} mb="sm">
-          {heal.lost.map((l) => l.key).join(', ')} {heal.more_lost && t.moreLost}
-        </Alert>
-      )}
+      <Lost heal={heal} />
       <Paper withBorder p="sm">
         <Stack gap="sm">
           {heal.backlog > 0 && (
@@ -56,7 +54,7 @@ export function Work({ heal, replacements, but }: { heal: HealStatus; replacemen
           {replacements.map((r) => (
             <Text key={r.id} size="sm">
               {t.replacing(r.old, r.path)}
-              {r.problem && `: ${r.problem}`}
+              {r.problem && <Message text={`: ${r.problem}`} />}
             </Text>
           ))}
           {[...running, ...ended].map((j, i) => (
@@ -79,7 +77,7 @@ function One({ job: j }: { job: Job }) {
   const name = [t.kinds[j.kind], j.drive && t.onDrive(j.drive), j.path].filter(Boolean).join(' · ')
   const says =
     j.state === 'done'
-      ? [j.ended && t.ended(ago(j.ended)), j.findings > 0 && t.findings(j.findings, j.repaired)]
+      ? [j.ended && t.ended(ago(j.ended)), j.findings > 0 && t.problems(j.findings, j.repaired)]
       : [j.state === 'waiting' && t.waiting, j.state === 'paused' && t.paused, j.bytes_per_second > 0 && t.pace(bytes(j.bytes_per_second)), j.remaining_seconds && t.left(lasting(Math.ceil(j.remaining_seconds)))]
   return (
     <div>
@@ -93,8 +91,8 @@ function One({ job: j }: { job: Job }) {
       </Group>
       {j.state !== 'done' && <Progress value={part} size={6} mt={5} aria-label={name} animated={j.state === 'running'} />}
       {j.last_error && (
-        <Text size="xs" className="o-bad" mt={3}>
-          {j.last_error}
+        <Text size="xs" c="var(--o-bad)" mt={3}>
+          <Message text={j.last_error} />
         </Text>
       )}
     </div>

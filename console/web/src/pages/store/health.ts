@@ -1,5 +1,8 @@
+import { useQuery } from '@tanstack/react-query'
 import t from '#text/store'
-import type { Delivery, Info } from '../../calls/api'
+import type { Delivery, DoctorDiagnosis as Diagnosis, DoctorFinding as Finding, Info } from '../../calls/api'
+import { failureOf } from '../../calls/failure'
+import { useSession } from '../../shell/session'
 
 export type Health = { level: 'good' | 'busy' | 'warning' | 'bad'; word: string; text: string; why: string[]; link?: 'delivery' }
 
@@ -11,24 +14,42 @@ function deliveryProblems(d?: Delivery | null): string[] {
   return [...named, ...(others > 0 ? [t.deliveriesFail(others, named.length > 0)] : []), ...(d.unknown_nodes ?? []).map(t.deliveryUnknown)]
 }
 
-/** How the store is, in one word: the worst that holds. */
-export function healthOf(i: Info): Health {
+/** Summarizes the cluster's state. All advice comes from the doctor, and without its diagnosis the cluster is never called healthy. */
+function healthOf(i: Info, diagnosis: Diagnosis | undefined, undiagnosed: { word: string; text: string }): Health {
   const r = i.redundancy
-  const why = [...(i.missing ?? []), ...(i.heal_why ?? []), ...(i.no_leader ? [i.no_leader] : []), ...(i.warnings ?? []), ...deliveryProblems(i.delivery)]
-  const is = (level: Health['level'], says: { word: string; text: string }, more: string[] = []): Health => ({ level, ...says, why: [...new Set([...more, ...why])] })
-  if (!i.ready) return is('bad', t.notReady, i.reason ? [i.reason] : [])
-  if (!r.readable) return is('bad', t.unreadable, r.until ? [t.until(r.until)] : [])
+  const findings = diagnosis?.findings ?? []
+  const urgent = findings.filter((f) => f.severity !== 'info')
+  const error = urgent.find((f) => f.severity === 'error')
+  const reported = diagnosis ? [] : [i.reason, ...(i.missing ?? []), ...(i.heal_why ?? []), i.no_leader, ...(i.warnings ?? [])] // The findings cover these.
+  const why = [...new Set([r.unknown, ...reported, ...deliveryProblems(i.delivery)])].filter((x): x is string => !!x)
+  const is = (level: Health['level'], says: { word: string; text: string }): Health => ({ level, ...says, why })
+  const found = (word: string, f: Finding) => ({ word, text: t.firstFinding(f.summary, urgent.length - 1) })
+  if (!i.ready) return is('bad', t.notReady)
+  if (!r.readable) return is('bad', t.unreadable)
   if (r.doubtful > 0) return is('bad', t.doubtful(r.doubtful))
-  if (r.unknown) return is('warning', t.unknown, [r.unknown])
+  if (error && r.writable) return is('bad', found(t.actionRequired, error))
+  if (r.unknown) return is(error ? 'bad' : 'warning', t.unknown)
   if (!r.writable) return is('bad', r.without_room ? t.full : t.readOnly)
   if (r.may_lose === 0 && r.here < r.members) return is('warning', t.atRisk)
-  if (i.no_leader) return is('warning', t.frozen)
+  if (urgent.length > 0) return { ...is('warning', found(t.needsAttention, urgent[0])), link: urgent.every((f) => f.code === 'DELIVERY_FAILING') ? 'delivery' : undefined }
   if (i.heal_state === 'degraded') return is('warning', t.degraded)
-  const { failing_destinations: destinations = 0, failing_targets: targets = 0 } = i.delivery ?? {}
-  if (destinations + targets > 0) return { ...is('warning', t.deliveryFails(destinations, targets)), link: 'delivery' }
+  if (!diagnosis) return is('warning', undiagnosed)
   if (i.catching_up?.length) return is('busy', t.repairing)
-  if (i.heal_state === 'working' && r.wanting === 0 && r.here === r.members) return is('busy', t.moving)
-  if (i.heal_state === 'working') return is('busy', t.repairing)
+  if (i.heal_state === 'working') return is('busy', r.wanting === 0 && r.here === r.members ? t.moving : t.repairing)
   if (i.heal_state === 'unknown') return is('busy', t.checking)
-  return is('good', t.healthy)
+  return is('good', findings.some((f) => f.code === 'NO_REDUNDANCY') ? t.noParity : t.healthy)
+}
+
+/** Polls the cluster's state and the doctor. `health` is undefined until both have responded or failed. */
+export function useHealth(refetchInterval: number, enabled = true) {
+  const { admin } = useSession()
+  const isDenied = (error: unknown) => !!error && failureOf(error).kind === 'denied'
+  const info = useQuery({ queryKey: ['info'], queryFn: () => admin.get('info'), enabled, refetchInterval })
+  // The key starts with 'info', so that every change that refreshes the state also refreshes the findings.
+  const doctor = useQuery({ queryKey: ['info', 'doctor'], queryFn: () => admin.get('doctor'), enabled, refetchInterval: (query) => !isDenied(query.state.error) && refetchInterval })
+  const diagnosis = doctor.isError ? undefined : doctor.data
+  let health: Health | undefined
+  if (info.isError) health = { level: 'warning', ...t.unknown, why: [] }
+  else if (info.data && doctor.isFetched) health = healthOf(info.data, diagnosis, isDenied(doctor.error) ? t.doctorDenied : t.unknown)
+  return { info, health, findings: diagnosis?.findings ?? [] }
 }

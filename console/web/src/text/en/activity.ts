@@ -40,7 +40,7 @@ export default {
   stop: 'Stop',
   notStarted: 'Select Start to see the S3 requests of all nodes and gateways as they complete.',
   waiting: 'Waiting for matching requests…',
-  newest: (n: number) => `Showing the newest ${n} requests. To record every request, use ostraka admin trace.`,
+  newest: (n: number) => `Showing the newest ${n} requests. To record every request, use \`ostraka admin trace\`.`,
   dropped: (n: string) => `${n} requests were left out because they arrived too quickly. Use a filter.`,
   unreachable: (process: string, reason: string) => `${process} is unreachable, so its requests are missing: ${reason}`,
   ended: (reason: string) => `The trace has ended: ${reason}`,

@@ -11,6 +11,12 @@ export default {
   publicWhy: 'The bucket policy allows anonymous access',
   private: 'Private',
   privateWhy: 'Only authorized users can access this bucket',
+  marks: {
+    closed: { label: 'Closed', why: 'After a restore or an import, only the owner’s root user has access until an operator opens the bucket.' },
+    read_only: { label: 'Read-only', why: 'The bucket rejects changes until its import is finished.' },
+    paused: { label: 'Paused', why: 'Replication and lifecycle rules do not run until an operator resumes them.' },
+    warehouse: { label: 'Iceberg', why: 'This bucket is an Iceberg warehouse. Changing a table’s files directly can damage the table.' },
+  },
   total: (buckets: string, objects: string, size: string) => `${buckets} ${buckets === '1' ? 'bucket' : 'buckets'}, ${objects} ${objects === '1' ? 'object' : 'objects'}, ${size}`,
   ofQuota: (size: string, quota: string) => `${size} of ${quota}`,
   quotaUsed: (part: number) => `${part}% of the quota used`,

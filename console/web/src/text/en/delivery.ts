@@ -18,7 +18,7 @@ export default {
   sent: 'Sent',
   dropped: 'Dropped',
   oneNode: 'The counts cover one server since it started.',
-  failsElsewhere: 'Delivery fails on a storage node. To see the error, run ostraka admin info on a node.',
+  failsElsewhere: 'Delivery fails on a storage node. To see the error, run `ostraka admin info` on a node.',
   unknown: (nodes: string) => `Failures may be missing from this page, because these nodes did not report their status: ${nodes}.`,
   more: (n: string) => `Show more (${n} left)`,
 }

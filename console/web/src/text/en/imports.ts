@@ -41,7 +41,7 @@ export default {
   partOf: (part: string, total: string) => `${part} of ${total}`,
   problemsIn: (bucket: string) => `Problems in ${bucket}`,
   version: (id: string) => `version ${id}`,
-  moreProblems: (n: string) => `${n} more. To list them all, run ostraka admin compare.`,
+  moreProblems: (n: string) => `${n} more. To list them all, run \`ostraka admin compare\`.`,
   notes: (n: string) => `Notes on settings and permissions (${n})`,
   toFinish: 'To finish, stop all writes to the remote and run this command.',
   finishTakes: (time: string) => `The command takes at least ${time}.`,

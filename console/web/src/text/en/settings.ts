@@ -101,7 +101,7 @@ export default {
     keyYours: 'Select an existing key, or enter a name for a new one.',
     make: 'Create key',
     made: (name: string) => `Created key ${name}`,
-    keyWhy: 'An operator can create a key with: ostraka admin keys named create NAME',
+    keyWhy: 'An operator can create a key with `ostraka admin keys named create NAME`.',
   },
   compression: {
     title: 'Compression',
@@ -259,7 +259,7 @@ export default {
     suffix: 'Suffix',
     all: 'All objects',
     noTargets: 'No notification targets. Create a target with the URL that should receive the events.',
-    noTargetsYours: 'No notification targets. An operator can create one with: ostraka admin notify set NAME URL',
+    noTargetsYours: 'No notification targets. An operator can create one with `ostraka admin notify set NAME URL`.',
     make: 'Create target',
     name: 'Name',
     nameWhy: 'Use up to 64 letters, digits, hyphens and underscores.',

@@ -1,0 +1,1 @@
+export{t as Above,n as default}from"./holder.js";

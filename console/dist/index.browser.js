@@ -1,0 +1,1 @@
+export{ft as EventStreamSerde,ht as eventStreamSerdeProvider}from"./aws.js";

@@ -1,0 +1,20 @@
+import { Fragment } from 'react'
+import { Copy } from './Copy'
+
+/** Shows a message in which backticks enclose commands, as the server writes them. Backticks inside a word, such as an object key, stay. */
+export function Message({ text }: { text: string }) {
+  return text.split(/(?<=^|[\s(])`([^`\n]+)`(?=$|[\s.,;:)])/).map((part, i) => (i % 2 ? <code key={i} className="o-inline">{part}</code> : <Fragment key={i}>{part}</Fragment>))
+}
+
+/** Shows a command or a configuration, with a button that copies it. */
+export function CodeBlock({ text, label }: { text: string; label?: string }) {
+  return (
+    <div className="o-block">
+      <pre>{text}</pre>
+      <Copy text={text} label={label} />
+    </div>
+  )
+}
+
+/** Quotes an argument for a POSIX shell. */
+export const shellQuote = (word: string) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)
