@@ -1,6 +1,6 @@
 import { type ComponentType, type LazyExoticComponent, lazy } from 'react'
 import t from '#text/shell'
-import { IconAccounts, IconActivity, IconBucket, IconDownload, IconPeople, IconSend, IconStore } from './parts/icons'
+import { IconAccounts, IconActivity, IconBucket, IconDownload, IconLink, IconPeople, IconSend, IconStore } from './parts/icons'
 
 /**
  * A page of the console. To add one: a file in pages/ whose default export shows it, one in text/en/ with its words, and a row here. The address is
@@ -23,6 +23,7 @@ export const routes: Route[] = [
   { path: 'objects', page: lazy(() => import('./pages/objects')), within: 'buckets' },
   { path: 'settings', page: lazy(() => import('./pages/settings')), within: 'buckets' },
   { path: 'tables', page: lazy(() => import('./pages/tables')), within: 'buckets' },
+  { path: 'connect', page: lazy(() => import('./pages/connect')), menu: { title: t.pages.connect, icon: IconLink } },
   { path: 'people', page: lazy(() => import('./pages/people')), menu: { title: t.pages.people, icon: IconPeople }, needs: ['iam:ListUsers', 'iam:ListGroups', 'iam:ListRoles', 'iam:ListPolicies'] },
   { path: 'user', page: lazy(() => import('./pages/people/holder')), within: 'people' },
   { path: 'group', page: lazy(() => import('./pages/people/holder')), within: 'people' },

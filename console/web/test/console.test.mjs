@@ -13,7 +13,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { Sha256 } from '@aws-crypto/sha256-js'
 import { AttachRolePolicyCommand, AttachUserPolicyCommand, CreateAccessKeyCommand, CreateRoleCommand, CreateUserCommand, IAMClient, PutUserPolicyCommand } from '@aws-sdk/client-iam'
-import { CreateBucketCommand, DeleteBucketCommand, DeleteObjectCommand, DeletePublicAccessBlockCommand, GetBucketLifecycleConfigurationCommand, GetBucketReplicationCommand, GetObjectCommand, ListObjectsV2Command, PutBucketLifecycleConfigurationCommand, PutBucketNotificationConfigurationCommand, PutBucketPolicyCommand, PutBucketReplicationCommand, PutBucketVersioningCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
+import { CreateBucketCommand, DeleteBucketCommand, DeleteObjectCommand, DeletePublicAccessBlockCommand, GetBucketLifecycleConfigurationCommand, GetBucketReplicationCommand, GetObjectCommand, GetObjectTaggingCommand, ListBucketsCommand, ListObjectsV2Command, PutBucketLifecycleConfigurationCommand, PutBucketNotificationConfigurationCommand, PutBucketPolicyCommand, PutBucketReplicationCommand, PutBucketVersioningCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3'
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
 import { SignatureV4 } from '@smithy/signature-v4'
 import { startProvider } from './provider.mjs'
@@ -122,13 +122,30 @@ async function createVersionedBucket(Bucket) {
   await s3.send(new PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }))
 }
 
+/** Sends a request that is signed with the root credentials. */
+async function signed(method, path, query, body) {
+  const { protocol, hostname, host } = new URL(store.s3)
+  const signer = new SignatureV4({ service: 's3', region: 'us-east-1', credentials: keys, sha256: Sha256, uriEscapePath: false })
+  const { headers } = await signer.sign({ method, protocol, hostname, path, query, headers: { host }, body })
+  return fetch(`${store.s3}${path}?${new URLSearchParams(query)}`, { method, headers, body })
+}
+
+/** Limits the first page of a listing or search to `size` keys, and holds back the next page until the returned function is called. */
+async function splitPages(pattern, size) {
+  let release
+  const held = new Promise((resolve) => (release = resolve))
+  await page.route(pattern, async (route) => {
+    const url = new URL(route.request().url())
+    if (url.searchParams.has('continuation-token')) return held.then(() => route.continue())
+    const response = await signed('GET', url.pathname, { ...Object.fromEntries(url.searchParams), 'max-keys': String(size) })
+    await route.fulfill({ headers: { 'Access-Control-Allow-Origin': '*' }, body: await response.text() })
+  })
+  return release
+}
+
 /** Sends a request to the Iceberg catalog. The body can be JSON text, because numbers cannot represent all snapshot IDs. */
 async function catalog(path, content) {
-  const url = new URL(`${store.s3}/_iceberg/v1/${path}`)
-  const body = typeof content === 'string' ? content : JSON.stringify(content)
-  const signer = new SignatureV4({ service: 's3', region: 'us-east-1', credentials: keys, sha256: Sha256, uriEscapePath: false })
-  const { headers } = await signer.sign({ method: 'POST', protocol: url.protocol, hostname: url.hostname, path: url.pathname, query: {}, headers: { host: url.host }, body })
-  const response = await fetch(url, { method: 'POST', headers, body })
+  const response = await signed('POST', `/_iceberg/v1/${path}`, {}, typeof content === 'string' ? content : JSON.stringify(content))
   const text = await response.text()
   assert.ok(response.ok, `${path}: ${text}`)
   return JSON.parse(text)
@@ -470,7 +487,7 @@ const steps = {
     await button('Copy secret key').click()
     await announced('Copied')
     await button('Done').click()
-    await page.getByText(secret).waitFor({ state: 'detached' })
+    await page.getByText(secret).first().waitFor({ state: 'detached' })
     await button(`Actions for access key ${id}`).waitFor()
     await openDialog(button('Create inline policy'))
     await page.getByLabel('Name', { exact: true }).fill('reads')
@@ -698,6 +715,13 @@ const steps = {
       await card.getByText('ostraka admin import finish old').waitFor()
       await card.getByRole('row', { name: /photos.*Read-only.*8 B/ }).waitFor()
       await accessible('an import')
+      await page.goto(`${afar(store.console)}/buckets`)
+      await atBothWidths(() => page.getByRole('row', { name: /^photos Read-only/ }).waitFor())
+      await page.getByRole('link', { name: 'photos' }).click()
+      await page.getByText('The bucket rejects changes until its import is finished').waitFor()
+      await button('Download as ZIP').waitFor()
+      assert.equal(await button('Upload').count(), 0)
+      await page.getByRole('link', { name: 'Imports', exact: true }).click()
       await admin('import', 'finish', 'old')
       await card.getByRole('row', { name: /photos.*Finished.*Writable/ }).waitFor()
     } finally {
@@ -914,6 +938,165 @@ const steps = {
     await page.getByText('is not a warehouse').waitFor()
   },
 
+  async 'objects are found by name, size and tag, and results are shown as they arrive'() {
+    const Bucket = 'invoices'
+    const statement = (n) => `Quarterly statement of accounts for the customer ${n} (final, signed copy).pdf`
+    const objects = { '2026/05/invoice-19223-Wayne ä+.txt': 'w', 'b-wayne.pdf': 'x'.repeat(3000), 'c.txt': 'cc', 'wayne/': '', [statement(17)]: 'one', [statement(18)]: 'three' }
+    await s3.send(new CreateBucketCommand({ Bucket }))
+    for (const [Key, Body] of Object.entries(objects)) await s3.send(new PutObjectCommand({ Bucket, Key, Body, Tagging: Key === 'c.txt' ? 'kind=note' : undefined }))
+    const field = page.getByLabel(/Filter objects by prefix/)
+    const found = () => page.getByRole('table', { name: 'Search results' }).locator('.o-entry').allInnerTexts()
+    await atBothWidths(async () => {
+      await page.goto(`${afar(store.console)}/objects/${Bucket}`)
+      const release = await splitPages(/ostraka-search/, 1)
+      await field.fill('WAYNE')
+      await field.press('Enter')
+      await page.getByText('Searching for “WAYNE”. 1 match among 1 object.').waitFor()
+      assert.deepEqual(await found(), ['2026/05/invoice-19223-Wayne ä+.txt'])
+      await usable('a running search', 'main')
+      await button('Stop').click()
+      await page.getByText('The search for “WAYNE” is incomplete.').waitFor()
+      await button('Continue').click()
+      release()
+      await page.getByText('is complete. 2 matches among 6 objects.').waitFor()
+      await page.unrouteAll({ behavior: 'wait' })
+
+      await openDialog(button('Filters'))
+      await page.getByLabel('Name', { exact: true }).fill('*.PDF')
+      await page.getByLabel('Minimum size').fill('2 kilos')
+      await page.getByText('Enter a size such as').waitFor()
+      await page.getByLabel('Modified on or after').fill('2020-01-31')
+      await page.getByLabel('Minimum size').fill('2.5 kB')
+      await usable('search filters', '[role=dialog]')
+      await page.keyboard.press('Enter')
+      await page.getByText('for “*.PDF” with 2 filters is complete').waitFor()
+      assert.deepEqual(await found(), ['b-wayne.pdf'])
+      await button('Close search').click()
+    })
+    for (const [tag, result] of [['=note', 'tag must have the form NAME or NAME=VALUE'], ['kind=note', '1 match among 6 objects']]) {
+      await openDialog(button('Filters'))
+      await page.getByLabel('Tag', { exact: true }).fill(tag)
+      await page.keyboard.press('Enter')
+      await page.getByText(result).waitFor()
+    }
+    assert.deepEqual(await found(), ['c.txt'])
+  },
+
+  async 'objects are sorted, and a selection is downloaded, tagged and deleted'() {
+    const Bucket = 'invoices'
+    const titles = () => page.locator('.o-cut').evaluateAll((names) => names.map((e) => e.title.slice(0, 5)))
+    const tags = async (Key) => (await s3.send(new GetObjectTaggingCommand({ Bucket, Key }))).TagSet.map((x) => `${x.Key}=${x.Value}`).sort()
+    await atBothWidths(async (phone) => {
+      await s3.send(new PutObjectCommand({ Bucket, Key: 'd.tmp', Body: '' }))
+      await page.goto(`${afar(store.console)}/objects/${Bucket}`)
+      await button('Size').click()
+      assert.deepEqual(await titles(), ['2026/', 'wayne', 'b-way', 'Quart', 'Quart', 'c.txt', 'd.tmp'])
+      await button('Name').click()
+      await button('Name').click()
+      assert.deepEqual(await titles(), ['wayne', 'd.tmp', 'c.txt', 'b-way', 'Quart', 'Quart', '2026/'])
+      for (const name of ['2026', 'c.txt']) await page.getByLabel(`Select ${name}`).check()
+      await usable('a selection', 'main')
+      for (const number of [17, 18]) {
+        const name = page.locator('.o-cut', { hasText: `mer ${number}` })
+        assert.ok(await name.evaluate((e) => e.scrollHeight <= e.clientHeight + 1 && e.scrollWidth <= e.clientWidth), `the name of statement ${number} is clipped`)
+      }
+      const [download] = await Promise.all([page.waitForEvent('download'), button(phone ? 'Download 2 selected' : 'Download as ZIP').click()])
+      const zip = readFileSync(await download.path(), 'utf8')
+      assert.deepEqual(['invoices/2026/05/invoice-19223-Wayne ä+.txt', 'invoices/c.txt', 'b-wayne'].map((name) => zip.includes(name)), [true, true, false])
+      await openDialog(button('Tag 2 selected'))
+      await page.getByLabel('Tag key').fill('phone')
+      await page.getByLabel('Tag value').fill(String(phone))
+      await button('Add tag').click()
+      await page.getByRole('dialog').waitFor({ state: 'detached' })
+      assert.deepEqual(await Promise.all(['c.txt', '2026/05/invoice-19223-Wayne ä+.txt', 'b-wayne.pdf'].map(tags)), [['kind=note', `phone=${phone}`], [`phone=${phone}`], []])
+
+      await page.getByLabel(/Filter objects by prefix/).fill('.TMP')
+      await button('Search').click()
+      await page.getByText('1 match among').waitFor()
+      assert.equal(await page.getByRole('group', { name: 'Selected items' }).count(), 0, 'hidden rows are still selected')
+      await page.getByLabel('Select all listed items').check()
+      await button('Delete 1 selected').click()
+      await button('Delete').click()
+      await page.getByText('No objects match').waitFor()
+      assert.equal((await s3.send(new ListObjectsV2Command({ Bucket }))).KeyCount, 6)
+    })
+
+    const release = await splitPages(/list-type=2/, 3)
+    await page.reload()
+    await button('Last modified').click()
+    await atBothWidths(() => page.getByText('Only the 3 loaded items are sorted.').waitFor())
+    release()
+    await page.getByText('6 items', { exact: true }).waitFor()
+    await page.unrouteAll({ behavior: 'wait' })
+  },
+
+  async 'a CSV file is previewed as a table, and so is its previous version'() {
+    const [Bucket, Key] = ['sheets', 'prices.csv']
+    await createVersionedBucket(Bucket)
+    await s3.send(new PutObjectCommand({ Bucket, Key, Body: Buffer.from('item,price\ncafé,1\n', 'latin1') }))
+    await s3.send(new PutObjectCommand({ Bucket, Key, Body: '\ufeffitem;price;note\r\n"tea; ""green""";1,50;"two\nlines"\r\n<b>é;2,00\r\n' }))
+    const cells = async () => {
+      await page.locator('.o-csv').waitFor()
+      return page.locator('.o-csv :is(th, td)').allTextContents()
+    }
+    await atBothWidths(async () => {
+      await page.goto(`${afar(store.console)}/objects/${Bucket}?key=${Key}`)
+      assert.deepEqual(await cells(), ['item', 'price', 'note', 'tea; "green"', '1,50', 'two\nlines', '<b>é', '2,00', ''])
+      await usable('a table preview', '[role=dialog]')
+      await page.getByText('Text', { exact: true }).click()
+      await page.getByText('item;price;note').waitFor()
+      await page.getByRole('tab', { name: 'Versions' }).click()
+      await page.getByRole('listitem').filter({ hasNotText: 'Current' }).getByRole('button', { name: /^Preview the version/ }).click()
+      assert.deepEqual(await cells(), ['item', 'price', 'café', '1'])
+      await usable('a version preview', '[role=dialog]')
+    })
+  },
+
+  async 'bucket settings are grouped'() {
+    await s3.send(new CreateBucketCommand({ Bucket: 'grouped' }))
+    await page.goto(`${afar(store.console)}/settings/grouped`)
+    await heading('Compression')
+    await heading('Inventory')
+    assert.deepEqual(await page.getByRole('heading', { level: 2 }).allInnerTexts(), ['Data protection', 'Storage management', 'Permissions', 'Web access', 'Events and reports'])
+    assert.equal(await page.locator('.o-settings-group > .o-setting').count(), 17)
+    await atBothWidths(async () => {
+      await usable('grouped settings', '.o-contents')
+      await page.getByRole('link', { name: 'Web access' }).click()
+      const { y } = await page.getByRole('heading', { name: 'Web access' }).boundingBox()
+      assert.ok(y >= 0 && y < 400, `the group is at ${y}`)
+    })
+  },
+
+  async 'a new key comes with client settings, and stops working while its user is disabled'() {
+    const dialog = page.getByRole('dialog')
+    await iam.send(new CreateUserCommand({ UserName: 'finn' }))
+    await iam.send(new AttachUserPolicyCommand({ UserName: 'finn', PolicyArn: readOnly }))
+    await atBothWidths(async () => {
+      await page.goto(`${afar(store.console)}/connect`)
+      assert.equal(await page.getByLabel('S3 endpoint').inputValue(), afar(store.s3))
+      await usable('connect', 'main')
+      await page.goto(`${afar(store.console)}/user/finn`)
+      await openDialog(button('Create access key'))
+      const [accessKeyId, secretAccessKey] = await dialog.locator('code').allInnerTexts()
+      for (const [name, keyword] of [['boto3', 'endpoint_url'], ['rclone', 'provider=Other'], ['AWS CLI', '--endpoint-url']]) {
+        await dialog.getByRole('tab', { name }).click()
+        const settings = await dialog.locator('pre', { hasText: keyword }).innerText()
+        for (const value of [accessKeyId, secretAccessKey, afar(store.s3)]) assert.ok(settings.includes(value), `${value} is not in ${settings}`)
+      }
+      await usable('a new key', '[role=dialog]')
+      await button('Done').click()
+
+      const client = new S3Client({ endpoint: store.s3, region: 'us-east-1', credentials: { accessKeyId, secretAccessKey } })
+      await openDialog(button('Disable user'))
+      await dialog.getByRole('button', { name: 'Disable user' }).click()
+      await page.getByText('This user is disabled').waitFor()
+      await assert.rejects(client.send(new ListBucketsCommand({})), (e) => e.$metadata.httpStatusCode === 403)
+      await button('Enable user').click()
+      await page.getByText('This user is disabled').waitFor({ state: 'detached' })
+      await client.send(new ListBucketsCommand({}))
+    })
+  },
+
   async 'the cluster page shows a hot spare, the last backup and a lost version'() {
     const [spare, backups] = ['spare', 'backups'].map((name) => mkdtempSync(join(tmpdir(), `ostraka-console-${name}-`)))
     const recipient = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p'
@@ -965,6 +1148,11 @@ const steps = {
     await tab.locator('input[type=file][multiple]').setInputFiles(file('mapped.txt', 'through the mapped port'))
     await tab.getByRole('link', { name: /mapped\.txt/ }).click()
     await tab.getByText('through the mapped port').waitFor()
+    await tab.goto(`${origin}/connect`)
+    assert.equal(await tab.getByLabel('S3 endpoint').inputValue(), 'http://store.test:S3_PORT')
+    assert.ok(!(await tab.locator('main').innerText()).includes(origin), 'the console is presented as the S3 endpoint')
+    await tab.getByLabel('S3 endpoint').fill('http://store.test:9090')
+    await tab.getByText('aws --endpoint-url http://store.test:9090 s3 ls').waitFor()
     const presigner = new S3Client({ endpoint: origin, region: 'us-east-1', credentials: keys, forcePathStyle: true })
     await tab.goto(await getSignedUrl(presigner, new GetObjectCommand({ Bucket, Key: 'page.html' })))
     assert.deepEqual(await tab.evaluate(() => [document.querySelector('h1').textContent, document.title, window.origin]), ['stored', '', 'null'])

@@ -1,23 +1,29 @@
 import { Sha256 } from '@aws-crypto/sha256-js'
 import { HttpRequest } from '@smithy/protocol-http'
 import { SignatureV4 } from '@smithy/signature-v4'
+import t from '#text/objects'
 import { endpoint, start } from '../start'
 import type { GetResponses, PostRequests, PostResponses, TraceLine } from './api'
-import { Failure, type Kind } from './failure'
+import { Failure, failureOf, type Kind } from './failure'
 import type { Keys } from './keys'
+
+type Query = Record<string, string | string[]>
 
 export const signer = (service: string, credentials: Keys | (() => Promise<Keys>), region = start.region) =>
   new SignatureV4({ service, region, credentials, sha256: Sha256, uriEscapePath: false })
 
 /** Returns a request to the S3 address, for signing. */
-export function requestTo(method: string, path: string, query: Record<string, string>, body?: string, type = 'application/json') {
+export function requestTo(method: string, path: string, query: Query, body?: string, type = 'application/json') {
   const { protocol, hostname, port, host } = new URL(endpoint)
   const headers = { host, ...(body === undefined ? {} : { 'content-type': type }) }
   return new HttpRequest({ method, protocol, hostname, port: port ? Number(port) : undefined, path, query, headers, body })
 }
 
 const base = '/-/admin/v1/'
-const search = (query: Record<string, string>) => new URLSearchParams(query).toString().replaceAll('+', '%20')
+const search = (query: Query) =>
+  new URLSearchParams(Object.entries(query).flatMap(([name, values]) => [values].flat().map((value) => [name, value]))).toString().replaceAll('+', '%20')
+
+const maxSelection = 48 << 10 // bytes of encoded names in a ZIP download's URL; the server accepts 64 KiB of headers
 
 /** Calls the admin API. The path selects the request and response types, which are generated from admin/openapi.json. */
 export class AdminClient {
@@ -36,14 +42,19 @@ export class AdminClient {
     return this.send('POST', path, {}, JSON.stringify(body), 'ostraka-secrets')
   }
 
-  /** Returns a presigned URL that downloads a folder as a ZIP file. A dry run comes first, because a browser does not show why a download failed. */
-  async archive(bucket: string, prefix: string): Promise<{ url: string; objects: number }> {
-    const { objects } = await this.send<{ objects: number }>('GET', 'archive', { bucket, prefix, dry_run: 'true' })
-    const request = requestTo('GET', base + 'archive', { bucket, prefix, 'X-Amz-Content-Sha256': 'UNSIGNED-PAYLOAD' })
+  /**
+   * Returns a presigned URL that downloads a folder as a ZIP file. If `item` is not empty, the file has only those objects and subfolders.
+   * A dry run comes first, because a browser does not show why a download failed.
+   */
+  async archive(bucket: string, prefix: string, item: string[]): Promise<{ url: string; objects: number }> {
+    if (search({ item }).length > maxSelection) throw new Failure('refused', t.selectionTooLarge)
+    const query = { bucket, prefix, ...(item.length > 0 && { item }) }
+    const { objects } = await this.send<{ objects: number }>('GET', 'archive', { ...query, dry_run: 'true' })
+    const request = requestTo('GET', base + 'archive', { ...query, 'X-Amz-Content-Sha256': 'UNSIGNED-PAYLOAD' })
     request.headers['x-amz-content-sha256'] = 'UNSIGNED-PAYLOAD'
     const hidden = new Set(['x-amz-content-sha256'])
-    const { path, query } = await signer('s3', this.keys).presign(request, { expiresIn: 300, unhoistableHeaders: hidden, unsignableHeaders: hidden })
-    return { url: `${endpoint}${path}?${search(query as Record<string, string>)}`, objects }
+    const signed = await signer('s3', this.keys).presign(request, { expiresIn: 300, unhoistableHeaders: hidden, unsignableHeaders: hidden })
+    return { url: `${endpoint}${signed.path}?${search(signed.query as Query)}`, objects }
   }
 
   /** Calls onLine for each line of a request trace, until the server ends it or the signal aborts it. */
@@ -61,14 +72,14 @@ export class AdminClient {
     }
   }
 
-  private async send<T>(method: string, path: string, query: Record<string, string>, body?: string, region = start.region): Promise<T> {
+  private async send<T>(method: string, path: string, query: Query, body?: string, region = start.region): Promise<T> {
     const response = await signedFetch(this.keys, method, base + path, query, body, region)
     return JSON.parse(await response.text()) as T
   }
 }
 
-/** Sends a signed request to a JSON API on the S3 address, and returns the response if it is successful. */
-export async function signedFetch(keys: () => Promise<Keys>, method: string, path: string, query: Record<string, string>, body?: string, region?: string, signal?: AbortSignal) {
+/** Sends a signed request to the S3 address, and returns the response if it is successful. */
+export async function signedFetch(keys: () => Promise<Keys>, method: string, path: string, query: Query, body?: string, region?: string, signal?: AbortSignal) {
   const request = await signer('s3', keys, region).sign(requestTo(method, path, query, body))
   const { host: _, ...headers } = request.headers
   const parameters = search(query)
@@ -80,6 +91,11 @@ export async function signedFetch(keys: () => Promise<Keys>, method: string, pat
   }
   if (answer.ok) return answer
   const text = await answer.text()
+  if (text.startsWith('<?xml')) {
+    const error = new DOMParser().parseFromString(text, 'application/xml')
+    const field = (name: string) => error.querySelector(name)?.textContent ?? undefined
+    throw failureOf({ Code: field('Code'), message: field('Message'), $metadata: { httpStatusCode: answer.status, requestId: field('RequestId') } })
+  }
   let said: { kind?: string; message?: string } = {}
   try {
     said = JSON.parse(text).error ?? {}

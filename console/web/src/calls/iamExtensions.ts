@@ -1,5 +1,7 @@
 // The server adds elements to IAM's responses for disabled identities and service accounts. The SDK drops them, so they are read from the XML.
-import type { IAMClient } from '@aws-sdk/client-iam'
+import { GetUserCommand, type IAMClient, UpdateUserCommand } from '@aws-sdk/client-iam'
+import t from '#text/people'
+import { Failure } from './failure'
 
 export type ServiceAccount = { name?: string; description?: string; restricted: boolean; expires?: Date }
 
@@ -11,6 +13,23 @@ export const isDisabled = (identity: object) => disabled.has(identity)
 
 /** Returns the details of an access key from a response, if the key is a service account. */
 export const serviceAccountOf = (key: object) => serviceAccounts.get(key)
+
+/** Disables or enables a user, with a parameter that the server adds to UpdateUser. */
+export async function setUserDisabled(iam: IAMClient, UserName: string, disable: boolean) {
+  const command = new UpdateUserCommand({ UserName })
+  command.middlewareStack.add(
+    (next) => (args) => {
+      const request = args.request as { body: string }
+      request.body += `&Disabled=${disable}`
+      return next(args)
+    },
+    { step: 'build', priority: 'high' }, // before the SDK computes the body's length
+  )
+  await iam.send(command)
+  // A server of an older release ignores the parameter.
+  const { User } = await iam.send(new GetUserCommand({ UserName }))
+  if (!User || isDisabled(User) !== disable) throw new Failure('refused', t.status.unchanged)
+}
 
 type Item = { Arn?: string; AccessKeyId?: string }
 type Output = { User?: Item; Group?: Item; Users?: Item[]; Groups?: Item[]; AccessKeyMetadata?: Item[] }

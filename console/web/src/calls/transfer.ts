@@ -12,14 +12,16 @@ import {
   ListObjectAnnotationsCommand,
   ListObjectsV2Command,
   ListObjectVersionsCommand,
+  PutObjectTaggingCommand,
   type S3Client,
+  type Tag,
   UploadPartCopyCommand,
 } from '@aws-sdk/client-s3'
 import t from '#text/objects'
 import { Failure, failureOf } from './failure'
-import { plain } from './objects'
+import { type Entry, plain } from './objects'
 
-// Copying, renaming and restoring. Each function works through one page of a listing at a time, so its memory use does not depend on the folder's size.
+// Copying, renaming, tagging and restoring. Each function works through one page of a listing at a time, so its memory use does not depend on the folder's size.
 
 export type Location = { bucket: string; key: string }
 
@@ -48,23 +50,48 @@ export const overlaps = ({ from, to, folder }: Pick<Transfer, 'from' | 'to' | 'f
 export async function transfer(s3: S3Client, job: Transfer, stop: AbortSignal, progress: (tally: Tally) => void): Promise<Tally> {
   const tally = { done: 0, skipped: 0 }
   for await (const keys of job.folder ? keysUnder(s3, job.from) : [[job.from.key]]) {
-    const work = async () => {
-      for (let key; !stop.aborted && (key = keys.shift()) !== undefined; ) {
-        try {
-          const to = { bucket: job.to.bucket, key: job.to.key + key.slice(job.from.key.length) }
-          tally[(await transferObject(s3, { ...job, from: { bucket: job.from.bucket, key }, to })) ? 'done' : 'skipped']++
-          progress({ ...tally })
-        } catch (e) {
-          keys.length = 0 // This stops the other workers.
-          const f = failureOf(e)
-          throw new Failure(f.kind, `${key}: ${f.message}`, f.code, f.requestId)
-        }
-      }
-    }
-    for (const result of await Promise.allSettled(Array.from({ length: concurrency }, work))) if (result.status === 'rejected') throw result.reason
+    await eachKey(keys, stop, async (key) => {
+      const to = { bucket: job.to.bucket, key: job.to.key + key.slice(job.from.key.length) }
+      tally[(await transferObject(s3, { ...job, from: { bucket: job.from.bucket, key }, to })) ? 'done' : 'skipped']++
+      progress({ ...tally })
+    })
     if (stop.aborted) break
   }
   return tally
+}
+
+/** Sets a tag on objects, and on all objects in folders, and keeps their other tags. It stops like transfer, and returns the number of objects. */
+export async function setTag(s3: S3Client, Bucket: string, entries: Entry[], tag: Tag, stop: AbortSignal, progress: (tagged: number) => void): Promise<number> {
+  let tagged = 0
+  const tagObject = async (Key: string) => {
+    const { TagSet = [] } = await s3.send(new GetObjectTaggingCommand({ Bucket, Key }))
+    await s3.send(new PutObjectTaggingCommand({ Bucket, Key, Tagging: { TagSet: [...TagSet.filter((x) => x.Key !== tag.Key), tag] } }))
+    progress(++tagged)
+  }
+  await eachKey(entries.filter((e) => !e.folder).map((e) => e.key), stop, tagObject)
+  for (const { key } of entries.filter((e) => e.folder)) {
+    for await (const keys of keysUnder(s3, { bucket: Bucket, key })) {
+      if (stop.aborted) return tagged
+      await eachKey(keys, stop, tagObject)
+    }
+  }
+  return tagged
+}
+
+/** Calls act for several keys at a time, and empties `keys`. It stops at the first failure, whose message names the key, or when stop is aborted. */
+async function eachKey(keys: string[], stop: AbortSignal, act: (key: string) => Promise<void>) {
+  const work = async () => {
+    for (let key; !stop.aborted && (key = keys.shift()) !== undefined; ) {
+      try {
+        await act(key)
+      } catch (e) {
+        keys.length = 0 // This stops the other workers.
+        const f = failureOf(e)
+        throw new Failure(f.kind, `${key}: ${f.message}`, f.code, f.requestId)
+      }
+    }
+  }
+  for (const result of await Promise.allSettled(Array.from({ length: concurrency }, work))) if (result.status === 'rejected') throw result.reason
 }
 
 async function* keysUnder(s3: S3Client, { bucket, key }: Location) {

@@ -1,5 +1,5 @@
 import { ActionIcon, Badge, Button, Checkbox, Group, Menu, Modal, Paper, Stack, Switch, Text, TextInput } from '@mantine/core'
-import { useDebouncedValue } from '@mantine/hooks'
+import { useDebouncedValue, useMediaQuery } from '@mantine/hooks'
 import { GetBucketVersioningCommand } from '@aws-sdk/client-s3'
 import { useInfiniteQuery, useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type DragEvent, useCallback, useEffect, useMemo, useRef, useState } from 'react'
@@ -7,23 +7,30 @@ import common from '#text/common'
 import t from '#text/objects'
 import { arn, useMay } from '../calls/may'
 import { failureOf } from '../calls/failure'
-import { bringBack, type Entry, listFolder, listWithDeleted, remove } from '../calls/objects'
-import { Ask } from '../parts/Ask'
+import { bringBack, type Entry, listFolder, listWithDeleted } from '../calls/objects'
+import type { Conditions } from '../calls/search'
 import { ago, bytes, count, when } from '../parts/format'
-import { IconBucket, IconDownload, IconFile, IconFolder, IconPlus, IconRestore, IconSearch, IconSettings, IconTrash, IconUpload } from '../parts/icons'
+import { IconBucket, IconDownload, IconFile, IconFolder, IconPlus, IconRestore, IconSearch, IconSettings, IconUpload } from '../parts/icons'
 import { type Cell, LongList } from '../parts/LongList'
 import { done, failed } from '../parts/notices'
 import { Page } from '../parts/Page'
 import { go, Link, to, usePlace } from '../parts/router'
 import { Failed, Loaded, Nothing } from '../parts/State'
 import { useSession, useUploads } from '../shell/session'
+import { BucketMarks, useBucketState } from './object/BucketMarks'
 import { download, downloadFolder } from './object/download'
 import { EntryMenu } from './object/EntryMenu'
 import { ChooseTime, PastFolder } from './object/History'
+import { isListingOrder, type Order, shorten, SortButton, sortEntries } from './object/order'
 import { ObjectPanel } from './object/Panel'
 import { last, Path } from './object/Path'
+import { conditionsOf, type Fields, noFields, SearchDialog, SearchStatus, useSearch } from './object/Search'
+import { Selection } from './object/Selection'
 import { type Action, ActionDialog } from './object/Transfer'
 import { TablesButton } from './tables/TablesButton'
+
+const loadStep = 20_000 // rows that "Load more" adds to a sorted list
+const phoneNameLength = 44 // characters that fit in two lines
 
 /** What is in a bucket, folder by folder: /objects/BUCKET?at=FOLDER/&key=KEY. With asof=TIME, it shows the folder as it was at that time. */
 export default function Objects() {
@@ -38,7 +45,10 @@ export default function Objects() {
 function Folder({ bucket, at, open }: { bucket: string; at: string; open?: string }) {
   const { s3, admin } = useSession()
   const answers = useQueryClient()
-  const may = useMay(['s3:PutObject', 's3:DeleteObject', 's3:GetObject', 's3:DeleteObjectVersion'], arn(bucket, at))
+  const phone = useMediaQuery('(max-width: 48em)', false, { getInitialValueInEffect: false })
+  const state = useBucketState(bucket)
+  const may = useMay(['s3:PutObject', 's3:DeleteObject', 's3:GetObject', 's3:DeleteObjectVersion', 's3:GetObjectTagging', 's3:PutObjectTagging'], arn(bucket, at))
+  if (state?.read_only) for (const action of ['s3:PutObject', 's3:DeleteObject', 's3:DeleteObjectVersion', 's3:PutObjectTagging'] as const) may[action] = false
   const mayList = useMay(['s3:ListBucketVersions', 's3:GetBucketVersioning'], arn(bucket))
   const versioning = useQuery({
     queryKey: ['versioning', bucket],
@@ -50,28 +60,46 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
   const [deleted, setDeleted] = useState(false)
   const [typed, setTyped] = useState('')
   const [like] = useDebouncedValue(typed, 250)
+  const [filters, setFilters] = useState(noFields)
+  const [editingFilters, setEditingFilters] = useState(false)
+  const [conditions, setConditions] = useState<Conditions>()
+  const search = useSearch(bucket, at, conditions)
   const prefix = at + like
   const list = useInfiniteQuery({
     queryKey: ['folder', bucket, prefix, deleted],
+    enabled: !conditions,
     initialPageParam: undefined as string | undefined,
     queryFn: ({ pageParam }) => (deleted ? listWithDeleted : listFolder)(s3, bucket, prefix, pageParam),
     getNextPageParam: (page) => page.next,
     placeholderData: (before) => before,
   })
-  const rows = useMemo(() => list.data?.pages.flatMap((p) => p.entries) ?? [], [list.data])
-  const { hasNextPage, isFetchingNextPage, isFetchNextPageError, fetchNextPage } = list
-  const more = useMemo(() => (hasNextPage && !isFetchingNextPage && !isFetchNextPageError ? () => void fetchNextPage() : undefined), [hasNextPage, isFetchingNextPage, isFetchNextPageError, fetchNextPage])
+  const listed = useMemo(() => list.data?.pages.flatMap((p) => p.entries) ?? [], [list.data])
+  const [order, setOrder] = useState<Order>({ by: 'name', descending: false })
+  const entries = conditions ? search.entries : listed
+  const rows = useMemo(() => sortEntries(entries, order), [entries, order])
+  const { data: pages, hasNextPage, isFetchingNextPage, isFetchNextPageError, fetchNextPage } = list
+  const more = useMemo(
+    () => (pages && !conditions && hasNextPage && !isFetchingNextPage && !isFetchNextPageError ? () => void fetchNextPage() : undefined),
+    [pages, conditions, hasNextPage, isFetchingNextPage, isFetchNextPageError, fetchNextPage],
+  )
+  const incomplete = conditions ? !search.complete : hasNextPage
+  const [wanted, setWanted] = useState(1) // A page of versions may have no entry that is shown.
   useEffect(() => {
-    if (rows.length === 0) more?.() // a page of versions may have no entry that is shown
-  }, [rows.length, more])
+    if (listed.length < wanted) more?.()
+  }, [listed.length, wanted, more])
 
   const noBucket = list.isError && failureOf(list.error).code === 'NoSuchBucket'
   // A catalog keeps its state in this folder. A user who cannot list the bucket may still have access to some tables.
-  const mayHaveTables = !at && (list.isError || rows.some((r) => r.key === '.iceberg/'))
+  const mayHaveTables = !at && (list.isError || listed.some((r) => r.key === '.iceberg/'))
 
   const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set())
-  const [removing, setRemoving] = useState<Entry[]>([])
-  const [gone, setGone] = useState(0)
+  // Actions apply only to rows that are shown, so another filter or search starts with an empty selection.
+  const selectable = useMemo(() => rows.filter((r) => !r.deletedBy), [rows])
+  const selected = useMemo(() => selectable.filter((r) => chosen.has(r.key)), [selectable, chosen])
+  useEffect(() => {
+    setChosen(new Set())
+    setWanted(1)
+  }, [like, conditions])
   const choose = (key: string, on: boolean) =>
     setChosen((all) => {
       const next = new Set(all)
@@ -79,68 +107,82 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
       else next.delete(key)
       return next
     })
-  const refresh = () => answers.invalidateQueries({ queryKey: ['folder', bucket] })
+  const refresh = () => {
+    void answers.resetQueries({ queryKey: ['search', bucket] })
+    return answers.invalidateQueries({ queryKey: ['folder', bucket] })
+  }
+  const afterDeletion = () => refresh().then(() => setChosen(new Set()))
   const [action, setAction] = useState<Action>()
   const allowed = {
     copy: may['s3:GetObject'],
     rename: may['s3:GetObject'] && may['s3:PutObject'] && may['s3:DeleteObject'],
     restore: keeps && may['s3:DeleteObjectVersion'],
+    download: may['s3:GetObject'],
+    tag: may['s3:GetObjectTagging'] && may['s3:PutObjectTagging'],
+    delete: may['s3:DeleteObject'],
   }
-  const zip = useMutation({ mutationFn: (folder: string) => downloadFolder(admin, bucket, folder), onError: failed })
-  const zipping = zip.isPending ? zip.variables : undefined
+  const zip = useMutation({ mutationFn: ({ folder, keys }: { folder: string; keys?: string[] }) => downloadFolder(admin, bucket, folder, keys), onError: failed })
+  const zipping = zip.isPending ? zip.variables.folder : undefined
+  const downloadEntry = (r: Entry) => (r.folder ? zip.mutate({ folder: r.key }) : void download(s3, bucket, r.key).catch(failed))
+  const wholeFolder = !conditions && !like
+  const everything = wholeFolder && !incomplete && selected.length === selectable.length
+  const selectedKeys = everything ? [] : selected.map((r) => r.key) // A ZIP file without keys has the whole folder.
+  const downloadSelected = () => (selected.length === 1 ? downloadEntry(selected[0]) : zip.mutate({ folder: at, keys: selectedKeys }))
 
   const columns = useMemo(() => {
+    const nameOf = (r: Entry) => r.key.slice(at.length).replace(/\/$/, '') || '/'
+    const title = (by: Order['by']) => <SortButton by={by} order={order} set={setOrder} />
+    const sorted = (...by: Order['by'][]) => (by.includes(order.by) ? (order.descending ? 'descending' : 'ascending') : undefined)
+    const size = (r: Entry) => (r.size === undefined ? '' : bytes(r.size))
+    const modified = (r: Entry) => r.modified && <span className="o-was" title={when(r.modified)}>{ago(r.modified)}</span>
     const all: (Cell<Entry> | false)[] = [
-      may['s3:DeleteObject'] && {
+      (allowed.download || allowed.tag || allowed.delete) && {
         id: 'choose',
         title: (
           <Checkbox
             size="xs"
             aria-label={t.chooseAll}
-            checked={chosen.size > 0 && chosen.size === rows.length}
-            indeterminate={chosen.size > 0 && chosen.size < rows.length}
-            onChange={(e) => setChosen(new Set(e.currentTarget.checked ? rows.map((r) => r.key) : []))}
+            checked={selected.length > 0 && selected.length === selectable.length}
+            indeterminate={selected.length > 0 && selected.length < selectable.length}
+            onChange={(e) => setChosen(new Set(e.currentTarget.checked ? selectable.map((r) => r.key) : []))}
           />
         ),
-        width: '36px',
-        cell: (r) => !r.deletedBy && <Checkbox size="xs" aria-label={t.choose(last(r.key))} checked={chosen.has(r.key)} onChange={(e) => choose(r.key, e.currentTarget.checked)} />,
+        width: phone ? '26px' : '36px',
+        cell: (r) => !r.deletedBy && <Checkbox size="xs" aria-label={t.choose(nameOf(r))} checked={chosen.has(r.key)} onChange={(e) => choose(r.key, e.currentTarget.checked)} />,
       },
       {
         id: 'name',
-        title: t.name,
+        title: title('name'),
+        sorted: sorted('name'),
         width: 'minmax(0, 1fr)',
-        cell: (r) => (
+        cell: (r, i) => (
           <Link className="o-entry" data-folder={r.folder} data-deleted={!!r.deletedBy} href={r.folder ? to('objects', bucket, { at: r.key }) : to('objects', bucket, { at, key: r.key })}>
-            {r.folder ? <IconFolder /> : <IconFile />}
+            {r.folder ? <IconFolder /> : !phone && <IconFile />}
             <span className="o-cut" title={r.key}>
-              {r.key.slice(at.length).replace(/\/$/, '') || '/'}
+              {phone ? shorten(nameOf(r), [rows[i - 1], rows[i + 1]].filter(Boolean).map(nameOf), phoneNameLength) : nameOf(r)}
             </span>
             {r.deletedBy && (
-              <Badge size="sm" variant="light" color="gray" tt="none">
+              <Badge size="sm" variant="light" color="gray" tt="none" flex="none">
                 {t.deleted}
               </Badge>
             )}
           </Link>
         ),
       },
-      { id: 'size', title: t.size, width: '90px', number: true, cell: (r) => (r.size === undefined ? '' : bytes(r.size)) },
-      {
-        id: 'modified',
-        title: t.modified,
-        width: '150px',
-        wide: true,
-        cell: (r) =>
-          r.modified && (
-            <Text span size="sm" c="dimmed" title={when(r.modified)}>
-              {ago(r.modified)}
-            </Text>
-          ),
+      !phone && { id: 'size', title: title('size'), sorted: sorted('size'), width: '90px', number: true, cell: size },
+      !phone && { id: 'modified', title: title('modified'), sorted: sorted('modified'), width: '150px', cell: modified },
+      phone && {
+        id: 'details',
+        title: <div className="o-stacked">{title('size')}{title('modified')}</div>,
+        sorted: sorted('size', 'modified'),
+        width: '88px',
+        cell: (r) => <div className="o-stacked"><span>{size(r)}</span>{modified(r)}</div>,
       },
       {
         id: 'do',
         title: common.actions,
         mute: true,
-        width: '72px',
+        width: phone ? '32px' : '72px',
         cell: (r) =>
           r.deletedBy
             ? may['s3:DeleteObjectVersion'] && (
@@ -161,33 +203,78 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
               )
             : (
                 <Group gap={2} wrap="nowrap">
-                  {may['s3:GetObject'] && (
+                  {allowed.download && !phone && (
                     <ActionIcon
                       variant="subtle"
                       color="gray"
                       title={r.folder ? t.downloadFolder : t.download}
                       aria-label={t.downloadOne(last(r.key))}
                       loading={zipping === r.key}
-                      onClick={() => (r.folder ? zip.mutate(r.key) : void download(s3, bucket, r.key).catch(failed))}
+                      onClick={() => downloadEntry(r)}
                     >
                       <IconDownload size={16} />
                     </ActionIcon>
                   )}
-                  <EntryMenu name={last(r.key)} entry={r} allowed={allowed} open={setAction} />
+                  <EntryMenu name={last(r.key)} entry={r} allowed={allowed} open={setAction} download={allowed.download && phone ? () => downloadEntry(r) : undefined} />
                 </Group>
               ),
       },
     ]
     return all.filter((c) => c !== false)
-  }, [may['s3:DeleteObject'], may['s3:GetObject'], may['s3:DeleteObjectVersion'], allowed.rename, allowed.restore, zipping, chosen, rows, bucket, at])
+  }, [allowed.delete, allowed.download, allowed.tag, may['s3:DeleteObjectVersion'], allowed.rename, allowed.restore, zipping, chosen, rows, order, phone, bucket, at])
 
-  /** A path that was typed leads there; what is no path searches as it is typed. */
-  const jump = () => {
+  const startSearch = (fields: Fields) => {
+    const next = conditionsOf(fields)
+    setTyped(fields.name)
+    setFilters(fields)
+    setEditingFilters(false)
+    setConditions(Object.keys(next).length > 0 ? next : undefined)
+    if (conditions) void answers.resetQueries({ queryKey: ['search', bucket, at, next], exact: true })
+  }
+
+  /** Opens a path that was typed, and searches for any other text. */
+  const submit = () => {
+    if (!typed.includes('/') || /[*?]/.test(typed)) return startSearch({ ...filters, name: typed })
     const path = typed.startsWith('/') ? typed.slice(1) : at + typed
-    if (!path.includes('/', typed.startsWith('/') ? 0 : at.length)) return
     const folder = path.slice(0, path.lastIndexOf('/') + 1)
     go(to('objects', bucket, { at: folder, key: path.endsWith('/') ? undefined : path }))
   }
+
+  const sortedInPart = incomplete && !isListingOrder(order)
+  const table = (
+    <div>
+      {sortedInPart && (
+        <Group gap="xs" mb={6}>
+          <Text size="sm" role="status">
+            {t.partlySorted(count(rows.length))}
+          </Text>
+          {!conditions && (
+            <Button size="compact-xs" variant="default" loading={isFetchingNextPage} onClick={() => setWanted(rows.length + loadStep)}>
+              {t.loadMore}
+            </Button>
+          )}
+        </Group>
+      )}
+      <Paper withBorder>
+        <LongList
+          label={conditions ? t.search.results : t.inFolder(at || bucket)}
+          columns={columns}
+          rows={rows}
+          rowKey={(r) => r.key}
+          more={sortedInPart ? undefined : more} // New rows would move the sorted rows while the user scrolls.
+          total={incomplete ? undefined : rows.length}
+          chosen={(r) => chosen.has(r.key) || r.key === open}
+        />
+      </Paper>
+      {conditions ? null : isFetchNextPageError ? (
+        <Failed error={list.error} again={() => void fetchNextPage()} />
+      ) : !sortedInPart && (
+        <Text size="xs" c="dimmed" mt={6} role="status">
+          {hasNextPage ? t.moreFollow(count(rows.length)) : t.entries(rows.length, count(rows.length))}
+        </Text>
+      )}
+    </div>
+  )
 
   return (
     <Drop bucket={bucket} at={at} may={may['s3:PutObject']}>
@@ -198,13 +285,13 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
           !noBucket && <>
             {/* The buttons are aligned to the right. Those that depend on the listing come first, so that a response never moves the others. */}
             {mayHaveTables && <TablesButton bucket={bucket} />}
-            {deleted && allowed.restore && (
+            {deleted && !conditions && allowed.restore && (
               <Button variant="default" leftSection={<IconRestore />} onClick={() => setAction({ kind: 'restore', entry: { key: at, folder: true } })}>
                 {t.transfer.restoreFolder}
               </Button>
             )}
-            {may['s3:GetObject'] && !deleted && rows.length > 0 && (
-              <Button variant="default" leftSection={<IconDownload />} loading={zipping === at} onClick={() => zip.mutate(at)}>
+            {allowed.download && !deleted && wholeFolder && rows.length > 0 && (
+              <Button variant="default" leftSection={<IconDownload />} loading={zipping === at} onClick={() => zip.mutate({ folder: at, keys: selectedKeys })}>
                 {t.downloadFolder}
               </Button>
             )}
@@ -217,54 +304,54 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
           </>
         }
       >
+        <BucketMarks of={state} explain />
         <Group gap="sm" justify="space-between">
-          <TextInput
-            size="sm"
-            w={{ base: '100%', xs: 320 }}
-            leftSection={<IconSearch size={16} />}
-            placeholder={t.find}
-            aria-label={t.findHow}
-            title={t.findHow}
-            value={typed}
-            onChange={(e) => setTyped(e.currentTarget.value)}
-            onKeyDown={(e) => e.key === 'Enter' && jump()}
-            spellCheck={false}
-            autoCapitalize="none"
-          />
-          {(chosen.size > 0 || keeps) && (
+          <Group gap="xs" wrap="nowrap" w={{ base: '100%', xs: 480 }}>
+            <TextInput
+              size="sm"
+              className="o-grow"
+              leftSection={!phone && <IconSearch size={16} />}
+              placeholder={t.find}
+              aria-label={t.findHow}
+              title={t.findHow}
+              value={typed}
+              onChange={(e) => {
+                setTyped(e.currentTarget.value)
+                if (!e.currentTarget.value) startSearch({ ...filters, name: '' })
+              }}
+              onKeyDown={(e) => e.key === 'Enter' && submit()}
+              enterKeyHint="search"
+              spellCheck={false}
+              autoCapitalize="none"
+            />
+            <Button variant="default" px="sm" onClick={() => (typed.trim() ? startSearch({ ...filters, name: typed }) : setEditingFilters(true))}>
+              {t.search.start}
+            </Button>
+            <Button variant="default" px="sm" onClick={() => setEditingFilters(true)}>
+              {t.search.filters}
+            </Button>
+          </Group>
+          {keeps && !conditions && (
             <Group gap="md">
-              {chosen.size > 0 && (
-                <Button size="xs" color="red" variant="light" leftSection={<IconTrash size={16} />} onClick={() => setRemoving(rows.filter((r) => chosen.has(r.key)))}>
-                  {t.deleteChosen(count(chosen.size))}
-                </Button>
-              )}
-              {keeps && <ChooseTime bucket={bucket} at={at} />}
-              {keeps && <Switch size="sm" label={t.showDeleted} checked={deleted} onChange={(e) => setDeleted(e.currentTarget.checked)} />}
+              <ChooseTime bucket={bucket} at={at} />
+              <Switch size="sm" label={t.showDeleted} checked={deleted} onChange={(e) => setDeleted(e.currentTarget.checked)} />
             </Group>
           )}
         </Group>
-        {!like && list.isError && failureOf(list.error).kind === 'denied' && <Text size="sm">{t.deniedHint}</Text>}
+        {conditions && <SearchStatus search={search} conditions={conditions} close={() => startSearch(noFields)} />}
+        {wholeFolder && list.isError && failureOf(list.error).kind === 'denied' && <Text size="sm">{t.deniedHint}</Text>}
         {noBucket ? (
           <Nothing icon={<IconBucket />} title={t.noBucket(bucket)} text={t.noBucketWhy}>
             <Button component={Link} href={to('buckets')} variant="default">
               {t.toBuckets}
             </Button>
           </Nothing>
+        ) : conditions ? (
+          rows.length > 0 ? table : search.complete && <Nothing icon={<IconSearch />} title={t.search.nothing} text={t.search.nothingWhy} />
         ) : <Loaded of={list}>
           {() =>
             rows.length > 0 ? (
-              <div>
-                <Paper withBorder>
-                  <LongList label={t.inFolder(at || bucket)} columns={columns} rows={rows} rowKey={(r) => r.key} more={more} total={hasNextPage ? undefined : rows.length} chosen={(r) => chosen.has(r.key) || r.key === open} />
-                </Paper>
-                {isFetchNextPageError ? (
-                  <Failed error={list.error} again={() => void fetchNextPage()} />
-                ) : (
-                  <Text size="xs" c="dimmed" mt={6} role="status">
-                    {hasNextPage ? t.moreFollow(count(rows.length)) : t.entries(rows.length, count(rows.length))}
-                  </Text>
-                )}
-              </div>
+              table
             ) : hasNextPage ? (
               <Text c="dimmed">{common.loading}</Text>
             ) : like ? (
@@ -274,27 +361,9 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
             )
           }
         </Loaded>}
+        <Selection bucket={bucket} selected={selected} allowed={allowed} versioned={versioning.data === 'Enabled'} download={downloadSelected} downloading={zip.isPending} deleted={afterDeletion} />
       </Page>
-      <Ask
-        open={removing.length > 0}
-        close={() => {
-          setRemoving([])
-          setGone(0)
-        }}
-        title={t.deleteTitle(removing.length, last(removing[0]?.key ?? ''))}
-        text={versioning.data === 'Enabled' ? t.deleteKept : t.deleteForGood}
-        yes={gone ? t.deleting(count(gone)) : t.delete}
-        act={async () => {
-          try {
-            await remove(s3, bucket, removing, setGone)
-            setChosen(new Set())
-          } finally {
-            await refresh()
-          }
-        }}
-      >
-        {removing.some((r) => r.folder) && <Text size="sm">{t.deleteFolders}</Text>}
-      </Ask>
+      {editingFilters && <SearchDialog initial={{ ...filters, name: typed }} search={startSearch} close={() => setEditingFilters(false)} />}
       {action && <ActionDialog action={action} bucket={bucket} close={() => setAction(undefined)} />}
       {open !== undefined && <ObjectPanel key={open} bucket={bucket} name={open} keeps={keeps} close={() => go(to('objects', bucket, { at }))} changed={refresh} />}
     </Drop>

@@ -1,4 +1,4 @@
-import { Anchor, Breadcrumbs, Stack } from '@mantine/core'
+import { Anchor, Breadcrumbs, Stack, Title } from '@mantine/core'
 import { HeadBucketCommand } from '@aws-sdk/client-s3'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import type { ComponentType } from 'react'
@@ -34,23 +34,23 @@ import './settings/settings.css'
 
 /** Every setting, with the action that it takes to see it, and the one to change it. */
 const settings: { id: Id; group: keyof typeof t.groups; see: string; change: string; shows: ComponentType<Of> }[] = [
-  { id: 'versioning', group: 'data', see: 's3:GetBucketVersioning', change: 's3:PutBucketVersioning', shows: Versioning },
-  { id: 'lifecycle', group: 'data', see: 's3:GetLifecycleConfiguration', change: 's3:PutLifecycleConfiguration', shows: Lifecycle },
-  { id: 'replication', group: 'data', see: 's3:GetReplicationConfiguration', change: 's3:PutReplicationConfiguration', shows: Replication },
-  { id: 'lock', group: 'data', see: 's3:GetBucketObjectLockConfiguration', change: 's3:PutBucketObjectLockConfiguration', shows: ObjectLock },
-  { id: 'encryption', group: 'data', see: 's3:GetEncryptionConfiguration', change: 's3:PutEncryptionConfiguration', shows: Encryption },
-  { id: 'compression', group: 'data', see: 'admin:GetCompression', change: 'admin:SetCompression', shows: Compression },
-  { id: 'quota', group: 'data', see: 's3:ListBucket', change: 'admin:SetQuota', shows: Quota },
+  { id: 'versioning', group: 'protection', see: 's3:GetBucketVersioning', change: 's3:PutBucketVersioning', shows: Versioning },
+  { id: 'lock', group: 'protection', see: 's3:GetBucketObjectLockConfiguration', change: 's3:PutBucketObjectLockConfiguration', shows: ObjectLock },
+  { id: 'replication', group: 'protection', see: 's3:GetReplicationConfiguration', change: 's3:PutReplicationConfiguration', shows: Replication },
+  { id: 'encryption', group: 'protection', see: 's3:GetEncryptionConfiguration', change: 's3:PutEncryptionConfiguration', shows: Encryption },
+  { id: 'lifecycle', group: 'storage', see: 's3:GetLifecycleConfiguration', change: 's3:PutLifecycleConfiguration', shows: Lifecycle },
+  { id: 'compression', group: 'storage', see: 'admin:GetCompression', change: 'admin:SetCompression', shows: Compression },
+  { id: 'quota', group: 'storage', see: 's3:ListBucket', change: 'admin:SetQuota', shows: Quota },
+  { id: 'tags', group: 'storage', see: 's3:GetBucketTagging', change: 's3:PutBucketTagging', shows: BucketTags },
   { id: 'block', group: 'access', see: 's3:GetBucketPublicAccessBlock', change: 's3:PutBucketPublicAccessBlock', shows: PublicAccess },
   { id: 'policy', group: 'access', see: 's3:GetBucketPolicy', change: 's3:PutBucketPolicy', shows: Policy },
   { id: 'ownership', group: 'access', see: 's3:GetBucketOwnershipControls', change: 's3:PutBucketOwnershipControls', shows: Ownership },
   { id: 'acl', group: 'access', see: 's3:GetBucketAcl', change: 's3:PutBucketAcl', shows: Acl },
-  { id: 'cors', group: 'access', see: 's3:GetBucketCORS', change: 's3:PutBucketCORS', shows: Cors },
-  { id: 'website', group: 'more', see: 's3:GetBucketWebsite', change: 's3:PutBucketWebsite', shows: Website },
-  { id: 'logging', group: 'more', see: 's3:GetBucketLogging', change: 's3:PutBucketLogging', shows: Logging },
-  { id: 'notifications', group: 'more', see: 's3:GetBucketNotification', change: 's3:PutBucketNotification', shows: Notifications },
-  { id: 'inventory', group: 'more', see: 's3:GetInventoryConfiguration', change: 's3:PutInventoryConfiguration', shows: Inventory },
-  { id: 'tags', group: 'more', see: 's3:GetBucketTagging', change: 's3:PutBucketTagging', shows: BucketTags },
+  { id: 'cors', group: 'web', see: 's3:GetBucketCORS', change: 's3:PutBucketCORS', shows: Cors },
+  { id: 'website', group: 'web', see: 's3:GetBucketWebsite', change: 's3:PutBucketWebsite', shows: Website },
+  { id: 'notifications', group: 'monitoring', see: 's3:GetBucketNotification', change: 's3:PutBucketNotification', shows: Notifications },
+  { id: 'logging', group: 'monitoring', see: 's3:GetBucketLogging', change: 's3:PutBucketLogging', shows: Logging },
+  { id: 'inventory', group: 'monitoring', see: 's3:GetInventoryConfiguration', change: 's3:PutInventoryConfiguration', shows: Inventory },
 ]
 const actions = settings.flatMap((s) => [s.see, s.change])
 const asked = actions.filter((a) => a.startsWith('s3:'))
@@ -100,28 +100,33 @@ function All({ bucket }: { bucket: string }) {
   const seen = settings.filter((s) => may[s.see])
   const known = useQueryClient().getQueryState(['may', arn(bucket), ...asked])?.status === 'success'
   if (seen.length === 0) return known ? <Nothing icon={<IconLock />} title={t.noneForYou} /> : null
+  const groups = Object.entries(t.groups).map(([group, title]) => ({ id: 'group-' + group, title, cards: seen.filter((s) => s.group === group) })).filter((g) => g.cards.length > 0)
   return (
     <div className="o-settings">
       <nav className="o-contents" aria-label={t.contents}>
-        {Object.entries(t.groups).map(([group, title]) => {
-          const of = seen.filter((s) => s.group === group)
-          return (
-            of.length > 0 && (
-              <div key={group}>
-                <h2>{title}</h2>
-                {of.map((s) => (
-                  <a key={s.id} href={'#' + s.id}>
-                    {t[s.id].title}
-                  </a>
-                ))}
-              </div>
-            )
-          )
-        })}
+        {groups.map(({ id, title, cards }) => (
+          <div key={id}>
+            <a className="o-group" href={'#' + id}>
+              {title}
+            </a>
+            {cards.map((s) => (
+              <a key={s.id} href={'#' + s.id}>
+                {t[s.id].title}
+              </a>
+            ))}
+          </div>
+        ))}
       </nav>
-      <Stack gap="md">
-        {seen.map((s) => (
-          <s.shows key={s.id} bucket={bucket} may={may} />
+      <Stack gap="xl">
+        {groups.map(({ id, title, cards }) => (
+          <Stack key={id} id={id} gap="md" className="o-settings-group">
+            <Title order={2} size="h3">
+              {title}
+            </Title>
+            {cards.map((s) => (
+              <s.shows key={s.id} bucket={bucket} may={may} />
+            ))}
+          </Stack>
         ))}
       </Stack>
     </div>

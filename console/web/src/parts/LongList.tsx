@@ -2,7 +2,7 @@ import { useVirtualizer } from '@tanstack/react-virtual'
 import { type ReactNode, useEffect, useRef } from 'react'
 import { Title } from './DataTable'
 
-export type Cell<T> = { id: string; title: ReactNode; width: string; cell: (row: T) => ReactNode; number?: boolean; wide?: boolean; mute?: boolean }
+export type Cell<T> = { id: string; title: ReactNode; width: string; cell: (row: T, index: number) => ReactNode; number?: boolean; wide?: boolean; mute?: boolean; sorted?: 'ascending' | 'descending' }
 
 /** A table of any length: only the rows that are seen exist. `more` is called when the end comes near. */
 export function LongList<T>({ label, columns, rows, rowKey, more, total, chosen }: {
@@ -37,7 +37,7 @@ export function LongList<T>({ label, columns, rows, rowKey, more, total, chosen 
       <div role="rowgroup" className="o-long-head">
         <div role="row" aria-rowindex={1} className="o-row">
           {columns.map((c) => (
-            <div key={c.id} role="columnheader" className={look(c)}>
+            <div key={c.id} role="columnheader" aria-sort={c.sorted} className={look(c)}>
               <Title of={c} />
             </div>
           ))}
@@ -57,7 +57,7 @@ export function LongList<T>({ label, columns, rows, rowKey, more, total, chosen 
             >
               {columns.map((c) => (
                 <div key={c.id} role="cell" className={look(c)}>
-                  {c.cell(row)}
+                  {c.cell(row, v.index)}
                 </div>
               ))}
             </div>

@@ -21,6 +21,13 @@ export function exactly(n: number): string {
   return n ? `${n} ${units[unit]}` : ''
 }
 
+/** Parses a size such as 500, 10 kB or 1.5 GiB. A unit without B, such as 10M, is binary. It returns undefined if the text is not a size. */
+export function parseSize(text: string): number | undefined {
+  const [, number, prefix = '', suffix] = text.trim().toLowerCase().match(/^(\d+(?:\.\d+)?)\s*(?:([kmgtp])(b|ib?)?|b)?$/) ?? []
+  const size = Math.round(Number(number) * (suffix === 'b' ? 1000 : 1024) ** (prefix ? 'kmgtp'.indexOf(prefix) + 1 : 0))
+  return Number.isSafeInteger(size) ? size : undefined
+}
+
 const whole = new Intl.NumberFormat(undefined, { maximumFractionDigits: 0 })
 export const count = (n: number) => whole.format(n)
 

@@ -26,7 +26,7 @@ export function Shell({ signOut }: { signOut: () => void }) {
       <a href="#page" className="o-skip">
         {t.skip}
       </a>
-      <AppShell.Header hiddenFrom="sm" px="md">
+      <AppShell.Header component="section" aria-label={t.header} hiddenFrom="sm" px="md">
         <Group h="100%" justify="space-between">
           <Brand />
           <Burger opened={open} onClick={menu.toggle} size="sm" aria-label={t.menu} aria-expanded={open} />

@@ -1,7 +1,7 @@
 import { ActionIcon, Menu } from '@mantine/core'
 import t from '#text/objects'
 import type { Entry } from '../../calls/objects'
-import { IconCopy, IconMore, IconPencil, IconRestore } from '../../parts/icons'
+import { IconCopy, IconDownload, IconMore, IconPencil, IconRestore } from '../../parts/icons'
 import type { Action } from './Transfer'
 
 const items = [
@@ -10,10 +10,10 @@ const items = [
   { kind: 'restore', label: t.transfer.restoreFolder, Icon: IconRestore },
 ] as const
 
-/** The menu of a row in a folder. It offers the actions that are allowed, and is omitted if there are none. */
-export function EntryMenu({ name, entry, allowed, open }: { name: string; entry: Entry; allowed: Record<Action['kind'], boolean>; open: (action: Action) => void }) {
+/** The menu of a row in a folder. It offers the actions that are allowed, and is omitted if there are none. `download` adds that action. */
+export function EntryMenu({ name, entry, allowed, open, download }: { name: string; entry: Entry; allowed: Record<Action['kind'], boolean>; open: (action: Action) => void; download?: () => void }) {
   const offered = items.filter(({ kind }) => allowed[kind] && (kind !== 'restore' || entry.folder))
-  if (offered.length === 0) return null
+  if (offered.length === 0 && !download) return null
   return (
     <Menu position="bottom-end">
       <Menu.Target>
@@ -22,6 +22,11 @@ export function EntryMenu({ name, entry, allowed, open }: { name: string; entry:
         </ActionIcon>
       </Menu.Target>
       <Menu.Dropdown>
+        {download && (
+          <Menu.Item leftSection={<IconDownload size={16} />} onClick={download}>
+            {entry.folder ? t.downloadFolder : t.download}
+          </Menu.Item>
+        )}
         {offered.map(({ kind, label, Icon }) => (
           <Menu.Item key={kind} leftSection={<Icon size={16} />} onClick={() => open({ kind, entry })}>
             {label}

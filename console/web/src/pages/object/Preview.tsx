@@ -1,15 +1,19 @@
-import { Text } from '@mantine/core'
-import { GetObjectCommand } from '@aws-sdk/client-s3'
+import { Group, SegmentedControl, Table, Text } from '@mantine/core'
+import { GetObjectCommand, HeadObjectCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
+import { useMemo, useState } from 'react'
 import t from '#text/object'
 import { link } from '../../calls/objects'
 import { Loaded } from '../../parts/State'
 import { useSession } from '../../shell/session'
+import { parseCSV } from './csv'
 
 type Kind = 'image' | 'video' | 'audio' | 'pdf' | 'text'
 
 const text = 100 << 10 // bytes of a text that are shown
 const largest = 64 << 20 // of a picture or document that is fetched without being asked for
+const maxRows = 200 // of a table, apart from its header
+const maxColumns = 50
 
 const byEnding: Record<string, [Kind, string]> = {
   png: ['image', 'image/png'], jpg: ['image', 'image/jpeg'], jpeg: ['image', 'image/jpeg'], gif: ['image', 'image/gif'], webp: ['image', 'image/webp'],
@@ -29,43 +33,46 @@ function kindOf(name: string, type: string): [Kind, string] | undefined {
   if (texts.test(type) || textEndings.test(name)) return ['text', 'text/plain']
 }
 
+/** Decodes the start of a text file. Spreadsheet programs also save UTF-16 and Windows-1252. */
+function decode(data: Uint8Array): string {
+  const encoding = data[0] === 0xff && data[1] === 0xfe ? 'utf-16le' : data[0] === 0xfe && data[1] === 0xff ? 'utf-16be' : 'utf-8'
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(data, { stream: true }) // The last character may be incomplete.
+  } catch {
+    return new TextDecoder('windows-1252').decode(data)
+  }
+}
+
+/** Previews one version of an object. */
+export function VersionPreview({ bucket, name, version }: { bucket: string; name: string; version: string }) {
+  const { s3 } = useSession()
+  const head = useQuery({ queryKey: ['object', bucket, name, 'version', version], queryFn: () => s3.send(new HeadObjectCommand({ Bucket: bucket, Key: name, VersionId: version })) })
+  return <Loaded of={head}>{(o) => <Preview bucket={bucket} name={name} version={version} size={o.ContentLength ?? 0} type={o.ContentType ?? ''} />}</Loaded>
+}
+
 /**
  * Shows what an object looks like. The browser fetches it from the origin of S3 or in a sandbox, so it cannot reach the console's session.
  * An HTML page is shown as text.
  */
-export function Preview({ bucket, name, size, type }: { bucket: string; name: string; size: number; type: string }) {
+export function Preview({ bucket, name, version, size, type }: { bucket: string; name: string; version?: string; size: number; type: string }) {
   const { s3 } = useSession()
   const [kind, as] = kindOf(name, type) ?? []
   const fits = size > 0 && (kind === 'text' || kind === 'video' || kind === 'audio' || size <= largest)
   const address = useQuery({
-    queryKey: ['preview', bucket, name],
+    queryKey: ['preview', bucket, name, version],
     enabled: !!kind && kind !== 'text' && fits,
     staleTime: 30 * 60_000,
-    queryFn: () => link(s3, bucket, name, 3600, { as }),
+    queryFn: () => link(s3, bucket, name, 3600, { as, version }),
   })
   const content = useQuery({
-    queryKey: ['text', bucket, name],
+    queryKey: ['text', bucket, name, version],
     enabled: kind === 'text' && fits,
-    queryFn: async () => (await s3.send(new GetObjectCommand({ Bucket: bucket, Key: name, Range: `bytes=0-${text - 1}` }))).Body!.transformToString(),
+    queryFn: async () => decode(await (await s3.send(new GetObjectCommand({ Bucket: bucket, Key: name, VersionId: version, Range: `bytes=0-${text - 1}` }))).Body!.transformToByteArray()),
   })
-  if (!kind || !fits) return null
+  if (!kind || !fits) return version ? <Text size="sm" c="dimmed">{t.noPreview}</Text> : null
   if (kind === 'text') {
-    return (
-      <Loaded of={content}>
-        {(shown) => (
-          <div>
-            {size > text && (
-              <Text size="xs" c="dimmed" mb={4}>
-                {t.tooLong}
-              </Text>
-            )}
-            <pre className="o-text" tabIndex={0} aria-label={t.preview}>
-              {shown}
-            </pre>
-          </div>
-        )}
-      </Loaded>
-    )
+    const tabular = /\.[ct]sv$/i.test(name) || /^text\/(csv|tab-separated-values)\b/.test(type)
+    return <Loaded of={content}>{(shown) => <TextPreview content={shown} truncated={size > text} tabular={tabular} />}</Loaded>
   }
   return (
     <Loaded of={address}>
@@ -79,5 +86,35 @@ export function Preview({ bucket, name, size, type }: { bucket: string; name: st
         </div>
       )}
     </Loaded>
+  )
+}
+
+function TextPreview({ content, truncated, tabular }: { content: string; truncated: boolean; tabular: boolean }) {
+  const [view, setView] = useState('table')
+  const rows = useMemo(() => (tabular ? parseCSV(content, maxRows + 2, truncated) : []), [content, truncated, tabular])
+  const asTable = rows.length > 0 && view === 'table'
+  const width = Math.max(0, ...rows.map((row) => row.length))
+  const cells = (row: string[]) => Array.from({ length: Math.min(width, maxColumns) }, (_, i) => row[i] ?? '')
+  const cut = truncated || (asTable && (rows.length > maxRows + 1 || width > maxColumns))
+  return (
+    <div>
+      {(cut || rows.length > 0) && (
+        <Group justify="space-between" gap="xs" mb={4}>
+          <Text size="xs" c="dimmed">
+            {cut && t.tooLong}
+          </Text>
+          {rows.length > 0 && <SegmentedControl size="xs" aria-label={t.previewAs} value={view} onChange={setView} data={Object.entries(t.views).map(([value, label]) => ({ value, label }))} />}
+        </Group>
+      )}
+      {asTable ? (
+        <div className="o-csv" tabIndex={0} role="group" aria-label={t.preview}>
+          <Table stickyHeader withColumnBorders fz="xs" data={{ head: cells(rows[0]).map((title, i) => title || t.column(i + 1)), body: rows.slice(1, maxRows + 1).map(cells) }} />
+        </div>
+      ) : (
+        <pre className="o-text" tabIndex={0} aria-label={t.preview}>
+          {content}
+        </pre>
+      )}
+    </div>
   )
 }

@@ -21,7 +21,7 @@ export const ActionDialog = ({ action: { kind, entry }, ...rest }: { action: Act
   kind === 'restore' ? <Restore entry={entry} {...rest} /> : <CopyOrRename entry={entry} move={kind === 'rename'} {...rest} />
 
 /** Runs a dialog's job. Closing the dialog stops the job, and the listings are refreshed however it ends. */
-function useJob(run: (stop: AbortSignal, show: (progress: string) => void) => Promise<string>, close: () => void) {
+export function useJob(run: (stop: AbortSignal, show: (progress: string) => void) => Promise<string>, close: () => void) {
   const answers = useQueryClient()
   const running = useRef<AbortController>(undefined)
   const [progress, setProgress] = useState('')
@@ -34,7 +34,10 @@ function useJob(run: (stop: AbortSignal, show: (progress: string) => void) => Pr
       done(result, signal.aborted ? t.stopped : undefined)
       if (!signal.aborted) close()
     },
-    onSettled: () => Promise.all(['folder', 'object', 'versions'].map((key) => answers.invalidateQueries({ queryKey: [key] }))),
+    onSettled: () => {
+      void answers.resetQueries({ queryKey: ['search'] })
+      return Promise.all(['folder', 'object', 'versions', 'tags'].map((key) => answers.invalidateQueries({ queryKey: [key] })))
+    },
   })
   return {
     form: { busy: job.isPending, error: job.error, save: () => job.mutate(), close },

@@ -7,11 +7,12 @@ import { arn, useMay } from '../../calls/may'
 import { bringBack } from '../../calls/objects'
 import { Ask } from '../../parts/Ask'
 import { bytes, when } from '../../parts/format'
-import { IconDownload, IconRestore, IconTrash } from '../../parts/icons'
+import { IconDownload, IconEye, IconRestore, IconTrash } from '../../parts/icons'
 import { done, failed } from '../../parts/notices'
 import { Loaded } from '../../parts/State'
 import { useSession } from '../../shell/session'
 import { download } from './download'
+import { VersionPreview } from './Preview'
 
 type Version = { id: string; modified: Date; size?: number; latest: boolean; deletes: boolean }
 
@@ -45,6 +46,7 @@ export function Versions({ bucket, name, changed }: { bucket: string; name: stri
     },
     onError: failed,
   })
+  const [previewed, setPreviewed] = useState<string>()
   const [removing, setRemoving] = useState<Version>()
   return (
     <>
@@ -52,8 +54,8 @@ export function Versions({ bucket, name, changed }: { bucket: string; name: stri
         {(all) => (
           <Paper withBorder component="ul" className="o-plain o-lines">
             {all.map((v) => (
-              <Group component="li" key={v.id} px="sm" py={8} justify="space-between" wrap="nowrap">
-                <div>
+              <Group component="li" key={v.id} px="sm" py={8} gap="xs">
+                <div className="o-grow">
                   <Group gap="xs">
                     <Text size="sm">{when(v.modified)}</Text>
                     {v.latest && (
@@ -74,13 +76,21 @@ export function Versions({ bucket, name, changed }: { bucket: string; name: stri
                 </div>
                 <Group gap={2} wrap="nowrap">
                   {!v.deletes && may['s3:GetObjectVersion'] && (
-                    <Act label={t.download} icon={<IconDownload size={16} />} act={() => void download(s3, bucket, name, v.id).catch(failed)} />
+                    <>
+                      <Act label={t.previewVersion(when(v.modified))} icon={<IconEye size={16} />} act={() => setPreviewed(previewed === v.id ? undefined : v.id)} />
+                      <Act label={t.download} icon={<IconDownload size={16} />} act={() => void download(s3, bucket, name, v.id).catch(failed)} />
+                    </>
                   )}
                   {(v.deletes ? v.latest && may['s3:DeleteObjectVersion'] : !v.latest && may['s3:PutObject']) && (
                     <Act label={v.deletes ? t.restore : t.restoreOne(when(v.modified))} icon={<IconRestore size={16} />} act={() => restore.mutate(v)} />
                   )}
                   {may['s3:DeleteObjectVersion'] && !v.deletes && <Act label={t.deleteVersion(when(v.modified))} icon={<IconTrash size={16} />} act={() => setRemoving(v)} />}
                 </Group>
+                {previewed === v.id && (
+                  <div className="o-full">
+                    <VersionPreview bucket={bucket} name={name} version={v.id} />
+                  </div>
+                )}
               </Group>
             ))}
           </Paper>
@@ -103,7 +113,7 @@ export function Versions({ bucket, name, changed }: { bucket: string; name: stri
 
 function Act({ label, icon, act }: { label: string; icon: React.ReactNode; act: () => void }) {
   return (
-    <Tooltip label={label}>
+    <Tooltip label={label} multiline maw={240}>
       <ActionIcon variant="subtle" color="gray" aria-label={label} onClick={act}>
         {icon}
       </ActionIcon>

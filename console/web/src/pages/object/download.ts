@@ -10,9 +10,9 @@ export async function download(s3: S3Client, bucket: string, key: string, versio
   save(key, await link(s3, bucket, key, 3600, { version, save: true }))
 }
 
-/** Has the browser save a folder as a ZIP file, which the server streams. */
-export async function downloadFolder(admin: AdminClient, bucket: string, prefix: string) {
-  const { url, objects } = await admin.archive(bucket, prefix)
+/** Has the browser save a folder, or the given keys and subfolders in it, as a ZIP file that the server streams. */
+export async function downloadFolder(admin: AdminClient, bucket: string, prefix: string, keys: string[] = []) {
+  const { url, objects } = await admin.archive(bucket, prefix, keys.map((key) => key.slice(prefix.length)))
   if (objects === 0) throw new Failure('missing', t.emptyFolder)
   save(prefix || bucket, url)
 }

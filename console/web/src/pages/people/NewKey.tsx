@@ -1,6 +1,7 @@
 import { Alert, Button, Group, Modal, Stack, Text } from '@mantine/core'
 import type { AccessKey } from '@aws-sdk/client-iam'
 import t from '#text/people'
+import { ClientSettings } from '../../parts/ClientSettings'
 import { Copy } from '../../parts/Copy'
 import { IconKey } from '../../parts/icons'
 
@@ -14,13 +15,8 @@ export function NewKey({ of: k, close }: { of: AccessKey; close: () => void }) {
         </Alert>
         <Secret name={t.accessKey} value={k.AccessKeyId!} copy={t.copyAccess} />
         <Secret name={t.secretKey} value={k.SecretAccessKey!} copy={t.copySecret} />
-        <Group justify="space-between">
-          <Group gap={4}>
-            <Copy text={`export AWS_ACCESS_KEY_ID=${k.AccessKeyId} AWS_SECRET_ACCESS_KEY=${k.SecretAccessKey}`} label={t.copyBoth} />
-            <Text size="sm" c="dimmed">
-              {t.copyBoth}
-            </Text>
-          </Group>
+        <ClientSettings id={k.AccessKeyId} secret={k.SecretAccessKey} />
+        <Group justify="flex-end">
           <Button onClick={close}>{t.haveIt}</Button>
         </Group>
       </Stack>

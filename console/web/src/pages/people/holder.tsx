@@ -5,6 +5,7 @@ import { useState } from 'react'
 import t from '#text/people'
 import { type Kind, of, useIAM } from '../../calls/iam'
 import { useMay } from '../../calls/may'
+import { Message } from '../../parts/Code'
 import { Facts } from '../../parts/Facts'
 import { Form } from '../../parts/Form'
 import { when } from '../../parts/format'
@@ -16,6 +17,7 @@ import { Loaded } from '../../parts/State'
 import { Arn } from './Arn'
 import { Boundary } from './Boundary'
 import { DeleteHolder } from './Delete'
+import { DisableUser } from './Disable'
 import { laidOut } from './documents'
 import { Editor } from './Editor'
 import { Groups } from './Groups'
@@ -63,16 +65,19 @@ function One({ kind, name }: { kind: Kind; name: string }) {
       title={name}
       above={<Above kind={`${kind}s`} />}
       actions={
-        mayDelete && (
-          <Button variant="default" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(true)}>
-            {t.delete[kind]}
-          </Button>
-        )
+        <>
+          {kind === 'user' && arn && <DisableUser name={name} arn={arn} disabled={!!who.data?.disabled} />}
+          {mayDelete && (
+            <Button variant="default" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(true)}>
+              {t.delete[kind]}
+            </Button>
+          )}
+        </>
       }
     >
       {who.data?.disabled && (
         <Alert color="yellow" variant="light" icon={<IconWarning />} role="status">
-          <strong>{kind === 'user' ? t.userDisabled : t.groupDisabled}.</strong> {kind === 'user' ? t.userDisabledWhy : t.groupDisabledWhy}
+          <strong>{kind === 'user' ? t.userDisabled : t.groupDisabled}.</strong> <Message text={kind === 'user' ? t.userDisabledWhy : t.groupDisabledWhy} />
         </Alert>
       )}
       <Loaded of={who}>

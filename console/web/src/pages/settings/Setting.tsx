@@ -149,7 +149,7 @@ export function SettingFrame({ id, may, word, children }: { id: Id; may: boolean
   return (
     <Paper withBorder component="section" id={id} className="o-setting" aria-labelledby={id + '-title'}>
       <Group gap="xs" mb={2}>
-        <Title order={2} size="h4" id={id + '-title'}>
+        <Title order={3} size="h4" id={id + '-title'}>
           {text.title}
         </Title>
         {word !== undefined && (

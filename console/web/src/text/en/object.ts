@@ -1,7 +1,11 @@
 export default {
   download: 'Download',
   preview: 'Preview',
-  noPreview: 'No preview is available for this file type.',
+  previewAs: 'Preview format',
+  views: { table: 'Table', text: 'Text' },
+  column: (n: number) => `Column ${n}`,
+  previewVersion: (t: string) => `Preview the version from ${t}`,
+  noPreview: 'No preview is available for this version.',
   tooLong: 'The preview shows only the start of this file.',
   details: 'Details',
   size: 'Size',

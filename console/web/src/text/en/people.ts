@@ -64,9 +64,18 @@ export default {
   inactive: 'Inactive',
   disabled: 'Disabled',
   userDisabled: 'This user is disabled',
-  userDisabledWhy: 'The user’s access keys, password and sessions do not work. Enable the user with mc admin user enable, or with disabled: false in a declared state.',
+  userDisabledWhy: 'The user’s access keys, password and sessions do not work until an administrator enables the user.',
+  status: {
+    disable: 'Disable user',
+    enable: 'Enable user',
+    title: (name: string) => `Disable ${name}?`,
+    why: 'The user’s access keys, password and sessions stop working until you enable the user again. Nothing is deleted.',
+    disabled: (name: string) => `Disabled ${name}`,
+    enabled: (name: string) => `Enabled ${name}`,
+    unchanged: 'The server has not changed the user’s status. Upgrade all nodes, and try again.',
+  },
   groupDisabled: 'This group is disabled',
-  groupDisabledWhy: 'The group’s policies have no effect. Enable the group with mc admin group enable, or with disabled: false in a declared state.',
+  groupDisabledWhy: 'The group’s policies have no effect. Enable the group with `mc admin group enable`, or with `disabled: false` in a declared state.',
   serviceAccount: (name?: string) => (name ? `Service account ${name}` : 'Service account'),
   restricted: 'Limited by its own policy',
   unrestricted: 'Has the user’s permissions',
@@ -89,7 +98,6 @@ export default {
   secretKey: 'Secret key',
   copyAccess: 'Copy access key',
   copySecret: 'Copy secret key',
-  copyBoth: 'Copy both as environment variables',
   haveIt: 'Done',
 
   password: {

@@ -15,7 +15,7 @@ export default {
   remove: (what: string) => `Remove ${what}`,
   kept: 'The console cannot edit these fields. They are preserved when you save:',
   sure: 'Confirm this change',
-  groups: { data: 'Data management', access: 'Permissions', more: 'Other features' },
+  groups: { protection: 'Data protection', storage: 'Storage management', access: 'Permissions', web: 'Web access', monitoring: 'Events and reports' },
   versioning: {
     title: 'Versioning',
     why: 'Keeps previous versions of overwritten and deleted objects, so that you can restore them. Previous versions use storage capacity.',

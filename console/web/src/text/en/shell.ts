@@ -1,6 +1,7 @@
 export default {
   skip: 'Skip to main content',
   menu: 'Menu',
+  header: 'Header',
   signOut: 'Sign out',
   dark: 'Switch to dark mode',
   light: 'Switch to light mode',
@@ -10,5 +11,5 @@ export default {
   updated: 'This page failed to load',
   updatedWhy: 'The server may have been upgraded. Reload the page.',
   reload: 'Reload',
-  pages: { buckets: 'Buckets', store: 'Cluster', people: 'Users', accounts: 'Accounts', imports: 'Imports', delivery: 'Replication and events', activity: 'Activity', settings: 'Settings' },
+  pages: { buckets: 'Buckets', connect: 'Connect', store: 'Cluster', people: 'Users', accounts: 'Accounts', imports: 'Imports', delivery: 'Replication and events', activity: 'Activity', settings: 'Settings' },
 }

@@ -1,0 +1,1 @@
+import{F as e,s as t}from"./mantine.js";import{n,t as r}from"./ClientSettings.js";import{t as i}from"./Page.js";import{t as a}from"./react.js";var o=a();function s(){return o.jsx(i,{title:n.title,children:o.jsxs(t,{maw:720,children:[o.jsx(e,{size:`sm`,children:n.why}),o.jsx(r,{}),o.jsx(e,{size:`sm`,c:`dimmed`,children:n.keys})]})})}export{s as default};

@@ -1,0 +1,70 @@
+import { Stack, Tabs, TextInput } from '@mantine/core'
+import { useState } from 'react'
+import t from '#text/connect'
+import { endpoint, s3PortUnknown, start } from '../start'
+import { CodeBlock, shellQuote } from './Code'
+import { Copy } from './Copy'
+
+/** The endpoint for other clients. The console's own port is never one. */
+const clientEndpoint = s3PortUnknown ? (start.publicS3 ?? `${location.protocol}//${location.hostname}:S3_PORT`) : endpoint
+const isIncomplete = s3PortUnknown && !start.publicS3
+
+function settingsFor(url: string, id: string, secret: string): Record<string, string> {
+  const [sh, py] = [shellQuote, JSON.stringify]
+  return {
+    // Older versions of the AWS CLI ignore AWS_ENDPOINT_URL, and would send the request to AWS.
+    'AWS CLI': `export AWS_ACCESS_KEY_ID=${sh(id)}
+export AWS_SECRET_ACCESS_KEY=${sh(secret)}
+export AWS_DEFAULT_REGION=${sh(start.region)}
+aws --endpoint-url ${sh(url)} s3 ls`,
+    rclone: `rclone config create ostraka s3 provider=Other \\
+  endpoint=${sh(url)} region=${sh(start.region)} \\
+  access_key_id=${sh(id)} \\
+  secret_access_key=${sh(secret)}
+rclone lsd ostraka:`,
+    boto3: `import boto3
+
+s3 = boto3.client(
+    "s3",
+    endpoint_url=${py(url)},
+    region_name=${py(start.region)},
+    aws_access_key_id=${py(id)},
+    aws_secret_access_key=${py(secret)},
+)
+print(s3.list_buckets()["Buckets"])`,
+  }
+}
+
+/** Shows the S3 endpoint and settings for common clients. Without a key, the settings contain placeholders. */
+export function ClientSettings({ id = 'ACCESS_KEY', secret = 'SECRET_KEY' }: { id?: string; secret?: string }) {
+  const [url, setURL] = useState(clientEndpoint)
+  const clients = Object.entries(settingsFor(url.trim(), id, secret))
+  return (
+    <Stack gap="sm">
+      <TextInput
+        label={t.endpoint}
+        description={isIncomplete && t.portUnknown}
+        value={url}
+        onChange={(e) => setURL(e.currentTarget.value)}
+        rightSection={<Copy text={url} label={t.copyEndpoint} />}
+        classNames={{ input: 'o-mono' }}
+        readOnly={!isIncomplete}
+        spellCheck={false}
+      />
+      <Tabs defaultValue="0" keepMounted={false}>
+        <Tabs.List aria-label={t.clients}>
+          {clients.map(([client], i) => (
+            <Tabs.Tab key={client} value={String(i)}>
+              {client}
+            </Tabs.Tab>
+          ))}
+        </Tabs.List>
+        {clients.map(([client, text], i) => (
+          <Tabs.Panel key={client} value={String(i)} pt={6}>
+            <CodeBlock text={text} label={t.copy(client)} />
+          </Tabs.Panel>
+        ))}
+      </Tabs>
+    </Stack>
+  )
+}
