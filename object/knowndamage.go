@@ -43,8 +43,14 @@ func EachRepair(
 // ReportsDamage reports whether a repair row can stand for unreadable data. The row of a write that
 // some members have missed lists no more members than the data has parity shards.
 func ReportsDamage(row *metadata.RepairRow, parity uint8) bool {
-	return len(row.Positions) > int(parity)
+	verified := row.Asked != 0 && row.Asked%2 == 0
+	return len(row.Positions) > int(parity) && !verified
 }
+
+// NewVerifiedRequest returns a RepairRow.Asked for a register whose shards are intact on all online
+// drives. Such a row lists all members if the offline drive is in another partition, but reports no
+// damage. The value is even, and that of every other request is odd, so a later request overrides it.
+func NewVerifiedRequest() uint64 { return metadata.NewAsked() << 1 }
 
 // damageKnowledge is the result of findDamage.
 type damageKnowledge uint8

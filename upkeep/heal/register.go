@@ -3,6 +3,7 @@ package heal
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
@@ -76,6 +77,8 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 	}
 	if task.writtenOff = state == loss.WrittenOff; state == loss.Lost {
 		err = errors.Join(r.recordLoss(ctx, task, group, view), err)
+	} else if shards.unreadable && !task.writtenOff {
+		err = errors.Join(err, r.recordDamage(ctx, task, group))
 	}
 	if err != nil {
 		return repairFailed, errs.Wrap(opRepair, err)
@@ -127,6 +130,7 @@ func (r *Repairs) repairShards(
 			problems, err := r.Shards.Chunk(ctx, layout, group, addr, data, chunkIndex)
 			report.offline = append(report.offline, problems.offline...)
 			report.damaged += problems.damaged
+			report.unreadable = report.unreadable || problems.unreadable
 			if errors.Is(err, ErrLost) {
 				report.lost[data.ID], err = problems.evidence, problems.uncarried
 			}
@@ -167,6 +171,10 @@ func (r *Repairs) finishRepair(
 	collected, err := r.garbage.collectDeadList(ctx, task.Addr, view.State)
 	outcome, update := plan.conclude(collected, err != nil)
 	switch update {
+	case keepEntries:
+		if plan.keepAllListed {
+			err = errors.Join(err, r.Lists.withdrawDamageReport(ctx, task, group))
+		}
 	case removeVerifiedMembers:
 		// If released data remains, a repair row must remain too.
 		err = errors.Join(err, r.Lists.clearRepairRows(ctx, task, group, view, plan.verified, !collected))
@@ -214,26 +222,32 @@ func (r *Repairs) repairInDeletedBucket(
 	return fullyRepaired, r.Lists.clearEntries(ctx, task, group, nil, task.positions)
 }
 
-// recordLoss lists a register as lost, and returns ErrLost if it succeeds. It still updates the
-// rows. It leaves a repair row on every online member, because deletions look for it there.
+// recordLoss lists a register as lost, and returns ErrLost if it succeeds. It still updates the rows.
 func (r *Repairs) recordLoss(ctx context.Context, task *repairTask, group placement.Group, view *metadata.View) error {
 	r.lost.add(task.Addr)
-	online, listed := r.onlinePositions(group), 0
-	queued, _ := r.Lists.memberRows(ctx, group, task.Addr, task.Addr.Kind) // An unread row is written again.
-	for _, row := range taskIn(queued, task.Addr).repairRows {
-		if len(row.positions) >= len(group.Drives) {
-			listed++
-		}
+	if err := r.recordDamage(ctx, task, group); err != nil {
+		return err
 	}
-	if listed < len(online) { // A needless request would end the backoff on other nodes.
-		if err := r.Lists.queueForAllMembers(ctx, task, group); err != nil {
-			return err
-		}
-	}
-	if err := r.Meta.ResyncVerified(ctx, group, task.Addr, online, work.StateOf(view)); err != nil {
+	if err := r.Meta.ResyncVerified(ctx, group, task.Addr, r.onlinePositions(group), work.StateOf(view)); err != nil {
 		return err
 	}
 	return errors.Join(ErrLost, errTooFewShards)
+}
+
+// recordDamage leaves a repair row that lists all members on every online member, because replicated
+// deletions look for it there.
+func (r *Repairs) recordDamage(ctx context.Context, task *repairTask, group placement.Group) error {
+	listed := 0
+	queued, _ := r.Lists.memberRows(ctx, group, task.Addr, task.Addr.Kind) // An unread row is written again.
+	for _, row := range taskIn(queued, task.Addr).repairRows {
+		if row.reportsDamage(uint8(len(group.Drives) - 1)) {
+			listed++
+		}
+	}
+	if listed >= len(r.onlinePositions(group)) {
+		return nil // A needless request would end the backoff on other nodes.
+	}
+	return r.Lists.queueForAllMembers(ctx, task, group)
 }
 
 // ReportLoss lists a register that the caller has found to be lost. It queues a repair, unless the
@@ -247,16 +261,23 @@ func (r *Repairs) ReportLoss(ctx context.Context, addr metadata.Address, queued 
 }
 
 // Classify attempts to repair a register, and returns Lost or WrittenOff if that is the state of
-// its data. Otherwise it returns Readable, or Unavailable if the attempt failed.
+// its data. Otherwise it returns Readable, or Unavailable if the attempt was incomplete.
 func (r *Repairs) Classify(ctx context.Context, addr metadata.Address) loss.State {
 	task := taskIn(map[string]*repairTask{}, addr)
-	switch _, err := r.repairRegister(ctx, task); {
+	switch result, err := r.repairRegister(ctx, task); {
 	case errors.Is(err, ErrLost):
 		return loss.Lost
-	case err != nil:
+	case err != nil || !r.isComplete(task, result):
 		return loss.Unavailable
 	}
 	return loss.Classify(loss.Facts{WrittenOff: task.writtenOff})
+}
+
+// isComplete reports whether a repair has verified a register on all drives that are not retired.
+func (r *Repairs) isComplete(task *repairTask, result repairOutcome) bool {
+	mayReturn := func(driveNum uint16) bool { return !r.Retired(driveNum) }
+	return result >= Verified || result == repairBlocked && len(task.verified.offline) > 0 &&
+		!slices.ContainsFunc(task.verified.offline, mayReturn)
 }
 
 // ErrUnkept reports that a register could not be repaired and that no drive stored a repair row for
@@ -266,9 +287,21 @@ var ErrUnkept = errs.E("heal.RepairRecord", errs.Unavailable, "failed to queue t
 // RepairRecord repairs a register immediately. If the repair is incomplete, it adds a repair row.
 // If that fails too, the error includes ErrUnkept.
 func (r *Repairs) RepairRecord(ctx context.Context, addr metadata.Address) (repairOutcome, error) {
-	result, err := r.repairRegister(ctx, &repairTask{Addr: addr, Key: string(addr.AppendTo(nil))})
+	return r.repairOrQueue(ctx, taskIn(map[string]*repairTask{}, addr))
+}
+
+// RepairOnRemainingDrives is like RepairRecord, and reports whether the register was verified on all
+// drives that are not retired. A job that replaces retired members must not wait for more.
+func (r *Repairs) RepairOnRemainingDrives(ctx context.Context, addr metadata.Address) (complete bool, err error) {
+	task := taskIn(map[string]*repairTask{}, addr)
+	result, err := r.repairOrQueue(ctx, task)
+	return err == nil && r.isComplete(task, result), err
+}
+
+func (r *Repairs) repairOrQueue(ctx context.Context, task *repairTask) (repairOutcome, error) {
+	result, err := r.repairRegister(ctx, task)
 	if result < Verified || err != nil {
-		if queueErr := r.Lists.Ask(ctx, addr); queueErr != nil {
+		if queueErr := r.Lists.Ask(ctx, task.Addr); queueErr != nil {
 			return result, errors.Join(ErrUnkept, queueErr, err)
 		}
 		r.Lists.Nudge()

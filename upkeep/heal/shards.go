@@ -3,6 +3,7 @@ package heal
 import (
 	"context"
 	"errors"
+	"io"
 	"iter"
 	"maps"
 	"slices"
@@ -60,6 +61,8 @@ type shardProblems struct {
 	evidence loss.Chunk
 	// uncarried is set if a lost chunk has shards that a move must still copy to their new drives.
 	uncarried error
+	// unreadable means that damage prevents reading the data, although that proves no loss.
+	unreadable bool
 }
 
 var (
@@ -128,6 +131,8 @@ func (s *Shards) Chunk(
 			problems.uncarried = s.carry(ctx, addr, data, chunk, shards)
 			return problems, errors.Join(ErrLost, err)
 		}
+		problems.unreadable = problems.evidence.State() == loss.Unavailable &&
+			slices.ContainsFunc(shards, func(shard ShardState) bool { return shard.damaged })
 	}
 	for _, shardIndex := range toRebuild {
 		if !shards[shardIndex].Good {
@@ -147,13 +152,33 @@ func (s *Shards) carry(ctx context.Context, addr metadata.Address, data *metadat
 		}
 		err := s.VerifyShard(ctx, shard.Former, chunk, shardIndex)
 		if errs.Is(err, errs.Corrupt) && !data.Inline() && !shard.damaged && shard.Drive != nil {
-			err = s.copyShard(ctx, addr, data, chunk, shardIndex, shard, shard.Former.OpenShard)
+			err = s.copyShard(ctx, addr, data, chunk, shardIndex, shard, func(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
+				src, err := shard.Former.OpenShard(ctx, id)
+				return zeroPadded{src}, err
+			})
 		}
 		if !errs.Is(err, errs.NotFound) && !errs.Is(err, errs.Corrupt) {
 			return errors.Join(errs.E("heal.carry", errs.Unavailable, "a shard of lost data could not be copied to its new drive yet"), err)
 		}
 	}
 	return nil
+}
+
+// zeroPadded extends a truncated file with zeros, which fail verification like any other damage.
+type zeroPadded struct{ erasure.Source }
+
+func (z zeroPadded) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
+	n, err := z.Source.ReadAt(ctx, p, off)
+	if !isEndOfFile(err) {
+		return n, err
+	}
+	clear(p[n:])
+	return len(p), nil
+}
+
+func isEndOfFile(err error) bool {
+	// An interrupted transfer can wrap these errors, but has another kind.
+	return (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) && !errors.As(err, new(*errs.Error))
 }
 
 // isResponsive reports whether a drive that failed to read a shard is otherwise working. A failed
@@ -440,7 +465,9 @@ func (s *Shards) copyFile(ctx context.Context, src erasure.Source, dest erasure.
 			return err
 		}
 		bytesRead, err := src.ReadAt(ctx, piece, offset)
-		if bytesRead < len(piece) {
+		if bytesRead < len(piece) && err != nil && !isEndOfFile(err) { // The rest of the file may be intact.
+			return errs.As("heal.copyFile", errs.Unavailable, err)
+		} else if bytesRead < len(piece) {
 			return errs.As("heal.copyFile", errs.Corrupt, errors.Join(err, errs.E("heal.copyFile", errs.Corrupt, "the shard is shorter than expected")))
 		}
 		if err := dest.Write(ctx, piece); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
@@ -90,7 +91,29 @@ func (l *Lists) queueForAllMembers(ctx context.Context, task *repairTask, group 
 // queueForPositions is like Lists.queueForAllMembers, but the repair row lists only the members
 // with the given indexes.
 func (l *Lists) queueForPositions(ctx context.Context, task *repairTask, group placement.Group, positions []uint8) error {
-	row := metadata.RepairRow{Address: task.Addr, Partition: group.Partition, Positions: positions, Asked: metadata.NewAsked()}
+	return l.queueRequest(ctx, task, group, positions, metadata.NewAsked())
+}
+
+// withdrawDamageReport keeps a verified register listed, but lets its rows report no damage. Otherwise
+// a replicated deletion would read all of its data for as long as a drive is offline.
+func (l *Lists) withdrawDamageReport(ctx context.Context, task *repairTask, group placement.Group) error {
+	reportsDamage := func(row repairRowRef) bool {
+		return group.Position(row.drive) >= 0 && row.reportsDamage(group.Profile.Parity)
+	}
+	if !slices.ContainsFunc(task.repairRows, reportsDamage) {
+		return nil
+	}
+	return l.queueRequest(ctx, task, group, task.positions, object.NewVerifiedRequest())
+}
+
+func (r repairRowRef) reportsDamage(parity uint8) bool {
+	return object.ReportsDamage(&metadata.RepairRow{Positions: r.positions, Asked: r.requestID}, parity)
+}
+
+func (l *Lists) queueRequest(
+	ctx context.Context, task *repairTask, group placement.Group, positions []uint8, requestID uint64,
+) error {
+	row := metadata.RepairRow{Address: task.Addr, Partition: group.Partition, Positions: positions, Asked: requestID}
 	var failures []error
 	for _, driveNum := range group.Drives {
 		drive, ok := l.Drive(driveNum)

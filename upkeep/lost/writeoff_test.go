@@ -305,4 +305,9 @@ func TestReadErrorsAreReportedButDoNotProveALoss(t *testing.T) {
 	if wants := w.Healer.Outstanding(t.Context()).Wants; len(wants) != 1 || wants[0].Checked != health.Unreadable {
 		t.Errorf("the pending repairs are %+v, want one unreadable record", wants)
 	}
+	for _, d := range w.Healer.Config.Local() { // A replicated deletion may query any of the members.
+		if rows, err := d.Repairs(t.Context(), nil, 1); len(rows) != 1 || !object.ReportsDamage(&rows[0], 2) {
+			t.Errorf("drive %d has the repair rows %+v (%v), want one that reports the damage", d.Num(), rows, err)
+		}
+	}
 }

@@ -368,13 +368,13 @@ func (f *Filler) repairEach(ctx context.Context, addrs []*metadata.Address) (unr
 			return append(unrepaired, addr), lostCount
 		}
 		layout := f.Layout()
-		switch result, err := f.repairs.RepairRecord(ctx, *addr); {
+		switch complete, err := f.repairs.RepairOnRemainingDrives(ctx, *addr); {
 		case errors.Is(err, heal.ErrLost) && !errors.Is(err, heal.ErrUnkept):
 			lostCount++
 		case lacksWriteQuorum(layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), f.Retired) &&
 			!errors.Is(err, heal.ErrUnkept):
 			// The repair row takes over. The partition's restart may be waiting for this job.
-		case result < heal.Verified || err != nil:
+		case !complete:
 			unrepaired = append(unrepaired, addr)
 		}
 	}

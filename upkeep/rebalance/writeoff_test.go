@@ -1,11 +1,23 @@
 package rebalance_test
 
 import (
+	"context"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/lost"
+	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
 func TestDrainCarriesTheShardsOfWrittenOffData(t *testing.T) {
@@ -41,5 +53,130 @@ func TestDrainCarriesTheShardsOfWrittenOffData(t *testing.T) {
 		}
 		w.Rot(moved)
 		w.Reads("k", want)
+	}
+}
+
+// A repair cannot verify a retired member, and that member is replaced only after the job has finished.
+func TestWrittenOffDataDoesNotWaitForRetiredMembers(t *testing.T) {
+	t.Parallel()
+	w := newWorldOf(t, object.Unversioned, 6)
+	w.Put("k", 20<<10)
+	w.Heal()
+	shards := w.FirstChunks("k", 0)
+	w.Rot(shards)
+	if err := w.WriteOff(w.Affected(true)...); err != nil {
+		t.Fatal(err)
+	}
+	members := slices.Sorted(maps.Keys(shards))
+	source, retired := members[0], members[1]
+	control := w.installFakeMoveControl()
+	w.Down[retired].Store(true)
+	w.forceRemove(control, retired)
+	layout := w.Control.Layout()
+	control.startPlan(slices.DeleteFunc(w.drainMoves(source), func(move placement.Move) bool {
+		return move.Partition != layout.PartitionOf(1, []byte("k"))
+	}))
+	w.runPlanToCompletion(control)
+	if entries := w.Affected(false); len(entries) != 1 || entries[0].State != lost.WrittenOff {
+		t.Errorf("after the move, the list is %+v, want the write-off", entries)
+	}
+}
+
+// A replicated deletion reads the whole object if a repair row reports damage.
+func TestOfflineDriveOfALaterChunkIsNotReportedAsDamage(t *testing.T) {
+	t.Parallel()
+	w := newWorldOf(t, object.Unversioned, 6)
+	layout := w.Control.Layout()
+	group, offline := layout.Group(layout.PartitionOf(1, []byte("k"))), uint16(1)
+	for group.Position(offline) >= 0 {
+		offline++
+	}
+	w.Down[offline].Store(true)
+	w.Put("k", 40*64<<10) // so many chunks that the offline drive should have one
+	for _, want := range []bool{false, true} {
+		w.Heal()
+		for _, num := range group.Drives {
+			d, _ := w.Shards(num)
+			if rows, err := d.Repairs(t.Context(), nil, 2); len(rows) != 1 || object.ReportsDamage(&rows[0], 2) != want {
+				t.Fatalf("drive %d has the repair rows %+v (%v), want one for which damage is %v", num, rows, err, want)
+			}
+		}
+		w.Rot(w.FirstChunks("k", 0))
+	}
+}
+
+// faultyReads is a drive whose copy of one shard is truncated, or fails if it is read while fail is set.
+type faultyReads struct {
+	node.Drive
+	id     erasure.ShardID
+	length int64
+	fail   *atomic.Bool
+}
+
+func (d faultyReads) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
+	src, err := d.Drive.OpenShard(ctx, id)
+	if err != nil || id != d.id {
+		return src, err
+	}
+	return faultySource{src, d}, nil
+}
+
+type faultySource struct {
+	erasure.Source
+	d faultyReads
+}
+
+func (s faultySource) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
+	if s.d.fail.Swap(false) {
+		return 0, errs.E("test", errs.Unavailable, "the connection was reset")
+	}
+	n, err := s.Source.ReadAt(ctx, p, off)
+	if left := max(s.d.length-off, 0); int64(n) > left {
+		return int(left), io.EOF
+	}
+	return n, err
+}
+
+func TestDrainKeepsADamagedShardThatIsHardToCopy(t *testing.T) {
+	t.Parallel()
+	for _, truncated := range []bool{true, false} {
+		w := newWorldOf(t, object.Unversioned, 6)
+		w.Put("k", 20<<10)
+		w.Heal()
+		shards := w.FirstChunks("k", 0)
+		w.Rot(shards)
+		if err := w.WriteOff(w.Affected(true)...); err != nil {
+			t.Fatal(err)
+		}
+		var source uint16
+		faulty := faultyReads{length: math.MaxInt64, fail: new(atomic.Bool)}
+		for num, row := range shards {
+			if row.ID.Index == 1 {
+				source, faulty.id = num, row.ID
+			}
+		}
+		if faulty.Drive, _ = w.Shards(source); truncated {
+			faulty.length = shards[source].Size - erasure.Align
+		}
+		// A read that follows the creation of the copy fails, until the move has tried it often.
+		var attempts atomic.Int32
+		interrupt := upkeeptest.Fault(func(_ uint16, request any) error {
+			if spec, ok := request.(disk.ShardSpec); ok && spec.ID == faulty.id && !truncated && attempts.Add(1) <= 12 {
+				faulty.fail.Store(true)
+			}
+			return nil
+		})
+		w.Fault.Store(&interrupt)
+		w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{source: faulty}) })
+		control := w.installFakeMoveControl()
+		control.startPlan(w.drainMoves(source), source)
+		w.runPlanToCompletion(control)
+		carried := false
+		for num, row := range w.FirstChunks("k", 0) {
+			carried = carried || num != source && row.ID == faulty.id
+		}
+		if !carried {
+			t.Errorf("truncated %v: the drain finished without the damaged shard, after %d attempts", truncated, attempts.Load())
+		}
 	}
 }
