@@ -73,19 +73,23 @@ type lossCheck struct {
 // errCountShards interrupts a round, which must not wait for other drives. See lossCheck.count.
 var errCountShards = errs.E("object.update", errs.Precondition, "internal error: the shards of the removed version have not been counted")
 
-// addsMarker reports whether c puts a new delete marker over the current version.
+// addsMarker reports whether c puts a new delete marker on top of the key's versions, if any.
 func addsMarker(base *metadata.State, c *metadata.Change) bool {
 	was := currentOf(base)
-	return was != nil && c.Current != nil && !c.Current.IsLive() && c.Current.Seq > was.Seq
+	return c.Current != nil && !c.Current.IsLive() && (was == nil || c.Current.Seq > was.Seq)
 }
 
 // removesLost reports whether c deletes a current version that is lost, or adds a delete marker to a
-// key whose newest object is lost.
+// key whose newest object is lost. That includes a lost object that was deleted by its ID.
 func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *metadata.Change) (bool, error) {
 	was := currentOf(base)
 	removes := addsMarker(base, c) || was.IsLive() && (!c.Current.IsLive() || c.Current.Seq < was.Seq)
 	switch {
 	case !removes || p.unmarked || p.bucket.Config.Replication() == nil:
+		return false, nil
+	case hasWithheldDeletion(base):
+		return true, nil
+	case was == nil:
 		return false, nil
 	case hidesLost(was) || was.IsWrittenOff():
 		return true, nil

@@ -8,6 +8,8 @@ import (
 )
 
 // withhold records the destinations that would have received the deletion of a lost object by c.
+// The removal of a version is never sent, but it concerns every destination, because later changes
+// of the key could replace the copy there.
 func (m *marking) withhold(base *metadata.State, c *metadata.Change, key *ReplicationState) {
 	marker := addsMarker(base, c)
 	deleted := base.Current
@@ -16,11 +18,20 @@ func (m *marking) withhold(base *metadata.State, c *metadata.Change, key *Replic
 	}
 	s, _ := parseReplication(deleted.Replication) // A damaged state adds no destinations.
 	for _, rule := range m.rulesOf(&s, deleted) {
-		sent := marker && rule.DeleteMarkers || rule.Deletes && m.p.bucket.Versioning == Unversioned
-		if sent && !slices.Contains(key.withheld, rule.Destination()) {
+		concerned := marker && rule.DeleteMarkers || !marker && (rule.Deletes || m.p.bucket.Versioning != Unversioned)
+		if concerned && !slices.Contains(key.withheld, rule.Destination()) {
 			key.withheld = append(key.withheld, rule.Destination())
 		}
 	}
+}
+
+// hasWithheldDeletion reports whether a destination may have the only copy of the key's newest object.
+func hasWithheldDeletion(base *metadata.State) bool {
+	if base == nil {
+		return false
+	}
+	key, _ := parseReplication(base.Backlog.Deletion) // marking.apply reports a damaged state.
+	return len(key.withheld) > 0
 }
 
 // restoresKey reports whether c gives the key a newer object, or makes a deleted key readable again.

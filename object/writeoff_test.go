@@ -80,6 +80,43 @@ func TestDeletionReadsShardsOnlyIfDamageIsKnown(t *testing.T) {
 	}
 }
 
+func TestDeletingALostVersionByIDWithholdsLaterDeletions(t *testing.T) {
+	for _, older := range []int{0, 2} {
+		var lost atomic.Bool
+		ctx, s := t.Context(), newStack(t, stackOptions{tune: func(c *Config) {
+			c.MayHaveLostData, c.Retired = lost.Load, func(uint16) bool { return lost.Load() }
+		}})
+		s.bucketFor("bkt", Enabled)
+		s.replicate("bkt", "to", bucket.ReplicationRule{DeleteMarkers: true})
+		put := func() *string {
+			info, err := s.put("bkt", "k", []byte("data"), PutOptions{})
+			errOf(t, err)
+			s.acknowledge("bkt", ackOf(s.backlog("bkt").Versions[0], Delivered))
+			return &info.VersionID
+		}
+		var ids []*string
+		for range older + 1 {
+			ids = append(ids, put())
+		}
+		slices.Reverse(ids)
+		// Remove the lost version and the one under it, and then add a delete marker.
+		for i, id := range append(ids[:min(len(ids), 2)], nil) {
+			lost.Store(i == 0)
+			_, err := s.Delete(ctx, "bkt", "k", DeleteOptions{VersionID: id})
+			errOf(t, err)
+			if k := s.backlog("bkt"); len(k.Totals)+len(k.Checks) > 0 || len(k.Withheld) != 1 {
+				t.Errorf("%d older versions, deletion %d: the backlog is %+v, want only a withheld deletion", older, i, k)
+			}
+		}
+		put()
+		_, err := s.Delete(ctx, "bkt", "k", DeleteOptions{})
+		errOf(t, err)
+		if k := s.backlog("bkt"); len(k.Totals) == 0 || len(k.Withheld) > 0 {
+			t.Errorf("%d older versions: after a new upload, the backlog is %+v, want a pending deletion", older, k)
+		}
+	}
+}
+
 // noRepairLists rejects Repairs, as a node of an earlier release does for a gateway.
 type noRepairLists struct {
 	Drives
