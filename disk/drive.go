@@ -19,6 +19,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -72,6 +73,9 @@ type Options struct {
 	// StuckAfter is how long a busy drive can go without completing an operation before new calls
 	// are rejected immediately. The default is 5 seconds.
 	StuckAfter time.Duration
+	// Features reports what the cluster supports. It is called from the time that the drive opens. If
+	// nil, the cluster supports everything.
+	Features upgrade.Gate
 }
 
 func (o Options) withDefaults() Options {
@@ -132,6 +136,8 @@ type Drive struct {
 	store *store
 	files vfsx.Files
 	again rereads
+	// postponed is set if the sweep has left a damaged file without a row; see recoverFile.
+	postponed atomic.Bool
 	// place returns the file system and disk that the drive is on. It is computed only once,
 	// because a drive that is remounted is also reopened.
 	place func() devices.Place

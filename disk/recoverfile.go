@@ -5,6 +5,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -15,6 +16,9 @@ import (
 // generation. recoverFile therefore gives the file a row, and leaves the decision to orphan
 // collection, which consults a quorum. It queues a repair if the file is damaged. It removes only a
 // file without a valid header, or one that was superseded by another shard of the same chunk.
+//
+// Releases before cluster version 5 count every row as a stored shard. Until that version, a damaged
+// file is therefore kept without a row, and sweepUnfinished returns to it.
 func (d *Drive) recoverFile(id erasure.ShardID) (removed bool, err error) {
 	row, removed, err := d.adoptOrRemove(id)
 	if err == nil && row != nil && row.isRemnant() {
@@ -46,6 +50,9 @@ func (d *Drive) adoptOrRemove(id erasure.ShardID) (_ *ShardRow, removed bool, er
 	}
 	if !superseded {
 		switch row, err := d.rowFromFile(id); {
+		case err == nil && row.isRemnant() && !d.o.Features.Supports(upgrade.DamagedFiles):
+			d.postponed.Store(true)
+			return nil, false, nil
 		case err == nil:
 			return row, false, d.adoptFile(name, row)
 		case !errs.Is(err, errs.Corrupt):

@@ -50,8 +50,8 @@ type ShardRow struct {
 }
 
 // isRemnant reports whether the row describes a damaged file that was found without a row. The file
-// may be a torn upload, so it is only a source of intact blocks, and never counts as stored. No file
-// has the row's size, so every release reports the shard as corrupt.
+// may be a torn upload, so it is only a source of intact blocks, and never counts as stored. Such a
+// row requires upgrade.DamagedFiles.
 func (r *ShardRow) isRemnant() bool { return r.Inline == nil && r.Size == 0 }
 
 // Field numbers of a shard row. Readers must reject unknown fields numbered below 1000.

@@ -8,12 +8,14 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/tick"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 const (
 	sweepDirEvery = 20 * time.Millisecond // pause between directories in the startup sweep
 	sweepBatch    = 256                   // files between two pauses within a directory
+	featurePoll   = 5 * time.Second       // pause between two tests of the cluster version
 	writerIdle    = 24 * time.Hour        // an incomplete shard is aborted after this idle time
 )
 
@@ -31,12 +33,26 @@ func (d *Drive) pause(t time.Duration) bool {
 }
 
 // sweepUnfinished removes shard files that have neither a row nor a writer, and so can never be
-// persisted. It runs once after Open, at a limited rate.
+// persisted. It runs after Open, at a limited rate. If it has postponed a damaged file, it runs again
+// once the cluster supports the file's row.
 func (d *Drive) sweepUnfinished() {
-	d.stats.sweeping.Store(true)
-	defer d.stats.sweeping.Store(false)
-	// After an error, either the drive is quarantined or the file is left for the next start.
-	_ = d.sweepShards(sweepDirEvery)
+	for again := true; again; again = d.postponed.Swap(false) && d.awaitFeature(upgrade.DamagedFiles) {
+		d.stats.sweeping.Store(true)
+		// After an error, either the drive is quarantined or the file is left for the next start.
+		_ = d.sweepShards(sweepDirEvery)
+		d.stats.sweeping.Store(false)
+	}
+}
+
+// awaitFeature waits until the cluster supports f. It returns false if the drive is closed or out of
+// service first.
+func (d *Drive) awaitFeature(f *upgrade.Feature) bool {
+	for !d.o.Features.Supports(f) {
+		if !d.pause(featurePoll) {
+			return false
+		}
+	}
+	return true
 }
 
 // sweepShards passes every shard file to sweepFile, and pauses between batches. It continues after

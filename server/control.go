@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
@@ -94,6 +95,7 @@ func (s *stack) serveDrives(ctx context.Context, cfg *config.Server, want erasur
 	if err := s.recorder.CheckRestored(ctx, s.control); err != nil {
 		return err
 	}
+	s.drivesGate.control.Store(s.control)
 	s.drives.Serve(s.members, s.control.DriveLost, starts, log)
 	s.drives.Tell(s.control.Cluster())
 	if !s.gateway {
@@ -159,3 +161,13 @@ func (s *stack) hasOtherNodes() bool {
 // upgrade.Gate before the control plane is open, but must not be called until the control plane is
 // open.
 func (s *stack) supports(f *upgrade.Feature) bool { return s.control.Supports(f) }
+
+// lateGate tests features for code that starts before the control plane. It supports none until then.
+type lateGate struct {
+	control atomic.Pointer[controlplane.Control]
+}
+
+func (g *lateGate) supports(f *upgrade.Feature) bool {
+	control := g.control.Load()
+	return control != nil && control.Supports(f)
+}

@@ -123,6 +123,8 @@ type stack struct {
 	// has finished.
 	declaring atomic.Pointer[chan struct{}]
 
+	drivesGate lateGate // The drives open before the control plane.
+
 	// declareForJobs holds declare for the jobs of modules, which start before it is created.
 	declareForJobs atomic.Pointer[declare.Store]
 
@@ -334,7 +336,7 @@ func (s *stack) openDrives(ctx context.Context, cfg *config.Server, log *slog.Lo
 		CheckMetadataDir:   s.markers.CheckMetadataDir,
 		AcceptMetadataRisk: cfg.AcceptMetadataRisk,
 		Disk: disk.Options{MemTableSize: s.limits.table, PageCache: s.limits.pages, MaxOpenFiles: s.limits.store, Cache: disk.NewCache(s.limits.records),
-			Grace: cfg.TestGrace, SweepEvery: cfg.TestGrace, MetadataDirs: cfg.MetadataDirs},
+			Grace: cfg.TestGrace, SweepEvery: cfg.TestGrace, MetadataDirs: cfg.MetadataDirs, Features: s.drivesGate.supports},
 		OnLost:   func(uint16, error) { s.markers.Update(s.drives.Set, false) },
 		OnReturn: func(uint16) { s.markers.Update(s.drives.Set, false) },
 	})

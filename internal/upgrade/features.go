@@ -74,5 +74,7 @@ var (
 
 	WriteOffs = define(5, "write-offs of lost data, and the list of withheld deletions")
 
+	DamagedFiles = define(5, "repair from damaged shard files that a restored metadata directory does not list")
+
 	KeyReactivation = define(5, "keeping the sessions of a reactivated access key revoked")
 )
