@@ -1,0 +1,71 @@
+package server
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/declare"
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/upgrade"
+)
+
+func TestWriteOffIsAuthorizedAuditedAndCounted(t *testing.T) {
+	drive, auditLog := t.TempDir(), filepath.Join(t.TempDir(), "audit.log")
+	s := replicationSite{opened(t, func(c *config.Server) {
+		c.RootAccessKey, c.RootSecretKey, c.AuditLog = accessKeyOf("root"), siteSecret, auditLog
+	}, drive), t}
+	state := "buckets: {data: {}}\nusers:\n"
+	for name, actions := range map[string]string{"reader": `"admin:ListLost", "admin:AcceptLoss", "s3:*"`, "operator": `"admin:WriteOffLoss"`} {
+		state += "  " + name + ": {keys: {" + accessKeyOf(name) + ": 'env:SECRET'}, inline: {p: {Version: 2012-10-17, " +
+			"Statement: [{Effect: Allow, Action: [" + actions + `], Resource: "*"}]}}}` + "\n"
+	}
+	applyState(t, s.stack, state, declare.Options{Secrets: func(declare.Reference) (string, error) { return siteSecret, nil }})
+	s.want(200, "root", "PUT", "/data/k", strings.Repeat("x", 300<<10))
+	files, err := filepath.Glob(filepath.Join(drive, "shards", "*", "*"))
+	if mustSucceed(t, err); len(files) != 1 {
+		t.Fatalf("the shard files are %q, want one", files)
+	}
+	mustSucceed(t, os.Truncate(files[0], 8192))
+
+	var page admin.LostPage
+	mustSucceed(t, json.Unmarshal([]byte(s.want(200, "reader", "GET", admin.BasePath+"lost", "")), &page))
+	request := admin.WriteOffRequest{Entries: page.Entries}
+	wantMetrics := func(lost, writtenOff string) {
+		t.Helper()
+		metrics := strings.Split(s.want(200, "root", "GET", "/-/metrics", ""), "\n")
+		for _, line := range []string{"ostraka_heal_lost_registers " + lost, "ostraka_heal_written_off_registers " + writtenOff} {
+			if !slices.Contains(metrics, line) {
+				t.Errorf("the metrics lack %q", line)
+			}
+		}
+	}
+	s.admin(403, "reader", "lost/write-off", request)
+	wantMetrics("1", "0")
+	s.admin(200, "operator", "lost/write-off", request)
+	wantMetrics("0", "1")
+
+	mustClose(t, s.stack)
+	log, err := os.ReadFile(auditLog)
+	mustSucceed(t, err)
+	audited := slices.ContainsFunc(strings.Split(string(log), "\n"), func(line string) bool {
+		return strings.Contains(line, "lost/write-off") && strings.Contains(line, accessKeyOf("operator")) &&
+			strings.Contains(line, page.Entries[0].DataID)
+	})
+	if !audited {
+		t.Errorf("no audit entry has the action, the caller and the data ID:\n%s", log)
+	}
+}
+
+func TestDrivesLearnTheClusterVersion(t *testing.T) {
+	if new(lateGate).supports(upgrade.DamagedFiles) {
+		t.Error("the feature is supported before the control plane is open")
+	}
+	if !opened(t, nil, t.TempDir()).drivesGate.supports(upgrade.DamagedFiles) {
+		t.Error("a new store does not support the feature")
+	}
+}
