@@ -941,7 +941,7 @@ const steps = {
   async 'objects are found by name, size and tag, and results are shown as they arrive'() {
     const Bucket = 'invoices'
     const statement = (n) => `Quarterly statement of accounts for the customer ${n} (final, signed copy).pdf`
-    const objects = { '2026/05/invoice-19223-Wayne ä+.txt': 'w', 'b-wayne.pdf': 'x'.repeat(3000), 'c.txt': 'cc', 'wayne/': '', [statement(17)]: 'one', [statement(18)]: 'three' }
+    const objects = { '2026/05/invoice-19223-Wayne ä+.txt': 'w', 'b-wayne.pdf': 'x'.repeat(3000), 'c.txt': 'cc', 'wayne/': Buffer.alloc(0), [statement(17)]: 'one', [statement(18)]: 'three' }
     await s3.send(new CreateBucketCommand({ Bucket }))
     for (const [Key, Body] of Object.entries(objects)) await s3.send(new PutObjectCommand({ Bucket, Key, Body, Tagging: Key === 'c.txt' ? 'kind=note' : undefined }))
     const field = page.getByLabel(/Filter objects by prefix/)
@@ -987,7 +987,7 @@ const steps = {
     const titles = () => page.locator('.o-cut').evaluateAll((names) => names.map((e) => e.title.slice(0, 5)))
     const tags = async (Key) => (await s3.send(new GetObjectTaggingCommand({ Bucket, Key }))).TagSet.map((x) => `${x.Key}=${x.Value}`).sort()
     await atBothWidths(async (phone) => {
-      await s3.send(new PutObjectCommand({ Bucket, Key: 'd.tmp', Body: '' }))
+      await s3.send(new PutObjectCommand({ Bucket, Key: 'd.tmp', Body: 'd' }))
       await page.goto(`${afar(store.console)}/objects/${Bucket}`)
       await button('Size').click()
       assert.deepEqual(await titles(), ['2026/', 'wayne', 'b-way', 'Quart', 'Quart', 'c.txt', 'd.tmp'])

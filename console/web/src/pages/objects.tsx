@@ -96,10 +96,11 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
   // Actions apply only to rows that are shown, so another filter or search starts with an empty selection.
   const selectable = useMemo(() => rows.filter((r) => !r.deletedBy), [rows])
   const selected = useMemo(() => selectable.filter((r) => chosen.has(r.key)), [selectable, chosen])
+  const view = conditions ?? like
   useEffect(() => {
     setChosen(new Set())
     setWanted(1)
-  }, [like, conditions])
+  }, [view])
   const choose = (key: string, on: boolean) =>
     setChosen((all) => {
       const next = new Set(all)

@@ -7,7 +7,7 @@ export default {
   name: 'Name',
   size: 'Size',
   modified: 'Last modified',
-  find: 'Name, pattern or path',
+  find: 'Name or path',
   findHow: 'Filter objects by prefix. Press Enter to search all subfolders for part of a name, or to open a path such as 2026/05/.',
   search: {
     start: 'Search',
