@@ -1136,6 +1136,7 @@ export type Redundancy = {
   may_lose_nodes?: number
   may_lose_zones?: number
   members: number
+  missing_keys?: number
   of_partitions?: number
   partitions: number
   readable: boolean
