@@ -20,7 +20,7 @@ import (
 // Releases before cluster version 5 count every row as a stored shard. Until that version, a damaged
 // file is therefore kept without a row, and sweepUnfinished returns to it.
 func (d *Drive) recoverFile(id erasure.ShardID) (removed bool, err error) {
-	row, removed, err := d.adoptOrRemove(id)
+	row, removed, err := adoptOrRemove(d, id)
 	if err == nil && row != nil && row.isRemnant() {
 		// The acceptor's locks precede the shard's, so that one must have been released. The drive has
 		// no layout, but a repair verifies every shard, whichever member its row lists.
@@ -30,7 +30,7 @@ func (d *Drive) recoverFile(id erasure.ShardID) (removed bool, err error) {
 }
 
 // adoptOrRemove returns the row of the file if the file is kept.
-func (d *Drive) adoptOrRemove(id erasure.ShardID) (_ *ShardRow, removed bool, err error) {
+func adoptOrRemove(d *Drive, id erasure.ShardID) (_ *ShardRow, removed bool, err error) {
 	c := shardChunk{id.Data, id.Chunk}
 	defer d.lockShard(c).Unlock()
 	if w := d.writer(c); w != nil && !w.replacing {

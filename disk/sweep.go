@@ -36,7 +36,7 @@ func (d *Drive) pause(t time.Duration) bool {
 // persisted. It runs after Open, at a limited rate. If it has postponed a damaged file, it runs again
 // once the cluster supports the file's row.
 func (d *Drive) sweepUnfinished() {
-	for again := true; again; again = d.postponed.Swap(false) && d.awaitFeature(upgrade.DamagedFiles) {
+	for again := true; again; again = d.postponed.Swap(false) && awaitFeature(d, upgrade.DamagedFiles) {
 		d.stats.sweeping.Store(true)
 		// After an error, either the drive is quarantined or the file is left for the next start.
 		_ = d.sweepShards(sweepDirEvery)
@@ -46,7 +46,7 @@ func (d *Drive) sweepUnfinished() {
 
 // awaitFeature waits until the cluster supports f. It returns false if the drive is closed or out of
 // service first.
-func (d *Drive) awaitFeature(f *upgrade.Feature) bool {
+func awaitFeature(d *Drive, f *upgrade.Feature) bool {
 	for !d.o.Features.Supports(f) {
 		if !d.pause(featurePoll) {
 			return false

@@ -1,6 +1,6 @@
 // Package miniovolume reads the drives of a stopped MinIO server, as the source of an import.
 //
-// The format is described in docs/architecture/erasure-coding.md of github.com/rustfs/rustfs, and by the
+// The format is described in the architecture notes on erasure coding of github.com/rustfs/rustfs, and by the
 // recorded volumes in package volumetest. Each drive holds:
 //
 //	.minio.sys/format.json                    the erasure sets, and this drive's place in them
