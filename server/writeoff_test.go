@@ -2,6 +2,7 @@ package server
 
 import (
 	"encoding/json"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,15 +11,19 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/declare"
-	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 func TestWriteOffIsAuthorizedAuditedAndCounted(t *testing.T) {
 	drive, auditLog := t.TempDir(), filepath.Join(t.TempDir(), "audit.log")
-	s := replicationSite{opened(t, func(c *config.Server) {
-		c.RootAccessKey, c.RootSecretKey, c.AuditLog = accessKeyOf("root"), siteSecret, auditLog
-	}, drive), t}
+	cfg, discard := testConfig(drive), slog.New(slog.DiscardHandler)
+	cfg.RootAccessKey, cfg.RootSecretKey, cfg.AuditLog = accessKeyOf("root"), siteSecret, auditLog
+	logs, err := openLogs(cfg, nil, discard)
+	mustSucceed(t, err)
+	opened, err := open(t.Context(), nil, cfg, nil, processInfo{logs: logs}, limits{}, func(string) {}, discard)
+	mustSucceed(t, err)
+	defer mustClose(t, opened)
+	s := replicationSite{opened, t}
 	state := "buckets: {data: {}}\nusers:\n"
 	for name, actions := range map[string]string{"reader": `"admin:ListLost", "admin:AcceptLoss", "s3:*"`, "operator": `"admin:WriteOffLoss"`} {
 		state += "  " + name + ": {keys: {" + accessKeyOf(name) + ": 'env:SECRET'}, inline: {p: {Version: 2012-10-17, " +
@@ -50,6 +55,7 @@ func TestWriteOffIsAuthorizedAuditedAndCounted(t *testing.T) {
 	wantMetrics("0", "1")
 
 	mustClose(t, s.stack)
+	mustSucceed(t, logs.close())
 	log, err := os.ReadFile(auditLog)
 	mustSucceed(t, err)
 	audited := slices.ContainsFunc(strings.Split(string(log), "\n"), func(line string) bool {
