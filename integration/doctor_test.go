@@ -289,7 +289,13 @@ func (d *drill) verify(wantCodes ...string) (unreadable []string) {
 			d.t.Errorf("followed the findings %q, want %s among them", d.codes, code)
 		}
 	}
-	wantText(d.t, d.s.adminExit(0, "heal", "status"), "healthy")
+	// The failed reads of written-off objects have queued repairs, which healing must dismiss.
+	poll(d.t, time.Minute, 200*time.Millisecond, "the store to be healthy", func() error {
+		if out := d.s.adminExit(0, "heal", "status"); !strings.Contains(out, "healthy") {
+			return errors.New(out)
+		}
+		return nil
+	})
 	d.write(100)
 	return unreadable
 }

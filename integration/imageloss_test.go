@@ -16,6 +16,8 @@ import (
 // The test creates it if -make-image is set and the file does not exist.
 const lossImage = imageDir + "/loss/v12.tar.gz"
 
+var withheldDeletion = &imageFeatures{Admin: map[string][]string{"replication status mirrored": {`"withheld_deletions":1`}}}
+
 func TestImageWithLostDataOpens(t *testing.T) {
 	t.Parallel()
 	im := &image{Nodes: []imageNode{{Role: "server", Drives: []string{"d1", "d2", "d3", "d4"}}}}
@@ -29,11 +31,8 @@ func TestImageWithLostDataOpens(t *testing.T) {
 	all := im.processes(t, dir)
 	startAll(t, all)
 	s, root := all[0].server, aws.Credentials{AccessKeyID: accessKey, SecretAccessKey: secretKey}
-	features := imageFeatures{Admin: map[string][]string{
-		"lost list":                   {`"key":"rotted"`, `"state":"written-off"`},
-		"replication status mirrored": {`"withheld_deletions":1`},
-	}}
-	features.compareAdmin(t, s)
+	wantText(t, s.adminExit(0, "lost", "list", "--json"), `"state":"written-off","bucket":"photos","key":"rotted"`)
+	withheldDeletion.compareAdmin(t, s)
 	if status, body := s.sendAs(root, "s3", "GET", "/photos//intact", ""); status != 200 || body != "readable" {
 		t.Errorf("a key with a leading slash returns %d %q, want the object intact", status, body)
 	}
@@ -60,7 +59,7 @@ func makeLossImage(t *testing.T, im *image) {
 	local.bucket("photos", false, false)
 	local.bucket("mirrored", false, false)
 	remote.bucket("mirrored", false, false)
-	s.adminExit(0, "replication", "add", "mirrored", "proxied/mirrored", "--unversioned-destination")
+	s.adminExit(0, "replication", "add", "mirrored", "proxied/mirrored", "--unversioned-destination", "--deletes")
 	local.put("photos", "intact", "readable")
 	local.put("photos", "rotted", strings.Repeat("a", 100<<10))
 	local.put("mirrored", "deleted", strings.Repeat("b", 100<<10))
@@ -90,7 +89,7 @@ func makeLossImage(t *testing.T, im *image) {
 		t.Fatalf("the write-off printed %q: %v", out, err)
 	}
 	s.adminExit(0, "lost", "write-off", plan.Number)
-	(&imageFeatures{Admin: map[string][]string{"replication status mirrored": {`"withheld_deletions":1`}}}).compareAdmin(t, s)
+	withheldDeletion.compareAdmin(t, s)
 	all[0].stop(time.Minute)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(lossImage), 0o755), pack(lossImage, dir)); err != nil {
 		t.Fatal(err)
