@@ -55,7 +55,7 @@ func TestSimDisaster(t *testing.T) {
 	for seed := from; seed < from+uint64(runs); seed++ {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
 			x := &disaster{seed: seed, rotted: map[[sha256.Size]byte]bool{}, salvaged: map[string]bool{}}
-			x.root, x.rng = simRoot(t), rand.New(rand.NewPCG(seed, 11))
+			x.root, x.rng = simRoot(t, seed), rand.New(rand.NewPCG(seed, 11))
 			if *flagServerLog {
 				x.serverLog = os.Stdout
 			}
@@ -110,13 +110,16 @@ func simulate(t *testing.T, f func()) {
 }
 
 // simRoot returns an empty directory, if possible in memory, where the server cannot tell that all
-// drives are on one disk. The length of its name is constant, because paths are sent and stored.
-func simRoot(t *testing.T) (root string) {
+// drives are on one disk. Paths are sent, stored and hashed, so an exact replay needs the same name. It
+// is random only if another run of the seed is using that name, or has left it behind.
+func simRoot(t *testing.T, seed uint64) (root string) {
 	for _, parent := range []string{"/dev/shm", os.TempDir()} {
-		root = filepath.Join(parent, fmt.Sprintf("ostraka-%016x", rand.Uint64()))
-		if os.Mkdir(root, 0o700) == nil {
-			t.Cleanup(func() { check(os.RemoveAll(root)) })
-			return root
+		for _, name := range []uint64{seed, rand.Uint64()} {
+			root = filepath.Join(parent, fmt.Sprintf("ostraka-%016x", name))
+			if os.Mkdir(root, 0o700) == nil {
+				t.Cleanup(func() { check(os.RemoveAll(root)) })
+				return root
+			}
 		}
 	}
 	t.Fatalf("cannot create %s", root)
