@@ -67,7 +67,8 @@ export function Preview({ bucket, name, version, size, type }: { bucket: string;
   const content = useQuery({
     queryKey: ['text', bucket, name, version],
     enabled: kind === 'text' && fits,
-    queryFn: async () => decode(await (await s3.send(new GetObjectCommand({ Bucket: bucket, Key: name, VersionId: version, Range: `bytes=0-${text - 1}` }))).Body!.transformToByteArray()),
+    // To revalidate a cached range, a browser changes the signed Range header.
+    queryFn: async () => decode(await (await s3.send(new GetObjectCommand({ Bucket: bucket, Key: name, VersionId: version, ResponseCacheControl: 'no-store', Range: `bytes=0-${text - 1}` }))).Body!.transformToByteArray()),
   })
   if (!kind || !fits) return version ? <Text size="sm" c="dimmed">{t.noPreview}</Text> : null
   if (kind === 'text') {
