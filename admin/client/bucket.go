@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"encoding/xml"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -19,14 +18,9 @@ func (c *Client) GetBucket(ctx context.Context, bucket string, query url.Values)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := (&http.Client{Transport: c.Transport, Timeout: DefaultTimeout}).Do(req)
+	resp, body, err := c.send(req, DefaultTimeout)
 	if err != nil {
-		return nil, c.unreachable(err)
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
-	if err != nil {
-		return nil, &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the server's response was interrupted", Err: err}
+		return nil, err
 	}
 	if resp.StatusCode != http.StatusOK {
 		return nil, s3Failure(resp, body)

@@ -74,14 +74,9 @@ func (c *Client) Do(ctx context.Context, r Request, result any) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	resp, err := (&http.Client{Transport: c.Transport, Timeout: cmp.Or(r.Timeout, DefaultTimeout)}).Do(req)
+	resp, raw, err := c.send(req, cmp.Or(r.Timeout, DefaultTimeout))
 	if err != nil {
-		return nil, c.unreachable(err)
-	}
-	defer resp.Body.Close()
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
-	if err != nil {
-		return nil, &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the server's response was interrupted", Err: err}
+		return nil, err
 	}
 	if resp.StatusCode != http.StatusOK {
 		return nil, failure(resp, raw)
@@ -91,6 +86,20 @@ func (c *Client) Do(ctx context.Context, r Request, result any) ([]byte, error) 
 		return nil, &errs.Error{Op: op, Kind: errs.Internal, Msg: msg, Err: err}
 	}
 	return raw, nil
+}
+
+// send sends a signed request, and reads and closes the body of its response.
+func (c *Client) send(req *http.Request, timeout time.Duration) (*http.Response, []byte, error) {
+	resp, err := (&http.Client{Transport: c.Transport, Timeout: timeout}).Do(req)
+	if err != nil {
+		return nil, nil, c.unreachable(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+	if err != nil {
+		return nil, nil, &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the server's response was interrupted", Err: err}
+	}
+	return resp, body, nil
 }
 
 // unreachable converts the error of a request that got no response.
