@@ -48,7 +48,10 @@ func (a *Acceptor) countSome(ctx context.Context, m *UsageRequest) error {
 	return nil
 }
 
-// allExact reports whether the current count is exact in every slice.
+// allExact reports whether the current count is exact in every slice. The caller holds a.usage.turn.
+//
+// After a restart, each slice costs a database read. The locks are therefore released after each slice:
+// a bucket fence that waits for a.fence blocks all writes to the drive.
 func (a *Acceptor) allExact() (exact bool, err error) {
 	u := &a.usage
 	if u.is(&u.exact) {
@@ -60,13 +63,13 @@ func (a *Acceptor) allExact() (exact bool, err error) {
 			u.set(&u.exact, false)
 		}
 	}()
-	a.fence.RLock()
-	defer a.fence.RUnlock()
 	for slice := range uint16(placement.Slices) {
 		st := &a.keys[a.sliceStripe(slice)]
+		a.fence.RLock()
 		st.mu.Lock()
 		exact, err := a.isExact(a.usage.now, slice)
 		st.mu.Unlock()
+		a.fence.RUnlock()
 		if err != nil || !exact {
 			return false, err
 		}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"reflect"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -303,6 +304,45 @@ func TestRepeatedUsageRequestExaminesNoSlices(t *testing.T) {
 	if !ask() {
 		t.Error("the slices were not looked at after a write had failed")
 	}
+}
+
+// observedKV calls a function before each Get.
+type observedKV struct {
+	KV
+	beforeGet func()
+}
+
+func (kv observedKV) Get(key []byte) ([]byte, error) {
+	kv.beforeGet()
+	return kv.KV.Get(key)
+}
+
+// After a restart, the first usage request reads a row for every slice. A bucket fence must not wait for
+// all of these reads, because the drive accepts no writes while it waits.
+func TestBucketFenceDoesNotWaitForUsageToLoad(t *testing.T) {
+	w := newUsageWorld(t)
+	w.check(&UsageRequest{Count: 1 << 20})
+	w.boot()
+	reads, fenced := 0, make(chan error, 1)
+	w.a.kv = observedKV{w.kv, func() {
+		switch reads++; reads {
+		case 1:
+			go func() { fenced <- w.a.Fence(t.Context(), &FenceRequest{Bucket: 1, Epoch: 2}) }()
+			for w.a.fence.TryRLock() { // This fails once the fence waits for the lock.
+				w.a.fence.RUnlock()
+				runtime.Gosched()
+			}
+		case 2:
+			if w.a.fences[1] != 2 {
+				t.Error("the fence still waits while the second slice is read")
+			}
+		}
+	}}
+	w.check(&UsageRequest{Count: 1 << 20})
+	if reads < 2 {
+		t.Fatalf("the request read %d rows, want one for each slice", reads)
+	}
+	must(t, <-fenced)
 }
 
 // An older build, which does not track usage, writes to the drive. After a restart, the drive must
