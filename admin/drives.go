@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -250,10 +251,7 @@ func (h *Handler) quarantine(r *http.Request, q *DriveRequest) (*DriveAnswer, er
 		return a, err
 	}
 	a.Refused = ""
-	why := q.Reason
-	if why == "" {
-		why = "taken out of service by an operator"
-	}
+	why := cmp.Or(q.Reason, "taken out of service by an operator")
 	if err := h.Operator.Quarantine(r.Context(), num, why); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -274,10 +275,7 @@ func (h *Handler) scrub(*http.Request) (*ScrubReport, error) {
 }
 
 func (h *Handler) scrubReport(s health.Settings) *ScrubReport {
-	period := s.ScrubPeriod
-	if period == 0 {
-		period = health.DefaultScrubPeriod
-	}
+	period := cmp.Or(s.ScrubPeriod, health.DefaultScrubPeriod)
 	out := &ScrubReport{Paused: s.ScrubPaused, Period: period.Seconds(), Drives: []Scrub{}}
 	at := h.paths()
 	for _, d := range h.Healer.Scrubs() {

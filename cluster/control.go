@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -235,9 +236,7 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 			c.ChangeTimeout = 4 * beatOfCluster // long enough to elect a new leader
 		}
 	}
-	if c.SnapshotAfter == 0 {
-		c.SnapshotAfter = snapshotAfter
-	}
+	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, snapshotAfter)
 	if c.SnapshotEvery <= 0 {
 		c.SnapshotEvery = time.Minute
 	}

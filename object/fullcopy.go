@@ -1,6 +1,8 @@
 package object
 
 import (
+	"cmp"
+
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
@@ -11,9 +13,7 @@ import (
 // may reference them.
 func (w *written) copy(p *place) {
 	n, limit := len(p.group.Drives), w.s.c.CopyLimit
-	if limit == 0 {
-		limit = defaultCopy
-	}
+	limit = cmp.Or(limit, defaultCopy)
 	if !w.data.Inline() || w.data.Size > min(int64(limit), maxCopies/int64(n)) || !w.s.c.Features.Supports(upgrade.SmallObjects) {
 		return
 	}

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -316,12 +317,8 @@ func explainObject(c *call, of *object.Failure) *failure {
 	}
 	f := fail(name, "")
 	bucket, key := of.Bucket, of.Key
-	if bucket == "" {
-		bucket = c.bucket
-	}
-	if key == "" {
-		key = c.key
-	}
+	bucket = cmp.Or(bucket, c.bucket)
+	key = cmp.Or(key, c.key)
 	switch of.Reason {
 	case object.ErrBucketNotEmpty:
 		if c.info.Versioning != object.Unversioned {
@@ -378,10 +375,7 @@ func explainObject(c *call, of *object.Failure) *failure {
 	case object.ErrPartDigest:
 		f.message = "The " + lowerName(of.Algorithm) + " you specified for part " + strconv.Itoa(of.PartNumber) + " did not match what we received."
 	case object.ErrChecksumMode:
-		mode := of.ChecksumType.String()
-		if mode == "" {
-			mode = "null"
-		}
+		mode := cmp.Or(of.ChecksumType.String(), "null")
 		f.message = "The upload was created using the " + mode + " checksum mode. The complete request must use the same checksum mode."
 	case object.ErrObjectSize:
 		f.message = "The provided 'x-amz-mp-object-size' header value " + c.r.Header.Get("X-Amz-Mp-Object-Size") + " does not match what was computed: " + strconv.FormatInt(of.Size, 10)

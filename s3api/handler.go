@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -171,15 +172,9 @@ type Handler struct {
 // New returns the endpoint's handler. It must be the server's root handler, or be behind a handler
 // that does not clean paths, which rules out http.ServeMux.
 func New(c Config) *Handler {
-	if c.Region == "" {
-		c.Region = DefaultRegion
-	}
-	if c.MaxHeaderBytes == 0 {
-		c.MaxHeaderBytes = DefaultMaxHeaderBytes
-	}
-	if c.Patience == 0 {
-		c.Patience = DefaultPatience
-	}
+	c.Region = cmp.Or(c.Region, DefaultRegion)
+	c.MaxHeaderBytes = cmp.Or(c.MaxHeaderBytes, DefaultMaxHeaderBytes)
+	c.Patience = cmp.Or(c.Patience, DefaultPatience)
 	if c.Now == nil {
 		c.Now = time.Now
 	}

@@ -147,17 +147,12 @@ func (c *call) isFolder(site *bucket.Website, path string, err error) bool {
 // redirect returns the response for a redirect that Website.Route has selected.
 func (c *call) redirect(to *bucket.Redirect, rest string) *response {
 	host, scheme := to.Host, c.scheme()
-	if host == "" {
-		host = c.r.Host
-	}
+	host = cmp.Or(host, c.r.Host)
 	if to.Protocol != "" {
 		scheme = to.Protocol + "://"
 	}
 	location := scheme + host + "/" + redirectTarget(to, rest, c.r.URL.RawQuery)
-	status := to.Status
-	if status == 0 {
-		status = http.StatusMovedPermanently
-	}
+	status := cmp.Or(to.Status, http.StatusMovedPermanently)
 	return (&response{status: status}).set("Location", location)
 }
 
