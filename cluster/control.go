@@ -1032,10 +1032,7 @@ func (k *Control) Close() {
 		close(k.closing)
 	}
 	k.closed = true
-	var nums []uint16
-	for n := range k.voters {
-		nums = append(nums, n)
-	}
+	nums := slices.Collect(maps.Keys(k.voters))
 	k.mu.Unlock()
 	for _, n := range nums {
 		k.stopVoter(n, nil)

@@ -234,11 +234,7 @@ func grantTarget(e *element, names ...string) (value, name string, err error) {
 		if kid.name == "DisplayName" {
 			continue
 		}
-		known := false
-		for _, n := range names {
-			known = known || n == kid.name
-		}
-		if !known || name != "" || !kid.leaf() {
+		if !slices.Contains(names, kid.name) || name != "" || !kid.leaf() {
 			return "", "", errACL
 		}
 		value, name = kid.trimmed(), kid.name

@@ -190,12 +190,7 @@ func (c *call) overrides() ([]field, error) {
 
 // latin1 reports whether s has only characters of ISO 8859-1.
 func latin1(s string) bool {
-	for _, r := range s {
-		if r > 0xFF {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r > 0xFF })
 }
 
 // describe sets the response headers that describe an object, such as ETag, Last-Modified and user
