@@ -167,8 +167,7 @@ func decodeBody[Q any](r *http.Request, signed *auth.Request, limit int) (*Q, er
 		d.DisallowUnknownFields()
 		if err := d.Decode(q); err != nil {
 			why := strings.TrimPrefix(err.Error(), "json: ")
-			var wrong *json.UnmarshalTypeError
-			if errors.As(err, &wrong) {
+			if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 				why = fmt.Sprintf("field %q cannot be a JSON %s", wrong.Field, wrong.Value)
 				if wrong.Field == "" {
 					why = fmt.Sprintf("expected a JSON object, not %s", wrong.Value)

@@ -314,8 +314,7 @@ func (k *Control) CreateBucket(ctx context.Context, b bucket.Bucket) (bucket.Buc
 
 // ExistingBucket returns the bucket that caused CreateBucket to fail with err.
 func ExistingBucket(err error) (bucket.Bucket, bool) {
-	var e *existsError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*existsError](err); ok {
 		return e.bucket, true
 	}
 	return bucket.Bucket{}, false

@@ -234,8 +234,7 @@ func (k *Control) BeginReplace(ctx context.Context, old uint16, d placement.Driv
 	}
 	c := &command{op: opBeginReplace, old: old, drive: d, path: path, time: time.Now().UnixNano()}
 	r, err := replacementOf(k.change(ctx, c))
-	var e *replacingError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*replacingError](err); ok {
 		return e.r, err
 	}
 	return r, err

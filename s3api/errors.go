@@ -274,23 +274,19 @@ func (h *Handler) explain(c *call, err error) *failure {
 		f.expected = true // The server logs a summary instead.
 		return f
 	}
-	var tooBig *http.MaxBytesError
-	if errors.As(err, &tooBig) {
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return fail("MaxMessageLengthExceeded", "").because(err)
 	}
-	var limit *cluster.LimitError
-	if errors.As(err, &limit) {
+	if limit, ok := errors.AsType[*cluster.LimitError](err); ok {
 		if limit.Buckets {
 			return fail("TooManyBuckets", errs.Public(limit)).because(err)
 		}
 		return fail("QuotaExceeded", errs.Public(limit)).because(err)
 	}
-	var of *object.Failure
-	if errors.As(err, &of) {
+	if of, ok := errors.AsType[*object.Failure](err); ok {
 		return explainObject(c, of).because(err)
 	}
-	var reason *object.Reason
-	if errors.As(err, &reason) {
+	if reason, ok := errors.AsType[*object.Reason](err); ok {
 		return explainObject(c, &object.Failure{Reason: reason}).because(err)
 	}
 	if errors.Is(err, object.ErrReplaced) {

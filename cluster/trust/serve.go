@@ -229,8 +229,7 @@ func (m *Manager) Dial(ctx context.Context, address string, node [16]byte, proto
 	if err := conn.HandshakeContext(hctx); err != nil {
 		raw.Close()
 		m.Doubt()
-		var known *errs.Error
-		if errors.As(err, &known) {
+		if _, ok := errors.AsType[*errs.Error](err); ok {
 			return nil, errs.Wrap(op, err)
 		}
 		return nil, errs.As(op, dialKind(ctx), err)
