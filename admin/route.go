@@ -55,13 +55,18 @@ type Route struct {
 // Get returns a read-only route. A request with a query parameter that is not listed in query, or
 // with a repeated one, is rejected.
 func Get[A any](path string, action auth.Action, do func(*http.Request) (A, error), query ...string) Route {
+	return signedGet(path, action, func(r *http.Request, _ *auth.Request) (A, error) { return do(r) }, query)
+}
+
+// signedGet is like Get, but also passes the verified request to do.
+func signedGet[A any](path string, action auth.Action, do func(*http.Request, *auth.Request) (A, error), query []string) Route {
 	return Route{
 		Method: http.MethodGet, Path: path, Action: action, Query: query, Response: reflect.TypeFor[A](),
-		handle: func(r *http.Request, _ *auth.Request) (any, error) {
+		handle: func(r *http.Request, signed *auth.Request) (any, error) {
 			if _, err := parameters("admin.Serve", r, query...); err != nil {
 				return nil, err
 			}
-			return do(r)
+			return do(r, signed)
 		},
 	}
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -471,9 +472,7 @@ func (k *Control) copied(ctx context.Context, index uint64) bool {
 		if time.Now().After(end) {
 			return false
 		}
-		select {
-		case <-time.After(heartbeat / 2):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, heartbeat/2) {
 			return false
 		}
 	}

@@ -387,7 +387,7 @@ func appendNumbers[T uint16 | uint32](b []byte, list []T) []byte {
 
 // decodeNumbers decodes a list of varints. It fails if the list is longer than the given limit, or
 // if a value is greater than the last argument.
-func decodeNumbers[T uint16 | uint32](b []byte, limit int, most uint64) (list []T, err error) {
+func decodeNumbers[T uint16 | uint32 | uint64](b []byte, limit int, most uint64) (list []T, err error) {
 	for len(b) > 0 {
 		v, n := protowire.ConsumeVarint(b)
 		if n < 0 || v > most || len(list) == limit {

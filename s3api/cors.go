@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/object"
@@ -148,7 +150,7 @@ func checkCORSRule(r *bucket.CORSRule) error {
 		if strings.Contains(v, "*") {
 			return fail("InvalidRequest", `ExposeHeader "`+v+`" contains wildcard. We currently do not support wildcard for ExposeHeader.`)
 		}
-		if !validHeaderName(strings.ToLower(v)) {
+		if !httpguts.ValidHeaderFieldName(strings.ToLower(v)) {
 			return fail("InvalidRequest", `ExposeHeader "`+v+`" contains invalid character.`)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/object"
 )
@@ -93,7 +95,7 @@ func (h *Handler) page(c *call) (*response, error) {
 // the bucket's error document shows.
 func websiteErrorHeaders(f *failure) []field {
 	message := f.text()
-	if !validHeaderValue(message) { // It may quote the key.
+	if !httpguts.ValidHeaderFieldValue(message) { // It may quote the key.
 		message = codes[f.code].message
 	}
 	return []field{{"X-Amz-Error-Code", f.code}, {"X-Amz-Error-Message", message}}
