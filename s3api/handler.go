@@ -360,7 +360,7 @@ func dispatch(c *call) (*response, error) {
 	if err := c.authorizeOperation(); err != nil {
 		return nil, err
 	}
-	if c.op.action == "" && c.stranger() {
+	if c.op.action == "" && c.untrusted() {
 		// Every key listed in the body would be denied, so do not read it.
 		return nil, fail("AccessDenied", "")
 	}
@@ -398,7 +398,7 @@ func (c *call) enter() (leave func(), err error) {
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
 		c.r.Body = newPreAuthBody(c.w, &countingBody{ReadCloser: c.r.Body, n: &c.rec.BytesIn})
 		err := c.op.sender(c)
-		if err == nil && c.stranger() {
+		if err == nil && c.untrusted() {
 			return leave, nil
 		}
 		leave()
@@ -418,11 +418,11 @@ func (c *call) enter() (leave func(), err error) {
 	if c.auth.ObjectOnly && !objectOnly[c.op.name] {
 		return nil, fail("InvalidRequest", "Signature Version 2 presigned URLs are accepted only for reading and writing objects. Please use AWS4-HMAC-SHA256.")
 	}
-	stranger := c.stranger()
-	if stranger {
+	untrusted := c.untrusted()
+	if untrusted {
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
 	}
-	return slots.take(c.ctx, c.auth.Identity.AccountID, stranger)
+	return slots.take(c.ctx, c.auth.Identity.AccountID, untrusted)
 }
 
 // address decodes the bucket name, object key and query parameters from the request's URL.
