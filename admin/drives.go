@@ -166,8 +166,7 @@ func attributeDrives(list []DriveStatus, was map[int]uint16, nowhere map[uint16]
 			continue
 		}
 		if on, ok := nowhere[was[i]]; ok && on == list[i].Node {
-			n := int(was[i])
-			list[i].Number = &n
+			list[i].Number = new(int(was[i]))
 			delete(nowhere, was[i])
 			continue
 		}

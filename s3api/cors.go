@@ -121,8 +121,7 @@ func parseCORSRule(e *element, r *bucket.CORSRule) error {
 			if err != nil || !once.first(kid) {
 				return errXML
 			}
-			seconds := uint32(age)
-			r.MaxAge = &seconds
+			r.MaxAge = new(uint32(age))
 		default:
 			return errXML
 		}

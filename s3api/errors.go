@@ -312,9 +312,7 @@ func explainObject(c *call, of *object.Failure) *failure {
 		return fail("InternalError", "")
 	}
 	f := fail(name, "")
-	bucket, key := of.Bucket, of.Key
-	bucket = cmp.Or(bucket, c.bucket)
-	key = cmp.Or(key, c.key)
+	bucket, key := cmp.Or(of.Bucket, c.bucket), cmp.Or(of.Key, c.key)
 	switch of.Reason {
 	case object.ErrBucketNotEmpty:
 		if c.info.Versioning != object.Unversioned {

@@ -148,8 +148,7 @@ func (c *call) isFolder(site *bucket.Website, path string, err error) bool {
 
 // redirect returns the response for a redirect that Website.Route has selected.
 func (c *call) redirect(to *bucket.Redirect, rest string) *response {
-	host, scheme := to.Host, c.scheme()
-	host = cmp.Or(host, c.r.Host)
+	host, scheme := cmp.Or(to.Host, c.r.Host), c.scheme()
 	if to.Protocol != "" {
 		scheme = to.Protocol + "://"
 	}

@@ -305,8 +305,7 @@ func (s *simulation) action(name string) iamapi.EvaluationResult {
 		MissingContextValues: least.MissingContextValues, PermissionsBoundaryDecisionDetail: least.PermissionsBoundaryDecisionDetail,
 	}
 	if len(s.resources) > 1 {
-		any := "*"
-		all.EvalResourceName = &any
+		all.EvalResourceName = new("*")
 	}
 	if s.resources[0] != "*" {
 		all.ResourceSpecificResults, all.EvalDecisionDetails = each, map[string]string{}
