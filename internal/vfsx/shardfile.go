@@ -72,12 +72,13 @@ func (f Files) Create(name string, size int64) (Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if size > 0 {
+	reserves := osPreallocates || vfs.Root(f.fs) != vfs.Default
+	if size > 0 && reserves {
 		if err = file.Preallocate(0, size); NoRoom(err) {
 			return nil, errors.Join(err, file.Close(), f.fs.Remove(name))
 		}
 	}
-	return &bufferedWriter{file: file, clone: f.fs != vfs.Default, reserved: err == nil}, nil
+	return &bufferedWriter{file: file, clone: f.fs != vfs.Default, reserved: reserves && err == nil}, nil
 }
 
 // SyncDir makes the entries of dir durable. It retries like Insist.
