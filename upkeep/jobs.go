@@ -34,6 +34,7 @@ func (r *Runner) jobs() []job {
 
 // Run runs each job on its own goroutine until ctx is canceled, and waits for all of them.
 func (r *Runner) Run(ctx context.Context) {
+	r.Parts.Scrubs.Background = true
 	var wg sync.WaitGroup
 	for _, run := range r.jobs() {
 		wg.Go(func() { run(ctx) })

@@ -205,6 +205,7 @@ func New(c Config) *Runner {
 	p.Returned = heal.NewReturned(p.Passes, p.Orphans, p.Doubts, c.Mover.Join)
 	p.Check = verify.NewCheck(p.Returned, c.Checks, c.CheckEvery)
 	p.Check.Keys = c.Keys
+	p.Check.UseScrubs(p.Scrubs, c.Features)
 	filler := rebalance.NewFiller(repairs, p.Check.KeepLost)
 	deletions := rebalance.NewDeletions(c.Deletions)
 	p.Rebuilds = rebalance.NewRebuilds(filler, p.Doubts, deletions, c.Replacements, c.Control, c.Mover, c.Fences)

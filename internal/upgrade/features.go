@@ -76,5 +76,8 @@ var (
 
 	DamagedFiles = define(5, "repair from damaged shard files that a restored metadata directory does not list")
 
+	ScrubChecks       = define(5, "integrity checks in which each node reads its own drives")
+	MaintenanceWindow = define(5, "the maintenance window")
+
 	KeyReactivation = define(5, "keeping the sessions of a reactivated access key revoked")
 )
