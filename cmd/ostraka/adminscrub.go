@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,9 +38,9 @@ func scrubCommand(p process, e *endpoint) *cobra.Command {
 }
 
 func scrubStartCommand(p process, e *endpoint) *cobra.Command {
-	var asJSON bool
+	var asJSON, wait bool
 	var q admin.ScrubStart
-	return jsonFlag(nodeFlag(&cobra.Command{
+	c := &cobra.Command{
 		Use:   "start [DRIVE]",
 		Short: "Start scrubbing one drive, or all drives, now",
 		Example: `  ostraka admin scrub start
@@ -50,18 +51,39 @@ func scrubStartCommand(p process, e *endpoint) *cobra.Command {
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) == 1 {
-				var err error
 				if q.Drive, q.Path, err = named(args[0]); err != nil {
 					return err
 				}
 			}
-			return show(cmd, p, e, request{method: http.MethodPost, path: "scrub/start", body: q}, asJSON, func(w io.Writer, s *admin.ScrubReport) error {
+			f := newFollower(p, e, asJSON)
+			var before, started admin.ScrubReport
+			if wait { // A short scrub can finish before the server responds.
+				if before, err = f.scrubs(cmd.Context()); err != nil {
+					return err
+				}
+			}
+			err = showResult(cmd, p, e, request{method: http.MethodPost, path: "scrub/start", body: q}, asJSON, func(w io.Writer, s *admin.ScrubReport) error {
 				return printScrubStarted(w, s, cmp.Or(strings.Join(args, ""), "all drives"))
-			})
+			}, &started)
+			if err != nil || !wait {
+				return err
+			}
+			return f.scrub(cmd.Context(), scrubbedDrives(q, before.Drives, started.Drives))
 		},
-	}, &q.Node), &asJSON)
+	}
+	c.Flags().BoolVar(&wait, "wait", false, "show progress until the scrub has finished; exit with code 1 if it finds damage")
+	return jsonFlag(nodeFlag(c, &q.Node), &asJSON)
+}
+
+// scrubbedDrives returns the drives among all that q selects. onNode lists the drives of the node that
+// handled q.
+func scrubbedDrives(q admin.ScrubStart, all, onNode []admin.Scrub) []admin.Scrub {
+	return slices.DeleteFunc(all, func(d admin.Scrub) bool {
+		local := slices.ContainsFunc(onNode, func(x admin.Scrub) bool { return x.Drive == d.Drive })
+		return q != admin.ScrubStart{} && (!local || q.Drive != 0 && d.Drive != q.Drive || q.Path != "" && d.Path != q.Path)
+	})
 }
 
 // printScrubStarted reports that a scrub was started. It omits the counts in s, which predate that
