@@ -19,6 +19,7 @@ func (r *Runner) jobs() []job {
 	jobs := []job{
 		r.periodic(r.repair, r.Every, r.AskPass, "a repair pass failed; will retry"),
 		r.periodic(r.Work, r.Every, r.AskJobs, "a background job failed; will retry"),
+		r.periodic(p.Moves.FillLocal, r.Every, p.Moves.AskFill, "failed to copy moved shards; will retry"),
 		r.periodic(r.Upkeep, r.Every, r.AskUpkeep, "background maintenance failed; will retry"),
 		r.periodic(p.Recoding.Work, r.Every, p.Recoding.Ask, "re-encoding failed; will retry"),
 		r.periodic(r.Count, usage.Every, nil, "usage counting failed; will retry"),

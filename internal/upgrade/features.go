@@ -74,6 +74,8 @@ var (
 
 	WriteOffs = define(5, "write-offs of lost data, and the list of withheld deletions")
 
+	LocalFills = define(5, "copying of moved shards by the destination's node, and rebuilds that read only their own partitions")
+
 	DamagedFiles = define(5, "repair from damaged shard files that a restored metadata directory does not list")
 
 	ScrubChecks       = define(5, "integrity checks in which each node reads its own drives")
