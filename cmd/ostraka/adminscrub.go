@@ -34,7 +34,7 @@ func scrubCommand(p process, e *endpoint) *cobra.Command {
 		}}, &asJSON)
 	status.Flags().StringVar(&node, "node", "", "show the drives of the node `NAME` (default: the node that receives the request)")
 	return group("scrub", "Manage the scrub, which periodically verifies every shard", status, scrubStartCommand(p, e),
-		set("pause", "Pause scrubbing until resumed, even across restarts", true), set("resume", "Resume scrubbing", false), periodCommand(p, e))
+		set("pause", "Pause scrubbing until resumed, even across restarts", true), set("resume", "Resume scrubbing", false), periodCommand(p, e), windowCommand(p, e))
 }
 
 func scrubStartCommand(p process, e *endpoint) *cobra.Command {
@@ -119,6 +119,25 @@ func periodCommand(p process, e *endpoint) *cobra.Command {
 	}, &asJSON)
 }
 
+func windowCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON bool
+	return jsonFlag(&cobra.Command{
+		Use:   "window START-END [ZONE]",
+		Short: "Limit scrubs, checks and scans to a daily maintenance window",
+		Long: `Limits periodic work to a daily window, so that idle disks can sleep. ZONE is a time zone name, and
+defaults to UTC. "off" removes the window. If the window is too short, "scrub status" warns.`,
+		Example: `  ostraka admin scrub window 22:00-04:00 Europe/Berlin
+  ostraka admin scrub window off`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			text := strings.TrimSpace(strings.Join(args, " "))
+			if text == "" {
+				return errs.E("admin", errs.Invalid, `missing argument: a window such as 22:00-04:00, or "off"`)
+			}
+			return show(cmd, p, e, request{method: http.MethodPost, path: "scrub/settings", body: admin.ScrubSettings{Window: &text}}, asJSON, printScrub)
+		},
+	}, &asJSON)
+}
+
 func parsePeriod(text string) (time.Duration, error) {
 	if text == "default" {
 		return 0, nil
@@ -138,6 +157,12 @@ func parsePeriod(text string) (time.Duration, error) {
 
 func printScrub(w io.Writer, s *admin.ScrubReport) error {
 	t := table(w)
+	for _, warning := range s.Warnings {
+		fmt.Fprintf(t, "warning\t%s\n", warning)
+	}
+	if s.Window != "" {
+		fmt.Fprintf(t, "window\t%s\n", s.Window)
+	}
 	fmt.Fprintf(t, "period\t%s\npaused\t%v\n\nDRIVE\tSTATE\tDONE\tSHARDS\tBYTES\tFINDINGS\tSTARTED\tLAST FINISHED\tPATH\n", duration(time.Duration(s.Period*float64(time.Second))), s.Paused)
 	for _, d := range s.Drives {
 		done, begun := "-", "-"

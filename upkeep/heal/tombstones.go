@@ -311,7 +311,7 @@ func (t *Tombs) Search(ctx context.Context) error { return t.sweep.Scan(ctx, t.L
 
 // Due reports whether a drive is due for a scan.
 func (t *Tombs) Due(ctx context.Context, drive node.Drive, state *sweep.Periodic) (bool, error) {
-	return state.Due(t.Now(), t.interval, func() error { return t.sweep.Keep(ctx, drive, state) })
+	return state.Due(t.Now(), t.ScanPeriod(t.interval), func() error { return t.sweep.Keep(ctx, drive, state) })
 }
 
 // Begin does nothing.

@@ -115,10 +115,9 @@ func (w *Sweep[S, R]) Drive(ctx context.Context, d node.Drive) error {
 // Scan is like Drive for each of the drives in turn, but runs only during the maintenance window. A
 // full drive ignores the window, because scans free space.
 func (w *Sweep[S, R]) Scan(ctx context.Context, drives []node.Drive) error {
-	first := 0
-	if window := w.env.Window(); window != nil { // Rotate daily, so that a short window starves no drive.
-		first = int(window.NextOpening(w.env.Now()).Unix() / (24 * 60 * 60))
-	}
+	// The first drive rotates, so that a short window starves none. It stays for two windows, because
+	// scans take turns too.
+	first := w.env.WindowNumber() / 2
 	var failures []error
 	for i := range drives {
 		d := drives[(first+i)%len(drives)]

@@ -3,6 +3,7 @@ package verify
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -55,6 +56,8 @@ type Check struct {
 	partial         partialCheckState
 	rounds          checkRound // the sum of all drives' rounds at the last poll
 	roundsRequested time.Time
+	roundsAdvanced  time.Time // when the rounds field last changed
+	unfinished      []uint16  // the drives whose rounds were unfinished at the last poll
 	// knownLost holds up to maxKnownLost registers that the running check has found to be lost.
 	knownLost map[string]bool
 
@@ -198,6 +201,12 @@ func (c *Check) updateStatus(jobState string, err error) {
 		done := min(float64(c.rounds.Shards)/float64(state.Shards), 1)
 		job.Phase, job.Done, job.Total = health.PhaseShards, int64(done*float64(state.Done)), state.Done
 		job.Shards, job.Bytes, totalBytes = c.rounds.Shards, c.rounds.Bytes, state.Bytes
+		if job.Bad += c.rounds.Found; !c.rounds.Queued {
+			job.Repaired += c.rounds.Found
+		}
+		if err == nil && len(c.unfinished) > 0 && work.Passed(c.Now(), c.roundsAdvanced, stalledAfter) {
+			job.LastErr = fmt.Sprintf("the scrubs of drives %v report no progress; see the logs of their nodes", c.unfinished)
+		}
 	}
 	c.meter.Mark(c.Now(), job.Done, job.Bytes)
 	if jobState == health.JobRunning {
@@ -359,7 +368,7 @@ func (c *Check) startCheck(ctx context.Context, reason checkReason) {
 		}
 	}
 	c.doubts.Granted()
-	c.meter, c.knownLost, c.rounds = work.Meter{}, nil, checkRound{}
+	c.meter, c.knownLost, c.rounds, c.unfinished = work.Meter{}, nil, checkRound{}, nil
 }
 
 // checkRemaining walks the remaining registers, and finishes the check if the drives have read

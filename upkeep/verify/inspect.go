@@ -126,7 +126,7 @@ func (c *Check) inspectRegisters(
 				}
 				for shardIndex, pos := range positions {
 					if driveNum := chunkGroup.Drives[pos]; includesDrive == nil || includesDrive(driveNum) {
-						queues[driveNum] = append(queues[driveNum], expectedShard{index, chunk, shardIndex, size})
+						queues[driveNum] = append(queues[driveNum], expectedShard{index, chunk, shardIndex, size, data.Inline()})
 					}
 				}
 			}
@@ -158,12 +158,17 @@ type expectedShard struct {
 	chunk    erasure.Chunk
 	index    int
 	size     int64 // stored bytes
+	inline   bool
 }
 
 // inspectShard reports whether a drive has the shard that the record at addr references.
 func (c *Check) inspectShard(ctx context.Context, driveNum uint16, addr *metadata.Address, shard *expectedShard, depth inspection) bool {
 	drive, ok := c.Drive(driveNum)
-	if !ok || c.Pace.Take(ctx, work.NominalBytes/8) != nil {
+	cost := work.NominalBytes / 8
+	if depth == readContents && shard.inline { // VerifyShard charges only for files.
+		cost += int(shard.size)
+	}
+	if !ok || c.Pace.Take(ctx, cost) != nil {
 		return false
 	}
 	if depth == readContents {

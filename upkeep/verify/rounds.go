@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,6 +18,9 @@ import (
 // checkLease is how long rounds run at the full background rate after the check last confirmed that
 // it can proceed. It expires if this node or the coordinator is busy with a rebuild or unreachable.
 const checkLease = 2 * time.Minute
+
+// stalledAfter is how long rounds can make no progress before the check's status reports it.
+const stalledAfter = 15 * time.Minute
 
 // checkRound is the part of a drive's scrub state that belongs to the last full check.
 type checkRound struct {
@@ -87,13 +91,14 @@ func (s *scrubState) needsRound(id uint64) bool {
 func (c *Check) pollRounds(ctx context.Context, drives []node.Drive) (err error) {
 	id := c.state.Round
 	if c.scrubs.requestRounds(ctx, id) {
-		c.roundsRequested, c.meter = c.Now(), work.Meter{}
+		c.roundsRequested, c.roundsAdvanced, c.meter = c.Now(), c.Now(), work.Meter{}
 		if waker, ok := c.Checks.(Waker); ok {
 			waker.Broadcast(ctx, []byte(`{"Wake":true}`))
 		}
 	}
-	total := checkRound{ID: id, Done: true}
-	var mu sync.Mutex // guards total and err
+	total := checkRound{ID: id}
+	c.unfinished = nil
+	var mu sync.Mutex // guards total, err and c.unfinished
 	work.Each(len(drives), drives, func(drive node.Drive) {
 		var scrub scrubState
 		loadErr := c.Load(ctx, drive, work.JobScrub, &scrub)
@@ -102,13 +107,19 @@ func (c *Check) pollRounds(ctx context.Context, drives []node.Drive) (err error)
 		if loadErr != nil {
 			err = loadErr
 		}
-		total.Done = total.Done && !scrub.needsRound(id)
+		if scrub.needsRound(id) {
+			c.unfinished = append(c.unfinished, drive.Num())
+		}
 		if round := scrub.Check; round.ID == id {
 			total.Shards, total.Bytes = total.Shards+round.Shards, total.Bytes+round.Bytes
 			total.Found, total.Queued = total.Found+round.Found, total.Queued || round.Queued
 		}
 	})
-	if c.rounds = total; !total.Done && !work.Passed(c.Now(), c.roundsRequested, time.Minute) {
+	slices.Sort(c.unfinished)
+	if total.Done = len(c.unfinished) == 0; total != c.rounds {
+		c.rounds, c.roundsAdvanced = total, c.Now()
+	}
+	if !total.Done && !work.Passed(c.Now(), c.roundsRequested, time.Minute) {
 		c.AskJobs.Kick() // Poll more often at first, because small stores finish within seconds.
 	}
 	return err

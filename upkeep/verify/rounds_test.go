@@ -79,6 +79,13 @@ func TestEachProcessReadsItsOwnShardsOnce(t *testing.T) {
 	if status := coordinator.Status(); !status.Verified.IsZero() || status.Jobs[0].Phase != health.PhaseShards || status.Jobs[0].Shards != shards/2 {
 		t.Fatalf("before the follower has read its drives, the status is %+v, want a check that has read half of the shards", status)
 	}
+	for range 16 {
+		w.Pass(time.Minute)
+		runWork(t, coordinator)
+	}
+	if job := coordinator.Status().Jobs[0]; !strings.Contains(job.LastErr, "drives [1 3]") {
+		t.Errorf("the job is %+v, want an error that names the stalled drives", job)
+	}
 	runWork(t, follower, coordinator, follower)
 	if status := follower.Status(); status.State != health.StateHealthy || status.VerifiedShards != shards {
 		t.Errorf("the status is %+v, want healthy with %d shards", status, shards)
@@ -201,6 +208,38 @@ func TestShardIsVerifiedAgainstTheRecordIfItsRowDiffers(t *testing.T) {
 	}
 }
 
+// newDrive is a drive that was formatted at the given time.
+type newDrive struct {
+	node.Drive
+	created time.Time
+}
+
+func (d newDrive) Identity() disk.Identity { return disk.Identity{Created: d.created} }
+
+func TestNewDriveNeedsNoFinishedScrub(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	w := newWorld(t, object.Unversioned)
+	w.putSevenKeys()
+	w.Rewire(func(config *upkeep.Config) { config.CheckEvery = 7 * day })
+	w.Healer.Configure(health.Settings{ScrubPaused: true})
+	w.runUntilStable()
+	w.Pass(80 * day)
+	if status := w.runUntilStable(); status.State != health.StateUnknown {
+		t.Fatalf("80 days after the last read, the status is %+v, want unknown", status)
+	}
+	local, created := w.Healer.Config.Local, w.Clock.Now().Add(-day)
+	w.Healer.BoundedDrives.Open = func() (drives []node.Drive) {
+		for _, drive := range local() {
+			drives = append(drives, newDrive{drive, created})
+		}
+		return drives
+	}
+	if status := w.runUntilStable(); status.State != health.StateHealthy || !status.Read.Equal(created) {
+		t.Errorf("with drives that are a day old, the status is %+v, want healthy", status)
+	}
+}
+
 // passUntil advances the clock to the next time at which the UTC hour starts.
 func (w *world) passUntil(hour time.Duration) {
 	const day = 24 * time.Hour
@@ -270,7 +309,11 @@ func TestOnlyPeriodicChecksWaitForTheWindow(t *testing.T) {
 	if status := w.runUntilStable(); len(status.Jobs) != 1 || status.State != health.StateHealthy {
 		t.Errorf("outside the window, the status is %+v, want healthy without a new check", status)
 	}
+	number := w.Healer.WindowNumber()
 	w.passUntil(22)
+	if got, period := w.Healer.WindowNumber(), w.Healer.ScanPeriod(day); got != number+1 || period != 18*time.Hour {
+		t.Errorf("the window number went from %d to %d, and the scan period is %v; want the next number and 18h", number, got, period)
+	}
 	second := w.Check().Verified
 	if !second.After(first) {
 		t.Error("no check ran inside the window")

@@ -27,6 +27,24 @@ func (e *Env) Window() *window.Window {
 // InWindow reports whether periodic work may run now. It is true if there is no window.
 func (e *Env) InWindow() bool { return e.Window().Contains(e.Now()) }
 
+// WindowNumber returns a number that increases by one each time the maintenance window opens, or 0
+// if there is no window.
+func (e *Env) WindowNumber() int {
+	if window := e.Window(); window != nil {
+		return int(window.NextOpening(e.Now()).Unix() / (24 * 60 * 60))
+	}
+	return 0
+}
+
+// ScanPeriod shortens a period by the length of the maintenance window, if any. A daily scan that
+// started late in one window is then due when the next one opens.
+func (e *Env) ScanPeriod(period time.Duration) time.Duration {
+	if window := e.Window(); window != nil {
+		return period - min(window.Length(), period/2)
+	}
+	return period
+}
+
 // WarnShortWindow records why the maintenance window, if any, is too short. The warning lasts until
 // the settings change, or until it has not been repeated for a day. It replaces any earlier warning
 // with the same key.
