@@ -685,7 +685,6 @@ type shardSource struct {
 	noted  *rereads // If noted is not nil, Close reports the number of bytes read to it.
 	cached bool     // read through the page cache
 	read   atomic.Int64
-	took   atomic.Int64 // total time spent reading, in nanoseconds
 }
 
 // ReadAt implements erasure.Source. Because the caller owns p, ReadAt blocks until the kernel
@@ -700,7 +699,9 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 	began := time.Now()
 	n, err := s.r.ReadAt(p, off)
 	s.read.Add(int64(n))
-	s.took.Add(int64(s.d.stats.reads.record(began)))
+	if took := s.d.stats.reads.record(began); s.noted != nil && !s.cached {
+		s.noted.observe(n, took)
+	}
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		err = s.d.readFailed(s.name, err)
 	}
@@ -709,11 +710,7 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 
 func (s *shardSource) Close() error {
 	if s.noted != nil {
-		took := time.Duration(s.took.Load())
-		if s.cached {
-			took = 0
-		}
-		s.noted.recordRead(s.id, s.read.Load(), s.r.Size(), took)
+		s.noted.recordRead(s.id, s.read.Load(), s.r.Size(), s.cached)
 	}
 	return s.r.Close()
 }
