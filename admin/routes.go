@@ -18,8 +18,8 @@ func (h *Handler) coreRoutes() []Route {
 		// Returns request statistics since the process started, for the last `hours` (1 to 24, by default
 		// 24). With `all=true`, it sums all processes that respond within two seconds.
 		Get("history", "admin:GetInfo", h.history, "hours", "all").If(h.History != nil).ServedLocally(),
-		// Returns a profile of the `kind` cpu, heap, allocs or goroutine. One CPU profile can run at a
-		// time, for `seconds` (1 to 60, by default 10).
+		// Returns a profile of the `kind` cpu, heap, allocs, goroutine, mutex or block. One cpu, mutex
+		// or block profile can run at a time, for `seconds` (1 to 60, by default 10).
 		Get("profile", "admin:GetProfile", h.profile, "kind", "seconds").ServedLocally(),
 		// Returns the usage of each bucket from the drives' counters, which can lag for about a minute
 		// after a drive misses a write. If `listed` is true, the figures can be minutes old, and
