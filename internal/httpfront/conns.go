@@ -1,13 +1,13 @@
 package httpfront
 
 import (
+	"container/list"
 	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -26,18 +26,15 @@ type conns struct {
 	watch *watch
 	log   *slog.Logger
 
-	tickets atomic.Uint64 // orders the connections by the time at which they became idle
-
-	// mu guards the fields below. Requests lock it only for reading.
-	mu sync.RWMutex
-	// all holds the ticket of each idle connection, and 0 for each active one.
-	all      map[net.Conn]*atomic.Uint64
-	refused  int       // rejections since the last log message
-	loggedAt time.Time // when rejections were last logged
+	mu       sync.Mutex // guards the fields below
+	all      map[net.Conn]*list.Element
+	idle     *list.List // connections without a request, longest idle first
+	refused  int        // rejections since the last log message
+	loggedAt time.Time  // when rejections were last logged
 }
 
 func newConns(most int, w *watch, log *slog.Logger) *conns {
-	return &conns{max: most, watch: w, log: log, all: make(map[net.Conn]*atomic.Uint64)}
+	return &conns{max: most, watch: w, log: log, all: make(map[net.Conn]*list.Element), idle: list.New()}
 }
 
 // rejectLogInterval is the minimum interval between log messages about rejected connections.
@@ -85,22 +82,15 @@ func (c *conns) admit(conn net.Conn) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.all[conn] = new(atomic.Uint64)
-	c.all[conn].Store(c.tickets.Add(1))
+	c.all[conn] = c.idle.PushBack(conn)
 	return true
-}
-
-func (c *conns) remove(conn net.Conn) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.all, conn)
 }
 
 // excess returns the number of connections above the limit. It is negative if another connection
 // fits.
 func (c *conns) excess() int {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.max == 0 {
 		return -1
 	}
@@ -116,7 +106,12 @@ func (c *conns) dismiss() bool {
 		return ok
 	}
 	conn = netConn(conn)
-	c.remove(conn)
+	c.mu.Lock()
+	if e := c.all[conn]; e != nil { // The body has just ended, so the connection is idle.
+		c.idle.Remove(e)
+	}
+	delete(c.all, conn)
+	c.mu.Unlock()
 	_ = conn.Close() // net/http closes the connection again.
 	return true
 }
@@ -124,26 +119,17 @@ func (c *conns) dismiss() bool {
 // closeIdle closes the connection that has waited the longest for a request, and reports whether
 // there was one.
 func (c *conns) closeIdle() bool {
-	for {
-		var oldest net.Conn
-		var least uint64
-		c.mu.RLock()
-		for conn, ticket := range c.all {
-			if n := ticket.Load(); n != 0 && (oldest == nil || n < least) {
-				oldest, least = conn, n
-			}
-		}
-		stillIdle := oldest != nil && c.all[oldest].CompareAndSwap(least, 0)
-		c.mu.RUnlock()
-		if oldest == nil {
-			return false
-		}
-		if stillIdle {
-			c.remove(oldest)
-			_ = oldest.Close() // net/http closes it again
-			return true
-		}
+	c.mu.Lock()
+	first := c.idle.Front()
+	if first == nil {
+		c.mu.Unlock()
+		return false
 	}
+	conn := c.idle.Remove(first).(net.Conn)
+	delete(c.all, conn)
+	c.mu.Unlock()
+	_ = conn.Close() // net/http closes it again
+	return true
 }
 
 // refuse counts a rejected connection and periodically logs the count.
@@ -165,17 +151,27 @@ func (c *conns) refuse() {
 // becomes active once its request header has been read.
 func (c *conns) state(conn net.Conn, s http.ConnState) {
 	conn = netConn(conn)
-	c.mu.RLock()
-	ticket := c.all[conn]
-	c.mu.RUnlock()
-	switch {
-	case ticket == nil: // already evicted
-	case s == http.StateIdle:
-		ticket.CompareAndSwap(0, c.tickets.Add(1))
-	case s == http.StateActive:
-		ticket.Store(0)
-	case s == http.StateClosed, s == http.StateHijacked:
-		c.remove(conn)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e, ok := c.all[conn]
+	if !ok {
+		return // already evicted
+	}
+	switch s {
+	case http.StateIdle:
+		if e == nil {
+			c.all[conn] = c.idle.PushBack(conn)
+		}
+	case http.StateActive:
+		if e != nil {
+			c.idle.Remove(e)
+			c.all[conn] = nil
+		}
+	case http.StateClosed, http.StateHijacked:
+		if e != nil {
+			c.idle.Remove(e)
+		}
+		delete(c.all, conn)
 	}
 }
 
