@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 // prepareCold writes the dataset of w if it is missing, and evicts the server's files from the page
@@ -35,5 +33,5 @@ func evict(path string) error {
 		return err
 	}
 	defer f.Close()
-	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+	return dropPages(f)
 }
