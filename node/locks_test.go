@@ -1,8 +1,10 @@
 package node
 
 import (
+	"encoding/binary"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -30,5 +32,31 @@ func TestDriveLookupTakesNoProcessWideLock(t *testing.T) {
 		if _, ok := fleet.Replica(num); ok != want || s.OutOfRoom(num) {
 			t.Errorf("drive %d: found %v, want %v", num, ok, want)
 		}
+	}
+}
+
+// If two handles share a lock although their IDs select different tables, this test hangs.
+func TestHandleTablesAreIndependentAndBounded(t *testing.T) {
+	s, now := newServer(nil, ServeOptions{}), time.Unix(1, 0)
+	write := func(n int) {
+		var h handle
+		binary.LittleEndian.PutUint32(h.id[:], uint32(n))
+		table, w := s.table(h), &openWriter{}
+		if err := table.addWriter(h, w); err != nil || !table.finishWriter(h, w, true, now) {
+			t.Fatalf("shard %d is incomplete: %v", n, err)
+		}
+	}
+	s.tables[0].mu.Lock()
+	write(1)
+	s.tables[0].mu.Unlock()
+	for n := range 2 * maxWritten {
+		write(2 + n)
+	}
+	kept := 0
+	for i := range s.tables {
+		kept += len(s.tables[i].writers)
+	}
+	if kept != maxWritten {
+		t.Errorf("%d writers are kept, want %d", kept, maxWritten)
 	}
 }
