@@ -177,19 +177,23 @@ func TestDrainSpreadsTrafficOverTheNodes(t *testing.T) {
 		}
 		w.Heal()
 		var moved int64
+		layout, sizes := w.Control.Layout(), map[uint32]int64{}
 		for _, row := range w.shardRows(7) {
 			moved += row.Size
+			sizes[layout.ChunkPartition(row.ID.Data, row.ID.Chunk, layout.PartitionOf(1, row.Address.Key))] += row.Size
 		}
 		control := w.installFakeMoveControl()
 		var moves []placement.Move
-		layout, assigned := w.Control.Layout(), map[uint16]int{}
-		for _, move := range w.drainMoves(7) { // Like the planner, give each drive an even share.
+		// The planner gives each drive equally many partitions. With so few objects, that would not be
+		// an even share of the bytes.
+		assigned := map[uint16]int64{}
+		for _, move := range w.drainMoves(7) {
 			for _, drive := range layout.Drives() {
 				if layout.Group(move.Partition).Position(drive.Num) < 0 && assigned[drive.Num] < assigned[move.To] {
 					move.To = drive.Num
 				}
 			}
-			assigned[move.To]++
+			assigned[move.To] += sizes[move.Partition]
 			moves = append(moves, move)
 		}
 		control.startPlan(moves, 7)
