@@ -97,7 +97,7 @@ func (h *Handler) coreRoutes() []Route {
 		h.perNode(Get("scrub", "admin:GetScrubbing", h.scrub)),
 		// Starts a scrub, by default on every online node. Fails with 503 if the drive is out of service.
 		h.perNode(Post("scrub/start", "admin:StartScrub", h.startScrub)),
-		// Pauses or resumes scrubbing, or sets its period to between one hour and 366 days.
+		// Pauses or resumes scrubbing, or sets its period (one hour to 366 days) or the maintenance window.
 		Post("scrub/settings", "admin:SetScrubbing", h.setScrub),
 
 		// Lists the metadata copies and shards of an object's current version, for up to 1,000 chunks.
