@@ -2,9 +2,12 @@ package s3api
 
 import (
 	"net/http"
+	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
 
@@ -47,6 +50,13 @@ func TestLeadingSlashIsRemovedBeforeAuthorization(t *testing.T) {
 		w.want(403, "PUT", "/bucket/copy", "", "X-Amz-Copy-Source", source)
 	}
 
+	for key, want := range map[string]int{"/secret": 403, "/uncopied": 204} {
+		if a := (fields{"key", key}).signed().post(w, "form"); a.StatusCode != want {
+			t.Errorf("a form with the key %s: %d %s, want %d", key, a.StatusCode, a.body, want)
+		}
+	}
+	read("uncopied", "form")
+
 	// A mirror keeps its keys, but cannot hide an object that it may not write.
 	w.want(404, "GET", "/bucket//copy", "", "User-Agent", RemoteUserAgent)
 	w.want(200, "PUT", "/bucket//copy", "mirrored", "User-Agent", RemoteUserAgent)
@@ -74,6 +84,30 @@ func TestLeadingSlashIsRemovedBeforeAuthorization(t *testing.T) {
 	w.want(403, "PUT", "/bucket//secret", "")
 	w.want(200, "PUT", "/bucket//replica", "x", replica...)
 	w.want(404, "GET", "/bucket/replica", "")
+}
+
+// The body ends early, so a request whose size is accepted fails with IncompleteBody.
+func TestSinglePutCanExceed5GiBOnlyInMinIOMode(t *testing.T) {
+	var on atomic.Bool
+	w := overDrives(t, func(c *Config) { c.MinIO = on.Load })
+	w.want(200, "PUT", "/bucket", "")
+	for _, c := range []struct {
+		minio bool
+		size  int64
+		want  string
+	}{{false, 5<<30 + 1, "EntityTooLarge"}, {true, 5<<30 + 1, "IncompleteBody"}, {true, 5<<40 + 1, "EntityTooLarge"}} {
+		on.Store(c.minio)
+		r := httptest.NewRequest(http.MethodPut, "/bucket/key", strings.NewReader("x"))
+		r.ContentLength = c.size
+		r.Header.Set("Content-Length", strconv.FormatInt(c.size, 10))
+		if err := auth.SignRequest(r, auth.Credentials{AccessKeyID: testKey, Secret: testSecret}, "us-east-1", "s3", "UNSIGNED-PAYLOAD", time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		response := httptest.NewRecorder()
+		if w.handler.ServeHTTP(response, r); !strings.Contains(response.Body.String(), "<Code>"+c.want+"<") {
+			t.Errorf("%d bytes with MinIO mode %t: got %s, want %s", c.size, c.minio, response.Body, c.want)
+		}
+	}
 }
 
 func TestPresignedRequestIgnoresAForeignAuthorizationInMinIOMode(t *testing.T) {

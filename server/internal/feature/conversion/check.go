@@ -115,6 +115,11 @@ func (c *Conversion) inspect(ctx context.Context) (err error) {
 	env := c.Settings.MinIOEnv
 	var unsupported, settings, objects examples
 	restrictions := restrictingVariables(env)
+	defer periodically(ctx, func() { // The total is not known yet.
+		versions := c.volume.Walked.Load()
+		c.log.Info("converting the MinIO volume", "phase", "checking", "versions", versions)
+		c.reportStatus(fmt.Sprintf("converting a MinIO volume: checked %d versions", versions))
+	})()
 	c.inventory, err = c.volume.Inspect(ctx, func(f miniovolume.Finding) {
 		text := f.Text
 		if f.Bucket != "" {

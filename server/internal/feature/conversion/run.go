@@ -60,17 +60,20 @@ func (c *Conversion) convert(ctx context.Context, imports importer.Config) error
 	c.reportStatus("converting a MinIO volume: copying its objects")
 	// The manifest comes first. If MinIO is still running, any change that the copy misses then differs
 	// from the manifest, so it is reported and not deleted.
-	if err := c.writeManifest(ctx); err != nil {
+	walked := c.volume.Walked.Load()
+	stop := c.logProgress(ctx, func() (string, float64) {
+		return "listing", min(float64(c.volume.Walked.Load()-walked)/float64(max(c.inventory.Versions, 1)), 1)
+	})
+	err := c.writeManifest(ctx)
+	stop()
+	if err != nil {
 		return interrupted(ctx, err)
 	}
 	problems := &problemLog{skipUnreadable: c.Settings.ConvertSkipUnreadable, skipped: map[string]string{}}
 	volume := importer.NewVolume(imports, c.volume, problems.skip)
-	logging, stop := context.WithCancel(ctx)
-	var logger sync.WaitGroup
-	logger.Go(func() { c.logProgress(logging, volume) })
+	stop = c.logProgress(ctx, func() (string, float64) { return volume.Progress(c.inventory.Versions, c.inventory.Bytes) })
 	notes, err := volume.Import(ctx)
 	stop()
-	logger.Wait()
 	switch {
 	case problems.unreadable.count > 0 && ctx.Err() == nil:
 		return refusal("some of MinIO's objects are unreadable: %s. %s", &problems.unreadable, skipHint)
@@ -148,15 +151,30 @@ func (c *Conversion) report(skipped map[string]string) []byte {
 	return text
 }
 
-// logProgress reports the progress of the current phase, until ctx is done.
-func (c *Conversion) logProgress(ctx context.Context, volume *importer.Volume) {
+// periodically calls report once in each progressInterval, until stop is called.
+func periodically(ctx context.Context, report func()) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for retry.Sleep(ctx, progressInterval) {
+			report()
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// logProgress reports the current phase and the fraction of it that is done, until stop is called.
+func (c *Conversion) logProgress(ctx context.Context, progress func() (phase string, done float64)) (stop func()) {
 	var e estimator
-	for retry.Sleep(ctx, progressInterval) {
-		phase, done := volume.Progress(c.inventory.Versions, c.inventory.Bytes)
+	return periodically(ctx, func() {
+		phase, done := progress()
 		left := e.remaining(phase, done)
 		c.log.Info("converting the MinIO volume", "phase", phase, "percent", int(100*done), "remaining", left)
 		c.reportStatus(fmt.Sprintf("converting a MinIO volume: %s, %d%% done, remaining time %s", phase, int(100*done), left))
-	}
+	})
 }
 
 // estimator predicts the remaining time of a phase. It favors recent intervals, because a resumed

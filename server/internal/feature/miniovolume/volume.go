@@ -29,6 +29,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -61,6 +62,8 @@ type Volume struct {
 	SetSize int     // drives per erasure set
 	Drives  []Drive // one for each argument of Open
 	Absent  int     // the number of MinIO's drives that are not usable
+	// Walked counts the versions that all walks have read, for reports of progress.
+	Walked atomic.Int64
 
 	options Options
 	top     *directory // the drives' root directories

@@ -107,8 +107,10 @@ func (w *walk) descend(ctx context.Context, d *directory, prefix string) bool {
 		if child.err != nil {
 			child.close()
 		}
-		if item != nil && !w.yield(item) {
-			return false
+		if item != nil {
+			if w.Walked.Add(int64(len(item.Versions))); !w.yield(item) {
+				return false
+			}
 		}
 	}
 	return flush("")
