@@ -2,6 +2,7 @@ package disk
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -55,14 +56,15 @@ func awaitFeature(d *Drive, f *upgrade.Feature) bool {
 	return true
 }
 
-// sweepShards passes every shard file to sweepFile, and pauses between batches. It continues after
-// an error, and returns the first one.
+// sweepShards checks the packs, and passes every shard file to sweepFile. It pauses between batches,
+// continues after an error, and returns the first one.
 func (d *Drive) sweepShards(pause time.Duration) (first error) {
 	record := func(err error) {
 		if !vfsx.IsNotExist(err) { // The file was removed concurrently.
 			first = cmp.Or(first, err)
 		}
 	}
+	record(d.packs.recoverTails())
 	for i := 0; i < 256; i++ {
 		if !d.pause(pause) {
 			return first
@@ -116,7 +118,8 @@ func (d *Drive) sweepGarbage() {
 	var reclaimed uint64                     // last seen value of deleted.all
 	for d.pause(tick.Next(d.o.SweepEvery)) { // all drives of the process wake up together
 		d.dropIdleWriters()
-		if err := d.collect(d.ctx); err != nil && d.ctx.Err() == nil && d.fault.Load() == nil {
+		d.packs.pool.Trim(d.o.SweepEvery)
+		if err := errors.Join(d.collect(d.ctx), d.packs.reclaim(d.ctx)); err != nil && d.ctx.Err() == nil && d.fault.Load() == nil {
 			d.log.Warn("garbage collection failed; will retry", "cause", err)
 		}
 		// The space of inline shards is reclaimed only by compactions, which are triggered by

@@ -76,6 +76,7 @@ var (
 
 	LocalFills = define(5, "copying of moved shards by the destination's node, and rebuilds that read only their own partitions")
 
+	Packs        = define(5, "packing of small shards into large files")
 	DamagedFiles = define(5, "repair from damaged shard files that a restored metadata directory does not list")
 
 	ScrubChecks       = define(5, "integrity checks in which each node reads its own drives")
