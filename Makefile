@@ -171,6 +171,7 @@ sim: ## simulate SEEDS register schedules, then RUNS single nodes and RUNS clust
 	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./sim -args -runs $(RUNS) -from $(FROM)
 	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./cmd/ostraka -args -mutations -runs $(RUNS) -from $(FROM)
 	go test -count=1 -timeout 0 -v -run '^TestSimCluster$$' ./sim -args -cluster -runs $(RUNS) -from $(FROM)
+	go test -count=1 -run '^TestPackMutations$$' ./disk -args -mutations
 	go test -count=1 -timeout 0 -v -run '^TestSimContentionMutations$$' ./sim -args -planted -from $(FROM)
 
 REPLAY = go run ./internal/replay/replayer $(if $(SIM),-sim '$(SIM)') $(if $(SCHEDULE),-schedule $(SCHEDULE)) \
@@ -269,8 +270,9 @@ bench-peers: build ## compare with MinIO, SeaweedFS and Garage if installed; PEE
 	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -peers $(PEERS)
 
 .PHONY: bench-hard-disks
-bench-hard-disks: build ## compare with MinIO on drives that are limited to 150 IOPS; needs root, minio and mkfs.xfs
+bench-hard-disks: build ## count I/O at 8+4 (beside the binary BASELINE), and compare with MinIO at 150 IOPS; needs root, minio and mkfs.xfs
 	go build -o bin/bench ./integration/bench
+	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -io-counts -file-system ext4 -baseline '$(BASELINE)'
 	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -hard-disks $(PEERS)
 
 .PHONY: bench-compare

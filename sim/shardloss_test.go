@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/disk/disktest"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
@@ -82,14 +82,13 @@ func (w *world) intactShards(except *simDrive) map[chunkID]int {
 }
 
 // recordLoss records that a fault has corrupted the given shard files, or destroys a whole disk.
-func (w *world) recordLoss(files []string, destroyed *simDrive) {
+func (w *world) recordLoss(files []disktest.Shard, destroyed *simDrive) {
 	if w.profile.Parity != 1 || !w.mayLoseShards() {
 		return // No object may be lost.
 	}
 	var hit []chunkID
 	for _, file := range files {
-		fields := strings.Split(path.Base(file), ".") // data ID, chunk, shard index
-		hit = append(hit, chunkID{must(erasure.ParseDataID(fields[0])), uint32(must(strconv.Atoi(fields[1])))})
+		hit = append(hit, chunkID{file.ID.Data, file.ID.Chunk})
 	}
 	if destroyed != nil {
 		for chunk := range w.durableShards(destroyed) {
@@ -292,8 +291,9 @@ func TestOnlyObjectsWithoutASpareShardMayBeLost(t *testing.T) {
 				w.drives[1].low.Store(true)
 				sleep(time.Minute)
 				put("exposed")
+				wrecked := shardFiles(w.drives[0])
 				wreck(t, w.drives[0])
-				if w.recordLoss(shardFiles(w.drives[0]), nil); c.unrecorded {
+				if w.recordLoss(wrecked, nil); c.unrecorded {
 					wreck(t, w.drives[1])
 				}
 				w.drives[1].low.Store(false)

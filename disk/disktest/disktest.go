@@ -54,6 +54,9 @@ func Shards(fsys vfs.FS, path string) (list []Shard) {
 	return list
 }
 
+// OnDisk is Shards for the operating system's file system.
+func OnDisk(path string) []Shard { return Shards(vfs.Default, path) }
+
 // Read returns the stored bytes.
 func (s Shard) Read() ([]byte, error) {
 	f, err := s.fs.Open(s.Path)

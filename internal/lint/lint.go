@@ -99,7 +99,7 @@ var Table = []Rule{
 		"metadata", "disk", "node", "cluster", "cluster/docstore", "object", "object/compress", "object/sse", "upkeep",
 		"auth", "auth/iam", "s3api", "declare", "admin", "admin/client", "server"},
 		Reason: "the command line: flags, commands and printing"},
-	{Dir: "integration", May: nil, Reason: "tests the real binary as a black box, so it must see only what a user sees"},
+	{Dir: "integration", May: []string{"disk/disktest"}, Reason: "tests the real binary as a black box, so it must see only what a user sees"},
 }
 
 // Forbidden lists the modules that must not be linked, even in tests, by path prefix and with the
