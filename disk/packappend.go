@@ -2,7 +2,10 @@ package disk
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -46,8 +49,11 @@ func (p *packs) canPunch() bool {
 		return *known
 	}
 	ok, err := vfsx.CanPunch(p.d.fs, p.d.subdir(shardsDir))
-	if err == nil && p.punchable.Swap(&ok) == nil && !ok {
-		p.d.log.Info("storing each shard in its own file, because the file system cannot free parts of a file")
+	if err != nil && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EINVAL) {
+		return false // The cause may be temporary.
+	}
+	if p.punchable.Swap(&ok) == nil && !ok {
+		p.d.log.Info("storing each shard in its own file, because the file system cannot free parts of a file", "cause", err)
 	}
 	return ok
 }
@@ -138,6 +144,9 @@ func (p *packs) activate() error {
 			return nil // The file has not been removed, replaced or truncated.
 		}
 		a.seal()
+	}
+	if err := d.Present(); err != nil { // Never create a pack in a bare mount point.
+		return err
 	}
 	if err := d.updateIdentity(usePacks); err != nil {
 		return d.failed("write identity", identityFile, err)

@@ -1,64 +1,87 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 )
 
 // holePage is the maximum number of holes that share one sync.
-const holePage = 1024
+const holePage = 256
 
-// reclaim frees the space of deleted entries. Entries that are being read stay queued. Calls must
-// not overlap.
-func (p *packs) reclaim(ctx context.Context) error {
+// reclaim frees the space of deleted entries. Entries that are being read stay queued. It continues
+// after the failure of a pack, and returns the first error. Calls must not overlap.
+func (p *packs) reclaim(ctx context.Context) (first error) {
 	for from := []byte{nsHole}; ; {
 		holes, err := call(ctx, p.d, "disk.reclaim", func(context.Context) (holes []placed, _ error) {
 			err := p.eachExtent(from, []byte{nsHole + 1}, func(r extentRow) bool {
-				if len(holes) > 0 && r.pack != holes[0].pack {
-					return false
-				}
 				if !p.isRead(r.id) {
 					holes = append(holes, r.placed)
 				}
 				return len(holes) < holePage
 			})
-			if err != nil || len(holes) == 0 {
-				return nil, err
-			}
-			return holes, p.free(holes)
+			return holes, err
 		})
 		if err != nil || len(holes) == 0 {
-			return err
+			return cmp.Or(first, err)
 		}
 		from = append(holes[len(holes)-1].key(nsHole), 0)
+		first = cmp.Or(first, run(ctx, p.d, "disk.reclaim", func(context.Context) error { return p.free(holes) }))
 	}
 }
 
-// free frees deleted entries of one pack that have no readers.
-func (p *packs) free(holes []placed) error {
-	pack := holes[0].pack
-	unused, err := p.isUnused(pack)
-	if unused && p.active.id.Load() == pack {
-		p.appends.exclusively(p.active.seal)
-	}
-	if unused { // Check again, now that nothing can be appended.
-		unused, err = p.isUnused(pack)
-	}
-	if err != nil {
-		return err
+// free frees deleted entries that have no readers. They must be sorted by pack.
+func (p *packs) free(holes []placed) (first error) {
+	var unused []uint64
+	var used [][]placed
+	for len(holes) > 0 {
+		pack, n := holes[0].pack, 1
+		for n < len(holes) && holes[n].pack == pack {
+			n++
+		}
+		if ok, err := p.sealIfUnused(pack); ok {
+			unused = append(unused, pack)
+		} else if first = cmp.Or(first, err); err == nil {
+			used = append(used, holes[:n])
+		}
+		holes = holes[n:]
 	}
 	// The database shows deletions before they are durable. A power cut must not bring back a row
 	// whose entry is gone.
 	if err := p.d.store.Apply(new(metadata.Batch), true); err != nil {
 		return err
 	}
-	if unused {
-		return p.remove(pack)
+	for _, pack := range unused {
+		first = cmp.Or(first, p.remove(pack))
 	}
-	return p.punch(holes)
+	// Sync only after all punches, so that one commit of the file system's journal covers them.
+	for i := range used {
+		var err error
+		used[i], err = p.punch(used[i])
+		first = cmp.Or(first, err)
+	}
+	for _, punched := range used {
+		if len(punched) > 0 {
+			first = cmp.Or(first, p.forget(punched))
+		}
+	}
+	return first
+}
+
+// sealIfUnused is like isUnused, but ensures that nothing can be appended to an unused pack.
+func (p *packs) sealIfUnused(pack uint64) (bool, error) {
+	if unused, err := p.isUnused(pack); !unused {
+		return false, err
+	}
+	if p.active.id.Load() == pack {
+		p.appends.exclusively(p.active.seal)
+	}
+	return p.isUnused(pack)
 }
 
 // isUnused reports whether all entries of a pack are indexed and deleted, and have no readers.
@@ -103,41 +126,61 @@ func (p *packs) remove(pack uint64) error {
 	return d.store.Apply(b, false)
 }
 
-// punch punches holes into one pack, and then deletes their rows. A hole for which the file system
-// has no space stays queued.
-func (p *packs) punch(holes []placed) error {
-	d, name := p.d, p.path(holes[0].pack)
+// modify calls f with a pack, unless that is missing. The appender has its own descriptor, so a sync
+// in f cannot hide a write error from it.
+func (p *packs) modify(pack uint64, f func(file vfs.File, name string) error) error {
+	d, name := p.d, p.path(pack)
+	if err := cmp.Or(d.faultError(), d.ctx.Err()); err != nil {
+		return err
+	}
 	if _, err := d.fs.Stat(name); err != nil { // OpenReadWrite would create the file.
 		return d.noFile(name, nil) // The rows go once the pack's other shards have been repaired.
 	}
-	// The appender has its own descriptor, so the sync below cannot hide a write error from it.
 	file, err := d.fs.OpenReadWrite(name, vfsx.WriteCategory)
 	if err != nil {
 		return d.failed("open", name, err)
 	}
 	defer file.Close()
-	b, kept := new(metadata.Batch), int64(0)
-	for _, h := range holes {
-		if h.length > 0 {
+	return f(file, name)
+}
+
+// punch punches holes into one pack, and returns those that are done. A hole for which the file system
+// has no space is not.
+func (p *packs) punch(holes []placed) (done []placed, _ error) {
+	err := p.modify(holes[0].pack, func(file vfs.File, name string) error {
+		kept := int64(0)
+		for _, h := range holes {
 			switch err := vfsx.Punch(file, h.offset, h.length); {
 			case vfsx.NoRoom(err):
 				continue
 			case errors.Is(err, errors.ErrUnsupported):
 				kept += h.length
 			case err != nil:
-				return d.failed("punch", name, err)
+				return p.d.failed("punch", name, err)
 			}
+			done = append(done, h)
 		}
-		b.Delete(h.key(nsExtent))
-		b.Delete(h.key(nsHole))
-	}
-	if kept > 0 {
-		d.log.Warn("the file system cannot free parts of a file; the space of deleted shards returns when their pack is empty",
-			"file", name, "bytes", kept)
-	}
-	d.stats.syncs.Add(1)
-	if err := file.Sync(); err != nil {
-		return d.syncError(name, err, nil)
-	}
-	return d.store.Apply(b, false)
+		if kept > 0 {
+			p.d.log.Warn("the file system cannot free parts of a file; the space of deleted shards returns when their pack is empty",
+				"file", name, "bytes", kept)
+		}
+		return nil
+	})
+	return done, err
+}
+
+// forget makes the holes of one pack durable, and then deletes their rows.
+func (p *packs) forget(holes []placed) error {
+	return p.modify(holes[0].pack, func(file vfs.File, name string) error {
+		p.d.stats.syncs.Add(1)
+		if err := file.Sync(); err != nil {
+			return p.d.syncError(name, err, nil)
+		}
+		b := new(metadata.Batch)
+		for _, h := range holes {
+			b.Delete(h.key(nsExtent))
+			b.Delete(h.key(nsHole))
+		}
+		return p.d.store.Apply(b, false)
+	})
 }

@@ -3,6 +3,7 @@ package disk
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
@@ -14,14 +15,15 @@ import (
 func (p *packs) recoverTails() error {
 	d := p.d
 	names, first := d.fs.List(d.subdir(shardsDir))
-	for n, name := range names {
+	defer p.markScanned()
+	for n, name := range slices.DeleteFunc(names, func(name string) bool { return parsePackName(name) == 0 }) {
 		if n%sweepBatch == sweepBatch-1 && !d.pause(sweepDirEvery) || d.ctx.Err() != nil || d.fault.Load() != nil {
 			break
 		}
 		// A pack that is not active now is never appended to again.
-		if pack := parsePackName(name); pack != 0 && pack != p.active.id.Load() {
+		if pack := parsePackName(name); pack != p.active.id.Load() {
 			if err := p.recoverTail(pack); err != nil && !vfsx.IsNotExist(err) {
-				d.log.Warn("failed to check the end of a pack; will retry at the next start", "file", p.path(pack), "cause", err)
+				d.log.Warn("failed to check the end of a pack; will retry", "file", p.path(pack), "cause", err)
 				first = cmp.Or(first, err)
 			}
 		}
@@ -69,13 +71,14 @@ func (p *packs) adoptTail(tail extent) error {
 	defer file.Close()
 	var failed error
 	err = scanEntries(file, tail, func(e *entry) bool {
-		var row *ShardRow
-		if row, failed = p.adopt(&entryReader{placed: e.placed, from: file, size: e.size}); failed == nil {
-			failed = repairRemnant(d, row)
+		row, err := p.adopt(&entryReader{placed: e.placed, from: file, size: e.size})
+		if err == nil {
+			err = repairRemnant(d, row)
 		}
-		return failed == nil
+		failed = cmp.Or(failed, err)
+		return d.ctx.Err() == nil && d.fault.Load() == nil
 	})
-	return errors.Join(err, failed)
+	return errors.Join(err, failed, d.ctx.Err(), d.faultError())
 }
 
 // adopt gives an entry a row and returns it, unless the drive has a copy that is at least as good.

@@ -43,6 +43,9 @@ type packs struct {
 	punchable atomic.Pointer[bool] // whether the file system has holes; nil until that is known
 	buffered  atomic.Int64         // bytes of shards that wait in memory
 
+	scanned     chan struct{} // closed once the ends of all packs have been checked for the first time
+	markScanned func()
+
 	appends  *batcher[*appendJob]
 	verifies *batcher[*verifyJob]
 	active   activePack // guarded by the turn of appends
@@ -54,6 +57,8 @@ type packs struct {
 
 func newPacks(d *Drive) *packs {
 	p := &packs{d: d, pool: bufpool.New(bufpool.Options{MaxIdle: maxBuffered / 2}), readers: map[shardChunk]int{}}
+	p.scanned = make(chan struct{})
+	p.markScanned = sync.OnceFunc(func() { close(p.scanned) })
 	p.coders, p.active.limit = erasure.NewCoders(p.pool), firstPackSize
 	p.appends, p.verifies = newBatcher(p.commit), newBatcher(p.verify)
 	return p
@@ -193,10 +198,13 @@ func (p *packs) open(id erasure.ShardID, open func(string) (vfsx.Reader, error))
 		}
 		if !row.isPacked() || row.ID != id {
 			r, err := open(name)
-			if vfsx.IsNotExist(err) && row != nil && !retry {
-				continue // A repair may have replaced the file with an entry.
+			if !vfsx.IsNotExist(err) || retry {
+				return r, name, err
 			}
-			return r, name, err
+			if row == nil && p.d.location != "" {
+				<-p.scanned // The shard may be at the end of a pack; see recoverTail.
+			}
+			continue // A repair may also have replaced the file with an entry.
 		}
 		name = p.path(row.at.pack)
 		file, err := open(name)

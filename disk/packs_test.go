@@ -318,6 +318,9 @@ func testPowerCuts(t *testing.T, o Options) {
 
 	for _, m := range images {
 		d := openDrive(t, m.fs, o)
+		if len(packFiles(t, d)) > 0 && !slices.Contains(d.Identity().Features.Mandatory, featurePacks) {
+			t.Fatalf("%s: the drive has a pack, but not the feature", m.step)
+		}
 		check(t, errors.Join(d.sweepShards(0), d.packs.reclaim(bg)))
 		checkBodies(t, m.step, d, m.kept)
 		for _, gone := range m.deleted {
@@ -403,6 +406,61 @@ func TestFailedAppend(t *testing.T) {
 	}
 }
 
+func TestAppendThatPrecedesTheSealKeepsThePack(t *testing.T) {
+	var d *Drive
+	var armed atomic.Bool
+	rng, mem := newRand(t), vfs.NewMem()
+	late := newBody(rng, 9000, false)
+	d = makeDrive(t, afterStat{mem, func(name string) {
+		if strings.HasSuffix(name, packSuffix) && armed.Swap(false) {
+			check(t, late.put(d))
+		}
+	}}, packOptions())
+	<-d.packs.scanned
+	check(t, putPacked(t, rng, d, 9000)[0].delete(d))
+	armed.Store(true)
+	check(t, errors.Join(d.packs.reclaim(bg), late.check(d)))
+}
+
+type afterStat struct {
+	vfs.FS
+	do func(name string)
+}
+
+func (a afterStat) Stat(name string) (vfs.FileInfo, error) {
+	defer a.do(name)
+	return a.FS.Stat(name)
+}
+
+func TestLargeBatchIsWrittenInPieces(t *testing.T) {
+	t.Parallel()
+	rng, d := newRand(t), makeDrive(t, vfs.NewMem(), packOptions())
+	var jobs []*appendJob
+	list := slices.Repeat([]body{newBody(rng, 1<<20, false)}, 9)
+	for i := range list {
+		list[i].data.ID[0] = byte(i)
+		sw, err := list[i].stream(d)
+		check(t, err)
+		w := sw.(*shardWriter)
+		job, err := newAppendJob(w, w.file.(*packBuffer), testAddr)
+		check(t, err)
+		jobs = append(jobs, job)
+	}
+	d.packs.appends.do(jobs...)
+	checkBodies(t, "one batch", d, list)
+}
+
+func TestNoPackIsCreatedOrForgottenInABareMountPoint(t *testing.T) {
+	rng, fs := newRand(t), vfs.NewMem()
+	d := makeDrive(t, fs, packOptions())
+	check(t, putPacked(t, rng, d, 9000)[0].delete(d))
+	check(t, errors.Join(fs.Rename("d/shards", "detached"), fs.MkdirAll("d/shards", 0o700)))
+	wantKind(t, newBody(rng, 9000, false).put(d), errs.Drive)
+	wantKind(t, d.packs.reclaim(bg), errs.Drive)
+	check(t, errors.Join(fs.Remove("d/shards"), fs.Rename("detached", "d/shards"), d.packs.reclaim(bg)))
+	wantEntries(t, "after remounting", d, 0)
+}
+
 func TestPackIsFreedIfHolesNeedSpace(t *testing.T) {
 	var full atomic.Bool
 	d := makeDrive(t, wrapFaults(vfs.NewMem(), failWhile(&full, shardsDir, syscall.ENOSPC, errorfs.OpFileWriteAt, errorfs.OpFileWrite, errorfs.OpCreate)), packOptions())
@@ -468,9 +526,11 @@ func TestRestoredMetadataAdoptsTheEndsOfPacks(t *testing.T) {
 	if err := d.sweepShards(0); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("scanning an unreadable pack: %v", err)
 	}
+	// Even if all indexed entries of the pack are deleted, its end is kept.
+	check(t, errors.Join(old[0].delete(d), old[1].delete(d), d.packs.reclaim(bg)))
 	unreadable.Store(false)
 	check(t, errors.Join(d.sweepShards(0), d.packs.reclaim(bg)))
-	checkBodies(t, "adopted", d, []body{old[0], old[1], late[1]})
+	checkBodies(t, "adopted", d, []body{old[0], late[1]})
 	wantKind(t, old[2].check(d), errs.NotFound)
 	wantKind(t, late[0].check(d), errs.Corrupt)
 	if repairs, err := d.Repairs(bg, nil, 10); len(repairs) != 1 {
@@ -511,6 +571,9 @@ func TestPacksAreReadOffline(t *testing.T) {
 			src, err := r.OpenShard(bg, id)
 			check(t, err)
 			check(t, errors.Join(b.checkSource(src), src.Close()))
+		}
+		if ids, _ := r.Shards(0); slices.Contains(ids, erasure.ShardID{Chunk: 3}) {
+			t.Error("the forged entry was accepted")
 		}
 		check(t, r.Close())
 	}

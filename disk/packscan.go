@@ -56,6 +56,9 @@ func scanPacks(fsys vfs.FS, path, cursor string, start func(pack uint64) int64, 
 			continue
 		}
 		from, end := start(pack), file.Size()
+		if pack == 0 {
+			pack = commonestPack(file)
+		}
 		if n, err := strconv.ParseInt(endText, 10, 64); err == nil && name == firstName {
 			end = min(end, n)
 		}
@@ -66,6 +69,18 @@ func scanPacks(fsys vfs.FS, path, cursor string, start func(pack uint64) int64, 
 		first = cmp.Or(first, err, file.Close())
 	}
 	return first
+}
+
+// commonestPack returns the pack ID of most bytes in a file. Other IDs come from object data.
+func commonestPack(file vfsx.Reader) (pack uint64) {
+	sizes := map[uint64]int64{}
+	_ = scanEntries(file, extent{length: file.Size()}, func(e *entry) bool { // The caller's scan reports errors.
+		if sizes[e.pack] += e.length; sizes[e.pack] > sizes[pack] {
+			pack = e.pack
+		}
+		return true
+	})
+	return pack
 }
 
 // EachPackEntry is ScanPacks for the drive.
@@ -129,7 +144,7 @@ func (x *packIndex) withPrefix(prefix []byte) []indexEntry {
 // rows or else by a scan. An entry can be listed twice.
 func (r *ReadOnly) packEntries(prefix []byte) (list []PackEntry, _ error) {
 	index := r.wholePacks
-	if r.store != nil && r.Damage == nil {
+	if r.store != nil { // The ends of the packs make up for a database that is outdated.
 		var err error
 		if list, err = r.entriesInRows(prefix); err == nil {
 			index = r.packTails
@@ -162,7 +177,7 @@ func (r *ReadOnly) entriesInRows(prefix []byte) (list []PackEntry, err error) {
 }
 
 // Shards lists the shards in files and packs whose data ID starts with the given byte. A shard can be
-// listed twice. If the database is damaged, the first call reads all packs.
+// listed twice. If the database is unreadable, the first call reads all packs.
 func (r *ReadOnly) Shards(first byte) ([]erasure.ShardID, error) {
 	list, fileErr := r.ShardFiles(first)
 	entries, err := r.packEntries([]byte{first})

@@ -774,6 +774,9 @@ func (d *Drive) stat(id erasure.ShardID) (ShardStat, error) {
 	fi, err := d.fs.Stat(name)
 	switch {
 	case vfsx.IsNotExist(err):
+		if now, err := d.row(shardChunk{id.Data, id.Chunk}); err == nil && now != nil && now.at != row.at {
+			return d.stat(id) // A repair has stored the shard elsewhere.
+		}
 		return st, d.noFile(name, errs.E(op, errs.Corrupt, "the shard file is missing"))
 	case err != nil:
 		return st, d.readFailed(name, err)

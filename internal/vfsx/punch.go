@@ -28,6 +28,9 @@ func CanPunch(fsys vfs.FS, dir string) (bool, error) {
 // the file system has no holes, the error matches errors.ErrUnsupported. An in-memory file is
 // overwritten instead.
 func Punch(f vfs.File, offset, length int64) error {
+	if length == 0 {
+		return nil
+	}
 	if f.Fd() != vfs.InvalidFd {
 		return punch(int(f.Fd()), offset, length)
 	}

@@ -19,8 +19,8 @@ const Align = 4096
 type Writer interface {
 	// Write appends p, which can have any length. Whole pages in aligned memory are not copied.
 	Write(p []byte) (int, error)
-	// SyncData flushes buffered data and makes the data and length durable. Write must not be
-	// called afterwards.
+	// SyncData flushes buffered data and makes the data and length durable. Write may be called
+	// afterwards only if the length is a multiple of Align.
 	SyncData() error
 	// Size returns the bytes appended.
 	Size() int64
