@@ -629,7 +629,7 @@ func TestPackMutations(t *testing.T) {
 		{"rows precede the sync", "packappend.go", "err := file.SyncData()", "err := error(nil)", "TestPackedShardsSurviveAPowerCutAtEveryStep"},
 		{"holes precede the sync", "packholes.go", "Apply(new(metadata.Batch), true)", "Apply(new(metadata.Batch), false)", "TestPackedShardsSurviveAPowerCutAtEveryStep"},
 		{"holes ignore readers", "packholes.go", "if !p.isRead(r.id) {", "if true {", "TestReaderKeepsADeletedEntry"},
-		{"the scan frees new entries", "packrecover.go", " && pack != p.active.id.Load()", "", "TestStartupScanLeavesTheActivePackAlone"},
+		{"the scan frees new entries", "packrecover.go", "pack != p.active.id.Load()", "true", "TestStartupScanLeavesTheActivePackAlone"},
 		{"the scan frees acknowledged entries", "packrecover.go", "d.location != \"\"", "false", "TestRestoredMetadataAdoptsTheEndsOfPacks"},
 	} {
 		source, err := os.ReadFile(m.file)
