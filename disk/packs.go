@@ -201,6 +201,9 @@ func (p *packs) open(id erasure.ShardID, open func(string) (vfsx.Reader, error))
 			if !vfsx.IsNotExist(err) || retry {
 				return r, name, err
 			}
+			if row == nil && p.d.writer(c) != nil {
+				p.appends.exclusively(func() {}) // A write can be acknowledged before this drive has its row.
+			}
 			if row == nil && p.d.location != "" {
 				<-p.scanned // The shard may be at the end of a pack; see recoverTail.
 			}

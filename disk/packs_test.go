@@ -379,6 +379,19 @@ func TestReaderKeepsADeletedEntry(t *testing.T) {
 	checkBodies(t, "in a new pack", d, putPacked(t, rng, d, 9000))
 }
 
+func TestReaderWaitsForAnAppendInProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slowSync := onPacks(errorfs.OpFileSyncData, func() error { time.Sleep(time.Second); return nil })
+		d, b := makeDrive(t, errorfs.Wrap(vfs.NewMem(), slowSync), packOptions()), newBody(newRand(t), 9000, false)
+		done := make(chan error)
+		go func() { done <- b.put(d) }()
+		synctest.Wait()
+		src, err := d.OpenShard(bg, b.spec().ID)
+		check(t, errors.Join(<-done, err))
+		check(t, errors.Join(b.checkSource(src), src.Close()))
+	})
+}
+
 func TestFailedAppend(t *testing.T) {
 	for _, kind := range []errorfs.OpKind{errorfs.OpFileWrite, errorfs.OpFileSyncData} {
 		for cause, want := range map[error]errs.Kind{syscall.ENOSPC: errs.Full, syscall.EIO: errs.Drive} {
