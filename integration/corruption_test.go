@@ -18,8 +18,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/ostraka/ostraka/disk/disktest"
 	"github.com/ostraka/ostraka/integration/harness"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // held is the expected content of a bucket, by key.
@@ -127,11 +127,11 @@ func (h *held) hold(s *server, prefix string, rng *rand.Rand) {
 
 // shardFiles returns the shards in the files and packs of all drives by chunk, in the order of the
 // drives. It returns one copy of a shard that was replaced recently.
-func (s *server) shardFiles() map[string][]disktest.Shard {
+func (s *server) shardFiles() map[string][]shardtest.Shard {
 	s.t.Helper()
-	by := map[string][]disktest.Shard{}
+	by := map[string][]shardtest.Shard{}
 	for _, dir := range s.dirs {
-		shards := disktest.OnDisk(dir)
+		shards := shardtest.OnDisk(dir)
 		for i, f := range shards {
 			if f.Length > 0 && (i+1 == len(shards) || shards[i+1].ID != f.ID) {
 				chunk := fmt.Sprint(f.ID.Data, ".", f.ID.Chunk)
@@ -198,7 +198,7 @@ func invert(t testing.TB, rng *rand.Rand, name string, n int) {
 }
 
 // ruin inverts one byte in every 4 KiB of a shard, so that every block is corrupt.
-func ruin(t testing.TB, f disktest.Shard) {
+func ruin(t testing.TB, f shardtest.Shard) {
 	t.Helper()
 	err := f.Change(func(raw []byte) {
 		for i := 0; i < len(raw); i += 4 << 10 {
@@ -211,7 +211,7 @@ func ruin(t testing.TB, f disktest.Shard) {
 }
 
 // rot damages the first block of each shard.
-func rot(t testing.TB, shards ...disktest.Shard) {
+func rot(t testing.TB, shards ...shardtest.Shard) {
 	t.Helper()
 	for _, f := range shards {
 		if err := f.Flip(5000); err != nil {
@@ -237,7 +237,7 @@ func rewrite(t testing.TB, name string, raw []byte) {
 }
 
 // damage corrupts a shard in a randomly chosen way and returns a description.
-func damage(t testing.TB, rng *rand.Rand, f, other disktest.Shard) (how string) {
+func damage(t testing.TB, rng *rand.Rand, f, other shardtest.Shard) (how string) {
 	t.Helper()
 	var err error
 	switch kind := rng.IntN(6); {
@@ -282,7 +282,7 @@ func TestShardsDamaged(t *testing.T) {
 	for round := range rounds {
 		poll(t, time.Minute, 100*time.Millisecond, "the replaced shards to be freed", func() error {
 			for _, dir := range s.dirs {
-				if n, want := len(disktest.OnDisk(dir)), len(s.shardFiles()); n != want {
+				if n, want := len(shardtest.OnDisk(dir)), len(s.shardFiles()); n != want {
 					return fmt.Errorf("%s has %d shards of %d chunks", dir, n, want)
 				}
 			}
@@ -346,7 +346,7 @@ func TestMoreShardsDamagedThanParity(t *testing.T) {
 	h, rng := &held{t: t, bodies: map[string][]byte{}}, random(21)
 	h.hold(s, "a", rng)
 	s.waitHealed(slices.Sorted(maps.Keys(h.bodies)), time.Minute)
-	before := map[disktest.Shard][]byte{}
+	before := map[shardtest.Shard][]byte{}
 	for _, files := range s.shardFiles() {
 		for _, f := range files[:3] {
 			raw, err := f.Read()

@@ -11,7 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/ostraka/ostraka/disk/disktest"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // The shards of a deleted object and those of an upload that a crash interrupted are removed.
@@ -27,7 +27,7 @@ func TestGarbageAndOrphansAreCollected(t *testing.T) {
 		poll(t, 45*time.Second, 50*time.Millisecond, what, func() error { // less than the default grace period
 			n := 0
 			for _, dir := range s.dirs {
-				n += len(disktest.OnDisk(dir))
+				n += len(shardtest.OnDisk(dir))
 			}
 			if !ok(n) {
 				return fmt.Errorf("%d shards exist", n)

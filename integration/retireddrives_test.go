@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/disk/disktest"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // flipBytes inverts 16 bytes of a file. A second call restores them.
@@ -177,7 +177,7 @@ func TestOldDiskSuppliesShardsAfterAReplacement(t *testing.T) {
 	if err := cmp.Or(os.Rename(s.dirs[2], old), os.Mkdir(s.dirs[2], 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	rot(t, disktest.OnDisk(s.dirs[0])...)
+	rot(t, shardtest.OnDisk(s.dirs[0])...)
 	_, _, _ = s.ostraka("admin", "drive", "replace", s.dirs[2], "--old", "3", "--force", "--wait") // It fails if it notices the loss.
 	c, unreadable := newMinioStore(t, s, loadBucket), 0
 	for key := range h.bodies {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/declare"
-	"github.com/ostraka/ostraka/disk/disktest"
+	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
@@ -32,7 +32,7 @@ func TestWriteOffIsAuthorizedAuditedAndCounted(t *testing.T) {
 	}
 	applyState(t, s.stack, state, declare.Options{Secrets: func(declare.Reference) (string, error) { return siteSecret, nil }})
 	s.want(200, "root", "PUT", "/data/k", strings.Repeat("x", 300<<10))
-	shards := disktest.OnDisk(drive)
+	shards := shardtest.OnDisk(drive)
 	if len(shards) != 1 {
 		t.Fatalf("the shards are %v, want one", shards)
 	}

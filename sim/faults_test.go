@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/disk/disktest"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // faultNames lists the faults that the schedule picks from by index.
@@ -172,15 +172,15 @@ func (w *world) flip(d *simDrive, count int) bool {
 }
 
 // shardFiles lists the shards in the files and packs of a medium.
-func shardFiles(d *simDrive) []disktest.Shard {
+func shardFiles(d *simDrive) []shardtest.Shard {
 	d.mu.Lock()
 	m := d.cur.fs
 	d.mu.Unlock()
-	return disktest.Shards(m, d.dir)
+	return shardtest.Shards(m, d.dir)
 }
 
 // damage flips one bit in each of up to count shards, and returns those shards.
-func damage(d *simDrive, count int, intn func(int) int) (done []disktest.Shard) {
+func damage(d *simDrive, count int, intn func(int) int) (done []shardtest.Shard) {
 	files := shardFiles(d)
 	for ; len(files) > 0 && count > 0; count-- {
 		i := intn(len(files))

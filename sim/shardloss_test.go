@@ -16,10 +16,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/disk/disktest"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
+	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
@@ -82,7 +82,7 @@ func (w *world) intactShards(except *simDrive) map[chunkID]int {
 }
 
 // recordLoss records that a fault has corrupted the given shard files, or destroys a whole disk.
-func (w *world) recordLoss(files []disktest.Shard, destroyed *simDrive) {
+func (w *world) recordLoss(files []shardtest.Shard, destroyed *simDrive) {
 	if w.profile.Parity != 1 || !w.mayLoseShards() {
 		return // No object may be lost.
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/disk/disktest"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 func TestWriteOffConfirmsTheExactList(t *testing.T) {
@@ -22,7 +22,7 @@ func TestWriteOffConfirmsTheExactList(t *testing.T) {
 	s.must(nil, "heal", "start", "--watch")
 	s.must([]string{"nothing to write off"}, "lost", "write-off")
 	for _, dir := range s.dirs[:3] {
-		for _, shard := range disktest.OnDisk(dir) {
+		for _, shard := range shardtest.OnDisk(dir) {
 			if err := shard.Flip(5000); err != nil {
 				t.Fatal(err)
 			}

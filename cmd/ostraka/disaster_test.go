@@ -22,9 +22,9 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/disk/disktest"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/replay"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // The disaster simulation runs whole servers and the real commands in virtual time. It fills a
@@ -440,7 +440,7 @@ func (x *disaster) rot(disks []*simDisk) {
 	synctest.Wait()
 	for _, i := range x.rng.Perm(len(disks))[:drives] {
 		d, spared := disks[i], x.rng.IntN(4)
-		for n, shard := range disktest.OnDisk(d.at) {
+		for n, shard := range shardtest.OnDisk(d.at) {
 			if n%4 == spared {
 				continue
 			}

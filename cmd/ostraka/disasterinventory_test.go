@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/disk/disktest"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -81,7 +81,7 @@ func (x *disaster) readShards(d *disk.ReadOnly) map[erasure.ShardID]bool {
 			shards[id] = false
 		}
 	}
-	for _, s := range disktest.Shards(x.fs.FS, d.Path) {
+	for _, s := range shardtest.Shards(x.fs.FS, d.Path) {
 		if _, stored := shards[s.ID]; stored && !x.rotted[sha256.Sum256(must(s.Read()))] {
 			shards[s.ID] = true
 		}

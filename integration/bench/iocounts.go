@@ -37,6 +37,9 @@ type ioCounter struct {
 
 // countIO prints a Markdown table with a column for each binary.
 func countIO(ctx context.Context, binaries []string, dir, fileSystem string) error {
+	if err := os.Setenv("OSTRAKA_UNSAFE_TESTING", "yes"); err != nil { // for a short grace period
+		return err
+	}
 	var table [][]string
 	head := []string{"Measure (" + fileSystem + ", 8+4)"}
 	for i, binary := range binaries {

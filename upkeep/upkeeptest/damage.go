@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/disk/disktest"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -27,7 +27,7 @@ func (w *World) Flip(num uint16, id erasure.ShardID, off int64) {
 		if p.Num != num {
 			continue
 		}
-		for _, s := range disktest.Shards(w.FS, p.Path) {
+		for _, s := range shardtest.Shards(w.FS, p.Path) {
 			if s.ID != id {
 				continue
 			}

@@ -1,6 +1,6 @@
-// Package disktest lets tests find and damage the stored bytes of shards, whether they are in a file or
+// Package shardtest lets tests find and damage the stored bytes of shards, whether they are in a file or
 // in a pack. It does not open the drive's database, so the drive may be in service.
-package disktest
+package shardtest
 
 import (
 	"bytes"
