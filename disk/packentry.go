@@ -216,7 +216,7 @@ func (r *entryReader) load() (e *entry, err error) {
 		return nil, err
 	}
 	if e = parseEntry(tail, r.end()); e == nil || e.placed != r.placed {
-		return nil, io.ErrUnexpectedEOF
+		return nil, io.EOF
 	}
 	r.parsed.Store(e)
 	return e, nil

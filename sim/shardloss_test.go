@@ -190,7 +190,8 @@ func (o *session) survives(b object.Bucket, id string, counts map[chunkID]int) b
 	}
 	lost, doubtful := slices.ContainsFunc(needed, lacksShards), slices.ContainsFunc(optional, lacksShards)
 	_, res := o.fetch(o.ctx, object.GetOptions{VersionID: &id})
-	state := object.NewLosses(o.s.store.Store).Examine(o.ctx, b, []byte(o.key), v, true).Worst.State()
+	worst := object.NewLosses(o.s.store.Store).Examine(o.ctx, b, []byte(o.key), v, true).Worst
+	state := worst.State()
 	switch {
 	case res != "ok" && res != "unknown":
 		w.failf("a GET of %s ends as %s", what, res)
@@ -198,7 +199,7 @@ func (o *session) survives(b object.Bucket, id string, counts map[chunkID]int) b
 		w.failf("%s has enough shards, but a GET ends as %s, and the store finds it %v", what, res, state)
 	case lost && res != "ok" && state != loss.Lost:
 		// A GET can still succeed from the cache, or if only a part of a shard that it skips is corrupt.
-		w.failf("%s has too few shards, but the store finds it %v", what, state)
+		w.failf("%s has too few shards, but the store finds it %v: %+v", what, state, worst)
 	}
 	w.countIf(lost, "object lost")
 	return !lost && !doubtful
