@@ -34,6 +34,7 @@ func TestMistypedCommandLinesGetSuggestions(t *testing.T) {
 		{"info", 1, "did you mean `ostraka admin info`?"},
 		{"xyzzy", 1, `unknown command "xyzzy"; see ostraka --help`},
 		{"admin stauts", 2, "did you mean `ostraka admin status`?"},
+		{"admin search", 2, "did you mean `ostraka admin find`?"},
 		{"admin doctor", 2, "did you mean `ostraka doctor`?"},
 		{"admin drain n1", 2, "`ostraka admin drive drain` or `ostraka admin node drain`?"},
 		{"admin drive lst", 2, "did you mean `ostraka admin drive list`?"},
