@@ -68,7 +68,8 @@ func (h *Handler) growthForecast(usable uint64) (perDay *int64, full *float64) {
 	}
 	n := int64(rate)
 	if n > 0 {
-		full = new(float64(usable) / rate)
+		days := float64(usable) / rate
+		full = &days
 	}
 	return &n, full
 }

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -122,7 +121,10 @@ func (m *Metrics) Handler() http.Handler {
 
 // Observe implements s3api.Observer.
 func (m *Metrics) Observe(_ context.Context, r *s3api.Record) {
-	op := cmp.Or(r.Operation, "none")
+	op := r.Operation
+	if op == "" {
+		op = "none"
+	}
 	m.requests.WithLabelValues(op, strconv.Itoa(r.Status), r.Code).Inc()
 	m.seconds.WithLabelValues(op).Observe(r.Duration.Seconds())
 	m.first.WithLabelValues(op).Observe(r.FirstByte.Seconds())

@@ -140,7 +140,8 @@ func refuseFor(op string, r Reason, msg string, cause error) *Error {
 
 // ReasonOf returns the reason of the outermost *Error in err's chain, or ReasonNone.
 func ReasonOf(err error) Reason {
-	if e, ok := errors.AsType[*Error](err); ok {
+	var e *Error
+	if errors.As(err, &e) {
 		return e.Reason
 	}
 	return ReasonNone

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"net/http"
@@ -28,7 +27,9 @@ func HashPayload(body []byte) string {
 // UnsignedPayload, a STREAMING-… value, or "" for an empty body.
 func SignRequest(req *http.Request, c Credentials, region, service, payloadHash string, now time.Time) error {
 	const op = "auth.SignRequest"
-	payloadHash = cmp.Or(payloadHash, emptySHA256)
+	if payloadHash == "" {
+		payloadHash = emptySHA256
+	}
 	now = now.UTC()
 	req.Header.Set("X-Amz-Date", now.Format(timeFormat))
 	req.Header.Set("X-Amz-Content-Sha256", payloadHash)
@@ -107,5 +108,8 @@ func headersToSign(req *http.Request) []string {
 
 // hostOf returns the Host header that a client request will carry.
 func hostOf(req *http.Request) string {
-	return cmp.Or(req.Host, req.URL.Host)
+	if req.Host != "" {
+		return req.Host
+	}
+	return req.URL.Host
 }

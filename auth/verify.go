@@ -2,7 +2,6 @@ package auth
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/subtle"
 	"io"
@@ -87,7 +86,9 @@ func NewVerifier(cfg Config) *Verifier {
 	if cfg.SessionSigningKeys == nil && cfg.SigningKeys != nil {
 		cfg.SessionSigningKeys = remoteKeys{cfg.SigningKeys}
 	}
-	cfg.MaxSkew = cmp.Or(cfg.MaxSkew, DefaultMaxSkew)
+	if cfg.MaxSkew == 0 {
+		cfg.MaxSkew = DefaultMaxSkew
+	}
 	if cfg.HostBucket == nil {
 		cfg.V2, cfg.PresignedV2 = false, false
 	}

@@ -132,7 +132,8 @@ func (r *CORSRule) unmarshal(b []byte) error {
 		case 5:
 			r.Expose = append(r.Expose, f.String(maxCORSText))
 		case 6:
-			r.MaxAge = new(f.Uint32())
+			age := f.Uint32()
+			r.MaxAge = &age
 		default:
 			f.Unknown()
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/retry"
 )
 
 // This file submits changes to the leader, which may be in this process or on another node.
@@ -278,7 +277,9 @@ func (k *Control) repeat(ctx context.Context, c *command) (result any, asked boo
 			return result, asked, err
 		}
 		asked = true
-		if !retry.Sleep(ctx, heartbeat/10) {
+		select {
+		case <-time.After(heartbeat / 10):
+		case <-ctx.Done():
 			return nil, true, err
 		}
 	}
@@ -313,7 +314,8 @@ func (k *Control) CreateBucket(ctx context.Context, b bucket.Bucket) (bucket.Buc
 
 // ExistingBucket returns the bucket that caused CreateBucket to fail with err.
 func ExistingBucket(err error) (bucket.Bucket, bool) {
-	if e, ok := errors.AsType[*existsError](err); ok {
+	var e *existsError
+	if errors.As(err, &e) {
 		return e.bucket, true
 	}
 	return bucket.Bucket{}, false

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
@@ -108,7 +107,10 @@ func confirmOnLeader(ctx context.Context, k *Control, gen generationID, index ui
 		if s.HasUnconfirmedSettings() || waiting.Err() != nil || !newCoverage(s).add(slices.Concat(have, k.onlineDriveNums())) {
 			return markUnconfirmed(k, index)
 		}
-		retry.Sleep(waiting, heartbeat/10)
+		select {
+		case <-time.After(heartbeat / 10):
+		case <-waiting.Done():
+		}
 	}
 }
 

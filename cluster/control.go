@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -21,7 +20,6 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -237,7 +235,9 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 			c.ChangeTimeout = 4 * beatOfCluster // long enough to elect a new leader
 		}
 	}
-	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, snapshotAfter)
+	if c.SnapshotAfter == 0 {
+		c.SnapshotAfter = snapshotAfter
+	}
 	if c.SnapshotEvery <= 0 {
 		c.SnapshotEvery = time.Minute
 	}
@@ -472,7 +472,9 @@ func (k *Control) copied(ctx context.Context, index uint64) bool {
 		if time.Now().After(end) {
 			return false
 		}
-		if !retry.Sleep(ctx, heartbeat/2) {
+		select {
+		case <-time.After(heartbeat / 2):
+		case <-ctx.Done():
 			return false
 		}
 	}
@@ -1031,7 +1033,10 @@ func (k *Control) Close() {
 		close(k.closing)
 	}
 	k.closed = true
-	nums := slices.Collect(maps.Keys(k.voters))
+	var nums []uint16
+	for n := range k.voters {
+		nums = append(nums, n)
+	}
 	k.mu.Unlock()
 	for _, n := range nums {
 		k.stopVoter(n, nil)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -249,7 +248,10 @@ func (k *Control) updateLeaderHint(node disk.ID, r *reply) {
 func (k *Control) leaderNode() disk.ID {
 	k.mu.Lock()
 	hint := k.hint
-	list := slices.Collect(maps.Values(k.voters))
+	var list []*voter
+	for _, v := range k.voters {
+		list = append(list, v)
+	}
 	k.mu.Unlock()
 	s := k.State()
 	for _, v := range list {

@@ -160,17 +160,20 @@ func decodeResult(b []byte) (any, error) {
 // appendRefusal encodes an error's kind and public message, and the conflicting bucket or
 // replacement, if any.
 func appendRefusal(b []byte, err error) []byte {
-	if e, ok := errors.AsType[*errs.Error](err); ok {
+	var e *errs.Error
+	if errors.As(err, &e) {
 		b = fields.AppendString(b, 1, e.Op)
 	}
 	b = fields.AppendUint(b, 2, uint64(errs.KindOf(err)))
 	b = fields.AppendString(b, 3, errs.Public(err))
-	if exists, ok := errors.AsType[*existsError](err); ok {
+	var exists *existsError
+	if errors.As(err, &exists) {
 		was := exists.bucket
 		was.Config = nil
 		b = fields.AppendBytes(b, 4, appendBucket(nil, &was))
 	}
-	if replacing, ok := errors.AsType[*replacingError](err); ok {
+	var replacing *replacingError
+	if errors.As(err, &replacing) {
 		b = fields.AppendBytes(b, 5, appendReplacement(nil, &replacing.r))
 	}
 	return b

@@ -5,9 +5,7 @@ import (
 	"encoding/hex"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -297,7 +295,10 @@ func (w *wire) serve(c net.Conn) {
 func (w *wire) closeAll() {
 	w.mu.Lock()
 	w.ended = true
-	list := slices.Collect(maps.Keys(w.open))
+	var list []*tracked
+	for c := range w.open {
+		list = append(list, c)
+	}
 	w.mu.Unlock()
 	for _, c := range list {
 		c.Close() //nolint:errcheck // In-flight requests are meant to fail.

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"crypto/rand"
-	"maps"
 	"slices"
 	"time"
 
@@ -95,10 +94,14 @@ func (k *Control) steward() {
 }
 
 // localDriveNums returns the local online drives in ascending order.
-func (k *Control) localDriveNums() []uint16 {
+func (k *Control) localDriveNums() (nums []uint16) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.Sorted(maps.Keys(k.copies))
+	for num := range k.copies {
+		nums = append(nums, num)
+	}
+	slices.Sort(nums)
+	return nums
 }
 
 // moveVoter performs one step toward moving voters off the drives that the predicate matches. The

@@ -289,7 +289,8 @@ func (r *run) note(line int, thing, change string, err error) {
 // explain returns the user-facing text of err. It also returns an error if err means that the store
 // is unavailable.
 func explain(err error) (text string, gone error) {
-	if told, ok := errors.AsType[*awsquery.Error](err); ok {
+	var told *awsquery.Error
+	if errors.As(err, &told) {
 		if told.Status >= http.StatusInternalServerError {
 			return told.Message, errs.E("declare", errs.Unavailable, told.Message)
 		}

@@ -2,7 +2,6 @@ package declare
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -204,7 +203,10 @@ func (a accountNames) resolve(s string) (string, error) {
 	if m == nil || (m[1] == "") != (m[4] == "") {
 		return s, nil
 	}
-	name := cmp.Or(strings.TrimPrefix(m[3], " "), a.own)
+	name := strings.TrimPrefix(m[3], " ")
+	if name == "" {
+		name = a.own
+	}
 	id, canonical, ok := a.ids(name)
 	if !ok {
 		return s, errs.E("declare", errs.NotFound, "unknown account "+name)

@@ -17,7 +17,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -25,10 +24,9 @@ import (
 var bg = context.Background()
 
 // testOptions returns options for a small drive without garbage collection, so that tests control
-// all removals. The drive writes shard files; see packOptions.
+// all removals.
 func testOptions() Options {
-	return Options{MemTableSize: 256 << 10, SweepEvery: -1, Epoch: func(uint32) (uint64, bool) { return 1, true },
-		Features: func(f *upgrade.Feature) bool { return f != upgrade.Packs }}
+	return Options{MemTableSize: 256 << 10, SweepEvery: -1, Epoch: func(uint32) (uint64, bool) { return 1, true }}
 }
 
 func testIdentity(num uint16) Identity {

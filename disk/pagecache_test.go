@@ -10,76 +10,72 @@ import (
 )
 
 func TestFilesRereadFromASlowDiskAreCached(t *testing.T) {
-	const size, direct, cached = 32 << 20, false, true
+	const size, slow, fast = 32 << 20, time.Second, time.Millisecond
 	id := func(n int) erasure.ShardID { return erasure.ShardID{Data: erasure.DataID{byte(n), byte(n >> 8)}} }
 	r := rereads{budget: 10 * size}
 
-	r.recordRead(id(0), size/2, size, direct)
+	r.recordRead(id(0), size/2, size, slow)
 	if r.again(id(0)) {
 		t.Error("half of a file was read, once")
 	}
-	r.recordRead(id(0), size/2-4096, size, direct)
+	r.recordRead(id(0), size/2-4096, size, slow)
 	if !r.again(id(0)) {
 		t.Error("all of a file was read, by two requests")
 	}
-	r.recordRead(id(0), size, size, cached)
+	r.recordRead(id(0), size, size, 0)
 	if !r.again(id(0)) {
 		t.Error("a file was read from the page cache, and is not to be any more")
 	}
-	r.observe(size, time.Millisecond)
-	r.recordRead(id(1), size, size, direct)
+	r.recordRead(id(1), size, size, fast)
 	if r.again(id(1)) {
 		t.Error("the disk is fast")
 	}
 
-	r.credit.Store(0)
 	for n := range 4 { // other files that also fit in the page cache
-		r.recordRead(id(2+n), size, size, direct)
+		r.recordRead(id(2+n), size, size, slow)
 	}
 	if !r.again(id(0)) {
 		t.Error("a file was forgotten early")
 	}
 	for n := range 12 {
-		r.recordRead(id(6+n), size, size, direct)
+		r.recordRead(id(6+n), size, size, slow)
 	}
 	if r.again(id(0)) {
 		t.Error("a file is remembered that the page cache has lost")
 	}
 	for n := range 10_000 {
-		r.recordRead(id(n), 1, 1, direct)
+		r.recordRead(id(n), 1, 1, slow)
 	}
 	if n := len(r.young) + len(r.old); n > 10*size/minTrackedSize {
 		t.Errorf("%d small files are remembered", n)
 	}
 
 	none := rereads{}
-	none.recordRead(id(0), size, size, direct)
+	none.recordRead(id(0), size, size, slow)
 	if none.again(id(0)) {
 		t.Error("cached without a page cache to speak of")
 	}
 }
 
-func TestBusyCPUsDoNotEnableCaching(t *testing.T) {
+func TestBriefSlowdownDoesNotEnableCaching(t *testing.T) {
 	const size = 1 << 20
 	r := rereads{budget: 1 << 30}
 	read := func(n int, took time.Duration) (cached bool) {
 		id := erasure.ShardID{Chunk: uint32(n)}
-		r.observe(size, took)
-		r.recordRead(id, size, size, false)
+		r.recordRead(id, size, size, took)
 		return r.again(id)
 	}
-	for n := range 201 {
-		took := time.Millisecond
-		if n%10 != 0 { // Nine of ten reads wait for a CPU.
-			took += 50 * time.Millisecond
-		}
-		if read(n, took) {
-			t.Fatalf("read %d enabled caching, although the disk is fast", n)
+	for n := range 100 {
+		if read(2*n, time.Millisecond) || read(2*n+1, time.Second) {
+			t.Fatalf("cached after %d pairs of a fast and a slow read", n+1)
 		}
 	}
-	for n := 1; n <= slowStreak; n++ {
-		if got := read(1000+n, time.Second); got != (n == slowStreak) {
-			t.Errorf("slow read %d in a row: cached %v", n, got)
+	for n := range 100 {
+		read(1000+n, time.Millisecond)
+	}
+	for n := range maxSlowScore + 1 {
+		if got := read(2000+n, time.Second); got != (n == maxSlowScore) {
+			t.Errorf("slow read %d in a row: cached %v", n+1, got)
 		}
 	}
 }
@@ -104,7 +100,7 @@ func TestAShardIsReadThroughThePageCacheAndVerifiedWithoutIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	id, size := b.chunk().Shard(0), b.spec().FileSize
-	d.again.recordRead(id, size, size, false)
+	d.again.recordRead(id, size, size, time.Minute)
 	src, err := d.OpenShard(bg, id)
 	if err != nil {
 		t.Fatal(err)

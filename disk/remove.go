@@ -19,11 +19,10 @@ type deletedRows struct {
 	durable atomic.Uint64
 }
 
-// deleteRow deletes a shard's row without syncing. row may be nil for an inline shard. The caller must
-// hold the shard's lock.
-func (d *Drive) deleteRow(c shardChunk, row *ShardRow) error {
+// deleteRow deletes a shard's row without syncing. The caller must hold the shard's lock.
+func (d *Drive) deleteRow(c shardChunk) error {
 	b := new(metadata.Batch)
-	replaceRow(b, c, row, nil)
+	b.Delete(c.key())
 	if err := d.store.Apply(b, false); err != nil {
 		return err
 	}
@@ -60,10 +59,10 @@ func (d *Drive) removeFile(name string) error {
 
 // dropShard durably removes a shard. The caller must hold the shard's lock.
 func (d *Drive) dropShard(c shardChunk, row *ShardRow) error {
-	if err := d.deleteRow(c, row); err != nil {
+	if err := d.deleteRow(c); err != nil {
 		return err
 	}
-	if !row.isFile() {
+	if row.Inline != nil {
 		return d.syncDeleted()
 	}
 	return d.removeFile(d.shardPath(row.ID))
@@ -77,7 +76,7 @@ func (d *Drive) removeUnused(id erasure.ShardID) (removed bool, err error) {
 		return false, nil
 	}
 	row, err := d.row(c)
-	if err != nil || row.isFile() && row.ID == id {
+	if err != nil || row != nil && row.ID == id && row.Inline == nil {
 		return false, err
 	}
 	err = d.removeFile(d.shardPath(id))

@@ -19,7 +19,6 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/ostraka/ostraka/integration/harness"
-	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // held is the expected content of a bucket, by key.
@@ -125,18 +124,29 @@ func (h *held) hold(s *server, prefix string, rng *rand.Rand) {
 	h.bodies[key] = bytes.Join(parts, nil)
 }
 
-// shardFiles returns the shards in the files and packs of all drives by chunk, in the order of the
-// drives. It returns one copy of a shard that was replaced recently.
-func (s *server) shardFiles() map[string][]shardtest.Shard {
+// shardFile is a file under shards/, named as docs/internals/disk-format.md describes.
+type shardFile struct {
+	name  string // full path
+	chunk string // data ID and chunk
+	size  int64
+}
+
+// shardFiles returns the shard files of all drives by chunk, in the order of the drives.
+func (s *server) shardFiles() map[string][]shardFile {
 	s.t.Helper()
-	by := map[string][]shardtest.Shard{}
+	by := map[string][]shardFile{}
 	for _, dir := range s.dirs {
-		shards := shardtest.OnDisk(dir)
-		for i, f := range shards {
-			if f.Length > 0 && (i+1 == len(shards) || shards[i+1].ID != f.ID) {
-				chunk := fmt.Sprint(f.ID.Data, ".", f.ID.Chunk)
-				by[chunk] = append(by[chunk], f)
+		for _, f := range regularFiles(s.t, filepath.Join(dir, "shards")) {
+			base := filepath.Base(f)
+			dot := strings.LastIndexByte(base, '.')
+			if dot < 0 {
+				s.t.Fatalf("%s is not <data id>.<chunk>.<index>", f)
 			}
+			st, err := os.Stat(f)
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			by[base[:dot]] = append(by[base[:dot]], shardFile{f, base[:dot], st.Size()})
 		}
 	}
 	if len(by) == 0 {
@@ -197,27 +207,17 @@ func invert(t testing.TB, rng *rand.Rand, name string, n int) {
 	}
 }
 
-// ruin inverts one byte in every 4 KiB of a shard, so that every block is corrupt.
-func ruin(t testing.TB, f shardtest.Shard) {
+// ruin inverts one byte in every 4 KiB of a file, so that every block is corrupt.
+func ruin(t testing.TB, name string) {
 	t.Helper()
-	err := f.Change(func(raw []byte) {
-		for i := 0; i < len(raw); i += 4 << 10 {
-			raw[i] ^= 0xff
-		}
-	})
+	raw, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// rot damages the first block of each shard.
-func rot(t testing.TB, shards ...shardtest.Shard) {
-	t.Helper()
-	for _, f := range shards {
-		if err := f.Flip(5000); err != nil {
-			t.Fatal(err)
-		}
+	for i := 0; i < len(raw); i += 4 << 10 {
+		raw[i] ^= 0xff
 	}
+	rewrite(t, name, raw)
 }
 
 // rewrite changes a file in place, like a failing disk, so that processes that have it open see the
@@ -236,34 +236,37 @@ func rewrite(t testing.TB, name string, raw []byte) {
 	}
 }
 
-// damage corrupts a shard in a randomly chosen way and returns a description.
-func damage(t testing.TB, rng *rand.Rand, f, other shardtest.Shard) (how string) {
+// damage corrupts a file in a randomly chosen way and returns a description.
+func damage(t testing.TB, rng *rand.Rand, f, other shardFile) string {
 	t.Helper()
-	var err error
-	switch kind := rng.IntN(6); {
-	case kind == 0 && f.Packed:
-		how, err = "torn", f.Change(func(raw []byte) { clear(raw[rng.IntN(len(raw)-8):]) })
-	case kind == 0:
-		how, err = "truncated", os.Truncate(f.Path, rng.Int64N(f.Length))
-	case kind == 1:
-		how, err = "removed", f.Remove()
-	case kind == 2: // A misdirected write: valid blocks that belong to another shard.
-		raw, readErr := other.Read()
-		how, err = "given the content of another shard", errors.Join(readErr, f.Write(raw))
-	case kind == 3:
-		how = "ruined"
-		ruin(t, f)
+	switch rng.IntN(6) {
+	case 0:
+		if err := os.Truncate(f.name, rng.Int64N(f.size)); err != nil {
+			t.Fatal(err)
+		}
+		return "truncated"
+	case 1:
+		if err := os.Remove(f.name); err != nil {
+			t.Fatal(err)
+		}
+		return "removed"
+	case 2:
+		// A misdirected write: valid blocks that belong to another file.
+		raw, err := os.ReadFile(other.name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(f.name, raw, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return "given the content of another shard"
+	case 3:
+		ruin(t, f.name)
+		return "ruined"
 	default:
-		how, err = "flipped", f.Change(func(raw []byte) {
-			for range 1 + rng.IntN(4) {
-				raw[rng.IntN(len(raw))] ^= byte(1 + rng.IntN(255))
-			}
-		})
+		invert(t, rng, f.name, 1+rng.IntN(4))
+		return "flipped"
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return how
 }
 
 // TestShardsDamaged corrupts shard files on up to m drives per chunk, with the server both running
@@ -280,14 +283,6 @@ func TestShardsDamaged(t *testing.T) {
 	h.hold(s, "b", rng)
 	s.waitHealed(slices.Sorted(maps.Keys(h.bodies)), time.Minute)
 	for round := range rounds {
-		poll(t, time.Minute, 100*time.Millisecond, "the replaced shards to be freed", func() error {
-			for _, dir := range s.dirs {
-				if n, want := len(shardtest.OnDisk(dir)), len(s.shardFiles()); n != want {
-					return fmt.Errorf("%s has %d shards of %d chunks", dir, n, want)
-				}
-			}
-			return nil
-		})
 		stopped := round%2 == 1
 		if stopped {
 			s.stop(30 * time.Second)
@@ -346,15 +341,15 @@ func TestMoreShardsDamagedThanParity(t *testing.T) {
 	h, rng := &held{t: t, bodies: map[string][]byte{}}, random(21)
 	h.hold(s, "a", rng)
 	s.waitHealed(slices.Sorted(maps.Keys(h.bodies)), time.Minute)
-	before := map[shardtest.Shard][]byte{}
+	before := map[string][]byte{}
 	for _, files := range s.shardFiles() {
 		for _, f := range files[:3] {
-			raw, err := f.Read()
+			raw, err := os.ReadFile(f.name)
 			if err != nil {
 				t.Fatal(err)
 			}
-			before[f] = raw
-			ruin(t, f)
+			before[f.name] = raw
+			ruin(t, f.name)
 		}
 	}
 	failed := 0
@@ -378,11 +373,13 @@ func TestMoreShardsDamagedThanParity(t *testing.T) {
 	if failed == 0 {
 		t.Error("no read failed")
 	}
-	for f, raw := range before {
+	for name, raw := range before {
 		// Repair must not remove a shard that it cannot rebuild.
-		if err := f.Write(raw); err != nil {
+		if _, err := os.Stat(name); err != nil {
 			t.Errorf("a damaged shard that could not be repaired is gone: %v", err)
+			continue
 		}
+		rewrite(t, name, raw)
 	}
 	h.check(s, "bytes back")
 }

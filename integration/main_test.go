@@ -14,8 +14,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/ostraka/ostraka/integration/harness"
 )
 
 var (
@@ -35,8 +33,7 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	forgetSettings()
 	// With -short and no -run, only the smoke test runs. The others need further programs, or root.
-	// Many also need Linux.
-	if pattern := flag.Lookup("test.run").Value; (testing.Short() || runtime.GOOS != "linux") && pattern.String() == "" {
+	if pattern := flag.Lookup("test.run").Value; testing.Short() && pattern.String() == "" {
 		if err := pattern.Set("^TestSmoke$"); err != nil {
 			panic(err)
 		}
@@ -73,7 +70,7 @@ func inPrivate() (code int, ended bool) {
 	cmd.Args[0] = os.Args[0]
 	cmd.Env = append(os.Environ(), privateMounts+"=yes")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	cmd.SysProcAttr = harness.InNamespace(harness.MountNamespace, harness.KillWithParent(&syscall.SysProcAttr{}))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	// The death signal is tied to the thread that starts the child.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

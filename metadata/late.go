@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,7 +27,11 @@ func (l *lateDrives) note(drive uint16, now func() time.Time) {
 	if l.by == nil {
 		l.by = make(map[uint16]int64)
 	}
-	maps.DeleteFunc(l.by, func(_ uint16, until int64) bool { return until <= t.UnixNano() })
+	for d, until := range l.by {
+		if until <= t.UnixNano() {
+			delete(l.by, d)
+		}
+	}
 	l.by[drive] = t.Add(lateFor).UnixNano()
 	l.until.Store(l.by[drive])
 }

@@ -26,8 +26,6 @@ const (
 	// shard.
 	maxWritten = 8192
 	writtenFor = time.Hour
-	// handleTables is the number of tables over which the handles are spread.
-	handleTables = 32
 )
 
 // ServeOptions configures Serve. All fields are optional.
@@ -88,7 +86,7 @@ func Serve(mux *rpc.Mux, find func(num uint16) (Drive, bool), o ServeOptions) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	s := newServer(find, o)
+	s := &server{find: find, o: o, writers: map[handle]*openWriter{}, sources: map[handle]*openSource{}, whole: make(chan struct{}, 1)}
 	for method, stream := range inPieces {
 		mux.HandleStream(stream, s.pieces(handlers[method]))
 	}
@@ -120,19 +118,6 @@ type server struct {
 	// them to be in memory at a time.
 	whole chan struct{}
 
-	tables [handleTables]handleTable
-}
-
-func newServer(find func(num uint16) (Drive, bool), o ServeOptions) *server {
-	s := &server{find: find, o: o, whole: make(chan struct{}, 1)}
-	for i := range s.tables {
-		s.tables[i] = handleTable{writers: map[handle]*openWriter{}, sources: map[handle]*openSource{}}
-	}
-	return s
-}
-
-// handleTable holds some of the open shards. There are several, so that calls rarely share a lock.
-type handleTable struct {
 	// mu guards the fields below, and those of writers and sources.
 	mu      sync.Mutex
 	writers map[handle]*openWriter
@@ -145,9 +130,6 @@ type handle struct {
 	peer [16]byte
 	id   [16]byte
 }
-
-// table returns the table of h. Handle IDs are random.
-func (s *server) table(h handle) *handleTable { return &s.tables[h.id[0]%handleTables] }
 
 // openWriter is a shard that a peer writes or has written.
 type openWriter struct {
@@ -195,12 +177,12 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 	}
 	defer s.o.Load.begin(ctx, mCreateShard, s.o.Now)()
 	h := handle{from.Node, m.Handle}
-	t, ow := s.table(h), &openWriter{}
-	if err := t.addWriter(h, ow); err != nil {
+	ow := &openWriter{}
+	if err := s.addWriter(h, ow); err != nil {
 		return err
 	}
 	defer func() {
-		if !t.finishWriter(h, ow, err == nil, s.o.Now()) && ow.w != nil {
+		if !s.finishWriter(h, ow, err == nil) && ow.w != nil {
 			ow.w.Abort()
 		}
 	}()
@@ -208,9 +190,9 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 	if err != nil {
 		return err
 	}
-	t.mu.Lock()
+	s.mu.Lock()
 	ow.w = w
-	t.mu.Unlock()
+	s.mu.Unlock()
 	if err := st.Send(ctx, nil); err != nil {
 		return err
 	}
@@ -230,31 +212,32 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 	return nil
 }
 
-func (t *handleTable) addWriter(h handle, ow *openWriter) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.writers[h] != nil {
+func (s *server) addWriter(h handle, ow *openWriter) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.writers[h] != nil {
 		return errs.E("node.CreateShard", errs.Invalid, "internal error: a node reused the ID of a shard write that is in progress")
 	}
-	t.writers[h] = ow
+	s.writers[h] = ow
 	return nil
 }
 
 // finishWriter records the end of a shard's stream. It reports whether the shard is complete and
 // has not been aborted.
-func (t *handleTable) finishWriter(h handle, ow *openWriter, whole bool, now time.Time) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (s *server) finishWriter(h handle, ow *openWriter, whole bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if !whole || ow.aborted {
-		delete(t.writers, h)
+		delete(s.writers, h)
 		return false
 	}
 	ow.complete = true
-	for len(t.written) > 0 && (len(t.written) >= maxWritten/handleTables || now.Sub(t.written[0].at) > writtenFor) {
-		delete(t.writers, t.written[0].h)
-		t.written = t.written[1:]
+	now := s.o.Now()
+	for len(s.written) > 0 && (len(s.written) >= maxWritten || now.Sub(s.written[0].at) > writtenFor) {
+		delete(s.writers, s.written[0].h)
+		s.written = s.written[1:]
 	}
-	t.written = append(t.written, writtenShard{h, now})
+	s.written = append(s.written, writtenShard{h, now})
 	return true
 }
 
@@ -266,19 +249,18 @@ func (s *server) abortShard(from rpc.Peer, b []byte) error {
 		return err
 	}
 	h := handle{from.Node, m.Handle}
-	t := s.table(h)
-	t.mu.Lock()
-	ow := t.writers[h]
+	s.mu.Lock()
+	ow := s.writers[h]
 	if ow == nil {
-		t.mu.Unlock()
+		s.mu.Unlock()
 		return nil
 	}
 	ow.aborted = true
 	w := ow.w
 	if ow.complete {
-		delete(t.writers, h)
+		delete(s.writers, h)
 	}
-	t.mu.Unlock()
+	s.mu.Unlock()
 	if w != nil {
 		w.Abort() // does not block
 	}
@@ -308,21 +290,21 @@ func (s *server) openShard(ctx context.Context, from rpc.Peer, open []byte, st r
 		return err
 	}
 	h := handle{from.Node, m.Handle}
-	t, os := s.table(h), &openSource{src: src, users: 1}
-	t.mu.Lock()
-	twice := t.sources[h] != nil
+	os := &openSource{src: src, users: 1}
+	s.mu.Lock()
+	twice := s.sources[h] != nil
 	if !twice {
-		t.sources[h] = os
+		s.sources[h] = os
 	}
-	t.mu.Unlock()
+	s.mu.Unlock()
 	if twice {
 		return errors.Join(errs.E("node.OpenShard", errs.Invalid, "internal error: a node reused the ID of a shard read that is in progress"), src.Close())
 	}
 	defer func() {
-		t.mu.Lock()
-		delete(t.sources, h)
-		t.mu.Unlock()
-		t.releaseSource(os)
+		s.mu.Lock()
+		delete(s.sources, h)
+		s.mu.Unlock()
+		s.releaseSource(os)
 	}()
 	if err := st.Send(ctx, nil); err != nil {
 		return err
@@ -345,11 +327,11 @@ func budgetOwner(ctx context.Context, from rpc.Peer) budget.Owner {
 
 // releaseSource releases one reference to a source, and closes the source if that was the last
 // reference.
-func (t *handleTable) releaseSource(os *openSource) {
-	t.mu.Lock()
+func (s *server) releaseSource(os *openSource) {
+	s.mu.Lock()
 	os.users--
 	last := os.users == 0
-	t.mu.Unlock()
+	s.mu.Unlock()
 	if last {
 		_ = os.src.Close() // The file was opened read-only.
 	}
@@ -367,18 +349,16 @@ func (s *server) readShard(ctx context.Context, from rpc.Peer, b []byte) ([]byte
 		return nil, nil, errs.E(op, errs.Invalid, "the request reads too many bytes of a shard at once")
 	}
 	defer s.o.Load.begin(ctx, mReadShard, s.o.Now)()
-	h := handle{from.Node, m.Handle}
-	t := s.table(h)
-	t.mu.Lock()
-	os := t.sources[h]
+	s.mu.Lock()
+	os := s.sources[handle{from.Node, m.Handle}]
 	if os != nil {
 		os.users++
 	}
-	t.mu.Unlock()
+	s.mu.Unlock()
 	if os == nil {
 		return nil, nil, errs.E(op, errs.Unavailable, "the shard is no longer open")
 	}
-	defer t.releaseSource(os)
+	defer s.releaseSource(os)
 	lease, err := s.o.Budget.Admit(ctx, budget.Peers, budgetOwner(ctx, from), budget.Cost{Bytes: int64(m.Length)})
 	if err != nil {
 		return nil, nil, err

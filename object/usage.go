@@ -1,7 +1,6 @@
 package object
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -178,7 +177,10 @@ func (s *Store) named(h *Held) (list []BucketUsage) {
 func usageOf(b *Bucket, u metadata.Usage) BucketUsage {
 	n := BucketUsage{Bucket: b.Name, Owner: b.Owner}
 	for _, i := range u {
-		class := cmp.Or(i.Class, "STANDARD")
+		class := i.Class
+		if class == "" {
+			class = "STANDARD"
+		}
 		at := slices.IndexFunc(n.Classes, func(c ClassUsage) bool { return c.Class == class })
 		if at < 0 && (i.Kind == metadata.UsageCurrent || i.Kind == metadata.UsageNoncurrent) {
 			at = len(n.Classes)

@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -63,7 +62,10 @@ func (c *call) headerACL(owner string) (*bucket.ACL, error) {
 
 // bucketOwner returns the bucket's owner, or the caller's account if the bucket is being created.
 func (c *call) bucketOwner() string {
-	return cmp.Or(c.info.Owner, c.auth.Identity.AccountID)
+	if c.info.Owner == "" {
+		return c.auth.Identity.AccountID
+	}
+	return c.info.Owner
 }
 
 // parseGrants reads a header such as x-amz-grant-read: id="…", uri="…".
@@ -234,7 +236,11 @@ func grantTarget(e *element, names ...string) (value, name string, err error) {
 		if kid.name == "DisplayName" {
 			continue
 		}
-		if !slices.Contains(names, kid.name) || name != "" || !kid.leaf() {
+		known := false
+		for _, n := range names {
+			known = known || n == kid.name
+		}
+		if !known || name != "" || !kid.leaf() {
 			return "", "", errACL
 		}
 		value, name = kid.trimmed(), kid.name

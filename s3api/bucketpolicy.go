@@ -132,7 +132,8 @@ func (c *call) parsePolicy(text string) (*policy.Policy, []bucket.Binding, error
 			return id
 		})
 	}
-	if refused, ok := errors.AsType[*policy.Error](err); ok {
+	var refused *policy.Error
+	if errors.As(err, &refused) {
 		return nil, nil, fail(refused.Code, errs.Public(err)).because(err)
 	}
 	return p, bound, err

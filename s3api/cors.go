@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/net/http/httpguts"
-
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/object"
@@ -121,7 +119,8 @@ func parseCORSRule(e *element, r *bucket.CORSRule) error {
 			if err != nil || !once.first(kid) {
 				return errXML
 			}
-			r.MaxAge = new(uint32(age))
+			seconds := uint32(age)
+			r.MaxAge = &seconds
 		default:
 			return errXML
 		}
@@ -149,7 +148,7 @@ func checkCORSRule(r *bucket.CORSRule) error {
 		if strings.Contains(v, "*") {
 			return fail("InvalidRequest", `ExposeHeader "`+v+`" contains wildcard. We currently do not support wildcard for ExposeHeader.`)
 		}
-		if !httpguts.ValidHeaderFieldName(strings.ToLower(v)) {
+		if !validHeaderName(strings.ToLower(v)) {
 			return fail("InvalidRequest", `ExposeHeader "`+v+`" contains invalid character.`)
 		}
 	}

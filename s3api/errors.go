@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -274,19 +273,23 @@ func (h *Handler) explain(c *call, err error) *failure {
 		f.expected = true // The server logs a summary instead.
 		return f
 	}
-	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+	var tooBig *http.MaxBytesError
+	if errors.As(err, &tooBig) {
 		return fail("MaxMessageLengthExceeded", "").because(err)
 	}
-	if limit, ok := errors.AsType[*cluster.LimitError](err); ok {
+	var limit *cluster.LimitError
+	if errors.As(err, &limit) {
 		if limit.Buckets {
 			return fail("TooManyBuckets", errs.Public(limit)).because(err)
 		}
 		return fail("QuotaExceeded", errs.Public(limit)).because(err)
 	}
-	if of, ok := errors.AsType[*object.Failure](err); ok {
+	var of *object.Failure
+	if errors.As(err, &of) {
 		return explainObject(c, of).because(err)
 	}
-	if reason, ok := errors.AsType[*object.Reason](err); ok {
+	var reason *object.Reason
+	if errors.As(err, &reason) {
 		return explainObject(c, &object.Failure{Reason: reason}).because(err)
 	}
 	if errors.Is(err, object.ErrReplaced) {
@@ -312,7 +315,13 @@ func explainObject(c *call, of *object.Failure) *failure {
 		return fail("InternalError", "")
 	}
 	f := fail(name, "")
-	bucket, key := cmp.Or(of.Bucket, c.bucket), cmp.Or(of.Key, c.key)
+	bucket, key := of.Bucket, of.Key
+	if bucket == "" {
+		bucket = c.bucket
+	}
+	if key == "" {
+		key = c.key
+	}
 	switch of.Reason {
 	case object.ErrBucketNotEmpty:
 		if c.info.Versioning != object.Unversioned {
@@ -369,7 +378,10 @@ func explainObject(c *call, of *object.Failure) *failure {
 	case object.ErrPartDigest:
 		f.message = "The " + lowerName(of.Algorithm) + " you specified for part " + strconv.Itoa(of.PartNumber) + " did not match what we received."
 	case object.ErrChecksumMode:
-		mode := cmp.Or(of.ChecksumType.String(), "null")
+		mode := of.ChecksumType.String()
+		if mode == "" {
+			mode = "null"
+		}
 		f.message = "The upload was created using the " + mode + " checksum mode. The complete request must use the same checksum mode."
 	case object.ErrObjectSize:
 		f.message = "The provided 'x-amz-mp-object-size' header value " + c.r.Header.Get("X-Amz-Mp-Object-Size") + " does not match what was computed: " + strconv.FormatInt(of.Size, 10)

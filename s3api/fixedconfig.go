@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -39,8 +38,11 @@ func (e *element) choice(name string, values ...string) (string, error) {
 	if len(e.kids) != 1 || e.kids[0].name != name || !e.kids[0].leaf() {
 		return "", errXML
 	}
-	if got := e.kids[0].trimmed(); slices.Contains(values, got) {
-		return got, nil
+	got := e.kids[0].trimmed()
+	for _, v := range values {
+		if got == v {
+			return got, nil
+		}
 	}
 	return "", errXML
 }

@@ -12,8 +12,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"golang.org/x/net/http/httpguts"
-
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/object"
 )
@@ -162,7 +160,7 @@ func (c *call) hoistForm() error {
 		case ofSignature[name]:
 			continue
 		case strings.HasPrefix(name, "x-amz-meta-"):
-			if !httpguts.ValidHeaderFieldName(name) {
+			if !validHeaderName(name) {
 				return fail("InvalidArgument", "The name of an x-amz-meta- form field must be a valid HTTP header name.").withText("ArgumentName", name)
 			}
 			h.Set(name, literal(value)) // The value may contain any characters; see metaValue.
@@ -173,7 +171,7 @@ func (c *call) hoistForm() error {
 		default:
 			continue // the policy, or an application-specific field
 		}
-		if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
+		if !validHeaderName(name) || !validHeaderValue(value) {
 			return fail("InvalidArgument", "The name or value of this form field contains characters that are not allowed in an HTTP header.").withText("ArgumentName", name)
 		}
 		h.Set(name, value)

@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -172,9 +171,15 @@ type Handler struct {
 // New returns the endpoint's handler. It must be the server's root handler, or be behind a handler
 // that does not clean paths, which rules out http.ServeMux.
 func New(c Config) *Handler {
-	c.Region = cmp.Or(c.Region, DefaultRegion)
-	c.MaxHeaderBytes = cmp.Or(c.MaxHeaderBytes, DefaultMaxHeaderBytes)
-	c.Patience = cmp.Or(c.Patience, DefaultPatience)
+	if c.Region == "" {
+		c.Region = DefaultRegion
+	}
+	if c.MaxHeaderBytes == 0 {
+		c.MaxHeaderBytes = DefaultMaxHeaderBytes
+	}
+	if c.Patience == 0 {
+		c.Patience = DefaultPatience
+	}
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -360,7 +365,7 @@ func dispatch(c *call) (*response, error) {
 	if err := c.authorizeOperation(); err != nil {
 		return nil, err
 	}
-	if c.op.action == "" && c.untrusted() {
+	if c.op.action == "" && c.stranger() {
 		// Every key listed in the body would be denied, so do not read it.
 		return nil, fail("AccessDenied", "")
 	}
@@ -398,7 +403,7 @@ func (c *call) enter() (leave func(), err error) {
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
 		c.r.Body = newPreAuthBody(c.w, &countingBody{ReadCloser: c.r.Body, n: &c.rec.BytesIn})
 		err := c.op.sender(c)
-		if err == nil && c.untrusted() {
+		if err == nil && c.stranger() {
 			return leave, nil
 		}
 		leave()
@@ -418,11 +423,11 @@ func (c *call) enter() (leave func(), err error) {
 	if c.auth.ObjectOnly && !objectOnly[c.op.name] {
 		return nil, fail("InvalidRequest", "Signature Version 2 presigned URLs are accepted only for reading and writing objects. Please use AWS4-HMAC-SHA256.")
 	}
-	untrusted := c.untrusted()
-	if untrusted {
+	stranger := c.stranger()
+	if stranger {
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
 	}
-	return slots.take(c.ctx, c.auth.Identity.AccountID, untrusted)
+	return slots.take(c.ctx, c.auth.Identity.AccountID, stranger)
 }
 
 // address decodes the bucket name, object key and query parameters from the request's URL.

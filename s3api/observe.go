@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -151,5 +150,10 @@ func secretParam(name string) bool {
 			name = plain
 		}
 	}
-	return slices.ContainsFunc(secretParams, func(s string) bool { return strings.EqualFold(name, s) })
+	for _, s := range secretParams {
+		if strings.EqualFold(name, s) {
+			return true
+		}
+	}
+	return false
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -330,7 +329,9 @@ func enabledStatus(to *bool, others readers) func(*element) error {
 	return func(e *element) error {
 		var status string
 		read := readers{"Status": leafText(&status)}
-		maps.Copy(read, others)
+		for name, f := range others {
+			read[name] = f
+		}
 		if err := members(e, read); err != nil {
 			return err
 		}

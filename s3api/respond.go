@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"cmp"
 	"errors"
 	"math/rand/v2"
 	"net/http"
@@ -60,7 +59,10 @@ func (c *call) write(p *response) bool {
 		c.endDocument(p.body)
 		return true
 	}
-	status := cmp.Or(p.status, http.StatusOK)
+	status := p.status
+	if status == 0 {
+		status = http.StatusOK
+	}
 	header := c.w.Header()
 	c.stamp(header)
 	for _, f := range p.header {

@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"cmp"
 	"errors"
 	"math"
 	"net/http"
@@ -307,7 +306,10 @@ func (c *call) scheme() string {
 
 // host returns the host and port that the client used, as signed.
 func (c *call) host() string {
-	return cmp.Or(c.auth.Host, c.r.Host)
+	if c.auth.Host != "" {
+		return c.auth.Host
+	}
+	return c.r.Host
 }
 
 // objectChecksum parses the optional whole-object checksum in the headers of

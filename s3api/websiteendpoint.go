@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/net/http/httpguts"
-
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/object"
 )
@@ -95,7 +93,7 @@ func (h *Handler) page(c *call) (*response, error) {
 // the bucket's error document shows.
 func websiteErrorHeaders(f *failure) []field {
 	message := f.text()
-	if !httpguts.ValidHeaderFieldValue(message) { // It may quote the key.
+	if !validHeaderValue(message) { // It may quote the key.
 		message = codes[f.code].message
 	}
 	return []field{{"X-Amz-Error-Code", f.code}, {"X-Amz-Error-Message", message}}
@@ -148,12 +146,18 @@ func (c *call) isFolder(site *bucket.Website, path string, err error) bool {
 
 // redirect returns the response for a redirect that Website.Route has selected.
 func (c *call) redirect(to *bucket.Redirect, rest string) *response {
-	host, scheme := cmp.Or(to.Host, c.r.Host), c.scheme()
+	host, scheme := to.Host, c.scheme()
+	if host == "" {
+		host = c.r.Host
+	}
 	if to.Protocol != "" {
 		scheme = to.Protocol + "://"
 	}
 	location := scheme + host + "/" + redirectTarget(to, rest, c.r.URL.RawQuery)
-	status := cmp.Or(to.Status, http.StatusMovedPermanently)
+	status := to.Status
+	if status == 0 {
+		status = http.StatusMovedPermanently
+	}
 	return (&response{status: status}).set("Location", location)
 }
 

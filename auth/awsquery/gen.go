@@ -15,10 +15,10 @@ import (
 	"fmt"
 	"go/format"
 	"log"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 )
 
@@ -352,7 +352,12 @@ func (m *model) goType(name string, required bool) string {
 }
 
 func sorted[V any](m map[string]V) []string {
-	return slices.Sorted(maps.Keys(m))
+	var names []string
+	for name := range m {
+		names = append(names, name)
+	}
+	sort.Strings(names)
+	return names
 }
 
 func check(err error) {

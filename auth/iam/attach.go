@@ -1,7 +1,6 @@
 package iam
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -136,7 +135,10 @@ func (h *Holders[T]) Bound(ctx context.Context, account, name string, f func(*T)
 		}
 		return nil
 	})
-	return cmp.Or(gone, err)
+	if gone != nil {
+		return gone
+	}
+	return err
 }
 
 // keep cancels any pending deletion of a policy that has just been attached. It returns a NotFound

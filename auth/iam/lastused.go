@@ -75,7 +75,8 @@ func (s *Store) SignedIn(account, user string) *time.Time {
 	if !ok {
 		return nil
 	}
-	return new(time.Unix(at, 0).UTC())
+	t := time.Unix(at, 0).UTC()
+	return &t
 }
 
 // noteUse merges last-use times into an account's document, and drops the entries of deleted keys

@@ -104,8 +104,10 @@ var (
 // edit of an implemented service is treated as a typo, because a Deny for s4:DeleteObject would
 // silently deny nothing.
 func isForeignService(service string) bool {
-	if slices.Contains(foreign, service) {
-		return true
+	for _, s := range foreign {
+		if s == service {
+			return true
+		}
 	}
 	return strings.Trim(service, "abcdefghijklmnopqrstuvwxyz0123456789-") == "" && !slices.ContainsFunc(services, func(own string) bool { return withinOneEdit(own, service) })
 }

@@ -2,7 +2,6 @@ package gossip
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -76,7 +75,9 @@ func (t Timing) orDefaults() Timing {
 			*x.p = *x.def
 		}
 	}
-	t.Suspicion = cmp.Or(t.Suspicion, d.Suspicion)
+	if t.Suspicion == 0 {
+		t.Suspicion = d.Suspicion
+	}
 	return t
 }
 

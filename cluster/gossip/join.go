@@ -58,8 +58,10 @@ func (j *joiner) retryAll() {
 
 // keep adds an address to known, and returns false if the list is full. The caller holds mu.
 func (j *joiner) keep(address string) bool {
-	if slices.Contains(j.known, address) {
-		return true
+	for _, k := range j.known {
+		if k == address {
+			return true
+		}
 	}
 	if len(j.known) >= maxJoin {
 		return false
@@ -121,7 +123,12 @@ func (j *joiner) due(now time.Time) (address string, wait time.Duration) {
 
 // alone reports whether no other member is alive.
 func (g *Group) alone() bool {
-	return !slices.ContainsFunc(g.View().Members, func(m Member) bool { return !m.Self && m.State == Alive })
+	for _, m := range g.View().Members {
+		if !m.Self && m.State == Alive {
+			return false
+		}
+	}
+	return true
 }
 
 // try makes one join attempt and updates the backoff. It logs a failure only if it differs from the

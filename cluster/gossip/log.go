@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"log/slog"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -45,7 +44,12 @@ func (l *serfLog) Write(line []byte) (int, error) {
 // wrongKey reports whether a message indicates a key mismatch.
 func wrongKey(text string) bool {
 	text = strings.ToLower(text)
-	return slices.ContainsFunc(foreignKey, func(s string) bool { return strings.Contains(text, s) })
+	for _, s := range foreignKey {
+		if strings.Contains(text, s) {
+			return true
+		}
+	}
+	return false
 }
 
 func (l *serfLog) warn(text string) {

@@ -4,9 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"maps"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -143,7 +141,10 @@ func (m *Manager) Serve(ctx context.Context, ln net.Listener, handlers map[strin
 	const op = "trust.Serve"
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	names := slices.Collect(maps.Keys(handlers))
+	var names []string
+	for name := range handlers {
+		names = append(names, name)
+	}
 	cfg := m.ServerConfig(names...)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -229,7 +230,8 @@ func (m *Manager) Dial(ctx context.Context, address string, node [16]byte, proto
 	if err := conn.HandshakeContext(hctx); err != nil {
 		raw.Close()
 		m.Doubt()
-		if _, ok := errors.AsType[*errs.Error](err); ok {
+		var known *errs.Error
+		if errors.As(err, &known) {
 			return nil, errs.Wrap(op, err)
 		}
 		return nil, errs.As(op, dialKind(ctx), err)

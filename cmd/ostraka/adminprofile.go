@@ -17,14 +17,14 @@ func profileCommand(p process, e *endpoint) *cobra.Command {
 	var file string
 	var seconds int
 	c := &cobra.Command{
-		Use:   "profile cpu|heap|allocs|goroutine|mutex|block",
-		Short: "Capture a CPU, memory, goroutine or contention profile for go tool pprof",
+		Use:   "profile cpu|heap|allocs|goroutine",
+		Short: "Capture a CPU, memory or goroutine profile for go tool pprof",
 		Long: `Captures a profile of the server at --endpoint, and writes it to a file for "go tool pprof". The
-profile contains function names but no stored data. The cpu, mutex and block profiles are sampled for
-several seconds, which adds little load. Mutex and block profiles include earlier recordings.`,
+profile contains function names but no stored data. A CPU profile takes several seconds and adds
+little load.`,
 		Example: `  ostraka admin profile cpu --seconds 30
   go tool pprof -top cpu.pprof`,
-		Args: exactly(1, "missing argument: cpu, heap, allocs, goroutine, mutex or block"),
+		Args: exactly(1, "missing argument: cpu, heap, allocs or goroutine"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := url.Values{"kind": {args[0]}}
 			if cmd.Flags().Changed("seconds") {
@@ -45,6 +45,6 @@ several seconds, which adds little load. Mutex and block profiles include earlie
 		},
 	}
 	c.Flags().StringVar(&file, "file", "", "write the profile to `FILE` (default: named after its kind, such as cpu.pprof)")
-	c.Flags().IntVar(&seconds, "seconds", 10, "duration of a cpu, mutex or block profile in `SECONDS`, at most 60")
+	c.Flags().IntVar(&seconds, "seconds", 10, "duration of a CPU profile in `SECONDS`, at most 60")
 	return c
 }

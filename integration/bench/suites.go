@@ -1,9 +1,6 @@
 package main
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // A suite is a way to deploy the servers, and the workloads that are measured on that deployment.
 type suite struct {
@@ -22,9 +19,6 @@ type workload struct {
 	conditions []condition
 }
 
-// coldOp is the operation that runs after the server's files were evicted from the page cache.
-const coldOp = "get-once"
-
 const singleSuite, clusterSuite, httpsSuite, latencySuite = "single", "cluster", "https", "latency"
 
 var (
@@ -33,15 +27,14 @@ var (
 	distant  = condition{RoundTrip: 20 * time.Millisecond}
 
 	transfers = []workload{{size: "4KiB", ops: "put,get"}, {size: "1MiB", ops: "put,get"}, {size: "64MiB", ops: "put,get"}}
-	coldGet   = workload{size: "64MiB", ops: coldOp, args: []string{"--dataset", "12"}}
 	// With two clients, requests rarely wait for a CPU. The dataset of large objects exceeds Ostraka's
 	// cache. The warm-up keeps the change of conditions out of the measurement.
 	latencyArgs = []string{"--clients", "2", "--dataset", "200", "--warm-up", "100ms"}
 )
 
 var suites = []suite{
-	{name: singleSuite, nodes: 1, workloads: []workload{{size: "4KiB", ops: "put,get,head,list,delete-many,delete"}, transfers[1], transfers[2], coldGet}},
-	{name: clusterSuite, nodes: nodes, workloads: append(slices.Clone(transfers), coldGet)},
+	{name: singleSuite, nodes: 1, workloads: append([]workload{{size: "4KiB", ops: "put,get,head,list,delete-many,delete"}}, transfers[1:]...)},
+	{name: clusterSuite, nodes: nodes, workloads: transfers},
 	{name: httpsSuite, nodes: nodes, secure: true, workloads: transfers},
 	{name: latencySuite, nodes: nodes, delayed: true, workloads: []workload{
 		{"4KiB", "put,get,head", latencyArgs, []condition{nearby, degraded, distant}},

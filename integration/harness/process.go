@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package harness runs and observes server processes for the integration tests, the power-cut test
 // and the benchmarks.
 package harness
@@ -39,7 +41,8 @@ func Start(cmd *exec.Cmd) (*Process, error) {
 // the calling thread exits. A program that discards threads must use Start.
 func Supervise(cmd *exec.Cmd, log *Log) (*Process, error) {
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = KillWithParent(cmp.Or(cmd.SysProcAttr, new(syscall.SysProcAttr)))
+	cmd.SysProcAttr = cmp.Or(cmd.SysProcAttr, new(syscall.SysProcAttr))
+	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	return Start(cmd)
 }
 

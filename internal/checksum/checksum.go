@@ -21,7 +21,6 @@ import (
 	"encoding/base64"
 	"hash"
 	"hash/crc32"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -267,7 +266,12 @@ func (a Algorithm) Permits(t Type) bool {
 	if !a.Valid() {
 		return false
 	}
-	return slices.Contains(infos[a].types, t)
+	for _, x := range infos[a].types {
+		if x == t {
+			return true
+		}
+	}
+	return false
 }
 
 // DefaultType returns the type of a multipart upload that specifies algorithm a but no type.

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"reflect"
 	"slices"
 )
@@ -40,7 +39,9 @@ func differences(a, b reflect.Value) (names []string) {
 
 // Probe returns the listen address of a server with these settings, and whether it uses HTTPS.
 func Probe(src Sources) (address string, secure bool, err error) {
-	src.Role = cmp.Or(src.Role, ServerRole)
+	if src.Role == "" {
+		src.Role = ServerRole
+	}
 	set := origins{}
 	s, _, _, err := merge(src, set)
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -39,7 +38,12 @@ func Parse(list []string) (Proxies, error) {
 
 func (p Proxies) trusts(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
-	return slices.ContainsFunc(p, func(n netip.Prefix) bool { return n.Contains(a) })
+	for _, n := range p {
+		if n.Contains(a) {
+			return true
+		}
+	}
+	return false
 }
 
 // Sent reports whether r was received directly from one of the proxies.

@@ -7,8 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,12 +44,8 @@ type ClientConfig struct {
 const (
 	// bulkPayload is the minimum payload size at which a call uses a bulk connection.
 	bulkPayload = 128 << 10
-	// bulkIdle is how long an idle bulk or extra connection stays open.
+	// bulkIdle is how long an idle bulk connection stays open.
 	bulkIdle = time.Minute
-	// If every connection for small calls has busyCalls calls in flight, the client opens an extra
-	// one: up to one for every cpusPerExtra CPUs, and at most maxExtra. One goroutine reads each
-	// connection, which limits large machines. Small ones gain more from batching on one connection.
-	busyCalls, cpusPerExtra, maxExtra = 32, 8, 3
 	// attempts is the maximum number of attempts for a request that fails without being sent.
 	attempts = 3
 
@@ -69,15 +63,6 @@ const (
 	postTimeout = 10 * time.Second
 )
 
-// purpose is the kind of a connection.
-type purpose int
-
-const (
-	forSmall purpose = iota // small calls and Posts
-	forBulk
-	forExtra // small calls, while the first connection is busy
-)
-
 // Client sends requests to one peer. It is safe for concurrent use.
 type Client struct {
 	c   ClientConfig
@@ -91,17 +76,15 @@ type Client struct {
 	loadAt atomic.Int64 // time of that report, in nanoseconds since began
 	began  time.Time
 
-	maxExtra int
-
 	// mu guards the fields below.
-	mu       sync.Mutex
-	closed   bool
-	small    *clientConn
-	bulk     []*clientConn
-	extra    []*clientConn
-	dialing  [forExtra + 1]*dialing // attempts in progress, by purpose
-	failures int                    // consecutive dial failures
-	retryAt  time.Time              // earliest time of the next dial
+	mu     sync.Mutex
+	closed bool
+	small  *clientConn
+	bulk   []*clientConn
+	// attempts in progress: [0] for the small-call connection, [1] for a bulk connection
+	dialing  [2]*dialing
+	failures int       // consecutive dial failures
+	retryAt  time.Time // earliest time of the next dial
 	lastErr  error
 	posting  int // Posts waiting for queue space
 	// Posts waiting for the small-call connection; sent first once it is established
@@ -135,7 +118,7 @@ func NewClient(c ClientConfig) *Client {
 		c.DialTimeout = 5 * time.Second
 	}
 	c.Timing = c.Timing.withDefaults()
-	cl := &Client{c: c, log: c.Logger, began: time.Now(), maxExtra: min(runtime.GOMAXPROCS(0)/cpusPerExtra, maxExtra)}
+	cl := &Client{c: c, log: c.Logger, began: time.Now()}
 	cl.ctx, cl.cancel = context.WithCancel(context.Background())
 	return cl
 }
@@ -163,7 +146,7 @@ func (cl *Client) recordLoad(load int) {
 func (cl *Client) Close() error {
 	cl.mu.Lock()
 	cl.closed = true
-	conns := slices.Concat(cl.bulk, cl.extra)
+	conns := append([]*clientConn(nil), cl.bulk...)
 	if cl.small != nil {
 		conns = append(conns, cl.small)
 	}
@@ -236,7 +219,7 @@ func (cl *Client) Post(m Method, payload []byte) {
 		return
 	}
 	if cl.small == nil || !cl.small.usable() {
-		if cl.dial(forSmall) != nil {
+		if cl.dial(false) != nil {
 			cl.posts = append(cl.posts, posted{m, payload})
 		}
 		return
@@ -275,10 +258,6 @@ func (cl *Client) Stream(ctx context.Context, m Method, open []byte) (Stream, er
 func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 	const op = "rpc.connect"
 	var patience <-chan time.Time
-	kind := forSmall
-	if bulk {
-		kind = forBulk
-	}
 	for {
 		if ctx.Err() != nil {
 			return nil, unsent{ended(op, ctx)}
@@ -292,7 +271,7 @@ func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 			cl.mu.Unlock()
 			return c, nil
 		}
-		d := cl.dial(kind)
+		d := cl.dial(bulk)
 		down, last := cl.failures > 0, cl.lastErr
 		cl.mu.Unlock()
 		if d == nil {
@@ -318,55 +297,45 @@ func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 
 // pick returns a usable connection, or nil if one must be dialed. The caller must hold mu.
 func (cl *Client) pick(bulk bool) *clientConn {
-	if bulk {
-		best, least := leastUsed(cl.bulk)
-		if least > 0 && len(cl.bulk) < cl.c.MaxBulk {
-			cl.dial(forBulk) // All connections are busy, so open another for the next request.
+	if !bulk {
+		if cl.small != nil && cl.small.usable() {
+			return cl.small
 		}
-		return best
-	}
-	if cl.small == nil {
 		return nil
 	}
-	switch n, ok := cl.small.used(); {
-	case !ok:
-		return nil
-	case n < busyCalls || cl.maxExtra == 0 || cl.small.lastPost.Load() != 0: // A call must not overtake a Post.
-		return cl.small
-	}
-	best, least := leastUsed(append([]*clientConn{cl.small}, cl.extra...))
-	if least >= busyCalls && len(cl.extra) < cl.maxExtra {
-		cl.dial(forExtra)
-	}
-	return best
-}
-
-// leastUsed returns the usable connection with the fewest active requests, or nil, and their number.
-func leastUsed(conns []*clientConn) (best *clientConn, least int) {
-	for _, c := range conns {
+	var best *clientConn
+	least := 0
+	for _, c := range cl.bulk {
 		if n, ok := c.used(); ok && (best == nil || n < least) {
 			best, least = c, n
 		}
 	}
-	return best, least
+	if best != nil && least > 0 && len(cl.bulk) < cl.c.MaxBulk {
+		cl.dial(true) // All connections are busy, so open another for the next request.
+	}
+	return best
 }
 
 // dial starts a connection attempt, or returns the one in progress. It returns nil during the
 // backoff after a failure. The caller must hold mu.
-func (cl *Client) dial(kind purpose) *dialing {
-	if cl.dialing[kind] != nil {
-		return cl.dialing[kind]
+func (cl *Client) dial(bulk bool) *dialing {
+	i := 0
+	if bulk {
+		i = 1
+	}
+	if cl.dialing[i] != nil {
+		return cl.dialing[i]
 	}
 	if cl.failures > 0 && time.Now().Before(cl.retryAt) {
 		return nil
 	}
 	d := &dialing{done: make(chan struct{})}
-	cl.dialing[kind] = d
+	cl.dialing[i] = d
 	cl.work.Go(func() {
-		c, err := cl.open(kind)
+		c, err := cl.open(bulk)
 		cl.mu.Lock()
-		cl.dialing[kind] = nil
-		d.err = cl.connected(c, err, kind)
+		cl.dialing[i] = nil
+		d.err = cl.connected(c, err, bulk)
 		ok := d.err == nil
 		cl.mu.Unlock()
 		close(d.done)
@@ -383,7 +352,7 @@ func (cl *Client) dial(kind purpose) *dialing {
 }
 
 // connected records the result of a connection attempt. The caller must hold mu.
-func (cl *Client) connected(c *clientConn, err error, kind purpose) error {
+func (cl *Client) connected(c *clientConn, err error, bulk bool) error {
 	if err == nil && cl.closed {
 		return unavailable("rpc.connect", "the connection was closed", nil)
 	}
@@ -398,7 +367,7 @@ func (cl *Client) connected(c *clientConn, err error, kind purpose) error {
 		if cl.failures == 0 && !cl.closed {
 			cl.log.Warn("node is unreachable", "node", hex.EncodeToString(cl.c.Peer[:]), "cause", err)
 		}
-		if kind == forSmall {
+		if !bulk {
 			cl.posts = nil
 		}
 		cl.failures++
@@ -410,12 +379,9 @@ func (cl *Client) connected(c *clientConn, err error, kind purpose) error {
 		cl.log.Info("node is reachable again", "node", hex.EncodeToString(cl.c.Peer[:]))
 	}
 	cl.failures, cl.lastErr = 0, nil
-	switch kind {
-	case forBulk:
+	if bulk {
 		cl.bulk = append(cl.bulk, c)
-	case forExtra:
-		cl.extra = append(cl.extra, c)
-	case forSmall:
+	} else {
 		cl.small = c
 		for _, p := range cl.posts {
 			c.post(p.m, p.payload)
@@ -430,12 +396,16 @@ func (cl *Client) drop(c *clientConn) {
 	if cl.small == c {
 		cl.small = nil
 	}
-	same := func(other *clientConn) bool { return other == c }
-	cl.bulk, cl.extra = slices.DeleteFunc(cl.bulk, same), slices.DeleteFunc(cl.extra, same)
+	for i, b := range cl.bulk {
+		if b == c {
+			cl.bulk = append(cl.bulk[:i:i], cl.bulk[i+1:]...)
+			return
+		}
+	}
 }
 
 // open dials the peer and performs the handshake.
-func (cl *Client) open(kind purpose) (*clientConn, error) {
+func (cl *Client) open(bulk bool) (*clientConn, error) {
 	ctx, cancel := context.WithTimeout(cl.ctx, cl.c.DialTimeout)
 	defer cancel()
 	nc, err := cl.c.Dial(ctx)
@@ -443,12 +413,12 @@ func (cl *Client) open(kind purpose) (*clientConn, error) {
 		return nil, err
 	}
 	defer context.AfterFunc(cl.ctx, func() { _ = nc.Close() })()
-	peer, err := greetServer(nc, cl.c.Self, cl.c.Peer, kind == forBulk, time.Now().Add(cl.c.Timing.Greeting))
+	peer, err := greetServer(nc, cl.c.Self, cl.c.Peer, bulk, time.Now().Add(cl.c.Timing.Greeting))
 	if err != nil {
 		_ = nc.Close()
 		return nil, err
 	}
-	c := &clientConn{cl: cl, kind: kind, calls: map[uint32]*call{}, lastUsed: time.Now()}
+	c := &clientConn{cl: cl, bulk: bulk, calls: map[uint32]*call{}, lastUsed: time.Now()}
 	c.conn = newConn(nc, peer, c, cl.c.Pool, cl.c.Timing)
 	return c, nil
 }
@@ -457,9 +427,7 @@ func (cl *Client) open(kind purpose) (*clientConn, error) {
 type clientConn struct {
 	*conn
 	cl   *Client
-	kind purpose
-	// lastPost is the ID of the last Post until its reply arrives, and then 0.
-	lastPost atomic.Uint32
+	bulk bool
 
 	// The following are guarded by conn.mu.
 	calls     map[uint32]*call
@@ -499,7 +467,7 @@ func (c *clientConn) acceptsRequests() bool { return c.err == nil && !c.goingAwa
 func (c *clientConn) tick(*conn) {
 	c.mu.Lock()
 	n := len(c.calls) + len(c.streams)
-	over := n == 0 && (!c.acceptsRequests() || c.kind != forSmall && time.Since(c.lastUsed) > bulkIdle)
+	over := n == 0 && (!c.acceptsRequests() || c.bulk && time.Since(c.lastUsed) > bulkIdle)
 	if over {
 		c.goingAway = true
 	}
@@ -541,11 +509,10 @@ func (c *clientConn) post(m Method, payload []byte) bool {
 	if len(c.queue) >= maxQueued {
 		return false
 	}
-	b, id, err := c.request(c.queue, context.Background(), frameCall, m, payload)
+	b, _, err := c.request(c.queue, context.Background(), frameCall, m, payload)
 	if err != nil {
 		return false
 	}
-	c.lastPost.Store(id)
 	c.queue = b
 	c.poke()
 	return true
@@ -676,8 +643,7 @@ func (c *clientConn) reply(f frame) error {
 	delete(c.calls, f.id)
 	c.mu.Unlock()
 	size := f.size - f.head
-	if ca == nil { // The caller has stopped waiting, or the request was a Post.
-		c.lastPost.CompareAndSwap(f.id, 0)
+	if ca == nil { // The caller has stopped waiting.
 		return c.discard(size)
 	}
 	defer close(ca.done)

@@ -1,11 +1,8 @@
-//go:build !linux || portable
+//go:build !linux
 
 package vfsx
 
 import "errors"
-
-// Outside Linux, Pebble's Preallocate succeeds without reserving space.
-const osPreallocates = false
 
 // Direct I/O is used on Linux only; elsewhere the probe fails and files are buffered.
 func probeDirect(string) bool { return false }

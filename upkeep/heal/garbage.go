@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -273,9 +272,11 @@ func (g *Garbage) pruneGracePeriods(now time.Time) {
 		return
 	}
 	g.lastPruned = now
-	maps.DeleteFunc(g.gracePeriods, func(_ erasure.DataID, period gracePeriod) bool {
-		return work.Passed(now, period.lastQueried, idleTimeout)
-	})
+	for id, period := range g.gracePeriods {
+		if work.Passed(now, period.lastQueried, idleTimeout) {
+			delete(g.gracePeriods, id)
+		}
+	}
 }
 
 // graceIdleTimeout is how long an entry of Garbage.gracePeriods is kept without being queried. It

@@ -183,7 +183,11 @@ func (p *Passes) stillVerified(
 	ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask,
 ) map[string]*verification {
 	isOnline := func(driveNum uint16) bool { _, ok := p.Drive(driveNum); return ok }
-	if !slices.ContainsFunc(layout.Drives(), func(d placement.Drive) bool { return !isOnline(d.Num) }) {
+	allOnline := true
+	for _, member := range layout.Drives() {
+		allOnline = allOnline && isOnline(member.Num)
+	}
+	if allOnline {
 		return nil
 	}
 	verifications := map[string]*verification{}

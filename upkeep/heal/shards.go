@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -408,7 +409,7 @@ func (s *Shards) writeFiles(
 	if err != nil && !errors.As(err, &partialErr) {
 		return errors.Join(append(failures, err)...)
 	}
-	for _, shardIndex := range slices.Sorted(maps.Keys(sinks)) {
+	for _, shardIndex := range slices.Sorted(mapKeys(sinks)) {
 		if partialErr != nil && partialErr.Failed[shardIndex] != nil {
 			failures = append(failures, partialErr.Failed[shardIndex])
 			continue
@@ -552,3 +553,5 @@ func (s *Shards) verifyWritten(ctx context.Context, chunk erasure.Chunk, shardIn
 	s.Written.Add(1)
 	return nil
 }
+
+func mapKeys[V any](m map[int]V) iter.Seq[int] { return maps.Keys(m) }

@@ -2,7 +2,6 @@ package heal
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -94,7 +93,10 @@ func (p *Passes) dropIntact(ctx context.Context, layout *placement.Layout, tasks
 	if len(tasks) > maxCompleteChecks {
 		return
 	}
-	toCheck := slices.Collect(maps.Values(tasks))
+	var toCheck []*repairTask
+	for _, task := range tasks {
+		toCheck = append(toCheck, task)
+	}
 	var incompleteCount atomic.Int32
 	var mu sync.Mutex // guards tasks
 	work.Each(completeCheckConcurrency, toCheck, func(task *repairTask) {

@@ -13,6 +13,7 @@ package lifecycle
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -109,7 +110,15 @@ func (a *Aging) Work(ctx context.Context) error {
 	if a.store == nil || l == nil || a.Paused() || !a.rules(l) {
 		return nil
 	}
-	return errs.Wrap("lifecycle.Work", a.sweep.Scan(ctx, a.Open()))
+	var fails []error
+	for _, d := range a.Open() {
+		a.over = map[uint16]bool{}
+		fails = append(fails, a.sweep.Drive(ctx, d))
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+	return errs.Wrap("lifecycle.Work", errors.Join(fails...))
 }
 
 // rules reloads the buckets that have rules, and reports whether there are any.
@@ -155,7 +164,6 @@ func (a *Aging) bucketOf(id uint64) *object.Bucket {
 // Due reports whether to start a walk. A walk starts at the first check of each day, if any action
 // can be due. A drive that is seen for the first time waits until the next day.
 func (a *Aging) Due(ctx context.Context, d node.Drive, s *state) (bool, error) {
-	a.over = map[uint16]bool{} // Other drives may have finished their walks since the last call.
 	now := a.Now()
 	today := a.day.Of(now)
 	switch {
@@ -246,13 +254,12 @@ func (a *Aging) Total() Done { return a.total.Sum() }
 // day. In the second half, a walk is limited only by the background rate limit.
 const restRatio = 19
 
-// rest pauses a walk so that it uses only a small share of the time, unless there is a maintenance
-// window.
+// rest pauses a walk so that it uses only a small share of the time.
 func (a *Aging) rest(ctx context.Context, begun time.Time) {
 	now := a.Now()
 	today := a.day.Of(now)
 	from, to := a.day.Begin(today), a.day.Begin(today+1)
-	if half := from.Add(to.Sub(from) / 2); now.Before(half) && a.Window() == nil {
+	if half := from.Add(to.Sub(from) / 2); now.Before(half) {
 		retry.Sleep(ctx, min(restRatio*now.Sub(begun), half.Sub(now)))
 	}
 }

@@ -64,12 +64,11 @@ func (w *world) splitIntoTwoProcesses() *twoProcesses {
 	return procs
 }
 
-// runJobs runs Pass, Upkeep and the jobs in both processes, twice.
+// runJobs runs Pass, Upkeep and the jobs in both processes.
 func (procs *twoProcesses) runJobs(t *testing.T) {
 	t.Helper()
 	ctx := context.Background()
-	// The coordinator sees the other process's scrub rounds only in its next turn.
-	for _, runner := range append(procs.runners[:], procs.runners[:]...) {
+	for _, runner := range procs.runners {
 		runner.Trigger()
 		if err := runner.Pass(ctx); err != nil {
 			t.Fatal(err)

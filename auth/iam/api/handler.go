@@ -268,7 +268,8 @@ var (
 
 // toAWSError converts an error to the corresponding AWS error.
 func toAWSError(err error) error {
-	if _, ok := errors.AsType[*awsquery.Error](err); ok {
+	var told *awsquery.Error
+	if errors.As(err, &told) {
 		return err
 	}
 	text := errs.Public(err)

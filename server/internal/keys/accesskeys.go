@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"maps"
 	"sync"
 	"time"
 
@@ -206,7 +205,11 @@ func (a *remoteKeys) find(of cacheKey) (k *cachedKey, mine bool) {
 		return k, false
 	}
 	if len(a.cached) >= maxKeys {
-		maps.DeleteFunc(a.cached, func(_ cacheKey, k *cachedKey) bool { return !k.until.IsZero() && !now.Before(k.until) })
+		for of, k := range a.cached {
+			if !k.until.IsZero() && !now.Before(k.until) {
+				delete(a.cached, of)
+			}
+		}
 	}
 	if len(a.cached) >= maxKeys {
 		// The cache is still full, probably because of a flood of invalid keys. Clear it; valid

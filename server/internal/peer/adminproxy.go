@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"strings"
@@ -203,7 +202,9 @@ func (p *Proxy) Query() http.Handler {
 
 // writeTo sends the response to the client.
 func (a *proxyMessage) writeTo(w http.ResponseWriter) {
-	maps.Copy(w.Header(), a.Header)
+	for name, values := range a.Header {
+		w.Header()[name] = values
+	}
 	w.WriteHeader(a.Status)
 	_, _ = w.Write(a.Body) // The client may have disconnected.
 }

@@ -1462,14 +1462,11 @@ export type ScrubReport = {
   drives: Scrub[] | null
   paused: boolean
   period_seconds: number
-  warnings?: string[]
-  window?: string
 }
 
 export type ScrubSettings = {
   paused?: boolean
   period_seconds?: number
-  window?: string
 }
 
 export type ScrubStart = {

@@ -8,7 +8,6 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -221,7 +220,9 @@ func (c *Client) sendOnce(ctx context.Context, r request) (*http.Response, error
 	if err != nil {
 		return nil, errs.As(op, errs.Invalid, err)
 	}
-	maps.Copy(req.Header, r.header)
+	for name, values := range r.header {
+		req.Header[name] = values
+	}
 	req.Header.Set("X-Amz-Content-Sha256", emptySHA256)
 	if c.OutageTimeout > 0 {
 		c.pacer.wait(ctx)

@@ -8,7 +8,6 @@ import (
 	"encoding/hex"
 	"encoding/xml"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -63,7 +62,9 @@ func (b *Bucket) Do(ctx context.Context, r Request) (*Response, error) {
 		return nil, errs.As(op, errs.Invalid, err)
 	}
 	req.ContentLength = size
-	maps.Copy(req.Header, r.Header)
+	for name, values := range r.Header {
+		req.Header[name] = values
+	}
 	if size >= expectFrom {
 		req.Header.Set("Expect", "100-continue")
 	}

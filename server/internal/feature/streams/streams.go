@@ -4,7 +4,6 @@
 package streams
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -204,6 +203,9 @@ func (s *Service) runChanges(ctx context.Context, filter json.RawMessage, out *l
 	if err := json.Unmarshal(filter, &f); err != nil {
 		return errs.As("streams", errs.Invalid, err)
 	}
-	key := cmp.Or(f.Bucket, f.Owner)
+	key := f.Bucket
+	if key == "" {
+		key = f.Owner
+	}
 	return live.Forward(ctx, s.Changes.Subscribe(key, f.Match), out)
 }
