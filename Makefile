@@ -1,8 +1,9 @@
 # `make` alone lists the targets. `make run` and `make test` need only Go, git and make.
 # Other targets use further tools, which they install only in CI or with INSTALL=1 (see .ci/tools).
 
-SHELL      := /bin/bash
-.SHELLFLAGS := -euo pipefail -c
+# `make run` and `make test` must work with macOS's bash 3.2, BSD tools and make 3.81, which ignores
+# .SHELLFLAGS.
+SHELL := /bin/bash -euo pipefail
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 
@@ -54,7 +55,7 @@ CLIENT_TOOLS := aws chromium npm strace ss nginx slapd haproxy s3cmd s3fs nats-s
 
 .PHONY: help
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 16
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## build bin/ostraka, a static binary
@@ -72,6 +73,16 @@ cluster: build ## run five nodes in three zones and two gateways on 127.0.0.1 to
 .PHONY: test
 test: ## run the unit tests, a simulation slice and minio-go against the binary; needs only Go
 	@$(call gotest,test) -short -timeout 30m $(UNIT) ./integration ./integration/bench ./integration/evidence
+
+.PHONY: test-portable
+test-portable: ## run `make test` with the code that replaces Linux system calls on macOS
+	GOFLAGS='$(GOFLAGS) -tags=portable' $(MAKE) --no-print-directory test
+
+.PHONY: test-arm64
+test-arm64: build ## pass a store back and forth between this binary and an arm64 binary under qemu-user
+	@.ci/tools qemu-aarch64
+	GOARCH=arm64 go build -ldflags '-s -w' -o bin/ostraka-arm64 ./cmd/ostraka
+	go test -count=1 -v -run '^TestSmokeOnARM64$$' ./integration -args -ostraka $(CURDIR)/bin/ostraka -arm64 $(CURDIR)/bin/ostraka-arm64
 
 .PHONY: test-all
 test-all: test lint clients race race-storage race-server ## run the unit tests, linters, real clients, browser, faults and race detector
@@ -138,8 +149,8 @@ ci-tools:
 # The first seed of a nightly run depends on the date, so that each night covers new schedules.
 NIGHTLY_SEED = $(shell date -u +%Y%m%d)0000000
 
-.PHONY: nightly nightly-fuzz nightly-sim nightly-long nightly-faults nightly-chart
-nightly: nightly-fuzz nightly-sim nightly-long nightly-faults nightly-chart ## run fuzzing, new simulation seeds and the long tests; takes hours and needs root
+.PHONY: nightly nightly-fuzz nightly-sim nightly-long nightly-faults nightly-chart nightly-platforms
+nightly: nightly-fuzz nightly-sim nightly-long nightly-faults nightly-chart nightly-platforms ## run fuzzing, new simulation seeds and the long tests; takes hours and needs root
 nightly-fuzz:
 	$(MAKE) --no-print-directory fuzz TIME=1m
 nightly-sim:
@@ -148,6 +159,7 @@ nightly-sim:
 nightly-long: loops race-storage integration
 nightly-faults: powercut
 nightly-chart: chart
+nightly-platforms: test-portable test-arm64
 
 .PHONY: loops
 loops: ## run the unit tests at full length, without the race detector
@@ -159,6 +171,7 @@ sim: ## simulate SEEDS register schedules, then RUNS single nodes and RUNS clust
 	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./sim -args -runs $(RUNS) -from $(FROM)
 	go test -count=1 -timeout 0 -v -run '$(SIM_TESTS)' ./cmd/ostraka -args -mutations -runs $(RUNS) -from $(FROM)
 	go test -count=1 -timeout 0 -v -run '^TestSimCluster$$' ./sim -args -cluster -runs $(RUNS) -from $(FROM)
+	go test -count=1 -run '^TestPackMutations$$' ./disk -args -mutations
 	go test -count=1 -timeout 0 -v -run '^TestSimContentionMutations$$' ./sim -args -planted -from $(FROM)
 
 REPLAY = go run ./internal/replay/replayer $(if $(SIM),-sim '$(SIM)') $(if $(SCHEDULE),-schedule $(SCHEDULE)) \
@@ -257,8 +270,9 @@ bench-peers: build ## compare with MinIO, SeaweedFS and Garage if installed; PEE
 	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -peers $(PEERS)
 
 .PHONY: bench-hard-disks
-bench-hard-disks: build ## compare with MinIO on drives that are limited to 150 IOPS; needs root, minio and mkfs.xfs
+bench-hard-disks: build ## count I/O at 8+4 (beside the binary BASELINE), and compare with MinIO at 150 IOPS; needs root, minio and mkfs.xfs
 	go build -o bin/bench ./integration/bench
+	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -io-counts -file-system ext4 -baseline '$(BASELINE)'
 	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -hard-disks $(PEERS)
 
 .PHONY: bench-compare

@@ -98,7 +98,7 @@ func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check
 	x.addDrives(ctx)
 	x.addRebuilds()
 	x.addRemoval(ctx, pending, status.Jobs, check)
-	x.addLosses()
+	x.addLosses(status.VerifiedFrom)
 	x.addPausedBuckets()
 	return x
 }
@@ -106,6 +106,7 @@ func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check
 func (x *examination) addHealing(s health.Status) {
 	x.HealingPaused, x.Failing, x.MissingKeys = s.Settings.Paused, s.Failing, s.MissingKeys
 	x.Unverified = s.State != health.StateHealthy
+	x.Checking = slices.ContainsFunc(s.Jobs, func(j health.Job) bool { return j.Kind == health.KindCheck && j.State != health.JobDone })
 	x.Working = s.State == health.StateWorking || s.Backlog+s.Blocked > 0 || s.AwaitsRecoding ||
 		slices.ContainsFunc(s.Jobs, func(j health.Job) bool { return j.State != health.JobDone })
 }
@@ -254,8 +255,9 @@ func (x *examination) addRemoval(ctx context.Context, pending health.Outstanding
 	}
 }
 
-// addLosses adds the lost partitions and objects, and the replicas that may have copies.
-func (x *examination) addLosses() {
+// addLosses adds the lost partitions and objects, and the replicas that may have copies. checked
+// is the start of the last complete integrity check.
+func (x *examination) addLosses(checked time.Time) {
 	loss, _ := x.state.PendingLoss()
 	if x.HasRetired = len(loss.Drives) > 0; loss.Partitions != nil {
 		x.PendingLoss = &doctor.PendingLoss{Number: loss.Number, Partitions: len(loss.Partitions.List()),
@@ -267,6 +269,7 @@ func (x *examination) addLosses() {
 		}
 		if accepted.Released == 0 && len(accepted.Partitions) > 0 {
 			x.HeldLosses = append(x.HeldLosses, accepted.ID)
+			x.UncheckedLoss = x.UncheckedLoss || checked.Before(time.Unix(0, accepted.Accepted))
 		}
 	}
 	var lost []metadata.Address

@@ -151,9 +151,7 @@ func DisksWithMetadata(l *placement.Layout, here func(num uint16) bool, on, meta
 				most = append(most, 1)
 			}
 		}
-		for _, members := range held {
-			most = append(most, members)
-		}
+		most = slices.AppendSeq(most, maps.Values(held))
 		slices.SortFunc(most, func(a, b int) int { return b - a })
 		gone, may := 0, 0
 		for _, members := range most {

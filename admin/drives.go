@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -165,8 +166,7 @@ func attributeDrives(list []DriveStatus, was map[int]uint16, nowhere map[uint16]
 			continue
 		}
 		if on, ok := nowhere[was[i]]; ok && on == list[i].Node {
-			n := int(was[i])
-			list[i].Number = &n
+			list[i].Number = new(int(was[i]))
 			delete(nowhere, was[i])
 			continue
 		}
@@ -250,10 +250,7 @@ func (h *Handler) quarantine(r *http.Request, q *DriveRequest) (*DriveAnswer, er
 		return a, err
 	}
 	a.Refused = ""
-	why := q.Reason
-	if why == "" {
-		why = "taken out of service by an operator"
-	}
+	why := cmp.Or(q.Reason, "taken out of service by an operator")
 	if err := h.Operator.Quarantine(r.Context(), num, why); err != nil {
 		return nil, err
 	}

@@ -68,8 +68,7 @@ func (h *Handler) growthForecast(usable uint64) (perDay *int64, full *float64) {
 	}
 	n := int64(rate)
 	if n > 0 {
-		days := float64(usable) / rate
-		full = &days
+		full = new(float64(usable) / rate)
 	}
 	return &n, full
 }

@@ -142,6 +142,7 @@ type Handler struct {
 
 	replacing        sync.Mutex // serializes changes to the set of drives; guards no field
 	tuning           sync.Mutex // serializes changes to the settings; guards no field
+	profiling        sync.Mutex // held while a profile is recorded; guards no field
 	outstandingCache outstandingCache
 	driveReports     atomic.Pointer[driveReport]
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/bytesize"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/window"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
@@ -87,7 +89,7 @@ type Job struct {
 	Drive uint16     `json:"drive,omitempty"`
 	Path  string     `json:"path,omitempty"`  // path of Drive
 	State string     `json:"state"`           // running, paused, waiting or done
-	Phase string     `json:"phase,omitempty"` // rebuild: membership, shards or verify
+	Phase string     `json:"phase,omitempty"` // rebuild: membership, shards or verify; check: presence or shards
 	Begun *time.Time `json:"begun"`           // null until the job starts
 	Ended *time.Time `json:"ended"`           // null until the job ends
 	Done  int64      `json:"done_registers"`  // records processed
@@ -245,15 +247,17 @@ func (h *Handler) tune(ctx context.Context, change func(*health.Settings)) (heal
 		return s, err
 	}
 	h.Logger.Info("an operator changed the healing and scrubbing settings", "paused", s.Paused, "rate", s.Rate,
-		"scrub_paused", s.ScrubPaused, "scrub_period", s.ScrubPeriod)
+		"scrub_paused", s.ScrubPaused, "scrub_period", s.ScrubPeriod, "window", s.Window)
 	return s, nil
 }
 
 // ScrubReport is the response of all routes under /-/admin/v1/scrub.
 type ScrubReport struct {
-	Paused bool    `json:"paused"`
-	Period float64 `json:"period_seconds"` // Every shard is verified once per period.
-	Drives []Scrub `json:"drives"`
+	Paused   bool     `json:"paused"`
+	Period   float64  `json:"period_seconds"` // Every shard is verified once per period.
+	Drives   []Scrub  `json:"drives"`
+	Window   string   `json:"window,omitempty"`   // the daily maintenance window, if any
+	Warnings []string `json:"warnings,omitempty"` // reasons why the window is too short
 }
 
 // Scrub is the scrub progress of one drive.
@@ -274,11 +278,11 @@ func (h *Handler) scrub(*http.Request) (*ScrubReport, error) {
 }
 
 func (h *Handler) scrubReport(s health.Settings) *ScrubReport {
-	period := s.ScrubPeriod
-	if period == 0 {
-		period = health.DefaultScrubPeriod
-	}
+	period := cmp.Or(s.ScrubPeriod, health.DefaultScrubPeriod)
 	out := &ScrubReport{Paused: s.ScrubPaused, Period: period.Seconds(), Drives: []Scrub{}}
+	if out.Window = s.Window; s.Window != "" {
+		out.Warnings = h.Healer.Status().WindowWarnings
+	}
 	at := h.paths()
 	for _, d := range h.Healer.Scrubs() {
 		out.Drives = append(out.Drives, Scrub{Drive: d.Drive, Path: at[d.Drive], State: d.State, Begun: optionalTime(d.Begun), LastDone: optionalTime(d.LastDone),
@@ -321,17 +325,26 @@ func (h *Handler) startScrub(_ *http.Request, q *ScrubStart) (*ScrubReport, erro
 type ScrubSettings struct {
 	Paused *bool    `json:"paused,omitempty"`
 	Period *float64 `json:"period_seconds,omitempty"` // 0 selects the default of 30 days
+	// Window is the daily maintenance window, such as "22:00-04:00 Europe/Berlin", or "off".
+	Window *string `json:"window,omitempty"`
 }
 
 func (h *Handler) setScrub(r *http.Request, q *ScrubSettings) (*ScrubReport, error) {
 	const op = "admin.scrub"
-	if q.Paused == nil && q.Period == nil {
-		return nil, errs.E(op, errs.Invalid, "specify paused, period_seconds, or both")
+	if q.Paused == nil && q.Period == nil && q.Window == nil {
+		return nil, errs.E(op, errs.Invalid, "specify paused, period_seconds or window")
 	}
 	if p := q.Period; p != nil && *p != 0 && !(*p >= MinScrubPeriod.Seconds() && *p <= MaxScrubPeriod.Seconds()) {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("period_seconds must be between %.0f and %.0f, or 0 for the default", MinScrubPeriod.Seconds(), MaxScrubPeriod.Seconds()))
 	}
+	daily, err := window.Parse(*cmp.Or(q.Window, new(string)))
+	if err != nil {
+		return nil, err
+	}
 	s, err := h.tune(r.Context(), func(s *health.Settings) {
+		if q.Window != nil {
+			s.Window = daily.String()
+		}
 		if q.Paused != nil {
 			s.ScrubPaused = *q.Paused
 		}

@@ -226,8 +226,7 @@ func quantile(grew *[countAll]float64, part float64) *float64 {
 	rank, before, from := part*all, 0.0, 0.0
 	for i, to := range latencies {
 		if n := grew[countWithin+i]; n >= rank && n > before {
-			v := from + (to-from)*(rank-before)/(n-before)
-			return &v
+			return new(from + (to-from)*(rank-before)/(n-before))
 		} else {
 			before, from = n, to
 		}

@@ -1,9 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"net/http"
-	"sort"
+	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -112,18 +113,9 @@ func objectReport(bucket, key string, verify bool, in *object.Inspection, paths 
 		o.Shards = append(o.Shards, ShardReport{Part: s.Part, Chunk: s.Chunk, Index: s.Index, Drive: s.Drive, Path: at[s.Drive],
 			State: state, Bytes: s.Bytes, Detail: s.Err, Annotation: s.Annotation})
 	}
-	sort.SliceStable(o.Shards, func(i, j int) bool {
-		a, b := o.Shards[i], o.Shards[j]
-		if a.Annotation != b.Annotation {
-			return a.Annotation < b.Annotation
-		}
-		if a.Part != b.Part {
-			return a.Part < b.Part
-		}
-		if a.Chunk != b.Chunk {
-			return a.Chunk < b.Chunk
-		}
-		return a.Index < b.Index
+	slices.SortStableFunc(o.Shards, func(a, b ShardReport) int {
+		return cmp.Or(cmp.Compare(a.Annotation, b.Annotation), cmp.Compare(a.Part, b.Part),
+			cmp.Compare(a.Chunk, b.Chunk), cmp.Compare(a.Index, b.Index))
 	})
 	return o
 }

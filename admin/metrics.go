@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -121,10 +122,7 @@ func (m *Metrics) Handler() http.Handler {
 
 // Observe implements s3api.Observer.
 func (m *Metrics) Observe(_ context.Context, r *s3api.Record) {
-	op := r.Operation
-	if op == "" {
-		op = "none"
-	}
+	op := cmp.Or(r.Operation, "none")
 	m.requests.WithLabelValues(op, strconv.Itoa(r.Status), r.Code).Inc()
 	m.seconds.WithLabelValues(op).Observe(r.Duration.Seconds())
 	m.first.WithLabelValues(op).Observe(r.FirstByte.Seconds())

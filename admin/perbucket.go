@@ -14,15 +14,7 @@ const ActionPerBucket auth.Action = "per-bucket"
 // GetPerBucket is like Get for a route that any account can use on its own buckets. do must authorize
 // the caller.
 func GetPerBucket[A any](path string, do func(*http.Request, *auth.Request) (A, error), query ...string) Route {
-	return Route{
-		Method: http.MethodGet, Path: path, Action: ActionPerBucket, Query: query, Response: reflect.TypeFor[A](),
-		handle: func(r *http.Request, signed *auth.Request) (any, error) {
-			if _, err := parameters("admin.Serve", r, query...); err != nil {
-				return nil, err
-			}
-			return do(r, signed)
-		},
-	}
+	return signedGet(path, ActionPerBucket, do, query)
 }
 
 // PostPerBucket is like Post for a route that any account can use on its own buckets. do must authorize

@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"runtime/pprof"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestProfilesAreReadByPprof(t *testing.T) {
@@ -34,5 +37,28 @@ func TestProfilesAreReadByPprof(t *testing.T) {
 	defer pprof.StopCPUProfile()
 	if code, _, body := ask("kind=cpu"); code != http.StatusConflict {
 		t.Errorf("two at a time: %d %s", code, body)
+	}
+}
+
+func TestContentionIsSampledOnlyDuringAProfile(t *testing.T) {
+	for _, kind := range []string{"mutex", "block"} {
+		synctest.Test(t, func(t *testing.T) {
+			h, before := &Handler{}, runtime.SetMutexProfileFraction(-1)
+			record := func() (*Profile, error) {
+				return h.profile(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/?seconds=2&kind="+kind, http.NoBody))
+			}
+			go func() {
+				time.Sleep(time.Second)
+				if _, err := record(); err == nil || kind == "mutex" && runtime.SetMutexProfileFraction(-1) != mutexFraction {
+					t.Errorf("%s: sampling is off, or a second recording was accepted: %v", kind, err)
+				}
+			}()
+			if p, err := record(); err != nil || !bytes.HasPrefix(p.Data, []byte{0x1f, 0x8b}) {
+				t.Errorf("%s: got %v, %v; want a compressed profile", kind, p, err)
+			}
+			if got := runtime.SetMutexProfileFraction(-1); got != before {
+				t.Errorf("%s: the sampling fraction stays %d, want %d", kind, got, before)
+			}
+		})
 	}
 }

@@ -55,13 +55,18 @@ type Route struct {
 // Get returns a read-only route. A request with a query parameter that is not listed in query, or
 // with a repeated one, is rejected.
 func Get[A any](path string, action auth.Action, do func(*http.Request) (A, error), query ...string) Route {
+	return signedGet(path, action, func(r *http.Request, _ *auth.Request) (A, error) { return do(r) }, query)
+}
+
+// signedGet is like Get, but also passes the verified request to do.
+func signedGet[A any](path string, action auth.Action, do func(*http.Request, *auth.Request) (A, error), query []string) Route {
 	return Route{
 		Method: http.MethodGet, Path: path, Action: action, Query: query, Response: reflect.TypeFor[A](),
-		handle: func(r *http.Request, _ *auth.Request) (any, error) {
+		handle: func(r *http.Request, signed *auth.Request) (any, error) {
 			if _, err := parameters("admin.Serve", r, query...); err != nil {
 				return nil, err
 			}
-			return do(r)
+			return do(r, signed)
 		},
 	}
 }
@@ -167,8 +172,7 @@ func decodeBody[Q any](r *http.Request, signed *auth.Request, limit int) (*Q, er
 		d.DisallowUnknownFields()
 		if err := d.Decode(q); err != nil {
 			why := strings.TrimPrefix(err.Error(), "json: ")
-			var wrong *json.UnmarshalTypeError
-			if errors.As(err, &wrong) {
+			if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 				why = fmt.Sprintf("field %q cannot be a JSON %s", wrong.Field, wrong.Value)
 				if wrong.Field == "" {
 					why = fmt.Sprintf("expected a JSON object, not %s", wrong.Value)

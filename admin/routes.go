@@ -18,8 +18,8 @@ func (h *Handler) coreRoutes() []Route {
 		// Returns request statistics since the process started, for the last `hours` (1 to 24, by default
 		// 24). With `all=true`, it sums all processes that respond within two seconds.
 		Get("history", "admin:GetInfo", h.history, "hours", "all").If(h.History != nil).ServedLocally(),
-		// Returns a profile of the `kind` cpu, heap, allocs or goroutine. One CPU profile can run at a
-		// time, for `seconds` (1 to 60, by default 10).
+		// Returns a profile of the `kind` cpu, heap, allocs, goroutine, mutex or block. One cpu, mutex
+		// or block profile can run at a time, for `seconds` (1 to 60, by default 10).
 		Get("profile", "admin:GetProfile", h.profile, "kind", "seconds").ServedLocally(),
 		// Returns the usage of each bucket from the drives' counters, which can lag for about a minute
 		// after a drive misses a write. If `listed` is true, the figures can be minutes old, and
@@ -97,7 +97,7 @@ func (h *Handler) coreRoutes() []Route {
 		h.perNode(Get("scrub", "admin:GetScrubbing", h.scrub)),
 		// Starts a scrub, by default on every online node. Fails with 503 if the drive is out of service.
 		h.perNode(Post("scrub/start", "admin:StartScrub", h.startScrub)),
-		// Pauses or resumes scrubbing, or sets its period to between one hour and 366 days.
+		// Pauses or resumes scrubbing, or sets its period (one hour to 366 days) or the maintenance window.
 		Post("scrub/settings", "admin:SetScrubbing", h.setScrub),
 
 		// Lists the metadata copies and shards of an object's current version, for up to 1,000 chunks.

@@ -135,8 +135,7 @@ func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []DriveSt
 	for _, p := range paths {
 		d := DriveStatus{Path: p.Path, State: string(p.State), By: p.By, Reason: p.Why, Since: optionalTime(p.Since)}
 		if p.Known {
-			n := int(p.Num)
-			d.Number = &n
+			d.Number = new(int(p.Num))
 		}
 		if p.Err != nil && p.By != node.ByOperator {
 			d.Reason = p.Err.Error() // The full error includes the path.

@@ -100,15 +100,9 @@ func StoreResource(owner string) auth.Resource { return auth.Resource{ARN: store
 
 // GetAs is like Get, but also passes the caller's identity to do.
 func GetAs[A any](path string, action auth.Action, do func(*http.Request, *auth.Identity) (A, error), query ...string) Route {
-	return Route{
-		Method: http.MethodGet, Path: path, Action: action, Query: query, Response: reflect.TypeFor[A](),
-		handle: func(r *http.Request, signed *auth.Request) (any, error) {
-			if _, err := parameters("admin.Serve", r, query...); err != nil {
-				return nil, err
-			}
-			return do(r, &signed.Identity)
-		},
-	}
+	return signedGet(path, action, func(r *http.Request, signed *auth.Request) (A, error) {
+		return do(r, &signed.Identity)
+	}, query)
 }
 
 // StreamFunc writes a successful response that consists of lines of JSON.

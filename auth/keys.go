@@ -2,21 +2,15 @@ package auth
 
 import (
 	"crypto/subtle"
-	"sync"
+	"sync/atomic"
+
+	"github.com/zeebo/xxh3"
 )
 
-// keyCacheSize is the maximum number of signing keys in each of keyCache's two maps.
-const keyCacheSize = 1024
-
 // keyCache caches signing keys, because deriving one costs four HMACs. A key is added only after a
-// signature has been verified with it, so unauthenticated clients cannot fill the cache. New keys
-// go into the young map. When that is full, it becomes the old map, and the previous old map is
-// discarded.
-type keyCache struct {
-	mu    sync.Mutex // guards young and old
-	young map[keyID]cachedKey
-	old   map[keyID]cachedKey
-}
+// signature has been verified with it, so unauthenticated clients cannot fill the cache. Each key has
+// one slot, and replaces the key that was there, so the cache needs no lock.
+type keyCache [8192]atomic.Pointer[cachedKey]
 
 type keyID struct {
 	accessKeyID string
@@ -25,20 +19,27 @@ type keyID struct {
 
 // cachedKey includes the secret, so that a rotated secret does not match the old signing key.
 type cachedKey struct {
+	id     keyID
 	secret string
 	key    []byte
+}
+
+func (k *cachedKey) matches(id keyID, secret string) bool {
+	return k != nil && k.id == id && subtle.ConstantTimeCompare([]byte(k.secret), []byte(secret)) == 1
+}
+
+func (c *keyCache) slot(id keyID) *atomic.Pointer[cachedKey] {
+	var hash uint64
+	for _, part := range [...]string{id.accessKeyID, id.scope.day, id.scope.region, id.scope.service} {
+		hash = xxh3.HashStringSeed(part, hash)
+	}
+	return &c[hash%uint64(len(c))]
 }
 
 // derive returns the signing key, from the cache or computed.
 func (c *keyCache) derive(accessKeyID, secret string, s scope) []byte {
 	id := keyID{accessKeyID, s}
-	c.mu.Lock()
-	k, ok := c.young[id]
-	if !ok {
-		k, ok = c.old[id]
-	}
-	c.mu.Unlock()
-	if ok && subtle.ConstantTimeCompare([]byte(k.secret), []byte(secret)) == 1 {
+	if k := c.slot(id).Load(); k.matches(id, secret) {
 		return k.key
 	}
 	return signingKey(secret, s)
@@ -47,13 +48,7 @@ func (c *keyCache) derive(accessKeyID, secret string, s scope) []byte {
 // keep stores a key whose signature was verified.
 func (c *keyCache) keep(accessKeyID, secret string, s scope, key []byte) {
 	id := keyID{accessKeyID, s}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if k, ok := c.young[id]; ok && k.secret == secret {
-		return
+	if slot := c.slot(id); !slot.Load().matches(id, secret) {
+		slot.Store(&cachedKey{id, secret, key})
 	}
-	if c.young == nil || len(c.young) >= keyCacheSize {
-		c.old, c.young = c.young, make(map[keyID]cachedKey)
-	}
-	c.young[id] = cachedKey{secret, key}
 }

@@ -140,8 +140,7 @@ func refuseFor(op string, r Reason, msg string, cause error) *Error {
 
 // ReasonOf returns the reason of the outermost *Error in err's chain, or ReasonNone.
 func ReasonOf(err error) Reason {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Reason
 	}
 	return ReasonNone

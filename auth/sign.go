@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"net/http"
@@ -27,9 +28,7 @@ func HashPayload(body []byte) string {
 // UnsignedPayload, a STREAMING-… value, or "" for an empty body.
 func SignRequest(req *http.Request, c Credentials, region, service, payloadHash string, now time.Time) error {
 	const op = "auth.SignRequest"
-	if payloadHash == "" {
-		payloadHash = emptySHA256
-	}
+	payloadHash = cmp.Or(payloadHash, emptySHA256)
 	now = now.UTC()
 	req.Header.Set("X-Amz-Date", now.Format(timeFormat))
 	req.Header.Set("X-Amz-Content-Sha256", payloadHash)
@@ -108,8 +107,5 @@ func headersToSign(req *http.Request) []string {
 
 // hostOf returns the Host header that a client request will carry.
 func hostOf(req *http.Request) string {
-	if req.Host != "" {
-		return req.Host
-	}
-	return req.URL.Host
+	return cmp.Or(req.Host, req.URL.Host)
 }

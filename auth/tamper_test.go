@@ -559,18 +559,24 @@ func TestChunkFramingIsStrict(t *testing.T) {
 	}
 }
 
-func TestKeyCacheIsBoundedAndFollowsRotation(t *testing.T) {
+func TestKeyCacheMatchesScopeAndSecret(t *testing.T) {
 	var c keyCache
 	s := scope{"20130524", "us-east-1", "s3"}
 	c.keep("id", "old", s, signingKey("old", s))
 	if !bytes.Equal(c.derive("id", "old", s), signingKey("old", s)) || !bytes.Equal(c.derive("id", "new", s), signingKey("new", s)) {
 		t.Error("the key of another secret is used")
 	}
-	for i := range 5 * keyCacheSize {
-		c.keep(fmt.Sprint(i), "s", s, nil)
+	for i := range 5 * len(c) {
+		c.keep(fmt.Sprint(i), "s", s, []byte("cached"))
 	}
-	if n := len(c.young) + len(c.old); n > 2*keyCacheSize {
-		t.Errorf("%d keys are kept", n)
+	if got := c.derive(fmt.Sprint(5*len(c)-1), "s", s); string(got) != "cached" {
+		t.Errorf("the newest key is not cached: got %x", got)
+	}
+	for i := range 20 { // These keys share their slots with cached ones.
+		other := scope{"20130524", fmt.Sprint("region-", i), "s3"}
+		if got := c.derive("0", "s", other); !bytes.Equal(got, signingKey("s", other)) {
+			t.Errorf("%v: got the key of another scope, %q", other, got)
+		}
 	}
 }
 

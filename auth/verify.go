@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"io"
@@ -86,9 +87,7 @@ func NewVerifier(cfg Config) *Verifier {
 	if cfg.SessionSigningKeys == nil && cfg.SigningKeys != nil {
 		cfg.SessionSigningKeys = remoteKeys{cfg.SigningKeys}
 	}
-	if cfg.MaxSkew == 0 {
-		cfg.MaxSkew = DefaultMaxSkew
-	}
+	cfg.MaxSkew = cmp.Or(cfg.MaxSkew, DefaultMaxSkew)
 	if cfg.HostBucket == nil {
 		cfg.V2, cfg.PresignedV2 = false, false
 	}

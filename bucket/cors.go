@@ -132,8 +132,7 @@ func (r *CORSRule) unmarshal(b []byte) error {
 		case 5:
 			r.Expose = append(r.Expose, f.String(maxCORSText))
 		case 6:
-			age := f.Uint32()
-			r.MaxAge = &age
+			r.MaxAge = new(f.Uint32())
 		default:
 			f.Unknown()
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 )
 
 // This file submits changes to the leader, which may be in this process or on another node.
@@ -277,9 +278,7 @@ func (k *Control) repeat(ctx context.Context, c *command) (result any, asked boo
 			return result, asked, err
 		}
 		asked = true
-		select {
-		case <-time.After(heartbeat / 10):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, heartbeat/10) {
 			return nil, true, err
 		}
 	}
@@ -314,8 +313,7 @@ func (k *Control) CreateBucket(ctx context.Context, b bucket.Bucket) (bucket.Buc
 
 // ExistingBucket returns the bucket that caused CreateBucket to fail with err.
 func ExistingBucket(err error) (bucket.Bucket, bool) {
-	var e *existsError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*existsError](err); ok {
 		return e.bucket, true
 	}
 	return bucket.Bucket{}, false

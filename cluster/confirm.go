@@ -8,6 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
@@ -107,10 +108,7 @@ func confirmOnLeader(ctx context.Context, k *Control, gen generationID, index ui
 		if s.HasUnconfirmedSettings() || waiting.Err() != nil || !newCoverage(s).add(slices.Concat(have, k.onlineDriveNums())) {
 			return markUnconfirmed(k, index)
 		}
-		select {
-		case <-time.After(heartbeat / 10):
-		case <-waiting.Done():
-		}
+		retry.Sleep(waiting, heartbeat/10)
 	}
 }
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -235,9 +237,7 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 			c.ChangeTimeout = 4 * beatOfCluster // long enough to elect a new leader
 		}
 	}
-	if c.SnapshotAfter == 0 {
-		c.SnapshotAfter = snapshotAfter
-	}
+	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, snapshotAfter)
 	if c.SnapshotEvery <= 0 {
 		c.SnapshotEvery = time.Minute
 	}
@@ -472,9 +472,7 @@ func (k *Control) copied(ctx context.Context, index uint64) bool {
 		if time.Now().After(end) {
 			return false
 		}
-		select {
-		case <-time.After(heartbeat / 2):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, heartbeat/2) {
 			return false
 		}
 	}
@@ -1033,10 +1031,7 @@ func (k *Control) Close() {
 		close(k.closing)
 	}
 	k.closed = true
-	var nums []uint16
-	for n := range k.voters {
-		nums = append(nums, n)
-	}
+	nums := slices.Collect(maps.Keys(k.voters))
 	k.mu.Unlock()
 	for _, n := range nums {
 		k.stopVoter(n, nil)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -506,7 +507,7 @@ func appendMoves(b []byte, list []placement.Move) []byte {
 const maxMoves = 1 << (placement.MaxBits + 5)
 
 func decodeMoves(b []byte) (list []placement.Move, err error) {
-	v, err := varints(b, 4*maxMoves)
+	v, err := decodeNumbers[uint64](b, 4*maxMoves, math.MaxUint64)
 	if err != nil || len(v)%4 != 0 {
 		return nil, errMalformed()
 	}
@@ -525,18 +526,6 @@ func moveOf(v []uint64) (placement.Move, error) {
 		return placement.Move{}, errMalformed()
 	}
 	return placement.Move{Partition: uint32(v[0]), Position: int(v[1]), From: uint16(v[2]), To: uint16(v[3])}, nil
-}
-
-// varints reads at most limit varints.
-func varints(b []byte, limit int) (list []uint64, err error) {
-	for len(b) > 0 {
-		v, n := protowire.ConsumeVarint(b)
-		if n < 0 || len(list) == limit {
-			return nil, errMalformed()
-		}
-		list, b = append(list, v), b[n:]
-	}
-	return list, nil
 }
 
 // append appends the fields 40 to 45 of a command.
@@ -565,7 +554,7 @@ func (m *moveCommand) field(f field) (known bool, err error) {
 	case 43:
 		m.leaving, err = decodeNumbers[uint16](f.bytes, placement.MaxDrives, 1<<16-1)
 	case 44:
-		v, e := varints(f.bytes, maxField)
+		v, e := decodeNumbers[uint64](f.bytes, maxField, math.MaxUint64)
 		if e != nil || len(v)%2 != 0 {
 			return true, errMalformed()
 		}
@@ -682,7 +671,7 @@ func decodePlan(b []byte) (*MovePlan, error) {
 }
 
 func decodePlanned(b []byte) (list []placement.PlannedMove, err error) {
-	v, err := varints(b, 6*maxMoves)
+	v, err := decodeNumbers[uint64](b, 6*maxMoves, math.MaxUint64)
 	if err != nil || len(v)%6 != 0 {
 		return nil, errMalformed()
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -248,10 +249,7 @@ func (k *Control) updateLeaderHint(node disk.ID, r *reply) {
 func (k *Control) leaderNode() disk.ID {
 	k.mu.Lock()
 	hint := k.hint
-	var list []*voter
-	for _, v := range k.voters {
-		list = append(list, v)
-	}
+	list := slices.Collect(maps.Values(k.voters))
 	k.mu.Unlock()
 	s := k.State()
 	for _, v := range list {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -43,6 +44,7 @@ type Settings struct {
 	ScrubPaused bool
 	HealRate    uint64        // bytes per second; 0 means unlimited
 	ScrubPeriod time.Duration // time to read every shard once; 0 means 30 days
+	Window      string        // the daily maintenance window; empty if there is none
 }
 
 // Replacements returns the replacements in progress, sorted by ID. The caller must not modify them.
@@ -234,8 +236,7 @@ func (k *Control) BeginReplace(ctx context.Context, old uint16, d placement.Driv
 	}
 	c := &command{op: opBeginReplace, old: old, drive: d, path: path, time: time.Now().UnixNano()}
 	r, err := replacementOf(k.change(ctx, c))
-	var e *replacingError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*replacingError](err); ok {
 		return e.r, err
 	}
 	return r, err
@@ -273,6 +274,9 @@ func (k *Control) FinishReplace(ctx context.Context, id, term uint64) error {
 func (k *Control) SetSettings(ctx context.Context, x Settings) error {
 	if x.ScrubPeriod < 0 {
 		return errs.E("cluster.SetSettings", errs.Invalid, "the scrub period must not be negative")
+	}
+	if x.Window != "" && !k.State().Supports(upgrade.MaintenanceWindow) {
+		return upgrade.MaintenanceWindow.NotFinalized("cluster.SetSettings", errs.Precondition)
 	}
 	_, err := k.change(ctx, &command{op: opSetSettings, settings: x})
 	return err
@@ -322,7 +326,8 @@ func appendSettings(b []byte, x *Settings) []byte {
 	b = fields.AppendBool(b, 1, x.HealPaused)
 	b = fields.AppendBool(b, 2, x.ScrubPaused)
 	b = fields.AppendUint(b, 3, x.HealRate)
-	return fields.AppendUint(b, 4, uint64(x.ScrubPeriod))
+	b = fields.AppendUint(b, 4, uint64(x.ScrubPeriod))
+	return fields.AppendString(b, 5, x.Window)
 }
 
 func decodeSettings(b []byte) (x Settings, err error) {
@@ -338,6 +343,8 @@ func decodeSettings(b []byte) (x Settings, err error) {
 			if x.ScrubPeriod = time.Duration(f.u); x.ScrubPeriod < 0 {
 				return true, errMalformed()
 			}
+		case 5:
+			x.Window = string(f.bytes)
 		default:
 			return false, nil
 		}
@@ -388,7 +395,7 @@ func appendNumbers[T uint16 | uint32](b []byte, list []T) []byte {
 
 // decodeNumbers decodes a list of varints. It fails if the list is longer than the given limit, or
 // if a value is greater than the last argument.
-func decodeNumbers[T uint16 | uint32](b []byte, limit int, most uint64) (list []T, err error) {
+func decodeNumbers[T uint16 | uint32 | uint64](b []byte, limit int, most uint64) (list []T, err error) {
 	for len(b) > 0 {
 		v, n := protowire.ConsumeVarint(b)
 		if n < 0 || v > most || len(list) == limit {

@@ -160,20 +160,17 @@ func decodeResult(b []byte) (any, error) {
 // appendRefusal encodes an error's kind and public message, and the conflicting bucket or
 // replacement, if any.
 func appendRefusal(b []byte, err error) []byte {
-	var e *errs.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*errs.Error](err); ok {
 		b = fields.AppendString(b, 1, e.Op)
 	}
 	b = fields.AppendUint(b, 2, uint64(errs.KindOf(err)))
 	b = fields.AppendString(b, 3, errs.Public(err))
-	var exists *existsError
-	if errors.As(err, &exists) {
+	if exists, ok := errors.AsType[*existsError](err); ok {
 		was := exists.bucket
 		was.Config = nil
 		b = fields.AppendBytes(b, 4, appendBucket(nil, &was))
 	}
-	var replacing *replacingError
-	if errors.As(err, &replacing) {
+	if replacing, ok := errors.AsType[*replacingError](err); ok {
 		b = fields.AppendBytes(b, 5, appendReplacement(nil, &replacing.r))
 	}
 	return b

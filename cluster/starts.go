@@ -596,11 +596,7 @@ type lastHeard struct {
 // noteRun records on the leader that a process of a node has reported. The caller holds mu.
 func (k *Control) noteRun(from disk.ID, rep *report) {
 	now := time.Now()
-	for run, h := range k.runsHeard {
-		if now.Sub(h.at) > awayAfter {
-			delete(k.runsHeard, run)
-		}
-	}
+	maps.DeleteFunc(k.runsHeard, func(_ runOf, h lastHeard) bool { return now.Sub(h.at) > awayAfter })
 	k.runsHeard[runOf{from, rep.start}] = lastHeard{rep.seq, now}
 }
 

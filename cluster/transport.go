@@ -5,7 +5,9 @@ import (
 	"encoding/hex"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -295,10 +297,7 @@ func (w *wire) serve(c net.Conn) {
 func (w *wire) closeAll() {
 	w.mu.Lock()
 	w.ended = true
-	var list []*tracked
-	for c := range w.open {
-		list = append(list, c)
-	}
+	list := slices.Collect(maps.Keys(w.open))
 	w.mu.Unlock()
 	for _, c := range list {
 		c.Close() //nolint:errcheck // In-flight requests are meant to fail.

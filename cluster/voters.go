@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"crypto/rand"
+	"maps"
 	"slices"
 	"time"
 
@@ -94,14 +95,10 @@ func (k *Control) steward() {
 }
 
 // localDriveNums returns the local online drives in ascending order.
-func (k *Control) localDriveNums() (nums []uint16) {
+func (k *Control) localDriveNums() []uint16 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for num := range k.copies {
-		nums = append(nums, num)
-	}
-	slices.Sort(nums)
-	return nums
+	return slices.Sorted(maps.Keys(k.copies))
 }
 
 // moveVoter performs one step toward moving voters off the drives that the predicate matches. The

@@ -289,8 +289,7 @@ func (r *run) note(line int, thing, change string, err error) {
 // explain returns the user-facing text of err. It also returns an error if err means that the store
 // is unavailable.
 func explain(err error) (text string, gone error) {
-	var told *awsquery.Error
-	if errors.As(err, &told) {
+	if told, ok := errors.AsType[*awsquery.Error](err); ok {
 		if told.Status >= http.StatusInternalServerError {
 			return told.Message, errs.E("declare", errs.Unavailable, told.Message)
 		}

@@ -2,6 +2,7 @@ package declare
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -203,10 +204,7 @@ func (a accountNames) resolve(s string) (string, error) {
 	if m == nil || (m[1] == "") != (m[4] == "") {
 		return s, nil
 	}
-	name := strings.TrimPrefix(m[3], " ")
-	if name == "" {
-		name = a.own
-	}
+	name := cmp.Or(strings.TrimPrefix(m[3], " "), a.own)
 	id, canonical, ok := a.ids(name)
 	if !ok {
 		return s, errs.E("declare", errs.NotFound, "unknown account "+name)

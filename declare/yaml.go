@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -134,11 +135,7 @@ func (r *reader) fields(n *yaml.Node, what string, known map[string]func(*yaml.N
 		case f == nil && why != "":
 			r.refuse(name, "%s: %s: %s", what, name.Value, why)
 		case f == nil:
-			names := make([]string, 0, len(known))
-			for k := range known {
-				names = append(names, k)
-			}
-			slices.Sort(names)
+			names := slices.Sorted(maps.Keys(known))
 			r.refuse(name, "%s has an unknown field %q; valid fields are %s", what, name.Value, strings.Join(names, ", "))
 		case empty(value):
 			r.blanks.refuse(name, "%s: %s has no value; %s", what, name.Value, blankHint(name.Value))
@@ -230,11 +227,7 @@ func one[T any](r *reader, n *yaml.Node, what string, words map[string]T) (v T) 
 		}
 	}
 	if n.Kind == yaml.ScalarNode {
-		names := make([]string, 0, len(words))
-		for w := range words {
-			names = append(names, w)
-		}
-		slices.Sort(names)
+		names := slices.Sorted(maps.Keys(words))
 		r.refuse(n, "%s must be one of %s, not %q", what, strings.Join(names, ", "), s)
 	}
 	return v

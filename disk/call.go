@@ -11,7 +11,14 @@ import (
 
 // Start implements metadata.Starter.
 func (d *Drive) Start(c metadata.Call) bool {
-	return d.fault.Load() == nil && d.gate.trySlot() && d.gate.start("disk.Start", c) == nil
+	if d.fault.Load() != nil {
+		return false
+	}
+	if d.acceptor.RunFromMemory(c) {
+		c.Done(d.gate.check("disk.Start"))
+		return true
+	}
+	return d.gate.trySlot() && d.gate.start("disk.Start", c) == nil
 }
 
 // serve runs c on a worker. If the drive is out of service by the time c finishes, serve returns

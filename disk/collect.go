@@ -121,14 +121,16 @@ func (d *Drive) collectRows(ctx context.Context, g *metadata.GarbageRow) (c coll
 		removed, err := d.acceptor.MayDelete(g.Address, data.ID, chunk, g.Guard, func() error {
 			defer d.lockShard(at).Unlock()
 			if data.Inline() { // Inline data has no file, so its row need not be read.
-				return d.deleteRow(at)
+				return d.deleteRow(at, nil)
 			}
 			row, err := d.row(at)
 			if err != nil || row == nil {
 				return err
 			}
-			c.files = append(c.files, row.ID)
-			return d.deleteRow(at)
+			if row.isFile() {
+				c.files = append(c.files, row.ID)
+			}
+			return d.deleteRow(at, row)
 		})
 		if err != nil {
 			return c, err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -24,9 +25,10 @@ import (
 var bg = context.Background()
 
 // testOptions returns options for a small drive without garbage collection, so that tests control
-// all removals.
+// all removals. The drive writes shard files; see packOptions.
 func testOptions() Options {
-	return Options{MemTableSize: 256 << 10, SweepEvery: -1, Epoch: func(uint32) (uint64, bool) { return 1, true }}
+	return Options{MemTableSize: 256 << 10, SweepEvery: -1, Epoch: func(uint32) (uint64, bool) { return 1, true },
+		Features: func(f *upgrade.Feature) bool { return f != upgrade.Packs }}
 }
 
 func testIdentity(num uint16) Identity {

@@ -8,12 +8,13 @@
 //	ostraka.json, ostraka.json.bak   two copies of the identity (see Identity)
 //	lock                             held while a process has the drive open
 //	meta/                            Pebble: records ('a'…'m'), control plane ('c'),
-//	                                 shard rows ('s'), jobs ('t')
+//	                                 packs ('p', 'q'), shard rows ('s'), jobs ('t')
 //	meta/ostraka.sums                checksums of the synced part of each log and MANIFEST
 //	                                 (see vfsx.Sums)
 //	shards/00 … shards/ff            256 directories, created and synced during formatting
 //	shards/ab/<data ID>.<chunk>.<index>
 //	                                 one shard file; ab is the first two digits of the data ID
+//	shards/<ID>.pack                 many small shards (see packs.go and packentry.go)
 //
 // The meta directory can instead be on another disk. See metadir.go for its location, generation.go
 // for how the two disks are matched, and recoverfile.go for how the startup sweep differs.
@@ -22,7 +23,7 @@
 // drive holds tens of millions of files, and each new directory costs a sync of its parent. Files
 // are created under their final names, unless they replace an existing shard (see replaceshard.go).
 //
-// This package owns the following keys in the metadata database:
+// This package owns the following keys in the metadata database, besides those of packs:
 //
 //	's'                       cluster ID and drive ID; binds the database to the identity
 //	's' data-id(16) chunk(4)  shard row: the shard is present, complete and durable (see

@@ -135,6 +135,7 @@ type Drive struct {
 	lock  io.Closer
 	store *store
 	files vfsx.Files
+	packs *packs
 	again rereads
 	// postponed is set if the sweep has left a damaged file without a row; see recoverFile.
 	postponed atomic.Bool
@@ -176,8 +177,9 @@ type Drive struct {
 
 	amending sync.Mutex // serializes identity changes; mu is not held during their I/O
 
-	// shardLocks serialize the operations on each shard: create, persist, remove and sweep.
-	shardLocks [256]sync.Mutex
+	// shardLocks serialize the operations on each shard: create, persist, remove and sweep. Two
+	// shards that share a lock cannot be appended to a pack together.
+	shardLocks [4096]sync.Mutex
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -290,6 +292,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 		d.inode, d.hasIn = vfsx.InodeOf(fi)
 	}
 	d.files = vfsx.NewFiles(d.fs, d.path, !d.o.Buffered)
+	d.packs = newPacks(d)
 	d.again.budget = d.o.PageCache
 	meta := d.subdir(metaDir)
 	st := newStore(d.fs, d.log, storeEvents{
@@ -319,6 +322,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 		return errors.Join(err, st.close(ctx))
 	}
 	d.recheck.Store(nil)
+	d.spawn(d.packs.closeWithDrive)
 	d.spawn(d.sweepUnfinished)
 	d.spawn(d.sweepGarbage)
 	if d.location != "" {

@@ -68,10 +68,7 @@ func (g *gate) slot(ctx context.Context, op string, faulted <-chan struct{}) err
 	if g.trySlot() {
 		return nil
 	}
-	g.mu.Lock()
-	err := g.admissionError(op)
-	g.mu.Unlock()
-	if err != nil {
+	if err := g.check(op); err != nil {
 		return err
 	}
 	select {
@@ -84,8 +81,14 @@ func (g *gate) slot(ctx context.Context, op string, faulted <-chan struct{}) err
 	}
 }
 
-// admissionError returns the reason why new operations are rejected, or nil. The caller must hold
-// mu.
+// check returns the reason why new operations are rejected, or nil.
+func (g *gate) check(op string) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.admissionError(op)
+}
+
+// admissionError implements check. The caller must hold mu.
 func (g *gate) admissionError(op string) error {
 	switch {
 	case g.failed != nil:

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -181,7 +182,7 @@ func (id *Identity) supported(path string) error {
 			Detail: fmt.Sprintf("has drive format %d and needs a build that supports at least format %d, but this build supports only formats up to %d: run a newer ostraka",
 				id.Format, id.OldestReader, FormatVersion)}
 	}
-	if unknown := id.otherFeatures(); len(unknown) > 0 {
+	if unknown := slices.DeleteFunc(id.otherFeatures(), func(f string) bool { return f == featurePacks }); len(unknown) > 0 {
 		return &StatusError{Path: path, Status: TooNew, Identity: id,
 			Detail: fmt.Sprintf("uses features that this build does not support (%s): run a newer ostraka",
 				strings.Join(unknown, ", "))}

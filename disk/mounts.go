@@ -23,7 +23,7 @@ func (d *Drive) checkMounted(name string) error {
 		return d.unmounted(dir, "does not exist or is a dangling link", err)
 	case err != nil:
 		return &StatusError{Path: d.path, Status: Unreadable, Detail: "cannot be read", Err: err}
-	case !slices.ContainsFunc(names, func(n string) bool { return n != "lost+found" && n != sumsFile }):
+	case !slices.ContainsFunc(names, func(n string) bool { return n != "lost+found" && n != sumsFile && parsePackName(n) == 0 }):
 		return d.unmounted(dir, "is empty", nil)
 	}
 	return nil

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -18,30 +19,40 @@ import (
 // By then the page cache would have evicted the file too.
 type rereads struct {
 	budget int64
+	// credit is the number of slow reads that must still follow the last fast one before the disk
+	// counts as slow.
+	credit atomic.Int32
 
 	// mu guards all fields below.
 	mu sync.Mutex
 	// The entries are kept in two maps. When the young map is full, it replaces the old map.
 	young, old map[erasure.ShardID]reading
 	noted      int64 // noted is the total size of the files in r.young.
-	// lately is the number of slow reads minus the number of fast reads, clamped to ±maxSlowScore.
-	lately int
 }
 
 // reading records how much of a file has been read.
 type reading struct {
 	bytes, size int64
-	slow        bool // the last read from the disk was slow
+	slow        bool // the disk was slow when the file was last read from it
 }
 
 // slowRead is the time that a busy or seeking disk takes to read 1 MiB. Fast disks take a tenth of
 // that.
 const slowRead = 10 * time.Millisecond
 
-// maxSlowScore bounds the balance of slow and fast reads (rereads.lately). A fast disk is
-// considered slow after maxSlowScore+1 slow file reads. A single slow read means little, because a
-// busy CPU can also cause one.
-const maxSlowScore = 8
+// slowStreak is the number of consecutive slow reads after which a fast disk counts as slow. Waiting
+// for a CPU can make a read look slow, but never fast. One fast read therefore proves that the disk is
+// fast, whereas an average would also measure the load on the CPUs.
+const slowStreak = 32
+
+// observe records one read of n bytes that bypassed the page cache.
+func (r *rereads) observe(n int, took time.Duration) {
+	if took.Seconds()*(1<<20) <= slowRead.Seconds()*float64(n) {
+		r.credit.Store(slowStreak)
+	} else if r.credit.Load() > 0 {
+		r.credit.Add(-1)
+	}
+}
 
 // again reports whether the file should be read through the page cache, because it has already been
 // read completely and slowly.
@@ -59,9 +70,8 @@ func (r *rereads) again(id erasure.ShardID) bool {
 }
 
 // recordRead updates the entry of a shard file after a read. The arguments give the number of bytes
-// read, the size of the file, and the time spent reading from the disk. That time is 0 if the read
-// went through the page cache.
-func (r *rereads) recordRead(id erasure.ShardID, read, size int64, took time.Duration) {
+// read, the size of the file, and whether the read went through the page cache.
+func (r *rereads) recordRead(id erasure.ShardID, read, size int64, cached bool) {
 	if r.budget <= 0 || read <= 0 {
 		return
 	}
@@ -79,14 +89,8 @@ func (r *rereads) recordRead(id erasure.ShardID, read, size int64, took time.Dur
 		r.noted += size
 		e = r.old[id]
 	}
-	if took > 0 {
-		slow := took.Seconds()*(1<<20) > slowRead.Seconds()*float64(read)
-		if slow {
-			r.lately = min(r.lately+1, maxSlowScore)
-		} else {
-			r.lately = max(r.lately-1, -maxSlowScore)
-		}
-		e.slow = slow && r.lately > 0
+	if !cached {
+		e.slow = r.credit.Load() <= 0
 	}
 	r.young[id] = reading{min(e.bytes+read, size), size, e.slow}
 }

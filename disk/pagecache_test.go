@@ -10,72 +10,76 @@ import (
 )
 
 func TestFilesRereadFromASlowDiskAreCached(t *testing.T) {
-	const size, slow, fast = 32 << 20, time.Second, time.Millisecond
+	const size, direct, cached = 32 << 20, false, true
 	id := func(n int) erasure.ShardID { return erasure.ShardID{Data: erasure.DataID{byte(n), byte(n >> 8)}} }
 	r := rereads{budget: 10 * size}
 
-	r.recordRead(id(0), size/2, size, slow)
+	r.recordRead(id(0), size/2, size, direct)
 	if r.again(id(0)) {
 		t.Error("half of a file was read, once")
 	}
-	r.recordRead(id(0), size/2-4096, size, slow)
+	r.recordRead(id(0), size/2-4096, size, direct)
 	if !r.again(id(0)) {
 		t.Error("all of a file was read, by two requests")
 	}
-	r.recordRead(id(0), size, size, 0)
+	r.recordRead(id(0), size, size, cached)
 	if !r.again(id(0)) {
 		t.Error("a file was read from the page cache, and is not to be any more")
 	}
-	r.recordRead(id(1), size, size, fast)
+	r.observe(size, time.Millisecond)
+	r.recordRead(id(1), size, size, direct)
 	if r.again(id(1)) {
 		t.Error("the disk is fast")
 	}
 
+	r.credit.Store(0)
 	for n := range 4 { // other files that also fit in the page cache
-		r.recordRead(id(2+n), size, size, slow)
+		r.recordRead(id(2+n), size, size, direct)
 	}
 	if !r.again(id(0)) {
 		t.Error("a file was forgotten early")
 	}
 	for n := range 12 {
-		r.recordRead(id(6+n), size, size, slow)
+		r.recordRead(id(6+n), size, size, direct)
 	}
 	if r.again(id(0)) {
 		t.Error("a file is remembered that the page cache has lost")
 	}
 	for n := range 10_000 {
-		r.recordRead(id(n), 1, 1, slow)
+		r.recordRead(id(n), 1, 1, direct)
 	}
 	if n := len(r.young) + len(r.old); n > 10*size/minTrackedSize {
 		t.Errorf("%d small files are remembered", n)
 	}
 
 	none := rereads{}
-	none.recordRead(id(0), size, size, slow)
+	none.recordRead(id(0), size, size, direct)
 	if none.again(id(0)) {
 		t.Error("cached without a page cache to speak of")
 	}
 }
 
-func TestBriefSlowdownDoesNotEnableCaching(t *testing.T) {
+func TestBusyCPUsDoNotEnableCaching(t *testing.T) {
 	const size = 1 << 20
 	r := rereads{budget: 1 << 30}
 	read := func(n int, took time.Duration) (cached bool) {
 		id := erasure.ShardID{Chunk: uint32(n)}
-		r.recordRead(id, size, size, took)
+		r.observe(size, took)
+		r.recordRead(id, size, size, false)
 		return r.again(id)
 	}
-	for n := range 100 {
-		if read(2*n, time.Millisecond) || read(2*n+1, time.Second) {
-			t.Fatalf("cached after %d pairs of a fast and a slow read", n+1)
+	for n := range 201 {
+		took := time.Millisecond
+		if n%10 != 0 { // Nine of ten reads wait for a CPU.
+			took += 50 * time.Millisecond
+		}
+		if read(n, took) {
+			t.Fatalf("read %d enabled caching, although the disk is fast", n)
 		}
 	}
-	for n := range 100 {
-		read(1000+n, time.Millisecond)
-	}
-	for n := range maxSlowScore + 1 {
-		if got := read(2000+n, time.Second); got != (n == maxSlowScore) {
-			t.Errorf("slow read %d in a row: cached %v", n+1, got)
+	for n := 1; n <= slowStreak; n++ {
+		if got := read(1000+n, time.Second); got != (n == slowStreak) {
+			t.Errorf("slow read %d in a row: cached %v", n, got)
 		}
 	}
 }
@@ -100,7 +104,7 @@ func TestAShardIsReadThroughThePageCacheAndVerifiedWithoutIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	id, size := b.chunk().Shard(0), b.spec().FileSize
-	d.again.recordRead(id, size, size, time.Minute)
+	d.again.recordRead(id, size, size, false)
 	src, err := d.OpenShard(bg, id)
 	if err != nil {
 		t.Fatal(err)

@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -35,6 +37,8 @@ type ReadOnly struct {
 	fs          vfs.FS
 	store       *store // nil if the database is unreadable
 	databaseDir string
+	// These functions scan the packs when they are first called.
+	wholePacks, packTails func() *packIndex
 }
 
 // OpenReadOnly opens a drive, or a metadata location without its drive. It fails only if path is
@@ -43,6 +47,8 @@ func OpenReadOnly(fsys vfs.FS, path string, o Options) (*ReadOnly, error) {
 	o = o.withDefaults()
 	in := Inspect(fsys, path)
 	r := &ReadOnly{Path: path, Identity: in.Identity, fs: fsys}
+	r.wholePacks = sync.OnceValue(func() *packIndex { return r.indexPacks(true) })
+	r.packTails = sync.OnceValue(func() *packIndex { return r.indexPacks(false) })
 	if in.Status == TooNew {
 		return nil, in.Err
 	}
@@ -181,25 +187,35 @@ func (r *ReadOnly) ShardFiles(first byte) (list []erasure.ShardID, err error) {
 	return list, err
 }
 
-// OpenShard opens a shard file. If there is none, the error is of kind NotFound.
-func (r *ReadOnly) OpenShard(_ context.Context, id erasure.ShardID) (erasure.Source, error) {
+// OpenShardFile is like OpenShard, but ignores packs.
+func (r *ReadOnly) OpenShardFile(_ context.Context, id erasure.ShardID) (erasure.Source, error) {
 	f, err := r.fs.Open(r.fs.PathJoin(r.Path, shardsDir, id.Data.String()[:2], shardName(id)))
-	switch {
-	case vfsx.IsNotExist(err):
-		return nil, errs.E("disk.OpenShard", errs.NotFound, "no such shard")
-	case err != nil:
-		return nil, errs.As("disk.OpenShard", errs.Drive, err)
+	if err != nil {
+		return nil, openError(err)
 	}
 	return plainSource{f}, nil
 }
 
-type plainSource struct{ file vfs.File }
-
-func (s plainSource) ReadAt(_ context.Context, p []byte, off int64) (int, error) {
-	return s.file.ReadAt(p, off)
+func openError(err error) error {
+	if vfsx.IsNotExist(err) {
+		return errs.E("disk.OpenShard", errs.NotFound, "no such shard")
+	}
+	return errs.As("disk.OpenShard", errs.Drive, err)
 }
 
-func (s plainSource) Close() error { return s.file.Close() }
+// plainSource implements erasure.Source. Close closes the reader, if that is possible.
+type plainSource struct{ io.ReaderAt }
+
+func (s plainSource) ReadAt(_ context.Context, p []byte, off int64) (int, error) {
+	return s.ReaderAt.ReadAt(p, off)
+}
+
+func (s plainSource) Close() error {
+	if c, ok := s.ReaderAt.(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
+}
 
 // verifyTables reads every block of the database's tables, and every value in its blob files.
 func (r *ReadOnly) verifyTables(ctx context.Context) (err error) {

@@ -21,35 +21,49 @@ import (
 // file is therefore kept without a row, and sweepUnfinished returns to it.
 func (d *Drive) recoverFile(id erasure.ShardID) (removed bool, err error) {
 	row, removed, err := adoptOrRemove(d, id)
-	if err == nil && row != nil && row.isRemnant() {
-		// The acceptor's locks precede the shard's, so that one must have been released. The drive has
-		// no layout, but a repair verifies every shard, whichever member its row lists.
-		err = d.acceptor.AddRepair(metadata.RepairRow{Address: row.Address, Positions: []uint8{0}})
+	if err == nil {
+		err = repairRemnant(d, row)
 	}
 	return removed, err
+}
+
+// repairRemnant queues a repair if row is not nil and describes a damaged shard. The acceptor's locks
+// precede the shard's, so the caller must not hold that one.
+func repairRemnant(d *Drive, row *ShardRow) error {
+	if row == nil || !row.isRemnant() {
+		return nil
+	}
+	// The drive has no layout, but a repair verifies every shard, whichever member its row lists.
+	return d.acceptor.AddRepair(metadata.RepairRow{Address: row.Address, Positions: []uint8{0}})
 }
 
 // adoptOrRemove returns the row of the file if the file is kept.
 func adoptOrRemove(d *Drive, id erasure.ShardID) (_ *ShardRow, removed bool, err error) {
 	c := shardChunk{id.Data, id.Chunk}
 	defer d.lockShard(c).Unlock()
-	if w := d.writer(c); w != nil && !w.replacing {
+	if w := d.writer(c); w != nil && w.path != "" && !w.replacing {
 		return nil, false, nil
 	}
 	row, err := d.row(c)
-	if err != nil || row != nil && row.ID == id && row.Inline == nil {
+	if err != nil || row.isFile() && row.ID == id {
 		return row, false, err
 	}
 	name := d.shardPath(id)
-	superseded := row != nil
-	if row != nil && row.Inline == nil {
+	superseded, packed := row != nil && row.Inline != nil, row.isPacked()
+	if row.isFile() {
 		_, err := d.fs.Stat(d.shardPath(row.ID))
 		if superseded = err == nil; err != nil && !vfsx.IsNotExist(err) {
 			return nil, false, err
 		}
 	}
 	if !superseded {
-		switch row, err := d.rowFromFile(id); {
+		row, err := d.rowFromFile(id)
+		better := true
+		if err == nil && packed {
+			better, err = improvesOnRow(d, row)
+		}
+		switch {
+		case err == nil && !better:
 		case err == nil && row.isRemnant() && !d.o.Features.Supports(upgrade.DamagedFiles):
 			d.postponed.Store(true)
 			return nil, false, nil
@@ -71,6 +85,11 @@ func (d *Drive) rowFromFile(id erasure.ShardID) (*ShardRow, error) {
 	if err != nil {
 		return nil, err
 	}
+	return rowFromShard(d, r, name, id)
+}
+
+// rowFromShard is rowFromFile for an open file or entry, which it closes.
+func rowFromShard(d *Drive, r vfsx.Reader, name string, id erasure.ShardID) (*ShardRow, error) {
 	src := &shardSource{d: d, r: r, name: name, id: id}
 	defer src.Close()
 	h, err := erasure.ReadHeader(d.ctx, src)
@@ -91,12 +110,20 @@ func (d *Drive) rowFromFile(id erasure.ShardID) (*ShardRow, error) {
 
 // adoptFile makes a shard file durable, and then writes its row.
 func (d *Drive) adoptFile(name string, row *ShardRow) error {
+	if err := syncExisting(d, name); err != nil {
+		return err
+	}
+	return d.putRow(row)
+}
+
+// syncExisting makes a file of a previous run and its name durable.
+func syncExisting(d *Drive, name string) error {
 	f, err := d.fs.OpenReadWrite(name, vfsx.WriteCategory)
 	if err != nil {
 		return d.failed("open", name, err)
 	}
-	if err := errors.Join(f.SyncData(), f.Close(), d.files.SyncDir(d.shardDir(row.ID.Data))); err != nil {
+	if err := errors.Join(f.SyncData(), f.Close(), d.files.SyncDir(d.fs.PathDir(name))); err != nil {
 		return d.failedSync("sync", name, err)
 	}
-	return d.putRow(row)
+	return nil
 }

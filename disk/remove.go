@@ -19,10 +19,11 @@ type deletedRows struct {
 	durable atomic.Uint64
 }
 
-// deleteRow deletes a shard's row without syncing. The caller must hold the shard's lock.
-func (d *Drive) deleteRow(c shardChunk) error {
+// deleteRow deletes a shard's row without syncing. row may be nil for an inline shard. The caller must
+// hold the shard's lock.
+func (d *Drive) deleteRow(c shardChunk, row *ShardRow) error {
 	b := new(metadata.Batch)
-	b.Delete(c.key())
+	replaceRow(b, c, row, nil)
 	if err := d.store.Apply(b, false); err != nil {
 		return err
 	}
@@ -59,10 +60,10 @@ func (d *Drive) removeFile(name string) error {
 
 // dropShard durably removes a shard. The caller must hold the shard's lock.
 func (d *Drive) dropShard(c shardChunk, row *ShardRow) error {
-	if err := d.deleteRow(c); err != nil {
+	if err := d.deleteRow(c, row); err != nil {
 		return err
 	}
-	if row.Inline != nil {
+	if !row.isFile() {
 		return d.syncDeleted()
 	}
 	return d.removeFile(d.shardPath(row.ID))
@@ -76,7 +77,7 @@ func (d *Drive) removeUnused(id erasure.ShardID) (removed bool, err error) {
 		return false, nil
 	}
 	row, err := d.row(c)
-	if err != nil || row != nil && row.ID == id && row.Inline == nil {
+	if err != nil || row.isFile() && row.ID == id {
 		return false, err
 	}
 	err = d.removeFile(d.shardPath(id))

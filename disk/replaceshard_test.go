@@ -78,7 +78,7 @@ func TestCollectionRemovesShardThatIsBeingReplaced(t *testing.T) {
 	check(t, b.put(d))
 	_, err := b.streamReplacement(d)
 	check(t, err)
-	check(t, d.deleteRow(shardChunk{id.Data, 0}))
+	check(t, d.deleteRow(shardChunk{id.Data, 0}, nil))
 	check(t, d.removeFiles(bg, []erasure.ShardID{id}))
 	wantShardFiles(t, d, b, shardName(id)+replacementSuffix)
 }
@@ -127,7 +127,7 @@ func TestFailedRepairKeepsAShardThatHasNoRow(t *testing.T) {
 	b := newBody(newRand(t), 300<<10, false)
 	c := shardChunk{b.data.ID, 0}
 	check(t, b.put(d))
-	check(t, d.deleteRow(c))
+	check(t, d.deleteRow(c, nil))
 	_, err := b.stream(d)
 	wantKind(t, err, errs.Exists) // The repair must check its sources first.
 	w, err := b.streamReplacement(d)

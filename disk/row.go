@@ -36,7 +36,7 @@ func parseShardKey(b []byte) (id erasure.DataID, chunk uint32, ok bool) {
 // see isRemnant.
 type ShardRow struct {
 	ID     erasure.ShardID
-	Inline []byte // the inline shard, or nil if the shard is a file
+	Inline []byte // the inline shard, or nil if the shard is in a file or a pack
 	Size   int64  // bytes stored
 	// Address identifies the metadata record (register) that the data belongs to, as far as it is
 	// known. For chunk 0 it comes from the Persist request. For later chunks it is derived from the
@@ -47,7 +47,17 @@ type ShardRow struct {
 	// verified on its own.
 	Profile  erasure.Profile
 	BodySize int64
+
+	at extent // set if the shard is in a pack
 }
+
+// isPacked reports whether r is not nil and describes an entry of a pack.
+func (r *ShardRow) isPacked() bool { return r != nil && r.at.pack != 0 }
+
+// isFile reports whether r is not nil and describes a shard file.
+func (r *ShardRow) isFile() bool { return r != nil && r.Inline == nil && !r.isPacked() }
+
+func (r *ShardRow) placed() placed { return placed{r.at, r.ID} }
 
 // isRemnant reports whether the row describes a damaged file that was found without a row. The file
 // may be a torn upload, so it is only a source of intact blocks, and never counts as stored. Such a
@@ -68,6 +78,9 @@ const (
 	rowParity    = 10
 	rowBodySize  = 11
 	rowInline    = 12
+	rowPack      = 13
+	rowOffset    = 14 // in pages
+	rowLength    = 15 // in pages
 )
 
 func (r *ShardRow) appendTo(b []byte) []byte { return append(r.appendBefore(b), r.Inline...) }
@@ -92,7 +105,9 @@ func (r *ShardRow) appendBefore(b []byte) []byte {
 	if r.Inline != nil {
 		b = fields.AppendLength(b, rowInline, len(r.Inline))
 	}
-	return b
+	b = fields.AppendUint(b, rowPack, r.at.pack)
+	b = fields.AppendUint(b, rowOffset, uint64(r.at.offset/page))
+	return fields.AppendUint(b, rowLength, uint64(r.at.length/page))
 }
 
 var rowFormat = fields.Format{Op: "disk.ShardRow", Malformed: errs.Corrupt}
@@ -135,6 +150,12 @@ func (r *ShardRow) unmarshal(id erasure.DataID, chunk uint32, b []byte) error {
 			r.BodySize = int64(f.Uint64())
 		case rowInline:
 			r.Inline = f.View(len(b))
+		case rowPack:
+			r.at.pack = f.Uint64()
+		case rowOffset:
+			r.at.offset = int64(f.Uint32()) * page
+		case rowLength:
+			r.at.length = int64(f.Uint32()) * page
 		default:
 			f.Unknown()
 		}

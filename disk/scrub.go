@@ -3,20 +3,26 @@ package disk
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"sync"
 
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-// maxScrub is the maximum number of shards that one call to Scrub verifies.
-const maxScrub = 1024
+const (
+	// maxScrub is the maximum number of shards that one call to Scrub verifies.
+	maxScrub = 1024
+	// maxSkipped is the maximum number of rows of packed shards that one call to Scrub steps over.
+	maxSkipped = 32 * maxScrub
+)
 
 // ScrubReport is the result of one call to Scrub.
 type ScrubReport struct {
-	Next   erasure.ShardID // cursor for the next call
+	Next   erasure.ShardID // opaque cursor for the next call, whose Index is unused
 	More   bool            // there may be more rows after Next
 	Shards int             // shards verified, including those in Bad
 	Bytes  int64           // stored bytes of these shards
@@ -31,8 +37,8 @@ type ScrubFinding struct {
 	Err error
 }
 
-// Scrub verifies shards in ID order, starting after the given ID, up to the given limit. Pass the
-// zero ID to start from the beginning. The throttle callback, if not nil, is called before each
+// Scrub verifies up to limit shards: first files and inline shards in ID order, then packed shards in
+// disk order. Pass the zero ID to start, and ScrubReport.Next to continue. The throttle callback, if not nil, is called before each
 // read with the number of bytes to be read.
 //
 // Each shard is verified on its own. For a file, Scrub checks the row, the header, every block
@@ -44,32 +50,52 @@ type ScrubFinding struct {
 // Scrub fails if ctx is done, the throttle callback fails, or the drive is out of service. The
 // report then covers the shards verified so far, and ScrubReport.Next resumes after them.
 func (d *Drive) Scrub(ctx context.Context, after erasure.ShardID, limit int, throttle func(context.Context, int) error) (ScrubReport, error) {
-	r := ScrubReport{Next: after}
+	r := ScrubReport{Next: after, More: true}
 	limit = min(max(limit, 1), maxScrub)
-	rows, err := d.ShardRows(ctx, after.Data, after.Chunk, limit)
-	if err != nil {
-		return r, err
-	}
-	pool := bufpool.New(bufpool.Options{})
-	defer pool.Close()
-	coders := erasure.NewCoders(pool)
-	for i := range rows {
-		row := &rows[i]
-		finding, err := d.scrub(ctx, row, coders, throttle)
+	for skipped := 0; r.Next.Chunk != packCursor; {
+		page := limit - r.Shards
+		if skipped > 0 {
+			page = maxScrub
+		}
+		rows, err := d.ShardRows(ctx, r.Next.Data, r.Next.Chunk, page)
 		if err != nil {
-			r.More = true
 			return r, err
 		}
-		r.Next = row.ID
-		r.Shards++
-		r.Bytes += row.Size
-		if finding != nil {
-			row.Inline = nil
-			r.Bad = append(r.Bad, ScrubFinding{Row: *row, Err: finding})
+		for i := range rows {
+			if rows[i].isPacked() {
+				skipped++
+			} else if err := scrubRow(ctx, d, &r, &rows[i], throttle); err != nil {
+				return r, err
+			}
+			if r.Next = rows[i].ID; r.Shards == limit || skipped == maxSkipped {
+				return r, nil
+			}
+		}
+		if len(rows) < page {
+			if !slices.Contains(d.Identity().Features.Mandatory, featurePacks) {
+				r.More = false
+				return r, nil
+			}
+			r.Next = erasure.ShardID{Chunk: packCursor}
 		}
 	}
-	r.More = len(rows) == limit
-	return r, nil
+	err := d.packs.scrub(ctx, &r, limit-r.Shards, throttle)
+	return r, err
+}
+
+// scrubRow verifies one shard, and adds it to r.
+func scrubRow(ctx context.Context, d *Drive, r *ScrubReport, row *ShardRow, throttle func(context.Context, int) error) error {
+	finding, err := d.scrub(ctx, row, d.packs.coders, throttle)
+	if err != nil {
+		return err
+	}
+	r.Shards++
+	r.Bytes += row.Size
+	if finding != nil {
+		row.Inline = nil
+		r.Bad = append(r.Bad, ScrubFinding{Row: *row, Err: finding})
+	}
+	return nil
 }
 
 // scrub verifies one shard. The first result describes the problem with the shard, if there is one.
@@ -104,7 +130,7 @@ func (d *Drive) scrub(ctx context.Context, row *ShardRow, coders *erasure.Coders
 		c := shardChunk{row.ID.Data, row.ID.Chunk}
 		defer d.lockShard(c).Unlock()
 		now, err := d.row(c)
-		return err == nil && now != nil && now.ID == row.ID && now.Size == row.Size && now.Persisted.Equal(row.Persisted) &&
+		return err == nil && now != nil && now.ID == row.ID && now.Size == row.Size && now.at == row.at && now.Persisted.Equal(row.Persisted) &&
 			(now.Inline != nil) == (row.Inline != nil), err
 	})
 	if err != nil || !same {
@@ -152,8 +178,16 @@ func (d *Drive) verifyRow(ctx context.Context, row *ShardRow, coders *erasure.Co
 		}
 		return err
 	}
-	src := throttled{d.bounded(file), ask}
+	var src erasure.Source = throttled{d.bounded(file), ask}
 	defer src.Close()
+	if row.Size <= maxPacked { // Read a small shard at once.
+		whole := make([]byte, row.Size)
+		n, err := src.ReadAt(ctx, whole, 0)
+		if n < len(whole) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+			return errs.Wrap(op, err)
+		}
+		src = plainSource{ReaderAt: bytes.NewReader(whole[:n])}
+	}
 	h, err := erasure.ReadHeader(ctx, src)
 	if err != nil {
 		return errs.Wrap(op, err)

@@ -61,7 +61,7 @@ func (d *Drive) lockShard(c shardChunk) *sync.Mutex {
 // shardLock returns the index of the lock for c. To hold several locks, acquire them in index
 // order.
 func (d *Drive) shardLock(c shardChunk) int {
-	return (int(c.data[len(c.data)-1]) + int(c.chunk%uint32(len(d.shardLocks)))) % len(d.shardLocks)
+	return (int(le.Uint16(c.data[len(c.data)-2:])) + int(c.chunk%uint32(len(d.shardLocks)))) % len(d.shardLocks)
 }
 
 func (d *Drive) shardDir(id erasure.DataID) string {
@@ -103,7 +103,8 @@ func (d *Drive) row(c shardChunk) (*ShardRow, error) {
 	return r, nil
 }
 
-// CreateShard creates a shard file and reserves space for it. It returns errs.Exists if the shard
+// CreateShard creates a shard file, or a buffer for a shard that will be packed, and reserves space
+// for it. It returns errs.Exists if the shard
 // already exists or is being written, errs.Full if free space is below the reserve, and errs.Drive
 // if the drive has failed.
 //
@@ -170,6 +171,11 @@ func (d *Drive) createFile(w *shardWriter) error {
 	if err != nil {
 		return err
 	}
+	if row == nil || w.spec.Replace {
+		if buffer := d.packs.newBuffer(w.spec.FileSize); buffer != nil {
+			return w.opened(buffer)
+		}
+	}
 	var file vfsx.Writer
 	w.path = d.shardPath(w.spec.ID)
 	if row == nil {
@@ -225,8 +231,8 @@ type shardWriter struct {
 	c    shardChunk
 
 	// createFile sets these two fields while it holds the shard's lock.
-	path      string
-	replacing bool // the file replaces an existing shard; see commitReplacement
+	path      string // empty if the shard is buffered for a pack
+	replacing bool   // the file replaces an existing shard; see commitReplacement
 
 	// unmade is the space granted to this file that may not be allocated on disk yet; see
 	// usageSample.
@@ -260,7 +266,7 @@ func (w *shardWriter) opened(file vfsx.Writer) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.aborted {
-		return errors.Join(errAborted, file.Close(), w.d.removeFile(w.path))
+		return errors.Join(errAborted, file.Close(), w.removeFile())
 	}
 	if w.left {
 		return errors.Join(w.err, file.Close())
@@ -379,6 +385,9 @@ func (w *shardWriter) discard() {
 	file := w.file
 	w.file = nil
 	w.mu.Unlock()
+	if buffer, ok := file.(*packBuffer); ok {
+		_, file = buffer.Close(), nil
+	}
 	if file == nil {
 		w.d.forget(w)
 		return
@@ -387,7 +396,7 @@ func (w *shardWriter) discard() {
 		_ = file.Close() // an aborted file has nothing to lose
 		// Another writer can use the name only after the file has been removed.
 		defer w.d.lockShard(w.c).Unlock()
-		_ = w.d.removeFile(w.path) // A failure quarantines the drive.
+		_ = w.removeFile() // A failure quarantines the drive.
 		w.d.forget(w)
 	})
 	if !removing { // The drive is closed. The sweep after the next Open removes the file.
@@ -395,30 +404,46 @@ func (w *shardWriter) discard() {
 	}
 }
 
+func (w *shardWriter) removeFile() error {
+	if w.path == "" {
+		return nil
+	}
+	return w.d.removeFile(w.path)
+}
+
 // persistFile makes w's file durable and writes its row, which is the commit point of a shard. The
 // caller must hold the shard's lock.
 func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
-	const op = "disk.Persist"
-	file, err := w.use()
+	file, err := w.useComplete()
 	if err != nil {
 		return err
 	}
-	if w.written != w.spec.FileSize {
-		err = errs.E(op, errs.NotFound, fmt.Sprintf("shard is incomplete: %d of %d bytes were written", w.written, w.spec.FileSize))
-		w.mu.Lock()
-		w.busy = false
-		ended := w.aborted || w.left
-		w.mu.Unlock()
-		if ended {
-			w.discard()
+	if buffer, ok := file.(*packBuffer); ok {
+		var job *appendJob
+		if job, err = newAppendJob(w, buffer, addr); err == nil {
+			d.packs.appends.do(job)
+			err = job.finish(d)
 		}
-		return err
-	}
-	if w.replacing {
+	} else if w.replacing {
 		err = d.commitReplacement(w, file, addr)
 	} else if err = d.syncShard(file, w.spec.ID); err == nil {
 		err = d.putRow(w.row(addr))
 	}
+	return w.endPersist(file, err)
+}
+
+// useComplete is like use, but fails unless the whole file has been written.
+func (w *shardWriter) useComplete() (vfsx.Writer, error) {
+	file, err := w.use()
+	if err == nil && w.written != w.spec.FileSize {
+		err = errs.E("disk.Persist", errs.NotFound, fmt.Sprintf("shard is incomplete: %d of %d bytes were written", w.written, w.spec.FileSize))
+		w.releaseFile(0, nil)
+	}
+	return file, err
+}
+
+// endPersist releases the file after an attempt to persist it, whose result it returns.
+func (w *shardWriter) endPersist(file vfsx.Writer, err error) error {
 	w.mu.Lock()
 	if err == nil {
 		w.persisted, w.aborted = true, false // A concurrent Abort came too late.
@@ -426,8 +451,8 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 		w.err = err
 	}
 	w.busy = false
-	// Remove a failed replacement. That is safe, because no row refers to its temporary name.
-	w.aborted = w.aborted || err != nil && w.replacing
+	// Remove a failed replacement or buffer. That is safe, because no row refers to it.
+	w.aborted = w.aborted || err != nil && (w.replacing || w.path == "")
 	aborted := w.aborted
 	if !aborted {
 		w.file = nil
@@ -439,7 +464,7 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 	}
 	_ = file.Close() // The data is durable, or the shard has already failed.
 	if err == nil {
-		d.forget(w)
+		w.d.forget(w)
 	}
 	return err
 }
@@ -449,10 +474,18 @@ func (w *shardWriter) row(addr metadata.Address) *ShardRow {
 	return &ShardRow{ID: w.spec.ID, Size: w.spec.FileSize, Address: addr, Persisted: w.d.o.Now()}
 }
 
-func (d *Drive) putRow(r *ShardRow) error {
+// putRow durably writes a shard's row. The caller must hold the shard's lock.
+func (d *Drive) putRow(r *ShardRow) (err error) {
+	c := shardChunk{r.ID.Data, r.ID.Chunk}
+	var old *ShardRow
+	if r.Inline == nil {
+		if old, err = d.row(c); err != nil {
+			return err
+		}
+	}
 	defer d.acceptor.Use()
 	b := new(metadata.Batch)
-	b.Set(shardKey(r.ID.Data, r.ID.Chunk), r.appendTo(nil))
+	replaceRow(b, c, old, r)
 	return d.store.Apply(b, true)
 }
 
@@ -632,8 +665,7 @@ func (d *Drive) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Sour
 // pass d.files.Open, so that they read from the disk instead of the page cache.
 func (d *Drive) openShard(ctx context.Context, id erasure.ShardID, open func(name string) (vfsx.Reader, error)) (*shardSource, error) {
 	return callOr(ctx, d, "disk.OpenShard", func(context.Context) (*shardSource, error) {
-		name := d.shardPath(id)
-		r, err := open(name)
+		r, name, err := d.packs.open(id, open)
 		if vfsx.IsNotExist(err) {
 			return nil, d.noFile(name, errs.E("disk.OpenShard", errs.NotFound, "no such shard"))
 		}
@@ -685,7 +717,6 @@ type shardSource struct {
 	noted  *rereads // If noted is not nil, Close reports the number of bytes read to it.
 	cached bool     // read through the page cache
 	read   atomic.Int64
-	took   atomic.Int64 // total time spent reading, in nanoseconds
 }
 
 // ReadAt implements erasure.Source. Because the caller owns p, ReadAt blocks until the kernel
@@ -700,7 +731,9 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 	began := time.Now()
 	n, err := s.r.ReadAt(p, off)
 	s.read.Add(int64(n))
-	s.took.Add(int64(s.d.stats.reads.record(began)))
+	if took := s.d.stats.reads.record(began); s.noted != nil && !s.cached {
+		s.noted.observe(n, took)
+	}
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		err = s.d.readFailed(s.name, err)
 	}
@@ -709,11 +742,7 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 
 func (s *shardSource) Close() error {
 	if s.noted != nil {
-		took := time.Duration(s.took.Load())
-		if s.cached {
-			took = 0
-		}
-		s.noted.recordRead(s.id, s.read.Load(), s.r.Size(), took)
+		s.noted.recordRead(s.id, s.read.Load(), s.r.Size(), s.cached)
 	}
 	return s.r.Close()
 }
@@ -739,15 +768,23 @@ func (d *Drive) stat(id erasure.ShardID) (ShardStat, error) {
 		return st, nil
 	}
 	name := d.shardPath(id)
+	if row.isPacked() {
+		name = d.packs.path(row.at.pack)
+	}
 	fi, err := d.fs.Stat(name)
 	switch {
 	case vfsx.IsNotExist(err):
+		if now, err := d.row(shardChunk{id.Data, id.Chunk}); err == nil && now != nil && now.at != row.at {
+			return d.stat(id) // A repair has stored the shard elsewhere.
+		}
 		return st, d.noFile(name, errs.E(op, errs.Corrupt, "the shard file is missing"))
 	case err != nil:
 		return st, d.readFailed(name, err)
 	case row.isRemnant():
 		return st, errs.E(op, errs.Corrupt, "the shard file is damaged or incomplete")
-	case fi.Size() != row.Size:
+	case row.isPacked() && fi.Size() < row.at.end():
+		return st, errs.E(op, errs.Corrupt, "the shard's pack is truncated")
+	case row.isFile() && fi.Size() != row.Size:
 		return st, errs.E(op, errs.Corrupt, fmt.Sprintf("the shard file has %d bytes, expected %d", fi.Size(), row.Size))
 	}
 	return st, nil
@@ -770,6 +807,17 @@ func (d *Drive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, thr
 			return err
 		}
 		return errs.Wrap(op, erasure.VerifyInline(st.Row.Profile, id.Data, st.Row.BodySize, index, b))
+	}
+	if st.Row.isPacked() {
+		if throttle != nil {
+			if err := throttle(ctx, int(st.Row.Size)); err != nil {
+				return err
+			}
+		}
+		job := &verifyJob{placed: st.Row.placed()}
+		if err := run(ctx, d, op, func(context.Context) error { d.packs.verifies.do(job); return nil }); err != nil || job.confirms(c) {
+			return err
+		}
 	}
 	file, err := d.openShard(ctx, id, d.files.Open)
 	if err != nil {

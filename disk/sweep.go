@@ -2,6 +2,7 @@ package disk
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -36,11 +37,16 @@ func (d *Drive) pause(t time.Duration) bool {
 // persisted. It runs after Open, at a limited rate. If it has postponed a damaged file, it runs again
 // once the cluster supports the file's row.
 func (d *Drive) sweepUnfinished() {
+	var err error
 	for again := true; again; again = d.postponed.Swap(false) && awaitFeature(d, upgrade.DamagedFiles) {
 		d.stats.sweeping.Store(true)
 		// After an error, either the drive is quarantined or the file is left for the next start.
-		_ = d.sweepShards(sweepDirEvery)
+		err = d.sweepShards(sweepDirEvery)
 		d.stats.sweeping.Store(false)
+	}
+	// Unlike a file, an entry is unreadable until it has a row.
+	for wait := time.Minute; err != nil && d.location != "" && d.pause(wait); wait = min(2*wait, 24*time.Hour) {
+		err = d.packs.recoverTails()
 	}
 }
 
@@ -55,14 +61,15 @@ func awaitFeature(d *Drive, f *upgrade.Feature) bool {
 	return true
 }
 
-// sweepShards passes every shard file to sweepFile, and pauses between batches. It continues after
-// an error, and returns the first one.
+// sweepShards checks the packs, and passes every shard file to sweepFile. It pauses between batches,
+// continues after an error, and returns the first one.
 func (d *Drive) sweepShards(pause time.Duration) (first error) {
 	record := func(err error) {
 		if !vfsx.IsNotExist(err) { // The file was removed concurrently.
 			first = cmp.Or(first, err)
 		}
 	}
+	record(d.packs.recoverTails())
 	for i := 0; i < 256; i++ {
 		if !d.pause(pause) {
 			return first
@@ -116,7 +123,8 @@ func (d *Drive) sweepGarbage() {
 	var reclaimed uint64                     // last seen value of deleted.all
 	for d.pause(tick.Next(d.o.SweepEvery)) { // all drives of the process wake up together
 		d.dropIdleWriters()
-		if err := d.collect(d.ctx); err != nil && d.ctx.Err() == nil && d.fault.Load() == nil {
+		d.packs.pool.Trim(d.o.SweepEvery)
+		if err := errors.Join(d.collect(d.ctx), d.packs.reclaim(d.ctx)); err != nil && d.ctx.Err() == nil && d.fault.Load() == nil {
 			d.log.Warn("garbage collection failed; will retry", "cause", err)
 		}
 		// The space of inline shards is reclaimed only by compactions, which are triggered by

@@ -46,10 +46,11 @@ type Coders struct {
 	latency latency
 	late    atomic.Int64 // hedged reads that have not finished
 
-	// mu guards running.
-	mu      sync.Mutex
-	running int
-	idle    chan struct{} // closed when running drops to 0; nil if there is no waiter
+	running atomic.Int64
+
+	// mu guards idle.
+	mu   sync.Mutex
+	idle chan struct{} // closed when running drops to 0; nil if there is no waiter
 }
 
 // NewCoders returns a Coders that takes its buffers from pool. If pool is nil, it creates a private
@@ -75,7 +76,7 @@ func codersOr(c *Coders) (_ *Coders, release func()) {
 // goroutines that were abandoned in a hung call.
 func (c *Coders) Wait(ctx context.Context) error {
 	c.mu.Lock()
-	if c.running == 0 {
+	if c.running.Load() == 0 {
 		c.mu.Unlock()
 		return nil
 	}
@@ -94,22 +95,19 @@ func (c *Coders) Wait(ctx context.Context) error {
 
 // Running returns the number of goroutines that streams have started and that have not exited yet.
 // If no stream is active, all of them are hung.
-func (c *Coders) Running() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.running
-}
+func (c *Coders) Running() int { return int(c.running.Load()) }
 
 // spawn runs f on a goroutine that Wait waits for.
 func (c *Coders) spawn(f func()) {
-	c.mu.Lock()
-	c.running++
-	c.mu.Unlock()
+	c.running.Add(1)
 	go func() {
 		defer func() {
+			if c.running.Add(-1) > 0 {
+				return
+			}
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if c.running--; c.running == 0 && c.idle != nil {
+			if c.running.Load() == 0 && c.idle != nil {
 				close(c.idle)
 				c.idle = nil
 			}

@@ -110,6 +110,18 @@ func (r Result) Stored() int {
 	return n
 }
 
+// Borrower is an input that needs its data after Read has returned, for example to hash it in the
+// background. The encoder lends it its own buffers, which saves a copy. Lent memory stays charged to
+// the stream's Flow.
+type Borrower interface {
+	io.Reader
+	// Borrow receives the data that was read, in order, in blocks. It must not modify p, and must call
+	// release exactly once when it no longer needs p.
+	Borrow(p []byte, release func())
+	// ReturnAll blocks until every block has been released.
+	ReturnAll()
+}
+
 // Encode reads exactly c.Size bytes from r and writes the shard files of c, one to each sink. A nil
 // sink stands for a shard that cannot be written now. The int argument is the required number of
 // sinks: Encode succeeds if at least that many receive their whole file. A sink that fails or lags
@@ -145,6 +157,7 @@ func (e *Encoder) EncodeFlow(ctx context.Context, c Chunk, r io.Reader, need int
 		return Result{}, err
 	}
 	defer s.close()
+	s.borrower, _ = r.(Borrower)
 	err = s.run(r)
 	return s.finish(err), err
 }
@@ -184,8 +197,9 @@ type stream struct {
 	c        Chunk
 	g        geometry
 	need     int
-	flow     *Flow // may be nil
-	group    int   // stripes per group, without a flow
+	flow     *Flow    // may be nil
+	borrower Borrower // the input, if it is a Borrower
+	group    int      // stripes per group, without a flow
 	depth    int
 	reserved int64
 	sums     [][]byte // per shard, the checksum table for its footer
@@ -320,8 +334,16 @@ func (s *stream) nextGroup(a int) (stripes int, err error) {
 	if err := s.waitRoom(1); err != nil {
 		return 0, err
 	}
+	s.recall()
 	s.flow.meter.Force(s.g.groupMemory(a, 1))
 	return 1, nil
+}
+
+// recall waits until the input has returned the buffers that it borrowed.
+func (s *stream) recall() {
+	if s.borrower != nil {
+		s.borrower.ReturnAll()
+	}
 }
 
 // fill reads stripes [a, b) directly into their shard regions in a new group, encodes them, and
@@ -350,6 +372,9 @@ func (s *stream) fill(r io.Reader, a, b int) (next int, err error) {
 	} else {
 		s.dispatch(gr)
 	}
+	if s.flow != nil && (next < b || s.flow.stripes(s.g) == 0) {
+		s.recall() // A slow client must not hold more than the stripe that it is sending.
+	}
 	return next, nil
 }
 
@@ -372,7 +397,8 @@ func (s *stream) fillGroup(r io.Reader, gr *group, a, b int, deadline time.Time)
 		for j := range shards {
 			shards[j] = gr.shard(j)[at : at+stored]
 			if j < s.g.k {
-				n := s.g.content(t, j)
+				// All carried blocks but the last were complete, and so have been lent.
+				n, lent := s.g.content(t, j), len(s.carried) > 1
 				got, err := s.read(r, shards[j][:n], deadline)
 				if err != nil {
 					return 0, err
@@ -386,6 +412,10 @@ func (s *stream) fillGroup(r io.Reader, gr *group, a, b int, deadline time.Time)
 					return t, nil
 				}
 				clear(shards[j][n:])
+				if s.borrower != nil && n > 0 && !lent {
+					gr.refs.Add(1)
+					s.borrower.Borrow(shards[j][:n], gr.release)
+				}
 			}
 		}
 		if err := s.e.coders.encode(s.c.Profile, shards); err != nil {

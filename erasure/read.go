@@ -1,6 +1,7 @@
 package erasure
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -156,9 +157,7 @@ func newReader(ctx context.Context, c Chunk, open Open, o ReadOptions, isRebuilt
 	if err := c.check("erasure.OpenChunk"); err != nil {
 		return nil, err
 	}
-	if o.ReadAhead == 0 {
-		o.ReadAhead = 1
-	}
+	o.ReadAhead = cmp.Or(o.ReadAhead, 1)
 	if o.Unverified && o.Cache != nil {
 		return nil, errs.E("erasure.OpenChunk", errs.Invalid, "a read that skips checksum verification cannot use the cache")
 	}

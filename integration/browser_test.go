@@ -17,6 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // uploadPage uses the store like a web application. It uploads through a presigned URL, reads the
@@ -153,7 +155,7 @@ func browse(t *testing.T, chromium, url string) (end func()) {
 		args = append(args, "--no-sandbox") // required when running as root
 	}
 	cmd := exec.Command(chromium, append(args, url)...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = harness.KillWithParent(&syscall.SysProcAttr{Setpgid: true})
 	var out strings.Builder
 	cmd.Stderr = &out
 	if err := cmd.Start(); err != nil {

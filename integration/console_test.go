@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // One person's way through the web console, in a real browser: console/web/test/console.test.mjs
@@ -31,7 +33,7 @@ func TestTheWebConsoleInABrowser(t *testing.T) {
 	defer stop()
 	cmd := exec.CommandContext(ctx, "node", "test/console.test.mjs", binary)
 	cmd.Dir = dir
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = harness.KillWithParent(&syscall.SysProcAttr{Setpgid: true})
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // the browser and the server, too
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out) // the script limits its output

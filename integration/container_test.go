@@ -114,13 +114,13 @@ func newContainer(t *testing.T, image *releaseImage, service composeService) *co
 			t.Fatal(err)
 		}
 	}
-	must(syscall.Mount("tmpfs", scratch, "tmpfs", 0, ""))
-	t.Cleanup(func() { must(syscall.Unmount(scratch, syscall.MNT_DETACH)) })
+	must(harness.Mount("tmpfs", scratch, "tmpfs", 0, ""))
+	t.Cleanup(func() { must(syscall.Unmount(scratch, harness.UnmountLazily)) })
 	must(os.Mkdir(c.root, 0o755), os.Mkdir(scratch+"/upper", 0o755), os.Mkdir(scratch+"/work", 0o755))
-	must(syscall.Mount("overlay", c.root, "overlay", 0, fmt.Sprintf("lowerdir=%s,upperdir=%s/upper,workdir=%[2]s/work", image.dir, scratch)))
-	must(os.MkdirAll(c.root+"/proc", 0o755), syscall.Mount("proc", c.root+"/proc", "proc", 0, ""))
+	must(harness.Mount("overlay", c.root, "overlay", 0, fmt.Sprintf("lowerdir=%s,upperdir=%s/upper,workdir=%[2]s/work", image.dir, scratch)))
+	must(os.MkdirAll(c.root+"/proc", 0o755), harness.Mount("proc", c.root+"/proc", "proc", 0, ""))
 	must(os.MkdirAll(c.root+"/dev", 0o755), os.WriteFile(c.root+"/dev/null", nil, 0o644),
-		syscall.Mount("/dev/null", c.root+"/dev/null", "", syscall.MS_BIND, ""))
+		harness.Mount("/dev/null", c.root+"/dev/null", "", harness.MountBind, ""))
 	must(os.WriteFile(c.root+"/etc/hosts", []byte("127.0.0.1 localhost minio\n"), 0o644))
 	for i, volume := range service.Volumes {
 		source, target, _ := strings.Cut(volume, ":")
@@ -131,7 +131,7 @@ func newContainer(t *testing.T, image *releaseImage, service composeService) *co
 		} else { // A named volume starts as a copy of the image's directory.
 			must(exec.Command("cp", "-a", target, dir).Run())
 		}
-		must(syscall.Mount(dir, target, "", syscall.MS_BIND, ""))
+		must(harness.Mount(dir, target, "", harness.MountBind, ""))
 	}
 	return c
 }
@@ -159,7 +159,7 @@ func (c *container) command(ctx context.Context, args ...string) *exec.Cmd {
 	for name, value := range c.Environment {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: c.root, Credential: user, Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = harness.KillWithParent(&syscall.SysProcAttr{Chroot: c.root, Credential: user, Setpgid: true})
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	return cmd
 }
@@ -185,7 +185,7 @@ func (c *container) start() {
 		}
 	}
 	cmd := c.command(context.Background(), args...)
-	cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID // The server checks its volumes if it is process 1.
+	harness.InNamespace(harness.ProcessNamespace, cmd.SysProcAttr) // The server checks its volumes if it is process 1.
 	c.log = new(harness.Log)
 	c.proc = supervise(c.t, cmd, c.log)
 	c.t.Cleanup(c.kill)

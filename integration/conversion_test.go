@@ -18,6 +18,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/minio/minio-go/v7"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // The root credentials of the recorded volumes.
@@ -321,7 +323,7 @@ func TestConversionOnAFullDisk(t *testing.T) {
 	s.onTmpfs(t, 0, 256<<20)
 	s.extractVolume("2025-01-1")
 	resize := func(options string) {
-		s.asMinIORoot().ok(syscall.Mount("", s.dirs[0], "", syscall.MS_REMOUNT, options))
+		s.asMinIORoot().ok(harness.Mount("", s.dirs[0], "", harness.MountAgain, options))
 	}
 	used := 256<<20 - s.free(0)
 	resize(fmt.Sprintf("size=%d,nr_inodes=600", used+10<<20))
@@ -402,7 +404,7 @@ func TestReleaseImageServesTheVolumesOfMinIO(t *testing.T) {
 	c := newContainer(t, image, composeService{Command: commandLine{"server", "--console-address", ":9001", "/data{1...4}"},
 		Environment: map[string]string{"MINIO_ROOT_USER": "admin", "MINIO_ROOT_PASSWORD": "password"}})
 	for _, volume := range []string{"/data1", "/data2", "/data3", "/data4"} {
-		if err := syscall.Mount(s.root+volume, c.root+volume, "", syscall.MS_BIND, ""); err != nil {
+		if err := harness.Mount(s.root+volume, c.root+volume, "", harness.MountBind, ""); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/ostraka/ostraka/integration/harness"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // held is the expected content of a bucket, by key.
@@ -124,29 +125,18 @@ func (h *held) hold(s *server, prefix string, rng *rand.Rand) {
 	h.bodies[key] = bytes.Join(parts, nil)
 }
 
-// shardFile is a file under shards/, named as docs/internals/disk-format.md describes.
-type shardFile struct {
-	name  string // full path
-	chunk string // data ID and chunk
-	size  int64
-}
-
-// shardFiles returns the shard files of all drives by chunk, in the order of the drives.
-func (s *server) shardFiles() map[string][]shardFile {
+// shardFiles returns the shards in the files and packs of all drives by chunk, in the order of the
+// drives. It returns one copy of a shard that was replaced recently.
+func (s *server) shardFiles() map[string][]shardtest.Shard {
 	s.t.Helper()
-	by := map[string][]shardFile{}
+	by := map[string][]shardtest.Shard{}
 	for _, dir := range s.dirs {
-		for _, f := range regularFiles(s.t, filepath.Join(dir, "shards")) {
-			base := filepath.Base(f)
-			dot := strings.LastIndexByte(base, '.')
-			if dot < 0 {
-				s.t.Fatalf("%s is not <data id>.<chunk>.<index>", f)
+		shards := shardtest.OnDisk(dir)
+		for i, f := range shards {
+			if f.Length > 0 && (i+1 == len(shards) || shards[i+1].ID != f.ID) {
+				chunk := fmt.Sprint(f.ID.Data, ".", f.ID.Chunk)
+				by[chunk] = append(by[chunk], f)
 			}
-			st, err := os.Stat(f)
-			if err != nil {
-				s.t.Fatal(err)
-			}
-			by[base[:dot]] = append(by[base[:dot]], shardFile{f, base[:dot], st.Size()})
 		}
 	}
 	if len(by) == 0 {
@@ -207,17 +197,27 @@ func invert(t testing.TB, rng *rand.Rand, name string, n int) {
 	}
 }
 
-// ruin inverts one byte in every 4 KiB of a file, so that every block is corrupt.
-func ruin(t testing.TB, name string) {
+// ruin inverts one byte in every 4 KiB of a shard, so that every block is corrupt.
+func ruin(t testing.TB, f shardtest.Shard) {
 	t.Helper()
-	raw, err := os.ReadFile(name)
+	err := f.Change(func(raw []byte) {
+		for i := 0; i < len(raw); i += 4 << 10 {
+			raw[i] ^= 0xff
+		}
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := 0; i < len(raw); i += 4 << 10 {
-		raw[i] ^= 0xff
+}
+
+// rot damages the first block of each shard.
+func rot(t testing.TB, shards ...shardtest.Shard) {
+	t.Helper()
+	for _, f := range shards {
+		if err := f.Flip(5000); err != nil {
+			t.Fatal(err)
+		}
 	}
-	rewrite(t, name, raw)
 }
 
 // rewrite changes a file in place, like a failing disk, so that processes that have it open see the
@@ -236,37 +236,34 @@ func rewrite(t testing.TB, name string, raw []byte) {
 	}
 }
 
-// damage corrupts a file in a randomly chosen way and returns a description.
-func damage(t testing.TB, rng *rand.Rand, f, other shardFile) string {
+// damage corrupts a shard in a randomly chosen way and returns a description.
+func damage(t testing.TB, rng *rand.Rand, f, other shardtest.Shard) (how string) {
 	t.Helper()
-	switch rng.IntN(6) {
-	case 0:
-		if err := os.Truncate(f.name, rng.Int64N(f.size)); err != nil {
-			t.Fatal(err)
-		}
-		return "truncated"
-	case 1:
-		if err := os.Remove(f.name); err != nil {
-			t.Fatal(err)
-		}
-		return "removed"
-	case 2:
-		// A misdirected write: valid blocks that belong to another file.
-		raw, err := os.ReadFile(other.name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(f.name, raw, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return "given the content of another shard"
-	case 3:
-		ruin(t, f.name)
-		return "ruined"
+	var err error
+	switch kind := rng.IntN(6); {
+	case kind == 0 && f.Packed:
+		how, err = "torn", f.Change(func(raw []byte) { clear(raw[rng.IntN(len(raw)-8):]) })
+	case kind == 0:
+		how, err = "truncated", os.Truncate(f.Path, rng.Int64N(f.Length))
+	case kind == 1:
+		how, err = "removed", f.Remove()
+	case kind == 2: // A misdirected write: valid blocks that belong to another shard.
+		raw, readErr := other.Read()
+		how, err = "given the content of another shard", errors.Join(readErr, f.Write(raw))
+	case kind == 3:
+		how = "ruined"
+		ruin(t, f)
 	default:
-		invert(t, rng, f.name, 1+rng.IntN(4))
-		return "flipped"
+		how, err = "flipped", f.Change(func(raw []byte) {
+			for range 1 + rng.IntN(4) {
+				raw[rng.IntN(len(raw))] ^= byte(1 + rng.IntN(255))
+			}
+		})
 	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return how
 }
 
 // TestShardsDamaged corrupts shard files on up to m drives per chunk, with the server both running
@@ -283,6 +280,14 @@ func TestShardsDamaged(t *testing.T) {
 	h.hold(s, "b", rng)
 	s.waitHealed(slices.Sorted(maps.Keys(h.bodies)), time.Minute)
 	for round := range rounds {
+		poll(t, time.Minute, 100*time.Millisecond, "the replaced shards to be freed", func() error {
+			for _, dir := range s.dirs {
+				if n, want := len(shardtest.OnDisk(dir)), len(s.shardFiles()); n != want {
+					return fmt.Errorf("%s has %d shards of %d chunks", dir, n, want)
+				}
+			}
+			return nil
+		})
 		stopped := round%2 == 1
 		if stopped {
 			s.stop(30 * time.Second)
@@ -341,15 +346,15 @@ func TestMoreShardsDamagedThanParity(t *testing.T) {
 	h, rng := &held{t: t, bodies: map[string][]byte{}}, random(21)
 	h.hold(s, "a", rng)
 	s.waitHealed(slices.Sorted(maps.Keys(h.bodies)), time.Minute)
-	before := map[string][]byte{}
+	before := map[shardtest.Shard][]byte{}
 	for _, files := range s.shardFiles() {
 		for _, f := range files[:3] {
-			raw, err := os.ReadFile(f.name)
+			raw, err := f.Read()
 			if err != nil {
 				t.Fatal(err)
 			}
-			before[f.name] = raw
-			ruin(t, f.name)
+			before[f] = raw
+			ruin(t, f)
 		}
 	}
 	failed := 0
@@ -373,13 +378,11 @@ func TestMoreShardsDamagedThanParity(t *testing.T) {
 	if failed == 0 {
 		t.Error("no read failed")
 	}
-	for name, raw := range before {
+	for f, raw := range before {
 		// Repair must not remove a shard that it cannot rebuild.
-		if _, err := os.Stat(name); err != nil {
+		if err := f.Write(raw); err != nil {
 			t.Errorf("a damaged shard that could not be repaired is gone: %v", err)
-			continue
 		}
-		rewrite(t, name, raw)
 	}
 	h.check(s, "bytes back")
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/minio/minio-go/v7"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // needMounts skips the test if it cannot mount file systems.
@@ -32,7 +34,7 @@ func needMounts(t *testing.T) {
 // onTmpfs mounts a tmpfs of size bytes as drive i. Call it before the first start.
 func (s *server) onTmpfs(t *testing.T, i int, size int64) {
 	t.Helper()
-	if err := syscall.Mount("tmpfs", s.dirs[i], "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
+	if err := harness.Mount("tmpfs", s.dirs[i], "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
 		lacking(t, fmt.Sprintf("nothing was mounted: tmpfs: %v", err))
 	}
 	t.Cleanup(func() {
@@ -50,7 +52,7 @@ func (s *server) free(i int) int64 {
 	if err := syscall.Statfs(s.dirs[i], &st); err != nil {
 		s.t.Fatal(err)
 	}
-	return int64(st.Bavail) * st.Bsize
+	return int64(st.Bavail) * int64(st.Bsize)
 }
 
 // stuff fills the file system of drive i completely with an unrelated file. The returned function

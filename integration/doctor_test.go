@@ -359,7 +359,7 @@ func TestDoctorAfterBitRotAndALostControlPlane(t *testing.T) {
 	d.s.stop(time.Minute)
 	chunks := d.s.shardFiles()
 	for _, f := range chunks[slices.Min(slices.Collect(maps.Keys(chunks)))][:3] {
-		ruin(t, f.name)
+		ruin(t, f)
 	}
 	newRestoreDrill(t).loseControlPlane(d.s)
 	d.stopped = true

@@ -184,7 +184,7 @@ func TestARefusalNamesWhatIsNotMounted(t *testing.T) {
 	needMounts(t)
 	s := newServer(t, 2)
 	for i := range s.dirs {
-		if err := syscall.Mount("tmpfs", s.dirs[i], "tmpfs", 0, "size=256m"); err != nil {
+		if err := harness.Mount("tmpfs", s.dirs[i], "tmpfs", 0, "size=256m"); err != nil {
 			lacking(t, "nothing was mounted: tmpfs: "+err.Error())
 		}
 	}
@@ -203,10 +203,10 @@ func TestARefusalNamesWhatIsNotMounted(t *testing.T) {
 func TestTheDrivesOfAContainerAreMounts(t *testing.T) {
 	needMounts(t)
 	base := t.TempDir()
-	if err := syscall.Mount("tmpfs", base, "tmpfs", 0, "size=512m"); err != nil {
+	if err := harness.Mount("tmpfs", base, "tmpfs", 0, "size=512m"); err != nil {
 		lacking(t, "nothing was mounted: tmpfs: "+err.Error())
 	}
-	t.Cleanup(func() { _ = syscall.Unmount(base, syscall.MNT_DETACH) })
+	t.Cleanup(func() { _ = syscall.Unmount(base, harness.UnmountLazily) })
 	root := filepath.Join(base, "root")
 	for _, d := range []string{"root", "upper", "work", "lower/data/d1", "lower/volume", "lower/proc", "lower/tmp", "lower/usr", "lower/lib", "lower/lib64"} {
 		if err := os.MkdirAll(filepath.Join(base, d), 0o755); err != nil {
@@ -221,15 +221,15 @@ func TestTheDrivesOfAContainerAreMounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	layers := "lowerdir=" + base + "/lower,upperdir=" + base + "/upper,workdir=" + base + "/work"
-	if err := syscall.Mount("overlay", root, "overlay", 0, layers); err != nil {
+	if err := harness.Mount("overlay", root, "overlay", 0, layers); err != nil {
 		lacking(t, "no layered file system: "+err.Error())
 	}
-	if err := errors.Join(syscall.Mount("proc", root+"/proc", "proc", 0, ""), syscall.Mount("tmpfs", root+"/volume", "tmpfs", 0, "size=256m")); err != nil {
+	if err := errors.Join(harness.Mount("proc", root+"/proc", "proc", 0, ""), harness.Mount("tmpfs", root+"/volume", "tmpfs", 0, "size=256m")); err != nil {
 		lacking(t, "nothing was mounted: "+err.Error())
 	}
 	for _, libraries := range []string{"/usr", "/lib", "/lib64"} {
 		// A dynamically linked binary needs these. Not every system has all of them.
-		if err := syscall.Mount(libraries, root+libraries, "", syscall.MS_BIND, ""); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := harness.Mount(libraries, root+libraries, "", harness.MountBind, ""); err != nil && !errors.Is(err, os.ErrNotExist) {
 			lacking(t, "nothing was mounted: "+err.Error())
 		}
 	}
@@ -241,7 +241,7 @@ func TestTheDrivesOfAContainerAreMounts(t *testing.T) {
 		cmd := exec.Command("/ostraka", slices.Concat([]string{"server", "--address", addr}, args)...)
 		cmd.Dir, cmd.Env = "/", nil
 		log := new(harness.Log)
-		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Cloneflags: syscall.CLONE_NEWPID}
+		cmd.SysProcAttr = harness.InNamespace(harness.ProcessNamespace, &syscall.SysProcAttr{Chroot: root})
 		p, err := harness.Supervise(cmd, log)
 		if err != nil {
 			lacking(t, "no process namespace: "+err.Error())
@@ -315,7 +315,7 @@ func TestMistakesAtTheFirstStartAreFoundBeforeAnythingIsWritten(t *testing.T) {
 			}
 			cmd := exec.Command(at("ostraka"), args...)
 			cmd.Dir = base
-			cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+			cmd.SysProcAttr = harness.KillWithParent(&syscall.SysProcAttr{})
 			if os.Getuid() == 0 {
 				cmd.SysProcAttr.Credential = &syscall.Credential{Uid: uint32(uid), Gid: uint32(uid)}
 			}

@@ -52,7 +52,8 @@ func TestStartupWarnsOfExposedSecretsAndExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m := newMember(t, "server", 1, nil, "z1", "--tls-cert", filepath.Join(dir, "c.pem"), "--tls-key", filepath.Join(dir, "k.pem"))
+	m := newMember(t, "server", 1, nil, "z1", "--tls-cert", filepath.Join(dir, "c.pem"), "--tls-key", filepath.Join(dir, "k.pem"),
+		"--trusted-proxy", "127.0.0.1") // Without a proxy, other machines cannot read the metrics.
 	pool := x509.NewCertPool()
 	pool.AddCert(cert)
 	m.scheme = "https"

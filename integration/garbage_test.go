@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // The shards of a deleted object and those of an upload that a crash interrupted are removed.
@@ -26,11 +27,10 @@ func TestGarbageAndOrphansAreCollected(t *testing.T) {
 		poll(t, 45*time.Second, 50*time.Millisecond, what, func() error { // less than the default grace period
 			n := 0
 			for _, dir := range s.dirs {
-				files, _ := filepath.Glob(filepath.Join(dir, "shards", "*", "*"))
-				n += len(files)
+				n += len(shardtest.OnDisk(dir))
 			}
 			if !ok(n) {
-				return fmt.Errorf("%d shard files exist", n)
+				return fmt.Errorf("%d shards exist", n)
 			}
 			return nil
 		})

@@ -75,7 +75,7 @@ func makeLossImage(t *testing.T, im *image) {
 
 	for _, files := range s.shardFiles() {
 		for _, f := range files[:3] {
-			ruin(t, f.name)
+			ruin(t, f)
 		}
 	}
 	s.adminExit(1, "heal", "start", "--watch")

@@ -14,6 +14,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/cors"
 	"golang.org/x/sys/unix"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 func writeFiles(t *testing.T, dir string, files map[string]string) {
@@ -62,8 +64,7 @@ func (s *server) adminAtTerminal(t *testing.T, input string, args ...string) (co
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	check(err)
 	defer keyboard.Close()
-	check(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
-	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
+	number, err := harness.UnlockTerminal(keyboard)
 	check(err)
 	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	check(err)

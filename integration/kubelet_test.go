@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // kubePod holds the fields of a pod that the kubelet stand-in uses.
@@ -141,7 +143,7 @@ func (k *kubelet) runPod(ctx context.Context, p kubePod) {
 	env, mounts, err := k.prepare(ctx, p, root)
 	defer func() {
 		for _, dir := range mounts {
-			_ = syscall.Unmount(dir, syscall.MNT_DETACH) // The mount namespace is private.
+			_ = syscall.Unmount(dir, harness.UnmountLazily) // The mount namespace is private.
 		}
 	}()
 	if err != nil {
@@ -194,7 +196,7 @@ func (k *kubelet) prepare(ctx context.Context, p kubePod, root string) (env, mou
 		} else {
 			err = errors.Join(err, os.MkdirAll(to, 0o755))
 		}
-		err = errors.Join(err, syscall.Mount(from, to, "", syscall.MS_BIND|syscall.MS_REC, ""))
+		err = errors.Join(err, harness.Mount(from, to, "", harness.MountBind|harness.MountRecursive, ""))
 		mounts = append(mounts, to)
 	}
 	secret := func(name string) map[string][]byte {
@@ -294,7 +296,7 @@ func (k *kubelet) runContainer(ctx context.Context, p kubePod, root, ip string, 
 			cmd.Args = append(cmd.Args, strings.NewReplacer("$(POD)", p.Metadata.Name, "=:", "="+ip+":").Replace(a))
 		}
 		cmd.Env, cmd.Dir = env, "/"
-		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: user, Gid: user}, Pdeathsig: syscall.SIGKILL}
+		cmd.SysProcAttr = harness.KillWithParent(&syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: user, Gid: user}})
 		return cmd
 	}
 	log, err := os.Create(root + ".log")

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 var (
@@ -33,7 +35,8 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	forgetSettings()
 	// With -short and no -run, only the smoke test runs. The others need further programs, or root.
-	if pattern := flag.Lookup("test.run").Value; testing.Short() && pattern.String() == "" {
+	// Many also need Linux.
+	if pattern := flag.Lookup("test.run").Value; (testing.Short() || runtime.GOOS != "linux") && pattern.String() == "" {
 		if err := pattern.Set("^TestSmoke$"); err != nil {
 			panic(err)
 		}
@@ -70,7 +73,7 @@ func inPrivate() (code int, ended bool) {
 	cmd.Args[0] = os.Args[0]
 	cmd.Env = append(os.Environ(), privateMounts+"=yes")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = harness.InNamespace(harness.MountNamespace, harness.KillWithParent(&syscall.SysProcAttr{}))
 	// The death signal is tied to the thread that starts the child.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // The test network has one network namespace per node, each with its own interface and address. The
@@ -55,7 +55,7 @@ func inOwnNetwork(t *testing.T) bool {
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", args...)
 	cmd.Env = append(os.Environ(), privateNetwork+"="+t.Name())
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = harness.InNamespace(harness.NetworkNamespace, harness.KillWithParent(&syscall.SysProcAttr{}))
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EINVAL) {
@@ -134,7 +134,7 @@ func (n *testNet) add() *netspace {
 	home := openNetspace(n.t)
 	defer home.Close()
 	onThread(n.t, home, func() {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		if err := harness.UnshareNetwork(); err != nil {
 			n.t.Fatalf("unshare the network: %v", err)
 		}
 		s.file = openNetspace(n.t)
@@ -166,7 +166,7 @@ func onThread(t testing.TB, home *os.File, f func()) {
 	t.Helper()
 	runtime.LockOSThread()
 	defer func() {
-		if err := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); err != nil {
+		if err := harness.EnterNetwork(home); err != nil {
 			panic(fmt.Sprintf("back to the namespace of the test: %v", err))
 		}
 		runtime.UnlockOSThread()
@@ -180,7 +180,7 @@ func (s *netspace) do(f func()) {
 	home := openNetspace(s.net.t)
 	defer home.Close()
 	onThread(s.net.t, home, func() {
-		if err := unix.Setns(int(s.file.Fd()), unix.CLONE_NEWNET); err != nil {
+		if err := harness.EnterNetwork(s.file); err != nil {
 			s.net.t.Fatalf("into a namespace: %v", err)
 		}
 		f()

@@ -351,11 +351,15 @@ func TestDriveReplaced(t *testing.T) {
 	if err := k.each(numbers, 8, func(i int) error { return k.same(t.Context(), c, i) }); err != nil {
 		t.Error(err)
 	}
-	h := s.waitHealthy(limit)
+	var h *healState
+	// The store can be healthy before the requested check has finished.
+	poll(t, limit, time.Second, "a check of all records", func() error {
+		if h = s.waitHealthy(limit); h.VerifiedRegisters < int64(k.all()) {
+			return fmt.Errorf("healthy after a check of %d registers, want at least %d", h.VerifiedRegisters, k.all())
+		}
+		return nil
+	})
 	t.Logf("verified as healthy: %d registers, %d shards, %d bytes", h.VerifiedRegisters, h.VerifiedShards, h.VerifiedBytes)
-	if h.VerifiedRegisters < int64(k.all()) {
-		t.Errorf("healthy after a check of %d registers, want at least %d", h.VerifiedRegisters, k.all())
-	}
 	sample := l.present()
 	for i := range k.large {
 		sample = append(sample, k.key(k.small+i))

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // flipBytes inverts 16 bytes of a file. A second call restores them.
@@ -175,9 +177,7 @@ func TestOldDiskSuppliesShardsAfterAReplacement(t *testing.T) {
 	if err := cmp.Or(os.Rename(s.dirs[2], old), os.Mkdir(s.dirs[2], 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range regularFiles(t, filepath.Join(s.dirs[0], "shards")) {
-		flipBytes(t, file, 5000)
-	}
+	rot(t, shardtest.OnDisk(s.dirs[0])...)
 	_, _, _ = s.ostraka("admin", "drive", "replace", s.dirs[2], "--old", "3", "--force", "--wait") // It fails if it notices the loss.
 	c, unreadable := newMinioStore(t, s, loadBucket), 0
 	for key := range h.bodies {

@@ -23,6 +23,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	s3types "github.com/aws/aws-sdk-go-v2/service/s3/types"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // salvageLine is one line of the report of `ostraka salvage`.
@@ -260,9 +262,7 @@ func TestSalvage(t *testing.T) {
 	t.Run("only all drives prove a loss", func(t *testing.T) {
 		damaged := copyOf(t, s)
 		for _, dir := range damaged.dirs[:3] {
-			for _, file := range regularFiles(t, filepath.Join(dir, "shards")) {
-				flipBytes(t, file, 5000)
-			}
+			rot(t, shardtest.OnDisk(dir)...)
 		}
 		for _, dirs := range [][]string{damaged.dirs, damaged.dirs[:3]} {
 			lines, _ := salvage(t, 1, append([]string{"--to", t.TempDir(), "--prefix", "large"}, dirs...)...)

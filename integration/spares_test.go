@@ -69,7 +69,7 @@ func TestHotSpareAndOperatorWaitForTheSafetyCheck(t *testing.T) {
 	s.waitHealed([]string{"key"}, time.Minute)
 	s.runAdmin("heal", "pause")
 	for _, files := range s.shardFiles() {
-		flipBytes(t, files[0].name, 5000)
+		rot(t, files[0])
 	}
 	s.runAdmin("scrub", "start")
 	s.awaitAdminText("1 record might be unreadable without drive 3", "drive", "quarantine", "3", "--dry-run", "--json")

@@ -125,8 +125,10 @@ func (s *server) logFiles(i int) (out []string) {
 	return out
 }
 
-// shardDirs are the directories of drive i that hold shard files.
+// shardDirs are the packs of drive i, and the directories that hold its shards.
 func (s *server) shardDirs(i int) (out []string) {
+	out, _ = filepath.Glob(filepath.Join(s.dirs[i], "shards", "*.pack"))
+	out = append(out, filepath.Join(s.dirs[i], "shards"))
 	for n := range 256 {
 		out = append(out, filepath.Join(s.dirs[i], "shards", fmt.Sprintf("%02x", n)))
 	}
@@ -187,7 +189,7 @@ func TestFaultEIOOnOneDrive(t *testing.T) {
 		{"one sync of the log", "fsync,fdatasync", "1", s.logFiles},
 		{"every sync of the log", "fsync,fdatasync", "", s.logFiles},
 		{"a write of the log", "write,pwrite64,writev", "1", s.logFiles},
-		{"a sync of a directory of shards", "fsync", "1", s.shardDirs},
+		{"a sync of shards", "fsync,fdatasync", "1", s.shardDirs},
 	} {
 		if t.Failed() {
 			return

@@ -350,25 +350,6 @@ func (a *Acceptor) rowOf(st *stripe, head []byte) (*Row, error) {
 	return a.row(head)
 }
 
-// readRow is like rowOf, for read requests. If unannotated is true, it omits annotations without
-// decoding them.
-func (a *Acceptor) readRow(st *stripe, head []byte, unannotated bool) (*Row, error) {
-	switch known := st.known && st.head == string(head); {
-	case !unannotated, known && (st.row == nil || st.row.State.Current == nil || len(st.row.State.Current.Annotations) == 0):
-		return a.rowOf(st, head)
-	case known:
-		row, current := *st.row, *st.row.State.Current
-		current.Annotations = nil
-		row.State.Current = &current
-		return &row, nil
-	}
-	value, err := a.kv.Get(head)
-	if err != nil || value == nil {
-		return nil, err
-	}
-	return decodeRowBy((*Row).UnmarshalUnannotated, head, value)
-}
-
 // write applies the batch b, which changes a register's head row. The arguments row and next are
 // the old and the new row, and the argument held is the resulting change in usage. The updates to
 // the digest, the event index and the usage counts are added to the same batch. The caller holds
@@ -792,56 +773,6 @@ func union(a, b []uint8) []uint8 {
 	out := append(slices.Clone(a), b...)
 	slices.Sort(out)
 	return slices.Compact(out)
-}
-
-// Read returns the head row and, if requested, version rows and an inline shard.
-func (a *Acceptor) Read(ctx context.Context, m *ReadRequest) (*ReadReply, error) {
-	const op = "metadata.Read"
-	if err := m.Address.Check(); err != nil {
-		return nil, err
-	}
-	reply, err := a.read(op, m)
-	if err != nil {
-		return nil, err
-	}
-	id := m.InlineID
-	if id == (erasure.DataID{}) && m.Inline {
-		id = inlineData(reply, &m.Query, m.Spare)
-	}
-	if id != (erasure.DataID{}) {
-		if reply.Inline, err = a.shards.Inline(ctx, id); err != nil {
-			// The row is still useful without the inline shard.
-			reply.Inline = nil
-		}
-		reply.InlineID = id
-	}
-	return reply, nil
-}
-
-func (a *Acceptor) read(op string, m *ReadRequest) (*ReadReply, error) {
-	head := headKey(&m.Address)
-	st := a.stripeOf(&m.Address)
-	st.mu.RLock()
-	defer st.mu.RUnlock()
-	if err := a.member(op, &m.Header); err != nil {
-		return nil, err
-	}
-	row, err := a.readRow(st, head, m.Unannotated)
-	if err != nil {
-		return nil, errs.Wrap(op, err)
-	}
-	reply := &ReadReply{Row: record.Bare(row), Floor: a.floor(m.Partition)}
-	if reply.Versions, err = a.query(&m.Address, row, &m.Query); err != nil {
-		return nil, errs.Wrap(op, err)
-	}
-	for i := range reply.Versions {
-		if m.Unannotated {
-			reply.Versions[i].Annotations = nil
-		}
-	}
-	// Check membership again. Wedge does not wait for readers, so it may have ended the epoch
-	// during the read.
-	return reply, a.member(op, &m.Header)
 }
 
 // inlineData returns the ID of the inline data of the version that a read requests (see the subject

@@ -88,7 +88,7 @@ func (a *Acceptor) ReadMany(_ context.Context, list []ReadRequest) ([]*ReadReply
 		if list[i].Address.Check() != nil {
 			continue
 		}
-		if r, err := a.read("metadata.ReadMany", &list[i]); err == nil {
+		if r, err := a.read("metadata.ReadMany", &list[i], nil); err == nil {
 			replies[i] = r
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // Replica's other methods. A type that wraps those methods must therefore not forward Start.
 type Starter interface {
 	// Start starts c without waiting. If it cannot do so now, it returns false and calls no method
-	// of c.
+	// of c. If c needs no I/O, Start may complete it before returning.
 	Start(c Call) bool
 }
 
@@ -69,12 +69,19 @@ type readCall struct {
 	ctx    context.Context
 	span   tracing.Span
 	m      ReadRequest
+	shared *sharedRow // optional
 	e      readEvent
 	events chan<- readEvent
 }
 
 // Run implements Call.
-func (c *readCall) Run(r Replica) { c.e.reply, c.e.err = r.Read(c.ctx, &c.m) }
+func (c *readCall) Run(r Replica) {
+	if a, local := r.(*Acceptor); local {
+		c.e.reply, c.e.err = a.readSharing(c.ctx, &c.m, c.shared)
+	} else {
+		c.e.reply, c.e.err = r.Read(c.ctx, &c.m)
+	}
+}
 
 // Done implements Call.
 func (c *readCall) Done(err error) {

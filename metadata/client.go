@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -34,10 +36,10 @@ type Client struct {
 	shares atomic.Pointer[shares] // cached for the layout of the last listing
 
 	finished finishedOps
+	deciders sync.Map // *decider by drive number
 
-	mu       sync.RWMutex // guards the fields below
-	closed   bool
-	deciders map[uint16]*decider
+	mu     sync.RWMutex // guards closed
+	closed bool
 }
 
 // NewClient returns a Client. It cannot fail.
@@ -64,8 +66,7 @@ func NewClient(c ClientConfig) *Client {
 	if c.Attempts <= 0 {
 		c.Attempts = 32
 	}
-	return &Client{ClientConfig: c, closing: make(chan struct{}), slots: make(chan struct{}, maxSettling),
-		keys: keyLocks{held: map[string]*keyLock{}}, deciders: map[uint16]*decider{}, times: responseTimes{by: map[uint16]responseTime{}}}
+	return &Client{ClientConfig: c, closing: make(chan struct{}), slots: make(chan struct{}, maxSettling)}
 }
 
 // Close rejects new operations and sends the queued decisions. It then waits until all of the
@@ -123,9 +124,22 @@ func (c *Client) ballot(seen Ballot) Ballot {
 var errGone = errs.E("metadata.Client", errs.Drive, "the drive is offline")
 
 // keyLocks serializes this process's writers of one key, which would otherwise preempt each other.
-type keyLocks struct {
+type keyLocks [64]keyStripe
+
+// keyStripe holds the locks of the keys that hash to it.
+type keyStripe struct {
 	mu   sync.Mutex // guards the map and the reference counts of its entries
 	held map[string]*keyLock
+}
+
+// enter locks and returns the stripe of a key.
+func (all *keyLocks) enter(name string) *keyStripe {
+	k := &all[xxh3.HashString(name)%uint64(len(all))]
+	k.mu.Lock()
+	if k.held == nil {
+		k.held = map[string]*keyLock{}
+	}
+	return k
 }
 
 type keyLock struct {
@@ -134,8 +148,8 @@ type keyLock struct {
 }
 
 // try is like lock but does not wait. It returns nil if the key is already locked.
-func (k *keyLocks) try(name string) (unlock func()) {
-	k.mu.Lock()
+func (all *keyLocks) try(name string) (unlock func()) {
+	k := all.enter(name)
 	defer k.mu.Unlock()
 	if k.held[name] != nil {
 		return nil
@@ -146,7 +160,7 @@ func (k *keyLocks) try(name string) (unlock func()) {
 	return func() { <-l.turn; k.leave(name, l) }
 }
 
-func (k *keyLocks) leave(name string, l *keyLock) {
+func (k *keyStripe) leave(name string, l *keyLock) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if l.refs--; l.refs == 0 {
@@ -155,8 +169,8 @@ func (k *keyLocks) leave(name string, l *keyLock) {
 }
 
 // lock waits for the key's lock. The caller must call unlock exactly once.
-func (k *keyLocks) lock(ctx context.Context, name string) (unlock func(), err error) {
-	k.mu.Lock()
+func (all *keyLocks) lock(ctx context.Context, name string) (unlock func(), err error) {
+	k := all.enter(name)
 	l := k.held[name]
 	if l == nil {
 		l = &keyLock{turn: make(chan struct{}, 1)}
@@ -198,19 +212,11 @@ type pending struct {
 }
 
 func (c *Client) decider(drive uint16) *decider {
-	c.mu.RLock()
-	d := c.deciders[drive]
-	c.mu.RUnlock()
-	if d != nil {
-		return d
+	d, ok := c.deciders.Load(drive)
+	if !ok {
+		d, _ = c.deciders.LoadOrStore(drive, &decider{c: c, drive: drive, full: make(chan struct{}, 1)})
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if d = c.deciders[drive]; d == nil {
-		d = &decider{c: c, drive: drive, full: make(chan struct{}, 1)}
-		c.deciders[drive] = d
-	}
-	return d
+	return d.(*decider)
 }
 
 // add queues m without blocking. If the queue is full, the decision is dropped. That is safe:

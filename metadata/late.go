@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,11 +28,7 @@ func (l *lateDrives) note(drive uint16, now func() time.Time) {
 	if l.by == nil {
 		l.by = make(map[uint16]int64)
 	}
-	for d, until := range l.by {
-		if until <= t.UnixNano() {
-			delete(l.by, d)
-		}
-	}
+	maps.DeleteFunc(l.by, func(_ uint16, until int64) bool { return until <= t.UnixNano() })
 	l.by[drive] = t.Add(lateFor).UnixNano()
 	l.until.Store(l.by[drive])
 }

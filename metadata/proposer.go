@@ -279,8 +279,7 @@ func (e *interruptedError) Unwrap() error {
 // A caller that retries in the next epoch with the same ID must pass the ballot as Operation.Sent,
 // so that the operation is applied at most once.
 func SentBallot(err error) Ballot {
-	var e *interruptedError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*interruptedError](err); ok {
 		return e.sent
 	}
 	return Ballot{}

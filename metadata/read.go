@@ -93,6 +93,7 @@ type reading struct {
 	events  chan readEvent // buffered for all replies
 	replies []*ReadReply   // by member index
 	errs    []error
+	shared  sharedRow
 
 	top      topRow
 	versions []Version
@@ -109,6 +110,7 @@ func (c *Client) newReading(ctx context.Context, g *placement.Group, a *Address,
 	n := g.Quorum.N
 	r := &reading{c: c, g: g, a: a, o: o, events: make(chan readEvent, 2*n), replies: make([]*ReadReply, n), errs: make([]error, n)}
 	r.calls, r.cancel = context.WithCancel(ctx)
+	r.shared.head = headKey(a)
 	first := 0
 	if !o.Inline {
 		// Start at a random drive to spread the load. Reads of inline data start with the data
@@ -151,7 +153,7 @@ func (r *reading) call(pos int, m *ReadRequest) bool {
 		r.errs[pos] = errGone
 		return false
 	}
-	c := &readCall{m: *m, e: readEvent{pos: pos}, events: r.events}
+	c := &readCall{m: *m, shared: &r.shared, e: readEvent{pos: pos}, events: r.events}
 	c.ctx, c.span = tracing.AtDrive(r.calls, "read", m.Drive)
 	if r.c.Far != nil && r.c.Far(m.Drive) {
 		r.c.start(rep, timedRead{c, r.c})
@@ -304,7 +306,7 @@ func (r *reading) more(ctx context.Context, v *View, k int) error {
 	for pos := range v.Inline {
 		asked := r.replies[pos] != nil && r.replies[pos].InlineID == r.inlineID
 		if v.Inline[pos] == nil && !asked {
-			r.call(pos, &ReadRequest{Header: r.c.header(calls, r.g, pos, r.o.BucketEpoch), Address: *r.a, InlineID: r.inlineID})
+			r.call(pos, &ReadRequest{Header: r.c.header(calls, r.g, pos, r.o.BucketEpoch), Address: *r.a, InlineID: r.inlineID, Unannotated: r.o.Unannotated})
 		}
 	}
 	for r.waiting > 0 && have() < k {

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"math"
 
@@ -77,9 +78,7 @@ func (c *Client) ScanVersions(ctx context.Context, cover placement.Cover, o Scan
 func (l *listing) history(
 	ctx context.Context, a *Address, s *State, below uint64, limit int, page *ScanPage,
 ) (full bool, err error) {
-	if below == 0 {
-		below = math.MaxUint64
-	}
+	below = cmp.Or(below, math.MaxUint64)
 	first := len(page.Items)
 	add := func(v *Version) bool {
 		if len(page.Items) == limit {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,48 +24,57 @@ const (
 	probeTimeout = time.Second
 )
 
-// responseTimes tracks how long remote drives take to respond to reads.
+// responseTimes tracks how long remote drives take to respond to reads. It takes no locks. Concurrent
+// updates can overwrite each other, which costs only a sample or an extra probe.
 type responseTimes struct {
-	mu    sync.Mutex
-	by    map[uint16]responseTime
-	reads uint
+	by    sync.Map // *responseTime by drive number
+	reads atomic.Uint64
 }
 
 type responseTime struct {
-	average time.Duration // exponentially weighted; 0 if unknown
-	updated time.Time     // when a read last succeeded or a probe started
+	average atomic.Int64 // exponentially weighted, in nanoseconds; 0 if unknown
+	updated atomic.Int64 // when a read last succeeded or a probe started, in Unix nanoseconds
+}
+
+func (t *responseTimes) of(drive uint16) *responseTime {
+	v, ok := t.by.Load(drive)
+	if !ok {
+		v, _ = t.by.LoadOrStore(drive, new(responseTime))
+	}
+	return v.(*responseTime)
+}
+
+func (t *responseTimes) average(drive uint16) time.Duration {
+	return time.Duration(t.of(drive).average.Load())
 }
 
 // observe records a read. If it failed or was abandoned, its duration is only a lower bound.
 func (t *responseTimes) observe(drive uint16, began, ended time.Time, err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	took, known := max(ended.Sub(began), 1), t.by[drive]
+	known := t.of(drive)
+	took, average := int64(max(ended.Sub(began), 1)), known.average.Load()
 	if err == nil {
-		known.average, known.updated = cmp.Or(known.average, took), ended
-	} else if known.average == 0 || took < known.average {
+		average = cmp.Or(average, took)
+		known.updated.Store(ended.UnixNano())
+	} else if average == 0 || took < average {
 		return
 	}
-	known.average += (took - known.average) / 4
-	t.by[drive] = known
+	known.average.Store(average + (took-average)/4)
 }
 
 // nextProbe counts the read, and selects the member to probe, if any.
 func (r *reading) nextProbe() (pos int, ok bool) {
 	t, drives := &r.c.times, r.g.Drives
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.reads++; t.reads%probeEvery != 0 {
+	if t.reads.Add(1)%probeEvery != 0 {
 		return 0, false
 	}
-	now, oldest := r.c.Now(), probeAfter
+	now, oldest := r.c.Now().UnixNano(), probeAfter
 	for p, drive := range drives {
-		if age := now.Sub(t.by[drive].updated).Abs(); age > oldest && r.replies[p] == nil && r.c.Far(drive) {
+		if age := time.Duration(now - t.of(drive).updated.Load()).Abs(); age > oldest && r.replies[p] == nil && r.c.Far(drive) {
 			pos, ok, oldest = p, true, age
 		}
 	}
 	if ok {
-		t.by[drives[pos]] = responseTime{t.by[drives[pos]].average, now}
+		t.of(drives[pos]).updated.Store(now)
 	}
 	return pos, ok
 }
@@ -76,13 +86,11 @@ func (c *Client) SlowLast(order []int, need int, drive func(int) uint16) {
 	if c.Far == nil || !slices.ContainsFunc(order, func(i int) bool { return c.Far(drive(i)) }) {
 		return
 	}
-	c.times.mu.Lock()
-	defer c.times.mu.Unlock()
 	known := make([]time.Duration, 0, 32)
 	for _, i := range order {
 		if !c.Far(drive(i)) {
 			need--
-		} else if average := c.times.by[drive(i)].average; average > 0 {
+		} else if average := c.times.average(drive(i)); average > 0 {
 			known = append(known, average)
 		}
 	}
@@ -96,7 +104,7 @@ func (c *Client) SlowLast(order []int, need int, drive func(int) uint16) {
 		return
 	}
 	penalty := func(i int) time.Duration {
-		if average := c.times.by[drive(i)].average; average > limit && c.Far(drive(i)) {
+		if average := c.times.average(drive(i)); average > limit && c.Far(drive(i)) {
 			return average
 		}
 		return 0

@@ -14,7 +14,9 @@ func TestReadPrefersASlowDriveToAHungOne(t *testing.T) {
 	c, now := new(Client), time.Unix(1, 0)
 	c.Now = func() time.Time { return now }
 	c.Far = func(uint16) bool { return true }
-	c.times.by = map[uint16]responseTime{slow: {average: 10 * time.Millisecond}, 3: {average: time.Millisecond}, 4: {average: time.Millisecond}}
+	for drive, took := range map[uint16]time.Duration{slow: 10 * time.Millisecond, 3: time.Millisecond, 4: time.Millisecond} {
+		c.times.observe(drive, now, now.Add(took), nil)
+	}
 	c.late.note(hung, c.Now)
 	g := placement.Group{Drives: []uint16{hung, slow, 3, 4}}
 	g.Quorum.N, g.Quorum.R = len(g.Drives), 2
@@ -51,7 +53,7 @@ func TestSlowDrivesAreReadLast(t *testing.T) {
 		for drive, ms := range tt.millis {
 			order = append(order, drive)
 			if ms > 0 {
-				c.times.by[uint16(drive)] = responseTime{average: ms * time.Millisecond}
+				c.times.of(uint16(drive)).average.Store(int64(ms * time.Millisecond))
 			}
 		}
 		c.SlowLast(order, tt.need, func(i int) uint16 { return uint16(i) })

@@ -58,6 +58,7 @@ const (
 	mPersistInline rpc.Method = 42
 	mScrub         rpc.Method = 43 // stream
 	mShardUsage    rpc.Method = 44
+	mLaterChunks   rpc.Method = 45
 
 	mJob            rpc.Method = 60
 	mSetJob         rpc.Method = 61
@@ -91,7 +92,7 @@ func ForGateways(m rpc.Method) bool { return forGateways[m] }
 var bulk = map[rpc.Method]bool{
 	mPrepareMany: true, mAcceptMany: true, mVersions: true, mScan: true, mDigests: true, mRows: true, mLookup: true, mCopy: true, mWedge: true, mTransfer: true,
 	mInstallEpoch: true, mInstalled: true, mUsage: true, mShardRows: true, mInlineShards: true, mPersistInline: true, mShardUsage: true,
-	mRepairs: true, mUnsettled: true, mGarbage: true, mClearGarbage: true, mBacklog: true,
+	mRepairs: true, mUnsettled: true, mGarbage: true, mClearGarbage: true, mBacklog: true, mLaterChunks: true,
 }
 
 // execute is the server side of a method. It decodes the request, calls the drive, and encodes the
@@ -187,6 +188,10 @@ var handlers = map[rpc.Method]execute{
 	}),
 	mShardRows: handler(func(ctx context.Context, d Drive, m *shardsRequest) (*shardRows, error) {
 		list, err := d.ShardRows(ctx, m.After.Data, m.After.Chunk, m.Limit)
+		return (*shardRows)(&list), err
+	}),
+	mLaterChunks: handler(func(ctx context.Context, d Drive, m *shardsRequest) (*shardRows, error) {
+		list, err := LaterChunks(ctx, d, erasure.ShardID(m.After))
 		return (*shardRows)(&list), err
 	}),
 	mInlineShards: handler(func(ctx context.Context, d Drive, m *dataIDs) (*inlineShards, error) {

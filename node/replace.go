@@ -47,7 +47,7 @@ const errReplaced = "it was replaced, drained or force-removed"
 func (s *Set) Retire(ctx context.Context, num uint16) error {
 	s.mu.Lock()
 	s.gone[num] = true
-	sl := s.byNum[num]
+	sl := s.claimant(num)
 	s.mu.Unlock()
 	if sl == nil {
 		return nil
@@ -266,9 +266,7 @@ func (s *Set) writeHold(ctx context.Context, op string, sl *slot, id disk.ID, ho
 
 // slotOf returns the slot that holds or last held drive num.
 func (s *Set) slotOf(op string, num uint16) (*slot, error) {
-	s.mu.Lock()
-	sl := s.byNum[num]
-	s.mu.Unlock()
+	sl := s.claimant(num)
 	switch {
 	case s.isReplaced(num):
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %d was replaced, drained or force-removed", num))

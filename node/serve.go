@@ -26,6 +26,8 @@ const (
 	// shard.
 	maxWritten = 8192
 	writtenFor = time.Hour
+	// handleTables is the number of tables over which the handles are spread.
+	handleTables = 32
 )
 
 // ServeOptions configures Serve. All fields are optional.
@@ -86,7 +88,7 @@ func Serve(mux *rpc.Mux, find func(num uint16) (Drive, bool), o ServeOptions) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	s := &server{find: find, o: o, writers: map[handle]*openWriter{}, sources: map[handle]*openSource{}, whole: make(chan struct{}, 1)}
+	s := newServer(find, o)
 	for method, stream := range inPieces {
 		mux.HandleStream(stream, s.pieces(handlers[method]))
 	}
@@ -118,6 +120,19 @@ type server struct {
 	// them to be in memory at a time.
 	whole chan struct{}
 
+	tables [handleTables]handleTable
+}
+
+func newServer(find func(num uint16) (Drive, bool), o ServeOptions) *server {
+	s := &server{find: find, o: o, whole: make(chan struct{}, 1)}
+	for i := range s.tables {
+		s.tables[i] = handleTable{writers: map[handle]*openWriter{}, sources: map[handle]*openSource{}}
+	}
+	return s
+}
+
+// handleTable holds some of the open shards. There are several, so that calls rarely share a lock.
+type handleTable struct {
 	// mu guards the fields below, and those of writers and sources.
 	mu      sync.Mutex
 	writers map[handle]*openWriter
@@ -130,6 +145,9 @@ type handle struct {
 	peer [16]byte
 	id   [16]byte
 }
+
+// table returns the table of h. Handle IDs are random.
+func (s *server) table(h handle) *handleTable { return &s.tables[h.id[0]%handleTables] }
 
 // openWriter is a shard that a peer writes or has written.
 type openWriter struct {
@@ -177,12 +195,12 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 	}
 	defer s.o.Load.begin(ctx, mCreateShard, s.o.Now)()
 	h := handle{from.Node, m.Handle}
-	ow := &openWriter{}
-	if err := s.addWriter(h, ow); err != nil {
+	t, ow := s.table(h), &openWriter{}
+	if err := t.addWriter(h, ow); err != nil {
 		return err
 	}
 	defer func() {
-		if !s.finishWriter(h, ow, err == nil) && ow.w != nil {
+		if !t.finishWriter(h, ow, err == nil, s.o.Now()) && ow.w != nil {
 			ow.w.Abort()
 		}
 	}()
@@ -190,9 +208,9 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 	if err != nil {
 		return err
 	}
-	s.mu.Lock()
+	t.mu.Lock()
 	ow.w = w
-	s.mu.Unlock()
+	t.mu.Unlock()
 	if err := st.Send(ctx, nil); err != nil {
 		return err
 	}
@@ -212,32 +230,31 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 	return nil
 }
 
-func (s *server) addWriter(h handle, ow *openWriter) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.writers[h] != nil {
+func (t *handleTable) addWriter(h handle, ow *openWriter) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.writers[h] != nil {
 		return errs.E("node.CreateShard", errs.Invalid, "internal error: a node reused the ID of a shard write that is in progress")
 	}
-	s.writers[h] = ow
+	t.writers[h] = ow
 	return nil
 }
 
 // finishWriter records the end of a shard's stream. It reports whether the shard is complete and
 // has not been aborted.
-func (s *server) finishWriter(h handle, ow *openWriter, whole bool) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (t *handleTable) finishWriter(h handle, ow *openWriter, whole bool, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if !whole || ow.aborted {
-		delete(s.writers, h)
+		delete(t.writers, h)
 		return false
 	}
 	ow.complete = true
-	now := s.o.Now()
-	for len(s.written) > 0 && (len(s.written) >= maxWritten || now.Sub(s.written[0].at) > writtenFor) {
-		delete(s.writers, s.written[0].h)
-		s.written = s.written[1:]
+	for len(t.written) > 0 && (len(t.written) >= maxWritten/handleTables || now.Sub(t.written[0].at) > writtenFor) {
+		delete(t.writers, t.written[0].h)
+		t.written = t.written[1:]
 	}
-	s.written = append(s.written, writtenShard{h, now})
+	t.written = append(t.written, writtenShard{h, now})
 	return true
 }
 
@@ -249,18 +266,19 @@ func (s *server) abortShard(from rpc.Peer, b []byte) error {
 		return err
 	}
 	h := handle{from.Node, m.Handle}
-	s.mu.Lock()
-	ow := s.writers[h]
+	t := s.table(h)
+	t.mu.Lock()
+	ow := t.writers[h]
 	if ow == nil {
-		s.mu.Unlock()
+		t.mu.Unlock()
 		return nil
 	}
 	ow.aborted = true
 	w := ow.w
 	if ow.complete {
-		delete(s.writers, h)
+		delete(t.writers, h)
 	}
-	s.mu.Unlock()
+	t.mu.Unlock()
 	if w != nil {
 		w.Abort() // does not block
 	}
@@ -290,21 +308,21 @@ func (s *server) openShard(ctx context.Context, from rpc.Peer, open []byte, st r
 		return err
 	}
 	h := handle{from.Node, m.Handle}
-	os := &openSource{src: src, users: 1}
-	s.mu.Lock()
-	twice := s.sources[h] != nil
+	t, os := s.table(h), &openSource{src: src, users: 1}
+	t.mu.Lock()
+	twice := t.sources[h] != nil
 	if !twice {
-		s.sources[h] = os
+		t.sources[h] = os
 	}
-	s.mu.Unlock()
+	t.mu.Unlock()
 	if twice {
 		return errors.Join(errs.E("node.OpenShard", errs.Invalid, "internal error: a node reused the ID of a shard read that is in progress"), src.Close())
 	}
 	defer func() {
-		s.mu.Lock()
-		delete(s.sources, h)
-		s.mu.Unlock()
-		s.releaseSource(os)
+		t.mu.Lock()
+		delete(t.sources, h)
+		t.mu.Unlock()
+		t.releaseSource(os)
 	}()
 	if err := st.Send(ctx, nil); err != nil {
 		return err
@@ -327,11 +345,11 @@ func budgetOwner(ctx context.Context, from rpc.Peer) budget.Owner {
 
 // releaseSource releases one reference to a source, and closes the source if that was the last
 // reference.
-func (s *server) releaseSource(os *openSource) {
-	s.mu.Lock()
+func (t *handleTable) releaseSource(os *openSource) {
+	t.mu.Lock()
 	os.users--
 	last := os.users == 0
-	s.mu.Unlock()
+	t.mu.Unlock()
 	if last {
 		_ = os.src.Close() // The file was opened read-only.
 	}
@@ -349,16 +367,18 @@ func (s *server) readShard(ctx context.Context, from rpc.Peer, b []byte) ([]byte
 		return nil, nil, errs.E(op, errs.Invalid, "the request reads too many bytes of a shard at once")
 	}
 	defer s.o.Load.begin(ctx, mReadShard, s.o.Now)()
-	s.mu.Lock()
-	os := s.sources[handle{from.Node, m.Handle}]
+	h := handle{from.Node, m.Handle}
+	t := s.table(h)
+	t.mu.Lock()
+	os := t.sources[h]
 	if os != nil {
 		os.users++
 	}
-	s.mu.Unlock()
+	t.mu.Unlock()
 	if os == nil {
 		return nil, nil, errs.E(op, errs.Unavailable, "the shard is no longer open")
 	}
-	defer s.releaseSource(os)
+	defer t.releaseSource(os)
 	lease, err := s.o.Budget.Admit(ctx, budget.Peers, budgetOwner(ctx, from), budget.Cost{Bytes: int64(m.Length)})
 	if err != nil {
 		return nil, nil, err

@@ -21,6 +21,9 @@ func TestServedShardsStayWithinTheBudget(t *testing.T) {
 		if err == nil {
 			err = stream(t, c, content, w)
 		}
+		if err == nil {
+			err = d.PersistChunk(bg, c.Data, c.Index)
+		}
 		if err != nil {
 			t.Fatal(err)
 		}

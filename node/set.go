@@ -91,9 +91,11 @@ type Set struct {
 
 	slots []*slot // one per path, in the order given
 
-	// mu guards the fields below.
+	// byNum maps drive numbers to slots. Every drive call reads it, so reading takes no lock.
+	byNum sync.Map
+
+	// mu guards the fields below, and serializes changes to byNum.
 	mu     sync.Mutex
-	byNum  map[uint16]*slot
 	gone   map[uint16]bool // drives that Retire has retired, which are never opened again
 	formed bool
 	// cluster and node are zero until they are known.
@@ -154,7 +156,7 @@ func OpenSet(ctx context.Context, paths []string, o Options) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Set{o: o, fs: o.FS, log: o.Logger, cluster: o.Cluster, byNum: make(map[uint16]*slot), gone: make(map[uint16]bool)}
+	s := &Set{o: o, fs: o.FS, log: o.Logger, cluster: o.Cluster, gone: make(map[uint16]bool)}
 	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	for i, p := range paths {
 		spare := i >= len(paths)-len(o.Spares)
@@ -559,12 +561,19 @@ func (sl *slot) recordSeenDrive(id *disk.Identity) {
 func (s *Set) claim(sl *slot, id *disk.Identity) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if other := s.byNum[id.Num]; other != nil && other != sl && other.get() != nil {
+	if other := s.claimant(id.Num); other != nil && other != sl && other.get() != nil {
 		return &disk.StatusError{Path: sl.path, Status: disk.WrongDrive, Identity: id,
 			Detail: fmt.Sprintf("is drive %d, which is already open at %s", id.Num, other.path)}
 	}
-	s.byNum[id.Num] = sl
+	s.byNum.Store(id.Num, sl)
 	return nil
+}
+
+// claimant returns the slot that last claimed the drive, or nil.
+func (s *Set) claimant(num uint16) *slot {
+	v, _ := s.byNum.Load(num)
+	sl, _ := v.(*slot)
+	return sl
 }
 
 // Cluster returns the ID of the cluster that the drives belong to, or zero if it is not known yet.
@@ -633,9 +642,7 @@ func (sl *slot) get() *disk.Drive {
 
 // Local returns the drive with the given number, if it is open.
 func (s *Set) Local(num uint16) (*disk.Drive, bool) {
-	s.mu.Lock()
-	sl := s.byNum[num]
-	s.mu.Unlock()
+	sl := s.claimant(num)
 	if sl == nil {
 		return nil, false
 	}
@@ -664,9 +671,7 @@ func (s *Set) Shards(num uint16) (Drive, bool) {
 
 // OutOfRoom reports whether the drive of that number is out of service because its disk is full.
 func (s *Set) OutOfRoom(num uint16) bool {
-	s.mu.Lock()
-	sl := s.byNum[num]
-	s.mu.Unlock()
+	sl := s.claimant(num)
 	if sl == nil {
 		return false
 	}

@@ -1,6 +1,8 @@
 package object
 
 import (
+	"cmp"
+
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
@@ -10,10 +12,7 @@ import (
 // (metadata.State.WithBody). Erasure-coded shards, in contrast, must be durable before the record
 // may reference them.
 func (w *written) copy(p *place) {
-	n, limit := len(p.group.Drives), w.s.c.CopyLimit
-	if limit == 0 {
-		limit = defaultCopy
-	}
+	n, limit := len(p.group.Drives), cmp.Or(w.s.c.CopyLimit, defaultCopy)
 	if !w.data.Inline() || w.data.Size > min(int64(limit), maxCopies/int64(n)) || !w.s.c.Features.Supports(upgrade.SmallObjects) {
 		return
 	}

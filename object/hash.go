@@ -8,6 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/checksum"
@@ -17,9 +18,9 @@ import (
 const hashBeside = 512 << 10 // minimum size for hashing concurrently with encoding
 
 // hasher is the io.Reader that the encoder reads from. It computes the digests of the data that
-// passes through. Large inputs are hashed concurrently with encoding (see hashing). They are first
-// copied into a ring of pooled blocks, because the encoder's own buffers do not live long enough.
-// The copy costs about a fiftieth as much as MD5. Small inputs and fast checksums are hashed
+// passes through. Large inputs are hashed concurrently with encoding (see hashing), directly from
+// the encoder's buffers (see borrower). If a transform changes the data on its way to the encoder, it
+// is copied into a ring of pooled blocks instead. Small inputs and fast checksums are hashed
 // synchronously.
 type hasher struct {
 	body   io.Reader
@@ -36,13 +37,14 @@ type hasher struct {
 	lease *budget.Lease // the admission of the write, if it needs one
 	meter *budget.Meter // counts the blocks of the ring
 
-	beside *hashing       // nil if hashing is synchronous
-	cur    *bufpool.Buf   // block being filled
-	n      int            // bytes in cur
-	places chan struct{}  // semaphore; each block holds a slot until it is hashed
-	full   chan hashBlock // blocks waiting to be hashed
-	queued bool           // the hasher is waiting for a hashing round or is in one; guarded by beside.mu
-	ended  bool           // the reader waits until all blocks are hashed; guarded by beside.mu
+	beside  *hashing       // nil if hashing is synchronous
+	borrows bool           // the blocks come from borrower.Borrow instead of the ring
+	cur     *bufpool.Buf   // block being filled
+	n       int            // bytes in cur
+	places  chan struct{}  // semaphore; each block holds a slot until it is hashed
+	full    chan hashBlock // blocks waiting to be hashed
+	queued  bool           // the hasher is waiting for a hashing round or is in one; guarded by beside.mu
+	ended   bool           // the reader waits until all blocks are hashed; guarded by beside.mu
 }
 
 // new returns a hasher for a body of size bytes. The caller must close it.
@@ -81,6 +83,9 @@ func (h *hasher) hash(p []byte) {
 	for _, s := range h.fast {
 		s.Write(p) //nolint:errcheck // as above
 	}
+	if h.borrows {
+		return
+	}
 	if h.beside != nil {
 		h.enqueue(p)
 		return
@@ -116,6 +121,32 @@ func (h *hasher) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// borrower is a hasher that only the encoder reads from. It implements erasure.Borrower.
+type borrower struct{ *hasher }
+
+// withoutCopy returns the reader to pass to the encoder instead of r, from which nothing has been read.
+func withoutCopy(r io.Reader) io.Reader {
+	h, ok := r.(*hasher)
+	if !ok || h.beside == nil {
+		return r
+	}
+	h.borrows = true
+	return erasure.Borrower(borrower{h})
+}
+
+// Borrow implements erasure.Borrower.
+func (b borrower) Borrow(p []byte, release func()) {
+	b.places <- struct{}{}
+	b.beside.add(b.hasher, hashBlock{p, release})
+}
+
+// ReturnAll implements erasure.Borrower.
+func (b borrower) ReturnAll() {
+	b.places <- struct{}{}
+	b.beside.drain(b.hasher)
+	<-b.places
+}
+
 // enqueue copies p into the ring.
 func (h *hasher) enqueue(p []byte) {
 	for len(p) > 0 {
@@ -138,8 +169,11 @@ func (h *hasher) enqueue(p []byte) {
 }
 
 func (h *hasher) flush() {
-	if h.cur != nil {
-		h.beside.add(h, hashBlock{h.cur, h.n})
+	if buf := h.cur; buf != nil {
+		h.beside.add(h, hashBlock{buf.Bytes()[:h.n], func() {
+			buf.Release()
+			h.meter.Give(blockSize)
+		}})
 		h.cur = nil
 	}
 }

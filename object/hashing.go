@@ -39,11 +39,9 @@ func newHashing(pool *bufpool.Pool) *hashing { return &hashing{pool: pool, lanes
 
 // hashBlock is a filled block that is ready to be hashed.
 type hashBlock struct {
-	buf *bufpool.Buf
-	n   int
+	bytes   []byte
+	release func() // called once the block is hashed
 }
-
-func (b hashBlock) bytes() []byte { return b.buf.Bytes()[:b.n] }
 
 // join registers h for concurrent hashing until leave is called.
 func (g *hashing) join(h *hasher) {
@@ -143,9 +141,9 @@ func (g *hashing) run(round []*hasher) {
 		var others sync.WaitGroup
 		for i, h := range round {
 			blocks[i] = <-h.full // never blocks
-			pieces[i] = md5lanes.Piece{Hash: h.md5, Bytes: blocks[i].bytes()}
+			pieces[i] = md5lanes.Piece{Hash: h.md5, Bytes: blocks[i].bytes}
 			if len(h.slow) > 0 {
-				others.Go(func() { h.hashSlow(blocks[i].bytes()) })
+				others.Go(func() { h.hashSlow(blocks[i].bytes) })
 			}
 		}
 		md5lanes.Write(pieces[:len(round)])
@@ -170,7 +168,7 @@ func (g *hashing) run(round []*hasher) {
 func (g *hashing) runWithoutMD5(h *hasher) {
 	for more := true; more; {
 		b := <-h.full // never blocks
-		h.hashSlow(b.bytes())
+		h.hashSlow(b.bytes)
 		g.mu.Lock()
 		more = h.hashed(b)
 		g.mu.Unlock()
@@ -181,8 +179,7 @@ func (g *hashing) runWithoutMD5(h *hasher) {
 func (h *hasher) hashed(b hashBlock) (more bool) {
 	more = len(h.full) > 0
 	h.queued = more
-	b.buf.Release()
-	h.meter.Give(blockSize)
+	b.release()
 	<-h.places // h may be closed after this, unless it has more blocks
 	return more
 }

@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"context"
 	"crypto/md5"
 	"crypto/sha256"
 	"fmt"
@@ -9,7 +10,11 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/checksum"
 )
@@ -104,5 +109,64 @@ func TestHashingManyConcurrentStreams(t *testing.T) {
 			wg.Wait()
 			checkAtRest(t, g)
 		})
+	}
+}
+
+// discardSink is an erasure.Sink that discards its shard.
+type discardSink struct{}
+
+func (discardSink) Write(context.Context, []byte) error { return nil }
+
+// stallingReader pauses for longer than the encoder waits for a group, at every fifth read.
+type stallingReader struct {
+	io.Reader
+	reads int
+}
+
+func (r *stallingReader) Read(p []byte) (int, error) {
+	if r.reads++; r.reads%5 == 0 {
+		time.Sleep(3 * time.Second)
+	}
+	return r.Reader.Read(p[:min(len(p), 200_000)])
+}
+
+func TestUploadsAreHashedInTheEncodersBuffers(t *testing.T) {
+	b := body(1, 5<<20+77)
+	for _, profile := range []erasure.Profile{{Data: 1, Parity: 1}, {Data: 3, Parity: 2}, {Data: 12, Parity: 4}} {
+		for _, client := range []string{"fast", "stalling", "disconnected", "without spare memory"} {
+			synctest.Test(t, func(t *testing.T) {
+				ring, groups := bufpool.New(bufpool.Options{}), bufpool.New(bufpool.Options{Poison: true})
+				defer groups.Close()
+				g, limit := &hashing{pool: ring, lanes: 8}, int64(1<<30)
+				defer g.new(nil, hashBeside, nil, false).close() // An idle upload makes blocks wait.
+				var r io.Reader = bytes.NewReader(b)
+				switch client {
+				case "stalling":
+					r = &stallingReader{Reader: r}
+				case "disconnected":
+					r = io.LimitReader(r, 4<<20)
+				case "without spare memory":
+					limit = 1
+				}
+				c := erasure.Chunk{Data: erasure.NewDataID(), Profile: profile, Size: int64(len(b)), Owner: erasure.Owner{Bucket: 1, Key: []byte("k")}}
+				least := erasure.MinWriteMemory(profile, c.Size)
+				lease := budget.New(budget.Config{Limits: [budget.Kinds]budget.Limit{{Cost: budget.Cost{Bytes: limit}}}}).
+					Charge(budget.Downloads, budget.Owner{}, budget.Cost{Bytes: least})
+				defer lease.Release()
+				h := g.new(r, c.Size, nil, false)
+				e := erasure.NewEncoder(erasure.Options{Coders: erasure.NewCoders(groups)})
+				sinks := slices.Repeat([]erasure.Sink{discardSink{}}, profile.N())
+				if _, err := e.EncodeFlow(t.Context(), c, withoutCopy(h), len(sinks), sinks, erasure.NewFlow(lease, least)); (err != nil) != (client == "disconnected") {
+					t.Errorf("%v, %s: %v", profile, client, err)
+				} else if err == nil {
+					checkMD5(t, h, b)
+				}
+				h.close()
+				synctest.Wait()
+				if copies, s := ring.Stats().Gets, groups.Stats(); copies != 0 || s.Buffers != 0 || limit == 1 && s.PeakInUse > least {
+					t.Errorf("%v, %s: %d blocks were copied; the encoder's buffers: %+v, and a stripe has %d bytes", profile, client, copies, s, least)
+				}
+			})
+		}
 	}
 }

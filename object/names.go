@@ -42,12 +42,7 @@ func WellFormedBucketName(name string) bool {
 	if a, err := netip.ParseAddr(name); err == nil && a.Is4() || ipLike(name) {
 		return false
 	}
-	for _, p := range reservedPrefixes {
-		if strings.HasPrefix(name, p) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(reservedPrefixes, func(p string) bool { return strings.HasPrefix(name, p) })
 }
 
 // ipLike reports whether name is four groups of digits. AWS rejects that form regardless of the

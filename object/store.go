@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -197,24 +198,14 @@ func New(c Config) *Store {
 	if c.Locks == nil {
 		c.Locks = wallClock{c.Now}
 	}
-	if c.InlineLimit == 0 {
-		c.InlineLimit = defaultInline
-	}
-	if c.ChunkSize == 0 {
-		c.ChunkSize = erasure.ChunkSize
-	}
-	if c.MinPartSize == 0 {
-		c.MinPartSize = MinPartSize
-	}
+	c.InlineLimit = cmp.Or(c.InlineLimit, defaultInline)
+	c.ChunkSize = cmp.Or(c.ChunkSize, erasure.ChunkSize)
+	c.MinPartSize = cmp.Or(c.MinPartSize, MinPartSize)
 	if c.CacheBytes == 0 {
 		c.CacheBytes = 64 << 20
 	}
-	if c.CallTimeout == 0 {
-		c.CallTimeout = defaultTimeout
-	}
-	if c.RecodeAfter == 0 {
-		c.RecodeAfter = time.Hour
-	}
+	c.CallTimeout = cmp.Or(c.CallTimeout, defaultTimeout)
+	c.RecodeAfter = cmp.Or(c.RecodeAfter, time.Hour)
 	s := &Store{c: c, meta: c.Meta, control: c.Control, drives: c.Drives, coders: c.Coders, encoder: c.Encoder,
 		pool: c.Buffers, log: c.Logger, now: c.Now, cache: newBlockCache(c.CacheBytes, c.Buffers),
 		cleanSlots: make(chan struct{}, maxCleanups), usage: usageCache{turn: make(chan struct{}, 1), page: usagePage}}

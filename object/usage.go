@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -177,10 +178,7 @@ func (s *Store) named(h *Held) (list []BucketUsage) {
 func usageOf(b *Bucket, u metadata.Usage) BucketUsage {
 	n := BucketUsage{Bucket: b.Name, Owner: b.Owner}
 	for _, i := range u {
-		class := i.Class
-		if class == "" {
-			class = "STANDARD"
-		}
+		class := cmp.Or(i.Class, "STANDARD")
 		at := slices.IndexFunc(n.Classes, func(c ClassUsage) bool { return c.Class == class })
 		if at < 0 && (i.Kind == metadata.UsageCurrent || i.Kind == metadata.UsageNoncurrent) {
 			at = len(n.Classes)

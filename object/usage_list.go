@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -143,11 +144,7 @@ func (s *Store) forEachItem(ctx context.Context, op string, b *Bucket, o metadat
 			return nil
 		}
 		o.After, o.AfterPrefix, o.AfterSub, o.AfterSeq = page.After, page.AfterPrefix, page.AfterSub, page.AfterSeq
-		t := time.NewTimer(usagePause)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if !retry.Sleep(ctx, usagePause) {
 			return errs.Wrap("object."+op, ctx.Err())
 		}
 	}

@@ -121,7 +121,7 @@ func (s *Store) writeIn(ctx context.Context, op string, p *place, addr metadata.
 	if w.data.Inline() {
 		err = w.inline(p, stored)
 	} else {
-		err = w.stream(ctx, p, stored)
+		err = w.stream(ctx, p, withoutCopy(stored))
 	}
 	if err == nil {
 		w.sums, err = h.finish()

@@ -3,6 +3,7 @@ package placement
 import (
 	"math/bits"
 	"math/rand/v2"
+	"slices"
 )
 
 // mixing is the number of exchanges tried per slot of a new table.
@@ -101,7 +102,7 @@ func seat(rows [][]int, n, drives int) {
 		places[d] = 0
 	}
 	groups := first[drives]
-	c.rows, c.groups = fill(len(rows)*n), fill(groups*n)
+	c.rows, c.groups = slices.Repeat([]int32{-1}, len(rows)*n), slices.Repeat([]int32{-1}, groups*n)
 	c.freeRows, c.freeGroups = make([]uint32, len(rows)), make([]uint32, groups)
 	all := uint32(1<<n - 1) // erasure.MaxShards is 32: for n = 32 this is all ones too
 	for i := range c.freeRows {
@@ -124,14 +125,6 @@ func seat(rows [][]int, n, drives int) {
 			row[pos] = drive[c.rows[r*n+pos]]
 		}
 	}
-}
-
-func fill(n int) []int32 {
-	list := make([]int32, n)
-	for i := range list {
-		list[i] = -1
-	}
-	return list
 }
 
 // seating is a partial edge coloring of the graph between rows and groups (see seat). It is indexed

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -62,10 +63,7 @@ func (c *call) headerACL(owner string) (*bucket.ACL, error) {
 
 // bucketOwner returns the bucket's owner, or the caller's account if the bucket is being created.
 func (c *call) bucketOwner() string {
-	if c.info.Owner == "" {
-		return c.auth.Identity.AccountID
-	}
-	return c.info.Owner
+	return cmp.Or(c.info.Owner, c.auth.Identity.AccountID)
 }
 
 // parseGrants reads a header such as x-amz-grant-read: id="…", uri="…".
@@ -236,11 +234,7 @@ func grantTarget(e *element, names ...string) (value, name string, err error) {
 		if kid.name == "DisplayName" {
 			continue
 		}
-		known := false
-		for _, n := range names {
-			known = known || n == kid.name
-		}
-		if !known || name != "" || !kid.leaf() {
+		if !slices.Contains(names, kid.name) || name != "" || !kid.leaf() {
 			return "", "", errACL
 		}
 		value, name = kid.trimmed(), kid.name

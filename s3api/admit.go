@@ -29,9 +29,9 @@ func (c *call) boundQuery() error {
 	return nil
 }
 
-// stranger reports whether the request is anonymous and the bucket is not known to allow anonymous
+// untrusted reports whether the request is anonymous and the bucket is not known to allow anonymous
 // access.
-func (c *call) stranger() bool {
+func (c *call) untrusted() bool {
 	return c.auth.Identity.Anonymous && (c.h.Public == nil || !c.h.Public(c.bucket))
 }
 

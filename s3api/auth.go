@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/checksum"
 )
@@ -127,7 +129,7 @@ func (c *call) hoist() error {
 		if _, sum := checksum.FromHeader(n); sum && !slices.Contains(c.auth.HeadersInQuery, n) || bodyParams[n] {
 			continue
 		}
-		if !validHeaderName(n) || !validHeaderValue(p.value) {
+		if !httpguts.ValidHeaderFieldName(n) || !httpguts.ValidHeaderFieldValue(p.value) {
 			return fail("InvalidArgument", "A query parameter that represents a header has an invalid header name or value.")
 		}
 		if c.r.Header.Get(n) == "" {
@@ -141,27 +143,6 @@ func (c *call) hoist() error {
 // bodyParams lists the headers, other than checksums, that describe how a request body is
 // transmitted. They are ignored if they appear as parameters of a presigned URL.
 var bodyParams = set("x-amz-sdk-checksum-algorithm", "x-amz-trailer", "x-amz-decoded-content-length")
-
-// validHeaderName reports whether s is a token of RFC 9110.
-func validHeaderName(s string) bool {
-	for i := 0; i < len(s); i++ {
-		c := s[i]
-		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && strings.IndexByte("!#$%&'*+-.^_`|~", c) < 0 {
-			return false
-		}
-	}
-	return s != ""
-}
-
-// validHeaderValue reports whether s has no control characters but tabs.
-func validHeaderValue(s string) bool {
-	for i := 0; i < len(s); i++ {
-		if c := s[i]; c < ' ' && c != '\t' || c == 0x7F {
-			return false
-		}
-	}
-	return true
-}
 
 func principal(id auth.Identity) string {
 	switch {

@@ -132,8 +132,7 @@ func (c *call) parsePolicy(text string) (*policy.Policy, []bucket.Binding, error
 			return id
 		})
 	}
-	var refused *policy.Error
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*policy.Error](err); ok {
 		return nil, nil, fail(refused.Code, errs.Public(err)).because(err)
 	}
 	return p, bound, err

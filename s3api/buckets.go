@@ -200,13 +200,8 @@ func (c *call) bucketURL() string {
 // NotImplemented.
 func only(c *call, name string, values ...string) error {
 	v := c.r.Header.Get(name)
-	if v == "" {
+	if v == "" || slices.Contains(values, v) {
 		return nil
-	}
-	for _, w := range values {
-		if v == w {
-			return nil
-		}
 	}
 	return fail("NotImplemented", "The value of a header you provided implies functionality that is not implemented.").with("Header", name)
 }

@@ -21,7 +21,7 @@ const slotWait = 10 * time.Second
 // slots are held in reserve: an account may take one only if it has fewer running requests than
 // there are free slots. A freed slot goes to the waiting account with the fewest running requests.
 type limiter struct {
-	strangers chan struct{}  // slots for anonymous requests; nil if there is no limit
+	untrusted chan struct{}  // slots for anonymous requests to non-public buckets; nil if there is no limit
 	relieve   func() bool    // see Config.Relieve; may be nil
 	spare     int            // slots reserved for other accounts
 	budget    *budget.Budget // counts rejections; may be nil
@@ -50,20 +50,20 @@ type waiter struct {
 func newLimiter(c *Config) *limiter {
 	p := &limiter{relieve: c.Relieve, budget: c.Budget, free: c.MaxRequests, spare: max(c.MaxRequests/16, 1), accounts: map[string]*tenant{}}
 	if c.MaxRequests > 0 {
-		p.strangers = make(chan struct{}, max(c.MaxRequests/16, 4))
+		p.untrusted = make(chan struct{}, max(c.MaxRequests/16, 4))
 	}
 	return p
 }
 
 // take acquires a slot for an account's request, and returns a function that releases it.
-func (p *limiter) take(ctx context.Context, account string, stranger bool) (leave func(), err error) {
-	if p.strangers == nil {
+func (p *limiter) take(ctx context.Context, account string, untrusted bool) (leave func(), err error) {
+	if p.untrusted == nil {
 		return func() {}, nil
 	}
-	if stranger {
+	if untrusted {
 		select {
-		case p.strangers <- struct{}{}:
-			return func() { <-p.strangers }, nil
+		case p.untrusted <- struct{}{}:
+			return func() { <-p.untrusted }, nil
 		default:
 			return nil, fail("SlowDown", "")
 		}

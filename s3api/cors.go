@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/object"
@@ -119,8 +121,7 @@ func parseCORSRule(e *element, r *bucket.CORSRule) error {
 			if err != nil || !once.first(kid) {
 				return errXML
 			}
-			seconds := uint32(age)
-			r.MaxAge = &seconds
+			r.MaxAge = new(uint32(age))
 		default:
 			return errXML
 		}
@@ -148,7 +149,7 @@ func checkCORSRule(r *bucket.CORSRule) error {
 		if strings.Contains(v, "*") {
 			return fail("InvalidRequest", `ExposeHeader "`+v+`" contains wildcard. We currently do not support wildcard for ExposeHeader.`)
 		}
-		if !validHeaderName(strings.ToLower(v)) {
+		if !httpguts.ValidHeaderFieldName(strings.ToLower(v)) {
 			return fail("InvalidRequest", `ExposeHeader "`+v+`" contains invalid character.`)
 		}
 	}

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -273,23 +274,19 @@ func (h *Handler) explain(c *call, err error) *failure {
 		f.expected = true // The server logs a summary instead.
 		return f
 	}
-	var tooBig *http.MaxBytesError
-	if errors.As(err, &tooBig) {
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return fail("MaxMessageLengthExceeded", "").because(err)
 	}
-	var limit *cluster.LimitError
-	if errors.As(err, &limit) {
+	if limit, ok := errors.AsType[*cluster.LimitError](err); ok {
 		if limit.Buckets {
 			return fail("TooManyBuckets", errs.Public(limit)).because(err)
 		}
 		return fail("QuotaExceeded", errs.Public(limit)).because(err)
 	}
-	var of *object.Failure
-	if errors.As(err, &of) {
+	if of, ok := errors.AsType[*object.Failure](err); ok {
 		return explainObject(c, of).because(err)
 	}
-	var reason *object.Reason
-	if errors.As(err, &reason) {
+	if reason, ok := errors.AsType[*object.Reason](err); ok {
 		return explainObject(c, &object.Failure{Reason: reason}).because(err)
 	}
 	if errors.Is(err, object.ErrReplaced) {
@@ -315,13 +312,7 @@ func explainObject(c *call, of *object.Failure) *failure {
 		return fail("InternalError", "")
 	}
 	f := fail(name, "")
-	bucket, key := of.Bucket, of.Key
-	if bucket == "" {
-		bucket = c.bucket
-	}
-	if key == "" {
-		key = c.key
-	}
+	bucket, key := cmp.Or(of.Bucket, c.bucket), cmp.Or(of.Key, c.key)
 	switch of.Reason {
 	case object.ErrBucketNotEmpty:
 		if c.info.Versioning != object.Unversioned {
@@ -378,10 +369,7 @@ func explainObject(c *call, of *object.Failure) *failure {
 	case object.ErrPartDigest:
 		f.message = "The " + lowerName(of.Algorithm) + " you specified for part " + strconv.Itoa(of.PartNumber) + " did not match what we received."
 	case object.ErrChecksumMode:
-		mode := of.ChecksumType.String()
-		if mode == "" {
-			mode = "null"
-		}
+		mode := cmp.Or(of.ChecksumType.String(), "null")
 		f.message = "The upload was created using the " + mode + " checksum mode. The complete request must use the same checksum mode."
 	case object.ErrObjectSize:
 		f.message = "The provided 'x-amz-mp-object-size' header value " + c.r.Header.Get("X-Amz-Mp-Object-Size") + " does not match what was computed: " + strconv.FormatInt(of.Size, 10)

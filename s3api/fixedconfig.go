@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -38,11 +39,8 @@ func (e *element) choice(name string, values ...string) (string, error) {
 	if len(e.kids) != 1 || e.kids[0].name != name || !e.kids[0].leaf() {
 		return "", errXML
 	}
-	got := e.kids[0].trimmed()
-	for _, v := range values {
-		if got == v {
-			return got, nil
-		}
+	if got := e.kids[0].trimmed(); slices.Contains(values, got) {
+		return got, nil
 	}
 	return "", errXML
 }

@@ -8,6 +8,8 @@ import (
 	"mime"
 	"net/textproto"
 	"strings"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // formReader streams the parts of a multipart/form-data body through a fixed buffer. Unlike the
@@ -78,7 +80,7 @@ func (f *formReader) next() (p formPart, err error) {
 			break
 		}
 		name, value, ok := strings.Cut(line, ":")
-		if !ok || !validHeaderName(strings.ToLower(name)) {
+		if !ok || !httpguts.ValidHeaderFieldName(strings.ToLower(name)) {
 			return p, errForm
 		}
 		head.Add(name, strings.Trim(value, " \t"))

@@ -12,6 +12,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/object"
 )
@@ -160,7 +162,7 @@ func (c *call) hoistForm() error {
 		case ofSignature[name]:
 			continue
 		case strings.HasPrefix(name, "x-amz-meta-"):
-			if !validHeaderName(name) {
+			if !httpguts.ValidHeaderFieldName(name) {
 				return fail("InvalidArgument", "The name of an x-amz-meta- form field must be a valid HTTP header name.").withText("ArgumentName", name)
 			}
 			h.Set(name, literal(value)) // The value may contain any characters; see metaValue.
@@ -171,7 +173,7 @@ func (c *call) hoistForm() error {
 		default:
 			continue // the policy, or an application-specific field
 		}
-		if !validHeaderName(name) || !validHeaderValue(value) {
+		if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
 			return fail("InvalidArgument", "The name or value of this form field contains characters that are not allowed in an HTTP header.").withText("ArgumentName", name)
 		}
 		h.Set(name, value)

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -171,15 +172,9 @@ type Handler struct {
 // New returns the endpoint's handler. It must be the server's root handler, or be behind a handler
 // that does not clean paths, which rules out http.ServeMux.
 func New(c Config) *Handler {
-	if c.Region == "" {
-		c.Region = DefaultRegion
-	}
-	if c.MaxHeaderBytes == 0 {
-		c.MaxHeaderBytes = DefaultMaxHeaderBytes
-	}
-	if c.Patience == 0 {
-		c.Patience = DefaultPatience
-	}
+	c.Region = cmp.Or(c.Region, DefaultRegion)
+	c.MaxHeaderBytes = cmp.Or(c.MaxHeaderBytes, DefaultMaxHeaderBytes)
+	c.Patience = cmp.Or(c.Patience, DefaultPatience)
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -365,7 +360,7 @@ func dispatch(c *call) (*response, error) {
 	if err := c.authorizeOperation(); err != nil {
 		return nil, err
 	}
-	if c.op.action == "" && c.stranger() {
+	if c.op.action == "" && c.untrusted() {
 		// Every key listed in the body would be denied, so do not read it.
 		return nil, fail("AccessDenied", "")
 	}
@@ -403,7 +398,7 @@ func (c *call) enter() (leave func(), err error) {
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
 		c.r.Body = newPreAuthBody(c.w, &countingBody{ReadCloser: c.r.Body, n: &c.rec.BytesIn})
 		err := c.op.sender(c)
-		if err == nil && c.stranger() {
+		if err == nil && c.untrusted() {
 			return leave, nil
 		}
 		leave()
@@ -423,11 +418,11 @@ func (c *call) enter() (leave func(), err error) {
 	if c.auth.ObjectOnly && !objectOnly[c.op.name] {
 		return nil, fail("InvalidRequest", "Signature Version 2 presigned URLs are accepted only for reading and writing objects. Please use AWS4-HMAC-SHA256.")
 	}
-	stranger := c.stranger()
-	if stranger {
+	untrusted := c.untrusted()
+	if untrusted {
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
 	}
-	return slots.take(c.ctx, c.auth.Identity.AccountID, stranger)
+	return slots.take(c.ctx, c.auth.Identity.AccountID, untrusted)
 }
 
 // address decodes the bucket name, object key and query parameters from the request's URL.

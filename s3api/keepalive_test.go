@@ -183,7 +183,7 @@ func TestEarlyErrorsKeepTheirStatus(t *testing.T) {
 		}
 	}
 	if a := w.doAs(otherKey, "PUT", "/bucket/copy", "", "X-Amz-Copy-Source", "bucket/source"); a.StatusCode != 403 {
-		t.Errorf("a stranger: %d %s", a.StatusCode, a.body)
+		t.Errorf("an anonymous client: %d %s", a.StatusCode, a.body)
 	}
 }
 

@@ -105,12 +105,7 @@ func (p *response) setLock(c *call, i *object.Info) {
 	}
 }
 
-func onOff(on bool) string {
-	if on {
-		return "ON"
-	}
-	return "OFF"
-}
+func onOff(on bool) string { return either(on, "ON", "OFF") }
 
 func (h *Handler) getObjectLockConfiguration(c *call) (*response, error) {
 	if !c.info.ObjectLock {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -150,10 +151,5 @@ func secretParam(name string) bool {
 			name = plain
 		}
 	}
-	for _, s := range secretParams {
-		if strings.EqualFold(name, s) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(secretParams, func(s string) bool { return strings.EqualFold(name, s) })
 }

@@ -136,7 +136,7 @@ func TestRowsWithoutHandlerAnswerNotImplemented(t *testing.T) {
 			t.Errorf("%s: %d %s, want 501 NotImplemented", m.name, a.StatusCode, a.body)
 		}
 		if a := w.doAs(otherKey, m.method, target, "", headers...); a.StatusCode != 403 && !strings.HasPrefix(m.name, "List") {
-			t.Errorf("%s by a stranger: %d, want 403", m.name, a.StatusCode)
+			t.Errorf("%s by an anonymous client: %d, want 403", m.name, a.StatusCode)
 		}
 	}
 	if n < 3 {

@@ -35,8 +35,7 @@ func outage(err error) string {
 		return ""
 	}
 	detail := errs.Public(err)
-	var shards *erasure.ShardsError
-	if errors.As(err, &shards) && len(shards.Unreachable) > 0 {
+	if shards, ok := errors.AsType[*erasure.ShardsError](err); ok && len(shards.Unreachable) > 0 {
 		detail = fmt.Sprintf("%d shards of the object are on unreachable drives", len(shards.Unreachable))
 		if len(shards.Unreachable) == 1 {
 			detail = "a shard of the object is on an unreachable drive"

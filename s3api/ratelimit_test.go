@@ -58,7 +58,7 @@ func TestOnlyAuthorizedRequestsCountAgainstRateLimits(t *testing.T) {
 		{step{other, "GET", "/bucket/secret", "", nil, 403, ""}, 0, 0},
 		{step{other, "PUT", "/bucket/k", data, nil, 403, ""}, 0, 0},
 		{step{other, "POST", "/bucket?delete", deletion, digest, 200, ""}, 0, 0}, // Each key is denied.
-		{step{stranger, "GET", "/bucket/shared", "", nil, 403, ""}, 0, 0},
+		{step{anonymous, "GET", "/bucket/shared", "", nil, 403, ""}, 0, 0},
 	} {
 		c.requests.Store(0)
 		c.bytes.Store(0)

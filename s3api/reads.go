@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/object"
@@ -174,7 +176,7 @@ func (c *call) overrides() ([]field, error) {
 		if c.auth.Identity.Anonymous {
 			return nil, fail("InvalidRequest", "Request specific response headers cannot be used for anonymous GET requests.")
 		}
-		if !validHeaderValue(p.value) {
+		if !httpguts.ValidHeaderFieldValue(p.value) {
 			// The value is omitted because it may be invalid in XML.
 			return nil, fail("InvalidArgument", "The value of this query parameter contains characters that are not allowed in an HTTP header.").with("ArgumentName", p.name)
 		}
@@ -190,12 +192,7 @@ func (c *call) overrides() ([]field, error) {
 
 // latin1 reports whether s has only characters of ISO 8859-1.
 func latin1(s string) bool {
-	for _, r := range s {
-		if r > 0xFF {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r > 0xFF })
 }
 
 // describe sets the response headers that describe an object, such as ETag, Last-Modified and user

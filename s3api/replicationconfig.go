@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -329,9 +330,7 @@ func enabledStatus(to *bool, others readers) func(*element) error {
 	return func(e *element) error {
 		var status string
 		read := readers{"Status": leafText(&status)}
-		for name, f := range others {
-			read[name] = f
-		}
+		maps.Copy(read, others)
 		if err := members(e, read); err != nil {
 			return err
 		}

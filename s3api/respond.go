@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"errors"
 	"math/rand/v2"
 	"net/http"
@@ -59,10 +60,7 @@ func (c *call) write(p *response) bool {
 		c.endDocument(p.body)
 		return true
 	}
-	status := p.status
-	if status == 0 {
-		status = http.StatusOK
-	}
+	status := cmp.Or(p.status, http.StatusOK)
 	header := c.w.Header()
 	c.stamp(header)
 	for _, f := range p.header {

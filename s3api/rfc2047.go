@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // Non-ASCII user metadata is sent as RFC 2047 encoded words. Values are stored as received and
@@ -107,7 +109,7 @@ func encodeWordQ(v string) string {
 // MetaHeader returns a stored metadata value in a form that a request header can carry. A form upload
 // can store control characters, which must be encoded.
 func MetaHeader(v string) string {
-	if validHeaderValue(v) {
+	if httpguts.ValidHeaderFieldValue(v) {
 		return v
 	}
 	q, b := encodeWordQ(v), "=?UTF-8?B?"+base64.StdEncoding.EncodeToString([]byte(v))+"?="

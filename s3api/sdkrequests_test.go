@@ -58,13 +58,13 @@ func TestQuerySuppliesSignedHeadersOfPresignedURL(t *testing.T) {
 	target := w.presignedPath("PUT", "/bucket/k?X-Amz-Acl=private&x-amz-meta-owner=ann&x-amz-checksum-crc32="+url.QueryEscape(crc32Of("x")),
 		"X-Amz-Acl", "private", "X-Amz-Meta-Owner", "ann", "X-Amz-Checksum-Crc32", crc32Of("x"))
 	w.play([]step{
-		{stranger, "PUT", target, "x", []string{"X-Amz-Meta-Owner", "bob"}, 403, "SignatureDoesNotMatch"},
-		{stranger, "PUT", target, "x", []string{"X-Amz-Meta-Owner", ""}, 403, "SignatureDoesNotMatch"},
-		{stranger, "PUT", strings.Replace(target, "=ann", "=bob", 1), "x", nil, 403, "SignatureDoesNotMatch"},
-		{stranger, "PUT", target, "y", nil, 400, "BadDigest"},
-		{stranger, "PUT", w.presignedPath("PUT", "/bucket/k", "X-Amz-Acl", "private"), "x", nil, 403, "SignatureDoesNotMatch"},
-		{stranger, "PUT", target, "x", []string{"X-Amz-Acl", "private"}, 200, ""},
-		{stranger, "PUT", target, "x", nil, 200, ""},
+		{anonymous, "PUT", target, "x", []string{"X-Amz-Meta-Owner", "bob"}, 403, "SignatureDoesNotMatch"},
+		{anonymous, "PUT", target, "x", []string{"X-Amz-Meta-Owner", ""}, 403, "SignatureDoesNotMatch"},
+		{anonymous, "PUT", strings.Replace(target, "=ann", "=bob", 1), "x", nil, 403, "SignatureDoesNotMatch"},
+		{anonymous, "PUT", target, "y", nil, 400, "BadDigest"},
+		{anonymous, "PUT", w.presignedPath("PUT", "/bucket/k", "X-Amz-Acl", "private"), "x", nil, 403, "SignatureDoesNotMatch"},
+		{anonymous, "PUT", target, "x", []string{"X-Amz-Acl", "private"}, 200, ""},
+		{anonymous, "PUT", target, "x", nil, 200, ""},
 	})
 	if got := w.want(200, "HEAD", "/bucket/k", "").Header.Get("X-Amz-Meta-Owner"); got != "ann" {
 		t.Errorf("the metadata is %q, want ann", got)
@@ -137,8 +137,8 @@ func TestHarmlessInputIsIgnored(t *testing.T) {
 		w.play([]step{
 			{owner, "POST", "/bucket/k?uploadId=" + id, "<Delete><Object/></Delete>", nil, 400, "MalformedXML"},
 			{owner, "POST", "/bucket/k?uploadId=" + id, "<MultipartUpload>" + part + "</MultipartUpload>", nil, 200, ""},
-			{stranger, "GET", w.presignedPath("GET", "/bucket/k"+options), "", nil, 200, ""},
-			{stranger, "HEAD", w.presignedPath("HEAD", "/bucket/k"+options), "", nil, 200, ""},
+			{anonymous, "GET", w.presignedPath("GET", "/bucket/k"+options), "", nil, 200, ""},
+			{anonymous, "HEAD", w.presignedPath("HEAD", "/bucket/k"+options), "", nil, 200, ""},
 			{owner, "GET", "/bucket/k" + options, "", nil, 200, ""},
 			{owner, "GET", "/bucket", "", []string{"X-Amz-Acl", "private", "X-Amz-Checksum-Mode", "ENABLED"}, 200, ""},
 			{owner, "GET", "/bucket/k", "", []string{"X-Amz-Copy-Source", "bucket/other"}, 501, ""},
@@ -148,7 +148,7 @@ func TestHarmlessInputIsIgnored(t *testing.T) {
 			{owner, "PUT", "/bucket/k", "x", []string{"X-Amz-Object-Lock-Event-Hold", "OFF"}, 200, ""},
 			{owner, "DELETE", "/bucket/k?tagging", "", []string{"X-Amz-If-Match-Size", "5"}, 501, ""},
 			{owner, "DELETE", "/bucket/k", "", mfa, 204, ""},
-			{stranger, "DELETE", w.presignedPath("DELETE", "/bucket/k"+options), "", nil, 204, ""},
+			{anonymous, "DELETE", w.presignedPath("DELETE", "/bucket/k"+options), "", nil, 204, ""},
 			{owner, "PUT", "/locked", "", []string{"X-Amz-Bucket-Object-Lock-Enabled", "true"}, 200, ""},
 		})
 		doc := defaultRetention("GOVERNANCE", "<Days>1</Days>")

@@ -81,7 +81,7 @@ type step struct {
 }
 
 const (
-	owner, other, stranger = "owner", "other", "stranger"
+	owner, other, anonymous = "owner", "other", "anonymous"
 )
 
 // play sends the requests in order and checks their responses.
@@ -130,8 +130,8 @@ func TestNewBucketIsPrivate(t *testing.T) {
 			{owner, "PUT", "/bucket", "", nil, 200, ""},
 			{owner, "PUT", "/bucket/k", "x", nil, 200, ""},
 			{other, "GET", "/bucket/k", "", nil, 403, "AccessDenied"},
-			{stranger, "GET", "/bucket/k", "", nil, 403, "AccessDenied"},
-			{stranger, "GET", "/bucket/none", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket/k", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket/none", "", nil, 403, "AccessDenied"},
 			{owner, "PUT", "/bucket?acl", "", []string{"X-Amz-Acl", "private"}, 400, "AccessControlListNotSupported"},
 			{owner, "PUT", "/bucket/k?acl", "", []string{"X-Amz-Acl", "public-read"}, 400, "AccessControlListNotSupported"},
 			{owner, "PUT", "/bucket/l", "", []string{"X-Amz-Acl", "public-read"}, 400, "AccessControlListNotSupported"},
@@ -171,20 +171,20 @@ func TestAPublicFolderByPolicy(t *testing.T) {
 			{owner, "GET", "/bucket?publicAccessBlock", "", nil, 404, "NoSuchPublicAccessBlockConfiguration"},
 			{owner, "DELETE", "/bucket?publicAccessBlock", "", nil, 204, ""},
 			{owner, "PUT", "/bucket?policy", folder, nil, 204, ""},
-			{stranger, "GET", "/bucket/public/k", "", nil, 200, ""},
+			{anonymous, "GET", "/bucket/public/k", "", nil, 200, ""},
 			{other, "HEAD", "/bucket/public/k", "", nil, 200, ""},
 			// Without list permission, a missing key yields 403 instead of 404.
-			{stranger, "GET", "/bucket/public/none", "", nil, 403, "AccessDenied"},
-			{stranger, "GET", "/bucket/k", "", nil, 403, "AccessDenied"},
-			{stranger, "GET", "/bucket", "", nil, 403, "AccessDenied"},
-			{stranger, "PUT", "/bucket/public/k", "", nil, 403, "AccessDenied"},
-			{stranger, "GET", "/bucket?policy", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket/public/none", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket/k", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket", "", nil, 403, "AccessDenied"},
+			{anonymous, "PUT", "/bucket/public/k", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket?policy", "", nil, 403, "AccessDenied"},
 			{owner, "PUT", "/bucket?publicAccessBlock", blockDoc("RestrictPublicBuckets"), nil, 200, ""},
-			{stranger, "GET", "/bucket/public/k", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket/public/k", "", nil, 403, "AccessDenied"},
 			{other, "GET", "/bucket/public/k", "", nil, 403, "AccessDenied"},
 			{owner, "GET", "/bucket/public/k", "", nil, 200, ""},
 			{owner, "PUT", "/bucket?publicAccessBlock", blockDoc(), nil, 200, ""},
-			{stranger, "GET", "/bucket/public/k", "", nil, 200, ""},
+			{anonymous, "GET", "/bucket/public/k", "", nil, 200, ""},
 		})
 		if a := w.want(200, "GET", "/bucket?policy", ""); a.body != folder || a.Header.Get("Content-Type") != "application/json" {
 			t.Errorf("the policy is %s of type %s", a.body, a.Header.Get("Content-Type"))
@@ -195,10 +195,10 @@ func TestAPublicFolderByPolicy(t *testing.T) {
 		w.play([]step{
 			{owner, "PUT", "/bucket?publicAccessBlock", blockDoc("BlockPublicPolicy"), nil, 200, ""},
 			// The existing policy still applies.
-			{stranger, "GET", "/bucket/public/k", "", nil, 200, ""},
+			{anonymous, "GET", "/bucket/public/k", "", nil, 200, ""},
 			{owner, "PUT", "/bucket?policy", folder, nil, 403, "AccessDenied"},
 			{owner, "DELETE", "/bucket?policy", "", nil, 204, ""},
-			{stranger, "GET", "/bucket/public/k", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket/public/k", "", nil, 403, "AccessDenied"},
 		})
 	}, withPeople(people{}))
 }
@@ -250,7 +250,7 @@ func TestAPolicyThatShutsEverybodyOutCanBeRemoved(t *testing.T) {
 		{other, "PUT", "/bucket?policy", policyDoc(readsAll), nil, 405, "MethodNotAllowed"},
 		{other, "GET", "/bucket?policy", "", nil, 405, "MethodNotAllowed"},
 		{other, "DELETE", "/bucket?policy", "", nil, 405, "MethodNotAllowed"},
-		{stranger, "DELETE", "/bucket?policy", "", nil, 405, "MethodNotAllowed"},
+		{anonymous, "DELETE", "/bucket?policy", "", nil, 405, "MethodNotAllowed"},
 		{owner, "PUT", "/bucket?policy", policyDoc(`"Effect":"Deny","Principal":"*","Action":"s3:*","Resource":["arn:aws:s3:::bucket","arn:aws:s3:::bucket/*"]`), nil, 204, ""},
 		{owner, "GET", "/bucket", "", nil, 403, "AccessDenied"},
 		{owner, "GET", "/bucket?policy", "", nil, 200, ""},
@@ -292,12 +292,12 @@ func TestObjectsWithACLs(t *testing.T) {
 
 			{owner, "PUT", "/bucket/open", "x", []string{"X-Amz-Acl", "public-read"}, 200, ""},
 			{owner, "PUT", "/bucket/shut", "x", nil, 200, ""},
-			{stranger, "GET", "/bucket/open", "", nil, 200, ""},
-			{stranger, "GET", "/bucket/shut", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket/open", "", nil, 200, ""},
+			{anonymous, "GET", "/bucket/shut", "", nil, 403, "AccessDenied"},
 			// With list permission, a missing key yields 404.
-			{stranger, "GET", "/bucket/none", "", nil, 404, "NoSuchKey"},
-			{stranger, "GET", "/bucket", "", nil, 200, ""},
-			{stranger, "GET", "/bucket/open?acl", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket/none", "", nil, 404, "NoSuchKey"},
+			{anonymous, "GET", "/bucket", "", nil, 200, ""},
+			{anonymous, "GET", "/bucket/open?acl", "", nil, 403, "AccessDenied"},
 
 			{other, "PUT", "/bucket/theirs", "x", nil, 200, ""},
 			{other, "GET", "/bucket/theirs", "", nil, 200, ""},
@@ -311,8 +311,8 @@ func TestObjectsWithACLs(t *testing.T) {
 			{owner, "GET", "/bucket/theirs?tagging", "", nil, 403, "AccessDenied"},
 			{other, "PUT", "/bucket/granted", "x", []string{"X-Amz-Grant-Read", "id=" + testAccount, "X-Amz-Grant-Full-Control", `id="` + otherAccount + `"`}, 200, ""},
 			{owner, "GET", "/bucket/granted", "", nil, 200, ""},
-			{stranger, "PUT", "/bucket/nobodys", "x", nil, 200, ""},
-			{stranger, "GET", "/bucket/nobodys", "", nil, 403, "AccessDenied"},
+			{anonymous, "PUT", "/bucket/nobodys", "x", nil, 200, ""},
+			{anonymous, "GET", "/bucket/nobodys", "", nil, 403, "AccessDenied"},
 			{owner, "GET", "/bucket/nobodys", "", nil, 200, ""},
 			{owner, "DELETE", "/bucket/nobodys", "", nil, 204, ""},
 		})
@@ -329,12 +329,12 @@ func TestObjectsWithACLs(t *testing.T) {
 		etag := w.want(200, "PUT", "/bucket/upload?partNumber=1&uploadId="+id, "x").Header.Get("ETag")
 		w.want(200, "POST", "/bucket/upload?uploadId="+id, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+etag+"</ETag></Part></CompleteMultipartUpload>")
 		acl(owner, "upload", "owner FULL_CONTROL, AuthenticatedUsers READ")
-		w.play([]step{{other, "GET", "/bucket/upload", "", nil, 200, ""}, {stranger, "GET", "/bucket/upload", "", nil, 403, "AccessDenied"}})
+		w.play([]step{{other, "GET", "/bucket/upload", "", nil, 200, ""}, {anonymous, "GET", "/bucket/upload", "", nil, 403, "AccessDenied"}})
 
 		// With IgnorePublicAcls, public grants have no effect and are omitted from the returned
 		// ACL.
 		w.want(200, "PUT", "/bucket?publicAccessBlock", blockDoc("IgnorePublicAcls"))
-		w.play([]step{{stranger, "GET", "/bucket/open", "", nil, 403, "AccessDenied"}, {other, "GET", "/bucket", "", nil, 403, "AccessDenied"}, {owner, "GET", "/bucket/theirs", "", nil, 200, ""}})
+		w.play([]step{{anonymous, "GET", "/bucket/open", "", nil, 403, "AccessDenied"}, {other, "GET", "/bucket", "", nil, 403, "AccessDenied"}, {owner, "GET", "/bucket/theirs", "", nil, 200, ""}})
 		acl(owner, "open", "owner FULL_CONTROL")
 		w.want(200, "PUT", "/bucket?publicAccessBlock", blockDoc())
 
@@ -345,7 +345,7 @@ func TestObjectsWithACLs(t *testing.T) {
 			{owner, "PUT", "/bucket?ownershipControls", ownershipDoc("BucketOwnerEnforced"), nil, 200, ""},
 			{owner, "GET", "/bucket/theirs", "", nil, 200, ""},
 			{other, "GET", "/bucket/theirs", "", nil, 403, "AccessDenied"},
-			{stranger, "GET", "/bucket/open", "", nil, 403, "AccessDenied"},
+			{anonymous, "GET", "/bucket/open", "", nil, 403, "AccessDenied"},
 		})
 		acl(owner, "theirs", "owner FULL_CONTROL")
 		if a := w.want(200, "GET", "/bucket", ""); strings.Contains(a.body, otherAccount) {
@@ -354,7 +354,7 @@ func TestObjectsWithACLs(t *testing.T) {
 		w.play([]step{
 			{owner, "DELETE", "/bucket?ownershipControls", "", nil, 204, ""},
 			{owner, "GET", "/bucket?ownershipControls", "", nil, 404, "OwnershipControlsNotFoundError"},
-			{stranger, "GET", "/bucket/open", "", nil, 200, ""},
+			{anonymous, "GET", "/bucket/open", "", nil, 200, ""},
 			{other, "GET", "/bucket/theirs", "", nil, 200, ""},
 		})
 	}, withPeople(people{}))
@@ -396,9 +396,9 @@ func TestTheBucketsOwnerCanForbidToShare(t *testing.T) {
 	writes := `"Effect":"Allow","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::bucket/*"`
 	w.want(204, "PUT", "/bucket?policy", policyDoc(writes))
 	shared := []string{"X-Amz-Acl", "public-read"}
-	w.play([]step{{other, "PUT", "/bucket/k", "x", shared, 200, ""}, {stranger, "PUT", "/bucket/l", "x", shared, 200, ""}, {stranger, "GET", "/bucket/l", "", nil, 200, ""}})
+	w.play([]step{{other, "PUT", "/bucket/k", "x", shared, 200, ""}, {anonymous, "PUT", "/bucket/l", "x", shared, 200, ""}, {anonymous, "GET", "/bucket/l", "", nil, 200, ""}})
 	w.want(204, "PUT", "/bucket?policy", policyDoc(writes, `"Effect":"Deny","Principal":"*","Action":"s3:PutObjectAcl","Resource":"arn:aws:s3:::bucket/*"`))
-	w.play([]step{{other, "PUT", "/bucket/k", "x", shared, 403, "AccessDenied"}, {stranger, "PUT", "/bucket/l", "x", shared, 403, "AccessDenied"}, {other, "PUT", "/bucket/k", "x", nil, 200, ""}})
+	w.play([]step{{other, "PUT", "/bucket/k", "x", shared, 403, "AccessDenied"}, {anonymous, "PUT", "/bucket/l", "x", shared, 403, "AccessDenied"}, {other, "PUT", "/bucket/k", "x", nil, 200, ""}})
 }
 
 // A listing with metadata reveals only the metadata that the caller could read.
@@ -427,7 +427,7 @@ func TestInitiatorMayAbortAnUpload(t *testing.T) {
 		w.play([]step{
 			{other, "GET", mine, "", nil, 403, "AccessDenied"},
 			{other, "DELETE", mine, "", nil, 403, "AccessDenied"},
-			{stranger, "DELETE", theirs, "", nil, 403, "AccessDenied"},
+			{anonymous, "DELETE", theirs, "", nil, 403, "AccessDenied"},
 			{other, "GET", theirs, "", nil, 200, ""},
 			{owner, "GET", theirs, "", nil, 200, ""},
 			{other, "DELETE", theirs, "", nil, 204, ""},
@@ -454,15 +454,15 @@ func TestOpenBuckets(t *testing.T) {
 		{owner, "GET", "/bucket?ownershipControls", "", nil, 404, "OwnershipControlsNotFoundError"},
 		{owner, "GET", "/bucket?publicAccessBlock", "", nil, 404, "NoSuchPublicAccessBlockConfiguration"},
 		{owner, "PUT", "/bucket/k", "x", nil, 200, ""},
-		{stranger, "GET", "/bucket", "", nil, 200, ""},
+		{anonymous, "GET", "/bucket", "", nil, 200, ""},
 	})
 	if a := w.anybody("GET", "/bucket", ""); !strings.Contains(a.body, "<Key>k</Key>") || strings.Contains(a.body, "Owner") {
-		t.Errorf("a stranger is shown %s", a.body)
+		t.Errorf("an anonymous client is shown %s", a.body)
 	}
 	w.play([]step{
 		// In us-east-1, creating the bucket again resets its ACL.
 		{owner, "PUT", "/bucket", "", nil, 200, ""},
-		{stranger, "GET", "/bucket", "", nil, 403, "AccessDenied"},
+		{anonymous, "GET", "/bucket", "", nil, 403, "AccessDenied"},
 		{owner, "PUT", "/closed", "", []string{"X-Amz-Object-Ownership", "BucketOwnerEnforced"}, 200, ""},
 		{owner, "PUT", "/closed?acl", "", []string{"X-Amz-Acl", "private"}, 400, "AccessControlListNotSupported"},
 	})

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"net/http"
@@ -306,10 +307,7 @@ func (c *call) scheme() string {
 
 // host returns the host and port that the client used, as signed.
 func (c *call) host() string {
-	if c.auth.Host != "" {
-		return c.auth.Host
-	}
-	return c.r.Host
+	return cmp.Or(c.auth.Host, c.r.Host)
 }
 
 // objectChecksum parses the optional whole-object checksum in the headers of

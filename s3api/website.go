@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/ostraka/ostraka/bucket"
 )
 
@@ -17,7 +19,7 @@ func checkRedirect(to string) error {
 	switch {
 	case len(to) > maxRedirect:
 		return fail("InvalidRedirectLocation", "The length of website redirect location cannot exceed "+strconv.Itoa(maxRedirect)+" characters.")
-	case !strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "http://") && !strings.HasPrefix(to, "https://"), !validHeaderValue(to):
+	case !strings.HasPrefix(to, "/") && !strings.HasPrefix(to, "http://") && !strings.HasPrefix(to, "https://"), !httpguts.ValidHeaderFieldValue(to):
 		return fail("InvalidRedirectLocation", "")
 	}
 	return nil
@@ -173,7 +175,7 @@ func parseRedirect(doc *element, to *bucket.Redirect) error {
 				return fail("InvalidRequest", "Invalid protocol, protocol can be http or https. If not defined the protocol will be selected automatically.")
 			}
 		case "HostName":
-			if to.Host = e.trimmed(); to.Host == "" || !validHeaderValue(to.Host) || strings.ContainsAny(to.Host, "/ \t?#") {
+			if to.Host = e.trimmed(); to.Host == "" || !httpguts.ValidHeaderFieldValue(to.Host) || strings.ContainsAny(to.Host, "/ \t?#") {
 				return errXML
 			}
 		case "HttpRedirectCode":

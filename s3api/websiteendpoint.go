@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/object"
 )
@@ -93,7 +95,7 @@ func (h *Handler) page(c *call) (*response, error) {
 // the bucket's error document shows.
 func websiteErrorHeaders(f *failure) []field {
 	message := f.text()
-	if !validHeaderValue(message) { // It may quote the key.
+	if !httpguts.ValidHeaderFieldValue(message) { // It may quote the key.
 		message = codes[f.code].message
 	}
 	return []field{{"X-Amz-Error-Code", f.code}, {"X-Amz-Error-Message", message}}
@@ -146,18 +148,12 @@ func (c *call) isFolder(site *bucket.Website, path string, err error) bool {
 
 // redirect returns the response for a redirect that Website.Route has selected.
 func (c *call) redirect(to *bucket.Redirect, rest string) *response {
-	host, scheme := to.Host, c.scheme()
-	if host == "" {
-		host = c.r.Host
-	}
+	host, scheme := cmp.Or(to.Host, c.r.Host), c.scheme()
 	if to.Protocol != "" {
 		scheme = to.Protocol + "://"
 	}
 	location := scheme + host + "/" + redirectTarget(to, rest, c.r.URL.RawQuery)
-	status := to.Status
-	if status == 0 {
-		status = http.StatusMovedPermanently
-	}
+	status := cmp.Or(to.Status, http.StatusMovedPermanently)
 	return (&response{status: status}).set("Location", location)
 }
 

@@ -330,9 +330,6 @@ func validChars(s string) bool {
 
 // newlines normalizes line ends, as every XML parser does.
 func newlines(s string) string {
-	if strings.IndexByte(s, '\r') < 0 {
-		return s
-	}
 	return strings.ReplaceAll(strings.ReplaceAll(s, "\r\n", "\n"), "\r", "\n")
 }
 

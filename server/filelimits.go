@@ -86,5 +86,11 @@ func processLimits(cfg *config.Server, heap int64, log *slog.Logger) limits {
 		log.Warn(fmt.Sprintf("the open file limit of %d allows only %d concurrent requests and %d connections: raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
 			files, s.requests, s.conns))
 	}
-	return limits{s, divideMemory(heap, drives), divideBodies(bodyMemory(cfg.MemoryLimit, machineMemory()), heap, s, drives, cfg.InCluster())}
+	m := divideMemory(heap, drives)
+	m.records = metadataCacheSize(int64(cfg.MetadataCacheSize), m, heap, drives, runtime.GOMAXPROCS(0))
+	if cfg.MetadataCacheSize != 0 && m.records != int64(cfg.MetadataCacheSize) {
+		log.Warn("adjusted --metadata-cache-size: it must hold the write buffers, and fit in half of the heap that --memory-limit allows",
+			"requested", cfg.MetadataCacheSize, "size", config.Size(m.records))
+	}
+	return limits{s, m, divideBodies(bodyMemory(cfg.MemoryLimit, machineMemory()), heap, s, drives, cfg.InCluster())}
 }

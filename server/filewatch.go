@@ -2,7 +2,8 @@ package server
 
 import (
 	"maps"
-	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // fileStamp identifies one version of a regular file. It is zero for a missing file, and for a pipe
@@ -10,13 +11,13 @@ import (
 type fileStamp struct {
 	inode        uint64
 	size         int64
-	mtime, ctime syscall.Timespec
+	mtime, ctime unix.Timespec
 }
 
 // stampOf follows symbolic links, because Kubernetes updates a volume by switching a link.
 func stampOf(path string) fileStamp {
-	var s syscall.Stat_t
-	if syscall.Stat(path, &s) != nil || s.Mode&syscall.S_IFMT != syscall.S_IFREG {
+	var s unix.Stat_t
+	if unix.Stat(path, &s) != nil || s.Mode&unix.S_IFMT != unix.S_IFREG {
 		return fileStamp{}
 	}
 	return fileStamp{inode: s.Ino, size: s.Size, mtime: s.Mtim, ctime: s.Ctim}

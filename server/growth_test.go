@@ -6,6 +6,8 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/server/internal/feature/growth"
+	"github.com/ostraka/ostraka/server/internal/ops"
+	"github.com/ostraka/ostraka/upkeep/health"
 )
 
 func TestLeaderRecordsUsageHistory(t *testing.T) {
@@ -18,5 +20,26 @@ func TestLeaderRecordsUsageHistory(t *testing.T) {
 	}
 	if g := growth.Load(s.control); len(g.At) != 2 || g.At[0] != now.Unix() || g.At[1] != now.Add(admin.GrowthStep).Unix() {
 		t.Errorf("noted was %+v", g)
+	}
+}
+
+func TestMaintenanceWindowReachesPeriodicWrites(t *testing.T) {
+	s, _ := oneNode(t)
+	now := time.Now().UTC()
+	closed := now.Add(6*time.Hour).Format("15:04") + "-" + now.Add(7*time.Hour).Format("15:04") + " UTC"
+	store := ops.Settings{Control: s.control.Cluster(), Apply: s.engine.Healer.Configure}
+	if err := store.SetSettings(t.Context(), health.Settings{Window: closed}); err != nil || store.Settings().Window != closed {
+		t.Fatalf("the stored window is %q (error: %v), want %q", store.Settings().Window, err, closed)
+	}
+	for _, at := range []time.Time{now, now.Add(admin.GrowthStep)} {
+		if err := growth.Sample(t.Context(), s.env, at); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if g := growth.Load(s.control); len(g.At) != 1 {
+		t.Errorf("outside the window, unchanged usage was recorded as %+v, want one sample", g)
+	}
+	if s.locks.Idle(0) {
+		t.Error("the Object Lock clock is not saved although the control plane has changed")
 	}
 }

@@ -17,7 +17,8 @@ func (s *stack) startInventories(h *s3api.Handler, log *slog.Logger) {
 		return &s3api.Delivery{Service: auth.Storage, Source: p.Source, Target: p.Target, Owner: p.Account, Key: p.Key, Type: p.Type, Body: p.Body}
 	}
 	maker := inventory.New(inventory.Config{
-		Mine: s.control.Leads, Buckets: func() []bucket.Bucket { return s.control.State().Buckets() }, Objects: s.engine.Objects, Logger: log,
+		Mine:    func() bool { return s.control.Leads() && s.engine.Healer.InWindow() },
+		Buckets: func() []bucket.Bucket { return s.control.State().Buckets() }, Objects: s.engine.Objects, Logger: log,
 		Deliver: func(ctx context.Context, p *inventory.Parcel) error { return h.Deliver(ctx, delivery(p)) },
 		MayDeliver: func(ctx context.Context, p *inventory.Parcel) error {
 			_, err := h.MayDeliver(ctx, delivery(p))

@@ -1,12 +1,9 @@
 package server
 
 import (
-	"bytes"
 	"math"
 	"os"
 	"runtime/debug"
-	"strconv"
-	"strings"
 
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/server/internal/machine"
@@ -68,16 +65,7 @@ func divideMemory(limit int64, drives int) memoryLimits {
 
 // machineMemory returns the memory that is available to this process, or 0 if it is unknown.
 func machineMemory() int64 {
-	var total int64
-	if raw, err := os.ReadFile("/proc/meminfo"); err == nil {
-		for line := range bytes.Lines(raw) {
-			if f := strings.Fields(string(line)); len(f) >= 2 && f[0] == "MemTotal:" {
-				if kb, err := strconv.ParseInt(f[1], 10, 64); err == nil {
-					total = kb << 10
-				}
-			}
-		}
-	}
+	total := machine.PhysicalMemory()
 	if n := machine.CgroupMemoryLimit(os.DirFS("/")); n > 0 && (total == 0 || n < total) {
 		total = n
 	}

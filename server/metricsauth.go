@@ -106,9 +106,12 @@ func (l *metricsAuth) restricted(cfg *config.Server) bool {
 	return l.token != nil || l.operatorAddress || cfg.Role == config.NodeRole
 }
 
-// warnIfPublic logs a warning if unauthenticated clients can read the metrics.
+// warnIfPublic logs a warning if unauthenticated clients on other machines can read the metrics.
 func (l *metricsAuth) warnIfPublic(cfg *config.Server, log *slog.Logger) {
-	if !l.restricted(cfg) {
+	host, _, _ := net.SplitHostPort(cfg.Address) // An invalid address fails later.
+	loopback := host == "localhost" || net.ParseIP(host).IsLoopback()
+	proxied := len(cfg.PublicHosts)+len(cfg.TrustedProxies) > 0
+	if !l.restricted(cfg) && (!loopback || proxied) {
 		log.Warn("metrics and readiness details are public at the S3 address: set --operator-address or --metrics-token-file to restrict them", "address", cfg.Address)
 	}
 }

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"log/slog"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -39,4 +41,23 @@ func TestTokenIsReloadedFromItsFile(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPublicMetricsWarningNeedsOtherMachines(t *testing.T) {
+	for _, c := range []struct {
+		address string
+		proxies []string
+		want    bool
+	}{
+		{"127.0.0.1:9000", nil, false}, {"[::1]:9000", nil, false}, {"localhost:9000", nil, false},
+		{":9000", nil, true}, {"10.0.0.1:9000", nil, true}, {"127.0.0.1:9000", []string{"127.0.0.1"}, true},
+	} {
+		var log strings.Builder
+		cfg := &config.Server{Address: c.address}
+		cfg.TrustedProxies = c.proxies
+		new(metricsAuth).warnIfPublic(cfg, slog.New(slog.NewTextHandler(&log, nil)))
+		if got := log.Len() > 0; got != c.want {
+			t.Errorf("%+v: the log is %q", c, &log)
+		}
+	}
 }

@@ -12,6 +12,10 @@ import (
 // Halving this value makes small operations use 10% more CPU, and saves no memory.
 const minGarbage = 64 << 20
 
+// garbagePerCPU raises minGarbage on large machines. Allocation grows with the number of CPUs, and
+// every collection stops all of them twice. The heap limit still applies.
+const garbagePerCPU = 8 << 20
+
 // PaceCollector makes the garbage collector run more often than by default. Go lets garbage grow to
 // the size of the live heap, which in this server consists mostly of write buffers and metadata
 // caches. They contain no pointers, so they add nothing to the cost of a collection, but the
@@ -33,16 +37,16 @@ func PaceCollector(ctx context.Context, gogc string) {
 		m := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/gc/scan/total:bytes"}}
 		metrics.Read(m)
 		live, heap, scanned := m[0].Value.Uint64(), m[1].Value.Uint64(), m[2].Value.Uint64()
-		debug.SetGCPercent(collectorPercent(live+scanned-heap, scanned))
+		debug.SetGCPercent(collectorPercent(live+scanned-heap, scanned, runtime.GOMAXPROCS(0)))
 	}
 	pace()
 }
 
 // collectorPercent returns the GOGC value for a process. inUse is the number of bytes in use,
 // including stacks and globals, and scanned is the part of them that a collection has to scan.
-func collectorPercent(inUse, scanned uint64) int {
+func collectorPercent(inUse, scanned uint64, cpus int) int {
 	const least = 4 << 20 // the runtime's minimum heap; inUse is 0 before the first collection
-	percent := max(scanned, minGarbage) * 100 / max(inUse, least)
+	percent := max(scanned, minGarbage, uint64(cpus)*garbagePerCPU) * 100 / max(inUse, least)
 	return int(min(max(percent, 1), math.MaxInt32)) // With 0, the collector would run continuously.
 }
 

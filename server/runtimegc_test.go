@@ -20,9 +20,12 @@ func TestGarbageGrowsToWhatACollectionScans(t *testing.T) {
 		{"what is scanned does", 512 << 20, 512 << 20, 100},
 		{"a cache of any size leaves room for garbage", 64 << 30, 64 << 20, 1},
 	} {
-		if got := collectorPercent(c.inUse, c.scanned); got != c.want {
+		if got := collectorPercent(c.inUse, c.scanned, 2); got != c.want {
 			t.Errorf("%s: %d %%, want %d", c.name, got, c.want)
 		}
+	}
+	if got := collectorPercent(640<<20, 64<<20, 32); got != 40 {
+		t.Errorf("with 32 CPUs: %d %%, want 40", got)
 	}
 }
 

@@ -31,8 +31,7 @@ func (u usageReporter) cached(ctx context.Context) *admin.Usage {
 func adminUsage(n *object.Usage) *admin.Usage {
 	out := &admin.Usage{At: n.At.UTC(), Took: n.Took.Seconds(), Listed: n.Listed}
 	if !n.Exact.IsZero() {
-		exact := n.Exact.UTC()
-		out.Exact = &exact
+		out.Exact = new(n.Exact.UTC())
 	}
 	for _, b := range n.Buckets {
 		shown := admin.BucketUsage{Bucket: b.Bucket, Owner: b.Owner, Objects: b.Objects, Versions: b.Versions, Bytes: b.Bytes, Noncurrent: b.Noncurrent,

@@ -420,6 +420,8 @@ func (s *stack) startUpkeep(ctx context.Context, cfg *config.Server, log *slog.L
 	// The priority lets other nodes distinguish these calls from client requests.
 	ctx, s.stopUpkeep = context.WithCancel(rpc.WithMeta(context.WithoutCancel(ctx), rpc.Meta{Priority: rpc.Background}))
 	h := s.engine.Healer
+	// Any other change of the control plane, such as a node's start, wakes the drives anyway.
+	s.locks.Idle = func(saved uint64) bool { return !h.InWindow() && s.control.State().Applied == saved }
 	s.upkeepJobs.Go(func() { s.locks.Run(ctx) })
 	s.peers.attachEngine()
 	if cfg.Role != config.GatewayRole { // Repairs run on the nodes that have the drives.
@@ -569,7 +571,8 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	adminConfig.Finalizer = ops.Finalizer{Control: s.control, OlderMembers: s.peers.olderMembers, Logger: log}
 	adminConfig.Backup = s.lastBackup.Status
 	adminConfig.Warnings = func() []string {
-		return slices.Concat(status.copyWarnings(), s.monitor.Warnings(), moduleList(s.modules).warnings())
+		return slices.Concat(status.copyWarnings(), s.monitor.Warnings(), moduleList(s.modules).warnings(),
+			s.engine.Healer.WindowWarnings())
 	}
 	iamHandler := api.New(api.Config{MinIO: s.minioMode, Store: s.iam, Verifier: adminVerifier, Decider: decider, Refresh: s.control.Refresh, Proxies: cfg.Proxies, Logger: log,
 		Tokens: tokenVerifier(cfg, log), SignIns: s.ldap, OpenAccounts: cfg.OpenBuckets, Founded: func() time.Time { return creationTime(s.control.State(), s.drives) },

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/declare"
+	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
@@ -31,11 +32,11 @@ func TestWriteOffIsAuthorizedAuditedAndCounted(t *testing.T) {
 	}
 	applyState(t, s.stack, state, declare.Options{Secrets: func(declare.Reference) (string, error) { return siteSecret, nil }})
 	s.want(200, "root", "PUT", "/data/k", strings.Repeat("x", 300<<10))
-	files, err := filepath.Glob(filepath.Join(drive, "shards", "*", "*"))
-	if mustSucceed(t, err); len(files) != 1 {
-		t.Fatalf("the shard files are %q, want one", files)
+	shards := shardtest.OnDisk(drive)
+	if len(shards) != 1 {
+		t.Fatalf("the shards are %v, want one", shards)
 	}
-	mustSucceed(t, os.Truncate(files[0], 8192))
+	mustSucceed(t, os.Truncate(shards[0].Path, 8192))
 
 	var page admin.LostPage
 	mustSucceed(t, json.Unmarshal([]byte(s.want(200, "reader", "GET", admin.BasePath+"lost", "")), &page))

@@ -3,12 +3,9 @@ package sim
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"math/rand/v2"
 	"testing"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -70,27 +67,11 @@ func wreck(t *testing.T, d *simDrive) {
 	if len(files) == 0 {
 		t.Fatal("there is no shard file to damage")
 	}
-	for _, name := range files {
-		f, err := d.cur.fs.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
-		if err != nil {
-			t.Fatal(err)
-		}
-		fi, err := f.Stat()
-		if err != nil {
-			t.Fatal(err)
-		}
-		var b [1]byte
-		for off := int64(0); off < fi.Size(); off += 512 {
-			if _, err := f.ReadAt(b[:], off); err != nil {
-				t.Fatal(err)
+	for _, s := range files {
+		must(0, s.Change(func(stored []byte) {
+			for off := 0; off < len(stored); off += 512 {
+				stored[off] ^= 0x10
 			}
-			b[0] ^= 0x10
-			if _, err := f.WriteAt(b[:], off); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := errors.Join(f.Sync(), f.Close()); err != nil {
-			t.Fatal(err)
-		}
+		}))
 	}
 }

@@ -2,11 +2,10 @@ package sim
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // faultNames lists the faults that the schedule picks from by index.
@@ -172,63 +171,23 @@ func (w *world) flip(d *simDrive, count int) bool {
 	return len(files) > 0
 }
 
-// shardFiles lists the shard files on a medium.
-func shardFiles(d *simDrive) (out []string) {
+// shardFiles lists the shards in the files and packs of a medium.
+func shardFiles(d *simDrive) []shardtest.Shard {
 	d.mu.Lock()
 	m := d.cur.fs
 	d.mu.Unlock()
-	dirs, err := m.List(d.dir + "/shards")
-	if err != nil {
-		return nil
-	}
-	slices.Sort(dirs)
-	for _, dir := range dirs {
-		files, err := m.List(d.dir + "/shards/" + dir)
-		if err != nil {
-			continue
-		}
-		slices.Sort(files)
-		for _, f := range files {
-			if !strings.HasPrefix(f, ".") {
-				out = append(out, d.dir+"/shards/"+dir+"/"+f)
-			}
-		}
-	}
-	return out
+	return shardtest.Shards(m, d.dir)
 }
 
-// damage flips one bit in each of up to count shard files, and returns their names.
-func damage(d *simDrive, count int, intn func(int) int) (done []string) {
+// damage flips one bit in each of up to count shards, and returns those shards.
+func damage(d *simDrive, count int, intn func(int) int) (done []shardtest.Shard) {
 	files := shardFiles(d)
 	for ; len(files) > 0 && count > 0; count-- {
 		i := intn(len(files))
-		if flipBit(d, files[i], intn) {
+		if files[i].Length > 0 && files[i].Change(func(b []byte) { b[intn(len(b))] ^= 1 << intn(8) }) == nil {
 			done = append(done, files[i])
 		}
 		files = slices.Delete(files, i, i+1)
 	}
 	return done
-}
-
-func flipBit(d *simDrive, name string, intn func(int) int) bool {
-	d.mu.Lock()
-	m := d.cur.fs
-	d.mu.Unlock()
-	f, err := m.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	fi, err := f.Stat()
-	if err != nil || fi.Size() == 0 {
-		return false
-	}
-	off := int64(intn(int(fi.Size())))
-	var b [1]byte
-	if _, err := f.ReadAt(b[:], off); err != nil {
-		return false
-	}
-	b[0] ^= 1 << intn(8)
-	_, err = f.WriteAt(b[:], off)
-	return err == nil && f.Sync() == nil
 }

@@ -433,6 +433,9 @@ func (w *world) wipe(wait time.Duration) {
 		if files := shardFiles(d); len(files) > 0 {
 			w.failf("files are left on drive %d of an empty store: %v", d.num, files)
 		}
+		if names, _ := d.cur.fs.List(d.dir + "/shards"); len(names) > disk.ShardDirs {
+			w.failf("%d packs are left on drive %d of an empty store", len(names)-disk.ShardDirs, d.num)
+		}
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
+	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
@@ -82,14 +82,13 @@ func (w *world) intactShards(except *simDrive) map[chunkID]int {
 }
 
 // recordLoss records that a fault has corrupted the given shard files, or destroys a whole disk.
-func (w *world) recordLoss(files []string, destroyed *simDrive) {
+func (w *world) recordLoss(files []shardtest.Shard, destroyed *simDrive) {
 	if w.profile.Parity != 1 || !w.mayLoseShards() {
 		return // No object may be lost.
 	}
 	var hit []chunkID
 	for _, file := range files {
-		fields := strings.Split(path.Base(file), ".") // data ID, chunk, shard index
-		hit = append(hit, chunkID{must(erasure.ParseDataID(fields[0])), uint32(must(strconv.Atoi(fields[1])))})
+		hit = append(hit, chunkID{file.ID.Data, file.ID.Chunk})
 	}
 	if destroyed != nil {
 		for chunk := range w.durableShards(destroyed) {
@@ -191,7 +190,8 @@ func (o *session) survives(b object.Bucket, id string, counts map[chunkID]int) b
 	}
 	lost, doubtful := slices.ContainsFunc(needed, lacksShards), slices.ContainsFunc(optional, lacksShards)
 	_, res := o.fetch(o.ctx, object.GetOptions{VersionID: &id})
-	state := object.NewLosses(o.s.store.Store).Examine(o.ctx, b, []byte(o.key), v, true).Worst.State()
+	worst := object.NewLosses(o.s.store.Store).Examine(o.ctx, b, []byte(o.key), v, true).Worst
+	state := worst.State()
 	switch {
 	case res != "ok" && res != "unknown":
 		w.failf("a GET of %s ends as %s", what, res)
@@ -199,7 +199,7 @@ func (o *session) survives(b object.Bucket, id string, counts map[chunkID]int) b
 		w.failf("%s has enough shards, but a GET ends as %s, and the store finds it %v", what, res, state)
 	case lost && res != "ok" && state != loss.Lost:
 		// A GET can still succeed from the cache, or if only a part of a shard that it skips is corrupt.
-		w.failf("%s has too few shards, but the store finds it %v", what, state)
+		w.failf("%s has too few shards, but the store finds it %v: %+v", what, state, worst)
 	}
 	w.countIf(lost, "object lost")
 	return !lost && !doubtful
@@ -292,8 +292,9 @@ func TestOnlyObjectsWithoutASpareShardMayBeLost(t *testing.T) {
 				w.drives[1].low.Store(true)
 				sleep(time.Minute)
 				put("exposed")
+				wrecked := shardFiles(w.drives[0])
 				wreck(t, w.drives[0])
-				if w.recordLoss(shardFiles(w.drives[0]), nil); c.unrecorded {
+				if w.recordLoss(wrecked, nil); c.unrecorded {
 					wreck(t, w.drives[1])
 				}
 				w.drives[1].low.Store(false)

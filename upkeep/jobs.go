@@ -19,6 +19,7 @@ func (r *Runner) jobs() []job {
 	jobs := []job{
 		r.periodic(r.repair, r.Every, r.AskPass, "a repair pass failed; will retry"),
 		r.periodic(r.Work, r.Every, r.AskJobs, "a background job failed; will retry"),
+		r.periodic(p.Moves.FillLocal, r.Every, p.Moves.AskFill, "failed to copy moved shards; will retry"),
 		r.periodic(r.Upkeep, r.Every, r.AskUpkeep, "background maintenance failed; will retry"),
 		r.periodic(p.Recoding.Work, r.Every, p.Recoding.Ask, "re-encoding failed; will retry"),
 		r.periodic(r.Count, usage.Every, nil, "usage counting failed; will retry"),
@@ -34,6 +35,7 @@ func (r *Runner) jobs() []job {
 
 // Run runs each job on its own goroutine until ctx is canceled, and waits for all of them.
 func (r *Runner) Run(ctx context.Context) {
+	r.Parts.Scrubs.Background = true
 	var wg sync.WaitGroup
 	for _, run := range r.jobs() {
 		wg.Go(func() { run(ctx) })

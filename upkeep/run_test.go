@@ -18,7 +18,7 @@ import (
 )
 
 // This end-to-end test of Run covers the initial integrity check, a drive replacement, and the
-// check that follows the replacement.
+// partial check that follows the replacement.
 func TestRunMakesTheStoreHealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldOf(t, object.Unversioned, 4)
@@ -32,7 +32,7 @@ func TestRunMakesTheStoreHealthy(t *testing.T) {
 		w.Replace(1, 6)
 		w.Healer.Trigger()
 		w.Until("the rebuild", func(s health.Status) bool { return len(w.Replaces.List()) == 0 })
-		w.Until("the check after it", func(s health.Status) bool { return s.State == health.StateHealthy && s.Verified.After(first) })
+		w.Until("the check after it", func(s health.Status) bool { return s.State == health.StateHealthy && s.Verified.Equal(first) })
 		w.Vanish(2, "key-006")
 		began := w.Clock.Now()
 		w.Healer.StartScrub(0)

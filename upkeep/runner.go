@@ -1,6 +1,7 @@
 package upkeep
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -105,7 +106,7 @@ type Config struct {
 	OrphanEvery, OrphanAge time.Duration
 	// CheckEvery is the minimum interval between automatic integrity checks. Such a check starts if
 	// no earlier check has a valid result. Zero means 7 days, and a negative value disables
-	// automatic checks. A check always starts immediately after a rebuild.
+	// automatic checks. A rebuild then requests a full check instead of a partial one.
 	CheckEvery time.Duration
 	// CallTimeout is the timeout of one call to a drive, which is extended by one second per MiB. A
 	// drive that exceeds it counts as offline for the rest of the pass. Zero means 30 seconds.
@@ -205,9 +206,16 @@ func New(c Config) *Runner {
 	p.Returned = heal.NewReturned(p.Passes, p.Orphans, p.Doubts, c.Mover.Join)
 	p.Check = verify.NewCheck(p.Returned, c.Checks, c.CheckEvery)
 	p.Check.Keys = c.Keys
+	p.Check.UseScrubs(p.Scrubs, c.Features)
 	filler := rebalance.NewFiller(repairs, p.Check.KeepLost)
+	filler.Features = c.Features
 	deletions := rebalance.NewDeletions(c.Deletions)
 	p.Rebuilds = rebalance.NewRebuilds(filler, p.Doubts, deletions, c.Replacements, c.Control, c.Mover, c.Fences)
+	p.Rebuilds.LastCheck = func() (begun time.Time, restorable bool) {
+		state, _, _ := p.Check.Standing()
+		return cmp.Or(state.Begun, state.VerifiedFrom),
+			p.Check.CheckEvery >= 0 && !state.Verified.IsZero() && (state.Tainted == "" || state.Tainted == heal.WasAway)
+	}
 	p.Moves = rebalance.NewMoves(p.Rebuilds, c.Moves)
 	e.PlanOpen = p.Moves.Open
 	p.Leaving = rebalance.NewLeaving(p.Lists)

@@ -23,6 +23,9 @@ func (r *Runner) Upkeep(ctx context.Context) error {
 	if r.Config.OrphanEvery < 0 {
 		return err
 	}
+	if r.WindowNumber()%2 == 1 { // The scans take turns to go first, so that a short window starves neither.
+		return errors.Join(err, r.Parts.Orphans.Collect(ctx), r.Parts.Tombs.Search(ctx))
+	}
 	return errors.Join(err, r.Parts.Tombs.Search(ctx), r.Parts.Orphans.Collect(ctx))
 }
 

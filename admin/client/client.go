@@ -82,7 +82,7 @@ func (c *Client) Do(ctx context.Context, r Request, result any) ([]byte, error) 
 		return nil, failure(resp, raw)
 	}
 	if err := json.Unmarshal(raw, result); err != nil {
-		const msg = "cannot decode the server's response; the server may be running a different version"
+		msg := "cannot decode the response from " + origin(req) + "; the server may run a different version, or may not be Ostraka"
 		return nil, &errs.Error{Op: op, Kind: errs.Internal, Msg: msg, Err: err}
 	}
 	return raw, nil
@@ -92,23 +92,42 @@ func (c *Client) Do(ctx context.Context, r Request, result any) ([]byte, error) 
 func (c *Client) send(req *http.Request, timeout time.Duration) (*http.Response, []byte, error) {
 	resp, err := (&http.Client{Transport: c.Transport, Timeout: timeout}).Do(req)
 	if err != nil {
-		return nil, nil, c.unreachable(err)
+		return nil, nil, c.unreachable(req, err)
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
-		return nil, nil, &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the server's response was interrupted", Err: err}
+		return nil, nil, &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the response from " + origin(req) + " was interrupted", Err: err}
 	}
-	return resp, body, nil
+	return resp, body, wrongEndpoint(req, resp, body)
+}
+
+// origin returns the scheme and the address to which req is sent.
+func origin(req *http.Request) string { return req.URL.Scheme + "://" + req.URL.Host }
+
+// wrongEndpoint returns an error if a response shows that the endpoint has the wrong port or scheme.
+// The console's port serves the API too, except behind a proxy and in older releases.
+func wrongEndpoint(req *http.Request, resp *http.Response, body []byte) error {
+	switch has := func(text string) bool { return bytes.Contains(body, []byte(text)) }; {
+	case isPage(resp) && has(`<meta name="ostraka"`), resp.StatusCode == http.StatusMethodNotAllowed && has("only the web console"):
+		return errs.E(op, errs.Unsupported, origin(req)+" is the web console: use the S3 address, whose port is by default one lower")
+	case resp.StatusCode == http.StatusBadRequest && bytes.HasPrefix(body, []byte("Client sent an HTTP request to an HTTPS server")):
+		return errs.E(op, errs.Invalid, "the server at "+req.URL.Host+" requires HTTPS: use https://"+req.URL.Host)
+	}
+	return nil
+}
+
+func isPage(resp *http.Response) bool {
+	return strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html")
 }
 
 // unreachable converts the error of a request that got no response.
-func (c *Client) unreachable(err error) error {
+func (c *Client) unreachable(req *http.Request, err error) error {
 	if untrusted := (*tls.CertificateVerificationError)(nil); errors.As(err, &untrusted) {
-		msg := "the server's certificate is not trusted" + c.UntrustedHint
+		msg := "the certificate of the server at " + origin(req) + " is not trusted" + c.UntrustedHint
 		return &errs.Error{Op: op, Kind: errs.Unavailable, Msg: msg, Err: untrusted.Err}
 	}
-	return &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "cannot reach the server", Err: err}
+	return &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "cannot reach the server at " + origin(req), Err: err}
 }
 
 // sign returns the signed HTTP request for r.
@@ -142,6 +161,9 @@ func failure(resp *http.Response, body []byte) error {
 	var f admin.Failure
 	if json.Unmarshal(body, &f) != nil || f.Error.Message == "" {
 		f.Error.Message = "the server responded with " + resp.Status
+		if resp.Request != nil {
+			f.Error.Message += " at " + origin(resp.Request)
+		}
 	}
 	if f.Error.Message == "there is nothing at this path" { // Releases with cluster version 2 report an unknown route in this way.
 		f.Error.Message = "the server or the cluster's leader runs an older version that does not support this request: upgrade all nodes"

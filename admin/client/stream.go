@@ -2,6 +2,7 @@ package client
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"net/http"
@@ -45,12 +46,12 @@ func (c *Client) readLines(req *http.Request, line func([]byte) error) error {
 	defer idle.Stop()
 	resp, err := (&http.Client{Transport: c.Transport}).Do(req.WithContext(ctx))
 	if err != nil {
-		return c.unreachable(err)
+		return c.unreachable(req, err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
+	if resp.StatusCode != http.StatusOK || isPage(resp) {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxLine)) // The status is enough for an error.
-		return s3Failure(resp, body)
+		return cmp.Or(wrongEndpoint(req, resp, body), s3Failure(resp, body))
 	}
 	if resp.Header.Get("Content-Type") == "application/xml" { // An older server lists the bucket.
 		return errs.E(op, errs.Unsupported, "the server does not support this command: upgrade it")

@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -135,10 +136,7 @@ func (h *Holders[T]) Bound(ctx context.Context, account, name string, f func(*T)
 		}
 		return nil
 	})
-	if gone != nil {
-		return gone
-	}
-	return err
+	return cmp.Or(gone, err)
 }
 
 // keep cancels any pending deletion of a policy that has just been attached. It returns a NotFound

@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -122,9 +123,7 @@ func (b *Book[T]) Count(account string) (n int) {
 func (b *Book[T]) Create(ctx context.Context, account string, v *T) (*T, error) {
 	e := b.head(v)
 	e.ID, e.Created = NewID(b.prefix), b.s.now().UTC().Truncate(time.Second)
-	if e.Path == "" {
-		e.Path = "/"
-	}
+	e.Path = cmp.Or(e.Path, "/")
 	if err := b.reserve(ctx, account, e.Name, e.ID); err != nil {
 		return nil, err
 	}

@@ -75,8 +75,7 @@ func (s *Store) SignedIn(account, user string) *time.Time {
 	if !ok {
 		return nil
 	}
-	t := time.Unix(at, 0).UTC()
-	return &t
+	return new(time.Unix(at, 0).UTC())
 }
 
 // noteUse merges last-use times into an account's document, and drops the entries of deleted keys

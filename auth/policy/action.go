@@ -104,10 +104,8 @@ var (
 // edit of an implemented service is treated as a typo, because a Deny for s4:DeleteObject would
 // silently deny nothing.
 func isForeignService(service string) bool {
-	for _, s := range foreign {
-		if s == service {
-			return true
-		}
+	if slices.Contains(foreign, service) {
+		return true
 	}
 	return strings.Trim(service, "abcdefghijklmnopqrstuvwxyz0123456789-") == "" && !slices.ContainsFunc(services, func(own string) bool { return withinOneEdit(own, service) })
 }

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -75,9 +76,7 @@ func (t Timing) orDefaults() Timing {
 			*x.p = *x.def
 		}
 	}
-	if t.Suspicion == 0 {
-		t.Suspicion = d.Suspicion
-	}
+	t.Suspicion = cmp.Or(t.Suspicion, d.Suspicion)
 	return t
 }
 

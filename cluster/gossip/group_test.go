@@ -55,6 +55,11 @@ type node struct {
 
 func begin(t *testing.T, n byte, alter ...func(*Config)) *node {
 	t.Helper()
+	if l, err := net.Listen("tcp", "127.0.0.200:0"); err != nil {
+		t.Skipf("this test needs all of 127.0.0.0/24, which macOS does not configure: %v", err)
+	} else {
+		l.Close()
+	}
 	nd := &node{log: &logs{}}
 	// Give each node its own IP address, as if it ran on a separate machine.
 	cfg := Config{Tags: tagsOf(n), Bind: fmt.Sprintf("127.0.0.%d:0", 10+n), Keys: [][]byte{key(1)}, Timing: fast,

@@ -58,10 +58,8 @@ func (j *joiner) retryAll() {
 
 // keep adds an address to known, and returns false if the list is full. The caller holds mu.
 func (j *joiner) keep(address string) bool {
-	for _, k := range j.known {
-		if k == address {
-			return true
-		}
+	if slices.Contains(j.known, address) {
+		return true
 	}
 	if len(j.known) >= maxJoin {
 		return false
@@ -123,12 +121,7 @@ func (j *joiner) due(now time.Time) (address string, wait time.Duration) {
 
 // alone reports whether no other member is alive.
 func (g *Group) alone() bool {
-	for _, m := range g.View().Members {
-		if !m.Self && m.State == Alive {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(g.View().Members, func(m Member) bool { return !m.Self && m.State == Alive })
 }
 
 // try makes one join attempt and updates the backoff. It logs a failure only if it differs from the

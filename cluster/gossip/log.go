@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -44,12 +45,7 @@ func (l *serfLog) Write(line []byte) (int, error) {
 // wrongKey reports whether a message indicates a key mismatch.
 func wrongKey(text string) bool {
 	text = strings.ToLower(text)
-	for _, s := range foreignKey {
-		if strings.Contains(text, s) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(foreignKey, func(s string) bool { return strings.Contains(text, s) })
 }
 
 func (l *serfLog) warn(text string) {

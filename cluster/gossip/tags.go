@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,11 +94,7 @@ func (t *Tags) encode() (map[string]string, error) {
 	if m["w"] = t.Build; len(t.Build) > maxBuild {
 		m["w"] = t.Build[:maxBuild]
 	}
-	for k, v := range m {
-		if v == "" {
-			delete(m, k)
-		}
-	}
+	maps.DeleteFunc(m, func(_, v string) bool { return v == "" })
 	m["d"] = encodeDrives(t.Drives)
 	if encodedSize(m) > maxTags {
 		delete(m, "w")
@@ -171,12 +168,7 @@ func decode(m map[string]string, cluster [16]byte) (t Tags, err error) {
 // printable reports whether s has only printable characters. It keeps untrusted tags from injecting
 // control characters into a terminal or log.
 func printable(s string) bool {
-	for _, c := range s {
-		if !strconv.IsPrint(c) || c == '\uFFFD' {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(c rune) bool { return !strconv.IsPrint(c) || c == '\uFFFD' })
 }
 
 func encodeID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }

@@ -58,6 +58,10 @@ type Control interface {
 
 // Clock tracks lock time in one process. It is safe for concurrent use.
 type Clock struct {
+	// Idle, if set, reports whether the drives should stay asleep. The hourly save then waits. The
+	// argument is the control plane revision of the last save. Set Idle before calling Run.
+	Idle func(saved uint64) bool
+
 	c    documents
 	log  *slog.Logger
 	wall func() time.Time
@@ -216,7 +220,11 @@ func (k *Clock) Run(ctx context.Context) {
 	for {
 		select {
 		case <-t.C:
-			k.tick(ctx, writeEvery)
+			every := writeEvery
+			if k.Idle != nil && k.Idle(k.c.read().Revision) {
+				every += 24 * time.Hour
+			}
+			k.tick(ctx, every)
 		case <-ctx.Done():
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWrite)
 			defer cancel()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
@@ -191,5 +192,24 @@ func TestUncoveredLockLastsAndEventuallyEnds(t *testing.T) {
 	}
 	if w.now += time.Hour; p.clock.Now().Before(until) {
 		t.Errorf("it never ends: it is %v", p.clock.Now())
+	}
+}
+
+func TestHourlySaveWaitsWhileTheDrivesAreIdle(t *testing.T) {
+	for idle, want := range map[bool]int{false: 12, true: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			p, started := &process{w: &world{}, leads: true}, time.Now()
+			clock := newClock(reader{p}, time.Now, func() time.Duration { return time.Since(started) })
+			if err := clock.Cover(t.Context(), started.AddDate(1, 0, 0)); err != nil {
+				t.Fatal(err)
+			}
+			clock.Idle = func(saved uint64) bool { return idle && saved == 1 }
+			ctx, cancel := context.WithTimeout(t.Context(), 12*time.Hour+30*time.Minute)
+			defer cancel()
+			clock.Run(ctx)
+			if saves := len(p.w.docs) - 2; saves != want { // Cover and the shutdown write once each.
+				t.Errorf("with idle = %v, the clock was saved %d times in twelve hours, want %d", idle, saves, want)
+			}
+		})
 	}
 }

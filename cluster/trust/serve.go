@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -141,10 +143,7 @@ func (m *Manager) Serve(ctx context.Context, ln net.Listener, handlers map[strin
 	const op = "trust.Serve"
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var names []string
-	for name := range handlers {
-		names = append(names, name)
-	}
+	names := slices.Collect(maps.Keys(handlers))
 	cfg := m.ServerConfig(names...)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -230,8 +229,7 @@ func (m *Manager) Dial(ctx context.Context, address string, node [16]byte, proto
 	if err := conn.HandshakeContext(hctx); err != nil {
 		raw.Close()
 		m.Doubt()
-		var known *errs.Error
-		if errors.As(err, &known) {
+		if _, ok := errors.AsType[*errs.Error](err); ok {
 			return nil, errs.Wrap(op, err)
 		}
 		return nil, errs.As(op, dialKind(ctx), err)

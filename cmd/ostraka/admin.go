@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/admin/client"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/config"
@@ -23,6 +24,7 @@ import (
 type endpoint struct {
 	url, access, secret, region, ca string
 	session                         string // Session token of temporary credentials.
+	denied                          error  // why a file that may contain credentials could not be read
 }
 
 // flags defines the connection flags on c. Their defaults come from the environment.
@@ -69,7 +71,11 @@ func (e *endpoint) flags(c *cobra.Command, p process) {
 // keys returns an error if no credentials were found.
 func (e *endpoint) keys() error {
 	if e.access == "" || e.secret == "" {
-		return errs.E("admin", errs.Invalid, `no credentials found: set OSTRAKA_ACCESS_KEY and OSTRAKA_SECRET_KEY, or set AWS_PROFILE; `+
+		cause := ""
+		if e.denied != nil {
+			cause = admin.Explain(withUser(e.denied)) + "; "
+		}
+		return errs.E("admin", errs.Invalid, `no credentials found: `+cause+`set OSTRAKA_ACCESS_KEY and OSTRAKA_SECRET_KEY, or set AWS_PROFILE; `+
 			`on the server, you can instead run eval "$(ostraka admin keys DRIVE)" or, if Ostraka was installed from a package, repeat this command with sudo`)
 	}
 	return nil
@@ -94,54 +100,26 @@ func (e *endpoint) roots() (*x509.CertPool, error) {
 
 func adminCommand(p process) *cobra.Command {
 	var e endpoint
-	c := group(
-		"admin",
-		"Inspect and manage a running server or cluster",
-		infoCommand(p, &e),
-		statusCommand(p, &e),
-		driveCommand(p, &e),
-		nodeAdminCommand(p, &e),
-		zoneCommand(
-			p,
-			&e,
-		),
-		layoutCommand(p, &e),
-		healCommand(p, &e),
-		scrubCommand(p, &e),
-		lostCommand(p, &e),
-		objectCommand(p, &e),
-		findCommand(p, &e),
-		usageCommand(p, &e),
-		profileCommand(p, &e),
-		traceCommand(p, &e),
-		topCommand(p, &e),
-		watchCommand(p, &e),
-		quotaCommand(p, &e),
-		rateLimitCommand(p, &e),
-		compressionCommand(p, &e),
-		pausedCommand(p, &e),
-		icebergCommand(p, &e),
-		lifecycleCommand(p, &e),
-		rewindCommand(p, &e),
-		notifyCommand(p, &e),
-		remoteCommand(p, &e),
-		importCommand(p, &e),
-		compareCommand(p, &e),
-		replicationCommand(p, &e),
-		accountCommand(p, &e),
-		applyCommand(p, &e),
-		exportCommand(p, &e),
-		checkMinIOCommand(p, &e),
-		recoverCommand(p, &e),
-		backupCommand(p, &e),
-		restoreCommand(p, &e),
-		clusterCommand(p, &e),
-		keysCommand(p, &e),
-	)
+	c := group("admin", "Inspect and manage a running server or cluster", signposts()...)
+	addSection(c, "Monitor", infoCommand(p, &e), statusCommand(p, &e), usageCommand(p, &e), topCommand(p, &e),
+		traceCommand(p, &e), profileCommand(p, &e))
+	addSection(c, "Drives and nodes", driveCommand(p, &e), nodeAdminCommand(p, &e), zoneCommand(p, &e),
+		layoutCommand(p, &e), clusterCommand(p, &e), healCommand(p, &e), scrubCommand(p, &e))
+	addSection(c, "Buckets and objects", findCommand(p, &e), objectCommand(p, &e), watchCommand(p, &e),
+		lifecycleCommand(p, &e), compressionCommand(p, &e), notifyCommand(p, &e), icebergCommand(p, &e))
+	addSection(c, "Accounts, keys and limits", accountCommand(p, &e), keysCommand(p, &e), applyCommand(p, &e),
+		exportCommand(p, &e), quotaCommand(p, &e), rateLimitCommand(p, &e))
+	addSection(c, "Replication and migration", remoteCommand(p, &e), replicationCommand(p, &e), importCommand(p, &e),
+		alwaysWaits(compareCommand(p, &e)), checkMinIOCommand(p, &e))
+	addSection(c, "Backup and recovery", backupCommand(p, &e), restoreCommand(p, &e), alwaysWaits(rewindCommand(p, &e)),
+		recoverCommand(p, &e), lostCommand(p, &e), pausedCommand(p, &e))
 	c.Long = `The admin commands call the admin API of a running server. They sign requests with the root
 credentials, or with the credentials of an IAM user or role whose policies allow the required
 admin actions. Most commands accept --json, which prints the server's response as described in
-docs/reference/admin-api.md.
+docs/reference/admin-api.md. Long operations accept --wait, which shows their progress until they
+finish.
+
+To create users and buckets, use an IAM or S3 client, the web console, or "ostraka admin apply".
 
 Exit codes:
 
@@ -163,7 +141,7 @@ Exit codes:
 func group(use, short string, below ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			return errs.E("admin", errs.Invalid, fmt.Sprintf("unknown command %q; see %s --help", args[0], cmd.CommandPath()))
+			return errs.E("admin", errs.Invalid, unknownCommand(cmd, args[0]))
 		}
 		return cmd.Help()
 	}}
@@ -215,8 +193,12 @@ func (e *endpoint) client() (*client.Client, error) {
 
 // show sends r and prints the response, either as raw JSON or formatted by people.
 func show[T any](cmd *cobra.Command, p process, e *endpoint, r request, asJSON bool, people func(io.Writer, *T) error) error {
-	answer := new(T)
-	raw, err := e.send(cmd.Context(), r, answer)
+	return showResult(cmd, p, e, r, asJSON, people, new(T))
+}
+
+// showResult is like show, and also stores the response in result, which must point to a zero value.
+func showResult[T any](cmd *cobra.Command, p process, e *endpoint, r request, asJSON bool, format func(io.Writer, *T) error, result *T) error {
+	raw, err := e.send(cmd.Context(), r, result)
 	switch {
 	case err != nil:
 		return err
@@ -224,11 +206,11 @@ func show[T any](cmd *cobra.Command, p process, e *endpoint, r request, asJSON b
 		_, err = p.stdout.Write(raw)
 		return err
 	}
-	answer = new(T)
-	if err := json.Unmarshal([]byte(visibleLayout.Replace(string(raw))), answer); err != nil {
+	escaped := new(T)
+	if err := json.Unmarshal([]byte(visibleLayout.Replace(string(raw))), escaped); err != nil {
 		return errs.As("admin", errs.Internal, err)
 	}
-	return people(p.stdout, answer)
+	return format(p.stdout, escaped)
 }
 
 // shellQuoted escapes s for use between single quotes in a shell.

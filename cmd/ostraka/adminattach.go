@@ -32,6 +32,8 @@ written to, and does not return to service. You can interrupt and repeat the com
 				return errs.As("admin", errs.Invalid, err)
 			}
 			var total admin.AttachResult
+			f := newFollower(p, e, asJSON)
+			defer f.end()
 			for {
 				var step admin.AttachResult
 				if _, err := e.send(cmd.Context(), request{method: http.MethodPost, path: "drives/attach", body: q}, &step); err != nil {
@@ -40,11 +42,10 @@ written to, and does not return to service. You can interrupt and repeat the com
 				total = admin.AttachResult{Drive: step.Drive, Copied: total.Copied + step.Copied, Present: total.Present + step.Present,
 					Unused: total.Unused + step.Unused, Damaged: total.Damaged + step.Damaged, Failed: total.Failed + step.Failed,
 					Problem: cmp.Or(total.Problem, step.Problem), Warning: step.Warning}
-				if !asJSON {
-					fmt.Fprintf(p.stdout, "shards of drive %d: %d copied, %d already present, %d unused, %d damaged, %d failed\n",
-						total.Drive, total.Copied, total.Present, total.Unused, total.Damaged, total.Failed)
-				}
+				f.line(fmt.Sprintf("shards of drive %d: %d copied, %d already present, %d unused, %d damaged, %d failed",
+					total.Drive, total.Copied, total.Present, total.Unused, total.Damaged, total.Failed), fmt.Sprint("last: ", step.Next == ""))
 				if q.Cursor = step.Next; q.Cursor == "" {
+					f.end()
 					return finishAttach(p, &total, asJSON)
 				}
 			}

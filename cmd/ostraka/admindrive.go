@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,7 +18,8 @@ import (
 
 func driveCommand(p process, e *endpoint) *cobra.Command {
 	return group("drive", "List, add, replace, quarantine and drain drives", driveListCommand(p, e), replaceCommand(p, e),
-		quarantineCommand(p, e), releaseCommand(p, e), reopenCommand(p, e), attachCommand(p, e), addDriveCommand(p, e), drainDriveCommand(p, e))
+		quarantineCommand(p, e), waitToCatchUp(releaseCommand(p, e), p, e), waitToCatchUp(reopenCommand(p, e), p, e),
+		alwaysWaits(attachCommand(p, e)), addDriveCommand(p, e), drainDriveCommand(p, e))
 }
 
 func driveListCommand(p process, e *endpoint) *cobra.Command {
@@ -367,6 +369,14 @@ cause, this command reopens DRIVE (a number or path). Healing then brings it up 
 			return show(cmd, p, e, request{method: http.MethodPost, path: "drives/reopen", body: admin.ReopenRequest{Drive: num, Path: path, Node: node}}, asJSON, printReturned)
 		},
 	}, &node), &asJSON)
+}
+
+// waitToCatchUp adds --wait to a command that returns a drive to service.
+func waitToCatchUp(c *cobra.Command, p process, e *endpoint) *cobra.Command {
+	return waitFlag(c, p, e, "healing has brought the drive up to date", func(ctx context.Context, f *follower) error {
+		f.catchUp = true
+		return f.work(ctx, nil)
+	})
 }
 
 func printReturned(w io.Writer, a *admin.DriveAnswer) error {

@@ -41,8 +41,9 @@ type findOptions struct {
 func findCommand(p process, e *endpoint) *cobra.Command {
 	var o findOptions
 	c := &cobra.Command{
-		Use:   "find BUCKET[/PREFIX]",
-		Short: "Find objects by name, size, date, tag or metadata",
+		Use:        "find BUCKET[/PREFIX]",
+		SuggestFor: []string{"search"},
+		Short:      "Find objects by name, size, date, tag or metadata",
 		Long: `Prints the current version of each object that meets all conditions, in key order. The server scans
 the bucket, so a prefix makes the search faster.
 

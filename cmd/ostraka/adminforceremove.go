@@ -13,8 +13,8 @@ import (
 )
 
 // abandon shows the consequences of force-removing drives, asks for confirmation, and removes them.
-// With asJSON, it prints only the result.
-func abandon(cmd *cobra.Command, p process, e *endpoint, q admin.GiveUpRequest, asJSON, sure bool) error {
+// With asJSON, it prints only the result. It stores the expected outcome in goal.
+func abandon(cmd *cobra.Command, p process, e *endpoint, q admin.GiveUpRequest, asJSON, sure bool, goal *layoutGoal) error {
 	if err := p.mayGoOn(sure, asJSON); err != nil {
 		return err
 	}
@@ -42,6 +42,9 @@ func abandon(cmd *cobra.Command, p process, e *endpoint, q admin.GiveUpRequest, 
 	raw, err := post()
 	if err != nil {
 		return err
+	}
+	if goal.leaving = a.Drives; a.Plan != nil {
+		goal.plan = a.Plan.ID
 	}
 	if asJSON {
 		_, err = p.stdout.Write(raw)

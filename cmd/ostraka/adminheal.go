@@ -58,6 +58,7 @@ all work is done and no drive is missing, and with code 1 if some work cannot be
 	}
 	c.Flags().StringVar(&node, "node", "", "show the jobs of the node `NAME` (default: the node that receives the request)")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "follow progress until all work is done; with --json, print one line per update")
+	c.Flags().BoolVar(&watch, "wait", false, "same as --watch")
 	return jsonFlag(c, &asJSON)
 }
 
@@ -90,6 +91,7 @@ waits for the result and uses the exit codes of "ostraka admin heal status --wat
 		},
 	}
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "follow progress until the check and all other work are done; with --json, print one line per update")
+	c.Flags().BoolVar(&watch, "wait", false, "same as --watch")
 	return jsonFlag(c, &asJSON)
 }
 

@@ -20,8 +20,8 @@ import (
 
 func importCommand(p process, e *endpoint) *cobra.Command {
 	c := group("import", "Import buckets from another S3 store",
-		importStartCommand(p, e), importStatusCommand(p, e), importFinishCommand(p, e), importOpenCommand(p, e),
-		importCancelCommand(p, e), deleteMinIOFilesCommand(p, e))
+		importStartCommand(p, e), importStatusCommand(p, e), alwaysWaits(importFinishCommand(p, e)), importOpenCommand(p, e),
+		importCancelCommand(p, e), alwaysWaits(deleteMinIOFilesCommand(p, e)))
 	c.Long = `Copies buckets from another S3 store, which you first define as a remote (see
 "ostraka admin remote"). The copy includes all versions, version IDs, modification times, ETags,
 tags, locks and settings. If the remote is MinIO, the import also copies users, groups, policies
@@ -244,9 +244,11 @@ func followImport(ctx context.Context, p process, e *endpoint, x *admin.Import, 
 		if x = &list.Imports[i]; !importRuns(x) {
 			return true, nil
 		}
-		if line := importProgress(x); !asJSON {
-			f.line(line, x.State+importOutage(x))
+		line := importProgress(x)
+		if f.width > 0 && x.Progress != nil {
+			line = bar("import", *x.Progress, line, f.width)
 		}
+		f.line(line, x.State+importOutage(x))
 		return false, nil
 	})
 	switch {

@@ -27,16 +27,23 @@ func yes(ok bool, otherwise string) string {
 }
 
 func infoCommand(p process, e *endpoint) *cobra.Command {
-	var asJSON bool
-	return jsonFlag(&cobra.Command{
+	var asJSON, wait bool
+	c := &cobra.Command{
 		Use:     "info",
 		Short:   "Show the version, erasure profile, capacity, redundancy and health",
 		Example: "  ostraka admin info",
 		Args:    exactly(0, "info takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if wait {
+				if err := newFollower(p, e, asJSON).online(cmd.Context()); err != nil {
+					return err
+				}
+			}
 			return showWithAdvice(cmd, p, e, request{method: http.MethodGet, path: "info"}, asJSON, printInfo)
 		},
-	}, &asJSON)
+	}
+	c.Flags().BoolVar(&wait, "wait", false, "first wait until the server is ready, and all nodes and drives are online")
+	return jsonFlag(c, &asJSON)
 }
 
 func printInfo(w io.Writer, i *admin.Info) error {

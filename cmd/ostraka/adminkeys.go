@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -35,14 +36,18 @@ key.`,
   aws --endpoint-url http://127.0.0.1:9000 s3 ls
   eval "$(ostraka admin keys rotate --keep 24h)"`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			if cfg := p.localServer(); len(args) == 0 && cfg != nil {
-				args = cfg.Drives
-			}
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return errs.E("admin", errs.Invalid, "missing argument: drive directory (no readable server configuration was found on this machine)")
+				cfg, err := p.localServer()
+				if cfg == nil || len(cfg.Drives) == 0 {
+					const msg = "missing argument: drive directory (no readable server configuration was found on this machine)"
+					return &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: msg, Err: err}
+				}
+				args = cfg.Drives
+			} else if _, err := os.Stat(args[0]); errors.Is(err, os.ErrNotExist) && len(similarCommands(cmd, args[0])) > 0 {
+				return errs.E("admin", errs.Invalid, unknownCommand(cmd, args[0]))
 			}
-			k, _, err := rootkeys.Read(args)
+			k, _, err := rootkeys.Read(driveDirs(args))
 			if err != nil {
 				return err
 			}
@@ -141,7 +146,10 @@ Run it as the server's user.`,
 		Example: `  eval "$(sudo -u ostraka ostraka admin keys replace /mnt/d1)"`,
 		Args:    exactly(1, "missing argument: drive directory"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if _, err := os.Stat(filepath.Join(args[0], disk.IdentityFile)); err != nil {
+			args = driveDirs(args)
+			if _, err := os.Stat(filepath.Join(args[0], disk.IdentityFile)); errors.Is(err, os.ErrPermission) {
+				return errs.As("admin", errs.Invalid, err)
+			} else if err != nil {
 				return errs.E("admin", errs.NotFound, args[0]+" is not an Ostraka drive")
 			}
 			k := rootkeys.Generate()

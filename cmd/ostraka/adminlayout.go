@@ -85,14 +85,14 @@ func layoutCommand(p process, e *endpoint) *cobra.Command {
 
 func layoutShowCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
-	return jsonFlag(&cobra.Command{
+	return waitFlag(jsonFlag(&cobra.Command{
 		Use:   "show",
 		Short: "Show each drive's share of the partitions, and rebalancing progress",
 		Args:  exactly(0, "show takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return showWithAdvice(cmd, p, e, request{method: http.MethodGet, path: "layout"}, asJSON, printLayout)
 		},
-	}, &asJSON)
+	}, &asJSON), p, e, "the running plan has finished", new(layoutGoal).wait)
 }
 
 func printLayout(w io.Writer, l *admin.LayoutReport) error {
@@ -277,6 +277,7 @@ func planFlags(q admin.PlanRequest) string {
 func layoutApplyCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
 	var q admin.ApplyRequest
+	var goal layoutGoal
 	var drives *[]string
 	c := &cobra.Command{
 		Use:   "apply NUMBER",
@@ -291,7 +292,7 @@ Data moves in the background while the cluster serves requests. The plan resumes
 NUMBER has two parts: the number of the current layout (377) and a checksum of the plan
 (9f2c41d0). If you pass only the layout number, the command computes a plan from your flags and
 starts it. That plan might differ from the one you previewed.`,
-		Example: `  ostraka admin layout apply 377-9f2c41d0
+		Example: `  ostraka admin layout apply 377-9f2c41d0 --wait
   ostraka admin layout apply 377-51b20c9e --profile 4+2`,
 		Args: exactly(1, "missing argument: plan number (see `ostraka admin layout plan`)"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -308,16 +309,20 @@ starts it. That plan might differ from the one you previewed.`,
 			if q.DrainDrives, err = driveNumbersOf(*drives); err != nil {
 				return err
 			}
-			return show(cmd, p, e, request{method: http.MethodPost, path: "layout/apply", body: q}, asJSON, printPlan)
+			var r admin.PlanReport
+			err = showResult(cmd, p, e, request{method: http.MethodPost, path: "layout/apply", body: q}, asJSON, printPlan, &r)
+			goal.plan = r.ID
+			return err
 		},
 	}
 	drives = drains(c, &q.PlanRequest)
-	return jsonFlag(c, &asJSON)
+	return waitFlag(jsonFlag(c, &asJSON), p, e, "the data has moved; re-encoding for --profile continues afterward", goal.wait)
 }
 
 func layoutRevertCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
-	return jsonFlag(&cobra.Command{
+	goal := layoutGoal{revert: true}
+	return waitFlag(jsonFlag(&cobra.Command{
 		Use:   "revert PLAN",
 		Short: "Cancel a plan's remaining moves; moves in progress still finish",
 		Args:  exactly(1, "missing argument: plan ID (see `ostraka admin layout show`)"),
@@ -326,14 +331,15 @@ func layoutRevertCommand(p process, e *endpoint) *cobra.Command {
 			if err != nil {
 				return errs.E("admin", errs.Invalid, fmt.Sprintf("invalid plan ID %q", args[0]))
 			}
+			goal.plan = id
 			return show(cmd, p, e, request{method: http.MethodPost, path: "layout/revert", body: admin.RevertRequest{Plan: id}}, asJSON, printLayout)
 		},
-	}, &asJSON)
+	}, &asJSON), p, e, "the moves in progress have finished", goal.wait)
 }
 
 // drain shows a plan that empties some drives, asks for confirmation, and starts the plan. With
-// asJSON, it prints only the started plan.
-func drain(cmd *cobra.Command, p process, e *endpoint, q admin.PlanRequest, asJSON, sure bool) error {
+// asJSON, it prints only the started plan. It stores the expected outcome in goal.
+func drain(cmd *cobra.Command, p process, e *endpoint, q admin.PlanRequest, asJSON, sure bool, goal *layoutGoal) error {
 	if err := p.mayGoOn(sure, asJSON); err != nil {
 		return err
 	}
@@ -354,6 +360,7 @@ func drain(cmd *cobra.Command, p process, e *endpoint, q admin.PlanRequest, asJS
 	if err != nil {
 		return err
 	}
+	*goal = layoutGoal{plan: begun.ID, leaving: begun.Leaving}
 	if asJSON {
 		_, err = p.stdout.Write(raw)
 		return err
@@ -387,6 +394,7 @@ Warning: --dead retires the drives permanently. If they come back, the cluster r
 
 func drainDriveCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON, sure, dead, accept bool
+	var goal layoutGoal
 	c := &cobra.Command{
 		Use:   "drain NUMBER...",
 		Short: "Move all data off drives and remove them from the layout",
@@ -409,25 +417,25 @@ For a failed drive, you usually want "ostraka admin drive replace" instead.` + l
 				return err
 			}
 			if dead {
-				return abandon(cmd, p, e, admin.GiveUpRequest{Drives: nums, AcceptLoss: accept}, asJSON, sure)
+				return abandon(cmd, p, e, admin.GiveUpRequest{Drives: nums, AcceptLoss: accept}, asJSON, sure, &goal)
 			}
-			return drain(cmd, p, e, admin.PlanRequest{DrainDrives: nums}, asJSON, sure)
+			return drain(cmd, p, e, admin.PlanRequest{DrainDrives: nums}, asJSON, sure, &goal)
 		},
 	}
 	deadFlags(c, &dead, &accept)
 	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation; required with --json and outside a terminal")
-	return jsonFlag(c, &asJSON)
+	return waitFlag(jsonFlag(c, &asJSON), p, e, "the drives have left the layout", goal.wait)
 }
 
 func drainNodeCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON, sure, dead, accept bool
+	var goal layoutGoal
 	c := &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Move all data off a node and remove its drives from the layout",
 		Long: `Moves all data off the drives of NODE (a name or ID), then removes the drives from the layout.
-When "ostraka admin layout show" no longer shows a running plan, stop the node and run
-"ostraka admin node remove".` + longDead,
-		Example: `  ostraka admin node drain node5
+When the plan has finished (see --wait), stop the node and run "ostraka admin node remove".` + longDead,
+		Example: `  ostraka admin node drain node5 --wait
   ostraka admin node drain node5 --dead`,
 		Args: exactly(1, "missing argument: node name or ID (see `ostraka admin node list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -435,14 +443,14 @@ When "ostraka admin layout show" no longer shows a running plan, stop the node a
 				return err
 			}
 			if dead {
-				return abandon(cmd, p, e, admin.GiveUpRequest{Nodes: args, AcceptLoss: accept}, asJSON, sure)
+				return abandon(cmd, p, e, admin.GiveUpRequest{Nodes: args, AcceptLoss: accept}, asJSON, sure, &goal)
 			}
-			return drain(cmd, p, e, admin.PlanRequest{DrainNodes: args}, asJSON, sure)
+			return drain(cmd, p, e, admin.PlanRequest{DrainNodes: args}, asJSON, sure, &goal)
 		},
 	}
 	deadFlags(c, &dead, &accept)
 	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation; required with --json and outside a terminal")
-	return jsonFlag(c, &asJSON)
+	return waitFlag(jsonFlag(c, &asJSON), p, e, "the drives have left the layout", goal.wait)
 }
 
 func removeNodeCommand(p process, e *endpoint) *cobra.Command {

@@ -23,7 +23,7 @@ const lostPageTimeout = 6 * time.Hour
 
 func lostCommand(p process, e *endpoint) *cobra.Command {
 	return group("lost", "List and write off lost objects, and recover from losing too many drives",
-		lostListCommand(p, e), lostWriteOffCommand(p, e), lostAcceptCommand(p, e), lostReportCommand(p, e), lostReleaseCommand(p, e))
+		lostListCommand(p, e), alwaysWaits(lostWriteOffCommand(p, e)), lostAcceptCommand(p, e), lostReportCommand(p, e), lostReleaseCommand(p, e))
 }
 
 func lostListCommand(p process, e *endpoint) *cobra.Command {
@@ -125,7 +125,8 @@ func (s *lostSummary) print(w io.Writer, asJSON bool) error {
 
 func lostAcceptCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
-	return jsonFlag(&cobra.Command{
+	var number string
+	return waitFlag(jsonFlag(&cobra.Command{
 		Use:   "accept [PLAN]",
 		Short: "Restart the partitions that have lost their quorum",
 		Long: `Without PLAN, shows what accepting the loss would do, and the number of that plan. With PLAN,
@@ -139,12 +140,17 @@ legal holds might revert too. Replication and lifecycle rules pause in all bucke
 			return exactly(min(len(args), 1), "specify at most one plan number")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
+			if len(args) == 0 && cmd.Flags().Changed("wait") {
+				return errs.E("admin", errs.Invalid, "--wait requires a plan number")
+			} else if len(args) == 0 {
 				return show(cmd, p, e, request{method: http.MethodGet, path: "lost/plan"}, asJSON, printLossPlan)
 			}
-			return show(cmd, p, e, request{method: http.MethodPost, path: "lost/accept", body: admin.AcceptLossRequest{Number: args[0]}}, asJSON, printLoss)
+			var loss admin.LossReport
+			err := showResult(cmd, p, e, request{method: http.MethodPost, path: "lost/accept", body: admin.AcceptLossRequest{Number: args[0]}}, asJSON, printLoss, &loss)
+			number = loss.Number
+			return err
 		},
-	}, &asJSON)
+	}, &asJSON), p, e, "the partitions have restarted", func(ctx context.Context, f *follower) error { return f.restart(ctx, number) })
 }
 
 func printLossPlan(w io.Writer, plan *admin.LossPlan) error {

@@ -17,14 +17,14 @@ func profileCommand(p process, e *endpoint) *cobra.Command {
 	var file string
 	var seconds int
 	c := &cobra.Command{
-		Use:   "profile cpu|heap|allocs|goroutine",
-		Short: "Capture a CPU, memory or goroutine profile for go tool pprof",
+		Use:   "profile cpu|heap|allocs|goroutine|mutex|block",
+		Short: "Capture a CPU, memory, goroutine or contention profile for go tool pprof",
 		Long: `Captures a profile of the server at --endpoint, and writes it to a file for "go tool pprof". The
-profile contains function names but no stored data. A CPU profile takes several seconds and adds
-little load.`,
+profile contains function names but no stored data. The cpu, mutex and block profiles are sampled for
+several seconds, which adds little load. Mutex and block profiles include earlier recordings.`,
 		Example: `  ostraka admin profile cpu --seconds 30
   go tool pprof -top cpu.pprof`,
-		Args: exactly(1, "missing argument: cpu, heap, allocs or goroutine"),
+		Args: exactly(1, "missing argument: cpu, heap, allocs, goroutine, mutex or block"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q := url.Values{"kind": {args[0]}}
 			if cmd.Flags().Changed("seconds") {
@@ -45,6 +45,6 @@ little load.`,
 		},
 	}
 	c.Flags().StringVar(&file, "file", "", "write the profile to `FILE` (default: named after its kind, such as cpu.pprof)")
-	c.Flags().IntVar(&seconds, "seconds", 10, "duration of a CPU profile in `SECONDS`, at most 60")
+	c.Flags().IntVar(&seconds, "seconds", 10, "duration of a cpu, mutex or block profile in `SECONDS`, at most 60")
 	return c
 }

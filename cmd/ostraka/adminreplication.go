@@ -22,14 +22,14 @@ import (
 
 func replicationCommand(p process, e *endpoint) *cobra.Command {
 	c := group("replication", "Replicate buckets to other S3 stores",
-		replicationAddCommand(p, e), replicationStatusCommand(p, e), replicationWaitCommand(p, e),
+		waitToReplicate(replicationAddCommand(p, e), p, e), replicationStatusCommand(p, e), alwaysWaits(replicationWaitCommand(p, e)),
 		replicationResendCommand(p, e, &cobra.Command{
 			Use: "resync BUCKET [REMOTE/BUCKET]", Short: "Replicate all objects in a bucket again",
 			Long: `Resends every version that matches a replication rule, for example to refill a destination that
 has lost its data, or whose bucket was deleted and created again. This includes versions that BUCKET
 itself received as replicas, unless the rule skips them. The resync runs in the background. Until it
 finishes, "ostraka admin replication status" shows COMPLETE UP TO as unknown.`,
-			Example: "  ostraka admin replication resync photos\n  ostraka admin replication wait photos",
+			Example: "  ostraka admin replication resync photos --wait",
 		}),
 		replicationResendCommand(p, e, &cobra.Command{
 			Use: "retry BUCKET [REMOTE/BUCKET]", Short: "Retry the changes that failed to replicate",
@@ -154,33 +154,42 @@ response.`,
 				ctx, cancel = context.WithTimeout(ctx, timeout)
 				defer cancel()
 			}
-			q := admin.ReplicationWaitRequest{Bucket: pathArgument(args, 0)}
-			f := newFollower(p, e, asJSON)
-			err := f.follow(ctx, "stopped waiting; replication continues on the server", func(ctx context.Context) (bool, error) {
-				var w admin.ReplicationWait
-				raw, err := e.send(ctx, request{method: http.MethodPost, path: "replication/wait", body: q}, &w)
-				if err != nil {
-					return false, err
-				}
-				if q.Token = w.Token; asJSON {
-					f.json(raw)
-				} else if !w.Done {
-					f.line(describeBacklog(&w.Status), q.Bucket)
-				}
-				return w.Done, nil
-			})
-			switch {
-			case err != nil && ctx.Err() != nil && cmd.Context().Err() == nil:
+			bucket := pathArgument(args, 0)
+			err := newFollower(p, e, asJSON).replication(ctx, bucket)
+			if err != nil && ctx.Err() != nil && cmd.Context().Err() == nil {
 				return errs.E("admin", errs.Timeout, "changes are still pending after "+timeout.String()+
-					"; see `ostraka admin replication status "+q.Bucket+"`")
-			case err == nil && !asJSON:
-				_, err = fmt.Fprintf(p.stdout, "%s: all earlier changes are replicated\n", q.Bucket)
+					"; see `ostraka admin replication status "+bucket+"`")
 			}
 			return err
 		},
 	}
 	c.Flags().DurationVar(&timeout, "timeout", 0, "stop waiting after `DURATION` (default: no limit)")
 	return jsonFlag(c, &asJSON)
+}
+
+// waitToReplicate adds --wait to a command whose first argument is a replicated bucket.
+func waitToReplicate(c *cobra.Command, p process, e *endpoint) *cobra.Command {
+	return waitFlag(c, p, e, "the bucket is replicated, like \"replication wait\"", func(ctx context.Context, f *follower) error {
+		return f.replication(ctx, pathArgument(c.Flags().Args(), 0))
+	})
+}
+
+// replication waits until all earlier changes of a bucket are replicated.
+func (f *follower) replication(ctx context.Context, bucket string) error {
+	q := admin.ReplicationWaitRequest{Bucket: bucket}
+	return f.finish(f.follow(ctx, "stopped waiting; replication continues on the server", func(ctx context.Context) (bool, error) {
+		var w admin.ReplicationWait
+		raw, err := f.e.send(ctx, request{method: http.MethodPost, path: "replication/wait", body: q}, &w)
+		if err != nil {
+			return false, err
+		}
+		if q.Token = w.Token; f.asJSON {
+			f.json(raw)
+		} else if !w.Done {
+			f.line(describeBacklog(&w.Status), bucket)
+		}
+		return w.Done, nil
+	}), bucket+": all earlier changes are replicated")
 }
 
 // describeBacklog returns the state of a bucket's destinations on one line.
@@ -208,7 +217,7 @@ func replicationResendCommand(p process, e *endpoint, c *cobra.Command) *cobra.C
 		r := request{method: http.MethodPost, path: "replication/" + c.Name(), body: q, timeout: pageTimeout}
 		return show(cmd, p, e, r, asJSON, printReplication)
 	}
-	return jsonFlag(c, &asJSON)
+	return waitToReplicate(jsonFlag(c, &asJSON), p, e)
 }
 
 func replicationRemoveCommand(p process, e *endpoint) *cobra.Command {

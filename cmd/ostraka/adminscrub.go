@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,13 +34,13 @@ func scrubCommand(p process, e *endpoint) *cobra.Command {
 		}}, &asJSON)
 	status.Flags().StringVar(&node, "node", "", "show the drives of the node `NAME` (default: the node that receives the request)")
 	return group("scrub", "Manage the scrub, which periodically verifies every shard", status, scrubStartCommand(p, e),
-		set("pause", "Pause scrubbing until resumed, even across restarts", true), set("resume", "Resume scrubbing", false), periodCommand(p, e))
+		set("pause", "Pause scrubbing until resumed, even across restarts", true), set("resume", "Resume scrubbing", false), periodCommand(p, e), windowCommand(p, e))
 }
 
 func scrubStartCommand(p process, e *endpoint) *cobra.Command {
-	var asJSON bool
+	var asJSON, wait bool
 	var q admin.ScrubStart
-	return jsonFlag(nodeFlag(&cobra.Command{
+	c := &cobra.Command{
 		Use:   "start [DRIVE]",
 		Short: "Start scrubbing one drive, or all drives, now",
 		Example: `  ostraka admin scrub start
@@ -50,18 +51,39 @@ func scrubStartCommand(p process, e *endpoint) *cobra.Command {
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(args) == 1 {
-				var err error
 				if q.Drive, q.Path, err = named(args[0]); err != nil {
 					return err
 				}
 			}
-			return show(cmd, p, e, request{method: http.MethodPost, path: "scrub/start", body: q}, asJSON, func(w io.Writer, s *admin.ScrubReport) error {
+			f := newFollower(p, e, asJSON)
+			var before, started admin.ScrubReport
+			if wait { // A short scrub can finish before the server responds.
+				if before, err = f.scrubs(cmd.Context()); err != nil {
+					return err
+				}
+			}
+			err = showResult(cmd, p, e, request{method: http.MethodPost, path: "scrub/start", body: q}, asJSON, func(w io.Writer, s *admin.ScrubReport) error {
 				return printScrubStarted(w, s, cmp.Or(strings.Join(args, ""), "all drives"))
-			})
+			}, &started)
+			if err != nil || !wait {
+				return err
+			}
+			return f.scrub(cmd.Context(), scrubbedDrives(q, before.Drives, started.Drives))
 		},
-	}, &q.Node), &asJSON)
+	}
+	c.Flags().BoolVar(&wait, "wait", false, "show progress until the scrub has finished; exit with code 1 if it finds damage")
+	return jsonFlag(nodeFlag(c, &q.Node), &asJSON)
+}
+
+// scrubbedDrives returns the drives among all that q selects. onNode lists the drives of the node that
+// handled q.
+func scrubbedDrives(q admin.ScrubStart, all, onNode []admin.Scrub) []admin.Scrub {
+	return slices.DeleteFunc(all, func(d admin.Scrub) bool {
+		local := slices.ContainsFunc(onNode, func(x admin.Scrub) bool { return x.Drive == d.Drive })
+		return q != admin.ScrubStart{} && (!local || q.Drive != 0 && d.Drive != q.Drive || q.Path != "" && d.Path != q.Path)
+	})
 }
 
 // printScrubStarted reports that a scrub was started. It omits the counts in s, which predate that
@@ -97,6 +119,25 @@ func periodCommand(p process, e *endpoint) *cobra.Command {
 	}, &asJSON)
 }
 
+func windowCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON bool
+	return jsonFlag(&cobra.Command{
+		Use:   "window START-END [ZONE]",
+		Short: "Limit scrubs, checks and scans to a daily maintenance window",
+		Long: `Limits periodic work to a daily window, so that idle disks can sleep. ZONE is a time zone name, and
+defaults to UTC. "off" removes the window. If the window is too short, "scrub status" warns.`,
+		Example: `  ostraka admin scrub window 22:00-04:00 Europe/Berlin
+  ostraka admin scrub window off`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			text := strings.TrimSpace(strings.Join(args, " "))
+			if text == "" {
+				return errs.E("admin", errs.Invalid, `missing argument: a window such as 22:00-04:00, or "off"`)
+			}
+			return show(cmd, p, e, request{method: http.MethodPost, path: "scrub/settings", body: admin.ScrubSettings{Window: &text}}, asJSON, printScrub)
+		},
+	}, &asJSON)
+}
+
 func parsePeriod(text string) (time.Duration, error) {
 	if text == "default" {
 		return 0, nil
@@ -116,6 +157,12 @@ func parsePeriod(text string) (time.Duration, error) {
 
 func printScrub(w io.Writer, s *admin.ScrubReport) error {
 	t := table(w)
+	for _, warning := range s.Warnings {
+		fmt.Fprintf(t, "warning\t%s\n", warning)
+	}
+	if s.Window != "" {
+		fmt.Fprintf(t, "window\t%s\n", s.Window)
+	}
 	fmt.Fprintf(t, "period\t%s\npaused\t%v\n\nDRIVE\tSTATE\tDONE\tSHARDS\tBYTES\tFINDINGS\tSTARTED\tLAST FINISHED\tPATH\n", duration(time.Duration(s.Period*float64(time.Second))), s.Paused)
 	for _, d := range s.Drives {
 		done, begun := "-", "-"

@@ -4,12 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 func TestWriteOffConfirmsTheExactList(t *testing.T) {
@@ -23,14 +22,8 @@ func TestWriteOffConfirmsTheExactList(t *testing.T) {
 	s.must(nil, "heal", "start", "--watch")
 	s.must([]string{"nothing to write off"}, "lost", "write-off")
 	for _, dir := range s.dirs[:3] {
-		files, _ := filepath.Glob(filepath.Join(dir, "shards", "*", "*"))
-		for _, file := range files {
-			content, err := os.ReadFile(file)
-			if err == nil {
-				content[len(content)/2] ^= 1
-				err = os.WriteFile(file, content, 0o600)
-			}
-			if err != nil {
+		for _, shard := range shardtest.OnDisk(dir) {
+			if err := shard.Flip(5000); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -46,10 +46,11 @@ range of these ratios.
 
 Operations: ` + strings.Join(bench.Operations(), ", ") + `.
 
+  get-once     Reads each object at most once, for measurements with cold caches.
   multipart    Uploads four parts of the given size, or one part if the size is below 5 MiB.
   mixed        Sends 45% GET, 30% HEAD, 15% PUT and 10% DELETE requests.
   delete-many  Deletes 1000 objects of at most 1 MiB in one request.
-  list         Reads a page of 1000 keys, or fewer if --max-ops is lower.`,
+  list         Reads a page of 1000 keys without owners, or fewer if --max-ops is lower.`,
 		Example: `  ostraka bench --server-pid $(pidof ostraka) --floor-dir data/d1
   ostraka bench --endpoint https://s3.example.net --region eu-west-1 --sizes 1MiB --duration 30s
   ostraka bench --endpoint http://127.0.0.1:9000 --versus http://127.0.0.1:9100 --ops get,mixed --plot bench.svg`,

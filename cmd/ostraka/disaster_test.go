@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package main
 
@@ -24,6 +24,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/replay"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // The disaster simulation runs whole servers and the real commands in virtual time. It fills a
@@ -439,16 +440,19 @@ func (x *disaster) rot(disks []*simDisk) {
 	synctest.Wait()
 	for _, i := range x.rng.Perm(len(disks))[:drives] {
 		d, spared := disks[i], x.rng.IntN(4)
-		files := must(filepath.Glob(filepath.Join(d.at, "shards", "??", "*")))
-		for n, name := range files {
+		for n, shard := range shardtest.OnDisk(d.at) {
 			if n%4 == spared {
 				continue
 			}
-			data := must(os.ReadFile(name))
-			for offset := from; offset < len(data); offset += 512 {
+			data := must(shard.Read())
+			first, end := from, len(data)
+			if shard.Packed { // The header is at the end of the entry.
+				first, end = 0, max(len(data)-from, 1)
+			}
+			for offset := first; offset < end; offset += 512 {
 				data[offset] ^= 0x10
 			}
-			check(os.WriteFile(name, data, 0o600))
+			check(shard.Write(data))
 			x.rotted[sha256.Sum256(data)], d.damaged = true, true
 		}
 		x.tracef("drive %d rots from offset %d", d.num, from)

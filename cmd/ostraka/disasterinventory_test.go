@@ -1,17 +1,16 @@
-//go:build linux
+//go:build linux || darwin
 
 package main
 
 import (
 	"crypto/sha256"
-	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing/synctest"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -75,12 +74,16 @@ func (x *disaster) readShards(d *disk.ReadOnly) map[erasure.ShardID]bool {
 		return true
 	}))
 	for first := range disk.ShardDirs {
-		for _, id := range must(d.ShardFiles(byte(first))) {
+		for _, id := range must(d.Shards(byte(first))) {
 			if row := must(d.ShardRow(id.Data, id.Chunk)); row == nil || row.ID != id {
-				continue // The file may be incomplete.
+				continue // The shard may be incomplete.
 			}
-			name := fmt.Sprintf("%s/shards/%02x/%s.%d.%d", d.Path, first, id.Data, id.Chunk, id.Index)
-			shards[id] = !x.rotted[sha256.Sum256(must(os.ReadFile(name)))]
+			shards[id] = false
+		}
+	}
+	for _, s := range shardtest.Shards(x.fs.FS, d.Path) {
+		if _, stored := shards[s.ID]; stored && !x.rotted[sha256.Sum256(must(s.Read()))] {
+			shards[s.ID] = true
 		}
 	}
 	return shards

@@ -2,13 +2,17 @@ package main
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/spf13/pflag"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
@@ -29,11 +33,16 @@ func (e *endpoint) findKeys(p process) error {
 		e.access, e.secret, e.session = v.AccessKeyID, v.SecretAccessKey, v.SessionToken
 		return nil
 	}
-	if cfg := p.localServer(); cfg != nil {
-		if k, _, err := rootkeys.Read(cfg.Drives); err == nil && !k.IsZero() {
+	cfg, err := p.localServer()
+	if cfg != nil {
+		var k rootkeys.Keys
+		if k, _, err = rootkeys.Read(driveDirs(cfg.Drives)); err == nil && !k.IsZero() {
 			e.access, e.secret = k.Access, k.Secret
 			return nil
 		}
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		e.denied = err
 	}
 	file := p.getenv("AWS_SHARED_CREDENTIALS_FILE")
 	if home := cmp.Or(p.getenv("HOME"), p.getenv("USERPROFILE")); file == "" && home != "" {
@@ -43,6 +52,8 @@ func (e *endpoint) findKeys(p process) error {
 		// If this fails, endpoint.keys reports the missing credentials later.
 		if v, err := credentials.NewFileAWSCredentials(file, "default").GetWithContext(nil); err == nil {
 			e.access, e.secret, e.session = v.AccessKeyID, v.SecretAccessKey, v.SessionToken
+		} else if e.denied == nil && errors.Is(err, fs.ErrPermission) {
+			e.denied = err
 		}
 	}
 	if e.access == "" {
@@ -58,7 +69,7 @@ func (e *endpoint) findKeys(p process) error {
 // trusts that server's self-signed certificate.
 func (e *endpoint) findServer(p process) {
 	e.url = "http://127.0.0.1:9000"
-	cfg := p.localServer()
+	cfg, _ := p.localServer()
 	if cfg == nil {
 		return
 	}
@@ -76,22 +87,37 @@ func (e *endpoint) findServer(p process) {
 }
 
 // localServer returns the local server's settings from OSTRAKA_CONFIG or the package's
-// configuration file. It returns nil if neither is usable.
-func (p process) localServer() *config.Server {
+// configuration file. The settings are nil if there is no such file, or if it is unusable.
+func (p process) localServer() (*config.Server, error) {
 	name := cmp.Or(p.getenv(config.EnvPrefix+"CONFIG"), p.config)
 	if name == "" {
-		return nil
+		return nil, nil
 	}
-	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
-	config.AddFlags(fs, config.ServerRole)
-	if err := fs.Set("config", name); err != nil {
-		return nil
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.AddFlags(flags, config.ServerRole)
+	if err := flags.Set("config", name); err != nil {
+		return nil, err
 	}
-	cfg, _, err := config.Load(config.Sources{Role: config.ServerRole, Flags: fs, Environ: p.environ, Read: os.ReadFile})
-	if err != nil { // The file is missing, invalid or unreadable.
-		return nil
+	cfg, _, err := config.Load(config.Sources{Role: config.ServerRole, Flags: flags, Environ: p.environ, Read: os.ReadFile})
+	if err != nil {
+		return nil, err
 	}
-	return cfg
+	return cfg, nil
+}
+
+// driveDirs returns the paths, with each converted MinIO volume replaced by the drive inside it.
+func driveDirs(paths []string) []string {
+	isDrive := func(dir string) bool {
+		_, err := os.Stat(filepath.Join(dir, disk.IdentityFile))
+		return err == nil || errors.Is(err, fs.ErrPermission)
+	}
+	dirs := slices.Clone(paths)
+	for i, path := range paths {
+		if converted := filepath.Join(path, config.NotesDirectory, "drive"); !isDrive(path) && isDrive(converted) {
+			dirs[i] = converted
+		}
+	}
+	return dirs
 }
 
 // fromHere converts a listen address to one that a local client can dial.

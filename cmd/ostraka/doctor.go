@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -50,7 +51,9 @@ The exit code is 1 if something needs attention. docs/operations/recovery.md exp
 			case len(drives) > 0 && cmd.Flags().Changed("endpoint"):
 				return errs.E("doctor", errs.Invalid, "specify either drives or --endpoint")
 			case len(drives) > 0:
-				d, err = diagnoseDrives(cmd.Context(), drives, metadataDirs)
+				if drives, err = config.ExpandAll(drives); err == nil {
+					d, err = diagnoseDrives(cmd.Context(), driveDirs(drives), metadataDirs)
+				}
 			case len(metadataDirs) > 0:
 				return errs.E("doctor", errs.Invalid, "--metadata-dir requires drives as arguments")
 			default:

@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package main
 
@@ -10,5 +10,5 @@ import (
 )
 
 func diagnoseDrives(context.Context, []string, []string) (*doctor.Diagnosis, error) {
-	return nil, errs.E("doctor", errs.Invalid, "drives can be examined only on Linux; to query a server, pass --endpoint instead")
+	return nil, errs.E("doctor", errs.Invalid, "drives can be examined only on Linux and macOS; to query a server, pass --endpoint instead")
 }

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package main
 
@@ -35,7 +35,8 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 	}
 	f := &doctor.Facts{NotReady: text(), NoLeader: text(), VotersLost: is(), Unreadable: is(), Unwritable: is(), NoParity: is(), MustDrain: is(),
 		Shortage: number(), Full: drives(), Layout: 5, Unplanned: drives(), Stalled: list(), Rebuilding: is(), HasRetired: is(),
-		HeldLosses: []uint64{1, 2}[:number()], Lost: doctor.Items{Count: number()}, Replicas: list(), MissingKeys: int64(number()),
+		HeldLosses: []uint64{1, 2}[:number()], UncheckedLoss: is(), Checking: is(),
+		Lost: doctor.Items{Count: number()}, Replicas: list(), MissingKeys: int64(number()),
 		Paused: doctor.Items{Count: number()}, Private: doctor.Items{Count: number()}, HealingPaused: is(), Failing: number(), Working: is(),
 		Unverified: is(), FailingDestinations: number(), FailingTargets: number(), Warnings: list(), NotFinalized: is()}
 	node := doctor.Node{Name: "it's n1", Ref: "it's n1", Offline: text()}
@@ -149,7 +150,7 @@ func TestDoctorCommand(t *testing.T) {
 	s.stop()
 	want(1, online, "SERVER_UNREACHABLE", "ostraka doctor DRIVE...")
 	var d doctor.Diagnosis
-	if err := json.Unmarshal([]byte(want(0, []string{"--json", s.dirs[0]})), &d); err != nil || len(d.Findings) != 2 ||
+	if err := json.NewDecoder(strings.NewReader(want(1, []string{"--json", s.dirs[0]}))).Decode(&d); err != nil || len(d.Findings) != 2 ||
 		!slices.Equal(d.Findings[0].Drives, []uint16{2, 3, 4}) || d.Findings[0].Code != doctor.DrivesNotGiven {
 		t.Errorf("with one of four drives: %+v, %v; want DRIVES_NOT_GIVEN and SERVER_STOPPED", d, err)
 	}

@@ -8,11 +8,14 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
+	"os/user"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -118,12 +121,17 @@ To get started, run "ostraka server --help".`,
 	root.SetArgs(p.args)
 	root.SetOut(p.stdout)
 	root.SetErr(p.stderr)
-	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return &errs.Error{Op: c.CommandPath(), Kind: errs.Invalid, Msg: fmt.Sprintf("%v; see %s --help", err, c.CommandPath())}
-	})
-	root.AddCommand(adminCommand(p), doctorCommand(p), benchCommand(p), versionCommand(p), manCommand())
-	root.AddCommand(serverCommands(p)...)
+	root.SetFlagErrorFunc(flagError)
+	servers := serverCommands(p)
+	tools := slices.DeleteFunc(slices.Clone(servers), runsServer)
+	addSection(root, "Run a server", slices.DeleteFunc(servers, func(c *cobra.Command) bool { return !runsServer(c) })...)
+	addSection(root, "Manage and repair", append(tools, adminCommand(p), doctorCommand(p))...)
+	root.AddCommand(benchCommand(p), versionCommand(p), manCommand())
 	return root
+}
+
+func runsServer(c *cobra.Command) bool {
+	return slices.Contains([]string{"server", "gateway", "node"}, c.Name())
 }
 
 // run executes one command line and returns its exit code: 0 for success, 1 for a failure, 2 for an
@@ -142,6 +150,12 @@ func run(ctx context.Context, p process) int {
 	if err == nil {
 		return 0
 	}
+	if _, _, unknown := c.Find(p.args); !c.HasParent() && unknown != nil {
+		if i := slices.IndexFunc(p.args, func(arg string) bool { return !strings.HasPrefix(arg, "-") }); i >= 0 {
+			err = errors.New(unknownCommand(c, p.args[i]))
+		}
+	}
+	err = withUser(err)
 	if c.Flags().Lookup("log-format") != nil && config.LogFormat(config.Sources{Flags: c.Flags(), Environ: p.environ, Read: os.ReadFile, Args: p.args}) == "json" {
 		slog.New(slog.NewJSONHandler(p.stderr, nil)).Error(admin.Explain(err), "kind", errs.KindOf(err).String())
 	} else {
@@ -156,6 +170,22 @@ func run(ctx context.Context, p process) int {
 		return 4
 	}
 	return 1
+}
+
+// withUser adds the process's user and the path to an error that is caused by missing operating system
+// permissions. It returns other errors unchanged.
+func withUser(err error) error {
+	if !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	text, name := admin.Explain(err), fmt.Sprint(os.Getuid()) // Containers often have no user database.
+	if u, err := user.Current(); err == nil {
+		name = u.Username
+	}
+	if denied := (*fs.PathError)(nil); errors.As(err, &denied) && !strings.Contains(text, denied.Path) {
+		text += " for " + denied.Path
+	}
+	return errs.E("ostraka", errs.KindOf(err), text+" (running as user "+name+")")
 }
 
 // wantsJSON reports whether the command line contains --json, even if parsing failed before that

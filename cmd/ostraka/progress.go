@@ -108,12 +108,16 @@ func progressLine(j *admin.Job, width int) string {
 	if j.Remaining != nil {
 		figures = append(figures, duration(time.Duration(*j.Remaining*float64(time.Second)).Round(time.Second))+" left")
 	}
-	name, rest := jobName(j), strings.Join(figures, "  ")
+	return bar(jobName(j), part, strings.Join(figures, "  "), width)
+}
+
+// bar draws a progress bar that is filled to part, from 0 to 1, between name and rest.
+func bar(name string, part float64, rest string, width int) string {
 	width = max(width, minWidth)
 	size := min(max(width-len(name)-len(rest)-len(" [] "), minBar), maxBar)
-	full := int(part * float64(size))
+	full := int(min(max(part, 0), 1) * float64(size))
 	line := name + " [" + strings.Repeat("#", full) + strings.Repeat(".", size-full) + "] " + rest
-	return line[:min(len(line), width)] // The line is ASCII, so bytes equal columns.
+	return line[:min(len(line), width)] // No character has more columns than bytes.
 }
 
 // The intervals and timeouts of a follower.
@@ -132,10 +136,13 @@ type follower struct {
 	e      *endpoint
 	asJSON bool
 	node   string // The node whose work is followed. If empty, it is the node that responds.
+	// catchUp makes work also wait for drives that have returned to service.
+	catchUp bool
 
 	every  time.Duration // Polling interval.
 	giveUp time.Duration
-	width  int // Terminal width, or 0 outside a terminal.
+	settle time.Duration // How long a transient state may last after the work has ended.
+	width  int           // Terminal width, or 0 outside a terminal.
 
 	said   string    // Subject of the last printed line.
 	spoken time.Time // When that line was printed.
@@ -151,9 +158,9 @@ func nodeQuery(node string) url.Values {
 }
 
 func newFollower(p process, e *endpoint, asJSON bool) *follower {
-	f := &follower{p: p, e: e, asJSON: asJSON, every: lookEvery, giveUp: giveUp}
+	f := &follower{p: p, e: e, asJSON: asJSON, every: lookEvery, giveUp: giveUp, settle: settled}
 	if p.lookEvery > 0 {
-		f.every = p.lookEvery
+		f.every, f.settle = p.lookEvery, settled/lookEvery*p.lookEvery
 	}
 	if p.terminal != nil {
 		if w, ok := p.terminal(); ok && !asJSON {
@@ -174,8 +181,7 @@ func (f *follower) replacement(ctx context.Context, r admin.Replacement) error {
 			return false, err
 		}
 		var h admin.HealStatus
-		raw, err := f.e.send(ctx, request{method: http.MethodGet, path: "heal", query: nodeQuery(f.node)}, &h)
-		if err != nil {
+		if err := f.poll(ctx, "heal", f.node, &h); err != nil {
 			return false, err
 		}
 		i := slices.IndexFunc(drives.Replacements, func(x admin.Replacement) bool { return x.ID == r.ID })
@@ -186,8 +192,6 @@ func (f *follower) replacement(ctx context.Context, r admin.Replacement) error {
 			}
 		}
 		switch {
-		case f.asJSON:
-			f.json(raw)
 		case i < 0:
 		case drives.Replacements[i].Problem != "":
 			f.line("stalled: "+drives.Replacements[i].Problem, "problem")
@@ -258,8 +262,7 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 	asked := time.Now()
 	err := f.follow(ctx, healContinues, func(ctx context.Context) (bool, error) {
 		h = admin.HealStatus{}
-		raw, err := f.e.send(ctx, request{method: http.MethodGet, path: "heal", query: nodeQuery(f.node)}, &h)
-		if err != nil {
+		if err := f.poll(ctx, "heal", f.node, &h); err != nil {
 			return false, err
 		}
 		var drives admin.DriveList
@@ -276,9 +279,8 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 			return false, errs.E("admin", errs.Internal, "the integrity check did not start; see the server log")
 		}
 		waiting := check != nil && !check.seen
+		behind := f.catchUp && drives.Redundancy.Behind > 0 && h.State != "degraded"
 		switch {
-		case f.asJSON:
-			f.json(raw)
 		case len(todo) > 0:
 			f.job(&todo[0], len(todo)-1)
 		case len(drives.Replacements) > 0: // Healing is about to start the rebuild.
@@ -292,12 +294,14 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 			f.line("repairs: "+pendingRepairs(&h), "repairs")
 		case waiting:
 			f.line("check: waiting to start", "check")
+		case behind:
+			f.line("waiting for drives to catch up", "behind")
 		}
 		hopeless := h.Blocked + len(h.Lost)
 		if h.MoreLost {
 			hopeless = h.Backlog
 		}
-		return !waiting && len(todo)+len(drives.Replacements) == 0 && (h.Backlog == 0 || hopeless >= h.Backlog && h.Active == 0), nil
+		return !waiting && !behind && len(todo)+len(drives.Replacements) == 0 && (h.Backlog == 0 || hopeless >= h.Backlog && h.Active == 0), nil
 	})
 	if err != nil {
 		return err
@@ -331,9 +335,7 @@ func (f *follower) follow(ctx context.Context, interrupted string, poll func(ctx
 			if errs.KindOf(err) != errs.Unavailable || time.Since(failingSince) >= f.giveUp {
 				return err
 			}
-			if !f.asJSON {
-				f.line("waiting for the server: "+admin.Explain(err), "unavailable")
-			}
+			f.line("waiting for the server: "+admin.Explain(err), "unavailable")
 		case done:
 			return nil
 		default:
@@ -355,15 +357,33 @@ func (f *follower) job(j *admin.Job, more int) {
 	f.line(text, jobName(j)+j.State+j.Phase)
 }
 
-// line shows a progress line. Outside a terminal, it prints the line only if subject has changed or
-// saysEvery has passed.
+// progress shows work that is not a healing job. part is its progress from 0 to 1, and problem is why
+// it cannot finish, if it cannot.
+func (f *follower) progress(name string, part float64, figures, problem string) {
+	figures = fmt.Sprintf("%.1f%%, %s", 100*min(part, 0.999), figures)
+	if problem != "" && f.said != name+problem && !f.asJSON { // It gets its own line, which is never truncated.
+		f.end()
+		fmt.Fprintln(f.p.stdout, "waiting:", oneLine(problem))
+	}
+	if f.width > 0 {
+		f.line(bar(name, part, figures, f.width), name+problem)
+	} else {
+		f.line(name+": "+figures, name+problem)
+	}
+}
+
+// line shows a progress line, except with --json. Outside a terminal, it prints the line only if
+// subject has changed or saysEvery has passed.
 func (f *follower) line(text, subject string) {
+	if f.asJSON {
+		return
+	}
 	if f.width > 0 {
 		if len(text) > f.width {
 			text = text[:f.width]
 		}
 		rewriteLine(f.p.stdout, text)
-		f.open = true
+		f.open, f.said = true, subject
 		return
 	}
 	if subject == f.said && time.Since(f.spoken) < saysEvery {

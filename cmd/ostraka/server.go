@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux || darwin
 
 package main
 
@@ -307,7 +307,7 @@ func driveLines(paths []node.PathStatus) []string {
 			} else if p.State == node.PathEmpty && !p.Known {
 				state = "empty: a spare or an unmounted disk"
 			} else if p.Err != nil {
-				state += ": " + p.Err.Error()
+				state += ": " + withUser(p.Err).Error()
 			}
 		}
 		lines = append(lines, p.Path+"\t"+state)

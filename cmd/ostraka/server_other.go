@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package main
 
@@ -8,12 +8,12 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-// serverCommands returns placeholders that explain that the server runs only on Linux.
+// serverCommands returns placeholders that explain that the server does not run on this system.
 func serverCommands(process) []*cobra.Command {
 	var all []*cobra.Command
 	for _, name := range []string{"server", "gateway", "node", "health", "move-metadata", "salvage"} {
-		all = append(all, &cobra.Command{Use: name, Short: "Runs on Linux only", Hidden: true, DisableFlagParsing: true, RunE: func(*cobra.Command, []string) error {
-			return errs.E(name, errs.Invalid, "the server runs only on Linux; this build provides client commands, such as: ostraka admin --endpoint URL info")
+		all = append(all, &cobra.Command{Use: name, Short: "Runs on Linux and macOS only", Hidden: true, DisableFlagParsing: true, RunE: func(*cobra.Command, []string) error {
+			return errs.E(name, errs.Invalid, "the server runs only on Linux and macOS; this build provides client commands, such as: ostraka admin --endpoint URL info")
 		}})
 	}
 	return all

@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // condition describes the network and the nodes during a measurement. The zero value adds no delay.
@@ -86,31 +84,6 @@ func (r *relay) close() (err error) {
 	return err
 }
 
-// openDevice creates a TUN device on the node from, and routes the packets for the node to through it.
-func (r *relay) openDevice(n *network, from, to int) (device *os.File, err error) {
-	name := fmt.Sprint("to", to)
-	request, err := unix.NewIfreq(name)
-	if err != nil {
-		return nil, err
-	}
-	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
-	err = n.inside(from, func() error {
-		fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-		if err != nil {
-			return err
-		}
-		// Offloading lets a large TCP segment pass in one piece.
-		err = errors.Join(unix.IoctlIfreq(fd, unix.TUNSETIFF, request), unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, unix.TUN_F_CSUM|unix.TUN_F_TSO4))
-		device = os.NewFile(uintptr(fd), name)
-		r.devices = append(r.devices, device)
-		if err != nil {
-			return err
-		}
-		return runIP("link set %s up mtu %d\naddress add %v peer %v dev %[1]s", name, mtu, nodeAddress(from), nodeAddress(to))
-	})
-	return device, err
-}
-
 // forward copies packets until the device in is closed.
 func (r *relay) forward(in, out *os.File, from, to int) {
 	queue := make(chan *packet, 1024)
@@ -150,12 +123,5 @@ func (r *relay) impose(c condition, s *store) (lift func()) {
 		lifted.Store(true)
 		pausing.Wait()
 		r.condition.Store(&condition{})
-	}
-}
-
-// sleepUntil is more precise than time.Sleep, which can be a millisecond late in an idle process.
-func sleepUntil(t time.Time) {
-	for left := time.Until(t); left > 0; left = time.Until(t) {
-		_ = unix.Nanosleep(new(unix.NsecToTimespec(int64(left))), nil) // The loop handles EINTR.
 	}
 }

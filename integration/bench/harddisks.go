@@ -154,8 +154,8 @@ func (s *hardDiskServer) measure(ctx context.Context, size string, args []string
 func (s *hardDiskServer) operations() (sum int, err error) {
 	syscall.Sync()
 	for _, d := range s.disks {
-		n, failed := d.operations()
-		sum, err = sum+n, errors.Join(err, failed)
+		n, failed := d.counts()
+		sum, err = sum+int(n.reads+n.writes), errors.Join(err, failed)
 	}
 	return sum, err
 }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 )
 
@@ -74,19 +73,17 @@ func (d *loopDisk) limit(iops int) error {
 	return errors.Join(os.WriteFile(throttleFiles+"read_iops_device", rule, 0), os.WriteFile(throttleFiles+"write_iops_device", rule, 0))
 }
 
-// operations returns the number of reads and writes that the device has completed. The kernel counts
-// a request that only flushes the device's cache as a write.
-func (d *loopDisk) operations() (int, error) {
-	const reads, writes = 0, 4 // see Documentation/block/stat.rst in Linux
+// diskIO counts completed operations and their bytes. The kernel counts a request that only flushes
+// the device's cache as a write.
+type diskIO struct{ reads, writes, bytes float64 }
+
+func (d *loopDisk) counts() (n diskIO, err error) {
 	text, err := os.ReadFile("/sys/dev/block/" + d.device + "/stat")
 	if err != nil {
-		return 0, err
+		return n, err
 	}
-	fields := strings.Fields(string(text))
-	if len(fields) <= writes {
-		return 0, fmt.Errorf("cannot parse the statistics of device %s: %q", d.device, text)
-	}
-	r, readErr := strconv.Atoi(fields[reads])
-	w, writeErr := strconv.Atoi(fields[writes])
-	return r + w, errors.Join(readErr, writeErr)
+	var skip, read, written float64 // see Documentation/block/stat.rst in Linux
+	_, err = fmt.Sscan(string(text), &n.reads, &skip, &read, &skip, &n.writes, &skip, &written)
+	n.bytes = 512 * (read + written)
+	return n, err
 }

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ostraka/ostraka/integration/harness"
 )
 
@@ -50,7 +48,7 @@ func newNetwork() (*network, error) {
 	}
 	for i := range nodes {
 		err := onOwnThread(func() (err error) {
-			if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
+			if err = harness.UnshareNetwork(); err == nil {
 				n.namespaces[i], err = os.Open("/proc/thread-self/ns/net")
 			}
 			return err
@@ -78,7 +76,7 @@ func (n *network) path(node int) string {
 // inside calls f in a node's namespace.
 func (n *network) inside(node int, f func() error) error {
 	return onOwnThread(func() error {
-		if err := unix.Setns(int(n.namespaces[node].Fd()), unix.CLONE_NEWNET); err != nil {
+		if err := harness.EnterNetwork(n.namespaces[node]); err != nil {
 			return err
 		}
 		return f()

@@ -168,6 +168,11 @@ func (c comparison) measureSuite(ctx context.Context, dir string, s suite, serve
 
 // measure runs one round of a workload on one server.
 func (c comparison) measure(ctx context.Context, server contender, w workload, delays *relay) (all []phase, err error) {
+	if w.ops == coldOp {
+		if err := server.bed.prepareCold(ctx, server.store, w); err != nil {
+			return nil, err
+		}
+	}
 	syscall.Sync() // A server that does not sync must not leave its writes to the next one.
 	args := slices.Concat([]string{"--ops", w.ops}, w.args, c.args)
 	if len(w.conditions) == 0 {

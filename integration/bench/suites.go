@@ -1,6 +1,9 @@
 package main
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // A suite is a way to deploy the servers, and the workloads that are measured on that deployment.
 type suite struct {
@@ -19,6 +22,9 @@ type workload struct {
 	conditions []condition
 }
 
+// coldOp is the operation that runs after the server's files were evicted from the page cache.
+const coldOp = "get-once"
+
 const singleSuite, clusterSuite, httpsSuite, latencySuite = "single", "cluster", "https", "latency"
 
 var (
@@ -27,14 +33,15 @@ var (
 	distant  = condition{RoundTrip: 20 * time.Millisecond}
 
 	transfers = []workload{{size: "4KiB", ops: "put,get"}, {size: "1MiB", ops: "put,get"}, {size: "64MiB", ops: "put,get"}}
+	coldGet   = workload{size: "64MiB", ops: coldOp, args: []string{"--dataset", "12"}}
 	// With two clients, requests rarely wait for a CPU. The dataset of large objects exceeds Ostraka's
 	// cache. The warm-up keeps the change of conditions out of the measurement.
 	latencyArgs = []string{"--clients", "2", "--dataset", "200", "--warm-up", "100ms"}
 )
 
 var suites = []suite{
-	{name: singleSuite, nodes: 1, workloads: append([]workload{{size: "4KiB", ops: "put,get,head,list,delete-many,delete"}}, transfers[1:]...)},
-	{name: clusterSuite, nodes: nodes, workloads: transfers},
+	{name: singleSuite, nodes: 1, workloads: []workload{{size: "4KiB", ops: "put,get,head,list,delete-many,delete"}, transfers[1], transfers[2], coldGet}},
+	{name: clusterSuite, nodes: nodes, workloads: append(slices.Clone(transfers), coldGet)},
 	{name: httpsSuite, nodes: nodes, secure: true, workloads: transfers},
 	{name: latencySuite, nodes: nodes, delayed: true, workloads: []workload{
 		{"4KiB", "put,get,head", latencyArgs, []condition{nearby, degraded, distant}},

@@ -67,7 +67,10 @@ func (r *row) under(c condition, rows []*row) *row {
 }
 
 func (r *row) name() string {
+	size := strings.NewReplacer("KiB", " KiB", "MiB", " MiB").Replace(r.Size)
 	switch r.Op {
+	case "GET once":
+		return "GET " + size + ", cold"
 	case "HEAD", "DELETE":
 		return r.Op
 	case "LIST":
@@ -75,7 +78,7 @@ func (r *row) name() string {
 	case "DELETE 1000":
 		return "DeleteObjects, 1,000 keys"
 	}
-	return r.Op + " " + strings.NewReplacer("KiB", " KiB", "MiB", " MiB").Replace(r.Size)
+	return r.Op + " " + size
 }
 
 // rounded formats v with two significant digits.

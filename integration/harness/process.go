@@ -1,5 +1,3 @@
-//go:build linux
-
 // Package harness runs and observes server processes for the integration tests, the power-cut test
 // and the benchmarks.
 package harness
@@ -41,8 +39,7 @@ func Start(cmd *exec.Cmd) (*Process, error) {
 // the calling thread exits. A program that discards threads must use Start.
 func Supervise(cmd *exec.Cmd, log *Log) (*Process, error) {
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = cmp.Or(cmd.SysProcAttr, new(syscall.SysProcAttr))
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+	cmd.SysProcAttr = KillWithParent(cmp.Or(cmd.SysProcAttr, new(syscall.SysProcAttr)))
 	return Start(cmd)
 }
 

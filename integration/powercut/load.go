@@ -352,8 +352,7 @@ func get(ctx context.Context, s *server, p pool, at name) (content, error) {
 	defer cancel()
 	r, info, _, err := s.core.GetObject(ctx, at.bucket, at.key, minio.GetObjectOptions{})
 	if err != nil {
-		var answer minio.ErrorResponse
-		if errors.As(err, &answer) && answer.StatusCode == http.StatusNotFound {
+		if answer, ok := errors.AsType[minio.ErrorResponse](err); ok && answer.StatusCode == http.StatusNotFound {
 			return nothing, nil
 		}
 		return nothing, err

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,6 +73,7 @@ const (
 var operations = []operation{
 	{name: "put", shown: "PUT", do: func(ctx context.Context, s *set, _ *client, i int) error { return s.put(ctx, s.key(i)) }},
 	{name: "get", shown: "GET", do: func(ctx context.Context, s *set, c *client, _ int) error { return s.get(ctx, s.pick(c)) }},
+	{name: "get-once", shown: "GET once", most: func(s *set) (int, int) { return s.clients, min(cmp.Or(s.r.o.Dataset, s.written), s.r.o.MaxOps) }, do: getOnce},
 	{name: "head", shown: "HEAD", do: func(ctx context.Context, s *set, c *client, _ int) error { return s.head(ctx, s.pick(c)) }},
 	{name: "list", shown: "LIST", before: fillPage, do: list},
 	{name: "multipart", shown: "MULTIPART", do: upload},
@@ -107,16 +109,32 @@ func (s *set) head(ctx context.Context, key string) error {
 	return err
 }
 
-// list reads one page of keys. In a dataset, the page starts at a random key.
-func list(_ context.Context, s *set, c *client, _ int) error {
+// getOnce reads the objects in order, so that no request finds its object cached by an earlier one.
+func getOnce(ctx context.Context, s *set, _ *client, i int) error {
+	if s.r.o.Dataset > 0 {
+		return s.get(ctx, s.datasetKey(i))
+	}
+	return s.get(ctx, s.key(i))
+}
+
+// list reads one page of keys. In a dataset, the page starts at a random key. It requests no owners,
+// because some servers omit them anyway, and would be compared on shorter pages.
+func list(ctx context.Context, s *set, c *client, _ int) error {
 	prefix, after := s.prefix, ""
 	if n := s.r.o.Dataset; n > 0 {
 		if prefix = s.datasetPrefix(); n > page {
 			after = s.datasetKey(c.pick(n - page))
 		}
 	}
-	_, err := s.r.core.ListObjectsV2(s.r.o.Bucket, prefix, after, "", "", page)
-	return err
+	n := 0
+	for o := range s.r.core.ListObjectsIter(ctx, s.r.o.Bucket, minio.ListObjectsOptions{
+		Prefix: prefix, StartAfter: after, Recursive: true, MaxKeys: page, FetchOwner: new(false),
+	}) {
+		if n++; o.Err != nil || n == page {
+			return o.Err
+		}
+	}
+	return ctx.Err()
 }
 
 func (s *set) delete(ctx context.Context, key string) error {

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -113,5 +114,34 @@ func TestDatasetIsCompletedAndKept(t *testing.T) {
 		if puts != want || len(stored) != o.Dataset || r.Results[0].Errors != 0 {
 			t.Errorf("%d PUTs, %d objects, result %+v; want %d PUTs and %d objects", puts, len(stored), r.Results[0], want, o.Dataset)
 		}
+	}
+}
+
+func TestGetOnceRepeatsNoObjectAndListOmitsOwners(t *testing.T) {
+	var mu sync.Mutex
+	gets := map[string]int{}
+	o := sinkOptions(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		switch q := r.URL.Query(); {
+		case q.Has("list-type"):
+			if q.Get("fetch-owner") == "true" || q.Has("continuation-token") {
+				t.Errorf("the listing requests owners or a second page: %s", r.URL)
+			}
+			fmt.Fprint(w, "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>",
+				strings.Repeat("<Contents><Key>k</Key></Contents>", page), "</ListBucketResult>")
+		case r.Method == http.MethodGet:
+			gets[r.URL.Path]++
+			fmt.Fprint(w, "x")
+		}
+	}))
+	o.Ops, o.Dataset, o.Duration, o.MaxOps = []string{"get-once", "list"}, 20, time.Minute, 25
+	r, err := Run(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if get, list := r.Results[0], r.Results[1]; get.Ops != o.Dataset || len(gets) != o.Dataset || list.Ops != o.MaxOps {
+		t.Errorf("%d GETs of %d objects and %d listings, want %d, %[4]d and %d", get.Ops, len(gets), list.Ops, o.Dataset, o.MaxOps)
 	}
 }

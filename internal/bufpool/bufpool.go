@@ -23,6 +23,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/bits"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -36,6 +37,10 @@ const (
 	MaxPooled = 64 << 20
 	// DefaultMaxIdle is the default for Options.MaxIdle.
 	DefaultMaxIdle = 64 << 20
+
+	// A pool has one shard for every cpusPerShard CPUs, if each shard can keep minShardIdle bytes.
+	cpusPerShard = 4
+	minShardIdle = 2 * MaxPooled
 
 	poisonByte = 0xDB
 )
@@ -56,7 +61,7 @@ type Options struct {
 // touched count too, though they are not resident.
 type Stats struct {
 	InUse, Idle  int64
-	PeakInUse    int64
+	PeakInUse    int64  // an upper bound if the pool has shards
 	Buffers      int64  // buffers in use
 	Gets, Hits   uint64 // Hits counts the Gets served from idle memory
 	Maps, Unmaps uint64
@@ -73,6 +78,11 @@ type Pool struct {
 	newSlab func() *slab // replaced in tests
 
 	doubles atomic.Uint64
+
+	// On a large machine, the pool has no memory of its own, and uses these pools in turn. Each has
+	// its own lock, and fewer slabs to search.
+	shards []*Pool
+	turn   atomic.Uint64
 
 	// growing is held while a slab is mapped. Acquire it before mu.
 	growing sync.Mutex
@@ -104,6 +114,17 @@ func New(o Options) *Pool {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+	p := newPool(o)
+	if n := min(int64(runtime.GOMAXPROCS(0)/cpusPerShard), o.MaxIdle/minShardIdle); n > 1 {
+		o.MaxIdle /= n
+		for range n {
+			p.shards = append(p.shards, newPool(o))
+		}
+	}
+	return p
+}
+
+func newPool(o Options) *Pool {
 	return &Pool{maxIdle: max(o.MaxIdle, 0), poison: o.Poison, now: o.Now, newSlab: newSlab, idle: make(map[int][]*Buf)}
 }
 
@@ -111,6 +132,9 @@ func New(o Options) *Pool {
 func (p *Pool) Get(n int) *Buf {
 	if n < 0 {
 		panic(fmt.Sprintf("bufpool: Get(%d)", n))
+	}
+	if p.shards != nil {
+		p = p.shards[p.turn.Add(1)%uint64(len(p.shards))]
 	}
 	size := ClassSize(n)
 	p.mu.Lock()
@@ -196,12 +220,20 @@ func (p *Pool) Stats() Stats {
 	defer p.mu.Unlock()
 	s := p.stats
 	s.DoubleRelease = p.doubles.Load()
+	for _, shard := range p.shards {
+		t := shard.Stats()
+		s = Stats{s.InUse + t.InUse, s.Idle + t.Idle, s.PeakInUse + t.PeakInUse, s.Buffers + t.Buffers,
+			s.Gets + t.Gets, s.Hits + t.Hits, s.Maps + t.Maps, s.Unmaps + t.Unmaps, s.DoubleRelease + t.DoubleRelease}
+	}
 	return s
 }
 
 // Trim returns memory that has been idle for longer than age to the system. The pool's owner should
 // call it periodically.
 func (p *Pool) Trim(age time.Duration) {
+	for _, shard := range p.shards {
+		shard.Trim(age)
+	}
 	limit := p.now().Add(-age)
 	p.mu.Lock()
 	var out [][]byte
@@ -215,6 +247,9 @@ func (p *Pool) Trim(age time.Duration) {
 // Close frees all idle memory. Buffers in use stay valid and are unmapped when they are released.
 // Get still works afterwards, but does not reuse buffers.
 func (p *Pool) Close() {
+	for _, shard := range p.shards {
+		shard.Close()
+	}
 	p.mu.Lock()
 	p.closed = true
 	var out [][]byte

@@ -271,3 +271,35 @@ func BenchmarkGetRelease(b *testing.B) {
 		p.Get(1 << 20).Release()
 	}
 }
+
+func TestLargeMachinesSpreadBuffersOverShards(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(32))
+	if p := New(Options{}); p.shards != nil {
+		t.Errorf("a small pool has %d shards", len(p.shards))
+	}
+	p := New(Options{MaxIdle: 2 << 30})
+	var bufs []*Buf
+	p.mu.Lock() // Get and Release must not need this lock.
+	for range 16 {
+		bufs = append(bufs, p.Get(Page))
+	}
+	bufs[0].Release()
+	p.mu.Unlock()
+	if len(p.shards) != 8 || p.shards[7].Stats().Gets != 2 || p.shards[7].maxIdle != 256<<20 {
+		t.Fatalf("%d shards, want 8 with equal parts of the buffers and the idle limit", len(p.shards))
+	}
+	if s := p.Stats(); s.Gets != 16 || s.Buffers != 15 || s.InUse != 15*Page || s.Idle != Page {
+		t.Errorf("the sum of the shards is %+v", s)
+	}
+	p.Trim(0)
+	if s := p.Stats(); s.Idle != 0 {
+		t.Errorf("%d bytes are idle after Trim", s.Idle)
+	}
+	p.Close()
+	for _, b := range bufs[1:] {
+		b.Release()
+	}
+	if s := p.Stats(); s.Idle != 0 || s.InUse != 0 {
+		t.Errorf("after Close: %+v", s)
+	}
+}

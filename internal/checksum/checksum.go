@@ -21,6 +21,7 @@ import (
 	"encoding/base64"
 	"hash"
 	"hash/crc32"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -266,12 +267,7 @@ func (a Algorithm) Permits(t Type) bool {
 	if !a.Valid() {
 		return false
 	}
-	for _, x := range infos[a].types {
-		if x == t {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(infos[a].types, t)
 }
 
 // DefaultType returns the type of a multipart upload that specifies algorithm a but no type.

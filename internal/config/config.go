@@ -76,15 +76,16 @@ type Server struct {
 	TLSCert      string `koanf:"tls-cert"`
 	TLSKey       string `koanf:"tls-key"`
 	// Generate the certificate and key files if they are missing.
-	TLSSelfSigned   bool          `koanf:"tls-self-signed"`
-	ACMENames       []string      `koanf:"acme-name"`      // Host names for the ACME certificate.
-	ACMEDirectory   string        `koanf:"acme-directory"` // CA URL. If empty, Let's Encrypt.
-	ACMEEmail       string        `koanf:"acme-email"`
-	CacheSize       Size          `koanf:"cache-size"`
-	MemoryLimit     Size          `koanf:"memory-limit"` // If zero, based on the machine's memory.
-	LogLevel        string        `koanf:"log-level"`
-	LogFormat       string        `koanf:"log-format"`
-	ShutdownTimeout time.Duration `koanf:"shutdown-timeout"`
+	TLSSelfSigned     bool          `koanf:"tls-self-signed"`
+	ACMENames         []string      `koanf:"acme-name"`      // Host names for the ACME certificate.
+	ACMEDirectory     string        `koanf:"acme-directory"` // CA URL. If empty, Let's Encrypt.
+	ACMEEmail         string        `koanf:"acme-email"`
+	CacheSize         Size          `koanf:"cache-size"`
+	MemoryLimit       Size          `koanf:"memory-limit"`        // If zero, based on the machine's memory.
+	MetadataCacheSize Size          `koanf:"metadata-cache-size"` // If zero, based on the memory and CPUs.
+	LogLevel          string        `koanf:"log-level"`
+	LogFormat         string        `koanf:"log-format"`
+	ShutdownTimeout   time.Duration `koanf:"shutdown-timeout"`
 	// StateDirectory is an optional directory, outside the drives, for the marker files that detect
 	// unmounted disks.
 	StateDirectory string `koanf:"state-directory"`
@@ -269,6 +270,8 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		{"cache-size", "`SIZE` of the memory cache for decoded blocks of object data, such as 256MiB; 0 disables it"},
 		{"memory-limit", "soft memory limit (`SIZE`), excluding --cache-size. Half is for the Go heap (GOMEMLIMIT overrides this), and half for " +
 			"object data in flight. Transfers wait if no memory is left for object data (default: a quarter of the machine's memory for the heap, and two fifths for object data)"},
+		{"metadata-cache-size", "`SIZE` of the block cache and write buffers of all metadata databases, at most half of the Go heap " +
+			"(default: based on the memory, CPUs and drives)"},
 		{"log-level", "log `LEVEL`: debug, info, warn or error"},
 		{"log-format", "log `FORMAT`: text or json"},
 		{"operator-address", "additional `HOST:PORT` for health checks, metrics and the admin API; if set, --address no longer serves metrics or readiness details"},

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 )
@@ -39,9 +40,7 @@ func differences(a, b reflect.Value) (names []string) {
 
 // Probe returns the listen address of a server with these settings, and whether it uses HTTPS.
 func Probe(src Sources) (address string, secure bool, err error) {
-	if src.Role == "" {
-		src.Role = ServerRole
-	}
+	src.Role = cmp.Or(src.Role, ServerRole)
 	set := origins{}
 	s, _, _, err := merge(src, set)
 	if err != nil {

@@ -25,7 +25,7 @@ var topics = []struct {
 	{"Backup", []string{"backup-dir", "backup-recipient"}},
 	{"MinIO compatibility", []string{"compat", "minio-defaults", "convert-skip-unreadable", "convert-format-drive"}},
 	{"Web console", []string{"console-address", "console-url", "console-oidc-issuer", "console-oidc-client", "console-oidc-role"}},
-	{"Memory", []string{"cache-size", "memory-limit"}},
+	{"Memory", []string{"cache-size", "metadata-cache-size", "memory-limit"}},
 	{"Logging", []string{"log-level", "log-format", "access-log", "access-log-format", "audit-log"}},
 	{"Metrics and tracing", []string{"operator-address", "metrics-token-file", "trace-endpoint", "trace-sample", "trace-from"}},
 	{"Shutdown", []string{"shutdown-delay", "shutdown-timeout"}},

@@ -22,6 +22,17 @@ func TestDirectoriesOnOneFileSystemHaveTheSamePlace(t *testing.T) {
 	}
 }
 
+func TestPlaceIsKnownWithoutProcAndSys(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "missing")
+	k := system{mountinfo: missing, sys: missing}
+	a, _ := k.place(t.TempDir(), 0)
+	b, _ := k.place(t.TempDir(), 0)
+	other, _ := k.place("/dev", 0)
+	if a.Disk == "" || a != b || a == other {
+		t.Errorf("two temporary directories are at %+v and %+v, and /dev is at %+v", a, b, other)
+	}
+}
+
 // TestDisks uses a fake sysfs with two partitions and a volume on one disk, a RAID over two disks,
 // and a loop device.
 func TestDisks(t *testing.T) {

@@ -130,10 +130,16 @@ func (d *diagnosis) checkAftermath() {
 				admin("paused", "resume", "--all").saying(resuming)))...)
 	}
 	for _, id := range d.HeldLosses {
+		branches := []Branch{salvageFirst(), irreversible(admin("lost", "list").saying("Save this list, because the release clears its uncertain entries."),
+			admin("lost", "release", fmt.Sprint(id)))}
+		if d.UncheckedLoss && d.Checking {
+			branches = []Branch{wait("Wait until the integrity check has finished.")}
+		} else if d.UncheckedLoss {
+			branches = []Branch{branch(admin("heal", "start").saying("First find out which objects are lost."))}
+		}
 		d.add(Finding{Code: LossNotReleased, Severity: Warning,
 			Summary: fmt.Sprintf("The drives keep the unreferenced shards of the accepted loss %d.", id)},
-			finish(salvageFirst(), irreversible(admin("lost", "list").saying("Save this list, because the release clears its uncertain entries."),
-				admin("lost", "release", fmt.Sprint(id))))...)
+			finish(branches...)...)
 	}
 	for _, n := range d.IdleNodes {
 		d.add(Finding{Code: NodeNotRemoved, Severity: Warning, Summary: fmt.Sprintf("Node %s is offline, and has no drives in the layout.", n.Name)},
@@ -214,7 +220,7 @@ func (d *diagnosis) checkStoppedDrives() {
 		return
 	}
 	if len(s.NotGiven) > 0 {
-		d.add(Finding{Code: DrivesNotGiven, Severity: Info, Drives: s.NotGiven,
+		d.add(Finding{Code: DrivesNotGiven, Severity: Warning, Drives: s.NotGiven,
 			Summary: fmt.Sprintf("The doctor has not examined %s.", numbered(s.NotGiven))},
 			moreDrives, wait("The running server reports whether it needs them."))
 	}

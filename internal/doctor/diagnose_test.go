@@ -48,6 +48,11 @@ REPAIRING: wait`},
 		"lost objects during a restart": {Facts{Lost: Items{Count: 1}, Restarting: true}, `
 OBJECTS_LOST have_copy: admin lost list --verify; copy_back
 OBJECTS_LOST: wait`},
+		"a loss before an integrity check": {Facts{HeldLosses: []uint64{1}, UncheckedLoss: true}, "\nLOSS_NOT_RELEASED: admin heal start"},
+		"a loss during an integrity check": {Facts{HeldLosses: []uint64{1}, UncheckedLoss: true, Checking: true}, "\nLOSS_NOT_RELEASED: wait"},
+		"a loss after an integrity check": {Facts{HeldLosses: []uint64{1}}, `
+LOSS_NOT_RELEASED not_salvaged: stop_servers; salvage --to DIRECTORY DRIVE...; start_servers
+LOSS_NOT_RELEASED: admin lost list; admin lost release 1`},
 		"bit rot": {Facts{Lost: Items{Count: 1}, Unverified: true, Failing: 1}, `
 OBJECTS_LOST have_copy: admin lost list --verify; copy_back
 OBJECTS_LOST: admin lost write-off; admin lost write-off PLAN`},
@@ -81,8 +86,8 @@ CONTROL_PLANE_LOST: admin restore --drive '/d 1'; start_servers`},
 	}
 }
 
-func TestFailingRequestsAlwaysNeedAttention(t *testing.T) {
-	for _, f := range []Facts{{Unreadable: true}, {Unwritable: true, Working: true}} {
+func TestFailingRequestsAndUnexaminedDrivesNeedAttention(t *testing.T) {
+	for _, f := range []Facts{{Unreadable: true}, {Unwritable: true, Working: true}, {Stopped: &Stopped{HasControlPlane: true, NotGiven: []uint16{2}}}} {
 		if d := Diagnose(&f); !d.NeedsAttention {
 			t.Errorf("%+v: got %+v, want a finding that needs attention", f, d.Findings)
 		}

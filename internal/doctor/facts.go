@@ -38,6 +38,9 @@ type Facts struct {
 
 	PendingLoss *PendingLoss // partitions that need an accepted loss to restart, if any
 	HeldLosses  []uint64     // accepted losses that have not been released
+	// UncheckedLoss is true if no integrity check has finished that started after all of HeldLosses.
+	UncheckedLoss bool
+	Checking      bool // An integrity check is running or queued.
 
 	Lost        Items    // keys with lost versions that are not written off
 	Replicas    []string // replication destinations of the buckets with lost or uncertain versions

@@ -45,6 +45,7 @@ var Table = []Rule{
 	{Dir: "bucket", May: []string{"internal", "placement", "auth/policy"}, Reason: "the shared bucket type; storing and enforcing its configuration belong to higher layers"},
 	{Dir: "metadata", May: []string{"internal", "erasure", "placement"}, Reason: "the register protocol must be testable in simulation, without HTTP, S3 or files"},
 	{Dir: "disk", May: []string{"internal", "erasure", "placement", "metadata"}, Reason: "manages a single drive, independent of all others"},
+	{Dir: "internal/shardtest", May: []string{"erasure", "disk"}, Reason: "lets tests damage stored shards, as a failing disk would"},
 	{Dir: "node", May: []string{"internal", "erasure", "placement", "metadata", "disk"}, Reason: "provides access to local and remote drives, but makes no decisions about data"},
 	{Dir: "cluster", May: []string{"internal", "erasure", "placement", "bucket", "metadata", "disk", "node"}, Reason: "membership and configuration, never object data"},
 	{Dir: "cluster/docstore", May: []string{"internal", "crypt", "cluster"}, Reason: "typed collections; the features that declare them belong to higher layers"},
@@ -56,7 +57,7 @@ var Table = []Rule{
 	{Dir: "object/transforms", May: []string{"internal", "crypt", "bucket", "metadata", "object", "object/compress", "object/sse"},
 		Reason: "chooses and reverses compression and encryption for all readers and writers of client bytes"},
 	{Dir: "upkeep", May: []string{"internal", "erasure", "placement", "bucket", "metadata", "disk", "node",
-		"cluster", "object", "object/sse"}, Reason: "background jobs, which are never part of the request path"},
+		"cluster", "object", "object/sse", "internal/shardtest"}, Reason: "background jobs, which are never part of the request path"},
 	{Dir: "auth", May: []string{"internal", "auth/policy", "bucket"}, Reason: "authentication and authorization, independent of storage"},
 	{Dir: "crypt/kms", May: []string{"internal", "crypt", "auth"}, Reason: "clients for external KMS servers, with AWS request signing; the use of keys belongs to higher layers"},
 	{Dir: "auth/iam", May: []string{"internal", "crypt", "placement", "auth/policy", "bucket", "cluster",
@@ -99,7 +100,7 @@ var Table = []Rule{
 		"metadata", "disk", "node", "cluster", "cluster/docstore", "object", "object/compress", "object/sse", "upkeep",
 		"auth", "auth/iam", "s3api", "declare", "admin", "admin/client", "server"},
 		Reason: "the command line: flags, commands and printing"},
-	{Dir: "integration", May: nil, Reason: "tests the real binary as a black box, so it must see only what a user sees"},
+	{Dir: "integration", May: []string{"internal/shardtest"}, Reason: "tests the real binary as a black box, so it must see only what a user sees"},
 }
 
 // Forbidden lists the modules that must not be linked, even in tests, by path prefix and with the
@@ -126,7 +127,7 @@ func Check(pkgs []Package) []string {
 			rules[r.Dir][m] = true
 		}
 		for _, e := range earlier {
-			tests[r.Dir][e] = len(r.May) > 0
+			tests[r.Dir][e] = rules[r.Dir][e] || len(r.May) > 0 && r.Dir != "integration"
 		}
 		earlier = append(earlier, r.Dir)
 	}

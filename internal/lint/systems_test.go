@@ -16,26 +16,29 @@ import (
 	"testing"
 )
 
-// The client commands are also built for macOS and Windows. This test only type-checks the sources
-// for those systems, because compiling them takes minutes.
-func TestClientsCanBeBuiltForOtherSystems(t *testing.T) {
+// All packages and tests are also built for macOS, and the client commands for Windows. This test
+// only type-checks the sources for those systems, because compiling them takes minutes.
+func TestSourcesCanBeBuiltForOtherSystems(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make lint runs it")
 	}
-	for _, system := range []string{"darwin/arm64", "windows/amd64"} {
+	for system, args := range map[string][]string{
+		"darwin/arm64":  {"-test", Module + "/..."},
+		"windows/amd64": {Module + "/cmd/ostraka"},
+	} {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()
-			if err := check(system, Module+"/cmd/ostraka"); err != nil {
+			if err := check(system, args); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// check type-checks a package and its dependencies for the given GOOS/GOARCH.
-func check(system, path string) error {
+// check type-checks the packages that `go list -deps` selects with args, for the given GOOS/GOARCH.
+func check(system string, args []string) error {
 	goos, goarch, _ := strings.Cut(system, "/")
-	list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Error", path)
+	list := exec.Command("go", append([]string{"list", "-deps", "-json=ImportPath,Dir,ForTest,GoFiles,ImportMap,Error"}, args...)...)
 	list.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0")
 	out, err := list.Output()
 	if err != nil {
@@ -44,10 +47,10 @@ func check(system, path string) error {
 	done := map[string]*types.Package{"unsafe": types.Unsafe}
 	for d := json.NewDecoder(bytes.NewReader(out)); ; {
 		var p struct {
-			ImportPath, Dir string
-			GoFiles         []string
-			ImportMap       map[string]string
-			Error           *struct{ Err string }
+			ImportPath, Dir, ForTest string
+			GoFiles                  []string
+			ImportMap                map[string]string
+			Error                    *struct{ Err string }
 		}
 		if err := d.Decode(&p); errors.Is(err, io.EOF) {
 			return nil
@@ -57,10 +60,12 @@ func check(system, path string) error {
 		if p.Error != nil {
 			return errors.New(p.Error.Err)
 		}
-		if p.ImportPath == "unsafe" {
+		if p.ImportPath == "unsafe" || strings.HasSuffix(p.ImportPath, ".test") {
 			continue
 		}
-		ours := strings.HasPrefix(p.ImportPath, Module+"/")
+		// A package is listed again for each test whose files change one of its dependencies.
+		path, _, _ := strings.Cut(p.ImportPath, " ")
+		ours := strings.HasPrefix(path, Module+"/") && (p.ForTest == "" || p.ForTest == strings.TrimSuffix(path, "_test"))
 		fset, files := token.NewFileSet(), []*ast.File(nil)
 		for _, name := range p.GoFiles {
 			f, err := parser.ParseFile(fset, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
@@ -81,7 +86,7 @@ func check(system, path string) error {
 		if !ours {
 			c.Error = func(error) {} // Ignore errors in other modules.
 		}
-		of, err := c.Check(p.ImportPath, fset, files, nil)
+		of, err := c.Check(path, fset, files, nil)
 		if err != nil && ours {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -38,12 +39,7 @@ func Parse(list []string) (Proxies, error) {
 
 func (p Proxies) trusts(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
-	for _, n := range p {
-		if n.Contains(a) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p, func(n netip.Prefix) bool { return n.Contains(a) })
 }
 
 // Sent reports whether r was received directly from one of the proxies.

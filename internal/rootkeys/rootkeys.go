@@ -70,6 +70,8 @@ func Read(dirs []string) (k Keys, missing []string, err error) {
 				missing = append(missing, dir)
 			}
 			continue
+		case errors.Is(err, fs.ErrPermission):
+			return Keys{}, nil, &errs.Error{Op: op, Kind: errs.Denied, Msg: "cannot read " + name, Err: err}
 		case err != nil:
 			return Keys{}, nil, &errs.Error{Op: op, Kind: errs.Corrupt, Msg: name + " is not a valid root key file", Err: err}
 		case from != "" && got != k:

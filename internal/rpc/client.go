@@ -7,6 +7,8 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,8 +46,12 @@ type ClientConfig struct {
 const (
 	// bulkPayload is the minimum payload size at which a call uses a bulk connection.
 	bulkPayload = 128 << 10
-	// bulkIdle is how long an idle bulk connection stays open.
+	// bulkIdle is how long an idle bulk or extra connection stays open.
 	bulkIdle = time.Minute
+	// If every connection for small calls has busyCalls calls in flight, the client opens an extra
+	// one: up to one for every cpusPerExtra CPUs, and at most maxExtra. One goroutine reads each
+	// connection, which limits large machines. Small ones gain more from batching on one connection.
+	busyCalls, cpusPerExtra, maxExtra = 32, 8, 3
 	// attempts is the maximum number of attempts for a request that fails without being sent.
 	attempts = 3
 
@@ -63,6 +69,15 @@ const (
 	postTimeout = 10 * time.Second
 )
 
+// purpose is the kind of a connection.
+type purpose int
+
+const (
+	forSmall purpose = iota // small calls and Posts
+	forBulk
+	forExtra // small calls, while the first connection is busy
+)
+
 // Client sends requests to one peer. It is safe for concurrent use.
 type Client struct {
 	c   ClientConfig
@@ -76,15 +91,17 @@ type Client struct {
 	loadAt atomic.Int64 // time of that report, in nanoseconds since began
 	began  time.Time
 
+	maxExtra int
+
 	// mu guards the fields below.
-	mu     sync.Mutex
-	closed bool
-	small  *clientConn
-	bulk   []*clientConn
-	// attempts in progress: [0] for the small-call connection, [1] for a bulk connection
-	dialing  [2]*dialing
-	failures int       // consecutive dial failures
-	retryAt  time.Time // earliest time of the next dial
+	mu       sync.Mutex
+	closed   bool
+	small    *clientConn
+	bulk     []*clientConn
+	extra    []*clientConn
+	dialing  [forExtra + 1]*dialing // attempts in progress, by purpose
+	failures int                    // consecutive dial failures
+	retryAt  time.Time              // earliest time of the next dial
 	lastErr  error
 	posting  int // Posts waiting for queue space
 	// Posts waiting for the small-call connection; sent first once it is established
@@ -118,7 +135,7 @@ func NewClient(c ClientConfig) *Client {
 		c.DialTimeout = 5 * time.Second
 	}
 	c.Timing = c.Timing.withDefaults()
-	cl := &Client{c: c, log: c.Logger, began: time.Now()}
+	cl := &Client{c: c, log: c.Logger, began: time.Now(), maxExtra: min(runtime.GOMAXPROCS(0)/cpusPerExtra, maxExtra)}
 	cl.ctx, cl.cancel = context.WithCancel(context.Background())
 	return cl
 }
@@ -146,7 +163,7 @@ func (cl *Client) recordLoad(load int) {
 func (cl *Client) Close() error {
 	cl.mu.Lock()
 	cl.closed = true
-	conns := append([]*clientConn(nil), cl.bulk...)
+	conns := slices.Concat(cl.bulk, cl.extra)
 	if cl.small != nil {
 		conns = append(conns, cl.small)
 	}
@@ -219,7 +236,7 @@ func (cl *Client) Post(m Method, payload []byte) {
 		return
 	}
 	if cl.small == nil || !cl.small.usable() {
-		if cl.dial(false) != nil {
+		if cl.dial(forSmall) != nil {
 			cl.posts = append(cl.posts, posted{m, payload})
 		}
 		return
@@ -258,6 +275,10 @@ func (cl *Client) Stream(ctx context.Context, m Method, open []byte) (Stream, er
 func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 	const op = "rpc.connect"
 	var patience <-chan time.Time
+	kind := forSmall
+	if bulk {
+		kind = forBulk
+	}
 	for {
 		if ctx.Err() != nil {
 			return nil, unsent{ended(op, ctx)}
@@ -271,7 +292,7 @@ func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 			cl.mu.Unlock()
 			return c, nil
 		}
-		d := cl.dial(bulk)
+		d := cl.dial(kind)
 		down, last := cl.failures > 0, cl.lastErr
 		cl.mu.Unlock()
 		if d == nil {
@@ -297,45 +318,55 @@ func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 
 // pick returns a usable connection, or nil if one must be dialed. The caller must hold mu.
 func (cl *Client) pick(bulk bool) *clientConn {
-	if !bulk {
-		if cl.small != nil && cl.small.usable() {
-			return cl.small
+	if bulk {
+		best, least := leastUsed(cl.bulk)
+		if least > 0 && len(cl.bulk) < cl.c.MaxBulk {
+			cl.dial(forBulk) // All connections are busy, so open another for the next request.
 		}
+		return best
+	}
+	if cl.small == nil {
 		return nil
 	}
-	var best *clientConn
-	least := 0
-	for _, c := range cl.bulk {
-		if n, ok := c.used(); ok && (best == nil || n < least) {
-			best, least = c, n
-		}
+	switch n, ok := cl.small.used(); {
+	case !ok:
+		return nil
+	case n < busyCalls || cl.maxExtra == 0 || cl.small.lastPost.Load() != 0: // A call must not overtake a Post.
+		return cl.small
 	}
-	if best != nil && least > 0 && len(cl.bulk) < cl.c.MaxBulk {
-		cl.dial(true) // All connections are busy, so open another for the next request.
+	best, least := leastUsed(append([]*clientConn{cl.small}, cl.extra...))
+	if least >= busyCalls && len(cl.extra) < cl.maxExtra {
+		cl.dial(forExtra)
 	}
 	return best
 }
 
+// leastUsed returns the usable connection with the fewest active requests, or nil, and their number.
+func leastUsed(conns []*clientConn) (best *clientConn, least int) {
+	for _, c := range conns {
+		if n, ok := c.used(); ok && (best == nil || n < least) {
+			best, least = c, n
+		}
+	}
+	return best, least
+}
+
 // dial starts a connection attempt, or returns the one in progress. It returns nil during the
 // backoff after a failure. The caller must hold mu.
-func (cl *Client) dial(bulk bool) *dialing {
-	i := 0
-	if bulk {
-		i = 1
-	}
-	if cl.dialing[i] != nil {
-		return cl.dialing[i]
+func (cl *Client) dial(kind purpose) *dialing {
+	if cl.dialing[kind] != nil {
+		return cl.dialing[kind]
 	}
 	if cl.failures > 0 && time.Now().Before(cl.retryAt) {
 		return nil
 	}
 	d := &dialing{done: make(chan struct{})}
-	cl.dialing[i] = d
+	cl.dialing[kind] = d
 	cl.work.Go(func() {
-		c, err := cl.open(bulk)
+		c, err := cl.open(kind)
 		cl.mu.Lock()
-		cl.dialing[i] = nil
-		d.err = cl.connected(c, err, bulk)
+		cl.dialing[kind] = nil
+		d.err = cl.connected(c, err, kind)
 		ok := d.err == nil
 		cl.mu.Unlock()
 		close(d.done)
@@ -352,7 +383,7 @@ func (cl *Client) dial(bulk bool) *dialing {
 }
 
 // connected records the result of a connection attempt. The caller must hold mu.
-func (cl *Client) connected(c *clientConn, err error, bulk bool) error {
+func (cl *Client) connected(c *clientConn, err error, kind purpose) error {
 	if err == nil && cl.closed {
 		return unavailable("rpc.connect", "the connection was closed", nil)
 	}
@@ -367,7 +398,7 @@ func (cl *Client) connected(c *clientConn, err error, bulk bool) error {
 		if cl.failures == 0 && !cl.closed {
 			cl.log.Warn("node is unreachable", "node", hex.EncodeToString(cl.c.Peer[:]), "cause", err)
 		}
-		if !bulk {
+		if kind == forSmall {
 			cl.posts = nil
 		}
 		cl.failures++
@@ -379,9 +410,12 @@ func (cl *Client) connected(c *clientConn, err error, bulk bool) error {
 		cl.log.Info("node is reachable again", "node", hex.EncodeToString(cl.c.Peer[:]))
 	}
 	cl.failures, cl.lastErr = 0, nil
-	if bulk {
+	switch kind {
+	case forBulk:
 		cl.bulk = append(cl.bulk, c)
-	} else {
+	case forExtra:
+		cl.extra = append(cl.extra, c)
+	case forSmall:
 		cl.small = c
 		for _, p := range cl.posts {
 			c.post(p.m, p.payload)
@@ -396,16 +430,12 @@ func (cl *Client) drop(c *clientConn) {
 	if cl.small == c {
 		cl.small = nil
 	}
-	for i, b := range cl.bulk {
-		if b == c {
-			cl.bulk = append(cl.bulk[:i:i], cl.bulk[i+1:]...)
-			return
-		}
-	}
+	same := func(other *clientConn) bool { return other == c }
+	cl.bulk, cl.extra = slices.DeleteFunc(cl.bulk, same), slices.DeleteFunc(cl.extra, same)
 }
 
 // open dials the peer and performs the handshake.
-func (cl *Client) open(bulk bool) (*clientConn, error) {
+func (cl *Client) open(kind purpose) (*clientConn, error) {
 	ctx, cancel := context.WithTimeout(cl.ctx, cl.c.DialTimeout)
 	defer cancel()
 	nc, err := cl.c.Dial(ctx)
@@ -413,12 +443,12 @@ func (cl *Client) open(bulk bool) (*clientConn, error) {
 		return nil, err
 	}
 	defer context.AfterFunc(cl.ctx, func() { _ = nc.Close() })()
-	peer, err := greetServer(nc, cl.c.Self, cl.c.Peer, bulk, time.Now().Add(cl.c.Timing.Greeting))
+	peer, err := greetServer(nc, cl.c.Self, cl.c.Peer, kind == forBulk, time.Now().Add(cl.c.Timing.Greeting))
 	if err != nil {
 		_ = nc.Close()
 		return nil, err
 	}
-	c := &clientConn{cl: cl, bulk: bulk, calls: map[uint32]*call{}, lastUsed: time.Now()}
+	c := &clientConn{cl: cl, kind: kind, calls: map[uint32]*call{}, lastUsed: time.Now()}
 	c.conn = newConn(nc, peer, c, cl.c.Pool, cl.c.Timing)
 	return c, nil
 }
@@ -427,7 +457,9 @@ func (cl *Client) open(bulk bool) (*clientConn, error) {
 type clientConn struct {
 	*conn
 	cl   *Client
-	bulk bool
+	kind purpose
+	// lastPost is the ID of the last Post until its reply arrives, and then 0.
+	lastPost atomic.Uint32
 
 	// The following are guarded by conn.mu.
 	calls     map[uint32]*call
@@ -467,7 +499,7 @@ func (c *clientConn) acceptsRequests() bool { return c.err == nil && !c.goingAwa
 func (c *clientConn) tick(*conn) {
 	c.mu.Lock()
 	n := len(c.calls) + len(c.streams)
-	over := n == 0 && (!c.acceptsRequests() || c.bulk && time.Since(c.lastUsed) > bulkIdle)
+	over := n == 0 && (!c.acceptsRequests() || c.kind != forSmall && time.Since(c.lastUsed) > bulkIdle)
 	if over {
 		c.goingAway = true
 	}
@@ -509,10 +541,11 @@ func (c *clientConn) post(m Method, payload []byte) bool {
 	if len(c.queue) >= maxQueued {
 		return false
 	}
-	b, _, err := c.request(c.queue, context.Background(), frameCall, m, payload)
+	b, id, err := c.request(c.queue, context.Background(), frameCall, m, payload)
 	if err != nil {
 		return false
 	}
+	c.lastPost.Store(id)
 	c.queue = b
 	c.poke()
 	return true
@@ -643,7 +676,8 @@ func (c *clientConn) reply(f frame) error {
 	delete(c.calls, f.id)
 	c.mu.Unlock()
 	size := f.size - f.head
-	if ca == nil { // The caller has stopped waiting.
+	if ca == nil { // The caller has stopped waiting, or the request was a Post.
+		c.lastPost.CompareAndSwap(f.id, 0)
 		return c.discard(size)
 	}
 	defer close(ca.done)

@@ -5,10 +5,11 @@
 //
 // # Connections
 //
-// A [Client] talks to one peer. It keeps one connection for small calls, whose writes are batched,
-// and a limited number of connections for streams, large payloads and large responses
-// ([Client.CallBulk]). Small messages therefore never wait behind bulk data. A [Server] serves any
-// number of connections. The rest of this comment applies to both kinds of connection.
+// A [Client] talks to one peer. It keeps one connection for small calls, whose writes are batched. A
+// busy client with many CPUs opens up to three more. A limited number of other connections carry
+// streams, large payloads and large responses ([Client.CallBulk]). Small messages therefore never wait
+// behind bulk data. A [Server] serves any number of connections. The rest of this comment applies to
+// all kinds of connection.
 //
 // # Handshake
 //

@@ -47,8 +47,7 @@ func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) er
 	if err == nil {
 		e.failed.Store(false)
 	} else if !e.failed.Swap(true) {
-		var in *url.Error
-		if errors.As(err, &in) {
+		if in, ok := errors.AsType[*url.Error](err); ok {
 			err = in.Err // Omit the URL, which may contain a password or a key.
 		}
 		host := ""

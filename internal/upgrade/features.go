@@ -74,7 +74,13 @@ var (
 
 	WriteOffs = define(5, "write-offs of lost data, and the list of withheld deletions")
 
+	LocalFills = define(5, "copying of moved shards by the destination's node, and rebuilds that read only their own partitions")
+
+	Packs        = define(5, "packing of small shards into large files")
 	DamagedFiles = define(5, "repair from damaged shard files that a restored metadata directory does not list")
+
+	ScrubChecks       = define(5, "integrity checks in which each node reads its own drives")
+	MaintenanceWindow = define(5, "the maintenance window")
 
 	KeyReactivation = define(5, "keeping the sessions of a reactivated access key revoked")
 )

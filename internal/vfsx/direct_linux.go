@@ -1,3 +1,5 @@
+//go:build !portable
+
 package vfsx
 
 import (
@@ -8,6 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// osPreallocates is true if Preallocate reserves space on the OS file system.
+const osPreallocates = true
 
 // probeDirect reports whether a file with the given name can be created, written and read with
 // O_DIRECT.

@@ -1,8 +1,11 @@
-//go:build !linux
+//go:build !linux || portable
 
 package vfsx
 
 import "errors"
+
+// Outside Linux, Pebble's Preallocate succeeds without reserving space.
+const osPreallocates = false
 
 // Direct I/O is used on Linux only; elsewhere the probe fails and files are buffered.
 func probeDirect(string) bool { return false }

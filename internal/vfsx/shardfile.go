@@ -19,8 +19,8 @@ const Align = 4096
 type Writer interface {
 	// Write appends p, which can have any length. Whole pages in aligned memory are not copied.
 	Write(p []byte) (int, error)
-	// SyncData flushes buffered data and makes the data and length durable. Write must not be
-	// called afterwards.
+	// SyncData flushes buffered data and makes the data and length durable. Write may be called
+	// afterwards only if the length is a multiple of Align.
 	SyncData() error
 	// Size returns the bytes appended.
 	Size() int64
@@ -72,12 +72,13 @@ func (f Files) Create(name string, size int64) (Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if size > 0 {
+	reserves := osPreallocates || vfs.Root(f.fs) != vfs.Default
+	if size > 0 && reserves {
 		if err = file.Preallocate(0, size); NoRoom(err) {
 			return nil, errors.Join(err, file.Close(), f.fs.Remove(name))
 		}
 	}
-	return &bufferedWriter{file: file, clone: f.fs != vfs.Default, reserved: err == nil}, nil
+	return &bufferedWriter{file: file, clone: f.fs != vfs.Default, reserved: reserves && err == nil}, nil
 }
 
 // SyncDir makes the entries of dir durable. It retries like Insist.

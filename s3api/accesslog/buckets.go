@@ -1,6 +1,7 @@
 package accesslog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -71,9 +72,7 @@ type bufferedLog struct {
 
 // NewBuckets returns a Buckets. Call Run to write the logs.
 func NewBuckets(c Config) *Buckets {
-	if c.Every == 0 {
-		c.Every = defaultEvery
-	}
+	c.Every = cmp.Or(c.Every, defaultEvery)
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -218,9 +217,6 @@ func (b *Buckets) keyOf(g *bufferedLog) string {
 	if g.day != "" {
 		at, _ = time.Parse(time.DateOnly, g.day) // add wrote this format.
 	}
-	region := g.about.Region
-	if region == "" {
-		region = b.c.Region
-	}
+	region := cmp.Or(g.about.Region, b.c.Region)
 	return fmt.Sprintf("%s%s/%s/%s/%s%s", g.prefix, b.c.Account(g.about.Owner), region, g.about.Name, at.Format("2006/01/02/2006-01-02-15-04-05-"), unique)
 }

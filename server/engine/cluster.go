@@ -2,8 +2,10 @@ package engine
 
 import (
 	"context"
+	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -98,6 +100,19 @@ type checks struct{ n *Nodes }
 
 // Mine implements verify.Checks.
 func (c checks) Mine() bool { return c.n.Control.Leads() }
+
+// Broadcast implements verify.Waker.
+func (c checks) Broadcast(ctx context.Context, message []byte) {
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, n := range c.n.Control.State().Nodes() {
+		if n.ID != c.n.Self && n.Roles&cluster.RoleStorage != 0 && c.n.Alive(n.ID) {
+			calls.Go(func() { _, _ = c.n.Note(ctx, n.ID, message) }) // The next exchange makes up for a failure.
+		}
+	}
+	calls.Wait()
+}
 
 // Exchange implements verify.Checks.
 func (c checks) Exchange(ctx context.Context, note []byte) ([]byte, error) {

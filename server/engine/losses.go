@@ -47,7 +47,7 @@ func (x Losses) Plan() (cluster.Loss, error) {
 	}
 	if len(needed) > 0 {
 		return cluster.Loss{}, errs.E(op, errs.Precondition, fmt.Sprintf("%d partitions have no quorum, but some of their drives are only offline (%s): "+
-			"bring these drives back, or retire them permanently with `ostraka admin drive replace --force` or `ostraka admin node drain --dead --accept-loss`",
+			"run `ostraka doctor` for the steps that bring them back or retire them",
 			len(short), strings.Join(needed, ", ")))
 	}
 	loss, ok := s.PendingLoss()

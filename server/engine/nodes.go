@@ -99,7 +99,7 @@ func (n *Nodes) Number(ctx context.Context, list []node.Newcomer) ([]uint16, err
 
 // Follow tracks changes in gossip and in the control plane until ctx is done. The given channel
 // signals changes in gossip. Follow notifies h when a drive returns and when this process becomes
-// the leader. It runs the callback after each poll.
+// the leader, and wakes its fills during a layout plan. It runs the callback after each poll.
 func (n *Nodes) Follow(ctx context.Context, seen <-chan struct{}, h *upkeep.Runner, looked func()) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -124,6 +124,9 @@ func (n *Nodes) Follow(ctx context.Context, seen <-chan struct{}, h *upkeep.Runn
 			h.Lead()
 		}
 		led = leads
+		if _, open := n.Control.State().Plan(); open {
+			h.Parts.Moves.AskFill.Kick()
+		}
 		looked()
 		select {
 		case <-ctx.Done():

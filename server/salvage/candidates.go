@@ -19,7 +19,7 @@ import (
 // bucket and key that the data was written for. It does not show whether the write was committed,
 // or how the data was compressed or encrypted.
 
-// shardFile is one shard file on one drive.
+// shardFile is one shard, in a file or a pack, on one drive.
 type shardFile struct {
 	erasure.ShardID
 	drive *disk.ReadOnly
@@ -31,9 +31,9 @@ func (r *run) findCandidates(ctx context.Context) {
 	for dir := 0; dir < disk.ShardDirs && ctx.Err() == nil; dir++ {
 		var files []shardFile
 		for _, d := range r.drives {
-			ids, err := d.ShardFiles(byte(dir))
+			ids, err := d.Shards(byte(dir))
 			if err != nil {
-				r.incomplete(fmt.Sprintf("%s: failed to list shard files: %v", d.Path, err))
+				r.incomplete(fmt.Sprintf("%s: failed to list shards: %v", d.Path, err))
 			}
 			for _, id := range ids {
 				files = append(files, shardFile{id, d})

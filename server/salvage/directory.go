@@ -12,6 +12,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -26,6 +27,9 @@ const partialPrefix = ".ostraka-salvage-partial-"
 type Directory struct {
 	root *os.Root
 	lock *os.File
+	// spellings is nil unless the file system ignores case or Unicode normalization.
+	spellings *spellings
+	renaming  sync.Mutex // serializes calls of renameExclusive
 }
 
 // OpenDirectory creates dir if necessary, and removes the incomplete files of an interrupted run. It
@@ -48,16 +52,20 @@ func OpenDirectory(dir string, drives []string) (_ *Directory, err error) {
 		return nil, &errs.Error{Op: op, Kind: errs.Invalid, Msg: "cannot use the target directory", Err: err}
 	}
 	if errors.Is(unix.Flock(int(d.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
-		return nil, errors.Join(errs.E(op, errs.Precondition, "another salvage is writing to "+dir), d.Close())
+		return nil, errors.Join(errs.E(op, errs.Precondition, "another salvage is writing to "+dir), d.release())
 	}
+	folds := foldsNames(d.root) // The following loop removes the probe file.
 	names, err := d.lock.Readdirnames(0)
 	for _, name := range names {
 		if strings.HasPrefix(name, partialPrefix) {
 			err = errors.Join(err, d.root.Remove(name))
 		}
 	}
+	if err == nil && folds {
+		d.spellings, err = loadSpellings(d.root)
+	}
 	if err != nil {
-		return nil, errors.Join(err, d.Close())
+		return nil, errors.Join(err, d.release())
 	}
 	return d, nil
 }
@@ -84,12 +92,26 @@ func isInside(dir, top string) bool {
 }
 
 // Close makes the names of the files durable, and releases the directory.
-func (d *Directory) Close() error {
-	return errors.Join(unix.Syncfs(int(d.lock.Fd())), d.lock.Close(), d.root.Close())
+func (d *Directory) Close() error { return errors.Join(d.syncNames(), d.release()) }
+
+func (d *Directory) release() error { return errors.Join(d.lock.Close(), d.root.Close()) }
+
+// walk calls visit for root and every entry below it. It does not enter directories that salvage
+// cannot have created, such as the protected ones at the top of a macOS volume.
+func walk(root *os.Root, visit func(name string, entry fs.DirEntry) error) error {
+	return fs.WalkDir(root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil {
+			err = visit(name, entry)
+		}
+		if name != "." && (errors.Is(err, fs.ErrPermission) || !fs.ValidPath(name)) {
+			return nil
+		}
+		return err
+	})
 }
 
 func (d *Directory) accepts(name string) bool {
-	return fs.ValidPath(name) && !strings.Contains(name, "\x00")
+	return fs.ValidPath(name) && !strings.Contains(name, "\x00") && (d.spellings == nil || d.spellings.claim(name))
 }
 
 // nameError returns errBadName if err was caused by the name and not by the file system's state.
@@ -150,11 +172,7 @@ func (d *Directory) publish(partial, name string) error {
 	if !errors.Is(err, syscall.EPERM) && !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
-	// File systems such as exFAT have no hard links.
-	parent, err := d.root.Open(path.Dir(name))
-	if err != nil {
-		return err
-	}
-	defer parent.Close() //nolint:errcheck // The directory is not written through this handle.
-	return unix.Renameat2(int(d.lock.Fd()), partial, int(parent.Fd()), path.Base(name), unix.RENAME_NOREPLACE)
+	d.renaming.Lock()
+	defer d.renaming.Unlock()
+	return d.renameExclusive(partial, name) // File systems such as exFAT have no hard links.
 }

@@ -5,7 +5,8 @@
 //
 // Read it in this order: salvage.go (the run), drives.go (opening the drives and deciding which to
 // trust), records.go (choosing among the copies of a record), shards.go (decoding), candidates.go
-// (data without a record), and target.go with directory.go and s3.go (naming and writing).
+// (data without a record), and target.go with directory.go, spellings.go and s3.go (naming and
+// writing).
 //
 // A version is reported as recovered only if a read quorum of its partition's trusted drives shows
 // that its record is committed and current. Everything else that can be decoded is uncertain.

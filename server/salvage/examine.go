@@ -3,6 +3,7 @@ package salvage
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -15,6 +16,13 @@ import (
 
 // Examine gathers the facts about stopped drives for `ostraka doctor`. It never writes to them.
 func Examine(ctx context.Context, drives, metadataDirs []string) (x *doctor.Stopped, err error) {
+	for _, path := range drives { // Missing permissions must not look like damage.
+		for _, dir := range []string{path, filepath.Join(path, "meta")} {
+			if _, err := os.ReadDir(dir); errors.Is(err, os.ErrPermission) {
+				return nil, &errs.Error{Op: op, Kind: errs.Denied, Msg: "run this command as the server's user: cannot read " + dir, Err: err}
+			}
+		}
+	}
 	s, err := openSource(ctx, &Options{Drives: drives, MetadataDirs: metadataDirs, Warn: func(string) {}})
 	defer func() { err = errors.Join(err, s.close()) }()
 	if errs.Is(err, errs.Precondition) {

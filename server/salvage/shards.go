@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,9 +111,13 @@ func (d decoder) readChunk(ctx context.Context, c erasure.Chunk, w io.Writer, of
 // replacement. In that case it prefers a copy that is intact.
 func (d decoder) openShard(ctx context.Context, c erasure.Chunk, index int) (erasure.Source, error) {
 	var chosen erasure.Source
+	var unreadable error
 	for _, drive := range d.drives {
 		next, err := drive.OpenShard(ctx, c.Shard(index))
 		if err != nil {
+			if !errs.Is(err, errs.NotFound) {
+				unreadable = err
+			}
 			continue
 		}
 		if chosen != nil && d.isIntact(ctx, chosen) {
@@ -125,7 +130,7 @@ func (d decoder) openShard(ctx context.Context, c erasure.Chunk, index int) (era
 		chosen = next
 	}
 	if chosen == nil {
-		return nil, errs.E(op, errs.NotFound, "no drive has the shard")
+		return nil, cmp.Or(unreadable, errs.E(op, errs.NotFound, "no drive has the shard"))
 	}
 	return chosen, nil
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -272,11 +273,9 @@ func (g *Garbage) pruneGracePeriods(now time.Time) {
 		return
 	}
 	g.lastPruned = now
-	for id, period := range g.gracePeriods {
-		if work.Passed(now, period.lastQueried, idleTimeout) {
-			delete(g.gracePeriods, id)
-		}
-	}
+	maps.DeleteFunc(g.gracePeriods, func(_ erasure.DataID, period gracePeriod) bool {
+		return work.Passed(now, period.lastQueried, idleTimeout)
+	})
 }
 
 // graceIdleTimeout is how long an entry of Garbage.gracePeriods is kept without being queried. It

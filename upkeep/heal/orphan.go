@@ -136,16 +136,12 @@ type orphanState struct {
 // Collect runs orphan collection on the local drives that are due.
 func (o *Orphans) Collect(ctx context.Context) error {
 	o.examinedChunks = make(map[orphanID]bool)
-	var failures []error
-	for _, drive := range o.Local() {
-		failures = append(failures, o.sweep.Drive(ctx, drive))
-	}
-	return errors.Join(failures...)
+	return o.sweep.Scan(ctx, o.Local())
 }
 
 // Due reports whether the orphans of a drive are to be collected.
 func (o *Orphans) Due(ctx context.Context, drive node.Drive, state *orphanState) (bool, error) {
-	return state.Periodic.Due(o.Now(), o.interval, func() error { return o.sweep.Keep(ctx, drive, state) })
+	return state.Periodic.Due(o.Now(), o.ScanPeriod(o.interval), func() error { return o.sweep.Keep(ctx, drive, state) })
 }
 
 // Begin resets the counters for a new walk.

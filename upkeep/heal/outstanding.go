@@ -183,11 +183,7 @@ func (p *Passes) stillVerified(
 	ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask,
 ) map[string]*verification {
 	isOnline := func(driveNum uint16) bool { _, ok := p.Drive(driveNum); return ok }
-	allOnline := true
-	for _, member := range layout.Drives() {
-		allOnline = allOnline && isOnline(member.Num)
-	}
-	if allOnline {
+	if !slices.ContainsFunc(layout.Drives(), func(d placement.Drive) bool { return !isOnline(d.Num) }) {
 		return nil
 	}
 	verifications := map[string]*verification{}

@@ -31,10 +31,11 @@ type Restored struct {
 	Problem error
 }
 
-// The two parts of a walk over a retired drive. A cursor is one of them, followed by the data ID at
-// which the walk continues.
+// The three parts of a walk over a retired drive. A cursor is one of them, followed by the data ID or
+// the pack entry at which the walk continues.
 const (
 	cursorFiles  = "files:"
+	cursorPacks  = "packs:"
 	cursorInline = "inline:"
 )
 
@@ -48,7 +49,11 @@ func (s *Shards) RestoreFrom(
 ) (counts Restored, next string, err error) {
 	var startID erasure.DataID
 	idText, inInlinePhase := strings.CutPrefix(cursor, cursorInline)
-	if cursor != "" {
+	startEntry, inPackPhase := strings.CutPrefix(cursor, cursorPacks)
+	if !inPackPhase {
+		startEntry = ""
+	}
+	if cursor != "" && !inPackPhase {
 		if startID, err = erasure.ParseDataID(strings.TrimPrefix(idText, cursorFiles)); err != nil {
 			return counts, "", errs.E("heal.RestoreFrom", errs.Invalid, "the cursor is invalid")
 		}
@@ -63,7 +68,7 @@ func (s *Shards) RestoreFrom(
 		previousID = id
 		return next != ""
 	}
-	for dir := int(startID[0]); !inInlinePhase && dir < disk.ShardDirs; dir++ {
+	for dir := int(startID[0]); !inPackPhase && !inInlinePhase && dir < disk.ShardDirs; dir++ {
 		ids, err := retiredDrive.ShardFiles(byte(dir))
 		if err != nil {
 			counts.count(false, fmt.Errorf("failed to list shard files: %w", err))
@@ -72,11 +77,26 @@ func (s *Shards) RestoreFrom(
 			if shouldPause(cursorFiles, id.Data) {
 				return counts, next, ctx.Err()
 			}
-			s.restoreFile(ctx, retiredDrive, id, &counts)
+			s.restoreFile(ctx, retiredDrive.OpenShardFile, id, &counts)
 		}
 	}
 	if !inInlinePhase {
 		startID = erasure.DataID{}
+		err := retiredDrive.EachPackEntry(startEntry, func(e disk.PackEntry) bool {
+			if shouldPause(cursorPacks, e.ID.Data) {
+				next = cursorPacks + e.Cursor
+				return false
+			}
+			open := func(context.Context, erasure.ShardID) (erasure.Source, error) { return retiredDrive.OpenEntry(e) }
+			s.restoreFile(ctx, open, e.ID, &counts)
+			return true
+		})
+		if err != nil {
+			counts.count(false, fmt.Errorf("failed to read a pack: %w", err))
+		}
+		if next != "" {
+			return counts, next, ctx.Err()
+		}
 	}
 	err = retiredDrive.EachInlineShard(startID, func(row *disk.ShardRow) bool {
 		if shouldPause(cursorInline, row.ID.Data) {
@@ -108,8 +128,10 @@ func (r *Restored) count(copied bool, err error) {
 	}
 }
 
-func (s *Shards) restoreFile(ctx context.Context, retiredDrive *disk.ReadOnly, id erasure.ShardID, counts *Restored) {
-	src, err := retiredDrive.OpenShard(ctx, id)
+func (s *Shards) restoreFile(
+	ctx context.Context, open func(context.Context, erasure.ShardID) (erasure.Source, error), id erasure.ShardID, counts *Restored,
+) {
+	src, err := open(ctx, id)
 	if err != nil {
 		counts.count(false, errSourceDamaged)
 		return
@@ -126,7 +148,7 @@ func (s *Shards) restoreFile(ctx context.Context, retiredDrive *disk.ReadOnly, i
 		if erasure.VerifyShard(ctx, src, chunk, shardIndex, s.Coders) != nil {
 			return errSourceDamaged
 		}
-		return s.copyShard(ctx, addr, data, chunk, shardIndex, shard, retiredDrive.OpenShard)
+		return s.copyShard(ctx, addr, data, chunk, shardIndex, shard, open)
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -409,7 +408,7 @@ func (s *Shards) writeFiles(
 	if err != nil && !errors.As(err, &partialErr) {
 		return errors.Join(append(failures, err)...)
 	}
-	for _, shardIndex := range slices.Sorted(mapKeys(sinks)) {
+	for _, shardIndex := range slices.Sorted(maps.Keys(sinks)) {
 		if partialErr != nil && partialErr.Failed[shardIndex] != nil {
 			failures = append(failures, partialErr.Failed[shardIndex])
 			continue
@@ -553,5 +552,3 @@ func (s *Shards) verifyWritten(ctx context.Context, chunk erasure.Chunk, shardIn
 	s.Written.Add(1)
 	return nil
 }
-
-func mapKeys[V any](m map[int]V) iter.Seq[int] { return maps.Keys(m) }

@@ -2,6 +2,7 @@ package heal
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -93,10 +94,7 @@ func (p *Passes) dropIntact(ctx context.Context, layout *placement.Layout, tasks
 	if len(tasks) > maxCompleteChecks {
 		return
 	}
-	var toCheck []*repairTask
-	for _, task := range tasks {
-		toCheck = append(toCheck, task)
-	}
+	toCheck := slices.Collect(maps.Values(tasks))
 	var incompleteCount atomic.Int32
 	var mu sync.Mutex // guards tasks
 	work.Each(completeCheckConcurrency, toCheck, func(task *repairTask) {

@@ -3,6 +3,7 @@ package heal
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -72,11 +73,7 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 	p.listsPartlyRead = !readAll
 	switch {
 	case readAll:
-		for key := range p.backoffs {
-			if tasks[key] == nil {
-				delete(p.backoffs, key)
-			}
-		}
+		maps.DeleteFunc(p.backoffs, func(key string, _ *backoffState) bool { return tasks[key] == nil })
 		p.backlog = len(tasks)
 	case len(p.backoffs) > backoffMapSizeFactor*p.Limits.Pending:
 		clear(p.backoffs) // there is no way to know which entries are still on the lists

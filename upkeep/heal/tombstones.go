@@ -307,20 +307,11 @@ func (t *Tombs) scheduleCleanup(addr *metadata.Address, row *metadata.Row) {
 }
 
 // Search scans the local drives that are due.
-func (t *Tombs) Search(ctx context.Context) error {
-	var failures []error
-	for _, drive := range t.Local() {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		failures = append(failures, t.sweep.Drive(ctx, drive))
-	}
-	return errors.Join(failures...)
-}
+func (t *Tombs) Search(ctx context.Context) error { return t.sweep.Scan(ctx, t.Local()) }
 
 // Due reports whether a drive is due for a scan.
 func (t *Tombs) Due(ctx context.Context, drive node.Drive, state *sweep.Periodic) (bool, error) {
-	return state.Due(t.Now(), t.interval, func() error { return t.sweep.Keep(ctx, drive, state) })
+	return state.Due(t.Now(), t.ScanPeriod(t.interval), func() error { return t.sweep.Keep(ctx, drive, state) })
 }
 
 // Begin does nothing.

@@ -15,6 +15,9 @@ type Settings struct {
 	ScrubPaused bool  // pauses scrubs
 	// ScrubPeriod is the time in which each shard is verified once. Zero means DefaultScrubPeriod.
 	ScrubPeriod time.Duration
+	// Window is the daily maintenance window, such as "22:00-04:00 UTC". If it is empty, periodic
+	// work runs at any time.
+	Window string `json:",omitempty"`
 }
 
 // DefaultScrubPeriod is the default value of Settings.ScrubPeriod.
@@ -74,6 +77,8 @@ type Status struct {
 	Failing int
 	// WrittenOff lists the first few keys whose lost data an operator has written off.
 	WrittenOff []Key `json:",omitempty"`
+	// WindowWarnings lists the reasons why the maintenance window is too short.
+	WindowWarnings []string `json:",omitempty"`
 }
 
 // Key identifies an object key.
@@ -199,7 +204,7 @@ type Job struct {
 	// check.
 	Drive uint16
 	State string // JobRunning, JobPaused, JobWaiting or JobDone
-	Phase string // rebuild: PhaseMembership, PhaseShards or PhaseVerify; check: empty, or PhasePresence
+	Phase string // rebuild: PhaseMembership, PhaseShards or PhaseVerify; check: empty, PhasePresence or PhaseShards
 	Begun time.Time
 	Ended time.Time // zero until the job has finished
 	// Done is the number of registers processed, and Total is the number to process. Total is an

@@ -13,7 +13,6 @@ package lifecycle
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -110,15 +109,7 @@ func (a *Aging) Work(ctx context.Context) error {
 	if a.store == nil || l == nil || a.Paused() || !a.rules(l) {
 		return nil
 	}
-	var fails []error
-	for _, d := range a.Open() {
-		a.over = map[uint16]bool{}
-		fails = append(fails, a.sweep.Drive(ctx, d))
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-	}
-	return errs.Wrap("lifecycle.Work", errors.Join(fails...))
+	return errs.Wrap("lifecycle.Work", a.sweep.Scan(ctx, a.Open()))
 }
 
 // rules reloads the buckets that have rules, and reports whether there are any.
@@ -164,6 +155,7 @@ func (a *Aging) bucketOf(id uint64) *object.Bucket {
 // Due reports whether to start a walk. A walk starts at the first check of each day, if any action
 // can be due. A drive that is seen for the first time waits until the next day.
 func (a *Aging) Due(ctx context.Context, d node.Drive, s *state) (bool, error) {
+	a.over = map[uint16]bool{} // Other drives may have finished their walks since the last call.
 	now := a.Now()
 	today := a.day.Of(now)
 	switch {
@@ -254,12 +246,13 @@ func (a *Aging) Total() Done { return a.total.Sum() }
 // day. In the second half, a walk is limited only by the background rate limit.
 const restRatio = 19
 
-// rest pauses a walk so that it uses only a small share of the time.
+// rest pauses a walk so that it uses only a small share of the time, unless there is a maintenance
+// window.
 func (a *Aging) rest(ctx context.Context, begun time.Time) {
 	now := a.Now()
 	today := a.day.Of(now)
 	from, to := a.day.Begin(today), a.day.Begin(today+1)
-	if half := from.Add(to.Sub(from) / 2); now.Before(half) {
+	if half := from.Add(to.Sub(from) / 2); now.Before(half) && a.Window() == nil {
 		retry.Sleep(ctx, min(restRatio*now.Sub(begun), half.Sub(now)))
 	}
 }

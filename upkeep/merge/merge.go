@@ -8,7 +8,6 @@ package merge
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -88,14 +87,7 @@ func (m *Merging) Work(ctx context.Context) error {
 	if m.store == nil || m.Layout() == nil || m.Paused() || !m.versioned() {
 		return nil
 	}
-	var fails []error
-	for _, d := range m.Open() {
-		fails = append(fails, m.sweep.Drive(ctx, d))
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-	}
-	return errs.Wrap("merge.Work", errors.Join(fails...))
+	return errs.Wrap("merge.Work", m.sweep.Scan(ctx, m.Open()))
 }
 
 // versioned reloads the versioned buckets, and reports whether there are any.

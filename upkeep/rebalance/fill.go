@@ -3,11 +3,13 @@ package rebalance
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -27,10 +29,11 @@ const (
 )
 
 // fillJob describes a job that copies rows and shards to destination drives, for a rebuild
-// (rebuild.go) or a move (move.go). The job walks all registers in address order. For each
-// register, it first copies the shards from the source drive of the move. If that is not possible,
-// it reconstructs them from the other shards. It reads the new shards back to verify them, and then
-// installs the row.
+// (rebuild.go) or a move (move.go). The job walks the registers of their partitions in address
+// order. For each register, it first copies the shards from the source drive of the move. If that is
+// not possible, it reconstructs them from the other shards. It reads the new shards back to verify
+// them, and then installs the row. A second pass finds the later chunks of other partitions'
+// registers (laterchunks.go). Without upgrade.LocalFills, one pass walks all registers instead.
 type fillJob struct {
 	state        *fillState
 	destinations map[uint16]node.Drive // the destination drives
@@ -49,7 +52,12 @@ type Filler struct {
 	repairs   *heal.Repairs
 	// saveLostList persists the list of lost data.
 	saveLostList func(context.Context) error
+	// Features reports which features the cluster supports. If nil, it supports all of them.
+	Features upgrade.Gate
 }
+
+// isScoped reports whether walks read only from the partitions that they fill.
+func (f *Filler) isScoped() bool { return f.Features.Supports(upgrade.LocalFills) }
 
 // NewFiller returns a Filler. saveLostList persists the list of lost data.
 func NewFiller(repairs *heal.Repairs, saveLostList func(context.Context) error) *Filler {
@@ -60,13 +68,26 @@ func NewFiller(repairs *heal.Repairs, saveLostList func(context.Context) error) 
 // fillState is the persistent progress of a fillJob. After a restart, the work done since the
 // last save is repeated, and finds that its results already exist.
 type fillState struct {
-	After         sweep.Cursor
-	Walked        bool // the walk has visited all registers
+	walkPosition
+	Walked        bool            // the walk has visited all registers and chunks
+	Compared      erasure.ShardID `json:",omitzero"` // the position of compareShardRows
 	Done, Total   int64
 	Shards, Bytes int64
 	TotalBytes    int64
 	Bad, Repaired int64          // records that needed individual repair, and how many of them were repaired
 	Behind        []sweep.Cursor // registers that failed and must be retried
+}
+
+// walkPosition is the cursor of a walk.
+type walkPosition struct {
+	After sweep.Cursor
+	// AfterChunk is the position in the second pass, or nil during the first.
+	AfterChunk *erasure.ShardID `json:",omitempty"`
+}
+
+func (s *fillState) addCounts(other *fillState) {
+	s.Done, s.Shards, s.Bytes = s.Done+other.Done, s.Shards+other.Shards, s.Bytes+other.Bytes
+	s.Bad, s.Repaired = s.Bad+other.Bad, s.Repaired+other.Repaired
 }
 
 func (s *fillState) BytesOfBehind() (size int) {
@@ -86,7 +107,45 @@ func (f *fillJob) forEachTarget(group placement.Group, visit func(position int, 
 	}
 }
 
-// fillPage copies the next page of registers to the destination drives.
+// fillScope is the part of the cluster that a fillJob concerns.
+type fillScope struct {
+	partitions map[uint32]bool // the partitions that are being filled
+	online     []node.Drive    // their members and source drives
+	incomplete bool            // Others of those drives are offline, and may return.
+}
+
+func (f *Filler) scopeOf(fill *fillJob, layout *placement.Layout) *fillScope {
+	scope, holders := &fillScope{partitions: make(map[uint32]bool)}, make(map[uint16]bool)
+	for partition := range layout.Partitions() {
+		group := layout.Group(partition)
+		fill.forEachTarget(group, func(int, node.Drive) {
+			scope.partitions[partition] = true
+			for _, driveNum := range work.Holders(group) {
+				holders[driveNum] = true
+			}
+		})
+	}
+	online, offline := f.Members(layout)
+	scope.online = slices.DeleteFunc(online, func(drive node.Drive) bool { return !holders[drive.Num()] })
+	scope.incomplete = slices.ContainsFunc(offline, func(driveNum uint16) bool { return holders[driveNum] && !f.Retired(driveNum) })
+	return scope
+}
+
+// keySlices returns the slices of the key hash space that overlap the scope's partitions.
+func (s *fillScope) keySlices(layout *placement.Layout) (list []uint16) {
+	for slice := range uint16(placement.Slices) {
+		first, count := sweep.PartitionsIn(layout, slice)
+		for partition := first; partition < first+count; partition++ {
+			if s.partitions[partition] {
+				list = append(list, slice)
+				break
+			}
+		}
+	}
+	return list
+}
+
+// fillPage copies the next page of registers or chunks to the destination drives.
 func (f *Filler) fillPage(ctx context.Context, fill *fillJob) error {
 	layout := f.Layout()
 	online, offline := f.Members(layout)
@@ -102,20 +161,23 @@ func (f *Filler) fillPage(ctx context.Context, fill *fillJob) error {
 	if !f.findsAllRecords(layout, offline, emptyDrives) {
 		return errNoReadQuorum
 	}
-	page, err := sweep.Read(ctx, f.Env, layout, online, fill.state.After.Address(), nil)
+	copyPage := f.copyRegisterPage
+	if fill.state.AfterChunk != nil {
+		copyPage = f.copyChunkPage
+	}
+	failed, advance, err := copyPage(ctx, fill, layout)
 	if err != nil {
 		return err
 	}
-	if err := f.Pace.Take(ctx, len(page.List)*work.NominalBytes); err != nil {
-		return err
-	}
-	failed := f.copyRegisters(ctx, fill, layout, page.List)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	f.workLists.QueueNoted(ctx)
 	for _, addr := range failed {
 		cursor := sweep.CursorOf(addr)
+		if slices.ContainsFunc(fill.state.Behind, func(other sweep.Cursor) bool { return slices.Equal(cursor, other) }) {
+			continue
+		}
 		if len(cursor)+fill.state.BytesOfBehind() > maxRetryListBytes {
 			// Retry the failed registers now to shorten the list. This also removes those whose
 			// data is lost.
@@ -126,9 +188,55 @@ func (f *Filler) fillPage(ctx context.Context, fill *fillJob) error {
 		fill.state.Behind = append(fill.state.Behind, cursor)
 		fill.state.Bad++
 	}
-	fill.state.Done += int64(len(page.List))
-	fill.state.After, fill.state.Walked = sweep.CursorOf(page.Next), !page.More
+	advance()
 	return fill.save(ctx) // commit point: this page is not visited again
+}
+
+// copyRegisterPage copies the next page of the first pass. It returns the registers that failed, and
+// a function that moves the walk past the page.
+func (f *Filler) copyRegisterPage(
+	ctx context.Context, fill *fillJob, layout *placement.Layout,
+) (failed []*metadata.Address, advance func(), err error) {
+	state, scoped, scope := fill.state, f.isScoped(), f.scopeOf(fill, layout)
+	drives, keySlices := scope.online, scope.keySlices(layout)
+	if !scoped {
+		drives, _ = f.Members(layout)
+		keySlices = nil
+	}
+	page, err := sweep.Read(ctx, f.Env, layout, drives, state.After.Address(), keySlices)
+	if err != nil {
+		return nil, nil, err
+	}
+	// A slice can span several partitions.
+	page.List = slices.DeleteFunc(page.List, func(r sweep.Register) bool { return scoped && !scope.partitions[r.Group.Partition] })
+	if err := f.Pace.Take(ctx, len(page.List)*work.NominalBytes); err != nil {
+		return nil, nil, err
+	}
+	return f.copyRegisters(ctx, fill, layout, page.List), func() {
+		state.Done += int64(len(page.List))
+		state.After, state.Walked = sweep.CursorOf(page.Next), !page.More && !scoped
+		if !page.More && scoped {
+			state.AfterChunk = new(erasure.ShardID)
+		}
+	}, nil
+}
+
+// copyChunkPage is like copyRegisterPage for the second pass.
+func (f *Filler) copyChunkPage(
+	ctx context.Context, fill *fillJob, layout *placement.Layout,
+) (failed []*metadata.Address, advance func(), err error) {
+	scope := f.scopeOf(fill, layout)
+	page, err := f.readChunkPage(ctx, fill, layout, scope, *fill.state.AfterChunk)
+	if err != nil {
+		return nil, nil, err
+	}
+	page.owners = slices.DeleteFunc(page.owners, func(owner *chunkOwner) bool {
+		return scope.partitions[groupOf(layout, &owner.addr).Partition] // The first pass has copied its chunks.
+	})
+	page.stored = nil // An interrupted attempt may not have read its shards back.
+	return f.copyChunks(ctx, fill, layout, page), func() {
+		fill.state.AfterChunk, fill.state.Walked = &page.end, page.end == node.EndOfShards
+	}, nil
 }
 
 // copyRegisters copies the missing rows and shards of the listed registers to the destination
@@ -140,13 +248,7 @@ func (f *Filler) copyRegisters(
 	inlineTasks := make(map[uint16][]*inlineShardTask) // by drive
 	// for each entry of the map above, the index of its register in the list
 	registerIndexes := make(map[uint16][]int)
-	type chunkTask struct {
-		register   int
-		data       metadata.Data
-		chunkIndex uint32
-		dest       node.Drive
-	}
-	var chunkTasks []chunkTask
+	var chunkTasks []*chunkTask
 	for index := range registers {
 		register := &registers[index]
 		view, err := register.Chosen(ctx, f.Meta)
@@ -166,7 +268,9 @@ func (f *Filler) copyRegisters(
 								&inlineShardTask{Addr: register.Addr, Group: register.Group, Data: *data, Index: shardIndex})
 							registerIndexes[dest.Num()] = append(registerIndexes[dest.Num()], index)
 						default:
-							chunkTasks = append(chunkTasks, chunkTask{index, *data, chunkIndex, dest})
+							chunkTasks = append(chunkTasks, f.newChunkTask(fill, chunkGroup, positions, heal.NewShard{
+								Addr: register.Addr, Data: *data, Chunk: work.ChunkOf(register.Addr, data, chunkIndex), Index: shardIndex,
+							}, &failures[index]))
 						}
 					})
 				}
@@ -187,21 +291,8 @@ func (f *Filler) copyRegisters(
 			}
 		}
 	}
-	var mu sync.Mutex // guards the error slice, fill.state.Shards and fill.state.Bytes
-	work.Each(f.Concurrency, chunkTasks, func(task chunkTask) {
-		register := &registers[task.register]
-		written, err := f.fillChunk(ctx, layout, register.Group, register.Addr, &task.data, task.chunkIndex, task.dest)
-		mu.Lock()
-		defer mu.Unlock()
-		if err != nil && failures[task.register] == nil {
-			failures[task.register] = err
-		}
-		if written > 0 {
-			fill.state.Shards++
-			fill.state.Bytes += written
-		}
-		fill.publishProgress()
-	})
+	f.fillChunks(ctx, fill, layout, chunkTasks)
+	var mu sync.Mutex // guards the error slice
 	type rowTask struct {
 		register, pos int
 		dest          node.Drive
@@ -230,56 +321,6 @@ func (f *Filler) copyRegisters(
 	return failed
 }
 
-// fillChunk ensures that the destination drive has an intact shard of one chunk. It normally writes
-// only that shard. The other shards serve as sources, and only the parts that are read are
-// verified.
-func (f *Filler) fillChunk(
-	ctx context.Context, layout *placement.Layout, group placement.Group, addr metadata.Address, data *metadata.Data,
-	chunkIndex uint32, dest node.Drive,
-) (written int64, err error) {
-	chunkGroup, chunk := work.ChunkGroup(layout, group, data, chunkIndex), work.ChunkOf(addr, data, chunkIndex)
-	positions, err := work.PlacesOf(chunkGroup, data)
-	if err != nil {
-		return 0, err
-	}
-	shardIndex := slices.Index(positions, chunkGroup.Position(dest.Num()))
-	err = f.VerifyShard(ctx, dest, chunk, shardIndex)
-	if err == nil || ctx.Err() != nil {
-		return 0, err
-	}
-	if errs.Is(err, errs.NotFound) {
-		shards := make([]heal.ShardState, data.Profile.N())
-		for index := range shards {
-			shard := &shards[index]
-			shard.Num = chunkGroup.Drives[positions[index]]
-			shard.Former = f.Former(chunkGroup, positions[index])
-			if shard.Drive, _ = f.Drive(shard.Num); index != shardIndex {
-				shard.Good = shard.Drive != nil
-				shard.Presumed = true
-			}
-		}
-		shards[shardIndex].Drive = dest
-		if err = f.shards.RebuildFiles(ctx, addr, data, chunk, shards, []int{shardIndex}); err == nil && shards[shardIndex].Good {
-			return erasure.ShardFileSize(chunk.Profile, chunk.Size), nil
-		}
-	}
-	if ctx.Err() != nil {
-		return 0, ctx.Err()
-	}
-	// The shard or one of its sources is damaged. Verify and repair all shards of the chunk.
-	if _, err := f.shards.Chunk(ctx, layout, group, addr, data, chunkIndex); errors.Is(err, heal.ErrLost) {
-		// The record may have changed since it was read. Only RepairRecord, which rereads it,
-		// reports a loss.
-		return 0, errs.E("rebalance.fillChunk", errs.Unavailable, "too few shards were found; will reread the object's metadata in case it has changed")
-	} else if err != nil {
-		return 0, err
-	}
-	if err := f.VerifyShard(ctx, dest, chunk, shardIndex); err != nil {
-		return 0, err
-	}
-	return erasure.ShardFileSize(chunk.Profile, chunk.Size), nil
-}
-
 // installRow installs the chosen row of a register on the destination drive, which is the member
 // with index pos.
 func (f *Filler) installRow(ctx context.Context, register *sweep.Register, pos int, dest node.Drive) error {
@@ -301,25 +342,21 @@ func (f *Filler) installRow(ctx context.Context, register *sweep.Register, pos i
 	return f.Meta.ResyncVerified(ctx, register.Group, register.Addr, []int{pos}, metadata.Ballot{})
 }
 
-// reconcile retries the failed registers, compares the destination drives with all other drives,
-// and repairs the differences. The callback selects the slices of the key hash space to compare. If
-// it is nil, all slices are compared.
-func (f *Filler) reconcile(ctx context.Context, fill *fillJob, includesSlice func(slice uint16) bool) error {
+// reconcile retries the failed registers, compares the records and the shard rows of the destination
+// drives with those of the other drives, and repairs the differences. It fails with errs.Busy if
+// the callback reports that other work has priority.
+func (f *Filler) reconcile(ctx context.Context, fill *fillJob, shouldYield func() bool) error {
 	if err := f.retryFailed(ctx, fill); err != nil {
 		return err
 	}
-	for driveNum, dest := range fill.destinations {
-		if err := f.reconcileDrive(ctx, fill, driveNum, dest, includesSlice); err != nil {
-			return err
-		}
+	if err := f.compareRecords(ctx, fill); err != nil || !f.isScoped() {
+		return err
 	}
-	return nil
+	return f.compareShardRows(ctx, fill, shouldYield)
 }
 
-func (f *Filler) reconcileDrive(
-	ctx context.Context, fill *fillJob, driveNum uint16, dest node.Drive, includesSlice func(slice uint16) bool,
-) error {
-	const op = "rebalance.reconcileDrive"
+func (f *Filler) compareRecords(ctx context.Context, fill *fillJob) error {
+	const op = "rebalance.compareRecords"
 	for range maxVerifyRounds {
 		if f.Paused() {
 			return errs.E(op, errs.Busy, "healing is paused")
@@ -330,19 +367,21 @@ func (f *Filler) reconcileDrive(
 		if offline = slices.DeleteFunc(offline, f.Retired); len(offline) > 0 {
 			return errs.E(op, errs.Unavailable, "cannot verify the new drive's records: another drive that is needed for the comparison is offline")
 		}
-		differingSlices, err := sweep.Differing(ctx, layout, dest, online)
-		if includesSlice != nil {
-			differingSlices = slices.DeleteFunc(differingSlices, func(slice uint16) bool { return !includesSlice(slice) })
-		}
+		keySlices := f.scopeOf(fill, layout).keySlices(layout)
+		differingSlices, err := sweep.DifferingAny(ctx, layout, slices.Collect(maps.Values(fill.destinations)), online)
+		differingSlices = slices.DeleteFunc(differingSlices, func(slice uint16) bool { return !slices.Contains(keySlices, slice) })
 		if err != nil || len(differingSlices) == 0 {
 			return err
 		}
 		differingRecords := 0
 		err = sweep.ReadSlices(ctx, f.Env, layout, online, differingSlices, func(registers []sweep.Register) error {
 			registers = slices.DeleteFunc(registers, func(register sweep.Register) bool {
-				pos := register.Group.Position(driveNum)
 				newest, chosen := register.Top()
-				return pos < 0 || chosen && register.Rows[pos] != nil && register.Rows[pos].State.ID == newest.State.ID
+				current := true
+				fill.forEachTarget(register.Group, func(pos int, _ node.Drive) {
+					current = current && chosen && register.Rows[pos] != nil && register.Rows[pos].State.ID == newest.State.ID
+				})
+				return current
 			})
 			differingRecords += len(registers)
 			unrepaired, lostCount := f.repairEach(ctx, f.copyRegisters(ctx, fill, layout, registers))

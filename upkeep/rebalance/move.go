@@ -12,7 +12,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -29,8 +31,8 @@ import (
 //     metadata.Client.Swap. A partition is blocked during its swap, and that time is measured. Each
 //     partition replaces one member at a time. Its next move starts only when the shards of the
 //     previous one have been copied. Pausing healing delays moves that have not started.
-//   - Shards: all registers are walked, and each destination drive receives its rows and shards
-//     (fill.go).
+//   - Shards: each destination drive receives its rows and shards in a walk (fill.go), which its
+//     own node performs (delegate.go).
 //   - Verify: the rows of the destination drives are compared with those of the other members.
 //     Every shard on a source drive must also be on its destination drive, unless no record
 //     references the shard and no write in flight can still add a reference.
@@ -52,6 +54,7 @@ type planRun struct {
 	fullCopyBatch   int             // batch size if all rows are copied while partitions are blocked
 	savedOn         map[uint16]bool // destination drives on which the state was stored
 	State           moveProgress
+	delegated       fillState // the counts of the nodes' unfinished walks
 	Loaded          bool
 	meter           work.Meter
 	job             health.Job // guarded by Moves.mu
@@ -95,6 +98,10 @@ type Moves struct {
 	Fences    func() []metadata.Fence // optional
 	Batch     int                     // maximum partitions per membership change
 	Soon      atomic.Bool             // retry partitions that are in backoff
+	// AskFill requests a call of FillLocal, which alone uses the two fields that follow.
+	AskFill     work.Signal
+	localFiller *Filler
+	fillFailed  time.Time
 
 	mu      sync.Mutex // guards the current field, and the job status that it points to
 	current *planRun
@@ -135,9 +142,14 @@ const (
 // NewMoves returns a Moves. If plans is nil, there are never any moves.
 func NewMoves(rebuilds *Rebuilds, plans MoveControl) *Moves {
 	filler := rebuilds.filler
+	// Only the jobs goroutine may save the list of lost data. Until it does, the repair rows of the
+	// lost registers preserve the list.
+	localFiller := *filler
+	localFiller.saveLostList = func(context.Context) error { return nil }
 	return &Moves{Env: rebuilds.Env, workLists: filler.workLists, repairs: filler.repairs, filler: filler,
 		rebuilds: rebuilds, doubts: rebuilds.doubts, deletions: rebuilds.deletions, Plans: plans,
-		Mover: rebuilds.Mover, Fences: rebuilds.Fences, Batch: maxBatchSize}
+		Mover: rebuilds.Mover, Fences: rebuilds.Fences, Batch: maxBatchSize,
+		AskFill: work.NewSignal(), localFiller: &localFiller}
 }
 
 // Open reports whether any process is executing a plan or still has shards to move.
@@ -285,8 +297,10 @@ func (m *Moves) finishRun(ctx context.Context, run *planRun) {
 		}
 	}
 	for _, drive := range drives {
-		if err := drive.SetJob(ctx, work.JobMove, nil); err != nil {
-			m.Logger.Debug("failed to delete the saved progress of a layout plan", "drive", drive.Num(), "err", err)
+		for _, name := range []string{work.JobMove, work.JobFillOrder, work.JobFillReport} {
+			if err := drive.SetJob(ctx, name, nil); err != nil {
+				m.Logger.Debug("failed to delete the saved progress of a layout plan", "drive", drive.Num(), "err", err)
+			}
 		}
 	}
 	m.AskUpkeep.Kick() // source drives can now delete moved shards
@@ -294,7 +308,8 @@ func (m *Moves) finishRun(ctx context.Context, run *planRun) {
 
 // updateStatus updates the job's status.
 func (m *Moves) updateStatus(run *planRun, update func(*health.Job)) {
-	state := &run.State
+	state := run.State
+	state.addCounts(&run.delegated)
 	run.meter.Mark(m.Now(), state.Done, state.Bytes)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -416,35 +431,23 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 	if err := m.startWalk(ctx, run); err != nil || len(run.State.Moves) == 0 {
 		return err
 	}
-	fill := &fillJob{state: &run.State.fillState, destinations: make(map[uint16]node.Drive),
-		publishProgress: func() { m.updateStatus(run, func(*health.Job) {}) },
-		save:            func(ctx context.Context) error { return m.saveProgress(ctx, run) }}
-	type memberSlot struct {
-		partition uint32
-		position  int
-	}
-	movedSlots, movedSlices := make(map[memberSlot]bool), make(map[uint16]bool)
-	layout := m.Layout()
-	for _, move := range run.State.Moves {
-		dest, ok := m.Drive(move.To)
+	var destinations []node.Drive
+	for _, driveNum := range destinationsOf(run.State.Moves) {
+		dest, ok := m.Drive(driveNum)
 		if !ok {
-			return errs.E(op, errs.Unavailable, fmt.Sprintf("destination drive %d is not in service", move.To))
+			return errs.E(op, errs.Unavailable, fmt.Sprintf("destination drive %d is not in service", driveNum))
 		}
-		fill.destinations[move.To] = dest
-		movedSlots[memberSlot{move.Partition, move.Position}] = true
-		for slice := range uint16(placement.Slices) {
-			if first, count := sweep.PartitionsIn(layout, slice); first <= move.Partition && move.Partition < first+count {
-				movedSlices[slice] = true
-			}
-		}
+		destinations = append(destinations, dest)
 	}
-	fill.selectsMember = func(group placement.Group, pos int) bool { return movedSlots[memberSlot{group.Partition, pos}] }
+	fill := newMoveFill(&run.State.fillState, run.State.Moves, destinations)
+	fill.publishProgress = func() { m.updateStatus(run, func(*health.Job) {}) }
+	fill.save = func(ctx context.Context) error { return m.saveProgress(ctx, run) }
 	// Remove the source drives' rows before their shards, because a drive does not delete released
 	// data that its rows still reference. Offline drives are retried below.
-	if err := m.removeSourceRows(ctx, layout, run, false); err != nil {
+	if err := m.removeSourceRows(ctx, m.Layout(), run, false); err != nil {
 		return err
 	}
-	for !run.State.Walked {
+	for step := 0; !run.State.Walked; step++ {
 		m.updateStatus(run, func(job *health.Job) { job.State, job.Phase = health.JobRunning, health.PhaseShards })
 		if m.Paused() {
 			m.updateStatus(run, func(job *health.Job) { job.State = health.JobPaused })
@@ -458,12 +461,18 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 			m.AskJobs.Kick()
 			return errs.E(op, errs.Busy, "some partitions are blocked until they finish switching to new drives")
 		}
-		if err := m.filler.fillPage(ctx, fill); err != nil {
+		var err error
+		if !m.delegates(ctx, run, destinations) {
+			err = m.filler.fillPage(ctx, fill)
+		} else if err = m.pollReports(ctx, run); err == nil && !run.State.Walked && !retry.Sleep(ctx, pollBackoff.Delay(step)) {
+			err = ctx.Err()
+		}
+		if err != nil {
 			return err
 		}
 	}
 	m.updateStatus(run, func(job *health.Job) { job.State, job.Phase = health.JobRunning, health.PhaseVerify })
-	if err := m.filler.reconcile(ctx, fill, func(slice uint16) bool { return movedSlices[slice] }); err != nil {
+	if err := m.filler.reconcile(ctx, fill, func() bool { return m.rebuilds.joinPending() || m.PartitionsBlocked() }); err != nil {
 		return err
 	}
 	if err := m.removeSourceRows(ctx, m.Layout(), run, true); err != nil {
@@ -482,6 +491,25 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 	run.Plan.Done += len(run.State.Moves)
 	run.State.Round, run.State.Upto = 0, 0
 	return m.saveProgress(ctx, run)
+}
+
+// newMoveFill returns a job that performs those of the moves that lead to the given drives. The
+// caller must set its callbacks.
+func newMoveFill(state *fillState, moves []placement.Move, destinations []node.Drive) *fillJob {
+	type memberSlot struct {
+		partition uint32
+		position  int
+	}
+	movedSlots := make(map[memberSlot]bool)
+	for _, move := range moves {
+		movedSlots[memberSlot{move.Partition, move.Position}] = true
+	}
+	fill := &fillJob{state: state, destinations: make(map[uint16]node.Drive),
+		selectsMember: func(group placement.Group, pos int) bool { return movedSlots[memberSlot{group.Partition, pos}] }}
+	for _, dest := range destinations {
+		fill.destinations[dest.Num()] = dest
+	}
+	return fill
 }
 
 // blocksPartitions reports whether the plan has started moves that block their partitions.
@@ -552,11 +580,16 @@ func (m *Moves) startWalk(ctx context.Context, run *planRun) error {
 		}
 	}
 	state.Round, state.Upto = hashMoves(state.Moves), maxLayout
-	state.After, state.Walked, state.Behind, state.Done, state.Total, state.TotalBytes = nil, onlyWidening(state.Moves),
-		nil, 0, 0, 0
-	online, _ := m.Members(m.Layout())
+	state.walkPosition, state.Walked, state.Behind = walkPosition{}, onlyWidening(state.Moves), nil
+	state.Compared = erasure.ShardID{}
+	state.Done, state.Total, state.TotalBytes, run.delegated = 0, 0, 0, fillState{}
+	layout := m.Layout()
+	online, _ := m.Members(layout)
 	for _, drive := range online {
 		if shards, _, err := drive.ShardUsage(ctx); err == nil {
+			if m.filler.isScoped() {
+				shards = shards * int64(len(state.Moves)) / int64(max(len(layout.PartitionsOf(drive.Num())), len(state.Moves), 1))
+			}
 			state.Total = max(state.Total, shards) // the best estimate of the number of registers
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -38,6 +39,7 @@ func TestMoverStateFitsSizeLimit(t *testing.T) {
 // runnerWithDrive returns a Runner that simulates a process whose only local drive is driveNum.
 func (w *world) runnerWithDrive(driveNum uint16) *upkeep.Runner {
 	config := w.Healer.Config
+	config.Features = upgrade.At(4) // The mover fills the drives of other processes itself.
 	config.Local = func() []node.Drive {
 		drive, ok := w.Shards(driveNum)
 		if !ok {

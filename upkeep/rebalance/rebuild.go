@@ -30,8 +30,8 @@ const swapBatchSize = 256
 //   - Membership: the replacement drive takes the old drive's place in each partition, with
 //     metadata.Client.Swap, and from then on receives new writes. Pausing healing does not stop
 //     this phase, because a partition in the middle of a swap is unavailable.
-//   - Shards: all registers are walked in address order. For each register that involves the drive,
-//     the shards are written and verified before the row, so that a row never exists without its
+//   - Shards: the registers of the drive's partitions are walked in address order (fill.go). The
+//     shards are written and verified before the row, so that a row never exists without its
 //     shard.
 //   - Verify: failed registers are retried, and the drive's rows are compared with those of the
 //     other drives, one slice of the key hash space at a time. A register whose data is lost
@@ -69,6 +69,11 @@ type Rebuilds struct {
 	Mover        Mover
 	Fences       func() []metadata.Fence // optional
 	Batch        int                     // partitions per membership change
+	// LastCheck returns when the newest integrity check began, and whether a partial check is enough
+	// to make the last result valid again.
+	LastCheck func() (begun time.Time, restorable bool)
+
+	owedChecks map[uint16]owedCheck // by local drive; only the jobs goroutine uses it
 
 	mu   sync.Mutex             // guards the map below, and the fields of each rebuild that say so
 	jobs map[uint64]*rebuildJob // by replacement ID
@@ -82,7 +87,8 @@ func NewRebuilds(
 ) *Rebuilds {
 	return &Rebuilds{Env: filler.Env, filler: filler, doubts: doubts, deletions: deletions, Replacements: replacements,
 		Control: control, Mover: mover, Fences: fences,
-		Batch: swapBatchSize, jobs: make(map[uint64]*rebuildJob)}
+		LastCheck: func() (time.Time, bool) { return time.Time{}, false },
+		Batch:     swapBatchSize, jobs: make(map[uint64]*rebuildJob), owedChecks: make(map[uint16]owedCheck)}
 }
 
 // rebuildState is the progress that is stored on the replacement drive.
@@ -91,12 +97,17 @@ type rebuildState struct {
 	Begun       time.Time
 	fillState
 	Partial partialState `json:",omitzero"`
+	// OnlyFailure means that every chunk of the old drive is known to have shards on other drives,
+	// unless it was lost before. The rebuild then finds all chunks, and needs no full check.
+	OnlyFailure bool `json:",omitempty"`
+	Verified    bool `json:",omitempty"` // Only the check that follows the rebuild remains.
 }
 
 // Work advances the replacements whose new drive is local, one at a time. It stops early if the
 // callback reports that other work has priority.
 func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	replacements := r.Replacements()
+	r.requestOwedChecks(ctx, replacements)
 	r.mu.Lock()
 	for id := range r.jobs {
 		if !slices.ContainsFunc(replacements, func(replacement Replacement) bool { return replacement.ID == id }) {
@@ -135,7 +146,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	}
 	var joined []*rebuildJob
 	for _, rebuild := range jobs {
-		r.doubts.Taint("a drive was replaced")
+		r.doubts.TaintAway(rebuild.Replacement.New)
 		r.updateStatus(rebuild, func(*health.Job) { rebuild.lastAttempt = r.Now() })
 		if rebuild.Replacement.Joined && r.Paused() {
 			r.updateStatus(rebuild, func(job *health.Job) { job.State = health.JobPaused })
@@ -258,6 +269,7 @@ func (r *Rebuilds) fillReplacement(ctx context.Context, rebuild *rebuildJob, sho
 			r.AskJobs.Kick() // another replacement must join first
 			return nil
 		}
+		rebuild.state.OnlyFailure = rebuild.state.OnlyFailure && r.isOnlyFailure(ctx, fill)
 		if err := r.filler.fillPage(ctx, fill); err != nil {
 			return errs.Wrap(op, err)
 		}
@@ -270,7 +282,11 @@ func (r *Rebuilds) fillReplacement(ctx context.Context, rebuild *rebuildJob, sho
 		return nil
 	}
 	r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Phase, job.LastErr = health.JobRunning, health.PhaseVerify, "" })
-	if err := r.filler.reconcile(ctx, fill, nil); err != nil {
+	if err := r.filler.reconcile(ctx, fill, func() bool { return shouldYield() || r.joinPending() }); err != nil {
+		return errs.Wrap(op, err)
+	}
+	rebuild.state.Verified = true
+	if err := fill.save(ctx); err != nil {
 		return errs.Wrap(op, err)
 	}
 	// Commit point: the replacement is finished. The rest is cleanup.
@@ -286,8 +302,8 @@ func (r *Rebuilds) fillReplacement(ctx context.Context, rebuild *rebuildJob, sho
 	r.EndJob(rebuild.job)
 	delete(r.jobs, rebuild.Replacement.ID)
 	r.mu.Unlock()
-	r.doubts.StartCheck()
-	return errs.Wrap(op, dest.SetJob(ctx, work.JobRebuild, nil))
+	r.requestCheck(dest.Num(), &rebuild.state)
+	return nil
 }
 
 func (r *Rebuilds) loadProgress(ctx context.Context, rebuild *rebuildJob, dest node.Drive) error {
@@ -296,7 +312,7 @@ func (r *Rebuilds) loadProgress(ctx context.Context, rebuild *rebuildJob, dest n
 		return err
 	}
 	if state.Replacement != rebuild.Replacement.ID {
-		state = rebuildState{Replacement: rebuild.Replacement.ID, Begun: rebuild.Replacement.Begun}
+		state = rebuildState{Replacement: rebuild.Replacement.ID, Begun: rebuild.Replacement.Begun, OnlyFailure: true}
 		// Estimate the amount of work from the usage of the other drives.
 		layout := r.Layout()
 		online, _ := r.Members(layout)

@@ -39,13 +39,20 @@ func TestReplacedDriveIsRebuiltAndVerified(t *testing.T) {
 			w.Replace(1, 9)
 			// This write happens before the replacement drive becomes a member.
 			want["late"] = w.Put("late", 175<<10)
+			records := 0 // in the partitions of the old drive
+			for key := range want {
+				if layout := w.Control.Layout(); layout.Group(layout.PartitionOf(1, []byte(key))).Position(1) >= 0 {
+					records++
+				}
+			}
 			w.Rebuilt()
 			status := w.Healer.Status()
 			if len(status.Jobs) == 0 {
 				t.Fatalf("after the rebuild, the status is %+v, want it to list the rebuild job", status)
 			}
 			i := slices.IndexFunc(status.Jobs, func(job health.Job) bool { return job.Kind == health.KindRebuild })
-			if job := status.Jobs[i]; job.State != health.JobDone || job.Drive != 9 || job.Done < int64(len(want)) ||
+			if job := status.Jobs[i]; job.State != health.JobDone || job.Drive != 9 || job.Done < int64(records) ||
+				job.Done > int64(records)+1 || // The deleted key may be among them.
 				job.Shards < 30 || job.Bytes == 0 || job.Bad != 0 {
 				t.Errorf("the rebuild job is %+v, want a finished rebuild of drive 9 with copied shards and no failures", job)
 			}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/metadata"
@@ -189,32 +190,8 @@ func (m *Moves) checkSourceShard(
 ) error {
 	addr := row.Address
 	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
-	referenced, dead, err := m.NamedBy(ctx, group, addr, row.ID.Data)
-	if err != nil || dead {
+	if referenced, err := m.filler.preemptWrites(ctx, group, addr, row.ID.Data); err != nil || !referenced {
 		return err
-	}
-	if !referenced {
-		epoch, bucketExists, err := m.Buckets.BucketEpoch(ctx, addr.Bucket)
-		if err != nil {
-			return err
-		}
-		if !bucketExists {
-			epoch = ^uint64(0)
-		}
-		// This round forces any write that was about to reference the shard to prepare again and
-		// recount its shards. The source drive is no longer a member, so its shard no longer
-		// counts.
-		if _, unreferenced, err := m.Meta.Orphan(ctx, group, addr, row.ID.Data, epoch); err != nil || unreferenced {
-			return err
-		}
-		// A proposal references the shard. Either the round above has decided that proposal, or the
-		// following read does.
-		if referenced, dead, err = m.NamedBy(ctx, group, addr, row.ID.Data); err != nil || dead {
-			return err
-		}
-		if !referenced {
-			return errs.E("rebalance.checkSourceShard", errs.Conflict, "a write in progress might still need a shard on the source drive")
-		}
 	}
 	if _, err := m.repairs.RepairRecord(ctx, addr); err != nil {
 		return err
@@ -223,7 +200,7 @@ func (m *Moves) checkSourceShard(
 		return nil
 	}
 	// The data may have been deleted concurrently. Otherwise the repair did not reach this shard.
-	if referenced, _, err = m.NamedBy(ctx, group, addr, row.ID.Data); err != nil || !referenced {
+	if referenced, _, err := m.NamedBy(ctx, group, addr, row.ID.Data); err != nil || !referenced {
 		return err
 	}
 	// The repair of written-off data fails until everything that might be usable has been copied.
@@ -231,4 +208,30 @@ func (m *Moves) checkSourceShard(
 		return nil
 	}
 	return errs.E("rebalance.checkSourceShard", errs.Unavailable, "a shard could not be copied to its new drive yet")
+}
+
+// preemptWrites reports whether a register references the data. If it does not, a write that was
+// about to do so must now prepare again and recount its shards. The shards of former members then no
+// longer count.
+func (f *Filler) preemptWrites(ctx context.Context, group placement.Group, addr metadata.Address, id erasure.DataID) (referenced bool, err error) {
+	referenced, dead, err := f.NamedBy(ctx, group, addr, id)
+	if err != nil || dead || referenced {
+		return referenced, err
+	}
+	epoch, bucketExists, err := f.Buckets.BucketEpoch(ctx, addr.Bucket)
+	if err != nil {
+		return false, err
+	}
+	if !bucketExists {
+		epoch = ^uint64(0)
+	}
+	if _, unreferenced, err := f.Meta.Orphan(ctx, group, addr, id, epoch); err != nil || unreferenced {
+		return false, err
+	}
+	// A proposal references the data. Either the round above has decided that proposal, or the
+	// following read does.
+	if referenced, dead, err = f.NamedBy(ctx, group, addr, id); err == nil && !dead && !referenced {
+		err = errs.E("rebalance.preemptWrites", errs.Conflict, "a write in progress might still need a shard on the source drive")
+	}
+	return referenced, err
 }

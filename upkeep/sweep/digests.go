@@ -2,11 +2,13 @@ package sweep
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -28,13 +30,19 @@ func PartitionsIn(l *placement.Layout, slice uint16) (first, count uint32) {
 // differ temporarily. Differing compares up to digestLooks times and returns only the slices that
 // differed every time.
 func Differing(ctx context.Context, l *placement.Layout, d node.Drive, others []node.Drive) ([]uint16, error) {
-	list, err := differingOnce(ctx, l, d, others)
+	return DifferingAny(ctx, l, []node.Drive{d}, others)
+}
+
+// DifferingAny returns the union of Differing for several drives. It reads the digests of each drive
+// only once per comparison.
+func DifferingAny(ctx context.Context, l *placement.Layout, drives, others []node.Drive) ([]uint16, error) {
+	list, err := differingOnce(ctx, l, drives, others)
 	for i := 1; i < digestLooks && err == nil && len(list) > 0; i++ {
 		if !retry.Sleep(ctx, digestPause) {
 			return nil, ctx.Err()
 		}
 		var again []uint16
-		again, err = differingOnce(ctx, l, d, others)
+		again, err = differingOnce(ctx, l, drives, others)
 		list = slices.DeleteFunc(list, func(s uint16) bool { _, still := slices.BinarySearch(again, s); return !still })
 	}
 	return list, err
@@ -45,41 +53,36 @@ const (
 	digestPause = 100 * time.Millisecond
 )
 
-func differingOnce(ctx context.Context, l *placement.Layout, d node.Drive, others []node.Drive) ([]uint16, error) {
-	own, err := d.Digests(ctx)
-	if err != nil {
-		return nil, err
-	}
-	differ := make([]bool, placement.Slices)
-	for _, o := range others {
-		if o.Num() == d.Num() {
+func differingOnce(ctx context.Context, l *placement.Layout, drives, others []node.Drive) (list []uint16, err error) {
+	digests, compared := make(map[uint16][]metadata.Digest), make(map[uint16]bool)
+	for i, d := range slices.Concat(drives, others) {
+		if digests[d.Num()] != nil {
 			continue
 		}
-		theirs, err := o.Digests(ctx)
-		if err != nil {
+		compared[d.Num()] = i < len(drives)
+		if digests[d.Num()], err = d.Digests(ctx); err != nil {
 			return nil, err
-		}
-		if len(own) != len(differ) || len(theirs) != len(differ) {
+		} else if len(digests[d.Num()]) != placement.Slices {
 			return nil, errs.E("sweep.compare", errs.Internal, "internal error: a drive returned the wrong number of metadata checksums")
 		}
-		for s := range differ {
-			if differ[s] || own[s] == theirs[s] {
-				continue
-			}
-			first, count := PartitionsIn(l, uint16(s))
-			for p := first; p < first+count; p++ {
-				g := l.Group(p)
-				if g.Position(d.Num()) >= 0 && (g.Position(o.Num()) >= 0 || count > 1) {
-					differ[s] = true
-					break
-				}
-			}
-		}
 	}
-	var list []uint16
-	for s, yes := range differ {
-		if yes {
-			list = append(list, uint16(s))
+	all := slices.Collect(maps.Keys(digests))
+	for s := range uint16(placement.Slices) {
+		first, count := PartitionsIn(l, s)
+		differs := false
+		for p := first; p < first+count && !differs; p++ {
+			members, peers := l.Group(p).Drives, all
+			if count == 1 {
+				peers = members
+			}
+			differs = slices.ContainsFunc(members, func(num uint16) bool {
+				return compared[num] && slices.ContainsFunc(peers, func(peer uint16) bool {
+					return digests[peer] != nil && digests[peer][s] != digests[num][s]
+				})
+			})
+		}
+		if differs {
+			list = append(list, s)
 		}
 	}
 	return list, nil

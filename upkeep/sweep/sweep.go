@@ -109,8 +109,35 @@ func (w *Sweep[S, R]) States() map[uint16]*S { return w.states }
 
 // Drive starts a walk of d if one is due, and continues the current walk as far as possible.
 func (w *Sweep[S, R]) Drive(ctx context.Context, d node.Drive) error {
+	return w.walk(ctx, d, func() bool { return true })
+}
+
+// Scan is like Drive for each of the drives in turn, but runs only during the maintenance window. A
+// full drive ignores the window, because scans free space.
+func (w *Sweep[S, R]) Scan(ctx context.Context, drives []node.Drive) error {
+	// The first drive rotates, so that a short window starves none. It stays for two windows, because
+	// scans take turns too.
+	first := w.env.WindowNumber() / 2
+	var failures []error
+	for i := range drives {
+		d := drives[(first+i)%len(drives)]
+		isFull := func(local node.Drive) bool { return local.Num() == d.Num() && w.env.IsFull(ctx, local) }
+		err := w.walk(ctx, d, func() bool { return w.env.InWindow() || slices.ContainsFunc(w.env.Open(), isFull) })
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if s := w.states[d.Num()]; s != nil && w.at(s).Walking() && w.env.Now().Sub(w.at(s).Begun) > work.Overdue {
+			w.env.WarnShortWindow(w.name, "the daily "+w.name+" scan of a drive has been running for more than two days")
+		}
+		failures = append(failures, err)
+	}
+	return errors.Join(failures...)
+}
+
+// walk implements Drive. It starts a walk and each page only if allowed returns true.
+func (w *Sweep[S, R]) walk(ctx context.Context, d node.Drive, allowed func() bool) error {
 	s, err := w.State(ctx, d)
-	if err != nil {
+	if err != nil || !allowed() {
 		return err
 	}
 	due, err := w.work.Due(ctx, d, s)
@@ -130,7 +157,7 @@ func (w *Sweep[S, R]) Drive(ctx context.Context, d node.Drive) error {
 		}
 		*s = next
 	}
-	for w.at(s).Walking() && w.work.May(s) {
+	for w.at(s).Walking() && allowed() && w.work.May(s) {
 		switch err := w.page(ctx, d, s); {
 		case errors.Is(err, ErrAgain):
 		case err != nil:

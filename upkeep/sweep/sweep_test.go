@@ -10,9 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
@@ -238,3 +240,46 @@ func TestFirstOnlineMemberOwnsPartition(t *testing.T) {
 type found map[uint16]node.Drive
 
 func (f found) Shards(num uint16) (node.Drive, bool) { d, ok := f[num]; return d, ok }
+
+// fullShelf is a shelf that reports its state.
+type fullShelf struct {
+	*shelf
+	info disk.DriveInfo
+}
+
+func (s *fullShelf) Info() disk.DriveInfo { return s.info }
+
+func TestScanRunsOnlyInsideTheWindowAndStarvesNoDrive(t *testing.T) {
+	c := newCounts()
+	c.newProcess()
+	first, second := &fullShelf{shelf: newShelf(1, 10*pageRows)}, &fullShelf{shelf: newShelf(2, 10*pageRows)}
+	drives, env := []node.Drive{first, second}, c.sweep.env
+	env.Open = func() []node.Drive { return drives }
+	env.Configure(health.Settings{Window: "22:00-01:00"})
+	c.fails = func() error { // Each page takes an hour.
+		c.now = c.now.Add(time.Hour)
+		return nil
+	}
+	scan := func() (firstRows, secondRows int64) {
+		if err := c.sweep.Scan(t.Context(), drives); err != nil {
+			t.Fatal(err)
+		}
+		return c.sweep.states[1].Walk.Rows, c.sweep.states[2].Walk.Rows
+	}
+	for range 5 { // The first window starts the period.
+		c.now = env.Window().NextOpening(c.now)
+		scan()
+	}
+	calls := first.calls + second.calls
+	if firstRows, secondRows := scan(); firstRows != 6*pageRows || secondRows != 6*pageRows || first.calls+second.calls != calls {
+		t.Errorf("the drives have scanned %d and %d rows, and got %d calls outside the window; want six pages each and no calls",
+			firstRows, secondRows, first.calls+second.calls-calls)
+	}
+	if len(env.WindowWarnings()) != 1 {
+		t.Errorf("the warnings are %q, want one", env.WindowWarnings())
+	}
+	first.info.State = disk.StateFull
+	if firstRows, secondRows := scan(); firstRows != 0 || secondRows != 6*pageRows {
+		t.Errorf("the walks are at %d and %d rows, want only that of the full drive finished", firstRows, secondRows)
+	}
+}

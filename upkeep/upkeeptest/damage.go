@@ -3,16 +3,14 @@ package upkeeptest
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -21,29 +19,27 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// Flip changes one byte of a shard file.
+// Flip changes one byte of a shard, at an offset of its shard file.
 func (w *World) Flip(num uint16, id erasure.ShardID, off int64) {
 	w.T.Helper()
+	found := false
 	for _, p := range w.Set.Status() {
 		if p.Num != num {
 			continue
 		}
-		name := w.FS.PathJoin(p.Path, "shards", id.Data.String()[:2], fmt.Sprintf("%s.%d.%d", id.Data, id.Chunk, id.Index))
-		f, err := w.FS.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
-		if err != nil {
-			w.T.Fatal(err)
+		for _, s := range shardtest.Shards(w.FS, p.Path) {
+			if s.ID != id {
+				continue
+			}
+			found = true
+			if err := s.Flip(off); err != nil {
+				w.T.Fatal(err)
+			}
 		}
-		var b [1]byte
-		if _, err = f.ReadAt(b[:], off); err == nil {
-			b[0] ^= 0x40
-			_, err = f.WriteAt(b[:], off)
-		}
-		if err := errors.Join(err, f.Close()); err != nil {
-			w.T.Fatal(err)
-		}
-		return
 	}
-	w.T.Fatalf("no drive %d", num)
+	if !found {
+		w.T.Fatalf("drive %d has no shard %v", num, id)
+	}
 }
 
 // Vanish deletes the shards of key from a drive, without changing the record or queuing a repair.

@@ -167,7 +167,7 @@ func (c *Counts) Work(ctx context.Context) error {
 	if c.Layout() == nil || !c.features.Supports(upgrade.UsageCounters) || c.Paused() {
 		return nil
 	}
-	if now := c.Now(); c.looked.IsZero() || work.Passed(now, c.looked, Look) {
+	if now := c.Now(); c.looked.IsZero() || work.Passed(now, c.looked, Look) && c.InWindow() {
 		t, err := c.Collect(ctx)
 		switch {
 		case errs.Is(err, errs.Unavailable):
@@ -205,7 +205,7 @@ func (c *Counts) step(ctx context.Context) (more bool, err error) {
 				old = num
 			}
 		}
-		if old == 0 {
+		if old == 0 || !c.InWindow() {
 			return false, nil
 		}
 	}

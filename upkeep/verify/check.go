@@ -3,12 +3,18 @@ package verify
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/sweep"
@@ -22,8 +28,8 @@ import (
 // A check does not cover later writes, so checks also start automatically. While the scrubs are on
 // schedule, an automatic check normally reads no shard contents. It verifies only that the rows are
 // equal and that each shard is present with the correct length (checkState.Light). It reads the
-// contents only if most shards were written after the drives were last fully read. As a result,
-// checks read new data once or twice, in addition to the reads by scrubs.
+// contents only if most shards were written after the drives were last fully read. The scrubs do
+// that reading (rounds.go).
 type Check struct {
 	*work.Env
 	shards     *heal.Shards
@@ -33,6 +39,8 @@ type Check struct {
 	passes     *heal.Passes
 	returned   *heal.Returned
 	doubts     *heal.Doubts
+	scrubs     *Scrubs
+	features   upgrade.Gate
 	// Checks coordinates the check between processes. If nil, this process runs it.
 	Checks Checks
 	// CheckEvery is the minimum interval between automatic checks. A negative value disables them.
@@ -41,11 +49,15 @@ type Check struct {
 	Keys KeyCheck
 
 	// The fields below are used only by the jobs goroutine.
-	state          checkState
-	stateLoaded    bool
-	meter          work.Meter
-	lostListLoaded bool // this process's list of lost registers has been loaded
-	partial        partialCheckState
+	state           checkState
+	stateLoaded     bool
+	meter           work.Meter
+	lostListLoaded  bool // this process's list of lost registers has been loaded
+	partial         partialCheckState
+	rounds          checkRound // the sum of all drives' rounds at the last poll
+	roundsRequested time.Time
+	roundsAdvanced  time.Time // when the rounds field last changed
+	unfinished      []uint16  // the drives whose rounds were unfinished at the last poll
 	// knownLost holds up to maxKnownLost registers that the running check has found to be lost.
 	knownLost map[string]bool
 
@@ -65,6 +77,7 @@ func NewCheck(returned *heal.Returned, checks Checks, interval time.Duration) *C
 	passes := returned.Passes
 	return &Check{Env: passes.Env, shards: passes.Repairs.Shards, tombstones: passes.Tombs, lost: passes.Lost,
 		repairs: passes.Repairs, passes: passes, returned: returned, doubts: returned.Doubts,
+		scrubs: NewScrubs(passes.Env, passes.Repairs.Lists), features: upgrade.At(0),
 		Checks: checks, CheckEvery: interval}
 }
 
@@ -72,10 +85,14 @@ func NewCheck(returned *heal.Returned, checks Checks, interval time.Duration) *C
 type checkState struct {
 	Serial uint64 // incremented on each save; the copy with the highest value wins
 	// The running check, if Begun is not zero.
-	Begun         time.Time
-	Light         bool // shards are checked for presence only
-	After         sweep.Cursor
-	Walked        bool
+	Begun  time.Time
+	Light  bool // shards are checked for presence only
+	After  sweep.Cursor
+	Walked bool
+	// Round is the ID of the scrub rounds that read the shards. If it is 0, the walk of a full check
+	// reads them. A nonzero ID requires upgrade.ScrubChecks.
+	Round         uint64 `json:",omitempty"`
+	Periodic      bool   `json:",omitempty"` // The check started only because the last one was old.
 	Done, Total   int64
 	Shards, Bytes int64
 	TotalBytes    int64
@@ -104,6 +121,9 @@ type checkState struct {
 	Keys         KeyFindings `json:",omitzero"`
 	VerifiedKeys KeyFindings `json:",omitzero"`
 }
+
+// awaitsRounds reports whether the walk has ended and the drives must read their shards.
+func (s *checkState) awaitsRounds() bool { return s.Walked && s.Round != 0 && s.Shards > 0 }
 
 // loadState reads the newest copy of the state.
 func (c *Check) loadState(ctx context.Context) error {
@@ -170,15 +190,27 @@ func (c *Check) saveState(ctx context.Context) error {
 // updateStatus updates the job's status.
 func (c *Check) updateStatus(jobState string, err error) {
 	state := &c.state
-	c.meter.Mark(c.Now(), state.Done, state.Bytes)
 	job := health.Job{Kind: health.KindCheck, State: jobState, Begun: state.Begun, Done: state.Done,
 		Total: max(state.Total, state.Done), Shards: state.Shards, Bytes: state.Bytes,
 		Phase: phaseOf(state), Bad: state.Bad, Repaired: state.Repaired, Lost: state.LostRecords}
 	if err != nil {
 		job.LastErr = err.Error()
 	}
+	totalBytes := state.TotalBytes
+	if state.awaitsRounds() { // Progress starts again, in proportion to the shards that were read.
+		done := min(float64(c.rounds.Shards)/float64(state.Shards), 1)
+		job.Phase, job.Done, job.Total = health.PhaseShards, int64(done*float64(state.Done)), state.Done
+		job.Shards, job.Bytes, totalBytes = c.rounds.Shards, c.rounds.Bytes, state.Bytes
+		if job.Bad += c.rounds.Found; !c.rounds.Queued {
+			job.Repaired += c.rounds.Found
+		}
+		if err == nil && len(c.unfinished) > 0 && work.Passed(c.Now(), c.roundsAdvanced, stalledAfter) {
+			job.LastErr = fmt.Sprintf("the scrubs of drives %v report no progress; see the logs of their nodes", c.unfinished)
+		}
+	}
+	c.meter.Mark(c.Now(), job.Done, job.Bytes)
 	if jobState == health.JobRunning {
-		c.meter.Fill(&job, state.TotalBytes)
+		c.meter.Fill(&job, totalBytes)
 	} else {
 		c.meter = work.Meter{}
 	}
@@ -210,6 +242,9 @@ func (c *Check) Work(ctx context.Context) error {
 			return err
 		}
 	}
+	if !state.awaitsRounds() {
+		c.scrubs.requestRounds(ctx, 0)
+	}
 	if state.Begun.IsZero() {
 		return c.runPartialCheck(ctx)
 	}
@@ -222,6 +257,7 @@ func (c *Check) Work(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err != nil {
+		c.scrubs.requestRounds(ctx, 0)
 		c.updateStatus(health.JobWaiting, err)
 	}
 	return c.KeepLost(ctx)
@@ -276,7 +312,7 @@ const (
 // reasonToCheck returns the reason to start a check, if any. A requested check is always due. If no
 // other work is pending, a check is also due in two cases:
 //
-//   - The last check is old.
+//   - The last check is old, and the maintenance window is open.
 //   - There is no valid result, and the last attempt to get one was at least CheckEvery ago.
 func (c *Check) reasonToCheck() checkReason {
 	state := &c.state
@@ -298,7 +334,7 @@ func (c *Check) reasonToCheck() checkReason {
 		if state.Auto.IsZero() || work.Passed(now, state.Auto, c.CheckEvery) {
 			return dueNoValidResult
 		}
-	case !work.Passed(now, state.Verified, min(c.CheckEvery, period/2)):
+	case !work.Passed(now, state.Verified, min(c.CheckEvery, period/2)) || !c.InWindow():
 	case c.survey.mostlyUnread || work.Passed(now, c.survey.Read, 2*period) && !settings.ScrubPaused:
 		return dueFullRead
 	default:
@@ -315,6 +351,10 @@ func (c *Check) startCheck(ctx context.Context, reason checkReason) {
 		VerifiedRegisters: state.VerifiedRegisters, VerifiedShards: state.VerifiedShards,
 		VerifiedBytes: state.VerifiedBytes, Tainted: state.Tainted, Away: state.Away, Auto: state.Auto,
 		VerifiedKeys: state.VerifiedKeys}
+	state.Periodic = reason == dueFullRead || reason == duePresenceOnly
+	if !state.Light && c.features.Supports(upgrade.ScrubChecks) {
+		state.Round = rand.Uint64() | 1
+	}
 	if reason == dueNoValidResult {
 		state.Auto = now
 	}
@@ -328,13 +368,15 @@ func (c *Check) startCheck(ctx context.Context, reason checkReason) {
 		}
 	}
 	c.doubts.Granted()
-	c.meter, c.knownLost = work.Meter{}, nil
+	c.meter, c.knownLost, c.rounds, c.unfinished = work.Meter{}, nil, checkRound{}, nil
 }
 
-// checkRemaining walks the remaining registers and finishes the check.
+// checkRemaining walks the remaining registers, and finishes the check if the drives have read
+// their shards. It does not wait for the drives.
 func (c *Check) checkRemaining(ctx context.Context) error {
+	const op = "verify.checkRemaining"
 	state := &c.state
-	for !state.Walked {
+	for {
 		c.updateStatus(health.JobRunning, nil)
 		if c.Paused() {
 			c.updateStatus(health.JobPaused, nil)
@@ -343,24 +385,56 @@ func (c *Check) checkRemaining(ctx context.Context) error {
 		if !c.isCoordinator() {
 			return nil // another process continues it
 		}
-		if c.Replacing() {
-			c.AskJobs.Kick()
-			return errs.E("verify.checkRemaining", errs.Busy, "a drive is being replaced")
+		if state.Periodic && state.Tainted == "" && !c.doubts.Wanted() && !c.InWindow() {
+			if c.Now().Sub(state.Begun) > c.Settings().ScrubPeriod/2 {
+				c.WarnShortWindow(work.JobCheck, "the integrity check has been running for more than half of the scrub period")
+			}
+			return errs.E(op, errs.Busy, "the maintenance window is closed")
 		}
-		if c.PlanOpen() {
-			return errs.E("verify.checkRemaining", errs.Busy, "data is moving to other drives")
+		if state.Walked {
+			break
 		}
 		if err := c.checkPage(ctx); err != nil {
-			return errs.Wrap("verify.checkRemaining", err)
+			return errs.Wrap(op, err)
 		}
 		if err := c.saveState(ctx); err != nil {
 			return err
 		}
 	}
-	if !c.isCoordinator() {
-		return nil
+	if state.awaitsRounds() {
+		layout := c.Layout()
+		drives, err := c.stableDrives(ctx, layout)
+		if err == nil {
+			err = c.pollRounds(ctx, slices.DeleteFunc(drives, func(drive node.Drive) bool { return !work.Placed(layout, drive.Num()) }))
+		}
+		if err != nil || !c.rounds.Done || c.Layout().Number() != layout.Number() {
+			c.updateStatus(health.JobRunning, nil)
+			return errs.Wrap(op, err)
+		}
 	}
 	return c.finishCheck(ctx)
+}
+
+// stableDrives returns the drives of the layout. It fails if one is offline, or if data is moving.
+func (c *Check) stableDrives(ctx context.Context, layout *placement.Layout) ([]node.Drive, error) {
+	const op = "verify.stableDrives"
+	c.NewPass()
+	online, offline := c.Members(layout)
+	switch {
+	case c.Replacing():
+		c.AskJobs.Kick()
+		return nil, errs.E(op, errs.Busy, "a drive is being replaced")
+	case c.PlanOpen():
+		return nil, errs.E(op, errs.Busy, "data is moving to other drives")
+	case len(offline) > 0:
+		return nil, errs.E(op, errs.Unavailable, "the integrity check cannot run while a drive is offline")
+	}
+	for _, drive := range online {
+		if rebuilding, err := c.Incomplete(ctx, drive); rebuilding || err != nil {
+			return nil, errors.Join(err, errs.E(op, errs.Busy, "a drive is being rebuilt"))
+		}
+	}
+	return online, nil
 }
 
 // finishCheck finishes the check if all findings are repaired or lost, and all drives are online.
@@ -370,7 +444,7 @@ func (c *Check) finishCheck(ctx context.Context) error {
 	if err := c.persistTaint(ctx); err != nil {
 		return err
 	}
-	if state.Bad > state.Repaired+state.LostRecords {
+	if state.Bad > state.Repaired+state.LostRecords || c.rounds.Queued {
 		if err := c.requireOnlyLosses(ctx); err != nil {
 			return errs.Wrap(op, err)
 		}
@@ -379,6 +453,9 @@ func (c *Check) finishCheck(ctx context.Context) error {
 		return errs.E(op, errs.Unavailable, "a drive is offline")
 	}
 	previousState := *state
+	if state.Bad += c.rounds.Found; c.rounds.Queued { // The rounds do not count losses.
+		state.Bad += max(int64(len(c.knownLost))-state.LostRecords, 0)
+	}
 	state.LostRecords = min(max(state.LostRecords, int64(len(c.knownLost))), state.Bad-state.Repaired)
 	state.Repaired = state.Bad - state.LostRecords
 	state.Total = state.Done
@@ -393,6 +470,7 @@ func (c *Check) finishCheck(ctx context.Context) error {
 		state.Away = nil
 	}
 	state.Begun, state.Light, state.After, state.Walked = time.Time{}, false, nil, false
+	state.Round, state.Periodic = 0, false
 	// Commit point: the data now counts as verified.
 	if err := c.saveState(ctx); err != nil {
 		*state = previousState
@@ -436,8 +514,8 @@ func (c *Check) rememberLost(addr *metadata.Address) {
 	}
 }
 
-// requireOnlyLosses fails unless the data of all registers on the work lists is lost. Other findings
-// stay on the lists until they are repaired.
+// requireOnlyLosses fails unless each register on the work lists can be repaired now, or its data is
+// lost.
 func (c *Check) requireOnlyLosses(ctx context.Context) error {
 	for _, drive := range c.stateDrives() {
 		var after *metadata.Address
@@ -448,10 +526,14 @@ func (c *Check) requireOnlyLosses(ctx context.Context) error {
 			}
 			for i := range rows {
 				after = &rows[i].Address
-				if !c.knownLost[string(after.AppendTo(nil))] && c.repairs.Classify(ctx, *after) != loss.Lost {
+				if c.knownLost[string(after.AppendTo(nil))] {
+					continue
+				}
+				if outcome := c.repairs.Classify(ctx, *after); outcome == loss.Lost {
+					c.rememberLost(after)
+				} else if outcome != loss.Readable && outcome != loss.WrittenOff {
 					return errs.E("verify.finishCheck", errs.Unavailable, "some problems could not be repaired yet")
 				}
-				c.rememberLost(after)
 			}
 			more = len(rows) == work.ListPage
 		}
@@ -465,17 +547,17 @@ func (c *Check) requireOnlyLosses(ctx context.Context) error {
 func (c *Check) checkPage(ctx context.Context) error {
 	state := &c.state
 	layout := c.Layout()
-	c.NewPass()
-	online, offline := c.Members(layout)
-	if len(offline) > 0 {
-		return errs.E("verify.checkPage", errs.Unavailable, "the integrity check cannot run while a drive is offline")
+	online, err := c.stableDrives(ctx, layout)
+	if err != nil {
+		return err
 	}
-	for _, drive := range online {
-		if rebuilding, err := c.Incomplete(ctx, drive); rebuilding || err != nil {
-			return errors.Join(err, errs.E("verify.checkPage", errs.Busy, "a drive is being rebuilt"))
-		}
+	depth := readContents
+	if state.Light {
+		depth = confirmPresence
+	} else if state.Round != 0 {
+		depth = matchRows
 	}
-	page, err := c.verifyPage(ctx, layout, online, state.After.Address(), nil, state.Light, nil)
+	page, err := c.verifyPage(ctx, layout, online, state.After.Address(), nil, depth, nil)
 	if err != nil {
 		return err
 	}

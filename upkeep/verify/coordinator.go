@@ -34,6 +34,8 @@ type checkMessage struct {
 	Taint string   // why the last result is invalid, if a reason is known
 	Away  []uint16 // if Taint is WasAway, the offline drives; empty if unknown
 	Want  bool     // a check was requested
+	// Wake is set only in a message from the coordinator, and requests an early exchange.
+	Wake bool `json:",omitempty"`
 }
 
 // checkReport is the coordinator's response.
@@ -43,6 +45,7 @@ type checkReport struct {
 	Ended    []health.Job   // finished checks, newest first
 	Lost     []sweep.Cursor // registers that the coordinator knows to have lost data
 	MoreLost bool
+	Round    uint64 `json:",omitempty"` // the ID of the scrub rounds to run now, if any
 }
 
 // isCoordinator reports whether this process is the coordinator.
@@ -55,6 +58,10 @@ func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 	var message checkMessage
 	if err := json.Unmarshal(request, &message); err != nil {
 		return nil, errs.As(op, errs.Invalid, err)
+	}
+	if message.Wake {
+		c.AskJobs.Kick()
+		return nil, nil
 	}
 	if !c.isCoordinator() {
 		return nil, errs.E(op, errs.Unavailable, "another node runs the integrity check")
@@ -73,7 +80,7 @@ func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 	if message.Want {
 		c.doubts.StartCheck()
 	}
-	var report checkReport
+	report := checkReport{Round: c.scrubs.requestedRound()}
 	// Read the unpersisted reason to distrust the last check before reading the state. If the
 	// reason is persisted in between, the state includes it.
 	reason, _ := c.doubts.Why()
@@ -105,6 +112,7 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 	c.mu.Lock()
 	c.isLoadedCoordinator = false
 	c.mu.Unlock()
+	c.rounds, c.knownLost = checkRound{}, nil
 	c.stateLoaded = false // reload the state from the drives on becoming the coordinator
 	if err := c.KeepLost(ctx); err != nil {
 		return err
@@ -139,6 +147,7 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 	if message.Want {
 		c.doubts.Granted()
 	}
+	c.scrubs.requestRounds(ctx, report.Round)
 	c.refreshSurvey(ctx)
 	return nil
 }

@@ -64,11 +64,12 @@ func (w *world) splitIntoTwoProcesses() *twoProcesses {
 	return procs
 }
 
-// runJobs runs Pass, Upkeep and the jobs in both processes.
+// runJobs runs Pass, Upkeep and the jobs in both processes, twice.
 func (procs *twoProcesses) runJobs(t *testing.T) {
 	t.Helper()
 	ctx := context.Background()
-	for _, runner := range procs.runners {
+	// The coordinator sees the other process's scrub rounds only in its next turn.
+	for _, runner := range append(procs.runners[:], procs.runners[:]...) {
 		runner.Trigger()
 		if err := runner.Pass(ctx); err != nil {
 			t.Fatal(err)

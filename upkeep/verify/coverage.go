@@ -59,7 +59,8 @@ func (c *Check) computeSurvey(
 		if err := c.Load(ctx, drive, work.JobScrub, &scrub); err != nil {
 			return survey, err
 		}
-		if readAt := laterOf(state.Read, scrub.lastRoundStart()); i == 0 || readAt.Before(survey.Read) {
+		readAt := laterOf(laterOf(state.Read, scrub.lastRoundStart()), c.formattedAt(drive.Num()))
+		if i == 0 || readAt.Before(survey.Read) {
 			survey.Read = readAt
 		}
 	}
@@ -86,6 +87,19 @@ func (c *Check) computeSurvey(
 	}
 	survey.Since, survey.mostlyUnread = int64(shardsSinceCheck), 2*unreadShards > totalShards
 	return survey, nil
+}
+
+// formattedAt returns when a local drive was formatted, or zero if that is unknown. No shard on the
+// drive is older.
+func (c *Check) formattedAt(driveNum uint16) time.Time {
+	for _, drive := range c.Open() {
+		if local, ok := drive.(interface{ Identity() disk.Identity }); ok && drive.Num() == driveNum {
+			if created := local.Identity().Created; !created.After(c.Now()) {
+				return created
+			}
+		}
+	}
+	return time.Time{}
 }
 
 // lastRoundStart returns the start of the last finished scrub round, or zero if there is none.

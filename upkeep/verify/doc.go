@@ -10,7 +10,8 @@
 //
 // Scrubs (scrub.go) verify each drive's shards independently, spread evenly over a period. A check
 // that starts only because the last one is old therefore reads no shards, unless the scrubs are
-// late or most shards are newer than the last scrub.
+// late or most shards are newer than the last scrub. A check that must read the shards starts a
+// scrub round on every drive (rounds.go).
 //
 // Package heal repairs the damage that either finds, immediately or through a repair row.
 package verify

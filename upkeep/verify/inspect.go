@@ -5,15 +5,22 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/sweep"
 	"github.com/ostraka/ostraka/upkeep/work"
+)
+
+// inspection specifies how thoroughly a walk examines each shard.
+type inspection uint8
+
+const (
+	confirmPresence inspection = iota // The shard exists, and has the length that its row specifies.
+	matchRows                         // Its row also matches the record. A scrub then verifies the shard against the row.
+	readContents                      // The shard is read and verified.
 )
 
 // verifiedPage is the result of verifying one page, and the start of the next.
@@ -31,7 +38,7 @@ type verifiedPage struct {
 // two arguments are passed to Check.inspectRegisters.
 func (c *Check) verifyPage(
 	ctx context.Context, layout *placement.Layout, online []node.Drive, after *metadata.Address, keySlices []uint16,
-	presenceOnly bool, includesDrive func(driveNum uint16) bool,
+	depth inspection, includesDrive func(driveNum uint16) bool,
 ) (page verifiedPage, err error) {
 	registerPage, err := sweep.Read(ctx, c.Env, layout, online, after, keySlices)
 	if err != nil {
@@ -40,7 +47,7 @@ func (c *Check) verifyPage(
 	if err := c.Pace.Take(ctx, len(registerPage.List)*work.NominalBytes); err != nil {
 		return page, err
 	}
-	failed, shards, bytes := c.inspectRegisters(ctx, layout, registerPage.List, presenceOnly, includesDrive)
+	failed, shards, bytes := c.inspectRegisters(ctx, layout, registerPage.List, depth, includesDrive)
 	if ctx.Err() != nil {
 		return page, ctx.Err()
 	}
@@ -87,28 +94,13 @@ func (c *Check) verifyPage(
 // inspectRegisters checks that the listed registers have equal, decided rows on all members, and
 // verifies their shards. The first result tells, for each register, whether it failed.
 //
-// If the argument presenceOnly is true, it checks only that each shard is present with the correct
-// length. The callback selects the drives whose shards are checked. If it is nil, all drives are
-// checked.
+// The callback selects the drives whose shards are checked. If it is nil, all drives are checked.
 func (c *Check) inspectRegisters(
-	ctx context.Context, layout *placement.Layout, registers []sweep.Register, presenceOnly bool,
+	ctx context.Context, layout *placement.Layout, registers []sweep.Register, depth inspection,
 	includesDrive func(driveNum uint16) bool,
 ) (failed []bool, shards, bytes int64) {
 	failed = make([]bool, len(registers))
-	type inlineShard struct {
-		register   int
-		data       metadata.Data
-		shardIndex int
-		size       int
-	}
-	inlineByDrive := make(map[uint16][]inlineShard) // by drive
-	type fileShard struct {
-		register   int
-		chunk      erasure.Chunk
-		drive      uint16
-		shardIndex int
-	}
-	var fileShards []fileShard
+	queues := make(map[uint16][]expectedShard) // by drive
 	for index := range registers {
 		register := &registers[index]
 		if !register.Equal(func(uint16) bool { return true }) {
@@ -128,15 +120,13 @@ func (c *Check) inspectRegisters(
 				if err != nil {
 					return err
 				}
+				chunk, size := work.ChunkOf(register.Addr, data, chunkIndex), int64(work.InlineSize(data))
+				if !data.Inline() {
+					size = erasure.ShardFileSize(chunk.Profile, chunk.Size)
+				}
 				for shardIndex, pos := range positions {
-					if driveNum := chunkGroup.Drives[pos]; includesDrive != nil && !includesDrive(driveNum) {
-						continue
-					} else if data.Inline() && !presenceOnly {
-						inlineByDrive[driveNum] = append(inlineByDrive[driveNum],
-							inlineShard{index, *data, shardIndex, work.InlineSize(data)})
-					} else {
-						fileShards = append(fileShards,
-							fileShard{index, work.ChunkOf(register.Addr, data, chunkIndex), driveNum, shardIndex})
+					if driveNum := chunkGroup.Drives[pos]; includesDrive == nil || includesDrive(driveNum) {
+						queues[driveNum] = append(queues[driveNum], expectedShard{index, chunk, shardIndex, size, data.Inline()})
 					}
 				}
 			}
@@ -146,67 +136,50 @@ func (c *Check) inspectRegisters(
 	}
 	var mu sync.Mutex // guards the three results
 	var wg sync.WaitGroup
-	for driveNum, pending := range inlineByDrive {
-		wg.Go(func() { // one goroutine per drive
-			for len(pending) > 0 {
-				batchLen, size := 0, 0
-				for batchLen < len(pending) && batchLen < work.SmallBatch && (batchLen == 0 || size < work.SmallBytes) {
-					size += pending[batchLen].size
-					batchLen++
-				}
-				rows := c.readInlineShards(ctx, driveNum, size, batchLen,
-					func(i int) erasure.DataID { return pending[i].data.ID })
+	for driveNum, queue := range queues {
+		wg.Go(func() {
+			work.Each(c.Concurrency, queue, func(shard expectedShard) {
+				ok := c.inspectShard(ctx, driveNum, &registers[shard.register].Addr, &shard, depth)
 				mu.Lock()
-				for i, shard := range pending[:batchLen] {
-					if rows == nil || rows[i] == nil ||
-						erasure.VerifyInline(shard.data.Profile, shard.data.ID, shard.data.Size, shard.shardIndex,
-							rows[i]) != nil {
-						failed[shard.register] = true
-					}
-					shards++
-					bytes += int64(shard.size)
-				}
-				mu.Unlock()
-				pending = pending[batchLen:]
-			}
+				defer mu.Unlock()
+				failed[shard.register] = failed[shard.register] || !ok
+				shards++
+				bytes += shard.size
+			})
 		})
 	}
 	wg.Wait()
-	work.Each(c.Concurrency, fileShards, func(shard fileShard) {
-		var err error = errs.E("verify.inspectRegisters", errs.Unavailable, "the drive is offline")
-		size := erasure.ShardFileSize(shard.chunk.Profile, shard.chunk.Size)
-		if drive, ok := c.Drive(shard.drive); ok && presenceOnly {
-			var stat disk.ShardStat
-			if err = c.Pace.Take(ctx, work.NominalBytes/8); err == nil {
-				stat, err = drive.StatShard(ctx, shard.chunk.Shard(shard.shardIndex))
-			}
-			size = stat.Row.Size
-		} else if ok {
-			err = c.VerifyShard(ctx, drive, shard.chunk, shard.shardIndex)
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		failed[shard.register] = failed[shard.register] || err != nil
-		shards++
-		bytes += size
-	})
 	return failed, shards, bytes
 }
 
-// readInlineShards reads a number of inline shards from a drive. It returns nil if the drive does
-// not respond.
-func (c *Check) readInlineShards(ctx context.Context, driveNum uint16, size, count int, idAt func(int) erasure.DataID) [][]byte {
+// expectedShard is a shard that a record references.
+type expectedShard struct {
+	register int // index in the page
+	chunk    erasure.Chunk
+	index    int
+	size     int64 // stored bytes
+	inline   bool
+}
+
+// inspectShard reports whether a drive has the shard that the record at addr references.
+func (c *Check) inspectShard(ctx context.Context, driveNum uint16, addr *metadata.Address, shard *expectedShard, depth inspection) bool {
 	drive, ok := c.Drive(driveNum)
-	if !ok || c.Pace.Take(ctx, size) != nil {
-		return nil
+	cost := work.NominalBytes / 8
+	if depth == readContents && shard.inline { // VerifyShard charges only for files.
+		cost += int(shard.size)
 	}
-	ids := make([]erasure.DataID, count)
-	for i := range ids {
-		ids[i] = idAt(i)
+	if !ok || c.Pace.Take(ctx, cost) != nil {
+		return false
 	}
-	rows, err := drive.InlineShards(ctx, ids)
-	if err != nil || len(rows) != count {
-		return nil
+	if depth == readContents {
+		return c.VerifyShard(ctx, drive, shard.chunk, shard.index) == nil
 	}
-	return rows
+	stat, err := drive.StatShard(ctx, shard.chunk.Shard(shard.index))
+	if err != nil || depth == confirmPresence {
+		return err == nil
+	}
+	// A scrub repairs the record at the row's address, so the address must match too.
+	row := &stat.Row
+	return row.Size == shard.size && sweep.Compare(&row.Address, addr) == 0 &&
+		(!stat.Inline || row.Profile == shard.chunk.Profile && row.BodySize == shard.chunk.Size)
 }

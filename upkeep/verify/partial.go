@@ -77,7 +77,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		if c.doubts.Wanted() {
 			return nil // the requested full check supersedes it
 		}
-		page, err := c.verifyPage(ctx, layout, online, partial.cursor.Address(), keySlices, true, includesDrive)
+		page, err := c.verifyPage(ctx, layout, online, partial.cursor.Address(), keySlices, confirmPresence, includesDrive)
 		if err != nil {
 			return errs.Wrap("verify.runPartialCheck", err)
 		}

@@ -1,22 +1,27 @@
 package verify
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/sweep"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 const (
-	scrubStepShards   = 64 // shards per step
+	scrubStepShards   = 64  // shards per step
+	checkStepShards   = 256 // shards per step of a full check, which saves its progress less often
 	drivePollInterval = 10 * time.Second
 	// scrubSpread is the fraction of the period over which a round is spread. The rest is slack.
 	scrubSpread = 0.95
@@ -36,6 +41,7 @@ type scrubState struct {
 	// the end of that previous round.
 	PrevBegun time.Time
 	LastDone  time.Time
+	Check     checkRound `json:",omitzero"`
 }
 
 // nextStep returns when the next step of a scrub is due, which is never in the past. The second
@@ -66,10 +72,16 @@ func laterOf(a, b time.Time) time.Time {
 type Scrubs struct {
 	*work.Env
 	workLists *heal.Lists
-	Ask       work.Signal // requests a reevaluation of the schedule
+	repairs   *heal.Repairs // set by Check.UseScrubs
+	Ask       work.Signal   // requests a reevaluation of the schedule
+	// Background must be set before Run and Check.Work are called concurrently. If it is false,
+	// Check.Work runs the rounds of a full check itself.
+	Background bool
 
-	mu     sync.Mutex // guards drives
-	drives map[uint16]*driveScrub
+	mu             sync.Mutex // guards the fields below
+	drives         map[uint16]*driveScrub
+	checkID        uint64 // see requestRounds
+	checkConfirmed time.Time
 }
 
 // NewScrubs returns a Scrubs.
@@ -77,11 +89,15 @@ func NewScrubs(env *work.Env, workLists *heal.Lists) *Scrubs {
 	return &Scrubs{Env: env, workLists: workLists, Ask: work.NewSignal(), drives: make(map[uint16]*driveScrub)}
 }
 
-// driveScrub is the scrub of one local drive. Only the drive's scrub goroutine uses the State
-// field. Scrubs.mu guards the other fields.
+// driveScrub is the scrub of one local drive. Only the drive's scrub goroutine uses the first group
+// of fields. Scrubs.mu guards publishedState and the fields after it.
 type driveScrub struct {
 	State scrubState
-	wake  work.Signal // wakes the goroutine
+	// These are the time and the settings of the last estimate by estimateWindow.
+	estimatedAt  time.Time
+	estimatedFor health.Settings
+
+	wake work.Signal // wakes the goroutine
 
 	publishedState scrubState
 	waiting        bool // no round is in progress, or the scrub failed
@@ -185,43 +201,58 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 	state := &scrub.State
 	now := sc.Now()
 	settings := sc.Settings()
-	paused, period := settings.ScrubPaused, settings.ScrubPeriod
+	checkID, window := sc.requestedRound(), sc.Window()
+	forCheck := state.needsRound(checkID)
+	sc.estimateWindow(ctx, drive, scrub)
 	sc.mu.Lock()
 	if scrub.requested {
 		scrub.requested, state.Fast = false, true
 	}
-	dueAt, startsRound := state.nextStep(now, period)
-	mustWait := paused || dueAt.After(now)
-	scrub.publishedState, scrub.published, scrub.waiting = *state, true, mustWait && state.Begun.IsZero()
+	dueAt, startsRound := state.nextStep(now, settings.ScrubPeriod)
+	if !startsRound && dueAt.Before(window.NextOpening(now)) {
+		dueAt = now // Do the day's share at once, so that the drive can sleep afterwards.
+	}
+	blocked := settings.ScrubPaused || !state.Fast && !window.Contains(now)
+	mustWait := !forCheck && (blocked || dueAt.After(now))
+	scrub.publishedState, scrub.published = *state, true
+	scrub.waiting = mustWait && (state.Begun.IsZero() || window != nil)
 	sc.mu.Unlock()
 	if mustWait {
-		if wait = max(sc.Every, time.Second); !paused {
+		if wait = max(sc.Every, time.Second); !blocked {
 			wait = min(wait, dueAt.Sub(now))
 		}
 		return wait, ctx.Err()
 	}
 	// A step takes effect only once its findings and progress are saved. Otherwise it is repeated.
 	nextState := *state
-	if startsRound {
-		nextState = scrubState{Begun: now, Fast: state.Fast, LastBegun: now, PrevBegun: state.LastBegun, LastDone: state.LastDone}
+	if newCheck := forCheck && state.Check.ID != checkID; startsRound || newCheck {
+		nextState = scrubState{Begun: now, Fast: state.Fast, LastBegun: now, PrevBegun: state.lastRoundStart(),
+			LastDone: state.LastDone, Check: state.Check}
+		if newCheck {
+			nextState.Check = checkRound{ID: checkID}
+		}
 		if nextState.Total, _, err = drive.ShardUsage(ctx); err != nil {
 			return 0, err
 		}
 	}
+	limit := scrubStepShards
+	if forCheck {
+		limit = checkStepShards
+	}
 	startShard := erasure.ShardID{Chunk: nextState.Chunk}
 	copy(startShard.Data[:], nextState.After)
-	result, err := drive.Scrub(ctx, startShard, scrubStepShards, sc.Pace.Take)
+	result, err := drive.Scrub(ctx, startShard, limit, sc.Pace.Take)
 	nextState.After, nextState.Chunk = result.Next.Data[:], result.Next.Chunk
 	nextState.Shards += int64(result.Shards)
 	nextState.Bytes += result.Bytes
-	for i := range result.Bad {
-		if queueErr := sc.queueRepair(ctx, drive, &result.Bad[i]); queueErr != nil {
-			return 0, queueErr
-		}
-		nextState.Bad++
-	}
-	if err != nil {
+	nextState.Bad += int64(len(result.Bad))
+	found, queued, queueErr := sc.handleFindings(ctx, drive, result.Bad, forCheck)
+	if err = cmp.Or(queueErr, err); err != nil {
 		return 0, err
+	}
+	if round := &nextState.Check; round.ID != 0 && !round.Done {
+		round.Done, round.Shards, round.Bytes = !result.More, nextState.Shards, nextState.Bytes
+		round.Found, round.Queued = round.Found+found, round.Queued || queued
 	}
 	if !result.More {
 		// The round is finished. Keep its counts for the status until the next one starts.
@@ -240,9 +271,67 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 	return 0, nil
 }
 
+// estimateWindow warns if the maintenance window is too short for the drive's scrub. It runs after a
+// change of the settings and in each window, when the drive is awake anyway.
+func (sc *Scrubs) estimateWindow(ctx context.Context, drive node.Drive, scrub *driveScrub) {
+	now, settings, window := sc.Now(), sc.Settings(), sc.Window()
+	due := settings != scrub.estimatedFor || window.Contains(now) && work.Passed(now, scrub.estimatedAt, time.Hour)
+	if scrub.estimatedFor = settings; !due || window == nil || settings.ScrubPaused {
+		return
+	}
+	shards, bytes, err := drive.ShardUsage(ctx)
+	if err != nil {
+		return
+	}
+	scrub.estimatedAt = now
+	// This is the best case for a hard disk: 150 MB/s, 150 I/Os per second, and two shards per read.
+	seconds := float64(bytes)/150e6 + float64(shards)/2/150
+	if settings.Rate > 0 {
+		seconds = max(seconds, float64(bytes)*float64(len(sc.Open()))/float64(settings.Rate))
+	}
+	minutes := seconds / 60 / (scrubSpread * settings.ScrubPeriod.Hours() / 24)
+	state, cutoff, key := &scrub.State, now.Add(-work.Overdue), fmt.Sprint("scrub ", drive.Num())
+	dueAt, _ := state.nextStep(cutoff, settings.ScrubPeriod)
+	switch {
+	case settings.ScrubPeriod <= work.Overdue:
+		sc.WarnShortWindow("period", "it opens once a day, which needs a scrub period of more than two days")
+	case minutes > window.Length().Minutes():
+		sc.WarnShortWindow(key, fmt.Sprintf("the scrub of drive %d needs about %.0f minutes a day on a hard disk", drive.Num(), minutes+0.5))
+	case !state.Begun.IsZero() && state.Begun.Before(cutoff) && !state.Fast && !dueAt.After(cutoff):
+		sc.WarnShortWindow(key, fmt.Sprintf("the scrub of drive %d is more than two days behind", drive.Num()))
+	}
+}
+
+// handleFindings queues repairs for damaged shards. If repairNow is true, it first tries to repair
+// them. The results are as in checkRound.
+func (sc *Scrubs) handleFindings(
+	ctx context.Context, drive node.Drive, findings []disk.ScrubFinding, repairNow bool,
+) (found int64, queued bool, err error) {
+	outcome := loss.Unavailable
+	for i := range findings {
+		finding := &findings[i]
+		sc.Logger.Warn("a scrub found a damaged shard", "drive", drive.Num(), "shard", finding.Row.ID.String(), "err", finding.Err)
+		// One repair covers all chunks of a record.
+		if i == 0 || sweep.Compare(&finding.Row.Address, &findings[i-1].Row.Address) != 0 {
+			if repairNow {
+				outcome = sc.repairs.Classify(ctx, finding.Row.Address)
+			}
+			if outcome < loss.Lost {
+				found++
+			}
+		}
+		if outcome != loss.Readable && outcome != loss.WrittenOff {
+			if err := sc.queueRepair(ctx, drive, finding); err != nil {
+				return 0, false, err
+			}
+			queued = true
+		}
+	}
+	return found, queued, nil
+}
+
 // queueRepair queues a repair for a damaged shard.
 func (sc *Scrubs) queueRepair(ctx context.Context, drive node.Drive, finding *disk.ScrubFinding) error {
-	sc.Logger.Warn("a scrub found a damaged shard", "drive", drive.Num(), "shard", finding.Row.ID.String(), "err", finding.Err)
 	layout := sc.Layout()
 	if layout == nil {
 		return nil

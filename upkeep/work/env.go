@@ -20,6 +20,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/window"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -78,6 +79,8 @@ type Env struct {
 	mu       sync.Mutex // guards the fields below
 	settings health.Settings
 	ended    []health.Job // newest first
+	window   *window.Window
+	warnings map[string]windowWarning
 }
 
 // Settings returns the current settings.
@@ -89,8 +92,14 @@ func (e *Env) Settings() health.Settings {
 
 // Configure changes the settings.
 func (e *Env) Configure(s health.Settings) {
+	parsed, err := window.Parse(s.Window)
+	if err != nil {
+		e.Logger.Error("ignoring the maintenance window; periodic work runs at any time", "err", err)
+	}
 	e.mu.Lock()
-	e.settings = s
+	if s != e.settings {
+		e.settings, e.window, e.warnings = s, parsed, map[string]windowWarning{}
+	}
 	e.mu.Unlock()
 	e.Pace.setRate(s.Rate)
 }

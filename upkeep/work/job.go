@@ -13,4 +13,7 @@ const (
 	JobRecode  = "recode"     // per drive: re-encoding progress
 	JobAging   = "lifecycle"  // per drive: the last lifecycle walk and its results
 	JobMerge   = "merge"      // per drive: the last deduplication walk and its results
+
+	JobFillOrder  = "fill-order"  // on the destination drives of moves: the mover's request
+	JobFillReport = "fill-report" // on the destination drives of moves: their node's progress
 )

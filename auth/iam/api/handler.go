@@ -268,8 +268,7 @@ var (
 
 // toAWSError converts an error to the corresponding AWS error.
 func toAWSError(err error) error {
-	var told *awsquery.Error
-	if errors.As(err, &told) {
+	if _, ok := errors.AsType[*awsquery.Error](err); ok {
 		return err
 	}
 	text := errs.Public(err)

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -94,7 +95,7 @@ func (c *call) changeManaged(arn string, more keys, f func(*iam.Managed) error) 
 	p, err := c.lookUp(arn)
 	if err != nil || p.ref == arn {
 		if asked := c.allowPolicy(arn, nil, more); asked != nil || err != nil {
-			return nil, first(asked, err)
+			return nil, cmp.Or(asked, err)
 		}
 		return nil, awsquery.AccessDenied.Errorf("Policy %s is built in and cannot be changed.", arn)
 	}
@@ -111,16 +112,6 @@ func (c *call) changeManaged(arn string, more keys, f func(*iam.Managed) error) 
 		err = notFound(arn)
 	}
 	return m, err
-}
-
-// first returns the first non-nil error.
-func first(all ...error) error {
-	for _, err := range all {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func versionID(number int) string { return "v" + strconv.Itoa(number) }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -81,7 +82,7 @@ func (c *call) simulated(arn string) (*simulation, error) {
 			err = s.add(c, policy.UserInline, "user_"+u.Name, &u.Grants, u.Boundary)
 			for _, g := range in {
 				if !g.Disabled {
-					err = first(err, s.add(c, policy.GroupInline, "group_"+g.Name, &g.Grants, ""))
+					err = cmp.Or(err, s.add(c, policy.GroupInline, "group_"+g.Name, &g.Grants, ""))
 				}
 			}
 			s.disabled = u.Disabled
@@ -304,8 +305,7 @@ func (s *simulation) action(name string) iamapi.EvaluationResult {
 		MissingContextValues: least.MissingContextValues, PermissionsBoundaryDecisionDetail: least.PermissionsBoundaryDecisionDetail,
 	}
 	if len(s.resources) > 1 {
-		any := "*"
-		all.EvalResourceName = &any
+		all.EvalResourceName = new("*")
 	}
 	if s.resources[0] != "*" {
 		all.ResourceSpecificResults, all.EvalDecisionDetails = each, map[string]string{}

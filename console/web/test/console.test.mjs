@@ -1030,6 +1030,44 @@ const steps = {
     await page.unrouteAll({ behavior: 'wait' })
   },
 
+  async 'Cancel stops the deletion of a folder, and a deleted object is found by its full name'() {
+    const Bucket = 'canceled'
+    await createVersionedBucket(Bucket)
+    for (const Key of ['logs/1', 'logs/2', 'logs/3']) await s3.send(new PutObjectCommand({ Bucket, Key, Body: Key }))
+    await page.goto(`${afar(store.console)}/objects/${Bucket}`)
+    await page.getByLabel('Select logs').check()
+    const release = await splitPages(/prefix=logs/, 1)
+    await openDialog(button('Delete 1 selected'))
+    await Promise.all([page.waitForRequest(/continuation-token/), button('Delete').click()])
+    await button('Cancel').click()
+    release()
+    await announced('1 deletedYou canceled the operation, so it may be incomplete.')
+    await page.unrouteAll({ behavior: 'wait' })
+    assert.equal((await s3.send(new ListObjectsV2Command({ Bucket }))).KeyCount, 2)
+
+    await page.getByRole('link', { name: 'logs', exact: true }).click()
+    await heading('logs')
+    await page.getByLabel('Show deleted').check()
+    await page.getByLabel(/Filter objects by prefix/).fill('1')
+    await page.getByText('1 item', { exact: true }).waitFor()
+    await page.getByRole('link', { name: '1 Deleted' }).waitFor()
+  },
+
+  async 'a read-only bucket offers no deletion'() {
+    const Bucket = 'frozen'
+    await createVersionedBucket(Bucket)
+    await s3.send(new PutObjectCommand({ Bucket, Key: 'a.txt', Body: 'a' }))
+    await rewrite('buckets/mine', ({ buckets }) => (buckets.find((b) => b.bucket === Bucket).read_only = true))
+    await page.goto(`${afar(store.console)}/objects/${Bucket}?key=a.txt`)
+    await page.getByText('The bucket rejects changes').waitFor()
+    const panel = page.getByRole('dialog')
+    await panel.getByRole('tab', { name: 'Versions' }).click()
+    await panel.getByRole('button', { name: /^Preview the version/ }).waitFor()
+    await panel.getByRole('button', { name: 'Download' }).nth(1).waitFor()
+    assert.equal(await panel.getByRole('button', { name: /delete/i }).count(), 0)
+    await page.unrouteAll({ behavior: 'wait' })
+  },
+
   async 'a CSV file is previewed as a table, and so is its previous version'() {
     const [Bucket, Key] = ['sheets', 'prices.csv']
     await createVersionedBucket(Bucket)

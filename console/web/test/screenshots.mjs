@@ -89,7 +89,7 @@ for (let n = 0; Date.now() < end; n++) {
 }
 
 const browser = await openBrowser()
-const page = await browser.newPage({ viewport: { width: 1280, height: 1040 }, reducedMotion: 'reduce' })
+const page = await browser.newPage({ viewport: { width: 1280, height: 1240 }, reducedMotion: 'reduce' })
 await page.goto(endpoint)
 await signIn(page)
 await page.getByRole('link', { name: 'Cluster', exact: true }).click()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"maps"
 	"sync"
 	"time"
 
@@ -205,11 +206,7 @@ func (a *remoteKeys) find(of cacheKey) (k *cachedKey, mine bool) {
 		return k, false
 	}
 	if len(a.cached) >= maxKeys {
-		for of, k := range a.cached {
-			if !k.until.IsZero() && !now.Before(k.until) {
-				delete(a.cached, of)
-			}
-		}
+		maps.DeleteFunc(a.cached, func(_ cacheKey, k *cachedKey) bool { return !k.until.IsZero() && !now.Before(k.until) })
 	}
 	if len(a.cached) >= maxKeys {
 		// The cache is still full, probably because of a flood of invalid keys. Clear it; valid

@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/engine"
@@ -103,11 +104,7 @@ func (o *Drives) CheckNew(ctx context.Context, path string) (doubt string, err e
 	const op = "server.CheckNew"
 	// A vanished drive is usually noticed within a second or two.
 	for until := time.Now().Add(vanishTimeout); time.Now().Before(until) && o.driveVanished(path); {
-		timer := time.NewTimer(vanishInterval)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !retry.Sleep(ctx, vanishInterval) {
 			return "", errs.As(op, errs.Canceled, ctx.Err())
 		}
 	}

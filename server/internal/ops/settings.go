@@ -22,7 +22,7 @@ func (t Settings) Settings() health.Settings { return HealSettings(t.Control.Sta
 // HealSettings returns the healing and scrubbing settings that are stored in s.
 func HealSettings(s *cluster.State) health.Settings {
 	x := s.Settings()
-	return health.Settings{Paused: x.HealPaused, Rate: int64(x.HealRate), ScrubPaused: x.ScrubPaused, ScrubPeriod: x.ScrubPeriod}
+	return health.Settings{Paused: x.HealPaused, Rate: int64(x.HealRate), ScrubPaused: x.ScrubPaused, ScrubPeriod: x.ScrubPeriod, Window: x.Window}
 }
 
 // SetSettings implements admin.SettingsStore.
@@ -31,7 +31,7 @@ func (t Settings) SetSettings(ctx context.Context, s health.Settings) error {
 		return errs.E("server", errs.Invalid, "the rate must not be negative")
 	}
 	err := controlplane.Persist(ctx, func() error {
-		return t.Control.SetSettings(ctx, cluster.Settings{HealPaused: s.Paused, ScrubPaused: s.ScrubPaused, HealRate: uint64(s.Rate), ScrubPeriod: s.ScrubPeriod})
+		return t.Control.SetSettings(ctx, cluster.Settings{HealPaused: s.Paused, ScrubPaused: s.ScrubPaused, HealRate: uint64(s.Rate), ScrubPeriod: s.ScrubPeriod, Window: s.Window})
 	})
 	if err == nil {
 		t.Apply(s)

@@ -1462,11 +1462,14 @@ export type ScrubReport = {
   drives: Scrub[] | null
   paused: boolean
   period_seconds: number
+  warnings?: string[]
+  window?: string
 }
 
 export type ScrubSettings = {
   paused?: boolean
   period_seconds?: number
+  window?: string
 }
 
 export type ScrubStart = {

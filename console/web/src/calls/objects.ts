@@ -50,32 +50,33 @@ export async function listWithDeleted(s3: S3Client, bucket: string, prefix: stri
     ...(page.CommonPrefixes ?? []).map((p): Entry => ({ key: plain(p.Prefix), folder: true })),
     ...(page.Versions ?? []).filter((v) => v.IsLatest).map((v): Entry => ({ key: plain(v.Key), size: v.Size, modified: v.LastModified, storageClass: v.StorageClass })),
     ...(page.DeleteMarkers ?? []).filter((v) => v.IsLatest).map((v): Entry => ({ key: plain(v.Key), modified: v.LastModified, deletedBy: v.VersionId })),
-  ].filter((e) => e.key !== prefix)
+  ].filter((e) => e.key !== prefix || !prefix.endsWith('/')) // A folder's own marker is not one of its entries.
   return { entries: entries.sort(byKey), next: page.IsTruncated ? JSON.stringify([plain(page.NextKeyMarker), page.NextVersionIdMarker].filter(Boolean)) : undefined }
 }
 
-/** Deletes objects, and folders with all that is in them; tells how many objects went as it goes on. */
-export async function remove(s3: S3Client, bucket: string, entries: Entry[], tell: (n: number) => void = () => {}): Promise<void> {
+/** Deletes objects, and folders with their contents, until stop is aborted. It returns the number of deleted objects. */
+export async function remove(s3: S3Client, bucket: string, entries: Entry[], stop: AbortSignal, progress: (deleted: number) => void): Promise<number> {
   let gone = 0
   const some = async (keys: string[]) => {
-    for (let i = 0; i < keys.length; i += 1000) {
+    for (let i = 0; i < keys.length && !stop.aborted; i += 1000) {
       const objects = keys.slice(i, i + 1000).map((Key) => ({ Key }))
       const { Errors } = await s3.send(new DeleteObjectsCommand({ Bucket: bucket, Delete: { Objects: objects, Quiet: true } }))
       if (Errors?.length) {
         const [first] = Errors
         throw new Failure(first.Code === 'AccessDenied' ? 'denied' : 'refused', `${first.Key}: ${first.Message}`, first.Code)
       }
-      tell((gone += objects.length))
+      progress((gone += objects.length))
     }
   }
   await some(entries.filter((e) => !e.folder).map((e) => e.key))
   for (const folder of entries.filter((e) => e.folder)) {
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; !stop.aborted; ) {
       const page = await s3.send(new ListObjectsV2Command({ Bucket: bucket, Prefix: folder.key, EncodingType: 'url', ContinuationToken: after }))
       await some((page.Contents ?? []).map((o) => plain(o.Key)))
       if (!(after = page.IsTruncated ? page.NextContinuationToken : undefined)) break
     }
   }
+  return gone
 }
 
 /** Brings an object back that was deleted: its delete marker goes. */

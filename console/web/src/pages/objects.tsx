@@ -126,7 +126,7 @@ function Folder({ bucket, at, open }: { bucket: string; at: string; open?: strin
   const zipping = zip.isPending ? zip.variables.folder : undefined
   const downloadEntry = (r: Entry) => (r.folder ? zip.mutate({ folder: r.key }) : void download(s3, bucket, r.key).catch(failed))
   const wholeFolder = !conditions && !like
-  const everything = wholeFolder && !incomplete && selected.length === selectable.length
+  const everything = wholeFolder && !incomplete && !list.isPlaceholderData && selected.length === selectable.length
   const selectedKeys = everything ? [] : selected.map((r) => r.key) // A ZIP file without keys has the whole folder.
   const downloadSelected = () => (selected.length === 1 ? downloadEntry(selected[0]) : zip.mutate({ folder: at, keys: selectedKeys }))
 

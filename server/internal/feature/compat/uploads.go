@@ -43,6 +43,11 @@ func expireUploads(ctx context.Context, env feature.Env) {
 	}
 	e := &uploadExpirer{store: env.Engine.Objects, expiry: cmp.Or(env.Settings.UploadExpiry, defaultUploadExpiry), log: env.Logger}
 	for retry.Sleep(ctx, cmp.Or(env.Settings.UploadCheckInterval, min(defaultCheckInterval, e.expiry))) {
+		for !env.Engine.Healer.InWindow() {
+			if !retry.Sleep(ctx, time.Minute/2) {
+				return
+			}
+		}
 		if env.Control.Leads() && env.MinIODefaults() {
 			e.check(ctx, env.Control.State().Buckets())
 		}

@@ -84,6 +84,9 @@ func Sample(ctx context.Context, env feature.Env, now time.Time) error {
 	for _, b := range usage.Buckets {
 		bytes += b.Bytes + b.UploadBytes
 	}
+	if n := len(g.Bytes); n > 0 && g.Bytes[n-1] == bytes && !env.Engine.Healer.InWindow() {
+		return nil // The write would wake the drives.
+	}
 	_, err := collection.Put(ctx, env.Control, key, revision, new(g.With(now, bytes)))
 	return err
 }

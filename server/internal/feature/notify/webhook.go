@@ -77,8 +77,7 @@ func (w *webhook) Send(ctx context.Context, message []byte) error {
 	}
 	resp, err := w.client.Do(r)
 	if err != nil {
-		var in *url.Error
-		if errors.As(err, &in) {
+		if in, ok := errors.AsType[*url.Error](err); ok {
 			err = in.Err // Drop the URL, which may contain a secret.
 		}
 		return errs.E("targets.Send", errs.Unavailable, "the target is unreachable: "+err.Error())

@@ -8,6 +8,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -220,9 +221,7 @@ func (c *Client) sendOnce(ctx context.Context, r request) (*http.Response, error
 	if err != nil {
 		return nil, errs.As(op, errs.Invalid, err)
 	}
-	for name, values := range r.header {
-		req.Header[name] = values
-	}
+	maps.Copy(req.Header, r.header)
 	req.Header.Set("X-Amz-Content-Sha256", emptySHA256)
 	if c.OutageTimeout > 0 {
 		c.pacer.wait(ctx)

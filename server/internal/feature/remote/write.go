@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"encoding/xml"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -62,9 +63,7 @@ func (b *Bucket) Do(ctx context.Context, r Request) (*Response, error) {
 		return nil, errs.As(op, errs.Invalid, err)
 	}
 	req.ContentLength = size
-	for name, values := range r.Header {
-		req.Header[name] = values
-	}
+	maps.Copy(req.Header, r.Header)
 	if size >= expectFrom {
 		req.Header.Set("Expect", "100-continue")
 	}

@@ -4,6 +4,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -203,9 +204,6 @@ func (s *Service) runChanges(ctx context.Context, filter json.RawMessage, out *l
 	if err := json.Unmarshal(filter, &f); err != nil {
 		return errs.As("streams", errs.Invalid, err)
 	}
-	key := f.Bucket
-	if key == "" {
-		key = f.Owner
-	}
+	key := cmp.Or(f.Bucket, f.Owner)
 	return live.Forward(ctx, s.Changes.Subscribe(key, f.Match), out)
 }

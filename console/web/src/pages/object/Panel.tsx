@@ -15,6 +15,7 @@ import { failed } from '../../parts/notices'
 import { Failed, Loaded } from '../../parts/State'
 import { useSession } from '../../shell/session'
 import { Annotations } from './Annotations'
+import { useBucketState } from './BucketMarks'
 import { download } from './download'
 import { Lock } from './Lock'
 import { Preview } from './Preview'
@@ -26,6 +27,7 @@ import { Versions } from './Versions'
 export function ObjectPanel({ bucket, name, keeps, close, changed }: { bucket: string; name: string; keeps: boolean; close: () => void; changed: () => Promise<unknown> }) {
   const { s3 } = useSession()
   const may = useMay(['s3:GetObject', 's3:DeleteObject', 's3:GetObjectTagging', 's3:ListObjectAnnotations'], arn(bucket, name))
+  if (useBucketState(bucket)?.read_only) may['s3:DeleteObject'] = false
   const [removing, setRemoving] = useState(false)
   const head = useQuery({
     queryKey: ['object', bucket, name],

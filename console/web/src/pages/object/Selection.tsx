@@ -1,5 +1,5 @@
 import { Button, Group, Text, TextInput } from '@mantine/core'
-import { useState } from 'react'
+import { useEffect, useRef, useState } from 'react'
 import object from '#text/object'
 import t from '#text/objects'
 import { type Entry, remove } from '../../calls/objects'
@@ -7,6 +7,7 @@ import { setTag } from '../../calls/transfer'
 import { Ask } from '../../parts/Ask'
 import { Form } from '../../parts/Form'
 import { count } from '../../parts/format'
+import { done } from '../../parts/notices'
 import { useSession } from '../../shell/session'
 import { last } from './Path'
 import { useJob } from './Transfer'
@@ -26,6 +27,13 @@ export function Selection({ bucket, selected, allowed, versioned, download, down
   const [tagging, setTagging] = useState<Entry[]>()
   const [removing, setRemoving] = useState<Entry[]>([])
   const [gone, setGone] = useState(0)
+  const deletion = useRef<AbortController>(undefined)
+  useEffect(() => () => deletion.current?.abort(), [])
+  const deleteAll = async () => {
+    const { signal } = (deletion.current = new AbortController())
+    const total = await remove(s3, bucket, removing, signal, (n) => signal.aborted || setGone(n)).finally(deleted)
+    if (signal.aborted) done(t.deleting(count(total)), t.transfer.stopped)
+  }
   const n = count(selected.length)
   return (
     <>
@@ -52,13 +60,14 @@ export function Selection({ bucket, selected, allowed, versioned, download, down
       <Ask
         open={removing.length > 0}
         close={() => {
+          deletion.current?.abort()
           setRemoving([])
           setGone(0)
         }}
         title={t.deleteTitle(removing.length, last(removing[0]?.key ?? ''))}
         text={versioned ? t.deleteKept : t.deleteForGood}
         yes={gone ? t.deleting(count(gone)) : t.delete}
-        act={() => remove(s3, bucket, removing, setGone).finally(deleted)}
+        act={deleteAll}
       >
         {removing.some((r) => r.folder) && <Text size="sm">{t.deleteFolders}</Text>}
       </Ask>

@@ -11,6 +11,7 @@ import { IconDownload, IconEye, IconRestore, IconTrash } from '../../parts/icons
 import { done, failed } from '../../parts/notices'
 import { Loaded } from '../../parts/State'
 import { useSession } from '../../shell/session'
+import { useBucketState } from './BucketMarks'
 import { download } from './download'
 import { VersionPreview } from './Preview'
 
@@ -21,6 +22,7 @@ export function Versions({ bucket, name, changed }: { bucket: string; name: stri
   const { s3 } = useSession()
   const answers = useQueryClient()
   const may = useMay(['s3:GetObjectVersion', 's3:PutObject', 's3:DeleteObjectVersion'], arn(bucket, name))
+  if (useBucketState(bucket)?.read_only) may['s3:PutObject'] = may['s3:DeleteObjectVersion'] = false
   const versions = useQuery({
     queryKey: ['versions', bucket, name],
     queryFn: async () => {

@@ -1,3 +1,5 @@
+//go:build linux || darwin
+
 package devices
 
 import (
@@ -11,7 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// system holds the paths at which the kernel describes mounts and devices.
+// system holds the paths at which the kernel describes mounts and devices. On macOS, the paths do
+// not exist, so each file system is identified by its device number and counts as a disk.
 type system struct {
 	mountinfo string // proc_pid_mountinfo(5)
 	sys       string // sysfs

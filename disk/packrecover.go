@@ -1,0 +1,121 @@
+package disk
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
+	"github.com/ostraka/ostraka/metadata"
+)
+
+// recoverTails handles the bytes that a previous run appended to packs without indexing them. It
+// continues after an error, and returns the first one.
+func (p *packs) recoverTails() error {
+	d := p.d
+	names, first := d.fs.List(d.subdir(shardsDir))
+	defer p.markScanned()
+	for n, name := range slices.DeleteFunc(names, func(name string) bool { return parsePackName(name) == 0 }) {
+		if n%sweepBatch == sweepBatch-1 && !d.pause(sweepDirEvery) || d.ctx.Err() != nil || d.fault.Load() != nil {
+			break
+		}
+		// A pack that is not active now is never appended to again.
+		if pack := parsePackName(name); pack != p.active.id.Load() {
+			if err := p.recoverTail(pack); err != nil && !vfsx.IsNotExist(err) {
+				d.log.Warn("failed to check the end of a pack; will retry", "file", p.path(pack), "cause", err)
+				first = cmp.Or(first, err)
+			}
+		}
+	}
+	return first
+}
+
+// recoverTail frees the unindexed end of a pack, which was never acknowledged. On a drive with a
+// metadata location it may have been (see recoverFile), so its entries get rows instead, and nothing
+// is freed.
+func (p *packs) recoverTail(pack uint64) error {
+	d := p.d
+	end, err := indexedEnd(d.store, pack)
+	if err != nil {
+		return err
+	}
+	fi, err := d.fs.Stat(p.path(pack))
+	if err != nil || fi.Size() <= end {
+		return err
+	}
+	tail := extent{pack, max(end, 0), int64(wholePages(int(fi.Size()))) - max(end, 0)}
+	if d.location != "" {
+		if err := p.adoptTail(extent{pack, tail.offset, fi.Size() - tail.offset}); err != nil {
+			return err
+		}
+		tail = extent{pack, tail.end(), 0} // An empty hole makes reclaim check whether the pack is unused.
+	} else {
+		d.stats.swept.Add(1)
+	}
+	b := new(metadata.Batch)
+	queueHole(b, placed{extent: tail})
+	setIndexedEnd(b, tail)
+	return d.store.Apply(b, false)
+}
+
+func (p *packs) adoptTail(tail extent) error {
+	d, name := p.d, p.path(tail.pack)
+	if err := syncExisting(d, name); err != nil {
+		return err
+	}
+	file, err := d.files.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	var failed error
+	err = scanEntries(file, tail, func(e *entry) bool {
+		row, err := p.adopt(&entryReader{placed: e.placed, from: file, size: e.size})
+		if err == nil {
+			err = repairRemnant(d, row)
+		}
+		failed = cmp.Or(failed, err)
+		return d.ctx.Err() == nil && d.fault.Load() == nil
+	})
+	return errors.Join(err, failed, d.ctx.Err(), d.faultError())
+}
+
+// adopt gives an entry a row and returns it, unless the drive has a copy that is at least as good.
+func (p *packs) adopt(r *entryReader) (*ShardRow, error) {
+	d, c := p.d, shardChunk{r.id.Data, r.id.Chunk}
+	defer d.lockShard(c).Unlock()
+	// An interrupted scan may have adopted the entry, which may have been deleted since.
+	if known, err := d.store.Get(r.key(nsExtent)); err != nil || known != nil {
+		return nil, err
+	}
+	row, err := rowFromShard(d, r, p.path(r.pack), r.id)
+	if errs.Is(err, errs.Corrupt) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	if better, err := improvesOnRow(d, row); err != nil || !better {
+		return nil, err
+	}
+	row.at = r.extent
+	return row, d.putRow(row)
+}
+
+// improvesOnRow reports whether a shard that was found without a row should replace the shard that
+// has the chunk's row. It should if that one is missing, or is the only damaged one of the two. The
+// caller must hold the shard's lock.
+func improvesOnRow(d *Drive, found *ShardRow) (bool, error) {
+	old, err := d.row(shardChunk{found.ID.Data, found.ID.Chunk})
+	if err != nil || old == nil || old.Inline != nil {
+		return old == nil, err
+	}
+	r, name, err := d.packs.open(old.ID, d.files.Open)
+	if err == nil {
+		old, err = rowFromShard(d, r, name, old.ID)
+	}
+	if vfsx.IsNotExist(err) || errs.Is(err, errs.Corrupt) {
+		return true, nil
+	}
+	return err == nil && old.isRemnant() && !found.isRemnant(), err
+}

@@ -1,0 +1,209 @@
+package rebalance
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/heal"
+	"github.com/ostraka/ostraka/upkeep/work"
+)
+
+// Chunks after the first are usually in other partitions than their record, so the records of the
+// filled partitions do not lead to all shards. This file finds those chunks in the shard rows of the
+// drives that hold the partitions.
+
+// chunkScanCost is the cost that the rate limiter charges for a page of shard rows.
+const chunkScanCost = 128 * work.NominalBytes
+
+// chunkPage holds the later chunks of the filled partitions in a range of shard IDs.
+type chunkPage struct {
+	owners []*chunkOwner
+	stored map[storedShard]bool // the complete shards that the destination drives have
+	end    erasure.ShardID      // the end of the range; node.EndOfShards in the last page
+}
+
+// chunkOwner is a register that shard rows refer to.
+type chunkOwner struct {
+	addr   metadata.Address
+	chunks []erasure.ShardID // without a shard index
+	tasks  []*chunkTask
+	err    error
+}
+
+type storedShard struct {
+	drive uint16
+	id    erasure.ShardID
+}
+
+func compareChunks(a, b erasure.ShardID) int {
+	return cmp.Or(bytes.Compare(a.Data[:], b.Data[:]), cmp.Compare(a.Chunk, b.Chunk))
+}
+
+// readChunkPage reads the page that follows the given ID from the online drives of a scope.
+func (f *Filler) readChunkPage(
+	ctx context.Context, fill *fillJob, layout *placement.Layout, scope *fillScope, after erasure.ShardID,
+) (*chunkPage, error) {
+	type reply struct {
+		drive node.Drive
+		rows  []disk.ShardRow
+		err   error
+	}
+	var replies []*reply
+	for _, drive := range scope.online {
+		replies = append(replies, &reply{drive: drive})
+	}
+	work.Each(len(replies), replies, func(r *reply) { r.rows, r.err = work.LaterChunks(ctx, r.drive, after) })
+	page := &chunkPage{stored: map[storedShard]bool{}, end: node.EndOfShards}
+	for _, r := range replies {
+		if r.err != nil || len(r.rows) == 0 {
+			return nil, cmp.Or(r.err, errs.E("rebalance.readChunkPage", errs.Internal, "a list of shards has no continuation key"))
+		}
+		if last := r.rows[len(r.rows)-1].ID; compareChunks(last, page.end) < 0 {
+			page.end = last
+		}
+	}
+	owners := map[string]*chunkOwner{}
+	for _, r := range replies {
+		for i := range len(r.rows) - 1 {
+			row := &r.rows[i]
+			if compareChunks(row.ID, page.end) > 0 || row.Address.Check() != nil ||
+				!scope.partitions[layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)] {
+				continue
+			}
+			if fill.destinations[r.drive.Num()] != nil && row.Size > 0 {
+				page.stored[storedShard{r.drive.Num(), row.ID}] = true
+			}
+			key := string(row.Address.AppendTo(nil))
+			if owners[key] == nil {
+				owners[key] = &chunkOwner{addr: row.Address}
+				page.owners = append(page.owners, owners[key])
+			}
+			owners[key].chunks = append(owners[key].chunks, erasure.ShardID{Data: row.ID.Data, Chunk: row.ID.Chunk})
+		}
+	}
+	if page.end == node.EndOfShards {
+		return page, nil
+	}
+	return page, f.Pace.Take(ctx, chunkScanCost)
+}
+
+// copyChunks copies the shards of a page to the destination drives, and returns the registers that
+// failed. It skips the shards in page.stored, and leaves each owner only its unreferenced chunks.
+func (f *Filler) copyChunks(ctx context.Context, fill *fillJob, layout *placement.Layout, page *chunkPage) (failed []*metadata.Address) {
+	work.Each(checkConcurrency, page.owners, func(owner *chunkOwner) { owner.err = f.planChunks(ctx, fill, layout, page, owner) })
+	var tasks []*chunkTask
+	for _, owner := range page.owners {
+		tasks = append(tasks, owner.tasks...)
+	}
+	f.fillChunks(ctx, fill, layout, tasks)
+	for _, owner := range page.owners {
+		if owner.err != nil {
+			f.Logger.Info("failed to copy a shard to the new drive; will retry", "bucket", owner.addr.Bucket, "err", owner.err)
+			failed = append(failed, &owner.addr)
+		}
+	}
+	return failed
+}
+
+// planChunks reads a register, and turns the chunks that it references into tasks.
+func (f *Filler) planChunks(ctx context.Context, fill *fillJob, layout *placement.Layout, page *chunkPage, owner *chunkOwner) error {
+	slices.SortFunc(owner.chunks, compareChunks)
+	owner.chunks = slices.Compact(owner.chunks)
+	group := groupOf(layout, &owner.addr)
+	view, err := f.Meta.Read(ctx, group, owner.addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+	if err = cmp.Or(err, f.Pace.Take(ctx, work.NominalBytes)); err != nil {
+		return err
+	}
+	return f.Bodies(ctx, group, owner.addr, view, func(data *metadata.Data) error {
+		for _, id := range owner.chunks {
+			if id.Data != data.ID || id.Chunk >= data.Chunks() {
+				continue
+			}
+			chunkGroup, chunk := work.ChunkGroup(layout, group, data, id.Chunk), work.ChunkOf(owner.addr, data, id.Chunk)
+			positions, err := work.PlacesOf(chunkGroup, data)
+			if err != nil {
+				return err
+			}
+			fill.forEachTarget(chunkGroup, func(pos int, dest node.Drive) {
+				if index := slices.Index(positions, pos); index >= 0 && !page.stored[storedShard{dest.Num(), chunk.Shard(index)}] {
+					owner.tasks = append(owner.tasks, f.newChunkTask(fill, chunkGroup, positions,
+						heal.NewShard{Addr: owner.addr, Data: *data, Chunk: chunk, Index: index}, &owner.err))
+				}
+			})
+		}
+		owner.chunks = slices.DeleteFunc(owner.chunks, func(id erasure.ShardID) bool { return id.Data == data.ID })
+		return nil
+	})
+}
+
+// dropComplete removes the chunks of which each destination drive has the shard for its position.
+// Chunks with a narrower profile than their partition may remain, because only their records
+// specify the positions.
+func (p *chunkPage) dropComplete(fill *fillJob, layout *placement.Layout) {
+	p.owners = slices.DeleteFunc(p.owners, func(owner *chunkOwner) bool {
+		owner.chunks = slices.DeleteFunc(owner.chunks, func(id erasure.ShardID) bool {
+			complete := true
+			fill.forEachTarget(layout.Group(layout.ChunkPartition(id.Data, id.Chunk, 0)), func(pos int, dest node.Drive) {
+				id.Index = uint8(pos)
+				complete = complete && p.stored[storedShard{dest.Num(), id}]
+			})
+			return complete
+		})
+		return len(owner.chunks) == 0
+	})
+}
+
+// compareShardRows ensures that the destination drives have a shard of every later chunk that
+// another drive has for their partitions, unless no record references the chunk or can still do so.
+func (f *Filler) compareShardRows(ctx context.Context, fill *fillJob, shouldYield func() bool) error {
+	const op = "rebalance.compareShardRows"
+	for fill.state.Compared != node.EndOfShards {
+		layout := f.Layout()
+		scope := f.scopeOf(fill, layout)
+		if f.Paused() {
+			return errs.E(op, errs.Busy, "healing is paused")
+		} else if scope.incomplete {
+			return errs.E(op, errs.Unavailable, "cannot verify the new drive's shards: another drive that is needed for the comparison is offline")
+		}
+		page, err := f.readChunkPage(ctx, fill, layout, scope, fill.state.Compared)
+		if err != nil {
+			return err
+		}
+		page.dropComplete(fill, layout)
+		failed := f.copyChunks(ctx, fill, layout, page)
+		for _, owner := range page.owners {
+			addr, group := &owner.addr, groupOf(layout, &owner.addr)
+			if lacksWriteQuorum(group, f.Retired) {
+				continue // No write can commit.
+			}
+			for _, id := range slices.CompactFunc(owner.chunks, func(a, b erasure.ShardID) bool { return a.Data == b.Data }) {
+				if referenced, err := f.preemptWrites(ctx, group, *addr, id.Data); err != nil {
+					return err
+				} else if referenced && !slices.Contains(failed, addr) {
+					failed = append(failed, addr)
+				}
+			}
+		}
+		if unrepaired, _ := f.repairEach(ctx, failed); len(unrepaired) > 0 {
+			return errors.Join(ctx.Err(), errs.E(op, errs.Unavailable, "the new drive is missing shards that could not be copied"))
+		}
+		fill.state.Compared = page.end
+		if err := fill.save(ctx); err != nil {
+			return err
+		}
+		if page.end != node.EndOfShards && shouldYield() {
+			f.AskJobs.Kick()
+			return errs.E(op, errs.Busy, "a change of partition members has priority")
+		}
+	}
+	return nil
+}

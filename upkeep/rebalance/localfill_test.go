@@ -1,0 +1,510 @@
+package rebalance_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/rpc"
+	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/object/objecttest"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep"
+	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/rebalance"
+	"github.com/ostraka/ostraka/upkeep/work"
+)
+
+// testNode is a process with one drive, which reaches the other drives over the node protocol.
+type testNode struct {
+	*upkeep.Runner
+	*node.Fleet
+	sent, received atomic.Int64 // bytes on all of its connections
+}
+
+// countedConn counts the bytes that it writes.
+type countedConn struct {
+	net.Conn
+	from, to *testNode
+}
+
+func (c countedConn) Write(p []byte) (int, error) {
+	c.from.sent.Add(int64(len(p)))
+	c.to.received.Add(int64(len(p)))
+	return c.Conn.Write(p)
+}
+
+// followerControl is the control plane of a process that is not the leader.
+type followerControl struct{ *fakeMoveControl }
+
+func (c followerControl) Plan() (rebalance.MovePlan, bool) {
+	plan, ok := c.fakeMoveControl.Plan()
+	plan.Elsewhere = true
+	return plan, ok
+}
+
+// startNodes makes each drive of the world a node. The leader is the node of drive 1. Only the nodes'
+// own fills run in the background, and only if the callback returns true.
+func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgrade.Gate, fills func() bool) map[uint16]*testNode {
+	nodes, servers := map[uint16]*testNode{}, map[uint16]*rpc.Server{}
+	locations := map[uint16]node.NodeOfDrive{}
+	for _, drive := range w.Control.Layout().Drives() {
+		nodes[drive.Num], locations[drive.Num] = new(testNode), node.NodeOfDrive{Node: disk.ID{byte(drive.Num)}}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	for num, n := range nodes {
+		self, mux := rpc.Identity{Cluster: [16]byte{1}, Node: locations[num].Node}, rpc.NewMux()
+		local := oneDrive{w, num}
+		node.Serve(mux, local.Shards, node.ServeOptions{})
+		servers[num] = rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: self})
+		peers := rpc.NewPeers(func(_ context.Context, id [16]byte) (net.Conn, error) {
+			near, far := net.Pipe()
+			to := uint16(id[0])
+			running.Go(func() { _ = servers[to].ServeConn(ctx, countedConn{far, nodes[to], n}, self.Node) })
+			return countedConn{near, n, nodes[to]}, nil
+		}, rpc.ClientConfig{Self: self})
+		n.Fleet = node.NewFleet(node.FleetConfig{Self: self.Node, Local: local, Client: peers.Client})
+		n.SetNodes(locations)
+		config := w.Healer.Config
+		config.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: n.Fleet, Now: w.Clock.Now})
+		config.Drives, config.Mover, config.Features, config.Page = n.Fleet, config.Meta, features, 512
+		config.Local = func() []node.Drive {
+			drive, _ := local.Shards(num)
+			return []node.Drive{drive}
+		}
+		if config.Moves = control; num != 1 {
+			config.Moves = followerControl{control}
+		}
+		n.Runner = upkeep.New(config)
+		t.Cleanup(func() {
+			_ = config.Meta.Close(ctx)
+			peers.Close()
+			_ = servers[num].Close(ctx)
+		})
+	}
+	t.Cleanup(cancel)
+	for _, n := range nodes {
+		running.Go(func() {
+			work.Every(ctx, n.Logger, nil, time.Second, "a fill failed", func(ctx context.Context) error {
+				if !fills() {
+					return nil
+				}
+				return n.Parts.Moves.FillLocal(ctx)
+			})
+		})
+	}
+	return nodes
+}
+
+type oneDrive struct {
+	w   *world
+	num uint16
+}
+
+func (d oneDrive) Shards(num uint16) (node.Drive, bool) {
+	drive, ok := d.w.Set.Shards(num)
+	return drive, ok && num == d.num
+}
+
+// newSpreadWorld returns a world with seven drives and 256 partitions. Its objects have the given
+// number of chunks.
+func newSpreadWorld(t *testing.T, objects, chunks int) (*world, map[string][]byte) {
+	w := newWorldOf(t, object.Enabled, 7)
+	if err := w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) {
+		return placement.NewLayout(layout.Drives(), layout.Profile(), 8)
+	}); err != nil {
+		t.Fatal(err)
+	}
+	want := map[string][]byte{}
+	for i := range objects {
+		key := fmt.Sprintf("backups/%03d.tar", i)
+		want[key] = w.Put(key, chunks*64<<10)
+	}
+	w.Heal()
+	return w, want
+}
+
+func (w *world) shardRows(driveNum uint16) []disk.ShardRow {
+	drive, _ := w.Set.Shards(driveNum)
+	rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 1<<20)
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	return rows
+}
+
+// workFor runs the jobs of a node for at most the given virtual time.
+func (n *testNode) workFor(limit time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	_ = n.Parts.Moves.Work(ctx, false)
+}
+
+func always() bool { return true }
+
+func TestDrainSpreadsTrafficOverTheNodes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := newSpreadWorld(t, 0, 0)
+		// The membership changes cost the leader about 2 MB, regardless of the amount of data.
+		store := object.New(object.Config{Control: w.Control, Drives: w, Meta: w.Meta, Now: w.Clock.Now, ChunkSize: 256 << 10})
+		content := make([]byte, 12*256<<10)
+		for i := range 50 {
+			if _, err := (objecttest.Named{Store: store}).Put(t.Context(), "bkt", fmt.Sprint("video-", i), bytes.NewReader(content),
+				object.PutOptions{Size: int64(len(content))}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := store.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		w.Heal()
+		var moved int64
+		layout, sizes := w.Control.Layout(), map[uint32]int64{}
+		for _, row := range w.shardRows(7) {
+			moved += row.Size
+			sizes[layout.ChunkPartition(row.ID.Data, row.ID.Chunk, layout.PartitionOf(1, row.Address.Key))] += row.Size
+		}
+		control := w.installFakeMoveControl()
+		var moves []placement.Move
+		// The planner gives each drive equally many partitions. With so few objects, that would not be
+		// an even share of the bytes.
+		assigned := map[uint16]int64{}
+		for _, move := range w.drainMoves(7) {
+			for _, drive := range layout.Drives() {
+				if layout.Group(move.Partition).Position(drive.Num) < 0 && assigned[drive.Num] < assigned[move.To] {
+					move.To = drive.Num
+				}
+			}
+			assigned[move.To] += sizes[move.Partition]
+			moves = append(moves, move)
+		}
+		control.startPlan(moves, 7)
+		nodes := w.startNodes(t, control, nil, always)
+		nodes[1].workFor(time.Hour)
+		if _, open := control.Plan(); open {
+			t.Fatalf("the plan did not finish: %+v", nodes[1].Status())
+		}
+		for num := uint16(1); num < 7; num++ {
+			share := float64(moved) / 6
+			sent, received := float64(nodes[num].sent.Load())/share, float64(nodes[num].received.Load())/share
+			t.Logf("node %d sent %.2f and received %.2f times its even share of %d bytes", num, sent, received, moved)
+			if sent > 2 || received > 2 {
+				t.Errorf("node %d transferred more than twice its even share", num)
+			}
+		}
+		if job := nodes[1].Ended()[0]; job.Bytes != moved || job.Bad != 0 {
+			t.Errorf("the finished job is %+v, want %d copied bytes and no failures", job, moved)
+		}
+		w.Whole("video-0")
+	})
+}
+
+// The cluster is finalized after the leader has copied some shards. The nodes copy the others.
+func TestPlanSurvivesFinalizing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, want := newSpreadWorld(t, 12, 3)
+		rows := len(w.shardRows(7))
+		control := w.installFakeMoveControl()
+		control.startPlan(w.drainMoves(7), 7)
+		var leader atomic.Pointer[testNode]
+		nodes := w.startNodes(t, control, func(feature *upgrade.Feature) bool {
+			return feature.SupportedAt(4) || leader.Load().Progress().Shards > 0
+		}, always)
+		leader.Store(nodes[1])
+		nodes[1].Page = 2
+		nodes[1].workFor(time.Hour)
+		var byOthers int64
+		for num := uint16(2); num < 7; num++ {
+			byOthers += nodes[num].Progress().Shards
+		}
+		if _, open := control.Plan(); open || byOthers == 0 || byOthers+nodes[1].Progress().Shards != int64(rows) {
+			t.Errorf("the other nodes copied %d of %d shards, and the leader reports %+v", byOthers, rows, nodes[1].Status())
+		}
+		for key := range want {
+			w.Whole(key)
+		}
+	})
+}
+
+func TestLeaderCopiesUntilFinalized(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := newSpreadWorld(t, 4, 3)
+		rows := len(w.shardRows(7))
+		control := w.installFakeMoveControl()
+		control.startPlan(w.drainMoves(7), 7)
+		leader := w.startNodes(t, control, upgrade.At(4), always)[1]
+		leader.workFor(time.Hour)
+		if _, open := control.Plan(); open || leader.Progress().Shards != int64(rows) {
+			t.Errorf("the leader copied %d of %d shards: %+v", leader.Progress().Shards, rows, leader.Status())
+		}
+	})
+}
+
+func TestMoverRejectsReportsOfOtherAttempts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := newSpreadWorld(t, 2, 3)
+		control := w.installFakeMoveControl()
+		control.startPlan(w.drainMoves(7), 7)
+		leader := w.startNodes(t, control, nil, func() bool { return false })[1]
+		leader.workFor(time.Minute)
+		// forge stores complete reports, and changes one field in that of drive 2.
+		forge := func(field string) {
+			for num := uint16(1); num < 7; num++ {
+				drive, _ := w.Shards(num)
+				var order struct{ ID map[string]uint64 }
+				if encoded, err := drive.Job(t.Context(), work.JobFillOrder); err != nil || json.Unmarshal(encoded, &order) != nil {
+					t.Fatalf("drive %d has the order %q (error: %v)", num, encoded, err)
+				}
+				report := map[string]any{"ID": order.ID, "Drives": []uint16{num}, "Walked": true}
+				switch {
+				case num != 2 || field == "":
+				case field == "Drives":
+					report[field] = []uint16{3}
+				case field == "Err":
+					report[field] = "the drive is full"
+				default:
+					order.ID[field]--
+				}
+				if err := work.Save(t.Context(), drive, work.JobFillReport, report); err != nil {
+					t.Fatal(err)
+				}
+			}
+			leader.workFor(5 * time.Second)
+		}
+		for _, field := range []string{"Plan", "Term", "Round", "Epochs", "Drives", "Err"} {
+			if forge(field); leader.Parts.Moves.Current() == nil || leader.Parts.Moves.Current().State.Walked {
+				t.Fatalf("the mover accepted a report with a wrong %s", field)
+			}
+		}
+		if job, _ := leader.Parts.Moves.Running(); !strings.Contains(job.LastErr, "drive 2: the drive is full") {
+			t.Errorf("the job is %+v, want it to show the node's error", job)
+		}
+		// The nodes have copied nothing, which the mover's own comparison must find.
+		forge("")
+		leader.workFor(time.Minute)
+		if _, open := control.Plan(); open {
+			t.Fatalf("the mover did not accept the current reports: %+v", leader.Status())
+		}
+		w.Whole("backups/000.tar")
+		w.Whole("backups/001.tar")
+	})
+}
+
+// observedDrives reports the shard operations of background work.
+type observedDrives struct {
+	*world
+	mu     sync.Mutex // guards calls
+	calls  []string   // the operation and the drive
+	onSave func(state []byte) error
+}
+
+type observedDrive struct {
+	node.Drive
+	o *observedDrives
+}
+
+func (o *observedDrives) Shards(num uint16) (node.Drive, bool) {
+	drive, ok := o.World.Shards(num)
+	return observedDrive{drive, o}, ok
+}
+
+func (d observedDrive) record(op string) {
+	d.o.mu.Lock()
+	defer d.o.mu.Unlock()
+	d.o.calls = append(d.o.calls, fmt.Sprint(op, " ", d.Num()))
+}
+
+func (d observedDrive) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.ShardWriter, error) {
+	d.record("create")
+	return d.Drive.CreateShard(ctx, spec)
+}
+
+func (d observedDrive) PersistChunk(ctx context.Context, id erasure.DataID, chunk uint32) error {
+	d.record("persist")
+	return d.Drive.PersistChunk(ctx, id, chunk)
+}
+
+func (d observedDrive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
+	d.record("verify")
+	return d.Drive.VerifyShard(ctx, c, index, throttle)
+}
+
+func (d observedDrive) SetJob(ctx context.Context, name string, value []byte) error {
+	if name == work.JobRebuild && d.o.onSave != nil {
+		if err := d.o.onSave(value); err != nil {
+			return err
+		}
+	}
+	return d.Drive.SetJob(ctx, name, value)
+}
+
+// newCheckedWorld returns a healthy world with automatic checks, whose shard operations are observed.
+func newCheckedWorld(t *testing.T) (*world, map[string][]byte, *observedDrives) {
+	w, want := newSpreadWorld(t, 8, 5)
+	upload, err := w.Store.CreateUpload(t.Context(), "bkt", "multipart", object.UploadOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want["multipart"] = bytes.Repeat([]byte("part"), 200<<10)
+	part, err := w.Store.PutPart(t.Context(), "bkt", "multipart", upload.UploadID, 1, bytes.NewReader(want["multipart"]),
+		object.PartOptions{Size: int64(len(want["multipart"]))})
+	if err == nil {
+		_, err = w.Store.CompleteUpload(t.Context(), "bkt", "multipart", upload.UploadID,
+			[]object.CompletedPart{{Number: 1, ETag: part.ETag}}, object.CompleteOptions{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Heal()
+	observed := &observedDrives{world: w}
+	w.Rewire(func(config *upkeep.Config) { config.CheckEvery, config.Drives = 1000*time.Hour, observed })
+	if status := w.Check(); status.State != health.StateHealthy {
+		t.Fatalf("test setup: the status is %+v, want healthy", status)
+	}
+	observed.calls = nil
+	return w, want, observed
+}
+
+func TestRebuildReadsOnlyItsOwnShards(t *testing.T) {
+	t.Parallel()
+	w, want, observed := newCheckedWorld(t)
+	verified, shards := w.Healer.Status().Verified, len(w.shardRows(3))
+	w.Replace(3, 9)
+	w.Rebuilt()
+	w.Heal()
+	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(verified) {
+		t.Errorf("after the rebuild, the status is %+v, want healthy without a new full check", status)
+	}
+	readBack := slices.DeleteFunc(slices.Clone(observed.calls), func(call string) bool { return !strings.HasPrefix(call, "verify") })
+	if len(readBack) != shards || !slices.Equal(slices.Compact(readBack), []string{"verify 9"}) {
+		t.Errorf("for %d rebuilt shards, the operations were %q, want one read-back each", shards, observed.calls)
+	}
+	// Each of the two passes needs one batch of three steps.
+	if steps := slices.Compact(observed.calls); len(steps) > 6 {
+		t.Errorf("the rebuild alternated between the steps %q, want batches", steps)
+	}
+	for key := range want {
+		w.Whole(key)
+	}
+}
+
+// foreignChunk returns a shard on a drive whose record is in none of the drive's partitions.
+func (w *world) foreignChunk(driveNum uint16) disk.ShardRow {
+	layout := w.Control.Layout()
+	rows := w.shardRows(driveNum)
+	return rows[slices.IndexFunc(rows, func(row disk.ShardRow) bool {
+		return layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key)).Position(driveNum) < 0
+	})]
+}
+
+func (w *world) deleteShard(driveNum uint16, id erasure.ShardID) {
+	drive, _ := w.Set.Shards(driveNum)
+	err := drive.DeleteShard(context.Background(), metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("other")},
+		id.Data, id.Chunk, metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)})
+	if err != nil && !errs.Is(err, errs.NotFound) {
+		w.T.Error(err)
+	}
+}
+
+func TestRebuildComparesShardRowsBeforeItFinishes(t *testing.T) {
+	t.Parallel()
+	w, want, observed := newCheckedWorld(t)
+	row, deleted := w.foreignChunk(3), false
+	observed.onSave = func(state []byte) error {
+		if !deleted && bytes.Contains(state, []byte(`"Walked":true`)) {
+			w.deleteShard(9, row.ID)
+			deleted = true
+		}
+		return nil
+	}
+	w.Replace(3, 9)
+	if w.Rebuilt(); !deleted {
+		t.Fatal("test setup: no shard was deleted after the walk")
+	}
+	for key := range want {
+		w.Whole(key)
+	}
+}
+
+// A chunk has no shard left, so only a full check can find its loss. The process restarts before the
+// request for that check is stored.
+func TestRebuildAfterSeveralFailuresIsFollowedByAFullCheck(t *testing.T) {
+	t.Parallel()
+	w, _, _ := newCheckedWorld(t)
+	row, layout := w.foreignChunk(3), w.Control.Layout()
+	for _, driveNum := range layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)).Drives {
+		w.deleteShard(driveNum, row.ID)
+	}
+	w.Replace(3, 9)
+	w.Down[1].Store(true)
+	for range 2 {
+		if err := w.Healer.Parts.Rebuilds.Work(t.Context(), func() bool { return false }); err != nil {
+			t.Fatal(err)
+		}
+		w.Down[1].Store(false)
+		w.Healer.Parts.Returned.Back(1)
+		w.Upkeep()
+	}
+	if open := w.Replaces.List(); len(open) > 0 {
+		t.Fatalf("test setup: the rebuild has not finished: %+v", w.Healer.Status())
+	}
+	w.Reborn()
+	w.Check()
+	if lost, _ := w.Healer.Lost(); len(lost) != 1 || !bytes.Equal(lost[0].Key, row.Address.Key) {
+		t.Errorf("the lost records are %v, want %s", lost, row.Address.Key)
+	}
+}
+
+// A write has pinned its chunks on a drive that is then replaced. It must not commit as complete.
+func TestRebuildPreemptsAWriteThatCountedTheOldDrive(t *testing.T) {
+	t.Parallel()
+	w, _ := newSpreadWorld(t, 0, 0)
+	delayed := &delayedAccepts{world: w, firstRequest: make(chan *metadata.AcceptRequest, 1), release: make(chan struct{})}
+	release := sync.OnceFunc(func() { close(delayed.release) })
+	defer release()
+	w.Meta.Replicas = delayed
+	client := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now})
+	defer func() { _ = client.Close(t.Context()) }()
+	w.Rewire(func(config *upkeep.Config) { config.Meta, config.Mover = client, client })
+	done := make(chan error, 1)
+	go func() { // The goroutine exits once the write is released.
+		_, err := w.Store.Put(t.Context(), "bkt", "big", bytes.NewReader(make([]byte, 2<<20)), object.PutOptions{Size: 2 << 20})
+		done <- err
+	}()
+	<-delayed.firstRequest
+	layout, old := w.Control.Layout(), uint16(1)
+	for layout.Group(layout.PartitionOf(1, []byte("big"))).Position(old) >= 0 {
+		old++
+	}
+	w.Replace(old, 9)
+	if err := w.Healer.Parts.Rebuilds.Work(t.Context(), func() bool { return false }); err != nil || len(w.Replaces.List()) > 0 {
+		t.Fatalf("the rebuild did not finish: %+v (error: %v)", w.Healer.Status(), err)
+	}
+	release()
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	w.Heal()
+	w.Whole("big")
+}

@@ -1,0 +1,125 @@
+package rebalance
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/heal"
+	"github.com/ostraka/ostraka/upkeep/work"
+)
+
+const (
+	// A batch has at most maxBatchShards shards and about maxBatchBytes bytes, which a drive can
+	// buffer. A larger shard than maxSmallShard is written on its own.
+	maxBatchShards = 64
+	maxBatchBytes  = 16 << 20
+	maxSmallShard  = 1<<20 + 2*erasure.Align
+	// smallShardDepth is the number of small shards that are fetched at a time for one drive. They
+	// wait for seeks on the source drives, not for the destination.
+	smallShardDepth = 8
+	// maxActiveQueues limits the drives that one job fills at a time, and so its memory.
+	maxActiveQueues = 8
+)
+
+// chunkTask is a shard that belongs on a destination drive and is not inline.
+type chunkTask struct {
+	heal.NewShard
+	err *error // the failure of the shard's register; guarded by a mutex during fillChunks
+}
+
+// newChunkTask returns the task for the shard with the given index. The other shards are presumed
+// to be intact. Only the parts that are read are verified.
+func (f *Filler) newChunkTask(
+	fill *fillJob, chunkGroup placement.Group, positions []int, shard heal.NewShard, err *error,
+) *chunkTask {
+	for index, pos := range positions {
+		state := heal.ShardState{Num: chunkGroup.Drives[pos], Former: f.Former(chunkGroup, pos)}
+		if state.Drive = fill.destinations[state.Num]; index != shard.Index {
+			state.Drive, _ = f.Drive(state.Num)
+			state.Good, state.Presumed = state.Drive != nil, true
+		}
+		shard.Shards = append(shard.Shards, state)
+	}
+	return &chunkTask{shard, err}
+}
+
+func (t *chunkTask) size() int64 { return erasure.ShardFileSize(t.Chunk.Profile, t.Chunk.Size) }
+
+// fillChunks ensures that the destination drives have intact shards for all tasks. Each drive has
+// its own queue.
+func (f *Filler) fillChunks(ctx context.Context, fill *fillJob, layout *placement.Layout, tasks []*chunkTask) {
+	var mu sync.Mutex // guards fill and the errors of the tasks
+	runBatch := func(batch []*chunkTask) {
+		shards := make([]*heal.NewShard, len(batch))
+		for i, task := range batch {
+			shards[i] = &task.NewShard
+		}
+		f.shards.WriteBatch(ctx, shards, smallShardDepth)
+		work.Each(f.Concurrency, batch, func(task *chunkTask) {
+			written, err := f.finishChunk(ctx, layout, task)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				*task.err = err
+			} else if written {
+				fill.state.Shards++
+				fill.state.Bytes += task.size()
+			}
+			fill.publishProgress()
+		})
+	}
+	queues := make(map[uint16][]*chunkTask)
+	for _, task := range tasks {
+		driveNum := task.Shards[task.Index].Num
+		queues[driveNum] = append(queues[driveNum], task)
+	}
+	work.Each(maxActiveQueues, slices.Sorted(maps.Keys(queues)), func(driveNum uint16) {
+		var large [][]*chunkTask
+		var batch []*chunkTask
+		var size int64
+		for _, task := range queues[driveNum] {
+			if task.size() > maxSmallShard {
+				large = append(large, []*chunkTask{task})
+			} else if batch, size = append(batch, task), size+task.size(); len(batch) == maxBatchShards || size >= maxBatchBytes {
+				runBatch(batch)
+				batch, size = nil, 0
+			}
+		}
+		runBatch(batch)
+		work.Each(f.QueueDepth(fill.destinations[driveNum]), large, runBatch)
+	})
+}
+
+// finishChunk verifies or repairs a shard, unless its batch has written it. It reports whether the
+// shard is new.
+func (f *Filler) finishChunk(ctx context.Context, layout *placement.Layout, task *chunkTask) (written bool, err error) {
+	shard := &task.Shards[task.Index]
+	if shard.Good {
+		return true, nil
+	}
+	if err := f.VerifyShard(ctx, shard.Drive, task.Chunk, task.Index); err == nil || ctx.Err() != nil {
+		return false, err
+	}
+	// The shard or one of its sources is damaged. Verify and repair all shards of the chunk.
+	_, err = f.shards.Chunk(ctx, layout, groupOf(layout, &task.Addr), task.Addr, &task.Data, task.Chunk.Index)
+	if errors.Is(err, heal.ErrLost) {
+		// The record may have changed since it was read. Only RepairRecord, which rereads it,
+		// reports a loss.
+		return false, errs.E("rebalance.finishChunk", errs.Unavailable, "too few shards were found; will reread the object's metadata in case it has changed")
+	} else if err != nil {
+		return false, err
+	}
+	return true, f.VerifyShard(ctx, shard.Drive, task.Chunk, task.Index)
+}
+
+// groupOf returns the group that stores a register.
+func groupOf(layout *placement.Layout, addr *metadata.Address) placement.Group {
+	return layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
+}

@@ -1,0 +1,344 @@
+package verify_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep"
+	"github.com/ostraka/ostraka/upkeep/health"
+)
+
+// readCounter counts the shards that one process has verified.
+type readCounter struct {
+	*world
+	verified, scrubbed atomic.Int64
+}
+
+type readCountingDrive struct {
+	node.Drive
+	counter *readCounter
+}
+
+func (c *readCounter) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := c.World.Shards(driveNum)
+	return readCountingDrive{drive, c}, ok
+}
+
+func (d readCountingDrive) VerifyShard(ctx context.Context, chunk erasure.Chunk, index int, throttle func(context.Context, int) error) error {
+	d.counter.verified.Add(1)
+	return d.Drive.VerifyShard(ctx, chunk, index, throttle)
+}
+
+func (d readCountingDrive) Scrub(ctx context.Context, after erasure.ShardID, limit int, throttle func(context.Context, int) error) (disk.ScrubReport, error) {
+	report, err := d.Drive.Scrub(ctx, after, limit, throttle)
+	d.counter.scrubbed.Add(int64(report.Shards))
+	return report, err
+}
+
+// countReads makes a runner count its reads.
+func (w *world) countReads(runner *upkeep.Runner) *readCounter {
+	counter, local := &readCounter{world: w}, runner.BoundedDrives.Open
+	runner.All, runner.BoundedDrives.Open = counter, func() (drives []node.Drive) {
+		for _, drive := range local() {
+			drives = append(drives, readCountingDrive{drive, counter})
+		}
+		return drives
+	}
+	return counter
+}
+
+func runWork(t *testing.T, runners ...*upkeep.Runner) {
+	t.Helper()
+	for _, runner := range runners {
+		if err := runner.Work(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestEachProcessReadsItsOwnShardsOnce(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	shards := w.putSevenKeys()
+	w.Heal()
+	procs := w.splitIntoTwoProcesses()
+	procs.runJobs(t)
+	coordinator, follower := procs.runners[0], procs.runners[1]
+	counters := []*readCounter{w.countReads(coordinator), w.countReads(follower)}
+	coordinator.StartCheck()
+	runWork(t, coordinator, coordinator)
+	if status := coordinator.Status(); !status.Verified.IsZero() || status.Jobs[0].Phase != health.PhaseShards || status.Jobs[0].Shards != shards/2 {
+		t.Fatalf("before the follower has read its drives, the status is %+v, want a check that has read half of the shards", status)
+	}
+	for range 16 {
+		w.Pass(time.Minute)
+		runWork(t, coordinator)
+	}
+	if job := coordinator.Status().Jobs[0]; !strings.Contains(job.LastErr, "drives [1 3]") {
+		t.Errorf("the job is %+v, want an error that names the stalled drives", job)
+	}
+	runWork(t, follower, coordinator, follower)
+	if status := follower.Status(); status.State != health.StateHealthy || status.VerifiedShards != shards {
+		t.Errorf("the status is %+v, want healthy with %d shards", status, shards)
+	}
+	for i, counter := range counters {
+		if verified, scrubbed := counter.verified.Load(), counter.scrubbed.Load(); verified != 0 || scrubbed != shards/2 {
+			t.Errorf("process %d verified %d single shards and scrubbed %d, want 0 and %d", i, verified, scrubbed, shards/2)
+		}
+	}
+	w.Pass(29 * 24 * time.Hour)
+	if steps := w.runDueScrubSteps(1); steps != 0 {
+		t.Errorf("the scrub ran %d steps within a period of the check, want 0", steps)
+	}
+}
+
+func TestCheckFindsDamageThatIsNewerThanTheLastRound(t *testing.T) {
+	t.Parallel()
+	for name, version := range map[string]uint64{"finalized": upgrade.Version, "not finalized": 4} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorldOf(t, object.Unversioned, 6)
+			w.putSevenKeys()
+			w.Healer.Config.Features = upgrade.At(version)
+			w.Reborn()
+			w.Healer.Configure(health.Settings{ScrubPaused: true})
+			w.Heal()
+			counter := w.countReads(w.Healer)
+			w.Healer.StartCheck()
+			w.Check()
+			if scrubbed := counter.scrubbed.Load(); (scrubbed == 0) != (version == 4) {
+				t.Errorf("the check scrubbed %d shards at cluster version %d", scrubbed, version)
+			}
+			// The last chunk can be in another partition than the record.
+			for key, count := range map[string]int{"key-006": 1, "key-005": 3} {
+				inspection, err := w.Store.Inspect(t.Context(), "bkt", key, false)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, shard := range inspection.Shards[len(inspection.Shards)-count:] {
+					w.Flip(shard.Drive, erasure.ShardID{Data: w.DataOf(key), Chunk: uint32(shard.Chunk), Index: uint8(shard.Index)}, 4096+17)
+				}
+			}
+			w.Healer.StartCheck()
+			status := w.Check()
+			if job := status.Jobs[0]; status.State != health.StateDegraded || job.State != health.JobDone || job.Bad != 2 || job.Repaired != 1 || job.Lost != 1 {
+				t.Errorf("the status is %+v, want degraded after a check with one repair and one loss", status)
+			}
+			w.Whole("key-006")
+		})
+	}
+}
+
+func TestRoundsAndCheckWaitForOtherWork(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	w.putSevenKeys()
+	w.Heal()
+	procs := w.splitIntoTwoProcesses()
+	procs.runJobs(t)
+	coordinator, follower := procs.runners[0], procs.runners[1]
+	counter := w.countReads(follower)
+	coordinator.StartCheck()
+	runWork(t, coordinator)
+	w.Pass(time.Hour) // The coordinator is busy with a rebuild, and does not confirm the check.
+	runWork(t, follower)
+	w.Down[2].Store(true)
+	runWork(t, coordinator, follower)
+	w.Down[2].Store(false)
+	if scrubbed := counter.scrubbed.Load(); scrubbed != 0 {
+		t.Errorf("the follower scrubbed %d shards while the check could not proceed", scrubbed)
+	}
+	runWork(t, coordinator, follower)
+	planOpen := true
+	coordinator.PlanOpen = func() bool { return planOpen }
+	if runWork(t, coordinator); !coordinator.Status().Verified.IsZero() {
+		t.Error("the check finished while data was moving")
+	}
+	planOpen = false
+	if runWork(t, coordinator); coordinator.Status().Verified.IsZero() {
+		t.Errorf("the check did not finish: %+v", coordinator.Status())
+	}
+}
+
+// wrongRows makes the shard rows of one drive disagree with the records.
+type wrongRows struct {
+	*readCounter
+	change func(*disk.ShardRow)
+}
+
+type wrongRowDrive struct {
+	node.Drive
+	change func(*disk.ShardRow)
+}
+
+func (r wrongRows) Shards(driveNum uint16) (node.Drive, bool) {
+	drive, ok := r.readCounter.Shards(driveNum)
+	return wrongRowDrive{drive, r.change}, ok
+}
+
+func (d wrongRowDrive) StatShard(ctx context.Context, id erasure.ShardID) (disk.ShardStat, error) {
+	stat, err := d.Drive.StatShard(ctx, id)
+	d.change(&stat.Row)
+	return stat, err
+}
+
+func TestShardIsVerifiedAgainstTheRecordIfItsRowDiffers(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	w.Put("k", 20<<10)
+	w.Heal()
+	counter := w.countReads(w.Healer)
+	for name, change := range map[string]func(*disk.ShardRow){
+		"size":    func(row *disk.ShardRow) { row.Size++ },
+		"address": func(row *disk.ShardRow) { row.Address.Bucket++ },
+	} {
+		w.Healer.All = wrongRows{counter, change}
+		w.Healer.StartCheck()
+		if w.Check(); counter.verified.Swap(0) == 0 {
+			t.Errorf("no shard was verified although its row has another %s", name)
+		}
+	}
+}
+
+// newDrive is a drive that was formatted at the given time.
+type newDrive struct {
+	node.Drive
+	created time.Time
+}
+
+func (d newDrive) Identity() disk.Identity { return disk.Identity{Created: d.created} }
+
+func TestNewDriveNeedsNoFinishedScrub(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	w := newWorld(t, object.Unversioned)
+	w.putSevenKeys()
+	w.Rewire(func(config *upkeep.Config) { config.CheckEvery = 7 * day })
+	w.Healer.Configure(health.Settings{ScrubPaused: true})
+	w.runUntilStable()
+	w.Pass(80 * day)
+	if status := w.runUntilStable(); status.State != health.StateUnknown {
+		t.Fatalf("80 days after the last read, the status is %+v, want unknown", status)
+	}
+	local, created := w.Healer.Config.Local, w.Clock.Now().Add(-day)
+	w.Healer.BoundedDrives.Open = func() (drives []node.Drive) {
+		for _, drive := range local() {
+			drives = append(drives, newDrive{drive, created})
+		}
+		return drives
+	}
+	if status := w.runUntilStable(); status.State != health.StateHealthy || !status.Read.Equal(created) {
+		t.Errorf("with drives that are a day old, the status is %+v, want healthy", status)
+	}
+}
+
+// passUntil advances the clock to the next time at which the UTC hour starts.
+func (w *world) passUntil(hour time.Duration) {
+	const day = 24 * time.Hour
+	now := w.Clock.Now()
+	w.Pass((now.Truncate(day).Add(hour*time.Hour).Sub(now)+day-1)%day + 1)
+}
+
+func TestScrubDoesItsShareInsideTheWindow(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	for i := range 320 {
+		w.Put(strings.Repeat("k", i+1), 10)
+	}
+	w.Heal()
+	w.Healer.Configure(health.Settings{Window: "22:00-04:00", ScrubPeriod: 4 * 24 * time.Hour})
+	for day, want := range []int{2, 1, 1, 2, 2} { // A round has five full steps and an empty one.
+		w.passUntil(12)
+		outside := w.runDueScrubSteps(1)
+		w.passUntil(22)
+		atOpening := w.runDueScrubSteps(1)
+		w.passUntil(3)
+		if later := w.runDueScrubSteps(1); outside != 0 || atOpening != want || later != 0 {
+			t.Errorf("day %d: %d steps ran outside the window, %d at its opening and %d later, want 0, %d and 0", day, outside, atOpening, later, want)
+		}
+	}
+	if warnings := w.Healer.Status().WindowWarnings; len(warnings) != 0 {
+		t.Errorf("the window is long enough, but the warnings are %q", warnings)
+	}
+	w.passUntil(12)
+	w.Pass(4 * 24 * time.Hour)
+	w.passUntil(22)
+	w.runDueScrubSteps(1)
+	w.requireWarning("more than two days behind")
+	w.Healer.Configure(health.Settings{Window: "22:00-22:01", Rate: 1})
+	w.passUntil(12)
+	w.runDueScrubSteps(1)
+	w.requireWarning("minutes a day")
+	w.Healer.Configure(health.Settings{Window: "22:00-04:00", ScrubPeriod: time.Hour})
+	w.runDueScrubSteps(1)
+	w.requireWarning("scrub period")
+	w.Healer.StartScrub(1)
+	if w.runDueScrubSteps(1) == 0 {
+		t.Error("a requested scrub waits for the window")
+	}
+}
+
+func (w *world) requireWarning(text string) {
+	w.T.Helper()
+	if warnings := w.Healer.Status().WindowWarnings; len(warnings) != 1 || !strings.Contains(warnings[0], text) {
+		w.T.Errorf("the warnings are %q, want one with %q", warnings, text)
+	}
+}
+
+func TestOnlyPeriodicChecksWaitForTheWindow(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	w := newWorld(t, object.Unversioned)
+	w.putSevenKeys()
+	w.Rewire(func(config *upkeep.Config) { config.CheckEvery = 7 * day })
+	w.Healer.Configure(health.Settings{Window: "22:00-04:00"})
+	w.passUntil(12)
+	first := w.runUntilStable().Verified
+	if first.IsZero() {
+		t.Fatal("the first check waits for the window")
+	}
+	w.Pass(8 * day)
+	if status := w.runUntilStable(); len(status.Jobs) != 1 || status.State != health.StateHealthy {
+		t.Errorf("outside the window, the status is %+v, want healthy without a new check", status)
+	}
+	number := w.Healer.WindowNumber()
+	w.passUntil(22)
+	if got, period := w.Healer.WindowNumber(), w.Healer.ScanPeriod(day); got != number+1 || period != 18*time.Hour {
+		t.Errorf("the window number went from %d to %d, and the scan period is %v; want the next number and 18h", number, got, period)
+	}
+	second := w.Check().Verified
+	if !second.After(first) {
+		t.Error("no check ran inside the window")
+	}
+	// The next check is still running when the window closes.
+	w.Pass(8 * day)
+	w.Healer.Parts.Check.Keys = func(context.Context, *metadata.Address, *metadata.Version) error {
+		if w.Healer.InWindow() {
+			w.Clock.Pass(7 * time.Hour)
+		}
+		return nil
+	}
+	w.Healer.Concurrency = 1
+	w.Check()
+	w.Pass(16 * day)
+	if status := w.Check(); status.Jobs[0].State != health.JobWaiting || !status.Verified.Equal(second) {
+		t.Errorf("after the window has closed, the status is %+v, want a waiting check", status)
+	}
+	w.requireWarning("integrity check")
+	w.Vanish(1, "key-006")
+	w.Ask(1, "key-006")
+	w.Heal()
+	w.Whole("key-006") // Repairs do not wait.
+	w.Healer.StartCheck()
+	if status := w.Check(); !status.Verified.After(second) {
+		t.Errorf("a requested check waits for the window: %+v", status)
+	}
+}

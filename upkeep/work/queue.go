@@ -1,0 +1,38 @@
+package work
+
+import (
+	"context"
+	"time"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/node"
+)
+
+// seekTime is the mean read latency from which a drive counts as a hard disk.
+const seekTime = 2 * time.Millisecond
+
+// QueueDepth returns how many large shards to write to a drive at a time. The depth is doubled for
+// a local drive that reads faster than a hard disk, on which more streams would only add seeks.
+func (e *Env) QueueDepth(d node.Drive) int {
+	if b, ok := d.(bounded); ok {
+		d = b.Drive
+	}
+	if local, ok := d.(interface{ Latencies() disk.Latencies }); ok {
+		if reads := local.Latencies().Read; reads.Total < seekTime*time.Duration(reads.Count()) {
+			return 2 * e.Concurrency
+		}
+	}
+	return e.Concurrency
+}
+
+// LaterChunks calls node.LaterChunks, with a timeout if the drive comes from BoundedDrives.
+func LaterChunks(ctx context.Context, d node.Drive, after erasure.ShardID) ([]disk.ShardRow, error) {
+	b, ok := d.(bounded)
+	if !ok {
+		return node.LaterChunks(ctx, d, after)
+	}
+	return callDrive(ctx, b, rowsBytes, func(ctx context.Context) ([]disk.ShardRow, error) {
+		return node.LaterChunks(ctx, b.Drive, after)
+	}, nil)
+}
