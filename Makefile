@@ -226,7 +226,7 @@ chart: build ## install, upgrade and roll back the Helm chart on a real Kubernet
 .PHONY: powercut
 powercut: build ## cut the power CUTS times under load; POWERCUT='-server ...' tests another server; needs root
 	go build -o bin/powercut ./integration/powercut
-	bin/powercut -ostraka bin/ostraka -cuts $(CUTS) -v $(POWERCUT)
+	bin/powercut -ostraka bin/ostraka -cuts $(CUTS) -nearly-full 33 -v $(POWERCUT)
 
 .PHONY: evidence
 evidence: TIME = 2h

@@ -415,6 +415,7 @@ func (g *grid) run(o options) {
 // round runs a batch of client operations while injecting faults.
 func (g *grid) round(clients []*client, o options) {
 	w := g.w
+	freeSpace := w.startRound(o, w.drives)
 	var wg sync.WaitGroup
 	ops := 5 + w.rng.IntN(8)
 	think := []time.Duration{20 * time.Millisecond, time.Second, 4 * time.Second}[w.rng.IntN(3)]
@@ -440,6 +441,7 @@ func (g *grid) round(clients []*client, o options) {
 		undo = undo[1:]
 	}
 	wg.Wait()
+	freeSpace()
 	for _, f := range undo {
 		f()
 	}
@@ -537,7 +539,7 @@ func (g *grid) fault(o options, situations ...string) func() {
 	case "no-control":
 		happened()
 		// After a plan, some drives may not have learned yet that they are partition members.
-		calm := g.calm() && (g.plans == 0 || len(g.used()) == 0) && g.calm()
+		calm := !o.nearlyFull && g.calm() && (g.plans == 0 || len(g.used()) == 0) && g.calm()
 		for _, o := range list {
 			g.wires.edit(func() { g.wires.deaf[o.num] = true })
 		}

@@ -47,6 +47,7 @@
 //	16  write error, short write  write-eio, short-write            → histories, shards
 //	17  read error                read-eio on shard files           → every byte of every GET
 //	18  one drive full            low (watermark), full (ENOSPC)    → histories, shards
+//	    all drives nearly full    every 8th seed, or -nearly-full   → histories, shards, no pack left
 //	21  a drive hangs for 60 s    hang, slow                        → histories, statuses
 //	22  bit flips at rest         flip, on the weak drive           → every byte; later repaired
 //	    … without a spare shard   flip or replace with m = 1        → only objects below k shards are lost

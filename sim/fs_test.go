@@ -38,6 +38,8 @@ type simDrive struct {
 	low  atomic.Bool // free space is below the watermark
 	full atomic.Bool // writes fail with ENOSPC
 
+	nearlyFull atomic.Bool // free space varies around the reserve; see startRound
+
 	armed triggers // the faults that have not affected an operation yet, by name
 
 	// mu guards the fields below.
@@ -201,6 +203,9 @@ func (f *simFS) open(op, name string, change bool, do func(*vfs.MemFS) (vfs.File
 	}
 	if op == "create" {
 		d.renamed("", name)
+		if strings.HasSuffix(name, ".pack") {
+			d.armed.fire("pack created")
+		}
 	}
 	return &simFile{File: file, d: d, m: m, name: name}, nil
 }
@@ -320,6 +325,8 @@ func (f *simFS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 	case d.low.Load():
 		avail = 1 << 20
 		d.armed.fire("low")
+	case d.nearlyFull.Load():
+		avail = d.spaceNearReserve()
 	}
 	return vfs.DiskUsage{AvailBytes: avail, TotalBytes: 1 << 40, UsedBytes: 1<<40 - avail}, nil
 }
@@ -371,6 +378,9 @@ func (f *simFile) writing(p []byte) (int, error) {
 	}
 	f.d.mu.Lock()
 	defer f.d.mu.Unlock()
+	if f.d.runsOutOfSpace(f.name) {
+		return f.d.rng.IntN(len(p)/vfsx.Align+1) * vfsx.Align / 2, eio("write", f.name, syscall.ENOSPC)
+	}
 	if f.d.shortOnce && len(p) > 1 {
 		f.d.shortOnce = false
 		f.d.armed.fire("short-write")

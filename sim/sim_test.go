@@ -50,6 +50,7 @@ type options struct {
 	bereave bool   // one of the cluster's nodes fails permanently
 	shape   *shape // if set, replaces the cluster's random shape
 
+	nearlyFull bool // the drives are nearly full while the clients run
 	contention bool // race on a few keys with every operation, instead of injecting many faults
 }
 
@@ -86,6 +87,7 @@ func playAll(t *testing.T, from uint64, runs int, o options) {
 	}
 	ops, virtual, faults := 0, time.Duration(0), map[string]int{}
 	for seed := from; seed < from+uint64(runs); seed++ {
+		o.nearlyFull = *flagNearlyFull || seed%8 == 7
 		w, d := play(t, seed, o)
 		if len(w.problems) > 0 {
 			replay.LogCommand(t, seed, o.flags()...)
@@ -99,6 +101,12 @@ func playAll(t *testing.T, from uint64, runs int, o options) {
 	t.Logf("%d runs, %d operations, %v of virtual time, faults: %v", runs, ops, virtual.Round(time.Minute), faults)
 	if o.brief && !o.cluster && runs >= shortRuns {
 		reached(t, faults, featuresReached)
+	}
+	if runs >= shortRuns {
+		reached(t, faults, []string{"pack created"})
+	}
+	if runs >= manyRuns || runs >= shortRuns && *flagNearlyFull {
+		reached(t, faults, nearlyFullReached)
 	}
 	if o.cluster && runs >= manyRuns && len(o.faults) == 0 {
 		reached(t, faults, slices.Concat(clusterFaults, clusterReached))

@@ -308,6 +308,7 @@ func (w *world) round(clients []*client, o options) {
 	if f := w.rest(); f != nil {
 		undo = append(undo, f)
 	}
+	freeSpace := w.startRound(o, w.live())
 	var wg sync.WaitGroup
 	ops := 4 + w.rng.IntN(9)
 	think := []time.Duration{20 * time.Millisecond, time.Second, 30 * time.Second}[w.rng.IntN(3)]
@@ -331,6 +332,7 @@ func (w *world) round(clients []*client, o options) {
 		undo = undo[1:]
 	}
 	wg.Wait()
+	freeSpace()
 	idle := []time.Duration{time.Minute, 20 * time.Minute, time.Hour}[w.rng.IntN(3)]
 	if w.raft || w.brief {
 		idle = min(idle, 2*time.Minute)

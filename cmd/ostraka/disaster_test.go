@@ -38,6 +38,8 @@ var (
 	flagSeed      = flag.Uint64("seed", 0, "simulate only the disaster with this seed")
 	flagTrace     = flag.Bool("trace", false, "print the steps of each disaster")
 	flagServerLog = flag.Bool("server-log", false, "print the steps and the servers' logs as they occur")
+
+	flagNearlyFull = flag.Bool("nearly-full", false, "every disaster strikes nearly full drives, instead of every fourth")
 )
 
 // expectedSituations must all occur in 200 disasters.
@@ -45,7 +47,8 @@ var expectedSituations = []string{"standalone", "cluster", "within tolerance", "
 	"drive destroyed", "drive failed", "drive rolled back", "node dead", "drive offline", "node offline",
 	"writes missed", "bit rot", "power cut", "power cut during a sync", "shutdown", "safe", "unsafe",
 	"admin recover", "admin drive replace", "admin node drain", "admin lost accept", "admin drive attach",
-	"admin lost write-off", "admin lost release", "salvage", "version salvaged", "version reported", "locked version lost"}
+	"admin lost write-off", "admin lost release", "salvage", "version salvaged", "version reported", "locked version lost",
+	"packs", "nearly full"}
 
 func TestSimDisaster(t *testing.T) {
 	runs, from := *flagRuns, *flagFrom
@@ -246,7 +249,7 @@ func (x *disaster) write(n int) {
 		if x.failed() {
 			return
 		}
-		// The sizes select full copies, inline shards, shard files and several chunks.
+		// The sizes select full copies, inline shards, packed shards and several chunks.
 		body := make([]byte, []int{100, 20 << 10, 70 << 10, simChunkSize * 9 / 4}[x.rng.IntN(4)])
 		_, _ = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, x.seed, len(x.written)))).Read(body) // It never fails.
 		v := &simVersion{bucket: plainBucket, key: fmt.Sprintf("key-%02d", i), etag: etagOf(body)}
@@ -275,7 +278,22 @@ func (x *disaster) write(n int) {
 
 // strike fills the store, damages it, and starts the remaining servers.
 func (x *disaster) strike() {
+	// On nearly full drives, the writes just fit. The failures, the power cut and the restart then
+	// happen below the reserve. The operator adds space before consulting the doctor.
+	const reserve = 1 << 30
+	nearlyFull := *flagNearlyFull || x.seed%4 == 0
+	if nearlyFull {
+		x.count("nearly full")
+		x.fs.free.Store(reserve + 64<<20)
+		defer func() {
+			x.fs.free.Store(0)
+			time.Sleep(12 * time.Second)
+		}()
+	}
 	x.write(disasterKeys * 2 / 3)
+	if len(must(filepath.Glob(filepath.Join(x.root, "n*/d*/shards/*.pack")))) > 0 {
+		x.count("packs")
+	}
 	time.Sleep(12 * time.Second) // The drives record each other's progress every ten seconds.
 	disks := slices.Clone(x.disks)
 	x.rng.Shuffle(len(disks), func(i, j int) { disks[i], disks[j] = disks[j], disks[i] })
@@ -303,6 +321,9 @@ func (x *disaster) strike() {
 	x.rot(disks)
 	x.checkSafety(healed, absent)
 
+	if nearlyFull {
+		x.fs.free.Store(reserve - 64<<20)
+	}
 	victims = append(victims, absent)
 	failures := min(len(victims), x.rng.IntN(int(x.profile.Parity)+3))
 	for i, d := range victims[:failures] {

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"io"
 	"io/fs"
 	"math/rand/v2"
@@ -26,6 +27,8 @@ type simFS struct {
 	vfs.FS
 	// beforeSync is called before each sync of a file.
 	beforeSync func()
+	// free, if not 0, replaces the free space of every file system, in bytes.
+	free atomic.Uint64
 
 	mu     sync.Mutex // guards mounts, and the mutable fields of each mount and file
 	mounts map[string]*simMount
@@ -192,7 +195,8 @@ func (s *simFS) PathJoin(elem ...string) string {
 
 func (s *simFS) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 	_, err := s.Stat(name)
-	return vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 39, UsedBytes: 1 << 39}, err
+	free := cmp.Or(s.free.Load(), 1<<39)
+	return vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: free, UsedBytes: 1<<40 - free}, err
 }
 
 func (s *simFS) CountInodes(string) (total, free uint64) { return 0, 0 }

@@ -21,6 +21,9 @@
 // With -metadata-disks, the drives store their metadata on additional file systems, which are cut
 // independently. If each drive has its own, the second kind of round can also fail one of these.
 //
+// With -nearly-full, a file takes up so much space before some of the cuts that the load reaches the
+// server's reserve. The server also restarts on these drives.
+//
 // The command shuts down file systems, not disks, so it does not test whether flushes reach the
 // device. Each run first checks the method itself: a cut must lose a file that was not synced.
 //

@@ -66,6 +66,7 @@ var kindNames = [kinds]string{"PUT 4 KiB", "PUT 1 MiB", "PUT 32 MiB", "multipart
 type counts struct {
 	acked, refused, unknown [kinds]atomic.Int64
 	overwrites              atomic.Int64 // acknowledged PUTs that replaced an object
+	noSpace                 atomic.Int64 // writes that failed with 507
 	slowest                 atomic.Int64 // longest acknowledged call, in nanoseconds
 }
 
@@ -243,6 +244,9 @@ func (w *load) write(at name, kind int, c content) outcome {
 		reached, err = w.multipart(ctx, at, w.p.body(c))
 	default:
 		_, err = w.s.core.PutObject(ctx, at.bucket, at.key, bytes.NewReader(w.p.body(c)), c.size, "", "", minio.PutObjectOptions{})
+	}
+	if minio.ToErrorResponse(err).StatusCode == http.StatusInsufficientStorage {
+		w.n.noSpace.Add(1)
 	}
 	o := ended(err)
 	if !reached {

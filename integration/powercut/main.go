@@ -39,6 +39,7 @@ type config struct {
 	server        string
 	drives        int
 	metadataDisks int
+	nearlyFull    int   // percentage of the cuts
 	size          int64 // bytes of each file system
 	fresh         int   // rounds before the drives are reformatted
 	load          time.Duration
@@ -66,6 +67,7 @@ func main() {
 	flag.StringVar(&c.server, "server", "", "shell command that starts another server, with placeholders {drives} {address} {access} {secret}")
 	flag.IntVar(&c.drives, "drives", 4, "number of drives")
 	flag.IntVar(&c.metadataDisks, "metadata-disks", 0, "number of additional file systems for the drives' metadata (--metadata-dir)")
+	flag.IntVar(&c.nearlyFull, "nearly-full", 0, "`percentage` of the cuts in which the free space is near Ostraka's reserve; ignored with -server")
 	size := flag.Int64("size", 2048, "size of each drive's sparse image file in MiB")
 	flag.IntVar(&c.fresh, "fresh", 12, "number of rounds before the drives are reformatted")
 	flag.DurationVar(&c.load, "load", 1200*time.Millisecond, "maximum duration of the load before a cut")
@@ -87,6 +89,7 @@ func main() {
 		c.seed = uint64(time.Now().UnixNano())
 	}
 	if flag.NArg() > 0 || c.drives < 1 || c.drives > 16 || c.size < 64<<20 || c.fresh < 1 || c.clients < 1 || c.clients > 64 ||
+		c.nearlyFull < 0 || c.nearlyFull > 100 ||
 		c.load < 0 || c.cuts < 0 || c.metadataDisks < 0 || c.metadataDisks > c.drives || c.metadataDisks > 0 && !c.ostraka() {
 		fmt.Fprintln(os.Stderr, "powercut: invalid arguments; run with -h for usage")
 		os.Exit(exitUsage)

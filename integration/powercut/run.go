@@ -40,6 +40,8 @@ type run struct {
 	leaderless int
 	ended      int // times that the server exited before it responded
 	starts     []time.Duration
+
+	nearlyFull, packed int // rounds on nearly full drives, and rounds that ended with packs
 }
 
 func newRun(c *config) *run {
@@ -138,6 +140,9 @@ func (r *run) round(ctx context.Context, single bool) error {
 			return err
 		}
 	}
+	if err := r.setFreeSpace(single); err != nil {
+		return err
+	}
 	if single {
 		if err := r.failOneDrive(ctx); err != nil {
 			return err
@@ -146,6 +151,9 @@ func (r *run) round(ctx context.Context, single bool) error {
 		if err := r.cutAll(ctx); err != nil {
 			return err
 		}
+	}
+	if slices.ContainsFunc(r.drives, (*drive).hasPacks) {
+		r.packed++
 	}
 	r.rounds++
 	return r.compare(ctx, r.rounds%4 == 0 || r.rounds == r.c.fresh)
@@ -614,6 +622,7 @@ func (r *run) report(w io.Writer) {
 	fmt.Fprintf(w, "  power cuts    %d: %d under load, %d during startup, %d during initialization\n", r.cuts(), r.loaded, r.starting, r.forming)
 	fmt.Fprintf(w, "  single drives %d: %d shut down, %d read-only; %d requests failed, including %d bucket creations without a leader; %d repairs verified\n",
 		r.singles, r.singles-r.broken, r.broken, r.failed, r.leaderless, r.repaired)
+	fmt.Fprintf(w, "  rounds        %d with packs, %d on nearly full drives; %d requests failed for lack of space\n", r.packed, r.nearlyFull, n.noSpace.Load())
 	fmt.Fprintf(w, "  acknowledged  %d, of them %d overwrites; slowest %v\n", n.allAcked(), n.overwrites.Load(), time.Duration(n.slowest.Load()).Round(time.Millisecond))
 	for k := range kinds {
 		fmt.Fprintf(w, "    %-11s %7d acknowledged %6d without a response %6d rejected\n", kindNames[k], n.acked[k].Load(), n.unknown[k].Load(), n.refused[k].Load())

@@ -1,0 +1,50 @@
+package sim
+
+import "flag"
+
+var flagNearlyFull = flag.Bool("nearly-full", false, "the drives are nearly full in every run, instead of every eighth")
+
+// simReserve is the free space that shards must leave on a simulated disk, apart from the space for
+// compactions.
+const simReserve = 1 << 30
+
+// nearlyFullReached lists the situations that a batch of runs on nearly full drives must cover.
+var nearlyFullReached = []string{"below the reserve", "no space for a shard"}
+
+// startRound counts the drives that create a pack from now on. If the run has nearly full drives,
+// it fills them, and the returned function frees their space.
+func (w *world) startRound(o options, drives []*simDrive) (freeSpace func()) {
+	for _, d := range drives {
+		for _, situation := range append([]string{"pack created"}, nearlyFullReached...) {
+			d.armed.arm(situation, func() { w.count(situation) })
+		}
+		d.nearlyFull.Store(o.nearlyFull)
+	}
+	return func() {
+		for _, d := range drives {
+			d.nearlyFull.Store(false)
+		}
+	}
+}
+
+// spaceNearReserve returns the free space of a nearly full drive. One sample in six is below the
+// reserve, so that the drives reject different writes.
+func (d *simDrive) spaceNearReserve() uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	avail := simReserve - 4<<20 + d.rng.Uint64N(24<<20)
+	if avail < simReserve {
+		d.armed.fire("below the reserve")
+	}
+	return avail
+}
+
+// runsOutOfSpace reports whether a write or a hole punch fails with ENOSPC although the drive has
+// granted the space, as if another program had used it. The caller must hold d.mu.
+func (d *simDrive) runsOutOfSpace(name string) bool {
+	if !d.nearlyFull.Load() || !isShard(name) || d.rng.IntN(12) > 0 {
+		return false
+	}
+	d.armed.fire("no space for a shard")
+	return true
+}
