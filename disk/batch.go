@@ -74,7 +74,7 @@ func (d *Drive) PersistInline(ctx context.Context, list []InlineShard) error {
 }
 
 func (d *Drive) persistInlines(list []InlineShard) error {
-	defer d.lockShards(list)()
+	defer d.lockShards(len(list), func(i int) shardChunk { return shardChunk{list[i].Persist.Data.ID, 0} })()
 	defer d.acceptor.Use()
 	b, size := new(metadata.Batch), 0
 	apply := func(sync bool) error {
@@ -105,11 +105,11 @@ func (d *Drive) persistInlines(list []InlineShard) error {
 	return apply(true) // Commit point for all shards.
 }
 
-// lockShards locks all shards in list, in a fixed order, and returns a function that unlocks them.
-func (d *Drive) lockShards(list []InlineShard) (unlock func()) {
+// lockShards locks n shards in a fixed order, and returns a function that unlocks them.
+func (d *Drive) lockShards(n int, shard func(i int) shardChunk) (unlock func()) {
 	var held [len(d.shardLocks)]bool
-	for i := range list {
-		held[d.shardLock(shardChunk{list[i].Persist.Data.ID, 0})] = true
+	for i := range n {
+		held[d.shardLock(shard(i))] = true
 	}
 	for i := range held {
 		if held[i] {

@@ -46,9 +46,8 @@ type packs struct {
 	scanned     chan struct{} // closed once the ends of all packs have been checked for the first time
 	markScanned func()
 
-	appends  *batcher[*appendJob]
-	verifies *batcher[*verifyJob]
-	active   activePack // guarded by the turn of appends
+	appends *batcher[*appendJob]
+	active  activePack // guarded by the turn of appends
 
 	// mu guards the field below.
 	mu      sync.Mutex
@@ -60,7 +59,7 @@ func newPacks(d *Drive) *packs {
 	p.scanned = make(chan struct{})
 	p.markScanned = sync.OnceFunc(func() { close(p.scanned) })
 	p.coders, p.active.limit = erasure.NewCoders(p.pool), firstPackSize
-	p.appends, p.verifies = newBatcher(p.commit), newBatcher(p.verify)
+	p.appends = newBatcher(p.commit)
 	return p
 }
 

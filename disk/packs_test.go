@@ -203,25 +203,18 @@ func TestConcurrentShardsShareTheirIO(t *testing.T) {
 			list[i] = newBody(rng, 20_000, false)
 			le.PutUint16(list[i].data.ID[14:], uint16(i)) // Each shard has its own lock.
 		}
-		for _, do := range []func(body) error{
-			func(b body) error { return b.put(d) },
-			func(b body) error { return d.VerifyShard(bg, b.chunk(), 0, nil) },
-		} {
-			var all sync.WaitGroup
-			proceed = make(chan struct{})
-			for _, b := range list {
-				all.Go(func() {
-					if err := do(b); err != nil {
-						t.Error(err)
-					}
-				})
-			}
-			synctest.Wait()
-			close(proceed)
-			all.Wait()
+		var all sync.WaitGroup
+		for _, b := range list {
+			all.Go(func() {
+				if err := b.put(d); err != nil {
+					t.Error(err)
+				}
+			})
 		}
-		if writes.Load() > 2 || reads.Load() > 2 {
-			t.Errorf("got %d writes and %d reads, want at most 2 of each", writes.Load(), reads.Load())
+		synctest.Wait()
+		close(proceed)
+		if all.Wait(); writes.Load() > 2 {
+			t.Errorf("got %d writes, want at most 2", writes.Load())
 		}
 		reads.Store(0)
 		if r := scrubRound(t, d, 64); r.Shards != len(list) || r.Bytes != 40*list[0].spec().FileSize || reads.Swap(0) != 1 {

@@ -815,7 +815,7 @@ func (d *Drive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, thr
 			}
 		}
 		job := &verifyJob{placed: st.Row.placed()}
-		if err := run(ctx, d, op, func(context.Context) error { d.packs.verifies.do(job); return nil }); err != nil || job.confirms(c) {
+		if err := run(ctx, d, op, func(context.Context) error { d.packs.verify([]*verifyJob{job}); return nil }); err != nil || job.confirms(c) {
 			return err
 		}
 	}

@@ -17,15 +17,30 @@ type NewShard struct {
 	Shards []ShardState // all shards of the chunk
 	Index  int          // of the new shard
 
-	writer disk.ShardWriter // nil if the shard has failed
+	writer disk.ShardWriter // nil once the shard has failed or succeeded
 }
 
-// WriteBatch writes new shards, depth at a time. It then persists all of them concurrently, and
-// reads them back concurrently, so that the drive can combine the syncs and the reads. It sets
-// ShardState.Good for each shard that succeeds. It replaces no stored shard, and reports no errors:
-// the caller must handle the remaining shards individually.
+// WriteBatch writes new shards to one drive, depth at a time. It then persists all of them together,
+// and reads them back. It sets ShardState.Good for each shard that succeeds. It replaces no stored
+// shard, and reports no errors: the caller must handle the remaining shards individually.
 func (s *Shards) WriteBatch(ctx context.Context, batch []*NewShard, depth int) {
 	work.Each(depth, batch, func(n *NewShard) { n.writer = s.writeNew(ctx, n) })
+	succeed := func(n *NewShard) {
+		n.Shards[n.Index].Good, n.writer = true, nil
+		s.Written.Add(1)
+		s.Bytes.Add(erasure.ShardFileSize(n.Chunk.Profile, n.Chunk.Size))
+	}
+	written, size := make([]disk.WrittenShard, len(batch)), int64(0)
+	for i, n := range batch {
+		written[i] = disk.WrittenShard{Writer: n.writer, Address: n.Addr, Chunk: n.Chunk}
+		size += erasure.ShardFileSize(n.Chunk.Profile, n.Chunk.Size)
+	}
+	limited, cancel := context.WithTimeout(ctx, s.Bound(2*size))
+	defer cancel()
+	for _, i := range disk.CommitPacked(limited, written) {
+		succeed(batch[i])
+	}
+	// Shard files share their syncs if they are persisted concurrently.
 	work.Each(len(batch), batch, func(n *NewShard) {
 		if n.writer != nil && persistFile(ctx, n.Addr, &n.Data, n.Chunk, n.Index, n.Shards[n.Index].Drive) != nil {
 			n.writer.Abort()
@@ -33,10 +48,8 @@ func (s *Shards) WriteBatch(ctx context.Context, batch []*NewShard, depth int) {
 		}
 	})
 	work.Each(len(batch), batch, func(n *NewShard) {
-		if shard := &n.Shards[n.Index]; n.writer != nil && shard.Drive.VerifyShard(ctx, n.Chunk, n.Index, nil) == nil {
-			shard.Good = true
-			s.Written.Add(1)
-			s.Bytes.Add(erasure.ShardFileSize(n.Chunk.Profile, n.Chunk.Size))
+		if n.writer != nil && n.Shards[n.Index].Drive.VerifyShard(ctx, n.Chunk, n.Index, nil) == nil {
+			succeed(n)
 		}
 	})
 }
