@@ -20,6 +20,8 @@ package budget
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -55,6 +57,15 @@ func (k Kind) String() string {
 
 // MaxWait is how long a client's request waits for admission.
 const MaxWait = 10 * time.Second
+
+// Peers is charged for every shard read, so a large machine divides it into equal stripes, each with
+// its own lock and queues. There is one stripe for every cpusPerStripe CPUs, if each stripe gets
+// room for many reads and files.
+const (
+	cpusPerStripe  = 4
+	minStripeBytes = 32 << 20
+	minStripeFiles = 64
+)
 
 // ErrExhausted is wrapped in the error of a stream that was not admitted. That error has the kind
 // errs.Busy.
@@ -99,7 +110,7 @@ type Config struct {
 
 // Budget is the budget of one process. It is safe for concurrent use.
 type Budget struct {
-	shares      [Kinds]share
+	shares      [Kinds][]share // the stripes of each share; the first counts the rejections
 	decoders    chan struct{}
 	slots       Rejections
 	localDrives int
@@ -109,11 +120,18 @@ type Budget struct {
 // New returns a Budget of which nothing is in use.
 func New(c Config) *Budget {
 	b := &Budget{localDrives: c.LocalDrives, relieve: c.Relieve}
-	for k := range b.shares {
-		b.shares[k].limit, b.shares[k].tenants = c.Limits[k], map[Owner]*tenant{}
+	for k, l := range c.Limits {
+		n := int64(1)
+		if Kind(k) == Peers && l.Streams == 0 {
+			n = max(min(int64(runtime.GOMAXPROCS(0)/cpusPerStripe), l.Bytes/minStripeBytes, l.Files/minStripeFiles), 1)
+		}
+		l.Cost, b.shares[k] = Cost{l.Bytes / n, l.Files / n}, make([]share, n)
+		for i := range n {
+			b.shares[k][i].limit, b.shares[k][i].tenants = l, map[Owner]*tenant{}
+		}
 	}
 	clients := &streamCount{limit: c.Streams}
-	b.shares[Downloads].clients, b.shares[Uploads].clients = clients, clients
+	b.shares[Downloads][0].clients, b.shares[Uploads][0].clients = clients, clients
 	if c.Decoders > 0 {
 		b.decoders = make(chan struct{}, c.Decoders)
 	}
@@ -135,14 +153,14 @@ func (b *Budget) Admit(ctx context.Context, k Kind, o Owner, c Cost) (*Lease, er
 	if b == nil {
 		return nil, nil
 	}
-	l := &Lease{budget: b, share: &b.shares[k], cost: c}
+	l := &Lease{budget: b, share: &b.shares[k][rand.IntN(len(b.shares[k]))], cost: c}
 	result, dominant := l.share.enter(l, o, true)
 	if result == admitted {
 		return l, nil
 	}
 	b.makeRoom(k, dominant)
 	if result == rejected {
-		return nil, l.share.reject(k)
+		return nil, b.shares[k][0].reject(k)
 	}
 	var expired <-chan time.Time
 	if k == Downloads || k == Uploads || k == Other {
@@ -154,7 +172,7 @@ func (b *Budget) Admit(ctx context.Context, k Kind, o Owner, c Cost) (*Lease, er
 	case <-l.ready:
 	case <-expired:
 		if l.share.withdraw(l) {
-			return nil, l.share.reject(k)
+			return nil, b.shares[k][0].reject(k)
 		}
 	case <-ctx.Done():
 		if l.share.withdraw(l) {
@@ -169,12 +187,17 @@ func (b *Budget) TryAdmit(k Kind, o Owner, c Cost) (*Lease, error) {
 	if b == nil {
 		return nil, nil
 	}
-	l := &Lease{budget: b, share: &b.shares[k], cost: c}
-	if result, dominant := l.share.enter(l, o, false); result != admitted {
+	l, stripes := &Lease{budget: b, cost: c}, b.shares[k]
+	first := rand.IntN(len(stripes))
+	for i := range stripes {
+		l.share = &stripes[(first+i)%len(stripes)]
+		result, dominant := l.share.enter(l, o, false)
+		if result == admitted {
+			return l, nil
+		}
 		b.makeRoom(k, dominant)
-		return nil, l.share.reject(k)
 	}
-	return l, nil
+	return nil, stripes[0].reject(k)
 }
 
 // Charge counts c even if the share has no room. It is for resources that cannot be refused any
@@ -183,7 +206,7 @@ func (b *Budget) Charge(k Kind, o Owner, c Cost) *Lease {
 	if b == nil {
 		return nil
 	}
-	l := &Lease{budget: b, share: &b.shares[k], cost: c}
+	l := &Lease{budget: b, share: &b.shares[k][rand.IntN(len(b.shares[k]))], cost: c}
 	l.share.force(l, o)
 	return l
 }
@@ -205,10 +228,17 @@ type Stats struct {
 
 // Stats returns a snapshot of a share. b must not be nil.
 func (b *Budget) Stats(k Kind) Stats {
-	s := &b.shares[k]
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return Stats{Limit: s.limit, Used: s.used.Cost, Admitted: s.used.Streams - s.waiting, Waiting: s.waiting, Rejected: &s.rejections}
+	first, n := &b.shares[k][0], int64(len(b.shares[k]))
+	all := Stats{Limit: first.limit, Rejected: &first.rejections}
+	all.Limit.Cost = Cost{n * first.limit.Bytes, n * first.limit.Files}
+	for i := range n {
+		s := &b.shares[k][i]
+		s.mu.Lock()
+		all.Used = Cost{all.Used.Bytes + s.used.Bytes, all.Used.Files + s.used.Files}
+		all.Admitted, all.Waiting = all.Admitted+s.used.Streams-s.waiting, all.Waiting+s.waiting
+		s.mu.Unlock()
+	}
+	return all
 }
 
 // SlotRejections returns a counter for the requests that found no concurrency slot, so that they are

@@ -37,8 +37,10 @@ func fill(b *Budget, k Kind, o Owner, c Cost) (leases []*Lease) {
 func checkUnused(t *testing.T, b *Budget) {
 	t.Helper()
 	for k := range Kinds {
-		if s := &b.shares[k]; s.used != (Limit{}) || s.waiting != 0 || len(s.tenants) != 0 {
-			t.Errorf("%s: %+v is in use by %d owners, and %d streams wait", k, s.used, len(s.tenants), s.waiting)
+		for i := range b.shares[k] {
+			if s := &b.shares[k][i]; s.used != (Limit{}) || s.waiting != 0 || len(s.tenants) != 0 {
+				t.Errorf("%s: %+v is in use by %d owners, and %d streams wait", k, s.used, len(s.tenants), s.waiting)
+			}
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 // operatorStreams is the number of the operator's streams that a share admits even if it is full.
 const operatorStreams = 2
 
-// share is the part of the budget for one Kind.
+// share is the part of the budget for one Kind, or one stripe of that part.
 type share struct {
 	limit      Limit
 	clients    *streamCount // nil except in Downloads and Uploads
