@@ -47,6 +47,7 @@ type Coders struct {
 	late    atomic.Int64 // hedged reads that have not finished
 
 	running atomic.Int64
+	awaited atomic.Bool // set before Wait first reads running; until then, goroutines skip mu
 
 	// mu guards idle.
 	mu   sync.Mutex
@@ -75,6 +76,7 @@ func codersOr(c *Coders) (_ *Coders, release func()) {
 // Wait blocks until ctx is done or every goroutine started for a stream has returned, including
 // goroutines that were abandoned in a hung call.
 func (c *Coders) Wait(ctx context.Context) error {
+	c.awaited.Store(true)
 	c.mu.Lock()
 	if c.running.Load() == 0 {
 		c.mu.Unlock()
@@ -102,7 +104,7 @@ func (c *Coders) spawn(f func()) {
 	c.running.Add(1)
 	go func() {
 		defer func() {
-			if c.running.Add(-1) > 0 {
+			if c.running.Add(-1) > 0 || !c.awaited.Load() {
 				return
 			}
 			c.mu.Lock()

@@ -5,12 +5,14 @@ import (
 	"testing/synctest"
 )
 
-// Every shard read runs on a goroutine of its own. If a busy Coders takes its lock for one, this test
+// Every shard read runs on a goroutine of its own. If Coders takes its lock for one, this test
 // hangs.
 func TestShardGoroutinesShareNoLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, finish := NewCoders(nil), make(chan struct{})
 		c.mu.Lock()
+		c.spawn(func() {}) // It is the last goroutine when it exits.
+		synctest.Wait()
 		c.spawn(func() { <-finish })
 		c.spawn(func() {})
 		synctest.Wait()
