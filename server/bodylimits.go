@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/ostraka/ostraka/internal/budget"
+	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/server/internal/peer"
@@ -52,9 +53,10 @@ func divideBodies(memory, heap int64, f fileLimits, drives int, inCluster bool) 
 
 // peerCapacity returns the limits on the requests of each other process. They grow with this
 // machine, on the assumption that the other machines are similar.
-func peerCapacity(b *budget.Budget, l limits) peer.Capacity {
+func peerCapacity(b *budget.Budget, buffers *bufpool.Pool, l limits) peer.Capacity {
 	const least = 4096
-	return peer.Capacity{Budget: b, Calls: max(4*l.requests, least), Streams: max(2*int(l.bodies.Limits[budget.Peers].Files), least)}
+	return peer.Capacity{Budget: b, Buffers: buffers, Calls: max(4*l.requests, least),
+		Streams: max(2*int(l.bodies.Limits[budget.Peers].Files), least)}
 }
 
 // relieveFrom returns a function for budget.Config.Relieve that aborts a stalled response of front.

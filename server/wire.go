@@ -212,6 +212,7 @@ func open(
 	if err != nil {
 		return nil, err
 	}
+	s.buffers = s.streamBuffers()
 	if err := s.openDrives(ctx, cfg, log); err != nil {
 		return nil, err
 	}
@@ -382,7 +383,6 @@ func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 		s.driveOps.Unmounted = s.markers.Unmounted
 		s.driveOps.Metadata = metadataDirs{s, cfg}
 	}
-	s.buffers = s.streamBuffers()
 	s.locks = lockclock.New(s.control, log)
 	s.engine = engine.New(engine.Config{
 		Drives: s.drives, Control: s.control, Cluster: s.peers, Logger: log,

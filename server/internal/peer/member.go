@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/budget"
+	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
@@ -71,6 +72,7 @@ type Config struct {
 // Capacity limits what this process does for the others. The zero value selects defaults.
 type Capacity struct {
 	Budget         *budget.Budget // for the shards that they read
+	Buffers        *bufpool.Pool  // for the shards that they read and write
 	Calls, Streams int            // concurrent ones, per process
 }
 

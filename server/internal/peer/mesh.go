@@ -351,10 +351,10 @@ func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, 
 		return err
 	}
 	id := rpc.Identity{Cluster: m.cluster, Node: m.self, Oldest: m.cfg.TestProtocol.Oldest, Newest: m.cfg.TestProtocol.Newest, Floor: m.minProtocol, Start: m.startToken}
-	node.Serve(m.mux, drives, node.ServeOptions{Load: &m.load, Budget: m.capacity.Budget})
+	node.Serve(m.mux, drives, node.ServeOptions{Load: &m.load, Budget: m.capacity.Budget, Pool: m.capacity.Buffers})
 	revs := revisions{&m.control, m.cfg.Role == config.GatewayRole}
 	m.server = rpc.NewServer(rpc.ServerConfig{Mux: m.mux, Self: id, Load: m.localLoad, Revision: revs.own, Allow: m.authorize, Logger: m.log,
-		MaxCalls: m.capacity.Calls, MaxStreams: m.capacity.Streams})
+		MaxCalls: m.capacity.Calls, MaxStreams: m.capacity.Streams, Pool: m.capacity.Buffers})
 	m.peers.Store(rpc.NewPeers(func(ctx context.Context, to [16]byte) (net.Conn, error) { return m.Dial(ctx, to, RPCProtocol) },
 		rpc.ClientConfig{Self: id, Allow: m.rejectSuperseded, Observe: revs.observe, Logger: m.log}))
 	m.manager.Store(manager)
