@@ -291,6 +291,7 @@ func (work *opWork) try(t *testing.T, m *image, at int64, cut bool, rng *rand.Ra
 	if n := w.Repairs(); n != 0 {
 		t.Errorf("%d repair rows are left: %+v", n, w.Healer.Progress())
 	}
+	w.Check() // Finish an interrupted check, because a requested one would start after it.
 	w.Healer.StartCheck()
 	if s := w.Check(); s.State != health.StateHealthy {
 		t.Errorf("after another process went on: %+v", s)

@@ -216,6 +216,7 @@ func New(c Config) *Runner {
 		return cmp.Or(state.Begun, state.VerifiedFrom),
 			p.Check.CheckEvery >= 0 && !state.Verified.IsZero() && (state.Tainted == "" || state.Tainted == heal.WasAway)
 	}
+	p.Check.RequestsSaved = p.Rebuilds.UpdateOwedChecks // A restart must not request a running check again.
 	p.Moves = rebalance.NewMoves(p.Rebuilds, c.Moves)
 	e.PlanOpen = p.Moves.Open
 	p.Leaving = rebalance.NewLeaving(p.Lists)

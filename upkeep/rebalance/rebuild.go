@@ -106,8 +106,8 @@ type rebuildState struct {
 // Work advances the replacements whose new drive is local, one at a time. It stops early if the
 // callback reports that other work has priority.
 func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
+	r.UpdateOwedChecks(ctx)
 	replacements := r.Replacements()
-	r.requestOwedChecks(ctx, replacements)
 	r.mu.Lock()
 	for id := range r.jobs {
 		if !slices.ContainsFunc(replacements, func(replacement Replacement) bool { return replacement.ID == id }) {

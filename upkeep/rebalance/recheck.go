@@ -45,10 +45,11 @@ func (r *Rebuilds) requestCheck(driveNum uint16, state *rebuildState) {
 	r.doubts.StartCheck()
 }
 
-// requestOwedChecks repeats the requests that a restart has lost, and deletes the state of the
+// UpdateOwedChecks repeats the requests that a restart has lost, and deletes the state of the
 // rebuilds whose request has taken effect. After a start, the list of open replacements may be
 // incomplete.
-func (r *Rebuilds) requestOwedChecks(ctx context.Context, open []Replacement) {
+func (r *Rebuilds) UpdateOwedChecks(ctx context.Context) {
+	open := r.Replacements()
 	for _, drive := range r.Local() {
 		driveNum := drive.Num()
 		var state rebuildState

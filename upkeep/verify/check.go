@@ -47,6 +47,9 @@ type Check struct {
 	CheckEvery time.Duration
 	// Keys, if set, verifies that the encryption keys of each version exist.
 	Keys KeyCheck
+	// RequestsSaved, if set, is called once the pending requests for a check are stored, before the
+	// check runs.
+	RequestsSaved func(context.Context)
 
 	// The fields below are used only by the jobs goroutine.
 	state           checkState
@@ -241,6 +244,10 @@ func (c *Check) Work(ctx context.Context) error {
 		if err := c.saveState(ctx); err != nil {
 			return err
 		}
+		c.updateStatus(health.JobRunning, nil)
+	}
+	if c.RequestsSaved != nil {
+		c.RequestsSaved(ctx)
 	}
 	if !state.awaitsRounds() {
 		c.scrubs.requestRounds(ctx, 0)
@@ -451,6 +458,12 @@ func (c *Check) finishCheck(ctx context.Context) error {
 	}
 	if _, offline := c.Members(c.Layout()); len(offline) > 0 {
 		return errs.E(op, errs.Unavailable, "a drive is offline")
+	}
+	listed, _ := c.lost.Names()
+	for _, addr := range listed {
+		if !c.knownLost[string(addr.AppendTo(nil))] {
+			c.repairs.Classify(ctx, addr) // This removes it from the list if it was deleted or overwritten.
+		}
 	}
 	previousState := *state
 	if state.Bad += c.rounds.Found; c.rounds.Queued { // The rounds do not count losses.

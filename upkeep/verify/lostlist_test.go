@@ -123,3 +123,27 @@ func TestLostListIsBounded(t *testing.T) {
 		t.Errorf("after all objects were deleted, %+v are still listed as lost, want none", stillLost)
 	}
 }
+
+// The list is loaded after a restart, and its next review can come after the check.
+func TestCheckDoesNotReportADeletedObjectAsLost(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	w.Put("report.pdf", 2000)
+	w.Heal()
+	for driveNum := range uint16(3) {
+		w.Vanish(driveNum+1, "report.pdf")
+	}
+	w.Healer.StartCheck()
+	if status := w.Check(); !upkeeptest.Names(&status, "report.pdf") {
+		t.Fatalf("test setup: the status is %+v, want a loss", status)
+	}
+	w.Delete("report.pdf")
+	w.Reborn()
+	for range 4 {
+		w.Heal()
+	}
+	w.Healer.StartCheck()
+	if status := w.Check(); upkeeptest.Names(&status, "report.pdf") {
+		t.Errorf("after the check, the status is %+v, want no loss", status)
+	}
+}
