@@ -22,7 +22,7 @@ import (
 
 const (
 	countedDrives  = 12
-	countedObjects = 1000 // of each size
+	countedObjects = 2000 // of each size
 	// The manual's worked example has 100 million objects of 2 MB at 8+4 on 24 drives.
 	exampleShards, exampleDrives = 50e6, 24
 )
@@ -143,7 +143,7 @@ func (c *ioCounter) during(f func() error) (first, others diskIO, err error) {
 			if err = errors.Join(err, failed); i == 0 {
 				sum = &first
 			}
-			*sum = diskIO{sum.reads + weight*n.reads, sum.writes + weight*n.writes, sum.bytes + weight*n.bytes}
+			*sum = sum.plus(weight, n)
 		}
 	}
 	add(-1.0 / countedObjects)
@@ -152,19 +152,59 @@ func (c *ioCounter) during(f func() error) (first, others diskIO, err error) {
 	return first, others, errors.Join(err, failed)
 }
 
-// exampleDays returns how long a drive of the worked example needs for the given I/O per shard, if
-// background work gets 40% of its time.
-func exampleDays(n diskIO) float64 {
-	return exampleShards * ((n.reads+n.writes)/hardDiskIOPS + n.bytes/150e6) / 0.4 / (24 * 60 * 60)
+// exampleDays returns how long a drive of the worked example needs for the given I/Os and bytes per
+// shard, if background work gets 40% of its time.
+func exampleDays(ios, bytes float64) float64 {
+	return exampleShards * (ios/hardDiskIOPS + bytes/150e6) / 0.4 / (24 * 60 * 60)
+}
+
+// rebuildIO is the I/O of a rebuild on the new drive, and on all other drives together.
+type rebuildIO struct {
+	filled, sources          diskIO
+	filledSeeks, sourceSeeks float64
+}
+
+// rebuild replaces the first drive, which has the given number, and returns the I/O per object.
+func (c *ioCounter) rebuild(ctx context.Context, drive string) (n rebuildIO, err error) {
+	if err := errors.Join(c.admin(ctx, "drive", "quarantine", drive, "--force"), c.bed.end(), c.disks[0].unmount()); err != nil {
+		return n, err
+	}
+	replacement, err := mountLoopDisk(c.disks[0].dir, c.fileSystem)
+	if err != nil {
+		c.disks = c.disks[1:]
+		return n, err
+	}
+	c.disks[0] = replacement
+	if err := c.start(ctx); err != nil {
+		return n, err
+	}
+	syscall.Sync()
+	seeks, err := traceSeeks(filepath.Join(c.bed.dir, "trace"), func() (err error) {
+		n.filled, n.sources, err = c.during(func() error {
+			return c.admin(ctx, "drive", "replace", replacement.dir, "--old", drive, "--force", "--wait")
+		})
+		return err
+	})
+	n.filledSeeks = seeks[replacement.device] / countedObjects
+	for _, d := range c.disks[1:] {
+		n.sourceSeeks += seeks[d.device] / countedObjects
+	}
+	return n, err
 }
 
 func (c *ioCounter) countRepairs(ctx context.Context) error {
+	// Formatting the new drive and changing the membership cost the same for any number of objects.
+	fixed, err := c.rebuild(ctx, "1")
+	if err != nil {
+		return err
+	}
+	newDrive := fmt.Sprint(countedDrives + 1)
 	if err := errors.Join(c.put(ctx, 2_000_000), c.start(ctx), os.WriteFile("/proc/sys/vm/drop_caches", []byte("2"), 0)); err != nil {
 		return err
 	}
 	scrub, _, err := c.during(func() error {
 		before, err := c.disks[0].counts()
-		if err = errors.Join(err, c.admin(ctx, "scrub", "start", "1")); err != nil {
+		if err = errors.Join(err, c.admin(ctx, "scrub", "start", newDrive)); err != nil {
 			return err
 		}
 		return until(ctx, "the scrub", func(context.Context) error {
@@ -183,26 +223,20 @@ func (c *ioCounter) countRepairs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.report("Days for a check of the worked example", exampleDays(check))
+	c.report("Days for a check of the worked example", exampleDays(check.reads+check.writes, check.bytes))
 
-	if err := errors.Join(c.admin(ctx, "drive", "quarantine", "1", "--force"), c.bed.end(), c.disks[0].unmount()); err != nil {
-		return err
+	all, err := c.rebuild(ctx, newDrive)
+	filled, sources := all.filled.plus(-1, fixed.filled), all.sources.plus(-1, fixed.sources)
+	filledSeeks, sourceSeeks := all.filledSeeks-fixed.filledSeeks, all.sourceSeeks-fixed.sourceSeeks
+	days := func(filledIOs, sourceIOs float64) float64 {
+		return max(exampleDays(filledIOs, filled.bytes), exampleDays(sourceIOs, sources.bytes)/(exampleDrives-1))
 	}
-	replacement, err := mountLoopDisk(c.disks[0].dir, c.fileSystem)
-	if err != nil {
-		c.disks = c.disks[1:]
-		return err
-	}
-	c.disks[0] = replacement
-	if err := c.start(ctx); err != nil {
-		return err
-	}
-	filled, sources, err := c.during(func() error {
-		return c.admin(ctx, "drive", "replace", replacement.dir, "--old", "1", "--force", "--wait")
-	})
+	c.report("I/Os to rebuild an empty drive, which the next rows omit", countedObjects*(fixed.filled.reads+fixed.filled.writes))
 	c.report("Reads per such shard on a new drive", filled.reads)
 	c.report("Writes per such shard on a new drive", filled.writes)
-	c.report("Days for a rebuild of the worked example", max(exampleDays(filled), exampleDays(sources)/(exampleDrives-1)))
+	c.report("Seeks per such shard on a new drive", filledSeeks)
+	c.report("Days for a rebuild of the worked example, by requests", days(filled.reads+filled.writes, sources.reads+sources.writes))
+	c.report("Days for a rebuild of the worked example, by seeks", days(filledSeeks, sourceSeeks))
 	return err
 }
 

@@ -77,6 +77,10 @@ func (d *loopDisk) limit(iops int) error {
 // the device's cache as a write.
 type diskIO struct{ reads, writes, bytes float64 }
 
+func (n diskIO) plus(weight float64, m diskIO) diskIO {
+	return diskIO{n.reads + weight*m.reads, n.writes + weight*m.writes, n.bytes + weight*m.bytes}
+}
+
 func (d *loopDisk) counts() (n diskIO, err error) {
 	text, err := os.ReadFile("/sys/dev/block/" + d.device + "/stat")
 	if err != nil {
