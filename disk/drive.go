@@ -583,6 +583,10 @@ func (d *Drive) checkIdentityFile() error {
 	return nil
 }
 
+// ReasonRemoved is the reason for taking a drive out of service that no longer belongs to the
+// cluster. It is not a failure, so it is not logged as an error.
+const ReasonRemoved = "it was replaced, drained or force-removed"
+
 // Quarantine takes the drive out of service for the given reason. Later calls have no effect.
 func (d *Drive) Quarantine(reason string, err error) {
 	d.setFault(&Fault{Reason: reason, Err: err, At: d.o.Now()})
@@ -595,7 +599,11 @@ func (d *Drive) setFault(f *Fault) bool {
 	if d.store != nil && !(f.Corrupt && d.store.opening.Load()) { // see openPebble
 		d.store.guard.Trip(d.faultError())
 	}
-	d.log.Error("drive is out of service", "reason", f.Reason, "retired", f.Corrupt, "cause", f.Err)
+	if f.Reason == ReasonRemoved {
+		d.log.Info("closing a drive that has left the cluster", "reason", f.Reason)
+	} else {
+		d.log.Error("drive is out of service", "reason", f.Reason, "retired", f.Corrupt, "cause", f.Err)
+	}
 	close(d.faulted)
 	d.gate.fail(d.faultError())
 	return true

@@ -35,9 +35,6 @@ func (s *Set) isReplaced(num uint16) bool {
 	return gone || f != nil && (*f)(num)
 }
 
-// errReplaced is why a retired drive is out of service.
-const errReplaced = "it was replaced, drained or force-removed"
-
 // Retire permanently takes drive num out of service. It closes the drive, and this process never
 // opens it again. It is not an error if the drive is not on this node.
 //
@@ -88,10 +85,10 @@ func (s *Set) retire(ctx context.Context, sl *slot, d *disk.Drive) (taken bool, 
 	// disk later.
 	mark, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	if err := d.SetRetired(mark, errReplaced); err != nil {
+	if err := d.SetRetired(mark, disk.ReasonRemoved); err != nil {
 		s.log.Warn("failed to mark a replaced drive as retired", "path", sl.path, "drive", d.Num(), "cause", err)
 	}
-	taken, err = s.remove(ctx, sl, d, errReplaced, &disk.StatusError{Path: sl.path, Status: disk.Replaced, Detail: fmt.Sprintf("is drive %d, which was replaced, drained or force-removed", d.Num())})
+	taken, err = s.remove(ctx, sl, d, disk.ReasonRemoved, &disk.StatusError{Path: sl.path, Status: disk.Replaced, Detail: fmt.Sprintf("is drive %d, which was replaced, drained or force-removed", d.Num())})
 	sl.mu.Lock()
 	if sl.num == d.Num() {
 		sl.known = false // Any drive that appears here later is a different one.

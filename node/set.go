@@ -239,12 +239,16 @@ func (s *Set) open(ctx context.Context) error {
 		}
 	}
 	s.cluster, s.founders = p.cluster, p.founders
+	var formatted []string
 	for i, id := range p.format {
 		id.MetadataDir = MetadataDirAt(s.o.Disk.MetadataDirs, i)
 		if err := disk.Format(s.formatFS(), s.slots[i].path, id); err != nil {
 			return err
 		}
-		s.log.Info("new drive formatted", "path", s.slots[i].path, "drive", id.Num, "cluster", id.Cluster)
+		formatted = append(formatted, s.slots[i].path)
+	}
+	if slices.Sort(formatted); len(formatted) > 0 {
+		s.log.Info("formatted new drives", "paths", formatted, "cluster", s.cluster)
 	}
 	opened := make([]error, len(s.slots))
 	var opening sync.WaitGroup // Open in parallel, because slow syncs make opening slow.
@@ -791,7 +795,8 @@ func (s *Set) checkPathLocked(sl *slot) {
 		s.reinstateOnce(sl)
 	}
 	if err := s.openSlot(s.ctx, sl); err != nil {
-		if before == nil || before.Error() != err.Error() {
+		removed := disk.StatusOf(before) == disk.Replaced && disk.StatusOf(err) == disk.Replaced
+		if !removed && (before == nil || before.Error() != err.Error()) {
 			s.log.Warn("drive is still offline", "path", sl.path, "cause", err)
 		}
 		return

@@ -27,7 +27,9 @@ func OpenDrives(ctx context.Context, paths []string, o node.Options) (*Drives, e
 	d := &Drives{}
 	lost, returned := o.OnLost, o.OnReturn
 	o.OnLost = func(num uint16, err error) {
-		o.Logger.Warn("drive lost", "drive", num, "err", err)
+		if disk.StatusOf(err) != disk.Replaced {
+			o.Logger.Warn("drive lost", "drive", num, "err", err)
+		}
 		if c := d.control.Load(); c != nil {
 			c.DriveLost(num)
 			if lost != nil {

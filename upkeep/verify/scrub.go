@@ -258,8 +258,10 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 		// The round is finished. Keep its counts for the status until the next one starts.
 		nextState.Begun, nextState.Fast, nextState.LastDone = time.Time{}, false, sc.Now()
 		nextState.After, nextState.Chunk = nil, 0
-		sc.Logger.Info("finished scrubbing a drive", "drive", drive.Num(), "shards", nextState.Shards, "bytes", nextState.Bytes,
-			"damaged", nextState.Bad)
+		if nextState.Shards+nextState.Bad > 0 {
+			sc.Logger.Info("finished scrubbing a drive", "drive", drive.Num(), "shards", nextState.Shards, "bytes", nextState.Bytes,
+				"damaged", nextState.Bad)
+		}
 	}
 	if err := work.Save(ctx, drive, work.JobScrub, &nextState); err != nil {
 		return 0, err
