@@ -372,7 +372,12 @@ func (p Planner) Apply(ctx context.Context, q admin.ApplyRequest) (admin.PlanRep
 
 // Revert implements admin.Planner.
 func (p Planner) Revert(ctx context.Context, id uint64) error {
-	err := p.Control.RevertPlan(ctx, id)
+	err := p.Control.RevertPlan(ctx, id) // It also succeeds if the plan has already ended.
+	completed := func(r cluster.PlanRecord) bool { return r.ID == id && !r.Reverted }
+	if err == nil && slices.ContainsFunc(p.Control.State().EndedPlans(), completed) {
+		return errs.E("server.Revert", errs.Precondition,
+			fmt.Sprintf("plan %d has already finished, so nothing was reverted; see `ostraka admin layout show`", id))
+	}
 	if err == nil {
 		p.Logger.Warn("reverted a layout plan; moves that had not started are canceled", "plan", id)
 		// Moves are not ordered by metadata disk, so an intermediate layout can be unsafe.

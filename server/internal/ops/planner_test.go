@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/server/internal/controlplane"
 )
 
 // A layout change that older versions do not support must wait until every node that could see it
@@ -173,5 +174,35 @@ func TestAddDriveFindsOfflineDrivesAtItsPath(t *testing.T) {
 		if away := offlineDrivesAt("/new", own, c.paths, places, func(num uint16) bool { return c.retired && num == 9 }); !slices.Equal(away, c.away) {
 			t.Errorf("%s: %d are away, want %d", c.name, away, c.away)
 		}
+	}
+}
+
+func TestRevertOfAFinishedPlanFails(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, c := t.Context(), testControl(t)
+	var drives []placement.Drive
+	for i := range 5 {
+		drives = append(drives, placement.Drive{Num: uint16(i + 1), ID: [16]byte{byte(i + 1)}})
+	}
+	l, err := placement.NewLayout(drives[:4], erasure.Profile{Data: 2, Parity: 2}, 4)
+	must(err)
+	l, err = l.WithDrive(drives[4])
+	must(err)
+	must(c.Init(ctx, [16]byte{9}, l, cluster.Account{ID: "a"}, cluster.AccessKey{ID: "root", Secret: "secret", Account: "a", Root: true}))
+	id, err := c.ApplyPlan(ctx, c.State().Layout().Number(), nil, []uint16{5}, placement.Profiles{})
+	must(err)
+	term, err := c.TakeOverPlan(ctx, id)
+	must(err)
+	must(c.ReleaseDrive(ctx, id, term, 5))
+
+	var log strings.Builder
+	p := Planner{Control: controlplane.New(c), Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	if err := p.Revert(ctx, id); !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "nothing was reverted") || log.Len() > 0 {
+		t.Errorf("Revert returned %v and logged %q, want only an error that the plan has finished", err, &log)
 	}
 }
