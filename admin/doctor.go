@@ -250,6 +250,7 @@ func (x *examination) addRemoval(ctx context.Context, pending health.Outstanding
 	if x.Removal = doctor.RemovalLossy; copying || x.awaited || x.HealingPaused || v.Answer == safety.Unknown && unfinished {
 		x.Removal = doctor.RemovalUndecided
 	}
+	x.RemovalUnverified = v.Answer == safety.Unknown && f.Audit != nil && f.Audit.Unverified.Count > 0
 	if f.Audit == nil || x.may("admin:ListLost") { // The result of an audit names keys.
 		x.RemovalReasons = v.Reasons
 	}

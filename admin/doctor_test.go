@@ -123,6 +123,26 @@ func TestDoctorOverridesTheSafetyCheckOnlyIfItCannotPass(t *testing.T) {
 	}
 }
 
+// Without a write quorum, a record can stay unverified forever, but a slow drive has the same effect.
+func TestDoctorAdvisesAnotherCheckBeforeForcingPastUnverifiedRecords(t *testing.T) {
+	f := doctorFake(2)
+	h := f.doctorHandler(fourDriveControl(t), nil)
+	for want, audit := range map[string]health.Audit{
+		doctor.Review:       {Complete: true, Unverified: health.Finding{Count: 1}},
+		doctor.ProvideDrive: {Complete: true, Dependent: health.Finding{Count: 1}},
+	} {
+		h.SafetyFacts = func(_ context.Context, drives []uint16, _ safety.Loss) *safety.Facts {
+			facts := h.knownFacts(f.outstanding)
+			facts.Audit, audit.Without = &audit, drives
+			return facts
+		}
+		x := doctor.Diagnose(&h.examine(t.Context(), noPermission, true).Facts).Findings[0]
+		if got := x.Branches[len(x.Branches)-1].Steps[0].Action; x.Code != doctor.TooManyOffline || got != want {
+			t.Errorf("after the audit %+v, the last branch of %s starts with %s, want %s", audit, x.Code, got, want)
+		}
+	}
+}
+
 func TestDoctorNamesOnlyWhatTheCallerMayList(t *testing.T) {
 	c := fourDriveControl(t)
 	create := func(name string, documents map[string]string) uint64 {

@@ -90,6 +90,10 @@ func (d *diagnosis) retire(outages ...outage) Branch {
 		force, acceptLoss = []string{"--force"}, []string{"--accept-loss"}
 	}
 	var steps []Step
+	if d.RemovalUnverified { // Waiting is no alternative, because the records can stay unverified forever.
+		steps = append(steps, manual(Review, "The safety check could not verify some records, possibly because an online drive is slow or failing. "+
+			"Check the online drives, and run `ostraka doctor` again. Continue only if it repeats this advice."))
+	}
 	addNodes := d.addNodes()
 	for _, o := range outages {
 		drive, node, num := o[0], o[0].Node, fmt.Sprint(o[0].Number)

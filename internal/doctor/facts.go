@@ -18,6 +18,8 @@ type Facts struct {
 	// Removal tells whether all offline drives can be retired, and RemovalReasons why not.
 	Removal        Removal
 	RemovalReasons []string
+	// RemovalUnverified is true if the check is inconclusive because it could not verify some records.
+	RemovalUnverified bool
 	// MustDrain is true if a membership change waits for offline drives, which prevents replacing them.
 	MustDrain bool
 	// Shortage is the number of drives that the erasure profile lacks without the offline nodes.
