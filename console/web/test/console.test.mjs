@@ -435,10 +435,12 @@ const steps = {
     await page.getByRole('button', { name: 'Drive 4: Online' }).waitFor()
   },
 
-  async 'catch-up progress and unknown health are shown'() {
+  async 'catch-up progress, limited capacity and unknown health are shown'() {
     let change = (info) => (info.catching_up = [{ node: 'node1', drives: [4], remaining_records: 400 }])
     await rewrite('info', (info) => change(info))
     await page.getByText('400 records remaining').waitFor()
+    change = (info) => (info.full_first = 2) // Uneven zones cause this even in a balanced cluster.
+    await page.getByText('Limited by drive 2, which will fill up first', { exact: true }).waitFor()
     change = (info) => (info.redundancy.unknown = 'the leader is unreachable')
     await page.getByText('the leader is unreachable').waitFor()
     await page.getByRole('link', { name: 'Accounts', exact: true }).click()
@@ -938,12 +940,12 @@ const steps = {
     await page.getByText('is not a warehouse').waitFor()
   },
 
-  async 'objects are found by name, size and tag, and results are shown as they arrive'() {
+  async 'objects are found by name, size, tag and metadata, and results are shown as they arrive'() {
     const Bucket = 'invoices'
     const statement = (n) => `Quarterly statement of accounts for the customer ${n} (final, signed copy).pdf`
     const objects = { '2026/05/invoice-19223-Wayne ä+.txt': 'w', 'b-wayne.pdf': 'x'.repeat(3000), 'c.txt': 'cc', 'wayne/': Buffer.alloc(0), [statement(17)]: 'one', [statement(18)]: 'three' }
     await s3.send(new CreateBucketCommand({ Bucket }))
-    for (const [Key, Body] of Object.entries(objects)) await s3.send(new PutObjectCommand({ Bucket, Key, Body, Tagging: Key === 'c.txt' ? 'kind=note' : undefined }))
+    for (const [Key, Body] of Object.entries(objects)) await s3.send(new PutObjectCommand({ Bucket, Key, Body, Metadata: Key === 'b-wayne.pdf' ? { author: 'Ann' } : undefined, Tagging: Key === 'c.txt' ? 'kind=note' : undefined }))
     const field = page.getByLabel(/Filter objects by prefix/)
     const found = () => page.getByRole('table', { name: 'Search results' }).locator('.o-entry').allInnerTexts()
     await atBothWidths(async () => {
@@ -972,6 +974,16 @@ const steps = {
       await page.getByText('for “*.PDF” with 2 filters is complete').waitFor()
       assert.deepEqual(await found(), ['b-wayne.pdf'])
       await button('Close search').click()
+
+      for (const [label, value, key] of [['Tag', 'kind=note', 'c.txt'], ['Metadata', 'author=Ann', 'b-wayne.pdf']]) {
+        await page.goto(`${afar(store.console)}/objects/${Bucket}`)
+        await openDialog(button('Filters'))
+        await page.getByLabel(label, { exact: true }).fill(value)
+        await page.keyboard.press('Enter')
+        await page.getByText('1 match among 6 objects').waitFor()
+        assert.deepEqual(await found(), [key])
+        await button('Close search').click()
+      }
     })
     for (const [tag, result] of [['=note', 'tag must have the form NAME or NAME=VALUE'], ['kind=note', '1 match among 6 objects']]) {
       await openDialog(button('Filters'))
@@ -1058,8 +1070,10 @@ const steps = {
     await createVersionedBucket(Bucket)
     await s3.send(new PutObjectCommand({ Bucket, Key: 'a.txt', Body: 'a' }))
     await rewrite('buckets/mine', ({ buckets }) => (buckets.find((b) => b.bucket === Bucket).read_only = true))
+    await page.goto(`${afar(store.console)}/buckets`)
+    await atBothWidths(() => page.getByRole('row', { name: /^frozen Read-only/ }).waitFor())
     await page.goto(`${afar(store.console)}/objects/${Bucket}?key=a.txt`)
-    await page.getByText('The bucket rejects changes').waitFor()
+    await atBothWidths(() => page.getByText('The bucket rejects changes').waitFor())
     const panel = page.getByRole('dialog')
     await panel.getByRole('tab', { name: 'Versions' }).click()
     await panel.getByRole('button', { name: /^Preview the version/ }).waitFor()

@@ -89,7 +89,7 @@ export default {
   noTrend: 'A forecast needs 12 hours of history',
   freeOf: (free: string, total: string) => `${free} free of ${total}`,
   roomOf: (free: string, total: string) => `Raw: ${free} free of ${total}`,
-  fullFirst: (n: number) => `Drive ${n} will fill up first. Rebalance to gain capacity.`,
+  fullFirst: (n: number) => `Limited by drive ${n}, which will fill up first`,
   used: (part: number) => `${part}% used`,
   online: 'Drives online',
   of: (n: number, all: number) => `${n} of ${all}`,
@@ -101,7 +101,7 @@ export default {
   version: (v: string) => `Version ${v}`,
 
   layout: {
-    why: 'Data is distributed across the drives in proportion to their capacity.',
+    why: 'Data is distributed across the drives in proportion to their capacity, as far as failure tolerance allows.',
     idle: (drives: number[]) => `${numbers(drives)} ${drives.length === 1 ? 'is' : 'are'} not storing data yet. Rebalance to start using ${drives.length === 1 ? 'it' : 'them'}.`,
     change: 'Rebalance',
     title: 'Rebalance data',
