@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"encoding/xml"
+	"flag"
 	"fmt"
 	"net/http"
 	"net/url"
+	"runtime/metrics"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -196,10 +199,25 @@ func TestSearchRejectsInvalidParameters(t *testing.T) {
 	}
 }
 
+var searchKeys = flag.Int("search-keys", 20000, "number of keys in the bucket of BenchmarkSearch")
+
+// resourceUsage returns the process's CPU time in nanoseconds, and its live heap in MiB.
+func resourceUsage(b *testing.B) (cpu, heap float64) {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
+	}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	return float64(usage.Utime.Nano() + usage.Stime.Nano()), float64(live[0].Value.Uint64()) / (1 << 20)
+}
+
 // BenchmarkSearch compares searches of a whole bucket with its listing. An operation is one key, so
-// -benchtime 1000000x scans a million keys, by reading a bucket of 20,000 repeatedly.
+// -benchtime 1000000x scans a million keys. A smaller bucket (see -search-keys) is read repeatedly.
+// The metric cpu/listing is the process's CPU time relative to that of the listing, and
+// heap-growth-MiB is the peak growth of the live heap, as measured by the garbage collections.
 func BenchmarkSearch(b *testing.B) {
-	const keys = 20000
+	keys := *searchKeys
 	store := realStore(b)
 	in, err := store.CreateBucket(b.Context(), "bucket", object.CreateBucketOptions{Owner: testAccount})
 	if err != nil {
@@ -219,6 +237,7 @@ func BenchmarkSearch(b *testing.B) {
 	}
 	writers.Wait()
 	h := New(Config{Store: store, Verifier: auth.NewVerifier(auth.Config{Keys: testKeys{}, AnyRegion: true}), Authorizer: auth.RootOnly{}})
+	var listingCPU float64 // per key
 	for _, query := range []string{"list-type=2", "name=19223", "name=%2A-1922%3F-%2A", "name=wayne", "tag=state%3Dopen", "meta=author%3DBob"} {
 		b.Run(query, func(b *testing.B) {
 			b.ReportAllocs()
@@ -226,7 +245,9 @@ func BenchmarkSearch(b *testing.B) {
 			if query != "list-type=2" {
 				query += "&ostraka-search"
 			}
-			for done, cursor := 0, ""; done < b.N; {
+			startCPU, startHeap := resourceUsage(b)
+			done, cursor, cpu, peakHeap := 0, "", startCPU, startHeap
+			for done < b.N {
 				r, _ := http.NewRequest("GET", "http://localhost/bucket?"+query+cursor, http.NoBody)
 				r.RemoteAddr, r.RequestURI = "127.0.0.1:1", r.URL.RequestURI()
 				if err := auth.SignRequest(r, auth.Credentials{AccessKeyID: testKey, Secret: testSecret}, "us-east-1", "s3", "", time.Now()); err != nil {
@@ -241,7 +262,17 @@ func BenchmarkSearch(b *testing.B) {
 				if done, cursor = done+n, w.element("NextContinuationToken"); cursor != "" {
 					cursor = "&continuation-token=" + cursor
 				}
+				now, heap := resourceUsage(b)
+				cpu, peakHeap = now, max(peakHeap, heap)
 			}
+			cpu = (cpu - startCPU) / float64(done)
+			if query == "list-type=2" {
+				listingCPU = cpu
+			}
+			if b.ReportMetric(cpu, "cpu-ns/key"); listingCPU > 0 {
+				b.ReportMetric(cpu/listingCPU, "cpu/listing")
+			}
+			b.ReportMetric(peakHeap-startHeap, "heap-growth-MiB")
 		})
 	}
 }
