@@ -145,7 +145,7 @@ func parseEntry(tail []byte, end int64) *entry {
 }
 
 // entryReader serves an entry as the bytes of its shard file. An entry whose end is damaged reads
-// like a truncated file.
+// as zeros, like a file whose header and footer are damaged.
 type entryReader struct {
 	placed
 	from io.ReaderAt // the pack
@@ -216,7 +216,7 @@ func (r *entryReader) load() (e *entry, err error) {
 		return nil, err
 	}
 	if e = parseEntry(tail, r.end()); e == nil || e.placed != r.placed {
-		return nil, io.EOF
+		e = &entry{r.placed, r.size, make([]byte, page), make([]byte, max(r.size-page, 0))}
 	}
 	r.parsed.Store(e)
 	return e, nil

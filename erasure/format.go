@@ -74,7 +74,7 @@ func DecodeHeader(p []byte) (Header, error) {
 		return Header{}, errs.E(op, errs.Corrupt, "shard header has the wrong length")
 	}
 	if !bytes.Equal(p[:8], headerMagic[:]) {
-		return Header{}, errs.E(op, errs.Corrupt, "not a shard file")
+		return Header{}, errs.E(op, errs.Corrupt, "the shard header is damaged or missing")
 	}
 	if getSum(p[headerSize-sumSize:]) != xxh3.Hash128(p[:headerSize-sumSize]) {
 		return Header{}, errs.E(op, errs.Corrupt, "checksum mismatch in the shard header")
