@@ -280,6 +280,7 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 		}
 		waiting := check != nil && !check.seen
 		behind := f.catchUp && drives.Redundancy.Behind > 0 && h.State != "degraded"
+		working := !f.catchUp && h.State == "working" // Some work, such as the check after a rebuild, is not a job.
 		switch {
 		case len(todo) > 0:
 			f.job(&todo[0], len(todo)-1)
@@ -296,12 +297,14 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 			f.line("check: waiting to start", "check")
 		case behind:
 			f.line("waiting for drives to catch up", "behind")
+		case working:
+			f.line(oneLine(health(h.State, h.Why)), "working")
 		}
 		hopeless := h.Blocked + len(h.Lost)
 		if h.MoreLost {
 			hopeless = h.Backlog
 		}
-		return !waiting && !behind && len(todo)+len(drives.Replacements) == 0 && (h.Backlog == 0 || hopeless >= h.Backlog && h.Active == 0), nil
+		return !waiting && !behind && !working && len(todo)+len(drives.Replacements) == 0 && (h.Backlog == 0 || hopeless >= h.Backlog && h.Active == 0), nil
 	})
 	if err != nil {
 		return err

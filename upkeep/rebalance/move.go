@@ -596,12 +596,17 @@ func (m *Moves) startWalk(ctx context.Context, run *planRun) error {
 	return m.saveProgress(ctx, run)
 }
 
-// Running returns the status of the move job, if there is one.
+// Running returns the status of the move job, if there is one. If this process is not executing the
+// plan that is in progress, the job is waiting and has no phase.
 func (m *Moves) Running() (job health.Job, ok bool) {
+	var plan MovePlan
+	if m.Plans != nil {
+		plan, ok = m.Plans.Plan()
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.current == nil {
-		return job, false
+		return health.Job{Kind: health.KindMove, State: health.JobWaiting, Begun: time.Unix(0, plan.Begun), Moves: plan.Total, MovesDone: plan.Done}, ok
 	}
 	return m.current.job, true
 }

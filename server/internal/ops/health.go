@@ -492,6 +492,10 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 	s.MoreBacklog = s.MoreBacklog || other.MoreBacklog
 	for _, j := range other.Jobs {
 		switch {
+		case j.Kind == health.KindMove && j.State != health.JobDone && j.Phase != "": // Only the mover knows the progress.
+			if i := slices.IndexFunc(s.Jobs, func(own health.Job) bool { return own.Kind == j.Kind && own.Phase == "" }); i >= 0 {
+				s.Jobs[i] = j
+			}
 		case j.Kind != health.KindRebuild:
 		case j.State == health.JobDone:
 			s.Jobs = append(s.Jobs, j)
