@@ -34,6 +34,9 @@ func (r *Runner) Status() health.Status {
 		VerifiedFrom: c.VerifiedFrom, Since: survey.Since, Read: survey.Read,
 		Backlog: at.Backlog, Blocked: at.Blocked + r.Parts.Orphans.SetAside(), Active: at.Active, Failed: at.Failed, LastErr: at.LastErr, Settings: set,
 		Failing: at.Failing, MoreBacklog: at.MoreBacklog}
+	if c.Read.Equal(c.VerifiedFrom) && c.Read.After(s.Read) { // The survey predates a full check.
+		s.Read = c.Read
+	}
 	s.WindowWarnings = r.WindowWarnings()
 	s.AwaitsRecoding = r.Parts.Recoding.Pending(r.localNumbers())
 	s.Jobs = append(s.Jobs, rebuilds...)

@@ -5,7 +5,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -205,6 +208,42 @@ func TestUnassignedDriveDoesNotCountAsOffline(t *testing.T) {
 	for _, reason := range w.Check().Why {
 		if strings.Contains(reason, "away") {
 			t.Errorf("the newly opened drive is reported as having been offline: %s", reason)
+		}
+	}
+}
+
+// unsampledDrive cannot list its shards, as if the survey's sample were still being taken.
+type unsampledDrive struct{ node.Drive }
+
+func (unsampledDrive) ShardRows(context.Context, erasure.DataID, uint32, int) ([]disk.ShardRow, error) {
+	return nil, errs.E("test", errs.Timeout, "the drive is slow")
+}
+
+func TestLastReadAdvancesWithTheEndOfAFullCheck(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	w.Fill(7)
+	w.Heal()
+	procs := w.splitIntoTwoProcesses()
+	for round := range 3 {
+		w.Put("new", 100<<10)
+		w.Pass(10 * time.Second) // less than the interval between surveys
+		if round == 2 {
+			local := procs.runners[0].Config.Local
+			procs.runners[0].BoundedDrives.Open = func() (drives []node.Drive) {
+				for _, drive := range local() {
+					drives = append(drives, unsampledDrive{drive})
+				}
+				return drives
+			}
+		}
+		procs.runners[0].StartCheck()
+		procs.runJobs(t)
+		procs.runJobs(t)
+		for i, runner := range procs.runners {
+			if s := runner.Status(); !s.Read.Equal(w.Clock.Now()) || !s.VerifiedFrom.Equal(s.Read) {
+				t.Errorf("after check %d, which started at %v, process %d reports the last read at %v", round, s.VerifiedFrom, i, s.Read)
+			}
 		}
 	}
 }

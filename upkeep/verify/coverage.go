@@ -35,7 +35,8 @@ func (c *Check) refreshSurvey(ctx context.Context) {
 	c.mu.Lock()
 	previousSurvey := c.survey
 	c.mu.Unlock()
-	outdated := previousSurvey.computedAt.IsZero() || work.Passed(now, previousSurvey.computedAt, surveyInterval)
+	outdated := previousSurvey.computedAt.IsZero() || work.Passed(now, previousSurvey.computedAt, surveyInterval) ||
+		!previousSurvey.checkStarted.Equal(c.state.VerifiedFrom)
 	if !outdated || c.state.Verified.IsZero() {
 		return
 	}
