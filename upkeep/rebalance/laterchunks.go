@@ -1,13 +1,11 @@
 package rebalance
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"slices"
 
-	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -20,9 +18,6 @@ import (
 // Chunks after the first are usually in other partitions than their record, so the records of the
 // filled partitions do not lead to all shards. This file finds those chunks in the shard rows of the
 // drives that hold the partitions.
-
-// chunkScanCost is the cost that the rate limiter charges for a page of shard rows.
-const chunkScanCost = 128 * work.NominalBytes
 
 // chunkPage holds the later chunks of the filled partitions in a range of shard IDs.
 type chunkPage struct {
@@ -44,43 +39,23 @@ type storedShard struct {
 	id    erasure.ShardID
 }
 
-func compareChunks(a, b erasure.ShardID) int {
-	return cmp.Or(bytes.Compare(a.Data[:], b.Data[:]), cmp.Compare(a.Chunk, b.Chunk))
-}
-
 // readChunkPage reads the page that follows the given ID from the online drives of a scope.
 func (f *Filler) readChunkPage(
 	ctx context.Context, fill *fillJob, layout *placement.Layout, scope *fillScope, after erasure.ShardID,
 ) (*chunkPage, error) {
-	type reply struct {
-		drive node.Drive
-		rows  []disk.ShardRow
-		err   error
+	rows, end, err := work.ReadLaterChunks(ctx, f.Env, scope.online, after)
+	if err != nil {
+		return nil, err
 	}
-	var replies []*reply
-	for _, drive := range scope.online {
-		replies = append(replies, &reply{drive: drive})
-	}
-	work.Each(len(replies), replies, func(r *reply) { r.rows, r.err = work.LaterChunks(ctx, r.drive, after) })
-	page := &chunkPage{stored: map[storedShard]bool{}, end: node.EndOfShards}
-	for _, r := range replies {
-		if r.err != nil || len(r.rows) == 0 {
-			return nil, cmp.Or(r.err, errs.E("rebalance.readChunkPage", errs.Internal, "a list of shards has no continuation key"))
-		}
-		if last := r.rows[len(r.rows)-1].ID; compareChunks(last, page.end) < 0 {
-			page.end = last
-		}
-	}
+	page := &chunkPage{stored: map[storedShard]bool{}, end: end}
 	owners := map[string]*chunkOwner{}
-	for _, r := range replies {
-		for i := range len(r.rows) - 1 {
-			row := &r.rows[i]
-			if compareChunks(row.ID, page.end) > 0 || row.Address.Check() != nil ||
-				!scope.partitions[layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)] {
+	for i, drive := range scope.online {
+		for _, row := range rows[i] {
+			if !scope.partitions[layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)] {
 				continue
 			}
-			if fill.destinations[r.drive.Num()] != nil && row.Size > 0 {
-				page.stored[storedShard{r.drive.Num(), row.ID}] = true
+			if fill.destinations[drive.Num()] != nil && row.Size > 0 {
+				page.stored[storedShard{drive.Num(), row.ID}] = true
 			}
 			key := string(row.Address.AppendTo(nil))
 			if owners[key] == nil {
@@ -90,10 +65,7 @@ func (f *Filler) readChunkPage(
 			owners[key].chunks = append(owners[key].chunks, erasure.ShardID{Data: row.ID.Data, Chunk: row.ID.Chunk})
 		}
 	}
-	if page.end == node.EndOfShards {
-		return page, nil
-	}
-	return page, f.Pace.Take(ctx, chunkScanCost)
+	return page, nil
 }
 
 // copyChunks copies the shards of a page to the destination drives, and returns the registers that
@@ -116,7 +88,7 @@ func (f *Filler) copyChunks(ctx context.Context, fill *fillJob, layout *placemen
 
 // planChunks reads a register, and turns the chunks that it references into tasks.
 func (f *Filler) planChunks(ctx context.Context, fill *fillJob, layout *placement.Layout, page *chunkPage, owner *chunkOwner) error {
-	slices.SortFunc(owner.chunks, compareChunks)
+	slices.SortFunc(owner.chunks, work.CompareChunks)
 	owner.chunks = slices.Compact(owner.chunks)
 	group := groupOf(layout, &owner.addr)
 	view, err := f.Meta.Read(ctx, group, owner.addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})

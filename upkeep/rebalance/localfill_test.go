@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -54,7 +55,9 @@ type followerControl struct{ *fakeMoveControl }
 
 func (c followerControl) Plan() (rebalance.MovePlan, bool) {
 	plan, ok := c.fakeMoveControl.Plan()
-	plan.Elsewhere = true
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	plan.Elsewhere, plan.Term = true, c.term
 	return plan, ok
 }
 
@@ -317,6 +320,8 @@ type observedDrives struct {
 	mu     sync.Mutex // guards calls
 	calls  []string   // the operation and the drive
 	onSave func(state []byte) error
+
+	failShardRows atomic.Bool // drive 1 cannot list its shards
 }
 
 type observedDrive struct {
@@ -348,6 +353,13 @@ func (d observedDrive) PersistChunk(ctx context.Context, id erasure.DataID, chun
 func (d observedDrive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
 	d.record("verify")
 	return d.Drive.VerifyShard(ctx, c, index, throttle)
+}
+
+func (d observedDrive) ShardRows(ctx context.Context, after erasure.DataID, chunk uint32, limit int) ([]disk.ShardRow, error) {
+	if d.Num() == 1 && d.o.failShardRows.Load() {
+		return nil, errs.E("test", errs.Unavailable, "the connection was reset")
+	}
+	return d.Drive.ShardRows(ctx, after, chunk, limit)
 }
 
 func (d observedDrive) SetJob(ctx context.Context, name string, value []byte) error {
@@ -507,4 +519,118 @@ func TestRebuildPreemptsAWriteThatCountedTheOldDrive(t *testing.T) {
 	}
 	w.Heal()
 	w.Whole("big")
+}
+
+func TestEveryNodeReportsAPlanInProgress(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := newSpreadWorld(t, 1, 3)
+		control := w.installFakeMoveControl()
+		control.startPlan(w.drainMoves(7), 7)
+		nodes := w.startNodes(t, control, nil, always)
+		for _, want := range []bool{true, false} { // At first, not even the leader has started the job.
+			for num, n := range nodes {
+				s := n.Status()
+				moving := slices.ContainsFunc(s.Jobs, func(j health.Job) bool { return j.Kind == health.KindMove && j.State != health.JobDone })
+				if moving != want || want && s.State != health.StateWorking {
+					t.Errorf("node %d reports %+v; want a pending move: %v", num, s, want)
+				}
+			}
+			nodes[1].workFor(time.Hour)
+		}
+	})
+}
+
+func TestNodeIgnoresOrdersOfOtherAttempts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := newSpreadWorld(t, 2, 3)
+		control := w.installFakeMoveControl()
+		control.startPlan(w.drainMoves(7), 7)
+		nodes := w.startNodes(t, control, nil, func() bool { return false })
+		nodes[1].workFor(time.Minute)
+		drive, _ := w.Shards(2)
+		current, err := drive.Job(t.Context(), work.JobFillOrder)
+		for _, field := range []string{"Plan", "Term", "Round", "Epochs", ""} {
+			var order struct{ ID map[string]uint64 }
+			if err != nil || json.Unmarshal(current, &order) != nil {
+				t.Fatalf("drive 2 has the order %q (error: %v)", current, err)
+			}
+			order.ID[field]--
+			if err := errors.Join(work.Save(t.Context(), drive, work.JobFillOrder, order), nodes[2].Parts.Moves.FillLocal(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+			if report, _ := drive.Job(t.Context(), work.JobFillReport); (len(report) > 0) != (field == "") {
+				t.Fatalf("with a change of the order's field %q, the node stored the report %q", field, report)
+			}
+		}
+	})
+}
+
+func (w *world) advanceRebuilds() {
+	w.T.Helper()
+	if err := w.Healer.Parts.Rebuilds.Work(context.Background(), func() bool { return false }); err != nil {
+		w.T.Fatal(err)
+	}
+}
+
+func TestRebuildDoesNotFinishWithoutTheShardRowsOfEveryMember(t *testing.T) {
+	t.Parallel()
+	w, want, observed := newCheckedWorld(t)
+	observed.onSave = func(state []byte) error {
+		observed.failShardRows.Store(bytes.Contains(state, []byte(`"Walked":true`)))
+		return nil
+	}
+	w.Replace(3, 9)
+	w.advanceRebuilds()
+	w.advanceRebuilds()
+	if jobs := w.Healer.Parts.Rebuilds.Running(); len(w.Replaces.List()) != 1 || jobs[0].Phase != health.PhaseVerify {
+		t.Fatalf("the jobs are %+v, want a rebuild that waits in its verification", jobs)
+	}
+	observed.onSave = nil
+	observed.failShardRows.Store(false)
+	w.Rebuilt()
+	for key := range want {
+		w.Whole(key)
+	}
+}
+
+// lostFinishReply finishes a replacement, but reports a failure.
+type lostFinishReply struct{ rebalance.Control }
+
+func (c lostFinishReply) FinishReplace(ctx context.Context, id, term uint64) error {
+	return errors.Join(c.Control.FinishReplace(ctx, id, term), errs.E("test", errs.Timeout, "the leader did not respond"))
+}
+
+// After a restart, the list of replacements is empty for a while. That must cost neither the rebuild's
+// progress nor its full check, even if the rebuild never learns that it has finished.
+func TestRestartDuringARebuildKeepsItsProgressAndItsFullCheck(t *testing.T) {
+	t.Parallel()
+	w, _, _ := newCheckedWorld(t)
+	row, layout := w.foreignChunk(3), w.Control.Layout()
+	for _, driveNum := range layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)).Drives {
+		w.deleteShard(driveNum, row.ID)
+	}
+	w.Replace(3, 9)
+	w.Down[1].Store(true)
+	w.advanceRebuilds()
+	w.Down[1].Store(false)
+	w.Reborn()
+	rebuilds := w.Healer.Parts.Rebuilds
+	rebuilds.Replacements, rebuilds.Control = func() []rebalance.Replacement { return nil }, lostFinishReply{rebuilds.Control}
+	for range 3 {
+		w.advanceRebuilds()
+	}
+	drive, _ := w.Shards(9)
+	if state, err := drive.Job(t.Context(), work.JobRebuild); !bytes.Contains(state, []byte(`"Walked":true`)) {
+		t.Fatalf("the rebuild's state is %q (error: %v), want a finished walk", state, err)
+	}
+	rebuilds.Replacements = w.Replaces.List
+	w.Healer.Parts.Returned.Back(1)
+	w.Rebuilt()
+	w.Heal()
+	w.Check()
+	if lost, _ := w.Healer.Lost(); len(lost) != 1 || !bytes.Equal(lost[0].Key, row.Address.Key) {
+		t.Errorf("the lost records are %v, want %s", lost, row.Address.Key)
+	}
 }

@@ -570,7 +570,11 @@ func (c *Check) checkPage(ctx context.Context) error {
 	} else if state.Round != 0 {
 		depth = matchRows
 	}
-	page, err := c.verifyPage(ctx, layout, online, state.After.Address(), nil, depth, nil)
+	registers, err := sweep.Read(ctx, c.Env, layout, online, state.After.Address(), nil)
+	if err != nil {
+		return err
+	}
+	page, err := c.verifyRegisters(ctx, layout, registers, depth, nil)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/metadata"
-	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/sweep"
@@ -33,17 +32,11 @@ type verifiedPage struct {
 	more                     bool
 }
 
-// verifyPage verifies and repairs one page of registers, starting after the given address. If the
-// argument named keySlices is not nil, it lists the slices of the key hash space to read. The last
-// two arguments are passed to Check.inspectRegisters.
-func (c *Check) verifyPage(
-	ctx context.Context, layout *placement.Layout, online []node.Drive, after *metadata.Address, keySlices []uint16,
-	depth inspection, includesDrive func(driveNum uint16) bool,
+// verifyRegisters verifies and repairs one page of registers. The last two arguments are passed to
+// Check.inspectRegisters.
+func (c *Check) verifyRegisters(
+	ctx context.Context, layout *placement.Layout, registerPage *sweep.Page, depth inspection, includesDrive func(driveNum uint16) bool,
 ) (page verifiedPage, err error) {
-	registerPage, err := sweep.Read(ctx, c.Env, layout, online, after, keySlices)
-	if err != nil {
-		return page, err
-	}
 	if err := c.Pace.Take(ctx, len(registerPage.List)*work.NominalBytes); err != nil {
 		return page, err
 	}

@@ -2,12 +2,21 @@ package verify
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/sweep"
+	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 // A drive that goes offline, even briefly, invalidates the result of the last integrity check. The
@@ -19,6 +28,9 @@ import (
 // check. The partial check skips the shards of other drives and reads no shard contents. Corrupt
 // bytes are left to the scrubs, as usual.
 //
+// The drive also has later chunks of registers in other partitions. A second pass finds those in the
+// shard rows of the members. Without upgrade.LocalFills, the first pass examines all registers instead.
+//
 // The coordinator runs the partial check between full checks. The partial check starts over if
 // another drive goes offline or the process restarts.
 
@@ -28,6 +40,7 @@ type partialCheckState struct {
 	Seen      uint64 // the result of Doubts.Events when the current partial check started
 	Running   bool
 	cursor    sweep.Cursor
+	chunks    *erasure.ShardID // the cursor of the second pass; nil during the first
 	started   time.Time
 	shards    int64
 	notBefore time.Time // earliest start of the next partial check
@@ -60,7 +73,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		}
 	}
 	if !partial.Running || partial.Seen != driveEvents {
-		partial.Running, partial.Seen, partial.cursor, partial.started, partial.shards = true, driveEvents, nil, c.Now(), 0
+		*partial = partialCheckState{Running: true, Seen: driveEvents, started: c.Now()}
 	}
 	returnedDrives := state.Away
 	if len(returnedDrives) == 0 { // saved by a release that did not record the drives
@@ -70,14 +83,29 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 	}
 	includesDrive := func(driveNum uint16) bool { return slices.Contains(returnedDrives, driveNum) }
 	keySlices := sweep.SlicesWith(layout, includesDrive)
-	for more := len(keySlices) > 0; more; {
+	more := len(keySlices) > 0
+	if !c.features.Supports(upgrade.LocalFills) || len(keySlices) == placement.Slices {
+		keySlices = nil
+	}
+	for more {
 		if c.Paused() || !c.isCoordinator() || c.Replacing() || c.PlanOpen() {
 			return nil // resumed later
 		}
 		if c.doubts.Wanted() {
 			return nil // the requested full check supersedes it
 		}
-		page, err := c.verifyPage(ctx, layout, online, partial.cursor.Address(), keySlices, confirmPresence, includesDrive)
+		var registers *sweep.Page
+		var end erasure.ShardID
+		var err error
+		if partial.chunks == nil {
+			registers, err = sweep.Read(ctx, c.Env, layout, online, partial.cursor.Address(), keySlices)
+		} else {
+			registers, end, err = c.findChunkOwners(ctx, layout, online, *partial.chunks, includesDrive)
+		}
+		if err != nil {
+			return errs.Wrap("verify.runPartialCheck", err)
+		}
+		page, err := c.verifyRegisters(ctx, layout, registers, confirmPresence, includesDrive)
 		if err != nil {
 			return errs.Wrap("verify.runPartialCheck", err)
 		}
@@ -85,7 +113,9 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 			return errs.E("verify.runPartialCheck", errs.Unavailable, "some problems could not be repaired yet")
 		}
 		partial.shards += page.shards
-		partial.cursor, more = sweep.CursorOf(page.next), page.more
+		if partial.cursor, more = sweep.CursorOf(page.next), page.more; partial.chunks != nil || !more && keySlices != nil {
+			partial.chunks, more = &end, end != node.EndOfShards
+		}
 		if c.doubts.Events() != partial.Seen {
 			return nil // the next call starts over
 		}
@@ -115,6 +145,54 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 	c.Logger.Info("checked the drives that came back online; no data is missing", "drives", returnedDrives,
 		"shards", partial.shards)
 	return nil
+}
+
+// findChunkOwners reads the page of later chunks that follows the given ID. It returns the end of the
+// page, and the registers that may be missing one of these shards on a selected drive. Each register
+// has the chosen state as the row of every member, because only its shards need to be examined.
+func (c *Check) findChunkOwners(
+	ctx context.Context, layout *placement.Layout, online []node.Drive, after erasure.ShardID, includesDrive func(uint16) bool,
+) (*sweep.Page, erasure.ShardID, error) {
+	holders := map[uint16]bool{}
+	for partition := range layout.Partitions() {
+		if members := layout.Group(partition).Drives; slices.ContainsFunc(members, includesDrive) {
+			for _, driveNum := range members {
+				holders[driveNum] = true
+			}
+		}
+	}
+	online = slices.DeleteFunc(slices.Clone(online), func(drive node.Drive) bool { return !holders[drive.Num()] })
+	lists, end, err := work.ReadLaterChunks(ctx, c.Env, online, after)
+	rows := slices.SortedFunc(slices.Values(slices.Concat(lists...)), func(a, b disk.ShardRow) int { return work.CompareChunks(a.ID, b.ID) })
+	rows = slices.CompactFunc(rows, func(a, b disk.ShardRow) bool { return work.CompareChunks(a.ID, b.ID) == 0 })
+	var mu sync.Mutex // guards owners
+	owners := map[string]sweep.Register{}
+	work.Each(c.Concurrency, rows, func(row disk.ShardRow) {
+		owner := sweep.UnreadRegister(layout, &row.Address)
+		if slices.ContainsFunc(owner.Group.Drives, includesDrive) {
+			return // The first pass has examined it.
+		}
+		// If the profile is narrower than the partition, only the record specifies the positions.
+		for pos, driveNum := range layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)).Drives {
+			shard := expectedShard{chunk: erasure.Chunk{Data: row.ID.Data, Index: row.ID.Chunk}, index: pos}
+			if includesDrive(driveNum) && !c.inspectShard(ctx, driveNum, &owner.Addr, &shard, confirmPresence) {
+				mu.Lock()
+				owners[string(owner.Addr.AppendTo(nil))] = owner
+				mu.Unlock()
+			}
+		}
+	})
+	page := new(sweep.Page)
+	for _, key := range slices.Sorted(maps.Keys(owners)) {
+		owner := owners[key]
+		if view, err := owner.Chosen(ctx, c.Meta); err != nil {
+			return nil, end, err
+		} else if view.State != nil {
+			owner.Rows = slices.Repeat([]*metadata.Row{{State: *view.State, Ballot: view.Ballot, Decided: true}}, len(owner.Rows))
+			page.List = append(page.List, owner)
+		}
+	}
+	return page, end, err
 }
 
 // mergeDrives adds the drives of the second list to the first list. It returns the result and

@@ -1,11 +1,9 @@
 package work
 
 import (
-	"context"
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/node"
 )
 
@@ -24,15 +22,4 @@ func (e *Env) QueueDepth(d node.Drive) int {
 		}
 	}
 	return e.Concurrency
-}
-
-// LaterChunks calls node.LaterChunks, with a timeout if the drive comes from BoundedDrives.
-func LaterChunks(ctx context.Context, d node.Drive, after erasure.ShardID) ([]disk.ShardRow, error) {
-	b, ok := d.(bounded)
-	if !ok {
-		return node.LaterChunks(ctx, d, after)
-	}
-	return callDrive(ctx, b, rowsBytes, func(ctx context.Context) ([]disk.ShardRow, error) {
-		return node.LaterChunks(ctx, b.Drive, after)
-	}, nil)
 }
