@@ -41,7 +41,7 @@ type Change struct {
 	// number of members that must have the next epoch's rows: the larger W of the two epochs
 	requiredCopies int
 	oldIndex       int  // index of the drive being replaced; -1 when widening
-	oldLost        bool // the replaced drive will never serve again and is not contacted
+	oldDriveLost   bool // the replaced drive will never serve again and is not contacted
 	disabledRules  Broken
 	nextQuorum     placement.Quorum // the next epoch's quorum, when widening
 
@@ -58,9 +58,9 @@ type Change struct {
 	copyAllRows    bool // joining drives count only if they receive every row
 }
 
-func NewChange(quorum placement.Quorum, oldIndex int, oldLost bool, disabledRules Broken) *Change {
+func NewChange(quorum placement.Quorum, oldIndex int, oldDriveLost bool, disabledRules Broken) *Change {
 	participants := quorum.N + 1
-	return &Change{quorum: quorum, requiredCopies: quorum.W, oldIndex: oldIndex, oldLost: oldLost, disabledRules: disabledRules,
+	return &Change{quorum: quorum, requiredCopies: quorum.W, oldIndex: oldIndex, oldDriveLost: oldDriveLost, disabledRules: disabledRules,
 		reachable: make([]bool, participants), wedged: make([]bool, participants), epochInstalled: make([]bool, participants)}
 }
 
@@ -76,10 +76,11 @@ func NewWidening(quorum, next placement.Quorum, disabledRules Broken) *Change {
 	return c
 }
 
-// force makes a replacement proceed without a quorum. The argument lists the indexes of the retired
-// members, including the replaced one. All other members and the joining drive must then take part
-// in every step. Chosen states can be lost; see docs/internals/restarting-partitions.md.
-func (c *Change) force(retiredIndexes []int) {
+// forceWithoutQuorum makes a replacement proceed without a quorum. The argument lists the indexes
+// of the retired members, including the replaced one. All other members and the joining drive must
+// then take part in every step. Chosen states can be lost; see
+// docs/internals/restarting-partitions.md.
+func (c *Change) forceWithoutQuorum(retiredIndexes []int) {
 	c.retiredIndexes, c.requiredCopies = retiredIndexes, c.quorum.N-len(retiredIndexes)+1
 }
 
@@ -112,7 +113,7 @@ func (c *Change) Joins(index int) bool { return index >= c.quorum.N }
 // are contacted, except a replaced drive that is permanently lost, and the retired members in a
 // forced change.
 func (c *Change) Asks(index int) bool {
-	return (index != c.oldIndex || !c.oldLost) && !slices.Contains(c.retiredIndexes, index)
+	return (index != c.oldIndex || !c.oldDriveLost) && !slices.Contains(c.retiredIndexes, index)
 }
 
 // Target reports whether the drive with the given index is a member of the next epoch.
@@ -166,14 +167,14 @@ func (c *Change) hasQuorum(selectedDrives []bool) bool {
 	quorum := c.quorum
 	reportingMembers := countTrue(selectedDrives[:quorum.N]) // old members that report their rows
 	stoppedMembers := reportingMembers                       // old members that will never respond in the old epoch again
-	if c.oldLost {
+	if c.oldDriveLost {
 		stoppedMembers++
 	}
 	// Count the drives that can hold the image, which is the set of rows that the next epoch begins
 	// with. If enough old members remain, they are sufficient. Joining drives are then not needed,
 	// and an unreachable one is treated as an offline member. Otherwise the joining drives receive
 	// every row and are counted together with the remaining members.
-	imageHolders := c.countRemainingMembers(selectedDrives) + countTrue(selectedDrives[c.Newcomer():])
+	fullCopyHolders := c.countRemainingMembers(selectedDrives) + countTrue(selectedDrives[c.Newcomer():])
 	if c.disabledRules.NewZ && c.oldIndex < 0 {
 		return reportingMembers > 0 && countTrue(selectedDrives) >= c.nextQuorum.Z
 	}
@@ -186,10 +187,10 @@ func (c *Change) hasQuorum(selectedDrives []bool) bool {
 	// member, because joining drives may have failed. A majority of the old members is therefore
 	// required.
 	memberCount := quorum.N
-	if c.oldLost {
+	if c.oldDriveLost {
 		memberCount--
 	}
-	return c.coversWriteQuorums(selectedDrives) && stoppedMembers >= quorum.Z && imageHolders >= c.requiredCopies &&
+	return c.coversWriteQuorums(selectedDrives) && stoppedMembers >= quorum.Z && fullCopyHolders >= c.requiredCopies &&
 		2*reportingMembers > memberCount
 }
 

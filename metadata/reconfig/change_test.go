@@ -14,17 +14,17 @@ func TestSwapQuorumsIntersect(t *testing.T) {
 	for n := 1; n <= 7; n++ {
 		for parityShards := 0; parityShards < n; parityShards++ {
 			quorum := placement.RecordQuorum(erasure.Profile{Data: uint8(n - parityShards), Parity: uint8(parityShards)}, 1)
-			for _, oldLost := range []bool{false, true} {
+			for _, oldDriveLost := range []bool{false, true} {
 				var sufficientSets []uint
 				for driveSet := range uint(1) << n {
-					change := NewChange(quorum, 0, oldLost, Broken{})
+					change := NewChange(quorum, 0, oldDriveLost, Broken{})
 					change.Wedge(change.Newcomer())
 					for index := range n {
 						if driveSet>>index&1 == 1 && change.Asks(index) {
 							change.Wedge(index)
 						}
 					}
-					if oldLost && driveSet&1 == 1 || !change.Wedged() {
+					if oldDriveLost && driveSet&1 == 1 || !change.Wedged() {
 						continue
 					}
 					sufficientSets = append(sufficientSets, driveSet)
@@ -33,7 +33,7 @@ func TestSwapQuorumsIntersect(t *testing.T) {
 						t.Fatalf("n=%d W=%d: the wedged drives (bit mask %b) do not intersect every write quorum", n,
 							quorum.W, driveSet)
 					}
-					if stoppedCount := wedgedCount + map[bool]int{true: 1}[oldLost]; n-stoppedCount >= quorum.R {
+					if stoppedCount := wedgedCount + map[bool]int{true: 1}[oldDriveLost]; n-stoppedCount >= quorum.R {
 						t.Fatalf("n=%d R=%d: the drives outside the wedged set (bit mask %b) still form a read quorum", n,
 							quorum.R, driveSet)
 					}
@@ -42,7 +42,7 @@ func TestSwapQuorumsIntersect(t *testing.T) {
 					if i := slices.IndexFunc(sufficientSets,
 						func(secondSet uint) bool { return firstSet&secondSet == 0 }); i >= 0 {
 						t.Fatalf("n=%d, old drive lost=%v: the sufficient drive sets (bit masks %b and %b) do not intersect", n,
-							oldLost, firstSet, sufficientSets[i])
+							oldDriveLost, firstSet, sufficientSets[i])
 					}
 				}
 			}
@@ -115,7 +115,7 @@ func TestMembersRequiredToFinishAStartedChange(t *testing.T) {
 		name               string
 		quorum, nextQuorum placement.Quorum
 		// members needed to replace a working drive and a dead drive; 0 if impossible
-		minIfOldAlive, minIfOldDead int
+		minIfOldDriveAlive, minIfOldDriveDead int
 	}{
 		{"1+1", quorumOf(1, 1, 1), quorumOf(1, 1, 1), 2, 1},
 		{"2+2", quorumOf(2, 2, 1), quorumOf(2, 2, 1), 3, 2},
@@ -126,13 +126,13 @@ func TestMembersRequiredToFinishAStartedChange(t *testing.T) {
 		{"4+2 becomes 8+4", quorumOf(4, 2, 1), quorumOf(8, 4, 1), 4, 0},
 	} {
 		for availableMembers := range tc.quorum.N + 1 {
-			if got := Ends(tc.quorum, tc.nextQuorum, availableMembers, false); got != (availableMembers >= tc.minIfOldAlive) {
+			if got := Ends(tc.quorum, tc.nextQuorum, availableMembers, false); got != (availableMembers >= tc.minIfOldDriveAlive) {
 				t.Errorf("%s with %d members available: Ends() = %v, want %v", tc.name, availableMembers, got, !got)
 			}
-			if tc.minIfOldDead > 0 && availableMembers < tc.quorum.N &&
-				Ends(tc.quorum, tc.nextQuorum, availableMembers, true) != (availableMembers >= tc.minIfOldDead) {
+			if tc.minIfOldDriveDead > 0 && availableMembers < tc.quorum.N &&
+				Ends(tc.quorum, tc.nextQuorum, availableMembers, true) != (availableMembers >= tc.minIfOldDriveDead) {
 				t.Errorf("%s with %d members available and the old drive dead: Ends() = %v, want %v", tc.name,
-					availableMembers, availableMembers < tc.minIfOldDead, availableMembers >= tc.minIfOldDead)
+					availableMembers, availableMembers < tc.minIfOldDriveDead, availableMembers >= tc.minIfOldDriveDead)
 			}
 		}
 	}

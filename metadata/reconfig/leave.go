@@ -78,11 +78,11 @@ func (m *Mover) leave(ctx context.Context, layout *placement.Layout, drive uint1
 	if len(digests) != placement.Slices {
 		return 0, errs.E("metadata.leave", errs.Internal, "internal error: a drive returned the wrong number of metadata checksums")
 	}
-	leftPartitions := make(map[uint32]bool, len(partitions))
+	partitionsToLeave := make(map[uint32]bool, len(partitions))
 	// the nonempty key hash slices of the partitions; a slice may also contain other partitions
 	var keySlices []uint16
 	for _, partition := range partitions {
-		leftPartitions[partition] = true
+		partitionsToLeave[partition] = true
 		firstSlice, sliceCount := sliceRange(layout, partition)
 		for slice := firstSlice; slice < firstSlice+uint16(sliceCount); slice++ {
 			if digests[slice] != (record.Digest{}) {
@@ -104,7 +104,7 @@ func (m *Mover) leave(ctx context.Context, layout *placement.Layout, drive uint1
 		request := &record.TransferRequest{Drive: drive}
 		for i := range page.Rows {
 			addr := page.Rows[i].Address
-			if partition := layout.PartitionOf(addr.Bucket, addr.Key); leftPartitions[partition] {
+			if partition := layout.PartitionOf(addr.Bucket, addr.Key); partitionsToLeave[partition] {
 				request.Rows = append(request.Rows, record.TransferRow{Address: addr, Partition: partition})
 			}
 		}

@@ -33,13 +33,13 @@ func SurvivalOf(quorum placement.Quorum, availableMembers int) Survival {
 // arguments are the quorums of the old and the new epoch.
 //
 // If the new epoch has more members, the change is a widening. Otherwise it is a replacement. In
-// that case the count includes the replaced drive, unless the argument oldLost is true.
-func Ends(quorum, nextQuorum placement.Quorum, availableMembers int, oldLost bool) bool {
+// that case the count includes the replaced drive, unless the argument oldDriveLost is true.
+func Ends(quorum, nextQuorum placement.Quorum, availableMembers int, oldDriveLost bool) bool {
 	change, firstAvailable := NewWidening(quorum, nextQuorum, Broken{}), 0
 	if nextQuorum.N == quorum.N {
-		change = NewChange(quorum, 0, oldLost, Broken{})
+		change = NewChange(quorum, 0, oldDriveLost, Broken{})
 		change.requiredCopies = max(change.requiredCopies, nextQuorum.W)
-		if oldLost {
+		if oldDriveLost {
 			firstAvailable = 1
 		}
 	}

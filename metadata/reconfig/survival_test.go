@@ -11,7 +11,7 @@ func TestSurvivalFollowsFromTheQuorums(t *testing.T) {
 	for _, tc := range []struct {
 		dataShards, parityShards, spread int
 		// minimum number of remaining members for each Survival field to be true
-		minCertain, minReplaceable int
+		minMembersForCertain, minMembersForReplaceable int
 	}{
 		{1, 1, 1, 2, 1},
 		{2, 1, 1, 2, 2},
@@ -24,7 +24,7 @@ func TestSurvivalFollowsFromTheQuorums(t *testing.T) {
 		quorum := placement.RecordQuorum(erasure.Profile{Data: uint8(tc.dataShards), Parity: uint8(tc.parityShards)}, tc.spread)
 		for availableMembers := range quorum.N {
 			got := SurvivalOf(quorum, availableMembers)
-			if want := (Survival{availableMembers >= tc.minReplaceable, availableMembers >= tc.minCertain}); got != want {
+			if want := (Survival{availableMembers >= tc.minMembersForReplaceable, availableMembers >= tc.minMembersForCertain}); got != want {
 				t.Errorf("%d+%d, spread %d, %d of %d members remain: SurvivalOf() = %+v, want %+v", tc.dataShards,
 					tc.parityShards,
 					tc.spread, availableMembers, quorum.N, got, want)

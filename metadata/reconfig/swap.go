@@ -153,7 +153,7 @@ func (s *Swap) newPartition(i int, disabledRules Broken) (*swapPartition, error)
 		retiredIndexes = append(retiredIndexes, group.Position(driveNum))
 	}
 	if slices.Contains(retiredIndexes, oldIndex) && !Ends(group.Quorum, nextQuorum, group.Quorum.N-len(retiredIndexes), true) {
-		partition.force(retiredIndexes)
+		partition.forceWithoutQuorum(retiredIndexes)
 	}
 	return partition, nil
 }
@@ -413,7 +413,7 @@ func (r *swapRun) wedge(ctx context.Context) error {
 func (r *swapRun) copyUnsettled(ctx context.Context) error {
 	keySlices := make([][]uint16, len(r.drives))
 	for i, drive := range r.drives {
-		keySlices[i] = r.slicesOf(drive, func(*swapPartition) bool { return true })
+		keySlices[i] = r.digestSlicesOf(drive, func(*swapPartition) bool { return true })
 	}
 	requests, firstPages := map[*swapDrive]*record.RowsRequest{}, map[*swapDrive]*record.RowsReply{}
 	for i, drive := range r.drives {
@@ -475,9 +475,9 @@ func (r *swapRun) copyPages(ctx context.Context, drive *swapDrive, request *reco
 	return nil
 }
 
-// slicesOf returns, in ascending order, the digest slices that cover a drive's partitions. It
+// digestSlicesOf returns, in ascending order, the digest slices that cover a drive's partitions. It
 // includes only the partitions that the callback selects.
-func (r *swapRun) slicesOf(drive *swapDrive, includesPartition func(*swapPartition) bool) (keySlices []uint16) {
+func (r *swapRun) digestSlicesOf(drive *swapDrive, includesPartition func(*swapPartition) bool) (keySlices []uint16) {
 	for _, membership := range drive.memberships {
 		if includesPartition(membership.partition) {
 			firstSlice, sliceCount := r.sliceRange(membership.partition.group.Partition)
@@ -771,7 +771,7 @@ func (r *swapRun) copyDiffering(ctx context.Context) error {
 			}
 			digestsFresh = true
 		}
-		keySlices := r.slicesOf(drive, func(partition *swapPartition) bool { return !digestsPerPartition || !r.digestsMatch(partition, true) })
+		keySlices := r.digestSlicesOf(drive, func(partition *swapPartition) bool { return !digestsPerPartition || !r.digestsMatch(partition, true) })
 		if len(keySlices) == 0 {
 			continue
 		}

@@ -30,10 +30,10 @@ const (
 type driveDependence uint8
 
 const (
-	independent driveDependence = iota
-	weakened
-	unverified
-	dependent
+	independentOfDrives driveDependence = iota
+	redundancyReduced
+	dependenceUnverified
+	dependentOnDrives
 )
 
 // audit is a call of Audit in progress.
@@ -99,28 +99,28 @@ func (a *audit) hasEnoughFindings() bool {
 func (a *audit) isSuspect(row metadata.RepairRow) bool {
 	layout := a.Layout()
 	group := layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key))
-	allListed := true // A row that lists every member also stands for chunks in other partitions.
+	allMembersListed := true // A row that lists every member also stands for chunks in other partitions.
 	for pos, driveNum := range group.Drives {
 		listed := slices.Contains(row.Positions, uint8(pos))
 		if listed && a.isRemaining(driveNum) && !a.rebuildingDrives[driveNum] {
 			return true
 		}
-		allListed = allListed && listed
+		allMembersListed = allMembersListed && listed
 	}
-	return allListed || len(row.Positions) == 0
+	return allMembersListed || len(row.Positions) == 0
 }
 
 // auditRegister verifies one register and adds it to the result.
 func (a *audit) auditRegister(ctx context.Context, addr metadata.Address) {
 	dependence := a.verifyRegister(ctx, addr)
-	if dependence == independent {
+	if dependence == independentOfDrives {
 		return
 	}
 	if _, exists, err := a.Buckets.BucketEpoch(ctx, addr.Bucket); err == nil && !exists {
 		return
 	}
 	for attempt := 1; attempt < auditAttempts && retry.Sleep(ctx, markSettleTime); attempt++ {
-		if dependence = a.verifyRegister(ctx, addr); dependence == independent {
+		if dependence = a.verifyRegister(ctx, addr); dependence == independentOfDrives {
 			return
 		}
 	}
@@ -128,8 +128,8 @@ func (a *audit) auditRegister(ctx context.Context, addr metadata.Address) {
 	defer a.mu.Unlock()
 	key := string(append(addr.AppendTo(nil), byte(dependence)))
 	if !a.countedRegisters[key] {
-		finding := [...]*health.Finding{weakened: &a.result.Weakened, unverified: &a.result.Unverified,
-			dependent: &a.result.Dependent}[dependence]
+		finding := [...]*health.Finding{redundancyReduced: &a.result.Weakened, dependenceUnverified: &a.result.Unverified,
+			dependentOnDrives: &a.result.Dependent}[dependence]
 		a.countedRegisters[key], finding.Count, finding.Example = true, finding.Count+1,
 			fmt.Sprintf("bucket %s, key %q", a.BucketName(addr.Bucket), addr.Key)
 	}
@@ -140,12 +140,12 @@ func (a *audit) verifyRegister(ctx context.Context, addr metadata.Address) (depe
 	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
 	views := a.candidateStates(ctx, group, addr)
 	if views == nil {
-		return unverified
+		return dependenceUnverified
 	}
 	for _, view := range views {
-		needed := func(v *metadata.Version) bool { return !v.IsWrittenOff() }
-		err := a.BodiesOf(ctx, group, addr, view, needed, func(data *metadata.Data) error {
-			for chunkIndex := uint32(0); chunkIndex < data.Chunks() && dependence != dependent && ctx.Err() == nil; chunkIndex++ {
+		isNotWrittenOff := func(v *metadata.Version) bool { return !v.IsWrittenOff() }
+		err := a.BodiesOf(ctx, group, addr, view, isNotWrittenOff, func(data *metadata.Data) error {
+			for chunkIndex := uint32(0); chunkIndex < data.Chunks() && dependence != dependentOnDrives && ctx.Err() == nil; chunkIndex++ {
 				dependence = max(dependence,
 					a.verifyChunk(ctx, work.ChunkGroup(layout, group, data, chunkIndex), data,
 						work.ChunkOf(addr, data, chunkIndex)))
@@ -153,7 +153,7 @@ func (a *audit) verifyRegister(ctx context.Context, addr metadata.Address) (depe
 			return ctx.Err()
 		})
 		if err != nil {
-			dependence = max(dependence, unverified)
+			dependence = max(dependence, dependenceUnverified)
 		}
 	}
 	return dependence
@@ -197,7 +197,7 @@ func (a *audit) verifyChunk(
 ) driveDependence {
 	positions, err := work.PlacesOf(group, data)
 	if err != nil {
-		return unverified
+		return dependenceUnverified
 	}
 	holders := make([][]uint16, len(positions)) // by shard: the source drive of a move, and the member
 	dataShards, requiredShards := int(data.Profile.Data), 0
@@ -220,15 +220,15 @@ func (a *audit) verifyChunk(
 	}
 	switch intact := shardCounts[shardIntact]; {
 	case intact >= requiredShards:
-		return independent
+		return independentOfDrives
 	case intact >= dataShards:
-		return weakened
+		return redundancyReduced
 	case intact+shardCounts[shardUnreachable] >= dataShards:
-		return unverified
+		return dependenceUnverified
 	case len(holders)-shardCounts[shardMissing] < dataShards:
-		return independent // The data is already lost, and must not block the rebuild of other data.
+		return independentOfDrives // The data is already lost, and must not block the rebuild of other data.
 	}
-	return dependent
+	return dependentOnDrives
 }
 
 // shardEvidence is the result of verifying one shard, from worst to best.

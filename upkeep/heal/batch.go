@@ -20,12 +20,13 @@ type NewShard struct {
 	writer disk.ShardWriter // nil once the shard has failed or succeeded
 }
 
-// WriteBatch writes new shards to one drive, depth at a time. It then persists all of them together,
-// and reads them back. It sets ShardState.Good for each shard that succeeds. It replaces no stored
-// shard, and reports no errors: the caller must handle the remaining shards individually.
-func (s *Shards) WriteBatch(ctx context.Context, batch []*NewShard, depth int) {
-	work.Each(depth, batch, func(n *NewShard) { n.writer = s.writeNew(ctx, n) })
-	succeed := func(n *NewShard) {
+// WriteBatch writes new shards to one drive, with the given concurrency. It then persists all of
+// them together, and reads them back. It sets ShardState.Good for each shard that succeeds. It
+// replaces no stored shard, and reports no errors: the caller must handle the remaining shards
+// individually.
+func (s *Shards) WriteBatch(ctx context.Context, batch []*NewShard, concurrency int) {
+	work.Each(concurrency, batch, func(n *NewShard) { n.writer = s.writeNewShard(ctx, n) })
+	markWritten := func(n *NewShard) {
 		n.Shards[n.Index].Good, n.writer = true, nil
 		s.Written.Add(1)
 		s.Bytes.Add(erasure.ShardFileSize(n.Chunk.Profile, n.Chunk.Size))
@@ -35,10 +36,10 @@ func (s *Shards) WriteBatch(ctx context.Context, batch []*NewShard, depth int) {
 		written[i] = disk.WrittenShard{Writer: n.writer, Address: n.Addr, Chunk: n.Chunk}
 		size += erasure.ShardFileSize(n.Chunk.Profile, n.Chunk.Size)
 	}
-	limited, cancel := context.WithTimeout(ctx, s.Bound(2*size))
+	timeoutCtx, cancel := context.WithTimeout(ctx, s.Bound(2*size))
 	defer cancel()
-	for _, i := range disk.CommitPacked(limited, written) {
-		succeed(batch[i])
+	for _, i := range disk.CommitPacked(timeoutCtx, written) {
+		markWritten(batch[i])
 	}
 	// Shard files share their syncs if they are persisted concurrently.
 	work.Each(len(batch), batch, func(n *NewShard) {
@@ -49,14 +50,14 @@ func (s *Shards) WriteBatch(ctx context.Context, batch []*NewShard, depth int) {
 	})
 	work.Each(len(batch), batch, func(n *NewShard) {
 		if n.writer != nil && n.Shards[n.Index].Drive.VerifyShard(ctx, n.Chunk, n.Index, nil) == nil {
-			succeed(n)
+			markWritten(n)
 		}
 	})
 }
 
-// writeNew copies a shard from its source drive, or else reconstructs it. It returns the writer of
-// the complete shard, or nil after a failure.
-func (s *Shards) writeNew(ctx context.Context, n *NewShard) disk.ShardWriter {
+// writeNewShard copies a shard from its source drive, or else reconstructs it. It returns the
+// writer of the complete shard, or nil after a failure.
+func (s *Shards) writeNewShard(ctx context.Context, n *NewShard) disk.ShardWriter {
 	shard, size := &n.Shards[n.Index], erasure.ShardFileSize(n.Chunk.Profile, n.Chunk.Size)
 	writer, err := shard.Drive.CreateShard(ctx, disk.ShardSpec{ID: n.Chunk.Shard(n.Index), FileSize: size, Owner: n.Chunk.Owner})
 	if err != nil {

@@ -19,7 +19,7 @@ func TestStatusNamesTheBucketOfALostObject(t *testing.T) {
 	w.Ask(4, "k")
 	w.Heal()
 	const want = `bucket photos, key "k": data is lost, too few intact shards remain`
-	if why := w.Healer.Status().Why; !slices.Contains(why, want) {
-		t.Errorf("the reasons are %q, want %q among them", why, want)
+	if reasons := w.Healer.Status().Why; !slices.Contains(reasons, want) {
+		t.Errorf("the reasons are %q, want %q among them", reasons, want)
 	}
 }

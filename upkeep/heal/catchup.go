@@ -48,8 +48,8 @@ func (task *repairTask) missedBy(layout *placement.Layout, drives []uint16) bool
 	})
 }
 
-// listsPositions reports whether the task's repair rows list all of the given member indexes.
-func (task *repairTask) listsPositions(positions []uint8) bool {
+// listsMemberIndexes reports whether the task's repair rows list all of the given member indexes.
+func (task *repairTask) listsMemberIndexes(positions []uint8) bool {
 	return !slices.ContainsFunc(positions, func(pos uint8) bool { return !slices.Contains(task.positions, pos) })
 }
 
@@ -78,7 +78,7 @@ func (task *repairTask) priorityClass() int {
 	switch {
 	case task.redundancy <= 0:
 		return 0
-	case task.catchUp:
+	case task.missedByReturnedDrive:
 		return 1
 	}
 	return 2

@@ -54,10 +54,10 @@ func TestDroppedTombstoneIsNotHintedAgain(t *testing.T) {
 	for i := range 20 {
 		w.Delete(fmt.Sprint(i))
 	}
-	tombstones := w.Healer.Parts.Tombs
+	tombstoneCollector := w.Healer.Parts.Tombs
 	for i, want := range []int{20, 0, 0} {
 		w.Heal()
-		if count := tombstones.CandidateCount(); count != want {
+		if count := tombstoneCollector.CandidateCount(); count != want {
 			t.Errorf("after pass %d, %d tombstones are tracked, want %d", i, count, want)
 		}
 		w.Clock.Pass(time.Hour)
@@ -68,8 +68,8 @@ func TestDroppedTombstoneIsNotHintedAgain(t *testing.T) {
 	}
 	w.Put("back", 100)
 	w.Delete("back")
-	if w.Heal(); tombstones.CandidateCount() != 1 {
-		t.Errorf("%d tombstones are tracked after another deletion, want 1", tombstones.CandidateCount())
+	if w.Heal(); tombstoneCollector.CandidateCount() != 1 {
+		t.Errorf("%d tombstones are tracked after another deletion, want 1", tombstoneCollector.CandidateCount())
 	}
 }
 
@@ -162,12 +162,12 @@ func TestTombstonesBeyondTableLimitAreDropped(t *testing.T) {
 		w.Clock.Pass(25 * time.Hour)
 		for i := range 8 {
 			w.Heal()
-			if tombstones := w.Healer.Parts.Tombs; i == 1 { // By now the scan has found some tombstones.
-				droppedBefore := tombstones.Dropped.Load()
+			if tombstoneCollector := w.Healer.Parts.Tombs; i == 1 { // By now the scan has found some tombstones.
+				droppedBefore := tombstoneCollector.Dropped.Load()
 				w.Healer.Came.Store(true)
-				if err := tombstones.Drop(t.Context()); err != nil || tombstones.Dropped.Load() != droppedBefore {
+				if err := tombstoneCollector.Drop(t.Context()); err != nil || tombstoneCollector.Dropped.Load() != droppedBefore {
 					t.Errorf("%d tombstones were dropped before a returned drive had caught up, want 0 (error: %v)",
-						tombstones.Dropped.Load()-droppedBefore, err)
+						tombstoneCollector.Dropped.Load()-droppedBefore, err)
 				}
 			}
 			w.Upkeep()
@@ -421,7 +421,7 @@ func TestSkippedOrphansAreRetriedWhenDrivesReturn(t *testing.T) {
 		t.Errorf("%d orphaned shards remain after a collection with all drives online, want 0", count)
 	}
 	if status := w.Healer.Status(); status.Blocked != 0 {
-		t.Errorf("%d shards are still blocked after the drives returned, want 0", status.Blocked)
+		t.Errorf("%d shards are still blocked from deletion after the drives returned, want 0", status.Blocked)
 	}
 	w.Whole("k")
 }

@@ -11,10 +11,10 @@ import (
 // freeSpaceState tracks full drives. Registers that are blocked by a full drive back off
 // exponentially, and are retried immediately once the drive has free space.
 type freeSpaceState struct {
-	repairHitFull bool            // a repair has failed with errs.Full since the last poll
-	fullDrives    map[uint16]bool // local drives that were full at the last poll
-	retryDue      bool            // a drive has free space again, and the retries have not been triggered
-	lastRetry     time.Time
+	repairFoundDriveFull bool            // a repair has failed with errs.Full since the last poll
+	fullDrives           map[uint16]bool // local drives that were full at the last poll
+	retryDue             bool            // a drive has free space again, and the retries have not been triggered
+	lastRetry            time.Time
 }
 
 // fullRetryInterval is the minimum interval between two retries that are triggered by a drive
@@ -26,7 +26,7 @@ const fullRetryInterval = time.Minute
 // repairs are waiting for free space.
 func (p *Passes) pollFreeSpace(ctx context.Context, localDrives []node.Drive) {
 	p.mu.Lock()
-	needsPoll := p.freeSpace.repairHitFull || len(p.freeSpace.fullDrives) > 0
+	needsPoll := p.freeSpace.repairFoundDriveFull || len(p.freeSpace.fullDrives) > 0
 	p.mu.Unlock()
 	fullDrives := make(map[uint16]bool)
 	for i := 0; needsPoll && i < len(localDrives); i++ {
@@ -37,11 +37,11 @@ func (p *Passes) pollFreeSpace(ctx context.Context, localDrives []node.Drive) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	space := &p.freeSpace
-	space.retryDue = space.retryDue || space.repairHitFull && len(fullDrives) == 0
+	space.retryDue = space.retryDue || space.repairFoundDriveFull && len(fullDrives) == 0
 	for driveNum := range space.fullDrives {
 		space.retryDue = space.retryDue || !fullDrives[driveNum]
 	}
-	space.repairHitFull, space.fullDrives = space.repairHitFull && ctx.Err() != nil, fullDrives
+	space.repairFoundDriveFull, space.fullDrives = space.repairFoundDriveFull && ctx.Err() != nil, fullDrives
 	now := p.Now()
 	if !space.retryDue || !space.lastRetry.IsZero() && !work.Passed(now, space.lastRetry, fullRetryInterval) {
 		return

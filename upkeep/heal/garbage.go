@@ -113,7 +113,7 @@ func (g *Garbage) deleteDeadData(ctx context.Context, row *metadata.GarbageRow) 
 	if !bucketExists {
 		epoch = ^uint64(0) // The highest epoch passes the fence of the deleted bucket.
 	}
-	return errs.Wrap(op, g.clearDead(ctx, group, epoch, row))
+	return errs.Wrap(op, g.removeDeadListEntry(ctx, group, epoch, row))
 }
 
 // deleteUpload removes the registers of an upload whose object was deleted. It first replaces the
@@ -128,13 +128,13 @@ func (g *Garbage) deleteUpload(
 			offline = append(offline, member.Num)
 		}
 	}
-	scanCover, err := layout.Cover(0, offline...)
+	drivesToScan, err := layout.Cover(0, offline...)
 	if err != nil {
 		return err
 	}
 	nextPart := uint32(1)
 	for {
-		page, err := g.Meta.Scan(ctx, scanCover,
+		page, err := g.Meta.Scan(ctx, drivesToScan,
 			metadata.ScanOptions{Kind: metadata.KindPart, Bucket: addr.Bucket, BucketEpoch: epoch,
 				Prefix: addr.Key, Upload: upload, From: nextPart, Limit: 1000})
 		if err != nil {
@@ -184,8 +184,8 @@ func (g *Garbage) writeTombstone(ctx context.Context, group placement.Group, epo
 // errNoChange stops an operation that has nothing to change.
 var errNoChange = errs.E("heal.Garbage", errs.Precondition, "the metadata record needs no change")
 
-// clearDead removes an entry from its register's list of released data (State.Dead).
-func (g *Garbage) clearDead(ctx context.Context, group placement.Group, epoch uint64, row *metadata.GarbageRow) error {
+// removeDeadListEntry removes an entry from its register's list of released data (State.Dead).
+func (g *Garbage) removeDeadListEntry(ctx context.Context, group placement.Group, epoch uint64, row *metadata.GarbageRow) error {
 	_, err := g.Meta.Update(ctx, group, row.Address, metadata.Operation{ID: newOpID(), BucketEpoch: epoch,
 		Apply: func(base *metadata.State, _ []metadata.Version) (*metadata.Change, error) {
 			if base == nil {

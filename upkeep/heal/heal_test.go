@@ -750,8 +750,8 @@ func TestBlockedRegistersDoNotHideOthers(t *testing.T) {
 func TestBacklogLargerThanOnePassIsReportedAsALowerBound(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
-	passes := w.Healer.Parts.Passes
-	passes.Limits.Pending, passes.Limits.Page = 5, 2
+	repairScheduler := w.Healer.Parts.Passes
+	repairScheduler.Limits.Pending, repairScheduler.Limits.Page = 5, 2
 	for i := range 20 {
 		w.Put(fmt.Sprint("a", i), 100)
 	}
@@ -762,13 +762,13 @@ func TestBacklogLargerThanOnePassIsReportedAsALowerBound(t *testing.T) {
 	for range 20 {
 		w.runPassAfter(time.Second)
 		if count, status := w.Repairs(), w.Healer.Status(); count > 0 &&
-			(status.Backlog == 0 || !status.MoreBacklog || passes.Idle()) {
+			(status.Backlog == 0 || !status.MoreBacklog || repairScheduler.Idle()) {
 			t.Fatalf("%d repairs are left, but the status is %+v and Idle() = %v, want a backlog with MoreBacklog set, and false",
-				count, status, passes.Idle())
+				count, status, repairScheduler.Idle())
 		}
 	}
 	if count, status := w.Repairs(), w.Healer.Status(); count != 0 || status.Backlog != 0 || status.MoreBacklog ||
-		!passes.Idle() {
+		!repairScheduler.Idle() {
 		t.Errorf("after the last pass, %d repair rows remain and the status is %+v, want idle without a backlog", count, status)
 	}
 }

@@ -27,7 +27,7 @@ type orphanID struct {
 // Orphans collects shards that no record references.
 type Orphans struct {
 	*work.Env
-	garbage *Garbage
+	garbageCollector *Garbage
 	// cleanUpRecode, if set, cleans up the upload of an interrupted re-encoding.
 	cleanUpRecode func(ctx context.Context, addr metadata.Address) error
 	interval      time.Duration // interval between collections
@@ -46,10 +46,10 @@ type Orphans struct {
 
 // NewOrphans returns an Orphans that scans each drive once per the given interval.
 func NewOrphans(
-	env *work.Env, garbage *Garbage, cleanUpRecode func(ctx context.Context, addr metadata.Address) error,
+	env *work.Env, garbageCollector *Garbage, cleanUpRecode func(ctx context.Context, addr metadata.Address) error,
 	interval time.Duration,
 ) *Orphans {
-	o := &Orphans{Env: env, garbage: garbage, cleanUpRecode: cleanUpRecode, interval: interval,
+	o := &Orphans{Env: env, garbageCollector: garbageCollector, cleanUpRecode: cleanUpRecode, interval: interval,
 		retryLimit: orphanRetryLimit, skipped: make(map[uint16]skippedShards)}
 	o.sweep = sweep.NewSweep(env, work.JobOrphans, func(state *orphanState) *sweep.Walk { return &state.Walk },
 		sweep.ShardRows, o)
@@ -210,7 +210,7 @@ func (o *Orphans) CollectShard(
 	if err != nil || referenced {
 		return false, err
 	}
-	guard, unreferenced, err := o.Meta.Orphan(ctx, group, row.Address, row.ID.Data, epoch)
+	guardBallot, unreferenced, err := o.Meta.Orphan(ctx, group, row.Address, row.ID.Data, epoch)
 	if err != nil || !unreferenced {
 		return false, err
 	}
@@ -227,7 +227,7 @@ func (o *Orphans) CollectShard(
 		if !ok {
 			continue // the drive collects its own orphans when it returns
 		}
-		err := holder.DeleteShard(ctx, row.Address, row.ID.Data, row.ID.Chunk, guard)
+		err := holder.DeleteShard(ctx, row.Address, row.ID.Data, row.ID.Chunk, guardBallot)
 		if errs.Is(err, errs.Conflict) {
 			conflictErr = err
 		} else if err != nil && !errs.Is(err, errs.NotFound) {
@@ -278,7 +278,7 @@ func (o *Orphans) removeAbortedUpload(ctx context.Context, layout *placement.Lay
 		case referenced:
 			return errs.E("heal.removeAbortedUpload", errs.Corrupt, "an object version refers to a multipart upload whose metadata is missing")
 		}
-		return o.garbage.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
+		return o.garbageCollector.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
 	}
 	if current := view.State.Current; current != nil && current.Status != metadata.UploadAborted {
 		if current.Completed != nil && current.Completed.Upload != part.Upload && o.cleanUpRecode != nil {
@@ -286,5 +286,5 @@ func (o *Orphans) removeAbortedUpload(ctx context.Context, layout *placement.Lay
 		}
 		return nil
 	}
-	return o.garbage.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
+	return o.garbageCollector.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
 }

@@ -168,7 +168,7 @@ func TestRejectedOrphanDeletionDoesNotHideAnError(t *testing.T) {
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	w.Upkeep()
 	if count := w.Healer.Status().Blocked; count != 2 {
-		t.Errorf("after one drive rejected each deletion and the others failed, %d shards are blocked, want 2", count)
+		t.Errorf("after one drive rejected each deletion and the others failed, %d shards are reported as blocked from deletion, want 2", count)
 	}
 }
 
@@ -181,7 +181,7 @@ func TestOrphansBeyondTheRetryLimitAreFoundByAScan(t *testing.T) {
 	drive.listings = 0
 	w.runUpkeepFor(time.Minute)
 	if count := w.Healer.Status().Blocked; count != 2 || drive.listings != 0 {
-		t.Errorf("while deletions fail, %d shards are blocked and the drive was scanned %d times, want 2 and 0", count,
+		t.Errorf("while deletions fail, %d shards are blocked from deletion and the drive was scanned %d times, want 2 and 0", count,
 			drive.listings)
 	}
 	drive.beforeDelete = nil

@@ -70,25 +70,25 @@ func (p *Passes) collectOutstanding(
 		result.More = result.More || len(driveResult.tasks) >= maxTasksPerPass
 		for key, task := range driveResult.tasks {
 			if existingTask := tasks[key]; existingTask != nil {
-				existingTask.positions, existingTask.unsettledOn = append(existingTask.positions, task.positions...),
-					append(existingTask.unsettledOn, task.unsettledOn...)
+				existingTask.positions, existingTask.drivesWithUnsettledMark = append(existingTask.positions, task.positions...),
+					append(existingTask.drivesWithUnsettledMark, task.drivesWithUnsettledMark...)
 				existingTask.repairRows = append(existingTask.repairRows, task.repairRows...)
 			} else {
 				tasks[key] = task
 			}
 		}
 	}
-	p.dropComplete(ctx, layout, tasks)
+	p.dropFullyStoredTasks(ctx, layout, tasks)
 	verifications := p.stillVerified(ctx, layout, tasks)
 	var readability map[string]health.Readability
 	if strict {
-		p.dropIntact(ctx, layout, tasks)
+		p.dropIntactTasks(ctx, layout, tasks)
 	} else if verifications == nil { // All drives are online.
-		readability = p.undecodable(tasks)
+		readability = p.undecodableRegisters(tasks)
 	} else if survey != nil {
 		readability = p.checkReadability(ctx, layout, tasks, verifications)
 	}
-	wantsByKey := map[string]*health.Want{}
+	outstandingByKey := map[string]*health.Want{}
 	for _, task := range tasks {
 		group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
 		var affectedDrives []uint16
@@ -110,7 +110,7 @@ func (p *Passes) collectOutstanding(
 		switch {
 		case verified != nil && len(affectedDrives) == 0:
 			continue // only waiting for dead data to be deleted
-		case verified == nil && (len(task.unsettledOn) > 0 || len(affectedDrives) == len(group.Drives)):
+		case verified == nil && (len(task.drivesWithUnsettledMark) > 0 || len(affectedDrives) == len(group.Drives)):
 			// The affected drives are unknown. A repair row that lists every member does not
 			// identify a drive, and the shards of chunks after the first are in other partitions.
 			affectedDrives = nil
@@ -119,31 +119,31 @@ func (p *Passes) collectOutstanding(
 		for _, driveNum := range affectedDrives {
 			key += "," + strconv.Itoa(int(driveNum))
 		}
-		if key += " " + string(readability[task.Key]); wantsByKey[key] == nil {
-			wantsByKey[key] = &health.Want{Partition: group.Partition, Drives: affectedDrives, Checked: readability[task.Key]}
+		if key += " " + string(readability[task.Key]); outstandingByKey[key] == nil {
+			outstandingByKey[key] = &health.Want{Partition: group.Partition, Drives: affectedDrives, Checked: readability[task.Key]}
 		}
-		wantsByKey[key].Registers++
+		outstandingByKey[key].Registers++
 	}
-	for _, key := range slices.Sorted(maps.Keys(wantsByKey)) {
-		result.Wants = append(result.Wants, *wantsByKey[key])
+	for _, key := range slices.Sorted(maps.Keys(outstandingByKey)) {
+		result.Wants = append(result.Wants, *outstandingByKey[key])
 	}
 	slices.Sort(result.Silent)
 	return result
 }
 
 const (
-	// maxCompleteChecks is the maximum number of registers that Outstanding checks on the drives.
-	// Any further registers count as needing repair. completeCheckConcurrency is the number of
-	// concurrent checks.
-	maxCompleteChecks        = 256
-	completeCheckConcurrency = 4
+	// maxFullyStoredChecks is the maximum number of registers that Outstanding checks on the
+	// drives. Any further registers count as needing repair. fullyStoredCheckConcurrency is the
+	// number of concurrent checks.
+	maxFullyStoredChecks        = 256
+	fullyStoredCheckConcurrency = 4
 	// verificationValidPasses is how long the shards of a verified register are assumed to stay
 	// intact, in multiples of the interval between passes. After that time, a pass has read them
 	// again.
 	verificationValidPasses = 3
 )
 
-// dropComplete removes the tasks whose registers are fully stored.
+// dropFullyStoredTasks removes the tasks whose registers are fully stored.
 //
 // An unsettled mark means only that some members did not respond to a write. If a task has only
 // such marks, it is enough to check that the rows and shards exist.
@@ -151,7 +151,7 @@ const (
 // A repair row, however, may refer to a shard that exists but is damaged. A task with repair rows
 // is therefore removed only under two conditions: a pass has recently verified the register, and
 // the existence check shows that no incomplete write has happened since.
-func (p *Passes) dropComplete(ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask) {
+func (p *Passes) dropFullyStoredTasks(ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask) {
 	now := p.Now()
 	var toCheck []*repairTask
 	p.mu.Lock()
@@ -159,13 +159,13 @@ func (p *Passes) dropComplete(ctx context.Context, layout *placement.Layout, tas
 		retryState := p.backoffs[key]
 		recentlyVerified := retryState != nil && retryState.awaitingGracePeriod &&
 			(!retryState.expired(now) || now.Sub(retryState.until) < verificationValidPasses*p.Every)
-		if (recentlyVerified || len(task.repairRows) == 0) && len(toCheck) < maxCompleteChecks {
+		if (recentlyVerified || len(task.repairRows) == 0) && len(toCheck) < maxFullyStoredChecks {
 			toCheck = append(toCheck, task)
 		}
 	}
 	p.mu.Unlock()
 	var mu sync.Mutex // guards tasks
-	work.Each(completeCheckConcurrency, toCheck, func(task *repairTask) {
+	work.Each(fullyStoredCheckConcurrency, toCheck, func(task *repairTask) {
 		if p.isFullyStored(ctx, layout, task.Addr) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -178,7 +178,7 @@ func (p *Passes) dropComplete(ctx context.Context, layout *placement.Layout, tas
 // has verified such a register on all responding drives. As far as this process knows, the register
 // has not been written or reported as damaged since.
 //
-// It returns nil if all drives are online, because dropComplete then checks every member.
+// It returns nil if all drives are online, because dropFullyStoredTasks then checks every member.
 func (p *Passes) stillVerified(
 	ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask,
 ) map[string]*verification {
@@ -190,7 +190,7 @@ func (p *Passes) stillVerified(
 	p.mu.Lock()
 	for key, task := range tasks {
 		retryState := p.backoffs[key]
-		if retryState == nil || retryState.verified == nil || len(task.unsettledOn) > 0 || len(task.repairRows) == 0 ||
+		if retryState == nil || retryState.verified == nil || len(task.drivesWithUnsettledMark) > 0 || len(task.repairRows) == 0 ||
 			len(verifications) >= maxVerifiedChecks ||
 			slices.ContainsFunc(task.repairRows, func(row repairRowRef) bool {
 				return !slices.ContainsFunc(retryState.verified.repairRows, func(verifiedRow repairRowRef) bool {
@@ -276,7 +276,7 @@ func (p *Passes) isFullyStored(ctx context.Context, layout *placement.Layout, ad
 // unsettled for too long. If the argument strict is true, it also reads recent unsettled writes.
 func (p *Passes) readOutstanding(ctx context.Context, drive node.Drive, strict bool) (map[string]*repairTask, error) {
 	tasks := make(map[string]*repairTask)
-	taskFor := func(addr metadata.Address) *repairTask { return taskIn(tasks, addr) }
+	taskFor := func(addr metadata.Address) *repairTask { return getOrAddTask(tasks, addr) }
 	// Read the unsettled writes before the repair rows. A decision moves a register from the first
 	// list to the second, so the opposite order could miss the register in both lists.
 	readMarks := p.overdueMarks
@@ -290,7 +290,7 @@ func (p *Passes) readOutstanding(ctx context.Context, drive node.Drive, strict b
 			break
 		}
 		task := taskFor(addr)
-		task.unsettledOn = append(task.unsettledOn, drive.Num())
+		task.drivesWithUnsettledMark = append(task.drivesWithUnsettledMark, drive.Num())
 	}
 	return tasks, err
 }

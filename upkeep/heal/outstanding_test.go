@@ -76,7 +76,7 @@ func TestReturnedDriveIsComparedImmediately(t *testing.T) {
 		select {
 		case <-w.Healer.AskUpkeep:
 		default:
-			t.Errorf("no comparison of the drives was requested %s", when)
+			t.Errorf("no catch-up comparison of the drives was requested %s", when)
 		}
 		w.Healer.Returned(1)
 	}
@@ -127,7 +127,7 @@ func TestMarkThatBecomesRepairRowIsOutstanding(t *testing.T) {
 	w.Rewire(func(config *upkeep.Config) {
 		config.Local = func() (drives []node.Drive) {
 			for _, drive := range localDrives() {
-				drives = append(drives, &decidingDrive{Drive: drive})
+				drives = append(drives, &lateDecisionDrive{Drive: drive})
 			}
 			return drives
 		}
@@ -138,21 +138,21 @@ func TestMarkThatBecomesRepairRowIsOutstanding(t *testing.T) {
 	}
 }
 
-// decidingDrive is a drive on which a decision arrives between two list queries. The first query
-// sees the drive's repair rows as unsettled marks, and later queries see them as repair rows.
-type decidingDrive struct {
+// lateDecisionDrive is a drive on which a decision arrives between two list queries. The first
+// query sees the drive's repair rows as unsettled marks, and later queries see them as repair rows.
+type lateDecisionDrive struct {
 	node.Drive
 	decided atomic.Bool
 }
 
-func (d *decidingDrive) Repairs(ctx context.Context, after *metadata.Address, limit int) ([]metadata.RepairRow, error) {
+func (d *lateDecisionDrive) Repairs(ctx context.Context, after *metadata.Address, limit int) ([]metadata.RepairRow, error) {
 	if !d.decided.Swap(true) {
 		return nil, nil
 	}
 	return d.Drive.Repairs(ctx, after, limit)
 }
 
-func (d *decidingDrive) Unsettled(
+func (d *lateDecisionDrive) Unsettled(
 	ctx context.Context, after *metadata.Address, limit int,
 ) (marks []metadata.UnsettledRow, err error) {
 	if d.decided.Swap(true) {
@@ -309,15 +309,15 @@ func TestVerifiedDrivesAreNotOutstandingDuringOutage(t *testing.T) {
 // object appears to be unreadable when another drive fails, and that drive cannot be replaced.
 func TestRepairedDrivesAreNotListedWhileOverwrittenDataAwaitsDeletion(t *testing.T) {
 	t.Parallel()
-	for _, graceOver := range []bool{false, true} {
-		t.Run(fmt.Sprint("graceOver=", graceOver), func(t *testing.T) {
+	for _, gracePeriodExpired := range []bool{false, true} {
+		t.Run(fmt.Sprint("gracePeriodExpired=", gracePeriodExpired), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, object.Unversioned)
 			w.Put("key", 768<<10)
 			w.Settle()
 			w.putWithDriveOffline(1, "key")
 			w.putWithDriveOffline(2, "key")
-			if graceOver { // Reading the work lists starts the grace period.
+			if gracePeriodExpired { // Reading the work lists starts the grace period.
 				if _, err := w.Healer.Parts.Passes.ReadWorkLists(t.Context()); err != nil {
 					t.Fatal(err)
 				}
@@ -325,14 +325,14 @@ func TestRepairedDrivesAreNotListedWhileOverwrittenDataAwaitsDeletion(t *testing
 			w.Heal()
 			w.Settle()
 			w.Whole("key")
-			if !graceOver && w.Repairs() == 0 {
+			if !gracePeriodExpired && w.Repairs() == 0 {
 				t.Error("no repair row remains to delete the overwritten data")
 			}
 			w.Healer.Trigger() // Forget the verification, as a restart would.
 			w.Down[3].Store(true)
 			for _, want := range w.Healer.Outstanding(t.Context()).Wants {
 				if len(want.Drives) != 1 {
-					t.Errorf("after the repair, the repair rows list drives %v, want only the one drive that keeps the record queued",
+					t.Errorf("after the repair, the repair rows list drives %v, want only one drive, so that the record stays queued",
 						want.Drives)
 				}
 			}

@@ -29,23 +29,23 @@ type verification struct {
 // least remaining redundancy.
 type Passes struct {
 	*work.Env
-	workLists *Lists
-	Tombs     *Tombs
-	garbage   *Garbage
-	Lost      *Lost
-	Repairs   *Repairs
-	// settleAfter is how long a write may stay unsettled (not confirmed for all members). After
-	// this time, the write counts as abandoned by its writer.
-	settleAfter time.Duration
-	Limits      passLimits
+	workLists        *Lists
+	Tombs            *Tombs
+	garbageCollector *Garbage
+	Lost             *Lost
+	Repairs          *Repairs
+	// unsettledWriteTimeout is how long a write may stay unsettled (not confirmed for all members).
+	// After this time, the write counts as abandoned by its writer.
+	unsettledWriteTimeout time.Duration
+	Limits                passLimits
 
-	mu              sync.Mutex // guards the fields below
-	progress        health.Progress
-	nudgesSeen      uint64                   // the value of Lists.nudges when the lists were last read
-	backlog         int                      // registers seen on the lists so far
-	listsPartlyRead bool                     // the last pass read only a part of the lists
-	backoffs        map[string]*backoffState // registers in backoff, by address
-	freeSpace       freeSpaceState
+	mu                sync.Mutex // guards the fields below
+	progress          health.Progress
+	repairWakeupsSeen uint64                   // the value of Lists.repairWakeups when the lists were last read
+	backlog           int                      // registers seen on the lists so far
+	listsPartlyRead   bool                     // the last pass read only a part of the lists
+	backoffs          map[string]*backoffState // registers in backoff, by address
+	freeSpace         freeSpaceState
 	// returnedAt holds the time at which each drive came back online. An entry exists only while
 	// the drive's repairs have priority.
 	returnedAt map[uint16]time.Time
@@ -72,11 +72,11 @@ type passLimits struct {
 	Page    int // work list rows per read
 }
 
-// NewPasses returns a Passes. settleAfter is how long a write may stay unsettled (not confirmed for
-// all members) before it counts as abandoned by its writer.
-func NewPasses(repairs *Repairs, settleAfter time.Duration) *Passes {
-	return &Passes{Env: repairs.Env, workLists: repairs.Lists, Tombs: repairs.tombstones, garbage: repairs.garbage,
-		Lost: repairs.lost, Repairs: repairs, settleAfter: settleAfter,
+// NewPasses returns a Passes. unsettledWriteTimeout is how long a write may stay unsettled (not
+// confirmed for all members) before it counts as abandoned by its writer.
+func NewPasses(repairer *Repairs, unsettledWriteTimeout time.Duration) *Passes {
+	return &Passes{Env: repairer.Env, workLists: repairer.Lists, Tombs: repairer.tombstoneCollector, garbageCollector: repairer.garbageCollector,
+		Lost: repairer.lostRecords, Repairs: repairer, unsettledWriteTimeout: unsettledWriteTimeout,
 		Limits: passLimits{maxTasksPerPass, work.ListPage}, backoffs: make(map[string]*backoffState),
 		cursors:    make(map[uint16]workListCursors),
 		returnedAt: make(map[uint16]time.Time)}
@@ -90,7 +90,7 @@ func (p *Passes) Pass(ctx context.Context) error {
 	if err := p.Buckets.ResumeDeletions(ctx); err != nil && ctx.Err() == nil {
 		p.Logger.Info("failed to finish a bucket deletion; will retry", "err", err)
 	}
-	started, nudges, driveReturns := time.Now(), p.workLists.nudges.Load(), p.driveReturns.Load()
+	started, repairWakeups, driveReturns := time.Now(), p.workLists.repairWakeups.Load(), p.driveReturns.Load()
 	tasks, err := p.readWorkLists(ctx)
 	p.Gathering = time.Since(started)
 	if err != nil {
@@ -103,11 +103,11 @@ func (p *Passes) Pass(ctx context.Context) error {
 	p.mu.Lock()
 	p.progress.Pending = len(tasks)
 	p.progress.Passes++
-	p.nudgesSeen = nudges
+	p.repairWakeupsSeen = repairWakeups
 	readAll := !p.listsPartlyRead
 	p.mu.Unlock()
 	queue := newTaskQueue(tasks)
-	catchingUp := slices.ContainsFunc(tasks, func(task *repairTask) bool { return task.catchUp })
+	catchingUp := slices.ContainsFunc(tasks, func(task *repairTask) bool { return task.missedByReturnedDrive })
 	var wg sync.WaitGroup
 	for range min(p.Concurrency, len(tasks)) {
 		wg.Go(func() {
@@ -121,7 +121,7 @@ func (p *Passes) Pass(ctx context.Context) error {
 					return
 				}
 				ctx := ctx
-				if catchingUp && (task.catchUp || task.redundancy <= 0) {
+				if catchingUp && (task.missedByReturnedDrive || task.redundancy <= 0) {
 					ctx = work.WithPriority(ctx)
 				}
 				if p.Pace.Take(ctx, work.NominalBytes) != nil {

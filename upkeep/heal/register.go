@@ -19,16 +19,16 @@ type Repairs struct {
 	Lists  *Lists
 	Shards *Shards
 	// WriteOffs is required if records can have write-offs.
-	WriteOffs  *object.Losses
-	tombstones *Tombs
-	garbage    *Garbage
-	lost       *Lost
+	WriteOffs          *object.Losses
+	tombstoneCollector *Tombs
+	garbageCollector   *Garbage
+	lostRecords        *Lost
 }
 
 // NewRepairs returns a Repairs that uses the given components.
-func NewRepairs(workLists *Lists, shards *Shards, tombstones *Tombs, garbage *Garbage) *Repairs {
-	return &Repairs{Env: workLists.Env, Lists: workLists, Shards: shards, tombstones: tombstones, garbage: garbage,
-		lost: &Lost{log: workLists.Logger, bucketName: workLists.BucketName}}
+func NewRepairs(workLists *Lists, shardRepairer *Shards, tombstoneCollector *Tombs, garbageCollector *Garbage) *Repairs {
+	return &Repairs{Env: workLists.Env, Lists: workLists, Shards: shardRepairer, tombstoneCollector: tombstoneCollector, garbageCollector: garbageCollector,
+		lostRecords: &Lost{log: workLists.Logger, bucketName: workLists.BucketName}}
 }
 
 // opRepair is the operation name in the errors of repairRegister and its steps.
@@ -84,7 +84,7 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		return repairFailed, errs.Wrap(opRepair, err)
 	}
 	if shards.damaged == 0 && (len(shards.offline) == 0 || task.writtenOff) {
-		r.lost.remove(task.Addr)
+		r.lostRecords.remove(task.Addr)
 	}
 	online := r.onlinePositions(group)
 	plan := planRepair(repairFacts{
@@ -93,7 +93,7 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		shards:           shards,
 		listedPositions:  task.positions,
 		hasRepairRow:     len(task.repairRows) > 0,
-		hasUnsettledMark: len(task.unsettledOn) > 0,
+		hasUnsettledMark: len(task.drivesWithUnsettledMark) > 0,
 	})
 	if err := r.updateRows(ctx, task, group, view, online, plan); err != nil {
 		return repairFailed, errs.Wrap(opRepair, err)
@@ -120,11 +120,11 @@ func (r *Repairs) repairShards(
 ) (report shardReport, err error) {
 	var failures []error
 	report.lost = lostChunks{}
-	noteWriteOff := func(v *metadata.Version) bool {
+	detectWriteOff := func(v *metadata.Version) bool {
 		report.hasWriteOff = report.hasWriteOff || v.WriteOff != nil
 		return true
 	}
-	err = r.BodiesOf(ctx, group, addr, view, noteWriteOff, func(data *metadata.Data) error {
+	err = r.BodiesOf(ctx, group, addr, view, detectWriteOff, func(data *metadata.Data) error {
 		report.spansPartitions = report.spansPartitions || data.Chunks() > 1
 		for chunkIndex := range data.Chunks() {
 			problems, err := r.Shards.Chunk(ctx, layout, group, addr, data, chunkIndex)
@@ -132,7 +132,7 @@ func (r *Repairs) repairShards(
 			report.damaged += problems.damaged
 			report.unreadable = report.unreadable || problems.unreadable
 			if errors.Is(err, ErrLost) {
-				report.lost[data.ID], err = problems.evidence, problems.uncarried
+				report.lost[data.ID], err = problems.lossEvidence, problems.pendingMoveErr
 			}
 			failures = append(failures, err)
 		}
@@ -152,11 +152,11 @@ func (r *Repairs) updateRows(
 			return err
 		}
 	}
-	settled := work.StateOf(view)
+	settledBallot := work.StateOf(view)
 	if plan.keepUnsettledMarks {
-		settled = metadata.Ballot{} // The zero ballot settles no write.
+		settledBallot = metadata.Ballot{} // The zero ballot settles no write.
 	}
-	return r.Meta.ResyncVerified(ctx, group, task.Addr, online, settled)
+	return r.Meta.ResyncVerified(ctx, group, task.Addr, online, settledBallot)
 }
 
 // finishRepair deletes the released data of a verified state, and updates the work lists.
@@ -168,8 +168,8 @@ func (r *Repairs) finishRepair(
 			return repairFailed, errs.Wrap(opRepair, err)
 		}
 	}
-	collected, err := r.garbage.collectDeadList(ctx, task.Addr, view.State)
-	outcome, update := plan.conclude(collected, err != nil)
+	collected, err := r.garbageCollector.collectDeadList(ctx, task.Addr, view.State)
+	outcome, update := plan.decideOutcome(collected, err != nil)
 	switch update {
 	case keepEntries:
 		if plan.keepAllListed {
@@ -180,7 +180,7 @@ func (r *Repairs) finishRepair(
 		err = errors.Join(err, r.Lists.clearRepairRows(ctx, task, group, view, plan.verified, !collected))
 	case removeEntries:
 		if view.State != nil && view.State.Current == nil {
-			r.tombstones.Hint(&task.Addr)
+			r.tombstoneCollector.Hint(&task.Addr)
 		}
 		err = r.Lists.clearEntries(ctx, task, group, view, plan.verified)
 	}
@@ -198,7 +198,7 @@ func (r *Repairs) repairInDeletedBucket(
 		// The register still has a version. It comes from a write that only a few drives had
 		// accepted when the bucket was checked for emptiness, and none of those drives took part in
 		// the check. The write was never acknowledged, and nothing else would remove it.
-		if err = r.garbage.writeTombstone(ctx, group, ^uint64(0), task.Addr); err == nil {
+		if err = r.garbageCollector.writeTombstone(ctx, group, ^uint64(0), task.Addr); err == nil {
 			view, err = r.readForRepair(ctx, group, task.Addr)
 		}
 	}
@@ -213,7 +213,7 @@ func (r *Repairs) repairInDeletedBucket(
 		return repairFailed, errs.Wrap(opRepair, err)
 	}
 	task.verified = &verification{state: work.StateOf(view), epoch: group.Epoch, layoutNumber: layout.Number()}
-	switch collected, err := r.garbage.collectDeadList(ctx, task.Addr, view.State); {
+	switch collected, err := r.garbageCollector.collectDeadList(ctx, task.Addr, view.State); {
 	case err != nil || len(online) < len(group.Drives):
 		return repairBlocked, err
 	case !collected:
@@ -224,7 +224,7 @@ func (r *Repairs) repairInDeletedBucket(
 
 // recordLoss lists a register as lost, and returns ErrLost if it succeeds. It still updates the rows.
 func (r *Repairs) recordLoss(ctx context.Context, task *repairTask, group placement.Group, view *metadata.View) error {
-	r.lost.add(task.Addr)
+	r.lostRecords.add(task.Addr)
 	if err := r.recordDamage(ctx, task, group); err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (r *Repairs) recordLoss(ctx context.Context, task *repairTask, group placem
 func (r *Repairs) recordDamage(ctx context.Context, task *repairTask, group placement.Group) error {
 	listed := 0
 	queued, _ := r.Lists.memberRows(ctx, group, task.Addr, task.Addr.Kind) // An unread row is written again.
-	for _, row := range taskIn(queued, task.Addr).repairRows {
+	for _, row := range getOrAddTask(queued, task.Addr).repairRows {
 		if row.reportsDamage(uint8(len(group.Drives) - 1)) {
 			listed++
 		}
@@ -253,7 +253,7 @@ func (r *Repairs) recordDamage(ctx context.Context, task *repairTask, group plac
 // ReportLoss lists a register that the caller has found to be lost. It queues a repair, unless the
 // caller has seen one.
 func (r *Repairs) ReportLoss(ctx context.Context, addr metadata.Address, queued bool) error {
-	if r.lost.add(addr); queued {
+	if r.lostRecords.add(addr); queued {
 		return nil
 	}
 	defer r.Lists.Nudge()
@@ -263,7 +263,7 @@ func (r *Repairs) ReportLoss(ctx context.Context, addr metadata.Address, queued 
 // Classify attempts to repair a register, and returns Lost or WrittenOff if that is the state of
 // its data. Otherwise it returns Readable, or Unavailable if the attempt was incomplete.
 func (r *Repairs) Classify(ctx context.Context, addr metadata.Address) loss.State {
-	task := taskIn(map[string]*repairTask{}, addr)
+	task := getOrAddTask(map[string]*repairTask{}, addr)
 	switch result, err := r.repairRegister(ctx, task); {
 	case errors.Is(err, ErrLost):
 		return loss.Lost
@@ -287,13 +287,13 @@ var ErrUnkept = errs.E("heal.RepairRecord", errs.Unavailable, "failed to queue t
 // RepairRecord repairs a register immediately. If the repair is incomplete, it adds a repair row.
 // If that fails too, the error includes ErrUnkept.
 func (r *Repairs) RepairRecord(ctx context.Context, addr metadata.Address) (repairOutcome, error) {
-	return r.repairOrQueue(ctx, taskIn(map[string]*repairTask{}, addr))
+	return r.repairOrQueue(ctx, getOrAddTask(map[string]*repairTask{}, addr))
 }
 
 // RepairOnRemainingDrives is like RepairRecord, and reports whether the register was verified on all
 // drives that are not retired. A job that replaces retired members must not wait for more.
 func (r *Repairs) RepairOnRemainingDrives(ctx context.Context, addr metadata.Address) (complete bool, err error) {
-	task := taskIn(map[string]*repairTask{}, addr)
+	task := getOrAddTask(map[string]*repairTask{}, addr)
 	result, err := r.repairOrQueue(ctx, task)
 	return err == nil && r.isComplete(task, result), err
 }

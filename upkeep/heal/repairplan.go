@@ -102,9 +102,9 @@ const (
 	removeEntries                               // remove the repair rows and the unsettled marks
 )
 
-// conclude decides how a repair ends if no damage remains and the register has not changed. The
-// arguments are the result of deleting the register's released data.
-func (p repairPlan) conclude(collected, collectionFailed bool) (repairOutcome, workListUpdate) {
+// decideOutcome decides how a repair ends if no damage remains and the register has not changed.
+// The arguments are the result of deleting the register's released data.
+func (p repairPlan) decideOutcome(collected, collectionFailed bool) (repairOutcome, workListUpdate) {
 	switch {
 	case p.keepAllListed:
 		return repairBlocked, keepEntries

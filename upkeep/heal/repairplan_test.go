@@ -91,7 +91,7 @@ func TestConcludeRepair(t *testing.T) {
 		"member is offline in grace period": {repairPlan{offline: offline}, false, false, repairBlocked, removeVerifiedMembers},
 		"later chunk may be incomplete":     {repairPlan{offline: offline, keepAllListed: true}, true, false, repairBlocked, keepEntries},
 	} {
-		outcome, update := tc.plan.conclude(tc.collected, tc.collectionFailed)
+		outcome, update := tc.plan.decideOutcome(tc.collected, tc.collectionFailed)
 		if outcome != tc.outcome || update != tc.update {
 			t.Errorf("%s: conclude() returned outcome %d and work list update %d, want %d and %d", name, outcome,
 				update, tc.outcome, tc.update)

@@ -105,27 +105,28 @@ func TestRepairOfALostObjectIsRetriedWithoutItsBackoff(t *testing.T) {
 	if err := w.Healer.Parts.Lists.Ask(t.Context(), addr); err != nil {
 		t.Fatal(err)
 	}
-	// attempts runs a pass after the given time, and returns the number of repairs that failed in it.
-	attempts := func(after time.Duration) int {
-		before := w.Healer.Parts.Passes.Snapshot().Failed
-		w.Pass(after)
+	// runPassAndCountFailures runs a pass after the given time, and returns the number of repairs
+	// that failed in it.
+	runPassAndCountFailures := func(delay time.Duration) int {
+		failuresBefore := w.Healer.Parts.Passes.Snapshot().Failed
+		w.Pass(delay)
 		if err := w.Healer.Pass(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		return int(w.Healer.Parts.Passes.Snapshot().Failed - before)
+		return int(w.Healer.Parts.Passes.Snapshot().Failed - failuresBefore)
 	}
 	reachLongestBackoff := func() {
 		for range 8 {
-			attempts(time.Hour)
+			runPassAndCountFailures(time.Hour)
 		}
-		if n := attempts(time.Minute); n != 0 {
+		if n := runPassAndCountFailures(time.Minute); n != 0 {
 			t.Fatalf("%d attempts during the backoff, want none", n)
 		}
 	}
 
 	reachLongestBackoff()
 	w.Healer.StartCheck()
-	if n := attempts(0); n != 1 {
+	if n := runPassAndCountFailures(0); n != 1 {
 		t.Errorf("%d attempts after an operator started a check, want 1", n)
 	}
 
@@ -134,7 +135,7 @@ func TestRepairOfALostObjectIsRetriedWithoutItsBackoff(t *testing.T) {
 	if err != nil || counts.Copied != 1 {
 		t.Fatalf("RestoreFrom returned %+v and error %v, want one copied shard", counts, err)
 	}
-	attempts(time.Minute)
+	runPassAndCountFailures(time.Minute)
 	w.Whole("photo")
 	w.Reads("photo", want)
 }

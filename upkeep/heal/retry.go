@@ -25,19 +25,19 @@ type backoffState struct {
 	tooFewShards        bool              // too few intact shards were found
 	verified            *verification     // the result of the last attempt; nil if verification was incomplete
 	lost                *metadata.Address // the register, if its data was found to be lost
-	// requests is repairTask.requests as of the last attempt, and rested is the time from which a new
-	// request ends the backoff.
-	requests uint64
-	rested   time.Time
+	// requestFingerprint is the task's fingerprint at the last attempt, and earliestRetry is the
+	// time from which a new request ends the backoff.
+	requestFingerprint uint64
+	earliestRetry      time.Time
 }
 
-// restFactor is the minimum pause after an attempt that found too few shards, as a multiple of its
-// duration. It limits the work that repeated reads of a lost object cause.
-const restFactor = 10
+// retryPauseFactor is the minimum pause after an attempt that found too few shards, as a multiple
+// of its duration. It limits the work that repeated reads of a lost object cause.
+const retryPauseFactor = 10
 
-// requests returns a number that changes whenever a repair of the task's register is requested, or a
-// register that is listed as lost is written.
-func (t *repairTask) requests() uint64 {
+// requestFingerprint returns a number that changes whenever a repair of the task's register is
+// requested, or a register that is listed as lost is written.
+func (t *repairTask) requestFingerprint() uint64 {
 	sum := t.state.Counter
 	for _, row := range t.repairRows {
 		sum += row.requestID
@@ -48,7 +48,7 @@ func (t *repairTask) requests() uint64 {
 // isDue reports whether the task may be attempted again. If too few shards were found, a new request
 // shortens the backoff, because another node may have copied shards from a retired drive.
 func (b *backoffState) isDue(now time.Time, task *repairTask) bool {
-	return b.expired(now) || b.tooFewShards && b.requests != task.requests() && !now.Before(b.rested)
+	return b.expired(now) || b.tooFewShards && b.requestFingerprint != task.requestFingerprint() && !now.Before(b.earliestRetry)
 }
 
 // expired reports whether the backoff has expired.
@@ -107,12 +107,12 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 		return
 	}
 	retryState.extend(p.Now())
-	retryState.requests = task.requests()
-	retryState.rested = p.Now().Add(max(minBackoff, restFactor*time.Since(started)))
+	retryState.requestFingerprint = task.requestFingerprint()
+	retryState.earliestRetry = p.Now().Add(max(minBackoff, retryPauseFactor*time.Since(started)))
 	retryState.awaitingGracePeriod, retryState.changedConcurrently = false, result == changedConcurrently
 	retryState.tooFewShards = errors.Is(err, errTooFewShards) || errors.As(err, new(*erasure.ShardsError))
 	if retryState.driveFull = isDriveFull(err); retryState.driveFull {
-		p.freeSpace.repairHitFull = true
+		p.freeSpace.repairFoundDriveFull = true
 	}
 	retryState.blocked = result == repairBlocked && err == nil || errorSeverity(err) < 0 && !errors.Is(err, ErrLost)
 	if result == repairFailed && err == nil {
@@ -205,7 +205,7 @@ func (p *Passes) Standing() passStatus {
 			status.Failing++
 		}
 	}
-	status.Backlog, status.Unread = p.backlog, p.progress.Passes == 0 || p.nudgesSeen != p.workLists.nudges.Load()
+	status.Backlog, status.Unread = p.backlog, p.progress.Passes == 0 || p.repairWakeupsSeen != p.workLists.repairWakeups.Load()
 	if p.listsPartlyRead { // Clients take a backlog of zero to mean that healing has finished.
 		status.Backlog, status.MoreBacklog = max(status.Backlog, 1), true
 	}

@@ -31,10 +31,10 @@ import (
 // row remains until every shard has been read back from its drive.
 type Returned struct {
 	*work.Env
-	workLists *Lists
-	Passes    *Passes
-	orphans   *Orphans
-	Doubts    *Doubts
+	workLists       *Lists
+	Passes          *Passes
+	orphanCollector *Orphans
+	Doubts          *Doubts
 	// JoinEpochs installs the epochs that began while a member was offline.
 	JoinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error
 
@@ -53,10 +53,10 @@ type Returned struct {
 // NewReturned returns a Returned. The last argument is a function that installs the epochs that
 // began while a member was offline.
 func NewReturned(
-	passes *Passes, orphans *Orphans, doubts *Doubts,
+	repairScheduler *Passes, orphanCollector *Orphans, checkInvalidations *Doubts,
 	joinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error,
 ) *Returned {
-	return &Returned{Env: passes.Env, workLists: passes.workLists, Passes: passes, orphans: orphans, Doubts: doubts,
+	return &Returned{Env: repairScheduler.Env, workLists: repairScheduler.workLists, Passes: repairScheduler, orphanCollector: orphanCollector, Doubts: checkInvalidations,
 		JoinEpochs:  joinEpochs,
 		localDrives: make(map[uint16]bool), uncompared: make(map[uint16]bool), returnCounts: make(map[uint16]uint64)}
 }
@@ -74,7 +74,7 @@ func (r *Returned) Back(driveNum uint16) {
 	r.recordReturn(driveNum)
 	r.mu.Unlock()
 	r.Passes.prioritize(driveNum)
-	r.orphans.ScheduleRetry()
+	r.orphanCollector.ScheduleRetry()
 	if layout := r.Layout(); layout != nil && work.Placed(layout, driveNum) {
 		// a newly added drive cannot have missed anything
 		r.Doubts.TaintAway(driveNum)
@@ -97,16 +97,16 @@ func (r *Returned) Pending() bool {
 
 // Behind returns those of the given local drives that have not been compared with the other drives
 // yet. The result is sorted.
-func (r *Returned) Behind(local []uint16) (behind []uint16) {
+func (r *Returned) Behind(local []uint16) (uncomparedDrives []uint16) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, driveNum := range local {
 		if !r.localDrives[driveNum] || r.uncompared[driveNum] {
-			behind = append(behind, driveNum)
+			uncomparedDrives = append(uncomparedDrives, driveNum)
 		}
 	}
-	slices.Sort(behind)
-	return behind
+	slices.Sort(uncomparedDrives)
+	return uncomparedDrives
 }
 
 // PollDrives detects drives that have gone offline or returned.
@@ -119,7 +119,7 @@ func (r *Returned) PollDrives(ctx context.Context) {
 		localNums[drive.Num()] = true
 		if !r.localDrives[drive.Num()] {
 			r.recordReturn(drive.Num())
-			r.orphans.ScheduleRetry()
+			r.orphanCollector.ScheduleRetry()
 			r.Passes.RetryAll() // most retries are waiting for drives
 			r.AskUpkeep.Kick()
 		}
@@ -127,7 +127,7 @@ func (r *Returned) PollDrives(ctx context.Context) {
 	r.localDrives = localNums
 	r.mu.Unlock()
 	layout := r.Layout()
-	r.orphans.pruneSkipped(layout, localNums)
+	r.orphanCollector.pruneSkipped(layout, localNums)
 	offline := make(map[uint16]bool)
 	for _, member := range layout.Drives() {
 		if !r.InService(member.Num) && work.Placed(layout, member.Num) {
@@ -141,7 +141,7 @@ func (r *Returned) PollDrives(ctx context.Context) {
 	defer r.mu.Unlock()
 	for driveNum := range r.offline {
 		if !offline[driveNum] {
-			r.orphans.ScheduleRetry()
+			r.orphanCollector.ScheduleRetry()
 		}
 	}
 	r.offline = offline
@@ -268,7 +268,7 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 			}
 			missedRecords++
 			stalePositions := outdatedPositions(register, isCompared, drive.Num())
-			if task := queuedRepairs[string(register.Addr.AppendTo(nil))]; task != nil && task.listsPositions(stalePositions) {
+			if task := queuedRepairs[string(register.Addr.AppendTo(nil))]; task != nil && task.listsMemberIndexes(stalePositions) {
 				continue // Another repair row would make the running repair start over.
 			}
 			if err := r.workLists.queueForPositions(ctx, &repairTask{Addr: register.Addr}, register.Group,

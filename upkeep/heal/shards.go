@@ -56,10 +56,11 @@ type ShardState struct {
 type shardProblems struct {
 	offline []uint16 // offline drives that should have a shard
 	damaged int      // shards on online drives that could not be repaired
-	// evidence is the result of examining a chunk that could not be rebuilt.
-	evidence loss.Chunk
-	// uncarried is set if a lost chunk has shards that a move must still copy to their new drives.
-	uncarried error
+	// lossEvidence is the result of examining a chunk that could not be rebuilt.
+	lossEvidence loss.Chunk
+	// pendingMoveErr is set if a lost chunk has shards that a move must still copy to their new
+	// drives.
+	pendingMoveErr error
 	// unreadable means that damage prevents reading the data, although that proves no loss.
 	unreadable bool
 }
@@ -124,13 +125,13 @@ func (s *Shards) Chunk(
 	} else {
 		err = s.RebuildFiles(ctx, addr, data, chunk, shards, toRebuild)
 	}
-	if err != nil && countGood(shards) < int(data.Profile.Data) && s.Pace.Take(ctx, work.NominalBytes) == nil {
+	if err != nil && countIntactShards(shards) < int(data.Profile.Data) && s.Pace.Take(ctx, work.NominalBytes) == nil {
 		examiner := object.ShardExaminer{Drive: s.Drive, Layout: s.Layout, Retired: s.Retired, Coders: s.Coders, Timeout: s.Bound(chunk.Size)}
-		if problems.evidence = examiner.Chunk(ctx, group.Partition, data, chunkIndex, true); problems.evidence.State() == loss.Lost {
-			problems.uncarried = s.carry(ctx, addr, data, chunk, shards)
+		if problems.lossEvidence = examiner.Chunk(ctx, group.Partition, data, chunkIndex, true); problems.lossEvidence.State() == loss.Lost {
+			problems.pendingMoveErr = s.copySurvivingShards(ctx, addr, data, chunk, shards)
 			return problems, errors.Join(ErrLost, err)
 		}
-		problems.unreadable = problems.evidence.State() == loss.Unavailable &&
+		problems.unreadable = problems.lossEvidence.State() == loss.Unavailable &&
 			slices.ContainsFunc(shards, func(shard ShardState) bool { return shard.damaged })
 	}
 	for _, shardIndex := range toRebuild {
@@ -141,9 +142,9 @@ func (s *Shards) Chunk(
 	return problems, err
 }
 
-// carry returns nil if the source drives of moves have nothing left that could help to recover a
-// lost chunk. It copies damaged files too, because they can have intact blocks.
-func (s *Shards) carry(ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shards []ShardState) error {
+// copySurvivingShards returns nil if the source drives of moves have nothing left that could help
+// to recover a lost chunk. It copies damaged files too, because they can have intact blocks.
+func (s *Shards) copySurvivingShards(ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shards []ShardState) error {
 	for shardIndex := range shards {
 		shard := &shards[shardIndex]
 		if shard.Former == nil || shard.Good {
@@ -284,7 +285,7 @@ func (s *Shards) RebuildFiles(
 		failures = append(failures, err)
 	}
 	for len(damaged) > 0 {
-		if countGood(shards) >= int(chunk.Profile.Data) {
+		if countIntactShards(shards) >= int(chunk.Profile.Data) {
 			failures = append(failures, s.writeFiles(ctx, addr, data, chunk, shards, damaged))
 			break
 		}
@@ -299,7 +300,7 @@ func (s *Shards) RebuildFiles(
 	return errors.Join(failures...)
 }
 
-func countGood(shards []ShardState) (count int) {
+func countIntactShards(shards []ShardState) (count int) {
 	for i := range shards {
 		if shards[i].Good {
 			count++
@@ -327,8 +328,8 @@ func sourceOpener(chunk erasure.Chunk, shards []ShardState) func(context.Context
 		}
 		if shard.Former != nil {
 			// A shard is missing only if both drives report that. Its own drive may just be busy.
-			if src, formerErr := shard.Former.OpenShard(ctx, chunk.Shard(shardIndex)); !errs.Is(formerErr, errs.NotFound) {
-				return src, formerErr
+			if src, sourceDriveErr := shard.Former.OpenShard(ctx, chunk.Shard(shardIndex)); !errs.Is(sourceDriveErr, errs.NotFound) {
+				return src, sourceDriveErr
 			}
 		}
 		return nil, err
@@ -513,7 +514,7 @@ func (s *Shards) rebuildWithTimeout(
 		timer.Stop()
 	}()
 	timedSinks := make(map[int]erasure.Sink, len(sinks))
-	reuseBlocks := s.features.Supports(upgrade.BlockRepair) && countGood(shards) < int(chunk.Profile.Data)
+	reuseBlocks := s.features.Supports(upgrade.BlockRepair) && countIntactShards(shards) < int(chunk.Profile.Data)
 	for shardIndex, sink := range sinks {
 		reuseBlocks = reuseBlocks && shards[shardIndex].damaged
 		// Charge the reads to the rate limit together with the writes that they produce.
@@ -528,17 +529,17 @@ func (s *Shards) rebuildWithTimeout(
 // to the caller.
 type timedSink struct {
 	erasure.Sink
-	boundedDrives *work.BoundedDrives
-	drive         uint16
-	throttle      func(context.Context, int) error
-	ioFactor      int // bytes of I/O charged per byte written
+	drivesWithTimeout *work.BoundedDrives
+	drive             uint16
+	throttle          func(context.Context, int) error
+	ioFactor          int // bytes of I/O charged per byte written
 }
 
 func (s timedSink) Write(ctx context.Context, p []byte) error {
 	if err := s.throttle(ctx, len(p)*s.ioFactor); err != nil {
 		return err
 	}
-	timer := time.AfterFunc(s.boundedDrives.Bound(int64(len(p))), func() { s.boundedDrives.Late(s.drive) })
+	timer := time.AfterFunc(s.drivesWithTimeout.Bound(int64(len(p))), func() { s.drivesWithTimeout.Late(s.drive) })
 	defer timer.Stop()
 	return s.Sink.Write(ctx, p)
 }

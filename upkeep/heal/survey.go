@@ -86,18 +86,18 @@ func (p *Passes) persistentMarks(ctx context.Context, drive node.Drive) (marks [
 	return marks, err
 }
 
-// dropIntact removes the tasks whose rows and shards are all intact. If a key is overwritten
-// frequently, its repair row stays on the work list. Without dropIntact, such a row could delay a
-// safety decision indefinitely. dropIntact does nothing if there are too many tasks to read their
-// shards.
-func (p *Passes) dropIntact(ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask) {
-	if len(tasks) > maxCompleteChecks {
+// dropIntactTasks removes the tasks whose rows and shards are all intact. If a key is overwritten
+// frequently, its repair row stays on the work list. Without dropIntactTasks, such a row could
+// delay a safety decision indefinitely. dropIntactTasks does nothing if there are too many tasks to
+// read their shards.
+func (p *Passes) dropIntactTasks(ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask) {
+	if len(tasks) > maxFullyStoredChecks {
 		return
 	}
 	toCheck := slices.Collect(maps.Values(tasks))
 	var incompleteCount atomic.Int32
 	var mu sync.Mutex // guards tasks
-	work.Each(completeCheckConcurrency, toCheck, func(task *repairTask) {
+	work.Each(fullyStoredCheckConcurrency, toCheck, func(task *repairTask) {
 		switch {
 		case ctx.Err() != nil || incompleteCount.Load() >= maxIncomplete:
 		case p.isFullyStored(ctx, layout, task.Addr) && p.isIntact(ctx, layout, task.Addr):
@@ -174,7 +174,7 @@ func (p *Passes) checkReadability(
 	for _, wasVerified := range []bool{false, true} { // Start with the unverified registers.
 		for _, task := range tasks {
 			if len(toCheck) < maxReadabilityChecks && (verified[task.Key] != nil) == wasVerified &&
-				(len(task.unsettledOn) > 0 || estimateRedundancy(layout, task, online) < 0) {
+				(len(task.drivesWithUnsettledMark) > 0 || estimateRedundancy(layout, task, online) < 0) {
 				toCheck = append(toCheck, task)
 			}
 		}
@@ -186,7 +186,7 @@ func (p *Passes) checkReadability(
 	}
 	var mu sync.Mutex // guards the map below
 	results := map[string]health.Readability{}
-	work.Each(completeCheckConcurrency, toCheck, func(task *repairTask) {
+	work.Each(fullyStoredCheckConcurrency, toCheck, func(task *repairTask) {
 		readability := health.Readable
 		p.mu.Lock()
 		if retryState := p.backoffs[task.Key]; retryState != nil && retryState.tooFewShards {
@@ -210,9 +210,9 @@ func (p *Passes) checkReadability(
 	return results
 }
 
-// undecodable returns the registers whose last repair could not read enough shards without proving a
-// loss, for example because online drives report read errors.
-func (p *Passes) undecodable(tasks map[string]*repairTask) map[string]health.Readability {
+// undecodableRegisters returns the registers whose last repair could not read enough shards without
+// proving a loss, for example because online drives report read errors.
+func (p *Passes) undecodableRegisters(tasks map[string]*repairTask) map[string]health.Readability {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	results := map[string]health.Readability{}

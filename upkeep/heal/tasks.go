@@ -31,30 +31,30 @@ const backoffMapSizeFactor = 4
 // due.
 func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 	tasks := make(map[string]*repairTask)
-	taskFor := func(addr metadata.Address) *repairTask { return taskIn(tasks, addr) }
+	taskFor := func(addr metadata.Address) *repairTask { return getOrAddTask(tasks, addr) }
 	var failures []error
 	futureDatedIDs := make(map[erasure.DataID]bool)
-	defer func() { p.garbage.stopTracking(futureDatedIDs) }()
+	defer func() { p.garbageCollector.stopTracking(futureDatedIDs) }()
 	local := p.Local()
 	readAll := true // every list was read from start to end
 	for i := range local {
 		drive := local[(i+p.rotation)%len(local)]
 		cursors := p.cursors[drive.Num()]
 		readAll = readAll && cursors == (workListCursors{})
-		readFirst := func() (more bool, err error) {
+		readFirstList := func() (more bool, err error) {
 			cursors.repairs, more, err = p.readRepairRows(ctx, drive, cursors.repairs, taskFor, tasks)
 			return more, err
 		}
-		readSecond := func() (more bool, err error) {
+		readSecondList := func() (more bool, err error) {
 			cursors.unsettled, more, err = p.readUnsettledMarks(ctx, drive, cursors.unsettled, taskFor, tasks)
 			return more, err
 		}
 		if p.rotation%2 == 1 {
-			readFirst, readSecond = readSecond, readFirst
+			readFirstList, readSecondList = readSecondList, readFirstList
 		}
-		moreInFirst, firstErr := readFirst()
-		moreInSecond, secondErr := readSecond()
-		readAll = readAll && !moreInFirst && !moreInSecond
+		moreInFirstList, firstErr := readFirstList()
+		moreInSecondList, secondErr := readSecondList()
+		readAll = readAll && !moreInFirstList && !moreInSecondList
 		p.cursors[drive.Num()] = cursors
 		err := errors.Join(firstErr, secondErr, p.adoptGarbage(ctx, drive, taskFor, futureDatedIDs))
 		if ctx.Err() != nil {
@@ -109,7 +109,7 @@ func (p *Passes) dueTasks(tasks map[string]*repairTask) []*repairTask {
 	for key, task := range tasks {
 		if retryState := p.backoffs[key]; retryState == nil || retryState.isDue(now, task) {
 			// A register that only waits for its dead data to be deleted is not missing anything.
-			task.redundancy, task.catchUp = estimateRedundancy(layout, task, online), (retryState == nil ||
+			task.redundancy, task.missedByReturnedDrive = estimateRedundancy(layout, task, online), (retryState == nil ||
 				!retryState.awaitingGracePeriod) && task.missedBy(layout, returnedDrives)
 			due = append(due, task)
 		}
@@ -169,7 +169,7 @@ func (p *Passes) readUnsettledMarks(
 	// An entry with a future timestamp was written before the clock was set back. Checking its
 	// write now is always safe.
 	now := p.Now()
-	overdueBefore, futureAfter := now.Add(-p.settleAfter).UnixNano(), now.Add(work.ClockSkew).UnixNano()
+	overdueBefore, futureAfter := now.Add(-p.unsettledWriteTimeout).UnixNano(), now.Add(work.ClockSkew).UnixNano()
 	for len(tasks) < p.Limits.Pending {
 		rows, err := drive.Unsettled(ctx, after, p.Limits.Page)
 		if err != nil {
@@ -178,7 +178,7 @@ func (p *Passes) readUnsettledMarks(
 		for i := range rows {
 			if rows[i].Since <= overdueBefore || rows[i].Since > futureAfter {
 				task := taskFor(rows[i].Address)
-				task.unsettledOn = append(task.unsettledOn, drive.Num())
+				task.drivesWithUnsettledMark = append(task.drivesWithUnsettledMark, drive.Num())
 			}
 		}
 		if len(rows) < p.Limits.Page {
@@ -215,7 +215,7 @@ func (p *Passes) adoptGarbage(
 			// The drive normally deletes this data itself. If the clock was set back, however, the
 			// drive would wait until the timestamp is reached again. Apply this process's grace
 			// period instead.
-			if garbage.At > futureAfter && p.garbage.graceExpired(garbage.Dead.Data.ID) {
+			if garbage.At > futureAfter && p.garbageCollector.graceExpired(garbage.Dead.Data.ID) {
 				if err := drive.DeleteShard(ctx, garbage.Address, garbage.Dead.Data.ID, 0, garbage.Guard); err != nil &&
 					!errs.Is(err, errs.NotFound) {
 					p.Logger.Debug("failed to delete an unused shard whose timestamp is in the future; will retry",
@@ -230,9 +230,9 @@ func (p *Passes) adoptGarbage(
 		if garbage.Address.Kind == metadata.KindPart {
 			// The register of a removed part has no State.Dead list, so the garbage row is the only
 			// record of this data.
-			if p.garbage.graceExpired(garbage.Dead.Data.ID) && p.garbage.deleteDeadData(ctx, garbage) == nil {
+			if p.garbageCollector.graceExpired(garbage.Dead.Data.ID) && p.garbageCollector.deleteDeadData(ctx, garbage) == nil {
 				handledRows = append(handledRows, *garbage)
-				p.garbage.recordDeletion(garbage.Dead.Data.ID)
+				p.garbageCollector.recordDeletion(garbage.Dead.Data.ID)
 			}
 			continue
 		}
@@ -241,7 +241,7 @@ func (p *Passes) adoptGarbage(
 		if err := drive.AddRepair(ctx, row); err != nil {
 			return err
 		}
-		p.garbage.graceExpired(garbage.Dead.Data.ID) // start the grace period
+		p.garbageCollector.graceExpired(garbage.Dead.Data.ID) // start the grace period
 		taskFor(garbage.Address).addRow(drive.Num(), &row)
 		handledRows = append(handledRows, *garbage)
 	}

@@ -37,16 +37,16 @@ type Tombs struct {
 	// blockedSlices records discarded hints for tombstones that are blocked by an offline drive. It
 	// maps the hint's slice of the key hash space to one such register in the slice.
 	blockedSlices map[uint16]metadata.Address
-	// hintedUntil holds, for each drive, a Unix time in nanoseconds. Garbage older than that has
-	// already been passed to Hint.
-	hintedUntil map[uint16]int64
+	// garbageReportedUntil holds, for each drive, a Unix time in nanoseconds. Garbage older than
+	// that has already been passed to Hint.
+	garbageReportedUntil map[uint16]int64
 }
 
 // NewTombs returns a Tombs that scans each drive for missed tombstones once per the given interval.
 func NewTombs(env *work.Env, workLists *Lists, interval time.Duration) *Tombs {
 	t := &Tombs{Env: env, workLists: workLists, interval: interval, maxCandidates: maxTombstoneCandidates,
 		candidates: make(map[string]*tombstoneCandidate), overflowSlices: make(map[uint16]time.Time),
-		blockedSlices: make(map[uint16]metadata.Address), hintedUntil: make(map[uint16]int64)}
+		blockedSlices: make(map[uint16]metadata.Address), garbageReportedUntil: make(map[uint16]int64)}
 	t.sweep = sweep.NewSweep(env, work.JobTombs, func(state *sweep.Periodic) *sweep.Walk { return &state.Walk },
 		sweep.Registers, t)
 	return t
@@ -86,14 +86,14 @@ func (t *Tombs) Hint(addr *metadata.Address) { t.addCandidate(addr, tombstoneDel
 func (t *Tombs) HintGarbage(drive uint16, rows []metadata.GarbageRow, truncated bool) {
 	visibleBefore := t.Now().Add(-garbageVisibilityDelay).UnixNano()
 	t.mu.Lock()
-	hintFrom := min(t.hintedUntil[drive], visibleBefore) // the clock may have been set back
-	t.hintedUntil[drive] = visibleBefore
+	reportGarbageFrom := min(t.garbageReportedUntil[drive], visibleBefore) // the clock may have been set back
+	t.garbageReportedUntil[drive] = visibleBefore
 	if truncated {
-		t.hintedUntil[drive] = min(visibleBefore, rows[len(rows)-1].At)
+		t.garbageReportedUntil[drive] = min(visibleBefore, rows[len(rows)-1].At)
 	}
 	t.mu.Unlock()
 	for i := range rows {
-		if rows[i].At >= hintFrom {
+		if rows[i].At >= reportGarbageFrom {
 			t.Hint(&rows[i].Address)
 		}
 	}
@@ -130,12 +130,12 @@ func (t *Tombs) blockedByOfflineDrive(layout *placement.Layout, addr *metadata.A
 // Drop drops the due tombstones whose members are all online.
 func (t *Tombs) Drop(ctx context.Context) error {
 	layout := t.Layout()
-	t.dropDue(ctx, layout)
+	t.dropDueTombstones(ctx, layout)
 	return t.rescanOverflowSlices(ctx, layout)
 }
 
-// dropDue drops the hinted tombstones that are due.
-func (t *Tombs) dropDue(ctx context.Context, layout *placement.Layout) {
+// dropDueTombstones drops the hinted tombstones that are due.
+func (t *Tombs) dropDueTombstones(ctx context.Context, layout *placement.Layout) {
 	for ctx.Err() == nil && t.May(nil) {
 		now := t.Now()
 		var due []*tombstoneCandidate
@@ -265,7 +265,7 @@ func (t *Tombs) rescanOverflowSlices(ctx context.Context, layout *placement.Layo
 	for _, drive := range t.Local() {
 		err := sweep.Pages(ctx, t.Env, drive, sweep.RegistersOf(toScan), func(rows []metadata.RegisterRow) error {
 			if t.scheduleCleanups(rows); !t.hasCapacity() {
-				t.dropDue(ctx, layout)
+				t.dropDueTombstones(ctx, layout)
 			}
 			if !t.hasCapacity() || !t.May(nil) {
 				return errScanPostponed

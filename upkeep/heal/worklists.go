@@ -17,7 +17,7 @@ import (
 // Lists adds repair rows to the drives' work lists and removes them.
 type Lists struct {
 	*work.Env
-	nudges atomic.Uint64 // number of calls to Nudge
+	repairWakeups atomic.Uint64 // number of calls to Nudge
 
 	mu            sync.Mutex         // guards the list below
 	damageReports []metadata.Address // registers in which damage was noticed
@@ -29,7 +29,7 @@ func NewLists(env *work.Env) *Lists { return &Lists{Env: env} }
 // Nudge requests a repair pass after a request or scrub has queued a repair. It is cheap and may be
 // called at any rate, because passes are at least a second apart.
 func (l *Lists) Nudge() {
-	l.nudges.Add(1)
+	l.repairWakeups.Add(1)
 	l.AskPass.Kick()
 }
 
@@ -47,20 +47,21 @@ type repairTask struct {
 	positions  []uint8        // indexes of the members that its repair rows list
 	repairRows []repairRowRef // its repair rows
 	// drives that have flagged a write to the register as possibly missing on other members
-	unsettledOn []uint16
+	drivesWithUnsettledMark []uint16
 	// redundancy is the number of further shards that can be lost without losing data. It is an
 	// estimate until the shards have been counted.
 	redundancy int
 	verified   *verification // nil unless the register was verified
-	// catchUp is set if a drive that recently came back online may be missing the register.
-	catchUp bool
+	// missedByReturnedDrive is set if a drive that recently came back online may be missing the
+	// register.
+	missedByReturnedDrive bool
 	// state is the register's present state if it is on the list of lost registers.
 	state      metadata.Ballot
 	writtenOff bool // The last attempt found that all of the register's lost data is written off.
 }
 
-// taskIn returns the task of a register, and adds it to the map if necessary.
-func taskIn(tasks map[string]*repairTask, addr metadata.Address) *repairTask {
+// getOrAddTask returns the task of a register, and adds it to the map if necessary.
+func getOrAddTask(tasks map[string]*repairTask, addr metadata.Address) *repairTask {
 	key := string(addr.AppendTo(nil))
 	if tasks[key] == nil {
 		tasks[key] = &repairTask{Addr: addr, Key: key}
@@ -153,7 +154,7 @@ func (l *Lists) clearEntries(
 	ctx context.Context, task *repairTask, group placement.Group, view *metadata.View, positions []uint8,
 ) error {
 	failures := []error{l.clearRepairRows(ctx, task, group, view, positions, false)}
-	for _, driveNum := range task.unsettledOn {
+	for _, driveNum := range task.drivesWithUnsettledMark {
 		drive, ok := l.Drive(driveNum)
 		if !ok {
 			continue

@@ -46,10 +46,10 @@ func (r *Repairs) classifyRegister(
 	err = r.EachVersion(ctx, group, addr, view, func(v *metadata.Version) (err error) {
 		next, _ := chunks.classify(v)
 		if next == loss.Readable {
-			next, err = r.recheck(ctx, addr, v)
+			next, err = r.recheckWriteOff(ctx, addr, v)
 		}
 		if next == loss.WrittenOff {
-			r.lost.setWrittenOff(addr, true)
+			r.lostRecords.setWrittenOff(addr, true)
 		}
 		if next != loss.Readable && state != loss.Lost {
 			state = next
@@ -59,8 +59,9 @@ func (r *Repairs) classifyRegister(
 	return state, err
 }
 
-// recheck returns WrittenOff if v has a write-off that still applies, and otherwise Readable.
-func (r *Repairs) recheck(ctx context.Context, addr metadata.Address, v *metadata.Version) (loss.State, error) {
+// recheckWriteOff returns WrittenOff if v has a write-off that still applies, and otherwise
+// Readable.
+func (r *Repairs) recheckWriteOff(ctx context.Context, addr metadata.Address, v *metadata.Version) (loss.State, error) {
 	if v.WriteOff == nil {
 		return loss.Readable, nil
 	}
@@ -74,7 +75,7 @@ func (r *Repairs) classifyPart(
 	ctx context.Context, group placement.Group, addr metadata.Address, part *metadata.State, chunks lostChunks,
 ) (loss.State, error) {
 	// Read the upload first, so that a concurrent completion cannot hide it from both reads.
-	objectAddr := objectOf(addr)
+	objectAddr := objectAddressOf(addr)
 	upload, err := r.readForRepair(ctx, group,
 		metadata.Address{Kind: metadata.KindUpload, Bucket: addr.Bucket, Key: addr.Key, Upload: addr.Upload})
 	if err != nil {
@@ -97,15 +98,15 @@ func (r *Repairs) classifyPart(
 	case len(chunks) == 0:
 		// Recheck the owners first, because only the part's mark leads here again after a failure.
 		for i := range owners {
-			if _, err := r.recheck(ctx, objectAddr, &owners[i]); err != nil {
+			if _, err := r.recheckWriteOff(ctx, objectAddr, &owners[i]); err != nil {
 				return loss.Readable, err
 			}
 		}
-		return r.recheck(ctx, addr, part.Current)
+		return r.recheckWriteOff(ctx, addr, part.Current)
 	case len(owners) == 0 && (upload.State == nil || !upload.State.Current.IsIncompleteUpload()):
 		return loss.Readable, nil // The data awaits garbage collection.
 	case len(owners) == 0:
-		r.lost.setWrittenOff(addr, state == loss.WrittenOff)
+		r.lostRecords.setWrittenOff(addr, state == loss.WrittenOff)
 		return state, nil
 	case slices.ContainsFunc(owners, func(v metadata.Version) bool { return !v.IsWrittenOff() }):
 		// The manifest may list an earlier upload of the part, which is in State.Dead.
@@ -119,8 +120,8 @@ func (r *Repairs) classifyPart(
 	return loss.WrittenOff, err
 }
 
-// objectOf returns the address of the object that a register belongs to.
-func objectOf(addr metadata.Address) metadata.Address {
+// objectAddressOf returns the address of the object that a register belongs to.
+func objectAddressOf(addr metadata.Address) metadata.Address {
 	return metadata.Address{Kind: metadata.KindObject, Bucket: addr.Bucket, Key: addr.Key}
 }
 
@@ -136,7 +137,7 @@ func (l *Lists) memberRows(
 				if row.Address.Bucket != key.Bucket || !bytes.Equal(row.Address.Key, key.Key) {
 					return false
 				}
-				taskIn(tasks, row.Address).addRow(driveNum, row)
+				getOrAddTask(tasks, row.Address).addRow(driveNum, row)
 				return true
 			}))
 		}
@@ -154,7 +155,7 @@ func (p *Passes) AfterWriteOff(ctx context.Context, bucket uint64, key []byte) e
 	layout, addr := p.Layout(), metadata.Address{Kind: metadata.KindObject, Bucket: bucket, Key: key}
 	tasks, err := p.workLists.memberRows(ctx, layout.Group(layout.PartitionOf(bucket, key)), addr,
 		metadata.KindObject, metadata.KindUpload, metadata.KindPart)
-	taskIn(tasks, addr)
+	getOrAddTask(tasks, addr)
 	for _, task := range tasks {
 		result, repairErr := p.Repairs.repairRegister(ctx, task)
 		if result == changedConcurrently { // Marking a part changes its record.
@@ -182,12 +183,12 @@ func (p *Passes) reviewLostLists(ctx context.Context, tasks map[string]*repairTa
 		if indexOf(lost, addr) >= 0 {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			if task := taskIn(tasks, addr); err == nil {
+			if task := getOrAddTask(tasks, addr); err == nil {
 				task.state = work.StateOf(view)
 			}
 			return
 		}
-		errFound := errors.New("found a write-off")
+		errFound := errors.New("found a written-off version")
 		if err == nil && p.EachVersion(ctx, group, addr, view, func(v *metadata.Version) error {
 			if v.IsWrittenOff() {
 				return errFound

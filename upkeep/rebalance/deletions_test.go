@@ -12,17 +12,17 @@ import (
 func TestMembershipChangeWaitsForBucketDeletions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var active []metadata.Fence
-		deletions := &Deletions{activeFences: func() []metadata.Fence { return active }}
+		deletionWaiter := &Deletions{activeFences: func() []metadata.Fence { return active }}
 		measureWait := func() time.Duration {
 			started := time.Now()
-			deletions.waitForDeletions(context.Background())
+			deletionWaiter.waitForDeletions(context.Background())
 			return time.Since(started)
 		}
 		if elapsed := measureWait(); elapsed != 0 {
 			t.Errorf("waited %v without a bucket deletion, want 0", elapsed)
 		}
 		deadline := time.Now().Add(100 * time.Millisecond)
-		deletions.activeFences = func() []metadata.Fence {
+		deletionWaiter.activeFences = func() []metadata.Fence {
 			if time.Now().Before(deadline) {
 				return []metadata.Fence{{Bucket: 1, Epoch: 2}}
 			}
@@ -31,7 +31,7 @@ func TestMembershipChangeWaitsForBucketDeletions(t *testing.T) {
 		if elapsed := measureWait(); elapsed < 100*time.Millisecond || elapsed > 100*time.Millisecond+deletionPollInterval {
 			t.Errorf("waited %v for a bucket deletion of 100 ms, want 100 ms plus at most one poll interval", elapsed)
 		}
-		deletions.activeFences = func() []metadata.Fence { return active }
+		deletionWaiter.activeFences = func() []metadata.Fence { return active }
 		active = []metadata.Fence{{Bucket: 7, Epoch: 2}}
 		if elapsed := measureWait(); elapsed != maxDeletionWait {
 			t.Errorf("waited %v for a bucket deletion that never finishes, want %v", elapsed, maxDeletionWait)
@@ -44,14 +44,14 @@ func TestMembershipChangeWaitsForBucketDeletions(t *testing.T) {
 			t.Errorf("waited %v for another bucket deletion, want %v", elapsed, maxDeletionWait)
 		}
 		active = nil
-		if measureWait(); len(deletions.waited) > 0 {
-			t.Errorf("finished bucket deletions are still tracked: %v", deletions.waited)
+		if measureWait(); len(deletionWaiter.waited) > 0 {
+			t.Errorf("finished bucket deletions are still tracked: %v", deletionWaiter.waited)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		active = []metadata.Fence{{Bucket: 8, Epoch: 2}}
 		started := time.Now()
-		if deletions.waitForDeletions(ctx); time.Since(started) != 0 {
+		if deletionWaiter.waitForDeletions(ctx); time.Since(started) != 0 {
 			t.Error("waitForDeletions waited although its context was canceled")
 		}
 	})

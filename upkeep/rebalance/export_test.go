@@ -29,7 +29,7 @@ const ShortPause = shortPause
 const MaxImmediateRetries = maxImmediateRetries
 
 func (f *Filler) Fill(ctx context.Context, dest node.Drive, shards []*inlineShardTask) {
-	f.fillInline(ctx, dest, shards)
+	f.copyInlineShards(ctx, dest, shards)
 }
 
 func (m *Moves) StartWalk(ctx context.Context, run *planRun) error { return m.startWalk(ctx, run) }
@@ -59,10 +59,10 @@ func (m *Moves) NextMoves(
 }
 
 func (r *Rebuilds) FillReplacement(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
-	return r.fillReplacement(ctx, rebuild, shouldYield)
+	return r.copyToReplacement(ctx, rebuild, shouldYield)
 }
 
-func (r *Rebuilds) Filler() *Filler { return r.filler }
+func (r *Rebuilds) Filler() *Filler { return r.shardCopier }
 
 func (r *Rebuilds) JoinPartitions(ctx context.Context, rebuild *rebuildJob) error {
 	return r.joinPartitions(ctx, rebuild)

@@ -21,21 +21,21 @@ import (
 const (
 	installConcurrency = 64 // rows written concurrently, so that they share syncs
 	// maxRetryListBytes limits the total size in bytes of the addresses that are kept for retry
-	// (fillState.Behind). At the limit, copying waits until retries have shortened the list.
+	// (copyProgress.Behind). At the limit, copying waits until retries have shortened the list.
 	maxRetryListBytes = 32 << 10
 	// maxVerifyRounds limits how often rows are compared. If every round repaired its differences,
 	// any that remain are due to concurrent writes.
 	maxVerifyRounds = 4
 )
 
-// fillJob describes a job that copies rows and shards to destination drives, for a rebuild
+// copyJob describes a job that copies rows and shards to destination drives, for a rebuild
 // (rebuild.go) or a move (move.go). The job walks the registers of their partitions in address
 // order. For each register, it first copies the shards from the source drive of the move. If that is
 // not possible, it reconstructs them from the other shards. It reads the new shards back to verify
 // them, and then installs the row. A second pass finds the later chunks of other partitions'
 // registers (laterchunks.go). Without upgrade.LocalFills, one pass walks all registers instead.
-type fillJob struct {
-	state        *fillState
+type copyJob struct {
+	state        *copyProgress
 	destinations map[uint16]node.Drive // the destination drives
 	// selectsMember selects the partition members to fill, by group and member index. If nil, the
 	// destination drives are filled in all of their partitions.
@@ -44,30 +44,30 @@ type fillJob struct {
 	publishProgress func()                      // publishes progress
 }
 
-// Filler copies rows and shards to the destination drives of rebuilds and moves. See fillJob.
+// Filler copies rows and shards to the destination drives of rebuilds and moves. See copyJob.
 type Filler struct {
 	*work.Env
-	workLists *heal.Lists
-	shards    *heal.Shards
-	repairs   *heal.Repairs
+	workLists     *heal.Lists
+	shardRepairer *heal.Shards
+	repairer      *heal.Repairs
 	// saveLostList persists the list of lost data.
 	saveLostList func(context.Context) error
 	// Features reports which features the cluster supports. If nil, it supports all of them.
 	Features upgrade.Gate
 }
 
-// isScoped reports whether walks read only from the partitions that they fill.
-func (f *Filler) isScoped() bool { return f.Features.Supports(upgrade.LocalFills) }
+// usesScopedWalks reports whether walks read only from the partitions that they fill.
+func (f *Filler) usesScopedWalks() bool { return f.Features.Supports(upgrade.LocalFills) }
 
 // NewFiller returns a Filler. saveLostList persists the list of lost data.
-func NewFiller(repairs *heal.Repairs, saveLostList func(context.Context) error) *Filler {
-	return &Filler{Env: repairs.Env, workLists: repairs.Lists, shards: repairs.Shards, repairs: repairs,
+func NewFiller(repairer *heal.Repairs, saveLostList func(context.Context) error) *Filler {
+	return &Filler{Env: repairer.Env, workLists: repairer.Lists, shardRepairer: repairer.Shards, repairer: repairer,
 		saveLostList: saveLostList}
 }
 
-// fillState is the persistent progress of a fillJob. After a restart, the work done since the
+// copyProgress is the persistent progress of a copyJob. After a restart, the work done since the
 // last save is repeated, and finds that its results already exist.
-type fillState struct {
+type copyProgress struct {
 	walkPosition
 	Walked        bool            // the walk has visited all registers and chunks
 	Compared      erasure.ShardID `json:",omitzero"` // the position of compareShardRows
@@ -85,12 +85,12 @@ type walkPosition struct {
 	AfterChunk *erasure.ShardID `json:",omitempty"`
 }
 
-func (s *fillState) addCounts(other *fillState) {
+func (s *copyProgress) addCounts(other *copyProgress) {
 	s.Done, s.Shards, s.Bytes = s.Done+other.Done, s.Shards+other.Shards, s.Bytes+other.Bytes
 	s.Bad, s.Repaired = s.Bad+other.Bad, s.Repaired+other.Repaired
 }
 
-func (s *fillState) BytesOfBehind() (size int) {
+func (s *copyProgress) BytesOfBehind() (size int) {
 	for _, cursor := range s.Behind {
 		size += len(cursor)
 	}
@@ -99,7 +99,7 @@ func (s *fillState) BytesOfBehind() (size int) {
 
 // forEachTarget runs the callback for each member of a group that is being filled, with the
 // member's index and its drive.
-func (f *fillJob) forEachTarget(group placement.Group, visit func(position int, dest node.Drive)) {
+func (f *copyJob) forEachTarget(group placement.Group, visit func(position int, dest node.Drive)) {
 	for pos, driveNum := range group.Drives {
 		if dest := f.destinations[driveNum]; dest != nil && (f.selectsMember == nil || f.selectsMember(group, pos)) {
 			visit(pos, dest)
@@ -107,18 +107,18 @@ func (f *fillJob) forEachTarget(group placement.Group, visit func(position int, 
 	}
 }
 
-// fillScope is the part of the cluster that a fillJob concerns.
-type fillScope struct {
+// copyScope is the part of the cluster that a copyJob concerns.
+type copyScope struct {
 	partitions map[uint32]bool // the partitions that are being filled
 	online     []node.Drive    // their members and source drives
 	incomplete bool            // Others of those drives are offline, and may return.
 }
 
-func (f *Filler) scopeOf(fill *fillJob, layout *placement.Layout) *fillScope {
-	scope, holders := &fillScope{partitions: make(map[uint32]bool)}, make(map[uint16]bool)
+func (f *Filler) scopeOf(job *copyJob, layout *placement.Layout) *copyScope {
+	scope, holders := &copyScope{partitions: make(map[uint32]bool)}, make(map[uint16]bool)
 	for partition := range layout.Partitions() {
 		group := layout.Group(partition)
-		fill.forEachTarget(group, func(int, node.Drive) {
+		job.forEachTarget(group, func(int, node.Drive) {
 			scope.partitions[partition] = true
 			for _, driveNum := range work.Holders(group) {
 				holders[driveNum] = true
@@ -132,7 +132,7 @@ func (f *Filler) scopeOf(fill *fillJob, layout *placement.Layout) *fillScope {
 }
 
 // keySlices returns the slices of the key hash space that overlap the scope's partitions.
-func (s *fillScope) keySlices(layout *placement.Layout) (list []uint16) {
+func (s *copyScope) keySlices(layout *placement.Layout) (list []uint16) {
 	for slice := range uint16(placement.Slices) {
 		first, count := sweep.PartitionsIn(layout, slice)
 		for partition := first; partition < first+count; partition++ {
@@ -145,16 +145,16 @@ func (s *fillScope) keySlices(layout *placement.Layout) (list []uint16) {
 	return list
 }
 
-// fillPage copies the next page of registers or chunks to the destination drives.
-func (f *Filler) fillPage(ctx context.Context, fill *fillJob) error {
+// copyNextPage copies the next page of registers or chunks to the destination drives.
+func (f *Filler) copyNextPage(ctx context.Context, job *copyJob) error {
 	layout := f.Layout()
 	online, offline := f.Members(layout)
 	var emptyDrives []uint16
-	for driveNum := range fill.destinations {
+	for driveNum := range job.destinations {
 		if !slices.ContainsFunc(online, func(drive node.Drive) bool { return drive.Num() == driveNum }) {
-			return errs.E("rebalance.fillPage", errs.Unavailable, "the new drive is not in service")
+			return errs.E("rebalance.copyNextPage", errs.Unavailable, "the new drive is not in service")
 		}
-		if fill.selectsMember == nil {
+		if job.selectsMember == nil {
 			emptyDrives = append(emptyDrives, driveNum) // a drive being rebuilt does not count toward a quorum
 		}
 	}
@@ -162,10 +162,10 @@ func (f *Filler) fillPage(ctx context.Context, fill *fillJob) error {
 		return errNoReadQuorum
 	}
 	copyPage := f.copyRegisterPage
-	if fill.state.AfterChunk != nil {
+	if job.state.AfterChunk != nil {
 		copyPage = f.copyChunkPage
 	}
-	failed, advance, err := copyPage(ctx, fill, layout)
+	failed, advanceCursor, err := copyPage(ctx, job, layout)
 	if err != nil {
 		return err
 	}
@@ -175,29 +175,29 @@ func (f *Filler) fillPage(ctx context.Context, fill *fillJob) error {
 	f.workLists.QueueNoted(ctx)
 	for _, addr := range failed {
 		cursor := sweep.CursorOf(addr)
-		if slices.ContainsFunc(fill.state.Behind, func(other sweep.Cursor) bool { return slices.Equal(cursor, other) }) {
+		if slices.ContainsFunc(job.state.Behind, func(other sweep.Cursor) bool { return slices.Equal(cursor, other) }) {
 			continue
 		}
-		if len(cursor)+fill.state.BytesOfBehind() > maxRetryListBytes {
+		if len(cursor)+job.state.BytesOfBehind() > maxRetryListBytes {
 			// Retry the failed registers now to shorten the list. This also removes those whose
 			// data is lost.
-			if err := f.retryFailed(ctx, fill); ctx.Err() != nil || len(cursor)+fill.state.BytesOfBehind() > maxRetryListBytes {
-				return errors.Join(err, errs.E("rebalance.fillPage", errs.Unavailable, "too many records could not be copied to the new drive"))
+			if err := f.retryFailed(ctx, job); ctx.Err() != nil || len(cursor)+job.state.BytesOfBehind() > maxRetryListBytes {
+				return errors.Join(err, errs.E("rebalance.copyNextPage", errs.Unavailable, "too many records could not be copied to the new drive"))
 			}
 		}
-		fill.state.Behind = append(fill.state.Behind, cursor)
-		fill.state.Bad++
+		job.state.Behind = append(job.state.Behind, cursor)
+		job.state.Bad++
 	}
-	advance()
-	return fill.save(ctx) // commit point: this page is not visited again
+	advanceCursor()
+	return job.save(ctx) // commit point: this page is not visited again
 }
 
 // copyRegisterPage copies the next page of the first pass. It returns the registers that failed, and
 // a function that moves the walk past the page.
 func (f *Filler) copyRegisterPage(
-	ctx context.Context, fill *fillJob, layout *placement.Layout,
-) (failed []*metadata.Address, advance func(), err error) {
-	state, scoped, scope := fill.state, f.isScoped(), f.scopeOf(fill, layout)
+	ctx context.Context, job *copyJob, layout *placement.Layout,
+) (failed []*metadata.Address, advanceCursor func(), err error) {
+	state, scoped, scope := job.state, f.usesScopedWalks(), f.scopeOf(job, layout)
 	drives, keySlices := scope.online, scope.keySlices(layout)
 	if !scoped {
 		drives, _ = f.Members(layout)
@@ -212,7 +212,7 @@ func (f *Filler) copyRegisterPage(
 	if err := f.Pace.Take(ctx, len(page.List)*work.NominalBytes); err != nil {
 		return nil, nil, err
 	}
-	return f.copyRegisters(ctx, fill, layout, page.List), func() {
+	return f.copyRegisters(ctx, job, layout, page.List), func() {
 		state.Done += int64(len(page.List))
 		state.After, state.Walked = sweep.CursorOf(page.Next), !page.More && !scoped
 		if !page.More && scoped {
@@ -223,10 +223,10 @@ func (f *Filler) copyRegisterPage(
 
 // copyChunkPage is like copyRegisterPage for the second pass.
 func (f *Filler) copyChunkPage(
-	ctx context.Context, fill *fillJob, layout *placement.Layout,
-) (failed []*metadata.Address, advance func(), err error) {
-	scope := f.scopeOf(fill, layout)
-	page, err := f.readChunkPage(ctx, fill, layout, scope, *fill.state.AfterChunk)
+	ctx context.Context, job *copyJob, layout *placement.Layout,
+) (failed []*metadata.Address, advanceCursor func(), err error) {
+	scope := f.scopeOf(job, layout)
+	page, err := f.readChunkPage(ctx, job, layout, scope, *job.state.AfterChunk)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -234,15 +234,15 @@ func (f *Filler) copyChunkPage(
 		return scope.partitions[groupOf(layout, &owner.addr).Partition] // The first pass has copied its chunks.
 	})
 	page.stored = nil // An interrupted attempt may not have read its shards back.
-	return f.copyChunks(ctx, fill, layout, page), func() {
-		fill.state.AfterChunk, fill.state.Walked = &page.end, page.end == node.EndOfShards
+	return f.copyChunks(ctx, job, layout, page), func() {
+		job.state.AfterChunk, job.state.Walked = &page.end, page.end == node.EndOfShards
 	}, nil
 }
 
 // copyRegisters copies the missing rows and shards of the listed registers to the destination
 // drives. It returns the registers that failed.
 func (f *Filler) copyRegisters(
-	ctx context.Context, fill *fillJob, layout *placement.Layout, registers []sweep.Register,
+	ctx context.Context, job *copyJob, layout *placement.Layout, registers []sweep.Register,
 ) (failed []*metadata.Address) {
 	failures := make([]error, len(registers))
 	inlineTasks := make(map[uint16][]*inlineShardTask) // by drive
@@ -260,7 +260,7 @@ func (f *Filler) copyRegisters(
 					if err != nil {
 						return err
 					}
-					fill.forEachTarget(chunkGroup, func(pos int, dest node.Drive) {
+					job.forEachTarget(chunkGroup, func(pos int, dest node.Drive) {
 						switch shardIndex := slices.Index(positions, pos); {
 						case shardIndex < 0:
 						case data.Inline():
@@ -268,7 +268,7 @@ func (f *Filler) copyRegisters(
 								&inlineShardTask{Addr: register.Addr, Group: register.Group, Data: *data, Index: shardIndex})
 							registerIndexes[dest.Num()] = append(registerIndexes[dest.Num()], index)
 						default:
-							chunkTasks = append(chunkTasks, f.newChunkTask(fill, chunkGroup, positions, heal.NewShard{
+							chunkTasks = append(chunkTasks, f.newChunkTask(job, chunkGroup, positions, heal.NewShard{
 								Addr: register.Addr, Data: *data, Chunk: work.ChunkOf(register.Addr, data, chunkIndex), Index: shardIndex,
 							}, &failures[index]))
 						}
@@ -280,18 +280,18 @@ func (f *Filler) copyRegisters(
 		failures[index] = err
 	}
 	for driveNum, shards := range inlineTasks {
-		f.fillInline(ctx, fill.destinations[driveNum], shards)
+		f.copyInlineShards(ctx, job.destinations[driveNum], shards)
 		for i, shard := range shards {
 			if index := registerIndexes[driveNum][i]; shard.Err != nil && failures[index] == nil {
 				failures[index] = shard.Err
 			}
 			if shard.Written {
-				fill.state.Shards++
-				fill.state.Bytes += int64(shard.shardBytes())
+				job.state.Shards++
+				job.state.Bytes += int64(shard.shardBytes())
 			}
 		}
 	}
-	f.fillChunks(ctx, fill, layout, chunkTasks)
+	f.runChunkTasks(ctx, job, layout, chunkTasks)
 	var mu sync.Mutex // guards the error slice
 	type rowTask struct {
 		register, pos int
@@ -300,7 +300,7 @@ func (f *Filler) copyRegisters(
 	var rowTasks []rowTask
 	for index := range registers {
 		if failures[index] == nil {
-			fill.forEachTarget(registers[index].Group,
+			job.forEachTarget(registers[index].Group,
 				func(pos int, dest node.Drive) { rowTasks = append(rowTasks, rowTask{index, pos, dest}) })
 		}
 	}
@@ -345,17 +345,17 @@ func (f *Filler) installRow(ctx context.Context, register *sweep.Register, pos i
 // reconcile retries the failed registers, compares the records and the shard rows of the destination
 // drives with those of the other drives, and repairs the differences. It fails with errs.Busy if
 // the callback reports that other work has priority.
-func (f *Filler) reconcile(ctx context.Context, fill *fillJob, shouldYield func() bool) error {
-	if err := f.retryFailed(ctx, fill); err != nil {
+func (f *Filler) reconcile(ctx context.Context, job *copyJob, shouldYield func() bool) error {
+	if err := f.retryFailed(ctx, job); err != nil {
 		return err
 	}
-	if err := f.compareRecords(ctx, fill); err != nil || !f.isScoped() {
+	if err := f.compareRecords(ctx, job); err != nil || !f.usesScopedWalks() {
 		return err
 	}
-	return f.compareShardRows(ctx, fill, shouldYield)
+	return f.compareShardRows(ctx, job, shouldYield)
 }
 
-func (f *Filler) compareRecords(ctx context.Context, fill *fillJob) error {
+func (f *Filler) compareRecords(ctx context.Context, job *copyJob) error {
 	const op = "rebalance.compareRecords"
 	for range maxVerifyRounds {
 		if f.Paused() {
@@ -367,8 +367,8 @@ func (f *Filler) compareRecords(ctx context.Context, fill *fillJob) error {
 		if offline = slices.DeleteFunc(offline, f.Retired); len(offline) > 0 {
 			return errs.E(op, errs.Unavailable, "cannot verify the new drive's records: another drive that is needed for the comparison is offline")
 		}
-		keySlices := f.scopeOf(fill, layout).keySlices(layout)
-		differingSlices, err := sweep.DifferingAny(ctx, layout, slices.Collect(maps.Values(fill.destinations)), online)
+		keySlices := f.scopeOf(job, layout).keySlices(layout)
+		differingSlices, err := sweep.DifferingAny(ctx, layout, slices.Collect(maps.Values(job.destinations)), online)
 		differingSlices = slices.DeleteFunc(differingSlices, func(slice uint16) bool { return !slices.Contains(keySlices, slice) })
 		if err != nil || len(differingSlices) == 0 {
 			return err
@@ -378,14 +378,14 @@ func (f *Filler) compareRecords(ctx context.Context, fill *fillJob) error {
 			registers = slices.DeleteFunc(registers, func(register sweep.Register) bool {
 				newest, chosen := register.Top()
 				current := true
-				fill.forEachTarget(register.Group, func(pos int, _ node.Drive) {
+				job.forEachTarget(register.Group, func(pos int, _ node.Drive) {
 					current = current && chosen && register.Rows[pos] != nil && register.Rows[pos].State.ID == newest.State.ID
 				})
 				return current
 			})
 			differingRecords += len(registers)
-			unrepaired, lostCount := f.repairEach(ctx, f.copyRegisters(ctx, fill, layout, registers))
-			fill.state.Bad += int64(lostCount)
+			unrepaired, lostCount := f.repairEach(ctx, f.copyRegisters(ctx, job, layout, registers))
+			job.state.Bad += int64(lostCount)
 			if len(unrepaired) > 0 {
 				return errs.E(op, errs.Unavailable, "the new drive is missing records that could not be copied")
 			}
@@ -407,7 +407,7 @@ func (f *Filler) repairEach(ctx context.Context, addrs []*metadata.Address) (unr
 			return append(unrepaired, addr), lostCount
 		}
 		layout := f.Layout()
-		switch complete, err := f.repairs.RepairOnRemainingDrives(ctx, *addr); {
+		switch complete, err := f.repairer.RepairOnRemainingDrives(ctx, *addr); {
 		case errors.Is(err, heal.ErrLost) && !errors.Is(err, heal.ErrUnkept):
 			lostCount++
 		case lacksWriteQuorum(layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), f.Retired) &&
@@ -421,8 +421,8 @@ func (f *Filler) repairEach(ctx context.Context, addrs []*metadata.Address) (unr
 }
 
 // retryFailed retries the registers that failed earlier, which are listed in fill.state.Behind.
-func (f *Filler) retryFailed(ctx context.Context, fill *fillJob) error {
-	state := fill.state
+func (f *Filler) retryFailed(ctx context.Context, job *copyJob) error {
+	state := job.state
 	if len(state.Behind) == 0 {
 		return nil
 	}
@@ -433,7 +433,7 @@ func (f *Filler) retryFailed(ctx context.Context, fill *fillJob) error {
 			registers = append(registers, sweep.UnreadRegister(layout, addr))
 		}
 	}
-	unrepaired, lostCount := f.repairEach(ctx, f.copyRegisters(ctx, fill, layout, registers))
+	unrepaired, lostCount := f.repairEach(ctx, f.copyRegisters(ctx, job, layout, registers))
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -446,7 +446,7 @@ func (f *Filler) retryFailed(ctx context.Context, fill *fillJob) error {
 	for _, addr := range unrepaired {
 		state.Behind = append(state.Behind, sweep.CursorOf(addr))
 	}
-	if err := fill.save(ctx); err != nil {
+	if err := job.save(ctx); err != nil {
 		return err
 	}
 	if len(unrepaired) > 0 {

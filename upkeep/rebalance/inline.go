@@ -30,21 +30,21 @@ type inlineShardTask struct {
 
 func (s *inlineShardTask) shardBytes() int { return work.InlineSize(&s.Data) }
 
-// fillInline ensures that the destination drive has an intact copy of every listed shard. Existing
-// shards are verified. The others are rebuilt, persisted and read back.
-func (f *Filler) fillInline(ctx context.Context, dest node.Drive, shards []*inlineShardTask) {
+// copyInlineShards ensures that the destination drive has an intact copy of every listed shard.
+// Existing shards are verified. The others are rebuilt, persisted and read back.
+func (f *Filler) copyInlineShards(ctx context.Context, dest node.Drive, shards []*inlineShardTask) {
 	for len(shards) > 0 {
 		batchLen, size := 0, 0
 		for batchLen < len(shards) && batchLen < work.SmallBatch && (batchLen == 0 || size < work.SmallBytes) {
 			size += shards[batchLen].shardBytes()
 			batchLen++
 		}
-		f.fillInlineBatch(ctx, dest, shards[:batchLen], size)
+		f.copyInlineBatch(ctx, dest, shards[:batchLen], size)
 		shards = shards[batchLen:]
 	}
 }
 
-func (f *Filler) fillInlineBatch(ctx context.Context, dest node.Drive, shards []*inlineShardTask, size int) {
+func (f *Filler) copyInlineBatch(ctx context.Context, dest node.Drive, shards []*inlineShardTask, size int) {
 	if err := f.Pace.Take(ctx, size); err != nil {
 		failAll(shards, err)
 		return
@@ -93,13 +93,13 @@ func (f *Filler) fillInlineBatch(ctx context.Context, dest node.Drive, shards []
 		return
 	}
 	for _, shard := range f.readBack(ctx, dest, persisted) {
-		shard.Err = errs.E("rebalance.fillInlineBatch", errs.Corrupt, "a shard is missing immediately after it was written")
+		shard.Err = errs.E("rebalance.copyInlineBatch", errs.Corrupt, "a shard is missing immediately after it was written")
 	}
 	for _, shard := range persisted {
 		if shard.Err == nil {
 			shard.Written = true
-			f.shards.Written.Add(1)
-			f.shards.Bytes.Add(int64(shard.shardBytes()))
+			f.shardRepairer.Written.Add(1)
+			f.shardRepairer.Bytes.Add(int64(shard.shardBytes()))
 		}
 	}
 }

@@ -41,7 +41,7 @@ type storedShard struct {
 
 // readChunkPage reads the page that follows the given ID from the online drives of a scope.
 func (f *Filler) readChunkPage(
-	ctx context.Context, fill *fillJob, layout *placement.Layout, scope *fillScope, after erasure.ShardID,
+	ctx context.Context, job *copyJob, layout *placement.Layout, scope *copyScope, after erasure.ShardID,
 ) (*chunkPage, error) {
 	rows, end, err := work.ReadLaterChunks(ctx, f.Env, scope.online, after)
 	if err != nil {
@@ -54,7 +54,7 @@ func (f *Filler) readChunkPage(
 			if !scope.partitions[layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)] {
 				continue
 			}
-			if fill.destinations[drive.Num()] != nil && row.Size > 0 {
+			if job.destinations[drive.Num()] != nil && row.Size > 0 {
 				page.stored[storedShard{drive.Num(), row.ID}] = true
 			}
 			key := string(row.Address.AppendTo(nil))
@@ -70,13 +70,13 @@ func (f *Filler) readChunkPage(
 
 // copyChunks copies the shards of a page to the destination drives, and returns the registers that
 // failed. It skips the shards in page.stored, and leaves each owner only its unreferenced chunks.
-func (f *Filler) copyChunks(ctx context.Context, fill *fillJob, layout *placement.Layout, page *chunkPage) (failed []*metadata.Address) {
-	work.Each(checkConcurrency, page.owners, func(owner *chunkOwner) { owner.err = f.planChunks(ctx, fill, layout, page, owner) })
+func (f *Filler) copyChunks(ctx context.Context, job *copyJob, layout *placement.Layout, page *chunkPage) (failed []*metadata.Address) {
+	work.Each(checkConcurrency, page.owners, func(owner *chunkOwner) { owner.err = f.planChunks(ctx, job, layout, page, owner) })
 	var tasks []*chunkTask
 	for _, owner := range page.owners {
 		tasks = append(tasks, owner.tasks...)
 	}
-	f.fillChunks(ctx, fill, layout, tasks)
+	f.runChunkTasks(ctx, job, layout, tasks)
 	for _, owner := range page.owners {
 		if owner.err != nil {
 			f.Logger.Info("failed to copy a shard to the new drive; will retry", "bucket", owner.addr.Bucket, "err", owner.err)
@@ -87,7 +87,7 @@ func (f *Filler) copyChunks(ctx context.Context, fill *fillJob, layout *placemen
 }
 
 // planChunks reads a register, and turns the chunks that it references into tasks.
-func (f *Filler) planChunks(ctx context.Context, fill *fillJob, layout *placement.Layout, page *chunkPage, owner *chunkOwner) error {
+func (f *Filler) planChunks(ctx context.Context, job *copyJob, layout *placement.Layout, page *chunkPage, owner *chunkOwner) error {
 	slices.SortFunc(owner.chunks, work.CompareChunks)
 	owner.chunks = slices.Compact(owner.chunks)
 	group := groupOf(layout, &owner.addr)
@@ -105,9 +105,9 @@ func (f *Filler) planChunks(ctx context.Context, fill *fillJob, layout *placemen
 			if err != nil {
 				return err
 			}
-			fill.forEachTarget(chunkGroup, func(pos int, dest node.Drive) {
+			job.forEachTarget(chunkGroup, func(pos int, dest node.Drive) {
 				if index := slices.Index(positions, pos); index >= 0 && !page.stored[storedShard{dest.Num(), chunk.Shard(index)}] {
-					owner.tasks = append(owner.tasks, f.newChunkTask(fill, chunkGroup, positions,
+					owner.tasks = append(owner.tasks, f.newChunkTask(job, chunkGroup, positions,
 						heal.NewShard{Addr: owner.addr, Data: *data, Chunk: chunk, Index: index}, &owner.err))
 				}
 			})
@@ -117,14 +117,14 @@ func (f *Filler) planChunks(ctx context.Context, fill *fillJob, layout *placemen
 	})
 }
 
-// dropComplete removes the chunks of which each destination drive has the shard for its position.
-// Chunks with a narrower profile than their partition may remain, because only their records
-// specify the positions.
-func (p *chunkPage) dropComplete(fill *fillJob, layout *placement.Layout) {
+// dropStoredChunks removes the chunks of which each destination drive has the shard for its
+// position. Chunks with a narrower profile than their partition may remain, because only their
+// records specify the positions.
+func (p *chunkPage) dropStoredChunks(job *copyJob, layout *placement.Layout) {
 	p.owners = slices.DeleteFunc(p.owners, func(owner *chunkOwner) bool {
 		owner.chunks = slices.DeleteFunc(owner.chunks, func(id erasure.ShardID) bool {
 			complete := true
-			fill.forEachTarget(layout.Group(layout.ChunkPartition(id.Data, id.Chunk, 0)), func(pos int, dest node.Drive) {
+			job.forEachTarget(layout.Group(layout.ChunkPartition(id.Data, id.Chunk, 0)), func(pos int, dest node.Drive) {
 				id.Index = uint8(pos)
 				complete = complete && p.stored[storedShard{dest.Num(), id}]
 			})
@@ -136,22 +136,22 @@ func (p *chunkPage) dropComplete(fill *fillJob, layout *placement.Layout) {
 
 // compareShardRows ensures that the destination drives have a shard of every later chunk that
 // another drive has for their partitions, unless no record references the chunk or can still do so.
-func (f *Filler) compareShardRows(ctx context.Context, fill *fillJob, shouldYield func() bool) error {
+func (f *Filler) compareShardRows(ctx context.Context, job *copyJob, shouldYield func() bool) error {
 	const op = "rebalance.compareShardRows"
-	for fill.state.Compared != node.EndOfShards {
+	for job.state.Compared != node.EndOfShards {
 		layout := f.Layout()
-		scope := f.scopeOf(fill, layout)
+		scope := f.scopeOf(job, layout)
 		if f.Paused() {
 			return errs.E(op, errs.Busy, "healing is paused")
 		} else if scope.incomplete {
 			return errs.E(op, errs.Unavailable, "cannot verify the new drive's shards: another drive that is needed for the comparison is offline")
 		}
-		page, err := f.readChunkPage(ctx, fill, layout, scope, fill.state.Compared)
+		page, err := f.readChunkPage(ctx, job, layout, scope, job.state.Compared)
 		if err != nil {
 			return err
 		}
-		page.dropComplete(fill, layout)
-		failed := f.copyChunks(ctx, fill, layout, page)
+		page.dropStoredChunks(job, layout)
+		failed := f.copyChunks(ctx, job, layout, page)
 		for _, owner := range page.owners {
 			addr, group := &owner.addr, groupOf(layout, &owner.addr)
 			if lacksWriteQuorum(group, f.Retired) {
@@ -168,8 +168,8 @@ func (f *Filler) compareShardRows(ctx context.Context, fill *fillJob, shouldYiel
 		if unrepaired, _ := f.repairEach(ctx, failed); len(unrepaired) > 0 {
 			return errors.Join(ctx.Err(), errs.E(op, errs.Unavailable, "the new drive is missing shards that could not be copied"))
 		}
-		fill.state.Compared = page.end
-		if err := fill.save(ctx); err != nil {
+		job.state.Compared = page.end
+		if err := job.save(ctx); err != nil {
 			return err
 		}
 		if page.end != node.EndOfShards && shouldYield() {

@@ -62,8 +62,8 @@ func (c followerControl) Plan() (rebalance.MovePlan, bool) {
 }
 
 // startNodes makes each drive of the world a node. The leader is the node of drive 1. Only the nodes'
-// own fills run in the background, and only if the callback returns true.
-func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgrade.Gate, fills func() bool) map[uint16]*testNode {
+// own copy jobs run in the background, and only if the callback returns true.
+func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgrade.Gate, shouldCopy func() bool) map[uint16]*testNode {
 	nodes, servers := map[uint16]*testNode{}, map[uint16]*rpc.Server{}
 	locations := map[uint16]node.NodeOfDrive{}
 	for _, drive := range w.Control.Layout().Drives() {
@@ -74,14 +74,14 @@ func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgr
 	t.Cleanup(running.Wait)
 	for num, n := range nodes {
 		self, mux := rpc.Identity{Cluster: [16]byte{1}, Node: locations[num].Node}, rpc.NewMux()
-		local := oneDrive{w, num}
+		local := singleLocalDrive{w, num}
 		node.Serve(mux, local.Shards, node.ServeOptions{})
 		servers[num] = rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: self})
 		peers := rpc.NewPeers(func(_ context.Context, id [16]byte) (net.Conn, error) {
-			near, far := net.Pipe()
+			clientConn, serverConn := net.Pipe()
 			to := uint16(id[0])
-			running.Go(func() { _ = servers[to].ServeConn(ctx, countedConn{far, nodes[to], n}, self.Node) })
-			return countedConn{near, n, nodes[to]}, nil
+			running.Go(func() { _ = servers[to].ServeConn(ctx, countedConn{serverConn, nodes[to], n}, self.Node) })
+			return countedConn{clientConn, n, nodes[to]}, nil
 		}, rpc.ClientConfig{Self: self})
 		n.Fleet = node.NewFleet(node.FleetConfig{Self: self.Node, Local: local, Client: peers.Client})
 		n.SetNodes(locations)
@@ -106,7 +106,7 @@ func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgr
 	for _, n := range nodes {
 		running.Go(func() {
 			work.Every(ctx, n.Logger, nil, time.Second, "a fill failed", func(ctx context.Context) error {
-				if !fills() {
+				if !shouldCopy() {
 					return nil
 				}
 				return n.Parts.Moves.FillLocal(ctx)
@@ -116,19 +116,19 @@ func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgr
 	return nodes
 }
 
-type oneDrive struct {
+type singleLocalDrive struct {
 	w   *world
 	num uint16
 }
 
-func (d oneDrive) Shards(num uint16) (node.Drive, bool) {
+func (d singleLocalDrive) Shards(num uint16) (node.Drive, bool) {
 	drive, ok := d.w.Set.Shards(num)
 	return drive, ok && num == d.num
 }
 
-// newSpreadWorld returns a world with seven drives and 256 partitions. Its objects have the given
-// number of chunks.
-func newSpreadWorld(t *testing.T, objects, chunks int) (*world, map[string][]byte) {
+// newSevenDriveWorld returns a world with seven drives and 256 partitions. Its objects have the
+// given number of chunks.
+func newSevenDriveWorld(t *testing.T, objects, chunks int) (*world, map[string][]byte) {
 	w := newWorldOf(t, object.Enabled, 7)
 	if err := w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) {
 		return placement.NewLayout(layout.Drives(), layout.Profile(), 8)
@@ -153,19 +153,19 @@ func (w *world) shardRows(driveNum uint16) []disk.ShardRow {
 	return rows
 }
 
-// workFor runs the jobs of a node for at most the given virtual time.
-func (n *testNode) workFor(limit time.Duration) {
+// runJobsFor runs the jobs of a node for at most the given virtual time.
+func (n *testNode) runJobsFor(limit time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	_ = n.Parts.Moves.Work(ctx, false)
 }
 
-func always() bool { return true }
+func alwaysCopy() bool { return true }
 
 func TestDrainSpreadsTrafficOverTheNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := newSpreadWorld(t, 0, 0)
+		w, _ := newSevenDriveWorld(t, 0, 0)
 		// The membership changes cost the leader about 2 MB, regardless of the amount of data.
 		store := object.New(object.Config{Control: w.Control, Drives: w, Meta: w.Meta, Now: w.Clock.Now, ChunkSize: 256 << 10})
 		content := make([]byte, 12*256<<10)
@@ -200,17 +200,17 @@ func TestDrainSpreadsTrafficOverTheNodes(t *testing.T) {
 			moves = append(moves, move)
 		}
 		control.startPlan(moves, 7)
-		nodes := w.startNodes(t, control, nil, always)
-		nodes[1].workFor(time.Hour)
+		nodes := w.startNodes(t, control, nil, alwaysCopy)
+		nodes[1].runJobsFor(time.Hour)
 		if _, open := control.Plan(); open {
 			t.Fatalf("the plan did not finish: %+v", nodes[1].Status())
 		}
 		for num := uint16(1); num < 7; num++ {
-			share := float64(moved) / 6
-			sent, received := float64(nodes[num].sent.Load())/share, float64(nodes[num].received.Load())/share
+			evenShare := float64(moved) / 6
+			sent, received := float64(nodes[num].sent.Load())/evenShare, float64(nodes[num].received.Load())/evenShare
 			t.Logf("node %d sent %.2f and received %.2f times its even share of %d bytes", num, sent, received, moved)
 			if sent > 2 || received > 2 {
-				t.Errorf("node %d transferred more than twice its even share", num)
+				t.Errorf("node %d transferred more than twice its even share of the moved bytes", num)
 			}
 		}
 		if job := nodes[1].Ended()[0]; job.Bytes != moved || job.Bad != 0 {
@@ -224,23 +224,23 @@ func TestDrainSpreadsTrafficOverTheNodes(t *testing.T) {
 func TestPlanSurvivesFinalizing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, want := newSpreadWorld(t, 12, 3)
+		w, want := newSevenDriveWorld(t, 12, 3)
 		rows := len(w.shardRows(7))
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
 		var leader atomic.Pointer[testNode]
 		nodes := w.startNodes(t, control, func(feature *upgrade.Feature) bool {
 			return feature.SupportedAt(4) || leader.Load().Progress().Shards > 0
-		}, always)
+		}, alwaysCopy)
 		leader.Store(nodes[1])
 		nodes[1].Page = 2
-		nodes[1].workFor(time.Hour)
-		var byOthers int64
+		nodes[1].runJobsFor(time.Hour)
+		var copiedByFollowers int64
 		for num := uint16(2); num < 7; num++ {
-			byOthers += nodes[num].Progress().Shards
+			copiedByFollowers += nodes[num].Progress().Shards
 		}
-		if _, open := control.Plan(); open || byOthers == 0 || byOthers+nodes[1].Progress().Shards != int64(rows) {
-			t.Errorf("the other nodes copied %d of %d shards, and the leader reports %+v", byOthers, rows, nodes[1].Status())
+		if _, open := control.Plan(); open || copiedByFollowers == 0 || copiedByFollowers+nodes[1].Progress().Shards != int64(rows) {
+			t.Errorf("the other nodes copied %d of %d shards, want a finished plan in which they copied some and the leader the rest; status: %+v", copiedByFollowers, rows, nodes[1].Status())
 		}
 		for key := range want {
 			w.Whole(key)
@@ -251,14 +251,14 @@ func TestPlanSurvivesFinalizing(t *testing.T) {
 func TestLeaderCopiesUntilFinalized(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := newSpreadWorld(t, 4, 3)
+		w, _ := newSevenDriveWorld(t, 4, 3)
 		rows := len(w.shardRows(7))
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
-		leader := w.startNodes(t, control, upgrade.At(4), always)[1]
-		leader.workFor(time.Hour)
+		leader := w.startNodes(t, control, upgrade.At(4), alwaysCopy)[1]
+		leader.runJobsFor(time.Hour)
 		if _, open := control.Plan(); open || leader.Progress().Shards != int64(rows) {
-			t.Errorf("the leader copied %d of %d shards: %+v", leader.Progress().Shards, rows, leader.Status())
+			t.Errorf("the leader copied %d of %d shards, want a finished plan in which it copied all; status: %+v", leader.Progress().Shards, rows, leader.Status())
 		}
 	})
 }
@@ -266,20 +266,20 @@ func TestLeaderCopiesUntilFinalized(t *testing.T) {
 func TestMoverRejectsReportsOfOtherAttempts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := newSpreadWorld(t, 2, 3)
+		w, _ := newSevenDriveWorld(t, 2, 3)
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
 		leader := w.startNodes(t, control, nil, func() bool { return false })[1]
-		leader.workFor(time.Minute)
-		// forge stores complete reports, and changes one field in that of drive 2.
-		forge := func(field string) {
+		leader.runJobsFor(time.Minute)
+		// forgeReports stores complete reports, and changes one field in that of drive 2.
+		forgeReports := func(field string) {
 			for num := uint16(1); num < 7; num++ {
 				drive, _ := w.Shards(num)
-				var order struct{ ID map[string]uint64 }
-				if encoded, err := drive.Job(t.Context(), work.JobFillOrder); err != nil || json.Unmarshal(encoded, &order) != nil {
-					t.Fatalf("drive %d has the order %q (error: %v)", num, encoded, err)
+				var request struct{ ID map[string]uint64 }
+				if encoded, err := drive.Job(t.Context(), work.JobFillOrder); err != nil || json.Unmarshal(encoded, &request) != nil {
+					t.Fatalf("drive %d has the copy request %q, want valid JSON (error: %v)", num, encoded, err)
 				}
-				report := map[string]any{"ID": order.ID, "Drives": []uint16{num}, "Walked": true}
+				report := map[string]any{"ID": request.ID, "Drives": []uint16{num}, "Walked": true}
 				switch {
 				case num != 2 || field == "":
 				case field == "Drives":
@@ -287,27 +287,27 @@ func TestMoverRejectsReportsOfOtherAttempts(t *testing.T) {
 				case field == "Err":
 					report[field] = "the drive is full"
 				default:
-					order.ID[field]--
+					request.ID[field]--
 				}
 				if err := work.Save(t.Context(), drive, work.JobFillReport, report); err != nil {
 					t.Fatal(err)
 				}
 			}
-			leader.workFor(5 * time.Second)
+			leader.runJobsFor(5 * time.Second)
 		}
 		for _, field := range []string{"Plan", "Term", "Round", "Epochs", "Drives", "Err"} {
-			if forge(field); leader.Parts.Moves.Current() == nil || leader.Parts.Moves.Current().State.Walked {
-				t.Fatalf("the mover accepted a report with a wrong %s", field)
+			if forgeReports(field); leader.Parts.Moves.Current() == nil || leader.Parts.Moves.Current().State.Walked {
+				t.Fatalf("the mover accepted a copy report with a wrong %s", field)
 			}
 		}
 		if job, _ := leader.Parts.Moves.Running(); !strings.Contains(job.LastErr, "drive 2: the drive is full") {
-			t.Errorf("the job is %+v, want it to show the node's error", job)
+			t.Errorf("the move job is %+v, want it to show the error from the node's copy report", job)
 		}
 		// The nodes have copied nothing, which the mover's own comparison must find.
-		forge("")
-		leader.workFor(time.Minute)
+		forgeReports("")
+		leader.runJobsFor(time.Minute)
 		if _, open := control.Plan(); open {
-			t.Fatalf("the mover did not accept the current reports: %+v", leader.Status())
+			t.Fatalf("the mover did not accept the up-to-date copy reports: %+v", leader.Status())
 		}
 		w.Whole("backups/000.tar")
 		w.Whole("backups/001.tar")
@@ -371,9 +371,10 @@ func (d observedDrive) SetJob(ctx context.Context, name string, value []byte) er
 	return d.Drive.SetJob(ctx, name, value)
 }
 
-// newCheckedWorld returns a healthy world with automatic checks, whose shard operations are observed.
-func newCheckedWorld(t *testing.T) (*world, map[string][]byte, *observedDrives) {
-	w, want := newSpreadWorld(t, 8, 5)
+// newObservedWorld returns a healthy world with automatic checks, whose shard operations are
+// observed.
+func newObservedWorld(t *testing.T) (*world, map[string][]byte, *observedDrives) {
+	w, want := newSevenDriveWorld(t, 8, 5)
 	upload, err := w.Store.CreateUpload(t.Context(), "bkt", "multipart", object.UploadOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -400,7 +401,7 @@ func newCheckedWorld(t *testing.T) (*world, map[string][]byte, *observedDrives) 
 
 func TestRebuildReadsOnlyItsOwnShards(t *testing.T) {
 	t.Parallel()
-	w, want, observed := newCheckedWorld(t)
+	w, want, observed := newObservedWorld(t)
 	verified, shards := w.Healer.Status().Verified, len(w.shardRows(3))
 	w.Replace(3, 9)
 	w.Rebuilt()
@@ -414,15 +415,16 @@ func TestRebuildReadsOnlyItsOwnShards(t *testing.T) {
 	}
 	// Each of the two passes needs one batch of three steps.
 	if steps := slices.Compact(observed.calls); len(steps) > 6 {
-		t.Errorf("the rebuild alternated between the steps %q, want batches", steps)
+		t.Errorf("the rebuild alternated between the drive operations %q, want them batched in at most 6 groups", steps)
 	}
 	for key := range want {
 		w.Whole(key)
 	}
 }
 
-// foreignChunk returns a shard on a drive whose record is in none of the drive's partitions.
-func (w *world) foreignChunk(driveNum uint16) disk.ShardRow {
+// shardWithRecordElsewhere returns a shard on a drive whose record is in none of the drive's
+// partitions.
+func (w *world) shardWithRecordElsewhere(driveNum uint16) disk.ShardRow {
 	layout := w.Control.Layout()
 	rows := w.shardRows(driveNum)
 	return rows[slices.IndexFunc(rows, func(row disk.ShardRow) bool {
@@ -441,8 +443,8 @@ func (w *world) deleteShard(driveNum uint16, id erasure.ShardID) {
 
 func TestRebuildComparesShardRowsBeforeItFinishes(t *testing.T) {
 	t.Parallel()
-	w, want, observed := newCheckedWorld(t)
-	row, deleted := w.foreignChunk(3), false
+	w, want, observed := newObservedWorld(t)
+	row, deleted := w.shardWithRecordElsewhere(3), false
 	observed.onSave = func(state []byte) error {
 		if !deleted && bytes.Contains(state, []byte(`"Walked":true`)) {
 			w.deleteShard(9, row.ID)
@@ -452,7 +454,7 @@ func TestRebuildComparesShardRowsBeforeItFinishes(t *testing.T) {
 	}
 	w.Replace(3, 9)
 	if w.Rebuilt(); !deleted {
-		t.Fatal("test setup: no shard was deleted after the walk")
+		t.Fatal("test setup: no shard was deleted between the rebuild's copy and verification phases")
 	}
 	for key := range want {
 		w.Whole(key)
@@ -463,8 +465,8 @@ func TestRebuildComparesShardRowsBeforeItFinishes(t *testing.T) {
 // request for that check is stored.
 func TestRebuildAfterSeveralFailuresIsFollowedByAFullCheck(t *testing.T) {
 	t.Parallel()
-	w, _, _ := newCheckedWorld(t)
-	row, layout := w.foreignChunk(3), w.Control.Layout()
+	w, _, _ := newObservedWorld(t)
+	row, layout := w.shardWithRecordElsewhere(3), w.Control.Layout()
 	for _, driveNum := range layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)).Drives {
 		w.deleteShard(driveNum, row.ID)
 	}
@@ -491,7 +493,7 @@ func TestRebuildAfterSeveralFailuresIsFollowedByAFullCheck(t *testing.T) {
 // A write has pinned its chunks on a drive that is then replaced. It must not commit as complete.
 func TestRebuildPreemptsAWriteThatCountedTheOldDrive(t *testing.T) {
 	t.Parallel()
-	w, _ := newSpreadWorld(t, 0, 0)
+	w, _ := newSevenDriveWorld(t, 0, 0)
 	delayed := &delayedAccepts{world: w, firstRequest: make(chan *metadata.AcceptRequest, 1), release: make(chan struct{})}
 	release := sync.OnceFunc(func() { close(delayed.release) })
 	defer release()
@@ -524,19 +526,19 @@ func TestRebuildPreemptsAWriteThatCountedTheOldDrive(t *testing.T) {
 func TestEveryNodeReportsAPlanInProgress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := newSpreadWorld(t, 1, 3)
+		w, _ := newSevenDriveWorld(t, 1, 3)
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
-		nodes := w.startNodes(t, control, nil, always)
+		nodes := w.startNodes(t, control, nil, alwaysCopy)
 		for _, want := range []bool{true, false} { // At first, not even the leader has started the job.
 			for num, n := range nodes {
 				s := n.Status()
 				moving := slices.ContainsFunc(s.Jobs, func(j health.Job) bool { return j.Kind == health.KindMove && j.State != health.JobDone })
 				if moving != want || want && s.State != health.StateWorking {
-					t.Errorf("node %d reports %+v; want a pending move: %v", num, s, want)
+					t.Errorf("node %d has the status %+v, want move job pending = %v (and the state working, if so)", num, s, want)
 				}
 			}
-			nodes[1].workFor(time.Hour)
+			nodes[1].runJobsFor(time.Hour)
 		}
 	})
 }
@@ -544,24 +546,24 @@ func TestEveryNodeReportsAPlanInProgress(t *testing.T) {
 func TestNodeIgnoresOrdersOfOtherAttempts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, _ := newSpreadWorld(t, 2, 3)
+		w, _ := newSevenDriveWorld(t, 2, 3)
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
 		nodes := w.startNodes(t, control, nil, func() bool { return false })
-		nodes[1].workFor(time.Minute)
+		nodes[1].runJobsFor(time.Minute)
 		drive, _ := w.Shards(2)
-		current, err := drive.Job(t.Context(), work.JobFillOrder)
+		encodedRequest, err := drive.Job(t.Context(), work.JobFillOrder)
 		for _, field := range []string{"Plan", "Term", "Round", "Epochs", ""} {
-			var order struct{ ID map[string]uint64 }
-			if err != nil || json.Unmarshal(current, &order) != nil {
-				t.Fatalf("drive 2 has the order %q (error: %v)", current, err)
+			var request struct{ ID map[string]uint64 }
+			if err != nil || json.Unmarshal(encodedRequest, &request) != nil {
+				t.Fatalf("drive 2 has the copy request %q, want valid JSON (error: %v)", encodedRequest, err)
 			}
-			order.ID[field]--
-			if err := errors.Join(work.Save(t.Context(), drive, work.JobFillOrder, order), nodes[2].Parts.Moves.FillLocal(t.Context())); err != nil {
+			request.ID[field]--
+			if err := errors.Join(work.Save(t.Context(), drive, work.JobFillOrder, request), nodes[2].Parts.Moves.FillLocal(t.Context())); err != nil {
 				t.Fatal(err)
 			}
 			if report, _ := drive.Job(t.Context(), work.JobFillReport); (len(report) > 0) != (field == "") {
-				t.Fatalf("with a change of the order's field %q, the node stored the report %q", field, report)
+				t.Fatalf("with the stale field %q in the copy request, the node stored the report %q, want a report only if no field is stale", field, report)
 			}
 		}
 	})
@@ -576,7 +578,7 @@ func (w *world) advanceRebuilds() {
 
 func TestRebuildDoesNotFinishWithoutTheShardRowsOfEveryMember(t *testing.T) {
 	t.Parallel()
-	w, want, observed := newCheckedWorld(t)
+	w, want, observed := newObservedWorld(t)
 	observed.onSave = func(state []byte) error {
 		observed.failShardRows.Store(bytes.Contains(state, []byte(`"Walked":true`)))
 		return nil
@@ -595,10 +597,10 @@ func TestRebuildDoesNotFinishWithoutTheShardRowsOfEveryMember(t *testing.T) {
 	}
 }
 
-// lostFinishReply finishes a replacement, but reports a failure.
-type lostFinishReply struct{ rebalance.Control }
+// replyLosingControl finishes a replacement, but reports a failure.
+type replyLosingControl struct{ rebalance.Control }
 
-func (c lostFinishReply) FinishReplace(ctx context.Context, id, term uint64) error {
+func (c replyLosingControl) FinishReplace(ctx context.Context, id, term uint64) error {
 	return errors.Join(c.Control.FinishReplace(ctx, id, term), errs.E("test", errs.Timeout, "the leader did not respond"))
 }
 
@@ -606,8 +608,8 @@ func (c lostFinishReply) FinishReplace(ctx context.Context, id, term uint64) err
 // progress nor its full check, even if the rebuild never learns that it has finished.
 func TestRestartDuringARebuildKeepsItsProgressAndItsFullCheck(t *testing.T) {
 	t.Parallel()
-	w, _, _ := newCheckedWorld(t)
-	row, layout := w.foreignChunk(3), w.Control.Layout()
+	w, _, _ := newObservedWorld(t)
+	row, layout := w.shardWithRecordElsewhere(3), w.Control.Layout()
 	for _, driveNum := range layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)).Drives {
 		w.deleteShard(driveNum, row.ID)
 	}
@@ -616,16 +618,16 @@ func TestRestartDuringARebuildKeepsItsProgressAndItsFullCheck(t *testing.T) {
 	w.advanceRebuilds()
 	w.Down[1].Store(false)
 	w.Reborn()
-	rebuilds := w.Healer.Parts.Rebuilds
-	rebuilds.Replacements, rebuilds.Control = func() []rebalance.Replacement { return nil }, lostFinishReply{rebuilds.Control}
+	rebuilder := w.Healer.Parts.Rebuilds
+	rebuilder.Replacements, rebuilder.Control = func() []rebalance.Replacement { return nil }, replyLosingControl{rebuilder.Control}
 	for range 3 {
 		w.advanceRebuilds()
 	}
 	drive, _ := w.Shards(9)
 	if state, err := drive.Job(t.Context(), work.JobRebuild); !bytes.Contains(state, []byte(`"Walked":true`)) {
-		t.Fatalf("the rebuild's state is %q (error: %v), want a finished walk", state, err)
+		t.Fatalf("the rebuild's state is %q (error: %v), want a finished copy phase", state, err)
 	}
-	rebuilds.Replacements = w.Replaces.List
+	rebuilder.Replacements = w.Replaces.List
 	w.Healer.Parts.Returned.Back(1)
 	w.Rebuilt()
 	w.Heal()

@@ -68,7 +68,7 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly boo
 		run.markBlocked()
 		return errs.E(op, errs.Unavailable,
 			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time",
-				blockedPartitions)+seeDoctor)
+				blockedPartitions)+doctorHint)
 	case !inBackoff:
 		run.blockedAttempts = 0
 	}
@@ -76,7 +76,7 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly boo
 		run.needsNewTerm = run.needsNewTerm || len(skipped) > skippedForBackoff // the moves in backoff were not attempted
 		return errs.E(op, errs.Unavailable,
 			fmt.Sprintf("%d shard moves could not start yet: too few drives of their partitions respond",
-				len(skipped))+seeDoctor)
+				len(skipped))+doctorHint)
 	}
 	return ctx.Err()
 }
@@ -229,7 +229,7 @@ func (m *Moves) swapBatch(
 	losses := m.Losses()
 	swap.Patience, swap.Lost, swap.Superseded = swapTimeout(run.blockedAttempts, m.Timeout), losses.AcceptedAsLost,
 		losses.SupersededAttempts(layout)
-	m.deletions.waitForDeletions(ctx)
+	m.deletionWaiter.waitForDeletions(ctx)
 	if m.Fences != nil {
 		swap.Fences = m.Fences()
 	}

@@ -47,17 +47,17 @@ type planRun struct {
 	Term uint64 // 0 until this process has taken over the plan
 	// needsNewTerm is true if this process must take over the plan again to get a higher term.
 	// Unfinished or failed moves can be retried only under a higher term.
-	needsNewTerm    bool
-	blockedAttempts int             // consecutive attempts that left partitions blocked
-	lastAttempt     time.Time       // the last attempt that included the blocked partitions
-	Size            int             // partitions in the next batch
-	fullCopyBatch   int             // batch size if all rows are copied while partitions are blocked
-	savedOn         map[uint16]bool // destination drives on which the state was stored
-	State           moveProgress
-	delegated       fillState // the counts of the nodes' unfinished walks
-	Loaded          bool
-	meter           work.Meter
-	job             health.Job // guarded by Moves.mu
+	needsNewTerm         bool
+	blockedAttempts      int             // consecutive attempts that left partitions blocked
+	lastAttempt          time.Time       // the last attempt that included the blocked partitions
+	Size                 int             // partitions in the next batch
+	fullCopyBatch        int             // batch size if all rows are copied while partitions are blocked
+	drivesWithSavedState map[uint16]bool // destination drives on which the state was stored
+	State                moveProgress
+	delegatedProgress    copyProgress // the counts of the nodes' unfinished walks
+	Loaded               bool
+	meter                work.Meter
+	job                  health.Job // guarded by Moves.mu
 }
 
 // moveProgress is the progress of the move job, stored on the drives.
@@ -69,17 +69,17 @@ type moveProgress struct {
 	Round uint64
 	Upto  uint64
 	Moves []placement.Move `json:"-"` // not stored: there may be thousands, and the plan has them
-	fillState
+	copyProgress
 	Swaps          int           // membership changes
 	Pause, Longest time.Duration // total and longest time that partitions were blocked
 }
 
 func newPlanRun(plan MovePlan) *planRun {
 	return &planRun{
-		Plan:    plan,
-		Size:    initialBatchSize,
-		savedOn: make(map[uint16]bool),
-		job:     health.Job{Kind: health.KindMove, State: health.JobRunning, Phase: health.PhaseMembership, Begun: time.Unix(0, plan.Begun)},
+		Plan:                 plan,
+		Size:                 initialBatchSize,
+		drivesWithSavedState: make(map[uint16]bool),
+		job:                  health.Job{Kind: health.KindMove, State: health.JobRunning, Phase: health.PhaseMembership, Begun: time.Unix(0, plan.Begun)},
 	}
 }
 
@@ -87,21 +87,21 @@ func newPlanRun(plan MovePlan) *planRun {
 // it.
 type Moves struct {
 	*work.Env
-	workLists *heal.Lists
-	repairs   *heal.Repairs
-	filler    *Filler
-	rebuilds  *Rebuilds // replacements of lost drives have priority
-	doubts    *heal.Doubts
-	deletions *Deletions
-	Plans     MoveControl // if nil, there are never any plans
-	Mover     Mover
-	Fences    func() []metadata.Fence // optional
-	Batch     int                     // maximum partitions per membership change
-	Soon      atomic.Bool             // retry partitions that are in backoff
+	workLists          *heal.Lists
+	repairer           *heal.Repairs
+	shardCopier        *Filler
+	rebuilder          *Rebuilds // replacements of lost drives have priority
+	checkInvalidations *heal.Doubts
+	deletionWaiter     *Deletions
+	Plans              MoveControl // if nil, there are never any plans
+	Mover              Mover
+	Fences             func() []metadata.Fence // optional
+	Batch              int                     // maximum partitions per membership change
+	Soon               atomic.Bool             // retry partitions that are in backoff
 	// AskFill requests a call of FillLocal, which alone uses the two fields that follow.
-	AskFill     work.Signal
-	localFiller *Filler
-	fillFailed  time.Time
+	AskFill           work.Signal
+	localShardCopier  *Filler
+	localCopyFailedAt time.Time
 
 	mu      sync.Mutex // guards the current field, and the job status that it points to
 	current *planRun
@@ -139,17 +139,17 @@ const (
 	maxProgressDrives = 3
 )
 
-// NewMoves returns a Moves. If plans is nil, there are never any moves.
-func NewMoves(rebuilds *Rebuilds, plans MoveControl) *Moves {
-	filler := rebuilds.filler
+// NewMoves returns a Moves. If planControl is nil, there are never any moves.
+func NewMoves(rebuilder *Rebuilds, planControl MoveControl) *Moves {
+	shardCopier := rebuilder.shardCopier
 	// Only the jobs goroutine may save the list of lost data. Until it does, the repair rows of the
 	// lost registers preserve the list.
-	localFiller := *filler
-	localFiller.saveLostList = func(context.Context) error { return nil }
-	return &Moves{Env: rebuilds.Env, workLists: filler.workLists, repairs: filler.repairs, filler: filler,
-		rebuilds: rebuilds, doubts: rebuilds.doubts, deletions: rebuilds.deletions, Plans: plans,
-		Mover: rebuilds.Mover, Fences: rebuilds.Fences, Batch: maxBatchSize,
-		AskFill: work.NewSignal(), localFiller: &localFiller}
+	localShardCopier := *shardCopier
+	localShardCopier.saveLostList = func(context.Context) error { return nil }
+	return &Moves{Env: rebuilder.Env, workLists: shardCopier.workLists, repairer: shardCopier.repairer, shardCopier: shardCopier,
+		rebuilder: rebuilder, checkInvalidations: rebuilder.checkInvalidations, deletionWaiter: rebuilder.deletionWaiter, Plans: planControl,
+		Mover: rebuilder.Mover, Fences: rebuilder.Fences, Batch: maxBatchSize,
+		AskFill: work.NewSignal(), localShardCopier: &localShardCopier}
 }
 
 // Open reports whether any process is executing a plan or still has shards to move.
@@ -272,7 +272,7 @@ func (m *Moves) advancePlan(ctx context.Context, run *planRun, startedOnly bool)
 	if plan, ok := m.Plans.Plan(); !ok || plan.ID != run.Plan.ID {
 		m.finishRun(ctx, run)
 		if removesLostDrive {
-			m.doubts.StartCheck() // verify the data that was rebuilt without the lost drives
+			m.checkInvalidations.StartCheck() // verify the data that was rebuilt without the lost drives
 		}
 	}
 	return blockedErr
@@ -291,7 +291,7 @@ func (m *Moves) finishRun(ctx context.Context, run *planRun) {
 			"swaps", run.State.Swaps, "longest_pause", run.State.Longest)
 	}
 	drives := m.Local()
-	for driveNum := range run.savedOn {
+	for driveNum := range run.drivesWithSavedState {
 		if drive, ok := m.Drive(driveNum); ok {
 			drives = append(drives, drive)
 		}
@@ -309,7 +309,7 @@ func (m *Moves) finishRun(ctx context.Context, run *planRun) {
 // updateStatus updates the job's status.
 func (m *Moves) updateStatus(run *planRun, update func(*health.Job)) {
 	state := run.State
-	state.addCounts(&run.delegated)
+	state.addCounts(&run.delegatedProgress)
 	run.meter.Mark(m.Now(), state.Done, state.Bytes)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -400,7 +400,7 @@ func (m *Moves) progressDrives(run *planRun) []node.Drive {
 		if drive, ok := m.Drive(driveNum); ok && addedDrives < maxProgressDrives &&
 			!slices.ContainsFunc(drives, func(other node.Drive) bool { return other.Num() == driveNum }) {
 			drives = append(drives, drive)
-			run.savedOn[driveNum] = true
+			run.drivesWithSavedState[driveNum] = true
 			addedDrives++
 		}
 	}
@@ -439,9 +439,9 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 		}
 		destinations = append(destinations, dest)
 	}
-	fill := newMoveFill(&run.State.fillState, run.State.Moves, destinations)
-	fill.publishProgress = func() { m.updateStatus(run, func(*health.Job) {}) }
-	fill.save = func(ctx context.Context) error { return m.saveProgress(ctx, run) }
+	job := newMoveCopyJob(&run.State.copyProgress, run.State.Moves, destinations)
+	job.publishProgress = func() { m.updateStatus(run, func(*health.Job) {}) }
+	job.save = func(ctx context.Context) error { return m.saveProgress(ctx, run) }
 	// Remove the source drives' rows before their shards, because a drive does not delete released
 	// data that its rows still reference. Offline drives are retried below.
 	if err := m.removeSourceRows(ctx, m.Layout(), run, false); err != nil {
@@ -453,7 +453,7 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 			m.updateStatus(run, func(job *health.Job) { job.State = health.JobPaused })
 			return errs.E(op, errs.Busy, "healing is paused")
 		}
-		if m.rebuilds.joinPending() {
+		if m.rebuilder.joinPending() {
 			m.AskJobs.Kick() // the replacement of a lost drive must join first
 			return errs.E(op, errs.Busy, "a drive is being replaced")
 		}
@@ -462,8 +462,8 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 			return errs.E(op, errs.Busy, "some partitions are blocked until they finish switching to new drives")
 		}
 		var err error
-		if !m.delegates(ctx, run, destinations) {
-			err = m.filler.fillPage(ctx, fill)
+		if !m.shouldDelegateCopy(ctx, run, destinations) {
+			err = m.shardCopier.copyNextPage(ctx, job)
 		} else if err = m.pollReports(ctx, run); err == nil && !run.State.Walked && !retry.Sleep(ctx, pollBackoff.Delay(step)) {
 			err = ctx.Err()
 		}
@@ -472,13 +472,13 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 		}
 	}
 	m.updateStatus(run, func(job *health.Job) { job.State, job.Phase = health.JobRunning, health.PhaseVerify })
-	if err := m.filler.reconcile(ctx, fill, func() bool { return m.rebuilds.joinPending() || m.PartitionsBlocked() }); err != nil {
+	if err := m.shardCopier.reconcile(ctx, job, func() bool { return m.rebuilder.joinPending() || m.PartitionsBlocked() }); err != nil {
 		return err
 	}
 	if err := m.removeSourceRows(ctx, m.Layout(), run, true); err != nil {
 		return err
 	}
-	if err := m.checkSourceDrives(ctx, run, fill); err != nil {
+	if err := m.checkSourceDrives(ctx, run, job); err != nil {
 		return err
 	}
 	if plan, ok := m.Plans.Plan(); !ok || plan.ID != run.Plan.ID ||
@@ -493,9 +493,9 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 	return m.saveProgress(ctx, run)
 }
 
-// newMoveFill returns a job that performs those of the moves that lead to the given drives. The
+// newMoveCopyJob returns a job that performs those of the moves that lead to the given drives. The
 // caller must set its callbacks.
-func newMoveFill(state *fillState, moves []placement.Move, destinations []node.Drive) *fillJob {
+func newMoveCopyJob(state *copyProgress, moves []placement.Move, destinations []node.Drive) *copyJob {
 	type memberSlot struct {
 		partition uint32
 		position  int
@@ -504,12 +504,12 @@ func newMoveFill(state *fillState, moves []placement.Move, destinations []node.D
 	for _, move := range moves {
 		movedSlots[memberSlot{move.Partition, move.Position}] = true
 	}
-	fill := &fillJob{state: state, destinations: make(map[uint16]node.Drive),
+	job := &copyJob{state: state, destinations: make(map[uint16]node.Drive),
 		selectsMember: func(group placement.Group, pos int) bool { return movedSlots[memberSlot{group.Partition, pos}] }}
 	for _, dest := range destinations {
-		fill.destinations[dest.Num()] = dest
+		job.destinations[dest.Num()] = dest
 	}
-	return fill
+	return job
 }
 
 // blocksPartitions reports whether the plan has started moves that block their partitions.
@@ -582,12 +582,12 @@ func (m *Moves) startWalk(ctx context.Context, run *planRun) error {
 	state.Round, state.Upto = hashMoves(state.Moves), maxLayout
 	state.walkPosition, state.Walked, state.Behind = walkPosition{}, onlyWidening(state.Moves), nil
 	state.Compared = erasure.ShardID{}
-	state.Done, state.Total, state.TotalBytes, run.delegated = 0, 0, 0, fillState{}
+	state.Done, state.Total, state.TotalBytes, run.delegatedProgress = 0, 0, 0, copyProgress{}
 	layout := m.Layout()
 	online, _ := m.Members(layout)
 	for _, drive := range online {
 		if shards, _, err := drive.ShardUsage(ctx); err == nil {
-			if m.filler.isScoped() {
+			if m.shardCopier.usesScopedWalks() {
 				shards = shards * int64(len(state.Moves)) / int64(max(len(layout.PartitionsOf(drive.Num())), len(state.Moves), 1))
 			}
 			state.Total = max(state.Total, shards) // the best estimate of the number of registers

@@ -185,7 +185,7 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 	}
 	walkHash, coveredMoves := run.State.Round, len(run.State.Moves)
 	if coveredMoves == 0 || coveredMoves != len(control.publishedMoves()) {
-		t.Fatalf("the walk covers %d moves, want all %d published moves", coveredMoves, len(control.publishedMoves()))
+		t.Fatalf("the shard copy covers %d moves, want all %d published moves", coveredMoves, len(control.publishedMoves()))
 	}
 	run.State.Walked = true
 	control.failHook = nil
@@ -197,7 +197,7 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if run.State.Round != walkHash || len(run.State.Moves) != coveredMoves || !run.State.Walked {
-		t.Errorf("the walk for %d moves restarted with %d moves, want it to keep its progress", coveredMoves,
+		t.Errorf("the shard copy for %d moves restarted with %d moves, want it to keep its progress", coveredMoves,
 			len(run.State.Moves))
 	}
 }
@@ -228,7 +228,7 @@ func TestBlockedPartitionsInterruptWalk(t *testing.T) {
 	}
 	w.Clock.Pass(2 * rebalance.BlockedRetryInterval)
 	if err := w.Healer.Parts.Moves.MoveShards(ctx, run); !errs.Is(err, errs.Busy) || run.State.Walked {
-		t.Errorf("the walk returned %v while partitions were blocked, want it interrupted with Busy", err)
+		t.Errorf("MoveShards returned %v while partitions were blocked, want it interrupted with Busy", err)
 	}
 	w.runPlanToCompletion(control)
 	w.Same(want)

@@ -15,13 +15,13 @@ import (
 
 // This file keeps partitions without a quorum from delaying the rebuild of the others.
 
-// seeDoctor ends the errors of jobs that may need the operator.
-const seeDoctor = "; see `ostraka doctor`"
+// doctorHint ends the errors of jobs that may need the operator.
+const doctorHint = "; see `ostraka doctor`"
 
 var (
 	errNotJoined = errs.E("rebalance.joinPartitions", errs.Unavailable,
-		"some partitions could not be reassigned yet: too few of their drives respond"+seeDoctor)
-	errNoReadQuorum = errs.E("rebalance.fillPage", errs.Unavailable, "some partitions have no read quorum"+seeDoctor)
+		"some partitions could not be reassigned yet: too few of their drives respond"+doctorHint)
+	errNoReadQuorum = errs.E("rebalance.copyNextPage", errs.Unavailable, "some partitions have no read quorum"+doctorHint)
 )
 
 // findsAllRecords reports whether a walk without the offline drives finds every record that still
@@ -47,16 +47,17 @@ func lacksWriteQuorum(group placement.Group, retired func(uint16) bool) bool {
 	return cluster.Survivors(group, retired) < group.Quorum.W
 }
 
-// partialState is the progress of fillPartially.
-type partialState struct {
+// partialRebuildState is the progress of rebuildPartitionsWithQuorum.
+type partialRebuildState struct {
 	Partitions int // the number of the drive's partitions at the start of the walk
 	After      sweep.Cursor
 	Walked     bool
 }
 
-// fillPartially rebuilds what it can while a replacement waits for partitions without a quorum. It
-// ignores records that fail, because the replacement does not finish without a complete walk.
-func (r *Rebuilds) fillPartially(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
+// rebuildPartitionsWithQuorum rebuilds what it can while a replacement waits for partitions without
+// a quorum. It ignores records that fail, because the replacement does not finish without a
+// complete walk.
+func (r *Rebuilds) rebuildPartitionsWithQuorum(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
 	dest, ok := r.Drive(rebuild.Replacement.New)
 	partitionCount := len(r.Layout().PartitionsOf(rebuild.Replacement.New))
 	if !ok || partitionCount == 0 {
@@ -64,9 +65,9 @@ func (r *Rebuilds) fillPartially(ctx context.Context, rebuild *rebuildJob, shoul
 	}
 	progress := &rebuild.state.Partial
 	if progress.Partitions != partitionCount {
-		*progress = partialState{Partitions: partitionCount}
+		*progress = partialRebuildState{Partitions: partitionCount}
 	}
-	fill := &fillJob{state: &rebuild.state.fillState, destinations: map[uint16]node.Drive{dest.Num(): dest},
+	job := &copyJob{state: &rebuild.state.copyProgress, destinations: map[uint16]node.Drive{dest.Num(): dest},
 		publishProgress: func() { r.updateStatus(rebuild, func(*health.Job) {}) }}
 	for !progress.Walked && !r.Paused() && !r.joinPending() && !shouldYield() {
 		layout := r.Layout()
@@ -78,7 +79,7 @@ func (r *Rebuilds) fillPartially(ctx context.Context, rebuild *rebuildJob, shoul
 		if err := r.Pace.Take(ctx, len(page.List)*work.NominalBytes); err != nil {
 			return err
 		}
-		r.filler.copyRegisters(ctx, fill, layout, slices.DeleteFunc(page.List, func(register sweep.Register) bool {
+		r.shardCopier.copyRegisters(ctx, job, layout, slices.DeleteFunc(page.List, func(register sweep.Register) bool {
 			return cluster.Survivors(register.Group,
 				func(driveNum uint16) bool { return slices.Contains(offline, driveNum) }) < register.Group.Quorum.R
 		}))
@@ -89,7 +90,7 @@ func (r *Rebuilds) fillPartially(ctx context.Context, rebuild *rebuildJob, shoul
 		if err := work.Save(ctx, dest, work.JobRebuild, &rebuild.state); err != nil {
 			return err
 		}
-		fill.publishProgress()
+		job.publishProgress()
 	}
 	return nil
 }

@@ -24,19 +24,19 @@ func (p *MovePlan) isLost(driveNum uint16) bool { return p.Lost != nil && p.Lost
 // lost drives, and the rest. Until its lost members are replaced, a partition may be unable to make
 // any other move.
 func (p *MovePlan) pendingMoves() []placement.PlannedMove {
-	var started, offLostDrives, otherMoves []placement.PlannedMove
+	var started, movesFromLostDrives, otherMoves []placement.PlannedMove
 	for _, move := range p.Moves {
 		switch {
 		case move.State == placement.MovePublished:
 		case move.State == placement.MoveBegun:
 			started = append(started, move)
 		case p.isLost(move.From):
-			offLostDrives = append(offLostDrives, move)
+			movesFromLostDrives = append(movesFromLostDrives, move)
 		default:
 			otherMoves = append(otherMoves, move)
 		}
 	}
-	return slices.Concat(started, offLostDrives, otherMoves)
+	return slices.Concat(started, movesFromLostDrives, otherMoves)
 }
 
 // canStart reports whether a move can start now. Normally that requires that no shards of the

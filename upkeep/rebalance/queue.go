@@ -31,17 +31,17 @@ const (
 // chunkTask is a shard that belongs on a destination drive and is not inline.
 type chunkTask struct {
 	heal.NewShard
-	err *error // the failure of the shard's register; guarded by a mutex during fillChunks
+	err *error // the failure of the shard's register; guarded by a mutex during runChunkTasks
 }
 
 // newChunkTask returns the task for the shard with the given index. The other shards are presumed
 // to be intact. Only the parts that are read are verified.
 func (f *Filler) newChunkTask(
-	fill *fillJob, chunkGroup placement.Group, positions []int, shard heal.NewShard, err *error,
+	job *copyJob, chunkGroup placement.Group, positions []int, shard heal.NewShard, err *error,
 ) *chunkTask {
 	for index, pos := range positions {
 		state := heal.ShardState{Num: chunkGroup.Drives[pos], Former: f.Former(chunkGroup, pos)}
-		if state.Drive = fill.destinations[state.Num]; index != shard.Index {
+		if state.Drive = job.destinations[state.Num]; index != shard.Index {
 			state.Drive, _ = f.Drive(state.Num)
 			state.Good, state.Presumed = state.Drive != nil, true
 		}
@@ -52,16 +52,16 @@ func (f *Filler) newChunkTask(
 
 func (t *chunkTask) size() int64 { return erasure.ShardFileSize(t.Chunk.Profile, t.Chunk.Size) }
 
-// fillChunks ensures that the destination drives have intact shards for all tasks. Each drive has
-// its own queue.
-func (f *Filler) fillChunks(ctx context.Context, fill *fillJob, layout *placement.Layout, tasks []*chunkTask) {
+// runChunkTasks ensures that the destination drives have intact shards for all tasks. Each drive
+// has its own queue.
+func (f *Filler) runChunkTasks(ctx context.Context, job *copyJob, layout *placement.Layout, tasks []*chunkTask) {
 	var mu sync.Mutex // guards fill and the errors of the tasks
 	runBatch := func(batch []*chunkTask) {
 		shards := make([]*heal.NewShard, len(batch))
 		for i, task := range batch {
 			shards[i] = &task.NewShard
 		}
-		f.shards.WriteBatch(ctx, shards, smallShardDepth)
+		f.shardRepairer.WriteBatch(ctx, shards, smallShardDepth)
 		work.Each(f.Concurrency, batch, func(task *chunkTask) {
 			written, err := f.finishChunk(ctx, layout, task)
 			mu.Lock()
@@ -69,10 +69,10 @@ func (f *Filler) fillChunks(ctx context.Context, fill *fillJob, layout *placemen
 			if err != nil {
 				*task.err = err
 			} else if written {
-				fill.state.Shards++
-				fill.state.Bytes += task.size()
+				job.state.Shards++
+				job.state.Bytes += task.size()
 			}
-			fill.publishProgress()
+			job.publishProgress()
 		})
 	}
 	queues := make(map[uint16][]*chunkTask)
@@ -93,7 +93,7 @@ func (f *Filler) fillChunks(ctx context.Context, fill *fillJob, layout *placemen
 			}
 		}
 		runBatch(batch)
-		work.Each(f.QueueDepth(fill.destinations[driveNum]), large, runBatch)
+		work.Each(f.QueueDepth(job.destinations[driveNum]), large, runBatch)
 	})
 }
 
@@ -108,7 +108,7 @@ func (f *Filler) finishChunk(ctx context.Context, layout *placement.Layout, task
 		return false, err
 	}
 	// The shard or one of its sources is damaged. Verify and repair all shards of the chunk.
-	_, err = f.shards.Chunk(ctx, layout, groupOf(layout, &task.Addr), task.Addr, &task.Data, task.Chunk.Index)
+	_, err = f.shardRepairer.Chunk(ctx, layout, groupOf(layout, &task.Addr), task.Addr, &task.Data, task.Chunk.Index)
 	if errors.Is(err, heal.ErrLost) {
 		// The record may have changed since it was read. Only RepairRecord, which rereads it,
 		// reports a loss.

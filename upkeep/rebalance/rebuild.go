@@ -60,9 +60,9 @@ type rebuildJob struct {
 // Rebuilds runs the replacements whose new drive is local.
 type Rebuilds struct {
 	*work.Env
-	filler    *Filler
-	doubts    *heal.Doubts
-	deletions *Deletions
+	shardCopier        *Filler
+	checkInvalidations *heal.Doubts
+	deletionWaiter     *Deletions
 	// Replacements returns the replacements in progress. Control is required if there can be any.
 	Replacements func() []Replacement
 	Control      Control
@@ -71,9 +71,9 @@ type Rebuilds struct {
 	Batch        int                     // partitions per membership change
 	// LastCheck returns when the newest integrity check began, and whether a partial check is enough
 	// to make the last result valid again.
-	LastCheck func() (begun time.Time, restorable bool)
+	LastCheck func() (started time.Time, partialCheckSuffices bool)
 
-	owedChecks map[uint16]owedCheck // by local drive; only the jobs goroutine uses it
+	postRebuildChecks map[uint16]postRebuildCheck // by local drive; only the jobs goroutine uses it
 
 	mu   sync.Mutex             // guards the map below, and the fields of each rebuild that say so
 	jobs map[uint64]*rebuildJob // by replacement ID
@@ -82,21 +82,21 @@ type Rebuilds struct {
 // NewRebuilds returns a Rebuilds. The last argument is a function that returns the bucket epochs
 // that a membership change must carry over. It may be nil.
 func NewRebuilds(
-	filler *Filler, doubts *heal.Doubts, deletions *Deletions, replacements func() []Replacement, control Control,
+	shardCopier *Filler, checkInvalidations *heal.Doubts, deletionWaiter *Deletions, replacements func() []Replacement, control Control,
 	mover Mover, fences func() []metadata.Fence,
 ) *Rebuilds {
-	return &Rebuilds{Env: filler.Env, filler: filler, doubts: doubts, deletions: deletions, Replacements: replacements,
+	return &Rebuilds{Env: shardCopier.Env, shardCopier: shardCopier, checkInvalidations: checkInvalidations, deletionWaiter: deletionWaiter, Replacements: replacements,
 		Control: control, Mover: mover, Fences: fences,
 		LastCheck: func() (time.Time, bool) { return time.Time{}, false },
-		Batch:     swapBatchSize, jobs: make(map[uint64]*rebuildJob), owedChecks: make(map[uint16]owedCheck)}
+		Batch:     swapBatchSize, jobs: make(map[uint64]*rebuildJob), postRebuildChecks: make(map[uint16]postRebuildCheck)}
 }
 
 // rebuildState is the progress that is stored on the replacement drive.
 type rebuildState struct {
 	Replacement uint64
 	Begun       time.Time
-	fillState
-	Partial partialState `json:",omitzero"`
+	copyProgress
+	Partial partialRebuildState `json:",omitzero"`
 	// OnlyFailure means that every chunk of the old drive is known to have shards on other drives,
 	// unless it was lost before. The rebuild then finds all chunks, and needs no full check.
 	OnlyFailure bool `json:",omitempty"`
@@ -146,7 +146,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	}
 	var joined []*rebuildJob
 	for _, rebuild := range jobs {
-		r.doubts.TaintAway(rebuild.Replacement.New)
+		r.checkInvalidations.TaintAway(rebuild.Replacement.New)
 		r.updateStatus(rebuild, func(*health.Job) { rebuild.lastAttempt = r.Now() })
 		if rebuild.Replacement.Joined && r.Paused() {
 			r.updateStatus(rebuild, func(job *health.Job) { job.State = health.JobPaused })
@@ -165,12 +165,12 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	for _, rebuild := range joined {
 		if ctx.Err() == nil {
 			runStep(rebuild, func(ctx context.Context, rebuild *rebuildJob) error {
-				return r.fillReplacement(ctx, rebuild, shouldYield)
+				return r.copyToReplacement(ctx, rebuild, shouldYield)
 			})
 		}
 	}
 	for _, rebuild := range awaitingQuorum {
-		if err := r.fillPartially(ctx, rebuild, shouldYield); err != nil && ctx.Err() == nil {
+		if err := r.rebuildPartitionsWithQuorum(ctx, rebuild, shouldYield); err != nil && ctx.Err() == nil {
 			r.Logger.Info("failed to rebuild the partitions that have a quorum; will retry", "drive",
 				rebuild.Replacement.New, "err", err)
 		}
@@ -247,15 +247,15 @@ func (r *Rebuilds) joinPending() bool {
 	})
 }
 
-// fillReplacement copies rows and shards to a replacement drive that has joined, and finishes the
+// copyToReplacement copies rows and shards to a replacement drive that has joined, and finishes the
 // replacement.
-func (r *Rebuilds) fillReplacement(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
-	const op = "rebalance.fillReplacement"
+func (r *Rebuilds) copyToReplacement(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {
+	const op = "rebalance.copyToReplacement"
 	dest, ok := r.Drive(rebuild.Replacement.New)
 	if !ok {
 		return errs.E(op, errs.Unavailable, "the new drive is not in service")
 	}
-	fill := &fillJob{state: &rebuild.state.fillState,
+	job := &copyJob{state: &rebuild.state.copyProgress,
 		destinations:    map[uint16]node.Drive{rebuild.Replacement.New: dest},
 		publishProgress: func() { r.updateStatus(rebuild, func(*health.Job) {}) },
 		save:            func(ctx context.Context) error { return work.Save(ctx, dest, work.JobRebuild, &rebuild.state) }}
@@ -269,8 +269,8 @@ func (r *Rebuilds) fillReplacement(ctx context.Context, rebuild *rebuildJob, sho
 			r.AskJobs.Kick() // another replacement must join first
 			return nil
 		}
-		rebuild.state.OnlyFailure = rebuild.state.OnlyFailure && r.isOnlyFailure(ctx, fill)
-		if err := r.filler.fillPage(ctx, fill); err != nil {
+		rebuild.state.OnlyFailure = rebuild.state.OnlyFailure && r.isOnlyFailure(ctx, job)
+		if err := r.shardCopier.copyNextPage(ctx, job); err != nil {
 			return errs.Wrap(op, err)
 		}
 		if shouldYield() {
@@ -282,11 +282,11 @@ func (r *Rebuilds) fillReplacement(ctx context.Context, rebuild *rebuildJob, sho
 		return nil
 	}
 	r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Phase, job.LastErr = health.JobRunning, health.PhaseVerify, "" })
-	if err := r.filler.reconcile(ctx, fill, func() bool { return shouldYield() || r.joinPending() }); err != nil {
+	if err := r.shardCopier.reconcile(ctx, job, func() bool { return shouldYield() || r.joinPending() }); err != nil {
 		return errs.Wrap(op, err)
 	}
 	rebuild.state.Verified = true
-	if err := fill.save(ctx); err != nil {
+	if err := job.save(ctx); err != nil {
 		return errs.Wrap(op, err)
 	}
 	// Commit point: the replacement is finished. The rest is cleanup.
@@ -359,7 +359,7 @@ func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) erro
 	if blockedPartitions > 0 {
 		r.markBlocked(rebuild)
 		return errs.E(op, errs.Unavailable,
-			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blockedPartitions)+seeDoctor)
+			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blockedPartitions)+doctorHint)
 	}
 	r.mu.Lock()
 	rebuild.wedged, rebuild.failedAttempts = false, 0
@@ -415,7 +415,7 @@ func (r *Rebuilds) swapPartitions(
 	}
 	r.mu.Unlock()
 	swap.Patience = swapTimeout(failedAttempts, r.Timeout)
-	r.deletions.waitForDeletions(ctx)
+	r.deletionWaiter.waitForDeletions(ctx)
 	if r.Fences != nil {
 		swap.Fences = r.Fences()
 	}

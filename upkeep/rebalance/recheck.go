@@ -13,36 +13,36 @@ import (
 // rebuild could have overlooked a chunk. Its state stays on the drive until the request has taken
 // effect, so that a restart does not lose it.
 
-// owedCheck is the check that a drive's rebuild has requested, if any.
-type owedCheck struct {
+// postRebuildCheck is the check that a drive's rebuild has requested, if any.
+type postRebuildCheck struct {
 	requested, full bool
 	previous        time.Time // when the newest check at the time of the request began
 }
 
 // isOnlyFailure reports whether the drive is the only one that is missing shards, and all data has
 // parity. Otherwise, a later chunk may have no shard row left by which a walk could find it.
-func (r *Rebuilds) isOnlyFailure(ctx context.Context, fill *fillJob) bool {
+func (r *Rebuilds) isOnlyFailure(ctx context.Context, job *copyJob) bool {
 	layout := r.Layout()
 	_, offline := r.Members(layout)
-	return r.filler.isScoped() && len(offline) == 0 && layout.Profile().Parity > 0 && layout.Reduced().Parity > 0 &&
+	return r.shardCopier.usesScopedWalks() && len(offline) == 0 && layout.Profile().Parity > 0 && layout.Reduced().Parity > 0 &&
 		layout.FirstWidth() == layout.N() && // The profile before a widening is unknown.
-		!slices.ContainsFunc(r.filler.scopeOf(fill, layout).online, func(drive node.Drive) bool {
+		!slices.ContainsFunc(r.shardCopier.scopeOf(job, layout).online, func(drive node.Drive) bool {
 			rebuilding, err := r.Incomplete(ctx, drive)
-			return fill.destinations[drive.Num()] == nil && (rebuilding || err != nil)
+			return job.destinations[drive.Num()] == nil && (rebuilding || err != nil)
 		})
 }
 
 // requestCheck requests the check that follows the rebuild of a drive.
 func (r *Rebuilds) requestCheck(driveNum uint16, state *rebuildState) {
-	previous, restorable := r.LastCheck()
-	full := !state.OnlyFailure || state.Bad > state.Repaired || !restorable
-	if r.owedChecks[driveNum] = (owedCheck{true, full, previous}); !full {
-		r.doubts.TaintAway(driveNum)
+	previous, partialCheckSuffices := r.LastCheck()
+	full := !state.OnlyFailure || state.Bad > state.Repaired || !partialCheckSuffices
+	if r.postRebuildChecks[driveNum] = (postRebuildCheck{true, full, previous}); !full {
+		r.checkInvalidations.TaintAway(driveNum)
 		r.AskJobs.Kick()
 		return
 	}
-	r.doubts.Taint("a drive was replaced")
-	r.doubts.StartCheck()
+	r.checkInvalidations.Taint("a drive was replaced")
+	r.checkInvalidations.StartCheck()
 }
 
 // UpdateOwedChecks repeats the requests that a restart has lost, and deletes the state of the
@@ -53,18 +53,18 @@ func (r *Rebuilds) UpdateOwedChecks(ctx context.Context) {
 	for _, drive := range r.Local() {
 		driveNum := drive.Num()
 		var state rebuildState
-		switch owed, known := r.owedChecks[driveNum]; {
+		switch check, known := r.postRebuildChecks[driveNum]; {
 		case slices.ContainsFunc(open, func(replacement Replacement) bool { return replacement.New == driveNum }):
-			delete(r.owedChecks, driveNum) // It may finish although FinishReplace reports an error.
+			delete(r.postRebuildChecks, driveNum) // It may finish although FinishReplace reports an error.
 		case !known && r.Load(ctx, drive, work.JobRebuild, &state) == nil:
-			if r.owedChecks[driveNum] = (owedCheck{}); state.Verified {
+			if r.postRebuildChecks[driveNum] = (postRebuildCheck{}); state.Verified {
 				r.requestCheck(driveNum, &state)
 			}
-		case owed.requested:
+		case check.requested:
 			begun, _ := r.LastCheck()
-			if reason, _ := r.doubts.Why(); reason == "" && !r.doubts.Wanted() && (!owed.full || !begun.Equal(owed.previous)) &&
+			if reason, _ := r.checkInvalidations.Why(); reason == "" && !r.checkInvalidations.Wanted() && (!check.full || !begun.Equal(check.previous)) &&
 				drive.SetJob(ctx, work.JobRebuild, nil) == nil {
-				r.owedChecks[driveNum] = owedCheck{}
+				r.postRebuildChecks[driveNum] = postRebuildCheck{}
 			}
 		}
 	}

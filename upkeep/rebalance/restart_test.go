@@ -90,7 +90,7 @@ func TestRestartNeedsAcceptanceAndEverySurvivor(t *testing.T) {
 type failingPublisher struct{ rebalance.Control }
 
 func (failingPublisher) PublishSwap(context.Context, uint64, uint64, []uint32) error {
-	return errors.New("crash")
+	return errors.New("simulated crash")
 }
 
 func TestInterruptedRestartSurvivesAnotherLoss(t *testing.T) {

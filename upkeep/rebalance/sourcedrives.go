@@ -52,9 +52,9 @@ func (m *Moves) removeSourceRows(ctx context.Context, layout *placement.Layout, 
 // work list entries for these partitions to the current members. It then removes the drive's rows
 // of these partitions.
 func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout, drive node.Drive, partitions []uint32) error {
-	leftPartitions := make(map[uint32]bool, len(partitions))
+	partitionsToLeave := make(map[uint32]bool, len(partitions))
 	for _, partition := range partitions {
-		leftPartitions[partition] = layout.Group(partition).Position(drive.Num()) < 0
+		partitionsToLeave[partition] = layout.Group(partition).Position(drive.Num()) < 0
 	}
 	transferEntry := func(addr metadata.Address) error {
 		return m.workLists.AskMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
@@ -67,7 +67,7 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 		}
 		for i := range rows {
 			row := &rows[i]
-			if !leftPartitions[layout.PartitionOf(row.Address.Bucket, row.Address.Key)] {
+			if !partitionsToLeave[layout.PartitionOf(row.Address.Bucket, row.Address.Key)] {
 				continue
 			}
 			if err := transferEntry(row.Address); err != nil {
@@ -89,7 +89,7 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 			return err
 		}
 		for i := range rows {
-			if addr := rows[i].Address; leftPartitions[layout.PartitionOf(addr.Bucket, addr.Key)] {
+			if addr := rows[i].Address; partitionsToLeave[layout.PartitionOf(addr.Bucket, addr.Key)] {
 				if err := transferEntry(addr); err != nil {
 					// no need to clear this entry: Leave removes it together with the row
 					return err
@@ -115,7 +115,7 @@ const checkConcurrency = 8
 // An unreferenced shard may belong to a write in flight, which counted the shard as stored before
 // the move. A consensus round on the register preempts such a write and forces it to count its
 // shards again.
-func (m *Moves) checkSourceDrives(ctx context.Context, run *planRun, fill *fillJob) error {
+func (m *Moves) checkSourceDrives(ctx context.Context, run *planRun, job *copyJob) error {
 	var sources []uint16
 	for _, move := range run.State.Moves {
 		if !move.Joins() && (run.Plan.Lost == nil || !run.Plan.Lost(move.From)) {
@@ -129,14 +129,14 @@ func (m *Moves) checkSourceDrives(ctx context.Context, run *planRun, fill *fillJ
 			return errs.E("rebalance.checkSourceDrives", errs.Unavailable,
 				fmt.Sprintf("drive %d is offline and might still hold shards that must move to other drives", driveNum))
 		}
-		if err := m.checkSourceDrive(ctx, fill, drive); err != nil {
+		if err := m.checkSourceDrive(ctx, job, drive); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (m *Moves) checkSourceDrive(ctx context.Context, fill *fillJob, drive node.Drive) error {
+func (m *Moves) checkSourceDrive(ctx context.Context, job *copyJob, drive node.Drive) error {
 	layout := m.Layout()
 	var lastRow disk.ShardRow
 	for {
@@ -157,10 +157,10 @@ func (m *Moves) checkSourceDrive(ctx context.Context, fill *fillJob, drive node.
 			chunkGroup := layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk,
 				layout.PartitionOf(row.Address.Bucket, row.Address.Key)))
 			pos := slices.Index(chunkGroup.Former, drive.Num())
-			if pos < 0 || !fill.selectsMember(chunkGroup, pos) {
+			if pos < 0 || !job.selectsMember(chunkGroup, pos) {
 				return
 			}
-			dest := fill.destinations[chunkGroup.Drives[pos]]
+			dest := job.destinations[chunkGroup.Drives[pos]]
 			if dest == nil {
 				failures[i] = errs.E("rebalance.checkSourceDrive", errs.Stale,
 					"the partition was reassigned to other drives during the check")
@@ -169,7 +169,7 @@ func (m *Moves) checkSourceDrive(ctx context.Context, fill *fillJob, drive node.
 			if stat, err := dest.StatShard(ctx, row.ID); err == nil && stat.Row.ID == row.ID {
 				return // written by a client, or copied and verified by the walk
 			}
-			failures[i] = m.checkSourceShard(ctx, fill, layout, row, dest)
+			failures[i] = m.checkSourceShard(ctx, job, layout, row, dest)
 		})
 		if err := errors.Join(failures...); err != nil {
 			return err
@@ -186,14 +186,14 @@ func (m *Moves) checkSourceDrive(ctx context.Context, fill *fillJob, drive node.
 
 // checkSourceShard handles a shard that is on the source drive but not on the destination drive.
 func (m *Moves) checkSourceShard(
-	ctx context.Context, fill *fillJob, layout *placement.Layout, row *disk.ShardRow, dest node.Drive,
+	ctx context.Context, job *copyJob, layout *placement.Layout, row *disk.ShardRow, dest node.Drive,
 ) error {
 	addr := row.Address
 	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
-	if referenced, err := m.filler.preemptWrites(ctx, group, addr, row.ID.Data); err != nil || !referenced {
+	if referenced, err := m.shardCopier.preemptWrites(ctx, group, addr, row.ID.Data); err != nil || !referenced {
 		return err
 	}
-	if _, err := m.repairs.RepairRecord(ctx, addr); err != nil {
+	if _, err := m.repairer.RepairRecord(ctx, addr); err != nil {
 		return err
 	}
 	if _, err := dest.StatShard(ctx, row.ID); err == nil {
@@ -204,7 +204,7 @@ func (m *Moves) checkSourceShard(
 		return err
 	}
 	// The repair of written-off data fails until everything that might be usable has been copied.
-	if m.repairs.Classify(ctx, addr) == loss.WrittenOff {
+	if m.repairer.Classify(ctx, addr) == loss.WrittenOff {
 		return nil
 	}
 	return errs.E("rebalance.checkSourceShard", errs.Unavailable, "a shard could not be copied to its new drive yet")

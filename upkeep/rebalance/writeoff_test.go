@@ -41,13 +41,13 @@ func TestDrainCarriesTheShardsOfWrittenOffData(t *testing.T) {
 		control.startPlan(w.drainMoves(source), source)
 		w.runPlanToCompletion(control)
 		if entries := w.Affected(false); len(entries) != 1 || entries[0].State != lost.WrittenOff {
-			t.Fatalf("after the drain, the list is %+v, want the write-off", entries)
+			t.Fatalf("after the drain, the list of lost objects is %+v, want one written-off object", entries)
 		}
 		// Undo the damage of one file. The object then needs the shard that has moved.
 		moved := map[uint16]disk.ShardRow{}
 		for num, row := range w.FirstChunks("k", 0) {
-			_, stayed := shards[num]
-			if num != source && row.ID.Index > 0 && stayed != damaged && len(moved) == 0 {
+			_, heldShardBefore := shards[num]
+			if num != source && row.ID.Index > 0 && heldShardBefore != damaged && len(moved) == 0 {
 				moved[num] = row
 			}
 		}
@@ -78,7 +78,7 @@ func TestWrittenOffDataDoesNotWaitForRetiredMembers(t *testing.T) {
 	}))
 	w.runPlanToCompletion(control)
 	if entries := w.Affected(false); len(entries) != 1 || entries[0].State != lost.WrittenOff {
-		t.Errorf("after the move, the list is %+v, want the write-off", entries)
+		t.Errorf("after the move, the list of lost objects is %+v, want one written-off object", entries)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestOfflineDriveOfALaterChunkIsNotReportedAsDamage(t *testing.T) {
 		for _, num := range group.Drives {
 			d, _ := w.Shards(num)
 			if rows, err := d.Repairs(t.Context(), nil, 2); len(rows) != 1 || object.ReportsDamage(&rows[0], 2) != want {
-				t.Fatalf("drive %d has the repair rows %+v (%v), want one for which damage is %v", num, rows, err, want)
+				t.Fatalf("drive %d has the repair rows %+v (error: %v), want one with damage reported = %v", num, rows, err, want)
 			}
 		}
 		w.Rot(w.FirstChunks("k", 0))
@@ -149,34 +149,34 @@ func TestDrainKeepsADamagedShardThatIsHardToCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		var source uint16
-		faulty := faultyReads{length: math.MaxInt64, fail: new(atomic.Bool)}
+		faultyDrive := faultyReads{length: math.MaxInt64, fail: new(atomic.Bool)}
 		for num, row := range shards {
 			if row.ID.Index == 1 {
-				source, faulty.id = num, row.ID
+				source, faultyDrive.id = num, row.ID
 			}
 		}
-		if faulty.Drive, _ = w.Shards(source); truncated {
-			faulty.length = shards[source].Size - erasure.Align
+		if faultyDrive.Drive, _ = w.Shards(source); truncated {
+			faultyDrive.length = shards[source].Size - erasure.Align
 		}
 		// A read that follows the creation of the copy fails, until the move has tried it often.
 		var attempts atomic.Int32
 		interrupt := upkeeptest.Fault(func(_ uint16, request any) error {
-			if spec, ok := request.(disk.ShardSpec); ok && spec.ID == faulty.id && !truncated && attempts.Add(1) <= 12 {
-				faulty.fail.Store(true)
+			if spec, ok := request.(disk.ShardSpec); ok && spec.ID == faultyDrive.id && !truncated && attempts.Add(1) <= 12 {
+				faultyDrive.fail.Store(true)
 			}
 			return nil
 		})
 		w.Fault.Store(&interrupt)
-		w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{source: faulty}) })
+		w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{source: faultyDrive}) })
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(source), source)
 		w.runPlanToCompletion(control)
-		carried := false
+		damagedShardCopied := false
 		for num, row := range w.FirstChunks("k", 0) {
-			carried = carried || num != source && row.ID == faulty.id
+			damagedShardCopied = damagedShardCopied || num != source && row.ID == faultyDrive.id
 		}
-		if !carried {
-			t.Errorf("truncated %v: the drain finished without the damaged shard, after %d attempts", truncated, attempts.Load())
+		if !damagedShardCopied {
+			t.Errorf("truncated = %v: the drain finished without copying the damaged shard, after %d attempts", truncated, attempts.Load())
 		}
 	}
 }

@@ -32,15 +32,15 @@ import (
 // that reading (rounds.go).
 type Check struct {
 	*work.Env
-	shards     *heal.Shards
-	tombstones *heal.Tombs
-	lost       *heal.Lost
-	repairs    *heal.Repairs
-	passes     *heal.Passes
-	returned   *heal.Returned
-	doubts     *heal.Doubts
-	scrubs     *Scrubs
-	features   upgrade.Gate
+	shardRepairer      *heal.Shards
+	tombstoneCollector *heal.Tombs
+	lostRecords        *heal.Lost
+	repairer           *heal.Repairs
+	repairScheduler    *heal.Passes
+	driveCatchUp       *heal.Returned
+	checkInvalidations *heal.Doubts
+	scrubber           *Scrubs
+	features           upgrade.Gate
 	// Checks coordinates the check between processes. If nil, this process runs it.
 	Checks Checks
 	// CheckEvery is the minimum interval between automatic checks. A negative value disables them.
@@ -52,15 +52,15 @@ type Check struct {
 	RequestsSaved func(context.Context)
 
 	// The fields below are used only by the jobs goroutine.
-	state           checkState
-	stateLoaded     bool
-	meter           work.Meter
-	lostListLoaded  bool // this process's list of lost registers has been loaded
-	partial         partialCheckState
-	rounds          checkRound // the sum of all drives' rounds at the last poll
-	roundsRequested time.Time
-	roundsAdvanced  time.Time // when the rounds field last changed
-	unfinished      []uint16  // the drives whose rounds were unfinished at the last poll
+	state                  checkState
+	stateLoaded            bool
+	meter                  work.Meter
+	lostListLoaded         bool // this process's list of lost registers has been loaded
+	partial                partialCheckState
+	totalScrubProgress     checkScrubProgress // the sum of all drives' rounds at the last poll
+	scrubRoundsRequestedAt time.Time
+	scrubProgressChangedAt time.Time // when totalScrubProgress last changed
+	drivesStillScrubbing   []uint16  // the drives whose rounds were unfinished at the last poll
 	// knownLost holds up to maxKnownLost registers that the running check has found to be lost.
 	knownLost map[string]bool
 
@@ -76,12 +76,12 @@ type Check struct {
 
 // NewCheck returns a Check. The last argument is the minimum interval between automatic checks. A
 // negative value disables them.
-func NewCheck(returned *heal.Returned, checks Checks, interval time.Duration) *Check {
-	passes := returned.Passes
-	return &Check{Env: passes.Env, shards: passes.Repairs.Shards, tombstones: passes.Tombs, lost: passes.Lost,
-		repairs: passes.Repairs, passes: passes, returned: returned, doubts: returned.Doubts,
-		scrubs: NewScrubs(passes.Env, passes.Repairs.Lists), features: upgrade.At(0),
-		Checks: checks, CheckEvery: interval}
+func NewCheck(driveCatchUp *heal.Returned, coordinatorLink Checks, interval time.Duration) *Check {
+	repairScheduler := driveCatchUp.Passes
+	return &Check{Env: repairScheduler.Env, shardRepairer: repairScheduler.Repairs.Shards, tombstoneCollector: repairScheduler.Tombs, lostRecords: repairScheduler.Lost,
+		repairer: repairScheduler.Repairs, repairScheduler: repairScheduler, driveCatchUp: driveCatchUp, checkInvalidations: driveCatchUp.Doubts,
+		scrubber: NewScrubs(repairScheduler.Env, repairScheduler.Repairs.Lists), features: upgrade.At(0),
+		Checks: coordinatorLink, CheckEvery: interval}
 }
 
 // checkState is the state of the check, stored on every local drive.
@@ -125,8 +125,8 @@ type checkState struct {
 	VerifiedKeys KeyFindings `json:",omitzero"`
 }
 
-// awaitsRounds reports whether the walk has ended and the drives must read their shards.
-func (s *checkState) awaitsRounds() bool { return s.Walked && s.Round != 0 && s.Shards > 0 }
+// awaitsScrubRounds reports whether the walk has ended and the drives must read their shards.
+func (s *checkState) awaitsScrubRounds() bool { return s.Walked && s.Round != 0 && s.Shards > 0 }
 
 // loadState reads the newest copy of the state.
 func (c *Check) loadState(ctx context.Context) error {
@@ -152,7 +152,7 @@ func (c *Check) loadState(ctx context.Context) error {
 		state.VerifiedFrom, state.Read = state.Verified, state.Verified
 	}
 	c.stateLoaded = true
-	c.lost.Take(c.state.Lost, c.state.WrittenOff)
+	c.lostRecords.Take(c.state.Lost, c.state.WrittenOff)
 	c.updateStatus(health.JobRunning, nil)
 	c.mu.Lock()
 	c.isLoadedCoordinator = true
@@ -167,7 +167,7 @@ func (c *Check) saveState(ctx context.Context) error {
 	state := &c.state
 	state.Serial++
 	if c.Checks == nil {
-		state.Lost, state.WrittenOff = c.lost.Cursors()
+		state.Lost, state.WrittenOff = c.lostRecords.Cursors()
 	}
 	drives := c.Local()
 	if state.After == nil {
@@ -200,15 +200,15 @@ func (c *Check) updateStatus(jobState string, err error) {
 		job.LastErr = err.Error()
 	}
 	totalBytes := state.TotalBytes
-	if state.awaitsRounds() { // Progress starts again, in proportion to the shards that were read.
-		done := min(float64(c.rounds.Shards)/float64(state.Shards), 1)
+	if state.awaitsScrubRounds() { // Progress starts again, in proportion to the shards that were read.
+		done := min(float64(c.totalScrubProgress.Shards)/float64(state.Shards), 1)
 		job.Phase, job.Done, job.Total = health.PhaseShards, int64(done*float64(state.Done)), state.Done
-		job.Shards, job.Bytes, totalBytes = c.rounds.Shards, c.rounds.Bytes, state.Bytes
-		if job.Bad += c.rounds.Found; !c.rounds.Queued {
-			job.Repaired += c.rounds.Found
+		job.Shards, job.Bytes, totalBytes = c.totalScrubProgress.Shards, c.totalScrubProgress.Bytes, state.Bytes
+		if job.Bad += c.totalScrubProgress.Found; !c.totalScrubProgress.Queued {
+			job.Repaired += c.totalScrubProgress.Found
 		}
-		if err == nil && len(c.unfinished) > 0 && work.Passed(c.Now(), c.roundsAdvanced, stalledAfter) {
-			job.LastErr = fmt.Sprintf("the scrubs of drives %v report no progress; see the logs of their nodes", c.unfinished)
+		if err == nil && len(c.drivesStillScrubbing) > 0 && work.Passed(c.Now(), c.scrubProgressChangedAt, stalledAfter) {
+			job.LastErr = fmt.Sprintf("the scrubs of drives %v report no progress; see the logs of their nodes", c.drivesStillScrubbing)
 		}
 	}
 	c.meter.Mark(c.Now(), job.Done, job.Bytes)
@@ -232,7 +232,7 @@ func (c *Check) Work(ctx context.Context) error {
 		return err
 	}
 	state := &c.state
-	if err := c.persistTaint(ctx); err != nil {
+	if err := c.persistInvalidation(ctx); err != nil {
 		return err
 	}
 	if err := c.KeepLost(ctx); err != nil {
@@ -249,8 +249,8 @@ func (c *Check) Work(ctx context.Context) error {
 	if c.RequestsSaved != nil {
 		c.RequestsSaved(ctx)
 	}
-	if !state.awaitsRounds() {
-		c.scrubs.requestRounds(ctx, 0)
+	if !state.awaitsScrubRounds() {
+		c.scrubber.requestScrubRounds(ctx, 0)
 	}
 	if state.Begun.IsZero() {
 		return c.runPartialCheck(ctx)
@@ -264,15 +264,15 @@ func (c *Check) Work(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err != nil {
-		c.scrubs.requestRounds(ctx, 0)
+		c.scrubber.requestScrubRounds(ctx, 0)
 		c.updateStatus(health.JobWaiting, err)
 	}
 	return c.KeepLost(ctx)
 }
 
-// persistTaint persists any new reason why the last result is invalid.
-func (c *Check) persistTaint(ctx context.Context) error {
-	reason, newlyOffline := c.doubts.Why()
+// persistInvalidation persists any new reason why the last result is invalid.
+func (c *Check) persistInvalidation(ctx context.Context) error {
+	reason, newlyOffline := c.checkInvalidations.Why()
 	state := &c.state
 	// An older release does not record which drives were offline. An empty list means all drives.
 	offlineKnown := state.Tainted != heal.WasAway || len(state.Away) > 0
@@ -296,9 +296,9 @@ func (c *Check) persistTaint(ctx context.Context) error {
 		c.mu.Unlock()
 	}
 	if offlineKnown {
-		c.doubts.Kept(reason, offline)
+		c.checkInvalidations.Kept(reason, offline)
 	} else {
-		c.doubts.KeptAll(reason)
+		c.checkInvalidations.KeptAll(reason)
 	}
 	return nil
 }
@@ -326,11 +326,11 @@ func (c *Check) reasonToCheck() checkReason {
 	now := c.Now()
 	_, offline := c.Members(c.Layout())
 	dataMoving := c.Replacing() || c.PlanOpen()
-	if c.doubts.Wanted() {
+	if c.checkInvalidations.Wanted() {
 		return dueRequested
 	}
 	settings := c.Settings()
-	idle := len(offline) == 0 && !dataMoving && c.passes.Idle() && !settings.Paused
+	idle := len(offline) == 0 && !dataMoving && c.repairScheduler.Idle() && !settings.Paused
 	period := settings.ScrubPeriod
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -374,8 +374,8 @@ func (c *Check) startCheck(ctx context.Context, reason checkReason) {
 			state.Total = max(state.Total, shards)
 		}
 	}
-	c.doubts.Granted()
-	c.meter, c.knownLost, c.rounds, c.unfinished = work.Meter{}, nil, checkRound{}, nil
+	c.checkInvalidations.Granted()
+	c.meter, c.knownLost, c.totalScrubProgress, c.drivesStillScrubbing = work.Meter{}, nil, checkScrubProgress{}, nil
 }
 
 // checkRemaining walks the remaining registers, and finishes the check if the drives have read
@@ -392,7 +392,7 @@ func (c *Check) checkRemaining(ctx context.Context) error {
 		if !c.isCoordinator() {
 			return nil // another process continues it
 		}
-		if state.Periodic && state.Tainted == "" && !c.doubts.Wanted() && !c.InWindow() {
+		if state.Periodic && state.Tainted == "" && !c.checkInvalidations.Wanted() && !c.InWindow() {
 			if c.Now().Sub(state.Begun) > c.Settings().ScrubPeriod/2 {
 				c.WarnShortWindow(work.JobCheck, "the integrity check has been running for more than half of the scrub period")
 			}
@@ -408,13 +408,13 @@ func (c *Check) checkRemaining(ctx context.Context) error {
 			return err
 		}
 	}
-	if state.awaitsRounds() {
+	if state.awaitsScrubRounds() {
 		layout := c.Layout()
 		drives, err := c.stableDrives(ctx, layout)
 		if err == nil {
-			err = c.pollRounds(ctx, slices.DeleteFunc(drives, func(drive node.Drive) bool { return !work.Placed(layout, drive.Num()) }))
+			err = c.pollScrubRounds(ctx, slices.DeleteFunc(drives, func(drive node.Drive) bool { return !work.Placed(layout, drive.Num()) }))
 		}
-		if err != nil || !c.rounds.Done || c.Layout().Number() != layout.Number() {
+		if err != nil || !c.totalScrubProgress.Done || c.Layout().Number() != layout.Number() {
 			c.updateStatus(health.JobRunning, nil)
 			return errs.Wrap(op, err)
 		}
@@ -448,10 +448,10 @@ func (c *Check) stableDrives(ctx context.Context, layout *placement.Layout) ([]n
 func (c *Check) finishCheck(ctx context.Context) error {
 	const op = "verify.finishCheck"
 	state := &c.state
-	if err := c.persistTaint(ctx); err != nil {
+	if err := c.persistInvalidation(ctx); err != nil {
 		return err
 	}
-	if state.Bad > state.Repaired+state.LostRecords || c.rounds.Queued {
+	if state.Bad > state.Repaired+state.LostRecords || c.totalScrubProgress.Queued {
 		if err := c.requireOnlyLosses(ctx); err != nil {
 			return errs.Wrap(op, err)
 		}
@@ -459,14 +459,14 @@ func (c *Check) finishCheck(ctx context.Context) error {
 	if _, offline := c.Members(c.Layout()); len(offline) > 0 {
 		return errs.E(op, errs.Unavailable, "a drive is offline")
 	}
-	listed, _ := c.lost.Names()
+	listed, _ := c.lostRecords.Names()
 	for _, addr := range listed {
 		if !c.knownLost[string(addr.AppendTo(nil))] {
-			c.repairs.Classify(ctx, addr) // This removes it from the list if it was deleted or overwritten.
+			c.repairer.Classify(ctx, addr) // This removes it from the list if it was deleted or overwritten.
 		}
 	}
 	previousState := *state
-	if state.Bad += c.rounds.Found; c.rounds.Queued { // The rounds do not count losses.
+	if state.Bad += c.totalScrubProgress.Found; c.totalScrubProgress.Queued { // The rounds do not count losses.
 		state.Bad += max(int64(len(c.knownLost))-state.LostRecords, 0)
 	}
 	state.LostRecords = min(max(state.LostRecords, int64(len(c.knownLost))), state.Bad-state.Repaired)
@@ -506,7 +506,7 @@ func (c *Check) finishCheck(ctx context.Context) error {
 		c.Logger.Error("the integrity check found encrypted data whose key is missing or unavailable",
 			"missing", keys.Missing, "unchecked", keys.Unchecked, "examples", keys.Examples, "cause", keys.Cause)
 	}
-	if lost, _ := c.lost.Names(); state.LostRecords > 0 || len(lost) > 0 {
+	if lost, _ := c.lostRecords.Names(); state.LostRecords > 0 || len(lost) > 0 {
 		message = "integrity check finished: some data is lost; run `ostraka admin lost list`"
 	}
 	c.knownLost = nil
@@ -542,7 +542,7 @@ func (c *Check) requireOnlyLosses(ctx context.Context) error {
 				if c.knownLost[string(after.AppendTo(nil))] {
 					continue
 				}
-				if outcome := c.repairs.Classify(ctx, *after); outcome == loss.Lost {
+				if outcome := c.repairer.Classify(ctx, *after); outcome == loss.Lost {
 					c.rememberLost(after)
 				} else if outcome != loss.Readable && outcome != loss.WrittenOff {
 					return errs.E("verify.finishCheck", errs.Unavailable, "some problems could not be repaired yet")
@@ -605,12 +605,12 @@ func (c *Check) KeepLost(ctx context.Context) error {
 	if err := load(ctx); err != nil {
 		return err
 	}
-	if !c.lost.Unkept() {
+	if !c.lostRecords.Unkept() {
 		return nil
 	}
 	err := save(ctx)
 	if err != nil {
-		c.lost.KeepAgain()
+		c.lostRecords.KeepAgain()
 	}
 	return err
 }

@@ -26,7 +26,7 @@ type Checks interface {
 	// coordinators, the only effect is duplicate work.
 	Mine() bool
 	// Exchange sends a message to the coordinator, whose Runner handles it in CheckAnswer.
-	Exchange(ctx context.Context, note []byte) (answer []byte, err error)
+	Exchange(ctx context.Context, request []byte) (response []byte, err error)
 }
 
 // checkMessage is the message that a process sends to the coordinator.
@@ -73,18 +73,18 @@ func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 		return nil, errs.E(op, errs.Unavailable, "the integrity check's progress has not been loaded yet")
 	}
 	if message.Taint == heal.WasAway {
-		c.doubts.TaintAway(message.Away...)
+		c.checkInvalidations.TaintAway(message.Away...)
 	} else if message.Taint != "" {
-		c.doubts.Taint(message.Taint)
+		c.checkInvalidations.Taint(message.Taint)
 	}
 	if message.Want {
-		c.doubts.StartCheck()
+		c.checkInvalidations.StartCheck()
 	}
-	report := checkReport{Round: c.scrubs.requestedRound()}
+	report := checkReport{Round: c.scrubber.requestedCheckID()}
 	// Read the unpersisted reason to distrust the last check before reading the state. If the
 	// reason is persisted in between, the state includes it.
-	reason, _ := c.doubts.Why()
-	lost, more := c.lost.Names()
+	reason, _ := c.checkInvalidations.Why()
+	lost, more := c.lostRecords.Names()
 	c.mu.Lock()
 	report.State, report.Job, report.MoreLost = c.publishedState, c.job, more
 	c.mu.Unlock()
@@ -105,14 +105,14 @@ func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 
 // syncWithCoordinator sends this process's findings to the coordinator and adopts its report.
 func (c *Check) syncWithCoordinator(ctx context.Context) error {
-	message := checkMessage{Want: c.doubts.Wanted()}
-	if message.Taint, message.Away = c.doubts.Why(); message.Taint != heal.WasAway {
+	message := checkMessage{Want: c.checkInvalidations.Wanted()}
+	if message.Taint, message.Away = c.checkInvalidations.Why(); message.Taint != heal.WasAway {
 		message.Away = nil
 	}
 	c.mu.Lock()
 	c.isLoadedCoordinator = false
 	c.mu.Unlock()
-	c.rounds, c.knownLost = checkRound{}, nil
+	c.totalScrubProgress, c.knownLost = checkScrubProgress{}, nil
 	c.stateLoaded = false // reload the state from the drives on becoming the coordinator
 	if err := c.KeepLost(ctx); err != nil {
 		return err
@@ -143,11 +143,11 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 		}
 	}
 	c.mu.Unlock()
-	c.doubts.Kept(message.Taint, message.Away) // the adopted state includes the reason
+	c.checkInvalidations.Kept(message.Taint, message.Away) // the adopted state includes the reason
 	if message.Want {
-		c.doubts.Granted()
+		c.checkInvalidations.Granted()
 	}
-	c.scrubs.requestRounds(ctx, report.Round)
+	c.scrubber.requestScrubRounds(ctx, report.Round)
 	c.refreshSurvey(ctx)
 	return nil
 }
@@ -173,7 +173,7 @@ type coordinatorReport struct {
 // Lost returns the first few records that have too few intact shards, as far as this process or the
 // coordinator knows. The result more is true if there are others.
 func (c *Check) Lost() (lost []metadata.Address, more bool) {
-	lost, more = c.lost.Names()
+	lost, more = c.lostRecords.Names()
 	locallyLost := lost
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -237,7 +237,7 @@ func (c *Check) loadLocalLostList(ctx context.Context) error {
 		if err := c.Load(ctx, drive, work.JobLost, &stored); err != nil {
 			return err
 		}
-		c.lost.Take(stored.Names, stored.WrittenOff)
+		c.lostRecords.Take(stored.Names, stored.WrittenOff)
 	}
 	c.lostListLoaded = true
 	return nil
@@ -247,7 +247,7 @@ func (c *Check) loadLocalLostList(ctx context.Context) error {
 // at least one drive stores the list.
 func (c *Check) saveLocalLostList(ctx context.Context) error {
 	var stored localLostList
-	stored.Names, stored.WrittenOff = c.lost.Cursors()
+	stored.Names, stored.WrittenOff = c.lostRecords.Cursors()
 	savedCopies := 0
 	var failures []error
 	for _, drive := range c.Local() {

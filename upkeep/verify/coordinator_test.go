@@ -242,7 +242,7 @@ func TestLastReadAdvancesWithTheEndOfAFullCheck(t *testing.T) {
 		procs.runJobs(t)
 		for i, runner := range procs.runners {
 			if s := runner.Status(); !s.Read.Equal(w.Clock.Now()) || !s.VerifiedFrom.Equal(s.Read) {
-				t.Errorf("after check %d, which started at %v, process %d reports the last read at %v", round, s.VerifiedFrom, i, s.Read)
+				t.Errorf("after check %d, which started at %v, process %d reports the last full read at %v, want both at %v", round, s.VerifiedFrom, i, s.Read, w.Clock.Now())
 			}
 		}
 	}

@@ -23,7 +23,7 @@ func (c *Check) CheckPage(ctx context.Context) error { return c.checkPage(ctx) }
 
 func (c *Check) FinishCheck(ctx context.Context) error { return c.finishCheck(ctx) }
 
-func (c *Check) PersistTaint(ctx context.Context) error { return c.persistTaint(ctx) }
+func (c *Check) PersistTaint(ctx context.Context) error { return c.persistInvalidation(ctx) }
 
 func (c *Check) LoadState(ctx context.Context) error { return c.loadState(ctx) }
 

@@ -13,13 +13,13 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// inspection specifies how thoroughly a walk examines each shard.
-type inspection uint8
+// inspectionDepth specifies how thoroughly a walk examines each shard.
+type inspectionDepth uint8
 
 const (
-	confirmPresence inspection = iota // The shard exists, and has the length that its row specifies.
-	matchRows                         // Its row also matches the record. A scrub then verifies the shard against the row.
-	readContents                      // The shard is read and verified.
+	confirmPresence inspectionDepth = iota // The shard exists, and has the length that its row specifies.
+	matchRows                              // Its row also matches the record. A scrub then verifies the shard against the row.
+	readContents                           // The shard is read and verified.
 )
 
 // verifiedPage is the result of verifying one page, and the start of the next.
@@ -35,7 +35,7 @@ type verifiedPage struct {
 // verifyRegisters verifies and repairs one page of registers. The last two arguments are passed to
 // Check.inspectRegisters.
 func (c *Check) verifyRegisters(
-	ctx context.Context, layout *placement.Layout, registerPage *sweep.Page, depth inspection, includesDrive func(driveNum uint16) bool,
+	ctx context.Context, layout *placement.Layout, registerPage *sweep.Page, depth inspectionDepth, includesDrive func(driveNum uint16) bool,
 ) (page verifiedPage, err error) {
 	if err := c.Pace.Take(ctx, len(registerPage.List)*work.NominalBytes); err != nil {
 		return page, err
@@ -48,12 +48,12 @@ func (c *Check) verifyRegisters(
 		register := &registerPage.List[index]
 		if !failed[index] {
 			if row, _ := register.Top(); row != nil && row.State.Current == nil {
-				c.tombstones.Hint(&register.Addr)
+				c.tombstoneCollector.Hint(&register.Addr)
 			}
 			continue
 		}
-		writtenBefore := c.shards.Written.Load()
-		result, err := c.repairs.RepairRecord(ctx, register.Addr)
+		writtenBefore := c.shardRepairer.Written.Load()
+		result, err := c.repairer.RepairRecord(ctx, register.Addr)
 		if ctx.Err() != nil {
 			return page, ctx.Err()
 		}
@@ -70,7 +70,7 @@ func (c *Check) verifyRegisters(
 			}
 			c.Logger.Warn("the integrity check found damage that cannot be repaired yet", "bucket",
 				register.Addr.Bucket, "err", err)
-		case c.shards.Written.Load() != writtenBefore || !register.Equal(func(uint16) bool { return true }) &&
+		case c.shardRepairer.Written.Load() != writtenBefore || !register.Equal(func(uint16) bool { return true }) &&
 			!register.Unsettled:
 			page.findings++
 			page.repaired++
@@ -89,7 +89,7 @@ func (c *Check) verifyRegisters(
 //
 // The callback selects the drives whose shards are checked. If it is nil, all drives are checked.
 func (c *Check) inspectRegisters(
-	ctx context.Context, layout *placement.Layout, registers []sweep.Register, depth inspection,
+	ctx context.Context, layout *placement.Layout, registers []sweep.Register, depth inspectionDepth,
 	includesDrive func(driveNum uint16) bool,
 ) (failed []bool, shards, bytes int64) {
 	failed = make([]bool, len(registers))
@@ -102,11 +102,11 @@ func (c *Check) inspectRegisters(
 		}
 		row, _ := register.Top()
 		hasWriteOff := false // The repair examines such a version, and removes the mark if it is readable.
-		unmarked := func(v *metadata.Version) bool {
+		isNotWrittenOff := func(v *metadata.Version) bool {
 			hasWriteOff = hasWriteOff || v.WriteOff != nil
 			return !hasWriteOff
 		}
-		err := c.BodiesOf(ctx, register.Group, register.Addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, unmarked, func(data *metadata.Data) error {
+		err := c.BodiesOf(ctx, register.Group, register.Addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, isNotWrittenOff, func(data *metadata.Data) error {
 			for chunkIndex := range data.Chunks() {
 				chunkGroup := work.ChunkGroup(layout, register.Group, data, chunkIndex)
 				positions, err := work.PlacesOf(chunkGroup, data)
@@ -155,7 +155,7 @@ type expectedShard struct {
 }
 
 // inspectShard reports whether a drive has the shard that the record at addr references.
-func (c *Check) inspectShard(ctx context.Context, driveNum uint16, addr *metadata.Address, shard *expectedShard, depth inspection) bool {
+func (c *Check) inspectShard(ctx context.Context, driveNum uint16, addr *metadata.Address, shard *expectedShard, depth inspectionDepth) bool {
 	drive, ok := c.Drive(driveNum)
 	cost := work.NominalBytes / 8
 	if depth == readContents && shard.inline { // VerifyShard charges only for files.

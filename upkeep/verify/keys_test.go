@@ -37,13 +37,13 @@ func TestCheckReportsVersionsWhoseKeyIsMissing(t *testing.T) {
 				status.MissingKeys, status.Why, state, missing, reason)
 		}
 	}
-	expectStatus("missing key", runCheck(errs.E("test", errs.NotFound, "ledger lost its key")), health.StateDegraded, 2,
-		"ledger lost its key")
+	expectStatus("missing key", runCheck(errs.E("test", errs.NotFound, "the encryption key is missing")), health.StateDegraded, 2,
+		"the encryption key is missing")
 	w.Reborn()
 	if err := w.Healer.Parts.Check.LoadState(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	expectStatus("after a restart", w.Healer.Status(), health.StateDegraded, 2, "ledger lost its key")
+	expectStatus("after a restart", w.Healer.Status(), health.StateDegraded, 2, "the encryption key is missing")
 	w.Heal()
 	expectStatus("KMS offline", runCheck(errs.E("test", errs.Unavailable, "the KMS is offline")), health.StateUnknown, 0,
 		"the KMS is offline")

@@ -61,9 +61,9 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 	state, partial := &c.state, &c.partial
 	layout := c.Layout()
 	online, offline := c.Members(layout)
-	driveEvents := c.doubts.Events()
-	if !c.PartialCheckDue(state) || len(offline) > 0 || c.Replacing() || c.PlanOpen() || c.returned.Pending() ||
-		!c.passes.Idle() || c.Now().Before(partial.notBefore) {
+	driveEvents := c.checkInvalidations.Events()
+	if !c.PartialCheckDue(state) || len(offline) > 0 || c.Replacing() || c.PlanOpen() || c.driveCatchUp.Pending() ||
+		!c.repairScheduler.Idle() || c.Now().Before(partial.notBefore) {
 		partial.Running = false
 		return nil
 	}
@@ -91,7 +91,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		if c.Paused() || !c.isCoordinator() || c.Replacing() || c.PlanOpen() {
 			return nil // resumed later
 		}
-		if c.doubts.Wanted() {
+		if c.checkInvalidations.Wanted() {
 			return nil // the requested full check supersedes it
 		}
 		var registers *sweep.Page
@@ -116,7 +116,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		if partial.cursor, more = sweep.CursorOf(page.next), page.more; partial.chunks != nil || !more && keySlices != nil {
 			partial.chunks, more = &end, end != node.EndOfShards
 		}
-		if c.doubts.Events() != partial.Seen {
+		if c.checkInvalidations.Events() != partial.Seen {
 			return nil // the next call starts over
 		}
 	}
@@ -124,10 +124,10 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		return nil
 	}
 	partial.Running = false
-	if err := c.persistTaint(ctx); err != nil {
+	if err := c.persistInvalidation(ctx); err != nil {
 		return err
 	}
-	if c.doubts.Events() != partial.Seen || state.Tainted != heal.WasAway {
+	if c.checkInvalidations.Events() != partial.Seen || state.Tainted != heal.WasAway {
 		return nil
 	}
 	previousState := *state

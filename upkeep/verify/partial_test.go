@@ -143,7 +143,7 @@ func TestPartialCheckFindsLaterChunksOfRecordsOnOtherDrives(t *testing.T) {
 	for name, features := range map[string]upgrade.Gate{"finalized": nil, "not finalized": upgrade.At(4)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			const returned = 2
+			const returnedDrive = 2
 			w := newWorldOf(t, object.Unversioned, 7)
 			config := w.Healer.Config
 			config.CheckEvery, config.Features = 7*24*time.Hour, features
@@ -151,22 +151,22 @@ func TestPartialCheckFindsLaterChunksOfRecordsOnOtherDrives(t *testing.T) {
 			layout := w.Control.Layout()
 			var keys []string
 			for i := 0; len(keys) < 4; i++ {
-				if key := fmt.Sprint("backup-", i); layout.Group(layout.PartitionOf(1, []byte(key))).Position(returned) < 0 {
+				if key := fmt.Sprint("backup-", i); layout.Group(layout.PartitionOf(1, []byte(key))).Position(returnedDrive) < 0 {
 					keys = append(keys, key)
 					w.Put(key, 12*64<<10)
 				}
 			}
 			w.Heal()
 			verified := w.Check().Verified
-			w.Down[returned].Store(true)
+			w.Down[returnedDrive].Store(true)
 			w.Heal()
 			w.Check()
-			w.Down[returned].Store(false)
+			w.Down[returnedDrive].Store(false)
 			// The drive has lost the rows of some shards, and the pack of all others.
 			for _, key := range keys[:2] {
-				w.Vanish(returned, key)
+				w.Vanish(returnedDrive, key)
 			}
-			shards := shardtest.Shards(w.FS, w.Paths[returned-1])
+			shards := shardtest.Shards(w.FS, w.Paths[returnedDrive-1])
 			if len(shards) == 0 || w.FS.Remove(shards[0].Path) != nil {
 				t.Fatalf("test setup: cannot remove the pack of the shards %v", shards)
 			}

@@ -92,7 +92,7 @@ func TestEachProcessReadsItsOwnShardsOnce(t *testing.T) {
 	}
 	for i, counter := range counters {
 		if verified, scrubbed := counter.verified.Load(), counter.scrubbed.Load(); verified != 0 || scrubbed != shards/2 {
-			t.Errorf("process %d verified %d single shards and scrubbed %d, want 0 and %d", i, verified, scrubbed, shards/2)
+			t.Errorf("process %d verified %d shards individually and scrubbed %d, want 0 and %d", i, verified, scrubbed, shards/2)
 		}
 	}
 	w.Pass(29 * 24 * time.Hour)
@@ -115,7 +115,7 @@ func TestCheckFindsDamageThatIsNewerThanTheLastRound(t *testing.T) {
 			w.Healer.StartCheck()
 			w.Check()
 			if scrubbed := counter.scrubbed.Load(); (scrubbed == 0) != (version == 4) {
-				t.Errorf("the check scrubbed %d shards at cluster version %d", scrubbed, version)
+				t.Errorf("the check scrubbed %d shards at cluster version %d, want none at version 4 and some at later versions", scrubbed, version)
 			}
 			// The last chunk can be in another partition than the record.
 			for key, count := range map[string]int{"key-006": 1, "key-005": 3} {
@@ -154,7 +154,7 @@ func TestRoundsAndCheckWaitForOtherWork(t *testing.T) {
 	runWork(t, coordinator, follower)
 	w.Down[2].Store(false)
 	if scrubbed := counter.scrubbed.Load(); scrubbed != 0 {
-		t.Errorf("the follower scrubbed %d shards while the check could not proceed", scrubbed)
+		t.Errorf("the follower scrubbed %d shards while a drive was offline, want 0", scrubbed)
 	}
 	runWork(t, coordinator, follower)
 	planOpen := true
@@ -168,8 +168,8 @@ func TestRoundsAndCheckWaitForOtherWork(t *testing.T) {
 	}
 }
 
-// wrongRows makes the shard rows of one drive disagree with the records.
-type wrongRows struct {
+// wrongRowDrives makes the shard rows of one drive disagree with the records.
+type wrongRowDrives struct {
 	*readCounter
 	change func(*disk.ShardRow)
 }
@@ -179,7 +179,7 @@ type wrongRowDrive struct {
 	change func(*disk.ShardRow)
 }
 
-func (r wrongRows) Shards(driveNum uint16) (node.Drive, bool) {
+func (r wrongRowDrives) Shards(driveNum uint16) (node.Drive, bool) {
 	drive, ok := r.readCounter.Shards(driveNum)
 	return wrongRowDrive{drive, r.change}, ok
 }
@@ -200,10 +200,10 @@ func TestShardIsVerifiedAgainstTheRecordIfItsRowDiffers(t *testing.T) {
 		"size":    func(row *disk.ShardRow) { row.Size++ },
 		"address": func(row *disk.ShardRow) { row.Address.Bucket++ },
 	} {
-		w.Healer.All = wrongRows{counter, change}
+		w.Healer.All = wrongRowDrives{counter, change}
 		w.Healer.StartCheck()
 		if w.Check(); counter.verified.Swap(0) == 0 {
-			t.Errorf("no shard was verified although its row has another %s", name)
+			t.Errorf("the check verified no shard individually, although the shard rows have the wrong %s", name)
 		}
 	}
 }
@@ -226,7 +226,7 @@ func TestNewDriveNeedsNoFinishedScrub(t *testing.T) {
 	w.runUntilStable()
 	w.Pass(80 * day)
 	if status := w.runUntilStable(); status.State != health.StateUnknown {
-		t.Fatalf("80 days after the last read, the status is %+v, want unknown", status)
+		t.Fatalf("80 days after the last full read, the status is %+v, want unknown", status)
 	}
 	local, created := w.Healer.Config.Local, w.Clock.Now().Add(-day)
 	w.Healer.BoundedDrives.Open = func() (drives []node.Drive) {
@@ -236,12 +236,12 @@ func TestNewDriveNeedsNoFinishedScrub(t *testing.T) {
 		return drives
 	}
 	if status := w.runUntilStable(); status.State != health.StateHealthy || !status.Read.Equal(created) {
-		t.Errorf("with drives that are a day old, the status is %+v, want healthy", status)
+		t.Errorf("with drives that are a day old, the status is %+v, want healthy with Read = %v (their creation time)", status, created)
 	}
 }
 
-// passUntil advances the clock to the next time at which the UTC hour starts.
-func (w *world) passUntil(hour time.Duration) {
+// advanceClockToHour advances the clock to the next time at which the UTC hour starts.
+func (w *world) advanceClockToHour(hour time.Duration) {
 	const day = 24 * time.Hour
 	now := w.Clock.Now()
 	w.Pass((now.Truncate(day).Add(hour*time.Hour).Sub(now)+day-1)%day + 1)
@@ -256,25 +256,25 @@ func TestScrubDoesItsShareInsideTheWindow(t *testing.T) {
 	w.Heal()
 	w.Healer.Configure(health.Settings{Window: "22:00-04:00", ScrubPeriod: 4 * 24 * time.Hour})
 	for day, want := range []int{2, 1, 1, 2, 2} { // A round has five full steps and an empty one.
-		w.passUntil(12)
-		outside := w.runDueScrubSteps(1)
-		w.passUntil(22)
-		atOpening := w.runDueScrubSteps(1)
-		w.passUntil(3)
-		if later := w.runDueScrubSteps(1); outside != 0 || atOpening != want || later != 0 {
-			t.Errorf("day %d: %d steps ran outside the window, %d at its opening and %d later, want 0, %d and 0", day, outside, atOpening, later, want)
+		w.advanceClockToHour(12)
+		stepsOutsideWindow := w.runDueScrubSteps(1)
+		w.advanceClockToHour(22)
+		stepsAtOpening := w.runDueScrubSteps(1)
+		w.advanceClockToHour(3)
+		if stepsAfterOpening := w.runDueScrubSteps(1); stepsOutsideWindow != 0 || stepsAtOpening != want || stepsAfterOpening != 0 {
+			t.Errorf("day %d: %d scrub steps ran outside the maintenance window, %d at its opening and %d later, want 0, %d and 0", day, stepsOutsideWindow, stepsAtOpening, stepsAfterOpening, want)
 		}
 	}
 	if warnings := w.Healer.Status().WindowWarnings; len(warnings) != 0 {
-		t.Errorf("the window is long enough, but the warnings are %q", warnings)
+		t.Errorf("with a long enough maintenance window, the warnings are %q, want none", warnings)
 	}
-	w.passUntil(12)
+	w.advanceClockToHour(12)
 	w.Pass(4 * 24 * time.Hour)
-	w.passUntil(22)
+	w.advanceClockToHour(22)
 	w.runDueScrubSteps(1)
 	w.requireWarning("more than two days behind")
 	w.Healer.Configure(health.Settings{Window: "22:00-22:01", Rate: 1})
-	w.passUntil(12)
+	w.advanceClockToHour(12)
 	w.runDueScrubSteps(1)
 	w.requireWarning("minutes a day")
 	w.Healer.Configure(health.Settings{Window: "22:00-04:00", ScrubPeriod: time.Hour})
@@ -282,7 +282,7 @@ func TestScrubDoesItsShareInsideTheWindow(t *testing.T) {
 	w.requireWarning("scrub period")
 	w.Healer.StartScrub(1)
 	if w.runDueScrubSteps(1) == 0 {
-		t.Error("a requested scrub waits for the window")
+		t.Error("a requested scrub waited for the maintenance window, want it to start immediately")
 	}
 }
 
@@ -300,23 +300,23 @@ func TestOnlyPeriodicChecksWaitForTheWindow(t *testing.T) {
 	w.putSevenKeys()
 	w.Rewire(func(config *upkeep.Config) { config.CheckEvery = 7 * day })
 	w.Healer.Configure(health.Settings{Window: "22:00-04:00"})
-	w.passUntil(12)
-	first := w.runUntilStable().Verified
-	if first.IsZero() {
-		t.Fatal("the first check waits for the window")
+	w.advanceClockToHour(12)
+	firstCheckTime := w.runUntilStable().Verified
+	if firstCheckTime.IsZero() {
+		t.Fatal("the first check waited for the maintenance window, want it to run immediately")
 	}
 	w.Pass(8 * day)
 	if status := w.runUntilStable(); len(status.Jobs) != 1 || status.State != health.StateHealthy {
-		t.Errorf("outside the window, the status is %+v, want healthy without a new check", status)
+		t.Errorf("outside the maintenance window, the status is %+v, want healthy without a new check", status)
 	}
 	number := w.Healer.WindowNumber()
-	w.passUntil(22)
+	w.advanceClockToHour(22)
 	if got, period := w.Healer.WindowNumber(), w.Healer.ScanPeriod(day); got != number+1 || period != 18*time.Hour {
-		t.Errorf("the window number went from %d to %d, and the scan period is %v; want the next number and 18h", number, got, period)
+		t.Errorf("the maintenance window's number went from %d to %d, and the scan period is %v; want the next number and 18h", number, got, period)
 	}
-	second := w.Check().Verified
-	if !second.After(first) {
-		t.Error("no check ran inside the window")
+	secondCheckTime := w.Check().Verified
+	if !secondCheckTime.After(firstCheckTime) {
+		t.Error("no automatic check ran inside the maintenance window")
 	}
 	// The next check is still running when the window closes.
 	w.Pass(8 * day)
@@ -329,8 +329,8 @@ func TestOnlyPeriodicChecksWaitForTheWindow(t *testing.T) {
 	w.Healer.Concurrency = 1
 	w.Check()
 	w.Pass(16 * day)
-	if status := w.Check(); status.Jobs[0].State != health.JobWaiting || !status.Verified.Equal(second) {
-		t.Errorf("after the window has closed, the status is %+v, want a waiting check", status)
+	if status := w.Check(); status.Jobs[0].State != health.JobWaiting || !status.Verified.Equal(secondCheckTime) {
+		t.Errorf("after the maintenance window has closed, the status is %+v, want a waiting check", status)
 	}
 	w.requireWarning("integrity check")
 	w.Vanish(1, "key-006")
@@ -338,7 +338,7 @@ func TestOnlyPeriodicChecksWaitForTheWindow(t *testing.T) {
 	w.Heal()
 	w.Whole("key-006") // Repairs do not wait.
 	w.Healer.StartCheck()
-	if status := w.Check(); !status.Verified.After(second) {
-		t.Errorf("a requested check waits for the window: %+v", status)
+	if status := w.Check(); !status.Verified.After(secondCheckTime) {
+		t.Errorf("a requested check waited for the maintenance window, want it to run immediately; status: %+v", status)
 	}
 }

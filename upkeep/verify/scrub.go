@@ -41,7 +41,7 @@ type scrubState struct {
 	// the end of that previous round.
 	PrevBegun time.Time
 	LastDone  time.Time
-	Check     checkRound `json:",omitzero"`
+	Check     checkScrubProgress `json:",omitzero"`
 }
 
 // nextStep returns when the next step of a scrub is due, which is never in the past. The second
@@ -72,7 +72,7 @@ func laterOf(a, b time.Time) time.Time {
 type Scrubs struct {
 	*work.Env
 	workLists *heal.Lists
-	repairs   *heal.Repairs // set by Check.UseScrubs
+	repairer  *heal.Repairs // set by Check.UseScrubs
 	Ask       work.Signal   // requests a reevaluation of the schedule
 	// Background must be set before Run and Check.Work are called concurrently. If it is false,
 	// Check.Work runs the rounds of a full check itself.
@@ -80,8 +80,8 @@ type Scrubs struct {
 
 	mu             sync.Mutex // guards the fields below
 	drives         map[uint16]*driveScrub
-	checkID        uint64 // see requestRounds
-	checkConfirmed time.Time
+	checkID        uint64 // see requestScrubRounds
+	leaseRenewedAt time.Time
 }
 
 // NewScrubs returns a Scrubs.
@@ -94,8 +94,8 @@ func NewScrubs(env *work.Env, workLists *heal.Lists) *Scrubs {
 type driveScrub struct {
 	State scrubState
 	// These are the time and the settings of the last estimate by estimateWindow.
-	estimatedAt  time.Time
-	estimatedFor health.Settings
+	estimatedAt      time.Time
+	estimateSettings health.Settings
 
 	wake work.Signal // wakes the goroutine
 
@@ -201,8 +201,8 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 	state := &scrub.State
 	now := sc.Now()
 	settings := sc.Settings()
-	checkID, window := sc.requestedRound(), sc.Window()
-	forCheck := state.needsRound(checkID)
+	checkID, window := sc.requestedCheckID(), sc.Window()
+	forCheck := state.needsScrubRound(checkID)
 	sc.estimateWindow(ctx, drive, scrub)
 	sc.mu.Lock()
 	if scrub.requested {
@@ -229,7 +229,7 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 		nextState = scrubState{Begun: now, Fast: state.Fast, LastBegun: now, PrevBegun: state.lastRoundStart(),
 			LastDone: state.LastDone, Check: state.Check}
 		if newCheck {
-			nextState.Check = checkRound{ID: checkID}
+			nextState.Check = checkScrubProgress{ID: checkID}
 		}
 		if nextState.Total, _, err = drive.ShardUsage(ctx); err != nil {
 			return 0, err
@@ -277,8 +277,8 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 // change of the settings and in each window, when the drive is awake anyway.
 func (sc *Scrubs) estimateWindow(ctx context.Context, drive node.Drive, scrub *driveScrub) {
 	now, settings, window := sc.Now(), sc.Settings(), sc.Window()
-	due := settings != scrub.estimatedFor || window.Contains(now) && work.Passed(now, scrub.estimatedAt, time.Hour)
-	if scrub.estimatedFor = settings; !due || window == nil || settings.ScrubPaused {
+	due := settings != scrub.estimateSettings || window.Contains(now) && work.Passed(now, scrub.estimatedAt, time.Hour)
+	if scrub.estimateSettings = settings; !due || window == nil || settings.ScrubPaused {
 		return
 	}
 	shards, bytes, err := drive.ShardUsage(ctx)
@@ -305,7 +305,7 @@ func (sc *Scrubs) estimateWindow(ctx context.Context, drive node.Drive, scrub *d
 }
 
 // handleFindings queues repairs for damaged shards. If repairNow is true, it first tries to repair
-// them. The results are as in checkRound.
+// them. The results are as in checkScrubProgress.
 func (sc *Scrubs) handleFindings(
 	ctx context.Context, drive node.Drive, findings []disk.ScrubFinding, repairNow bool,
 ) (found int64, queued bool, err error) {
@@ -316,7 +316,7 @@ func (sc *Scrubs) handleFindings(
 		// One repair covers all chunks of a record.
 		if i == 0 || sweep.Compare(&finding.Row.Address, &findings[i-1].Row.Address) != 0 {
 			if repairNow {
-				outcome = sc.repairs.Classify(ctx, finding.Row.Address)
+				outcome = sc.repairer.Classify(ctx, finding.Row.Address)
 			}
 			if outcome < loss.Lost {
 				found++
