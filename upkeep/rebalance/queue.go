@@ -17,9 +17,11 @@ import (
 
 const (
 	// A batch has at most maxBatchShards shards and about maxBatchBytes bytes, which a drive can
-	// buffer. A larger shard than maxSmallShard is written on its own.
-	maxBatchShards = 64
-	maxBatchBytes  = 16 << 20
+	// buffer. The batches of all queues have about maxQueuedBytes together. A larger shard than
+	// maxSmallShard is written on its own.
+	maxBatchShards = 128
+	maxBatchBytes  = 32 << 20
+	maxQueuedBytes = 128 << 20
 	maxSmallShard  = 1<<20 + 2*erasure.Align
 	// smallShardDepth is the number of small shards that are fetched at a time for one drive. They
 	// wait for seeks on the source drives, not for the destination.
@@ -84,10 +86,11 @@ func (f *Filler) runChunkTasks(ctx context.Context, job *copyJob, layout *placem
 		var large [][]*chunkTask
 		var batch []*chunkTask
 		var size int64
+		maxSize := int64(min(maxBatchBytes, maxQueuedBytes/min(len(queues), maxActiveQueues)))
 		for _, task := range queues[driveNum] {
 			if task.size() > maxSmallShard {
 				large = append(large, []*chunkTask{task})
-			} else if batch, size = append(batch, task), size+task.size(); len(batch) == maxBatchShards || size >= maxBatchBytes {
+			} else if batch, size = append(batch, task), size+task.size(); len(batch) == maxBatchShards || size >= maxSize {
 				runBatch(batch)
 				batch, size = nil, 0
 			}
