@@ -63,7 +63,7 @@ const MaxWait = 10 * time.Second
 // room for many reads and files.
 const (
 	cpusPerStripe  = 4
-	minStripeBytes = 32 << 20
+	minStripeBytes = 128 << 20 // The part that a stripe reserves for other tenants must fit a read.
 	minStripeFiles = 64
 )
 

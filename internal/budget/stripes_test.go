@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-var largeLimit = Limit{Cost: Cost{Bytes: 256 << 20, Files: 1024}}
+var largeLimit = Limit{Cost: Cost{Bytes: 1 << 30, Files: 1024}}
 
 func TestOnlyALargePeersShareHasStripes(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(32))
@@ -16,8 +16,8 @@ func TestOnlyALargePeersShareHasStripes(t *testing.T) {
 		{}:                                    1,
 		largeLimit:                            8,
 		{Cost: Cost{1 << 40, 1 << 20}}:        8,
-		{Cost: Cost{64 << 20, 1024}}:          2,
-		{Cost: Cost{256 << 20, 100}}:          1,
+		{Cost: Cost{256 << 20, 1024}}:         2,
+		{Cost: Cost{1 << 30, 100}}:            1,
 		{Cost: largeLimit.Cost, Streams: 100}: 1,
 	} {
 		b := withLimit(limit)
@@ -78,7 +78,7 @@ func TestWaitingReadsFinishWithinTheLimitOfAllStripes(t *testing.T) {
 		var wg sync.WaitGroup
 		for i := range 500 {
 			wg.Go(func() {
-				l, err := b.Admit(t.Context(), Peers, Owner{Account: string(rune('a' + i%5))}, Cost{Bytes: int64(1+i%4) << 20})
+				l, err := b.Admit(t.Context(), Peers, Owner{Account: string(rune('a' + i%5))}, Cost{Bytes: int64(1+i%4) << 22})
 				if err != nil {
 					t.Error(err)
 					return
