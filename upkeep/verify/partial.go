@@ -120,10 +120,10 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 			return nil // the next call starts over
 		}
 	}
-	if _, offline := c.Members(layout); len(offline) > 0 || layout.Number() != c.Layout().Number() {
-		return nil
-	}
 	partial.Running = false
+	if _, offline := c.Members(layout); len(offline) > 0 || layout.Number() != c.Layout().Number() {
+		return nil // the next call starts over
+	}
 	if err := c.persistInvalidation(ctx); err != nil {
 		return err
 	}
