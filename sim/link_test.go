@@ -119,7 +119,7 @@ func (g gateway) Shards(num uint16) (node.Drive, bool) {
 	if !ok {
 		return nil, false
 	}
-	return linked{node.Codec(d), g.l}, true
+	return linked{node.Codec(d), g.l, d}, true
 }
 
 // Replica implements metadata.Replicas.
@@ -132,7 +132,8 @@ func (g gateway) Far(num uint16) bool { return num%2 == 0 }
 // delay.
 type linked struct {
 	node.Drive
-	l *links
+	l     *links
+	local node.Drive // without the encoding of messages
 }
 
 // through calls f after the link's delay. If the caller cancels during the delay, f may still run.
@@ -230,6 +231,9 @@ func (d linked) InstallEpoch(ctx context.Context, m *metadata.InstallEpochReques
 func (d linked) CreateShard(ctx context.Context, s disk.ShardSpec) (disk.ShardWriter, error) {
 	if _, err := d.l.pass(ctx, d.Num()); err != nil {
 		return nil, errs.Wrap("link", err)
+	}
+	if !(gateway{}).Far(d.Num()) { // Only the writers of a local drive can be committed in batches.
+		return d.local.CreateShard(ctx, s)
 	}
 	return d.Drive.CreateShard(ctx, s)
 }

@@ -636,3 +636,27 @@ func TestRestartDuringARebuildKeepsItsProgressAndItsFullCheck(t *testing.T) {
 		t.Errorf("the lost records are %v, want %s", lost, row.Address.Key)
 	}
 }
+
+// unencodedWriters returns drives whose shard writers are those of a local drive.
+type unencodedWriters struct{ *observedDrives }
+
+func (u unencodedWriters) Shards(num uint16) (node.Drive, bool) {
+	drive, ok := u.Set.Shards(num)
+	return observedDrive{drive, u.observedDrives}, ok
+}
+
+func TestRebuildOfALocalDriveCommitsWholeBatches(t *testing.T) {
+	t.Parallel()
+	w, want, observed := newObservedWorld(t)
+	w.Replace(3, 9)
+	w.Rewire(func(config *upkeep.Config) { config.Drives = unencodedWriters{observed} })
+	if err := w.Healer.Parts.Rebuilds.Work(t.Context(), func() bool { return false }); err != nil || len(w.Replaces.List()) > 0 {
+		t.Fatalf("the rebuild has not finished: %v, %+v", err, w.Healer.Status())
+	}
+	if steps := slices.Compact(observed.calls); !slices.Equal(steps, []string{"create 9"}) {
+		t.Errorf("the rebuild made the calls %q, want no separate ones to persist or verify a shard", steps)
+	}
+	for key := range want {
+		w.Whole(key)
+	}
+}
