@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -332,7 +333,12 @@ func layoutRevertCommand(p process, e *endpoint) *cobra.Command {
 				return errs.E("admin", errs.Invalid, fmt.Sprintf("invalid plan ID %q", args[0]))
 			}
 			goal.plan = id
-			return show(cmd, p, e, request{method: http.MethodPost, path: "layout/revert", body: admin.RevertRequest{Plan: id}}, asJSON, printLayout)
+			var layout admin.LayoutReport
+			err = showResult(cmd, p, e, request{method: http.MethodPost, path: "layout/revert", body: admin.RevertRequest{Plan: id}}, asJSON, printLayout, &layout)
+			if slices.ContainsFunc(layout.History, func(r admin.PlanRecord) bool { return r.ID == id && !r.Reverted }) {
+				fmt.Fprintf(p.stderr, "warning: plan %d had already finished, so nothing was reverted\n", id)
+			}
+			return err
 		},
 	}, &asJSON), p, e, "the moves in progress have finished", goal.wait)
 }

@@ -280,7 +280,8 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 		}
 		waiting := check != nil && !check.seen
 		behind := f.catchUp && drives.Redundancy.Behind > 0 && h.State != "degraded"
-		working := !f.catchUp && h.State == "working" // Some work, such as the check after a rebuild, is not a job.
+		// Some work, such as the check after a rebuild, is not a job.
+		working := !f.catchUp && h.State == "working" && !h.Paused
 		switch {
 		case len(todo) > 0:
 			f.job(&todo[0], len(todo)-1)

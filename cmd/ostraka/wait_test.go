@@ -162,3 +162,16 @@ func TestWaitAgainstAServer(t *testing.T) {
 		t.Errorf("compare --wait=false: exit code %d, %q", code, stderr)
 	}
 }
+
+func TestRevertWarnsIfThePlanHadFinished(t *testing.T) {
+	for _, reverted := range []bool{false, true} {
+		s := draining()
+		s.next["layout/revert"] = []any{admin.LayoutReport{History: []admin.PlanRecord{{ID: 2}, {ID: 3, Reverted: reverted}}}}
+		api := httptest.NewServer(s)
+		code, _, stderr := adminAt(t, api.URL, process{}, "layout", "revert", "3")
+		api.Close()
+		if code != 0 || strings.Contains(stderr, "nothing was reverted") == reverted {
+			t.Errorf("with reverted = %v, got exit code %d and %q, want 0 and a warning only for a finished plan", reverted, code, stderr)
+		}
+	}
+}

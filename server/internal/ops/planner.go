@@ -375,8 +375,7 @@ func (p Planner) Revert(ctx context.Context, id uint64) error {
 	err := p.Control.RevertPlan(ctx, id) // It also succeeds if the plan has already ended.
 	completed := func(r cluster.PlanRecord) bool { return r.ID == id && !r.Reverted }
 	if err == nil && slices.ContainsFunc(p.Control.State().EndedPlans(), completed) {
-		return errs.E("server.Revert", errs.Precondition,
-			fmt.Sprintf("plan %d has already finished, so nothing was reverted; see `ostraka admin layout show`", id))
+		return nil // The layout in the response shows that nothing was reverted.
 	}
 	if err == nil {
 		p.Logger.Warn("reverted a layout plan; moves that had not started are canceled", "plan", id)

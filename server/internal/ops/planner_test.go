@@ -177,7 +177,7 @@ func TestAddDriveFindsOfflineDrivesAtItsPath(t *testing.T) {
 	}
 }
 
-func TestRevertOfAFinishedPlanFails(t *testing.T) {
+func TestRevertOfAFinishedPlanIsNotLogged(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -202,7 +202,7 @@ func TestRevertOfAFinishedPlanFails(t *testing.T) {
 
 	var log strings.Builder
 	p := Planner{Control: controlplane.New(c), Logger: slog.New(slog.NewTextHandler(&log, nil))}
-	if err := p.Revert(ctx, id); !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "nothing was reverted") || log.Len() > 0 {
-		t.Errorf("Revert returned %v and logged %q, want only an error that the plan has finished", err, &log)
+	if err := p.Revert(ctx, id); err != nil || log.Len() > 0 {
+		t.Errorf("Revert returned %v and logged %q, want no error and no log line", err, &log)
 	}
 }
