@@ -127,7 +127,8 @@ type borrower struct{ *hasher }
 // withoutCopy returns the reader to pass to the encoder instead of r, from which nothing has been read.
 func withoutCopy(r io.Reader) io.Reader {
 	h, ok := r.(*hasher)
-	if !ok || h.beside == nil {
+	// A body that fits into the ring is copied, because it can then wait for others to fill a round.
+	if !ok || h.beside == nil || h.size <= hashBlocks*blockSize {
 		return r
 	}
 	h.borrows = true
