@@ -200,22 +200,11 @@ func (p *packs) append(jobs []*appendJob) error {
 // writeEntries makes the entries durable in the active pack, with as few writes as possible.
 func (p *packs) writeEntries(jobs []*appendJob, all extent) error {
 	d, file, name := p.d, p.active.file, p.path(all.pack)
-	data := jobs[0].entry
-	if len(jobs) > 1 {
-		buf := p.pool.Get(int(min(all.length, scanWindow)))
-		defer buf.Release()
-		data = buf.Bytes()[:0:len(buf.Bytes())]
-		for _, j := range jobs {
-			if len(data)+len(j.entry) > cap(data) {
-				if _, err := file.Write(data); err != nil {
-					return d.failed("write", name, err)
-				}
-				data = data[:0]
-			}
-			data = append(data, j.entry...)
-		}
+	entries := make([][]byte, len(jobs))
+	for i, j := range jobs {
+		entries[i] = j.entry
 	}
-	if _, err := file.Write(data); err != nil {
+	if err := vfsx.WriteAll(file, entries); err != nil {
 		return d.failed("write", name, err)
 	}
 	d.stats.syncs.Add(1)

@@ -27,12 +27,12 @@ func writeAll(t *testing.T, d *Drive, sizes ...int) (list []body, written []Writ
 	return list, written
 }
 
-func TestCommitPackedNeedsOneWriteAndOneRead(t *testing.T) {
+func TestCommitPackedNeedsOneSyncAndOneRead(t *testing.T) {
 	t.Parallel()
-	var writes, syncs, reads atomic.Int32
+	var syncs, reads atomic.Int32
 	mem := vfs.NewCrashableMem()
 	var fs vfs.FS = mem
-	for kind, n := range map[errorfs.OpKind]*atomic.Int32{errorfs.OpFileWrite: &writes, errorfs.OpFileSyncData: &syncs, errorfs.OpFileReadAt: &reads} {
+	for kind, n := range map[errorfs.OpKind]*atomic.Int32{errorfs.OpFileSyncData: &syncs, errorfs.OpFileReadAt: &reads} {
 		fs = errorfs.Wrap(fs, onPacks(kind, func() error { n.Add(1); return nil }))
 	}
 	d := makeDrive(t, fs, packOptions())
@@ -40,8 +40,8 @@ func TestCommitPackedNeedsOneWriteAndOneRead(t *testing.T) {
 	if intact := CommitPacked(bg, written); len(intact) != len(list) {
 		t.Fatalf("the shards %v are intact, want all %d", intact, len(list))
 	}
-	if writes.Load() != 1 || syncs.Load() != 1 || reads.Load() != 1 {
-		t.Errorf("got %d writes, %d syncs and %d reads, want one of each", writes.Load(), syncs.Load(), reads.Load())
+	if syncs.Load() != 1 || reads.Load() != 1 {
+		t.Errorf("got %d syncs and %d reads, want one of each", syncs.Load(), reads.Load())
 	}
 	if d.packs.buffered.Load() != 0 || d.writer(shardChunk{list[0].data.ID, 0}) != nil {
 		t.Error("the drive still has writers or buffers")

@@ -193,10 +193,10 @@ func TestPacksNeedTheClusterFeatureAndMarkTheDrive(t *testing.T) {
 
 func TestConcurrentShardsShareTheirIO(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var writes, reads atomic.Int32
+		var syncs, reads atomic.Int32
 		proceed := make(chan struct{})
 		count := func(n *atomic.Int32) func() error { return func() error { n.Add(1); <-proceed; return nil } }
-		fs := errorfs.Wrap(errorfs.Wrap(vfs.NewMem(), onPacks(errorfs.OpFileWrite, count(&writes))), onPacks(errorfs.OpFileReadAt, count(&reads)))
+		fs := errorfs.Wrap(errorfs.Wrap(vfs.NewMem(), onPacks(errorfs.OpFileSyncData, count(&syncs))), onPacks(errorfs.OpFileReadAt, count(&reads)))
 		rng, d := newRand(t), makeDrive(t, fs, packOptions())
 		list := make([]body, 40)
 		for i := range list {
@@ -213,8 +213,8 @@ func TestConcurrentShardsShareTheirIO(t *testing.T) {
 		}
 		synctest.Wait()
 		close(proceed)
-		if all.Wait(); writes.Load() > 2 {
-			t.Errorf("got %d writes, want at most 2", writes.Load())
+		if all.Wait(); syncs.Load() > 2 {
+			t.Errorf("got %d syncs, want at most 2", syncs.Load())
 		}
 		reads.Store(0)
 		if r := scrubRound(t, d, 64); r.Shards != len(list) || r.Bytes != 40*list[0].spec().FileSize || reads.Swap(0) != 1 {
@@ -438,7 +438,7 @@ func (a afterStat) Stat(name string) (vfs.FileInfo, error) {
 	return a.FS.Stat(name)
 }
 
-func TestLargeBatchIsWrittenInPieces(t *testing.T) {
+func TestLargeBatchIsAppended(t *testing.T) {
 	t.Parallel()
 	rng, d := newRand(t), makeDrive(t, vfs.NewMem(), packOptions())
 	var jobs []*appendJob

@@ -316,7 +316,7 @@ func failAnyCall(t *testing.T, stream uint64, rounds int, ops int64) {
 	s := startLoaded(t, 4)
 	l, rng := newLoad(t, s, stream+45), random(stream+46)
 	l.resume()
-	calls := []string{"fdatasync", "pwrite64", "fsync", "ftruncate", "fallocate", "unlinkat", "fdatasync,fsync,pwrite64"}
+	calls := []string{"fdatasync", "pwrite64,pwritev", "fsync", "ftruncate", "fallocate", "unlinkat", "fdatasync,fsync,pwrite64,pwritev"}
 	hit := map[string]int{}
 	out := map[int]int{}
 	for round := range rounds {

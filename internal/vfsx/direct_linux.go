@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -119,6 +120,36 @@ func (w *directWriter) Write(p []byte) (int, error) {
 		}
 	}
 	return total, nil
+}
+
+// maxVectors is Linux's limit on the number of buffers in one write.
+const maxVectors = 1024
+
+// writeVectors implements vectorWriter.
+func (w *directWriter) writeVectors(pieces [][]byte) error {
+	unaligned := func(p []byte) bool { return !isAligned(p) || len(p)%Align != 0 }
+	for len(pieces) > 0 && w.err == nil {
+		next, n := pieces[:min(len(pieces), maxVectors)], 0
+		if w.staged == 0 && !slices.ContainsFunc(next, unaligned) {
+			err := ignoringEINTR(func() (err error) { n, err = unix.Pwritev(w.fd, next, w.off); return err })
+			if err == nil && n%Align != 0 {
+				err = io.ErrShortWrite
+			}
+			if w.err = pathError("write", w.file.Name(), err); w.err != nil {
+				break
+			}
+			w.off += int64(n)
+		}
+		for _, p := range next { // Write whatever remains. After a short write, this finds the cause.
+			written := min(n, len(p))
+			n -= written
+			if _, err := w.Write(p[written:]); err != nil {
+				return err
+			}
+		}
+		pieces = pieces[len(next):]
+	}
+	return w.err
 }
 
 // writeAll writes whole pages at w.off and advances it.

@@ -31,6 +31,23 @@ type Writer interface {
 	Close() error
 }
 
+// vectorWriter is a Writer that can write several buffers with one system call.
+type vectorWriter interface{ writeVectors(pieces [][]byte) error }
+
+// WriteAll appends the pieces to w. With direct I/O, they reach the disk as one write, without being
+// copied. Otherwise the page cache combines them.
+func WriteAll(w Writer, pieces [][]byte) error {
+	if v, ok := w.(vectorWriter); ok {
+		return v.writeVectors(pieces)
+	}
+	for _, p := range pieces {
+		if _, err := w.Write(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Reader is an open file. It stays readable after its name was removed. ReadAt may be called
 // concurrently.
 type Reader interface {
