@@ -220,22 +220,6 @@ func rot(t testing.TB, shards ...shardtest.Shard) {
 	}
 }
 
-// rewrite changes a file in place, like a failing disk, so that processes that have it open see the
-// change.
-func rewrite(t testing.TB, name string, raw []byte) {
-	t.Helper()
-	f, err := os.OpenFile(name, os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := f.WriteAt(raw, 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // damage corrupts a shard in a randomly chosen way and returns a description.
 func damage(t testing.TB, rng *rand.Rand, f, other shardtest.Shard) (how string) {
 	t.Helper()

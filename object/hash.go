@@ -19,9 +19,9 @@ const hashBeside = 512 << 10 // minimum size for hashing concurrently with encod
 
 // hasher is the io.Reader that the encoder reads from. It computes the digests of the data that
 // passes through. Large inputs are hashed concurrently with encoding (see hashing), directly from
-// the encoder's buffers (see borrower). If a transform changes the data on its way to the encoder, it
-// is copied into a ring of pooled blocks instead. Small inputs and fast checksums are hashed
-// synchronously.
+// the encoder's buffers (see borrower). If a transform changes the data on its way to the encoder, or
+// if the data fits into a ring of pooled blocks, it is copied there instead. Small inputs and fast
+// checksums are hashed synchronously.
 type hasher struct {
 	body   io.Reader
 	left   int64 // unread bytes of the declared size
