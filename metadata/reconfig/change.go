@@ -51,11 +51,11 @@ type Change struct {
 
 	reachable []bool // by drive index: the drive responded before anything was changed
 	// by drive index: the drive has stopped serving the old epoch and has not failed since
-	wedged         []bool
-	epochInstalled []bool
-	started        bool // the transition has already stopped the old epoch on a drive
-	resumeOnly     bool // the change may be resumed, but not started
-	copyAllRows    bool // joining drives count only if they receive every row
+	wedged          []bool
+	epochInstalled  []bool
+	oldEpochStopped bool // the transition has already stopped the old epoch on a drive
+	resumeOnly      bool // the change may be resumed, but not started
+	copyAllRows     bool // joining drives count only if they receive every row
 }
 
 func NewChange(quorum placement.Quorum, oldIndex int, oldDriveLost bool, disabledRules Broken) *Change {
@@ -87,11 +87,11 @@ func (c *Change) forceWithoutQuorum(retiredIndexes []int) {
 // coversWriteQuorums reports whether the listed members are enough to compute the image. Any n−W+1
 // members overlap every write quorum, so together they know every chosen state and every accepted
 // ballot. A forced change needs all survivors instead.
-func (c *Change) coversWriteQuorums(selectedDrives []bool) bool {
+func (c *Change) coversWriteQuorums(includedDrives []bool) bool {
 	if c.retiredIndexes != nil {
-		return countTrue(selectedDrives[:c.quorum.N]) == c.quorum.N-len(c.retiredIndexes)
+		return countTrue(includedDrives[:c.quorum.N]) == c.quorum.N-len(c.retiredIndexes)
 	}
-	return countTrue(selectedDrives[:c.quorum.N]) >= c.quorum.N-c.quorum.W+1
+	return countTrue(includedDrives[:c.quorum.N]) >= c.quorum.N-c.quorum.W+1
 }
 
 // Position converts the index of a drive within this change to the drive's index
@@ -124,7 +124,7 @@ func (c *Change) Here(index int) { c.reachable[index] = true }
 
 // Began records that an earlier term of the transition has already stopped the old epoch on some
 // drives.
-func (c *Change) Began() { c.started = true }
+func (c *Change) Began() { c.oldEpochStopped = true }
 
 // Wedge records that the drive with the given index has stopped serving the old epoch. It must not
 // be called once the driver has started to copy rows.
@@ -141,21 +141,21 @@ func (c *Change) Begin(index int) { c.epochInstalled[index] = true }
 // nothing. A new change requires all joining drives. A change that has already started must finish
 // without them, provided that enough other drives can hold the rows of the next epoch.
 func (c *Change) Enough() bool {
-	return c.hasQuorum(c.reachable) && (c.started || !c.resumeOnly && !slices.Contains(c.reachable[c.Newcomer():], false))
+	return c.hasEnoughDrives(c.reachable) && (c.oldEpochStopped || !c.resumeOnly && !slices.Contains(c.reachable[c.Newcomer():], false))
 }
 
 // Wedged reports whether enough drives have stopped serving the old epoch for the change to
 // continue. It also determines whether joining drives must receive every row.
 func (c *Change) Wedged() bool {
 	c.copyAllRows = c.countRemainingMembers(c.wedged) < c.requiredCopies && !c.disabledRules.BareJoin
-	return c.hasQuorum(c.wedged)
+	return c.hasEnoughDrives(c.wedged)
 }
 
 // countRemainingMembers counts the drives that are flagged in the list and are members of both the
 // old and the new epoch.
-func (c *Change) countRemainingMembers(selectedDrives []bool) int {
+func (c *Change) countRemainingMembers(includedDrives []bool) int {
 	count := 0
-	for index, selected := range selectedDrives[:c.quorum.N] {
+	for index, selected := range includedDrives[:c.quorum.N] {
 		if selected && c.Target(index) {
 			count++
 		}
@@ -163,9 +163,9 @@ func (c *Change) countRemainingMembers(selectedDrives []bool) int {
 	return count
 }
 
-func (c *Change) hasQuorum(selectedDrives []bool) bool {
+func (c *Change) hasEnoughDrives(includedDrives []bool) bool {
 	quorum := c.quorum
-	reportingMembers := countTrue(selectedDrives[:quorum.N]) // old members that report their rows
+	reportingMembers := countTrue(includedDrives[:quorum.N]) // old members that report their rows
 	stoppedMembers := reportingMembers                       // old members that will never respond in the old epoch again
 	if c.oldDriveLost {
 		stoppedMembers++
@@ -174,12 +174,12 @@ func (c *Change) hasQuorum(selectedDrives []bool) bool {
 	// with. If enough old members remain, they are sufficient. Joining drives are then not needed,
 	// and an unreachable one is treated as an offline member. Otherwise the joining drives receive
 	// every row and are counted together with the remaining members.
-	fullCopyHolders := c.countRemainingMembers(selectedDrives) + countTrue(selectedDrives[c.Newcomer():])
+	fullCopyHolders := c.countRemainingMembers(includedDrives) + countTrue(includedDrives[c.Newcomer():])
 	if c.disabledRules.NewZ && c.oldIndex < 0 {
-		return reportingMembers > 0 && countTrue(selectedDrives) >= c.nextQuorum.Z
+		return reportingMembers > 0 && countTrue(includedDrives) >= c.nextQuorum.Z
 	}
 	if c.retiredIndexes != nil || c.disabledRules.WedgeTooFew {
-		return selectedDrives[c.Newcomer()] && c.coversWriteQuorums(selectedDrives)
+		return includedDrives[c.Newcomer()] && c.coversWriteQuorums(includedDrives)
 	}
 	// A transition can have several coordinators in succession. Each one stops (wedges) a set of
 	// drives and gives them a lower bound for ballots (the floor). Any two of these sets must
@@ -190,7 +190,7 @@ func (c *Change) hasQuorum(selectedDrives []bool) bool {
 	if c.oldDriveLost {
 		memberCount--
 	}
-	return c.coversWriteQuorums(selectedDrives) && stoppedMembers >= quorum.Z && fullCopyHolders >= c.requiredCopies &&
+	return c.coversWriteQuorums(includedDrives) && stoppedMembers >= quorum.Z && fullCopyHolders >= c.requiredCopies &&
 		2*reportingMembers > memberCount
 }
 
@@ -222,26 +222,26 @@ func (c *Change) Ready() bool { return c.countFullCopies(c.epochInstalled) >= c.
 // wait for them. The callback selects those drives by index. The argument wedgeDone must be true if
 // the wedge phase, which stops the old epoch on the drives, is complete.
 func (c *Change) Spares(wedgeDone bool, isExcluded func(index int) bool) bool {
-	candidates := c.reachable
+	respondingDrives := c.reachable
 	if wedgeDone {
-		candidates = c.wedged
+		respondingDrives = c.wedged
 	}
-	usable := make([]bool, len(candidates))
-	for index := range candidates {
+	usable := make([]bool, len(respondingDrives))
+	for index := range respondingDrives {
 		// Run the callback before reading candidates[index], because a drive that has not responded
 		// yet may respond at any moment.
-		usable[index] = !isExcluded(index) && candidates[index]
+		usable[index] = !isExcluded(index) && respondingDrives[index]
 	}
 	if !wedgeDone {
 		// with fewer remaining members, every row would have to be copied
-		return c.hasQuorum(usable) && c.countRemainingMembers(usable) >= c.requiredCopies
+		return c.hasEnoughDrives(usable) && c.countRemainingMembers(usable) >= c.requiredCopies
 	}
 	return c.countFullCopies(usable) >= c.requiredCopies && c.coversWriteQuorums(usable)
 }
 
-func (c *Change) countFullCopies(selectedDrives []bool) int {
+func (c *Change) countFullCopies(includedDrives []bool) int {
 	count := 0
-	for index, selected := range selectedDrives {
+	for index, selected := range includedDrives {
 		if selected && c.Counts(index) {
 			count++
 		}

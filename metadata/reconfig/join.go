@@ -21,24 +21,24 @@ func (m *Mover) Join(ctx context.Context, drive uint16, groups []placement.Group
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
-	var tooFewErr error
+	var tooFewDrivesErr error
 	for len(groups) > 0 {
 		batchLen := min(len(groups), record.MaxBatch)
-		err := m.join(ctx, drive, replica, groups[:batchLen])
+		err := m.joinBatch(ctx, drive, replica, groups[:batchLen])
 		if err != nil && !errors.Is(err, errTooFewDrives) {
 			return errs.Wrap(op, err)
 		}
 		if err != nil {
-			tooFewErr = err
+			tooFewDrivesErr = err
 		}
 		groups = groups[batchLen:]
 	}
-	return errs.Wrap(op, tooFewErr)
+	return errs.Wrap(op, tooFewDrivesErr)
 }
 
-var errTooFewDrives = errs.E("metadata.Join", errs.Unavailable, "too few of the partition's drives responded")
+var errTooFewDrives = errs.E("metadata.Join", errs.Unavailable, "cannot rejoin a partition: too few of the partition's drives responded")
 
-func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, groups []placement.Group) error {
+func (m *Mover) joinBatch(ctx context.Context, drive uint16, replica Membership, groups []placement.Group) error {
 	var partitions []uint32
 	for _, group := range groups {
 		partitions = append(partitions, group.Partition)
@@ -68,8 +68,8 @@ func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, grou
 		}
 	}
 	type epochReports struct {
-		installedMembers int
-		floor            record.Ballot
+		membersInNewEpoch int
+		floor             record.Ballot
 	}
 	reportsByPartition := map[uint32]*epochReports{}
 	fences := map[uint64]uint64{}
@@ -95,7 +95,7 @@ func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, grou
 				reportsByPartition[partition] = reports
 			}
 			if reply.Installed[i] >= request.Epochs[i] {
-				reports.installedMembers++
+				reports.membersInNewEpoch++
 				reports.floor = record.MaxBallot(reports.floor, reply.Floors[i])
 			}
 		}
@@ -104,14 +104,14 @@ func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, grou
 		}
 	}
 	installRequest := &record.InstallEpochRequest{Drive: drive}
-	var tooFewErr error
+	var tooFewDrivesErr error
 	for i, group := range groups {
 		if group.Position(drive) < 0 || group.Epoch < 2 || installedEpochs[i] >= group.Epoch {
 			continue
 		}
 		reports := reportsByPartition[group.Partition]
-		if reports == nil || reports.installedMembers < group.Quorum.N-group.Quorum.W+1 {
-			tooFewErr = errTooFewDrives
+		if reports == nil || reports.membersInNewEpoch < group.Quorum.N-group.Quorum.W+1 {
+			tooFewDrivesErr = errTooFewDrives
 			continue
 		}
 		installRequest.Partitions, installRequest.Epochs, installRequest.Floors = append(installRequest.Partitions,
@@ -119,7 +119,7 @@ func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, grou
 			append(installRequest.Epochs, group.Epoch), append(installRequest.Floors, reports.floor)
 	}
 	if len(installRequest.Partitions) == 0 {
-		return tooFewErr
+		return tooFewDrivesErr
 	}
 	for bucket, epoch := range fences {
 		installRequest.Fences = append(installRequest.Fences, record.Fence{Bucket: bucket, Epoch: epoch})
@@ -129,5 +129,5 @@ func (m *Mover) join(ctx context.Context, drive uint16, replica Membership, grou
 	if err := replica.InstallEpoch(callCtx, installRequest); err != nil {
 		return err
 	}
-	return tooFewErr
+	return tooFewDrivesErr
 }

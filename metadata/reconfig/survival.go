@@ -24,7 +24,7 @@ func SurvivalOf(quorum placement.Quorum, availableMembers int) Survival {
 		change.wedged[index] = true
 	}
 	change.wedged[change.Newcomer()] = true
-	replaceable := change.hasQuorum(change.wedged)
+	replaceable := change.hasEnoughDrives(change.wedged)
 	return Survival{Replaceable: replaceable, Certain: replaceable && availableMembers >= quorum.Z}
 }
 
@@ -35,17 +35,17 @@ func SurvivalOf(quorum placement.Quorum, availableMembers int) Survival {
 // If the new epoch has more members, the change is a widening. Otherwise it is a replacement. In
 // that case the count includes the replaced drive, unless the argument oldDriveLost is true.
 func Ends(quorum, nextQuorum placement.Quorum, availableMembers int, oldDriveLost bool) bool {
-	change, firstAvailable := NewWidening(quorum, nextQuorum, Broken{}), 0
+	change, firstAvailableIndex := NewWidening(quorum, nextQuorum, Broken{}), 0
 	if nextQuorum.N == quorum.N {
 		change = NewChange(quorum, 0, oldDriveLost, Broken{})
 		change.requiredCopies = max(change.requiredCopies, nextQuorum.W)
 		if oldDriveLost {
-			firstAvailable = 1
+			firstAvailableIndex = 1
 		}
 	}
 	change.Began()
 	for index := range change.wedged {
-		change.wedged[index] = firstAvailable <= index && index < firstAvailable+availableMembers || change.Joins(index)
+		change.wedged[index] = firstAvailableIndex <= index && index < firstAvailableIndex+availableMembers || change.Joins(index)
 	}
 	return change.Wedged() && change.Carried()
 }

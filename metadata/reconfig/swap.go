@@ -17,7 +17,7 @@ const (
 	copyBatchBytes      = 1 << 20 // approximate size of the version rows in one transfer
 	maxPageRows         = 10000   // rows requested from a drive at a time
 	maxWedgeAttempts    = 8       // attempts to find a ballot above all promised ballots (see swapRun.wedge)
-	maxTrackedRegisters = 100_000 // copied registers that one Swap remembers
+	maxRememberedCopies = 100_000 // copied registers that one Swap remembers
 	// These constants limit how long partitions stay blocked waiting for a slow drive after the
 	// other drives have responded. The constant optionalDriveTimeout is the wait for a drive that
 	// is not needed. The constant requiredDriveTimeout is the minimum wait for a required drive. If
@@ -43,19 +43,19 @@ func (m *Mover) Swap(ctx context.Context, swap Swap) (SwapReport, error) {
 
 // swapRun is one run of Swap.
 type swapRun struct {
-	mover            *Mover
-	swap             *Swap
-	partitions       []*swapPartition
-	drives           []*swapDrive
-	activePartitions map[uint32]*swapPartition // the partitions that are still in progress
-	floor            record.Ballot
-	fences           map[uint64]uint64
-	copiedRegisters  map[string]bool
-	report           SwapReport
-	wedgeStarted     bool          // this term may have stopped the old epoch on some members
-	blocked          atomic.Bool   // partitions are blocked
-	wedgeDone        bool          // the phase that stops the old epoch on the drives is complete
-	slowestResponse  time.Duration // longest response time so far
+	mover             *Mover
+	swap              *Swap
+	partitions        []*swapPartition
+	drives            []*swapDrive
+	activePartitions  map[uint32]*swapPartition // the partitions that are still in progress
+	floor             record.Ballot
+	fences            map[uint64]uint64
+	copiedRegisters   map[string]bool
+	report            SwapReport
+	wedgeStarted      bool          // this term may have stopped the old epoch on some members
+	partitionsBlocked atomic.Bool   // partitions are blocked
+	wedgeDone         bool          // the phase that stops the old epoch on the drives is complete
+	slowestResponse   time.Duration // longest response time so far
 }
 
 // swapPartition is the state of one partition in a Swap.
@@ -177,7 +177,7 @@ func (r *swapRun) run(ctx context.Context) (SwapReport, error) {
 	}
 	started := r.mover.Now()
 	r.wedgeStarted = true
-	r.blocked.Store(true)
+	r.partitionsBlocked.Store(true)
 	err := r.switchEpochs(ctx)
 	r.report.Pause = r.mover.Now().Sub(started)
 	if err == nil && len(r.report.Swapped) == 0 {
@@ -192,10 +192,10 @@ func (r *swapRun) switchEpochs(ctx context.Context) error {
 	if err := r.wedge(ctx); err != nil {
 		return err
 	}
-	if err := r.copyUnsettled(ctx); err != nil {
+	if err := r.copyUnsettledRegisters(ctx); err != nil {
 		return err
 	}
-	if err := r.copyDiffering(ctx); err != nil {
+	if err := r.copyDifferingRows(ctx); err != nil {
 		return err
 	}
 	if err := r.installEpochs(ctx); err != nil {
@@ -221,7 +221,7 @@ func (r *swapRun) retainPartitions(keep func(*Change) bool) (kept []uint32) {
 	for _, partition := range r.partitions {
 		if !keep(partition.Change) {
 			r.report.Skipped = append(r.report.Skipped, partition.group.Partition)
-			if r.wedgeStarted || partition.started {
+			if r.wedgeStarted || partition.oldEpochStopped {
 				r.report.Wedged = append(r.report.Wedged, partition.group.Partition)
 			}
 			continue
@@ -250,7 +250,7 @@ func (r *swapRun) forEachDriveWithin(
 	ctx context.Context, timeout time.Duration, call func(context.Context, *swapDrive) error,
 ) error {
 	pendingCalls := map[*swapDrive]context.CancelFunc{}
-	finished := make(chan *swapDrive, len(r.drives))
+	finishedDrives := make(chan *swapDrive, len(r.drives))
 	started := time.Now()
 	for _, drive := range r.drives {
 		if drive.err != nil || len(drive.memberships) == 0 {
@@ -260,21 +260,21 @@ func (r *swapRun) forEachDriveWithin(
 		pendingCalls[drive] = cancel
 		go func() { // the loop below waits for this goroutine
 			drive.err = call(callCtx, drive)
-			finished <- drive
+			finishedDrives <- drive
 		}()
 	}
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	for len(pendingCalls) > 0 {
 		select {
-		case drive := <-finished:
+		case drive := <-finishedDrives:
 			pendingCalls[drive]()
 			delete(pendingCalls, drive)
 			if drive.err == nil {
 				r.slowestResponse = max(r.slowestResponse, time.Since(started))
 			}
 			switch {
-			case !r.blocked.Load():
+			case !r.partitionsBlocked.Load():
 			case r.canProceedWithout(pendingCalls):
 				timer.Reset(min(timeout, r.scaleTimeout(optionalDriveTimeout)))
 			case 2*len(pendingCalls) <= len(r.drives):
@@ -354,7 +354,7 @@ func (r *swapRun) probeDrives(ctx context.Context) error {
 				membership.partition.Here(membership.index)
 			}
 			if slices.Contains(reply.Begun, membership.partition.group.Partition) {
-				r.blocked.Store(true)
+				r.partitionsBlocked.Store(true)
 				membership.partition.Began()
 				membership.partition.hasNoOldRows[membership.index] = true
 			}
@@ -408,9 +408,9 @@ func (r *swapRun) wedge(ctx context.Context) error {
 	return errs.E("metadata.wedge", errs.Busy, "failed to pause partitions for a layout change: newer writes interrupted every attempt")
 }
 
-// copyUnsettled copies the registers that have an unsettled mark, which flags a write that may be
-// missing on other members. Every undecided register has such a mark.
-func (r *swapRun) copyUnsettled(ctx context.Context) error {
+// copyUnsettledRegisters copies the registers that have an unsettled mark, which flags a write that
+// may be missing on other members. Every undecided register has such a mark.
+func (r *swapRun) copyUnsettledRegisters(ctx context.Context) error {
 	keySlices := make([][]uint16, len(r.drives))
 	for i, drive := range r.drives {
 		keySlices[i] = r.digestSlicesOf(drive, func(*swapPartition) bool { return true })
@@ -563,7 +563,7 @@ func (r *swapRun) copyRegisters(ctx context.Context, rows []record.RegisterRow) 
 		}
 		if key := string(addr.AppendTo(nil)); r.copiedRegisters[key] {
 			continue
-		} else if len(r.copiedRegisters) < maxTrackedRegisters {
+		} else if len(r.copiedRegisters) < maxRememberedCopies {
 			r.copiedRegisters[key] = true
 		}
 		register := &pendingRegister{addr: addr, partition: partition, rows: make([]*record.Row, len(partition.drives))}
@@ -593,14 +593,14 @@ func (r *swapRun) copyRegisters(ctx context.Context, rows []record.RegisterRow) 
 
 // transferBatcher queues the rows to be copied to each drive, so that they can be sent in batches.
 type transferBatcher struct {
-	run   *swapRun
-	queue map[*swapDrive]*transferQueue
+	run           *swapRun
+	queuesByDrive map[*swapDrive]*transferQueue
 }
 
 type transferQueue struct {
-	rows    []record.TransferRow
-	sources []*swapDrive      // by row: a drive that has the version rows
-	targets []driveMembership // by row
+	rows         []record.TransferRow
+	sourceDrives []*swapDrive      // by row: a drive that has the version rows
+	targets      []driveMembership // by row
 }
 
 func (r *swapRun) newTransferBatcher() *transferBatcher {
@@ -621,13 +621,13 @@ func (b *transferBatcher) add(
 ) error {
 	for _, index := range targets {
 		drive := b.run.driveByNumber(partition.drives[index])
-		driveQueue := b.queue[drive]
+		driveQueue := b.queuesByDrive[drive]
 		if driveQueue == nil {
 			driveQueue = new(transferQueue)
-			b.queue[drive] = driveQueue
+			b.queuesByDrive[drive] = driveQueue
 		}
-		driveQueue.rows, driveQueue.sources, driveQueue.targets = append(driveQueue.rows, row),
-			append(driveQueue.sources, b.run.driveByNumber(partition.drives[source])),
+		driveQueue.rows, driveQueue.sourceDrives, driveQueue.targets = append(driveQueue.rows, row),
+			append(driveQueue.sourceDrives, b.run.driveByNumber(partition.drives[source])),
 			append(driveQueue.targets, driveMembership{partition, index})
 		if len(driveQueue.rows) >= copyBatchRows {
 			if err := b.flush(ctx); err != nil {
@@ -641,10 +641,10 @@ func (b *transferBatcher) add(
 // flush sends the queued rows. If a drive is too far behind to apply a row, flush sends that row
 // again together with its version rows.
 func (b *transferBatcher) flush(ctx context.Context) error {
-	queue := b.queue
-	b.queue = map[*swapDrive]*transferQueue{}
+	queuesByDrive := b.queuesByDrive
+	b.queuesByDrive = map[*swapDrive]*transferQueue{}
 	return b.run.forEachDriveWithin(ctx, b.run.mover.PersistTimeout, func(ctx context.Context, drive *swapDrive) error {
-		driveQueue := queue[drive]
+		driveQueue := queuesByDrive[drive]
 		if driveQueue == nil {
 			return nil
 		}
@@ -652,11 +652,11 @@ func (b *transferBatcher) flush(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		var withVersions []record.TransferRow
-		size := 0
+		var rowsWithVersions []record.TransferRow
+		batchBytes := 0
 		send := func() error {
-			err := b.run.sendWithVersions(ctx, drive, withVersions)
-			withVersions, size = nil, 0
+			err := b.run.sendWithVersions(ctx, drive, rowsWithVersions)
+			rowsWithVersions, batchBytes = nil, 0
 			return err
 		}
 		for _, i := range reply.Behind {
@@ -665,17 +665,17 @@ func (b *transferBatcher) flush(ctx context.Context) error {
 					"internal error: a drive's response refers to a metadata record that was not in the request")
 			}
 			row := driveQueue.rows[i]
-			if err = b.run.addVersions(ctx, driveQueue.sources[i], &row, driveQueue.targets[i]); err != nil {
+			if err = b.run.addVersions(ctx, driveQueue.sourceDrives[i], &row, driveQueue.targets[i]); err != nil {
 				return err
 			}
 			if row.Body != nil {
-				size += len(row.Body.Inline)
+				batchBytes += len(row.Body.Inline)
 			}
 			for j := range row.Full {
-				size += 256 + len(row.Full[j].Headers)*32 + len(row.Full[j].Annotations)*512
+				batchBytes += 256 + len(row.Full[j].Headers)*32 + len(row.Full[j].Annotations)*512
 			}
-			withVersions = append(withVersions, row)
-			if size > copyBatchBytes {
+			rowsWithVersions = append(rowsWithVersions, row)
+			if batchBytes > copyBatchBytes {
 				if err := send(); err != nil {
 					return err
 				}
@@ -705,7 +705,7 @@ func (r *swapRun) sendWithVersions(ctx context.Context, drive *swapDrive, rows [
 		err = r.sendWithVersions(ctx, drive, []record.TransferRow{withoutData})
 	case err == nil && len(reply.Behind) > 0:
 		err = errs.E("metadata.sendWithVersions", errs.Behind,
-			"a drive reported missing versions in a copied metadata record, although all versions were sent")
+			"failed to copy a metadata record: the drive reports missing versions, although all were sent")
 	}
 	return err
 }
@@ -731,7 +731,7 @@ func (r *swapRun) addVersions(ctx context.Context, drive *swapDrive, row *record
 			return err
 		}
 		if reply.Row == nil || reply.Row.State.ID != row.State.ID {
-			return errs.E("metadata.addVersions", errs.Stale, "the record changed concurrently")
+			return errs.E("metadata.addVersions", errs.Stale, "failed to copy a metadata record's versions: the record changed concurrently")
 		}
 		if reply.Body != nil {
 			row.Body = target.inlineCopy(row.State.Current.Data, reply.Body)
@@ -757,10 +757,10 @@ func (p driveMembership) inlineCopy(data *record.Data, content []byte) *record.P
 	return &record.Persist{Data: *data, Index: uint8(shardIndex), Inline: content}
 }
 
-// copyDiffering copies the remaining rows that differ between drives. Afterward, all drives that
-// must have the next epoch's rows have the same digests. If several partitions share one digest
-// slice, it compares all rows instead of the digests.
-func (r *swapRun) copyDiffering(ctx context.Context) error {
+// copyDifferingRows copies the remaining rows that differ between drives. Afterward, all drives
+// that must have the next epoch's rows have the same digests. If several partitions share one
+// digest slice, it compares all rows instead of the digests.
+func (r *swapRun) copyDifferingRows(ctx context.Context) error {
 	digestsPerPartition := r.swap.Layout.Bits() <= placement.SliceBits
 	r.copiedRegisters = map[string]bool{}
 	digestsFresh := false // nothing was copied since the digests were read; there is no other writer
@@ -789,11 +789,11 @@ func (r *swapRun) copyDiffering(ctx context.Context) error {
 			return err
 		}
 	}
-	digestsEqual := map[*Change]bool{}
+	hasEqualDigests := map[*Change]bool{}
 	for _, partition := range r.partitions {
-		digestsEqual[partition.Change] = r.digestsMatch(partition, false)
+		hasEqualDigests[partition.Change] = r.digestsMatch(partition, false)
 	}
-	r.retainPartitions(func(change *Change) bool { return change.Carried() && digestsEqual[change] })
+	r.retainPartitions(func(change *Change) bool { return change.Carried() && hasEqualDigests[change] })
 	return nil
 }
 
@@ -808,14 +808,15 @@ func (r *swapRun) readDigests(ctx context.Context) error {
 }
 
 // digestsMatch reports whether the drives that must have the next epoch's rows all have the same
-// states in a partition. If the argument includeLeaving is true, the leaving drive is compared too.
-func (r *swapRun) digestsMatch(partition *swapPartition, includeLeaving bool) bool {
+// states in a partition. If the argument includeLeavingDrive is true, the leaving drive is compared
+// too.
+func (r *swapRun) digestsMatch(partition *swapPartition, includeLeavingDrive bool) bool {
 	firstSlice, sliceCount := r.sliceRange(partition.group.Partition)
 	var previousDigests []record.Digest
 	for _, drive := range r.drives {
 		index := slices.Index(partition.drives, drive.driveNum)
 		if drive.err != nil || index < 0 ||
-			!partition.Counts(index) && !(includeLeaving && partition.wedged[index] && !partition.Target(index)) {
+			!partition.Counts(index) && !(includeLeavingDrive && partition.wedged[index] && !partition.Target(index)) {
 			continue
 		}
 		driveDigests := drive.digests[firstSlice : int(firstSlice)+sliceCount]

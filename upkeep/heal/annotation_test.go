@@ -21,7 +21,7 @@ func TestAnnotationsAreRepairedAndCollected(t *testing.T) {
 	ctx := context.Background()
 	w := newWorld(t, object.Unversioned)
 	want := map[string]map[string]string{}
-	keepEncoding := func(*object.Info) ([]object.Transform, bool, error) { return nil, false, nil }
+	noTransforms := func(*object.Info) ([]object.Transform, bool, error) { return nil, false, nil }
 	assertContents := func(when string) {
 		t.Helper()
 		for key, annotations := range want {
@@ -64,7 +64,7 @@ func TestAnnotationsAreRepairedAndCollected(t *testing.T) {
 			operation = "copying to object " + key
 			sourceKey := []string{"a", "b"}[rng.IntN(2)]
 			_, err = w.Store.Copy(ctx, "bkt", sourceKey, "bkt", key,
-				object.CopyOptions{ReplaceMeta: true, Annotations: keepEncoding,
+				object.CopyOptions{ReplaceMeta: true, Annotations: noTransforms,
 					Put: object.PutOptions{Class: object.ClassReduced}})
 			annotations := map[string]string{}
 			for name, text := range want[sourceKey] {

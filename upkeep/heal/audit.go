@@ -41,10 +41,10 @@ type audit struct {
 	*work.Env
 	onlineDrives     map[uint16]node.Drive // the online drives
 	rebuildingDrives map[uint16]bool
-	removedDrives    []uint16
+	drivesToRemove   []uint16
 
 	mu               sync.Mutex      // guards the fields below
-	countedRegisters map[string]bool // registers that are counted in result
+	reportedFindings map[string]bool // registers that are counted in result
 	result           health.Audit
 }
 
@@ -56,17 +56,17 @@ type audit struct {
 // succeeds under a write load that never lets the lists become empty.
 func Audit(
 	ctx context.Context, env *work.Env, online map[uint16]node.Drive, rebuildingDrives map[uint16]bool,
-	removedDrives []uint16,
+	drivesToRemove []uint16,
 ) health.Audit {
 	var unresponsiveDrives []uint16
-	a := &audit{Env: env, onlineDrives: online, rebuildingDrives: rebuildingDrives, removedDrives: removedDrives,
-		countedRegisters: map[string]bool{}}
+	a := &audit{Env: env, onlineDrives: online, rebuildingDrives: rebuildingDrives, drivesToRemove: drivesToRemove,
+		reportedFindings: map[string]bool{}}
 	var wg sync.WaitGroup
 	concurrencySlots, complete := make(chan struct{}, auditConcurrency), true
 	// A decision moves a register from the first list to the second, so the opposite order could miss it.
 	for _, readList := range []listReader{readUnsettled, readRepairs} {
 		unresponsiveDrives = append(unresponsiveDrives, a.forEachListedRegister(ctx, readList, func(row metadata.RepairRow) bool {
-			if complete = complete && ctx.Err() == nil && !a.hasEnoughFindings(); complete && a.isSuspect(row) {
+			if complete = complete && ctx.Err() == nil && !a.reachedFindingLimit(); complete && a.needsVerification(row) {
 				concurrencySlots <- struct{}{}
 				wg.Go(func() {
 					defer func() { <-concurrencySlots }()
@@ -77,32 +77,34 @@ func Audit(
 		})...)
 	}
 	wg.Wait()
-	a.result.Without, a.result.Complete = removedDrives, complete && ctx.Err() == nil
+	a.result.Without, a.result.Complete = drivesToRemove, complete && ctx.Err() == nil
 	slices.Sort(unresponsiveDrives)
 	a.result.Silent = slices.Compact(unresponsiveDrives)
 	return a.result
 }
 
-func (a *audit) isRemoved(driveNum uint16) bool { return slices.Contains(a.removedDrives, driveNum) }
-func (a *audit) isRemaining(driveNum uint16) bool {
-	return a.onlineDrives[driveNum] != nil && !a.isRemoved(driveNum)
+func (a *audit) isToBeRemoved(driveNum uint16) bool {
+	return slices.Contains(a.drivesToRemove, driveNum)
+}
+func (a *audit) staysOnline(driveNum uint16) bool {
+	return a.onlineDrives[driveNum] != nil && !a.isToBeRemoved(driveNum)
 }
 
-func (a *audit) hasEnoughFindings() bool {
+func (a *audit) reachedFindingLimit() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return len(a.countedRegisters) >= maxAuditFindings
+	return len(a.reportedFindings) >= maxAuditFindings
 }
 
-// isSuspect reports whether a row casts doubt on a drive that the decision relies on. The rows that
-// accumulate while a drive is offline list only that drive, and need no verification.
-func (a *audit) isSuspect(row metadata.RepairRow) bool {
+// needsVerification reports whether a row casts doubt on a drive that the decision relies on. The
+// rows that accumulate while a drive is offline list only that drive, and need no verification.
+func (a *audit) needsVerification(row metadata.RepairRow) bool {
 	layout := a.Layout()
 	group := layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key))
 	allMembersListed := true // A row that lists every member also stands for chunks in other partitions.
 	for pos, driveNum := range group.Drives {
 		listed := slices.Contains(row.Positions, uint8(pos))
-		if listed && a.isRemaining(driveNum) && !a.rebuildingDrives[driveNum] {
+		if listed && a.staysOnline(driveNum) && !a.rebuildingDrives[driveNum] {
 			return true
 		}
 		allMembersListed = allMembersListed && listed
@@ -119,7 +121,7 @@ func (a *audit) auditRegister(ctx context.Context, addr metadata.Address) {
 	if _, exists, err := a.Buckets.BucketEpoch(ctx, addr.Bucket); err == nil && !exists {
 		return
 	}
-	for attempt := 1; attempt < auditAttempts && retry.Sleep(ctx, markSettleTime); attempt++ {
+	for attempt := 1; attempt < auditAttempts && retry.Sleep(ctx, inFlightWriteWait); attempt++ {
 		if dependence = a.verifyRegister(ctx, addr); dependence == independentOfDrives {
 			return
 		}
@@ -127,10 +129,10 @@ func (a *audit) auditRegister(ctx context.Context, addr metadata.Address) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	key := string(append(addr.AppendTo(nil), byte(dependence)))
-	if !a.countedRegisters[key] {
+	if !a.reportedFindings[key] {
 		finding := [...]*health.Finding{redundancyReduced: &a.result.Weakened, dependenceUnverified: &a.result.Unverified,
 			dependentOnDrives: &a.result.Dependent}[dependence]
-		a.countedRegisters[key], finding.Count, finding.Example = true, finding.Count+1,
+		a.reportedFindings[key], finding.Count, finding.Example = true, finding.Count+1,
 			fmt.Sprintf("bucket %s, key %q", a.BucketName(addr.Bucket), addr.Key)
 	}
 }
@@ -163,9 +165,9 @@ func (a *audit) verifyRegister(ctx context.Context, addr metadata.Address) (depe
 // unknown. Without a write quorum, a read cannot settle an interrupted write, so the members' rows
 // are used.
 func (a *audit) candidateStates(ctx context.Context, group placement.Group, addr metadata.Address) []*metadata.View {
-	members := slices.DeleteFunc(slices.Clone(group.Drives),
+	onlineMembers := slices.DeleteFunc(slices.Clone(group.Drives),
 		func(driveNum uint16) bool { return a.onlineDrives[driveNum] == nil })
-	if len(members) >= group.Quorum.W {
+	if len(onlineMembers) >= group.Quorum.W {
 		view, err := a.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 		if err != nil {
 			return nil
@@ -173,7 +175,7 @@ func (a *audit) candidateStates(ctx context.Context, group placement.Group, addr
 		return []*metadata.View{view}
 	}
 	views, replyCount := []*metadata.View{}, 0
-	for _, driveNum := range members {
+	for _, driveNum := range onlineMembers {
 		header := metadata.Header{Drive: driveNum, Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: ^uint64(0)}
 		reply, err := a.onlineDrives[driveNum].Read(ctx, &metadata.ReadRequest{Header: header, Address: addr})
 		if err != nil {
@@ -199,24 +201,24 @@ func (a *audit) verifyChunk(
 	if err != nil {
 		return dependenceUnverified
 	}
-	holders := make([][]uint16, len(positions)) // by shard: the source drive of a move, and the member
+	shardHolders := make([][]uint16, len(positions)) // by shard: the source drive of a move, and the member
 	dataShards, requiredShards := int(data.Profile.Data), 0
 	for shardIndex, pos := range positions {
-		holders[shardIndex] = []uint16{group.Drives[pos]}
+		shardHolders[shardIndex] = []uint16{group.Drives[pos]}
 		if source, ok := group.FormerAt(pos); ok {
-			holders[shardIndex] = []uint16{source, group.Drives[pos]}
+			shardHolders[shardIndex] = []uint16{source, group.Drives[pos]}
 		}
-		for _, driveNum := range holders[shardIndex] {
-			if a.isRemoved(driveNum) && a.onlineDrives[driveNum] != nil {
+		for _, driveNum := range shardHolders[shardIndex] {
+			if a.isToBeRemoved(driveNum) && a.onlineDrives[driveNum] != nil {
 				requiredShards = placement.ShardQuorum(data.Profile, group.Spread)
-			} else if a.isRemoved(driveNum) {
+			} else if a.isToBeRemoved(driveNum) {
 				requiredShards = max(requiredShards, dataShards)
 			}
 		}
 	}
 	var shardCounts [shardIntact + 1]int
-	for shardIndex := 0; shardIndex < len(holders) && shardCounts[shardIntact] < requiredShards; shardIndex++ {
-		shardCounts[a.verifyShard(ctx, holders[shardIndex], chunk, shardIndex)]++
+	for shardIndex := 0; shardIndex < len(shardHolders) && shardCounts[shardIntact] < requiredShards; shardIndex++ {
+		shardCounts[a.verifyShard(ctx, shardHolders[shardIndex], chunk, shardIndex)]++
 	}
 	switch intact := shardCounts[shardIntact]; {
 	case intact >= requiredShards:
@@ -225,7 +227,7 @@ func (a *audit) verifyChunk(
 		return redundancyReduced
 	case intact+shardCounts[shardUnreachable] >= dataShards:
 		return dependenceUnverified
-	case len(holders)-shardCounts[shardMissing] < dataShards:
+	case len(shardHolders)-shardCounts[shardMissing] < dataShards:
 		return independentOfDrives // The data is already lost, and must not block the rebuild of other data.
 	}
 	return dependentOnDrives
@@ -241,9 +243,9 @@ const (
 	shardIntact
 )
 
-func (a *audit) verifyShard(ctx context.Context, holders []uint16, chunk erasure.Chunk, shardIndex int) (evidence shardEvidence) {
-	for _, driveNum := range holders {
-		if !a.isRemaining(driveNum) {
+func (a *audit) verifyShard(ctx context.Context, shardHolders []uint16, chunk erasure.Chunk, shardIndex int) (evidence shardEvidence) {
+	for _, driveNum := range shardHolders {
+		if !a.staysOnline(driveNum) {
 			evidence = max(evidence, shardUncertain)
 			continue
 		}

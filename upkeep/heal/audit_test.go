@@ -29,18 +29,18 @@ func (w *world) onlineDrives() map[uint16]node.Drive {
 func TestAuditVerifiesTheShardsOfPendingRecords(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		offlineDrives, missingOn, damagedOn []uint16
-		dependent, weakened, unverified     int
+		offlineDrives, shardMissingOn, shardDamagedOn []uint16
+		wantDependent, wantWeakened, wantUnverified   int
 	}{
 		"intact":                     {},
 		"no write quorum":            {offlineDrives: []uint16{3, 4}},
-		"no read quorum":             {offlineDrives: []uint16{2, 3, 4}, unverified: 1},
-		"just enough shards":         {offlineDrives: []uint16{4}, missingOn: []uint16{1}},
-		"an online drive could help": {missingOn: []uint16{1}, weakened: 1},
-		"one missing and one damaged": {offlineDrives: []uint16{4}, missingOn: []uint16{1}, damagedOn: []uint16{2},
-			dependent: 1},
-		"damaged without write quorum": {offlineDrives: []uint16{3, 4}, damagedOn: []uint16{2}, dependent: 1},
-		"lost regardless":              {offlineDrives: []uint16{4}, missingOn: []uint16{1, 2, 3}},
+		"no read quorum":             {offlineDrives: []uint16{2, 3, 4}, wantUnverified: 1},
+		"just enough shards":         {offlineDrives: []uint16{4}, shardMissingOn: []uint16{1}},
+		"an online drive could help": {shardMissingOn: []uint16{1}, wantWeakened: 1},
+		"one missing and one damaged": {offlineDrives: []uint16{4}, shardMissingOn: []uint16{1}, shardDamagedOn: []uint16{2},
+			wantDependent: 1},
+		"damaged without write quorum": {offlineDrives: []uint16{3, 4}, shardDamagedOn: []uint16{2}, wantDependent: 1},
+		"lost regardless":              {offlineDrives: []uint16{4}, shardMissingOn: []uint16{1, 2, 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -49,11 +49,11 @@ func TestAuditVerifiesTheShardsOfPendingRecords(t *testing.T) {
 			w.Settle()
 			group, _, data := w.registerOf("key")
 			for shardIndex, pos := range group.Places(data.Profile, data.Width, data.ID) {
-				if slices.Contains(tc.damagedOn, group.Drives[pos]) {
+				if slices.Contains(tc.shardDamagedOn, group.Drives[pos]) {
 					w.Flip(group.Drives[pos], erasure.ShardID{Data: data.ID, Index: uint8(shardIndex)}, 5000)
 				}
 			}
-			for _, driveNum := range tc.missingOn {
+			for _, driveNum := range tc.shardMissingOn {
 				w.Vanish(driveNum, "key")
 			}
 			w.Ask(1, "key")
@@ -62,10 +62,10 @@ func TestAuditVerifiesTheShardsOfPendingRecords(t *testing.T) {
 				w.Down[driveNum].Store(true)
 			}
 			result := heal.Audit(t.Context(), w.Healer.Env, w.onlineDrives(), nil, []uint16{4})
-			if !result.Complete || result.Dependent.Count != tc.dependent || result.Weakened.Count != tc.weakened ||
-				result.Unverified.Count != tc.unverified {
+			if !result.Complete || result.Dependent.Count != tc.wantDependent || result.Weakened.Count != tc.wantWeakened ||
+				result.Unverified.Count != tc.wantUnverified {
 				t.Errorf("the audit returned %+v, want a complete audit with %d dependent, %d weakened and %d unverified records",
-					result, tc.dependent, tc.weakened, tc.unverified)
+					result, tc.wantDependent, tc.wantWeakened, tc.wantUnverified)
 			}
 		})
 	}
@@ -75,7 +75,7 @@ func TestAuditVerifiesTheShardsOfPendingRecords(t *testing.T) {
 type unlistableDrive struct{ node.Drive }
 
 func (unlistableDrive) Repairs(context.Context, *metadata.Address, int) ([]metadata.RepairRow, error) {
-	return nil, errs.E("test", errs.Drive, "read error")
+	return nil, errs.E("test", errs.Drive, "simulated failure to read the repair list")
 }
 
 func TestAuditReadsEveryPageAndReportsUnreadableLists(t *testing.T) {

@@ -61,9 +61,9 @@ func (a *audit) forEachListedRegister(
 			func(cursor *listCursor) bool { return len(cursor.rows) == 0 }); len(cursors) == 0 {
 			return unresponsiveDrives
 		}
-		lowestCursor := slices.MinFunc(cursors,
+		lowestAddressCursor := slices.MinFunc(cursors,
 			func(x, y *listCursor) int { return sweep.Compare(&x.rows[0].Address, &y.rows[0].Address) })
-		row := metadata.RepairRow{Address: lowestCursor.rows[0].Address}
+		row := metadata.RepairRow{Address: lowestAddressCursor.rows[0].Address}
 		for _, cursor := range cursors {
 			if sweep.Compare(&cursor.rows[0].Address, &row.Address) == 0 {
 				row.Positions, cursor.rows = append(row.Positions, cursor.rows[0].Positions...), cursor.rows[1:]
@@ -76,7 +76,7 @@ func (a *audit) forEachListedRegister(
 }
 
 func (a *audit) nextPage(ctx context.Context, readList listReader, cursor *listCursor) error {
-	if a.isRemoved(cursor.drive.Num()) {
+	if a.isToBeRemoved(cursor.drive.Num()) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, removedDriveListTimeout)
 		defer cancel()

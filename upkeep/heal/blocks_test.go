@@ -58,10 +58,10 @@ func TestDamagedShardIsRepairedFromItsOwnIntactBlocks(t *testing.T) {
 	corruptBlock(0, 1)
 
 	// Before finalization, a drive might remove the file that the repair needs.
-	oldVersionShards := heal.NewShards(w.Healer.Env, w.Healer.Parts.Lists, upgrade.At(3))
-	if _, err := oldVersionShards.Chunk(ctx, layout, group, addr, data, 0); err == nil || oldVersionShards.Bytes.Load() != 0 {
+	version3Repairer := heal.NewShards(w.Healer.Env, w.Healer.Parts.Lists, upgrade.At(3))
+	if _, err := version3Repairer.Chunk(ctx, layout, group, addr, data, 0); err == nil || version3Repairer.Bytes.Load() != 0 {
 		t.Errorf("at cluster version 3, the repair wrote %d bytes and returned %v, want 0 bytes and an error",
-			oldVersionShards.Bytes.Load(), err)
+			version3Repairer.Bytes.Load(), err)
 	}
 	w.Ask(1, "k")
 	w.Heal()

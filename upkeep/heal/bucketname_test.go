@@ -20,6 +20,6 @@ func TestStatusNamesTheBucketOfALostObject(t *testing.T) {
 	w.Heal()
 	const want = `bucket photos, key "k": data is lost, too few intact shards remain`
 	if reasons := w.Healer.Status().Why; !slices.Contains(reasons, want) {
-		t.Errorf("the reasons are %q, want %q among them", reasons, want)
+		t.Errorf("after an object was lost, the health status gives the reasons %q, want %q among them", reasons, want)
 	}
 }

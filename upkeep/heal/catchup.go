@@ -14,13 +14,13 @@ import (
 // priority. The limit keeps the backlog of a long absence from slowing down requests for hours.
 const catchUpPeriod = 15 * time.Minute
 
-// prioritize gives priority to the repairs of a drive that has just returned. A running pass ends
-// early, so that the next one starts with these repairs.
-func (p *Passes) prioritize(driveNum uint16) {
+// prioritizeRepairsOf gives priority to the repairs of a drive that has just returned. A running
+// pass ends early, so that the next one starts with these repairs.
+func (p *Passes) prioritizeRepairsOf(driveNum uint16) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.returnedAt[driveNum] = p.Now()
-	p.driveReturns.Add(1)
+	p.driveReturnCount.Add(1)
 }
 
 // catchingUpDrives returns the online drives that came back no more than catchUpPeriod ago. The
@@ -37,8 +37,8 @@ func (p *Passes) catchingUpDrives(now time.Time, online map[uint16]bool) (drives
 	return drives
 }
 
-// missedBy reports whether the task's repair rows list one of the given drives.
-func (task *repairTask) missedBy(layout *placement.Layout, drives []uint16) bool {
+// wasMissedByAny reports whether the task's repair rows list one of the given drives.
+func (task *repairTask) wasMissedByAny(layout *placement.Layout, drives []uint16) bool {
 	if len(drives) == 0 {
 		return false
 	}
@@ -53,9 +53,9 @@ func (task *repairTask) listsMemberIndexes(positions []uint8) bool {
 	return !slices.ContainsFunc(positions, func(pos uint8) bool { return !slices.Contains(task.positions, pos) })
 }
 
-// listedRepairs returns the registers that have repair rows on the given drives, by key. The result
-// can be incomplete.
-func (p *Passes) listedRepairs(ctx context.Context, drives []node.Drive) map[string]*repairTask {
+// readQueuedRepairs returns the registers that have repair rows on the given drives, by key. The
+// result can be incomplete.
+func (p *Passes) readQueuedRepairs(ctx context.Context, drives []node.Drive) map[string]*repairTask {
 	tasks := map[string]*repairTask{}
 	taskFor := func(addr metadata.Address) *repairTask {
 		key := string(addr.AppendTo(nil))

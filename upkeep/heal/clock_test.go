@@ -28,7 +28,7 @@ func TestBackwardClockChangeDoesNotDelayWork(t *testing.T) {
 	w.Delete("small")
 	w.Delete("large")
 	w.Settle()
-	w.useReplicas(lossyDrives{world: w}) // Drop all decision messages.
+	w.useReplicas(decisionDroppingDrives{world: w}) // Drop all decision messages.
 	w.Put("undecided", 100)
 	w.useReplicas(w)
 	w.Clock.Pass(-24 * time.Hour)

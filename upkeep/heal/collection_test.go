@@ -252,8 +252,8 @@ func TestDailyScanFindsUnlistedDeadManifest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	countLeftovers := func() (count int) {
-		// countLeftovers counts the live rows of the upload and its part, plus all dead list
+	countUploadLeftovers := func() (count int) {
+		// countUploadLeftovers counts the live rows of the upload and its part, plus all dead list
 		// entries.
 		t.Helper()
 		for _, drive := range w.Healer.Config.Local() {
@@ -274,7 +274,7 @@ func TestDailyScanFindsUnlistedDeadManifest(t *testing.T) {
 	w.Upkeep()
 	w.Clock.Pass(time.Hour)
 	w.Upkeep()
-	if count := countLeftovers(); count != 3*4 {
+	if count := countUploadLeftovers(); count != 3*4 {
 		t.Fatalf("%d upload rows and dead data entries exist before the daily scan, want 3 on each of 4 drives", count)
 	}
 	w.Clock.Pass(24 * time.Hour)
@@ -284,7 +284,7 @@ func TestDailyScanFindsUnlistedDeadManifest(t *testing.T) {
 		w.Heal()
 		w.Upkeep()
 	}
-	if count := countLeftovers(); count != 0 {
+	if count := countUploadLeftovers(); count != 0 {
 		t.Errorf("%d upload rows and dead data entries remain after the daily scan, want 0; progress: %+v", count,
 			w.Healer.Progress())
 	}
@@ -378,7 +378,7 @@ func TestOrphansAreKeptWithoutWriteQuorum(t *testing.T) {
 		t.Errorf("the two online drives have %d orphaned shards, want all 4 to be kept", count)
 	}
 	if status := w.Healer.Status(); status.Blocked == 0 || status.State != health.StateDegraded {
-		t.Errorf("without a quorum, the status is %+v, want degraded with blocked shards", status)
+		t.Errorf("without a quorum, the status is %+v, want degraded, with orphaned shards that cannot be deleted yet", status)
 	}
 	w.Down[1].Store(false)
 	w.Down[2].Store(false)
@@ -394,7 +394,7 @@ func TestOrphansAreKeptWithoutWriteQuorum(t *testing.T) {
 		t.Errorf("after orphan collection, the live object has %d shards, want 12", count)
 	}
 	if status := w.Healer.Status(); status.Blocked != 0 {
-		t.Errorf("with all drives online, the status is %+v, want no blocked shards", status)
+		t.Errorf("with all drives online, the status is %+v, want no orphaned shards awaiting deletion", status)
 	}
 }
 
@@ -411,7 +411,7 @@ func TestSkippedOrphansAreRetriedWhenDrivesReturn(t *testing.T) {
 	w.Heal()
 	_ = w.Healer.Upkeep(context.Background()) // Errors are expected because two drives are offline.
 	if status := w.Healer.Status(); status.Blocked == 0 {
-		t.Fatalf("with two drives offline, the status is %+v, want blocked shards", status)
+		t.Fatalf("with two drives offline, the status is %+v, want orphaned shards that cannot be deleted yet", status)
 	}
 	w.Down[1].Store(false)
 	w.Down[2].Store(false)
@@ -449,7 +449,7 @@ func TestSkippedOrphansAreRetriedAfterRestart(t *testing.T) {
 	}
 	w.Upkeep()
 	if status := w.Healer.Status(); status.Blocked != 0 {
-		t.Errorf("after the rescan, the status is %+v, want no blocked shards", status)
+		t.Errorf("after the rescan, the status is %+v, want no orphaned shards awaiting deletion", status)
 	}
 }
 
@@ -476,7 +476,7 @@ func TestSkippedOrphansOfReplacedDriveStopCounting(t *testing.T) {
 	w.Heal()
 	w.Upkeep()
 	if status := w.Healer.Status(); status.Blocked != 0 {
-		t.Errorf("after the replacement, %d shards are still skipped, want 0; status: %+v",
+		t.Errorf("after the replacement, orphan collection still skips %d shards, want 0; status: %+v",
 			w.Healer.Parts.Orphans.SetAside(), status)
 	}
 	if count := w.countShards(orphan.ID); count != 0 {
@@ -504,7 +504,7 @@ func TestOrphansAreKeptWithoutReadQuorum(t *testing.T) {
 			t.Errorf("with only drive %d online, %d orphaned shards remain, want both to be kept", onlineDrive, count)
 		}
 		if status := w.Healer.Status(); status.State != health.StateDegraded || status.Blocked == 0 {
-			t.Errorf("with only drive %d online, the status is %+v, want degraded with blocked shards", onlineDrive, status)
+			t.Errorf("with only drive %d online, the status is %+v, want degraded, with orphaned shards that cannot be deleted yet", onlineDrive, status)
 		}
 	}
 }

@@ -16,31 +16,32 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// repairHookDrive is a drive that calls onTrigger at a chosen point of a repair. If verifications
-// is set, the drives that share it count their shard verifications in it, and onTrigger runs
-// after verification number triggerAt. Otherwise, onTrigger runs before a repair row is cleared.
+// repairHookDrive is a drive that calls hook at a chosen point of a repair. If verifications
+// is set, the drives that share it count their shard verifications in it, and hook runs
+// after verification number hookAfterVerifications. Otherwise, hook runs before a repair row is
+// cleared.
 type repairHookDrive struct {
 	node.Drive
-	verifications *atomic.Int32
-	triggerAt     int32
-	onTrigger     func()
+	verifications          *atomic.Int32
+	hookAfterVerifications int32
+	hook                   func()
 }
 
 func (h *repairHookDrive) VerifyShard(
 	ctx context.Context, chunk erasure.Chunk, index int, throttle func(context.Context, int) error,
 ) error {
 	err := h.Drive.VerifyShard(ctx, chunk, index, throttle)
-	if h.verifications != nil && h.verifications.Add(1) == h.triggerAt {
-		h.onTrigger()
+	if h.verifications != nil && h.verifications.Add(1) == h.hookAfterVerifications {
+		h.hook()
 	}
 	return err
 }
 
 func (h *repairHookDrive) ClearRepair(ctx context.Context, row metadata.RepairRow) error {
-	if h.onTrigger != nil && h.verifications == nil {
-		onTrigger := h.onTrigger
-		h.onTrigger = nil
-		onTrigger()
+	if h.hook != nil && h.verifications == nil {
+		hook := h.hook
+		h.hook = nil
+		hook()
 	}
 	return h.Drive.ClearRepair(ctx, row)
 }
@@ -79,7 +80,7 @@ func TestDamageReportedDuringRepairStaysQueued(t *testing.T) {
 	}
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
-		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 9, onTrigger: corruptAndRead}
+		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, hookAfterVerifications: 9, hook: corruptAndRead}
 	}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	for i := uint16(1); i <= 4; i++ {
@@ -110,8 +111,8 @@ func TestRepairKeepsUnsettledMarkOfConcurrentWrite(t *testing.T) {
 	drives := map[uint16]node.Drive{}
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
-		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 3,
-			onTrigger: func() { w.putAndCrash(t, "k", 3) }}
+		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, hookAfterVerifications: 3,
+			hook: func() { w.putAndCrash(t, "k", 3) }}
 	}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	w.Heal()
@@ -152,7 +153,7 @@ func (w *world) putAndCrash(t *testing.T, key string, missingPos int) {
 		}
 		reply, err := drive.Prepare(ctx, request)
 		if err != nil || !reply.Promised {
-			t.Fatalf("the drive did not promise the ballot: reply %+v, error %v", reply, err)
+			t.Fatalf("test setup: the drive rejected the Prepare request: reply %+v, error %v", reply, err)
 		}
 		if reply.Row != nil {
 			previousState = &reply.Row.State
@@ -172,7 +173,7 @@ func (w *world) putAndCrash(t *testing.T, key string, missingPos int) {
 		reply, err := drive.Accept(ctx, &metadata.AcceptRequest{Header: metadata.Header{Drive: driveNum,
 			Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: 1}, Address: addr, Ballot: ballot, State: state})
 		if err != nil || !reply.Accepted {
-			t.Fatalf("the drive did not accept the state: reply %+v, error %v", reply, err)
+			t.Fatalf("test setup: the drive rejected the Accept request: reply %+v, error %v", reply, err)
 		}
 	}
 }
@@ -185,11 +186,11 @@ func TestRepairOfEmptyRegisterKeepsNewRepairRow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	drives := map[uint16]node.Drive{}
-	var triggered atomic.Bool
+	var hookRan atomic.Bool
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
-		drives[i] = &repairHookDrive{Drive: drive, onTrigger: func() {
-			if triggered.Swap(true) {
+		drives[i] = &repairHookDrive{Drive: drive, hook: func() {
+			if hookRan.Swap(true) {
 				return
 			}
 			// Drive 3 misses the write and returns immediately.
@@ -208,7 +209,7 @@ func TestRepairOfEmptyRegisterKeepsNewRepairRow(t *testing.T) {
 	if err := w.Healer.Pass(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	if !triggered.Load() {
+	if !hookRan.Load() {
 		t.Fatal("test setup: no repair row was cleared, so the concurrent write never ran")
 	}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
@@ -306,7 +307,7 @@ func TestWriteDuringRepairIsNotAFailure(t *testing.T) {
 	w.Put("k", 175<<10)
 	w.Heal()
 	drive, _ := w.Shards(1)
-	overwritingDrive := &repairHookDrive{Drive: drive, verifications: new(atomic.Int32), triggerAt: 1, onTrigger: func() {
+	overwritingDrive := &repairHookDrive{Drive: drive, verifications: new(atomic.Int32), hookAfterVerifications: 1, hook: func() {
 		w.Put("k", 100)
 		w.Settle()
 	}}

@@ -49,4 +49,4 @@ func TaskOrder(tasks []*repairTask) (keys []string) {
 }
 
 // SetRetryLimit sets how many skipped shards of each kind are listed per drive.
-func (o *Orphans) SetRetryLimit(limit int) { o.retryLimit = limit }
+func (o *Orphans) SetRetryLimit(limit int) { o.maxListedSkips = limit }

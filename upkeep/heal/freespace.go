@@ -17,10 +17,10 @@ type freeSpaceState struct {
 	lastRetry            time.Time
 }
 
-// fullRetryInterval is the minimum interval between two retries that are triggered by a drive
+// freeSpaceRetryInterval is the minimum interval between two retries that are triggered by a drive
 // having free space again. The limit is needed because the full drive may belong to another
 // process, and only local drives are polled.
-const fullRetryInterval = time.Minute
+const freeSpaceRetryInterval = time.Minute
 
 // pollFreeSpace detects local drives that are no longer full. It queries the drives only while
 // repairs are waiting for free space.
@@ -36,17 +36,17 @@ func (p *Passes) pollFreeSpace(ctx context.Context, localDrives []node.Drive) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	space := &p.freeSpace
-	space.retryDue = space.retryDue || space.repairFoundDriveFull && len(fullDrives) == 0
-	for driveNum := range space.fullDrives {
-		space.retryDue = space.retryDue || !fullDrives[driveNum]
+	freeSpace := &p.freeSpace
+	freeSpace.retryDue = freeSpace.retryDue || freeSpace.repairFoundDriveFull && len(fullDrives) == 0
+	for driveNum := range freeSpace.fullDrives {
+		freeSpace.retryDue = freeSpace.retryDue || !fullDrives[driveNum]
 	}
-	space.repairFoundDriveFull, space.fullDrives = space.repairFoundDriveFull && ctx.Err() != nil, fullDrives
+	freeSpace.repairFoundDriveFull, freeSpace.fullDrives = freeSpace.repairFoundDriveFull && ctx.Err() != nil, fullDrives
 	now := p.Now()
-	if !space.retryDue || !space.lastRetry.IsZero() && !work.Passed(now, space.lastRetry, fullRetryInterval) {
+	if !freeSpace.retryDue || !freeSpace.lastRetry.IsZero() && !work.Passed(now, freeSpace.lastRetry, freeSpaceRetryInterval) {
 		return
 	}
-	space.retryDue, space.lastRetry = false, now
+	freeSpace.retryDue, freeSpace.lastRetry = false, now
 	for _, retryState := range p.backoffs {
 		if retryState.driveFull {
 			retryState.until, retryState.delay = time.Time{}, minBackoff/2

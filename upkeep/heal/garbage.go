@@ -24,8 +24,8 @@ const maxGracePeriods = 1 << 18
 // Garbage deletes dead data that a single drive cannot collect on its own.
 type Garbage struct {
 	*work.Env
-	Removed    atomic.Uint64 // data IDs deleted from every drive that held them
-	maxTracked int           // maximum number of entries in the grace period map below
+	Removed       atomic.Uint64 // data IDs deleted from every drive that held them
+	maxTrackedIDs int           // maximum number of entries in the grace period map below
 
 	mu           sync.Mutex                     // guards the fields below
 	gracePeriods map[erasure.DataID]gracePeriod // when each dead data ID was seen; graceExpired limits the size
@@ -34,7 +34,7 @@ type Garbage struct {
 
 // NewGarbage returns a Garbage. Grace periods are kept in memory and restart with each process.
 func NewGarbage(env *work.Env) *Garbage {
-	return &Garbage{Env: env, maxTracked: maxGracePeriods, gracePeriods: make(map[erasure.DataID]gracePeriod)}
+	return &Garbage{Env: env, maxTrackedIDs: maxGracePeriods, gracePeriods: make(map[erasure.DataID]gracePeriod)}
 }
 
 // collectDeadList deletes the data in a register's dead list (State.Dead) that drives cannot
@@ -49,7 +49,7 @@ func (g *Garbage) collectDeadList(ctx context.Context, addr metadata.Address, st
 	var failures []error
 	for i := range state.Dead {
 		dead := &state.Dead[i]
-		if !spansDrives(dead) {
+		if !needsCrossDriveDeletion(dead) {
 			continue
 		}
 		if !g.graceExpired(dead.Data.ID) {
@@ -182,7 +182,7 @@ func (g *Garbage) writeTombstone(ctx context.Context, group placement.Group, epo
 }
 
 // errNoChange stops an operation that has nothing to change.
-var errNoChange = errs.E("heal.Garbage", errs.Precondition, "the metadata record needs no change")
+var errNoChange = errs.E("heal.Garbage", errs.Precondition, "skipped garbage collection of a metadata record: it needs no change")
 
 // removeDeadListEntry removes an entry from its register's list of released data (State.Dead).
 func (g *Garbage) removeDeadListEntry(ctx context.Context, group placement.Group, epoch uint64, row *metadata.GarbageRow) error {
@@ -222,8 +222,9 @@ func (g *Garbage) recordDeletion(id erasure.DataID) {
 	g.Removed.Add(1)
 }
 
-// stopTracking stops tracking the grace periods of garbage that was deleted from single drives.
-func (g *Garbage) stopTracking(ids map[erasure.DataID]bool) {
+// forgetGracePeriods stops tracking the grace periods of garbage that was deleted from single
+// drives.
+func (g *Garbage) forgetGracePeriods(ids map[erasure.DataID]bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for id := range ids {
@@ -231,14 +232,16 @@ func (g *Garbage) stopTracking(ids map[erasure.DataID]bool) {
 	}
 }
 
-// spansDrives reports whether released data has shards or parts that a drive cannot find from
-// its own rows.
-func spansDrives(dead *metadata.DeadData) bool { return dead.Manifest || dead.Data.Chunks() > 1 }
+// needsCrossDriveDeletion reports whether released data has shards or parts that a drive cannot
+// find from its own rows.
+func needsCrossDriveDeletion(dead *metadata.DeadData) bool {
+	return dead.Manifest || dead.Data.Chunks() > 1
+}
 
-// awaitsCollection reports whether a state lists released data that healing must delete.
-func awaitsCollection(state *metadata.State) bool {
+// hasDeadDataToCollect reports whether a state lists released data that healing must delete.
+func hasDeadDataToCollect(state *metadata.State) bool {
 	return state != nil &&
-		slices.ContainsFunc(state.Dead, func(dead metadata.DeadData) bool { return spansDrives(&dead) })
+		slices.ContainsFunc(state.Dead, func(dead metadata.DeadData) bool { return needsCrossDriveDeletion(&dead) })
 }
 
 // graceExpired reports whether the grace period of a piece of released data has passed. The first
@@ -250,7 +253,7 @@ func (g *Garbage) graceExpired(id erasure.DataID) bool {
 	defer g.mu.Unlock()
 	period, tracked := g.gracePeriods[id]
 	if !tracked || period.firstSeen.After(now) {
-		if g.pruneGracePeriods(now); tracked || len(g.gracePeriods) < g.maxTracked {
+		if g.pruneGracePeriods(now); tracked || len(g.gracePeriods) < g.maxTrackedIDs {
 			g.gracePeriods[id] = gracePeriod{now, now}
 		}
 		return false

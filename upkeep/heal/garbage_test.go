@@ -13,7 +13,7 @@ import (
 func TestGraceTableIsBounded(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	garbageCollector := NewGarbage(&work.Env{Now: func() time.Time { return now }, Grace: time.Minute})
-	garbageCollector.maxTracked = 3
+	garbageCollector.maxTrackedIDs = 3
 	ids := make([]erasure.DataID, 5)
 	for i := range ids {
 		ids[i] = erasure.NewDataID()
@@ -37,7 +37,7 @@ func TestGraceTableIsBounded(t *testing.T) {
 		t.Error("the grace period of new data expired immediately")
 	}
 	if count := len(garbageCollector.gracePeriods); count != 2 {
-		t.Errorf("%d data IDs are tracked, want only the 2 that are still queried", count)
+		t.Errorf("the grace period table has %d data IDs, want only the 2 that were queried recently", count)
 	}
 	now = now.Add(garbageCollector.Grace)
 	if !garbageCollector.graceExpired(ids[4]) {

@@ -436,10 +436,10 @@ func TestPartialWriteInDeletedBucketIsCollected(t *testing.T) {
 		t.Run(fmt.Sprint(size, " bytes"), func(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
 			ctx := context.Background()
-			var otherAccepts sync.WaitGroup
-			otherAccepts.Add(1)
-			w.useReplicas(lossyDrives{world: w, rejectingDrives: map[uint16]bool{1: true, 2: true, 3: true},
-				otherAccepts: &otherAccepts})
+			var pendingAccepts sync.WaitGroup
+			pendingAccepts.Add(1)
+			w.useReplicas(decisionDroppingDrives{world: w, rejectingDrives: map[uint16]bool{1: true, 2: true, 3: true},
+				pendingAccepts: &pendingAccepts})
 			if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(make([]byte, size)), object.PutOptions{Size: int64(size)}); !errs.Is(err, errs.Unknown) {
 				t.Fatalf("a put that only one drive accepted returned %v, want an unknown outcome", err)
 			}
@@ -472,37 +472,37 @@ func TestPartialWriteInDeletedBucketIsCollected(t *testing.T) {
 	}
 }
 
-// lossyDrives wraps the world's drives so that they drop all decision messages. In addition,
-// unreadableDrive cannot verify shards.
-type lossyDrives struct {
+// decisionDroppingDrives wraps the world's drives so that they drop all decision messages. In
+// addition, unreadableDrive cannot verify shards.
+type decisionDroppingDrives struct {
 	*world
 	unreadableDrive uint16
 	rejectingDrives map[uint16]bool // drives that reject every Accept, once the other drives have accepted
-	otherAccepts    *sync.WaitGroup // counts the accepts that the rejecting drives wait for
+	pendingAccepts  *sync.WaitGroup // counts the accepts that the rejecting drives wait for
 }
 
-type lossyDrive struct {
+type decisionDroppingDrive struct {
 	node.Drive
 	unreadable, rejectsAccepts bool
-	otherAccepts               *sync.WaitGroup
+	pendingAccepts             *sync.WaitGroup
 }
 
-func (d lossyDrive) Accept(ctx context.Context, request *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
+func (d decisionDroppingDrive) Accept(ctx context.Context, request *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
 	if d.rejectsAccepts {
-		d.otherAccepts.Wait()
-		return nil, errs.E("test", errs.Drive, "the message was dropped")
+		d.pendingAccepts.Wait()
+		return nil, errs.E("test", errs.Drive, "simulated loss of a consensus message")
 	}
-	if d.otherAccepts != nil {
-		defer d.otherAccepts.Done()
+	if d.pendingAccepts != nil {
+		defer d.pendingAccepts.Done()
 	}
 	return d.Drive.Accept(ctx, request)
 }
 
-func (d lossyDrive) Decide(context.Context, []metadata.Decision) error {
-	return errs.E("test", errs.Drive, "the message was dropped")
+func (d decisionDroppingDrive) Decide(context.Context, []metadata.Decision) error {
+	return errs.E("test", errs.Drive, "simulated loss of a consensus message")
 }
 
-func (d lossyDrive) VerifyShard(
+func (d decisionDroppingDrive) VerifyShard(
 	ctx context.Context, chunk erasure.Chunk, index int, throttle func(context.Context, int) error,
 ) error {
 	if d.unreadable {
@@ -511,12 +511,14 @@ func (d lossyDrive) VerifyShard(
 	return d.Drive.VerifyShard(ctx, chunk, index, throttle)
 }
 
-func (l lossyDrives) Shards(driveNum uint16) (node.Drive, bool) {
+func (l decisionDroppingDrives) Shards(driveNum uint16) (node.Drive, bool) {
 	drive, ok := l.World.Shards(driveNum)
-	return lossyDrive{drive, driveNum == l.unreadableDrive, l.rejectingDrives[driveNum], l.otherAccepts}, ok
+	return decisionDroppingDrive{drive, driveNum == l.unreadableDrive, l.rejectingDrives[driveNum], l.pendingAccepts}, ok
 }
 
-func (l lossyDrives) Replica(driveNum uint16) (metadata.Replica, bool) { return l.Shards(driveNum) }
+func (l decisionDroppingDrives) Replica(driveNum uint16) (metadata.Replica, bool) {
+	return l.Shards(driveNum)
+}
 
 // useReplicas replaces the world's metadata client with one that uses the given replicas.
 func (w *world) useReplicas(replicas metadata.Replicas) {
@@ -535,7 +537,7 @@ func TestSettlingKeepsUnverifiedShardsQueued(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	ctx := context.Background()
-	w.useReplicas(lossyDrives{world: w})
+	w.useReplicas(decisionDroppingDrives{world: w})
 	w.Put("k", 25<<10)
 	w.useReplicas(w)
 	inspection, err := w.Store.Inspect(ctx, "bkt", "k", false)
@@ -553,7 +555,9 @@ func TestSettlingKeepsUnverifiedShardsQueued(t *testing.T) {
 		metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}); err != nil {
 		t.Fatal(err)
 	}
-	w.Rewire(func(config *upkeep.Config) { config.Drives = lossyDrives{world: w, unreadableDrive: driveNum} })
+	w.Rewire(func(config *upkeep.Config) {
+		config.Drives = decisionDroppingDrives{world: w, unreadableDrive: driveNum}
+	})
 	w.Heal()
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 	for range 2 {
@@ -571,9 +575,9 @@ func TestReadsKeepUnsettledMarks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	ctx := context.Background()
-	var otherAccepts sync.WaitGroup
-	otherAccepts.Add(2)
-	w.useReplicas(lossyDrives{world: w, rejectingDrives: map[uint16]bool{1: true, 2: true}, otherAccepts: &otherAccepts})
+	var pendingAccepts sync.WaitGroup
+	pendingAccepts.Add(2)
+	w.useReplicas(decisionDroppingDrives{world: w, rejectingDrives: map[uint16]bool{1: true, 2: true}, pendingAccepts: &pendingAccepts})
 	content := make([]byte, 25<<10)
 	if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(content),
 		object.PutOptions{Size: int64(len(content))}); !errs.Is(err, errs.Unknown) {

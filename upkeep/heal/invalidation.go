@@ -23,10 +23,10 @@ type Doubts struct {
 	// persisted.
 	reason  string
 	offline map[uint16]bool // drives that were offline, not yet persisted
-	// driveEvents counts how often a drive went offline or returned. If it changes during a check,
-	// that check is invalid.
-	driveEvents    uint64
-	checkRequested bool // StartCheck was called
+	// driveStateChanges counts how often a drive went offline or returned. If it changes during a
+	// check, that check is invalid.
+	driveStateChanges uint64
+	checkRequested    bool // StartCheck was called
 }
 
 // NewDoubts returns an empty Doubts.
@@ -61,7 +61,7 @@ func (d *Doubts) TaintAway(driveNums ...uint16) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.driveEvents++
+	d.driveStateChanges++
 	for _, driveNum := range driveNums {
 		d.offline[driveNum] = true
 	}
@@ -74,7 +74,7 @@ func (d *Doubts) TaintAway(driveNums ...uint16) {
 func (d *Doubts) Events() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.driveEvents
+	return d.driveStateChanges
 }
 
 // Wanted reports whether a check has been requested and has not started.

@@ -20,10 +20,10 @@ type Lost struct {
 	log        *slog.Logger
 	bucketName func(id uint64) string
 
-	mu                    sync.Mutex         // guards the fields below
-	registers, writtenOff []metadata.Address // each at most MaxLost, in order of discovery
-	truncated             bool               // more registers are lost than the list can hold
-	dirty                 bool               // a list has changed since it was persisted
+	mu                        sync.Mutex         // guards the fields below
+	lostRegisters, writtenOff []metadata.Address // each at most MaxLost, in order of discovery
+	truncated                 bool               // more registers are lost than the list can hold
+	dirty                     bool               // a list has changed since it was persisted
 }
 
 // NewLost returns empty lists.
@@ -36,9 +36,9 @@ func indexOf(list []metadata.Address, addr metadata.Address) int {
 	return slices.IndexFunc(list, func(other metadata.Address) bool { return sweep.Compare(&addr, &other) == 0 })
 }
 
-// set adds a register to a list if there is room, or removes it. It reports whether the list has
-// changed. The caller must hold l.mu.
-func (l *Lost) set(list *[]metadata.Address, addr metadata.Address, listed bool) bool {
+// setListed adds a register to a list if there is room, or removes it. It reports whether the list
+// has changed. The caller must hold l.mu.
+func (l *Lost) setListed(list *[]metadata.Address, addr metadata.Address, listed bool) bool {
 	switch i := indexOf(*list, addr); {
 	case listed && i < 0 && len(*list) < MaxLost:
 		*list = append(*list, addr)
@@ -55,23 +55,23 @@ func (l *Lost) set(list *[]metadata.Address, addr metadata.Address, listed bool)
 func (l *Lost) remove(addr metadata.Address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.set(&l.registers, addr, false)
+	l.setListed(&l.lostRegisters, addr, false)
 }
 
 // add adds a register to the lost ones.
 func (l *Lost) add(addr metadata.Address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.set(&l.registers, addr, true) {
+	if l.setListed(&l.lostRegisters, addr, true) {
 		l.log.Error("data is lost: too few intact shards remain", "bucket", l.bucketName(addr.Bucket), "key", string(addr.Key))
 	}
-	l.truncated = l.truncated || indexOf(l.registers, addr) < 0
+	l.truncated = l.truncated || indexOf(l.lostRegisters, addr) < 0
 }
 
 func (l *Lost) setWrittenOff(addr metadata.Address, writtenOff bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.set(&l.writtenOff, addr, writtenOff)
+	l.setListed(&l.writtenOff, addr, writtenOff)
 }
 
 func (l *Lost) resetTruncated() {
@@ -85,8 +85,8 @@ func (l *Lost) Cursors() (lost, writtenOff []sweep.Cursor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dirty = false
-	for i := range l.registers {
-		lost = append(lost, sweep.CursorOf(&l.registers[i]))
+	for i := range l.lostRegisters {
+		lost = append(lost, sweep.CursorOf(&l.lostRegisters[i]))
 	}
 	for i := range l.writtenOff {
 		writtenOff = append(writtenOff, sweep.CursorOf(&l.writtenOff[i]))
@@ -98,10 +98,10 @@ func (l *Lost) Cursors() (lost, writtenOff []sweep.Cursor) {
 func (l *Lost) Take(lost, writtenOff []sweep.Cursor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for list, cursors := range map[*[]metadata.Address][]sweep.Cursor{&l.registers: lost, &l.writtenOff: writtenOff} {
+	for list, cursors := range map[*[]metadata.Address][]sweep.Cursor{&l.lostRegisters: lost, &l.writtenOff: writtenOff} {
 		for _, cursor := range cursors {
 			if addr := cursor.Address(); addr != nil {
-				l.set(list, *addr, true)
+				l.setListed(list, *addr, true)
 			}
 		}
 	}
@@ -111,7 +111,7 @@ func (l *Lost) Take(lost, writtenOff []sweep.Cursor) {
 func (l *Lost) Names() (list []metadata.Address, more bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.registers), l.truncated
+	return slices.Clone(l.lostRegisters), l.truncated
 }
 
 // WrittenOff returns the first few registers whose loss is written off.

@@ -64,8 +64,8 @@ func TestShardsMovedConcurrentlyAreNotLost(t *testing.T) {
 	drives := map[uint16]node.Drive{}
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
-		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, triggerAt: 4,
-			onTrigger: func() { layoutChanged.Store(true) }}
+		drives[i] = &repairHookDrive{Drive: drive, verifications: &verifications, hookAfterVerifications: 4,
+			hook: func() { layoutChanged.Store(true) }}
 	}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	w.Heal()

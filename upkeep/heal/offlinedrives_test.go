@@ -65,7 +65,7 @@ func TestLaterChunkOnOfflineDriveStaysQueued(t *testing.T) {
 	ctx := context.Background()
 	w := newWorldOf(t, object.Unversioned, 8)
 	_, chunk, shard, driveNum := w.putWithChunkOutsidePartition(func(key string) {
-		w.useReplicas(lossyDrives{world: w}) // Drop all decision messages.
+		w.useReplicas(decisionDroppingDrives{world: w}) // Drop all decision messages.
 		w.Put(key, 768<<10)
 		w.useReplicas(w)
 	}, 0)
@@ -120,7 +120,7 @@ func TestLaterChunksMissingOnReturnedDriveAreOutstanding(t *testing.T) {
 			}
 		}
 		if len(got.Wants) == 0 {
-			t.Errorf("%s, no record is outstanding, want the record with the missing shards", when)
+			t.Errorf("%s, Outstanding reports no record that needs repair, want the record with the missing shards", when)
 		}
 	}
 	expectOutstanding("before any pass")
@@ -204,7 +204,7 @@ func TestMarkForUncheckedDriveIsPreserved(t *testing.T) {
 					w.Settle()
 				}
 				w.Heal()
-				w.useReplicas(lossyDrives{world: w}) // Drop all decision messages.
+				w.useReplicas(decisionDroppingDrives{world: w}) // Drop all decision messages.
 				w.Put("k", 25<<10)
 				w.useReplicas(w)
 				group, addr, data := w.registerOf("k")

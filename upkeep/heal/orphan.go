@@ -28,29 +28,29 @@ type orphanID struct {
 type Orphans struct {
 	*work.Env
 	garbageCollector *Garbage
-	// cleanUpRecode, if set, cleans up the upload of an interrupted re-encoding.
-	cleanUpRecode func(ctx context.Context, addr metadata.Address) error
-	interval      time.Duration // interval between collections
-	sweep         *sweep.Sweep[orphanState, disk.ShardRow]
+	// cleanUpReencoding, if set, cleans up the upload of an interrupted re-encoding.
+	cleanUpReencoding func(ctx context.Context, addr metadata.Address) error
+	interval          time.Duration // interval between collections
+	sweep             *sweep.Sweep[orphanState, disk.ShardRow]
 	// examinedChunks holds the chunks that this collection has examined. Only the sweeping
 	// goroutine uses it.
 	examinedChunks map[orphanID]bool
 	// backoff delays the next retry of the skipped shards. Only the sweeping goroutine uses it.
-	backoff    backoffState
-	retryLimit int
+	backoff        backoffState
+	maxListedSkips int
 
-	mu       sync.Mutex               // guards the fields below
-	skipped  map[uint16]skippedShards // by drive
-	retryNow bool                     // ScheduleRetry was called
+	mu             sync.Mutex // guards the fields below
+	skippedByDrive map[uint16]skippedShards
+	retryNow       bool // ScheduleRetry was called
 }
 
 // NewOrphans returns an Orphans that scans each drive once per the given interval.
 func NewOrphans(
-	env *work.Env, garbageCollector *Garbage, cleanUpRecode func(ctx context.Context, addr metadata.Address) error,
+	env *work.Env, garbageCollector *Garbage, cleanUpReencoding func(ctx context.Context, addr metadata.Address) error,
 	interval time.Duration,
 ) *Orphans {
-	o := &Orphans{Env: env, garbageCollector: garbageCollector, cleanUpRecode: cleanUpRecode, interval: interval,
-		retryLimit: orphanRetryLimit, skipped: make(map[uint16]skippedShards)}
+	o := &Orphans{Env: env, garbageCollector: garbageCollector, cleanUpReencoding: cleanUpReencoding, interval: interval,
+		maxListedSkips: maxListedOrphanRetries, skippedByDrive: make(map[uint16]skippedShards)}
 	o.sweep = sweep.NewSweep(env, work.JobOrphans, func(state *orphanState) *sweep.Walk { return &state.Walk },
 		sweep.ShardRows, o)
 	return o
@@ -115,7 +115,7 @@ func (o *Orphans) collectPage(
 			if ctx.Err() != nil {
 				return err
 			}
-			state.add(row, err, o.retryLimit)
+			state.add(row, err, o.maxListedSkips)
 			o.Logger.Debug("failed to collect a possibly orphaned shard", "drive", drive.Num(),
 				"shard", row.ID.String(), "err", err)
 		}
@@ -281,8 +281,8 @@ func (o *Orphans) removeAbortedUpload(ctx context.Context, layout *placement.Lay
 		return o.garbageCollector.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
 	}
 	if current := view.State.Current; current != nil && current.Status != metadata.UploadAborted {
-		if current.Completed != nil && current.Completed.Upload != part.Upload && o.cleanUpRecode != nil {
-			return o.cleanUpRecode(ctx, *part)
+		if current.Completed != nil && current.Completed.Upload != part.Upload && o.cleanUpReencoding != nil {
+			return o.cleanUpReencoding(ctx, *part)
 		}
 		return nil
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// orphanRetryLimit limits each list in skippedShards.
-const orphanRetryLimit = 256
+// maxListedOrphanRetries limits each list in skippedShards.
+const maxListedOrphanRetries = 256
 
 // skippedShards describes the possible orphans of one drive that could not be collected.
 type skippedShards struct {
@@ -23,14 +23,14 @@ type skippedShards struct {
 	Failures int `json:"Aside,omitzero"`
 	failed   []disk.ShardRow
 	lastErr  error
-	// contended lists the shards that a drive kept because a write might need them. That is normal
-	// for a busy key, so these shards do not affect the health status.
-	contended []disk.ShardRow
+	// keptForWrites lists the shards that a drive kept because a write might need them. That is
+	// normal for a busy key, so these shards do not affect the health status.
+	keptForWrites []disk.ShardRow
 }
 
 // add records a shard for which CollectShard returned err.
 func (s *skippedShards) add(row *disk.ShardRow, err error, limit int) {
-	list := &s.contended
+	list := &s.keptForWrites
 	if !errs.Is(err, errs.Conflict) {
 		list, s.lastErr = &s.failed, err
 		s.Failures++
@@ -44,8 +44,8 @@ func (s *skippedShards) add(row *disk.ShardRow, err error, limit int) {
 func (o *Orphans) setSkipped(driveNum uint16, skipped skippedShards) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.skipped[driveNum] = skipped; skipped.Failures == 0 && len(skipped.contended) == 0 {
-		delete(o.skipped, driveNum)
+	if o.skippedByDrive[driveNum] = skipped; skipped.Failures == 0 && len(skipped.keptForWrites) == 0 {
+		delete(o.skippedByDrive, driveNum)
 	}
 }
 
@@ -54,9 +54,9 @@ func (o *Orphans) setSkipped(driveNum uint16, skipped skippedShards) {
 func (o *Orphans) pruneSkipped(layout *placement.Layout, local map[uint16]bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for driveNum := range o.skipped {
+	for driveNum := range o.skippedByDrive {
 		if _, inLayout := layout.Drive(driveNum); !inLayout && !local[driveNum] {
-			delete(o.skipped, driveNum)
+			delete(o.skippedByDrive, driveNum)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (o *Orphans) pruneSkipped(layout *placement.Layout, local map[uint16]bool) 
 func (o *Orphans) ScheduleRetry() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.skipped) > 0 {
+	if len(o.skippedByDrive) > 0 {
 		o.retryNow = true
 		o.AskUpkeep.Kick()
 	}
@@ -75,7 +75,7 @@ func (o *Orphans) ScheduleRetry() {
 // exponential backoff. Otherwise, it waits for ScheduleRetry, which is called when a drive returns.
 func (o *Orphans) RetrySkipped(ctx context.Context) error {
 	o.mu.Lock()
-	skipped, retryRequested := maps.Clone(o.skipped), o.retryNow
+	skipped, retryRequested := maps.Clone(o.skippedByDrive), o.retryNow
 	o.retryNow = false
 	o.mu.Unlock()
 	if retryRequested || len(skipped) == 0 {
@@ -100,8 +100,8 @@ func (o *Orphans) RetrySkipped(ctx context.Context) error {
 // retryDrive retries the listed shards of one drive. It scans the drive for unlisted shards only
 // if the list is no longer full, so that a persistent error does not cause repeated scans.
 func (o *Orphans) retryDrive(ctx context.Context, drive node.Drive, skipped skippedShards) error {
-	rows, unlistedFailures := slices.Concat(skipped.failed, skipped.contended), skipped.Failures-len(skipped.failed)
-	stillSkipped := skippedShards{Failures: unlistedFailures}
+	rows, failuresBeyondList := slices.Concat(skipped.failed, skipped.keptForWrites), skipped.Failures-len(skipped.failed)
+	stillSkipped := skippedShards{Failures: failuresBeyondList}
 	for i := range rows {
 		if err := o.Pace.Take(ctx, work.NominalBytes); err != nil {
 			return err
@@ -111,7 +111,7 @@ func (o *Orphans) retryDrive(ctx context.Context, drive node.Drive, skipped skip
 			return nil
 		}
 		if _, err := o.CollectShard(ctx, o.Layout(), drive, &rows[i]); err != nil {
-			stillSkipped.add(&rows[i], err, o.retryLimit)
+			stillSkipped.add(&rows[i], err, o.maxListedSkips)
 		}
 	}
 	o.setSkipped(drive.Num(), stillSkipped)
@@ -119,7 +119,7 @@ func (o *Orphans) retryDrive(ctx context.Context, drive node.Drive, skipped skip
 		o.Logger.Warn("failed to collect possibly orphaned shards; will retry", "drive", drive.Num(),
 			"shards", stillSkipped.Failures, "err", stillSkipped.lastErr)
 	}
-	if unlistedFailures == 0 || len(stillSkipped.failed) == o.retryLimit {
+	if failuresBeyondList == 0 || len(stillSkipped.failed) == o.maxListedSkips {
 		return nil
 	}
 	_, err := o.collectDrive(ctx, drive, o.Now().Add(-o.OrphanAge), make(map[orphanID]bool))
@@ -130,7 +130,7 @@ func (o *Orphans) retryDrive(ctx context.Context, drive node.Drive, skipped skip
 func (o *Orphans) SetAside() (count int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, skipped := range o.skipped {
+	for _, skipped := range o.skippedByDrive {
 		count += skipped.Failures
 	}
 	return count

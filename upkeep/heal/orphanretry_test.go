@@ -19,8 +19,8 @@ import (
 // listings.
 type deleteHookDrive struct {
 	node.Drive
-	beforeDelete      func() error
-	deletes, listings int
+	beforeDelete           func() error
+	deletes, shardListings int
 }
 
 func (drive *deleteHookDrive) DeleteShard(
@@ -38,7 +38,7 @@ func (drive *deleteHookDrive) DeleteShard(
 func (drive *deleteHookDrive) ShardRows(
 	ctx context.Context, after erasure.DataID, chunk uint32, limit int,
 ) ([]disk.ShardRow, error) {
-	drive.listings++
+	drive.shardListings++
 	return drive.Drive.ShardRows(ctx, after, chunk, limit)
 }
 
@@ -72,7 +72,7 @@ func (w *world) runUpkeepFor(period time.Duration) {
 	}
 }
 
-func (w *world) assertCollected(orphan erasure.DataID) {
+func (w *world) assertOrphanCollected(orphan erasure.DataID) {
 	w.T.Helper()
 	if count, status := w.countShards(orphan), w.Healer.Status(); count != 0 || status.State != health.StateHealthy {
 		w.T.Errorf("after the retry, %d orphaned shards remain, and the state is %s %q; want 0 and healthy", count,
@@ -101,7 +101,7 @@ func TestOrphanOfBusyKeyDoesNotDegradeTheStatus(t *testing.T) {
 	}
 	drive.beforeDelete = nil
 	w.runUpkeepFor(2 * time.Minute)
-	w.assertCollected(orphan)
+	w.assertOrphanCollected(orphan)
 }
 
 func TestFailedOrphanCollectionIsRetriedWithBackoff(t *testing.T) {
@@ -109,24 +109,24 @@ func TestFailedOrphanCollectionIsRetriedWithBackoff(t *testing.T) {
 	w, orphan, drive := worldWithOrphan(t)
 	drive.beforeDelete = tooManyOpenFiles
 	w.Upkeep()
-	drive.deletes, drive.listings = 0, 0
+	drive.deletes, drive.shardListings = 0, 0
 	w.runUpkeepFor(time.Hour)
-	if retries := drive.deletes / 2; retries < 6 || retries > 15 || drive.listings != 0 {
+	if retries := drive.deletes / 2; retries < 6 || retries > 15 || drive.shardListings != 0 {
 		t.Errorf("in an hour of failing deletions, orphan collection made %d retries and %d drive scans, want 6 to 15 retries and no scan",
-			retries, drive.listings)
+			retries, drive.shardListings)
 	}
 	if status := w.Healer.Status(); status.State != health.StateDegraded || status.Blocked != 2 {
-		t.Errorf("while deletions fail, the state is %s with %d blocked shards, want degraded with 2", status.State,
+		t.Errorf("while deletions fail, the state is %s with %d orphaned shards awaiting deletion, want degraded with 2", status.State,
 			status.Blocked)
 	}
 	drive.beforeDelete = nil
 	w.runUpkeepFor(11 * time.Minute)
-	w.assertCollected(orphan)
+	w.assertOrphanCollected(orphan)
 }
 
 func TestRequestsCancelOrphanBackoff(t *testing.T) {
 	t.Parallel()
-	for name, request := range map[string]func(*world){
+	for name, requestRetry := range map[string]func(*world){
 		"trigger": func(w *world) { w.Healer.Trigger() },
 		"integrity check": func(w *world) {
 			w.Healer.StartCheck()
@@ -146,9 +146,9 @@ func TestRequestsCancelOrphanBackoff(t *testing.T) {
 			w.Upkeep()
 			w.Upkeep()
 			drive.beforeDelete = nil
-			request(w)
+			requestRetry(w)
 			w.Upkeep()
-			w.assertCollected(orphan)
+			w.assertOrphanCollected(orphan)
 		})
 	}
 }
@@ -178,13 +178,13 @@ func TestOrphansBeyondTheRetryLimitAreFoundByAScan(t *testing.T) {
 	w.Healer.Parts.Orphans.SetRetryLimit(1)
 	drive.beforeDelete = tooManyOpenFiles
 	w.Upkeep()
-	drive.listings = 0
+	drive.shardListings = 0
 	w.runUpkeepFor(time.Minute)
-	if count := w.Healer.Status().Blocked; count != 2 || drive.listings != 0 {
+	if count := w.Healer.Status().Blocked; count != 2 || drive.shardListings != 0 {
 		t.Errorf("while deletions fail, %d shards are blocked from deletion and the drive was scanned %d times, want 2 and 0", count,
-			drive.listings)
+			drive.shardListings)
 	}
 	drive.beforeDelete = nil
 	w.runUpkeepFor(2 * time.Minute)
-	w.assertCollected(orphan)
+	w.assertOrphanCollected(orphan)
 }

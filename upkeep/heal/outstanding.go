@@ -79,7 +79,7 @@ func (p *Passes) collectOutstanding(
 		}
 	}
 	p.dropFullyStoredTasks(ctx, layout, tasks)
-	verifications := p.stillVerified(ctx, layout, tasks)
+	verifications := p.stillValidVerifications(ctx, layout, tasks)
 	var readability map[string]health.Readability
 	if strict {
 		p.dropIntactTasks(ctx, layout, tasks)
@@ -97,20 +97,20 @@ func (p *Passes) collectOutstanding(
 				affectedDrives = append(affectedDrives, group.Drives[pos])
 			}
 		}
-		verified := verifications[task.Key]
+		lastVerification := verifications[task.Key]
 		switch {
-		case verified != nil && verified.spansPartitions: // a later chunk may be on any of the offline drives
-			affectedDrives = slices.Clone(verified.offline)
-		case verified != nil:
+		case lastVerification != nil && lastVerification.spansPartitions: // a later chunk may be on any of the offline drives
+			affectedDrives = slices.Clone(lastVerification.offline)
+		case lastVerification != nil:
 			affectedDrives = slices.DeleteFunc(affectedDrives,
-				func(driveNum uint16) bool { return !slices.Contains(verified.offline, driveNum) })
+				func(driveNum uint16) bool { return !slices.Contains(lastVerification.offline, driveNum) })
 		}
 		slices.Sort(affectedDrives)
 		affectedDrives = slices.Compact(affectedDrives)
 		switch {
-		case verified != nil && len(affectedDrives) == 0:
+		case lastVerification != nil && len(affectedDrives) == 0:
 			continue // only waiting for dead data to be deleted
-		case verified == nil && (len(task.drivesWithUnsettledMark) > 0 || len(affectedDrives) == len(group.Drives)):
+		case lastVerification == nil && (len(task.drivesWithUnsettledMark) > 0 || len(affectedDrives) == len(group.Drives)):
 			// The affected drives are unknown. A repair row that lists every member does not
 			// identify a drive, and the shards of chunks after the first are in other partitions.
 			affectedDrives = nil
@@ -174,12 +174,12 @@ func (p *Passes) dropFullyStoredTasks(ctx context.Context, layout *placement.Lay
 	})
 }
 
-// stillVerified returns the registers whose last verification is still valid, by task key. A pass
-// has verified such a register on all responding drives. As far as this process knows, the register
-// has not been written or reported as damaged since.
+// stillValidVerifications returns the registers whose last verification is still valid, by task
+// key. A pass has verified such a register on all responding drives. As far as this process knows,
+// the register has not been written or reported as damaged since.
 //
 // It returns nil if all drives are online, because dropFullyStoredTasks then checks every member.
-func (p *Passes) stillVerified(
+func (p *Passes) stillValidVerifications(
 	ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask,
 ) map[string]*verification {
 	isOnline := func(driveNum uint16) bool { _, ok := p.Drive(driveNum); return ok }
@@ -191,7 +191,7 @@ func (p *Passes) stillVerified(
 	for key, task := range tasks {
 		retryState := p.backoffs[key]
 		if retryState == nil || retryState.verified == nil || len(task.drivesWithUnsettledMark) > 0 || len(task.repairRows) == 0 ||
-			len(verifications) >= maxVerifiedChecks ||
+			len(verifications) >= maxStateRechecks ||
 			slices.ContainsFunc(task.repairRows, func(row repairRowRef) bool {
 				return !slices.ContainsFunc(retryState.verified.repairRows, func(verifiedRow repairRowRef) bool {
 					return row.drive == verifiedRow.drive && row.requestID == verifiedRow.requestID
@@ -202,27 +202,28 @@ func (p *Passes) stillVerified(
 		verifications[key] = retryState.verified
 	}
 	p.mu.Unlock()
-	maps.DeleteFunc(verifications, func(key string, verified *verification) bool {
+	maps.DeleteFunc(verifications, func(key string, lastVerification *verification) bool {
 		// Discard the result if a drive has come back online and the data spans several partitions.
 		// That drive may be missing a shard of a later chunk. Such a chunk is in another partition,
 		// and a health.Want can describe only the register's own partition.
-		return verified.spansPartitions &&
-			(layout.Number() != verified.layoutNumber || slices.ContainsFunc(verified.offline, isOnline)) ||
-			!p.hasVerifiedState(ctx, layout, tasks[key], verified)
+		return lastVerification.spansPartitions &&
+			(layout.Number() != lastVerification.layoutNumber || slices.ContainsFunc(lastVerification.offline, isOnline)) ||
+			!p.hasVerifiedState(ctx, layout, tasks[key], lastVerification)
 	})
 	return verifications
 }
 
-// maxVerifiedChecks limits the number of registers that stillVerified reads from local drives.
-const maxVerifiedChecks = 10_000
+// maxStateRechecks limits the number of registers that stillValidVerifications reads from local
+// drives.
+const maxStateRechecks = 10_000
 
 // hasVerifiedState reports whether the register is still in the state that a pass verified. It
 // reads the row from a local drive that has a repair row for the register.
-func (p *Passes) hasVerifiedState(ctx context.Context, layout *placement.Layout, task *repairTask, verified *verification) bool {
+func (p *Passes) hasVerifiedState(ctx context.Context, layout *placement.Layout, task *repairTask, lastVerification *verification) bool {
 	group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
 	driveNum := task.repairRows[0].drive
 	drive, ok := p.Drive(driveNum)
-	if !ok || group.Position(driveNum) < 0 || group.Epoch != verified.epoch {
+	if !ok || group.Position(driveNum) < 0 || group.Epoch != lastVerification.epoch {
 		return false
 	}
 	reply, err := drive.Read(ctx, &metadata.ReadRequest{Header: metadata.Header{Drive: driveNum, Partition: group.Partition,
@@ -231,9 +232,9 @@ func (p *Passes) hasVerifiedState(ctx context.Context, layout *placement.Layout,
 	case err != nil:
 		return false
 	case reply.Row == nil:
-		return verified.state.IsZero()
+		return lastVerification.state.IsZero()
 	}
-	return reply.Row.State.ID == verified.state
+	return reply.Row.State.ID == lastVerification.state
 }
 
 // isFullyStored reports whether all members have the same row for a register, and every shard is
@@ -260,7 +261,7 @@ func (p *Passes) isFullyStored(ctx context.Context, layout *placement.Layout, ad
 		"cannot confirm that the object has all its shards: one is missing, or there are too many to check")
 	dataCount := 0
 	return p.Bodies(ctx, group, addr, &metadata.View{State: &row.State, Ballot: row.Ballot}, func(data *metadata.Data) error {
-		if dataCount++; dataCount > maxMeasuredData || data.Chunks() > maxMeasuredChunks {
+		if dataCount++; dataCount > maxDataIDsPerRegister || data.Chunks() > maxChunksPerDataID {
 			return errIncomplete
 		}
 		for chunkIndex := range data.Chunks() {
@@ -279,11 +280,11 @@ func (p *Passes) readOutstanding(ctx context.Context, drive node.Drive, strict b
 	taskFor := func(addr metadata.Address) *repairTask { return getOrAddTask(tasks, addr) }
 	// Read the unsettled writes before the repair rows. A decision moves a register from the first
 	// list to the second, so the opposite order could miss the register in both lists.
-	readMarks := p.overdueMarks
+	readUnsettledWrites := p.overdueUnsettledWrites
 	if strict {
-		readMarks = p.persistentMarks
+		readUnsettledWrites = p.lingeringUnsettledWrites
 	}
-	marks, err := readMarks(ctx, drive)
+	marks, err := readUnsettledWrites(ctx, drive)
 	err = errors.Join(err, p.readAllRepairRows(ctx, drive, taskFor, tasks))
 	for _, addr := range marks {
 		if len(tasks) >= maxTasksPerPass {
@@ -295,11 +296,11 @@ func (p *Passes) readOutstanding(ctx context.Context, drive node.Drive, strict b
 	return tasks, err
 }
 
-// overdueMarks returns the registers with a write that a drive has marked as unsettled for too
-// long. It returns at most about maxTasksPerPass registers.
-func (p *Passes) overdueMarks(ctx context.Context, drive node.Drive) (marks []metadata.Address, err error) {
+// overdueUnsettledWrites returns the registers with a write that a drive has marked as unsettled
+// for too long. It returns at most about maxTasksPerPass registers.
+func (p *Passes) overdueUnsettledWrites(ctx context.Context, drive node.Drive) (marks []metadata.Address, err error) {
 	now := p.Now()
-	overdueBefore, futureAfter := now.Add(-settleTimeout).UnixNano(), now.Add(work.ClockSkew).UnixNano()
+	overdueBefore, futureDatedAfter := now.Add(-settleTimeout).UnixNano(), now.Add(work.ClockSkew).UnixNano()
 	var after *metadata.Address
 	for len(marks) < maxTasksPerPass {
 		rows, err := drive.Unsettled(ctx, after, work.ListPage)
@@ -307,7 +308,7 @@ func (p *Passes) overdueMarks(ctx context.Context, drive node.Drive) (marks []me
 			return marks, err
 		}
 		for i := range rows {
-			if rows[i].Since <= overdueBefore || rows[i].Since > futureAfter {
+			if rows[i].Since <= overdueBefore || rows[i].Since > futureDatedAfter {
 				marks = append(marks, rows[i].Address)
 			}
 		}

@@ -36,7 +36,7 @@ func TestMissedWritesAreOutstandingUntilRepaired(t *testing.T) {
 	ctx := context.Background()
 	w := newWorld(t, object.Unversioned)
 	if got := w.Healer.Outstanding(ctx); len(got.Behind) != 4 {
-		t.Errorf("before any comparison, drives %v are behind, want all 4", got.Behind)
+		t.Errorf("before the first digest comparison, drives %v are reported as possibly stale, want all 4", got.Behind)
 	}
 	w.Heal()
 	w.Upkeep()
@@ -53,11 +53,11 @@ func TestMissedWritesAreOutstandingUntilRepaired(t *testing.T) {
 	w.Heal()
 	got := w.Healer.Outstanding(ctx)
 	if total, onDriveOnly := countOutstanding(&got, 1); total != 2 || onDriveOnly == 0 || !slices.Equal(got.Behind, []uint16{1}) {
-		t.Errorf("after drive 1 missed two writes, Outstanding returned %+v, want two records missing and drive 1 behind", got)
+		t.Errorf("after drive 1 missed two writes, Outstanding returned %+v, want two records to repair and drive 1 reported as possibly stale", got)
 	}
 	w.Upkeep()
 	if got = w.Healer.Outstanding(ctx); len(got.Behind) != 0 || len(got.Wants) == 0 {
-		t.Errorf("after the comparison and before the repair, Outstanding returned %+v, want missing records and no drive behind", got)
+		t.Errorf("after the digest comparison and before the repair, Outstanding returned %+v, want records to repair and no possibly stale drive", got)
 	}
 	w.Healer.Configure(health.Settings{})
 	w.Heal()
@@ -190,13 +190,13 @@ func TestPendingCleanupIsNotOutstanding(t *testing.T) {
 		t.Helper()
 		got := w.Healer.Outstanding(ctx)
 		if total, _ := countOutstanding(&got, 0); total != count || len(got.Behind)+len(got.Silent) != 0 || got.More {
-			t.Errorf("%s, %d records are outstanding, want %d: %+v", when, total, count, got)
+			t.Errorf("%s, Outstanding reports %d records that need repair, want %d: %+v", when, total, count, got)
 		}
 	}
 	expectOutstanding(0, "before any overwrite")
 
 	// All drives accept this write, but none receives the decision.
-	w.useReplicas(lossyDrives{world: w})
+	w.useReplicas(decisionDroppingDrives{world: w})
 	w.Put("undecided", 75<<10)
 	w.Settle()
 	w.useReplicas(w)
@@ -271,7 +271,7 @@ func TestVerifiedDrivesAreNotOutstandingDuringOutage(t *testing.T) {
 					}
 				}
 				if onOnlineDrives != want {
-					t.Errorf("%s, %d records are outstanding on online drives, want %d: %+v", when, onOnlineDrives,
+					t.Errorf("%s, Outstanding reports %d records that need repair on online drives, want %d: %+v", when, onOnlineDrives,
 						want, got.Wants)
 				}
 			}
@@ -332,7 +332,7 @@ func TestRepairedDrivesAreNotListedWhileOverwrittenDataAwaitsDeletion(t *testing
 			w.Down[3].Store(true)
 			for _, want := range w.Healer.Outstanding(t.Context()).Wants {
 				if len(want.Drives) != 1 {
-					t.Errorf("after the repair, the repair rows list drives %v, want only one drive, so that the record stays queued",
+					t.Errorf("after the repair, the repair rows list drives %v, want exactly one, which keeps the record queued until its old data is deleted",
 						want.Drives)
 				}
 			}

@@ -39,25 +39,25 @@ type Passes struct {
 	unsettledWriteTimeout time.Duration
 	Limits                passLimits
 
-	mu                sync.Mutex // guards the fields below
-	progress          health.Progress
-	repairWakeupsSeen uint64                   // the value of Lists.repairWakeups when the lists were last read
-	backlog           int                      // registers seen on the lists so far
-	listsPartlyRead   bool                     // the last pass read only a part of the lists
-	backoffs          map[string]*backoffState // registers in backoff, by address
-	freeSpace         freeSpaceState
+	mu               sync.Mutex // guards the fields below
+	progress         health.Progress
+	passRequestsSeen uint64                   // the value of Lists.passRequests when the lists were last read
+	backlog          int                      // registers seen on the lists so far
+	listsPartlyRead  bool                     // the last pass read only a part of the lists
+	backoffs         map[string]*backoffState // registers in backoff, by address
+	freeSpace        freeSpaceState
 	// returnedAt holds the time at which each drive came back online. An entry exists only while
 	// the drive's repairs have priority.
 	returnedAt map[uint16]time.Time
 
-	driveReturns atomic.Uint64 // number of calls to Passes.prioritize
+	driveReturnCount atomic.Uint64 // number of calls to Passes.prioritizeRepairsOf
 
 	// The fields below are used only by the goroutine that runs passes.
 	Gathering time.Duration // how long it took to read the lists
-	// The cursors field holds the cursors into each drive's work lists. The rotation field selects
-	// which drive and which list are read first.
-	cursors  map[uint16]workListCursors
-	rotation int
+	// The cursors field holds the cursors into each drive's work lists. The readOrderOffset field
+	// selects which drive and which list are read first.
+	cursors         map[uint16]workListCursors
+	readOrderOffset int
 }
 
 const (
@@ -90,7 +90,7 @@ func (p *Passes) Pass(ctx context.Context) error {
 	if err := p.Buckets.ResumeDeletions(ctx); err != nil && ctx.Err() == nil {
 		p.Logger.Info("failed to finish a bucket deletion; will retry", "err", err)
 	}
-	started, repairWakeups, driveReturns := time.Now(), p.workLists.repairWakeups.Load(), p.driveReturns.Load()
+	started, passRequests, driveReturnCount := time.Now(), p.workLists.passRequests.Load(), p.driveReturnCount.Load()
 	tasks, err := p.readWorkLists(ctx)
 	p.Gathering = time.Since(started)
 	if err != nil {
@@ -103,15 +103,15 @@ func (p *Passes) Pass(ctx context.Context) error {
 	p.mu.Lock()
 	p.progress.Pending = len(tasks)
 	p.progress.Passes++
-	p.repairWakeupsSeen = repairWakeups
-	readAll := !p.listsPartlyRead
+	p.passRequestsSeen = passRequests
+	readAllLists := !p.listsPartlyRead
 	p.mu.Unlock()
 	queue := newTaskQueue(tasks)
-	catchingUp := slices.ContainsFunc(tasks, func(task *repairTask) bool { return task.missedByReturnedDrive })
+	driveCatchingUp := slices.ContainsFunc(tasks, func(task *repairTask) bool { return task.missedByReturnedDrive })
 	var wg sync.WaitGroup
 	for range min(p.Concurrency, len(tasks)) {
 		wg.Go(func() {
-			for ctx.Err() == nil && !p.Paused() && p.driveReturns.Load() == driveReturns {
+			for ctx.Err() == nil && !p.Paused() && p.driveReturnCount.Load() == driveReturnCount {
 				for _, task := range queue.takeUnmeasured(measureBatchSize) {
 					p.measureRedundancy(ctx, task)
 					queue.addMeasured(task)
@@ -121,7 +121,7 @@ func (p *Passes) Pass(ctx context.Context) error {
 					return
 				}
 				ctx := ctx
-				if catchingUp && (task.missedByReturnedDrive || task.redundancy <= 0) {
+				if driveCatchingUp && (task.missedByReturnedDrive || task.redundancy <= 0) {
 					ctx = work.WithPriority(ctx)
 				}
 				if p.Pace.Take(ctx, work.NominalBytes) != nil {
@@ -132,8 +132,8 @@ func (p *Passes) Pass(ctx context.Context) error {
 		})
 	}
 	wg.Wait()
-	p.refillLostList(readAll && !paused && !p.Paused() && ctx.Err() == nil && p.driveReturns.Load() == driveReturns)
-	if len(tasks) >= p.Limits.Pending || len(tasks) > 0 && p.driveReturns.Load() != driveReturns { // there may be more
+	p.refillLostList(readAllLists && !paused && !p.Paused() && ctx.Err() == nil && p.driveReturnCount.Load() == driveReturnCount)
+	if len(tasks) >= p.Limits.Pending || len(tasks) > 0 && p.driveReturnCount.Load() != driveReturnCount { // there may be more
 		p.workLists.Nudge()
 	}
 	return errs.Wrap("heal.Pass", ctx.Err())
@@ -143,9 +143,9 @@ const (
 	// noDataRedundancy is the redundancy assigned to a register without data, which needs only its
 	// rows repaired.
 	noDataRedundancy = 1 << 10
-	// maxMeasuredData limits how many data IDs of a register are examined. maxMeasuredChunks limits
-	// how many chunks of each are examined.
-	maxMeasuredData, maxMeasuredChunks = 16, 16
+	// maxDataIDsPerRegister limits how many data IDs of a register are examined. maxChunksPerDataID
+	// limits how many chunks of each are examined.
+	maxDataIDsPerRegister, maxChunksPerDataID = 16, 16
 	// measureBatchSize is the number of tasks whose redundancy is measured before each repair.
 	measureBatchSize = 32
 )
@@ -160,12 +160,12 @@ func (p *Passes) measureRedundancy(ctx context.Context, task *repairTask) {
 		return
 	}
 	redundancy, dataCount := noDataRedundancy, 0
-	errLimitReached := errors.New("reached the limit of data IDs to measure")
+	errLimitReached := errors.New("stopped measuring an object's redundancy: it has too many versions or parts")
 	err = p.Bodies(ctx, group, task.Addr, view, func(data *metadata.Data) error {
-		for chunkIndex := range min(data.Chunks(), maxMeasuredChunks) {
+		for chunkIndex := range min(data.Chunks(), maxChunksPerDataID) {
 			redundancy = min(redundancy, p.Spare(ctx, layout, group, data, chunkIndex))
 		}
-		if dataCount++; dataCount == maxMeasuredData {
+		if dataCount++; dataCount == maxDataIDsPerRegister {
 			return errLimitReached
 		}
 		return ctx.Err()

@@ -94,13 +94,13 @@ func TestConcurrentOverwriteIsNotReportedVerified(t *testing.T) {
 	}
 }
 
-// drivesWithVerifyHook wraps the world's drives so that onTrigger is called after shard
-// verification number triggerAt, counted across all drives.
-func (w *world) drivesWithVerifyHook(triggerAt int32, onTrigger func()) map[uint16]node.Drive {
+// drivesWithVerifyHook wraps the world's drives so that hook is called after shard
+// verification number hookAfterVerifications, counted across all drives.
+func (w *world) drivesWithVerifyHook(hookAfterVerifications int32, hook func()) map[uint16]node.Drive {
 	drives, verifications := map[uint16]node.Drive{}, new(atomic.Int32)
 	for i := uint16(1); i <= 4; i++ {
 		drive, _ := w.Shards(i)
-		drives[i] = &repairHookDrive{Drive: drive, verifications: verifications, triggerAt: triggerAt, onTrigger: onTrigger}
+		drives[i] = &repairHookDrive{Drive: drive, verifications: verifications, hookAfterVerifications: hookAfterVerifications, hook: hook}
 	}
 	return drives
 }
@@ -142,7 +142,7 @@ func TestUnverifiedMarksBecomeRepairRows(t *testing.T) {
 	driveNum := layout.Group(layout.PartitionOf(1, []byte("k"))).Drives[3]
 	drive, _ := w.Shards(driveNum)
 	w.Rewire(func(config *upkeep.Config) {
-		config.Drives = w.Patched(map[uint16]node.Drive{driveNum: lossyDrive{Drive: drive, unreadable: true}})
+		config.Drives = w.Patched(map[uint16]node.Drive{driveNum: decisionDroppingDrive{Drive: drive, unreadable: true}})
 	})
 	w.Clock.Pass(time.Hour)
 	w.Healer.Trigger()

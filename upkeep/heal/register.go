@@ -99,18 +99,18 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		return repairFailed, errs.Wrap(opRepair, err)
 	}
 	// Only one state was verified, so check that the register has not changed.
-	reread, err := r.readForRepair(ctx, group, task.Addr)
+	rereadView, err := r.readForRepair(ctx, group, task.Addr)
 	switch {
 	case err != nil:
 		return repairFailed, errs.Wrap(opRepair, err)
 	case plan.damageRemains:
 		return repairFailed, nil
-	case !work.SameState(view, reread):
+	case !work.SameState(view, rereadView):
 		return changedConcurrently, nil
 	}
-	task.verified = &verification{state: work.StateOf(reread), offline: plan.offline,
+	task.verified = &verification{state: work.StateOf(rereadView), offline: plan.offline,
 		spansPartitions: shards.spansPartitions, epoch: group.Epoch, layoutNumber: layout.Number()}
-	return r.finishRepair(ctx, task, group, reread, plan)
+	return r.finishRepair(ctx, task, group, rereadView, plan)
 }
 
 // repairShards verifies every shard that a register's state references, and rewrites those that are
@@ -120,11 +120,11 @@ func (r *Repairs) repairShards(
 ) (report shardReport, err error) {
 	var failures []error
 	report.lost = lostChunks{}
-	detectWriteOff := func(v *metadata.Version) bool {
+	recordIfWrittenOff := func(v *metadata.Version) bool {
 		report.hasWriteOff = report.hasWriteOff || v.WriteOff != nil
 		return true
 	}
-	err = r.BodiesOf(ctx, group, addr, view, detectWriteOff, func(data *metadata.Data) error {
+	err = r.BodiesOf(ctx, group, addr, view, recordIfWrittenOff, func(data *metadata.Data) error {
 		report.spansPartitions = report.spansPartitions || data.Chunks() > 1
 		for chunkIndex := range data.Chunks() {
 			problems, err := r.Shards.Chunk(ctx, layout, group, addr, data, chunkIndex)
@@ -163,26 +163,26 @@ func (r *Repairs) updateRows(
 func (r *Repairs) finishRepair(
 	ctx context.Context, task *repairTask, group placement.Group, view *metadata.View, plan repairPlan,
 ) (repairOutcome, error) {
-	if plan.trimBeforeCollection && awaitsCollection(view.State) {
-		if err := r.Lists.clearRepairRows(ctx, task, group, view, plan.verified, true); err != nil {
+	if plan.unlistVerifiedBeforeGC && hasDeadDataToCollect(view.State) {
+		if err := r.Lists.clearRepairRows(ctx, task, group, view, plan.verifiedPositions, true); err != nil {
 			return repairFailed, errs.Wrap(opRepair, err)
 		}
 	}
-	collected, err := r.garbageCollector.collectDeadList(ctx, task.Addr, view.State)
-	outcome, update := plan.decideOutcome(collected, err != nil)
+	deadDataDeleted, err := r.garbageCollector.collectDeadList(ctx, task.Addr, view.State)
+	outcome, update := plan.decideOutcome(deadDataDeleted, err != nil)
 	switch update {
 	case keepEntries:
-		if plan.keepAllListed {
+		if plan.keepAllMembersListed {
 			err = errors.Join(err, r.Lists.withdrawDamageReport(ctx, task, group))
 		}
 	case removeVerifiedMembers:
 		// If released data remains, a repair row must remain too.
-		err = errors.Join(err, r.Lists.clearRepairRows(ctx, task, group, view, plan.verified, !collected))
+		err = errors.Join(err, r.Lists.clearRepairRows(ctx, task, group, view, plan.verifiedPositions, !deadDataDeleted))
 	case removeEntries:
 		if view.State != nil && view.State.Current == nil {
 			r.tombstoneCollector.Hint(&task.Addr)
 		}
-		err = r.Lists.clearEntries(ctx, task, group, view, plan.verified)
+		err = r.Lists.clearEntries(ctx, task, group, view, plan.verifiedPositions)
 	}
 	return outcome, err
 }
@@ -213,10 +213,10 @@ func (r *Repairs) repairInDeletedBucket(
 		return repairFailed, errs.Wrap(opRepair, err)
 	}
 	task.verified = &verification{state: work.StateOf(view), epoch: group.Epoch, layoutNumber: layout.Number()}
-	switch collected, err := r.garbageCollector.collectDeadList(ctx, task.Addr, view.State); {
+	switch deadDataDeleted, err := r.garbageCollector.collectDeadList(ctx, task.Addr, view.State); {
 	case err != nil || len(online) < len(group.Drives):
 		return repairBlocked, err
-	case !collected:
+	case !deadDataDeleted:
 		return Verified, nil
 	}
 	return fullyRepaired, r.Lists.clearEntries(ctx, task, group, nil, task.positions)
@@ -237,14 +237,14 @@ func (r *Repairs) recordLoss(ctx context.Context, task *repairTask, group placem
 // recordDamage leaves a repair row that lists all members on every online member, because replicated
 // deletions look for it there.
 func (r *Repairs) recordDamage(ctx context.Context, task *repairTask, group placement.Group) error {
-	listed := 0
-	queued, _ := r.Lists.memberRows(ctx, group, task.Addr, task.Addr.Kind) // An unread row is written again.
-	for _, row := range getOrAddTask(queued, task.Addr).repairRows {
+	drivesReportingDamage := 0
+	queuedTasks, _ := r.Lists.readRepairTasksOfKey(ctx, group, task.Addr, task.Addr.Kind) // An unread row is written again.
+	for _, row := range getOrAddTask(queuedTasks, task.Addr).repairRows {
 		if row.reportsDamage(uint8(len(group.Drives) - 1)) {
-			listed++
+			drivesReportingDamage++
 		}
 	}
-	if listed >= len(r.onlinePositions(group)) {
+	if drivesReportingDamage >= len(r.onlinePositions(group)) {
 		return nil // A needless request would end the backoff on other nodes.
 	}
 	return r.Lists.queueForAllMembers(ctx, task, group)
@@ -252,8 +252,8 @@ func (r *Repairs) recordDamage(ctx context.Context, task *repairTask, group plac
 
 // ReportLoss lists a register that the caller has found to be lost. It queues a repair, unless the
 // caller has seen one.
-func (r *Repairs) ReportLoss(ctx context.Context, addr metadata.Address, queued bool) error {
-	if r.lostRecords.add(addr); queued {
+func (r *Repairs) ReportLoss(ctx context.Context, addr metadata.Address, alreadyQueued bool) error {
+	if r.lostRecords.add(addr); alreadyQueued {
 		return nil
 	}
 	defer r.Lists.Nudge()
@@ -267,14 +267,15 @@ func (r *Repairs) Classify(ctx context.Context, addr metadata.Address) loss.Stat
 	switch result, err := r.repairRegister(ctx, task); {
 	case errors.Is(err, ErrLost):
 		return loss.Lost
-	case err != nil || !r.isComplete(task, result):
+	case err != nil || !r.verifiedOnRemainingDrives(task, result):
 		return loss.Unavailable
 	}
 	return loss.Classify(loss.Facts{WrittenOff: task.writtenOff})
 }
 
-// isComplete reports whether a repair has verified a register on all drives that are not retired.
-func (r *Repairs) isComplete(task *repairTask, result repairOutcome) bool {
+// verifiedOnRemainingDrives reports whether a repair has verified a register on all drives that are
+// not retired.
+func (r *Repairs) verifiedOnRemainingDrives(task *repairTask, result repairOutcome) bool {
 	mayReturn := func(driveNum uint16) bool { return !r.Retired(driveNum) }
 	return result >= Verified || result == repairBlocked && len(task.verified.offline) > 0 &&
 		!slices.ContainsFunc(task.verified.offline, mayReturn)
@@ -295,7 +296,7 @@ func (r *Repairs) RepairRecord(ctx context.Context, addr metadata.Address) (repa
 func (r *Repairs) RepairOnRemainingDrives(ctx context.Context, addr metadata.Address) (complete bool, err error) {
 	task := getOrAddTask(map[string]*repairTask{}, addr)
 	result, err := r.repairOrQueue(ctx, task)
-	return err == nil && r.isComplete(task, result), err
+	return err == nil && r.verifiedOnRemainingDrives(task, result), err
 }
 
 func (r *Repairs) repairOrQueue(ctx context.Context, task *repairTask) (repairOutcome, error) {

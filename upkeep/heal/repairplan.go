@@ -46,8 +46,8 @@ type repairFacts struct {
 // repairPlan specifies the remaining steps of a repair. Its invariant is that a shard that may be
 // missing always has an entry on a work list: a repair row or an unsettled mark.
 type repairPlan struct {
-	verified []uint8  // indexes of the online members whose shards were all checked
-	offline  []uint16 // drives that may be missing a row or a shard; may contain duplicates
+	verifiedPositions []uint8  // indexes of the online members whose shards were all checked
+	offline           []uint16 // drives that may be missing a row or a shard; may contain duplicates
 
 	// queueRepair adds a repair row for all members before the rows are updated. The repair row
 	// takes over from the unsettled mark, which the update removes.
@@ -57,14 +57,14 @@ type repairPlan struct {
 	keepUnsettledMarks bool
 	// damageRemains ends the repair after the row update, and leaves the repair rows unchanged.
 	damageRemains bool
-	// trimBeforeCollection removes the verified members from repair rows that must stay until
+	// unlistVerifiedBeforeGC removes the verified members from repair rows that must stay until
 	// released data is deleted. The members then do not count as incomplete if another drive fails
 	// in the meantime. This must precede the deletion, which changes the verified state.
-	trimBeforeCollection bool
-	// keepAllListed prevents removing any member from the repair rows. The rows can list only
-	// members of the register's own partition, so they cannot identify the drive that is missing a
-	// shard in another partition.
-	keepAllListed bool
+	unlistVerifiedBeforeGC bool
+	// keepAllMembersListed prevents removing any member from the repair rows. The rows can list
+	// only members of the register's own partition, so they cannot identify the drive that is
+	// missing a shard in another partition.
+	keepAllMembersListed bool
 }
 
 // planRepair decides how to continue a repair after the shards.
@@ -82,14 +82,14 @@ func planRepair(facts repairFacts) repairPlan {
 		case !slices.Contains(facts.online, pos):
 			plan.offline = append(plan.offline, driveNum)
 		case !unchecked:
-			plan.verified = append(plan.verified, uint8(pos))
+			plan.verifiedPositions = append(plan.verifiedPositions, uint8(pos))
 		}
 	}
 	shardsIncomplete := len(shards.offline) > 0 || plan.damageRemains
 	plan.queueRepair = shardsIncomplete && !facts.hasRepairRow || uncheckedAndUnlisted && facts.hasUnsettledMark
 	plan.keepUnsettledMarks = uncheckedAndUnlisted && !facts.hasUnsettledMark
-	plan.trimBeforeCollection = len(plan.offline) == 0 && len(facts.listedPositions) > 1
-	plan.keepAllListed = shards.spansPartitions && len(shards.offline) > 0
+	plan.unlistVerifiedBeforeGC = len(plan.offline) == 0 && len(facts.listedPositions) > 1
+	plan.keepAllMembersListed = shards.spansPartitions && len(shards.offline) > 0
 	return plan
 }
 
@@ -104,15 +104,15 @@ const (
 
 // decideOutcome decides how a repair ends if no damage remains and the register has not changed.
 // The arguments are the result of deleting the register's released data.
-func (p repairPlan) decideOutcome(collected, collectionFailed bool) (repairOutcome, workListUpdate) {
+func (p repairPlan) decideOutcome(deadDataDeleted, deletionFailed bool) (repairOutcome, workListUpdate) {
 	switch {
-	case p.keepAllListed:
+	case p.keepAllMembersListed:
 		return repairBlocked, keepEntries
-	case len(p.offline) > 0 || collectionFailed:
+	case len(p.offline) > 0 || deletionFailed:
 		// If the verified members stayed listed, every drive that ever missed a write would appear
 		// incomplete until the last offline drive returns.
 		return repairBlocked, removeVerifiedMembers
-	case !collected:
+	case !deadDataDeleted:
 		return Verified, keepEntries
 	}
 	return fullyRepaired, removeEntries

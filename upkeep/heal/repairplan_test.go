@@ -18,55 +18,55 @@ func TestPlanRepair(t *testing.T) {
 	}{
 		"intact": {
 			repairFacts{online: allOnline, listedPositions: []uint8{1}, hasRepairRow: true},
-			repairPlan{verified: allMembers},
+			repairPlan{verifiedPositions: allMembers},
 		},
 		"intact, with several chunks and an unsettled mark": {
 			repairFacts{online: allOnline, shards: shardReport{spansPartitions: true}, hasUnsettledMark: true},
-			repairPlan{verified: allMembers},
+			repairPlan{verifiedPositions: allMembers},
 		},
 		"intact, with several listed members": {
 			repairFacts{online: allOnline, listedPositions: []uint8{0, 1}, hasRepairRow: true},
-			repairPlan{verified: allMembers, trimBeforeCollection: true},
+			repairPlan{verifiedPositions: allMembers, unlistVerifiedBeforeGC: true},
 		},
 		"damaged, with a repair row": {
 			repairFacts{online: allOnline, shards: damaged, listedPositions: []uint8{1}, hasRepairRow: true},
-			repairPlan{verified: allMembers, damageRemains: true},
+			repairPlan{verifiedPositions: allMembers, damageRemains: true},
 		},
 		"damaged, without a repair row": {
 			repairFacts{online: allOnline, shards: damaged, hasUnsettledMark: true},
-			repairPlan{verified: allMembers, damageRemains: true, queueRepair: true},
+			repairPlan{verifiedPositions: allMembers, damageRemains: true, queueRepair: true},
 		},
 		"offline member is listed": {
 			repairFacts{online: []int{0, 1}, shards: uncheckedShardOn(13, false), listedPositions: allMembers,
 				hasRepairRow: true, hasUnsettledMark: true},
-			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}},
+			repairPlan{verifiedPositions: []uint8{0, 1}, offline: []uint16{13, 13}},
 		},
 		"offline member is not listed": {
 			repairFacts{online: []int{0, 1}, shards: uncheckedShardOn(13, false), listedPositions: []uint8{0},
 				hasRepairRow: true},
-			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}, keepUnsettledMarks: true},
+			repairPlan{verifiedPositions: []uint8{0, 1}, offline: []uint16{13, 13}, keepUnsettledMarks: true},
 		},
 		"offline member has only an unsettled mark": {
 			repairFacts{online: []int{0, 1}, shards: uncheckedShardOn(13, false), listedPositions: []uint8{0},
 				hasRepairRow: true, hasUnsettledMark: true},
-			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}, queueRepair: true},
+			repairPlan{verifiedPositions: []uint8{0, 1}, offline: []uint16{13, 13}, queueRepair: true},
 		},
 		"offline member, and no work list entry": {
 			repairFacts{online: []int{0, 1}, shards: uncheckedShardOn(13, false)},
-			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13, 13}, queueRepair: true, keepUnsettledMarks: true},
+			repairPlan{verifiedPositions: []uint8{0, 1}, offline: []uint16{13, 13}, queueRepair: true, keepUnsettledMarks: true},
 		},
 		"member returned after the shard repair": {
 			repairFacts{online: allOnline, shards: uncheckedShardOn(13, false), listedPositions: allMembers, hasRepairRow: true},
-			repairPlan{verified: []uint8{0, 1}, offline: []uint16{13}},
+			repairPlan{verifiedPositions: []uint8{0, 1}, offline: []uint16{13}},
 		},
 		"member went offline after the shard repair": {
 			repairFacts{online: []int{1, 2}, shards: shardReport{spansPartitions: true}, listedPositions: allMembers,
 				hasRepairRow: true},
-			repairPlan{verified: []uint8{1, 2}, offline: []uint16{11}},
+			repairPlan{verifiedPositions: []uint8{1, 2}, offline: []uint16{11}},
 		},
 		"drive of a later chunk is offline": {
 			repairFacts{online: allOnline, shards: uncheckedShardOn(20, true), hasUnsettledMark: true},
-			repairPlan{verified: allMembers, offline: []uint16{20}, queueRepair: true, keepAllListed: true},
+			repairPlan{verifiedPositions: allMembers, offline: []uint16{20}, queueRepair: true, keepAllMembersListed: true},
 		},
 	} {
 		tc.facts.members = []uint16{11, 12, 13}
@@ -79,21 +79,21 @@ func TestPlanRepair(t *testing.T) {
 func TestConcludeRepair(t *testing.T) {
 	offline := []uint16{13}
 	for name, tc := range map[string]struct {
-		plan                        repairPlan
-		collected, collectionFailed bool
-		outcome                     repairOutcome
-		update                      workListUpdate
+		plan                            repairPlan
+		deadDataDeleted, deletionFailed bool
+		outcome                         repairOutcome
+		update                          workListUpdate
 	}{
 		"nothing is left":                   {repairPlan{}, true, false, fullyRepaired, removeEntries},
 		"grace period is running":           {repairPlan{}, false, false, Verified, keepEntries},
 		"garbage collection failed":         {repairPlan{}, false, true, repairBlocked, removeVerifiedMembers},
 		"member is offline":                 {repairPlan{offline: offline}, true, false, repairBlocked, removeVerifiedMembers},
 		"member is offline in grace period": {repairPlan{offline: offline}, false, false, repairBlocked, removeVerifiedMembers},
-		"later chunk may be incomplete":     {repairPlan{offline: offline, keepAllListed: true}, true, false, repairBlocked, keepEntries},
+		"later chunk may be incomplete":     {repairPlan{offline: offline, keepAllMembersListed: true}, true, false, repairBlocked, keepEntries},
 	} {
-		outcome, update := tc.plan.decideOutcome(tc.collected, tc.collectionFailed)
+		outcome, update := tc.plan.decideOutcome(tc.deadDataDeleted, tc.deletionFailed)
 		if outcome != tc.outcome || update != tc.update {
-			t.Errorf("%s: conclude() returned outcome %d and work list update %d, want %d and %d", name, outcome,
+			t.Errorf("%s: decideOutcome() returned outcome %d and work list update %d, want %d and %d", name, outcome,
 				update, tc.outcome, tc.update)
 		}
 	}

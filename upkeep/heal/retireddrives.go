@@ -48,14 +48,14 @@ func (s *Shards) RestoreFrom(
 	ctx context.Context, retiredDrive *disk.ReadOnly, cursor string, mayContinue func() bool,
 ) (counts Restored, next string, err error) {
 	var startID erasure.DataID
-	idText, inInlinePhase := strings.CutPrefix(cursor, cursorInline)
-	startEntry, inPackPhase := strings.CutPrefix(cursor, cursorPacks)
+	dataIDText, inInlinePhase := strings.CutPrefix(cursor, cursorInline)
+	startPackEntry, inPackPhase := strings.CutPrefix(cursor, cursorPacks)
 	if !inPackPhase {
-		startEntry = ""
+		startPackEntry = ""
 	}
 	if cursor != "" && !inPackPhase {
-		if startID, err = erasure.ParseDataID(strings.TrimPrefix(idText, cursorFiles)); err != nil {
-			return counts, "", errs.E("heal.RestoreFrom", errs.Invalid, "the cursor is invalid")
+		if startID, err = erasure.ParseDataID(strings.TrimPrefix(dataIDText, cursorFiles)); err != nil {
+			return counts, "", errs.E("heal.RestoreFrom", errs.Invalid, "cannot resume copying from the retired drive: the cursor is invalid")
 		}
 	}
 	// shouldPause reports whether to stop before id. It never stops at the first data ID, so that
@@ -71,7 +71,7 @@ func (s *Shards) RestoreFrom(
 	for dir := int(startID[0]); !inPackPhase && !inInlinePhase && dir < disk.ShardDirs; dir++ {
 		ids, err := retiredDrive.ShardFiles(byte(dir))
 		if err != nil {
-			counts.count(false, fmt.Errorf("failed to list shard files: %w", err))
+			counts.recordResult(false, fmt.Errorf("failed to list shard files: %w", err))
 		}
 		for _, id := range slices.DeleteFunc(ids, func(id erasure.ShardID) bool { return bytes.Compare(id.Data[:], startID[:]) < 0 }) {
 			if shouldPause(cursorFiles, id.Data) {
@@ -82,7 +82,7 @@ func (s *Shards) RestoreFrom(
 	}
 	if !inInlinePhase {
 		startID = erasure.DataID{}
-		err := retiredDrive.EachPackEntry(startEntry, func(e disk.PackEntry) bool {
+		err := retiredDrive.EachPackEntry(startPackEntry, func(e disk.PackEntry) bool {
 			if shouldPause(cursorPacks, e.ID.Data) {
 				next = cursorPacks + e.Cursor
 				return false
@@ -92,7 +92,7 @@ func (s *Shards) RestoreFrom(
 			return true
 		})
 		if err != nil {
-			counts.count(false, fmt.Errorf("failed to read a pack: %w", err))
+			counts.recordResult(false, fmt.Errorf("failed to read a pack: %w", err))
 		}
 		if next != "" {
 			return counts, next, ctx.Err()
@@ -108,12 +108,12 @@ func (s *Shards) RestoreFrom(
 		return true
 	})
 	if err != nil {
-		counts.count(false, fmt.Errorf("failed to read the shards of small objects: %w", err))
+		counts.recordResult(false, fmt.Errorf("failed to read the shards of small objects: %w", err))
 	}
 	return counts, next, ctx.Err()
 }
 
-func (r *Restored) count(copied bool, err error) {
+func (r *Restored) recordResult(copied bool, err error) {
 	switch {
 	case errors.Is(err, errSourceDamaged):
 		r.Damaged++
@@ -133,13 +133,13 @@ func (s *Shards) restoreFile(
 ) {
 	src, err := open(ctx, id)
 	if err != nil {
-		counts.count(false, errSourceDamaged)
+		counts.recordResult(false, errSourceDamaged)
 		return
 	}
 	defer src.Close() //nolint:errcheck // The file is only read.
 	header, err := erasure.ReadHeader(ctx, src)
 	if err != nil {
-		counts.count(false, errSourceDamaged)
+		counts.recordResult(false, errSourceDamaged)
 		return
 	}
 	addr, shardIndex := disk.OwnerAddress(header.Chunk.Owner), int(id.Index)
@@ -165,11 +165,11 @@ func (s *Shards) restoreInline(ctx context.Context, row *disk.ShardRow, data *me
 	return s.verifyWritten(ctx, erasure.Chunk{Data: data.ID, Profile: data.Profile, Size: data.Size}, shardIndex, shard)
 }
 
-// restoreShard calls write if the committed record at addr references the shard, and the
+// restoreShard calls writeShard if the committed record at addr references the shard, and the
 // responsible drive has no intact copy. It then queues a repair, which restores the record's other
 // shards.
 func (s *Shards) restoreShard(ctx context.Context, addr metadata.Address, id erasure.ShardID, counts *Restored,
-	write func(*metadata.Data, erasure.Chunk, *ShardState) error,
+	writeShard func(*metadata.Data, erasure.Chunk, *ShardState) error,
 ) {
 	layout := s.Layout()
 	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
@@ -184,7 +184,7 @@ func (s *Shards) restoreShard(ctx context.Context, addr metadata.Address, id era
 		})
 	}
 	if err != nil {
-		counts.count(false, err)
+		counts.recordResult(false, err)
 		return
 	}
 	if data == nil {
@@ -194,22 +194,22 @@ func (s *Shards) restoreShard(ctx context.Context, addr metadata.Address, id era
 	chunkGroup, chunk := work.ChunkGroup(layout, group, data, id.Chunk), work.ChunkOf(addr, data, id.Chunk)
 	positions, err := work.PlacesOf(chunkGroup, data)
 	if err != nil {
-		counts.count(false, err)
+		counts.recordResult(false, err)
 		return
 	}
 	shard := &ShardState{Num: chunkGroup.Drives[positions[id.Index]]}
 	if shard.Drive, _ = s.Drive(shard.Num); shard.Drive == nil {
-		counts.count(false, fmt.Errorf("drive %d is offline; bring it back or replace it", shard.Num))
+		counts.recordResult(false, fmt.Errorf("drive %d is offline; bring it back or replace it", shard.Num))
 		return
 	}
 	err = s.VerifyShard(ctx, shard.Drive, chunk, int(id.Index))
 	if !errs.Is(err, errs.NotFound) && !errs.Is(err, errs.Corrupt) && !errs.Is(err, errs.Drive) {
-		counts.count(false, err)
+		counts.recordResult(false, err)
 		return
 	}
-	if err = write(data, chunk, shard); err == nil {
+	if err = writeShard(data, chunk, shard); err == nil {
 		err = s.workLists.Ask(ctx, addr)
 		s.workLists.Nudge()
 	}
-	counts.count(true, err)
+	counts.recordResult(true, err)
 }

@@ -120,14 +120,14 @@ func TestRepairOfALostObjectIsRetriedWithoutItsBackoff(t *testing.T) {
 			runPassAndCountFailures(time.Hour)
 		}
 		if n := runPassAndCountFailures(time.Minute); n != 0 {
-			t.Fatalf("%d attempts during the backoff, want none", n)
+			t.Fatalf("the lost object's repair was attempted %d times during its backoff, want 0", n)
 		}
 	}
 
 	reachLongestBackoff()
 	w.Healer.StartCheck()
 	if n := runPassAndCountFailures(0); n != 1 {
-		t.Errorf("%d attempts after an operator started a check, want 1", n)
+		t.Errorf("the lost object's repair was attempted %d times after an operator started an integrity check, want 1", n)
 	}
 
 	reachLongestBackoff()

@@ -18,31 +18,31 @@ import (
 type backoffState struct {
 	delay               time.Duration
 	until               time.Time
-	blocked             bool              // waiting for offline drives
+	waitsForDrives      bool              // waiting for offline drives
 	changedConcurrently bool              // a concurrent write interrupted the verification, which is not a failure
 	awaitingGracePeriod bool              // the register is verified, and only released data in its grace period remains
 	driveFull           bool              // a drive was full
 	tooFewShards        bool              // too few intact shards were found
 	verified            *verification     // the result of the last attempt; nil if verification was incomplete
-	lost                *metadata.Address // the register, if its data was found to be lost
+	lostAddr            *metadata.Address // the register, if its data was found to be lost
 	// requestFingerprint is the task's fingerprint at the last attempt, and earliestRetry is the
 	// time from which a new request ends the backoff.
 	requestFingerprint uint64
 	earliestRetry      time.Time
 }
 
-// retryPauseFactor is the minimum pause after an attempt that found too few shards, as a multiple
-// of its duration. It limits the work that repeated reads of a lost object cause.
-const retryPauseFactor = 10
+// tooFewShardsPauseFactor is the minimum pause after an attempt that found too few shards, as a
+// multiple of its duration. It limits the work that repeated reads of a lost object cause.
+const tooFewShardsPauseFactor = 10
 
 // requestFingerprint returns a number that changes whenever a repair of the task's register is
 // requested, or a register that is listed as lost is written.
 func (t *repairTask) requestFingerprint() uint64 {
-	sum := t.state.Counter
+	fingerprint := t.lostStateID.Counter
 	for _, row := range t.repairRows {
-		sum += row.requestID
+		fingerprint += row.requestID
 	}
-	return sum
+	return fingerprint
 }
 
 // isDue reports whether the task may be attempted again. If too few shards were found, a new request
@@ -94,9 +94,9 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 		retryState.verified.repairRows = slices.Clone(task.repairRows)
 	}
 	if errors.Is(err, ErrLost) {
-		retryState.lost = &task.Addr
+		retryState.lostAddr = &task.Addr
 	} else if err == nil {
-		retryState.lost = nil
+		retryState.lostAddr = nil
 	}
 	if result == Verified && err == nil {
 		if !retryState.awaitingGracePeriod {
@@ -108,27 +108,27 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 	}
 	retryState.extend(p.Now())
 	retryState.requestFingerprint = task.requestFingerprint()
-	retryState.earliestRetry = p.Now().Add(max(minBackoff, retryPauseFactor*time.Since(started)))
+	retryState.earliestRetry = p.Now().Add(max(minBackoff, tooFewShardsPauseFactor*time.Since(started)))
 	retryState.awaitingGracePeriod, retryState.changedConcurrently = false, result == changedConcurrently
 	retryState.tooFewShards = errors.Is(err, errTooFewShards) || errors.As(err, new(*erasure.ShardsError))
 	if retryState.driveFull = isDriveFull(err); retryState.driveFull {
 		p.freeSpace.repairFoundDriveFull = true
 	}
-	retryState.blocked = result == repairBlocked && err == nil || errorSeverity(err) < 0 && !errors.Is(err, ErrLost)
+	retryState.waitsForDrives = result == repairBlocked && err == nil || errorSeverity(err) < 0 && !errors.Is(err, ErrLost)
 	if result == repairFailed && err == nil {
 		err = ErrChanged
 	}
 	if err != nil {
 		p.progress.LastErr = err.Error()
 	}
-	if !retryState.blocked && !retryState.changedConcurrently {
+	if !retryState.waitsForDrives && !retryState.changedConcurrently {
 		p.progress.Failed++
 		p.Logger.Info("failed to repair a record; will retry", "bucket", task.Addr.Bucket, "err", err)
 	}
 }
 
 // ErrChanged reports that a register could not be verified although no operation failed.
-var ErrChanged = errs.E("heal.repairRegister", errs.Conflict, "the object changed during the repair, or its damaged data has been overwritten")
+var ErrChanged = errs.E("heal.repairRegister", errs.Conflict, "could not verify the repair: the object changed concurrently, or its damaged data has been overwritten")
 
 // errorSeverity classifies an error. It returns -1 for a transient error such as an offline drive,
 // 0 for nil, and 1 for any other error.
@@ -166,7 +166,7 @@ func (p *Passes) Idle() bool {
 	defer p.mu.Unlock()
 	lost := 0
 	for _, retryState := range p.backoffs {
-		if retryState.lost != nil {
+		if retryState.lostAddr != nil {
 			lost++
 		}
 	}
@@ -199,13 +199,13 @@ func (p *Passes) Standing() passStatus {
 	status := passStatus{Progress: p.progress}
 	for _, retryState := range p.backoffs {
 		switch {
-		case retryState.blocked:
+		case retryState.waitsForDrives:
 			status.Blocked++
 		case !retryState.awaitingGracePeriod && !retryState.changedConcurrently:
 			status.Failing++
 		}
 	}
-	status.Backlog, status.Unread = p.backlog, p.progress.Passes == 0 || p.repairWakeupsSeen != p.workLists.repairWakeups.Load()
+	status.Backlog, status.Unread = p.backlog, p.progress.Passes == 0 || p.passRequestsSeen != p.workLists.passRequests.Load()
 	if p.listsPartlyRead { // Clients take a backlog of zero to mean that healing has finished.
 		status.Backlog, status.MoreBacklog = max(status.Backlog, 1), true
 	}

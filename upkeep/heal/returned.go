@@ -38,16 +38,16 @@ type Returned struct {
 	// JoinEpochs installs the epochs that began while a member was offline.
 	JoinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error
 
-	mu          sync.Mutex      // guards the fields below
-	localDrives map[uint16]bool // the local drives at the last poll
-	uncompared  map[uint16]bool // drives that returned and have not been compared since
+	mu                 sync.Mutex      // guards the fields below
+	localDrives        map[uint16]bool // the local drives at the last poll
+	awaitingComparison map[uint16]bool // drives that returned and have not been compared since
 	// returnCounts counts the returns of each drive. A comparison is invalid if the drive returns
 	// again during it.
 	returnCounts map[uint16]uint64
 	offline      map[uint16]bool // drives of any process that were offline at the last poll
-	// epochsCheckedLayout is the number of a layout. All epochs of that layout are known to be
+	// lastLayoutWithAllEpochs is the number of a layout. All epochs of that layout are known to be
 	// installed on all local drives. It is 0 if the drives must be checked.
-	epochsCheckedLayout uint64
+	lastLayoutWithAllEpochs uint64
 }
 
 // NewReturned returns a Returned. The last argument is a function that installs the epochs that
@@ -58,12 +58,12 @@ func NewReturned(
 ) *Returned {
 	return &Returned{Env: repairScheduler.Env, workLists: repairScheduler.workLists, Passes: repairScheduler, orphanCollector: orphanCollector, Doubts: checkInvalidations,
 		JoinEpochs:  joinEpochs,
-		localDrives: make(map[uint16]bool), uncompared: make(map[uint16]bool), returnCounts: make(map[uint16]uint64)}
+		localDrives: make(map[uint16]bool), awaitingComparison: make(map[uint16]bool), returnCounts: make(map[uint16]uint64)}
 }
 
 // recordReturn records that a drive has returned. The caller must hold r.mu.
 func (r *Returned) recordReturn(driveNum uint16) {
-	r.uncompared[driveNum] = true
+	r.awaitingComparison[driveNum] = true
 	r.returnCounts[driveNum]++
 	r.Came.Store(true)
 }
@@ -73,7 +73,7 @@ func (r *Returned) Back(driveNum uint16) {
 	r.mu.Lock()
 	r.recordReturn(driveNum)
 	r.mu.Unlock()
-	r.Passes.prioritize(driveNum)
+	r.Passes.prioritizeRepairsOf(driveNum)
 	r.orphanCollector.ScheduleRetry()
 	if layout := r.Layout(); layout != nil && work.Placed(layout, driveNum) {
 		// a newly added drive cannot have missed anything
@@ -92,7 +92,7 @@ func (r *Returned) Returns(driveNum uint16) uint64 {
 func (r *Returned) Pending() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.uncompared) > 0
+	return len(r.awaitingComparison) > 0
 }
 
 // Behind returns those of the given local drives that have not been compared with the other drives
@@ -101,7 +101,7 @@ func (r *Returned) Behind(local []uint16) (uncomparedDrives []uint16) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, driveNum := range local {
-		if !r.localDrives[driveNum] || r.uncompared[driveNum] {
+		if !r.localDrives[driveNum] || r.awaitingComparison[driveNum] {
 			uncomparedDrives = append(uncomparedDrives, driveNum)
 		}
 	}
@@ -149,21 +149,21 @@ func (r *Returned) PollDrives(ctx context.Context) {
 
 // Compare compares the returned drives with the others and queues the necessary repairs.
 func (r *Returned) Compare(ctx context.Context) error {
-	// clear the flag before reading r.uncompared, so that a drive that returns later triggers
-	// another run
+	// clear the flag before reading r.awaitingComparison, so that a drive that returns later
+	// triggers another run
 	r.Came.Store(false)
 	r.mu.Lock()
-	var uncompared []uint16
+	var awaitingComparison []uint16
 	returnCounts := make(map[uint16]uint64)
-	for driveNum := range r.uncompared {
-		uncompared = append(uncompared, driveNum)
+	for driveNum := range r.awaitingComparison {
+		awaitingComparison = append(awaitingComparison, driveNum)
 		returnCounts[driveNum] = r.returnCounts[driveNum]
 	}
 	r.mu.Unlock()
-	slices.Sort(uncompared)
+	slices.Sort(awaitingComparison)
 	layout := r.Layout()
-	failures := []error{r.installMissedEpochs(ctx, layout, uncompared)}
-	for _, driveNum := range uncompared {
+	failures := []error{r.installMissedEpochs(ctx, layout, awaitingComparison)}
+	for _, driveNum := range awaitingComparison {
 		if _, inLayout := layout.Drive(driveNum); inLayout {
 			drive, ok := r.Drive(driveNum)
 			if !ok {
@@ -176,7 +176,7 @@ func (r *Returned) Compare(ctx context.Context) error {
 		}
 		r.mu.Lock()
 		if r.returnCounts[driveNum] == returnCounts[driveNum] {
-			delete(r.uncompared, driveNum)
+			delete(r.awaitingComparison, driveNum)
 		} else {
 			r.AskUpkeep.Kick()
 		}
@@ -190,7 +190,7 @@ func (r *Returned) Compare(ctx context.Context) error {
 // returned ones.
 func (r *Returned) installMissedEpochs(ctx context.Context, layout *placement.Layout, returnedDrives []uint16) error {
 	r.mu.Lock()
-	layoutChanged := r.epochsCheckedLayout != layout.Number()
+	layoutChanged := r.lastLayoutWithAllEpochs != layout.Number()
 	r.mu.Unlock()
 	var failures []error
 	responsive := make(map[uint16]bool)
@@ -223,8 +223,8 @@ func (r *Returned) installMissedEpochs(ctx context.Context, layout *placement.La
 	anyUnresponsive := slices.ContainsFunc(r.Open(), func(drive node.Drive) bool { return !responsive[drive.Num()] })
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.epochsCheckedLayout = layout.Number(); err != nil || anyUnresponsive {
-		r.epochsCheckedLayout = 0 // check again; a drive cannot serve a partition until its epoch is installed
+	if r.lastLayoutWithAllEpochs = layout.Number(); err != nil || anyUnresponsive {
+		r.lastLayoutWithAllEpochs = 0 // check again; a drive cannot serve a partition until its epoch is installed
 	}
 	return err
 }
@@ -247,7 +247,7 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 	if err != nil || len(differingSlices) == 0 {
 		return err
 	}
-	missedRecords, queuedRepairs := 0, r.Passes.listedRepairs(ctx, comparedDrives)
+	missedRecords, queuedRepairs := 0, r.Passes.readQueuedRepairs(ctx, comparedDrives)
 	// The drive has not caught up until it has been compared, so the comparison has priority too.
 	err = sweep.ReadSlices(work.WithPriority(ctx), r.Env, layout, comparedDrives, differingSlices, func(registers []sweep.Register) error {
 		for i := range registers {
@@ -281,7 +281,7 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 	if missedRecords > 0 {
 		r.Logger.Info("a drive missed writes while it was offline; repairing", "drive", drive.Num(),
 			"key_ranges", len(differingSlices), "records", missedRecords)
-		r.Passes.prioritize(drive.Num())
+		r.Passes.prioritizeRepairsOf(drive.Num())
 		r.workLists.Nudge()
 	}
 	return err

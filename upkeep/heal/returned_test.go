@@ -21,7 +21,7 @@ type countingDrives struct {
 	*world
 	mu                      sync.Mutex // guards the fields below
 	rowsCalls, digestsCalls int
-	lastSlices              []uint16 // slices requested by the most recent Rows call
+	lastRequestedSlices     []uint16 // slices requested by the most recent Rows call
 	wholeDriveScans         int
 }
 
@@ -33,7 +33,7 @@ type countingDrive struct {
 func (d countingDrive) Rows(ctx context.Context, request *metadata.RowsRequest) (*metadata.RowsReply, error) {
 	d.counters.mu.Lock()
 	d.counters.rowsCalls++
-	d.counters.lastSlices = request.Slices
+	d.counters.lastRequestedSlices = request.Slices
 	if request.Slices == nil {
 		d.counters.wholeDriveScans++
 	}
@@ -91,11 +91,11 @@ func TestDriveThatReturnsIsComparedByDigests(t *testing.T) {
 	w.Down[1].Store(false)
 	w.Healer.Returned(1)
 	w.Upkeep()
-	if counters.rowsCalls == 0 || counters.wholeDriveScans != 0 || len(counters.lastSlices) > 2 {
-		t.Errorf("the comparison read %d pages of rows, with %d whole-drive scans and %d key ranges; want only the 2 changed key ranges", counters.rowsCalls, counters.wholeDriveScans, len(counters.lastSlices))
+	if counters.rowsCalls == 0 || counters.wholeDriveScans != 0 || len(counters.lastRequestedSlices) > 2 {
+		t.Errorf("the digest comparison read %d pages of rows, with %d whole-drive scans and %d key ranges; want only the 2 changed key ranges", counters.rowsCalls, counters.wholeDriveScans, len(counters.lastRequestedSlices))
 	}
 	if w.Repairs() == 0 {
-		t.Fatal("the comparison queued no repair for the writes that the drive missed")
+		t.Fatal("the digest comparison queued no repair for the writes that the drive missed")
 	}
 	w.Heal()
 	w.Whole("key-003")
@@ -129,7 +129,7 @@ func TestRegistersWithTheLeastRedundancyComeFirst(t *testing.T) {
 	}
 	leastRedundantKey := keys[len(keys)-1]
 	w.Vanish(2, leastRedundantKey)
-	recorder := &orderRecorder{world: w}
+	recorder := &repairOrderRecorder{world: w}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = recorder })
 	w.Rewire(func(config *upkeep.Config) { config.Concurrency = 1 })
 	w.Heal()
@@ -142,8 +142,9 @@ func TestRegistersWithTheLeastRedundancyComeFirst(t *testing.T) {
 	}
 }
 
-// orderRecorder wraps the world's drives and records the order in which keys receive new shards.
-type orderRecorder struct {
+// repairOrderRecorder wraps the world's drives and records the order in which keys receive new
+// shards.
+type repairOrderRecorder struct {
 	*world
 	mu   sync.Mutex // guards keys
 	keys []string
@@ -151,7 +152,7 @@ type orderRecorder struct {
 
 type orderRecordingDrive struct {
 	node.Drive
-	recorder *orderRecorder
+	recorder *repairOrderRecorder
 }
 
 func (d orderRecordingDrive) PersistShard(ctx context.Context, addr metadata.Address, persist *metadata.Persist) error {
@@ -163,7 +164,7 @@ func (d orderRecordingDrive) PersistShard(ctx context.Context, addr metadata.Add
 	return d.Drive.PersistShard(ctx, addr, persist)
 }
 
-func (o *orderRecorder) Shards(driveNum uint16) (node.Drive, bool) {
+func (o *repairOrderRecorder) Shards(driveNum uint16) (node.Drive, bool) {
 	drive, ok := o.World.Shards(driveNum)
 	return orderRecordingDrive{drive, o}, ok
 }
@@ -215,7 +216,7 @@ func TestDriveThatReturnsDuringComparisonIsComparedAgain(t *testing.T) {
 			t.Fatalf("the returned drive was compared %d times in %d maintenance runs, want once per run", comparisons, want)
 		}
 		if pending := w.Healer.Parts.Returned.Pending(); pending != (want == 1) {
-			t.Fatalf("after %d comparisons, Pending() = %v, want true only after the first", want, pending)
+			t.Fatalf("after digest comparison %d of the returned drive, Pending() = %v, want true only after the first", want, pending)
 		}
 	}
 	w.Upkeep()
@@ -263,7 +264,7 @@ func TestReturnedDriveInterruptsScan(t *testing.T) {
 	})
 	w.Upkeep()
 	if !w.Healer.Parts.Returned.Pending() || pagesRead.Load() != 2 {
-		t.Errorf("a drive returned during page 2: the scan read %d pages and Pending() = %v, want 2 and true",
+		t.Errorf("a drive came back online during page 2 of the tombstone scan: the scan read %d pages and Pending() = %v, want 2 and true",
 			pagesRead.Load(), w.Healer.Parts.Returned.Pending())
 	}
 	w.Upkeep()

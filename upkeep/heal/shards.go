@@ -158,7 +158,7 @@ func (s *Shards) copySurvivingShards(ctx context.Context, addr metadata.Address,
 			})
 		}
 		if !errs.Is(err, errs.NotFound) && !errs.Is(err, errs.Corrupt) {
-			return errors.Join(errs.E("heal.carry", errs.Unavailable, "a shard of lost data could not be copied to its new drive yet"), err)
+			return errors.Join(errs.E("heal.copySurvivingShards", errs.Unavailable, "a surviving shard of a lost object could not be copied to its new drive yet"), err)
 		}
 	}
 	return nil
@@ -291,7 +291,7 @@ func (s *Shards) RebuildFiles(
 		}
 		shardIndex := damaged[0]
 		damaged = damaged[1:]
-		err := s.tryRebuild(ctx, chunk, shards, shardIndex)
+		err := s.dryRunRebuild(ctx, chunk, shards, shardIndex)
 		if err == nil {
 			err = s.writeFiles(ctx, addr, data, chunk, shards, []int{shardIndex})
 		}
@@ -351,9 +351,10 @@ func persistFile(
 // checked that it can be rewritten.
 //
 // A shard that was missing may exist by now, for example as a copy from a retired drive, and the
-// object may depend on it. It is replaced only if checkSources confirms that it can be rewritten.
+// object may depend on it. It is replaced only if confirmRebuildable reports that it can be
+// rewritten.
 func createShard(
-	ctx context.Context, shard *ShardState, chunk erasure.Chunk, shardIndex int, checkSources func() error,
+	ctx context.Context, shard *ShardState, chunk erasure.Chunk, shardIndex int, confirmRebuildable func() error,
 ) (disk.ShardWriter, error) {
 	spec := disk.ShardSpec{ID: chunk.Shard(shardIndex), FileSize: erasure.ShardFileSize(chunk.Profile, chunk.Size),
 		Owner: chunk.Owner, Replace: shard.damaged}
@@ -361,15 +362,15 @@ func createShard(
 	if spec.Replace || !errs.Is(err, errs.Exists) {
 		return writer, err
 	}
-	if err := checkSources(); err != nil {
+	if err := confirmRebuildable(); err != nil {
 		return nil, err
 	}
 	spec.Replace = true
 	return shard.Drive.CreateShard(ctx, spec)
 }
 
-// tryRebuild reconstructs a shard without writing it.
-func (s *Shards) tryRebuild(ctx context.Context, chunk erasure.Chunk, shards []ShardState, shardIndex int) error {
+// dryRunRebuild reconstructs a shard without writing it.
+func (s *Shards) dryRunRebuild(ctx context.Context, chunk erasure.Chunk, shards []ShardState, shardIndex int) error {
 	return s.rebuildWithTimeout(ctx, chunk, shards, map[int]erasure.Sink{shardIndex: discardSink{}}, nil)
 }
 
@@ -380,9 +381,9 @@ func (s *Shards) writeFiles(
 	toRebuild []int,
 ) error {
 	sinks := map[int]erasure.Sink{}
-	aborts := map[int]func(){}
+	abortFuncs := map[int]func(){}
 	defer func() {
-		for _, abort := range aborts {
+		for _, abort := range abortFuncs {
 			abort()
 		}
 	}()
@@ -390,12 +391,12 @@ func (s *Shards) writeFiles(
 	size := erasure.ShardFileSize(chunk.Profile, chunk.Size)
 	for _, shardIndex := range toRebuild {
 		writer, err := createShard(ctx, &shards[shardIndex], chunk, shardIndex,
-			func() error { return s.tryRebuild(ctx, chunk, shards, shardIndex) })
+			func() error { return s.dryRunRebuild(ctx, chunk, shards, shardIndex) })
 		if err != nil {
 			failures = append(failures, err)
 			continue
 		}
-		sinks[shardIndex], aborts[shardIndex] = writer, func() { writer.Abort() }
+		sinks[shardIndex], abortFuncs[shardIndex] = writer, func() { writer.Abort() }
 	}
 	if len(sinks) == 0 {
 		return errors.Join(failures...)
@@ -419,7 +420,7 @@ func (s *Shards) writeFiles(
 			failures = append(failures, err)
 			continue
 		}
-		delete(aborts, shardIndex)
+		delete(abortFuncs, shardIndex)
 		failures = append(failures, s.verifyWritten(ctx, chunk, shardIndex, shard))
 		s.Bytes.Add(size)
 	}
@@ -468,7 +469,7 @@ func (s *Shards) copyFile(ctx context.Context, src erasure.Source, dest erasure.
 		if bytesRead < len(piece) && err != nil && !isEndOfFile(err) { // The rest of the file may be intact.
 			return errs.As("heal.copyFile", errs.Unavailable, err)
 		} else if bytesRead < len(piece) {
-			return errs.As("heal.copyFile", errs.Corrupt, errors.Join(err, errs.E("heal.copyFile", errs.Corrupt, "the shard is shorter than expected")))
+			return errs.As("heal.copyFile", errs.Corrupt, errors.Join(err, errs.E("heal.copyFile", errs.Corrupt, "failed to copy a shard: the source file is shorter than expected")))
 		}
 		if err := dest.Write(ctx, piece); err != nil {
 			return err
@@ -501,8 +502,8 @@ func (s *Shards) rebuildWithTimeout(
 	timer = time.AfterFunc(s.Bound(size*int64(int(chunk.Profile.Data)+len(sinks))), func() {
 		mu.Lock()
 		defer mu.Unlock()
-		if extension := throttledTime.Take(); extension > 0 {
-			timer.Reset(extension)
+		if timeoutExtension := throttledTime.Take(); timeoutExtension > 0 {
+			timer.Reset(timeoutExtension)
 			return
 		}
 		cancel(context.DeadlineExceeded)
@@ -514,29 +515,29 @@ func (s *Shards) rebuildWithTimeout(
 		timer.Stop()
 	}()
 	timedSinks := make(map[int]erasure.Sink, len(sinks))
-	reuseBlocks := s.features.Supports(upgrade.BlockRepair) && countIntactShards(shards) < int(chunk.Profile.Data)
+	reuseIntactBlocks := s.features.Supports(upgrade.BlockRepair) && countIntactShards(shards) < int(chunk.Profile.Data)
 	for shardIndex, sink := range sinks {
-		reuseBlocks = reuseBlocks && shards[shardIndex].damaged
+		reuseIntactBlocks = reuseIntactBlocks && shards[shardIndex].damaged
 		// Charge the reads to the rate limit together with the writes that they produce.
 		timedSinks[shardIndex] = timedSink{sink, s.BoundedDrives, shards[shardIndex].Num,
 			throttledTime.Pausing(s.Pace.Take), 1 + int(chunk.Profile.Data)/len(sinks)}
 	}
 	return erasure.Rebuild(ctx, chunk, sourceOpener(chunk, shards), timedSinks,
-		erasure.ReadOptions{Coders: s.Coders, OnDamage: onDamage, ReuseBlocks: reuseBlocks})
+		erasure.ReadOptions{Coders: s.Coders, OnDamage: onDamage, ReuseBlocks: reuseIntactBlocks})
 }
 
 // timedSink reports writes that take too long. It cannot abandon them, because the buffer belongs
 // to the caller.
 type timedSink struct {
 	erasure.Sink
-	drivesWithTimeout *work.BoundedDrives
-	drive             uint16
-	throttle          func(context.Context, int) error
-	ioFactor          int // bytes of I/O charged per byte written
+	drivesWithTimeout     *work.BoundedDrives
+	drive                 uint16
+	throttle              func(context.Context, int) error
+	ioBytesPerByteWritten int // bytes of I/O charged per byte written
 }
 
 func (s timedSink) Write(ctx context.Context, p []byte) error {
-	if err := s.throttle(ctx, len(p)*s.ioFactor); err != nil {
+	if err := s.throttle(ctx, len(p)*s.ioBytesPerByteWritten); err != nil {
 		return err
 	}
 	timer := time.AfterFunc(s.drivesWithTimeout.Bound(int64(len(p))), func() { s.drivesWithTimeout.Late(s.drive) })

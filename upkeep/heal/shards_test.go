@@ -20,14 +20,14 @@ func (d openFailingDrive) OpenShard(context.Context, erasure.ShardID) (erasure.S
 }
 
 func TestMovingShardIsMissingOnlyIfBothDrivesLackIt(t *testing.T) {
-	for _, c := range []struct{ current, source, want errs.Kind }{
+	for _, c := range []struct{ destinationErr, sourceErr, want errs.Kind }{
 		{errs.Busy, errs.NotFound, errs.Busy},
 		{errs.NotFound, errs.Busy, errs.Busy},
 		{errs.NotFound, errs.NotFound, errs.NotFound},
 	} {
-		open := sourceOpener(erasure.Chunk{}, []ShardState{{Good: true, Drive: openFailingDrive{kind: c.current}, Former: openFailingDrive{kind: c.source}}})
+		open := sourceOpener(erasure.Chunk{}, []ShardState{{Good: true, Drive: openFailingDrive{kind: c.destinationErr}, Former: openFailingDrive{kind: c.sourceErr}}})
 		if _, err := open(t.Context(), 0); errs.KindOf(err) != c.want {
-			t.Errorf("%v on the current and %v on the source drive: opening the shard returned %v, want %v", c.current, c.source, errs.KindOf(err), c.want)
+			t.Errorf("with error %v on the destination drive and %v on the source drive of a move, opening the shard returned %v, want %v", c.destinationErr, c.sourceErr, errs.KindOf(err), c.want)
 		}
 	}
 }

@@ -18,14 +18,15 @@ import (
 )
 
 const (
-	// markSettleTime is how long a strict survey waits for writes in flight to finish. A write that
-	// is still marked as unsettled after this time counts as outstanding.
-	markSettleTime = 250 * time.Millisecond
+	// inFlightWriteWait is how long a strict survey waits for writes in flight to finish. A write
+	// that is still marked as unsettled after this time counts as outstanding.
+	inFlightWriteWait = 250 * time.Millisecond
 	// maxVerifiedSize is the size of the largest data whose shards a strict survey reads, in bytes.
 	maxVerifiedSize = 16 << 20
-	// maxIncomplete is the number of incomplete registers after which a strict survey stops reading
-	// shards. Repairs are then still in progress, and further reads would only slow them down.
-	maxIncomplete = 4
+	// maxIncompleteRegisters is the number of incomplete registers after which a strict survey
+	// stops reading shards. Repairs are then still in progress, and further reads would only slow
+	// them down.
+	maxIncompleteRegisters = 4
 )
 
 // Survey is like Outstanding, but can read the work lists of remote drives, and checks whether the
@@ -52,11 +53,12 @@ func (p *Passes) localDriveNumbers() (driveNums []uint16) {
 	return driveNums
 }
 
-// persistentMarks returns the registers that have the same unsettled write in two reads of a drive,
-// markSettleTime apart. Unlike overdueMarks, it includes writes that were acknowledged a moment ago
-// and have not reached all drives. It also does not depend on the clock of the drive's node.
-func (p *Passes) persistentMarks(ctx context.Context, drive node.Drive) (marks []metadata.Address, err error) {
-	forEachMark := func(visit func(key string, row *metadata.UnsettledRow)) error {
+// lingeringUnsettledWrites returns the registers that have the same unsettled write in two reads of
+// a drive, inFlightWriteWait apart. Unlike overdueUnsettledWrites, it includes writes that were
+// acknowledged a moment ago and have not reached all drives. It also does not depend on the clock
+// of the drive's node.
+func (p *Passes) lingeringUnsettledWrites(ctx context.Context, drive node.Drive) (marks []metadata.Address, err error) {
+	forEachUnsettledWrite := func(visit func(key string, row *metadata.UnsettledRow)) error {
 		var after *metadata.Address
 		for rowsRead := 0; rowsRead < maxTasksPerPass; rowsRead += work.ListPage {
 			rows, err := drive.Unsettled(ctx, after, work.ListPage)
@@ -70,16 +72,16 @@ func (p *Passes) persistentMarks(ctx context.Context, drive node.Drive) (marks [
 		}
 		return errs.E("heal.Survey", errs.Busy, "stopped checking the drive's unfinished writes, because there are too many")
 	}
-	markedAt := map[string]int64{}
-	if err := forEachMark(func(key string, row *metadata.UnsettledRow) { markedAt[key] = row.Since }); err != nil ||
-		len(markedAt) == 0 {
+	unsettledSince := map[string]int64{}
+	if err := forEachUnsettledWrite(func(key string, row *metadata.UnsettledRow) { unsettledSince[key] = row.Since }); err != nil ||
+		len(unsettledSince) == 0 {
 		return nil, err
 	}
-	if !retry.Sleep(ctx, markSettleTime) {
+	if !retry.Sleep(ctx, inFlightWriteWait) {
 		return nil, ctx.Err()
 	}
-	err = forEachMark(func(key string, row *metadata.UnsettledRow) {
-		if firstMarkedAt, ok := markedAt[key]; ok && firstMarkedAt == row.Since {
+	err = forEachUnsettledWrite(func(key string, row *metadata.UnsettledRow) {
+		if firstUnsettledSince, ok := unsettledSince[key]; ok && firstUnsettledSince == row.Since {
 			marks = append(marks, row.Address)
 		}
 	})
@@ -99,7 +101,7 @@ func (p *Passes) dropIntactTasks(ctx context.Context, layout *placement.Layout, 
 	var mu sync.Mutex // guards tasks
 	work.Each(fullyStoredCheckConcurrency, toCheck, func(task *repairTask) {
 		switch {
-		case ctx.Err() != nil || incompleteCount.Load() >= maxIncomplete:
+		case ctx.Err() != nil || incompleteCount.Load() >= maxIncompleteRegisters:
 		case p.isFullyStored(ctx, layout, task.Addr) && p.isIntact(ctx, layout, task.Addr):
 			mu.Lock()
 			defer mu.Unlock()
@@ -134,7 +136,7 @@ func (p *Passes) isIntact(ctx context.Context, layout *placement.Layout, addr me
 }
 
 // forEachData reads a register and calls visit for the data that it references. It fails if there
-// are more than maxMeasuredData items.
+// are more than maxDataIDsPerRegister items.
 func (p *Passes) forEachData(
 	ctx context.Context, layout *placement.Layout, addr metadata.Address,
 	visit func(placement.Group, *metadata.Data) error,
@@ -146,7 +148,7 @@ func (p *Passes) forEachData(
 	}
 	dataCount := 0
 	return p.Bodies(ctx, group, addr, view, func(data *metadata.Data) error {
-		if dataCount++; dataCount > maxMeasuredData || data.Chunks() > maxMeasuredChunks {
+		if dataCount++; dataCount > maxDataIDsPerRegister || data.Chunks() > maxChunksPerDataID {
 			return errs.E("heal.forEachData", errs.Busy, "skipped checking an object, because it has too many shards")
 		}
 		return visit(group, data)
@@ -217,7 +219,7 @@ func (p *Passes) undecodableRegisters(tasks map[string]*repairTask) map[string]h
 	defer p.mu.Unlock()
 	results := map[string]health.Readability{}
 	for key := range tasks {
-		if retryState := p.backoffs[key]; retryState != nil && retryState.tooFewShards && retryState.lost == nil {
+		if retryState := p.backoffs[key]; retryState != nil && retryState.tooFewShards && retryState.lostAddr == nil {
 			results[key] = health.Unreadable
 		}
 	}
@@ -226,7 +228,7 @@ func (p *Passes) undecodableRegisters(tasks map[string]*repairTask) map[string]h
 
 // MissingEpochs returns those of the given drives that cannot serve one of their partitions,
 // because they were offline when its members changed. It includes drives that do not respond.
-func (r *Returned) MissingEpochs(ctx context.Context, drives []uint16) (behindDrives []uint16) {
+func (r *Returned) MissingEpochs(ctx context.Context, drives []uint16) (drivesMissingEpochs []uint16) {
 	layout := r.Layout()
 	for _, driveNum := range drives {
 		partitions := slices.DeleteFunc(layout.PartitionsOf(driveNum),
@@ -236,13 +238,13 @@ func (r *Returned) MissingEpochs(ctx context.Context, drives []uint16) (behindDr
 			continue
 		}
 		epochs, err := drive.Installed(ctx, partitions)
-		behind := err != nil || len(epochs) != len(partitions)
-		for i := 0; !behind && i < len(epochs); i++ {
-			behind = epochs[i] < layout.Group(partitions[i]).Epoch
+		missesEpoch := err != nil || len(epochs) != len(partitions)
+		for i := 0; !missesEpoch && i < len(epochs); i++ {
+			missesEpoch = epochs[i] < layout.Group(partitions[i]).Epoch
 		}
-		if behind {
-			behindDrives = append(behindDrives, driveNum)
+		if missesEpoch {
+			drivesMissingEpochs = append(drivesMissingEpochs, driveNum)
 		}
 	}
-	return behindDrives
+	return drivesMissingEpochs
 }

@@ -37,7 +37,7 @@ func TestSurveyFindsMissedWritesInTheListsOfOtherDrives(t *testing.T) {
 	strictSurvey := health.Survey{Drives: []uint16{2, 3}, Strict: true}
 	got := w.Healer.Survey(t.Context(), strictSurvey)
 	if total, _ := countOutstanding(&got, 1); total != 1 || len(got.Silent) != 0 {
-		t.Errorf("before the repair, the survey returned %+v, want one record", got)
+		t.Errorf("before the repair, Survey returned %+v, want one record that needs repair", got)
 	}
 	w.Heal()
 	if got := w.Healer.Survey(t.Context(), strictSurvey); len(got.Wants) != 0 {
@@ -57,7 +57,7 @@ func TestStrictSurveyOmitsIntactRecords(t *testing.T) {
 	w.Put("hot", 75<<10)
 	w.Settle()
 	if got := w.Healer.Survey(t.Context(), health.Survey{}); len(got.Wants) != 1 {
-		t.Fatalf("the survey returned %+v, want the repair row of the first write", got)
+		t.Fatalf("a non-strict Survey returned %+v, want one record, queued for repair by the write that drive 1 missed", got)
 	}
 	if got := w.Healer.Survey(t.Context(), health.Survey{Strict: true}); len(got.Wants) != 0 {
 		t.Errorf("with all shards intact, the strict survey returned %+v, want no records", got)

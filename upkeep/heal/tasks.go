@@ -34,13 +34,13 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 	taskFor := func(addr metadata.Address) *repairTask { return getOrAddTask(tasks, addr) }
 	var failures []error
 	futureDatedIDs := make(map[erasure.DataID]bool)
-	defer func() { p.garbageCollector.stopTracking(futureDatedIDs) }()
+	defer func() { p.garbageCollector.forgetGracePeriods(futureDatedIDs) }()
 	local := p.Local()
-	readAll := true // every list was read from start to end
+	readAllLists := true // every list was read from start to end
 	for i := range local {
-		drive := local[(i+p.rotation)%len(local)]
+		drive := local[(i+p.readOrderOffset)%len(local)]
 		cursors := p.cursors[drive.Num()]
-		readAll = readAll && cursors == (workListCursors{})
+		readAllLists = readAllLists && cursors == (workListCursors{})
 		readFirstList := func() (more bool, err error) {
 			cursors.repairs, more, err = p.readRepairRows(ctx, drive, cursors.repairs, taskFor, tasks)
 			return more, err
@@ -49,14 +49,14 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 			cursors.unsettled, more, err = p.readUnsettledMarks(ctx, drive, cursors.unsettled, taskFor, tasks)
 			return more, err
 		}
-		if p.rotation%2 == 1 {
+		if p.readOrderOffset%2 == 1 {
 			readFirstList, readSecondList = readSecondList, readFirstList
 		}
 		moreInFirstList, firstErr := readFirstList()
 		moreInSecondList, secondErr := readSecondList()
-		readAll = readAll && !moreInFirstList && !moreInSecondList
+		readAllLists = readAllLists && !moreInFirstList && !moreInSecondList
 		p.cursors[drive.Num()] = cursors
-		err := errors.Join(firstErr, secondErr, p.adoptGarbage(ctx, drive, taskFor, futureDatedIDs))
+		err := errors.Join(firstErr, secondErr, p.queueCrossDriveGarbage(ctx, drive, taskFor, futureDatedIDs))
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -65,14 +65,14 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 			p.Logger.Debug("failed to read a drive's repair queues", "drive", drive.Num(), "err", err)
 		}
 	}
-	p.reviewLostLists(ctx, tasks)
-	if !readAll {
-		p.rotation++ // start with a different drive and list next time
+	p.recheckListedLosses(ctx, tasks)
+	if !readAllLists {
+		p.readOrderOffset++ // start with a different drive and list next time
 	}
 	p.mu.Lock()
-	p.listsPartlyRead = !readAll
+	p.listsPartlyRead = !readAllLists
 	switch {
-	case readAll:
+	case readAllLists:
 		maps.DeleteFunc(p.backoffs, func(key string, _ *backoffState) bool { return tasks[key] == nil })
 		p.backlog = len(tasks)
 	case len(p.backoffs) > backoffMapSizeFactor*p.Limits.Pending:
@@ -82,7 +82,7 @@ func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 		p.backlog = max(p.backlog, len(tasks))
 	}
 	for key := range tasks {
-		if retryState := p.backoffs[key]; retryState != nil && retryState.awaitingGracePeriod && readAll {
+		if retryState := p.backoffs[key]; retryState != nil && retryState.awaitingGracePeriod && readAllLists {
 			p.backlog--
 		}
 	}
@@ -110,7 +110,7 @@ func (p *Passes) dueTasks(tasks map[string]*repairTask) []*repairTask {
 		if retryState := p.backoffs[key]; retryState == nil || retryState.isDue(now, task) {
 			// A register that only waits for its dead data to be deleted is not missing anything.
 			task.redundancy, task.missedByReturnedDrive = estimateRedundancy(layout, task, online), (retryState == nil ||
-				!retryState.awaitingGracePeriod) && task.missedBy(layout, returnedDrives)
+				!retryState.awaitingGracePeriod) && task.wasMissedByAny(layout, returnedDrives)
 			due = append(due, task)
 		}
 	}
@@ -169,14 +169,14 @@ func (p *Passes) readUnsettledMarks(
 	// An entry with a future timestamp was written before the clock was set back. Checking its
 	// write now is always safe.
 	now := p.Now()
-	overdueBefore, futureAfter := now.Add(-p.unsettledWriteTimeout).UnixNano(), now.Add(work.ClockSkew).UnixNano()
+	overdueBefore, futureDatedAfter := now.Add(-p.unsettledWriteTimeout).UnixNano(), now.Add(work.ClockSkew).UnixNano()
 	for len(tasks) < p.Limits.Pending {
 		rows, err := drive.Unsettled(ctx, after, p.Limits.Page)
 		if err != nil {
 			return nil, false, err
 		}
 		for i := range rows {
-			if rows[i].Since <= overdueBefore || rows[i].Since > futureAfter {
+			if rows[i].Since <= overdueBefore || rows[i].Since > futureDatedAfter {
 				task := taskFor(rows[i].Address)
 				task.drivesWithUnsettledMark = append(task.drivesWithUnsettledMark, drive.Num())
 			}
@@ -189,16 +189,16 @@ func (p *Passes) readUnsettledMarks(
 	return after, true, nil
 }
 
-// adoptGarbage takes over the garbage that a drive cannot collect on its own. It turns each such
-// entry into a repair row. That row and the entry in the register's State.Dead both remain until
-// every drive that holds the data has deleted it.
+// queueCrossDriveGarbage takes over the garbage that a drive cannot collect on its own. It turns
+// each such entry into a repair row. That row and the entry in the register's State.Dead both
+// remain until every drive that holds the data has deleted it.
 //
-// adoptGarbage also passes all of the drive's garbage to Tombs, because a register with garbage may
-// be a tombstone.
+// queueCrossDriveGarbage also passes all of the drive's garbage to Tombs, because a register with
+// garbage may be a tombstone.
 //
-// If an entry's timestamp is in the future, adoptGarbage deletes the data itself. It then adds the
-// data ID to the set in the last argument.
-func (p *Passes) adoptGarbage(
+// If an entry's timestamp is in the future, queueCrossDriveGarbage deletes the data itself. It then
+// adds the data ID to the set in the last argument.
+func (p *Passes) queueCrossDriveGarbage(
 	ctx context.Context, drive node.Drive, taskFor func(metadata.Address) *repairTask,
 	futureDatedIDs map[erasure.DataID]bool,
 ) error {
@@ -207,15 +207,15 @@ func (p *Passes) adoptGarbage(
 		return err
 	}
 	p.Tombs.HintGarbage(drive.Num(), rows, len(rows) == garbagePageSize)
-	futureAfter := p.Now().Add(work.ClockSkew).UnixNano()
+	futureDatedAfter := p.Now().Add(work.ClockSkew).UnixNano()
 	var handledRows []metadata.GarbageRow
 	for i := range rows {
 		garbage := &rows[i]
-		if !spansDrives(&garbage.Dead) {
+		if !needsCrossDriveDeletion(&garbage.Dead) {
 			// The drive normally deletes this data itself. If the clock was set back, however, the
 			// drive would wait until the timestamp is reached again. Apply this process's grace
 			// period instead.
-			if garbage.At > futureAfter && p.garbageCollector.graceExpired(garbage.Dead.Data.ID) {
+			if garbage.At > futureDatedAfter && p.garbageCollector.graceExpired(garbage.Dead.Data.ID) {
 				if err := drive.DeleteShard(ctx, garbage.Address, garbage.Dead.Data.ID, 0, garbage.Guard); err != nil &&
 					!errs.Is(err, errs.NotFound) {
 					p.Logger.Debug("failed to delete an unused shard whose timestamp is in the future; will retry",

@@ -31,22 +31,22 @@ type Tombs struct {
 
 	mu         sync.Mutex                     // guards the fields below
 	candidates map[string]*tombstoneCandidate // registers that may be tombstones, by address
-	// overflowSlices records hints that were discarded because the map of candidates was full. It
+	// slicesToRescan records hints that were discarded because the map of candidates was full. It
 	// maps the hint's slice of the key hash space to the time when that happened.
-	overflowSlices map[uint16]time.Time
-	// blockedSlices records discarded hints for tombstones that are blocked by an offline drive. It
-	// maps the hint's slice of the key hash space to one such register in the slice.
-	blockedSlices map[uint16]metadata.Address
-	// garbageReportedUntil holds, for each drive, a Unix time in nanoseconds. Garbage older than
+	slicesToRescan map[uint16]time.Time
+	// slicesAwaitingDrives records discarded hints for tombstones that are blocked by an offline
+	// drive. It maps the hint's slice of the key hash space to one such register in the slice.
+	slicesAwaitingDrives map[uint16]metadata.Address
+	// garbageHintedUntil holds, for each drive, a Unix time in nanoseconds. Garbage older than
 	// that has already been passed to Hint.
-	garbageReportedUntil map[uint16]int64
+	garbageHintedUntil map[uint16]int64
 }
 
 // NewTombs returns a Tombs that scans each drive for missed tombstones once per the given interval.
 func NewTombs(env *work.Env, workLists *Lists, interval time.Duration) *Tombs {
 	t := &Tombs{Env: env, workLists: workLists, interval: interval, maxCandidates: maxTombstoneCandidates,
-		candidates: make(map[string]*tombstoneCandidate), overflowSlices: make(map[uint16]time.Time),
-		blockedSlices: make(map[uint16]metadata.Address), garbageReportedUntil: make(map[uint16]int64)}
+		candidates: make(map[string]*tombstoneCandidate), slicesToRescan: make(map[uint16]time.Time),
+		slicesAwaitingDrives: make(map[uint16]metadata.Address), garbageHintedUntil: make(map[uint16]int64)}
 	t.sweep = sweep.NewSweep(env, work.JobTombs, func(state *sweep.Periodic) *sweep.Walk { return &state.Walk },
 		sweep.Registers, t)
 	return t
@@ -84,16 +84,16 @@ func (t *Tombs) Hint(addr *metadata.Address) { t.addCandidate(addr, tombstoneDel
 // Every pass sees the same garbage until its grace period ends. Hint is nevertheless called only
 // once per entry, or twice if the entry is very recent.
 func (t *Tombs) HintGarbage(drive uint16, rows []metadata.GarbageRow, truncated bool) {
-	visibleBefore := t.Now().Add(-garbageVisibilityDelay).UnixNano()
+	garbageVisibleBefore := t.Now().Add(-garbageVisibilityDelay).UnixNano()
 	t.mu.Lock()
-	reportGarbageFrom := min(t.garbageReportedUntil[drive], visibleBefore) // the clock may have been set back
-	t.garbageReportedUntil[drive] = visibleBefore
+	hintGarbageFrom := min(t.garbageHintedUntil[drive], garbageVisibleBefore) // the clock may have been set back
+	t.garbageHintedUntil[drive] = garbageVisibleBefore
 	if truncated {
-		t.garbageReportedUntil[drive] = min(visibleBefore, rows[len(rows)-1].At)
+		t.garbageHintedUntil[drive] = min(garbageVisibleBefore, rows[len(rows)-1].At)
 	}
 	t.mu.Unlock()
 	for i := range rows {
-		if rows[i].At >= reportGarbageFrom {
+		if rows[i].At >= hintGarbageFrom {
 			t.Hint(&rows[i].Address)
 		}
 	}
@@ -109,11 +109,11 @@ func (t *Tombs) addCandidate(addr *metadata.Address, delay time.Duration) {
 	switch {
 	case t.candidates[key] != nil:
 	case blocked && len(t.candidates) >= t.maxCandidates/2:
-		t.blockedSlices[placement.Slice(addr.Bucket, addr.Key)] = *addr
+		t.slicesAwaitingDrives[placement.Slice(addr.Bucket, addr.Key)] = *addr
 	case len(t.candidates) < t.maxCandidates:
 		t.candidates[key] = &tombstoneCandidate{addr: *addr, dueAt: now.Add(delay)}
 	default:
-		t.overflowSlices[placement.Slice(addr.Bucket, addr.Key)] = now
+		t.slicesToRescan[placement.Slice(addr.Bucket, addr.Key)] = now
 	}
 }
 
@@ -131,7 +131,7 @@ func (t *Tombs) blockedByOfflineDrive(layout *placement.Layout, addr *metadata.A
 func (t *Tombs) Drop(ctx context.Context) error {
 	layout := t.Layout()
 	t.dropDueTombstones(ctx, layout)
-	return t.rescanOverflowSlices(ctx, layout)
+	return t.rescanForDiscardedHints(ctx, layout)
 }
 
 // dropDueTombstones drops the hinted tombstones that are due.
@@ -185,7 +185,7 @@ func (t *Tombs) recordAttempt(layout *placement.Layout, candidate *tombstoneCand
 	candidate.attempts++
 	switch {
 	case blocked && len(t.candidates) > t.maxCandidates/2:
-		t.blockedSlices[placement.Slice(candidate.addr.Bucket, candidate.addr.Key)] = candidate.addr
+		t.slicesAwaitingDrives[placement.Slice(candidate.addr.Bucket, candidate.addr.Key)] = candidate.addr
 		fallthrough
 	case finished || candidate.attempts >= maxTombstoneAttempts:
 		delete(t.candidates, string(candidate.addr.AppendTo(nil)))
@@ -225,8 +225,9 @@ func (t *Tombs) dropBatch(ctx context.Context, layout *placement.Layout, batch [
 	return finished
 }
 
-// hasCapacity reports whether the map of candidates has space for another page of scan results.
-func (t *Tombs) hasCapacity() bool {
+// canAddCandidates reports whether the map of candidates has space for another page of scan
+// results.
+func (t *Tombs) canAddCandidates() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.candidates) <= t.maxCandidates/2
@@ -234,28 +235,28 @@ func (t *Tombs) hasCapacity() bool {
 
 // errScanPostponed stops a scan that will be restarted later, because the map of candidates is full
 // or other work has priority.
-var errScanPostponed = errors.New("the removal of deleted objects' metadata is postponed")
+var errScanPostponed = errors.New("postponed the scan for tombstones: too many await removal, or other work has priority")
 
-// rescanOverflowSlices scans for the tombstones whose hints were discarded because the map of
+// rescanForDiscardedHints scans for the tombstones whose hints were discarded because the map of
 // candidates was full. It scans only the slices of the key hash space that those hints belonged to.
 // This includes slices that were blocked by an offline drive that is now online again.
-func (t *Tombs) rescanOverflowSlices(ctx context.Context, layout *placement.Layout) error {
-	if !t.hasCapacity() || !t.May(nil) {
+func (t *Tombs) rescanForDiscardedHints(ctx context.Context, layout *placement.Layout) error {
+	if !t.canAddCandidates() || !t.May(nil) {
 		return nil
 	}
 	now := t.Now()
 	t.mu.Lock()
-	for slice, addr := range t.blockedSlices {
+	for slice, addr := range t.slicesAwaitingDrives {
 		if !t.blockedByOfflineDrive(layout, &addr) {
-			delete(t.blockedSlices, slice)
-			t.overflowSlices[slice] = time.Time{}
+			delete(t.slicesAwaitingDrives, slice)
+			t.slicesToRescan[slice] = time.Time{}
 		}
 	}
-	toScan := make([]uint16, 0, len(t.overflowSlices))
+	toScan := make([]uint16, 0, len(t.slicesToRescan))
 	for slice := range uint16(placement.Slices) {
-		if overflowedAt, ok := t.overflowSlices[slice]; ok && now.Sub(overflowedAt) >= tombstoneDelay {
+		if overflowedAt, ok := t.slicesToRescan[slice]; ok && now.Sub(overflowedAt) >= tombstoneDelay {
 			toScan = append(toScan, slice)
-			delete(t.overflowSlices, slice) // an overflow during the scan schedules another one
+			delete(t.slicesToRescan, slice) // an overflow during the scan schedules another one
 		}
 	}
 	t.mu.Unlock()
@@ -264,10 +265,10 @@ func (t *Tombs) rescanOverflowSlices(ctx context.Context, layout *placement.Layo
 	}
 	for _, drive := range t.Local() {
 		err := sweep.Pages(ctx, t.Env, drive, sweep.RegistersOf(toScan), func(rows []metadata.RegisterRow) error {
-			if t.scheduleCleanups(rows); !t.hasCapacity() {
+			if t.scheduleCleanups(rows); !t.canAddCandidates() {
 				t.dropDueTombstones(ctx, layout)
 			}
-			if !t.hasCapacity() || !t.May(nil) {
+			if !t.canAddCandidates() || !t.May(nil) {
 				return errScanPostponed
 			}
 			return nil
@@ -275,7 +276,7 @@ func (t *Tombs) rescanOverflowSlices(ctx context.Context, layout *placement.Layo
 		if err != nil {
 			t.mu.Lock()
 			for _, slice := range toScan {
-				t.overflowSlices[slice] = now
+				t.slicesToRescan[slice] = now
 			}
 			t.mu.Unlock()
 			if errors.Is(err, errScanPostponed) {
@@ -301,7 +302,7 @@ func (t *Tombs) scheduleCleanup(addr *metadata.Address, row *metadata.Row) {
 		t.addCandidate(addr, delay)
 	}
 	if !(addr.Kind == metadata.KindPart && state.Current != nil) &&
-		slices.ContainsFunc(state.Dead, func(dead metadata.DeadData) bool { return spansDrives(&dead) }) {
+		slices.ContainsFunc(state.Dead, func(dead metadata.DeadData) bool { return needsCrossDriveDeletion(&dead) }) {
 		t.workLists.Note(*addr)
 	}
 }

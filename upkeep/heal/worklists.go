@@ -17,7 +17,7 @@ import (
 // Lists adds repair rows to the drives' work lists and removes them.
 type Lists struct {
 	*work.Env
-	repairWakeups atomic.Uint64 // number of calls to Nudge
+	passRequests atomic.Uint64 // number of calls to Nudge
 
 	mu            sync.Mutex         // guards the list below
 	damageReports []metadata.Address // registers in which damage was noticed
@@ -29,7 +29,7 @@ func NewLists(env *work.Env) *Lists { return &Lists{Env: env} }
 // Nudge requests a repair pass after a request or scrub has queued a repair. It is cheap and may be
 // called at any rate, because passes are at least a second apart.
 func (l *Lists) Nudge() {
-	l.repairWakeups.Add(1)
+	l.passRequests.Add(1)
 	l.AskPass.Kick()
 }
 
@@ -55,9 +55,9 @@ type repairTask struct {
 	// missedByReturnedDrive is set if a drive that recently came back online may be missing the
 	// register.
 	missedByReturnedDrive bool
-	// state is the register's present state if it is on the list of lost registers.
-	state      metadata.Ballot
-	writtenOff bool // The last attempt found that all of the register's lost data is written off.
+	// lostStateID is the register's present state if it is on the list of lost registers.
+	lostStateID metadata.Ballot
+	writtenOff  bool // The last attempt found that all of the register's lost data is written off.
 }
 
 // getOrAddTask returns the task of a register, and adds it to the map if necessary.

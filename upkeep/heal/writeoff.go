@@ -44,15 +44,15 @@ func (r *Repairs) classifyRegister(
 		return r.classifyPart(ctx, group, addr, view.State, chunks)
 	}
 	err = r.EachVersion(ctx, group, addr, view, func(v *metadata.Version) (err error) {
-		next, _ := chunks.classify(v)
-		if next == loss.Readable {
-			next, err = r.recheckWriteOff(ctx, addr, v)
+		versionState, _ := chunks.classify(v)
+		if versionState == loss.Readable {
+			versionState, err = r.recheckWriteOff(ctx, addr, v)
 		}
-		if next == loss.WrittenOff {
+		if versionState == loss.WrittenOff {
 			r.lostRecords.setWrittenOff(addr, true)
 		}
-		if next != loss.Readable && state != loss.Lost {
-			state = next
+		if versionState != loss.Readable && state != loss.Lost {
+			state = versionState
 		}
 		return err
 	})
@@ -81,12 +81,12 @@ func (r *Repairs) classifyPart(
 	if err != nil {
 		return loss.Readable, err
 	}
-	var owners []metadata.Version
+	var owningVersions []metadata.Version
 	view, err := r.readForRepair(ctx, group, objectAddr)
 	if err == nil {
 		err = r.EachVersion(ctx, group, objectAddr, view, func(v *metadata.Version) error {
 			if v.Manifest != nil && v.Upload == addr.Upload {
-				owners = append(owners, *v)
+				owningVersions = append(owningVersions, *v)
 			}
 			return nil
 		})
@@ -97,25 +97,25 @@ func (r *Repairs) classifyPart(
 		return loss.Readable, err
 	case len(chunks) == 0:
 		// Recheck the owners first, because only the part's mark leads here again after a failure.
-		for i := range owners {
-			if _, err := r.recheckWriteOff(ctx, objectAddr, &owners[i]); err != nil {
+		for i := range owningVersions {
+			if _, err := r.recheckWriteOff(ctx, objectAddr, &owningVersions[i]); err != nil {
 				return loss.Readable, err
 			}
 		}
 		return r.recheckWriteOff(ctx, addr, part.Current)
-	case len(owners) == 0 && (upload.State == nil || !upload.State.Current.IsIncompleteUpload()):
+	case len(owningVersions) == 0 && (upload.State == nil || !upload.State.Current.IsIncompleteUpload()):
 		return loss.Readable, nil // The data awaits garbage collection.
-	case len(owners) == 0:
+	case len(owningVersions) == 0:
 		r.lostRecords.setWrittenOff(addr, state == loss.WrittenOff)
 		return state, nil
-	case slices.ContainsFunc(owners, func(v metadata.Version) bool { return !v.IsWrittenOff() }):
+	case slices.ContainsFunc(owningVersions, func(v metadata.Version) bool { return !v.IsWrittenOff() }):
 		// The manifest may list an earlier upload of the part, which is in State.Dead.
 		if state != loss.Readable || slices.ContainsFunc(part.Dead, func(d metadata.DeadData) bool { _, ok := chunks[d.Data.ID]; return ok }) {
 			state = loss.Lost
 		}
 		return state, nil
 	case state == loss.Lost:
-		err = r.WriteOffs.MarkDependent(ctx, addr, part.Current, metadata.WriteOff{Data: lostData, Time: owners[0].WriteOff.Time})
+		err = r.WriteOffs.MarkDependent(ctx, addr, part.Current, metadata.WriteOff{Data: lostData, Time: owningVersions[0].WriteOff.Time})
 	}
 	return loss.WrittenOff, err
 }
@@ -125,15 +125,16 @@ func objectAddressOf(addr metadata.Address) metadata.Address {
 	return metadata.Address{Kind: metadata.KindObject, Bucket: addr.Bucket, Key: addr.Key}
 }
 
-// memberRows returns one task for each register of a key that the online members have queued.
-func (l *Lists) memberRows(
+// readRepairTasksOfKey returns one task for each register of a key that the online members have
+// queued.
+func (l *Lists) readRepairTasksOfKey(
 	ctx context.Context, group placement.Group, key metadata.Address, kinds ...metadata.RegisterKind,
 ) (tasks map[string]*repairTask, err error) {
 	tasks = map[string]*repairTask{}
 	for _, driveNum := range group.Drives {
 		drive, online := l.Drive(driveNum)
 		for i := 0; online && i < len(kinds); i++ {
-			err = errors.Join(err, object.EachRepair(ctx, drive, kinds[i], key.Bucket, key.Key, memberRowsPage, func(row *metadata.RepairRow) bool {
+			err = errors.Join(err, object.EachRepair(ctx, drive, kinds[i], key.Bucket, key.Key, keyRepairRowsPageSize, func(row *metadata.RepairRow) bool {
 				if row.Address.Bucket != key.Bucket || !bytes.Equal(row.Address.Key, key.Key) {
 					return false
 				}
@@ -145,15 +146,15 @@ func (l *Lists) memberRows(
 	return tasks, err
 }
 
-// memberRowsPage is small, because most keys have at most one repair row of each kind.
-const memberRowsPage = 16
+// keyRepairRowsPageSize is small, because most keys have at most one repair row of each kind.
+const keyRepairRowsPageSize = 16
 
 // AfterWriteOff repairs the registers of a key, so that their repair rows are removed from all
 // members at once. If it fails, the repair passes of the members do that later.
 func (p *Passes) AfterWriteOff(ctx context.Context, bucket uint64, key []byte) error {
 	defer p.workLists.Nudge()
 	layout, addr := p.Layout(), metadata.Address{Kind: metadata.KindObject, Bucket: bucket, Key: key}
-	tasks, err := p.workLists.memberRows(ctx, layout.Group(layout.PartitionOf(bucket, key)), addr,
+	tasks, err := p.workLists.readRepairTasksOfKey(ctx, layout.Group(layout.PartitionOf(bucket, key)), addr,
 		metadata.KindObject, metadata.KindUpload, metadata.KindPart)
 	getOrAddTask(tasks, addr)
 	for _, task := range tasks {
@@ -171,10 +172,10 @@ func (p *Passes) AfterWriteOff(ctx context.Context, bucket uint64, key []byte) e
 	return err
 }
 
-// reviewLostLists notices when the listed records are deleted, overwritten or written off by
+// recheckListedLosses notices when the listed records are deleted, overwritten or written off by
 // another process. It adds a task for each lost register, because its repair rows may all be on
 // other nodes.
-func (p *Passes) reviewLostLists(ctx context.Context, tasks map[string]*repairTask) {
+func (p *Passes) recheckListedLosses(ctx context.Context, tasks map[string]*repairTask) {
 	layout := p.Layout()
 	lost, _ := p.Lost.Names()
 	work.Each(p.Concurrency, slices.Concat(lost, p.Lost.WrittenOff()), func(addr metadata.Address) {
@@ -184,14 +185,14 @@ func (p *Passes) reviewLostLists(ctx context.Context, tasks map[string]*repairTa
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			if task := getOrAddTask(tasks, addr); err == nil {
-				task.state = work.StateOf(view)
+				task.lostStateID = work.StateOf(view)
 			}
 			return
 		}
-		errFound := errors.New("found a written-off version")
+		errWriteOffFound := errors.New("stopped the search: found an object version whose loss is written off")
 		if err == nil && p.EachVersion(ctx, group, addr, view, func(v *metadata.Version) error {
 			if v.IsWrittenOff() {
-				return errFound
+				return errWriteOffFound
 			}
 			return nil
 		}) == nil {
@@ -206,8 +207,8 @@ func (p *Passes) refillLostList(complete bool) {
 	var lost []metadata.Address
 	p.mu.Lock()
 	for _, retryState := range p.backoffs {
-		if retryState.lost != nil && len(lost) <= MaxLost {
-			lost = append(lost, *retryState.lost)
+		if retryState.lostAddr != nil && len(lost) <= MaxLost {
+			lost = append(lost, *retryState.lostAddr)
 		}
 	}
 	p.mu.Unlock()

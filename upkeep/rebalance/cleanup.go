@@ -44,8 +44,9 @@ type Leaving struct {
 // the other drives delete their shards of released data.
 const rescanGracePeriods = 3
 
-// errStillStored means that unreferenced data may still have shards on the drives of its partition.
-var errStillStored = errors.New("other drives may still have shards of the unreferenced data")
+// errStoredOnOtherDrives means that unreferenced data may still have shards on the drives of its
+// partition.
+var errStoredOnOtherDrives = errors.New("cannot delete an unreferenced shard yet: other drives may still have shards of the same data")
 
 // NewLeaving returns a Leaving.
 func NewLeaving(workLists *heal.Lists) *Leaving {
@@ -61,12 +62,12 @@ func (l *Leaving) RemoveMoved(ctx context.Context) error {
 	}
 	var failures []error
 	for _, drive := range l.Local() {
-		failures = append(failures, l.cleanDrive(ctx, layout, drive))
+		failures = append(failures, l.removeMovedFromDrive(ctx, layout, drive))
 	}
 	return errs.Wrap("rebalance.RemoveMoved", errors.Join(failures...))
 }
 
-func (l *Leaving) cleanDrive(ctx context.Context, layout *placement.Layout, drive node.Drive) error {
+func (l *Leaving) removeMovedFromDrive(ctx context.Context, layout *placement.Layout, drive node.Drive) error {
 	var state cleanupState
 	if err := l.Load(ctx, drive, work.JobLeft, &state); err != nil || state.Layout == layout.Number() {
 		return err
@@ -79,14 +80,14 @@ func (l *Leaving) cleanDrive(ctx context.Context, layout *placement.Layout, driv
 	if !work.Passed(now, state.Since, l.Grace) || state.Again && !work.Passed(now, state.Since, rescanGracePeriods*l.Grace) {
 		return nil
 	}
-	removed, blockedShards, stillStored, err := l.removeAllDisplaced(ctx, layout, drive)
+	removed, undeletableShards, storedOnOtherDrives, err := l.removeAllDisplaced(ctx, layout, drive)
 	if removed > 0 {
 		l.Logger.Info("removed shards that have moved to other drives", "drive", drive.Num(), "shards", removed)
 	}
-	if err != nil || blockedShards > 0 {
+	if err != nil || undeletableShards > 0 {
 		return err
 	}
-	if stillStored && !state.Again {
+	if storedOnOtherDrives && !state.Again {
 		state.Again, state.Since = true, l.Now()
 	} else {
 		state.Layout = layout.Number()
@@ -95,11 +96,11 @@ func (l *Leaving) cleanDrive(ctx context.Context, layout *placement.Layout, driv
 }
 
 // removeAllDisplaced scans a drive and deletes the shards that no longer belong on it. The result
-// blockedShards counts the shards that cannot be deleted yet, and stillStored reports
-// errStillStored for others.
+// undeletableShards counts the shards that cannot be deleted yet, and storedOnOtherDrives reports
+// errStoredOnOtherDrives for others.
 func (l *Leaving) removeAllDisplaced(
 	ctx context.Context, layout *placement.Layout, drive node.Drive,
-) (removed, blockedShards int, stillStored bool, err error) {
+) (removed, undeletableShards int, storedOnOtherDrives bool, err error) {
 	err = sweep.Pages(ctx, l.Env, drive, sweep.ShardRows, func(rows []disk.ShardRow) error {
 		for i := range rows {
 			if !isDisplaced(layout, drive.Num(), &rows[i]) {
@@ -110,17 +111,17 @@ func (l *Leaving) removeAllDisplaced(
 				return ctx.Err()
 			case deleted:
 				removed++
-			case errors.Is(err, errStillStored):
-				stillStored = true
+			case errors.Is(err, errStoredOnOtherDrives):
+				storedOnOtherDrives = true
 			case err != nil:
-				blockedShards++
+				undeletableShards++
 				l.Logger.Debug("a shard has moved to another drive, but its old copy cannot be deleted yet", "drive",
 					drive.Num(), "shard", rows[i].ID.String(), "err", err)
 			}
 		}
 		return nil
 	})
-	return removed, blockedShards, stillStored, err
+	return removed, undeletableShards, storedOnOtherDrives, err
 }
 
 // isDisplaced reports whether a drive is neither a member nor a source drive of the shard's
@@ -166,17 +167,17 @@ func (l *Leaving) removeDisplaced(
 		return false, errs.E(op, errs.Corrupt, "a shard's index is out of range for its erasure profile")
 	}
 	if _, moving := chunkGroup.FormerAt(positions[row.ID.Index]); moving {
-		return false, errs.E(op, errs.Busy, "the shard is still being moved to another drive")
+		return false, errs.E(op, errs.Busy, "cannot delete the old copy of a shard: it is still being moved to another drive")
 	}
 	dest, ok := l.Drive(chunkGroup.Drives[positions[row.ID.Index]])
 	if !ok {
-		return false, errs.E(op, errs.Unavailable, "the shard's destination drive is offline")
+		return false, errs.E(op, errs.Unavailable, "cannot delete the old copy of a shard: its destination drive is offline")
 	}
 	if err := l.VerifyShard(ctx, dest, work.ChunkOf(addr, data, row.ID.Chunk), int(row.ID.Index)); err != nil {
 		return false, errors.Join(err, l.workLists.Ask(ctx, addr))
 	}
 	if l.Layout() != layout {
-		return false, errs.E(op, errs.Stale, "the layout changed concurrently")
+		return false, errs.E(op, errs.Stale, "cannot delete the old copy of a shard: the layout changed concurrently")
 	}
 	// If this drive still stores the key's record or another chunk, its row may still reference the
 	// data, and the drive would reject the deletion. Pass a dummy address so that the drive
@@ -199,16 +200,16 @@ func (l *Leaving) removeUnreferenced(
 		layout.PartitionOf(row.Address.Bucket, row.Address.Key)))) {
 		holder, ok := l.Drive(driveNum)
 		if !ok {
-			return false, errStillStored
+			return false, errStoredOnOtherDrives
 		}
 		if nextShard, err := work.ShardFrom(ctx, holder, row.ID.Data, row.ID.Chunk); err != nil ||
 			nextShard != nil && nextShard.ID.Chunk == row.ID.Chunk {
-			return false, errStillStored
+			return false, errStoredOnOtherDrives
 		}
 	}
 	// If this fails, the periodic collection tries again.
 	if deleted, err = l.Orphans.CollectShard(ctx, layout, drive, row); err != nil {
-		return false, errStillStored
+		return false, errStoredOnOtherDrives
 	}
 	return deleted, nil
 }

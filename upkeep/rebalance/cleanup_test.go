@@ -30,7 +30,7 @@ func TestSourceDriveDropsShardsOfDeletedObjects(t *testing.T) {
 	}
 	shardsBefore := w.ShardsOn(1)
 	if _, open := control.Plan(); open || shardsBefore == 0 {
-		t.Fatalf("test setup: plan open = %t and the source drive has %d shards, want false and at least 1", open, shardsBefore)
+		t.Fatalf("test setup: plan in progress = %t and the source drive has %d shards, want false and at least 1", open, shardsBefore)
 	}
 	for key := range want {
 		w.Delete(key)

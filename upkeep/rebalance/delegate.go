@@ -43,8 +43,9 @@ type copyReport struct {
 
 func (r *copyReport) complete() bool { return r.Walked && len(r.Behind) == 0 }
 
-// currentID returns the ID that a walk of the moves up to the given layout has now, and those moves.
-func (m *Moves) currentID(plan *MovePlan, term, maxLayout uint64) (copyAttemptID, []placement.Move) {
+// currentAttempt returns the ID that a walk of the moves up to the given layout has now, and those
+// moves.
+func (m *Moves) currentAttempt(plan *MovePlan, term, maxLayout uint64) (copyAttemptID, []placement.Move) {
 	moves, layout := publishedMoves(plan.Moves, maxLayout), m.Layout()
 	id := copyAttemptID{Plan: plan.ID, Term: term, Round: hashMoves(moves), Upto: maxLayout}
 	for _, move := range moves {
@@ -58,7 +59,7 @@ func (m *Moves) currentID(plan *MovePlan, term, maxLayout uint64) (copyAttemptID
 // progress.
 func (m *Moves) shouldDelegateCopy(ctx context.Context, run *planRun, destinations []node.Drive) bool {
 	local := m.BoundedDrives.Open()
-	return m.shardCopier.usesScopedWalks() && slices.ContainsFunc(destinations, func(dest node.Drive) bool {
+	return m.shardCopier.readsOnlyTargetPartitions() && slices.ContainsFunc(destinations, func(dest node.Drive) bool {
 		var request copyRequest
 		return !slices.ContainsFunc(local, func(drive node.Drive) bool { return drive.Num() == dest.Num() }) ||
 			m.Load(ctx, dest, work.JobFillOrder, &request) == nil && request.ID.Plan == run.Plan.ID
@@ -70,7 +71,7 @@ func (m *Moves) shouldDelegateCopy(ctx context.Context, run *planRun, destinatio
 func (m *Moves) pollReports(ctx context.Context, run *planRun) error {
 	const op = "rebalance.pollReports"
 	plan, ok := m.Plans.Plan()
-	id, moves := m.currentID(&plan, run.Term, run.State.Upto)
+	id, moves := m.currentAttempt(&plan, run.Term, run.State.Upto)
 	if !ok || plan.Elsewhere || plan.Term > run.Term || id.Plan != run.Plan.ID || id.Round != run.State.Round {
 		return errs.E(op, errs.Stale, "the layout plan changed while its shard moves were being processed")
 	}
@@ -79,15 +80,15 @@ func (m *Moves) pollReports(ctx context.Context, run *planRun) error {
 	complete := true
 	for _, driveNum := range destinationsOf(moves) {
 		run.drivesWithSavedState[driveNum] = true
-		report, err := m.pollDrive(ctx, driveNum, copyRequest{id, run.State.walkPosition})
+		report, err := m.requestCopyAndReadReport(ctx, driveNum, copyRequest{id, run.State.walkPosition})
 		if report.ID.Plan == id.Plan && report.ID.Round == id.Round && slices.Index(report.Drives, driveNum) == 0 {
 			total.addCounts(&report.copyProgress)
 		}
-		current := report.ID == id && slices.Contains(report.Drives, driveNum)
-		if current && report.Err != "" {
+		reportIsCurrent := report.ID == id && slices.Contains(report.Drives, driveNum)
+		if reportIsCurrent && report.Err != "" {
 			err = errs.E(op, errs.Unavailable, fmt.Sprintf("failed to copy moved shards to drive %d: %s", driveNum, report.Err))
 		}
-		complete, failures = complete && err == nil && current && report.complete(), append(failures, err)
+		complete, failures = complete && err == nil && reportIsCurrent && report.complete(), append(failures, err)
 	}
 	m.AskFill.Kick()
 	if run.delegatedProgress = total; complete {
@@ -99,11 +100,12 @@ func (m *Moves) pollReports(ctx context.Context, run *planRun) error {
 	return errors.Join(failures...)
 }
 
-// pollDrive stores a request on a drive, unless the drive has it, and returns the drive's report.
-func (m *Moves) pollDrive(ctx context.Context, driveNum uint16, request copyRequest) (report copyReport, err error) {
+// requestCopyAndReadReport stores a request on a drive, unless the drive has it, and returns the
+// drive's report.
+func (m *Moves) requestCopyAndReadReport(ctx context.Context, driveNum uint16, request copyRequest) (report copyReport, err error) {
 	drive, ok := m.Drive(driveNum)
 	if !ok {
-		return report, errs.E("rebalance.pollDrive", errs.Unavailable, fmt.Sprintf("destination drive %d is not in service", driveNum))
+		return report, errs.E("rebalance.requestCopyAndReadReport", errs.Unavailable, fmt.Sprintf("destination drive %d is not in service", driveNum))
 	}
 	var stored copyRequest
 	if err = m.Load(ctx, drive, work.JobFillOrder, &stored); err == nil && stored.ID != request.ID {
@@ -141,24 +143,24 @@ func (m *Moves) stepLocalCopy(ctx context.Context) (more bool, err error) {
 		if m.Load(ctx, drive, work.JobFillOrder, &stored) != nil || stored.ID.Plan != plan.ID || stored.ID.Term < plan.Term {
 			continue // The mover reports a drive that it cannot read.
 		}
-		if id, current := m.currentID(&plan, stored.ID.Term, stored.ID.Upto); id == stored.ID && (drives == nil || id == request.ID) {
-			request, moves, drives, driveNums = stored, current, append(drives, drive), append(driveNums, drive.Num())
+		if id, currentMoves := m.currentAttempt(&plan, stored.ID.Term, stored.ID.Upto); id == stored.ID && (drives == nil || id == request.ID) {
+			request, moves, drives, driveNums = stored, currentMoves, append(drives, drive), append(driveNums, drive.Num())
 		}
 	}
 	// The progress of an earlier term or epoch remains valid, because copied shards stay in place.
-	report, resumed, finished := copyReport{copyProgress: copyProgress{walkPosition: request.Start}}, false, true
+	report, resumedFromReport, allReportsComplete := copyReport{copyProgress: copyProgress{walkPosition: request.Start}}, false, true
 	for _, drive := range drives {
 		var stored copyReport
 		if err := m.Load(ctx, drive, work.JobFillReport, &stored); err != nil {
 			return false, err
 		}
-		finished = finished && stored.ID == request.ID && stored.complete() && stored.Err == ""
-		if !resumed && stored.ID.Plan == plan.ID && stored.ID.Round == request.ID.Round &&
+		allReportsComplete = allReportsComplete && stored.ID == request.ID && stored.complete() && stored.Err == ""
+		if !resumedFromReport && stored.ID.Plan == plan.ID && stored.ID.Round == request.ID.Round &&
 			!slices.ContainsFunc(driveNums, func(driveNum uint16) bool { return !slices.Contains(stored.Drives, driveNum) }) {
-			report, resumed = stored, true
+			report, resumedFromReport = stored, true
 		}
 	}
-	if finished {
+	if allReportsComplete {
 		return false, nil
 	}
 	retrying := report.Err != ""
@@ -183,10 +185,10 @@ func (m *Moves) stepLocalCopy(ctx context.Context) (more bool, err error) {
 		return true, ctx.Err()
 	}
 	m.Logger.Info("failed to copy moved shards to this node; will retry", "plan", plan.ID, "err", err)
-	report.Err, m.localCopyFailedAt = err.Error()[:min(len(err.Error()), maxReportedError)], m.Now()
+	report.Err, m.localCopyFailedAt = err.Error()[:min(len(err.Error()), maxReportedErrorBytes)], m.Now()
 	return false, job.save(ctx)
 }
 
-// maxReportedError limits the length of copyReport.Err in bytes, so that the report fits on a
+// maxReportedErrorBytes limits the length of copyReport.Err in bytes, so that the report fits on a
 // drive.
-const maxReportedError = 1024
+const maxReportedErrorBytes = 1024

@@ -25,8 +25,8 @@ type Deletions struct {
 	// activeFences, if set, returns the fences of the deletions in progress.
 	activeFences func() []metadata.Fence
 
-	mu     sync.Mutex // guards waited
-	waited map[metadata.Fence]time.Duration
+	mu            sync.Mutex // guards waitedByFence
+	waitedByFence map[metadata.Fence]time.Duration
 }
 
 // NewDeletions returns a Deletions. The argument is a function that returns the fences of the
@@ -57,17 +57,17 @@ func (d *Deletions) shouldKeepWaiting(fences []metadata.Fence, delay time.Durati
 	keepWaiting := false
 	for _, fence := range fences {
 		active[fence] = true
-		keepWaiting = keepWaiting || d.waited[fence] < maxDeletionWait
+		keepWaiting = keepWaiting || d.waitedByFence[fence] < maxDeletionWait
 	}
-	maps.DeleteFunc(d.waited, func(fence metadata.Fence, _ time.Duration) bool { return !active[fence] })
+	maps.DeleteFunc(d.waitedByFence, func(fence metadata.Fence, _ time.Duration) bool { return !active[fence] })
 	if !keepWaiting {
 		return false
 	}
-	if d.waited == nil {
-		d.waited = make(map[metadata.Fence]time.Duration)
+	if d.waitedByFence == nil {
+		d.waitedByFence = make(map[metadata.Fence]time.Duration)
 	}
 	for fence := range active {
-		d.waited[fence] += delay
+		d.waitedByFence[fence] += delay
 	}
 	return true
 }

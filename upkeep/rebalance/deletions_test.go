@@ -44,8 +44,8 @@ func TestMembershipChangeWaitsForBucketDeletions(t *testing.T) {
 			t.Errorf("waited %v for another bucket deletion, want %v", elapsed, maxDeletionWait)
 		}
 		active = nil
-		if measureWait(); len(deletionWaiter.waited) > 0 {
-			t.Errorf("finished bucket deletions are still tracked: %v", deletionWaiter.waited)
+		if measureWait(); len(deletionWaiter.waitedByFence) > 0 {
+			t.Errorf("finished bucket deletions are still tracked: %v", deletionWaiter.waitedByFence)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()

@@ -10,21 +10,21 @@ import (
 
 // These declarations export internals for this package's tests.
 
-const AllLayouts = allLayouts
+const AllLayouts = noLayoutLimit
 
 const BlockedRetryInterval = blockedRetryInterval
 
-const SmallTransferRows = smallTransferRows
+const SmallTransferRows = fewRowsThreshold
 
 const InitialBatchSize = initialBatchSize
 
-const LongPause = longPause
+const LongPause = longBlockTime
 
 const MaxRetryListBytes = maxRetryListBytes
 
 const MaxBackoffDoublings = maxBackoffDoublings
 
-const ShortPause = shortPause
+const ShortPause = shortBlockTime
 
 const MaxImmediateRetries = maxImmediateRetries
 
@@ -34,14 +34,14 @@ func (f *Filler) Fill(ctx context.Context, dest node.Drive, shards []*inlineShar
 
 func (m *Moves) StartWalk(ctx context.Context, run *planRun) error { return m.startWalk(ctx, run) }
 
-func (m *Moves) Current() *planRun { return m.current }
+func (m *Moves) Current() *planRun { return m.currentRun }
 
 func (m *Moves) LoadProgress(ctx context.Context, run *planRun) error {
 	return m.loadProgress(ctx, run)
 }
 
-func (m *Moves) ChangeMembers(ctx context.Context, run *planRun, startedOnly bool) error {
-	return m.changeMembers(ctx, run, startedOnly)
+func (m *Moves) ChangeMembers(ctx context.Context, run *planRun, onlyStartedMoves bool) error {
+	return m.changeMembers(ctx, run, onlyStartedMoves)
 }
 
 func (m *Moves) MoveShards(ctx context.Context, run *planRun) error { return m.moveShards(ctx, run) }
@@ -53,9 +53,9 @@ func (m *Moves) SwapBatch(
 }
 
 func (m *Moves) NextMoves(
-	layout *placement.Layout, run *planRun, skipped map[placement.Move]bool, startedOnly bool,
+	layout *placement.Layout, run *planRun, skipped map[placement.Move]bool, onlyStartedMoves bool,
 ) ([]placement.Move, bool) {
-	return m.nextMoves(layout, run, skipped, startedOnly)
+	return m.nextMoves(layout, run, skipped, onlyStartedMoves)
 }
 
 func (r *Rebuilds) FillReplacement(ctx context.Context, rebuild *rebuildJob, shouldYield func() bool) error {

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	installConcurrency = 64 // rows written concurrently, so that they share syncs
+	rowInstallConcurrency = 64 // rows written concurrently, so that they share syncs
 	// maxRetryListBytes limits the total size in bytes of the addresses that are kept for retry
 	// (copyProgress.Behind). At the limit, copying waits until retries have shortened the list.
 	maxRetryListBytes = 32 << 10
@@ -37,9 +37,9 @@ const (
 type copyJob struct {
 	state        *copyProgress
 	destinations map[uint16]node.Drive // the destination drives
-	// selectsMember selects the partition members to fill, by group and member index. If nil, the
+	// isTargetMember selects the partition members to fill, by group and member index. If nil, the
 	// destination drives are filled in all of their partitions.
-	selectsMember   func(group placement.Group, position int) bool
+	isTargetMember  func(group placement.Group, position int) bool
 	save            func(context.Context) error // persists the state field
 	publishProgress func()                      // publishes progress
 }
@@ -56,8 +56,8 @@ type Filler struct {
 	Features upgrade.Gate
 }
 
-// usesScopedWalks reports whether walks read only from the partitions that they fill.
-func (f *Filler) usesScopedWalks() bool { return f.Features.Supports(upgrade.LocalFills) }
+// readsOnlyTargetPartitions reports whether walks read only from the partitions that they fill.
+func (f *Filler) readsOnlyTargetPartitions() bool { return f.Features.Supports(upgrade.LocalFills) }
 
 // NewFiller returns a Filler. saveLostList persists the list of lost data.
 func NewFiller(repairer *heal.Repairs, saveLostList func(context.Context) error) *Filler {
@@ -97,11 +97,11 @@ func (s *copyProgress) BytesOfBehind() (size int) {
 	return size
 }
 
-// forEachTarget runs the callback for each member of a group that is being filled, with the
-// member's index and its drive.
-func (f *copyJob) forEachTarget(group placement.Group, visit func(position int, dest node.Drive)) {
+// forEachDestinationMember runs the callback for each member of a group that is being filled, with
+// the member's index and its drive.
+func (f *copyJob) forEachDestinationMember(group placement.Group, visit func(position int, dest node.Drive)) {
 	for pos, driveNum := range group.Drives {
-		if dest := f.destinations[driveNum]; dest != nil && (f.selectsMember == nil || f.selectsMember(group, pos)) {
+		if dest := f.destinations[driveNum]; dest != nil && (f.isTargetMember == nil || f.isTargetMember(group, pos)) {
 			visit(pos, dest)
 		}
 	}
@@ -109,33 +109,33 @@ func (f *copyJob) forEachTarget(group placement.Group, visit func(position int, 
 
 // copyScope is the part of the cluster that a copyJob concerns.
 type copyScope struct {
-	partitions map[uint32]bool // the partitions that are being filled
-	online     []node.Drive    // their members and source drives
-	incomplete bool            // Others of those drives are offline, and may return.
+	partitions       map[uint32]bool // the partitions that are being filled
+	onlineDrives     []node.Drive    // their members and source drives
+	hasOfflineDrives bool            // Others of those drives are offline, and may return.
 }
 
 func (f *Filler) scopeOf(job *copyJob, layout *placement.Layout) *copyScope {
-	scope, holders := &copyScope{partitions: make(map[uint32]bool)}, make(map[uint16]bool)
+	scope, shardHolders := &copyScope{partitions: make(map[uint32]bool)}, make(map[uint16]bool)
 	for partition := range layout.Partitions() {
 		group := layout.Group(partition)
-		job.forEachTarget(group, func(int, node.Drive) {
+		job.forEachDestinationMember(group, func(int, node.Drive) {
 			scope.partitions[partition] = true
 			for _, driveNum := range work.Holders(group) {
-				holders[driveNum] = true
+				shardHolders[driveNum] = true
 			}
 		})
 	}
 	online, offline := f.Members(layout)
-	scope.online = slices.DeleteFunc(online, func(drive node.Drive) bool { return !holders[drive.Num()] })
-	scope.incomplete = slices.ContainsFunc(offline, func(driveNum uint16) bool { return holders[driveNum] && !f.Retired(driveNum) })
+	scope.onlineDrives = slices.DeleteFunc(online, func(drive node.Drive) bool { return !shardHolders[drive.Num()] })
+	scope.hasOfflineDrives = slices.ContainsFunc(offline, func(driveNum uint16) bool { return shardHolders[driveNum] && !f.Retired(driveNum) })
 	return scope
 }
 
 // keySlices returns the slices of the key hash space that overlap the scope's partitions.
 func (s *copyScope) keySlices(layout *placement.Layout) (list []uint16) {
 	for slice := range uint16(placement.Slices) {
-		first, count := sweep.PartitionsIn(layout, slice)
-		for partition := first; partition < first+count; partition++ {
+		firstPartition, partitionCount := sweep.PartitionsIn(layout, slice)
+		for partition := firstPartition; partition < firstPartition+partitionCount; partition++ {
 			if s.partitions[partition] {
 				list = append(list, slice)
 				break
@@ -152,13 +152,13 @@ func (f *Filler) copyNextPage(ctx context.Context, job *copyJob) error {
 	var emptyDrives []uint16
 	for driveNum := range job.destinations {
 		if !slices.ContainsFunc(online, func(drive node.Drive) bool { return drive.Num() == driveNum }) {
-			return errs.E("rebalance.copyNextPage", errs.Unavailable, "the new drive is not in service")
+			return errs.E("rebalance.copyNextPage", errs.Unavailable, "cannot copy shards: the new drive is not in service")
 		}
-		if job.selectsMember == nil {
+		if job.isTargetMember == nil {
 			emptyDrives = append(emptyDrives, driveNum) // a drive being rebuilt does not count toward a quorum
 		}
 	}
-	if !f.findsAllRecords(layout, offline, emptyDrives) {
+	if !f.canFindAllRecords(layout, offline, emptyDrives) {
 		return errNoReadQuorum
 	}
 	copyPage := f.copyRegisterPage
@@ -197,9 +197,9 @@ func (f *Filler) copyNextPage(ctx context.Context, job *copyJob) error {
 func (f *Filler) copyRegisterPage(
 	ctx context.Context, job *copyJob, layout *placement.Layout,
 ) (failed []*metadata.Address, advanceCursor func(), err error) {
-	state, scoped, scope := job.state, f.usesScopedWalks(), f.scopeOf(job, layout)
-	drives, keySlices := scope.online, scope.keySlices(layout)
-	if !scoped {
+	state, onlyTargetPartitions, scope := job.state, f.readsOnlyTargetPartitions(), f.scopeOf(job, layout)
+	drives, keySlices := scope.onlineDrives, scope.keySlices(layout)
+	if !onlyTargetPartitions {
 		drives, _ = f.Members(layout)
 		keySlices = nil
 	}
@@ -208,14 +208,14 @@ func (f *Filler) copyRegisterPage(
 		return nil, nil, err
 	}
 	// A slice can span several partitions.
-	page.List = slices.DeleteFunc(page.List, func(r sweep.Register) bool { return scoped && !scope.partitions[r.Group.Partition] })
+	page.List = slices.DeleteFunc(page.List, func(r sweep.Register) bool { return onlyTargetPartitions && !scope.partitions[r.Group.Partition] })
 	if err := f.Pace.Take(ctx, len(page.List)*work.NominalBytes); err != nil {
 		return nil, nil, err
 	}
 	return f.copyRegisters(ctx, job, layout, page.List), func() {
 		state.Done += int64(len(page.List))
-		state.After, state.Walked = sweep.CursorOf(page.Next), !page.More && !scoped
-		if !page.More && scoped {
+		state.After, state.Walked = sweep.CursorOf(page.Next), !page.More && !onlyTargetPartitions
+		if !page.More && onlyTargetPartitions {
 			state.AfterChunk = new(erasure.ShardID)
 		}
 	}, nil
@@ -233,7 +233,7 @@ func (f *Filler) copyChunkPage(
 	page.owners = slices.DeleteFunc(page.owners, func(owner *chunkOwner) bool {
 		return scope.partitions[groupOf(layout, &owner.addr).Partition] // The first pass has copied its chunks.
 	})
-	page.stored = nil // An interrupted attempt may not have read its shards back.
+	page.storedShards = nil // An interrupted attempt may not have read its shards back.
 	return f.copyChunks(ctx, job, layout, page), func() {
 		job.state.AfterChunk, job.state.Walked = &page.end, page.end == node.EndOfShards
 	}, nil
@@ -260,7 +260,7 @@ func (f *Filler) copyRegisters(
 					if err != nil {
 						return err
 					}
-					job.forEachTarget(chunkGroup, func(pos int, dest node.Drive) {
+					job.forEachDestinationMember(chunkGroup, func(pos int, dest node.Drive) {
 						switch shardIndex := slices.Index(positions, pos); {
 						case shardIndex < 0:
 						case data.Inline():
@@ -294,20 +294,20 @@ func (f *Filler) copyRegisters(
 	f.runChunkTasks(ctx, job, layout, chunkTasks)
 	var mu sync.Mutex // guards the error slice
 	type rowTask struct {
-		register, pos int
-		dest          node.Drive
+		registerIndex, pos int
+		dest               node.Drive
 	}
 	var rowTasks []rowTask
 	for index := range registers {
 		if failures[index] == nil {
-			job.forEachTarget(registers[index].Group,
+			job.forEachDestinationMember(registers[index].Group,
 				func(pos int, dest node.Drive) { rowTasks = append(rowTasks, rowTask{index, pos, dest}) })
 		}
 	}
-	work.Each(installConcurrency, rowTasks, func(task rowTask) {
-		if err := f.installRow(ctx, &registers[task.register], task.pos, task.dest); err != nil {
+	work.Each(rowInstallConcurrency, rowTasks, func(task rowTask) {
+		if err := f.installRow(ctx, &registers[task.registerIndex], task.pos, task.dest); err != nil {
 			mu.Lock()
-			failures[task.register] = err
+			failures[task.registerIndex] = err
 			mu.Unlock()
 		}
 	})
@@ -342,14 +342,14 @@ func (f *Filler) installRow(ctx context.Context, register *sweep.Register, pos i
 	return f.Meta.ResyncVerified(ctx, register.Group, register.Addr, []int{pos}, metadata.Ballot{})
 }
 
-// reconcile retries the failed registers, compares the records and the shard rows of the destination
-// drives with those of the other drives, and repairs the differences. It fails with errs.Busy if
-// the callback reports that other work has priority.
-func (f *Filler) reconcile(ctx context.Context, job *copyJob, shouldYield func() bool) error {
+// verifyDestinations retries the failed registers, compares the records and the shard rows of the
+// destination drives with those of the other drives, and repairs the differences. It fails with
+// errs.Busy if the callback reports that other work has priority.
+func (f *Filler) verifyDestinations(ctx context.Context, job *copyJob, shouldYield func() bool) error {
 	if err := f.retryFailed(ctx, job); err != nil {
 		return err
 	}
-	if err := f.compareRecords(ctx, job); err != nil || !f.usesScopedWalks() {
+	if err := f.compareRecords(ctx, job); err != nil || !f.readsOnlyTargetPartitions() {
 		return err
 	}
 	return f.compareShardRows(ctx, job, shouldYield)
@@ -377,11 +377,11 @@ func (f *Filler) compareRecords(ctx context.Context, job *copyJob) error {
 		err = sweep.ReadSlices(ctx, f.Env, layout, online, differingSlices, func(registers []sweep.Register) error {
 			registers = slices.DeleteFunc(registers, func(register sweep.Register) bool {
 				newest, chosen := register.Top()
-				current := true
-				job.forEachTarget(register.Group, func(pos int, _ node.Drive) {
-					current = current && chosen && register.Rows[pos] != nil && register.Rows[pos].State.ID == newest.State.ID
+				upToDate := true
+				job.forEachDestinationMember(register.Group, func(pos int, _ node.Drive) {
+					upToDate = upToDate && chosen && register.Rows[pos] != nil && register.Rows[pos].State.ID == newest.State.ID
 				})
-				return current
+				return upToDate
 			})
 			differingRecords += len(registers)
 			unrepaired, lostCount := f.repairEach(ctx, f.copyRegisters(ctx, job, layout, registers))
@@ -420,7 +420,7 @@ func (f *Filler) repairEach(ctx context.Context, addrs []*metadata.Address) (unr
 	return unrepaired, lostCount
 }
 
-// retryFailed retries the registers that failed earlier, which are listed in fill.state.Behind.
+// retryFailed retries the registers that failed earlier, which are listed in job.state.Behind.
 func (f *Filler) retryFailed(ctx context.Context, job *copyJob) error {
 	state := job.state
 	if len(state.Behind) == 0 {

@@ -11,16 +11,16 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-// assignsSuccessor reports whether move assigns a successor to a force-removed drive that was still
-// receiving shards for that position.
-func (control *fakeMoveControl) assignsSuccessor(move placement.Move) bool {
+// replacesRemovedDestination reports whether move assigns a successor to a force-removed drive that
+// was still receiving shards for that position.
+func (control *fakeMoveControl) replacesRemovedDestination(move placement.Move) bool {
 	_, moving := control.w.Control.Layout().Group(move.Partition).FormerAt(move.Position)
 	return moving && control.w.Replaces.IsRetired(move.From)
 }
 
-// applySuccessor applies a move for which assignsSuccessor is true. The shards that were moving to
-// the force-removed drive now move to its successor.
-func (control *fakeMoveControl) applySuccessor(move placement.Move) error {
+// redirectPendingMove applies a move for which replacesRemovedDestination is true. The shards that
+// were moving to the force-removed drive now move to its successor.
+func (control *fakeMoveControl) redirectPendingMove(move placement.Move) error {
 	err := control.w.Relayout(func(layout *placement.Layout) (*placement.Layout, error) {
 		return layout.Swap(move.From, move.To, []uint32{move.Partition})
 	})

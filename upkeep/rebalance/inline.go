@@ -18,14 +18,14 @@ import (
 
 // inlineShardTask is an inline shard that belongs on the drive being filled.
 type inlineShardTask struct {
-	Addr    metadata.Address
-	Group   placement.Group
-	Data    metadata.Data
-	Index   int   // shard index
-	Err     error // nil if the shard is present and was read back
-	Written bool
-	sources [][]byte        // source shards, by index
-	queried map[uint16]bool // drives already queried
+	Addr          metadata.Address
+	Group         placement.Group
+	Data          metadata.Data
+	Index         int   // shard index
+	Err           error // nil if the shard is present and was read back
+	Written       bool
+	sources       [][]byte        // source shards, by index
+	queriedDrives map[uint16]bool // drives already queried
 }
 
 func (s *inlineShardTask) shardBytes() int { return work.InlineSize(&s.Data) }
@@ -46,10 +46,10 @@ func (f *Filler) copyInlineShards(ctx context.Context, dest node.Drive, shards [
 
 func (f *Filler) copyInlineBatch(ctx context.Context, dest node.Drive, shards []*inlineShardTask, size int) {
 	if err := f.Pace.Take(ctx, size); err != nil {
-		failAll(shards, err)
+		setErrorOnAll(shards, err)
 		return
 	}
-	missing := f.readBack(ctx, dest, shards)
+	missing := f.findMissingShards(ctx, dest, shards)
 	if len(missing) == 0 {
 		return
 	}
@@ -57,17 +57,17 @@ func (f *Filler) copyInlineBatch(ctx context.Context, dest node.Drive, shards []
 	for _, shard := range missing {
 		// k source reads, the write and the read-back
 		size += shard.shardBytes() * (int(shard.Data.Profile.Data) + 2)
-		shard.sources, shard.queried = make([][]byte, shard.Data.Profile.N()), make(map[uint16]bool)
+		shard.sources, shard.queriedDrives = make([][]byte, shard.Data.Profile.N()), make(map[uint16]bool)
 	}
 	if err := f.Pace.Take(ctx, size); err != nil {
-		failAll(missing, err)
+		setErrorOnAll(missing, err)
 		return
 	}
 	f.fetchMovingShards(ctx, dest, missing)
 	// Fetch k sources first, and the rest only if one of those is missing or damaged.
-	f.fetchSources(ctx, dest, missing, fetchEnough)
+	f.fetchSources(ctx, dest, missing, fetchMinimumSources)
 	f.fetchSources(ctx, dest, missing, fetchAllMembers)
-	f.fetchSources(ctx, dest, missing, fetchMoveSources)
+	f.fetchSources(ctx, dest, missing, fetchFromMoveSources)
 	var toPersist []disk.InlineShard
 	var persisted []*inlineShardTask
 	for _, shard := range missing {
@@ -89,10 +89,10 @@ func (f *Filler) copyInlineBatch(ctx context.Context, dest node.Drive, shards []
 		return
 	}
 	if err := dest.PersistInline(ctx, toPersist); err != nil {
-		failAll(persisted, err)
+		setErrorOnAll(persisted, err)
 		return
 	}
-	for _, shard := range f.readBack(ctx, dest, persisted) {
+	for _, shard := range f.findMissingShards(ctx, dest, persisted) {
 		shard.Err = errs.E("rebalance.copyInlineBatch", errs.Corrupt, "a shard is missing immediately after it was written")
 	}
 	for _, shard := range persisted {
@@ -104,25 +104,25 @@ func (f *Filler) copyInlineBatch(ctx context.Context, dest node.Drive, shards []
 	}
 }
 
-func failAll(shards []*inlineShardTask, err error) {
+func setErrorOnAll(shards []*inlineShardTask, err error) {
 	for _, shard := range shards {
 		shard.Err = err
 	}
 }
 
-// readBack reads the listed shards from the destination drive, and returns those that are missing
-// or damaged.
-func (f *Filler) readBack(ctx context.Context, dest node.Drive, shards []*inlineShardTask) (missing []*inlineShardTask) {
+// findMissingShards reads the listed shards from the destination drive, and returns those that are
+// missing or damaged.
+func (f *Filler) findMissingShards(ctx context.Context, dest node.Drive, shards []*inlineShardTask) (missing []*inlineShardTask) {
 	ids := make([]erasure.DataID, len(shards))
 	for i, shard := range shards {
 		ids[i] = shard.Data.ID
 	}
 	rows, err := dest.InlineShards(ctx, ids)
 	if err == nil && len(rows) != len(ids) {
-		err = errs.E("rebalance.readBack", errs.Internal, "a response has the wrong number of shards")
+		err = errs.E("rebalance.findMissingShards", errs.Internal, "internal error: a drive returned the wrong number of inline shards")
 	}
 	if err != nil {
-		failAll(shards, err)
+		setErrorOnAll(shards, err)
 		return nil
 	}
 	for i, shard := range shards {
@@ -155,7 +155,7 @@ func (f *Filler) fetchMovingShards(ctx context.Context, dest node.Drive, shards 
 		}
 		rows, err := drive.InlineShards(ctx, ids)
 		if err != nil || len(rows) != len(ids) {
-			f.Logger.Debug("failed to read shards", "drive", driveNum, "err", err)
+			f.Logger.Debug("failed to read inline shards from a source drive", "drive", driveNum, "err", err)
 			continue
 		}
 		for i, shard := range sourceShards {
@@ -170,9 +170,9 @@ func (f *Filler) fetchMovingShards(ctx context.Context, dest node.Drive, shards 
 // The modes of Filler.fetchSources.
 const (
 	// query k drives per shard; for a member that is still being filled, query its source drive
-	fetchEnough      = iota
-	fetchAllMembers  // for shards with fewer than k sources, query the remaining members
-	fetchMoveSources // like fetchAllMembers, but query the source drives of unfinished moves
+	fetchMinimumSources  = iota
+	fetchAllMembers      // for shards with fewer than k sources, query the remaining members
+	fetchFromMoveSources // like fetchAllMembers, but query the source drives of unfinished moves
 )
 
 // fetchSources reads the sources needed to rebuild the given shards.
@@ -196,14 +196,14 @@ func (f *Filler) fetchSources(ctx context.Context, dest node.Drive, shards []*in
 			continue
 		}
 		positions := shard.Group.Places(shard.Data.Profile, shard.Data.Width, shard.Data.ID)
-		for offset := 0; offset < totalShards && (mode != fetchEnough || sourceCount < dataShards); offset++ {
+		for offset := 0; offset < totalShards && (mode != fetchMinimumSources || sourceCount < dataShards); offset++ {
 			shardIndex := (i + offset) % totalShards // spreads the load
 			driveNum := shard.Group.Drives[positions[shardIndex]]
 			source, moving := shard.Group.FormerAt(positions[shardIndex])
 			if moving && mode != fetchAllMembers {
 				driveNum = source // the source drive still has most of its shards
 			}
-			if shardIndex == shard.Index || shard.queried[driveNum] || shard.sources[shardIndex] != nil ||
+			if shardIndex == shard.Index || shard.queriedDrives[driveNum] || shard.sources[shardIndex] != nil ||
 				driveNum == dest.Num() {
 				continue
 			}
@@ -214,7 +214,7 @@ func (f *Filler) fetchSources(ctx context.Context, dest node.Drive, shards []*in
 				}
 				drives[driveNum] = drive
 			}
-			shard.queried[driveNum] = true
+			shard.queriedDrives[driveNum] = true
 			readsByDrive[driveNum] = append(readsByDrive[driveNum], sourceRead{shard, shardIndex, moving})
 			sourceCount++
 		}
@@ -228,7 +228,7 @@ func (f *Filler) fetchSources(ctx context.Context, dest node.Drive, shards []*in
 			}
 			rows, err := drives[driveNum].InlineShards(ctx, ids)
 			if err != nil || len(rows) != len(ids) {
-				f.Logger.Debug("failed to read shards", "drive", driveNum, "err", err)
+				f.Logger.Debug("failed to read inline shards from a source drive", "drive", driveNum, "err", err)
 				return
 			}
 			for i, read := range reads {

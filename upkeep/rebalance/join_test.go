@@ -46,7 +46,7 @@ func TestMemberOfflineDuringSwapRejoins(t *testing.T) {
 	}
 	w.Healer.Returned(2)
 	if err := w.Healer.Upkeep(context.Background()); err == nil {
-		t.Error("the member rejoined although too few members were online to report the epoch's ballot floor")
+		t.Error("the returned drive rejoined its partitions although too few other members were online to confirm the new epoch")
 	}
 	for _, driveNum := range []uint16{3, 4, 5, 6} {
 		w.Down[driveNum].Store(false)

@@ -21,9 +21,9 @@ import (
 
 // chunkPage holds the later chunks of the filled partitions in a range of shard IDs.
 type chunkPage struct {
-	owners []*chunkOwner
-	stored map[storedShard]bool // the complete shards that the destination drives have
-	end    erasure.ShardID      // the end of the range; node.EndOfShards in the last page
+	owners       []*chunkOwner
+	storedShards map[storedShard]bool // the complete shards that the destination drives have
+	end          erasure.ShardID      // the end of the range; node.EndOfShards in the last page
 }
 
 // chunkOwner is a register that shard rows refer to.
@@ -43,19 +43,19 @@ type storedShard struct {
 func (f *Filler) readChunkPage(
 	ctx context.Context, job *copyJob, layout *placement.Layout, scope *copyScope, after erasure.ShardID,
 ) (*chunkPage, error) {
-	rows, end, err := work.ReadLaterChunks(ctx, f.Env, scope.online, after)
+	rows, end, err := work.ReadLaterChunks(ctx, f.Env, scope.onlineDrives, after)
 	if err != nil {
 		return nil, err
 	}
-	page := &chunkPage{stored: map[storedShard]bool{}, end: end}
+	page := &chunkPage{storedShards: map[storedShard]bool{}, end: end}
 	owners := map[string]*chunkOwner{}
-	for i, drive := range scope.online {
+	for i, drive := range scope.onlineDrives {
 		for _, row := range rows[i] {
 			if !scope.partitions[layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)] {
 				continue
 			}
 			if job.destinations[drive.Num()] != nil && row.Size > 0 {
-				page.stored[storedShard{drive.Num(), row.ID}] = true
+				page.storedShards[storedShard{drive.Num(), row.ID}] = true
 			}
 			key := string(row.Address.AppendTo(nil))
 			if owners[key] == nil {
@@ -69,9 +69,10 @@ func (f *Filler) readChunkPage(
 }
 
 // copyChunks copies the shards of a page to the destination drives, and returns the registers that
-// failed. It skips the shards in page.stored, and leaves each owner only its unreferenced chunks.
+// failed. It skips the shards in page.storedShards, and leaves each owner only its unreferenced
+// chunks.
 func (f *Filler) copyChunks(ctx context.Context, job *copyJob, layout *placement.Layout, page *chunkPage) (failed []*metadata.Address) {
-	work.Each(checkConcurrency, page.owners, func(owner *chunkOwner) { owner.err = f.planChunks(ctx, job, layout, page, owner) })
+	work.Each(shardCheckConcurrency, page.owners, func(owner *chunkOwner) { owner.err = f.planChunkCopies(ctx, job, layout, page, owner) })
 	var tasks []*chunkTask
 	for _, owner := range page.owners {
 		tasks = append(tasks, owner.tasks...)
@@ -86,8 +87,8 @@ func (f *Filler) copyChunks(ctx context.Context, job *copyJob, layout *placement
 	return failed
 }
 
-// planChunks reads a register, and turns the chunks that it references into tasks.
-func (f *Filler) planChunks(ctx context.Context, job *copyJob, layout *placement.Layout, page *chunkPage, owner *chunkOwner) error {
+// planChunkCopies reads a register, and turns the chunks that it references into tasks.
+func (f *Filler) planChunkCopies(ctx context.Context, job *copyJob, layout *placement.Layout, page *chunkPage, owner *chunkOwner) error {
 	slices.SortFunc(owner.chunks, work.CompareChunks)
 	owner.chunks = slices.Compact(owner.chunks)
 	group := groupOf(layout, &owner.addr)
@@ -105,8 +106,8 @@ func (f *Filler) planChunks(ctx context.Context, job *copyJob, layout *placement
 			if err != nil {
 				return err
 			}
-			job.forEachTarget(chunkGroup, func(pos int, dest node.Drive) {
-				if index := slices.Index(positions, pos); index >= 0 && !page.stored[storedShard{dest.Num(), chunk.Shard(index)}] {
+			job.forEachDestinationMember(chunkGroup, func(pos int, dest node.Drive) {
+				if index := slices.Index(positions, pos); index >= 0 && !page.storedShards[storedShard{dest.Num(), chunk.Shard(index)}] {
 					owner.tasks = append(owner.tasks, f.newChunkTask(job, chunkGroup, positions,
 						heal.NewShard{Addr: owner.addr, Data: *data, Chunk: chunk, Index: index}, &owner.err))
 				}
@@ -124,9 +125,9 @@ func (p *chunkPage) dropStoredChunks(job *copyJob, layout *placement.Layout) {
 	p.owners = slices.DeleteFunc(p.owners, func(owner *chunkOwner) bool {
 		owner.chunks = slices.DeleteFunc(owner.chunks, func(id erasure.ShardID) bool {
 			complete := true
-			job.forEachTarget(layout.Group(layout.ChunkPartition(id.Data, id.Chunk, 0)), func(pos int, dest node.Drive) {
+			job.forEachDestinationMember(layout.Group(layout.ChunkPartition(id.Data, id.Chunk, 0)), func(pos int, dest node.Drive) {
 				id.Index = uint8(pos)
-				complete = complete && p.stored[storedShard{dest.Num(), id}]
+				complete = complete && p.storedShards[storedShard{dest.Num(), id}]
 			})
 			return complete
 		})
@@ -143,7 +144,7 @@ func (f *Filler) compareShardRows(ctx context.Context, job *copyJob, shouldYield
 		scope := f.scopeOf(job, layout)
 		if f.Paused() {
 			return errs.E(op, errs.Busy, "healing is paused")
-		} else if scope.incomplete {
+		} else if scope.hasOfflineDrives {
 			return errs.E(op, errs.Unavailable, "cannot verify the new drive's shards: another drive that is needed for the comparison is offline")
 		}
 		page, err := f.readChunkPage(ctx, job, layout, scope, job.state.Compared)
@@ -158,7 +159,7 @@ func (f *Filler) compareShardRows(ctx context.Context, job *copyJob, shouldYield
 				continue // No write can commit.
 			}
 			for _, id := range slices.CompactFunc(owner.chunks, func(a, b erasure.ShardID) bool { return a.Data == b.Data }) {
-				if referenced, err := f.preemptWrites(ctx, group, *addr, id.Data); err != nil {
+				if referenced, err := f.fenceWritesUnlessReferenced(ctx, group, *addr, id.Data); err != nil {
 					return err
 				} else if referenced && !slices.Contains(failed, addr) {
 					failed = append(failed, addr)
@@ -174,7 +175,7 @@ func (f *Filler) compareShardRows(ctx context.Context, job *copyJob, shouldYield
 		}
 		if page.end != node.EndOfShards && shouldYield() {
 			f.AskJobs.Kick()
-			return errs.E(op, errs.Busy, "a change of partition members has priority")
+			return errs.E(op, errs.Busy, "paused the verification of copied shards for a pending partition membership change; will resume")
 		}
 	}
 	return nil

@@ -70,8 +70,8 @@ func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgr
 		nodes[drive.Num], locations[drive.Num] = new(testNode), node.NodeOfDrive{Node: disk.ID{byte(drive.Num)}}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
+	var goroutines sync.WaitGroup
+	t.Cleanup(goroutines.Wait)
 	for num, n := range nodes {
 		self, mux := rpc.Identity{Cluster: [16]byte{1}, Node: locations[num].Node}, rpc.NewMux()
 		local := singleLocalDrive{w, num}
@@ -80,7 +80,7 @@ func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgr
 		peers := rpc.NewPeers(func(_ context.Context, id [16]byte) (net.Conn, error) {
 			clientConn, serverConn := net.Pipe()
 			to := uint16(id[0])
-			running.Go(func() { _ = servers[to].ServeConn(ctx, countedConn{serverConn, nodes[to], n}, self.Node) })
+			goroutines.Go(func() { _ = servers[to].ServeConn(ctx, countedConn{serverConn, nodes[to], n}, self.Node) })
 			return countedConn{clientConn, n, nodes[to]}, nil
 		}, rpc.ClientConfig{Self: self})
 		n.Fleet = node.NewFleet(node.FleetConfig{Self: self.Node, Local: local, Client: peers.Client})
@@ -104,8 +104,8 @@ func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgr
 	}
 	t.Cleanup(cancel)
 	for _, n := range nodes {
-		running.Go(func() {
-			work.Every(ctx, n.Logger, nil, time.Second, "a fill failed", func(ctx context.Context) error {
+		goroutines.Go(func() {
+			work.Every(ctx, n.Logger, nil, time.Second, "failed to copy moved shards", func(ctx context.Context) error {
 				if !shouldCopy() {
 					return nil
 				}
@@ -179,24 +179,24 @@ func TestDrainSpreadsTrafficOverTheNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Heal()
-		var moved int64
-		layout, sizes := w.Control.Layout(), map[uint32]int64{}
+		var movedBytes int64
+		layout, bytesByPartition := w.Control.Layout(), map[uint32]int64{}
 		for _, row := range w.shardRows(7) {
-			moved += row.Size
-			sizes[layout.ChunkPartition(row.ID.Data, row.ID.Chunk, layout.PartitionOf(1, row.Address.Key))] += row.Size
+			movedBytes += row.Size
+			bytesByPartition[layout.ChunkPartition(row.ID.Data, row.ID.Chunk, layout.PartitionOf(1, row.Address.Key))] += row.Size
 		}
 		control := w.installFakeMoveControl()
 		var moves []placement.Move
 		// The planner gives each drive equally many partitions. With so few objects, that would not be
 		// an even share of the bytes.
-		assigned := map[uint16]int64{}
+		assignedBytes := map[uint16]int64{}
 		for _, move := range w.drainMoves(7) {
 			for _, drive := range layout.Drives() {
-				if layout.Group(move.Partition).Position(drive.Num) < 0 && assigned[drive.Num] < assigned[move.To] {
+				if layout.Group(move.Partition).Position(drive.Num) < 0 && assignedBytes[drive.Num] < assignedBytes[move.To] {
 					move.To = drive.Num
 				}
 			}
-			assigned[move.To] += sizes[move.Partition]
+			assignedBytes[move.To] += bytesByPartition[move.Partition]
 			moves = append(moves, move)
 		}
 		control.startPlan(moves, 7)
@@ -206,15 +206,15 @@ func TestDrainSpreadsTrafficOverTheNodes(t *testing.T) {
 			t.Fatalf("the plan did not finish: %+v", nodes[1].Status())
 		}
 		for num := uint16(1); num < 7; num++ {
-			evenShare := float64(moved) / 6
+			evenShare := float64(movedBytes) / 6
 			sent, received := float64(nodes[num].sent.Load())/evenShare, float64(nodes[num].received.Load())/evenShare
-			t.Logf("node %d sent %.2f and received %.2f times its even share of %d bytes", num, sent, received, moved)
+			t.Logf("node %d sent %.2f and received %.2f times its even share of %d bytes", num, sent, received, movedBytes)
 			if sent > 2 || received > 2 {
 				t.Errorf("node %d transferred more than twice its even share of the moved bytes", num)
 			}
 		}
-		if job := nodes[1].Ended()[0]; job.Bytes != moved || job.Bad != 0 {
-			t.Errorf("the finished job is %+v, want %d copied bytes and no failures", job, moved)
+		if job := nodes[1].Ended()[0]; job.Bytes != movedBytes || job.Bad != 0 {
+			t.Errorf("the finished job is %+v, want %d copied bytes and no failures", job, movedBytes)
 		}
 		w.Whole("video-0")
 	})
@@ -225,7 +225,7 @@ func TestPlanSurvivesFinalizing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w, want := newSevenDriveWorld(t, 12, 3)
-		rows := len(w.shardRows(7))
+		shardCount := len(w.shardRows(7))
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
 		var leader atomic.Pointer[testNode]
@@ -239,8 +239,8 @@ func TestPlanSurvivesFinalizing(t *testing.T) {
 		for num := uint16(2); num < 7; num++ {
 			copiedByFollowers += nodes[num].Progress().Shards
 		}
-		if _, open := control.Plan(); open || copiedByFollowers == 0 || copiedByFollowers+nodes[1].Progress().Shards != int64(rows) {
-			t.Errorf("the other nodes copied %d of %d shards, want a finished plan in which they copied some and the leader the rest; status: %+v", copiedByFollowers, rows, nodes[1].Status())
+		if _, open := control.Plan(); open || copiedByFollowers == 0 || copiedByFollowers+nodes[1].Progress().Shards != int64(shardCount) {
+			t.Errorf("the non-leader nodes copied %d of %d shards, want a finished plan in which they copied some and the leader the rest; status: %+v", copiedByFollowers, shardCount, nodes[1].Status())
 		}
 		for key := range want {
 			w.Whole(key)
@@ -252,13 +252,13 @@ func TestLeaderCopiesUntilFinalized(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := newSevenDriveWorld(t, 4, 3)
-		rows := len(w.shardRows(7))
+		shardCount := len(w.shardRows(7))
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
 		leader := w.startNodes(t, control, upgrade.At(4), alwaysCopy)[1]
 		leader.runJobsFor(time.Hour)
-		if _, open := control.Plan(); open || leader.Progress().Shards != int64(rows) {
-			t.Errorf("the leader copied %d of %d shards, want a finished plan in which it copied all; status: %+v", leader.Progress().Shards, rows, leader.Status())
+		if _, open := control.Plan(); open || leader.Progress().Shards != int64(shardCount) {
+			t.Errorf("the leader copied %d of %d shards, want a finished plan in which it copied all; status: %+v", leader.Progress().Shards, shardCount, leader.Status())
 		}
 	})
 }
@@ -297,7 +297,7 @@ func TestMoverRejectsReportsOfOtherAttempts(t *testing.T) {
 		}
 		for _, field := range []string{"Plan", "Term", "Round", "Epochs", "Drives", "Err"} {
 			if forgeReports(field); leader.Parts.Moves.Current() == nil || leader.Parts.Moves.Current().State.Walked {
-				t.Fatalf("the mover accepted a copy report with a wrong %s", field)
+				t.Fatalf("the move job accepted a node's copy report with a wrong %s field", field)
 			}
 		}
 		if job, _ := leader.Parts.Moves.Running(); !strings.Contains(job.LastErr, "drive 2: the drive is full") {
@@ -307,73 +307,73 @@ func TestMoverRejectsReportsOfOtherAttempts(t *testing.T) {
 		forgeReports("")
 		leader.runJobsFor(time.Minute)
 		if _, open := control.Plan(); open {
-			t.Fatalf("the mover did not accept the up-to-date copy reports: %+v", leader.Status())
+			t.Fatalf("the plan did not finish although all nodes reported a complete copy: %+v", leader.Status())
 		}
 		w.Whole("backups/000.tar")
 		w.Whole("backups/001.tar")
 	})
 }
 
-// observedDrives reports the shard operations of background work.
-type observedDrives struct {
+// spyDrives reports the shard operations of background work.
+type spyDrives struct {
 	*world
-	mu     sync.Mutex // guards calls
-	calls  []string   // the operation and the drive
-	onSave func(state []byte) error
+	mu            sync.Mutex // guards calls
+	calls         []string   // the operation and the drive
+	onRebuildSave func(state []byte) error
 
 	failShardRows atomic.Bool // drive 1 cannot list its shards
 }
 
-type observedDrive struct {
+type spyDrive struct {
 	node.Drive
-	o *observedDrives
+	spy *spyDrives
 }
 
-func (o *observedDrives) Shards(num uint16) (node.Drive, bool) {
-	drive, ok := o.World.Shards(num)
-	return observedDrive{drive, o}, ok
+func (spy *spyDrives) Shards(num uint16) (node.Drive, bool) {
+	drive, ok := spy.World.Shards(num)
+	return spyDrive{drive, spy}, ok
 }
 
-func (d observedDrive) record(op string) {
-	d.o.mu.Lock()
-	defer d.o.mu.Unlock()
-	d.o.calls = append(d.o.calls, fmt.Sprint(op, " ", d.Num()))
+func (d spyDrive) record(op string) {
+	d.spy.mu.Lock()
+	defer d.spy.mu.Unlock()
+	d.spy.calls = append(d.spy.calls, fmt.Sprint(op, " ", d.Num()))
 }
 
-func (d observedDrive) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.ShardWriter, error) {
+func (d spyDrive) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.ShardWriter, error) {
 	d.record("create")
 	return d.Drive.CreateShard(ctx, spec)
 }
 
-func (d observedDrive) PersistChunk(ctx context.Context, id erasure.DataID, chunk uint32) error {
+func (d spyDrive) PersistChunk(ctx context.Context, id erasure.DataID, chunk uint32) error {
 	d.record("persist")
 	return d.Drive.PersistChunk(ctx, id, chunk)
 }
 
-func (d observedDrive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
+func (d spyDrive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
 	d.record("verify")
 	return d.Drive.VerifyShard(ctx, c, index, throttle)
 }
 
-func (d observedDrive) ShardRows(ctx context.Context, after erasure.DataID, chunk uint32, limit int) ([]disk.ShardRow, error) {
-	if d.Num() == 1 && d.o.failShardRows.Load() {
-		return nil, errs.E("test", errs.Unavailable, "the connection was reset")
+func (d spyDrive) ShardRows(ctx context.Context, after erasure.DataID, chunk uint32, limit int) ([]disk.ShardRow, error) {
+	if d.Num() == 1 && d.spy.failShardRows.Load() {
+		return nil, errs.E("test", errs.Unavailable, "simulated connection reset")
 	}
 	return d.Drive.ShardRows(ctx, after, chunk, limit)
 }
 
-func (d observedDrive) SetJob(ctx context.Context, name string, value []byte) error {
-	if name == work.JobRebuild && d.o.onSave != nil {
-		if err := d.o.onSave(value); err != nil {
+func (d spyDrive) SetJob(ctx context.Context, name string, value []byte) error {
+	if name == work.JobRebuild && d.spy.onRebuildSave != nil {
+		if err := d.spy.onRebuildSave(value); err != nil {
 			return err
 		}
 	}
 	return d.Drive.SetJob(ctx, name, value)
 }
 
-// newObservedWorld returns a healthy world with automatic checks, whose shard operations are
+// newWorldWithSpyDrives returns a healthy world with automatic checks, whose shard operations are
 // observed.
-func newObservedWorld(t *testing.T) (*world, map[string][]byte, *observedDrives) {
+func newWorldWithSpyDrives(t *testing.T) (*world, map[string][]byte, *spyDrives) {
 	w, want := newSevenDriveWorld(t, 8, 5)
 	upload, err := w.Store.CreateUpload(t.Context(), "bkt", "multipart", object.UploadOptions{})
 	if err != nil {
@@ -390,41 +390,41 @@ func newObservedWorld(t *testing.T) (*world, map[string][]byte, *observedDrives)
 		t.Fatal(err)
 	}
 	w.Heal()
-	observed := &observedDrives{world: w}
-	w.Rewire(func(config *upkeep.Config) { config.CheckEvery, config.Drives = 1000*time.Hour, observed })
+	spy := &spyDrives{world: w}
+	w.Rewire(func(config *upkeep.Config) { config.CheckEvery, config.Drives = 1000*time.Hour, spy })
 	if status := w.Check(); status.State != health.StateHealthy {
 		t.Fatalf("test setup: the status is %+v, want healthy", status)
 	}
-	observed.calls = nil
-	return w, want, observed
+	spy.calls = nil
+	return w, want, spy
 }
 
 func TestRebuildReadsOnlyItsOwnShards(t *testing.T) {
 	t.Parallel()
-	w, want, observed := newObservedWorld(t)
-	verified, shards := w.Healer.Status().Verified, len(w.shardRows(3))
+	w, want, spy := newWorldWithSpyDrives(t)
+	lastCheckTime, shards := w.Healer.Status().Verified, len(w.shardRows(3))
 	w.Replace(3, 9)
 	w.Rebuilt()
 	w.Heal()
-	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(verified) {
+	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(lastCheckTime) {
 		t.Errorf("after the rebuild, the status is %+v, want healthy without a new full check", status)
 	}
-	readBack := slices.DeleteFunc(slices.Clone(observed.calls), func(call string) bool { return !strings.HasPrefix(call, "verify") })
-	if len(readBack) != shards || !slices.Equal(slices.Compact(readBack), []string{"verify 9"}) {
-		t.Errorf("for %d rebuilt shards, the operations were %q, want one read-back each", shards, observed.calls)
+	verifyCalls := slices.DeleteFunc(slices.Clone(spy.calls), func(call string) bool { return !strings.HasPrefix(call, "verify") })
+	if len(verifyCalls) != shards || !slices.Equal(slices.Compact(verifyCalls), []string{"verify 9"}) {
+		t.Errorf("for %d rebuilt shards, the drive operations were %q, want one verification per shard, all on the new drive", shards, spy.calls)
 	}
 	// Each of the two passes needs one batch of three steps.
-	if steps := slices.Compact(observed.calls); len(steps) > 6 {
-		t.Errorf("the rebuild alternated between the drive operations %q, want them batched in at most 6 groups", steps)
+	if operationRuns := slices.Compact(spy.calls); len(operationRuns) > 6 {
+		t.Errorf("the rebuild's drive operations form the runs %q, want at most 6 (create, persist and verify for each of two batches)", operationRuns)
 	}
 	for key := range want {
 		w.Whole(key)
 	}
 }
 
-// shardWithRecordElsewhere returns a shard on a drive whose record is in none of the drive's
+// shardWithRecordOnOtherDrives returns a shard on a drive whose record is in none of the drive's
 // partitions.
-func (w *world) shardWithRecordElsewhere(driveNum uint16) disk.ShardRow {
+func (w *world) shardWithRecordOnOtherDrives(driveNum uint16) disk.ShardRow {
 	layout := w.Control.Layout()
 	rows := w.shardRows(driveNum)
 	return rows[slices.IndexFunc(rows, func(row disk.ShardRow) bool {
@@ -443,9 +443,9 @@ func (w *world) deleteShard(driveNum uint16, id erasure.ShardID) {
 
 func TestRebuildComparesShardRowsBeforeItFinishes(t *testing.T) {
 	t.Parallel()
-	w, want, observed := newObservedWorld(t)
-	row, deleted := w.shardWithRecordElsewhere(3), false
-	observed.onSave = func(state []byte) error {
+	w, want, spy := newWorldWithSpyDrives(t)
+	row, deleted := w.shardWithRecordOnOtherDrives(3), false
+	spy.onRebuildSave = func(state []byte) error {
 		if !deleted && bytes.Contains(state, []byte(`"Walked":true`)) {
 			w.deleteShard(9, row.ID)
 			deleted = true
@@ -465,8 +465,8 @@ func TestRebuildComparesShardRowsBeforeItFinishes(t *testing.T) {
 // request for that check is stored.
 func TestRebuildAfterSeveralFailuresIsFollowedByAFullCheck(t *testing.T) {
 	t.Parallel()
-	w, _, _ := newObservedWorld(t)
-	row, layout := w.shardWithRecordElsewhere(3), w.Control.Layout()
+	w, _, _ := newWorldWithSpyDrives(t)
+	row, layout := w.shardWithRecordOnOtherDrives(3), w.Control.Layout()
 	for _, driveNum := range layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)).Drives {
 		w.deleteShard(driveNum, row.ID)
 	}
@@ -486,7 +486,7 @@ func TestRebuildAfterSeveralFailuresIsFollowedByAFullCheck(t *testing.T) {
 	w.Reborn()
 	w.Check()
 	if lost, _ := w.Healer.Lost(); len(lost) != 1 || !bytes.Equal(lost[0].Key, row.Address.Key) {
-		t.Errorf("the lost records are %v, want %s", lost, row.Address.Key)
+		t.Errorf("after the rebuild and its integrity check, the records reported as lost are %v, want only key %s", lost, row.Address.Key)
 	}
 }
 
@@ -494,10 +494,10 @@ func TestRebuildAfterSeveralFailuresIsFollowedByAFullCheck(t *testing.T) {
 func TestRebuildPreemptsAWriteThatCountedTheOldDrive(t *testing.T) {
 	t.Parallel()
 	w, _ := newSevenDriveWorld(t, 0, 0)
-	delayed := &delayedAccepts{world: w, firstRequest: make(chan *metadata.AcceptRequest, 1), release: make(chan struct{})}
-	release := sync.OnceFunc(func() { close(delayed.release) })
+	acceptDelayer := &acceptDelayingDrives{world: w, firstRequest: make(chan *metadata.AcceptRequest, 1), release: make(chan struct{})}
+	release := sync.OnceFunc(func() { close(acceptDelayer.release) })
 	defer release()
-	w.Meta.Replicas = delayed
+	w.Meta.Replicas = acceptDelayer
 	client := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now})
 	defer func() { _ = client.Close(t.Context()) }()
 	w.Rewire(func(config *upkeep.Config) { config.Meta, config.Mover = client, client })
@@ -506,12 +506,12 @@ func TestRebuildPreemptsAWriteThatCountedTheOldDrive(t *testing.T) {
 		_, err := w.Store.Put(t.Context(), "bkt", "big", bytes.NewReader(make([]byte, 2<<20)), object.PutOptions{Size: 2 << 20})
 		done <- err
 	}()
-	<-delayed.firstRequest
-	layout, old := w.Control.Layout(), uint16(1)
-	for layout.Group(layout.PartitionOf(1, []byte("big"))).Position(old) >= 0 {
-		old++
+	<-acceptDelayer.firstRequest
+	layout, oldDrive := w.Control.Layout(), uint16(1)
+	for layout.Group(layout.PartitionOf(1, []byte("big"))).Position(oldDrive) >= 0 {
+		oldDrive++
 	}
-	w.Replace(old, 9)
+	w.Replace(oldDrive, 9)
 	if err := w.Healer.Parts.Rebuilds.Work(t.Context(), func() bool { return false }); err != nil || len(w.Replaces.List()) > 0 {
 		t.Fatalf("the rebuild did not finish: %+v (error: %v)", w.Healer.Status(), err)
 	}
@@ -578,19 +578,19 @@ func (w *world) advanceRebuilds() {
 
 func TestRebuildDoesNotFinishWithoutTheShardRowsOfEveryMember(t *testing.T) {
 	t.Parallel()
-	w, want, observed := newObservedWorld(t)
-	observed.onSave = func(state []byte) error {
-		observed.failShardRows.Store(bytes.Contains(state, []byte(`"Walked":true`)))
+	w, want, spy := newWorldWithSpyDrives(t)
+	spy.onRebuildSave = func(state []byte) error {
+		spy.failShardRows.Store(bytes.Contains(state, []byte(`"Walked":true`)))
 		return nil
 	}
 	w.Replace(3, 9)
 	w.advanceRebuilds()
 	w.advanceRebuilds()
 	if jobs := w.Healer.Parts.Rebuilds.Running(); len(w.Replaces.List()) != 1 || jobs[0].Phase != health.PhaseVerify {
-		t.Fatalf("the jobs are %+v, want a rebuild that waits in its verification", jobs)
+		t.Fatalf("while a member cannot list its shards, the jobs are %+v, want a rebuild still in the verify phase", jobs)
 	}
-	observed.onSave = nil
-	observed.failShardRows.Store(false)
+	spy.onRebuildSave = nil
+	spy.failShardRows.Store(false)
 	w.Rebuilt()
 	for key := range want {
 		w.Whole(key)
@@ -608,8 +608,8 @@ func (c replyLosingControl) FinishReplace(ctx context.Context, id, term uint64) 
 // progress nor its full check, even if the rebuild never learns that it has finished.
 func TestRestartDuringARebuildKeepsItsProgressAndItsFullCheck(t *testing.T) {
 	t.Parallel()
-	w, _, _ := newObservedWorld(t)
-	row, layout := w.shardWithRecordElsewhere(3), w.Control.Layout()
+	w, _, _ := newWorldWithSpyDrives(t)
+	row, layout := w.shardWithRecordOnOtherDrives(3), w.Control.Layout()
 	for _, driveNum := range layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)).Drives {
 		w.deleteShard(driveNum, row.ID)
 	}
@@ -633,28 +633,28 @@ func TestRestartDuringARebuildKeepsItsProgressAndItsFullCheck(t *testing.T) {
 	w.Heal()
 	w.Check()
 	if lost, _ := w.Healer.Lost(); len(lost) != 1 || !bytes.Equal(lost[0].Key, row.Address.Key) {
-		t.Errorf("the lost records are %v, want %s", lost, row.Address.Key)
+		t.Errorf("after the rebuild and its integrity check, the records reported as lost are %v, want only key %s", lost, row.Address.Key)
 	}
 }
 
-// unencodedWriters returns drives whose shard writers are those of a local drive.
-type unencodedWriters struct{ *observedDrives }
+// directSpyDrives returns drives whose shard writers are those of a local drive.
+type directSpyDrives struct{ *spyDrives }
 
-func (u unencodedWriters) Shards(num uint16) (node.Drive, bool) {
+func (u directSpyDrives) Shards(num uint16) (node.Drive, bool) {
 	drive, ok := u.Set.Shards(num)
-	return observedDrive{drive, u.observedDrives}, ok
+	return spyDrive{drive, u.spyDrives}, ok
 }
 
 func TestRebuildOfALocalDriveCommitsWholeBatches(t *testing.T) {
 	t.Parallel()
-	w, want, observed := newObservedWorld(t)
+	w, want, spy := newWorldWithSpyDrives(t)
 	w.Replace(3, 9)
-	w.Rewire(func(config *upkeep.Config) { config.Drives = unencodedWriters{observed} })
+	w.Rewire(func(config *upkeep.Config) { config.Drives = directSpyDrives{spy} })
 	if err := w.Healer.Parts.Rebuilds.Work(t.Context(), func() bool { return false }); err != nil || len(w.Replaces.List()) > 0 {
-		t.Fatalf("the rebuild has not finished: %v, %+v", err, w.Healer.Status())
+		t.Fatalf("the rebuild has not finished (error: %v); status: %+v", err, w.Healer.Status())
 	}
-	if steps := slices.Compact(observed.calls); !slices.Equal(steps, []string{"create 9"}) {
-		t.Errorf("the rebuild made the calls %q, want no separate ones to persist or verify a shard", steps)
+	if operationRuns := slices.Compact(spy.calls); !slices.Equal(operationRuns, []string{"create 9"}) {
+		t.Errorf("the rebuild's drive operations were %q, want only shard creations, because a batch is persisted and verified as a whole", operationRuns)
 	}
 	for key := range want {
 		w.Whole(key)

@@ -16,7 +16,7 @@ import (
 )
 
 // changeMembers performs as many of the plan's membership changes as are currently possible.
-func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly bool) error {
+func (m *Moves) changeMembers(ctx context.Context, run *planRun, onlyStartedMoves bool) error {
 	const op = "rebalance.changeMembers"
 	skipped := make(map[placement.Move]bool) // moves that could not be made
 	blockedPartitions := 0                   // how many of their partitions are blocked
@@ -26,14 +26,14 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly boo
 			skipped[move.Move] = true
 		}
 	}
-	skippedForBackoff := len(skipped)
+	movesSkippedForBackoff := len(skipped)
 	if !inBackoff {
 		run.lastAttempt = m.Now()
 	}
-	run.fullCopyBatch = m.fullCopyBatchSize(ctx)
+	run.fullCopyPartitionLimit = m.fullCopyBatchSize(ctx)
 	for ctx.Err() == nil {
 		layout := m.Layout()
-		batch, started := m.nextMoves(layout, run, skipped, startedOnly || m.Paused())
+		batch, started := m.nextMoves(layout, run, skipped, onlyStartedMoves || m.Paused())
 		if len(batch) == 0 {
 			break
 		}
@@ -58,7 +58,7 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly boo
 		blockedPartitions += len(report.Wedged)
 		plan, ok := m.Plans.Plan()
 		if !ok || plan.ID != run.Plan.ID {
-			return errs.E(op, errs.Stale, "the plan has finished")
+			return errs.E(op, errs.Stale, "stopped moving shards: the layout plan is no longer in progress")
 		}
 		run.Plan = plan
 		m.updateStatus(run, func(*health.Job) {})
@@ -73,7 +73,7 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, startedOnly boo
 		run.blockedAttempts = 0
 	}
 	if len(skipped) > 0 {
-		run.needsNewTerm = run.needsNewTerm || len(skipped) > skippedForBackoff // the moves in backoff were not attempted
+		run.needsNewTerm = run.needsNewTerm || len(skipped) > movesSkippedForBackoff // the moves in backoff were not attempted
 		return errs.E(op, errs.Unavailable,
 			fmt.Sprintf("%d shard moves could not start yet: too few drives of their partitions respond",
 				len(skipped))+doctorHint)
@@ -112,11 +112,11 @@ func swapTimeout(failedAttempts int, limit time.Duration) time.Duration {
 //
 // Moves that have already started come first. Only one member of a partition is replaced at a time.
 func (m *Moves) nextMoves(
-	layout *placement.Layout, run *planRun, skipped map[placement.Move]bool, startedOnly bool,
+	layout *placement.Layout, run *planRun, skipped map[placement.Move]bool, onlyStartedMoves bool,
 ) (batch []placement.Move, started bool) {
-	limit, pendingMoves, losses := min(m.Batch, max(run.Size, 1)), run.Plan.pendingMoves(), m.Losses()
+	limit, pendingMoves, acceptedDataLosses := min(m.Batch, max(run.Size, 1)), run.Plan.pendingMoves(), m.Losses()
 	for _, state := range []placement.MoveState{placement.MoveBegun, placement.MovePlanned} {
-		if state == placement.MovePlanned && startedOnly {
+		if state == placement.MovePlanned && onlyStartedMoves {
 			break
 		}
 		seenPartitions := make(map[uint32]bool) // partitions with an earlier move in the plan
@@ -125,7 +125,7 @@ func (m *Moves) nextMoves(
 			isFirstMove := !seenPartitions[move.Partition]
 			seenPartitions[move.Partition] = true
 			if move.State != state || skipped[move.Move] || state == placement.MovePlanned && !isFirstMove ||
-				!run.Plan.canStart(layout, move.Move) {
+				!run.Plan.layoutAllowsMove(layout, move.Move) {
 				continue
 			}
 			if move.Joins() {
@@ -140,7 +140,7 @@ func (m *Moves) nextMoves(
 				}
 				if batch = append(batch, wideningMoves...); partitionCount == 0 &&
 					m.wideningNeedsFullCopy(layout, wideningMoves) {
-					limit = min(limit, max(run.fullCopyBatch, 1))
+					limit = min(limit, max(run.fullCopyPartitionLimit, 1))
 				}
 				if partitionCount++; partitionCount == limit {
 					break
@@ -148,7 +148,7 @@ func (m *Moves) nextMoves(
 				continue
 			}
 			if state == placement.MovePlanned &&
-				(!m.canStartMove(layout, move.Move) || losses.MustYield(run.Plan.ID, layout.Group(move.Partition))) {
+				(!m.canStartMove(layout, move.Move) || acceptedDataLosses.MustYield(run.Plan.ID, layout.Group(move.Partition))) {
 				skipped[move.Move] = true
 				continue
 			}
@@ -157,7 +157,7 @@ func (m *Moves) nextMoves(
 				continue
 			}
 			if batch = append(batch, move.Move); len(batch) == 1 && m.needsFullCopy(layout, move.Move) {
-				limit = min(limit, max(run.fullCopyBatch, 1))
+				limit = min(limit, max(run.fullCopyPartitionLimit, 1))
 			}
 			if len(batch) == limit {
 				break
@@ -176,14 +176,14 @@ func (m *Moves) canStartMove(layout *placement.Layout, move placement.Move) bool
 	_, destOnline := m.Drive(move.To)
 	group := layout.Group(move.Partition)
 	if lost := m.Losses().AcceptedAsLost(group); slices.Contains(lost, move.From) &&
-		m.onlineOthers(group, move)+len(lost) == len(group.Drives) {
+		m.countOnlineExceptSource(group, move)+len(lost) == len(group.Drives) {
 		return destOnline // The change can be forced.
 	}
-	return destOnline && m.onlineOthers(group, move)+1 >= max(group.Quorum.W, layout.Next([]placement.Move{move}).Quorum.W)
+	return destOnline && m.countOnlineExceptSource(group, move)+1 >= max(group.Quorum.W, layout.Next([]placement.Move{move}).Quorum.W)
 }
 
-// onlineOthers counts the online members other than the source drive.
-func (m *Moves) onlineOthers(group placement.Group, move placement.Move) (count int) {
+// countOnlineExceptSource counts the online members other than the source drive.
+func (m *Moves) countOnlineExceptSource(group placement.Group, move placement.Move) (count int) {
 	for _, driveNum := range group.Drives {
 		if _, ok := m.Drive(driveNum); ok && driveNum != move.From {
 			count++
@@ -197,7 +197,7 @@ func (m *Moves) onlineOthers(group placement.Group, move placement.Move) (count 
 // them if the other online members are too few for that quorum.
 func (m *Moves) needsFullCopy(layout *placement.Layout, move placement.Move) bool {
 	group := layout.Group(move.Partition)
-	return m.onlineOthers(group, move) < max(group.Quorum.W, layout.Next([]placement.Move{move}).Quorum.W)
+	return m.countOnlineExceptSource(group, move) < max(group.Quorum.W, layout.Next([]placement.Move{move}).Quorum.W)
 }
 
 // fullCopyBatchSize returns the batch size to use if all rows must be copied while the partitions
@@ -225,10 +225,10 @@ func (m *Moves) fullCopyBatchSize(ctx context.Context) int {
 func (m *Moves) swapBatch(
 	ctx context.Context, run *planRun, layout *placement.Layout, batch []placement.Move,
 ) (report metadata.SwapReport, err error) {
-	swap, spreads := run.membershipChange(layout, batch)
-	losses := m.Losses()
-	swap.Patience, swap.Lost, swap.Superseded = swapTimeout(run.blockedAttempts, m.Timeout), losses.AcceptedAsLost,
-		losses.SupersededAttempts(layout)
+	swap, spreadByPartition := run.membershipChange(layout, batch)
+	acceptedDataLosses := m.Losses()
+	swap.Patience, swap.Lost, swap.Superseded = swapTimeout(run.blockedAttempts, m.Timeout), acceptedDataLosses.AcceptedAsLost,
+		acceptedDataLosses.SupersededAttempts(layout)
 	m.deletionWaiter.waitForDeletions(ctx)
 	if m.Fences != nil {
 		swap.Fences = m.Fences()
@@ -238,7 +238,7 @@ func (m *Moves) swapBatch(
 		var moveSpreads []int
 		for _, move := range batch {
 			if slices.Contains(partitions, move.Partition) {
-				moves, moveSpreads = append(moves, move), append(moveSpreads, spreads[move.Partition])
+				moves, moveSpreads = append(moves, move), append(moveSpreads, spreadByPartition[move.Partition])
 			}
 		}
 		return m.Plans.PublishMoves(ctx, run.Plan.ID, run.Term, moves, moveSpreads, swap.Fences)
@@ -249,16 +249,16 @@ func (m *Moves) swapBatch(
 		run.State.Pause += report.Pause
 		run.State.Longest = max(run.State.Longest, report.Pause)
 		switch {
-		case report.Pause > longPause && report.Rows > smallTransferRows:
+		case report.Pause > longBlockTime && report.Rows > fewRowsThreshold:
 			run.Size = max(run.Size/2, 1)
-		case report.Pause > longPause:
+		case report.Pause > longBlockTime:
 			// Few rows were transferred, so a smaller batch would block for just as long.
 			run.Size = max(run.Size/2, min(run.Size, initialBatchSize))
-		case (report.Pause < shortPause || report.Rows <= smallTransferRows) && len(swap.Groups) == run.Size:
+		case (report.Pause < shortBlockTime || report.Rows <= fewRowsThreshold) && len(swap.Groups) == run.Size:
 			run.Size = min(2*run.Size, m.Batch)
 		}
 		level := slog.LevelDebug
-		if report.Pause > longPause {
+		if report.Pause > longBlockTime {
 			level = slog.LevelInfo
 		}
 		m.Logger.Log(ctx, level, "reassigned partitions", "from", batch[0].From, "to", batch[0].To,
@@ -268,7 +268,7 @@ func (m *Moves) swapBatch(
 	case len(report.Skipped) == len(swap.Groups) && ctx.Err() == nil:
 		return report, nil
 	case err == nil && m.Layout().Number() <= layout.Number():
-		err = errs.E("rebalance.swapBatch", errs.Unavailable, "this node has not received the new layout yet")
+		err = errs.E("rebalance.swapBatch", errs.Unavailable, "cannot continue reassigning partitions: this node has not received the new layout yet")
 	}
 	return report, err
 }
@@ -278,9 +278,9 @@ func (m *Moves) swapBatch(
 // change.
 func (r *planRun) membershipChange(
 	layout *placement.Layout, batch []placement.Move,
-) (swap metadata.Swap, spreads map[uint32]int) {
+) (swap metadata.Swap, spreadByPartition map[uint32]int) {
 	swap = metadata.Swap{Transition: r.Plan.ID, Term: r.Term, Layout: layout}
-	spreads = make(map[uint32]int)
+	spreadByPartition = make(map[uint32]int)
 	if !batch[0].Joins() {
 		swap.Old, swap.New = batch[0].From, batch[0].To
 		swap.OldGone = r.Plan.isLost(swap.Old)
@@ -295,8 +295,8 @@ func (r *planRun) membershipChange(
 		if batch[0].Joins() {
 			swap.Join = append(swap.Join, nextGroup.Drives[len(group.Drives):])
 		}
-		spreads[group.Partition] = nextGroup.Spread
+		spreadByPartition[group.Partition] = nextGroup.Spread
 		batch = batch[moveCount:]
 	}
-	return swap, spreads
+	return swap, spreadByPartition
 }

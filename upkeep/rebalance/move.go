@@ -47,17 +47,17 @@ type planRun struct {
 	Term uint64 // 0 until this process has taken over the plan
 	// needsNewTerm is true if this process must take over the plan again to get a higher term.
 	// Unfinished or failed moves can be retried only under a higher term.
-	needsNewTerm         bool
-	blockedAttempts      int             // consecutive attempts that left partitions blocked
-	lastAttempt          time.Time       // the last attempt that included the blocked partitions
-	Size                 int             // partitions in the next batch
-	fullCopyBatch        int             // batch size if all rows are copied while partitions are blocked
-	drivesWithSavedState map[uint16]bool // destination drives on which the state was stored
-	State                moveProgress
-	delegatedProgress    copyProgress // the counts of the nodes' unfinished walks
-	Loaded               bool
-	meter                work.Meter
-	job                  health.Job // guarded by Moves.mu
+	needsNewTerm           bool
+	blockedAttempts        int             // consecutive attempts that left partitions blocked
+	lastAttempt            time.Time       // the last attempt that included the blocked partitions
+	Size                   int             // partitions in the next batch
+	fullCopyPartitionLimit int             // batch size if all rows are copied while partitions are blocked
+	drivesWithSavedState   map[uint16]bool // destination drives on which the state was stored
+	State                  moveProgress
+	delegatedProgress      copyProgress // the counts of the nodes' unfinished walks
+	Loaded                 bool
+	rateMeter              work.Meter
+	job                    health.Job // guarded by Moves.mu
 }
 
 // moveProgress is the progress of the move job, stored on the drives.
@@ -103,28 +103,28 @@ type Moves struct {
 	localShardCopier  *Filler
 	localCopyFailedAt time.Time
 
-	mu      sync.Mutex // guards the current field, and the job status that it points to
-	current *planRun
+	mu         sync.Mutex // guards the currentRun field, and the job status that it points to
+	currentRun *planRun
 }
 
 const (
 	// These constants control the batch size, which is the number of partitions that are blocked
 	// together. Each plan starts with a size of initialBatchSize, and maxBatchSize is the maximum.
-	// The size grows if a batch was blocked for less than shortPause, and shrinks if it was blocked
-	// for more than longPause.
+	// The size grows if a batch was blocked for less than shortBlockTime, and shrinks if it was
+	// blocked for more than longBlockTime.
 	//
-	// If a batch transferred at most smallTransferRows rows, its size was not the cause of any
-	// delay. The size then grows unless the batch was blocked for more than longPause, and does not
-	// shrink below initialBatchSize.
+	// If a batch transferred at most fewRowsThreshold rows, its size was not the cause of any
+	// delay. The size then grows unless the batch was blocked for more than longBlockTime, and does
+	// not shrink below initialBatchSize.
 	//
 	// If all rows must be copied while the partitions are blocked, a batch is limited to about
 	// maxFullCopyRows rows.
-	maxBatchSize      = 128
-	initialBatchSize  = 16
-	smallTransferRows = 256
-	maxFullCopyRows   = 1024
-	shortPause        = time.Second
-	longPause         = 3 * time.Second
+	maxBatchSize     = 128
+	initialBatchSize = 16
+	fewRowsThreshold = 256
+	maxFullCopyRows  = 1024
+	shortBlockTime   = time.Second
+	longBlockTime    = 3 * time.Second
 	// blockedRetryInterval is how often a walk is interrupted to retry blocked partitions. Once
 	// more than maxImmediateRetries attempts have failed, the interval doubles with each failure.
 	// It doubles at most maxBackoffDoublings times, to 4 minutes.
@@ -163,14 +163,14 @@ func (m *Moves) Open() bool {
 	return len(m.Layout().Moving()) > 0
 }
 
-// Work advances the plan that is in progress. If startedOnly is set, it only finishes the
+// Work advances the plan that is in progress. If onlyStartedMoves is set, it only finishes the
 // membership changes that are blocking partitions.
-func (m *Moves) Work(ctx context.Context, startedOnly bool) error {
+func (m *Moves) Work(ctx context.Context, onlyStartedMoves bool) error {
 	if m.Plans == nil {
 		return nil
 	}
 	plan, ok := m.Plans.Plan()
-	run := m.current
+	run := m.currentRun
 	if run != nil && (!ok || run.Plan.ID != plan.ID) {
 		m.finishRun(ctx, run)
 		run = nil
@@ -178,7 +178,7 @@ func (m *Moves) Work(ctx context.Context, startedOnly bool) error {
 	if ok && plan.Elsewhere && run != nil {
 		m.Logger.Info("another node has taken over the layout plan", "plan", plan.ID)
 		m.mu.Lock()
-		m.current = nil // the progress remains on the drives
+		m.currentRun = nil // the progress remains on the drives
 		m.mu.Unlock()
 	}
 	if !ok || plan.Elsewhere {
@@ -187,18 +187,18 @@ func (m *Moves) Work(ctx context.Context, startedOnly bool) error {
 	if run == nil {
 		run = newPlanRun(plan)
 		m.mu.Lock()
-		m.current = run
+		m.currentRun = run
 		m.mu.Unlock()
 	}
 	run.Plan = plan
 	if m.Soon.Swap(false) {
 		run.lastAttempt = time.Time{} // a drive may have returned
 	}
-	if startedOnly && (!run.blocksPartitions() || run.inBackoff(m.Now())) {
+	if onlyStartedMoves && (!run.blocksPartitions() || run.inBackoff(m.Now())) {
 		return nil
 	}
 	m.NewPass()
-	err := m.advancePlan(ctx, run, startedOnly)
+	err := m.advancePlan(ctx, run, onlyStartedMoves)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -213,7 +213,7 @@ func (m *Moves) Work(ctx context.Context, startedOnly bool) error {
 }
 
 // advancePlan advances a plan as far as possible.
-func (m *Moves) advancePlan(ctx context.Context, run *planRun, startedOnly bool) error {
+func (m *Moves) advancePlan(ctx context.Context, run *planRun, onlyStartedMoves bool) error {
 	const op = "rebalance.advancePlan"
 	if err := m.loadProgress(ctx, run); err != nil {
 		return errs.Wrap(op, err)
@@ -228,23 +228,23 @@ func (m *Moves) advancePlan(ctx context.Context, run *planRun, startedOnly bool)
 	m.updateStatus(run, func(job *health.Job) {
 		job.State, job.Phase, job.LastErr = health.JobRunning, health.PhaseMembership, ""
 	})
-	blockedErr := m.changeMembers(ctx, run, startedOnly)
+	membershipErr := m.changeMembers(ctx, run, onlyStartedMoves)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if run.blockedAttempts > 0 && run.blockedAttempts <= maxImmediateRetries {
 		m.AskJobs.Kick() // partitions are blocked
-		return errs.Wrap(op, blockedErr)
+		return errs.Wrap(op, membershipErr)
 	}
-	if startedOnly || errs.Is(blockedErr, errs.Stale) {
-		return errs.Wrap(op, blockedErr)
+	if onlyStartedMoves || errs.Is(membershipErr, errs.Stale) {
+		return errs.Wrap(op, membershipErr)
 	}
 	if m.Paused() {
 		m.updateStatus(run, func(job *health.Job) { job.State = health.JobPaused })
 		return nil
 	}
 	if err := m.moveShards(ctx, run); err != nil {
-		return errs.Wrap(op, errors.Join(blockedErr, err))
+		return errs.Wrap(op, errors.Join(membershipErr, err))
 	}
 	plan, ok := m.Plans.Plan()
 	if !ok || plan.ID != run.Plan.ID {
@@ -253,8 +253,8 @@ func (m *Moves) advancePlan(ctx context.Context, run *planRun, startedOnly bool)
 	}
 	run.Plan = plan
 	switch {
-	case blockedErr != nil:
-		return errs.Wrap(op, blockedErr)
+	case membershipErr != nil:
+		return errs.Wrap(op, membershipErr)
 	case len(plan.Moves) > 0:
 		m.AskJobs.Kick() // continue with each partition's next move
 		return nil
@@ -262,7 +262,7 @@ func (m *Moves) advancePlan(ctx context.Context, run *planRun, startedOnly bool)
 	removesLostDrive := plan.Lost != nil && slices.ContainsFunc(plan.Leaving, plan.Lost)
 	for _, driveNum := range plan.Leaving {
 		if !plan.isLost(driveNum) && m.Losses().HoldsAnyShards() { // Moves copy only referenced shards.
-			blockedErr = errs.E(op, errs.Busy, "a drained drive might have shards that are kept after a data loss; see `ostraka admin lost release`")
+			membershipErr = errs.E(op, errs.Busy, "cannot remove the drained drive: it may hold shards retained after a data loss; see `ostraka admin lost release`")
 			continue
 		}
 		if err := m.Plans.ReleaseDrive(ctx, plan.ID, run.Term, driveNum); err != nil {
@@ -275,14 +275,14 @@ func (m *Moves) advancePlan(ctx context.Context, run *planRun, startedOnly bool)
 			m.checkInvalidations.StartCheck() // verify the data that was rebuilt without the lost drives
 		}
 	}
-	return blockedErr
+	return membershipErr
 }
 
 // finishRun records the end of a plan and deletes its saved progress.
 func (m *Moves) finishRun(ctx context.Context, run *planRun) {
 	m.updateStatus(run, func(job *health.Job) { job.State, job.Ended = health.JobDone, m.Now() })
 	m.mu.Lock()
-	m.current = nil
+	m.currentRun = nil
 	m.EndJob(run.job)
 	m.mu.Unlock()
 	if run.Loaded {
@@ -310,7 +310,7 @@ func (m *Moves) finishRun(ctx context.Context, run *planRun) {
 func (m *Moves) updateStatus(run *planRun, update func(*health.Job)) {
 	state := run.State
 	state.addCounts(&run.delegatedProgress)
-	run.meter.Mark(m.Now(), state.Done, state.Bytes)
+	run.rateMeter.Mark(m.Now(), state.Done, state.Bytes)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	job := &run.job
@@ -321,10 +321,10 @@ func (m *Moves) updateStatus(run *planRun, update func(*health.Job)) {
 	update(job)
 	job.Remaining = 0
 	if job.State == health.JobRunning {
-		run.meter.Fill(job, state.TotalBytes)
+		run.rateMeter.Fill(job, state.TotalBytes)
 	} else {
 		job.RegistersPerSecond, job.BytesPerSecond = 0, 0
-		run.meter = work.Meter{}
+		run.rateMeter = work.Meter{}
 	}
 }
 
@@ -334,13 +334,13 @@ func (m *Moves) loadProgress(ctx context.Context, run *planRun) error {
 		return nil
 	}
 	drives := m.Local()
-	for _, driveNum := range destinationsOf(publishedMoves(run.Plan.Moves, allLayouts)) {
+	for _, driveNum := range destinationsOf(publishedMoves(run.Plan.Moves, noLayoutLimit)) {
 		if drive, ok := m.Drive(driveNum); ok &&
 			!slices.ContainsFunc(drives, func(other node.Drive) bool { return other.Num() == driveNum }) {
 			drives = append(drives, drive)
 		}
 	}
-	loadedCopies := 0
+	drivesRead := 0
 	var failures []error
 	var furthestProgress moveProgress
 	for _, drive := range drives {
@@ -349,16 +349,16 @@ func (m *Moves) loadProgress(ctx context.Context, run *planRun) error {
 			failures = append(failures, err)
 			continue
 		}
-		if loadedCopies++; state.Plan == run.Plan.ID {
-			serial := max(state.Serial, furthestProgress.Serial)
+		if drivesRead++; state.Plan == run.Plan.ID {
+			maxSaveSerial := max(state.Serial, furthestProgress.Serial)
 			if furthestProgress.Plan == 0 || furthestProgress.isBehind(&state, run.Plan.Moves) {
 				furthestProgress = state
 			}
-			furthestProgress.Serial = serial
+			furthestProgress.Serial = maxSaveSerial
 		}
 	}
-	if loadedCopies == 0 {
-		return errors.Join(append(failures, errs.E("rebalance.loadProgress", errs.Unavailable, "no drive is online"))...)
+	if drivesRead == 0 {
+		return errors.Join(append(failures, errs.E("rebalance.loadProgress", errs.Unavailable, "failed to load the layout plan's progress: no drive is online"))...)
 	}
 	furthestProgress.Plan = run.Plan.ID
 	run.State, run.Loaded = furthestProgress, true
@@ -395,13 +395,13 @@ func destinationsOf(moves []placement.Move) (driveNums []uint16) {
 // progressDrives returns the drives that store the progress of the move job.
 func (m *Moves) progressDrives(run *planRun) []node.Drive {
 	drives := m.Local()
-	addedDrives := 0
+	addedDestinations := 0
 	for _, driveNum := range destinationsOf(run.State.Moves) {
-		if drive, ok := m.Drive(driveNum); ok && addedDrives < maxProgressDrives &&
+		if drive, ok := m.Drive(driveNum); ok && addedDestinations < maxProgressDrives &&
 			!slices.ContainsFunc(drives, func(other node.Drive) bool { return other.Num() == driveNum }) {
 			drives = append(drives, drive)
 			run.drivesWithSavedState[driveNum] = true
-			addedDrives++
+			addedDestinations++
 		}
 	}
 	return drives
@@ -453,13 +453,13 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 			m.updateStatus(run, func(job *health.Job) { job.State = health.JobPaused })
 			return errs.E(op, errs.Busy, "healing is paused")
 		}
-		if m.rebuilder.joinPending() {
+		if m.rebuilder.replacementMustJoin() {
 			m.AskJobs.Kick() // the replacement of a lost drive must join first
-			return errs.E(op, errs.Busy, "a drive is being replaced")
+			return errs.E(op, errs.Busy, "shard moves are waiting: a drive is being replaced")
 		}
 		if run.blocksPartitions() && work.Passed(m.Now(), run.lastAttempt, run.backoff()) {
 			m.AskJobs.Kick()
-			return errs.E(op, errs.Busy, "some partitions are blocked until they finish switching to new drives")
+			return errs.E(op, errs.Busy, "shard moves are waiting: some partitions are blocked until they finish switching to new drives")
 		}
 		var err error
 		if !m.shouldDelegateCopy(ctx, run, destinations) {
@@ -472,7 +472,7 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 		}
 	}
 	m.updateStatus(run, func(job *health.Job) { job.State, job.Phase = health.JobRunning, health.PhaseVerify })
-	if err := m.shardCopier.reconcile(ctx, job, func() bool { return m.rebuilder.joinPending() || m.PartitionsBlocked() }); err != nil {
+	if err := m.shardCopier.verifyDestinations(ctx, job, func() bool { return m.rebuilder.replacementMustJoin() || m.PartitionsBlocked() }); err != nil {
 		return err
 	}
 	if err := m.removeSourceRows(ctx, m.Layout(), run, true); err != nil {
@@ -505,7 +505,7 @@ func newMoveCopyJob(state *copyProgress, moves []placement.Move, destinations []
 		movedSlots[memberSlot{move.Partition, move.Position}] = true
 	}
 	job := &copyJob{state: state, destinations: make(map[uint16]node.Drive),
-		selectsMember: func(group placement.Group, pos int) bool { return movedSlots[memberSlot{group.Partition, pos}] }}
+		isTargetMember: func(group placement.Group, pos int) bool { return movedSlots[memberSlot{group.Partition, pos}] }}
 	for _, dest := range destinations {
 		job.destinations[dest.Num()] = dest
 	}
@@ -528,12 +528,12 @@ func (m *Moves) PartitionsBlocked() bool {
 	if !ok || plan.Elsewhere || !(&planRun{Plan: plan}).blocksPartitions() {
 		return false
 	}
-	run := m.current
+	run := m.currentRun
 	return run == nil || run.Plan.ID != plan.ID || work.Passed(m.Now(), run.lastAttempt, run.backoff())
 }
 
-// allLayouts is greater than every layout number.
-const allLayouts = ^uint64(0)
+// noLayoutLimit is greater than every layout number.
+const noLayoutLimit = ^uint64(0)
 
 // publishedMoves returns the moves that are published and are waiting for their shards. It includes
 // only moves published in layouts up to the given layout number.
@@ -565,14 +565,14 @@ func hashMoves(moves []placement.Move) uint64 {
 func (m *Moves) startWalk(ctx context.Context, run *planRun) error {
 	plan, ok := m.Plans.Plan()
 	if !ok || plan.ID != run.Plan.ID {
-		return errs.E("rebalance.startWalk", errs.Stale, "the plan has finished")
+		return errs.E("rebalance.startWalk", errs.Stale, "stopped moving shards: the layout plan is no longer in progress")
 	}
 	run.Plan = plan
 	state := &run.State
 	if state.Moves = publishedMoves(plan.Moves, state.Upto); state.Round != 0 && hashMoves(state.Moves) == state.Round {
 		return nil
 	}
-	state.Moves = publishedMoves(plan.Moves, allLayouts)
+	state.Moves = publishedMoves(plan.Moves, noLayoutLimit)
 	var maxLayout uint64
 	for _, move := range plan.Moves {
 		if move.State == placement.MovePublished {
@@ -587,7 +587,7 @@ func (m *Moves) startWalk(ctx context.Context, run *planRun) error {
 	online, _ := m.Members(layout)
 	for _, drive := range online {
 		if shards, _, err := drive.ShardUsage(ctx); err == nil {
-			if m.shardCopier.usesScopedWalks() {
+			if m.shardCopier.readsOnlyTargetPartitions() {
 				shards = shards * int64(len(state.Moves)) / int64(max(len(layout.PartitionsOf(drive.Num())), len(state.Moves), 1))
 			}
 			state.Total = max(state.Total, shards) // the best estimate of the number of registers
@@ -605,8 +605,8 @@ func (m *Moves) Running() (job health.Job, ok bool) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.current == nil {
+	if m.currentRun == nil {
 		return health.Job{Kind: health.KindMove, State: health.JobWaiting, Begun: time.Unix(0, plan.Begun), Moves: plan.Total, MovesDone: plan.Done}, ok
 	}
-	return m.current.job, true
+	return m.currentRun.job, true
 }

@@ -27,12 +27,12 @@ import (
 
 // fakeMoveControl is a fake MoveControl.
 type fakeMoveControl struct {
-	w             *world
-	mu            sync.Mutex // guards the fields below
-	plan          *rebalance.MovePlan
-	term          uint64
-	lastID        uint64
-	runsElsewhere bool
+	w               *world
+	mu              sync.Mutex // guards the fields below
+	plan            *rebalance.MovePlan
+	term            uint64
+	lastID          uint64
+	runsOnOtherNode bool
 	// failHook, if set, can make the named call fail before it has any effect.
 	failHook func(call string) error
 }
@@ -45,7 +45,7 @@ func (control *fakeMoveControl) Plan() (rebalance.MovePlan, bool) {
 	}
 	plan := *control.plan
 	plan.Moves, plan.Leaving = slices.Clone(plan.Moves), slices.Clone(plan.Leaving)
-	plan.Lost, plan.Elsewhere = control.w.Replaces.IsRetired, control.runsElsewhere
+	plan.Lost, plan.Elsewhere = control.w.Replaces.IsRetired, control.runsOnOtherNode
 	return plan, true
 }
 
@@ -120,8 +120,8 @@ func (control *fakeMoveControl) PublishMoves(
 			switch planned := control.findMove(move); {
 			case planned.State == placement.MovePlanned:
 				return errs.E("test", errs.Invalid, "a move was published before it had started")
-			case planned.State == placement.MoveBegun && control.assignsSuccessor(move):
-				if err := control.applySuccessor(move); err != nil {
+			case planned.State == placement.MoveBegun && control.replacesRemovedDestination(move):
+				if err := control.redirectPendingMove(move); err != nil {
 					return err
 				}
 			case planned.State == placement.MoveBegun:
@@ -431,7 +431,7 @@ func TestMoverResumesAfterFailureInAnyPhase(t *testing.T) {
 					return nil
 				}
 				if calls++; calls%2 == 1 && calls < 6 {
-					return errs.E("test", errs.Unavailable, "no leader")
+					return errs.E("test", errs.Unavailable, "simulated failure: the control plane has no leader")
 				}
 				return nil
 			}
@@ -602,15 +602,15 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 			w.Vanish(2, "key-006") // Also give healing some work to do.
 			w.Ask(3, "key-006")
 			w.Stop()
-			var mu sync.Mutex // guards opsUntilCrash and armed
-			opsUntilCrash, armed := rng.Int64N(maxOpsUntilCrash), false
+			var mu sync.Mutex // guards opsUntilCrash and crashEnabled
+			opsUntilCrash, crashEnabled := rng.Int64N(maxOpsUntilCrash), false
 			faultyFS := errorfs.Wrap(w.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
 					return nil
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				if !armed {
+				if !crashEnabled {
 					return nil
 				}
 				if opsUntilCrash--; opsUntilCrash < 0 {
@@ -624,7 +624,7 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 			w.Rewire(func(config *upkeep.Config) { config.Moves = control })
 			w.Healer.Parts.Moves.Batch = 3
 			mu.Lock()
-			armed = true
+			crashEnabled = true
 			mu.Unlock()
 			_ = w.Healer.Pass(context.Background())
 			for range 4 {
@@ -660,29 +660,29 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 	}
 }
 
-// delayedAccepts wraps the world's drives and delays the Accepts that reference the data of the
-// object "big" until release is closed.
-type delayedAccepts struct {
+// acceptDelayingDrives wraps the world's drives and delays the Accepts that reference the data of
+// the object "big" until release is closed.
+type acceptDelayingDrives struct {
 	*world
 	firstRequest chan *metadata.AcceptRequest
 	release      chan struct{}
 	once         sync.Once
 }
 
-type delayedAcceptDrive struct {
+type acceptDelayingDrive struct {
 	metadata.Replica
-	delayed *delayedAccepts
+	acceptDelayer *acceptDelayingDrives
 }
 
-func (o *delayedAccepts) Replica(driveNum uint16) (metadata.Replica, bool) {
+func (o *acceptDelayingDrives) Replica(driveNum uint16) (metadata.Replica, bool) {
 	replica, ok := o.World.Replica(driveNum)
-	return delayedAcceptDrive{replica, o}, ok
+	return acceptDelayingDrive{replica, o}, ok
 }
 
-func (d delayedAcceptDrive) Accept(ctx context.Context, request *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
+func (d acceptDelayingDrive) Accept(ctx context.Context, request *metadata.AcceptRequest) (*metadata.AcceptReply, error) {
 	if request.State.Current != nil && string(request.Address.Key) == "big" {
-		d.delayed.once.Do(func() { d.delayed.firstRequest <- request })
-		<-d.delayed.release
+		d.acceptDelayer.once.Do(func() { d.acceptDelayer.firstRequest <- request })
+		<-d.acceptDelayer.release
 	}
 	return d.Replica.Accept(ctx, request)
 }
@@ -697,11 +697,11 @@ func TestPinnedShardOfInFlightWriteIsNotLeftBehind(t *testing.T) {
 	w.Heal()
 	ctx := context.Background()
 	w.Settle() // No request may be in flight while the replicas are replaced below.
-	delayed := &delayedAccepts{world: w, firstRequest: make(chan *metadata.AcceptRequest, 1), release: make(chan struct{})}
-	release := sync.OnceFunc(func() { close(delayed.release) })
+	acceptDelayer := &acceptDelayingDrives{world: w, firstRequest: make(chan *metadata.AcceptRequest, 1), release: make(chan struct{})}
+	release := sync.OnceFunc(func() { close(acceptDelayer.release) })
 	// Release the write even if the test fails, because stopping the world waits for all writes.
 	defer release()
-	w.Meta.Replicas = delayed
+	w.Meta.Replicas = acceptDelayer
 	// Give the Runner its own client, like a separate process.
 	runnerClient := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now, SettleAfter: 50 * time.Millisecond})
 	w.Rewire(func(config *upkeep.Config) { config.Meta, config.Mover = runnerClient, runnerClient })
@@ -712,7 +712,7 @@ func TestPinnedShardOfInFlightWriteIsNotLeftBehind(t *testing.T) {
 		_, err := w.Store.Put(ctx, "bkt", "big", bytes.NewReader(content), object.PutOptions{Size: int64(len(content))})
 		done <- err
 	}()
-	request := <-delayed.firstRequest
+	request := <-acceptDelayer.firstRequest
 	layout := w.Control.Layout()
 	keyPartition := layout.PartitionOf(1, []byte("big"))
 	var moves []placement.Move

@@ -50,7 +50,9 @@ func (w *world) runnerWithDrive(driveNum uint16) *upkeep.Runner {
 	return upkeep.New(config)
 }
 
-func noLeaderError() error { return errs.E("test", errs.Unavailable, "no leader") }
+func noLeaderError() error {
+	return errs.E("test", errs.Unavailable, "simulated failure: the control plane has no leader")
+}
 
 // failCallsNamed returns a hook for fakeMoveControl.failHook that fails every call with the given
 // name.
@@ -97,7 +99,7 @@ func TestAnotherProcessResumesMoves(t *testing.T) {
 	}
 	savedProgress := firstRunner.Parts.Moves.Current().State
 	if !savedProgress.Walked || savedProgress.Round == 0 {
-		t.Fatalf("test setup: the first mover did not walk all registers: %+v", savedProgress)
+		t.Fatalf("test setup: the first process did not finish copying the moved shards: %+v", savedProgress)
 	}
 	plan, _ := control.Plan()
 	run := rebalance.NewPlanRun(plan)
@@ -109,7 +111,7 @@ func TestAnotherProcessResumesMoves(t *testing.T) {
 	}
 	if state := run.State; !state.Walked || state.Round != savedProgress.Round || state.Serial < savedProgress.Serial ||
 		len(state.Moves) != len(savedProgress.Moves) {
-		t.Errorf("the second mover starts with the state %+v, want the first mover's state %+v", state, savedProgress)
+		t.Errorf("the process that took over the plan starts with the progress %+v, want the first process's progress %+v", state, savedProgress)
 	}
 	control.failHook = nil
 	w.Healer = secondRunner
@@ -133,7 +135,7 @@ func TestSupersededMoverKeepsSavedProgress(t *testing.T) {
 		t.Fatal(err)
 	}
 	savedProgress := w.Healer.Parts.Moves.Current().State
-	control.runsElsewhere = true
+	control.runsOnOtherNode = true
 	if err := w.Healer.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -144,12 +146,12 @@ func TestSupersededMoverKeepsSavedProgress(t *testing.T) {
 	if !w.Healer.PlanOpen() {
 		t.Error("PlanOpen() = false while another process executes the plan")
 	}
-	control.runsElsewhere, control.failHook = false, nil
+	control.runsOnOtherNode, control.failHook = false, nil
 	plan, _ := control.Plan()
 	run := rebalance.NewPlanRun(plan)
 	if err := w.Healer.Parts.Moves.LoadProgress(ctx, run); err != nil || run.State.Round != savedProgress.Round ||
 		!run.State.Walked {
-		t.Errorf("the resumed mover starts with the state %+v, want %+v (error: %v)", run.State, savedProgress, err)
+		t.Errorf("the resumed move job starts with the progress %+v, want %+v (error: %v)", run.State, savedProgress, err)
 	}
 	w.runPlanToCompletion(control)
 	w.Same(want)
@@ -183,9 +185,9 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 	if err := w.Healer.Parts.Moves.StartWalk(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	walkHash, coveredMoves := run.State.Round, len(run.State.Moves)
+	movesHash, coveredMoves := run.State.Round, len(run.State.Moves)
 	if coveredMoves == 0 || coveredMoves != len(control.publishedMoves()) {
-		t.Fatalf("the shard copy covers %d moves, want all %d published moves", coveredMoves, len(control.publishedMoves()))
+		t.Fatalf("the shard copy phase includes %d moves, want all %d published moves", coveredMoves, len(control.publishedMoves()))
 	}
 	run.State.Walked = true
 	control.failHook = nil
@@ -196,8 +198,8 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 	if err := w.Healer.Parts.Moves.StartWalk(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	if run.State.Round != walkHash || len(run.State.Moves) != coveredMoves || !run.State.Walked {
-		t.Errorf("the shard copy for %d moves restarted with %d moves, want it to keep its progress", coveredMoves,
+	if run.State.Round != movesHash || len(run.State.Moves) != coveredMoves || !run.State.Walked {
+		t.Errorf("the shard copy phase for %d moves restarted with %d moves after more were published, want it to keep its progress", coveredMoves,
 			len(run.State.Moves))
 	}
 }
@@ -250,11 +252,11 @@ func TestBlockedPartitionsInterruptRebuild(t *testing.T) {
 	}
 	control.startPlan(w.drainMoves(2))
 	control.plan.Moves[0].State = placement.MoveBegun
-	control.runsElsewhere = true
+	control.runsOnOtherNode = true
 	if w.Healer.Parts.Moves.PartitionsBlocked() {
 		t.Error("PartitionsBlocked() = true although another process executes the plan")
 	}
-	control.runsElsewhere = false
+	control.runsOnOtherNode = false
 	for range 3 {
 		if err := w.Healer.Parts.Rebuilds.FillReplacement(context.Background(), rebuild,
 			w.Healer.Parts.Moves.PartitionsBlocked); err != nil {
@@ -308,18 +310,18 @@ func TestMovesDoNotWaitForDeadData(t *testing.T) {
 	}
 }
 
-// pauseReportingMover is a fake Mover that changes nothing. It records the batch sizes and reports
-// that each swap blocked its partitions for the duration pause.
-type pauseReportingMover struct {
+// blockTimeReportingMover is a fake Mover that changes nothing. It records the batch sizes and
+// reports that each swap blocked its partitions for the duration blockTime.
+type blockTimeReportingMover struct {
 	rebalance.Mover
-	pause      time.Duration
+	blockTime  time.Duration
 	rows       int
 	batchSizes []int
 }
 
-func (m *pauseReportingMover) Swap(_ context.Context, swap metadata.Swap) (metadata.SwapReport, error) {
+func (m *blockTimeReportingMover) Swap(_ context.Context, swap metadata.Swap) (metadata.SwapReport, error) {
 	m.batchSizes = append(m.batchSizes, len(swap.Groups))
-	report := metadata.SwapReport{Pause: m.pause, Rows: m.rows}
+	report := metadata.SwapReport{Pause: m.blockTime, Rows: m.rows}
 	for _, group := range swap.Groups {
 		report.Swapped = append(report.Swapped, group.Partition)
 	}
@@ -335,16 +337,16 @@ func TestBatchSizeAdaptsToPause(t *testing.T) {
 	control.startPlan(w.drainMoves(1))
 	plan, _ := control.Plan()
 	run := rebalance.NewPlanRun(plan)
-	mover := &pauseReportingMover{}
+	mover := &blockTimeReportingMover{}
 	w.Rewire(func(config *upkeep.Config) { config.Mover = mover })
 	layout := w.Control.Layout()
-	expectBatchSize := func(pause time.Duration, want int) {
+	expectBatchSize := func(blockTime time.Duration, want int) {
 		t.Helper()
-		mover.pause = pause
+		mover.blockTime = blockTime
 		moves, _ := w.Healer.Parts.Moves.NextMoves(layout, run, map[placement.Move]bool{}, false)
 		_, _ = w.Healer.Parts.Moves.SwapBatch(context.Background(), run, layout, moves)
 		if run.Size != want {
-			t.Errorf("after partitions were blocked for %v, the batch size is %d, want %d", pause, run.Size, want)
+			t.Errorf("after partitions were blocked for %v, the batch size is %d, want %d", blockTime, run.Size, want)
 		}
 	}
 	run.Size = 1
@@ -366,16 +368,16 @@ func TestBatchSizeAdaptsToPause(t *testing.T) {
 	}
 }
 
-// wedgingMover is a Mover that, while wedges is set, reports all partitions as left wedged, as
-// happens if too few drives respond.
+// wedgingMover is a Mover that, while leavesPartitionsWedged is set, reports all partitions as left
+// wedged, as happens if too few drives respond.
 type wedgingMover struct {
 	rebalance.Mover
-	wedges   bool
-	timeouts []time.Duration // the timeout of each call
+	leavesPartitionsWedged bool
+	timeouts               []time.Duration // the timeout of each call
 }
 
 func (m *wedgingMover) Swap(ctx context.Context, swap metadata.Swap) (metadata.SwapReport, error) {
-	if !m.wedges {
+	if !m.leavesPartitionsWedged {
 		return m.Mover.Swap(ctx, swap)
 	}
 	m.timeouts = append(m.timeouts, swap.Patience)
@@ -415,7 +417,7 @@ func TestSkippedBlockedPartitionsAreRetried(t *testing.T) {
 	w.Heal()
 	control := w.installFakeMoveControl()
 	control.startPlan(w.drainMoves(1))
-	mover := &wedgingMover{Mover: w.Healer.Config.Mover, wedges: true}
+	mover := &wedgingMover{Mover: w.Healer.Config.Mover, leavesPartitionsWedged: true}
 	w.Rewire(func(config *upkeep.Config) { config.Mover = mover })
 	runAndCountAttempts := func() int {
 		t.Helper()
@@ -436,7 +438,7 @@ func TestSkippedBlockedPartitionsAreRetried(t *testing.T) {
 	w.jobsRequested()
 	mover.assertTimeoutsDoubled(t, w.Healer)
 	if runAndCountAttempts() > 0 || w.jobsRequested() {
-		t.Error("the mover still retries immediately after the limit, want it to back off")
+		t.Error("the move job still retries blocked partitions immediately after MaxImmediateRetries attempts, want it to back off")
 	}
 	for i := range 5 {
 		backoff := rebalance.BlockedRetryInterval << min(i, rebalance.MaxBackoffDoublings)
@@ -451,9 +453,9 @@ func TestSkippedBlockedPartitionsAreRetried(t *testing.T) {
 	}
 	w.Healer.Trigger()
 	if count := runAndCountAttempts(); count == 0 {
-		t.Error("the mover stays in backoff although a drive may have returned")
+		t.Error("the move job did not retry blocked partitions after Trigger, want it to end its backoff")
 	}
-	mover.wedges = false
+	mover.leavesPartitionsWedged = false
 	w.runPlanToCompletion(control)
 	w.Same(want)
 }
@@ -466,7 +468,7 @@ func TestReplacementRetriesBlockedPartitions(t *testing.T) {
 	want := w.Fill(12)
 	w.Heal()
 	w.Replace(1, 7)
-	mover := &wedgingMover{Mover: w.Healer.Config.Mover, wedges: true}
+	mover := &wedgingMover{Mover: w.Healer.Config.Mover, leavesPartitionsWedged: true}
 	w.Rewire(func(config *upkeep.Config) { config.Mover = mover })
 	w.jobsRequested()
 	for i := range 6 {
@@ -478,7 +480,7 @@ func TestReplacementRetriesBlockedPartitions(t *testing.T) {
 		}
 	}
 	mover.assertTimeoutsDoubled(t, w.Healer)
-	mover.wedges = false
+	mover.leavesPartitionsWedged = false
 	w.Rebuilt()
 	w.Heal()
 	w.Same(want)

@@ -12,8 +12,8 @@ import (
 	"github.com/ostraka/ostraka/upkeep/rebalance"
 )
 
-// abandonedID is the ID of a replacement that a forced removal has canceled.
-const abandonedID = 99
+// abandonedReplacementID is the ID of a replacement that a forced removal has canceled.
+const abandonedReplacementID = 99
 
 // wedgePartition starts a new term of a transition, which wedges a partition on some drives and
 // then stops.
@@ -41,14 +41,14 @@ func TestReplacementsUnblockPartitionsThatOtherTransitionsHaveWedged(t *testing.
 		wedgedBy   map[uint16]uint64 // by survivor
 	}{
 		"each replacement has wedged one survivor":              {[]uint16{1, 2}, map[uint16]uint64{3: 10, 4: 11}},
-		"an abandoned replacement has wedged one survivor":      {[]uint16{1, 2}, map[uint16]uint64{3: abandonedID, 4: 11}},
-		"an abandoned replacement has wedged the only survivor": {[]uint16{1, 2, 3}, map[uint16]uint64{4: abandonedID}},
+		"an abandoned replacement has wedged one survivor":      {[]uint16{1, 2}, map[uint16]uint64{3: abandonedReplacementID, 4: 11}},
+		"an abandoned replacement has wedged the only survivor": {[]uint16{1, 2, 3}, map[uint16]uint64{4: abandonedReplacementID}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
 			smallContent := w.Put("small", 100)
 			loss := w.loseDrives(tc.lostDrives...)
-			loss.drives, loss.abandoned = tc.lostDrives, []uint64{abandonedID}
+			loss.lostDrives, loss.abandonedIDs = tc.lostDrives, []uint64{abandonedReplacementID}
 			for partition := range w.Control.Layout().Partitions() {
 				for driveNum, id := range tc.wedgedBy {
 					w.wedgePartition(id, partition, driveNum)
@@ -79,8 +79,8 @@ func TestPlanUnblocksAnAbandonedPartitionWhileItsShardsMove(t *testing.T) {
 	w.Down[group.Drives[1]].Store(true)
 	w.forceRemove(control, group.Drives[1])
 	w.Replaces.Terms = map[uint64]uint64{}
-	w.wedgePartition(abandonedID, group.Partition, nonMembers[0], group.Drives[2], group.Drives[3])
-	loss.abandoned, control.plan.Abandoned = []uint64{abandonedID}, []uint64{abandonedID}
+	w.wedgePartition(abandonedReplacementID, group.Partition, nonMembers[0], group.Drives[2], group.Drives[3])
+	loss.abandonedIDs, control.plan.Abandoned = []uint64{abandonedReplacementID}, []uint64{abandonedReplacementID}
 	w.runPlanToCompletion(control)
 	w.Reads("large", largeContent)
 	w.Reads("large", w.Put("large", 100))
@@ -110,9 +110,9 @@ func TestFailedTakeoverOfAnAbandonedPartitionIsRetriedImmediately(t *testing.T) 
 	w := newWorldOf(t, object.Unversioned, 5)
 	control := w.installFakeMoveControl()
 	control.startPlan(w.drainMoves(1)[:1])
-	control.plan.Abandoned = []uint64{abandonedID}
+	control.plan.Abandoned = []uint64{abandonedReplacementID}
 	w.Rewire(func(config *upkeep.Config) {
-		config.Mover = &wedgeOnceMover{wedgingMover{Mover: config.Mover, wedges: true}}
+		config.Mover = &wedgeOnceMover{wedgingMover{Mover: config.Mover, leavesPartitionsWedged: true}}
 	})
 	w.jobsRequested()
 	if err := w.Healer.Parts.Moves.Work(t.Context(), false); err != nil || !w.jobsRequested() {
@@ -129,20 +129,20 @@ func TestPlanAndRebuildFinishTogetherAfterAnAbandonedReplacement(t *testing.T) {
 	loss, control := w.loseDrives(1), w.installFakeMoveControl()
 	w.Down[2].Store(true)
 	w.forceRemove(control, 2)
-	loss.abandoned = []uint64{abandonedID}
+	loss.abandonedIDs = []uint64{abandonedReplacementID}
 	layout := w.Control.Layout()
 	for _, partition := range layout.PartitionsOf(2) {
-		w.wedgePartition(abandonedID, partition,
+		w.wedgePartition(abandonedReplacementID, partition,
 			slices.DeleteFunc(slices.Clone(layout.Group(partition).Drives), w.Replaces.IsRetired)...)
 	}
 	w.Check()
 	if replacements := w.Replaces.List(); len(replacements) != 1 || !replacements[0].Joined {
-		t.Fatalf("test setup: the open replacements are %+v, want one that has joined and is blocked", replacements)
+		t.Fatalf("test setup: the unfinished replacements are %+v, want one whose new drive has joined its partitions but cannot finish rebuilding", replacements)
 	}
 	movesOffReplacement := slices.DeleteFunc(w.drainMoves(10),
 		func(move placement.Move) bool { return move.To == 2 || layout.Group(move.Partition).Position(2) >= 0 })
 	control.startPlan(append(w.drainMoves(2), movesOffReplacement[0]), 2)
-	control.plan.Abandoned = loss.abandoned
+	control.plan.Abandoned = loss.abandonedIDs
 	w.runPlanToCompletion(control)
 	w.Rebuilt()
 	w.Same(want)

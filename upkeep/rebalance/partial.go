@@ -19,15 +19,15 @@ import (
 const doctorHint = "; see `ostraka doctor`"
 
 var (
-	errNotJoined = errs.E("rebalance.joinPartitions", errs.Unavailable,
+	errPartitionsNotReassigned = errs.E("rebalance.joinPartitions", errs.Unavailable,
 		"some partitions could not be reassigned yet: too few of their drives respond"+doctorHint)
-	errNoReadQuorum = errs.E("rebalance.copyNextPage", errs.Unavailable, "some partitions have no read quorum"+doctorHint)
+	errNoReadQuorum = errs.E("rebalance.copyNextPage", errs.Unavailable, "cannot copy shards: some partitions have no read quorum"+doctorHint)
 )
 
-// findsAllRecords reports whether a walk without the offline drives finds every record that still
+// canFindAllRecords reports whether a walk without the offline drives finds every record that still
 // exists. Each partition needs a read quorum, to which empty drives do not count, or all of its
 // surviving members.
-func (f *Filler) findsAllRecords(layout *placement.Layout, offline, emptyDrives []uint16) bool {
+func (f *Filler) canFindAllRecords(layout *placement.Layout, offline, emptyDrives []uint16) bool {
 	unusable := func(driveNum uint16) bool {
 		return slices.Contains(offline, driveNum) || slices.Contains(emptyDrives, driveNum)
 	}
@@ -69,7 +69,7 @@ func (r *Rebuilds) rebuildPartitionsWithQuorum(ctx context.Context, rebuild *reb
 	}
 	job := &copyJob{state: &rebuild.state.copyProgress, destinations: map[uint16]node.Drive{dest.Num(): dest},
 		publishProgress: func() { r.updateStatus(rebuild, func(*health.Job) {}) }}
-	for !progress.Walked && !r.Paused() && !r.joinPending() && !shouldYield() {
+	for !progress.Walked && !r.Paused() && !r.replacementMustJoin() && !shouldYield() {
 		layout := r.Layout()
 		online, offline := r.Members(layout)
 		page, err := sweep.Read(ctx, r.Env, layout, online, progress.After.Address(), nil)

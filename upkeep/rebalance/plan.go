@@ -39,11 +39,11 @@ func (p *MovePlan) pendingMoves() []placement.PlannedMove {
 	return slices.Concat(started, movesFromLostDrives, otherMoves)
 }
 
-// canStart reports whether a move can start now. Normally that requires that no shards of the
-// partition are moving. However, the move may replace a force-removed member if that member was
+// layoutAllowsMove reports whether a move can start now. Normally that requires that no shards of
+// the partition are moving. However, the move may replace a force-removed member if that member was
 // still receiving shards, or if the shards might wait for the move: the partition has no write
 // quorum, or an abandoned replacement may have blocked it.
-func (p *MovePlan) canStart(layout *placement.Layout, move placement.Move) bool {
+func (p *MovePlan) layoutAllowsMove(layout *placement.Layout, move placement.Move) bool {
 	group := layout.Group(move.Partition)
 	if group.Former == nil {
 		return layout.MayMove(move) == nil

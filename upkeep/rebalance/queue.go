@@ -18,14 +18,14 @@ import (
 const (
 	// A batch has at most maxBatchShards shards and about maxBatchBytes bytes, which a drive can
 	// buffer. The batches of all queues have about maxQueuedBytes together. A larger shard than
-	// maxSmallShard is written on its own.
-	maxBatchShards = 128
-	maxBatchBytes  = 32 << 20
-	maxQueuedBytes = 128 << 20
-	maxSmallShard  = 1<<20 + 2*erasure.Align
-	// smallShardDepth is the number of small shards that are fetched at a time for one drive. They
-	// wait for seeks on the source drives, not for the destination.
-	smallShardDepth = 8
+	// maxBatchedShardBytes is written on its own.
+	maxBatchShards       = 128
+	maxBatchBytes        = 32 << 20
+	maxQueuedBytes       = 128 << 20
+	maxBatchedShardBytes = 1<<20 + 2*erasure.Align
+	// smallShardConcurrency is the number of small shards that are fetched at a time for one drive.
+	// They wait for seeks on the source drives, not for the destination.
+	smallShardConcurrency = 8
 	// maxActiveQueues limits the drives that one job fills at a time, and so its memory.
 	maxActiveQueues = 8
 )
@@ -52,27 +52,29 @@ func (f *Filler) newChunkTask(
 	return &chunkTask{shard, err}
 }
 
-func (t *chunkTask) size() int64 { return erasure.ShardFileSize(t.Chunk.Profile, t.Chunk.Size) }
+func (t *chunkTask) shardFileSize() int64 {
+	return erasure.ShardFileSize(t.Chunk.Profile, t.Chunk.Size)
+}
 
 // runChunkTasks ensures that the destination drives have intact shards for all tasks. Each drive
 // has its own queue.
 func (f *Filler) runChunkTasks(ctx context.Context, job *copyJob, layout *placement.Layout, tasks []*chunkTask) {
-	var mu sync.Mutex // guards fill and the errors of the tasks
+	var mu sync.Mutex // guards job and the errors of the tasks
 	runBatch := func(batch []*chunkTask) {
 		shards := make([]*heal.NewShard, len(batch))
 		for i, task := range batch {
 			shards[i] = &task.NewShard
 		}
-		f.shardRepairer.WriteBatch(ctx, shards, smallShardDepth)
+		f.shardRepairer.WriteBatch(ctx, shards, smallShardConcurrency)
 		work.Each(f.Concurrency, batch, func(task *chunkTask) {
-			written, err := f.finishChunk(ctx, layout, task)
+			written, err := f.verifyOrRepairShard(ctx, layout, task)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				*task.err = err
 			} else if written {
 				job.state.Shards++
-				job.state.Bytes += task.size()
+				job.state.Bytes += task.shardFileSize()
 			}
 			job.publishProgress()
 		})
@@ -83,26 +85,26 @@ func (f *Filler) runChunkTasks(ctx context.Context, job *copyJob, layout *placem
 		queues[driveNum] = append(queues[driveNum], task)
 	}
 	work.Each(maxActiveQueues, slices.Sorted(maps.Keys(queues)), func(driveNum uint16) {
-		var large [][]*chunkTask
+		var largeShardBatches [][]*chunkTask
 		var batch []*chunkTask
 		var size int64
-		maxSize := int64(min(maxBatchBytes, maxQueuedBytes/min(len(queues), maxActiveQueues)))
+		batchByteLimit := int64(min(maxBatchBytes, maxQueuedBytes/min(len(queues), maxActiveQueues)))
 		for _, task := range queues[driveNum] {
-			if task.size() > maxSmallShard {
-				large = append(large, []*chunkTask{task})
-			} else if batch, size = append(batch, task), size+task.size(); len(batch) == maxBatchShards || size >= maxSize {
+			if task.shardFileSize() > maxBatchedShardBytes {
+				largeShardBatches = append(largeShardBatches, []*chunkTask{task})
+			} else if batch, size = append(batch, task), size+task.shardFileSize(); len(batch) == maxBatchShards || size >= batchByteLimit {
 				runBatch(batch)
 				batch, size = nil, 0
 			}
 		}
 		runBatch(batch)
-		work.Each(f.QueueDepth(job.destinations[driveNum]), large, runBatch)
+		work.Each(f.QueueDepth(job.destinations[driveNum]), largeShardBatches, runBatch)
 	})
 }
 
-// finishChunk verifies or repairs a shard, unless its batch has written it. It reports whether the
-// shard is new.
-func (f *Filler) finishChunk(ctx context.Context, layout *placement.Layout, task *chunkTask) (written bool, err error) {
+// verifyOrRepairShard verifies or repairs a shard, unless its batch has written it. It reports
+// whether the shard is new.
+func (f *Filler) verifyOrRepairShard(ctx context.Context, layout *placement.Layout, task *chunkTask) (written bool, err error) {
 	shard := &task.Shards[task.Index]
 	if shard.Good {
 		return true, nil
@@ -115,7 +117,7 @@ func (f *Filler) finishChunk(ctx context.Context, layout *placement.Layout, task
 	if errors.Is(err, heal.ErrLost) {
 		// The record may have changed since it was read. Only RepairRecord, which rereads it,
 		// reports a loss.
-		return false, errs.E("rebalance.finishChunk", errs.Unavailable, "too few shards were found; will reread the object's metadata in case it has changed")
+		return false, errs.E("rebalance.verifyOrRepairShard", errs.Unavailable, "too few shards were found; will reread the object's metadata in case it has changed")
 	} else if err != nil {
 		return false, err
 	}

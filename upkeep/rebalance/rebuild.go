@@ -47,14 +47,15 @@ type rebuildJob struct {
 	Term uint64 // 0 until this process has taken over the replacement
 	// time of the last attempt to make the new drive a member; guarded by Rebuilds.mu
 	lastAttempt time.Time
-	// The wedged field is true if an unfinished membership change has left partitions blocked. The
-	// failedAttempts field counts the failed attempts since then. Both are guarded by Rebuilds.mu.
-	wedged         bool
-	failedAttempts int
-	state          rebuildState
-	loaded         bool // the state field has been loaded from the replacement drive
-	meter          work.Meter
-	job            health.Job // guarded by Rebuilds.mu
+	// The leftPartitionsBlocked field is true if an unfinished membership change has left
+	// partitions blocked. The failedAttempts field counts the failed attempts since then. Both are
+	// guarded by Rebuilds.mu.
+	leftPartitionsBlocked bool
+	failedAttempts        int
+	state                 rebuildState
+	stateLoaded           bool // the state field has been loaded from the replacement drive
+	rateMeter             work.Meter
+	job                   health.Job // guarded by Rebuilds.mu
 }
 
 // Rebuilds runs the replacements whose new drive is local.
@@ -139,12 +140,12 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 			r.Logger.Info("a drive rebuild is blocked; will retry", "drive", rebuild.Replacement.New, "err", err)
 			r.updateStatus(rebuild, func(job *health.Job) { job.State, job.LastErr = health.JobWaiting, err.Error() })
 		}
-		if errors.Is(err, errNotJoined) || errors.Is(err, errNoReadQuorum) || rebuild.wedged {
+		if errors.Is(err, errPartitionsNotReassigned) || errors.Is(err, errNoReadQuorum) || rebuild.leftPartitionsBlocked {
 			awaitingQuorum = append(awaitingQuorum, rebuild)
 		}
 		return err == nil
 	}
-	var joined []*rebuildJob
+	var joinedRebuilds []*rebuildJob
 	for _, rebuild := range jobs {
 		r.checkInvalidations.TaintAway(rebuild.Replacement.New)
 		r.updateStatus(rebuild, func(*health.Job) { rebuild.lastAttempt = r.Now() })
@@ -153,7 +154,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 			continue
 		}
 		if runStep(rebuild, r.startRebuild) {
-			joined = append(joined, rebuild)
+			joinedRebuilds = append(joinedRebuilds, rebuild)
 			continue
 		}
 		r.mu.Lock()
@@ -162,7 +163,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 		}
 		r.mu.Unlock()
 	}
-	for _, rebuild := range joined {
+	for _, rebuild := range joinedRebuilds {
 		if ctx.Err() == nil {
 			runStep(rebuild, func(ctx context.Context, rebuild *rebuildJob) error {
 				return r.copyToReplacement(ctx, rebuild, shouldYield)
@@ -180,7 +181,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 
 // updateStatus updates the status of a rebuild.
 func (r *Rebuilds) updateStatus(rebuild *rebuildJob, update func(*health.Job)) {
-	rebuild.meter.Mark(r.Now(), rebuild.state.Done, rebuild.state.Bytes)
+	rebuild.rateMeter.Mark(r.Now(), rebuild.state.Done, rebuild.state.Bytes)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	state := &rebuild.state
@@ -188,10 +189,10 @@ func (r *Rebuilds) updateStatus(rebuild *rebuildJob, update func(*health.Job)) {
 	update(&rebuild.job)
 	rebuild.job.Remaining = 0
 	if rebuild.job.State == health.JobRunning {
-		rebuild.meter.Fill(&rebuild.job, state.TotalBytes)
+		rebuild.rateMeter.Fill(&rebuild.job, state.TotalBytes)
 	} else {
 		rebuild.job.RegistersPerSecond, rebuild.job.BytesPerSecond = 0, 0
-		rebuild.meter = work.Meter{}
+		rebuild.rateMeter = work.Meter{}
 	}
 }
 
@@ -199,14 +200,14 @@ func (r *Rebuilds) updateStatus(rebuild *rebuildJob, update func(*health.Job)) {
 func (r *Rebuilds) startRebuild(ctx context.Context, rebuild *rebuildJob) error {
 	const op = "rebalance.startRebuild"
 	if r.InService(rebuild.Replacement.Old) {
-		return errs.E(op, errs.Busy, "the drive being replaced is still in service")
+		return errs.E(op, errs.Busy, "cannot start the rebuild: the drive being replaced is still in service")
 	}
 	r.NewPass()
 	dest, ok := r.Drive(rebuild.Replacement.New)
 	if !ok {
-		return errs.E(op, errs.Unavailable, "the new drive is not in service")
+		return errs.E(op, errs.Unavailable, "cannot copy shards: the new drive is not in service")
 	}
-	if !rebuild.loaded {
+	if !rebuild.stateLoaded {
 		if err := r.loadProgress(ctx, rebuild, dest); err != nil {
 			return errs.Wrap(op, err)
 		}
@@ -228,15 +229,15 @@ func (r *Rebuilds) startRebuild(ctx context.Context, rebuild *rebuildJob) error 
 // retriesImmediately reports whether to retry the membership change immediately. The caller must
 // hold Rebuilds.mu.
 func (j *rebuildJob) retriesImmediately() bool {
-	return j.wedged && j.failedAttempts <= maxImmediateRetries
+	return j.leftPartitionsBlocked && j.failedAttempts <= maxImmediateRetries
 }
 
 // joinRetryInterval is the interval between attempts to make a replacement drive a member, while
 // other replacement drives are being filled.
 const joinRetryInterval = time.Minute
 
-// joinPending reports whether a replacement drive is due for an attempt to join.
-func (r *Rebuilds) joinPending() bool {
+// replacementMustJoin reports whether a replacement drive is due for an attempt to join.
+func (r *Rebuilds) replacementMustJoin() bool {
 	replacements, now := r.Replacements(), r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -253,7 +254,7 @@ func (r *Rebuilds) copyToReplacement(ctx context.Context, rebuild *rebuildJob, s
 	const op = "rebalance.copyToReplacement"
 	dest, ok := r.Drive(rebuild.Replacement.New)
 	if !ok {
-		return errs.E(op, errs.Unavailable, "the new drive is not in service")
+		return errs.E(op, errs.Unavailable, "cannot copy shards: the new drive is not in service")
 	}
 	job := &copyJob{state: &rebuild.state.copyProgress,
 		destinations:    map[uint16]node.Drive{rebuild.Replacement.New: dest},
@@ -265,11 +266,11 @@ func (r *Rebuilds) copyToReplacement(ctx context.Context, rebuild *rebuildJob, s
 			r.updateStatus(rebuild, func(job *health.Job) { job.State = health.JobPaused })
 			return nil
 		}
-		if r.joinPending() {
+		if r.replacementMustJoin() {
 			r.AskJobs.Kick() // another replacement must join first
 			return nil
 		}
-		rebuild.state.OnlyFailure = rebuild.state.OnlyFailure && r.isOnlyFailure(ctx, job)
+		rebuild.state.OnlyFailure = rebuild.state.OnlyFailure && r.isOnlyIncompleteDrive(ctx, job)
 		if err := r.shardCopier.copyNextPage(ctx, job); err != nil {
 			return errs.Wrap(op, err)
 		}
@@ -282,7 +283,7 @@ func (r *Rebuilds) copyToReplacement(ctx context.Context, rebuild *rebuildJob, s
 		return nil
 	}
 	r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Phase, job.LastErr = health.JobRunning, health.PhaseVerify, "" })
-	if err := r.shardCopier.reconcile(ctx, job, func() bool { return shouldYield() || r.joinPending() }); err != nil {
+	if err := r.shardCopier.verifyDestinations(ctx, job, func() bool { return shouldYield() || r.replacementMustJoin() }); err != nil {
 		return errs.Wrap(op, err)
 	}
 	rebuild.state.Verified = true
@@ -329,7 +330,7 @@ func (r *Rebuilds) loadProgress(ctx context.Context, rebuild *rebuildJob, dest n
 	if err := work.Save(ctx, dest, work.JobRebuild, &state); err != nil {
 		return err
 	}
-	rebuild.state, rebuild.loaded = state, true
+	rebuild.state, rebuild.stateLoaded = state, true
 	return nil
 }
 
@@ -346,7 +347,7 @@ func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) erro
 		if len(remaining) == 0 {
 			break
 		}
-		report, err := r.swapPartitions(ctx, rebuild, layout, remaining[:min(len(remaining), r.Batch)])
+		report, err := r.replaceMemberInPartitions(ctx, rebuild, layout, remaining[:min(len(remaining), r.Batch)])
 		if err != nil {
 			r.markBlocked(rebuild)
 			return err
@@ -362,11 +363,11 @@ func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) erro
 			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blockedPartitions)+doctorHint)
 	}
 	r.mu.Lock()
-	rebuild.wedged, rebuild.failedAttempts = false, 0
+	rebuild.leftPartitionsBlocked, rebuild.failedAttempts = false, 0
 	r.mu.Unlock()
 	if len(skipped) > 0 {
 		rebuild.Term = 0
-		return errNotJoined
+		return errPartitionsNotReassigned
 	}
 	if err := r.Control.FinishMembership(ctx, rebuild.Replacement.ID, rebuild.Term); err != nil {
 		return err
@@ -383,14 +384,14 @@ func (r *Rebuilds) markBlocked(rebuild *rebuildJob) {
 	rebuild.Term = 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !rebuild.wedged {
-		rebuild.wedged, rebuild.failedAttempts = true, 0
+	if !rebuild.leftPartitionsBlocked {
+		rebuild.leftPartitionsBlocked, rebuild.failedAttempts = true, 0
 	}
 }
 
-// swapPartitions makes the replacement drive a member of the given partitions. Partitions that are
-// skipped for lack of drives are not an error.
-func (r *Rebuilds) swapPartitions(
+// replaceMemberInPartitions makes the replacement drive a member of the given partitions.
+// Partitions that are skipped for lack of drives are not an error.
+func (r *Rebuilds) replaceMemberInPartitions(
 	ctx context.Context, rebuild *rebuildJob, layout *placement.Layout, partitions []uint32,
 ) (report metadata.SwapReport, err error) {
 	swap := metadata.Swap{Transition: rebuild.Replacement.ID, Term: rebuild.Term, Old: rebuild.Replacement.Old,
@@ -398,10 +399,10 @@ func (r *Rebuilds) swapPartitions(
 		Publish: func(ctx context.Context, partitions []uint32) error {
 			return r.Control.PublishSwap(ctx, rebuild.Replacement.ID, rebuild.Term, partitions)
 		}}
-	losses, localReplacements := r.Losses(), r.Replacements()
-	swap.Lost, swap.Superseded = losses.AcceptedAsLost, losses.SupersededAttempts(layout)
+	acceptedDataLosses, localReplacements := r.Losses(), r.Replacements()
+	swap.Lost, swap.Superseded = acceptedDataLosses.AcceptedAsLost, acceptedDataLosses.SupersededAttempts(layout)
 	swap.Yield = func(group placement.Group) bool {
-		return losses.MustYield(rebuild.ID, group) || slices.ContainsFunc(localReplacements, func(replacement Replacement) bool {
+		return acceptedDataLosses.MustYield(rebuild.ID, group) || slices.ContainsFunc(localReplacements, func(replacement Replacement) bool {
 			return replacement.ID < rebuild.ID && group.Position(replacement.Old) >= 0
 		})
 	}
@@ -410,7 +411,7 @@ func (r *Rebuilds) swapPartitions(
 	}
 	r.mu.Lock()
 	failedAttempts := 0
-	if rebuild.wedged {
+	if rebuild.leftPartitionsBlocked {
 		failedAttempts = rebuild.failedAttempts
 	}
 	r.mu.Unlock()
@@ -424,7 +425,7 @@ func (r *Rebuilds) swapPartitions(
 	case len(report.Skipped) == len(partitions) && ctx.Err() == nil:
 		return report, nil
 	case err == nil && r.Layout().Number() <= layout.Number():
-		err = errs.E("rebalance.swapPartitions", errs.Unavailable, "this node has not received the new layout yet")
+		err = errs.E("rebalance.replaceMemberInPartitions", errs.Unavailable, "cannot continue reassigning partitions: this node has not received the new layout yet")
 	}
 	return report, err
 }

@@ -15,18 +15,19 @@ import (
 
 // postRebuildCheck is the check that a drive's rebuild has requested, if any.
 type postRebuildCheck struct {
-	requested, full bool
-	previous        time.Time // when the newest check at the time of the request began
+	requested, fullCheck bool
+	previousCheckStart   time.Time // when the newest check at the time of the request began
 }
 
-// isOnlyFailure reports whether the drive is the only one that is missing shards, and all data has
-// parity. Otherwise, a later chunk may have no shard row left by which a walk could find it.
-func (r *Rebuilds) isOnlyFailure(ctx context.Context, job *copyJob) bool {
+// isOnlyIncompleteDrive reports whether the drive is the only one that is missing shards, and all
+// data has parity. Otherwise, a later chunk may have no shard row left by which a walk could find
+// it.
+func (r *Rebuilds) isOnlyIncompleteDrive(ctx context.Context, job *copyJob) bool {
 	layout := r.Layout()
 	_, offline := r.Members(layout)
-	return r.shardCopier.usesScopedWalks() && len(offline) == 0 && layout.Profile().Parity > 0 && layout.Reduced().Parity > 0 &&
+	return r.shardCopier.readsOnlyTargetPartitions() && len(offline) == 0 && layout.Profile().Parity > 0 && layout.Reduced().Parity > 0 &&
 		layout.FirstWidth() == layout.N() && // The profile before a widening is unknown.
-		!slices.ContainsFunc(r.shardCopier.scopeOf(job, layout).online, func(drive node.Drive) bool {
+		!slices.ContainsFunc(r.shardCopier.scopeOf(job, layout).onlineDrives, func(drive node.Drive) bool {
 			rebuilding, err := r.Incomplete(ctx, drive)
 			return job.destinations[drive.Num()] == nil && (rebuilding || err != nil)
 		})
@@ -34,9 +35,9 @@ func (r *Rebuilds) isOnlyFailure(ctx context.Context, job *copyJob) bool {
 
 // requestCheck requests the check that follows the rebuild of a drive.
 func (r *Rebuilds) requestCheck(driveNum uint16, state *rebuildState) {
-	previous, partialCheckSuffices := r.LastCheck()
-	full := !state.OnlyFailure || state.Bad > state.Repaired || !partialCheckSuffices
-	if r.postRebuildChecks[driveNum] = (postRebuildCheck{true, full, previous}); !full {
+	previousCheckStart, partialCheckSuffices := r.LastCheck()
+	fullCheck := !state.OnlyFailure || state.Bad > state.Repaired || !partialCheckSuffices
+	if r.postRebuildChecks[driveNum] = (postRebuildCheck{true, fullCheck, previousCheckStart}); !fullCheck {
 		r.checkInvalidations.TaintAway(driveNum)
 		r.AskJobs.Kick()
 		return
@@ -49,20 +50,20 @@ func (r *Rebuilds) requestCheck(driveNum uint16, state *rebuildState) {
 // rebuilds whose request has taken effect. After a start, the list of open replacements may be
 // incomplete.
 func (r *Rebuilds) UpdateOwedChecks(ctx context.Context) {
-	open := r.Replacements()
+	openReplacements := r.Replacements()
 	for _, drive := range r.Local() {
 		driveNum := drive.Num()
 		var state rebuildState
-		switch check, known := r.postRebuildChecks[driveNum]; {
-		case slices.ContainsFunc(open, func(replacement Replacement) bool { return replacement.New == driveNum }):
+		switch check, stateLoaded := r.postRebuildChecks[driveNum]; {
+		case slices.ContainsFunc(openReplacements, func(replacement Replacement) bool { return replacement.New == driveNum }):
 			delete(r.postRebuildChecks, driveNum) // It may finish although FinishReplace reports an error.
-		case !known && r.Load(ctx, drive, work.JobRebuild, &state) == nil:
+		case !stateLoaded && r.Load(ctx, drive, work.JobRebuild, &state) == nil:
 			if r.postRebuildChecks[driveNum] = (postRebuildCheck{}); state.Verified {
 				r.requestCheck(driveNum, &state)
 			}
 		case check.requested:
-			begun, _ := r.LastCheck()
-			if reason, _ := r.checkInvalidations.Why(); reason == "" && !r.checkInvalidations.Wanted() && (!check.full || !begun.Equal(check.previous)) &&
+			lastCheckStart, _ := r.LastCheck()
+			if reason, _ := r.checkInvalidations.Why(); reason == "" && !r.checkInvalidations.Wanted() && (!check.fullCheck || !lastCheckStart.Equal(check.previousCheckStart)) &&
 				drive.SetJob(ctx, work.JobRebuild, nil) == nil {
 				r.postRebuildChecks[driveNum] = postRebuildCheck{}
 			}

@@ -16,8 +16,8 @@ func TestRestartDoesNotRepeatTheCheckAfterARebuild(t *testing.T) {
 	w.Replace(1, 6)
 	ctx, interrupt := context.WithCancel(t.Context())
 	check := w.Healer.Parts.Check
-	update := check.RequestsSaved
-	check.RequestsSaved = func(ctx context.Context) { update(ctx); interrupt() }
+	onRequestsSaved := check.RequestsSaved
+	check.RequestsSaved = func(ctx context.Context) { onRequestsSaved(ctx); interrupt() }
 	if err := w.Healer.Work(ctx); err == nil || len(w.Replaces.List()) > 0 {
 		t.Fatalf("test setup: want a finished rebuild and an interrupted check, got %+v", w.Healer.Status())
 	}

@@ -137,14 +137,14 @@ func TestRebuildWithConcurrentWriters(t *testing.T) {
 	w.Heal()
 	w.Replace(3, 8)
 	ctx := context.Background()
-	stopWork := make(chan struct{})
+	stopWriters := make(chan struct{})
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards want
 	for writer := range writerCount() {
 		wg.Go(func() {
 			for i := 0; ; i++ {
 				select {
-				case <-stopWork:
+				case <-stopWriters:
 					return
 				default:
 				}
@@ -174,7 +174,7 @@ func TestRebuildWithConcurrentWriters(t *testing.T) {
 		})
 	}
 	w.Rebuilt()
-	close(stopWork)
+	close(stopWriters)
 	wg.Wait()
 	for range 4 {
 		w.Heal()
@@ -203,7 +203,7 @@ func TestRebuildWaitsForDriveThatGoesOffline(t *testing.T) {
 	status := w.Healer.Status()
 	if len(w.Replaces.List()) != 1 || len(status.Jobs) == 0 || status.Jobs[0].State != health.JobWaiting ||
 		status.Jobs[0].Phase != health.PhaseVerify || status.Jobs[0].Done == 0 {
-		t.Fatalf("with another drive offline, the status is %+v, want the rebuild to wait in its verification phase", status)
+		t.Fatalf("with another drive offline, the status is %+v, want a rebuild that is blocked in the verify phase", status)
 	}
 	w.Down[2].Store(false)
 	w.Rebuilt()
@@ -347,15 +347,15 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 			w.Vanish(2, "key-006") // Also give healing some work to do.
 			w.Ask(3, "key-006")
 			w.Stop()
-			var mu sync.Mutex // guards opsUntilCrash and armed
-			opsUntilCrash, armed := rng.Int64N(maxOpsUntilCrash), false
+			var mu sync.Mutex // guards opsUntilCrash and crashEnabled
+			opsUntilCrash, crashEnabled := rng.Int64N(maxOpsUntilCrash), false
 			faultyFS := errorfs.Wrap(w.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if op.Kind.ReadOrWrite() == errorfs.OpIsRead {
 					return nil
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				if !armed {
+				if !crashEnabled {
 					return nil
 				}
 				if opsUntilCrash--; opsUntilCrash < 0 {
@@ -367,7 +367,7 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 			w.Crashed = true
 			w.Start(faultyFS)
 			mu.Lock()
-			armed = true
+			crashEnabled = true
 			mu.Unlock()
 			_ = w.Healer.Pass(context.Background())
 			_ = w.Healer.Work(context.Background())
@@ -434,7 +434,7 @@ type flakyPublisher struct {
 func (p *flakyPublisher) PublishSwap(ctx context.Context, id, term uint64, partitions []uint32) error {
 	if p.failuresLeft > 0 {
 		p.failuresLeft--
-		return errs.E("test", errs.Unavailable, "no leader")
+		return errs.E("test", errs.Unavailable, "simulated failure: the control plane has no leader")
 	}
 	return p.World.PublishSwap(ctx, id, term, partitions)
 }

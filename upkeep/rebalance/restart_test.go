@@ -22,25 +22,25 @@ import (
 
 // acceptedLoss is a loss that covers all partitions.
 type acceptedLoss struct {
-	drives   []uint16
-	released bool
-	// replaces and abandoned determine the superseded attempts.
-	replaces  *upkeeptest.Replaces
-	abandoned []uint64
+	lostDrives     []uint16
+	shardsReleased bool
+	// replacements and abandonedIDs determine the superseded attempts.
+	replacements *upkeeptest.Replaces
+	abandonedIDs []uint64
 }
 
 func (loss *acceptedLoss) AcceptedAsLost(group placement.Group) []uint16 {
-	return slices.DeleteFunc(slices.Clone(loss.drives), func(driveNum uint16) bool { return group.Position(driveNum) < 0 })
+	return slices.DeleteFunc(slices.Clone(loss.lostDrives), func(driveNum uint16) bool { return group.Position(driveNum) < 0 })
 }
 func (loss *acceptedLoss) MustYield(uint64, placement.Group) bool { return false }
-func (loss *acceptedLoss) HoldsShards(uint32) bool                { return !loss.released }
-func (loss *acceptedLoss) HoldsAnyShards() bool                   { return !loss.released }
+func (loss *acceptedLoss) HoldsShards(uint32) bool                { return !loss.shardsReleased }
+func (loss *acceptedLoss) HoldsAnyShards() bool                   { return !loss.shardsReleased }
 
 func (loss *acceptedLoss) SupersededAttempts(*placement.Layout) metadata.Superseded {
-	loss.replaces.Mu.Lock()
-	defer loss.replaces.Mu.Unlock()
-	terms := maps.Clone(loss.replaces.Terms)
-	for _, id := range loss.abandoned {
+	loss.replacements.Mu.Lock()
+	defer loss.replacements.Mu.Unlock()
+	terms := maps.Clone(loss.replacements.Terms)
+	for _, id := range loss.abandonedIDs {
 		terms[id] = math.MaxUint64
 	}
 	return terms
@@ -49,7 +49,7 @@ func (loss *acceptedLoss) SupersededAttempts(*placement.Layout) metadata.Superse
 // loseDrives replaces drives with the drives 10 and up. The result accepts no loss yet.
 func (w *world) loseDrives(drives ...uint16) *acceptedLoss {
 	w.Heal() // A write can succeed without the drive that survives.
-	loss := &acceptedLoss{replaces: w.Replaces}
+	loss := &acceptedLoss{replacements: w.Replaces}
 	w.Healer.Config.Retired, w.Healer.Config.Losses = w.Replaces.IsRetired, func() work.Losses { return loss }
 	w.Reborn()
 	for i, driveNum := range drives {
@@ -58,11 +58,11 @@ func (w *world) loseDrives(drives ...uint16) *acceptedLoss {
 	return loss
 }
 
-func (w *world) assertNoRestart(when string) {
+func (w *world) assertPartitionNotRestarted(when string) {
 	w.T.Helper()
 	w.Check()
 	if group := w.Control.Layout().Group(0); group.Epoch != 1 {
-		w.T.Fatalf("partition 0 was restarted %s: its group is %+v, want epoch 1", when, group)
+		w.T.Fatalf("partition 0 was forced into a new epoch %s: its group is %+v, want epoch 1", when, group)
 	}
 }
 
@@ -72,10 +72,10 @@ func TestRestartNeedsAcceptanceAndEverySurvivor(t *testing.T) {
 	smallContent := w.Put("small", 100)
 	w.Put("large", 100<<10)
 	loss := w.loseDrives(1, 2, 3)
-	w.assertNoRestart("before the loss was accepted")
-	loss.drives = []uint16{1, 2, 3}
+	w.assertPartitionNotRestarted("before the loss was accepted")
+	loss.lostDrives = []uint16{1, 2, 3}
 	w.Down[4].Store(true)
-	w.assertNoRestart("while its only surviving drive was offline")
+	w.assertPartitionNotRestarted("while its only surviving drive was offline")
 	w.Down[4].Store(false)
 	w.Rebuilt()
 	w.Reads("small", smallContent)
@@ -99,16 +99,16 @@ func TestInterruptedRestartSurvivesAnotherLoss(t *testing.T) {
 			w := newWorld(t, object.Unversioned)
 			smallContent := w.Put("small", 100)
 			loss := w.loseDrives(1, 2, 3)
-			loss.drives = []uint16{1, 2, 3}
+			loss.lostDrives = []uint16{1, 2, 3}
 			w.Rewire(func(config *upkeep.Config) { config.Control = failingPublisher{w} })
-			w.assertNoRestart("although publishing the new epoch failed")
+			w.assertPartitionNotRestarted("although publishing the new epoch failed")
 			w.Healer.Config.Control = w
 			w.Reborn()
 			if w.Replace(lostDrive, 13); lostDrive == 10 {
 				w.Replaces.Open[0].New = 13 // The control plane passes the replacement on.
 			} else {
-				w.assertNoRestart("before the second loss was accepted")
-				loss.drives = append(loss.drives, lostDrive)
+				w.assertPartitionNotRestarted("before the second loss was accepted")
+				loss.lostDrives = append(loss.lostDrives, lostDrive)
 			}
 			w.Rebuilt()
 			if lostDrive == 10 {
@@ -127,16 +127,16 @@ func TestShardsWithoutARecordAreKeptUntilRelease(t *testing.T) {
 	w.Heal() // A write can succeed without the drive that survives.
 	w.ForgetRecord(4, "large")
 	loss := w.loseDrives(1, 2, 3)
-	loss.drives = []uint16{1, 2, 3}
+	loss.lostDrives = []uint16{1, 2, 3}
 	w.Rebuilt()
 	for _, want := range []int{3, 0} {
 		w.Heal()
 		if _, err := w.Healer.Orphans(t.Context(), time.Minute); err != nil || w.ShardsOn(4) != want {
-			t.Fatalf("after orphan collection with released = %v, the surviving drive has %d shards without a record, want %d (error: %v)",
-				loss.released, w.ShardsOn(4),
+			t.Fatalf("after orphan collection (retained shards released = %v), the surviving drive has %d shards without a record, want %d (error: %v)",
+				loss.shardsReleased, w.ShardsOn(4),
 				want, err)
 		}
-		loss.released = true
+		loss.shardsReleased = true
 	}
 }
 
@@ -156,7 +156,7 @@ func TestPartitionsWithAQuorumAreRebuiltWithoutAcceptance(t *testing.T) {
 			rebuiltKeys++
 		}
 	}
-	if w.assertNoRestart("before the loss was accepted"); rebuiltKeys == 0 {
+	if w.assertPartitionNotRestarted("before the loss was accepted"); rebuiltKeys == 0 {
 		t.Fatal("test setup: no key was in a damaged partition with a quorum")
 	}
 }
@@ -177,7 +177,7 @@ func TestPlanUnblocksThePartitionsOfAnAbandonedReplacement(t *testing.T) {
 	if w.Check(); len(w.Control.Layout().PartitionsOf(2)) == 0 {
 		t.Fatal("test setup: the replacement has not blocked any partition")
 	}
-	loss.abandoned = []uint64{abandonedReplacement}
+	loss.abandonedIDs = []uint64{abandonedReplacement}
 	w.runPlanToCompletion(control)
 	w.Same(want)
 }

@@ -17,9 +17,9 @@ import (
 )
 
 // removeSourceRows removes the rows of moved partitions from their source drives. If the argument
-// requireAll is true, it fails unless it has processed every source drive that is not permanently
-// lost.
-func (m *Moves) removeSourceRows(ctx context.Context, layout *placement.Layout, run *planRun, requireAll bool) error {
+// requireAllDrives is true, it fails unless it has processed every source drive that is not
+// permanently lost.
+func (m *Moves) removeSourceRows(ctx context.Context, layout *placement.Layout, run *planRun, requireAllDrives bool) error {
 	partitionsBySource := make(map[uint16][]uint32)
 	for _, move := range run.State.Moves {
 		if !move.Joins() {
@@ -32,14 +32,14 @@ func (m *Moves) removeSourceRows(ctx context.Context, layout *placement.Layout, 
 		}
 		drive, ok := m.Drive(driveNum)
 		if !ok {
-			if requireAll {
+			if requireAllDrives {
 				return errs.E("rebalance.removeSourceRows", errs.Unavailable,
 					fmt.Sprintf("drive %d is offline and might still hold shards that must move to other drives", driveNum))
 			}
 			continue
 		}
 		if err := m.cleanUpSourceDrive(ctx, layout, drive, partitions); err != nil {
-			if requireAll || ctx.Err() != nil {
+			if requireAllDrives || ctx.Err() != nil {
 				return err
 			}
 			m.Logger.Debug("failed to delete a drive's old copies of metadata that has moved to other drives; will retry", "drive", driveNum, "err", err)
@@ -56,7 +56,7 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 	for _, partition := range partitions {
 		partitionsToLeave[partition] = layout.Group(partition).Position(drive.Num()) < 0
 	}
-	transferEntry := func(addr metadata.Address) error {
+	queueRepairOnNewMembers := func(addr metadata.Address) error {
 		return m.workLists.AskMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
 	}
 	var after *metadata.Address
@@ -70,7 +70,7 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 			if !partitionsToLeave[layout.PartitionOf(row.Address.Bucket, row.Address.Key)] {
 				continue
 			}
-			if err := transferEntry(row.Address); err != nil {
+			if err := queueRepairOnNewMembers(row.Address); err != nil {
 				return err
 			}
 			if err := drive.ClearRepair(ctx, *row); err != nil {
@@ -90,7 +90,7 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 		}
 		for i := range rows {
 			if addr := rows[i].Address; partitionsToLeave[layout.PartitionOf(addr.Bucket, addr.Key)] {
-				if err := transferEntry(addr); err != nil {
+				if err := queueRepairOnNewMembers(addr); err != nil {
 					// no need to clear this entry: Leave removes it together with the row
 					return err
 				}
@@ -105,8 +105,8 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 	return err
 }
 
-// checkConcurrency is the number of a source drive's shards that are checked concurrently.
-const checkConcurrency = 8
+// shardCheckConcurrency is the number of a source drive's shards that are checked concurrently.
+const shardCheckConcurrency = 8
 
 // checkSourceDrives checks the moves of the current walk for completeness. Every shard that a
 // source drive holds for these moves must also be on its destination drive. If a shard is missing
@@ -152,18 +152,18 @@ func (m *Moves) checkSourceDrive(ctx context.Context, job *copyJob, drive node.D
 		for i := range rows {
 			indexes = append(indexes, i)
 		}
-		work.Each(checkConcurrency, indexes, func(i int) {
+		work.Each(shardCheckConcurrency, indexes, func(i int) {
 			row := &rows[i]
 			chunkGroup := layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk,
 				layout.PartitionOf(row.Address.Bucket, row.Address.Key)))
 			pos := slices.Index(chunkGroup.Former, drive.Num())
-			if pos < 0 || !job.selectsMember(chunkGroup, pos) {
+			if pos < 0 || !job.isTargetMember(chunkGroup, pos) {
 				return
 			}
 			dest := job.destinations[chunkGroup.Drives[pos]]
 			if dest == nil {
 				failures[i] = errs.E("rebalance.checkSourceDrive", errs.Stale,
-					"the partition was reassigned to other drives during the check")
+					"cannot verify a shard move: the partition was reassigned to other drives concurrently")
 				return
 			}
 			if stat, err := dest.StatShard(ctx, row.ID); err == nil && stat.Row.ID == row.ID {
@@ -190,7 +190,7 @@ func (m *Moves) checkSourceShard(
 ) error {
 	addr := row.Address
 	group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
-	if referenced, err := m.shardCopier.preemptWrites(ctx, group, addr, row.ID.Data); err != nil || !referenced {
+	if referenced, err := m.shardCopier.fenceWritesUnlessReferenced(ctx, group, addr, row.ID.Data); err != nil || !referenced {
 		return err
 	}
 	if _, err := m.repairer.RepairRecord(ctx, addr); err != nil {
@@ -210,10 +210,10 @@ func (m *Moves) checkSourceShard(
 	return errs.E("rebalance.checkSourceShard", errs.Unavailable, "a shard could not be copied to its new drive yet")
 }
 
-// preemptWrites reports whether a register references the data. If it does not, a write that was
-// about to do so must now prepare again and recount its shards. The shards of former members then no
-// longer count.
-func (f *Filler) preemptWrites(ctx context.Context, group placement.Group, addr metadata.Address, id erasure.DataID) (referenced bool, err error) {
+// fenceWritesUnlessReferenced reports whether a register references the data. If it does not, a
+// write that was about to do so must now prepare again and recount its shards. The shards of former
+// members then no longer count.
+func (f *Filler) fenceWritesUnlessReferenced(ctx context.Context, group placement.Group, addr metadata.Address, id erasure.DataID) (referenced bool, err error) {
 	referenced, dead, err := f.NamedBy(ctx, group, addr, id)
 	if err != nil || dead || referenced {
 		return referenced, err
@@ -231,7 +231,7 @@ func (f *Filler) preemptWrites(ctx context.Context, group placement.Group, addr 
 	// A proposal references the data. Either the round above has decided that proposal, or the
 	// following read does.
 	if referenced, dead, err = f.NamedBy(ctx, group, addr, id); err == nil && !dead && !referenced {
-		err = errs.E("rebalance.preemptWrites", errs.Conflict, "a write in progress might still need a shard on the source drive")
+		err = errs.E("rebalance.fenceWritesUnlessReferenced", errs.Conflict, "cannot finish copying shards yet: a write in progress might still need a shard on the source drive")
 	}
 	return referenced, err
 }

@@ -24,7 +24,7 @@ func (m *Moves) canStartWidening(layout *placement.Layout, moves []placement.Mov
 		}
 	}
 	group := layout.Group(moves[0].Partition)
-	onlineMembers := m.onlineOthers(group, moves[0])
+	onlineMembers := m.countOnlineExceptSource(group, moves[0])
 	return onlineMembers >= max(group.Quorum.Z, group.Quorum.N-group.Quorum.W+1, group.Quorum.N/2+1) &&
 		onlineMembers+len(moves) >= max(group.Quorum.W, layout.Next(moves).Quorum.W)
 }
@@ -33,7 +33,7 @@ func (m *Moves) canStartWidening(layout *placement.Layout, moves []placement.Mov
 // members are online that the new drives must receive every row while the partition is blocked.
 func (m *Moves) wideningNeedsFullCopy(layout *placement.Layout, moves []placement.Move) bool {
 	group := layout.Group(moves[0].Partition)
-	return m.onlineOthers(group, moves[0]) < max(group.Quorum.W, layout.Next(moves).Quorum.W)
+	return m.countOnlineExceptSource(group, moves[0]) < max(group.Quorum.W, layout.Next(moves).Quorum.W)
 }
 
 // onlyWidening reports whether all moves only widen partitions. No shards need to be copied then,

@@ -57,9 +57,9 @@ func (w *world) widen(control *fakeMoveControl, dataShards, parityShards uint8) 
 	control.startPlan(moves)
 }
 
-// recodeAll re-encodes all data that has an outdated erasure profile. It retries a few times,
+// reencodeAll re-encodes all data that has an outdated erasure profile. It retries a few times,
 // because a slow drive can make an attempt fail.
-func (w *world) recodeAll() {
+func (w *world) reencodeAll() {
 	w.T.Helper()
 	for range 5 {
 		if err := w.Recode(); err == nil && w.Old() == 0 {
@@ -110,7 +110,7 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 	if !w.Healer.Outstanding(t.Context()).OldProfiles {
 		t.Error("OldProfiles = false although data with the old erasure profile exists")
 	}
-	w.recodeAll()
+	w.reencodeAll()
 	if w.Healer.Outstanding(t.Context()).OldProfiles {
 		if err := w.Recode(); err != nil { // This walk finds no data left to re-encode.
 			t.Fatal(err)
@@ -165,7 +165,7 @@ func TestDrivesOfAWidenedPartitionAreDrainedAndReplaced(t *testing.T) {
 		t.Errorf("these shards remain on drives that no longer own them: %v", displaced)
 	}
 	w.Same(want)
-	w.recodeAll()
+	w.reencodeAll()
 	w.Collected()
 	w.Replace(2, 9)
 	w.Rebuilt()

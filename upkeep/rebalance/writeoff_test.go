@@ -22,7 +22,7 @@ import (
 
 func TestDrainCarriesTheShardsOfWrittenOffData(t *testing.T) {
 	t.Parallel()
-	for _, damaged := range []bool{true, false} {
+	for _, drainsDamagedShard := range []bool{true, false} {
 		w := newWorldOf(t, object.Unversioned, 6)
 		want := w.Put("k", 20<<10)
 		w.Heal()
@@ -33,7 +33,7 @@ func TestDrainCarriesTheShardsOfWrittenOffData(t *testing.T) {
 		}
 		var source uint16
 		for num, row := range shards {
-			if row.ID.Index > 0 == damaged {
+			if row.ID.Index > 0 == drainsDamagedShard {
 				source = num
 			}
 		}
@@ -47,7 +47,7 @@ func TestDrainCarriesTheShardsOfWrittenOffData(t *testing.T) {
 		moved := map[uint16]disk.ShardRow{}
 		for num, row := range w.FirstChunks("k", 0) {
 			_, heldShardBefore := shards[num]
-			if num != source && row.ID.Index > 0 && heldShardBefore != damaged && len(moved) == 0 {
+			if num != source && row.ID.Index > 0 && heldShardBefore != drainsDamagedShard && len(moved) == 0 {
 				moved[num] = row
 			}
 		}
@@ -105,15 +105,16 @@ func TestOfflineDriveOfALaterChunkIsNotReportedAsDamage(t *testing.T) {
 	}
 }
 
-// faultyReads is a drive whose copy of one shard is truncated, or fails if it is read while fail is set.
-type faultyReads struct {
+// faultyReadDrive is a drive whose copy of one shard is truncated, or fails if it is read while
+// failNextRead is set.
+type faultyReadDrive struct {
 	node.Drive
-	id     erasure.ShardID
-	length int64
-	fail   *atomic.Bool
+	id              erasure.ShardID
+	truncatedLength int64
+	failNextRead    *atomic.Bool
 }
 
-func (d faultyReads) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
+func (d faultyReadDrive) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
 	src, err := d.Drive.OpenShard(ctx, id)
 	if err != nil || id != d.id {
 		return src, err
@@ -123,16 +124,16 @@ func (d faultyReads) OpenShard(ctx context.Context, id erasure.ShardID) (erasure
 
 type faultySource struct {
 	erasure.Source
-	d faultyReads
+	d faultyReadDrive
 }
 
 func (s faultySource) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
-	if s.d.fail.Swap(false) {
-		return 0, errs.E("test", errs.Unavailable, "the connection was reset")
+	if s.d.failNextRead.Swap(false) {
+		return 0, errs.E("test", errs.Unavailable, "simulated connection reset")
 	}
 	n, err := s.Source.ReadAt(ctx, p, off)
-	if left := max(s.d.length-off, 0); int64(n) > left {
-		return int(left), io.EOF
+	if bytesLeft := max(s.d.truncatedLength-off, 0); int64(n) > bytesLeft {
+		return int(bytesLeft), io.EOF
 	}
 	return n, err
 }
@@ -149,24 +150,24 @@ func TestDrainKeepsADamagedShardThatIsHardToCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		var source uint16
-		faultyDrive := faultyReads{length: math.MaxInt64, fail: new(atomic.Bool)}
+		faultyDrive := faultyReadDrive{truncatedLength: math.MaxInt64, failNextRead: new(atomic.Bool)}
 		for num, row := range shards {
 			if row.ID.Index == 1 {
 				source, faultyDrive.id = num, row.ID
 			}
 		}
 		if faultyDrive.Drive, _ = w.Shards(source); truncated {
-			faultyDrive.length = shards[source].Size - erasure.Align
+			faultyDrive.truncatedLength = shards[source].Size - erasure.Align
 		}
 		// A read that follows the creation of the copy fails, until the move has tried it often.
 		var attempts atomic.Int32
-		interrupt := upkeeptest.Fault(func(_ uint16, request any) error {
+		interruptCopy := upkeeptest.Fault(func(_ uint16, request any) error {
 			if spec, ok := request.(disk.ShardSpec); ok && spec.ID == faultyDrive.id && !truncated && attempts.Add(1) <= 12 {
-				faultyDrive.fail.Store(true)
+				faultyDrive.failNextRead.Store(true)
 			}
 			return nil
 		})
-		w.Fault.Store(&interrupt)
+		w.Fault.Store(&interruptCopy)
 		w.Rewire(func(c *upkeep.Config) { c.Drives = w.Patched(map[uint16]node.Drive{source: faultyDrive}) })
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(source), source)
@@ -176,7 +177,7 @@ func TestDrainKeepsADamagedShardThatIsHardToCopy(t *testing.T) {
 			damagedShardCopied = damagedShardCopied || num != source && row.ID == faultyDrive.id
 		}
 		if !damagedShardCopied {
-			t.Errorf("truncated = %v: the drain finished without copying the damaged shard, after %d attempts", truncated, attempts.Load())
+			t.Errorf("shard file truncated = %v: the drain finished without copying the damaged shard, after %d attempts", truncated, attempts.Load())
 		}
 	}
 }

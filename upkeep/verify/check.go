@@ -54,9 +54,9 @@ type Check struct {
 	// The fields below are used only by the jobs goroutine.
 	state                  checkState
 	stateLoaded            bool
-	meter                  work.Meter
+	rateMeter              work.Meter
 	lostListLoaded         bool // this process's list of lost registers has been loaded
-	partial                partialCheckState
+	partialCheck           partialCheckState
 	totalScrubProgress     checkScrubProgress // the sum of all drives' rounds at the last poll
 	scrubRoundsRequestedAt time.Time
 	scrubProgressChangedAt time.Time // when totalScrubProgress last changed
@@ -67,11 +67,11 @@ type Check struct {
 	mu             sync.Mutex // guards the fields below
 	publishedState checkState // a copy of the state field, for Status
 	job            health.Job // the running check
-	survey         coverageSurvey
-	// In a cluster, the isLoadedCoordinator field is true if this process is the coordinator and
+	coverage       verificationCoverage
+	// In a cluster, the isReadyCoordinator field is true if this process is the coordinator and
 	// has loaded the state. Otherwise, the lastReport field holds the coordinator's last report.
-	isLoadedCoordinator bool
-	lastReport          coordinatorReport
+	isReadyCoordinator bool
+	lastReport         coordinatorReport
 }
 
 // NewCheck returns a Check. The last argument is the minimum interval between automatic checks. A
@@ -133,20 +133,20 @@ func (c *Check) loadState(ctx context.Context) error {
 	if c.stateLoaded {
 		return nil
 	}
-	loadedCopies := 0
+	drivesRead := 0
 	var failures []error
-	for _, drive := range c.stateDrives() {
+	for _, drive := range c.checkStateDrives() {
 		var stored checkState
 		if err := c.Load(ctx, drive, work.JobCheck, &stored); err != nil {
 			failures = append(failures, err)
 			continue
 		}
-		if loadedCopies++; stored.Serial > c.state.Serial {
+		if drivesRead++; stored.Serial > c.state.Serial {
 			c.state = stored
 		}
 	}
-	if loadedCopies == 0 {
-		return errors.Join(append(failures, errs.E("verify.loadState", errs.Unavailable, "no drive is online"))...)
+	if drivesRead == 0 {
+		return errors.Join(append(failures, errs.E("verify.loadState", errs.Unavailable, "failed to load the integrity check's progress: no drive is online"))...)
 	}
 	if state := &c.state; state.VerifiedFrom.IsZero() { // saved by a release without this field
 		state.VerifiedFrom, state.Read = state.Verified, state.Verified
@@ -155,7 +155,7 @@ func (c *Check) loadState(ctx context.Context) error {
 	c.lostRecords.Take(c.state.Lost, c.state.WrittenOff)
 	c.updateStatus(health.JobRunning, nil)
 	c.mu.Lock()
-	c.isLoadedCoordinator = true
+	c.isReadyCoordinator = true
 	c.mu.Unlock()
 	return nil
 }
@@ -171,18 +171,18 @@ func (c *Check) saveState(ctx context.Context) error {
 	}
 	drives := c.Local()
 	if state.After == nil {
-		drives = c.stateDrives()
+		drives = c.checkStateDrives()
 	}
-	savedCopies := 0
+	drivesWritten := 0
 	var failures []error
 	for _, drive := range drives {
 		if err := work.Save(ctx, drive, work.JobCheck, state); err != nil {
 			failures = append(failures, err)
 			continue
 		}
-		savedCopies++
+		drivesWritten++
 	}
-	if savedCopies == 0 {
+	if drivesWritten == 0 {
 		return errors.Join(append(failures,
 			errs.E("verify.saveState", errs.Unavailable,
 				"failed to save the integrity check's progress: no drive could store it"))...)
@@ -201,21 +201,21 @@ func (c *Check) updateStatus(jobState string, err error) {
 	}
 	totalBytes := state.TotalBytes
 	if state.awaitsScrubRounds() { // Progress starts again, in proportion to the shards that were read.
-		done := min(float64(c.totalScrubProgress.Shards)/float64(state.Shards), 1)
-		job.Phase, job.Done, job.Total = health.PhaseShards, int64(done*float64(state.Done)), state.Done
+		fractionRead := min(float64(c.totalScrubProgress.Shards)/float64(state.Shards), 1)
+		job.Phase, job.Done, job.Total = health.PhaseShards, int64(fractionRead*float64(state.Done)), state.Done
 		job.Shards, job.Bytes, totalBytes = c.totalScrubProgress.Shards, c.totalScrubProgress.Bytes, state.Bytes
 		if job.Bad += c.totalScrubProgress.Found; !c.totalScrubProgress.Queued {
 			job.Repaired += c.totalScrubProgress.Found
 		}
-		if err == nil && len(c.drivesStillScrubbing) > 0 && work.Passed(c.Now(), c.scrubProgressChangedAt, stalledAfter) {
+		if err == nil && len(c.drivesStillScrubbing) > 0 && work.Passed(c.Now(), c.scrubProgressChangedAt, scrubStallTimeout) {
 			job.LastErr = fmt.Sprintf("the scrubs of drives %v report no progress; see the logs of their nodes", c.drivesStillScrubbing)
 		}
 	}
-	c.meter.Mark(c.Now(), job.Done, job.Bytes)
+	c.rateMeter.Mark(c.Now(), job.Done, job.Bytes)
 	if jobState == health.JobRunning {
-		c.meter.Fill(&job, totalBytes)
+		c.rateMeter.Fill(&job, totalBytes)
 	} else {
-		c.meter = work.Meter{}
+		c.rateMeter = work.Meter{}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -238,7 +238,7 @@ func (c *Check) Work(ctx context.Context) error {
 	if err := c.KeepLost(ctx); err != nil {
 		return err
 	}
-	c.refreshSurvey(ctx)
+	c.refreshCoverage(ctx)
 	if reason := c.reasonToCheck(); reason != notDue && (state.Begun.IsZero() || state.Light && reason == dueRequested) {
 		c.startCheck(ctx, reason)
 		if err := c.saveState(ctx); err != nil {
@@ -259,7 +259,7 @@ func (c *Check) Work(ctx context.Context) error {
 		c.updateStatus(health.JobPaused, nil)
 		return nil
 	}
-	err := c.checkRemaining(ctx)
+	err := c.continueCheck(ctx)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -275,9 +275,9 @@ func (c *Check) persistInvalidation(ctx context.Context) error {
 	reason, newlyOffline := c.checkInvalidations.Why()
 	state := &c.state
 	// An older release does not record which drives were offline. An empty list means all drives.
-	offlineKnown := state.Tainted != heal.WasAway || len(state.Away) > 0
+	offlineDrivesKnown := state.Tainted != heal.WasAway || len(state.Away) > 0
 	offline, changed := mergeDrives(state.Away, newlyOffline)
-	if !offlineKnown {
+	if !offlineDrivesKnown {
 		offline, changed = nil, false
 	}
 	state.Away = offline
@@ -295,7 +295,7 @@ func (c *Check) persistInvalidation(ctx context.Context) error {
 		c.publishedState.Tainted, c.publishedState.Away = state.Tainted, state.Away
 		c.mu.Unlock()
 	}
-	if offlineKnown {
+	if offlineDrivesKnown {
 		c.checkInvalidations.Kept(reason, offline)
 	} else {
 		c.checkInvalidations.KeptAll(reason)
@@ -310,9 +310,9 @@ const (
 	notDue           checkReason = iota
 	dueRequested                 // a check was requested
 	dueNoValidResult             // there is no valid result
-	// dueFullRead means that the last check is old and that shards must be read again. Either the
-	// scrubs are late, or most shards are newer than the last scrub.
-	dueFullRead
+	// dueForFullRead means that the last check is old and that shards must be read again. Either
+	// the scrubs are late, or most shards are newer than the last scrub.
+	dueForFullRead
 	duePresenceOnly // the last check is old, and checking that the shards exist is enough
 )
 
@@ -342,8 +342,8 @@ func (c *Check) reasonToCheck() checkReason {
 			return dueNoValidResult
 		}
 	case !work.Passed(now, state.Verified, min(c.CheckEvery, period/2)) || !c.InWindow():
-	case c.survey.mostlyUnread || work.Passed(now, c.survey.Read, 2*period) && !settings.ScrubPaused:
-		return dueFullRead
+	case c.coverage.mostShardsUnread || work.Passed(now, c.coverage.Read, 2*period) && !settings.ScrubPaused:
+		return dueForFullRead
 	default:
 		return duePresenceOnly
 	}
@@ -358,7 +358,7 @@ func (c *Check) startCheck(ctx context.Context, reason checkReason) {
 		VerifiedRegisters: state.VerifiedRegisters, VerifiedShards: state.VerifiedShards,
 		VerifiedBytes: state.VerifiedBytes, Tainted: state.Tainted, Away: state.Away, Auto: state.Auto,
 		VerifiedKeys: state.VerifiedKeys}
-	state.Periodic = reason == dueFullRead || reason == duePresenceOnly
+	state.Periodic = reason == dueForFullRead || reason == duePresenceOnly
 	if !state.Light && c.features.Supports(upgrade.ScrubChecks) {
 		state.Round = rand.Uint64() | 1
 	}
@@ -375,13 +375,13 @@ func (c *Check) startCheck(ctx context.Context, reason checkReason) {
 		}
 	}
 	c.checkInvalidations.Granted()
-	c.meter, c.knownLost, c.totalScrubProgress, c.drivesStillScrubbing = work.Meter{}, nil, checkScrubProgress{}, nil
+	c.rateMeter, c.knownLost, c.totalScrubProgress, c.drivesStillScrubbing = work.Meter{}, nil, checkScrubProgress{}, nil
 }
 
-// checkRemaining walks the remaining registers, and finishes the check if the drives have read
+// continueCheck walks the remaining registers, and finishes the check if the drives have read
 // their shards. It does not wait for the drives.
-func (c *Check) checkRemaining(ctx context.Context) error {
-	const op = "verify.checkRemaining"
+func (c *Check) continueCheck(ctx context.Context) error {
+	const op = "verify.continueCheck"
 	state := &c.state
 	for {
 		c.updateStatus(health.JobRunning, nil)
@@ -396,7 +396,7 @@ func (c *Check) checkRemaining(ctx context.Context) error {
 			if c.Now().Sub(state.Begun) > c.Settings().ScrubPeriod/2 {
 				c.WarnShortWindow(work.JobCheck, "the integrity check has been running for more than half of the scrub period")
 			}
-			return errs.E(op, errs.Busy, "the maintenance window is closed")
+			return errs.E(op, errs.Busy, "the integrity check is waiting: the maintenance window is closed")
 		}
 		if state.Walked {
 			break
@@ -410,7 +410,7 @@ func (c *Check) checkRemaining(ctx context.Context) error {
 	}
 	if state.awaitsScrubRounds() {
 		layout := c.Layout()
-		drives, err := c.stableDrives(ctx, layout)
+		drives, err := c.drivesIfStable(ctx, layout)
 		if err == nil {
 			err = c.pollScrubRounds(ctx, slices.DeleteFunc(drives, func(drive node.Drive) bool { return !work.Placed(layout, drive.Num()) }))
 		}
@@ -422,23 +422,24 @@ func (c *Check) checkRemaining(ctx context.Context) error {
 	return c.finishCheck(ctx)
 }
 
-// stableDrives returns the drives of the layout. It fails if one is offline, or if data is moving.
-func (c *Check) stableDrives(ctx context.Context, layout *placement.Layout) ([]node.Drive, error) {
-	const op = "verify.stableDrives"
+// drivesIfStable returns the drives of the layout. It fails if one is offline, or if data is
+// moving.
+func (c *Check) drivesIfStable(ctx context.Context, layout *placement.Layout) ([]node.Drive, error) {
+	const op = "verify.drivesIfStable"
 	c.NewPass()
 	online, offline := c.Members(layout)
 	switch {
 	case c.Replacing():
 		c.AskJobs.Kick()
-		return nil, errs.E(op, errs.Busy, "a drive is being replaced")
+		return nil, errs.E(op, errs.Busy, "the integrity check is waiting: a drive is being replaced")
 	case c.PlanOpen():
-		return nil, errs.E(op, errs.Busy, "data is moving to other drives")
+		return nil, errs.E(op, errs.Busy, "the integrity check is waiting: data is moving to other drives")
 	case len(offline) > 0:
 		return nil, errs.E(op, errs.Unavailable, "the integrity check cannot run while a drive is offline")
 	}
 	for _, drive := range online {
 		if rebuilding, err := c.Incomplete(ctx, drive); rebuilding || err != nil {
-			return nil, errors.Join(err, errs.E(op, errs.Busy, "a drive is being rebuilt"))
+			return nil, errors.Join(err, errs.E(op, errs.Busy, "the integrity check is waiting: a drive is being rebuilt"))
 		}
 	}
 	return online, nil
@@ -452,15 +453,15 @@ func (c *Check) finishCheck(ctx context.Context) error {
 		return err
 	}
 	if state.Bad > state.Repaired+state.LostRecords || c.totalScrubProgress.Queued {
-		if err := c.requireOnlyLosses(ctx); err != nil {
+		if err := c.repairQueuedOrConfirmLost(ctx); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
 	if _, offline := c.Members(c.Layout()); len(offline) > 0 {
-		return errs.E(op, errs.Unavailable, "a drive is offline")
+		return errs.E(op, errs.Unavailable, "the integrity check cannot finish: a drive is offline")
 	}
-	listed, _ := c.lostRecords.Names()
-	for _, addr := range listed {
+	listedAsLost, _ := c.lostRecords.Names()
+	for _, addr := range listedAsLost {
 		if !c.knownLost[string(addr.AppendTo(nil))] {
 			c.repairer.Classify(ctx, addr) // This removes it from the list if it was deleted or overwritten.
 		}
@@ -493,7 +494,7 @@ func (c *Check) finishCheck(ctx context.Context) error {
 	c.mu.Lock()
 	c.job.Begun, c.job.Ended, c.job.Phase = previousState.Begun, state.Verified, phaseOf(&previousState)
 	c.EndJob(c.job)
-	c.survey.computedAt = time.Time{}
+	c.coverage.computedAt = time.Time{}
 	c.mu.Unlock()
 	message := "integrity check finished: all data was verified"
 	if state.Done == 0 {
@@ -511,7 +512,7 @@ func (c *Check) finishCheck(ctx context.Context) error {
 	}
 	c.knownLost = nil
 	c.Logger.Info(message, "lost", state.LostRecords, "records", state.Done, "shards", state.Shards, "bytes", state.Bytes, "repaired", state.Repaired)
-	c.refreshSurvey(ctx)
+	c.refreshCoverage(ctx)
 	return nil
 }
 
@@ -527,10 +528,10 @@ func (c *Check) rememberLost(addr *metadata.Address) {
 	}
 }
 
-// requireOnlyLosses fails unless each register on the work lists can be repaired now, or its data is
-// lost.
-func (c *Check) requireOnlyLosses(ctx context.Context) error {
-	for _, drive := range c.stateDrives() {
+// repairQueuedOrConfirmLost fails unless each register on the work lists can be repaired now, or
+// its data is lost.
+func (c *Check) repairQueuedOrConfirmLost(ctx context.Context) error {
+	for _, drive := range c.checkStateDrives() {
 		var after *metadata.Address
 		for more := true; more; {
 			rows, err := drive.Repairs(ctx, after, work.ListPage)
@@ -545,7 +546,7 @@ func (c *Check) requireOnlyLosses(ctx context.Context) error {
 				if outcome := c.repairer.Classify(ctx, *after); outcome == loss.Lost {
 					c.rememberLost(after)
 				} else if outcome != loss.Readable && outcome != loss.WrittenOff {
-					return errs.E("verify.finishCheck", errs.Unavailable, "some problems could not be repaired yet")
+					return errs.E("verify.finishCheck", errs.Unavailable, "the integrity check cannot finish: some problems could not be repaired yet")
 				}
 			}
 			more = len(rows) == work.ListPage
@@ -560,7 +561,7 @@ func (c *Check) requireOnlyLosses(ctx context.Context) error {
 func (c *Check) checkPage(ctx context.Context) error {
 	state := &c.state
 	layout := c.Layout()
-	online, err := c.stableDrives(ctx, layout)
+	online, err := c.drivesIfStable(ctx, layout)
 	if err != nil {
 		return err
 	}
@@ -568,7 +569,7 @@ func (c *Check) checkPage(ctx context.Context) error {
 	if state.Light {
 		depth = confirmPresence
 	} else if state.Round != 0 {
-		depth = matchRows
+		depth = matchShardRows
 	}
 	registers, err := sweep.Read(ctx, c.Env, layout, online, state.After.Address(), nil)
 	if err != nil {
@@ -589,7 +590,7 @@ func (c *Check) checkPage(ctx context.Context) error {
 	for i := range page.lost {
 		c.rememberLost(&page.lost[i])
 	}
-	state.Done += page.registers
+	state.Done += page.registerCount
 	state.Shards += page.shards
 	state.Bytes += page.bytes
 	state.After, state.Walked = sweep.CursorOf(page.next), !page.more
@@ -615,10 +616,10 @@ func (c *Check) KeepLost(ctx context.Context) error {
 	return err
 }
 
-// Standing returns the check's state, the status of the running job, and the survey of data written
-// since the last check.
-func (c *Check) Standing() (checkState, health.Job, coverageSurvey) {
+// Standing returns the check's state, the status of the running job, and the coverage of data
+// written since the last check.
+func (c *Check) Standing() (checkState, health.Job, verificationCoverage) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.publishedState, c.job, c.survey
+	return c.publishedState, c.job, c.coverage
 }

@@ -230,7 +230,7 @@ func TestNotHealthyUntilWorkListsAreRead(t *testing.T) {
 	w.Ask(2, "key-003")
 	w.Healer.Nudge()
 	if status := w.Check(); status.State != health.StateWorking {
-		t.Errorf("with %d repair rows, the status is %+v, want working", w.Repairs(), status)
+		t.Errorf("with %d repair rows, the status is %+v, want state working (repairs are pending)", w.Repairs(), status)
 	}
 	w.Reborn()
 	if status := w.Check(); status.State != health.StateUnknown {
@@ -238,7 +238,7 @@ func TestNotHealthyUntilWorkListsAreRead(t *testing.T) {
 	}
 	w.Heal()
 	if status := w.Healer.Status(); status.State == health.StateHealthy {
-		t.Errorf("the status is healthy before the drives were compared: %+v", status)
+		t.Errorf("the status is healthy before the drives' digests were compared after a restart: %+v", status)
 	}
 	if status := w.Check(); status.State != health.StateHealthy || w.Repairs() != 0 {
 		t.Errorf("after a pass, %d repair rows remain and the status is %+v, want 0 and healthy", w.Repairs(), status)
@@ -251,7 +251,7 @@ func TestNotHealthyUntilWorkListsAreRead(t *testing.T) {
 	w.Down[1].Store(false)
 	w.Healer.Returned(1)
 	if status := w.Healer.Status(); status.State != health.StateWorking {
-		t.Errorf("after a drive returned, the status is %+v, want working", status)
+		t.Errorf("after a drive returned, the status is %+v, want state working (repairs are pending)", status)
 	}
 	w.Heal()
 	w.Heal()
@@ -389,7 +389,7 @@ func TestCheckResultExpires(t *testing.T) {
 	}
 	w.Clock.Pass(2 * day)
 	if status := w.Check(); status.State != health.StateUnknown || len(status.Why) != 1 {
-		t.Errorf("31 days after the check, the status is %+v, want unknown with one reason", status)
+		t.Errorf("31 days after the check, the status is %+v, want state unknown, with one reason (the last verification is too old)", status)
 	}
 	// Presence-only checks do not prove that the data is readable.
 	w.Rewire(func(config *upkeep.Config) { config.CheckEvery = 7 * day })
@@ -399,7 +399,7 @@ func TestCheckResultExpires(t *testing.T) {
 	}
 	w.Clock.Pass(45 * day)
 	if status := w.runUntilStable(); status.State != health.StateUnknown || len(status.Why) != 1 {
-		t.Errorf("after 76 days without reading any shard, the status is %+v, want unknown with one reason", status)
+		t.Errorf("after 76 days without reading any shard, the status is %+v, want state unknown, with one reason (the last verification is too old)", status)
 	}
 	w.Healer.Configure(health.Settings{})
 	w.Clock.Pass(7 * day)
@@ -440,13 +440,13 @@ func TestCheckDoesNotFinishWhileADriveIsOffline(t *testing.T) {
 // listCountingDrive is a drive that counts how often its shards are listed.
 type listCountingDrive struct {
 	*disk.Drive
-	listings *atomic.Int64
+	shardListings *atomic.Int64
 }
 
 func (d listCountingDrive) ShardRows(
 	ctx context.Context, after erasure.DataID, chunk uint32, limit int,
 ) ([]disk.ShardRow, error) {
-	d.listings.Add(1)
+	d.shardListings.Add(1)
 	return d.Drive.ShardRows(ctx, after, chunk, limit)
 }
 
@@ -466,7 +466,7 @@ func TestIdleDrivesAreNotResampled(t *testing.T) {
 		}
 	})
 	w.runUntilStable()
-	runSurvey := func() (newShards, listings int64) {
+	refreshCoverage := func() (newShards, shardListings int64) {
 		listCalls.Store(0)
 		w.Clock.Pass(2 * time.Minute)
 		if err := w.Healer.Parts.Check.Work(t.Context()); err != nil {
@@ -477,12 +477,12 @@ func TestIdleDrivesAreNotResampled(t *testing.T) {
 	}
 	w.Clock.Pass(time.Minute)
 	shards := w.putSevenKeys()
-	if newShards, listings := runSurvey(); newShards != shards || listings == 0 {
-		t.Fatalf("after writes, the survey found %d new shards in %d listings, want %d shards and at least one listing",
-			newShards, listings, shards)
+	if newShards, shardListings := refreshCoverage(); newShards != shards || shardListings == 0 {
+		t.Fatalf("after writes, the coverage estimate counted %d unchecked shards using %d shard listings, want %d shards and at least one listing",
+			newShards, shardListings, shards)
 	}
-	if newShards, listings := runSurvey(); newShards != shards || listings != 0 {
-		t.Errorf("while idle, the survey found %d new shards in %d listings, want %d shards and no listing", newShards,
-			listings, shards)
+	if newShards, shardListings := refreshCoverage(); newShards != shards || shardListings != 0 {
+		t.Errorf("while idle, the coverage estimate counted %d unchecked shards using %d shard listings, want %d shards and no listing", newShards,
+			shardListings, shards)
 	}
 }

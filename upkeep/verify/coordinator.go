@@ -64,10 +64,10 @@ func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 		return nil, nil
 	}
 	if !c.isCoordinator() {
-		return nil, errs.E(op, errs.Unavailable, "another node runs the integrity check")
+		return nil, errs.E(op, errs.Unavailable, "cannot report the status: another node runs the integrity check")
 	}
 	c.mu.Lock()
-	stateLoaded := c.isLoadedCoordinator
+	stateLoaded := c.isReadyCoordinator
 	c.mu.Unlock()
 	if !stateLoaded {
 		return nil, errs.E(op, errs.Unavailable, "the integrity check's progress has not been loaded yet")
@@ -110,7 +110,7 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 		message.Away = nil
 	}
 	c.mu.Lock()
-	c.isLoadedCoordinator = false
+	c.isReadyCoordinator = false
 	c.mu.Unlock()
 	c.totalScrubProgress, c.knownLost = checkScrubProgress{}, nil
 	c.stateLoaded = false // reload the state from the drives on becoming the coordinator
@@ -136,7 +136,7 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 	c.state = report.State
 	c.mu.Lock()
 	c.publishedState, c.job = report.State, report.Job
-	c.lastReport = coordinatorReport{moreLost: report.MoreLost, finishedJobs: report.Ended}
+	c.lastReport = coordinatorReport{lostListTruncated: report.MoreLost, finishedJobs: report.Ended}
 	for _, cursor := range report.Lost {
 		if addr := cursor.Address(); addr != nil {
 			c.lastReport.lost = append(c.lastReport.lost, *addr)
@@ -148,7 +148,7 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 		c.checkInvalidations.Granted()
 	}
 	c.scrubber.requestScrubRounds(ctx, report.Round)
-	c.refreshSurvey(ctx)
+	c.refreshCoverage(ctx)
 	return nil
 }
 
@@ -157,7 +157,7 @@ func (c *Check) loadFromDrives(ctx context.Context) error {
 	err := c.loadState(ctx)
 	c.stateLoaded = false
 	c.mu.Lock()
-	c.isLoadedCoordinator = false
+	c.isReadyCoordinator = false
 	c.mu.Unlock()
 	return err
 }
@@ -165,9 +165,9 @@ func (c *Check) loadFromDrives(ctx context.Context) error {
 // coordinatorReport holds the parts of the coordinator's report other than its state. It is guarded
 // by Check.mu.
 type coordinatorReport struct {
-	lost         []metadata.Address
-	moreLost     bool
-	finishedJobs []health.Job
+	lost              []metadata.Address
+	lostListTruncated bool
+	finishedJobs      []health.Job
 }
 
 // Lost returns the first few records that have too few intact shards, as far as this process or the
@@ -177,8 +177,8 @@ func (c *Check) Lost() (lost []metadata.Address, more bool) {
 	locallyLost := lost
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.checkedElsewhere() {
-		more = more || c.lastReport.moreLost
+	if c.statusComesFromCoordinator() {
+		more = more || c.lastReport.lostListTruncated
 		for _, addr := range c.lastReport.lost {
 			if slices.ContainsFunc(locallyLost, func(other metadata.Address) bool { return sweep.Compare(&addr, &other) == 0 }) {
 				continue
@@ -198,7 +198,7 @@ func (c *Check) EndedJobs() []health.Job {
 	finished := c.Ended()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.checkedElsewhere() {
+	if !c.statusComesFromCoordinator() {
 		return finished
 	}
 	jobs := slices.DeleteFunc(slices.Clone(finished), func(job health.Job) bool { return job.Kind == health.KindCheck })
@@ -207,12 +207,12 @@ func (c *Check) EndedJobs() []health.Job {
 	return jobs
 }
 
-// checkedElsewhere reports whether the check's status comes from another process. The caller must
-// hold c.mu.
-func (c *Check) checkedElsewhere() bool { return c.Checks != nil && !c.isLoadedCoordinator }
+// statusComesFromCoordinator reports whether the check's status comes from another process. The
+// caller must hold c.mu.
+func (c *Check) statusComesFromCoordinator() bool { return c.Checks != nil && !c.isReadyCoordinator }
 
-// stateDrives returns the drives that may have a copy of the check's state.
-func (c *Check) stateDrives() []node.Drive {
+// checkStateDrives returns the drives that may have a copy of the check's state.
+func (c *Check) checkStateDrives() []node.Drive {
 	layout := c.Layout()
 	if c.Checks == nil || layout == nil {
 		return c.Local()
@@ -248,16 +248,16 @@ func (c *Check) loadLocalLostList(ctx context.Context) error {
 func (c *Check) saveLocalLostList(ctx context.Context) error {
 	var stored localLostList
 	stored.Names, stored.WrittenOff = c.lostRecords.Cursors()
-	savedCopies := 0
+	drivesWritten := 0
 	var failures []error
 	for _, drive := range c.Local() {
 		if err := work.Save(ctx, drive, work.JobLost, &stored); err != nil {
 			failures = append(failures, err)
 			continue
 		}
-		savedCopies++
+		drivesWritten++
 	}
-	if savedCopies == 0 {
+	if drivesWritten == 0 {
 		return errors.Join(append(failures,
 			errs.E("verify.saveLocalLostList", errs.Unavailable,
 				"failed to save the list of lost objects: no drive could store it"))...)

@@ -50,10 +50,10 @@ func (m clusterMember) Exchange(_ context.Context, request []byte) ([]byte, erro
 
 // splitIntoTwoProcesses splits the world into two processes, each with half of the drives.
 func (w *world) splitIntoTwoProcesses() *twoProcesses {
-	procs := &twoProcesses{}
-	for i := range procs.runners {
+	processes := &twoProcesses{}
+	for i := range processes.runners {
 		config := w.Healer.Config
-		config.Checks = clusterMember{procs, int64(i)}
+		config.Checks = clusterMember{processes, int64(i)}
 		config.Local = func() (drives []node.Drive) {
 			for driveNum := range w.Down {
 				if drive, ok := w.Shards(uint16(driveNum)); ok && driveNum%2 == i {
@@ -62,17 +62,17 @@ func (w *world) splitIntoTwoProcesses() *twoProcesses {
 			}
 			return drives
 		}
-		procs.runners[i] = upkeep.New(config)
+		processes.runners[i] = upkeep.New(config)
 	}
-	return procs
+	return processes
 }
 
 // runJobs runs Pass, Upkeep and the jobs in both processes, twice.
-func (procs *twoProcesses) runJobs(t *testing.T) {
+func (processes *twoProcesses) runJobs(t *testing.T) {
 	t.Helper()
 	ctx := context.Background()
 	// The coordinator sees the other process's scrub rounds only in its next turn.
-	for _, runner := range append(procs.runners[:], procs.runners[:]...) {
+	for _, runner := range append(processes.runners[:], processes.runners[:]...) {
 		runner.Trigger()
 		if err := runner.Pass(ctx); err != nil {
 			t.Fatal(err)
@@ -94,11 +94,11 @@ func TestCoordinatorSharesCheckResult(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Fill(24)
 	w.Heal()
-	procs := w.splitIntoTwoProcesses()
-	firstRunner, secondRunner := procs.runners[0], procs.runners[1]
+	processes := w.splitIntoTwoProcesses()
+	firstRunner, secondRunner := processes.runners[0], processes.runners[1]
 	secondRunner.StartCheck() // Request the check on the process that is not the coordinator.
-	procs.runJobs(t)
-	procs.runJobs(t)
+	processes.runJobs(t)
+	processes.runJobs(t)
 	firstStatus, secondStatus := firstRunner.Status(), secondRunner.Status()
 	if firstStatus.State != health.StateHealthy || secondStatus.State != health.StateHealthy {
 		t.Fatalf("after a check that the follower requested, the coordinator reports %s %q and the follower %s %q, want both healthy",
@@ -120,17 +120,17 @@ func TestCoordinatorSharesCheckResult(t *testing.T) {
 	if status := secondRunner.Status(); status.State == health.StateHealthy {
 		t.Error("the follower reports healthy although it observed a drive outage")
 	}
-	procs.runJobs(t)
+	processes.runJobs(t)
 	if firstStatus, secondStatus = firstRunner.Status(), secondRunner.Status(); firstStatus.State == health.StateHealthy ||
 		secondStatus.State == health.StateHealthy {
 		t.Errorf("after a drive outage, the coordinator reports %s and the follower %s, want neither healthy",
 			firstStatus.State, secondStatus.State)
 	}
 	firstRunner.StartCheck()
-	procs.runJobs(t)
+	processes.runJobs(t)
 	// From here on, the two processes cannot exchange any further reports.
-	procs.disconnected.Store(true)
-	procs.runJobs(t)
+	processes.disconnected.Store(true)
+	processes.runJobs(t)
 	if firstStatus, secondStatus = firstRunner.Status(), secondRunner.Status(); firstStatus.State != health.StateHealthy ||
 		secondStatus.State != health.StateHealthy {
 		t.Errorf("after another check, the coordinator reports %s %q and the follower %s %q, want both healthy",
@@ -145,24 +145,24 @@ func TestCheckResumesInAnotherProcess(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Fill(24)
 	w.Heal()
-	procs := w.splitIntoTwoProcesses()
-	firstRunner, secondRunner := procs.runners[0], procs.runners[1]
-	procs.runJobs(t)
+	processes := w.splitIntoTwoProcesses()
+	firstRunner, secondRunner := processes.runners[0], processes.runners[1]
+	processes.runJobs(t)
 	firstRunner.StartCheck()
-	procs.callsUntilHandover.Store(3) // Mine is called at the start, before the first page and after that page.
+	processes.callsUntilHandover.Store(3) // Mine is called at the start, before the first page and after that page.
 	ctx := context.Background()
 	if err := firstRunner.Work(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if procs.coordinator.Load() != 1 || !firstRunner.Status().Verified.IsZero() {
+	if processes.coordinator.Load() != 1 || !firstRunner.Status().Verified.IsZero() {
 		t.Fatalf("test setup: the coordinator did not change during the check: %+v", firstRunner.Status())
 	}
 	shardsRead := firstRunner.Parts.Check.State().Shards
 	if shardsRead == 0 {
 		t.Fatal("test setup: the first coordinator verified no shards")
 	}
-	procs.runJobs(t)
-	procs.runJobs(t)
+	processes.runJobs(t)
+	processes.runJobs(t)
 	if firstStatus, secondStatus := firstRunner.Status(), secondRunner.Status(); secondStatus.Verified.IsZero() ||
 		secondStatus.VerifiedShards != shardsRead || !firstStatus.Verified.Equal(secondStatus.Verified) {
 		t.Errorf("after the handover, the new coordinator reports %+v and the old one %+v, want the same finished check of %d shards",
@@ -170,11 +170,11 @@ func TestCheckResumesInAnotherProcess(t *testing.T) {
 	}
 	// The result is stored on all drives, so it is available after a restart even if no coordinator
 	// responds.
-	procs = w.splitIntoTwoProcesses()
-	procs.coordinator.Store(-1)
-	procs.disconnected.Store(true)
-	procs.runJobs(t)
-	for i, runner := range procs.runners {
+	processes = w.splitIntoTwoProcesses()
+	processes.coordinator.Store(-1)
+	processes.disconnected.Store(true)
+	processes.runJobs(t)
+	for i, runner := range processes.runners {
 		if runner.Status().Verified.IsZero() {
 			t.Errorf("process %d has no check result after a restart", i)
 		}
@@ -212,11 +212,11 @@ func TestUnassignedDriveDoesNotCountAsOffline(t *testing.T) {
 	}
 }
 
-// unsampledDrive cannot list its shards, as if the survey's sample were still being taken.
-type unsampledDrive struct{ node.Drive }
+// unlistableDrive cannot list its shards, as if the coverage sample were still being taken.
+type unlistableDrive struct{ node.Drive }
 
-func (unsampledDrive) ShardRows(context.Context, erasure.DataID, uint32, int) ([]disk.ShardRow, error) {
-	return nil, errs.E("test", errs.Timeout, "the drive is slow")
+func (unlistableDrive) ShardRows(context.Context, erasure.DataID, uint32, int) ([]disk.ShardRow, error) {
+	return nil, errs.E("test", errs.Timeout, "simulated timeout while listing shards")
 }
 
 func TestLastReadAdvancesWithTheEndOfAFullCheck(t *testing.T) {
@@ -224,25 +224,25 @@ func TestLastReadAdvancesWithTheEndOfAFullCheck(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.Fill(7)
 	w.Heal()
-	procs := w.splitIntoTwoProcesses()
+	processes := w.splitIntoTwoProcesses()
 	for round := range 3 {
 		w.Put("new", 100<<10)
-		w.Pass(10 * time.Second) // less than the interval between surveys
+		w.Pass(10 * time.Second) // less than the interval between coverage refreshes
 		if round == 2 {
-			local := procs.runners[0].Config.Local
-			procs.runners[0].BoundedDrives.Open = func() (drives []node.Drive) {
+			local := processes.runners[0].Config.Local
+			processes.runners[0].BoundedDrives.Open = func() (drives []node.Drive) {
 				for _, drive := range local() {
-					drives = append(drives, unsampledDrive{drive})
+					drives = append(drives, unlistableDrive{drive})
 				}
 				return drives
 			}
 		}
-		procs.runners[0].StartCheck()
-		procs.runJobs(t)
-		procs.runJobs(t)
-		for i, runner := range procs.runners {
+		processes.runners[0].StartCheck()
+		processes.runJobs(t)
+		processes.runJobs(t)
+		for i, runner := range processes.runners {
 			if s := runner.Status(); !s.Read.Equal(w.Clock.Now()) || !s.VerifiedFrom.Equal(s.Read) {
-				t.Errorf("after check %d, which started at %v, process %d reports the last full read at %v, want both at %v", round, s.VerifiedFrom, i, s.Read, w.Clock.Now())
+				t.Errorf("after check %d, the reported start of the check is %v, and process %d reports the last full read at %v; want both times to be %v", round, s.VerifiedFrom, i, s.Read, w.Clock.Now())
 			}
 		}
 	}

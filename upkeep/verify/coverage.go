@@ -11,71 +11,71 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// coverageSurvey describes how much of the data the last check and the scrubs have covered.
-type coverageSurvey struct {
-	computedAt time.Time // when it was computed; zero forces a new survey
+// verificationCoverage describes how much of the data the last check and the scrubs have covered.
+type verificationCoverage struct {
+	computedAt time.Time // when it was computed; zero forces a refresh
 	// every local shard that existed at this time has since been read; zero if unknown
-	Read         time.Time
-	Since        int64 // local shards written after the last check started
-	mostlyUnread bool  // most shards were written after the time in the Read field
+	Read             time.Time
+	Since            int64 // local shards written after the last check started
+	mostShardsUnread bool  // most shards were written after the time in the Read field
 
-	// The survey is computed from a sample of the shards. The sample depends only on the two fields
-	// below and the Read field. While those are unchanged, the sample is reused, so that idle
-	// drives are not read.
-	checkStarted  time.Time         // when the last check started
-	shardSetMarks []disk.ShardsMark // identifies the set of shards on each local drive; nil if unknown
+	// The coverage is computed from a sample of the shards. The sample depends only on the two
+	// fields below and the Read field. While those are unchanged, the sample is reused, so that
+	// idle drives are not read.
+	checkStarted         time.Time         // when the last check started
+	shardSetFingerprints []disk.ShardsMark // identifies the set of shards on each local drive; nil if unknown
 }
 
-const surveyInterval = time.Minute
+const coverageRefreshInterval = time.Minute
 
-// refreshSurvey refreshes the survey if it is old. If a drive does not respond, the old survey is
-// kept.
-func (c *Check) refreshSurvey(ctx context.Context) {
+// refreshCoverage refreshes the coverage if it is old. If a drive does not respond, the old value
+// is kept.
+func (c *Check) refreshCoverage(ctx context.Context) {
 	now := c.Now()
 	c.mu.Lock()
-	previousSurvey := c.survey
+	previousCoverage := c.coverage
 	c.mu.Unlock()
-	outdated := previousSurvey.computedAt.IsZero() || work.Passed(now, previousSurvey.computedAt, surveyInterval) ||
-		!previousSurvey.checkStarted.Equal(c.state.VerifiedFrom)
+	outdated := previousCoverage.computedAt.IsZero() || work.Passed(now, previousCoverage.computedAt, coverageRefreshInterval) ||
+		!previousCoverage.checkStarted.Equal(c.state.VerifiedFrom)
 	if !outdated || c.state.Verified.IsZero() {
 		return
 	}
-	survey, err := c.computeSurvey(ctx, c.Local(), previousSurvey)
+	coverage, err := c.computeCoverage(ctx, c.Local(), previousCoverage)
 	if err != nil {
 		c.Logger.Debug("failed to determine which data was written since the last integrity check", "err", err)
 		return
 	}
-	survey.computedAt = now
+	coverage.computedAt = now
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.survey = survey
+	c.coverage = coverage
 }
 
-func (c *Check) computeSurvey(
-	ctx context.Context, drives []node.Drive, previousSurvey coverageSurvey,
-) (survey coverageSurvey, err error) {
+func (c *Check) computeCoverage(
+	ctx context.Context, drives []node.Drive, previousCoverage verificationCoverage,
+) (coverage verificationCoverage, err error) {
 	state := &c.state
 	for i, drive := range drives {
 		var scrub scrubState
 		if err := c.Load(ctx, drive, work.JobScrub, &scrub); err != nil {
-			return survey, err
+			return coverage, err
 		}
 		readAt := laterOf(laterOf(state.Read, scrub.lastRoundStart()), c.formattedAt(drive.Num()))
-		if i == 0 || readAt.Before(survey.Read) {
-			survey.Read = readAt
+		if i == 0 || readAt.Before(coverage.Read) {
+			coverage.Read = readAt
 		}
 	}
-	survey.checkStarted, survey.shardSetMarks = state.VerifiedFrom, work.ShardsMarks(drives)
-	if survey.shardSetMarks != nil && slices.Equal(survey.shardSetMarks, previousSurvey.shardSetMarks) &&
-		survey.checkStarted.Equal(previousSurvey.checkStarted) &&
-		survey.Read.Equal(previousSurvey.Read) {
-		return previousSurvey, nil
+	coverage.checkStarted, coverage.shardSetFingerprints = state.VerifiedFrom, work.ShardsMarks(drives)
+	if coverage.shardSetFingerprints != nil && slices.Equal(coverage.shardSetFingerprints, previousCoverage.shardSetFingerprints) &&
+		coverage.checkStarted.Equal(previousCoverage.checkStarted) &&
+		coverage.Read.Equal(previousCoverage.Read) {
+		return previousCoverage, nil
 	}
 	var totalShards, unreadShards, shardsSinceCheck float64
 	for _, drive := range drives {
 		err := disk.SampleShards(ctx, drive, func(row *disk.ShardRow, weight float64) {
 			totalShards += weight
-			if !row.Persisted.Before(survey.Read) {
+			if !row.Persisted.Before(coverage.Read) {
 				unreadShards += weight
 			}
 			if !row.Persisted.Before(state.VerifiedFrom) {
@@ -83,11 +83,11 @@ func (c *Check) computeSurvey(
 			}
 		})
 		if err != nil {
-			return survey, err
+			return coverage, err
 		}
 	}
-	survey.Since, survey.mostlyUnread = int64(shardsSinceCheck), 2*unreadShards > totalShards
-	return survey, nil
+	coverage.Since, coverage.mostShardsUnread = int64(shardsSinceCheck), 2*unreadShards > totalShards
+	return coverage, nil
 }
 
 // formattedAt returns when a local drive was formatted, or zero if that is unknown. No shard on the

@@ -15,7 +15,7 @@ const DuePresenceOnly = duePresenceOnly
 
 const ScrubStepShards = scrubStepShards
 
-func (c *Check) PartialState() *partialCheckState { return &c.partial }
+func (c *Check) PartialState() *partialCheckState { return &c.partialCheck }
 
 func (c *Check) StartCheckFor(ctx context.Context, reason checkReason) { c.startCheck(ctx, reason) }
 

@@ -18,18 +18,18 @@ type inspectionDepth uint8
 
 const (
 	confirmPresence inspectionDepth = iota // The shard exists, and has the length that its row specifies.
-	matchRows                              // Its row also matches the record. A scrub then verifies the shard against the row.
+	matchShardRows                         // Its row also matches the record. A scrub then verifies the shard against the row.
 	readContents                           // The shard is read and verified.
 )
 
 // verifiedPage is the result of verifying one page, and the start of the next.
 type verifiedPage struct {
-	registers, shards, bytes int64
-	findings, repaired       int64
-	lost                     []metadata.Address // the findings whose data is lost
-	checkedRegisters         []sweep.Register
-	next                     *metadata.Address
-	more                     bool
+	registerCount, shards, bytes int64
+	findings, repaired           int64
+	lost                         []metadata.Address // the findings whose data is lost
+	checkedRegisters             []sweep.Register
+	next                         *metadata.Address
+	more                         bool
 }
 
 // verifyRegisters verifies and repairs one page of registers. The last two arguments are passed to
@@ -78,7 +78,7 @@ func (c *Check) verifyRegisters(
 		// Otherwise the mismatch came from a concurrent write, and nothing is missing.
 	}
 	page.checkedRegisters = registerPage.List
-	page.registers, page.shards, page.bytes, page.next, page.more = int64(len(registerPage.List)), shards, bytes,
+	page.registerCount, page.shards, page.bytes, page.next, page.more = int64(len(registerPage.List)), shards, bytes,
 		registerPage.Next,
 		registerPage.More
 	return page, nil
@@ -132,10 +132,10 @@ func (c *Check) inspectRegisters(
 	for driveNum, queue := range queues {
 		wg.Go(func() {
 			work.Each(c.Concurrency, queue, func(shard expectedShard) {
-				ok := c.inspectShard(ctx, driveNum, &registers[shard.register].Addr, &shard, depth)
+				ok := c.inspectShard(ctx, driveNum, &registers[shard.registerIndex].Addr, &shard, depth)
 				mu.Lock()
 				defer mu.Unlock()
-				failed[shard.register] = failed[shard.register] || !ok
+				failed[shard.registerIndex] = failed[shard.registerIndex] || !ok
 				shards++
 				bytes += shard.size
 			})
@@ -147,27 +147,27 @@ func (c *Check) inspectRegisters(
 
 // expectedShard is a shard that a record references.
 type expectedShard struct {
-	register int // index in the page
-	chunk    erasure.Chunk
-	index    int
-	size     int64 // stored bytes
-	inline   bool
+	registerIndex int // index in the page
+	chunk         erasure.Chunk
+	shardIndex    int
+	size          int64 // stored bytes
+	inline        bool
 }
 
 // inspectShard reports whether a drive has the shard that the record at addr references.
 func (c *Check) inspectShard(ctx context.Context, driveNum uint16, addr *metadata.Address, shard *expectedShard, depth inspectionDepth) bool {
 	drive, ok := c.Drive(driveNum)
-	cost := work.NominalBytes / 8
+	throttleBytes := work.NominalBytes / 8
 	if depth == readContents && shard.inline { // VerifyShard charges only for files.
-		cost += int(shard.size)
+		throttleBytes += int(shard.size)
 	}
-	if !ok || c.Pace.Take(ctx, cost) != nil {
+	if !ok || c.Pace.Take(ctx, throttleBytes) != nil {
 		return false
 	}
 	if depth == readContents {
-		return c.VerifyShard(ctx, drive, shard.chunk, shard.index) == nil
+		return c.VerifyShard(ctx, drive, shard.chunk, shard.shardIndex) == nil
 	}
-	stat, err := drive.StatShard(ctx, shard.chunk.Shard(shard.index))
+	stat, err := drive.StatShard(ctx, shard.chunk.Shard(shard.shardIndex))
 	if err != nil || depth == confirmPresence {
 		return err == nil
 	}

@@ -34,8 +34,8 @@ func (f *KeyFindings) add(err error) {
 		return
 	}
 	f.Missing++
-	if text := errs.Public(err); len(f.Examples) < heal.MaxLost && !slices.Contains(f.Examples, text) {
-		f.Examples = append(slices.Clip(f.Examples), text) // Status reads earlier copies of the slice.
+	if description := errs.Public(err); len(f.Examples) < heal.MaxLost && !slices.Contains(f.Examples, description) {
+		f.Examples = append(slices.Clip(f.Examples), description) // Status reads earlier copies of the slice.
 	}
 }
 

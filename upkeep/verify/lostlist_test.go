@@ -135,7 +135,7 @@ func TestCheckDoesNotReportADeletedObjectAsLost(t *testing.T) {
 	}
 	w.Healer.StartCheck()
 	if status := w.Check(); !upkeeptest.Names(&status, "report.pdf") {
-		t.Fatalf("test setup: the status is %+v, want a loss", status)
+		t.Fatalf("test setup: the status is %+v, want report.pdf listed as lost", status)
 	}
 	w.Delete("report.pdf")
 	w.Reborn()
@@ -144,6 +144,6 @@ func TestCheckDoesNotReportADeletedObjectAsLost(t *testing.T) {
 	}
 	w.Healer.StartCheck()
 	if status := w.Check(); upkeeptest.Names(&status, "report.pdf") {
-		t.Errorf("after the check, the status is %+v, want no loss", status)
+		t.Errorf("after the check, the status is %+v, want the deleted object not listed as lost", status)
 	}
 }

@@ -37,13 +37,13 @@ import (
 // partialCheckState is the state of the partial check, which examines drives that came back online.
 // Only the jobs goroutine uses it.
 type partialCheckState struct {
-	Seen      uint64 // the result of Doubts.Events when the current partial check started
-	Running   bool
-	cursor    sweep.Cursor
-	chunks    *erasure.ShardID // the cursor of the second pass; nil during the first
-	started   time.Time
-	shards    int64
-	notBefore time.Time // earliest start of the next partial check
+	Seen          uint64 // the result of Doubts.Events when the current partial check started
+	Running       bool
+	cursor        sweep.Cursor
+	chunkCursor   *erasure.ShardID // the cursor of the second pass; nil during the first
+	started       time.Time
+	checkedShards int64
+	notBefore     time.Time // earliest start of the next partial check
 }
 
 // partialCheckDelayFactor is the delay between partial checks, as a multiple of their duration.
@@ -58,13 +58,13 @@ func (c *Check) PartialCheckDue(state *checkState) bool {
 
 // runPartialCheck runs the partial check of returned drives, if no other work is pending.
 func (c *Check) runPartialCheck(ctx context.Context) error {
-	state, partial := &c.state, &c.partial
+	state, partialCheck := &c.state, &c.partialCheck
 	layout := c.Layout()
 	online, offline := c.Members(layout)
-	driveEvents := c.checkInvalidations.Events()
+	driveStateChanges := c.checkInvalidations.Events()
 	if !c.PartialCheckDue(state) || len(offline) > 0 || c.Replacing() || c.PlanOpen() || c.driveCatchUp.Pending() ||
-		!c.repairScheduler.Idle() || c.Now().Before(partial.notBefore) {
-		partial.Running = false
+		!c.repairScheduler.Idle() || c.Now().Before(partialCheck.notBefore) {
+		partialCheck.Running = false
 		return nil
 	}
 	for _, drive := range online {
@@ -72,8 +72,8 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 			return err
 		}
 	}
-	if !partial.Running || partial.Seen != driveEvents {
-		*partial = partialCheckState{Running: true, Seen: driveEvents, started: c.Now()}
+	if !partialCheck.Running || partialCheck.Seen != driveStateChanges {
+		*partialCheck = partialCheckState{Running: true, Seen: driveStateChanges, started: c.Now()}
 	}
 	returnedDrives := state.Away
 	if len(returnedDrives) == 0 { // saved by a release that did not record the drives
@@ -95,12 +95,12 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 			return nil // the requested full check supersedes it
 		}
 		var registers *sweep.Page
-		var end erasure.ShardID
+		var pageEnd erasure.ShardID
 		var err error
-		if partial.chunks == nil {
-			registers, err = sweep.Read(ctx, c.Env, layout, online, partial.cursor.Address(), keySlices)
+		if partialCheck.chunkCursor == nil {
+			registers, err = sweep.Read(ctx, c.Env, layout, online, partialCheck.cursor.Address(), keySlices)
 		} else {
-			registers, end, err = c.findChunkOwners(ctx, layout, online, *partial.chunks, includesDrive)
+			registers, pageEnd, err = c.findChunkOwners(ctx, layout, online, *partialCheck.chunkCursor, includesDrive)
 		}
 		if err != nil {
 			return errs.Wrap("verify.runPartialCheck", err)
@@ -110,24 +110,24 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 			return errs.Wrap("verify.runPartialCheck", err)
 		}
 		if page.findings > page.repaired+int64(len(page.lost)) {
-			return errs.E("verify.runPartialCheck", errs.Unavailable, "some problems could not be repaired yet")
+			return errs.E("verify.runPartialCheck", errs.Unavailable, "the integrity check cannot finish: some problems could not be repaired yet")
 		}
-		partial.shards += page.shards
-		if partial.cursor, more = sweep.CursorOf(page.next), page.more; partial.chunks != nil || !more && keySlices != nil {
-			partial.chunks, more = &end, end != node.EndOfShards
+		partialCheck.checkedShards += page.shards
+		if partialCheck.cursor, more = sweep.CursorOf(page.next), page.more; partialCheck.chunkCursor != nil || !more && keySlices != nil {
+			partialCheck.chunkCursor, more = &pageEnd, pageEnd != node.EndOfShards
 		}
-		if c.checkInvalidations.Events() != partial.Seen {
+		if c.checkInvalidations.Events() != partialCheck.Seen {
 			return nil // the next call starts over
 		}
 	}
-	partial.Running = false
+	partialCheck.Running = false
 	if _, offline := c.Members(layout); len(offline) > 0 || layout.Number() != c.Layout().Number() {
 		return nil // the next call starts over
 	}
 	if err := c.persistInvalidation(ctx); err != nil {
 		return err
 	}
-	if c.checkInvalidations.Events() != partial.Seen || state.Tainted != heal.WasAway {
+	if c.checkInvalidations.Events() != partialCheck.Seen || state.Tainted != heal.WasAway {
 		return nil
 	}
 	previousState := *state
@@ -138,12 +138,12 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		return err
 	}
 	now := c.Now()
-	partial.notBefore = now.Add(partialCheckDelayFactor * now.Sub(partial.started))
+	partialCheck.notBefore = now.Add(partialCheckDelayFactor * now.Sub(partialCheck.started))
 	c.mu.Lock()
 	c.publishedState = *state
 	c.mu.Unlock()
 	c.Logger.Info("checked the drives that came back online; no data is missing", "drives", returnedDrives,
-		"shards", partial.shards)
+		"shards", partialCheck.checkedShards)
 	return nil
 }
 
@@ -153,17 +153,17 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 func (c *Check) findChunkOwners(
 	ctx context.Context, layout *placement.Layout, online []node.Drive, after erasure.ShardID, includesDrive func(uint16) bool,
 ) (*sweep.Page, erasure.ShardID, error) {
-	holders := map[uint16]bool{}
+	shardHolders := map[uint16]bool{}
 	for partition := range layout.Partitions() {
 		if members := layout.Group(partition).Drives; slices.ContainsFunc(members, includesDrive) {
 			for _, driveNum := range members {
-				holders[driveNum] = true
+				shardHolders[driveNum] = true
 			}
 		}
 	}
-	online = slices.DeleteFunc(slices.Clone(online), func(drive node.Drive) bool { return !holders[drive.Num()] })
-	lists, end, err := work.ReadLaterChunks(ctx, c.Env, online, after)
-	rows := slices.SortedFunc(slices.Values(slices.Concat(lists...)), func(a, b disk.ShardRow) int { return work.CompareChunks(a.ID, b.ID) })
+	online = slices.DeleteFunc(slices.Clone(online), func(drive node.Drive) bool { return !shardHolders[drive.Num()] })
+	rowsByDrive, pageEnd, err := work.ReadLaterChunks(ctx, c.Env, online, after)
+	rows := slices.SortedFunc(slices.Values(slices.Concat(rowsByDrive...)), func(a, b disk.ShardRow) int { return work.CompareChunks(a.ID, b.ID) })
 	rows = slices.CompactFunc(rows, func(a, b disk.ShardRow) bool { return work.CompareChunks(a.ID, b.ID) == 0 })
 	var mu sync.Mutex // guards owners
 	owners := map[string]sweep.Register{}
@@ -174,7 +174,7 @@ func (c *Check) findChunkOwners(
 		}
 		// If the profile is narrower than the partition, only the record specifies the positions.
 		for pos, driveNum := range layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, 0)).Drives {
-			shard := expectedShard{chunk: erasure.Chunk{Data: row.ID.Data, Index: row.ID.Chunk}, index: pos}
+			shard := expectedShard{chunk: erasure.Chunk{Data: row.ID.Data, Index: row.ID.Chunk}, shardIndex: pos}
 			if includesDrive(driveNum) && !c.inspectShard(ctx, driveNum, &owner.Addr, &shard, confirmPresence) {
 				mu.Lock()
 				owners[string(owner.Addr.AppendTo(nil))] = owner
@@ -186,13 +186,13 @@ func (c *Check) findChunkOwners(
 	for _, key := range slices.Sorted(maps.Keys(owners)) {
 		owner := owners[key]
 		if view, err := owner.Chosen(ctx, c.Meta); err != nil {
-			return nil, end, err
+			return nil, pageEnd, err
 		} else if view.State != nil {
 			owner.Rows = slices.Repeat([]*metadata.Row{{State: *view.State, Ballot: view.Ballot, Decided: true}}, len(owner.Rows))
 			page.List = append(page.List, owner)
 		}
 	}
-	return page, end, err
+	return page, pageEnd, err
 }
 
 // mergeDrives adds the drives of the second list to the first list. It returns the result and

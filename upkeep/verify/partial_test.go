@@ -94,7 +94,7 @@ func TestOutageDuringPartialCheckInvalidatesIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.Equal(runner.Parts.Check.State().Away, []uint16{1}) || runner.Status().State != health.StateWorking {
-		t.Fatalf("after an outage of drive 1, the check's state is %+v and the status is %+v, want Away = [1] and working",
+		t.Fatalf("after an outage of drive 1, the check's state is %+v and the status is %+v, want drive 1 recorded as offline (Away = [1]) and health state working",
 			runner.Parts.Check.State(), runner.Status())
 	}
 	runner.Parts.Doubts.TaintAway(2) // Simulate an outage during the partial check.
@@ -157,7 +157,7 @@ func TestPartialCheckFindsLaterChunksOfRecordsOnOtherDrives(t *testing.T) {
 				}
 			}
 			w.Heal()
-			verified := w.Check().Verified
+			lastCheckTime := w.Check().Verified
 			w.Down[returnedDrive].Store(true)
 			w.Heal()
 			w.Check()
@@ -171,8 +171,8 @@ func TestPartialCheckFindsLaterChunksOfRecordsOnOtherDrives(t *testing.T) {
 				t.Fatalf("test setup: cannot remove the pack of the shards %v", shards)
 			}
 			w.Heal()
-			if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(verified) {
-				t.Errorf("the status is %+v, want healthy without a new full check", status)
+			if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(lastCheckTime) {
+				t.Errorf("after the returned drive's lost shards were repaired, the status is %+v, want healthy without a new full check", status)
 			}
 			for _, key := range keys {
 				w.Whole(key)

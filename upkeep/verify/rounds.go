@@ -15,13 +15,13 @@ import (
 // ID. Each node runs the rounds of its own drives. A node learns the ID only after the check has
 // started, so no clocks are compared.
 
-// checkScrubLease is how long rounds run at the full background rate after the check last confirmed
-// that it can proceed. It expires if this node or the coordinator is busy with a rebuild or
-// unreachable.
-const checkScrubLease = 2 * time.Minute
+// checkScrubLeaseDuration is how long rounds run at the full background rate after the check last
+// confirmed that it can proceed. It expires if this node or the coordinator is busy with a rebuild
+// or unreachable.
+const checkScrubLeaseDuration = 2 * time.Minute
 
-// stalledAfter is how long rounds can make no progress before the check's status reports it.
-const stalledAfter = 15 * time.Minute
+// scrubStallTimeout is how long rounds can make no progress before the check's status reports it.
+const scrubStallTimeout = 15 * time.Minute
 
 // checkScrubProgress is the part of a drive's scrub state that belongs to the last full check.
 type checkScrubProgress struct {
@@ -77,7 +77,7 @@ func (sc *Scrubs) requestedCheckID() uint64 {
 	paused := sc.Paused()
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	if paused || work.Passed(sc.Now(), sc.leaseRenewedAt, checkScrubLease) {
+	if paused || work.Passed(sc.Now(), sc.leaseRenewedAt, checkScrubLeaseDuration) {
 		return 0
 	}
 	return sc.checkID
@@ -94,7 +94,7 @@ func (s *scrubState) needsScrubRound(id uint64) bool {
 func (c *Check) pollScrubRounds(ctx context.Context, drives []node.Drive) (err error) {
 	id := c.state.Round
 	if c.scrubber.requestScrubRounds(ctx, id) {
-		c.scrubRoundsRequestedAt, c.scrubProgressChangedAt, c.meter = c.Now(), c.Now(), work.Meter{}
+		c.scrubRoundsRequestedAt, c.scrubProgressChangedAt, c.rateMeter = c.Now(), c.Now(), work.Meter{}
 		if waker, ok := c.Checks.(Waker); ok {
 			waker.Broadcast(ctx, []byte(`{"Wake":true}`))
 		}

@@ -20,7 +20,7 @@ import (
 // readCounter counts the shards that one process has verified.
 type readCounter struct {
 	*world
-	verified, scrubbed atomic.Int64
+	verifiedShards, scrubbedShards atomic.Int64
 }
 
 type readCountingDrive struct {
@@ -34,13 +34,13 @@ func (c *readCounter) Shards(driveNum uint16) (node.Drive, bool) {
 }
 
 func (d readCountingDrive) VerifyShard(ctx context.Context, chunk erasure.Chunk, index int, throttle func(context.Context, int) error) error {
-	d.counter.verified.Add(1)
+	d.counter.verifiedShards.Add(1)
 	return d.Drive.VerifyShard(ctx, chunk, index, throttle)
 }
 
 func (d readCountingDrive) Scrub(ctx context.Context, after erasure.ShardID, limit int, throttle func(context.Context, int) error) (disk.ScrubReport, error) {
 	report, err := d.Drive.Scrub(ctx, after, limit, throttle)
-	d.counter.scrubbed.Add(int64(report.Shards))
+	d.counter.scrubbedShards.Add(int64(report.Shards))
 	return report, err
 }
 
@@ -70,9 +70,9 @@ func TestEachProcessReadsItsOwnShardsOnce(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	shards := w.putSevenKeys()
 	w.Heal()
-	procs := w.splitIntoTwoProcesses()
-	procs.runJobs(t)
-	coordinator, follower := procs.runners[0], procs.runners[1]
+	processes := w.splitIntoTwoProcesses()
+	processes.runJobs(t)
+	coordinator, follower := processes.runners[0], processes.runners[1]
 	counters := []*readCounter{w.countReads(coordinator), w.countReads(follower)}
 	coordinator.StartCheck()
 	runWork(t, coordinator, coordinator)
@@ -84,20 +84,20 @@ func TestEachProcessReadsItsOwnShardsOnce(t *testing.T) {
 		runWork(t, coordinator)
 	}
 	if job := coordinator.Status().Jobs[0]; !strings.Contains(job.LastErr, "drives [1 3]") {
-		t.Errorf("the job is %+v, want an error that names the stalled drives", job)
+		t.Errorf("the check job is %+v, want an error that lists drives 1 and 3, whose scrubs have stalled", job)
 	}
 	runWork(t, follower, coordinator, follower)
 	if status := follower.Status(); status.State != health.StateHealthy || status.VerifiedShards != shards {
-		t.Errorf("the status is %+v, want healthy with %d shards", status, shards)
+		t.Errorf("after both processes read their drives, the status is %+v, want healthy with %d verified shards", status, shards)
 	}
 	for i, counter := range counters {
-		if verified, scrubbed := counter.verified.Load(), counter.scrubbed.Load(); verified != 0 || scrubbed != shards/2 {
-			t.Errorf("process %d verified %d shards individually and scrubbed %d, want 0 and %d", i, verified, scrubbed, shards/2)
+		if verifiedShards, scrubbedShards := counter.verifiedShards.Load(), counter.scrubbedShards.Load(); verifiedShards != 0 || scrubbedShards != shards/2 {
+			t.Errorf("process %d verified %d shards individually and scrubbed %d, want 0 and %d", i, verifiedShards, scrubbedShards, shards/2)
 		}
 	}
 	w.Pass(29 * 24 * time.Hour)
 	if steps := w.runDueScrubSteps(1); steps != 0 {
-		t.Errorf("the scrub ran %d steps within a period of the check, want 0", steps)
+		t.Errorf("the scrub ran %d steps less than one scrub period after a full check, want 0", steps)
 	}
 }
 
@@ -114,8 +114,8 @@ func TestCheckFindsDamageThatIsNewerThanTheLastRound(t *testing.T) {
 			counter := w.countReads(w.Healer)
 			w.Healer.StartCheck()
 			w.Check()
-			if scrubbed := counter.scrubbed.Load(); (scrubbed == 0) != (version == 4) {
-				t.Errorf("the check scrubbed %d shards at cluster version %d, want none at version 4 and some at later versions", scrubbed, version)
+			if scrubbedShards := counter.scrubbedShards.Load(); (scrubbedShards == 0) != (version == 4) {
+				t.Errorf("the check scrubbed %d shards at cluster version %d, want none at version 4 and some at later versions", scrubbedShards, version)
 			}
 			// The last chunk can be in another partition than the record.
 			for key, count := range map[string]int{"key-006": 1, "key-005": 3} {
@@ -130,7 +130,7 @@ func TestCheckFindsDamageThatIsNewerThanTheLastRound(t *testing.T) {
 			w.Healer.StartCheck()
 			status := w.Check()
 			if job := status.Jobs[0]; status.State != health.StateDegraded || job.State != health.JobDone || job.Bad != 2 || job.Repaired != 1 || job.Lost != 1 {
-				t.Errorf("the status is %+v, want degraded after a check with one repair and one loss", status)
+				t.Errorf("after checking damaged data, the status is %+v, want degraded with one repaired and one lost object", status)
 			}
 			w.Whole("key-006")
 		})
@@ -142,9 +142,9 @@ func TestRoundsAndCheckWaitForOtherWork(t *testing.T) {
 	w := newWorld(t, object.Unversioned)
 	w.putSevenKeys()
 	w.Heal()
-	procs := w.splitIntoTwoProcesses()
-	procs.runJobs(t)
-	coordinator, follower := procs.runners[0], procs.runners[1]
+	processes := w.splitIntoTwoProcesses()
+	processes.runJobs(t)
+	coordinator, follower := processes.runners[0], processes.runners[1]
 	counter := w.countReads(follower)
 	coordinator.StartCheck()
 	runWork(t, coordinator)
@@ -153,8 +153,8 @@ func TestRoundsAndCheckWaitForOtherWork(t *testing.T) {
 	w.Down[2].Store(true)
 	runWork(t, coordinator, follower)
 	w.Down[2].Store(false)
-	if scrubbed := counter.scrubbed.Load(); scrubbed != 0 {
-		t.Errorf("the follower scrubbed %d shards while a drive was offline, want 0", scrubbed)
+	if scrubbedShards := counter.scrubbedShards.Load(); scrubbedShards != 0 {
+		t.Errorf("the follower scrubbed %d shards while a drive was offline, want 0", scrubbedShards)
 	}
 	runWork(t, coordinator, follower)
 	planOpen := true
@@ -168,25 +168,25 @@ func TestRoundsAndCheckWaitForOtherWork(t *testing.T) {
 	}
 }
 
-// wrongRowDrives makes the shard rows of one drive disagree with the records.
-type wrongRowDrives struct {
+// rowAlteringDrives makes the shard rows of one drive disagree with the records.
+type rowAlteringDrives struct {
 	*readCounter
-	change func(*disk.ShardRow)
+	alterRow func(*disk.ShardRow)
 }
 
-type wrongRowDrive struct {
+type rowAlteringDrive struct {
 	node.Drive
-	change func(*disk.ShardRow)
+	alterRow func(*disk.ShardRow)
 }
 
-func (r wrongRowDrives) Shards(driveNum uint16) (node.Drive, bool) {
+func (r rowAlteringDrives) Shards(driveNum uint16) (node.Drive, bool) {
 	drive, ok := r.readCounter.Shards(driveNum)
-	return wrongRowDrive{drive, r.change}, ok
+	return rowAlteringDrive{drive, r.alterRow}, ok
 }
 
-func (d wrongRowDrive) StatShard(ctx context.Context, id erasure.ShardID) (disk.ShardStat, error) {
+func (d rowAlteringDrive) StatShard(ctx context.Context, id erasure.ShardID) (disk.ShardStat, error) {
 	stat, err := d.Drive.StatShard(ctx, id)
-	d.change(&stat.Row)
+	d.alterRow(&stat.Row)
 	return stat, err
 }
 
@@ -196,25 +196,25 @@ func TestShardIsVerifiedAgainstTheRecordIfItsRowDiffers(t *testing.T) {
 	w.Put("k", 20<<10)
 	w.Heal()
 	counter := w.countReads(w.Healer)
-	for name, change := range map[string]func(*disk.ShardRow){
+	for name, alterRow := range map[string]func(*disk.ShardRow){
 		"size":    func(row *disk.ShardRow) { row.Size++ },
 		"address": func(row *disk.ShardRow) { row.Address.Bucket++ },
 	} {
-		w.Healer.All = wrongRowDrives{counter, change}
+		w.Healer.All = rowAlteringDrives{counter, alterRow}
 		w.Healer.StartCheck()
-		if w.Check(); counter.verified.Swap(0) == 0 {
-			t.Errorf("the check verified no shard individually, although the shard rows have the wrong %s", name)
+		if w.Check(); counter.verifiedShards.Swap(0) == 0 {
+			t.Errorf("the check did not call VerifyShard, although the shard rows have the wrong %s", name)
 		}
 	}
 }
 
-// newDrive is a drive that was formatted at the given time.
-type newDrive struct {
+// recentlyFormattedDrive is a drive that was formatted at the given time.
+type recentlyFormattedDrive struct {
 	node.Drive
 	created time.Time
 }
 
-func (d newDrive) Identity() disk.Identity { return disk.Identity{Created: d.created} }
+func (d recentlyFormattedDrive) Identity() disk.Identity { return disk.Identity{Created: d.created} }
 
 func TestNewDriveNeedsNoFinishedScrub(t *testing.T) {
 	t.Parallel()
@@ -231,7 +231,7 @@ func TestNewDriveNeedsNoFinishedScrub(t *testing.T) {
 	local, created := w.Healer.Config.Local, w.Clock.Now().Add(-day)
 	w.Healer.BoundedDrives.Open = func() (drives []node.Drive) {
 		for _, drive := range local() {
-			drives = append(drives, newDrive{drive, created})
+			drives = append(drives, recentlyFormattedDrive{drive, created})
 		}
 		return drives
 	}
@@ -289,7 +289,7 @@ func TestScrubDoesItsShareInsideTheWindow(t *testing.T) {
 func (w *world) requireWarning(text string) {
 	w.T.Helper()
 	if warnings := w.Healer.Status().WindowWarnings; len(warnings) != 1 || !strings.Contains(warnings[0], text) {
-		w.T.Errorf("the warnings are %q, want one with %q", warnings, text)
+		w.T.Errorf("the maintenance window warnings are %q, want exactly one, containing %q", warnings, text)
 	}
 }
 
@@ -309,10 +309,10 @@ func TestOnlyPeriodicChecksWaitForTheWindow(t *testing.T) {
 	if status := w.runUntilStable(); len(status.Jobs) != 1 || status.State != health.StateHealthy {
 		t.Errorf("outside the maintenance window, the status is %+v, want healthy without a new check", status)
 	}
-	number := w.Healer.WindowNumber()
+	windowNumber := w.Healer.WindowNumber()
 	w.advanceClockToHour(22)
-	if got, period := w.Healer.WindowNumber(), w.Healer.ScanPeriod(day); got != number+1 || period != 18*time.Hour {
-		t.Errorf("the maintenance window's number went from %d to %d, and the scan period is %v; want the next number and 18h", number, got, period)
+	if got, period := w.Healer.WindowNumber(), w.Healer.ScanPeriod(day); got != windowNumber+1 || period != 18*time.Hour {
+		t.Errorf("when the maintenance window opened, WindowNumber() went from %d to %d and ScanPeriod(24h) = %v, want an increase of 1 and 18h", windowNumber, got, period)
 	}
 	secondCheckTime := w.Check().Verified
 	if !secondCheckTime.After(firstCheckTime) {

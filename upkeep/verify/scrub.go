@@ -20,11 +20,12 @@ import (
 )
 
 const (
-	scrubStepShards   = 64  // shards per step
-	checkStepShards   = 256 // shards per step of a full check, which saves its progress less often
-	drivePollInterval = 10 * time.Second
-	// scrubSpread is the fraction of the period over which a round is spread. The rest is slack.
-	scrubSpread = 0.95
+	scrubStepShards     = 64  // shards per step
+	fullCheckStepShards = 256 // shards per step of a full check, which saves its progress less often
+	drivePollInterval   = 10 * time.Second
+	// scrubPeriodFraction is the fraction of the period over which a round is spread. The rest is
+	// slack.
+	scrubPeriodFraction = 0.95
 )
 
 // scrubState is the scrub progress that is stored on each drive.
@@ -58,7 +59,7 @@ func (s *scrubState) nextStep(now time.Time, period time.Duration) (dueAt time.T
 		return now, false
 	}
 	fractionDone := min(float64(s.Shards)/float64(s.Total), 1)
-	return laterOf(now, s.Begun.Add(time.Duration(fractionDone*scrubSpread*float64(period)))), false
+	return laterOf(now, s.Begun.Add(time.Duration(fractionDone*scrubPeriodFraction*float64(period)))), false
 }
 
 func laterOf(a, b time.Time) time.Time {
@@ -93,17 +94,17 @@ func NewScrubs(env *work.Env, workLists *heal.Lists) *Scrubs {
 // of fields. Scrubs.mu guards publishedState and the fields after it.
 type driveScrub struct {
 	State scrubState
-	// These are the time and the settings of the last estimate by estimateWindow.
-	estimatedAt      time.Time
-	estimateSettings health.Settings
+	// These are the time and the settings of the last estimate by warnIfWindowTooShort.
+	windowCheckedAt       time.Time
+	windowCheckedSettings health.Settings
 
 	wake work.Signal // wakes the goroutine
 
-	publishedState scrubState
-	waiting        bool // no round is in progress, or the scrub failed
-	Running        bool // the goroutine is running
-	requested      bool // StartScrub was called
-	published      bool // the publishedState field is valid
+	publishedState    scrubState
+	waiting           bool // no round is in progress, or the scrub failed
+	Running           bool // the goroutine is running
+	requested         bool // StartScrub was called
+	hasPublishedState bool // the publishedState field is valid
 }
 
 // StartScrub starts a scrub of one local drive immediately, or of all if drive is 0. A scrub in
@@ -202,8 +203,8 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 	now := sc.Now()
 	settings := sc.Settings()
 	checkID, window := sc.requestedCheckID(), sc.Window()
-	forCheck := state.needsScrubRound(checkID)
-	sc.estimateWindow(ctx, drive, scrub)
+	servesIntegrityCheck := state.needsScrubRound(checkID)
+	sc.warnIfWindowTooShort(ctx, drive, scrub)
 	sc.mu.Lock()
 	if scrub.requested {
 		scrub.requested, state.Fast = false, true
@@ -212,23 +213,23 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 	if !startsRound && dueAt.Before(window.NextOpening(now)) {
 		dueAt = now // Do the day's share at once, so that the drive can sleep afterwards.
 	}
-	blocked := settings.ScrubPaused || !state.Fast && !window.Contains(now)
-	mustWait := !forCheck && (blocked || dueAt.After(now))
-	scrub.publishedState, scrub.published = *state, true
+	pausedOrOutsideWindow := settings.ScrubPaused || !state.Fast && !window.Contains(now)
+	mustWait := !servesIntegrityCheck && (pausedOrOutsideWindow || dueAt.After(now))
+	scrub.publishedState, scrub.hasPublishedState = *state, true
 	scrub.waiting = mustWait && (state.Begun.IsZero() || window != nil)
 	sc.mu.Unlock()
 	if mustWait {
-		if wait = max(sc.Every, time.Second); !blocked {
+		if wait = max(sc.Every, time.Second); !pausedOrOutsideWindow {
 			wait = min(wait, dueAt.Sub(now))
 		}
 		return wait, ctx.Err()
 	}
 	// A step takes effect only once its findings and progress are saved. Otherwise it is repeated.
 	nextState := *state
-	if newCheck := forCheck && state.Check.ID != checkID; startsRound || newCheck {
+	if isNewCheck := servesIntegrityCheck && state.Check.ID != checkID; startsRound || isNewCheck {
 		nextState = scrubState{Begun: now, Fast: state.Fast, LastBegun: now, PrevBegun: state.lastRoundStart(),
 			LastDone: state.LastDone, Check: state.Check}
-		if newCheck {
+		if isNewCheck {
 			nextState.Check = checkScrubProgress{ID: checkID}
 		}
 		if nextState.Total, _, err = drive.ShardUsage(ctx); err != nil {
@@ -236,8 +237,8 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 		}
 	}
 	limit := scrubStepShards
-	if forCheck {
-		limit = checkStepShards
+	if servesIntegrityCheck {
+		limit = fullCheckStepShards
 	}
 	startShard := erasure.ShardID{Chunk: nextState.Chunk}
 	copy(startShard.Data[:], nextState.After)
@@ -246,7 +247,7 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 	nextState.Shards += int64(result.Shards)
 	nextState.Bytes += result.Bytes
 	nextState.Bad += int64(len(result.Bad))
-	found, queued, queueErr := sc.handleFindings(ctx, drive, result.Bad, forCheck)
+	found, queued, queueErr := sc.handleFindings(ctx, drive, result.Bad, servesIntegrityCheck)
 	if err = cmp.Or(queueErr, err); err != nil {
 		return 0, err
 	}
@@ -273,34 +274,34 @@ func (sc *Scrubs) scrubStep(ctx context.Context, drive node.Drive, scrub *driveS
 	return 0, nil
 }
 
-// estimateWindow warns if the maintenance window is too short for the drive's scrub. It runs after a
-// change of the settings and in each window, when the drive is awake anyway.
-func (sc *Scrubs) estimateWindow(ctx context.Context, drive node.Drive, scrub *driveScrub) {
+// warnIfWindowTooShort warns if the maintenance window is too short for the drive's scrub. It runs
+// after a change of the settings and in each window, when the drive is awake anyway.
+func (sc *Scrubs) warnIfWindowTooShort(ctx context.Context, drive node.Drive, scrub *driveScrub) {
 	now, settings, window := sc.Now(), sc.Settings(), sc.Window()
-	due := settings != scrub.estimateSettings || window.Contains(now) && work.Passed(now, scrub.estimatedAt, time.Hour)
-	if scrub.estimateSettings = settings; !due || window == nil || settings.ScrubPaused {
+	due := settings != scrub.windowCheckedSettings || window.Contains(now) && work.Passed(now, scrub.windowCheckedAt, time.Hour)
+	if scrub.windowCheckedSettings = settings; !due || window == nil || settings.ScrubPaused {
 		return
 	}
 	shards, bytes, err := drive.ShardUsage(ctx)
 	if err != nil {
 		return
 	}
-	scrub.estimatedAt = now
+	scrub.windowCheckedAt = now
 	// This is the best case for a hard disk: 150 MB/s, 150 I/Os per second, and two shards per read.
-	seconds := float64(bytes)/150e6 + float64(shards)/2/150
+	scrubSeconds := float64(bytes)/150e6 + float64(shards)/2/150
 	if settings.Rate > 0 {
-		seconds = max(seconds, float64(bytes)*float64(len(sc.Open()))/float64(settings.Rate))
+		scrubSeconds = max(scrubSeconds, float64(bytes)*float64(len(sc.Open()))/float64(settings.Rate))
 	}
-	minutes := seconds / 60 / (scrubSpread * settings.ScrubPeriod.Hours() / 24)
-	state, cutoff, key := &scrub.State, now.Add(-work.Overdue), fmt.Sprint("scrub ", drive.Num())
-	dueAt, _ := state.nextStep(cutoff, settings.ScrubPeriod)
+	minutesPerDay := scrubSeconds / 60 / (scrubPeriodFraction * settings.ScrubPeriod.Hours() / 24)
+	state, overdueBefore, warningKey := &scrub.State, now.Add(-work.Overdue), fmt.Sprint("scrub ", drive.Num())
+	dueAt, _ := state.nextStep(overdueBefore, settings.ScrubPeriod)
 	switch {
 	case settings.ScrubPeriod <= work.Overdue:
 		sc.WarnShortWindow("period", "it opens once a day, which needs a scrub period of more than two days")
-	case minutes > window.Length().Minutes():
-		sc.WarnShortWindow(key, fmt.Sprintf("the scrub of drive %d needs about %.0f minutes a day on a hard disk", drive.Num(), minutes+0.5))
-	case !state.Begun.IsZero() && state.Begun.Before(cutoff) && !state.Fast && !dueAt.After(cutoff):
-		sc.WarnShortWindow(key, fmt.Sprintf("the scrub of drive %d is more than two days behind", drive.Num()))
+	case minutesPerDay > window.Length().Minutes():
+		sc.WarnShortWindow(warningKey, fmt.Sprintf("the scrub of drive %d needs about %.0f minutes a day on a hard disk", drive.Num(), minutesPerDay+0.5))
+	case !state.Begun.IsZero() && state.Begun.Before(overdueBefore) && !state.Fast && !dueAt.After(overdueBefore):
+		sc.WarnShortWindow(warningKey, fmt.Sprintf("the scrub of drive %d is more than two days behind", drive.Num()))
 	}
 }
 
@@ -376,7 +377,7 @@ func (sc *Scrubs) Scrubs() []health.ScrubStatus {
 		switch {
 		case settings.ScrubPaused:
 			status.State = health.JobPaused
-		case scrub.waiting || !scrub.Running || !scrub.published:
+		case scrub.waiting || !scrub.Running || !scrub.hasPublishedState:
 			status.State = health.JobWaiting
 		}
 		statuses = append(statuses, status)

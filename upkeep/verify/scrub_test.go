@@ -86,13 +86,13 @@ func TestScrubResumesAfterRestart(t *testing.T) {
 	}
 	status := w.Healer.Scrubs()[0]
 	if status.Begun.IsZero() || status.Done <= 0 || status.Done > 0.5 || status.Shards != verify.ScrubStepShards {
-		t.Fatalf("after the first step, the scrub status is %+v, want a running round with one step's shards", status)
+		t.Fatalf("after the first step, the scrub status is %+v, want a running round that has verified ScrubStepShards shards", status)
 	}
 	w.Reborn()
 	w.Clock.Pass(15 * 24 * time.Hour)
 	w.runDueScrubSteps(1)
 	if status = w.Healer.Scrubs()[0]; status.Done < 0.5 || status.Done > 0.9 {
-		t.Errorf("after half of the period, the scrub status is %+v, want 50 to 90 percent done", status)
+		t.Errorf("after half of the scrub period, the scrub status is %+v, want 50 to 90 percent done", status)
 	}
 	w.Healer.Configure(health.Settings{ScrubPaused: true})
 	w.Clock.Pass(14 * 24 * time.Hour)
@@ -103,7 +103,7 @@ func TestScrubResumesAfterRestart(t *testing.T) {
 	w.runDueScrubSteps(1)
 	if status = w.Healer.Scrubs()[0]; status.LastDone.IsZero() || !status.Begun.IsZero() ||
 		status.Shards < 5*verify.ScrubStepShards || status.Bad != 0 {
-		t.Errorf("after the period, the scrub status is %+v, want a finished round without damage", status)
+		t.Errorf("after the scrub period, the scrub status is %+v, want a finished round without damage", status)
 	}
 	if count := w.runDueScrubSteps(1); count != 0 {
 		t.Errorf("the scrub ran %d steps before the next round was due, want 0", count)
