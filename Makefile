@@ -51,7 +51,7 @@ CONCURRENT  = $(shell go list ./... 2>/dev/null | grep -vE '/integration|/($(SEQ
 RACE        = $(shell printf '%s\n' $(CONCURRENT) | grep -vE '$(STORAGE)')
 
 # The programs that the integration tests run.
-CLIENT_TOOLS := aws chromium npm strace ss nginx slapd haproxy s3cmd s3fs nats-server kcat minio mc pyiceberg
+CLIENT_TOOLS := aws chromium npm strace ss nginx slapd haproxy s3cmd s3fs nats-server kcat minio mc pyiceberg rclone restic
 
 .PHONY: help
 help: ## list the targets
@@ -85,7 +85,7 @@ test-arm64: build ## pass a store back and forth between this binary and an arm6
 	go test -count=1 -v -run '^TestSmokeOnARM64$$' ./integration -args -ostraka $(CURDIR)/bin/ostraka -arm64 $(CURDIR)/bin/ostraka-arm64
 
 .PHONY: test-all
-test-all: test lint clients race race-storage race-server ## run the unit tests, linters, real clients, browser, faults and race detector
+test-all: test lint check-macos clients race race-storage race-server ## run the unit tests, linters, real clients, browser, faults and race detector
 
 # $(call race,NAME) runs the unit tests of the packages in RACE under the race detector.
 race = .ci/race parallel $(RACE) | xargs -r $(call gotest,$(1)) -race -short -timeout 40m; \
@@ -115,19 +115,27 @@ race-server: client-tools ## test imports, replication, rewinds, brokers and str
 	$(call gotest,race-server) -parallel 2 -timeout 60m -run '$(FEATURES)' ./integration -args -ostraka $(CURDIR)/bin/ostraka-race $(CLIENTS) || code=1; \
 	! grep -rh '' bin/races && exit $$code
 
-# Fills the build cache for `make race` without running a test.
-.PHONY: race-build
-race-build:
-	@CGO_ENABLED=1 go list -race -test -export $(RACE) >/dev/null
-
 .PHONY: client-tools
 client-tools:
 	@.ci/tools $(CLIENT_TOOLS)
 	@! command -v npm >/dev/null || $(MAKE) --no-print-directory -s $(CONSOLE_PACKAGES)
 
+# $(call clients,FLAGS) runs the integration tests that the flags of `go test` select.
+clients = $(call gotest,$@) -parallel 4 -timeout 60m $(1) ./integration ./integration/powercut -args -ostraka $(CURDIR)/bin/ostraka $(CLIENTS)
+
 .PHONY: clients
 clients: build client-tools ## run real clients, a browser, and short fault and power-cut tests against the binary
-	@$(call gotest,clients) -parallel 4 -timeout 60m ./integration ./integration/powercut -args -ostraka $(CURDIR)/bin/ostraka $(CLIENTS)
+	@$(call clients,)
+
+# One target skips these tests and the other selects them, so each test belongs to one of the two.
+# The exception is TestSmoke, which `make test` runs.
+SLOW_TESTS = $(shell grep '^Test' integration/slow-tests.txt | paste -s -d '|' -)
+
+.PHONY: clients-quick clients-slow
+clients-quick: build client-tools ## run `make clients` without the tests in integration/slow-tests.txt
+	@$(call clients,-skip '^(TestSmoke|$(SLOW_TESTS))$$')
+clients-slow: build client-tools ## run only the tests in integration/slow-tests.txt
+	@$(call clients,-run '^($(SLOW_TESTS))$$')
 
 .PHONY: slowest
 slowest: ## print the 20 slowest tests of the last test runs
@@ -136,6 +144,10 @@ slowest: ## print the 20 slowest tests of the last test runs
 .PHONY: lint
 lint: ## check formatting, vet, staticcheck, imports, the offered API, vulnerabilities, console, chart and scripts
 	.ci/lint $(STATICCHECK) $(GOVULNCHECK) $(APIDIFF) $(ACTIONLINT)
+
+.PHONY: check-macos
+check-macos: ## build and vet the code for macOS
+	.ci/macos
 
 .PHONY: ci
 ci: ## run the default stages of .ci/run; installs system packages, so use a disposable machine
@@ -149,8 +161,10 @@ ci-tools:
 # The first seed of a nightly run depends on the date, so that each night covers new schedules.
 NIGHTLY_SEED = $(shell date -u +%Y%m%d)0000000
 
-.PHONY: nightly nightly-fuzz nightly-sim nightly-long nightly-faults nightly-chart nightly-platforms
-nightly: nightly-fuzz nightly-sim nightly-long nightly-faults nightly-chart nightly-platforms ## run fuzzing, new simulation seeds and the long tests; takes hours and needs root
+NIGHTLY := $(addprefix nightly-,fuzz sim long faults chart platforms ci)
+
+.PHONY: nightly $(NIGHTLY)
+nightly: $(NIGHTLY) ## run fuzzing, new simulation seeds and the long tests; takes hours, and needs root and a disposable machine
 nightly-fuzz:
 	$(MAKE) --no-print-directory fuzz TIME=1m
 nightly-sim:
@@ -160,6 +174,9 @@ nightly-long: loops race-storage integration
 nightly-faults: powercut
 nightly-chart: chart
 nightly-platforms: test-portable test-arm64
+# nightly-long covers the other extra parts of .ci/run: race-storage, and clients-slow at full length.
+nightly-ci:
+	.ci/run race race-server release
 
 .PHONY: loops
 loops: ## run the unit tests at full length, without the race detector
