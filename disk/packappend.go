@@ -27,8 +27,12 @@ const (
 // packBuffer is a vfsx.Writer that holds a shard file in memory until it is persisted.
 type packBuffer struct {
 	p       *packs
-	buf     *bufpool.Buf
-	written int
+	size    int          // of the file
+	buf     *bufpool.Buf // the file without shared; nil until the first write
+	written int          // bytes in buf
+	// shared is the part of the file after the first page that remains in the writer's buffer, owner.
+	shared []byte
+	owner  *bufpool.Buf
 }
 
 // newBuffer returns a buffer for a shard file, or nil if the shard must be written to a file.
@@ -36,12 +40,11 @@ func (p *packs) newBuffer(size int64) *packBuffer {
 	if size < 2*page || size > maxPacked || !p.d.o.Features.Supports(upgrade.Packs) || !p.canPunch() {
 		return nil
 	}
-	size += 2 * page // see encodeEntry
 	if p.buffered.Add(size) > maxBuffered {
 		p.buffered.Add(-size)
 		return nil
 	}
-	return &packBuffer{p: p, buf: p.pool.Get(int(size))}
+	return &packBuffer{p: p, size: int(size)}
 }
 
 func (p *packs) canPunch() bool {
@@ -59,25 +62,50 @@ func (p *packs) canPunch() bool {
 }
 
 func (b *packBuffer) Write(p []byte) (int, error) {
-	b.written += copy(b.buf.Bytes()[b.written:], p)
+	b.add(p)
 	return len(p), nil
 }
 
+func (b *packBuffer) add(p []byte) {
+	if b.buf == nil {
+		b.buf = b.p.pool.Get(b.size - len(b.shared) + 2*page) // see encodeEntry
+	}
+	b.written += copy(b.buf.Bytes()[b.written:], p)
+}
+
+// share takes the whole file from p, copying only the pages that encodeEntry rewrites. It reports
+// false if p must be written instead. The owner can also hold the other shards of a chunk, so a
+// drive that has fallen behind stops retaining such buffers before they exceed maxBuffered.
+func (b *packBuffer) share(p []byte, owner *bufpool.Buf) bool {
+	if owner == nil || len(p) != b.size || len(p) <= 3*page || b.p.buffered.Load()*int64(owner.Cap()) > maxBuffered*int64(len(p)) {
+		return false
+	}
+	owner.Retain()
+	b.owner, b.shared = owner, p[page:len(p)-2*page]
+	b.add(p[:page])
+	b.add(p[len(p)-2*page:])
+	return true
+}
+
 func (b *packBuffer) SyncData() error { return nil }
-func (b *packBuffer) Size() int64     { return int64(b.written) }
+func (b *packBuffer) Size() int64     { return int64(b.written + len(b.shared)) }
 func (b *packBuffer) Reserved() bool  { return false }
 
 func (b *packBuffer) Close() error {
-	b.p.buffered.Add(-int64(len(b.buf.Bytes())))
-	b.buf.Release()
+	b.p.buffered.Add(-int64(b.size))
+	for _, buf := range [...]*bufpool.Buf{b.buf, b.owner} {
+		if buf != nil {
+			buf.Release()
+		}
+	}
 	return nil
 }
 
 // appendJob is a shard that waits to be appended. Its submitter holds the shard's lock.
 type appendJob struct {
-	entry    []byte
-	old, row *ShardRow
-	err      error
+	shared, rest []byte // the two parts of the entry
+	old, row     *ShardRow
+	err          error
 }
 
 // newAppendJob prepares the complete shard of w for packs.appends.
@@ -86,7 +114,8 @@ func newAppendJob(w *shardWriter, b *packBuffer, addr metadata.Address) (*append
 	if err != nil {
 		return nil, err
 	}
-	return &appendJob{entry: encodeEntry(b.buf.Bytes(), b.written, w.spec.ID), old: old, row: w.row(addr)}, nil
+	rest := encodeEntry(b.buf.Bytes(), b.written, len(b.shared), w.spec.ID)
+	return &appendJob{shared: b.shared, rest: rest, old: old, row: w.row(addr)}, nil
 }
 
 // finish removes the file that the job has replaced, if any, and returns the job's result.
@@ -178,9 +207,9 @@ func (p *packs) append(jobs []*appendJob) error {
 	all := extent{pack: p.active.id.Load(), offset: file.Size()}
 	b := new(metadata.Batch)
 	for _, j := range jobs {
-		j.row.at = extent{all.pack, all.end(), int64(len(j.entry))}
+		j.row.at = extent{all.pack, all.end(), int64(len(j.shared) + len(j.rest))}
 		all.length += j.row.at.length
-		sealEntry(j.entry, j.row.at)
+		sealEntry(j.rest, len(j.shared), j.row.at)
 		replaceRow(b, shardChunk{j.row.ID.Data, j.row.ID.Chunk}, j.old, j.row)
 	}
 	if err := p.writeEntries(jobs, all); err != nil {
@@ -200,11 +229,14 @@ func (p *packs) append(jobs []*appendJob) error {
 // writeEntries makes the entries durable in the active pack, with as few writes as possible.
 func (p *packs) writeEntries(jobs []*appendJob, all extent) error {
 	d, file, name := p.d, p.active.file, p.path(all.pack)
-	entries := make([][]byte, len(jobs))
-	for i, j := range jobs {
-		entries[i] = j.entry
+	pieces := make([][]byte, 0, 2*len(jobs))
+	for _, j := range jobs {
+		if len(j.shared) > 0 {
+			pieces = append(pieces, j.shared)
+		}
+		pieces = append(pieces, j.rest)
 	}
-	if err := vfsx.WriteAll(file, entries); err != nil {
+	if err := vfsx.WriteAll(file, pieces); err != nil {
 		return d.failed("write", name, err)
 	}
 	d.stats.syncs.Add(1)

@@ -76,8 +76,9 @@ func expandPage(dst, short []byte) {
 }
 
 // encodeEntry turns the shard file in buf[:size] into an entry, in place. buf must have two spare
-// pages. The entry is complete after sealEntry.
-func encodeEntry(buf []byte, size int, id erasure.ShardID) []byte {
+// pages. If the first bytes of the blocks are omitted from buf, they are omitted from the result too.
+// The entry is complete after sealEntry.
+func encodeEntry(buf []byte, size, omitted int, id erasure.ShardID) []byte {
 	pages := appendShortened(make([]byte, 0, 1024), buf[:page])
 	header := len(pages)
 	pages = appendShortened(pages, buf[size-page:size])
@@ -90,8 +91,8 @@ func encodeEntry(buf []byte, size int, id erasure.ShardID) []byte {
 	copy(entry[len(entry)-descriptorSize-len(pages):], pages)
 	copy(d[8:], id.Data[:])
 	le.PutUint32(d[24:], id.Chunk)
-	le.PutUint32(d[28:], uint32(size))
-	le.PutUint32(d[32:], uint32(blocks))
+	le.PutUint32(d[28:], uint32(omitted+size))
+	le.PutUint32(d[32:], uint32(omitted+blocks))
 	le.PutUint16(d[36:], uint16(header))
 	le.PutUint16(d[38:], uint16(len(pages)-header))
 	d[40] = id.Index
@@ -100,10 +101,10 @@ func encodeEntry(buf []byte, size int, id erasure.ShardID) []byte {
 }
 
 // sealEntry binds an entry to its position.
-func sealEntry(entry []byte, at extent) {
+func sealEntry(entry []byte, omitted int, at extent) {
 	d := entry[len(entry)-descriptorSize:]
 	le.PutUint64(d, at.pack)
-	le.PutUint64(d[48:], xxh3.HashSeed(entry[le.Uint32(d[32:]):len(entry)-8], uint64(at.offset)))
+	le.PutUint64(d[48:], xxh3.HashSeed(entry[int(le.Uint32(d[32:]))-omitted:len(entry)-8], uint64(at.offset)))
 }
 
 // entry is the parsed end of an entry.
@@ -166,6 +167,11 @@ func (r *entryReader) Size() int64 { return r.size }
 func (r *entryReader) ReadAt(p []byte, off int64) (n int, err error) {
 	e := r.parsed.Load()
 	if e == nil {
+		if ok, err := r.readToEnd(p, off); ok {
+			return len(p), nil
+		} else if err != nil {
+			return 0, err
+		}
 		if e, err = r.load(); err != nil {
 			return 0, err
 		}
@@ -186,6 +192,25 @@ func (r *entryReader) ReadAt(p []byte, off int64) (n int, err error) {
 		n += m
 	}
 	return n, err
+}
+
+// readToEnd serves a read of the last blocks and the footer with a single read into p. It reports
+// false for other reads, and if the end of the entry is damaged.
+func (r *entryReader) readToEnd(p []byte, off int64) (ok bool, err error) {
+	n := r.length - (off - page)
+	if off < page || off+int64(len(p)) != r.size || len(p) < 2*page || n <= 0 || n > int64(len(p)) {
+		return false, nil
+	}
+	if got, err := r.from.ReadAt(p[:n], r.end()-n); int64(got) < n {
+		return false, err
+	}
+	e := parseEntry(p[:n], r.end())
+	if e == nil || e.placed != r.placed || e.size != r.size {
+		return false, nil
+	}
+	copy(p[len(p)-len(e.rest):], e.rest) // parseEntry has checked that p[:n] starts before e.rest.
+	r.parsed.Store(e)
+	return true, nil
 }
 
 func (r *entryReader) readBlocks(p []byte, off int64) (int, error) {

@@ -106,8 +106,8 @@ func onPacks(kind errorfs.OpKind, f func() error) errorfs.Injector {
 }
 
 func encodeTestEntry(file []byte, at extent) []byte {
-	entry := encodeEntry(append(slices.Clone(file), make([]byte, 2*page)...), len(file), erasure.ShardID{Chunk: 3})
-	sealEntry(entry, at)
+	entry := encodeEntry(append(slices.Clone(file), make([]byte, 2*page)...), len(file), 0, erasure.ShardID{Chunk: 3})
+	sealEntry(entry, 0, at)
 	return entry
 }
 
@@ -123,7 +123,18 @@ func TestEntryReproducesAnyFile(t *testing.T) {
 		}
 		entry := encodeTestEntry(file, extent{pack: 7})
 		open := func() io.ReaderAt {
-			return &entryReader{placed: placed{extent{7, 0, int64(len(entry))}, erasure.ShardID{Chunk: 3}}, from: bytes.NewReader(entry)}
+			at := placed{extent{7, 0, int64(len(entry))}, erasure.ShardID{Chunk: 3}}
+			return &entryReader{placed: at, from: bytes.NewReader(entry), size: int64(len(file))}
+		}
+		readsToEnd := func(from int) bool {
+			got := bytes.Repeat([]byte{0xff}, len(file)-from)
+			n, err := open().ReadAt(got, int64(from))
+			return err == nil && bytes.Equal(got[:n], file[from:])
+		}
+		for from := 0; from < len(file); from += page / 2 {
+			if !readsToEnd(from) {
+				t.Fatalf("one read of a file of %d bytes from %d to its end returned other bytes", len(file), from)
+			}
 		}
 		from := rng.IntN(len(file))
 		if got, err := io.ReadAll(io.NewSectionReader(open(), int64(from), maxPacked)); err != nil || !bytes.Equal(got, file[from:]) {
@@ -131,8 +142,11 @@ func TestEntryReproducesAnyFile(t *testing.T) {
 		}
 		at := rng.IntN(len(entry))
 		entry[at] ^= 1
-		if got, err := io.ReadAll(io.NewSectionReader(open(), 0, maxPacked)); err == nil && bytes.Equal(got, file) {
+		if got, err := io.ReadAll(io.NewSectionReader(open(), 0, maxPacked)); err == nil && bytes.Equal(got, file) && slices.Max(file) > 0 {
 			t.Fatalf("damage at byte %d of %d has no effect", at, len(entry))
+		}
+		if readsToEnd(page) && slices.Max(file[len(file)-page:]) > 0 {
+			t.Fatalf("damage at byte %d of %d has no effect on a read of the blocks and the footer", at, len(entry))
 		}
 	}
 }
@@ -143,7 +157,7 @@ func FuzzScanEntries(f *testing.F) {
 	f.Fuzz(func(t *testing.T, pack []byte, reseal bool) {
 		if n := len(pack); reseal && n >= descriptorSize && int64(le.Uint32(pack[n-24:])) <= int64(n-8) {
 			pack = slices.Clone(pack)
-			sealEntry(pack, extent{pack: 7}) // Get past the checksum.
+			sealEntry(pack, 0, extent{pack: 7}) // Get past the checksum.
 		}
 		end := int64(len(pack))
 		check(t, scanEntries(bytes.NewReader(pack), extent{length: end}, func(e *entry) bool {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
@@ -320,7 +321,10 @@ func (w *shardWriter) releaseFile(n int64, err error) {
 
 // Write implements erasure.Sink. Because the caller owns p, Write blocks until the kernel has
 // consumed p, even if ctx is done.
-func (w *shardWriter) Write(ctx context.Context, p []byte) error {
+func (w *shardWriter) Write(ctx context.Context, p []byte) error { return w.WriteShared(ctx, p, nil) }
+
+// WriteShared implements bufpool.SharedWriter. If owner is nil, p is not retained.
+func (w *shardWriter) WriteShared(ctx context.Context, p []byte, owner *bufpool.Buf) error {
 	if err := ctx.Err(); err != nil {
 		return errs.Wrap("disk.Write", err)
 	}
@@ -332,6 +336,8 @@ func (w *shardWriter) Write(ctx context.Context, p []byte) error {
 	n := 0
 	if w.written+int64(len(p)) > w.spec.FileSize {
 		err = errs.E("disk.Write", errs.Invalid, "shard is longer than its declared size")
+	} else if buffer, ok := file.(*packBuffer); ok && buffer.share(p, owner) {
+		n = len(p)
 	} else if n, err = file.Write(p); err != nil {
 		err = w.d.failed("write", w.path, err)
 	}

@@ -724,7 +724,7 @@ func (w *writer) run() {
 		w.busy = true
 		s.mu.Unlock()
 
-		err := w.sink.Write(s.ctx, gr.shard(w.index))
+		err := gr.buf.Share(s.ctx, w.sink, gr.shard(w.index))
 		gr.release()
 
 		s.mu.Lock()

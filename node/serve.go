@@ -215,17 +215,18 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 		return err
 	}
 	for left := m.Spec.FileSize; left > 0; {
-		p, err := st.Recv(ctx)
+		buf, err := st.RecvBuf(ctx)
 		if errors.Is(err, io.EOF) {
 			return errs.E("node.CreateShard", errs.Incomplete, "the shard is shorter than its declared size")
 		}
 		if err != nil {
 			return err
 		}
-		if err := w.Write(ctx, p); err != nil {
+		left -= int64(len(buf.Bytes()))
+		err = buf.Share(ctx, w, buf.Bytes())
+		if buf.Release(); err != nil {
 			return err
 		}
-		left -= int64(len(p))
 	}
 	return nil
 }

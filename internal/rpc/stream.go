@@ -26,6 +26,8 @@ type Stream interface {
 	// Close. On a server, it returns io.EOF after the client's CloseSend. On a client, it returns
 	// io.EOF when the stream has ended without an error.
 	Recv(ctx context.Context) ([]byte, error)
+	// RecvBuf is like Recv, but returns the message's buffer, which the caller must release.
+	RecvBuf(ctx context.Context) (*bufpool.Buf, error)
 	// Close cancels the stream and frees its buffers. A server's stream is closed when its handler
 	// returns. Close may be called at any time and more than once.
 	Close() error
@@ -207,6 +209,16 @@ func (s *stream) CloseSend() error {
 
 // Recv implements Stream.
 func (s *stream) Recv(ctx context.Context) ([]byte, error) {
+	buf, err := s.RecvBuf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer buf.Release() // The stream has its own reference.
+	return buf.Bytes(), nil
+}
+
+// RecvBuf implements Stream.
+func (s *stream) RecvBuf(ctx context.Context) (*bufpool.Buf, error) {
 	for {
 		s.mu.Lock()
 		s.giveBack()
@@ -218,9 +230,9 @@ func (s *stream) Recv(ctx context.Context) ([]byte, error) {
 			s.cur = s.in[0]
 			s.in[0] = nil
 			s.in = s.in[1:]
-			p := s.cur.Bytes()
-			s.mu.Unlock()
-			return p, nil
+			s.cur.Retain()
+			defer s.mu.Unlock()
+			return s.cur, nil
 		case s.recvErr != nil:
 			defer s.mu.Unlock()
 			return nil, s.recvErr

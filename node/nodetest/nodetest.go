@@ -274,7 +274,7 @@ func scrub(t *testing.T, d node.Drive) {
 	must(t, d.PersistShard(ctx, address("big"), &metadata.Persist{Data: dt}))
 	unfinished := c
 	unfinished.Data = erasure.DataID{15}
-	write(t, d, unfinished, content) // never persisted
+	writer := write(t, d, unfinished, content) // never persisted
 
 	asked, shards, size := 0, 0, int64(0)
 	var at erasure.ShardID
@@ -295,6 +295,7 @@ func scrub(t *testing.T, d node.Drive) {
 	if want := erasure.ShardFileSize(profile, c.Size) + 3*(erasure.InlineOverhead+6); shards != 4 || size != want || int64(asked) < want {
 		t.Errorf("%d shards, %d bytes (want %d), throttle asked for %d", shards, size, want, asked)
 	}
+	writer.Abort() // This releases the buffer in which the shard arrived.
 	stop := errs.E("test", errs.Busy, "slow down")
 	r, err := d.Scrub(ctx, erasure.ShardID{}, 10, func(context.Context, int) error { return stop })
 	wantKind(t, err, errs.Busy)
