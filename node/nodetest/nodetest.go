@@ -295,7 +295,9 @@ func scrub(t *testing.T, d node.Drive) {
 	if want := erasure.ShardFileSize(profile, c.Size) + 3*(erasure.InlineOverhead+6); shards != 4 || size != want || int64(asked) < want {
 		t.Errorf("%d shards, %d bytes (want %d), throttle asked for %d", shards, size, want, asked)
 	}
-	writer.Abort() // This releases the buffer in which the shard arrived.
+	writer.Abort() // This releases the buffer in which the shard arrived, before the next call.
+	_, err := d.StatShard(ctx, unfinished.Shard(0))
+	wantKind(t, err, errs.NotFound)
 	stop := errs.E("test", errs.Busy, "slow down")
 	r, err := d.Scrub(ctx, erasure.ShardID{}, 10, func(context.Context, int) error { return stop })
 	wantKind(t, err, errs.Busy)
