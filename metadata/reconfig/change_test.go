@@ -131,7 +131,7 @@ func TestMembersRequiredToFinishAStartedChange(t *testing.T) {
 			}
 			if tc.minIfOldDriveDead > 0 && availableMembers < tc.quorum.N &&
 				Ends(tc.quorum, tc.nextQuorum, availableMembers, true) != (availableMembers >= tc.minIfOldDriveDead) {
-				t.Errorf("%s with %d members available and the old drive dead: Ends() = %v, want %v", tc.name,
+				t.Errorf("%s with %d members available and the old drive dead: the change can finish = %v, want %v", tc.name,
 					availableMembers, availableMembers < tc.minIfOldDriveDead, availableMembers >= tc.minIfOldDriveDead)
 			}
 		}

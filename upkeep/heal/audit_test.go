@@ -64,7 +64,8 @@ func TestAuditVerifiesTheShardsOfPendingRecords(t *testing.T) {
 			result := heal.Audit(t.Context(), w.Healer.Env, w.onlineDrives(), nil, []uint16{4})
 			if !result.Complete || result.Dependent.Count != tc.wantDependent || result.Weakened.Count != tc.wantWeakened ||
 				result.Unverified.Count != tc.wantUnverified {
-				t.Errorf("the audit returned %+v, want a complete audit with %d dependent, %d weakened and %d unverified records",
+				t.Errorf("the audit returned %+v, want a complete audit with %d records that need drive 4, "+
+					"%d that lose redundancy without it, and %d that could not be verified",
 					result, tc.wantDependent, tc.wantWeakened, tc.wantUnverified)
 			}
 		})

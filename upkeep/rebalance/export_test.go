@@ -32,7 +32,9 @@ func (f *Filler) Fill(ctx context.Context, dest node.Drive, shards []*inlineShar
 	f.copyInlineShards(ctx, dest, shards)
 }
 
-func (m *Moves) StartWalk(ctx context.Context, run *planRun) error { return m.startWalk(ctx, run) }
+func (m *Moves) StartCopyPhase(ctx context.Context, run *planRun) error {
+	return m.startCopyPhase(ctx, run)
+}
 
 func (m *Moves) Current() *planRun { return m.currentRun }
 

@@ -428,7 +428,7 @@ func (m *Moves) saveProgress(ctx context.Context, run *planRun) error {
 // completes those moves.
 func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 	const op = "rebalance.moveShards"
-	if err := m.startWalk(ctx, run); err != nil || len(run.State.Moves) == 0 {
+	if err := m.startCopyPhase(ctx, run); err != nil || len(run.State.Moves) == 0 {
 		return err
 	}
 	var destinations []node.Drive
@@ -561,11 +561,12 @@ func hashMoves(moves []placement.Move) uint64 {
 	return max(xxh3.Hash(encoded), 1)
 }
 
-// startWalk starts a walk, unless one for the same moves is in progress.
-func (m *Moves) startWalk(ctx context.Context, run *planRun) error {
+// startCopyPhase starts the walk that copies rows and shards to their new drives, unless one for the
+// same moves is in progress.
+func (m *Moves) startCopyPhase(ctx context.Context, run *planRun) error {
 	plan, ok := m.Plans.Plan()
 	if !ok || plan.ID != run.Plan.ID {
-		return errs.E("rebalance.startWalk", errs.Stale, "stopped moving shards: the layout plan is no longer in progress")
+		return errs.E("rebalance.startCopyPhase", errs.Stale, "stopped moving shards: the layout plan is no longer in progress")
 	}
 	run.Plan = plan
 	state := &run.State

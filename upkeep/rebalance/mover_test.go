@@ -106,7 +106,7 @@ func TestAnotherProcessResumesMoves(t *testing.T) {
 	if err := secondRunner.Parts.Moves.LoadProgress(ctx, run); err != nil {
 		t.Fatal(err)
 	}
-	if err := secondRunner.Parts.Moves.StartWalk(ctx, run); err != nil {
+	if err := secondRunner.Parts.Moves.StartCopyPhase(ctx, run); err != nil {
 		t.Fatal(err)
 	}
 	if state := run.State; !state.Walked || state.Round != savedProgress.Round || state.Serial < savedProgress.Serial ||
@@ -182,7 +182,7 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 		return nil
 	}
 	changeMembers()
-	if err := w.Healer.Parts.Moves.StartWalk(ctx, run); err != nil {
+	if err := w.Healer.Parts.Moves.StartCopyPhase(ctx, run); err != nil {
 		t.Fatal(err)
 	}
 	movesHash, coveredMoves := run.State.Round, len(run.State.Moves)
@@ -193,9 +193,9 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 	control.failHook = nil
 	changeMembers()
 	if count := len(control.publishedMoves()); count <= coveredMoves {
-		t.Fatalf("test setup: %d moves are published after the second membership phase, want more than %d", count, coveredMoves)
+		t.Fatalf("test setup: %d moves have their new member in the layout after the second change, want more than %d", count, coveredMoves)
 	}
-	if err := w.Healer.Parts.Moves.StartWalk(ctx, run); err != nil {
+	if err := w.Healer.Parts.Moves.StartCopyPhase(ctx, run); err != nil {
 		t.Fatal(err)
 	}
 	if run.State.Round != movesHash || len(run.State.Moves) != coveredMoves || !run.State.Walked {

@@ -56,7 +56,7 @@ func (w *world) countReads(runner *upkeep.Runner) *readCounter {
 	return counter
 }
 
-func runWork(t *testing.T, runners ...*upkeep.Runner) {
+func advanceJobsOnce(t *testing.T, runners ...*upkeep.Runner) {
 	t.Helper()
 	for _, runner := range runners {
 		if err := runner.Work(t.Context()); err != nil {
@@ -75,18 +75,18 @@ func TestEachProcessReadsItsOwnShardsOnce(t *testing.T) {
 	coordinator, follower := processes.runners[0], processes.runners[1]
 	counters := []*readCounter{w.countReads(coordinator), w.countReads(follower)}
 	coordinator.StartCheck()
-	runWork(t, coordinator, coordinator)
+	advanceJobsOnce(t, coordinator, coordinator)
 	if status := coordinator.Status(); !status.Verified.IsZero() || status.Jobs[0].Phase != health.PhaseShards || status.Jobs[0].Shards != shards/2 {
 		t.Fatalf("before the follower has read its drives, the status is %+v, want a check that has read half of the shards", status)
 	}
 	for range 16 {
 		w.Pass(time.Minute)
-		runWork(t, coordinator)
+		advanceJobsOnce(t, coordinator)
 	}
 	if job := coordinator.Status().Jobs[0]; !strings.Contains(job.LastErr, "drives [1 3]") {
 		t.Errorf("the check job is %+v, want an error that lists drives 1 and 3, whose scrubs have stalled", job)
 	}
-	runWork(t, follower, coordinator, follower)
+	advanceJobsOnce(t, follower, coordinator, follower)
 	if status := follower.Status(); status.State != health.StateHealthy || status.VerifiedShards != shards {
 		t.Errorf("after both processes read their drives, the status is %+v, want healthy with %d verified shards", status, shards)
 	}
@@ -147,23 +147,23 @@ func TestRoundsAndCheckWaitForOtherWork(t *testing.T) {
 	coordinator, follower := processes.runners[0], processes.runners[1]
 	counter := w.countReads(follower)
 	coordinator.StartCheck()
-	runWork(t, coordinator)
+	advanceJobsOnce(t, coordinator)
 	w.Pass(time.Hour) // The coordinator is busy with a rebuild, and does not confirm the check.
-	runWork(t, follower)
+	advanceJobsOnce(t, follower)
 	w.Down[2].Store(true)
-	runWork(t, coordinator, follower)
+	advanceJobsOnce(t, coordinator, follower)
 	w.Down[2].Store(false)
 	if scrubbedShards := counter.scrubbedShards.Load(); scrubbedShards != 0 {
 		t.Errorf("the follower scrubbed %d shards while a drive was offline, want 0", scrubbedShards)
 	}
-	runWork(t, coordinator, follower)
+	advanceJobsOnce(t, coordinator, follower)
 	planOpen := true
 	coordinator.PlanOpen = func() bool { return planOpen }
-	if runWork(t, coordinator); !coordinator.Status().Verified.IsZero() {
+	if advanceJobsOnce(t, coordinator); !coordinator.Status().Verified.IsZero() {
 		t.Error("the check finished while data was moving")
 	}
 	planOpen = false
-	if runWork(t, coordinator); coordinator.Status().Verified.IsZero() {
+	if advanceJobsOnce(t, coordinator); coordinator.Status().Verified.IsZero() {
 		t.Errorf("the check did not finish: %+v", coordinator.Status())
 	}
 }
