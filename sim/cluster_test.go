@@ -477,7 +477,7 @@ func (g *grid) fault(o options, situations ...string) func() {
 	switch kind {
 	case "none":
 	case "cut":
-		happened()
+		happenedIf(m.process() != nil)
 		mend := g.part(func(o *machine) bool { return o == m }, true, true)
 		if g.cuts++; g.cuts%2 == 0 {
 			return mend
@@ -493,7 +493,7 @@ func (g *grid) fault(o options, situations ...string) func() {
 		happenedIf(slices.ContainsFunc(list, func(o *machine) bool { return o.zone != m.zone }))
 		return g.part(func(o *machine) bool { return o.zone == m.zone }, true, true)
 	case "one-way":
-		happened()
+		happenedIf(m.process() != nil)
 		out := w.rng.IntN(2) == 0
 		return g.part(func(o *machine) bool { return o == m }, out, !out)
 	case "power", "leader":

@@ -372,8 +372,9 @@ func (p *pair) round() {
 		sleep(time.Duration(p.dice.intn(int(think * changes / 4))))
 		switch x := p.sites[p.dice.intn(len(p.sites))]; {
 		case p.dice.intn(3) == 0:
-			x.w.count("link cut")
-			x.cut.Store(true)
+			if !x.cut.Swap(true) {
+				x.w.count("link cut")
+			}
 			x.other().cut.Store(p.dice.intn(2) == 0)
 		case x.w.grid != nil:
 			undo = append(undo, x.w.grid.fault(options{faults: clusterSiteFaults}))
@@ -466,6 +467,7 @@ func (x *site) storageNode(s *server) *server {
 // playPair runs a scenario on the sites, checks them, and returns the violated guarantees.
 func playPair(t *testing.T, seed uint64, cluster bool, m mutation, scenario func(*pair)) (p *pair, problems []string) {
 	t.Helper()
+	defer replay.Watch(t, seed)()
 	left := bubble(t, func() {
 		p = newPair(seed, cluster, m)
 		ctx, stop := context.WithCancel(context.Background())

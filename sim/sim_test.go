@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,9 +36,6 @@ const shortClusterRuns = 2
 
 // manyRuns is the number of cluster runs that must cover every expected situation.
 const manyRuns = 200
-
-// hungAfter is the real time after which a run is considered hung.
-const hungAfter = 10 * time.Minute
 
 type options struct {
 	faults  []string
@@ -126,13 +122,7 @@ func reached(t *testing.T, faults map[string]int, want []string) {
 // play runs one seed and checks the results.
 func play(t *testing.T, seed uint64, o options) (w *world, virtual time.Duration) {
 	t.Helper()
-	// A goroutine that waits for a lock stops the virtual clock. The watchdog then prints the seed
-	// and the stacks instead of letting the test hang silently.
-	watchdog := time.AfterFunc(hungAfter, func() {
-		fmt.Fprintf(os.Stderr, "%s\nseed %d hangs; %s\n", stacks(), seed, replay.Command(t, seed, o.flags()...))
-		os.Exit(2)
-	})
-	defer watchdog.Stop()
+	defer replay.Watch(t, seed, o.flags()...)()
 	began := time.Now()
 	left := bubble(t, func() {
 		if tracing := *flagTrace || *flagKeep != ""; o.cluster {
@@ -185,7 +175,7 @@ func bubble(t *testing.T, f func()) (problem string) {
 		if p == nil {
 			return
 		}
-		left := bubbled(string(stacks()))
+		left := bubbled(replay.Stacks())
 		// Some Pebble goroutines are expected to remain. If a flush fails while a database is being
 		// opened, the open is abandoned, because it would retry forever. A database is also abandoned
 		// if Pebble panics after a failed log write, but its lock is then released. A lock that is still
@@ -217,10 +207,4 @@ func bubbled(all string) (out []string) {
 		out = append(out, g)
 	}
 	return out
-}
-
-// stacks returns the stack traces of all goroutines.
-func stacks() []byte {
-	buf := make([]byte, 16<<20)
-	return buf[:runtime.Stack(buf, true)]
 }

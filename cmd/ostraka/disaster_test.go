@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -63,11 +62,12 @@ func TestSimDisaster(t *testing.T) {
 			if *flagServerLog {
 				x.serverLog = os.Stdout
 			}
-			t.Cleanup(func() {
+			defer replay.Watch(t, seed)()
+			defer func() {
 				if t.Failed() {
 					replay.LogCommand(t, seed)
 				}
-			})
+			}()
 			simulate(t, x.run)
 			if *flagTrace {
 				fmt.Print(x.trace.String())
@@ -90,20 +90,13 @@ func TestSimDisaster(t *testing.T) {
 
 // simulate runs f in virtual time, and checks that all its goroutines exit.
 func simulate(t *testing.T, f func()) {
-	stacks := func() string {
-		buffer := make([]byte, 16<<20)
-		return string(buffer[:runtime.Stack(buffer, true)])
-	}
-	// A goroutine that waits for a mutex stops the virtual clock.
-	watchdog := time.AfterFunc(10*time.Minute, func() { panic(t.Name() + " hangs:\n" + stacks()) })
-	defer watchdog.Stop()
 	defer func() {
 		p := recover()
 		if p == nil {
 			return
 		}
 		// The server abandons a metadata database that cannot be closed after a failed write.
-		left := slices.DeleteFunc(strings.Split(stacks(), "\n\n"), func(goroutine string) bool {
+		left := slices.DeleteFunc(strings.Split(replay.Stacks(), "\n\n"), func(goroutine string) bool {
 			return !strings.Contains(goroutine, "synctest bubble") || strings.Contains(goroutine, "cockroachdb/pebble")
 		})
 		if len(left) > 0 || !strings.Contains(fmt.Sprint(p), "main bubble goroutine has exited") {
@@ -124,6 +117,7 @@ func simRoot(t *testing.T, seed uint64) (root string) {
 				t.Cleanup(func() { check(os.RemoveAll(root)) })
 				return root
 			}
+			t.Logf("cannot create %s, so this run does not replay exactly; if an earlier run left it, remove it", root)
 		}
 	}
 	t.Fatalf("cannot create %s", root)

@@ -78,13 +78,16 @@ func (x *disaster) followFirst(diagnosis doctor.Diagnosis) (acted bool) {
 		if !slices.ContainsFunc(steps, func(s doctor.Step) bool { return s.Action != doctor.Wait && s.Action != doctor.Review }) {
 			continue
 		}
-		for _, step := range steps {
+		for n, step := range steps {
 			if f.Branches[i].If == doctor.IfCanReturn && !x.anyCanReturn(step.Drives) {
 				continue
 			}
 			changed, ok := x.perform(step)
 			if acted = acted || changed; !ok {
 				break
+			}
+			if changed && n < len(steps)-1 && !x.serversStopped && x.rng.IntN(2) == 0 {
+				x.restart() // After the last step, the caller always restarts.
 			}
 		}
 		x.serversStopped = false
