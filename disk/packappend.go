@@ -18,6 +18,9 @@ const (
 	// maxBuffered limits the bytes of a drive's shards that wait in memory to be packed. Further
 	// shards are written to files.
 	maxBuffered = 48 << 20
+	// maxRetained limits the memory of the shards that wait in their writers' buffers. Such a buffer
+	// can also hold the other shards of a chunk. Further shards are copied.
+	maxRetained = 48 << 20
 	// The size at which a pack is sealed doubles with each pack, so that the packs of a small
 	// deployment can become empty too.
 	firstPackSize = 4 << 20
@@ -74,10 +77,13 @@ func (b *packBuffer) add(p []byte) {
 }
 
 // share takes the whole file from p, copying only the pages that encodeEntry rewrites. It reports
-// false if p must be written instead. The owner can also hold the other shards of a chunk, so a
-// drive that has fallen behind stops retaining such buffers before they exceed maxBuffered.
+// false if p must be written instead.
 func (b *packBuffer) share(p []byte, owner *bufpool.Buf) bool {
-	if owner == nil || len(p) != b.size || len(p) <= 3*page || b.p.buffered.Load()*int64(owner.Cap()) > maxBuffered*int64(len(p)) {
+	if owner == nil || len(p) != b.size || len(p) <= 3*page {
+		return false
+	}
+	if b.p.retained.Add(retainedSize(owner)) > maxRetained {
+		b.p.retained.Add(-retainedSize(owner))
 		return false
 	}
 	owner.Retain()
@@ -87,16 +93,21 @@ func (b *packBuffer) share(p []byte, owner *bufpool.Buf) bool {
 	return true
 }
 
+// retainedSize returns the memory of a packBuffer that shares owner.
+func retainedSize(owner *bufpool.Buf) int64 { return int64(owner.Cap() + 5*page) }
+
 func (b *packBuffer) SyncData() error { return nil }
 func (b *packBuffer) Size() int64     { return int64(b.written + len(b.shared)) }
 func (b *packBuffer) Reserved() bool  { return false }
 
 func (b *packBuffer) Close() error {
 	b.p.buffered.Add(-int64(b.size))
-	for _, buf := range [...]*bufpool.Buf{b.buf, b.owner} {
-		if buf != nil {
-			buf.Release()
-		}
+	if b.buf != nil {
+		b.buf.Release()
+	}
+	if b.owner != nil {
+		b.p.retained.Add(-retainedSize(b.owner))
+		b.owner.Release()
 	}
 	return nil
 }

@@ -42,6 +42,7 @@ type packs struct {
 
 	punchable atomic.Pointer[bool] // whether the file system has holes; nil until that is known
 	buffered  atomic.Int64         // bytes of shards that wait in memory
+	retained  atomic.Int64         // see maxRetained
 
 	scanned     chan struct{} // closed once the ends of all packs have been checked for the first time
 	markScanned func()

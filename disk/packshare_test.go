@@ -43,7 +43,7 @@ func TestShardIsPackedFromTheEncodersBuffer(t *testing.T) {
 				list = append(list, b)
 				check(t, b.persist(d))
 			}
-			if w.Abort(); pool.Stats().InUse != 0 {
+			if w.Abort(); pool.Stats().InUse != 0 || d.packs.retained.Load() != 0 {
 				t.Errorf("size %d, persist %v: the encoder's buffer was not released", size, persist)
 			}
 		}
@@ -67,8 +67,8 @@ func TestDriveThatFallsBehindCopiesShards(t *testing.T) {
 		check(t, chunk.Share(bg, w, chunk.Bytes()[:fileSize]))
 		chunk.Release()
 	}
-	if retained := pool.Stats().InUse; retained == 0 || retained > maxBuffered {
-		t.Errorf("the drive retains %d bytes, want between 1 and %d", retained, maxBuffered)
+	if retained := pool.Stats().InUse; retained < maxRetained/2 || retained > maxRetained {
+		t.Errorf("the drive retains %d bytes, want most of %d", retained, maxRetained)
 	}
 }
 

@@ -17,7 +17,8 @@ import (
 // Write is called sequentially, from one goroutine at a time. p is valid only during the call, and
 // its length and memory address are multiples of Align. No Write starts after Encode or Rebuild has
 // returned. However, if the sink was reported with ErrLagging, a hung Write may still be running,
-// and the code that closes the sink must allow for that.
+// and the code that closes the sink must allow for that. Ostraka's own drives implement
+// bufpool.SharedWriter, which Encode calls instead, so that they can keep p without a copy.
 type Sink interface {
 	Write(ctx context.Context, p []byte) error
 }
