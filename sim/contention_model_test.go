@@ -219,7 +219,7 @@ func (r *request) interrupted() bool {
 }
 
 func (r *request) add(what string, x step) {
-	x.text, x.call = r.text, r.call
+	x.text, x.call, x.early = r.text, r.call, what == readsKey
 	if what != "" {
 		x.text += ": " + what
 	}
@@ -243,7 +243,7 @@ func (r *request) mayCommit(what string, apply func(*keyState) []keyState) {
 		r.commit(what, apply)
 		return
 	}
-	r.commit("may "+what, func(s *keyState) []keyState { return append(apply(s), *s) })
+	r.add("may "+what, step{apply: apply, optional: true})
 }
 
 // justify requires that the request's rejection, if it has one, is among those that are true at some

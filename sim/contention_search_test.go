@@ -17,19 +17,28 @@ import (
 type step struct {
 	text      string
 	call, ret int64
+	early     bool // it may well take place long before its request returns
 	// Exactly one of these is set. apply returns the possible next states, and must not modify its
 	// argument.
 	holds func(*keyState) bool
 	apply func(*keyState) []keyState
+	// optional is true if the step may also leave the state unchanged.
+	optional bool
 }
 
-// searchBudget limits the positions that the search visits for one key. A history that needs more
-// counts as a failure.
+// readsKey names the step in which a new upload records the key's content. Only a conditional
+// completion, much later, shows when that happened.
+const readsKey = "reads the key"
+
+// searchBudget limits the positions that one search visits. A history that needs more counts as a
+// failure.
 const searchBudget = 200_000
 
 type search struct {
 	steps   []step // sorted by call
 	visited map[string]bool
+	// If earlyFirst is true, the search tries early steps as soon as their requests have started.
+	earlyFirst bool
 
 	// the position that explains the most steps, for the report
 	most      int
@@ -37,18 +46,31 @@ type search struct {
 	mostState keyState
 }
 
-// linearize returns an error unless the steps can be ordered so that each is possible.
+// linearize returns an error unless the steps can be ordered so that each is possible. A wrong guess
+// about an early step can use up the budget, so a second search starts with the opposite guess.
 func linearize(steps []step) error {
-	s := &search{steps: slices.Clone(steps), visited: map[string]bool{}, most: -1}
-	slices.SortStableFunc(s.steps, func(a, b step) int { return cmp.Compare(a.call, b.call) })
-	if s.from(make([]byte, len(steps)), keyState{}) {
-		return nil
+	steps = slices.Clone(steps)
+	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.call, b.call) })
+	var s *search
+	for _, earlyFirst := range []bool{false, true} {
+		s = &search{steps: steps, visited: map[string]bool{}, earlyFirst: earlyFirst, most: -1}
+		if s.from(make([]byte, len(steps)), keyState{}) {
+			return nil
+		}
+		if len(s.visited) < searchBudget {
+			return fmt.Errorf("is not linearizable:\n%s", s.report())
+		}
 	}
-	verdict := "is not linearizable"
-	if len(s.visited) >= searchBudget {
-		verdict = "has no linearization within the budget of the search"
+	return fmt.Errorf("has no linearization within the budget of the search:\n%s", s.report())
+}
+
+// likelyTime orders the steps that the search tries. Requests usually take effect in the order in
+// which they return.
+func (s *search) likelyTime(i int) int64 {
+	if s.earlyFirst && s.steps[i].early {
+		return s.steps[i].call
 	}
-	return fmt.Errorf("%s:\n%s", verdict, s.report())
+	return s.steps[i].ret
 }
 
 // candidates returns the steps that can take place next, and the time by which one of them must.
@@ -82,16 +104,21 @@ func (s *search) from(done []byte, state keyState) bool {
 		return false
 	}
 	s.visited[position] = true
-	if _, deadline := s.candidates(done); int(deadline) > s.most {
+	_, deadline := s.candidates(done)
+	if int(deadline) > s.most {
 		s.most, s.mostDone, s.mostState = int(deadline), done, state
 	}
-	// Requests usually take effect in the order in which they return.
-	slices.SortStableFunc(next, func(a, b int) int { return cmp.Compare(s.steps[a].ret, s.steps[b].ret) })
+	slices.SortStableFunc(next, func(a, b int) int { return cmp.Compare(s.likelyTime(a), s.likelyTime(b)) })
 	for _, i := range next {
 		if s.steps[i].apply == nil {
 			continue
 		}
-		for _, after := range s.steps[i].apply(&state) {
+		outcomes := s.steps[i].apply(&state)
+		// Skipping a step earlier than at its deadline gains nothing, and doubles the positions.
+		if s.steps[i].optional && s.steps[i].ret == deadline {
+			outcomes = append(outcomes, state)
+		}
+		for _, after := range outcomes {
 			then := slices.Clone(done)
 			if then[i] = 1; s.from(then, after) {
 				return true
@@ -132,6 +159,16 @@ func TestLinearizeAcceptsOnlyPossibleHistories(t *testing.T) {
 	write := func(call, ret int64, n int) step {
 		return step{call: call, ret: ret, apply: func(*keyState) []keyState { return []keyState{{writes: n}} }}
 	}
+	mayWrite := func(call, ret int64, n int) step {
+		x := write(call, ret, n)
+		x.optional = true
+		return x
+	}
+	// This many optional steps can be skipped in more orders than the budget allows.
+	var manyPending []step
+	for i := range int64(30) {
+		manyPending = append(manyPending, step{call: 5, ret: 10 + i, optional: true, apply: func(*keyState) []keyState { return nil }})
+	}
 	read := func(call, ret int64, n int) step {
 		return step{call: call, ret: ret, holds: func(s *keyState) bool { return s.writes == n }}
 	}
@@ -148,9 +185,29 @@ func TestLinearizeAcceptsOnlyPossibleHistories(t *testing.T) {
 		{"an unknown outcome without an effect", []step{write(1, forever, 1), read(2, 3, 0)}, true},
 		{"an unknown outcome with a late effect", []step{write(1, forever, 1), write(2, 3, 2), read(4, 5, 1)}, true},
 		{"an unknown outcome with two effects", []step{write(1, forever, 1), read(2, 3, 1), write(4, 5, 2), read(6, 7, 1)}, false},
+		{"an optional step with an effect", []step{mayWrite(1, 4, 1), read(2, 3, 1)}, true},
+		{"optional steps without an effect", []step{mayWrite(1, 4, 1), mayWrite(2, 3, 2), read(5, 6, 0)}, true},
+		{"an optional step with a late effect", []step{mayWrite(1, 2, 1), read(3, 4, 0), read(5, 6, 1)}, false},
+		{"a wrong guess before many optional steps", append(manyPending, write(1, 3, 1), write(2, 4, 2), read(8, 9, 1)), true},
 	} {
 		if err := linearize(c.steps); (err == nil) != c.want {
 			t.Errorf("%s: got %v, want linearizable = %v", c.name, err, c.want)
 		}
+	}
+}
+
+// The order of the first two steps shows only after more concurrent steps than the budget can reorder.
+func TestLinearizeRevisesAGuessAboutAnEarlyStep(t *testing.T) {
+	change := func(call, ret int64, f func(writes int) int) step {
+		return step{call: call, ret: ret, apply: func(s *keyState) []keyState { return []keyState{{writes: f(s.writes)}} }}
+	}
+	steps := []step{change(2, 4, func(int) int { return 1 }), change(1, 3, func(int) int { return 2 })}
+	steps[0].early = true
+	for range 18 {
+		steps = append(steps, change(5, 6, func(writes int) int { return writes }))
+	}
+	steps = append(steps, step{call: 7, ret: 8, holds: func(s *keyState) bool { return s.writes == 2 }})
+	if err := linearize(steps); err != nil {
+		t.Error(err)
 	}
 }

@@ -186,7 +186,7 @@ func (r *racer) createUpload(k *racedKey) *racedUpload {
 	if q.justify(condition{}.rejectWrite); q.err != nil {
 		return nil // No client knows the ID, so the upload cannot affect the key.
 	}
-	q.commit("reads the key", func(s *keyState) []keyState {
+	q.commit(readsKey, func(s *keyState) []keyState {
 		return s.advance(u, uploadAbsent, uploadStarting, func(x *uploadState) { x.since = s.content() })
 	})
 	q.commit("opens "+u.id, func(s *keyState) []keyState { return s.advance(u, uploadStarting, uploadOpen, nil) })
