@@ -17,7 +17,7 @@ import (
 type step struct {
 	text      string
 	call, ret int64
-	early     bool // it may well take place long before its request returns
+	early     bool // true if the step often takes place at the start of its request
 	// Exactly one of these is set. apply returns the possible next states, and must not modify its
 	// argument.
 	holds func(*keyState) bool
@@ -196,7 +196,8 @@ func TestLinearizeAcceptsOnlyPossibleHistories(t *testing.T) {
 	}
 }
 
-// The order of the first two steps shows only after more concurrent steps than the budget can reorder.
+// Only the last read shows the order of the first two steps. The 18 steps in between have more orders
+// than the budget allows, so only the second search succeeds.
 func TestLinearizeRevisesAGuessAboutAnEarlyStep(t *testing.T) {
 	change := func(call, ret int64, f func(writes int) int) step {
 		return step{call: call, ret: ret, apply: func(s *keyState) []keyState { return []keyState{{writes: f(s.writes)}} }}

@@ -9,7 +9,7 @@ type Writer interface {
 
 // SharedWriter is a Writer that can retain the caller's buffer instead of copying from it.
 type SharedWriter interface {
-	// WriteShared is like Write. p is a part of owner, and nobody may modify it afterwards.
+	// WriteShared is like Write. p is a part of owner. The caller must not modify p afterwards.
 	WriteShared(ctx context.Context, p []byte, owner *Buf) error
 }
 

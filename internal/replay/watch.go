@@ -11,9 +11,9 @@ import (
 // hungAfter is the real time after which a run is considered hung.
 const hungAfter = 10 * time.Minute
 
-// Watch names the seed of a run that ends the process, and so cannot call LogCommand. It prints the
-// seed now, in case a goroutine panics. If the run hangs, it prints the stacks and the command, and
-// exits. A goroutine that waits for a lock stops the virtual clock, so call Watch outside the bubble.
+// Watch reports the seed of a run that panics or hangs, because such a run cannot call LogCommand.
+// It prints the seed before the run. If the run hangs, it prints the stacks and the replay command,
+// and exits. Call Watch outside the bubble, because a hung run stops the virtual clock.
 func Watch(t *testing.T, seed uint64, flags ...string) (stop func() bool) {
 	command := Command(t, seed, flags...)
 	if !Enabled() {
