@@ -30,18 +30,18 @@ func TestSwapQuorumsIntersect(t *testing.T) {
 					sufficientSets = append(sufficientSets, driveSet)
 					wedgedCount := countTrue(change.wedged[:n])
 					if wedgedCount+quorum.W <= n {
-						t.Fatalf("n=%d W=%d: the wedged drives (bit mask %b) do not intersect every write quorum", n,
+						t.Fatalf("%d members, write quorum %d: the drives that stopped serving the old epoch (bit mask %b) do not intersect every write quorum", n,
 							quorum.W, driveSet)
 					}
 					if stoppedCount := wedgedCount + map[bool]int{true: 1}[oldDriveLost]; n-stoppedCount >= quorum.R {
-						t.Fatalf("n=%d R=%d: the drives outside the wedged set (bit mask %b) still form a read quorum", n,
+						t.Fatalf("%d members, read quorum %d: after the drives in bit mask %b stopped serving the old epoch, the others still form a read quorum, want too few for one", n,
 							quorum.R, driveSet)
 					}
 				}
 				for _, firstSet := range sufficientSets {
 					if i := slices.IndexFunc(sufficientSets,
 						func(secondSet uint) bool { return firstSet&secondSet == 0 }); i >= 0 {
-						t.Fatalf("n=%d, old drive lost=%v: the sufficient drive sets (bit masks %b and %b) do not intersect", n,
+						t.Fatalf("%d members, old drive lost=%v: two disjoint drive sets (bit masks %b and %b) can each stop the old epoch, want any two such sets to share a drive", n,
 							oldDriveLost, firstSet, sufficientSets[i])
 					}
 				}
@@ -72,7 +72,7 @@ func TestRowsAreCopiedToTheLargerWriteQuorum(t *testing.T) {
 			// form a write quorum in both the old and the new epoch.
 			nextMemberCount := change.quorum.N - 1 - offlineCount + 1
 			if want := nextMemberCount >= nextQuorum.W && nextMemberCount >= smallerQuorum.W; change.Enough() != want {
-				t.Errorf("%d members offline, write quorum changing from %d to %d: Enough() = %v, want %v",
+				t.Errorf("%d members offline, write quorum changing from %d to %d: enough drives are online to start the membership change = %v, want %v",
 					offlineCount, smallerQuorum.W, nextQuorum.W,
 					change.Enough(), want)
 			}
@@ -85,14 +85,14 @@ func TestRowsAreCopiedToTheLargerWriteQuorum(t *testing.T) {
 				}
 			}
 			if !change.Wedged() || change.copyAllRows != (nextMemberCount-1 < change.requiredCopies) {
-				t.Errorf("%d members offline, write quorum changing from %d to %d: Wedged() = %v and copyAllRows = %v, want true and %v",
+				t.Errorf("%d members offline, write quorum changing from %d to %d: enough drives stopped serving the old epoch = %v (want true), the replacement drive needs a full metadata copy = %v (want %v)",
 					offlineCount, smallerQuorum.W, nextQuorum.W, change.Wedged(), change.copyAllRows,
 					nextMemberCount-1 < change.requiredCopies)
 			}
 			installedCount := 0
 			for index := range change.quorum.N + 1 {
 				if ready := installedCount >= max(nextQuorum.W, smallerQuorum.W); change.Ready() != ready {
-					t.Errorf("epoch installed on %d drives, write quorum changing from %d to %d: Ready() = %v, want %v",
+					t.Errorf("new epoch installed on %d drives, write quorum changing from %d to %d: the new epoch can be published = %v, want %v",
 						installedCount, smallerQuorum.W,
 						nextQuorum.W, change.Ready(), ready)
 				}
@@ -127,11 +127,11 @@ func TestMembersRequiredToFinishAStartedChange(t *testing.T) {
 	} {
 		for availableMembers := range tc.quorum.N + 1 {
 			if got := Ends(tc.quorum, tc.nextQuorum, availableMembers, false); got != (availableMembers >= tc.minIfOldDriveAlive) {
-				t.Errorf("%s with %d members available: Ends() = %v, want %v", tc.name, availableMembers, got, !got)
+				t.Errorf("%s with %d members available: the started membership change can finish = %v, want %v", tc.name, availableMembers, got, !got)
 			}
 			if tc.minIfOldDriveDead > 0 && availableMembers < tc.quorum.N &&
 				Ends(tc.quorum, tc.nextQuorum, availableMembers, true) != (availableMembers >= tc.minIfOldDriveDead) {
-				t.Errorf("%s with %d members available and the old drive dead: the change can finish = %v, want %v", tc.name,
+				t.Errorf("%s with %d members available and the old drive dead: the started membership change can finish = %v, want %v", tc.name,
 					availableMembers, availableMembers < tc.minIfOldDriveDead, availableMembers >= tc.minIfOldDriveDead)
 			}
 		}

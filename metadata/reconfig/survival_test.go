@@ -25,13 +25,14 @@ func TestSurvivalFollowsFromTheQuorums(t *testing.T) {
 		for availableMembers := range quorum.N {
 			got := SurvivalOf(quorum, availableMembers)
 			if want := (Survival{availableMembers >= tc.minMembersForReplaceable, availableMembers >= tc.minMembersForCertain}); got != want {
-				t.Errorf("%d+%d, spread %d, %d of %d members remain: SurvivalOf() = %+v, want %+v", tc.dataShards,
+				t.Errorf("erasure profile %d+%d, spread %d, %d of %d members remain: got %+v, want %+v "+
+					"(Replaceable: the lost members can be replaced; Certain: that is safe even if they are still running)", tc.dataShards,
 					tc.parityShards,
 					tc.spread, availableMembers, quorum.N, got, want)
 			}
 		}
 		if got := SurvivalOf(quorum, quorum.N); got != (Survival{true, true}) {
-			t.Errorf("%d+%d, all members remain: SurvivalOf() = %+v, want replaceable and certain", tc.dataShards,
+			t.Errorf("erasure profile %d+%d, all members remain: got %+v, want members to be safely replaceable (both fields true)", tc.dataShards,
 				tc.parityShards, got)
 		}
 	}

@@ -31,14 +31,14 @@ func TestHealthyRequiresFinishedCheck(t *testing.T) {
 	w.Healer.StartCheck()
 	status := w.Check()
 	if status.State != health.StateHealthy || len(status.Why) != 0 || !status.Verified.Equal(w.Clock.Now()) {
-		t.Fatalf("after the check, the status is %+v, want healthy and verified now", status)
+		t.Fatalf("after the check, the status is %+v, want healthy, with the current time as the time of the last check", status)
 	}
 	if status.VerifiedRegisters < int64(len(want)) || status.VerifiedShards < 4*status.VerifiedRegisters ||
 		status.VerifiedBytes == 0 {
-		t.Errorf("the check verified %d registers, %d shards and %d bytes, want every object with at least 4 shards each", status.VerifiedRegisters, status.VerifiedShards, status.VerifiedBytes)
+		t.Errorf("the check verified %d metadata records, %d shards and %d bytes, want every object with at least 4 shards each", status.VerifiedRegisters, status.VerifiedShards, status.VerifiedBytes)
 	}
 	if len(status.Jobs) != 1 || status.Jobs[0].State != health.JobDone || status.Jobs[0].Bad != 0 {
-		t.Errorf("after checking intact data, the jobs are %+v, want one finished check without findings", status.Jobs)
+		t.Errorf("after checking intact data, the jobs are %+v, want one finished check that found no damage", status.Jobs)
 	}
 	// After a restart, the check result must be loaded from the drives.
 	lastCheckTime := status.Verified
@@ -79,7 +79,7 @@ func TestCheckRepairsMissingShards(t *testing.T) {
 	w.Healer.StartCheck()
 	status := w.Check()
 	if status.State != health.StateHealthy || len(status.Jobs) == 0 || status.Jobs[0].Bad != 2 || status.Jobs[0].Repaired != 2 {
-		t.Fatalf("after the check, the status is %+v, want healthy with 2 findings, both repaired", status)
+		t.Fatalf("after the check, the status is %+v, want healthy, with 2 damaged objects found and repaired", status)
 	}
 	w.Whole("key-002")
 	w.Whole("key-006")
@@ -99,7 +99,7 @@ func TestCheckFinishesAndReportsLostData(t *testing.T) {
 		t.Fatalf("with unrepairable damage, the status is %+v, want degraded, with a queued repair", status)
 	}
 	if len(status.Jobs) != 1 || status.Jobs[0].State != health.JobDone || status.Jobs[0].Lost != 1 || status.Jobs[0].Repaired != 0 {
-		t.Errorf("with unrepairable damage, the jobs are %+v, want one finished check with 1 loss", status.Jobs)
+		t.Errorf("with unrepairable damage, the jobs are %+v, want one finished check that reports 1 lost object", status.Jobs)
 	}
 	// Deleting the lost object makes the cluster healthy again.
 	if _, err := w.Store.Delete(context.Background(), "bkt", "key-006", object.DeleteOptions{}); err != nil {
@@ -134,7 +134,7 @@ func TestCheckResumesAfterRestartAndWaitsForDrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	if runner.Parts.Check.State().Walked || runner.Parts.Check.State().Done == 0 {
-		t.Fatalf("after one page, the check's state is %+v, want partial progress", runner.Parts.Check.State())
+		t.Fatalf("after checking one page of records, the check's state is %+v, want partial progress", runner.Parts.Check.State())
 	}
 	w.Reborn()
 	w.Down[2].Store(true)
@@ -146,7 +146,7 @@ func TestCheckResumesAfterRestartAndWaitsForDrives(t *testing.T) {
 	}
 	w.Down[2].Store(false)
 	if status = w.Check(); status.VerifiedRegisters != upkeeptest.Page+10 || status.Jobs[0].State != health.JobDone {
-		t.Errorf("after the drive returned, the status is %+v, want a finished check of all registers", status)
+		t.Errorf("after the drive returned, the status is %+v, want a finished check of all metadata records", status)
 	}
 	if status.State == health.StateHealthy {
 		t.Errorf("the status is healthy although a drive was offline during the check: %+v", status)
@@ -211,7 +211,7 @@ func TestCheckDoesNotPassIfRepairCannotBeQueued(t *testing.T) {
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 	w.Heal()
 	if status = w.Check(); status.State != health.StateHealthy || status.Jobs[0].Bad != 1 || status.Jobs[0].Repaired != 1 {
-		t.Errorf("after the drives respond again, the status is %+v, want healthy with 1 repaired finding", status)
+		t.Errorf("after the drives respond again, the status is %+v, want healthy, with 1 damaged object found and repaired", status)
 	}
 	w.Whole("key-003")
 }
@@ -230,18 +230,18 @@ func TestNotHealthyUntilWorkListsAreRead(t *testing.T) {
 	w.Ask(2, "key-003")
 	w.Healer.Nudge()
 	if status := w.Check(); status.State != health.StateWorking {
-		t.Errorf("with %d repair rows, the status is %+v, want state working (repairs are pending)", w.Repairs(), status)
+		t.Errorf("with %d queued repairs, the status is %+v, want state working (repairs are pending)", w.Repairs(), status)
 	}
 	w.Reborn()
 	if status := w.Check(); status.State != health.StateUnknown {
-		t.Errorf("after a restart with %d unread repair rows, the status is %+v, want unknown", w.Repairs(), status)
+		t.Errorf("after a restart with %d queued repairs that healing has not read yet, the status is %+v, want state unknown", w.Repairs(), status)
 	}
 	w.Heal()
 	if status := w.Healer.Status(); status.State == health.StateHealthy {
-		t.Errorf("the status is healthy before the drives' digests were compared after a restart: %+v", status)
+		t.Errorf("the status is healthy after a restart, before the drives were compared to find missed writes: %+v", status)
 	}
 	if status := w.Check(); status.State != health.StateHealthy || w.Repairs() != 0 {
-		t.Errorf("after a pass, %d repair rows remain and the status is %+v, want 0 and healthy", w.Repairs(), status)
+		t.Errorf("after a healing pass, %d repairs are still queued and the status is %+v, want 0 and healthy", w.Repairs(), status)
 	}
 	// A drive that goes offline and comes back between two passes must invalidate the check result,
 	// regardless of which writes it missed.
@@ -256,7 +256,7 @@ func TestNotHealthyUntilWorkListsAreRead(t *testing.T) {
 	w.Heal()
 	w.Heal()
 	if status := w.Check(); status.State != health.StateUnknown || w.Repairs() != 0 {
-		t.Errorf("after the drive caught up, %d repair rows remain and the status is %+v, want 0 and unknown",
+		t.Errorf("after the drive caught up, %d repairs are still queued and the status is %+v, want 0 and state unknown (the outage invalidated the last check)",
 			w.Repairs(), status)
 	}
 }
@@ -297,7 +297,7 @@ func TestNewDataIsReportedAndCheckedAutomatically(t *testing.T) {
 	w.Clock.Pass(day)
 	if status = w.runUntilStable(); status.State != health.StateHealthy || status.VerifiedRegisters != 7 ||
 		status.Since > 4 || !status.Read.Equal(status.VerifiedFrom) {
-		t.Errorf("after a week, the status is %+v, want healthy after a full check of 7 registers", status)
+		t.Errorf("after a week, the status is %+v, want healthy after a full check of 7 metadata records", status)
 	}
 	w.Whole("key-006")
 }
@@ -322,7 +322,7 @@ func TestAutomaticRecheckReadsNoShards(t *testing.T) {
 	status = w.runUntilStable()
 	if status.State != health.StateHealthy || !status.Verified.After(lastFullRead.Add(8*day)) ||
 		!status.Read.Equal(lastFullRead) || status.Jobs[0].Phase != health.PhasePresence || status.Jobs[0].Repaired != 2 {
-		t.Errorf("after a week, the status is %+v, want healthy after a presence-only check with 2 repairs", status)
+		t.Errorf("after a week, the status is %+v, want healthy after a check that only tests whether shards exist, with 2 repairs", status)
 	}
 	w.Whole("key-006")
 	w.Whole("key-003")
@@ -331,7 +331,7 @@ func TestAutomaticRecheckReadsNoShards(t *testing.T) {
 		w.runDueScrubSteps(driveNum)
 	}
 	if w.Repairs() == 0 {
-		t.Error("the scrub did not find the corrupt shard that the presence-only check skipped")
+		t.Error("the scrub did not find the corrupt shard that the automatic check did not read")
 	}
 	status = w.runUntilStable()
 	w.Whole("key-013")
@@ -428,7 +428,7 @@ func TestCheckDoesNotFinishWhileADriveIsOffline(t *testing.T) {
 	}
 	w.Down[3].Store(true)
 	if err := runner.Parts.Check.FinishCheck(ctx); !errs.Is(err, errs.Unavailable) || !runner.Status().Verified.IsZero() {
-		t.Errorf("with a drive offline, finishing the check returned %v and the status %+v, want Unavailable and no result", err, runner.Status())
+		t.Errorf("with a drive offline, finishing the check returned %v and the status %+v, want an Unavailable error and no check result", err, runner.Status())
 	}
 	w.Down[3].Store(false)
 	if err := runner.Parts.Check.FinishCheck(ctx); err != nil || runner.Status().Verified.IsZero() {
@@ -478,11 +478,11 @@ func TestIdleDrivesAreNotResampled(t *testing.T) {
 	w.Clock.Pass(time.Minute)
 	shards := w.putSevenKeys()
 	if newShards, shardListings := refreshCoverage(); newShards != shards || shardListings == 0 {
-		t.Fatalf("after writes, the coverage estimate counted %d unchecked shards using %d shard listings, want %d shards and at least one listing",
+		t.Fatalf("after writes, the number of shards written since the last check was estimated at %d using %d shard listings, want %d shards and at least one listing",
 			newShards, shardListings, shards)
 	}
 	if newShards, shardListings := refreshCoverage(); newShards != shards || shardListings != 0 {
-		t.Errorf("while idle, the coverage estimate counted %d unchecked shards using %d shard listings, want %d shards and no listing", newShards,
+		t.Errorf("while idle, the number of shards written since the last check was estimated at %d using %d shard listings, want %d shards and no listing", newShards,
 			shardListings, shards)
 	}
 }

@@ -107,7 +107,7 @@ func TestCoordinatorSharesCheckResult(t *testing.T) {
 	}
 	if !secondStatus.Verified.Equal(firstStatus.Verified) ||
 		secondStatus.VerifiedShards != firstStatus.VerifiedShards || firstStatus.VerifiedShards == 0 {
-		t.Errorf("the coordinator and the follower report different check results: %+v and %+v", firstStatus, secondStatus)
+		t.Errorf("the coordinator and the follower report the check results %+v and %+v, want the same check time and the same nonzero shard count", firstStatus, secondStatus)
 	}
 	if count := len(secondRunner.Ended()); count != 0 || len(secondStatus.Jobs) != 1 ||
 		secondStatus.Jobs[0].Kind != health.KindCheck || secondStatus.Jobs[0].State != health.JobDone {
@@ -176,7 +176,7 @@ func TestCheckResumesInAnotherProcess(t *testing.T) {
 	processes.runJobs(t)
 	for i, runner := range processes.runners {
 		if runner.Status().Verified.IsZero() {
-			t.Errorf("process %d has no check result after a restart", i)
+			t.Errorf("process %d has no check result after a restart, want the result that was saved on the drives", i)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestCheckReportsVersionsWhoseKeyIsMissing(t *testing.T) {
 	expectStatus := func(when string, status health.Status, state string, missing int64, reason string) {
 		t.Helper()
 		if status.State != state || status.MissingKeys != missing || !strings.Contains(strings.Join(status.Why, "\n"), reason) {
-			t.Errorf("%s: state %s, %d missing keys, reasons %q; want %s, %d and %q", when, status.State,
+			t.Errorf("%s: state %s, %d object versions with a missing encryption key, reasons %q; want %s, %d and a reason containing %q", when, status.State,
 				status.MissingKeys, status.Why, state, missing, reason)
 		}
 	}

@@ -58,7 +58,7 @@ func TestRebuildFinishesDespiteLostData(t *testing.T) {
 	w.EqualDigests() // Every drive has the records of the lost objects.
 	w.Same(want)
 	if len(w.Healer.Status().Why) > 10 || w.Repairs() == 0 {
-		t.Errorf("with two objects lost, %d repair rows remain and the status reasons are %q, want some repair rows and at most 10 reasons",
+		t.Errorf("with two objects lost, %d repairs are queued and the status reasons are %q, want at least 1 queued repair and at most 10 reasons",
 			w.Repairs(), w.Healer.Status().Why)
 	}
 	// Delete one object and overwrite the other.

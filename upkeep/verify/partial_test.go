@@ -63,7 +63,7 @@ func TestPartialCheckRestoresHealthAfterBriefOutage(t *testing.T) {
 	shardsBefore := w.ShardsOn(3)
 	simulateOutage(2, noop, func() { w.Vanish(3, "key-006") })
 	if w.ShardsOn(3) >= shardsBefore {
-		t.Error("the partial check repaired a drive that never went offline")
+		t.Error("the check after an outage repaired a drive that never went offline, want it to check only the drive that returned")
 	}
 	// The set of drives that were offline must survive a restart.
 	w.Down[1].Store(true)
@@ -168,7 +168,7 @@ func TestPartialCheckFindsLaterChunksOfRecordsOnOtherDrives(t *testing.T) {
 			}
 			shards := shardtest.Shards(w.FS, w.Paths[returnedDrive-1])
 			if len(shards) == 0 || w.FS.Remove(shards[0].Path) != nil {
-				t.Fatalf("test setup: cannot remove the pack of the shards %v", shards)
+				t.Fatalf("test setup: cannot remove the pack file that stores the first of the shards %v", shards)
 			}
 			w.Heal()
 			if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(lastCheckTime) {

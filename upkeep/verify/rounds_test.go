@@ -160,11 +160,11 @@ func TestRoundsAndCheckWaitForOtherWork(t *testing.T) {
 	planOpen := true
 	coordinator.PlanOpen = func() bool { return planOpen }
 	if advanceJobsOnce(t, coordinator); !coordinator.Status().Verified.IsZero() {
-		t.Error("the check finished while data was moving")
+		t.Error("the check finished while a layout change was moving data, want it to wait")
 	}
 	planOpen = false
 	if advanceJobsOnce(t, coordinator); coordinator.Status().Verified.IsZero() {
-		t.Errorf("the check did not finish: %+v", coordinator.Status())
+		t.Errorf("after data stopped moving, the status is %+v, want a finished check", coordinator.Status())
 	}
 }
 
@@ -203,7 +203,7 @@ func TestShardIsVerifiedAgainstTheRecordIfItsRowDiffers(t *testing.T) {
 		w.Healer.All = rowAlteringDrives{counter, alterRow}
 		w.Healer.StartCheck()
 		if w.Check(); counter.verifiedShards.Swap(0) == 0 {
-			t.Errorf("the check did not call VerifyShard, although the shard rows have the wrong %s", name)
+			t.Errorf("the check verified no shard against its object's record, although the drives' shard metadata has the wrong %s", name)
 		}
 	}
 }
@@ -226,7 +226,7 @@ func TestNewDriveNeedsNoFinishedScrub(t *testing.T) {
 	w.runUntilStable()
 	w.Pass(80 * day)
 	if status := w.runUntilStable(); status.State != health.StateUnknown {
-		t.Fatalf("80 days after the last full read, the status is %+v, want unknown", status)
+		t.Fatalf("80 days after all shards were last read, the status is %+v, want state unknown", status)
 	}
 	local, created := w.Healer.Config.Local, w.Clock.Now().Add(-day)
 	w.Healer.BoundedDrives.Open = func() (drives []node.Drive) {
@@ -236,7 +236,7 @@ func TestNewDriveNeedsNoFinishedScrub(t *testing.T) {
 		return drives
 	}
 	if status := w.runUntilStable(); status.State != health.StateHealthy || !status.Read.Equal(created) {
-		t.Errorf("with drives that are a day old, the status is %+v, want healthy with Read = %v (their creation time)", status, created)
+		t.Errorf("with drives that are a day old, the status is %+v, want healthy, with their creation time %v as the time of the last full read", status, created)
 	}
 }
 
@@ -312,7 +312,7 @@ func TestOnlyPeriodicChecksWaitForTheWindow(t *testing.T) {
 	windowNumber := w.Healer.WindowNumber()
 	w.advanceClockToHour(22)
 	if got, period := w.Healer.WindowNumber(), w.Healer.ScanPeriod(day); got != windowNumber+1 || period != 18*time.Hour {
-		t.Errorf("when the maintenance window opened, WindowNumber() went from %d to %d and ScanPeriod(24h) = %v, want an increase of 1 and 18h", windowNumber, got, period)
+		t.Errorf("when the maintenance window opened, the window sequence number went from %d to %d and a 24h scan period was adjusted to %v, want an increase of 1 and 18h", windowNumber, got, period)
 	}
 	secondCheckTime := w.Check().Verified
 	if !secondCheckTime.After(firstCheckTime) {

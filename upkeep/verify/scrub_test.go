@@ -61,16 +61,16 @@ func TestScrubFindsDamageAndHealingRepairsIt(t *testing.T) {
 	for _, status := range w.Healer.Scrubs() {
 		damaged += status.Bad
 		if status.State != health.JobWaiting || status.LastDone.IsZero() || status.Shards == 0 {
-			t.Errorf("after a round, the scrub status is %+v, want a finished round with verified shards", status)
+			t.Errorf("after scrubbing every drive, the scrub status is %+v, want a finished scrub with verified shards", status)
 		}
 	}
 	if damaged != 1 || w.Repairs() == 0 {
-		t.Fatalf("the scrubs found %d damaged shards and queued %d repair rows, want 1 and at least 1", damaged, w.Repairs())
+		t.Fatalf("the scrubs found %d damaged shards and queued %d repairs, want 1 and at least 1", damaged, w.Repairs())
 	}
 	w.Heal()
 	w.Whole("key-006")
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain after healing the damaged shard, want 0", count)
+		t.Errorf("%d repairs are still queued after healing the damaged shard, want 0", count)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestScrubResumesAfterRestart(t *testing.T) {
 	}
 	status := w.Healer.Scrubs()[0]
 	if status.Begun.IsZero() || status.Done <= 0 || status.Done > 0.5 || status.Shards != verify.ScrubStepShards {
-		t.Fatalf("after the first step, the scrub status is %+v, want a running round that has verified ScrubStepShards shards", status)
+		t.Fatalf("after the first step, the scrub status is %+v, want a running scrub that has verified one step's worth of shards (ScrubStepShards)", status)
 	}
 	w.Reborn()
 	w.Clock.Pass(15 * 24 * time.Hour)
@@ -103,10 +103,10 @@ func TestScrubResumesAfterRestart(t *testing.T) {
 	w.runDueScrubSteps(1)
 	if status = w.Healer.Scrubs()[0]; status.LastDone.IsZero() || !status.Begun.IsZero() ||
 		status.Shards < 5*verify.ScrubStepShards || status.Bad != 0 {
-		t.Errorf("after the scrub period, the scrub status is %+v, want a finished round without damage", status)
+		t.Errorf("after the scrub period, the scrub status is %+v, want a finished scrub that found no damage", status)
 	}
 	if count := w.runDueScrubSteps(1); count != 0 {
-		t.Errorf("the scrub ran %d steps before the next round was due, want 0", count)
+		t.Errorf("the scrub ran %d steps before the next scrub of the drive was due, want 0", count)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestScrubRepeatsStepIfRepairCannotBeQueued(t *testing.T) {
 		t.Error("the scrub step succeeded although its repair could not be queued")
 	}
 	if count := w.Repairs(); count != 0 {
-		t.Fatalf("%d repair rows exist although the drive rejected them, want 0", count)
+		t.Fatalf("%d repairs are queued although the drive rejected them, want 0", count)
 	}
 	w.runDueScrubSteps(1)
 	if count := w.Repairs(); count == 0 {

@@ -29,7 +29,7 @@ func TestScrubsAreSpreadEvenly(t *testing.T) {
 	} {
 		due, startsRound := tc.state.nextStep(now, 30*day)
 		if due.Sub(now).Round(time.Second) != tc.due || startsRound != tc.startsRound {
-			t.Errorf("%s: the next scrub step is due in %v with startsRound = %v, want %v and %v", tc.name, due.Sub(now),
+			t.Errorf("%s: the next scrub step is due in %v (starts a new scrub of the drive: %v), want %v (%v)", tc.name, due.Sub(now),
 				startsRound, tc.due, tc.startsRound)
 		}
 	}
