@@ -37,7 +37,7 @@ func TestMembershipChangeWaitsForBucketDeletions(t *testing.T) {
 			t.Errorf("waited %v for a bucket deletion that never finishes, want %v", elapsed, maxDeletionWait)
 		}
 		if elapsed := measureWait(); elapsed != 0 {
-			t.Errorf("the next batch waited %v more for the same bucket deletion, want 0", elapsed)
+			t.Errorf("the next membership change waited %v more for the same bucket deletion, want 0", elapsed)
 		}
 		active = append(active, metadata.Fence{Bucket: 7, Epoch: 4})
 		if elapsed := measureWait(); elapsed != maxDeletionWait {

@@ -101,11 +101,11 @@ func TestInlineShardCountsOnlyAfterReadBack(t *testing.T) {
 	writtenBefore := w.Healer.Parts.Shards.Written.Load()
 	for _, shard := range w.rebuildInlineShards(faultyDrive, "a", "b") {
 		if !errs.Is(shard.Err, errs.Corrupt) || shard.Written {
-			t.Errorf("the shard of %s that fails its read-back: written = %v and error = %v, want false and Corrupt",
+			t.Errorf("the shard of %s that is corrupt when read back after the write: written = %v and error = %v, want false and Corrupt",
 				shard.Addr.Key, shard.Written, shard.Err)
 		}
 	}
 	if count := w.Healer.Parts.Shards.Written.Load() - writtenBefore; count != 0 {
-		t.Errorf("%d shards count as rewritten although their read-back failed, want 0", count)
+		t.Errorf("the counter of written shards grew by %d although every shard was corrupt when read back, want 0", count)
 	}
 }

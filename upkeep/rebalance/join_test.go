@@ -110,7 +110,7 @@ func TestMemberHungDuringSwapRejoins(t *testing.T) {
 			w.Upkeep()
 		}
 		if count := w.Repairs(); count != 0 {
-			t.Errorf("%d repair rows remain after the member rejoined, want 0", count)
+			t.Errorf("%d repairs are still queued after the member rejoined, want 0", count)
 		}
 		w.EqualDigests()
 		w.Same(want)
@@ -145,7 +145,7 @@ func TestTombstonesAreDroppedAfterASwapThatCopiedEverything(t *testing.T) {
 		w.Upkeep()
 	}
 	if count := w.Heads(); count != 4 {
-		t.Errorf("after tombstone collection, %d object rows remain, want 4 (the live object on each drive); progress: %+v",
+		t.Errorf("after tombstone collection, the drives store %d copies of object records, want 4 (one per drive for the object that was not deleted); progress: %+v",
 			count, w.Healer.Progress())
 	}
 	w.Whole("stays")

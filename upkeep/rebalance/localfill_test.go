@@ -407,7 +407,7 @@ func TestRebuildReadsOnlyItsOwnShards(t *testing.T) {
 	w.Rebuilt()
 	w.Heal()
 	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(lastCheckTime) {
-		t.Errorf("after the rebuild, the status is %+v, want healthy without a new full check", status)
+		t.Errorf("after the rebuild, the status is %+v, want healthy without a new full integrity check", status)
 	}
 	verifyCalls := slices.DeleteFunc(slices.Clone(spy.calls), func(call string) bool { return !strings.HasPrefix(call, "verify") })
 	if len(verifyCalls) != shards || !slices.Equal(slices.Compact(verifyCalls), []string{"verify 9"}) {
@@ -415,7 +415,7 @@ func TestRebuildReadsOnlyItsOwnShards(t *testing.T) {
 	}
 	// Each of the two passes needs one batch of three steps.
 	if operationRuns := slices.Compact(spy.calls); len(operationRuns) > 6 {
-		t.Errorf("the rebuild's drive operations form the runs %q, want at most 6 (create, persist and verify for each of two batches)", operationRuns)
+		t.Errorf("the rebuild's drive operations, with consecutive duplicates removed, were %q, want at most 6 (create, persist and verify for each of two batches)", operationRuns)
 	}
 	for key := range want {
 		w.Whole(key)
@@ -535,7 +535,7 @@ func TestEveryNodeReportsAPlanInProgress(t *testing.T) {
 				s := n.Status()
 				moving := slices.ContainsFunc(s.Jobs, func(j health.Job) bool { return j.Kind == health.KindMove && j.State != health.JobDone })
 				if moving != want || want && s.State != health.StateWorking {
-					t.Errorf("node %d has the status %+v, want move job pending = %v (and the state working, if so)", num, s, want)
+					t.Errorf("node %d has the status %+v, want unfinished move job listed = %v (and StateWorking if one is listed)", num, s, want)
 				}
 			}
 			nodes[1].runJobsFor(time.Hour)
@@ -625,7 +625,7 @@ func TestRestartDuringARebuildKeepsItsProgressAndItsFullCheck(t *testing.T) {
 	}
 	drive, _ := w.Shards(9)
 	if state, err := drive.Job(t.Context(), work.JobRebuild); !bytes.Contains(state, []byte(`"Walked":true`)) {
-		t.Fatalf("the rebuild's state is %q (error: %v), want a finished copy phase", state, err)
+		t.Fatalf("after a restart, the rebuild's saved state is %q (error: %v), want it to still record a finished copy phase (Walked = true)", state, err)
 	}
 	rebuilder.Replacements = w.Replaces.List
 	w.Healer.Parts.Returned.Back(1)

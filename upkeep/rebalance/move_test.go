@@ -119,7 +119,7 @@ func (control *fakeMoveControl) PublishMoves(
 		for i, move := range moves {
 			switch planned := control.findMove(move); {
 			case planned.State == placement.MovePlanned:
-				return errs.E("test", errs.Invalid, "a move was published before it had started")
+				return errs.E("test", errs.Invalid, "PublishMoves was called for a move that BeginMoves had not started")
 			case planned.State == placement.MoveBegun && control.replacesRemovedDestination(move):
 				if err := control.redirectPendingMove(move); err != nil {
 					return err
@@ -287,7 +287,7 @@ func TestDrainedDriveIsEmptiedAndRemoved(t *testing.T) {
 		t.Errorf("these shards remain on drives that no longer own them: %v", displaced)
 	}
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain after the drain, want 0", count)
+		t.Errorf("%d repairs are still queued after the drain, want 0", count)
 	}
 	w.Healer.StartCheck()
 	if status := w.Check(); status.State != health.StateHealthy {
@@ -372,7 +372,7 @@ func TestReadersFallBackToSourceDrive(t *testing.T) {
 	}
 	w.assertReadableWithAnyDriveOffline(want)
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("reads queued %d repair rows for shards that are being moved, want 0", count)
+		t.Errorf("reads queued %d repairs for shards that are being moved, want 0", count)
 	}
 	// Overwrite every object. The old shards on the source drive must be deleted too.
 	for key := range want {
@@ -646,7 +646,7 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 			w.EqualDigests()
 			w.Same(want)
 			if count := w.Repairs(); count != 0 {
-				t.Errorf("%d repair rows remain after the crash recovery, want 0", count)
+				t.Errorf("%d repairs are still queued after the crash recovery, want 0", count)
 			}
 		})
 		if t.Failed() {

@@ -144,7 +144,7 @@ func TestSupersededMoverKeepsSavedProgress(t *testing.T) {
 			w.Healer.Parts.Moves.Current(), w.Healer.Ended())
 	}
 	if !w.Healer.PlanOpen() {
-		t.Error("PlanOpen() = false while another process executes the plan")
+		t.Error("PlanOpen() = false, want the layout plan reported as in progress while another process executes it")
 	}
 	control.runsOnOtherNode, control.failHook = false, nil
 	plan, _ := control.Plan()
@@ -187,7 +187,7 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 	}
 	movesHash, coveredMoves := run.State.Round, len(run.State.Moves)
 	if coveredMoves == 0 || coveredMoves != len(control.publishedMoves()) {
-		t.Fatalf("the shard copy phase includes %d moves, want all %d published moves", coveredMoves, len(control.publishedMoves()))
+		t.Fatalf("the shard copy phase includes %d moves, want all %d moves whose destination drive has joined its partition", coveredMoves, len(control.publishedMoves()))
 	}
 	run.State.Walked = true
 	control.failHook = nil
@@ -199,7 +199,7 @@ func TestWalkCoversMovesPublishedAtItsStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if run.State.Round != movesHash || len(run.State.Moves) != coveredMoves || !run.State.Walked {
-		t.Errorf("the shard copy phase for %d moves restarted with %d moves after more were published, want it to keep its progress", coveredMoves,
+		t.Errorf("the shard copy phase for %d moves restarted with %d moves after more destination drives joined their partitions, want it to keep its progress", coveredMoves,
 			len(run.State.Moves))
 	}
 }
@@ -226,7 +226,7 @@ func TestBlockedPartitionsInterruptWalk(t *testing.T) {
 		return nil
 	}
 	if err := w.Healer.Parts.Moves.ChangeMembers(ctx, run, false); err == nil {
-		t.Fatal("test setup: publishing the third batch did not fail")
+		t.Fatal("test setup: ChangeMembers succeeded, want the injected control plane failure in the third batch of moves")
 	}
 	w.Clock.Pass(2 * rebalance.BlockedRetryInterval)
 	if err := w.Healer.Parts.Moves.MoveShards(ctx, run); !errs.Is(err, errs.Busy) || run.State.Walked {
@@ -254,7 +254,7 @@ func TestBlockedPartitionsInterruptRebuild(t *testing.T) {
 	control.plan.Moves[0].State = placement.MoveBegun
 	control.runsOnOtherNode = true
 	if w.Healer.Parts.Moves.PartitionsBlocked() {
-		t.Error("PartitionsBlocked() = true although another process executes the plan")
+		t.Error("PartitionsBlocked() = true, want false: only the process that executes the layout plan should interrupt its rebuild to unblock partitions")
 	}
 	control.runsOnOtherNode = false
 	for range 3 {
@@ -263,7 +263,7 @@ func TestBlockedPartitionsInterruptRebuild(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(w.Replaces.List()) == 0 {
-			t.Fatal("the rebuild ran to completion while partitions were blocked, want it to yield")
+			t.Fatal("the rebuild ran to completion while partitions were blocked, want it to pause so that the move job can unblock them")
 		}
 	}
 	w.runPlanToCompletion(control)
@@ -294,7 +294,7 @@ func TestMovesDoNotWaitForDeadData(t *testing.T) {
 	w.Settle()
 	w.Down[3].Store(false)
 	if err := w.Healer.Parts.Moves.MoveShards(ctx, run); err != nil {
-		t.Errorf("the moves are blocked by overwritten data: %v", err)
+		t.Errorf("moving shards failed after their objects were overwritten, want the old data to be skipped: %v", err)
 	}
 	if count := len(control.publishedMoves()); count > 0 {
 		t.Errorf("%d moves are unfinished after their objects were overwritten, want 0", count)
@@ -453,7 +453,7 @@ func TestSkippedBlockedPartitionsAreRetried(t *testing.T) {
 	}
 	w.Healer.Trigger()
 	if count := runAndCountAttempts(); count == 0 {
-		t.Error("the move job did not retry blocked partitions after Trigger, want it to end its backoff")
+		t.Error("the move job did not retry blocked partitions after Trigger requested an immediate run, want it to end its backoff")
 	}
 	mover.leavesPartitionsWedged = false
 	w.runPlanToCompletion(control)

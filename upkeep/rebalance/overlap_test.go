@@ -30,7 +30,7 @@ func (w *world) wedgePartition(id uint64, partition uint32, drives ...uint16) {
 			reply, err = drive.Wedge(w.T.Context(), request)
 		}
 		if err != nil || !reply.Done || len(reply.Refused) > 0 {
-			w.T.Fatalf("failed to wedge the partition on drive %d: reply %+v, error %v", driveNum, reply, err)
+			w.T.Fatalf("test setup: failed to block (wedge) the partition for a membership change on drive %d: reply %+v, error %v", driveNum, reply, err)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestFailedTakeoverOfAnAbandonedPartitionIsRetriedImmediately(t *testing.T) 
 	})
 	w.jobsRequested()
 	if err := w.Healer.Parts.Moves.Work(t.Context(), false); err != nil || !w.jobsRequested() {
-		t.Errorf("no retry was requested for the blocked partition; error: %v", err)
+		t.Errorf("after a failed attempt to unblock a partition, want no error and a request for an immediate retry (error: %v)", err)
 	}
 }
 

@@ -19,11 +19,11 @@ func TestRestartDoesNotRepeatTheCheckAfterARebuild(t *testing.T) {
 	onRequestsSaved := check.RequestsSaved
 	check.RequestsSaved = func(ctx context.Context) { onRequestsSaved(ctx); interrupt() }
 	if err := w.Healer.Work(ctx); err == nil || len(w.Replaces.List()) > 0 {
-		t.Fatalf("test setup: want a finished rebuild and an interrupted check, got %+v", w.Healer.Status())
+		t.Fatalf("test setup: want a finished rebuild and an interrupted integrity check, got %+v", w.Healer.Status())
 	}
 	w.Reborn()
 	w.Heal()
 	if status := w.Check(); status.State != health.StateHealthy || w.Healer.Parts.Doubts.Wanted() {
-		t.Errorf("after the interrupted check has finished, the status is %+v, want healthy without another check", status)
+		t.Errorf("after the interrupted check has finished, the status is %+v, want healthy with no further integrity check requested", status)
 	}
 }

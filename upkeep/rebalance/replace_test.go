@@ -236,7 +236,7 @@ func TestRebuildDoesNotCountMoreRepairsThanFindings(t *testing.T) {
 	jobs := w.Healer.Status().Jobs
 	if job := jobs[slices.IndexFunc(jobs,
 		func(job health.Job) bool { return job.Kind == health.KindRebuild })]; job.Bad != job.Repaired {
-		t.Errorf("the rebuild counted %d findings and %d repairs, want equal numbers", job.Bad, job.Repaired)
+		t.Errorf("the rebuild job reports %d problems found and %d repaired, want equal numbers", job.Bad, job.Repaired)
 	}
 	w.Whole("missed")
 }
@@ -389,7 +389,7 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 			w.EqualDigests()
 			w.Same(want)
 			if count := w.Repairs(); count != 0 {
-				t.Errorf("%d repair rows remain after the crash recovery, want 0", count)
+				t.Errorf("%d repairs are still queued after the crash recovery, want 0", count)
 			}
 		})
 		if t.Failed() {
@@ -521,7 +521,7 @@ func TestPartitionsThatCannotChangeDoNotBlockOthers(t *testing.T) {
 			}
 		}
 		if onlineCount >= 2 {
-			t.Errorf("partition %d has %d online members, but was not reassigned", partition, onlineCount)
+			t.Errorf("partition %d was not reassigned to the replacement drive although %d of its drives are online, which is enough for a membership change", partition, onlineCount)
 		}
 	}
 	if remaining := len(layout.PartitionsOf(1)); remaining == 0 || remaining == partitionsBefore {

@@ -72,7 +72,7 @@ func TestRestartNeedsAcceptanceAndEverySurvivor(t *testing.T) {
 	smallContent := w.Put("small", 100)
 	w.Put("large", 100<<10)
 	loss := w.loseDrives(1, 2, 3)
-	w.assertPartitionNotRestarted("before the loss was accepted")
+	w.assertPartitionNotRestarted("before the operator accepted the data loss")
 	loss.lostDrives = []uint16{1, 2, 3}
 	w.Down[4].Store(true)
 	w.assertPartitionNotRestarted("while its only surviving drive was offline")
@@ -101,13 +101,13 @@ func TestInterruptedRestartSurvivesAnotherLoss(t *testing.T) {
 			loss := w.loseDrives(1, 2, 3)
 			loss.lostDrives = []uint16{1, 2, 3}
 			w.Rewire(func(config *upkeep.Config) { config.Control = failingPublisher{w} })
-			w.assertPartitionNotRestarted("although publishing the new epoch failed")
+			w.assertPartitionNotRestarted("although the control plane failed to commit the membership change")
 			w.Healer.Config.Control = w
 			w.Reborn()
 			if w.Replace(lostDrive, 13); lostDrive == 10 {
 				w.Replaces.Open[0].New = 13 // The control plane passes the replacement on.
 			} else {
-				w.assertPartitionNotRestarted("before the second loss was accepted")
+				w.assertPartitionNotRestarted("before the operator accepted the loss of another drive")
 				loss.lostDrives = append(loss.lostDrives, lostDrive)
 			}
 			w.Rebuilt()
@@ -156,7 +156,7 @@ func TestPartitionsWithAQuorumAreRebuiltWithoutAcceptance(t *testing.T) {
 			rebuiltKeys++
 		}
 	}
-	if w.assertPartitionNotRestarted("before the loss was accepted"); rebuiltKeys == 0 {
+	if w.assertPartitionNotRestarted("before the operator accepted the data loss"); rebuiltKeys == 0 {
 		t.Fatal("test setup: no key was in a damaged partition with a quorum")
 	}
 }

@@ -23,11 +23,11 @@ func TestSavedStateStaysReadable(t *testing.T) {
 		{"cleanup", new(cleanupState), `{"Layout":2,"Seen":3,"Since":"2027-01-15T08:00:04Z"}`},
 	} {
 		if err := json.Unmarshal([]byte(tc.want), tc.state); err != nil {
-			t.Errorf("failed to decode the saved state of %s: %v", tc.name, err)
+			t.Errorf("failed to decode the saved state of the %s job: %v", tc.name, err)
 			continue
 		}
 		if encoded, err := json.Marshal(tc.state); err != nil || string(encoded) != tc.want {
-			t.Errorf("the saved state of %s changed in a round trip:\n got %s\nwant %s (error: %v)", tc.name, encoded,
+			t.Errorf("the saved state of the %s job changed after JSON decoding and encoding:\n got %s\nwant %s (error: %v)", tc.name, encoded,
 				tc.want, err)
 		}
 	}

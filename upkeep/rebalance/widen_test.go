@@ -68,7 +68,7 @@ func (w *world) reencodeAll() {
 		w.Heal()
 		w.Clock.Pass(time.Hour)
 	}
-	w.T.Fatalf("%d data IDs were not re-encoded; jobs: %+v", w.Old(), w.Healer.Status().Jobs)
+	w.T.Fatalf("after 5 re-encoding attempts, %d data IDs still have an old erasure profile, want 0; jobs: %+v", w.Old(), w.Healer.Status().Jobs)
 }
 
 func TestSingleDriveExpandsToMany(t *testing.T) {
@@ -83,13 +83,13 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 	w.runPlanToCompletion(control)
 	layout := w.Control.Layout()
 	if layout.Widening() || layout.Group(3).Quorum.W != 3 {
-		t.Fatalf("after the plan, %d partitions are not widened and partition 3 has a write quorum of %d, want 0 and 3",
+		t.Fatalf("after the plan, %d partitions have fewer drives than the new erasure profile needs, and partition 3 has a write quorum of %d, want 0 and 3",
 			layout.Narrow(), layout.Group(3).Quorum.W)
 	}
 	jobs := w.Healer.Status().Jobs
 	if i := slices.IndexFunc(jobs, func(job health.Job) bool { return job.Kind == health.KindMove }); i < 0 ||
 		jobs[i].State != health.JobDone || jobs[i].Swaps == 0 || jobs[i].MovesDone != 24 {
-		t.Errorf("after widening, the jobs are %+v, want a finished move job with 24 moves", jobs)
+		t.Errorf("after expanding the partitions to 4 drives, the jobs are %+v, want a finished move job with 24 moves", jobs)
 	}
 	w.EqualDigests()
 	w.Same(want)
@@ -99,7 +99,7 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 	w.Vanish(layout.Group(layout.PartitionOf(1, []byte("new and large"))).Drives[3], "new and large")
 	w.Healer.StartCheck()
 	if status := w.Check(); status.State != health.StateWorking || !slices.Equal(status.Why, []string{health.AwaitingRecoding}) {
-		t.Errorf("after the check, the status is %+v, want only the re-encoding to be pending", status)
+		t.Errorf("after the integrity check, the status is %+v, want only the re-encoding to be pending", status)
 	}
 	for key := range want {
 		w.Whole(key)
@@ -108,7 +108,7 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 		t.Fatal("test setup: no data has the old erasure profile")
 	}
 	if !w.Healer.Outstanding(t.Context()).OldProfiles {
-		t.Error("OldProfiles = false although data with the old erasure profile exists")
+		t.Error("the outstanding work includes no re-encoding (OldProfiles = false) although data with the old erasure profile exists")
 	}
 	w.reencodeAll()
 	if w.Healer.Outstanding(t.Context()).OldProfiles {
@@ -117,12 +117,12 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 		}
 		w.Clock.Pass(time.Hour)
 		if err := w.Recode(); err != nil || w.Healer.Outstanding(t.Context()).OldProfiles {
-			t.Errorf("after all data was re-encoded, OldProfiles = %v, want false (error: %v)",
+			t.Errorf("after all data was re-encoded, old erasure profiles reported as still in use = %v, want false (error: %v)",
 				w.Healer.Outstanding(t.Context()).OldProfiles, err)
 		}
 	}
 	if w.Healer.Status().AwaitsRecoding {
-		t.Error("AwaitsRecoding = true after all data was re-encoded")
+		t.Error("the status still reports pending re-encoding (AwaitsRecoding = true) after all data was re-encoded")
 	}
 	w.Collected()
 	w.EqualDigests()
@@ -134,7 +134,7 @@ func TestSingleDriveExpandsToMany(t *testing.T) {
 	w.Heal() // Repair any writes that slow drives missed.
 	w.Heal()
 	if count := w.Repairs(); count != 0 {
-		t.Errorf("%d repair rows remain after widening and re-encoding, want 0", count)
+		t.Errorf("%d repairs are still queued after expanding the partitions and re-encoding, want 0", count)
 	}
 }
 
@@ -192,6 +192,6 @@ func TestWideningUnderLoad(t *testing.T) {
 	w.EqualDigests()
 	w.Same(want)
 	if w.Control.Layout().Widening() {
-		t.Errorf("after the plan, %d partitions are not widened, want 0", w.Control.Layout().Narrow())
+		t.Errorf("after the plan, %d partitions have fewer drives than the new erasure profile needs, want 0", w.Control.Layout().Narrow())
 	}
 }

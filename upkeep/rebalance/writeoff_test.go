@@ -41,7 +41,7 @@ func TestDrainCarriesTheShardsOfWrittenOffData(t *testing.T) {
 		control.startPlan(w.drainMoves(source), source)
 		w.runPlanToCompletion(control)
 		if entries := w.Affected(false); len(entries) != 1 || entries[0].State != lost.WrittenOff {
-			t.Fatalf("after the drain, the list of lost objects is %+v, want one written-off object", entries)
+			t.Fatalf("after the drain, the list of lost objects is %+v, want one object that is written off (accepted as lost)", entries)
 		}
 		// Undo the damage of one file. The object then needs the shard that has moved.
 		moved := map[uint16]disk.ShardRow{}
@@ -78,7 +78,7 @@ func TestWrittenOffDataDoesNotWaitForRetiredMembers(t *testing.T) {
 	}))
 	w.runPlanToCompletion(control)
 	if entries := w.Affected(false); len(entries) != 1 || entries[0].State != lost.WrittenOff {
-		t.Errorf("after the move, the list of lost objects is %+v, want one written-off object", entries)
+		t.Errorf("after the move, the list of lost objects is %+v, want one object that is written off (accepted as lost)", entries)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestOfflineDriveOfALaterChunkIsNotReportedAsDamage(t *testing.T) {
 		for _, num := range group.Drives {
 			d, _ := w.Shards(num)
 			if rows, err := d.Repairs(t.Context(), nil, 2); len(rows) != 1 || object.ReportsDamage(&rows[0], 2) != want {
-				t.Fatalf("drive %d has the repair rows %+v (error: %v), want one with damage reported = %v", num, rows, err, want)
+				t.Fatalf("drive %d has the queued repairs %+v (error: %v), want one with damage reported = %v", num, rows, err, want)
 			}
 		}
 		w.Rot(w.FirstChunks("k", 0))
