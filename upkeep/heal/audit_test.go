@@ -94,7 +94,7 @@ func TestAuditReadsEveryPageAndReportsUnreadableLists(t *testing.T) {
 	online[2] = unlistableDrive{online[2]}
 	if result := heal.Audit(t.Context(), w.Healer.Env, online, nil, []uint16{4}); result.Dependent.Count != 1 ||
 		!slices.Equal(result.Silent, []uint16{2}) {
-		t.Errorf("the audit returned %+v, want one dependent record, and drive 2 reported as unresponsive", result)
+		t.Errorf("the audit returned %+v, want one record that needs drive 4, and drive 2 reported as unresponsive", result)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -33,7 +33,7 @@ func TestBackwardClockChangeDoesNotDelayWork(t *testing.T) {
 	w.useReplicas(w)
 	w.Clock.Pass(-24 * time.Hour)
 	if unsettled, garbage := w.Marks(); unsettled == 0 || garbage == 0 {
-		t.Fatalf("test setup: %d unsettled marks and %d garbage rows have future timestamps, want some of each",
+		t.Fatalf("test setup: %d unconfirmed records and %d garbage list entries have future timestamps, want some of each",
 			unsettled, garbage)
 	}
 	// No shard may be deleted during the grace period, regardless of the timestamps in the garbage
@@ -64,7 +64,7 @@ func TestBackwardClockChangeDoesNotDelayWork(t *testing.T) {
 		w.Settle()
 	}
 	if unsettled, garbage := w.Marks(); unsettled != 0 || garbage != 0 {
-		t.Errorf("%d unsettled marks and %d garbage rows remain after 16 minutes, want none", unsettled, garbage)
+		t.Errorf("%d unconfirmed records and %d garbage list entries remain 16 minutes after the clock moved backward, want none", unsettled, garbage)
 	}
 	for _, drive := range w.Healer.Config.Local() {
 		rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)

@@ -58,7 +58,7 @@ func TestDroppedTombstoneIsNotHintedAgain(t *testing.T) {
 	for i, want := range []int{20, 0, 0} {
 		w.Heal()
 		if count := tombstoneCollector.CandidateCount(); count != want {
-			t.Errorf("after pass %d, %d tombstones are tracked, want %d", i, count, want)
+			t.Errorf("after repair pass %d, %d tombstones are tracked for removal, want %d", i, count, want)
 		}
 		w.Clock.Pass(time.Hour)
 		w.Upkeep()
@@ -69,7 +69,7 @@ func TestDroppedTombstoneIsNotHintedAgain(t *testing.T) {
 	w.Put("back", 100)
 	w.Delete("back")
 	if w.Heal(); tombstoneCollector.CandidateCount() != 1 {
-		t.Errorf("%d tombstones are tracked after another deletion, want 1", tombstoneCollector.CandidateCount())
+		t.Errorf("%d tombstones are tracked for removal after another deletion, want 1", tombstoneCollector.CandidateCount())
 	}
 }
 
@@ -243,7 +243,7 @@ func TestDailyScanFindsUnlistedDeadManifest(t *testing.T) {
 	for _, drive := range w.Healer.Config.Local() { // Simulate the loss of the garbage lists.
 		garbage, err := drive.Garbage(ctx, w.Clock.Now().Add(time.Hour), 100)
 		if err == nil && len(garbage) == 0 {
-			t.Errorf("test setup: drive %d has no garbage rows to remove", drive.Num())
+			t.Errorf("test setup: drive %d has no garbage list entries to remove", drive.Num())
 		}
 		if err == nil {
 			err = drive.ClearGarbage(ctx, garbage)
@@ -275,7 +275,7 @@ func TestDailyScanFindsUnlistedDeadManifest(t *testing.T) {
 	w.Clock.Pass(time.Hour)
 	w.Upkeep()
 	if count := countUploadLeftovers(); count != 3*4 {
-		t.Fatalf("%d upload rows and dead data entries exist before the daily scan, want 3 on each of 4 drives", count)
+		t.Fatalf("%d leftovers of the overwritten multipart object (upload and part records, data awaiting deletion) exist before the daily scan, want 3 on each of 4 drives", count)
 	}
 	w.Clock.Pass(24 * time.Hour)
 	w.Upkeep() // The daily scan finds the dead manifest.
@@ -285,7 +285,7 @@ func TestDailyScanFindsUnlistedDeadManifest(t *testing.T) {
 		w.Upkeep()
 	}
 	if count := countUploadLeftovers(); count != 0 {
-		t.Errorf("%d upload rows and dead data entries remain after the daily scan, want 0; progress: %+v", count,
+		t.Errorf("%d leftovers of the overwritten multipart object (upload and part records, data awaiting deletion) remain after the daily scan, want 0; progress: %+v", count,
 			w.Healer.Progress())
 	}
 	if count := w.Repairs(); count != 0 {
@@ -445,7 +445,7 @@ func TestSkippedOrphansAreRetriedAfterRestart(t *testing.T) {
 	w.Heal()
 	w.Upkeep() // This finishes the interrupted scan.
 	if count := w.Healer.Parts.Orphans.SetAside(); count != 4 {
-		t.Fatalf("orphan collection skipped %d shards, want 1 on each of 4 drives", count)
+		t.Fatalf("after a restart, orphan collection reports %d skipped shards, want 1 on each of 4 drives", count)
 	}
 	w.Upkeep()
 	if status := w.Healer.Status(); status.Blocked != 0 {
@@ -476,7 +476,7 @@ func TestSkippedOrphansOfReplacedDriveStopCounting(t *testing.T) {
 	w.Heal()
 	w.Upkeep()
 	if status := w.Healer.Status(); status.Blocked != 0 {
-		t.Errorf("after the replacement, orphan collection still skips %d shards, want 0; status: %+v",
+		t.Errorf("after the drive was replaced, orphan collection still skips %d shards, want 0; status: %+v",
 			w.Healer.Parts.Orphans.SetAside(), status)
 	}
 	if count := w.countShards(orphan.ID); count != 0 {

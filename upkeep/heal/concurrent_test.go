@@ -294,7 +294,7 @@ func TestPartWithoutUploadIsCollected(t *testing.T) {
 	}
 	for i := uint16(1); i <= 4; i++ {
 		if count := w.ShardsOn(i); count != shardsBefore[i] {
-			t.Errorf("after the stray part was collected, drive %d has %d shards, want the %d of the completed upload",
+			t.Errorf("after the part of the aborted upload was garbage collected, drive %d has %d shards, want the %d of the completed upload",
 				i, count, shardsBefore[i])
 		}
 	}
@@ -315,7 +315,7 @@ func TestWriteDuringRepairIsNotAFailure(t *testing.T) {
 	w.Ask(1, "k")
 	w.Heal()
 	if status := w.Healer.Status(); status.State != health.StateWorking || status.Backlog != 1 || status.Failed != 0 {
-		t.Errorf("after an overwrite during a repair, the status is %+v, want working with one pending repair and no failure", status)
+		t.Errorf("after an overwrite during a repair, the status is %+v, want the state \"working\" with one pending repair and no failure", status)
 	}
 	w.Heal()
 	if count := w.Healer.Status().Backlog; count != 0 {

@@ -180,7 +180,7 @@ func TestReplacedMultipartObjectIsFullyCollected(t *testing.T) {
 		}
 	}
 	if progress := w.Healer.Progress(); progress.Removed == 0 {
-		t.Errorf("after the multipart object was overwritten, the progress is %+v, want Removed > 0", progress)
+		t.Errorf("after the multipart object was overwritten, the healing progress is %+v, want Removed > 0 for the garbage-collected data", progress)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestCrashBetweenAcceptAndDecision(t *testing.T) {
 		}
 		marks, err := drive.Unsettled(ctx, nil, 1000)
 		if err != nil || len(marks) != 0 {
-			t.Errorf("after healing, drive %d has the unsettled marks %v, want none (error: %v)", driveNum, marks, err)
+			t.Errorf("after healing, drive %d still lists the unconfirmed records %v, want none (error: %v)", driveNum, marks, err)
 		}
 	}
 	versions, err := w.Store.ListVersions(ctx, "bkt", object.ListVersionsOptions{Limit: 10})
@@ -396,13 +396,13 @@ func TestRowsOfDeletedBucketAreRepairedBeforeClearing(t *testing.T) {
 	w.Heal()
 	w.Heal()
 	if w.Repairs() == 0 {
-		t.Fatal("no repair was queued for the rows of the offline member")
+		t.Fatal("no repair was queued for the deletions that the offline drive missed")
 	}
 	w.Down[1].Store(false)
 	drive, _ := w.Shards(1)
 	for key, addr := range addrs {
 		if referenced, err := drive.Names(ctx, addr, ids[key]); err != nil || !referenced {
-			t.Fatalf("test setup: the offline member did not miss the deletion of %s (error: %v)", key, err)
+			t.Fatalf("test setup: the offline drive did not miss the deletion of %s (error: %v)", key, err)
 		}
 	}
 	for range 4 {
@@ -410,7 +410,7 @@ func TestRowsOfDeletedBucketAreRepairedBeforeClearing(t *testing.T) {
 	}
 	for key, addr := range addrs {
 		if referenced, err := drive.Names(ctx, addr, ids[key]); err != nil || referenced {
-			t.Errorf("after the repair, the returned member still references the data of %s (error: %v)", key, err)
+			t.Errorf("after the repair, the drive that was offline still references the data of %s (error: %v)", key, err)
 		}
 	}
 	if count := w.Repairs(); count != 0 {
@@ -441,7 +441,7 @@ func TestPartialWriteInDeletedBucketIsCollected(t *testing.T) {
 			w.useReplicas(decisionDroppingDrives{world: w, rejectingDrives: map[uint16]bool{1: true, 2: true, 3: true},
 				pendingAccepts: &pendingAccepts})
 			if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(make([]byte, size)), object.PutOptions{Size: int64(size)}); !errs.Is(err, errs.Unknown) {
-				t.Fatalf("a put that only one drive accepted returned %v, want an unknown outcome", err)
+				t.Fatalf("a PUT that only one drive accepted returned %v, want an errs.Unknown error (outcome unknown)", err)
 			}
 			w.useReplicas(w)
 			w.Down[4].Store(true)
@@ -581,7 +581,7 @@ func TestReadsKeepUnsettledMarks(t *testing.T) {
 	content := make([]byte, 25<<10)
 	if _, err := w.Store.Put(ctx, "bkt", "k", bytes.NewReader(content),
 		object.PutOptions{Size: int64(len(content))}); !errs.Is(err, errs.Unknown) {
-		t.Fatalf("a put that only two drives accepted returned %v, want an unknown outcome", err)
+		t.Fatalf("a PUT that only two drives accepted returned %v, want an errs.Unknown error (outcome unknown)", err)
 	}
 	w.useReplicas(w)
 	inspection, err := w.Store.Inspect(ctx, "bkt", "k", false) // This read completes the undecided write.
@@ -611,7 +611,7 @@ func TestReadsKeepUnsettledMarks(t *testing.T) {
 	w.Whole("k")
 	for _, drive := range w.Healer.Config.Local() {
 		if marks, err := drive.Unsettled(ctx, nil, 1000); err != nil || len(marks) != 0 {
-			t.Errorf("after healing, drive %d has the unsettled marks %v, want none (error: %v)", drive.Num(), marks, err)
+			t.Errorf("after healing, drive %d still lists the unconfirmed records %v, want none (error: %v)", drive.Num(), marks, err)
 		}
 	}
 }
@@ -706,7 +706,7 @@ func TestPartsOfInterruptedAbortAreCollected(t *testing.T) {
 		addr.Kind, addr.Part = kind, uint32(kind-metadata.KindUpload)
 		view, err := w.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: 1})
 		if err != nil || view.State == nil || view.State.Current != nil {
-			t.Errorf("the aborted upload's register of kind %d is %+v, want a tombstone (error: %v)", kind, view, err)
+			t.Errorf("the aborted upload's record of kind %d (see metadata.RegisterKind) is %+v, want a tombstone (error: %v)", kind, view, err)
 		}
 	}
 	if parts, err := w.Store.ListParts(ctx, "bkt", "k", uploadIDs[1], 0, 10); err != nil || len(parts.Parts) != 1 {
@@ -739,7 +739,7 @@ func TestBlockedRegistersDoNotHideOthers(t *testing.T) {
 	drive, _ := w.Shards(2)
 	rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
 	if err != nil || !slices.ContainsFunc(rows, func(row disk.ShardRow) bool { return row.ID.Data == id }) {
-		t.Errorf("the last register on the work lists was never repaired (error: %v); progress: %+v", err, w.Healer.Progress())
+		t.Errorf("the last record in the repair queue was never repaired while those before it waited for an offline drive (error: %v); progress: %+v", err, w.Healer.Progress())
 	}
 	w.Down[1].Store(false)
 	for range 40 {
@@ -767,7 +767,7 @@ func TestBacklogLargerThanOnePassIsReportedAsALowerBound(t *testing.T) {
 		w.runPassAfter(time.Second)
 		if count, status := w.Repairs(), w.Healer.Status(); count > 0 &&
 			(status.Backlog == 0 || !status.MoreBacklog || repairScheduler.Idle()) {
-			t.Fatalf("%d repairs are left, but the status is %+v and Idle() = %v, want a backlog with MoreBacklog set, and false",
+			t.Fatalf("%d repairs are left, but the status is %+v and the repair scheduler reports idle = %v; want a backlog marked as a lower bound (MoreBacklog) and idle = false",
 				count, status, repairScheduler.Idle())
 		}
 	}

@@ -53,7 +53,7 @@ func (w *world) putWithChunkOutsidePartition(
 			}
 		}
 	}
-	w.T.Fatal("test setup: no object has a later chunk on a drive outside its register's partition")
+	w.T.Fatal("test setup: no object has a chunk after chunk 0 on a drive outside the object's own partition")
 	return "", chunk, 0, 0
 }
 
@@ -134,7 +134,7 @@ func TestLaterChunksMissingOnReturnedDriveAreOutstanding(t *testing.T) {
 	w.Down[1].Store(false)
 	w.Healer.Returned(offlineDrive)
 	w.Upkeep()
-	expectOutstanding("after the drive was compared")
+	expectOutstanding("after the drive's digests were compared with those of the other drives")
 }
 
 // returningDrives wraps the world's drives so that one drive appears offline for a number of
@@ -171,7 +171,7 @@ func TestDriveThatReturnsDuringRepairIsRepaired(t *testing.T) {
 			w.Healer.NewPass()
 			tasks, err := w.Healer.Parts.Passes.ReadWorkLists(ctx)
 			if err != nil || len(tasks) != 1 {
-				t.Fatalf("after a drive missed one write, %d registers are on the work lists, want 1 (error: %v)",
+				t.Fatalf("after a drive missed one write, %d records are queued for repair, want 1 (error: %v)",
 					len(tasks), err)
 			}
 			if _, err := w.Healer.Parts.Passes.Repairs.RepairRegister(ctx, tasks[0]); err != nil {

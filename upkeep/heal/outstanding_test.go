@@ -41,7 +41,7 @@ func TestMissedWritesAreOutstandingUntilRepaired(t *testing.T) {
 	w.Heal()
 	w.Upkeep()
 	if got := w.Healer.Outstanding(ctx); len(got.Behind)+len(got.Silent)+len(got.Wants) != 0 || got.More {
-		t.Errorf("with all drives in sync, Outstanding returned %+v, want nothing outstanding", got)
+		t.Errorf("with all drives in sync, Outstanding returned %+v, want no records to repair and no stale or unresponsive drives", got)
 	}
 	w.Healer.Configure(health.Settings{Paused: true})
 	w.Down[1].Store(true)
@@ -62,7 +62,7 @@ func TestMissedWritesAreOutstandingUntilRepaired(t *testing.T) {
 	w.Healer.Configure(health.Settings{})
 	w.Heal()
 	if got = w.Healer.Outstanding(ctx); len(got.Behind)+len(got.Silent)+len(got.Wants) != 0 {
-		t.Errorf("after the repair, Outstanding returned %+v, want nothing outstanding", got)
+		t.Errorf("after the repair, Outstanding returned %+v, want no records to repair and no stale or unresponsive drives", got)
 	}
 }
 
@@ -202,11 +202,11 @@ func TestPendingCleanupIsNotOutstanding(t *testing.T) {
 	w.useReplicas(w)
 	w.Clock.Pass(heal.SettleTimeout)
 	if count, _ := w.Marks(); count == 0 {
-		t.Fatal("test setup: the undecided write left no unsettled mark")
+		t.Fatal("test setup: no drive lists the record as unconfirmed although the write's decision messages were dropped")
 	}
-	expectOutstanding(0, "with unsettled marks and no missing shard")
+	expectOutstanding(0, "with an unconfirmed record and no missing shard")
 	w.Vanish(1, "undecided")
-	expectOutstanding(1, "with unsettled marks and a missing shard")
+	expectOutstanding(1, "with an unconfirmed record and a missing shard")
 	w.Heal()
 
 	// The overwritten data keeps the register on the work lists until its grace period ends.
@@ -227,7 +227,7 @@ func TestPendingCleanupIsNotOutstanding(t *testing.T) {
 	w.Down[1].Store(false)
 	expectOutstanding(1, "after a drive missed another write of the key")
 	w.Clock.Pass(time.Minute)
-	expectOutstanding(1, "a minute later")
+	expectOutstanding(1, "a minute after the missed write")
 }
 
 // While one drive is offline, a register stays on the work lists because its dead data cannot be
@@ -283,7 +283,7 @@ func TestVerifiedDrivesAreNotOutstandingDuringOutage(t *testing.T) {
 			w.runPassAfter(heal.MinBackoff)
 			expectOutstanding("after the grace period", 0)
 			if w.Repairs() == 0 {
-				t.Error("no repair row remains although the dead data has not been deleted from the offline drive")
+				t.Error("no repair row remains although the overwritten data has not been deleted from the offline drive")
 			}
 			for _, drive := range w.Healer.Local() {
 				if err := drive.AddRepair(ctx, row); err != nil {

@@ -60,7 +60,7 @@ func TestRepairRequiresSuccessfulReadBack(t *testing.T) {
 			w.Heal()
 			if progress := w.Healer.Progress(); !faultyDrive.wrote.Load() || progress.Repaired != progressBefore.Repaired ||
 				progress.Shards != progressBefore.Shards || w.Repairs() == 0 {
-				t.Errorf("after a failed read-back: shard written = %v, %d repair rows, progress %+v; want true, at least 1, and the repair counts of %+v",
+				t.Errorf("after a rebuilt shard failed verification: shard written = %v, %d repair rows remain, progress %+v; want the shard written, at least 1 repair row, and Repaired and Shards unchanged from %+v",
 					faultyDrive.wrote.Load(), w.Repairs(), progress, progressBefore)
 			}
 			w.Rewire(func(config *upkeep.Config) { config.Drives = w })
@@ -84,7 +84,7 @@ func TestConcurrentOverwriteIsNotReportedVerified(t *testing.T) {
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(drives) })
 	if result, err := w.Healer.Parts.Passes.Repairs.RepairRegister(t.Context(),
 		w.taskOf("k")); result != heal.ChangedConcurrently || result >= heal.Verified {
-		t.Errorf("the repair of a concurrently overwritten register returned outcome %d and error %v, want %d (changedConcurrently)",
+		t.Errorf("the repair of a concurrently overwritten object returned outcome %d and error %v, want %d (changedConcurrently)",
 			result, err, heal.ChangedConcurrently)
 	}
 	if result, err := w.Healer.Parts.Passes.Repairs.RepairRegister(t.Context(),
@@ -150,7 +150,7 @@ func TestUnverifiedMarksBecomeRepairRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	if marks, _ := w.Marks(); marks == 0 && w.Repairs() == 0 {
-		t.Error("the unverified shard has neither an unsettled mark nor a repair row")
+		t.Error("a shard could not be verified, but its record is neither listed as unconfirmed nor queued for repair")
 	}
 	w.Rewire(func(config *upkeep.Config) { config.Drives = w })
 	for range 2 {

@@ -71,7 +71,7 @@ func TestPlanRepair(t *testing.T) {
 	} {
 		tc.facts.members = []uint16{11, 12, 13}
 		if got := planRepair(tc.facts); !reflect.DeepEqual(got, tc.want) {
-			t.Errorf("%s: planRepair() =\n%+v, want\n%+v", name, got, tc.want)
+			t.Errorf("%s: the repair plan is\n%+v, want\n%+v", name, got, tc.want)
 		}
 	}
 }

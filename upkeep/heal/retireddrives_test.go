@@ -41,13 +41,13 @@ func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
 	for cursor := ""; calls == 0 || cursor != ""; calls++ {
 		counts, next, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retiredDrive, cursor, func() bool { return false })
 		if err != nil || counts.Failed+counts.Damaged+counts.Present > 0 || calls > 10 {
-			t.Fatalf("RestoreFrom call %d at cursor %q returned %+v and error %v, want only copied and unused shards",
+			t.Fatalf("copying shards from the retired drive (call %d, cursor %q) returned %+v and error %v, want only copied and unused shards",
 				calls, cursor, counts, err)
 		}
 		cursor, unusedShards = next, unusedShards+counts.Unused
 	}
 	if calls != len(want)+1 || unusedShards != 1 {
-		t.Errorf("RestoreFrom took %d calls and found %d unused shards, want %d calls (one per object) and 1 unused shard", calls,
+		t.Errorf("copying shards from the retired drive took %d calls and found %d unused shards, want %d calls (one per object) and 1 unused shard", calls,
 			unusedShards, len(want)+1)
 	}
 	w.Heal()
@@ -77,7 +77,7 @@ func TestFailingRepairKeepsAShardThatWasJustAttached(t *testing.T) {
 		if _, createsShard := request.(disk.ShardSpec); createsShard && !attached.Swap(true) {
 			if counts, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retiredDrive, "",
 				func() bool { return true }); err != nil || counts.Copied != 1 {
-				t.Errorf("attaching the old drive returned %+v and error %v, want 1 copied shard", counts, err)
+				t.Errorf("copying shards from the retired drive during a repair returned %+v and error %v, want 1 copied shard", counts, err)
 			}
 		}
 		return nil
@@ -133,7 +133,7 @@ func TestRepairOfALostObjectIsRetriedWithoutItsBackoff(t *testing.T) {
 	reachLongestBackoff()
 	counts, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retiredDrive, "", func() bool { return true })
 	if err != nil || counts.Copied != 1 {
-		t.Fatalf("RestoreFrom returned %+v and error %v, want one copied shard", counts, err)
+		t.Fatalf("copying shards from the retired drive returned %+v and error %v, want one copied shard", counts, err)
 	}
 	runPassAndCountFailures(time.Minute)
 	w.Whole("photo")

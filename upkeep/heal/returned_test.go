@@ -216,7 +216,7 @@ func TestDriveThatReturnsDuringComparisonIsComparedAgain(t *testing.T) {
 			t.Fatalf("the returned drive was compared %d times in %d maintenance runs, want once per run", comparisons, want)
 		}
 		if pending := w.Healer.Parts.Returned.Pending(); pending != (want == 1) {
-			t.Fatalf("after digest comparison %d of the returned drive, Pending() = %v, want true only after the first", want, pending)
+			t.Fatalf("after digest comparison %d of the returned drive, another comparison pending = %v, want true only after the first", want, pending)
 		}
 	}
 	w.Upkeep()
@@ -264,12 +264,12 @@ func TestReturnedDriveInterruptsScan(t *testing.T) {
 	})
 	w.Upkeep()
 	if !w.Healer.Parts.Returned.Pending() || pagesRead.Load() != 2 {
-		t.Errorf("a drive came back online during page 2 of the tombstone scan: the scan read %d pages and Pending() = %v, want 2 and true",
+		t.Errorf("a drive came back online during page 2 of the tombstone scan: the scan read %d pages and digest comparison pending = %v, want 2 and true",
 			pagesRead.Load(), w.Healer.Parts.Returned.Pending())
 	}
 	w.Upkeep()
 	if w.Healer.Parts.Returned.Pending() || pagesRead.Load() < 4*3 {
-		t.Errorf("after resuming, the scan has read %d pages and Pending() = %v, want at least 12 and false",
+		t.Errorf("after resuming, the tombstone scan has read %d pages and digest comparison pending = %v, want at least 12 and false",
 			pagesRead.Load(), w.Healer.Parts.Returned.Pending())
 	}
 }

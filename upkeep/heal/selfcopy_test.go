@@ -125,7 +125,7 @@ func runSelfCopyWorkload(t *testing.T, w *world, rng *rand.Rand) {
 				t.Fatal(err)
 			}
 			w.Merge()
-			lastAction = "an unchanged upload"
+			lastAction = "a PUT of identical content, followed by deduplication"
 			versionsByKey[key] = addVersion(versions, uploaded.VersionID, source.content)
 		case choice == 12:
 			w.Down[1].Store(true)
@@ -179,7 +179,7 @@ func runSelfCopyWorkload(t *testing.T, w *world, rng *rand.Rand) {
 			t.Fatal(err)
 		}
 		for i := range rows {
-			t.Logf("drive %d has %v of a register of kind %v", drive.Num(), rows[i].ID, rows[i].Address.Kind)
+			t.Logf("drive %d still has shard %v, which belongs to a record of kind %v", drive.Num(), rows[i].ID, rows[i].Address.Kind)
 		}
 	}
 	t.Errorf("%d shards remain after all versions were deleted, want 0", remaining)

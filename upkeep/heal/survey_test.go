@@ -37,11 +37,11 @@ func TestSurveyFindsMissedWritesInTheListsOfOtherDrives(t *testing.T) {
 	strictSurvey := health.Survey{Drives: []uint16{2, 3}, Strict: true}
 	got := w.Healer.Survey(t.Context(), strictSurvey)
 	if total, _ := countOutstanding(&got, 1); total != 1 || len(got.Silent) != 0 {
-		t.Errorf("before the repair, Survey returned %+v, want one record that needs repair", got)
+		t.Errorf("before the repair, the survey of the drives' repair queues returned %+v, want one record that needs repair", got)
 	}
 	w.Heal()
 	if got := w.Healer.Survey(t.Context(), strictSurvey); len(got.Wants) != 0 {
-		t.Errorf("after the repair, the survey returned %+v, want no records", got)
+		t.Errorf("after the repair, the survey of the drives' repair queues returned %+v, want no records that need repair", got)
 	}
 	w.Down[3].Store(true)
 	if got := w.Healer.Survey(t.Context(), strictSurvey); !slices.Equal(got.Silent, []uint16{3}) {
@@ -57,10 +57,10 @@ func TestStrictSurveyOmitsIntactRecords(t *testing.T) {
 	w.Put("hot", 75<<10)
 	w.Settle()
 	if got := w.Healer.Survey(t.Context(), health.Survey{}); len(got.Wants) != 1 {
-		t.Fatalf("a non-strict Survey returned %+v, want one record, queued for repair by the write that drive 1 missed", got)
+		t.Fatalf("a non-strict survey of the repair queues returned %+v, want one record, queued for repair by the write that drive 1 missed", got)
 	}
 	if got := w.Healer.Survey(t.Context(), health.Survey{Strict: true}); len(got.Wants) != 0 {
-		t.Errorf("with all shards intact, the strict survey returned %+v, want no records", got)
+		t.Errorf("with all shards intact, a strict survey of the repair queues (see health.Survey) returned %+v, want no records that need repair", got)
 	}
 }
 
