@@ -1,0 +1,79 @@
+//go:build linux
+
+package lint
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// fakePublishTool replaces `go run CRANE`, helm and gh. It records each call and answers the two
+// queries that deploy/publish makes.
+const fakePublishTool = `#!/bin/sh
+echo "${0##*/} $*" >>"$CALLS"
+case "$*" in
+"show values "*) echo "  repository: $IMAGE" ;;
+"run crane ls "*) printf '%s\n' $PUBLISHED ;;
+esac
+`
+
+// A fix for an older series must not downgrade the users of the tags "latest" and "compat".
+func TestPublishMovesLatestOnlyToTheHighestRelease(t *testing.T) {
+	const image = "registry.example.net/team/ostraka"
+	for _, c := range []struct {
+		name, version, published string
+		wantLatest               bool
+		wantReleaseFlag          string
+	}{
+		{"first release", "0.5.0", "", true, ""},
+		{"new series", "0.6.0", "0.5.0 0.5.0-compat 0.5.0-amd64 compat latest", true, ""},
+		{"repeated release", "0.5.0", "0.4.0 0.5.0 latest", true, ""},
+		{"two-digit minor version", "0.10.0", "0.9.3 latest", true, ""},
+		{"fix during a prerelease", "0.5.1", "0.5.0 0.6.0-rc.1 latest", true, ""},
+		{"fix for an older series", "0.5.1", "0.5.0 0.6.0 latest", false, "--latest=false"},
+		{"fix below a two-digit minor version", "0.9.4", "0.10.0 0.9.3", false, "--latest=false"},
+		{"prerelease", "0.6.0-rc.1", "0.5.0 latest", false, "--prerelease"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			tools, dist := t.TempDir(), t.TempDir()
+			chart := "ostraka-" + c.version + ".tgz"
+			for path, content := range map[string]string{
+				tools + "/go":        fakePublishTool,
+				tools + "/helm":      fakePublishTool,
+				tools + "/gh":        fakePublishTool,
+				dist + "/" + chart:   "",
+				dist + "/SHA256SUMS": fmt.Sprintf("%x  %s\n", sha256.Sum256(nil), chart),
+			} {
+				if err := os.WriteFile(path, []byte(content), 0o700); err != nil {
+					t.Fatal(err)
+				}
+			}
+			script := filepath.Join(root(t), "deploy", "publish")
+			cmd := exec.CommandContext(t.Context(), script, "v"+c.version, dist, image, "crane")
+			cmd.Env = []string{"PATH=" + tools + ":" + os.Getenv("PATH"), "CALLS=" + tools + "/calls",
+				"IMAGE=" + image, "PUBLISHED=" + c.published}
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Fatalf("deploy/publish failed: %v\n%s", err, out)
+			}
+
+			calls := readText(t, os.DirFS(tools), "calls")
+			for call, want := range map[string]bool{
+				"crane tag ": c.wantLatest,
+				"crane tag " + image + ":" + c.version + " latest\n":        c.wantLatest,
+				"crane tag " + image + ":" + c.version + "-compat compat\n": c.wantLatest,
+				"gh release create v" + c.version + " ":                     true,
+				"--latest=false":                                            c.wantReleaseFlag == "--latest=false",
+				"--prerelease":                                              c.wantReleaseFlag == "--prerelease",
+			} {
+				if got := strings.Contains(calls, call); got != want {
+					t.Errorf("the calls contain %q: %v, want %v\n%s", call, got, want, calls)
+				}
+			}
+		})
+	}
+}
