@@ -3,6 +3,7 @@ package integration
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,14 +28,33 @@ type runbookOperator struct {
 	objects map[string]*body
 }
 
+// stepTimeout is the time in which one command of a runbook must succeed.
+const stepTimeout = 5 * time.Minute
+
+// runCommand is like server.ostraka, but gives a command with --wait the time of a whole step. Such a
+// command cannot always be repeated: a drain fails once its plan has finished.
+func (o *runbookOperator) runCommand(args []string) (stdout, stderr string, err error) {
+	if !slices.Contains(args, "--wait") {
+		return o.s.ostraka(args...)
+	}
+	ctx, cancel := context.WithTimeout(o.t.Context(), stepTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, *exe, args...)
+	cmd.Env = append(os.Environ(), "OSTRAKA_ACCESS_KEY="+accessKey, "OSTRAKA_SECRET_KEY="+secretKey, "OSTRAKA_ENDPOINT="+o.s.url())
+	var messages strings.Builder
+	cmd.Stderr = &messages
+	out, err := cmd.Output()
+	return string(out), messages.String(), err
+}
+
 // run runs the commands of a script, and returns the output of the last one.
 func (o *runbookOperator) run(script string) (out string) {
 	o.t.Helper()
 	for line := range strings.Lines(script) {
 		command, comment, _ := strings.Cut(strings.NewReplacer(o.replace...).Replace(line), "#")
 		command, _, _ = strings.Cut(command, ">")
-		poll(o.t, 5*time.Minute, 500*time.Millisecond, command, func() error {
-			stdout, stderr, err := o.s.ostraka(strings.Fields(command)[1:]...)
+		poll(o.t, stepTimeout, 500*time.Millisecond, command, func() error {
+			stdout, stderr, err := o.runCommand(strings.Fields(command)[1:])
 			out = stdout
 			var exit *exec.ExitError
 			switch {
