@@ -280,9 +280,11 @@ func FuzzShardRow(f *testing.F) {
 	for _, r := range []ShardRow{
 		{ID: erasure.ShardID{Index: 3}, Size: 8192, Address: testAddr},
 		{Inline: []byte{}, Address: metadata.Address{Kind: metadata.KindPart, Key: []byte{0}, Upload: metadata.UploadID{1}, Part: 9}, Profile: one, BodySize: 4},
+		{Size: 70_000, Address: testAddr, at: extent{pack: 5, offset: 3 * page, length: 18 * page}},
 	} {
 		f.Add(r.appendTo(nil))
 	}
+	f.Add([]byte("\x08\x00\x62\x01x\x68\x01")) // This row is both inline and packed.
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var r, again ShardRow
 		if r.unmarshal(erasure.DataID{1}, 2, b) != nil {

@@ -163,5 +163,8 @@ func (r *ShardRow) unmarshal(id erasure.DataID, chunk uint32, b []byte) error {
 	if last == 0 {
 		f.Fail("a shard's metadata entry is empty")
 	}
+	if r.Inline != nil && r.at != (extent{}) {
+		f.Fail("a shard's metadata entry has both inline data and a position in a pack")
+	}
 	return f.Err()
 }
