@@ -158,6 +158,8 @@ type simDisk struct {
 	attached bool // The operator has copied its shards back.
 }
 
+func (d *simDisk) online() bool { return d.at == d.path && d.machine.running() }
+
 // simVersion is an acknowledged version, or the deletion of a key, that has not been superseded.
 type simVersion struct {
 	bucket, key string
@@ -313,7 +315,8 @@ func (x *disaster) strike() {
 		time.Sleep(12 * time.Second)
 	}
 	x.rot(disks)
-	x.checkSafety(healed, absent)
+	x.checkSafety(healed, nil, absent)
+	beforeFailures := x.takeInventory().only(x.disks, (*simDisk).online)
 
 	if nearlyFull {
 		x.fs.free.Store(reserve - 64<<20)
@@ -334,7 +337,7 @@ func (x *disaster) strike() {
 		}
 		if i == 0 {
 			time.Sleep(12 * time.Second)
-			x.checkSafety(healed, absent)
+			x.checkSafety(healed, beforeFailures.only(x.disks, func(d *simDisk) bool { return !d.online() }), absent)
 		}
 	}
 	time.Sleep(12 * time.Second)

@@ -5,6 +5,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -47,12 +48,12 @@ func (x *disaster) readAll() []readResult {
 
 // checkSafety checks the safety decision for every online drive. Corruption may go unnoticed only in
 // objects that do not await repair on a remaining drive. absent is the disk that may have missed the
-// writes that followed the inventory healed.
-func (x *disaster) checkSafety(healed inventory, absent *simDisk) {
-	isOnline := func(d *simDisk) bool { return d.at == d.path && d.machine.running() }
+// writes that followed the inventory healed. failed has the contents of the disks that have failed
+// since those writes, because such a failure does not put an object on a repair list.
+func (x *disaster) checkSafety(healed, failed inventory, absent *simDisk) {
 	var safe []*simDisk
 	for _, d := range x.disks {
-		if !isOnline(d) {
+		if !d.online() {
 			continue
 		}
 		if code, _, _ := x.command(d.machine, "admin", "drive", "quarantine", fmt.Sprint(d.num), "--dry-run"); code != 0 {
@@ -65,7 +66,9 @@ func (x *disaster) checkSafety(healed inventory, absent *simDisk) {
 	if len(safe) == 0 {
 		return
 	}
-	online := x.takeInventory().only(x.disks, isOnline)
+	online := x.takeInventory().only(x.disks, (*simDisk).online)
+	written := maps.Clone(online)
+	maps.Copy(written, failed)
 	for _, d := range safe {
 		rest := online.only(x.disks, func(other *simDisk) bool { return other != d })
 		_, absentRemains := rest[absent.num]
@@ -75,9 +78,9 @@ func (x *disaster) checkSafety(healed inventory, absent *simDisk) {
 			}
 			data, _ := online.record(v)
 			awaitsRepair := x.rotKnown ||
-				!healed.hasRecord(v) && online.fewestShards(data, false) < data.Profile.N() && (data.Chunks() > 1 || absentRemains)
+				!healed.hasRecord(v) && written.fewestShards(data, false) < data.Profile.N() && (data.Chunks() > 1 || absentRemains)
 			if !rest.hasRecord(v) || rest.fewestShards(data, awaitsRepair) < int(data.Profile.Data) {
-				x.failf("losing drive %d is reported as safe, but loses %v", d.num, v)
+				x.failf("losing drive %d is reported as safe, but loses %v (shards: %s)", d.num, v, online.describeShards(data))
 			}
 		}
 	}
@@ -130,7 +133,8 @@ func (x *disaster) checkRollback(d *simDisk) {
 	}
 	var list admin.DriveList
 	x.admin(d.machine, &list, "drive", "list")
-	if slices.ContainsFunc(list.Drives, func(s admin.DriveStatus) bool { return s.Path == d.path && s.State == "online" }) {
+	inService := func(s admin.DriveStatus) bool { return s.Path == d.path && (s.State == "online" || s.State == "full") }
+	if slices.ContainsFunc(list.Drives, inService) {
 		x.failf("drive %d is in service after a rollback", d.num)
 	}
 }

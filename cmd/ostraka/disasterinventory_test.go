@@ -4,8 +4,10 @@ package main
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing/synctest"
 
 	"github.com/ostraka/ostraka/disk"
@@ -132,6 +134,21 @@ func (all inventory) fewestShards(d *metadata.Data, intact bool) int {
 		}
 	}
 	return slices.Min(counts)
+}
+
+// describeShards lists the drive and the condition of each shard of d.
+func (all inventory) describeShards(d *metadata.Data) string {
+	var shards []string
+	for num, h := range all {
+		for id, intact := range h.shards {
+			if id.Data == d.ID {
+				condition := map[bool]string{true: "intact", false: "corrupt"}[intact]
+				shards = append(shards, fmt.Sprintf("chunk %d %s on drive %d", id.Chunk, condition, num))
+			}
+		}
+	}
+	slices.Sort(shards)
+	return strings.Join(shards, ", ")
 }
 
 // canRecover reports whether the disks have the record of v and k intact shards of each chunk.

@@ -41,7 +41,7 @@ func TestSimDisasterMutations(t *testing.T) {
 			check(os.WriteFile(dir+"/mutant.go", []byte(strings.ReplaceAll(source, m.from, m.to)), 0o600))
 			check(os.WriteFile(dir+"/overlay", must(json.Marshal(map[string]any{"Replace": map[string]string{file: dir + "/mutant.go"}})), 0o600))
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", dir+"/overlay", "-failfast",
-				"-run", "^TestSimDisaster$", ".", "-args", "-runs", "99").CombinedOutput()
+				"-timeout", "0", "-run", "^TestSimDisaster$", ".", "-args", "-runs", "99").CombinedOutput()
 			if t.Logf("%s", out); !strings.Contains(string(out), m.want) {
 				t.Errorf("no run reported %q", m.want)
 			}
