@@ -368,11 +368,12 @@ func (m *Moves) loadProgress(ctx context.Context, run *planRun) error {
 // isBehind reports whether other has progressed further than s. Two processes may both have
 // executed the plan, and the progress of either is valid.
 func (s *moveProgress) isBehind(other *moveProgress, moves []placement.PlannedMove) bool {
-	coversPublishedMoves := func(s *moveProgress) bool { return s.Round != 0 && hashMoves(publishedMoves(moves, s.Upto)) == s.Round }
+	// Progress counts only if it was recorded for the moves that are in the layout now.
+	matchesPlan := func(s *moveProgress) bool { return s.Round != 0 && hashMoves(publishedMoves(moves, s.Upto)) == s.Round }
 	cursor, otherCursor := s.After.Address(), other.After.Address()
 	switch {
-	case !coversPublishedMoves(s) || !coversPublishedMoves(other):
-		return !coversPublishedMoves(s) && (coversPublishedMoves(other) || s.Serial < other.Serial)
+	case !matchesPlan(s) || !matchesPlan(other):
+		return !matchesPlan(s) && (matchesPlan(other) || s.Serial < other.Serial)
 	case s.Upto != other.Upto:
 		return s.Upto < other.Upto
 	case s.Walked || other.Walked:

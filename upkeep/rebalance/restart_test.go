@@ -175,7 +175,7 @@ func TestPlanUnblocksThePartitionsOfAnAbandonedReplacement(t *testing.T) {
 	w.Replaces.Open = nil
 	control.startPlan(moves, 2, 10)
 	if w.Check(); len(w.Control.Layout().PartitionsOf(2)) == 0 {
-		t.Fatal("test setup: the replacement has not blocked any partition")
+		t.Fatal("test setup: the plan moved all partitions off drive 2, want the abandoned replacement to block at least one move")
 	}
 	loss.abandonedIDs = []uint64{abandonedReplacement}
 	w.runPlanToCompletion(control)

@@ -52,7 +52,7 @@ func (c *Check) UseScrubs(scrubber *Scrubs, features upgrade.Gate) {
 func (sc *Scrubs) requestScrubRounds(ctx context.Context, id uint64) (changed bool) {
 	changed = id != sc.requestedCheckID()
 	sc.mu.Lock()
-	sc.checkID, sc.leaseRenewedAt = id, sc.Now()
+	sc.checkID, sc.checkRequestedAt = id, sc.Now()
 	sc.mu.Unlock()
 	if changed {
 		sc.Ask.Kick()
@@ -77,7 +77,7 @@ func (sc *Scrubs) requestedCheckID() uint64 {
 	paused := sc.Paused()
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	if paused || work.Passed(sc.Now(), sc.leaseRenewedAt, checkScrubLeaseDuration) {
+	if paused || work.Passed(sc.Now(), sc.checkRequestedAt, checkScrubLeaseDuration) {
 		return 0
 	}
 	return sc.checkID

@@ -311,8 +311,11 @@ func TestOnlyPeriodicChecksWaitForTheWindow(t *testing.T) {
 	}
 	windowNumber := w.Healer.WindowNumber()
 	w.advanceClockToHour(22)
-	if got, period := w.Healer.WindowNumber(), w.Healer.ScanPeriod(day); got != windowNumber+1 || period != 18*time.Hour {
-		t.Errorf("when the maintenance window opened, the window sequence number went from %d to %d and a 24h scan period was adjusted to %v, want an increase of 1 and 18h", windowNumber, got, period)
+	if got := w.Healer.WindowNumber(); got != windowNumber+1 {
+		t.Errorf("after the next maintenance window opened, WindowNumber() = %d, want %d", got, windowNumber+1)
+	}
+	if period := w.Healer.ScanPeriod(day); period != 18*time.Hour {
+		t.Errorf("with a 6h maintenance window, a daily scan is due after %v, want 18h, so that it can start when the next window opens", period)
 	}
 	secondCheckTime := w.Check().Verified
 	if !secondCheckTime.After(firstCheckTime) {

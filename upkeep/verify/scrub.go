@@ -79,10 +79,10 @@ type Scrubs struct {
 	// Check.Work runs the rounds of a full check itself.
 	Background bool
 
-	mu             sync.Mutex // guards the fields below
-	drives         map[uint16]*driveScrub
-	checkID        uint64 // see requestScrubRounds
-	leaseRenewedAt time.Time
+	mu               sync.Mutex // guards the fields below
+	drives           map[uint16]*driveScrub
+	checkID          uint64    // see requestScrubRounds
+	checkRequestedAt time.Time // The request expires after checkScrubLeaseDuration.
 }
 
 // NewScrubs returns a Scrubs.
