@@ -117,8 +117,8 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 	}
 	content := film.bytes()
 
-	var probing, clients, answered sync.WaitGroup
-	var probes, downloads, uploads atomic.Int64
+	var probing, clients sync.WaitGroup
+	var probes, answered, downloads, uploads atomic.Int64
 	release, finished := make(chan struct{}), make(chan struct{})
 	resume := sync.OnceFunc(func() { close(release) })
 	defer probing.Wait()
@@ -143,7 +143,7 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 
 	download := func(c slowClient) {
 		resp := c.admitted(t, http.StatusOK)
-		if answered.Done(); resp == nil {
+		if answered.Add(1); resp == nil {
 			return
 		}
 		<-release
@@ -158,7 +158,7 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 	}
 	upload := func(c slowClient, key string) {
 		resp := c.admitted(t, http.StatusContinue)
-		if answered.Done(); resp == nil {
+		if answered.Add(1); resp == nil {
 			return
 		}
 		for at, step := 0, 3*mib; at < len(content); at += step { // It fills a stripe, and then trickles.
@@ -184,13 +184,20 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 		return strings.TrimPrefix(s.presigned(t, method, bucket, key), s.url())
 	}
 	get := fmt.Sprintf("GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", path(http.MethodGet, "film"), s.addr)
-	for i := range 2500 {
-		if i%100 == 0 { // Let the server catch up, because it may close connections that seem idle.
-			if err := s.probe("/-/live"); err != nil {
-				t.Error(err)
-			}
+	const total = 2500
+	for i := range total {
+		// Only an eighth of the connections is reserved for requests that have not reached the budget
+		// yet. A gateway must first read the object's record from the nodes, so let it catch up.
+		if i%100 == 0 {
+			poll(t, time.Minute, 10*time.Millisecond, "the requests to reach the budget", func() error {
+				responses := answered.Load()
+				waiting, err := s.metric("ostraka_budget_waiting_streams")
+				if pending := int64(i) - responses - int64(waiting); err == nil && pending > 0 {
+					err = fmt.Errorf("%d requests are neither queued nor answered", pending)
+				}
+				return err
+			})
 		}
-		answered.Add(1)
 		if i%5 != 4 {
 			c := dialSlowClient(t, s.addr, get)
 			clients.Go(func() { download(c) })
@@ -201,7 +208,12 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 			path(http.MethodPut, key), s.addr, len(content)))
 		clients.Go(func() { upload(c, key) })
 	}
-	answered.Wait()
+	poll(t, time.Minute, 100*time.Millisecond, "a response to every request", func() error {
+		if n := answered.Load(); n < total {
+			return fmt.Errorf("%d of %d requests are answered", n, total)
+		}
+		return nil
+	})
 
 	began := time.Now()
 	fetch(t, other, "other", "archive", archive)
