@@ -3,7 +3,6 @@ package integration
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,14 +36,7 @@ func (o *runbookOperator) runCommand(args []string) (stdout, stderr string, err 
 	if !slices.Contains(args, "--wait") {
 		return o.s.ostraka(args...)
 	}
-	ctx, cancel := context.WithTimeout(o.t.Context(), stepTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, *exe, args...)
-	cmd.Env = append(os.Environ(), "OSTRAKA_ACCESS_KEY="+accessKey, "OSTRAKA_SECRET_KEY="+secretKey, "OSTRAKA_ENDPOINT="+o.s.url())
-	var messages strings.Builder
-	cmd.Stderr = &messages
-	out, err := cmd.Output()
-	return string(out), messages.String(), err
+	return o.s.ostrakaWithin(stepTimeout, args...)
 }
 
 // run runs the commands of a script, and returns the output of the last one.

@@ -189,7 +189,11 @@ func (s *server) returnDrive(i int) {
 
 // ostraka runs a command of the binary, with the credentials in its environment, and waits for it.
 func (s *server) ostraka(args ...string) (stdout, stderr string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	return s.ostrakaWithin(time.Minute, args...)
+}
+
+func (s *server) ostrakaWithin(timeout time.Duration, args ...string) (stdout, stderr string, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, *exe, args...)
 	cmd.Env = append(os.Environ(), "OSTRAKA_ACCESS_KEY="+accessKey, "OSTRAKA_SECRET_KEY="+secretKey, "OSTRAKA_ENDPOINT="+s.url())

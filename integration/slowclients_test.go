@@ -3,6 +3,7 @@ package integration
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -67,13 +68,14 @@ type slowClient struct {
 	reader *bufio.Reader
 }
 
-func dialSlowClient(t *testing.T, addr, request string) slowClient {
+// dialSlowClient sends the request on a new connection, which is closed when ctx is done.
+func dialSlowClient(ctx context.Context, t *testing.T, addr, request string) slowClient {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { conn.Close() })
+	context.AfterFunc(ctx, func() { conn.Close() })
 	if err := conn.SetDeadline(time.Now().Add(20 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
@@ -125,6 +127,8 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 	defer close(finished)
 	defer clients.Wait()
 	defer resume()
+	connected, disconnect := context.WithCancel(ctx)
+	defer disconnect() // After a fatal error, clients may still be waiting for a response.
 	probing.Go(func() {
 		for {
 			_, headErr := own.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("film")})
@@ -199,12 +203,12 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 			})
 		}
 		if i%5 != 4 {
-			c := dialSlowClient(t, s.addr, get)
+			c := dialSlowClient(connected, t, s.addr, get)
 			clients.Go(func() { download(c) })
 			continue
 		}
 		key := fmt.Sprint("upload/", i)
-		c := dialSlowClient(t, s.addr, fmt.Sprintf("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\nExpect: 100-continue\r\n\r\n",
+		c := dialSlowClient(connected, t, s.addr, fmt.Sprintf("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\nExpect: 100-continue\r\n\r\n",
 			path(http.MethodPut, key), s.addr, len(content)))
 		clients.Go(func() { upload(c, key) })
 	}

@@ -64,7 +64,7 @@ func TestBackwardClockChangeDoesNotDelayWork(t *testing.T) {
 		w.Settle()
 	}
 	if unsettled, garbage := w.Marks(); unsettled != 0 || garbage != 0 {
-		t.Errorf("%d unconfirmed records and %d garbage list entries remain 16 minutes after the clock moved backward, want none", unsettled, garbage)
+		t.Errorf("%d unconfirmed records and %d garbage list entries remain more than 16 minutes after the clock moved backward, want none", unsettled, garbage)
 	}
 	for _, drive := range w.Healer.Config.Local() {
 		rows, err := drive.ShardRows(context.Background(), erasure.DataID{}, 0, 1000)
