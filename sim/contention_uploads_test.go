@@ -2,11 +2,13 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/object"
@@ -87,6 +89,17 @@ type racedUpload struct {
 	acked partList
 	// replaced holds, for each part number, the last time at which a request may have stored it.
 	replaced [len(partList{})]int64
+	// completedAt is the time at which a completion was first acknowledged, or 0.
+	completedAt int64
+}
+
+// allowsListing reports whether a listing that started at the given time may show or omit the upload.
+// A completion creates the object before it closes the upload, so both can be visible until it returns.
+func (u *racedUpload) allowsListing(x uploadState, start int64, shown bool) bool {
+	if x.is(uploadCompleted) && (u.completedAt == 0 || u.completedAt > start) {
+		return true
+	}
+	return x.is(uploadOpen, uploadCompleting, uploadAborting) == shown
 }
 
 // resultKept is how long the store must remember a completed upload whose version has been removed
@@ -302,6 +315,7 @@ func (r *racer) complete(u *racedUpload, cond condition) {
 		})
 	}
 	if q.err == nil {
+		c.locked(func() { u.completedAt = min(cmp.Or(u.completedAt, q.ret), q.ret) })
 		q.observe(fmt.Sprintf("%+v", got), func(s *keyState) bool {
 			x := s.upload(u)
 			return x.is(uploadCompleted) && x.parts == parts && x.version == got.id && got.etag == v.etag && got.size == v.size
@@ -340,4 +354,26 @@ func (r *request) aborted(u *racedUpload) {
 		}
 		return list
 	})
+}
+
+func TestListingMayShowAnUploadUntilItsCompletionReturns(t *testing.T) {
+	const listingStart = 877
+	for _, c := range []struct {
+		name        string
+		status      uploadStatus
+		completedAt int64
+		shown, want bool
+	}{
+		{"shown during the completion", uploadCompleted, 881, true, true},
+		{"omitted during the completion", uploadCompleted, 881, false, true},
+		{"shown after an interrupted completion", uploadCompleted, 0, true, true},
+		{"shown after the completion", uploadCompleted, 876, true, false},
+		{"omitted before the object exists", uploadCompleting, 881, false, false},
+		{"shown after an abort", uploadAborted, 0, true, false},
+	} {
+		u := &racedUpload{completedAt: c.completedAt}
+		if got := u.allowsListing(uploadState{status: c.status}, listingStart, c.shown); got != c.want {
+			t.Errorf("%s: allowsListing() = %v, want %v", c.name, got, c.want)
+		}
+	}
 }
