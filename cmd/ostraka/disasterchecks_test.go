@@ -47,9 +47,12 @@ func (x *disaster) readAll() []readResult {
 }
 
 // checkSafety checks the safety decision for every online drive. Corruption may go unnoticed only in
-// objects that do not await repair on a remaining drive. absent is the disk that may have missed the
-// writes that followed the inventory healed. failed has the contents of the disks that have failed
-// since those writes, because such a failure does not put an object on a repair list.
+// objects that do not await repair on a remaining drive.
+//
+//   - healed is the inventory before the last writes, when no object needed repair.
+//   - failed is the inventory of the disks that have failed since those writes. Their shards do not
+//     count as missed writes, because a failure does not put an object on a repair list.
+//   - absent is the disk that may have missed those writes.
 func (x *disaster) checkSafety(healed, failed inventory, absent *simDisk) {
 	var safe []*simDisk
 	for _, d := range x.disks {
