@@ -34,17 +34,43 @@ type chunkID struct {
 	index uint32
 }
 
-// durableShards returns the chunks of which a disk would have a shard after a power cut, and whether
-// that shard is intact. It reads a copy of the disk, so it also works if the drive is offline.
-func (w *world) durableShards(d *simDrive) map[chunkID]bool {
+// durableCopy returns a copy of what a disk would hold after a power cut.
+func (d *simDrive) durableCopy() *vfs.MemFS {
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	image := d.cur.fs.CrashClone(vfs.CrashCloneCfg{})
 	for name, s := range d.unwritten {
 		s.revert(image, name)
 	}
-	d.mu.Unlock()
+	return image
+}
+
+// storedChunks returns the chunks of which a disk would have a shard after a power cut. Unlike
+// durableShards, it also works for a retired drive, which disk.Open rejects.
+func (d *simDrive) storedChunks() (chunks []chunkID) {
+	drive, err := disk.OpenReadOnly(d.durableCopy(), d.dir, disk.Options{})
+	if errors.As(err, new(*disk.StatusError)) {
+		return nil // The drive has not been formatted yet.
+	}
+	must(0, err)
+	defer func() { must(0, drive.Close()) }()
+	for first := range disk.ShardDirs {
+		for _, id := range must(drive.Shards(byte(first))) {
+			chunks = append(chunks, chunkID{id.Data, id.Chunk})
+		}
+	}
+	must(0, drive.EachInlineShard(erasure.DataID{}, func(r *disk.ShardRow) bool {
+		chunks = append(chunks, chunkID{r.ID.Data, r.ID.Chunk})
+		return true
+	}))
+	return chunks
+}
+
+// durableShards returns the chunks of which a disk would have a shard after a power cut, and whether
+// that shard is intact. It reads a copy of the disk, so it also works if the drive is offline.
+func (w *world) durableShards(d *simDrive) map[chunkID]bool {
 	ctx := context.Background()
-	drive, err := disk.Open(ctx, image, d.dir, disk.Options{MemTableSize: 512 << 10, SweepEvery: -1})
+	drive, err := disk.Open(ctx, d.durableCopy(), d.dir, disk.Options{MemTableSize: 512 << 10, SweepEvery: -1})
 	if status := new(disk.StatusError); errors.As(err, &status) {
 		w.tracef("the disk in %s holds no usable drive: %v", d.dir, err)
 		return nil
@@ -91,9 +117,7 @@ func (w *world) recordLoss(files []shardtest.Shard, destroyed *simDrive) {
 		hit = append(hit, chunkID{file.ID.Data, file.ID.Chunk})
 	}
 	if destroyed != nil {
-		for chunk := range w.durableShards(destroyed) {
-			hit = append(hit, chunk)
-		}
+		hit = append(hit, destroyed.storedChunks()...)
 	}
 	if len(hit) == 0 {
 		return
@@ -318,6 +342,48 @@ func TestOnlyObjectsWithoutASpareShardMayBeLost(t *testing.T) {
 				t.Error(left)
 			}
 		})
+	}
+}
+
+// The simulation replaces drives without the safety check of the admin API, as --force does.
+func TestReplacingAWorkingDriveMayLoseObjectsWithoutASpareShard(t *testing.T) {
+	left := bubble(t, func() {
+		const seed = 1
+		w := newWorldOf(seed, rand.New(rand.NewPCG(seed, 3)), erasure.Profile{Data: 1, Parity: 1}, 2, false)
+		w.cache, w.raft = -1, false
+		defer w.bury()
+		defer w.shutDown()
+		if !w.boot() {
+			t.Fatal(w.problems)
+		}
+		spare := w.addSlot()
+		if w.shutDown(); !w.boot() {
+			t.Fatal(w.problems)
+		}
+		ctx, s := context.Background(), w.cur.store
+		for _, name := range []string{plainBucket, versionedBucket} {
+			must(s.CreateBucket(ctx, name, object.CreateBucketOptions{Owner: rootAccount}))
+		}
+		put := func(key string) {
+			v := w.values.single(chunkSize/2, 0)
+			must(s.Put(ctx, plainBucket, key, bytes.NewReader(v.body), object.PutOptions{Size: int64(len(v.body))}))
+			sleep(time.Minute)
+		}
+		put("redundant")
+		w.drives[1].low.Store(true)
+		sleep(time.Minute)
+		put("exposed")
+		w.wanted = &wanted{old: w.drives[0].num, at: spare, id: disk.NewID()}
+		w.pursue()
+		w.drives[1].low.Store(false)
+		w.await("the replacement to finish", w.here)
+		w.checkSurvivors(&client{w: w, rng: w.rng})
+		if len(w.problems) > 0 || w.faults["object lost"] != 1 {
+			t.Errorf("got the problems %q and %d lost objects, want none and 1", w.problems, w.faults["object lost"])
+		}
+	})
+	if left != "" {
+		t.Error(left)
 	}
 }
 
