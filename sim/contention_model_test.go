@@ -190,6 +190,8 @@ type request struct {
 	text      string
 	call, ret int64
 	err       error
+	// undisturbed is set if the request was not canceled, and no fault or layout change had occurred.
+	undisturbed bool
 }
 
 // rejected returns the statement that the request's error makes, if it makes one.

@@ -208,8 +208,7 @@ func (k *racedKey) call(ctx context.Context, s *server, op, arguments string, f 
 	r.ret = w.hist.begin()
 	r.text = fmt.Sprintf("%s %s/%s %s at %s -> %v", op, k.b.handle.Name, k.name, arguments, s.member.m.name, r.err)
 	w.tracef("[%d,%d] %s", r.call, r.ret, r.text)
-	calm := false
-	c.locked(func() { c.requests++; calm = c.calm })
+	c.locked(func() { c.requests++; r.undisturbed = c.calm && ctx.Err() == nil })
 	if r.uncertain() {
 		w.count("unknown outcome")
 	}
@@ -222,7 +221,7 @@ func (k *racedKey) call(ctx context.Context, s *server, op, arguments string, f 
 	switch errs.KindOf(r.err) {
 	case errs.Busy, errs.Conflict, errs.Unknown: // Contention alone can cause these.
 	case errs.Unavailable, errs.Timeout, errs.Canceled, errs.Incomplete, errs.Drive:
-		if calm && ctx.Err() == nil && !slices.Contains(mayBeUnavailable, op) {
+		if r.undisturbed && !slices.Contains(mayBeUnavailable, op) {
 			w.failf("a request failed although the cluster is healthy: %s", r.text)
 		}
 	default:

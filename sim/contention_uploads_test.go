@@ -89,14 +89,19 @@ type racedUpload struct {
 	acked partList
 	// replaced holds, for each part number, the last time at which a request may have stored it.
 	replaced [len(partList{})]int64
-	// completedAt is the time at which a completion was first acknowledged, or 0.
-	completedAt int64
+	// closedAt is the time of the first response that proves that the completed upload is closed, or 0.
+	closedAt int64
+}
+
+// recordClosed records that the response to q proves that the completed upload is closed.
+func (u *racedUpload) recordClosed(q *request) {
+	u.k.b.c.locked(func() { u.closedAt = min(cmp.Or(u.closedAt, q.ret), q.ret) })
 }
 
 // allowsListing reports whether a listing that started at the given time may show or omit the upload.
 // A completion creates the object before it closes the upload, so both can be visible until it returns.
 func (u *racedUpload) allowsListing(x uploadState, start int64, shown bool) bool {
-	if x.is(uploadCompleted) && (u.completedAt == 0 || u.completedAt > start) {
+	if x.is(uploadCompleted) && (u.closedAt == 0 || u.closedAt > start) {
 		return true
 	}
 	return x.is(uploadOpen, uploadCompleting, uploadAborting) == shown
@@ -315,7 +320,9 @@ func (r *racer) complete(u *racedUpload, cond condition) {
 		})
 	}
 	if q.err == nil {
-		c.locked(func() { u.completedAt = min(cmp.Or(u.completedAt, q.ret), q.ret) })
+		if q.undisturbed { // A completion also succeeds if a fault keeps it from closing the upload.
+			u.recordClosed(q)
+		}
 		q.observe(fmt.Sprintf("%+v", got), func(s *keyState) bool {
 			x := s.upload(u)
 			return x.is(uploadCompleted) && x.parts == parts && x.version == got.id && got.etag == v.etag && got.size == v.size
@@ -345,6 +352,9 @@ func (r *request) aborted(u *racedUpload) {
 	case r.interrupted():
 		r.mayCommit("abort", abort)
 	}
+	if x, rejected := r.rejected(); rejected && x.detail == "completed" {
+		u.recordClosed(r)
+	}
 	forgotten := time.Since(u.created) > resultKept
 	r.justify(func(s *keyState) []rejection {
 		x := s.upload(u)
@@ -361,7 +371,7 @@ func TestListingMayShowAnUploadUntilItsCompletionReturns(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		status      uploadStatus
-		completedAt int64
+		closedAt    int64
 		shown, want bool
 	}{
 		{"shown during the completion", uploadCompleted, 881, true, true},
@@ -371,7 +381,7 @@ func TestListingMayShowAnUploadUntilItsCompletionReturns(t *testing.T) {
 		{"omitted before the object exists", uploadCompleting, 881, false, false},
 		{"shown after an abort", uploadAborted, 0, true, false},
 	} {
-		u := &racedUpload{completedAt: c.completedAt}
+		u := &racedUpload{closedAt: c.closedAt}
 		if got := u.allowsListing(uploadState{status: c.status}, listingStart, c.shown); got != c.want {
 			t.Errorf("%s: allowsListing() = %v, want %v", c.name, got, c.want)
 		}

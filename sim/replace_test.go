@@ -125,6 +125,12 @@ func (w *world) pursue() {
 	if w.wanted == nil || w.cur == nil {
 		return
 	}
+	live := w.live()
+	old := live[slices.IndexFunc(live, func(d *simDrive) bool { return d.num == w.wanted.old })]
+	recordLoss := func() {} // If the new drive is in the same slot, the old disk is already gone.
+	if old != w.wanted.at {
+		recordLoss = w.prepareRetirement(old)
+	}
 	ctx, cancel := context.WithTimeout(w.cur.ctx, time.Minute)
 	defer cancel()
 	for {
@@ -137,20 +143,14 @@ func (w *world) pursue() {
 		}
 		if err == nil {
 			w.tracef("drive %d is replaced by %d in %s", r.Old, r.New, r.Path)
-			var old *simDrive
-			for _, d := range w.live() {
-				if d.num == r.Old {
-					old, d.retired = d, true
-				}
-			}
+			old.retired = true
 			at := w.wanted.at
 			at.num, at.retired = r.New, false
 			w.weak, w.wanted = at, nil
 			w.olds = append(w.olds, r.Old)
 			w.count("replaced")
-			if w.cur.replacer.Ask(); old != at {
-				w.recordRetirement(old)
-			}
+			w.cur.replacer.Ask()
+			recordLoss()
 			return
 		}
 		w.tracef("the replacement does not begin: %v", err)

@@ -47,16 +47,21 @@ func (d *simDrive) durableCopy() *vfs.MemFS {
 
 // storedChunks returns the chunks of which a disk would have a shard after a power cut. Unlike
 // durableShards, it also works for a retired drive, which disk.Open rejects.
-func (d *simDrive) storedChunks() (chunks []chunkID) {
+func (w *world) storedChunks(d *simDrive) (chunks []chunkID) {
 	drive, err := disk.OpenReadOnly(d.durableCopy(), d.dir, disk.Options{})
 	if errors.As(err, new(*disk.StatusError)) {
 		return nil // The drive has not been formatted yet.
 	}
 	must(0, err)
 	defer func() { must(0, drive.Close()) }()
+	if drive.Damage != nil {
+		w.tracef("the records in %s are damaged: %v", d.dir, drive.Damage)
+	}
 	for first := range disk.ShardDirs {
 		for _, id := range must(drive.Shards(byte(first))) {
-			chunks = append(chunks, chunkID{id.Data, id.Chunk})
+			if must(drive.ShardRow(id.Data, id.Chunk)) != nil {
+				chunks = append(chunks, chunkID{id.Data, id.Chunk})
+			}
 		}
 	}
 	must(0, drive.EachInlineShard(erasure.DataID{}, func(r *disk.ShardRow) bool {
@@ -107,25 +112,31 @@ func (w *world) intactShards(except *simDrive) map[chunkID]int {
 	return counts
 }
 
+// mayLoseObjects reports whether the faults of this run can leave too few shards of an object.
+func (w *world) mayLoseObjects() bool { return w.profile.Parity == 1 && w.mayLoseShards() }
+
 // recordLoss records that a fault has corrupted the given shard files, or destroys a whole disk.
 func (w *world) recordLoss(files []shardtest.Shard, destroyed *simDrive) {
-	if w.profile.Parity != 1 || !w.mayLoseShards() {
-		return // No object may be lost.
+	if !w.mayLoseObjects() {
+		return
 	}
 	var hit []chunkID
 	for _, file := range files {
 		hit = append(hit, chunkID{file.ID.Data, file.ID.Chunk})
 	}
 	if destroyed != nil {
-		hit = append(hit, destroyed.storedChunks()...)
+		hit = append(hit, w.storedChunks(destroyed)...)
 	}
-	if len(hit) == 0 {
-		return
+	if len(hit) > 0 {
+		w.recordRemaining(hit, w.intactShards(destroyed))
 	}
+}
+
+// recordRemaining records how many intact shards a fault has left of the chunks that it has hit.
+func (w *world) recordRemaining(hit []chunkID, counts map[chunkID]int) {
 	if w.remaining == nil {
 		w.remaining = map[chunkID]int{}
 	}
-	counts := w.intactShards(destroyed)
 	for _, chunk := range hit {
 		if was, ok := w.remaining[chunk]; !ok || counts[chunk] < was {
 			w.remaining[chunk] = counts[chunk]
@@ -136,7 +147,7 @@ func (w *world) recordLoss(files []shardtest.Shard, destroyed *simDrive) {
 // loseSpareless damages or destroys the weak drive while the drive d is still missing shards. It does
 // so for half of the seeds with m = 1, because independent faults would rarely lose an object.
 func (w *world) loseSpareless(d *simDrive) {
-	if w.profile.Parity != 1 || !w.mayLoseShards() || d == w.weak || w.seed%4 > 1 {
+	if !w.mayLoseObjects() || d == w.weak || w.seed%4 > 1 {
 		return
 	}
 	if w.rng.IntN(2) == 0 {
@@ -146,16 +157,27 @@ func (w *world) loseSpareless(d *simDrive) {
 	}
 }
 
-// recordRetirement is like recordLoss for a drive that was replaced although it still works. It
-// receives shards until the process has closed it.
-func (w *world) recordRetirement(d *simDrive) {
-	for range 1000 {
-		if _, open := w.cur.set.Local(d.num); !open {
-			break
-		}
-		sleep(10 * time.Millisecond)
+// prepareRetirement is like recordLoss for a drive that is about to be replaced although it still
+// works. The drive receives shards until the process has closed it, so the returned function waits for
+// that and then records the loss. A shard that the store removes from another drive in the meantime
+// still counts as remaining.
+func (w *world) prepareRetirement(d *simDrive) (record func()) {
+	if !w.mayLoseObjects() {
+		return func() {}
 	}
-	w.recordLoss(nil, d)
+	counts := w.intactShards(d)
+	return func() {
+		for range 1000 {
+			if _, open := w.cur.set.Local(d.num); !open {
+				break
+			}
+			sleep(10 * time.Millisecond)
+		}
+		for chunk, n := range w.intactShards(d) {
+			counts[chunk] = max(counts[chunk], n)
+		}
+		w.recordRemaining(w.storedChunks(d), counts)
+	}
 }
 
 // checkSurvivors checks that exactly the versions with enough intact shards are available, and that a
