@@ -14,11 +14,11 @@ import (
 	"github.com/ostraka/ostraka/integration/harness"
 )
 
-// Limits on the resident set size during a flood of distinct keys, with four drives, a 256 MiB heap
+// Limits on the resident set size during a flood of distinct keys, with four drives, a 256 MiB memory
 // limit and no read cache. A drive holds at most 131072 promises and as many pins.
 const (
-	floodHeap  = "256MiB"
-	floodBound = 450e6
+	floodMemory = "256MiB"
+	floodBound  = 450e6
 )
 
 // resident returns the current resident set size of the process in bytes.
@@ -32,7 +32,7 @@ func TestFloodOfDistinctKeys(t *testing.T) {
 	if *long && !testing.Short() {
 		keys = 1_000_000
 	}
-	s := newServer(t, 4, "--cache-size=0", "--memory-limit="+floodHeap)
+	s := newServer(t, 4, "--cache-size=0", "--memory-limit="+floodMemory)
 	s.start()
 	c := newMinioStore(t, s, loadBucket)
 	if err := c.core.MakeBucket(t.Context(), loadBucket, minio.MakeBucketOptions{}); err != nil {
@@ -48,6 +48,9 @@ func TestFloodOfDistinctKeys(t *testing.T) {
 		for range 48 {
 			wg.Go(func() {
 				for i := range next {
+					if t.Failed() {
+						continue // Drain the channel, so that the sender does not block.
+					}
 					key := fmt.Sprintf("flood/%08d", i)
 					o := minio.PutObjectOptions{}
 					if i%4 > 0 {
@@ -61,13 +64,12 @@ func TestFloodOfDistinctKeys(t *testing.T) {
 						refused.Add(1)
 					default:
 						t.Errorf("PUT %s: %v", key, err)
-						return
+						continue
 					}
 					if i%16 == 0 {
 						_, err := c.core.StatObject(t.Context(), loadBucket, key, minio.StatObjectOptions{})
 						if err != nil {
 							t.Errorf("HEAD %s: %v", key, err)
-							return
 						}
 					}
 				}
