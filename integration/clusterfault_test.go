@@ -79,7 +79,16 @@ func (c *sites) newSite(role, zone string, drives int, args ...string) *site {
 			}
 			return os.WriteFile(m.secret, raw, 0o600)
 		})
-		m.args = append(m.args, "--join", c.nodes()[0].net.addr.String()+":7000")
+		// A gateway joins at every start, when any of the nodes may be down.
+		peers := c.nodes()
+		if role != "gateway" {
+			peers = peers[:1]
+		}
+		var addresses []string
+		for _, peer := range peers {
+			addresses = append(addresses, peer.net.addr.String()+":7000")
+		}
+		m.args = append(m.args, "--join", strings.Join(addresses, ","))
 	}
 	c.all = append(c.all, m)
 	return m
@@ -309,8 +318,8 @@ func faults() []fault {
 		{name: "killed", do: func(m *site) { m.kill() }, undo: (*site).start},
 		cutting("cut off both ways", silently, true, true),
 		{name: "stopped", do: func(m *site) { m.signal(syscall.SIGSTOP) }, undo: func(m *site) { m.signal(syscall.SIGCONT) }},
-		cutting("cut off one way: nobody hears it", silently, true, false),
-		cutting("cut off one way: it hears nobody", silently, false, true),
+		cutting("unable to send", silently, true, false),
+		cutting("unable to receive", silently, false, true),
 		cutting("cut off both ways by routes", blackhole, true, true),
 		cutting("cut off one way by routes", blackhole, true, false),
 	}
@@ -476,7 +485,7 @@ func createsOverGateways(t *testing.T, c *sites) {
 	begin := time.Now()
 	for round := range plain + len(some) {
 		if round == plain {
-			t.Logf("%d rounds of %d clients over %d gateways without faults in %v: one was told each time that it created the key; %d requests without a clear answer",
+			t.Logf("%d rounds of %d clients over %d gateways without faults in %v: %d requests without a clear answer",
 				plain, clients, len(by), time.Since(begin).Round(time.Millisecond), unclear)
 			if unclear > int64(plain*clients/100) {
 				// On a busy machine, a few requests may time out.
@@ -526,7 +535,7 @@ func createsOverGateways(t *testing.T, c *sites) {
 		}
 		wg.Wait()
 		if n := won.Load(); n > 1 || n == 0 && !faulty && unanswered.Load() == 0 {
-			t.Errorf("%s: %d clients were told that they created it (%s %s: %v)", key, n, m.name, kind.name, faulty)
+			t.Errorf("%s: %d creates succeeded (%s %s: %v)", key, n, m.name, kind.name, faulty)
 		}
 		if won.Load() == 0 {
 			unsettled++
@@ -542,9 +551,9 @@ func createsOverGateways(t *testing.T, c *sites) {
 			case err != nil:
 				t.Errorf("GET %s by %s: %v", key, c.all[i].name, err)
 			case won.Load() == 1 && string(got) != fmt.Sprint(winner.Load()):
-				t.Errorf("%s holds %q by %s, and client %d was told that it created it", key, got, c.all[i].name, winner.Load())
+				t.Errorf("%s holds %q through %s, but the create of client %d succeeded", key, got, c.all[i].name, winner.Load())
 			case won.Load() == 0 && lost.Load() > 0 && got == nil:
-				t.Errorf("%s is absent by %s, and %d clients were told that it exists", key, c.all[i].name, lost.Load())
+				t.Errorf("%s is absent through %s, but %d creates failed because it exists", key, c.all[i].name, lost.Load())
 			}
 			bodies = append(bodies, string(got))
 		}
@@ -555,7 +564,7 @@ func createsOverGateways(t *testing.T, c *sites) {
 			return
 		}
 	}
-	t.Logf("%d rounds with a fault each; %d requests without a clear answer; in %d rounds nobody was told, and in none two", len(some), unclear, unsettled)
+	t.Logf("%d rounds with a fault each; %d requests without a clear answer; %d rounds without a successful create", len(some), unclear, unsettled)
 }
 
 // counterOverGateways makes clients of all gateways append unique marks to one object with If-Match
@@ -669,7 +678,7 @@ func counterOverGateways(t *testing.T, c *sites) {
 		}
 	}
 	if len(times) != counts[success]+took {
-		t.Errorf("the counter is %d after %d successes, and %d that were not told of theirs", len(times), counts[success], took)
+		t.Errorf("the counter is %d after %d successes, and %d applied writes with an unknown outcome", len(times), counts[success], took)
 	}
 	t.Logf("%d faults; the counter is %d: %d successes, and %d of the %d requests without a clear answer; %d refused", injected, len(times), counts[success], took, counts[unclear], counts[refusal])
 }
@@ -732,9 +741,9 @@ func (c *sites) planned(limit time.Duration) {
 	})
 }
 
-// suffer kills, stops or partitions a node the given number of times, and then waits for the
+// injectFaults kills, stops or partitions a node the given number of times, and then waits for the
 // operation in progress to finish. If only is not empty, the nodes are chosen from it.
-func (c *sites) suffer(l *load, what string, times int, done func(limit time.Duration), only ...*site) {
+func (c *sites) injectFaults(l *load, what string, times int, done func(limit time.Duration), only ...*site) {
 	c.t.Helper()
 	begin, ops, puts := time.Now(), l.ops.Load(), l.puts.Load()
 	kinds := faults()
@@ -750,10 +759,10 @@ func (c *sites) suffer(l *load, what string, times int, done func(limit time.Dur
 		l.acknowledged(4, 2*time.Minute)
 		c.t.Logf("%s, fault %d: %s %s for %v", what, i, m.name, kind.name, time.Since(at).Round(time.Millisecond))
 	}
-	suffered := time.Since(begin)
+	faultTime := time.Since(begin)
 	done(40 * time.Minute)
 	c.t.Logf("%s: carried out in %v, with faults for %v; %d operations and %d objects meanwhile; %d were not answered, or 503", what,
-		time.Since(begin).Round(time.Millisecond), suffered.Round(time.Millisecond), l.ops.Load()-ops, l.puts.Load()-puts, l.onlyUnavailable(what))
+		time.Since(begin).Round(time.Millisecond), faultTime.Round(time.Millisecond), l.ops.Load()-ops, l.puts.Load()-puts, l.onlyUnavailable(what))
 	for _, m := range c.all {
 		h, err := m.healing()
 		if err != nil {
@@ -797,7 +806,7 @@ func driveOfANodeReplaced(t *testing.T, c *sites) {
 	l.acknowledged(10, 2*time.Minute)
 	m.replaceDrive("--json", m.dirs[i])
 	what := fmt.Sprintf("drive %s of %s is replaced", filepath.Base(m.dirs[i]), m.name)
-	c.suffer(l, what, times, func(limit time.Duration) {
+	c.injectFaults(l, what, times, func(limit time.Duration) {
 		poll(t, limit, 500*time.Millisecond, "the replacement to end", func() error {
 			left, err := m.replacements()
 			if err == nil && left > 0 {
@@ -840,41 +849,36 @@ func nodesComeAndGo(t *testing.T, c *sites) {
 	l := c.load(94, func() store { return c.impatient() })
 	l.resume()
 	l.acknowledged(30, 2*time.Minute)
-	comer := c.newSite("server", "c", 2)
-	comer.start()
-	comer.forget()
+	added := c.newSite("server", "c", 2)
+	added.start()
+	added.forget()
 	c.complete()
 	var plan struct {
 		Layout int `json:"layout"`
 		Moves  int `json:"moves"`
 	}
-	if err := json.Unmarshal([]byte(comer.admin("layout", "plan", "--json")), &plan); err != nil || plan.Moves == 0 {
+	if err := json.Unmarshal([]byte(added.admin("layout", "plan", "--json")), &plan); err != nil || plan.Moves == 0 {
 		t.Fatalf("a plan for a new node has %d moves: %v", plan.Moves, err)
 	}
-	comer.admin("layout", "apply", fmt.Sprint(plan.Layout), "--json")
-	c.suffer(l, fmt.Sprintf("%s is added, %d moves", comer.name, plan.Moves), 5, c.planned)
+	added.admin("layout", "apply", fmt.Sprint(plan.Layout), "--json")
+	c.injectFaults(l, fmt.Sprintf("%s is added, %d moves", added.name, plan.Moves), 5, c.planned)
 	c.complete()
 
-	olds := slices.DeleteFunc(c.nodes(), func(m *site) bool { return m == comer })
-	goer := olds[c.rng.IntN(len(olds))]
-	for _, m := range c.all {
-		if m.role == "gateway" { // A gateway joins at every start.
-			m.args[slices.Index(m.args, "--join")+1] = comer.net.addr.String() + ":7000"
-		}
-	}
-	comer.admin("node", "drain", goer.name, "--yes")
-	c.suffer(l, goer.name+" is drained", 5, c.planned)
+	olds := slices.DeleteFunc(c.nodes(), func(m *site) bool { return m == added })
+	drained := olds[c.rng.IntN(len(olds))]
+	added.admin("node", "drain", drained.name, "--yes")
+	c.injectFaults(l, drained.name+" is drained", 5, c.planned)
 	c.complete()
 	l.pause()
 	l.onlyUnavailable("at the end")
 	c.verify(l)
-	goer.stop(time.Minute)
-	c.all = slices.DeleteFunc(c.all, func(m *site) bool { return m == goer })
+	drained.stop(time.Minute)
+	c.all = slices.DeleteFunc(c.all, func(m *site) bool { return m == drained })
 	for _, w := range l.workers {
 		w.client = c.impatient()
 	}
 	poll(t, joining, 500*time.Millisecond, "the drained node to be forgotten", func() error {
-		_, stderr, err := comer.ostraka("admin", "node", "remove", goer.name)
+		_, stderr, err := added.ostraka("admin", "node", "remove", drained.name)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, stderr)
 		}
@@ -884,7 +888,7 @@ func nodesComeAndGo(t *testing.T, c *sites) {
 	l.resume()
 	l.acknowledged(10, 2*time.Minute)
 	l.pause()
-	l.onlyUnavailable("without " + goer.name)
+	l.onlyUnavailable("without " + drained.name)
 	c.verify(l)
 }
 
@@ -914,10 +918,6 @@ func restartOfAll(t *testing.T, c *sites) {
 			continue
 		}
 		here.all = append(here.all, m)
-		if m.role == "gateway" {
-			there := slices.DeleteFunc(c.nodes(), func(n *site) bool { return n == missing })
-			m.args[slices.Index(m.args, "--join")+1] = there[0].net.addr.String() + ":7000"
-		}
 		m.launch()
 	}
 	for _, m := range here.all {
@@ -944,7 +944,7 @@ func restartOfAll(t *testing.T, c *sites) {
 	out := refused(t, c.first.env, "server", "--address", "198.18.0.254:9000", "--node-address", "198.18.0.254:7000", "--join", missing.net.addr.String()+":7000",
 		"--cluster-secret-file", stranger, t.TempDir())
 	if !strings.Contains(out, "secret") {
-		t.Errorf("who has another secret is told %q", out)
+		t.Errorf("a node with a different secret printed %q, want a message about the secret", out)
 	}
 	t.Logf("all were killed and started without %s, which came later; %d keys compared", missing.name, len(whole.entries())+len(l.entries()))
 }
