@@ -212,7 +212,8 @@ func (k *racedKey) call(ctx context.Context, s *server, op, arguments string, f 
 	if r.uncertain() {
 		w.count("unknown outcome")
 	}
-	if _, rejected := r.rejected(); r.err == nil || rejected && op == "DeleteBucket" {
+	// The bucket exists and is never empty, so the correct response to these requests is a rejection.
+	if _, rejected := r.rejected(); r.err == nil || rejected && (op == "CreateBucket" || op == "DeleteBucket") {
 		w.count(op)
 	}
 	if !r.interrupted() {
