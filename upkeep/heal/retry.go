@@ -19,7 +19,7 @@ type backoffState struct {
 	delay               time.Duration
 	until               time.Time
 	waitsForDrives      bool              // waiting for offline drives
-	changedConcurrently bool              // a concurrent write interrupted the verification, which is not a failure
+	interrupted         bool              // a concurrent write or repair interrupted the attempt, which is not a failure
 	awaitingGracePeriod bool              // the register is verified, and only released data in its grace period remains
 	driveFull           bool              // a drive was full
 	tooFewShards        bool              // too few intact shards were found
@@ -34,6 +34,9 @@ type backoffState struct {
 // tooFewShardsPauseFactor is the minimum pause after an attempt that found too few shards, as a
 // multiple of its duration. It limits the work that repeated reads of a lost object cause.
 const tooFewShardsPauseFactor = 10
+
+// maxTakeoverBackoff is the backoff up to which errTakenOver is not a failure. It allows three attempts.
+const maxTakeoverBackoff = 4 * minBackoff
 
 // requestFingerprint returns a number that changes whenever a repair of the task's register is
 // requested, or a register that is listed as lost is written.
@@ -109,7 +112,9 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 	retryState.extend(p.Now())
 	retryState.requestFingerprint = task.requestFingerprint()
 	retryState.earliestRetry = p.Now().Add(max(minBackoff, tooFewShardsPauseFactor*time.Since(started)))
-	retryState.awaitingGracePeriod, retryState.changedConcurrently = false, result == changedConcurrently
+	retryState.awaitingGracePeriod = false
+	retryState.interrupted = result == changedConcurrently ||
+		errors.Is(err, errTakenOver) && retryState.delay <= maxTakeoverBackoff
 	retryState.tooFewShards = errors.Is(err, errTooFewShards) || errors.As(err, new(*erasure.ShardsError))
 	if retryState.driveFull = isDriveFull(err); retryState.driveFull {
 		p.freeSpace.repairFoundDriveFull = true
@@ -121,7 +126,7 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 	if err != nil {
 		p.progress.LastErr = err.Error()
 	}
-	if !retryState.waitsForDrives && !retryState.changedConcurrently {
+	if !retryState.waitsForDrives && !retryState.interrupted {
 		p.progress.Failed++
 		p.Logger.Info("failed to repair a record; will retry", "bucket", task.Addr.Bucket, "err", err)
 	}
@@ -201,7 +206,7 @@ func (p *Passes) Standing() passStatus {
 		switch {
 		case retryState.waitsForDrives:
 			status.Blocked++
-		case !retryState.awaitingGracePeriod && !retryState.changedConcurrently:
+		case !retryState.awaitingGracePeriod && !retryState.interrupted:
 			status.Failing++
 		}
 	}

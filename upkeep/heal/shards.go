@@ -68,9 +68,20 @@ type shardProblems struct {
 var (
 	// errTooFewShards means that too few of the reachable shards are intact.
 	errTooFewShards = errs.E("heal.Chunk", errs.Unavailable, "too few intact shards were found")
+	// errTakenOver means that a drive has ended or rejected the writer of a repair. Every member's node
+	// repairs a register, and a drive keeps only the latest writer of a shard.
+	errTakenOver = errors.New("another node may be repairing the same shard")
 	// ErrLost means that package loss classifies the data as lost.
 	ErrLost = errs.E("heal.Chunk", errs.Corrupt, "data is lost: all drives are online, but too few intact shards remain")
 )
+
+// markTakeover adds errTakenOver to err if it has one of the given kinds.
+func markTakeover(err error, kinds ...errs.Kind) error {
+	if err != nil && slices.Contains(kinds, errs.KindOf(err)) {
+		return errors.Join(err, errTakenOver)
+	}
+	return err
+}
 
 // Chunk verifies every shard of one chunk and rewrites those that are missing or damaged. It
 // returns the shards that remain bad.
@@ -393,7 +404,7 @@ func (s *Shards) writeFiles(
 		writer, err := createShard(ctx, &shards[shardIndex], chunk, shardIndex,
 			func() error { return s.dryRunRebuild(ctx, chunk, shards, shardIndex) })
 		if err != nil {
-			failures = append(failures, err)
+			failures = append(failures, markTakeover(err, errs.Exists, errs.Canceled))
 			continue
 		}
 		sinks[shardIndex], abortFuncs[shardIndex] = writer, func() { writer.Abort() }
@@ -412,12 +423,12 @@ func (s *Shards) writeFiles(
 	}
 	for _, shardIndex := range slices.Sorted(maps.Keys(sinks)) {
 		if partialErr != nil && partialErr.Failed[shardIndex] != nil {
-			failures = append(failures, partialErr.Failed[shardIndex])
+			failures = append(failures, markTakeover(partialErr.Failed[shardIndex], errs.Canceled))
 			continue
 		}
 		shard := &shards[shardIndex]
 		if err = persistFile(ctx, addr, data, chunk, shardIndex, shard.Drive); err != nil {
-			failures = append(failures, err)
+			failures = append(failures, markTakeover(err, errs.NotFound, errs.Canceled))
 			continue
 		}
 		delete(abortFuncs, shardIndex)
