@@ -4,6 +4,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -138,4 +139,30 @@ func TestFailedRepairKeepsAShardThatHasNoRow(t *testing.T) {
 	_, err = d.StatShard(bg, b.spec().ID)
 	check(t, err)
 	check(t, b.check(d))
+}
+
+func TestReplacementAbortsOnlyAStaleWriter(t *testing.T) {
+	for _, c := range []struct {
+		idle    time.Duration
+		aborted bool
+	}{{0, false}, {staleWriterAge - 1, false}, {staleWriterAge, true}, {-time.Hour, true}} {
+		clock, o := newClock(), testOptions()
+		o.Now = clock.Now
+		d, b := makeDrive(t, vfs.NewMem(), o), newBody(newRand(t), 300<<10, false)
+		spec := b.spec()
+		spec.Replace = true
+		first, err := d.CreateShard(bg, spec)
+		check(t, err)
+		clock.Add(c.idle)
+		// The file of an aborted writer is removed in the background, so this call may fail too.
+		if second, err := d.CreateShard(bg, spec); err != nil || !c.aborted {
+			wantKind(t, err, errs.Exists)
+		} else {
+			second.Abort()
+		}
+		if err := first.Write(bg, make([]byte, erasure.Align)); (err != nil) != c.aborted {
+			t.Errorf("a write after an idle time of %v returned %v, want an abort: %v", c.idle, err, c.aborted)
+		}
+		first.Abort()
+	}
 }

@@ -109,8 +109,9 @@ func (d *Drive) row(c shardChunk) (*ShardRow, error) {
 // already exists or is being written, errs.Full if free space is below the reserve, and errs.Drive
 // if the drive has failed.
 //
-// With spec.Replace, a conflicting writer is aborted. Its file is removed in the background, after
-// which a retry succeeds. Such a writer is left over from a request that never learned its outcome.
+// With spec.Replace, a conflicting writer is aborted if it is stale. Its file is removed in the
+// background, after which a retry succeeds. An active writer is kept, because the nodes that repair
+// a shard concurrently would otherwise abort each other.
 func (d *Drive) CreateShard(ctx context.Context, spec ShardSpec) (ShardWriter, error) {
 	const op = "disk.CreateShard"
 	if spec.FileSize < 0 || spec.FileSize%erasure.Align != 0 {
@@ -118,7 +119,7 @@ func (d *Drive) CreateShard(ctx context.Context, spec ShardSpec) (ShardWriter, e
 	}
 	w := &shardWriter{d: d, spec: spec, touched: d.o.Now(), c: shardChunk{spec.ID.Data, spec.ID.Chunk}}
 	if spec.Replace {
-		if left := d.writer(w.c); left != nil {
+		if left := d.writer(w.c); left != nil && left.isStale() {
 			left.Abort()
 		}
 	}
@@ -301,6 +302,18 @@ func (w *shardWriter) idleSince(limit time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return !w.busy && w.touched.Before(limit)
+}
+
+// staleWriterAge is the idle time after which a writer is assumed to be left over from a request
+// that never learned its outcome.
+const staleWriterAge = 30 * time.Second
+
+// isStale reports whether w has been idle for staleWriterAge, or the clock has been set back.
+func (w *shardWriter) isStale() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	idle := w.d.o.Now().Sub(w.touched)
+	return !w.busy && (idle >= staleWriterAge || idle < 0)
 }
 
 // releaseFile releases the file after I/O. If the writer was aborted or the drive closed during the

@@ -485,7 +485,7 @@ func createsOverGateways(t *testing.T, c *sites) {
 	begin := time.Now()
 	for round := range plain + len(some) {
 		if round == plain {
-			t.Logf("%d rounds of %d clients over %d gateways without faults in %v: %d requests without a clear answer",
+			t.Logf("%d rounds of %d clients over %d gateways without faults in %v: %d requests with an unknown outcome",
 				plain, clients, len(by), time.Since(begin).Round(time.Millisecond), unclear)
 			if unclear > int64(plain*clients/100) {
 				// On a busy machine, a few requests may time out.
@@ -564,7 +564,7 @@ func createsOverGateways(t *testing.T, c *sites) {
 			return
 		}
 	}
-	t.Logf("%d rounds with a fault each; %d requests without a clear answer; %d rounds without a successful create", len(some), unclear, unsettled)
+	t.Logf("%d rounds with a fault each; %d requests with an unknown outcome; %d rounds without a successful create", len(some), unclear, unsettled)
 }
 
 // counterOverGateways makes clients of all gateways append unique marks to one object with If-Match
@@ -680,7 +680,7 @@ func counterOverGateways(t *testing.T, c *sites) {
 	if len(times) != counts[success]+took {
 		t.Errorf("the counter is %d after %d successes, and %d applied writes with an unknown outcome", len(times), counts[success], took)
 	}
-	t.Logf("%d faults; the counter is %d: %d successes, and %d of the %d requests without a clear answer; %d refused", injected, len(times), counts[success], took, counts[unclear], counts[refusal])
+	t.Logf("%d faults; the counter is %d: %d successes, and %d of the %d requests with an unknown outcome; %d refused", injected, len(times), counts[success], took, counts[unclear], counts[refusal])
 }
 
 // rollingRestart restarts the nodes one at a time while load-balanced clients run with default

@@ -99,7 +99,7 @@ func (u *racedUpload) recordClosed(q *request) {
 }
 
 // allowsListing reports whether a listing that started at the given time may show or omit the upload.
-// A completion creates the object before it closes the upload, so both can be visible until it returns.
+// A completion creates the object before it closes the upload, so both can be visible until closedAt.
 func (u *racedUpload) allowsListing(x uploadState, start int64, shown bool) bool {
 	if x.is(uploadCompleted) && (u.closedAt == 0 || u.closedAt > start) {
 		return true

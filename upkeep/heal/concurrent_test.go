@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -326,67 +325,42 @@ func TestWriteDuringRepairIsNotAFailure(t *testing.T) {
 	w.Whole("k")
 }
 
-// contestedDrive is a drive on which the repair of another node takes over a shard at a chosen step.
-type contestedDrive struct {
-	node.Drive
-	step      string // "create", "write" or "persist"
-	remaining int    // the number of attempts that are still taken over
-
-	own disk.ShardWriter
-}
-
-func (d *contestedDrive) takesOver(step string) bool {
-	if step != d.step || d.remaining == 0 {
-		return false
-	}
-	d.remaining--
-	return true
-}
-
-func (d *contestedDrive) CreateShard(ctx context.Context, spec disk.ShardSpec) (_ disk.ShardWriter, err error) {
-	if d.takesOver("create") {
-		return nil, errs.E("disk.CreateShard", errs.Exists, "cannot create the shard: it is already being written")
-	}
-	if d.own, err = d.Drive.CreateShard(ctx, spec); err == nil && d.takesOver("write") {
-		d.own.Abort()
-	}
-	return d.own, err
-}
-
-func (d *contestedDrive) PersistShard(ctx context.Context, addr metadata.Address, m *metadata.Persist) error {
-	if d.takesOver("persist") {
-		d.own.Abort()
-		return errs.E("disk.Persist", errs.NotFound, "shard is incomplete: 0 of 4096 bytes were written")
-	}
-	return d.Drive.PersistShard(ctx, addr, m)
-}
-
-func TestRepairThatAnotherNodeTakesOverIsNotAFailure(t *testing.T) {
+// The node of every member repairs a register, so several nodes can write the same shard.
+func TestRepairWaitsForAnActiveWriterOfTheShard(t *testing.T) {
 	t.Parallel()
-	for _, step := range []string{"create", "write", "persist"} {
-		t.Run(step, func(t *testing.T) {
+	for _, damage := range []string{"corrupt", "missing"} {
+		t.Run(damage, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t, object.Unversioned)
+			w, ctx := newWorld(t, object.Unversioned), t.Context()
 			w.Put("k", 50<<10)
 			w.Heal()
-			w.Rot(map[uint16]disk.ShardRow{1: w.FirstChunks("k", 0)[1]})
+			row := w.FirstChunks("k", 0)[1]
+			if shards := map[uint16]disk.ShardRow{1: row}; damage == "corrupt" {
+				w.Rot(shards)
+			} else {
+				w.Destroy(shards)
+			}
 			drive, _ := w.Shards(1)
-			contested := &contestedDrive{Drive: drive, step: step, remaining: 4}
-			w.Rewire(func(config *upkeep.Config) { config.Drives = w.Patched(map[uint16]node.Drive{1: contested}) })
+			other, err := drive.CreateShard(ctx, disk.ShardSpec{ID: row.ID, FileSize: row.Size, Replace: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer other.Abort()
 			w.Ask(1, "k")
-			// Repeated takeovers are reported, because they may have another cause.
-			for attempt, wantFailing := range []int{0, 0, 0, 1} {
-				if err := w.Healer.Pass(t.Context()); err != nil {
+			for attempt := range 5 {
+				w.Pass(time.Hour)
+				if err := other.Write(ctx, make([]byte, erasure.Align)); err != nil {
+					t.Fatalf("the active writer failed after %d repair attempts: %v", attempt, err)
+				}
+				if err := w.Healer.Pass(ctx); err != nil {
 					t.Fatal(err)
 				}
-				status := w.Healer.Status()
-				if contested.remaining != 3-attempt || status.Backlog != 1 || status.Failing != wantFailing ||
-					(status.State == health.StateDegraded) != (wantFailing > 0) {
-					t.Fatalf("after attempt %d, %d takeovers remain and the status is %+v, want one pending repair and %d failing",
-						attempt+1, contested.remaining, status, wantFailing)
+				if s := w.Healer.Status(); s.State != health.StateWorking || s.Backlog != 1 || s.Failed != 0 || s.LastErr != "" {
+					t.Fatalf("the status is %+v, want the state \"working\" with one pending repair and no failure", s)
 				}
-				w.Pass(time.Minute)
 			}
+			// The other node has stopped, so its writer becomes stale. It is a buffer, which
+			// the drive discards immediately.
 			w.Heal()
 			w.Whole("k")
 		})

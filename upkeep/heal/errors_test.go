@@ -23,3 +23,19 @@ func TestDriveFullErrorIsFoundInJoinedErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherWriterDoesNotHideAFailure(t *testing.T) {
+	fullErr := errs.E("disk", errs.Full, "drive is full")
+	for _, tc := range []struct {
+		err  error
+		want bool
+	}{
+		{nil, false}, {fullErr, false}, {errOtherWriter, true},
+		{errs.Wrap("x", errors.Join(errOtherWriter, errors.Join(errOtherWriter))), true},
+		{errs.Wrap("x", errors.Join(errOtherWriter, fullErr)), false},
+	} {
+		if got := onlyOtherWriters(tc.err); got != tc.want {
+			t.Errorf("onlyOtherWriters(%v) = %v, want %v", tc.err, got, tc.want)
+		}
+	}
+}

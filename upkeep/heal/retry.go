@@ -35,9 +35,6 @@ type backoffState struct {
 // multiple of its duration. It limits the work that repeated reads of a lost object cause.
 const tooFewShardsPauseFactor = 10
 
-// maxTakeoverBackoff is the backoff up to which errTakenOver is not a failure. It allows three attempts.
-const maxTakeoverBackoff = 4 * minBackoff
-
 // requestFingerprint returns a number that changes whenever a repair of the task's register is
 // requested, or a register that is listed as lost is written.
 func (t *repairTask) requestFingerprint() uint64 {
@@ -113,8 +110,7 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 	retryState.requestFingerprint = task.requestFingerprint()
 	retryState.earliestRetry = p.Now().Add(max(minBackoff, tooFewShardsPauseFactor*time.Since(started)))
 	retryState.awaitingGracePeriod = false
-	retryState.interrupted = result == changedConcurrently ||
-		errors.Is(err, errTakenOver) && retryState.delay <= maxTakeoverBackoff
+	retryState.interrupted = result == changedConcurrently || onlyOtherWriters(err)
 	retryState.tooFewShards = errors.Is(err, errTooFewShards) || errors.As(err, new(*erasure.ShardsError))
 	if retryState.driveFull = isDriveFull(err); retryState.driveFull {
 		p.freeSpace.repairFoundDriveFull = true
@@ -123,7 +119,7 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 	if result == repairFailed && err == nil {
 		err = ErrChanged
 	}
-	if err != nil {
+	if err != nil && !retryState.interrupted {
 		p.progress.LastErr = err.Error()
 	}
 	if !retryState.waitsForDrives && !retryState.interrupted {
@@ -163,6 +159,17 @@ func isDriveFull(err error) bool {
 		return isDriveFull(e.Unwrap())
 	}
 	return errs.Is(err, errs.Full)
+}
+
+// onlyOtherWriters reports whether every failure in err's tree is errOtherWriter.
+func onlyOtherWriters(err error) bool {
+	switch e := err.(type) {
+	case interface{ Unwrap() []error }:
+		return !slices.ContainsFunc(e.Unwrap(), func(err error) bool { return !onlyOtherWriters(err) })
+	case *errs.Error:
+		return onlyOtherWriters(e.Err) || e.Err == nil && errors.Is(e, errOtherWriter)
+	}
+	return false
 }
 
 // Idle reports whether the work lists have been read, and held only registers whose data is lost.

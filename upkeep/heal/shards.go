@@ -68,20 +68,12 @@ type shardProblems struct {
 var (
 	// errTooFewShards means that too few of the reachable shards are intact.
 	errTooFewShards = errs.E("heal.Chunk", errs.Unavailable, "too few intact shards were found")
-	// errTakenOver means that a drive has ended or rejected the writer of a repair. Every member's node
-	// repairs a register, and a drive keeps only the latest writer of a shard.
-	errTakenOver = errors.New("another node may be repairing the same shard")
+	// errOtherWriter means that the shard is already being written. That is normal, because the node
+	// of every member repairs a register.
+	errOtherWriter = errs.E("heal.createShard", errs.Exists, "the shard is already being written, probably by another node's repair")
 	// ErrLost means that package loss classifies the data as lost.
 	ErrLost = errs.E("heal.Chunk", errs.Corrupt, "data is lost: all drives are online, but too few intact shards remain")
 )
-
-// markTakeover adds errTakenOver to err if it has one of the given kinds.
-func markTakeover(err error, kinds ...errs.Kind) error {
-	if err != nil && slices.Contains(kinds, errs.KindOf(err)) {
-		return errors.Join(err, errTakenOver)
-	}
-	return err
-}
 
 // Chunk verifies every shard of one chunk and rewrites those that are missing or damaged. It
 // returns the shards that remain bad.
@@ -370,14 +362,17 @@ func createShard(
 	spec := disk.ShardSpec{ID: chunk.Shard(shardIndex), FileSize: erasure.ShardFileSize(chunk.Profile, chunk.Size),
 		Owner: chunk.Owner, Replace: shard.damaged}
 	writer, err := shard.Drive.CreateShard(ctx, spec)
-	if spec.Replace || !errs.Is(err, errs.Exists) {
-		return writer, err
+	if !spec.Replace && errs.Is(err, errs.Exists) {
+		if err := confirmRebuildable(); err != nil {
+			return nil, err
+		}
+		spec.Replace = true
+		writer, err = shard.Drive.CreateShard(ctx, spec)
 	}
-	if err := confirmRebuildable(); err != nil {
-		return nil, err
+	if errs.Is(err, errs.Exists) {
+		return nil, errOtherWriter
 	}
-	spec.Replace = true
-	return shard.Drive.CreateShard(ctx, spec)
+	return writer, err
 }
 
 // dryRunRebuild reconstructs a shard without writing it.
@@ -404,7 +399,7 @@ func (s *Shards) writeFiles(
 		writer, err := createShard(ctx, &shards[shardIndex], chunk, shardIndex,
 			func() error { return s.dryRunRebuild(ctx, chunk, shards, shardIndex) })
 		if err != nil {
-			failures = append(failures, markTakeover(err, errs.Exists, errs.Canceled))
+			failures = append(failures, err)
 			continue
 		}
 		sinks[shardIndex], abortFuncs[shardIndex] = writer, func() { writer.Abort() }
@@ -423,12 +418,12 @@ func (s *Shards) writeFiles(
 	}
 	for _, shardIndex := range slices.Sorted(maps.Keys(sinks)) {
 		if partialErr != nil && partialErr.Failed[shardIndex] != nil {
-			failures = append(failures, markTakeover(partialErr.Failed[shardIndex], errs.Canceled))
+			failures = append(failures, partialErr.Failed[shardIndex])
 			continue
 		}
 		shard := &shards[shardIndex]
 		if err = persistFile(ctx, addr, data, chunk, shardIndex, shard.Drive); err != nil {
-			failures = append(failures, markTakeover(err, errs.NotFound, errs.Canceled))
+			failures = append(failures, err)
 			continue
 		}
 		delete(abortFuncs, shardIndex)
