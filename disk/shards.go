@@ -308,7 +308,8 @@ func (w *shardWriter) idleSince(limit time.Time) bool {
 // that never learned its outcome.
 const staleWriterAge = 30 * time.Second
 
-// isStale reports whether w has been idle for staleWriterAge, or the clock has been set back.
+// isStale reports whether w has been idle for staleWriterAge, or the clock has moved backward. A
+// writer is not idle during I/O.
 func (w *shardWriter) isStale() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -320,7 +321,7 @@ func (w *shardWriter) isStale() bool {
 // I/O, it discards the file.
 func (w *shardWriter) releaseFile(n int64, err error) {
 	w.mu.Lock()
-	w.busy = false
+	w.busy, w.touched = false, w.d.o.Now()
 	w.written += n
 	if w.err == nil {
 		w.err = err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -358,6 +359,15 @@ func TestRepairWaitsForAnActiveWriterOfTheShard(t *testing.T) {
 				if s := w.Healer.Status(); s.State != health.StateWorking || s.Backlog != 1 || s.Failed != 0 || s.LastErr != "" {
 					t.Fatalf("the status is %+v, want the state \"working\" with one pending repair and no failure", s)
 				}
+			}
+			for range 3 {
+				w.Pass(time.Hour)
+				if err := errors.Join(other.Write(ctx, nil), w.Healer.Pass(ctx)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if s := w.Healer.Status(); s.Failing != 1 {
+				t.Errorf("the status is %+v, want one failing repair at the maximum backoff", s)
 			}
 			// The other node has stopped, so its writer becomes stale. It is a buffer, which
 			// the drive discards immediately.

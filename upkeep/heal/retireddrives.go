@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
@@ -128,6 +130,10 @@ func (r *Restored) recordResult(copied bool, err error) {
 	}
 }
 
+// maxAttachDelay limits the pauses between attempts to copy a shard. They add up to 41 s, in which
+// an abandoned writer becomes stale.
+const maxAttachDelay = 30 * time.Second
+
 func (s *Shards) restoreFile(
 	ctx context.Context, open func(context.Context, erasure.ShardID) (erasure.Source, error), id erasure.ShardID, counts *Restored,
 ) {
@@ -148,7 +154,13 @@ func (s *Shards) restoreFile(
 		if erasure.VerifyShard(ctx, src, chunk, shardIndex, s.Coders) != nil {
 			return errSourceDamaged
 		}
-		return s.copyShard(ctx, addr, data, chunk, shardIndex, shard, open)
+		// A repair that is writing the shard may have too few sources, so wait for it to end.
+		for delay := 10 * time.Millisecond; ; delay *= 2 {
+			err := s.copyShard(ctx, addr, data, chunk, shardIndex, shard, open)
+			if !errors.Is(err, errOtherWriter) || delay > maxAttachDelay || !retry.Sleep(ctx, delay) {
+				return err
+			}
+		}
 	})
 }
 

@@ -1,6 +1,7 @@
 package heal_test
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
@@ -137,5 +140,48 @@ func TestRepairOfALostObjectIsRetriedWithoutItsBackoff(t *testing.T) {
 	}
 	runPassAndCountFailures(time.Minute)
 	w.Whole("photo")
+	w.Reads("photo", want)
+}
+
+// rejectionHookDrive is a drive that calls hook when it rejects the replacement of a shard.
+type rejectionHookDrive struct {
+	node.Drive
+	hook func()
+}
+
+func (d rejectionHookDrive) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.ShardWriter, error) {
+	writer, err := d.Drive.CreateShard(ctx, spec)
+	if err != nil && spec.Replace {
+		d.hook()
+	}
+	return writer, err
+}
+
+func TestAttachWaitsForARepairThatIsWritingTheShard(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	want := w.Put("photo", 25<<10)
+	w.Heal()
+	retiredDrive, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer retiredDrive.Close()
+	row := w.FirstChunks("photo", 0)[1]
+	for driveNum := range uint16(3) {
+		w.Vanish(driveNum+1, "photo")
+	}
+	drive, _ := w.Shards(1)
+	repair, err := drive.CreateShard(t.Context(), disk.ShardSpec{ID: row.ID, FileSize: row.Size})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Rewire(func(config *upkeep.Config) {
+		config.Drives = w.Patched(map[uint16]node.Drive{1: rejectionHookDrive{drive, repair.Abort}})
+	})
+	counts, _, err := w.Healer.Parts.Shards.RestoreFrom(t.Context(), retiredDrive, "", func() bool { return true })
+	if err != nil || counts.Copied != 1 || counts.Failed != 0 {
+		t.Fatalf("copying from the retired drive returned %+v and error %v, want one copied shard", counts, err)
+	}
 	w.Reads("photo", want)
 }
