@@ -110,7 +110,7 @@ func (p *Passes) runTask(ctx context.Context, task *repairTask) {
 	retryState.requestFingerprint = task.requestFingerprint()
 	retryState.earliestRetry = p.Now().Add(max(minBackoff, tooFewShardsPauseFactor*time.Since(started)))
 	retryState.awaitingGracePeriod = false
-	// If the backoff has reached its maximum, the other writer may hang.
+	// Waiting for another writer counts as a failure at the maximum backoff, in case it has hung.
 	retryState.interrupted = result == changedConcurrently || onlyOtherWriters(err) && retryState.delay < maxBackoff
 	retryState.tooFewShards = errors.Is(err, errTooFewShards) || errors.As(err, new(*erasure.ShardsError))
 	if retryState.driveFull = isDriveFull(err); retryState.driveFull {
