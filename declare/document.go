@@ -77,7 +77,15 @@ func nodeOf(d *json.Decoder, depth int) (*yaml.Node, error) {
 }
 
 // str returns a string scalar.
-func str(s string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s} }
+func str(s string) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
+	// The YAML library cannot read its own block scalars if they start with a tab, and it reads an
+	// unquoted << as a merge key.
+	if strings.HasPrefix(s, "\t") || s == "<<" {
+		n.Style = yaml.DoubleQuotedStyle
+	}
+	return n
+}
 
 // toJSON encodes a policy as JSON. If sorted is true, it sorts object members and list elements, so
 // that their order does not affect comparisons. No list in a policy depends on its order.

@@ -43,7 +43,7 @@ func (w writer) lifecycle(rules []bucket.LifecycleRule) {
 	}
 	text, err := json.Marshal(rules)
 	var n yaml.Node
-	if err != nil || yaml.Unmarshal(text, &n) != nil || len(n.Content) != 1 {
+	if err != nil || yaml.Unmarshal([]byte(escapeInvisible(string(text))), &n) != nil || len(n.Content) != 1 {
 		return // Unreachable: strings, numbers and dates always round-trip.
 	}
 	plainStyle(n.Content[0])

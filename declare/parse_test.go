@@ -72,6 +72,34 @@ func TestStateRoundTrips(t *testing.T) {
 	}
 }
 
+func TestSpecialCharactersRoundTrip(t *testing.T) {
+	parts := []string{"a", " ", "\t", "\n", "\r", "\x7f", "\u0085", "\u2028", "\ufeff", "\U000e0067", "#", "<", `\`}
+	var texts []string
+	for _, first := range parts {
+		texts = append(texts, first)
+		for _, second := range parts {
+			texts = append(texts, first+second, first+second+"\n", first+second+"one\ntwo")
+		}
+	}
+	const template = `
+roles: {%[1]q: {description: %[1]q}}
+buckets:
+  logs:
+    lifecycle: [{ID: old, Status: Enabled, Filter: {Prefix: %[1]q}, Expiration: {Days: 7}}]
+    logging: {LoggingEnabled: {TargetBucket: logs, TargetPrefix: %[1]q}}
+`
+	for _, text := range texts {
+		want := without(parsed(t, fmt.Appendf(nil, template, text)))
+		file, err := want.Encode(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := Parse(file); err != nil || !reflect.DeepEqual(without(got), want) {
+			t.Errorf("%q was not read back from the file %q: error %v", text, file, err)
+		}
+	}
+}
+
 func TestFilesAreReadAsWindowsSavesThem(t *testing.T) {
 	file := string(read(t, example))
 	want := without(parsed(t, []byte(file)))

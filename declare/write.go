@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
@@ -31,7 +32,7 @@ func (s *State) Encode(comment string) ([]byte, error) {
 	}
 	var b bytes.Buffer
 	for line := range strings.Lines(comment) {
-		b.WriteString(strings.TrimRight("# "+strings.TrimSpace(line), " ") + "\n")
+		b.WriteString(strings.TrimRight("# "+escapeInvisible(strings.TrimSpace(line)), " ") + "\n")
 	}
 	if len(top.Content) == 0 {
 		return b.Bytes(), nil
@@ -40,6 +41,24 @@ func (s *State) Encode(comment string) ([]byte, error) {
 	e.SetIndent(2)
 	err := e.Encode(top.Node)
 	return b.Bytes(), err
+}
+
+// escapeInvisible replaces invisible characters, except spaces and tabs, with the escapes of a
+// double-quoted YAML string. YAML rejects most control characters. It treats CR, NEL, LS and PS as
+// line breaks, which end a comment and can change a quoted string.
+func escapeInvisible(text string) string {
+	var b strings.Builder
+	for _, r := range text { // Invalid UTF-8 becomes U+FFFD.
+		switch {
+		case r == '\t' || unicode.IsGraphic(r):
+			b.WriteRune(r)
+		case r <= 0xffff:
+			fmt.Fprintf(&b, `\u%04x`, r)
+		default:
+			fmt.Fprintf(&b, `\U%08x`, r)
+		}
+	}
+	return b.String()
 }
 
 // writer builds a mapping.
