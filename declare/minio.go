@@ -168,7 +168,7 @@ func (m *minio) policiesOf(user string) []string {
 
 func (of minioMapping) names() (names []string) {
 	for name := range strings.SplitSeq(of.Policy, ",") {
-		if name = strings.TrimSpace(name); name != "" {
+		if name = strings.TrimSpace(name); name != "" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -186,6 +186,10 @@ func (m *minio) convertAll(root string) {
 		m.user(name)
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.accounts)) {
+		if _, isUser := m.users[id]; isUser {
+			m.note("skipped the service account %s: a user has the same access key", id)
+			continue
+		}
 		a := m.accounts[id]
 		if _, ok := users[a.Parent]; !ok && a.Parent == root && root != "" && !m.separate {
 			users[root] = len(m.State.Operator.Users)
@@ -329,14 +333,16 @@ func (m *minio) name(kind, name string, most int) string { return m.freeName(kin
 
 // freeName is like name. text is the translation of a policy.
 func (m *minio) freeName(kind, name string, most int, text string) string {
-	clean := cleanName(name, most)
+	clean := cleanName(cmp.Or(name, "unnamed"), most)
 	free := clean
 	for i := 2; m.names[kind+strings.ToLower(free)] || m.taken != nil && m.taken(kind, free, text); i++ {
 		end := fmt.Sprintf("-%d", i)
 		free = clean[:min(len(clean), most-len(end))] + end
 	}
 	m.names[kind+strings.ToLower(free)] = true
-	if free != name {
+	if name == "" {
+		m.note("a %s without a name was imported as %s", kind, free)
+	} else if free != name {
 		m.note("%s %s was renamed to %s", kind, name, free)
 	}
 	return free

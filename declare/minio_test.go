@@ -142,20 +142,78 @@ func TestOtherZipsAreRefused(t *testing.T) {
 	}
 }
 
+// encodeAndParse writes an import as a state file, with its notes as the header, and parses the file.
+func encodeAndParse(t *testing.T, m *Imported) ([]byte, *State) {
+	t.Helper()
+	file, err := m.State.Encode(strings.Join(m.Notes, "\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	state, err := Parse(file)
+	if err != nil {
+		t.Fatalf("the converted file is invalid: %v\n%s", err, file)
+	}
+	return file, state
+}
+
+func TestIrregularMinIOExportsCanBeApplied(t *testing.T) {
+	const allow = `{"Statement":[{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::*"]}]}`
+	const ann = `"ann":{"secretKey":"secret-of-ann"}`
+	for _, c := range []struct{ name, member, content, want string }{
+		{"policy without a name", "policies.json", `{"":` + allow + `}`, "a policy without a name was imported as unnamed\n"},
+		{"user without a name", "users.json", `{"":{},` + ann + `}`, "a user without a name was imported as unnamed\n"},
+		{"group without a name", "groups.json", `{"":{"members":["ann"]}}`, "groups: [unnamed]"},
+		{"policy attached twice", "user_mappings.json", `{"ann":{"policy":"read, read"}}`, "policies: [read]"},
+		{"service account with the ID of a user", "svcaccts.json", `{"ann":{"parent":"ann","secretKey":"another-secret"}}`,
+			"skipped the service account ann: a user has the same access key"},
+		{"control character in a name", "groups.json", `{"a\u001bb":{}}`, `group a\u001bb was renamed to a-b`},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			files := map[string]string{"policies.json": `{"read":` + allow + `}`, "users.json": `{` + ann + `}`}
+			files[c.member] = c.content
+			m, err := FromMinIO(zipped(t, files), "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			file, _ := encodeAndParse(t, m)
+			if !strings.Contains(string(file), c.want) {
+				t.Errorf("the file does not contain %q:\n%s", c.want, file)
+			}
+			w := newWorld(t)
+			w.env = m.Secrets
+			w.apply(string(file), Options{})
+			if !w.People.HasSecret("ann", "secret-of-ann") {
+				t.Error("user ann does not have the secret key from users.json")
+			}
+		})
+	}
+}
+
+func TestMinIONamesCannotEndAComment(t *testing.T) {
+	for _, lineBreak := range []string{`\n`, `\r`, `\u0085`, `\u2028`, `\u2029`} {
+		id := lineBreak + "alias: added #"
+		m, err := FromMinIO(zipped(t, map[string]string{"svcaccts.json": `{"` + id + `":{"parent":"ann"}}`}), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if file, state := encodeAndParse(t, m); state.Operator.Alias != nil {
+			t.Errorf("the access key ID %s added a setting to the file %q", id, file)
+		}
+	}
+}
+
 func FuzzFromMinIO(f *testing.F) {
-	f.Add(minioFiles["policies.json"], minioFiles["users.json"], minioFiles["svcaccts.json"])
-	f.Add(`{"p":{"Statement":{"Effect":"Deny","Action":"admin:*"}}}`, `{"a/b":{},"a-b":{}}`, `{"x":{"parent":"a/b","sessionPolicy":[]}}`)
-	f.Fuzz(func(t *testing.T, policies, users, accounts string) {
-		m, err := FromMinIO(zipped(t, map[string]string{"policies.json": policies, "users.json": users, "svcaccts.json": accounts, "user_mappings.json": `{"ann":{"policy":"p"}}`}), "root")
-		if err != nil {
-			return
-		}
-		file, err := m.State.Encode("")
-		if err == nil {
-			_, err = Parse(file)
-		}
-		if err != nil {
-			t.Errorf("what was made of it is no state: %v\n%s", err, file)
+	f.Add(minioFiles["policies.json"], minioFiles["users.json"], minioFiles["svcaccts.json"], minioFiles["groups.json"], minioFiles["user_mappings.json"])
+	f.Add(`{"p":{"Statement":{"Effect":"Deny","Action":"admin:*"}}}`, `{"a/b":{},"a-b":{}}`, `{"x":{"parent":"a/b","sessionPolicy":[]}}`,
+		`{"g":{"members":["a/b"]}}`, `{"a/b":{"policy":"p"},"g":{"policy":"p,p"}}`)
+	f.Add(`{"":{"Statement":{"":""}}}`, `{"":{}}`, `{"key":{"parent":"root","secretKey":"secret-of-key","description":"one\n\ttwo\n"}}`, `{"":{}}`, "")
+	f.Fuzz(func(t *testing.T, policies, users, accounts, groups, mappings string) {
+		file := zipped(t, map[string]string{"policies.json": policies, "users.json": users, "svcaccts.json": accounts,
+			"groups.json": groups, "user_mappings.json": mappings, "group_mappings.json": mappings})
+		for _, separate := range []bool{false, true} {
+			if m, err := fromMinIO(file, "root", minioOptions{separate: separate}); err == nil {
+				encodeAndParse(t, m)
+			}
 		}
 	})
 }
