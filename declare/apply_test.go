@@ -361,3 +361,18 @@ func TestAPermissionsBoundaryIsThereFromTheBeginning(t *testing.T) {
 		t.Errorf("changed was\n%s", lines(r))
 	}
 }
+
+func TestNoKeyIsCreatedIfABoundaryPolicyFails(t *testing.T) {
+	const document = "document: {Version: 2012-10-17, Statement: {Effect: Allow, Action: 's3:*', Resource: '*'}}"
+	for _, boundary := range []string{"limits", "arn:aws:iam::{account}:policy/limits"} {
+		w := newWorld(t)
+		w.apply("policies: {limits: {"+document+"}}", Options{})
+		// The narrower version fails, because it names an account that does not exist.
+		narrower := strings.Replace(document, "'*'", "'arn:aws:iam::{account missing}:root'", 1)
+		r := w.try("policies: {limits: {"+narrower+"}}\n"+
+			"users: {ann: {boundary: '"+boundary+"', keys: {KEY1: 'env:BUILD_SECRET'}}}", Options{})
+		if r.Failed == 0 || w.People.HasSecret("KEY1", "a-secret-of-the-build") {
+			t.Errorf("boundary %s: want a failed policy and no access key, got:\n%s", boundary, lines(r))
+		}
+	}
+}

@@ -361,7 +361,12 @@ func (r *run) user(p place, x *User) {
 // dependsOnFailure reports whether a change failed for one of the given policies or groups.
 func (r *run) dependsOnFailure(p place, g *Grants, groups []string) bool {
 	failed := func(kind string) func(string) bool {
-		return func(name string) bool { return r.incomplete[r.thing(p, kind, name)] }
+		return func(name string) bool {
+			if strings.HasPrefix(name, "arn:") && !strings.HasPrefix(name, iam.ProvidedPrefix) {
+				name = name[strings.LastIndex(name, "/")+1:]
+			}
+			return r.incomplete[r.thing(p, kind, name)]
+		}
 	}
 	return slices.ContainsFunc(g.Attached, failed("policy")) || slices.ContainsFunc(groups, failed("group")) ||
 		g.Boundary != nil && failed("policy")(*g.Boundary)
