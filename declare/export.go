@@ -184,6 +184,9 @@ func (e *exporter) grants(g *iam.Grants, boundary string) (x Grants, err error) 
 	slices.Sort(x.Attached)
 	if boundary != "" {
 		x.Boundary = new(e.attached(boundary))
+		if *x.Boundary == none { // In a state file, this name would remove the boundary.
+			*x.Boundary = e.names.show(shownARN(e.People, e.id, boundary))
+		}
 	}
 	for _, p := range g.Inline {
 		d, err := e.document(p.Text)

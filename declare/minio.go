@@ -187,7 +187,7 @@ func (m *minio) convertAll(root string) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.accounts)) {
 		if _, isUser := m.users[id]; isUser {
-			m.note("skipped the service account %s: a user has the same access key", id)
+			m.note("skipped access key %s of a service account: a user has the same access key", id)
 			continue
 		}
 		a := m.accounts[id]

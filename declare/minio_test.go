@@ -165,7 +165,7 @@ func TestIrregularMinIOExportsCanBeApplied(t *testing.T) {
 		{"group without a name", "groups.json", `{"":{"members":["ann"]}}`, "groups: [unnamed]"},
 		{"policy attached twice", "user_mappings.json", `{"ann":{"policy":"read, read"}}`, "policies: [read]"},
 		{"service account with the ID of a user", "svcaccts.json", `{"ann":{"parent":"ann","secretKey":"another-secret"}}`,
-			"skipped the service account ann: a user has the same access key"},
+			"skipped access key ann of a service account: a user has the same access key"},
 		{"control character in a name", "groups.json", `{"a\u001bb":{}}`, `group a\u001bb was renamed to a-b`},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -212,7 +212,7 @@ func (r *reader) provider(name, value *yaml.Node) Provider {
 	r.fields(value, what, map[string]func(*yaml.Node){
 		"tags":        r.tags(&p.Tags),
 		"clients":     func(n *yaml.Node) { p.Clients = r.texts(n, what+": clients") },
-		"thumbprints": func(n *yaml.Node) { p.Thumbprints = r.texts(n, what+": thumbprints") },
+		"thumbprints": func(n *yaml.Node) { p.Thumbprints = r.textsWithRepeats(n, what+": thumbprints") },
 	})
 	return p
 }
@@ -382,7 +382,7 @@ func (r *reader) cors(n *yaml.Node, what string) bucket.CORS {
 	r.items(n, what, func(item *yaml.Node) {
 		var c bucket.CORSRule
 		list := func(name string, to *[]string) func(*yaml.Node) {
-			return func(n *yaml.Node) { *to = r.texts(n, what+": "+name) }
+			return func(n *yaml.Node) { *to = r.textsWithRepeats(n, what+": "+name) }
 		}
 		r.fields(item, what, map[string]func(*yaml.Node){
 			"id":      func(n *yaml.Node) { c.ID = r.text(n, what+": id") },

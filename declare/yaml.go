@@ -192,15 +192,23 @@ func (r *reader) text(n *yaml.Node, what string) string {
 	return n.Value
 }
 
-// texts reads a list of scalars. A single scalar counts as a list of one.
-func (r *reader) texts(n *yaml.Node, what string) []string {
+// texts reads a list of distinct scalars.
+func (r *reader) texts(n *yaml.Node, what string) []string { return r.scalars(n, what, true) }
+
+// textsWithRepeats reads a list in which the S3 or IAM API accepts and stores repeated values.
+func (r *reader) textsWithRepeats(n *yaml.Node, what string) []string {
+	return r.scalars(n, what, false)
+}
+
+// scalars reads a list of scalars. A single scalar counts as a list of one.
+func (r *reader) scalars(n *yaml.Node, what string, distinct bool) []string {
 	if n.Kind == yaml.ScalarNode {
 		return []string{r.text(n, what)}
 	}
 	list := []string{}
 	r.items(n, what, func(item *yaml.Node) {
 		s := r.text(item, what)
-		if slices.Contains(list, s) {
+		if distinct && slices.Contains(list, s) {
 			r.refuse(item, "%s contains %s twice", what, s)
 		}
 		list = append(list, s)

@@ -1,0 +1,55 @@
+package declare
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ostraka/ostraka/auth/iam/iamtest"
+)
+
+// copyThroughExport applies file to a new store, and returns a second store that is created from
+// the export of the first. The export must not change the first store.
+func copyThroughExport(t *testing.T, file string) *world {
+	t.Helper()
+	source, target := newWorld(t), newWorld(t)
+	source.apply(file, Options{})
+	exported := source.export()
+	if strings.Contains(exported, iamtest.Operator) {
+		t.Errorf("the export contains an account ID:\n%s", exported)
+	}
+	if r := source.apply(exported, Options{}); len(r.Changes) > 0 {
+		t.Errorf("the export changed its own store:\n%s", lines(r))
+	}
+	target.apply(exported, Options{})
+	return target
+}
+
+func TestExportKeepsABoundaryNamedNone(t *testing.T) {
+	w := copyThroughExport(t, `
+policies:
+  none: {path: /limits/, document: {Version: 2012-10-17, Statement: {Effect: Deny, Action: '*', Resource: '*'}}}
+users:
+  ann: {boundary: 'arn:aws:iam::{account}:policy/limits/none', policies: [AdministratorAccess]}
+`)
+	boundary, err := w.People.Policies.Get(iamtest.Operator, "none")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if u, err := w.People.Users.Get(iamtest.Operator, "ann"); err != nil || u.Boundary != boundary.ID {
+		t.Errorf("user ann = %+v, %v; want the boundary %s", u, err, boundary.ID)
+	}
+}
+
+func TestExportKeepsRepeatedValues(t *testing.T) {
+	thumbprint := strings.Repeat("ab", 20)
+	thumbprints := "thumbprints: [" + thumbprint + ", " + thumbprint + "]"
+	file := copyThroughExport(t, `
+buckets: {site: {cors: [{origins: ['*'], methods: [GET, GET]}]}}
+oidc-providers: {'https://id.example.net': {`+thumbprints+`}}
+`).export()
+	for _, want := range []string{"methods: [GET, GET]", thumbprints} {
+		if !strings.Contains(file, want) {
+			t.Errorf("the export does not contain %q:\n%s", want, file)
+		}
+	}
+}
