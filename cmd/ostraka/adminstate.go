@@ -124,7 +124,7 @@ confirmation. A bucket that contains objects is never deleted.`,
 	c.Flags().BoolVar(&dry, "dry-run", false, "show the changes without making them")
 	c.Flags().BoolVar(&prune, "prune", false, "delete items that the file does not mention, after confirmation")
 	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation; required with --prune outside a terminal")
-	c.Flags().StringVar(&root, "minio-root", "", "`NAME` of MinIO's root user; its service accounts are imported as users with full access")
+	c.Flags().StringVar(&root, "minio-root", "", "`NAME` of MinIO's root user; its service accounts become keys of an administrator")
 	return jsonFlag(c, &asJSON)
 }
 
@@ -239,7 +239,7 @@ server, so that you can review and edit the result before you apply it.`,
 	}
 	c.Flags().StringVar(&file, "file", "", "write the state to `FILE` instead of standard output")
 	c.Flags().StringVar(&zip, "minio", "", "convert this `ZIP` from \"mc admin cluster iam export\" instead of contacting a server")
-	c.Flags().StringVar(&root, "minio-root", "", "`NAME` of MinIO's root user; its service accounts are imported as users with full access")
+	c.Flags().StringVar(&root, "minio-root", "", "`NAME` of MinIO's root user; its service accounts become keys of an administrator")
 	c.Flags().StringVar(&secrets, "secrets", "", "write the ZIP's secrets to `FILE` as shell exports, readable only by you")
 	return c
 }
