@@ -240,7 +240,7 @@ func (a accountNames) show(s string) string {
 		return s
 	}
 	name, ok := a.name(m[2])
-	if !ok || strings.ContainsAny(name, "{}") {
+	if !ok || name != a.own && strings.ContainsAny(name, "{}") {
 		return s
 	}
 	kind := "account"

@@ -30,6 +30,10 @@ policies:
   none: {path: /limits/, document: {Version: 2012-10-17, Statement: {Effect: Deny, Action: '*', Resource: '*'}}}
 users:
   ann: {boundary: 'arn:aws:iam::{account}:policy/limits/none', policies: [AdministratorAccess]}
+accounts:
+  'team {a}':
+    policies: {none: {document: {Version: 2012-10-17, Statement: {Effect: Deny, Action: '*', Resource: '*'}}}}
+    users: {bob: {boundary: 'arn:aws:iam::{account}:policy/none'}}
 `)
 	boundary, err := w.People.Policies.Get(iamtest.Operator, "none")
 	if err != nil {
