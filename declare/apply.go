@@ -110,7 +110,7 @@ type run struct {
 	failed map[string]bool // Items that could not be created.
 	remove map[string]bool
 	// incomplete contains the things for which at least one change failed.
-	incomplete map[string]bool
+	incomplete nameSet
 }
 
 // place pairs a declared account with the stored account.
@@ -124,7 +124,7 @@ type place struct {
 // changes made so far. Apply can always be called again.
 func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, error) {
 	r := &run{Store: s, Options: o, ctx: ctx, state: state, report: &Report{DryRun: o.DryRun, Changes: []Change{}}, failed: map[string]bool{}, remove: map[string]bool{}}
-	r.incomplete = map[string]bool{}
+	r.incomplete = nameSet{}
 	for _, thing := range o.Remove {
 		r.remove[thing] = true
 	}
@@ -253,6 +253,12 @@ func (r *run) thing(p place, kind, name string) string {
 	return s
 }
 
+// nameSet is a set of names that ignores case, as IAM does.
+type nameSet map[string]bool
+
+func (s nameSet) add(name string)      { s[strings.ToLower(name)] = true }
+func (s nameSet) has(name string) bool { return s[strings.ToLower(name)] }
+
 // do makes a change and reports whether it succeeded. It skips all changes to an item that could
 // not be created.
 func (r *run) do(line int, thing, change string, f func() error) bool {
@@ -276,7 +282,7 @@ func (r *run) note(line int, thing, change string, err error) {
 	c := Change{Line: line, Thing: thing, Change: change}
 	if err != nil {
 		r.report.Failed++
-		r.incomplete[thing] = true
+		r.incomplete.add(thing)
 		var text string
 		if text, r.gone = explain(err); text == "" {
 			text = "unknown error"

@@ -362,17 +362,33 @@ func TestAPermissionsBoundaryIsThereFromTheBeginning(t *testing.T) {
 	}
 }
 
-func TestNoKeyIsCreatedIfABoundaryPolicyFails(t *testing.T) {
-	const document = "document: {Version: 2012-10-17, Statement: {Effect: Allow, Action: 's3:*', Resource: '*'}}"
-	for _, boundary := range []string{"limits", "arn:aws:iam::{account}:policy/limits"} {
+func TestNoKeyIsCreatedIfAPolicyOfItsUserFails(t *testing.T) {
+	const policy = "policies: {limits: {document: {Version: 2012-10-17, Statement: {Effect: Allow, Action: 's3:*', Resource: '*'}}}}\n"
+	// The update fails, because it names an account that does not exist.
+	update := strings.Replace(policy, "'*'", "'arn:aws:iam::{account missing}:root'", 1)
+	for _, c := range []struct {
+		stored, declared string // fields of the user
+		wantKey          bool
+	}{
+		{declared: "boundary: limits"},
+		{declared: "boundary: 'arn:aws:iam::{account}:policy/limits'"},
+		{declared: "policies: [LIMITS]"},
+		{declared: "groups: [STAFF]"},
+		{stored: "boundary: limits"},
+		{stored: "policies: [limits]"},
+		{stored: "groups: [staff]"},
+		{stored: "policies: [limits]", declared: "policies: [ReadOnlyAccess]", wantKey: true},
+	} {
 		w := newWorld(t)
-		w.apply("policies: {limits: {"+document+"}}", Options{})
-		// The narrower version fails, because it names an account that does not exist.
-		narrower := strings.Replace(document, "'*'", "'arn:aws:iam::{account missing}:root'", 1)
-		r := w.try("policies: {limits: {"+narrower+"}}\n"+
-			"users: {ann: {boundary: '"+boundary+"', keys: {KEY1: 'env:BUILD_SECRET'}}}", Options{})
-		if r.Failed == 0 || w.People.HasSecret("KEY1", "a-secret-of-the-build") {
-			t.Errorf("boundary %s: want a failed policy and no access key, got:\n%s", boundary, lines(r))
+		w.apply(strings.Replace(policy, "limits", "Limits", 1)+"groups: {staff: {policies: [limits]}}\nusers: {ann: {"+c.stored+"}}", Options{})
+		file := update + "users: {ann: {keys: {KEY1: 'env:BUILD_SECRET'}, " + c.declared + "}}"
+		dry := w.try(file, Options{DryRun: true})
+		r := w.try(file, Options{})
+		if got := w.People.HasSecret("KEY1", "a-secret-of-the-build"); got != c.wantKey || r.Failed == 0 {
+			t.Errorf("%+v: key created = %t, after %d failed changes:\n%s", c, got, r.Failed, lines(r))
+		}
+		if lines(dry) != lines(r) {
+			t.Errorf("%+v: the dry run reported\n%swant\n%s", c, lines(dry), lines(r))
 		}
 	}
 }

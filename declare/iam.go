@@ -299,9 +299,6 @@ func (r *run) group(p place, x *Group) {
 	r.setDisabled(h, x.Disabled, is.Disabled, true)
 	r.grants(h, &x.Grants, &is.Grants, "")
 	r.setDisabled(h, x.Disabled, is.Disabled, false)
-	if r.dependsOnFailure(p, &x.Grants, nil) {
-		r.incomplete[h.thing] = true
-	}
 }
 
 // bounded adds the permissions boundary to a create request, so that the entity never exists
@@ -349,27 +346,38 @@ func (r *run) user(p place, x *User) {
 		}
 	}
 	r.principalRateLimit(p, x.Line, h.thing, x.Name, x.RateLimit)
-	if r.dependsOnFailure(p, &x.Grants, x.Groups) {
-		r.incomplete[h.thing] = true
+	if r.dependsOnFailure(p, x.Name) {
+		r.incomplete.add(h.thing)
 	}
 	r.keys(p, h.thing, &x.Name, x.Keys)
-	if !r.incomplete[h.thing] {
+	if !r.incomplete.has(h.thing) {
 		r.setDisabled(h, x.Disabled, is.Disabled, false)
 	}
 }
 
-// dependsOnFailure reports whether a change failed for one of the given policies or groups.
-func (r *run) dependsOnFailure(p place, g *Grants, groups []string) bool {
-	failed := func(kind string) func(string) bool {
-		return func(name string) bool {
-			if strings.HasPrefix(name, "arn:") && !strings.HasPrefix(name, iam.ProvidedPrefix) {
-				name = name[strings.LastIndex(name, "/")+1:]
-			}
-			return r.incomplete[r.thing(p, kind, name)]
-		}
+// dependsOnFailure reports whether a change failed for a policy or group that applies to a user. It
+// reads the stored user, because the file need not list all of these. If the user cannot be read
+// after a failure, it returns true.
+func (r *run) dependsOnFailure(p place, user string) bool {
+	if len(r.incomplete) == 0 {
+		return false
 	}
-	return slices.ContainsFunc(g.Attached, failed("policy")) || slices.ContainsFunc(groups, failed("group")) ||
-		g.Boundary != nil && failed("policy")(*g.Boundary)
+	if r.gone == nil {
+		r.gone = r.Refresh(r.ctx)
+	}
+	u := get(p, &r.People.Users, user)
+	if r.gone != nil || u == nil {
+		return true
+	}
+	policyFailed := func(ref string) bool {
+		m, err := r.People.Policies.ByID(p.is.ID, ref)
+		return err == nil && r.incomplete.has(r.thing(p, "policy", m.Name))
+	}
+	groupFailed := func(id string) bool {
+		g, err := r.People.Groups.ByID(p.is.ID, id)
+		return err == nil && (r.incomplete.has(r.thing(p, "group", g.Name)) || slices.ContainsFunc(g.Attached, policyFailed))
+	}
+	return policyFailed(u.Boundary) || slices.ContainsFunc(u.Attached, policyFailed) || slices.ContainsFunc(u.Groups, groupFailed)
 }
 
 // keys applies the declared access keys of a user, or of the account's root user if user is nil. It
@@ -391,7 +399,7 @@ func (r *run) keys(p place, thing string, user *string, want []Key) {
 	} else {
 		return // Creating the user failed.
 	}
-	restricted := !r.incomplete[thing]
+	restricted := !r.incomplete.has(thing)
 	for _, k := range want {
 		if err := iam.CheckKeyID(k.ID); err != nil || r.IsRootKey != nil && r.IsRootKey(k.ID) {
 			why := "it is one of the deployment's root keys"
