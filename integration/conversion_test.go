@@ -93,9 +93,21 @@ func (s *server) failsToStart(parts ...string) {
 
 // minioFiles describes the files in the server's directories that are not Ostraka's.
 func (s *server) minioFiles(t *testing.T) map[string][sha256.Size]byte {
-	files := fileDigests(t, s.dirs)
-	maps.DeleteFunc(files, func(path string, _ [sha256.Size]byte) bool { return strings.Contains(path, "/.ostraka") })
-	return files
+	t.Helper()
+	var paths []string
+	for _, dir := range s.dirs {
+		entries, err := os.ReadDir(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, entry := range entries {
+			// A running server can delete its own files during a walk, so they must not be read.
+			if !strings.HasPrefix(entry.Name(), ".ostraka") {
+				paths = append(paths, filepath.Join(dir, entry.Name()))
+			}
+		}
+	}
+	return fileDigests(t, paths)
 }
 
 // contents describes the identities, bucket settings, versions, attributes and data of a server, in a
