@@ -548,6 +548,25 @@ func TestStartedCheckIsReportedAndFollowed(t *testing.T) {
 	}
 }
 
+func TestHealStartWaitsForItsOwnCheck(t *testing.T) {
+	status := func(state string, started, seconds int64) admin.HealStatus {
+		job := admin.Job{Kind: "check", State: state, Begun: new(time.Unix(started, 0))}
+		if state == "done" {
+			job.Ended = new(time.Unix(started+seconds, 0))
+		}
+		return admin.HealStatus{State: "healthy", Jobs: []admin.Job{job}}
+	}
+	// The third response falls between the earlier check and the requested one.
+	earlier := status("running", 100, 0)
+	h := httptest.NewServer(&scripted{next: map[string][]any{"drives": {admin.DriveList{}}, "heal/start": {earlier},
+		"heal": {earlier, earlier, status("done", 100, 9), status("running", 200, 0), status("done", 200, 3)}}})
+	defer h.Close()
+	code, out, stderr := adminAt(t, h.URL, process{}, "heal", "start", "--watch")
+	if code != 0 || !strings.Contains(out, "took 3.0s") {
+		t.Errorf("code %d, want 0 and the result of the check that took 3 seconds:\n%s%s", code, out, stderr)
+	}
+}
+
 func TestWithJSONAFailureIsAnObjectOnStderr(t *testing.T) {
 	script := &scripted{next: map[string][]any{"drives/quarantine": {admin.DriveAnswer{DryRun: true, Refused: "data <would be> away"}}, "heal": {http.StatusServiceUnavailable}}}
 	h := httptest.NewServer(script)

@@ -233,14 +233,14 @@ func (f *follower) replacement(ctx context.Context, r admin.Replacement) error {
 
 // begun detects, from successive heal status responses, whether a requested check has started.
 type begun struct {
-	former []time.Time // Start times of checks that had already finished.
+	former []time.Time // Start times of checks that were already running or finished.
 	seen   bool
 }
 
-// before records the checks that finished before the new one was requested.
+// before records the checks that started before the new one was requested.
 func (b *begun) before(h *admin.HealStatus) {
 	for _, j := range h.Jobs {
-		if j.Kind == "check" && j.State == "done" && j.Begun != nil {
+		if j.Kind == "check" && j.Begun != nil {
 			b.former = append(b.former, *j.Begun)
 		}
 	}
@@ -250,7 +250,7 @@ func (b *begun) before(h *admin.HealStatus) {
 func (b *begun) look(h *admin.HealStatus) bool {
 	for _, j := range h.Jobs {
 		former := func(at time.Time) bool { return j.Begun != nil && j.Begun.Equal(at) }
-		b.seen = b.seen || j.Kind == "check" && (j.State != "done" || !slices.ContainsFunc(b.former, former))
+		b.seen = b.seen || j.Kind == "check" && !slices.ContainsFunc(b.former, former)
 	}
 	return b.seen
 }
@@ -259,7 +259,7 @@ func (b *begun) look(h *admin.HealStatus) bool {
 // check to start.
 func (f *follower) work(ctx context.Context, check *begun) error {
 	var h admin.HealStatus
-	asked := time.Now()
+	idleSince := time.Now()
 	err := f.follow(ctx, healContinues, func(ctx context.Context) (bool, error) {
 		h = admin.HealStatus{}
 		if err := f.poll(ctx, "heal", f.node, &h); err != nil {
@@ -275,7 +275,10 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 				todo = append(todo, j)
 			}
 		}
-		if check != nil && !check.look(&h) && len(todo) == 0 && time.Since(asked) >= f.giveUp {
+		if len(todo) > 0 { // The requested check may have to wait for these jobs.
+			idleSince = time.Now()
+		}
+		if check != nil && !check.look(&h) && len(todo) == 0 && time.Since(idleSince) >= f.giveUp {
 			return false, errs.E("admin", errs.Internal, "the integrity check did not start; see the server log")
 		}
 		waiting := check != nil && !check.seen
