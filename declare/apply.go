@@ -1,6 +1,7 @@
 package declare
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -180,13 +181,18 @@ func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, er
 // each calls f for each account, refreshing the store's cache before each call.
 func each(r *run, places []place, f func(place)) {
 	for _, p := range places {
-		if r.gone == nil {
-			r.gone = r.Refresh(r.ctx)
-		}
-		if r.gone == nil {
+		if r.refresh() {
 			f(p)
 		}
 	}
+}
+
+// refresh updates the store's cache, and reports whether the store is still available.
+func (r *run) refresh() bool {
+	if r.gone == nil {
+		r.gone = r.Refresh(r.ctx)
+	}
+	return r.gone == nil
 }
 
 func eachOf[T any](r *run, list []T, f func(*T)) {
@@ -234,6 +240,10 @@ func (r *run) open(p place, open bool) {
 	if p.Closed == nil || *p.Closed == open || open == p.is.Closed.IsZero() {
 		return
 	}
+	if open && r.accountIncomplete(p) {
+		r.withhold(p.Line, "account "+p.Name, "the account stays closed")
+		return
+	}
 	change, do := "close", r.People.CloseAccount
 	if open {
 		change, do = "open", r.People.OpenAccount
@@ -252,12 +262,6 @@ func (r *run) thing(p place, kind, name string) string {
 	}
 	return s
 }
-
-// nameSet is a set of names that ignores case, as IAM does.
-type nameSet map[string]bool
-
-func (s nameSet) add(name string)      { s[strings.ToLower(name)] = true }
-func (s nameSet) has(name string) bool { return s[strings.ToLower(name)] }
 
 // do makes a change and reports whether it succeeded. It skips all changes to an item that could
 // not be created.
@@ -283,11 +287,8 @@ func (r *run) note(line int, thing, change string, err error) {
 	if err != nil {
 		r.report.Failed++
 		r.incomplete.add(thing)
-		var text string
-		if text, r.gone = explain(err); text == "" {
-			text = "unknown error"
-		}
-		c.Error = text
+		text, gone := explain(err)
+		c.Error, r.gone = cmp.Or(text, "unknown error"), cmp.Or(r.gone, gone)
 	}
 	r.report.Changes = append(r.report.Changes, c)
 }

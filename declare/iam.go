@@ -298,6 +298,7 @@ func (r *run) group(p place, x *Group) {
 	}
 	r.setDisabled(h, x.Disabled, is.Disabled, true)
 	r.grants(h, &x.Grants, &is.Grants, "")
+	r.markIncomplete(h, r.groupIncomplete)
 	r.setDisabled(h, x.Disabled, is.Disabled, false)
 }
 
@@ -346,38 +347,9 @@ func (r *run) user(p place, x *User) {
 		}
 	}
 	r.principalRateLimit(p, x.Line, h.thing, x.Name, x.RateLimit)
-	if r.dependsOnFailure(p, x.Name) {
-		r.incomplete.add(h.thing)
-	}
+	r.markIncomplete(h, r.userIncomplete)
 	r.keys(p, h.thing, &x.Name, x.Keys)
-	if !r.incomplete.has(h.thing) {
-		r.setDisabled(h, x.Disabled, is.Disabled, false)
-	}
-}
-
-// dependsOnFailure reports whether a change failed for a policy or group that applies to a user. It
-// reads the stored user, because the file need not list all of these. If the user cannot be read
-// after a failure, it returns true.
-func (r *run) dependsOnFailure(p place, user string) bool {
-	if len(r.incomplete) == 0 {
-		return false
-	}
-	if r.gone == nil {
-		r.gone = r.Refresh(r.ctx)
-	}
-	u := get(p, &r.People.Users, user)
-	if r.gone != nil || u == nil {
-		return true
-	}
-	policyFailed := func(ref string) bool {
-		m, err := r.People.Policies.ByID(p.is.ID, ref)
-		return err == nil && r.incomplete.has(r.thing(p, "policy", m.Name))
-	}
-	groupFailed := func(id string) bool {
-		g, err := r.People.Groups.ByID(p.is.ID, id)
-		return err == nil && (r.incomplete.has(r.thing(p, "group", g.Name)) || slices.ContainsFunc(g.Attached, policyFailed))
-	}
-	return policyFailed(u.Boundary) || slices.ContainsFunc(u.Attached, policyFailed) || slices.ContainsFunc(u.Groups, groupFailed)
+	r.setDisabled(h, x.Disabled, is.Disabled, false)
 }
 
 // keys applies the declared access keys of a user, or of the account's root user if user is nil. It
@@ -387,10 +359,8 @@ func (r *run) keys(p place, thing string, user *string, want []Key) {
 		return
 	}
 	id, have := "", []iam.AccessKey(nil)
-	if user != nil {
-		if r.gone = r.Refresh(r.ctx); r.gone != nil { // The user may be new.
-			return
-		}
+	if user != nil && !r.refresh() { // The user may be new.
+		return
 	}
 	if user == nil {
 		have = p.is.Keys
@@ -491,8 +461,16 @@ func (r *run) trust(p place, x *Role) {
 	if !ok {
 		return
 	}
-	if is := get(p, &r.People.Roles, x.Name); is != nil && meaning(is.TrustText(r.People.NameNow)) == meaning(text) {
-		return
+	if is := get(p, &r.People.Roles, x.Name); is != nil {
+		stored := meaning(is.TrustText(r.People.NameNow))
+		if stored == meaning(text) {
+			return
+		}
+		// Later updates are never withheld, because they may revoke access.
+		if stored == meaning(nobodyYet) && r.roleIncomplete(p, x.Name) {
+			r.withhold(x.Trust.Line, thing, "the role cannot be assumed yet")
+			return
+		}
 	}
 	r.iam(p, x.Trust.Line, thing, "set the trust policy", "UpdateAssumeRolePolicy", "RoleName", x.Name, "PolicyDocument", text)
 }

@@ -3,6 +3,7 @@ package declare
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -73,6 +74,10 @@ func (s *Store) checkMinIOIdentities() error {
 // Callers disable before they change permissions and enable afterwards.
 func (r *run) setDisabled(h holder, want *bool, is, disabled bool) {
 	if want == nil || *want != disabled || is == disabled {
+		return
+	}
+	if !disabled && r.incomplete.has(h.thing) {
+		r.withhold(h.line, h.thing, "the "+strings.ToLower(h.kind)+" stays disabled")
 		return
 	}
 	change := map[bool]string{true: "disable", false: "enable"}[disabled]

@@ -1,0 +1,74 @@
+package declare
+
+import (
+	"slices"
+	"strings"
+)
+
+// Apply activates an access key, user, group, role or account only if its permissions were applied
+// completely. The checks read the stored entity, because the file need not list all of its policies
+// and groups. After a failure, an entity that cannot be read counts as incomplete.
+
+// nameSet is a set of item names from run.thing. It ignores the case of the last word, which is the
+// name of an IAM entity. Account names are case-sensitive.
+type nameSet map[string]bool
+
+func (s nameSet) add(name string)      { s[lowerLastWord(name)] = true }
+func (s nameSet) has(name string) bool { return s[lowerLastWord(name)] }
+
+func lowerLastWord(s string) string {
+	i := strings.LastIndexByte(s, ' ') + 1
+	return s[:i] + strings.ToLower(s[i:])
+}
+
+// policyIncomplete reports whether a change failed for one of the managed policies.
+func (r *run) policyIncomplete(p place, refs ...string) bool {
+	return slices.ContainsFunc(refs, func(ref string) bool {
+		m, err := r.People.Policies.ByID(p.is.ID, ref)
+		return err == nil && r.incomplete.has(r.thing(p, "policy", m.Name))
+	})
+}
+
+// groupIncomplete reports whether a change failed for a group or one of its policies.
+func (r *run) groupIncomplete(p place, name string) bool {
+	g := get(p, &r.People.Groups, name)
+	return g == nil || r.incomplete.has(r.thing(p, "group", name)) || r.policyIncomplete(p, g.Attached...)
+}
+
+// userIncomplete reports whether a change failed for a user or one of its policies or groups.
+func (r *run) userIncomplete(p place, name string) bool {
+	u := get(p, &r.People.Users, name)
+	return u == nil || r.incomplete.has(r.thing(p, "user", name)) ||
+		r.policyIncomplete(p, u.Boundary) || r.policyIncomplete(p, u.Attached...) ||
+		slices.ContainsFunc(u.Groups, func(id string) bool {
+			g, err := r.People.Groups.ByID(p.is.ID, id)
+			return err == nil && r.groupIncomplete(p, g.Name)
+		})
+}
+
+// roleIncomplete reports whether a change failed for a role or one of its policies.
+func (r *run) roleIncomplete(p place, name string) bool {
+	x := get(p, &r.People.Roles, name)
+	return x == nil || r.incomplete.has(r.thing(p, "role", name)) ||
+		r.policyIncomplete(p, x.Boundary) || r.policyIncomplete(p, x.Attached...)
+}
+
+// accountIncomplete reports whether a change failed for an item of an account.
+func (r *run) accountIncomplete(p place) bool {
+	prefix := r.thing(p, "", "")
+	return slices.ContainsFunc(r.report.Changes, func(c Change) bool { return c.Error != "" && strings.HasPrefix(c.Thing, prefix) })
+}
+
+// markIncomplete records a user or group as incomplete if the given check says so.
+func (r *run) markIncomplete(h holder, incomplete func(place, string) bool) {
+	if len(r.incomplete) > 0 && r.refresh() && incomplete(h.place, h.name) {
+		r.incomplete.add(h.thing)
+	}
+}
+
+// withhold reports that an item was not activated. result describes the state in which it stays.
+func (r *run) withhold(line int, thing, result string) {
+	if r.gone == nil {
+		r.refuse(line, thing, result+", because a change that it depends on failed; correct that failure, then apply the file again")
+	}
+}
