@@ -279,7 +279,7 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 			idleSince = time.Now()
 		}
 		if check != nil && !check.look(&h) && len(todo) == 0 && time.Since(idleSince) >= f.giveUp {
-			return false, errs.E("admin", errs.Internal, "the integrity check did not start; see the server log")
+			return false, errs.E("admin", errs.Internal, "the integrity check did not start; see the server log, and run the command again")
 		}
 		waiting := check != nil && !check.seen
 		behind := f.catchUp && drives.Redundancy.Behind > 0 && h.State != "degraded"

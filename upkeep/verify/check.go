@@ -87,6 +87,8 @@ func NewCheck(driveCatchUp *heal.Returned, coordinatorLink Checks, interval time
 // checkState is the state of the check, stored on every local drive.
 type checkState struct {
 	Serial uint64 // incremented on each save; the copy with the highest value wins
+	// Queued is true if a requested check has yet to start. Older releases ignore it.
+	Queued bool `json:",omitempty"`
 	// The running check, if Begun is not zero.
 	Begun  time.Time
 	Light  bool // shards are checked for presence only
@@ -160,17 +162,17 @@ func (c *Check) loadState(ctx context.Context) error {
 	return nil
 }
 
-// saveState saves the state on the local drives. In a cluster, the state at the start and at the
-// end of a check is saved on all online drives instead. saveState succeeds if at least one drive
-// has stored the state.
+// saveState saves the state on the local drives. In a cluster, it uses all online drives instead
+// when a check is queued, starts or ends. It succeeds if at least one drive has stored the state.
 func (c *Check) saveState(ctx context.Context) error {
 	state := &c.state
 	state.Serial++
 	if c.Checks == nil {
 		state.Lost, state.WrittenOff = c.lostRecords.Cursors()
 	}
-	drives := c.Local()
-	if state.After == nil {
+	drives, wasQueued := c.Local(), state.Queued
+	state.Queued = wasQueued || c.checkInvalidations.Wanted()
+	if state.After == nil || state.Queued != wasQueued {
 		drives = c.checkStateDrives()
 	}
 	drivesWritten := 0
@@ -183,6 +185,7 @@ func (c *Check) saveState(ctx context.Context) error {
 		drivesWritten++
 	}
 	if drivesWritten == 0 {
+		state.Queued = wasQueued
 		return errors.Join(append(failures,
 			errs.E("verify.saveState", errs.Unavailable,
 				"failed to save the integrity check's progress: no drive could store it"))...)
@@ -239,12 +242,19 @@ func (c *Check) Work(ctx context.Context) error {
 		return err
 	}
 	c.refreshCoverage(ctx)
+	if state.Queued && !c.checkInvalidations.Wanted() { // An earlier process received the request.
+		c.checkInvalidations.StartCheck()
+	}
 	if reason := c.reasonToCheck(); reason != notDue && (state.Begun.IsZero() || state.Light && reason == dueRequested) {
 		c.startCheck(ctx, reason)
 		if err := c.saveState(ctx); err != nil {
 			return err
 		}
 		c.updateStatus(health.JobRunning, nil)
+	} else if reason == dueRequested && !state.Queued {
+		if err := c.saveState(ctx); err != nil {
+			return err
+		}
 	}
 	if c.RequestsSaved != nil {
 		c.RequestsSaved(ctx)

@@ -157,6 +157,34 @@ func TestCheckResumesAfterRestartAndWaitsForDrives(t *testing.T) {
 	}
 }
 
+func TestQueuedCheckSurvivesRestart(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	w.Fill(3)
+	w.Heal()
+	w.Healer.Configure(health.Settings{Paused: true})
+	for range 2 { // The second request waits for the first check.
+		w.Healer.StartCheck()
+		w.Check()
+	}
+	restartAndCheck := func() health.Status {
+		w.Pass(time.Second)
+		w.Reborn()
+		w.Healer.Configure(health.Settings{})
+		w.Heal()
+		w.Check()
+		return w.Check()
+	}
+	requested := w.Clock.Now()
+	started := restartAndCheck().VerifiedFrom
+	if !started.After(requested) {
+		t.Fatalf("the last check started at %v, want one that started after the restart", started)
+	}
+	if got := restartAndCheck().VerifiedFrom; !got.Equal(started) {
+		t.Errorf("after another restart, a check started at %v, want no new check", got)
+	}
+}
+
 func TestPausedCheckMakesNoProgress(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
