@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Apply activates an access key, user, group, role or account only if its permissions were applied
+// Apply activates an access key, user, group or role only if its permissions were applied
 // completely. The checks read the stored entity, because the file need not list all of its policies
 // and groups. After a failure, an entity that cannot be read counts as incomplete.
 
@@ -51,12 +51,6 @@ func (r *run) roleIncomplete(p place, name string) bool {
 	x := get(p, &r.People.Roles, name)
 	return x == nil || r.incomplete.has(r.thing(p, "role", name)) ||
 		r.policyIncomplete(p, x.Boundary) || r.policyIncomplete(p, x.Attached...)
-}
-
-// accountIncomplete reports whether a change failed for an item of an account.
-func (r *run) accountIncomplete(p place) bool {
-	prefix := r.thing(p, "", "")
-	return slices.ContainsFunc(r.report.Changes, func(c Change) bool { return c.Error != "" && strings.HasPrefix(c.Thing, prefix) })
 }
 
 // markIncomplete records a user or group as incomplete if the given check says so.

@@ -25,8 +25,8 @@ func TestFailedPolicyUpdateWithholdsActivation(t *testing.T) {
 			"group staff: enable", "the group stays disabled"},
 		"new role":               {"", "roles: {ci: {policies: [limits], " + trust + "}}", "role ci: set the trust policy", "the role cannot be assumed"},
 		"new role with boundary": {"", "roles: {ci: {boundary: limits, " + trust + "}}", "role ci: set the trust policy", "the role cannot be assumed"},
-		"account":                {"closed: true", "closed: false", "account lab: open", "the account stays closed"},
 
+		"account":         {"closed: true", "closed: false", "account lab: open", ""},
 		"unrelated group": {"groups: {staff: {disabled: true}}", "groups: {staff: {disabled: false}}", "group staff: enable", ""},
 		"unrelated role":  {"", "roles: {ci: {" + trust + "}}", "role ci: set the trust policy", ""},
 		"disabling":       {"users: {ann: {policies: [limits]}}", "users: {ann: {disabled: true}}", "user ann: disable", ""},
@@ -55,11 +55,10 @@ func TestFailedPolicyUpdateWithholdsActivation(t *testing.T) {
 
 func TestFailureDoesNotAffectAnAccountWithASimilarName(t *testing.T) {
 	w := newWorld(t)
-	w.apply("accounts: {lab: {closed: true}}", Options{})
-	r := w.try("accounts: {Lab: {users: {ann: {policies: [missing]}}}, lab2: {"+failingPolicy+"}, "+
-		"lab: {closed: false, users: {ann: {keys: {KEY1: 'env:BUILD_SECRET'}}}}}", Options{})
-	if r.Failed != 2 || !w.People.HasSecret("KEY1", "a-secret-of-the-build") {
-		t.Errorf("want two failures, and none in the account lab; got\n%s", lines(r))
+	r := w.try("accounts: {Lab: {users: {ann: {policies: [missing]}}}, "+
+		"lab: {users: {ann: {keys: {KEY1: 'env:BUILD_SECRET'}}}}}", Options{})
+	if r.Failed != 1 || !w.People.HasSecret("KEY1", "a-secret-of-the-build") {
+		t.Errorf("want only the failure in the account Lab; got\n%s", lines(r))
 	}
 }
 
