@@ -68,8 +68,11 @@ func healStartCommand(p process, e *endpoint) *cobra.Command {
 		Use:   "start",
 		Short: "Start a full integrity check of all objects, drives and checksums",
 		Long: `Starts a full integrity check. If another check is in progress, the new one starts after it. The
-check reads all data. It runs on the server and resumes after a restart. With --watch, the command
-waits for the result and uses the exit codes of "ostraka admin heal status --watch".`,
+check reads all data. It runs on the server and resumes after a restart. The server saves the
+request in the background, so repeat the command if the server restarts immediately after it.
+
+With --watch, the command waits for the result and uses the exit codes of
+"ostraka admin heal status --watch".`,
 		Example: `  ostraka admin heal start
   ostraka admin heal start --watch`,
 		Args: exactly(0, "start takes no argument"),
