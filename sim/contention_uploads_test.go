@@ -302,12 +302,7 @@ func (r *racer) complete(u *racedUpload, cond condition) {
 		then, now := s.upload(u).since, s.content()
 		return cond != condition{} && then != now && (!surely || then.serial != 0 || now.serial != 0)
 	}
-	q.mayCommit("fix the list", func(s *keyState) []keyState {
-		if invalid(s.upload(u), true) {
-			return nil
-		}
-		return s.advance(u, uploadOpen, uploadCompleting, func(x *uploadState) { x.parts = parts })
-	})
+	q.mayFixList(u, parts, func(x uploadState) bool { return !invalid(x, true) })
 	if q.err == nil || q.interrupted() {
 		q.mayCommit("commit the version", func(s *keyState) (list []keyState) {
 			if s.upload(u).parts != parts || len(cond.rejectWrite(s)) > 0 || written(s, true) {
@@ -336,6 +331,20 @@ func (r *racer) complete(u *racedUpload, cond condition) {
 		default:
 			return rejectIf(!x.is(uploadCompleted) || x.parts != parts || forgotten, object.ErrNoSuchUpload)
 		}
+	})
+}
+
+// mayFixList allows a completion to fix the list of parts if the list is valid. A completion that is
+// rejected for an invalid part must leave the upload open, so that the client can correct the list.
+func (r *request) mayFixList(u *racedUpload, parts partList, valid func(uploadState) bool) {
+	if x, _ := r.rejected(); x.reason == object.ErrInvalidPart {
+		return
+	}
+	r.mayCommit("fix the list", func(s *keyState) []keyState {
+		if !valid(s.upload(u)) {
+			return nil
+		}
+		return s.advance(u, uploadOpen, uploadCompleting, func(x *uploadState) { x.parts = parts })
 	})
 }
 
@@ -384,6 +393,33 @@ func TestListingMayShowAnUploadUntilItsCompletionReturns(t *testing.T) {
 		u := &racedUpload{closedAt: c.closedAt}
 		if got := u.allowsListing(uploadState{status: c.status}, listingStart, c.shown); got != c.want {
 			t.Errorf("%s: allowsListing() = %v, want %v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestCompletionWithAnInvalidPartLeavesTheUploadOpen(t *testing.T) {
+	for _, c := range []struct {
+		reason  *object.Reason
+		between int // the number of concurrent steps before the status is observed
+		status  uploadStatus
+		want    bool
+	}{
+		{object.ErrInvalidPart, 0, uploadCompleting, false},
+		{object.ErrInvalidPart, 18, uploadOpen, true}, // A wrong guess would use up the search budget.
+		{object.ErrPrecondition, 0, uploadCompleting, true},
+		{object.ErrPrecondition, 0, uploadOpen, true},
+	} {
+		k := &racedKey{b: &racedBucket{c: new(contention)}}
+		u := &racedUpload{k: k, id: "upload"}
+		at := func(call int64, err error) *request { return &request{k: k, call: call, ret: call + 1, err: err} }
+		at(1, nil).commit("", func(s *keyState) []keyState { return s.advance(u, uploadAbsent, uploadOpen, nil) })
+		at(3, &object.Failure{Reason: c.reason}).mayFixList(u, partList{"part"}, func(uploadState) bool { return true })
+		for range c.between {
+			at(5, nil).commit("", func(s *keyState) []keyState { return []keyState{*s} })
+		}
+		at(7, nil).observe("", func(s *keyState) bool { return s.upload(u).is(c.status) })
+		if err := linearize(k.steps); (err == nil) != c.want {
+			t.Errorf("status %q after %v: got %v, want linearizable = %v", c.status, c.reason, err, c.want)
 		}
 	}
 }
