@@ -39,6 +39,9 @@ type search struct {
 	visited map[string]bool
 	// If earlyFirst is true, the search tries early steps as soon as their requests have started.
 	earlyFirst bool
+	// missed holds the indexes of the steps that an earlier search postponed until they had become
+	// impossible. This search tries them as soon as their requests have started.
+	missed []int
 
 	// the position that explains the most steps, for the report
 	most      int
@@ -47,27 +50,43 @@ type search struct {
 }
 
 // linearize returns an error unless the steps can be ordered so that each is possible. A wrong guess
-// about an early step can use up the budget, so a second search starts with the opposite guess.
+// about a slow request or an early step can use up the budget, so further searches start with the
+// opposite guess.
 func linearize(steps []step) error {
 	steps = slices.Clone(steps)
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.call, b.call) })
 	var s *search
 	for _, earlyFirst := range []bool{false, true} {
-		s = &search{steps: steps, visited: map[string]bool{}, earlyFirst: earlyFirst, most: -1}
-		if s.from(make([]byte, len(steps)), keyState{}) {
-			return nil
-		}
-		if len(s.visited) < searchBudget {
-			return fmt.Errorf("is not linearizable:\n%s", s.report())
+		var missed []int
+		for range 3 {
+			s = &search{steps: steps, visited: map[string]bool{}, earlyFirst: earlyFirst, missed: missed, most: -1}
+			if s.from(make([]byte, len(steps)), keyState{}) {
+				return nil
+			}
+			if len(s.visited) < searchBudget {
+				return fmt.Errorf("is not linearizable:\n%s", s.report())
+			}
+			if missed = slices.Concat(missed, s.newlyMissed()); len(missed) == len(s.missed) {
+				break
+			}
 		}
 	}
 	return fmt.Errorf("has no linearization within the budget of the search:\n%s", s.report())
 }
 
+// newlyMissed returns the required changes that are pending but impossible at the furthest position.
+func (s *search) newlyMissed() []int {
+	pending, _ := s.candidates(s.mostDone)
+	return slices.DeleteFunc(pending, func(i int) bool {
+		x := &s.steps[i]
+		return x.apply == nil || x.optional || x.ret == forever || slices.Contains(s.missed, i) || len(x.apply(&s.mostState)) > 0
+	})
+}
+
 // likelyTime orders the steps that the search tries. Requests usually take effect in the order in
 // which they return.
 func (s *search) likelyTime(i int) int64 {
-	if s.earlyFirst && s.steps[i].early {
+	if s.earlyFirst && s.steps[i].early || slices.Contains(s.missed, i) {
 		return s.steps[i].call
 	}
 	return s.steps[i].ret
@@ -208,6 +227,26 @@ func TestLinearizeRevisesAGuessAboutAnEarlyStep(t *testing.T) {
 		steps = append(steps, change(5, 6, func(writes int) int { return writes }))
 	}
 	steps = append(steps, step{call: 7, ret: 8, holds: func(s *keyState) bool { return s.writes == 2 }})
+	if err := linearize(steps); err != nil {
+		t.Error(err)
+	}
+}
+
+// The slow request is possible only before the write, but it returns last. The 18 steps in between
+// have more orders than the budget allows.
+func TestLinearizeRevisesAGuessAboutASlowRequest(t *testing.T) {
+	steps := []step{
+		{call: 1, ret: 9, apply: func(s *keyState) []keyState {
+			if s.writes > 0 {
+				return nil
+			}
+			return []keyState{*s}
+		}},
+		{call: 2, ret: 3, apply: func(*keyState) []keyState { return []keyState{{writes: 1}} }},
+	}
+	for range 18 {
+		steps = append(steps, step{call: 5, ret: 6, apply: func(s *keyState) []keyState { return []keyState{*s} }})
+	}
 	if err := linearize(steps); err != nil {
 		t.Error(err)
 	}
