@@ -413,9 +413,9 @@ func (r *run) keys(p place, thing string, user *string, want []Key) {
 	}
 }
 
-// nobodyYet is the initial trust policy of a new role. It denies everyone until the principals in
+// denyAllTrust is the initial trust policy of a new role. It denies everyone until the principals in
 // the declared trust policy exist.
-const nobodyYet = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"sts:AssumeRole"}]}`
+const denyAllTrust = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"sts:AssumeRole"}]}`
 
 func (r *run) role(p place, x *Role) {
 	h := holder{p, x.Line, "Role", x.Name, r.thing(p, "role", x.Name)}
@@ -427,7 +427,7 @@ func (r *run) role(p place, x *Role) {
 			r.failed[h.thing] = true
 			return
 		}
-		form := given(given(append(h.on(), "AssumeRolePolicyDocument", nobodyYet), "Path", x.Path), "Description", x.Description)
+		form := given(given(append(h.on(), "AssumeRolePolicyDocument", denyAllTrust), "Path", x.Path), "Description", x.Description)
 		if x.MaxSession != nil {
 			form = append(form, "MaxSessionDuration", strconv.Itoa(int(*x.MaxSession/time.Second)))
 		}
@@ -467,7 +467,7 @@ func (r *run) trust(p place, x *Role) {
 			return
 		}
 		// Later updates are never withheld, because they may revoke access.
-		if stored == meaning(nobodyYet) && r.roleIncomplete(p, x.Name) {
+		if stored == meaning(denyAllTrust) && r.roleIncomplete(p, x.Name) {
 			r.withhold(x.Trust.Line, thing, "the role cannot be assumed yet")
 			return
 		}
