@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"slices"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -90,9 +91,20 @@ type keyVersion struct {
 
 // keyState is the state of a key. Its methods return new states and modify none.
 type keyState struct {
-	versions []keyVersion // newest first
-	writes   int          // number of versions that were ever created
-	uploads  []uploadState
+	versions []keyVersion  // newest first
+	writes   int           // number of versions that were ever created
+	uploads  []uploadState // sorted by ID
+}
+
+// addTo adds every field of the state to a hash.
+func (s *keyState) addTo(h *maphash.Hash) {
+	maphash.WriteComparable(h, [2]int{s.writes, len(s.versions)})
+	for _, v := range s.versions {
+		maphash.WriteComparable(h, v)
+	}
+	for _, u := range s.uploads {
+		maphash.WriteComparable(h, u)
+	}
 }
 
 // find returns the index of the version with the given ID, or -1. A nil ID selects the current version.
@@ -221,12 +233,15 @@ func (r *request) interrupted() bool {
 }
 
 func (r *request) add(what string, x step) {
-	x.text, x.call, x.early = r.text, r.call, what == readsKey
+	x.text, x.call, x.ret = r.text, r.call, r.ret
+	if x.apply != nil && r.uncertain() {
+		x.ret, x.optional = forever, false
+	}
+	if x.optional {
+		what = "may " + what
+	}
 	if what != "" {
 		x.text += ": " + what
-	}
-	if x.ret = r.ret; x.apply != nil && r.uncertain() {
-		x.ret = forever
 	}
 	r.k.b.c.locked(func() { r.k.steps = append(r.k.steps, x) })
 }
@@ -241,11 +256,7 @@ func (r *request) commit(what string, apply func(*keyState) []keyState) {
 
 // mayCommit allows the change to take place.
 func (r *request) mayCommit(what string, apply func(*keyState) []keyState) {
-	if r.uncertain() {
-		r.commit(what, apply)
-		return
-	}
-	r.add("may "+what, step{apply: apply, optional: true})
+	r.add(what, step{apply: apply, optional: true})
 }
 
 // justify requires that the request's rejection, if it has one, is among those that are true at some

@@ -194,10 +194,21 @@ func (k *racedKey) readRecord(ctx context.Context, s *server) *object.Basis {
 		got[i] = storedAttributes(&basis.Versions[i])
 		k.saw(got[i])
 	}
-	q.observe(fmt.Sprintf("%+v", got), func(s *keyState) bool {
-		return slices.EqualFunc(s.versions, got, func(v keyVersion, a attributes) bool { return v.attributes == a })
-	})
+	q.observeVersions(got)
 	return basis
+}
+
+// observeVersions requires that the key has exactly the given versions at some instant of the request.
+func (r *request) observeVersions(got []attributes) {
+	x := step{holds: func(s *keyState) bool {
+		return slices.EqualFunc(s.versions, got, func(v keyVersion, a attributes) bool { return v.attributes == a })
+	}}
+	for _, a := range got {
+		if a.id != object.NullVersion {
+			x.shows = append(x.shows, a.id)
+		}
+	}
+	r.add(fmt.Sprintf("%+v", got), x)
 }
 
 // decide reads the record for a background operation, and lets other requests proceed.
@@ -298,25 +309,23 @@ func (r *request) expired(x *object.Expiry, basis *object.Basis, gone object.Exp
 			})
 		})
 	}
-	record := r.mayCommit
-	switch {
-	case r.err == nil && gone.Locked == 0:
-		record = r.commit
-	case !r.uncertain() && gone.Versions+gone.Markers+gone.Marked == 0:
+	partial := r.err != nil || gone.Locked > 0
+	if partial && !r.uncertain() && gone.Versions+gone.Markers+gone.Marked == 0 {
 		return
 	}
 	for _, seq := range x.Versions {
 		i := indexOfSeq(basis, seq)
-		record(fmt.Sprintf("remove %+v", storedAttributes(&basis.Versions[i])), func(s *keyState) []keyState {
+		was := storedAttributes(&basis.Versions[i])
+		r.add(fmt.Sprintf("remove %+v", was), step{optional: partial, removes: was.id, apply: func(s *keyState) []keyState {
 			at := s.stillDue(basis, i)
 			if at < 0 || s.versions[at].locked(false) || at == 0 && len(s.versions) > 1 {
 				return nil
 			}
 			return []keyState{s.without(at)}
-		})
+		}})
 	}
 	if x.Current {
-		record(fmt.Sprintf("expire %+v", storedAttributes(&basis.Versions[0])), func(s *keyState) (list []keyState) {
+		r.add(fmt.Sprintf("expire %+v", storedAttributes(&basis.Versions[0])), step{optional: partial, apply: func(s *keyState) (list []keyState) {
 			if s.stillDue(basis, 0) < 0 {
 				return nil
 			}
@@ -324,7 +333,7 @@ func (r *request) expired(x *object.Expiry, basis *object.Basis, gone object.Exp
 				list = append(list, r.deleteCurrent(s, mode, rootAccount)...)
 			}
 			return list
-		})
+		}})
 	}
 }
 

@@ -70,11 +70,14 @@ func (s keyState) advance(u *racedUpload, from, to uploadStatus, change func(*up
 	if next.status = to; change != nil {
 		change(&next)
 	}
+	if next.is(uploadCompleted, uploadAborted) {
+		next.since = keyContent{} // It has no further effect, and would keep equivalent states apart.
+	}
 	s.uploads = slices.Clone(s.uploads)
-	if i := slices.IndexFunc(s.uploads, func(x uploadState) bool { return x.id == u.id }); i >= 0 {
+	if i, found := slices.BinarySearchFunc(s.uploads, next, func(a, b uploadState) int { return cmp.Compare(a.id, b.id) }); found {
 		s.uploads[i] = next
 	} else {
-		s.uploads = append(s.uploads, next)
+		s.uploads = slices.Insert(s.uploads, i, next)
 	}
 	return []keyState{s}
 }
@@ -204,7 +207,7 @@ func (r *racer) createUpload(k *racedKey) *racedUpload {
 	if q.justify(condition{}.rejectWrite); q.err != nil {
 		return nil // No client knows the ID, so the upload cannot affect the key.
 	}
-	q.commit(readsKey, func(s *keyState) []keyState {
+	q.commit("reads the key", func(s *keyState) []keyState {
 		return s.advance(u, uploadAbsent, uploadStarting, func(x *uploadState) { x.since = s.content() })
 	})
 	q.commit("opens "+u.id, func(s *keyState) []keyState { return s.advance(u, uploadStarting, uploadOpen, nil) })
