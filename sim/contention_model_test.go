@@ -96,8 +96,9 @@ type keyState struct {
 	uploads  []uploadState // sorted by ID
 }
 
-// addTo adds every field of the state to a hash.
-func (s *keyState) addTo(h *maphash.Hash) {
+// writeHash adds every field of the state to a hash. Without AES instructions, two adjacent empty
+// strings cancel out, so a value must not be able to move past two of them.
+func (s *keyState) writeHash(h *maphash.Hash) {
 	maphash.WriteComparable(h, [2]int{s.writes, len(s.versions)})
 	for _, v := range s.versions {
 		maphash.WriteComparable(h, v)

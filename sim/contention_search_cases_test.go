@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -54,8 +53,8 @@ func TestLinearizeAcceptsOnlyPossibleHistories(t *testing.T) {
 	}
 }
 
-// Only the last read shows the order of the first two steps. The 18 steps in between have more orders
-// than the budget allows.
+// Only the last read shows the order of the first two steps. The 18 steps in between have more
+// orders than the budget allows.
 func TestLinearizeRevisesAGuessAboutAnEarlyStep(t *testing.T) {
 	change := func(call, ret int64, f func(writes int) int) step {
 		return step{call: call, ret: ret, apply: func(s *keyState) []keyState { return []keyState{{writes: f(s.writes)}} }}
@@ -90,8 +89,9 @@ func TestLinearizeRevisesAGuessAboutASlowRequest(t *testing.T) {
 	}
 }
 
-// Two lifecycle jobs expire the same key, and both end with a conflict. Only the slower one includes
-// the oldest versions, and it must remove them before the faster one removes their successor.
+// Two lifecycle jobs expire the same key, and both end with a conflict. Only the slower one
+// includes the oldest versions, and it must remove them before the faster one removes their
+// successor.
 func TestLinearizeOrdersOverlappingExpirations(t *testing.T) {
 	const versions = 14
 	basis, initial := new(object.Basis), keyState{}
@@ -134,7 +134,7 @@ func TestLinearizeOrdersOverlappingExpirations(t *testing.T) {
 }
 
 func TestLinearizeAgreesWithExhaustiveSearch(t *testing.T) {
-	const histories = 2000
+	const histories = 1000
 	accepted := 0
 	for seed := *flagFrom; seed < *flagFrom+histories; seed++ {
 		steps := randomHistory(rand.New(rand.NewPCG(seed, 0)))
@@ -151,32 +151,46 @@ func TestLinearizeAgreesWithExhaustiveSearch(t *testing.T) {
 	}
 }
 
-// randomHistory returns reads and conditional writes of a register with three values.
+// randomHistory returns requests that read, remove and create the versions of a key.
 func randomHistory(rng *rand.Rand) []step {
-	steps := make([]step, 7)
-	times := rng.Perm(2 * len(steps))
-	for i := range steps {
-		x, value, results := &steps[i], rng.IntN(3), []keyState{{writes: rng.IntN(3)}, {writes: rng.IntN(3)}}[:1+rng.IntN(2)]
-		x.call, x.ret = int64(min(times[2*i], times[2*i+1])), int64(max(times[2*i], times[2*i+1]))
-		if rng.IntN(2) == 0 {
-			x.text, x.holds = fmt.Sprint("read ", value), func(s *keyState) bool { return s.writes == value }
-			continue
+	var all []keyVersion
+	for _, id := range []string{object.NullVersion, "b", "a"} {
+		all = append(all, keyVersion{attributes: attributes{versionName: versionName{id: id}}})
+	}
+	k := &racedKey{b: &racedBucket{c: new(contention)}}
+	(&request{k: k, ret: 1}).commit("", func(*keyState) []keyState { return []keyState{{versions: all}} })
+	for times := range slices.Chunk(rng.Perm(10), 2) {
+		r := &request{k: k, call: int64(2 + slices.Min(times)), ret: int64(2 + slices.Max(times))}
+		if rng.IntN(4) == 0 {
+			r.err = errCrashed
 		}
-		x.text = fmt.Sprintf("write one of %v unless the value is %d", results, value)
-		x.apply = func(s *keyState) []keyState {
-			if s.writes == value {
-				return nil
+		switch rng.IntN(5) {
+		case 0, 1:
+			var got []attributes
+			for _, v := range all {
+				if rng.IntN(3) > 0 {
+					got = append(got, v.attributes)
+				}
 			}
-			return slices.Clone(results)
-		}
-		switch rng.IntN(4) {
-		case 0:
-			x.optional = true
-		case 1:
-			x.ret = forever
+			r.observeVersions(got)
+		case 2:
+			r.commit("remove or create the null version", func(s *keyState) []keyState {
+				rest := s.without(s.find(&all[0].id))
+				return []keyState{rest, {versions: slices.Concat(all[:1], rest.versions)}}
+			})
+		default:
+			for range 1 + rng.IntN(2) {
+				id := all[rng.IntN(len(all))].id
+				r.add("remove "+id, step{optional: rng.IntN(2) == 0, removes: id, apply: func(s *keyState) []keyState {
+					if i := s.find(&id); i >= 0 {
+						return []keyState{s.without(i)}
+					}
+					return nil
+				}})
+			}
 		}
 	}
-	return steps
+	return k.steps
 }
 
 // hasLinearization tries every order of the steps, without any of the shortcuts of linearize.

@@ -24,8 +24,9 @@ type step struct {
 	apply func(*keyState) []keyState
 	// optional is true if the step may also leave the state unchanged.
 	optional bool
-	// shows and removes hold version IDs. A removed version never returns, so the search saves time by
-	// not removing it before the observations that show it. shows omits the ID null, which is reused.
+	// shows and removes contain version IDs. A removed version never returns, so the search saves
+	// time by not removing it before the observations that show it. shows omits the null version
+	// ID, which is reused.
 	shows   []string
 	removes string
 }
@@ -51,8 +52,8 @@ type search struct {
 	shownBy map[string][]int // the indexes of the observations that show each version ID
 	hash    maphash.Hash
 	visited map[uint64]bool // A collision could reject a valid history, but not accept an invalid one.
-	// open holds the positions that may have untried successors. Its index is their depth, which is the
-	// number of placed changes. Each list is sorted by descending reach.
+	// open holds the positions that may have untried successors. Its index is their depth, which is
+	// the number of placed changes. Each list is sorted by descending reach.
 	open     [][]*position
 	furthest *position // the first position with the latest deadline
 }
@@ -83,9 +84,9 @@ func newSearch(steps []step) *search {
 
 // run reports whether it has found a linearization.
 //
-// A wrong guess may become visible only many steps later. A depth-first search would try every order
-// of those steps before it revised the guess. This search backtracks to all depths in turn instead:
-// to the deepest in every round, to the second deepest in every second round, and so on.
+// A wrong guess may become visible only many steps later. A depth-first search would try every
+// order of those steps before it revised the guess. This search backtracks to all depths in turn
+// instead: to the deepest in every round, to the second deepest in every second round, and so on.
 func (s *search) run() bool {
 	if s.descend(s.visit(make([]byte, len(s.steps)), keyState{}, -1), 0) {
 		return true
@@ -96,7 +97,7 @@ func (s *search) run() bool {
 			if len(list) == 0 {
 				continue
 			}
-			if rank++; round%rank == 0 && s.descend(s.alternative(depth), depth+1) {
+			if rank++; round%rank == 0 && s.descend(s.tryAlternative(depth), depth+1) {
 				return true
 			}
 		}
@@ -111,7 +112,7 @@ func (s *search) run() bool {
 // a linearization. It stops at a dead end, or at a position that was visited before.
 func (s *search) descend(p *position, depth int) bool {
 	var path []*position
-	for ; p != nil; p, _ = s.successor(p) {
+	for ; p != nil; p, _ = s.visitSuccessor(p) {
 		if p.deadline == forever {
 			return true
 		}
@@ -126,10 +127,11 @@ func (s *search) descend(p *position, depth int) bool {
 	return false
 }
 
-// alternative returns a new successor of a position with the given depth, or nil if there is none.
-func (s *search) alternative(depth int) *position {
+// tryAlternative visits a new successor of a position with the given depth. It returns nil if there
+// is none.
+func (s *search) tryAlternative(depth int) *position {
 	for len(s.open[depth]) > 0 {
-		next, ok := s.successor(s.open[depth][0])
+		next, ok := s.visitSuccessor(s.open[depth][0])
 		if next != nil {
 			return next
 		}
@@ -140,9 +142,9 @@ func (s *search) alternative(depth int) *position {
 	return nil
 }
 
-// successor visits the next untried successor of p. ok is false if there is none. next is nil if
-// the successor was visited before.
-func (s *search) successor(p *position) (next *position, ok bool) {
+// visitSuccessor visits the next untried successor of p. ok is false if there is none. next is nil
+// if the successor was visited before.
+func (s *search) visitSuccessor(p *position) (next *position, ok bool) {
 	for len(p.outcomes) == 0 {
 		if len(p.untried) == 0 {
 			return nil, false
@@ -163,7 +165,8 @@ func (s *search) successor(p *position) (next *position, ok bool) {
 }
 
 // visit places the observations that are true in state, and returns the resulting position, or nil
-// if it was visited before. It modifies done. lastCall identifies the request that made the last change.
+// if it was visited before. It modifies done. lastCall identifies the request that made the last
+// change.
 func (s *search) visit(done []byte, state keyState, lastCall int64) *position {
 	p := &position{done: done, state: state}
 	for placed := true; placed; {
@@ -177,7 +180,7 @@ func (s *search) visit(done []byte, state keyState, lastCall int64) *position {
 	}
 	s.hash.Reset()
 	must(s.hash.Write(done))
-	state.addTo(&s.hash)
+	state.writeHash(&s.hash)
 	sum := s.hash.Sum64()
 	if s.visited[sum] {
 		return nil

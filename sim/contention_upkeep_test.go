@@ -198,7 +198,8 @@ func (k *racedKey) readRecord(ctx context.Context, s *server) *object.Basis {
 	return basis
 }
 
-// observeVersions requires that the key has exactly the given versions at some instant of the request.
+// observeVersions requires that the key has exactly the given versions at some instant of the
+// request.
 func (r *request) observeVersions(got []attributes) {
 	x := step{holds: func(s *keyState) bool {
 		return slices.EqualFunc(s.versions, got, func(v keyVersion, a attributes) bool { return v.attributes == a })

@@ -15,7 +15,7 @@ import (
 )
 
 // This file holds the multipart uploads of the contention simulation. A completion has two steps: it
-// fixes the list of parts, and then commits the version. Any request with the same list can take
+// freezes the list of parts, and then commits the version. Any request with the same list can take
 // either step.
 
 type uploadStatus string
@@ -37,7 +37,7 @@ type partList [2]string
 type uploadState struct {
 	id      string
 	status  uploadStatus
-	parts   partList // the stored parts, or the fixed list once the upload is no longer open
+	parts   partList // the stored parts, or the frozen list once the upload is no longer open
 	since   keyContent
 	version string // the ID of the version that it has created
 }
@@ -305,7 +305,7 @@ func (r *racer) complete(u *racedUpload, cond condition) {
 		then, now := s.upload(u).since, s.content()
 		return cond != condition{} && then != now && (!surely || then.serial != 0 || now.serial != 0)
 	}
-	q.mayFixList(u, parts, func(x uploadState) bool { return !invalid(x, true) })
+	q.mayFreezePartList(u, parts, func(x uploadState) bool { return !invalid(x, true) })
 	if q.err == nil || q.interrupted() {
 		q.mayCommit("commit the version", func(s *keyState) (list []keyState) {
 			if s.upload(u).parts != parts || len(cond.rejectWrite(s)) > 0 || written(s, true) {
@@ -337,13 +337,14 @@ func (r *racer) complete(u *racedUpload, cond condition) {
 	})
 }
 
-// mayFixList allows a completion to fix the list of parts if the list is valid. A completion that is
-// rejected for an invalid part must leave the upload open, so that the client can correct the list.
-func (r *request) mayFixList(u *racedUpload, parts partList, valid func(uploadState) bool) {
+// mayFreezePartList allows a completion to freeze the list of parts if the list is valid. A
+// completion that is rejected for an invalid part must leave the upload open, so that the client
+// can correct the list.
+func (r *request) mayFreezePartList(u *racedUpload, parts partList, valid func(uploadState) bool) {
 	if x, _ := r.rejected(); x.reason == object.ErrInvalidPart {
 		return
 	}
-	r.mayCommit("fix the list", func(s *keyState) []keyState {
+	r.mayCommit("freeze the list", func(s *keyState) []keyState {
 		if !valid(s.upload(u)) {
 			return nil
 		}
@@ -416,7 +417,7 @@ func TestCompletionWithAnInvalidPartLeavesTheUploadOpen(t *testing.T) {
 		u := &racedUpload{k: k, id: "upload"}
 		at := func(call int64, err error) *request { return &request{k: k, call: call, ret: call + 1, err: err} }
 		at(1, nil).commit("", func(s *keyState) []keyState { return s.advance(u, uploadAbsent, uploadOpen, nil) })
-		at(3, &object.Failure{Reason: c.reason}).mayFixList(u, partList{"part"}, func(uploadState) bool { return true })
+		at(3, &object.Failure{Reason: c.reason}).mayFreezePartList(u, partList{"part"}, func(uploadState) bool { return true })
 		for range c.between {
 			at(5, nil).commit("", func(s *keyState) []keyState { return []keyState{*s} })
 		}
