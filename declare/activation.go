@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Apply activates an access key, user, group or role only if its permissions were applied
+// Apply activates an access key, user, group, role or account only if its permissions were applied
 // completely. The checks read the stored entity, because the file need not list all of its policies
 // and groups. After a failure, an entity that cannot be read counts as incomplete.
 
@@ -51,6 +51,20 @@ func (r *run) roleIncomplete(p place, name string) bool {
 	x := get(p, &r.People.Roles, name)
 	return x == nil || r.incomplete.has(r.thing(p, "role", name)) ||
 		r.policyIncomplete(p, x.Boundary) || r.policyIncomplete(p, x.Attached...)
+}
+
+// accountIncomplete reports whether a change failed for a policy, group, user or role of an
+// account. It ignores buckets, because some of their settings can be applied only to an open
+// account.
+func (r *run) accountIncomplete(p place) bool {
+	for thing := range r.incomplete {
+		for _, kind := range []string{"policy", "group", "user", "role"} {
+			if strings.HasPrefix(thing, r.thing(p, kind, "")+" ") {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // markIncomplete records a user or group as incomplete if the given check says so.

@@ -235,10 +235,13 @@ func (r *run) places() (list []place) {
 }
 
 // open opens or closes an account if the file declares that state. Apply closes accounts first and
-// opens them last, so that users do not see the intermediate states. It opens an account even after
-// a failure, because some bucket settings can be applied only to an open account.
+// opens them last, so that users do not see the intermediate states.
 func (r *run) open(p place, open bool) {
 	if p.Closed == nil || *p.Closed == open || open == p.is.Closed.IsZero() {
+		return
+	}
+	if open && r.accountIncomplete(p) {
+		r.withhold(p.Line, "account "+p.Name, "the account stays closed")
 		return
 	}
 	change, do := "close", r.People.CloseAccount
