@@ -70,6 +70,7 @@ func (u *usageTracker) set(mark *bool, to bool) {
 type usageCount struct {
 	gen    byte // distinguishes its rows from those of the other count
 	slices [placement.Slices]sliceUsage
+	loaded bool // all slices have been loaded once; guarded by usageTracker.turn
 	// The whole field is true once all registers have been counted. Until then, the count covers
 	// the registers up to and including the database key in c.after. Both fields are guarded by
 	// Acceptor.fence.

@@ -11,7 +11,7 @@ import (
 )
 
 // countPage is the number of registers counted while writes are blocked, which takes about a
-// millisecond.
+// millisecond unless they have many versions.
 const countPage = 500
 
 // countSome counts up to m.Count registers if a recount is needed. The caller holds a.usage.turn.
@@ -37,8 +37,11 @@ func (a *Acceptor) countSome(ctx context.Context, m *UsageRequest) error {
 				return err
 			}
 		}
-		var err error
-		if whole, err = a.countPage(min(left, countPage)); err != nil {
+		err := a.loadSlices(u.next)
+		if err == nil {
+			whole, err = a.countPage(min(left, countPage))
+		}
+		if err != nil {
 			a.fence.Lock()
 			u.next = nil // the in-memory state may not match the database
 			a.fence.Unlock()
@@ -77,9 +80,32 @@ func (a *Acceptor) allExact() (exact bool, err error) {
 	return true, nil
 }
 
+// loadSlices reads the slices of a recount that resumes after a restart. Without this step,
+// countPage would read them while it blocks all writes to the drive. The caller holds a.usage.turn.
+func (a *Acceptor) loadSlices(c *usageCount) (err error) {
+	if c.loaded {
+		return nil
+	}
+	for slice := range uint16(placement.Slices) {
+		st := &a.keys[a.sliceStripe(slice)]
+		a.fence.RLock()
+		st.mu.Lock()
+		if !c.slices[slice].known {
+			err = a.loadUsage(c, slice)
+		}
+		st.mu.Unlock()
+		a.fence.RUnlock()
+		if err != nil {
+			return err
+		}
+	}
+	c.loaded = true
+	return nil
+}
+
 // beginCount starts a new count alongside the current one.
 func (a *Acceptor) beginCount() error {
-	c := new(usageCount)
+	c := &usageCount{loaded: true}
 	if a.usage.now != nil {
 		c.gen = a.usage.now.gen ^ 1
 	}

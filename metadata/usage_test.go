@@ -345,6 +345,50 @@ func TestBucketFenceDoesNotWaitForUsageToLoad(t *testing.T) {
 	must(t, <-fenced)
 }
 
+// interruptRecount restarts the drive after it has counted one register.
+func (w *usageWorld) interruptRecount() {
+	w.t.Helper()
+	for range 100 {
+		w.step()
+	}
+	w.check(&UsageRequest{Count: 1 << 20}) // Finish any count that the steps have started.
+	_, err := w.a.Usage(w.t.Context(), &UsageRequest{Count: 1, Anew: w.a.usage.ended + 1})
+	must(w.t, err)
+	w.boot()
+	if w.a.usage.next == nil {
+		w.t.Fatal("the drive has no recount to resume")
+	}
+}
+
+func TestResumedRecountLoadsSlicesWithoutBlockingWrites(t *testing.T) {
+	w := newUsageWorld(t)
+	w.interruptRecount()
+	blocking := 0
+	w.a.kv = observedKV{w.kv, func() {
+		if w.a.fence.TryRLock() {
+			w.a.fence.RUnlock()
+		} else {
+			blocking++
+		}
+	}}
+	w.check(&UsageRequest{Count: 1 << 20, Slices: w.slices()})
+	if blocking > len(w.known) {
+		t.Errorf("%d reads blocked all writes, want at most one for each of the %d registers", blocking, len(w.known))
+	}
+}
+
+func TestResumedRecountStartsOverIfARowIsDamaged(t *testing.T) {
+	w := newUsageWorld(t)
+	w.interruptRecount()
+	var b Batch
+	b.Set(usageKey(w.a.usage.next.gen, 7, 0), []byte("damaged"))
+	must(t, w.kv.Apply(&b, true))
+	if _, err := w.a.Usage(t.Context(), &UsageRequest{Count: 1 << 20}); err == nil {
+		t.Fatal("the recount ignored the damaged row")
+	}
+	w.check(&UsageRequest{Count: 1 << 20, Slices: w.slices()})
+}
+
 // An older build, which does not track usage, writes to the drive. After a restart, the drive must
 // detect that its usage counters are out of date and recount.
 func TestWritesByAnOlderBuildTriggerARecount(t *testing.T) {
