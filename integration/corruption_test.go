@@ -504,7 +504,7 @@ func TestRecordStoreDamaged(t *testing.T) {
 
 // TestRecordStoreDamagedWhileRunning flips bytes in one drive's metadata database under load.
 func TestRecordStoreDamagedWhileRunning(t *testing.T) {
-	t.Parallel()
+	parallelUnlessLong(t)
 	ops := int64(200)
 	if *long && !testing.Short() {
 		ops = 3000

@@ -192,7 +192,7 @@ func rejectionLimit() time.Duration {
 // succeed. With two missing, reads succeed and writes are rejected promptly. When the drives
 // return, they catch up on all writes.
 func TestDrivesLostAndReturned(t *testing.T) {
-	t.Parallel()
+	parallelUnlessLong(t)
 	rounds, ops := 1, int64(150)
 	if *long && !testing.Short() {
 		rounds, ops = 6, 1500

@@ -143,6 +143,14 @@ func needLong(t *testing.T, why string) {
 	}
 }
 
+// parallelUnlessLong is t.Parallel for a test that needs most of a core to meet its time limits
+// with -long.
+func parallelUnlessLong(t *testing.T) {
+	if !*long || testing.Short() {
+		t.Parallel()
+	}
+}
+
 // lacking skips a test whose fault this machine cannot inject. With -require-faults, it fails the
 // test instead.
 func lacking(t *testing.T, why string) {

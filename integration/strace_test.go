@@ -174,7 +174,7 @@ func (s *server) comeBack(i int) {
 // the drive, even if the next sync would succeed, and the load continues. After operator
 // intervention, the drive catches up.
 func TestFaultEIOOnOneDrive(t *testing.T) {
-	t.Parallel()
+	parallelUnlessLong(t)
 	ops := int64(80)
 	if *long && !testing.Short() {
 		ops = 800
