@@ -10,11 +10,11 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// countPage is the number of registers counted while writes are blocked, which takes about a
-// millisecond unless they have many versions.
+// countPage is the number of rows counted while writes are blocked, which takes a few milliseconds.
+// A page can exceed this limit, because it includes all versions of its last register.
 const countPage = 500
 
-// countSome counts up to m.Count registers if a recount is needed. The caller holds a.usage.turn.
+// countSome counts about m.Count rows if a recount is needed. The caller holds a.usage.turn.
 //
 // A recount scans the head rows in order, one page at a time. Writes are blocked while a page is
 // counted, and the scan position is stored in the page's batch. A write to a register that was
@@ -125,7 +125,7 @@ func (a *Acceptor) beginCount() error {
 	return nil
 }
 
-// countPage counts more registers, at most the given number. After the last page, the new count
+// countPage counts the next page of about limit rows. After the last page, the new count
 // replaces the serving count and the result whole is true. If a build without usage counting wrote
 // in the meantime, the new count is discarded and must be restarted.
 func (a *Acceptor) countPage(limit int) (whole bool, err error) {
@@ -164,8 +164,8 @@ func (a *Acceptor) countPage(limit int) (whole bool, err error) {
 	return true, nil
 }
 
-// countRows adds more registers to the count c, at most the given number, and puts the writes in b.
-// It reports whether more registers remain.
+// countRows adds registers to the count c until it has read at least limit head and version rows,
+// and puts the writes in b. It reports whether more registers remain.
 func (a *Acceptor) countRows(b *Batch, c *usageCount, limit int) (more bool, err error) {
 	lower := []byte{nsHead}
 	if c.after != nil {
@@ -182,10 +182,9 @@ func (a *Acceptor) countRows(b *Batch, c *usageCount, limit int) (more bool, err
 	}()
 	written := map[string]Usage{}
 	for ok := it.First(); ok; ok = it.Next() {
-		if limit == 0 {
+		if limit <= 0 {
 			return true, it.Err()
 		}
-		limit--
 		head := bytes.Clone(it.Key())
 		addr, rest, err := cutAddress(head[1:])
 		if err != nil || len(rest) > 0 {
@@ -195,6 +194,7 @@ func (a *Acceptor) countRows(b *Batch, c *usageCount, limit int) (more bool, err
 		if err != nil {
 			return false, err
 		}
+		limit -= 1 + int(row.State.Older)
 		held, err := a.usageOf(&addr, row)
 		if err != nil {
 			return false, err

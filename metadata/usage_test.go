@@ -389,6 +389,42 @@ func TestResumedRecountStartsOverIfARowIsDamaged(t *testing.T) {
 	w.check(&UsageRequest{Count: 1 << 20, Slices: w.slices()})
 }
 
+// installVersions stores a key that has the given number of noncurrent versions.
+func (w *usageWorld) installVersions(key string, noncurrent uint64) {
+	w.t.Helper()
+	var versions []Version
+	for seq := range noncurrent {
+		versions = append(versions, *w.version(KindObject, seq+1))
+	}
+	state := State{Prev: w.ballot(), ID: w.ballot(), NextSeq: noncurrent + 2, Older: noncurrent, Current: w.version(KindObject, noncurrent+1)}
+	must(w.t, w.a.Install(w.t.Context(), &InstallRequest{Header: Header{Partition: 1, Epoch: 1},
+		Address: Address{Kind: KindObject, Bucket: 1, Key: []byte(key)},
+		Row:     Row{Ballot: state.ID, State: state}, Whole: true, Full: versions}))
+}
+
+// A page of a recount blocks all writes to the drive, so noncurrent versions count towards its size.
+func TestRecountPageSizeIncludesNoncurrentVersions(t *testing.T) {
+	const keys = 6
+	for noncurrent, want := range map[uint64]int{0: 1, countPage/2 - 1: keys / 2, countPage + 1: keys} {
+		w := newUsageWorld(t)
+		for i := range keys {
+			w.installVersions(fmt.Sprint("reports/", i, ".csv"), noncurrent)
+		}
+		if rows := uint64(len(w.kv.live)); rows < keys*(1+noncurrent) {
+			t.Fatalf("the drive stored %d rows, want one for each version", rows)
+		}
+		pages := 0
+		for ; w.a.usage.now == nil && pages <= keys; pages++ {
+			_, err := w.a.Usage(t.Context(), &UsageRequest{Count: countPage})
+			must(t, err)
+		}
+		if pages != want {
+			t.Errorf("%d keys with %d noncurrent versions each took %d pages, want %d", keys, noncurrent, pages, want)
+		}
+		w.check(&UsageRequest{Slices: w.slices()})
+	}
+}
+
 // An older build, which does not track usage, writes to the drive. After a restart, the drive must
 // detect that its usage counters are out of date and recount.
 func TestWritesByAnOlderBuildTriggerARecount(t *testing.T) {

@@ -79,8 +79,8 @@ type BucketUsage struct {
 type UsageRequest struct {
 	Slices []uint16 // ascending; nil selects none
 	// Count allows the drive to recount its usage if its totals are missing or inexact. It is the
-	// maximum number of registers that the drive may scan before it replies. Only a finalized
-	// cluster may set it, because counting writes rows that earlier builds do not recognize.
+	// approximate number of head and version rows that the drive scans before it replies. Only a
+	// finalized cluster may set it, because counting writes rows that earlier builds do not recognize.
 	Count int
 	// Anew forces a recount if the drive's last usage count finished before this time. The unit is
 	// Unix nanoseconds on the drive's clock, as in UsageReply.Counted.

@@ -32,8 +32,8 @@ const (
 	// registers again as a precaution.
 	Anew = 7 * 24 * time.Hour
 
-	countPerQuery = 1000 // registers that a drive may count before it responds to a query
-	countStep     = 5000 // registers per step of a background count
+	countPerQuery = 1000 // approximate number of rows that a drive counts before it responds to a query
+	countStep     = 5000 // approximate number of rows per step of a background count
 	rounds        = 4    // attempts to replace drives that do not respond or have not counted
 )
 
