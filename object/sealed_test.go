@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -50,6 +51,10 @@ func (s rottenSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 // detect damage. If authentication fails, the read must use the checksums to identify the damaged
 // shards and continue from the intact shards.
 func TestEncryptedReadSkipsDamagedShards(t *testing.T) {
+	synctest.Test(t, testEncryptedReadSkipsDamagedShards)
+}
+
+func testEncryptedReadSkipsDamagedShards(t *testing.T) {
 	var bad atomic.Uint32
 	s := newStack(t, stackOptions{tune: func(c *Config) {
 		c.CacheBytes = -1
@@ -60,6 +65,7 @@ func TestEncryptedReadSkipsDamagedShards(t *testing.T) {
 	if _, err := s.put("bkt", "k", b, PutOptions{Transforms: encrypting(64 << 10)}); err != nil {
 		t.Fatal(err)
 	}
+	synctest.Wait() // The last shard of a write can be stored after the response.
 	read := func(r *Range, want []byte) {
 		t.Helper()
 		if _, got, err := s.get("bkt", "k", GetOptions{Invert: opener(transformtest.Key), Range: r}); err != nil || !bytes.Equal(got, want) {
@@ -68,7 +74,7 @@ func TestEncryptedReadSkipsDamagedShards(t *testing.T) {
 	}
 	read(nil, b)
 	if n := s.Stats().DamagedShards; n != 0 {
-		t.Errorf("%d shards are damaged before anything is", n)
+		t.Errorf("reading an intact object reported %d damaged shards, want 0", n)
 	}
 	for range 2 {
 		bad.Add(1)
@@ -76,7 +82,7 @@ func TestEncryptedReadSkipsDamagedShards(t *testing.T) {
 		read(&Range{First: 5, Last: 299_999}, b[5:300_000])
 	}
 	if s.Stats().DamagedShards == 0 {
-		t.Error("nobody was told of damaged shards")
+		t.Error("reading a damaged object reported no damaged shards")
 	}
 	bad.Add(1)
 	if _, got, err := s.get("bkt", "k", GetOptions{Invert: opener(transformtest.Key)}); !errs.Is(err, errs.Corrupt) || !bytes.HasPrefix(b, got) || len(got) == len(b) {
@@ -87,6 +93,10 @@ func TestEncryptedReadSkipsDamagedShards(t *testing.T) {
 // A reader must get the whole object even if a shard is damaged and the object is overwritten
 // during the read.
 func TestEncryptedReadSkipsDamagedShardsAfterOverwrite(t *testing.T) {
+	synctest.Test(t, testEncryptedReadSkipsDamagedShardsAfterOverwrite)
+}
+
+func testEncryptedReadSkipsDamagedShardsAfterOverwrite(t *testing.T) {
 	var bad atomic.Uint32
 	s := newStack(t, stackOptions{tune: func(c *Config) {
 		c.CacheBytes = -1
@@ -96,6 +106,7 @@ func TestEncryptedReadSkipsDamagedShardsAfterOverwrite(t *testing.T) {
 	b := body(1, 300<<10)
 	_, err := s.put("bkt", "k", b, PutOptions{Transforms: encrypting(64 << 10)})
 	errOf(t, err)
+	synctest.Wait() // The last shard of a write can be stored after the response.
 	bad.Store(2)
 	old, err := s.Get(t.Context(), "bkt", "k", GetOptions{Invert: opener(transformtest.Key)})
 	errOf(t, err)

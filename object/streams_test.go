@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/ostraka/ostraka/internal/budget"
 )
@@ -31,11 +32,16 @@ func budgetStack(t *testing.T, limit budget.Limit) (*stack, *budget.Budget) {
 }
 
 func TestExhaustedSharesRejectOnlyLargeTransfersOfTheirAccount(t *testing.T) {
+	synctest.Test(t, testExhaustedSharesRejectOnlyLargeTransfersOfTheirAccount)
+}
+
+func testExhaustedSharesRejectOnlyLargeTransfersOfTheirAccount(t *testing.T) {
 	s, b := budgetStack(t, budget.Limit{Streams: 2})
 	large := body(1, 300<<10)
 	if _, err := s.put("bkt", "large", large, PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
+	synctest.Wait() // The last shard of a write can be stored after the response.
 	alice := &budget.Client{Context: t.Context(), Owner: budget.Owner{Account: "alice"}}
 	bob := &budget.Client{Context: t.Context(), Owner: budget.Owner{Account: "bob"}}
 	get := func(c *budget.Client, key string, o GetOptions) error {
