@@ -91,7 +91,15 @@ func replicateWithLostResponses(t *testing.T, to *replicationSite, disguised boo
 			t.Errorf("a part was sent again instead of being resumed: %s", r.URL)
 		}
 		if n == 1 {
-			next.ServeHTTP(httptest.NewRecorder(), r)
+			lost := httptest.NewRecorder()
+			next.ServeHTTP(lost, r)
+			// If the proxy reuses a connection that MinIO has closed, forwarding fails.
+			// The source may then repeat the request, so this attempt does not count.
+			if lost.Code == http.StatusBadGateway {
+				mu.Lock()
+				sent[id]--
+				mu.Unlock()
+			}
 			panic(http.ErrAbortHandler)
 		}
 		next.ServeHTTP(w, r)
