@@ -1,9 +1,9 @@
-// Generates src/calls/api.ts, the types of the admin API, from admin/openapi.json.
+// Generates src/api/schema.ts, the types of the admin API, from admin/openapi.json.
 // With --check, it changes nothing and fails if that file is out of date.
 import { readFileSync, writeFileSync } from 'node:fs'
 
 const spec = JSON.parse(readFileSync(new URL('../../admin/openapi.json', import.meta.url), 'utf8'))
-const output = new URL('src/calls/api.ts', import.meta.url)
+const output = new URL('src/api/schema.ts', import.meta.url)
 const basePath = '/-/admin/v1/'
 
 /** Converts a schema name, such as cluster.Limits, to a type name, such as ClusterLimits. */
@@ -65,6 +65,6 @@ const text =
 if (!process.argv.includes('--check')) {
   writeFileSync(output, text)
 } else if (readFileSync(output, 'utf8') !== text) {
-  console.error('console/web/src/calls/api.ts is out of date: run make console and commit the result')
+  console.error('console/web/src/api/schema.ts is out of date: run make console and commit the result')
   process.exit(1)
 }

@@ -1,11 +1,11 @@
 import '@mantine/core/styles.css'
-import './look.css'
+import './styles.css'
 import { setNonce } from 'get-nonce'
 import { createRoot } from 'react-dom/client'
-import { handBack, returnPath } from './calls/oidc'
+import { forwardAuthResponse, returnPath } from './api/oidc'
 import { App } from './shell/App'
 import { nonce } from './start'
 
-setNonce(nonce) // of the style that keeps the page behind a dialog from scrolling
-if (location.pathname === returnPath) handBack()
+setNonce(nonce) // for the style that locks scrolling behind a dialog
+if (location.pathname === returnPath) forwardAuthResponse()
 else createRoot(document.getElementById('root')!).render(<App />)

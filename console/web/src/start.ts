@@ -1,4 +1,4 @@
-// What the server tells the page in its document, and where S3 is from here.
+// The configuration that the server embeds in the document, and the discovery of the S3 endpoint.
 
 type Start = { version: string; region: string; ldap: boolean; oidc?: { issuer: string; client: string; role?: string }; s3Port: string; publicConsole?: string; publicS3?: string }
 
@@ -8,11 +8,11 @@ export const start: Start = import.meta.env.DEV
   ? { version: 'development', region: 'us-east-1', ldap: false, s3Port: '9000' }
   : JSON.parse(meta.content)
 
-/** By which style elements are allowed that libraries make. */
+/** The CSP nonce for style elements that libraries create. */
 export const nonce = meta.dataset.nonce ?? ''
 
 /** Returns the identifier of the store at an origin, or null if no Ostraka server there accepts this page. */
-async function storeAt(origin: string): Promise<string | null> {
+async function fetchStoreID(origin: string): Promise<string | null> {
   try {
     const response = await fetch(origin + '/-/ready', { credentials: 'omit', cache: 'no-store', signal: AbortSignal.timeout(5000) })
     return response.headers.get('X-Ostraka-Store')
@@ -27,7 +27,7 @@ async function findEndpoint(): Promise<string> {
   s3.port = start.s3Port
   if (import.meta.env.DEV || start.publicConsole) return s3.origin
   // If a container publishes its ports under other numbers, this port is closed or belongs to another service.
-  const [own, other] = await Promise.all([storeAt(location.origin), storeAt(s3.origin)])
+  const [own, other] = await Promise.all([fetchStoreID(location.origin), fetchStoreID(s3.origin)])
   return own === null || own === other ? s3.origin : location.origin
 }
 

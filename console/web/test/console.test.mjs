@@ -908,7 +908,7 @@ const steps = {
 
   async 'objects are sorted, and a selection is downloaded, tagged and deleted'() {
     const Bucket = 'invoices'
-    const titles = () => page.locator('.o-cut').evaluateAll((names) => names.map((e) => e.title.slice(0, 5)))
+    const titles = () => page.locator('.o-truncate').evaluateAll((names) => names.map((e) => e.title.slice(0, 5)))
     const tags = async (Key) => (await s3.send(new GetObjectTaggingCommand({ Bucket, Key }))).TagSet.map((x) => `${x.Key}=${x.Value}`).sort()
     await atBothWidths(async (phone) => {
       await s3.send(new PutObjectCommand({ Bucket, Key: 'd.tmp', Body: 'd' }))
@@ -921,7 +921,7 @@ const steps = {
       for (const name of ['2026', 'c.txt']) await page.getByLabel(`Select ${name}`).check()
       await usable('a selection', 'main')
       for (const number of [17, 18]) {
-        const name = page.locator('.o-cut', { hasText: `mer ${number}` })
+        const name = page.locator('.o-truncate', { hasText: `mer ${number}` })
         assert.ok(await name.evaluate((e) => e.scrollHeight <= e.clientHeight + 1 && e.scrollWidth <= e.clientWidth), `the name of statement ${number} is clipped`)
       }
       const [download] = await Promise.all([page.waitForEvent('download'), button(phone ? 'Download 2 selected' : 'Download as ZIP').click()])

@@ -259,7 +259,7 @@ await run({
   async '"Show deleted" is kept in the URL, and deleted folders are marked'() {
     const Bucket = await createBucket(['gone/sub/a', 'gone-not/a', 'mixed/old/a', 'mixed/new', `${hostile}/a`], { versioned: true })
     for (const Key of ['gone/sub/a', 'mixed/old/a', `${hostile}/a`]) await s3.send(new S3.DeleteObjectCommand({ Bucket, Key }))
-    const marked = () => page.locator('.o-entry[data-deleted=true] .o-cut').allTextContents()
+    const marked = () => page.locator('.o-entry[data-deleted=true] .o-truncate').allTextContents()
     await atBothWidths(async (phone) => {
       await openBucket(Bucket)
       await page.getByLabel('Show deleted').check()
@@ -297,7 +297,7 @@ await run({
       await row(added).waitFor()
 
       const distanceFromTitle = () =>
-        page.locator('.o-long').evaluate((rows) => rows.getBoundingClientRect().y - document.querySelector('h1').getBoundingClientRect().y)
+        page.locator('.o-virtual-list').evaluate((rows) => rows.getBoundingClientRect().y - document.querySelector('h1').getBoundingClientRect().y)
       const distance = await distanceFromTitle()
       await checkbox('file-001').click()
       await selected(1)
@@ -319,7 +319,7 @@ await run({
       await selected(5)
       const tabStops = await page.locator('.o-row-body, .o-row-body *').evaluateAll((all) => all.filter((e) => e.tabIndex >= 0).length)
       assert.equal(tabStops, 1, 'the number of tab stops in all rows')
-      await page.locator('.o-long').evaluate((frame) => frame.scrollTo(0, 0))
+      await page.locator('.o-virtual-list').evaluate((frame) => frame.scrollTo(0, 0))
       await row('file-000').waitFor()
       assert.equal(await focused(), 'file-078', 'scrolling has lost the focus')
       await press('Home', 'added-1')

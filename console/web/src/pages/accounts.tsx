@@ -3,28 +3,28 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useMemo, useState } from 'react'
 import common from '#text/common'
 import t from '#text/accounts'
-import type { AccountInfo, NewAccount as WithKey } from '../calls/api'
-import { useMay } from '../calls/may'
-import { Ask } from '../parts/Ask'
-import { type Column, DataTable } from '../parts/DataTable'
-import { Form } from '../parts/Form'
-import { ago, bytes, count, exactly, usageColor, when } from '../parts/format'
-import { IconKey, IconLock, IconMore, IconPlus, IconRestore, IconSettings, IconTrash } from '../parts/icons'
-import { done, failed } from '../parts/notices'
-import { Page } from '../parts/Page'
-import { Failed, Loaded } from '../parts/State'
+import type { AccountInfo, NewAccount as WithKey } from '../api/schema'
+import { usePermissions } from '../api/permissions'
+import { ConfirmDialog } from '../components/ConfirmDialog'
+import { type Column, DataTable } from '../components/DataTable'
+import { Form } from '../components/Form'
+import { ago, bytes, count, exactSize, usageColor, dateTime } from '../components/format'
+import { IconKey, IconLock, IconMore, IconPlus, IconRestore, IconSettings, IconTrash } from '../components/icons'
+import { done, failed } from '../components/notices'
+import { Page } from '../components/Page'
+import { Failed, Loaded } from '../components/State'
 import { useSession } from '../shell/session'
 import { RateLimits } from './accounts/RateLimits'
-import { NewKey } from './people/NewKey'
+import { NewKey } from './iam/NewKey'
 
 type Row = AccountInfo & { bytes?: number; quota?: number }
-type Doing = { what: 'key' | 'quota' | 'close' | 'remove'; to: Row }
+type Dialog = { kind: 'key' | 'quota' | 'close' | 'remove'; to: Row }
 
-/** The tenants of the store, for who operates it. */
+/** The operator's page for managing accounts. */
 export default function Accounts() {
   const { admin } = useSession()
-  const answers = useQueryClient()
-  const may = useMay(['admin:CreateAccount', 'admin:CreateAccountKey', 'admin:CloseAccount', 'admin:OpenAccount', 'admin:RemoveAccount', 'admin:GetUsage', 'admin:GetQuotas', 'admin:SetQuota'])
+  const queryClient = useQueryClient()
+  const may = usePermissions(['admin:CreateAccount', 'admin:CreateAccountKey', 'admin:CloseAccount', 'admin:OpenAccount', 'admin:RemoveAccount', 'admin:GetUsage', 'admin:GetQuotas', 'admin:SetQuota'])
   const list = useQuery({ queryKey: ['accounts'], queryFn: () => admin.get('accounts') })
   const usage = useQuery({
     queryKey: ['accounts', 'usage'],
@@ -36,26 +36,26 @@ export default function Accounts() {
     queryFn: () => admin.get('quotas'),
     enabled: may['admin:GetQuotas'],
   })
-  const [making, setMaking] = useState(false)
+  const [creating, setCreating] = useState(false)
   const [key, setKey] = useState<WithKey>()
-  const [doing, setDoing] = useState<Doing>()
-  const stop = () => setDoing(undefined)
-  const refresh = () => answers.invalidateQueries({ queryKey: ['accounts'] })
-  const change = async (path: 'open' | 'close' | 'remove', of: AccountInfo, said: string) => {
+  const [dialog, setDialog] = useState<Dialog>()
+  const stop = () => setDialog(undefined)
+  const refresh = () => queryClient.invalidateQueries({ queryKey: ['accounts'] })
+  const change = async (path: 'open' | 'close' | 'remove', of: AccountInfo, notice: string) => {
     await admin.post(`accounts/${path}`, { account: of.id })
-    done(said)
+    done(notice)
     await refresh()
   }
 
   const rows = useMemo(() => {
-    const held = new Map<string | undefined, number>()
-    for (const b of usage.data?.buckets ?? []) held.set(b.owner, (held.get(b.owner) ?? 0) + b.bytes)
+    const bytesByAccount = new Map<string | undefined, number>()
+    for (const b of usage.data?.buckets ?? []) bytesByAccount.set(b.owner, (bytesByAccount.get(b.owner) ?? 0) + b.bytes)
     const bounds = new Map(quotas.data?.quotas?.map((q) => [q.account, q.quota_bytes]))
-    return list.data?.accounts?.map((a): Row => ({ ...a, bytes: usage.data && (held.get(a.canonical_id) ?? 0), quota: bounds.get(a.id) })) ?? []
+    return list.data?.accounts?.map((a): Row => ({ ...a, bytes: usage.data && (bytesByAccount.get(a.canonical_id) ?? 0), quota: bounds.get(a.id) })) ?? []
   }, [list.data, usage.data, quotas.data])
 
-  const item = (what: Doing['what'], of: Row, title: string, icon: ReactNode, color?: string) => (
-    <Menu.Item leftSection={icon} color={color} onClick={() => setDoing({ what, to: of })}>
+  const item = (kind: Dialog['kind'], of: Row, title: string, icon: ReactNode, color?: string) => (
+    <Menu.Item leftSection={icon} color={color} onClick={() => setDialog({ kind, to: of })}>
       {title}
     </Menu.Item>
   )
@@ -92,11 +92,11 @@ export default function Accounts() {
       cell: (a) => (
         <Group gap={8}>
           <span className="o-name">{a.name}</span>
-          {a.operator && <Mark text={t.operator} />}
+          {a.operator && <StatusBadge text={t.operator} />}
           {a.closed && (
-            <Tooltip label={t.closedWhy(when(a.closed)) + (a.buckets ? ' ' + t.removeFirst : '')} multiline maw={300}>
+            <Tooltip label={t.closedWhy(dateTime(a.closed)) + (a.buckets ? ' ' + t.removeFirst : '')} multiline maw={300}>
               <span>
-                <Mark text={t.closed} color="yellow" />
+                <StatusBadge text={t.closed} color="yellow" />
               </span>
             </Tooltip>
           )}
@@ -106,17 +106,17 @@ export default function Accounts() {
     { id: 'id', title: t.id, wide: true, cell: (a) => <span className="o-mono">{a.id}</span> },
     { id: 'buckets', title: t.buckets, number: true, wide: true, by: (a) => a.buckets, cell: (a) => count(a.buckets) },
     { id: 'size', title: t.size, number: true, by: (a) => a.bytes ?? -1, cell: (a) => <Size of={a} /> },
-    { id: 'created', title: t.created, wide: true, by: (a) => a.created ?? '', cell: (a) => a.created && <Text span size="sm" c="dimmed" title={when(a.created)}>{ago(a.created)}</Text> },
-    { id: 'more', title: common.actions, mute: true, number: true, cell: menu },
+    { id: 'created', title: t.created, wide: true, by: (a) => a.created ?? '', cell: (a) => a.created && <Text span size="sm" c="dimmed" title={dateTime(a.created)}>{ago(a.created)}</Text> },
+    { id: 'more', title: common.actions, hideTitle: true, number: true, cell: menu },
   ]
 
-  const to = doing?.to
+  const to = dialog?.to
   return (
     <Page
       title={t.title}
       actions={
         may['admin:CreateAccount'] && (
-          <Button leftSection={<IconPlus />} onClick={() => setMaking(true)}>
+          <Button leftSection={<IconPlus />} onClick={() => setCreating(true)}>
             {t.create}
           </Button>
         )
@@ -125,8 +125,8 @@ export default function Accounts() {
       <Text size="sm" c="dimmed">
         {t.why}
       </Text>
-      {usage.isError && <Failed error={usage.error} again={() => void usage.refetch()} />}
-      {quotas.isError && <Failed error={quotas.error} again={() => void quotas.refetch()} />}
+      {usage.isError && <Failed error={usage.error} retry={() => void usage.refetch()} />}
+      {quotas.isError && <Failed error={quotas.error} retry={() => void quotas.refetch()} />}
       <Loaded of={list}>
         {() => (
           <Paper withBorder>
@@ -135,24 +135,24 @@ export default function Accounts() {
         )}
       </Loaded>
       <RateLimits />
-      {making && <Create close={() => setMaking(false)} made={setKey} />}
+      {creating && <Create close={() => setCreating(false)} onCreated={setKey} />}
       {key && <NewKey of={{ UserName: t.root(key.name), AccessKeyId: key.access_key, SecretAccessKey: key.secret_key, Status: 'Active' }} close={() => setKey(undefined)} />}
-      {doing?.what === 'quota' && <Quota of={doing.to} close={stop} />}
-      <Ask
-        open={doing?.what === 'key'}
+      {dialog?.kind === 'quota' && <Quota of={dialog.to} close={stop} />}
+      <ConfirmDialog
+        open={dialog?.kind === 'key'}
         close={stop}
         title={t.keyTitle(to?.name ?? '')}
         text={t.keyText}
-        yes={t.key}
+        confirmLabel={t.key}
         act={async () => setKey(await admin.secret('accounts/key', { account: to!.id }))}
       />
-      <Ask open={doing?.what === 'close'} close={stop} title={t.closeTitle(to?.name ?? '')} text={t.closeText} yes={t.close} type={to?.name} act={() => change('close', to!, t.isClosed(to!.name))} />
-      <Ask open={doing?.what === 'remove'} close={stop} title={t.removeTitle(to?.name ?? '')} text={t.removeText} yes={t.remove} type={to?.name} act={() => change('remove', to!, t.removed(to!.name))} />
+      <ConfirmDialog open={dialog?.kind === 'close'} close={stop} title={t.closeTitle(to?.name ?? '')} text={t.closeText} confirmLabel={t.close} type={to?.name} act={() => change('close', to!, t.isClosed(to!.name))} />
+      <ConfirmDialog open={dialog?.kind === 'remove'} close={stop} title={t.removeTitle(to?.name ?? '')} text={t.removeText} confirmLabel={t.remove} type={to?.name} act={() => change('remove', to!, t.removed(to!.name))} />
     </Page>
   )
 }
 
-const Mark = ({ text, color = 'gray' }: { text: string; color?: string }) => (
+const StatusBadge = ({ text, color = 'gray' }: { text: string; color?: string }) => (
   <Badge variant="light" color={color} tt="none">
     {text}
   </Badge>
@@ -170,20 +170,20 @@ function Size({ of }: { of: Row }) {
   )
 }
 
-function Create({ close, made }: { close: () => void; made: (key: WithKey) => void }) {
+function Create({ close, onCreated }: { close: () => void; onCreated: (key: WithKey) => void }) {
   const { admin } = useSession()
-  const answers = useQueryClient()
+  const queryClient = useQueryClient()
   const [name, setName] = useState('')
   const create = useMutation({
     mutationFn: () => admin.secret('accounts/create', { name: name.trim() }),
     onSuccess: (account) => {
-      made(account)
+      onCreated(account)
       close()
     },
-    onSettled: () => answers.invalidateQueries({ queryKey: ['accounts'] }),
+    onSettled: () => queryClient.invalidateQueries({ queryKey: ['accounts'] }),
   })
   return (
-    <Form title={t.create} close={close} yes={t.create} ready={!!name.trim()} busy={create.isPending} error={create.error} save={create.mutate}>
+    <Form title={t.create} close={close} confirmLabel={t.create} ready={!!name.trim()} busy={create.isPending} error={create.error} save={create.mutate}>
       <TextInput label={t.name} description={t.nameWhy} maxLength={50} value={name} onChange={(e) => setName(e.currentTarget.value)} data-autofocus autoComplete="off" spellCheck={false} />
     </Form>
   )
@@ -191,18 +191,18 @@ function Create({ close, made }: { close: () => void; made: (key: WithKey) => vo
 
 function Quota({ of, close }: { of: Row; close: () => void }) {
   const { admin } = useSession()
-  const answers = useQueryClient()
-  const [size, setSize] = useState(exactly(of.quota ?? 0))
+  const queryClient = useQueryClient()
+  const [size, setSize] = useState(exactSize(of.quota ?? 0))
   const save = useMutation({
     mutationFn: () => admin.post('quotas/set', { account: of.id, quota_bytes: size.replaceAll(/\s/g, '') || 0 }),
     onSuccess: () => {
       done(t.saved(of.name))
       close()
     },
-    onSettled: () => answers.invalidateQueries({ queryKey: ['accounts'] }),
+    onSettled: () => queryClient.invalidateQueries({ queryKey: ['accounts'] }),
   })
   return (
-    <Form title={t.quotaTitle(of.name)} close={close} yes={t.save} busy={save.isPending} error={save.error} save={save.mutate}>
+    <Form title={t.quotaTitle(of.name)} close={close} confirmLabel={t.save} busy={save.isPending} error={save.error} save={save.mutate}>
       <TextInput label={t.quotaSize} description={t.quotaWhy} value={size} onChange={(e) => setSize(e.currentTarget.value)} data-autofocus autoComplete="off" spellCheck={false} />
     </Form>
   )

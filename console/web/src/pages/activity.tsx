@@ -1,8 +1,8 @@
 import { SegmentedControl } from '@mantine/core'
 import { useState } from 'react'
 import t from '#text/activity'
-import { useMay } from '../calls/may'
-import { Page } from '../parts/Page'
+import { usePermissions } from '../api/permissions'
+import { Page } from '../components/Page'
 import { Top } from './activity/Top'
 import { Trace } from './activity/Trace'
 
@@ -10,7 +10,7 @@ const actions = ['admin:GetTop', 'admin:TraceRequests'] as const
 
 /** Shows the current load on the cluster, either summed up or request by request. */
 export default function Activity() {
-  const may = useMay(actions)
+  const may = usePermissions(actions)
   const [chosen, choose] = useState('top')
   const views = [...(may['admin:GetTop'] ? [{ value: 'top', label: t.top }] : []), ...(may['admin:TraceRequests'] ? [{ value: 'trace', label: t.trace }] : [])]
   const view = views.length === 1 ? views[0].value : views.length > 1 && chosen

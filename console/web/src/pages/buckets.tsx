@@ -4,21 +4,21 @@ import { type Bucket, CreateBucketCommand, DeleteBucketCommand, GetBucketPolicyS
 import { useMemo, useState } from 'react'
 import t from '#text/buckets'
 import common from '#text/common'
-import type { Mine, UsableBucket } from '../calls/api'
-import { failureOf } from '../calls/failure'
-import { useMay } from '../calls/may'
-import type { Session } from '../calls/session'
-import { Ask } from '../parts/Ask'
-import { type Column, DataTable } from '../parts/DataTable'
-import { ago, bytes, count, usageColor, when } from '../parts/format'
-import { IconBucket, IconGlobe, IconLock, IconMore, IconPlus, IconSearch, IconSettings, IconTrash } from '../parts/icons'
-import { done } from '../parts/notices'
-import { Page } from '../parts/Page'
-import { Refresh } from '../parts/Refresh'
-import { go, Link, to } from '../parts/router'
-import { Failed, Loaded, Nothing } from '../parts/State'
+import type { Mine, UsableBucket } from '../api/schema'
+import { failureOf } from '../api/failure'
+import { usePermissions } from '../api/permissions'
+import type { Session } from '../api/session'
+import { ConfirmDialog } from '../components/ConfirmDialog'
+import { type Column, DataTable } from '../components/DataTable'
+import { ago, bytes, count, usageColor, dateTime } from '../components/format'
+import { IconBucket, IconGlobe, IconLock, IconMore, IconPlus, IconSearch, IconSettings, IconTrash } from '../components/icons'
+import { done } from '../components/notices'
+import { Page } from '../components/Page'
+import { Refresh } from '../components/Refresh'
+import { navigate, Link, to } from '../components/router'
+import { Failed, Loaded, EmptyState } from '../components/State'
 import { useSession } from '../shell/session'
-import { BucketMarks } from './object/BucketMarks'
+import { BucketBadges } from './object/BucketBadges'
 import { BucketTaskItems, EmptyBucket } from './object/EmptyBucket'
 
 type Access = 'public' | 'private' | undefined
@@ -27,7 +27,7 @@ type Row = { bucket: Bucket; name: string; bytes?: number; objects?: number; quo
 
 const sum = (u: Mine, of: 'objects' | 'bytes') => (u.buckets ?? []).reduce((n, b) => n + b[of], 0)
 
-/** All buckets of the account, as far as they are told. */
+/** Lists the account's buckets. */
 export async function listBuckets(s3: S3Client): Promise<Bucket[]> {
   const all: Bucket[] = []
   for (let after: string | undefined; ; ) {
@@ -51,29 +51,29 @@ async function visibleBuckets({ s3, admin }: Session): Promise<{ all: Bucket[]; 
 export default function Buckets() {
   const session = useSession()
   const { s3, admin } = session
-  const may = useMay(['s3:CreateBucket', 's3:DeleteBucket'], 'arn:aws:s3:::*')
+  const may = usePermissions(['s3:CreateBucket', 's3:DeleteBucket'], 'arn:aws:s3:::*')
   const buckets = useQuery({ queryKey: ['buckets', 'visible'], queryFn: () => visibleBuckets(session) })
   const usage = useQuery({ queryKey: ['usage'], queryFn: () => admin.get('usage/mine'), refetchInterval: 30_000 })
   const access = useAccess(buckets.data?.all)
-  const [like, setLike] = useState('')
-  const [making, setMaking] = useState(false)
+  const [nameFilter, setNameFilter] = useState('')
+  const [creating, setCreating] = useState(false)
   const [deleting, setDeleting] = useState('')
   const [emptying, setEmptying] = useState('')
-  const answers = useQueryClient()
-  const reload = () => Promise.all(['buckets', 'usage', 'access'].map((key) => answers.invalidateQueries({ queryKey: [key] })))
+  const queryClient = useQueryClient()
+  const reload = () => Promise.all(['buckets', 'usage', 'access'].map((key) => queryClient.invalidateQueries({ queryKey: [key] })))
 
   const rows = useMemo(() => {
-    const held = new Map(usage.data?.buckets?.map((b) => [b.bucket, b]))
+    const usageByBucket = new Map(usage.data?.buckets?.map((b) => [b.bucket, b]))
     return (buckets.data?.all ?? [])
-      .filter((b) => b.Name!.includes(like.trim().toLowerCase()))
+      .filter((b) => b.Name!.includes(nameFilter.trim().toLowerCase()))
       .map((bucket): Row => {
         const name = bucket.Name!
-        const of = held.get(name)
+        const of = usageByBucket.get(name)
         const state = buckets.data?.states.get(name)
         // The policy status is cached, and may be older than the restore that closed the bucket.
         return { bucket, name, objects: of?.objects, bytes: of?.bytes, quota: of?.quota_bytes, access: state?.closed ? 'private' : access.get(name), state }
       })
-  }, [buckets.data, usage.data, access, like])
+  }, [buckets.data, usage.data, access, nameFilter])
 
   const columns = useMemo(() => {
     return [
@@ -86,7 +86,7 @@ export default function Buckets() {
             <Link className="o-name" href={to('objects', r.name)}>
               {r.name}
             </Link>
-            <BucketMarks of={r.state} />
+            <BucketBadges of={r.state} />
           </Group>
         ),
       },
@@ -99,7 +99,7 @@ export default function Buckets() {
         wide: true,
         by: (r) => r.bucket.CreationDate?.getTime() ?? 0,
         cell: (r) => (
-          <Text span size="sm" c="dimmed" title={when(r.bucket.CreationDate)}>
+          <Text span size="sm" c="dimmed" title={dateTime(r.bucket.CreationDate)}>
             {r.bucket.CreationDate && ago(r.bucket.CreationDate)}
           </Text>
         ),
@@ -107,7 +107,7 @@ export default function Buckets() {
       {
         id: 'more',
         title: common.actions,
-        mute: true,
+        hideTitle: true,
         number: true,
         cell: (r) => (
           <More name={r.name} empty={() => setEmptying(r.name)} remove={may['s3:DeleteBucket'] ? () => setDeleting(r.name) : undefined} />
@@ -123,7 +123,7 @@ export default function Buckets() {
         <>
           <Refresh reload={reload} />
           {may['s3:CreateBucket'] && (
-            <Button leftSection={<IconPlus />} onClick={() => setMaking(true)}>
+            <Button leftSection={<IconPlus />} onClick={() => setCreating(true)}>
               {t.create}
             </Button>
           )}
@@ -131,25 +131,25 @@ export default function Buckets() {
       }
     >
       {buckets.data?.all.length === 0 && !buckets.data.listed ? (
-        <Nothing icon={<IconBucket />} title={t.unlisted} text={t.unlistedWhy}>
+        <EmptyState icon={<IconBucket />} title={t.unlisted} text={t.unlistedWhy}>
           <OpenByPath />
-        </Nothing>
+        </EmptyState>
       ) : (
         <Loaded of={buckets}>
           {({ all, listed }) =>
             all.length === 0 ? (
-              <Nothing icon={<IconBucket />} title={t.none} text={may['s3:CreateBucket'] ? t.noneYet : t.noneForYou} />
+              <EmptyState icon={<IconBucket />} title={t.none} text={may['s3:CreateBucket'] ? t.noneYet : t.noneForYou} />
             ) : (
               <Stack gap="sm">
                 <Group justify="space-between">
-                  <TextInput size="sm" w={{ base: '100%', xs: 260 }} leftSection={<IconSearch size={16} />} placeholder={t.find} aria-label={t.find} value={like} onChange={(e) => setLike(e.currentTarget.value)} />
+                  <TextInput size="sm" w={{ base: '100%', xs: 260 }} leftSection={<IconSearch size={16} />} placeholder={t.find} aria-label={t.find} value={nameFilter} onChange={(e) => setNameFilter(e.currentTarget.value)} />
                   {usage.data && (
                     <Text size="sm" c="dimmed">
                       {t.total(count(all.length), count(sum(usage.data, 'objects')), bytes(sum(usage.data, 'bytes')))}
                     </Text>
                   )}
                 </Group>
-                {usage.isError && !buckets.isError && <Failed error={usage.error} again={() => void usage.refetch()} />}
+                {usage.isError && !buckets.isError && <Failed error={usage.error} retry={() => void usage.refetch()} />}
                 <Paper withBorder>
                   <DataTable label={t.title} columns={columns} rows={rows} rowKey={(r) => r.name} first={{ id: 'name' }} />
                 </Paper>
@@ -166,19 +166,19 @@ export default function Buckets() {
           }
         </Loaded>
       )}
-      <Create open={making} close={() => setMaking(false)} />
+      <Create open={creating} close={() => setCreating(false)} />
       {emptying && <EmptyBucket bucket={emptying} close={() => setEmptying('')} />}
-      <Ask
+      <ConfirmDialog
         open={!!deleting}
         close={() => setDeleting('')}
         title={t.deleteTitle(deleting)}
         text={t.deleteText}
-        yes={t.delete}
+        confirmLabel={t.delete}
         type={deleting}
         act={async () => {
           await s3.send(new DeleteBucketCommand({ Bucket: deleting }))
           done(t.deleted(deleting))
-          await answers.invalidateQueries({ queryKey: ['buckets'] })
+          await queryClient.invalidateQueries({ queryKey: ['buckets'] })
         }}
       />
     </Page>
@@ -190,14 +190,14 @@ function OpenByPath() {
   const [path, setPath] = useState('')
   const open = () => {
     const [, bucket, at] = path.trim().match(/^(?:s3:\/\/)?([^/]+)\/*(.*?)\/*$/) ?? []
-    if (bucket) go(to('objects', bucket, { at: at && at + '/' }))
+    if (bucket) navigate(to('objects', bucket, { at: at && at + '/' }))
   }
   return (
     <TextInput w="100%" maw={320} aria-label={t.open} placeholder={t.open} value={path} onChange={(e) => setPath(e.currentTarget.value)} onKeyDown={(e) => e.key === 'Enter' && open()} spellCheck={false} autoCapitalize="none" />
   )
 }
 
-/** Whether strangers may use each bucket, asked for the first hundred. */
+/** Checks the first 100 buckets for public access. */
 function useAccess(buckets: Bucket[] | undefined): Map<string, Access> {
   const { s3 } = useSession()
   return useQueries({
@@ -210,7 +210,7 @@ function useAccess(buckets: Bucket[] | undefined): Map<string, Access> {
           return PolicyStatus?.IsPublic ? 'public' : 'private'
         } catch (e) {
           if (failureOf(e).code === 'NoSuchBucketPolicy') return 'private'
-          return null // it is not known, and nothing is claimed
+          return null // The status is unknown, so no badge is shown.
         }
       },
     })),
@@ -268,7 +268,7 @@ function More({ name, empty, remove }: { name: string; empty: () => void; remove
 
 function Create({ open, close }: { open: boolean; close: () => void }) {
   const { s3 } = useSession()
-  const answers = useQueryClient()
+  const queryClient = useQueryClient()
   const [name, setName] = useState('')
   const [versions, setVersions] = useState(false)
   const create = useMutation({
@@ -278,18 +278,18 @@ function Create({ open, close }: { open: boolean; close: () => void }) {
     },
     onSuccess: () => {
       done(t.created_(name))
-      leave()
+      dismiss()
     },
-    onSettled: () => answers.invalidateQueries({ queryKey: ['buckets'] }),
+    onSettled: () => queryClient.invalidateQueries({ queryKey: ['buckets'] }),
   })
-  const leave = () => {
+  const dismiss = () => {
     setName('')
     create.reset()
     close()
   }
-  const wrong = name && !/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(name) ? t.nameRule : undefined
+  const nameError = name && !/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(name) ? t.nameRule : undefined
   return (
-    <Modal opened={open} onClose={leave} title={t.create} centered closeButtonProps={{ 'aria-label': common.close }}>
+    <Modal opened={open} onClose={dismiss} title={t.create} centered closeButtonProps={{ 'aria-label': common.close }}>
       <form
         onSubmit={(e) => {
           e.preventDefault()
@@ -297,14 +297,14 @@ function Create({ open, close }: { open: boolean; close: () => void }) {
         }}
       >
         <Stack>
-          <TextInput label={t.name} description={t.nameRule} value={name} onChange={(e) => setName(e.currentTarget.value)} error={wrong && name.length > 2} data-autofocus autoComplete="off" spellCheck={false} autoCapitalize="none" />
+          <TextInput label={t.name} description={t.nameRule} value={name} onChange={(e) => setName(e.currentTarget.value)} error={nameError && name.length > 2} data-autofocus autoComplete="off" spellCheck={false} autoCapitalize="none" />
           <Switch label={t.versioning} description={t.versioningWhy} checked={versions} onChange={(e) => setVersions(e.currentTarget.checked)} />
           {create.isError && <Failed error={create.error} />}
           <Group justify="flex-end" gap="xs">
-            <Button variant="default" onClick={leave}>
+            <Button variant="default" onClick={dismiss}>
               {common.cancel}
             </Button>
-            <Button type="submit" loading={create.isPending} disabled={!name || !!wrong}>
+            <Button type="submit" loading={create.isPending} disabled={!name || !!nameError}>
               {t.create}
             </Button>
           </Group>

@@ -1,7 +1,7 @@
 import { Stack, Text } from '@mantine/core'
 import t from '#text/connect'
-import { ClientSettings } from '../parts/ClientSettings'
-import { Page } from '../parts/Page'
+import { ClientSettings } from '../components/ClientSettings'
+import { Page } from '../components/Page'
 
 /** Shows how to connect an S3 client. */
 export default function Connect() {

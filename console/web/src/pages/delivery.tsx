@@ -3,17 +3,17 @@ import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/delivery'
 import replication from '#text/replication'
-import type { NotifyTarget, ReplicationRule, ReplicationStatus } from '../calls/api'
-import { useMay } from '../calls/may'
-import { Message } from '../parts/Code'
-import { type Column, DataTable } from '../parts/DataTable'
-import { ago, bytes, count, when } from '../parts/format'
-import { IconWarning } from '../parts/icons'
-import { Page } from '../parts/Page'
-import { Link, to } from '../parts/router'
-import { Loaded } from '../parts/State'
+import type { NotifyTarget, ReplicationRule, ReplicationStatus } from '../api/schema'
+import { usePermissions } from '../api/permissions'
+import { Message } from '../components/Code'
+import { type Column, DataTable } from '../components/DataTable'
+import { ago, bytes, count, dateTime } from '../components/format'
+import { IconWarning } from '../components/icons'
+import { Page } from '../components/Page'
+import { Link, to } from '../components/router'
+import { Loaded } from '../components/State'
 import { useSession } from '../shell/session'
-import { Section } from './people/Section'
+import { Section } from './iam/Section'
 import { DestinationState, describeRule } from './settings/ReplicationState'
 
 const refetchInterval = 10_000
@@ -24,7 +24,7 @@ type Destination = ReplicationStatus & { bucket: string; rules: ReplicationRule[
 /** Shows all replication rules and notification targets, with the failing ones first. */
 export default function Delivery() {
   const { admin } = useSession()
-  const may = useMay(['admin:GetReplication', 'admin:ListNotificationTargets', 'admin:GetInfo'])
+  const may = usePermissions(['admin:GetReplication', 'admin:ListNotificationTargets', 'admin:GetInfo'])
   const rules = useQuery({ queryKey: ['replication'], queryFn: () => admin.get('replication'), enabled: may['admin:GetReplication'], refetchInterval })
   const targets = useQuery({ queryKey: ['targets', 'all'], queryFn: () => admin.get('notify/targets'), enabled: may['admin:ListNotificationTargets'], refetchInterval })
   // Both lists have the transfer errors of only one node. The overview has those of all nodes.
@@ -148,7 +148,7 @@ const destinationColumns: Column<Destination>[] = [
     },
   },
   { id: 'pending', title: t.pending, number: true, wide: true, cell: (d) => d.surveyed && (d.pending > 0 ? `${count(d.pending)} (${bytes(d.pending_bytes)})` : '0') },
-  { id: 'watermark', title: t.watermark, number: true, wide: true, cell: (d) => (d.watermark ? <span title={when(d.watermark)}>{ago(d.watermark)}</span> : t.notKnown) },
+  { id: 'watermark', title: t.watermark, number: true, wide: true, cell: (d) => (d.watermark ? <span title={dateTime(d.watermark)}>{ago(d.watermark)}</span> : t.notKnown) },
 ]
 
 const targetColumns: Column<NotifyTarget>[] = [
@@ -172,7 +172,7 @@ const targetColumns: Column<NotifyTarget>[] = [
           {x.error ? t.failing : x.sent > 0 ? t.delivering : t.idle}
         </Badge>
         <Detail text={x.error} color={bad} />
-        <Detail text={x.failing_since && t.since(when(x.failing_since))} />
+        <Detail text={x.failing_since && t.since(dateTime(x.failing_since))} />
       </>
     ),
   },

@@ -1,13 +1,13 @@
 import { Alert, Badge, Code, Group, List, Paper, Progress, Stack, Text, Title } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import t from '#text/imports'
-import type { Import, ImportBucket } from '../calls/api'
-import { Message } from '../parts/Code'
-import { type Column, DataTable } from '../parts/DataTable'
-import { ago, bytes, count, lasting } from '../parts/format'
-import { IconDownload, IconWarning } from '../parts/icons'
-import { Page } from '../parts/Page'
-import { Loaded, Nothing } from '../parts/State'
+import type { Import, ImportBucket } from '../api/schema'
+import { Message } from '../components/Code'
+import { type Column, DataTable } from '../components/DataTable'
+import { ago, bytes, count, duration } from '../components/format'
+import { IconDownload, IconWarning } from '../components/icons'
+import { Page } from '../components/Page'
+import { Loaded, EmptyState } from '../components/State'
 import { useSession } from '../shell/session'
 import { StartImport } from './remotes/StartImport'
 
@@ -31,7 +31,7 @@ export default function Imports() {
           imports?.length ? (
             imports.map((x) => <ImportCard key={x.remote} of={x} />)
           ) : (
-            <Nothing icon={<IconDownload size={32} />} title={t.none} text={t.noneWhy} />
+            <EmptyState icon={<IconDownload size={32} />} title={t.none} text={t.noneWhy} />
           )
         }
       </Loaded>
@@ -68,7 +68,7 @@ function ImportCard({ of: x }: { of: Import }) {
   const percent = x.progress == null ? undefined : Math.floor(100 * x.progress)
   const facts = [
     isRunning(x) && (percent === undefined ? t.counting : t.percent(percent)),
-    x.remaining_seconds != null && t.remaining(lasting(Math.max(x.remaining_seconds, 1))),
+    x.remaining_seconds != null && t.remaining(duration(Math.max(x.remaining_seconds, 1))),
     x.next_pass && t.nextPass(ago(x.next_pass)),
     x.state !== 'finished' && x.bandwidth > 0 && t.limit(bytes(x.bandwidth)),
   ].filter(Boolean)
@@ -133,7 +133,7 @@ function Problems({ of: b }: { of: ImportBucket }) {
 
 /** Shows the command that the operator runs next. */
 function NextStep({ of: x }: { of: Import }) {
-  let text = t.toFinish + (x.finish_seconds == null ? '' : ' ' + t.finishTakes(lasting(Math.max(x.finish_seconds, 1))))
+  let text = t.toFinish + (x.finish_seconds == null ? '' : ' ' + t.finishTakes(duration(Math.max(x.finish_seconds, 1))))
   let command = ['finish', x.remote]
   if (x.state === 'canceled') {
     const named = x.all_buckets ? [] : (x.buckets ?? []).filter((b) => b.read_only).map((b) => b.name)

@@ -4,24 +4,24 @@ import { useInfiniteQuery, useMutation, useQueryClient } from '@tanstack/react-q
 import { type DragEvent, useCallback, useEffect, useMemo, useRef, useState } from 'react'
 import common from '#text/common'
 import t from '#text/objects'
-import { arn, useMay } from '../calls/may'
-import { failureOf } from '../calls/failure'
-import { bringBack, type Entry, listFolder, listWithDeleted } from '../calls/objects'
-import type { Conditions } from '../calls/search'
-import { FileIcon } from '../parts/FileIcon'
-import { ago, bytes, count, when } from '../parts/format'
-import { IconBucket, IconDownload, IconFile, IconFolder, IconPlus, IconRestore, IconSearch, IconSettings, IconUpload } from '../parts/icons'
-import { type Cell, LongList } from '../parts/LongList'
-import { done, failed } from '../parts/notices'
-import { Page } from '../parts/Page'
-import { Refresh } from '../parts/Refresh'
-import { go, Link, to, usePlace } from '../parts/router'
-import { selectionColumn } from '../parts/selectionColumn'
-import { Failed, Loaded, Nothing } from '../parts/State'
-import { useSelection } from '../parts/useSelection'
+import { arn, usePermissions } from '../api/permissions'
+import { failureOf } from '../api/failure'
+import { removeDeleteMarker, type Entry, listFolder, listWithDeleted } from '../api/objects'
+import type { Conditions } from '../api/search'
+import { FileIcon } from '../components/FileIcon'
+import { ago, bytes, count, dateTime } from '../components/format'
+import { IconBucket, IconDownload, IconFile, IconFolder, IconPlus, IconRestore, IconSearch, IconSettings, IconUpload } from '../components/icons'
+import { type Cell, VirtualList } from '../components/VirtualList'
+import { done, failed } from '../components/notices'
+import { Page } from '../components/Page'
+import { Refresh } from '../components/Refresh'
+import { navigate, Link, to, useLocation } from '../components/router'
+import { selectionColumn } from '../components/selectionColumn'
+import { Failed, Loaded, EmptyState } from '../components/State'
+import { useSelection } from '../components/useSelection'
 import { useSession, useUploads } from '../shell/session'
 import { type Action, ActionDialog } from './object/ActionDialog'
-import { BucketMarks, useBucketState } from './object/BucketMarks'
+import { BucketBadges, useBucketState } from './object/BucketBadges'
 import { download, downloadFolder } from './object/download'
 import { EntryMenu, FolderMenu } from './object/EntryMenu'
 import { ChooseTime, PastFolder } from './object/History'
@@ -43,7 +43,7 @@ const keyOf = (entry: Entry) => entry.key
  * asof=TIME, it shows the folder as it was at that time.
  */
 export default function Objects() {
-  const { name: bucket, query } = usePlace()
+  const { name: bucket, query } = useLocation()
   const at = query.get('at') ?? ''
   const key = query.get('key') ?? undefined
   const asof = query.get('asof')
@@ -53,23 +53,23 @@ export default function Objects() {
 
 function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string; open?: string; showDeleted: boolean }) {
   const { s3, admin } = useSession()
-  const answers = useQueryClient()
+  const queryClient = useQueryClient()
   const phone = useMediaQuery('(max-width: 48em)', false, { getInitialValueInEffect: false })
   const state = useBucketState(bucket)
-  const may = useMay(['s3:PutObject', 's3:DeleteObject', 's3:GetObject', 's3:DeleteObjectVersion', 's3:GetObjectTagging', 's3:PutObjectTagging'], arn(bucket, at))
+  const may = usePermissions(['s3:PutObject', 's3:DeleteObject', 's3:GetObject', 's3:DeleteObjectVersion', 's3:GetObjectTagging', 's3:PutObjectTagging'], arn(bucket, at))
   if (state?.read_only) for (const action of ['s3:PutObject', 's3:DeleteObject', 's3:DeleteObjectVersion', 's3:PutObjectTagging'] as const) may[action] = false
-  const maySeeSettings = useMay(['s3:GetBucketVersioning'], arn(bucket))['s3:GetBucketVersioning']
-  const keeps = useShowsVersions(bucket)
-  const deleted = showDeleted && keeps
+  const maySeeSettings = usePermissions(['s3:GetBucketVersioning'], arn(bucket))['s3:GetBucketVersioning']
+  const versioned = useShowsVersions(bucket)
+  const deleted = showDeleted && versioned
   const deletedParameter = showDeleted ? '1' : undefined
   const address = (folder: string, key?: string) => to('objects', bucket, { at: folder, key, deleted: deletedParameter })
   const [typed, setTyped] = useState('')
-  const [like] = useDebouncedValue(typed, 250)
+  const [nameFilter] = useDebouncedValue(typed, 250)
   const [filters, setFilters] = useState(noFields)
   const [editingFilters, setEditingFilters] = useState(false)
   const [conditions, setConditions] = useState<Conditions>()
   const search = useSearch(bucket, at, conditions)
-  const prefix = at + like
+  const prefix = at + nameFilter
   const list = useInfiniteQuery({
     queryKey: ['folder', bucket, prefix, deleted],
     enabled: !conditions,
@@ -102,14 +102,14 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
   const selectable = useMemo(() => rows.filter((r) => !r.deleted), [rows])
   const selection = useSelection(selectable, keyOf)
   const { selected } = selection
-  const view = conditions ?? like
+  const view = conditions ?? nameFilter
   useEffect(() => {
     selection.setAll(false)
     setWanted(1)
   }, [view])
   const refresh = () => {
-    void answers.resetQueries({ queryKey: ['search', bucket] })
-    return Promise.all(['folder', 'versioning'].map((key) => answers.invalidateQueries({ queryKey: [key, bucket] })))
+    void queryClient.resetQueries({ queryKey: ['search', bucket] })
+    return Promise.all(['folder', 'versioning'].map((key) => queryClient.invalidateQueries({ queryKey: [key, bucket] })))
   }
   const [action, setAction] = useState<Action>()
   const allowed = {
@@ -117,7 +117,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
     rename: may['s3:GetObject'] && may['s3:PutObject'] && may['s3:DeleteObject'],
     move: may['s3:GetObject'] && may['s3:DeleteObject'],
     size: true, // The folder's parent was listed.
-    restore: keeps && may['s3:DeleteObjectVersion'],
+    restore: versioned && may['s3:DeleteObjectVersion'],
     download: may['s3:GetObject'],
     tag: may['s3:GetObjectTagging'] && may['s3:PutObjectTagging'],
     delete: may['s3:DeleteObject'],
@@ -127,7 +127,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
   const zip = useMutation({ mutationFn: ({ folder, keys }: { folder: string; keys?: string[] }) => downloadFolder(admin, bucket, folder, keys), onError: failed })
   const zipping = zip.isPending ? zip.variables.folder : undefined
   const downloadEntry = (r: Entry) => (r.folder ? zip.mutate({ folder: r.key }) : void download(s3, bucket, r.key).catch(failed))
-  const wholeFolder = !conditions && !like
+  const wholeFolder = !conditions && !nameFilter
   const everything = wholeFolder && !incomplete && !list.isPlaceholderData && selected.length === selectable.length
   const selectedKeys = everything ? [] : selected.map((r) => r.key) // A ZIP file without keys has the whole folder.
   const downloadSelected = () => (selected.length === 1 ? downloadEntry(selected[0]) : zip.mutate({ folder: at, keys: selectedKeys }))
@@ -137,7 +137,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
     const title = (by: Order['by']) => <SortButton by={by} order={order} set={setOrder} />
     const sorted = (...by: Order['by'][]) => (by.includes(order.by) ? (order.descending ? 'descending' : 'ascending') : undefined)
     const size = (r: Entry) => (r.size === undefined ? '' : bytes(r.size))
-    const modified = (r: Entry) => r.modified && <span className="o-was" title={when(r.modified)}>{ago(r.modified)}</span>
+    const modified = (r: Entry) => r.modified && <span className="o-dimmed" title={dateTime(r.modified)}>{ago(r.modified)}</span>
     const all: (Cell<Entry> | false)[] = [
       maySelect && selectionColumn(selection, phone ? '26px' : '36px', (r) => (r.deleted ? undefined : nameOf(r))),
       {
@@ -148,7 +148,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
         cell: (r, i) => (
           <Link className="o-entry" data-folder={r.folder} data-deleted={!!r.deleted} href={r.folder ? address(r.key) : address(at, r.key)}>
             {r.folder ? <IconFolder /> : <FileIcon name={r.key} />}
-            <span className="o-cut" title={r.key}>
+            <span className="o-truncate" title={r.key}>
               {phone ? shorten(nameOf(r), [rows[i - 1], rows[i + 1]].filter(Boolean).map(nameOf), phoneNameLength) : nameOf(r)}
             </span>
             {r.deleted && (
@@ -171,7 +171,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
       {
         id: 'do',
         title: common.actions,
-        mute: true,
+        hideTitle: true,
         width: phone ? '32px' : '72px',
         cell: (r) =>
           r.deletedBy
@@ -179,11 +179,11 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
                 <ActionIcon
                   variant="subtle"
                   color="gray"
-                  title={t.bringBack}
-                  aria-label={t.bringBackOne(last(r.key))}
+                  title={t.undelete}
+                  aria-label={t.undeleteOne(last(r.key))}
                   onClick={() =>
-                    void bringBack(s3, bucket, r.key, r.deletedBy!).then(() => {
-                      done(t.isBack(last(r.key)))
+                    void removeDeleteMarker(s3, bucket, r.key, r.deletedBy!).then(() => {
+                      done(t.undeleted(last(r.key)))
                       return refresh()
                     }, failed)
                   }
@@ -225,7 +225,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
     setFilters(fields)
     setEditingFilters(false)
     setConditions(Object.keys(next).length > 0 ? next : undefined)
-    if (conditions) void answers.resetQueries({ queryKey: ['search', bucket, at, next], exact: true })
+    if (conditions) void queryClient.resetQueries({ queryKey: ['search', bucket, at, next], exact: true })
   }
 
   /** Opens a path that was typed, and searches for any other text. */
@@ -233,7 +233,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
     if (!typed.includes('/') || /[*?]/.test(typed)) return startSearch({ ...filters, name: typed })
     const path = typed.startsWith('/') ? typed.slice(1) : at + typed
     const folder = path.slice(0, path.lastIndexOf('/') + 1)
-    go(address(folder, path.endsWith('/') ? undefined : path))
+    navigate(address(folder, path.endsWith('/') ? undefined : path))
   }
 
   const sortedInPart = incomplete && !isListingOrder(order)
@@ -262,7 +262,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
         downloading={zip.isPending}
       />
       <Paper withBorder>
-        <LongList
+        <VirtualList
           label={conditions ? t.search.results : t.inFolder(at || bucket)}
           columns={columns}
           rows={rows}
@@ -273,7 +273,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
           highlighted={(r) => r.key === open}
         />
       </Paper>
-      {!conditions && isFetchNextPageError && <Failed error={list.error} again={() => void fetchNextPage()} />}
+      {!conditions && isFetchNextPageError && <Failed error={list.error} retry={() => void fetchNextPage()} />}
     </div>
   )
 
@@ -301,12 +301,12 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
                 {t.settings}
               </Button>
             )}
-            {may['s3:PutObject'] && <Add bucket={bucket} at={at} openFolder={(folder) => go(address(folder))} />}
+            {may['s3:PutObject'] && <Add bucket={bucket} at={at} openFolder={(folder) => navigate(address(folder))} />}
             <FolderMenu bucket={bucket} at={at} mayList={!denied} open={setAction} />
           </>
         }
       >
-        <BucketMarks of={state} explain />
+        <BucketBadges of={state} explain />
         <Group gap="sm" justify="space-between">
           <Group gap="xs" wrap="nowrap" w={{ base: '100%', xs: 520 }}>
             <TextInput
@@ -334,14 +334,14 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
             </Button>
             <Refresh reload={refresh} />
           </Group>
-          {keeps && !conditions && (
+          {versioned && !conditions && (
             <Group gap="md">
               <ChooseTime bucket={bucket} at={at} />
               <Switch
                 size="sm"
                 label={t.showDeleted}
                 checked={deleted}
-                onChange={(e) => go(to('objects', bucket, { at, deleted: e.currentTarget.checked ? '1' : undefined }), true)}
+                onChange={(e) => navigate(to('objects', bucket, { at, deleted: e.currentTarget.checked ? '1' : undefined }), true)}
               />
             </Group>
           )}
@@ -349,23 +349,23 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
         {conditions && <SearchStatus search={search} conditions={conditions} close={() => startSearch(noFields)} />}
         {wholeFolder && denied && <Text size="sm">{t.deniedHint}</Text>}
         {noBucket ? (
-          <Nothing icon={<IconBucket />} title={t.noBucket(bucket)} text={t.noBucketWhy}>
+          <EmptyState icon={<IconBucket />} title={t.noBucket(bucket)} text={t.noBucketWhy}>
             <Button component={Link} href={to('buckets')} variant="default">
               {t.toBuckets}
             </Button>
-          </Nothing>
+          </EmptyState>
         ) : conditions ? (
-          rows.length > 0 ? table : search.complete && <Nothing icon={<IconSearch />} title={t.search.nothing} text={t.search.nothingWhy} />
+          rows.length > 0 ? table : search.complete && <EmptyState icon={<IconSearch />} title={t.search.nothing} text={t.search.nothingWhy} />
         ) : <Loaded of={list}>
           {() =>
             rows.length > 0 ? (
               table
             ) : hasNextPage ? (
               <Text c="dimmed">{common.loading}</Text>
-            ) : like ? (
-              <Nothing icon={<IconSearch />} title={t.nothingLike(like)} text={t.nothingLikeWhy} />
+            ) : nameFilter ? (
+              <EmptyState icon={<IconSearch />} title={t.noPrefixMatch(nameFilter)} text={t.noPrefixMatchWhy} />
             ) : (
-              <Nothing icon={<IconFolder />} title={t.empty} text={[may['s3:PutObject'] && t.emptyDrop, keeps && !deleted && t.emptyKept].filter(Boolean).join(' ')} />
+              <EmptyState icon={<IconFolder />} title={t.empty} text={[may['s3:PutObject'] && t.emptyDrop, versioned && !deleted && t.emptyVersioned].filter(Boolean).join(' ')} />
             )
           }
         </Loaded>}
@@ -375,18 +375,18 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
         <ActionDialog action={action} bucket={bucket} at={at} close={() => setAction(undefined)} deselect={() => selection.setAll(false)} />
       )}
       {open !== undefined && (
-        <ObjectPanel key={open} bucket={bucket} name={open} keeps={keeps} close={() => go(address(at))} changed={refresh} />
+        <ObjectPanel key={open} bucket={bucket} name={open} versioned={versioned} close={() => navigate(address(at))} changed={refresh} />
       )}
     </Drop>
   )
 }
 
-/** Ways to bring objects here, besides dropping them on the page. */
+/** The controls for adding objects, as an alternative to drag and drop. */
 function Add({ bucket, at, openFolder }: { bucket: string; at: string; openFolder: (folder: string) => void }) {
   const uploads = useUploads()
   const files = useRef<HTMLInputElement>(null)
   const folder = useRef<HTMLInputElement>(null)
-  const [making, setMaking] = useState(false)
+  const [creating, setCreating] = useState(false)
   const take = (input: HTMLInputElement) => {
     uploads.add(
       bucket,
@@ -410,17 +410,17 @@ function Add({ bucket, at, openFolder }: { bucket: string; at: string; openFolde
             {t.folder}
           </Menu.Item>
           <Menu.Divider />
-          <Menu.Item leftSection={<IconPlus size={16} />} onClick={() => setMaking(true)}>
+          <Menu.Item leftSection={<IconPlus size={16} />} onClick={() => setCreating(true)}>
             {t.newFolder}
           </Menu.Item>
         </Menu.Dropdown>
       </Menu>
-      <NewFolder open={making} close={() => setMaking(false)} create={(name) => openFolder(at + name + '/')} />
+      <NewFolder open={creating} close={() => setCreating(false)} create={(name) => openFolder(at + name + '/')} />
     </>
   )
 }
 
-/** A folder is what the names in it begin with: it is there once something is in it. */
+/** A folder is only a key prefix: it exists once it contains an object. */
 function NewFolder({ open, close, create }: { open: boolean; close: () => void; create: (name: string) => void }) {
   const [name, setName] = useState('')
   const make = useMutation({
@@ -451,7 +451,7 @@ function NewFolder({ open, close, create }: { open: boolean; close: () => void; 
   )
 }
 
-/** Takes files and folders that are dropped on the page. */
+/** Accepts files and folders that are dropped on the page. */
 function Drop({ bucket, at, may, children }: { bucket: string; at: string; may: boolean; children: React.ReactNode }) {
   const uploads = useUploads()
   const [over, setOver] = useState(false)
@@ -461,10 +461,10 @@ function Drop({ bucket, at, may, children }: { bucket: string; at: string; may: 
       e.preventDefault()
       setOver(false)
       const found: { key: string; file: File }[] = []
-      // The entries are gone with the event, so that all are taken before the first is read.
+      // The entries are valid only during the event, so collect all of them before reading any.
       const dropped = [...e.dataTransfer.items].map((i) => i.webkitGetAsEntry()).filter((x) => x !== null)
       try {
-        for (const entry of dropped) await gather(entry, at, found)
+        for (const entry of dropped) await collectFiles(entry, at, found)
         uploads.add(bucket, found)
       } catch (error) {
         failed(error)
@@ -476,7 +476,7 @@ function Drop({ bucket, at, may, children }: { bucket: string; at: string; may: 
     <div
       className="o-drop"
       data-over={over || undefined}
-      data-says={t.dropHere}
+      data-hint={t.dropHere}
       onDragOver={(e) => {
         if (!isFiles(e)) return
         e.preventDefault()
@@ -490,15 +490,15 @@ function Drop({ bucket, at, may, children }: { bucket: string; at: string; may: 
   )
 }
 
-async function gather(entry: FileSystemEntry, at: string, found: { key: string; file: File }[]): Promise<void> {
+async function collectFiles(entry: FileSystemEntry, at: string, found: { key: string; file: File }[]): Promise<void> {
   if (entry.isFile) {
-    found.push({ key: at + entry.name, file: await new Promise<File>((ok, bad) => (entry as FileSystemFileEntry).file(ok, bad)) })
+    found.push({ key: at + entry.name, file: await new Promise<File>((resolve, reject) => (entry as FileSystemFileEntry).file(resolve, reject)) })
     return
   }
   const reader = (entry as FileSystemDirectoryEntry).createReader()
   for (;;) {
-    const some = await new Promise<FileSystemEntry[]>((ok, bad) => reader.readEntries(ok, bad)) // a hundred at a time
-    if (some.length === 0) return
-    for (const e of some) await gather(e, at + entry.name + '/', found)
+    const batch = await new Promise<FileSystemEntry[]>((resolve, reject) => reader.readEntries(resolve, reject)) // 100 at a time
+    if (batch.length === 0) return
+    for (const e of batch) await collectFiles(e, at + entry.name + '/', found)
   }
 }

@@ -2,15 +2,15 @@ import { ActionIcon, Button, Group, Paper, Stack, Text, Title } from '@mantine/c
 import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/remotes'
-import type { Remote } from '../calls/api'
-import { useMay } from '../calls/may'
-import { Ask } from '../parts/Ask'
-import { Facts } from '../parts/Facts'
-import { exactTime } from '../parts/format'
-import { IconGlobe, IconTrash } from '../parts/icons'
-import { done } from '../parts/notices'
-import { Page } from '../parts/Page'
-import { Failed, Loaded, Nothing } from '../parts/State'
+import type { Remote } from '../api/schema'
+import { usePermissions } from '../api/permissions'
+import { ConfirmDialog } from '../components/ConfirmDialog'
+import { Facts } from '../components/Facts'
+import { exactTime } from '../components/format'
+import { IconGlobe, IconTrash } from '../components/icons'
+import { done } from '../components/notices'
+import { Page } from '../components/Page'
+import { Failed, Loaded, EmptyState } from '../components/State'
 import { useSession } from '../shell/session'
 import { AddRemote } from './remotes/AddRemote'
 import { ImportForm } from './remotes/ImportForm'
@@ -22,7 +22,7 @@ const actions = ['admin:SetRemote', 'admin:RemoveRemote', 'admin:StartImport', '
 /** Lists the other S3 stores that imports and replication rules can use. */
 export default function Remotes() {
   const list = useRemotes()
-  const may = useMay(actions)
+  const may = usePermissions(actions)
   return (
     <Page title={t.title} actions={<AddRemote />}>
       <Text c="dimmed" size="sm">
@@ -33,7 +33,7 @@ export default function Remotes() {
           remotes?.length ? (
             remotes.map((r) => <RemoteCard key={r.name} remote={r} />)
           ) : (
-            <Nothing icon={<IconGlobe />} title={t.none} text={may['admin:SetRemote'] ? t.noneWhy : t.noneAsk} />
+            <EmptyState icon={<IconGlobe />} title={t.none} text={may['admin:SetRemote'] ? t.noneWhy : t.needsPermission} />
           )
         }
       </Loaded>
@@ -43,7 +43,7 @@ export default function Remotes() {
 
 function RemoteCard({ remote: r }: { remote: Remote }) {
   const { admin } = useSession()
-  const may = useMay(actions)
+  const may = usePermissions(actions)
   const setRemotes = useSetRemotes()
   const [dialog, setDialog] = useState<'import' | 'replicate' | 'remove'>()
   const close = () => setDialog(undefined)
@@ -95,13 +95,13 @@ function RemoteCard({ remote: r }: { remote: Remote }) {
         {test.isError && <Failed error={test.error} heading={t.fails} />}
         {test.isSuccess && (
           <Text size="sm" c="var(--o-good)" role="status">
-            {t.works(exactTime(test.data))}
+            {t.reachable(exactTime(test.data))}
           </Text>
         )}
       </Stack>
       {dialog === 'import' && <ImportForm remotes={[r.name]} close={close} />}
       {dialog === 'replicate' && <ReplicateForm remote={r.name} close={close} />}
-      {dialog === 'remove' && <Ask open close={close} title={t.removeTitle(r.name)} text={t.removeWhy} yes={t.remove} act={remove} />}
+      {dialog === 'remove' && <ConfirmDialog open close={close} title={t.removeTitle(r.name)} text={t.removeWhy} confirmLabel={t.remove} act={remove} />}
     </Paper>
   )
 }

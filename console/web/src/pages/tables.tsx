@@ -3,18 +3,18 @@ import { useInfiniteQuery } from '@tanstack/react-query'
 import { useEffect } from 'react'
 import shell from '#text/shell'
 import t from '#text/tables'
-import { type Child, firstPage, listChildren, separator } from '../calls/iceberg'
-import { IconChevron, IconFolder, IconTable } from '../parts/icons'
-import { type Cell, LongList } from '../parts/LongList'
-import { Page } from '../parts/Page'
-import { Link, to, usePlace } from '../parts/router'
-import { Loaded, Nothing } from '../parts/State'
+import { type Child, firstPage, listChildren, separator } from '../api/iceberg'
+import { IconChevron, IconFolder, IconTable } from '../components/icons'
+import { type Cell, VirtualList } from '../components/VirtualList'
+import { Page } from '../components/Page'
+import { Link, to, useLocation } from '../components/router'
+import { Loaded, EmptyState } from '../components/State'
 import { useSession } from '../shell/session'
 import { TableDetails } from './tables/Details'
 
 /** Browses a bucket's Iceberg catalog: /tables/BUCKET?namespace=NAMESPACE, and table=NAME or view=NAME for the details of one. */
 export default function Tables() {
-  const { name: bucket, query } = usePlace()
+  const { name: bucket, query } = useLocation()
   const namespace = query.get('namespace') ?? ''
   const kind = query.has('view') ? 'view' : 'table'
   const name = query.get(kind)
@@ -65,7 +65,7 @@ function Contents({ bucket, namespace }: { bucket: string; namespace: string }) 
       cell: (row) => (
         <Link className="o-entry" data-folder={row.kind === 'namespace' || undefined} href={address(row)}>
           {row.kind === 'namespace' ? <IconFolder /> : <IconTable />}
-          <span className="o-cut">{row.name}</span>
+          <span className="o-truncate">{row.name}</span>
         </Link>
       ),
     },
@@ -76,7 +76,7 @@ function Contents({ bucket, namespace }: { bucket: string; namespace: string }) 
       {() =>
         rows.length > 0 ? (
           <Paper withBorder>
-            <LongList
+            <VirtualList
               label={t.contents}
               columns={columns}
               rows={rows}
@@ -88,7 +88,7 @@ function Contents({ bucket, namespace }: { bucket: string; namespace: string }) 
         ) : hasNextPage ? (
           <Center py="xl">{!isError && <Loader size="sm" aria-label={t.contents} />}</Center>
         ) : (
-          <Nothing icon={<IconTable />} title={namespace ? t.noTables : t.noNamespaces} text={t.emptyWhy} />
+          <EmptyState icon={<IconTable />} title={namespace ? t.noTables : t.noNamespaces} text={t.emptyWhy} />
         )
       }
     </Loaded>

@@ -4,21 +4,21 @@ import { useInfiniteQuery, useQuery, useQueryClient } from '@tanstack/react-quer
 import { useMemo, useState } from 'react'
 import common from '#text/common'
 import text from '#text/uploads'
-import { failureOf } from '../calls/failure'
-import { arn, useMay } from '../calls/may'
-import { abortUpload, type IncompleteUpload, listParts, listUploads, type UploadMarkers } from '../calls/multipart'
-import type { Task } from '../calls/task'
-import { ago, bytes, count, when } from '../parts/format'
-import { IconTrash, IconUpload } from '../parts/icons'
-import { type Cell, LongList } from '../parts/LongList'
-import { Page } from '../parts/Page'
-import { Refresh } from '../parts/Refresh'
-import { usePlace } from '../parts/router'
-import { SelectionBar } from '../parts/SelectionBar'
-import { selectionColumn } from '../parts/selectionColumn'
-import { failureText, Loaded, Nothing } from '../parts/State'
-import { TaskDialog } from '../parts/TaskDialog'
-import { useSelection } from '../parts/useSelection'
+import { failureOf } from '../api/failure'
+import { arn, usePermissions } from '../api/permissions'
+import { abortUpload, type IncompleteUpload, listParts, listUploads, type UploadMarkers } from '../api/multipart'
+import type { Task } from '../api/task'
+import { ago, bytes, count, dateTime } from '../components/format'
+import { IconTrash, IconUpload } from '../components/icons'
+import { type Cell, VirtualList } from '../components/VirtualList'
+import { Page } from '../components/Page'
+import { Refresh } from '../components/Refresh'
+import { useLocation } from '../components/router'
+import { SelectionBar } from '../components/SelectionBar'
+import { selectionColumn } from '../components/selectionColumn'
+import { failureText, Loaded, EmptyState } from '../components/State'
+import { TaskDialog } from '../components/TaskDialog'
+import { useSelection } from '../components/useSelection'
 import { useSession } from '../shell/session'
 import { BucketPath } from './object/Path'
 
@@ -28,11 +28,11 @@ const idOf = (upload: IncompleteUpload) => `${upload.id} ${upload.key}`
 
 /** The incomplete multipart uploads of a bucket: /uploads/BUCKET. */
 export default function IncompleteUploads() {
-  const bucket = usePlace().name
+  const bucket = useLocation().name
   const { s3 } = useSession()
   const queries = useQueryClient()
   const phone = useMediaQuery('(max-width: 48em)', false, { getInitialValueInEffect: false })
-  const mayAbort = useMay(['s3:AbortMultipartUpload'], arn(bucket, ''))['s3:AbortMultipartUpload']
+  const mayAbort = usePermissions(['s3:AbortMultipartUpload'], arn(bucket, ''))['s3:AbortMultipartUpload']
   const list = useInfiniteQuery({
     queryKey: ['uploads', bucket],
     staleTime: 0,
@@ -48,7 +48,7 @@ export default function IncompleteUploads() {
 
   const size = (u: IncompleteUpload) => <UploadSize bucket={bucket} upload={u} />
   const age = (u: IncompleteUpload) => (
-    <span className="o-was" title={when(u.started)}>
+    <span className="o-dimmed" title={dateTime(u.started)}>
       {u.started && ago(u.started)}
     </span>
   )
@@ -60,7 +60,7 @@ export default function IncompleteUploads() {
       width: 'minmax(0, 1fr)',
       cell: (u) => (
         <span className="o-entry">
-          <span className="o-cut" title={u.key}>
+          <span className="o-truncate" title={u.key}>
             {u.key}
           </span>
         </span>
@@ -82,7 +82,7 @@ export default function IncompleteUploads() {
     mayAbort && {
       id: 'abort',
       title: common.actions,
-      mute: true,
+      hideTitle: true,
       width: phone ? '32px' : '44px',
       cell: (u) => (
         <ActionIcon variant="subtle" color="gray" title={t.abort} aria-label={t.abortOne(u.key)} onClick={() => setAborting([u])}>
@@ -110,7 +110,7 @@ export default function IncompleteUploads() {
       <Loaded of={list}>
         {() =>
           rows.length === 0 && !hasNextPage ? (
-            <Nothing icon={<IconUpload />} title={t.none} />
+            <EmptyState icon={<IconUpload />} title={t.none} />
           ) : (
             <div>
               <SelectionBar
@@ -119,7 +119,7 @@ export default function IncompleteUploads() {
                 actions={[{ label: t.abort, Icon: IconTrash, run: () => setAborting(selection.selected), danger: true }]}
               />
               <Paper withBorder>
-                <LongList
+                <VirtualList
                   label={t.title}
                   columns={columns.filter((c) => c !== false)}
                   rows={rows}
@@ -136,7 +136,7 @@ export default function IncompleteUploads() {
       {aborting && (
         <TaskDialog
           title={aborting.length === 1 ? t.abortOne(aborting[0].key) + '?' : t.abortMany(count(aborting.length))}
-          yes={t.abort}
+          confirmLabel={t.abort}
           danger
           total={aborting.length}
           run={abortAll}
@@ -159,7 +159,7 @@ function UploadSize({ bucket, upload }: { bucket: string; upload: IncompleteUplo
   })
   if (data !== undefined) return <span>{bytes(data)}</span>
   return (
-    <span className="o-was" title={error ? failureText(failureOf(error)).text : undefined}>
+    <span className="o-dimmed" title={error ? failureText(failureOf(error)).text : undefined}>
       {error ? t.unknownSize : '…'}
     </span>
   )

@@ -2,40 +2,40 @@ import { MantineProvider } from '@mantine/core'
 import { QueryClient, QueryClientProvider } from '@tanstack/react-query'
 import { useEffect, useState } from 'react'
 import t from '#text/uploads'
-import { passes } from '../calls/failure'
-import { Session } from '../calls/session'
-import { Uploader } from '../calls/upload'
-import { failedWith, Notices } from '../parts/notices'
-import { Leaving, leave } from '../parts/unsaved'
+import { isTransient } from '../api/failure'
+import { Session } from '../api/session'
+import { Uploader } from '../api/upload'
+import { failedWith, Notices } from '../components/notices'
+import { UnsavedChangesDialog, confirmNavigation } from '../components/unsaved'
 import { nonce } from '../start'
 import { theme } from '../theme'
 import { SessionContext, UploadsContext } from './session'
 import { Shell } from './Shell'
 import { SignIn } from './SignIn'
 
-/** Each session has answers of its own: nobody sees those of who signed in before. */
-const answers = () =>
+/** Each session has its own cache, so a user never sees the previous user's data. */
+const newQueryClient = () =>
   new QueryClient({
     defaultOptions: {
-      // The browser's idea of being online says nothing of a store in the same room.
-      queries: { networkMode: 'always', staleTime: 5_000, retry: (n, error) => n < 2 && passes(error), retryDelay: (n) => 500 * 2 ** n },
+      // The browser's online status says nothing about a server on the local network.
+      queries: { networkMode: 'always', staleTime: 5_000, retry: (n, error) => n < 2 && isTransient(error), retryDelay: (n) => 500 * 2 ** n },
       mutations: { networkMode: 'always' },
     },
   })
 
-function enter(session: Session) {
-  const known = answers()
+function createSessionState(session: Session) {
+  const cache = newQueryClient()
   const uploads = new Uploader(session.s3, {
-    changed: (bucket) => ['folder', 'uploads'].forEach((key) => void known.invalidateQueries({ queryKey: [key, bucket] })),
+    changed: (bucket) => ['folder', 'uploads'].forEach((key) => void cache.invalidateQueries({ queryKey: [key, bucket] })),
     abortFailed: (key, error) => failedWith(error, t.abortFailed(key)),
   })
-  return { session, answers: known, uploads }
+  return { session, answers: cache, uploads }
 }
 
 export function App() {
   const [signedIn, setSignedIn] = useState(() => {
     const stored = Session.resume()
-    return stored && enter(stored)
+    return stored && createSessionState(stored)
   })
   const [expired, setExpired] = useState(false)
   const signOut = (becauseExpired: boolean) => {
@@ -51,14 +51,14 @@ export function App() {
         <QueryClientProvider client={signedIn.answers}>
           <SessionContext value={signedIn.session}>
             <UploadsContext value={signedIn.uploads}>
-              <Shell signOut={() => leave(() => signOut(false))} />
-              <Leaving />
+              <Shell signOut={() => confirmNavigation(() => signOut(false))} />
+              <UnsavedChangesDialog />
               <Notices />
             </UploadsContext>
           </SessionContext>
         </QueryClientProvider>
       ) : (
-        <SignIn expired={expired} enter={(session) => setSignedIn(enter(session))} />
+        <SignIn expired={expired} onSignedIn={(session) => setSignedIn(createSessionState(session))} />
       )}
     </MantineProvider>
   )

@@ -1,10 +1,10 @@
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useEffect, useRef } from 'react'
 import t from '#text/common'
-import { skewOf } from '../calls/clock'
-import type { Session } from '../calls/session'
-import { lasting } from '../parts/format'
-import { IconWarning } from '../parts/icons'
+import { skewOf } from '../api/clock'
+import type { Session } from '../api/session'
+import { duration } from '../components/format'
+import { IconWarning } from '../components/icons'
 import { endpoint } from '../start'
 import { useSession } from './session'
 
@@ -42,7 +42,7 @@ export function ClockBanner() {
   }, [wrong, queries])
 
   if (!wrong) return null
-  const difference = lasting(Math.round(Math.abs(skew) / 60) * 60)
+  const difference = duration(Math.round(Math.abs(skew) / 60) * 60)
   return (
     <div className="o-health o-banner" data-level="warning" role="status" aria-label={t.clock.label}>
       <span className="o-health-icon">

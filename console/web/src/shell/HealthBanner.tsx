@@ -1,9 +1,9 @@
 import { useQuery } from '@tanstack/react-query'
-import t from '#text/store'
-import { type Health, useHealth } from '../pages/store/health'
-import { Message } from '../parts/Code'
-import { IconWarning } from '../parts/icons'
-import { Link, to } from '../parts/router'
+import t from '#text/cluster'
+import { type Health, useHealth } from '../pages/cluster/health'
+import { Message } from '../components/Code'
+import { IconWarning } from '../components/icons'
+import { Link, to } from '../components/router'
 import { endpoint } from '../start'
 
 type Readiness = { status?: string; writes?: boolean; missing?: string[]; no_leader?: string }

@@ -3,23 +3,23 @@ import { useDisclosure } from '@mantine/hooks'
 import { Component, type ReactNode, Suspense } from 'react'
 import common from '#text/common'
 import t from '#text/shell'
-import { useMay } from '../calls/may'
-import { IconMoon, IconSignOut, IconSun, IconWarning, Mark } from '../parts/icons'
-import { go, Link, to, usePlace } from '../parts/router'
-import { Nothing } from '../parts/State'
+import { usePermissions } from '../api/permissions'
+import { IconMoon, IconSignOut, IconSun, IconWarning, Logo } from '../components/icons'
+import { navigate, Link, to, useLocation } from '../components/router'
+import { EmptyState } from '../components/State'
 import { type Route, routes } from '../routes'
 import { ClockBanner } from './ClockBanner'
 import { HealthBanner } from './HealthBanner'
 import { useSession } from './session'
 import { Uploads } from './Uploads'
 
-const needed = [...new Set(routes.flatMap((r) => r.needs ?? []))]
+const menuActions = [...new Set(routes.flatMap((r) => r.needs ?? []))]
 
-/** What stands around every page. */
+/** The frame around every page. */
 export function Shell({ signOut }: { signOut: () => void }) {
   const [open, menu] = useDisclosure(false)
-  const { page } = usePlace()
-  const may = useMay(needed)
+  const { page } = useLocation()
+  const may = usePermissions(menuActions)
   const allowed = (r: Route) => !r.needs || r.needs.some((a) => may[a])
   const at = page ? routes.find((r) => r.path === page) : routes[0]
   return (
@@ -48,19 +48,19 @@ export function Shell({ signOut }: { signOut: () => void }) {
                   href={to(r.path)}
                   label={r.menu.title}
                   leftSection={<r.menu.icon />}
-                  active={at === r || at?.within === r.path}
+                  active={at === r || at?.parent === r.path}
                   aria-current={at === r ? 'page' : undefined}
                   onClick={menu.close}
                 />
               ),
           )}
         </AppShell.Section>
-        <Who signOut={signOut} />
+        <UserMenu signOut={signOut} />
       </AppShell.Navbar>
       <AppShell.Main id="page" tabIndex={-1}>
         <ClockBanner />
         {!(at?.path === 'store' && allowed(at)) && <HealthBanner operator={may['admin:GetInfo']} seesDelivery={may['admin:GetReplication'] || may['admin:ListNotificationTargets']} />}
-        <Broken key={at?.path}>
+        <ErrorBoundary key={at?.path}>
           <Suspense
             fallback={
               <Center py="xl">
@@ -71,14 +71,14 @@ export function Shell({ signOut }: { signOut: () => void }) {
             {at && allowed(at) ? (
               <at.page />
             ) : (
-              <Nothing icon={<IconWarning />} title={t.notFound} text={t.notFoundWhy}>
-                <Button variant="default" onClick={() => go('/')}>
+              <EmptyState icon={<IconWarning />} title={t.notFound} text={t.notFoundWhy}>
+                <Button variant="default" onClick={() => navigate('/')}>
                   {t.home}
                 </Button>
-              </Nothing>
+              </EmptyState>
             )}
           </Suspense>
-        </Broken>
+        </ErrorBoundary>
       </AppShell.Main>
       <Uploads />
     </AppShell>
@@ -87,17 +87,17 @@ export function Shell({ signOut }: { signOut: () => void }) {
 
 function Brand() {
   return (
-    <Link href="/" className="o-brandline">
-      <Mark /> Ostraka
+    <Link href="/" className="o-brand-link">
+      <Logo /> Ostraka
     </Link>
   )
 }
 
-/** Who signed in, and the way out. */
-function Who({ signOut }: { signOut: () => void }) {
+/** Shows the signed-in identity and the sign-out button. */
+function UserMenu({ signOut }: { signOut: () => void }) {
   const session = useSession()
   const user = session.arn.includes(':user/')
-  const own = useMay(user ? ['iam:GetUser'] : [], session.arn)['iam:GetUser'] // his own page, with his keys
+  const own = usePermissions(user ? ['iam:GetUser'] : [], session.arn)['iam:GetUser'] // the user's own page, with the access keys
   const { setColorScheme } = useMantineColorScheme()
   const dark = useComputedColorScheme('light') === 'dark'
   const scheme = dark ? t.light : t.dark
@@ -127,16 +127,19 @@ function Who({ signOut }: { signOut: () => void }) {
   )
 }
 
-/** Says so when a page cannot be shown, as after an update, whose files have other addresses. */
-class Broken extends Component<{ children: ReactNode }, { error?: unknown }> {
+/**
+ * Shows an error if a page fails to load, for example because an upgrade changed the URLs of its
+ * files.
+ */
+class ErrorBoundary extends Component<{ children: ReactNode }, { error?: unknown }> {
   state: { error?: unknown } = {}
   static getDerivedStateFromError = (error: unknown) => ({ error })
   render() {
     if (!this.state.error) return this.props.children
     return (
-      <Nothing icon={<IconWarning />} title={t.updated} text={t.updatedWhy}>
+      <EmptyState icon={<IconWarning />} title={t.updated} text={t.updatedWhy}>
         <Button onClick={() => location.reload()}>{t.reload}</Button>
-      </Nothing>
+      </EmptyState>
     )
   }
 }

@@ -1,18 +1,18 @@
 import { Alert, Anchor, Button, Checkbox, Code, Group, Paper, PasswordInput, SegmentedControl, Stack, Text, TextInput, Title } from '@mantine/core'
 import { useEffect, useState } from 'react'
 import t from '#text/signin'
-import type { Failure } from '../calls/failure'
-import { signInByProvider } from '../calls/oidc'
-import { Session } from '../calls/session'
-import { changeRequired, keysOfDirectory, keysOfUser } from '../calls/signin'
-import { Message } from '../parts/Code'
-import { IconWarning, Mark } from '../parts/icons'
-import { Failed } from '../parts/State'
+import type { Failure } from '../api/failure'
+import { signInWithProvider } from '../api/oidc'
+import { Session } from '../api/session'
+import { changeRequired, credentialsForLDAP, credentialsForPassword } from '../api/signin'
+import { Message } from '../components/Code'
+import { IconWarning, Logo } from '../components/icons'
+import { Failed } from '../components/State'
 import { endpoint, start } from '../start'
 
-type Way = 'key' | 'user' | 'directory' | 'provider'
+type Method = 'key' | 'user' | 'directory' | 'provider'
 
-const ways = [
+const methods = [
   { value: 'key', label: t.byKey },
   { value: 'user', label: t.byPassword },
   ...(start.ldap ? [{ value: 'directory', label: t.byDirectory }] : []),
@@ -20,14 +20,14 @@ const ways = [
 ]
 
 /** The sign-in page. Secret keys and passwords stay in the page's memory. */
-export function SignIn({ expired, enter }: { expired: boolean; enter: (session: Session) => void }) {
-  const [way, setWay] = useState<Way>('key')
+export function SignIn({ expired, onSignedIn }: { expired: boolean; onSignedIn: (session: Session) => void }) {
+  const [method, setMethod] = useState<Method>('key')
   const [temporary, setTemporary] = useState(false)
-  const [elseAccount, setElseAccount] = useState(false)
+  const [otherAccount, setOtherAccount] = useState(false)
   const [renews, setRenews] = useState(false) // the password has to be changed
   const [error, setError] = useState<unknown>()
   const [busy, setBusy] = useState(false)
-  const [elsewhere, setElsewhere] = useState<AbortController>() // the person signs in in another window
+  const [popup, setPopup] = useState<AbortController>() // set while the provider's popup is open
   const waits = useReadiness()
 
   useEffect(() => {
@@ -39,27 +39,27 @@ export function SignIn({ expired, enter }: { expired: boolean; enter: (session: 
     setBusy(true)
     setError(undefined)
     try {
-      if (way === 'key') {
-        enter(await Session.open({ accessKeyId: text('access'), secretAccessKey: text('secret'), sessionToken: text('token') || undefined }))
-      } else if (way === 'provider') {
+      if (method === 'key') {
+        onSignedIn(await Session.open({ accessKeyId: text('access'), secretAccessKey: text('secret'), sessionToken: text('token') || undefined }))
+      } else if (method === 'provider') {
         const stop = new AbortController()
-        setElsewhere(stop)
-        const { keys, renew } = await signInByProvider(start.oidc!.role ?? text('role'), stop.signal)
-        enter(await Session.open(keys, renew))
-      } else if (way === 'user') {
+        setPopup(stop)
+        const { keys, renew } = await signInWithProvider(start.oidc!.role ?? text('role'), stop.signal)
+        onSignedIn(await Session.open(keys, renew))
+      } else if (method === 'user') {
         const [password, next] = [String(form.get('password')), String(form.get('next') ?? '')]
-        const keys = await keysOfUser(text('account'), text('user'), password, next)
-        enter(await Session.open(keys, () => keysOfUser(text('account'), text('user'), next || password)))
+        const keys = await credentialsForPassword(text('account'), text('user'), password, next)
+        onSignedIn(await Session.open(keys, () => credentialsForPassword(text('account'), text('user'), next || password)))
       } else {
-        const again = () => keysOfDirectory(text('user'), String(form.get('password')))
-        enter(await Session.open(await again(), again))
+        const renewCredentials = () => credentialsForLDAP(text('user'), String(form.get('password')))
+        onSignedIn(await Session.open(await renewCredentials(), renewCredentials))
       }
     } catch (e) {
-      const asks = (e as Failure).code === changeRequired && !renews
-      if (asks) setRenews(true)
-      setError(asks || (e as Error).name === 'AbortError' ? undefined : e)
+      const needsNewPassword = (e as Failure).code === changeRequired && !renews
+      if (needsNewPassword) setRenews(true)
+      setError(needsNewPassword || (e as Error).name === 'AbortError' ? undefined : e)
       setBusy(false)
-      setElsewhere(undefined)
+      setPopup(undefined)
     }
   }
 
@@ -67,7 +67,7 @@ export function SignIn({ expired, enter }: { expired: boolean; enter: (session: 
     <main className="o-signin">
       <Stack gap="lg" w="100%" maw={380} miw={0}>
         <Group gap="sm" justify="center">
-          <Mark size={34} />
+          <Logo size={34} />
           <Text fw={700} fz={24} component="span">
             Ostraka
           </Text>
@@ -98,27 +98,27 @@ export function SignIn({ expired, enter }: { expired: boolean; enter: (session: 
                   {t.to(new URL(endpoint).host)}
                 </Text>
               </div>
-              {ways.length > 1 && (
+              {methods.length > 1 && (
                 <SegmentedControl
                   fullWidth
                   withItemsBorders={false}
-                  className={ways.length > 3 ? 'o-ways' : undefined}
-                  value={way}
+                  className={methods.length > 3 ? 'o-signin-methods' : undefined}
+                  value={method}
                   onChange={(v) => {
-                    setWay(v as Way)
+                    setMethod(v as Method)
                     setError(undefined)
                   }}
-                  data={ways}
+                  data={methods}
                 />
               )}
-              {way === 'key' ? (
+              {method === 'key' ? (
                 <>
                   <TextInput key="access" name="access" label={t.accessKey} required withAsterisk={false} autoFocus autoComplete="username" spellCheck={false} autoCapitalize="none" />
                   <PasswordInput key="secret" name="secret" label={t.secretKey} required withAsterisk={false} autoComplete="current-password" />
                   <Checkbox size="xs" label={t.temporary} checked={temporary} onChange={(e) => setTemporary(e.currentTarget.checked)} />
                   {temporary && <TextInput name="token" label={t.sessionToken} required withAsterisk={false} autoComplete="off" spellCheck={false} />}
                 </>
-              ) : way === 'provider' ? (
+              ) : method === 'provider' ? (
                 <>
                   <Text size="sm">{t.provider(new URL(start.oidc!.issuer).host)}</Text>
                   {!start.oidc!.role && <TextInput key="role" name="role" label={t.role} description={t.roleWhy} required withAsterisk={false} autoComplete="on" spellCheck={false} />}
@@ -129,26 +129,26 @@ export function SignIn({ expired, enter }: { expired: boolean; enter: (session: 
                   <PasswordInput key="password" name="password" label={t.password} required withAsterisk={false} autoComplete="current-password" />
                 </>
               )}
-              {way === 'user' && (
+              {method === 'user' && (
                 <>
                   {renews && <PasswordInput name="next" label={t.newPassword} description={t.newPasswordWhy} required withAsterisk={false} autoFocus autoComplete="new-password" />}
-                  <Checkbox size="xs" label={t.otherAccount} checked={elseAccount} onChange={(e) => setElseAccount(e.currentTarget.checked)} />
-                  {elseAccount && <TextInput name="account" label={t.account} description={t.accountWhy} required withAsterisk={false} autoComplete="organization" spellCheck={false} autoCapitalize="none" />}
+                  <Checkbox size="xs" label={t.otherAccount} checked={otherAccount} onChange={(e) => setOtherAccount(e.currentTarget.checked)} />
+                  {otherAccount && <TextInput name="account" label={t.account} description={t.accountWhy} required withAsterisk={false} autoComplete="organization" spellCheck={false} autoCapitalize="none" />}
                 </>
               )}
-              {open && (way === 'user' || way === 'directory') && (
+              {open && (method === 'user' || method === 'directory') && (
                 <Alert color="yellow" variant="light" icon={<IconWarning />}>
                   {t.plainPassword}
                 </Alert>
               )}
               {error !== undefined && <Failed error={error} />}
               <Button type="submit" loading={busy} mt={4}>
-                {t.go}
+                {t.submit}
               </Button>
-              {elsewhere && (
+              {popup && (
                 <Text size="sm" role="status">
                   {t.elsewhere}{' '}
-                  <Anchor component="button" type="button" size="sm" onClick={() => elsewhere.abort()}>
+                  <Anchor component="button" type="button" size="sm" onClick={() => popup.abort()}>
                     {t.restart}
                   </Anchor>
                 </Text>
@@ -158,7 +158,7 @@ export function SignIn({ expired, enter }: { expired: boolean; enter: (session: 
         </Paper>
         <Stack gap={6}>
           <Text size="xs" c="dimmed">
-            {t.memory} {open && (way === 'key' || way === 'provider') && t.plain}
+            {t.memory} {open && (method === 'key' || method === 'provider') && t.plain}
           </Text>
           <Text size="xs" c="dimmed">
             {t.where} <Code style={{ whiteSpace: 'nowrap' }}>{t.whereCommand}</Code>
@@ -171,24 +171,27 @@ export function SignIn({ expired, enter }: { expired: boolean; enter: (session: 
 
 const open = location.protocol === 'http:' && !/^(localhost|127\..*|\[::1\])$/.test(location.hostname)
 
-/** Why the store is not ready, if it says so; "": it is, or does not answer, which signing in will tell. */
+/**
+ * Returns the reason why the server is not ready. It returns "" if the server is ready, or is
+ * unreachable, which signing in reports.
+ */
 function useReadiness(): string {
   const [why, setWhy] = useState('')
   useEffect(() => {
-    const asking = new AbortController()
-    const ask = async () => {
+    const controller = new AbortController()
+    const poll = async () => {
       try {
-        const answer = await fetch(endpoint + '/-/ready', { signal: asking.signal, credentials: 'omit', cache: 'no-store' })
+        const answer = await fetch(endpoint + '/-/ready', { signal: controller.signal, credentials: 'omit', cache: 'no-store' })
         setWhy(answer.ok ? '' : ((await answer.json()).reason ?? answer.statusText))
       } catch {
         setWhy('')
       }
     }
-    void ask()
-    const timer = setInterval(ask, 3000)
+    void poll()
+    const timer = setInterval(poll, 3000)
     return () => {
       clearInterval(timer)
-      asking.abort()
+      controller.abort()
     }
   }, [])
   return why

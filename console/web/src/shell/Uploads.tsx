@@ -2,24 +2,24 @@ import { ActionIcon, Button, CloseButton, Group, Paper, Progress, ScrollArea, Te
 import { useEffect, useState, useSyncExternalStore } from 'react'
 import common from '#text/common'
 import t from '#text/uploads'
-import type { Upload } from '../calls/upload'
-import { failureOf } from '../calls/failure'
-import { Message } from '../parts/Code'
-import { bytes, lasting } from '../parts/format'
-import { IconCheck, IconChevron, IconRefresh, IconWarning } from '../parts/icons'
-import { failureText } from '../parts/State'
+import type { Upload } from '../api/upload'
+import { failureOf } from '../api/failure'
+import { Message } from '../components/Code'
+import { bytes, duration } from '../components/format'
+import { IconCheck, IconChevron, IconRefresh, IconWarning } from '../components/icons'
+import { failureText } from '../components/State'
 import { useUploads } from './session'
 
-const shown = 200 // of many thousand; what needs somebody comes first
+const shown = 200 // Uploads that need attention come first.
 const order = { exists: 0, failed: 1, running: 2, waiting: 3, done: 4 }
 
-/** What is being uploaded, at the edge of the window, on every page. */
+/** Shows the uploads at the edge of the window, on every page. */
 export function Uploads() {
   const uploads = useUploads()
   const all = useSyncExternalStore(uploads.watch, uploads.all)
   const [open, setOpen] = useState(true)
   const busy = all.some((u) => u.state === 'running' || u.state === 'waiting')
-  const pace = usePace(all, busy)
+  const speed = useSpeed(all, busy)
 
   useEffect(() => {
     if (!busy) return
@@ -31,10 +31,10 @@ export function Uploads() {
   if (all.length === 0) return null
   const [sent, size] = all.reduce(([a, b], u) => [a + u.sent, b + u.file.size], [0, 0])
   const count = (state: Upload['state']) => all.filter((u) => u.state === state).length
-  const wanting = count('failed') + count('exists')
+  const needAttention = count('failed') + count('exists')
   // A failed upload keeps its parts, so that it can be resumed.
   const close = () => all.forEach((u) => (u.state === 'failed' ? uploads.dismiss(u.id) : uploads.cancel(u.id)))
-  const title = busy ? t.running(count('done'), all.length) : wanting ? t.wanting(wanting) : t.done(all.length)
+  const title = busy ? t.running(count('done'), all.length) : needAttention ? t.needAttention(needAttention) : t.done(all.length)
   return (
     <Paper withBorder shadow="md" className="o-uploads" component="section" aria-label={t.title}>
       <Group justify="space-between" wrap="nowrap" px="sm" py={8}>
@@ -45,7 +45,7 @@ export function Uploads() {
           {busy && (
             <Text size="xs" c="dimmed">
               {t.of(bytes(sent), bytes(size))}
-              {pace > 0 && !all.some((u) => u.away) && ` · ${t.pace(bytes(pace), lasting(Math.ceil((size - sent) / pace)))}`}
+              {speed > 0 && !all.some((u) => u.offline) && ` · ${t.pace(bytes(speed), duration(Math.ceil((size - sent) / speed)))}`}
             </Text>
           )}
         </div>
@@ -63,8 +63,8 @@ export function Uploads() {
         <ScrollArea.Autosize mah={260}>
           {count('exists') > 1 && (
             <Group px="sm" py={6} gap="xs">
-              <Text size="xs">{t.manyThere(count('exists'))}</Text>
-              <Button size="compact-xs" variant="default" onClick={() => all.forEach((u) => u.state === 'exists' && uploads.again(u.id, true))}>
+              <Text size="xs">{t.manyExist(count('exists'))}</Text>
+              <Button size="compact-xs" variant="default" onClick={() => all.forEach((u) => u.state === 'exists' && uploads.retry(u.id, true))}>
                 {t.replaceAll}
               </Button>
               <Button size="compact-xs" variant="default" onClick={() => all.forEach((u) => u.state === 'exists' && uploads.cancel(u.id))}>
@@ -72,12 +72,12 @@ export function Uploads() {
               </Button>
             </Group>
           )}
-          <ul className="o-plain">
+          <ul className="o-unstyled-list">
             {[...all]
               .sort((a, b) => order[a.state] - order[b.state])
               .slice(0, shown)
               .map((u) => (
-                <One key={u.id} of={u} />
+                <UploadRow key={u.id} of={u} />
               ))}
           </ul>
           {all.length > shown && (
@@ -91,7 +91,7 @@ export function Uploads() {
   )
 }
 
-function One({ of: u }: { of: Upload }) {
+function UploadRow({ of: u }: { of: Upload }) {
   const uploads = useUploads()
   const name = u.key.split('/').pop()
   return (
@@ -102,14 +102,14 @@ function One({ of: u }: { of: Upload }) {
           {name}
         </Text>
         {u.state === 'running' && <Progress value={(100 * u.sent) / (u.file.size || 1)} size={3} mt={3} aria-label={t.progress(u.key)} />}
-        {u.state === 'running' && u.away && (
+        {u.state === 'running' && u.offline && (
           <Text size="xs" c="dimmed">
-            {t.away}
+            {t.offline}
           </Text>
         )}
         {u.state === 'exists' && (
           <Text size="xs" c="dimmed">
-            {t.there}
+            {t.exists}
           </Text>
         )}
         {u.state === 'failed' && (
@@ -125,7 +125,7 @@ function One({ of: u }: { of: Upload }) {
       )}
       {u.state === 'exists' && (
         <>
-          <Button size="compact-xs" variant="default" onClick={() => uploads.again(u.id, true)}>
+          <Button size="compact-xs" variant="default" onClick={() => uploads.retry(u.id, true)}>
             {t.replace}
           </Button>
           <Button size="compact-xs" variant="default" onClick={() => uploads.cancel(u.id)}>
@@ -138,7 +138,7 @@ function One({ of: u }: { of: Upload }) {
           <span className="o-bad">
             <IconWarning size={16} />
           </span>
-          <ActionIcon variant="subtle" color="gray" size="sm" aria-label={t.retry(u.key)} onClick={() => uploads.again(u.id)}>
+          <ActionIcon variant="subtle" color="gray" size="sm" aria-label={t.retry(u.key)} onClick={() => uploads.retry(u.id)}>
             <IconRefresh size={16} />
           </ActionIcon>
         </>
@@ -150,8 +150,8 @@ function One({ of: u }: { of: Upload }) {
   )
 }
 
-/** Bytes a second, over the last seconds. */
-function usePace(all: readonly Upload[], busy: boolean): number {
+/** Returns the bytes per second over the last few seconds. */
+function useSpeed(all: readonly Upload[], busy: boolean): number {
   const [seen, setSeen] = useState<{ at: number; sent: number }[]>([])
   const sent = all.reduce((n, u) => n + u.sent, 0)
   useEffect(() => {

@@ -1,10 +1,13 @@
 import { createContext, useContext } from 'react'
-import type { Session } from '../calls/session'
-import type { Uploader } from '../calls/upload'
+import type { Session } from '../api/session'
+import type { Uploader } from '../api/upload'
 
 export const SessionContext = createContext<Session | null>(null)
 
-/** Who signed in, with the clients that sign for him: s3, sts, admin, and client to make others of the SDK with. */
+/**
+ * Returns the signed-in identity and its clients: s3, sts and admin. `client` has the options for
+ * other SDK clients.
+ */
 export function useSession(): Session {
   const session = useContext(SessionContext)
   if (!session) throw new Error('useSession was called before sign-in')
@@ -13,5 +16,5 @@ export function useSession(): Session {
 
 export const UploadsContext = createContext<Uploader | null>(null)
 
-/** What is being uploaded, on whichever page it was begun. */
+/** Returns the uploads of the session, from all pages. */
 export const useUploads = (): Uploader => useContext(UploadsContext)!

@@ -3,15 +3,15 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/ratelimits'
-import type { RateLimit } from '../../calls/api'
-import { useMay } from '../../calls/may'
-import { Ask } from '../../parts/Ask'
-import { type Column, DataTable } from '../../parts/DataTable'
-import { Form } from '../../parts/Form'
-import { bytes, count, exactly } from '../../parts/format'
-import { IconPlus, IconSettings, IconTrash } from '../../parts/icons'
-import { done } from '../../parts/notices'
-import { Loaded } from '../../parts/State'
+import type { RateLimit } from '../../api/schema'
+import { usePermissions } from '../../api/permissions'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { type Column, DataTable } from '../../components/DataTable'
+import { Form } from '../../components/Form'
+import { bytes, count, exactSize } from '../../components/format'
+import { IconPlus, IconSettings, IconTrash } from '../../components/icons'
+import { done } from '../../components/notices'
+import { Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 
 const queryKey = ['accounts', 'rate-limits']
@@ -29,7 +29,7 @@ function describe(l: RateLimit) {
 export function RateLimits() {
   const { admin } = useSession()
   const queries = useQueryClient()
-  const may = useMay(['admin:GetQuotas', 'admin:SetQuota'])
+  const may = usePermissions(['admin:GetQuotas', 'admin:SetQuota'])
   const list = useQuery({ queryKey, queryFn: () => admin.get('rate-limits'), enabled: may['admin:GetQuotas'] })
   const [editing, setEditing] = useState<RateLimit | 'new'>()
   const [removing, setRemoving] = useState<RateLimit>()
@@ -55,7 +55,7 @@ export function RateLimits() {
     { id: 'scope', title: t.scope, by: describe, cell: (l) => <span className="o-name">{describe(l)}</span> },
     { id: 'requests', title: t.requests, number: true, cell: (l) => (l.requests_per_second ? count(l.requests_per_second) : t.unlimited) },
     { id: 'bytes', title: t.bytes, number: true, cell: (l) => (l.bytes_per_second ? bytes(l.bytes_per_second) : t.unlimited) },
-    { id: 'actions', title: common.actions, mute: true, number: true, cell: actions },
+    { id: 'actions', title: common.actions, hideTitle: true, number: true, cell: actions },
   ]
   return (
     <Stack component="section" gap="xs" mt="lg" aria-labelledby="rate-limits">
@@ -84,12 +84,12 @@ export function RateLimits() {
         }
       </Loaded>
       {editing && <Edit of={editing === 'new' ? undefined : editing} close={() => setEditing(undefined)} />}
-      <Ask
+      <ConfirmDialog
         open={!!removing}
         close={() => setRemoving(undefined)}
         title={t.remove}
         text={removing ? t.removeText(describe(removing)) : ''}
-        yes={t.remove}
+        confirmLabel={t.remove}
         act={async () => removing && remove(removing)}
       />
     </Stack>
@@ -106,7 +106,7 @@ function Edit({ of, close }: { of?: RateLimit; close: () => void }) {
     account: '',
     user: '',
     requests: String(of?.requests_per_second || ''),
-    bytes: exactly(of?.bytes_per_second ?? 0),
+    bytes: exactSize(of?.bytes_per_second ?? 0),
   })
   const field = (name: keyof typeof form) => ({
     value: form[name],
@@ -131,7 +131,7 @@ function Edit({ of, close }: { of?: RateLimit; close: () => void }) {
     onSettled: () => queries.invalidateQueries({ queryKey }),
   })
   return (
-    <Form title={of ? t.edit : t.add} close={close} yes={t.save} ready={complete && validRequests} busy={save.isPending} error={save.error} save={save.mutate}>
+    <Form title={of ? t.edit : t.add} close={close} confirmLabel={t.save} ready={complete && validRequests} busy={save.isPending} error={save.error} save={save.mutate}>
       {of ? (
         <Text className="o-name">{describe(of)}</Text>
       ) : (

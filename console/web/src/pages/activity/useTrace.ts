@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'react'
 import t from '#text/activity'
-import type { TraceLine, TraceRequest } from '../../calls/api'
+import type { TraceLine, TraceRequest } from '../../api/schema'
 import { useSession } from '../../shell/session'
 
 /** The number of requests that the page keeps. */

@@ -2,11 +2,11 @@ import { Select, Text, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import object from '#text/object'
 import t from '#text/objects'
-import type { Entry } from '../../calls/objects'
-import { restoreFolder } from '../../calls/remove'
-import { setTag } from '../../calls/transfer'
-import { count } from '../../parts/format'
-import { TaskDialog } from '../../parts/TaskDialog'
+import type { Entry } from '../../api/objects'
+import { restoreFolder } from '../../api/remove'
+import { setTag } from '../../api/transfer'
+import { count } from '../../components/format'
+import { TaskDialog } from '../../components/TaskDialog'
 import { useSession } from '../../shell/session'
 import { FolderSize } from './Count'
 import { DeleteDialog } from './Delete'
@@ -60,7 +60,7 @@ function TagDialog({ bucket, entries, close }: Props) {
   return (
     <TaskDialog
       title={t.tagTitle(entries.length, last(entries[0].key))}
-      yes={object.addTag}
+      confirmLabel={object.addTag}
       ready={!!key.trim()}
       run={(task) => setTag(s3, bucket, entries, { Key: key.trim(), Value: value.trim() }, task)}
       summary={({ done }) => t.tagged(done, count(done))}
@@ -97,7 +97,7 @@ function RestoreDialog({ bucket, entries: [folder], close }: Props) {
   return (
     <TaskDialog
       title={t.transfer.restoreTitle(folder.key || bucket)}
-      yes={t.transfer.restore}
+      confirmLabel={t.transfer.restore}
       run={(task) => restoreFolder(s3, bucket, folder.key, new Date(hours ? Date.now() - hours * 3600_000 : 0), task)}
       summary={({ done }) => t.transfer.restored(done, count(done))}
       close={close}

@@ -4,25 +4,25 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/object'
-import { Failure } from '../../calls/failure'
-import { arn, useMay } from '../../calls/may'
-import { Ask } from '../../parts/Ask'
-import { bytes } from '../../parts/format'
-import { IconChevron, IconPlus, IconTrash } from '../../parts/icons'
-import { done } from '../../parts/notices'
-import { Failed, Loaded } from '../../parts/State'
-import { useUnsaved } from '../../parts/unsaved'
+import { Failure } from '../../api/failure'
+import { arn, usePermissions } from '../../api/permissions'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { bytes } from '../../components/format'
+import { IconChevron, IconPlus, IconTrash } from '../../components/icons'
+import { done } from '../../components/notices'
+import { Failed, Loaded } from '../../components/State'
+import { useUnsaved } from '../../components/unsaved'
 import { useSession } from '../../shell/session'
 
 const x = t.annotations
 
-type At = { bucket: string; name: string }
+type ObjectRef = { bucket: string; name: string }
 
-const listOf = async (s3: S3Client, { bucket, name }: At) => (await s3.send(new ListObjectAnnotationsCommand({ Bucket: bucket, Key: name }))).Annotations ?? []
+const listAnnotations = async (s3: S3Client, { bucket, name }: ObjectRef) => (await s3.send(new ListObjectAnnotationsCommand({ Bucket: bucket, Key: name }))).Annotations ?? []
 
-/** What one says; undefined: it is no text. */
-async function textOf(s3: S3Client, { bucket, name }: At, which: string) {
-  const body = await (await s3.send(new GetObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: which }))).AnnotationPayload!.transformToByteArray()
+/** Returns the content of an annotation, or undefined if it is not text. */
+async function readAnnotation(s3: S3Client, { bucket, name }: ObjectRef, annotation: string) {
+  const body = await (await s3.send(new GetObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: annotation }))).AnnotationPayload!.transformToByteArray()
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(body)
   } catch {
@@ -30,13 +30,13 @@ async function textOf(s3: S3Client, { bucket, name }: At, which: string) {
   }
 }
 
-/** Texts that belong to an object, and change without it. */
-export function Annotations({ bucket, name }: At) {
+/** Lists an object's annotations, which can change independently of the object. */
+export function Annotations({ bucket, name }: ObjectRef) {
   const { s3 } = useSession()
-  const answers = useQueryClient()
-  const may = useMay(['s3:GetObjectAnnotation', 's3:PutObjectAnnotation', 's3:DeleteObjectAnnotation'], arn(bucket, name))
+  const queryClient = useQueryClient()
+  const may = usePermissions(['s3:GetObjectAnnotation', 's3:PutObjectAnnotation', 's3:DeleteObjectAnnotation'], arn(bucket, name))
   const queryKey = ['annotations', bucket, name]
-  const list = useQuery({ queryKey, queryFn: () => listOf(s3, { bucket, name }) })
+  const list = useQuery({ queryKey, queryFn: () => listAnnotations(s3, { bucket, name }) })
   const [adding, setAdding] = useState(false)
   const [open, setOpen] = useState('')
   const [removing, setRemoving] = useState('')
@@ -54,37 +54,37 @@ export function Annotations({ bucket, name }: At) {
               </Text>
             )}
             {all.length > 0 && (
-              <Paper withBorder component="ul" className="o-plain o-lines">
-                {all.map(({ AnnotationName: which = '', Size = 0 }) => (
-                  <li key={which}>
+              <Paper withBorder component="ul" className="o-unstyled-list o-divided">
+                {all.map(({ AnnotationName: annotation = '', Size = 0 }) => (
+                  <li key={annotation}>
                     <Group px="sm" py={6} gap="xs" wrap="nowrap">
                       {may['s3:GetObjectAnnotation'] ? (
-                        <UnstyledButton className="o-entry o-grow" fz="sm" aria-expanded={open === which} onClick={() => setOpen(open === which ? '' : which)}>
-                          <span className={open === which ? 'o-down' : 'o-closed'}>
+                        <UnstyledButton className="o-entry o-grow" fz="sm" aria-expanded={open === annotation} onClick={() => setOpen(open === annotation ? '' : annotation)}>
+                          <span className={open === annotation ? 'o-down' : 'o-collapsed'}>
                             <IconChevron size={14} />
                           </span>
-                          <span className="o-title">{which}</span>
+                          <span className="o-title">{annotation}</span>
                         </UnstyledButton>
                       ) : (
                         <Text size="sm" className="o-grow o-title">
-                          {which}
+                          {annotation}
                         </Text>
                       )}
                       <Text size="xs" c="dimmed" className="o-number">
                         {bytes(Size)}
                       </Text>
                       {may['s3:DeleteObjectAnnotation'] && (
-                        <ActionIcon variant="subtle" color="gray" aria-label={x.delete(which)} onClick={() => setRemoving(which)}>
+                        <ActionIcon variant="subtle" color="gray" aria-label={x.delete(annotation)} onClick={() => setRemoving(annotation)}>
                           <IconTrash size={16} />
                         </ActionIcon>
                       )}
                     </Group>
-                    {open === which && <Open bucket={bucket} name={name} which={which} mayPut={may['s3:PutObjectAnnotation']} />}
+                    {open === annotation && <AnnotationText bucket={bucket} name={name} annotation={annotation} mayPut={may['s3:PutObjectAnnotation']} />}
                   </li>
                 ))}
               </Paper>
             )}
-            {adding && <Write bucket={bucket} name={name} close={() => setAdding(false)} />}
+            {adding && <AnnotationEditor bucket={bucket} name={name} close={() => setAdding(false)} />}
             {may['s3:PutObjectAnnotation'] && !adding && (
               <Button size="compact-xs" variant="default" w="fit-content" leftSection={<IconPlus size={12} />} onClick={() => setAdding(true)}>
                 {x.add}
@@ -93,41 +93,41 @@ export function Annotations({ bucket, name }: At) {
           </Stack>
         )}
       </Loaded>
-      <Ask
+      <ConfirmDialog
         open={!!removing}
         close={() => setRemoving('')}
         title={x.delete(removing) + '?'}
         text={t.deleteVersionText}
-        yes={t.delete}
+        confirmLabel={t.delete}
         act={async () => {
           await s3.send(new DeleteObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: removing }))
-          await answers.invalidateQueries({ queryKey })
+          await queryClient.invalidateQueries({ queryKey })
         }}
       />
     </section>
   )
 }
 
-/** Shows what one says. */
-function Open({ bucket, name, which, mayPut }: At & { which: string; mayPut: boolean }) {
+/** Shows the content of an annotation. */
+function AnnotationText({ bucket, name, annotation, mayPut }: ObjectRef & { annotation: string; mayPut: boolean }) {
   const { s3 } = useSession()
   const text = useQuery({
-    queryKey: ['annotations', bucket, name, which],
-    queryFn: async () => ({ says: await textOf(s3, { bucket, name }, which) }),
+    queryKey: ['annotations', bucket, name, annotation],
+    queryFn: async () => ({ content: await readAnnotation(s3, { bucket, name }, annotation) }),
   })
   return (
-    <div className="o-within">
+    <div className="o-nested">
       <Loaded of={text}>
-        {({ says }) =>
-          says === undefined ? (
+        {({ content }) =>
+          content === undefined ? (
             <Text size="sm" c="dimmed">
               {x.noText}
             </Text>
           ) : mayPut ? (
-            <Write bucket={bucket} name={name} which={which} says={says} />
+            <AnnotationEditor bucket={bucket} name={name} annotation={annotation} content={content} />
           ) : (
-            <pre className="o-text" tabIndex={0} aria-label={which}>
-              {says}
+            <pre className="o-text" tabIndex={0} aria-label={annotation}>
+              {content}
             </pre>
           )
         }
@@ -136,28 +136,31 @@ function Open({ bucket, name, which, mayPut }: At & { which: string; mayPut: boo
   )
 }
 
-/** Writes an annotation, a new one unless `which` names it. It has no versions: what somebody else has written since is not overwritten. */
-function Write({ bucket, name, which, says = '', close }: At & { which?: string; says?: string; close?: () => void }) {
+/**
+ * Edits the named annotation, or creates one. Annotations have no versions, so a concurrent change
+ * is never overwritten.
+ */
+function AnnotationEditor({ bucket, name, annotation, content = '', close }: ObjectRef & { annotation?: string; content?: string; close?: () => void }) {
   const { s3 } = useSession()
-  const answers = useQueryClient()
-  const [called, setCalled] = useState(which ?? '')
+  const queryClient = useQueryClient()
+  const [newName, setNewName] = useState(annotation ?? '')
   const [edit, setEdit] = useState<{ before: string; text: string }>()
-  const { before, text } = edit ?? { before: says, text: says }
-  const changed = text !== before || called !== (which ?? '')
+  const { before, text } = edit ?? { before: content, text: content }
+  const changed = text !== before || newName !== (annotation ?? '')
   useUnsaved(changed)
-  const anew = () => answers.invalidateQueries({ queryKey: ['annotations', bucket, name] })
+  const refresh = () => queryClient.invalidateQueries({ queryKey: ['annotations', bucket, name] })
   const save = useMutation({
     mutationFn: async () => {
-      if (which === undefined) {
-        if ((await listOf(s3, { bucket, name })).some((a) => a.AnnotationName === called)) throw new Failure('refused', x.taken)
-      } else if ((await textOf(s3, { bucket, name }, which)) !== before) throw new Failure('refused', x.changedMeanwhile)
-      await s3.send(new PutObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: called, AnnotationPayload: text }))
+      if (annotation === undefined) {
+        if ((await listAnnotations(s3, { bucket, name })).some((a) => a.AnnotationName === newName)) throw new Failure('refused', x.taken)
+      } else if ((await readAnnotation(s3, { bucket, name }, annotation)) !== before) throw new Failure('refused', x.concurrentChange)
+      await s3.send(new PutObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: newName, AnnotationPayload: text }))
     },
-    onError: () => void anew(),
+    onError: () => void refresh(),
     onSuccess: async () => {
-      await anew()
+      await refresh()
       setEdit(undefined)
-      done(x.saved(called))
+      done(x.saved(newName))
       close?.()
     },
   })
@@ -174,12 +177,12 @@ function Write({ bucket, name, which, says = '', close }: At & { which?: string;
       }}
     >
       <Stack gap="xs">
-        {which === undefined && <TextInput size="sm" label={x.name} description={x.nameWhy} value={called} onChange={(e) => setCalled(e.currentTarget.value.trim())} data-autofocus autoFocus spellCheck={false} autoCapitalize="none" />}
-        <Textarea label={which === undefined ? x.text : undefined} aria-label={which} autosize minRows={3} maxRows={14} value={text} onChange={(e) => setEdit({ before, text: e.currentTarget.value })} classNames={{ input: 'o-code' }} spellCheck={false} />
+        {annotation === undefined && <TextInput size="sm" label={x.name} description={x.nameWhy} value={newName} onChange={(e) => setNewName(e.currentTarget.value.trim())} data-autofocus autoFocus spellCheck={false} autoCapitalize="none" />}
+        <Textarea label={annotation === undefined ? x.text : undefined} aria-label={annotation} autosize minRows={3} maxRows={14} value={text} onChange={(e) => setEdit({ before, text: e.currentTarget.value })} classNames={{ input: 'o-code' }} spellCheck={false} />
         {save.isError && <Failed error={save.error} />}
         {(changed || close) && (
           <Group gap="xs">
-            <Button size="xs" type="submit" loading={save.isPending} disabled={!called || !text || !changed}>
+            <Button size="xs" type="submit" loading={save.isPending} disabled={!newName || !text || !changed}>
               {t.save}
             </Button>
             <Button size="xs" variant="default" onClick={cancel}>

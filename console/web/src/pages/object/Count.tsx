@@ -2,17 +2,17 @@ import { Button, Group, Loader, Modal, Stack, Text } from '@mantine/core'
 import { useEffect, useRef, useState } from 'react'
 import common from '#text/common'
 import text from '#text/objects'
-import type { Entry } from '../../calls/objects'
-import { objectsIn, type Pages } from '../../calls/walk'
-import { bytes, count } from '../../parts/format'
-import { Failed } from '../../parts/State'
-import { useReturnFocus } from '../../parts/useReturnFocus'
+import type { Entry } from '../../api/objects'
+import { objectsIn, type Pages } from '../../api/walk'
+import { bytes, count } from '../../components/format'
+import { Failed } from '../../components/State'
+import { useReturnFocus } from '../../components/useReturnFocus'
 import { useSession } from '../../shell/session'
 
 const t = text.count
 
 /** The number of items after which a task can start although they are still being counted. */
-const enough = 100_000
+const maxCounted = 100_000
 
 type Progress = {
   items: number
@@ -38,7 +38,7 @@ export function useCount(list: (stop: AbortSignal) => Pages) {
       show('counting')
       for await (const items of list(controller.signal)) {
         sum.items += items.length
-        if (sum.items >= enough) sum.keys = undefined
+        if (sum.items >= maxCounted) sum.keys = undefined
         for (const item of items) {
           sum.bytes += item.size ?? 0
           sum.keys?.add(item.key)
@@ -56,7 +56,7 @@ export function useCount(list: (stop: AbortSignal) => Pages) {
     ...progress,
     total: complete ? progress.items : undefined,
     /** True if the user knows enough to start a task. */
-    ready: complete || progress.items >= enough,
+    ready: complete || progress.items >= maxCounted,
     stop: () => running.current?.abort(),
     retry: () => setAttempt((n) => n + 1),
   }
@@ -72,7 +72,7 @@ export function useObjectCount(bucket: string, entries: Entry[]): Count {
 
 /** Shows the progress or the result of a count. `unit` describes a number of items. */
 export function CountStatus({ of, unit = t.objects }: { of: Count; unit?: typeof t.objects }) {
-  if (of.error) return <Failed error={of.error} heading={t.failed} again={of.retry} />
+  if (of.error) return <Failed error={of.error} heading={t.failed} retry={of.retry} />
   return (
     <Group className="o-notice" gap="xs" wrap="nowrap">
       {of.state === 'counting' && <Loader size="xs" aria-hidden />}

@@ -1,13 +1,13 @@
 import { Text } from '@mantine/core'
 import { useState } from 'react'
 import t from '#text/objects'
-import type { Entry } from '../../calls/objects'
-import { remove } from '../../calls/remove'
-import type { Task } from '../../calls/task'
-import { objectsIn } from '../../calls/walk'
-import { count } from '../../parts/format'
-import { TaskDialog } from '../../parts/TaskDialog'
-import { TypeToConfirm } from '../../parts/TypeToConfirm'
+import type { Entry } from '../../api/objects'
+import { remove } from '../../api/remove'
+import type { Task } from '../../api/task'
+import { objectsIn } from '../../api/walk'
+import { count } from '../../components/format'
+import { TaskDialog } from '../../components/TaskDialog'
+import { TypeToConfirm } from '../../components/TypeToConfirm'
 import { useSession } from '../../shell/session'
 import { CountStatus, useObjectCount } from './Count'
 import { last } from './Path'
@@ -41,7 +41,7 @@ export function DeleteDialog({ bucket, entries, close, succeeded }: Props) {
   return (
     <TaskDialog
       title={t.deleteTitle(entries.length, count(entries.length), last(entries[0].key))}
-      yes={t.delete}
+      confirmLabel={t.delete}
       danger
       ready={versioning !== undefined && counted.ready && (!mustType || typed === name)}
       total={counted.total}

@@ -2,18 +2,18 @@ import { Menu, Text } from '@mantine/core'
 import { useRef, useState } from 'react'
 import text from '#text/buckets'
 import objects from '#text/objects'
-import { arn, useMay } from '../../calls/may'
-import { abortUpload, listUploads, type UploadMarkers } from '../../calls/multipart'
-import { remove } from '../../calls/remove'
-import type { Task } from '../../calls/task'
-import { objectsIn, versionsIn } from '../../calls/walk'
-import { count } from '../../parts/format'
-import { IconTrash, IconUpload } from '../../parts/icons'
-import { Link, to } from '../../parts/router'
-import { TaskDialog } from '../../parts/TaskDialog'
-import { TypeToConfirm } from '../../parts/TypeToConfirm'
+import { arn, usePermissions } from '../../api/permissions'
+import { abortUpload, listUploads, type UploadMarkers } from '../../api/multipart'
+import { remove } from '../../api/remove'
+import type { Task } from '../../api/task'
+import { objectsIn, versionsIn } from '../../api/walk'
+import { count } from '../../components/format'
+import { IconTrash, IconUpload } from '../../components/icons'
+import { Link, to } from '../../components/router'
+import { TaskDialog } from '../../components/TaskDialog'
+import { TypeToConfirm } from '../../components/TypeToConfirm'
 import { useSession } from '../../shell/session'
-import { BucketMarks, useBucketState } from './BucketMarks'
+import { BucketBadges, useBucketState } from './BucketBadges'
 import { CountStatus, useCount } from './Count'
 import { useVersioning } from './useVersioning'
 
@@ -24,8 +24,8 @@ export function useBucketTasks(bucket: string) {
   const versioning = useVersioning(bucket)
   const readOnly = useBucketState(bucket)?.read_only
   const may = {
-    ...useMay(['s3:ListBucket', 's3:ListBucketVersions', 's3:ListBucketMultipartUploads'], arn(bucket)),
-    ...useMay(['s3:DeleteObject', 's3:DeleteObjectVersion'], arn(bucket, '')),
+    ...usePermissions(['s3:ListBucket', 's3:ListBucketVersions', 's3:ListBucketMultipartUploads'], arn(bucket)),
+    ...usePermissions(['s3:DeleteObject', 's3:DeleteObjectVersion'], arn(bucket, '')),
   }
   const mayDeleteObjects = may['s3:ListBucket'] && may['s3:DeleteObject']
   const mayDeleteVersions = may['s3:ListBucketVersions'] && may['s3:DeleteObjectVersion']
@@ -93,7 +93,7 @@ function EmptyDialog({ bucket, close, versioned }: Props & { versioned: boolean 
   return (
     <TaskDialog
       title={t.title(bucket)}
-      yes={t.action}
+      confirmLabel={t.action}
       danger
       ready={counted.ready && typed === bucket}
       total={counted.total}
@@ -102,7 +102,7 @@ function EmptyDialog({ bucket, close, versioned }: Props & { versioned: boolean 
       close={close}
     >
       <CountStatus of={counted} unit={unit} />
-      <BucketMarks of={state} explain />
+      <BucketBadges of={state} explain />
       <Text size="sm">
         {versioned ? t.effectOnVersions : t.effect} {may.listUploads ? t.abortsUploads : t.keepsUploads}
       </Text>

@@ -1,7 +1,7 @@
 import { ActionIcon, Menu } from '@mantine/core'
 import t from '#text/objects'
-import type { Entry } from '../../calls/objects'
-import { IconCopy, IconDownload, IconInfo, IconMore, IconPencil, IconRestore } from '../../parts/icons'
+import type { Entry } from '../../api/objects'
+import { IconCopy, IconDownload, IconInfo, IconMore, IconPencil, IconRestore } from '../../components/icons'
 import type { Action } from './ActionDialog'
 import { BucketTaskItems, useBucketTasks } from './EmptyBucket'
 

@@ -5,18 +5,18 @@ import { useEffect, useMemo, useState } from 'react'
 import common from '#text/common'
 import objects from '#text/objects'
 import t from '#text/rewind'
-import { listAsOf } from '../../calls/history'
-import { arn, useMay } from '../../calls/may'
-import type { Entry } from '../../calls/objects'
-import { Form } from '../../parts/Form'
-import { FileIcon } from '../../parts/FileIcon'
-import { bytes, count, exactTime, when } from '../../parts/format'
-import { IconClock, IconDownload, IconFolder, IconRestore, IconSearch, IconWarning } from '../../parts/icons'
-import { type Cell, LongList } from '../../parts/LongList'
-import { failed } from '../../parts/notices'
-import { Page } from '../../parts/Page'
-import { go, Link, to } from '../../parts/router'
-import { Failed, Loaded, Nothing } from '../../parts/State'
+import { listAsOf } from '../../api/history'
+import { arn, usePermissions } from '../../api/permissions'
+import type { Entry } from '../../api/objects'
+import { Form } from '../../components/Form'
+import { FileIcon } from '../../components/FileIcon'
+import { bytes, count, exactTime, dateTime } from '../../components/format'
+import { IconClock, IconDownload, IconFolder, IconRestore, IconSearch, IconWarning } from '../../components/icons'
+import { type Cell, VirtualList } from '../../components/VirtualList'
+import { failed } from '../../components/notices'
+import { Page } from '../../components/Page'
+import { navigate, Link, to } from '../../components/router'
+import { Failed, Loaded, EmptyState } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { download } from './download'
 import { last, Path } from './Path'
@@ -32,7 +32,7 @@ export function ChooseTime({ bucket, at, time }: { bucket: string; at: string; t
   const close = () => setTyped(undefined)
   const browse = () => {
     close()
-    go(to('objects', bucket, { at, asof: chosen.toISOString() }))
+    navigate(to('objects', bucket, { at, asof: chosen.toISOString() }))
   }
   return (
     <>
@@ -40,7 +40,7 @@ export function ChooseTime({ bucket, at, time }: { bucket: string; at: string; t
         {time ? t.change : t.browse}
       </Button>
       {typed !== undefined && (
-        <Form title={t.browse} close={close} yes={t.show} ready={+chosen <= Date.now()} busy={false} error={undefined} save={browse}>
+        <Form title={t.browse} close={close} confirmLabel={t.show} ready={+chosen <= Date.now()} busy={false} error={undefined} save={browse}>
           <TextInput
             type="datetime-local"
             step={1}
@@ -61,7 +61,7 @@ export function ChooseTime({ bucket, at, time }: { bucket: string; at: string; t
 export function PastFolder({ bucket, at, asof }: { bucket: string; at: string; asof: string }) {
   const time = new Date(asof)
   const valid = /^\d{4}-\d\d-\d\dT.+(Z|[+-]\d\d:\d\d)$/.test(asof) && !Number.isNaN(+time)
-  const may = useMay(['s3:PutObject', 's3:GetObjectVersion'], arn(bucket, at))
+  const may = usePermissions(['s3:PutObject', 's3:GetObjectVersion'], arn(bucket, at))
   const [restoring, setRestoring] = useState(false)
   return (
     <Page
@@ -95,9 +95,9 @@ export function PastFolder({ bucket, at, asof }: { bucket: string; at: string; a
           <Listing bucket={bucket} at={at} asof={asof} mayRead={may['s3:GetObjectVersion']} />
         </>
       ) : (
-        <Nothing icon={<IconWarning />} title={t.invalid}>
+        <EmptyState icon={<IconWarning />} title={t.invalid}>
           <ChooseTime bucket={bucket} at={at} />
-        </Nothing>
+        </EmptyState>
       )}
       {restoring && <RewindDialog bucket={bucket} prefix={at} asof={asof} close={() => setRestoring(false)} />}
     </Page>
@@ -107,11 +107,11 @@ export function PastFolder({ bucket, at, asof }: { bucket: string; at: string; a
 function Listing({ bucket, at, asof, mayRead }: { bucket: string; at: string; asof: string; mayRead: boolean }) {
   const { s3 } = useSession()
   const [typed, setTyped] = useState('')
-  const [like] = useDebouncedValue(typed, 250)
+  const [nameFilter] = useDebouncedValue(typed, 250)
   const list = useInfiniteQuery({
-    queryKey: ['folder', bucket, at + like, asof],
+    queryKey: ['folder', bucket, at + nameFilter, asof],
     initialPageParam: undefined as string | undefined,
-    queryFn: ({ pageParam }) => listAsOf(s3, bucket, at + like, new Date(asof), pageParam),
+    queryFn: ({ pageParam }) => listAsOf(s3, bucket, at + nameFilter, new Date(asof), pageParam),
     getNextPageParam: (page) => page.next,
     refetchOnWindowFocus: false, // A refetch reads all loaded pages again.
   })
@@ -129,7 +129,7 @@ function Listing({ bucket, at, asof, mayRead }: { bucket: string; at: string; as
   const name = (r: Entry) => (
     <>
       {r.folder ? <IconFolder /> : <FileIcon name={r.key} />}
-      <span className="o-cut" title={r.key}>
+      <span className="o-truncate" title={r.key}>
         {r.key.slice(at.length).replace(/\/$/, '') || '/'}
       </span>
     </>
@@ -149,12 +149,12 @@ function Listing({ bucket, at, asof, mayRead }: { bucket: string; at: string; as
         ),
     },
     { id: 'size', title: objects.size, width: '90px', number: true, cell: (r) => (r.size === undefined ? '' : bytes(r.size)) },
-    { id: 'modified', title: objects.modified, width: '190px', wide: true, cell: (r) => <Text span size="sm" c="dimmed">{when(r.modified)}</Text> },
+    { id: 'modified', title: objects.modified, width: '190px', wide: true, cell: (r) => <Text span size="sm" c="dimmed">{dateTime(r.modified)}</Text> },
     { id: 'since', title: t.since, width: '190px', wide: true, cell: (r) => r.since && <Text span size="sm" c={r.since === 'unchanged' || r.since === 'same' ? 'dimmed' : undefined}>{t.statuses[r.since]}</Text> },
     {
       id: 'do',
       title: common.actions,
-      mute: true,
+      hideTitle: true,
       width: '44px',
       cell: (r) =>
         !r.folder &&
@@ -171,16 +171,16 @@ function Listing({ bucket, at, asof, mayRead }: { bucket: string; at: string; as
       <Loaded of={list}>
         {() =>
           rows.length === 0 && !hasNextPage ? (
-            <Nothing icon={<IconFolder />} title={like ? objects.nothingLike(like) : t.empty} />
+            <EmptyState icon={<IconFolder />} title={nameFilter ? objects.noPrefixMatch(nameFilter) : t.empty} />
           ) : (
             <div>
               {rows.length > 0 && (
                 <Paper withBorder>
-                  <LongList label={objects.inFolder(at || bucket)} columns={columns} rows={rows} rowKey={(r) => r.key} more={more} total={hasNextPage ? undefined : rows.length} />
+                  <VirtualList label={objects.inFolder(at || bucket)} columns={columns} rows={rows} rowKey={(r) => r.key} more={more} total={hasNextPage ? undefined : rows.length} />
                 </Paper>
               )}
               {isFetchNextPageError ? (
-                <Failed error={list.error} again={() => void fetchNextPage()} />
+                <Failed error={list.error} retry={() => void fetchNextPage()} />
               ) : (
                 <Text size="xs" c="dimmed" mt={6} role="status">
                   {!hasNextPage ? objects.entries(rows.length, count(rows.length)) : isFetching ? t.searching : objects.moreFollow(count(rows.length))}

@@ -4,21 +4,21 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/object'
-import { failureOf } from '../../calls/failure'
-import { arn, useMay } from '../../calls/may'
-import { when } from '../../parts/format'
-import { done } from '../../parts/notices'
-import { Failed } from '../../parts/State'
+import { failureOf } from '../../api/failure'
+import { arn, usePermissions } from '../../api/permissions'
+import { dateTime } from '../../components/format'
+import { done } from '../../components/notices'
+import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 
 const x = t.lock
 
-/** What keeps an object from being deleted, in buckets that allow locks. */
+/** Shows an object's retention and legal hold, in buckets with Object Lock. */
 export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of: HeadObjectCommandOutput }) {
   const { s3 } = useSession()
-  const answers = useQueryClient()
-  const may = useMay(['s3:PutObjectRetention', 's3:PutObjectLegalHold'], arn(bucket, name))
-  const maySee = useMay(['s3:GetBucketObjectLockConfiguration'], arn(bucket))['s3:GetBucketObjectLockConfiguration']
+  const queryClient = useQueryClient()
+  const may = usePermissions(['s3:PutObjectRetention', 's3:PutObjectLegalHold'], arn(bucket, name))
+  const maySee = usePermissions(['s3:GetBucketObjectLockConfiguration'], arn(bucket))['s3:GetBucketObjectLockConfiguration']
   const allowed = useQuery({
     queryKey: ['locks', bucket],
     enabled: maySee,
@@ -32,20 +32,20 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
       }
     },
   })
-  const [day, setDay] = useState<string>() // yyyy-mm-dd; undefined: nobody asks
+  const [day, setDay] = useState<string>() // yyyy-mm-dd, or undefined if the form is closed
   const [mode, setMode] = useState<ObjectLockRetentionMode>(o.ObjectLockMode ?? 'GOVERNANCE')
   const at = { Bucket: bucket, Key: name, VersionId: o.VersionId }
-  const again = () => answers.invalidateQueries({ queryKey: ['object', bucket, name] })
+  const refresh = () => queryClient.invalidateQueries({ queryKey: ['object', bucket, name] })
   const hold = useMutation({
     mutationFn: (on: boolean) => s3.send(new PutObjectLegalHoldCommand({ ...at, LegalHold: { Status: on ? 'ON' : 'OFF' } })),
-    onSuccess: again,
+    onSuccess: refresh,
   })
   const lock = useMutation({
     mutationFn: () => s3.send(new PutObjectRetentionCommand({ ...at, Retention: { Mode: mode, RetainUntilDate: new Date(day + 'T23:59:59') } })),
     onSuccess: () => {
       done(x.locked)
       setDay(undefined)
-      return again()
+      return refresh()
     },
   })
   if (!allowed.data) return null
@@ -58,7 +58,7 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
       </Title>
       <Stack gap="sm">
         <Group justify="space-between" gap="xs">
-          <Text size="sm">{open ? x.none : x[o.ObjectLockMode === 'COMPLIANCE' ? 'compliance' : 'governance'](when(until))}</Text>
+          <Text size="sm">{open ? x.none : x[o.ObjectLockMode === 'COMPLIANCE' ? 'compliance' : 'governance'](dateTime(until))}</Text>
           {may['s3:PutObjectRetention'] && day === undefined && (
             <Button size="xs" variant="default" onClick={() => setDay('')}>
               {open ? x.lock : x.longer}
@@ -76,10 +76,10 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
               <TextInput size="xs" type="date" label={x.until} value={day} onChange={(e) => setDay(e.currentTarget.value)} required withAsterisk={false} />
               <Select
                 size="xs"
-                label={x.who}
+                label={x.mode}
                 data={[
-                  { value: 'GOVERNANCE', label: x.some },
-                  { value: 'COMPLIANCE', label: x.nobody },
+                  { value: 'GOVERNANCE', label: x.governanceMode },
+                  { value: 'COMPLIANCE', label: x.complianceMode },
                 ]}
                 value={mode}
                 onChange={(m) => setMode(m as ObjectLockRetentionMode)}
@@ -94,7 +94,7 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
             </Group>
             {mode === 'COMPLIANCE' && (
               <Text size="xs" c="dimmed" mt={6}>
-                {x.nobodyWhy}
+                {x.complianceWhy}
               </Text>
             )}
           </form>

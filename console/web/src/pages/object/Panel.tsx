@@ -4,18 +4,18 @@ import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/object'
-import { failureOf } from '../../calls/failure'
-import { arn, useMay } from '../../calls/may'
-import { Ask } from '../../parts/Ask'
-import { Copy } from '../../parts/Copy'
-import { Facts } from '../../parts/Facts'
-import { bytes, count, when } from '../../parts/format'
-import { IconDownload, IconTrash } from '../../parts/icons'
-import { failed } from '../../parts/notices'
-import { Failed, Loaded } from '../../parts/State'
+import { failureOf } from '../../api/failure'
+import { arn, usePermissions } from '../../api/permissions'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { Copy } from '../../components/Copy'
+import { Facts } from '../../components/Facts'
+import { bytes, count, dateTime } from '../../components/format'
+import { IconDownload, IconTrash } from '../../components/icons'
+import { failed } from '../../components/notices'
+import { Failed, Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { Annotations } from './Annotations'
-import { useBucketState } from './BucketMarks'
+import { useBucketState } from './BucketBadges'
 import { download } from './download'
 import { Lock } from './Lock'
 import { Preview } from './Preview'
@@ -23,17 +23,17 @@ import { Share } from './Share'
 import { Tags } from './Tags'
 import { Versions } from './Versions'
 
-/** All about one object, beside the folder that it is in. */
-export function ObjectPanel({ bucket, name, keeps, close, changed }: { bucket: string; name: string; keeps: boolean; close: () => void; changed: () => Promise<unknown> }) {
+/** Shows the details of an object next to its folder. */
+export function ObjectPanel({ bucket, name, versioned, close, changed }: { bucket: string; name: string; versioned: boolean; close: () => void; changed: () => Promise<unknown> }) {
   const { s3 } = useSession()
-  const may = useMay(['s3:GetObject', 's3:DeleteObject', 's3:GetObjectTagging', 's3:ListObjectAnnotations'], arn(bucket, name))
+  const may = usePermissions(['s3:GetObject', 's3:DeleteObject', 's3:GetObjectTagging', 's3:ListObjectAnnotations'], arn(bucket, name))
   if (useBucketState(bucket)?.read_only) may['s3:DeleteObject'] = false
   const [removing, setRemoving] = useState(false)
   const head = useQuery({
     queryKey: ['object', bucket, name],
     queryFn: () => s3.send(new HeadObjectCommand({ Bucket: bucket, Key: name, ChecksumMode: 'ENABLED' })),
   })
-  const gone = head.isError && failureOf(head.error).kind === 'missing' && keeps
+  const isDeleted = head.isError && failureOf(head.error).kind === 'missing' && versioned
   const short = name.split('/').pop() || name
   return (
     <Drawer opened onClose={close} position="right" size="lg" title={<Text fw={600} className="o-title" title={short}>{short}</Text>} closeButtonProps={{ 'aria-label': common.close }} overlayProps={{ backgroundOpacity: 0.25 }}>
@@ -58,21 +58,21 @@ export function ObjectPanel({ bucket, name, keeps, close, changed }: { bucket: s
           </Text>
           <Copy text={`s3://${bucket}/${name}`} />
         </Group>
-        <Tabs key={String(gone)} defaultValue={gone ? 'versions' : 'details'} keepMounted={false}>
+        <Tabs key={String(isDeleted)} defaultValue={isDeleted ? 'versions' : 'details'} keepMounted={false}>
           <Tabs.List>
             <Tabs.Tab value="details">{t.details}</Tabs.Tab>
-            {keeps && <Tabs.Tab value="versions">{t.versions}</Tabs.Tab>}
+            {versioned && <Tabs.Tab value="versions">{t.versions}</Tabs.Tab>}
             {head.data && may['s3:GetObject'] && <Tabs.Tab value="share">{t.share}</Tabs.Tab>}
           </Tabs.List>
           <Tabs.Panel value="details" pt="md">
-            {gone ? (
+            {isDeleted ? (
               <Text size="sm">{t.isDeleted}</Text>
             ) : head.isError && !head.data ? (
-              <Failed error={head.error} again={() => void head.refetch()} />
+              <Failed error={head.error} retry={() => void head.refetch()} />
             ) : (
               <Loaded of={head}>
                 {(o) => {
-                  const sum = o.ChecksumCRC64NVME ?? o.ChecksumCRC32 ?? o.ChecksumCRC32C ?? o.ChecksumSHA256 ?? o.ChecksumSHA1
+                  const checksum = o.ChecksumCRC64NVME ?? o.ChecksumCRC32 ?? o.ChecksumCRC32C ?? o.ChecksumSHA256 ?? o.ChecksumSHA1
                   const kind = o.ChecksumCRC64NVME ? 'CRC64NVME' : o.ChecksumCRC32 ? 'CRC32' : o.ChecksumCRC32C ? 'CRC32C' : o.ChecksumSHA256 ? 'SHA256' : 'SHA1'
                   return (
                     <Stack gap="lg">
@@ -80,15 +80,15 @@ export function ObjectPanel({ bucket, name, keeps, close, changed }: { bucket: s
                       <Facts
                         of={[
                           [t.size, bytes(o.ContentLength ?? 0) + (o.ContentLength! >= 1024 ? ` (${count(o.ContentLength!)} B)` : '')],
-                          [t.modified, when(o.LastModified)],
+                          [t.modified, dateTime(o.LastModified)],
                           [t.type, o.ContentType],
                           [t.storageClass, o.StorageClass ?? 'STANDARD'],
                           [t.etag, <span className="o-mono">{o.ETag?.replaceAll('"', '')}</span>],
-                          [t.checksum, sum && <span className="o-mono">{`${kind} ${sum}`}</span>],
+                          [t.checksum, checksum && <span className="o-mono">{`${kind} ${checksum}`}</span>],
                           [t.version, o.VersionId && <span className="o-mono">{o.VersionId}</span>],
                           [t.encryption, o.ServerSideEncryption],
                           [t.replication, o.ReplicationStatus && (t.replicationStates[o.ReplicationStatus] ?? o.ReplicationStatus)],
-                          [t.lockedUntil, o.ObjectLockRetainUntilDate && `${when(o.ObjectLockRetainUntilDate)} (${o.ObjectLockMode?.toLowerCase()})`],
+                          [t.lockedUntil, o.ObjectLockRetainUntilDate && `${dateTime(o.ObjectLockRetainUntilDate)} (${o.ObjectLockMode?.toLowerCase()})`],
                           [t.legalHold, o.ObjectLockLegalHoldStatus === 'ON' && <Badge size="sm">ON</Badge>],
                         ]}
                       />
@@ -117,11 +117,11 @@ export function ObjectPanel({ bucket, name, keeps, close, changed }: { bucket: s
           </Tabs.Panel>
         </Tabs>
       </Stack>
-      <Ask
+      <ConfirmDialog
         open={removing}
         close={() => setRemoving(false)}
         title={`${t.delete} ${short}?`}
-        yes={t.delete}
+        confirmLabel={t.delete}
         act={async () => {
           await s3.send(new DeleteObjectCommand({ Bucket: bucket, Key: name }))
           await changed()

@@ -1,7 +1,7 @@
 import { Anchor, Breadcrumbs } from '@mantine/core'
 import t from '#text/objects'
-import { IconChevron } from '../../parts/icons'
-import { Link, to } from '../../parts/router'
+import { IconChevron } from '../../components/icons'
+import { Link, to } from '../../components/router'
 
 /** Returns the last element of a key or folder. */
 export const last = (key: string) => key.replace(/\/$/, '').split('/').pop() || key

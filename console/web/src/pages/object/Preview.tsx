@@ -3,34 +3,34 @@ import { GetObjectCommand, HeadObjectCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
 import { useMemo, useState } from 'react'
 import t from '#text/object'
-import { link } from '../../calls/objects'
-import { Loaded } from '../../parts/State'
+import { presignedURL } from '../../api/objects'
+import { Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { parseCSV } from './csv'
 
 type Kind = 'image' | 'video' | 'audio' | 'pdf' | 'text'
 
-const text = 100 << 10 // bytes of a text that are shown
-const largest = 64 << 20 // of a picture or document that is fetched without being asked for
+const text = 100 << 10 // the number of bytes of text to show
+const maxPreviewSize = 64 << 20 // the largest image or document to load automatically
 const maxRows = 200 // of a table, apart from its header
 const maxColumns = 50
 
-const byEnding: Record<string, [Kind, string]> = {
+const byExtension: Record<string, [Kind, string]> = {
   png: ['image', 'image/png'], jpg: ['image', 'image/jpeg'], jpeg: ['image', 'image/jpeg'], gif: ['image', 'image/gif'], webp: ['image', 'image/webp'],
   avif: ['image', 'image/avif'], svg: ['image', 'image/svg+xml'], mp4: ['video', 'video/mp4'], webm: ['video', 'video/webm'], mov: ['video', 'video/quicktime'],
   mp3: ['audio', 'audio/mpeg'], ogg: ['audio', 'audio/ogg'], wav: ['audio', 'audio/wav'], flac: ['audio', 'audio/flac'], pdf: ['pdf', 'application/pdf'],
 }
-const texts = /^text\/|[/+](json|xml|yaml|x-yaml|javascript|toml|x-sh|sql|x-ndjson)\b/
-const textEndings = /\.(txt|md|log|json|jsonl|ndjson|xml|ya?ml|csv|tsv|toml|ini|conf|cfg|env|sh|py|go|rs|c|h|cpp|java|js|ts|tsx|jsx|css|html?|sql|tf|hcl|diff|patch)$/i
+const textTypes = /^text\/|[/+](json|xml|yaml|x-yaml|javascript|toml|x-sh|sql|x-ndjson)\b/
+const textExtensions = /\.(txt|md|log|json|jsonl|ndjson|xml|ya?ml|csv|tsv|toml|ini|conf|cfg|env|sh|py|go|rs|c|h|cpp|java|js|ts|tsx|jsx|css|html?|sql|tf|hcl|diff|patch)$/i
 
 function kindOf(name: string, type: string): [Kind, string] | undefined {
-  const known = byEnding[name.split('.').pop()!.toLowerCase()]
+  const known = byExtension[name.split('.').pop()!.toLowerCase()]
   if (known) return known
   if (type.startsWith('image/')) return ['image', type]
   if (type.startsWith('video/')) return ['video', type]
   if (type.startsWith('audio/')) return ['audio', type]
   if (type === 'application/pdf') return ['pdf', type]
-  if (texts.test(type) || textEndings.test(name)) return ['text', 'text/plain']
+  if (textTypes.test(type) || textExtensions.test(name)) return ['text', 'text/plain']
 }
 
 /** Decodes the start of a text file. Spreadsheet programs also save UTF-16 and Windows-1252. */
@@ -57,12 +57,12 @@ export function VersionPreview({ bucket, name, version }: { bucket: string; name
 export function Preview({ bucket, name, version, size, type }: { bucket: string; name: string; version?: string; size: number; type: string }) {
   const { s3 } = useSession()
   const [kind, as] = kindOf(name, type) ?? []
-  const fits = size > 0 && (kind === 'text' || kind === 'video' || kind === 'audio' || size <= largest)
+  const fits = size > 0 && (kind === 'text' || kind === 'video' || kind === 'audio' || size <= maxPreviewSize)
   const address = useQuery({
     queryKey: ['preview', bucket, name, version],
     enabled: !!kind && kind !== 'text' && fits,
     staleTime: 30 * 60_000,
-    queryFn: () => link(s3, bucket, name, 3600, { as, version }),
+    queryFn: () => presignedURL(s3, bucket, name, 3600, { as, version }),
   })
   const content = useQuery({
     queryKey: ['text', bucket, name, version],
@@ -82,7 +82,7 @@ export function Preview({ bucket, name, version, size, type }: { bucket: string;
           {kind === 'image' && <img src={url} alt={name} />}
           {kind === 'video' && <video src={url} controls preload="metadata" aria-label={name} />}
           {kind === 'audio' && <audio src={url} controls preload="metadata" aria-label={name} />}
-          {/* Browsers show no PDF in a frame with the attribute sandbox; the frame is of another origin all the same. */}
+          {/* Browsers show no PDF in a sandboxed frame. The frame still has a different origin. */}
           {kind === 'pdf' && <iframe src={url} title={name} referrerPolicy="no-referrer" />}
         </div>
       )}

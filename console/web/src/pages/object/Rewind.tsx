@@ -2,15 +2,15 @@ import { Alert, Anchor, Badge, Button, Checkbox, Group, List, Loader, Paper, Sel
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useEffect, useState } from 'react'
 import t from '#text/rewind'
-import type { Rewind, RewindCounts, RewindKey, RewindPreview } from '../../calls/api'
-import { failureOf } from '../../calls/failure'
-import { Message } from '../../parts/Code'
-import { Facts } from '../../parts/Facts'
-import { Form } from '../../parts/Form'
-import { ago, bytes, count, exactTime } from '../../parts/format'
-import { IconWarning } from '../../parts/icons'
-import { Link, to } from '../../parts/router'
-import { Failed, Stale } from '../../parts/State'
+import type { Rewind, RewindCounts, RewindKey, RewindPreview } from '../../api/schema'
+import { failureOf } from '../../api/failure'
+import { Message } from '../../components/Code'
+import { Facts } from '../../components/Facts'
+import { Form } from '../../components/Form'
+import { ago, bytes, count, exactTime } from '../../components/format'
+import { IconWarning } from '../../components/icons'
+import { Link, to } from '../../components/router'
+import { Failed, Stale } from '../../components/State'
 import { useSession } from '../../shell/session'
 
 type Labels = typeof t.outcomes
@@ -64,12 +64,12 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
   const p = preview.isError ? undefined : preview.data
   const nothing = p && !p.next && p.counts.restored + p.counts.deleted === 0
   return (
-    <Form title={t.title(prefix || bucket)} size="lg" close={close} yes={t.start} ready={!!p && !nothing} busy={start.isPending} error={start.error} save={start.mutate}>
+    <Form title={t.title(prefix || bucket)} size="lg" close={close} confirmLabel={t.start} ready={!!p && !nothing} busy={start.isPending} error={start.error} save={start.mutate}>
       <Text size="sm">{t.why(exactTime(asof))}</Text>
       <Checkbox label={t.deleteNewer} description={t.deleteNewerWhy} checked={deleteNewer} onChange={(e) => setDeleteNewer(e.currentTarget.checked)} />
       {(times || (p && p.counts.failed > 0)) && <Select label={t.times} description={t.timesWhy} data={timeChoices} value={times} onChange={setTimes} />}
       {preview.isError ? (
-        <Failed error={preview.error} again={() => void preview.refetch()} />
+        <Failed error={preview.error} retry={() => void preview.refetch()} />
       ) : (
         <Group gap="xs" wrap="nowrap" role="status">
           {preview.isFetching && <Loader size="xs" aria-hidden />}
@@ -106,7 +106,7 @@ export function RewindJob({ bucket }: { bucket: string }) {
     // A restore changes the bucket, so listings from before its end are outdated.
     if (ended) for (const key of ['folder', 'object', 'versions', 'text']) void queries.invalidateQueries({ queryKey: [key, bucket] })
   }, [ended, bucket, queries])
-  if (!job) return status.isError && failureOf(status.error).kind !== 'denied' && <Failed error={status.error} heading={t.job} again={() => void status.refetch()} />
+  if (!job) return status.isError && failureOf(status.error).kind !== 'denied' && <Failed error={status.error} heading={t.job} retry={() => void status.refetch()} />
   const { counts } = job
   const incomplete = job.state === 'done' && counts.failed > 0
   return (
@@ -120,7 +120,7 @@ export function RewindJob({ bucket }: { bucket: string }) {
             {incomplete ? t.incomplete : (t.states[job.state] ?? job.state)}
           </Badge>
         </Group>
-        {status.isError && <Stale error={status.error} again={() => void status.refetch()} />}
+        {status.isError && <Stale error={status.error} retry={() => void status.refetch()} />}
         {job.error && (
           <Alert color={isActive(job) ? 'yellow' : 'red'} variant="light" icon={<IconWarning />}>
             <Message text={job.error} />

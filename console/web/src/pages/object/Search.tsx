@@ -2,10 +2,10 @@ import { Button, Group, Loader, SimpleGrid, Text, TextInput } from '@mantine/cor
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { useEffect, useMemo, useState } from 'react'
 import text from '#text/objects'
-import { type Conditions, searchFolder } from '../../calls/search'
-import { Form } from '../../parts/Form'
-import { count, parseSize } from '../../parts/format'
-import { Failed } from '../../parts/State'
+import { type Conditions, searchFolder } from '../../api/search'
+import { Form } from '../../components/Form'
+import { count, parseSize } from '../../components/format'
+import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 
 const t = text.search
@@ -69,7 +69,7 @@ export function SearchStatus({ search, conditions, close }: { search: ReturnType
           </Button>
         </Group>
       </Group>
-      {error && <Failed error={error} again={search.resume} />}
+      {error && <Failed error={error} retry={search.resume} />}
     </>
   )
 }
@@ -104,7 +104,7 @@ export function SearchDialog({ initial, search, close }: { initial: Fields; sear
     autoCapitalize: 'none',
   })
   return (
-    <Form title={t.title} close={close} yes={t.start} ready={values.length > 0 && values.every(Boolean)} busy={false} error={undefined} save={() => search(fields)}>
+    <Form title={t.title} close={close} confirmLabel={t.start} ready={values.length > 0 && values.every(Boolean)} busy={false} error={undefined} save={() => search(fields)}>
       <TextInput {...input('name')} data-autofocus />
       <SimpleGrid cols={2} spacing="sm">
         <TextInput {...input('min-size')} />

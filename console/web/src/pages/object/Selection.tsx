@@ -1,7 +1,7 @@
 import t from '#text/objects'
-import type { Entry } from '../../calls/objects'
-import { IconCopy, IconDownload, IconMove, IconTag, IconTrash } from '../../parts/icons'
-import { type SelectionAction, SelectionBar } from '../../parts/SelectionBar'
+import type { Entry } from '../../api/objects'
+import { IconCopy, IconDownload, IconMove, IconTag, IconTrash } from '../../components/icons'
+import { type SelectionAction, SelectionBar } from '../../components/SelectionBar'
 import type { Action } from './ActionDialog'
 
 /** The actions for the selected rows of a folder. A dialog acts on the rows that were selected when it opened. */

@@ -2,21 +2,21 @@ import { Button, Group, Select, Stack, Text, TextInput } from '@mantine/core'
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/object'
-import { Failure } from '../../calls/failure'
-import { hasDotSegment, link } from '../../calls/objects'
-import { Copy } from '../../parts/Copy'
-import { when } from '../../parts/format'
-import { Failed } from '../../parts/State'
+import { Failure } from '../../api/failure'
+import { hasDotSegment, presignedURL } from '../../api/objects'
+import { Copy } from '../../components/Copy'
+import { dateTime } from '../../components/format'
+import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { endpoint, s3PortUnknown } from '../../start'
 
-const lengths = [
+const durations = [
   { value: '3600', label: t.hour },
   { value: '86400', label: t.day },
   { value: '604800', label: t.week }, // the longest that S3 allows
 ]
 
-/** Makes links for people without keys. */
+/** Creates presigned URLs. */
 export function Share({ bucket, name }: { bucket: string; name: string }) {
   const { s3, temporary } = useSession()
   const [seconds, setSeconds] = useState('86400')
@@ -25,10 +25,10 @@ export function Share({ bucket, name }: { bucket: string; name: string }) {
       // A link stops working when the credentials that signed it expire.
       const { expiration } = await s3.config.credentials()
       const now = Date.now()
-      const lasts = Math.min(Number(seconds), expiration ? Math.floor((expiration.getTime() - now) / 1000) : Infinity)
-      if (lasts < 1) throw new Failure('expired', '')
-      const note = lasts < Number(seconds) ? t.shareShortened : temporary && !expiration ? t.shareSession : undefined
-      return { url: await link(s3, bucket, name, lasts), until: new Date(now + lasts * 1000), note }
+      const validSeconds = Math.min(Number(seconds), expiration ? Math.floor((expiration.getTime() - now) / 1000) : Infinity)
+      if (validSeconds < 1) throw new Failure('expired', '')
+      const note = validSeconds < Number(seconds) ? t.shareShortened : temporary && !expiration ? t.shareSession : undefined
+      return { url: await presignedURL(s3, bucket, name, validSeconds), until: new Date(now + validSeconds * 1000), note }
     },
   })
   const publicURL = usePublicURL(bucket, name)
@@ -37,13 +37,13 @@ export function Share({ bucket, name }: { bucket: string; name: string }) {
       {publicURL && <Address label={t.publicURL} note={t.publicWhy} url={publicURL} />}
       <Text size="sm">{t.shareWhy}</Text>
       <Group align="flex-end" gap="xs">
-        <Select label={t.shareFor} data={lengths} value={seconds} onChange={(v) => v && setSeconds(v)} allowDeselect={false} w={180} />
+        <Select label={t.shareFor} data={durations} value={seconds} onChange={(v) => v && setSeconds(v)} allowDeselect={false} w={180} />
         <Button loading={make.isPending} onClick={() => make.mutate()}>
-          {t.makeLink}
+          {t.createLink}
         </Button>
       </Group>
       {make.isError && <Failed error={make.error} />}
-      {make.data && <Address label={`${t.link}, ${t.until(when(make.data.until))}`} note={make.data.note} url={make.data.url} />}
+      {make.data && <Address label={`${t.link}, ${t.until(dateTime(make.data.until))}`} note={make.data.note} url={make.data.url} />}
     </Stack>
   )
 }

@@ -3,16 +3,16 @@ import { GetObjectTaggingCommand, PutObjectTaggingCommand, type Tag } from '@aws
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/object'
-import { arn, useMay } from '../../calls/may'
-import { IconClose, IconPlus } from '../../parts/icons'
-import { done } from '../../parts/notices'
-import { Failed, Loaded } from '../../parts/State'
+import { arn, usePermissions } from '../../api/permissions'
+import { IconClose, IconPlus } from '../../components/icons'
+import { done } from '../../components/notices'
+import { Failed, Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 
 export function Tags({ bucket, name }: { bucket: string; name: string }) {
   const { s3 } = useSession()
-  const answers = useQueryClient()
-  const may = useMay(['s3:PutObjectTagging'], arn(bucket, name))
+  const queryClient = useQueryClient()
+  const may = usePermissions(['s3:PutObjectTagging'], arn(bucket, name))
   const queryKey = ['tags', bucket, name]
   const tags = useQuery({ queryKey, queryFn: async () => (await s3.send(new GetObjectTaggingCommand({ Bucket: bucket, Key: name }))).TagSet ?? [] })
   const [adding, setAdding] = useState(false)
@@ -21,7 +21,7 @@ export function Tags({ bucket, name }: { bucket: string; name: string }) {
     onSuccess: () => {
       setAdding(false)
       done(t.saved)
-      return answers.invalidateQueries({ queryKey })
+      return queryClient.invalidateQueries({ queryKey })
     },
   })
   return (

@@ -2,11 +2,11 @@ import { Autocomplete, Checkbox, Text, TextInput } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { useMemo, useState } from 'react'
 import text from '#text/objects'
-import { type Entry, hasDotSegment } from '../../calls/objects'
-import type { Task } from '../../calls/task'
-import { overlaps, transfer } from '../../calls/transfer'
-import { count } from '../../parts/format'
-import { TaskDialog } from '../../parts/TaskDialog'
+import { type Entry, hasDotSegment } from '../../api/objects'
+import type { Task } from '../../api/task'
+import { overlaps, transfer } from '../../api/transfer'
+import { count } from '../../components/format'
+import { TaskDialog } from '../../components/TaskDialog'
 import { useSession } from '../../shell/session'
 import { CountStatus, useObjectCount } from './Count'
 import { last } from './Path'
@@ -63,7 +63,7 @@ export function TransferDialog({ bucket, entries, verb, parent, close, succeeded
   return (
     <TaskDialog
       title={`${t[verb]} ${entries.length === 1 ? name : text.entries(entries.length, count(entries.length))}`}
-      yes={t[verb]}
+      confirmLabel={t[verb]}
       ready={counted.ready && !!job.to.bucket && !overlapping && !dotted}
       total={counted.total}
       run={run}

@@ -1,13 +1,16 @@
 import { HeadObjectCommand, type S3Client } from '@aws-sdk/client-s3'
 import t from '#text/objects'
-import type { AdminClient } from '../../calls/admin'
-import { Failure } from '../../calls/failure'
-import { link } from '../../calls/objects'
+import type { AdminClient } from '../../api/admin'
+import { Failure } from '../../api/failure'
+import { presignedURL } from '../../api/objects'
 
-/** Has the browser save an object by itself, however large it is. That it can be read is asked first, since nobody would see the refusal. */
+/**
+ * Lets the browser download an object of any size. Read access is checked first, because the user
+ * would not see a rejected download.
+ */
 export async function download(s3: S3Client, bucket: string, key: string, version?: string) {
   await s3.send(new HeadObjectCommand({ Bucket: bucket, Key: key, VersionId: version }))
-  save(key, await link(s3, bucket, key, 3600, { version, save: true }))
+  save(key, await presignedURL(s3, bucket, key, 3600, { version, save: true }))
 }
 
 /** Has the browser save a folder, or the given keys and subfolders in it, as a ZIP file that the server streams. */

@@ -1,5 +1,5 @@
 import text from '#text/objects'
-import type { Entry } from '../../calls/objects'
+import type { Entry } from '../../api/objects'
 
 export type Order = { by: 'name' | 'size' | 'modified'; descending: boolean }
 

@@ -1,6 +1,6 @@
 import { GetBucketVersioningCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
-import { arn, useMay } from '../../calls/may'
+import { arn, usePermissions } from '../../api/permissions'
 import { useSession } from '../../shell/session'
 
 /** A bucket's versioning status. It is unknown if the user may not read it, or if the request has failed. */
@@ -25,6 +25,6 @@ export function useVersioning(bucket: string, fresh = false): Versioning | undef
 /** Reports whether a bucket can have previous versions, and the user may list them. */
 export function useShowsVersions(bucket: string): boolean {
   const versioning = useVersioning(bucket)
-  const mayList = useMay(['s3:ListBucketVersions'], arn(bucket))['s3:ListBucketVersions']
+  const mayList = usePermissions(['s3:ListBucketVersions'], arn(bucket))['s3:ListBucketVersions']
   return mayList && versioning !== undefined && versioning !== 'Unversioned'
 }

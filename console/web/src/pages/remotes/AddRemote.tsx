@@ -2,18 +2,18 @@ import { Button, NativeSelect, PasswordInput, Stack, Textarea, TextInput } from 
 import { useMutation } from '@tanstack/react-query'
 import { type ChangeEvent, useState } from 'react'
 import t from '#text/remotes'
-import type { RemoteRequest } from '../../calls/api'
-import { Failure } from '../../calls/failure'
-import { useMay } from '../../calls/may'
-import { Form } from '../../parts/Form'
-import { IconPlus } from '../../parts/icons'
-import { done } from '../../parts/notices'
+import type { RemoteRequest } from '../../api/schema'
+import { Failure } from '../../api/failure'
+import { usePermissions } from '../../api/permissions'
+import { Form } from '../../components/Form'
+import { IconPlus } from '../../components/icons'
+import { done } from '../../components/notices'
 import { useSession } from '../../shell/session'
 import { plainText, useSetRemotes } from './remotes'
 
 /** Shows a button that opens the form for a new remote, if the user may add one. The user must be able to list remotes. */
 export function AddRemote({ small }: { small?: boolean }) {
-  const may = useMay(['admin:SetRemote'])
+  const may = usePermissions(['admin:SetRemote'])
   const [open, setOpen] = useState(false)
   if (!may['admin:SetRemote']) return null
   return (
@@ -54,7 +54,7 @@ function RemoteForm({ close }: { close: () => void }) {
   const ready = !!(request.name && request.url && request.access_key && request.secret_key)
   const styles = Object.entries(t.styles).map(([value, label]) => ({ value, label }))
   return (
-    <Form title={t.add} size="lg" close={close} yes={t.save} ready={ready} busy={save.isPending} error={save.error} save={save.mutate}>
+    <Form title={t.add} size="lg" close={close} confirmLabel={t.save} ready={ready} busy={save.isPending} error={save.error} save={save.mutate}>
       <TextInput label={t.name} description={t.nameWhy} data-autofocus {...field('name')} />
       <TextInput label={t.url} description={t.urlWhy} placeholder={t.urlExample} inputMode="url" {...field('url')} />
       <TextInput label={t.accessKey} {...field('access_key')} />

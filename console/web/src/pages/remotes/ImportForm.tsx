@@ -3,14 +3,14 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/remotes'
-import { useMay } from '../../calls/may'
-import { Message } from '../../parts/Code'
-import { Form } from '../../parts/Form'
-import { count } from '../../parts/format'
-import { IconWarning } from '../../parts/icons'
-import { done } from '../../parts/notices'
-import { go, to } from '../../parts/router'
-import { Failed } from '../../parts/State'
+import { usePermissions } from '../../api/permissions'
+import { Message } from '../../components/Code'
+import { Form } from '../../components/Form'
+import { count } from '../../components/format'
+import { IconWarning } from '../../components/icons'
+import { done } from '../../components/notices'
+import { navigate, to } from '../../components/router'
+import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { bandwidthOf, plainText } from './remotes'
 
@@ -20,7 +20,7 @@ const maxSuggestions = 100
 export function ImportForm({ remotes, close }: { remotes: string[]; close: () => void }) {
   const { admin } = useSession()
   const queries = useQueryClient()
-  const may = useMay(['admin:CheckImport', 'admin:ListImports'])
+  const may = usePermissions(['admin:CheckImport', 'admin:ListImports'])
   const [remote, setRemote] = useState(remotes[0])
   const [scope, setScope] = useState('all')
   const [buckets, setBuckets] = useState<string[]>([])
@@ -36,7 +36,7 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
   })
   const showProgress = () => {
     close()
-    if (may['admin:ListImports']) go(to('imports'))
+    if (may['admin:ListImports']) navigate(to('imports'))
   }
   const start = useMutation({
     mutationFn: () =>
@@ -69,7 +69,7 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
       title={t.startImport}
       size="lg"
       close={close}
-      yes={t.startImport}
+      confirmLabel={t.startImport}
       ready={ready}
       busy={start.isPending}
       error={start.error}
@@ -77,7 +77,7 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
     >
       <Text size="sm">{t.importWhy}</Text>
       <NativeSelect label={t.importRemote} data={remotes} value={remote} onChange={(e) => selectRemote(e.currentTarget.value)} />
-      {found.isError && <Failed error={found.error} heading={t.unlisted} again={() => void found.refetch()} />}
+      {found.isError && <Failed error={found.error} heading={t.unlisted} retry={() => void found.refetch()} />}
       <Radio.Group
         label={t.scope}
         description={summary}

@@ -2,9 +2,9 @@ import { Autocomplete } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/remotes'
-import { useBucketNames } from '../../calls/bucketNames'
-import { Form } from '../../parts/Form'
-import { go, to } from '../../parts/router'
+import { useBucketNames } from '../../api/bucketNames'
+import { Form } from '../../components/Form'
+import { navigate, to } from '../../components/router'
 import { useSession } from '../../shell/session'
 import { RuleForm } from '../settings/ReplicationRule'
 import { plainText } from './remotes'
@@ -18,12 +18,12 @@ export function ReplicateForm({ remote, close }: { remote: string; close: () => 
   const [bucket, setBucket] = useState('')
   const load = useMutation({ mutationFn: () => admin.get('replication', { bucket: bucket.trim() }) })
   const source = load.data?.buckets?.[0]
-  if (source) return <RuleForm of={source} remotes={[remote]} close={close} saved={() => go(to('delivery'))} />
+  if (source) return <RuleForm of={source} remotes={[remote]} close={close} saved={() => navigate(to('delivery'))} />
   return (
     <Form
       title={t.replicateTitle(remote)}
       close={close}
-      yes={t.next}
+      confirmLabel={t.next}
       ready={!!bucket.trim()}
       busy={load.isPending}
       error={load.error}

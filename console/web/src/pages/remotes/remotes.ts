@@ -1,5 +1,5 @@
 import { useQuery, useQueryClient } from '@tanstack/react-query'
-import type { RemoteList } from '../../calls/api'
+import type { RemoteList } from '../../api/schema'
 import { useSession } from '../../shell/session'
 
 const queryKey = ['remotes']

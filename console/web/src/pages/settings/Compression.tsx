@@ -1,9 +1,9 @@
 import { Switch } from '@mantine/core'
 import t from '#text/settings'
 import { useSession } from '../../shell/session'
-import { type Of, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
-export function Compression({ bucket, may }: Of) {
+export function Compression({ bucket, may }: SettingProps) {
   const { admin } = useSession()
   const x = t.compression
   return (

@@ -1,16 +1,16 @@
 import { ActionIcon, Alert, Button, Checkbox, Group, NumberInput, Paper, SimpleGrid, Stack, Text, TextInput } from '@mantine/core'
 import { DeleteBucketCorsCommand, GetBucketCorsCommand, PutBucketCorsCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
-import { IconClose, IconPlus, IconWarning } from '../../parts/icons'
+import { IconClose, IconPlus, IconWarning } from '../../components/icons'
 import { useSession } from '../../shell/session'
-import { type Of, orNone, Setting } from './Setting'
+import { type SettingProps, orNone, Setting } from './Setting'
 
-// Lists are typed as text, divided by spaces or commas.
+// Lists are typed as text, separated by spaces or commas.
 type Rule = { id?: string; origins: string; methods: string[]; headers: string; expose: string; age: number | '' }
 
 const methods = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE']
 const split = (text: string) => text.split(/[\s,]+/).filter(Boolean)
-const some = (text: string) => (split(text).length ? split(text) : undefined)
+const optionalList = (text: string) => (split(text).length ? split(text) : undefined)
 
 /** Warns about origins that end with a slash or have a path. The API accepts them, but no browser sends such an origin. */
 function OriginWarning({ origins }: { origins: string }) {
@@ -30,7 +30,7 @@ function OriginWarning({ origins }: { origins: string }) {
   )
 }
 
-export function Cors({ bucket, may }: Of) {
+export function Cors({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
   const x = t.cors
   const mayPut = may['s3:PutBucketCORS']
@@ -62,8 +62,8 @@ export function Cors({ bucket, may }: Of) {
                     ID: r.id,
                     AllowedOrigins: split(r.origins),
                     AllowedMethods: r.methods,
-                    AllowedHeaders: some(r.headers),
-                    ExposeHeaders: some(r.expose),
+                    AllowedHeaders: optionalList(r.headers),
+                    ExposeHeaders: optionalList(r.expose),
                     MaxAgeSeconds: r.age === '' ? undefined : r.age,
                   })),
                 },
@@ -71,7 +71,7 @@ export function Cors({ bucket, may }: Of) {
             )
           : s3.send(new DeleteBucketCorsCommand({ Bucket: bucket }))
       }
-      wants={(v) => v.rules.some((r) => !split(r.origins).length || !r.methods.length) && x.wants}
+      validate={(v) => v.rules.some((r) => !split(r.origins).length || !r.methods.length) && x.incomplete}
       badge={(v) => v.rules.length > 0 && x.count(v.rules.length)}
     >
       {({ rules }, change) => (

@@ -2,25 +2,25 @@ import { ActionIcon, Autocomplete, Button, Checkbox, Group, Paper, Select, Simpl
 import { DeleteBucketInventoryConfigurationCommand, type InventoryConfiguration, type InventoryFormat, type InventoryFrequency, type InventoryOptionalField, ListBucketInventoryConfigurationsCommand, PutBucketInventoryConfigurationCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
 import t from '#text/settings'
-import { IconClose, IconPlus } from '../../parts/icons'
+import { IconClose, IconPlus } from '../../components/icons'
 import { useSession } from '../../shell/session'
 import { listBuckets } from '../buckets'
-import { type Of, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 type Lists = { lists: InventoryConfiguration[] }
 
 const arnOf = 'arn:aws:s3:::'
-const usual: InventoryOptionalField[] = ['Size', 'LastModifiedDate', 'StorageClass', 'ETag', 'EncryptionStatus']
+const defaultFields: InventoryOptionalField[] = ['Size', 'LastModifiedDate', 'StorageClass', 'ETag', 'EncryptionStatus']
 const target = (c: InventoryConfiguration) => c.Destination?.S3BucketDestination
 
-function another(lists: InventoryConfiguration[]): InventoryConfiguration {
+function newInventory(lists: InventoryConfiguration[]): InventoryConfiguration {
   let n = lists.length + 1
   while (lists.some((l) => l.Id === `list-${n}`)) n++
-  return { Id: `list-${n}`, IsEnabled: true, IncludedObjectVersions: 'Current', Schedule: { Frequency: 'Daily' }, OptionalFields: usual, Destination: { S3BucketDestination: { Bucket: arnOf, Format: 'CSV' } } }
+  return { Id: `list-${n}`, IsEnabled: true, IncludedObjectVersions: 'Current', Schedule: { Frequency: 'Daily' }, OptionalFields: defaultFields, Destination: { S3BucketDestination: { Bucket: arnOf, Format: 'CSV' } } }
 }
 
-/** Lists of everything in the bucket, which the store writes now and then. */
-export function Inventory({ bucket, may }: Of) {
+/** Configures the bucket's periodic inventory reports. */
+export function Inventory({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
   const buckets = useQuery({ queryKey: ['buckets'], queryFn: () => listBuckets(s3) })
   const x = t.inventory
@@ -40,12 +40,12 @@ export function Inventory({ bucket, may }: Of) {
       }}
       put={async ({ lists }, before) => {
         for (const l of lists) {
-          const was = before.lists.find((b) => b.Id === l.Id)
-          if (JSON.stringify(was) !== JSON.stringify(l)) await s3.send(new PutBucketInventoryConfigurationCommand({ Bucket: bucket, Id: l.Id, InventoryConfiguration: l }))
+          const previous = before.lists.find((b) => b.Id === l.Id)
+          if (JSON.stringify(previous) !== JSON.stringify(l)) await s3.send(new PutBucketInventoryConfigurationCommand({ Bucket: bucket, Id: l.Id, InventoryConfiguration: l }))
         }
         for (const b of before.lists) if (!lists.some((l) => l.Id === b.Id)) await s3.send(new DeleteBucketInventoryConfigurationCommand({ Bucket: bucket, Id: b.Id }))
       }}
-      wants={(v) => v.lists.some((l) => (target(l)?.Bucket ?? arnOf) === arnOf) && x.wants}
+      validate={(v) => v.lists.some((l) => (target(l)?.Bucket ?? arnOf) === arnOf) && x.incomplete}
       badge={(v) => v.lists.length > 0 && x.count(v.lists.length)}
     >
       {({ lists }, change) => (
@@ -72,7 +72,7 @@ export function Inventory({ bucket, may }: Of) {
                 <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">
                   <Autocomplete label={x.target} data={buckets.data?.map((b) => b.Name!) ?? []} value={to.Bucket!.replace(arnOf, '')} onChange={(b) => send({ Bucket: arnOf + b.trim() })} spellCheck={false} autoCapitalize="none" />
                   <TextInput label={x.folder} value={to.Prefix ?? ''} onChange={(e) => send({ Prefix: e.currentTarget.value || undefined })} spellCheck={false} autoCapitalize="none" />
-                  <Select label={x.often} data={[{ value: 'Daily', label: x.daily }, { value: 'Weekly', label: x.weekly }]} value={l.Schedule?.Frequency ?? 'Daily'} onChange={(f) => set({ Schedule: { Frequency: f as InventoryFrequency } })} allowDeselect={false} />
+                  <Select label={x.frequency} data={[{ value: 'Daily', label: x.daily }, { value: 'Weekly', label: x.weekly }]} value={l.Schedule?.Frequency ?? 'Daily'} onChange={(f) => set({ Schedule: { Frequency: f as InventoryFrequency } })} allowDeselect={false} />
                   <Select label={x.format} data={['CSV', 'Parquet']} value={to.Format ?? 'CSV'} onChange={(f) => send({ Format: f as InventoryFormat })} allowDeselect={false} />
                 </SimpleGrid>
                 <Checkbox mt="sm" size="xs" label={x.versions} checked={l.IncludedObjectVersions === 'All'} onChange={(e) => set({ IncludedObjectVersions: e.currentTarget.checked ? 'All' : 'Current' })} />
@@ -85,7 +85,7 @@ export function Inventory({ bucket, may }: Of) {
             </Text>
           )}
           {mayPut && (
-            <Button size="xs" variant="default" w="fit-content" leftSection={<IconPlus size={14} />} onClick={() => change({ lists: [...lists, another(lists)] })}>
+            <Button size="xs" variant="default" w="fit-content" leftSection={<IconPlus size={14} />} onClick={() => change({ lists: [...lists, newInventory(lists)] })}>
               {x.add}
             </Button>
           )}

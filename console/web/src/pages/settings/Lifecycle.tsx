@@ -2,26 +2,26 @@ import { ActionIcon, Alert, Button, Group, Paper, Stack, Switch, Table, Text } f
 import { DeleteBucketLifecycleCommand, GetBucketLifecycleConfigurationCommand, type LifecycleRule, PutBucketLifecycleConfigurationCommand, type TransitionDefaultMinimumObjectSize } from '@aws-sdk/client-s3'
 import { useMutation } from '@tanstack/react-query'
 import t from '#text/settings'
-import { useMay } from '../../calls/may'
-import { bytes, count, when } from '../../parts/format'
-import { IconClose, IconPlus } from '../../parts/icons'
-import { Failed } from '../../parts/State'
+import { usePermissions } from '../../api/permissions'
+import { bytes, count, dateTime } from '../../components/format'
+import { IconClose, IconPlus } from '../../components/icons'
+import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { hasNoAction, RuleFields, withoutFields } from './LifecycleRule'
-import { type Of, orNone, Setting } from './Setting'
+import { type SettingProps, orNone, Setting } from './Setting'
 
 type Rules = { rules: LifecycleRule[]; smallest?: TransitionDefaultMinimumObjectSize }
 
-/** A rule for everything, under a name that is free. */
-function another(rules: LifecycleRule[]): LifecycleRule {
+/** Returns a rule for all objects, with an unused ID. */
+function newRule(rules: LifecycleRule[]): LifecycleRule {
   let n = rules.length + 1
   while (rules.some((r) => r.ID === `rule-${n}`)) n++
   return { ID: `rule-${n}`, Status: 'Enabled', Filter: { Prefix: '' } }
 }
 
-export function Lifecycle({ bucket, may }: Of) {
+export function Lifecycle({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
-  const mayTry = useMay(['admin:TryLifecycle'])['admin:TryLifecycle']
+  const mayTry = usePermissions(['admin:TryLifecycle'])['admin:TryLifecycle']
   const x = t.lifecycle
   return (
     <Setting<Rules>
@@ -37,7 +37,7 @@ export function Lifecycle({ bucket, may }: Of) {
           ? s3.send(new PutBucketLifecycleConfigurationCommand({ Bucket: bucket, LifecycleConfiguration: { Rules: rules }, TransitionDefaultMinimumObjectSize: smallest }))
           : s3.send(new DeleteBucketLifecycleCommand({ Bucket: bucket }))
       }
-      wants={(v) => v.rules.some(hasNoAction) && x.wants}
+      validate={(v) => v.rules.some(hasNoAction) && x.incomplete}
       badge={(v) => v.rules.length > 0 && x.count(v.rules.length)}
     >
       {({ rules }, change) => (
@@ -52,10 +52,10 @@ export function Lifecycle({ bucket, may }: Of) {
           ))}
           {may['s3:PutLifecycleConfiguration'] && (
             <Group>
-              <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => change({ rules: [...rules, another(rules)] })}>
+              <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => change({ rules: [...rules, newRule(rules)] })}>
                 {x.add}
               </Button>
-              {mayTry && rules.length > 0 && !rules.some(hasNoAction) && <Try key={JSON.stringify(rules)} bucket={bucket} rules={rules} />}
+              {mayTry && rules.length > 0 && !rules.some(hasNoAction) && <DryRun key={JSON.stringify(rules)} bucket={bucket} rules={rules} />}
             </Group>
           )}
         </Stack>
@@ -67,7 +67,7 @@ export function Lifecycle({ bucket, may }: Of) {
 function Rule({ of: r, change, remove }: { of: LifecycleRule; change: (part: Partial<LifecycleRule>) => void; remove?: () => void }) {
   const x = t.lifecycle
   const name = r.ID ?? ''
-  const kept = withoutFields(r)
+  const otherFields = withoutFields(r)
   return (
     <Paper withBorder p="sm" component="section" aria-label={x.rule(name)} className="o-rule">
       <Group justify="space-between" mb="xs" wrap="nowrap">
@@ -84,17 +84,17 @@ function Rule({ of: r, change, remove }: { of: LifecycleRule; change: (part: Par
         </Group>
       </Group>
       <RuleFields of={r} change={change} />
-      {kept && <Kept of={kept} />}
+      {otherFields && <PreservedFields of={otherFields} />}
     </Paper>
   )
 }
 
-/** What the form has no fields for. */
-export function Kept({ of }: { of: unknown }) {
+/** Shows the fields that the form cannot edit. */
+export function PreservedFields({ of }: { of: unknown }) {
   return (
     <>
       <Text size="xs" c="dimmed" mb={4}>
-        {t.kept}
+        {t.preservedFields}
       </Text>
       <pre className="o-text" tabIndex={0}>
         {JSON.stringify(of, null, 2)}
@@ -103,18 +103,18 @@ export function Kept({ of }: { of: unknown }) {
   )
 }
 
-/** Asks the store what rules would do tonight, before they are saved. */
-function Try({ bucket, rules }: { bucket: string; rules: LifecycleRule[] }) {
+/** Previews the next run of the rules before they are saved. */
+function DryRun({ bucket, rules }: { bucket: string; rules: LifecycleRule[] }) {
   const { admin } = useSession()
   const x = t.lifecycle
-  const trial = useMutation({ mutationFn: () => admin.post('lifecycle/try', { bucket, rules: JSON.stringify({ Rules: rules }) }) })
-  const found = trial.data && (trial.data.rules ?? []).filter((r) => r.objects || r.locked)
+  const dryRun = useMutation({ mutationFn: () => admin.post('lifecycle/try', { bucket, rules: JSON.stringify({ Rules: rules }) }) })
+  const found = dryRun.data && (dryRun.data.rules ?? []).filter((r) => r.objects || r.locked)
   return (
     <>
-      <Button size="xs" variant="light" loading={trial.isPending} onClick={() => trial.mutate()}>
-        {x.trial}
+      <Button size="xs" variant="light" loading={dryRun.isPending} onClick={() => dryRun.mutate()}>
+        {x.dryRun}
       </Button>
-      {trial.isError && <Failed error={trial.error} />}
+      {dryRun.isError && <Failed error={dryRun.error} />}
       {found && (
         <Alert variant="light" w="100%" role="status">
           {found.length === 0 ? (
@@ -122,13 +122,13 @@ function Try({ bucket, rules }: { bucket: string; rules: LifecycleRule[] }) {
           ) : (
             <>
               <Text size="sm" fw={600}>
-                {x.at(when(trial.data!.at))}
+                {x.at(dateTime(dryRun.data!.at))}
               </Text>
-              <Table verticalSpacing={4} aria-label={x.what}>
+              <Table verticalSpacing={4} aria-label={x.actionColumn}>
                 <Table.Thead>
                   <Table.Tr>
-                    <Table.Th>{x.who}</Table.Th>
-                    <Table.Th>{x.what}</Table.Th>
+                    <Table.Th>{x.ruleColumn}</Table.Th>
+                    <Table.Th>{x.actionColumn}</Table.Th>
                     <Table.Th className="o-number">{x.objects}</Table.Th>
                     <Table.Th className="o-number">{x.size}</Table.Th>
                   </Table.Tr>
@@ -138,7 +138,7 @@ function Try({ bucket, rules }: { bucket: string; rules: LifecycleRule[] }) {
                     <Table.Tr key={i}>
                       <Table.Td>{r.id}</Table.Td>
                       <Table.Td>
-                        {x.would[r.action] ?? r.action} {r.storage_class}
+                        {x.plannedActions[r.action] ?? r.action} {r.storage_class}
                         {!!r.locked && (
                           <Text size="xs" c="dimmed">
                             {x.locked(count(r.locked))}

@@ -2,7 +2,7 @@ import { ActionIcon, Button, Checkbox, Group, NumberInput, SimpleGrid, Stack, Te
 import type { LifecycleRule, LifecycleRuleAndOperator, TransitionStorageClass } from '@aws-sdk/client-s3'
 import { Fragment, useState } from 'react'
 import t from '#text/settings'
-import { IconClose, IconPlus } from '../../parts/icons'
+import { IconClose, IconPlus } from '../../components/icons'
 
 type Props = { of: LifecycleRule; change: (part: Partial<LifecycleRule>) => void }
 

@@ -2,13 +2,13 @@ import { Group, NumberInput, Radio, Select, Stack, Switch, Text } from '@mantine
 import { GetObjectLockConfigurationCommand, type ObjectLockRetentionMode, PutObjectLockConfigurationCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
 import { useSession } from '../../shell/session'
-import { type Of, orNone, Setting } from './Setting'
+import { type SettingProps, orNone, Setting } from './Setting'
 
 type Lock = { on: boolean; mode: ObjectLockRetentionMode | ''; length: number | ''; unit: 'Days' | 'Years' }
 
-const lasts = (v: Lock) => `${v.length} ${v.unit === 'Days' ? t.lock.days : t.lock.years}`
+const formatPeriod = (v: Lock) => `${v.length} ${v.unit === 'Days' ? t.lock.days : t.lock.years}`
 
-export function ObjectLock({ bucket, may }: Of) {
+export function ObjectLock({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
   const x = t.lock
   return (
@@ -19,8 +19,8 @@ export function ObjectLock({ bucket, may }: Of) {
       get={async () => {
         const answer = await orNone(s3.send(new GetObjectLockConfigurationCommand({ Bucket: bucket })), 'ObjectLockConfigurationNotFoundError', undefined)
         const of = answer?.ObjectLockConfiguration
-        const held = of?.Rule?.DefaultRetention
-        return { on: of?.ObjectLockEnabled === 'Enabled', mode: held?.Mode ?? '', length: held?.Years ?? held?.Days ?? 30, unit: held?.Years ? 'Years' : 'Days' }
+        const retention = of?.Rule?.DefaultRetention
+        return { on: of?.ObjectLockEnabled === 'Enabled', mode: retention?.Mode ?? '', length: retention?.Years ?? retention?.Days ?? 30, unit: retention?.Years ? 'Years' : 'Days' }
       }}
       put={(v) =>
         s3.send(
@@ -30,10 +30,10 @@ export function ObjectLock({ bucket, may }: Of) {
           }),
         )
       }
-      badge={(v) => v.on && (v.mode ? lasts(v) : t.on)}
-      wants={(v) => !!v.mode && !v.length && x.wants}
-      ask={(v, before) => [!before.on && x.sureOn, v.mode === 'COMPLIANCE' && x.sureCompliance(lasts(v))].filter(Boolean).join(' ')}
-      yes={x.yes}
+      badge={(v) => v.on && (v.mode ? formatPeriod(v) : t.on)}
+      validate={(v) => !!v.mode && !v.length && x.incomplete}
+      confirmation={(v, before) => [!before.on && x.confirmEnable, v.mode === 'COMPLIANCE' && x.confirmCompliance(formatPeriod(v))].filter(Boolean).join(' ')}
+      confirmLabel={x.yes}
     >
       {(v, change, saved) => (
         <Stack gap="md">

@@ -2,14 +2,14 @@ import { Autocomplete, SimpleGrid, Stack, Text, TextInput } from '@mantine/core'
 import { GetBucketLoggingCommand, type LoggingEnabled, PutBucketLoggingCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
 import t from '#text/settings'
-import { Link, to } from '../../parts/router'
+import { Link, to } from '../../components/router'
 import { useSession } from '../../shell/session'
 import { listBuckets } from '../buckets'
-import { type Of, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 type Log = { target: string; prefix: string; rest?: LoggingEnabled }
 
-export function Logging({ bucket, may }: Of) {
+export function Logging({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
   const buckets = useQuery({ queryKey: ['buckets'], queryFn: () => listBuckets(s3) })
   const x = t.logging

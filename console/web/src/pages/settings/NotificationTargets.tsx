@@ -2,12 +2,12 @@ import { Button, Checkbox, Group, Paper, PasswordInput, Select, Stack, Text, Tex
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/settings'
-import type { NotifyTarget } from '../../calls/api'
-import { useMay } from '../../calls/may'
-import { Ask } from '../../parts/Ask'
-import { Form } from '../../parts/Form'
-import { done } from '../../parts/notices'
-import { Failed } from '../../parts/State'
+import type { NotifyTarget } from '../../api/schema'
+import { usePermissions } from '../../api/permissions'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { Form } from '../../components/Form'
+import { done } from '../../components/notices'
+import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 
 const x = t.notifications
@@ -27,7 +27,7 @@ const plainText = { autoComplete: 'off', spellCheck: false, autoCapitalize: 'non
 /** Lists the account's targets, with buttons to test, edit and remove them. */
 export function TargetList({ targets, edit, remove }: { targets: NotifyTarget[]; edit: (target: NotifyTarget) => void; remove: (target: NotifyTarget) => void }) {
   const { admin, account } = useSession()
-  const may = useMay(['admin:PutNotificationTarget', 'admin:RemoveNotificationTarget', 'admin:TestNotificationTarget'])
+  const may = usePermissions(['admin:PutNotificationTarget', 'admin:RemoveNotificationTarget', 'admin:TestNotificationTarget'])
   const test = useMutation({ mutationFn: (name: string) => admin.post('notify/test', { account, name }), onSuccess: (_, name) => done(y.tested(name)) })
   const startEditing = (target: NotifyTarget) => {
     test.reset() // The result does not apply to the new settings.
@@ -77,7 +77,7 @@ export function RemoveTarget({ name, close }: { name: string; close: () => void 
     await queries.invalidateQueries({ queryKey: ['targets'] })
     done(y.removed(name))
   }
-  return <Ask open close={close} title={y.removeTitle(name)} text={y.removeWhy} yes={y.remove} act={remove} />
+  return <ConfirmDialog open close={close} title={y.removeTitle(name)} text={y.removeWhy} confirmLabel={y.remove} act={remove} />
 }
 
 /** Edits the given target, or creates one. A new target cannot have a name in `taken`, because it would replace a target that is in use. */
@@ -100,7 +100,7 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
     },
     onSuccess: async () => {
       await queries.invalidateQueries({ queryKey: ['targets'] })
-      done(target ? y.saved(name) : x.made(name))
+      done(target ? y.saved(name) : x.created(name))
       close()
     },
   })
@@ -118,7 +118,7 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
     <Textarea label={y.pem[field]} description={field === 'tls_secret_key' && target?.tls_cert && y.keyAgain} rows={3} value={tls[field]} onChange={(e) => setTLS({ ...tls, [field]: e.currentTarget.value })} {...plainText} />
   )
   return (
-    <Form title={target ? y.editTitle(name) : x.make} close={close} yes={target ? y.save : x.make} ready={!!name && !isTaken && !!typeOf(url.trim())} busy={save.isPending} error={save.error} save={save.mutate}>
+    <Form title={target ? y.editTitle(name) : x.create} close={close} confirmLabel={target ? y.save : x.create} ready={!!name && !isTaken && !!typeOf(url.trim())} busy={save.isPending} error={save.error} save={save.mutate}>
       {!target && <TextInput label={x.name} description={x.nameWhy} value={name} error={isTaken && x.taken} onChange={(e) => setName(e.currentTarget.value.trim())} data-autofocus {...plainText} />}
       <Select label={y.type} data={typeNames.map((value) => ({ value, label: y.types[value].label }))} value={type} onChange={changeType} allowDeselect={false} />
       <TextInput label={y.types[type].url} description={y.types[type].urlWhy} inputMode="url" value={url} onChange={(e) => changeURL(e.currentTarget.value)} {...plainText} />

@@ -4,26 +4,26 @@ import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/settings'
-import type { NotifyTarget } from '../../calls/api'
-import { Failure, failureOf } from '../../calls/failure'
-import { useMay } from '../../calls/may'
-import { Message } from '../../parts/Code'
-import { IconClose, IconPlus, IconWarning } from '../../parts/icons'
+import type { NotifyTarget } from '../../api/schema'
+import { Failure, failureOf } from '../../api/failure'
+import { usePermissions } from '../../api/permissions'
+import { Message } from '../../components/Code'
+import { IconClose, IconPlus, IconWarning } from '../../components/icons'
 import { useSession } from '../../shell/session'
 import { RemoveTarget, TargetForm, TargetList } from './NotificationTargets'
-import { type Of, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 type Rule = { id?: string; target: string; events: string[]; prefix: string; suffix: string }
 
 const x = t.notifications
-const another: Rule = { target: '', events: ['s3:ObjectCreated:*'], prefix: '', suffix: '' }
+const newRule: Rule = { target: '', events: ['s3:ObjectCreated:*'], prefix: '', suffix: '' }
 
 function ruleOf(c: { Id?: string; Events?: string[]; Filter?: NotificationConfigurationFilter }, target = ''): Rule {
-  const like = (name: string) => c.Filter?.Key?.FilterRules?.find((r) => r.Name?.toLowerCase() === name)?.Value ?? ''
-  return { id: c.Id, target, events: c.Events ?? [], prefix: like('prefix'), suffix: like('suffix') }
+  const filterValue = (name: string) => c.Filter?.Key?.FilterRules?.find((r) => r.Name?.toLowerCase() === name)?.Value ?? ''
+  return { id: c.Id, target, events: c.Events ?? [], prefix: filterValue('prefix'), suffix: filterValue('suffix') }
 }
 
-/** S3 has a list for each kind of target, which its ARN names. */
+/** S3 has one list for each kind of target. The ARN determines the kind. */
 function configurationOf(rules: Rule[]) {
   const of = (service?: string) =>
     rules
@@ -39,23 +39,23 @@ function configurationOf(rules: Rule[]) {
   }
 }
 
-/** What an ARN names: in the region of any bucket, and whichever version of a function, it is the same target. */
-const named = (arn: string) => arn.split(':').toSpliced(3, 1).slice(0, 6).join(':')
+/** Removes the region and the function version from an ARN, because neither changes the target. */
+const withoutRegion = (arn: string) => arn.split(':').toSpliced(3, 1).slice(0, 6).join(':')
 
 /** Returns the target that an ARN refers to. A MinIO ARN refers to the target NAME-TYPE if it exists, and otherwise to NAME. */
 function findTarget(targets: NotifyTarget[], arn: string) {
   const [, partition, , , name, type] = arn.split(':')
   if (partition === 'minio') return targets.find((a) => a.name === `${name}-${type}`) ?? targets.find((a) => a.name === name)
-  return targets.find((a) => a.arns?.some((other) => named(other) === named(arn)))
+  return targets.find((a) => a.arns?.some((other) => withoutRegion(other) === withoutRegion(arn)))
 }
 
-/** Who is told what happens in the bucket. */
-export function Notifications({ bucket, may }: Of) {
+/** Configures the bucket's event notifications. */
+export function Notifications({ bucket, may }: SettingProps) {
   const { s3, admin, account } = useSession()
-  const mayTargets = useMay(['admin:ListNotificationTargets', 'admin:PutNotificationTarget'])
+  const mayTargets = usePermissions(['admin:ListNotificationTargets', 'admin:PutNotificationTarget'])
   const all = useQuery({ queryKey: ['targets'], enabled: mayTargets['admin:ListNotificationTargets'], queryFn: () => admin.get('notify/targets') })
   const targets = all.data && (all.data.targets ?? []).filter((a) => a.account === account)
-  const [making, setMaking] = useState(false)
+  const [creating, setCreating] = useState(false)
   const [editing, setEditing] = useState<NotifyTarget>()
   const [removing, setRemoving] = useState<NotifyTarget>()
   const mayPut = may['s3:PutBucketNotification']
@@ -85,7 +85,7 @@ export function Notifications({ bucket, may }: Of) {
             throw which && why ? new Failure(f.kind, `${which}: ${why}`, f.code, f.requestId) : f
           }
         }}
-        wants={(v) => v.rules.some((r) => !r.target || !r.events.length) && x.wants}
+        validate={(v) => v.rules.some((r) => !r.target || !r.events.length) && x.incomplete}
         badge={(v) => v.rules.length > 0 && x.count(v.rules.length)}
       >
         {({ rules }, change) => all.isLoading ? <Loader size="sm" aria-label={common.loading} /> : (
@@ -108,13 +108,13 @@ export function Notifications({ bucket, may }: Of) {
             {mayPut && (
               <Group gap="xs">
                 {targets?.length !== 0 && (
-                  <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => change({ rules: [...rules, { ...another, target: (targets?.length === 1 && targets[0].arns?.[0]) || '' }] })}>
+                  <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => change({ rules: [...rules, { ...newRule, target: (targets?.length === 1 && targets[0].arns?.[0]) || '' }] })}>
                     {x.add}
                   </Button>
                 )}
                 {mayMake && (
-                  <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => setMaking(true)}>
-                    {x.make}
+                  <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => setCreating(true)}>
+                    {x.create}
                   </Button>
                 )}
               </Group>
@@ -123,14 +123,14 @@ export function Notifications({ bucket, may }: Of) {
           </Stack>
         )}
       </Setting>
-      {making && <TargetForm taken={targets?.map((a) => a.name) ?? []} close={() => setMaking(false)} />}
+      {creating && <TargetForm taken={targets?.map((a) => a.name) ?? []} close={() => setCreating(false)} />}
       {editing && <TargetForm target={editing} taken={[]} close={() => setEditing(undefined)} />}
       {removing && <RemoveTarget name={removing.name} close={() => setRemoving(undefined)} />}
     </>
   )
 }
 
-function RuleForm({ of: r, nth, targets, change, remove }: { of: Rule; nth: number; /** undefined: the person may not see them. */ targets?: NotifyTarget[]; change: (part: Partial<Rule>) => void; remove?: () => void }) {
+function RuleForm({ of: r, nth, targets, change, remove }: { of: Rule; nth: number; /** The value is undefined if the user may not list the targets. */ targets?: NotifyTarget[]; change: (part: Partial<Rule>) => void; remove?: () => void }) {
   const target = targets && findTarget(targets, r.target)
   const known = Object.keys(x.events)
   return (
@@ -151,7 +151,7 @@ function RuleForm({ of: r, nth, targets, change, remove }: { of: Rule; nth: numb
             label={x.target}
             data={[...targets.map((a) => ({ value: a === target ? r.target : (a.arns?.[0] ?? ''), label: `${a.name}: ${a.url}` })), ...(r.target && !target ? [{ value: r.target, label: r.target }] : [])]}
             value={r.target || null}
-            error={!!r.target && !target && x.gone}
+            error={!!r.target && !target && x.targetMissing}
             onChange={(arn) => change({ target: arn ?? '' })}
             placeholder={x.choose}
             allowDeselect={false}

@@ -2,11 +2,11 @@ import { Radio, Stack } from '@mantine/core'
 import { GetBucketOwnershipControlsCommand, type ObjectOwnership, PutBucketOwnershipControlsCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
 import { useSession } from '../../shell/session'
-import { type Of, orNone, Setting } from './Setting'
+import { type SettingProps, orNone, Setting } from './Setting'
 
 const rules = ['BucketOwnerEnforced', 'BucketOwnerPreferred', 'ObjectWriter'] as const
 
-export function Ownership({ bucket, may }: Of) {
+export function Ownership({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
   const x = t.ownership
   return (

@@ -2,28 +2,28 @@ import { Button, Menu, Stack, Text, Textarea } from '@mantine/core'
 import { DeleteBucketPolicyCommand, GetBucketPolicyCommand, PutBucketPolicyCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
 import t from '#text/settings'
-import { IconPlus } from '../../parts/icons'
+import { IconPlus } from '../../components/icons'
 import { useSession } from '../../shell/session'
 import type { Block } from './PublicAccess'
-import { type Of, orNone, Setting } from './Setting'
+import { type SettingProps, orNone, Setting } from './Setting'
 
-type Many = string | string[]
+type OneOrMany = string | string[]
 type Statement = {
   Effect?: string
-  Principal?: '*' | Record<string, Many>
-  NotPrincipal?: '*' | Record<string, Many>
-  Action?: Many
-  NotAction?: Many
-  Resource?: Many
-  NotResource?: Many
-  Condition?: Record<string, Record<string, Many>>
+  Principal?: '*' | Record<string, OneOrMany>
+  NotPrincipal?: '*' | Record<string, OneOrMany>
+  Action?: OneOrMany
+  NotAction?: OneOrMany
+  Resource?: OneOrMany
+  NotResource?: OneOrMany
+  Condition?: Record<string, Record<string, OneOrMany>>
 }
 type Document = { Version?: string; Statement?: Statement | Statement[] }
 
 const pretty = (of: unknown) => JSON.stringify(of, null, 2)
 const list = <T,>(of: T | T[] | undefined): T[] => (of === undefined ? [] : Array.isArray(of) ? of : [of])
 
-/** Reads a policy; a text says why it cannot be read. */
+/** Parses a policy. If the policy is invalid, it returns the reason as a string. */
 function read(text: string): Document | string {
   try {
     const of: unknown = text.trim() ? JSON.parse(text) : {}
@@ -33,7 +33,7 @@ function read(text: string): Document | string {
   }
 }
 
-/** What is often wanted. */
+/** Templates for common statements. */
 function templates(bucket: string, account: string): Record<keyof typeof t.policy.templates, Statement> {
   const all = `arn:aws:s3:::${bucket}/*`
   const everything = [`arn:aws:s3:::${bucket}`, all]
@@ -52,11 +52,11 @@ function templates(bucket: string, account: string): Record<keyof typeof t.polic
   }
 }
 
-export function Policy({ bucket, may }: Of) {
+export function Policy({ bucket, may }: SettingProps) {
   const { s3, account } = useSession()
   const x = t.policy
   const mayPut = may['s3:PutBucketPolicy']
-  const block = useQuery<Block>({ queryKey: ['settings', bucket, 'block'], enabled: false }).data // that section asks
+  const block = useQuery<Block>({ queryKey: ['settings', bucket, 'block'], enabled: false }).data // That section asks for confirmation.
   return (
     <Setting<{ text: string }>
       id="policy"
@@ -71,9 +71,9 @@ export function Policy({ bucket, may }: Of) {
     >
       {({ text }, change) => {
         const policy = read(text)
-        const wrong = typeof policy === 'string'
-        const statements = wrong ? [] : list(policy.Statement)
-        const insert = (s: Statement) => !wrong && change({ text: pretty({ Version: '2012-10-17', ...policy, Statement: [...statements, s] }) })
+        const isInvalid = typeof policy === 'string'
+        const statements = isInvalid ? [] : list(policy.Statement)
+        const insert = (s: Statement) => !isInvalid && change({ text: pretty({ Version: '2012-10-17', ...policy, Statement: [...statements, s] }) })
         return (
           <Stack gap="sm">
             <Textarea
@@ -85,13 +85,13 @@ export function Policy({ bucket, may }: Of) {
               spellCheck={false}
               autoCapitalize="none"
               value={text}
-              error={wrong && x.noJSON(policy)}
+              error={isInvalid && x.noJSON(policy)}
               onChange={(e) => change({ text: e.currentTarget.value })}
             />
             {mayPut && (
               <Menu position="bottom-start">
                 <Menu.Target>
-                  <Button size="xs" variant="default" w="fit-content" leftSection={<IconPlus size={14} />} disabled={wrong} title={x.insertWhy}>
+                  <Button size="xs" variant="default" w="fit-content" leftSection={<IconPlus size={14} />} disabled={isInvalid} title={x.insertWhy}>
                     {x.insert}
                   </Button>
                 </Menu.Target>
@@ -107,18 +107,18 @@ export function Policy({ bucket, may }: Of) {
             {statements.length > 0 && (
               <div>
                 <Text size="sm" fw={600} mb={4}>
-                  {x.means}
+                  {x.summary}
                 </Text>
-                <ul className="o-plain o-means">
+                <ul className="o-unstyled-list o-statements">
                   {statements.map((s, i) => (
                     <li key={i}>
-                      <Meaning of={s} bucket={bucket} />
+                      <StatementSummary of={s} bucket={bucket} />
                     </li>
                   ))}
                 </ul>
               </div>
             )}
-            {(block?.BlockPublicPolicy || block?.RestrictPublicBuckets) && statements.some((s) => s?.Effect === 'Allow' && open(s.Principal)) && (
+            {(block?.BlockPublicPolicy || block?.RestrictPublicBuckets) && statements.some((s) => s?.Effect === 'Allow' && isPublic(s.Principal)) && (
               <Text size="sm" c="dimmed">
                 {x.publicHint}{' '}
                 <a className="o-link" href="#block">
@@ -133,23 +133,23 @@ export function Policy({ bucket, may }: Of) {
   )
 }
 
-const open = (who: Statement['Principal']) => who === '*' || (!!who && typeof who === 'object' && list(who.AWS).includes('*'))
+const isPublic = (principal: Statement['Principal']) => principal === '*' || (!!principal && typeof principal === 'object' && list(principal.AWS).includes('*'))
 
-/** A statement in words, as far as it has the form of one; the store judges the rest. */
-function Meaning({ of: s, bucket }: { of: Statement; bucket: string }) {
+/** Describes a well-formed statement in words. The server validates the rest. */
+function StatementSummary({ of: s, bucket }: { of: Statement; bucket: string }) {
   const x = t.policy
   if (!s || typeof s !== 'object') return null
-  const names = (who: Statement['Principal']) => (open(who) ? x.everybody : Object.values(who ?? {}).flat().join(', '))
-  const short = (of: Many | undefined) => list(of).map((r) => String(r).replace('arn:aws:s3:::', '')).map((r) => (r === bucket ? x.bucketItself : r)).join(', ')
-  const whether = Object.entries(s.Condition ?? {}).flatMap(([how, keys]) => Object.entries(keys ?? {}).map(([key, value]) => `${key} ${x.how[how] ?? how} ${list(value).join(', ')}`))
+  const names = (principal: Statement['Principal']) => (isPublic(principal) ? x.everyone : Object.values(principal ?? {}).flat().join(', '))
+  const short = (of: OneOrMany | undefined) => list(of).map((r) => String(r).replace('arn:aws:s3:::', '')).map((r) => (r === bucket ? x.bucketItself : r)).join(', ')
+  const conditions = Object.entries(s.Condition ?? {}).flatMap(([operator, keys]) => Object.entries(keys ?? {}).map(([key, value]) => `${key} ${x.operators[operator] ?? operator} ${list(value).join(', ')}`))
   return (
     <Text size="sm" className="o-title">
       <span className="o-effect" data-effect={s.Effect}>
         {s.Effect === 'Deny' ? x.deny : x.allow}
       </span>{' '}
-      <strong>{s.NotPrincipal ? x.butFor(names(s.NotPrincipal)) : names(s.Principal)}</strong> {s.NotAction ? x.allBut(list(s.NotAction).join(', ')) : short(s.Action)} {x.on}{' '}
+      <strong>{s.NotPrincipal ? x.everyoneExcept(names(s.NotPrincipal)) : names(s.Principal)}</strong> {s.NotAction ? x.allBut(list(s.NotAction).join(', ')) : short(s.Action)} {x.on}{' '}
       {s.NotResource ? x.onAllBut(short(s.NotResource)) : short(s.Resource)}
-      {whether.length > 0 && ` ${x.if} ${whether.join(` ${x.and} `)}`}
+      {conditions.length > 0 && ` ${x.if} ${conditions.join(` ${x.and} `)}`}
     </Text>
   )
 }

@@ -2,12 +2,12 @@ import { Stack, Switch } from '@mantine/core'
 import { DeletePublicAccessBlockCommand, GetPublicAccessBlockCommand, PutPublicAccessBlockCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
 import { useSession } from '../../shell/session'
-import { type Of, orNone, Setting } from './Setting'
+import { type SettingProps, orNone, Setting } from './Setting'
 
 const locks = ['RestrictPublicBuckets', 'BlockPublicPolicy', 'BlockPublicAcls', 'IgnorePublicAcls'] as const
 export type Block = Record<(typeof locks)[number], boolean>
 
-export function PublicAccess({ bucket, may }: Of) {
+export function PublicAccess({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
   const x = t.block
   return (
@@ -33,7 +33,7 @@ export function PublicAccess({ bucket, may }: Of) {
             checked={locks.every((l) => v[l])}
             onChange={(e) => change(Object.fromEntries(locks.map((l) => [l, e.currentTarget.checked])))}
           />
-          <Stack gap="xs" pl="lg" ml={6} className="o-parts">
+          <Stack gap="xs" pl="lg" ml={6} className="o-subsettings">
             {locks.map((l) => (
               <Switch key={l} size="xs" label={x[l]} checked={v[l]} onChange={(e) => change({ [l]: e.currentTarget.checked })} />
             ))}

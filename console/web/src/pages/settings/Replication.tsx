@@ -2,26 +2,26 @@ import { ActionIcon, Alert, Button, Group, List, Paper, Stack, Text } from '@man
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/replication'
-import type { BucketReplication, KeyProblem, ReplicationRule, ReplicationStatus } from '../../calls/api'
-import { useMay } from '../../calls/may'
-import { Ask } from '../../parts/Ask'
-import { Message } from '../../parts/Code'
-import { ago, bytes, count, exactTime } from '../../parts/format'
-import { IconPencil, IconPlus, IconTrash, IconWarning } from '../../parts/icons'
-import { Failed, Loaded } from '../../parts/State'
+import type { BucketReplication, KeyProblem, ReplicationRule, ReplicationStatus } from '../../api/schema'
+import { usePermissions } from '../../api/permissions'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { Message } from '../../components/Code'
+import { ago, bytes, count, exactTime } from '../../components/format'
+import { IconPencil, IconPlus, IconTrash, IconWarning } from '../../components/icons'
+import { Failed, Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { AddRemote } from '../remotes/AddRemote'
 import { useRemotes } from '../remotes/remotes'
 import { isEditable, RemoveRule, RuleForm, useChanged } from './ReplicationRule'
 import { DestinationState, describeRule } from './ReplicationState'
-import { type Of, SettingFrame } from './Setting'
+import { type SettingProps, SettingFrame } from './Setting'
 
 type Dialog = { kind: 'add' } | { kind: 'edit' | 'remove'; rule: ReplicationRule } | { kind: 'resync'; destination: string }
 
 const isBusy = (d: ReplicationStatus) => d.pending > 1000
 
 /** Shows a bucket's replication rules by destination, with each destination's status. Each change affects one rule, and leaves the others as they are. */
-export function Replication({ bucket, may }: Of) {
+export function Replication({ bucket, may }: SettingProps) {
   const { admin } = useSession()
   const changed = useChanged(bucket)
   const mayChange = may['s3:PutReplicationConfiguration']
@@ -32,7 +32,7 @@ export function Replication({ bucket, may }: Of) {
     refetchInterval: ({ state: { data } }) => !!data?.rules?.length && (data.destinations?.some(isBusy) ? 30_000 : 5000),
   })
   // An operator can use any remote, because adding a rule also grants its destination.
-  const operator = useMay(['admin:ListRemotes', 'admin:SetReplication'])
+  const operator = usePermissions(['admin:ListRemotes', 'admin:SetReplication'])
   const mayUseAll = mayChange && operator['admin:ListRemotes'] && operator['admin:SetReplication']
   const remotes = useRemotes(mayUseAll)
   const names = [...new Set([...(remotes.data?.remotes ?? []).map((r) => r.name), ...(status.data?.granted ?? []).map((g) => g.split('/')[0])])]
@@ -46,7 +46,7 @@ export function Replication({ bucket, may }: Of) {
           of && (
             <Stack gap="sm">
               {of.destinations?.map((d) => <Destination key={d.destination} of={of} status={d} open={mayChange ? setDialog : undefined} />)}
-              {remotes.isError && <Failed error={remotes.error} again={() => void remotes.refetch()} />}
+              {remotes.isError && <Failed error={remotes.error} retry={() => void remotes.refetch()} />}
               {mayChange && names.length > 0 && (
                 <Group>
                   <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => setDialog({ kind: 'add' })}>
@@ -69,12 +69,12 @@ export function Replication({ bucket, may }: Of) {
       </Loaded>
       {dialog?.kind === 'remove' && <RemoveRule bucket={bucket} rule={dialog.rule} close={close} />}
       {dialog?.kind === 'resync' && (
-        <Ask
+        <ConfirmDialog
           open
           close={close}
           title={t.resyncTitle(dialog.destination)}
           text={t.resyncWhy}
-          yes={t.resync}
+          confirmLabel={t.resync}
           act={() => admin.post('replication/resync', { bucket, destination: dialog.destination }).then(() => changed(t.resyncing))}
         />
       )}
@@ -125,11 +125,11 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
         )}
         {!!d.stalled?.length && <KeyProblems title={t.stalled} list={d.stalled} total={d.stalled.length} />}
         {d.tags_dropped && (
-          <Text size="sm" className="o-warns">
+          <Text size="sm" className="o-warning-text">
             {t.tagsDropped(d.tags_dropped_key)}
           </Text>
         )}
-        <ul className="o-plain o-rules">
+        <ul className="o-unstyled-list o-rules">
           {of.rules?.filter((r) => r.destination === d.destination).map((r) => <Rule key={r.id} rule={r} of={of} open={open} />)}
         </ul>
         {retry.isError && <Failed error={retry.error} />}
@@ -178,7 +178,7 @@ function Rule({ rule, of, open }: { rule: ReplicationRule; of: BucketReplication
           {describeRule(rule)}
         </Text>
         {rule.warnings?.map((warning) => (
-          <Text key={warning} size="xs" className="o-warns o-sentence">
+          <Text key={warning} size="xs" className="o-warning-text o-sentence">
             <Message text={warning} />
           </Text>
         ))}

@@ -2,12 +2,12 @@ import { Autocomplete, Checkbox, Select, SimpleGrid, TextInput } from '@mantine/
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/replication'
-import type { BucketReplication, ReplicationRule } from '../../calls/api'
-import { Failure, failureOf } from '../../calls/failure'
-import { Ask } from '../../parts/Ask'
-import { Form } from '../../parts/Form'
-import { exactly } from '../../parts/format'
-import { done } from '../../parts/notices'
+import type { BucketReplication, ReplicationRule } from '../../api/schema'
+import { Failure, failureOf } from '../../api/failure'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { Form } from '../../components/Form'
+import { exactSize } from '../../components/format'
+import { done } from '../../components/notices'
 import { useSession } from '../../shell/session'
 import { bandwidthOf, plainText } from '../remotes/remotes'
 
@@ -40,7 +40,7 @@ export function RuleForm({ of, remotes, rule, close, saved = close }: RuleFormPr
   const [prefix, setPrefix] = useState(rule?.prefix ?? '')
   const [existing, setExisting] = useState(rule?.existing ?? false)
   const [deletes, setDeletes] = useState(!!(rule?.delete_markers || rule?.deletes))
-  const [bandwidth, setBandwidth] = useState(exactly(rule?.bandwidth ?? 0))
+  const [bandwidth, setBandwidth] = useState(exactSize(rule?.bandwidth ?? 0))
   const destination = `${remote}/${target.trim()}`
   const granted = (of.granted ?? []).filter((g) => g.startsWith(remote + '/')).map((g) => g.slice(remote.length + 1))
   const save = useMutation({
@@ -54,7 +54,7 @@ export function RuleForm({ of, remotes, rule, close, saved = close }: RuleFormPr
   })
   const taken = !rule && !save.isPending && !!replaced(of, destination, prefix)
   return (
-    <Form title={rule ? t.editTitle : t.add} size="lg" close={close} yes={t.save} ready={!!target.trim() && !taken} busy={save.isPending} error={save.error} save={save.mutate}>
+    <Form title={rule ? t.editTitle : t.add} size="lg" close={close} confirmLabel={t.save} ready={!!target.trim() && !taken} busy={save.isPending} error={save.error} save={save.mutate}>
       <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">
         <Select label={t.remote} data={rule ? [remote] : remotes} value={remote} onChange={(name) => name && setRemote(name)} allowDeselect={false} disabled={!!rule} />
         <Autocomplete
@@ -92,8 +92,8 @@ export function RemoveRule({ bucket, rule, close }: { bucket: string; rule: Repl
     await changed(t.removed)
   }
   return (
-    <Ask open close={close} title={t.removeTitle(rule.id)} text={t.removeWhy} yes={t.removeYes} act={remove}>
+    <ConfirmDialog open close={close} title={t.removeTitle(rule.id)} text={t.removeWhy} confirmLabel={t.removeYes} act={remove}>
       {force !== undefined && <Checkbox label={t.force} checked={force} onChange={(e) => setForce(e.currentTarget.checked)} />}
-    </Ask>
+    </ConfirmDialog>
   )
 }

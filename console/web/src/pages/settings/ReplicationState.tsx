@@ -1,7 +1,7 @@
 import { Badge } from '@mantine/core'
 import t from '#text/replication'
-import type { ReplicationRule, ReplicationStatus } from '../../calls/api'
-import { bytes } from '../../parts/format'
+import type { ReplicationRule, ReplicationStatus } from '../../api/schema'
+import { bytes } from '../../components/format'
 
 const colors: Record<string, string> = { failing: 'red', disabled: 'gray', unknown: 'gray' }
 

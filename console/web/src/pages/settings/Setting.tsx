@@ -2,18 +2,21 @@ import { Alert, Badge, Button, Group, Paper, Text, Title } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useRef, useState } from 'react'
 import t from '#text/settings'
-import { failureOf } from '../../calls/failure'
-import { Ask } from '../../parts/Ask'
-import { IconCheck, IconWarning } from '../../parts/icons'
-import { Failed, Loaded } from '../../parts/State'
-import { useUnsaved } from '../../parts/unsaved'
+import { failureOf } from '../../api/failure'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { IconCheck, IconWarning } from '../../components/icons'
+import { Failed, Loaded } from '../../components/State'
+import { useUnsaved } from '../../components/unsaved'
 
-/** What each setting is given: whose it is, and what the person may do, by the names of actions. */
-export type Of = { bucket: string; may: Record<string, boolean> }
+/** The props of every setting: the bucket, and the user's permissions by action. */
+export type SettingProps = { bucket: string; may: Record<string, boolean> }
 
 export type Id = 'versioning' | 'lifecycle' | 'replication' | 'lock' | 'encryption' | 'compression' | 'quota' | 'block' | 'policy' | 'ownership' | 'acl' | 'cors' | 'website' | 'logging' | 'notifications' | 'inventory' | 'tags'
 
-/** What a call answers, or `none` where the store says by this code that nothing is set. Every other failure stays one. */
+/**
+ * Returns the result of a call, or `none` if it fails with the code that means "not configured".
+ * Other failures are rethrown.
+ */
 export async function orNone<T, N>(call: Promise<T>, code: string, none: N): Promise<T | N> {
   try {
     return await call
@@ -23,50 +26,53 @@ export async function orNone<T, N>(call: Promise<T>, code: string, none: N): Pro
   }
 }
 
-/** Somebody else has changed what is to be saved. */
-class Overtaken extends Error {}
+/** Reports that another client changed the setting during editing. */
+class ConcurrentChange extends Error {}
 
 const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
 
-/** One setting: what it is, what the store has, and a form that is saved by itself. What somebody else has changed since it was shown is not overwritten. */
-export function Setting<T extends object>({ id, bucket, may, get, put, badge, wants, ask, yes, children }: {
+/**
+ * Shows one setting with its description, its current value and its own form. It never overwrites a
+ * concurrent change.
+ */
+export function Setting<T extends object>({ id, bucket, may, get, put, badge, validate, confirmation, confirmLabel, children }: {
   id: Id
   bucket: string
-  /** The person may change it. */
+  /** Whether the user may change the setting. */
   may: boolean
   get: () => Promise<T>
   put: (next: T, before: T) => Promise<unknown>
-  /** What it is set to, in a word; false: nothing is. */
+  /** Returns a short label for the current value, or false if it is not set. */
   badge: (saved: T) => string | false
-  /** What is still to be filled in before there is anything to save. */
-  wants?: (next: T) => string | false | undefined
-  /** What the person has to agree to before this is saved. */
-  ask?: (next: T, before: T) => string | false
-  yes?: string
+  /** Returns the reason why the form cannot be saved yet. */
+  validate?: (next: T) => string | false | undefined
+  /** Returns the text that the user must confirm before saving. */
+  confirmation?: (next: T, before: T) => string | false
+  confirmLabel?: string
   children: (value: T, change: (part: Partial<T>) => void, saved: T) => ReactNode
 }) {
-  const answers = useQueryClient()
+  const queryClient = useQueryClient()
   const saved = useQuery({ queryKey: ['settings', bucket, id], queryFn: get })
   const [edit, setEdit] = useState<{ before: T; next: T }>()
-  const [asking, setAsking] = useState('')
+  const [confirming, setConfirming] = useState('')
   const save = useMutation({
     mutationFn: async ({ before, next }: { before: T; next: T }) => {
-      if (!same(await get(), before)) throw new Overtaken()
+      if (!same(await get(), before)) throw new ConcurrentChange()
       await put(next, before)
-      for (const other of ['versioning', 'access', 'usage']) void answers.invalidateQueries({ queryKey: [other] })
-      await answers.invalidateQueries({ queryKey: ['settings', bucket] }) // one setting may change another
+      for (const other of ['versioning', 'access', 'usage']) void queryClient.invalidateQueries({ queryKey: [other] })
+      await queryClient.invalidateQueries({ queryKey: ['settings', bucket] }) // One setting may change another.
     },
     onSuccess: () => leave(),
   })
-  const said = useRef<HTMLParagraphElement>(null)
-  /** Who works by keyboard goes on here: the buttons are about to go. */
+  const statusRef = useRef<HTMLParagraphElement>(null)
+  /** Move the keyboard focus here, because the buttons are about to disappear. */
   const leave = () => {
     setEdit(undefined)
-    said.current?.focus()
+    statusRef.current?.focus()
   }
   const changed = !!edit && !same(edit.next, edit.before)
   useUnsaved(changed)
-  const wanted = changed && wants?.(edit.next)
+  const validationError = changed && validate?.(edit.next)
   return (
     <SettingFrame id={id} may={may} word={saved.data && badge(saved.data)}>
       <Loaded of={saved}>
@@ -75,9 +81,9 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, wa
             noValidate
             onSubmit={(e) => {
               e.preventDefault()
-              if (!edit || !changed || wanted) return
-              const question = ask?.(edit.next, edit.before)
-              if (question) setAsking(question)
+              if (!edit || !changed || validationError) return
+              const question = confirmation?.(edit.next, edit.before)
+              if (question) setConfirming(question)
               else save.mutate(edit)
             }}
           >
@@ -91,11 +97,11 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, wa
                 data,
               )}
             </fieldset>
-            {save.isError && !asking && (
-              <div className="o-refused">
-                {save.error instanceof Overtaken ? (
+            {save.isError && !confirming && (
+              <div className="o-save-error">
+                {save.error instanceof ConcurrentChange ? (
                   <Alert color="yellow" variant="light" icon={<IconWarning />} role="alert">
-                    {t.changedMeanwhile}
+                    {t.concurrentChange}
                   </Alert>
                 ) : (
                   <Failed error={save.error} />
@@ -104,7 +110,7 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, wa
             )}
             {changed && (
               <Group gap="xs" mt="md">
-                <Button type="submit" size="sm" loading={save.isPending} disabled={!!wanted}>
+                <Button type="submit" size="sm" loading={save.isPending} disabled={!!validationError}>
                   {t.save}
                 </Button>
                 <Button
@@ -118,14 +124,14 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, wa
                 >
                   {t.discard}
                 </Button>
-                {wanted && (
+                {validationError && (
                   <Text size="sm" c="dimmed">
-                    {wanted}
+                    {validationError}
                   </Text>
                 )}
               </Group>
             )}
-            <Text ref={said} size="sm" role="status" tabIndex={-1} className="o-said">
+            <Text ref={statusRef} size="sm" role="status" tabIndex={-1} className="o-save-status">
               {save.isSuccess && !changed && (
                 <>
                   <span className="o-good">
@@ -138,7 +144,7 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, wa
           </form>
         )}
       </Loaded>
-      <Ask open={!!asking} close={() => setAsking('')} title={t.sure} text={asking} yes={yes ?? t.save} act={() => save.mutateAsync(edit!)} />
+      <ConfirmDialog open={!!confirming} close={() => setConfirming('')} title={t.confirmChange} text={confirming} confirmLabel={confirmLabel ?? t.save} act={() => save.mutateAsync(edit!)} />
     </SettingFrame>
   )
 }

@@ -1,11 +1,11 @@
 import { ActionIcon, Button, Group, Stack, TextInput } from '@mantine/core'
 import { DeleteBucketTaggingCommand, GetBucketTaggingCommand, PutBucketTaggingCommand, type Tag } from '@aws-sdk/client-s3'
 import t from '#text/settings'
-import { IconClose, IconPlus } from '../../parts/icons'
+import { IconClose, IconPlus } from '../../components/icons'
 import { useSession } from '../../shell/session'
-import { type Of, orNone, Setting } from './Setting'
+import { type SettingProps, orNone, Setting } from './Setting'
 
-export function BucketTags({ bucket, may }: Of) {
+export function BucketTags({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
   const x = t.tags
   const mayPut = may['s3:PutBucketTagging']
@@ -18,7 +18,7 @@ export function BucketTags({ bucket, may }: Of) {
       put={({ tags }) =>
         tags.length ? s3.send(new PutBucketTaggingCommand({ Bucket: bucket, Tagging: { TagSet: tags } })) : s3.send(new DeleteBucketTaggingCommand({ Bucket: bucket }))
       }
-      wants={(v) => v.tags.some((tag) => !tag.Key) && x.wants}
+      validate={(v) => v.tags.some((tag) => !tag.Key) && x.incomplete}
       badge={(v) => v.tags.length > 0 && x.count(v.tags.length)}
     >
       {({ tags }, change) => (

@@ -2,9 +2,9 @@ import { Switch } from '@mantine/core'
 import { GetBucketVersioningCommand, PutBucketVersioningCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
 import { useSession } from '../../shell/session'
-import { type Of, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
-export function Versioning({ bucket, may }: Of) {
+export function Versioning({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
   const x = t.versioning
   return (
@@ -14,12 +14,12 @@ export function Versioning({ bucket, may }: Of) {
       may={may['s3:PutBucketVersioning']}
       get={async () => {
         const { Status } = await s3.send(new GetBucketVersioningCommand({ Bucket: bucket }))
-        return { keeps: Status === 'Enabled', began: !!Status }
+        return { enabled: Status === 'Enabled', configured: !!Status }
       }}
-      put={({ keeps }) => s3.send(new PutBucketVersioningCommand({ Bucket: bucket, VersioningConfiguration: { Status: keeps ? 'Enabled' : 'Suspended' } }))}
-      badge={(v) => (v.keeps ? t.on : v.began && x.suspended)}
+      put={({ enabled }) => s3.send(new PutBucketVersioningCommand({ Bucket: bucket, VersioningConfiguration: { Status: enabled ? 'Enabled' : 'Suspended' } }))}
+      badge={(v) => (v.enabled ? t.on : v.configured && x.suspended)}
     >
-      {(v, change) => <Switch label={x.keep} description={v.began && !v.keeps ? x.suspendedWhy : undefined} checked={v.keeps} onChange={(e) => change({ keeps: e.currentTarget.checked })} />}
+      {(v, change) => <Switch label={x.keep} description={v.configured && !v.enabled ? x.suspendedWhy : undefined} checked={v.enabled} onChange={(e) => change({ enabled: e.currentTarget.checked })} />}
     </Setting>
   )
 }

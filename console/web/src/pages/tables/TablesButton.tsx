@@ -1,9 +1,9 @@
 import { Button } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import t from '#text/tables'
-import { isWarehouse } from '../../calls/iceberg'
-import { IconTable } from '../../parts/icons'
-import { Link, to } from '../../parts/router'
+import { isWarehouse } from '../../api/iceberg'
+import { IconTable } from '../../components/icons'
+import { Link, to } from '../../components/router'
 import { useSession } from '../../shell/session'
 
 /** Links to a bucket's Iceberg tables if the bucket is a warehouse. */

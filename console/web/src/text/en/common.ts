@@ -36,7 +36,7 @@ export default {
   unsavedWhy: 'If you leave this page, your unsaved changes will be lost.',
   stay: 'Stay on page',
   leave: 'Leave',
-  typeIt: (what: string) => `To confirm, type ${what}`,
+  typeToConfirm: (what: string) => `To confirm, type ${what}`,
   failed: {
     unreachable: 'Cannot connect to the server',
     unreachableWhy: (where: string) => `There is no response from ${where}. Check that the server is running and that your network is connected.`,

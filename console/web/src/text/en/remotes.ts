@@ -3,7 +3,7 @@ export default {
   why: 'A remote is another S3 store, such as MinIO, Amazon S3 or a second site. You can import its buckets, or replicate to them.',
   none: 'No remotes',
   noneWhy: 'Add a remote to start an import or a replication rule.',
-  noneAsk: 'To add a remote, you need the permission admin:SetRemote.',
+  needsPermission: 'To add a remote, you need the permission admin:SetRemote.',
   remote: (name: string) => `Remote ${name}`,
 
   add: 'Add remote',
@@ -30,7 +30,7 @@ export default {
   ownCA: 'Custom',
 
   test: 'Test connection',
-  works: (time: string) => `The remote was reachable and accepted the credentials on ${time}.`,
+  reachable: (time: string) => `The remote was reachable and accepted the credentials on ${time}.`,
   fails: 'Connection test failed',
 
   remove: 'Remove remote',

@@ -11,5 +11,5 @@ export default {
   updated: 'This page failed to load',
   updatedWhy: 'The server may have been upgraded. Reload the page.',
   reload: 'Reload',
-  pages: { buckets: 'Buckets', connect: 'Connect', store: 'Cluster', people: 'Users', accounts: 'Accounts', remotes: 'Remotes', imports: 'Imports', delivery: 'Replication and events', activity: 'Activity', settings: 'Settings' },
+  pages: { buckets: 'Buckets', connect: 'Connect', store: 'Cluster', users: 'Users', accounts: 'Accounts', remotes: 'Remotes', imports: 'Imports', delivery: 'Replication and events', activity: 'Activity', settings: 'Settings' },
 }

@@ -23,7 +23,7 @@ export default {
   roleWhy: 'Ask your administrator which role to use.',
   user: 'User name',
   password: 'Password',
-  go: 'Sign in',
+  submit: 'Sign in',
   where: 'To print the root credentials, run this command on the server:',
   whereCommand: 'ostraka admin keys DRIVE',
   memory: 'Your secret key or password is never stored. This tab keeps a temporary session until you sign out or close the tab.',

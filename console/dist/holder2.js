@@ -1,1 +1,0 @@
-export{t as Above,n as default}from"./holder.js";

@@ -1,0 +1,1 @@
+export{t as BackLink,n as default}from"./identity.js";

@@ -1,1 +1,0 @@
-import{f as e,y as t}from"./format.js";function n(n,r=``){let{admin:i}=e(),{data:a,isError:o}=t({queryKey:[`may`,r,...n],queryFn:()=>i.get(`may`,{actions:n.join(`,`),...r&&{resource:r}}),enabled:n.length>0,staleTime:6e4});return Object.fromEntries(n.map(e=>[e,o||(a?.may?.[e]??!1)]))}var r=(e,t)=>`arn:aws:s3:::`+e+(t===void 0?``:`/`+t+`*`);export{n,r as t};

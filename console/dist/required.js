@@ -1,0 +1,1 @@
+function e(e){if(e===void 0)throw Error(`The response is missing a required field.`);return e}export{e as t};

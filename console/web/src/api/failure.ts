@@ -1,0 +1,62 @@
+// One error type for the failures of all APIs.
+
+import { maxSkew, skewOf } from './clock'
+
+export type Kind =
+  | 'unreachable'
+  | 'denied'
+  | 'unsigned'
+  | 'expired'
+  | 'missing'
+  | 'unavailable'
+  | 'refused'
+  | 'provider'
+  | 'password'
+  | 'quota'
+  | 'clock'
+
+export class Failure extends Error {
+  constructor(
+    readonly kind: Kind,
+    message: string,
+    readonly code = '',
+    readonly requestId = '',
+  ) {
+    super(message)
+  }
+}
+
+const unsigned = ['InvalidAccessKeyId', 'SignatureDoesNotMatch', 'InvalidClientTokenId', 'IncompleteSignature', 'InvalidToken']
+const expired = ['ExpiredToken', 'ExpiredTokenException', 'RequestExpired']
+
+/** Converts an error from the SDK, the admin client or the browser to a Failure. */
+export function failureOf(error: unknown): Failure {
+  if (error instanceof Failure) return error
+  const e = error as { name?: string; message?: string; Code?: string; code?: string; $metadata?: { httpStatusCode?: number; requestId?: string } }
+  const status = e?.$metadata?.httpStatusCode
+  const code = e?.Code ?? e?.code ?? e?.name ?? ''
+  const withKind = (kind: Kind) => new Failure(kind, e?.message || code, code, e?.$metadata?.requestId)
+  if (status === undefined) {
+    // The browser gives no details about a request that got no response.
+    return e?.name === 'TypeError' || e?.name === 'TimeoutError' ? new Failure('unreachable', e.message ?? '') : withKind('refused')
+  }
+  if (unsigned.includes(code)) return withKind('unsigned')
+  if (expired.includes(code)) return withKind('expired')
+  if (code === 'QuotaExceeded') return withKind('quota')
+  if (code === 'RequestTimeTooSkewed') return withKind('clock')
+  if (status === 403 || code === 'AccessDenied') return withKind('denied')
+  if (status === 404) return withKind('missing')
+  if (status >= 500) return withKind('unavailable')
+  return withKind('refused')
+}
+
+/**
+ * Returns a failure if a response rejects a request because this device's clock is wrong. The admin API and presigned URLs have no error
+ * code for that, so the response's Date header decides.
+ */
+export function clockFailure(status: number, date: string | null): Failure | undefined {
+  return status === 403 && Math.abs(skewOf(date) ?? 0) > maxSkew ? new Failure('clock', '') : undefined
+}
+
+/** Reports whether a retry may succeed. */
+export const isTransient = (error: unknown) => ['unreachable', 'unavailable'].includes(failureOf(error).kind)

@@ -1,0 +1,74 @@
+// The server adds elements to IAM's responses for disabled identities and service accounts. The SDK drops them, so they are read from the XML.
+import { GetUserCommand, type IAMClient, UpdateUserCommand } from '@aws-sdk/client-iam'
+import t from '#text/iam'
+import { Failure } from './failure'
+
+export type ServiceAccount = { name?: string; description?: string; restricted: boolean; expires?: Date }
+
+const disabled = new WeakSet<object>()
+const serviceAccounts = new WeakMap<object, ServiceAccount>()
+
+/** Reports whether a user or group from a response is disabled. */
+export const isDisabled = (identity: object) => disabled.has(identity)
+
+/** Returns the details of an access key from a response, if the key is a service account. */
+export const serviceAccountOf = (key: object) => serviceAccounts.get(key)
+
+/** Disables or enables a user, with a parameter that the server adds to UpdateUser. */
+export async function setUserDisabled(iam: IAMClient, UserName: string, disable: boolean) {
+  const command = new UpdateUserCommand({ UserName })
+  command.middlewareStack.add(
+    (next) => (args) => {
+      const request = args.request as { body: string }
+      request.body += `&Disabled=${disable}`
+      return next(args)
+    },
+    { step: 'build', priority: 'high' }, // before the SDK computes the body's length
+  )
+  await iam.send(command)
+  // A server of an older release ignores the parameter.
+  const { User } = await iam.send(new GetUserCommand({ UserName }))
+  if (!User || isDisabled(User) !== disable) throw new Failure('refused', t.status.unchanged)
+}
+
+type Item = { Arn?: string; AccessKeyId?: string }
+type Output = { User?: Item; Group?: Item; Users?: Item[]; Groups?: Item[]; AccessKeyMetadata?: Item[] }
+
+const child = (of: Element | null, name: string) => of?.querySelector(`:scope > ${name}`)?.textContent ?? undefined
+
+function record(xml: string, { User, Group, Users = [], Groups = [], AccessKeyMetadata = [] }: Output) {
+  const root = new DOMParser().parseFromString(xml, 'application/xml')
+  const arns = new Set([...root.querySelectorAll('Disabled')].filter((e) => e.textContent === 'true').map((e) => child(e.parentElement, 'Arn')))
+  for (const identity of [User, Group, ...Users, ...Groups]) if (identity && arns.has(identity.Arn)) disabled.add(identity)
+  for (const e of root.querySelectorAll('ServiceAccount')) {
+    const key = AccessKeyMetadata.find((k) => k.AccessKeyId === child(e.parentElement, 'AccessKeyId'))
+    const expires = child(e, 'Expiration')
+    const details = { name: child(e, 'Name'), description: child(e, 'Description'), restricted: child(e, 'Restricted') === 'true' }
+    if (key) serviceAccounts.set(key, { ...details, expires: expires ? new Date(expires) : undefined })
+  }
+}
+
+/** Makes a client record the added elements for isDisabled and serviceAccountOf. */
+export function withExtensions(iam: IAMClient): IAMClient {
+  const bodies = new WeakMap<object, string>()
+  iam.middlewareStack.add(
+    (next) => async (args) => {
+      const result = await next(args)
+      const response = result.response as { body: BodyInit }
+      const xml = await new Response(response.body).text()
+      response.body = new Blob([xml]).stream()
+      bodies.set(response, xml)
+      return result
+    },
+    { step: 'deserialize', priority: 'low' }, // sees the response before the SDK's parser does
+  )
+  iam.middlewareStack.add(
+    (next) => async (args) => {
+      const result = await next(args)
+      record(bodies.get(result.response as object) ?? '', result.output as Output)
+      return result
+    },
+    { step: 'initialize' },
+  )
+  return iam
+}

@@ -1,0 +1,37 @@
+import { AbortMultipartUploadCommand, ListMultipartUploadsCommand, ListPartsCommand, type Part, type S3Client } from '@aws-sdk/client-s3'
+import { failureOf } from './failure'
+import { decodeKey } from './objects'
+
+/** A multipart upload that was neither completed nor aborted. */
+export type IncompleteUpload = { key: string; id: string; started?: Date }
+
+export type UploadMarkers = { KeyMarker?: string; UploadIdMarker?: string }
+
+/** Returns up to 1,000 incomplete uploads of a bucket, and the markers of the next page if there is one. */
+export async function listUploads(s3: S3Client, Bucket: string, after?: UploadMarkers, abortSignal?: AbortSignal) {
+  const page = await s3.send(new ListMultipartUploadsCommand({ Bucket, EncodingType: 'url', ...after }), { abortSignal })
+  const uploads = (page.Uploads ?? []).map((u): IncompleteUpload => ({ key: decodeKey(u.Key), id: u.UploadId ?? '', started: u.Initiated }))
+  const next: UploadMarkers = { KeyMarker: decodeKey(page.NextKeyMarker), UploadIdMarker: page.NextUploadIdMarker }
+  return { uploads, next: page.IsTruncated ? next : undefined }
+}
+
+/** Returns all parts that an upload has stored. */
+export async function listParts(s3: S3Client, Bucket: string, { key, id }: IncompleteUpload, abortSignal?: AbortSignal): Promise<Part[]> {
+  const parts: Part[] = []
+  let PartNumberMarker: string | undefined
+  do {
+    const page = await s3.send(new ListPartsCommand({ Bucket, Key: key, UploadId: id, PartNumberMarker }), { abortSignal })
+    parts.push(...(page.Parts ?? []))
+    PartNumberMarker = page.IsTruncated ? page.NextPartNumberMarker : undefined
+  } while (PartNumberMarker)
+  return parts
+}
+
+/** Aborts an upload, which deletes its parts. It succeeds if the upload no longer exists. */
+export async function abortUpload(s3: S3Client, Bucket: string, { key, id }: IncompleteUpload) {
+  try {
+    await s3.send(new AbortMultipartUploadCommand({ Bucket, Key: key, UploadId: id }))
+  } catch (e) {
+    if (failureOf(e).code !== 'NoSuchUpload') throw e
+  }
+}

@@ -1,0 +1,128 @@
+import { Sha256 } from '@aws-crypto/sha256-js'
+import { S3Client } from '@aws-sdk/client-s3'
+import { GetCallerIdentityCommand, STSClient } from '@aws-sdk/client-sts'
+import { endpoint, start } from '../start'
+import { AdminClient } from './admin'
+import { failureOf, isTransient } from './failure'
+import type { Keys } from './keys'
+import { credentialsForAccessKey } from './signin'
+import { clearSession, loadSession, storeSession } from './sessionStorage'
+import { tolerateControls } from './xml'
+
+/**
+ * The options of all SDK clients, as in new IAMClient(session.client). Hashing is done in
+ * JavaScript if crypto.subtle is unavailable, as over plain HTTP.
+ */
+const common = { endpoint, region: start.region, sha256: Sha256, maxAttempts: 3 }
+
+/** The signed-in identity and its clients. */
+export class Session {
+  readonly client = { ...common, credentials: () => this.fresh() }
+  readonly s3 = tolerateControls(
+    new S3Client({
+      ...this.client,
+      forcePathStyle: true,
+      requestChecksumCalculation: 'WHEN_REQUIRED',
+      responseChecksumValidation: 'WHEN_REQUIRED',
+    }),
+  )
+  readonly sts = new STSClient(this.client)
+  readonly admin = new AdminClient(() => this.fresh())
+
+  private constructor(
+    private keys: Keys,
+    /**
+     * Renews temporary credentials shortly before they expire. It is undefined if they do not
+     * expire.
+     */
+    private renew: (() => Promise<Keys>) | undefined,
+    readonly arn: string,
+    /** the account ID */
+    readonly account: string,
+  ) {}
+
+  /** Signs in, using GetCallerIdentity to find the owner of the credentials. */
+  static async open(keys: Keys, renew?: () => Promise<Keys>): Promise<Session> {
+    const identity = await new STSClient({ ...common, credentials: keys }).send(new GetCallerIdentityCommand({}))
+    const session = new Session(keys, renew, identity.Arn ?? '', identity.Account ?? '')
+    if (keys.sessionToken && !keys.expiration) {
+      // The user pasted temporary credentials, and only the server knows when they expire.
+      const may = await session.admin.get('may', { actions: 's3:GetObject' }).catch(() => undefined)
+      if (may?.expires) session.keys = { ...keys, expiration: new Date(may.expires) }
+    }
+    await session.save()
+    return session
+  }
+
+  /** Resumes the session that was stored before the page was reloaded. It cannot be renewed. */
+  static resume(): Session | undefined {
+    const stored = loadSession()
+    return stored && new Session(stored.keys, undefined, stored.arn, stored.account)
+  }
+
+  private ended = false
+  private nextSave = 0 // when the stored session of an access key is due to be replaced
+
+  /** Stores temporary credentials for use after a reload. If that fails, the session still works until then. */
+  private async save() {
+    if (Date.now() < this.nextSave) return
+    try {
+      const keys = this.temporary ? await this.fresh() : await credentialsForAccessKey(this.keys)
+      if (!this.temporary) this.nextSave = Date.now() + 30 * 60_000
+      if (!this.ended) storeSession({ keys, arn: this.arn, account: this.account })
+    } catch (e) {
+      if (!isTransient(e)) this.nextSave = Infinity
+    }
+  }
+
+  /** Keeps the stored session current, and calls expired if the credentials have expired or were revoked. It returns a function that stops this. */
+  watch(expired: () => void): () => void {
+    const isRejected = () =>
+      this.sts.send(new GetCallerIdentityCommand({})).then(
+        () => false,
+        (e) => ['expired', 'unsigned', 'password'].includes(failureOf(e).kind),
+      )
+    const check = async () => {
+      await this.save()
+      if (!this.temporary) return
+      // The first request after a wrong clock was corrected is signed with the SDK's old offset, so only a second rejection counts.
+      if ((await isRejected()) && (await isRejected()) && !this.ended) expired()
+    }
+    void check()
+    const timer = setInterval(check, 60_000)
+    return () => clearInterval(timer)
+  }
+
+  /** Signs out, and removes the stored session. */
+  end() {
+    this.ended = true
+    clearSession()
+  }
+
+  /** The short name of the identity: ann for arn:aws:iam::123456789012:user/ann. */
+  get name(): string {
+    return this.arn.endsWith(':root') ? 'root' : (this.arn.split('/').pop() ?? this.arn)
+  }
+
+  /** Whether the credentials expire. */
+  get temporary(): boolean {
+    return !!this.keys.sessionToken
+  }
+
+  private renewing?: Promise<Keys>
+
+  private async fresh(): Promise<Keys> {
+    const left = (this.keys.expiration?.getTime() ?? Infinity) - Date.now()
+    if (left < 5 * 60_000 && this.renew) {
+      this.renewing ??= this.renew().finally(() => (this.renewing = undefined))
+      try {
+        this.keys = await this.renewing
+      } catch (e) {
+        // A rejected password is not sent again, because repeated failures would block the user.
+        if (!isTransient(e) && failureOf(e).kind !== 'provider') this.renew = undefined
+        if (left <= 0) throw e
+      }
+    }
+    return this.keys
+  }
+}

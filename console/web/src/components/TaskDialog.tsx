@@ -1,0 +1,154 @@
+import { Button, Group, Modal, Progress, Stack, Text } from '@mantine/core'
+import { useQueryClient } from '@tanstack/react-query'
+import { type ReactNode, useEffect, useRef, useState } from 'react'
+import t from '#text/common'
+import { type Tally, Task } from '../api/task'
+import { count } from './format'
+import { done } from './notices'
+import { failureText, Failed } from './State'
+import { useReturnFocus } from './useReturnFocus'
+
+type State = { phase: 'form' | 'running' | 'report'; tally?: Tally; error?: unknown; canceled?: boolean }
+
+const progressInterval = 250 // milliseconds
+
+/** The queries that a task can make stale. */
+const affected = ['folder', 'object', 'versions', 'tags', 'uploads', 'usage']
+
+/**
+ * A dialog that shows a form, runs a task on many objects and shows its progress. Cancel stops the task. If any item was not processed,
+ * the dialog stays open and lists the reasons.
+ */
+export function TaskDialog({ title, confirmLabel, danger, ready = true, total, run, summary, close, succeeded, children }: {
+  title: string
+  confirmLabel: string
+  danger?: boolean
+  ready?: boolean
+  /** The number of items, if it is known. */
+  total?: number
+  run: (task: Task) => Promise<void>
+  /** Describes the items that were processed, such as "Copied 3 objects". */
+  summary: (tally: Tally) => string
+  close: () => void
+  /** Is called if the task has processed all items. */
+  succeeded?: () => void
+  children: ReactNode
+}) {
+  const queries = useQueryClient()
+  const [{ phase, tally, error, canceled }, setState] = useState<State>({ phase: 'form' })
+  const running = useRef<AbortController>(undefined)
+  const cancelButton = useRef<HTMLButtonElement>(null)
+  const open = useRef(true)
+  useReturnFocus()
+  useEffect(() => {
+    open.current = true
+    return () => {
+      open.current = false
+      running.current?.abort()
+    }
+  }, [])
+
+  const start = async () => {
+    running.current = new AbortController()
+    const { signal } = running.current
+    const task = new Task(signal)
+    const showProgress = () => setState({ phase: 'running', tally: task.snapshot(), canceled: signal.aborted })
+    cancelButton.current?.focus() // The form's fields are about to be removed.
+    showProgress()
+    const timer = setInterval(showProgress, progressInterval)
+    const error = await run(task).catch((e: Error) => (signal.aborted && e.name === 'AbortError' ? undefined : e))
+    clearInterval(timer)
+
+    void queries.resetQueries({ queryKey: ['search'] })
+    for (const key of affected) void queries.invalidateQueries({ queryKey: [key] })
+
+    const tally = task.snapshot()
+    if (!open.current) done(summary(tally), t.task.canceled)
+    else if (error && tally.done === 0) setState({ phase: 'form', error })
+    else if (error || tally.problems.length > 0) setState({ phase: 'report', tally, error, canceled: signal.aborted })
+    else {
+      done(summary(tally), signal.aborted ? t.task.canceled : undefined)
+      if (!signal.aborted) succeeded?.()
+      close()
+    }
+  }
+
+  // The dialog waits for the requests in flight, so that it can report them. A second Cancel closes it immediately.
+  const cancel = () => (phase === 'running' && !running.current?.signal.aborted ? running.current?.abort() : close())
+
+  return (
+    <Modal opened onClose={cancel} title={title} centered closeOnClickOutside={false} closeButtonProps={{ 'aria-label': t.close }}>
+      <form
+        onSubmit={(e) => {
+          e.preventDefault()
+          if (ready && phase === 'form') void start()
+        }}
+      >
+        <Stack>
+          {phase === 'form' && children}
+          {tally && (
+            <Text size="sm" role="status" aria-busy={phase === 'running'}>
+              {summary(tally)}
+              {phase === 'running' && total !== undefined && t.task.outOf(count(total))}.
+              {tally.skipped > 0 && ' ' + t.task.skipped(count(tally.skipped))}
+              {tally.failed > 0 && ' ' + t.task.failed(count(tally.failed))}
+              {canceled && ' ' + (phase === 'running' ? t.task.canceling : t.task.canceled)}
+            </Text>
+          )}
+          {phase === 'running' && tally && <TaskProgress tally={tally} total={total} />}
+          {!!error && <Failed error={error} />}
+          {phase === 'report' && tally && <Problems tally={tally} />}
+          <Group justify="flex-end" gap="xs">
+            <Button ref={cancelButton} variant="default" onClick={cancel}>
+              {phase === 'report' ? t.task.done : t.cancel}
+            </Button>
+            {phase !== 'report' && (
+              <Button type="submit" color={danger ? 'red' : undefined} disabled={!ready || phase === 'running'}>
+                {confirmLabel}
+              </Button>
+            )}
+          </Group>
+        </Stack>
+      </form>
+    </Modal>
+  )
+}
+
+function TaskProgress({ tally, total }: { tally: Tally; total?: number }) {
+  if (!total) return <Progress value={100} animated aria-hidden />
+  const percent = Math.floor((100 * (tally.done + tally.skipped + tally.failed)) / total)
+  return <Progress value={Math.min(100, percent)} aria-label={t.task.progress} />
+}
+
+/** Lists the items that were not processed, grouped by reason. */
+function Problems({ tally }: { tally: Tally }) {
+  const byReason = new Map<string, Tally['problems']>()
+  for (const problem of tally.problems) {
+    const { title, text } = failureText(problem.failure)
+    const reason = text || title
+    if (!byReason.has(reason)) byReason.set(reason, [])
+    byReason.get(reason)?.push(problem)
+  }
+  if (byReason.size === 0) return null
+
+  const omitted = tally.skipped + tally.failed - tally.problems.length
+  return (
+    <section className="o-problems" aria-label={t.task.problems} tabIndex={0}>
+      {[...byReason].map(([reason, problems]) => (
+        <div key={reason}>
+          <Text size="sm" fw={600}>
+            {reason}
+          </Text>
+          <ul className="o-unstyled-list o-mono">
+            {problems.map(({ key, version }, i) => (
+              <li key={i}>
+                <bdi>{key}</bdi> {version && <span className="o-dimmed">{t.task.version(version)}</span>}
+              </li>
+            ))}
+          </ul>
+        </div>
+      ))}
+      {omitted > 0 && <Text size="sm">{t.task.omitted(count(omitted))}</Text>}
+    </section>
+  )
+}

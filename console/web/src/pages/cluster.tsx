@@ -1,0 +1,148 @@
+import './cluster/dashboard.css'
+import { Anchor, Group, Paper, Progress, Stack, Text } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
+import dashboard from '#text/dashboard'
+import t from '#text/cluster'
+import type { HealStatus, Info, Job } from '../api/schema'
+import { usePermissions } from '../api/permissions'
+import { Message } from '../components/Code'
+import { ago, bytes, count, duration, usageColor, dateTime } from '../components/format'
+import { IconCheck, IconRefresh, IconWarning } from '../components/icons'
+import { Page } from '../components/Page'
+import { Link, to } from '../components/router'
+import { Loaded } from '../components/State'
+import { useSession } from '../shell/session'
+import { CatchingUp } from './cluster/CatchingUp'
+import { Findings } from './cluster/Findings'
+import { StorageUsage } from './cluster/StorageUsage'
+import { type Health, useHealth } from './cluster/health'
+import { LargestBuckets } from './cluster/LargestBuckets'
+import { LayoutBar } from './cluster/Layout'
+import { DriveMap } from './cluster/Map'
+import { Safeguards } from './cluster/Safeguards'
+import { Traffic } from './cluster/Traffic'
+import { BackgroundJobs } from './cluster/BackgroundJobs'
+
+const isRebalancing = (j: Job) => j.kind === 'move' && j.state !== 'done'
+
+/** The operator's dashboard. Its first screen has the health, the findings, the capacity and the traffic. */
+export default function ClusterPage() {
+  const { admin } = useSession()
+  const may = usePermissions(['admin:ListDrives', 'admin:ListNodes', 'admin:GetHealing', 'admin:GetLayout', 'admin:GetUsage'])
+  const every = { refetchInterval: 5_000 }
+  const { info, health, findings } = useHealth(every.refetchInterval)
+  const drives = useQuery({ queryKey: ['drives'], queryFn: () => admin.get('drives'), enabled: may['admin:ListDrives'], ...every })
+  const nodes = useQuery({ queryKey: ['nodes'], queryFn: () => admin.get('nodes'), enabled: may['admin:ListNodes'], ...every })
+  const heal = useQuery({ queryKey: ['heal'], queryFn: () => admin.get('heal'), enabled: may['admin:GetHealing'], ...every })
+  const about = info.data && dashboard.about(info.data.version, duration(info.data.uptime_seconds))
+  return (
+    <Page title={t.title} actions={<Text size="xs" c="dimmed">{about}</Text>}>
+      <Loaded of={info}>
+        {(i) => (
+          <div className="o-overview" data-findings={findings.length > 0 || undefined}>
+            <div className="o-status">
+              {health && <HealthCard health={health} of={i} heal={heal.data} />}
+              <Findings findings={findings} />
+            </div>
+            <Figures of={i} heal={heal.data} />
+          </div>
+        )}
+      </Loaded>
+      <Traffic />
+      <CatchingUp nodes={info.data?.catching_up ?? []} />
+      {may['admin:ListDrives'] && <Loaded of={drives} quiet={info.isPending}>{(d) => (
+        <DriveMap drives={d.drives ?? []} nodes={nodes.data?.nodes ?? []}>
+          <LayoutBar nodes={nodes.data?.nodes ?? []} move={heal.data?.jobs?.find(isRebalancing)} />
+        </DriveMap>
+      )}</Loaded>}
+      {may['admin:GetUsage'] && (
+        <div className="o-usage">
+          <LargestBuckets />
+          <StorageUsage />
+        </div>
+      )}
+      {may['admin:GetHealing'] && <Loaded of={heal} quiet={info.isPending}>{(h) => <BackgroundJobs heal={h} but={may['admin:GetLayout'] ? isRebalancing : undefined} replacements={drives.data?.replacements ?? []} />}</Loaded>}
+      {info.data && <Safeguards drives={drives.data?.drives ?? undefined} backup={info.data.backup} />}
+    </Page>
+  )
+}
+
+function HealthCard({ health: h, of: i, heal }: { health: Health; of: Info; heal?: HealStatus }) {
+  const may = usePermissions(['admin:GetReplication', 'admin:ListNotificationTargets'])
+  const failing = !!(i.delivery?.failing_destinations || i.delivery?.failing_targets)
+  const verified = h.level === 'good' && !!heal?.verified_registers && heal.verified_from
+  return (
+    <Paper className="o-health" data-level={h.level} p="sm" role="status">
+      <Group wrap="nowrap" align="flex-start" gap="md">
+        <span className="o-health-icon">{h.level === 'good' ? <IconCheck size={26} /> : h.level === 'busy' ? <IconRefresh size={26} /> : <IconWarning size={26} />}</span>
+        <div>
+          <Text fz={22} fw={700} lh={1.2}>
+            {h.word}
+          </Text>
+          <Text size="sm">
+            <Message text={h.text} /> {verified && t.verifiedAt(dateTime(verified))}
+          </Text>
+          {h.why.length > 0 && (
+            <ul className="o-reasons">
+              {h.why.map((w) => (
+                <li key={w}>
+                  <Message text={w} />
+                </li>
+              ))}
+            </ul>
+          )}
+          {failing && (may['admin:GetReplication'] || may['admin:ListNotificationTargets']) && (
+            <Anchor component={Link} href={to('delivery')} size="sm" c="inherit" underline="always">
+              {t.deliveryLink}
+            </Anchor>
+          )}
+        </div>
+      </Group>
+    </Paper>
+  )
+}
+
+function Figures({ of: i, heal }: { of: Info; heal?: HealStatus }) {
+  const r = i.redundancy
+  const used = i.total_bytes ? Math.round(100 * (1 - i.free_bytes / i.total_bytes)) : 0
+  const shared = (r.disks ?? 0) > 0
+  const fullSoon = (i.full_in_days ?? Infinity) < 30
+  return (
+    <div className="o-figures">
+      <Figure name={t.mayFail} value={shared ? t.disks(r.may_lose_disks) : t.drives(r.may_lose)} warns={shared ? r.may_lose_disks === 0 : r.may_lose === 0}>
+        {[r.may_lose > 0 && r.may_lose_nodes !== undefined && t.toleratedDomains(r.may_lose_nodes, r.may_lose_zones), shared ? (r.disks === 1 ? t.oneDisk : t.sharedDisks) : t.profile(i.profile)].filter(Boolean).join('. ')}
+      </Figure>
+      <Figure name={t.availableCapacity} value={bytes(i.usable_free_bytes)} warns={used >= 80}>
+        <Progress value={used} size={5} my={5} color={usageColor(used)} aria-label={t.used(used)} />
+        <div>{i.full_first ? t.fullFirst(i.full_first) : t.rawCapacity(bytes(i.free_bytes), bytes(i.total_bytes))}</div>
+        <div className={fullSoon ? 'o-warning-text' : undefined}>{i.full_in_days !== undefined ? `${t.fullIn(i.full_in_days)}, ${t.grows(bytes(i.growth_bytes_per_day ?? 0))}` : i.growth_bytes_per_day === null ? t.noTrend : t.notGrowing}</div>
+      </Figure>
+      <Figure name={t.online} value={t.of(i.drives_online, i.drives)} warns={i.drives_online < i.drives}>
+        {t.nodes(i.nodes)}
+      </Figure>
+      <Figure name={t.verified} value={i.verified ? ago(i.verified) : t.never}>
+        {heal?.verified && heal.verified_registers === 0 && t.nothingVerified}
+        {heal?.verified && !!heal.verified_registers && t.verifiedRecords(heal.verified_registers, count(heal.verified_registers))}
+      </Figure>
+    </div>
+  )
+}
+
+function Figure({ name, value, warns, children }: { name: string; value: string; warns?: boolean; children: ReactNode }) {
+  return (
+    <Paper withBorder p="sm" role="group" aria-label={name}>
+      <Stack gap={2}>
+        <Text size="xs" c="dimmed" fw={550}>
+          {name}
+        </Text>
+        <Text fz={20} fw={650} lh={1.25} className={warns ? 'o-warning-text' : undefined}>
+          {value}
+        </Text>
+        <Text size="xs" c="dimmed" component="div">
+          {children}
+        </Text>
+      </Stack>
+    </Paper>
+  )
+}

@@ -1,0 +1,59 @@
+import { Select, Text } from '@mantine/core'
+import { DeleteRolePermissionsBoundaryCommand, DeleteUserPermissionsBoundaryCommand, PutRolePermissionsBoundaryCommand, PutUserPermissionsBoundaryCommand } from '@aws-sdk/client-iam'
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import t from '#text/iam'
+import { listPolicies, useIAM } from '../../api/iam'
+import { usePermissions } from '../../api/permissions'
+import { done } from '../../components/notices'
+import { Link, to } from '../../components/router'
+import { Failed } from '../../components/State'
+import { Section } from './Section'
+
+const nameOf = (arn: string) => arn.split('/').pop()!
+
+/** Shows the permissions boundary, which limits what the policies of a user or role can allow. */
+export function Boundary({ kind, name, arn, boundary }: { kind: 'user' | 'role'; name: string; arn: string; boundary?: string }) {
+  const iam = useIAM()
+  const queryClient = useQueryClient()
+  const K = kind === 'user' ? 'User' : 'Role'
+  const may = usePermissions([`iam:Put${K}PermissionsBoundary`, `iam:Delete${K}PermissionsBoundary`], arn)
+  const mayList = usePermissions(['iam:ListPolicies'])['iam:ListPolicies']
+  const mayPut = may[`iam:Put${K}PermissionsBoundary`] && mayList
+  const policies = useQuery({ queryKey: ['policies'], queryFn: () => listPolicies(iam), enabled: mayPut })
+  const set = useMutation({
+    mutationFn: async (PermissionsBoundary: string | null) => {
+      if (kind === 'user') await (PermissionsBoundary ? iam.send(new PutUserPermissionsBoundaryCommand({ UserName: name, PermissionsBoundary })) : iam.send(new DeleteUserPermissionsBoundaryCommand({ UserName: name })))
+      else await (PermissionsBoundary ? iam.send(new PutRolePermissionsBoundaryCommand({ RoleName: name, PermissionsBoundary })) : iam.send(new DeleteRolePermissionsBoundaryCommand({ RoleName: name })))
+    },
+    onSuccess: (_, b) => done(b ? t.bounded(name, nameOf(b)) : t.unbounded(name)),
+    onSettled: () => queryClient.invalidateQueries({ queryKey: ['of', kind, name] }),
+  })
+  if (!mayPut && !boundary) return null
+  return (
+    <Section title={t.boundary}>
+      <Text size="sm" c="dimmed" mb="xs">
+        {t.boundaryWhy}
+      </Text>
+      {mayPut ? (
+        <Select
+          size="sm"
+          aria-label={t.boundary}
+          placeholder={t.noBoundary}
+          data={policies.data?.map((p) => ({ value: p.Arn!, label: p.PolicyName! })) ?? []}
+          value={boundary ?? null}
+          onChange={(b) => set.mutate(b)}
+          disabled={set.isPending}
+          clearable={may[`iam:Delete${K}PermissionsBoundary`]}
+          allowDeselect={false}
+          searchable
+          limit={100}
+        />
+      ) : (
+        <Link className="o-name" href={to('policy', nameOf(boundary!), { arn: boundary })}>
+          {nameOf(boundary!)}
+        </Link>
+      )}
+      {set.isError && <Failed error={set.error} />}
+    </Section>
+  )
+}

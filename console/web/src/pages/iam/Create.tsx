@@ -1,0 +1,137 @@
+import { Alert, Checkbox, MultiSelect, TextInput } from '@mantine/core'
+import { type AccessKey, CreateAccessKeyCommand, CreateGroupCommand, CreatePolicyCommand, CreateRoleCommand, CreateUserCommand } from '@aws-sdk/client-iam'
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useState } from 'react'
+import t from '#text/iam'
+import { addToGroup, listGroups, listPolicies, operations, useIAM } from '../../api/iam'
+import type { Kind } from '../../api/identity'
+import { usePermissions } from '../../api/permissions'
+import { required } from '../../api/required'
+import { Form } from '../../components/Form'
+import { done } from '../../components/notices'
+import { navigate, to } from '../../components/router'
+import { useSession } from '../../shell/session'
+import { templates, trustTemplates } from './documents'
+import { TemplatePicker, TrustTemplatePicker, Editor } from './Editor'
+import { NewKey } from './NewKey'
+
+const namePattern = /^[\w+=,.@-]{1,128}$/
+
+export function NameInput({ name, set, fixed }: { name: string; set: (name: string) => void; fixed?: boolean }) {
+  return (
+    <TextInput label={t.name} value={name} onChange={(e) => set(e.currentTarget.value)} readOnly={fixed} error={name && !namePattern.test(name) && t.nameRule} data-autofocus autoComplete="off" spellCheck={false} autoCapitalize="none" />
+  )
+}
+export const isName = (name: string) => namePattern.test(name)
+
+/**
+ * Creates a user, group or role with its policies, and for a user also its groups and an access
+ * key.
+ */
+export function CreateIdentity({ kind, close }: { kind: Kind; close: () => void }) {
+  const iam = useIAM()
+  const { account } = useSession()
+  const queryClient = useQueryClient()
+  const at = `arn:aws:iam::${account}:`
+  const mayAttach = usePermissions([{ user: 'iam:AttachUserPolicy', group: 'iam:AttachGroupPolicy', role: 'iam:AttachRolePolicy' }[kind], 'iam:ListPolicies'], `${at}${kind}/*`)
+  const mayKey = usePermissions(['iam:CreateAccessKey'], at + 'user/*')['iam:CreateAccessKey']
+  const mayJoin = usePermissions(['iam:AddUserToGroup', 'iam:ListGroups'], at + 'group/*')
+  const withPolicies = Object.values(mayAttach).every(Boolean)
+  const withGroups = kind === 'user' && Object.values(mayJoin).every(Boolean)
+  const policies = useQuery({ queryKey: ['policies'], queryFn: () => listPolicies(iam), enabled: withPolicies })
+  const groups = useQuery({ queryKey: ['groups'], queryFn: () => listGroups(iam), enabled: withGroups })
+
+  const [name, setName] = useState('')
+  const [trust, setTrust] = useState(trustTemplates.account(account))
+  const [arns, setArns] = useState<string[]>([])
+  const [into, setInto] = useState<string[]>([])
+  const [withKey, setWithKey] = useState(true)
+  const [created, setCreated] = useState(false) // The identity exists, and a later step failed.
+  const [key, setKey] = useState<AccessKey>()
+
+  const create = useMutation({
+    mutationFn: async () => {
+      if (!created) {
+        if (kind === 'user') await iam.send(new CreateUserCommand({ UserName: name }))
+        if (kind === 'group') await iam.send(new CreateGroupCommand({ GroupName: name }))
+        if (kind === 'role') await iam.send(new CreateRoleCommand({ RoleName: name, AssumeRolePolicyDocument: trust }))
+        setCreated(true)
+      }
+      for (const arn of arns) await operations[kind].attach(iam, name, arn)
+      for (const group of into) await addToGroup(iam, name, group)
+      if (kind === 'user' && withKey && mayKey) return (await iam.send(new CreateAccessKeyCommand({ UserName: name }))).AccessKey
+    },
+    onSuccess: (k) => {
+      done(t.isCreated(name))
+      if (k) return setKey(k)
+      close()
+      navigate(to(kind, name))
+    },
+    onSettled: () => queryClient.invalidateQueries({ queryKey: ['iam'] }),
+  })
+
+  if (key) {
+    return (
+      <NewKey
+        of={key}
+        close={() => {
+          close()
+          navigate(to(kind, name))
+        }}
+      />
+    )
+  }
+  return (
+    <Form title={t.create[kind]} close={close} confirmLabel={t.create[kind]} ready={isName(name)} busy={create.isPending} error={create.error} save={() => create.mutate()} size={kind === 'role' ? 'lg' : undefined}>
+      <NameInput name={name} set={setName} fixed={created} />
+      {kind === 'role' && (
+        <>
+          <TrustTemplatePicker set={setTrust} />
+          <Editor text={trust} set={setTrust} trust />
+        </>
+      )}
+      {withGroups && !!groups.data?.length && <MultiSelect label={t.inGroups} description={t.inGroupsWhy} data={groups.data.map((g) => required(g.GroupName))} value={into} onChange={setInto} searchable hidePickedOptions />}
+      {withPolicies && (
+        <MultiSelect
+          label={t.withPolicies}
+          description={t.withPoliciesWhy}
+          data={policies.data?.map((p) => ({ value: required(p.Arn), label: required(p.PolicyName) })) ?? []}
+          value={arns}
+          onChange={setArns}
+          searchable
+          hidePickedOptions
+          limit={100}
+        />
+      )}
+      {kind === 'user' && mayKey && <Checkbox label={t.withKey} description={t.withKeyWhy} checked={withKey} onChange={(e) => setWithKey(e.currentTarget.checked)} />}
+      {created && create.isError && <Alert color="yellow" variant="light">{t.incompleteSetup(name)}</Alert>}
+    </Form>
+  )
+}
+
+/** Creates a managed policy. */
+export function CreatePolicy({ close }: { close: () => void }) {
+  const iam = useIAM()
+  const queryClient = useQueryClient()
+  const [name, setName] = useState('')
+  const [description, setDescription] = useState('')
+  const [text, setText] = useState(templates.read('*'))
+  const create = useMutation({
+    mutationFn: async () => required((await iam.send(new CreatePolicyCommand({ PolicyName: name, Description: description || undefined, PolicyDocument: text }))).Policy),
+    onSuccess: (p) => {
+      done(t.isCreated(name))
+      void queryClient.invalidateQueries({ queryKey: ['iam'] })
+      void queryClient.invalidateQueries({ queryKey: ['policies'] })
+      close()
+      navigate(to('policy', name, { arn: p.Arn }))
+    },
+  })
+  return (
+    <Form title={t.create.policy} close={close} confirmLabel={t.create.policy} ready={isName(name) && !!text.trim()} busy={create.isPending} error={create.error} save={() => create.mutate()} size="lg">
+      <NameInput name={name} set={setName} />
+      <TextInput label={t.editor.description} value={description} onChange={(e) => setDescription(e.currentTarget.value)} maxLength={1000} />
+      <TemplatePicker set={setText} />
+      <Editor text={text} set={setText} />
+    </Form>
+  )
+}

@@ -1,0 +1,130 @@
+import { ActionIcon, Button, Menu, Text } from '@mantine/core'
+import { type AccessKey, type AccessKeyMetadata, CreateAccessKeyCommand, DeleteAccessKeyCommand, GetAccessKeyLastUsedCommand, UpdateAccessKeyCommand } from '@aws-sdk/client-iam'
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useState } from 'react'
+import t from '#text/iam'
+import { listKeys, useIAM } from '../../api/iam'
+import type { ServiceAccount } from '../../api/iamExtensions'
+import { usePermissions } from '../../api/permissions'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { ago, dateTime } from '../../components/format'
+import { IconMore, IconPlus, IconTrash } from '../../components/icons'
+import { done, failed } from '../../components/notices'
+import { Loaded } from '../../components/State'
+import { NewKey } from './NewKey'
+import { Section, State, CurrentUserBadge } from './Section'
+
+/** The access keys of a user. */
+export function Keys({ user, arn }: { user: string; arn: string }) {
+  const iam = useIAM()
+  const queryClient = useQueryClient()
+  const may = usePermissions(['iam:ListAccessKeys', 'iam:CreateAccessKey', 'iam:UpdateAccessKey', 'iam:DeleteAccessKey', 'iam:GetAccessKeyLastUsed'], arn)
+  const queryKey = ['of', 'user', user, 'keys']
+  const keys = useQuery({ queryKey, queryFn: () => listKeys(iam, user), enabled: may['iam:ListAccessKeys'] })
+  const [newKey, setNewKey] = useState<AccessKey>()
+  const [deleting, setDeleting] = useState('')
+  const refresh = () => queryClient.invalidateQueries({ queryKey })
+  const make = useMutation({
+    mutationFn: async () => (await iam.send(new CreateAccessKeyCommand({ UserName: user }))).AccessKey,
+    onSuccess: setNewKey,
+    onError: failed,
+    onSettled: refresh,
+  })
+  const toggle = useMutation({
+    mutationFn: (k: AccessKeyMetadata) => iam.send(new UpdateAccessKeyCommand({ UserName: user, AccessKeyId: k.AccessKeyId, Status: k.Status === 'Active' ? 'Inactive' : 'Active' })),
+    onError: failed,
+    onSettled: refresh,
+  })
+  if (!may['iam:ListAccessKeys']) return null
+  const full = (keys.data?.filter((k) => !k.service).length ?? 0) >= 2 // Service accounts have a limit of their own.
+  return (
+    <Section
+      title={t.keys}
+      actions={
+        may['iam:CreateAccessKey'] &&
+        keys.data &&
+        !full && (
+          <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} loading={make.isPending} onClick={() => make.mutate()}>
+            {t.createKey}
+          </Button>
+        )
+      }
+    >
+      <Loaded of={keys}>
+        {(all) => (
+          <>
+            {all.length === 0 && (
+              <Text size="sm" c="dimmed">
+                {may['iam:CreateAccessKey'] ? t.keysNone : t.keysNoneForYou}
+              </Text>
+            )}
+            <ul className="o-unstyled-list o-divided o-entries">
+              {all.map((k) => (
+                <li key={k.AccessKeyId}>
+                  <div>
+                    <span className="o-mono">{k.AccessKeyId}</span>{' '}
+                    <State good={k.Status === 'Active'}>{k.Status === 'Active' ? t.active : t.inactive}</State>
+                    {k.service && <ServiceAccountDetails of={k.service} />}
+                    <Text size="xs" c="dimmed">
+                      {k.CreateDate && t.createdAt(ago(k.CreateDate))}
+                      {may['iam:GetAccessKeyLastUsed'] && <LastUsed id={k.AccessKeyId!} />}
+                    </Text>
+                  </div>
+                  {(may['iam:UpdateAccessKey'] || may['iam:DeleteAccessKey']) && (
+                    <Menu position="bottom-end" withinPortal>
+                      <Menu.Target>
+                        <ActionIcon variant="subtle" color="gray" aria-label={t.keyMore(k.AccessKeyId!)}>
+                          <IconMore />
+                        </ActionIcon>
+                      </Menu.Target>
+                      <Menu.Dropdown>
+                        {may['iam:UpdateAccessKey'] && <Menu.Item onClick={() => toggle.mutate(k)}>{k.Status === 'Active' ? t.turnOff : t.turnOn}</Menu.Item>}
+                        {may['iam:DeleteAccessKey'] && (
+                          <Menu.Item color="red" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(k.AccessKeyId!)}>
+                            {t.deleteKey}
+                          </Menu.Item>
+                        )}
+                      </Menu.Dropdown>
+                    </Menu>
+                  )}
+                </li>
+              ))}
+            </ul>
+            {full && may['iam:CreateAccessKey'] && (
+              <Text size="xs" c="dimmed" mt={4}>
+                {t.keysFull}
+              </Text>
+            )}
+          </>
+        )}
+      </Loaded>
+      {newKey && <NewKey of={newKey} close={() => setNewKey(undefined)} />}
+      <ConfirmDialog
+        open={!!deleting}
+        close={() => setDeleting('')}
+        title={t.deleteKeyTitle(deleting)}
+        text={t.deleteKeyText}
+        confirmLabel={t.deleteKey}
+        act={async () => {
+          await iam.send(new DeleteAccessKeyCommand({ UserName: user, AccessKeyId: deleting }))
+          done(t.keyDeleted)
+          await refresh()
+        }}
+      >
+        <CurrentUserBadge arn={arn} />
+      </ConfirmDialog>
+    </Section>
+  )
+}
+
+function ServiceAccountDetails({ of: { name, description, restricted, expires } }: { of: ServiceAccount }) {
+  const expiry = expires && (+expires <= Date.now() ? t.expired : t.expires)(dateTime(expires))
+  return <Text size="xs">{[t.serviceAccount(name), description, restricted ? t.restricted : t.unrestricted, expiry].filter(Boolean).join(' · ')}</Text>
+}
+
+function LastUsed({ id }: { id: string }) {
+  const iam = useIAM()
+  const used = useQuery({ queryKey: ['used', id], queryFn: async () => (await iam.send(new GetAccessKeyLastUsedCommand({ AccessKeyId: id }))).AccessKeyLastUsed?.LastUsedDate ?? null })
+  if (used.data === undefined) return null // The last use is unknown.
+  return ', ' + (used.data ? t.used(ago(used.data)) : t.unused)
+}

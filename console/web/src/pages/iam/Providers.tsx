@@ -1,0 +1,134 @@
+import { ActionIcon, Menu, Paper, Text, TextInput } from '@mantine/core'
+import {
+  AddClientIDToOpenIDConnectProviderCommand,
+  CreateOpenIDConnectProviderCommand,
+  DeleteOpenIDConnectProviderCommand,
+  GetOpenIDConnectProviderCommand,
+  type IAMClient,
+  ListOpenIDConnectProvidersCommand,
+  RemoveClientIDFromOpenIDConnectProviderCommand,
+} from '@aws-sdk/client-iam'
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useState } from 'react'
+import t from '#text/iam'
+import { useIAM } from '../../api/iam'
+import { usePermissions } from '../../api/permissions'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { Form } from '../../components/Form'
+import { IconGlobe, IconMore, IconTrash } from '../../components/icons'
+import { done } from '../../components/notices'
+import { Loaded, EmptyState } from '../../components/State'
+import { Arn } from './Arn'
+
+const x = t.providers
+const queryKey = ['iam', 'providers']
+
+type Provider = { arn: string; name: string; clients: string[] }
+
+async function listProviders(iam: IAMClient): Promise<Provider[]> {
+  const { OpenIDConnectProviderList = [] } = await iam.send(new ListOpenIDConnectProvidersCommand({}))
+  return Promise.all(
+    OpenIDConnectProviderList.map(async ({ Arn }) => {
+      const p = await iam.send(new GetOpenIDConnectProviderCommand({ OpenIDConnectProviderArn: Arn }))
+      return { arn: Arn!, name: p.Url!, clients: p.ClientIDList ?? [] }
+    }),
+  )
+}
+
+/** Lists the identity providers. Roles define the permissions of their users. */
+export function Providers({ adding, added }: { adding: boolean; added: () => void }) {
+  const iam = useIAM()
+  const may = usePermissions(['iam:DeleteOpenIDConnectProvider', 'iam:AddClientIDToOpenIDConnectProvider', 'iam:RemoveClientIDFromOpenIDConnectProvider'])
+  const list = useQuery({ queryKey, queryFn: () => listProviders(iam) })
+  const queryClient = useQueryClient()
+  const [editing, setEditing] = useState<Provider>()
+  const [deleting, setDeleting] = useState<Provider>()
+  const mayEdit = may['iam:AddClientIDToOpenIDConnectProvider'] && may['iam:RemoveClientIDFromOpenIDConnectProvider']
+  return (
+    <>
+      <Loaded of={list}>
+        {(all) =>
+          all.length === 0 ? (
+            <EmptyState icon={<IconGlobe />} title={x.none} text={x.noneWhy} />
+          ) : (
+            <Paper withBorder px="md" component="ul" className="o-unstyled-list o-divided o-entries">
+              {all.map((p) => (
+                <li key={p.arn}>
+                  <div>
+                    <Text fw={550} className="o-title">
+                      {p.name}
+                    </Text>
+                    <Text size="xs" c="dimmed">
+                      {p.clients.length ? x.clientIDs(p.clients) : x.noClients}
+                    </Text>
+                    <Arn arn={p.arn} />
+                  </div>
+                  {(mayEdit || may['iam:DeleteOpenIDConnectProvider']) && (
+                    <Menu position="bottom-end" withinPortal>
+                      <Menu.Target>
+                        <ActionIcon variant="subtle" color="gray" aria-label={x.more(p.name)}>
+                          <IconMore />
+                        </ActionIcon>
+                      </Menu.Target>
+                      <Menu.Dropdown>
+                        {mayEdit && <Menu.Item onClick={() => setEditing(p)}>{x.edit}</Menu.Item>}
+                        {may['iam:DeleteOpenIDConnectProvider'] && (
+                          <Menu.Item color="red" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(p)}>
+                            {x.delete}
+                          </Menu.Item>
+                        )}
+                      </Menu.Dropdown>
+                    </Menu>
+                  )}
+                </li>
+              ))}
+            </Paper>
+          )
+        }
+      </Loaded>
+      {editing && <Edit of={editing} close={() => setEditing(undefined)} />}
+      {adding && <Edit of={{ arn: '', name: 'https://', clients: [] }} close={added} />}
+      <ConfirmDialog
+        open={!!deleting}
+        close={() => setDeleting(undefined)}
+        title={t.deleteTitle(deleting?.name ?? '')}
+        text={x.deleteText}
+        confirmLabel={x.delete}
+        act={async () => {
+          await iam.send(new DeleteOpenIDConnectProviderCommand({ OpenIDConnectProviderArn: deleting!.arn }))
+          done(t.isDeleted(deleting!.name))
+          await queryClient.invalidateQueries({ queryKey })
+        }}
+      />
+    </>
+  )
+}
+
+function Edit({ of: p, close }: { of: Provider; close: () => void }) {
+  const iam = useIAM()
+  const queryClient = useQueryClient()
+  const [url, setUrl] = useState(p.name)
+  const [typed, setTyped] = useState(p.clients.join(', '))
+  const clients = [...new Set(typed.split(/[\s,]+/).filter(Boolean))]
+  const save = useMutation({
+    mutationFn: async () => {
+      const at = { OpenIDConnectProviderArn: p.arn }
+      if (!p.arn) await iam.send(new CreateOpenIDConnectProviderCommand({ Url: url.trim().replace(/\/$/, ''), ClientIDList: clients }))
+      else {
+        for (const ClientID of clients) if (!p.clients.includes(ClientID)) await iam.send(new AddClientIDToOpenIDConnectProviderCommand({ ...at, ClientID }))
+        for (const ClientID of p.clients) if (!clients.includes(ClientID)) await iam.send(new RemoveClientIDFromOpenIDConnectProviderCommand({ ...at, ClientID }))
+      }
+    },
+    onSuccess: () => {
+      done(x.saved)
+      close()
+    },
+    onSettled: () => queryClient.invalidateQueries({ queryKey }),
+  })
+  return (
+    <Form title={p.arn ? x.edit : x.create} close={close} confirmLabel={p.arn ? t.editor.save : x.create} ready={url.length > 'https://'.length && clients.length > 0} busy={save.isPending} error={save.error} save={() => save.mutate()}>
+      <TextInput label={x.url} description={x.urlWhy} value={url} onChange={(e) => setUrl(e.currentTarget.value)} readOnly={!!p.arn} spellCheck={false} autoCapitalize="none" data-autofocus />
+      <TextInput label={x.clients} description={x.clientsWhy} value={typed} onChange={(e) => setTyped(e.currentTarget.value)} spellCheck={false} autoCapitalize="none" />
+    </Form>
+  )
+}

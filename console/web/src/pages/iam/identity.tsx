@@ -1,0 +1,158 @@
+import { Alert, Button, Stack, Text } from '@mantine/core'
+import { UpdateAssumeRolePolicyCommand } from '@aws-sdk/client-iam'
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useState } from 'react'
+import t from '#text/iam'
+import { operations, useIAM } from '../../api/iam'
+import type { Kind } from '../../api/identity'
+import { usePermissions } from '../../api/permissions'
+import { Message } from '../../components/Code'
+import { Facts } from '../../components/Facts'
+import { Form } from '../../components/Form'
+import { dateTime } from '../../components/format'
+import { IconTrash, IconWarning } from '../../components/icons'
+import { done } from '../../components/notices'
+import { Page } from '../../components/Page'
+import { Link, to, useLocation } from '../../components/router'
+import { Loaded } from '../../components/State'
+import { Arn } from './Arn'
+import { Boundary } from './Boundary'
+import { DeleteIdentity } from './Delete'
+import { DisableUser } from './Disable'
+import { formatDocument } from './documents'
+import { Editor } from './Editor'
+import { Groups } from './Groups'
+import { Keys } from './Keys'
+import { PolicySimulator } from './PolicySimulator'
+import { Password } from './Password'
+import { Policies } from './Policies'
+import { Section } from './Section'
+
+/** A link back to the list. */
+export function BackLink({ kind }: { kind: 'users' | 'groups' | 'roles' | 'policies' }) {
+  const list = { users: 'iam:ListUsers', groups: 'iam:ListGroups', roles: 'iam:ListRoles', policies: 'iam:ListPolicies' }[kind]
+  if (!usePermissions([list])[list]) return null
+  return (
+    <div className="o-path">
+      <Link href={to('people', '', { show: kind })}>{t.tabs[kind]}</Link>
+    </div>
+  )
+}
+
+/** One user, group or role. */
+export default function IdentityPage() {
+  const route = useLocation()
+  const kind = route.page as Kind
+  return <IdentityView key={kind + '/' + route.name} kind={kind} name={route.name} />
+}
+
+/** The permissions needed to delete an identity, whose dependent resources are deleted first. */
+const deleteActions: Record<Kind, string[]> = {
+  user: ['iam:DeleteUser', 'iam:DeleteAccessKey', 'iam:DeleteLoginProfile', 'iam:DetachUserPolicy', 'iam:DeleteUserPolicy', 'iam:ListAccessKeys', 'iam:ListGroupsForUser', 'iam:ListUserPolicies', 'iam:ListAttachedUserPolicies'],
+  group: ['iam:DeleteGroup', 'iam:RemoveUserFromGroup', 'iam:DetachGroupPolicy', 'iam:DeleteGroupPolicy', 'iam:GetGroup', 'iam:ListGroupPolicies', 'iam:ListAttachedGroupPolicies'],
+  role: ['iam:DeleteRole', 'iam:DetachRolePolicy', 'iam:DeleteRolePolicy', 'iam:ListRolePolicies', 'iam:ListAttachedRolePolicies'],
+}
+
+function IdentityView({ kind, name }: { kind: Kind; name: string }) {
+  const iam = useIAM()
+  const h = { kind, name }
+  const details = useQuery({ queryKey: ['of', kind, name, 'who'], queryFn: () => operations[kind].get(iam, name) })
+  const arn = details.data?.arn
+  const may = usePermissions(arn ? deleteActions[kind] : [], arn)
+  const mayDelete = !!arn && deleteActions[kind].every((a) => may[a])
+  const [deleting, setDeleting] = useState(false)
+  return (
+    <Page
+      title={name}
+      above={<BackLink kind={`${kind}s`} />}
+      actions={
+        <>
+          {kind === 'user' && arn && <DisableUser name={name} arn={arn} disabled={!!details.data?.disabled} />}
+          {mayDelete && (
+            <Button variant="default" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(true)}>
+              {t.delete[kind]}
+            </Button>
+          )}
+        </>
+      }
+    >
+      {details.data?.disabled && (
+        <Alert color="yellow" variant="light" icon={<IconWarning />} role="status">
+          <strong>{kind === 'user' ? t.userDisabled : t.groupDisabled}.</strong> <Message text={kind === 'user' ? t.userDisabledWhy : t.groupDisabledWhy} />
+        </Alert>
+      )}
+      <Loaded of={details}>
+        {(w) => (
+          <div className="o-columns">
+            <Stack gap="md">
+              <Policies of={h} arn={w.arn} />
+              {kind === 'user' && <Keys user={name} arn={w.arn} />}
+              {kind === 'user' && <Password user={name} arn={w.arn} />}
+              {kind === 'role' && <Trust role={name} arn={w.arn} text={w.trust!} />}
+              {kind === 'group' && <Groups of={{ kind, name }} arn={w.arn} />}
+            </Stack>
+            <Stack gap="md">
+              <PolicySimulator of={h} arn={w.arn} />
+              {kind === 'user' && <Groups of={{ kind, name }} arn={w.arn} />}
+              {kind !== 'group' && <Boundary kind={kind} name={name} arn={w.arn} boundary={w.boundary} />}
+              <Section title={t.about}>
+                <Facts
+                  of={[
+                    [t.arn, <Arn arn={w.arn} />],
+                    [t.created, dateTime(w.created)],
+                  ]}
+                />
+              </Section>
+            </Stack>
+          </div>
+        )}
+      </Loaded>
+      {arn && <DeleteIdentity of={h} arn={arn} open={deleting} close={() => setDeleting(false)} />}
+    </Page>
+  )
+}
+
+function Trust({ role, arn, text }: { role: string; arn: string; text: string }) {
+  const iam = useIAM()
+  const queryClient = useQueryClient()
+  const may = usePermissions(['iam:UpdateAssumeRolePolicy'], arn)['iam:UpdateAssumeRolePolicy']
+  const [typed, setTyped] = useState<string>()
+  const save = useMutation({
+    mutationFn: () => iam.send(new UpdateAssumeRolePolicyCommand({ RoleName: role, PolicyDocument: typed })),
+    onSuccess: () => {
+      done(t.editor.saved(role))
+      setTyped(undefined)
+      return queryClient.invalidateQueries({ queryKey: ['of', 'role', role] })
+    },
+  })
+  const close = () => {
+    setTyped(undefined)
+    save.reset()
+  }
+  return (
+    <Section
+      title={t.trust}
+      actions={
+        may && (
+          <Button size="xs" variant="default" onClick={() => setTyped(formatDocument(text))}>
+            {t.edit}
+          </Button>
+        )
+      }
+    >
+      <Stack gap="xs">
+        <Text size="sm" c="dimmed">
+          {t.trustWhy}
+        </Text>
+        <pre className="o-text" tabIndex={0}>
+          {formatDocument(text)}
+        </pre>
+      </Stack>
+      {typed !== undefined && (
+        <Form title={t.trustOf(role)} close={close} confirmLabel={t.editor.save} ready={!!typed.trim()} busy={save.isPending} error={save.error} save={() => save.mutate()} size="lg">
+          <Editor text={typed} set={setTyped} trust />
+        </Form>
+      )}
+    </Section>
+  )
+}

@@ -1,0 +1,223 @@
+import { Button, Stack, Text } from '@mantine/core'
+import { CreatePolicyVersionCommand, DeletePolicyVersionCommand, GetPolicyCommand, GetPolicyVersionCommand, type PolicyVersion, SetDefaultPolicyVersionCommand } from '@aws-sdk/client-iam'
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useState } from 'react'
+import t from '#text/iam'
+import { Failure } from '../../api/failure'
+import { deletePolicy, decodeDocument, identitiesWithPolicy, useIAM, versionsOf } from '../../api/iam'
+import { usePermissions } from '../../api/permissions'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { Facts } from '../../components/Facts'
+import { dateTime } from '../../components/format'
+import { IconTrash } from '../../components/icons'
+import { done, failed } from '../../components/notices'
+import { Page } from '../../components/Page'
+import { navigate, Link, to, useLocation } from '../../components/router'
+import { Failed, Loaded } from '../../components/State'
+import { DeletionEffects, shortList } from './Delete'
+import { formatDocument } from './documents'
+import { Editor, problemOf } from './Editor'
+import { Arn } from './Arn'
+import { BackLink } from './identity'
+import { Section, State } from './Section'
+
+/** Shows a managed policy: its document, its identities and its versions. */
+export default function PolicyPage() {
+  const { name, query } = useLocation()
+  const arn = query.get('arn') ?? ''
+  return <PolicyView key={arn} name={name} arn={arn} />
+}
+
+const deleteActions = ['iam:DeletePolicy', 'iam:DeletePolicyVersion', 'iam:ListPolicyVersions', 'iam:ListEntitiesForPolicy']
+
+function PolicyView({ name, arn }: { name: string; arn: string }) {
+  const iam = useIAM()
+  const queryClient = useQueryClient()
+  const provided = arn.startsWith('arn:aws:iam::aws:')
+  const may = usePermissions(['iam:CreatePolicyVersion', 'iam:SetDefaultPolicyVersion', ...deleteActions], arn)
+  const key = ['policy', arn]
+  const policy = useQuery({
+    queryKey: [...key, 'text'],
+    queryFn: async () => {
+      const p = (await iam.send(new GetPolicyCommand({ PolicyArn: arn }))).Policy!
+      const v = (await iam.send(new GetPolicyVersionCommand({ PolicyArn: arn, VersionId: p.DefaultVersionId }))).PolicyVersion!
+      return { ...p, text: formatDocument(decodeDocument(v.Document)) }
+    },
+  })
+  const holders = useQuery({ queryKey: [...key, 'holders'], queryFn: () => identitiesWithPolicy(iam, arn), enabled: may['iam:ListEntitiesForPolicy'] })
+  const versions = useQuery({ queryKey: [...key, 'versions'], queryFn: () => versionsOf(iam, arn), enabled: may['iam:ListPolicyVersions'] && !provided })
+  const refresh = () => Promise.all([queryClient.invalidateQueries({ queryKey: key }), queryClient.invalidateQueries({ queryKey: ['iam', 'policies'] })])
+  const use = useMutation({
+    mutationFn: (v: PolicyVersion) => iam.send(new SetDefaultPolicyVersionCommand({ PolicyArn: arn, VersionId: v.VersionId })),
+    onSuccess: (_, v) => done(t.policy.used(v.VersionId!)),
+    onError: failed,
+    onSettled: refresh,
+  })
+  const [deleting, setDeleting] = useState(false)
+  return (
+    <Page
+      title={name}
+      above={<BackLink kind="policies" />}
+      actions={
+        !provided &&
+        policy.data &&
+        deleteActions.every((a) => may[a]) && (
+          <Button variant="default" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(true)}>
+            {t.delete.policy}
+          </Button>
+        )
+      }
+    >
+      <Loaded of={policy}>
+        {(p) => (
+          <div className="o-columns">
+            <Section title={t.policy.text}>
+              <EditPolicy key={p.DefaultVersionId} arn={arn} text={p.text} fixed={provided || !may['iam:CreatePolicyVersion']} provided={provided} holders={holders.data?.length} versions={versions.data} saved={refresh} />
+            </Section>
+            <Stack gap="md">
+              {may['iam:ListEntitiesForPolicy'] && (
+                <Section title={t.policy.attachedIdentities}>
+                  <Loaded of={holders}>
+                    {(all) =>
+                      all.length === 0 ? (
+                        <Text size="sm" c="dimmed">
+                          {t.policy.notAttached}
+                        </Text>
+                      ) : (
+                        <ul className="o-unstyled-list o-divided o-entries">
+                          {all.map((h) => (
+                            <li key={h.kind + h.name}>
+                              <Link className="o-name" href={to(h.kind, h.name)}>
+                                {h.name}
+                              </Link>
+                              <Text size="xs" c="dimmed">
+                                {t.kinds[h.kind]}
+                              </Text>
+                            </li>
+                          ))}
+                        </ul>
+                      )
+                    }
+                  </Loaded>
+                </Section>
+              )}
+              {!provided && may['iam:ListPolicyVersions'] && (
+                <Section title={t.policy.versions}>
+                  <Loaded of={versions}>
+                    {(all) => (
+                      <ul className="o-unstyled-list o-divided o-entries">
+                        {all.map((v) => (
+                          <li key={v.VersionId}>
+                            <Text size="sm">{t.policy.version(v.VersionId!, dateTime(v.CreateDate))}</Text>
+                            {v.IsDefaultVersion ? (
+                              <State good>{t.policy.defaultVersion}</State>
+                            ) : (
+                              may['iam:SetDefaultPolicyVersion'] && (
+                                <Button size="compact-xs" variant="default" onClick={() => use.mutate(v)}>
+                                  {t.policy.use(v.VersionId!)}
+                                </Button>
+                              )
+                            )}
+                          </li>
+                        ))}
+                      </ul>
+                    )}
+                  </Loaded>
+                </Section>
+              )}
+              <Section title={t.about}>
+                <Facts
+                  of={[
+                    [t.editor.description, p.Description],
+                    [t.arn, <Arn arn={arn} />],
+                    [t.created, !provided && dateTime(p.CreateDate)],
+                  ]}
+                />
+              </Section>
+            </Stack>
+          </div>
+        )}
+      </Loaded>
+      <ConfirmDialog
+        open={deleting}
+        close={() => setDeleting(false)}
+        title={t.deleteTitle(name)}
+        confirmLabel={t.delete.policy}
+        type={name}
+        act={async () => {
+          await deletePolicy(iam, arn)
+          done(t.isDeleted(name))
+          navigate(to('people', '', { show: 'policies' }), true)
+          queryClient.removeQueries({ queryKey: key })
+          await Promise.all(['iam', 'policies', 'of'].map((k) => queryClient.invalidateQueries({ queryKey: [k] })))
+        }}
+      >
+        <DeletionEffects
+          with={arn}
+          load={async () => {
+            const [all, allVersions] = await Promise.all([identitiesWithPolicy(iam, arn), versionsOf(iam, arn)])
+            return [all.length > 0 && t.removesPermissions(shortList(all.map(t.named))), allVersions.length > 1 && t.removesVersions(allVersions.length - 1)]
+          }}
+        />
+      </ConfirmDialog>
+    </Page>
+  )
+}
+
+/**
+ * Shows the document, and lets an authorized user save a new version, which takes effect
+ * immediately.
+ */
+function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved }: {
+  arn: string
+  text: string
+  fixed: boolean
+  provided: boolean
+  holders?: number
+  versions?: PolicyVersion[]
+  saved: () => Promise<unknown>
+}) {
+  const iam = useIAM()
+  const [text, setText] = useState(now)
+  const oldest = versions && versions.length >= 5 ? versions.filter((v) => !v.IsDefaultVersion).sort((a, b) => a.CreateDate!.getTime() - b.CreateDate!.getTime())[0] : undefined
+  const save = useMutation({
+    mutationFn: async () => {
+      if (oldest) {
+        const policyError = await problemOf(iam, text).catch(() => '') // If the check is denied, saving reports the error.
+        if (policyError) throw new Failure('refused', policyError)
+        await iam.send(new DeletePolicyVersionCommand({ PolicyArn: arn, VersionId: oldest.VersionId }))
+      }
+      await iam.send(new CreatePolicyVersionCommand({ PolicyArn: arn, PolicyDocument: text, SetAsDefault: true }))
+    },
+    onSuccess: () => done(t.editor.saved(arn.split('/').pop()!)),
+    onSettled: saved,
+  })
+  return (
+    <form
+      onSubmit={(e) => {
+        e.preventDefault()
+        save.mutate()
+      }}
+    >
+      <Stack gap="xs">
+        {provided && (
+          <Text size="sm" c="dimmed">
+            {t.policy.provided}
+          </Text>
+        )}
+        <Editor text={text} set={setText} fixed={fixed} />
+        {!fixed && text !== now && (
+          <>
+            <Text size="sm" c="dimmed">
+              {holders !== undefined && t.policy.changes(holders)} {oldest && t.policy.full(oldest.VersionId!)}
+            </Text>
+            {save.isError && <Failed error={save.error} />}
+            <Button type="submit" loading={save.isPending} disabled={!text.trim()} style={{ alignSelf: 'flex-end' }}>
+              {t.editor.save}
+            </Button>
+          </>
+        )}
+      </Stack>
+    </form>
+  )
+}

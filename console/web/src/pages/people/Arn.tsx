@@ -1,7 +1,0 @@
-import { Copy } from '../../parts/Copy'
-
-export const Arn = ({ arn }: { arn: string }) => (
-  <>
-    <span className="o-mono">{arn}</span> <Copy text={arn} />
-  </>
-)
