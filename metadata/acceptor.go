@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"hash/crc32"
@@ -18,11 +19,12 @@ import (
 )
 
 const (
-	stripes         = 2048
+	stripes         = 2048    // default number of lock stripes
 	maxPage         = 10000   // entries of one scan or versions page
 	maxPageBytes    = 4 << 20 // stored bytes read for one page
 	maxLost         = 1024    // maximum number of released data entries in one undo record
 	defaultPromises = 131072  // default for AcceptorConfig.Promises
+	defaultAhead    = 10e6    // default for AcceptorConfig.Ahead, in microseconds
 )
 
 // Acceptor is one drive's side of the register protocol and the only writer of the drive's register
@@ -34,13 +36,13 @@ const (
 type Acceptor struct {
 	kv     KV
 	shards Shards
-	epoch  func(uint32) (uint64, bool)
+	epoch  func(uint32) (uint64, bool) // returns a partition's epoch in the layout
 	now    func() time.Time
-	ahead  uint64 // microseconds
+	ahead  uint64 // how far the ceiling is raised above a promised ballot, in microseconds
 	mut    mutations
 
 	ceiling atomic.Uint64 // durable upper bound on the counters of all promised ballots
-	raising sync.Mutex    // held while the ceiling field is increased
+	raising sync.Mutex    // held while the ceiling is raised
 	used    atomic.Bool   // something was written since the last RaiseCeiling
 
 	// fence is a lock that orders operations against bucket fences and wedges. A bucket fence
@@ -52,16 +54,16 @@ type Acceptor struct {
 	fence  sync.RWMutex
 	fences map[uint64]uint64                   // bucket → epoch
 	epochs atomic.Pointer[map[uint32]epochRow] // by partition; replaced as a whole, under fence
-	// the epochs that have ended on this drive; derived from the epochs field, for ScanReply
+	// over lists the epochs that have ended on this drive. It is derived from epochs, for ScanReply.
 	over atomic.Pointer[[]EndedEpoch]
 
 	floorMu sync.RWMutex
 	floors  map[uint32]Ballot // highest dropped tombstone by partition; guarded by floorMu
 
-	keys []stripe
-	pins []stripe
+	keys []stripe // locks and promises of the registers
+	pins []stripe // locks and promises of the pinned chunks
 
-	// indexed by slice of the key hash space; each digest is guarded by the lock of its stripe
+	// digests is indexed by slice of the key hash space. Each is guarded by the lock of its stripe.
 	digests []sliceDigest
 	usage   usageTracker // usage counts of the registers
 	heard   recentEvents
@@ -79,8 +81,7 @@ type stripe struct {
 
 	// The next three fields cache the row that was last seen under the write lock. The cache helps
 	// because the Prepare, Accept and Decide of one write arrive in quick succession. A cached row
-	// is immutable. If the known field is true and the row field is nil, the row does not exist.
-	// Guarded by mu.
+	// is immutable. If hasCache is true and row is nil, the row does not exist. Guarded by mu.
 	known bool
 	head  string
 	row   *Row
@@ -90,11 +91,27 @@ type stripe struct {
 // keep stores the given row in the stripe's cache. The argument head is the row's database key.
 func (st *stripe) keep(head []byte, row *Row) {
 	if !st.known || st.head != string(head) {
-		st.known, st.head, st.plain = true, string(head), false
+		st.known = true
+		st.head = string(head)
+		st.plain = false
 	}
 	st.row = row
 }
-func (st *stripe) forget() { st.known, st.row, st.plain = false, nil, false }
+
+// forget empties the stripe's cache.
+func (st *stripe) forget() {
+	st.known = false
+	st.row = nil
+	st.plain = false
+}
+
+// deletionCount returns the number of shards that were deleted under this stripe's lock. A caller
+// that persists a shard without the lock compares two counts to detect a concurrent deletion.
+func (st *stripe) deletionCount() uint64 {
+	st.mu.RLock()
+	defer st.mu.RUnlock()
+	return st.removed
+}
 
 // isPlain reports whether the register's unsettled mark is known to cover only the current row. An
 // unsettled mark is a database row that each Accept writes. It stays until the drive learns whether
@@ -152,68 +169,76 @@ func NewAcceptor(c AcceptorConfig) (*Acceptor, error) { return newAcceptor(c, mu
 
 func newAcceptor(c AcceptorConfig, mut mutations) (*Acceptor, error) {
 	const op = "metadata.NewAcceptor"
-	a := &Acceptor{kv: c.KV, shards: c.Shards, epoch: c.Epoch, now: c.Now, mut: mut,
-		ahead: uint64(c.Ahead.Microseconds()), fences: map[uint64]uint64{}, floors: map[uint32]Ballot{}}
-	if a.ahead == 0 {
-		a.ahead = 10e6
+	a := &Acceptor{
+		kv:     c.KV,
+		shards: c.Shards,
+		epoch:  c.Epoch,
+		now:    c.Now,
+		ahead:  cmp.Or(uint64(c.Ahead.Microseconds()), defaultAhead),
+		mut:    mut,
+		fences: map[uint64]uint64{},
+		floors: map[uint32]Ballot{},
 	}
-	limit := c.Promises
-	if limit == 0 {
-		limit = defaultPromises
-	}
+
 	ceiling, err := StoredCeiling(a.kv)
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
 	a.ceiling.Store(ceiling)
-	var mark Ballot
-	if ceiling > 0 {
-		mark = Ballot{Counter: ceiling, Proposer: ^uint64(0)}
-	}
-	if mut.forgetPromises {
-		mark = Ballot{}
-	}
-	n := c.stripes
-	if n == 0 {
-		n = stripes
-	}
-	a.keys, a.pins = make([]stripe, n), make([]stripe, n)
+	a.initStripes(cmp.Or(c.stripes, stripes), cmp.Or(c.Promises, defaultPromises))
 	a.digests = make([]sliceDigest, placement.Slices)
-	for i := range n {
-		a.keys[i].promises, a.keys[i].high = newPromises(limit/n, mark), mark
-		a.pins[i].promises = newPromises(limit/n, mark)
-	}
-	err = a.each([]byte{nsFence}, func(key, b []byte) error {
-		epoch, n := binary.Uvarint(b)
-		if len(key) != 9 || n <= 0 {
-			return errs.E(op, errs.Corrupt, "the metadata database has a damaged record of a bucket deletion")
+
+	loaders := []func() error{a.loadFences, a.loadFloors, a.loadEpochs, a.loadDigests, a.loadCountIndex}
+	for _, load := range loaders {
+		if err := load(); err != nil {
+			return nil, errs.Wrap(op, err)
 		}
-		a.fences[binary.BigEndian.Uint64(key[1:])] = epoch
-		return nil
-	})
-	if err == nil {
-		err = a.each([]byte{nsFloor}, func(key, b []byte) error {
-			v, ok := record.CutBallot(b)
-			if len(key) != 5 || !ok {
-				return errs.E(op, errs.Corrupt, "the metadata database has a damaged write sequence number for a partition")
-			}
-			a.floors[binary.BigEndian.Uint32(key[1:])] = v
-			return nil
-		})
-	}
-	if err == nil {
-		err = a.loadEpochs()
-	}
-	if err == nil {
-		err = a.loadDigests()
-	}
-	if err == nil {
-		err = a.loadCountIndex()
-	}
-	if err != nil {
-		return nil, errs.Wrap(op, err)
 	}
 	return a, nil
+}
+
+// initStripes creates count stripes for registers, and as many for pins. Each of the two sets
+// remembers up to maxPromises promises. Every ballot up to the ceiling counts as promised.
+func (a *Acceptor) initStripes(count, maxPromises int) {
+	var promised Ballot
+	if ceiling := a.ceiling.Load(); ceiling > 0 && !a.mut.forgetPromises {
+		promised = Ballot{Counter: ceiling, Proposer: ^uint64(0)}
+	}
+
+	a.keys = make([]stripe, count)
+	a.pins = make([]stripe, count)
+	for i := range count {
+		a.keys[i].promises = newPromises(maxPromises/count, promised)
+		a.keys[i].high = promised
+		a.pins[i].promises = newPromises(maxPromises/count, promised)
+	}
+}
+
+// loadFences reads the bucket fences from the database.
+func (a *Acceptor) loadFences() error {
+	return a.each([]byte{nsFence}, func(key, payload []byte) error {
+		epoch, n := binary.Uvarint(payload)
+		if len(key) != 9 || n <= 0 {
+			return errs.E("metadata.NewAcceptor", errs.Corrupt, "the metadata database has a damaged record of a bucket deletion")
+		}
+		bucket := binary.BigEndian.Uint64(key[1:])
+		a.fences[bucket] = epoch
+		return nil
+	})
+}
+
+// loadFloors reads the ballot of each partition's highest dropped tombstone from the database.
+func (a *Acceptor) loadFloors() error {
+	return a.each([]byte{nsFloor}, func(key, payload []byte) error {
+		floor, ok := record.CutBallot(payload)
+		if len(key) != 5 || !ok {
+			return errs.E("metadata.NewAcceptor", errs.Corrupt,
+				"the metadata database has a damaged write sequence number for a partition")
+		}
+		partition := binary.BigEndian.Uint32(key[1:])
+		a.floors[partition] = floor
+		return nil
+	})
 }
 
 // each calls f with the key and the payload of every row whose key has the prefix. The key and the
@@ -228,6 +253,7 @@ func (a *Acceptor) each(prefix []byte, f func(key, payload []byte) error) (err e
 			err = e
 		}
 	}()
+
 	for ok := it.First(); ok; ok = it.Next() {
 		b, err := openValue(it.Key(), it.Value())
 		if err == nil {
@@ -240,6 +266,7 @@ func (a *Acceptor) each(prefix []byte, f func(key, payload []byte) error) (err e
 	return it.Err()
 }
 
+// stripeOf returns the stripe that guards a register.
 func (a *Acceptor) stripeOf(addr *Address) *stripe { return &a.keys[a.stripeNum(addr)] }
 
 func (a *Acceptor) stripeNum(addr *Address) int {
@@ -250,10 +277,12 @@ func (a *Acceptor) stripeNum(addr *Address) int {
 // slices are consecutive, so even a few partitions spread over all stripes.
 func (a *Acceptor) sliceStripe(slice uint16) int { return int(slice) % len(a.keys) }
 
+// pinStripe returns the stripe that guards the pin with the given name; see pinName.
 func (a *Acceptor) pinStripe(name string) *stripe {
 	return &a.pins[crc32.Checksum([]byte(name), castagnoli)%uint32(len(a.pins))]
 }
 
+// pinName returns the key under which a stripe stores the pin of a chunk.
 func pinName(id erasure.DataID, chunk uint32) string {
 	return string(binary.BigEndian.AppendUint32(id[:], chunk))
 }
@@ -262,7 +291,8 @@ func pinName(id erasure.DataID, chunk uint32) string {
 // specifies. A drive serves only the epoch given by the layout. That epoch must also have been
 // installed on the drive, and no membership change may have stopped (wedged) it.
 func (a *Acceptor) member(op string, h *Header) error {
-	if epoch, ok := a.epoch(h.Partition); !ok || epoch != h.Epoch || !a.epochRow(h.Partition).serves(epoch) {
+	epoch, isMember := a.epoch(h.Partition)
+	if !isMember || epoch != h.Epoch || !a.epochRow(h.Partition).serves(epoch) {
 		return errs.E(op, errs.Stale, "the drive rejected the request: the drive and the sender have different versions of the layout")
 	}
 	return nil
@@ -299,7 +329,8 @@ func (a *Acceptor) Ceiling() uint64 { return a.ceiling.Load() }
 // older copy of the drive can then be recognized by its lower ceiling. If nothing was written since
 // the last call, RaiseCeiling does nothing unless the argument idle is true.
 func (a *Acceptor) RaiseCeiling(idle bool) error {
-	if !a.used.Swap(false) && !idle {
+	written := a.used.Swap(false)
+	if !written && !idle {
 		return nil
 	}
 	a.raising.Lock()
@@ -314,30 +345,31 @@ func (a *Acceptor) Use() {
 	}
 }
 
-// ensureCeiling makes sure that a promise with ballot counter c survives a restart. If necessary,
-// it raises the durable upper bound on promised counters (the ceiling).
-func (a *Acceptor) ensureCeiling(c uint64) error {
-	if c <= a.ceiling.Load() {
+// ensureCeiling makes sure that a promise with the given ballot counter survives a restart. If
+// necessary, it raises the durable upper bound on promised counters (the ceiling).
+func (a *Acceptor) ensureCeiling(counter uint64) error {
+	if counter <= a.ceiling.Load() {
 		return nil
 	}
+
 	a.raising.Lock()
 	defer a.raising.Unlock()
-	if c <= a.ceiling.Load() {
+	if counter <= a.ceiling.Load() {
 		return nil
 	}
-	return a.writeCeiling(c + a.ahead)
+	return a.writeCeiling(counter + a.ahead)
 }
 
-// writeCeiling durably sets the upper bound on promised ballot counters to h. The caller holds
-// a.raising.
-func (a *Acceptor) writeCeiling(h uint64) error {
+// writeCeiling durably sets the upper bound on promised ballot counters. The caller holds
+// a.ceilingMu.
+func (a *Acceptor) writeCeiling(ceiling uint64) error {
 	key := ceilingKey()
 	var b Batch
-	b.Set(key, withSum(key, binary.AppendUvarint([]byte{rowFormat}, h)))
+	b.Set(key, withSum(key, binary.AppendUvarint([]byte{rowFormat}, ceiling)))
 	if err := a.kv.Apply(&b, true); err != nil {
 		return err
 	}
-	a.ceiling.Store(h)
+	a.ceiling.Store(ceiling)
 	return nil
 }
 
@@ -351,29 +383,32 @@ func (a *Acceptor) rowOf(st *stripe, head []byte) (*Row, error) {
 }
 
 // write applies the batch b, which changes a register's head row. The arguments row and next are
-// the old and the new row, and the argument held is the resulting change in usage. The updates to
-// the digest, the event index and the usage counts are added to the same batch. The caller holds
-// a.fence and st's lock.
-func (a *Acceptor) write(st *stripe, addr *Address, head []byte, row, next *Row, held Usage, b *Batch, sync bool) error {
+// the old and the new row, and usage is the resulting change in usage. The updates to the digest,
+// the indexes and the usage counts are added to the same batch. The caller holds a.fence and st's
+// lock.
+func (a *Acceptor) write(st *stripe, addr *Address, head []byte, row, next *Row, usage Usage, b *Batch, sync bool) error {
 	defer a.Use()
 	slice := placement.Slice(addr.Bucket, addr.Key)
-	delta, done, err := a.digest(b, slice, head, row, next)
+	delta, finishDigest, err := a.digest(b, slice, head, row, next)
 	if err != nil {
 		return err
 	}
-	var told Usage
+
+	var reported Usage
 	counting := a.isCounting() && delta != Digest{}
 	if counting {
-		told, err = a.count(b, slice, addr, head, delta, held)
+		reported, err = a.count(b, slice, addr, head, delta, usage)
 	}
 	indexEvents(b, addr, row, next)
 	indexBacklog(b, addr, row, next)
 	if err == nil {
-		err = a.kv.Apply(b, sync)
+		err = a.kv.Apply(b, sync) // This is the commit point on this drive.
 	}
-	done(err)
+
+	// The digest, the counts and the cache in memory must learn of a failure too.
+	finishDigest(err)
 	if counting {
-		a.counted(slice, addr.Bucket, told, err)
+		a.counted(slice, addr.Bucket, reported, err)
 	}
 	if err != nil {
 		st.forget()
@@ -383,6 +418,18 @@ func (a *Acceptor) write(st *stripe, addr *Address, head []byte, row, next *Row,
 	return nil
 }
 
+// localStateOf returns what decides whether the drive may promise or accept a ballot for a register.
+// The arguments head and row are the key and the value of its head row. The caller holds st's lock.
+func (a *Acceptor) localStateOf(st *stripe, head []byte, row *Row, partition uint32) local {
+	return local{
+		row:     row,
+		promise: st.promises.of(string(head)),
+		floor:   a.dropped(partition),
+		begun:   a.epochRow(partition).floor,
+	}
+}
+
+// row reads a head row from the database. It returns nil if there is none.
 func (a *Acceptor) row(head []byte) (*Row, error) {
 	value, err := a.kv.Get(head)
 	if err != nil || value == nil {
@@ -402,24 +449,19 @@ func (a *Acceptor) Prepare(ctx context.Context, m *PrepareRequest) (*PrepareRepl
 	if m.Ballot.Counter == 0 || m.Ballot.Counter > MaxCounter {
 		return nil, errs.E(op, errs.Invalid, "internal error: a metadata request has an invalid sequence number")
 	}
-	head := headKey(&m.Address)
+
 	st := a.stripeOf(&m.Address)
 	reply := new(PrepareReply)
 	// Persisting can be slow, so it runs outside the locks. To detect whether the shard is deleted
-	// before the promise is made, remember the stripe's deletion counter and compare it later.
-	var removed uint64
+	// before the promise is made, remember the stripe's deletion count and compare it later.
+	var deletions uint64
 	if m.Persist != nil {
 		if err := a.admit(op, &m.Header, m.Address.Bucket); err != nil {
 			return nil, err
 		}
-		st.mu.RLock()
-		removed = st.removed
-		st.mu.RUnlock()
+		deletions = st.deletionCount()
 		if err := a.shards.Persist(ctx, m.Address, m.Persist); err != nil {
-			reply.PersistKind = uint8(errs.KindOf(err))
-			if reply.PersistKind == 0 {
-				reply.PersistKind = uint8(errs.Drive)
-			}
+			reply.PersistKind = uint8(cmp.Or(errs.KindOf(err), errs.Drive))
 		} else {
 			reply.Have = true
 		}
@@ -431,6 +473,7 @@ func (a *Acceptor) Prepare(ctx context.Context, m *PrepareRequest) (*PrepareRepl
 			reply.Have = true
 		}
 	}
+
 	// Check membership before raising the promise ceiling (the durable upper bound on promised
 	// ballots). The rollback check recognizes a drive that was restored from an older copy by its
 	// lower ceiling. The ceiling must therefore not change before the drive starts serving, for
@@ -446,6 +489,16 @@ func (a *Acceptor) Prepare(ctx context.Context, m *PrepareRequest) (*PrepareRepl
 	if err := a.ensureCeiling(m.Ballot.Counter); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
+	return a.promiseBallot(ctx, st, m, reply, deletions)
+}
+
+// promiseBallot is the part of Prepare that runs under the locks. It completes and returns the
+// reply. The argument deletions is the stripe's deletion count from before the shard was persisted.
+func (a *Acceptor) promiseBallot(
+	ctx context.Context, st *stripe, m *PrepareRequest, reply *PrepareReply, deletions uint64,
+) (*PrepareReply, error) {
+	const op = "metadata.Prepare"
+	head := headKey(&m.Address)
 	a.fence.RLock()
 	defer a.fence.RUnlock()
 	st.mu.Lock()
@@ -456,17 +509,20 @@ func (a *Acceptor) Prepare(ctx context.Context, m *PrepareRequest) (*PrepareRepl
 	if err := a.fenced(op, &m.Header, m.Address.Bucket); err != nil {
 		return nil, err
 	}
+
 	row, err := a.rowOf(st, head)
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
 	st.keep(head, row)
-	l := local{row: row, promise: st.promises.of(string(head)), floor: a.dropped(m.Partition), begun: a.epochRow(m.Partition).floor}
-	if bar := l.bar(); !bar.Less(m.Ballot) {
-		reply.Hint = bar
+	state := a.localStateOf(st, head, row, m.Partition)
+	if threshold := state.bar(); !threshold.Less(m.Ballot) {
+		reply.Hint = threshold
 		return reply, nil
 	}
-	if reply.Have && m.Persist != nil && st.removed != removed {
+
+	mayBeDeleted := reply.Have && m.Persist != nil && st.removed != deletions
+	if mayBeDeleted {
 		if reply.Have, err = a.shards.Have(ctx, m.Persist.Data.ID, 0); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
@@ -482,9 +538,12 @@ func (a *Acceptor) Prepare(ctx context.Context, m *PrepareRequest) (*PrepareRepl
 			return nil, errs.Wrap(op, err)
 		}
 	}
+
 	st.promises.raise(string(head), m.Ballot)
 	st.high = record.MaxBallot(st.high, m.Ballot)
-	reply.Promised, reply.Row, reply.Floor = true, record.Bare(row), record.MaxBallot(l.floor, l.begun)
+	reply.Promised = true
+	reply.Row = record.Bare(row)
+	reply.Floor = record.MaxBallot(state.floor, state.begun)
 	return reply, nil
 }
 
@@ -505,6 +564,7 @@ func (a *Acceptor) Accept(_ context.Context, m *AcceptRequest) (*AcceptReply, er
 	if err := checkAccept(m); err != nil {
 		return nil, err
 	}
+
 	st := a.stripeOf(&m.Address)
 	a.fence.RLock()
 	defer a.fence.RUnlock()
@@ -513,6 +573,7 @@ func (a *Acceptor) Accept(_ context.Context, m *AcceptRequest) (*AcceptReply, er
 	return a.accept(st, m, true)
 }
 
+// checkAccept validates the address and the ballots of an Accept request.
 func checkAccept(m *AcceptRequest) error {
 	if err := m.Address.Check(); err != nil {
 		return err
@@ -533,152 +594,166 @@ func (a *Acceptor) accept(st *stripe, m *AcceptRequest, sync bool) (*AcceptReply
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
+
 	if err := a.member(op, &m.Header); err != nil {
 		published, _ := a.epoch(m.Partition)
-		return nil, a.refusal(op, m, row, a.epochRow(m.Partition).wedged >= m.Epoch || published > m.Epoch, err)
+		hasEnded := a.epochRow(m.Partition).wedged >= m.Epoch || published > m.Epoch
+		return nil, a.refusal(op, m, row, hasEnded, err)
 	}
 	if !a.mut.noFenceAccept {
 		if err := a.fenced(op, &m.Header, m.Address.Bucket); err != nil {
 			return nil, a.refusal(op, m, row, true, err)
 		}
 	}
-	l := local{row: row, promise: st.promises.of(string(head)), floor: a.dropped(m.Partition), begun: a.epochRow(m.Partition).floor}
+
+	state := a.localStateOf(st, head, row, m.Partition)
 	if a.mut.lastWriteWins {
-		l.promise = Ballot{}
+		state.promise = Ballot{}
 	}
-	v, h := judgeAccept(&l, m.Ballot, &m.State, m.Whole)
-	if a.mut.blindDelta && v == verdictBehind {
-		v, h = verdictApply, howDelta
+	decision, method := judgeAccept(&state, m.Ballot, &m.State, m.Whole)
+	if a.mut.blindDelta && decision == verdictBehind {
+		decision = verdictApply
+		method = howDelta
 	}
-	switch v {
+	switch decision {
 	case verdictRefuse:
-		return &AcceptReply{Hint: l.bar()}, nil
+		return &AcceptReply{Hint: state.bar()}, nil
 	case verdictAgain:
 		return &AcceptReply{Accepted: true}, nil
 	case verdictBehind:
 		return &AcceptReply{Behind: true}, nil
 	}
-	if a.needsBody(h, &m.State, m.Body, m.Whole) {
+	if a.needsBody(method, &m.State, m.Body, m.Whole) {
 		return &AcceptReply{Behind: true}, nil
 	}
-	b := Batch{Ops: make([]Op, 0, 5)} // inline data, head row, unsettled mark, digest, usage
-	next, held, err := a.replace(&b, &m.Address, row, m.Ballot, &m.State, h, m.Full)
-	if err == nil {
-		err = a.putBody(&b, &m.Address, h, &m.State, m.Body)
-	}
-	if err != nil {
+
+	if err := a.writeAccepted(st, m, head, row, method, sync); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
+	st.high = record.MaxBallot(st.high, m.Ballot)
+	st.promises.forget(string(head), m.Ballot)
+	return &AcceptReply{Accepted: true}, nil
+}
+
+// writeAccepted stores the state of m in one batch, together with its inline copy and its unsettled
+// mark. The arguments head and row are the key and the old value of the head row.
+func (a *Acceptor) writeAccepted(st *stripe, m *AcceptRequest, head []byte, row *Row, method how, sync bool) error {
+	b := Batch{Ops: make([]Op, 0, 5)} // inline data, head row, unsettled mark, digest, usage
+	next, usage, err := a.replace(&b, &m.Address, row, m.Ballot, &m.State, method, m.Full)
+	if err != nil {
+		return err
+	}
+	if err := a.putBody(&b, &m.Address, method, &m.State, m.Body); err != nil {
+		return err
+	}
 	b.Set(head, encodeRow(head, next))
+
 	mark := unsettledMark{ballot: m.Ballot, partition: m.Partition, since: a.now().UnixNano()}
 	if keepsData(m.Address.Kind, row, &next.State) {
 		// The new state still references data of the old row. That data may have missing shards
 		// that have not been reported yet. The old row's unsettled mark is the reminder to check
 		// those shards, so copy its entries into the new mark.
 		if mark.inherited, err = a.inherit(&m.Address); err != nil {
-			return nil, errs.Wrap(op, err)
+			return err
 		}
 	}
 	mark.put(&b, &m.Address)
-	if err := a.write(st, &m.Address, head, row, next, held, &b, sync); err != nil {
-		return nil, errs.Wrap(op, err)
+
+	if err := a.write(st, &m.Address, head, row, next, usage, &b, sync); err != nil {
+		return err
 	}
 	st.plain = len(mark.inherited) == 0
-	st.high = record.MaxBallot(st.high, m.Ballot)
-	st.promises.forget(string(head), m.Ballot)
-	return &AcceptReply{Accepted: true}, nil
+	return nil
 }
 
-// refusal returns the error for an Accept that arrived too late. The argument lasting is true if
-// the reason for the rejection is permanent.
+// refusal returns the error for an Accept that arrived too late. The argument permanent is true if
+// the drive will reject the message forever, and stale is the reason for the rejection.
 //
 // The error is errs.Stale only if the drive has not applied the Accept and never will. A writer
 // that gets errs.Stale from all members can therefore report that nothing changed.
 //
 // Otherwise the error is errs.Unknown. The drive may have applied a duplicate of the message
 // earlier. If the rejection is not permanent, the drive may also apply a duplicate later.
-func (a *Acceptor) refusal(op string, m *AcceptRequest, row *Row, lasting bool, stale error) error {
-	never := lasting && a.dropped(m.Partition).Less(m.Ballot) && (row == nil || !isVoid(row.Ballot) && row.Ballot.Less(m.Ballot))
-	if never || a.mut.hastyRefusal {
+func (a *Acceptor) refusal(op string, m *AcceptRequest, row *Row, permanent bool, stale error) error {
+	rowIsOlder := row == nil || !isVoid(row.Ballot) && row.Ballot.Less(m.Ballot)
+	neverApplied := permanent && a.dropped(m.Partition).Less(m.Ballot) && rowIsOlder
+	if neverApplied || a.mut.hastyRefusal {
 		return stale
 	}
 	return errs.As(op, errs.Unknown, stale)
 }
 
 // replace adds to b the version row changes that make s the register's state. It returns the new
-// head row and the change in usage.
-func (a *Acceptor) replace(b *Batch, addr *Address, row *Row, ballot Ballot, s *State, h how, full []Version) (*Row, Usage, error) {
+// head row and the change in usage. The argument row is the old head row, or nil. The argument full
+// holds all version rows of s, if the sender has included them.
+//
+// Until the new row is known to be chosen, it carries an undo record. That record describes the
+// previous state, and lists the data that becomes garbage once the row is chosen (Undo.Lost).
+func (a *Acceptor) replace(b *Batch, addr *Address, row *Row, ballot Ballot, s *State, method how, full []Version) (*Row, Usage, error) {
 	next := &Row{Ballot: ballot, State: *s}
-	v := versionEdit{a: a, addr: addr, b: b}
-	switch h {
+	edit := versionEdit{a: a, addr: addr, b: b}
+	var err error
+	switch method {
 	case howBallot:
-		next.Decided, next.State, next.Undo = row.Decided, row.State, row.Undo
+		next.Decided = row.Decided
+		next.State = row.State
+		next.Undo = row.Undo
 	case howDelta:
-		u := &Undo{}
-		if row != nil {
-			u.Row = record.Bare(row)
-			if !row.Decided {
-				// The old row is being replaced before it was marked as chosen, so the data that it
-				// released was never recorded as garbage. Carry that data over into the new undo
-				// record.
-				u.Lost, _ = garbageOf(addr.Kind, row)
-				u.Guarded = row.Undo == nil || row.Undo.Lossy || row.Undo.Guarded
-			}
-		}
-		next.Undo = u
-		if err := v.apply(&s.Delta, u); err != nil {
-			return nil, nil, err
-		}
+		next.Undo = newUndo(addr.Kind, row)
+		err = edit.apply(&s.Delta, next.Undo)
 	case howRedo:
-		v.revert(row.Undo)
+		edit.revert(row.Undo)
 		next.Undo = &Undo{Row: row.Undo.Row, Lost: row.Undo.Lost, Guarded: row.Undo.Guarded}
-		if err := v.apply(&s.Delta, next.Undo); err != nil {
-			return nil, nil, err
-		}
+		err = edit.apply(&s.Delta, next.Undo)
 	case howRevert:
-		v.revert(row.Undo)
-		next.State, next.Decided = row.Undo.Row.State, row.Undo.Row.Decided
+		edit.revert(row.Undo)
+		next.State = row.Undo.Row.State
+		next.Decided = row.Undo.Row.Decided
 		if !next.Decided {
 			next.Undo = &Undo{Lossy: true, Lost: row.Undo.Lost}
 		}
 	case howReplace, howWhole:
-		u := &Undo{Lossy: true}
-		next.Undo = u
-		if row == nil {
-			break
-		}
-		var was []Version
-		if row.State.Older > 0 {
-			var err error
-			if was, _, err = a.versions(addr, ^uint64(0), maxLost); err != nil {
-				return nil, nil, err
-			}
-			lower, upper := versionSpan(addr, ^uint64(0))
-			b.DeleteRange(lower, upper)
-		}
-		if row.Undo != nil {
-			u.Lost = append(u.Lost, row.Undo.Lost...)
-			if row.Undo.Row != nil {
-				u.Lost = append(u.Lost, releasedData(addr.Kind, &row.Undo.Row.State, s, row.Undo.Put, full)...)
-			}
-		}
-		u.Lost = append(u.Lost, releasedData(addr.Kind, &row.State, s, was, full)...)
+		next.Undo = &Undo{Lossy: true}
+		next.Undo.Lost, err = edit.deleteAll(row, s, full)
 	}
-	if h == howWhole {
+	if err != nil {
+		return nil, nil, err
+	}
+	if method == howWhole {
 		for i := range full {
-			v.set(&full[i])
+			edit.set(&full[i])
 		}
 	}
-	if next.Undo != nil && len(next.Undo.Lost) > 0 && h != howBallot {
-		u := *next.Undo
+
+	// Data that the new state references again must not become garbage.
+	if next.Undo != nil && len(next.Undo.Lost) > 0 && method != howBallot {
+		undo := *next.Undo
 		if !a.mut.keepNamed {
-			u.Lost = unreferenced(addr.Kind, u.Lost, &next.State, full)
+			undo.Lost = unreferenced(addr.Kind, undo.Lost, &next.State, full)
 		}
-		u.Lost = u.Lost[:min(len(u.Lost), maxLost)]
-		next.Undo = &u
+		undo.Lost = undo.Lost[:min(len(undo.Lost), maxLost)]
+		next.Undo = &undo
 	}
-	held, err := a.usageChange(addr, row, next, h, full)
-	return next, held, err
+
+	usage, err := a.usageChange(addr, row, next, method, full)
+	return next, usage, err
+}
+
+// newUndo returns the undo record for a state that was computed from row, which may be nil.
+func newUndo(kind RegisterKind, row *Row) *Undo {
+	undo := &Undo{}
+	if row == nil {
+		return undo
+	}
+
+	undo.Row = record.Bare(row)
+	if !row.Decided {
+		// The old row is being replaced before it was marked as chosen, so the data that it
+		// released was never recorded as garbage. Carry that data over into the new undo record.
+		undo.Lost, _ = garbageOf(kind, row)
+		undo.Guarded = row.Undo == nil || row.Undo.Lossy || row.Undo.Guarded
+	}
+	return undo
 }
 
 // versionEdit changes the version rows of one register within a batch.
@@ -686,10 +761,36 @@ type versionEdit struct {
 	a    *Acceptor
 	addr *Address
 	b    *Batch
-	// version rows that the revert method changed; a nil entry is a removed row
+	// over holds the version rows that revert has changed, by sequence number. Nil is a removed row.
 	over map[uint64]*Version
 }
 
+// deleteAll deletes the version rows of the old head row, which may be nil. It returns the data that
+// is released if the state s, with the version rows full, takes the place of that row.
+func (v *versionEdit) deleteAll(row *Row, s *State, full []Version) (released []DeadData, err error) {
+	if row == nil {
+		return nil, nil
+	}
+
+	var oldVersions []Version
+	if row.State.Older > 0 {
+		if oldVersions, _, err = v.a.versions(v.addr, ^uint64(0), maxLost); err != nil {
+			return nil, err
+		}
+		v.b.DeleteRange(versionSpan(v.addr, ^uint64(0)))
+	}
+
+	kind := v.addr.Kind
+	if undo := row.Undo; undo != nil {
+		released = append(released, undo.Lost...)
+		if undo.Row != nil {
+			released = append(released, releasedData(kind, &undo.Row.State, s, undo.Put, full)...)
+		}
+	}
+	return append(released, releasedData(kind, &row.State, s, oldVersions, full)...), nil
+}
+
+// set writes a version row.
 func (v *versionEdit) set(row *Version) {
 	key := versionKey(v.addr, row.Seq)
 	v.b.Set(key, encodeVersion(key, row))
@@ -736,6 +837,7 @@ func (v *versionEdit) apply(d *Delta, u *Undo) error {
 		}
 		v.set(&d.Put[i])
 	}
+
 	for _, seq := range d.Drop {
 		old, err := v.get(seq)
 		if err != nil {
@@ -755,6 +857,7 @@ func (a *Acceptor) decided(b *Batch, addr *Address, partition uint32, row *Row) 
 	if row.Decided {
 		return
 	}
+
 	list, guard := garbageOf(addr.Kind, row)
 	at := a.now().UnixNano()
 	for i := range list {
@@ -762,30 +865,37 @@ func (a *Acceptor) decided(b *Batch, addr *Address, partition uint32, row *Row) 
 		key := garbageKey(at, list[i].Data.ID)
 		b.Set(key, withSum(key, g.appendTo([]byte{rowFormat})))
 	}
-	row.Decided, row.Undo = true, nil
+
+	row.Decided = true
+	row.Undo = nil
 	if hasEvents(row) {
 		a.heard.add(addr, row.State.ID, row)
 	}
 	a.backlogDecided(b, addr, row)
 }
 
+// union returns the distinct elements of a and b, sorted.
 func union(a, b []uint8) []uint8 {
 	out := append(slices.Clone(a), b...)
 	slices.Sort(out)
 	return slices.Compact(out)
 }
 
-// inlineData returns the ID of the inline data of the version that a read requests (see the subject
-// function). If the argument spare is true, it skips data that is stored as full copies.
-func inlineData(reply *ReadReply, q *Query, spare bool) (id erasure.DataID) {
+// inlineData returns the ID of the inline data of the version that a read requests, or zero. If
+// skipFullCopies is true, it ignores data that is stored as a full copy on every drive.
+func inlineData(reply *ReadReply, q *Query, skipFullCopies bool) erasure.DataID {
 	v := subject(reply.Row, reply.Versions, q)
-	if v != nil && v.Data != nil && v.Data.Inline() && !(spare && v.Data.Profile.Data == 1) {
-		id = v.Data.ID
+	switch {
+	case v == nil:
+		return erasure.DataID{}
+	case v.Manifest != nil && v.Manifest.Inline():
+		return v.Manifest.ID
+	case v.Data == nil || !v.Data.Inline():
+		return erasure.DataID{}
+	case skipFullCopies && v.Data.Profile.Data == 1:
+		return erasure.DataID{}
 	}
-	if v != nil && v.Manifest != nil && v.Manifest.Inline() {
-		id = v.Manifest.ID
-	}
-	return id
+	return v.Data.ID
 }
 
 // subject returns the version that a read requests: the first version that q selects or, if q
@@ -798,6 +908,7 @@ func subject(row *Row, versions []Version, q *Query) *Version {
 	if len(q.Seqs) == 0 && q.Below == 0 {
 		return current
 	}
+
 	if len(q.Seqs) > 0 {
 		if current != nil && current.Seq == q.Seqs[0] {
 			return current
@@ -822,6 +933,7 @@ func (a *Acceptor) query(addr *Address, row *Row, q *Query) (list []Version, err
 	if row == nil || row.State.Older == 0 {
 		return nil, nil
 	}
+
 	for _, seq := range q.Seqs {
 		key := versionKey(addr, seq)
 		value, err := a.kv.Get(key)
@@ -837,6 +949,7 @@ func (a *Acceptor) query(addr *Address, row *Row, q *Query) (list []Version, err
 		}
 		list = append(list, v)
 	}
+
 	if q.Below != 0 {
 		below, _, err := a.versions(addr, q.Below, min(max(q.Page, 1), maxPage))
 		if err != nil {
@@ -854,7 +967,8 @@ func (a *Acceptor) query(addr *Address, row *Row, q *Query) (list []Version, err
 	return list, nil
 }
 
-// versions reads up to limit version rows, newest first.
+// versions reads up to limit version rows with sequence numbers under below, newest first. The
+// result more is true if further rows exist.
 func (a *Acceptor) versions(addr *Address, below uint64, limit int) (list []Version, more bool, err error) {
 	lower, upper := versionSpan(addr, below)
 	it, err := a.kv.NewIter(lower, upper)
@@ -866,6 +980,7 @@ func (a *Acceptor) versions(addr *Address, below uint64, limit int) (list []Vers
 			err = e
 		}
 	}()
+
 	size := 0
 	for ok := it.First(); ok; ok = it.Next() {
 		if len(list) >= limit || size > maxPageBytes {
@@ -887,12 +1002,14 @@ func (a *Acceptor) Versions(ctx context.Context, m *VersionsRequest) (*VersionsR
 	if err := m.Address.Check(); err != nil {
 		return nil, err
 	}
+
 	st := a.stripeOf(&m.Address)
 	st.mu.RLock()
 	defer st.mu.RUnlock()
 	if err := a.member(op, &m.Header); err != nil {
 		return nil, err
 	}
+
 	reply, err := a.rowAndVersions(ctx, st, m)
 	if err == nil {
 		err = a.member(op, &m.Header)
@@ -900,6 +1017,7 @@ func (a *Acceptor) Versions(ctx context.Context, m *VersionsRequest) (*VersionsR
 	return reply, errs.Wrap(op, err)
 }
 
+// pageLimit returns the page size to use for a requested size, which is the default if not positive.
 func pageLimit(n int) int {
 	if n <= 0 {
 		return 1000
@@ -918,6 +1036,7 @@ func (a *Acceptor) Install(_ context.Context, m *InstallRequest) error {
 	if m.Row.Ballot.Counter == 0 || m.Row.Ballot.Counter > MaxCounter || m.Row.State.ID.IsZero() {
 		return errs.E(op, errs.Invalid, "internal error: a copied metadata record has an invalid sequence number")
 	}
+
 	head := headKey(&m.Address)
 	st := a.stripeOf(&m.Address)
 	a.fence.RLock()
@@ -931,28 +1050,30 @@ func (a *Acceptor) Install(_ context.Context, m *InstallRequest) error {
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
-	l := local{row: row, floor: a.dropped(m.Partition)}
-	h, ok, conflict := judgeInstall(&l, &m.Row, m.Whole)
+
+	state := local{row: row, floor: a.dropped(m.Partition)}
+	method, needed, conflict := judgeInstall(&state, &m.Row, m.Whole)
 	switch {
 	case conflict:
 		return errs.E(op, errs.Conflict, "rejected a copied metadata record: it could bring back an object that was deleted on this drive")
-	case !ok:
+	case !needed:
 		return nil
-	case h == howBehind:
+	case method == howBehind:
 		return errs.E(op, errs.Behind, "cannot update the record: this drive is missing older versions of the object")
 	}
+
 	var b Batch
 	ballot := m.Row.Ballot
 	if row != nil {
 		ballot = record.MaxBallot(ballot, row.Ballot)
 	}
-	next, held, err := a.replace(&b, &m.Address, row, ballot, &m.Row.State, h, m.Full)
+	next, usage, err := a.replace(&b, &m.Address, row, ballot, &m.Row.State, method, m.Full)
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
 	a.decided(&b, &m.Address, m.Partition, next)
 	b.Set(head, encodeRow(head, next))
-	return errs.Wrap(op, a.write(st, &m.Address, head, row, next, held, &b, true))
+	return errs.Wrap(op, a.write(st, &m.Address, head, row, next, usage, &b, true))
 }
 
 // Pin makes this drive's shard of a chunk durable and protects the shard from deletion. Prepare
@@ -966,11 +1087,10 @@ func (a *Acceptor) Pin(ctx context.Context, m *PinRequest) (*PinReply, error) {
 	if err := a.member(op, &m.Header); err != nil {
 		return nil, err
 	}
+
 	name := pinName(m.Data, m.Chunk)
 	st := a.pinStripe(name)
-	st.mu.RLock()
-	removed := st.removed
-	st.mu.RUnlock()
+	deletions := st.deletionCount()
 	if err := a.shards.PersistChunk(ctx, m.Data, m.Chunk); err != nil {
 		if errs.Is(err, errs.NotFound) {
 			return &PinReply{}, nil
@@ -980,9 +1100,10 @@ func (a *Acceptor) Pin(ctx context.Context, m *PinRequest) (*PinReply, error) {
 	if err := a.ensureCeiling(m.Ballot.Counter); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
+
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.removed != removed {
+	if st.removed != deletions { // The shard may have been deleted since it was persisted.
 		have, err := a.shards.Have(ctx, m.Data, m.Chunk)
 		if err != nil || !have {
 			return &PinReply{}, errs.Wrap(op, err)
@@ -1005,8 +1126,10 @@ func (a *Acceptor) Fence(_ context.Context, m *FenceRequest) error {
 	if a.moving() {
 		// A membership change has already passed this drive's bucket fences on to the members of
 		// the next epoch. A fence added now would not reach them.
-		return errs.E("metadata.Fence", errs.Stale, "cannot block writes for the bucket deletion yet: one of this drive's partitions is switching to new drives")
+		return errs.E("metadata.Fence", errs.Stale,
+			"cannot block writes for the bucket deletion yet: one of this drive's partitions is switching to new drives")
 	}
+
 	var b Batch
 	putFence(&b, m.Bucket, m.Epoch)
 	if err := a.kv.Apply(&b, true); err != nil {
@@ -1016,6 +1139,7 @@ func (a *Acceptor) Fence(_ context.Context, m *FenceRequest) error {
 	return nil
 }
 
+// putFence adds a bucket's fence to b.
 func putFence(b *Batch, bucket, epoch uint64) {
 	key := fenceKey(bucket)
 	b.Set(key, withSum(key, binary.AppendUvarint([]byte{rowFormat}, epoch)))
@@ -1038,6 +1162,7 @@ func (a *Acceptor) MayDelete(addr Address, id erasure.DataID, chunk uint32, guar
 	if err := addr.Check(); err != nil {
 		return false, err
 	}
+
 	head := headKey(&addr)
 	st := a.stripeOf(&addr)
 	st.mu.Lock()
@@ -1046,19 +1171,21 @@ func (a *Acceptor) MayDelete(addr Address, id erasure.DataID, chunk uint32, guar
 	if err != nil {
 		return false, errs.Wrap(op, err)
 	}
-	named, err := a.names(&addr, row, id)
-	if err != nil || named {
+	referenced, err := a.names(&addr, row, id)
+	if err != nil || referenced {
 		return false, errs.Wrap(op, err)
 	}
-	if !a.mut.noGuard {
-		if chunk == 0 && guard.Less(st.promises.of(string(head))) {
-			return false, nil
-		}
-		if chunk == 0 && row != nil && (guard.Less(row.Ballot) || isVoid(row.Ballot)) {
+
+	// Chunk 0 is persisted by Prepare, so the register's own ballots protect it.
+	if chunk == 0 && !a.mut.noGuard {
+		hasNewerPromise := guard.Less(st.promises.of(string(head)))
+		hasNewerRow := row != nil && (guard.Less(row.Ballot) || isVoid(row.Ballot))
+		if hasNewerPromise || hasNewerRow {
 			return false, nil
 		}
 	}
-	// chunk 0 can have a pin too, if the consensus round does not persist that chunk
+
+	// Chunk 0 can have a pin too, if the consensus round does not persist that chunk.
 	name := pinName(id, chunk)
 	pin := a.pinStripe(name)
 	pin.mu.Lock()
@@ -1066,6 +1193,7 @@ func (a *Acceptor) MayDelete(addr Address, id erasure.DataID, chunk uint32, guar
 	if guard.Less(pin.promises.of(name)) {
 		return false, nil
 	}
+
 	pin.removed++
 	st.removed++
 	return true, remove()
@@ -1092,19 +1220,20 @@ func (a *Acceptor) names(addr *Address, row *Row, id erasure.DataID) (found bool
 	if row == nil {
 		return false, nil
 	}
-	look := func(d DeadData) { found = found || d.Data.ID == id }
+	check := func(d DeadData) { found = found || d.Data.ID == id }
 	found = stateReferences(addr.Kind, &row.State, id)
 	if u := row.Undo; u != nil {
 		if u.Row != nil && stateReferences(addr.Kind, &u.Row.State, id) {
 			found = true
 		}
 		for i := range u.Put {
-			eachReference(&u.Put[i], look)
+			eachReference(&u.Put[i], check)
 		}
 	}
 	if found || row.State.Older == 0 {
 		return found, nil
 	}
+
 	lower, upper := versionSpan(addr, ^uint64(0))
 	it, err := a.kv.NewIter(lower, upper)
 	if err != nil {

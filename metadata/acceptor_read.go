@@ -15,7 +15,7 @@ func (a *Acceptor) Read(ctx context.Context, m *ReadRequest) (*ReadReply, error)
 	return a.readSharing(ctx, m, nil)
 }
 
-// readSharing implements Read. The argument shared is optional.
+// readSharing implements Read. If shared is not nil, the drives of one read share the decoded row.
 func (a *Acceptor) readSharing(ctx context.Context, m *ReadRequest, shared *sharedRow) (*ReadReply, error) {
 	if err := m.Address.Check(); err != nil {
 		return nil, err
@@ -24,6 +24,7 @@ func (a *Acceptor) readSharing(ctx context.Context, m *ReadRequest, shared *shar
 	if err != nil {
 		return nil, err
 	}
+
 	if id := requestedInline(m, reply); id != (erasure.DataID{}) {
 		if reply.Inline, err = a.shards.Inline(ctx, id); err != nil {
 			// The row is still useful without the inline shard.
@@ -42,6 +43,7 @@ func requestedInline(m *ReadRequest, reply *ReadReply) erasure.DataID {
 	return m.InlineID
 }
 
+// read returns the head row and the requested version rows, without an inline shard.
 func (a *Acceptor) read(op string, m *ReadRequest, shared *sharedRow) (*ReadReply, error) {
 	head := shared.key(&m.Address)
 	st := a.stripeOf(&m.Address)
@@ -50,6 +52,7 @@ func (a *Acceptor) read(op string, m *ReadRequest, shared *sharedRow) (*ReadRepl
 	if err := a.member(op, &m.Header); err != nil {
 		return nil, err
 	}
+
 	row, ok := st.cached(head, m.Unannotated)
 	if !ok {
 		value, err := a.kv.Get(head)
@@ -60,16 +63,18 @@ func (a *Acceptor) read(op string, m *ReadRequest, shared *sharedRow) (*ReadRepl
 			return nil, errs.Wrap(op, err)
 		}
 	}
+
 	reply := &ReadReply{Row: record.Bare(row), Floor: a.floor(m.Partition)}
 	var err error
 	if reply.Versions, err = a.query(&m.Address, row, &m.Query); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	for i := range reply.Versions {
-		if m.Unannotated {
+	if m.Unannotated {
+		for i := range reply.Versions {
 			reply.Versions[i].Annotations = nil
 		}
 	}
+
 	// Check membership again. Wedge does not wait for readers, so it may have ended the epoch
 	// during the read.
 	return reply, a.member(op, &m.Header)
@@ -84,20 +89,33 @@ func (a *Acceptor) RunFromMemory(c Call) bool {
 	if !ok || len(call.m.Query.Seqs) > 0 || call.m.Query.Below != 0 {
 		return false
 	}
-	m, st := &call.m, a.stripeOf(&call.m.Address)
+
+	m := &call.m
+	st := a.stripeOf(&call.m.Address)
 	// Writers hold both of the following locks during I/O, which can hang.
 	if !st.mu.TryRLock() {
 		return false
 	}
 	defer st.mu.RUnlock()
+
 	row, ok := st.cached(call.shared.key(&m.Address), m.Unannotated)
-	if !ok || a.member(op, &m.Header) != nil || !a.floorMu.TryRLock() {
+	if !ok || a.member(op, &m.Header) != nil {
+		return false
+	}
+	if !a.floorMu.TryRLock() {
 		return false
 	}
 	dropped := a.floors[m.Partition]
 	a.floorMu.RUnlock()
-	reply := &ReadReply{Row: record.Bare(row), Floor: record.MaxBallot(dropped, a.epochRow(m.Partition).floor)}
-	if requestedInline(m, reply) != (erasure.DataID{}) || a.member(op, &m.Header) != nil { // as in read
+
+	reply := &ReadReply{
+		Row:   record.Bare(row),
+		Floor: record.MaxBallot(dropped, a.epochRow(m.Partition).floor),
+	}
+	if requestedInline(m, reply) != (erasure.DataID{}) {
+		return false
+	}
+	if a.member(op, &m.Header) != nil { // As in read, a wedge may have ended the epoch.
 		return false
 	}
 	call.e.reply = reply
@@ -113,7 +131,10 @@ func (st *stripe) cached(head []byte, unannotated bool) (_ *Row, ok bool) {
 	if !unannotated || st.row == nil || st.row.State.Current == nil || len(st.row.State.Current.Annotations) == 0 {
 		return st.row, true
 	}
-	row, current := *st.row, *st.row.State.Current
+
+	// Cached rows are immutable, so remove the annotations from a copy.
+	row := *st.row
+	current := *st.row.State.Current
 	current.Annotations = nil
 	row.State.Current = &current
 	return &row, true
@@ -126,11 +147,13 @@ type sharedRow struct {
 	last atomic.Pointer[decodedRow]
 }
 
+// decodedRow is a row together with the stored bytes that it was decoded from.
 type decodedRow struct {
 	value []byte
 	row   *Row
 }
 
+// key returns the database key of the register's head row. s may be nil.
 func (s *sharedRow) key(a *Address) []byte {
 	if s == nil {
 		return headKey(a)
@@ -145,13 +168,14 @@ func (s *sharedRow) decode(head, value []byte, unannotated bool) (*Row, error) {
 			return last.row, nil
 		}
 	}
+
 	unmarshal := (*Row).Unmarshal
 	if unannotated {
 		unmarshal = (*Row).UnmarshalUnannotated
 	}
 	row, err := decodeRowBy(unmarshal, head, value)
 	if s != nil && err == nil {
-		s.last.Store(&decodedRow{value, row})
+		s.last.Store(&decodedRow{value: value, row: row})
 	}
 	return row, err
 }

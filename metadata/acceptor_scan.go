@@ -12,14 +12,17 @@ import (
 
 // Many pages are short, so a page starts with a capacity of fewEntries. When that is full, the
 // capacity grows in one step to the requested limit, but at most to manyEntries.
-const fewEntries, manyEntries = 32, 4096
+const (
+	fewEntries  = 32
+	manyEntries = 4096
+)
 
 // Scan reads head rows in key order and skips over common prefixes.
 //
 // Scan needs no locks. Decided rows are durable on a quorum, and the caller resolves undecided
 // rows. Scan also checks no epoch, because it reads all partitions of the drive. Instead, the
 // caller uses the reply's Over field to detect that the caller's layout is out of date.
-func (a *Acceptor) Scan(ctx context.Context, m *ScanRequest) (reply *ScanReply, err error) {
+func (a *Acceptor) Scan(ctx context.Context, m *ScanRequest) (*ScanReply, error) {
 	const op = "metadata.Scan"
 	lower, upper, err := scanSpan(m)
 	if err != nil {
@@ -27,63 +30,77 @@ func (a *Acceptor) Scan(ctx context.Context, m *ScanRequest) (reply *ScanReply, 
 	}
 	if m.Fenced && !a.mut.noFencedScan {
 		a.fence.RLock()
-		held := a.fences[m.Bucket] >= m.BucketEpoch
+		isFenced := a.fences[m.Bucket] >= m.BucketEpoch
 		a.fence.RUnlock()
-		if !held {
+		if !isFenced {
 			return nil, errs.E(op, errs.Stale, "this drive has not yet blocked writes to the bucket that is being deleted")
 		}
 	}
-	it, err := a.kv.NewIter(lower, upper)
+
+	reply, err := a.scanPage(ctx, m, lower, upper)
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
+	// Load the ended epochs last, because Wedge can end an epoch while the scan runs.
+	reply.Over = *a.over.Load()
+	return reply, nil
+}
+
+// scanPage reads one page of the rows whose database keys are in [lower, upper).
+func (a *Acceptor) scanPage(ctx context.Context, m *ScanRequest, lower, upper []byte) (reply *ScanReply, err error) {
+	it, err := a.kv.NewIter(lower, upper)
+	if err != nil {
+		return nil, err
+	}
 	defer func() {
-		if e := it.Close(); err == nil && e != nil {
-			reply, err = nil, errs.Wrap(op, e)
+		if closeErr := it.Close(); err == nil {
+			err = closeErr
 		}
 	}()
-	limit, size := pageLimit(m.Limit), 0
+
+	limit := pageLimit(m.Limit)
 	reply = &ScanReply{Entries: make([]ScanEntry, 0, min(limit, fewEntries))}
 	var mem arena
-	for ok, rows := it.SeekGE(lower), 0; ok; rows++ {
+	size := 0
+	valid := it.SeekGE(lower)
+	for rows := 0; valid; rows++ {
 		if rows >= limit || size > maxPageBytes {
 			reply.Truncated = true
 			break
 		}
 		if rows%256 == 255 && ctx.Err() != nil {
-			return nil, errs.Wrap(op, ctx.Err())
+			return nil, ctx.Err()
 		}
-		key, value := it.Key(), it.Value()
+
+		key := it.Key()
+		value := it.Value()
 		// The last row is always sent, because the next request continues after it.
 		if m.OmitDeleted && rows < limit-1 && omissible(m, key, value) {
-			ok = it.Next()
+			valid = it.Next()
 			continue
 		}
+
 		size += len(value)
 		if len(reply.Entries) == fewEntries {
 			reply.Entries = slices.Grow(reply.Entries, min(limit, manyEntries)-fewEntries)
 		}
 		reply.Entries = append(reply.Entries, ScanEntry{})
-		e := &reply.Entries[len(reply.Entries)-1]
-		if err := loadEntry(e, &mem, key, value); err != nil {
-			return nil, errs.Wrap(op, err)
+		entry := &reply.Entries[len(reply.Entries)-1]
+		if err := loadEntry(entry, &mem, key, value); err != nil {
+			return nil, err
 		}
+
 		if m.Kind != KindPart {
-			e.Prefix = commonPrefix(e.Address.Key, m.Prefix, m.Delimiter)
+			entry.Prefix = commonPrefix(entry.Address.Key, m.Prefix, m.Delimiter)
 		}
-		if e.Prefix == nil {
-			ok = it.Next()
+		if entry.Prefix == nil {
+			valid = it.Next()
 			continue
 		}
-		next := successor(prefixKey(m.Kind, m.Bucket, e.Prefix))
-		ok = next != nil && it.SeekGE(next)
+		afterPrefix := successor(prefixKey(m.Kind, m.Bucket, entry.Prefix))
+		valid = afterPrefix != nil && it.SeekGE(afterPrefix)
 	}
-	if err := it.Err(); err != nil {
-		return nil, errs.Wrap(op, err)
-	}
-	// loaded after the scan, because Wedge can end an epoch while the scan runs
-	reply.Over = *a.over.Load()
-	return reply, nil
+	return reply, it.Err()
 }
 
 // omissible reports whether a scan with OmitDeleted can leave out a stored row. The first row under
@@ -108,6 +125,7 @@ func loadEntry(e *ScanEntry, mem *arena, key, value []byte) error {
 	if err != nil {
 		return err
 	}
+
 	mem.room(len(key) + len(payload) + 16)
 	var rest []byte
 	if e.Address, rest, mem.b, err = cutAddressTo(mem.b, key[1:]); err != nil {
@@ -135,7 +153,11 @@ func commonPrefix(key, prefix, delimiter []byte) []byte {
 // slim returns a copy of row without the fields that listings do not need.
 func slim(row *Row) Row {
 	s := row.State
-	s.Ring, s.Dead, s.Delta, s.Shared, s.Events = nil, nil, Delta{}, nil, nil
+	s.Ring = nil
+	s.Dead = nil
+	s.Delta = Delta{}
+	s.Shared = nil
+	s.Events = nil
 	if s.Current != nil && len(s.Current.Tail)+len(s.Current.Annotations) > 0 {
 		v := *s.Current
 		v.Listed()
@@ -155,9 +177,11 @@ func scanSpan(m *ScanRequest) (lower, upper []byte, err error) {
 	}
 	lower = prefixKey(m.Kind, m.Bucket, m.Prefix)
 	upper = successor(lower)
+
+	// Find the first database key after the position where the previous page ended.
 	var from []byte
 	switch {
-	case len(m.After) == 0:
+	case len(m.After) == 0: // This is the first page.
 	case m.AfterPrefix:
 		from = successor(prefixKey(m.Kind, m.Bucket, m.After))
 	case len(m.AfterSub) == 16 && m.Kind == KindUpload:

@@ -20,39 +20,57 @@ import (
 //     the data has been chosen. See proposer.choose.
 
 // needsBody reports whether the drive needs the inline copy of the object data of s and has not
-// received it. The argument h is the result of judgeState, which says how s will be applied to the
-// stored row. The argument whole is true if the sender has already sent everything that exists for
-// this drive. In that case no copy is required.
-func (a *Acceptor) needsBody(h how, s *State, body *Persist, whole bool) bool {
-	return s.WithBody && takesBody(h) && body == nil && !whole && !a.mut.bareState
+// received it. The argument method specifies how s will be applied to the stored row. The argument
+// whole is true if the sender has already sent everything that exists for this drive. In that case
+// no copy is required.
+func (a *Acceptor) needsBody(method how, s *State, body *Persist, whole bool) bool {
+	return s.WithBody && takesBody(method) && body == nil && !whole && !a.mut.bareState
 }
 
-// takesBody reports whether applying a state with method h may require the state's inline copy.
+// takesBody reports whether applying a state with the method may require the state's inline copy.
 // That is the case if the state may be new to this drive. Otherwise the drive already has the copy.
-func takesBody(h how) bool { return h != howBallot && h != howRevert }
+func takesBody(method how) bool { return method != howBallot && method != howRevert }
 
-// putBody adds this drive's inline copy to the batch that writes s.
-func (a *Acceptor) putBody(b *Batch, addr *Address, h how, s *State, body *Persist) error {
-	if body == nil || !takesBody(h) {
+// inlineCopyOf returns the data whose inline copy is written together with s, or nil.
+func inlineCopyOf(s *State) *Data {
+	if s == nil || !s.WithBody || s.Current == nil {
 		return nil
 	}
-	if !s.WithBody || s.Current == nil || s.Current.Data == nil || s.Current.Data.ID != body.Data.ID || !body.Data.Inline() {
-		return errs.E("metadata.putBody", errs.Invalid, "the object data in the request does not belong to the metadata record being written")
+	return s.Current.Data
+}
+
+// putBody adds this drive's inline copy to the batch that writes s.
+func (a *Acceptor) putBody(b *Batch, addr *Address, method how, s *State, body *Persist) error {
+	if body == nil || !takesBody(method) {
+		return nil
 	}
+	data := inlineCopyOf(s)
+	if data == nil || data.ID != body.Data.ID || !body.Data.Inline() {
+		return errs.E("metadata.putBody", errs.Invalid,
+			"the object data in the request does not belong to the metadata record being written")
+	}
+
 	row, err := a.shards.Row(addr, body)
-	if err == nil && !(a.mut.lostBody && body.Index == 0) {
+	if err != nil {
+		return err
+	}
+	if !a.mut.lostBody || body.Index != 0 {
 		b.Ops = append(b.Ops, row)
 	}
-	return err
+	return nil
 }
 
 // bodyOf returns this drive's copy of the inline object data that was written together with the
 // row's state. It returns nil if there is none.
 func (a *Acceptor) bodyOf(ctx context.Context, row *Row) ([]byte, error) {
-	if row == nil || !row.State.WithBody || row.State.Current == nil || row.State.Current.Data == nil {
+	if row == nil {
 		return nil, nil
 	}
-	return a.shards.Inline(ctx, row.State.Current.Data.ID)
+	data := inlineCopyOf(&row.State)
+	if data == nil {
+		return nil, nil
+	}
+	return a.shards.Inline(ctx, data.ID)
 }
 
 // copyFor builds the Persist that stores the inline data of s on the member with index pos. The
@@ -74,20 +92,32 @@ func (p *proposer) names(s *State, id erasure.DataID) bool { return stateReferen
 // together with the previous state, p.base. Until p.base is known to be chosen, that data may be on
 // too few drives. The proposer must then get p.base chosen first.
 func (p *proposer) needsChosenBase(next *State) bool {
-	b := p.base
-	return b != nil && b.WithBody && b.Current != nil && b.Current.Data != nil && !p.mut.unsureBase && p.names(next, b.Current.Data.ID)
+	data := inlineCopyOf(p.base)
+	return data != nil && !p.mut.unsureBase && p.names(next, data.ID)
 }
 
 // prepare builds the Prepare for the drive at pos.
 func (p *proposer) prepare(h Header, a *Address, pos int) *PrepareRequest {
-	m := &PrepareRequest{Header: h, Address: *a, Ballot: p.ballot, Query: p.query, Orphan: p.orphan}
+	m := &PrepareRequest{
+		Header:  h,
+		Address: *a,
+		Ballot:  p.ballot,
+		Query:   p.query,
+		Orphan:  p.orphan,
+	}
+	if p.op == nil {
+		return m
+	}
+
 	// Once an Accept has been sent, a nearly full drive must not reject the Prepare, because the
 	// proposer needs the reply to learn the outcome of that Accept.
-	m.Grows = p.op != nil && p.op.Grows && !p.sent
-	if s := p.persist(pos); p.op != nil && p.op.WithBody {
-		m.Room = s != nil
+	m.Grows = p.op.Grows && !p.sent
+	if p.op.WithBody {
+		// The data follows with the Accept, so the drive only checks that it has free space.
+		m.Room = p.persist(pos) != nil
 	} else {
-		m.Persist, m.Room = s, p.op != nil && p.op.Overrule == OverruleUnlessFull
+		m.Persist = p.persist(pos)
+		m.Room = p.op.Overrule == OverruleUnlessFull
 	}
 	return m
 }

@@ -25,6 +25,7 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 		return nil, err
 	}
 	defer c.work.Done()
+
 	r := c.newReading(ctx, &g, &a, &o)
 	defer r.cancel()
 	if err := r.collect(ctx); err != nil {
@@ -34,22 +35,25 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 	if r.top.chosen {
 		return r.view(ctx)
 	}
+
 	// A writer in this process may be updating the key, so wait for it to finish.
 	unlock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	again := c.newReading(ctx, &g, &a, &o)
-	defer again.cancel()
-	again.all = true
-	if err := again.collect(ctx); err != nil {
+
+	// Read again, this time from all drives.
+	second := c.newReading(ctx, &g, &a, &o)
+	defer second.cancel()
+	second.all = true
+	if err := second.collect(ctx); err != nil {
 		return nil, err
 	}
-	if again.top.chosen {
-		return again.view(ctx)
+	if second.top.chosen {
+		return second.view(ctx)
 	}
-	return c.resolve(ctx, &g, &a, &o, again.top.highest)
+	return c.resolve(ctx, &g, &a, &o, second.top.highest)
 }
 
 // resolve runs a consensus round that proposes the newest state unchanged, so that this state
@@ -59,6 +63,7 @@ func (c *Client) resolve(ctx context.Context, g *placement.Group, a *Address, o 
 	p.seen = seen
 	p.query = o.Query
 	c.propose(ctx, g, a, p, o.BucketEpoch)
+
 	v, err := c.result(p)
 	if err != nil {
 		if errs.Is(err, errs.Unknown) {
@@ -83,23 +88,25 @@ type reading struct {
 	a *Address
 	o *ReadOptions
 
-	calls   context.Context
+	calls   context.Context // the context of the calls to the drives
 	cancel  context.CancelFunc
-	order   []int // member indexes, in the order in which the members are queried
-	next    int   // index into r.order of the next member to query
-	first   int   // number of drives queried initially
-	all     bool  // query all drives concurrently and wait briefly for all of them
-	waiting int
+	order   []int          // member indexes, in the order in which the members are queried
+	next    int            // index into r.order of the next member to query
+	first   int            // number of drives queried initially
+	all     bool           // query all drives concurrently and wait briefly for all of them
+	waiting int            // number of calls in flight
 	events  chan readEvent // buffered for all replies
 	replies []*ReadReply   // by member index
-	errs    []error
+	errs    []error        // by member index
 	shared  sharedRow
 
-	top      topRow
+	// The remaining fields are the result.
+	top      topRow // the newest row
 	versions []Version
 	inlineID erasure.DataID
 }
 
+// readEvent is the result of a read from the member with index pos.
 type readEvent struct {
 	pos   int
 	reply *ReadReply
@@ -108,38 +115,66 @@ type readEvent struct {
 
 func (c *Client) newReading(ctx context.Context, g *placement.Group, a *Address, o *ReadOptions) *reading {
 	n := g.Quorum.N
-	r := &reading{c: c, g: g, a: a, o: o, events: make(chan readEvent, 2*n), replies: make([]*ReadReply, n), errs: make([]error, n)}
+	r := &reading{
+		c:       c,
+		g:       g,
+		a:       a,
+		o:       o,
+		order:   c.readOrder(g, o),
+		events:  make(chan readEvent, 2*n),
+		replies: make([]*ReadReply, n),
+		errs:    make([]error, n),
+	}
 	r.calls, r.cancel = context.WithCancel(ctx)
 	r.shared.head = headKey(a)
+	return r
+}
+
+// readOrder returns the member indexes in the order in which a read queries them. Local drives
+// precede remote ones, and slow or late drives come last.
+func (c *Client) readOrder(g *placement.Group, o *ReadOptions) []int {
+	n := g.Quorum.N
 	first := 0
 	if !o.Inline {
 		// Start at a random drive to spread the load. Reads of inline data start with the data
 		// shards instead.
 		first = int(c.Rand() % uint64(n))
 	}
-	r.order = make([]int, n)
-	near, far := 0, n
+
+	// Fill in the local drives from the front, and the remote ones from the back.
+	order := make([]int, n)
+	near := 0
+	far := n
 	for i := range n {
-		if pos := (first + i) % n; c.Far != nil && c.Far(g.Drives[pos]) {
+		pos := (first + i) % n
+		if c.Far != nil && c.Far(g.Drives[pos]) {
 			far--
-			r.order[far] = pos
+			order[far] = pos
 		} else {
-			r.order[near] = pos
+			order[near] = pos
 			near++
 		}
 	}
-	slices.Reverse(r.order[near:])
-	c.SlowLast(r.order, max(g.Quorum.R, o.Ask), func(pos int) uint16 { return g.Drives[pos] })
-	c.late.last(r.order, g.Drives, c.Now)
-	return r
+	slices.Reverse(order[near:])
+
+	c.SlowLast(order, max(g.Quorum.R, o.Ask), func(pos int) uint16 { return g.Drives[pos] })
+	c.late.last(order, g.Drives, c.Now)
+	return order
 }
 
-// ask sends the read to more drives, at most the given number.
+// ask sends the read to more drives, at most the given number. Offline drives do not count.
 func (r *reading) ask(count int) {
 	for ; count > 0 && r.next < len(r.order); r.next++ {
 		pos := r.order[r.next]
-		m := &ReadRequest{Header: r.c.header(r.calls, r.g, pos, r.o.BucketEpoch), Address: *r.a, Query: r.o.Query, Inline: r.o.Inline,
-			Spare: r.waiting > 0 && r.next < r.first, Unannotated: r.o.Unannotated}
+		m := &ReadRequest{
+			Header:  r.c.header(r.calls, r.g, pos, r.o.BucketEpoch),
+			Address: *r.a,
+			Query:   r.o.Query,
+			Inline:  r.o.Inline,
+			// Of the drives that are queried initially, only the first needs to send a full copy.
+			Spare:       r.waiting > 0 && r.next < r.first,
+			Unannotated: r.o.Unannotated,
+		}
 		if r.call(pos, m) {
 			count--
 		}
@@ -153,6 +188,7 @@ func (r *reading) call(pos int, m *ReadRequest) bool {
 		r.errs[pos] = errGone
 		return false
 	}
+
 	c := &readCall{m: *m, shared: &r.shared, e: readEvent{pos: pos}, events: r.events}
 	c.ctx, c.span = tracing.AtDrive(r.calls, "read", m.Drive)
 	if r.c.Far != nil && r.c.Far(m.Drive) {
@@ -172,47 +208,49 @@ func (r *reading) collect(ctx context.Context) error {
 		r.first = q.N
 	}
 	r.ask(r.first)
+
+	// Each tick of the hedge timer queries one more drive, in case an earlier one hangs.
 	hedge := time.NewTimer(min(r.c.HedgeAfter, r.c.CallTimeout))
 	defer hedge.Stop()
-	var end <-chan time.Time // created only once a reply is late, which is rare
-	late := 0                // hedge ticks since the last drive was queried
+	var timeout <-chan time.Time // created only once a reply is late, which is rare
+	idleTicks := 0               // hedge ticks since the last drive was queried
 	for {
-		top, enough := judgeRead(q, r.replies)
+		top, hasQuorum := judgeRead(q, r.replies)
+		allQueried := r.next >= len(r.order)
+		allResponded := allQueried && r.waiting == 0
 		switch {
-		case enough && top.chosen && !r.all:
+		case hasQuorum && top.chosen && !r.all:
 			r.take(top)
 			return nil
-		case enough && (r.waiting == 0 && r.next >= len(r.order) || late > 1):
+		case hasQuorum && (allResponded || idleTicks > 1):
 			r.take(top)
 			return nil
-		case enough && !top.chosen && r.next < len(r.order):
-			r.ask(q.N)
+		case hasQuorum && !top.chosen && !allQueried:
+			r.ask(q.N) // The other drives may show that the row is chosen.
 			continue
-		case r.waiting == 0 && r.next >= len(r.order):
+		case allResponded:
 			return r.failed()
 		}
+
 		select {
 		case e := <-r.events:
 			r.waiting--
-			r.replies[e.pos], r.errs[e.pos] = e.reply, e.err
+			r.replies[e.pos] = e.reply
+			r.errs[e.pos] = e.err
 			if e.err != nil {
 				r.ask(1)
 			}
 		case <-hedge.C:
-			if end == nil {
-				end = time.After(r.c.CallTimeout - r.c.HedgeAfter)
+			if timeout == nil {
+				timeout = time.After(r.c.CallTimeout - r.c.HedgeAfter)
 			}
-			for _, pos := range r.order[:r.next] {
-				if r.replies[pos] == nil && r.errs[pos] == nil {
-					r.c.late.note(r.g.Drives[pos], r.c.Now)
-				}
-			}
-			if r.next >= len(r.order) {
-				late++
+			r.recordLateDrives()
+			if allQueried {
+				idleTicks++
 			}
 			r.ask(1)
 			hedge.Reset(r.c.HedgeAfter)
-		case <-end:
+		case <-timeout:
 			return r.failed()
 		case <-ctx.Done():
 			return errs.Wrap("metadata.Read", ctx.Err())
@@ -220,11 +258,22 @@ func (r *reading) collect(ctx context.Context) error {
 	}
 }
 
+// recordLateDrives makes later reads avoid the queried drives that have not responded yet.
+func (r *reading) recordLateDrives() {
+	for _, pos := range r.order[:r.next] {
+		if r.replies[pos] == nil && r.errs[pos] == nil {
+			r.c.late.note(r.g.Drives[pos], r.c.Now)
+		}
+	}
+}
+
+// failed returns the error of a read that has not reached a quorum.
 func (r *reading) failed() error {
 	const op = "metadata.Read"
 	if slices.ContainsFunc(r.errs, func(err error) bool { return errs.Is(err, errs.Stale) }) {
 		return errs.E(op, errs.Stale, "the read used an outdated layout: the drives have a newer one")
 	}
+
 	answered := 0
 	for _, reply := range r.replies {
 		if reply != nil {
@@ -251,76 +300,101 @@ func (r *reading) view(ctx context.Context) (*View, error) {
 	if r.top.row == nil {
 		return v, nil
 	}
-	v.State, v.Ballot, v.Versions = &r.top.row.State, r.top.row.Ballot, r.versions
+	v.State = &r.top.row.State
+	v.Ballot = r.top.row.Ballot
+	v.Versions = r.versions
 	if !r.o.Inline {
 		return v, nil
 	}
-	probe := ReadReply{Row: r.top.row, Versions: r.versions}
-	r.inlineID = inlineData(&probe, &r.o.Query, false)
+
+	chosen := ReadReply{Row: r.top.row, Versions: r.versions}
+	r.inlineID = inlineData(&chosen, &r.o.Query, false)
 	if r.inlineID == (erasure.DataID{}) {
 		return v, nil
 	}
+
 	v.Inline = make([][]byte, r.g.Quorum.N)
 	for pos, reply := range r.replies {
 		if reply != nil && reply.InlineID == r.inlineID {
 			v.Inline[pos] = reply.Inline
 		}
 	}
-	k := 1
-	if s := subject(r.top.row, r.versions, &r.o.Query); s != nil {
-		if s.Data != nil && s.Data.ID == r.inlineID {
-			k = int(s.Data.Profile.Data)
-		} else if s.Manifest != nil {
-			k = int(s.Manifest.Profile.Data)
-		}
-	}
-	return v, r.more(ctx, v, k)
+	return v, r.more(ctx, v, r.inlineShardsNeeded())
 }
 
-// more requests additional inline shards by data ID, until v has k shards or all drives have been
-// queried.
-func (r *reading) more(ctx context.Context, v *View, k int) error {
-	have := func() (n int) {
-		for _, s := range v.Inline {
-			if s != nil {
-				n++
-			}
-		}
-		return n
+// inlineShardsNeeded returns the number of shards that it takes to decode the inline data.
+func (r *reading) inlineShardsNeeded() int {
+	version := subject(r.top.row, r.versions, &r.o.Query)
+	switch {
+	case version == nil:
+		return 1
+	case version.Data != nil && version.Data.ID == r.inlineID:
+		return int(version.Data.Profile.Data)
+	case version.Manifest != nil:
+		return int(version.Manifest.Profile.Data)
 	}
-	if have() >= k {
+	return 1
+}
+
+// more requests additional inline shards by data ID, until v has the needed number or all drives
+// have been queried.
+func (r *reading) more(ctx context.Context, v *View, needed int) error {
+	if countShards(v.Inline) >= needed {
 		return nil
 	}
-	for r.waiting > 0 && len(r.events) > 0 { // drain the replies that have already arrived
+
+	// Use the replies that have already arrived, and abandon the remaining calls.
+	for r.waiting > 0 && len(r.events) > 0 {
 		e := <-r.events
-		r.waiting--
 		r.replies[e.pos] = e.reply
-		if e.err == nil && e.reply.InlineID == r.inlineID {
-			v.Inline[e.pos] = e.reply.Inline
-		}
+		r.addInlineShard(v, e)
 	}
-	r.cancel() // abandon the remaining calls
+	r.cancel()
+
 	calls, cancel := context.WithTimeout(ctx, r.c.CallTimeout)
 	defer cancel()
-	r.calls, r.events, r.waiting = calls, make(chan readEvent, r.g.Quorum.N), 0
+	r.calls = calls
+	r.events = make(chan readEvent, r.g.Quorum.N)
+	r.waiting = 0
 	for pos := range v.Inline {
-		asked := r.replies[pos] != nil && r.replies[pos].InlineID == r.inlineID
-		if v.Inline[pos] == nil && !asked {
-			r.call(pos, &ReadRequest{Header: r.c.header(calls, r.g, pos, r.o.BucketEpoch), Address: *r.a, InlineID: r.inlineID, Unannotated: r.o.Unannotated})
+		queried := r.replies[pos] != nil && r.replies[pos].InlineID == r.inlineID
+		if v.Inline[pos] == nil && !queried {
+			r.call(pos, &ReadRequest{
+				Header:      r.c.header(calls, r.g, pos, r.o.BucketEpoch),
+				Address:     *r.a,
+				InlineID:    r.inlineID,
+				Unannotated: r.o.Unannotated,
+			})
 		}
 	}
-	for r.waiting > 0 && have() < k {
+
+	for r.waiting > 0 && countShards(v.Inline) < needed {
 		select {
 		case e := <-r.events:
-			r.waiting--
-			if e.err == nil && e.reply.InlineID == r.inlineID {
-				v.Inline[e.pos] = e.reply.Inline
-			}
+			r.addInlineShard(v, e)
 		case <-calls.Done():
 			return errs.Wrap("metadata.Read", ctx.Err()) // nil if only the calls timed out
 		}
 	}
 	return nil
+}
+
+// addInlineShard counts a call as finished, and adds its inline shard to v if it is the wanted one.
+func (r *reading) addInlineShard(v *View, e readEvent) {
+	r.waiting--
+	if e.err == nil && e.reply.InlineID == r.inlineID {
+		v.Inline[e.pos] = e.reply.Inline
+	}
+}
+
+// countShards returns the number of shards that are not nil.
+func countShards(shards [][]byte) (n int) {
+	for _, shard := range shards {
+		if shard != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // Resync copies a register's chosen state and version rows to the given members. The argument
@@ -348,6 +422,7 @@ func (c *Client) ResyncVerified(ctx context.Context, g placement.Group, a Addres
 var ErrResyncRaced = errs.E("metadata.Resync", errs.Unavailable,
 	"failed to synchronize a metadata record between drives: the record changed during every attempt")
 
+// resync implements Resync and ResyncVerified. If verified is nil, any state counts as verified.
 func (c *Client) resync(ctx context.Context, g placement.Group, a Address, positions []int, verified *Ballot) error {
 	const op = "metadata.Resync"
 	if err := a.Check(); err != nil {
@@ -357,6 +432,7 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 		return err
 	}
 	defer c.work.Done()
+
 	unlock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {
 		return err
@@ -367,7 +443,8 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 			positions = append(positions, pos)
 		}
 	}
-	force := false
+
+	needsNewBallot := false
 	for range 3 {
 		r := c.newReading(ctx, &g, &a, &ReadOptions{})
 		r.all = true
@@ -376,23 +453,23 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 		if err != nil {
 			return err
 		}
-		if !r.top.chosen || force {
+
+		if !r.top.chosen || needsNewBallot {
 			// Use the highest bucket epoch to bypass the fence of a bucket deletion. That is safe,
 			// because a repair proposes nothing new.
 			if _, err := c.resolve(ctx, &g, &a, &ReadOptions{BucketEpoch: ^uint64(0)}, r.top.highest); err != nil {
 				return err
 			}
-			if !force {
-				continue
-			}
-			force = false
+			needsNewBallot = false
 			continue
 		}
 		if r.top.row == nil {
 			return nil
 		}
+
 		settles := verified == nil || *verified == r.top.row.State.ID
-		if force, err = c.installChosen(ctx, &g, &a, r, positions, settles); err != nil || !force {
+		needsNewBallot, err = c.installChosen(ctx, &g, &a, r, positions, settles)
+		if err != nil || !needsNewBallot {
 			return errs.Wrap(op, err)
 		}
 	}
@@ -400,80 +477,84 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 }
 
 // installChosen writes the chosen state that the read r found to the members with the given
-// indexes. If the argument settles is true and all members then have the state, it also tells the
+// indexes. If the argument settles is true and all members then have the state, it also notifies the
 // members that the write needs no further check.
 //
-// The result floored is true if a drive rejected the state because its ballot is too old. The state
-// must then be accepted again under a newer ballot.
-func (c *Client) installChosen(ctx context.Context, g *placement.Group, a *Address, r *reading, positions []int, settles bool) (floored bool, err error) {
-	top := *r.top.row
-	top.Decided, top.Undo = true, nil
-	m := InstallRequest{Address: *a, Row: top}
-	at := make([]Ballot, len(g.Drives))
+// The result needsNewBallot is true if a drive rejected the state because its ballot is too old.
+// The state must then be accepted again under a newer ballot.
+func (c *Client) installChosen(
+	ctx context.Context, g *placement.Group, a *Address, r *reading, positions []int, settles bool,
+) (needsNewBallot bool, err error) {
+	const op = "metadata.Resync"
+	m := InstallRequest{Address: *a, Row: *r.top.row}
+	m.Row.Decided = true
+	m.Row.Undo = nil
+
+	upToDate := make([]bool, len(g.Drives)) // by member index
 	for pos, reply := range r.replies {
-		if reply != nil && reply.Row != nil && reply.Row.Ballot == top.Ballot {
-			at[pos] = top.Ballot
-		}
+		upToDate[pos] = reply != nil && reply.Row != nil && reply.Row.Ballot == m.Row.Ballot
 	}
-	if top.State.Older > 0 && slices.ContainsFunc(positions, func(pos int) bool { return at[pos].IsZero() }) {
-		has := make([]bool, len(g.Drives))
+	isBehind := func(pos int) bool { return !upToDate[pos] }
+
+	// A member that is behind may need the version rows too.
+	if m.Row.State.Older > 0 && slices.ContainsFunc(positions, isBehind) {
+		hasState := make([]bool, len(g.Drives))
 		for _, pos := range r.top.who {
-			has[pos] = true
+			hasState[pos] = true
 		}
-		m.Full, _, err = c.fullState(ctx, g, a, &top.State, has, false)
+		m.Full, _, err = c.fullState(ctx, g, a, &m.Row.State, hasState, false)
 		switch {
 		case errs.Is(err, errs.Stale):
 			return true, nil
 		case err != nil:
-			return false, &errs.Error{Op: "metadata.Resync", Kind: errs.Unavailable, Msg: "failed to read the versions that a drive is missing", Err: err}
+			return false, &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "failed to read the versions that a drive is missing", Err: err}
 		}
 		m.Whole = true
 	}
-	all := true
-	for pos := range g.Drives {
-		if !at[pos].IsZero() {
+
+	for pos, drive := range g.Drives {
+		if upToDate[pos] || !slices.Contains(positions, pos) {
 			continue
 		}
-		if !slices.Contains(positions, pos) {
-			all = false
-			continue
-		}
-		rep, ok := c.Replicas.Replica(g.Drives[pos])
-		err := errGone
-		if ok {
-			in := m
-			in.Header = c.header(ctx, g, pos, 0)
-			limit := c.CallTimeout
-			if len(m.Full) > maxPage {
-				limit = c.PersistTimeout
-			}
-			call, cancel := context.WithTimeout(ctx, limit)
-			err = rep.Install(call, &in)
-			cancel()
-		}
-		switch {
+		switch err := c.install(ctx, g, pos, m); {
 		case err == nil:
-			at[pos] = top.Ballot
+			upToDate[pos] = true
 		case errs.Is(err, errs.Conflict):
-			floored = true
+			needsNewBallot = true
 		default:
-			all = false
-			c.Logger.Debug("failed to update a drive's copy of a metadata record", "drive", g.Drives[pos], "err", err)
+			c.Logger.Debug("failed to update a drive's copy of a metadata record", "drive", drive, "err", err)
 		}
 	}
-	if floored {
+	if needsNewBallot {
 		return true, nil
 	}
-	for pos, b := range at {
-		if !b.IsZero() {
-			h := Header{Drive: g.Drives[pos], Partition: g.Partition, Epoch: g.Epoch}
-			c.decider(h.Drive).add(Decision{Header: h, Address: *a, Ballot: b, Settled: all && settles})
+
+	settled := settles && !slices.Contains(upToDate, false)
+	for pos, drive := range g.Drives {
+		if upToDate[pos] {
+			h := Header{Drive: drive, Partition: g.Partition, Epoch: g.Epoch}
+			c.decider(drive).add(Decision{Header: h, Address: *a, Ballot: m.Row.Ballot, Settled: settled})
 		}
 	}
-	for _, pos := range positions {
-		if at[pos].IsZero() {
-			return false, errs.E("metadata.Resync", errs.Unavailable, "failed to update a drive's copy of a metadata record")
-		}
+	if slices.ContainsFunc(positions, isBehind) {
+		return false, errs.E(op, errs.Unavailable, "failed to update a drive's copy of a metadata record")
 	}
 	return false, nil
+}
+
+// install sends m to the member with index pos.
+func (c *Client) install(ctx context.Context, g *placement.Group, pos int, m InstallRequest) error {
+	replica, ok := c.Replicas.Replica(g.Drives[pos])
+	if !ok {
+		return errGone
+	}
+	m.Header = c.header(ctx, g, pos, 0)
+
+	timeout := c.CallTimeout
+	if len(m.Full) > maxPage {
+		timeout = c.PersistTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return replica.Install(ctx, &m)
 }

@@ -34,7 +34,7 @@ type listing struct {
 	c     *Client
 	cover placement.Cover
 	o     ScanOptions
-	live  func(*State) bool
+	live  func(*State) bool // reports whether a register in this state is listed
 
 	omit    bool // Drives are asked to omit deleted keys.
 	witness bool // The listing looks for one live key under a common prefix.
@@ -48,12 +48,20 @@ type listing struct {
 }
 
 func (c *Client) newListing(cover placement.Cover, o ScanOptions, live func(*State) bool) *listing {
-	return &listing{c: c, cover: cover, o: o, live: live, shares: c.sharesOf(cover.Layout()), byNode: c.NodeScans != nil && c.NodeScans()}
+	return &listing{
+		c:      c,
+		cover:  cover,
+		o:      o,
+		live:   live,
+		shares: c.sharesOf(cover.Layout()),
+		byNode: c.NodeScans != nil && c.NodeScans(),
+	}
 }
 
+// group returns the drives of a key's partition.
 func (l *listing) group(key []byte) placement.Group {
-	lay := l.cover.Layout()
-	return lay.Group(lay.PartitionOf(l.o.Bucket, key))
+	layout := l.cover.Layout()
+	return layout.Group(layout.PartitionOf(l.o.Bucket, key))
 }
 
 // members returns a function that reports whether a drive is a member of a key's partition. Calls
@@ -63,7 +71,8 @@ func (l *listing) members() func(key []byte, drive uint16) bool {
 	var drives []uint16
 	return func(key []byte, drive uint16) bool {
 		if drives == nil || !bytes.Equal(key, last) {
-			last, drives = key, l.group(key).Drives
+			last = key
+			drives = l.group(key).Drives
 		}
 		return slices.Contains(drives, drive)
 	}
@@ -87,90 +96,167 @@ func (c *Client) Scan(ctx context.Context, cover placement.Cover, o ScanOptions)
 // page fills one page. From each drive, it requests the number of entries that the drive is
 // expected to contribute. If that is not enough, it requests more, starting after the drive's last
 // entry. Undecided rows are resolved before they are listed.
-func (l *listing) page(ctx context.Context) (page ScanPage, err error) {
+func (l *listing) page(ctx context.Context) (ScanPage, error) {
 	limit := pageLimit(l.o.Limit)
-	m := merger{member: l.members(), brief: l.o.Brief, reuse: l.o.Each != nil}
-	need := limit + 1 // one extra item shows whether the page is truncated
-	if err := l.gather(ctx, &m, l.planScans(l.cover.Drives(), nil, need), need); err != nil {
+	b := pageBuilder{
+		l:      l,
+		merger: merger{member: l.members(), brief: l.o.Brief, reuse: l.o.Each != nil},
+		limit:  limit,
+		need:   limit + 1, // One extra item shows whether the page is truncated.
+	}
+	if err := b.fill(ctx); err != nil {
 		return ScanPage{}, err
 	}
-	each, atOnce := l.o.Each, maxDecoded
-	if each == nil {
-		each, atOnce = func(it *ScanItem) { page.Items = append(page.Items, *it) }, need
+	return b.page, nil
+}
+
+// pageBuilder holds the state of one page of a listing. A name is a key or a common prefix. Every
+// name that the drives report is merged, and the live ones become the items of the page.
+type pageBuilder struct {
+	l      *listing
+	merger merger
+	page   ScanPage
+	item   ScanItem // reused for each call of ScanOptions.Each
+	limit  int      // maximum number of items
+	found  int      // number of items so far
+
+	// These fields describe the last request to the drives.
+	need         int // number of names that were requested
+	mergedBefore int // value of merger.merged at the time
+	foundBefore  int // value of found at the time
+
+	sparse          bool // Most keys have turned out to be deleted.
+	sparseRequested int  // number of names that were requested since then
+}
+
+// fill merges the entries of the drives and requests more, until the page is complete.
+func (b *pageBuilder) fill(ctx context.Context) error {
+	l := b.l
+	m := &b.merger
+	if err := l.gather(ctx, m, l.planScans(l.cover.Drives(), nil, b.need), b.need); err != nil {
+		return err
 	}
-	var it ScanItem
-	found := 0            // items of the page
-	merged, items := 0, 0 // the values of m.merged and found at the time of the last request
-	// sparse is true once most keys turn out to be deleted. skipped counts the keys and prefixes
-	// that were requested since then.
-	sparse, skipped := false, 0
+
+	batchSize := b.need
+	if l.o.Each != nil {
+		batchSize = maxDecoded
+	}
 	for {
-		most := limit - found + 1
+		wanted := b.limit - b.found + 1
 		if l.o.SkipDeleted {
-			most, l.full = max(limit-found, 1), l.full || found == limit
+			wanted = max(b.limit-b.found, 1)
+			l.full = l.full || b.found == b.limit
 		}
-		list := m.next(min(most, atOnce))
-		if err := l.confirm(ctx, list); err != nil {
-			return ScanPage{}, err
+		candidates := m.next(min(wanted, batchSize))
+		if err := l.confirm(ctx, candidates); err != nil {
+			return err
 		}
-		if l.o.Each == nil {
-			page.Items = slices.Grow(page.Items, min(len(list), limit-found))
-		}
-		for i := range list {
-			cand := &list[i]
-			if !cand.unknown && (cand.row == nil || !l.live(&cand.row.State)) {
-				continue
-			}
-			if found == limit {
-				page.Truncated = true
-				return page, nil
-			}
-			it = item(cand)
-			each(&it)
-			found++
-			page.After, page.AfterPrefix, page.AfterSub = cand.addr.Key, false, nil
-			if cand.prefix != nil {
-				page.After, page.AfterPrefix = cand.prefix, true
-			} else if l.o.Kind == KindUpload {
-				page.AfterSub = slices.Clone(cand.addr.Upload[:])
-			}
-			if l.witness {
-				return page, nil
-			}
-		}
+		complete := b.addLive(candidates)
+
 		switch {
-		case m.done():
-			return page, nil
+		case complete || m.done():
+			return nil
 		case l.omit && m.doubts > maxDoubts:
-			if err := l.stopOmitting(ctx, &m, need); err != nil {
-				return ScanPage{}, err
+			if err := l.stopOmitting(ctx, m, b.need); err != nil {
+				return err
 			}
 		case m.dry():
-			estimate := missing(limit+1-found, need, m.merged-merged, found-items)
-			merged, items = m.merged, found
-			if l.o.SkipDeleted && !sparse && merged-found >= max(minDeleted, found) {
-				sparse, l.omit = true, true
-				m.quorum = func(key []byte) int { return l.group(key).Quorum.R }
+			b.planRequest()
+			if b.mayEndEarly() {
+				b.page.Truncated = true
+				return nil
 			}
-			if sparse {
-				estimate = max(estimate, need) // The estimate does not include omitted keys.
-				if skipped += estimate; (found > 0 || l.full) && skipped > max(minSkipBudget, skipBudgetPerItem*limit) {
-					page.Truncated = true
-					return page, nil
-				}
-			}
-			need = estimate
-			if err := l.fetchMore(ctx, &m, need); err != nil {
-				return ScanPage{}, err
+			if err := l.fetchMore(ctx, m, b.need); err != nil {
+				return err
 			}
 		}
 	}
 }
 
+// addLive adds the live candidates to the page, and reports whether the page is complete.
+func (b *pageBuilder) addLive(candidates []candidate) (complete bool) {
+	l := b.l
+	if l.o.Each == nil {
+		b.page.Items = slices.Grow(b.page.Items, min(len(candidates), b.limit-b.found))
+	}
+	for i := range candidates {
+		cand := &candidates[i]
+		// A common prefix is listed if the search for a live key under it has ended early.
+		if !cand.unknown && (cand.row == nil || !l.live(&cand.row.State)) {
+			continue
+		}
+		if b.found == b.limit {
+			b.page.Truncated = true
+			return true
+		}
+		b.add(cand)
+		if l.witness {
+			return true
+		}
+	}
+	return false
+}
+
+// add delivers one item, and records it as the position after which the next page starts.
+func (b *pageBuilder) add(cand *candidate) {
+	b.item = ScanItem{
+		Address: cand.addr,
+		Prefix:  cand.prefix,
+		State:   &cand.row.State,
+		Version: cand.row.State.Current,
+		Latest:  true,
+	}
+	if each := b.l.o.Each; each != nil {
+		each(&b.item)
+	} else {
+		b.page.Items = append(b.page.Items, b.item)
+	}
+	b.found++
+
+	b.page.After = cand.addr.Key
+	b.page.AfterPrefix = cand.prefix != nil
+	b.page.AfterSub = nil
+	if cand.prefix != nil {
+		b.page.After = cand.prefix
+	} else if b.l.o.Kind == KindUpload {
+		b.page.AfterSub = slices.Clone(cand.addr.Upload[:])
+	}
+}
+
+// planRequest sets the number of names to request next. Once most keys have turned out to be
+// deleted, it also makes the drives omit those.
+func (b *pageBuilder) planRequest() {
+	l := b.l
+	merged := b.merger.merged
+	estimate := missing(b.limit+1-b.found, b.need, merged-b.mergedBefore, b.found-b.foundBefore)
+	b.mergedBefore = merged
+	b.foundBefore = b.found
+
+	mostlyDeleted := merged-b.found >= max(minDeleted, b.found)
+	if l.o.SkipDeleted && !b.sparse && mostlyDeleted {
+		b.sparse = true
+		l.omit = true
+		b.merger.quorum = func(key []byte) int { return l.group(key).Quorum.R }
+	}
+	if b.sparse {
+		estimate = max(estimate, b.need) // The estimate does not include omitted keys.
+		b.sparseRequested += estimate
+	}
+	b.need = estimate
+}
+
+// mayEndEarly reports whether the page has skipped so many deleted keys that it may be returned
+// before it is full. The client must have received an item to continue from.
+func (b *pageBuilder) mayEndEarly() bool {
+	hasItems := b.found > 0 || b.l.full
+	return hasItems && b.sparseRequested > max(minSkipBudget, skipBudgetPerItem*b.limit)
+}
+
 // stopOmitting makes the drives send deleted keys again for the rest of the listing. If a drive has
 // missed many deletions, merging all rows is cheaper than one read for each of its stale rows.
 func (l *listing) stopOmitting(ctx context.Context, m *merger, need int) error {
-	l.omit, m.quorum = false, nil
+	l.omit = false
+	m.quorum = nil
 	return l.restart(ctx, m, need)
 }
 
@@ -183,34 +269,46 @@ func (l *listing) restart(ctx context.Context, m *merger, need int) error {
 // missing estimates how many more names (keys or common prefixes) must be merged to fill the page.
 // It assumes that the proportion of deleted names stays the same. The parameters are:
 //
-//   - lacks: the number of items that the page still needs
-//   - need: the number of names that the last request asked for
+//   - itemsNeeded: the number of items that the page still needs
+//   - requested: the number of names in the last request
 //   - merged: the number of names merged since that request
 //   - items: the number of live items that those names produced
-func missing(lacks, need, merged, items int) int {
+func missing(itemsNeeded, requested, merged, items int) int {
 	if items == 0 {
-		return min(max(lacks, 4*need), maxPage)
+		return min(max(itemsNeeded, 4*requested), maxPage)
 	}
-	return min(max(lacks*merged/items, lacks), maxPage)
-}
-
-func item(c *candidate) ScanItem {
-	return ScanItem{Address: c.addr, Prefix: c.prefix, State: &c.row.State, Version: c.row.State.Current, Latest: true}
+	return min(max(itemsNeeded*merged/items, itemsNeeded), maxPage)
 }
 
 // request builds the request for the entries that follow the given entry. If that entry is nil, the
 // request starts at the beginning of the listing.
 func (l *listing) request(after *ScanEntry) ScanRequest {
 	o := &l.o
-	m := ScanRequest{Kind: o.Kind, Bucket: o.Bucket, Prefix: o.Prefix, After: o.After, AfterPrefix: o.AfterPrefix,
-		AfterSub: o.AfterSub, Delimiter: o.Delimiter, Upload: o.Upload, From: o.From}
-	m.BucketEpoch, m.Fenced, m.OmitDeleted = o.BucketEpoch, o.Fenced, l.omit
+	m := ScanRequest{
+		Header:      Header{BucketEpoch: o.BucketEpoch},
+		Kind:        o.Kind,
+		Bucket:      o.Bucket,
+		Prefix:      o.Prefix,
+		After:       o.After,
+		AfterPrefix: o.AfterPrefix,
+		AfterSub:    o.AfterSub,
+		Delimiter:   o.Delimiter,
+		Upload:      o.Upload,
+		From:        o.From,
+		Fenced:      o.Fenced,
+		OmitDeleted: l.omit,
+	}
 	if after == nil {
 		return m
 	}
-	m.After, m.AfterPrefix, m.AfterSub, m.From = after.Address.Key, false, nil, after.Address.Part+1
+
+	m.After = after.Address.Key
+	m.AfterPrefix = false
+	m.AfterSub = nil
+	m.From = after.Address.Part + 1
 	if after.Prefix != nil {
-		m.After, m.AfterPrefix = after.Prefix, true
+		m.After = after.Prefix
+		m.AfterPrefix = true
 	} else if o.Kind == KindUpload {
 		m.AfterSub = slices.Clone(after.Address.Upload[:])
 	}
@@ -242,7 +340,7 @@ func (c *Client) sharesOf(l *placement.Layout) *shares {
 	if s := c.shares.Load(); s != nil && s.layout == l {
 		return s
 	}
-	s := &shares{l, make(map[uint16]int, len(l.Drives()))}
+	s := &shares{layout: l, members: make(map[uint16]int, len(l.Drives()))}
 	for p := range l.Partitions() {
 		for _, d := range l.Group(p).Drives {
 			s.members[d]++
@@ -299,7 +397,8 @@ func (l *listing) planScans(drives []uint16, after *ScanEntry, need int) []drive
 	list := l.groupByNode(drives)
 	for i := range list {
 		q := &list[i]
-		q.after, q.limit = after, enough(l.share(q.drives()...)*float64(need), need)
+		q.after = after
+		q.limit = enough(l.share(q.drives()...)*float64(need), need)
 	}
 	return list
 }
@@ -309,7 +408,7 @@ func (l *listing) planScans(drives []uint16, after *ScanEntry, need int) []drive
 // still to be merged. Each drive continues from its last entry. Its share is estimated from its
 // contribution so far.
 func (l *listing) fetchMore(ctx context.Context, m *merger, need int) error {
-	var ask []driveScan
+	var scans []driveScan
 	for i := range m.sources {
 		s := &m.sources[i]
 		q := driveScan{drive: s.drive, group: s.group, after: s.end}
@@ -317,70 +416,82 @@ func (l *listing) fetchMore(ctx context.Context, m *merger, need int) error {
 		if l.omit { // Omitted rows were not counted.
 			mean = l.share(q.drives()...) * float64(need)
 		}
-		if have := len(s.entries); s.more && (have == 0 || float64(have) < mean) {
-			q.limit = max(enough(mean, need)-have, 1)
-			ask = append(ask, q)
+		buffered := len(s.entries)
+		if s.more && (buffered == 0 || float64(buffered) < mean) {
+			q.limit = max(enough(mean, need)-buffered, 1)
+			scans = append(scans, q)
 		}
 	}
-	return l.gather(ctx, m, ask, need)
+	return l.gather(ctx, m, scans, need)
 }
 
 // gather sends the requests and adds the replies to m. If drives fail, it queries substitute
 // drives. The argument need is the total number of keys and common prefixes wanted, and determines
 // how much to request from a substitute. The error is Stale if the layout is out of date or a
 // partition is between two epochs.
-func (l *listing) gather(ctx context.Context, m *merger, ask []driveScan, need int) error {
-	for len(ask) > 0 {
-		replies := l.askAll(ctx, ask, need)
+func (l *listing) gather(ctx context.Context, m *merger, scans []driveScan, need int) error {
+	for len(scans) > 0 {
+		replies := l.askAll(ctx, scans, need)
 		if ctx.Err() != nil {
 			return errs.Wrap("metadata.Scan", ctx.Err())
 		}
-		var failed []uint16
-		for i, r := range replies {
-			switch q := &ask[i]; {
-			case r == nil:
-				failed = append(failed, q.drives()...)
-				m.drop(q.drive)
-			case l.outdated(q, r):
-				return errs.E("metadata.Scan", errs.Stale, "cannot continue the listing: this node and the drives have different versions of the layout")
-			case r.Page.Truncated && len(r.Page.Entries) == 0: // continuing would loop forever
-				return errs.E("metadata.Scan", errs.Unavailable, "cannot continue the listing: a drive returned an empty page but reported more entries")
-			case q.group == nil:
-				m.add(q.drive, &r.Page)
-			default:
-				m.addGroup(q.group, r)
-				missing := q.group.update(r)
-				if failed = append(failed, missing...); len(missing) > 0 && l.fallback == nil {
-					cover := l.cover
-					l.fallback = &cover
-				}
-			}
+		failed, err := l.addReplies(m, scans, replies)
+		if err != nil || len(failed) == 0 {
+			return err
 		}
-		if len(failed) == 0 {
-			return nil
-		}
-		next, added, err := l.cover.Extend(l.c.Rand(), failed...)
+
+		next, substitutes, err := l.cover.Extend(l.c.Rand(), failed...)
 		if err != nil && l.fallback != nil {
-			l.cover, l.fallback, l.byNode = *l.fallback, nil, false
+			l.cover = *l.fallback
+			l.fallback = nil
+			l.byNode = false
 			return l.restart(ctx, m, need)
 		}
 		if err != nil {
 			return err
 		}
 		l.cover = next
-		ask = l.planScans(added, m.last, need)
+		scans = l.planScans(substitutes, m.last, need)
 	}
 	return nil
 }
 
+// addReplies adds the reply to each scan to m, and returns the drives that have not responded.
+func (l *listing) addReplies(m *merger, scans []driveScan, replies []*record.NodeScanReply) (failed []uint16, err error) {
+	const op = "metadata.Scan"
+	for i, r := range replies {
+		q := &scans[i]
+		switch {
+		case r == nil:
+			failed = append(failed, q.drives()...)
+			m.drop(q.drive)
+		case l.outdated(q, r):
+			return nil, errs.E(op, errs.Stale, "cannot continue the listing: this node and the drives have different versions of the layout")
+		case r.Page.Truncated && len(r.Page.Entries) == 0: // Continuing would loop forever.
+			return nil, errs.E(op, errs.Unavailable, "cannot continue the listing: a drive returned an empty page but reported more entries")
+		case q.group == nil:
+			m.add(q.drive, &r.Page)
+		default:
+			m.addGroup(q.group, r)
+			leftOut := q.group.update(r)
+			failed = append(failed, leftOut...)
+			if len(leftOut) > 0 && l.fallback == nil {
+				cover := l.cover
+				l.fallback = &cover
+			}
+		}
+	}
+	return failed, nil
+}
+
 // outdated reports whether the reply to q shows that the listing's layout is out of date.
 func (l *listing) outdated(q *driveScan, r *record.NodeScanReply) bool {
-	lay := l.cover.Layout()
+	layout := l.cover.Layout()
 	group := func(partition uint32) (placement.Group, bool) {
-		if partition >= lay.Partitions() {
+		if partition >= layout.Partitions() {
 			return placement.Group{}, false
 		}
-		return lay.Group(partition), true
+		return layout.Group(partition), true
 	}
 	if q.group == nil {
 		return epochEnded(r.Page.Over, q.drive, group)
@@ -419,10 +530,12 @@ func (l *listing) ask(ctx context.Context, q *driveScan, need int) (*record.Node
 	call, cancel := context.WithTimeout(ctx, l.c.CallTimeout)
 	defer cancel()
 	req := l.request(q.after)
-	req.Drive, req.Limit = q.drive, q.limit
+	req.Drive = q.drive
+	req.Limit = q.limit
 	if q.group != nil {
 		return l.askGroup(call, q.group, &req, need)
 	}
+
 	rep, ok := l.c.Replicas.Replica(q.drive)
 	if !ok {
 		return nil, errGone
@@ -435,7 +548,7 @@ func (l *listing) ask(ctx context.Context, q *driveScan, need int) (*record.Node
 }
 
 // confirm resolves undecided candidates, a few at a time. For each common prefix, it looks for a
-// witness: a live key under the prefix, which proves that the prefix must be listed.
+// live key under the prefix, which proves that the prefix must be listed.
 func (l *listing) confirm(ctx context.Context, list []candidate) error {
 	sure := func(c *candidate) bool {
 		return c.row != nil && c.chosen && (c.prefix == nil || l.live(&c.row.State))
@@ -446,6 +559,7 @@ func (l *listing) confirm(ctx context.Context, list []candidate) error {
 	if len(list) == 0 {
 		return nil
 	}
+
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxResolve)
 	failures := make([]error, len(list))
@@ -477,26 +591,37 @@ func (l *listing) settle(ctx context.Context, cand *candidate) error {
 			return err
 		}
 	}
-	if cand.prefix == nil || cand.row != nil && l.live(&cand.row.State) {
+	isLive := cand.row != nil && l.live(&cand.row.State)
+	if cand.prefix == nil || isLive {
 		return nil
 	}
+
 	// The key that the drives reported under this prefix is deleted, so search the rest of the
 	// prefix for a live key.
 	rest := *l
-	rest.o.Prefix, rest.o.Delimiter = cand.prefix, nil
-	rest.o.After, rest.o.AfterPrefix, rest.o.AfterSub = cand.addr.Key, false, nil
+	rest.o.Prefix = cand.prefix
+	rest.o.Delimiter = nil
+	rest.o.After = cand.addr.Key
+	rest.o.AfterPrefix = false
+	rest.o.AfterSub = nil
 	if l.o.Kind == KindUpload {
 		rest.o.AfterSub = cand.addr.Upload[:]
 	}
-	rest.o.Limit, rest.o.Each = 1, nil
-	rest.omit, rest.witness = false, true
+	rest.o.Limit = 1
+	rest.o.Each = nil
+	rest.omit = false
+	rest.witness = true
+
 	page, err := rest.page(ctx)
 	if err != nil {
 		return err
 	}
-	cand.row, cand.unknown = nil, page.Truncated
+
+	cand.row = nil
+	cand.unknown = page.Truncated
 	if len(page.Items) > 0 {
-		cand.addr, cand.row = page.Items[0].Address, &Row{State: *page.Items[0].State}
+		cand.addr = page.Items[0].Address
+		cand.row = &Row{State: *page.Items[0].State}
 	}
 	return nil
 }
@@ -507,7 +632,8 @@ func (l *listing) read(ctx context.Context, cand *candidate) error {
 	if err != nil {
 		return err
 	}
-	cand.row, cand.chosen = nil, true
+	cand.row = nil
+	cand.chosen = true
 	if v.State != nil {
 		row := slim(&Row{Ballot: v.Ballot, State: *v.State})
 		cand.row = &row

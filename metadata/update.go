@@ -37,11 +37,13 @@ func (c *Client) Update(ctx context.Context, g placement.Group, a Address, op Op
 		return nil, err
 	}
 	defer c.work.Done()
+
 	unlock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
+
 	p := c.newWriter(g.Quorum, a.Kind, &op)
 	c.propose(ctx, &g, &a, p, op.BucketEpoch)
 	return c.result(p)
@@ -68,7 +70,9 @@ func (c *Client) result(p *proposer) (*View, error) {
 // Orphan runs the consensus round of orphan collection for the data id, which appears to be
 // unreferenced. If the result free is true, no record references the data. The caller may then
 // delete its shards by passing the returned guard ballot to MayDelete.
-func (c *Client) Orphan(ctx context.Context, g placement.Group, a Address, id erasure.DataID, bucketEpoch uint64) (guard Ballot, free bool, err error) {
+func (c *Client) Orphan(
+	ctx context.Context, g placement.Group, a Address, id erasure.DataID, bucketEpoch uint64,
+) (guard Ballot, free bool, err error) {
 	if err := a.Check(); err != nil {
 		return Ballot{}, false, err
 	}
@@ -76,11 +80,13 @@ func (c *Client) Orphan(ctx context.Context, g placement.Group, a Address, id er
 		return Ballot{}, false, err
 	}
 	defer c.work.Done()
+
 	unlock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {
 		return Ballot{}, false, err
 	}
 	defer unlock()
+
 	p := newProposer(g.Quorum, a.Kind, nil, mutations{})
 	p.orphan = id
 	c.propose(ctx, &g, &a, p, bucketEpoch)
@@ -93,7 +99,8 @@ func (c *Client) Orphan(ctx context.Context, g placement.Group, a Address, id er
 // propose runs p to completion. The caller holds the key's lock.
 func (c *Client) propose(ctx context.Context, g *placement.Group, a *Address, p *proposer, bucketEpoch uint64) {
 	if len(g.Drives) != g.Quorum.N || g.Quorum.W > g.Quorum.N {
-		p.abortWith(errs.E("metadata.Update", errs.Internal, "internal error: the partition's drive count does not match its quorum settings"))
+		p.abortWith(errs.E("metadata.Update", errs.Internal,
+			"internal error: the partition's drive count does not match its quorum settings"))
 		return
 	}
 	var took time.Duration // duration of the last round
@@ -106,24 +113,33 @@ func (c *Client) propose(ctx context.Context, g *placement.Group, a *Address, p 
 			p.abortWith(ctx.Err())
 			return
 		}
+
 		p.begin(c.ballot(p.seen))
-		r := &round{c: c, g: g, a: a, p: p, bucketEpoch: bucketEpoch, events: make(chan event, 3*g.Quorum.N)}
-		begun := time.Now()
+		r := &round{
+			c:           c,
+			g:           g,
+			a:           a,
+			p:           p,
+			bucketEpoch: bucketEpoch,
+			events:      make(chan event, 3*g.Quorum.N), // a Prepare and two Accepts per member
+		}
+		start := time.Now()
 		r.run(ctx)
 		if p.phase == phaseDone {
 			return
 		}
-		took = time.Since(begun)
+		took = time.Since(start)
 	}
 }
 
 // pause waits for a random time. The upper limit doubles with each attempt, up to about half a
 // second. If rounds are slow, the limit can grow to two seconds. Competing writers avoid each other
-// only if they wait longer than a round takes.
+// only if they wait longer than a round takes. It returns false if ctx is done first.
 func (c *Client) pause(ctx context.Context, try int, took time.Duration) bool {
-	idle := retry.Backoff{First: time.Millisecond, Max: 512 * time.Millisecond}
-	busy := retry.Backoff{First: took, Max: min(8*took, 2*time.Second)}
-	return retry.Sleep(ctx, time.Duration(c.Rand()%uint64(max(idle.Delay(try), busy.Delay(try)))))
+	byAttempt := retry.Backoff{First: time.Millisecond, Max: 512 * time.Millisecond}
+	byDuration := retry.Backoff{First: took, Max: min(8*took, 2*time.Second)}
+	limit := max(byAttempt.Delay(try), byDuration.Delay(try))
+	return retry.Sleep(ctx, time.Duration(c.Rand()%uint64(limit)))
 }
 
 // round holds the state of one attempt at an operation, under a single ballot.
@@ -134,11 +150,11 @@ type round struct {
 	p           *proposer
 	bucketEpoch uint64
 
-	events  chan event // buffered for all calls of the round
-	waiting int        // events still to come
-	calls   context.Context
-	tried   []bool // by member index: the member was sent the state with all version rows
-	many    bool   // the state has more than one page of version rows
+	events  chan event      // buffered for all calls of the round
+	waiting int             // events still to come
+	calls   context.Context // the context of the calls to the drives
+	tried   []bool          // by member index: the member was sent the state with all version rows
+	many    bool            // the state has more than one page of version rows
 
 	queued []*pending // queued decisions, by member index
 }
@@ -152,6 +168,8 @@ type event struct {
 	phase   phase
 }
 
+// run performs the I/O of the round. It reports each reply and timeout to the proposer, and carries
+// out the step that the proposer returns.
 func (r *round) run(ctx context.Context) {
 	p := r.p
 	// The calls outlive the caller's context, because slow drives are awaited in the background.
@@ -159,6 +177,7 @@ func (r *round) run(ctx context.Context) {
 	r.calls = calls
 	timer := time.NewTimer(r.timeout(phasePrepare))
 	defer timer.Stop()
+
 	r.each(ctx, phasePrepare)
 	next := stepWait
 	for next != stepDone && next != stepRetry {
@@ -175,6 +194,8 @@ func (r *round) run(ctx context.Context) {
 			p.abortWith(ctx.Err())
 			next = stepDone
 		}
+
+		// One step can lead to the next, so these are not alternatives.
 		if next == stepPin {
 			next = p.pinned(p.op.Pin(ctx, p.ballot))
 		}
@@ -193,6 +214,7 @@ func (r *round) run(ctx context.Context) {
 			next = p.retry()
 		}
 	}
+
 	if !p.chosen {
 		cancel()
 		return
@@ -200,6 +222,7 @@ func (r *round) run(ctx context.Context) {
 	r.settle(cancel)
 }
 
+// timeout returns the time limit of a phase. A Prepare that syncs shard files gets more time.
 func (r *round) timeout(ph phase) time.Duration {
 	if ph == phasePrepare && r.p.op != nil {
 		for _, s := range r.p.op.Persist {
@@ -236,6 +259,7 @@ func (r *round) sendAccept(pos int, m *AcceptRequest) {
 	r.call(&roundCall{accept: m, e: event{pos: pos, phase: phaseAccept}})
 }
 
+// call starts a call to one drive. Its result arrives in r.events, even if the drive is offline.
 func (r *round) call(c *roundCall) {
 	r.waiting++
 	c.events = r.events
@@ -256,6 +280,9 @@ func (r *round) catchUp(ctx context.Context) step {
 	if r.tried == nil {
 		r.tried = make([]bool, len(p.acks))
 	}
+
+	// A round that proposes an existing state again has no inline copy of its own to send.
+	needsCopy := p.identity && p.state.WithBody
 	var full []Version
 	var body []byte
 	loaded := false
@@ -264,29 +291,29 @@ func (r *round) catchUp(ctx context.Context) step {
 			continue
 		}
 		r.tried[pos] = true
+
 		if !loaded {
-			loaded = true
 			var err error
-			if full, body, err = r.c.fullState(ctx, r.g, r.a, p.state, p.acks, p.identity && p.state.WithBody); err != nil {
-				r.c.Logger.Debug("failed to read the full metadata record, which is needed to update drives that missed writes", "err", err)
-				full, loaded = nil, false
-				failed := p.catchUpFailed
-				if errs.Is(err, errs.Stale) {
-					failed = p.catchUpPreempted
-				}
-				if next := failed(pos); p.phase != phaseAccept {
+			full, body, err = r.c.fullState(ctx, r.g, r.a, p.state, p.acks, needsCopy)
+			if err != nil {
+				next := r.reportLoadError(pos, err)
+				if p.phase != phaseAccept {
 					return next
 				}
 				continue
 			}
+			loaded = true
 			r.many = len(full) > maxPage
 		}
+
 		m := p.proposal(r.c.header(ctx, r.g, pos, r.bucketEpoch), r.a, pos)
-		m.Whole, m.Full = true, full
-		if p.identity && p.state.WithBody {
-			if m.Body = copyFor(r.g, p.state, body, pos); m.Body != nil && body == nil {
-				if next := p.catchUpFailed(pos); p.phase != phaseAccept {
-					// none of the drives that have the state stores an inline copy
+		m.Whole = true
+		m.Full = full
+		if needsCopy {
+			m.Body = copyFor(r.g, p.state, body, pos)
+			if m.Body != nil && body == nil { // None of the drives that have the state stores a copy.
+				next := p.catchUpFailed(pos)
+				if p.phase != phaseAccept {
 					return next
 				}
 				continue
@@ -297,40 +324,66 @@ func (r *round) catchUp(ctx context.Context) step {
 	return stepWait
 }
 
-// fullState reads all version rows of a state from one of the drives that have the state. If
+// reportLoadError reports to the proposer that the member at pos cannot be caught up, because
+// fullState has failed.
+func (r *round) reportLoadError(pos int, err error) step {
+	r.c.Logger.Debug("failed to read the full metadata record, which is needed to update drives that missed writes", "err", err)
+	if errs.Is(err, errs.Stale) {
+		return r.p.catchUpPreempted(pos)
+	}
+	return r.p.catchUpFailed(pos)
+}
+
+// fullState reads all version rows of a state from one of the members that hasState selects. If
 // withBody is true, it also reads the inline copy of the object data. The returned copy is nil if
-// none of those drives stores one.
-func (c *Client) fullState(ctx context.Context, g *placement.Group, a *Address, s *State, has []bool, withBody bool) (full []Version, body []byte, err error) {
+// none of those members stores one.
+func (c *Client) fullState(
+	ctx context.Context, g *placement.Group, a *Address, s *State, hasState []bool, withBody bool,
+) (full []Version, body []byte, err error) {
 	if s.Older > record.MaxVersions {
 		return nil, nil, record.TooManyVersions("metadata.fullState", a, s)
 	}
-	err = errs.E("metadata.fullState", errs.Unavailable, "no drive returned the object's older versions")
+
+	lastErr := errs.E("metadata.fullState", errs.Unavailable, "no drive returned the object's older versions")
 	found := false
-	for pos, ok := range has {
+	for pos, ok := range hasState {
 		if !ok {
 			continue
 		}
-		list, copied, e := c.allVersions(ctx, g, a, s, pos, withBody)
-		if e == nil && (copied != nil || !withBody) {
-			return list, copied, nil
+		versions, body, err := c.allVersions(ctx, g, a, s, pos, withBody)
+		switch {
+		case err != nil:
+			lastErr = err
+		case body != nil || !withBody:
+			return versions, body, nil
+		default: // Another member may still have the inline copy.
+			full = versions
+			found = true
 		}
-		if e == nil {
-			full, found = list, true
-		}
-		err = e
 	}
-	if found {
-		return full, nil, nil
+	if !found {
+		return nil, nil, lastErr
 	}
-	return nil, nil, err
+	return full, nil, nil
 }
 
-func (c *Client) allVersions(ctx context.Context, g *placement.Group, a *Address, s *State, pos int, withBody bool) (full []Version, body []byte, err error) {
+// allVersions is like fullState, but reads from the member with index pos. The error is Stale if
+// that member no longer has the state s.
+func (c *Client) allVersions(
+	ctx context.Context, g *placement.Group, a *Address, s *State, pos int, withBody bool,
+) (full []Version, body []byte, err error) {
 	rep, ok := c.Replicas.Replica(g.Drives[pos])
 	if !ok {
 		return nil, nil, errGone
 	}
-	m := &VersionsRequest{Header: c.header(ctx, g, pos, 0), Address: *a, Below: ^uint64(0), Limit: maxPage, Body: withBody}
+
+	m := &VersionsRequest{
+		Header:  c.header(ctx, g, pos, 0),
+		Address: *a,
+		Below:   ^uint64(0),
+		Limit:   maxPage,
+		Body:    withBody,
+	}
 	for {
 		call, cancel := context.WithTimeout(ctx, c.CallTimeout)
 		r, err := rep.Versions(call, m)
@@ -342,16 +395,20 @@ func (c *Client) allVersions(ctx context.Context, g *placement.Group, a *Address
 			return nil, nil, errs.E("metadata.allVersions", errs.Stale, "the record changed concurrently")
 		}
 		if m.Body {
-			if body = r.Body; body == nil && copyFor(g, s, nil, pos) != nil {
+			body = r.Body
+			shouldHaveCopy := copyFor(g, s, nil, pos) != nil
+			if body == nil && shouldHaveCopy {
 				return nil, nil, errs.E("metadata.allVersions", errs.NotFound, "the object data is not on this drive")
 			}
 		}
+
 		full = append(full, r.Versions...)
 		if !r.More || len(r.Versions) == 0 {
 			return full, body, nil
 		}
 		next := *m
-		next.Below, next.Body = r.Versions[len(r.Versions)-1].Seq, false
+		next.Below = r.Versions[len(r.Versions)-1].Seq
+		next.Body = false
 		m = &next
 	}
 }
@@ -368,6 +425,7 @@ func (r *round) announce() {
 	}
 }
 
+// queueDecision queues the notice that the state is chosen for the member with index pos.
 func (r *round) queueDecision(pos int) *pending {
 	h := Header{Drive: r.g.Drives[pos], Partition: r.g.Partition, Epoch: r.g.Epoch, BucketEpoch: r.bucketEpoch}
 	return r.c.decider(h.Drive).add(Decision{Header: h, Address: *r.a, Ballot: r.p.ballot})
@@ -396,18 +454,16 @@ func (r *round) settle(cancel context.CancelFunc) {
 		r.announce()
 		r.settled()
 	}
+
 	r.announce()
 	for r.waiting > 0 && len(r.events) > 0 {
 		r.take(<-r.events)
 	}
-	if r.waiting == 0 {
+	if r.waiting == 0 || !r.c.settling.tryAdd() {
 		finish()
 		return
 	}
-	if !r.c.settling.tryAdd() {
-		finish()
-		return
-	}
+
 	r.c.work.Go(func() {
 		defer r.c.settling.done()
 		timer := time.NewTimer(r.c.SettleAfter)

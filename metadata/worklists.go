@@ -26,7 +26,7 @@ import (
 type unsettledMark struct {
 	ballot    Ballot // ballot of the current row's Accept; zero if that Accept is settled
 	partition uint32
-	since     int64
+	since     int64           // time of that Accept, in Unix nanoseconds
 	inherited []inheritedMark // oldest first
 }
 
@@ -42,19 +42,26 @@ type inheritedMark struct {
 // receives between two batches of decisions.
 const maxInherited = 32
 
+// put adds the mark to b. If the mark has no entries left, it deletes the mark instead.
 func (u *unsettledMark) put(b *Batch, addr *Address) {
 	key := addressKey(nsUnsettled, addr)
 	if u.ballot.IsZero() && len(u.inherited) == 0 {
 		b.Delete(key)
 		return
 	}
-	v := record.PutBallot([]byte{rowFormat}, 1, u.ballot)
-	v = fields.AppendUint(v, 2, uint64(u.partition))
-	v = fields.AppendFixed(v, 3, uint64(u.since))
-	for _, i := range u.inherited {
-		v = fields.AppendMessage(v, 4, func(b []byte) []byte { return fields.AppendFixed(record.PutBallot(b, 1, i.ballot), 2, uint64(i.since)) })
+
+	value := record.PutBallot([]byte{rowFormat}, 1, u.ballot)
+	value = fields.AppendUint(value, 2, uint64(u.partition))
+	value = fields.AppendFixed(value, 3, uint64(u.since))
+	for _, entry := range u.inherited {
+		value = fields.AppendMessage(value, 4, entry.appendTo)
 	}
-	b.Set(key, withSum(key, v))
+	b.Set(key, withSum(key, value))
+}
+
+func (i *inheritedMark) appendTo(b []byte) []byte {
+	b = record.PutBallot(b, 1, i.ballot)
+	return fields.AppendFixed(b, 2, uint64(i.since))
 }
 
 func (i *inheritedMark) unmarshal(b []byte) error {
@@ -98,7 +105,9 @@ func (u *UnsettledRow) unmarshal(b []byte) error {
 	if err := m.unmarshal(b); err != nil {
 		return err
 	}
-	u.Ballot, u.Partition, u.Since = m.ballot, m.partition, m.since
+	u.Ballot = m.ballot
+	u.Partition = m.partition
+	u.Since = m.since
 	if len(m.inherited) > 0 {
 		u.Since = m.inherited[0].since
 	}
@@ -129,6 +138,7 @@ func (a *Acceptor) markOf(addr *Address) (*unsettledMark, error) {
 	if err != nil || value == nil {
 		return nil, err
 	}
+
 	u := new(unsettledMark)
 	b, err := openValue(key, value)
 	if err == nil {
@@ -149,9 +159,9 @@ func (a *Acceptor) inherit(addr *Address) ([]inheritedMark, error) {
 	}
 	list := u.inherited
 	if !u.ballot.IsZero() {
-		list = append(list, inheritedMark{u.ballot, u.since})
+		list = append(list, inheritedMark{ballot: u.ballot, since: u.since})
 	}
-	if len(list) > maxInherited {
+	if len(list) > maxInherited { // Combine the two oldest entries.
 		list[1] = inheritedMark{since: list[0].since}
 		list = list[1:]
 	}
@@ -174,6 +184,7 @@ func (a *Acceptor) settle(b *Batch, marks map[string]*unsettledMark, m *Decision
 	if u == nil {
 		return nil
 	}
+
 	n := len(u.inherited)
 	u.inherited = slices.DeleteFunc(u.inherited, func(i inheritedMark) bool { return i.ballot == m.Ballot })
 	if own {
@@ -188,12 +199,14 @@ func (a *Acceptor) settle(b *Batch, marks map[string]*unsettledMark, m *Decision
 // repairEntry is a repair row without its address.
 type repairEntry struct {
 	positions []uint8
-	asked     uint64
+	asked     uint64 // see RepairRow.Asked
 }
 
+// appendRepair returns the stored value of a repair row, without its checksum.
 func appendRepair(partition uint32, r repairEntry) []byte {
-	// older builds skip the last field, r.asked
-	return fields.AppendFixed(fields.AppendBytes(fields.AppendUint([]byte{rowFormat}, 1, uint64(partition)), 2, r.positions), fields.Optional, r.asked)
+	b := fields.AppendUint([]byte{rowFormat}, 1, uint64(partition))
+	b = fields.AppendBytes(b, 2, r.positions)
+	return fields.AppendFixed(b, fields.Optional, r.asked) // Older builds skip this field.
 }
 
 // askedBy derives RepairRow.Asked for a decision. The value differs for each ballot and for each
@@ -260,6 +273,7 @@ func (a *Acceptor) page(ns byte, after, upper []byte, limit int, f func(key, pay
 	if upper == nil {
 		upper = []byte{ns + 1}
 	}
+
 	it, err := a.kv.NewIter(lower, upper)
 	if err != nil {
 		return err
@@ -269,6 +283,7 @@ func (a *Acceptor) page(ns byte, after, upper []byte, limit int, f func(key, pay
 			err = e
 		}
 	}()
+
 	for ok := it.First(); ok && limit > 0; ok = it.Next() {
 		b, err := openValue(it.Key(), it.Value())
 		if err == nil {
@@ -311,6 +326,7 @@ func (a *Acceptor) Repairs(after *Address, limit int) (list []RepairRow, err err
 	return list, errs.Wrap("metadata.Repairs", err)
 }
 
+// repairOf reads the repair row with the given database key. It returns a zero entry if there is none.
 func (a *Acceptor) repairOf(key []byte) (repairEntry, error) {
 	value, err := a.kv.Get(key)
 	if err != nil || value == nil {
@@ -322,7 +338,7 @@ func (a *Acceptor) repairOf(key []byte) (repairEntry, error) {
 	}
 	var r RepairRow
 	err = r.unmarshal(b)
-	return repairEntry{r.Positions, r.Asked}, err
+	return repairEntry{positions: r.Positions, asked: r.Asked}, err
 }
 
 // AddRepair durably queues a repair.
@@ -343,7 +359,7 @@ func (a *Acceptor) addRepair(r RepairRow, sync bool) error {
 		r.Asked = NewAsked()
 	}
 	return a.editRepair("metadata.AddRepair", &r, sync, func(have repairEntry) repairEntry {
-		return repairEntry{union(have.positions, r.Positions), r.Asked}
+		return repairEntry{positions: union(have.positions, r.Positions), asked: r.Asked}
 	})
 }
 
@@ -359,6 +375,8 @@ func (a *Acceptor) ClearRepair(r RepairRow) error {
 	})
 }
 
+// editRepair replaces the repair row of r's register with the result of edit, or deletes the row if
+// no positions are left. If r.State is set, it does so only while the register is in that state.
 func (a *Acceptor) editRepair(op string, r *RepairRow, sync bool, edit func(repairEntry) repairEntry) error {
 	if err := r.Address.Check(); err != nil {
 		return err
@@ -367,12 +385,14 @@ func (a *Acceptor) editRepair(op string, r *RepairRow, sync bool, edit func(repa
 	st := a.stripeOf(&r.Address)
 	st.mu.Lock()
 	defer st.mu.Unlock()
+
 	if !r.State.IsZero() {
 		row, err := a.row(headKey(&r.Address))
 		if err != nil || row == nil || row.State.ID != r.State {
 			return errs.Wrap(op, err)
 		}
 	}
+
 	have, err := a.repairOf(key)
 	if err != nil {
 		return errs.Wrap(op, err)
@@ -408,6 +428,7 @@ func (a *Acceptor) ClearUnsettled(u UnsettledRow) error {
 	if err := u.Address.Check(); err != nil {
 		return err
 	}
+
 	head := headKey(&u.Address)
 	st := a.stripeOf(&u.Address)
 	st.mu.Lock()
@@ -416,6 +437,7 @@ func (a *Acceptor) ClearUnsettled(u UnsettledRow) error {
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
+
 	var b Batch
 	switch {
 	case !u.State.IsZero():
@@ -450,7 +472,7 @@ func (a *Acceptor) GarbageAfter(after *GarbageRow, before time.Time, limit int) 
 	}
 	upper := binary.BigEndian.AppendUint64([]byte{nsGarbage}, uint64(before.UnixNano()))
 	err = a.page(nsGarbage, from, upper, pageLimit(limit), func(key, b []byte) error {
-		if len(key) != 1+8+16 {
+		if len(key) != 1+8+16 { // namespace, time and data ID
 			return errs.E("metadata.Garbage", errs.Corrupt, "malformed key in the metadata database")
 		}
 		list = append(list, GarbageRow{At: int64(binary.BigEndian.Uint64(key[1:]))})
