@@ -27,7 +27,7 @@ type rereads struct {
 	mu sync.Mutex
 	// The entries are kept in two maps. When the young map is full, it replaces the old map.
 	young, old map[erasure.ShardID]reading
-	noted      int64 // noted is the total size of the files in r.young.
+	noted      int64 // total size of the files in young
 }
 
 // reading records how much of a file has been read.
@@ -47,7 +47,8 @@ const slowStreak = 32
 
 // observe records one read of n bytes that bypassed the page cache.
 func (r *rereads) observe(n int, took time.Duration) {
-	if took.Seconds()*(1<<20) <= slowRead.Seconds()*float64(n) {
+	isFast := took.Seconds()*(1<<20) <= slowRead.Seconds()*float64(n)
+	if isFast {
 		r.credit.Store(slowStreak)
 	} else if r.credit.Load() > 0 {
 		r.credit.Add(-1)
@@ -60,13 +61,15 @@ func (r *rereads) again(id erasure.ShardID) bool {
 	if r.budget <= 0 {
 		return false
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, ok := r.young[id]
 	if !ok {
 		e, ok = r.old[id]
 	}
-	return ok && e.slow && e.bytes >= e.size-e.size/8 // Readers skip the header and padding.
+	wasReadCompletely := e.bytes >= e.size-e.size/8 // Readers skip the header and padding.
+	return ok && e.slow && wasReadCompletely
 }
 
 // recordRead updates the entry of a shard file after a read. The arguments give the number of bytes
@@ -75,24 +78,28 @@ func (r *rereads) recordRead(id erasure.ShardID, read, size int64, cached bool) 
 	if r.budget <= 0 || read <= 0 {
 		return
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, ok := r.young[id]
 	if !ok {
-		size := max(size, minTrackedSize)
-		if r.noted+size > r.budget/2 {
-			r.old, r.young, r.noted = r.young, nil, 0
+		charge := max(size, minTrackedSize)
+		if r.noted+charge > r.budget/2 {
+			r.old = r.young
+			r.young = nil
+			r.noted = 0
 		}
 		if r.young == nil {
 			r.young = make(map[erasure.ShardID]reading)
 		}
-		r.noted += size
+		r.noted += charge
 		e = r.old[id]
 	}
+
 	if !cached {
 		e.slow = r.credit.Load() <= 0
 	}
-	r.young[id] = reading{min(e.bytes+read, size), size, e.slow}
+	r.young[id] = reading{bytes: min(e.bytes+read, size), size: size, slow: e.slow}
 }
 
 // minTrackedSize is the minimum number of bytes that a file counts against the budget, however

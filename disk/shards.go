@@ -65,9 +65,12 @@ func (d *Drive) lockShard(c shardChunk) *sync.Mutex {
 // shardLock returns the index of the lock for c. To hold several locks, acquire them in index
 // order.
 func (d *Drive) shardLock(c shardChunk) int {
-	return (int(le.Uint16(c.data[len(c.data)-2:])) + int(c.chunk%uint32(len(d.shardLocks)))) % len(d.shardLocks)
+	locks := len(d.shardLocks)
+	idSuffix := int(le.Uint16(c.data[len(c.data)-2:]))
+	return (idSuffix + int(c.chunk%uint32(locks))) % locks
 }
 
+// shardDir returns the directory of the data's shard files, which is named after the first byte of id.
 func (d *Drive) shardDir(id erasure.DataID) string {
 	return d.fs.PathJoin(d.path, shardsDir, id.String()[:2])
 }
@@ -81,6 +84,7 @@ func shardName(id erasure.ShardID) string {
 	return id.Data.String() + "." + strconv.FormatUint(uint64(id.Chunk), 10) + "." + strconv.Itoa(int(id.Index))
 }
 
+// parseShardName is the inverse of shardName. It accepts only the exact names that shardName returns.
 func parseShardName(s string) (id erasure.ShardID, ok bool) {
 	parts := strings.Split(s, ".")
 	if len(parts) != 3 {
@@ -108,9 +112,8 @@ func (d *Drive) row(c shardChunk) (*ShardRow, error) {
 }
 
 // CreateShard creates a shard file, or a buffer for a shard that will be packed, and reserves space
-// for it. It returns errs.Exists if the shard
-// already exists or is being written, errs.Full if free space is below the reserve, and errs.Drive
-// if the drive has failed.
+// for it. It returns errs.Exists if the shard already exists or is being written, errs.Full if free
+// space is below the reserve, and errs.Drive if the drive has failed.
 //
 // With spec.Replace, a conflicting writer is aborted if it is stale. Its file is removed in the
 // background, after which a retry succeeds. An active writer is kept, because the nodes that repair
@@ -120,12 +123,19 @@ func (d *Drive) CreateShard(ctx context.Context, spec ShardSpec) (ShardWriter, e
 	if spec.FileSize < 0 || spec.FileSize%erasure.Align != 0 {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("shard file size %d is not a multiple of the page size", spec.FileSize))
 	}
-	w := &shardWriter{d: d, spec: spec, touched: d.o.Now(), c: shardChunk{spec.ID.Data, spec.ID.Chunk}}
+
+	w := &shardWriter{
+		d:       d,
+		spec:    spec,
+		c:       shardChunk{spec.ID.Data, spec.ID.Chunk},
+		touched: d.o.Now(),
+	}
 	if spec.Replace {
-		if left := d.writer(w.c); left != nil && left.isStale() {
-			left.Abort()
+		if other := d.writer(w.c); other != nil && other.isStale() {
+			other.Abort()
 		}
 	}
+
 	err := run(ctx, d, op, func(context.Context) error { return d.create(w) })
 	if err != nil {
 		// If d.create is still running, it notices the abort and removes the file that it creates.
@@ -135,6 +145,7 @@ func (d *Drive) CreateShard(ctx context.Context, spec ShardSpec) (ShardWriter, e
 	return w, nil
 }
 
+// create reserves the space for w's shard, and then registers w.
 func (d *Drive) create(w *shardWriter) error {
 	if err := d.reserveSpace(w.spec.FileSize, true, spareForShard(w.spec.Recoded, w.spec.FileSize)); err != nil {
 		return err
@@ -164,6 +175,7 @@ func (d *Drive) register(w *shardWriter) error {
 	case writing:
 		return errs.E("disk.CreateShard", errs.Exists, "cannot create the shard: it is already being written")
 	}
+
 	err := d.createFile(w)
 	if err != nil {
 		d.forget(w)
@@ -171,6 +183,8 @@ func (d *Drive) register(w *shardWriter) error {
 	return err
 }
 
+// createFile gives w the place to write to: a buffer for a pack, a new file, or a replacement file
+// next to the existing shard. The caller must hold the shard's lock.
 func (d *Drive) createFile(w *shardWriter) error {
 	row, err := d.row(w.c)
 	if err != nil {
@@ -181,6 +195,7 @@ func (d *Drive) createFile(w *shardWriter) error {
 			return w.opened(buffer)
 		}
 	}
+
 	var file vfsx.Writer
 	w.path = d.shardPath(w.spec.ID)
 	if row == nil {
@@ -188,10 +203,13 @@ func (d *Drive) createFile(w *shardWriter) error {
 	}
 	// A file without a row is kept too, because it may have been acknowledged; see recoverFile.
 	if row != nil || errs.Is(err, errs.Exists) {
-		if !w.spec.Replace && (row != nil || d.location != "") {
+		// Without a metadata location, a missing row proves that the file was never acknowledged.
+		mayBeAcknowledged := row != nil || d.location != ""
+		if mayBeAcknowledged && !w.spec.Replace {
 			return errs.E("disk.CreateShard", errs.Exists, "shard already exists")
 		}
-		w.path, w.replacing = w.path+replacementSuffix, true
+		w.path += replacementSuffix
+		w.replacing = true
 		if err := d.removeFile(w.path); err != nil { // An earlier process may have left the file.
 			return err
 		}
@@ -200,6 +218,7 @@ func (d *Drive) createFile(w *shardWriter) error {
 	if err != nil {
 		return d.failed("create", w.path, err)
 	}
+
 	if file.Reserved() {
 		w.markAllocated()
 	}
@@ -216,6 +235,7 @@ func (d *Drive) forget(w *shardWriter) {
 	}
 }
 
+// writer returns the writer of c, or nil if no shard of c is being written.
 func (d *Drive) writer(c shardChunk) *shardWriter {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -248,8 +268,8 @@ type shardWriter struct {
 	file      vfsx.Writer // nil before it is opened and after it is closed
 	busy      bool        // busy is true while a Write or a sync is using w.file.
 	written   int64
-	touched   time.Time
-	err       error // first error; fails all later writes
+	touched   time.Time // when the writer was last used
+	err       error     // first error; fails all later writes
 	aborted   bool
 	persisted bool
 	// left is true once the drive is closed. The goroutine that is using w.file must then close it.
@@ -290,11 +310,13 @@ func (w *shardWriter) use() (vfsx.Writer, error) {
 	case w.err != nil:
 		return nil, w.err
 	case w.file == nil || w.busy || w.persisted:
-		return nil, errs.E("disk.ShardWriter", errs.Internal, "cannot use the shard writer: it is busy with another call or has already finished")
+		return nil, errs.E("disk.ShardWriter", errs.Internal,
+			"cannot use the shard writer: it is busy with another call or has already finished")
 	}
 	if err := w.d.faultError(); err != nil {
 		return nil, err
 	}
+
 	w.busy = true
 	w.touched = w.d.o.Now()
 	return w.file, nil
@@ -320,11 +342,12 @@ func (w *shardWriter) isStale() bool {
 	return !w.busy && (idle >= staleWriterAge || idle < 0)
 }
 
-// releaseFile releases the file after I/O. If the writer was aborted or the drive closed during the
-// I/O, it discards the file.
+// releaseFile releases the file after I/O that wrote n bytes and returned err. If the writer was
+// aborted or the drive closed during the I/O, it discards the file.
 func (w *shardWriter) releaseFile(n int64, err error) {
 	w.mu.Lock()
-	w.busy, w.touched = false, w.d.o.Now()
+	w.busy = false
+	w.touched = w.d.o.Now()
 	w.written += n
 	if w.err == nil {
 		w.err = err
@@ -350,16 +373,27 @@ func (w *shardWriter) WriteShared(ctx context.Context, p []byte, owner *bufpool.
 		return err
 	}
 	defer w.d.stats.writes.record(time.Now())
-	n := 0
-	if w.written+int64(len(p)) > w.spec.FileSize {
-		err = errs.E("disk.Write", errs.Invalid, "shard is longer than its declared size")
-	} else if buffer, ok := file.(*packBuffer); ok && buffer.share(p, owner) {
-		n = len(p)
-	} else if n, err = file.Write(p); err != nil {
-		err = w.d.failed("write", w.path, err)
-	}
+
+	n, err := w.writeTo(file, p, owner)
 	w.releaseFile(int64(n), err)
 	return err
+}
+
+// writeTo appends p to the file that use has returned. A pack buffer retains p instead of copying it
+// if it can.
+func (w *shardWriter) writeTo(file vfsx.Writer, p []byte, owner *bufpool.Buf) (int, error) {
+	if w.written+int64(len(p)) > w.spec.FileSize {
+		return 0, errs.E("disk.Write", errs.Invalid, "shard is longer than its declared size")
+	}
+	if buffer, ok := file.(*packBuffer); ok && buffer.share(p, owner) {
+		return len(p), nil
+	}
+
+	n, err := file.Write(p)
+	if err != nil {
+		return n, w.d.failed("write", w.path, err)
+	}
+	return n, nil
 }
 
 // Abort implements ShardWriter.
@@ -409,14 +443,16 @@ func (w *shardWriter) discard() {
 	w.file = nil
 	w.mu.Unlock()
 	if buffer, ok := file.(*packBuffer); ok {
-		_, file = buffer.Close(), nil
+		_ = buffer.Close() // This only releases memory.
+		file = nil
 	}
 	if file == nil {
 		w.d.forget(w)
 		return
 	}
+
 	removing := w.d.spawn(func() {
-		_ = file.Close() // an aborted file has nothing to lose
+		_ = file.Close() // An aborted file has nothing to lose.
 		// Another writer can use the name only after the file has been removed.
 		defer w.d.lockShard(w.c).Unlock()
 		_ = w.removeFile() // A failure quarantines the drive.
@@ -427,6 +463,7 @@ func (w *shardWriter) discard() {
 	}
 }
 
+// removeFile removes the writer's file, if it has one.
 func (w *shardWriter) removeFile() error {
 	if w.path == "" {
 		return nil
@@ -441,25 +478,35 @@ func (d *Drive) persistFile(w *shardWriter, addr metadata.Address) error {
 	if err != nil {
 		return err
 	}
+	return w.endPersist(file, d.commitShard(w, file, addr))
+}
+
+// commitShard syncs the complete file of w, or appends its buffer to a pack, and writes the row.
+func (d *Drive) commitShard(w *shardWriter, file vfsx.Writer, addr metadata.Address) error {
 	if buffer, ok := file.(*packBuffer); ok {
-		var job *appendJob
-		if job, err = newAppendJob(w, buffer, addr); err == nil {
-			d.packs.appends.do(job)
-			err = job.finish(d)
+		job, err := newAppendJob(w, buffer, addr)
+		if err != nil {
+			return err
 		}
-	} else if w.replacing {
-		err = d.commitReplacement(w, file, addr)
-	} else if err = d.syncShard(file, w.spec.ID); err == nil {
-		err = d.putRow(w.row(addr))
+		d.packs.appends.do(job)
+		return job.finish(d)
 	}
-	return w.endPersist(file, err)
+	if w.replacing {
+		return d.commitReplacement(w, file, addr)
+	}
+
+	if err := d.syncShard(file, w.spec.ID); err != nil {
+		return err
+	}
+	return d.putRow(w.row(addr))
 }
 
 // useComplete is like use, but fails unless the whole file has been written.
 func (w *shardWriter) useComplete() (vfsx.Writer, error) {
 	file, err := w.use()
 	if err == nil && w.written != w.spec.FileSize {
-		err = errs.E("disk.Persist", errs.NotFound, fmt.Sprintf("shard is incomplete: %d of %d bytes were written", w.written, w.spec.FileSize))
+		err = errs.E("disk.Persist", errs.NotFound,
+			fmt.Sprintf("shard is incomplete: %d of %d bytes were written", w.written, w.spec.FileSize))
 		w.releaseFile(0, nil)
 	}
 	return file, err
@@ -469,18 +516,22 @@ func (w *shardWriter) useComplete() (vfsx.Writer, error) {
 func (w *shardWriter) endPersist(file vfsx.Writer, err error) error {
 	w.mu.Lock()
 	if err == nil {
-		w.persisted, w.aborted = true, false // A concurrent Abort came too late.
+		w.persisted = true
+		w.aborted = false // A concurrent Abort came too late.
 	} else if w.err == nil {
 		w.err = err
 	}
 	w.busy = false
 	// Remove a failed replacement or buffer. That is safe, because no row refers to it.
-	w.aborted = w.aborted || err != nil && (w.replacing || w.path == "")
+	if err != nil && (w.replacing || w.path == "") {
+		w.aborted = true
+	}
 	aborted := w.aborted
 	if !aborted {
 		w.file = nil
 	}
 	w.mu.Unlock()
+
 	if aborted {
 		w.discard()
 		return err
@@ -506,6 +557,7 @@ func (d *Drive) putRow(r *ShardRow) (err error) {
 			return err
 		}
 	}
+
 	defer d.acceptor.Use()
 	b := new(metadata.Batch)
 	replaceRow(b, c, old, r)
@@ -526,7 +578,7 @@ func (s shardStore) Persist(_ context.Context, addr metadata.Address, m *metadat
 
 // PersistChunk implements metadata.Shards.
 func (s shardStore) PersistChunk(_ context.Context, id erasure.DataID, chunk uint32) error {
-	return s.d.persist(shardChunk{id, chunk}, nil, -1)
+	return s.d.persist(shardChunk{id, chunk}, nil, anyIndex)
 }
 
 // Have implements metadata.Shards.
@@ -553,8 +605,15 @@ func (s shardStore) Row(addr *metadata.Address, m *metadata.Persist) (metadata.O
 	if err != nil {
 		return metadata.Op{}, errs.Wrap("disk.Persist", err)
 	}
-	value := s.d.newInlineRow(*addr, m).appendBefore(make([]byte, 0, len(head)+len(addr.Key)+64))
-	return metadata.Op{Kind: metadata.OpSet, Key: shardKey(m.Data.ID, 0), Value: append(value, head...), Tail: payload}, nil
+
+	value := make([]byte, 0, len(head)+len(addr.Key)+64)
+	value = s.d.newInlineRow(*addr, m).appendBefore(value)
+	return metadata.Op{
+		Kind:  metadata.OpSet,
+		Key:   shardKey(m.Data.ID, 0),
+		Value: append(value, head...),
+		Tail:  payload,
+	}, nil
 }
 
 // Room implements metadata.Shards.
@@ -563,8 +622,11 @@ func (s shardStore) Room() error { return s.d.reserveSpace(0, false, noReserve) 
 // RowRoom implements metadata.Shards.
 func (s shardStore) RowRoom() error { return s.d.reserveSpace(0, false, half) }
 
-// persist makes the shard that is being written for c durable. An index of -1 matches any shard
-// index.
+// anyIndex makes persist accept a shard with any index.
+const anyIndex = -1
+
+// persist makes the shard that is being written for c durable, if it has the given shard index. If
+// addr is nil, the shard's row refers to the owner that the writer was created with.
 func (d *Drive) persist(c shardChunk, addr *metadata.Address, index int) error {
 	const op = "disk.Persist"
 	defer d.lockShard(c).Unlock()
@@ -575,15 +637,17 @@ func (d *Drive) persist(c shardChunk, addr *metadata.Address, index int) error {
 		switch row, err := d.row(c); {
 		case err != nil:
 			return err
-		case row != nil && index >= 0 && int(row.ID.Index) != index:
-			return errs.E(op, errs.NotFound, fmt.Sprintf("this drive has shard %d of the data, but shard %d was requested", row.ID.Index, index))
+		case row != nil && index != anyIndex && int(row.ID.Index) != index:
+			return errs.E(op, errs.NotFound,
+				fmt.Sprintf("this drive has shard %d of the data, but shard %d was requested", row.ID.Index, index))
 		case row != nil && !row.isRemnant():
 			return nil
 		}
 	}
-	if w == nil || index >= 0 && int(w.spec.ID.Index) != index {
+	if w == nil || index != anyIndex && int(w.spec.ID.Index) != index {
 		return errs.E(op, errs.NotFound, "shard not found on this drive")
 	}
+
 	if addr == nil {
 		a := OwnerAddress(w.spec.Owner)
 		addr = &a
@@ -596,10 +660,12 @@ func verifyInline(m *metadata.Persist) error {
 	return erasure.VerifyInline(m.Data.Profile, m.Data.ID, m.Data.Size, int(m.Index), m.Inline)
 }
 
+// persistInline verifies an inline shard, and stores it durably.
 func (d *Drive) persistInline(addr metadata.Address, m *metadata.Persist) error {
 	if err := verifyInline(m); err != nil {
 		return errs.Wrap("disk.Persist", err)
 	}
+
 	defer d.lockShard(shardChunk{m.Data.ID, 0}).Unlock()
 	row, err := d.inlineRow(addr, m)
 	if err != nil || row == nil {
@@ -622,15 +688,24 @@ func (d *Drive) inlineRow(addr metadata.Address, m *metadata.Persist) (*ShardRow
 			return nil, nil
 		}
 	}
-	if err := d.reserveSpace(int64(len(m.Inline)), false, spareForShard(m.Recoded, int64(len(m.Inline)))); err != nil {
+
+	size := int64(len(m.Inline))
+	if err := d.reserveSpace(size, false, spareForShard(m.Recoded, size)); err != nil {
 		return nil, err
 	}
 	return d.newInlineRow(addr, m), nil
 }
 
 func (d *Drive) newInlineRow(addr metadata.Address, m *metadata.Persist) *ShardRow {
-	return &ShardRow{ID: erasure.ShardID{Data: m.Data.ID, Index: m.Index}, Inline: m.Inline, Size: int64(len(m.Inline)),
-		Address: addr, Persisted: d.o.Now(), Profile: m.Data.Profile, BodySize: m.Data.Size}
+	return &ShardRow{
+		ID:        erasure.ShardID{Data: m.Data.ID, Index: m.Index},
+		Inline:    m.Inline,
+		Size:      int64(len(m.Inline)),
+		Address:   addr,
+		Persisted: d.o.Now(),
+		Profile:   m.Data.Profile,
+		BodySize:  m.Data.Size,
+	}
 }
 
 // OwnerAddress returns the address of the metadata record (register) that o refers to.
@@ -649,13 +724,17 @@ func OwnerAddress(o erasure.Owner) metadata.Address {
 // in the register protocol (the consensus protocol for metadata records). It is meant for repair,
 // which only writes values that the protocol has already chosen.
 func (d *Drive) PersistShard(ctx context.Context, addr metadata.Address, s *metadata.Persist) error {
-	return run(ctx, d, "disk.PersistShard", func(ctx context.Context) error { return shardStore{d}.Persist(ctx, addr, s) })
+	return run(ctx, d, "disk.PersistShard", func(ctx context.Context) error {
+		return shardStore{d}.Persist(ctx, addr, s)
+	})
 }
 
 // PersistChunk makes the shard of a chunk other than chunk 0 durable without pinning it. It is
 // meant for repair.
 func (d *Drive) PersistChunk(ctx context.Context, id erasure.DataID, chunk uint32) error {
-	return run(ctx, d, "disk.PersistChunk", func(ctx context.Context) error { return shardStore{d}.PersistChunk(ctx, id, chunk) })
+	return run(ctx, d, "disk.PersistChunk", func(ctx context.Context) error {
+		return shardStore{d}.PersistChunk(ctx, id, chunk)
+	})
 }
 
 // InlineShard returns the inline shard for a data ID, or errs.NotFound if there is none.
@@ -673,15 +752,18 @@ func (d *Drive) InlineShard(ctx context.Context, id erasure.DataID) ([]byte, err
 // error is errs.NotFound when the file is absent. Unreadable blocks read as damaged ones; see
 // badsectors.go.
 func (d *Drive) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
-	open, cached := d.files.Open, d.again.again(id)
+	open := d.files.Open
+	cached := d.again.again(id)
 	if cached {
 		open = d.files.OpenCached
 	}
+
 	src, err := d.openShard(ctx, id, open)
 	if err != nil {
 		return nil, err
 	}
-	src.noted, src.cached = &d.again, cached
+	src.noted = &d.again
+	src.cached = cached
 	return src, nil
 }
 
@@ -738,7 +820,7 @@ type shardSource struct {
 	name string
 	id   erasure.ShardID
 
-	noted  *rereads // If noted is not nil, Close reports the number of bytes read to it.
+	noted  *rereads // If not nil, it is notified of the duration and the size of the reads.
 	cached bool     // read through the page cache
 	read   atomic.Int64
 }
@@ -752,10 +834,12 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 	if err := s.d.faultError(); err != nil {
 		return 0, err
 	}
-	began := time.Now()
+
+	start := time.Now()
 	n, err := s.r.ReadAt(p, off)
 	s.read.Add(int64(n))
-	if took := s.d.stats.reads.record(began); s.noted != nil && !s.cached {
+	took := s.d.stats.reads.record(start)
+	if s.noted != nil && !s.cached {
 		s.noted.observe(n, took)
 	}
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -786,11 +870,13 @@ func (d *Drive) stat(id erasure.ShardID) (ShardStat, error) {
 	if row == nil || row.ID.Index != id.Index {
 		return ShardStat{}, errs.E(op, errs.NotFound, "no such shard")
 	}
+
 	st := ShardStat{Row: *row, Inline: row.Inline != nil}
 	st.Row.Inline = nil
 	if st.Inline {
 		return st, nil
 	}
+
 	name := d.shardPath(id)
 	if row.isPacked() {
 		name = d.packs.path(row.at.pack)
@@ -798,7 +884,8 @@ func (d *Drive) stat(id erasure.ShardID) (ShardStat, error) {
 	fi, err := d.statGuarded(name)
 	switch {
 	case vfsx.IsNotExist(err):
-		if now, err := d.row(shardChunk{id.Data, id.Chunk}); err == nil && now != nil && now.at != row.at {
+		current, err := d.row(shardChunk{id.Data, id.Chunk})
+		if err == nil && current != nil && current.at != row.at {
 			return d.stat(id) // A repair or a compaction has stored the shard elsewhere.
 		}
 		if row.isPacked() {
@@ -829,6 +916,7 @@ func (d *Drive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, thr
 	if err != nil {
 		return err
 	}
+
 	if st.Inline {
 		b, err := d.InlineShard(ctx, id.Data)
 		if err != nil {
@@ -837,17 +925,35 @@ func (d *Drive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, thr
 		return errs.Wrap(op, erasure.VerifyInline(st.Row.Profile, id.Data, st.Row.BodySize, index, b))
 	}
 	if st.Row.isPacked() {
-		if throttle != nil {
-			if err := throttle(ctx, int(st.Row.Size)); err != nil {
-				return err
-			}
-		}
-		job := &verifyJob{placed: st.Row.placed()}
-		if err := run(ctx, d, op, func(context.Context) error { d.packs.verify([]*verifyJob{job}); return nil }); err != nil || job.confirms(c) {
+		intact, err := d.verifyPacked(ctx, c, &st.Row, throttle)
+		if err != nil || intact {
 			return err
 		}
 	}
-	file, err := d.openShard(ctx, id, d.files.Open)
+	return d.verifyBlocks(ctx, c, index, throttle)
+}
+
+// verifyPacked checks a packed shard with a single read. If it cannot confirm that the shard is
+// intact, verifyBlocks determines what is wrong.
+func (d *Drive) verifyPacked(ctx context.Context, c erasure.Chunk, row *ShardRow, throttle func(context.Context, int) error) (bool, error) {
+	if throttle != nil {
+		if err := throttle(ctx, int(row.Size)); err != nil {
+			return false, err
+		}
+	}
+
+	job := &verifyJob{placed: row.placed()}
+	err := run(ctx, d, "disk.VerifyShard", func(context.Context) error {
+		d.packs.verify([]*verifyJob{job})
+		return nil
+	})
+	return err == nil && job.confirms(c), err
+}
+
+// verifyBlocks reads a shard from the disk, and verifies its header, its footer and every block.
+func (d *Drive) verifyBlocks(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
+	const op = "disk.VerifyShard"
+	file, err := d.openShard(ctx, c.Shard(index), d.files.Open)
 	if err != nil {
 		return err
 	}
@@ -856,12 +962,14 @@ func (d *Drive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, thr
 	if throttle != nil {
 		src = throttled{src, throttle}
 	}
+
 	if !c.Profile.Valid() {
 		h, err := erasure.ReadHeader(ctx, src)
 		if err != nil {
 			return errs.Wrap(op, err)
 		}
-		c.Profile, c.Size = h.Chunk.Profile, h.Chunk.Size
+		c.Profile = h.Chunk.Profile
+		c.Size = h.Chunk.Size
 	}
 	return errs.Wrap(op, erasure.VerifyShard(ctx, src, c, index, nil))
 }
@@ -892,6 +1000,7 @@ func (d *Drive) ShardRows(ctx context.Context, after erasure.DataID, chunk uint3
 		if err != nil {
 			return nil, err
 		}
+
 		var rows []ShardRow
 		for ok := it.First(); ok && len(rows) < limit && ctx.Err() == nil; ok = it.Next() {
 			id, n, ok := parseShardKey(it.Key())

@@ -10,8 +10,8 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-// download is the state of one call of WriteFlow. It plans the segments, and is the writer to which
-// they are emitted.
+// download is the state of one call of WriteFlow. It divides the range into segments, which are runs
+// of stripes that are read together. It is also the writer to which the segments are emitted.
 //
 // A write blocks for as long as the client does not read. If a segment takes too long, a timer
 // therefore sheds the download: it releases all buffers but the one that is being written. The
@@ -19,18 +19,18 @@ import (
 type download struct {
 	r         *ChunkReader
 	w         io.Writer
-	flow      *Flow // if nil, segments have a fixed size and are never shed
-	fetching  context.Context
-	sent, end int64 // offsets in the chunk: of the next byte to write, and of the end of the range
+	flow      *Flow           // if nil, segments have a fixed size and are never shed
+	fetching  context.Context // the context of the reads from the shards
+	sent, end int64           // offsets in the chunk: of the next byte to write, and of the end of the range
 	timer     *time.Timer
 
 	// mu guards the fields below. The timer's goroutine uses ahead and its segments only while writing
 	// is set, so the download's own goroutine needs no lock for them at other times.
 	mu       sync.Mutex
 	ahead    []*segment // started, oldest first
-	writing  bool
-	deadline time.Time // of the segment that is being emitted
-	kept     func()    // set by shed; releases the block that is being written
+	writing  bool       // A write to w is in progress.
+	deadline time.Time  // of the segment that is being emitted
+	kept     func()     // set by shed; releases the block that is being written
 }
 
 // errShed means that the download has released its segments, and must plan new ones.
@@ -41,19 +41,9 @@ func (d *download) run(ctx context.Context) error {
 	defer d.release()
 	for d.sent < d.end {
 		d.plan()
-		s, from, took := d.ahead[0], d.sent, time.Duration(0)
-		err := errDamaged
-		for err == errDamaged {
-			if err := s.collect(d.fetching); err != nil {
-				if ctx.Err() != nil {
-					return errs.Wrap("erasure.WriteRange", ctx.Err())
-				}
-				return err
-			}
-			began := time.Now()
-			err = d.emit(s, began)
-			took += time.Since(began)
-		}
+		s := d.ahead[0]
+		from := d.sent
+		took, err := d.send(ctx, s)
 		switch {
 		case err == nil:
 			s.finish()
@@ -61,8 +51,10 @@ func (d *download) run(ctx context.Context) error {
 		case !errors.Is(err, errShed):
 			return err
 		}
+
 		if d.flow != nil {
-			if d.flow.observe(d.sent-from, took); d.flow.Fast() && d.end-d.sent > startBytes {
+			d.flow.observe(d.sent-from, took)
+			if d.flow.Fast() && d.end-d.sent > startBytes {
 				d.flow.lease.WidenSocket()
 			}
 		}
@@ -70,15 +62,36 @@ func (d *download) run(ctx context.Context) error {
 	return nil
 }
 
+// send waits for the blocks of s and writes them. If a block turns out to be damaged, it reads other
+// shards and continues. The result took is the time spent on writing. ctx is the caller's context.
+func (d *download) send(ctx context.Context, s *segment) (took time.Duration, err error) {
+	err = errDamaged
+	for err == errDamaged {
+		if err := s.collect(d.fetching); err != nil {
+			if ctx.Err() != nil {
+				return 0, errs.Wrap("erasure.WriteRange", ctx.Err())
+			}
+			return 0, err
+		}
+		start := time.Now()
+		err = d.emit(s, start)
+		took += time.Since(start)
+	}
+	return took, err
+}
+
 // plan starts the next segment if there is none, and more to read ahead.
 func (d *download) plan() {
 	for len(d.ahead) <= max(d.r.o.ReadAhead, 0) {
 		off := d.sent
 		if n := len(d.ahead); n > 0 {
-			if off = d.ahead[n-1].to; off == d.end || d.ahead[n-1].single {
+			last := d.ahead[n-1]
+			off = last.to
+			if off == d.end || last.single {
 				return
 			}
 		}
+
 		s := d.largestSegment(off)
 		if s == nil && len(d.ahead) > 0 {
 			return
@@ -100,20 +113,29 @@ func (d *download) largestSegment(off int64) *segment {
 	}
 	for stripes := d.flow.stripes(r.g); stripes > 0; stripes /= 2 {
 		s := r.segmentAt(off, d.end, stripes)
-		if n := int64(r.g.n * r.g.span(s.a, s.b)); d.flow.meter.Take(n) {
-			s.flow, s.charged = d.flow, n
+		memory := int64(r.g.n * r.g.span(s.a, s.b))
+		if d.flow.meter.Take(memory) {
+			s.flow = d.flow
+			s.charged = memory
 			return s
 		}
 	}
 	return nil
 }
 
-// singleBlock returns a segment for the rest of the block at off.
+// singleBlock returns a segment for the rest of the block at off. Its memory is charged even if the
+// budget is exhausted.
 func (d *download) singleBlock(off int64) *segment {
-	g, block := d.r.g, d.r.blockAt(off)
-	t, j := block/g.k, block%g.k
-	s := d.r.segmentAt(off, min(d.end, g.bodyOff(t, j)+int64(g.content(t, j))), 1)
-	s.flow, s.charged, s.single = d.flow, int64(g.span(t, t+1)), true
+	g := d.r.g
+	block := d.r.blockAt(off)
+	stripe := block / g.k
+	shard := block % g.k
+	blockEnd := g.bodyOff(stripe, shard) + int64(g.content(stripe, shard))
+
+	s := d.r.segmentAt(off, min(d.end, blockEnd), 1)
+	s.flow = d.flow
+	s.charged = int64(g.span(stripe, stripe+1))
+	s.single = true
 	d.flow.meter.Force(s.charged)
 	return s
 }
@@ -123,6 +145,7 @@ func (d *download) emit(s *segment, now time.Time) error {
 	if d.flow == nil || s.single {
 		return s.emit(d)
 	}
+
 	d.mu.Lock()
 	d.deadline = now.Add(2 * stepTime)
 	d.mu.Unlock()
@@ -143,9 +166,11 @@ func (d *download) Write(p []byte) (n int, err error) {
 		d.sent += int64(n)
 		return n, err
 	}
+
 	d.mu.Lock()
+	d.writing = true
 	// A single block may have been decoded from a whole stripe, which must not wait for the client.
-	if d.writing = true; d.ahead[0].single || d.overdue() {
+	if d.ahead[0].single || d.overdue() {
 		d.shed()
 	}
 	d.mu.Unlock()
@@ -154,18 +179,20 @@ func (d *download) Write(p []byte) (n int, err error) {
 	d.sent += int64(n)
 
 	d.mu.Lock()
-	kept := d.kept
-	d.writing, d.kept = false, nil
+	releaseBlock := d.kept
+	d.writing = false
+	d.kept = nil
 	d.mu.Unlock()
-	if kept != nil {
-		if kept(); err == nil && n == len(p) {
+	if releaseBlock != nil {
+		releaseBlock()
+		if err == nil && n == len(p) {
 			err = errShed
 		}
 	}
 	return n, err
 }
 
-// expire runs on the timer's goroutine.
+// expire sheds the download if it is blocked in an overdue write. It runs on the timer's goroutine.
 func (d *download) expire() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -184,6 +211,7 @@ func (d *download) shed() {
 	d.release()
 }
 
+// release finishes all started segments, which frees their buffers.
 func (d *download) release() {
 	for _, s := range d.ahead {
 		s.finish()
@@ -195,19 +223,24 @@ func (d *download) release() {
 // releases it. The charge for its buffer goes with it.
 func (s *segment) keepEmitting() func() {
 	var release func()
-	t, j := s.emitting/s.r.g.k, s.emitting%s.r.g.k
-	size, buf := BlockSize, s.decoded
-	if hit, ok := s.hits[s.emitting]; ok {
+	size := BlockSize
+	if hit, ok := s.hits[s.emitting]; ok { // The block is in the cache.
 		delete(s.hits, s.emitting)
 		release = hit.release
 	} else {
-		if s.asRead[(t-s.a)*s.r.g.n+j] {
-			buf = s.tries[j].buf
+		stripe := s.emitting / s.r.g.k
+		shard := s.emitting % s.r.g.k
+		buf := s.decoded
+		if s.asRead[(stripe-s.a)*s.r.g.n+shard] {
+			buf = s.tries[shard].buf
 		}
 		buf.Retain()
-		size, release = buf.Cap(), buf.Release
+		size = buf.Cap()
+		release = buf.Release
 	}
-	meter, charged := s.flow.meter, min(int64(size), s.charged)
+
+	meter := s.flow.meter
+	charged := min(int64(size), s.charged)
 	s.charged -= charged
 	return func() {
 		release()
@@ -222,8 +255,10 @@ func (s *segment) mayWiden() (ok bool, slots chan struct{}) {
 	if !s.single || s.widened || s.decoding {
 		return true, nil
 	}
-	if n := int64(s.r.g.n * s.r.g.span(s.a, s.b)); s.flow.meter.Take(n) {
-		s.charged, s.widened = s.charged+n, true
+	memory := int64(s.r.g.n * s.r.g.span(s.a, s.b))
+	if s.flow.meter.Take(memory) {
+		s.charged += memory
+		s.widened = true
 		return true, nil
 	}
 	slots = s.flow.lease.Decoders()

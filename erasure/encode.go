@@ -150,8 +150,10 @@ func (e *Encoder) EncodeFlow(ctx context.Context, c Chunk, r io.Reader, need int
 	}
 	n := c.Profile.N()
 	if len(sinks) != n || need < 0 || need > n {
-		return Result{}, errs.E(op, errs.Invalid, fmt.Sprintf("internal error: invalid shard writer counts (%d given, %d required) for erasure profile %s", len(sinks), need, c.Profile))
+		return Result{}, errs.E(op, errs.Invalid, fmt.Sprintf(
+			"internal error: invalid shard writer counts (%d given, %d required) for erasure profile %s", len(sinks), need, c.Profile))
 	}
+
 	s, err := e.newStream(ctx, c, need, sinks, f)
 	if err != nil {
 		return Result{}, err
@@ -174,9 +176,12 @@ func (e *Encoder) reserve(c Chunk, g geometry, f *Flow) (group, depth int, bytes
 	if f != nil {
 		return 0, e.o.Depth, 0, nil
 	}
-	perBlock := int64(c.Profile.N()) * BlockSize
-	group, depth = e.o.Group, e.o.Depth
-	for left := e.o.Memory - e.reserved; int64(group)*int64(depth)*perBlock > left/5; {
+
+	stripeBytes := int64(c.Profile.N()) * BlockSize
+	allowed := (e.o.Memory - e.reserved) / 5
+	group = e.o.Group
+	depth = e.o.Depth
+	for int64(group)*int64(depth)*stripeBytes > allowed {
 		if group > 1 {
 			group = (group + 1) / 2
 		} else if depth > 2 {
@@ -185,23 +190,25 @@ func (e *Encoder) reserve(c Chunk, g geometry, f *Flow) (group, depth int, bytes
 			break
 		}
 	}
+
 	groups := (g.blocks() + group - 1) / group
-	bytes = min(int64(g.n)*g.fileSize(), int64(min(groups, depth)*group)*perBlock)
+	bytes = min(int64(g.n)*g.fileSize(), int64(min(groups, depth)*group)*stripeBytes)
 	e.reserved += bytes
 	return group, depth, bytes, nil
 }
 
-// stream is the state of one Encode call.
+// stream is the state of one Encode call. The calling goroutine fills groups of stripes from the
+// input, and one writer per sink writes its shard of each group.
 type stream struct {
 	e        *Encoder
 	c        Chunk
 	g        geometry
-	need     int
+	need     int      // number of sinks that must receive their whole file
 	flow     *Flow    // may be nil
 	borrower Borrower // the input, if it is a Borrower
 	group    int      // stripes per group, without a flow
-	depth    int
-	reserved int64
+	depth    int      // maximum number of groups in flight
+	reserved int64    // this stream's part of Encoder.reserved
 	sums     [][]byte // per shard, the checksum table for its footer
 
 	// carried is the input of a stripe that was incomplete when its group ended early. It is in the
@@ -224,16 +231,17 @@ type stream struct {
 
 // group is a run of stripes being written to the sinks. Its buffer has one region per shard.
 type group struct {
-	seq     int
+	seq     int // position in the stream, from 0
 	buf     *bufpool.Buf
 	region  int           // length of a region
 	length  int           // bytes to write from each region
 	meter   *budget.Meter // counts buf until its last reference is released; may be nil
-	refs    atomic.Int32
-	pending int // live writers that have not finished this group
-	done    time.Time
+	refs    atomic.Int32  // references to buf
+	pending int           // live writers that have not finished this group
+	done    time.Time     // when the first writer finished this group, or zero
 }
 
+// shard returns the bytes that the group adds to the file of shard j.
 func (g *group) shard(j int) []byte { return g.buf.Bytes()[j*g.region:][:g.length] }
 
 // release drops a reference to the group's buffer.
@@ -261,15 +269,30 @@ type writer struct {
 	wake    chan struct{}
 }
 
+// newStream reserves the memory of a stream, and starts a writer for each sink.
 func (e *Encoder) newStream(ctx context.Context, c Chunk, need int, sinks []Sink, f *Flow) (*stream, error) {
 	g := geometryOf(c.Profile, c.Size)
 	groupLen, depth, reserved, err := e.reserve(c, g, f)
 	if err != nil {
 		return nil, err
 	}
-	s := &stream{e: e, c: c, g: g, need: need, flow: f, group: groupLen, depth: depth, reserved: reserved,
-		outer: ctx, event: make(chan struct{}, 1), writers: make([]*writer, g.n), sums: make([][]byte, g.n)}
+
+	s := &stream{
+		e:        e,
+		c:        c,
+		g:        g,
+		need:     need,
+		flow:     f,
+		group:    groupLen,
+		depth:    depth,
+		reserved: reserved,
+		sums:     make([][]byte, g.n),
+		outer:    ctx,
+		event:    make(chan struct{}, 1),
+		writers:  make([]*writer, g.n),
+	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
+
 	table := g.blocks() * sumSize
 	tables := make([]byte, g.n*table)
 	for j, sink := range sinks {
@@ -298,44 +321,50 @@ func (s *stream) close() {
 
 // run reads, encodes and dispatches all groups, and waits until they are written.
 func (s *stream) run(r io.Reader) error {
-	for a := 0; ; {
-		stripes, err := s.nextGroup(a)
-		if err == nil {
-			a, err = s.fill(r, a, min(a+stripes, s.g.blocks()))
-		}
+	next := 0 // the first stripe that has not been dispatched
+	for {
+		stripes, err := s.nextGroup(next)
 		if err != nil {
 			return err
 		}
-		if a == s.g.blocks() {
+		next, err = s.fill(r, next, min(next+stripes, s.g.blocks()))
+		if err != nil {
+			return err
+		}
+		if next == s.g.blocks() {
 			return s.waitWritten()
 		}
 	}
 }
 
-// nextGroup waits until the stream may fill a group that starts at stripe a, and returns its number of
-// stripes. With a flow, it also charges the group's buffer.
-func (s *stream) nextGroup(a int) (stripes int, err error) {
+// nextGroup waits until the stream may fill a group that starts at the stripe first, and returns its
+// number of stripes. With a flow, it also charges the group's buffer.
+func (s *stream) nextGroup(first int) (stripes int, err error) {
 	if s.flow == nil {
 		return s.group, s.waitRoom(s.depth)
 	}
-	stripes, depth := max(s.flow.stripes(s.g), 1), s.depth
+
+	stripes = max(s.flow.stripes(s.g), 1)
+	depth := s.depth
 	if stripes == maxStripes { // Such a group takes long enough to even out the drives' delays.
 		depth = 2
 	}
 	if err := s.waitRoom(depth); err != nil {
 		return 0, err
 	}
+
 	for ; stripes > 0; stripes /= 2 {
-		if s.flow.meter.Take(s.g.groupMemory(a, stripes)) {
+		if s.flow.meter.Take(s.g.groupMemory(first, stripes)) {
 			return stripes, nil
 		}
 	}
+
 	// The admission covers one stripe, which is available once all earlier groups are written.
 	if err := s.waitRoom(1); err != nil {
 		return 0, err
 	}
 	s.recall()
-	s.flow.meter.Force(s.g.groupMemory(a, 1))
+	s.flow.meter.Force(s.g.groupMemory(first, 1))
 	return 1, nil
 }
 
@@ -346,33 +375,41 @@ func (s *stream) recall() {
 	}
 }
 
-// fill reads stripes [a, b) directly into their shard regions in a new group, encodes them, and
-// dispatches the group to the writers. It returns the next stripe, which is before b if the input has
-// become slow.
-func (s *stream) fill(r io.Reader, a, b int) (next int, err error) {
-	gr := &group{region: s.g.groupRegion(a, b)}
-	gr.buf, gr.length = s.e.coders.pool.Get(gr.region*s.g.n), gr.region
+// fill reads the stripes [first, end) directly into their shard regions in a new group, encodes
+// them, and dispatches the group to the writers. It returns the next stripe, which is before end if
+// the input has become slow.
+func (s *stream) fill(r io.Reader, first, end int) (next int, err error) {
+	region := s.g.groupRegion(first, end)
+	gr := &group{
+		buf:    s.e.coders.pool.Get(region * s.g.n),
+		region: region,
+		length: region,
+	}
 	gr.refs.Store(1)
 	if s.flow != nil {
 		gr.meter = s.flow.meter
 	}
-	began, deadline := time.Now(), time.Time{}
-	if s.flow != nil && b-a > 1 {
-		deadline = began.Add(2 * stepTime)
+
+	start := time.Now()
+	var deadline time.Time
+	if s.flow != nil && end-first > 1 {
+		deadline = start.Add(2 * stepTime)
 	}
-	if next, err = s.fillGroup(r, gr, a, b, deadline); err != nil {
+	if next, err = s.fillGroup(r, gr, first, end, deadline); err != nil {
 		gr.release()
 		return 0, err
 	}
 	if s.flow != nil {
-		s.flow.observe(int64(s.g.k*s.g.span(a, next)), time.Since(began))
+		s.flow.observe(int64(s.g.k*s.g.span(first, next)), time.Since(start))
 	}
-	if next == a && a < b { // Not even one stripe is complete.
+
+	endedEarly := next < end
+	if endedEarly && next == first { // Not even one stripe is complete.
 		gr.release()
 	} else {
 		s.dispatch(gr)
 	}
-	if s.flow != nil && (next < b || s.flow.stripes(s.g) == 0) {
+	if s.flow != nil && (endedEarly || s.flow.stripes(s.g) == 0) {
 		s.recall() // A slow client must not hold more than the stripe that it is sending.
 	}
 	return next, nil
@@ -380,59 +417,77 @@ func (s *stream) fill(r io.Reader, a, b int) (next int, err error) {
 
 // fillGroup implements fill. If the deadline is not zero and passes, it ends the group before the
 // current stripe, and leaves that stripe's input in s.carried.
-func (s *stream) fillGroup(r io.Reader, gr *group, a, b int, deadline time.Time) (next int, err error) {
-	head := 0
-	if a == 0 {
-		head = headerSize
-	}
-	shards := make([][]byte, s.g.n)
-	for j := range shards {
-		if head > 0 {
+func (s *stream) fillGroup(r io.Reader, gr *group, first, end int, deadline time.Time) (next int, err error) {
+	offset := 0 // in each shard's region
+	if first == 0 {
+		for j := range s.g.n {
 			encodeHeader(gr.shard(j), Header{Chunk: s.c, Shard: uint8(j)})
 		}
+		offset = headerSize
 	}
-	at := head
-	for t := a; t < b; t++ {
-		stored := s.g.span(t, t+1)
-		for j := range shards {
-			shards[j] = gr.shard(j)[at : at+stored]
-			if j < s.g.k {
-				// All carried blocks but the last were complete, and so have been lent.
-				n, lent := s.g.content(t, j), len(s.carried) > 1
-				got, err := s.read(r, shards[j][:n], deadline)
-				if err != nil {
-					return 0, err
-				}
-				if got < n {
-					for i := range j {
-						s.carried = append(s.carried, shards[i][:s.g.content(t, i)])
-					}
-					s.carried, s.carriedIn, gr.length = append(s.carried, shards[j][:got]), gr, at
-					gr.refs.Add(1)
-					return t, nil
-				}
-				clear(shards[j][n:])
-				if s.borrower != nil && n > 0 && !lent {
-					gr.refs.Add(1)
-					s.borrower.Borrow(shards[j][:n], gr.release)
-				}
-			}
+
+	blocks := make([][]byte, s.g.n) // the current stripe, by shard
+	for stripe := first; stripe < end; stripe++ {
+		blockSize := s.g.span(stripe, stripe+1)
+		for j := range blocks {
+			blocks[j] = gr.shard(j)[offset : offset+blockSize]
 		}
-		if err := s.e.coders.encode(s.c.Profile, shards); err != nil {
+		complete, err := s.readStripe(r, gr, stripe, blocks, deadline)
+		if err != nil {
 			return 0, err
 		}
-		for j, p := range shards {
+		if !complete {
+			gr.length = offset
+			return stripe, nil
+		}
+
+		if err := s.e.coders.encode(s.c.Profile, blocks); err != nil {
+			return 0, err
+		}
+		for j, block := range blocks {
 			// Compute the checksums now, while the stripe is still in the CPU cache.
-			putSum(s.sums[j][t*sumSize:], blockSum(s.c.Shard(j), t, p))
+			putSum(s.sums[j][stripe*sumSize:], blockSum(s.c.Shard(j), stripe, block))
 		}
-		at += stored
+		offset += blockSize
 	}
-	if b == s.g.blocks() {
-		for j := range shards {
-			encodeFooter(gr.shard(j)[at:], s.c, j, s.sums[j])
+
+	if end == s.g.blocks() {
+		for j := range s.g.n {
+			encodeFooter(gr.shard(j)[offset:], s.c, j, s.sums[j])
 		}
 	}
-	return b, nil
+	return end, nil
+}
+
+// readStripe fills the data blocks of one stripe of gr, and lends them to the input if it is a
+// Borrower. If the deadline passes first, it saves the partial input in s.carried and returns false.
+func (s *stream) readStripe(r io.Reader, gr *group, stripe int, blocks [][]byte, deadline time.Time) (complete bool, err error) {
+	for j, block := range blocks[:s.g.k] {
+		size := s.g.content(stripe, j)
+		// All carried blocks but the last were complete, and so have been lent.
+		alreadyLent := len(s.carried) > 1
+		got, err := s.read(r, block[:size], deadline)
+		if err != nil {
+			return false, err
+		}
+
+		if got < size {
+			for i := range j {
+				s.carried = append(s.carried, blocks[i][:s.g.content(stripe, i)])
+			}
+			s.carried = append(s.carried, block[:got])
+			s.carriedIn = gr
+			gr.refs.Add(1)
+			return false, nil
+		}
+
+		clear(block[size:])
+		if s.borrower != nil && size > 0 && !alreadyLent {
+			gr.refs.Add(1)
+			s.borrower.Borrow(block[:size], gr.release)
+		}
+	}
+	return true, nil
 }
 
 // read fills p from s.carried and then from r, and returns the number of bytes. That is less than
@@ -441,48 +496,65 @@ func (s *stream) read(r io.Reader, p []byte, deadline time.Time) (got int, err e
 	const op = "erasure.Encode"
 	if len(s.carried) > 0 { // Each element is the start of one block.
 		got = copy(p, s.carried[0])
-		if s.carried = s.carried[1:]; len(s.carried) == 0 {
+		s.carried = s.carried[1:]
+		if len(s.carried) == 0 {
 			s.dropCarried()
 		}
 	}
-	for empty := 0; got < len(p); {
+
+	emptyReads := 0 // consecutive reads without progress
+	for got < len(p) {
 		if err := s.outer.Err(); err != nil {
 			return 0, errs.Wrap(op, err)
 		}
 		if !deadline.IsZero() && time.Now().After(deadline) {
 			break
 		}
+
 		n, err := r.Read(p[got:])
 		if n < 0 || n > len(p)-got {
 			return 0, errs.E(op, errs.Internal, "the body reader returned an invalid byte count")
 		}
 		got += n
 		switch {
-		case got == len(p):
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return 0, &errs.Error{Op: op, Kind: errs.Incomplete, Msg: "the body is shorter than its declared size", Err: err}
+		case got == len(p): // An error does not matter once p is full.
 		case err != nil:
-			var known *errs.Error
-			if errors.As(err, &known) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-				return 0, errs.Wrap(op, err)
-			}
-			return 0, errs.As(op, errs.Incomplete, err)
+			return 0, inputError(err)
 		case n == 0:
-			if empty++; empty == 100 {
+			emptyReads++
+			if emptyReads == maxEmptyReads {
 				return 0, errs.As(op, errs.Incomplete, io.ErrNoProgress)
 			}
 		default:
-			empty = 0
+			emptyReads = 0
 		}
 	}
 	return got, nil
 }
 
+// maxEmptyReads is the number of consecutive reads without data after which the input counts as broken.
+const maxEmptyReads = 100
+
+// inputError converts an error of the input into the error of Encode.
+func inputError(err error) error {
+	const op = "erasure.Encode"
+	var known *errs.Error
+	switch {
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return &errs.Error{Op: op, Kind: errs.Incomplete, Msg: "the body is shorter than its declared size", Err: err}
+	case errors.As(err, &known), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return errs.Wrap(op, err)
+	}
+	return errs.As(op, errs.Incomplete, err)
+}
+
+// dropCarried releases the buffer that holds the carried input.
 func (s *stream) dropCarried() {
 	if s.carriedIn != nil {
 		s.carriedIn.release()
 	}
-	s.carried, s.carriedIn = nil, nil
+	s.carried = nil
+	s.carriedIn = nil
 }
 
 // dispatch queues a group for each live writer.
@@ -517,15 +589,17 @@ func (s *stream) waitWritten() error {
 		poke(w.wake)
 	}
 	s.mu.Unlock()
-	if err := s.wait(s.e.o.LagTimeout, func() bool {
-		whole := 0
+
+	enoughComplete := func() bool {
+		complete := 0
 		for _, w := range s.writers {
 			if w.err == nil && w.wrote == s.sent {
-				whole++
+				complete++
 			}
 		}
-		return len(s.groups) == 0 || whole >= max(s.need, 1)
-	}); err != nil {
+		return len(s.groups) == 0 || complete >= max(s.need, 1)
+	}
+	if err := s.wait(s.e.o.LagTimeout, enoughComplete); err != nil {
 		return err
 	}
 	return s.wait(s.e.o.TailTimeout, func() bool { return len(s.groups) == 0 })
@@ -551,17 +625,19 @@ func (s *stream) wait(lag time.Duration, ready func() bool) error {
 			s.mu.Unlock()
 			return nil
 		}
+
 		now := time.Now()
 		if began.IsZero() {
 			began = now
 		}
-		left := time.Duration(-1)
+		left := time.Duration(-1) // There is no time limit until one writer has finished the group.
 		if oldest := s.groups[0]; !oldest.done.IsZero() {
 			since := oldest.done
 			if since.Before(began) {
 				since = began
 			}
-			if left = since.Add(lag).Sub(now); left <= 0 {
+			left = since.Add(lag).Sub(now)
+			if left <= 0 {
 				s.dropLaggards(oldest)
 				s.mu.Unlock()
 				continue
@@ -657,17 +733,18 @@ func (s *stream) finish(err error) Result {
 		s.mu.Unlock()
 		s.waitWriters()
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	res := Result{Failed: make([]error, len(s.writers))}
 	for j, w := range s.writers {
 		res.Failed[j] = w.err
-		if w.busy && w.err != nil {
-			if !errors.Is(w.err, ErrLagging) {
-				res.Failed[j] = errs.As("erasure.Encode", errs.KindOf(w.err), errors.Join(ErrLagging, w.err))
-			}
+		// The caller must learn that the Write of a dropped writer is still running.
+		if w.busy && w.err != nil && !errors.Is(w.err, ErrLagging) {
+			res.Failed[j] = errs.As("erasure.Encode", errs.KindOf(w.err), errors.Join(ErrLagging, w.err))
 		}
 	}
+
 	s.e.mu.Lock()
 	defer s.e.mu.Unlock()
 	for _, w := range s.writers {
@@ -702,7 +779,7 @@ func (s *stream) waitWriters() {
 	}
 }
 
-// run is the goroutine of a writer.
+// run is the goroutine of a writer. It writes the queued groups in order, until the queue is closed.
 func (w *writer) run() {
 	s := w.s
 	for {
@@ -719,6 +796,7 @@ func (w *writer) run() {
 			<-w.wake
 			continue
 		}
+
 		gr := w.queue[0]
 		w.queue = w.queue[1:]
 		w.busy = true

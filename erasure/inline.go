@@ -15,7 +15,18 @@ const (
 	InlineOverhead = 24
 
 	inlineVersion        = 1
-	inlineKnownMandatory = 0
+	inlineKnownMandatory = 0 // the mandatory flags that this build supports
+)
+
+// Offsets of the fields in an inline row's header. The package comment describes the format.
+const (
+	inlineVersionAt   = 0
+	inlineMandatoryAt = 1
+	inlineIndexAt     = 3
+	inlineDataAt      = 4
+	inlineParityAt    = 5
+	inlineReservedAt  = 6 // two bytes, which must be zero
+	inlineSumAt       = 8
 )
 
 // EncodeInline is like Coders.EncodeInline, but does not cache the codec. Creating the codec costs
@@ -39,13 +50,17 @@ func RebuildInline(p Profile, id DataID, size int64, rows [][]byte, missing []in
 func (c *Coders) EncodeInline(p Profile, id DataID, body []byte) ([][]byte, error) {
 	const op = "erasure.EncodeInline"
 	if !p.Valid() || len(body) > ChunkSize {
-		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("internal error: cannot store %d bytes as a small object with erasure profile %s", len(body), p))
+		return nil, errs.E(op, errs.Invalid,
+			fmt.Sprintf("internal error: cannot store %d bytes as a small object with erasure profile %s", len(body), p))
 	}
-	n, k := p.N(), int(p.Data)
+
+	n := p.N()
+	k := int(p.Data)
 	payload := (len(body) + k - 1) / k
 	rowLen := InlineOverhead + payload
 	mem := make([]byte, n*rowLen)
-	rows, shards := make([][]byte, n), make([][]byte, n)
+	rows := make([][]byte, n)
+	shards := make([][]byte, n)
 	for j := range rows {
 		rows[j] = mem[j*rowLen : (j+1)*rowLen : (j+1)*rowLen]
 		shards[j] = rows[j][InlineOverhead:]
@@ -53,6 +68,7 @@ func (c *Coders) EncodeInline(p Profile, id DataID, body []byte) ([][]byte, erro
 			copy(shards[j], body[min(j*payload, len(body)):])
 		}
 	}
+
 	if err := c.encode(p, shards); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
@@ -75,25 +91,26 @@ func (c *Coders) DecodeInline(p Profile, id DataID, size int64, rows [][]byte) (
 	if err != nil {
 		return nil, damaged, err
 	}
+
 	k := int(p.Data)
 	if k == 1 {
 		i := slices.IndexFunc(shards, func(s []byte) bool { return s != nil })
 		return shards[i][:size:size], damaged, nil
 	}
+
 	payload := int(size+int64(k)-1) / k
 	body = make([]byte, k*payload)
 	required := make([]bool, len(shards))
-	decode := false
 	for j := range k {
-		place := body[j*payload : (j+1)*payload : (j+1)*payload]
+		part := body[j*payload : (j+1)*payload : (j+1)*payload]
 		if shards[j] != nil {
-			copy(place, shards[j])
+			copy(part, shards[j])
 			continue
 		}
-		shards[j] = place[:0]
-		required[j], decode = true, true
+		shards[j] = part[:0] // The codec decodes into the capacity of an empty shard.
+		required[j] = true
 	}
-	if decode && payload > 0 {
+	if payload > 0 && slices.Contains(required, true) {
 		if err := c.reconstruct(p, shards, required); err != nil {
 			return nil, damaged, errs.Wrap(op, err)
 		}
@@ -109,10 +126,10 @@ func (c *Coders) RebuildInline(p Profile, id DataID, size int64, rows [][]byte, 
 	if err != nil {
 		return nil, err
 	}
+
 	payload := int(size+int64(p.Data)-1) / int(p.Data)
 	out := make(map[int][]byte, len(missing))
 	required := make([]bool, len(shards))
-	decode := false
 	for _, j := range missing {
 		if j < 0 || j >= len(shards) {
 			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("invalid shard index %d for profile %s", j, p))
@@ -123,10 +140,10 @@ func (c *Coders) RebuildInline(p Profile, id DataID, size int64, rows [][]byte, 
 			copy(row[InlineOverhead:], shards[j])
 			continue
 		}
-		shards[j] = row[InlineOverhead:InlineOverhead]
-		required[j], decode = true, true
+		shards[j] = row[InlineOverhead:InlineOverhead] // The codec decodes into the capacity.
+		required[j] = true
 	}
-	if decode && payload > 0 {
+	if payload > 0 && slices.Contains(required, true) {
 		if err := c.reconstruct(p, shards, required); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
@@ -141,7 +158,8 @@ func (c *Coders) RebuildInline(p Profile, id DataID, size int64, rows [][]byte, 
 // shard). CopyInline derives the other rows from it.
 func EncodeCopy(p Profile, id DataID, body []byte) ([]byte, error) {
 	if !p.Valid() || p.Data != 1 || len(body) > ChunkSize {
-		return nil, errs.E("erasure.EncodeCopy", errs.Invalid, fmt.Sprintf("internal error: cannot store %d bytes as full copies with erasure profile %s", len(body), p))
+		return nil, errs.E("erasure.EncodeCopy", errs.Invalid,
+			fmt.Sprintf("internal error: cannot store %d bytes as full copies with erasure profile %s", len(body), p))
 	}
 	row := make([]byte, InlineOverhead+len(body))
 	copy(row[InlineOverhead:], body)
@@ -154,19 +172,22 @@ func EncodeCopy(p Profile, id DataID, body []byte) ([]byte, error) {
 // returns the new row's header (InlineOverhead bytes) and its payload. The payload aliases the
 // input row. Errors are those of VerifyInline.
 func CopyInline(p Profile, id DataID, size int64, index int, row []byte) (head, payload []byte, err error) {
-	of := index
+	sourceIndex := index
 	if len(row) >= InlineOverhead && p.Data == 1 {
-		of = int(row[3])
+		sourceIndex = int(row[inlineIndexAt])
 	}
-	if err := VerifyInline(p, id, size, of, row); err != nil {
+	if err := VerifyInline(p, id, size, sourceIndex, row); err != nil {
 		return nil, nil, err
 	}
-	head, payload = row[:InlineOverhead:InlineOverhead], row[InlineOverhead:]
-	if of == index {
+
+	head = row[:InlineOverhead:InlineOverhead]
+	payload = row[InlineOverhead:]
+	if sourceIndex == index {
 		return head, payload, nil
 	}
 	if index < 0 || index >= p.N() {
-		return nil, nil, errs.E("erasure.CopyInline", errs.Invalid, fmt.Sprintf("internal error: shard index %d is out of range for erasure profile %s", index, p))
+		return nil, nil, errs.E("erasure.CopyInline", errs.Invalid,
+			fmt.Sprintf("internal error: shard index %d is out of range for erasure profile %s", index, p))
 	}
 	head = make([]byte, InlineOverhead)
 	finishInline(head, payload, p, id, size, index)
@@ -178,19 +199,25 @@ func CopyInline(p Profile, id DataID, size int64, index int, row []byte) (head, 
 func VerifyInline(p Profile, id DataID, size int64, index int, row []byte) error {
 	const op = "erasure.VerifyInline"
 	if !p.Valid() || size < 0 || index < 0 || index >= p.N() {
-		return errs.E(op, errs.Invalid, fmt.Sprintf("internal error: invalid shard of a small object (index %d, %d bytes, erasure profile %s)", index, size, p))
+		return errs.E(op, errs.Invalid,
+			fmt.Sprintf("internal error: invalid shard of a small object (index %d, %d bytes, erasure profile %s)", index, size, p))
 	}
+
 	payload := (size + int64(p.Data) - 1) / int64(p.Data)
 	if int64(len(row)) != InlineOverhead+payload {
 		return errs.E(op, errs.Corrupt, "a shard of a small object has the wrong length")
 	}
-	if getSum(row[8:]) != inlineSum(row[:InlineOverhead], row[InlineOverhead:], id, size) {
+	if getSum(row[inlineSumAt:]) != inlineSum(row[:InlineOverhead], row[InlineOverhead:], id, size) {
 		return errs.E(op, errs.Corrupt, "checksum mismatch in a shard of a small object")
 	}
-	if row[0] != inlineVersion || row[1]&^inlineKnownMandatory != 0 {
-		return errs.E(op, errs.Unsupported, fmt.Sprintf("a shard of a small object has unsupported version %d or flags %#x", row[0], row[1]))
+
+	version := row[inlineVersionAt]
+	flags := row[inlineMandatoryAt]
+	if version != inlineVersion || flags&^inlineKnownMandatory != 0 {
+		return errs.E(op, errs.Unsupported, fmt.Sprintf("a shard of a small object has unsupported version %d or flags %#x", version, flags))
 	}
-	if int(row[3]) != index || row[4] != p.Data || row[5] != p.Parity || row[6] != 0 || row[7] != 0 {
+	isExpectedShard := int(row[inlineIndexAt]) == index && row[inlineDataAt] == p.Data && row[inlineParityAt] == p.Parity
+	if !isExpectedShard || le.Uint16(row[inlineReservedAt:]) != 0 {
 		return errs.E(op, errs.Corrupt, "a shard of a small object has the header of another shard")
 	}
 	return nil
@@ -200,8 +227,10 @@ func VerifyInline(p Profile, id DataID, size int64, index int, row []byte) error
 // damaged row. It also returns the indices of the damaged rows.
 func openInline(op string, p Profile, id DataID, size int64, rows [][]byte) (shards [][]byte, damaged []int, err error) {
 	if !p.Valid() || size < 0 || size > ChunkSize || len(rows) != p.N() {
-		return nil, nil, errs.E(op, errs.Invalid, fmt.Sprintf("internal error: cannot decode a small object (%d shards, %d bytes, erasure profile %s)", len(rows), size, p))
+		return nil, nil, errs.E(op, errs.Invalid,
+			fmt.Sprintf("internal error: cannot decode a small object (%d shards, %d bytes, erasure profile %s)", len(rows), size, p))
 	}
+
 	shards = make([][]byte, len(rows))
 	good := 0
 	for j, row := range rows {
@@ -209,7 +238,8 @@ func openInline(op string, p Profile, id DataID, size int64, rows [][]byte) (sha
 			continue
 		}
 		if e := VerifyInline(p, id, size, j, row); e != nil {
-			damaged, err = append(damaged, j), e
+			damaged = append(damaged, j)
+			err = e
 			continue
 		}
 		shards[j] = row[InlineOverhead:]
@@ -218,6 +248,7 @@ func openInline(op string, p Profile, id DataID, size int64, rows [][]byte) (sha
 	if good >= int(p.Data) {
 		return shards, slices.Clip(damaged), nil
 	}
+
 	kind := errs.Unavailable
 	if good+len(damaged) >= int(p.Data) {
 		kind = errs.Corrupt
@@ -228,13 +259,18 @@ func openInline(op string, p Profile, id DataID, size int64, rows [][]byte) (sha
 	return nil, damaged, errs.As(op, kind, err)
 }
 
+// finishInline writes the header of an inline row, including the checksum of its payload.
 func finishInline(head, payload []byte, p Profile, id DataID, size int64, index int) {
 	clear(head)
-	head[0], head[3], head[4], head[5] = inlineVersion, uint8(index), p.Data, p.Parity
-	putSum(head[8:], inlineSum(head, payload, id, size))
+	head[inlineVersionAt] = inlineVersion
+	head[inlineIndexAt] = uint8(index)
+	head[inlineDataAt] = p.Data
+	head[inlineParityAt] = p.Parity
+	putSum(head[inlineSumAt:], inlineSum(head, payload, id, size))
 }
 
-// inlineSum returns the checksum of the payload. The seed covers the first 8 header bytes.
+// inlineSum returns the checksum of the payload. Its seed covers the data ID, the size of the object
+// and the first 8 bytes of the header.
 func inlineSum(head, payload []byte, id DataID, size int64) xxh3.Uint128 {
 	var b [32]byte
 	copy(b[:], id[:])

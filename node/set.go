@@ -158,12 +158,24 @@ func OpenSet(ctx context.Context, paths []string, o Options) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Set{o: o, fs: o.FS, log: o.Logger, cluster: o.Cluster, gone: make(map[uint16]bool)}
-	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	for i, p := range paths {
-		spare := i >= len(paths)-len(o.Spares)
-		s.slots = append(s.slots, &slot{path: p, spare: spare, wake: make(chan struct{}, 1), check: make(chan struct{}, 1)})
+
+	s := &Set{
+		o:       o,
+		fs:      o.FS,
+		log:     o.Logger,
+		cluster: o.Cluster,
+		gone:    make(map[uint16]bool),
 	}
+	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	for i, path := range paths {
+		s.slots = append(s.slots, &slot{
+			path:  path,
+			spare: i >= len(paths)-len(o.Spares),
+			wake:  make(chan struct{}, 1),
+			check: make(chan struct{}, 1),
+		})
+	}
+
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(err, s.Close(context.WithoutCancel(ctx)))
 	}
@@ -176,6 +188,7 @@ func OpenSet(ctx context.Context, paths []string, o Options) (*Set, error) {
 	return s, nil
 }
 
+// cleanPaths makes the paths absolute, and rejects duplicates.
 func cleanPaths(fsys vfs.FS, paths []string) ([]string, error) {
 	const op = "node.OpenSet"
 	if len(paths) == 0 {
@@ -208,6 +221,7 @@ func (s *Set) open(ctx context.Context) error {
 			found = append(found, in)
 		}
 	}
+
 	joining, err := s.findNode(found)
 	if err != nil {
 		return err
@@ -216,92 +230,20 @@ func (s *Set) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var all, fresh []string // fresh lists the paths that are about to become drives
-	begins := !joining
-	for i := range found {
-		all = append(all, found[i].Path)
-		if _, ok := p.format[i]; ok || s.o.Join && found[i].Status == disk.Empty {
-			fresh = append(fresh, found[i].Path)
+	if err := s.checkBeforeFormat(found, p, joining); err != nil {
+		return err
+	}
+	s.cluster = p.cluster
+	s.founders = p.founders
+	if err := s.formatFounders(p); err != nil {
+		return err
+	}
+
+	if anyOpen := s.openSlots(ctx); !anyOpen {
+		if s.o.Join && s.Fresh() {
+			return nil
 		}
-		begins = begins && found[i].Status == disk.Empty
-	}
-	if begins || len(p.format) > 0 {
-		if err := s.checkMetadataDirs(fresh); err != nil {
-			return err
-		}
-	}
-	if begins && s.o.Begin != nil {
-		if err := s.o.Begin(); err != nil {
-			return err
-		}
-	}
-	if begins || len(p.format) > 0 {
-		if err := mayFormat(s.fs, fresh, all); err != nil {
-			return err
-		}
-	}
-	s.cluster, s.founders = p.cluster, p.founders
-	var formatted []string
-	for i, id := range p.format {
-		id.MetadataDir = MetadataDirAt(s.o.Disk.MetadataDirs, i)
-		if err := disk.Format(s.formatFS(), s.slots[i].path, id); err != nil {
-			return err
-		}
-		formatted = append(formatted, s.slots[i].path)
-	}
-	if slices.Sort(formatted); len(formatted) > 0 {
-		s.log.Info("formatted new drives", "paths", formatted, "cluster", s.cluster)
-	}
-	opened := make([]error, len(s.slots))
-	var opening sync.WaitGroup // Open in parallel, because slow syncs make opening slow.
-	for i, sl := range s.slots {
-		opening.Go(func() {
-			sl.check <- struct{}{}
-			opened[i] = s.openSlot(ctx, sl)
-			<-sl.check
-		})
-	}
-	opening.Wait()
-	if !slices.Contains(opened, nil) {
-		s.reinstateAll(ctx, opened)
-	}
-	any := false
-	for i, sl := range s.slots {
-		switch err := opened[i]; {
-		case err == nil:
-			any = true
-		case disk.StatusOf(err) == disk.Empty && sl.spare:
-		case disk.StatusOf(err) == disk.Empty: // This is normal for a spare.
-			s.log.Warn("directory is empty; it is a spare, or its disk is not mounted", "path", sl.path)
-		default:
-			s.log.Error("failed to open a drive; it is offline", "path", sl.path, "cause", err)
-		}
-	}
-	if !any && s.o.Join && s.Fresh() {
-		return nil
-	}
-	if !any {
-		msg := "no drive could be opened"
-		if joining {
-			msg = "an earlier attempt to join a cluster with these directories was interrupted; start again with --join"
-		}
-		var list []error
-		retired := 0
-		for _, st := range s.Status() {
-			if st.IdleSpare() {
-				continue
-			}
-			list = append(list, st.Err)
-			if st.State == PathRetired || st.State == PathReplaced {
-				retired++
-			}
-		}
-		if retired == len(list) {
-			msg = "all drives are retired: each was replaced, drained or force-removed, or has damaged metadata. Keep their files until you have verified " +
-				"that all objects are readable; `ostraka salvage` reads retired drives. " +
-				"To use this machine in a cluster again, start it with new directories and --join"
-		}
-		return &errs.Error{Op: "node.OpenSet", Kind: errs.Drive, Msg: msg, Err: errors.Join(list...)}
+		return s.noDrivesError(joining)
 	}
 	s.formed = p.formed
 	if p.formed {
@@ -310,7 +252,111 @@ func (s *Set) open(ctx context.Context) error {
 	return nil
 }
 
-// forming is the result of the plan function. It identifies the cluster that the inspected paths
+// checkBeforeFormat returns an error if the directories that are about to become drives must not be
+// formatted. It calls Options.Begin if all directories are empty. The argument joining is true if
+// an earlier attempt to join a cluster was interrupted.
+func (s *Set) checkBeforeFormat(found []disk.Inspection, p *forming, joining bool) error {
+	var all, fresh []string // fresh lists the paths that are about to become drives
+	isFirstStart := !joining
+	for i := range found {
+		all = append(all, found[i].Path)
+		isEmpty := found[i].Status == disk.Empty
+		_, isFounder := p.format[i]
+		if isFounder || s.o.Join && isEmpty {
+			fresh = append(fresh, found[i].Path)
+		}
+		isFirstStart = isFirstStart && isEmpty
+	}
+	if !isFirstStart && len(p.format) == 0 {
+		return nil
+	}
+
+	if err := s.checkMetadataDirs(fresh); err != nil {
+		return err
+	}
+	if isFirstStart && s.o.Begin != nil {
+		if err := s.o.Begin(); err != nil {
+			return err
+		}
+	}
+	return mayFormat(s.fs, fresh, all)
+}
+
+// formatFounders formats the directories that p makes founding drives of a new cluster.
+func (s *Set) formatFounders(p *forming) error {
+	var formatted []string
+	for i, id := range p.format {
+		id.MetadataDir = MetadataDirAt(s.o.Disk.MetadataDirs, i)
+		if err := disk.Format(s.formatFS(), s.slots[i].path, id); err != nil {
+			return err
+		}
+		formatted = append(formatted, s.slots[i].path)
+	}
+	if len(formatted) > 0 {
+		slices.Sort(formatted)
+		s.log.Info("formatted new drives", "paths", formatted, "cluster", s.cluster)
+	}
+	return nil
+}
+
+// openSlots opens the drives at all paths, logs the failures, and reports whether any drive is open.
+func (s *Set) openSlots(ctx context.Context) (anyOpen bool) {
+	results := make([]error, len(s.slots))
+	var opening sync.WaitGroup // Open in parallel, because slow syncs make opening slow.
+	for i, sl := range s.slots {
+		opening.Go(func() {
+			sl.check <- struct{}{}
+			results[i] = s.openSlot(ctx, sl)
+			<-sl.check
+		})
+	}
+	opening.Wait()
+	if !slices.Contains(results, nil) {
+		s.reinstateAll(ctx, results)
+	}
+
+	for i, sl := range s.slots {
+		switch err := results[i]; {
+		case err == nil:
+			anyOpen = true
+		case disk.StatusOf(err) == disk.Empty && sl.spare: // This is normal for a spare.
+		case disk.StatusOf(err) == disk.Empty:
+			s.log.Warn("directory is empty; it is a spare, or its disk is not mounted", "path", sl.path)
+		default:
+			s.log.Error("failed to open a drive; it is offline", "path", sl.path, "cause", err)
+		}
+	}
+	return anyOpen
+}
+
+// noDrivesError explains why no drive could be opened. The argument joining is true if an earlier
+// attempt to join a cluster was interrupted.
+func (s *Set) noDrivesError(joining bool) error {
+	var causes []error
+	retired := 0
+	for _, st := range s.Status() {
+		if st.IdleSpare() {
+			continue
+		}
+		causes = append(causes, st.Err)
+		if st.State == PathRetired || st.State == PathReplaced {
+			retired++
+		}
+	}
+
+	msg := "no drive could be opened"
+	switch {
+	case retired == len(causes):
+		msg = "all drives are retired: each was replaced, drained or force-removed, or has damaged metadata. " +
+			"Keep their files until you have verified that all objects are readable; `ostraka salvage` reads retired drives. " +
+			"To use this machine in a cluster again, start it with new directories and --join"
+	case joining:
+		msg = "an earlier attempt to join a cluster with these directories was interrupted; start again with --join"
+	}
+	return &errs.Error{Op: "node.OpenSet", Kind: errs.Drive, Msg: msg, Err: errors.Join(causes...)}
+}
+
+// forming is the result of planFormation. It identifies the cluster that the inspected paths
 // belong to, and the paths that must be formatted.
 type forming struct {
 	cluster  disk.ID
@@ -325,8 +371,8 @@ type forming struct {
 func plan(found []disk.Inspection, want disk.ID, noForm, join bool) (*forming, error) {
 	const op = "node.OpenSet"
 	p := &forming{cluster: want, format: map[int]disk.Identity{}}
-	at := map[disk.ID]string{}
-	var first *disk.Inspection
+	at := map[disk.ID]string{} // the path of each drive
+	var first *disk.Inspection // the first path that contains a drive
 	var empty, bad []int
 	for i := range found {
 		in := &found[i]
@@ -339,9 +385,11 @@ func plan(found []disk.Inspection, want disk.ID, noForm, join bool) (*forming, e
 			bad = append(bad, i)
 			continue
 		}
+
 		id := in.Identity
 		if other, twice := at[id.Drive]; twice {
-			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drives %s and %s are both copies of drive %d (%s): remove one of them", other, in.Path, id.Num, id.Drive))
+			return nil, errs.E(op, errs.Invalid,
+				fmt.Sprintf("drives %s and %s are both copies of drive %d (%s): remove one of them", other, in.Path, id.Num, id.Drive))
 		}
 		at[id.Drive] = in.Path
 		if first != nil && first.Identity.Cluster != id.Cluster {
@@ -361,15 +409,18 @@ func plan(found []disk.Inspection, want disk.ID, noForm, join bool) (*forming, e
 			p.founders = id.Founders
 		}
 	}
+
 	if first != nil {
 		if !want.IsZero() && first.Identity.Cluster != want {
-			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %s belongs to cluster %s, not to %s", first.Path, first.Identity.Cluster, want))
+			return nil, errs.E(op, errs.Invalid,
+				fmt.Sprintf("drive %s belongs to cluster %s, not to %s", first.Path, first.Identity.Cluster, want))
 		}
 		p.cluster = first.Identity.Cluster
 	}
 	if p.formed || join && first == nil {
 		return p, nil
 	}
+
 	if len(bad) > 0 && (first != nil || len(empty) > 0) {
 		// Refuse to create the cluster without all of its drives. There is no data to serve yet,
 		// and a drive that is left out now could never become a founding drive.
@@ -377,7 +428,12 @@ func plan(found []disk.Inspection, want disk.ID, noForm, join bool) (*forming, e
 		for _, i := range bad {
 			unusable = append(unusable, found[i].Err)
 		}
-		return nil, &errs.Error{Op: op, Kind: errs.Drive, Msg: "creating a new cluster requires all drive directories to exist and be empty", Err: unusable}
+		return nil, &errs.Error{
+			Op:   op,
+			Kind: errs.Drive,
+			Msg:  "creating a new cluster requires all drive directories to exist and be empty",
+			Err:  unusable,
+		}
 	}
 	if first == nil {
 		if len(empty) == 0 {
@@ -406,7 +462,13 @@ func (p *forming) found(found []disk.Inspection) {
 }
 
 func (p *forming) identity(f disk.Founder) disk.Identity {
-	return disk.Identity{Cluster: p.cluster, Drive: f.Drive, Num: f.Num, Founders: p.founders, Created: time.Now().UTC().Truncate(time.Second)}
+	return disk.Identity{
+		Cluster:  p.cluster,
+		Drive:    f.Drive,
+		Num:      f.Num,
+		Founders: p.founders,
+		Created:  time.Now().UTC().Truncate(time.Second),
+	}
 }
 
 // complete resumes an interrupted cluster creation. It assigns the identities of the cluster's
@@ -423,6 +485,7 @@ func (p *forming) complete(found []disk.Inspection, at map[disk.ID]string, empty
 			"specify the same %d paths to finish it, or start over with other directories",
 			p.cluster, len(p.founders), len(p.founders)))
 	}
+
 	// Prefer each drive's original path, if it is still among the empty ones.
 	for _, i := range empty {
 		n := slices.IndexFunc(missing, func(f disk.Founder) bool { return f.Path == found[i].Path })
@@ -450,52 +513,70 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	if vfsx.NoRoom(err) {
 		s.removeLeftovers(sl.path)
 	}
-	old := false // the drive was rolled back
-	if err == nil {
-		if why := s.checkRollback(sl.path, d); why != nil {
-			d.Quarantine("it was rolled back to an earlier state", nil)
-			if cerr := d.Close(ctx); cerr != nil {
-				s.log.Warn("a rolled-back drive did not close cleanly", "path", sl.path, "cause", cerr)
-			}
-			old, err = true, why
-		}
+	if err != nil {
+		s.recordOpenFailure(sl, err)
+		return err
 	}
-	there := false
-	if err == nil {
-		// Look up and cache the drive's file system and disk now, while the drive is responsive.
-		// Writes to other drives need this information.
-		d.Place()
-		d.MetadataPlace()
-		if w := s.witness.Load(); w != nil {
-			w.observe(ctx, d) // This drive must not form a quorum with one that it knows to be rolled back.
+
+	if err := s.checkRollback(sl.path, d); err != nil {
+		d.Quarantine("it was rolled back to an earlier state", nil)
+		if closeErr := d.Close(ctx); closeErr != nil {
+			s.log.Warn("a rolled-back drive did not close cleanly", "path", sl.path, "cause", closeErr)
 		}
-		if s.o.BeforeService != nil {
-			s.o.BeforeService(d)
-		}
-	} else {
-		status := disk.StatusOf(err)
-		there = status == disk.Mismatched || status == disk.Unreadable && disk.Inspect(s.fs, sl.path).Status == disk.Identified
-	}
-	sl.mu.Lock() // Do no I/O under this lock, because other drives query this slot.
-	defer sl.mu.Unlock()
-	sl.err = err
-	if old {
+		// Retrying would not help, so wait for an operator.
+		sl.mu.Lock()
+		defer sl.mu.Unlock()
+		sl.err = err
 		sl.sticky = true
 		return err
 	}
-	if err != nil {
-		// If the drive is present but fails to open, do not retry every second.
-		if there {
-			sl.full = vfsx.NoRoom(err)
-			sl.sticky = !sl.full && !vfsx.Exhausted(err)
-		}
-		return err
+
+	// Look up and cache the drive's file system and disk now, while the drive is responsive. Writes
+	// to other drives need this information.
+	d.Place()
+	d.MetadataPlace()
+	if w := s.witness.Load(); w != nil {
+		w.observe(ctx, d) // This drive must not form a quorum with one that it knows to be rolled back.
 	}
-	sl.drive, sl.known, sl.num, sl.id = d, true, d.Num(), d.Identity().Drive
-	sl.sticky, sl.full, sl.since = false, false, time.Time{}
+	if s.o.BeforeService != nil {
+		s.o.BeforeService(d)
+	}
+	sl.setOnline(d)
 	return nil
 }
 
+// recordOpenFailure stores why the slot's drive did not open. If the drive is present, it also keeps
+// the watcher from retrying every second.
+func (s *Set) recordOpenFailure(sl *slot, err error) {
+	status := disk.StatusOf(err)
+	isPresent := status == disk.Mismatched ||
+		status == disk.Unreadable && disk.Inspect(s.fs, sl.path).Status == disk.Identified
+
+	sl.mu.Lock() // Do no I/O under this lock, because other drives query this slot.
+	defer sl.mu.Unlock()
+	sl.err = err
+	if isPresent {
+		sl.full = vfsx.NoRoom(err)
+		sl.sticky = !sl.full && !vfsx.Exhausted(err)
+	}
+}
+
+// setOnline makes d the slot's open drive, so that requests can reach it.
+func (sl *slot) setOnline(d *disk.Drive) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.drive = d
+	sl.known = true
+	sl.num = d.Num()
+	sl.id = d.Identity().Drive
+	sl.err = nil
+	sl.since = time.Time{}
+	sl.sticky = false
+	sl.full = false
+}
+
+// openDrive opens the drive at the slot's path, unless it belongs to another node, has been
+// replaced, or is already open at another path.
 func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 	in := disk.Inspect(s.fs, sl.path)
 	cluster := s.Cluster()
@@ -517,8 +598,11 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 		}
 		sl.recordSeenDrive(in.Identity)
 	}
+
 	o := s.o.Disk
-	o.Cluster, o.Logger, o.Now = cluster, s.log, s.o.Now
+	o.Cluster = cluster
+	o.Logger = s.log
+	o.Now = s.o.Now
 	o.Layout = s.currentLayout
 	o.Beside = func() uint64 { return s.compactingBeside(sl) }
 	sl.mu.Lock()
@@ -559,7 +643,8 @@ func (sl *slot) recordSeenDrive(id *disk.Identity) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if !sl.known {
-		sl.num, sl.id = id.Num, id.Drive
+		sl.num = id.Num
+		sl.id = id.Drive
 	}
 }
 
@@ -651,6 +736,7 @@ func (s *Set) Open() []*disk.Drive {
 	return out
 }
 
+// get returns the slot's open drive, or nil.
 func (sl *slot) get() *disk.Drive {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
@@ -702,19 +788,24 @@ func (s *Set) OutOfRoom(num uint16) bool {
 func (s *Set) Close(ctx context.Context) error {
 	s.cancel()
 	done := make(chan struct{})
-	go func() { s.watchers.Wait(); close(done) }()
+	go func() {
+		s.watchers.Wait()
+		close(done)
+	}()
 	var list []error
 	select {
 	case <-done:
 	case <-ctx.Done():
 		list = append(list, errs.As("node.Close", errs.Timeout, ctx.Err()))
 	}
+
 	var wg sync.WaitGroup
 	results := make([]error, len(s.slots))
 	for i, sl := range s.slots {
 		sl.mu.Lock()
 		d := sl.drive
-		sl.drive, sl.err = nil, errs.E("node.Close", errs.Drive, "closed")
+		sl.drive = nil
+		sl.err = errs.E("node.Close", errs.Drive, "closed")
 		sl.mu.Unlock()
 		if d != nil {
 			wg.Go(func() { results[i] = d.Close(ctx) }) // Close returns soon after ctx is done.
@@ -766,6 +857,7 @@ func (sl *slot) enter(ctx context.Context, op string) error {
 	}
 }
 
+// leave releases sl.check.
 func (sl *slot) leave() { <-sl.check }
 
 // checkPath checks one path. It closes a drive that has failed or disappeared, and opens one that
@@ -782,25 +874,32 @@ func (s *Set) checkPathLocked(sl *slot) {
 		return
 	}
 	if d := sl.get(); d != nil {
-		if s.isReplaced(d.Num()) {
-			_, _ = s.retire(s.ctx, sl, d) // retire itself logs a hanging drive.
-			return
-		}
-		if why := s.checkRollback(sl.path, d); why != nil {
-			s.closeRolledBack(sl, d, why)
-			return
-		}
-		err := d.Present()
-		f := d.Fault()
-		if err == nil && f == nil {
-			return
-		}
-		s.closeLostDrive(sl, d, f, err)
+		s.checkOpenDrive(sl, d)
+	} else if s.mayReopen(sl) {
+		s.tryReopen(sl)
+	}
+}
+
+// checkOpenDrive closes the slot's drive d if it was replaced or rolled back, or is missing or faulty.
+func (s *Set) checkOpenDrive(sl *slot, d *disk.Drive) {
+	if s.isReplaced(d.Num()) {
+		_, _ = s.retire(s.ctx, sl, d) // retire itself logs a hanging drive.
 		return
 	}
-	if !s.mayReopen(sl) {
+	if why := s.checkRollback(sl.path, d); why != nil {
+		s.closeRolledBack(sl, d, why)
 		return
 	}
+
+	missing := d.Present()
+	fault := d.Fault()
+	if missing != nil || fault != nil {
+		s.closeLostDrive(sl, d, fault, missing)
+	}
+}
+
+// tryReopen puts the slot's offline drive back in service, if it opens.
+func (s *Set) tryReopen(sl *slot) {
 	sl.mu.Lock()
 	before := sl.err
 	sl.mu.Unlock()
@@ -814,6 +913,7 @@ func (s *Set) checkPathLocked(sl *slot) {
 		}
 		return
 	}
+
 	d := sl.get()
 	s.log.Info("drive is back online", "path", sl.path, "drive", d.Num())
 	s.mu.Lock()
@@ -832,21 +932,25 @@ func (s *Set) checkPathLocked(sl *slot) {
 	}
 }
 
-// closeLostDrive closes a drive that is missing or faulty.
-func (s *Set) closeLostDrive(sl *slot, d *disk.Drive, f *disk.Fault, gone error) {
-	err := gone
+// closeLostDrive closes a drive that is faulty or missing. The arguments f and missing are the
+// results of Drive.Fault and Drive.Present, and at least one of them is not nil.
+func (s *Set) closeLostDrive(sl *slot, d *disk.Drive, f *disk.Fault, missing error) {
+	err := missing
 	if f != nil {
 		err = errs.E("node.watch", errs.Drive, f.Reason)
 	} else {
-		d.Quarantine(gone.Error(), gone)
+		d.Quarantine(missing.Error(), missing)
 	}
 	if !sl.take(d, err, s.o.Now()) {
 		return // Retire or Quarantine has already removed the drive from the slot.
 	}
+
+	failedWhilePresent := missing == nil && f != nil
 	sl.mu.Lock()
-	sl.full = gone == nil && f != nil && vfsx.NoRoom(f.Err)
-	sl.sticky = gone == nil && f != nil && !sl.full && !vfsx.IsNotExist(f.Err) && !vfsx.Exhausted(f.Err)
+	sl.full = failedWhilePresent && vfsx.NoRoom(f.Err)
+	sl.sticky = failedWhilePresent && !sl.full && !vfsx.IsNotExist(f.Err) && !vfsx.Exhausted(f.Err)
 	sl.mu.Unlock()
+
 	s.log.Error("drive went offline", "path", sl.path, "drive", d.Num(), "cause", err)
 	if cerr := d.Close(s.ctx); cerr != nil {
 		s.log.Warn("an offline drive did not close cleanly", "path", sl.path, "cause", cerr)
@@ -878,14 +982,19 @@ func (sl *slot) take(d *disk.Drive, err error, now time.Time) bool {
 	if sl.drive != d {
 		return false
 	}
-	sl.drive, sl.err, sl.since, sl.last = nil, err, now, d
+	sl.drive = nil
+	sl.err = err
+	sl.since = now
+	sl.last = d
 	return true
 }
 
 // mayReopen reports whether the slot's offline drive may be reopened.
 func (s *Set) mayReopen(sl *slot) bool {
 	sl.mu.Lock()
-	sticky, full, hold := sl.sticky, sl.full, sl.hold
+	sticky := sl.sticky
+	full := sl.full
+	hold := sl.hold
 	sl.mu.Unlock()
 	switch {
 	case hold != nil:
@@ -894,7 +1003,8 @@ func (s *Set) mayReopen(sl *slot) bool {
 		// If the drive or its metadata disappears and returns, assume that an operator has attended
 		// to it.
 		_, err := disk.DatabaseHome(s.fs, sl.path, s.o.Disk.MetadataDirs)
-		if st := disk.Inspect(s.fs, sl.path).Status; st == disk.Missing || st == disk.Empty || disk.StatusOf(err) == disk.Missing {
+		status := disk.Inspect(s.fs, sl.path).Status
+		if status == disk.Missing || status == disk.Empty || disk.StatusOf(err) == disk.Missing {
 			sl.mu.Lock()
 			sl.sticky = false
 			sl.mu.Unlock()
@@ -929,12 +1039,14 @@ func (s *Set) reopen(ctx context.Context, op string, sl *slot) error {
 	sl.rechecked = false
 	s.checkPathLocked(sl)
 	sl.mu.Lock()
-	sl.sticky, sl.full = false, false
+	sl.sticky = false
+	sl.full = false
 	open := sl.drive != nil
 	sl.mu.Unlock()
 	if !open {
 		s.checkPathLocked(sl)
 	}
+
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	var status *disk.StatusError

@@ -47,14 +47,15 @@ func (c Cover) Extend(salt uint64, failed ...uint16) (next Cover, added []uint16
 // Satisfied reports whether the drives that responded include a read quorum of every partition. The
 // callback reports whether a drive responded.
 func (c Cover) Satisfied(answered func(drive uint16) bool) bool {
-	yes := map[uint16]bool{}
+	responded := map[uint16]bool{}
 	for _, d := range c.layout.drives {
-		yes[d.Num] = answered(d.Num)
+		responded[d.Num] = answered(d.Num)
 	}
+
 	for p := range c.layout.Partitions() {
 		have := 0
 		for _, d := range c.layout.members(p) {
-			if yes[d] {
+			if responded[d] {
 				have++
 			}
 		}
@@ -65,66 +66,105 @@ func (c Cover) Satisfied(answered func(drive uint16) bool) bool {
 	return true
 }
 
-// grow adds drives to c until it covers all partitions.
+// grow adds drives to c until it covers all partitions. In each step, it adds the drive that is a
+// member of the most partitions that are not covered yet.
 func (c Cover) grow(salt uint64, failed []uint16) (Cover, error) {
-	l := c.layout
 	c.failed = slices.Compact(slices.Sorted(slices.Values(failed)))
 	c.drives = slices.Clone(c.drives)
-	index := make(map[uint16]int, len(l.drives))
-	usable := make([]bool, len(l.drives))
-	for i := range l.drives {
-		index[l.drives[i].Num] = i
-		usable[i] = !slices.Contains(c.failed, l.drives[i].Num) && !slices.Contains(c.drives, l.drives[i].Num)
-	}
-	need := make([]int, l.Partitions()) // members still needed
-	missing := 0
-	memberOf := make([][]uint32, len(l.drives))
-	gain := make([]int, len(l.drives)) // uncovered partitions that contain the drive
-	for p := range l.Partitions() {
-		need[p] = l.Group(p).Quorum.R
-		for _, d := range l.members(p) {
-			if slices.Contains(c.drives, d) {
-				need[p]--
-			}
-		}
-		if need[p] <= 0 {
-			continue
-		}
-		missing += need[p]
-		for _, d := range l.members(p) {
-			if i := index[d]; usable[i] {
-				memberOf[i] = append(memberOf[i], p)
-				gain[i]++
-			}
-		}
-	}
-	for missing > 0 {
-		best := -1
-		for j := range l.drives {
-			i := int((salt + uint64(j)) % uint64(len(l.drives)))
-			if usable[i] && gain[i] > 0 && (best < 0 || gain[i] > gain[best]) {
-				best = i
-			}
-		}
-		if best < 0 {
+
+	search := newCoverSearch(c)
+	for search.missing > 0 {
+		best, ok := search.bestDrive(salt)
+		if !ok {
 			return Cover{}, errs.E("placement.Cover", errs.Unavailable,
 				fmt.Sprintf("with %d drives unavailable, some partitions have no read quorum", len(c.failed)))
 		}
-		usable[best] = false
-		c.drives = append(c.drives, l.drives[best].Num)
-		for _, p := range memberOf[best] {
-			if need[p] == 0 {
-				continue
+		search.add(best)
+		c.drives = append(c.drives, c.layout.drives[best].Num)
+	}
+	return c, nil
+}
+
+// coverSearch is the state of Cover.grow. It identifies a drive by its index in Layout.drives.
+type coverSearch struct {
+	layout *Layout
+	index  map[uint16]int // by drive number
+
+	need    []int // by partition: the members that the cover still needs for a read quorum
+	missing int   // the total number of members that are still needed
+
+	// The remaining fields are indexed by drive.
+	usable   []bool     // The drive has not failed, and is not in the cover.
+	memberOf [][]uint32 // the drive's partitions that were uncovered at the start
+	gain     []int      // the number of the drive's partitions that are still uncovered
+}
+
+// newCoverSearch determines what c needs to cover all partitions.
+func newCoverSearch(c Cover) coverSearch {
+	l := c.layout
+	s := coverSearch{
+		layout:   l,
+		index:    make(map[uint16]int, len(l.drives)),
+		need:     make([]int, l.Partitions()),
+		usable:   make([]bool, len(l.drives)),
+		memberOf: make([][]uint32, len(l.drives)),
+		gain:     make([]int, len(l.drives)),
+	}
+	for i := range l.drives {
+		num := l.drives[i].Num
+		s.index[num] = i
+		s.usable[i] = !slices.Contains(c.failed, num) && !slices.Contains(c.drives, num)
+	}
+
+	for p := range l.Partitions() {
+		s.need[p] = l.Group(p).Quorum.R
+		for _, d := range l.members(p) {
+			if slices.Contains(c.drives, d) {
+				s.need[p]--
 			}
-			need[p]--
-			missing--
-			if need[p] > 0 {
-				continue
-			}
-			for _, d := range l.members(p) {
-				gain[index[d]]--
+		}
+		if s.need[p] <= 0 {
+			continue
+		}
+
+		s.missing += s.need[p]
+		for _, d := range l.members(p) {
+			if i := s.index[d]; s.usable[i] {
+				s.memberOf[i] = append(s.memberOf[i], p)
+				s.gain[i]++
 			}
 		}
 	}
-	return c, nil
+	return s
+}
+
+// bestDrive returns the usable drive with the highest gain, or false if no drive helps. The salt
+// determines where the search starts, which breaks ties.
+func (s *coverSearch) bestDrive(salt uint64) (best int, ok bool) {
+	bestGain := 0
+	for j := range s.gain {
+		i := int((salt + uint64(j)) % uint64(len(s.gain)))
+		if s.usable[i] && s.gain[i] > bestGain {
+			best = i
+			bestGain = s.gain[i]
+		}
+	}
+	return best, bestGain > 0
+}
+
+// add counts the drive as part of the cover.
+func (s *coverSearch) add(drive int) {
+	s.usable[drive] = false
+	for _, p := range s.memberOf[drive] {
+		if s.need[p] == 0 {
+			continue
+		}
+		s.need[p]--
+		s.missing--
+		if s.need[p] == 0 { // The partition is covered, so its other members gain nothing from it.
+			for _, d := range s.layout.members(p) {
+				s.gain[s.index[d]]--
+			}
+		}
+	}
 }

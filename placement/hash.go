@@ -7,8 +7,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// The four functions below locate stored data, so they are part of the format and must never
-// change. Golden tests enforce this.
+// PartitionOf, Slice, ChunkPartition and Positions locate stored data, so they are part of the format
+// and must never change. Golden tests enforce this.
 
 // PartitionOf returns the partition of a key: the top Bits bits of xxh3-64 over the bucket ID (8
 // bytes, little endian) followed by the key.
@@ -56,25 +56,26 @@ func (l *Layout) ChunkPartition(id erasure.DataID, chunk uint32, keyPartition ui
 // (n−i)), where x is the i-th output of splitmix64 seeded with the xxh3-64 of the data ID. Each
 // position therefore holds each shard index equally often.
 func Positions(p erasure.Profile, n int, id erasure.DataID) []int {
-	w := p.N()
-	if w > n {
+	shards := p.N()
+	if shards > n {
 		return nil
 	}
 	pos := make([]int, n)
 	for i := range pos {
 		pos[i] = i
 	}
-	if w == n {
+	if shards == n {
 		return pos
 	}
+
 	seed := xxh3.Hash(id[:])
-	for i := range w {
-		var v uint64
-		seed, v = splitmix64(seed)
-		j := i + int(v%uint64(n-i))
+	for i := range shards {
+		var random uint64
+		seed, random = splitmix64(seed)
+		j := i + int(random%uint64(n-i))
 		pos[i], pos[j] = pos[j], pos[i]
 	}
-	return pos[:w]
+	return pos[:shards]
 }
 
 // Places returns, for each shard of the data, the index in g.Drives of the drive that stores it.
@@ -95,9 +96,10 @@ func (g Group) Places(p erasure.Profile, width uint8, id erasure.DataID) []int {
 	return Positions(p, n, id)
 }
 
+// partitionOf returns the given number of top bits of a key's hash.
 func partitionOf(bits uint8, bucket uint64, key []byte) uint32 {
-	var room [8 + 1024]byte // an S3 key has at most 1024 bytes: no allocation
-	b := binary.LittleEndian.AppendUint64(room[:0], bucket)
+	var buf [8 + 1024]byte // An S3 key has at most 1024 bytes, so this avoids an allocation.
+	b := binary.LittleEndian.AppendUint64(buf[:0], bucket)
 	return top(xxh3.Hash(append(b, key...)), bits)
 }
 
