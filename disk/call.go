@@ -69,7 +69,7 @@ func callOr[T any](ctx context.Context, d *Drive, op string, f func(context.Cont
 	case returned && (c.err != nil || fault == nil):
 		return c.v, c.err
 	case returned:
-		c.giveBack()
+		c.releaseResult()
 		return zero, fault
 	case fault != nil:
 		return zero, fault
@@ -96,14 +96,14 @@ type blockingCall[T any] struct {
 func (c *blockingCall[T]) Run(metadata.Replica) {
 	c.v, c.err = c.f(c.ctx)
 	if !c.settled.CompareAndSwap(false, true) {
-		c.giveBack()
+		c.releaseResult()
 	}
 }
 
 // Done implements metadata.Call.
 func (c *blockingCall[T]) Done(error) { close(c.done) }
 
-func (c *blockingCall[T]) giveBack() {
+func (c *blockingCall[T]) releaseResult() {
 	if c.err == nil && c.drop != nil {
 		c.drop(c.v)
 	}

@@ -23,10 +23,10 @@ const compactionStartDelay = 5 * time.Second
 // It implements pebble.CompactionScheduler for a single database and is also the grant handle for
 // all of its compactions.
 type compactions struct {
-	db   pebble.DBForCompaction // set by Register before any other call
-	from time.Time              // earliest start of the first compaction; set by Register
-	stop chan struct{}          // closed by shutDown
-	look sync.WaitGroup         // tracks the polling goroutine
+	db     pebble.DBForCompaction // set by Register before any other call
+	from   time.Time              // earliest start of the first compaction; set by Register
+	stop   chan struct{}          // closed by shutDown
+	poller sync.WaitGroup         // tracks the polling goroutine
 
 	// mu guards the fields below. It is acquired after the database's locks. It is not held during
 	// calls into the database, except GetAllowedWithoutPermission, which takes no lock.
@@ -34,7 +34,7 @@ type compactions struct {
 	free     sync.Cond // free is signaled when the granting field becomes false.
 	running  int
 	refused  int // total number of rejected compactions
-	looking  bool
+	polling  bool
 	granting bool
 	closed   bool
 }
@@ -67,7 +67,7 @@ func (c *compactions) Unregister() {
 		c.free.Wait()
 	}
 	c.mu.Unlock()
-	c.look.Wait()
+	c.poller.Wait()
 }
 
 // shutDown stops polling and granting compactions. Pebble calls Unregister only when it closes, so a
@@ -96,9 +96,9 @@ func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	// Pebble remembers the waiting compaction and does not ask again. It is started when another
 	// compaction finishes or when the concurrency limit rises.
 	c.refused++
-	if !c.looking {
-		c.looking = true
-		c.look.Go(c.watch)
+	if !c.polling {
+		c.polling = true
+		c.poller.Go(c.watch)
 	}
 	return false, nil
 }
@@ -122,8 +122,8 @@ func (c *compactions) watch() {
 		}
 		c.mu.Lock()
 		refused := c.refused
-		c.looking = c.grant() || c.refused != refused
-		again := c.looking
+		c.polling = c.grant() || c.refused != refused
+		again := c.polling
 		c.mu.Unlock()
 		if !again {
 			return

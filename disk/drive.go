@@ -132,25 +132,25 @@ type Fault struct {
 
 // Drive is one open drive. It implements metadata.Replica. Its methods are safe for concurrent use.
 type Drive struct {
-	fs    vfs.FS
-	path  string
-	o     Options
-	log   *slog.Logger
-	lock  io.Closer
-	store *store
-	files vfsx.Files
-	packs *packs
-	again rereads
+	fs      vfs.FS
+	path    string
+	o       Options
+	log     *slog.Logger
+	lock    io.Closer
+	store   *store
+	files   vfsx.Files
+	packs   *packs
+	rereads rereads
 	// sectors reports unreadable sectors of shards as damage.
 	sectors *sectorGuard
 	// postponed is set if the sweep has left a damaged file without a row; see recoverFile.
 	postponed atomic.Bool
 	// place returns the file system and disk that the drive is on. It is computed only once,
 	// because a drive that is remounted is also reopened.
-	place func() devices.Place
-	gate  *gate
-	inode vfsx.Inode // inode of the meta directory; used by Present
-	hasIn bool
+	place    func() devices.Place
+	gate     *gate
+	inode    vfsx.Inode // inode of the meta directory; used by Present
+	hasInode bool
 	// osFiles is true if fs is the operating system's file system, which has symbolic links.
 	osFiles bool
 	// ownIdentity caches the contents of the identity file from the last check that found this
@@ -179,11 +179,11 @@ type Drive struct {
 
 	inlineGarbage inlineGarbage
 
-	ctx    context.Context // canceled by Close
-	cancel context.CancelFunc
-	owned  sync.WaitGroup // the drive's goroutines, except the gate's workers
+	ctx        context.Context // canceled by Close
+	cancel     context.CancelFunc
+	goroutines sync.WaitGroup // the drive's goroutines, except the gate's workers
 
-	amending sync.Mutex // serializes identity changes; mu is not held during their I/O
+	identityMu sync.Mutex // serializes identity changes; mu is not held during their I/O
 
 	// shardLocks serialize the operations on each shard: create, persist, remove and sweep. Two
 	// shards that share a lock cannot be appended to a pack together.
@@ -254,7 +254,7 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 	d.gate = newGate(o.MaxInFlight, o.StuckAfter, o.Now, d.serve)
 	if err := d.open(ctx, in.Warning); err != nil {
 		d.cancel()
-		d.owned.Wait()
+		d.goroutines.Wait()
 		return nil, errors.Join(err, d.lock.Close())
 	}
 	return d, nil
@@ -297,12 +297,12 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 		return err
 	}
 	if fi, err := d.fs.Stat(d.subdir(metaDir)); err == nil {
-		d.inode, d.hasIn = vfsx.InodeOf(fi)
+		d.inode, d.hasInode = vfsx.InodeOf(fi)
 	}
 	d.files = vfsx.NewFiles(d.fs, d.path, !d.o.Buffered)
 	d.sectors = newSectorGuard(d.files, d.o.Now, d)
 	d.packs = newPacks(d)
-	d.again.budget = d.o.PageCache
+	d.rereads.budget = d.o.PageCache
 	meta := d.subdir(metaDir)
 	st := newStore(d.fs, d.log, storeEvents{
 		writeFailed: d.onWriteFailed, readFailed: d.onReadFailed, corrupt: d.retire, slow: d.onSlow, fault: d.faultError,
@@ -383,9 +383,9 @@ func (d *Drive) spawn(f func()) bool {
 	if d.closed {
 		return false
 	}
-	d.owned.Add(1)
+	d.goroutines.Add(1)
 	go func() {
-		defer d.owned.Done()
+		defer d.goroutines.Done()
 		f()
 	}()
 	return true
@@ -507,8 +507,8 @@ func (d *Drive) updateIdentity(change func(*Identity) bool) error {
 
 // updateIdentityOn is like updateIdentity, but writes through fsys.
 func (d *Drive) updateIdentityOn(fsys vfs.FS, change func(*Identity) bool) error {
-	d.amending.Lock()
-	defer d.amending.Unlock()
+	d.identityMu.Lock()
+	defer d.identityMu.Unlock()
 	id := d.Identity()
 	if !change(&id) {
 		return nil
@@ -558,7 +558,7 @@ func (d *Drive) Present() error {
 	if err != nil {
 		return &StatusError{Path: d.path, Status: Missing, Detail: "is no longer accessible", Err: err}
 	}
-	if in, ok := vfsx.InodeOf(fi); ok && d.hasIn && in != d.inode {
+	if in, ok := vfsx.InodeOf(fi); ok && d.hasInode && in != d.inode {
 		return &StatusError{Path: d.path, Status: WrongDrive, Detail: "is no longer the directory that the server opened; check whether its disk was unmounted or replaced"}
 	}
 	return cmp.Or(d.checkIdentityFile(), d.checkDriveInode(), d.checkShardsMounted())
@@ -688,7 +688,7 @@ func (d *Drive) onSlow(path string, took time.Duration) {
 func (d *Drive) failed(op, path string, err error) error {
 	switch {
 	case vfsx.NoRoom(err):
-		d.usage.forget()
+		d.usage.invalidate()
 		return &errs.Error{Op: "disk", Kind: errs.Full, Msg: "drive is full", Err: err}
 	case vfsx.Exhausted(err):
 		// The process or the machine has reached a resource limit. The drive is not faulty.
@@ -729,7 +729,7 @@ func (d *Drive) Retire(ctx context.Context, reason string) error {
 	d.Quarantine(reason, nil)
 	left, err := d.close(ctx)
 	if errs.Is(left, errs.Timeout) || errs.Is(left, errs.Canceled) {
-		return d.stillHangs("disk.Retire", left)
+		return d.hangingError("disk.Retire", left)
 	}
 	return err // Errors from closing the database do not matter, because the drive is never reused.
 }
@@ -740,12 +740,12 @@ func (d *Drive) Settle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	if err := d.gate.close(ctx); err != nil {
-		return d.stillHangs("disk.Settle", err)
+		return d.hangingError("disk.Settle", err)
 	}
 	return nil
 }
 
-func (d *Drive) stillHangs(op string, err error) error {
+func (d *Drive) hangingError(op string, err error) error {
 	return &errs.Error{Op: op, Kind: errs.Timeout, Msg: fmt.Sprintf("%d operations on the drive are still hanging; they are now blocked from changing its metadata", d.gate.inFlight()), Err: err}
 }
 
@@ -767,14 +767,14 @@ func (d *Drive) close(ctx context.Context) (left, err error) {
 	d.writers = map[shardChunk]*shardWriter{}
 	d.mu.Unlock()
 	d.cancel()
-	d.store.refuse()
+	d.store.rejectCalls()
 	for _, w := range open {
 		w.abandon()
 	}
 	left = d.gate.close(ctx)
 	left = errors.Join(left, d.store.close(ctx))
 	done := make(chan struct{})
-	go func() { d.owned.Wait(); close(done) }()
+	go func() { d.goroutines.Wait(); close(done) }()
 	select {
 	case <-done:
 	case <-ctx.Done():

@@ -26,19 +26,19 @@ type usageSample struct {
 	compacting   uint64 // part of reserve needed for this drive's compactions
 	// given counts the bytes granted to shards that u.avail may not reflect yet.
 	given uint64
-	// lately is the part of u.given that was granted since this sample was taken.
-	lately uint64
-	// unmade counts the bytes that were granted to shard files but are not allocated on disk yet.
+	// grantedRecently is the part of u.given that was granted since this sample was taken.
+	grantedRecently uint64
+	// unallocated counts the bytes that were granted to shard files but are not allocated on disk yet.
 	// The next sample will still report them as free.
-	unmade uint64
-	inodes Inodes
-	files  uint64 // shard files granted since this sample was taken
+	unallocated uint64
+	inodes      Inodes
+	files       uint64 // shard files granted since this sample was taken
 }
 
 // usageEvery is how long a free space sample stays valid, unless shards use it up sooner.
 const usageEvery = time.Second
 
-func (u *usageSample) forget() {
+func (u *usageSample) invalidate() {
 	u.mu.Lock()
 	u.valid = false
 	u.mu.Unlock()
@@ -88,14 +88,14 @@ func (u *usageSample) grantSpace(size uint64, file bool, spare func(reserve uint
 			u.valid = false
 		}
 		return false
-	case !retry && u.lately > (u.avail-keep)/maxDrivesPerFileSystem:
+	case !retry && u.grantedRecently > (u.avail-keep)/maxDrivesPerFileSystem:
 		u.valid = false
 		return false
 	}
 	u.given += size
-	u.lately += size
+	u.grantedRecently += size
 	if file {
-		u.unmade += size
+		u.unallocated += size
 		u.files++
 	}
 	return true
@@ -105,7 +105,7 @@ func (u *usageSample) grantSpace(size uint64, file bool, spare func(reserve uint
 // that the file was removed.
 func (u *usageSample) markAllocated(size uint64) {
 	u.mu.Lock()
-	u.unmade -= size
+	u.unallocated -= size
 	u.mu.Unlock()
 }
 
@@ -149,7 +149,7 @@ func (d *Drive) newSample(u *usageSample, now time.Time) {
 	u.mu.Lock()
 	// Space that is granted from now on may or may not show up in the new sample. To be safe, it is
 	// subtracted from that sample.
-	u.given, u.lately, u.files = u.unmade, 0, 0
+	u.given, u.grantedRecently, u.files = u.unallocated, 0, 0
 	u.mu.Unlock()
 	du, err := d.fs.GetDiskUsage(dir)
 	reserve, compacting := d.o.Reserve(du.TotalBytes), uint64(0)

@@ -36,8 +36,8 @@ type gate struct {
 // worker is a goroutine that is reused to keep its stack. A new goroutine would grow its stack
 // several times inside Pebble, copying all frames each time.
 type worker struct {
-	next chan metadata.Call // capacity 1; closed to stop the worker
-	owed metadata.Call      // the call whose Done is still pending; guarded by gate.mu
+	next    chan metadata.Call // capacity 1; closed to stop the worker
+	pending metadata.Call      // the call whose Done is still pending; guarded by gate.mu
 }
 
 const (
@@ -122,7 +122,7 @@ func (g *gate) start(op string, c metadata.Call) error {
 		g.workers[w] = struct{}{}
 		go g.work(w)
 	}
-	w.owed = c
+	w.pending = c
 	g.mu.Unlock()
 	w.next <- c
 	return nil
@@ -140,10 +140,10 @@ func (g *gate) work(w *worker) {
 
 // leave marks w's current call as finished. It reports whether the worker must still call the
 // call's Done method.
-func (g *gate) leave(w *worker) (owed bool) {
+func (g *gate) leave(w *worker) (pending bool) {
 	now := g.now()
 	g.mu.Lock()
-	owed, w.owed = w.owed != nil, nil
+	pending, w.pending = w.pending != nil, nil
 	g.running--
 	g.progress = now
 	if g.running == 0 && g.closing {
@@ -156,7 +156,7 @@ func (g *gate) leave(w *worker) (owed bool) {
 	}
 	g.mu.Unlock()
 	<-g.slots
-	return owed
+	return pending
 }
 
 // end stops an idle worker. The caller must hold mu.
@@ -168,16 +168,16 @@ func (g *gate) end(w *worker) {
 // fail completes all calls with err, including those in flight, because a call inside the database
 // of a failed drive may block forever.
 func (g *gate) fail(err error) {
-	var owed []metadata.Call
+	var pending []metadata.Call
 	g.mu.Lock()
 	g.failed = err
 	for w := range g.workers {
-		if w.owed != nil {
-			owed, w.owed = append(owed, w.owed), nil
+		if w.pending != nil {
+			pending, w.pending = append(pending, w.pending), nil
 		}
 	}
 	g.mu.Unlock()
-	for _, c := range owed {
+	for _, c := range pending {
 		c.Done(err)
 	}
 }

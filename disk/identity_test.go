@@ -104,10 +104,10 @@ func TestInspectClassifiesDirectories(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		name  string
-		setup func(*vfs.MemFS)
-		want  Status
-		says  string
+		name    string
+		setup   func(*vfs.MemFS)
+		want    Status
+		message string
 	}{
 		{"nothing there", func(*vfs.MemFS) {}, Missing, "mount"},
 		{"an empty directory", func(fs *vfs.MemFS) { mkdir(t, fs, "d") }, Empty, ""},
@@ -135,8 +135,8 @@ func TestInspectClassifiesDirectories(t *testing.T) {
 			if in.Status != c.want {
 				t.Fatalf("got %v (%v), want %v", in.Status, in.Err, c.want)
 			}
-			if (in.Err != nil) != (c.want != Empty && c.want != Identified) || in.Err != nil && !strings.Contains(in.Err.Error(), c.says) {
-				t.Fatalf("error %v, want one about %q", in.Err, c.says)
+			if (in.Err != nil) != (c.want != Empty && c.want != Identified) || in.Err != nil && !strings.Contains(in.Err.Error(), c.message) {
+				t.Fatalf("error %v, want one about %q", in.Err, c.message)
 			}
 			if in.Err != nil && (StatusOf(in.Err) != c.want || !strings.Contains(in.Err.Error(), "drive d ")) {
 				t.Fatalf("error %v does not carry status and path", in.Err)

@@ -122,4 +122,4 @@ func (d *Drive) Events(ctx context.Context, after *metadata.Address, limit int) 
 
 // HeardEvents returns the pending notification events of recent changes. It includes a change once
 // the drive has learned that the change is committed (chosen). It does no I/O.
-func (d *Drive) HeardEvents() []metadata.Heard { return d.acceptor.HeardEvents() }
+func (d *Drive) HeardEvents() []metadata.EventHint { return d.acceptor.HeardEvents() }

@@ -120,7 +120,7 @@ func TestDriveIsOfflineUnlessItsMetadataMatches(t *testing.T) {
 		state, from vfs.FS // dir is taken from from, and everything else from state
 		dir         string
 		status      Status
-		says        string
+		message     string
 	}{
 		{"unmounted metadata disk", fs, empty, "ssd", Missing, "mount the metadata disk"},
 		{"missing database", fs, empty, database, Missing, "does not exist"},
@@ -137,8 +137,8 @@ func TestDriveIsOfflineUnlessItsMetadataMatches(t *testing.T) {
 		mixed := snapshot(c.state.(*vfs.MemFS))
 		restore(t, mixed, c.from, c.dir)
 		before := Inspect(mixed, "d").Identity.Revision
-		if _, err := Open(bg, mixed, "d", ssdOptions()); StatusOf(err) != c.status || !strings.Contains(err.Error(), c.says) {
-			t.Fatalf("%s: got %v, want status %q and %q", c.name, err, c.status, c.says)
+		if _, err := Open(bg, mixed, "d", ssdOptions()); StatusOf(err) != c.status || !strings.Contains(err.Error(), c.message) {
+			t.Fatalf("%s: got %v, want status %q and %q", c.name, err, c.status, c.message)
 		}
 		if after := Inspect(mixed, "d").Identity.Revision; after != before {
 			t.Errorf("%s: the identity was rewritten", c.name)

@@ -424,13 +424,13 @@ func TestCompactionUsesTheReserveOnlyToFreeSpace(t *testing.T) {
 		live, pack := putMostlyDead(t, newRand(t), d, 9000)
 		d.packs.punchable.Store(&c.holes)
 		avail.Store(c.avail)
-		d.usage.forget()
+		d.usage.invalidate()
 		compactNow(t, d)
 		if compacted := !exists(d.fs, pack); compacted != c.compacts || !compacted && d.PackStatus().Moved > 0 {
 			t.Errorf("%+v: compacted is %v, with %d bytes moved", c, compacted, d.PackStatus().Moved)
 		}
 		avail.Store(1 << 30)
-		d.usage.forget()
+		d.usage.invalidate()
 		compactNow(t, d)
 		if exists(d.fs, pack) {
 			t.Errorf("%+v: the pack is left although the drive has space again", c)

@@ -62,7 +62,7 @@ func (p *packs) fileSize(pack uint64) (int64, error) {
 	fi, err := p.d.fs.Stat(p.path(pack))
 	switch {
 	case vfsx.IsNotExist(err):
-		return missingSize, p.d.noFile(p.path(pack), nil)
+		return missingSize, p.d.missingFileError(p.path(pack), nil)
 	case err != nil:
 		return 0, err
 	}

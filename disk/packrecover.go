@@ -118,7 +118,7 @@ func improvesOnRow(d *Drive, found *ShardRow) (bool, error) {
 	}
 	if errs.Is(err, errs.Corrupt) && found.isRemnant() {
 		// A shard with a damaged header can have intact blocks, which its torn repair lacks.
-		return lacksFooter(d, id)
+		return isFooterMissing(d, id)
 	}
 	if vfsx.IsNotExist(err) || errs.Is(err, errs.Corrupt) {
 		return true, nil
@@ -126,9 +126,9 @@ func improvesOnRow(d *Drive, found *ShardRow) (bool, error) {
 	return err == nil && old.isRemnant() && !found.isRemnant(), err
 }
 
-// lacksFooter reports whether the last page of a shard is missing or has only zeros, as in a hole.
+// isFooterMissing reports whether the last page of a shard is missing or has only zeros, as in a hole.
 // No block of such a shard can be verified.
-func lacksFooter(d *Drive, id erasure.ShardID) (bool, error) {
+func isFooterMissing(d *Drive, id erasure.ShardID) (bool, error) {
 	r, _, err := d.packs.open(id, d.files.Open)
 	if err != nil {
 		return false, err

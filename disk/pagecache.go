@@ -26,12 +26,12 @@ type rereads struct {
 	// mu guards all fields below.
 	mu sync.Mutex
 	// The entries are kept in two maps. When the young map is full, it replaces the old map.
-	young, old map[erasure.ShardID]reading
-	noted      int64 // total size of the files in young
+	young, old map[erasure.ShardID]readHistory
+	youngBytes int64 // total size of the files in young
 }
 
-// reading records how much of a file has been read.
-type reading struct {
+// readHistory records how much of a file has been read.
+type readHistory struct {
 	bytes, size int64
 	slow        bool // the disk was slow when the file was last read from it
 }
@@ -55,9 +55,9 @@ func (r *rereads) observe(n int, took time.Duration) {
 	}
 }
 
-// again reports whether the file should be read through the page cache, because it has already been
+// shouldCache reports whether the file should be read through the page cache, because it has already been
 // read completely and slowly.
-func (r *rereads) again(id erasure.ShardID) bool {
+func (r *rereads) shouldCache(id erasure.ShardID) bool {
 	if r.budget <= 0 {
 		return false
 	}
@@ -84,22 +84,22 @@ func (r *rereads) recordRead(id erasure.ShardID, read, size int64, cached bool) 
 	e, ok := r.young[id]
 	if !ok {
 		charge := max(size, minTrackedSize)
-		if r.noted+charge > r.budget/2 {
+		if r.youngBytes+charge > r.budget/2 {
 			r.old = r.young
 			r.young = nil
-			r.noted = 0
+			r.youngBytes = 0
 		}
 		if r.young == nil {
-			r.young = make(map[erasure.ShardID]reading)
+			r.young = make(map[erasure.ShardID]readHistory)
 		}
-		r.noted += charge
+		r.youngBytes += charge
 		e = r.old[id]
 	}
 
 	if !cached {
 		e.slow = r.credit.Load() <= 0
 	}
-	r.young[id] = reading{bytes: min(e.bytes+read, size), size: size, slow: e.slow}
+	r.young[id] = readHistory{bytes: min(e.bytes+read, size), size: size, slow: e.slow}
 }
 
 // minTrackedSize is the minimum number of bytes that a file counts against the budget, however

@@ -15,20 +15,20 @@ func TestFilesRereadFromASlowDiskAreCached(t *testing.T) {
 	r := rereads{budget: 10 * size}
 
 	r.recordRead(id(0), size/2, size, direct)
-	if r.again(id(0)) {
+	if r.shouldCache(id(0)) {
 		t.Error("half of a file was read, once")
 	}
 	r.recordRead(id(0), size/2-4096, size, direct)
-	if !r.again(id(0)) {
+	if !r.shouldCache(id(0)) {
 		t.Error("all of a file was read, by two requests")
 	}
 	r.recordRead(id(0), size, size, cached)
-	if !r.again(id(0)) {
+	if !r.shouldCache(id(0)) {
 		t.Error("a file was read from the page cache, and is not to be any more")
 	}
 	r.observe(size, time.Millisecond)
 	r.recordRead(id(1), size, size, direct)
-	if r.again(id(1)) {
+	if r.shouldCache(id(1)) {
 		t.Error("the disk is fast")
 	}
 
@@ -36,13 +36,13 @@ func TestFilesRereadFromASlowDiskAreCached(t *testing.T) {
 	for n := range 4 { // other files that also fit in the page cache
 		r.recordRead(id(2+n), size, size, direct)
 	}
-	if !r.again(id(0)) {
+	if !r.shouldCache(id(0)) {
 		t.Error("a file was forgotten early")
 	}
 	for n := range 12 {
 		r.recordRead(id(6+n), size, size, direct)
 	}
-	if r.again(id(0)) {
+	if r.shouldCache(id(0)) {
 		t.Error("a file is remembered that the page cache has lost")
 	}
 	for n := range 10_000 {
@@ -54,7 +54,7 @@ func TestFilesRereadFromASlowDiskAreCached(t *testing.T) {
 
 	none := rereads{}
 	none.recordRead(id(0), size, size, direct)
-	if none.again(id(0)) {
+	if none.shouldCache(id(0)) {
 		t.Error("cached without a page cache to speak of")
 	}
 }
@@ -66,7 +66,7 @@ func TestBusyCPUsDoNotEnableCaching(t *testing.T) {
 		id := erasure.ShardID{Chunk: uint32(n)}
 		r.observe(size, took)
 		r.recordRead(id, size, size, false)
-		return r.again(id)
+		return r.shouldCache(id)
 	}
 	for n := range 201 {
 		took := time.Millisecond
@@ -104,7 +104,7 @@ func TestAShardIsReadThroughThePageCacheAndVerifiedWithoutIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	id, size := b.chunk().Shard(0), b.spec().FileSize
-	d.again.recordRead(id, size, size, false)
+	d.rereads.recordRead(id, size, size, false)
 	src, err := d.OpenShard(bg, id)
 	if err != nil {
 		t.Fatal(err)

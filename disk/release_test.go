@@ -71,7 +71,7 @@ func TestACloseLeavesNoShardFileOpen(t *testing.T) {
 		<-h.entered
 		w := d.writer(shardChunk{b.data.ID, 0})
 		go func() { closed <- d.Close(bg) }()
-		waitFor(t, func() bool { w.mu.Lock(); defer w.mu.Unlock(); return w.left })
+		waitFor(t, func() bool { w.mu.Lock(); defer w.mu.Unlock(); return w.driveClosed })
 		close(h.goOn)
 		if err := <-closed; err != nil {
 			t.Errorf("close: %v", err)

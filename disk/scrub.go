@@ -103,20 +103,20 @@ func scrubRow(ctx context.Context, d *Drive, r *ScrubReport, row *ShardRow, thro
 func (d *Drive) scrub(ctx context.Context, row *ShardRow, coders *erasure.Coders, throttle func(context.Context, int) error) (finding, err error) {
 	// asked is set if the throttle callback failed. Such an error does not mean that the shard is
 	// damaged.
-	asked := false
-	ask := func(ctx context.Context, n int) error {
+	throttleFailed := false
+	throttleRead := func(ctx context.Context, n int) error {
 		if throttle == nil {
 			return nil
 		}
 		err := throttle(ctx, n)
-		asked = asked || err != nil
+		throttleFailed = throttleFailed || err != nil
 		return err
 	}
-	found := d.verifyRow(ctx, row, coders, ask)
+	found := d.verifyRow(ctx, row, coders, throttleRead)
 	switch {
 	case found == nil:
 		return nil, nil
-	case ctx.Err() != nil || asked:
+	case ctx.Err() != nil || throttleFailed:
 		return nil, found
 	}
 	switch errs.KindOf(found) {
@@ -141,10 +141,10 @@ func (d *Drive) scrub(ctx context.Context, row *ShardRow, coders *erasure.Coders
 
 // verifyRow verifies the shard that a row describes. For an inline shard, the given row does not
 // include the payload.
-func (d *Drive) verifyRow(ctx context.Context, row *ShardRow, coders *erasure.Coders, ask func(context.Context, int) error) error {
+func (d *Drive) verifyRow(ctx context.Context, row *ShardRow, coders *erasure.Coders, throttleRead func(context.Context, int) error) error {
 	const op = "disk.Scrub"
 	if row.Inline != nil {
-		if err := ask(ctx, int(row.Size)); err != nil {
+		if err := throttleRead(ctx, int(row.Size)); err != nil {
 			return err
 		}
 		b, err := d.InlineShard(ctx, row.ID.Data)
@@ -178,7 +178,7 @@ func (d *Drive) verifyRow(ctx context.Context, row *ShardRow, coders *erasure.Co
 		}
 		return err
 	}
-	var src erasure.Source = throttled{d.bounded(file), ask}
+	var src erasure.Source = throttled{d.bounded(file), throttleRead}
 	defer src.Close()
 	if row.Size <= maxPacked { // Read a small shard at once.
 		whole := make([]byte, row.Size)

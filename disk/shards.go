@@ -136,31 +136,31 @@ func (d *Drive) CreateShard(ctx context.Context, spec ShardSpec) (ShardWriter, e
 		}
 	}
 
-	err := run(ctx, d, op, func(context.Context) error { return d.create(w) })
+	err := run(ctx, d, op, func(context.Context) error { return d.createWriter(w) })
 	if err != nil {
-		// If d.create is still running, it notices the abort and removes the file that it creates.
+		// If createWriter is still running, it notices the abort and removes the file that it creates.
 		w.Abort()
 		return nil, err
 	}
 	return w, nil
 }
 
-// create reserves the space for w's shard, and then registers w.
-func (d *Drive) create(w *shardWriter) error {
+// createWriter reserves the space for w's shard, and then registers w.
+func (d *Drive) createWriter(w *shardWriter) error {
 	if err := d.reserveSpace(w.spec.FileSize, true, spareForShard(w.spec.Recoded, w.spec.FileSize)); err != nil {
 		return err
 	}
-	w.unmade.Store(w.spec.FileSize)
-	err := d.register(w)
+	w.unallocated.Store(w.spec.FileSize)
+	err := d.registerWriter(w)
 	if err != nil {
 		w.markAllocated()
 	}
 	return err
 }
 
-// register adds w to the drive's writers and creates its file, unless the shard already exists or
+// registerWriter adds w to the drive's writers and creates its file, unless the shard already exists or
 // is being written.
-func (d *Drive) register(w *shardWriter) error {
+func (d *Drive) registerWriter(w *shardWriter) error {
 	defer d.lockShard(w.c).Unlock()
 	d.mu.Lock()
 	_, writing := d.writers[w.c]
@@ -178,7 +178,7 @@ func (d *Drive) register(w *shardWriter) error {
 
 	err := d.createFile(w)
 	if err != nil {
-		d.forget(w)
+		d.unregisterWriter(w)
 	}
 	return err
 }
@@ -225,8 +225,8 @@ func (d *Drive) createFile(w *shardWriter) error {
 	return w.opened(file)
 }
 
-// forget removes w from the drive's writers.
-func (d *Drive) forget(w *shardWriter) {
+// unregisterWriter removes w from the drive's writers.
+func (d *Drive) unregisterWriter(w *shardWriter) {
 	w.markAllocated()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -259,9 +259,9 @@ type shardWriter struct {
 	path      string // empty if the shard is buffered for a pack
 	replacing bool   // the file replaces an existing shard; see commitReplacement
 
-	// unmade is the space granted to this file that may not be allocated on disk yet; see
+	// unallocated is the space granted to this file that may not be allocated on disk yet; see
 	// usageSample.
-	unmade atomic.Int64
+	unallocated atomic.Int64
 
 	// mu guards the fields below. It is not held during I/O.
 	mu        sync.Mutex
@@ -272,13 +272,13 @@ type shardWriter struct {
 	err       error     // first error; fails all later writes
 	aborted   bool
 	persisted bool
-	// left is true once the drive is closed. The goroutine that is using w.file must then close it.
-	left bool
+	// driveClosed is true once the drive is closed. The goroutine that is using w.file must then close it.
+	driveClosed bool
 }
 
 // markAllocated records that the file's space has been allocated, or never will be.
 func (w *shardWriter) markAllocated() {
-	if n := w.unmade.Swap(0); n > 0 {
+	if n := w.unallocated.Swap(0); n > 0 {
 		w.d.usage.markAllocated(uint64(n))
 	}
 }
@@ -293,7 +293,7 @@ func (w *shardWriter) opened(file vfsx.Writer) error {
 	if w.aborted {
 		return errors.Join(errAborted, file.Close(), w.removeFile())
 	}
-	if w.left {
+	if w.driveClosed {
 		return errors.Join(w.err, file.Close())
 	}
 	w.file = file
@@ -352,7 +352,7 @@ func (w *shardWriter) releaseFile(n int64, err error) {
 	if w.err == nil {
 		w.err = err
 	}
-	ended := w.aborted || w.left
+	ended := w.aborted || w.driveClosed
 	w.mu.Unlock()
 	if ended {
 		w.discard()
@@ -427,7 +427,7 @@ func (w *shardWriter) Persisted() bool {
 func (w *shardWriter) abandon() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.left = true
+	w.driveClosed = true
 	w.err = errs.E("disk.ShardWriter", errs.Drive, "drive is closed")
 	if !w.busy && w.file != nil {
 		_ = w.file.Close() // The data was never acknowledged.
@@ -447,7 +447,7 @@ func (w *shardWriter) discard() {
 		file = nil
 	}
 	if file == nil {
-		w.d.forget(w)
+		w.d.unregisterWriter(w)
 		return
 	}
 
@@ -456,7 +456,7 @@ func (w *shardWriter) discard() {
 		// Another writer can use the name only after the file has been removed.
 		defer w.d.lockShard(w.c).Unlock()
 		_ = w.removeFile() // A failure quarantines the drive.
-		w.d.forget(w)
+		w.d.unregisterWriter(w)
 	})
 	if !removing { // The drive is closed. The sweep after the next Open removes the file.
 		_ = file.Close()
@@ -538,7 +538,7 @@ func (w *shardWriter) endPersist(file vfsx.Writer, err error) error {
 	}
 	_ = file.Close() // The data is durable, or the shard has already failed.
 	if err == nil {
-		w.d.forget(w)
+		w.d.unregisterWriter(w)
 	}
 	return err
 }
@@ -753,7 +753,7 @@ func (d *Drive) InlineShard(ctx context.Context, id erasure.DataID) ([]byte, err
 // badsectors.go.
 func (d *Drive) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
 	open := d.files.Open
-	cached := d.again.again(id)
+	cached := d.rereads.shouldCache(id)
 	if cached {
 		open = d.files.OpenCached
 	}
@@ -762,7 +762,7 @@ func (d *Drive) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Sour
 	if err != nil {
 		return nil, err
 	}
-	src.noted = &d.again
+	src.tracker = &d.rereads
 	src.cached = cached
 	return src, nil
 }
@@ -773,7 +773,7 @@ func (d *Drive) openShard(ctx context.Context, id erasure.ShardID, open func(nam
 	return callOr(ctx, d, "disk.OpenShard", func(context.Context) (*shardSource, error) {
 		r, name, err := d.openGuarded(id, open)
 		if vfsx.IsNotExist(err) {
-			return nil, d.noFile(name, errs.E("disk.OpenShard", errs.NotFound, "no such shard"))
+			return nil, d.missingFileError(name, errs.E("disk.OpenShard", errs.NotFound, "no such shard"))
 		}
 		if err != nil {
 			return nil, d.readFailed(name, err)
@@ -782,10 +782,10 @@ func (d *Drive) openShard(ctx context.Context, id erasure.ShardID, open func(nam
 	}, func(s *shardSource) { _ = s.Close() })
 }
 
-// noFile chooses the error to report for a shard file that does not exist. If the drive's directory
+// missingFileError chooses the error to report for a shard file that does not exist. If the drive's directory
 // is still present, it returns the error that the caller passed in. Otherwise the disk has been
 // unmounted and the shard's state is unknown, so it returns a read error.
-func (d *Drive) noFile(name string, missing error) error {
+func (d *Drive) missingFileError(name string, missing error) error {
 	if err := d.Present(); err != nil {
 		return d.readFailed(name, err)
 	}
@@ -820,9 +820,9 @@ type shardSource struct {
 	name string
 	id   erasure.ShardID
 
-	noted  *rereads // If not nil, it is notified of the duration and the size of the reads.
-	cached bool     // read through the page cache
-	read   atomic.Int64
+	tracker *rereads // If not nil, it is notified of the duration and the size of the reads.
+	cached  bool     // read through the page cache
+	read    atomic.Int64
 }
 
 // ReadAt implements erasure.Source. Because the caller owns p, ReadAt blocks until the kernel
@@ -839,8 +839,8 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 	n, err := s.r.ReadAt(p, off)
 	s.read.Add(int64(n))
 	took := s.d.stats.reads.record(start)
-	if s.noted != nil && !s.cached {
-		s.noted.observe(n, took)
+	if s.tracker != nil && !s.cached {
+		s.tracker.observe(n, took)
 	}
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		err = s.d.readFailed(s.name, err)
@@ -849,8 +849,8 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 }
 
 func (s *shardSource) Close() error {
-	if s.noted != nil {
-		s.noted.recordRead(s.id, s.read.Load(), s.r.Size(), s.cached)
+	if s.tracker != nil {
+		s.tracker.recordRead(s.id, s.read.Load(), s.r.Size(), s.cached)
 	}
 	return s.r.Close()
 }
@@ -891,7 +891,7 @@ func (d *Drive) stat(id erasure.ShardID) (ShardStat, error) {
 		if row.isPacked() {
 			d.packs.noticeLoss(row.at.pack)
 		}
-		return st, d.noFile(name, errs.E(op, errs.Corrupt, "the shard file is missing"))
+		return st, d.missingFileError(name, errs.E(op, errs.Corrupt, "the shard file is missing"))
 	case err != nil:
 		return st, d.readFailed(name, err)
 	case row.isRemnant():
@@ -977,11 +977,11 @@ func (d *Drive) verifyBlocks(ctx context.Context, c erasure.Chunk, index int, th
 // throttled is a source that calls a throttling callback before each read.
 type throttled struct {
 	erasure.Source
-	ask func(context.Context, int) error
+	throttle func(context.Context, int) error
 }
 
 func (t throttled) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
-	if err := t.ask(ctx, len(p)); err != nil {
+	if err := t.throttle(ctx, len(p)); err != nil {
 		return 0, err
 	}
 	return t.Source.ReadAt(ctx, p, off)

@@ -483,8 +483,8 @@ func (s *store) Apply(b *metadata.Batch, sync bool) (err error) {
 	return pb.Close()
 }
 
-// refuse makes the store reject new operations.
-func (s *store) refuse() {
+// rejectCalls makes the store reject new operations.
+func (s *store) rejectCalls() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closing {
@@ -515,7 +515,7 @@ const longLog = 4 << 20
 // because the vfsx.Guard now blocks all writes. The goroutine exits when its operation returns.
 func (s *store) close(ctx context.Context) error {
 	defer s.compactions.shutDown()
-	s.refuse()
+	s.rejectCalls()
 	select {
 	case <-s.idle:
 	case <-ctx.Done():
@@ -562,15 +562,15 @@ func (s *store) shortenLog(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	look := time.NewTicker(50 * time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(50 * time.Millisecond)
+	defer poll.Stop()
 	for s.guard.Tripped() == nil {
 		select {
 		case <-written:
 			return
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 }

@@ -79,30 +79,30 @@ type sampler struct {
 // uniformly distributed in that range. The last argument is the number of shards that each row in
 // the range represents.
 func (s *sampler) sample(ctx context.Context, from, to uint64, weight float64) error {
-	var drawn []ShardRow
+	var sampled []ShardRow
 	// covered is the total width of the prefix ranges that were sampled completely.
 	var covered uint64
 	width := (to - from) / sampleSpots
-	for spot := from; spot < to; spot += width {
-		s.rows = s.rows[s.below(spot):]
-		if len(s.rows) <= sampleRows && s.below(spot+width) == len(s.rows) {
+	for start := from; start < to; start += width {
+		s.rows = s.rows[s.below(start):]
+		if len(s.rows) <= sampleRows && s.below(start+width) == len(s.rows) {
 			// The buffered rows may not include all rows of this subrange, so read them from the
 			// drive.
 			var id erasure.DataID
-			binary.BigEndian.PutUint64(id[:], spot)
+			binary.BigEndian.PutUint64(id[:], start)
 			var err error
 			if s.rows, err = s.d.ShardRows(ctx, id, 0, sampleRows+1); err != nil {
 				return err
 			}
 		}
-		n, span := s.below(spot+width), width
+		n, span := s.below(start+width), width
 		if n > sampleRows {
-			n, span = sampleRows, s.rows[sampleRows].ID.Data.Prefix()-spot+1
+			n, span = sampleRows, s.rows[sampleRows].ID.Data.Prefix()-start+1
 		}
-		drawn, covered = append(drawn, s.rows[:n]...), covered+span
+		sampled, covered = append(sampled, s.rows[:n]...), covered+span
 	}
-	for i := range drawn {
-		s.visit(&drawn[i], weight*float64(to-from)/float64(covered))
+	for i := range sampled {
+		s.visit(&sampled[i], weight*float64(to-from)/float64(covered))
 	}
 	return nil
 }

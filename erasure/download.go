@@ -26,11 +26,11 @@ type download struct {
 
 	// mu guards the fields below. The timer's goroutine uses ahead and its segments only while writing
 	// is set, so the download's own goroutine needs no lock for them at other times.
-	mu       sync.Mutex
-	ahead    []*segment // started, oldest first
-	writing  bool       // A write to w is in progress.
-	deadline time.Time  // of the segment that is being emitted
-	kept     func()     // set by shed; releases the block that is being written
+	mu           sync.Mutex
+	ahead        []*segment // started, oldest first
+	writing      bool       // A write to w is in progress.
+	deadline     time.Time  // of the segment that is being emitted
+	releaseBlock func()     // set by shed; releases the block that is being written
 }
 
 // errShed means that the download has released its segments, and must plan new ones.
@@ -179,9 +179,9 @@ func (d *download) Write(p []byte) (n int, err error) {
 	d.sent += int64(n)
 
 	d.mu.Lock()
-	releaseBlock := d.kept
+	releaseBlock := d.releaseBlock
 	d.writing = false
-	d.kept = nil
+	d.releaseBlock = nil
 	d.mu.Unlock()
 	if releaseBlock != nil {
 		releaseBlock()
@@ -196,7 +196,7 @@ func (d *download) Write(p []byte) (n int, err error) {
 func (d *download) expire() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.writing && d.kept == nil && d.overdue() {
+	if d.writing && d.releaseBlock == nil && d.overdue() {
 		d.shed()
 	}
 }
@@ -207,7 +207,7 @@ func (d *download) overdue() bool { return !time.Now().Before(d.deadline) }
 // shed finishes all segments, and keeps only the buffer of the block that is being written. The
 // caller holds mu.
 func (d *download) shed() {
-	d.kept = d.ahead[0].keepEmitting()
+	d.releaseBlock = d.ahead[0].keepEmitting()
 	d.release()
 }
 

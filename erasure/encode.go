@@ -216,9 +216,9 @@ type stream struct {
 	carried   [][]byte
 	carriedIn *group
 
-	ctx    context.Context // canceling it stops all writers
-	cancel context.CancelFunc
-	outer  context.Context // the caller's context
+	ctx       context.Context // canceling it stops all writers
+	cancel    context.CancelFunc
+	callerCtx context.Context // the caller's context
 
 	event chan struct{} // capacity 1: a writer made progress
 
@@ -278,18 +278,18 @@ func (e *Encoder) newStream(ctx context.Context, c Chunk, need int, sinks []Sink
 	}
 
 	s := &stream{
-		e:        e,
-		c:        c,
-		g:        g,
-		need:     need,
-		flow:     f,
-		group:    groupLen,
-		depth:    depth,
-		reserved: reserved,
-		sums:     make([][]byte, g.n),
-		outer:    ctx,
-		event:    make(chan struct{}, 1),
-		writers:  make([]*writer, g.n),
+		e:         e,
+		c:         c,
+		g:         g,
+		need:      need,
+		flow:      f,
+		group:     groupLen,
+		depth:     depth,
+		reserved:  reserved,
+		sums:      make([][]byte, g.n),
+		callerCtx: ctx,
+		event:     make(chan struct{}, 1),
+		writers:   make([]*writer, g.n),
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 
@@ -341,7 +341,7 @@ func (s *stream) run(r io.Reader) error {
 // number of stripes. With a flow, it also charges the group's buffer.
 func (s *stream) nextGroup(first int) (stripes int, err error) {
 	if s.flow == nil {
-		return s.group, s.waitRoom(s.depth)
+		return s.group, s.waitForSlot(s.depth)
 	}
 
 	stripes = max(s.flow.stripes(s.g), 1)
@@ -349,7 +349,7 @@ func (s *stream) nextGroup(first int) (stripes int, err error) {
 	if stripes == maxStripes { // Such a group takes long enough to even out the drives' delays.
 		depth = 2
 	}
-	if err := s.waitRoom(depth); err != nil {
+	if err := s.waitForSlot(depth); err != nil {
 		return 0, err
 	}
 
@@ -360,16 +360,16 @@ func (s *stream) nextGroup(first int) (stripes int, err error) {
 	}
 
 	// The admission covers one stripe, which is available once all earlier groups are written.
-	if err := s.waitRoom(1); err != nil {
+	if err := s.waitForSlot(1); err != nil {
 		return 0, err
 	}
-	s.recall()
+	s.reclaimBorrowed()
 	s.flow.meter.Force(s.g.groupMemory(first, 1))
 	return 1, nil
 }
 
-// recall waits until the input has returned the buffers that it borrowed.
-func (s *stream) recall() {
+// reclaimBorrowed waits until the input has returned the buffers that it borrowed.
+func (s *stream) reclaimBorrowed() {
 	if s.borrower != nil {
 		s.borrower.ReturnAll()
 	}
@@ -410,7 +410,7 @@ func (s *stream) fill(r io.Reader, first, end int) (next int, err error) {
 		s.dispatch(gr)
 	}
 	if s.flow != nil && (endedEarly || s.flow.stripes(s.g) == 0) {
-		s.recall() // A slow client must not hold more than the stripe that it is sending.
+		s.reclaimBorrowed() // A slow client must not hold more than the stripe that it is sending.
 	}
 	return next, nil
 }
@@ -504,7 +504,7 @@ func (s *stream) read(r io.Reader, p []byte, deadline time.Time) (got int, err e
 
 	emptyReads := 0 // consecutive reads without progress
 	for got < len(p) {
-		if err := s.outer.Err(); err != nil {
+		if err := s.callerCtx.Err(); err != nil {
 			return 0, errs.Wrap(op, err)
 		}
 		if !deadline.IsZero() && time.Now().After(deadline) {
@@ -568,15 +568,15 @@ func (s *stream) dispatch(gr *group) {
 			gr.refs.Add(1)
 			gr.pending++
 			w.queue = append(w.queue, gr)
-			poke(w.wake)
+			signal(w.wake)
 		}
 	}
 	s.groups = append(s.groups, gr)
 	gr.release() // the writers' references remain
 }
 
-// waitRoom waits until fewer than depth groups are in flight, so that another may be filled.
-func (s *stream) waitRoom(depth int) error {
+// waitForSlot waits until fewer than depth groups are in flight, so that another may be filled.
+func (s *stream) waitForSlot(depth int) error {
 	return s.wait(s.e.o.LagTimeout, func() bool { return len(s.groups) < depth })
 }
 
@@ -586,7 +586,7 @@ func (s *stream) waitWritten() error {
 	s.mu.Lock()
 	for _, w := range s.writers {
 		w.closed = true
-		poke(w.wake)
+		signal(w.wake)
 	}
 	s.mu.Unlock()
 
@@ -616,8 +616,8 @@ func (s *stream) wait(lag time.Duration, ready func() bool) error {
 	var began time.Time
 	for {
 		s.mu.Lock()
-		s.retire()
-		if err := s.enough(); err != nil {
+		s.removeWritten()
+		if err := s.checkEnoughWriters(); err != nil {
 			s.mu.Unlock()
 			return err
 		}
@@ -658,21 +658,21 @@ func (s *stream) wait(lag time.Duration, ready func() bool) error {
 		select {
 		case <-s.event:
 		case <-expired:
-		case <-s.outer.Done():
-			return errs.Wrap("erasure.Encode", s.outer.Err())
+		case <-s.callerCtx.Done():
+			return errs.Wrap("erasure.Encode", s.callerCtx.Err())
 		}
 	}
 }
 
-// retire removes the leading groups that have no pending writers. The caller holds mu.
-func (s *stream) retire() {
+// removeWritten removes the leading groups that have no pending writers. The caller holds mu.
+func (s *stream) removeWritten() {
 	for len(s.groups) > 0 && s.groups[0].pending == 0 {
 		s.groups = s.groups[1:]
 	}
 }
 
-// enough returns an error if fewer than s.need writers are left. The caller holds mu.
-func (s *stream) enough() error {
+// checkEnoughWriters returns an error if fewer than s.need writers are left. The caller holds mu.
+func (s *stream) checkEnoughWriters() error {
 	live := 0
 	var causes []error
 	for _, w := range s.writers {
@@ -686,8 +686,8 @@ func (s *stream) enough() error {
 	if live >= max(s.need, 1) {
 		return nil
 	}
-	if s.outer.Err() != nil { // the cancellation caused the writers' errors
-		return errs.Wrap("erasure.Encode", s.outer.Err())
+	if s.callerCtx.Err() != nil { // the cancellation caused the writers' errors
+		return errs.Wrap("erasure.Encode", s.callerCtx.Err())
 	}
 	return errs.As("erasure.Encode", errs.Unavailable, errors.Join(causes...))
 }
@@ -716,8 +716,8 @@ func (s *stream) drop(w *writer, err error) {
 		gr.release()
 	}
 	w.queue = nil
-	poke(w.wake)
-	poke(s.event)
+	signal(w.wake)
+	signal(s.event)
 }
 
 // finish stops all writers and returns the result. err is the stream's error, or nil on success.
@@ -824,12 +824,12 @@ func (w *writer) run() {
 			}
 		}
 		s.mu.Unlock()
-		poke(s.event)
+		signal(s.event)
 	}
 }
 
-// poke signals a channel of capacity 1 without blocking.
-func poke(c chan struct{}) {
+// signal signals a channel of capacity 1 without blocking.
+func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

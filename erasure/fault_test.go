@@ -46,13 +46,13 @@ func TestACorruptByteAnywhereIsDetectedOrHarmless(t *testing.T) {
 			data := bytes.Clone(s.files[j].data)
 			data[at] ^= byte(1 << rnd.IntN(8))
 			bad.files[j] = &memFile{data: data}
-			told := 0
-			got, err := readChunk(coders, c, bad, 0, c.Size, ReadOptions{HedgeAfter: never, OnDamage: func(int, error) { told++ }})
+			reported := 0
+			got, err := readChunk(coders, c, bad, 0, c.Size, ReadOptions{HedgeAfter: never, OnDamage: func(int, error) { reported++ }})
 			if err != nil || !bytes.Equal(got, body) {
 				t.Fatalf("seed %d: byte %d of shard %d: read %d bytes, %v", seed, at, j, len(got), err)
 			}
-			if j < 2 && at >= headerSize && told != 1 {
-				t.Fatalf("seed %d: byte %d of shard %d: damage told %d times", seed, at, j, told)
+			if j < 2 && at >= headerSize && reported != 1 {
+				t.Fatalf("seed %d: byte %d of shard %d: damage told %d times", seed, at, j, reported)
 			}
 			if err := VerifyShard(context.Background(), &memFile{data: data}, c, j, coders); err == nil {
 				t.Fatalf("seed %d: byte %d of shard %d: VerifyShard found nothing", seed, at, j)
@@ -139,10 +139,10 @@ func TestSwappedShardsAndBlocksAreDetected(t *testing.T) {
 		bad := s.clone()
 		data := change(bytes.Clone(s.files[0].data))
 		bad.files[0] = &memFile{data: data}
-		told := 0
-		got, err := readChunk(coders, c, bad, 0, c.Size, ReadOptions{HedgeAfter: never, OnDamage: func(j int, _ error) { told += 1 + 10*j }})
-		if err != nil || !bytes.Equal(got, body) || told != 1 {
-			t.Errorf("%s: %d bytes, told %d, %v", name, len(got), told, err)
+		reported := 0
+		got, err := readChunk(coders, c, bad, 0, c.Size, ReadOptions{HedgeAfter: never, OnDamage: func(j int, _ error) { reported += 1 + 10*j }})
+		if err != nil || !bytes.Equal(got, body) || reported != 1 {
+			t.Errorf("%s: %d bytes, told %d, %v", name, len(got), reported, err)
 		}
 		if err := VerifyShard(context.Background(), &memFile{data: data}, c, 0, coders); !errs.Is(err, errs.Corrupt) {
 			t.Errorf("%s: VerifyShard: %v", name, err)
@@ -405,8 +405,8 @@ func TestReadFallsBackWhenASourceFails(t *testing.T) {
 					return nil
 				}
 			}
-			told := 0
-			got, err := readChunk(coders, c, s, 0, c.Size, ReadOptions{HedgeAfter: never, OnDamage: func(int, error) { told++ },
+			reported := 0
+			got, err := readChunk(coders, c, s, 0, c.Size, ReadOptions{HedgeAfter: never, OnDamage: func(int, error) { reported++ },
 				ReadAhead: -1}) // Without read-ahead, read i covers the same blocks on both shards.
 			reached = s.files[bad[0]].reads.Load() > i
 			switch {
@@ -417,7 +417,7 @@ func TestReadFallsBackWhenASourceFails(t *testing.T) {
 			case err != nil || !bytes.Equal(got, body):
 				t.Fatalf("read %d of %v fails: %d bytes, %v", i, bad, len(got), err)
 			}
-			if told != 0 {
+			if reported != 0 {
 				t.Fatalf("read %d of %v fails: damage told of what is only unreachable", i, bad)
 			}
 		}

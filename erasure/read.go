@@ -116,13 +116,13 @@ type shard struct {
 	lock     chan struct{} // capacity 1: held while opening, and while reading the footer
 
 	// Guarded by ChunkReader.mu.
-	src    Source
-	users  int    // calls of src in flight
-	table  []byte // verified block checksums; nil until read
-	failed bool   // must not be used again
-	err    error  // the last failure
-	told   bool   // told is true once OnDamage has been called for this shard.
-	errors int    // failed reads in a row
+	src      Source
+	users    int    // calls of src in flight
+	table    []byte // verified block checksums; nil until read
+	failed   bool   // must not be used again
+	err      error  // the last failure
+	reported bool   // reported is true once OnDamage has been called for this shard.
+	errors   int    // failed reads in a row
 	// hedged counts the reads of this shard that were overdue, which caused other shards to be read
 	// instead.
 	hedged  int
@@ -447,10 +447,10 @@ func (r *ChunkReader) fail(s *shard, err error, final bool) {
 	s.err = err
 	s.errors++
 	s.failed = s.failed || final || s.errors >= 2
-	tell := isDamage(err) && !s.told && r.o.OnDamage != nil
-	s.told = s.told || tell
+	report := isDamage(err) && !s.reported && r.o.OnDamage != nil
+	s.reported = s.reported || report
 	r.mu.Unlock()
-	if tell {
+	if report {
 		r.o.OnDamage(s.index, err)
 	}
 }

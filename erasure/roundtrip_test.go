@@ -79,7 +79,7 @@ func TestEverySubsetOfLostShards(t *testing.T) {
 			for lost := range 1 << p.N() {
 				l := s.clone()
 				missing := make(map[int]Sink)
-				told := make(map[int]bool)
+				reported := make(map[int]bool)
 				var mu sync.Mutex
 				for j := range p.N() {
 					if lost>>j&1 == 1 {
@@ -90,10 +90,10 @@ func TestEverySubsetOfLostShards(t *testing.T) {
 				o := ReadOptions{OnDamage: func(j int, err error) {
 					mu.Lock()
 					defer mu.Unlock()
-					if told[j] || !errs.Is(err, errs.NotFound) {
-						t.Errorf("OnDamage(%d, %v), told before: %v", j, err, told[j])
+					if reported[j] || !errs.Is(err, errs.NotFound) {
+						t.Errorf("OnDamage(%d, %v), told before: %v", j, err, reported[j])
 					}
-					told[j] = true
+					reported[j] = true
 				}}
 				got, err := readChunk(coders, c, l, 0, c.Size, o)
 				enough := bits.OnesCount(uint(lost)) <= int(p.Parity)
@@ -104,7 +104,7 @@ func TestEverySubsetOfLostShards(t *testing.T) {
 					t.Fatalf("%s, %d bytes, lost %b: %d bytes, %v; want errs.Corrupt", p, size, lost, len(got), err)
 				}
 				mu.Lock() // A hedged open may still be reporting damage concurrently.
-				for j := range told {
+				for j := range reported {
 					if lost>>j&1 == 0 {
 						t.Errorf("lost %b: damage of %d reported", lost, j)
 					}

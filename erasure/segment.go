@@ -71,7 +71,7 @@ type verdict uint8
 
 const (
 	unverified verdict = iota
-	sound
+	intact
 	corrupt
 )
 
@@ -85,14 +85,14 @@ func (s *segment) start(ctx context.Context) {
 	r := s.r
 	s.fetching = ctx
 	s.tries = make([]*attempt, r.g.n)
-	ask := slices.Clone(s.want)
+	toRead := slices.Clone(s.want)
 	for j, want := range s.want {
 		if want {
 			s.wanted++
-			ask[j] = !s.loadFromCache(j)
+			toRead[j] = !s.loadFromCache(j)
 		}
 	}
-	if !slices.Contains(ask, true) {
+	if !slices.Contains(toRead, true) {
 		return
 	}
 	r.mu.Lock()
@@ -100,18 +100,18 @@ func (s *segment) start(ctx context.Context) {
 	if s.single {
 		// Reading other shards costs k times the memory and I/O, so even a slow shard is preferred.
 		// If it cannot be used, collect reads the others.
-		x := r.shards[slices.Index(ask, true)]
+		x := r.shards[slices.Index(toRead, true)]
 		if !x.failed && (x.hanging == 0 || len(s.candidates()) <= r.g.k) {
 			s.launch(x)
 		}
 		return
 	}
 	direct := s.wanted < r.g.k
-	for j, a := range ask {
+	for j, a := range toRead {
 		direct = direct && (!a || r.shards[j].healthy())
 	}
 	if direct {
-		for j, a := range ask {
+		for j, a := range toRead {
 			if a {
 				s.launch(r.shards[j])
 			}
@@ -120,10 +120,10 @@ func (s *segment) start(ctx context.Context) {
 	}
 	list := s.candidates()
 	if s.wanted < r.g.k { // prefer the shards that hold the requested data
-		slices.SortStableFunc(list, func(x, y *shard) int { return btoi(ask[y.index]) - btoi(ask[x.index]) })
+		slices.SortStableFunc(list, func(x, y *shard) int { return btoi(toRead[y.index]) - btoi(toRead[x.index]) })
 	} else if first := list[:min(r.g.k, len(list))]; !slices.ContainsFunc(first, func(x *shard) bool { return !s.want[x.index] }) {
 		// Nothing will be decoded, so cached shards need not be read.
-		list = slices.DeleteFunc(slices.Clone(first), func(x *shard) bool { return !ask[x.index] })
+		list = slices.DeleteFunc(slices.Clone(first), func(x *shard) bool { return !toRead[x.index] })
 	}
 	for _, x := range list[:min(r.g.k, len(list))] {
 		s.launch(x)
@@ -204,7 +204,7 @@ func (s *segment) deliver(x *shard, t *attempt, res attempt) {
 		return
 	}
 	t.buf = res.buf
-	poke(s.event)
+	signal(s.event)
 }
 
 // collect waits until all requested blocks have been read or can be decoded, and then decodes the
@@ -318,8 +318,8 @@ func (s *segment) covered(t, j int) bool {
 //   - late: the number of blocks whose read is overdue
 //   - served: the requested blocks, or any k blocks, are available
 //   - direct: all missing requested blocks are being read, and none is overdue
-//   - hope: all missing requested blocks are being read
-func (s *segment) tally(t int) (good, coming, late int, served, direct, hope bool) {
+//   - mayArrive: all missing requested blocks are being read
+func (s *segment) tally(t int) (good, coming, late int, served, direct, mayArrive bool) {
 	for _, x := range s.tries {
 		switch {
 		case x == nil:
@@ -331,16 +331,16 @@ func (s *segment) tally(t int) (good, coming, late int, served, direct, hope boo
 			coming++
 		}
 	}
-	served, direct, hope = true, true, true
+	served, direct, mayArrive = true, true, true
 	for j, want := range s.want {
 		if want && !s.covered(t, j) {
 			served = false
 			x := s.tries[j]
-			hope = hope && x != nil && !x.ended
+			mayArrive = mayArrive && x != nil && !x.ended
 			direct = direct && x != nil && !x.ended && !x.late
 		}
 	}
-	return good, coming, late, served || good >= s.r.g.k, direct, hope
+	return good, coming, late, served || good >= s.r.g.k, direct, mayArrive
 }
 
 // assess returns two values. The first is the number of additional shards to read. The second is
@@ -350,12 +350,12 @@ func (s *segment) assess() (short, lost int) {
 	k, spare := s.r.g.k, len(s.candidates())
 	lost = -1
 	for t := s.a; t < s.b; t++ {
-		good, coming, late, served, direct, hope := s.tally(t)
+		good, coming, late, served, direct, mayArrive := s.tally(t)
 		if served || direct {
 			continue
 		}
 		short = max(short, k-good-coming)
-		if !hope && good+coming+late+spare < k {
+		if !mayArrive && good+coming+late+spare < k {
 			lost = t
 		}
 	}
@@ -397,14 +397,14 @@ func (s *segment) verify(j, t int) bool {
 	x := s.tries[j]
 	v := &x.blocks[t-s.a]
 	if *v == unverified {
-		*v = sound
+		*v = intact
 		if !s.r.o.Unverified && blockSum(s.r.c.Shard(j), t, s.part(x.data, t)) != getSum(x.table[t*sumSize:]) {
 			*v = corrupt
 			// the shard stays in use, as its other blocks may be intact and needed
 			s.r.reportDamage(s.r.shards[j], errBlock)
 		}
 	}
-	return *v == sound
+	return *v == intact
 }
 
 // verifyDecodeInputs verifies the blocks of every stripe that needs decoding and reports whether
@@ -413,12 +413,12 @@ func (s *segment) verifyDecodeInputs() bool {
 	s.r.mu.Lock()
 	var use [][2]int
 	for t := s.a; t < s.b; t++ {
-		lacks := false
+		isMissing := false
 		for j, want := range s.want {
-			lacks = lacks || want && !s.covered(t, j)
+			isMissing = isMissing || want && !s.covered(t, j)
 		}
 		for j, x := range s.tries {
-			if lacks && x.has(t-s.a) {
+			if isMissing && x.has(t-s.a) {
 				use = append(use, [2]int{j, t})
 			}
 		}
@@ -441,7 +441,7 @@ func (s *segment) decode() error {
 			tries[j] = *t
 		}
 	}
-	var lacking [][2]int
+	var missing [][2]int
 	s.blocks, s.asRead = make([][]byte, (s.b-s.a)*r.g.n), make([]bool, (s.b-s.a)*r.g.n)
 	for t := s.a; t < s.b; t++ {
 		for j, want := range s.want {
@@ -455,17 +455,17 @@ func (s *segment) decode() error {
 			} else if tries[j].has(t - s.a) {
 				*place, s.asRead[at] = s.part(tries[j].data, t), true
 			} else if !s.covered(t, j) {
-				lacking = append(lacking, [2]int{t, j})
+				missing = append(missing, [2]int{t, j})
 			}
 		}
 	}
 	r.mu.Unlock()
-	if len(lacking) == 0 {
+	if len(missing) == 0 {
 		return nil
 	}
 
 	size := 0
-	for _, l := range lacking {
+	for _, l := range missing {
 		size += r.g.span(l[0], l[0]+1)
 	}
 	if s.decoded != nil {
@@ -474,18 +474,18 @@ func (s *segment) decode() error {
 	}
 	s.decoded = r.coders.pool.Get(size)
 	room := s.decoded.Bytes()
-	for i := 0; i < len(lacking); {
-		t := lacking[i][0]
+	for i := 0; i < len(missing); {
+		t := missing[i][0]
 		shards, required := make([][]byte, r.g.n), make([]bool, r.g.n)
 		for j := range shards {
-			if tries[j].has(t-s.a) && tries[j].blocks[t-s.a] == sound {
+			if tries[j].has(t-s.a) && tries[j].blocks[t-s.a] == intact {
 				// skip blocks that arrived after verifyDecodeInputs
 				shards[j] = s.part(tries[j].data, t)
 			}
 		}
 		stored := r.g.span(t, t+1)
-		for ; i < len(lacking) && lacking[i][0] == t; i++ {
-			j := lacking[i][1]
+		for ; i < len(missing) && missing[i][0] == t; i++ {
+			j := missing[i][1]
 			shards[j], required[j] = room[:0:stored], true
 			s.blocks[(t-s.a)*r.g.n+j] = room[:stored]
 			room = room[stored:]
@@ -619,10 +619,10 @@ func (r *ChunkReader) fetch(ctx context.Context, x *shard, a, b int) attempt {
 // reportDamage reports damage to OnDamage without marking the shard as failed.
 func (r *ChunkReader) reportDamage(x *shard, err error) {
 	r.mu.Lock()
-	tell := !x.told && r.o.OnDamage != nil
-	x.told = x.told || tell
+	report := !x.reported && r.o.OnDamage != nil
+	x.reported = x.reported || report
 	r.mu.Unlock()
-	if tell {
+	if report {
 		r.o.OnDamage(x.index, err)
 	}
 }

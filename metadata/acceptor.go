@@ -34,16 +34,16 @@ const (
 // ceiling that is at least as high as every promised ballot. After a restart, every ballot up to
 // the ceiling counts as promised.
 type Acceptor struct {
-	kv     KV
-	shards Shards
-	epoch  func(uint32) (uint64, bool) // returns a partition's epoch in the layout
-	now    func() time.Time
-	ahead  uint64 // how far the ceiling is raised above a promised ballot, in microseconds
-	mut    mutations
+	kv          KV
+	shards      Shards
+	epoch       func(uint32) (uint64, bool) // returns a partition's epoch in the layout
+	now         func() time.Time
+	ceilingLead uint64 // how far the ceiling is raised above a promised ballot, in microseconds
+	mut         mutations
 
-	ceiling atomic.Uint64 // durable upper bound on the counters of all promised ballots
-	raising sync.Mutex    // held while the ceiling is raised
-	used    atomic.Bool   // something was written since the last RaiseCeiling
+	ceiling   atomic.Uint64 // durable upper bound on the counters of all promised ballots
+	ceilingMu sync.Mutex    // held while the ceiling is raised
+	written   atomic.Bool   // something was written since the last RaiseCeiling
 
 	// fence is a lock that orders operations against bucket fences and wedges. A bucket fence
 	// rejects writes that predate a bucket deletion. A wedge stops the drive from serving an epoch
@@ -54,8 +54,8 @@ type Acceptor struct {
 	fence  sync.RWMutex
 	fences map[uint64]uint64                   // bucket → epoch
 	epochs atomic.Pointer[map[uint32]epochRow] // by partition; replaced as a whole, under fence
-	// over lists the epochs that have ended on this drive. It is derived from epochs, for ScanReply.
-	over atomic.Pointer[[]EndedEpoch]
+	// endedEpochs lists the epochs that have ended on this drive. It is derived from epochs, for ScanReply.
+	endedEpochs atomic.Pointer[[]EndedEpoch]
 
 	floorMu sync.RWMutex
 	floors  map[uint32]Ballot // highest dropped tombstone by partition; guarded by floorMu
@@ -64,45 +64,45 @@ type Acceptor struct {
 	pins []stripe // locks and promises of the pinned chunks
 
 	// digests is indexed by slice of the key hash space. Each is guarded by the lock of its stripe.
-	digests []sliceDigest
-	usage   usageTracker // usage counts of the registers
-	heard   recentEvents
-	marked  recentMarks
+	digests      []sliceDigest
+	usage        usageTracker // usage counts of the registers
+	recentEvents recentEvents
+	recentMarks  recentMarks
 }
 
 // stripe is one lock of a striped lock, together with the state that it guards. All registers (or
 // pins) that hash to the stripe share it. An Accept holds the lock while it syncs its batch, so
 // readers never see a row that is not durable.
 type stripe struct {
-	mu       sync.RWMutex
-	promises promises // guarded by mu
-	high     Ballot   // highest known promised or accepted ballot; guarded by mu
-	removed  uint64   // number of shard deletions; guarded by mu
+	mu        sync.RWMutex
+	promises  promises // guarded by mu
+	highest   Ballot   // highest known promised or accepted ballot; guarded by mu
+	deletions uint64   // number of shard deletions; guarded by mu
 
 	// The next three fields cache the row that was last seen under the write lock. The cache helps
 	// because the Prepare, Accept and Decide of one write arrive in quick succession. A cached row
 	// is immutable. If hasCache is true and row is nil, the row does not exist. Guarded by mu.
-	known bool
-	head  string
-	row   *Row
-	plain bool // the result of isPlain for the cached row; guarded by mu
+	hasCache  bool
+	head      string
+	row       *Row
+	markIsOwn bool // see hasOwnMarkOnly
 }
 
-// keep stores the given row in the stripe's cache. The argument head is the row's database key.
-func (st *stripe) keep(head []byte, row *Row) {
-	if !st.known || st.head != string(head) {
-		st.known = true
+// cacheRow stores the given row in the stripe's cache. The argument head is the row's database key.
+func (st *stripe) cacheRow(head []byte, row *Row) {
+	if !st.hasCache || st.head != string(head) {
+		st.hasCache = true
 		st.head = string(head)
-		st.plain = false
+		st.markIsOwn = false
 	}
 	st.row = row
 }
 
-// forget empties the stripe's cache.
-func (st *stripe) forget() {
-	st.known = false
+// clearCache empties the stripe's cache.
+func (st *stripe) clearCache() {
+	st.hasCache = false
 	st.row = nil
-	st.plain = false
+	st.markIsOwn = false
 }
 
 // deletionCount returns the number of shards that were deleted under this stripe's lock. A caller
@@ -110,14 +110,16 @@ func (st *stripe) forget() {
 func (st *stripe) deletionCount() uint64 {
 	st.mu.RLock()
 	defer st.mu.RUnlock()
-	return st.removed
+	return st.deletions
 }
 
-// isPlain reports whether the register's unsettled mark is known to cover only the current row. An
+// hasOwnMarkOnly reports whether the register's unsettled mark is known to cover only the current row. An
 // unsettled mark is a database row that each Accept writes. It stays until the drive learns whether
 // any member is missing the write. A mark can also inherit entries from earlier Accepts, and then
-// isPlain returns false. The argument head is the database key of the register's head row.
-func (st *stripe) isPlain(head []byte) bool { return st.known && st.plain && st.head == string(head) }
+// hasOwnMarkOnly returns false. The argument head is the database key of the register's head row.
+func (st *stripe) hasOwnMarkOnly(head []byte) bool {
+	return st.hasCache && st.markIsOwn && st.head == string(head)
+}
 
 // mutations deliberately break the protocol, for tests that verify that the simulation's checker
 // detects the breakage. All are false in production.
@@ -170,14 +172,14 @@ func NewAcceptor(c AcceptorConfig) (*Acceptor, error) { return newAcceptor(c, mu
 func newAcceptor(c AcceptorConfig, mut mutations) (*Acceptor, error) {
 	const op = "metadata.NewAcceptor"
 	a := &Acceptor{
-		kv:     c.KV,
-		shards: c.Shards,
-		epoch:  c.Epoch,
-		now:    c.Now,
-		ahead:  cmp.Or(uint64(c.Ahead.Microseconds()), defaultAhead),
-		mut:    mut,
-		fences: map[uint64]uint64{},
-		floors: map[uint32]Ballot{},
+		kv:          c.KV,
+		shards:      c.Shards,
+		epoch:       c.Epoch,
+		now:         c.Now,
+		ceilingLead: cmp.Or(uint64(c.Ahead.Microseconds()), defaultAhead),
+		mut:         mut,
+		fences:      map[uint64]uint64{},
+		floors:      map[uint32]Ballot{},
 	}
 
 	ceiling, err := StoredCeiling(a.kv)
@@ -209,14 +211,14 @@ func (a *Acceptor) initStripes(count, maxPromises int) {
 	a.pins = make([]stripe, count)
 	for i := range count {
 		a.keys[i].promises = newPromises(maxPromises/count, promised)
-		a.keys[i].high = promised
+		a.keys[i].highest = promised
 		a.pins[i].promises = newPromises(maxPromises/count, promised)
 	}
 }
 
 // loadFences reads the bucket fences from the database.
 func (a *Acceptor) loadFences() error {
-	return a.each([]byte{nsFence}, func(key, payload []byte) error {
+	return a.forEachRow([]byte{nsFence}, func(key, payload []byte) error {
 		epoch, n := binary.Uvarint(payload)
 		if len(key) != 9 || n <= 0 {
 			return errs.E("metadata.NewAcceptor", errs.Corrupt, "the metadata database has a damaged record of a bucket deletion")
@@ -229,7 +231,7 @@ func (a *Acceptor) loadFences() error {
 
 // loadFloors reads the ballot of each partition's highest dropped tombstone from the database.
 func (a *Acceptor) loadFloors() error {
-	return a.each([]byte{nsFloor}, func(key, payload []byte) error {
+	return a.forEachRow([]byte{nsFloor}, func(key, payload []byte) error {
 		floor, ok := record.CutBallot(payload)
 		if len(key) != 5 || !ok {
 			return errs.E("metadata.NewAcceptor", errs.Corrupt,
@@ -241,9 +243,9 @@ func (a *Acceptor) loadFloors() error {
 	})
 }
 
-// each calls f with the key and the payload of every row whose key has the prefix. The key and the
+// forEachRow calls f with the key and the payload of every row whose key has the prefix. The key and the
 // payload are valid only during the call to f.
-func (a *Acceptor) each(prefix []byte, f func(key, payload []byte) error) (err error) {
+func (a *Acceptor) forEachRow(prefix []byte, f func(key, payload []byte) error) (err error) {
 	it, err := a.kv.NewIter(prefix, successor(prefix))
 	if err != nil {
 		return err
@@ -287,10 +289,10 @@ func pinName(id erasure.DataID, chunk uint32) string {
 	return string(binary.BigEndian.AppendUint32(id[:], chunk))
 }
 
-// member returns errs.Stale unless this drive serves the partition in the epoch that the message
+// checkMembership returns errs.Stale unless this drive serves the partition in the epoch that the message
 // specifies. A drive serves only the epoch given by the layout. That epoch must also have been
 // installed on the drive, and no membership change may have stopped (wedged) it.
-func (a *Acceptor) member(op string, h *Header) error {
+func (a *Acceptor) checkMembership(op string, h *Header) error {
 	epoch, isMember := a.epoch(h.Partition)
 	if !isMember || epoch != h.Epoch || !a.epochRow(h.Partition).serves(epoch) {
 		return errs.E(op, errs.Stale, "the drive rejected the request: the drive and the sender have different versions of the layout")
@@ -298,18 +300,18 @@ func (a *Acceptor) member(op string, h *Header) error {
 	return nil
 }
 
-// fenced returns errs.Stale if the message was created before a deletion of the bucket started. It
+// checkFence returns errs.Stale if the message was created before a deletion of the bucket started. It
 // detects this by comparing the message's bucket epoch with the bucket's fence, which is the lowest
 // bucket epoch that the drive accepts. The caller holds a.fence.
-func (a *Acceptor) fenced(op string, h *Header, bucket uint64) error {
+func (a *Acceptor) checkFence(op string, h *Header, bucket uint64) error {
 	if h.BucketEpoch < a.fences[bucket] {
 		return errs.E(op, errs.Stale, "the bucket is being deleted, or its deletion was just canceled")
 	}
 	return nil
 }
 
-// dropped returns the ballot of the highest tombstone that this drive dropped in a partition.
-func (a *Acceptor) dropped(partition uint32) Ballot {
+// droppedBallot returns the ballot of the highest tombstone that this drive dropped in a partition.
+func (a *Acceptor) droppedBallot(partition uint32) Ballot {
 	a.floorMu.RLock()
 	defer a.floorMu.RUnlock()
 	return a.floors[partition]
@@ -318,7 +320,7 @@ func (a *Acceptor) dropped(partition uint32) Ballot {
 // floor returns the lower bound for ballots in a partition. Every new ballot must exceed it.
 // Dropped tombstones and membership changes both raise this bound.
 func (a *Acceptor) floor(partition uint32) Ballot {
-	return record.MaxBallot(a.dropped(partition), a.epochRow(partition).floor)
+	return record.MaxBallot(a.droppedBallot(partition), a.epochRow(partition).floor)
 }
 
 // Ceiling returns the durable promise ceiling. After a restart, every ballot up to this counter
@@ -329,19 +331,19 @@ func (a *Acceptor) Ceiling() uint64 { return a.ceiling.Load() }
 // older copy of the drive can then be recognized by its lower ceiling. If nothing was written since
 // the last call, RaiseCeiling does nothing unless the argument idle is true.
 func (a *Acceptor) RaiseCeiling(idle bool) error {
-	written := a.used.Swap(false)
+	written := a.written.Swap(false)
 	if !written && !idle {
 		return nil
 	}
-	a.raising.Lock()
-	defer a.raising.Unlock()
+	a.ceilingMu.Lock()
+	defer a.ceilingMu.Unlock()
 	return a.writeCeiling(a.ceiling.Load() + 1)
 }
 
 // Use records that the drive was written to, so that the next RaiseCeiling takes effect.
 func (a *Acceptor) Use() {
-	if !a.used.Load() { // a load is cheaper than a store on every call
-		a.used.Store(true)
+	if !a.written.Load() { // a load is cheaper than a store on every call
+		a.written.Store(true)
 	}
 }
 
@@ -352,12 +354,12 @@ func (a *Acceptor) ensureCeiling(counter uint64) error {
 		return nil
 	}
 
-	a.raising.Lock()
-	defer a.raising.Unlock()
+	a.ceilingMu.Lock()
+	defer a.ceilingMu.Unlock()
 	if counter <= a.ceiling.Load() {
 		return nil
 	}
-	return a.writeCeiling(counter + a.ahead)
+	return a.writeCeiling(counter + a.ceilingLead)
 }
 
 // writeCeiling durably sets the upper bound on promised ballot counters. The caller holds
@@ -376,17 +378,17 @@ func (a *Acceptor) writeCeiling(ceiling uint64) error {
 // rowOf returns a register's head row, from the stripe's cache if possible. The argument head is
 // the row's database key.
 func (a *Acceptor) rowOf(st *stripe, head []byte) (*Row, error) {
-	if st.known && st.head == string(head) {
+	if st.hasCache && st.head == string(head) {
 		return st.row, nil
 	}
-	return a.row(head)
+	return a.readRow(head)
 }
 
-// write applies the batch b, which changes a register's head row. The arguments row and next are
+// writeRow applies the batch b, which changes a register's head row. The arguments row and next are
 // the old and the new row, and usage is the resulting change in usage. The updates to the digest,
 // the indexes and the usage counts are added to the same batch. The caller holds a.fence and st's
 // lock.
-func (a *Acceptor) write(st *stripe, addr *Address, head []byte, row, next *Row, usage Usage, b *Batch, sync bool) error {
+func (a *Acceptor) writeRow(st *stripe, addr *Address, head []byte, row, next *Row, usage Usage, b *Batch, sync bool) error {
 	defer a.Use()
 	slice := placement.Slice(addr.Bucket, addr.Key)
 	delta, finishDigest, err := a.digest(b, slice, head, row, next)
@@ -411,26 +413,26 @@ func (a *Acceptor) write(st *stripe, addr *Address, head []byte, row, next *Row,
 		a.counted(slice, addr.Bucket, reported, err)
 	}
 	if err != nil {
-		st.forget()
+		st.clearCache()
 		return err
 	}
-	st.keep(head, next)
+	st.cacheRow(head, next)
 	return nil
 }
 
 // localStateOf returns what decides whether the drive may promise or accept a ballot for a register.
 // The arguments head and row are the key and the value of its head row. The caller holds st's lock.
-func (a *Acceptor) localStateOf(st *stripe, head []byte, row *Row, partition uint32) local {
-	return local{
-		row:     row,
-		promise: st.promises.of(string(head)),
-		floor:   a.dropped(partition),
-		begun:   a.epochRow(partition).floor,
+func (a *Acceptor) localStateOf(st *stripe, head []byte, row *Row, partition uint32) localState {
+	return localState{
+		row:        row,
+		promise:    st.promises.of(string(head)),
+		floor:      a.droppedBallot(partition),
+		epochFloor: a.epochRow(partition).floor,
 	}
 }
 
-// row reads a head row from the database. It returns nil if there is none.
-func (a *Acceptor) row(head []byte) (*Row, error) {
+// readRow reads a head row from the database. It returns nil if there is none.
+func (a *Acceptor) readRow(head []byte) (*Row, error) {
 	value, err := a.kv.Get(head)
 	if err != nil || value == nil {
 		return nil, err
@@ -478,7 +480,7 @@ func (a *Acceptor) Prepare(ctx context.Context, m *PrepareRequest) (*PrepareRepl
 	// ballots). The rollback check recognizes a drive that was restored from an older copy by its
 	// lower ceiling. The ceiling must therefore not change before the drive starts serving, for
 	// example while that check runs.
-	if err := a.member(op, &m.Header); err != nil {
+	if err := a.checkMembership(op, &m.Header); err != nil {
 		return nil, err
 	}
 	if m.Grows {
@@ -503,10 +505,10 @@ func (a *Acceptor) promiseBallot(
 	defer a.fence.RUnlock()
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if err := a.member(op, &m.Header); err != nil {
+	if err := a.checkMembership(op, &m.Header); err != nil {
 		return nil, err
 	}
-	if err := a.fenced(op, &m.Header, m.Address.Bucket); err != nil {
+	if err := a.checkFence(op, &m.Header, m.Address.Bucket); err != nil {
 		return nil, err
 	}
 
@@ -514,14 +516,14 @@ func (a *Acceptor) promiseBallot(
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	st.keep(head, row)
+	st.cacheRow(head, row)
 	state := a.localStateOf(st, head, row, m.Partition)
-	if threshold := state.bar(); !threshold.Less(m.Ballot) {
+	if threshold := state.threshold(); !threshold.Less(m.Ballot) {
 		reply.Hint = threshold
 		return reply, nil
 	}
 
-	mayBeDeleted := reply.Have && m.Persist != nil && st.removed != deletions
+	mayBeDeleted := reply.Have && m.Persist != nil && st.deletions != deletions
 	if mayBeDeleted {
 		if reply.Have, err = a.shards.Have(ctx, m.Persist.Data.ID, 0); err != nil {
 			return nil, errs.Wrap(op, err)
@@ -530,31 +532,31 @@ func (a *Acceptor) promiseBallot(
 			reply.PersistKind = uint8(errs.NotFound)
 		}
 	}
-	if reply.Versions, err = a.query(&m.Address, row, &m.Query); err != nil {
+	if reply.Versions, err = a.queryVersions(&m.Address, row, &m.Query); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
 	if m.Orphan != (erasure.DataID{}) {
-		if reply.Names, err = a.names(&m.Address, row, m.Orphan); err != nil {
+		if reply.Names, err = a.references(&m.Address, row, m.Orphan); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
 	}
 
 	st.promises.raise(string(head), m.Ballot)
-	st.high = record.MaxBallot(st.high, m.Ballot)
+	st.highest = record.MaxBallot(st.highest, m.Ballot)
 	reply.Promised = true
 	reply.Row = record.Bare(row)
-	reply.Floor = record.MaxBallot(state.floor, state.begun)
+	reply.Floor = record.MaxBallot(state.floor, state.epochFloor)
 	return reply, nil
 }
 
 // admit runs the membership and fence checks of Prepare early, before data is persisted.
 func (a *Acceptor) admit(op string, h *Header, bucket uint64) error {
-	if err := a.member(op, h); err != nil {
+	if err := a.checkMembership(op, h); err != nil {
 		return err
 	}
 	a.fence.RLock()
 	defer a.fence.RUnlock()
-	return a.fenced(op, h, bucket)
+	return a.checkFence(op, h, bucket)
 }
 
 // Accept handles the second phase of a consensus round. In one synced batch, it writes the head
@@ -595,14 +597,14 @@ func (a *Acceptor) accept(st *stripe, m *AcceptRequest, sync bool) (*AcceptReply
 		return nil, errs.Wrap(op, err)
 	}
 
-	if err := a.member(op, &m.Header); err != nil {
+	if err := a.checkMembership(op, &m.Header); err != nil {
 		published, _ := a.epoch(m.Partition)
 		hasEnded := a.epochRow(m.Partition).wedged >= m.Epoch || published > m.Epoch
-		return nil, a.refusal(op, m, row, hasEnded, err)
+		return nil, a.lateAcceptError(op, m, row, hasEnded, err)
 	}
 	if !a.mut.noFenceAccept {
-		if err := a.fenced(op, &m.Header, m.Address.Bucket); err != nil {
-			return nil, a.refusal(op, m, row, true, err)
+		if err := a.checkFence(op, &m.Header, m.Address.Bucket); err != nil {
+			return nil, a.lateAcceptError(op, m, row, true, err)
 		}
 	}
 
@@ -610,15 +612,15 @@ func (a *Acceptor) accept(st *stripe, m *AcceptRequest, sync bool) (*AcceptReply
 	if a.mut.lastWriteWins {
 		state.promise = Ballot{}
 	}
-	decision, method := judgeAccept(&state, m.Ballot, &m.State, m.Whole)
+	decision, method := evaluateAccept(&state, m.Ballot, &m.State, m.Whole)
 	if a.mut.blindDelta && decision == verdictBehind {
 		decision = verdictApply
-		method = howDelta
+		method = applyDelta
 	}
 	switch decision {
-	case verdictRefuse:
-		return &AcceptReply{Hint: state.bar()}, nil
-	case verdictAgain:
+	case verdictReject:
+		return &AcceptReply{Hint: state.threshold()}, nil
+	case verdictDuplicate:
 		return &AcceptReply{Accepted: true}, nil
 	case verdictBehind:
 		return &AcceptReply{Behind: true}, nil
@@ -630,16 +632,16 @@ func (a *Acceptor) accept(st *stripe, m *AcceptRequest, sync bool) (*AcceptReply
 	if err := a.writeAccepted(st, m, head, row, method, sync); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	st.high = record.MaxBallot(st.high, m.Ballot)
+	st.highest = record.MaxBallot(st.highest, m.Ballot)
 	st.promises.forget(string(head), m.Ballot)
 	return &AcceptReply{Accepted: true}, nil
 }
 
 // writeAccepted stores the state of m in one batch, together with its inline copy and its unsettled
 // mark. The arguments head and row are the key and the old value of the head row.
-func (a *Acceptor) writeAccepted(st *stripe, m *AcceptRequest, head []byte, row *Row, method how, sync bool) error {
+func (a *Acceptor) writeAccepted(st *stripe, m *AcceptRequest, head []byte, row *Row, method applyMethod, sync bool) error {
 	b := Batch{Ops: make([]Op, 0, 5)} // inline data, head row, unsettled mark, digest, usage
-	next, usage, err := a.replace(&b, &m.Address, row, m.Ballot, &m.State, method, m.Full)
+	next, usage, err := a.replaceState(&b, &m.Address, row, m.Ballot, &m.State, method, m.Full)
 	if err != nil {
 		return err
 	}
@@ -653,20 +655,20 @@ func (a *Acceptor) writeAccepted(st *stripe, m *AcceptRequest, head []byte, row 
 		// The new state still references data of the old row. That data may have missing shards
 		// that have not been reported yet. The old row's unsettled mark is the reminder to check
 		// those shards, so copy its entries into the new mark.
-		if mark.inherited, err = a.inherit(&m.Address); err != nil {
+		if mark.inherited, err = a.inheritedMarks(&m.Address); err != nil {
 			return err
 		}
 	}
 	mark.put(&b, &m.Address)
 
-	if err := a.write(st, &m.Address, head, row, next, usage, &b, sync); err != nil {
+	if err := a.writeRow(st, &m.Address, head, row, next, usage, &b, sync); err != nil {
 		return err
 	}
-	st.plain = len(mark.inherited) == 0
+	st.markIsOwn = len(mark.inherited) == 0
 	return nil
 }
 
-// refusal returns the error for an Accept that arrived too late. The argument permanent is true if
+// lateAcceptError returns the error for an Accept that arrived too late. The argument permanent is true if
 // the drive will reject the message forever, and stale is the reason for the rejection.
 //
 // The error is errs.Stale only if the drive has not applied the Accept and never will. A writer
@@ -674,59 +676,59 @@ func (a *Acceptor) writeAccepted(st *stripe, m *AcceptRequest, head []byte, row 
 //
 // Otherwise the error is errs.Unknown. The drive may have applied a duplicate of the message
 // earlier. If the rejection is not permanent, the drive may also apply a duplicate later.
-func (a *Acceptor) refusal(op string, m *AcceptRequest, row *Row, permanent bool, stale error) error {
+func (a *Acceptor) lateAcceptError(op string, m *AcceptRequest, row *Row, permanent bool, stale error) error {
 	rowIsOlder := row == nil || !isVoid(row.Ballot) && row.Ballot.Less(m.Ballot)
-	neverApplied := permanent && a.dropped(m.Partition).Less(m.Ballot) && rowIsOlder
+	neverApplied := permanent && a.droppedBallot(m.Partition).Less(m.Ballot) && rowIsOlder
 	if neverApplied || a.mut.hastyRefusal {
 		return stale
 	}
 	return errs.As(op, errs.Unknown, stale)
 }
 
-// replace adds to b the version row changes that make s the register's state. It returns the new
+// replaceState adds to b the version row changes that make s the register's state. It returns the new
 // head row and the change in usage. The argument row is the old head row, or nil. The argument full
 // holds all version rows of s, if the sender has included them.
 //
 // Until the new row is known to be chosen, it carries an undo record. That record describes the
 // previous state, and lists the data that becomes garbage once the row is chosen (Undo.Lost).
-func (a *Acceptor) replace(b *Batch, addr *Address, row *Row, ballot Ballot, s *State, method how, full []Version) (*Row, Usage, error) {
+func (a *Acceptor) replaceState(b *Batch, addr *Address, row *Row, ballot Ballot, s *State, method applyMethod, full []Version) (*Row, Usage, error) {
 	next := &Row{Ballot: ballot, State: *s}
 	edit := versionEdit{a: a, addr: addr, b: b}
 	var err error
 	switch method {
-	case howBallot:
+	case applyBallot:
 		next.Decided = row.Decided
 		next.State = row.State
 		next.Undo = row.Undo
-	case howDelta:
+	case applyDelta:
 		next.Undo = newUndo(addr.Kind, row)
 		err = edit.apply(&s.Delta, next.Undo)
-	case howRedo:
+	case applyRedo:
 		edit.revert(row.Undo)
 		next.Undo = &Undo{Row: row.Undo.Row, Lost: row.Undo.Lost, Guarded: row.Undo.Guarded}
 		err = edit.apply(&s.Delta, next.Undo)
-	case howRevert:
+	case applyRevert:
 		edit.revert(row.Undo)
 		next.State = row.Undo.Row.State
 		next.Decided = row.Undo.Row.Decided
 		if !next.Decided {
 			next.Undo = &Undo{Lossy: true, Lost: row.Undo.Lost}
 		}
-	case howReplace, howWhole:
+	case applyReplace, applyWhole:
 		next.Undo = &Undo{Lossy: true}
 		next.Undo.Lost, err = edit.deleteAll(row, s, full)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	if method == howWhole {
+	if method == applyWhole {
 		for i := range full {
 			edit.set(&full[i])
 		}
 	}
 
 	// Data that the new state references again must not become garbage.
-	if next.Undo != nil && len(next.Undo.Lost) > 0 && method != howBallot {
+	if next.Undo != nil && len(next.Undo.Lost) > 0 && method != applyBallot {
 		undo := *next.Undo
 		if !a.mut.keepNamed {
 			undo.Lost = unreferenced(addr.Kind, undo.Lost, &next.State, full)
@@ -761,8 +763,8 @@ type versionEdit struct {
 	a    *Acceptor
 	addr *Address
 	b    *Batch
-	// over holds the version rows that revert has changed, by sequence number. Nil is a removed row.
-	over map[uint64]*Version
+	// reverted holds the version rows that revert has changed, by sequence number. Nil is a removed row.
+	reverted map[uint64]*Version
 }
 
 // deleteAll deletes the version rows of the old head row, which may be nil. It returns the data that
@@ -774,7 +776,7 @@ func (v *versionEdit) deleteAll(row *Row, s *State, full []Version) (released []
 
 	var oldVersions []Version
 	if row.State.Older > 0 {
-		if oldVersions, _, err = v.a.versions(v.addr, ^uint64(0), maxLost); err != nil {
+		if oldVersions, _, err = v.a.readVersionRows(v.addr, ^uint64(0), maxLost); err != nil {
 			return nil, err
 		}
 		v.b.DeleteRange(versionSpan(v.addr, ^uint64(0)))
@@ -798,7 +800,7 @@ func (v *versionEdit) set(row *Version) {
 
 // get returns the version row with sequence number seq, as it was before the delta was applied.
 func (v *versionEdit) get(seq uint64) (*Version, error) {
-	if row, ok := v.over[seq]; ok {
+	if row, ok := v.reverted[seq]; ok {
 		return row, nil
 	}
 	key := versionKey(v.addr, seq)
@@ -812,13 +814,13 @@ func (v *versionEdit) get(seq uint64) (*Version, error) {
 
 // revert restores the version rows recorded in u.
 func (v *versionEdit) revert(u *Undo) {
-	v.over = map[uint64]*Version{}
+	v.reverted = map[uint64]*Version{}
 	for _, seq := range u.Added {
-		v.over[seq] = nil
+		v.reverted[seq] = nil
 		v.b.Delete(versionKey(v.addr, seq))
 	}
 	for i := range u.Put {
-		v.over[u.Put[i].Seq] = &u.Put[i]
+		v.reverted[u.Put[i].Seq] = &u.Put[i]
 		v.set(&u.Put[i])
 	}
 }
@@ -851,9 +853,9 @@ func (v *versionEdit) apply(d *Delta, u *Undo) error {
 	return nil
 }
 
-// decided marks the given row as chosen. It also adds to b a garbage row for each piece of data
+// markDecided marks the given row as chosen. It also adds to b a garbage row for each piece of data
 // that the register no longer references.
-func (a *Acceptor) decided(b *Batch, addr *Address, partition uint32, row *Row) {
+func (a *Acceptor) markDecided(b *Batch, addr *Address, partition uint32, row *Row) {
 	if row.Decided {
 		return
 	}
@@ -869,7 +871,7 @@ func (a *Acceptor) decided(b *Batch, addr *Address, partition uint32, row *Row) 
 	row.Decided = true
 	row.Undo = nil
 	if hasEvents(row) {
-		a.heard.add(addr, row.State.ID, row)
+		a.recentEvents.add(addr, row.State.ID, row)
 	}
 	a.backlogDecided(b, addr, row)
 }
@@ -884,7 +886,7 @@ func union(a, b []uint8) []uint8 {
 // inlineData returns the ID of the inline data of the version that a read requests, or zero. If
 // skipFullCopies is true, it ignores data that is stored as a full copy on every drive.
 func inlineData(reply *ReadReply, q *Query, skipFullCopies bool) erasure.DataID {
-	v := subject(reply.Row, reply.Versions, q)
+	v := requestedVersion(reply.Row, reply.Versions, q)
 	switch {
 	case v == nil:
 		return erasure.DataID{}
@@ -898,9 +900,9 @@ func inlineData(reply *ReadReply, q *Query, skipFullCopies bool) erasure.DataID 
 	return v.Data.ID
 }
 
-// subject returns the version that a read requests: the first version that q selects or, if q
+// requestedVersion returns the version that a read requests: the first version that q selects or, if q
 // selects none, the current version.
-func subject(row *Row, versions []Version, q *Query) *Version {
+func requestedVersion(row *Row, versions []Version, q *Query) *Version {
 	if row == nil {
 		return nil
 	}
@@ -928,8 +930,8 @@ func subject(row *Row, versions []Version, q *Query) *Version {
 	return nil
 }
 
-// query reads the version rows that q selects.
-func (a *Acceptor) query(addr *Address, row *Row, q *Query) (list []Version, err error) {
+// queryVersions reads the version rows that q selects.
+func (a *Acceptor) queryVersions(addr *Address, row *Row, q *Query) (list []Version, err error) {
 	if row == nil || row.State.Older == 0 {
 		return nil, nil
 	}
@@ -951,7 +953,7 @@ func (a *Acceptor) query(addr *Address, row *Row, q *Query) (list []Version, err
 	}
 
 	if q.Below != 0 {
-		below, _, err := a.versions(addr, q.Below, min(max(q.Page, 1), maxPage))
+		below, _, err := a.readVersionRows(addr, q.Below, min(max(q.Page, 1), maxPage))
 		if err != nil {
 			return nil, err
 		}
@@ -967,9 +969,9 @@ func (a *Acceptor) query(addr *Address, row *Row, q *Query) (list []Version, err
 	return list, nil
 }
 
-// versions reads up to limit version rows with sequence numbers under below, newest first. The
+// readVersionRows reads up to limit version rows with sequence numbers under below, newest first. The
 // result more is true if further rows exist.
-func (a *Acceptor) versions(addr *Address, below uint64, limit int) (list []Version, more bool, err error) {
+func (a *Acceptor) readVersionRows(addr *Address, below uint64, limit int) (list []Version, more bool, err error) {
 	lower, upper := versionSpan(addr, below)
 	it, err := a.kv.NewIter(lower, upper)
 	if err != nil {
@@ -1006,13 +1008,13 @@ func (a *Acceptor) Versions(ctx context.Context, m *VersionsRequest) (*VersionsR
 	st := a.stripeOf(&m.Address)
 	st.mu.RLock()
 	defer st.mu.RUnlock()
-	if err := a.member(op, &m.Header); err != nil {
+	if err := a.checkMembership(op, &m.Header); err != nil {
 		return nil, err
 	}
 
 	reply, err := a.rowAndVersions(ctx, st, m)
 	if err == nil {
-		err = a.member(op, &m.Header)
+		err = a.checkMembership(op, &m.Header)
 	}
 	return reply, errs.Wrap(op, err)
 }
@@ -1043,7 +1045,7 @@ func (a *Acceptor) Install(_ context.Context, m *InstallRequest) error {
 	defer a.fence.RUnlock()
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if err := a.member(op, &m.Header); err != nil {
+	if err := a.checkMembership(op, &m.Header); err != nil {
 		return err
 	}
 	row, err := a.rowOf(st, head)
@@ -1051,14 +1053,14 @@ func (a *Acceptor) Install(_ context.Context, m *InstallRequest) error {
 		return errs.Wrap(op, err)
 	}
 
-	state := local{row: row, floor: a.dropped(m.Partition)}
-	method, needed, conflict := judgeInstall(&state, &m.Row, m.Whole)
+	state := localState{row: row, floor: a.droppedBallot(m.Partition)}
+	method, needed, conflict := evaluateInstall(&state, &m.Row, m.Whole)
 	switch {
 	case conflict:
 		return errs.E(op, errs.Conflict, "rejected a copied metadata record: it could bring back an object that was deleted on this drive")
 	case !needed:
 		return nil
-	case method == howBehind:
+	case method == applyImpossible:
 		return errs.E(op, errs.Behind, "cannot update the record: this drive is missing older versions of the object")
 	}
 
@@ -1067,13 +1069,13 @@ func (a *Acceptor) Install(_ context.Context, m *InstallRequest) error {
 	if row != nil {
 		ballot = record.MaxBallot(ballot, row.Ballot)
 	}
-	next, usage, err := a.replace(&b, &m.Address, row, ballot, &m.Row.State, method, m.Full)
+	next, usage, err := a.replaceState(&b, &m.Address, row, ballot, &m.Row.State, method, m.Full)
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
-	a.decided(&b, &m.Address, m.Partition, next)
+	a.markDecided(&b, &m.Address, m.Partition, next)
 	b.Set(head, encodeRow(head, next))
-	return errs.Wrap(op, a.write(st, &m.Address, head, row, next, usage, &b, true))
+	return errs.Wrap(op, a.writeRow(st, &m.Address, head, row, next, usage, &b, true))
 }
 
 // Pin makes this drive's shard of a chunk durable and protects the shard from deletion. Prepare
@@ -1084,7 +1086,7 @@ func (a *Acceptor) Pin(ctx context.Context, m *PinRequest) (*PinReply, error) {
 	if m.Ballot.Counter == 0 || m.Ballot.Counter > MaxCounter {
 		return nil, errs.E(op, errs.Invalid, "internal error: a request to protect a shard from deletion has an invalid sequence number")
 	}
-	if err := a.member(op, &m.Header); err != nil {
+	if err := a.checkMembership(op, &m.Header); err != nil {
 		return nil, err
 	}
 
@@ -1103,7 +1105,7 @@ func (a *Acceptor) Pin(ctx context.Context, m *PinRequest) (*PinReply, error) {
 
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.removed != deletions { // The shard may have been deleted since it was persisted.
+	if st.deletions != deletions { // The shard may have been deleted since it was persisted.
 		have, err := a.shards.Have(ctx, m.Data, m.Chunk)
 		if err != nil || !have {
 			return &PinReply{}, errs.Wrap(op, err)
@@ -1123,7 +1125,7 @@ func (a *Acceptor) Fence(_ context.Context, m *FenceRequest) error {
 	if a.fences[m.Bucket] >= m.Epoch {
 		return nil
 	}
-	if a.moving() {
+	if a.isChangingMembership() {
 		// A membership change has already passed this drive's bucket fences on to the members of
 		// the next epoch. A fence added now would not reach them.
 		return errs.E("metadata.Fence", errs.Stale,
@@ -1171,7 +1173,7 @@ func (a *Acceptor) MayDelete(addr Address, id erasure.DataID, chunk uint32, guar
 	if err != nil {
 		return false, errs.Wrap(op, err)
 	}
-	referenced, err := a.names(&addr, row, id)
+	referenced, err := a.references(&addr, row, id)
 	if err != nil || referenced {
 		return false, errs.Wrap(op, err)
 	}
@@ -1194,8 +1196,8 @@ func (a *Acceptor) MayDelete(addr Address, id erasure.DataID, chunk uint32, guar
 		return false, nil
 	}
 
-	pin.removed++
-	st.removed++
+	pin.deletions++
+	st.deletions++
 	return true, remove()
 }
 
@@ -1212,11 +1214,11 @@ func (a *Acceptor) Names(addr Address, id erasure.DataID) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return a.names(&addr, row, id)
+	return a.references(&addr, row, id)
 }
 
-// names reports whether row, its undo record or a version row references id.
-func (a *Acceptor) names(addr *Address, row *Row, id erasure.DataID) (found bool, err error) {
+// references reports whether row, its undo record or a version row references id.
+func (a *Acceptor) references(addr *Address, row *Row, id erasure.DataID) (found bool, err error) {
 	if row == nil {
 		return false, nil
 	}

@@ -100,7 +100,7 @@ func (a *Acceptor) decideLocked(list []Decision, locks []int) error {
 	marks := map[string]*unsettledMark{}
 	for i := range list {
 		m := &list[i]
-		if a.member("metadata.Decide", &m.Header) != nil {
+		if a.checkMembership("metadata.Decide", &m.Header) != nil {
 			continue // the partition is in another epoch now
 		}
 		row, ok := rows[string(heads[i])]
@@ -115,33 +115,33 @@ func (a *Acceptor) decideLocked(list []Decision, locks []int) error {
 			// This decision is for a row that a newer row has already replaced. Report the chosen
 			// notification events anyway. A register that is written constantly may never have a
 			// decided row, so there may be no later chance.
-			a.heard.add(&m.Address, m.Ballot, row)
+			a.recentEvents.add(&m.Address, m.Ballot, row)
 		}
 		if row != nil && m.Ballot.Less(row.Ballot) && row.State.Backlog.Any() {
-			a.marked.add(&m.Address) // for the same reason
+			a.recentMarks.add(&m.Address) // for the same reason
 		}
 		if row == nil || row.Ballot.Less(m.Ballot) {
 			// This drive missed the write. It receives the decision only if the write has pending
-			// replication marks (see round.settled).
-			a.marked.add(&m.Address)
+			// replication marks (see round.reportMissing).
+			a.recentMarks.add(&m.Address)
 		}
 		if row != nil && row.Ballot == m.Ballot {
 			if !row.Decided {
 				changed := *row
 				row = &changed
 				rows[string(heads[i])] = row
-				a.decided(&b, &m.Address, m.Partition, row)
+				a.markDecided(&b, &m.Address, m.Partition, row)
 				b.Set(heads[i], encodeRow(heads[i], row))
 			}
-			if m.Settled && a.stripeOf(&m.Address).isPlain(heads[i]) {
+			if m.Settled && a.stripeOf(&m.Address).hasOwnMarkOnly(heads[i]) {
 				b.Delete(addressKey(nsUnsettled, &m.Address))
 			} else if m.Settled {
-				if err := a.settle(&b, marks, m, true); err != nil {
+				if err := a.settleMark(&b, marks, m, true); err != nil {
 					return err
 				}
 			}
-		} else if row != nil && m.Settled && hasOlderData(m.Address.Kind, &row.State) && !a.stripeOf(&m.Address).isPlain(heads[i]) {
-			if err := a.settle(&b, marks, m, false); err != nil {
+		} else if row != nil && m.Settled && hasOlderData(m.Address.Kind, &row.State) && !a.stripeOf(&m.Address).hasOwnMarkOnly(heads[i]) {
+			if err := a.settleMark(&b, marks, m, false); err != nil {
 				// The decided row was already replaced, but the unsettled mark of the newer row may
 				// have inherited an entry for this ballot.
 				return err
@@ -152,11 +152,11 @@ func (a *Acceptor) decideLocked(list []Decision, locks []int) error {
 			have, ok := repairs[string(key)]
 			if !ok {
 				var err error
-				if have, err = a.repairOf(key); err != nil {
+				if have, err = a.readRepair(key); err != nil {
 					return err
 				}
 			}
-			have = repairEntry{union(have.positions, m.Missing), askedBy(m.Ballot, have.asked)}
+			have = repairEntry{union(have.positions, m.Missing), repairToken(m.Ballot, have.token)}
 			repairs[string(key)] = have
 			b.Set(key, withSum(key, appendRepair(m.Partition, have)))
 			sync = true
@@ -167,13 +167,13 @@ func (a *Acceptor) decideLocked(list []Decision, locks []int) error {
 	}
 	if err := a.kv.Apply(&b, sync); err != nil {
 		for _, s := range locks {
-			a.keys[s].forget()
+			a.keys[s].clearCache()
 		}
 		return err
 	}
 	for i := range list {
 		if row, ok := rows[string(heads[i])]; ok {
-			a.stripeOf(&list[i].Address).keep(heads[i], row)
+			a.stripeOf(&list[i].Address).cacheRow(heads[i], row)
 		}
 	}
 	return nil

@@ -37,7 +37,7 @@ func (a *Acceptor) drop(m *DropRequest) (missed bool, err error) {
 	defer a.fence.RUnlock()
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if err := a.member("metadata.Drop", &m.Header); err != nil {
+	if err := a.checkMembership("metadata.Drop", &m.Header); err != nil {
 		return false, err
 	}
 	row, err := a.rowOf(st, head)
@@ -50,7 +50,7 @@ func (a *Acceptor) drop(m *DropRequest) (missed bool, err error) {
 		// power failure then reverted the floor, and a delayed older write was accepted. Fail,
 		// because the other members must keep their tombstones.
 		return false, errs.E("metadata.Drop", errs.Conflict, "cannot remove a deleted key's tombstone: this drive still has older metadata for the key")
-	case row != nil && !judgeDrop(row, m.Ballot):
+	case row != nil && !canDrop(row, m.Ballot):
 		return false, nil
 	}
 	a.floorMu.Lock()
@@ -66,7 +66,7 @@ func (a *Acceptor) drop(m *DropRequest) (missed bool, err error) {
 		key := floorKey(m.Partition)
 		b.Set(key, withSum(key, record.AppendBallot([]byte{rowFormat}, m.Ballot)))
 	}
-	if err := a.write(st, &m.Address, head, row, nil, nil, &b, false); err != nil {
+	if err := a.writeRow(st, &m.Address, head, row, nil, nil, &b, false); err != nil {
 		// a tombstone has no usage
 		return false, err
 	}

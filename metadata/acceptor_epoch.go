@@ -50,9 +50,9 @@ func (r epochRow) takenOver(m *WedgeRequest) epochRow {
 	return r
 }
 
-// judgeWedge decides whether the coordinator of a membership change may stop (wedge) the given
+// evaluateWedge decides whether the coordinator of a membership change may stop (wedge) the given
 // epoch on this drive. It returns the resulting membership state.
-func judgeWedge(r epochRow, epoch, transition, term uint64, floor Ballot) (next epochRow, ok bool) {
+func evaluateWedge(r epochRow, epoch, transition, term uint64, floor Ballot) (next epochRow, ok bool) {
 	switch {
 	case r.wedged > epoch || r.installed > epoch+1:
 		return r, false
@@ -75,9 +75,9 @@ func judgeWedge(r epochRow, epoch, transition, term uint64, floor Ballot) (next 
 	return r, true
 }
 
-// judgeInstallEpoch decides whether a drive may be installed in epoch, and returns the resulting
+// evaluateInstallEpoch decides whether a drive may be installed in epoch, and returns the resulting
 // row.
-func judgeInstallEpoch(r epochRow, epoch, transition, term uint64, floor Ballot, published bool) (next epochRow, ok bool) {
+func evaluateInstallEpoch(r epochRow, epoch, transition, term uint64, floor Ballot, published bool) (next epochRow, ok bool) {
 	switch {
 	case transition == 0 && !published:
 		return r, false
@@ -137,7 +137,7 @@ func (r *epochRow) put(b *Batch, partition uint32) {
 // loadEpochs reads the memberships of the drive.
 func (a *Acceptor) loadEpochs() error {
 	rows := map[uint32]epochRow{}
-	err := a.each([]byte{nsEpoch}, func(key, b []byte) error {
+	err := a.forEachRow([]byte{nsEpoch}, func(key, b []byte) error {
 		var r epochRow
 		if len(key) != 5 {
 			return errs.E("metadata.loadEpochs", errs.Corrupt, "malformed key in the metadata database")
@@ -161,7 +161,7 @@ func (a *Acceptor) storeEpochs(rows map[uint32]epochRow) {
 	slices.SortFunc(over, func(x, y EndedEpoch) int { return cmp.Compare(x.Partition, y.Partition) })
 	// stored first, so that a scan that sees a row of a new epoch also sees that the old epoch
 	// ended
-	a.over.Store(&over)
+	a.endedEpochs.Store(&over)
 	a.epochs.Store(&rows)
 }
 
@@ -217,7 +217,7 @@ func isVoid(b Ballot) bool { return b.Counter == 0 }
 func (a *Acceptor) voidRows(b *Batch, partitions map[uint32]bool) (done func(), err error) {
 	const op = "metadata.voidRows"
 	var list []Address
-	err = a.each([]byte{nsUnsettled}, func(key, value []byte) error {
+	err = a.forEachRow([]byte{nsUnsettled}, func(key, value []byte) error {
 		var mark unsettledMark
 		if err := mark.unmarshal(value); err != nil {
 			return err
@@ -238,7 +238,7 @@ func (a *Acceptor) voidRows(b *Batch, partitions map[uint32]bool) (done func(), 
 	locked := map[*stripe]bool{}
 	done = func() {
 		for st := range locked {
-			st.forget()
+			st.clearCache()
 			st.mu.Unlock()
 		}
 	}
@@ -246,7 +246,7 @@ func (a *Acceptor) voidRows(b *Batch, partitions map[uint32]bool) (done func(), 
 	slices.SortFunc(list, func(x, y Address) int { return cmp.Compare(a.stripeNum(&x), a.stripeNum(&y)) })
 	for i := range list {
 		head := headKey(&list[i])
-		row, err := a.row(head)
+		row, err := a.readRow(head)
 		if err != nil {
 			done()
 			return nil, err
@@ -286,7 +286,7 @@ func (a *Acceptor) Wedge(_ context.Context, m *WedgeRequest) (*WedgeReply, error
 	for i := range a.keys {
 		st := &a.keys[i]
 		st.mu.RLock()
-		reply.Hint = record.MaxBallot(reply.Hint, st.high)
+		reply.Hint = record.MaxBallot(reply.Hint, st.highest)
 		st.mu.RUnlock()
 	}
 	rows, away := map[uint32]epochRow{}, map[uint32]bool{}
@@ -297,7 +297,7 @@ func (a *Acceptor) Wedge(_ context.Context, m *WedgeRequest) (*WedgeReply, error
 		}
 		reply.Floors[i], reply.Installed[i] = a.floor(p), r.installed
 		reply.Hint = record.MaxBallot(reply.Hint, reply.Floors[i])
-		next, ok := judgeWedge(r.takenOver(m), m.Epochs[i], m.Transition, m.Term, m.Floor)
+		next, ok := evaluateWedge(r.takenOver(m), m.Epochs[i], m.Transition, m.Term, m.Floor)
 		published, member := a.epoch(p)
 		if !ok || published > m.Epochs[i] {
 			reply.Refused = append(reply.Refused, p)
@@ -384,8 +384,8 @@ func (a *Acceptor) transfer(floor Ballot, t *TransferRow) (wrote, behind bool, e
 	if err != nil || row != nil && !row.Ballot.Less(floor) {
 		return false, false, err
 	}
-	h := judgeState(row, &t.State, t.Whole)
-	if h == howBehind || !t.Decided && a.needsBody(h, &t.State, t.Body, t.Whole) {
+	h := chooseApplyMethod(row, &t.State, t.Whole)
+	if h == applyImpossible || !t.Decided && a.needsBody(h, &t.State, t.Body, t.Whole) {
 		return false, true, nil
 	}
 	ballot := floor
@@ -395,7 +395,7 @@ func (a *Acceptor) transfer(floor Ballot, t *TransferRow) (wrote, behind bool, e
 		}
 	}
 	var b Batch
-	next, held, err := a.replace(&b, &t.Address, row, ballot, &t.State, h, t.Full)
+	next, held, err := a.replaceState(&b, &t.Address, row, ballot, &t.State, h, t.Full)
 	if err == nil {
 		err = a.putBody(&b, &t.Address, h, &t.State, t.Body)
 	}
@@ -403,18 +403,18 @@ func (a *Acceptor) transfer(floor Ballot, t *TransferRow) (wrote, behind bool, e
 		return false, false, err
 	}
 	if t.Decided {
-		a.decided(&b, &t.Address, t.Partition, next)
+		a.markDecided(&b, &t.Address, t.Partition, next)
 	}
 	b.Set(head, encodeRow(head, next))
 	if !next.Decided {
 		mark := unsettledMark{ballot: ballot, partition: t.Partition, since: a.now().UnixNano()}
-		if mark.inherited, err = a.inherit(&t.Address); err != nil {
+		if mark.inherited, err = a.inheritedMarks(&t.Address); err != nil {
 			return false, false, err
 		}
 		mark.put(&b, &t.Address)
 	}
-	err = a.write(st, &t.Address, head, row, next, held, &b, false)
-	st.high = record.MaxBallot(st.high, ballot)
+	err = a.writeRow(st, &t.Address, head, row, next, held, &b, false)
+	st.highest = record.MaxBallot(st.highest, ballot)
 	return err == nil, false, err
 }
 
@@ -431,7 +431,7 @@ func (a *Acceptor) InstallEpoch(_ context.Context, m *InstallEpochRequest) error
 	rows, away := map[uint32]epochRow{}, map[uint32]bool{}
 	for i, p := range m.Partitions {
 		epoch, member := a.epoch(p)
-		next, ok := judgeInstallEpoch(a.epochRow(p), m.Epochs[i], m.Transition, m.Term, m.Floors[i], member && epoch == m.Epochs[i])
+		next, ok := evaluateInstallEpoch(a.epochRow(p), m.Epochs[i], m.Transition, m.Term, m.Floors[i], member && epoch == m.Epochs[i])
 		if !ok || m.Epochs[i] < 2 || m.Floors[i].Counter > MaxCounter {
 			return errs.E(op, errs.Stale, "this attempt to change the partition's drives was superseded by a newer attempt")
 		}
@@ -474,9 +474,9 @@ func (a *Acceptor) Installed(_ context.Context, partitions []uint32) ([]uint64, 
 	return list, nil
 }
 
-// moving reports whether any of the drive's partitions is between two epochs. Partitions that the
+// isChangingMembership reports whether any of the drive's partitions is between two epochs. Partitions that the
 // drive has left, according to the layout, are ignored.
-func (a *Acceptor) moving() bool {
+func (a *Acceptor) isChangingMembership() bool {
 	for p, r := range *a.epochs.Load() {
 		if epoch, member := a.epoch(p); r.ended() && (member || epoch <= r.wedged) {
 			return true

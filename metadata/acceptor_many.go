@@ -68,7 +68,7 @@ func (a *Acceptor) readSome(kv ManyKV, addrs []*Address) {
 				continue
 			}
 		}
-		a.keys[locks[i]].keep(heads[i], row)
+		a.keys[locks[i]].cacheRow(heads[i], row)
 	}
 }
 
@@ -105,7 +105,7 @@ func (a *Acceptor) AcceptMany(_ context.Context, list Accepts) (AcceptReplies, e
 	}
 	if err := a.kv.Apply(new(Batch), true); err != nil {
 		for _, s := range locks {
-			a.keys[s].forget()
+			a.keys[s].clearCache()
 		}
 		return nil, errs.Wrap("metadata.AcceptMany", err)
 	}

@@ -49,7 +49,7 @@ func (a *Acceptor) read(op string, m *ReadRequest, shared *sharedRow) (*ReadRepl
 	st := a.stripeOf(&m.Address)
 	st.mu.RLock()
 	defer st.mu.RUnlock()
-	if err := a.member(op, &m.Header); err != nil {
+	if err := a.checkMembership(op, &m.Header); err != nil {
 		return nil, err
 	}
 
@@ -66,7 +66,7 @@ func (a *Acceptor) read(op string, m *ReadRequest, shared *sharedRow) (*ReadRepl
 
 	reply := &ReadReply{Row: record.Bare(row), Floor: a.floor(m.Partition)}
 	var err error
-	if reply.Versions, err = a.query(&m.Address, row, &m.Query); err != nil {
+	if reply.Versions, err = a.queryVersions(&m.Address, row, &m.Query); err != nil {
 		return nil, errs.Wrap(op, err)
 	}
 	if m.Unannotated {
@@ -77,7 +77,7 @@ func (a *Acceptor) read(op string, m *ReadRequest, shared *sharedRow) (*ReadRepl
 
 	// Check membership again. Wedge does not wait for readers, so it may have ended the epoch
 	// during the read.
-	return reply, a.member(op, &m.Header)
+	return reply, a.checkMembership(op, &m.Header)
 }
 
 // RunFromMemory is like c.Run(a), but never blocks. It succeeds only for a read that needs nothing
@@ -99,7 +99,7 @@ func (a *Acceptor) RunFromMemory(c Call) bool {
 	defer st.mu.RUnlock()
 
 	row, ok := st.cached(call.shared.key(&m.Address), m.Unannotated)
-	if !ok || a.member(op, &m.Header) != nil {
+	if !ok || a.checkMembership(op, &m.Header) != nil {
 		return false
 	}
 	if !a.floorMu.TryRLock() {
@@ -115,7 +115,7 @@ func (a *Acceptor) RunFromMemory(c Call) bool {
 	if requestedInline(m, reply) != (erasure.DataID{}) {
 		return false
 	}
-	if a.member(op, &m.Header) != nil { // As in read, a wedge may have ended the epoch.
+	if a.checkMembership(op, &m.Header) != nil { // As in read, a wedge may have ended the epoch.
 		return false
 	}
 	call.e.reply = reply
@@ -125,7 +125,7 @@ func (a *Acceptor) RunFromMemory(c Call) bool {
 // cached returns the row with the database key head, if the stripe's cache has it. If unannotated is
 // true, it omits annotations. The caller holds st.mu.
 func (st *stripe) cached(head []byte, unannotated bool) (_ *Row, ok bool) {
-	if !st.known || st.head != string(head) {
+	if !st.hasCache || st.head != string(head) {
 		return nil, false
 	}
 	if !unannotated || st.row == nil || st.row.State.Current == nil || len(st.row.State.Current.Annotations) == 0 {

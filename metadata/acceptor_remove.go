@@ -76,7 +76,7 @@ func (a *Acceptor) removeRow(addr *Address) error {
 	b.Delete(addressKey(nsUnsettled, addr))
 	lower, upper := versionSpan(addr, ^uint64(0))
 	b.DeleteRange(lower, upper)
-	return a.write(st, addr, head, row, nil, Usage{}.Plus(held, -1), &b, false)
+	return a.writeRow(st, addr, head, row, nil, Usage{}.Plus(held, -1), &b, false)
 }
 
 // WhileOutside calls f, and keeps the drive from joining the partition until f returns. The error

@@ -10,8 +10,8 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// maxLooked limits the rows that one page of Rows examines, whether they match or not.
-const maxLooked = 20000
+// maxExamined limits the rows that one page of Rows examines, whether they match or not.
+const maxExamined = 20000
 
 // Rows pages through the head rows. Like Scan, it takes no locks, so an undecided row in the reply
 // may not be durable yet. This does not apply to a partition that is stopped (wedged) for a
@@ -47,14 +47,14 @@ func (a *Acceptor) Rows(ctx context.Context, m *RowsRequest) (reply *RowsReply, 
 		limit = min(m.Limit, maxPage)
 	}
 	reply = new(RowsReply)
-	size, looked := 0, 0
+	size, examined := 0, 0
 	marked := marks.First()
 	for ok := rows.First(); ok; ok = rows.Next() {
-		if len(reply.Rows) >= limit || looked >= maxLooked || size > maxPageBytes {
+		if len(reply.Rows) >= limit || examined >= maxExamined || size > maxPageBytes {
 			reply.More = true
 			break
 		}
-		if looked++; looked%1024 == 0 && ctx.Err() != nil {
+		if examined++; examined%1024 == 0 && ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		addr, rest, err := cutAddress(rows.Key()[1:])
@@ -161,13 +161,13 @@ func (a *Acceptor) rowAndVersions(ctx context.Context, st *stripe, m *VersionsRe
 	}
 	reply := &VersionsReply{Row: record.Bare(row)}
 	if row != nil && row.State.Older > 0 {
-		reply.Versions, reply.More, err = a.versions(&m.Address, m.Below, pageLimit(m.Limit))
+		reply.Versions, reply.More, err = a.readVersionRows(&m.Address, m.Below, pageLimit(m.Limit))
 	}
 	if err == nil && m.Body {
 		reply.Body, err = a.bodyOf(ctx, row)
 	}
 	if m.Listed && row != nil {
-		short := slim(row)
+		short := listedRow(row)
 		reply.Row = &short
 		for i := range reply.Versions {
 			reply.Versions[i].Listed()

@@ -42,7 +42,7 @@ func (a *Acceptor) Scan(ctx context.Context, m *ScanRequest) (*ScanReply, error)
 		return nil, errs.Wrap(op, err)
 	}
 	// Load the ended epochs last, because Wedge can end an epoch while the scan runs.
-	reply.Over = *a.over.Load()
+	reply.Over = *a.endedEpochs.Load()
 	return reply, nil
 }
 
@@ -126,7 +126,7 @@ func loadEntry(e *ScanEntry, mem *arena, key, value []byte) error {
 		return err
 	}
 
-	mem.room(len(key) + len(payload) + 16)
+	mem.reserve(len(key) + len(payload) + 16)
 	var rest []byte
 	if e.Address, rest, mem.b, err = cutAddressTo(mem.b, key[1:]); err != nil {
 		return err
@@ -150,8 +150,8 @@ func commonPrefix(key, prefix, delimiter []byte) []byte {
 	return key[:len(prefix)+i+len(delimiter)]
 }
 
-// slim returns a copy of row without the fields that listings do not need.
-func slim(row *Row) Row {
+// listedRow returns a copy of row without the fields that listings do not need.
+func listedRow(row *Row) Row {
 	s := row.State
 	s.Ring = nil
 	s.Dead = nil

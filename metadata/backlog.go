@@ -33,7 +33,7 @@ func indexBacklog(b *Batch, addr *Address, row, next *Row) {
 func (a *Acceptor) backlogDecided(b *Batch, addr *Address, row *Row) {
 	switch {
 	case row.State.Backlog.Any():
-		a.marked.add(addr)
+		a.recentMarks.add(addr)
 	case row.State.Backlog.Tracked:
 		b.Delete(addressKey(nsBacklog, addr))
 	}
@@ -51,7 +51,7 @@ type recentMarks struct {
 func (m *recentMarks) add(a *Address) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if n := len(m.list); n < maxRecentMarks && (n == 0 || !same(&m.list[n-1], a)) {
+	if n := len(m.list); n < maxRecentMarks && (n == 0 || !equalAddresses(&m.list[n-1], a)) {
 		m.list = append(m.list, Address{Kind: a.Kind, Bucket: a.Bucket, Key: slices.Clone(a.Key)})
 	}
 }
@@ -59,17 +59,17 @@ func (m *recentMarks) add(a *Address) {
 // RecentBacklog returns the registers for which this drive has learned, since the last call, that a
 // state with pending replication marks was chosen. The list may be incomplete or repeat a register.
 func (a *Acceptor) RecentBacklog() []Address {
-	a.marked.mu.Lock()
-	defer a.marked.mu.Unlock()
-	list := a.marked.list
-	a.marked.list = nil
+	a.recentMarks.mu.Lock()
+	defer a.recentMarks.mu.Unlock()
+	list := a.recentMarks.list
+	a.recentMarks.list = nil
 	return list
 }
 
 // Backlog lists the registers that may have pending replication marks, in address order, starting
 // after the given address. If after is nil, it starts at the beginning.
 func (a *Acceptor) Backlog(ctx context.Context, after *Address, limit int) (list []Address, err error) {
-	err = a.addresses(nsBacklog, after, limit, func(addr Address, _ []byte) error {
+	err = a.pageAddresses(nsBacklog, after, limit, func(addr Address, _ []byte) error {
 		list = append(list, addr)
 		return ctx.Err()
 	})

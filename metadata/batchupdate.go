@@ -33,10 +33,10 @@ type Turn struct {
 // joined is the state of one update that takes part in a batched round.
 type joined struct {
 	round
-	ctx   context.Context // the request's context
-	next  step
-	done  chan struct{} // closed once the common round is over
-	alone bool          // the update continues individually or has finished
+	ctx      context.Context // the request's context
+	next     step
+	done     chan struct{} // closed once the common round is over
+	detached bool          // the update continues individually or has finished
 }
 
 // Together creates a batch of n updates and returns one Turn for each; n must not exceed MaxMany.
@@ -117,7 +117,7 @@ func (m *Many) run() {
 	last.collect(m.c.HedgeAfter, func() bool { return false }) // usually all drives have responded
 	var chosen []*joined
 	for _, j := range m.list {
-		if j.alone = !j.p.chosen; !j.alone {
+		if j.detached = !j.p.chosen; !j.detached {
 			j.announce()
 			chosen = append(chosen, j)
 		}
@@ -126,7 +126,7 @@ func (m *Many) run() {
 		cancel()
 		for _, j := range chosen {
 			j.announce()
-			j.settled()
+			j.reportMissing()
 		}
 	}
 	if last.waiting == 0 || len(chosen) == 0 {
@@ -196,7 +196,7 @@ func (m *Many) begin(ctx context.Context, ph phase) *batchPhase {
 		if rep, ok := m.c.Replicas.Replica(d.drive); ok {
 			m.c.work.Go(func() { x.events <- d.send(ctx, rep) })
 		} else {
-			x.events <- bundleResponse{bundle: d, err: errGone}
+			x.events <- bundleResponse{bundle: d, err: errOffline}
 		}
 	}
 	return x
@@ -212,9 +212,9 @@ func (x *batchPhase) buildRequests(d *bundle) {
 	}
 	for i, j := range d.list {
 		if h := x.c.header(x.ctx, j.g, d.pos[i], j.bucketEpoch); x.phase == phasePrepare {
-			d.prepares[i] = *j.p.prepare(h, j.a, d.pos[i])
+			d.prepares[i] = *j.p.prepareRequest(h, j.a, d.pos[i])
 		} else {
-			d.accepts[i] = *j.p.proposal(h, j.a, d.pos[i])
+			d.accepts[i] = *j.p.acceptRequest(h, j.a, d.pos[i])
 		}
 	}
 }
@@ -267,7 +267,7 @@ func (x *batchPhase) collect(within time.Duration, enough func() bool) bool {
 // take passes a drive's replies to the updates that they belong to.
 func (x *batchPhase) take(e *bundleResponse) {
 	for i, j := range e.list {
-		if j.alone {
+		if j.detached {
 			continue
 		}
 		if x.phase == phasePrepare {

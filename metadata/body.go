@@ -23,13 +23,13 @@ import (
 // received it. The argument method specifies how s will be applied to the stored row. The argument
 // whole is true if the sender has already sent everything that exists for this drive. In that case
 // no copy is required.
-func (a *Acceptor) needsBody(method how, s *State, body *Persist, whole bool) bool {
+func (a *Acceptor) needsBody(method applyMethod, s *State, body *Persist, whole bool) bool {
 	return s.WithBody && takesBody(method) && body == nil && !whole && !a.mut.bareState
 }
 
 // takesBody reports whether applying a state with the method may require the state's inline copy.
 // That is the case if the state may be new to this drive. Otherwise the drive already has the copy.
-func takesBody(method how) bool { return method != howBallot && method != howRevert }
+func takesBody(method applyMethod) bool { return method != applyBallot && method != applyRevert }
 
 // inlineCopyOf returns the data whose inline copy is written together with s, or nil.
 func inlineCopyOf(s *State) *Data {
@@ -40,7 +40,7 @@ func inlineCopyOf(s *State) *Data {
 }
 
 // putBody adds this drive's inline copy to the batch that writes s.
-func (a *Acceptor) putBody(b *Batch, addr *Address, method how, s *State, body *Persist) error {
+func (a *Acceptor) putBody(b *Batch, addr *Address, method applyMethod, s *State, body *Persist) error {
 	if body == nil || !takesBody(method) {
 		return nil
 	}
@@ -85,19 +85,21 @@ func copyFor(g *placement.Group, s *State, copied []byte, pos int) *Persist {
 	return &Persist{Data: *d, Index: uint8(i), Inline: copied}
 }
 
-// names reports whether s references id.
-func (p *proposer) names(s *State, id erasure.DataID) bool { return stateReferences(p.kind, s, id) }
+// references reports whether s references id.
+func (p *proposer) references(s *State, id erasure.DataID) bool {
+	return stateReferences(p.kind, s, id)
+}
 
 // needsChosenBase reports whether the new state still references inline data that was written
 // together with the previous state, p.base. Until p.base is known to be chosen, that data may be on
 // too few drives. The proposer must then get p.base chosen first.
 func (p *proposer) needsChosenBase(next *State) bool {
 	data := inlineCopyOf(p.base)
-	return data != nil && !p.mut.unsureBase && p.names(next, data.ID)
+	return data != nil && !p.mut.unsureBase && p.references(next, data.ID)
 }
 
-// prepare builds the Prepare for the drive at pos.
-func (p *proposer) prepare(h Header, a *Address, pos int) *PrepareRequest {
+// prepareRequest builds the Prepare for the drive at pos.
+func (p *proposer) prepareRequest(h Header, a *Address, pos int) *PrepareRequest {
 	m := &PrepareRequest{
 		Header:  h,
 		Address: *a,
@@ -122,8 +124,8 @@ func (p *proposer) prepare(h Header, a *Address, pos int) *PrepareRequest {
 	return m
 }
 
-// proposal builds the Accept for the drive at pos.
-func (p *proposer) proposal(h Header, a *Address, pos int) *AcceptRequest {
+// acceptRequest builds the Accept for the drive at pos.
+func (p *proposer) acceptRequest(h Header, a *Address, pos int) *AcceptRequest {
 	m := &AcceptRequest{Header: h, Address: *a, Ballot: p.ballot, State: *p.state}
 	if !p.identity && p.op != nil && p.op.WithBody {
 		m.Body = p.persist(pos)
@@ -131,9 +133,9 @@ func (p *proposer) proposal(h Header, a *Address, pos int) *AcceptRequest {
 	return m
 }
 
-// copied reports whether enough of the drives that acknowledged the Accept have the inline copy. A
+// hasEnoughCopies reports whether enough of the drives that acknowledged the Accept have the inline copy. A
 // drive has no copy only if it joined the partition after the data was encoded.
-func (p *proposer) copied() bool {
+func (p *proposer) hasEnoughCopies() bool {
 	if p.identity || p.op == nil || !p.op.WithBody {
 		return true
 	}

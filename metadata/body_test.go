@@ -60,7 +60,7 @@ func TestRetryOfASentWriteIsNotRejectedAsFull(t *testing.T) {
 	}{{Ballot{}, true}, {Ballot{Counter: 1, Proposer: 1}, false}} {
 		p := newProposer(placement.Quorum{N: 4, W: 3}, KindObject, &Operation{ID: 1, Grows: true, Sent: c.sent}, mutations{})
 		p.begin(Ballot{Counter: 2, Proposer: 1})
-		if m := p.prepare(Header{}, &Address{}, 0); m.Grows != c.grows {
+		if m := p.prepareRequest(Header{}, &Address{}, 0); m.Grows != c.grows {
 			t.Errorf("sent under %v: Grows is %v", c.sent, m.Grows)
 		}
 	}

@@ -119,7 +119,7 @@ func (c *Client) ballot(seen Ballot) Ballot {
 	return Ballot{Counter: max(uint64(now), seen.Counter+1), Proposer: c.Rand()}
 }
 
-var errGone = errs.E("metadata.Client", errs.Drive, "the drive is offline")
+var errOffline = errs.E("metadata.Client", errs.Drive, "the drive is offline")
 
 // keyLocks serializes this process's writers of one key, which would otherwise preempt each other.
 type keyLocks [64]keyStripe

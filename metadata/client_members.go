@@ -17,7 +17,7 @@ func (c *Client) mover() *reconfig.Mover {
 func (c *Client) membership(num uint16) (Membership, error) {
 	rep, ok := c.Replicas.Replica(num)
 	if !ok {
-		return nil, errGone
+		return nil, errOffline
 	}
 	m, ok := rep.(Membership)
 	if !ok {

@@ -399,7 +399,7 @@ func TestHangingDriveDelaysNothingAndIsReportedMissing(t *testing.T) {
 		c.set(2, func(d *testDrive) { d.hang = false })
 		must(t, cl.Resync(t.Context(), c.group("a"), addr("a"), []int{pos}))
 		must(t, cl.Close(t.Context()))
-		row, err := c.drives[2].row(headKey(&Address{Kind: KindObject, Bucket: 7, Key: []byte("a")}))
+		row, err := c.drives[2].readRow(headKey(&Address{Kind: KindObject, Bucket: 7, Key: []byte("a")}))
 		must(t, err)
 		if row == nil || !row.Decided || row.State.Current.ETag != "v" {
 			t.Fatalf("the drive was not brought up: %+v", row)
@@ -424,7 +424,7 @@ func TestDriveBehindIsResynchronizedWhenTheQuorumNeedsIt(t *testing.T) {
 		must(t, c.push(t.Context(), cl, "a", "8"))
 		must(t, cl.Close(t.Context()))
 		a := addr("a")
-		list, _, err := c.drives[0].versions(&a, ^uint64(0), 100)
+		list, _, err := c.drives[0].readVersionRows(&a, ^uint64(0), 100)
 		must(t, err)
 		var got []string
 		for _, v := range list {
@@ -630,7 +630,7 @@ func TestTombstoneIsDroppedOnlyWhenAllHoldItAndNeverComesBack(t *testing.T) {
 		_, err := c.put(t.Context(), cl, "a", "v")
 		must(t, err)
 		time.Sleep(time.Second)
-		old, err := c.drives[0].row(addressKey(nsHead, &Address{Kind: KindObject, Bucket: 7, Key: []byte("a")}))
+		old, err := c.drives[0].readRow(addressKey(nsHead, &Address{Kind: KindObject, Bucket: 7, Key: []byte("a")}))
 		must(t, err)
 		c.set(3, func(d *testDrive) { d.gone = true })
 		must(t, c.remove(t.Context(), cl, "a"))
@@ -674,7 +674,7 @@ func TestDropRevertedByPowerFailureCanBeRepeated(t *testing.T) {
 		_, err := c.put(t.Context(), cl, "a", "v")
 		must(t, err)
 		time.Sleep(time.Second)
-		old, err := c.drives[0].row(headKey(&Address{Kind: KindObject, Bucket: 7, Key: []byte("a")}))
+		old, err := c.drives[0].readRow(headKey(&Address{Kind: KindObject, Bucket: 7, Key: []byte("a")}))
 		must(t, err)
 		must(t, c.remove(t.Context(), cl, "a"))
 		time.Sleep(time.Second)
@@ -690,7 +690,7 @@ func TestDropRevertedByPowerFailureCanBeRepeated(t *testing.T) {
 				t.Errorf("drive %d synced a drop", i)
 			}
 		}
-		floor := c.drives[0].dropped(g.Partition)
+		floor := c.drives[0].droppedBallot(g.Partition)
 		c.drives[0].kv.crash(0)
 		c.restart(0)
 		late := InstallRequest{Header: Header{Drive: 1, Partition: g.Partition, Epoch: g.Epoch}, Address: addr("a"), Row: *old}
@@ -705,7 +705,7 @@ func TestDropRevertedByPowerFailureCanBeRepeated(t *testing.T) {
 		if ok, err := cl.Drop(t.Context(), g, addr("a")); err != nil || !ok {
 			t.Fatalf("dropped %v, %v after the power cut", ok, err)
 		}
-		if again := c.drives[0].dropped(g.Partition); again.Less(floor) {
+		if again := c.drives[0].droppedBallot(g.Partition); again.Less(floor) {
 			t.Errorf("the floor is %v, and was %v", again, floor)
 		}
 		must(t, cl.Close(t.Context()))
@@ -761,7 +761,7 @@ func (c *cluster) missed(t *testing.T, cl *Client) (g placement.Group, missed Ad
 	_, err := c.put(t.Context(), cl, key, "v")
 	must(t, err)
 	time.Sleep(time.Second)
-	old, err = c.drives[1].row(headKey(&missed))
+	old, err = c.drives[1].readRow(headKey(&missed))
 	must(t, err)
 	must(t, c.remove(t.Context(), cl, key))
 	time.Sleep(3 * time.Second)
@@ -792,19 +792,19 @@ func olderRowMeanwhile(t *testing.T, near bool) {
 		if ok, err := cl.Drop(t.Context(), g, addr("a")); err != nil || !ok {
 			t.Fatalf("dropped %v, %v", ok, err)
 		}
-		tomb := &Tombstone{Group: g, Address: missed}
+		tombstone := &Tombstone{Group: g, Address: missed}
 		for step := dropLook; step < dropOver; step++ {
 			if step == dropFloors {
 				c.drives[0].kv.crash(0)
 				c.restart(0)
 				must(t, c.drives[0].Install(t.Context(), &InstallRequest{Header: Header{Drive: 1, Partition: g.Partition, Epoch: g.Epoch}, Address: missed, Row: *old}))
 			}
-			for num, b := range dropBundles([]*Tombstone{tomb}, step) {
+			for num, b := range dropBundles([]*Tombstone{tombstone}, step) {
 				r, _ := c.Replica(num)
 				b.call(t.Context(), r, step)
 			}
 		}
-		if tomb.ballot.IsZero() {
+		if tombstone.ballot.IsZero() {
 			t.Error("the member did not count on its floor")
 		}
 		for i := range 2 {

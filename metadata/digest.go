@@ -122,7 +122,7 @@ func (a *Acceptor) loadDigests() error {
 	if err := a.completeDigests(); err != nil {
 		return err
 	}
-	return a.each([]byte{nsDigest}, func(key, b []byte) error {
+	return a.forEachRow([]byte{nsDigest}, func(key, b []byte) error {
 		if len(key) == 1 {
 			return nil // this row only marks the digests as complete
 		}
@@ -147,7 +147,7 @@ func (a *Acceptor) completeDigests() error {
 		return err
 	}
 	digests := make([]Digest, placement.Slices)
-	err = a.each([]byte{nsHead}, func(key, b []byte) error {
+	err = a.forEachRow([]byte{nsHead}, func(key, b []byte) error {
 		addr, rest, err := cutAddress(key[1:])
 		if err != nil || len(rest) > 0 {
 			return errs.E("metadata.Digests", errs.Corrupt, "malformed key in the metadata database")

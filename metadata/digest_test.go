@@ -63,7 +63,7 @@ func TestDigestsMatchTheRows(t *testing.T) {
 		ballot.Counter += 1 + rng.Uint64N(3)
 		a := addr(fmt.Sprint("k", rng.IntN(12)))
 		h := Header{Partition: 1, Epoch: 1}
-		row, err := d.row(headKey(&a))
+		row, err := d.readRow(headKey(&a))
 		must(t, err)
 		s := State{ID: ballot, NextSeq: 1}
 		if row != nil && rng.IntN(3) > 0 {

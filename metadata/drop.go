@@ -148,7 +148,7 @@ func (t *Tombstone) ask(step dropStep) (positions []int) {
 		}
 		return positions
 	case dropFloors:
-		t.judge()
+		t.evaluate()
 	}
 	if t.ballot.IsZero() {
 		return nil
@@ -163,9 +163,9 @@ func (t *Tombstone) ask(step dropStep) (positions []int) {
 	return rows
 }
 
-// judge decides from the replies whether the tombstone can be dropped.
-func (t *Tombstone) judge() {
-	if b, ok := judgeTombstone(t.replies, t.need); ok {
+// evaluate decides from the replies whether the tombstone can be dropped.
+func (t *Tombstone) evaluate() {
+	if b, ok := evaluateTombstone(t.replies, t.need); ok {
 		t.NeededUntil = t.neededUntil()
 		if t.NeededUntil.IsZero() {
 			t.ballot = b
@@ -289,14 +289,14 @@ func dropOrder(replies []*ReadReply) (floors, rows []int) {
 	return floors, rows
 }
 
-// judgeTombstone reports whether enough replies hold the same decided tombstone. The argument need
+// evaluateTombstone reports whether enough replies hold the same decided tombstone. The argument need
 // is the required number. Callers pass the number of members, n, because a member that did not
 // respond could resurrect the deleted state.
 //
 // A member without a row also counts if its floor (its lower bound for ballots) is at least the
 // tombstone's ballot. Such a member has already dropped the tombstone, or it joined in a later
 // epoch. In either case it accepts nothing older.
-func judgeTombstone(replies []*ReadReply, need int) (Ballot, bool) {
+func evaluateTombstone(replies []*ReadReply, need int) (Ballot, bool) {
 	var b Ballot
 	held, n := 0, 0
 	for _, r := range replies {

@@ -78,10 +78,10 @@ func dropTogether(t *testing.T, near bool) {
 			}
 			for _, d := range c.drives {
 				a := addr(key)
-				if row, err := d.row(headKey(&a)); err != nil || row == nil != (dropped || key == "never") {
+				if row, err := d.readRow(headKey(&a)); err != nil || row == nil != (dropped || key == "never") {
 					t.Errorf("%s: a drive has %v, %v", key, row, err)
 				}
-				if d.dropped(list[i].Group.Partition).Less(list[i].ballot) {
+				if d.droppedBallot(list[i].Group.Partition).Less(list[i].ballot) {
 					t.Errorf("%s: the floor is below its tombstone", key)
 				}
 			}

@@ -22,10 +22,10 @@ func TestOperationInterruptedByEpochEndReportsItsSentBallot(t *testing.T) {
 		sent    bool
 	}{
 		"wedged before the promises":           {[3]error{stale, stale, stale}, [3]error{}, errs.Stale, false},
-		"one is gone, another wedged":          {[3]error{nil, errGone, stale}, [3]error{}, errs.Stale, false},
-		"gone, without a wedge":                {[3]error{nil, errGone, timeout}, [3]error{}, errs.Unavailable, false},
+		"one is gone, another wedged":          {[3]error{nil, errOffline, stale}, [3]error{}, errs.Stale, false},
+		"gone, without a wedge":                {[3]error{nil, errOffline, timeout}, [3]error{}, errs.Unavailable, false},
 		"wedged before any took it":            {[3]error{}, [3]error{stale, stale, stale}, errs.Stale, false},
-		"wedged before any took it, one gone":  {[3]error{}, [3]error{stale, errGone, stale}, errs.Stale, false},
+		"wedged before any took it, one gone":  {[3]error{}, [3]error{stale, errOffline, stale}, errs.Stale, false},
 		"one took it":                          {[3]error{}, [3]error{nil, stale, stale}, errs.Stale, true},
 		"one may have taken it":                {[3]error{}, [3]error{timeout, stale, stale}, errs.Stale, true},
 		"enough took it":                       {[3]error{}, [3]error{nil, stale, nil}, 0, true},

@@ -59,10 +59,10 @@ func indexEvents(b *Batch, addr *Address, row, next *Row) {
 // Registers that do not fit in the list are found through the event index.
 const maxRecentEvents = 4096
 
-// Heard identifies a register that has pending events. An event is known to be committed if its
+// EventHint identifies a register that has pending events. An event is known to be committed if its
 // Event.At is not above the ballot in the Until field. A chosen state contains such an event, and
 // every state accepted under a higher ballot derives from that chosen state.
-type Heard struct {
+type EventHint struct {
 	Address
 	Until Ballot
 	Full  bool // The register had MaxEvents pending events, so writes to it wait.
@@ -70,40 +70,40 @@ type Heard struct {
 
 type recentEvents struct {
 	mu   sync.Mutex // guards list
-	list []Heard
+	list []EventHint
 }
 
 func (h *recentEvents) add(a *Address, until Ballot, row *Row) {
 	full := len(row.State.Events) >= MaxEvents
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if last := len(h.list) - 1; last >= 0 && same(&h.list[last].Address, a) {
+	if last := len(h.list) - 1; last >= 0 && equalAddresses(&h.list[last].Address, a) {
 		h.list[last].Until = record.MaxBallot(h.list[last].Until, until)
 		h.list[last].Full = full
 	} else if len(h.list) < maxRecentEvents {
-		h.list = append(h.list, Heard{*a, until, full})
+		h.list = append(h.list, EventHint{*a, until, full})
 	}
 }
 
-func same(a, b *Address) bool {
+func equalAddresses(a, b *Address) bool {
 	return a.Kind == b.Kind && a.Bucket == b.Bucket && a.Upload == b.Upload && a.Part == b.Part && bytes.Equal(a.Key, b.Key)
 }
 
 // HeardEvents returns the registers that recently got a chosen state with pending events. It covers
 // the decisions that this drive has learned of since the last call. The list may be incomplete. Use
 // Events to find all registers with pending events.
-func (a *Acceptor) HeardEvents() []Heard {
-	a.heard.mu.Lock()
-	defer a.heard.mu.Unlock()
-	list := a.heard.list
-	a.heard.list = nil
+func (a *Acceptor) HeardEvents() []EventHint {
+	a.recentEvents.mu.Lock()
+	defer a.recentEvents.mu.Unlock()
+	list := a.recentEvents.list
+	a.recentEvents.list = nil
 	return list
 }
 
 // Events lists registers with pending events in address order, starting after the given address. If
 // that address is nil, the list starts at the beginning.
 func (a *Acceptor) Events(ctx context.Context, after *Address, limit int) (list []Address, err error) {
-	err = a.addresses(nsEvents, after, limit, func(addr Address, _ []byte) error {
+	err = a.pageAddresses(nsEvents, after, limit, func(addr Address, _ []byte) error {
 		list = append(list, addr)
 		return ctx.Err()
 	})

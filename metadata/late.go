@@ -20,8 +20,8 @@ type lateDrives struct {
 	by map[uint16]int64 // expiry time by drive
 }
 
-// note records that a read waited too long for the drive.
-func (l *lateDrives) note(drive uint16, now func() time.Time) {
+// record records that a read waited too long for the drive.
+func (l *lateDrives) record(drive uint16, now func() time.Time) {
 	t := now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -33,9 +33,9 @@ func (l *lateDrives) note(drive uint16, now func() time.Time) {
 	l.until.Store(l.by[drive])
 }
 
-// last reorders a read's query order so that drives that recently delayed a read come last. The
+// moveLast reorders a read's query order so that drives that recently delayed a read come last. The
 // elements of the argument order are indexes into the argument drives.
-func (l *lateDrives) last(order []int, drives []uint16, now func() time.Time) {
+func (l *lateDrives) moveLast(order []int, drives []uint16, now func() time.Time) {
 	until := l.until.Load()
 	if until == 0 { // common case: no drive was ever late
 		return

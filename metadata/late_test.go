@@ -51,7 +51,7 @@ func TestSlowDriveIsQueriedLast(t *testing.T) {
 		want  []int
 	}{{0, []int{2, 3, 0, 1}}, {lateFor, []int{1, 2, 3, 0}}} {
 		now = now.Add(tt.after)
-		r := cl.newReading(t.Context(), &g, &a, &ReadOptions{})
+		r := cl.newQuorumRead(t.Context(), &g, &a, &ReadOptions{})
 		r.cancel()
 		if !slices.Equal(r.order, tt.want) {
 			t.Errorf("after %v positions are asked in the order %v, want %v", tt.after, r.order, tt.want)

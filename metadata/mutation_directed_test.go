@@ -65,12 +65,12 @@ func (w *swapWorld) resume(key string, op Operation, mut mutations) {
 	for try := 0; p.phase != phaseDone && try < 10; try++ {
 		p.begin(Ballot{Counter: p.seen.Counter + 1, Proposer: 6})
 		for pos, num := range g.Drives {
-			r, err := w.drives[num-1].Prepare(ctx, p.prepare(w.cl.header(ctx, &g, pos, 0), &a, pos))
+			r, err := w.drives[num-1].Prepare(ctx, p.prepareRequest(w.cl.header(ctx, &g, pos, 0), &a, pos))
 			p.promise(pos, r, err)
 		}
 		for pos, num := range g.Drives {
 			if p.phase == phaseAccept {
-				r, err := w.drives[num-1].Accept(ctx, p.proposal(w.cl.header(ctx, &g, pos, 0), &a, pos))
+				r, err := w.drives[num-1].Accept(ctx, p.acceptRequest(w.cl.header(ctx, &g, pos, 0), &a, pos))
 				p.accepted(pos, r, err)
 			}
 		}

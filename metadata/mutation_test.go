@@ -79,7 +79,7 @@ var directed = []mutant{
 	{"an undecided row keeps its ballot in a new epoch", mutations{noReballot: true}, 5, 0, 10000},
 	// TestAChosenWriteIsNotOutrankedByTheOneBefore
 	{"a member keeps the lower ballot of a decided row", mutations{Broken: reconfig.Broken{NoLevel: true}}, 5, 0, 10000},
-	// TestAWriteThatWasRefusedForGoodDoesNotReturnWithItsDrive
+	// TestAWriteThatWasRejectedPermanentlyDoesNotReturnWithItsDrive
 	{"a returning member keeps the ballots of its undecided rows", mutations{noVoid: true}, 5, 0, 10000},
 	// TestCompletionFailsAfterTheRingHasForgottenItsAbort in package object, which implements this rule
 	{"an abort skips the status aborting", mutations{noAborting: true}, 3, 0, 10000},

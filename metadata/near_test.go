@@ -17,7 +17,7 @@ func TestReadsQueryLocalDrivesFirst(t *testing.T) {
 		name   string
 		near   []int // positions of the local drives in the group
 		inline bool
-		drawn  uint64
+		random uint64
 		want   []int
 	}{
 		{"a small body", []int{2}, true, 3, []int{2, 0, 1, 3}},
@@ -26,9 +26,9 @@ func TestReadsQueryLocalDrivesFirst(t *testing.T) {
 		{"a gateway", nil, true, 0, []int{0, 1, 2, 3}},
 		{"one process", []int{0, 1, 2, 3}, false, 1, []int{1, 2, 3, 0}},
 	} {
-		cl := NewClient(ClientConfig{Replicas: c, Rand: func() uint64 { return tt.drawn },
+		cl := NewClient(ClientConfig{Replicas: c, Rand: func() uint64 { return tt.random },
 			Far: func(drive uint16) bool { return !slices.Contains(tt.near, g.Position(drive)) }})
-		r := cl.newReading(t.Context(), &g, &a, &ReadOptions{Inline: tt.inline})
+		r := cl.newQuorumRead(t.Context(), &g, &a, &ReadOptions{Inline: tt.inline})
 		r.cancel()
 		if !slices.Equal(r.order, tt.want) {
 			t.Errorf("%s: positions are asked in the order %v, want %v", tt.name, r.order, tt.want)

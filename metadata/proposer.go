@@ -31,19 +31,19 @@ type proposer struct {
 	ring  ringPolicy
 	mut   mutations
 
-	phase    phase
-	ballot   Ballot
-	seen     Ballot // highest ballot seen
-	sent     bool   // an Accept of the operation itself was sent under some ballot
-	first    Ballot // the first ballot under which such an Accept was sent
-	promises []*PrepareReply
-	failed   []errs.Kind // by member index, for the current phase; 0 if the member has not failed
-	heard    []bool      // by member index: the member has responded in the current phase
-	refused  int         // rejections in the current phase
-	without  int         // number of drives that definitely did not apply the current phase's message
-	acks     []bool
-	behind   []bool
-	have     []bool
+	phase     phase
+	ballot    Ballot
+	seen      Ballot // highest ballot seen
+	sent      bool   // an Accept of the operation itself was sent under some ballot
+	first     Ballot // the first ballot under which such an Accept was sent
+	promises  []*PrepareReply
+	failed    []errs.Kind // by member index, for the current phase; 0 if the member has not failed
+	responded []bool      // by member index: the member has responded in the current phase
+	refused   int         // rejections in the current phase
+	without   int         // number of drives that definitely did not apply the current phase's message
+	acks      []bool
+	behind    []bool
+	have      []bool
 
 	base      *State
 	baseAt    Ballot
@@ -110,7 +110,7 @@ func (p *proposer) begin(b Ballot) {
 func (p *proposer) enter(ph phase) {
 	p.phase, p.refused, p.without = ph, 0, 0
 	p.failed = make([]errs.Kind, p.q.N)
-	p.heard = make([]bool, p.q.N)
+	p.responded = make([]bool, p.q.N)
 }
 
 // persist returns the shard that the drive at pos must persist, or nil.
@@ -157,10 +157,10 @@ func (p *proposer) promise(pos int, r *PrepareReply, err error) step {
 		}
 		return stepWait
 	}
-	if p.heard[pos] {
+	if p.responded[pos] {
 		return stepWait
 	}
-	p.heard[pos] = true
+	p.responded[pos] = true
 	switch {
 	case err != nil:
 		p.failed[pos] = kindOf(err)
@@ -192,9 +192,9 @@ func kindOf(err error) errs.Kind {
 // promised returns the next step, given the promises received so far.
 func (p *proposer) promised() step {
 	yes, both, pending, pendingShards := 0, 0, 0, 0
-	for pos := range p.heard {
+	for pos := range p.responded {
 		switch {
-		case !p.heard[pos]:
+		case !p.responded[pos]:
 			pending++
 			if p.persist(pos) != nil {
 				pendingShards++
@@ -234,16 +234,16 @@ func (p *proposer) promised() step {
 func (p *proposer) expire() step {
 	switch p.phase {
 	case phasePrepare:
-		for pos := range p.heard {
-			if !p.heard[pos] {
-				p.heard[pos], p.failed[pos] = true, errs.Timeout
+		for pos := range p.responded {
+			if !p.responded[pos] {
+				p.responded[pos], p.failed[pos] = true, errs.Timeout
 			}
 		}
 		return p.promised()
 	case phaseAccept:
-		for pos := range p.heard {
-			if !p.heard[pos] {
-				p.heard[pos], p.failed[pos] = true, errs.Timeout
+		for pos := range p.responded {
+			if !p.responded[pos] {
+				p.responded[pos], p.failed[pos] = true, errs.Timeout
 			}
 		}
 		return p.counted()
@@ -285,8 +285,8 @@ func SentBallot(err error) Ballot {
 	return Ballot{}
 }
 
-// answered counts the members that have not failed in the current phase.
-func (p *proposer) answered() (n int) {
+// countResponses counts the members that have not failed in the current phase.
+func (p *proposer) countResponses() (n int) {
 	for _, k := range p.failed {
 		if k == errs.Internal {
 			n++
@@ -295,13 +295,13 @@ func (p *proposer) answered() (n int) {
 	return n
 }
 
-// tooFew returns an error that states how many of a key's drives responded and how many are
+// tooFewDrivesError returns an error that states how many of a key's drives responded and how many are
 // required.
-func tooFew(op string, answered, of, need int) error {
-	if answered >= need { // some replies did not count for another reason
+func tooFewDrivesError(op string, responses, of, need int) error {
+	if responses >= need { // some replies did not count for another reason
 		return errs.E(op, errs.Unavailable, "too few drives responded")
 	}
-	return errs.E(op, errs.Unavailable, fmt.Sprintf("%d of the %d drives for this key responded, but %d are required", answered, of, need))
+	return errs.E(op, errs.Unavailable, fmt.Sprintf("%d of the %d drives for this key responded, but %d are required", responses, of, need))
 }
 
 // fail finishes the operation because too few drives are available. If even one drive replied
@@ -313,10 +313,10 @@ func (p *proposer) fail() step {
 	for _, k := range p.failed {
 		counts[k]++
 	}
-	untaken := p.phase == phaseAccept && p.ballot == p.first && p.without == p.q.N
+	acceptedByNone := p.phase == phaseAccept && p.ballot == p.first && p.without == p.q.N
 	p.phase = phaseDone
 	switch {
-	case counts[errs.Stale] > 0 && p.sent && !untaken:
+	case counts[errs.Stale] > 0 && p.sent && !acceptedByNone:
 		p.err = &interruptedError{errs.Stale, p.first}
 	case counts[errs.Stale] > 0:
 		p.err = &interruptedError{errs.Stale, Ballot{}}
@@ -326,9 +326,9 @@ func (p *proposer) fail() step {
 		p.err = errs.E(op, errs.Full, "too few drives have free space")
 	case counts[errs.Full] > 0:
 		p.err = errs.E(op, errs.Unavailable, fmt.Sprintf("too few drives can accept the write: %d of the %d drives for this key responded, %d of those are full, and %d are required",
-			p.answered()+counts[errs.Full], p.q.N, counts[errs.Full], max(p.need(), p.q.W)))
+			p.countResponses()+counts[errs.Full], p.q.N, counts[errs.Full], max(p.need(), p.q.W)))
 	default:
-		p.err = tooFew(op, p.answered(), p.q.N, max(p.need(), p.q.W))
+		p.err = tooFewDrivesError(op, p.countResponses(), p.q.N, max(p.need(), p.q.W))
 	}
 	return stepDone
 }
@@ -408,13 +408,13 @@ func (p *proposer) choose() step {
 			p.view = View{State: p.base, Ballot: p.baseAt, Versions: p.versions}
 			return stepDone
 		}
-		return p.refuse(low, err)
+		return p.reject(low, err)
 	}
 	next := p.next(change, low)
 	if len(next.Dead) > record.MaxDead {
 		err = errs.E("metadata.Update", errs.Busy, "this key was overwritten too often; retry after garbage collection has removed its old data")
 		if p.sent {
-			return p.refuse(low, err)
+			return p.reject(low, err)
 		}
 		p.phase, p.err = phaseDone, err
 		return stepDone
@@ -435,11 +435,11 @@ func (p *proposer) overrules() bool {
 	return p.op.Overrule == OverruleAlways
 }
 
-// refuse fails the operation with err, but only after it has proposed the base state again and that
+// reject fails the operation with err, but only after it has proposed the base state again and that
 // state is chosen under the current ballot. Failing immediately would be unsafe. In an earlier
 // round, some drives may have accepted a state newer than the base state. That newer state must not
 // be chosen after the failure has been reported.
-func (p *proposer) refuse(low Ballot, err error) step {
+func (p *proposer) reject(low Ballot, err error) step {
 	if p.base == nil {
 		return p.propose(&State{ID: p.ballot, Low: low}, true, err)
 	}
@@ -537,44 +537,44 @@ func (p *proposer) accepted(pos int, r *AcceptReply, err error) step {
 		}
 		return stepWait
 	}
-	if p.phase != phaseAccept || p.heard[pos] {
+	if p.phase != phaseAccept || p.responded[pos] {
 		return stepWait
 	}
 	switch {
 	case err != nil:
-		p.failed[pos], p.heard[pos] = kindOf(err), true
-		if p.failed[pos] == errs.Stale || errors.Is(err, errGone) {
+		p.failed[pos], p.responded[pos] = kindOf(err), true
+		if p.failed[pos] == errs.Stale || errors.Is(err, errOffline) {
 			p.without++
 		}
 	case r.Accepted:
-		p.acks[pos], p.heard[pos], p.behind[pos] = true, true, false
+		p.acks[pos], p.responded[pos], p.behind[pos] = true, true, false
 	case r.Behind:
 		if p.behind[pos] { // still behind after receiving the version rows
-			p.failed[pos], p.heard[pos], p.behind[pos] = errs.Behind, true, false
+			p.failed[pos], p.responded[pos], p.behind[pos] = errs.Behind, true, false
 		} else {
 			p.behind[pos] = true
 		}
 	default:
 		p.seen = record.MaxBallot(p.seen, r.Hint)
 		p.refused++
-		p.heard[pos] = true
+		p.responded[pos] = true
 	}
 	return p.counted()
 }
 
 // catchUpFailed records that the drive at pos could not be caught up to the state.
 func (p *proposer) catchUpFailed(pos int) step {
-	if p.phase != phaseAccept || p.heard[pos] {
+	if p.phase != phaseAccept || p.responded[pos] {
 		return stepWait
 	}
-	p.failed[pos], p.heard[pos], p.behind[pos] = errs.Behind, true, false
+	p.failed[pos], p.responded[pos], p.behind[pos] = errs.Behind, true, false
 	return p.counted()
 }
 
 // catchUpPreempted is like catchUpFailed, for the case that the drives that accepted the state have
 // already replaced it. No drive has failed, so the operation is retried if it misses its quorum.
 func (p *proposer) catchUpPreempted(pos int) step {
-	if p.phase == phaseAccept && !p.heard[pos] {
+	if p.phase == phaseAccept && !p.responded[pos] {
 		p.refused++
 	}
 	return p.catchUpFailed(pos)
@@ -587,7 +587,7 @@ func (p *proposer) counted() step {
 		p.sure = p.state.ID
 		return p.retry()
 	}
-	if acks >= p.q.W && p.copied() {
+	if acks >= p.q.W && p.hasEnoughCopies() {
 		p.phase, p.chosen = phaseDone, true
 		p.err = p.outcome
 		p.view = View{State: p.state, Ballot: p.ballot}
@@ -597,8 +597,8 @@ func (p *proposer) counted() step {
 		return stepDone
 	}
 	pending := 0
-	for pos, heard := range p.heard {
-		if !heard && !p.behind[pos] {
+	for pos, responded := range p.responded {
+		if !responded && !p.behind[pos] {
 			pending++
 		}
 	}
@@ -621,7 +621,7 @@ func (p *proposer) counted() step {
 	// Drives failed after the Accept was sent. A retry may or may not succeed.
 	if p.identity && !p.sent {
 		p.phase = phaseDone
-		p.err = tooFew("metadata.Update", p.answered(), p.q.N, p.q.W)
+		p.err = tooFewDrivesError("metadata.Update", p.countResponses(), p.q.N, p.q.W)
 		return stepDone
 	}
 	return p.fail()
@@ -645,10 +645,10 @@ func (p *proposer) abortWith(cause error) {
 // missing returns the indexes of the members that are not known to have both the row and the shard.
 // It is called once the state is chosen and every drive has responded or timed out.
 func (p *proposer) missing() (list []uint8) {
-	lacking := p.op != nil && p.op.Lacking != nil && p.op.Lacking()
+	isDegraded := p.op != nil && p.op.Lacking != nil && p.op.Lacking()
 	for pos, ok := range p.acks {
 		unwritten := p.op != nil && slices.Contains(p.op.Unwritten, pos)
-		if !ok || lacking || unwritten || p.persist(pos) != nil && !p.have[pos] && !p.op.WithBody {
+		if !ok || isDegraded || unwritten || p.persist(pos) != nil && !p.have[pos] && !p.op.WithBody {
 			list = append(list, uint8(pos))
 		}
 	}
@@ -665,17 +665,17 @@ func (p *proposer) settles() bool { return p.op != nil && p.outcome == nil }
 type topRow struct {
 	row     *Row // nil if the register is absent
 	chosen  bool
-	who     []int // indexes of the members that hold the state
+	holders []int // indexes of the members that hold the state
 	highest Ballot
 }
 
-// judgeRead evaluates the replies to a read. A nil entry is a drive that has not responded. The
+// evaluateRead evaluates the replies to a read. A nil entry is a drive that has not responded. The
 // result enough is false if more replies are needed.
 //
 // If top.chosen is false, the newest row is not known to be chosen and must not be returned to a
 // client yet. The caller must first make it chosen with an identity round, which proposes the same
 // state again (see Client.resolve).
-func judgeRead(q placement.Quorum, replies []*ReadReply) (top topRow, enough bool) {
+func evaluateRead(q placement.Quorum, replies []*ReadReply) (top topRow, enough bool) {
 	n, carry := 0, 0
 	for _, r := range replies {
 		if r == nil {
@@ -702,7 +702,7 @@ func judgeRead(q placement.Quorum, replies []*ReadReply) (top topRow, enough boo
 		if r == nil || r.Row == nil || r.Row.State.ID != top.row.State.ID {
 			continue
 		}
-		top.who = append(top.who, pos)
+		top.holders = append(top.holders, pos)
 		if r.Row.Ballot == top.row.Ballot {
 			carry++
 		}

@@ -26,7 +26,7 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 	}
 	defer c.work.Done()
 
-	r := c.newReading(ctx, &g, &a, &o)
+	r := c.newQuorumRead(ctx, &g, &a, &o)
 	defer r.cancel()
 	if err := r.collect(ctx); err != nil {
 		return nil, err
@@ -44,9 +44,9 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 	defer unlock()
 
 	// Read again, this time from all drives.
-	second := c.newReading(ctx, &g, &a, &o)
+	second := c.newQuorumRead(ctx, &g, &a, &o)
 	defer second.cancel()
-	second.all = true
+	second.queryAll = true
 	if err := second.collect(ctx); err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (c *Client) resolve(ctx context.Context, g *placement.Group, a *Address, o 
 		return nil, err
 	}
 	if o.Inline {
-		r := c.newReading(ctx, g, a, o)
+		r := c.newQuorumRead(ctx, g, a, o)
 		defer r.cancel()
 		r.top = topRow{row: &Row{Ballot: v.Ballot, State: *v.State}, chosen: true}
 		r.versions = v.Versions
@@ -81,24 +81,24 @@ func (c *Client) resolve(ctx context.Context, g *placement.Group, a *Address, o 
 	return v, nil
 }
 
-// reading holds the state of one quorum read in progress.
-type reading struct {
+// quorumRead holds the state of one quorum read in progress.
+type quorumRead struct {
 	c *Client
 	g *placement.Group
 	a *Address
 	o *ReadOptions
 
-	calls   context.Context // the context of the calls to the drives
-	cancel  context.CancelFunc
-	order   []int          // member indexes, in the order in which the members are queried
-	next    int            // index into r.order of the next member to query
-	first   int            // number of drives queried initially
-	all     bool           // query all drives concurrently and wait briefly for all of them
-	waiting int            // number of calls in flight
-	events  chan readEvent // buffered for all replies
-	replies []*ReadReply   // by member index
-	errs    []error        // by member index
-	shared  sharedRow
+	calls    context.Context // the context of the calls to the drives
+	cancel   context.CancelFunc
+	order    []int          // member indexes, in the order in which the members are queried
+	next     int            // index into r.order of the next member to query
+	initial  int            // number of drives queried initially
+	queryAll bool           // query all drives concurrently and wait briefly for all of them
+	waiting  int            // number of calls in flight
+	events   chan readEvent // buffered for all replies
+	replies  []*ReadReply   // by member index
+	errs     []error        // by member index
+	shared   sharedRow
 
 	// The remaining fields are the result.
 	top      topRow // the newest row
@@ -113,9 +113,9 @@ type readEvent struct {
 	err   error
 }
 
-func (c *Client) newReading(ctx context.Context, g *placement.Group, a *Address, o *ReadOptions) *reading {
+func (c *Client) newQuorumRead(ctx context.Context, g *placement.Group, a *Address, o *ReadOptions) *quorumRead {
 	n := g.Quorum.N
-	r := &reading{
+	r := &quorumRead{
 		c:       c,
 		g:       g,
 		a:       a,
@@ -158,12 +158,12 @@ func (c *Client) readOrder(g *placement.Group, o *ReadOptions) []int {
 	slices.Reverse(order[near:])
 
 	c.SlowLast(order, max(g.Quorum.R, o.Ask), func(pos int) uint16 { return g.Drives[pos] })
-	c.late.last(order, g.Drives, c.Now)
+	c.late.moveLast(order, g.Drives, c.Now)
 	return order
 }
 
-// ask sends the read to more drives, at most the given number. Offline drives do not count.
-func (r *reading) ask(count int) {
+// queryMore sends the read to more drives, at most the given number. Offline drives do not count.
+func (r *quorumRead) queryMore(count int) {
 	for ; count > 0 && r.next < len(r.order); r.next++ {
 		pos := r.order[r.next]
 		m := &ReadRequest{
@@ -172,7 +172,7 @@ func (r *reading) ask(count int) {
 			Query:   r.o.Query,
 			Inline:  r.o.Inline,
 			// Of the drives that are queried initially, only the first needs to send a full copy.
-			Spare:       r.waiting > 0 && r.next < r.first,
+			Spare:       r.waiting > 0 && r.next < r.initial,
 			Unannotated: r.o.Unannotated,
 		}
 		if r.call(pos, m) {
@@ -182,10 +182,10 @@ func (r *reading) ask(count int) {
 }
 
 // call sends m to the drive at pos. It returns false if the drive is offline.
-func (r *reading) call(pos int, m *ReadRequest) bool {
+func (r *quorumRead) call(pos int, m *ReadRequest) bool {
 	rep, ok := r.c.Replicas.Replica(r.g.Drives[pos])
 	if !ok {
-		r.errs[pos] = errGone
+		r.errs[pos] = errOffline
 		return false
 	}
 
@@ -201,13 +201,13 @@ func (r *reading) call(pos int, m *ReadRequest) bool {
 }
 
 // collect reads until the row is known to be chosen or all responsive drives have been queried.
-func (r *reading) collect(ctx context.Context) error {
+func (r *quorumRead) collect(ctx context.Context) error {
 	q := r.g.Quorum
-	r.first = min(max(q.R, r.o.Ask), q.N)
-	if r.all {
-		r.first = q.N
+	r.initial = min(max(q.R, r.o.Ask), q.N)
+	if r.queryAll {
+		r.initial = q.N
 	}
-	r.ask(r.first)
+	r.queryMore(r.initial)
 
 	// Each tick of the hedge timer queries one more drive, in case an earlier one hangs.
 	hedge := time.NewTimer(min(r.c.HedgeAfter, r.c.CallTimeout))
@@ -215,21 +215,21 @@ func (r *reading) collect(ctx context.Context) error {
 	var timeout <-chan time.Time // created only once a reply is late, which is rare
 	idleTicks := 0               // hedge ticks since the last drive was queried
 	for {
-		top, hasQuorum := judgeRead(q, r.replies)
+		top, hasQuorum := evaluateRead(q, r.replies)
 		allQueried := r.next >= len(r.order)
 		allResponded := allQueried && r.waiting == 0
 		switch {
-		case hasQuorum && top.chosen && !r.all:
-			r.take(top)
+		case hasQuorum && top.chosen && !r.queryAll:
+			r.setResult(top)
 			return nil
 		case hasQuorum && (allResponded || idleTicks > 1):
-			r.take(top)
+			r.setResult(top)
 			return nil
 		case hasQuorum && !top.chosen && !allQueried:
-			r.ask(q.N) // The other drives may show that the row is chosen.
+			r.queryMore(q.N) // The other drives may show that the row is chosen.
 			continue
 		case allResponded:
-			return r.failed()
+			return r.quorumError()
 		}
 
 		select {
@@ -238,7 +238,7 @@ func (r *reading) collect(ctx context.Context) error {
 			r.replies[e.pos] = e.reply
 			r.errs[e.pos] = e.err
 			if e.err != nil {
-				r.ask(1)
+				r.queryMore(1)
 			}
 		case <-hedge.C:
 			if timeout == nil {
@@ -248,10 +248,10 @@ func (r *reading) collect(ctx context.Context) error {
 			if allQueried {
 				idleTicks++
 			}
-			r.ask(1)
+			r.queryMore(1)
 			hedge.Reset(r.c.HedgeAfter)
 		case <-timeout:
-			return r.failed()
+			return r.quorumError()
 		case <-ctx.Done():
 			return errs.Wrap("metadata.Read", ctx.Err())
 		}
@@ -259,34 +259,34 @@ func (r *reading) collect(ctx context.Context) error {
 }
 
 // recordLateDrives makes later reads avoid the queried drives that have not responded yet.
-func (r *reading) recordLateDrives() {
+func (r *quorumRead) recordLateDrives() {
 	for _, pos := range r.order[:r.next] {
 		if r.replies[pos] == nil && r.errs[pos] == nil {
-			r.c.late.note(r.g.Drives[pos], r.c.Now)
+			r.c.late.record(r.g.Drives[pos], r.c.Now)
 		}
 	}
 }
 
-// failed returns the error of a read that has not reached a quorum.
-func (r *reading) failed() error {
+// quorumError returns the error of a read that has not reached a quorum.
+func (r *quorumRead) quorumError() error {
 	const op = "metadata.Read"
 	if slices.ContainsFunc(r.errs, func(err error) bool { return errs.Is(err, errs.Stale) }) {
 		return errs.E(op, errs.Stale, "the read used an outdated layout: the drives have a newer one")
 	}
 
-	answered := 0
+	responses := 0
 	for _, reply := range r.replies {
 		if reply != nil {
-			answered++
+			responses++
 		}
 	}
-	return tooFew(op, answered, len(r.replies), r.g.Quorum.R)
+	return tooFewDrivesError(op, responses, len(r.replies), r.g.Quorum.R)
 }
 
-// take stores the result of the read and its version rows.
-func (r *reading) take(top topRow) {
+// setResult stores the result of the read and its version rows.
+func (r *quorumRead) setResult(top topRow) {
 	r.top = top
-	for _, pos := range top.who {
+	for _, pos := range top.holders {
 		r.versions = r.replies[pos].Versions
 		if r.replies[pos].Row.Ballot == top.row.Ballot {
 			break
@@ -295,7 +295,7 @@ func (r *reading) take(top topRow) {
 }
 
 // view builds the result, and fetches more inline shards if there are too few.
-func (r *reading) view(ctx context.Context) (*View, error) {
+func (r *quorumRead) view(ctx context.Context) (*View, error) {
 	v := &View{}
 	if r.top.row == nil {
 		return v, nil
@@ -319,12 +319,12 @@ func (r *reading) view(ctx context.Context) (*View, error) {
 			v.Inline[pos] = reply.Inline
 		}
 	}
-	return v, r.more(ctx, v, r.inlineShardsNeeded())
+	return v, r.fetchInlineShards(ctx, v, r.inlineShardsNeeded())
 }
 
 // inlineShardsNeeded returns the number of shards that it takes to decode the inline data.
-func (r *reading) inlineShardsNeeded() int {
-	version := subject(r.top.row, r.versions, &r.o.Query)
+func (r *quorumRead) inlineShardsNeeded() int {
+	version := requestedVersion(r.top.row, r.versions, &r.o.Query)
 	switch {
 	case version == nil:
 		return 1
@@ -336,9 +336,9 @@ func (r *reading) inlineShardsNeeded() int {
 	return 1
 }
 
-// more requests additional inline shards by data ID, until v has the needed number or all drives
+// fetchInlineShards requests additional inline shards by data ID, until v has the needed number or all drives
 // have been queried.
-func (r *reading) more(ctx context.Context, v *View, needed int) error {
+func (r *quorumRead) fetchInlineShards(ctx context.Context, v *View, needed int) error {
 	if countShards(v.Inline) >= needed {
 		return nil
 	}
@@ -380,7 +380,7 @@ func (r *reading) more(ctx context.Context, v *View, needed int) error {
 }
 
 // addInlineShard counts a call as finished, and adds its inline shard to v if it is the wanted one.
-func (r *reading) addInlineShard(v *View, e readEvent) {
+func (r *quorumRead) addInlineShard(v *View, e readEvent) {
 	r.waiting--
 	if e.err == nil && e.reply.InlineID == r.inlineID {
 		v.Inline[e.pos] = e.reply.Inline
@@ -446,8 +446,8 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 
 	needsNewBallot := false
 	for range 3 {
-		r := c.newReading(ctx, &g, &a, &ReadOptions{})
-		r.all = true
+		r := c.newQuorumRead(ctx, &g, &a, &ReadOptions{})
+		r.queryAll = true
 		err := r.collect(ctx)
 		r.cancel()
 		if err != nil {
@@ -483,7 +483,7 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 // The result needsNewBallot is true if a drive rejected the state because its ballot is too old.
 // The state must then be accepted again under a newer ballot.
 func (c *Client) installChosen(
-	ctx context.Context, g *placement.Group, a *Address, r *reading, positions []int, settles bool,
+	ctx context.Context, g *placement.Group, a *Address, r *quorumRead, positions []int, settles bool,
 ) (needsNewBallot bool, err error) {
 	const op = "metadata.Resync"
 	m := InstallRequest{Address: *a, Row: *r.top.row}
@@ -499,7 +499,7 @@ func (c *Client) installChosen(
 	// A member that is behind may need the version rows too.
 	if m.Row.State.Older > 0 && slices.ContainsFunc(positions, isBehind) {
 		hasState := make([]bool, len(g.Drives))
-		for _, pos := range r.top.who {
+		for _, pos := range r.top.holders {
 			hasState[pos] = true
 		}
 		m.Full, _, err = c.fullState(ctx, g, a, &m.Row.State, hasState, false)
@@ -546,7 +546,7 @@ func (c *Client) installChosen(
 func (c *Client) install(ctx context.Context, g *placement.Group, pos int, m InstallRequest) error {
 	replica, ok := c.Replicas.Replica(g.Drives[pos])
 	if !ok {
-		return errGone
+		return errOffline
 	}
 	m.Header = c.header(ctx, g, pos, 0)
 

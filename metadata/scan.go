@@ -21,7 +21,7 @@ const (
 // Thresholds of ScanOptions.SkipDeleted, in keys.
 const (
 	minDeleted    = 32   // number of deleted keys after which drives are asked to omit deleted keys
-	maxDoubts     = 128  // number of extra reads after which drives are asked for all rows again
+	maxExtraReads = 128  // number of extra reads after which drives are asked for all rows again
 	minSkipBudget = 1000 // keys that a page examines before it may end early
 	// skipBudgetPerItem is the number of keys that a page examines for each requested item before
 	// it may end early. It applies only if the resulting total exceeds minSkipBudget.
@@ -36,9 +36,9 @@ type listing struct {
 	o     ScanOptions
 	live  func(*State) bool // reports whether a register in this state is listed
 
-	omit    bool // Drives are asked to omit deleted keys.
-	witness bool // The listing looks for one live key under a common prefix.
-	full    bool // The page is full, so the scan only decides whether it is truncated.
+	omit        bool // Drives are asked to omit deleted keys.
+	stopAtFirst bool // The listing looks for one live key under a common prefix.
+	full        bool // The page is full, so the scan only decides whether it is truncated.
 
 	shares *shares
 	byNode bool // Other nodes merge the pages of their drives.
@@ -148,7 +148,7 @@ func (b *pageBuilder) fill(ctx context.Context) error {
 			l.full = l.full || b.found == b.limit
 		}
 		candidates := m.next(min(wanted, batchSize))
-		if err := l.confirm(ctx, candidates); err != nil {
+		if err := l.resolveCandidates(ctx, candidates); err != nil {
 			return err
 		}
 		complete := b.addLive(candidates)
@@ -156,11 +156,11 @@ func (b *pageBuilder) fill(ctx context.Context) error {
 		switch {
 		case complete || m.done():
 			return nil
-		case l.omit && m.doubts > maxDoubts:
+		case l.omit && m.extraReads > maxExtraReads:
 			if err := l.stopOmitting(ctx, m, b.need); err != nil {
 				return err
 			}
-		case m.dry():
+		case m.needsEntries():
 			b.planRequest()
 			if b.mayEndEarly() {
 				b.page.Truncated = true
@@ -190,7 +190,7 @@ func (b *pageBuilder) addLive(candidates []candidate) (complete bool) {
 			return true
 		}
 		b.add(cand)
-		if l.witness {
+		if l.stopAtFirst {
 			return true
 		}
 	}
@@ -228,7 +228,7 @@ func (b *pageBuilder) add(cand *candidate) {
 func (b *pageBuilder) planRequest() {
 	l := b.l
 	merged := b.merger.merged
-	estimate := missing(b.limit+1-b.found, b.need, merged-b.mergedBefore, b.found-b.foundBefore)
+	estimate := estimateNames(b.limit+1-b.found, b.need, merged-b.mergedBefore, b.found-b.foundBefore)
 	b.mergedBefore = merged
 	b.foundBefore = b.found
 
@@ -266,14 +266,14 @@ func (l *listing) restart(ctx context.Context, m *merger, need int) error {
 	return l.gather(ctx, m, l.planScans(l.cover.Drives(), m.last, need), need)
 }
 
-// missing estimates how many more names (keys or common prefixes) must be merged to fill the page.
+// estimateNames estimates how many more names (keys or common prefixes) must be merged to fill the page.
 // It assumes that the proportion of deleted names stays the same. The parameters are:
 //
 //   - itemsNeeded: the number of items that the page still needs
 //   - requested: the number of names in the last request
 //   - merged: the number of names merged since that request
 //   - items: the number of live items that those names produced
-func missing(itemsNeeded, requested, merged, items int) int {
+func estimateNames(itemsNeeded, requested, merged, items int) int {
 	if items == 0 {
 		return min(max(itemsNeeded, 4*requested), maxPage)
 	}
@@ -350,11 +350,11 @@ func (c *Client) sharesOf(l *placement.Layout) *shares {
 	return s
 }
 
-// enough returns how many entries to request from a drive. The argument most is the total number of
+// requestSize returns how many entries to request from a drive. The argument most is the total number of
 // keys and common prefixes that are needed. The argument mean is how many of them the drive is
 // expected to have. If keys are randomly distributed, the result is too small for only about one
 // drive in a thousand.
-func enough(mean float64, most int) int {
+func requestSize(mean float64, most int) int {
 	return min(int(mean+3*math.Sqrt(mean))+3, most)
 }
 
@@ -398,7 +398,7 @@ func (l *listing) planScans(drives []uint16, after *ScanEntry, need int) []drive
 	for i := range list {
 		q := &list[i]
 		q.after = after
-		q.limit = enough(l.share(q.drives()...)*float64(need), need)
+		q.limit = requestSize(l.share(q.drives()...)*float64(need), need)
 	}
 	return list
 }
@@ -418,7 +418,7 @@ func (l *listing) fetchMore(ctx context.Context, m *merger, need int) error {
 		}
 		buffered := len(s.entries)
 		if s.more && (buffered == 0 || float64(buffered) < mean) {
-			q.limit = max(enough(mean, need)-buffered, 1)
+			q.limit = max(requestSize(mean, need)-buffered, 1)
 			scans = append(scans, q)
 		}
 	}
@@ -431,7 +431,7 @@ func (l *listing) fetchMore(ctx context.Context, m *merger, need int) error {
 // partition is between two epochs.
 func (l *listing) gather(ctx context.Context, m *merger, scans []driveScan, need int) error {
 	for len(scans) > 0 {
-		replies := l.askAll(ctx, scans, need)
+		replies := l.sendAll(ctx, scans, need)
 		if ctx.Err() != nil {
 			return errs.Wrap("metadata.Scan", ctx.Err())
 		}
@@ -504,18 +504,18 @@ func (l *listing) outdated(q *driveScan, r *record.NodeScanReply) bool {
 	return false
 }
 
-// askAll sends the requests concurrently and returns the replies, with nil for requests that failed.
-func (l *listing) askAll(ctx context.Context, ask []driveScan, need int) []*record.NodeScanReply {
-	replies := make([]*record.NodeScanReply, len(ask))
+// sendAll sends the requests concurrently and returns the replies, with nil for requests that failed.
+func (l *listing) sendAll(ctx context.Context, scans []driveScan, need int) []*record.NodeScanReply {
+	replies := make([]*record.NodeScanReply, len(scans))
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxGather)
-	for i := range ask {
+	for i := range scans {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			r, err := l.ask(ctx, &ask[i], need)
+			r, err := l.send(ctx, &scans[i], need)
 			if err != nil {
-				l.c.Logger.Debug("listing failed on drives", "drives", ask[i].drives(), "err", err)
+				l.c.Logger.Debug("listing failed on drives", "drives", scans[i].drives(), "err", err)
 				return
 			}
 			replies[i] = r
@@ -525,20 +525,20 @@ func (l *listing) askAll(ctx context.Context, ask []driveScan, need int) []*reco
 	return replies
 }
 
-// ask sends one request. For a single drive, only the Page of the result is set.
-func (l *listing) ask(ctx context.Context, q *driveScan, need int) (*record.NodeScanReply, error) {
+// send sends one request. For a single drive, only the Page of the result is set.
+func (l *listing) send(ctx context.Context, q *driveScan, need int) (*record.NodeScanReply, error) {
 	call, cancel := context.WithTimeout(ctx, l.c.CallTimeout)
 	defer cancel()
 	req := l.request(q.after)
 	req.Drive = q.drive
 	req.Limit = q.limit
 	if q.group != nil {
-		return l.askGroup(call, q.group, &req, need)
+		return l.sendToGroup(call, q.group, &req, need)
 	}
 
 	rep, ok := l.c.Replicas.Replica(q.drive)
 	if !ok {
-		return nil, errGone
+		return nil, errOffline
 	}
 	r, err := rep.Scan(call, &req)
 	if err != nil {
@@ -547,13 +547,13 @@ func (l *listing) ask(ctx context.Context, q *driveScan, need int) (*record.Node
 	return &record.NodeScanReply{Page: *r}, nil
 }
 
-// confirm resolves undecided candidates, a few at a time. For each common prefix, it looks for a
+// resolveCandidates resolves undecided candidates, a few at a time. For each common prefix, it looks for a
 // live key under the prefix, which proves that the prefix must be listed.
-func (l *listing) confirm(ctx context.Context, list []candidate) error {
-	sure := func(c *candidate) bool {
+func (l *listing) resolveCandidates(ctx context.Context, list []candidate) error {
+	isResolved := func(c *candidate) bool {
 		return c.row != nil && c.chosen && (c.prefix == nil || l.live(&c.row.State))
 	}
-	for len(list) > 0 && sure(&list[0]) {
+	for len(list) > 0 && isResolved(&list[0]) {
 		list = list[1:]
 	}
 	if len(list) == 0 {
@@ -565,13 +565,13 @@ func (l *listing) confirm(ctx context.Context, list []candidate) error {
 	failures := make([]error, len(list))
 	for i := range list {
 		cand := &list[i]
-		if sure(cand) {
+		if isResolved(cand) {
 			continue
 		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			failures[i] = l.settle(ctx, cand)
+			failures[i] = l.resolveCandidate(ctx, cand)
 		})
 	}
 	wg.Wait()
@@ -583,9 +583,9 @@ func (l *listing) confirm(ctx context.Context, list []candidate) error {
 	return nil
 }
 
-// settle determines the chosen state of one candidate. Afterward, the candidate's row is nil if the
+// resolveCandidate determines the chosen state of one candidate. Afterward, the candidate's row is nil if the
 // key is absent, or if the common prefix has no live key.
-func (l *listing) settle(ctx context.Context, cand *candidate) error {
+func (l *listing) resolveCandidate(ctx context.Context, cand *candidate) error {
 	if cand.row == nil || !cand.chosen {
 		if err := l.read(ctx, cand); err != nil {
 			return err
@@ -610,7 +610,7 @@ func (l *listing) settle(ctx context.Context, cand *candidate) error {
 	rest.o.Limit = 1
 	rest.o.Each = nil
 	rest.omit = false
-	rest.witness = true
+	rest.stopAtFirst = true
 
 	page, err := rest.page(ctx)
 	if err != nil {
@@ -635,7 +635,7 @@ func (l *listing) read(ctx context.Context, cand *candidate) error {
 	cand.row = nil
 	cand.chosen = true
 	if v.State != nil {
-		row := slim(&Row{Ballot: v.Ballot, State: *v.State})
+		row := listedRow(&Row{Ballot: v.Ballot, State: *v.State})
 		cand.row = &row
 	}
 	return nil

@@ -57,9 +57,9 @@ func (l *listing) groupByNode(drives []uint16) []driveScan {
 	return list
 }
 
-// askGroup requests a merged page. The argument need is the total number of keys and common
+// sendToGroup requests a merged page. The argument need is the total number of keys and common
 // prefixes that the listing wants.
-func (l *listing) askGroup(ctx context.Context, g *driveGroup, scan *ScanRequest, need int) (*record.NodeScanReply, error) {
+func (l *listing) sendToGroup(ctx context.Context, g *driveGroup, scan *ScanRequest, need int) (*record.NodeScanReply, error) {
 	m := &record.NodeScanRequest{Scan: *scan, Drives: g.drives, Limits: make([]uint32, len(g.drives))}
 	for i, d := range g.drives {
 		if !g.uses(i) {
@@ -70,7 +70,7 @@ func (l *listing) askGroup(ctx context.Context, g *driveGroup, scan *ScanRequest
 			// A drive can exceed its share by far. For example, it may have every common prefix.
 			mean = max(mean, float64(g.last.Drives[i].Names*scan.Limit)/float64(max(len(g.last.Holders), 1)))
 		}
-		m.Limits[i] = uint32(enough(mean, scan.Limit))
+		m.Limits[i] = uint32(requestSize(mean, scan.Limit))
 	}
 	r, err := g.node.ScanNode(ctx, m)
 	if err == nil && !matchesRequest(r, m) {

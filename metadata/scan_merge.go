@@ -30,11 +30,11 @@ type merger struct {
 	// A key is therefore known to exist only if a quorum of drives returned rows for it.
 	quorum func(key []byte) int
 	// number of candidates that need a read only because a drive may have omitted a deletion
-	doubts  int
-	sources []scanSource
-	at      map[uint16]int // drive → index in sources
-	last    *ScanEntry     // last merged entry; nil if there is none
-	merged  int            // number of keys and prefixes merged, including those for which no member had a row
+	extraReads int
+	sources    []scanSource
+	at         map[uint16]int // drive → index in sources
+	last       *ScanEntry     // last merged entry; nil if there is none
+	merged     int            // number of keys and prefixes merged, including those for which no member had a row
 
 	stale  bool // the sources changed, so the loser tree must be rebuilt
 	match  loserTree
@@ -135,8 +135,8 @@ func (m *merger) drop(drive uint16) {
 	}
 }
 
-// dry reports whether merging must wait for more entries from some drive.
-func (m *merger) dry() bool {
+// needsEntries reports whether merging must wait for more entries from some drive.
+func (m *merger) needsEntries() bool {
 	return slices.ContainsFunc(m.sources, func(s scanSource) bool { return s.dry() })
 }
 
@@ -146,14 +146,14 @@ func (m *merger) done() bool {
 }
 
 // next returns the next candidates, at most the given number. It returns fewer only if it needs
-// more entries from a drive (see merger.dry) or has merged all entries (see merger.done).
+// more entries from a drive (see merger.needsEntries) or has merged all entries (see merger.done).
 func (m *merger) next(most int) []candidate {
 	if m.stale {
 		m.stale = false
 		m.match.begin(m.sources)
 		m.voters = make([]*ScanEntry, 0, len(m.sources))
 	}
-	dry, left := m.dry(), 0
+	dry, left := m.needsEntries(), 0
 	for i := range m.sources {
 		left = max(left, len(m.sources[i].entries))
 	}
@@ -215,7 +215,7 @@ func (m *merger) next(most int) []candidate {
 			// cannot change the result, because they are deletions too.
 			if m.quorum != nil && c.chosen && c.prefix == nil && c.row.State.Current.IsLive() && votes < m.quorum(c.addr.Key) {
 				c.chosen = false
-				m.doubts++
+				m.extraReads++
 			}
 		}
 		if c.row != nil || c.prefix != nil {

@@ -353,7 +353,7 @@ func TestMergeInPiecesEqualsTheMergeOfEverything(t *testing.T) {
 		for !m.done() {
 			most := 1 + rng.IntN(8)
 			list := m.next(most)
-			if got = append(got, list...); len(list) < most && !m.dry() && !m.done() {
+			if got = append(got, list...); len(list) < most && !m.needsEntries() && !m.done() {
 				t.Fatalf("seed %d: %d candidates of %d, neither dry nor done", seed, len(list), most)
 			}
 			for i := range m.sources {

@@ -135,7 +135,7 @@ func TestListingsMergedOnNodesEqualUnmergedListings(t *testing.T) {
 				var scans atomic.Int64
 				n.beforeScan = func(_ context.Context, drive uint16) error {
 					if drive == flaky && scans.Add(1)%period == 0 {
-						return errGone
+						return errOffline
 					}
 					return nil
 				}
@@ -164,7 +164,7 @@ func TestMergingOnNodesPreservesCandidates(t *testing.T) {
 			}
 			list = append(list, fmt.Sprintf("%s %s %v %t", c.prefix, c.addr.Key, b, c.chosen))
 		}
-		return append(list, fmt.Sprint(m.done(), m.doubts))
+		return append(list, fmt.Sprint(m.done(), m.extraReads))
 	}
 	for range 1000 {
 		seed := rand.Uint64()
@@ -232,7 +232,7 @@ func TestNodeScanFaults(t *testing.T) {
 				n.store(d+2, "k", 1, "new", true)
 			}
 			if c.ended {
-				n.drives[1].over.Store(&[]EndedEpoch{{Epoch: n.layout.Group(0).Epoch}})
+				n.drives[1].endedEpochs.Store(&[]EndedEpoch{{Epoch: n.layout.Group(0).Epoch}})
 			}
 			n.beforeScan = func(ctx context.Context, drive uint16) error {
 				select {

@@ -287,9 +287,9 @@ func TestAcceptorFailsCleanlyWhenAnyStoreOperationFails(t *testing.T) {
 		run(err)
 		d.kv.fail = 0
 		a := addr("a")
-		row, err := d.row(headKey(&a))
+		row, err := d.readRow(headKey(&a))
 		must(t, err)
-		rows, _, err := d.versions(&a, ^uint64(0), 10)
+		rows, _, err := d.readVersionRows(&a, ^uint64(0), 10)
 		must(t, err)
 		switch {
 		case r2 != nil && r2.Accepted:

@@ -175,7 +175,7 @@ func (c *Client) readVersions(
 	if err != nil || v.State == nil {
 		return versionPage{state: new(State)}, err
 	}
-	row := slim(&Row{State: *v.State})
+	row := listedRow(&Row{State: *v.State})
 	// A short page does not show that the rows have ended; see Query.Page.
 	n := uint64(len(v.Versions))
 	return versionPage{&row.State, v.Versions, n > 0 && n < v.State.Older}, nil

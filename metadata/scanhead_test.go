@@ -38,7 +38,7 @@ func TestScanEntryIsTheSlimRow(t *testing.T) {
 		if err := loadEntry(&e, &mem, key, encodeRow(key, &r)); err != nil {
 			t.Fatalf("row %d: %v", i, err)
 		}
-		want := slim(&r)
+		want := listedRow(&r)
 		if !reflect.DeepEqual(e.Address, a) {
 			t.Errorf("row %d: address %+v", i, e.Address)
 		}

@@ -34,7 +34,7 @@ func (c *proc) startDeleteBucket() {
 			s.bucket.deleting = true
 			s.published()
 		}
-		c.told()
+		c.refresh()
 		c.layout = slices.Clone(c.view().layout)
 		c.fence(s.bucket.epoch)
 	})

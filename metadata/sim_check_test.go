@@ -237,12 +237,12 @@ func (s *sim) healRegister(reg *register) {
 		if err := d.acc.ClearUnsettled(UnsettledRow{Address: a, State: p.state.ID}); err != nil {
 			s.fail("healing: %v", err)
 		}
-		row, err := d.acc.row(headKey(&a))
+		row, err := d.acc.readRow(headKey(&a))
 		if err != nil || row == nil || row.State.ID != p.state.ID || !row.Decided || row.Undo != nil {
 			s.fail("%s: drive %d did not converge: %+v, %v", a.Key, i, row, err)
 			return
 		}
-		rows, _, err := d.acc.versions(&a, ^uint64(0), 1000)
+		rows, _, err := d.acc.readVersionRows(&a, ^uint64(0), 1000)
 		if got := stackString(row.State.Current, rows); err != nil || got != want || row.State.Current == nil && len(rows) > 0 {
 			s.fail("%s: drive %d holds versions %x, want %x (%v)", a.Key, i, got, want, err)
 			return

@@ -318,7 +318,7 @@ func (c *proc) begin() {
 	stage := c.wait(c.roundLate)
 	reg := c.of
 	for pos, drive := range c.group(reg.part).Drives {
-		m := c.p.prepare(c.header(reg.part), &reg.addr, pos)
+		m := c.p.prepareRequest(c.header(reg.part), &reg.addr, pos)
 		simSend(c, int(drive), "prepare", func(a *Acceptor) (*PrepareReply, error) {
 			return a.Prepare(context.Background(), simCarry(s, m))
 		}, func(r *PrepareReply, err error) {
@@ -372,12 +372,12 @@ func (c *proc) next(st step) {
 		if c.kind == opComplete && c.main && !c.p.identity {
 			c.up.sent = true
 		}
-		if s.with.tombs && s.rng.IntN(6) == 0 {
+		if s.with.tombstones && s.rng.IntN(6) == 0 {
 			c.paused = true
 		}
 		s.proposed(c.of, c.p)
 		for pos := range c.group(c.of.part).Drives {
-			c.accept(pos, c.p.proposal(c.header(c.of.part), &c.of.addr, pos))
+			c.accept(pos, c.p.acceptRequest(c.header(c.of.part), &c.of.addr, pos))
 		}
 	case stepCatchUp:
 		for pos, behind := range c.p.behind {
@@ -423,7 +423,7 @@ func (c *proc) pin() {
 	s, p, b := c.s, c.p, c.wide
 	stage := c.wait(func() { c.pinned(p, errs.E("sim", errs.Timeout, "late")) })
 	part := s.chunkPart(b.reg, 1)
-	var have, heard uint32
+	var have, responded uint32
 	places := s.places(c.group(part), &b.data)
 	for _, pos := range places {
 		drive := c.group(part).Drives[pos]
@@ -434,14 +434,14 @@ func (c *proc) pin() {
 			if !c.on(stage) {
 				return
 			}
-			heard |= 1 << pos
+			responded |= 1 << pos
 			if err == nil && r.Have {
 				have |= 1 << pos
 			}
 			switch {
 			case bits.OnesCount32(have) >= b.need() || s.mut.noHave:
 				c.pinned(p, nil)
-			case bits.OnesCount32(heard) == len(places):
+			case bits.OnesCount32(responded) == len(places):
 				c.pinned(p, errs.E("sim", errs.Unavailable, "too few pins"))
 			}
 		})
@@ -483,7 +483,7 @@ func (c *proc) catchUp(pos int) {
 			c.next(p.catchUpFailed(pos))
 			return
 		}
-		in := p.proposal(c.header(reg.part), &reg.addr, pos)
+		in := p.acceptRequest(c.header(reg.part), &reg.addr, pos)
 		if in.Whole, in.Full = true, r.Versions; r.Body != nil {
 			in.Body = copyFor(g, p.state, r.Body, pos)
 		}
@@ -548,7 +548,7 @@ func (c *proc) read(reg *register, then func(simRead)) {
 
 func (c *proc) judge(reg *register, replies []*ReadReply, then func(simRead)) {
 	s := c.s
-	top, enough := judgeRead(c.group(reg.part).Quorum, replies)
+	top, enough := evaluateRead(c.group(reg.part).Quorum, replies)
 	if !enough {
 		return
 	}
@@ -565,7 +565,7 @@ func (c *proc) judge(reg *register, replies []*ReadReply, then func(simRead)) {
 	case top.row == nil:
 		then(simRead{ok: true})
 	default:
-		then(simRead{&top.row.State, top.who[0], top.row.Ballot, true})
+		then(simRead{&top.row.State, top.holders[0], top.row.Ballot, true})
 	}
 }
 
@@ -682,7 +682,7 @@ func (c *proc) install(f simRead, list []Version) {
 }
 
 func (s *sim) rowAt(i int, reg *register) Ballot {
-	row, err := s.drives[i].acc.row(headKey(&reg.addr))
+	row, err := s.drives[i].acc.readRow(headKey(&reg.addr))
 	if err != nil || row == nil {
 		return Ballot{}
 	}
@@ -714,7 +714,7 @@ func (c *proc) startDrop() {
 			if replies[pos] = r; n < need {
 				return
 			}
-			if b, ok := judgeTombstone(replies, need); ok {
+			if b, ok := evaluateTombstone(replies, need); ok {
 				floors, rows := dropOrder(replies)
 				c.drop(b, floors, rows)
 				return
@@ -745,13 +745,13 @@ func (c *proc) drop(b Ballot, floors, rows []int) {
 		return
 	}
 	stage := c.wait(func() { c.end(resDrop, "") })
-	heard := map[int]bool{} // Track replies by position, because messages may be duplicated.
+	responded := map[int]bool{} // Track replies by position, because messages may be duplicated.
 	for _, pos := range floors {
 		ask(pos, func(_ struct{}, err error) {
 			if !c.on(stage) || err != nil {
 				return
 			}
-			if heard[pos] = true; len(heard) == len(floors) {
+			if responded[pos] = true; len(responded) == len(floors) {
 				rest()
 			}
 		})
@@ -986,7 +986,7 @@ func (c *proc) remove(b *body, reg *register, guard Ballot, then func(ok bool)) 
 	if then != nil {
 		stage = c.wait(func() { then(false) })
 	}
-	var heard [2]uint32
+	var responded [2]uint32
 	left := 0
 	for chunk := range b.data.Chunks() {
 		left += len(c.group(s.chunkPart(reg, int(chunk))).Drives)
@@ -996,10 +996,10 @@ func (c *proc) remove(b *body, reg *register, guard Ballot, then func(ok bool)) 
 			simSend(c, int(drive), "delete", func(*Acceptor) (bool, error) {
 				return s.delete(int(drive), b, reg, chunk, guard), nil
 			}, func(gone bool, _ error) {
-				if then == nil || !c.on(stage) || heard[chunk]>>pos&1 > 0 {
+				if then == nil || !c.on(stage) || responded[chunk]>>pos&1 > 0 {
 					return
 				}
-				heard[chunk] |= 1 << pos
+				responded[chunk] |= 1 << pos
 				if left--; !gone || left == 0 {
 					c.stage++
 					then(gone)

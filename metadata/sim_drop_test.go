@@ -47,7 +47,7 @@ func (c *proc) dropStep(list []*Tombstone, step dropStep) {
 		return
 	}
 	stage := c.wait(next)
-	heard := func(b *dropBundle) {
+	responded := func(b *dropBundle) {
 		if delete(ask, b.drive); len(ask) == 0 {
 			next()
 		}
@@ -62,7 +62,7 @@ func (c *proc) dropStep(list []*Tombstone, step dropStep) {
 			}, func(r []*ReadReply, err error) {
 				if c.on(stage) && err == nil {
 					b.read(r)
-					heard(b)
+					responded(b)
 				}
 			})
 			continue
@@ -73,7 +73,7 @@ func (c *proc) dropStep(list []*Tombstone, step dropStep) {
 		}, func(done []bool, err error) {
 			if c.on(stage) && err == nil {
 				b.drop(done)
-				heard(b)
+				responded(b)
 			}
 		})
 	}

@@ -11,10 +11,10 @@ import (
 
 // simNotes tracks the events of a schedule, by operation.
 type simNotes struct {
-	left   map[int]*register // operations that proposed a change with an event
-	sure   map[int]bool      // operations that were acknowledged
-	futile map[int]bool      // operations that certainly changed nothing
-	told   map[int]bool
+	left      map[int]*register // operations that proposed a change with an event
+	sure      map[int]bool      // operations that were acknowledged
+	futile    map[int]bool      // operations that certainly changed nothing
+	delivered map[int]bool
 }
 
 // drawEvents randomly decides whether this schedule creates events. It uses its own random
@@ -40,17 +40,17 @@ func (c *proc) startNotify() {
 			c.end(resDrop, "")
 			return
 		}
-		var told []Ballot
+		var delivered []Ballot
 		for _, e := range f.st.Events {
-			c.s.notes.told[int(e.Note[0])|int(e.Note[1])<<8] = true
-			told = append(told, e.At)
+			c.s.notes.delivered[int(e.Note[0])|int(e.Note[1])<<8] = true
+			delivered = append(delivered, e.At)
 		}
 		c.update(c.reg, &Operation{ID: OpID(c.op), Apply: func(base *State, _ []Version) (*Change, error) {
-			if base == nil || !slices.ContainsFunc(base.Events, func(e Event) bool { return slices.Contains(told, e.At) }) {
+			if base == nil || !slices.ContainsFunc(base.Events, func(e Event) bool { return slices.Contains(delivered, e.At) }) {
 				return nil, errNothing
 			}
 			ch := keepState(base)
-			ch.Told = told
+			ch.Told = delivered
 			return ch, nil
 		}}, func(*proposer) { c.end(resDrop, "") })
 	})
@@ -66,9 +66,9 @@ func (s *sim) checkEvents(reg *register, st *State) {
 	for op, of := range s.notes.left {
 		switch {
 		case of != reg:
-		case s.notes.sure[op] && !s.notes.told[op] && !left[op]:
+		case s.notes.sure[op] && !s.notes.delivered[op] && !left[op]:
 			s.fail("%s: op%d was acknowledged, and nobody is told of it", reg.addr.Key, op)
-		case s.notes.futile[op] && (s.notes.told[op] || left[op]):
+		case s.notes.futile[op] && (s.notes.delivered[op] || left[op]):
 			s.fail("%s: op%d changed nothing, and somebody is told of it", reg.addr.Key, op)
 		}
 	}

@@ -83,8 +83,8 @@ func (c *proc) ask() {
 // away reports whether the gateway is partitioned from the control plane's leader.
 func (c *proc) away() bool { return c.s.lonely != nil && c.gate == c.s.lonely }
 
-// told updates the gateway's copy of the control plane after the gateway has changed it.
-func (c *proc) told() {
+// refresh updates the gateway's copy of the control plane after the gateway has changed it.
+func (c *proc) refresh() {
 	if c.s.with.lag {
 		c.gate.knows = len(c.s.log) - 1
 	}

@@ -27,7 +27,7 @@ func (s *sim) startAny() {
 	if reg.versioned {
 		kinds = []opKind{opPush, opPush, opPush, opInm, opDelv, opDelv, opGet, opGet, opGet, opGC, opDrop, opRepair, opList}
 	}
-	if s.with.tombs {
+	if s.with.tombstones {
 		kinds = []opKind{opPut, opPut, opInm, opDel, opDel, opDrop, opDrop, opDrop, opGet, opRepair, opList}
 	}
 	if s.with.uploads && rng.IntN(3) > 0 {

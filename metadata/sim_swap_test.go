@@ -25,8 +25,8 @@ type transition struct {
 	turned   map[int]uint16 // by partition: a dead member that is replaced in place of drive old
 }
 
-// newcomers returns the drives that become members.
-func (t *transition) newcomers() []uint16 {
+// joiningDrives returns the drives that become members.
+func (t *transition) joiningDrives() []uint16 {
 	if t.joins != nil {
 		return t.joins
 	}
@@ -72,7 +72,7 @@ func (c *proc) startSwap() {
 			m.parts = append(m.parts, p)
 		}
 	}
-	s.tr("op%d moves drive%d → drives %v, transition %d term %d", c.op, t.old, t.newcomers(), t.id, t.term)
+	s.tr("op%d moves drive%d → drives %v, transition %d term %d", c.op, t.old, t.joiningDrives(), t.id, t.term)
 	m.move()
 }
 
@@ -118,7 +118,7 @@ type mover struct {
 	parts  []int
 
 	part   int
-	group  []int // drive numbers, by member index (seat)
+	group  []int // drive numbers, by member index
 	epoch  uint64
 	sw     *reconfig.Change
 	floor  Ballot
@@ -170,14 +170,14 @@ func (s *sim) concerns(t *transition, part int, g *placement.Group) bool {
 }
 
 // each sends a request (ask) to every member that the predicate may selects, and passes each reply
-// to heard. It calls after(true) once all members have replied or the stage has timed out. It calls
+// to responded. It calls after(true) once all members have replied or the stage has timed out. It calls
 // after(false) for each earlier reply, so that the caller can continue early.
-func (m *mover) each(what string, may func(seat int) bool, ask func(seat int, a *Acceptor) error, heard func(seat int, err error), after func(all bool)) {
+func (m *mover) each(what string, may func(index int) bool, ask func(index int, a *Acceptor) error, responded func(index int, err error), after func(all bool)) {
 	stage := 0
 	done := uint32(0)
 	left := 0
-	for seat := range m.group {
-		if may(seat) {
+	for index := range m.group {
+		if may(index) {
 			left++
 		}
 	}
@@ -190,16 +190,16 @@ func (m *mover) each(what string, may func(seat int) bool, ask func(seat int, a 
 		over(true)
 		return
 	}
-	for seat, drive := range m.group {
-		if !may(seat) {
+	for index, drive := range m.group {
+		if !may(index) {
 			continue
 		}
-		simSend(m.proc, drive, what, func(a *Acceptor) (struct{}, error) { return struct{}{}, ask(seat, a) }, func(_ struct{}, err error) {
-			if !m.on(stage) || done>>seat&1 > 0 {
+		simSend(m.proc, drive, what, func(a *Acceptor) (struct{}, error) { return struct{}{}, ask(index, a) }, func(_ struct{}, err error) {
+			if !m.on(stage) || done>>index&1 > 0 {
 				return
 			}
-			done |= 1 << seat
-			heard(seat, err)
+			done |= 1 << index
+			responded(index, err)
 			if left--; left == 0 {
 				over(true)
 			} else {
@@ -218,12 +218,12 @@ func (m *mover) wedge(floor Ballot) {
 	}
 	replies := make([]*WedgeReply, len(m.group))
 	again := false
-	m.each("wedge", m.sw.Asks, func(seat int, a *Acceptor) (err error) {
-		replies[seat], err = a.Wedge(context.Background(), &WedgeRequest{Transition: m.t.id, Term: m.term, Floor: floor,
+	m.each("wedge", m.sw.IsContacted, func(index int, a *Acceptor) (err error) {
+		replies[index], err = a.Wedge(context.Background(), &WedgeRequest{Transition: m.t.id, Term: m.term, Floor: floor,
 			Partitions: []uint32{uint32(m.part)}, Epochs: []uint64{m.epoch}})
 		return err
-	}, func(seat int, err error) {
-		r := replies[seat]
+	}, func(index int, err error) {
+		r := replies[index]
 		if err != nil {
 			return
 		}
@@ -233,15 +233,15 @@ func (m *mover) wedge(floor Ballot) {
 		}
 		switch {
 		case len(r.Begun) > 0 && floor.IsZero():
-			m.sw.Began()
+			m.sw.MarkStarted()
 			if len(r.Refused) == 0 {
-				m.sw.Here(seat)
+				m.sw.MarkReachable(index)
 			}
 		case len(r.Refused) > 0:
 		case floor.IsZero():
-			m.sw.Here(seat)
+			m.sw.MarkReachable(index)
 		case r.Done:
-			m.sw.Wedge(seat)
+			m.sw.Wedge(index)
 		default:
 			again = true
 		}
@@ -254,7 +254,7 @@ func (m *mover) wedge(floor Ballot) {
 		m.stage++
 		switch {
 		case floor.IsZero():
-			if !m.sw.Enough() {
+			if !m.sw.CanStart() {
 				m.quit()
 				return
 			}
@@ -292,7 +292,7 @@ func (m *mover) newcomerDies() {
 	}
 }
 
-func (m *mover) heldSeat(seat int) bool { return m.sw.Holds(seat) }
+func (m *mover) heldSeat(index int) bool { return m.sw.IsWedged(index) }
 
 // carry copies the registers, one at a time, to the members of the next epoch.
 func (m *mover) carry(i int) {
@@ -304,7 +304,7 @@ func (m *mover) carry(i int) {
 		i++
 	}
 	if i == len(s.regs) {
-		if !m.sw.Carried() {
+		if !m.sw.HasEnoughCopies() {
 			m.quit()
 			return
 		}
@@ -314,22 +314,22 @@ func (m *mover) carry(i int) {
 	reg := s.regs[i]
 	rows := make([]*Row, len(m.group))
 	got := make([]bool, len(m.group))
-	m.each("lookup", m.heldSeat, func(seat int, a *Acceptor) error {
+	m.each("lookup", m.heldSeat, func(index int, a *Acceptor) error {
 		r, err := a.Lookup(context.Background(), &LookupRequest{Addresses: []Address{reg.addr}})
 		if err == nil {
-			rows[seat] = r.Rows[0].Row
+			rows[index] = r.Rows[0].Row
 		}
 		return err
-	}, func(seat int, err error) { got[seat] = err == nil }, func(all bool) {
+	}, func(index int, err error) { got[index] = err == nil }, func(all bool) {
 		if !all {
 			return
 		}
-		for seat := range m.group {
-			if m.sw.Holds(seat) && !got[seat] {
-				m.sw.Lose(seat)
+		for index := range m.group {
+			if m.sw.IsWedged(index) && !got[index] {
+				m.sw.MarkFailed(index)
 			}
 		}
-		top, decided, from, need := m.sw.Judge(rows, m.floor)
+		top, decided, from, need := m.sw.CompareRows(rows, m.floor)
 		if top == nil || len(need) == 0 {
 			m.carry(i + 1)
 			return
@@ -341,12 +341,12 @@ func (m *mover) carry(i int) {
 func (m *mover) transfer(reg *register, row TransferRow, from int, need []int, then func()) {
 	ok := make([]bool, len(m.group))
 	var behind []int
-	m.each("transfer", func(seat int) bool { return slices.Contains(need, seat) }, func(seat int, a *Acceptor) error {
+	m.each("transfer", func(index int) bool { return slices.Contains(need, index) }, func(index int, a *Acceptor) error {
 		r, err := a.Transfer(context.Background(), &TransferRequest{Transition: m.t.id, Term: m.term, Floor: m.floor, Rows: []TransferRow{row}})
-		if err == nil && len(r.Behind) == 0 && m.s.rowAt(m.group[seat], reg) == m.floor {
+		if err == nil && len(r.Behind) == 0 && m.s.rowAt(m.group[index], reg) == m.floor {
 			reg.states[m.floor] = &row.State
 			if m.plan.joinsOf(m.part) == nil {
-				m.s.holds(m.group[seat], reg, m.floor, m.sw.Image())
+				m.s.holds(m.group[index], reg, m.floor, m.sw.RequiredCopies())
 				// For a widening, mover.imaged records this only after publication, because a later
 				// mover of this epoch might contact none of these drives.
 			}
@@ -355,17 +355,17 @@ func (m *mover) transfer(reg *register, row TransferRow, from int, need []int, t
 			return errDown
 		}
 		return err
-	}, func(seat int, err error) {
-		if ok[seat] = err == nil; err == errDown && !row.Whole {
-			behind = append(behind, seat)
+	}, func(index int, err error) {
+		if ok[index] = err == nil; err == errDown && !row.Whole {
+			behind = append(behind, index)
 		}
 	}, func(all bool) {
 		if !all {
 			return
 		}
-		for _, seat := range need {
-			if !ok[seat] && !slices.Contains(behind, seat) {
-				m.sw.Lose(seat)
+		for _, index := range need {
+			if !ok[index] && !slices.Contains(behind, index) {
+				m.sw.MarkFailed(index)
 			}
 		}
 		if len(behind) == 0 {
@@ -375,7 +375,7 @@ func (m *mover) transfer(reg *register, row TransferRow, from int, need []int, t
 		var full []Version
 		var body []byte
 		whole := false
-		m.each("copy", func(seat int) bool { return seat == from }, func(_ int, a *Acceptor) error {
+		m.each("copy", func(index int) bool { return index == from }, func(_ int, a *Acceptor) error {
 			r, err := a.Copy(context.Background(), &VersionsRequest{Address: reg.addr, Below: ^uint64(0), Body: !row.Decided})
 			if err == nil && r.Row != nil && r.Row.State.ID == row.State.ID {
 				full, body, whole = r.Versions, r.Body, true
@@ -386,8 +386,8 @@ func (m *mover) transfer(reg *register, row TransferRow, from int, need []int, t
 				return
 			}
 			if !whole {
-				for _, seat := range behind {
-					m.sw.Lose(seat)
+				for _, index := range behind {
+					m.sw.MarkFailed(index)
 				}
 				then()
 				return
@@ -408,12 +408,12 @@ func (m *mover) install() {
 	}
 	m.newcomerDies()
 	fences := m.fenceList()
-	m.each("install epoch", m.sw.Begins, func(_ int, a *Acceptor) error {
+	m.each("install epoch", m.sw.NeedsInstall, func(_ int, a *Acceptor) error {
 		return a.InstallEpoch(context.Background(), &InstallEpochRequest{Transition: m.t.id, Term: m.term, Partitions: []uint32{uint32(m.part)},
 			Epochs: []uint64{m.epoch + 1}, Floors: []Ballot{m.floor}, Fences: fences})
-	}, func(seat int, err error) {
+	}, func(index int, err error) {
 		if err == nil {
-			m.sw.Begin(seat)
+			m.sw.MarkInstalled(index)
 		}
 	}, func(all bool) {
 		if !all && (!m.sw.Ready() || s.rng.IntN(2) == 0) {
@@ -489,20 +489,20 @@ func (c *proc) startJoin(part int) {
 	for _, d := range g.Drives {
 		m.group = append(m.group, int(d))
 	}
-	var installed, heard uint32
+	var installed, responded uint32
 	all := func(int) bool { return true }
 	replies := make([]*WedgeReply, len(m.group))
-	m.each("look", all, func(seat int, a *Acceptor) (err error) {
-		replies[seat], err = a.Wedge(context.Background(), &WedgeRequest{Partitions: []uint32{uint32(m.part)}, Epochs: []uint64{m.epoch}})
+	m.each("look", all, func(index int, a *Acceptor) (err error) {
+		replies[index], err = a.Wedge(context.Background(), &WedgeRequest{Partitions: []uint32{uint32(m.part)}, Epochs: []uint64{m.epoch}})
 		return err
-	}, func(seat int, err error) {
+	}, func(index int, err error) {
 		if err != nil {
 			return
 		}
-		heard |= 1 << seat
-		r := replies[seat]
+		responded |= 1 << index
+		r := replies[index]
 		if r.Installed[0] >= m.epoch {
-			installed |= 1 << seat
+			installed |= 1 << index
 			m.floor = record.MaxBallot(m.floor, r.Floors[0])
 		}
 		for _, f := range r.Fences {
@@ -517,8 +517,8 @@ func (c *proc) startJoin(part int) {
 			return
 		}
 		fences := m.fenceList()
-		for seat, drive := range m.group {
-			if heard>>seat&1 > 0 && installed>>seat&1 == 0 {
+		for index, drive := range m.group {
+			if responded>>index&1 > 0 && installed>>index&1 == 0 {
 				simSend(c, drive, "join", func(a *Acceptor) (struct{}, error) {
 					err := a.InstallEpoch(context.Background(), &InstallEpochRequest{Partitions: []uint32{uint32(m.part)}, Epochs: []uint64{m.epoch},
 						Floors: []Ballot{m.floor}, Fences: fences})
@@ -552,7 +552,7 @@ func (s *sim) quorums(part int) {
 		rows := make([]*Row, len(serve))
 		for i, a := range serve {
 			var err error
-			if rows[i], err = a.row(headKey(&reg.addr)); err != nil {
+			if rows[i], err = a.readRow(headKey(&reg.addr)); err != nil {
 				s.fail("quorums: %v", err)
 			}
 		}

@@ -100,9 +100,9 @@ func (t *transition) joinsOf(part int) []uint16 {
 // newcomersOf returns the drives that become members of a partition.
 func (t *transition) newcomersOf(part int) []uint16 {
 	if _, ok := t.turned[part]; ok {
-		return t.newcomers()[:1]
+		return t.joiningDrives()[:1]
 	}
-	return t.newcomers()
+	return t.joiningDrives()
 }
 
 // leftBehind returns a transition that replaces a dead drive that is still a member of some

@@ -84,7 +84,7 @@ func (c *proc) instant(reg *register, op *Operation, all bool) *proposer {
 			var r *PrepareReply
 			err := error(errDown)
 			if a := s.drives[g.Drives[pos]].acc; a != nil {
-				r, err = a.Prepare(ctx, p.prepare(c.header(reg.part), &reg.addr, pos))
+				r, err = a.Prepare(ctx, p.prepareRequest(c.header(reg.part), &reg.addr, pos))
 			}
 			if n := p.promise(pos, r, err); n != stepWait {
 				st = n
@@ -108,7 +108,7 @@ func (c *proc) instant(reg *register, op *Operation, all bool) *proposer {
 			return err == nil && r.Behind
 		}
 		for _, pos := range order {
-			if (all || p.phase == phaseAccept) && send(pos, p.proposal(c.header(reg.part), &reg.addr, pos)) {
+			if (all || p.phase == phaseAccept) && send(pos, p.acceptRequest(c.header(reg.part), &reg.addr, pos)) {
 				lagging = append(lagging, pos)
 			}
 		}
@@ -121,7 +121,7 @@ func (c *proc) instant(reg *register, op *Operation, all bool) *proposer {
 			if err != nil {
 				continue
 			}
-			whole := p.proposal(c.header(reg.part), &reg.addr, pos)
+			whole := p.acceptRequest(c.header(reg.part), &reg.addr, pos)
 			if whole.Whole, whole.Full = true, full.Versions; full.Body != nil {
 				whole.Body = copyFor(g, p.state, full.Body, pos)
 			}
@@ -141,7 +141,7 @@ func (c *proc) instantRead(reg *register) (*State, bool) {
 		if a := s.drives[g.Drives[pos]].acc; a != nil {
 			replies[pos], _ = a.Read(context.Background(), &ReadRequest{Header: c.header(reg.part), Address: reg.addr})
 		}
-		if top, enough := judgeRead(g.Quorum, replies); enough && top.chosen {
+		if top, enough := evaluateRead(g.Quorum, replies); enough && top.chosen {
 			if top.row == nil {
 				return nil, true
 			}

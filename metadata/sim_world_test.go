@@ -91,18 +91,18 @@ type features struct {
 	swap    bool // drives are replaced
 	away    bool // with swap: long outages, joining drives crash, and writes are interrupted
 	// one key is repeatedly written and deleted; duplicates arrive very late; gateways pause
-	tombs  bool
-	lag    bool // drives and gateways have outdated copies of the control plane
-	sides  bool // with lag: a gateway and some drives are cut off from all others
-	oneWay bool // requests or replies between a gateway and some drives are lost
-	movers bool // movers crash in each phase, and others take over
-	onward bool // listings buffer entries and continue from each drive's last one
-	widen  bool // partitions become wider
-	shared bool // objects are copied onto themselves
-	copies bool // small objects are stored as full copies
-	turns  bool // members are force-removed during a membership change
-	events bool // changes create notification events
-	drops  bool // tombstones of many registers are dropped together
+	tombstones bool
+	lag        bool // drives and gateways have outdated copies of the control plane
+	sides      bool // with lag: a gateway and some drives are cut off from all others
+	oneWay     bool // requests or replies between a gateway and some drives are lost
+	movers     bool // movers crash in each phase, and others take over
+	onward     bool // listings buffer entries and continue from each drive's last one
+	widen      bool // partitions become wider
+	shared     bool // objects are copied onto themselves
+	copies     bool // small objects are stored as full copies
+	turns      bool // members are force-removed during a membership change
+	events     bool // changes create notification events
+	drops      bool // tombstones of many registers are dropped together
 	// the ring omits finished operations and grows under contention; preempted catch-ups are retried
 	contention bool
 }
@@ -174,7 +174,7 @@ func newSim(seed uint64, cfg simConfig, mut mutations, trace bool) *sim {
 		s.promises = 4 // Use a small promise table to force evictions.
 	}
 	s.with = features{wide: rng.IntN(4) == 0, uploads: rng.IntN(4) == 0, bucket: rng.IntN(8) == 0, skew: rng.IntN(4) == 0, pause: rng.IntN(6) == 0,
-		swap: rng.IntN(4) == 0, tombs: rng.IntN(6) == 0}
+		swap: rng.IntN(4) == 0, tombstones: rng.IntN(6) == 0}
 	// Use a separate random generator for these features, so that the schedule's other random
 	// choices are not affected.
 	more := rand.New(rand.NewPCG(seed, 8))
@@ -207,10 +207,10 @@ func newSim(seed uint64, cfg simConfig, mut mutations, trace bool) *sim {
 		s.with.swap = false
 	}
 	if mut.noFloorLow {
-		s.with.tombs = true
+		s.with.tombstones = true
 	}
 	if mut.noAborting {
-		s.with.uploads, s.with.tombs = true, false
+		s.with.uploads, s.with.tombstones = true, false
 	}
 	s.with.sides = s.with.sides && s.with.lag
 	s.with.away = s.with.swap && rng.IntN(2) == 0
@@ -256,14 +256,14 @@ func newSim(seed uint64, cfg simConfig, mut mutations, trace bool) *sim {
 	}
 	keys := 1 + rng.IntN(3)
 	switch {
-	case s.with.tombs || s.with.away && rng.IntN(2) == 0:
+	case s.with.tombstones || s.with.away && rng.IntN(2) == 0:
 		keys = 1
 	case rng.IntN(8) == 0:
 		keys = 8
 	}
 	for i := range keys {
 		r := s.register(Address{Kind: KindObject, Bucket: simBucket, Key: []byte{'k', byte('0' + i)}}, i%len(s.layout))
-		r.key, r.versioned = i, rng.IntN(2) == 0 && !s.with.tombs
+		r.key, r.versioned = i, rng.IntN(2) == 0 && !s.with.tombstones
 		s.keys = append(s.keys, r)
 	}
 	if s.with.uploads {
@@ -540,7 +540,7 @@ func (s *sim) deliver(i int, lost, doubled float64) {
 		}
 		return
 	}
-	if again := s.rng.Float64() < doubled; !again || s.with.tombs {
+	if again := s.rng.Float64() < doubled; !again || s.with.tombstones {
 		if again && m.drive >= 0 {
 			s.slow = append(s.slow, m)
 		}

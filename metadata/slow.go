@@ -62,7 +62,7 @@ func (t *responseTimes) observe(drive uint16, began, ended time.Time, err error)
 }
 
 // nextProbe counts the read, and selects the member to probe, if any.
-func (r *reading) nextProbe() (pos int, ok bool) {
+func (r *quorumRead) nextProbe() (pos int, ok bool) {
 	t, drives := &r.c.times, r.g.Drives
 	if t.reads.Add(1)%probeEvery != 0 {
 		return 0, false
@@ -126,7 +126,7 @@ func (c timedRead) Run(r Replica) {
 }
 
 // probe occasionally repeats a finished read on another remote drive, and discards the reply.
-func (r *reading) probe() {
+func (r *quorumRead) probe() {
 	c := r.c
 	if c.Far == nil || !slices.ContainsFunc(r.g.Drives, c.Far) {
 		return

@@ -17,11 +17,11 @@ func TestReadPrefersASlowDriveToAHungOne(t *testing.T) {
 	for drive, took := range map[uint16]time.Duration{slow: 10 * time.Millisecond, 3: time.Millisecond, 4: time.Millisecond} {
 		c.times.observe(drive, now, now.Add(took), nil)
 	}
-	c.late.note(hung, c.Now)
+	c.late.record(hung, c.Now)
 	g := placement.Group{Drives: []uint16{hung, slow, 3, 4}}
 	g.Quorum.N, g.Quorum.R = len(g.Drives), 2
 
-	r := c.newReading(t.Context(), &g, &Address{}, &ReadOptions{Inline: true})
+	r := c.newQuorumRead(t.Context(), &g, &Address{}, &ReadOptions{Inline: true})
 	defer r.cancel()
 	var got []uint16
 	for _, pos := range r.order {

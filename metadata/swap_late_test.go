@@ -22,8 +22,8 @@ type stuckWorld struct {
 	left int
 }
 
-// patience is the default of Swap.Patience, which limits how long the mover waits for a drive.
-const patience = 2 * time.Second
+// defaultRequiredTimeout is the default of Swap.Patience, which limits how long the mover waits for a drive.
+const defaultRequiredTimeout = 2 * time.Second
 
 type stuckDrive struct {
 	*wire
@@ -62,7 +62,7 @@ func (d stuckDrive) answers(ctx context.Context) error {
 // stands reports whether any drive is wedged.
 func (w *swapWorld) stands() bool {
 	for _, d := range w.drives {
-		if d.Acceptor.moving() {
+		if d.Acceptor.isChangingMembership() {
 			return true
 		}
 	}
@@ -147,7 +147,7 @@ func TestStuckDriveDoesNotKeepPartitionsBlocked(t *testing.T) {
 				must(t, w.cl.Close(t.Context()))
 				return finished
 			})
-			if longest > 3*patience {
+			if longest > 3*defaultRequiredTimeout {
 				t.Errorf("partitions stood still for %v", longest)
 			}
 			t.Logf("the longest pause was %v", longest)
@@ -158,12 +158,12 @@ func TestStuckDriveDoesNotKeepPartitionsBlocked(t *testing.T) {
 // A one-drive cluster is being widened, and its only drive becomes slow once it is wedged. The
 // change must succeed when the mover is given a longer Patience. With a fixed timeout, every term
 // would fail at the same step, and the partitions would stay blocked forever.
-func TestLongerPatienceWaitsForARequiredSlowDrive(t *testing.T) {
+func TestLongerTimeoutWaitsForARequiredSlowDrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWidenWorld(t, erasure.Profile{Data: 1}, erasure.Profile{Data: 2, Parity: 2}, 2)
 		want := w.fill(8)
 		// The drive becomes slow after two messages: the probe and the wedge.
-		o := &stuckWorld{swapWorld: w, num: 1, left: 2, delay: 3 * patience / 2}
+		o := &stuckWorld{swapWorld: w, num: 1, left: 2, delay: 3 * defaultRequiredTimeout / 2}
 		cl := NewClient(ClientConfig{Replicas: o})
 		for term := range 3 {
 			begun := time.Now()
@@ -171,12 +171,12 @@ func TestLongerPatienceWaitsForARequiredSlowDrive(t *testing.T) {
 			if !errs.Is(err, errs.Unavailable) || len(report.Skipped) != 4 || len(report.Wedged) != 4 || !w.stands() {
 				t.Fatalf("term %d: %v, %+v; want 4 partitions that stand still", term, err, report)
 			}
-			if d := time.Since(begun); d > 2*patience {
+			if d := time.Since(begun); d > 2*defaultRequiredTimeout {
 				t.Errorf("term %d: partitions stood still for %v, for a drive that was given up", term, d)
 			}
 		}
 		sw := w.widen()
-		sw.Patience = 2 * patience
+		sw.Patience = 2 * defaultRequiredTimeout
 		report, err := cl.Swap(t.Context(), sw)
 		if err != nil || len(report.Swapped) != 4 || len(report.Wedged) != 0 {
 			t.Fatalf("with more patience: %v, %+v", err, report)

@@ -567,7 +567,7 @@ func (w *swapWorld) lone(settled bool) {
 		list, err := w.drives[i].Unsettled(nil, 10)
 		must(w.t, err)
 		for _, u := range list {
-			row, err := w.drives[i].row(headKey(&u.Address))
+			row, err := w.drives[i].readRow(headKey(&u.Address))
 			must(w.t, err)
 			g := w.group("k")
 			must(w.t, w.drives[i].Decide(ctx, []Decision{{Header: w.cl.header(ctx, &g, i, 0), Address: u.Address, Ballot: row.Ballot, Settled: true}}))
@@ -583,7 +583,7 @@ func (w *swapWorld) lone(settled bool) {
 // members may still have the surviving state under an older ballot. When drive 5 rejoins, its write
 // must not win over that state. The test also runs with each of the two rules that prevent this
 // disabled (NoLevel and noVoid).
-func TestAWriteThatWasRefusedForGoodDoesNotReturnWithItsDrive(t *testing.T) {
+func TestAWriteThatWasRejectedPermanentlyDoesNotReturnWithItsDrive(t *testing.T) {
 	for _, p := range fiveOfThree {
 		for _, settled := range []bool{false, true} {
 			for _, mut := range []mutations{{}, {Broken: reconfig.Broken{NoLevel: true}}, {noVoid: true}} {
@@ -677,9 +677,9 @@ func TestAChosenWriteIsNotOutrankedByTheOneBefore(t *testing.T) {
 			w.reopen()
 			w.loneRow("k", 4) // Only drive 4 accepts the second write at first.
 			a := addr("k")
-			first, err := w.drives[4].row(headKey(&a))
+			first, err := w.drives[4].readRow(headKey(&a))
 			must(t, err)
-			second, err := w.drives[3].row(headKey(&a))
+			second, err := w.drives[3].readRow(headKey(&a))
 			must(t, err)
 			b := second.Ballot
 			w.acceptAt("k", Ballot{Counter: b.Counter + 1, Proposer: 6}, first.State, 5)
@@ -988,10 +988,10 @@ func TestAnInterruptedDropIsFinished(t *testing.T) {
 		}
 		for i, d := range w.drives[:4] {
 			a := addr("k")
-			if row, err := d.row(headKey(&a)); err != nil || row != nil {
+			if row, err := d.readRow(headKey(&a)); err != nil || row != nil {
 				t.Errorf("drive %d: %v %v", i+1, row, err)
 			}
-			if got := d.dropped(g.Partition); got.Less(v.Ballot) {
+			if got := d.droppedBallot(g.Partition); got.Less(v.Ballot) {
 				t.Errorf("drive %d: floor %v, want %v", i+1, got, v.Ballot)
 			}
 		}
@@ -999,8 +999,8 @@ func TestAnInterruptedDropIsFinished(t *testing.T) {
 	})
 }
 
-// Each case covers one rule of judgeWedge.
-func TestJudgeWedge(t *testing.T) {
+// Each case covers one rule of evaluateWedge.
+func TestEvaluateWedge(t *testing.T) {
 	f := Ballot{Counter: 9, Proposer: 9}
 	for _, c := range []struct {
 		name       string
@@ -1021,7 +1021,7 @@ func TestJudgeWedge(t *testing.T) {
 		{"what the same term installed may be published yet", epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 1, false, 2},
 		{"joined meanwhile", epochRow{installed: 2, wedged: 1}, 1, 5, 9, false, 2},
 	} {
-		next, ok := judgeWedge(c.r, c.epoch, c.transition, c.term, f)
+		next, ok := evaluateWedge(c.r, c.epoch, c.transition, c.term, f)
 		if ok != c.ok || next.installed != c.installed || ok && (next.serves(c.epoch) || next.floor != f) {
 			t.Errorf("%s: got %v %+v", c.name, ok, next)
 		}

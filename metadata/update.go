@@ -150,11 +150,11 @@ type round struct {
 	p           *proposer
 	bucketEpoch uint64
 
-	events  chan event      // buffered for all calls of the round
-	waiting int             // events still to come
-	calls   context.Context // the context of the calls to the drives
-	tried   []bool          // by member index: the member was sent the state with all version rows
-	many    bool            // the state has more than one page of version rows
+	events       chan event      // buffered for all calls of the round
+	waiting      int             // events still to come
+	calls        context.Context // the context of the calls to the drives
+	tried        []bool          // by member index: the member was sent the state with all version rows
+	manyVersions bool            // the state has more than one page of version rows
 
 	queued []*pending // queued decisions, by member index
 }
@@ -178,12 +178,12 @@ func (r *round) run(ctx context.Context) {
 	timer := time.NewTimer(r.timeout(phasePrepare))
 	defer timer.Stop()
 
-	r.each(ctx, phasePrepare)
+	r.broadcast(ctx, phasePrepare)
 	next := stepWait
 	for next != stepDone && next != stepRetry {
 		select {
 		case e := <-r.events:
-			next = r.take(e)
+			next = r.handleEvent(e)
 		case <-timer.C:
 			next = p.expire()
 			if next == stepWait {
@@ -201,12 +201,12 @@ func (r *round) run(ctx context.Context) {
 		}
 		if next == stepAccept {
 			timer.Reset(r.timeout(phaseAccept))
-			r.each(ctx, phaseAccept)
+			r.broadcast(ctx, phaseAccept)
 			next = stepWait
 		}
 		if next == stepCatchUp {
 			next = r.catchUp(ctx)
-			if r.many { // reading and writing this many rows is slow
+			if r.manyVersions { // reading and writing this many rows is slow
 				timer.Reset(r.c.PersistTimeout)
 			}
 		}
@@ -234,8 +234,8 @@ func (r *round) timeout(ph phase) time.Duration {
 	return r.c.CallTimeout
 }
 
-// take reports an event to the proposer.
-func (r *round) take(e event) step {
+// handleEvent reports an event to the proposer.
+func (r *round) handleEvent(e event) step {
 	r.waiting--
 	if e.phase == phasePrepare {
 		return r.p.promise(e.pos, e.prepare, e.err)
@@ -243,15 +243,15 @@ func (r *round) take(e event) step {
 	return r.p.accepted(e.pos, e.accept, e.err)
 }
 
-// each sends the request of phase ph to every drive of the group.
-func (r *round) each(ctx context.Context, ph phase) {
+// broadcast sends the request of phase ph to every drive of the group.
+func (r *round) broadcast(ctx context.Context, ph phase) {
 	for pos := range r.g.Drives {
 		h := r.c.header(ctx, r.g, pos, r.bucketEpoch)
 		if ph == phasePrepare {
-			r.call(&roundCall{prepare: r.p.prepare(h, r.a, pos), e: event{pos: pos, phase: ph}})
+			r.call(&roundCall{prepare: r.p.prepareRequest(h, r.a, pos), e: event{pos: pos, phase: ph}})
 			continue
 		}
-		r.sendAccept(pos, r.p.proposal(h, r.a, pos))
+		r.sendAccept(pos, r.p.acceptRequest(h, r.a, pos))
 	}
 }
 
@@ -266,7 +266,7 @@ func (r *round) call(c *roundCall) {
 	drive := r.g.Drives[c.e.pos]
 	rep, ok := r.c.Replicas.Replica(drive)
 	if !ok {
-		c.Done(errGone)
+		c.Done(errOffline)
 		return
 	}
 	c.ctx, c.span = tracing.AtDrive(r.calls, phaseNames[c.e.phase], drive)
@@ -303,10 +303,10 @@ func (r *round) catchUp(ctx context.Context) step {
 				continue
 			}
 			loaded = true
-			r.many = len(full) > maxPage
+			r.manyVersions = len(full) > maxPage
 		}
 
-		m := p.proposal(r.c.header(ctx, r.g, pos, r.bucketEpoch), r.a, pos)
+		m := p.acceptRequest(r.c.header(ctx, r.g, pos, r.bucketEpoch), r.a, pos)
 		m.Whole = true
 		m.Full = full
 		if needsCopy {
@@ -374,7 +374,7 @@ func (c *Client) allVersions(
 ) (full []Version, body []byte, err error) {
 	rep, ok := c.Replicas.Replica(g.Drives[pos])
 	if !ok {
-		return nil, nil, errGone
+		return nil, nil, errOffline
 	}
 
 	m := &VersionsRequest{
@@ -431,9 +431,9 @@ func (r *round) queueDecision(pos int) *pending {
 	return r.c.decider(h.Drive).add(Decision{Header: h, Address: *r.a, Ballot: r.p.ballot})
 }
 
-// settled updates the queued decisions with the members that are missing the write. It is called
+// reportMissing updates the queued decisions with the members that are missing the write. It is called
 // once all drives have responded or timed out.
-func (r *round) settled() {
+func (r *round) reportMissing() {
 	missing := r.p.missing()
 	for pos, q := range r.queued {
 		if q != nil {
@@ -446,18 +446,18 @@ func (r *round) settled() {
 }
 
 // settle notifies the drives that the state is chosen. Once all drives have responded or timed out,
-// it also tells them which members are missing the write. It waits for slow drives in the
+// it also reports to them which members are missing the write. It waits for slow drives in the
 // background. At most maxSettling operations can wait at a time.
 func (r *round) settle(cancel context.CancelFunc) {
 	finish := func() {
 		cancel()
 		r.announce()
-		r.settled()
+		r.reportMissing()
 	}
 
 	r.announce()
 	for r.waiting > 0 && len(r.events) > 0 {
-		r.take(<-r.events)
+		r.handleEvent(<-r.events)
 	}
 	if r.waiting == 0 || !r.c.settling.tryAdd() {
 		finish()
@@ -471,7 +471,7 @@ func (r *round) settle(cancel context.CancelFunc) {
 		for late := false; r.waiting > 0 && !late; {
 			select {
 			case e := <-r.events:
-				r.take(e)
+				r.handleEvent(e)
 			case <-timer.C:
 				late = true
 			}

@@ -124,8 +124,8 @@ func usageOfVersion(u Usage, kind RegisterKind, v *Version, current bool, by int
 // usageChange returns the change in a register's usage when its head row is replaced. The arguments
 // row and next are the old and the new row, and h is the method by which the new state is applied.
 // The caller holds the stripe's lock.
-func (a *Acceptor) usageChange(addr *Address, row, next *Row, h how, full []Version) (Usage, error) {
-	if h == howBallot || !a.isCounting() {
+func (a *Acceptor) usageChange(addr *Address, row, next *Row, h applyMethod, full []Version) (Usage, error) {
+	if h == applyBallot || !a.isCounting() {
 		return nil, nil
 	}
 	u := usageOfVersion(make(Usage, 0, 4), addr.Kind, next.State.Current, true, 1)
@@ -136,15 +136,15 @@ func (a *Acceptor) usageChange(addr *Address, row, next *Row, h how, full []Vers
 		}
 	}
 	switch h {
-	case howRevert, howRedo:
+	case applyRevert, applyRedo:
 		below(row.Undo.Put, 1)
 		below(row.State.Delta.Put, -1)
-	case howReplace, howWhole:
+	case applyReplace, applyWhole:
 		below(full, 1)
 		was, err := a.usageOf(addr, row)
 		return u.Plus(was, -1), err
 	}
-	if h != howRevert {
+	if h != applyRevert {
 		below(next.State.Delta.Put, 1)
 		below(next.Undo.Put, -1)
 	}
@@ -187,7 +187,7 @@ func (a *Acceptor) usageOf(addr *Address, row *Row) (u Usage, err error) {
 // count adds the writes for a register's usage change to b. It returns the resulting change in the
 // totals that Usage reports. The argument delta is the change in the slice's digest. The caller
 // holds a.fence and the stripe's lock. It must apply b and then call Acceptor.counted.
-func (a *Acceptor) count(b *Batch, slice uint16, addr *Address, head []byte, delta Digest, change Usage) (told Usage, err error) {
+func (a *Acceptor) count(b *Batch, slice uint16, addr *Address, head []byte, delta Digest, change Usage) (reported Usage, err error) {
 	for _, c := range []*usageCount{a.usage.now, a.usage.next} {
 		if c == nil || !c.whole && bytes.Compare(head, c.after) > 0 {
 			continue // the recount has not reached this register yet
@@ -199,20 +199,20 @@ func (a *Acceptor) count(b *Batch, slice uint16, addr *Address, head []byte, del
 		if c == a.usage.now && a.usage.in[slice] {
 			for _, i := range change {
 				if i.Kind != UsageUploads {
-					told = told.Add(i)
+					reported = reported.Add(i)
 				}
 			}
 			before.Count, before.Bytes = -before.Count, -before.Bytes
-			told = told.Add(after).Add(before)
+			reported = reported.Add(after).Add(before)
 		}
 	}
-	return told, nil
+	return reported, nil
 }
 
 // counted finishes a call to Acceptor.count after its batch has been applied. The argument err is
 // the result of that batch. On success, counted updates the in-memory totals. On failure, it
 // invalidates the slice's cached counts.
-func (a *Acceptor) counted(slice uint16, bucket uint64, told Usage, err error) {
+func (a *Acceptor) counted(slice uint16, bucket uint64, reported Usage, err error) {
 	u := &a.usage
 	if err != nil { // reload the slice from the database
 		for _, c := range []*usageCount{u.now, u.next} {
@@ -225,9 +225,9 @@ func (a *Acceptor) counted(slice uint16, bucket uint64, told Usage, err error) {
 		u.mu.Unlock()
 		return
 	}
-	if len(told) > 0 {
+	if len(reported) > 0 {
 		u.mu.Lock()
-		u.total(bucket, told, 1)
+		u.total(bucket, reported, 1)
 		u.mu.Unlock()
 	}
 }
@@ -389,7 +389,7 @@ func (a *Acceptor) eachUsage(c *usageCount, slice uint16, f func(bucket uint64, 
 	}
 	f(s.bucket, s.usage)
 	head := usageKey(c.gen, slice, 0)
-	return a.each(head, func(key, b []byte) error {
+	return a.forEachRow(head, func(key, b []byte) error {
 		if len(key) == len(head) {
 			return nil
 		}

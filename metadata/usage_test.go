@@ -28,13 +28,13 @@ type usageWorld struct {
 	a     *Acceptor
 	last  uint64 // counter of the most recent ballot
 	known map[string][]*heldState
-	done  map[how]int // how often rows were replaced in each way
+	done  map[applyMethod]int // how often rows were replaced in each way
 }
 
 func newUsageWorld(t *testing.T) *usageWorld {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	w := &usageWorld{t: t, rng: rand.New(rand.NewPCG(seed, 2)), kv: new(memKV), known: map[string][]*heldState{}, done: map[how]int{}}
+	w := &usageWorld{t: t, rng: rand.New(rand.NewPCG(seed, 2)), kv: new(memKV), known: map[string][]*heldState{}, done: map[applyMethod]int{}}
 	w.boot()
 	return w
 }
@@ -119,7 +119,7 @@ func (w *usageWorld) step() {
 	ctx, a := w.t.Context(), w.address()
 	name := string(a.AppendTo(nil))
 	h := Header{Partition: 1, Epoch: 1}
-	row, err := w.a.row(headKey(&a))
+	row, err := w.a.readRow(headKey(&a))
 	must(w.t, err)
 	propose := func() *heldState {
 		list := w.known[name]
@@ -150,10 +150,10 @@ func (w *usageWorld) step() {
 	case 0, 1, 2, 3, 4, 5:
 		s := propose()
 		m := &AcceptRequest{Header: h, Address: a, Ballot: w.ballot(), State: s.State}
-		how := judgeState(row, &s.State, false)
+		how := chooseApplyMethod(row, &s.State, false)
 		r, err := w.a.Accept(ctx, m)
 		if err == nil && r.Behind {
-			how, m.Whole, m.Full = howWhole, true, s.full
+			how, m.Whole, m.Full = applyWhole, true, s.full
 			r, err = w.a.Accept(ctx, m)
 		}
 		if err == nil && r.Accepted {
@@ -253,7 +253,7 @@ func TestUsageMatchesTheRows(t *testing.T) {
 	}
 	rarest := func() int {
 		least := steps
-		for _, h := range []how{howBallot, howDelta, howRevert, howRedo, howReplace, howWhole} {
+		for _, h := range []applyMethod{applyBallot, applyDelta, applyRevert, applyRedo, applyReplace, applyWhole} {
 			least = min(least, w.done[h])
 		}
 		return least
@@ -283,7 +283,7 @@ func TestRepeatedUsageRequestExaminesNoSlices(t *testing.T) {
 	w := newUsageWorld(t)
 	asked, a := w.slices(), Address{Kind: KindObject, Bucket: 1, Key: []byte("k")}
 	unused := placement.Slice(a.Bucket, a.Key) ^ 1
-	ask := func() (looked bool) {
+	ask := func() (examined bool) {
 		b := w.ballot()
 		r, err := w.a.Accept(t.Context(), &AcceptRequest{Header: Header{Partition: 1, Epoch: 1}, Address: a, Ballot: b,
 			State: State{ID: b, NextSeq: 2, Current: &Version{Kind: VersionObject, Seq: 1, Size: int64(w.last)}}})
@@ -489,7 +489,7 @@ func TestRecountWithConcurrentWriters(t *testing.T) {
 				a := Address{Kind: KindObject, Bucket: 1 + n%3, Key: fmt.Append(nil, n, "-", i%40)}
 				b := Ballot{Counter: uint64(1 + i), Proposer: n}
 				// No other goroutine writes this key, so the row cannot change.
-				row, err := w.a.row(headKey(&a))
+				row, err := w.a.readRow(headKey(&a))
 				s := State{ID: b, NextSeq: 2, Current: &Version{Kind: VersionObject, Seq: 1, Size: int64(i)}}
 				if row != nil {
 					s.Prev = row.State.ID

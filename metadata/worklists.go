@@ -130,9 +130,9 @@ func hasOlderData(kind RegisterKind, s *State) bool {
 	return s.Older > 0 || kind == KindPart && len(s.Dead) > 0
 }
 
-// markOf reads a register's unsettledMark. It returns nil if there is none. A damaged mark is
+// readMark reads a register's unsettledMark. It returns nil if there is none. A damaged mark is
 // treated as a mark that only a repair can remove. The caller holds the register's lock.
-func (a *Acceptor) markOf(addr *Address) (*unsettledMark, error) {
+func (a *Acceptor) readMark(addr *Address) (*unsettledMark, error) {
 	key := addressKey(nsUnsettled, addr)
 	value, err := a.kv.Get(key)
 	if err != nil || value == nil {
@@ -150,10 +150,10 @@ func (a *Acceptor) markOf(addr *Address) (*unsettledMark, error) {
 	return u, err
 }
 
-// inherit returns the entries of the register's existing unsettledMark, for use in the mark of a
+// inheritedMarks returns the entries of the register's existing unsettledMark, for use in the mark of a
 // new row.
-func (a *Acceptor) inherit(addr *Address) ([]inheritedMark, error) {
-	u, err := a.markOf(addr)
+func (a *Acceptor) inheritedMarks(addr *Address) ([]inheritedMark, error) {
+	u, err := a.readMark(addr)
 	if err != nil || u == nil {
 		return nil, err
 	}
@@ -168,15 +168,15 @@ func (a *Acceptor) inherit(addr *Address) ([]inheritedMark, error) {
 	return list, nil
 }
 
-// settle removes the ballot of decision m from the register's unsettledMark. The argument own is
+// settleMark removes the ballot of decision m from the register's unsettledMark. The argument own is
 // true if that ballot belongs to the current row. In that case, the mark's entry for the current
 // row is cleared. The map holds the marks that the batch has changed so far.
-func (a *Acceptor) settle(b *Batch, marks map[string]*unsettledMark, m *Decision, own bool) error {
+func (a *Acceptor) settleMark(b *Batch, marks map[string]*unsettledMark, m *Decision, own bool) error {
 	name := string(m.Address.AppendTo(nil))
 	u, ok := marks[name]
 	if !ok {
 		var err error
-		if u, err = a.markOf(&m.Address); err != nil {
+		if u, err = a.readMark(&m.Address); err != nil {
 			return err
 		}
 		marks[name] = u
@@ -199,19 +199,19 @@ func (a *Acceptor) settle(b *Batch, marks map[string]*unsettledMark, m *Decision
 // repairEntry is a repair row without its address.
 type repairEntry struct {
 	positions []uint8
-	asked     uint64 // see RepairRow.Asked
+	token     uint64 // see RepairRow.Asked
 }
 
 // appendRepair returns the stored value of a repair row, without its checksum.
 func appendRepair(partition uint32, r repairEntry) []byte {
 	b := fields.AppendUint([]byte{rowFormat}, 1, uint64(partition))
 	b = fields.AppendBytes(b, 2, r.positions)
-	return fields.AppendFixed(b, fields.Optional, r.asked) // Older builds skip this field.
+	return fields.AppendFixed(b, fields.Optional, r.token) // Older builds skip this field.
 }
 
-// askedBy derives RepairRow.Asked for a decision. The value differs for each ballot and for each
+// repairToken derives RepairRow.Asked for a decision. The value differs for each ballot and for each
 // change of the repair row.
-func askedBy(b Ballot, before uint64) uint64 {
+func repairToken(b Ballot, before uint64) uint64 {
 	var v [24]byte
 	binary.BigEndian.PutUint64(v[:], b.Counter)
 	binary.BigEndian.PutUint64(v[8:], b.Proposer)
@@ -262,10 +262,10 @@ func (g *GarbageRow) unmarshal(b []byte) error {
 	return f.Err()
 }
 
-// page calls f with the rows of a namespace, at most the given number. The arguments after and
+// pageRows calls f with the rows of a namespace, at most the given number. The arguments after and
 // upper are exclusive lower and upper bounds on the key. A nil bound means the start or end of the
 // namespace.
-func (a *Acceptor) page(ns byte, after, upper []byte, limit int, f func(key, payload []byte) error) (err error) {
+func (a *Acceptor) pageRows(ns byte, after, upper []byte, limit int, f func(key, payload []byte) error) (err error) {
 	lower := []byte{ns}
 	if after != nil {
 		lower = append(append([]byte{}, after...), 0)
@@ -297,13 +297,13 @@ func (a *Acceptor) page(ns byte, after, upper []byte, limit int, f func(key, pay
 	return it.Err()
 }
 
-// addresses pages through a namespace that is keyed by address.
-func (a *Acceptor) addresses(ns byte, after *Address, limit int, f func(addr Address, payload []byte) error) error {
+// pageAddresses pages through a namespace that is keyed by address.
+func (a *Acceptor) pageAddresses(ns byte, after *Address, limit int, f func(addr Address, payload []byte) error) error {
 	var key []byte
 	if after != nil {
 		key = addressKey(ns, after)
 	}
-	return a.page(ns, key, nil, pageLimit(limit), func(key, b []byte) error {
+	return a.pageRows(ns, key, nil, pageLimit(limit), func(key, b []byte) error {
 		addr, rest, err := cutAddress(key[1:])
 		if err == nil && len(rest) > 0 {
 			err = errs.E("metadata.addresses", errs.Corrupt, "malformed key in the metadata database")
@@ -319,15 +319,15 @@ func (a *Acceptor) addresses(ns byte, after *Address, limit int, f func(addr Add
 // address order and starts after the given address. If that address is nil, the list starts at the
 // beginning.
 func (a *Acceptor) Repairs(after *Address, limit int) (list []RepairRow, err error) {
-	err = a.addresses(nsRepair, after, limit, func(addr Address, b []byte) error {
+	err = a.pageAddresses(nsRepair, after, limit, func(addr Address, b []byte) error {
 		list = append(list, RepairRow{Address: addr})
 		return list[len(list)-1].unmarshal(b)
 	})
 	return list, errs.Wrap("metadata.Repairs", err)
 }
 
-// repairOf reads the repair row with the given database key. It returns a zero entry if there is none.
-func (a *Acceptor) repairOf(key []byte) (repairEntry, error) {
+// readRepair reads the repair row with the given database key. It returns a zero entry if there is none.
+func (a *Acceptor) readRepair(key []byte) (repairEntry, error) {
 	value, err := a.kv.Get(key)
 	if err != nil || value == nil {
 		return repairEntry{}, err
@@ -338,7 +338,7 @@ func (a *Acceptor) repairOf(key []byte) (repairEntry, error) {
 	}
 	var r RepairRow
 	err = r.unmarshal(b)
-	return repairEntry{positions: r.Positions, asked: r.Asked}, err
+	return repairEntry{positions: r.Positions, token: r.Asked}, err
 }
 
 // AddRepair durably queues a repair.
@@ -359,7 +359,7 @@ func (a *Acceptor) addRepair(r RepairRow, sync bool) error {
 		r.Asked = NewAsked()
 	}
 	return a.editRepair("metadata.AddRepair", &r, sync, func(have repairEntry) repairEntry {
-		return repairEntry{positions: union(have.positions, r.Positions), asked: r.Asked}
+		return repairEntry{positions: union(have.positions, r.Positions), token: r.Asked}
 	})
 }
 
@@ -368,7 +368,7 @@ func (a *Acceptor) addRepair(r RepairRow, sync bool) error {
 // row no longer holds the verified state.
 func (a *Acceptor) ClearRepair(r RepairRow) error {
 	return a.editRepair("metadata.ClearRepair", &r, false, func(have repairEntry) repairEntry {
-		if have.asked == r.Asked {
+		if have.token == r.Asked {
 			have.positions = slices.DeleteFunc(have.positions, func(p uint8) bool { return slices.Contains(r.Positions, p) })
 		}
 		return have
@@ -387,13 +387,13 @@ func (a *Acceptor) editRepair(op string, r *RepairRow, sync bool, edit func(repa
 	defer st.mu.Unlock()
 
 	if !r.State.IsZero() {
-		row, err := a.row(headKey(&r.Address))
+		row, err := a.readRow(headKey(&r.Address))
 		if err != nil || row == nil || row.State.ID != r.State {
 			return errs.Wrap(op, err)
 		}
 	}
 
-	have, err := a.repairOf(key)
+	have, err := a.readRepair(key)
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
@@ -409,7 +409,7 @@ func (a *Acceptor) editRepair(op string, r *RepairRow, sync bool, edit func(repa
 // Unsettled lists the registers whose row was accepted on this drive, but whose outcome on the
 // other members is unknown. Client.Resync removes a register from this list.
 func (a *Acceptor) Unsettled(after *Address, limit int) (list []UnsettledRow, err error) {
-	err = a.addresses(nsUnsettled, after, limit, func(addr Address, b []byte) error {
+	err = a.pageAddresses(nsUnsettled, after, limit, func(addr Address, b []byte) error {
 		list = append(list, UnsettledRow{Address: addr})
 		return list[len(list)-1].unmarshal(b)
 	})
@@ -433,7 +433,7 @@ func (a *Acceptor) ClearUnsettled(u UnsettledRow) error {
 	st := a.stripeOf(&u.Address)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	row, err := a.row(head)
+	row, err := a.readRow(head)
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
@@ -444,7 +444,7 @@ func (a *Acceptor) ClearUnsettled(u UnsettledRow) error {
 		if row == nil || row.State.ID != u.State {
 			return nil
 		}
-		mark, err := a.markOf(&u.Address)
+		mark, err := a.readMark(&u.Address)
 		if err != nil || mark == nil || len(mark.inherited) == 0 {
 			return errs.Wrap(op, err)
 		}
@@ -471,7 +471,7 @@ func (a *Acceptor) GarbageAfter(after *GarbageRow, before time.Time, limit int) 
 		from = garbageKey(after.At, after.Dead.Data.ID)
 	}
 	upper := binary.BigEndian.AppendUint64([]byte{nsGarbage}, uint64(before.UnixNano()))
-	err = a.page(nsGarbage, from, upper, pageLimit(limit), func(key, b []byte) error {
+	err = a.pageRows(nsGarbage, from, upper, pageLimit(limit), func(key, b []byte) error {
 		if len(key) != 1+8+16 { // namespace, time and data ID
 			return errs.E("metadata.Garbage", errs.Corrupt, "malformed key in the metadata database")
 		}

@@ -284,7 +284,7 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 
 // NoDrives returns the Set of a process that has no drives.
 func NoDrives() *Set {
-	s := &Set{o: Options{WatchEvery: -1}, fs: vfs.Default, log: slog.New(slog.DiscardHandler), gone: map[uint16]bool{}}
+	s := &Set{o: Options{WatchEvery: -1}, fs: vfs.Default, log: slog.New(slog.DiscardHandler), retired: map[uint16]bool{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }

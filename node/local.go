@@ -20,7 +20,7 @@ type LocalStatus interface {
 
 // LocalFeeds lists the records of a local drive that await notification or replication.
 type LocalFeeds interface {
-	HeardEvents() []metadata.Heard
+	HeardEvents() []metadata.EventHint
 	Events(ctx context.Context, after *metadata.Address, limit int) ([]metadata.Address, error)
 	RecentBacklog() []metadata.Address
 }

@@ -192,11 +192,11 @@ func TestOpenSetRejectsInvalidDriveSets(t *testing.T) {
 		return err
 	}
 	for _, c := range []struct {
-		name  string
-		o     node.Options
-		paths []string
-		kind  errs.Kind
-		says  string
+		name    string
+		o       node.Options
+		paths   []string
+		kind    errs.Kind
+		message string
 	}{
 		{"no path", node.Options{}, nil, errs.Invalid, "no drive"},
 		{"a path twice", node.Options{}, []string{"d1", "d1"}, errs.Invalid, "twice"},
@@ -207,7 +207,7 @@ func TestOpenSetRejectsInvalidDriveSets(t *testing.T) {
 		{"forming when not allowed", node.Options{NoForm: true}, []string{"d4"}, errs.Drive, "mounted"},
 	} {
 		err := open(c.o, c.paths...)
-		if !errs.Is(err, c.kind) || !strings.Contains(err.Error(), c.says) {
+		if !errs.Is(err, c.kind) || !strings.Contains(err.Error(), c.message) {
 			t.Errorf("%s: got %v", c.name, err)
 		}
 	}

@@ -23,7 +23,7 @@ const (
 type Reach struct {
 	ask     func(ctx context.Context, id disk.ID) error
 	changed chan struct{} // capacity 1
-	asking  sync.WaitGroup
+	probes  sync.WaitGroup
 
 	mu    sync.Mutex // guards the fields below
 	nodes map[disk.ID]*probeState
@@ -54,9 +54,9 @@ func (r *Reach) Probe(ctx context.Context, seen []disk.ID) {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	sees := make(map[disk.ID]bool, len(seen))
+	isVisible := make(map[disk.ID]bool, len(seen))
 	for _, id := range seen {
-		sees[id] = true
+		isVisible[id] = true
 		n := r.nodes[id]
 		if n == nil {
 			n = &probeState{}
@@ -66,14 +66,14 @@ func (r *Reach) Probe(ctx context.Context, seen []disk.ID) {
 			continue
 		}
 		n.busy = true
-		r.asking.Go(func() {
+		r.probes.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 			defer cancel()
 			r.recordProbe(n, r.ask(ctx, id))
 		})
 	}
 	for id, n := range r.nodes {
-		if !sees[id] {
+		if !isVisible[id] {
 			n.answers, n.next = false, time.Time{}
 			if !n.asked && !n.busy {
 				delete(r.nodes, id)
@@ -132,4 +132,4 @@ func (r *Reach) Isolated() bool {
 }
 
 // Wait blocks until all running probes have finished. Do not call Probe after Wait.
-func (r *Reach) Wait() { r.asking.Wait() }
+func (r *Reach) Wait() { r.probes.Wait() }

@@ -97,23 +97,23 @@ func TestAnAcceptWhoseConnectionIsCutAtAnyByte(t *testing.T) {
 			if rerr != nil {
 				t.Fatal(rerr)
 			}
-			says := fmt.Sprintf("request %v, cut at %d: executed %d times, row %v, answer %v, %v", request, at, executed, row.Row != nil, r, err)
+			message := fmt.Sprintf("request %v, cut at %d: executed %d times, row %v, answer %v, %v", request, at, executed, row.Row != nil, r, err)
 			switch {
 			case executed > 1:
-				t.Fatal(says)
+				t.Fatal(message)
 			case err == nil:
 				whole++
 				if !r.Accepted || executed != 1 || row.Row == nil {
-					t.Fatal(says)
+					t.Fatal(message)
 				}
 			case errs.KindOf(err) != errs.Unavailable:
 				// In particular not Stale, from which a writer would conclude that nothing
 				// happened.
-				t.Fatal(says, errs.KindOf(err))
+				t.Fatal(message, errs.KindOf(err))
 			case rpc.NotSent(err):
 				notSent++
 				if executed != 0 || row.Row != nil {
-					t.Fatal(says)
+					t.Fatal(message)
 				}
 			default:
 				unknown++

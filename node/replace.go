@@ -29,7 +29,7 @@ func (s *Set) SetRetired(f func(num uint16) bool) {
 
 func (s *Set) isReplaced(num uint16) bool {
 	s.mu.Lock()
-	gone := s.gone[num]
+	gone := s.retired[num]
 	s.mu.Unlock()
 	f := s.replaced.Load()
 	return gone || f != nil && (*f)(num)
@@ -43,13 +43,13 @@ func (s *Set) isReplaced(num uint16) bool {
 // neither return results nor change records.
 func (s *Set) Retire(ctx context.Context, num uint16) error {
 	s.mu.Lock()
-	s.gone[num] = true
+	s.retired[num] = true
 	sl := s.claimant(num)
 	s.mu.Unlock()
 	if sl == nil {
 		return nil
 	}
-	if d := sl.get(); d != nil && d.Num() == num {
+	if d := sl.current(); d != nil && d.Num() == num {
 		if taken, err := s.retire(ctx, sl, d); taken {
 			return err
 		}
@@ -91,7 +91,7 @@ func (s *Set) retire(ctx context.Context, sl *slot, d *disk.Drive) (taken bool, 
 	taken, err = s.remove(ctx, sl, d, disk.ReasonRemoved, &disk.StatusError{Path: sl.path, Status: disk.Replaced, Detail: fmt.Sprintf("is drive %d, which was replaced, drained or force-removed", d.Num())})
 	sl.mu.Lock()
 	if sl.num == d.Num() {
-		sl.known = false // Any drive that appears here later is a different one.
+		sl.bound = false // Any drive that appears here later is a different one.
 	}
 	sl.mu.Unlock()
 	return taken, err
@@ -100,7 +100,7 @@ func (s *Set) retire(ctx context.Context, sl *slot, d *disk.Drive) (taken bool, 
 // remove takes the open drive d out of service at an operator's request, and closes it.
 func (s *Set) remove(ctx context.Context, sl *slot, d *disk.Drive, reason string, why error) (taken bool, err error) {
 	d.Quarantine(reason, nil)
-	if !sl.take(d, why, s.o.Now()) {
+	if !sl.setOffline(d, why, s.o.Now()) {
 		return false, nil // The watcher took the drive first and closes it.
 	}
 	sl.mu.Lock()
@@ -158,7 +158,7 @@ func (s *Set) adopt(ctx context.Context, path string, want disk.Identity, mayFor
 	}
 	defer sl.leave()
 	sl.mu.Lock()
-	d, known, num := sl.drive, sl.known, sl.num
+	d, known, num := sl.drive, sl.bound, sl.num
 	sl.mu.Unlock()
 	if d != nil {
 		if d.Identity().Drive == want.Drive {
@@ -177,7 +177,7 @@ func (s *Set) adopt(ctx context.Context, path string, want disk.Identity, mayFor
 		return errs.Wrap(op, err)
 	}
 	sl.mu.Lock()
-	sl.known, sl.num, sl.id = true, want.Num, want.Drive
+	sl.bound, sl.num, sl.id = true, want.Num, want.Drive
 	sl.sticky, sl.full, sl.hold = false, false, nil
 	sl.mu.Unlock()
 	return s.reopen(ctx, op, sl)
@@ -237,7 +237,7 @@ func (s *Set) Quarantine(ctx context.Context, num uint16, why string) error {
 	var noted, closed error
 	if d == nil {
 		noted = s.writeHold(ctx, op, sl, id, &hold)
-		d = sl.get() // It may have been opened concurrently.
+		d = sl.current() // It may have been opened concurrently.
 	}
 	if d != nil {
 		mark, cancel := context.WithTimeout(ctx, markTimeout)
@@ -263,7 +263,7 @@ func (s *Set) Release(ctx context.Context, num uint16) error {
 	if err != nil {
 		return err
 	}
-	if sl.get() == nil {
+	if sl.current() == nil {
 		sl.mu.Lock()
 		id := sl.id
 		sl.mu.Unlock()

@@ -35,7 +35,7 @@ func spare(t *testing.T, mem *vfs.MemFS, wrap func(vfs.FS) vfs.FS, change func(*
 
 func plain(fs vfs.FS) vfs.FS { return fs }
 
-var newcomer = disk.Identity{Drive: disk.ID{42}, Num: 4}
+var replacement = disk.Identity{Drive: disk.ID{42}, Num: 4}
 
 func states(s *node.Set) string {
 	var out []string
@@ -65,10 +65,10 @@ func TestADriveIsReplacedByASpare(t *testing.T) {
 	if err := read(old); !errs.Is(err, errs.Drive) {
 		t.Errorf("the retired drive answers: %v", err)
 	}
-	if err := s.Adopt(bg, "d4", newcomer); err != nil {
+	if err := s.Adopt(bg, "d4", replacement); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Adopt(bg, "d4", newcomer); err != nil {
+	if err := s.Adopt(bg, "d4", replacement); err != nil {
 		t.Fatalf("again: %v", err)
 	}
 	for range 2 {
@@ -78,7 +78,7 @@ func TestADriveIsReplacedByASpare(t *testing.T) {
 		t.Fatalf("states: %s, events: %v", got, &ev)
 	}
 	d, ok := s.Local(4)
-	if !ok || d.Identity().Forming || d.Identity().Drive != newcomer.Drive || read(d) != nil {
+	if !ok || d.Identity().Forming || d.Identity().Drive != replacement.Drive || read(d) != nil {
 		t.Fatalf("the newcomer: %v, %+v", ok, d.Identity())
 	}
 	if err := s.Reopen(bg, "d2"); err == nil || !strings.Contains(err.Error(), "replaced") {
@@ -88,20 +88,20 @@ func TestADriveIsReplacedByASpare(t *testing.T) {
 		t.Errorf("retired again: %v", err)
 	}
 	for _, c := range []struct {
-		name string
-		path string
-		id   disk.Identity
-		kind errs.Kind
-		says string
+		name    string
+		path    string
+		id      disk.Identity
+		kind    errs.Kind
+		message string
 	}{
-		{"a path that is not here", "d9", newcomer, errs.NotFound, "not a configured drive path"},
+		{"a path that is not here", "d9", replacement, errs.NotFound, "not a configured drive path"},
 		{"no id", "d4", disk.Identity{Num: 5}, errs.Invalid, "requires"},
-		{"a drive in service", "d1", newcomer, errs.Exists, "in service"},
+		{"a drive in service", "d1", replacement, errs.Exists, "in service"},
 		{"another id for the newcomer", "d4", disk.Identity{Drive: disk.ID{43}, Num: 4}, errs.Exists, "in service"},
 		{"the number of a replaced drive", "d4", disk.Identity{Drive: disk.ID{43}, Num: 2}, errs.Invalid, "cannot be reused"},
 		{"the replaced drive's directory", "d2", disk.Identity{Drive: disk.ID{43}, Num: 5}, errs.Drive, "so it was not formatted"},
 	} {
-		if err := s.Adopt(bg, c.path, c.id); !errs.Is(err, c.kind) || !strings.Contains(err.Error(), c.says) {
+		if err := s.Adopt(bg, c.path, c.id); !errs.Is(err, c.kind) || !strings.Contains(err.Error(), c.message) {
 			t.Errorf("%s: got %v", c.name, err)
 		}
 	}
@@ -156,7 +156,7 @@ func TestEmptyMountPointOfAnActiveDriveIsNotAdopted(t *testing.T) {
 	for range 2 {
 		s.Check()
 	}
-	if err := s.Adopt(bg, "d2", newcomer); !errs.Is(err, errs.Conflict) {
+	if err := s.Adopt(bg, "d2", replacement); !errs.Is(err, errs.Conflict) {
 		t.Fatalf("got %v", err)
 	}
 	if names, _ := mem.List("d2"); len(names) != 0 {
@@ -187,7 +187,7 @@ func TestAdoptIsCompletedAfterACrashAnywhere(t *testing.T) {
 			}))
 		}, nil)
 		on.Store(true)
-		err := s.Adopt(bg, "d4", newcomer)
+		err := s.Adopt(bg, "d4", replacement)
 		if err == nil && hit.Load() && s.Status()[3].State == node.PathOpen {
 			d, _ := s.Local(4)
 			if d != nil && d.Identity().Forming {
@@ -203,11 +203,11 @@ func TestAdoptIsCompletedAfterACrashAnywhere(t *testing.T) {
 		if len(s2.Open()) < 3 || s2.Forming() {
 			t.Fatalf("change %d: after the crash: %s", i, states(s2))
 		}
-		if err := s2.Adopt(bg, "d4", newcomer); err != nil {
+		if err := s2.Adopt(bg, "d4", replacement); err != nil {
 			t.Fatalf("change %d: Adopt does not go on after the crash (%s): %v", i, states(s2), err)
 		}
 		d, ok := s2.Local(4)
-		if !ok || d.Identity().Forming || d.Identity().Drive != newcomer.Drive || states(s2) != "d1=open d2=open d3=open d4=open" {
+		if !ok || d.Identity().Forming || d.Identity().Drive != replacement.Drive || states(s2) != "d1=open d2=open d3=open d4=open" {
 			t.Fatalf("change %d: %s", i, states(s2))
 		}
 		if err := read(d); err != nil {
@@ -232,7 +232,7 @@ func TestAdoptIsCompletedAfterACrashAnywhere(t *testing.T) {
 func TestJoiningDriveAloneDoesNotCreateACluster(t *testing.T) {
 	mem := vfs.NewMem()
 	s := spare(t, mem, plain, nil)
-	id := newcomer
+	id := replacement
 	id.Cluster, id.Founders = s.Cluster(), s.Founders()
 	if err := errors.Join(s.Close(bg), disk.Format(mem, "d4", id)); err != nil {
 		t.Fatal(err)

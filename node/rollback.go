@@ -34,7 +34,7 @@ func (s *Set) SetCeilings(f func(num uint16) uint64) {
 func (s *Set) closeAllRolledBack() {
 	var all sync.WaitGroup
 	for _, sl := range s.slots {
-		if d := sl.get(); d != nil && s.checkRollback(sl.path, d) != nil {
+		if d := sl.current(); d != nil && s.checkRollback(sl.path, d) != nil {
 			all.Go(func() { s.checkPath(sl) })
 		}
 	}

@@ -17,12 +17,12 @@ func TestRolledBackDriveIsOutOfService(t *testing.T) {
 	mem := vfs.NewMem()
 	var ev events
 	s := spare(t, mem, plain, ev.options)
-	told := map[uint16]uint64{}
+	ceilings := map[uint16]uint64{}
 	for _, d := range s.Open() {
 		if err := d.RaiseCeiling(bg, true); err != nil {
 			t.Fatal(err)
 		}
-		told[d.Num()] = d.Ceiling()
+		ceilings[d.Num()] = d.Ceiling()
 	}
 	want := func(when, states_, events string) {
 		t.Helper()
@@ -30,14 +30,14 @@ func TestRolledBackDriveIsOutOfService(t *testing.T) {
 			t.Errorf("%s: %s, events %v; want %s, %s", when, got, &ev, states_, events)
 		}
 	}
-	reported := func(num uint16) uint64 { return told[num] }
+	reported := func(num uint16) uint64 { return ceilings[num] }
 	s.SetCeilings(reported)
 	want("a drive that crashed has what was told", "d1=open d2=open d3=open d4=empty", "")
 
-	told[2]++ // as if a later run of the original drive had raised it
+	ceilings[2]++ // as if a later run of the original drive had raised it
 	s.SetCeilings(reported)
 	want("it was set back", "d1=open d2=quarantined d3=open d4=empty", "lost 2")
-	told[3]++
+	ceilings[3]++
 	s.Check()
 	want("it is found out later", "d1=open d2=quarantined d3=quarantined d4=empty", "lost 2, lost 3")
 	if p := s.Status()[1]; p.By != node.ByDrive || p.Why == "" {
@@ -47,7 +47,7 @@ func TestRolledBackDriveIsOutOfService(t *testing.T) {
 		t.Errorf("a release although it lacks something: %v", err)
 	}
 	want("it was not released", "d1=open d2=quarantined d3=quarantined d4=empty", "lost 2, lost 3")
-	told[2] = 0
+	ceilings[2] = 0
 	if err := s.Release(bg, 2); err != nil {
 		t.Errorf("once an operator takes it as it is: %v", err)
 	}

@@ -97,9 +97,9 @@ type Set struct {
 	byNum sync.Map
 
 	// mu guards the fields below, and serializes changes to byNum.
-	mu     sync.Mutex
-	gone   map[uint16]bool // drives that Retire has retired, which are never opened again
-	formed bool
+	mu      sync.Mutex
+	retired map[uint16]bool // drives that Retire has retired, which are never opened again
+	formed  bool
 	// cluster and node are zero until they are known.
 	cluster, node disk.ID
 }
@@ -120,9 +120,9 @@ type slot struct {
 	// mu guards the fields below.
 	mu    sync.Mutex
 	drive *disk.Drive // the open drive, or nil
-	// known is true once a drive has been open at this path. Only that drive, identified by the id
+	// bound is true once a drive has been open at this path. Only that drive, identified by the id
 	// field, is then accepted here.
-	known bool
+	bound bool
 	num   uint16 // number of the drive last seen here, or 0
 	id    disk.ID
 	err   error     // why the drive is not open
@@ -164,7 +164,7 @@ func OpenSet(ctx context.Context, paths []string, o Options) (*Set, error) {
 		fs:      o.FS,
 		log:     o.Logger,
 		cluster: o.Cluster,
-		gone:    make(map[uint16]bool),
+		retired: make(map[uint16]bool),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	for i, path := range paths {
@@ -226,7 +226,7 @@ func (s *Set) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p, err := plan(found, s.cluster, s.o.NoForm, s.o.Join || joining)
+	p, err := planFormation(found, s.cluster, s.o.NoForm, s.o.Join || joining)
 	if err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func (s *Set) open(ctx context.Context) error {
 // checkBeforeFormat returns an error if the directories that are about to become drives must not be
 // formatted. It calls Options.Begin if all directories are empty. The argument joining is true if
 // an earlier attempt to join a cluster was interrupted.
-func (s *Set) checkBeforeFormat(found []disk.Inspection, p *forming, joining bool) error {
+func (s *Set) checkBeforeFormat(found []disk.Inspection, p *formationPlan, joining bool) error {
 	var all, fresh []string // fresh lists the paths that are about to become drives
 	isFirstStart := !joining
 	for i := range found {
@@ -283,7 +283,7 @@ func (s *Set) checkBeforeFormat(found []disk.Inspection, p *forming, joining boo
 }
 
 // formatFounders formats the directories that p makes founding drives of a new cluster.
-func (s *Set) formatFounders(p *forming) error {
+func (s *Set) formatFounders(p *formationPlan) error {
 	var formatted []string
 	for i, id := range p.format {
 		id.MetadataDir = MetadataDirAt(s.o.Disk.MetadataDirs, i)
@@ -356,21 +356,21 @@ func (s *Set) noDrivesError(joining bool) error {
 	return &errs.Error{Op: "node.OpenSet", Kind: errs.Drive, Msg: msg, Err: errors.Join(causes...)}
 }
 
-// forming is the result of planFormation. It identifies the cluster that the inspected paths
+// formationPlan is the result of planFormation. It identifies the cluster that the inspected paths
 // belong to, and the paths that must be formatted.
-type forming struct {
+type formationPlan struct {
 	cluster  disk.ID
 	founders []disk.Founder
 	formed   bool
 	format   map[int]disk.Identity // by index of path
 }
 
-// plan decides what to do with the inspected paths. They either contain a fully initialized
+// planFormation decides what to do with the inspected paths. They either contain a fully initialized
 // cluster, need a new cluster, or contain a cluster whose creation was interrupted and must be
 // resumed.
-func plan(found []disk.Inspection, want disk.ID, noForm, join bool) (*forming, error) {
+func planFormation(found []disk.Inspection, want disk.ID, noForm, join bool) (*formationPlan, error) {
 	const op = "node.OpenSet"
-	p := &forming{cluster: want, format: map[int]disk.Identity{}}
+	p := &formationPlan{cluster: want, format: map[int]disk.Identity{}}
 	at := map[disk.ID]string{} // the path of each drive
 	var first *disk.Inspection // the first path that contains a drive
 	var empty, bad []int
@@ -442,14 +442,14 @@ func plan(found []disk.Inspection, want disk.ID, noForm, join bool) (*forming, e
 		if noForm {
 			return nil, errs.E(op, errs.Drive, "all drives are empty; check that their disks are mounted")
 		}
-		p.found(found)
+		p.planNewCluster(found)
 		return p, nil
 	}
-	return p, p.complete(found, at, empty)
+	return p, p.planResumption(found, at, empty)
 }
 
-// found plans the creation of a new cluster with a drive at each path. All paths must be empty.
-func (p *forming) found(found []disk.Inspection) {
+// planNewCluster plans the creation of a new cluster with a drive at each path. All paths must be empty.
+func (p *formationPlan) planNewCluster(found []disk.Inspection) {
 	if p.cluster.IsZero() {
 		p.cluster = disk.NewID()
 	}
@@ -461,7 +461,7 @@ func (p *forming) found(found []disk.Inspection) {
 	}
 }
 
-func (p *forming) identity(f disk.Founder) disk.Identity {
+func (p *formationPlan) identity(f disk.Founder) disk.Identity {
 	return disk.Identity{
 		Cluster:  p.cluster,
 		Drive:    f.Drive,
@@ -471,9 +471,9 @@ func (p *forming) identity(f disk.Founder) disk.Identity {
 	}
 }
 
-// complete resumes an interrupted cluster creation. It assigns the identities of the cluster's
+// planResumption resumes an interrupted cluster creation. It assigns the identities of the cluster's
 // missing original drives (founders) to the empty paths.
-func (p *forming) complete(found []disk.Inspection, at map[disk.ID]string, empty []int) error {
+func (p *formationPlan) planResumption(found []disk.Inspection, at map[disk.ID]string, empty []int) error {
 	var missing []disk.Founder
 	for _, f := range p.founders {
 		if at[f.Drive] == "" {
@@ -566,7 +566,7 @@ func (sl *slot) setOnline(d *disk.Drive) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	sl.drive = d
-	sl.known = true
+	sl.bound = true
 	sl.num = d.Num()
 	sl.id = d.Identity().Drive
 	sl.err = nil
@@ -606,7 +606,7 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 	o.Layout = s.currentLayout
 	o.Beside = func() uint64 { return s.compactingBeside(sl) }
 	sl.mu.Lock()
-	if sl.known {
+	if sl.bound {
 		o.Drive = sl.id
 	}
 	sl.mu.Unlock()
@@ -625,12 +625,12 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 // compactingBeside returns the space that the other drives need for compactions on the file system
 // of sl's metadata database.
 func (s *Set) compactingBeside(sl *slot) (need uint64) {
-	d := sl.get()
+	d := sl.current()
 	if d == nil || d.MetadataPlace().FileSystem == "" {
 		return 0
 	}
 	for _, other := range s.slots {
-		if o := other.get(); o != nil && o != d && o.MetadataPlace().FileSystem == d.MetadataPlace().FileSystem {
+		if o := other.current(); o != nil && o != d && o.MetadataPlace().FileSystem == d.MetadataPlace().FileSystem {
 			need += o.Compacting()
 		}
 	}
@@ -642,7 +642,7 @@ func (s *Set) compactingBeside(sl *slot) (need uint64) {
 func (sl *slot) recordSeenDrive(id *disk.Identity) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if !sl.known {
+	if !sl.bound {
 		sl.num = id.Num
 		sl.id = id.Drive
 	}
@@ -653,7 +653,7 @@ func (sl *slot) recordSeenDrive(id *disk.Identity) {
 func (s *Set) claim(sl *slot, id *disk.Identity) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if other := s.claimant(id.Num); other != nil && other != sl && other.get() != nil {
+	if other := s.claimant(id.Num); other != nil && other != sl && other.current() != nil {
 		return &disk.StatusError{Path: sl.path, Status: disk.WrongDrive, Identity: id,
 			Detail: fmt.Sprintf("is drive %d, which is already open at %s", id.Num, other.path)}
 	}
@@ -728,7 +728,7 @@ func (s *Set) currentLayout() *placement.Layout {
 func (s *Set) Open() []*disk.Drive {
 	var out []*disk.Drive
 	for _, sl := range s.slots {
-		if d := sl.get(); d != nil {
+		if d := sl.current(); d != nil {
 			out = append(out, d)
 		}
 	}
@@ -736,8 +736,8 @@ func (s *Set) Open() []*disk.Drive {
 	return out
 }
 
-// get returns the slot's open drive, or nil.
-func (sl *slot) get() *disk.Drive {
+// current returns the slot's open drive, or nil.
+func (sl *slot) current() *disk.Drive {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	return sl.drive
@@ -749,7 +749,7 @@ func (s *Set) Local(num uint16) (*disk.Drive, bool) {
 	if sl == nil {
 		return nil, false
 	}
-	d := sl.get()
+	d := sl.current()
 	if d == nil || d.Fault() != nil || d.Num() != num {
 		return nil, false
 	}
@@ -823,7 +823,7 @@ func (s *Set) watch(sl *slot) {
 	for {
 		timer.Reset(tick.Next(s.o.WatchEvery))
 		var faulted <-chan struct{}
-		if d := sl.get(); d != nil {
+		if d := sl.current(); d != nil {
 			faulted = d.Faulted()
 		}
 		select {
@@ -873,7 +873,7 @@ func (s *Set) checkPathLocked(sl *slot) {
 	if s.ctx.Err() != nil {
 		return
 	}
-	if d := sl.get(); d != nil {
+	if d := sl.current(); d != nil {
 		s.checkOpenDrive(sl, d)
 	} else if s.mayReopen(sl) {
 		s.tryReopen(sl)
@@ -914,7 +914,7 @@ func (s *Set) tryReopen(sl *slot) {
 		return
 	}
 
-	d := sl.get()
+	d := sl.current()
 	s.log.Info("drive is back online", "path", sl.path, "drive", d.Num())
 	s.mu.Lock()
 	formed := s.formed
@@ -941,7 +941,7 @@ func (s *Set) closeLostDrive(sl *slot, d *disk.Drive, f *disk.Fault, missing err
 	} else {
 		d.Quarantine(missing.Error(), missing)
 	}
-	if !sl.take(d, err, s.o.Now()) {
+	if !sl.setOffline(d, err, s.o.Now()) {
 		return // Retire or Quarantine has already removed the drive from the slot.
 	}
 
@@ -974,9 +974,9 @@ func (s *Set) removeLeftovers(path string) {
 	}
 }
 
-// take removes drive d from the slot and records err as the reason. It returns false if another
+// setOffline removes drive d from the slot and records err as the reason. It returns false if another
 // goroutine has already removed the drive. The goroutine that removes a drive must close it.
-func (sl *slot) take(d *disk.Drive, err error, now time.Time) bool {
+func (sl *slot) setOffline(d *disk.Drive, err error, now time.Time) bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.drive != d {
@@ -1012,7 +1012,7 @@ func (s *Set) mayReopen(sl *slot) bool {
 		return false
 	case full:
 		home, err := disk.DatabaseHome(s.fs, sl.path, s.o.Disk.MetadataDirs)
-		return err == nil && s.hasRoom(sl.path) && (home == sl.path || s.hasRoom(home))
+		return err == nil && s.hasFreeSpace(sl.path) && (home == sl.path || s.hasFreeSpace(home))
 	}
 	return true
 }

@@ -820,10 +820,10 @@ func (m *job) Unmarshal(b []byte) error {
 	return f.Err()
 }
 
-// repairAsked is the field number of RepairRow.Asked. The field can be optional because ignoring it
+// repairToken is the field number of RepairRow.Asked. The field can be optional because ignoring it
 // is safe. A build that ignores it may keep a repair row too long, but never clears the row too
 // early.
-const repairAsked = fields.Optional
+const repairToken = fields.Optional
 
 // repairRow is the wire form of metadata.RepairRow.
 type repairRow metadata.RepairRow
@@ -833,7 +833,7 @@ func (m *repairRow) AppendTo(b []byte) []byte {
 	b = fields.AppendUint(b, 2, uint64(m.Partition))
 	b = putBytes(b, 3, m.Positions)
 	b = putBallot(b, 4, m.State)
-	return fields.AppendUint(b, repairAsked, m.Asked)
+	return fields.AppendUint(b, repairToken, m.Asked)
 }
 
 func (m *repairRow) Unmarshal(b []byte) error {
@@ -849,7 +849,7 @@ func (m *repairRow) Unmarshal(b []byte) error {
 			m.Positions = f.AnyBytes(256)
 		case 4:
 			m.State = f.ballot()
-		case repairAsked:
+		case repairToken:
 			m.Asked = f.Uint64()
 		default:
 			f.Unknown()

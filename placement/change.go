@@ -13,7 +13,7 @@ import (
 // it from the list.
 //
 // A drive that still works hands its positions over with Move instead. The layout then records it
-// as the source drive of each position (the code calls this a "former"). That lasts until all
+// as the source drive of each position. That lasts until all
 // shards of the position have moved (see Moved). During that time, readers try the current member
 // first and then the source drive, and the position cannot move again.
 
@@ -56,13 +56,13 @@ func (l *Layout) WithDrive(d Drive) (*Layout, error) {
 //   - A partition is repeated or out of range.
 //   - A partition does not contain the replaced drive.
 //   - A partition already has the replacement as a member or source drive.
-func (l *Layout) Swap(old, newcomer uint16, partitions []uint32) (*Layout, error) {
+func (l *Layout) Swap(old, replacement uint16, partitions []uint32) (*Layout, error) {
 	const op = "placement.Swap"
 	if len(partitions) == 0 {
 		return nil, errs.E(op, errs.Invalid, "no partition was specified")
 	}
-	if _, ok := l.search(newcomer); !ok {
-		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %d is not in the layout", newcomer))
+	if _, ok := l.search(replacement); !ok {
+		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %d is not in the layout", replacement))
 	}
 	n := l.next()
 	n.table, n.epochs = slices.Clone(l.table), slices.Clone(l.epochs)
@@ -77,13 +77,13 @@ func (l *Layout) Swap(old, newcomer uint16, partitions []uint32) (*Layout, error
 		if pos < 0 {
 			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("partition %d does not contain drive %d", p, old))
 		}
-		if slices.Contains(row, newcomer) {
-			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("partition %d already contains drive %d", p, newcomer))
+		if slices.Contains(row, replacement) {
+			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("partition %d already contains drive %d", p, replacement))
 		}
-		if slices.Contains(l.former(p), newcomer) {
-			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("partition %d is still moving shards off drive %d", p, newcomer))
+		if slices.Contains(l.sourcesOf(p), replacement) {
+			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("partition %d is still moving shards off drive %d", p, replacement))
 		}
-		row[pos] = newcomer
+		row[pos] = replacement
 		n.epochs[p]++
 	}
 	return n, nil
@@ -117,16 +117,16 @@ func (l *Layout) MoveOrTakeBack(moves []Move, spreads []int) (*Layout, error) {
 
 func (l *Layout) move(moves []Move, spreads []int, mayTakeBack bool) (*Layout, error) {
 	const op = "placement.Move"
-	refuse := func(format string, args ...any) (*Layout, error) {
+	reject := func(format string, args ...any) (*Layout, error) {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf(format, args...))
 	}
 	if len(moves) == 0 || len(spreads) != len(moves) {
-		return refuse("internal error: each shard move needs one quorum setting, but there are %d moves and %d settings", len(moves), len(spreads))
+		return reject("internal error: each shard move needs one quorum setting, but there are %d moves and %d settings", len(moves), len(spreads))
 	}
 	n := l.next()
 	n.table, n.epochs, n.spreads, n.stages = slices.Clone(l.table), slices.Clone(l.epochs), slices.Clone(l.spreads), slices.Clone(l.stages)
-	n.formers = make([]uint16, len(l.table))
-	copy(n.formers, l.formers)
+	n.sources = make([]uint16, len(l.table))
+	copy(n.sources, l.sources)
 	// for each partition being widened, the number of new members still to be assigned
 	joining := make(map[uint32]int)
 	for i, m := range moves {
@@ -134,7 +134,7 @@ func (l *Layout) move(moves []Move, spreads []int, mayTakeBack bool) (*Layout, e
 			return nil, errs.As(op, errs.Invalid, err)
 		}
 		if spreads[i] < 1 || spreads[i] > l.N() {
-			return refuse("internal error: a limit of %d shards per failure domain is invalid for a partition with %d drives", spreads[i], l.N())
+			return reject("internal error: a limit of %d shards per failure domain is invalid for a partition with %d drives", spreads[i], l.N())
 		}
 		at, slot := m.Partition, int(m.Partition)*l.N()+m.Position
 		_, again := joining[at]
@@ -142,15 +142,15 @@ func (l *Layout) move(moves []Move, spreads []int, mayTakeBack bool) (*Layout, e
 		case m.Joins() && again:
 			row := n.table[slot-m.Position+l.Width(at) : slot-m.Position+l.N()]
 			if n.table[slot] != 0 || slices.Contains(row, m.To) || int(n.spreads[at]) != spreads[i] {
-				return refuse("internal error: the shard moves for partition %d conflict (same shard, same destination drive, or different quorums)", at)
+				return reject("internal error: the shard moves for partition %d conflict (same shard, same destination drive, or different quorums)", at)
 			}
 			joining[at]--
 		case n.epochs[at] != l.epochs[at]:
-			return refuse("partition %d has two concurrent moves", at)
+			return reject("partition %d has two concurrent moves", at)
 		case m.Joins():
 			joining[at] = l.N() - l.Width(at) - 1
 		case !m.Canceled():
-			n.formers[slot] = m.From
+			n.sources[slot] = m.From
 		}
 		n.epochs[at] = l.epochs[at] + 1
 		n.table[slot] = m.To
@@ -158,19 +158,19 @@ func (l *Layout) move(moves []Move, spreads []int, mayTakeBack bool) (*Layout, e
 	}
 	for at, left := range joining {
 		if left > 0 {
-			return refuse("after these moves, partition %d would have too few drives for the new erasure profile", at)
+			return reject("after these moves, partition %d would have too few drives for the new erasure profile", at)
 		}
 		n.stages[at] = uint8(len(l.earlier))
 	}
 	n.trimStages()
-	n.trimFormers()
+	n.trimSources()
 	return n, nil
 }
 
-// trimFormers frees the table of source drives if no position has one.
-func (l *Layout) trimFormers() {
-	if !slices.ContainsFunc(l.formers, func(num uint16) bool { return num != 0 }) {
-		l.formers = nil
+// trimSources frees the table of source drives if no position has one.
+func (l *Layout) trimSources() {
+	if !slices.ContainsFunc(l.sources, func(num uint16) bool { return num != 0 }) {
+		l.sources = nil
 	}
 }
 
@@ -180,12 +180,12 @@ func (l *Layout) MayMove(m Move) error {
 	if err := l.checkMove(m); err != nil {
 		return errs.As(op, errs.Invalid, err)
 	}
-	switch former := l.former(m.Partition); {
+	switch source := l.sourcesOf(m.Partition); {
 	case m.To == 0:
 		return errs.E(op, errs.Invalid, "a shard cannot move to drive 0: drive numbers start at 1")
-	case former != nil && !m.Joins() && former[m.Position] != 0:
-		return errs.E(op, errs.Invalid, fmt.Sprintf("shard %d of partition %d is still moving from drive %d", m.Position, m.Partition, former[m.Position]))
-	case slices.Contains(former, m.To):
+	case source != nil && !m.Joins() && source[m.Position] != 0:
+		return errs.E(op, errs.Invalid, fmt.Sprintf("shard %d of partition %d is still moving from drive %d", m.Position, m.Partition, source[m.Position]))
+	case slices.Contains(source, m.To):
 		// The drive still has the shards of its old position in this partition. The shards of the
 		// new position would be stored under the same names.
 		return errs.E(op, errs.Invalid, fmt.Sprintf("drive %d still stores a different shard of partition %d", m.To, m.Partition))
@@ -199,9 +199,9 @@ func (l *Layout) IsReturn(m Move) bool {
 	if !l.holds(m) {
 		return false
 	}
-	former := l.former(m.Partition)
+	source := l.sourcesOf(m.Partition)
 	_, inLayout := l.search(m.To)
-	return former != nil && former[m.Position] == m.To && inLayout
+	return source != nil && source[m.Position] == m.To && inLayout
 }
 
 // TakesBack reports whether m fits the layout, and is either canceled or a return. MayMove rejects
@@ -232,30 +232,30 @@ func (l *Layout) SwapSlot(m Move, spread int) (*Layout, error) {
 // the layout does not have Move.From as the source drive of its position. If all moves are skipped,
 // Moved returns l.
 func (l *Layout) Moved(moves []Move) *Layout {
-	var formers []uint16
+	var sources []uint16
 	for _, m := range moves {
-		if m.Partition >= l.Partitions() || m.Position < 0 || m.Position >= l.N() || l.formers == nil {
+		if m.Partition >= l.Partitions() || m.Position < 0 || m.Position >= l.N() || l.sources == nil {
 			continue
 		}
-		if i := int(m.Partition)*l.N() + m.Position; l.formers[i] == m.From && m.From != 0 {
-			if formers == nil {
-				formers = slices.Clone(l.formers)
+		if i := int(m.Partition)*l.N() + m.Position; l.sources[i] == m.From && m.From != 0 {
+			if sources == nil {
+				sources = slices.Clone(l.sources)
 			}
-			formers[i] = 0
+			sources[i] = 0
 		}
 	}
-	if formers == nil {
+	if sources == nil {
 		return l
 	}
 	n := l.next()
-	n.formers = formers
-	n.trimFormers()
+	n.sources = sources
+	n.trimSources()
 	return n
 }
 
 // FormerOf returns the unfinished moves whose source is the given drive.
 func (l *Layout) FormerOf(drive uint16) (list []Move) {
-	for i, num := range l.formers {
+	for i, num := range l.sources {
 		if num == drive && num != 0 {
 			list = append(list, Move{uint32(i / l.N()), i % l.N(), num, l.table[i]})
 		}
@@ -266,7 +266,7 @@ func (l *Layout) FormerOf(drive uint16) (list []Move) {
 // Moving returns the unfinished moves: one for every partition member that is still receiving
 // shards from a source drive.
 func (l *Layout) Moving() (list []Move) {
-	for i, num := range l.formers {
+	for i, num := range l.sources {
 		if num != 0 {
 			list = append(list, Move{uint32(i / l.N()), i % l.N(), num, l.table[i]})
 		}

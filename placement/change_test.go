@@ -141,12 +141,12 @@ func TestALayoutOfManyEpochsStaysCompact(t *testing.T) {
 	}
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for i := range 200 {
-		old, newcomer := uint16(1), uint16(13)
+		old, replacement := uint16(1), uint16(13)
 		if i%2 == 1 {
-			old, newcomer = newcomer, old
+			old, replacement = replacement, old
 		}
 		some := slices.DeleteFunc(l.PartitionsOf(old), func(uint32) bool { return rnd.IntN(2) == 0 })
-		if l, err = l.Swap(old, newcomer, some); err != nil {
+		if l, err = l.Swap(old, replacement, some); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -38,9 +38,9 @@ func (l *Layout) Append(b []byte) []byte {
 	b = fields.AppendAnyBytes(b, 7, appendRuns(nil, table))
 	b = fields.AppendAnyBytes(b, 8, appendRuns(nil, l.epochs))
 	b = fields.AppendAnyBytes(b, 9, appendRuns(nil, l.spreads))
-	if l.formers != nil {
-		wide := make([]uint64, len(l.formers))
-		for i, num := range l.formers {
+	if l.sources != nil {
+		wide := make([]uint64, len(l.sources))
+		for i, num := range l.sources {
 			wide[i] = uint64(num)
 		}
 		b = fields.AppendAnyBytes(b, 10, appendRuns(nil, wide))
@@ -124,7 +124,7 @@ func Decode(b []byte) (*Layout, error) {
 
 func decodeBody(b []byte) (*Layout, error) {
 	l := &Layout{}
-	var rows, table, epochs, spreads, formers, stages []byte
+	var rows, table, epochs, spreads, sources, stages []byte
 	for len(b) > 0 {
 		f, size, err := nextField(b)
 		if err != nil {
@@ -154,7 +154,7 @@ func decodeBody(b []byte) (*Layout, error) {
 		case f.num == 9:
 			spreads = f.bytes
 		case f.num == 10:
-			formers = f.bytes
+			sources = f.bytes
 		case f.num == 11:
 			if l.earlier, err = decodeProfiles(f.bytes); err != nil {
 				return nil, err
@@ -201,10 +201,10 @@ func decodeBody(b []byte) (*Layout, error) {
 	if l.epochs, err = decodeRuns[uint64](epochs, l.Partitions(), 1<<63-1); err != nil {
 		return nil, err
 	}
-	if l.spreads, err = decodeRuns[uint8](spreads, l.Partitions(), uint64(n)); err != nil || formers == nil {
+	if l.spreads, err = decodeRuns[uint8](spreads, l.Partitions(), uint64(n)); err != nil || sources == nil {
 		return l, err
 	}
-	return l, l.decodeFormers(formers)
+	return l, l.decodeSources(sources)
 }
 
 // decodeProfiles decodes the layout's earlier profiles.
@@ -222,29 +222,29 @@ func decodeProfiles(b []byte) (list []Profiles, err error) {
 	return list, nil
 }
 
-// decodeFormers decodes the table of source drives. A source drive need not be in the layout any
+// decodeSources decodes the table of source drives. A source drive need not be in the layout any
 // more.
-func (l *Layout) decodeFormers(b []byte) error {
+func (l *Layout) decodeSources(b []byte) error {
 	list, err := decodeRuns[uint64](b, uint32(len(l.table)), 1<<16-1)
 	if err != nil {
 		return err
 	}
 	some := false
-	l.formers = make([]uint16, len(list))
+	l.sources = make([]uint16, len(list))
 	for i, v := range list {
-		l.formers[i] = uint16(v)
+		l.sources[i] = uint16(v)
 		some = some || v != 0
 	}
 	if !some {
 		return corrupt("invalid layout: its list of shard moves in progress is empty")
 	}
-	for i, num := range l.formers {
+	for i, num := range l.sources {
 		if num != 0 && i%l.N() >= l.Width(uint32(i/l.N())) {
 			return corrupt("invalid layout: a shard is being moved but has no destination drive")
 		}
 	}
 	for p := range l.Partitions() {
-		for _, num := range l.former(p) {
+		for _, num := range l.sourcesOf(p) {
 			if num != 0 && slices.Contains(l.members(p), num) {
 				return corrupt("invalid layout: partition %d is moving a shard off drive %d, but that drive is still a member of the partition", p, num)
 			}

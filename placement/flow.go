@@ -171,10 +171,10 @@ func (s *domains) setLimits(tooHigh float64) {
 
 // vertex is a vertex of the flow network: either a drive, or a failure domain with child vertices.
 type vertex struct {
-	limit  float64 // maximum number of slots
-	weight float64 // above 0 for a drive; 0 for a domain
-	drive  int     // index of the drive
-	kids   []*vertex
+	limit    float64 // maximum number of slots
+	weight   float64 // above 0 for a drive; 0 for a domain
+	drive    int     // index of the drive
+	children []*vertex
 }
 
 // network returns the tree of zones, nodes and the drives that stay, limited by the caps.
@@ -188,16 +188,16 @@ func (s *domains) networkWithin(nodeLimit, zoneLimit []int) *vertex {
 	nodes := make([]*vertex, len(s.nodes))
 	root := &vertex{limit: math.Inf(1)}
 	for _, limit := range zoneLimit {
-		root.kids = append(root.kids, &vertex{limit: parts * float64(limit)})
+		root.children = append(root.children, &vertex{limit: parts * float64(limit)})
 	}
 	for i := range nodes {
 		nodes[i] = &vertex{limit: parts * float64(nodeLimit[i])}
-		zone := root.kids[s.nodeZone[i]]
-		zone.kids = append(zone.kids, nodes[i])
+		zone := root.children[s.nodeZone[i]]
+		zone.children = append(zone.children, nodes[i])
 	}
 	for i, d := range s.sites {
 		if !d.leaving {
-			nodes[d.node].kids = append(nodes[d.node].kids, &vertex{limit: parts, weight: d.weight, drive: i})
+			nodes[d.node].children = append(nodes[d.node].children, &vertex{limit: parts, weight: d.weight, drive: i})
 		}
 	}
 	return root
@@ -210,8 +210,8 @@ func (v *vertex) flow(level float64) float64 {
 		return min(v.limit, float64(v.weight*level))
 	}
 	sum := 0.0
-	for _, kid := range v.kids {
-		sum += kid.flow(level)
+	for _, child := range v.children {
+		sum += child.flow(level)
 	}
 	return min(v.limit, sum)
 }
@@ -222,8 +222,8 @@ func (v *vertex) whole(level float64) float64 {
 		return min(v.limit, float64(floor(float64(v.weight*level))))
 	}
 	sum := 0.0
-	for _, kid := range v.kids {
-		sum += kid.whole(level)
+	for _, child := range v.children {
+		sum += child.whole(level)
 	}
 	return min(v.limit, sum)
 }
@@ -258,13 +258,13 @@ func (v *vertex) fill(amount float64, share []float64) {
 	}
 	level := levelFor(amount, func(level float64) float64 {
 		sum := 0.0
-		for _, kid := range v.kids {
-			sum += kid.flow(level)
+		for _, child := range v.children {
+			sum += child.flow(level)
 		}
 		return sum
 	})
-	for _, kid := range v.kids {
-		kid.fill(kid.flow(level), share)
+	for _, child := range v.children {
+		child.fill(child.flow(level), share)
 	}
 }
 

@@ -19,7 +19,7 @@ const mixing = 6
 //   - Mix: exchange members between rows at random, preserving these properties. Each drive then
 //     shares partitions with drives all over the cluster, so that the whole cluster helps to
 //     rebuild it.
-//   - Seat: order each row so that every drive appears in each column equally often (±1).
+//   - Order: arrange each row so that every drive appears in each column equally often (±1).
 func (s *domains) table() [][]int {
 	want := s.targets(make([]int, len(s.sites)))
 	rows := make([][]int, s.parts)
@@ -40,7 +40,7 @@ func (s *domains) table() [][]int {
 		}
 	}
 	s.mix(rows, want)
-	seat(rows, s.n, len(s.sites))
+	orderColumns(rows, s.n, len(s.sites))
 	return rows
 }
 
@@ -82,14 +82,14 @@ func (s *domains) mix(rows [][]int, want []int) {
 	}
 }
 
-// seat orders the members of each row so that every drive appears in each of the n columns
+// orderColumns orders the members of each row so that every drive appears in each of the n columns
 // (positions) equally often (±1).
 //
 // It splits each drive's slots into groups of n. Rows and groups form a bipartite graph with
 // maximum degree n. The edges of that graph can be colored with n colors (Kőnig's theorem), and
 // each color is a column.
-func seat(rows [][]int, n, drives int) {
-	c := &seating{n: n}
+func orderColumns(rows [][]int, n, drives int) {
+	c := &edgeColoring{n: n}
 	first := make([]int, drives+1) // the first group of each drive
 	places := make([]int, drives)
 	for _, row := range rows {
@@ -127,10 +127,10 @@ func seat(rows [][]int, n, drives int) {
 	}
 }
 
-// seating is a partial edge coloring of the graph between rows and groups (see seat). It is indexed
+// edgeColoring is a partial edge coloring of the graph between rows and groups (see orderColumns). It is indexed
 // both ways: rows[row·n + color] is the group, and groups[group·n + color] is the row. Unassigned
 // entries are -1. freeRows and freeGroups have one bit set for each free color.
-type seating struct {
+type edgeColoring struct {
 	n                    int
 	rows, groups         []int32
 	freeRows, freeGroups []uint32
@@ -140,7 +140,7 @@ type seating struct {
 type edge struct{ row, group int }
 
 // place adds an edge between row and group, and colors it.
-func (c *seating) place(row, group int) {
+func (c *edgeColoring) place(row, group int) {
 	if both := c.freeRows[row] & c.freeGroups[group]; both != 0 {
 		c.set(row, group, bits.TrailingZeros32(both))
 		return
@@ -174,13 +174,13 @@ func (c *seating) place(row, group int) {
 	c.path = path
 }
 
-func (c *seating) set(row, group, colour int) {
+func (c *edgeColoring) set(row, group, colour int) {
 	c.rows[row*c.n+colour], c.groups[group*c.n+colour] = int32(group), int32(row)
 	c.freeRows[row] &^= 1 << colour
 	c.freeGroups[group] &^= 1 << colour
 }
 
-func (c *seating) clear(row, group, colour int) {
+func (c *edgeColoring) clear(row, group, colour int) {
 	c.rows[row*c.n+colour], c.groups[group*c.n+colour] = -1, -1
 	c.freeRows[row] |= 1 << colour
 	c.freeGroups[group] |= 1 << colour

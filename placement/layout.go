@@ -74,7 +74,7 @@ type Layout struct {
 	spreads []uint8  // by partition: maximum number of members in one failure domain
 	// previous members that still hold shards, indexed like table; 0 for none; nil if there are
 	// none
-	formers []uint16
+	sources []uint16
 	extra   []byte // unknown optional fields, preserved
 }
 
@@ -183,7 +183,7 @@ func (l *Layout) Group(partition uint32) Group {
 	f, prof := int(l.spreads[partition]), l.ProfilesOf(partition).Standard
 	return Group{
 		Partition: partition, Epoch: l.epochs[partition], Drives: l.members(partition), Quorum: RecordQuorum(prof, f),
-		Profile: prof, Spread: f, First: l.FirstWidth(), Former: l.former(partition),
+		Profile: prof, Spread: f, First: l.FirstWidth(), Former: l.sourcesOf(partition),
 	}
 }
 
@@ -197,14 +197,14 @@ func (l *Layout) members(partition uint32) []uint16 {
 	return l.table[i : i+n : i+n]
 }
 
-// former returns a partition's source drives, which are previous members that may still hold
+// sourcesOf returns a partition's source drives, which are previous members that may still hold
 // shards. The result is indexed like the members, or nil if there are no source drives.
-func (l *Layout) former(partition uint32) []uint16 {
-	if l.formers == nil {
+func (l *Layout) sourcesOf(partition uint32) []uint16 {
+	if l.sources == nil {
 		return nil
 	}
 	i, n := int(partition)*l.N(), l.Width(partition)
-	row := l.formers[i : i+n : i+n]
+	row := l.sources[i : i+n : i+n]
 	for _, num := range row {
 		if num != 0 {
 			return row

@@ -11,7 +11,7 @@ import (
 
 // naiveMoved models one position of a partition: its current drive, and the source drive that still
 // has its shards, if any.
-type naiveMoved struct{ member, former uint16 }
+type naiveMoved struct{ member, source uint16 }
 
 func TestRandomMovesAgreeWithANaiveTable(t *testing.T) {
 	seed := rand.Uint64()
@@ -33,18 +33,18 @@ func TestRandomMovesAgreeWithANaiveTable(t *testing.T) {
 			at := &table[p][pos]
 			if rnd.IntN(3) == 0 {
 				// Report that the position's shards have finished moving.
-				done := Move{p, pos, at.former, at.member}
+				done := Move{p, pos, at.source, at.member}
 				before := l.Number()
 				l = l.Moved([]Move{done})
-				if (l.Number() != before) != (at.former != 0) {
+				if (l.Number() != before) != (at.source != 0) {
 					t.Fatalf("seed %d: %+v: layout %d became %d", seed, done, before, l.Number())
 				}
-				at.former = 0
+				at.source = 0
 			} else {
-				taken := slices.ContainsFunc(table[p], func(x naiveMoved) bool { return x.member == m.To || x.former == m.To })
+				taken := slices.ContainsFunc(table[p], func(x naiveMoved) bool { return x.member == m.To || x.source == m.To })
 				f := 1 + rnd.IntN(n)
 				next, err := l.Move([]Move{m}, []int{f})
-				if (err == nil) != (!taken && at.former == 0) {
+				if (err == nil) != (!taken && at.source == 0) {
 					t.Fatalf("seed %d: move %+v in %v: %v", seed, m, table[p], err)
 				}
 				if err != nil {
@@ -68,7 +68,7 @@ func TestRandomMovesAgreeWithANaiveTable(t *testing.T) {
 				for p, row := range table {
 					g := x.Group(uint32(p))
 					for pos, want := range row {
-						if former, _ := g.FormerAt(pos); g.Drives[pos] != want.member || former != want.former {
+						if source, _ := g.FormerAt(pos); g.Drives[pos] != want.member || source != want.source {
 							t.Fatalf("seed %d: partition %d is %+v, want %v", seed, p, g, row)
 						}
 					}
@@ -78,19 +78,19 @@ func TestRandomMovesAgreeWithANaiveTable(t *testing.T) {
 		// A drive that is still the source of a move can be removed from the layout only with
 		// WithoutLost. A member cannot be removed at all.
 		for _, d := range l.Drives() {
-			former := slices.ContainsFunc(table, func(row []naiveMoved) bool {
-				return slices.ContainsFunc(row, func(x naiveMoved) bool { return x.former == d.Num })
+			source := slices.ContainsFunc(table, func(row []naiveMoved) bool {
+				return slices.ContainsFunc(row, func(x naiveMoved) bool { return x.source == d.Num })
 			})
 			member := slices.ContainsFunc(table, func(row []naiveMoved) bool {
 				return slices.ContainsFunc(row, func(x naiveMoved) bool { return x.member == d.Num })
 			})
-			if len(l.FormerOf(d.Num)) > 0 != former {
+			if len(l.FormerOf(d.Num)) > 0 != source {
 				t.Fatalf("seed %d: drive %d is a former of %v", seed, d.Num, l.FormerOf(d.Num))
 			}
 			_, err := l.Without(d.Num)
 			_, lost := l.WithoutLost(d.Num)
-			if (err == nil) != (!member && !former) || (lost == nil) != !member {
-				t.Fatalf("seed %d: drive %d (member %v, former %v) leaves: %v, lost: %v", seed, d.Num, member, former, err, lost)
+			if (err == nil) != (!member && !source) || (lost == nil) != !member {
+				t.Fatalf("seed %d: drive %d (member %v, former %v) leaves: %v, lost: %v", seed, d.Num, member, source, err, lost)
 			}
 		}
 	}
@@ -112,7 +112,7 @@ func TestEncodingIsUnchangedWithoutSourceDrives(t *testing.T) {
 	}
 	done := moved.Moved([]Move{m})
 	for _, x := range []*Layout{l, done} {
-		if b := x.Append(nil); bytes.Contains(b[len(b)-20:], []byte{10<<3 | 2}) && x.formers != nil {
+		if b := x.Append(nil); bytes.Contains(b[len(b)-20:], []byte{10<<3 | 2}) && x.sources != nil {
 			t.Errorf("layout %d has a list of formers", x.Number())
 		}
 	}

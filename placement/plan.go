@@ -209,7 +209,7 @@ func (p *Plan) Apply(l *Layout) (*Layout, error) {
 	}
 	n.trimStages()
 	n.drives = slices.DeleteFunc(n.drives, func(d Drive) bool {
-		return slices.Contains(p.Leaving, d.Num) && !slices.Contains(n.formers, d.Num)
+		return slices.Contains(p.Leaving, d.Num) && !slices.Contains(n.sources, d.Num)
 	})
 	for _, num := range n.table {
 		if _, ok := n.search(num); !ok {

@@ -67,8 +67,8 @@ func (p *Plan) plan(l *Layout, g *Goal) {
 		planned = newDomains(grouped, leaving, l.N(), int(l.profile.Parity), int(l.Partitions()))
 	}
 	s := newShuffle(planned, indexes(l.table, p.Drives))
-	if l.formers != nil {
-		s.former = indexes(l.formers, p.Drives)
+	if l.sources != nil {
+		s.source = indexes(l.sources, p.Drives)
 	}
 	s.run()
 	p.narrow = s.revertPartialWidenings()

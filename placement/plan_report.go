@@ -26,11 +26,11 @@ func (p *Plan) describe(l *Layout, g *Goal, w *shuffle) {
 		return slices.ContainsFunc(p.Changes, func(c DriveChange) bool { return c.Drive == num && c.After > 0 })
 	})
 	p.spreads, p.then = slices.Clone(l.spreads), slices.Clone(l.spreads)
-	rough := p.order(l, g, w)
+	overloaded := p.order(l, g, w)
 	p.Before = w.exposure(w.before, l, p.spreads)
 	p.After = w.exposure(w.table, l, p.then)
 	p.measure(w)
-	p.explain(l, w, rough)
+	p.explain(l, w, overloaded)
 }
 
 // order collects and counts the moves. Widening moves come first, then every partition's first
@@ -39,7 +39,7 @@ func (p *Plan) describe(l *Layout, g *Goal, w *shuffle) {
 //
 // The result is the number of partitions whose fault tolerance gets worse during the moves. Such a
 // partition temporarily has more than m members on one node, and also more than it started with.
-func (p *Plan) order(l *Layout, g *Goal, w *shuffle) (rough int) {
+func (p *Plan) order(l *Layout, g *Goal, w *shuffle) (overloaded int) {
 	type turn struct {
 		round int
 		m     Move
@@ -74,7 +74,7 @@ func (p *Plan) order(l *Layout, g *Goal, w *shuffle) (rough int) {
 			spread()
 		}
 		if bad > max(w.m, w.rowSpread(row, false)) {
-			rough++
+			overloaded++
 		}
 		for round, m := range list {
 			turns = append(turns, turn{round, m})
@@ -95,7 +95,7 @@ func (p *Plan) order(l *Layout, g *Goal, w *shuffle) (rough int) {
 		t.m.From, t.m.To = p.Drives[t.m.From].Num, p.Drives[t.m.To].Num
 		p.Moves = append(p.Moves, t.m)
 	}
-	return rough
+	return overloaded
 }
 
 // rowSpread returns the spread f of a row of drive indexes: the largest number of members on one
@@ -224,51 +224,51 @@ func clip(v float64) uint64 {
 }
 
 // explain fills in p.Reasons.
-func (p *Plan) explain(l *Layout, w *shuffle, rough int) {
-	say := func(format string, args ...any) { p.Reasons = append(p.Reasons, fmt.Sprintf(format, args...)) }
+func (p *Plan) explain(l *Layout, w *shuffle, overloaded int) {
+	explain := func(format string, args ...any) { p.Reasons = append(p.Reasons, fmt.Sprintf(format, args...)) }
 	nodes, zones := w.staying()
 	switch {
 	case w.m == 0:
-		say("erasure profile %s has no parity: losing any drive loses data", l.profile)
+		explain("erasure profile %s has no parity: losing any drive loses data", l.profile)
 	case nodes == 1:
-		say("all drives are on one node: if that node fails, all data is unavailable")
+		explain("all drives are on one node: if that node fails, all data is unavailable")
 	case w.nodeCap > w.m:
-		say("a node failure can make data unavailable: with these %d nodes and erasure profile %s, one node holds up to %d shards of a partition, but a partition can lose only %d. Add nodes, or add drives to the smaller nodes",
+		explain("a node failure can make data unavailable: with these %d nodes and erasure profile %s, one node holds up to %d shards of a partition, but a partition can lose only %d. Add nodes, or add drives to the smaller nodes",
 			nodes, l.profile, w.nodeCap, w.m)
 	}
 	if zones > 1 && w.m > 0 && w.zoneCap > w.m {
-		say("a zone failure can make data unavailable: with these %d zones and erasure profile %s, one zone holds up to %d shards of a partition, but a partition can lose only %d. Add zones, or add drives to the smaller zones",
+		explain("a zone failure can make data unavailable: with these %d zones and erasure profile %s, one zone holds up to %d shards of a partition, but a partition can lose only %d. Add zones, or add drives to the smaller zones",
 			zones, l.profile, w.zoneCap, w.m)
 	}
 	if unknown := p.unknown(); len(unknown) > 0 {
-		say("the capacity of drives %s is unknown; the plan assumes the average of the other drives", strings.Join(unknown, ", "))
+		explain("the capacity of drives %s is unknown; the plan assumes the average of the other drives", strings.Join(unknown, ", "))
 	}
 	if p.Capacity > 0 && float64(p.Limit) < 0.95*float64(p.Capacity) {
-		say("fault tolerance limits usable capacity to %.0f%%: %s", 100*float64(p.Limit)/float64(p.Capacity), w.tooLarge())
+		explain("fault tolerance limits usable capacity to %.0f%%: %s", 100*float64(p.Limit)/float64(p.Capacity), w.tooLarge())
 	}
 	if p.Capacity > 0 && float64(p.UsableAfter) < 0.95*float64(p.Limit) {
-		say("only %.0f%% of the theoretically available capacity is usable, because %d partitions cannot be divided exactly among the drives", 100*float64(p.UsableAfter)/float64(p.Limit), w.parts)
+		explain("only %.0f%% of the theoretically available capacity is usable, because %d partitions cannot be divided exactly among the drives", 100*float64(p.UsableAfter)/float64(p.Limit), w.parts)
 	}
 	if p.narrow > 0 {
-		say("%d partitions keep their current number of drives, because no additional drive is available for them yet; create another plan later", p.narrow)
+		explain("%d partitions keep their current number of drives, because no additional drive is available for them yet; create another plan later", p.narrow)
 	}
 	if waiting := w.waiting(); waiting > 0 {
-		say("this plan skips %d shard moves, because their drives are still receiving shards from an earlier move; create another plan when that move finishes", waiting)
+		explain("this plan skips %d shard moves, because their drives are still receiving shards from an earlier move; create another plan when that move finishes", waiting)
 	}
 	if w.stuck > 0 {
-		say("some drives keep more than their share of data, because the %d shard moves needed to balance them would reduce fault tolerance", w.stuck)
+		explain("some drives keep more than their share of data, because the %d shard moves needed to balance them would reduce fault tolerance", w.stuck)
 	}
 	if more := len(p.Moves) - p.Least; more > p.Least/20 {
-		say("the plan has %d moves, although the theoretical minimum is %d; either fault tolerance requires the extra moves, or the planner found no shorter plan", len(p.Moves), p.Least)
+		explain("the plan has %d moves, although the theoretical minimum is %d; either fault tolerance requires the extra moves, or the planner found no shorter plan", len(p.Moves), p.Least)
 	}
-	if rough > 0 {
-		say("during the moves, %d partitions temporarily have more than %d shards on one node, and are unavailable if that node fails; no order of moves avoids this", rough, w.m)
+	if overloaded > 0 {
+		explain("during the moves, %d partitions temporarily have more than %d shards on one node, and are unavailable if that node fails; no order of moves avoids this", overloaded, w.m)
 	}
 }
 
 // waiting counts slots that could not be moved.
 func (w *shuffle) waiting() (n int) {
-	for slot := range w.former {
+	for slot := range w.source {
 		if w.waits(slot) {
 			n++
 		}

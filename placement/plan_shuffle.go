@@ -28,15 +28,15 @@ type shuffle struct {
 	// drive indexes by slot (partition·n + member index); the constant hole if unassigned
 	before, table []uint16
 	// source drive of each slot's unfinished move, or the constant hole; nil if there are none
-	former     []uint16
-	have, want []int     // current and target slots of each drive
-	at         [][]int32 // slots of each drive, in no order
-	index      []int32   // for each slot, its index in w.at[d], where d is the slot's drive
-	stands     []int32   // how often each drive has each position, indexed by drive·n + position
-	lacking    []uint16  // one entry per slot that a drive needs; pruned lazily
-	rnd        *rand.Rand
-	least      int // lower bound on the number of moves
-	stuck      int // number of excess slots that could not be moved, even indirectly
+	source         []uint16
+	have, want     []int     // current and target slots of each drive
+	at             [][]int32 // slots of each drive, in no order
+	index          []int32   // for each slot, its index in w.at[d], where d is the slot's drive
+	positionCounts []int32   // how often each drive has each position, indexed by drive·n + position
+	receivers      []uint16  // one entry per slot that a drive needs; pruned lazily
+	rnd            *rand.Rand
+	least          int // lower bound on the number of moves
+	stuck          int // number of excess slots that could not be moved, even indirectly
 }
 
 // Sentinel drive indexes, which are above MaxDrives.
@@ -58,7 +58,7 @@ func newShuffle(s *domains, table []uint16) *shuffle {
 	drives := len(s.sites)
 	w := &shuffle{
 		domains: s, before: table, table: slices.Clone(table), have: make([]int, drives),
-		at: make([][]int32, drives), index: make([]int32, len(table)), stands: make([]int32, drives*s.n),
+		at: make([][]int32, drives), index: make([]int32, len(table)), positionCounts: make([]int32, drives*s.n),
 		rnd: rand.New(rand.NewPCG(uint64(drives), uint64(len(table)))),
 	}
 	joins := 0
@@ -70,14 +70,14 @@ func newShuffle(s *domains, table []uint16) *shuffle {
 		w.index[slot] = int32(len(w.at[d]))
 		w.at[d] = append(w.at[d], int32(slot))
 		w.have[d]++
-		w.stands[int(d)*s.n+slot%s.n]++
+		w.positionCounts[int(d)*s.n+slot%s.n]++
 	}
 	w.want = w.targets(w.have)
 	w.least = joins
 	for d := range w.have {
 		w.least += max(0, w.have[d]-w.want[d])
 		for range w.want[d] - w.have[d] {
-			w.lacking = append(w.lacking, uint16(d))
+			w.receivers = append(w.receivers, uint16(d))
 		}
 	}
 	return w
@@ -100,14 +100,14 @@ func (w *shuffle) put(slot int, d uint16) {
 		list[i], w.index[last] = last, i
 		w.at[old] = list[:len(list)-1]
 		w.have[old]--
-		w.stands[int(old)*w.n+slot%w.n]--
+		w.positionCounts[int(old)*w.n+slot%w.n]--
 	}
 	w.table[slot] = d
 	if d != hole {
 		w.index[slot] = int32(len(w.at[d]))
 		w.at[d] = append(w.at[d], int32(slot))
 		w.have[d]++
-		w.stands[int(d)*w.n+slot%w.n]++
+		w.positionCounts[int(d)*w.n+slot%w.n]++
 	}
 }
 
@@ -118,14 +118,14 @@ func (w *shuffle) row(slot int) []uint16 {
 }
 
 // waits reports whether a slot cannot be reassigned because its shards are still moving.
-func (w *shuffle) waits(slot int) bool { return w.former != nil && w.former[slot] != hole }
+func (w *shuffle) waits(slot int) bool { return w.source != nil && w.source[slot] != hole }
 
 // fits reports whether drive d may take a slot without exceeding the node and zone caps. It also
 // returns how many other members of the partition are on d's node and in d's zone.
 func (w *shuffle) fits(slot int, d uint16) (node, zone int, ok bool) {
 	at := &w.sites[d]
 	first := slot - slot%w.n
-	if at.leaving || w.waits(slot) || w.former != nil && slices.Contains(w.former[first:first+w.n], d) {
+	if at.leaving || w.waits(slot) || w.source != nil && slices.Contains(w.source[first:first+w.n], d) {
 		return 0, 0, false
 	}
 	for i, e := range w.table[first : first+w.n] {
@@ -157,29 +157,29 @@ func (w *shuffle) cost(slot int, d uint16, node, zone int) float64 {
 	if node+1 >= w.m && w.m > 1 {
 		c += 1000
 	}
-	c += 16 * w.standing(d, slot)
+	c += 16 * w.positionLoad(d, slot)
 	if old := w.table[slot]; old != hole && !w.sites[old].leaving {
-		c -= 4 * w.standing(old, slot)
+		c -= 4 * w.positionLoad(old, slot)
 	}
 	return c
 }
 
-// standing returns how often drive d has the member index of the given slot, relative to the
+// positionLoad returns how often drive d has the member index of the given slot, relative to the
 // drive's fair share. A result of 1 means exactly the fair share.
-func (w *shuffle) standing(d uint16, slot int) float64 {
-	return float64(int(w.stands[int(d)*w.n+slot%w.n])*w.n) / float64(max(w.want[d], 1))
+func (w *shuffle) positionLoad(d uint16, slot int) float64 {
+	return float64(int(w.positionCounts[int(d)*w.n+slot%w.n])*w.n) / float64(max(w.want[d], 1))
 }
 
-// draw picks a random drive that is below its target, weighted by its deficit.
-func (w *shuffle) draw() (uint16, bool) {
-	for len(w.lacking) > 0 {
-		i := w.rnd.IntN(len(w.lacking))
-		d := w.lacking[i]
+// pickReceiver picks a random drive that is below its target, weighted by its deficit.
+func (w *shuffle) pickReceiver() (uint16, bool) {
+	for len(w.receivers) > 0 {
+		i := w.rnd.IntN(len(w.receivers))
+		d := w.receivers[i]
 		if w.have[d] < w.want[d] {
 			return d, true
 		}
-		w.lacking[i] = w.lacking[len(w.lacking)-1]
-		w.lacking = w.lacking[:len(w.lacking)-1]
+		w.receivers[i] = w.receivers[len(w.receivers)-1]
+		w.receivers = w.receivers[:len(w.receivers)-1]
 	}
 	return 0, false
 }
@@ -196,7 +196,7 @@ func (w *shuffle) findReceiver(slot int) (best uint16, found bool) {
 		}
 	}
 	for range 2 * lookDrives {
-		d, ok := w.draw()
+		d, ok := w.pickReceiver()
 		if !ok {
 			return 0, false
 		}
@@ -349,7 +349,7 @@ func (w *shuffle) pair(from uint16) (slot int, to uint16, found bool) {
 	for range lookSlots {
 		at := int(w.at[from][w.rnd.IntN(len(w.at[from]))])
 		for range lookDrives {
-			d, ok := w.draw()
+			d, ok := w.pickReceiver()
 			if !ok {
 				return 0, 0, false
 			}
@@ -365,7 +365,7 @@ func (w *shuffle) pair(from uint16) (slot int, to uint16, found bool) {
 	}
 	for _, at := range w.at[from] {
 		for range lookDrives {
-			d, _ := w.draw()
+			d, _ := w.pickReceiver()
 			if _, _, ok := w.fits(int(at), d); ok {
 				return int(at), d, true
 			}
@@ -588,7 +588,7 @@ func (w *shuffle) polish() {
 // gain returns how much more evenly drive d is spread over the member indexes if it trades index i
 // for index j in one partition.
 func (w *shuffle) gain(d uint16, i, j int) int {
-	return int(w.stands[int(d)*w.n+i]) - int(w.stands[int(d)*w.n+j]) - 1
+	return int(w.positionCounts[int(d)*w.n+i]) - int(w.positionCounts[int(d)*w.n+j]) - 1
 }
 
 // keepsNodeSpread reports whether the drives of two slots can be exchanged without concentrating

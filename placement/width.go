@@ -197,7 +197,7 @@ func (l *Layout) restride(width int) {
 		}
 		return to
 	}
-	l.table, l.formers = move(l.table), move(l.formers)
+	l.table, l.sources = move(l.table), move(l.sources)
 }
 
 // trimStages sets l.stages to nil if every partition has the target width.

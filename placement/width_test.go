@@ -12,8 +12,8 @@ import (
 )
 
 // joins returns the moves that widen a partition to the layout's profile with the given drives.
-func joins(l *Layout, partition uint32, newcomers ...uint16) (list []Move) {
-	for i, num := range newcomers {
+func joins(l *Layout, partition uint32, joining ...uint16) (list []Move) {
+	for i, num := range joining {
 		list = append(list, Move{partition, l.Width(partition) + i, 0, num})
 	}
 	return list
@@ -198,19 +198,19 @@ func TestWideningDoesNotMoveExistingShards(t *testing.T) {
 		put(l.Group(1), l)
 		for step := range 2 {
 			p := profile(k+1+step, m+1+step)
-			var newcomers []uint16
+			var joining []uint16
 			var err error
 			for i := range p.N() - l.N() {
 				num := 100 + 10*step + i
 				if l, err = l.WithDrive(host(num, num, "a", 1<<40)); err != nil {
 					t.Fatal(err)
 				}
-				newcomers = append(newcomers, uint16(num))
+				joining = append(joining, uint16(num))
 			}
 			if l, err = l.WithProfile(p, profile(k+1, m)); err != nil {
 				t.Fatal(err)
 			}
-			if l, err = l.Move(joins(l, 1, newcomers...), ones(len(newcomers))); err != nil {
+			if l, err = l.Move(joins(l, 1, joining...), ones(len(joining))); err != nil {
 				t.Fatal(err)
 			}
 			put(l.Group(1), l)
@@ -264,7 +264,7 @@ func TestEncodedWidthsAreGolden(t *testing.T) {
 		"a stage for each partition, none narrow": func(l *Layout) { l.stages = bytes.Repeat([]byte{1}, 8) },
 		"an earlier profile that is as wide":      func(l *Layout) { l.earlier = []Profiles{{profile(2, 2), profile(1, 0)}} },
 		"an earlier reduced profile that is wide": func(l *Layout) { l.earlier = []Profiles{{profile(1, 0), profile(2, 0)}} },
-		"a former of a position that nobody had":  func(l *Layout) { l.formers = make([]uint16, 32); l.formers[1] = 51 },
+		"a former of a position that nobody had":  func(l *Layout) { l.sources = make([]uint16, 32); l.sources[1] = 51 },
 	} {
 		x := *l
 		spoil(&x)

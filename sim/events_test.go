@@ -117,7 +117,7 @@ type eventDrive struct {
 	w     *world
 }
 
-func (d eventDrive) HeardEvents() []metadata.Heard { return d.local.HeardEvents() }
+func (d eventDrive) HeardEvents() []metadata.EventHint { return d.local.HeardEvents() }
 
 func (d eventDrive) RecentBacklog() []metadata.Address { return d.local.RecentBacklog() }
 

@@ -31,10 +31,11 @@ type Broken struct {
 // The driver (Mover.Swap or a simulator) probes the drives, wedges them, copies rows, installs the
 // epoch and publishes it, in this order:
 //
-//	Here(index)… Enough → Wedge(index)… Wedged → Judge each register, transfer →
-//	Begin(index)… Ready → Publish
+//	MarkReachable(index)… CanStart → Wedge(index)… Wedged →
+//	CompareRows for each register, transfer → MarkInstalled(index)… Ready → Publish
 //
-// The driver reports a failed drive with Lose. "Change of membership" in docs/internals/protocol.md
+// The driver reports a failed drive with MarkFailed.
+// "Change of membership" in docs/internals/protocol.md
 // explains why this is safe.
 type Change struct {
 	quorum placement.Quorum
@@ -103,45 +104,45 @@ func (c *Change) Position(index int) int {
 	return index
 }
 
-// Newcomer returns the index of the first joining drive.
-func (c *Change) Newcomer() int { return c.quorum.N }
+// FirstJoining returns the index of the first joining drive.
+func (c *Change) FirstJoining() int { return c.quorum.N }
 
 // Joins reports whether the drive with the given index is joining the partition.
 func (c *Change) Joins(index int) bool { return index >= c.quorum.N }
 
-// Asks reports whether the drive with the given index is contacted during the change. All drives
+// IsContacted reports whether the drive with the given index is contacted during the change. All drives
 // are contacted, except a replaced drive that is permanently lost, and the retired members in a
 // forced change.
-func (c *Change) Asks(index int) bool {
+func (c *Change) IsContacted(index int) bool {
 	return (index != c.oldIndex || !c.oldDriveLost) && !slices.Contains(c.retiredIndexes, index)
 }
 
 // Target reports whether the drive with the given index is a member of the next epoch.
 func (c *Change) Target(index int) bool { return index != c.oldIndex }
 
-// Here records that the drive with the given index responded and can take part in the change.
-func (c *Change) Here(index int) { c.reachable[index] = true }
+// MarkReachable records that the drive with the given index responded and can take part in the change.
+func (c *Change) MarkReachable(index int) { c.reachable[index] = true }
 
-// Began records that an earlier term of the transition has already stopped the old epoch on some
+// MarkStarted records that an earlier term of the transition has already stopped the old epoch on some
 // drives.
-func (c *Change) Began() { c.oldEpochStopped = true }
+func (c *Change) MarkStarted() { c.oldEpochStopped = true }
 
 // Wedge records that the drive with the given index has stopped serving the old epoch. It must not
 // be called once the driver has started to copy rows.
 func (c *Change) Wedge(index int) { c.wedged[index] = true }
 
-// Lose records that the drive with the given index failed. The drive may or may not have stored the
+// MarkFailed records that the drive with the given index failed. The drive may or may not have stored the
 // rows sent so far.
-func (c *Change) Lose(index int) { c.wedged[index] = false }
+func (c *Change) MarkFailed(index int) { c.wedged[index] = false }
 
-// Begin records that the next epoch is installed on the drive with the given index.
-func (c *Change) Begin(index int) { c.epochInstalled[index] = true }
+// MarkInstalled records that the next epoch is installed on the drive with the given index.
+func (c *Change) MarkInstalled(index int) { c.epochInstalled[index] = true }
 
-// Enough reports whether enough drives have responded to start. If not, the driver must change
+// CanStart reports whether enough drives have responded to start. If not, the driver must change
 // nothing. A new change requires all joining drives. A change that has already started must finish
 // without them, provided that enough other drives can hold the rows of the next epoch.
-func (c *Change) Enough() bool {
-	return c.hasEnoughDrives(c.reachable) && (c.oldEpochStopped || !c.resumeOnly && !slices.Contains(c.reachable[c.Newcomer():], false))
+func (c *Change) CanStart() bool {
+	return c.hasEnoughDrives(c.reachable) && (c.oldEpochStopped || !c.resumeOnly && !slices.Contains(c.reachable[c.FirstJoining():], false))
 }
 
 // Wedged reports whether enough drives have stopped serving the old epoch for the change to
@@ -174,12 +175,12 @@ func (c *Change) hasEnoughDrives(includedDrives []bool) bool {
 	// with. If enough old members remain, they are sufficient. Joining drives are then not needed,
 	// and an unreachable one is treated as an offline member. Otherwise the joining drives receive
 	// every row and are counted together with the remaining members.
-	fullCopyHolders := c.countRemainingMembers(includedDrives) + countTrue(includedDrives[c.Newcomer():])
+	fullCopyHolders := c.countRemainingMembers(includedDrives) + countTrue(includedDrives[c.FirstJoining():])
 	if c.disabledRules.NewZ && c.oldIndex < 0 {
 		return reportingMembers > 0 && countTrue(includedDrives) >= c.nextQuorum.Z
 	}
 	if c.retiredIndexes != nil || c.disabledRules.WedgeTooFew {
-		return includedDrives[c.Newcomer()] && c.coversWriteQuorums(includedDrives)
+		return includedDrives[c.FirstJoining()] && c.coversWriteQuorums(includedDrives)
 	}
 	// A transition can have several coordinators in succession. Each one stops (wedges) a set of
 	// drives and gives them a lower bound for ballots (the floor). Any two of these sets must
@@ -194,34 +195,34 @@ func (c *Change) hasEnoughDrives(includedDrives []bool) bool {
 		2*reportingMembers > memberCount
 }
 
-// Counts reports whether the drive with the given index will have all rows of the next epoch once
+// WillHaveAllRows reports whether the drive with the given index will have all rows of the next epoch once
 // copying has finished.
-func (c *Change) Counts(index int) bool {
+func (c *Change) WillHaveAllRows(index int) bool {
 	return c.wedged[index] && c.Target(index) && (!c.Joins(index) || c.copyAllRows || c.disabledRules.BareJoin)
 }
 
-// Begins reports whether the next epoch is to be installed on the drive with the given index.
-func (c *Change) Begins(index int) bool {
-	return c.Counts(index) || c.Joins(index) && c.wedged[index]
+// NeedsInstall reports whether the next epoch is to be installed on the drive with the given index.
+func (c *Change) NeedsInstall(index int) bool {
+	return c.WillHaveAllRows(index) || c.Joins(index) && c.wedged[index]
 }
 
-// Carried reports whether copying is complete, which requires two things:
+// HasEnoughCopies reports whether copying is complete, which requires two things:
 //
 //   - Enough drives have the rows that the next epoch begins with.
 //   - Enough of the stopped (wedged) old members are still available that together they know all
 //     chosen states. This is checked because the leaving drive may have failed before it reported
 //     its rows.
-func (c *Change) Carried() bool {
+func (c *Change) HasEnoughCopies() bool {
 	return c.countFullCopies(c.wedged) >= c.requiredCopies && c.coversWriteQuorums(c.wedged)
 }
 
 // Ready reports whether the next epoch may be published.
 func (c *Change) Ready() bool { return c.countFullCopies(c.epochInstalled) >= c.requiredCopies }
 
-// Spares reports whether the change can continue without some drives, so that the driver need not
+// CanProceedWithout reports whether the change can continue without some drives, so that the driver need not
 // wait for them. The callback selects those drives by index. The argument wedgeDone must be true if
 // the wedge phase, which stops the old epoch on the drives, is complete.
-func (c *Change) Spares(wedgeDone bool, isExcluded func(index int) bool) bool {
+func (c *Change) CanProceedWithout(wedgeDone bool, isExcluded func(index int) bool) bool {
 	respondingDrives := c.reachable
 	if wedgeDone {
 		respondingDrives = c.wedged
@@ -242,14 +243,14 @@ func (c *Change) Spares(wedgeDone bool, isExcluded func(index int) bool) bool {
 func (c *Change) countFullCopies(includedDrives []bool) int {
 	count := 0
 	for index, selected := range includedDrives {
-		if selected && c.Counts(index) {
+		if selected && c.WillHaveAllRows(index) {
 			count++
 		}
 	}
 	return count
 }
 
-// Judge decides how to copy one register into the next epoch. The argument rows holds the
+// CompareRows decides how to copy one register into the next epoch. The argument rows holds the
 // register's row on each drive. An entry is nil if the drive has no row or has not been stopped
 // (wedged). The results are:
 //
@@ -257,7 +258,7 @@ func (c *Change) countFullCopies(includedDrives []bool) int {
 //   - decided: whether that row is decided.
 //   - source: the index of a drive that has that row and its version rows.
 //   - targets: the indexes of the drives that must receive the row.
-func (c *Change) Judge(rows []*record.Row, floor record.Ballot) (newest *record.Row, decided bool, source int, targets []int) {
+func (c *Change) CompareRows(rows []*record.Row, floor record.Ballot) (newest *record.Row, decided bool, source int, targets []int) {
 	if !c.coversWriteQuorums(c.wedged) {
 		// Too few members have been stopped (wedged), so the chosen state may not be among these
 		// rows. Copy nothing. A copied row gets a new, high ballot (the floor), so a later attempt
@@ -300,16 +301,16 @@ func (c *Change) Judge(rows []*record.Row, floor record.Ballot) (newest *record.
 	return newest, decided, source, targets
 }
 
-// Holds reports whether the drive with the given index has stopped serving the old epoch and has
+// IsWedged reports whether the drive with the given index has stopped serving the old epoch and has
 // not failed since.
-func (c *Change) Holds(index int) bool { return c.wedged[index] }
+func (c *Change) IsWedged(index int) bool { return c.wedged[index] }
 
 // Restart forgets which drives have been stopped (wedged). The driver can then repeat the wedge
 // phase with a higher lower bound for ballots.
 func (c *Change) Restart() { clear(c.wedged) }
 
-// Image returns the number of drives that must hold all rows that the next epoch begins with.
-func (c *Change) Image() int { return c.requiredCopies }
+// RequiredCopies returns the number of drives that must hold all rows that the next epoch begins with.
+func (c *Change) RequiredCopies() int { return c.requiredCopies }
 
 func countTrue(flags []bool) int {
 	count := 0

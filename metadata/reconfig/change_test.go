@@ -18,9 +18,9 @@ func TestSwapQuorumsIntersect(t *testing.T) {
 				var sufficientSets []uint
 				for driveSet := range uint(1) << n {
 					change := NewChange(quorum, 0, oldDriveLost, Broken{})
-					change.Wedge(change.Newcomer())
+					change.Wedge(change.FirstJoining())
 					for index := range n {
-						if driveSet>>index&1 == 1 && change.Asks(index) {
+						if driveSet>>index&1 == 1 && change.IsContacted(index) {
 							change.Wedge(index)
 						}
 					}
@@ -65,18 +65,18 @@ func TestRowsAreCopiedToTheLargerWriteQuorum(t *testing.T) {
 			change.requiredCopies = max(change.requiredCopies, nextQuorum.W)
 			for index := range change.quorum.N + 1 {
 				if index == 0 || index > offlineCount {
-					change.Here(index)
+					change.MarkReachable(index)
 				}
 			}
 			// The online members that stay, plus the replacement drive once it has all rows, must
 			// form a write quorum in both the old and the new epoch.
 			nextMemberCount := change.quorum.N - 1 - offlineCount + 1
-			if want := nextMemberCount >= nextQuorum.W && nextMemberCount >= smallerQuorum.W; change.Enough() != want {
+			if want := nextMemberCount >= nextQuorum.W && nextMemberCount >= smallerQuorum.W; change.CanStart() != want {
 				t.Errorf("%d members offline, write quorum changing from %d to %d: enough drives are online to start the membership change = %v, want %v",
 					offlineCount, smallerQuorum.W, nextQuorum.W,
-					change.Enough(), want)
+					change.CanStart(), want)
 			}
-			if !change.Enough() {
+			if !change.CanStart() {
 				continue
 			}
 			for index := range change.quorum.N + 1 {
@@ -96,8 +96,8 @@ func TestRowsAreCopiedToTheLargerWriteQuorum(t *testing.T) {
 						installedCount, smallerQuorum.W,
 						nextQuorum.W, change.Ready(), ready)
 				}
-				if change.Counts(index) {
-					change.Begin(index)
+				if change.WillHaveAllRows(index) {
+					change.MarkInstalled(index)
 					installedCount++
 				}
 			}

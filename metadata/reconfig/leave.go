@@ -47,7 +47,7 @@ func (r *swapRun) clearJoiningDrives(ctx context.Context) error {
 		// In partitions where the change has already started, continue and treat the joining drive
 		// as offline. It has no old rows there: either it was empty when the change reached it, or
 		// it was never a member.
-		r.retainPartitions((*Change).Enough)
+		r.retainPartitions((*Change).CanStart)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func SurvivalOf(quorum placement.Quorum, availableMembers int) Survival {
 	for index := range min(max(availableMembers, 0), quorum.N-1) {
 		change.wedged[index] = true
 	}
-	change.wedged[change.Newcomer()] = true
+	change.wedged[change.FirstJoining()] = true
 	replaceable := change.hasEnoughDrives(change.wedged)
 	return Survival{Replaceable: replaceable, Certain: replaceable && availableMembers >= quorum.Z}
 }
@@ -43,9 +43,9 @@ func Ends(quorum, nextQuorum placement.Quorum, availableMembers int, oldDriveLos
 			firstAvailableIndex = 1
 		}
 	}
-	change.Began()
+	change.MarkStarted()
 	for index := range change.wedged {
 		change.wedged[index] = firstAvailableIndex <= index && index < firstAvailableIndex+availableMembers || change.Joins(index)
 	}
-	return change.Wedged() && change.Carried()
+	return change.Wedged() && change.HasEnoughCopies()
 }

@@ -103,7 +103,7 @@ func (m *Mover) newSwapRun(swap *Swap) (*swapRun, error) {
 			swap.Yield(partition.group)
 		run.partitions = append(run.partitions, partition)
 		for index, driveNum := range partition.drives {
-			if !partition.Asks(index) {
+			if !partition.IsContacted(index) {
 				partition.drives[index] = noDrive
 				continue
 			}
@@ -314,7 +314,7 @@ func (r *swapRun) canProceedWithout(pendingCalls map[*swapDrive]context.CancelFu
 		unavailable[drive.driveNum] = pending || drive.err != nil
 	}
 	return !slices.ContainsFunc(r.partitions, func(partition *swapPartition) bool {
-		return !partition.Spares(r.wedgeDone, func(index int) bool { return unavailable[partition.drives[index]] })
+		return !partition.CanProceedWithout(r.wedgeDone, func(index int) bool { return unavailable[partition.drives[index]] })
 	})
 }
 
@@ -323,7 +323,7 @@ func (r *swapRun) markFailed(drive *swapDrive) {
 		r.mover.Logger.Debug("a request to a drive failed during a layout change", "drive", drive.driveNum, "err", drive.err)
 	}
 	for _, membership := range drive.memberships {
-		membership.partition.Lose(membership.index)
+		membership.partition.MarkFailed(membership.index)
 	}
 	drive.memberships = nil
 }
@@ -351,17 +351,17 @@ func (r *swapRun) probeDrives(ctx context.Context) error {
 		r.floor = record.MaxBallot(r.floor, reply.Hint)
 		for _, membership := range drive.memberships {
 			if !slices.Contains(reply.Refused, membership.partition.group.Partition) {
-				membership.partition.Here(membership.index)
+				membership.partition.MarkReachable(membership.index)
 			}
 			if slices.Contains(reply.Begun, membership.partition.group.Partition) {
 				r.partitionsBlocked.Store(true)
-				membership.partition.Began()
+				membership.partition.MarkStarted()
 				membership.partition.hasNoOldRows[membership.index] = true
 			}
 		}
 		return nil
 	})
-	r.retainPartitions((*Change).Enough)
+	r.retainPartitions((*Change).CanStart)
 	return err
 }
 
@@ -395,7 +395,7 @@ func (r *swapRun) wedge(ctx context.Context) error {
 				if reply.Done && !slices.Contains(reply.Refused, membership.partition.group.Partition) {
 					membership.partition.Wedge(membership.index)
 				} else {
-					membership.partition.Lose(membership.index)
+					membership.partition.MarkFailed(membership.index)
 				}
 			}
 		}
@@ -542,7 +542,7 @@ func (r *swapRun) copyRegisters(ctx context.Context, rows []record.RegisterRow) 
 		}
 		batcher := r.newTransferBatcher()
 		for _, register := range batch {
-			newest, decided, source, targets := register.partition.Judge(register.rows, r.floor)
+			newest, decided, source, targets := register.partition.CompareRows(register.rows, r.floor)
 			if len(targets) == 0 {
 				continue
 			}
@@ -781,7 +781,7 @@ func (r *swapRun) copyDifferingRows(ctx context.Context) error {
 		}
 	}
 	if !digestsPerPartition {
-		r.retainPartitions((*Change).Carried)
+		r.retainPartitions((*Change).HasEnoughCopies)
 		return nil
 	}
 	if !digestsFresh {
@@ -793,7 +793,7 @@ func (r *swapRun) copyDifferingRows(ctx context.Context) error {
 	for _, partition := range r.partitions {
 		hasEqualDigests[partition.Change] = r.digestsMatch(partition, false)
 	}
-	r.retainPartitions(func(change *Change) bool { return change.Carried() && hasEqualDigests[change] })
+	r.retainPartitions(func(change *Change) bool { return change.HasEnoughCopies() && hasEqualDigests[change] })
 	return nil
 }
 
@@ -816,7 +816,7 @@ func (r *swapRun) digestsMatch(partition *swapPartition, includeLeavingDrive boo
 	for _, drive := range r.drives {
 		index := slices.Index(partition.drives, drive.driveNum)
 		if drive.err != nil || index < 0 ||
-			!partition.Counts(index) && !(includeLeavingDrive && partition.wedged[index] && !partition.Target(index)) {
+			!partition.WillHaveAllRows(index) && !(includeLeavingDrive && partition.wedged[index] && !partition.Target(index)) {
 			continue
 		}
 		driveDigests := drive.digests[firstSlice : int(firstSlice)+sliceCount]
@@ -841,7 +841,7 @@ func (r *swapRun) installEpochs(ctx context.Context) error {
 			Fences: fences}
 		var toInstall []driveMembership
 		for _, membership := range drive.memberships {
-			if !membership.partition.Begins(membership.index) {
+			if !membership.partition.NeedsInstall(membership.index) {
 				continue
 			}
 			toInstall = append(toInstall, membership)
@@ -858,7 +858,7 @@ func (r *swapRun) installEpochs(ctx context.Context) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, membership := range toInstall {
-			membership.partition.Begin(membership.index)
+			membership.partition.MarkInstalled(membership.index)
 		}
 		return nil
 	})

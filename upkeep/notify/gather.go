@@ -71,7 +71,7 @@ func (n *Notifier) walk(ctx context.Context, d node.Drive) (more bool) {
 		delete(n.cursor, d.Num())
 		return false
 	}
-	all := make([]metadata.Heard, len(list))
+	all := make([]metadata.EventHint, len(list))
 	for i := range list {
 		all[i].Address = list[i]
 	}
@@ -113,7 +113,7 @@ func (n *Notifier) finishWalk(now time.Time) {
 // It queues only events that are known to be chosen. Completing an undecided write is normally left
 // to its writer. There is one exception: the undecided row is old, and the list entry has no ballot
 // that is known to be chosen. In that case readEvents reads the record from a quorum.
-func (n *Notifier) readEvents(ctx context.Context, d node.Drive, list []metadata.Heard) {
+func (n *Notifier) readEvents(ctx context.Context, d node.Drive, list []metadata.EventHint) {
 	l := n.Layout()
 	var own []metadata.Address
 	until := map[string]metadata.Ballot{} // by address

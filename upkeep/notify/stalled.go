@@ -37,14 +37,14 @@ type fullRecords struct {
 }
 
 type fullRecord struct {
-	metadata.Heard
+	metadata.EventHint
 	since    time.Time
 	attempts int
 }
 
 // note starts tracking the given records whose event list is full. It stops tracking those whose
 // event list has space again.
-func (f *fullRecords) note(list []metadata.Heard) {
+func (f *fullRecords) note(list []metadata.EventHint) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i := range list {
@@ -58,7 +58,7 @@ func (f *fullRecords) note(list []metadata.Heard) {
 		case !h.Full:
 			delete(f.records, key)
 		case known || len(f.records) < maxFullRecords:
-			f.records[key] = fullRecord{Heard: *h, since: time.Now()}
+			f.records[key] = fullRecord{EventHint: *h, since: time.Now()}
 			f.added.Kick()
 		}
 	}

@@ -6,10 +6,10 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// TestJudgeReadAgainstEveryCombination compares judgeRead with a simple model for every combination
+// TestEvaluateReadAgainstEveryCombination compares evaluateRead with a simple model for every combination
 // of replies from four drives. The replies cover two states, and the second state appears under two
 // different ballots.
-func TestJudgeReadAgainstEveryCombination(t *testing.T) {
+func TestEvaluateReadAgainstEveryCombination(t *testing.T) {
 	q := placement.Quorum{N: 4, W: 3, R: 2}
 	row := func(at, id uint64, decided bool) *ReadReply {
 		return &ReadReply{Row: &Row{Ballot: Ballot{Counter: at, Proposer: 0}, Decided: decided, State: State{ID: Ballot{Counter: id, Proposer: 0}}}}
@@ -21,11 +21,13 @@ func TestJudgeReadAgainstEveryCombination(t *testing.T) {
 		for i, c := 0, code; i < 4; i, c = i+1, c/n {
 			replies[i] = kinds[c%n]
 		}
-		heard, carry, known := 0, 0, false
+		responded := 0
+		carry := 0
+		known := false
 		var top *Row
 		for _, r := range replies {
 			if r != nil {
-				heard++
+				responded++
 				if r.Row != nil && (top == nil || top.Ballot.Less(r.Row.Ballot)) {
 					top = r.Row
 				}
@@ -39,9 +41,9 @@ func TestJudgeReadAgainstEveryCombination(t *testing.T) {
 				}
 			}
 		}
-		got, enough := judgeRead(q, replies)
-		if enough != (heard >= q.R) {
-			t.Fatalf("case %d: enough %v with %d replies", code, enough, heard)
+		got, enough := evaluateRead(q, replies)
+		if enough != (responded >= q.R) {
+			t.Fatalf("case %d: enough %v with %d replies", code, enough, responded)
 		}
 		if !enough {
 			continue
@@ -55,58 +57,58 @@ func TestJudgeReadAgainstEveryCombination(t *testing.T) {
 	}
 }
 
-func TestJudgeAccept(t *testing.T) {
+func TestEvaluateAccept(t *testing.T) {
 	at := func(n uint64) Ballot { return Ballot{Counter: n, Proposer: 0} }
 	before := &Row{Ballot: at(2), Decided: true, State: State{ID: at(2), Older: 3}}
 	undecided := &Row{Ballot: at(4), State: State{ID: at(4), Prev: at(2), Older: 4}, Undo: &Undo{Row: before, Added: []uint64{9}}}
 	lossy := &Row{Ballot: at(4), State: State{ID: at(4), Prev: at(2), Older: 4}, Undo: &Undo{Lossy: true}}
 	for _, c := range []struct {
 		name    string
-		l       local
+		l       localState
 		b       uint64
 		id      uint64
 		prev    uint64
 		older   uint64
 		whole   bool
 		verdict verdict
-		how     how
+		how     applyMethod
 	}{
-		{"the first state of all", local{}, 1, 1, 0, 0, false, verdictApply, howDelta},
-		{"under the promise itself", local{promise: at(5)}, 5, 5, 0, 0, false, verdictApply, howDelta},
-		{"below a promise", local{promise: at(5)}, 4, 4, 0, 0, false, verdictRefuse, howBehind},
-		{"below the floor", local{floor: at(5)}, 4, 4, 0, 0, false, verdictRefuse, howBehind},
-		{"below what the epoch began with", local{begun: at(5)}, 4, 4, 0, 0, false, verdictRefuse, howBehind},
-		{"at what the epoch began with: nothing was dropped", local{begun: at(5)}, 5, 5, 0, 0, false, verdictRefuse, howBehind},
-		{"at the floor: it was dropped here", local{floor: at(5)}, 5, 5, 0, 0, false, verdictAgain, howBallot},
-		{"the same ballot again, in spite of a promise", local{row: undecided, promise: at(9)}, 4, 4, 2, 4, false, verdictAgain, howBallot},
-		{"older than the row", local{row: undecided}, 3, 3, 2, 4, false, verdictRefuse, howBehind},
-		{"the same state under a newer ballot", local{row: undecided}, 6, 4, 2, 4, false, verdictApply, howBallot},
-		{"computed from the row", local{row: undecided}, 6, 6, 4, 5, false, verdictApply, howDelta},
-		{"computed from the state before the undecided one", local{row: undecided}, 6, 6, 2, 4, false, verdictApply, howRedo},
-		{"the state before the undecided one", local{row: undecided}, 6, 2, 1, 3, false, verdictApply, howRevert},
-		{"no way back", local{row: lossy}, 6, 6, 2, 4, false, verdictBehind, howBehind},
-		{"a decided row is never undone", local{row: before}, 6, 6, 1, 4, false, verdictBehind, howBehind},
-		{"computed from a state that is missing", local{row: before}, 6, 6, 5, 4, false, verdictBehind, howBehind},
-		{"with all its version rows", local{row: before}, 6, 6, 5, 4, true, verdictApply, howWhole},
-		{"without version rows", local{row: before}, 6, 6, 5, 0, false, verdictApply, howReplace},
-		{"nothing here, and a delta to something", local{}, 6, 6, 5, 4, false, verdictBehind, howBehind},
+		{"the first state of all", localState{}, 1, 1, 0, 0, false, verdictApply, applyDelta},
+		{"under the promise itself", localState{promise: at(5)}, 5, 5, 0, 0, false, verdictApply, applyDelta},
+		{"below a promise", localState{promise: at(5)}, 4, 4, 0, 0, false, verdictReject, applyImpossible},
+		{"below the floor", localState{floor: at(5)}, 4, 4, 0, 0, false, verdictReject, applyImpossible},
+		{"below what the epoch began with", localState{epochFloor: at(5)}, 4, 4, 0, 0, false, verdictReject, applyImpossible},
+		{"at what the epoch began with: nothing was dropped", localState{epochFloor: at(5)}, 5, 5, 0, 0, false, verdictReject, applyImpossible},
+		{"at the floor: it was dropped here", localState{floor: at(5)}, 5, 5, 0, 0, false, verdictDuplicate, applyBallot},
+		{"the same ballot again, in spite of a promise", localState{row: undecided, promise: at(9)}, 4, 4, 2, 4, false, verdictDuplicate, applyBallot},
+		{"older than the row", localState{row: undecided}, 3, 3, 2, 4, false, verdictReject, applyImpossible},
+		{"the same state under a newer ballot", localState{row: undecided}, 6, 4, 2, 4, false, verdictApply, applyBallot},
+		{"computed from the row", localState{row: undecided}, 6, 6, 4, 5, false, verdictApply, applyDelta},
+		{"computed from the state before the undecided one", localState{row: undecided}, 6, 6, 2, 4, false, verdictApply, applyRedo},
+		{"the state before the undecided one", localState{row: undecided}, 6, 2, 1, 3, false, verdictApply, applyRevert},
+		{"no way back", localState{row: lossy}, 6, 6, 2, 4, false, verdictBehind, applyImpossible},
+		{"a decided row is never undone", localState{row: before}, 6, 6, 1, 4, false, verdictBehind, applyImpossible},
+		{"computed from a state that is missing", localState{row: before}, 6, 6, 5, 4, false, verdictBehind, applyImpossible},
+		{"with all its version rows", localState{row: before}, 6, 6, 5, 4, true, verdictApply, applyWhole},
+		{"without version rows", localState{row: before}, 6, 6, 5, 0, false, verdictApply, applyReplace},
+		{"nothing here, and a delta to something", localState{}, 6, 6, 5, 4, false, verdictBehind, applyImpossible},
 	} {
 		s := &State{ID: at(c.id), Older: c.older}
 		if c.prev != 0 {
 			s.Prev = at(c.prev)
 		}
-		if v, h := judgeAccept(&c.l, at(c.b), s, c.whole); v != c.verdict || v == verdictApply && h != c.how {
+		if v, h := evaluateAccept(&c.l, at(c.b), s, c.whole); v != c.verdict || v == verdictApply && h != c.how {
 			t.Errorf("%s: verdict %d, how %d; want %d, %d", c.name, v, h, c.verdict, c.how)
 		}
 	}
 }
 
-func TestJudgeInstallAgainstFloors(t *testing.T) {
+func TestEvaluateInstallAgainstFloors(t *testing.T) {
 	r := &Row{Ballot: Ballot{Counter: 5, Proposer: 0}, Decided: true, State: State{ID: Ballot{Counter: 5, Proposer: 0}}}
-	if _, ok, conflict := judgeInstall(&local{begun: Ballot{Counter: 9, Proposer: 0}}, r, false); !ok || conflict {
+	if _, ok, conflict := evaluateInstall(&localState{epochFloor: Ballot{Counter: 9, Proposer: 0}}, r, false); !ok || conflict {
 		t.Error("a row from before the epoch is refused")
 	}
-	if _, ok, conflict := judgeInstall(&local{floor: Ballot{Counter: 9, Proposer: 0}}, r, false); ok || !conflict {
+	if _, ok, conflict := evaluateInstall(&localState{floor: Ballot{Counter: 9, Proposer: 0}}, r, false); ok || !conflict {
 		t.Error("a row from before a dropped tombstone is taken")
 	}
 }
@@ -125,8 +127,9 @@ func TestDataOfASkippedStateKeepsItsGuard(t *testing.T) {
 		{"jumped over", &Undo{Lossy: true, Lost: []DeadData{lost}}, Ballot{Counter: 8, Proposer: 0}},
 	} {
 		row := &Row{Ballot: Ballot{Counter: 6, Proposer: 0}, State: State{ID: Ballot{Counter: 6, Proposer: 0}}, Undo: c.u}
-		a, addr := &Acceptor{}, addr("k")
-		next, _, err := a.replace(new(Batch), &addr, row, Ballot{Counter: 8, Proposer: 0}, &State{ID: Ballot{Counter: 8, Proposer: 0}, Prev: Ballot{Counter: 6, Proposer: 0}}, howDelta, nil)
+		a := &Acceptor{}
+		addr := addr("k")
+		next, _, err := a.replaceState(new(Batch), &addr, row, Ballot{Counter: 8, Proposer: 0}, &State{ID: Ballot{Counter: 8, Proposer: 0}, Prev: Ballot{Counter: 6, Proposer: 0}}, applyDelta, nil)
 		must(t, err)
 		list, guard := garbageOf(KindObject, next)
 		if len(list) != 1 || list[0].Data.ID != lost.Data.ID || guard != c.want {

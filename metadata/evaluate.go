@@ -14,49 +14,49 @@ var lastBallot = Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}
 // proposer from exhausting the counters. As a Unix time in microseconds, it is the year 36,812.
 const MaxCounter = 1 << 60
 
-// local is one drive's state for one register.
-type local struct {
-	row     *Row
-	promise Ballot // the highest promised ballot, or an upper bound if the drive has forgotten it
-	floor   Ballot // ballot of the highest tombstone that was dropped in the partition
-	begun   Ballot // ballot that membership changes have promised for the whole partition
+// localState is one drive's state for one register.
+type localState struct {
+	row        *Row
+	promise    Ballot // the highest promised ballot, or an upper bound if the drive has forgotten it
+	floor      Ballot // ballot of the highest tombstone that was dropped in the partition
+	epochFloor Ballot // ballot that membership changes have promised for the whole partition
 }
 
-// bar is the ballot that a Prepare must exceed.
-func (l *local) bar() Ballot {
-	b := record.MaxBallot(l.promise, record.MaxBallot(l.floor, l.begun))
+// threshold is the ballot that a Prepare must exceed.
+func (l *localState) threshold() Ballot {
+	b := record.MaxBallot(l.promise, record.MaxBallot(l.floor, l.epochFloor))
 	if l.row != nil {
 		b = record.MaxBallot(b, l.row.Ballot)
 	}
 	return b
 }
 
-// how is the method by which a drive applies a new state to its stored row. See judgeState.
-type how uint8
+// applyMethod is the method by which a drive applies a new state to its stored row. See chooseApplyMethod.
+type applyMethod uint8
 
 const (
 	// the new state cannot be applied, because the drive lacks the state it was computed from
-	howBehind how = iota
-	howBallot     // the same state under a newer ballot
+	applyImpossible applyMethod = iota
+	applyBallot                 // the same state under a newer ballot
 	// the new state was computed from the stored state, or it is a first state and none is stored
-	howDelta
-	howRevert  // the new state is the predecessor of the stored state, which is undecided
-	howRedo    // the new state was computed from the predecessor of the stored, undecided state
-	howReplace // the new state has no version rows, so it does not depend on the stored state
-	howWhole   // all version rows were sent with the state
+	applyDelta
+	applyRevert  // the new state is the predecessor of the stored state, which is undecided
+	applyRedo    // the new state was computed from the predecessor of the stored, undecided state
+	applyReplace // the new state has no version rows, so it does not depend on the stored state
+	applyWhole   // all version rows were sent with the state
 )
 
-// judgeState determines the method by which the new state s can be applied to the stored row.
-func judgeState(row *Row, s *State, whole bool) how {
+// chooseApplyMethod determines the method by which the new state s can be applied to the stored row.
+func chooseApplyMethod(row *Row, s *State, whole bool) applyMethod {
 	var id Ballot // ID of the local state; zero if there is none
 	if row != nil {
 		id = row.State.ID
 	}
 	switch {
 	case row != nil && id == s.ID:
-		return howBallot
+		return applyBallot
 	case id == s.Prev:
-		return howDelta
+		return applyDelta
 	}
 	if row != nil && !row.Decided && row.Undo != nil && !row.Undo.Lossy {
 		var before Ballot
@@ -65,74 +65,74 @@ func judgeState(row *Row, s *State, whole bool) how {
 		}
 		switch {
 		case row.Undo.Row != nil && before == s.ID:
-			return howRevert
+			return applyRevert
 		case before == s.Prev:
-			return howRedo
+			return applyRedo
 		}
 	}
 	switch {
 	case s.Older == 0:
-		return howReplace
+		return applyReplace
 	case whole:
-		return howWhole
+		return applyWhole
 	}
-	return howBehind
+	return applyImpossible
 }
 
 // verdict is the acceptor's decision on an Accept.
 type verdict uint8
 
 const (
-	verdictRefuse verdict = iota
-	verdictAgain          // accepted before; nothing changes
+	verdictReject    verdict = iota
+	verdictDuplicate         // accepted before; nothing changes
 	verdictBehind
 	verdictApply
 )
 
-// judgeAccept decides how the drive responds to an Accept of state s under ballot b.
-func judgeAccept(l *local, b Ballot, s *State, whole bool) (verdict, how) {
+// evaluateAccept decides how the drive responds to an Accept of state s under ballot b.
+func evaluateAccept(l *localState, b Ballot, s *State, whole bool) (verdict, applyMethod) {
 	if l.row != nil && l.row.Ballot == b || l.row == nil && l.floor == b {
 		// l.floor is the ballot of the highest dropped tombstone. If there is no row and b equals
 		// l.floor, this Accept is for that tombstone. It was already chosen, stored by all members,
 		// and then dropped.
-		return verdictAgain, howBallot
+		return verdictDuplicate, applyBallot
 	}
-	limit := record.MaxBallot(l.floor, l.begun)
+	limit := record.MaxBallot(l.floor, l.epochFloor)
 	if l.row != nil {
 		limit = record.MaxBallot(limit, l.row.Ballot)
 	}
 	if !limit.Less(b) || b.Less(l.promise) {
-		return verdictRefuse, howBehind
+		return verdictReject, applyImpossible
 	}
-	h := judgeState(l.row, s, whole)
-	if h == howBehind {
+	h := chooseApplyMethod(l.row, s, whole)
+	if h == applyImpossible {
 		return verdictBehind, h
 	}
 	return verdictApply, h
 }
 
-// judgeInstall decides how the drive responds to an Install of the chosen row r. If the result ok
+// evaluateInstall decides how the drive responds to an Install of the chosen row r. If the result ok
 // is false, nothing is written. The result conflict is true if r may be older than a tombstone that
 // this drive dropped.
 //
 // It is not a conflict if r is merely older than the start of the epoch. The caller read r from a
 // member in this epoch, and a tombstone can be dropped only after it has replaced that row on all
 // members.
-func judgeInstall(l *local, r *Row, whole bool) (h how, ok, conflict bool) {
+func evaluateInstall(l *localState, r *Row, whole bool) (h applyMethod, ok, conflict bool) {
 	switch {
 	case l.row == nil && !l.floor.Less(r.Ballot):
-		return howBehind, false, true
+		return applyImpossible, false, true
 	case l.row != nil && l.row.State.ID == r.State.ID:
-		return howBallot, !l.row.Decided || l.row.Ballot.Less(r.Ballot), false
+		return applyBallot, !l.row.Decided || l.row.Ballot.Less(r.Ballot), false
 	case l.row != nil && !l.row.Ballot.Less(r.Ballot):
-		return howBehind, false, false
+		return applyImpossible, false, false
 	}
-	h = judgeState(l.row, &r.State, whole)
+	h = chooseApplyMethod(l.row, &r.State, whole)
 	return h, true, false
 }
 
-// judgeDrop reports whether the row is a tombstone with ballot b that can be dropped.
-func judgeDrop(row *Row, b Ballot) bool {
+// canDrop reports whether the row is a tombstone with ballot b that can be dropped.
+func canDrop(row *Row, b Ballot) bool {
 	return row != nil && row.Ballot == b && row.Decided && droppable(&row.State)
 }
 
@@ -171,14 +171,14 @@ func eachReference(v *Version, f func(d DeadData)) {
 // stateReferences reports whether s references id. It does not check stored version rows.
 func stateReferences(kind RegisterKind, s *State, id erasure.DataID) bool {
 	found := false
-	look := func(d DeadData) { found = found || d.Data.ID == id }
-	eachReference(s.Current, look)
+	check := func(d DeadData) { found = found || d.Data.ID == id }
+	eachReference(s.Current, check)
 	for i := range s.Delta.Put {
-		eachReference(&s.Delta.Put[i], look)
+		eachReference(&s.Delta.Put[i], check)
 	}
 	if kind == KindPart {
 		for i := range s.Dead {
-			look(s.Dead[i])
+			check(s.Dead[i])
 		}
 	}
 	return found || sharesData(s, id)
