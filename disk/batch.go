@@ -70,7 +70,7 @@ func (d *Drive) PersistInline(ctx context.Context, list []InlineShard) error {
 		}
 	}
 	list = slices.Clone(list)
-	return run(ctx, d, op, func(context.Context) error { return d.persistInlines(list) })
+	return d.run(ctx, op, func(context.Context) error { return d.persistInlines(list) })
 }
 
 func (d *Drive) persistInlines(list []InlineShard) error {

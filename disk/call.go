@@ -38,7 +38,7 @@ func call[T any](ctx context.Context, d *Drive, op string, f func(context.Contex
 }
 
 // run is like call, for functions that return only an error.
-func run(ctx context.Context, d *Drive, op string, f func(context.Context) error) error {
+func (d *Drive) run(ctx context.Context, op string, f func(context.Context) error) error {
 	_, err := call(ctx, d, op, func(ctx context.Context) (struct{}, error) { return struct{}{}, f(ctx) })
 	return err
 }

@@ -464,7 +464,7 @@ const privateDir = 0o700
 // MarkFormed clears Identity.Forming to record that the drive is fully initialized. From then on,
 // the drive's database must exist.
 func (d *Drive) MarkFormed(ctx context.Context) error {
-	return run(ctx, d, "disk.MarkFormed", func(context.Context) error {
+	return d.run(ctx, "disk.MarkFormed", func(context.Context) error {
 		err := d.updateIdentity(func(id *Identity) bool {
 			formed := id.Forming
 			id.Forming = false
@@ -480,7 +480,7 @@ func (d *Drive) MarkFormed(ctx context.Context) error {
 // SetHold records an operator's quarantine (a hold) in the identity. The drive keeps working until
 // it is closed. It cannot be reopened until the package-level SetHold function releases the hold.
 func (d *Drive) SetHold(ctx context.Context, hold Hold) error {
-	return run(ctx, d, "disk.SetHold", func(context.Context) error {
+	return d.run(ctx, "disk.SetHold", func(context.Context) error {
 		if err := d.updateIdentity(func(id *Identity) bool { id.Hold = &hold; return true }); err != nil {
 			return d.failed("write identity", identityFile, err)
 		}
@@ -491,7 +491,7 @@ func (d *Drive) SetHold(ctx context.Context, hold Hold) error {
 // SetRetired records in the identity that the drive is permanently out of service and why, for
 // example because it was replaced. The drive keeps working until it is closed.
 func (d *Drive) SetRetired(ctx context.Context, why string) error {
-	return run(ctx, d, "disk.SetRetired", func(context.Context) error {
+	return d.run(ctx, "disk.SetRetired", func(context.Context) error {
 		if err := d.updateIdentity(func(id *Identity) bool { id.Retired, id.Recheck = why, nil; return true }); err != nil {
 			return d.failed("write identity", identityFile, err)
 		}

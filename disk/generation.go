@@ -177,7 +177,7 @@ func (d *Drive) publishGeneration(next Generation) error {
 // advanceIfWritten advances the generation if anything was committed since the last advance. An
 // idle drive writes nothing, so its disk can spin down.
 func (d *Drive) advanceIfWritten(ctx context.Context) {
-	err := run(ctx, d, "disk.advanceGeneration", func(context.Context) error {
+	err := d.run(ctx, "disk.advanceGeneration", func(context.Context) error {
 		g := &d.generation
 		g.mu.Lock()
 		idle := g.commits.Load() == g.covered

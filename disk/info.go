@@ -125,7 +125,7 @@ func (d *Drive) Ceiling() uint64 { return d.acceptor.Ceiling() }
 // even on an idle drive. If it is false, the ceiling is raised only if the drive has changed, so
 // that an earlier copy would be missing writes.
 func (d *Drive) RaiseCeiling(ctx context.Context, idle bool) error {
-	return run(ctx, d, "disk.RaiseCeiling", func(context.Context) error { return d.acceptor.RaiseCeiling(idle) })
+	return d.run(ctx, "disk.RaiseCeiling", func(context.Context) error { return d.acceptor.RaiseCeiling(idle) })
 }
 
 // Control returns the control plane's part of the metadata database. It accepts only keys that

@@ -160,7 +160,7 @@ func (d *Drive) saveInlineGarbage(ctx context.Context) error {
 	} else {
 		b.Set(key, encodeJob(key, state))
 	}
-	err := run(ctx, d, "disk.collect", func(context.Context) error { return d.store.Apply(b, false) })
+	err := d.run(ctx, "disk.collect", func(context.Context) error { return d.store.Apply(b, false) })
 	if err == nil {
 		g.saved.Store(&state)
 	}

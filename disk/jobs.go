@@ -84,7 +84,7 @@ func (d *Drive) SetJob(ctx context.Context, name string, value []byte) error {
 	}
 	key, remove := jobKey(name), value == nil
 	value = bytes.Clone(value)
-	return run(ctx, d, op, func(context.Context) error {
+	return d.run(ctx, op, func(context.Context) error {
 		b := new(metadata.Batch)
 		if remove {
 			b.Delete(key)

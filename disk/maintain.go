@@ -17,7 +17,7 @@ import (
 // the drive holds a promise or pin with a ballot higher than the given one, because the write with
 // that ballot may still reference the data.
 func (d *Drive) DeleteShard(ctx context.Context, addr metadata.Address, id erasure.DataID, chunk uint32, guard metadata.Ballot) error {
-	return run(ctx, d, "disk.DeleteShard", func(context.Context) error { return d.deleteShard(addr, id, chunk, guard) })
+	return d.run(ctx, "disk.DeleteShard", func(context.Context) error { return d.deleteShard(addr, id, chunk, guard) })
 }
 
 func (d *Drive) deleteShard(addr metadata.Address, id erasure.DataID, chunk uint32, guard metadata.Ballot) error {
@@ -47,7 +47,7 @@ func (d *Drive) deleteShard(addr metadata.Address, id erasure.DataID, chunk uint
 
 // Drop implements metadata.Dropper.
 func (d *Drive) Drop(ctx context.Context, m *metadata.DropRequest) error {
-	return run(ctx, d, "disk.Drop", func(ctx context.Context) error { return d.acceptor.Drop(ctx, m) })
+	return d.run(ctx, "disk.Drop", func(ctx context.Context) error { return d.acceptor.Drop(ctx, m) })
 }
 
 // ReadMany implements metadata.ManyDropper.
@@ -68,13 +68,13 @@ func (d *Drive) Repairs(ctx context.Context, after *metadata.Address, limit int)
 
 // AddRepair durably queues a repair.
 func (d *Drive) AddRepair(ctx context.Context, r metadata.RepairRow) error {
-	return run(ctx, d, "disk.AddRepair", func(context.Context) error { return d.acceptor.AddRepair(r) })
+	return d.run(ctx, "disk.AddRepair", func(context.Context) error { return d.acceptor.AddRepair(r) })
 }
 
 // ClearRepair removes repair work that is done from the repair queue. r.Positions identifies the
 // repaired members of the partition.
 func (d *Drive) ClearRepair(ctx context.Context, r metadata.RepairRow) error {
-	return run(ctx, d, "disk.ClearRepair", func(context.Context) error { return d.acceptor.ClearRepair(r) })
+	return d.run(ctx, "disk.ClearRepair", func(context.Context) error { return d.acceptor.ClearRepair(r) })
 }
 
 // Unsettled lists the metadata records (registers) that are marked as unsettled. The mark means
@@ -86,7 +86,7 @@ func (d *Drive) Unsettled(ctx context.Context, after *metadata.Address, limit in
 // ClearUnsettled removes the unsettled mark (see Unsettled) from a metadata record that has since
 // been settled.
 func (d *Drive) ClearUnsettled(ctx context.Context, u metadata.UnsettledRow) error {
-	return run(ctx, d, "disk.ClearUnsettled", func(context.Context) error { return d.acceptor.ClearUnsettled(u) })
+	return d.run(ctx, "disk.ClearUnsettled", func(context.Context) error { return d.acceptor.ClearUnsettled(u) })
 }
 
 // Garbage lists data that became garbage before the given time on this drive's clock, oldest first.
@@ -97,7 +97,7 @@ func (d *Drive) Garbage(ctx context.Context, before time.Time, limit int) ([]met
 
 // ClearGarbage deletes garbage rows whose shards have been removed or left to orphan collection.
 func (d *Drive) ClearGarbage(ctx context.Context, rows []metadata.GarbageRow) error {
-	return run(ctx, d, "disk.ClearGarbage", func(context.Context) error { return d.acceptor.ClearGarbage(rows) })
+	return d.run(ctx, "disk.ClearGarbage", func(context.Context) error { return d.acceptor.ClearGarbage(rows) })
 }
 
 // Names reports whether any local row of the metadata record at addr references the given data.

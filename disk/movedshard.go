@@ -24,7 +24,7 @@ func LastBallot() metadata.Ballot {
 // epoch, even if a record on the drive references it. The error is of kind Stale if the drive has
 // started to join the partition since, because a move may then rely on the shard.
 func (d *Drive) DeleteMovedShard(ctx context.Context, partition uint32, epoch uint64, id erasure.ShardID) error {
-	return run(ctx, d, "disk.DeleteMovedShard", func(context.Context) error {
+	return d.run(ctx, "disk.DeleteMovedShard", func(context.Context) error {
 		return d.acceptor.WhileOutside(partition, epoch, func() error { return d.deleteShard(NoRecord(), id.Data, id.Chunk, LastBallot()) })
 	})
 }

@@ -43,7 +43,7 @@ func (p *packs) reclaim(ctx context.Context) (first error) {
 			return cmp.Or(first, err)
 		}
 		from = append(holes[len(holes)-1].key(nsHole), 0)
-		first = cmp.Or(first, run(ctx, p.d, "disk.reclaim", func(context.Context) error { return p.free(holes, failures) }))
+		first = cmp.Or(first, p.d.run(ctx, "disk.reclaim", func(context.Context) error { return p.free(holes, failures) }))
 	}
 }
 
@@ -326,7 +326,7 @@ func (p *packs) warnIfNoHoles() bool {
 func (p *packs) requeuePostponed(ctx context.Context) error {
 	inUse := p.isInUse()
 	for _, pack := range p.ledger.filter(func(s packState) bool { return s.freeing.isDue(inUse) }) {
-		err := run(ctx, p.d, "disk.reclaim", func(context.Context) error {
+		err := p.d.run(ctx, "disk.reclaim", func(context.Context) error {
 			b := new(metadata.Batch)
 			err := p.eachExtent(packKey(nsExtent, pack), packLimit(nsExtent, pack), func(r extentRow) bool {
 				if r.deleted {

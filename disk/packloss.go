@@ -188,7 +188,7 @@ func (p *packs) queueRepairs(ctx context.Context, entries []placed) error {
 			return errs.E(op, errs.Canceled, "stopped waiting for the layout")
 		}
 	}
-	return run(ctx, d, op, func(context.Context) error {
+	return d.run(ctx, op, func(context.Context) error {
 		var repairs []metadata.RepairRow
 		for _, at := range entries {
 			row, err := p.currentRow(at)

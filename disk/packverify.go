@@ -109,7 +109,7 @@ func (p *packs) scrub(ctx context.Context, r *ScrubReport, limit int, throttle f
 				}
 			}
 		}
-		if err := run(ctx, d, "disk.Scrub", func(context.Context) error { p.verifyNeighbors(next); return nil }); err != nil {
+		if err := d.run(ctx, "disk.Scrub", func(context.Context) error { p.verifyNeighbors(next); return nil }); err != nil {
 			return err
 		}
 		for _, j := range next {
@@ -135,5 +135,5 @@ func (p *packs) report(ctx context.Context, r *ScrubReport, j *verifyJob, thrott
 	if err != nil || row == nil || row.at != j.extent { // The shard was deleted or replaced.
 		return err
 	}
-	return scrubRow(ctx, p.d, r, row, throttle)
+	return p.d.scrubRow(ctx, r, row, throttle)
 }

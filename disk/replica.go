@@ -31,7 +31,7 @@ func (d *Drive) AcceptMany(ctx context.Context, m metadata.Accepts) (metadata.Ac
 
 // Decide implements metadata.Replica.
 func (d *Drive) Decide(ctx context.Context, m []metadata.Decision) error {
-	return run(ctx, d, "disk.Decide", func(ctx context.Context) error { return d.acceptor.Decide(ctx, m) })
+	return d.run(ctx, "disk.Decide", func(ctx context.Context) error { return d.acceptor.Decide(ctx, m) })
 }
 
 // Read implements metadata.Replica.
@@ -46,7 +46,7 @@ func (d *Drive) Versions(ctx context.Context, m *metadata.VersionsRequest) (*met
 
 // Install implements metadata.Replica.
 func (d *Drive) Install(ctx context.Context, m *metadata.InstallRequest) error {
-	return run(ctx, d, "disk.Install", func(ctx context.Context) error { return d.acceptor.Install(ctx, m) })
+	return d.run(ctx, "disk.Install", func(ctx context.Context) error { return d.acceptor.Install(ctx, m) })
 }
 
 // Pin implements metadata.Replica.
@@ -61,7 +61,7 @@ func (d *Drive) Scan(ctx context.Context, m *metadata.ScanRequest) (*metadata.Sc
 
 // Fence implements metadata.Replica.
 func (d *Drive) Fence(ctx context.Context, m *metadata.FenceRequest) error {
-	return run(ctx, d, "disk.Fence", func(ctx context.Context) error { return d.acceptor.Fence(ctx, m) })
+	return d.run(ctx, "disk.Fence", func(ctx context.Context) error { return d.acceptor.Fence(ctx, m) })
 }
 
 // Digests implements metadata.Membership.
@@ -101,7 +101,7 @@ func (d *Drive) Transfer(ctx context.Context, m *metadata.TransferRequest) (*met
 
 // InstallEpoch implements metadata.Membership.
 func (d *Drive) InstallEpoch(ctx context.Context, m *metadata.InstallEpochRequest) error {
-	return run(ctx, d, "disk.InstallEpoch", func(ctx context.Context) error { return d.acceptor.InstallEpoch(ctx, m) })
+	return d.run(ctx, "disk.InstallEpoch", func(ctx context.Context) error { return d.acceptor.InstallEpoch(ctx, m) })
 }
 
 // Installed implements metadata.Membership.

@@ -64,7 +64,7 @@ func (d *Drive) Scrub(ctx context.Context, after erasure.ShardID, limit int, thr
 		for i := range rows {
 			if rows[i].isPacked() {
 				skipped++
-			} else if err := scrubRow(ctx, d, &r, &rows[i], throttle); err != nil {
+			} else if err := d.scrubRow(ctx, &r, &rows[i], throttle); err != nil {
 				return r, err
 			}
 			if r.Next = rows[i].ID; r.Shards == limit || skipped == maxSkipped {
@@ -84,7 +84,7 @@ func (d *Drive) Scrub(ctx context.Context, after erasure.ShardID, limit int, thr
 }
 
 // scrubRow verifies one shard, and adds it to r.
-func scrubRow(ctx context.Context, d *Drive, r *ScrubReport, row *ShardRow, throttle func(context.Context, int) error) error {
+func (d *Drive) scrubRow(ctx context.Context, r *ScrubReport, row *ShardRow, throttle func(context.Context, int) error) error {
 	finding, err := d.scrub(ctx, row, d.packs.coders, throttle)
 	if err != nil {
 		return err

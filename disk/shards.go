@@ -136,7 +136,7 @@ func (d *Drive) CreateShard(ctx context.Context, spec ShardSpec) (ShardWriter, e
 		}
 	}
 
-	err := run(ctx, d, op, func(context.Context) error { return d.createWriter(w) })
+	err := d.run(ctx, op, func(context.Context) error { return d.createWriter(w) })
 	if err != nil {
 		// If createWriter is still running, it notices the abort and removes the file that it creates.
 		w.Abort()
@@ -724,7 +724,7 @@ func OwnerAddress(o erasure.Owner) metadata.Address {
 // in the register protocol (the consensus protocol for metadata records). It is meant for repair,
 // which only writes values that the protocol has already chosen.
 func (d *Drive) PersistShard(ctx context.Context, addr metadata.Address, s *metadata.Persist) error {
-	return run(ctx, d, "disk.PersistShard", func(ctx context.Context) error {
+	return d.run(ctx, "disk.PersistShard", func(ctx context.Context) error {
 		return shardStore{d}.Persist(ctx, addr, s)
 	})
 }
@@ -732,7 +732,7 @@ func (d *Drive) PersistShard(ctx context.Context, addr metadata.Address, s *meta
 // PersistChunk makes the shard of a chunk other than chunk 0 durable without pinning it. It is
 // meant for repair.
 func (d *Drive) PersistChunk(ctx context.Context, id erasure.DataID, chunk uint32) error {
-	return run(ctx, d, "disk.PersistChunk", func(ctx context.Context) error {
+	return d.run(ctx, "disk.PersistChunk", func(ctx context.Context) error {
 		return shardStore{d}.PersistChunk(ctx, id, chunk)
 	})
 }
@@ -943,7 +943,7 @@ func (d *Drive) verifyPacked(ctx context.Context, c erasure.Chunk, row *ShardRow
 	}
 
 	job := &verifyJob{placed: row.placed()}
-	err := run(ctx, d, "disk.VerifyShard", func(context.Context) error {
+	err := d.run(ctx, "disk.VerifyShard", func(context.Context) error {
 		d.packs.verify([]*verifyJob{job})
 		return nil
 	})
