@@ -163,7 +163,7 @@ type Drive struct {
 	metaPlace  func() devices.Place // like place, for the location
 	metaUsage  *usageSample         // free space of the location's file system
 	driveInode vfsx.Inode           // inode of the drive's directory; used by Present
-	generation generationState
+	generation generationKeeper
 
 	acceptor *metadata.Acceptor
 	// recheck is what a retirement stores in Identity.Recheck. It is nil once the drive is open.
@@ -249,6 +249,7 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 	}
 	d := &Drive{fs: fsys, path: path, place: sync.OnceValue(func() devices.Place { return devices.Of(path) }), o: o, lock: lock, identity: *in.Identity, faulted: make(chan struct{}),
 		writers: make(map[shardChunk]*shardWriter), osFiles: osFiles}
+	d.generation.d = d
 	d.log = o.Logger.With("drive", in.Identity.Num, "path", path)
 	d.ctx, d.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	d.gate = newGate(o.MaxInFlight, o.StuckAfter, o.Now, d.serve)
@@ -335,7 +336,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	d.spawn(d.sweepUnfinished)
 	d.spawn(d.sweepGarbage)
 	if d.location != "" {
-		d.spawn(d.keepGeneration)
+		d.spawn(d.generation.advancePeriodically)
 	}
 	return nil
 }
@@ -354,7 +355,7 @@ func (d *Drive) start(ctx context.Context) error {
 	go func() {
 		bind := d.store.bind
 		if d.location != "" {
-			bind = d.bindLocation
+			bind = d.generation.bind
 		}
 		err := bind(&id)
 		var a *metadata.Acceptor
@@ -755,7 +756,7 @@ func (d *Drive) close(ctx context.Context) (left, err error) {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	if d.location != "" && d.ctx.Err() == nil {
-		d.advanceIfWritten(ctx)
+		d.generation.advanceIfWritten(ctx)
 	}
 	d.mu.Lock()
 	if d.closed {

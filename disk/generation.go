@@ -48,8 +48,9 @@ type generationRow struct {
 	Previous *Generation `json:"previous,omitempty"` // set while the identity may still have it
 }
 
-// generationState tracks whether the generation has to advance.
-type generationState struct {
+// generationKeeper stores, checks and advances the generation of one drive.
+type generationKeeper struct {
+	d       *Drive
 	commits atomic.Uint64 // synced batches since the drive was opened
 
 	// mu serializes advances and guards the field below.
@@ -57,19 +58,19 @@ type generationState struct {
 	covered uint64 // value of commits if nothing was committed since the last advance
 }
 
-func (d *Drive) writeGeneration(row generationRow) error {
+func (g *generationKeeper) writeRow(row generationRow) error {
 	value, err := json.Marshal(row)
 	if err != nil {
 		return err
 	}
 	b := new(metadata.Batch)
 	b.Set(generationKey, encodeJob(generationKey, value))
-	return d.store.Apply(b, true)
+	return g.d.store.Apply(b, true)
 }
 
-// readGeneration returns the zero row for a new database.
-func (d *Drive) readGeneration() (row generationRow, err error) {
-	value, err := d.store.Get(generationKey)
+// readRow returns the zero row for a new database.
+func (g *generationKeeper) readRow() (row generationRow, err error) {
+	value, err := g.d.store.Get(generationKey)
 	if err != nil || value == nil {
 		return row, err
 	}
@@ -82,9 +83,10 @@ func (d *Drive) readGeneration() (row generationRow, err error) {
 	return row, nil
 }
 
-// bindLocation is store.bind for a drive that has a metadata location. It returns a *StatusError if
+// bind is store.bind for a drive that has a metadata location. It returns a *StatusError if
 // the database belongs to another drive or generation. Otherwise it advances the generation.
-func (d *Drive) bindLocation(id *Identity) error {
+func (g *generationKeeper) bind(id *Identity) error {
+	d := g.d
 	owner, err := d.store.Get(bindingKey)
 	if err != nil {
 		return err
@@ -93,22 +95,22 @@ func (d *Drive) bindLocation(id *Identity) error {
 		return &StatusError{Path: d.path, Status: WrongDrive, Identity: id,
 			Detail: "is offline because the database in " + d.location + " belongs to another drive: replace that database with this drive's metadata"}
 	}
-	row, err := d.readGeneration()
+	row, err := g.readRow()
 	if err != nil {
 		return err
 	}
 	if row.Current != id.Generation && (row.Previous == nil || *row.Previous != id.Generation) {
-		return d.mismatch(d.location, row.Current)
+		return g.mismatchError(d.location, row.Current)
 	}
 	if err := d.store.bind(id); err != nil {
 		return err
 	}
-	return d.advanceGeneration()
+	return g.advance()
 }
 
-// mismatch returns the error for metadata in the location at whose generation is not the drive's.
-func (d *Drive) mismatch(at string, found Generation) error {
-	id := d.Identity()
+// mismatchError returns the error for metadata in the location at whose generation is not the drive's.
+func (g *generationKeeper) mismatchError(at string, found Generation) error {
+	id := g.d.Identity()
 	problem := "its metadata in " + at + " is from a different copy of the drive"
 	switch {
 	case found.Number < id.Generation.Number:
@@ -116,47 +118,47 @@ func (d *Drive) mismatch(at string, found Generation) error {
 	case found.Number > id.Generation.Number:
 		problem = "it is older than its metadata in " + at
 	}
-	return &StatusError{Path: d.path, Status: Mismatched, Identity: &id,
+	return &StatusError{Path: g.d.path, Status: Mismatched, Identity: &id,
 		Detail: fmt.Sprintf("is offline because %s (metadata generation %d, drive generation %d); nothing was deleted. "+
 			"Restore matching copies of the drive and its metadata, then reopen the drive. "+
 			"If you have no matching copies, replace the drive, and keep its files until the rebuild is verified",
 			problem, found.Number, id.Generation.Number)}
 }
 
-// advanceGeneration starts a new generation, so that every earlier copy of the drive or of its
+// advance starts a new generation, so that every earlier copy of the drive or of its
 // metadata location is rejected. A failed write quarantines the drive.
-func (d *Drive) advanceGeneration() error {
+func (g *generationKeeper) advance() error {
 	const ownCommits = 2
-	g := &d.generation
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if err := d.Present(); err != nil { // Never write the generation to a disk that was swapped in.
+	if err := g.d.Present(); err != nil { // Never write the generation to a disk that was swapped in.
 		return err
 	}
-	row, err := d.readGeneration()
+	row, err := g.readRow()
 	if err == nil && row.Previous != nil {
 		// Finish an interrupted advance. Even if the identity shows the new generation, it may not
 		// be durable yet.
-		err = d.publishGeneration(row.Current)
+		err = g.publish(row.Current)
 	}
 	if err != nil {
 		return err
 	}
 	commits, previous := g.commits.Load(), row.Current
 	next := Generation{Number: previous.Number + 1, Token: NewID()}
-	if err := d.writeGeneration(generationRow{Current: next, Previous: &previous}); err != nil {
+	if err := g.writeRow(generationRow{Current: next, Previous: &previous}); err != nil {
 		return err
 	}
-	if err := d.publishGeneration(next); err != nil {
+	if err := g.publish(next); err != nil {
 		return err
 	}
 	g.covered = commits + ownCommits
 	return nil
 }
 
-// publishGeneration runs the steps of an advance that follow the first. It writes through the
+// publish runs the steps of an advance that follow the first. It writes through the
 // database's vfsx.Guard, so that an advance that hangs cannot continue after the drive was closed.
-func (d *Drive) publishGeneration(next Generation) error {
+func (g *generationKeeper) publish(next Generation) error {
+	d := g.d
 	id, fsys := d.Identity(), d.store.guard
 	if err := writeLocationFile(fsys, d.location, &id, next); err != nil {
 		return err
@@ -171,30 +173,30 @@ func (d *Drive) publishGeneration(next Generation) error {
 	if err := fsys.Tripped(); err != nil { // The guard reports a failed directory sync only here.
 		return err
 	}
-	return d.writeGeneration(generationRow{Current: next})
+	return g.writeRow(generationRow{Current: next})
 }
 
 // advanceIfWritten advances the generation if anything was committed since the last advance. An
 // idle drive writes nothing, so its disk can spin down.
-func (d *Drive) advanceIfWritten(ctx context.Context) {
+func (g *generationKeeper) advanceIfWritten(ctx context.Context) {
+	d := g.d
 	err := d.run(ctx, "disk.advanceGeneration", func(context.Context) error {
-		g := &d.generation
 		g.mu.Lock()
 		idle := g.commits.Load() == g.covered
 		g.mu.Unlock()
 		if idle {
 			return nil
 		}
-		return d.advanceGeneration()
+		return g.advance()
 	})
 	if err != nil && ctx.Err() == nil && d.ctx.Err() == nil && d.fault.Load() == nil {
 		d.log.Warn("failed to update the counter that detects whether a drive and its metadata directory are out of sync", "cause", err)
 	}
 }
 
-// keepGeneration advances the generation periodically, until the drive is closed.
-func (d *Drive) keepGeneration() {
-	for d.pause(generationInterval) {
-		d.advanceIfWritten(d.ctx)
+// advancePeriodically advances the generation periodically, until the drive is closed.
+func (g *generationKeeper) advancePeriodically() {
+	for g.d.pause(generationInterval) {
+		g.advanceIfWritten(g.d.ctx)
 	}
 }

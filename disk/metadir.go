@@ -152,7 +152,7 @@ func (d *Drive) openLocation() error {
 	if !id.HasMetadataDir() {
 		if at.path != "" && at.generation.Number > id.Generation.Number {
 			// The drive was restored from a copy that predates the move of its metadata.
-			return d.mismatch(at.path, at.generation)
+			return d.generation.mismatchError(at.path, at.generation)
 		}
 		return nil
 	}
@@ -161,7 +161,7 @@ func (d *Drive) openLocation() error {
 	}
 	// The location is one generation ahead after a crash during Drive.advanceGeneration.
 	if n := id.Generation.Number; at.generation.Number != n && at.generation.Number != n+1 {
-		return d.mismatch(at.path, at.generation)
+		return d.generation.mismatchError(at.path, at.generation)
 	}
 	lock, err := lockDrive(d.fs, at.path)
 	if err != nil {

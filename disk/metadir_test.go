@@ -95,13 +95,13 @@ func TestDriveIsOfflineUnlessItsMetadataMatches(t *testing.T) {
 	d = openDrive(t, fs, ssdOptions())
 	early := snapshot(fs)
 	bodies := putBodies(t, rng, d)
-	d.advanceIfWritten(bg)
+	d.generation.advanceIfWritten(bg)
 	late := snapshot(fs)
 	bodies = append(bodies, putBodies(t, rng, d)...)
 	crashed := snapshot(fs)
 	mustClose(t, d)
 	for other.Identity().Generation.Number < d.Identity().Generation.Number {
-		check(t, other.advanceGeneration())
+		check(t, other.generation.advance())
 	}
 	mustClose(t, other)
 
@@ -264,9 +264,9 @@ func TestIdleDriveKeepsItsGeneration(t *testing.T) {
 	t.Parallel()
 	d := makeSSDDrive(t, vfs.NewMem(), ssdOptions())
 	putBodies(t, newRand(t), d)
-	d.advanceIfWritten(bg)
+	d.generation.advanceIfWritten(bg)
 	before := d.Identity().Generation
-	d.advanceIfWritten(bg)
+	d.generation.advanceIfWritten(bg)
 	if after := d.Identity().Generation; after != before || before.Number < 2 {
 		t.Errorf("the generation went from %v to %v", before, after)
 	}
@@ -364,7 +364,7 @@ func TestGenerationSurvivesTwoCrashesAtAnyStep(t *testing.T) {
 		d := openDrive(t, fs, ssdOptions())
 		bodies = putBodies(t, rng, d)
 		start()
-		check(t, d.advanceGeneration())
+		check(t, d.generation.advance())
 	}) {
 		// Cut the power again while the next start writes one of its identity files.
 		var second atomic.Pointer[vfs.MemFS]
@@ -416,7 +416,7 @@ func TestOrdinaryDriveHasNoGeneration(t *testing.T) {
 	d = openDrive(t, fs, ssdOptions())
 	text, err := vfsx.ReadFile(fs, "d/"+identityFile, maxIdentity)
 	check(t, err)
-	row, err := d.readGeneration()
+	row, err := d.generation.readRow()
 	check(t, err)
 	s := string(text)
 	if d.Identity().Revision != revision || row != (generationRow{}) || strings.Contains(s, "generation") || strings.Contains(s, "metadata") {

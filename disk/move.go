@@ -29,7 +29,7 @@ func (d *Drive) MoveMetadata(ctx context.Context, dir string) (err error) {
 	case d.Identity().Forming:
 		err = errs.E(op, errs.Precondition, "drive "+d.path+" is not fully initialized: start the server once, and try again")
 	case out:
-		err = d.writeGeneration(generationRow{Current: fresh})
+		err = d.generation.writeRow(generationRow{Current: fresh})
 	case back:
 		// Recover the files without rows now. After the move, the startup sweep would remove them.
 		stop := context.AfterFunc(ctx, d.cancel)

@@ -362,7 +362,7 @@ func (p *packs) prepareMoves(jobs []*appendJob) error {
 	}
 	// An earlier snapshot of the drive lacks the copies. It must not open with a later one of the
 	// database, which would free the originals.
-	return d.advanceGeneration()
+	return d.generation.advance()
 }
 
 // hasSpace reports whether size bytes fit into the drive's file system, apart from the part of the

@@ -537,7 +537,7 @@ func TestSnapshotsOfTwoDisksAroundACompaction(t *testing.T) {
 	live, pack := putMostlyDead(t, newRand(t), d, 9000, 9000)
 	source, err := d.row(shardChunk{live[0].data.ID, 0})
 	check(t, err)
-	d.advanceIfWritten(bg)
+	d.generation.advanceIfWritten(bg)
 	before := snapshot(mem)
 	armed.Store(true)
 	compactNow(t, d)

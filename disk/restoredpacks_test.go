@@ -46,11 +46,11 @@ func TestCopyFromBeforeAnAppendIsRejected(t *testing.T) {
 	rng, fs, o := newRand(t), vfs.NewCrashableMem(), withPacks(ssdOptions())
 	d := makeSSDDrive(t, fs, o)
 	list := putPacked(t, rng, d, 9000)
-	d.advanceIfWritten(bg)
+	d.generation.advanceIfWritten(bg)
 	copied := snapshot(fs)
 	list = append(list, putPacked(t, rng, d, 9000)...)
 	list[1].extent(t, d)
-	d.advanceIfWritten(bg)
+	d.generation.advanceIfWritten(bg)
 	crashed := snapshot(fs)
 	for _, dir := range []string{"ssd", "d"} {
 		mixed := snapshot(crashed)
