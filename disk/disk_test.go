@@ -568,7 +568,7 @@ func TestSweepRemovesOnlyUnpersistedFiles(t *testing.T) {
 		}
 		for _, name := range names {
 			if id, ok := parseShardName(name); ok {
-				_ = d.sweepFile(id, false)
+				_ = d.sweep.checkFile(id, false)
 			}
 		}
 	}

@@ -143,8 +143,7 @@ type Drive struct {
 	rereads rereads
 	// sectors reports unreadable sectors of shards as damage.
 	sectors *sectorGuard
-	// postponed is set if the sweep has left a damaged file without a row; see recoverFile.
-	postponed atomic.Bool
+	sweep   startupSweep
 	// place returns the file system and disk that the drive is on. It is computed only once,
 	// because a drive that is remounted is also reopened.
 	place    func() devices.Place
@@ -250,6 +249,7 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 	d := &Drive{fs: fsys, path: path, place: sync.OnceValue(func() devices.Place { return devices.Of(path) }), o: o, lock: lock, identity: *in.Identity, faulted: make(chan struct{}),
 		writers: make(map[shardChunk]*shardWriter), osFiles: osFiles}
 	d.generation.d = d
+	d.sweep.d = d
 	d.log = o.Logger.With("drive", in.Identity.Num, "path", path)
 	d.ctx, d.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	d.gate = newGate(o.MaxInFlight, o.StuckAfter, o.Now, d.serve)
@@ -333,7 +333,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	}
 	d.recheck.Store(nil)
 	d.spawn(d.packs.closeWithDrive)
-	d.spawn(d.sweepUnfinished)
+	d.spawn(d.sweep.run)
 	d.spawn(d.sweepGarbage)
 	if d.location != "" {
 		d.spawn(d.generation.advancePeriodically)

@@ -25,7 +25,7 @@ import (
 // After a crash at any step, the database therefore lists the generation of the identity.
 //
 // A copy that was made after the last advance before a crash has the current generation, although
-// it may be missing writes. Drive.recoverFile protects the shards of these writes.
+// it may be missing writes. startupSweep.recoverFile protects the shards of these writes.
 
 // generationInterval is how often the generation advances while the drive is written to. An advance
 // costs the drive's disk four syncs.

@@ -179,7 +179,7 @@ func TestSweepKeepsIntactShardsThatTheMetadataDoesNotList(t *testing.T) {
 			check(t, d.MoveMetadata(bg, ""))
 			d = openDrive(t, after, testOptions())
 		}
-		check(t, d.sweepShards(0))
+		check(t, d.sweep.checkAll(0))
 		checkBodies(t, fmt.Sprint("moved back: ", back), d, []body{acked})
 		st, err := d.StatShard(bg, acked.spec().ID)
 		if err != nil || st.Row.Address.Bucket != testAddr.Bucket || string(st.Row.Address.Key) != string(testAddr.Key) {
@@ -204,7 +204,7 @@ func TestSweepKeepsADamagedShardOnlyAsASourceOfBlocks(t *testing.T) {
 	flip(t, after, d.shardPath(id), 100_000)
 
 	d = openDrive(t, after, ssdOptions())
-	check(t, d.sweepShards(0))
+	check(t, d.sweep.checkAll(0))
 	src, err := d.OpenShard(bg, id)
 	check(t, err)
 	check(t, src.Close())

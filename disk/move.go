@@ -33,7 +33,7 @@ func (d *Drive) MoveMetadata(ctx context.Context, dir string) (err error) {
 	case back:
 		// Recover the files without rows now. After the move, the startup sweep would remove them.
 		stop := context.AfterFunc(ctx, d.cancel)
-		if err = d.sweepShards(0); err != nil {
+		if err = d.sweep.checkAll(0); err != nil {
 			err = &errs.Error{Op: op, Kind: errs.Drive, Err: err,
 				Msg: "failed to scan the shard files of drive " + d.path + ", so its metadata was not moved"}
 		}

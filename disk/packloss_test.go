@@ -66,7 +66,7 @@ func TestAnyOperationQueuesAllShardsOfALostPack(t *testing.T) {
 			return 0
 		},
 		"startup": func(t *testing.T, d *Drive, _ []body) int {
-			check(t, d.sweepShards(0))
+			check(t, d.sweep.checkAll(0))
 			return 0
 		},
 	} {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
@@ -62,7 +61,7 @@ func (p *packs) recoverTail(pack uint64) error {
 
 func (p *packs) adoptTail(tail extent) error {
 	d, name := p.d, p.path(tail.pack)
-	if err := syncExisting(d, name); err != nil {
+	if err := d.sweep.syncExisting(name); err != nil {
 		return err
 	}
 	file, err := d.files.Open(name)
@@ -74,7 +73,7 @@ func (p *packs) adoptTail(tail extent) error {
 	err = scanEntries(file, tail, func(e *entry) bool {
 		row, err := p.adopt(&entryReader{placed: e.placed, from: file, size: e.size})
 		if err == nil {
-			err = repairRemnant(d, row)
+			err = d.sweep.repairRemnant(row)
 		}
 		failed = cmp.Or(failed, err)
 		return d.ctx.Err() == nil && d.fault.Load() == nil
@@ -90,52 +89,15 @@ func (p *packs) adopt(r *entryReader) (*ShardRow, error) {
 	if known, err := d.store.Get(r.key(nsExtent)); err != nil || known != nil {
 		return nil, err
 	}
-	row, err := rowFromShard(d, r, p.path(r.pack), r.id)
+	row, err := d.sweep.rowFromShard(r, p.path(r.pack), r.id)
 	if errs.Is(err, errs.Corrupt) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	if better, err := improvesOnRow(d, row); err != nil || !better {
+	if better, err := d.sweep.improvesOnRow(row); err != nil || !better {
 		return nil, err
 	}
 	row.at = r.extent
 	return row, d.putRow(row)
-}
-
-// improvesOnRow reports whether a shard that was found without a row should replace the shard that
-// has the chunk's row. It should if that one is missing, or is the only damaged one of the two. The
-// caller must hold the shard's lock.
-func improvesOnRow(d *Drive, found *ShardRow) (bool, error) {
-	old, err := d.row(shardChunk{found.ID.Data, found.ID.Chunk})
-	if err != nil || old == nil || old.Inline != nil {
-		return old == nil, err
-	}
-	id := old.ID
-	r, name, err := d.packs.open(id, d.files.Open)
-	if err == nil {
-		old, err = rowFromShard(d, r, name, id)
-	}
-	if errs.Is(err, errs.Corrupt) && found.isRemnant() {
-		// A shard with a damaged header can have intact blocks, which its torn repair lacks.
-		return isFooterMissing(d, id)
-	}
-	if vfsx.IsNotExist(err) || errs.Is(err, errs.Corrupt) {
-		return true, nil
-	}
-	return err == nil && old.isRemnant() && !found.isRemnant(), err
-}
-
-// isFooterMissing reports whether the last page of a shard is missing or has only zeros, as in a hole.
-// No block of such a shard can be verified.
-func isFooterMissing(d *Drive, id erasure.ShardID) (bool, error) {
-	r, _, err := d.packs.open(id, d.files.Open)
-	if err != nil {
-		return false, err
-	}
-	defer r.Close()
-	if r.Size() < page {
-		return true, nil
-	}
-	return d.packs.isZero(r, extent{offset: r.Size() - page, length: page})
 }

@@ -199,7 +199,7 @@ func TestPacksNeedTheClusterFeatureAndMarkTheDrive(t *testing.T) {
 
 	d = openDrive(t, fs, testOptions())
 	check(t, list[1].replace(d)) // A file replaces an entry.
-	check(t, errors.Join(d.sweepShards(0), d.packs.reclaim(bg)))
+	check(t, errors.Join(d.sweep.checkAll(0), d.packs.reclaim(bg)))
 	wantEntries(t, "after both replacements", d, 3)
 	checkBodies(t, "files and entries", d, list)
 	if r := scrubRound(t, d, 2); r.Shards != len(list) || len(r.Bad) > 0 {
@@ -330,7 +330,7 @@ func testPowerCuts(t *testing.T, o Options) {
 		if len(packFiles(t, d)) > 0 && !slices.Contains(d.Identity().Features.Mandatory, featurePacks) {
 			t.Fatalf("%s: the drive has a pack, but not the feature", m.step)
 		}
-		check(t, errors.Join(d.sweepShards(0), d.packs.reclaim(bg)))
+		check(t, errors.Join(d.sweep.checkAll(0), d.packs.reclaim(bg)))
 		checkBodies(t, m.step, d, m.kept)
 		for _, gone := range m.deleted {
 			if err := gone.check(d); !errs.Is(err, errs.NotFound) {
@@ -416,7 +416,7 @@ func TestFailedAppend(t *testing.T) {
 			} else if quarantined {
 				mustClose(t, d)
 				d = openDrive(t, fs, packOptions())
-				check(t, d.sweepShards(0))
+				check(t, d.sweep.checkAll(0))
 			}
 			wantKind(t, failed.check(d), errs.NotFound)
 			check(t, errors.Join(failed.put(d), d.packs.reclaim(bg)))
@@ -548,13 +548,13 @@ func TestRestoredMetadataAdoptsTheEndsOfPacks(t *testing.T) {
 	var unreadable atomic.Bool
 	unreadable.Store(true)
 	d = openDrive(t, wrapFaults(after, failWhile(&unreadable, shardsDir, syscall.EIO, errorfs.OpFileReadAt)), withPacks(ssdOptions()))
-	if err := d.sweepShards(0); !errors.Is(err, syscall.EIO) {
+	if err := d.sweep.checkAll(0); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("scanning an unreadable pack: %v", err)
 	}
 	// Even if all indexed entries of the pack are deleted, its end is kept.
 	check(t, errors.Join(old[0].delete(d), old[1].delete(d), d.packs.reclaim(bg)))
 	unreadable.Store(false)
-	check(t, errors.Join(d.sweepShards(0), d.packs.reclaim(bg)))
+	check(t, errors.Join(d.sweep.checkAll(0), d.packs.reclaim(bg)))
 	checkBodies(t, "adopted", d, []body{old[0], late[1]})
 	wantKind(t, old[2].check(d), errs.NotFound)
 	wantKind(t, late[0].check(d), errs.Corrupt)

@@ -18,27 +18,28 @@ import (
 // file without a valid header, or one that was superseded by another shard of the same chunk.
 //
 // Releases before cluster version 5 count every row as a stored shard. Until that version, a damaged
-// file is therefore kept without a row, and sweepUnfinished returns to it.
-func (d *Drive) recoverFile(id erasure.ShardID) (removed bool, err error) {
-	row, removed, err := adoptOrRemove(d, id)
+// file is therefore kept without a row, and startupSweep.run returns to it.
+func (s *startupSweep) recoverFile(id erasure.ShardID) (removed bool, err error) {
+	row, removed, err := s.adoptOrRemove(id)
 	if err == nil {
-		err = repairRemnant(d, row)
+		err = s.repairRemnant(row)
 	}
 	return removed, err
 }
 
 // repairRemnant queues a repair if row is not nil and describes a damaged shard. The acceptor's locks
 // precede the shard's, so the caller must not hold that one.
-func repairRemnant(d *Drive, row *ShardRow) error {
+func (s *startupSweep) repairRemnant(row *ShardRow) error {
 	if row == nil || !row.isRemnant() {
 		return nil
 	}
 	// The drive has no layout, but a repair verifies every shard, whichever member its row lists.
-	return d.acceptor.AddRepair(metadata.RepairRow{Address: row.Address, Positions: []uint8{0}})
+	return s.d.acceptor.AddRepair(metadata.RepairRow{Address: row.Address, Positions: []uint8{0}})
 }
 
 // adoptOrRemove returns the row of the file if the file is kept.
-func adoptOrRemove(d *Drive, id erasure.ShardID) (_ *ShardRow, removed bool, err error) {
+func (s *startupSweep) adoptOrRemove(id erasure.ShardID) (_ *ShardRow, removed bool, err error) {
+	d := s.d
 	c := shardChunk{id.Data, id.Chunk}
 	defer d.lockShard(c).Unlock()
 	if w := d.writer(c); w != nil && w.path != "" && !w.replacing {
@@ -57,18 +58,18 @@ func adoptOrRemove(d *Drive, id erasure.ShardID) (_ *ShardRow, removed bool, err
 		}
 	}
 	if !superseded {
-		row, err := d.rowFromFile(id)
+		row, err := s.rowFromFile(id)
 		better := true
 		if err == nil && packed {
-			better, err = improvesOnRow(d, row)
+			better, err = s.improvesOnRow(row)
 		}
 		switch {
 		case err == nil && !better:
 		case err == nil && row.isRemnant() && !d.o.Features.Supports(upgrade.DamagedFiles):
-			d.postponed.Store(true)
+			s.postponed.Store(true)
 			return nil, false, nil
 		case err == nil:
-			return row, false, d.adoptFile(name, row)
+			return row, false, s.adoptFile(name, row)
 		case !errs.Is(err, errs.Corrupt):
 			return nil, false, err
 		}
@@ -79,17 +80,18 @@ func adoptOrRemove(d *Drive, id erasure.ShardID) (_ *ShardRow, removed bool, err
 
 // rowFromFile verifies every checksum of a shard file, and returns the row that describes it. The
 // error is of kind Corrupt only if the header is damaged.
-func (d *Drive) rowFromFile(id erasure.ShardID) (*ShardRow, error) {
-	name := d.shardPath(id)
-	r, err := d.files.Open(name)
+func (s *startupSweep) rowFromFile(id erasure.ShardID) (*ShardRow, error) {
+	name := s.d.shardPath(id)
+	r, err := s.d.files.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	return rowFromShard(d, r, name, id)
+	return s.rowFromShard(r, name, id)
 }
 
 // rowFromShard is rowFromFile for an open file or entry, which it closes.
-func rowFromShard(d *Drive, r vfsx.Reader, name string, id erasure.ShardID) (*ShardRow, error) {
+func (s *startupSweep) rowFromShard(r vfsx.Reader, name string, id erasure.ShardID) (*ShardRow, error) {
+	d := s.d
 	src := &shardSource{d: d, r: r, name: name, id: id}
 	defer src.Close()
 	h, err := erasure.ReadHeader(d.ctx, src)
@@ -109,15 +111,16 @@ func rowFromShard(d *Drive, r vfsx.Reader, name string, id erasure.ShardID) (*Sh
 }
 
 // adoptFile makes a shard file durable, and then writes its row.
-func (d *Drive) adoptFile(name string, row *ShardRow) error {
-	if err := syncExisting(d, name); err != nil {
+func (s *startupSweep) adoptFile(name string, row *ShardRow) error {
+	if err := s.syncExisting(name); err != nil {
 		return err
 	}
-	return d.putRow(row)
+	return s.d.putRow(row)
 }
 
 // syncExisting makes a file of a previous run and its name durable.
-func syncExisting(d *Drive, name string) error {
+func (s *startupSweep) syncExisting(name string) error {
+	d := s.d
 	f, err := d.fs.OpenReadWrite(name, vfsx.WriteCategory)
 	if err != nil {
 		return d.failed("open", name, err)
@@ -126,4 +129,41 @@ func syncExisting(d *Drive, name string) error {
 		return d.failedSync("sync", name, err)
 	}
 	return nil
+}
+
+// improvesOnRow reports whether a shard that was found without a row should replace the shard that
+// has the chunk's row. It should if that one is missing, or is the only damaged one of the two. The
+// caller must hold the shard's lock.
+func (s *startupSweep) improvesOnRow(found *ShardRow) (bool, error) {
+	old, err := s.d.row(shardChunk{found.ID.Data, found.ID.Chunk})
+	if err != nil || old == nil || old.Inline != nil {
+		return old == nil, err
+	}
+	id := old.ID
+	r, name, err := s.d.packs.open(id, s.d.files.Open)
+	if err == nil {
+		old, err = s.rowFromShard(r, name, id)
+	}
+	if errs.Is(err, errs.Corrupt) && found.isRemnant() {
+		// A shard with a damaged header can have intact blocks, which its torn repair lacks.
+		return s.isFooterMissing(id)
+	}
+	if vfsx.IsNotExist(err) || errs.Is(err, errs.Corrupt) {
+		return true, nil
+	}
+	return err == nil && old.isRemnant() && !found.isRemnant(), err
+}
+
+// isFooterMissing reports whether the last page of a shard is missing or has only zeros, as in a hole.
+// No block of such a shard can be verified.
+func (s *startupSweep) isFooterMissing(id erasure.ShardID) (bool, error) {
+	r, _, err := s.d.packs.open(id, s.d.files.Open)
+	if err != nil {
+		return false, err
+	}
+	defer r.Close()
+	if r.Size() < page {
+		return true, nil
+	}
+	return s.d.packs.isZero(r, extent{offset: r.Size() - page, length: page})
 }

@@ -55,7 +55,8 @@ func (d *Drive) commitReplacement(w *shardWriter, file vfsx.Writer, addr metadat
 
 // removeUnusedReplacement removes the replacement file of id, unless it is being written. Such a file
 // was never acknowledged.
-func (d *Drive) removeUnusedReplacement(id erasure.ShardID) (removed bool, err error) {
+func (s *startupSweep) removeUnusedReplacement(id erasure.ShardID) (removed bool, err error) {
+	d := s.d
 	c, name := shardChunk{id.Data, id.Chunk}, d.shardPath(id)+replacementSuffix
 	defer d.lockShard(c).Unlock()
 	if d.isWriting(c, name) {

@@ -44,12 +44,12 @@ func TestSweepRemovesOnlyAbandonedReplacements(t *testing.T) {
 	check(t, b.put(d))
 	_, err := b.streamReplacement(d)
 	check(t, err)
-	check(t, d.sweepShards(0))
+	check(t, d.sweep.checkAll(0))
 	mustClose(t, d)
 	wantShardFiles(t, d, b, name, name+replacementSuffix)
 
 	d = openDrive(t, fs, testOptions())
-	check(t, d.sweepShards(0))
+	check(t, d.sweep.checkAll(0))
 	wantShardFiles(t, d, b, name)
 	check(t, b.check(d))
 }
@@ -133,7 +133,7 @@ func TestFailedRepairKeepsAShardThatHasNoRow(t *testing.T) {
 	wantKind(t, err, errs.Exists) // The repair must check its sources first.
 	w, err := b.streamReplacement(d)
 	check(t, err)
-	check(t, d.sweepShards(0))
+	check(t, d.sweep.checkAll(0))
 	w.Abort()
 	waitFor(t, func() bool { return d.writer(c) == nil })
 	_, err = d.StatShard(bg, b.spec().ID)

@@ -80,7 +80,7 @@ func TestRolledBackPackIsReportedAndRepaired(t *testing.T) {
 	restore(t, fs, copied, "d/"+shardsDir)
 
 	d = openDrive(t, fs, packOptions())
-	check(t, d.sweepShards(0))
+	check(t, d.sweep.checkAll(0))
 	fresh := putPacked(t, rng, d, 9000, 300_000)
 	if r := scrubRound(t, d, 64); len(r.Bad) != len(late) {
 		t.Errorf("the scrub reported %+v, want the %d shards that the copy lacks", r, len(late))

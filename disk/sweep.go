@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -33,16 +34,25 @@ func (d *Drive) pause(t time.Duration) bool {
 	return false
 }
 
-// sweepUnfinished removes shard files that have neither a row nor a writer, and so can never be
+// startupSweep examines the shards that a previous run has left without a row. It removes those that
+// were never acknowledged, and adopts those that may have been; see recoverFile.
+type startupSweep struct {
+	d *Drive
+	// postponed is set if the sweep has left a damaged file without a row.
+	postponed atomic.Bool
+}
+
+// run removes shard files that have neither a row nor a writer, and so can never be
 // persisted. It runs after Open, at a limited rate. If it has postponed a damaged file, it runs again
 // once the cluster supports the file's row.
-func (d *Drive) sweepUnfinished() {
+func (s *startupSweep) run() {
+	d := s.d
 	wait := time.Minute
 	for {
 		d.stats.sweeping.Store(true)
-		err := d.sweepShards(sweepDirEvery)
+		err := s.checkAll(sweepDirEvery)
 		d.stats.sweeping.Store(false)
-		postponed := d.postponed.Swap(false)
+		postponed := s.postponed.Swap(false)
 
 		switch {
 		case err != nil && d.location != "":
@@ -51,7 +61,7 @@ func (d *Drive) sweepUnfinished() {
 				return
 			}
 			wait = min(2*wait, 24*time.Hour)
-		case !postponed || !awaitFeature(d, upgrade.DamagedFiles):
+		case !postponed || !s.awaitFeature(upgrade.DamagedFiles):
 			return // After an error, either the drive is quarantined or the file is left for the next start.
 		}
 	}
@@ -59,18 +69,19 @@ func (d *Drive) sweepUnfinished() {
 
 // awaitFeature waits until the cluster supports f. It returns false if the drive is closed or out of
 // service first.
-func awaitFeature(d *Drive, f *upgrade.Feature) bool {
-	for !d.o.Features.Supports(f) {
-		if !d.pause(featurePoll) {
+func (s *startupSweep) awaitFeature(f *upgrade.Feature) bool {
+	for !s.d.o.Features.Supports(f) {
+		if !s.d.pause(featurePoll) {
 			return false
 		}
 	}
 	return true
 }
 
-// sweepShards checks the packs, and passes every shard file to sweepFile. It pauses between batches,
+// checkAll checks the packs, and passes every shard file to checkFile. It pauses between batches,
 // continues after an error, and returns the first one.
-func (d *Drive) sweepShards(pause time.Duration) (first error) {
+func (s *startupSweep) checkAll(pause time.Duration) (first error) {
+	d := s.d
 	record := func(err error) {
 		if !vfsx.IsNotExist(err) { // The file was removed concurrently.
 			first = cmp.Or(first, err)
@@ -99,7 +110,7 @@ func (d *Drive) sweepShards(pause time.Duration) (first error) {
 				d.log.Warn("ignoring an unexpected file in a shard directory", "file", d.fs.PathJoin(dir, name))
 				continue
 			}
-			record(d.sweepFile(id, replacement))
+			record(s.checkFile(id, replacement))
 		}
 	}
 	if n := d.stats.swept.Load(); n > 0 {
@@ -108,17 +119,17 @@ func (d *Drive) sweepShards(pause time.Duration) (first error) {
 	return first
 }
 
-// sweepFile removes the file of id, or its replacement file, if it can no longer be persisted.
-func (d *Drive) sweepFile(id erasure.ShardID, replacement bool) error {
-	sweep := d.removeUnused
+// checkFile removes the file of id, or its replacement file, if it can no longer be persisted.
+func (s *startupSweep) checkFile(id erasure.ShardID, replacement bool) error {
+	sweep := s.d.removeUnused
 	if replacement {
-		sweep = d.removeUnusedReplacement
-	} else if d.location != "" {
-		sweep = d.recoverFile
+		sweep = s.removeUnusedReplacement
+	} else if s.d.location != "" {
+		sweep = s.recoverFile
 	}
 	removed, err := sweep(id)
 	if removed {
-		d.stats.swept.Add(1)
+		s.d.stats.swept.Add(1)
 	}
 	return err
 }
