@@ -178,3 +178,26 @@ func (a *Acceptor) decideLocked(list []Decision, locks []int) error {
 	}
 	return nil
 }
+
+// markDecided marks the given row as chosen. It also adds to b a garbage row for each piece of data
+// that the register no longer references.
+func (a *Acceptor) markDecided(b *Batch, addr *Address, partition uint32, row *Row) {
+	if row.Decided {
+		return
+	}
+
+	list, guard := garbageOf(addr.Kind, row)
+	at := a.now().UnixNano()
+	for i := range list {
+		g := GarbageRow{At: at, Address: *addr, Partition: partition, Dead: list[i], Guard: guard}
+		key := garbageKey(at, list[i].Data.ID)
+		b.Set(key, withSum(key, g.appendTo([]byte{rowFormat})))
+	}
+
+	row.Decided = true
+	row.Undo = nil
+	if hasEvents(row) {
+		a.recentEvents.add(addr, row.State.ID, row)
+	}
+	a.backlogDecided(b, addr, row)
+}

@@ -179,3 +179,50 @@ func (s *sharedRow) decode(head, value []byte, unannotated bool) (*Row, error) {
 	}
 	return row, err
 }
+
+// inlineData returns the ID of the inline data of the version that a read requests, or zero. If
+// skipFullCopies is true, it ignores data that is stored as a full copy on every drive.
+func inlineData(reply *ReadReply, q *Query, skipFullCopies bool) erasure.DataID {
+	v := requestedVersion(reply.Row, reply.Versions, q)
+	switch {
+	case v == nil:
+		return erasure.DataID{}
+	case v.Manifest != nil && v.Manifest.Inline():
+		return v.Manifest.ID
+	case v.Data == nil || !v.Data.Inline():
+		return erasure.DataID{}
+	case skipFullCopies && v.Data.Profile.Data == 1:
+		return erasure.DataID{}
+	}
+	return v.Data.ID
+}
+
+// requestedVersion returns the version that a read requests: the first version that q selects or, if q
+// selects none, the current version.
+func requestedVersion(row *Row, versions []Version, q *Query) *Version {
+	if row == nil {
+		return nil
+	}
+	current := row.State.Current
+	if len(q.Seqs) == 0 && q.Below == 0 {
+		return current
+	}
+
+	if len(q.Seqs) > 0 {
+		if current != nil && current.Seq == q.Seqs[0] {
+			return current
+		}
+		for i := range versions {
+			if versions[i].Seq == q.Seqs[0] {
+				return &versions[i]
+			}
+		}
+		return nil
+	}
+	for i := range versions {
+		if versions[i].Seq < q.Below {
+			return &versions[i]
+		}
+	}
+	return nil
+}

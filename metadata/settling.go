@@ -3,6 +3,7 @@ package metadata
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -69,4 +70,71 @@ func (s *settlingWrites) wait(ctx context.Context) error {
 // other operations run, but a continuous stream of writes can delay it indefinitely.
 func (c *Client) WaitForSlowDrives(ctx context.Context) error {
 	return c.settling.wait(ctx)
+}
+
+// settle notifies the drives that the state is chosen. Once all drives have responded or timed out,
+// it also reports to them which members are missing the write. It waits for slow drives in the
+// background. At most maxSettling operations can wait at a time.
+func (r *round) settle(cancel context.CancelFunc) {
+	finish := func() {
+		cancel()
+		r.announce()
+		r.reportMissing()
+	}
+
+	r.announce()
+	for r.waiting > 0 && len(r.events) > 0 {
+		r.handleEvent(<-r.events)
+	}
+	if r.waiting == 0 || !r.c.settling.tryAdd() {
+		finish()
+		return
+	}
+
+	r.c.work.Go(func() {
+		defer r.c.settling.done()
+		timer := time.NewTimer(r.c.SettleAfter)
+		defer timer.Stop()
+		for late := false; r.waiting > 0 && !late; {
+			select {
+			case e := <-r.events:
+				r.handleEvent(e)
+			case <-timer.C:
+				late = true
+			}
+		}
+		finish()
+	})
+}
+
+// announce queues a decision for each drive that has accepted the state and has none queued yet.
+func (r *round) announce() {
+	if r.queued == nil {
+		r.queued = make([]*pending, len(r.p.acks))
+	}
+	for pos, ok := range r.p.acks {
+		if ok && r.queued[pos] == nil {
+			r.queued[pos] = r.queueDecision(pos)
+		}
+	}
+}
+
+// queueDecision queues the notice that the state is chosen for the member with index pos.
+func (r *round) queueDecision(pos int) *pending {
+	h := Header{Drive: r.g.Drives[pos], Partition: r.g.Partition, Epoch: r.g.Epoch, BucketEpoch: r.bucketEpoch}
+	return r.c.decider(h.Drive).add(Decision{Header: h, Address: *r.a, Ballot: r.p.ballot})
+}
+
+// reportMissing updates the queued decisions with the members that are missing the write. It is called
+// once all drives have responded or timed out.
+func (r *round) reportMissing() {
+	missing := r.p.missing()
+	for pos, q := range r.queued {
+		if q != nil {
+			r.c.decider(r.g.Drives[pos]).settle(q, missing, r.p.settles())
+		} else if r.p.state.Backlog.Any() {
+			// This drive missed the write, but its process may be responsible for replicating it.
+			r.queueDecision(pos)
+		}
+	}
 }

@@ -1,0 +1,132 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
+)
+
+// InlineShard returns the inline shard for a data ID, or errs.NotFound if there is none.
+func (d *Drive) InlineShard(ctx context.Context, id erasure.DataID) ([]byte, error) {
+	return call(ctx, d, "disk.InlineShard", func(ctx context.Context) ([]byte, error) {
+		b, err := shardStore{d}.Inline(ctx, id)
+		if err == nil && b == nil {
+			err = errs.E("disk.InlineShard", errs.NotFound, "no such shard")
+		}
+		return b, err
+	})
+}
+
+// OpenShard opens a shard file for reading. It stays readable after the shard was deleted. The
+// error is errs.NotFound when the file is absent. Unreadable blocks read as damaged ones; see
+// badsectors.go.
+func (d *Drive) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
+	open := d.files.Open
+	cached := d.rereads.shouldCache(id)
+	if cached {
+		open = d.files.OpenCached
+	}
+
+	src, err := d.openShard(ctx, id, open)
+	if err != nil {
+		return nil, err
+	}
+	src.tracker = &d.rereads
+	src.cached = cached
+	return src, nil
+}
+
+// openShard opens a shard file with the given open function. Callers that verify the shard must
+// pass d.files.Open, so that they read from the disk instead of the page cache.
+func (d *Drive) openShard(ctx context.Context, id erasure.ShardID, open func(name string) (vfsx.Reader, error)) (*shardSource, error) {
+	return callOr(ctx, d, "disk.OpenShard", func(context.Context) (*shardSource, error) {
+		r, name, err := d.openGuarded(id, open)
+		if vfsx.IsNotExist(err) {
+			return nil, d.missingFileError(name, errs.E("disk.OpenShard", errs.NotFound, "no such shard"))
+		}
+		if err != nil {
+			return nil, d.readFailed(name, err)
+		}
+		return &shardSource{d: d, r: r, name: name, id: id}, nil
+	}, func(s *shardSource) { _ = s.Close() })
+}
+
+// missingFileError chooses the error to report for a shard file that does not exist. If the drive's directory
+// is still present, it returns the error that the caller passed in. Otherwise the disk has been
+// unmounted and the shard's state is unknown, so it returns a read error.
+func (d *Drive) missingFileError(name string, missing error) error {
+	if err := d.Present(); err != nil {
+		return d.readFailed(name, err)
+	}
+	for _, path := range []string{name, d.fs.PathDir(name)} {
+		if d.isDanglingLink(path) {
+			return d.readFailed(name, fmt.Errorf("%s is a dangling link", path))
+		}
+	}
+	return missing
+}
+
+// readFailed counts a failed read and returns the error for the caller.
+func (d *Drive) readFailed(name string, err error) error {
+	if k := errs.KindOf(err); k == errs.Canceled || k == errs.Timeout || errors.Is(err, errUnreadableFile) {
+		return err
+	}
+	if vfsx.Exhausted(err) {
+		// A resource limit is not a drive fault; see Drive.failed.
+		return &errs.Error{Op: "disk.Read", Kind: errs.Busy, Err: err}
+	}
+	d.onReadFailed("read", name, err)
+	if f := d.faultError(); f != nil {
+		return f
+	}
+	return &errs.Error{Op: "disk.Read", Kind: errs.Drive, Msg: "shard cannot be read", Err: err}
+}
+
+// shardSource implements erasure.Source.
+type shardSource struct {
+	d    *Drive
+	r    vfsx.Reader
+	name string
+	id   erasure.ShardID
+
+	tracker *rereads // If not nil, it is notified of the duration and the size of the reads.
+	cached  bool     // read through the page cache
+	read    atomic.Int64
+}
+
+// ReadAt implements erasure.Source. Because the caller owns p, ReadAt blocks until the kernel
+// returns, even if ctx is done.
+func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
+	if err := ctx.Err(); err != nil {
+		return 0, errs.Wrap("disk.ReadAt", err)
+	}
+	if err := s.d.faultError(); err != nil {
+		return 0, err
+	}
+
+	start := time.Now()
+	n, err := s.r.ReadAt(p, off)
+	s.read.Add(int64(n))
+	took := s.d.stats.reads.record(start)
+	if s.tracker != nil && !s.cached {
+		s.tracker.observe(n, took)
+	}
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		err = s.d.readFailed(s.name, err)
+	}
+	return n, err
+}
+
+func (s *shardSource) Close() error {
+	if s.tracker != nil {
+		s.tracker.recordRead(s.id, s.read.Load(), s.r.Size(), s.cached)
+	}
+	return s.r.Close()
+}

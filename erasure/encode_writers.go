@@ -1,0 +1,304 @@
+package erasure
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// writer feeds one sink from its queue.
+type writer struct {
+	s     *stream
+	index int
+	sink  Sink
+
+	// The following are guarded by stream.mu.
+	queue   []*group
+	closed  bool  // no more groups will come
+	running bool  // the goroutine is running
+	busy    bool  // in a Write
+	err     error // why the writer was dropped
+	wrote   int   // number of groups written
+	wake    chan struct{}
+}
+
+// run is the goroutine of a writer. It writes the queued groups in order, until the queue is closed.
+func (w *writer) run() {
+	s := w.s
+	for {
+		s.mu.Lock()
+		if len(w.queue) == 0 {
+			if w.closed {
+				w.running = false
+				s.mu.Unlock()
+				return
+			}
+			s.mu.Unlock()
+			// This cannot block forever. s.dispatch, s.drop and s.waitWritten all signal w.wake,
+			// and one of the last two is always called eventually.
+			<-w.wake
+			continue
+		}
+
+		gr := w.queue[0]
+		w.queue = w.queue[1:]
+		w.busy = true
+		s.mu.Unlock()
+
+		err := gr.buf.Share(s.ctx, w.sink, gr.shard(w.index))
+		gr.release()
+
+		s.mu.Lock()
+		w.busy = false
+		switch {
+		case w.err != nil: // dropped during the Write
+			if !w.running { // abandoned and counted as stuck
+				s.e.mu.Lock()
+				s.e.stuck--
+				s.e.mu.Unlock()
+			}
+		case err != nil:
+			s.drop(w, err)
+		default:
+			w.wrote++
+			gr.pending--
+			if gr.done.IsZero() {
+				gr.done = time.Now()
+			}
+		}
+		s.mu.Unlock()
+		signal(s.event)
+	}
+}
+
+// dispatch queues a group for each live writer.
+func (s *stream) dispatch(gr *group) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	gr.seq = s.sent
+	s.sent++
+	for _, w := range s.writers {
+		if w.err == nil {
+			gr.refs.Add(1)
+			gr.pending++
+			w.queue = append(w.queue, gr)
+			signal(w.wake)
+		}
+	}
+	s.groups = append(s.groups, gr)
+	gr.release() // the writers' references remain
+}
+
+// waitForSlot waits until fewer than depth groups are in flight, so that another may be filled.
+func (s *stream) waitForSlot(depth int) error {
+	return s.wait(s.e.o.LagTimeout, func() bool { return len(s.groups) < depth })
+}
+
+// waitWritten waits until every writer has finished or been dropped. Once the required number of
+// writers (s.need) have finished, the others have TailTimeout to finish.
+func (s *stream) waitWritten() error {
+	s.mu.Lock()
+	for _, w := range s.writers {
+		w.closed = true
+		signal(w.wake)
+	}
+	s.mu.Unlock()
+
+	enoughComplete := func() bool {
+		complete := 0
+		for _, w := range s.writers {
+			if w.err == nil && w.wrote == s.sent {
+				complete++
+			}
+		}
+		return len(s.groups) == 0 || complete >= max(s.need, 1)
+	}
+	if err := s.wait(s.e.o.LagTimeout, enoughComplete); err != nil {
+		return err
+	}
+	return s.wait(s.e.o.TailTimeout, func() bool { return len(s.groups) == 0 })
+}
+
+// wait blocks until the callback returns true. It runs the callback with mu held. It returns an
+// error if too few writers remain or the caller's context is done.
+//
+// A writer is dropped if it takes longer than the given duration to finish the oldest group. That
+// time is measured from the start of the wait or from when another writer finished the group,
+// whichever is later.
+func (s *stream) wait(lag time.Duration, ready func() bool) error {
+	var timer *time.Timer
+	var began time.Time
+	for {
+		s.mu.Lock()
+		s.removeWritten()
+		if err := s.checkEnoughWriters(); err != nil {
+			s.mu.Unlock()
+			return err
+		}
+		if ready() {
+			s.mu.Unlock()
+			return nil
+		}
+
+		now := time.Now()
+		if began.IsZero() {
+			began = now
+		}
+		left := time.Duration(-1) // There is no time limit until one writer has finished the group.
+		if oldest := s.groups[0]; !oldest.done.IsZero() {
+			since := oldest.done
+			if since.Before(began) {
+				since = began
+			}
+			left = since.Add(lag).Sub(now)
+			if left <= 0 {
+				s.dropLaggards(oldest)
+				s.mu.Unlock()
+				continue
+			}
+		}
+		s.mu.Unlock()
+
+		var expired <-chan time.Time
+		if left > 0 {
+			if timer == nil {
+				timer = time.NewTimer(left)
+				defer timer.Stop()
+			} else {
+				timer.Reset(left)
+			}
+			expired = timer.C
+		}
+		select {
+		case <-s.event:
+		case <-expired:
+		case <-s.callerCtx.Done():
+			return errs.Wrap("erasure.Encode", s.callerCtx.Err())
+		}
+	}
+}
+
+// removeWritten removes the leading groups that have no pending writers. The caller holds mu.
+func (s *stream) removeWritten() {
+	for len(s.groups) > 0 && s.groups[0].pending == 0 {
+		s.groups = s.groups[1:]
+	}
+}
+
+// checkEnoughWriters returns an error if fewer than s.need writers are left. The caller holds mu.
+func (s *stream) checkEnoughWriters() error {
+	live := 0
+	var causes []error
+	for _, w := range s.writers {
+		if w.err == nil {
+			live++
+		} else {
+			causes = append(causes, fmt.Errorf("shard %d: %w", w.index, w.err))
+		}
+	}
+	// At least one writer is required, even if s.need is 0.
+	if live >= max(s.need, 1) {
+		return nil
+	}
+	if s.callerCtx.Err() != nil { // the cancellation caused the writers' errors
+		return errs.Wrap("erasure.Encode", s.callerCtx.Err())
+	}
+	return errs.As("erasure.Encode", errs.Unavailable, errors.Join(causes...))
+}
+
+// dropLaggards drops the writers that have not finished gr. The caller holds mu.
+func (s *stream) dropLaggards(gr *group) {
+	for _, w := range s.writers {
+		if w.err == nil && w.wrote <= gr.seq {
+			s.drop(w, errs.As("erasure.Encode", errs.Timeout, ErrLagging))
+		}
+	}
+}
+
+// drop removes a writer from the stream and releases its queued groups. A group that it is
+// currently writing is released when the Write returns. The caller holds mu.
+func (s *stream) drop(w *writer, err error) {
+	w.err = err
+	w.closed = true
+	// Groups are written in order, so the unfinished ones start at w.wrote.
+	for _, gr := range s.groups {
+		if gr.seq >= w.wrote {
+			gr.pending--
+		}
+	}
+	for _, gr := range w.queue {
+		gr.release()
+	}
+	w.queue = nil
+	signal(w.wake)
+	signal(s.event)
+}
+
+// finish stops all writers and returns the result. err is the stream's error, or nil on success.
+func (s *stream) finish(err error) Result {
+	if err != nil {
+		s.cancel()
+		s.mu.Lock()
+		for _, w := range s.writers {
+			if w.err == nil {
+				s.drop(w, err)
+			}
+		}
+		s.mu.Unlock()
+		s.waitWriters()
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	res := Result{Failed: make([]error, len(s.writers))}
+	for j, w := range s.writers {
+		res.Failed[j] = w.err
+		// The caller must learn that the Write of a dropped writer is still running.
+		if w.busy && w.err != nil && !errors.Is(w.err, ErrLagging) {
+			res.Failed[j] = errs.As("erasure.Encode", errs.KindOf(w.err), errors.Join(ErrLagging, w.err))
+		}
+	}
+
+	s.e.mu.Lock()
+	defer s.e.mu.Unlock()
+	for _, w := range s.writers {
+		if w.running && w.busy {
+			// This tells writer.run to decrement Encoder.stuck when its Write returns.
+			w.running = false
+			s.e.stuck++
+		}
+	}
+	return res
+}
+
+// waitWriters waits, up to LagTimeout, until no writer is in a Write.
+func (s *stream) waitWriters() {
+	timer := time.NewTimer(s.e.o.LagTimeout)
+	defer timer.Stop()
+	for {
+		s.mu.Lock()
+		busy := false
+		for _, w := range s.writers {
+			busy = busy || w.busy
+		}
+		s.mu.Unlock()
+		if !busy {
+			return
+		}
+		select {
+		case <-s.event:
+		case <-timer.C:
+			return
+		}
+	}
+}
+
+// signal signals a channel of capacity 1 without blocking.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,162 @@
+package metadata
+
+import (
+	"context"
+	"slices"
+)
+
+// pageBuilder holds the state of one page of a listing. A name is a key or a common prefix. Every
+// name that the drives report is merged, and the live ones become the items of the page.
+type pageBuilder struct {
+	l      *listing
+	merger merger
+	page   ScanPage
+	item   ScanItem // reused for each call of ScanOptions.Each
+	limit  int      // maximum number of items
+	found  int      // number of items so far
+
+	// These fields describe the last request to the drives.
+	need         int // number of names that were requested
+	mergedBefore int // value of merger.merged at the time
+	foundBefore  int // value of found at the time
+
+	sparse          bool // Most keys have turned out to be deleted.
+	sparseRequested int  // number of names that were requested since then
+}
+
+// fill merges the entries of the drives and requests more, until the page is complete.
+func (b *pageBuilder) fill(ctx context.Context) error {
+	l := b.l
+	m := &b.merger
+	if err := l.gather(ctx, m, l.planScans(l.cover.Drives(), nil, b.need), b.need); err != nil {
+		return err
+	}
+
+	batchSize := b.need
+	if l.o.Each != nil {
+		batchSize = maxDecoded
+	}
+	for {
+		wanted := b.limit - b.found + 1
+		if l.o.SkipDeleted {
+			wanted = max(b.limit-b.found, 1)
+			l.full = l.full || b.found == b.limit
+		}
+		candidates := m.next(min(wanted, batchSize))
+		if err := l.resolveCandidates(ctx, candidates); err != nil {
+			return err
+		}
+		complete := b.addLive(candidates)
+
+		switch {
+		case complete || m.done():
+			return nil
+		case l.omit && m.extraReads > maxExtraReads:
+			if err := l.stopOmitting(ctx, m, b.need); err != nil {
+				return err
+			}
+		case m.needsEntries():
+			b.planRequest()
+			if b.mayEndEarly() {
+				b.page.Truncated = true
+				return nil
+			}
+			if err := l.fetchMore(ctx, m, b.need); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// addLive adds the live candidates to the page, and reports whether the page is complete.
+func (b *pageBuilder) addLive(candidates []candidate) (complete bool) {
+	l := b.l
+	if l.o.Each == nil {
+		b.page.Items = slices.Grow(b.page.Items, min(len(candidates), b.limit-b.found))
+	}
+	for i := range candidates {
+		cand := &candidates[i]
+		// A common prefix is listed if the search for a live key under it has ended early.
+		if !cand.unknown && (cand.row == nil || !l.live(&cand.row.State)) {
+			continue
+		}
+		if b.found == b.limit {
+			b.page.Truncated = true
+			return true
+		}
+		b.add(cand)
+		if l.stopAtFirst {
+			return true
+		}
+	}
+	return false
+}
+
+// add delivers one item, and records it as the position after which the next page starts.
+func (b *pageBuilder) add(cand *candidate) {
+	b.item = ScanItem{
+		Address: cand.addr,
+		Prefix:  cand.prefix,
+		State:   &cand.row.State,
+		Version: cand.row.State.Current,
+		Latest:  true,
+	}
+	if each := b.l.o.Each; each != nil {
+		each(&b.item)
+	} else {
+		b.page.Items = append(b.page.Items, b.item)
+	}
+	b.found++
+
+	b.page.After = cand.addr.Key
+	b.page.AfterPrefix = cand.prefix != nil
+	b.page.AfterSub = nil
+	if cand.prefix != nil {
+		b.page.After = cand.prefix
+	} else if b.l.o.Kind == KindUpload {
+		b.page.AfterSub = slices.Clone(cand.addr.Upload[:])
+	}
+}
+
+// planRequest sets the number of names to request next. Once most keys have turned out to be
+// deleted, it also makes the drives omit those.
+func (b *pageBuilder) planRequest() {
+	l := b.l
+	merged := b.merger.merged
+	estimate := estimateNames(b.limit+1-b.found, b.need, merged-b.mergedBefore, b.found-b.foundBefore)
+	b.mergedBefore = merged
+	b.foundBefore = b.found
+
+	mostlyDeleted := merged-b.found >= max(minDeleted, b.found)
+	if l.o.SkipDeleted && !b.sparse && mostlyDeleted {
+		b.sparse = true
+		l.omit = true
+		b.merger.quorum = func(key []byte) int { return l.group(key).Quorum.R }
+	}
+	if b.sparse {
+		estimate = max(estimate, b.need) // The estimate does not include omitted keys.
+		b.sparseRequested += estimate
+	}
+	b.need = estimate
+}
+
+// mayEndEarly reports whether the page has skipped so many deleted keys that it may be returned
+// before it is full. The client must have received an item to continue from.
+func (b *pageBuilder) mayEndEarly() bool {
+	hasItems := b.found > 0 || b.l.full
+	return hasItems && b.sparseRequested > max(minSkipBudget, skipBudgetPerItem*b.limit)
+}
+
+// estimateNames estimates how many more names (keys or common prefixes) must be merged to fill the page.
+// It assumes that the proportion of deleted names stays the same. The parameters are:
+//
+//   - itemsNeeded: the number of items that the page still needs
+//   - requested: the number of names in the last request
+//   - merged: the number of names merged since that request
+//   - items: the number of live items that those names produced
+func estimateNames(itemsNeeded, requested, merged, items int) int {
+	if items == 0 {
+		return min(max(itemsNeeded, 4*requested), maxPage)
+	}
+	return min(max(itemsNeeded*merged/items, itemsNeeded), maxPage)
+}

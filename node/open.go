@@ -1,0 +1,254 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
+)
+
+// errNoDrives indicates that no path has a usable drive.
+var errNoDrives = errs.E("node.OpenSet", errs.Drive, "no drive could be opened")
+
+// open inspects all paths, starts or resumes the creation of a cluster if necessary, and opens
+// every usable drive.
+func (s *Set) open(ctx context.Context) error {
+	// Omit the unused spares. Spares come last, so every other path keeps the index of its slot.
+	var found []disk.Inspection
+	for _, sl := range s.slots {
+		if in := disk.Inspect(s.formatFS(), sl.path); !sl.spare || in.Identity != nil {
+			found = append(found, in)
+		}
+	}
+
+	joining, err := s.findNode(found)
+	if err != nil {
+		return err
+	}
+	p, err := planFormation(found, s.cluster, s.o.NoForm, s.o.Join || joining)
+	if err != nil {
+		return err
+	}
+	if err := s.checkBeforeFormat(found, p, joining); err != nil {
+		return err
+	}
+	s.cluster = p.cluster
+	s.founders = p.founders
+	if err := s.formatFounders(p); err != nil {
+		return err
+	}
+
+	if anyOpen := s.openSlots(ctx); !anyOpen {
+		if s.o.Join && s.Fresh() {
+			return nil
+		}
+		return s.noDrivesError(joining)
+	}
+	s.formed = p.formed
+	if p.formed {
+		return s.MarkFormed(ctx)
+	}
+	return nil
+}
+
+// openSlots opens the drives at all paths, logs the failures, and reports whether any drive is open.
+func (s *Set) openSlots(ctx context.Context) (anyOpen bool) {
+	results := make([]error, len(s.slots))
+	var opening sync.WaitGroup // Open in parallel, because slow syncs make opening slow.
+	for i, sl := range s.slots {
+		opening.Go(func() {
+			sl.check <- struct{}{}
+			results[i] = s.openSlot(ctx, sl)
+			<-sl.check
+		})
+	}
+	opening.Wait()
+	if !slices.Contains(results, nil) {
+		s.reinstateAll(ctx, results)
+	}
+
+	for i, sl := range s.slots {
+		switch err := results[i]; {
+		case err == nil:
+			anyOpen = true
+		case disk.StatusOf(err) == disk.Empty && sl.spare: // This is normal for a spare.
+		case disk.StatusOf(err) == disk.Empty:
+			s.log.Warn("directory is empty; it is a spare, or its disk is not mounted", "path", sl.path)
+		default:
+			s.log.Error("failed to open a drive; it is offline", "path", sl.path, "cause", err)
+		}
+	}
+	return anyOpen
+}
+
+// noDrivesError explains why no drive could be opened. The argument joining is true if an earlier
+// attempt to join a cluster was interrupted.
+func (s *Set) noDrivesError(joining bool) error {
+	var causes []error
+	retired := 0
+	for _, st := range s.Status() {
+		if st.IdleSpare() {
+			continue
+		}
+		causes = append(causes, st.Err)
+		if st.State == PathRetired || st.State == PathReplaced {
+			retired++
+		}
+	}
+
+	msg := "no drive could be opened"
+	switch {
+	case retired == len(causes):
+		msg = "all drives are retired: each was replaced, drained or force-removed, or has damaged metadata. " +
+			"Keep their files until you have verified that all objects are readable; `ostraka salvage` reads retired drives. " +
+			"To use this machine in a cluster again, start it with new directories and --join"
+	case joining:
+		msg = "an earlier attempt to join a cluster with these directories was interrupted; start again with --join"
+	}
+	return &errs.Error{Op: "node.OpenSet", Kind: errs.Drive, Msg: msg, Err: errors.Join(causes...)}
+}
+
+// openSlot opens the drive at the slot's path and puts it in service. The caller must hold
+// sl.check.
+func (s *Set) openSlot(ctx context.Context, sl *slot) error {
+	d, err := s.openDrive(ctx, sl)
+	if disk.StatusOf(err) == disk.Retired && sl.recheckErr != nil {
+		err = sl.recheckErr
+	}
+	if vfsx.NoRoom(err) {
+		s.removeLeftovers(sl.path)
+	}
+	if err != nil {
+		s.recordOpenFailure(sl, err)
+		return err
+	}
+
+	if err := s.checkRollback(sl.path, d); err != nil {
+		d.Quarantine("it was rolled back to an earlier state", nil)
+		if closeErr := d.Close(ctx); closeErr != nil {
+			s.log.Warn("a rolled-back drive did not close cleanly", "path", sl.path, "cause", closeErr)
+		}
+		// Retrying would not help, so wait for an operator.
+		sl.mu.Lock()
+		defer sl.mu.Unlock()
+		sl.err = err
+		sl.sticky = true
+		return err
+	}
+
+	// Look up and cache the drive's file system and disk now, while the drive is responsive. Writes
+	// to other drives need this information.
+	d.Place()
+	d.MetadataPlace()
+	if w := s.witness.Load(); w != nil {
+		w.observe(ctx, d) // This drive must not form a quorum with one that it knows to be rolled back.
+	}
+	if s.o.BeforeService != nil {
+		s.o.BeforeService(d)
+	}
+	sl.setOnline(d)
+	return nil
+}
+
+// recordOpenFailure stores why the slot's drive did not open. If the drive is present, it also keeps
+// the watcher from retrying every second.
+func (s *Set) recordOpenFailure(sl *slot, err error) {
+	status := disk.StatusOf(err)
+	isPresent := status == disk.Mismatched ||
+		status == disk.Unreadable && disk.Inspect(s.fs, sl.path).Status == disk.Identified
+
+	sl.mu.Lock() // Do no I/O under this lock, because other drives query this slot.
+	defer sl.mu.Unlock()
+	sl.err = err
+	if isPresent {
+		sl.full = vfsx.NoRoom(err)
+		sl.sticky = !sl.full && !vfsx.Exhausted(err)
+	}
+}
+
+// openDrive opens the drive at the slot's path, unless it belongs to another node, has been
+// replaced, or is already open at another path.
+func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
+	in := disk.Inspect(s.fs, sl.path)
+	cluster := s.Cluster()
+	if in.Status == disk.Identified && in.Identity.Cluster == cluster {
+		if err := s.checkOwner(sl.path, in.Identity); err != nil {
+			return nil, err
+		}
+		num := in.Identity.Num
+		if s.isReplaced(num) {
+			sl.recordSeenDrive(in.Identity)
+			return nil, &disk.StatusError{Path: sl.path, Status: disk.Replaced, Identity: in.Identity,
+				Detail: fmt.Sprintf("is drive %d, which was replaced, drained or force-removed and cannot return to service; "+
+					"keep its files until the rebuild is verified", num)}
+		}
+		// Reserve the number before opening the drive, so that two slots never serve the same
+		// drive.
+		if err := s.claim(sl, in.Identity); err != nil {
+			return nil, err
+		}
+		sl.recordSeenDrive(in.Identity)
+	}
+
+	o := s.o.Disk
+	o.Cluster = cluster
+	o.Logger = s.log
+	o.Now = s.o.Now
+	o.Layout = s.currentLayout
+	o.Beside = func() uint64 { return s.compactingBeside(sl) }
+	sl.mu.Lock()
+	if sl.bound {
+		o.Drive = sl.id
+	}
+	sl.mu.Unlock()
+	if in.Identity != nil {
+		num := in.Identity.Num
+		o.Epoch = func(partition uint32) (uint64, bool) {
+			if f := s.epoch.Load(); f != nil {
+				return (*f)(num, partition)
+			}
+			return 0, false
+		}
+	}
+	return disk.Open(ctx, s.fs, sl.path, o)
+}
+
+// compactingBeside returns the space that the other drives need for compactions on the file system
+// of sl's metadata database.
+func (s *Set) compactingBeside(sl *slot) (need uint64) {
+	d := sl.current()
+	if d == nil || d.MetadataPlace().FileSystem == "" {
+		return 0
+	}
+	for _, other := range s.slots {
+		if o := other.current(); o != nil && o != d && o.MetadataPlace().FileSystem == d.MetadataPlace().FileSystem {
+			need += o.Compacting()
+		}
+	}
+	return need
+}
+
+// claim registers sl as the slot for the drive with the given identity. It fails if that drive is
+// already open in another slot.
+func (s *Set) claim(sl *slot, id *disk.Identity) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if other := s.claimant(id.Num); other != nil && other != sl && other.current() != nil {
+		return &disk.StatusError{Path: sl.path, Status: disk.WrongDrive, Identity: id,
+			Detail: fmt.Sprintf("is drive %d, which is already open at %s", id.Num, other.path)}
+	}
+	s.byNum.Store(id.Num, sl)
+	return nil
+}
+
+// claimant returns the slot that last claimed the drive, or nil.
+func (s *Set) claimant(num uint16) *slot {
+	v, _ := s.byNum.Load(num)
+	sl, _ := v.(*slot)
+	return sl
+}

@@ -1,0 +1,230 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/tick"
+	"github.com/ostraka/ostraka/internal/vfsx"
+)
+
+// watch checks one path periodically until the Set is closed.
+func (s *Set) watch(sl *slot) {
+	defer s.watchers.Done()
+	timer := time.NewTimer(s.o.WatchEvery)
+	defer timer.Stop()
+	for {
+		timer.Reset(tick.Next(s.o.WatchEvery))
+		var faulted <-chan struct{}
+		if d := sl.current(); d != nil {
+			faulted = d.Faulted()
+		}
+		select {
+		case <-s.ctx.Done():
+			return
+		case <-timer.C:
+		case <-faulted:
+		case <-sl.wake:
+		}
+		s.checkPath(sl)
+	}
+}
+
+// Check checks every path immediately and waits for the result.
+func (s *Set) Check() {
+	var wg sync.WaitGroup
+	for _, sl := range s.slots {
+		wg.Go(func() { s.checkPath(sl) })
+	}
+	wg.Wait()
+}
+
+// checkPath checks one path. It closes a drive that has failed or disappeared, and opens one that
+// has returned.
+func (s *Set) checkPath(sl *slot) {
+	sl.check <- struct{}{}
+	defer func() { <-sl.check }()
+	s.checkPathLocked(sl)
+}
+
+// checkPathLocked is like checkPath, for a caller that holds sl.check.
+func (s *Set) checkPathLocked(sl *slot) {
+	if s.ctx.Err() != nil {
+		return
+	}
+	if d := sl.current(); d != nil {
+		s.checkOpenDrive(sl, d)
+	} else if s.mayReopen(sl) {
+		s.tryReopen(sl)
+	}
+}
+
+// checkOpenDrive closes the slot's drive d if it was replaced or rolled back, or is missing or faulty.
+func (s *Set) checkOpenDrive(sl *slot, d *disk.Drive) {
+	if s.isReplaced(d.Num()) {
+		_, _ = s.retire(s.ctx, sl, d) // retire itself logs a hanging drive.
+		return
+	}
+	if why := s.checkRollback(sl.path, d); why != nil {
+		s.closeRolledBack(sl, d, why)
+		return
+	}
+
+	missing := d.Present()
+	fault := d.Fault()
+	if missing != nil || fault != nil {
+		s.closeLostDrive(sl, d, fault, missing)
+	}
+}
+
+// tryReopen puts the slot's offline drive back in service, if it opens.
+func (s *Set) tryReopen(sl *slot) {
+	sl.mu.Lock()
+	before := sl.err
+	sl.mu.Unlock()
+	if status := disk.StatusOf(before); status == disk.Retired || status == disk.Corrupt {
+		s.reinstateOnce(sl)
+	}
+	if err := s.openSlot(s.ctx, sl); err != nil {
+		removed := disk.StatusOf(before) == disk.Replaced && disk.StatusOf(err) == disk.Replaced
+		if !removed && (before == nil || before.Error() != err.Error()) {
+			s.log.Warn("drive is still offline", "path", sl.path, "cause", err)
+		}
+		return
+	}
+
+	d := sl.current()
+	s.log.Info("drive is back online", "path", sl.path, "drive", d.Num())
+	s.mu.Lock()
+	formed := s.formed
+	s.mu.Unlock()
+	if formed {
+		if err := d.MarkFormed(s.ctx); err != nil {
+			return // The drive is now quarantined, which the next check detects.
+		}
+	}
+	if err := s.ensureNodeFile(sl.path, d.Identity()); err != nil {
+		s.log.Warn("failed to write the node identity file to a drive", "path", sl.path, "drive", d.Num(), "cause", err)
+	}
+	if s.o.OnReturn != nil {
+		s.o.OnReturn(d.Num())
+	}
+}
+
+// closeLostDrive closes a drive that is faulty or missing. The arguments f and missing are the
+// results of Drive.Fault and Drive.Present, and at least one of them is not nil.
+func (s *Set) closeLostDrive(sl *slot, d *disk.Drive, f *disk.Fault, missing error) {
+	err := missing
+	if f != nil {
+		err = errs.E("node.watch", errs.Drive, f.Reason)
+	} else {
+		d.Quarantine(missing.Error(), missing)
+	}
+	if !sl.setOffline(d, err, s.o.Now()) {
+		return // Retire or Quarantine has already removed the drive from the slot.
+	}
+
+	failedWhilePresent := missing == nil && f != nil
+	sl.mu.Lock()
+	sl.full = failedWhilePresent && vfsx.NoRoom(f.Err)
+	sl.sticky = failedWhilePresent && !sl.full && !vfsx.IsNotExist(f.Err) && !vfsx.Exhausted(f.Err)
+	sl.mu.Unlock()
+
+	s.log.Error("drive went offline", "path", sl.path, "drive", d.Num(), "cause", err)
+	if cerr := d.Close(s.ctx); cerr != nil {
+		s.log.Warn("an offline drive did not close cleanly", "path", sl.path, "cause", cerr)
+	}
+	if f != nil && vfsx.NoRoom(f.Err) {
+		s.removeLeftovers(sl.path)
+	}
+	if s.o.OnLost != nil {
+		s.o.OnLost(d.Num(), err)
+	}
+}
+
+// removeLeftovers frees the space of incomplete compactions on the drive at path, which is closed
+// because its disk is full.
+func (s *Set) removeLeftovers(path string) {
+	freed, err := disk.RemoveLeftovers(s.fs, path, s.log, s.o.Disk.MetadataDirs...)
+	if err != nil {
+		s.log.Warn("failed to remove incomplete files from a full drive", "path", path, "cause", err)
+	} else if freed > 0 {
+		s.log.Info("removed incomplete files from a full drive", "path", path, "bytes", freed)
+	}
+}
+
+// mayReopen reports whether the slot's offline drive may be reopened.
+func (s *Set) mayReopen(sl *slot) bool {
+	sl.mu.Lock()
+	sticky := sl.sticky
+	full := sl.full
+	hold := sl.hold
+	sl.mu.Unlock()
+	switch {
+	case hold != nil:
+		return false
+	case sticky:
+		// If the drive or its metadata disappears and returns, assume that an operator has attended
+		// to it.
+		_, err := disk.DatabaseHome(s.fs, sl.path, s.o.Disk.MetadataDirs)
+		status := disk.Inspect(s.fs, sl.path).Status
+		if status == disk.Missing || status == disk.Empty || disk.StatusOf(err) == disk.Missing {
+			sl.mu.Lock()
+			sl.sticky = false
+			sl.mu.Unlock()
+		}
+		return false
+	case full:
+		home, err := disk.DatabaseHome(s.fs, sl.path, s.o.Disk.MetadataDirs)
+		return err == nil && s.hasFreeSpace(sl.path) && (home == sl.path || s.hasFreeSpace(home))
+	}
+	return true
+}
+
+// Reopen opens an offline drive at an operator's request, for example after an automatic
+// quarantine. path must have been passed to OpenSet. For a drive that an operator has quarantined,
+// use Release.
+func (s *Set) Reopen(ctx context.Context, path string) error {
+	const op = "node.Reopen"
+	i := slices.IndexFunc(s.slots, func(sl *slot) bool { return sl.path == path })
+	if i < 0 {
+		return errs.E(op, errs.NotFound, "no such drive")
+	}
+	sl := s.slots[i]
+	if err := sl.enter(ctx, op); err != nil {
+		return err
+	}
+	defer sl.leave()
+	return s.reopen(ctx, op, sl)
+}
+
+// reopen is like Reopen, for a caller that holds sl.check.
+func (s *Set) reopen(ctx context.Context, op string, sl *slot) error {
+	sl.rechecked = false
+	s.checkPathLocked(sl)
+	sl.mu.Lock()
+	sl.sticky = false
+	sl.full = false
+	open := sl.drive != nil
+	sl.mu.Unlock()
+	if !open {
+		s.checkPathLocked(sl)
+	}
+
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	var status *disk.StatusError
+	if sl.drive == nil && errors.As(sl.err, &status) {
+		// Make the details public, so that the operator sees what to do.
+		return &errs.Error{Op: op, Kind: errs.KindOf(sl.err), Msg: status.Error(), Err: sl.err}
+	}
+	if sl.drive == nil {
+		return errs.Wrap(op, sl.err)
+	}
+	return ctx.Err()
+}
