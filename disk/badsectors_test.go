@@ -198,11 +198,11 @@ func TestReadDelayFollowsTheCostOfTheRead(t *testing.T) {
 	}
 	clock.Add(69 * time.Second)
 	if !backoff.isWaiting(at) {
-		t.Error("a sector that took 7 s to fail is read again within 70 s")
+		t.Error("a sector that took 7 s to fail is retried within 70 s, want a longer delay")
 	}
 	clock.Add(time.Second)
 	if backoff.isWaiting(at) {
-		t.Error("a sector that took 7 s to fail is not read again after 70 s")
+		t.Error("a sector that took 7 s to fail is not retried after 70 s, want a retry")
 	}
 	for i := range 2 * maxFailedRanges {
 		backoff.failed(inodeOf(fmt.Sprint(i)), 0)

@@ -55,7 +55,7 @@ func TestADamagedBlobFileRetiresTheDrive(t *testing.T) {
 		d, err := Open(bg, clone, "d", testOptions())
 		if err != nil {
 			if StatusOf(err) != Corrupt {
-				t.Fatalf("at %d: %v", at, err)
+				t.Fatalf("at %d: %v, want status Corrupt", at, err)
 			}
 			continue
 		}
@@ -69,7 +69,7 @@ func TestADamagedBlobFileRetiresTheDrive(t *testing.T) {
 		}
 		mustClose(t, d)
 		if _, err := Open(bg, clone, "d", testOptions()); StatusOf(err) != Retired {
-			t.Fatalf("at %d: after it was retired: %v", at, err)
+			t.Fatalf("at %d: after it was retired: %v, want status Retired", at, err)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func TestDatabasePanicRetiresTheDrive(t *testing.T) {
 	}()
 	wantKind(t, err, errs.Corrupt)
 	if f := d.Fault(); f == nil || !f.Corrupt {
-		t.Fatalf("fault: %+v", f)
+		t.Fatalf("fault: %+v, want a corruption fault", f)
 	}
 	mustClose(t, d)
 }
@@ -108,7 +108,7 @@ func FuzzBlobFooter(f *testing.F) {
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if sum, err := decodeBlobFooter(b); err == nil && (len(b) != blobFooter || byte(sum) != b[20]) {
-			t.Fatalf("%x passes as a footer", b)
+			t.Fatalf("%x was accepted as a footer, want an error", b)
 		}
 	})
 }

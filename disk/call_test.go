@@ -44,7 +44,7 @@ func TestStartedCallsAreBoundedAndCompleteOnce(t *testing.T) {
 			}
 			if fails {
 				if d.Quarantine("it hangs", nil); len(c.done) != limit {
-					t.Errorf("%d of %d calls that hang in a failed drive were answered", len(c.done), limit)
+					t.Errorf("%d of %d hanging calls on a failed drive returned, want all", len(c.done), limit)
 				}
 			}
 			close(c.letGo)
@@ -54,11 +54,11 @@ func TestStartedCallsAreBoundedAndCompleteOnce(t *testing.T) {
 			}
 			for range len(c.done) {
 				if err := <-c.done; errs.Is(err, errs.Drive) != fails {
-					t.Errorf("the drive failed: %v; the answer is %v", fails, err)
+					t.Errorf("drive failure %v: the call returned %v, want a Drive error exactly if the drive failed", fails, err)
 				}
 			}
 			if got := d.Start(c); got == fails {
-				t.Errorf("the drive failed: %v; another call was started: %v", fails, got)
+				t.Errorf("drive failure %v: another call was started: %v, want the opposite", fails, got)
 			}
 		})
 	}

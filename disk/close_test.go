@@ -43,7 +43,7 @@ func TestAFailedDriveWithALongLogCloses(t *testing.T) {
 			on.Store(true)
 			if known {
 				if err := newBody(newRand(t), 1000, true).put(d); err == nil {
-					t.Fatal("a write to a disk that takes none")
+					t.Fatal("a write to a failing disk succeeded, want an error")
 				}
 			}
 			ctx, cancel := context.WithTimeout(bg, 8*time.Second) // shorter than closeTimeout
@@ -73,7 +73,7 @@ func TestCloseFlushesALongLog(t *testing.T) {
 		}
 	}
 	if tables == 0 {
-		t.Errorf("all lies in logs: %v", names)
+		t.Errorf("the database has only the files %v, want a table", names)
 	}
 	d, err = Open(bg, fs, "d", o)
 	if err != nil {

@@ -36,7 +36,7 @@ func deadFiles(t *testing.T, d *Drive, clock *testClock, n int) (dead []body) {
 			{ID: second, Prev: first, Index: 1, NextSeq: 2, Dead: []metadata.DeadData{{Data: b.data}}},
 		} {
 			if r, err := d.Accept(bg, &metadata.AcceptRequest{Header: h, Address: addr, Ballot: st.ID, State: st}); err != nil || !r.Accepted {
-				t.Fatalf("accept: %+v, %v", r, err)
+				t.Fatalf("accept: %+v, %v, want Accepted", r, err)
 			}
 			if err := d.Decide(bg, []metadata.Decision{{Header: h, Address: addr, Ballot: st.ID, Settled: true}}); err != nil {
 				t.Fatal(err)
@@ -67,7 +67,7 @@ func rowsOnly(t *testing.T, d *Drive) []erasure.ShardID {
 	}
 	_, files, err := d.collectPage(bg, rows, d.o.Now())
 	if err != nil || len(files) != len(rows) || len(rows) == 0 {
-		t.Fatalf("%d files of %d rows of garbage, %v", len(files), len(rows), err)
+		t.Fatalf("got %d files for %d garbage rows (%v), want one file per row", len(files), len(rows), err)
 	}
 	return files
 }
@@ -83,27 +83,27 @@ func testGarbageFilesShareOneSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := d.Info().Syncs - before; n < 2 || n > 10 { // The database may sync its own files.
-		t.Errorf("%d syncs for two pages of garbage", n)
+		t.Errorf("%d syncs for two pages of garbage, want 2 to 10", n)
 	}
 	for _, b := range dead {
 		wantKind(t, b.check(d), errs.NotFound)
 		if _, err := fs.Stat(d.shardPath(b.chunk().Shard(0))); err == nil {
-			t.Errorf("the file of %s is still there", b.data.ID)
+			t.Errorf("the file of %s still exists, want it removed", b.data.ID)
 		}
 	}
 	if rows, err := d.Garbage(bg, d.o.Now(), 10); err != nil || len(rows) != 0 {
-		t.Errorf("garbage left: %+v, %v", rows, err)
+		t.Errorf("garbage left: %+v, %v, want none", rows, err)
 	}
 	after := openDrive(t, fs.CrashClone(vfs.CrashCloneCfg{}), testOptions())
 	if rows, err := after.ShardRows(bg, erasure.DataID{}, 0, 10); err != nil || len(rows) != 0 {
-		t.Errorf("after a power cut there are rows of the files again: %+v, %v", rows, err)
+		t.Errorf("after a power cut, got the rows %+v (%v), want none for removed files", rows, err)
 	}
 }
 
 func TestNoRowOutlivesItsFileAfterPowerFailure(t *testing.T) {
 	for name, remove := range map[string]func(d *Drive, b body) error{
 		"the collection removes it": func(d *Drive, b body) error { return d.removeFiles(bg, []erasure.ShardID{b.chunk().Shard(0)}) },
-		"a writer makes it anew":    func(d *Drive, b body) error { _, err := d.CreateShard(bg, b.spec()); return err },
+		"a writer recreates it":     func(d *Drive, b body) error { _, err := d.CreateShard(bg, b.spec()); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
 			d, fs, dead := driveWithDeadFiles(t, 1)

@@ -66,10 +66,10 @@ func TestCompactionsRespectTheLimitAndDoNotPollWhenIdle(t *testing.T) {
 		time.Sleep(compactionStartDelay)
 		ok, first := c.TrySchedule()
 		if !ok {
-			t.Fatal("the first one was refused")
+			t.Fatal("the first compaction was rejected, want it to start")
 		}
 		if ok, _ := c.TrySchedule(); ok {
-			t.Fatal("a second one runs, and one is allowed")
+			t.Fatal("a second compaction started, want the limit of one")
 		}
 		b.set(func() { b.waiting = 3 })
 		time.Sleep(time.Second)
@@ -88,18 +88,18 @@ func TestCompactionsRespectTheLimitAndDoNotPollWhenIdle(t *testing.T) {
 		b.set(func() { b.asked = 0 })
 		time.Sleep(time.Hour)
 		if b.set(func() {}); b.asked > 0 {
-			t.Errorf("an idle store was asked %d times in an hour", b.asked)
+			t.Errorf("an idle database was polled %d times in an hour, want 0", b.asked)
 		}
 		if ok, _ := c.TrySchedule(); !ok {
-			t.Error("after an hour none may run")
+			t.Error("after an hour, a compaction was rejected, want it to start")
 		}
 		if ok, _ := c.TrySchedule(); !ok {
-			t.Error("after an hour a second one may not run")
+			t.Error("after an hour, a second compaction was rejected, want it to start")
 		}
 		c.TrySchedule() // Leave one waiting while the database closes.
 		c.Unregister()
 		if ok, _ := c.TrySchedule(); ok {
-			t.Error("a compaction began after the end")
+			t.Error("a compaction started after the shutdown, want none")
 		}
 	})
 }
@@ -109,7 +109,7 @@ func TestCompactionsAreDelayedAfterOpen(t *testing.T) {
 		b, c := &backlog{allowed: 1, waiting: 1}, newCompactions()
 		c.Register(2, b)
 		if ok, _ := c.TrySchedule(); ok {
-			t.Fatal("a compaction runs while the store opens")
+			t.Fatal("a compaction started while the database was opening, want it delayed")
 		}
 		time.Sleep(compactionStartDelay - time.Millisecond)
 		synctest.Wait()
@@ -127,14 +127,14 @@ func TestCompactionsStartEarlyIfTablesPileUp(t *testing.T) {
 		b, c := &backlog{allowed: 1, waiting: 1}, newCompactions()
 		c.Register(2, b)
 		if ok, _ := c.TrySchedule(); ok {
-			t.Fatal("a compaction runs while the store opens")
+			t.Fatal("a compaction started while the database was opening, want it delayed")
 		}
 		b.set(func() { b.allowed = 2 })
 		time.Sleep(compactionPollInterval)
 		synctest.Wait()
 		b.want(t, "when tables have piled up", 1)
 		if ok, _ := c.TrySchedule(); !ok {
-			t.Error("a second one has to wait for the time to pass")
+			t.Error("a second compaction was delayed, want it to start immediately")
 		}
 		c.Done()
 		c.Done()

@@ -267,14 +267,14 @@ func TestShardLifecycle(t *testing.T) {
 		}
 		st, err := d.StatShard(bg, id)
 		if err != nil || st.Inline != b.data.Inline() || !bytes.Equal(st.Row.Address.Key, testAddr.Key) || st.Row.Address.Kind != metadata.KindObject {
-			t.Fatalf("stat: %+v, %v", st, err)
+			t.Fatalf("stat: %+v, %v, want the stored shard's size and address", st, err)
 		}
 		rows, err := d.ShardRows(bg, erasure.DataID{}, 0, 10)
 		if err != nil || len(rows) != 1 || rows[0].ID != id {
-			t.Fatalf("rows: %+v, %v", rows, err)
+			t.Fatalf("rows: %+v, %v, want only the stored shard", rows, err)
 		}
 		if rows, err = d.ShardRows(bg, id.Data, id.Chunk, 10); err != nil || len(rows) != 0 {
-			t.Fatalf("rows behind the last: %+v, %v", rows, err)
+			t.Fatalf("rows after the last one: got %+v, %v, want none", rows, err)
 		}
 		_, err = d.CreateShard(bg, b.spec())
 		wantKind(t, err, errs.Exists)
@@ -294,13 +294,13 @@ func TestShardLifecycle(t *testing.T) {
 		wantKind(t, err, errs.NotFound)
 		if src != nil {
 			if err := b.checkSource(src); err != nil {
-				t.Fatalf("reading behind the deletion: %v", err)
+				t.Fatalf("reading an open shard after its deletion: %v", err)
 			}
 			src.Close()
 			_, err = d.OpenShard(bg, id)
 			wantKind(t, err, errs.NotFound)
 			if names, _ := d.fs.List(d.shardDir(id.Data)); len(names) != 0 {
-				t.Fatalf("files left: %v", names)
+				t.Fatalf("files left: %v, want none", names)
 			}
 		}
 	})
@@ -355,7 +355,7 @@ func TestAnUnfinishedShardCannotBePersisted(t *testing.T) {
 	wantKind(t, w.Write(bg, make([]byte, 4096)), errs.Canceled)
 	waitFor(t, func() bool { return d.Info().Writing == 0 })
 	if names, _ := d.fs.List(d.shardDir(b.data.ID)); len(names) != 0 {
-		t.Fatalf("files left: %v", names)
+		t.Fatalf("files left: %v, want none", names)
 	}
 	if err := b.put(d); err != nil {
 		t.Fatalf("a new attempt after Abort: %v", err)
@@ -373,7 +373,7 @@ func waitFor(t testing.TB, cond func() bool) {
 	for !cond() {
 		select {
 		case <-deadline:
-			t.Fatal("waited in vain")
+			t.Fatal("timed out waiting for the condition")
 		case <-time.After(time.Millisecond):
 		}
 	}
@@ -411,7 +411,7 @@ func TestOnlyWritersIdleForADayAreAborted(t *testing.T) {
 		t.Errorf("one that was touched two minutes ago: %v", err)
 	}
 	if _, err := erasure.NewEncoder(erasure.EncoderOptions{}).Encode(bg, b.chunk(), bytes.NewReader(b.bytes), 1, []erasure.Sink{fresh}); err != nil {
-		t.Fatalf("one that was begun two minutes ago: %v", err)
+		t.Fatalf("a writer that was created two minutes ago: %v", err)
 	}
 	if err := errors.Join(b.persist(d), b.check(d)); err != nil {
 		t.Error(err)
@@ -446,7 +446,7 @@ func TestShardFileWithWrongLengthIsCorrupt(t *testing.T) {
 	}
 	writeFile(t, fs, d.shardPath(id), whole)
 	if _, err := d.StatShard(bg, id); err != nil {
-		t.Errorf("as it was: %v", err)
+		t.Errorf("reading the undamaged shard: %v", err)
 	}
 }
 
@@ -573,7 +573,7 @@ func TestSweepRemovesOnlyUnpersistedFiles(t *testing.T) {
 		}
 	}
 	if err := live.persist(d); err != nil {
-		t.Fatalf("a shard begun after Open was swept: %v", err)
+		t.Fatalf("a shard that was created after Open was swept: %v", err)
 	}
 	for _, b := range append(persisted, live) {
 		if err := b.check(d); err != nil {
@@ -582,7 +582,7 @@ func TestSweepRemovesOnlyUnpersistedFiles(t *testing.T) {
 	}
 	for _, b := range unfinished {
 		if _, err := fs.Stat(d.shardPath(b.chunk().Shard(0))); err == nil {
-			t.Errorf("an unfinished shard is still there")
+			t.Errorf("an unfinished shard still exists, want it removed")
 		}
 	}
 	if _, err := fs.Stat(stray); err != nil {
@@ -618,7 +618,7 @@ func TestFullDriveRejectsOnlyNewShards(t *testing.T) {
 		t.Errorf("state %q, want full", s)
 	}
 	if err := begun.persist(d); err != nil {
-		t.Errorf("persisting what was begun: %v", err)
+		t.Errorf("persisting a shard that was created earlier: %v", err)
 	}
 	if err := stored.check(d); err != nil {
 		t.Errorf("reading: %v", err)
@@ -627,12 +627,12 @@ func TestFullDriveRejectsOnlyNewShards(t *testing.T) {
 		t.Errorf("deleting: %v", err)
 	}
 	if _, err := d.Prepare(bg, &metadata.PrepareRequest{Header: metadata.Header{Epoch: 1}, Address: testAddr, Ballot: metadata.Ballot{Counter: 5}}); err != nil {
-		t.Errorf("a promise: %v", err)
+		t.Errorf("Prepare: %v", err)
 	}
 	fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 21, TotalBytes: 1 << 30})
 	clock.Add(2 * time.Second)
 	if err := newBody(rng, 900, true).put(d); err != nil {
-		t.Errorf("with room again: %v", err)
+		t.Errorf("after space was freed: %v", err)
 	}
 }
 
@@ -656,7 +656,7 @@ func TestReserveIsEnforcedBetweenSamples(t *testing.T) {
 		}
 		wantKind(t, err, errs.Full)
 		if !d.Full() {
-			t.Errorf("inline %v: the drive refuses shards and does not say that it is full", inline)
+			t.Errorf("inline %v: the drive rejects shards, but Full is false, want true", inline)
 		}
 	}
 }
@@ -671,10 +671,10 @@ func TestControlIsRestrictedToItsNamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v, err := kv.Get([]byte("c1")); err != nil || string(v) != "v" {
-		t.Fatalf("got %q, %v", v, err)
+		t.Fatalf("got %q, %v, want \"v\"", v, err)
 	}
 	if v, err := kv.Get([]byte("c9")); err != nil || v != nil {
-		t.Fatalf("absent: got %q, %v", v, err)
+		t.Fatalf("absent: got %q, %v, want nil", v, err)
 	}
 	it, err := kv.NewIter(nil, nil)
 	if err != nil {
@@ -685,7 +685,7 @@ func TestControlIsRestrictedToItsNamespace(t *testing.T) {
 		keys = append(keys, string(it.Key())+"="+string(it.Value()))
 	}
 	if err := it.Close(); err != nil || !slices.Equal(keys, []string{"c1=v", "c2=w"}) {
-		t.Fatalf("got %v, %v", keys, err)
+		t.Fatalf("got %v, %v, want c1=v and c2=w", keys, err)
 	}
 	var bad metadata.Batch
 	bad.Set([]byte("c3"), []byte("x"))
@@ -704,7 +704,7 @@ func TestControlIsRestrictedToItsNamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	if v, err := kv.Get([]byte("c1")); err != nil || v != nil {
-		t.Fatalf("after the range was deleted: %q, %v", v, err)
+		t.Fatalf("after the range was deleted: %q, %v, want nil", v, err)
 	}
 }
 
@@ -737,7 +737,7 @@ func TestGetManyMatchesGet(t *testing.T) {
 		}
 		values, err := d.store.GetMany(keys)
 		if err != nil || len(values) != len(keys) {
-			t.Fatalf("%d values of %d keys, %v", len(values), len(keys), err)
+			t.Fatalf("got %d values for %d keys (%v), want one per key", len(values), len(keys), err)
 		}
 		for i := range keys {
 			if want, err := d.store.Get(keys[i]); err != nil || !bytes.Equal(values[i], want) || (values[i] == nil) != (want == nil) {
@@ -769,10 +769,10 @@ func TestGarbageIsCollectedAfterTheGracePeriod(t *testing.T) {
 		prev = &st
 		h := metadata.Header{Epoch: 1}
 		if r, err := d.Prepare(bg, &metadata.PrepareRequest{Header: h, Address: testAddr, Ballot: bal}); err != nil || !r.Promised {
-			t.Fatalf("prepare: %+v, %v", r, err)
+			t.Fatalf("prepare: %+v, %v, want Promised", r, err)
 		}
 		if r, err := d.Accept(bg, &metadata.AcceptRequest{Header: h, Address: testAddr, Ballot: bal, State: st}); err != nil || !r.Accepted {
-			t.Fatalf("accept: %+v, %v", r, err)
+			t.Fatalf("accept: %+v, %v, want Accepted", r, err)
 		}
 		if err := d.Decide(bg, []metadata.Decision{{Header: h, Address: testAddr, Ballot: bal, Settled: true}}); err != nil {
 			t.Fatal(err)
@@ -799,7 +799,7 @@ func TestGarbageIsCollectedAfterTheGracePeriod(t *testing.T) {
 	// as garbage.
 	after := openDrive(t, fs.CrashClone(vfs.CrashCloneCfg{}), o)
 	if err := first.check(after); err != nil {
-		t.Errorf("a row of the record store was removed with a sync: %v", err)
+		t.Errorf("a database row was removed with a sync: %v", err)
 	}
 	if err := after.collect(bg); err != nil {
 		t.Fatal(err)
@@ -810,7 +810,7 @@ func TestGarbageIsCollectedAfterTheGracePeriod(t *testing.T) {
 	}
 	wantKind(t, d.DeleteShard(bg, testAddr, second.data.ID, 0, metadata.Ballot{Counter: counter + 100}), errs.Conflict)
 	if rows, err := d.Garbage(bg, clock.Now().Add(time.Hour), 10); err != nil || len(rows) != 0 {
-		t.Fatalf("garbage left: %+v, %v", rows, err)
+		t.Fatalf("garbage left: %+v, %v, want none", rows, err)
 	}
 }
 
@@ -837,10 +837,10 @@ func TestDeadManifestIsLeftToRepair(t *testing.T) {
 			for _, st := range states {
 				h := metadata.Header{Epoch: 1}
 				if r, err := d.Prepare(bg, &metadata.PrepareRequest{Header: h, Address: testAddr, Ballot: st.ID}); err != nil || !r.Promised {
-					t.Fatalf("prepare: %+v, %v", r, err)
+					t.Fatalf("prepare: %+v, %v, want Promised", r, err)
 				}
 				if r, err := d.Accept(bg, &metadata.AcceptRequest{Header: h, Address: testAddr, Ballot: st.ID, State: st}); err != nil || !r.Accepted {
-					t.Fatalf("accept: %+v, %v", r, err)
+					t.Fatalf("accept: %+v, %v, want Accepted", r, err)
 				}
 				if err := d.Decide(bg, []metadata.Decision{{Header: h, Address: testAddr, Ballot: st.ID, Settled: true}}); err != nil {
 					t.Fatal(err)
@@ -854,10 +854,10 @@ func TestDeadManifestIsLeftToRepair(t *testing.T) {
 				t.Errorf("the manifest, which the upload still names: %v", err)
 			}
 			if rows, err := d.Garbage(bg, clock.Now().Add(time.Hour), 10); err != nil || len(rows) != 0 {
-				t.Errorf("garbage left: %+v, %v", rows, err)
+				t.Errorf("garbage left: %+v, %v, want none", rows, err)
 			}
 			if list, err := d.Repairs(bg, nil, 10); err != nil || len(list) != 1 || string(list[0].Address.Key) != string(testAddr.Key) {
-				t.Errorf("repair rows: %+v, %v", list, err)
+				t.Errorf("repair rows: %+v, %v, want one for the test's key", list, err)
 			}
 		})
 	}
@@ -878,7 +878,7 @@ func TestOnOSFileSystem(t *testing.T) {
 			}
 			t.Logf("direct I/O: %v", d.Info().Direct)
 			if buffered && d.Info().Direct {
-				t.Error("direct I/O although it is switched off")
+				t.Error("the drive uses direct I/O, want buffered I/O as configured")
 			}
 			if err := d.MarkFormed(bg); err != nil {
 				t.Fatal(err)
@@ -892,7 +892,7 @@ func TestOnOSFileSystem(t *testing.T) {
 			}
 			_, err = Open(bg, vfs.Default, path, testOptions())
 			if StatusOf(err) != InUse || !strings.Contains(err.Error(), path) {
-				t.Fatalf("opened twice: %v", err)
+				t.Fatalf("opened twice: %v, want status InUse and the path", err)
 			}
 			mustClose(t, d)
 			if d, err = Open(bg, vfs.Default, path, o); err != nil {
@@ -914,7 +914,7 @@ func TestOnOSFileSystem(t *testing.T) {
 				t.Fatalf("an unaligned read: %v", err)
 			}
 			if _, err := src.ReadAt(bg, got, bodies[0].spec().FileSize); err != io.EOF {
-				t.Fatalf("a read at the end: %v", err)
+				t.Fatalf("a read at the end: %v, want EOF", err)
 			}
 		})
 	}

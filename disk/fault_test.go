@@ -102,7 +102,7 @@ func TestAcknowledgedWritesSurviveAnyFault(t *testing.T) {
 				if err := b.put(d); err == nil {
 					acked = append(acked, b)
 				} else if !errs.Is(err, errs.Drive) && !errs.Is(err, errs.Unavailable) {
-					t.Fatalf("change %d: put: %v (%v)", i, err, errs.KindOf(err))
+					t.Fatalf("change %d: put: %v (%v), want kind Drive or Unavailable", i, err, errs.KindOf(err))
 				}
 				if n == 4 && len(acked) > 1 {
 					if d.DeleteShard(bg, testAddr, acked[0].data.ID, 0, metadata.Ballot{Counter: 1}) == nil {
@@ -112,7 +112,7 @@ func TestAcknowledgedWritesSurviveAnyFault(t *testing.T) {
 				}
 			}
 			if inj.hit.Load() && d.Fault() == nil {
-				t.Fatalf("change %d failed, and the drive goes on", i)
+				t.Fatalf("change %d failed, but the drive is still in service, want a fault", i)
 			}
 		} else if !inj.hit.Load() {
 			t.Fatalf("without a fault: %v", err)
@@ -129,13 +129,13 @@ func TestAcknowledgedWritesSurviveAnyFault(t *testing.T) {
 		}
 		for _, b := range deleted {
 			if err := b.check(d); !errs.Is(err, errs.NotFound) {
-				t.Fatalf("change %d failed, then a crash: a deleted shard: %v", i, err)
+				t.Fatalf("change %d failed, then a crash: a deleted shard: %v, want kind NotFound", i, err)
 			}
 		}
 		mustClose(t, d)
 		if !inj.hit.Load() {
 			if len(acked) != 5 || len(deleted) != 1 {
-				t.Fatalf("without a fault: %d stored, %d deleted", len(acked), len(deleted))
+				t.Fatalf("without a fault: %d stored, %d deleted, want 5 and 1", len(acked), len(deleted))
 			}
 			t.Logf("%d changes were made", i)
 			return
@@ -183,11 +183,11 @@ func TestAfterACrashEveryRowHasItsShard(t *testing.T) {
 		}
 		rows, err := d.ShardRows(bg, [16]byte{}, 0, 1000)
 		if err != nil || len(rows) < len(acked) {
-			t.Fatalf("%d rows, %v", len(rows), err)
+			t.Fatalf("%d rows, %v, want a row for each acknowledged shard", len(rows), err)
 		}
 		for _, b := range pending {
 			if err := b.check(d); err != nil && !errs.Is(err, errs.NotFound) {
-				t.Fatalf("a shard that was being persisted is there and not whole: %v", err)
+				t.Fatalf("a shard that was being persisted exists but is incomplete: %v", err)
 			}
 		}
 		mustClose(t, d)
@@ -218,14 +218,14 @@ func TestFailedSyncQuarantinesUntilReopen(t *testing.T) {
 				}
 				on.Store(true)
 				if err := newBody(rng, 20<<10, c.put).put(d); !errs.Is(err, errs.Drive) && !errs.Is(err, errs.Unavailable) {
-					t.Fatalf("got %v", err) // Encode returns Unavailable when it has no sink left.
+					t.Fatalf("got %v, want kind Drive or Unavailable", err) // Encode returns Unavailable when it has no sink left.
 				}
 				on.Store(false)
 				// The write would succeed now, but the drive must not be trusted.
 				err := newBody(rng, 20<<10, c.put).put(d)
 				wantKind(t, err, errs.Drive)
 				if !strings.Contains(errs.Public(err), "quarantined") {
-					t.Errorf("error %v does not say that the drive is quarantined", err)
+					t.Errorf("got the error %v, want one that mentions the quarantine", err)
 				}
 				wantKind(t, before.check(d), errs.Drive)
 				_, err = d.Read(bg, &metadata.ReadRequest{Header: metadata.Header{Epoch: 1}, Address: testAddr})
@@ -236,7 +236,7 @@ func TestFailedSyncQuarantinesUntilReopen(t *testing.T) {
 					t.Error("Faulted is not closed")
 				}
 				if i := d.Info(); i.State != Quarantined || i.Reason == "" {
-					t.Errorf("info: %+v", i)
+					t.Errorf("info: %+v, want a quarantine with a reason", i)
 				}
 				mustClose(t, d)
 				d = openDrive(t, fs, testOptions())
@@ -288,11 +288,11 @@ func TestLostLogQuarantinesTheDrive(t *testing.T) {
 	}
 	switch f := d.Fault(); {
 	case f == nil:
-		t.Fatal("the drive goes on, without its logs")
+		t.Fatal("the drive is still in service without its logs, want a fault")
 	case !strings.Contains(f.Reason, ".log") || !strings.Contains(f.Reason, "missing"):
-		t.Errorf("the reason does not say that a log is lost: %s", f.Reason)
+		t.Errorf("got the reason %s, want one that mentions the missing log", f.Reason)
 	case vfsx.IsNotExist(f.Err):
-		t.Errorf("%v looks as if the whole drive were gone, and would be opened again", f.Err)
+		t.Errorf("got %v, which would make the drive count as missing and be reopened, want another error", f.Err)
 	}
 }
 
@@ -310,7 +310,7 @@ func TestAFailedReadIsNotSticky(t *testing.T) {
 		t.Fatal(err)
 	}
 	if i := d.Info(); i.ReadErrors == 0 || i.State != Online {
-		t.Fatalf("info: %+v", i)
+		t.Fatalf("info: %+v, want an online drive with read errors", i)
 	}
 }
 
@@ -336,14 +336,14 @@ func TestAFullDisk(t *testing.T) {
 				wantKind(t, err, errs.Full)
 			}
 			if d.Fault() != nil {
-				t.Fatalf("quarantined: %+v", d.Fault())
+				t.Fatalf("quarantined: %+v, want no fault", d.Fault())
 			}
 			if err := errors.Join(old.check(d), d.DeleteShard(bg, testAddr, old.data.ID, 0, metadata.Ballot{Counter: 1})); err != nil {
 				t.Fatalf("reading and deleting: %v", err)
 			}
 			on.Store(false)
 			if err := newBody(rng, 100<<10, false).put(d); err != nil {
-				t.Fatalf("with room again: %v", err)
+				t.Fatalf("after space was freed: %v", err)
 			}
 		}
 	})
@@ -353,7 +353,7 @@ func TestAFullDisk(t *testing.T) {
 		on.Store(true)
 		wantKind(t, newBody(newRand(t), 900, true).put(d), errs.Drive)
 		if f := d.Fault(); f == nil || !errors.Is(f.Err, syscall.ENOSPC) {
-			t.Fatalf("fault: %+v", f)
+			t.Fatalf("fault: %+v, want ENOSPC", f)
 		}
 	})
 }
@@ -442,10 +442,10 @@ func everyFlip(t *testing.T, rng *rand.Rand, image *vfs.MemFS, o Options, acked 
 				case Corrupt:
 					retired++
 					if _, err := Open(bg, clone, "d", o); StatusOf(err) != Retired {
-						t.Fatalf("%s at %d: after it was retired: %v", name, at, err)
+						t.Fatalf("%s at %d: after it was retired: %v, want status Retired", name, at, err)
 					}
 					if !strings.Contains(err.Error(), "replace") || !strings.Contains(err.Error(), "drive d") {
-						t.Errorf("%s at %d: %v does not say what to do", name, at, err)
+						t.Errorf("%s at %d: got %v, want the drive's path and the advice to replace it", name, at, err)
 					}
 				case Unreadable:
 					refused++
@@ -458,7 +458,8 @@ func everyFlip(t *testing.T, rng *rand.Rand, image *vfs.MemFS, o Options, acked 
 			for _, b := range acked {
 				if err := b.check(d); err != nil {
 					if f := d.Fault(); f == nil || !f.Corrupt {
-						t.Fatalf("%s at %d of %d: an acknowledged shard: %v, and the drive goes on", name, at, size, err)
+						t.Fatalf("%s at %d of %d: reading an acknowledged shard returned %v, want the drive to be retired too",
+							name, at, size, err)
 					}
 					break
 				}
@@ -468,7 +469,7 @@ func everyFlip(t *testing.T, rng *rand.Rand, image *vfs.MemFS, o Options, acked 
 				kinds[path.Ext(name)]++
 				mustClose(t, d)
 				if _, err := Open(bg, clone, "d", o); StatusOf(err) != Retired {
-					t.Fatalf("%s at %d: after it was retired: %v", name, at, err)
+					t.Fatalf("%s at %d: after it was retired: %v, want status Retired", name, at, err)
 				}
 				continue
 			}
@@ -478,7 +479,7 @@ func everyFlip(t *testing.T, rng *rand.Rand, image *vfs.MemFS, o Options, acked 
 	}
 	t.Logf("retired %d, refused %d, served in full %d; found in %v", retired, refused, served, kinds)
 	if retired == 0 || kinds[".log"] == 0 || kinds[".sst"]+kinds[".blob"] == 0 {
-		t.Error("nothing was found: the test does not test")
+		t.Error("the test did not reach damage in both a log and a table")
 	}
 }
 
@@ -499,7 +500,7 @@ func TestOpenFailsWithoutDatabase(t *testing.T) {
 			}
 			for range 2 { // it cannot be distinguished from a missing mount, so the drive is not retired
 				if _, err := Open(bg, fs, "d", testOptions()); StatusOf(err) != Missing {
-					t.Fatalf("got %v", err)
+					t.Fatalf("got %v, want status Missing", err)
 				}
 			}
 		})
@@ -513,7 +514,7 @@ func TestOpenFailsWithoutDatabase(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Open(bg, fs, "d", testOptions()); StatusOf(err) != Corrupt {
-			t.Fatalf("got %v", err)
+			t.Fatalf("got %v, want status Corrupt", err)
 		}
 	})
 }
@@ -532,7 +533,7 @@ func TestMovedDirectoryIsDetected(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := d.Present(); StatusOf(err) != Missing {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want status Missing", err)
 	}
 	// The shards must not be reported as missing, because they are still on the disk.
 	_, err := d.OpenShard(bg, b.chunk().Shard(0))
@@ -541,7 +542,7 @@ func TestMovedDirectoryIsDetected(t *testing.T) {
 	wantKind(t, err, errs.Drive)
 	wantKind(t, newBody(newRand(t), 9000, false).put(d), errs.Drive)
 	if d.Fault() == nil {
-		t.Fatal("not quarantined")
+		t.Fatal("the drive has no fault, want a quarantine")
 	}
 }
 
@@ -627,7 +628,7 @@ func TestCloseDoesNotWaitForAHangingDrive(t *testing.T) {
 	wantKind(t, d.Close(ctx), errs.Timeout)
 	close(h.stop)
 	if _, err := d.Read(bg, &metadata.ReadRequest{Address: testAddr}); !errs.Is(err, errs.Drive) {
-		t.Errorf("reading a closed drive: %v", err)
+		t.Errorf("reading a closed drive: %v, want kind Drive", err)
 	}
 }
 
@@ -663,7 +664,7 @@ func TestOpenFailsCleanlyIfAListingFails(t *testing.T) {
 				break
 			}
 			if StatusOf(err) != Unreadable {
-				t.Fatalf("listing %d fails: %v", i, err)
+				t.Fatalf("listing %d fails: %v, want status Unreadable", i, err)
 			}
 			mustClose(t, openDrive(t, fs.FS, testOptions()))
 		}

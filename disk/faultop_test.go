@@ -343,7 +343,7 @@ func TestRequestsAreAtomicUnderAnyIOFault(t *testing.T) {
 				}
 				t.Logf("%d of %d operations were failed in turn", tried, total)
 				if total == 0 && cause.on&opRead != 0 {
-					t.Error("the request does nothing in the file system")
+					t.Error("the request made no file system operation, want at least one")
 				}
 			})
 		}
@@ -414,7 +414,7 @@ func (m *opImage) checkLive(t *testing.T, where string, d *Drive, r *opRequest, 
 		select {
 		case <-d.Faulted():
 		case <-time.After(30 * time.Second):
-			t.Fatalf("%s, and the drive goes on", where)
+			t.Fatalf("%s: the drive is still in service, want a fault", where)
 		}
 	}
 	if d.Fault() != nil {
@@ -422,7 +422,7 @@ func (m *opImage) checkLive(t *testing.T, where string, d *Drive, r *opRequest, 
 		for what, err := range map[string]error{"reads a value": err, "reads a file": m.file.check(d), "reads a row": m.row.check(d),
 			"takes a value": d.SetJob(bg, opJob, []byte("x")), "takes a row": m.newRow.persist(d), "scrubs": scrubClean(d)} {
 			if !errs.Is(err, errs.Drive) {
-				t.Errorf("%s: the drive is out of service and %s: %v", where, what, err)
+				t.Errorf("%s: the drive is out of service, but %s returned %v, want kind Drive", where, what, err)
 			}
 		}
 		return
@@ -434,11 +434,11 @@ func (m *opImage) checkLive(t *testing.T, where string, d *Drive, r *opRequest, 
 	out := func(err error) bool { return errs.Is(err, errs.Drive) && d.Fault() != nil }
 	for _, b := range []body{m.file, m.row} {
 		if err := b.check(d); err != nil && !out(err) {
-			t.Errorf("%s: the drive goes on, and a shard of before: %v", where, err)
+			t.Errorf("%s: the drive is still in service, but reading an earlier shard failed: %v", where, err)
 		}
 	}
 	if err := newBody(rand.New(rand.NewPCG(1, 1)), 5000, false).put(d); err != nil && !out(err) {
-		t.Errorf("%s: the drive goes on, and takes no shard: %v", where, err)
+		t.Errorf("%s: the drive is still in service, but storing a shard failed: %v", where, err)
 	}
 }
 
@@ -452,7 +452,7 @@ func (m *opImage) checkAfter(t *testing.T, where string, fs vfs.FS, r *opRequest
 		if !r.drive {
 			// An unacknowledged write may have taken effect.
 			if _, err := r.run(fs, d); err != nil && !errs.Is(err, errs.Exists) {
-				t.Errorf("%s, then a crash: the request made again: %v", where, err)
+				t.Errorf("%s, then a crash: repeating the request: %v", where, err)
 			}
 			m.checkState(t, where+", made again", d, r, true)
 		}
@@ -461,13 +461,13 @@ func (m *opImage) checkAfter(t *testing.T, where string, fs vfs.FS, r *opRequest
 	}
 	d, err := r.run(fs, nil)
 	if err != nil {
-		t.Fatalf("%s, then a crash: the drive is not completed: %v", where, err)
+		t.Fatalf("%s, then a crash: finishing the initialization: %v", where, err)
 	}
 	if id := d.Identity(); id.Forming || id.Drive != testIdentity(3).Drive || id.Retired != "" {
-		t.Errorf("%s, then a crash: identity %+v", where, id)
+		t.Errorf("%s, then a crash: identity %+v, want the formed drive", where, id)
 	}
 	if err := m.file.put(d); err != nil {
-		t.Errorf("%s, then a crash: the new drive takes no shard: %v", where, err)
+		t.Errorf("%s, then a crash: storing a shard on the new drive: %v", where, err)
 	}
 	mustClose(t, d)
 }
@@ -485,14 +485,15 @@ func (m *opImage) checkState(t *testing.T, where string, d *Drive, r *opRequest,
 	t.Helper()
 	for _, b := range []body{m.file, m.row} {
 		if err := b.check(d); err != nil {
-			t.Errorf("%s: a shard of before: %v", where, err)
+			t.Errorf("%s: reading an earlier shard: %v", where, err)
 		}
 	}
 	for _, b := range r.bodies {
 		err := b.check(d)
 		here, absent := err == nil, errs.Is(err, errs.NotFound)
 		if !here && !absent || acked && here == r.gone {
-			t.Errorf("%s: acknowledged %v, and a shard that was to go (%v): %v", where, acked, r.gone, err)
+			t.Errorf("%s: acknowledged %v, deletion requested %v: reading the shard returned %v, want the acknowledged outcome",
+				where, acked, r.gone, err)
 		}
 	}
 	if err := scrubClean(d); err != nil {
@@ -506,6 +507,6 @@ func (m *opImage) checkState(t *testing.T, where string, d *Drive, r *opRequest,
 		}
 	}
 	if err != nil || string(v) != want[0] && string(v) != want[len(want)-1] {
-		t.Errorf("%s: acknowledged %v, and the value of a job is %q, %v", where, acked, v, err)
+		t.Errorf("%s: acknowledged %v, and the value of a job is %q, %v, want the old or the new value", where, acked, v, err)
 	}
 }

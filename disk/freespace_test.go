@@ -41,7 +41,7 @@ func TestUnallocatedShardsCountAgainstFreeSpace(t *testing.T) {
 		}
 		wantKind(t, err, errs.Full)
 		if len(begun) < 2 || len(begun) > 4 {
-			t.Errorf("round %d: 50 KB were given to %d shards of 16 KB", round, len(begun))
+			t.Errorf("round %d: 50 KB of free space admitted %d shards of 16 KB, want 2 to 4", round, len(begun))
 		}
 		for _, w := range begun {
 			w.Abort()
@@ -106,10 +106,10 @@ func TestRecordsThatFreeNothingLeaveHalfTheReserve(t *testing.T) {
 		mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: c.avail, TotalBytes: 1 << 30})
 		clock.Add(2 * time.Second)
 		if err := newBody(rng, 900, true).put(d); errs.KindOf(err) != c.body {
-			t.Errorf("a body with %d bytes free: %v", c.avail, err)
+			t.Errorf("storing object data with %d bytes free: got %v, want the error kind of this case", c.avail, err)
 		}
 		if err := prepare(uint64(2*i+1), true); errs.KindOf(err) != c.grows {
-			t.Errorf("a delete marker with %d bytes free: %v", c.avail, err)
+			t.Errorf("a delete marker with %d bytes free: %v, want the error kind of this case", c.avail, err)
 		}
 		if err := prepare(uint64(2*i+2), false); err != nil {
 			t.Errorf("a delete with %d bytes free: %v", c.avail, err)
@@ -167,7 +167,7 @@ func TestLeftoversOfACompactionAreRemoved(t *testing.T) {
 		}
 	}
 	if _, err := RemoveLeftovers(mem, "d", slog.New(slog.DiscardHandler)); StatusOf(err) != InUse {
-		t.Fatalf("of a drive that is open: %v", err)
+		t.Fatalf("RemoveLeftovers on an open drive: got %v, want status InUse", err)
 	}
 	d.Quarantine("the disk is full", nil) // This prevents a flush on Close.
 	if err := d.Close(bg); err != nil {
@@ -190,15 +190,15 @@ func TestLeftoversOfACompactionAreRemoved(t *testing.T) {
 		t.Errorf("%d bytes were removed, want those of a table and its values at least, 2000 (%v)", freed, err)
 	}
 	if freed, err := RemoveLeftovers(mem, "d", slog.New(slog.DiscardHandler)); freed != 0 || err != nil {
-		t.Errorf("%d bytes were removed once nothing was left over (%v)", freed, err)
+		t.Errorf("a second call removed %d bytes (%v), want 0", freed, err)
 	}
 	if _, err := mem.Stat("d/meta/notes.txt"); err != nil {
-		t.Errorf("a file that is none of the record store's: %v", err)
+		t.Errorf("a file that does not belong to the database: %v", err)
 	}
 	d = openDrive(t, mem, testOptions())
 	for i, b := range bodies {
 		if err := b.check(d); err != nil {
-			t.Errorf("body %d: %v", i, err)
+			t.Errorf("shard %d: %v", i, err)
 		}
 	}
 }

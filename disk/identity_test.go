@@ -46,22 +46,22 @@ func TestIdentityCorruptionIsDetectedAndTolerated(t *testing.T) {
 			}
 			in := Inspect(fs, "d")
 			if in.Status != Identified || !reflect.DeepEqual(*in.Identity, want) {
-				t.Fatalf("byte %d of %s: %v, %+v", at, damaged, in.Status, in.Identity)
+				t.Fatalf("byte %d of %s: %v, %+v, want the intact identity", at, damaged, in.Status, in.Identity)
 			}
 			if !strings.Contains(in.Warning, damaged) {
-				t.Fatalf("byte %d of %s: warning %q", at, damaged, in.Warning)
+				t.Fatalf("byte %d of %s: warning %q, want the name of the damaged file", at, damaged, in.Warning)
 			}
 			if at%50 == 0 {
 				writeFile(t, fs, "d/"+identityFile, bad)
 				writeFile(t, fs, "d/"+identityCopy, bad)
 				if in := Inspect(fs, "d"); in.Status != Damaged || !errs.Is(in.Err, errs.Corrupt) {
-					t.Fatalf("byte %d of both copies: %v, %v", at, in.Status, in.Err)
+					t.Fatalf("byte %d of both copies: %v, %v, want status Damaged and kind Corrupt", at, in.Status, in.Err)
 				}
 			}
 		}
 		for cut := range len(good) {
 			if _, err := decodeIdentity(good[:cut]); err == nil {
-				t.Fatalf("an identity cut to %d of %d bytes is accepted", cut, len(good))
+				t.Fatalf("an identity truncated to %d of %d bytes was accepted, want an error", cut, len(good))
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func TestOpenRepairsADamagedIdentityCopy(t *testing.T) {
 	flip(t, fs, "d/"+identityFile, 40)
 	mustClose(t, openDrive(t, fs, testOptions()))
 	if in := Inspect(fs, "d"); in.Status != Identified || in.Warning != "" {
-		t.Fatalf("%v, %q, %v", in.Status, in.Warning, in.Err)
+		t.Fatalf("%v, %q, %v, want status Identified and no warning", in.Status, in.Warning, in.Err)
 	}
 	// An outdated copy loses to the newer one.
 	old := testIdentity(3)
@@ -81,7 +81,7 @@ func TestOpenRepairsADamagedIdentityCopy(t *testing.T) {
 	b, _ := old.encode()
 	writeFile(t, fs, "d/"+identityFile, b)
 	if in := Inspect(fs, "d"); in.Identity.Forming || in.Warning == "" {
-		t.Fatalf("the older copy was taken: %+v, %q", in.Identity, in.Warning)
+		t.Fatalf("got the identity %+v and the warning %q, want the newer copy and a warning", in.Identity, in.Warning)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestInspectClassifiesDirectories(t *testing.T) {
 			writeFile(t, fs, "d/x", nil)
 			fs.Rename("d/x", "d/"+identityFile+".tmp")
 		}, Empty, ""},
-		{"files of somebody", func(fs *vfs.MemFS) { mkdir(t, fs, "d"); writeFile(t, fs, "d/photo.jpg", []byte("x")) }, Occupied, "photo.jpg"},
+		{"unrelated files", func(fs *vfs.MemFS) { mkdir(t, fs, "d"); writeFile(t, fs, "d/photo.jpg", []byte("x")) }, Occupied, "photo.jpg"},
 		{"a file", func(fs *vfs.MemFS) { writeFile(t, fs, "d", []byte("x")) }, Occupied, "not a directory"},
 		{"a drive", put(identity(func(*Identity) {})), Identified, ""},
 		{"a newer format that reads as ours", put(identity(func(id *Identity) { id.Format = 9 })), Identified, ""},
@@ -139,18 +139,18 @@ func TestInspectClassifiesDirectories(t *testing.T) {
 				t.Fatalf("error %v, want one about %q", in.Err, c.message)
 			}
 			if in.Err != nil && (StatusOf(in.Err) != c.want || !strings.Contains(in.Err.Error(), "drive d ")) {
-				t.Fatalf("error %v does not carry status and path", in.Err)
+				t.Fatalf("got the error %v, want one with the status and the path", in.Err)
 			}
 			if c.want != Empty && Format(fs, "d", testIdentity(4)) == nil {
-				t.Fatal("it was formatted over")
+				t.Fatal("Format succeeded, want an error")
 			}
 			if c.want != Identified {
 				if _, err := Open(bg, fs, "d", testOptions()); StatusOf(err) != c.want {
-					t.Fatalf("opening it: %v", err)
+					t.Fatalf("opening it: %v, want the status of this case", err)
 				}
 			}
 			if c.want != Empty && c.want != Identified && fs.String() != before {
-				t.Fatalf("something was changed: %s", fs.String())
+				t.Fatalf("the directory was modified, want it unchanged: %s", fs.String())
 			}
 		})
 	}
@@ -161,17 +161,17 @@ func TestOpenRejectsTheWrongDrive(t *testing.T) {
 	d := makeDrive(t, fs, testOptions())
 	_, err := Open(bg, fs, "d", testOptions())
 	if StatusOf(err) != InUse {
-		t.Fatalf("opened twice: %v", err)
+		t.Fatalf("opened twice: %v, want status InUse", err)
 	}
 	mustClose(t, d)
 	o := testOptions()
 	o.Cluster = ID{5}
 	if _, err := Open(bg, fs, "d", o); StatusOf(err) != Foreign || !strings.Contains(err.Error(), o.Cluster.String()) {
-		t.Fatalf("a foreign drive: %v", err)
+		t.Fatalf("a foreign drive: %v, want status Foreign and the cluster ID", err)
 	}
 	o.Cluster, o.Drive = testIdentity(3).Cluster, ID{7}
 	if _, err := Open(bg, fs, "d", o); StatusOf(err) != WrongDrive {
-		t.Fatalf("another drive: %v", err)
+		t.Fatalf("another drive: %v, want status WrongDrive", err)
 	}
 	o.Drive = testIdentity(3).Drive
 	mustClose(t, openDrive(t, fs, o))
@@ -186,10 +186,10 @@ func TestIdentityIsNotRewrittenToAnEmptiedDirectory(t *testing.T) {
 		}
 	}
 	if err := d.SetHold(bg, Hold{Why: "to change its disk"}); err == nil {
-		t.Error("a drive without identity was quarantined in it")
+		t.Error("SetHold succeeded on a drive without an identity file, want an error")
 	}
 	if in := Inspect(fs, "d"); in.Identity != nil {
-		t.Errorf("the identity was written anew: %+v", in.Identity)
+		t.Errorf("the identity was recreated as %+v, want none", in.Identity)
 	}
 	_ = d.Close(bg) // The drive is out of service.
 }
@@ -235,7 +235,7 @@ func TestFormatIsRepeatableAfterACrashAtAnyOperation(t *testing.T) {
 		}
 		d := openDrive(t, after, testOptions())
 		if d.Identity().Drive != testIdentity(3).Drive {
-			t.Fatalf("operation %d: %+v", i, d.Identity())
+			t.Fatalf("operation %d: %+v, want the formatted drive", i, d.Identity())
 		}
 		mustClose(t, d)
 		if !inj.hit.Load() {
@@ -260,7 +260,7 @@ func FuzzIdentity(f *testing.F) {
 				t.Fatal(err)
 			}
 			if id2, err := decodeIdentity(again); err != nil || !reflect.DeepEqual(id, id2) {
-				t.Fatalf("%+v came back as %+v, %v", id, id2, err)
+				t.Fatalf("%+v was decoded as %+v (%v), want the same value", id, id2, err)
 			}
 		}
 	})
@@ -291,7 +291,7 @@ func FuzzShardRow(f *testing.F) {
 			return
 		}
 		if err := again.unmarshal(erasure.DataID{1}, 2, r.appendTo(nil)); err != nil || fmt.Sprintf("%+v", again) != fmt.Sprintf("%+v", r) {
-			t.Fatalf("%+v came back as %+v, %v", r, again, err)
+			t.Fatalf("%+v was decoded as %+v (%v), want the same value", r, again, err)
 		}
 	})
 }

@@ -73,7 +73,7 @@ func TestShardsLeaveTheInodeReserveFree(t *testing.T) {
 	}
 	setFree(reserve + above)
 	if err := newBody(rng, 100, false).put(d); err != nil || d.Info().State != Online {
-		t.Errorf("after inodes were freed: %v, state %s", err, d.Info().State)
+		t.Errorf("after inodes were freed: %v, state %s, want an online drive", err, d.Info().State)
 	}
 }
 

@@ -84,14 +84,14 @@ func TestCorruptionInSyncedLogDataIsDetected(t *testing.T) {
 				log := "d/" + metaDir + "/" + logOf(t, image)
 				sum, ok := sumsOf(t, image)[path.Base(log)]
 				if !ok {
-					t.Fatalf("%s has no sum", log)
+					t.Fatalf("%s has no checksum, want one", log)
 				}
 				whole, err := vfsx.ReadFile(image, log, 1<<20)
 				if err != nil {
 					t.Fatal(err)
 				}
 				if behind := bytes.Trim(whole[sum.Length:], "\x00"); again != (len(behind) > 0) {
-					t.Fatalf("%d bytes of another log lie behind the %d that were synced", len(behind), sum.Length)
+					t.Fatalf("%d bytes of another log follow the %d synced ones, want some only in a reused log", len(behind), sum.Length)
 				}
 				places := []int64{0}
 				for i := int64(1); i <= min(sum.Length, 120); i++ {
@@ -106,7 +106,7 @@ func TestCorruptionInSyncedLogDataIsDetected(t *testing.T) {
 					clone := image.CrashClone(vfs.CrashCloneCfg{})
 					flip(t, clone, log, at)
 					if _, err := Open(bg, clone, "d", testOptions()); StatusOf(err) != Corrupt || !strings.Contains(err.Error(), path.Base(log)) {
-						t.Fatalf("at %d of %d: %v", at, sum.Length, err)
+						t.Fatalf("at %d of %d: %v, want status Corrupt and the log's name", at, sum.Length, err)
 					}
 				}
 			})
@@ -150,7 +150,7 @@ func TestMissingOrTruncatedLogIsDetected(t *testing.T) {
 			}
 			_, err := Open(bg, clone, "d", testOptions())
 			if StatusOf(err) != Corrupt || !strings.Contains(err.Error(), c.want) {
-				t.Fatalf("got %v", err)
+				t.Fatalf("got %v, want status Corrupt and the text of this case", err)
 			}
 		})
 	}
@@ -178,7 +178,7 @@ func TestCorruptLastManifestRecordIsDetected(t *testing.T) {
 		clone := image.CrashClone(vfs.CrashCloneCfg{})
 		flip(t, clone, "d/"+metaDir+"/"+name, fi.Size()-1-i)
 		if _, err := Open(bg, clone, "d", testOptions()); StatusOf(err) != Corrupt || !strings.Contains(err.Error(), name) {
-			t.Fatalf("at %d of %d: %v", fi.Size()-1-i, fi.Size(), err)
+			t.Fatalf("at %d of %d: %v, want status Corrupt and the file's name", fi.Size()-1-i, fi.Size(), err)
 		}
 	}
 }
@@ -237,7 +237,7 @@ func TestCrashIsNeverMistakenForCorruption(t *testing.T) {
 	}
 	t.Logf("%d crashes", len(c.copies))
 	if len(c.copies) == 0 {
-		t.Error("nothing crashed: the test does not test")
+		t.Error("the test simulated no crash")
 	}
 	for i, left := range c.copies {
 		if i%few(1, 4) != 0 {
@@ -279,7 +279,7 @@ func TestEmptyLogIsNotReplayedAfterANewerOne(t *testing.T) {
 		return nil
 	})), testOptions()))
 	if len(left) == 0 {
-		t.Error("nothing crashed: the test does not test")
+		t.Error("the test simulated no crash")
 	}
 	for i, fs := range left {
 		d := openDrive(t, fs, testOptions())
@@ -327,7 +327,7 @@ func TestDatabaseOpensWithoutLogChecksums(t *testing.T) {
 		}
 		mustClose(t, d)
 		if _, ok := sumsOf(t, clone)[logOf(t, clone)]; !ok {
-			t.Errorf("%d bytes of junk: the log has no sum now", keep)
+			t.Errorf("%d bytes of junk: the log has no checksum, want one", keep)
 		}
 	}
 }
@@ -360,7 +360,7 @@ func TestFailureToWriteLogChecksumsIsHarmless(t *testing.T) {
 				acked = append(acked, b)
 			}
 			if !f.hit.Load() || d.Fault() != nil {
-				t.Fatalf("%v: met %v, fault %+v", cause, f.hit.Load(), d.Fault())
+				t.Fatalf("%v: fault injected: %v, drive fault %+v, want true and none", cause, f.hit.Load(), d.Fault())
 			}
 			clone := mem.CrashClone(everything(rng))
 			mustClose(t, d)

@@ -122,7 +122,7 @@ func TestCrashDuringManifestCreationIsNotCorruption(t *testing.T) {
 			}
 			t.Logf("%d crashes, %d with a torn record before a whole one", clones, torn)
 			if torn == 0 {
-				t.Error("no crash tore a new MANIFEST: the test does not test")
+				t.Error("the test simulated no crash that tears a new MANIFEST")
 			}
 		})
 	}
@@ -197,7 +197,7 @@ func TestOnlyTheCurrentManifestIsVerified(t *testing.T) {
 		}
 	}
 	if seen[true] != 1 || seen[false] == 0 {
-		t.Errorf("%d current and %d old MANIFESTs", seen[true], seen[false])
+		t.Errorf("%d current and %d old MANIFESTs, want 1 and at least 1", seen[true], seen[false])
 	}
 }
 
@@ -234,26 +234,26 @@ func TestDamagedRecordDistinguishesCorruptionFromTornWrites(t *testing.T) {
 		return at
 	}
 	if at := find(whole); at >= 0 {
-		t.Fatalf("whole: damaged at %d", at)
+		t.Fatalf("an intact log was reported as damaged at %d", at)
 	}
 	for range 300 {
 		if cut := rng.IntN(len(whole)); find(whole[:cut]) >= 0 {
-			t.Fatalf("cut at %d: damaged", cut)
+			t.Fatalf("a log truncated at %d was reported as damaged, want a torn write", cut)
 		}
 		b := bytes.Clone(whole)
 		at := rng.IntN(len(b))
 		b[at] ^= 1 << rng.IntN(8)
 		switch got := find(b); {
 		case at >= last && got >= 0:
-			t.Fatalf("a flip at %d, in the last record: damaged at %d", at, got)
+			t.Fatalf("a flip at %d, in the last record: damaged at %d, want no damage", at, got)
 		case at < last && got < 0 && !padding(whole, at):
-			t.Fatalf("a flip at %d of %d is not found", at, len(b))
+			t.Fatalf("a flipped bit at %d of %d was not detected", at, len(b))
 		case got > int64(at):
-			t.Fatalf("a flip at %d is found at %d", at, got)
+			t.Fatalf("a flipped bit at %d was reported at %d, want no later offset", at, got)
 		}
 	}
 	if _, err := damagedRecord(&brokenReader{}); err == nil {
-		t.Error("a read that fails is taken for the end")
+		t.Error("a failed read was treated as the end of the log, want an error")
 	}
 }
 

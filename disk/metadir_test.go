@@ -149,7 +149,7 @@ func TestDriveIsOfflineUnlessItsMetadataMatches(t *testing.T) {
 		mustClose(t, d)
 	}
 	if _, err := Open(bg, fs, "d", testOptions()); StatusOf(err) != Missing || !strings.Contains(err.Error(), "--metadata-dir is not set") {
-		t.Errorf("without metadata directories: %v", err)
+		t.Errorf("without metadata directories: %v, want status Missing and a mention of --metadata-dir", err)
 	}
 
 	// If there are two copies, the newer one is used.

@@ -230,7 +230,7 @@ func TestCompactionUndoesNoDeletionOrRepair(t *testing.T) {
 	wantEntries(t, "after the compaction", d, 2)
 	wantRepairs(t, "after the compaction", d, 0)
 	if exists(d.fs, pack) {
-		t.Error("the pack is left")
+		t.Error("the pack still exists, want it removed")
 	}
 }
 
@@ -245,7 +245,7 @@ func TestReaderKeepsACompactedPack(t *testing.T) {
 	}
 	check(t, errors.Join(live[0].checkSource(src), src.Close(), d.packs.reclaim(bg)))
 	if exists(d.fs, pack) {
-		t.Error("the pack is left")
+		t.Error("the pack still exists, want it removed")
 	}
 }
 
@@ -310,7 +310,7 @@ func TestCompactionKeepsDamagedEntries(t *testing.T) {
 			}
 			compactNow(t, d)
 			if _, now := live[1].extent(t, d); now != at || !exists(mem, pack) || d.PackStatus().Moved != 2*at.length {
-				t.Fatalf("%s: the entry moved from %+v to %+v, or its pack is gone, or the others did not move", name, at, now)
+				t.Fatalf("%s: the entry went from %+v to %+v, want it to stay in its pack while the others move", name, at, now)
 			}
 			wantRepairs(t, name, d, 1)
 
@@ -330,7 +330,7 @@ func TestCompactionKeepsDamagedEntries(t *testing.T) {
 			compactNow(t, d)
 			checkBodies(t, name, d, live)
 			if exists(mem, pack) {
-				t.Errorf("%s: the pack is left after the repair", name)
+				t.Errorf("%s: the pack still exists after the repair, want it removed", name)
 			}
 		})
 	}
@@ -389,7 +389,7 @@ func TestCompactionObeysItsThrottle(t *testing.T) {
 	paused = nil
 	check(t, d.CompactPacks(bg, throttle))
 	if moved := d.PackStatus().Moved; exists(d.fs, pack) || charged < moved {
-		t.Errorf("the pack is left, or only %d of %d bytes were charged", charged, moved)
+		t.Errorf("the pack still exists, or only %d of %d bytes were charged", charged, moved)
 	}
 	checkBodies(t, "after the pause", d, live)
 }
@@ -433,7 +433,7 @@ func TestCompactionUsesTheReserveOnlyToFreeSpace(t *testing.T) {
 		d.usage.invalidate()
 		compactNow(t, d)
 		if exists(d.fs, pack) {
-			t.Errorf("%+v: the pack is left although the drive has space again", c)
+			t.Errorf("%+v: the pack still exists although the drive has free space again", c)
 		}
 		checkBodies(t, "on a full drive", d, live)
 	}
@@ -614,7 +614,7 @@ func TestReadersOfMovedShardsDoNotKeepTheirOldPack(t *testing.T) {
 		}
 		compactNow(t, d)
 		if exists(d.fs, pack) {
-			t.Errorf("the empty pack is left (holes: %v)", holes)
+			t.Errorf("the empty pack still exists (holes: %v), want it removed", holes)
 		}
 	}
 }

@@ -172,7 +172,8 @@ func TestFailureToFreeSpaceKeepsTheDriveInService(t *testing.T) {
 				check(t, d.packs.reclaim(bg))
 				status := d.PackStatus()
 				if d.Fault() != nil || status.Unfreed != int64(c.deleted)*at.length || !errors.Is(status.Cause, c.cause) {
-					t.Fatalf("%+v: the fault is %v, and the status %+v", c, d.Fault(), status)
+					t.Fatalf("%+v: the fault is %v, and the status %+v, want no fault, and the unfreed bytes with their cause",
+						c, d.Fault(), status)
 				}
 				time.Sleep(firstPackRetry / 2)
 				ops.Store(0)

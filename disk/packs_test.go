@@ -189,11 +189,11 @@ func TestPacksNeedTheClusterFeatureAndMarkTheDrive(t *testing.T) {
 		t.Errorf("a shard of a 65 KiB object at 8+4 takes %d bytes, want three pages", at.length)
 	}
 	if got := Inspect(fs, "d").Identity.Features.Mandatory; !slices.Equal(got, []string{featurePacks}) {
-		t.Errorf("the mandatory features are %q", got)
+		t.Errorf("the mandatory features are %q, want only the pack feature", got)
 	}
 	check(t, list[0].replace(d))
 	if exists(fs, d.shardPath(list[0].spec().ID)) {
-		t.Error("a file that an entry has replaced is left")
+		t.Error("a file that an entry has replaced still exists")
 	}
 	mustClose(t, d)
 
@@ -203,7 +203,7 @@ func TestPacksNeedTheClusterFeatureAndMarkTheDrive(t *testing.T) {
 	wantEntries(t, "after both replacements", d, 3)
 	checkBodies(t, "files and entries", d, list)
 	if r := scrubRound(t, d, 2); r.Shards != len(list) || len(r.Bad) > 0 {
-		t.Errorf("the scrub reported %+v", r)
+		t.Errorf("the scrub reported %+v, want all shards intact", r)
 	}
 }
 
@@ -334,7 +334,7 @@ func testPowerCuts(t *testing.T, o Options) {
 		checkBodies(t, m.step, d, m.kept)
 		for _, gone := range m.deleted {
 			if err := gone.check(d); !errs.Is(err, errs.NotFound) {
-				t.Fatalf("%s: a deleted shard is back: %v", m.step, err)
+				t.Fatalf("%s: reading a deleted shard returned %v, want kind NotFound", m.step, err)
 			}
 		}
 		r := scrubRound(t, d, 64)
@@ -379,11 +379,11 @@ func TestReaderKeepsADeletedEntry(t *testing.T) {
 	}
 	check(t, errors.Join(list[0].checkSource(src), src.Close(), d.packs.reclaim(bg)))
 	check(t, d.packs.eachExtent([]byte{nsExtent}, []byte{nsHole + 1}, func(r extentRow) bool {
-		t.Errorf("the row %+v is left", r)
+		t.Errorf("the row %+v still exists, want none", r)
 		return true
 	}))
 	if names := packFiles(t, d); len(names) > 0 {
-		t.Errorf("the empty packs %q are left", names)
+		t.Errorf("the empty packs %q still exist, want none", names)
 	}
 	checkBodies(t, "in a new pack", d, putPacked(t, rng, d, 9000))
 }
@@ -498,7 +498,7 @@ func testHolesThatNeedSpace(t *testing.T) {
 	full.Store(true)
 	check(t, errors.Join(list[1].delete(d), d.packs.reclaim(bg), list[2].delete(d), d.packs.reclaim(bg)))
 	if names := packFiles(t, d); len(names) > 0 {
-		t.Errorf("the empty packs %q are left", names)
+		t.Errorf("the empty packs %q still exist, want none", names)
 	}
 }
 
@@ -513,7 +513,7 @@ func TestDamageCostsOnlyTheEntriesThatItTouches(t *testing.T) {
 		wantKind(t, list[1].check(d), errs.Corrupt)
 		r := scrubRound(t, d, 2)
 		if r.Shards != 3 || len(r.Bad) != 1 || r.Bad[0].Row.ID != list[1].spec().ID || !errs.Is(r.Bad[0].Err, errs.Corrupt) {
-			t.Fatalf("with damage %d bytes before the end, the scrub reported %+v", back, r)
+			t.Fatalf("with damage %d bytes before the end, the scrub reported %+v, want one corrupt shard", back, r)
 		}
 		check(t, errors.Join(list[1].replace(d), d.packs.reclaim(bg)))
 		checkBodies(t, "after the repair", d, list)
@@ -523,7 +523,7 @@ func TestDamageCostsOnlyTheEntriesThatItTouches(t *testing.T) {
 	_, err := d.StatShard(bg, list[2].spec().ID)
 	wantKind(t, err, errs.Corrupt)
 	if r := scrubRound(t, d, 64); len(r.Bad) != 3 {
-		t.Errorf("without the pack, the scrub reported %+v", r)
+		t.Errorf("without the pack, the scrub reported %+v, want 3 bad shards", r)
 	}
 	checkBodies(t, "after the active pack was removed", d, putPacked(t, rng, d, 9000))
 }
@@ -549,7 +549,7 @@ func TestRestoredMetadataAdoptsTheEndsOfPacks(t *testing.T) {
 	unreadable.Store(true)
 	d = openDrive(t, wrapFaults(after, failWhile(&unreadable, shardsDir, syscall.EIO, errorfs.OpFileReadAt)), withPacks(ssdOptions()))
 	if err := d.sweep.checkAll(0); !errors.Is(err, syscall.EIO) {
-		t.Fatalf("scanning an unreadable pack: %v", err)
+		t.Fatalf("scanning an unreadable pack: %v, want EIO", err)
 	}
 	// Even if all indexed entries of the pack are deleted, its end is kept.
 	check(t, errors.Join(old[0].delete(d), old[1].delete(d), d.packs.reclaim(bg)))

@@ -16,20 +16,20 @@ func TestFilesRereadFromASlowDiskAreCached(t *testing.T) {
 
 	r.recordRead(id(0), size/2, size, direct)
 	if r.shouldCache(id(0)) {
-		t.Error("half of a file was read, once")
+		t.Error("shouldCache is true after half of the file was read, want false")
 	}
 	r.recordRead(id(0), size/2-4096, size, direct)
 	if !r.shouldCache(id(0)) {
-		t.Error("all of a file was read, by two requests")
+		t.Error("shouldCache is false after two requests read the whole file, want true")
 	}
 	r.recordRead(id(0), size, size, cached)
 	if !r.shouldCache(id(0)) {
-		t.Error("a file was read from the page cache, and is not to be any more")
+		t.Error("shouldCache is false after a read from the page cache, want true")
 	}
 	r.observe(size, time.Millisecond)
 	r.recordRead(id(1), size, size, direct)
 	if r.shouldCache(id(1)) {
-		t.Error("the disk is fast")
+		t.Error("shouldCache is true on a fast disk, want false")
 	}
 
 	r.credit.Store(0)
@@ -37,25 +37,25 @@ func TestFilesRereadFromASlowDiskAreCached(t *testing.T) {
 		r.recordRead(id(2+n), size, size, direct)
 	}
 	if !r.shouldCache(id(0)) {
-		t.Error("a file was forgotten early")
+		t.Error("shouldCache is false within the budget, want true")
 	}
 	for n := range 12 {
 		r.recordRead(id(6+n), size, size, direct)
 	}
 	if r.shouldCache(id(0)) {
-		t.Error("a file is remembered that the page cache has lost")
+		t.Error("shouldCache is true for a file that the page cache has evicted, want false")
 	}
 	for n := range 10_000 {
 		r.recordRead(id(n), 1, 1, direct)
 	}
 	if n := len(r.young) + len(r.old); n > 10*size/minTrackedSize {
-		t.Errorf("%d small files are remembered", n)
+		t.Errorf("%d small files are tracked, want no more than the budget allows", n)
 	}
 
 	none := rereads{}
 	none.recordRead(id(0), size, size, direct)
 	if none.shouldCache(id(0)) {
-		t.Error("cached without a page cache to speak of")
+		t.Error("shouldCache is true without a budget, want false")
 	}
 }
 
@@ -122,6 +122,6 @@ func TestAShardIsReadThroughThePageCacheAndVerifiedWithoutIt(t *testing.T) {
 	}
 	defer scrubbed.Close()
 	if err := b.checkSource(scrubbed); err != nil || scrubbed.cached {
-		t.Errorf("verified with the page cache: %v, %v", scrubbed.cached, err)
+		t.Errorf("verified with the page cache: %v, %v, want an uncached read", scrubbed.cached, err)
 	}
 }

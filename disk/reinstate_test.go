@@ -45,7 +45,7 @@ func TestReinstateRequiresProofThatNothingWasLost(t *testing.T) {
 			fs := original.CrashClone(everything(rng))
 			flip(t, fs, log, 20)
 			if _, err := Open(bg, fs, "d", testOptions()); StatusOf(err) != Corrupt {
-				t.Fatalf("opening with a damaged log: %v", err)
+				t.Fatalf("opening with a damaged log: %v, want status Corrupt", err)
 			}
 			if err := vfs.CopyAcrossFS(original, log, fs, log); err != nil {
 				t.Fatal(err)

@@ -61,7 +61,7 @@ func TestACloseLeavesNoShardFileOpen(t *testing.T) {
 	check := func(t *testing.T, h *heldFS) {
 		t.Helper()
 		if n := h.open.Load(); n != 0 {
-			t.Errorf("%d shard files are open", n)
+			t.Errorf("%d shard files are open, want 0", n)
 		}
 	}
 	t.Run("while the file is made", func(t *testing.T) {

@@ -33,7 +33,7 @@ func scrubAll(t testing.TB, d *Drive, limit int) (all ScrubReport) {
 			return all
 		}
 		if page > 1000 {
-			t.Fatal("a scrub has no end")
+			t.Fatal("the scrub did not finish within 1000 pages")
 		}
 	}
 }
@@ -78,7 +78,7 @@ func TestScrubFindsEveryDamage(t *testing.T) {
 		{"a byte of an inline shard", func(t *testing.T, fs *vfs.MemFS, d *Drive, b, _ body) {
 			changeRow(t, d, b, func(r *ShardRow) { r.Inline = bytes.Clone(r.Inline); r.Inline[30] ^= 1 })
 		}, true, errs.Corrupt},
-		{"an inline shard that is cut short", func(t *testing.T, fs *vfs.MemFS, d *Drive, b, _ body) {
+		{"a truncated inline shard", func(t *testing.T, fs *vfs.MemFS, d *Drive, b, _ body) {
 			changeRow(t, d, b, func(r *ShardRow) { r.Inline = r.Inline[:20] })
 		}, true, errs.Corrupt},
 		{"an inline row without a profile", func(t *testing.T, fs *vfs.MemFS, d *Drive, b, _ body) {
@@ -103,7 +103,7 @@ func TestScrubFindsEveryDamage(t *testing.T) {
 			}
 			all := scrubAll(t, d, 4)
 			if all.Shards != 6 || len(all.Bad) != 0 || all.Bytes != 3*pages*4096+3*(900+erasure.InlineOverhead) {
-				t.Fatalf("before the damage: %+v", all)
+				t.Fatalf("before the damage: %+v, want 6 intact shards and their total size", all)
 			}
 			size = all.Bytes
 			victim, other := bodies[1], bodies[3]
@@ -116,10 +116,10 @@ func TestScrubFindsEveryDamage(t *testing.T) {
 				t.Fatalf("%+v, want one finding, %v", all, victim.spec().ID)
 			}
 			if diff := all.Bytes - size; diff != 0 && diff != erasure.Align {
-				t.Errorf("%d bytes, %d before", all.Bytes, size)
+				t.Errorf("the scrub read %d bytes and %d before the damage, want a difference of at most one page", all.Bytes, size)
 			}
 			if all.Bad[0].Row.Inline != nil {
-				t.Error("the finding carries the shard")
+				t.Error("the finding includes the inline payload, want nil")
 			}
 		})
 	}
@@ -129,7 +129,7 @@ func changeRow(t *testing.T, d *Drive, b body, change func(*ShardRow)) {
 	t.Helper()
 	r, err := d.row(shardChunk{b.data.ID, 0})
 	if err != nil || r == nil {
-		t.Fatalf("row: %v, %v", r, err)
+		t.Fatalf("row: %v, %v, want a row", r, err)
 	}
 	change(r)
 	if err := d.putRow(r); err != nil {
@@ -154,14 +154,14 @@ func TestScrubReportsUnreadableShards(t *testing.T) {
 	on.Store(true)
 	all := scrubAll(t, d, 10)
 	if len(all.Bad) != 1 || !errs.Is(all.Bad[0].Err, errs.Drive) || !errors.Is(all.Bad[0].Err, syscall.EIO) {
-		t.Fatalf("got %+v", all)
+		t.Fatalf("got %+v, want one shard that failed with EIO", all)
 	}
 	// A failed drive ends the scrub instead of producing a finding for every shard.
 	d.Quarantine("test", nil)
 	r, err := d.Scrub(bg, erasure.ShardID{}, 10, nil)
 	wantKind(t, err, errs.Drive)
 	if len(r.Bad) != 0 {
-		t.Errorf("findings on a drive that is out: %+v", r.Bad)
+		t.Errorf("got the findings %+v on a drive that is out of service, want none", r.Bad)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestScrubIgnoresConcurrentDeletion(t *testing.T) {
 			return d.DeleteShard(ctx, testAddr, b.data.ID, 0, metadata.Ballot{Counter: 1})
 		})
 		if err != nil || len(r.Bad) != 0 || r.Shards != 1 {
-			t.Fatalf("got %+v, %v", r, err)
+			t.Fatalf("got %+v, %v, want one intact shard", r, err)
 		}
 	})
 }
@@ -223,14 +223,14 @@ func TestScrubHonorsItsContextWhenTheDriveHangs(t *testing.T) {
 	r, err := d.Scrub(ctx, erasure.ShardID{}, 10, nil)
 	wantKind(t, err, errs.Timeout)
 	if r.Shards != 0 || !r.More {
-		t.Errorf("got %+v", r)
+		t.Errorf("got %+v, want no shards and More", r)
 	}
 	wantKind(t, d.VerifyShard(ctx, b.chunk(), 0, nil), errs.Timeout)
 	h.hang.Store(false)
 	close(h.stop)
 	waitFor(t, func() bool { return d.Info().InFlight == 0 && h.open.Load() == 0 })
 	if all := scrubAll(t, d, 10); all.Shards != 1 || len(all.Bad) != 0 {
-		t.Errorf("after the drive woke up: %+v", all)
+		t.Errorf("after the drive resumed: got %+v, want one intact shard", all)
 	}
 }
 
@@ -311,11 +311,11 @@ func FuzzJob(f *testing.F) {
 	f.Add(encodeJob(key, nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if v, err := decodeJob(key, b); err == nil && !bytes.Equal(encodeJob(key, v), b) {
-			t.Fatalf("%x came back as %x", b, encodeJob(key, v))
+			t.Fatalf("%x was re-encoded as %x, want the same bytes", b, encodeJob(key, v))
 		}
 		v, err := decodeJob(key, encodeJob(key, b))
 		if err != nil || !bytes.Equal(v, b) {
-			t.Fatalf("%x came back as %x, %v", b, v, err)
+			t.Fatalf("%x was decoded as %x (%v), want the same bytes", b, v, err)
 		}
 		if validJobName(string(b)) {
 			if _, _, ok := parseShardKey(jobKey(string(b))); ok {
@@ -341,11 +341,11 @@ func TestCorruptJobStateIsRejected(t *testing.T) {
 	for _, name := range []string{"scrub", "check"} {
 		_, err := d.Job(bg, name)
 		wantKind(t, err, errs.Corrupt)
-		if err := d.SetJob(bg, name, []byte("anew")); err != nil {
+		if err := d.SetJob(bg, name, []byte("rewritten")); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if d.Fault() != nil {
-		t.Errorf("fault: %+v", d.Fault())
+		t.Errorf("fault: %+v, want none", d.Fault())
 	}
 }

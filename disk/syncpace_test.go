@@ -18,7 +18,7 @@ func TestSyncPace(t *testing.T) {
 		"many writers, a slow disk":  {8, 2000, 20 * time.Millisecond, maxSyncPause},
 		"many writers, a quick disk": {8, 2000, 20 * time.Microsecond, 0},
 		"rare commits":               {8, 200, time.Millisecond, 0},
-		"nobody":                     {0, 0, time.Millisecond, 0},
+		"no writers":                 {0, 0, time.Millisecond, 0},
 	} {
 		var p syncPace
 		now := time.Unix(1, 0)

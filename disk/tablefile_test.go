@@ -50,7 +50,7 @@ func TestTableWritesAreBufferedAndLogWritesAreNot(t *testing.T) {
 			}
 		}
 		if fi, err := f.Stat(); err != nil || fi.Size() != int64(len(want)) {
-			t.Errorf("%s: %v, %v", name, fi, err)
+			t.Errorf("%s: %v, %v, want the written size", name, fi, err)
 		}
 		if err := vfsx.SyncDir(mem, ""); err != nil {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ func TestTableWritesAreBufferedAndLogWritesAreNot(t *testing.T) {
 		}
 		got, err := io.ReadAll(after)
 		if err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%s: %d bytes after a power cut, %v", name, len(got), err)
+			t.Errorf("%s: %d bytes after a power cut, %v, want the written content", name, len(got), err)
 		}
 		if err := f.Close(); err != nil {
 			t.Error(err)

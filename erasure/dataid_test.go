@@ -13,11 +13,11 @@ func TestInlineIDsDescendWithTimeExceptForSamples(t *testing.T) {
 		now = now.Add(time.Millisecond)
 		switch p := NewInlineID(now).Prefix(); {
 		case p < SampledFrom:
-			t.Fatalf("%x is among the ids of files", p)
+			t.Fatalf("the ID prefix %x is in the range for files, want one in the inline range", p)
 		case p < OrderedFrom:
 			quarters[(p-SampledFrom)>>46]++
 		case p >= last:
-			t.Fatalf("%x was drawn after %x", p, last)
+			t.Fatalf("the ID prefix %x was generated after %x, want descending prefixes", p, last)
 		default:
 			last = p
 		}
@@ -35,7 +35,7 @@ func TestInlineIDsAreUniqueRegardlessOfTheClock(t *testing.T) {
 		for range 10000 {
 			id := NewInlineID(now)
 			if seen[id] || id.Prefix() < SampledFrom {
-				t.Fatalf("at %v: %v; seen before: %v", now, id, seen[id])
+				t.Fatalf("at %v: %v; seen before: %v, want a new ID in the inline range", now, id, seen[id])
 			}
 			seen[id] = true
 		}

@@ -49,20 +49,21 @@ func TestACorruptByteAnywhereIsDetectedOrHarmless(t *testing.T) {
 			reported := 0
 			got, err := readChunk(coders, c, bad, 0, c.Size, ReadOptions{HedgeAfter: never, OnDamage: func(int, error) { reported++ }})
 			if err != nil || !bytes.Equal(got, body) {
-				t.Fatalf("seed %d: byte %d of shard %d: read %d bytes, %v", seed, at, j, len(got), err)
+				t.Fatalf("seed %d: byte %d of shard %d: read %d bytes, %v, want the original data", seed, at, j, len(got), err)
 			}
 			if j < 2 && at >= headerSize && reported != 1 {
-				t.Fatalf("seed %d: byte %d of shard %d: damage told %d times", seed, at, j, reported)
+				t.Fatalf("seed %d: byte %d of shard %d: damage was reported %d times, want 1", seed, at, j, reported)
 			}
 			if err := VerifyShard(context.Background(), &memFile{data: data}, c, j, coders); err == nil {
-				t.Fatalf("seed %d: byte %d of shard %d: VerifyShard found nothing", seed, at, j)
+				t.Fatalf("seed %d: byte %d of shard %d: VerifyShard succeeded, want an error", seed, at, j)
 			}
 			// Remove a second shard, so that the read cannot be decoded without the corrupted
 			// shard.
 			bad.files[(j+1)%3] = nil
 			got, err = readChunk(coders, c, bad, 0, c.Size, ReadOptions{HedgeAfter: never})
 			if err == nil && (at >= headerSize || !bytes.Equal(got, body)) || err != nil && (at < headerSize || !errs.Is(err, errs.Corrupt)) {
-				t.Fatalf("seed %d: byte %d of shard %d, one lost: %d bytes, %v", seed, at, j, len(got), err)
+				t.Fatalf("seed %d: byte %d of shard %d, one lost: %d bytes, %v, want the original data or kind Corrupt",
+					seed, at, j, len(got), err)
 			}
 			if !bytes.Equal(got, body[:len(got)]) {
 				t.Fatalf("seed %d: byte %d of shard %d: wrong bytes before the error", seed, at, j)
@@ -85,13 +86,13 @@ func TestDamageIsCountedByStripe(t *testing.T) {
 	}
 	got, err := readChunk(coders, c, s, 0, c.Size, ReadOptions{HedgeAfter: never})
 	if err != nil || !bytes.Equal(got, body) {
-		t.Fatalf("%d bytes, %v", len(got), err)
+		t.Fatalf("%d bytes, %v, want the original data", len(got), err)
 	}
 	s.files[2].data[headerSize+1*BlockSize] ^= 1 // Stripe 1 now has two corrupt blocks.
 	got, err = readChunk(coders, c, s, 0, c.Size, ReadOptions{HedgeAfter: never})
 	var se *ShardsError
 	if !errs.Is(err, errs.Corrupt) || !errors.As(err, &se) || len(se.Damaged) != 2 || !bytes.Equal(got, body[:len(got)]) {
-		t.Fatalf("%d bytes, %v", len(got), err)
+		t.Fatalf("%d bytes, %v, want kind Corrupt with two damaged shards", len(got), err)
 	}
 }
 
@@ -142,10 +143,10 @@ func TestSwappedShardsAndBlocksAreDetected(t *testing.T) {
 		reported := 0
 		got, err := readChunk(coders, c, bad, 0, c.Size, ReadOptions{HedgeAfter: never, OnDamage: func(j int, _ error) { reported += 1 + 10*j }})
 		if err != nil || !bytes.Equal(got, body) || reported != 1 {
-			t.Errorf("%s: %d bytes, told %d, %v", name, len(got), reported, err)
+			t.Errorf("%s: got %d bytes, %d damage reports and %v, want the original data and 1 report", name, len(got), reported, err)
 		}
 		if err := VerifyShard(context.Background(), &memFile{data: data}, c, 0, coders); !errs.Is(err, errs.Corrupt) {
-			t.Errorf("%s: VerifyShard: %v", name, err)
+			t.Errorf("%s: VerifyShard: %v, want kind Corrupt", name, err)
 		}
 	}
 }
@@ -157,7 +158,7 @@ func TestNewerFormatsAreUnsupportedNotCorrupt(t *testing.T) {
 		page[at] ^= 0x40
 		sumHeader(page)
 		if _, err := DecodeHeader(page); !errs.Is(err, errs.Unsupported) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: %v, want kind Unsupported", name, err)
 		}
 	}
 	encodeHeader(page, Header{Chunk: testChunk(Profile{2, 2}, 10), Shard: 1})
@@ -222,7 +223,7 @@ func TestAbsentSinksCountAsFailed(t *testing.T) {
 	sinks := []Sink{nil, newSink(), newSink(), newSink()}
 	res, err := e.Encode(context.Background(), c, bytes.NewReader(body), 3, sinks)
 	if err != nil || res.Failed[0] == nil || res.Stored() != 3 {
-		t.Fatalf("%v, %v", res, err)
+		t.Fatalf("%v, %v, want 3 stored shards, without shard 0", res, err)
 	}
 	if _, err := e.Encode(context.Background(), c, bytes.NewReader(body), 4, sinks); !errs.Is(err, errs.Unavailable) {
 		t.Fatalf("%v; want errs.Unavailable", err)
@@ -306,7 +307,7 @@ func TestALaggingSinkIsDroppedAndItsBufferKept(t *testing.T) {
 			began := time.Now()
 			res, err := e.Encode(context.Background(), c, bytes.NewReader(body), 3, []Sink{mem[0], hung, mem[1], mem[2]})
 			if err != nil || !errors.Is(res.Failed[1], ErrLagging) || res.Stored() != 3 {
-				t.Fatalf("hangs at %d: %v, %v", at, res, err)
+				t.Fatalf("hangs at %d: %v, %v, want 3 stored shards and ErrLagging for shard 1", at, res, err)
 			}
 			took, want := time.Since(began), 10*time.Second
 			if at == last {
@@ -325,7 +326,8 @@ func TestALaggingSinkIsDroppedAndItsBufferKept(t *testing.T) {
 			close(hung.release)
 			synctest.Wait()
 			if coders.Running() != 0 || hung.bad != "" || e.stuck != 0 || e.reserved != 0 {
-				t.Fatalf("hangs at %d: running %d, stuck %d, reserved %d, %s", at, coders.Running(), e.stuck, e.reserved, hung.bad)
+				t.Fatalf("hangs at %d: running %d, stuck %d, reserved %d, %s, want all zero",
+					at, coders.Running(), e.stuck, e.reserved, hung.bad)
 			}
 			if hung.writes > at+1 {
 				t.Fatalf("hangs at %d: %d more Writes after it was dropped", at, hung.writes-at-1)
@@ -373,7 +375,7 @@ func TestACanceledEncodeStopsItsWriters(t *testing.T) {
 		began := time.Now()
 		res, err := e.Encode(ctx, c, bytes.NewReader(body), 2, sinks)
 		if !errs.Is(err, errs.Canceled) || res.Stored() != 0 || time.Since(began) > 62*time.Second || !errors.Is(res.Failed[0], ErrLagging) {
-			t.Fatalf("%v, %v after %v", res, err, time.Since(began))
+			t.Fatalf("%v, %v after %v, want ErrLagging within 62 s", res, err, time.Since(began))
 		}
 		for _, h := range all {
 			close(h.release)
@@ -415,10 +417,10 @@ func TestReadFallsBackWhenASourceFails(t *testing.T) {
 					t.Fatalf("read %d of %v fails: %d bytes, %v; want errs.Unavailable", i, bad, len(got), err)
 				}
 			case err != nil || !bytes.Equal(got, body):
-				t.Fatalf("read %d of %v fails: %d bytes, %v", i, bad, len(got), err)
+				t.Fatalf("read %d of %v fails: %d bytes, %v, want the original data", i, bad, len(got), err)
 			}
 			if reported != 0 {
-				t.Fatalf("read %d of %v fails: damage told of what is only unreachable", i, bad)
+				t.Fatalf("read %d of %v fails: an unreachable shard was reported as damaged", i, bad)
 			}
 		}
 		if !reached {
@@ -456,7 +458,7 @@ func TestOpenFailuresBeforeTheFirstByte(t *testing.T) {
 		_, err := OpenChunk(context.Background(), c, open, ReadOptions{Coders: coders})
 		var se *ShardsError
 		if !errs.Is(err, x.kind) || !errors.As(err, &se) || fmt.Sprint(se.Missing) != fmt.Sprint(x.lost) || fmt.Sprint(se.Unreachable) != fmt.Sprint(x.down) {
-			t.Errorf("down %v, lost %v: %v", x.down, x.lost, err)
+			t.Errorf("down %v, lost %v: %v, want an error that lists these shards", x.down, x.lost, err)
 		}
 	}
 }
@@ -492,10 +494,10 @@ func TestAHungSourceIsHedgedAroundAndItsBufferKept(t *testing.T) {
 				began := time.Now()
 				var buf bytes.Buffer
 				if err := r.WriteRange(context.Background(), &buf, 0, c.Size); err != nil || !bytes.Equal(buf.Bytes(), body) {
-					t.Fatalf("hangs at %d: %d bytes, %v", hang, buf.Len(), err)
+					t.Fatalf("hangs at %d: %d bytes, %v, want the original data", hang, buf.Len(), err)
 				}
 				if took := time.Since(began); took > 200*time.Millisecond {
-					t.Fatalf("hangs at %d: took %v", hang, took)
+					t.Fatalf("hangs at %d: took %v, want at most 200ms", hang, took)
 				}
 				r.Close()
 				synctest.Wait()
@@ -531,7 +533,7 @@ func TestOnlyAShardSlowerThanTheOthersIsDeprioritized(t *testing.T) {
 			read := func(from, to int64) {
 				var buf bytes.Buffer
 				if err := r.WriteRange(t.Context(), &buf, from, to-from); err != nil || !bytes.Equal(buf.Bytes(), body[from:to]) {
-					t.Fatalf("%s: %d bytes from %d on: %v", c.name, buf.Len(), from, err)
+					t.Fatalf("%s: %d bytes from %d on: %v, want the original data", c.name, buf.Len(), from, err)
 				}
 			}
 			const stripe = 2 * BlockSize
@@ -554,7 +556,7 @@ func TestOnlyAShardSlowerThanTheOthersIsDeprioritized(t *testing.T) {
 			before := s.files[2].reads.Load()
 			read(0, chunk.Size)
 			if got := s.files[2].reads.Load() > before; got != c.parity {
-				t.Errorf("%s for a while: parity is read afterwards: %v", c.name, got)
+				t.Errorf("after a shard was temporarily %s: parity was read: %v, want the opposite", c.name, got)
 			}
 		})
 	}
@@ -582,7 +584,7 @@ func TestAHungOpenIsHedgedAround(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took > hedgeStart+50*time.Millisecond {
-			t.Fatalf("took %v", took)
+			t.Fatalf("took %v, want at most 50ms more than the hedge delay", took)
 		}
 		r.Close()
 		close(release)
@@ -650,13 +652,13 @@ func TestRebuildWhoseSinkFailsAtAnyWriteCompletesTheOthers(t *testing.T) {
 		}
 		if bad.writes <= i {
 			if err != nil || i < 3 {
-				t.Fatalf("%d writes: %v", i, err)
+				t.Fatalf("%d writes: %v, want success after at least 3 writes", i, err)
 			}
 			return
 		}
 		var re *RebuildError
 		if !errors.As(err, &re) || len(re.Failed) != 1 || !errors.Is(re.Failed[1], errInjected) {
-			t.Fatalf("write %d fails: %v", i, err)
+			t.Fatalf("write %d fails: %v, want a RebuildError for shard 1 only", i, err)
 		}
 	}
 }
@@ -671,7 +673,7 @@ func TestRebuildDoesNotSpreadCorruption(t *testing.T) {
 	s.files[0].data[headerSize+BlockSize] ^= 1
 	out := newSink()
 	if err := Rebuild(context.Background(), c, s.open, map[int]Sink{3: out}, ReadOptions{Coders: coders}); err != nil || !bytes.Equal(out.data, want) {
-		t.Fatalf("equal %v, %v", bytes.Equal(out.data, want), err)
+		t.Fatalf("equal %v, %v, want the original shard", bytes.Equal(out.data, want), err)
 	}
 	s.files[1] = nil
 	if err := Rebuild(context.Background(), c, s.open, map[int]Sink{3: newSink()}, ReadOptions{Coders: coders}); !errs.Is(err, errs.Corrupt) {
@@ -698,7 +700,7 @@ func TestSixteenStreamsStayWithinTheMemoryBudget(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := coders.pool.Stats().InUse; n > 68<<20 || n < 30<<20 {
-			t.Errorf("16 streams hold %d MiB of buffers", n>>20)
+			t.Errorf("16 streams hold %d MiB of buffers, want 30 to 68", n>>20)
 		}
 		cancel()
 		for range 16 {
@@ -707,7 +709,7 @@ func TestSixteenStreamsStayWithinTheMemoryBudget(t *testing.T) {
 			}
 		}
 		if e.reserved != 0 {
-			t.Errorf("%d bytes stay reserved", e.reserved)
+			t.Errorf("%d bytes stay reserved, want 0", e.reserved)
 		}
 	})
 }

@@ -18,7 +18,7 @@ func testBudget(t testing.TB, limit int64) *budget.Budget {
 	b := budget.New(budget.Config{Limits: [budget.Kinds]budget.Limit{{Cost: budget.Cost{Bytes: limit}}}, Decoders: 1})
 	t.Cleanup(func() {
 		if n := charged(b); n != 0 {
-			t.Errorf("%d bytes stay charged", n)
+			t.Errorf("%d bytes stay charged, want 0", n)
 		}
 	})
 	return b
@@ -125,7 +125,7 @@ func TestPausedDownloadKeepsOneBuffer(t *testing.T) {
 				}
 			}}
 			if err := readFlow(coders, c, s, client, 0, c.Size, f, ReadOptions{}); err != nil || !bytes.Equal(client.data, body) {
-				t.Errorf("paused %s: %d bytes, %v", tc.name, len(client.data), err)
+				t.Errorf("paused %s: %d bytes, %v, want the original data", tc.name, len(client.data), err)
 			}
 		})
 	}
@@ -153,7 +153,7 @@ func TestSlowStreamsHoldTheMinimum(t *testing.T) {
 		}
 		client := &pausing{pause: slowAfter(0, 2<<20, BlockSize+32<<10)} // The last block is read with the footer.
 		if err := readFlow(coders, c, s, client, 0, c.Size, testFlow(t, b, MinReadMemory), ReadOptions{}); err != nil || !bytes.Equal(client.data, body) {
-			t.Errorf("%d bytes, %v", len(client.data), err)
+			t.Errorf("%d bytes, %v, want the original data", len(client.data), err)
 		}
 	})
 }
@@ -174,7 +174,7 @@ func TestWaitingForADecoderSlotIsNoDamage(t *testing.T) {
 			}
 		}})
 		if err != nil || !bytes.Equal(got.Bytes(), body) || time.Since(began) != time.Hour {
-			t.Errorf("%d bytes after %v, %v", got.Len(), time.Since(began), err)
+			t.Errorf("%d bytes after %v, %v, want the original data after one hour", got.Len(), time.Since(began), err)
 		}
 	})
 }
@@ -207,7 +207,8 @@ func TestFlowsMatchPlainStreams(t *testing.T) {
 			n := c.Size - off - rng.Int64N(c.Size-off)*int64(rng.IntN(2))
 			client := &pausing{pause: pause}
 			if err := readFlow(coders, c, s, client, off, n, testFlow(t, b, MinReadMemory), ReadOptions{}); err != nil || !bytes.Equal(client.data, body[off:off+n]) {
-				t.Errorf("%s, %d bytes, range %d+%d: got %d bytes, %v", c.Profile, c.Size, off, n, len(client.data), err)
+				t.Errorf("%s, %d bytes, range %d+%d: got %d bytes, %v, want the original data",
+					c.Profile, c.Size, off, n, len(client.data), err)
 			}
 		})
 	}

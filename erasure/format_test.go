@@ -67,45 +67,45 @@ func TestHeadersRoundTripAndEnforceLimits(t *testing.T) {
 	encodeHeader(page, h)
 	got, err := DecodeHeader(page)
 	if err != nil || !reflect.DeepEqual(got, h) {
-		t.Fatalf("%+v, %v", got, err)
+		t.Fatalf("%+v, %v, want the encoded header", got, err)
 	}
 	encodeHeader(again, got)
 	if !bytes.Equal(page, again) {
-		t.Fatal("a header does not print back")
+		t.Fatal("re-encoding a header changed its bytes")
 	}
 	for at, name := range map[int]string{20: "k", 22: "index", 55: "size", 85: "key length", 100: "reserved", 1200: "zeros after the key"} {
 		encodeHeader(page, h)
 		page[at] = 0xff
 		sumHeader(page)
 		if _, err := DecodeHeader(page); !errs.Is(err, errs.Corrupt) {
-			t.Errorf("%s out of its limits: %v", name, err)
+			t.Errorf("%s out of range: got %v, want kind Corrupt", name, err)
 		}
 	}
 	long := h.Chunk
 	long.Owner.Key = make([]byte, MaxKey+1)
 	if _, err := NewEncoder(Options{}).Encode(context.Background(), long, nil, 1, make([]Sink, 16)); !errs.Is(err, errs.Invalid) {
-		t.Errorf("a key of 1025 bytes: %v", err)
+		t.Errorf("a key of 1025 bytes: %v, want kind Invalid", err)
 	}
 }
 
 func TestProfilesAndIDsParse(t *testing.T) {
 	for _, s := range []string{"1+0", "2+2", "12+4", "31+1", "32+0"} {
 		if p, err := ParseProfile(s); err != nil || p.String() != s {
-			t.Errorf("%q: %v, %v", s, p, err)
+			t.Errorf("%q: %v, %v, want a profile with the same text", s, p, err)
 		}
 	}
 	for _, s := range []string{"", "+", "2", "0+1", "0+0", "33+0", "31+2", "255+255", "256+0", "02+2", "2+-1", "2+2 ", "2++2"} {
 		if p, err := ParseProfile(s); !errs.Is(err, errs.Invalid) {
-			t.Errorf("%q: %v, %v", s, p, err)
+			t.Errorf("%q: %v, %v, want kind Invalid", s, p, err)
 		}
 	}
 	id := NewDataID()
 	if got, err := ParseDataID(id.String()); err != nil || got != id || NewDataID() == id {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("%v, %v, want the original ID", got, err)
 	}
 	for _, s := range []string{"", "00", id.String() + "00", "G" + id.String()[1:], "AB" + id.String()[2:]} {
 		if _, err := ParseDataID(s); !errs.Is(err, errs.Invalid) {
-			t.Errorf("%q: %v", s, err)
+			t.Errorf("%q: %v, want kind Invalid", s, err)
 		}
 	}
 }
@@ -133,12 +133,13 @@ func TestInlineRowsOfEverySubset(t *testing.T) {
 				rebuilt, err2 := RebuildInline(p, id, int64(size), some, missing)
 				if bits.OnesCount(uint(lost)) > int(p.Parity) {
 					if !errs.Is(err, errs.Unavailable) || !errs.Is(err2, errs.Unavailable) {
-						t.Fatalf("%s, lost %b: %v, %v", p, lost, err, err2)
+						t.Fatalf("%s, lost %b: %v, %v, want kind Unavailable for both", p, lost, err, err2)
 					}
 					continue
 				}
 				if err != nil || err2 != nil || damaged != nil || !bytes.Equal(got, body) || len(rebuilt) != len(missing) {
-					t.Fatalf("%s, %d bytes, lost %b: %d bytes, %v, %v, %v", p, size, lost, len(got), damaged, err, err2)
+					t.Fatalf("%s, %d bytes, lost %b: %d bytes, %v, %v, %v, want the original data",
+						p, size, lost, len(got), damaged, err, err2)
 				}
 				for j, row := range rebuilt {
 					if !bytes.Equal(row, rows[j]) {
@@ -160,11 +161,12 @@ func TestDamagedInlineRowsAreReportedAndSkipped(t *testing.T) {
 			bad[j][at] ^= 0x10
 			got, damaged, err := DecodeInline(p, id, 1001, bad)
 			if err != nil || !bytes.Equal(got, body) || len(damaged) != 1 || damaged[0] != j {
-				t.Fatalf("byte %d of row %d: %d bytes, damaged %v, %v", at, j, len(got), damaged, err)
+				t.Fatalf("byte %d of row %d: %d bytes, damaged %v, %v, want the original data and that row as damaged",
+					at, j, len(got), damaged, err)
 			}
 			bad[(j+1)%3] = nil
 			if _, _, err := DecodeInline(p, id, 1001, bad); !errs.Is(err, errs.Corrupt) {
-				t.Fatalf("byte %d of row %d, one lost: %v", at, j, err)
+				t.Fatalf("byte %d of row %d, one lost: %v, want kind Corrupt", at, j, err)
 			}
 		}
 	}
@@ -177,17 +179,17 @@ func TestDamagedInlineRowsAreReportedAndSkipped(t *testing.T) {
 		"empty":         VerifyInline(p, id, 1001, 0, []byte{}),
 	} {
 		if !errs.Is(err, errs.Corrupt) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: %v, want kind Corrupt", name, err)
 		}
 	}
 	newer := bytes.Clone(rows[0])
 	newer[1] = 1
 	putSum(newer[8:], inlineSum(newer[:InlineOverhead], newer[InlineOverhead:], id, 1001))
 	if err := VerifyInline(p, id, 1001, 0, newer); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a mandatory flag: %v", err)
+		t.Errorf("a mandatory flag: %v, want kind Unsupported", err)
 	}
 	if _, _, err := DecodeInline(p, id, 1001, rows[:2]); !errs.Is(err, errs.Invalid) {
-		t.Errorf("two rows for n = 3: %v", err)
+		t.Errorf("two rows for n = 3: %v, want kind Invalid", err)
 	}
 }
 
@@ -208,12 +210,12 @@ func FuzzHeader(f *testing.F) {
 			return
 		}
 		if ShardFileSize(h.Chunk.Profile, h.Chunk.Size) < 2*Align {
-			t.Fatalf("%+v", h)
+			t.Fatalf("got the header %+v, want one whose file has at least two pages", h)
 		}
 		again := make([]byte, headerSize)
 		encodeHeader(again, h)
 		if h.Optional == 0 && !bytes.Equal(p, again) {
-			t.Fatalf("%+v does not print back", h)
+			t.Fatalf("re-encoding the header %+v changed its bytes", h)
 		}
 	})
 }
@@ -237,7 +239,7 @@ func FuzzFooter(f *testing.F) {
 		again := make([]byte, Align)
 		encodeFooter(again, c, 1, sums)
 		if !bytes.Equal(p, again) {
-			t.Fatal("a footer does not print back")
+			t.Fatal("re-encoding a footer changed its bytes")
 		}
 	})
 }
@@ -259,13 +261,13 @@ func FuzzInline(f *testing.F) {
 		}
 		got, damaged, err := DecodeInline(c.Profile, c.Data, c.Size, some)
 		if err != nil {
-			t.Fatalf("one bad row is more than 3+2 bears: %v", err)
+			t.Fatalf("3+2 does not tolerate one bad row: %v", err)
 		}
 		if len(damaged) == 1 && !bytes.Equal(got, body) {
 			t.Fatal("a damaged row was used")
 		}
 		if len(damaged) == 0 && !summed && !bytes.Equal(row, rows[j]) && !errors.Is(err, errInjected) {
-			t.Fatal("a row with a wrong sum was accepted")
+			t.Fatal("a row with a wrong checksum was accepted")
 		}
 	})
 }
@@ -290,13 +292,13 @@ func TestCopyInlineDerivesAnyRowFromAnyOther(t *testing.T) {
 		damaged := slices.Clone(row)
 		damaged[len(row)-1]++
 		if _, _, err := CopyInline(p, id, int64(len(body)), 2, damaged); !errs.Is(err, errs.Corrupt) {
-			t.Errorf("a copy of a damaged row %d: %v", of, err)
+			t.Errorf("a copy of a damaged row %d: %v, want kind Corrupt", of, err)
 		}
 	}
 	if _, _, err := CopyInline(p, id, int64(len(body)), 4, first); !errs.Is(err, errs.Invalid) {
-		t.Errorf("a fifth copy of four: %v", err)
+		t.Errorf("a fifth copy of four: %v, want kind Invalid", err)
 	}
 	if _, err := EncodeCopy(Profile{Data: 2, Parity: 2}, id, body); !errs.Is(err, errs.Invalid) {
-		t.Errorf("a copy where no row has the whole body: %v", err)
+		t.Errorf("CopyInline with a profile that has several data shards: got %v, want kind Invalid", err)
 	}
 }

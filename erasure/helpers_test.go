@@ -180,7 +180,7 @@ func encodeChunk(t testing.TB, coders *Coders, c Chunk, body []byte) *store {
 	}
 	res, err := e.Encode(context.Background(), c, bytes.NewReader(body), len(sinks), sinks)
 	if err != nil || res.Stored() != len(sinks) {
-		t.Fatalf("Encode %s, %d bytes: %v, %v", c.Profile, c.Size, res, err)
+		t.Fatalf("Encode %s, %d bytes: %v, %v, want all shards stored", c.Profile, c.Size, res, err)
 	}
 	s := &store{}
 	for j, m := range mem {

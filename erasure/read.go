@@ -430,7 +430,7 @@ func (r *ChunkReader) done(s *shard) {
 	}
 	r.mu.Unlock()
 	if src != nil {
-		src.Close() //nolint:errcheck // nobody is left to tell
+		src.Close() //nolint:errcheck // No caller is left to receive the error.
 	}
 }
 

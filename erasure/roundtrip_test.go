@@ -39,18 +39,18 @@ func TestRoundTripForEveryProfileAndSizeBoundary(t *testing.T) {
 			s := encodeChunk(t, coders, c, body)
 			got, err := readChunk(coders, c, s, 0, c.Size, ReadOptions{HedgeAfter: never})
 			if err != nil || !bytes.Equal(got, body) {
-				t.Fatalf("%s, %d bytes: read %d bytes, %v", p, size, len(got), err)
+				t.Fatalf("%s, %d bytes: read %d bytes, %v, want the original data", p, size, len(got), err)
 			}
 			for j, f := range s.files {
 				if j >= int(p.Data) && f.reads.Load() != 0 {
-					t.Fatalf("%s, %d bytes: parity shard %d was read though nothing is wrong", p, size, j)
+					t.Fatalf("%s, %d bytes: parity shard %d was read, want no reads while all data shards are intact", p, size, j)
 				}
 				if err := VerifyShard(context.Background(), &memFile{data: f.data}, c, j, coders); err != nil {
 					t.Fatalf("%s, %d bytes: VerifyShard(%d): %v", p, size, j, err)
 				}
 				h, err := ReadHeader(context.Background(), f2(f))
 				if err != nil || h.ID() != c.Shard(j) || h.Chunk.Size != c.Size || string(h.Chunk.Owner.Key) != "a/key" || h.Chunk.Owner.Part != 3 || h.Chunk.Owner.Bucket != 42 {
-					t.Fatalf("header %+v, %v", h, err)
+					t.Fatalf("header %+v, %v, want the encoded chunk and owner", h, err)
 				}
 			}
 			// Remove the first m shards, which forces the read to reconstruct every stripe from
@@ -60,7 +60,7 @@ func TestRoundTripForEveryProfileAndSizeBoundary(t *testing.T) {
 				lost.files[j] = nil
 			}
 			if got, err := readChunk(coders, c, lost, 0, c.Size, ReadOptions{}); err != nil || !bytes.Equal(got, body) {
-				t.Fatalf("%s, %d bytes, first %d lost: read %d bytes, %v", p, size, p.Parity, len(got), err)
+				t.Fatalf("%s, %d bytes, first %d lost: read %d bytes, %v, want the original data", p, size, p.Parity, len(got), err)
 			}
 		}
 	}
@@ -91,14 +91,14 @@ func TestEverySubsetOfLostShards(t *testing.T) {
 					mu.Lock()
 					defer mu.Unlock()
 					if reported[j] || !errs.Is(err, errs.NotFound) {
-						t.Errorf("OnDamage(%d, %v), told before: %v", j, err, reported[j])
+						t.Errorf("OnDamage(%d, %v), reported before: %v, want one report of kind NotFound", j, err, reported[j])
 					}
 					reported[j] = true
 				}}
 				got, err := readChunk(coders, c, l, 0, c.Size, o)
 				enough := bits.OnesCount(uint(lost)) <= int(p.Parity)
 				if enough && (err != nil || !bytes.Equal(got, body)) {
-					t.Fatalf("%s, %d bytes, lost %b: %d bytes, %v", p, size, lost, len(got), err)
+					t.Fatalf("%s, %d bytes, lost %b: %d bytes, %v, want the original data", p, size, lost, len(got), err)
 				}
 				if !enough && (!errs.Is(err, errs.Corrupt) || len(got) != 0) {
 					t.Fatalf("%s, %d bytes, lost %b: %d bytes, %v; want errs.Corrupt", p, size, lost, len(got), err)
@@ -172,7 +172,7 @@ func TestRangesMatchTheBodyAndTouchOnlyTheirBlocks(t *testing.T) {
 			}
 			got, err := readChunk(coders, c, fresh, int64(off), int64(end-off), ReadOptions{HedgeAfter: never})
 			if err != nil || !bytes.Equal(got, body[off:end]) {
-				t.Fatalf("seed %d: %s range [%d,%d): %d bytes, %v", seed, p, off, end, len(got), err)
+				t.Fatalf("seed %d: %s range [%d,%d): %d bytes, %v, want the original data", seed, p, off, end, len(got), err)
 			}
 			want := make(map[string]bool)
 			g := geometryOf(p, c.Size)
@@ -189,7 +189,7 @@ func TestRangesMatchTheBodyAndTouchOnlyTheirBlocks(t *testing.T) {
 			}
 			got, err = readChunk(coders, c, lost.clone(), int64(off), int64(end-off), ReadOptions{})
 			if err != nil || !bytes.Equal(got, body[off:end]) {
-				t.Fatalf("seed %d: %s degraded range [%d,%d): %d bytes, %v", seed, p, off, end, len(got), err)
+				t.Fatalf("seed %d: %s degraded range [%d,%d): %d bytes, %v, want the original data", seed, p, off, end, len(got), err)
 			}
 		}
 	}
@@ -201,7 +201,7 @@ func TestRangesOutsideTheChunkAreInvalid(t *testing.T) {
 	s := encodeChunk(t, coders, c, testBody(100, 1))
 	for _, r := range [][2]int64{{-1, 1}, {0, 101}, {100, 1}, {101, 0}, {0, -1}, {1, 1<<63 - 1}} {
 		if _, err := readChunk(coders, c, s, r[0], r[1], ReadOptions{}); !errs.Is(err, errs.Invalid) {
-			t.Errorf("range %v: %v", r, err)
+			t.Errorf("range %v: %v, want kind Invalid", r, err)
 		}
 	}
 }
@@ -214,10 +214,10 @@ func TestOrderPrefersNearShards(t *testing.T) {
 	s := encodeChunk(t, coders, c, body)
 	got, err := readChunk(coders, c, s, 0, int64(size)-99, ReadOptions{Order: []int{3, 1, 17, 3}, HedgeAfter: never})
 	if err != nil || !bytes.Equal(got, body[:size-99]) {
-		t.Fatalf("%d bytes, %v", len(got), err)
+		t.Fatalf("%d bytes, %v, want the original data", len(got), err)
 	}
 	if s.files[0].reads.Load() != 0 || s.files[2].reads.Load() != 0 {
-		t.Fatalf("far shards were read: %d, %d", s.files[0].reads.Load(), s.files[2].reads.Load())
+		t.Fatalf("far shards were read: %d, %d, want 0 reads", s.files[0].reads.Load(), s.files[2].reads.Load())
 	}
 }
 
@@ -230,7 +230,7 @@ func TestASmallShardIsOneRead(t *testing.T) {
 	}
 	for j := range 2 {
 		if n := s.files[j].reads.Load(); n != 1 {
-			t.Errorf("shard %d: %d reads", j, n)
+			t.Errorf("shard %d: %d reads, want 1", j, n)
 		}
 	}
 }
@@ -270,10 +270,10 @@ func TestCachedBlocksAreServedFromTheCache(t *testing.T) {
 		fresh := s.clone()
 		got, err := readChunk(coders, c, fresh, 0, c.Size, ReadOptions{Cache: cache})
 		if err != nil || !bytes.Equal(got, body) {
-			t.Fatalf("pass %d: %d bytes, %v", i, len(got), err)
+			t.Fatalf("pass %d: %d bytes, %v, want the original data", i, len(got), err)
 		}
 		if i == 2 && len(fresh.opened) != 0 {
-			t.Fatalf("everything is cached, yet shards were opened: %v", fresh.opened)
+			t.Fatalf("everything is cached, yet shards were opened: %v, want none", fresh.opened)
 		}
 		if i == 0 { // Evict some blocks, so that the next read mixes cache hits and misses.
 			n := 0
@@ -290,11 +290,11 @@ func TestCachedBlocksAreServedFromTheCache(t *testing.T) {
 				tmp.m[k] = v
 			}
 			if got, err := readChunk(coders, c, lost, 0, c.Size, ReadOptions{Cache: tmp}); err != nil || !bytes.Equal(got, body) {
-				t.Fatalf("degraded with %d holes: %d bytes, %v", n, len(got), err)
+				t.Fatalf("degraded with %d holes: %d bytes, %v, want the original data", n, len(got), err)
 			}
 		}
 	}
 	if cache.held != 0 {
-		t.Fatalf("%d blocks were not released", cache.held)
+		t.Fatalf("%d blocks were not released, want 0", cache.held)
 	}
 }

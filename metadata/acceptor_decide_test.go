@@ -40,7 +40,7 @@ func TestDecideDoesNotQueueBehindALockedStripe(t *testing.T) {
 	locked.mu.Unlock()
 	must(t, <-done)
 	if got := unsettled(); got != 0 {
-		t.Errorf("%d writes are unsettled at the end", got)
+		t.Errorf("%d writes are unsettled at the end, want 0", got)
 	}
 }
 

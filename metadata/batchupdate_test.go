@@ -86,7 +86,7 @@ func TestManyUpdatesShareASync(t *testing.T) {
 		}
 		for _, key := range keys {
 			if v := c.read(cl, key); etagOf(v) != "" || v.State == nil {
-				t.Errorf("%s is there after a power cut: %+v", key, v.State)
+				t.Errorf("%s is %+v after a power cut, want a tombstone", key, v.State)
 			}
 		}
 		must(t, cl.Close(t.Context()))
@@ -97,7 +97,7 @@ func TestManyUpdatesShareASync(t *testing.T) {
 			again, err := d.Digests(t.Context())
 			must(t, err)
 			if !slices.Equal(digests, again) {
-				t.Errorf("the digests of drive %d are not those of its store", i)
+				t.Errorf("the digests of drive %d differ from those computed from its database", i)
 			}
 		}
 	})
@@ -143,7 +143,7 @@ func TestBatchedUpdatesMatchIndividualResults(t *testing.T) {
 			must(t, err)
 			must(t, ahead.Close(t.Context()))
 		}, 0},
-		{"somebody else of this process is at a key", func(t *testing.T, c *cluster, cl *Client) {
+		{"another writer in this process holds a key", func(t *testing.T, c *cluster, cl *Client) {
 			unlock, err := cl.keys.lock(t.Context(), string(headKey(&Address{Kind: KindObject, Bucket: 7, Key: []byte("d")})))
 			must(t, err)
 			time.AfterFunc(time.Second, unlock)
@@ -214,7 +214,7 @@ func TestStalledUpdateDoesNotBlockItsBatch(t *testing.T) {
 			}
 		}
 		if held == 0 || held == len(keys) {
-			t.Errorf("%d of %d keys lack drives", held, len(keys))
+			t.Errorf("%d of %d keys are on the offline drives, want some but not all", held, len(keys))
 		}
 		must(t, cl.Close(t.Context()))
 	})

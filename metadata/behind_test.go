@@ -33,7 +33,7 @@ func (d forgetfulDrive) Accept(ctx context.Context, m *AcceptRequest) (*AcceptRe
 }
 
 func (forgetfulDrive) Versions(context.Context, *VersionsRequest) (*VersionsReply, error) {
-	return nil, errs.E("test", errs.Stale, "the state has changed meanwhile")
+	return nil, errs.E("test", errs.Stale, "the state changed concurrently")
 }
 
 // If a writer cannot catch up any of the drives that are behind, it must not wait for a timeout. No
@@ -44,10 +44,10 @@ func TestWriterDoesNotWaitForDrivesThatCannotCatchUp(t *testing.T) {
 		cl := NewClient(ClientConfig{Replicas: forgetful{c}, Attempts: 4})
 		begun := time.Now()
 		if _, err := c.put(t.Context(), cl, "k", "x"); err == nil {
-			t.Error("the state is on one drive, and is said to be written")
+			t.Error("the write succeeded with the state on only one drive, want an error")
 		}
 		if took := time.Since(begun); took > time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("the write took %v, want at most 1s", took)
 		}
 		if err := cl.Close(t.Context()); err != nil {
 			t.Error(err)

@@ -27,11 +27,11 @@ func TestMembershipChangeCopiesInlineDataOfAnUnchosenWrite(t *testing.T) {
 				m := &AcceptRequest{Header: h, Address: a, Ballot: b, State: State{ID: b, NextSeq: 2, WithBody: true,
 					Current: &Version{Kind: VersionObject, Seq: 1, ETag: "lone", Data: &d}}}
 				if r, err := w.drives[c.at-1].Accept(t.Context(), m); err != nil || !r.Behind {
-					t.Fatalf("a state without its body: %+v, %v", r, err)
+					t.Fatalf("Accept without the inline copy: got %+v, %v, want Behind", r, err)
 				}
 				m.Body = &Persist{Data: d, Inline: []byte("body")}
 				if r, err := w.drives[c.at-1].Accept(t.Context(), m); err != nil || !r.Accepted {
-					t.Fatalf("a state with its body: %+v, %v", r, err)
+					t.Fatalf("Accept with the inline copy: got %+v, %v, want Accepted", r, err)
 				}
 				_, err = w.cl.Swap(t.Context(), w.swap(1, false))
 				must(t, err)
@@ -40,7 +40,7 @@ func TestMembershipChangeCopiesInlineDataOfAnUnchosenWrite(t *testing.T) {
 						continue // The replacement drive gets its shards later, through repair.
 					}
 					if got, err := w.drives[num-1].shards.Inline(t.Context(), d.ID); err != nil || string(got) != "body" {
-						t.Errorf("drive %d has %q, %v", num, got, err)
+						t.Errorf("drive %d has %q, %v, want \"body\"", num, got, err)
 					}
 				}
 				w.check(map[string]string{"k": "lone"})

@@ -314,7 +314,7 @@ func TestPutThenGetReturnsStateAndInlineShards(t *testing.T) {
 			must(t, err)
 			v := c.read(cl, "a")
 			if etagOf(v) != fmt.Sprint("v", i) {
-				t.Fatalf("read %q after write %d", etagOf(v), i)
+				t.Fatalf("read %q after write %d, want the value of that write", etagOf(v), i)
 			}
 			have := 0
 			for pos, s := range v.Inline {
@@ -326,7 +326,7 @@ func TestPutThenGetReturnsStateAndInlineShards(t *testing.T) {
 				}
 			}
 			if have < 2 {
-				t.Fatalf("%d shards", have)
+				t.Fatalf("%d shards, want at least 2", have)
 			}
 		}
 		must(t, cl.Close(t.Context()))
@@ -358,10 +358,10 @@ func TestTwoOfflineDrivesFailImmediately(t *testing.T) {
 			t.Fatalf("got %v, want unavailable", err)
 		}
 		if d := time.Since(start); d > 5*time.Millisecond {
-			t.Fatalf("took %v", d)
+			t.Fatalf("took %v, want at most 5ms", d)
 		}
 		if v := c.read(cl, "a"); etagOf(v) != "old" {
-			t.Fatalf("read %q", etagOf(v))
+			t.Fatalf("read %q, want \"old\"", etagOf(v))
 		}
 		must(t, cl.Close(t.Context()))
 	})
@@ -376,13 +376,13 @@ func TestHangingDriveDelaysNothingAndIsReportedMissing(t *testing.T) {
 		_, err := c.put(t.Context(), cl, "a", "v")
 		must(t, err)
 		if d := time.Since(start); d > 0 {
-			t.Fatalf("the write took %v", d)
+			t.Fatalf("the write took %v, want no delay", d)
 		}
 		if v := c.read(cl, "a"); etagOf(v) != "v" {
-			t.Fatalf("read %q", etagOf(v))
+			t.Fatalf("read %q, want \"v\"", etagOf(v))
 		}
 		if d := time.Since(start); d > 100*time.Millisecond {
-			t.Fatalf("write and read took %v", d)
+			t.Fatalf("write and read took %v, want at most 100ms", d)
 		}
 		time.Sleep(3 * time.Second) // Wait until SettleAfter has passed (virtual time).
 		pos := c.group("a").Position(3)
@@ -402,7 +402,7 @@ func TestHangingDriveDelaysNothingAndIsReportedMissing(t *testing.T) {
 		row, err := c.drives[2].readRow(headKey(&Address{Kind: KindObject, Bucket: 7, Key: []byte("a")}))
 		must(t, err)
 		if row == nil || !row.Decided || row.State.Current.ETag != "v" {
-			t.Fatalf("the drive was not brought up: %+v", row)
+			t.Fatalf("the drive has the row %+v, want the resynchronized, decided state", row)
 		}
 	})
 }
@@ -460,7 +460,7 @@ func TestResyncReportsADriveThatIsStillBehind(t *testing.T) {
 		must(t, cl.Resync(t.Context(), c.group("a"), addr("a"), nil))
 		each(func(d *testDrive) {
 			if d.listed > 0 {
-				t.Error("version rows are read that no drive lacks")
+				t.Error("version rows were read although no drive is missing any")
 			}
 		})
 		must(t, cl.Close(t.Context()))
@@ -485,7 +485,7 @@ func TestVersionsAboveTheMessageLimitAreNotRead(t *testing.T) {
 		for i := range c.drives {
 			c.set(i, func(d *testDrive) {
 				if d.listed > 0 {
-					t.Errorf("drive %d was asked for version rows", i)
+					t.Errorf("drive %d was queried for version rows, want no query", i)
 				}
 			})
 		}
@@ -527,7 +527,7 @@ func TestConcurrentCreatesOfManyClientsHaveOneWinner(t *testing.T) {
 		}
 		wg.Wait()
 		if won != 1 || lost != 39 {
-			t.Fatalf("%d created, %d refused", won, lost)
+			t.Fatalf("%d writers created the key and %d were rejected, want 1 and 39", won, lost)
 		}
 		for _, cl := range clients {
 			must(t, cl.Close(t.Context()))
@@ -598,15 +598,15 @@ func TestPromiseSurvivesRestartAndEviction(t *testing.T) {
 		return r.Promised
 	}
 	if !prepare("a", 100) || prepare("a", 100) || prepare("a", 99) || !prepare("a", 101) {
-		t.Fatal("a promise is not kept")
+		t.Fatal("the drive did not honor a promise")
 	}
 	d.kv.crash(0)
 	c.restart(0)
 	if prepare("a", 101) || prepare("b", 101) {
-		t.Fatal("a restart forgot a promise, or the ceiling")
+		t.Fatal("a restart lost a promise or the ceiling")
 	}
 	if !prepare("a", 101+10e6+1) {
-		t.Fatal("a ballot above the ceiling is refused")
+		t.Fatal("a ballot above the ceiling was rejected, want a promise")
 	}
 	p := newPromises(4, Ballot{})
 	for i := range 1000 {
@@ -614,11 +614,11 @@ func TestPromiseSurvivesRestartAndEviction(t *testing.T) {
 	}
 	for i := range 1000 {
 		if got := p.of(fmt.Sprint(i)); got.Less(Ballot{Counter: uint64(i + 1), Proposer: 0}) {
-			t.Fatalf("promise %d counts as %v", i, got)
+			t.Fatalf("promise %d counts as %v, want at least its ballot", i, got)
 		}
 	}
 	if len(p.young)+len(p.old) > 4 {
-		t.Fatalf("%d promises are held", len(p.young)+len(p.old))
+		t.Fatalf("%d promises are stored, want at most 4", len(p.young)+len(p.old))
 	}
 }
 
@@ -636,14 +636,14 @@ func TestTombstoneIsDroppedOnlyWhenAllHoldItAndNeverComesBack(t *testing.T) {
 		must(t, c.remove(t.Context(), cl, "a"))
 		time.Sleep(3 * time.Second)
 		if ok, err := cl.Drop(t.Context(), g, addr("a")); err != nil || ok {
-			t.Fatalf("dropped %v, %v with a member away", ok, err)
+			t.Fatalf("dropped %v, %v with a member offline, want false", ok, err)
 		}
 		c.set(3, func(d *testDrive) { d.gone = false })
 		must(t, cl.Resync(t.Context(), g, addr("a"), nil))
 		time.Sleep(time.Second)
 		ok, err := cl.Drop(t.Context(), g, addr("a"))
 		if err != nil || !ok {
-			t.Fatalf("dropped %v, %v", ok, err)
+			t.Fatalf("dropped %v, %v, want true", ok, err)
 		}
 		// A delayed repair must not resurrect the object.
 		late := InstallRequest{Header: Header{Drive: 1, Partition: g.Partition, Epoch: g.Epoch}, Address: addr("a"), Row: *old}
@@ -660,7 +660,7 @@ func TestTombstoneIsDroppedOnlyWhenAllHoldItAndNeverComesBack(t *testing.T) {
 		_, err = c.put(t.Context(), cl, "a", "w")
 		must(t, err)
 		if v := c.read(cl, "a"); etagOf(v) != "w" || v.State.Low.IsZero() {
-			t.Fatalf("read %q with low %v", etagOf(v), v.State.Low)
+			t.Fatalf("read %q with low %v, want \"w\" with a nonzero low ballot", etagOf(v), v.State.Low)
 		}
 		must(t, cl.Close(t.Context()))
 	})
@@ -683,7 +683,7 @@ func TestDropRevertedByPowerFailureCanBeRepeated(t *testing.T) {
 			before[i] = d.kv.synced()
 		}
 		if ok, err := cl.Drop(t.Context(), g, addr("a")); err != nil || !ok {
-			t.Fatalf("dropped %v, %v", ok, err)
+			t.Fatalf("dropped %v, %v, want true", ok, err)
 		}
 		for i, d := range c.drives {
 			if d.kv.synced() != before[i] {
@@ -698,12 +698,12 @@ func TestDropRevertedByPowerFailureCanBeRepeated(t *testing.T) {
 			t.Fatal(err)
 		}
 		if v := c.read(cl, "a"); etagOf(v) != "" {
-			t.Fatalf("%q is back", etagOf(v))
+			t.Fatalf("the deleted key has the value %q again, want none", etagOf(v))
 		}
 		must(t, cl.Resync(t.Context(), g, addr("a"), nil))
 		time.Sleep(time.Second)
 		if ok, err := cl.Drop(t.Context(), g, addr("a")); err != nil || !ok {
-			t.Fatalf("dropped %v, %v after the power cut", ok, err)
+			t.Fatalf("dropped %v, %v after the power cut, want true", ok, err)
 		}
 		if again := c.drives[0].droppedBallot(g.Partition); again.Less(floor) {
 			t.Errorf("the floor is %v, and was %v", again, floor)
@@ -730,7 +730,7 @@ func powerCutWithoutATombstone(t *testing.T, near bool) {
 		g, missed, old := c.missed(t, cl)
 		for _, a := range []Address{addr("a"), missed} {
 			if ok, err := cl.Drop(t.Context(), g, a); err != nil || !ok {
-				t.Fatalf("%s: dropped %v, %v", a.Key, ok, err)
+				t.Fatalf("%s: dropped %v, %v, want true", a.Key, ok, err)
 			}
 		}
 		c.drives[0].kv.crash(0)
@@ -740,7 +740,7 @@ func powerCutWithoutATombstone(t *testing.T, near bool) {
 			t.Errorf("late install: got %v, want conflict", err)
 		}
 		if v := c.read(cl, string(missed.Key)); etagOf(v) != "" {
-			t.Errorf("%q is back", etagOf(v))
+			t.Errorf("the deleted key has the value %q again, want none", etagOf(v))
 		}
 		must(t, cl.Close(t.Context()))
 	})
@@ -790,7 +790,7 @@ func olderRowMeanwhile(t *testing.T, near bool) {
 		cl := c.client()
 		g, missed, old := c.missed(t, cl)
 		if ok, err := cl.Drop(t.Context(), g, addr("a")); err != nil || !ok {
-			t.Fatalf("dropped %v, %v", ok, err)
+			t.Fatalf("dropped %v, %v, want true", ok, err)
 		}
 		tombstone := &Tombstone{Group: g, Address: missed}
 		for step := dropLook; step < dropOver; step++ {
@@ -805,14 +805,14 @@ func olderRowMeanwhile(t *testing.T, near bool) {
 			}
 		}
 		if tombstone.ballot.IsZero() {
-			t.Error("the member did not count on its floor")
+			t.Error("the member's floor was not used as the tombstone's ballot")
 		}
 		for i := range 2 {
 			// Take two drives offline, so that the read must use the member with the old row.
 			c.set(i+2, func(d *testDrive) { d.gone = true })
 		}
 		if v := c.read(cl, string(missed.Key)); etagOf(v) != "" {
-			t.Errorf("%q is back", etagOf(v))
+			t.Errorf("the deleted key has the value %q again, want none", etagOf(v))
 		}
 		must(t, cl.Close(t.Context()))
 	})
@@ -826,24 +826,24 @@ func TestOrphanRoundAndGuard(t *testing.T) {
 		v, err := c.put(t.Context(), cl, "a", "v")
 		must(t, err)
 		if _, free, err := cl.Orphan(t.Context(), g, addr("a"), v.State.Current.Data.ID, 0); err != nil || free {
-			t.Fatalf("live data is free: %v, %v", free, err)
+			t.Fatalf("Orphan of referenced data returned %v, %v, want false", free, err)
 		}
 		orphan := erasure.NewDataID()
 		guard, free, err := cl.Orphan(t.Context(), g, addr("a"), orphan, 0)
 		if err != nil || !free {
-			t.Fatalf("an orphan is not free: %v, %v", free, err)
+			t.Fatalf("Orphan of unreferenced data returned %v, %v, want true", free, err)
 		}
 		removed := 0
 		remove := func() error { removed++; return nil }
 		if ok, err := c.drives[0].MayDelete(addr("a"), orphan, 0, guard, remove); err != nil || !ok {
-			t.Fatalf("delete refused: %v, %v", ok, err)
+			t.Fatalf("MayDelete returned %v, %v, want true", ok, err)
 		}
 		// Once the drive has promised a ballot above the guard, it must refuse to delete the data.
 		_, err = c.drives[0].Prepare(t.Context(), &PrepareRequest{Header: Header{Drive: 1, Partition: g.Partition, Epoch: g.Epoch},
 			Address: addr("a"), Ballot: Ballot{Counter: guard.Counter + 1, Proposer: 0}})
 		must(t, err)
 		if ok, _ := c.drives[0].MayDelete(addr("a"), orphan, 0, guard, remove); ok || removed != 1 {
-			t.Fatalf("deleted in spite of a promise (%d removed)", removed)
+			t.Fatalf("MayDelete ignored a promise: %d shards were removed, want 1", removed)
 		}
 		must(t, cl.Close(t.Context()))
 	})
@@ -862,12 +862,12 @@ func TestResyncAlignsBallotsSoATombstoneCanBeDropped(t *testing.T) {
 		c.set(0, func(d *testDrive) { d.gone = false })
 		time.Sleep(time.Second)
 		if ok, err := cl.Drop(t.Context(), g, addr("a")); err != nil || ok {
-			t.Fatalf("dropped %v, %v while ballots differ", ok, err)
+			t.Fatalf("dropped %v, %v while ballots differ, want false", ok, err)
 		}
 		must(t, cl.Resync(t.Context(), g, addr("a"), nil))
 		time.Sleep(time.Second)
 		if ok, err := cl.Drop(t.Context(), g, addr("a")); err != nil || !ok {
-			t.Fatalf("dropped %v, %v", ok, err)
+			t.Fatalf("dropped %v, %v, want true", ok, err)
 		}
 		must(t, cl.Close(t.Context()))
 	})

@@ -174,7 +174,7 @@ func TestRowsPagesThroughRegisters(t *testing.T) {
 			for _, row := range r.Rows {
 				key := string(row.Address.Key)
 				if got[key] || row.Row == nil || row.Row.Undo != nil || row.Unsettled == row.Row.Decided {
-					t.Fatalf("%s: %q came as %+v", name, key, row)
+					t.Fatalf("%s: got the key %q as %+v, want each key once, without an undo record", name, key, row)
 				}
 				got[key] = true
 			}
@@ -185,7 +185,7 @@ func TestRowsPagesThroughRegisters(t *testing.T) {
 			next.After = r.Next
 			m = &next
 			if pages > 300 {
-				t.Fatalf("%s: no end", name)
+				t.Fatalf("%s: the listing did not finish within 300 pages", name)
 			}
 		}
 		want := 0

@@ -88,17 +88,17 @@ func dropTogether(t *testing.T, near bool) {
 		}
 		for i, d := range c.drives {
 			if n := d.kv.synced() - before[i]; n != 0 {
-				t.Errorf("drive %d synced %d times", i, n)
+				t.Errorf("drive %d synced %d times, want 0", i, n)
 			}
 			if near && (d.many == 0 || d.many > 3) {
 				// Expect at most two ReadMany calls and one DropMany.
-				t.Errorf("drive %d was asked %d times", i, d.many)
+				t.Errorf("drive %d received %d batched calls, want at most 3", i, d.many)
 			}
 		}
 		must(t, cl.Resync(t.Context(), g, a, nil))
 		time.Sleep(time.Second)
 		if ok, err := cl.Drop(t.Context(), g, a); !ok || err != nil {
-			t.Errorf("the uneven one, once it is even: %v, %v", ok, err)
+			t.Errorf("dropping the tombstone after its ballots were aligned: got %v, %v, want true", ok, err)
 		}
 		must(t, cl.Close(t.Context()))
 		for i, d := range c.drives { // The digests must be the same before and after a restart.
@@ -108,7 +108,7 @@ func dropTogether(t *testing.T, near bool) {
 			again, err := d.Digests(t.Context())
 			must(t, err)
 			if fmt.Sprint(digests) != fmt.Sprint(again) {
-				t.Errorf("the digests of drive %d are not those of its store", i)
+				t.Errorf("the digests of drive %d differ from those computed from its database", i)
 			}
 		}
 	})

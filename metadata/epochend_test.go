@@ -48,7 +48,7 @@ func TestOperationInterruptedByEpochEndReportsItsSentBallot(t *testing.T) {
 				}
 			}
 			if next != stepDone {
-				t.Fatalf("step %d", next)
+				t.Fatalf("step %d, want stepDone", next)
 			}
 			if c.want == 0 {
 				if p.err != nil {

@@ -43,7 +43,7 @@ func TestEvaluateReadAgainstEveryCombination(t *testing.T) {
 		}
 		got, enough := evaluateRead(q, replies)
 		if enough != (responded >= q.R) {
-			t.Fatalf("case %d: enough %v with %d replies", code, enough, responded)
+			t.Fatalf("case %d: quorum reported as %v with %d replies, want the opposite", code, enough, responded)
 		}
 		if !enough {
 			continue
@@ -106,10 +106,10 @@ func TestEvaluateAccept(t *testing.T) {
 func TestEvaluateInstallAgainstFloors(t *testing.T) {
 	r := &Row{Ballot: Ballot{Counter: 5, Proposer: 0}, Decided: true, State: State{ID: Ballot{Counter: 5, Proposer: 0}}}
 	if _, ok, conflict := evaluateInstall(&localState{epochFloor: Ballot{Counter: 9, Proposer: 0}}, r, false); !ok || conflict {
-		t.Error("a row from before the epoch is refused")
+		t.Error("a row from before the epoch was rejected, want it installed")
 	}
 	if _, ok, conflict := evaluateInstall(&localState{floor: Ballot{Counter: 9, Proposer: 0}}, r, false); ok || !conflict {
-		t.Error("a row from before a dropped tombstone is taken")
+		t.Error("a row from before a dropped tombstone was installed, want a conflict")
 	}
 }
 
@@ -129,7 +129,8 @@ func TestDataOfASkippedStateKeepsItsGuard(t *testing.T) {
 		row := &Row{Ballot: Ballot{Counter: 6, Proposer: 0}, State: State{ID: Ballot{Counter: 6, Proposer: 0}}, Undo: c.u}
 		a := &Acceptor{}
 		addr := addr("k")
-		next, _, err := a.replaceState(new(Batch), &addr, row, Ballot{Counter: 8, Proposer: 0}, &State{ID: Ballot{Counter: 8, Proposer: 0}, Prev: Ballot{Counter: 6, Proposer: 0}}, applyDelta, nil)
+		state := &State{ID: Ballot{Counter: 8}, Prev: Ballot{Counter: 6}}
+		next, _, err := a.replaceState(new(Batch), &addr, row, state.ID, state, applyDelta, nil)
 		must(t, err)
 		list, guard := garbageOf(KindObject, next)
 		if len(list) != 1 || list[0].Data.ID != lost.Data.ID || guard != c.want {

@@ -38,7 +38,7 @@ func TestSlowDriveIsQueriedLast(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	cl := NewClient(ClientConfig{Replicas: hungReads{c, g.Drives[1]}, Rand: func() uint64 { return 1 }, HedgeAfter: time.Millisecond, Now: func() time.Time { return now }})
 	if v, err := cl.Read(t.Context(), g, a, ReadOptions{}); err != nil || v.State != nil {
-		t.Fatalf("read %v, %v", v, err)
+		t.Fatalf("read %v, %v, want no state", v, err)
 	}
 	for pos, drive := range g.Drives {
 		// On a busy machine, other drives may also have been marked slow.

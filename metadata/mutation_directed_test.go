@@ -50,7 +50,7 @@ func (w *swapWorld) writeAndForget(key string) Operation {
 	must(w.t, w.remove(ctx, w.cl, key))
 	w.reopen()
 	if dropped, err := w.cl.Drop(ctx, g, addr(key)); err != nil || !dropped {
-		w.t.Fatalf("dropping the tombstone returned %v, %v", dropped, err)
+		w.t.Fatalf("dropping the tombstone returned %v, %v, want true", dropped, err)
 	}
 	return op
 }

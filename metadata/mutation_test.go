@@ -13,7 +13,7 @@ import (
 
 var (
 	simMutations = flag.Bool("mutations", false, "search a schedule for each mutation afresh, over all configurations")
-	simBudget    = flag.Int("budget", 0, "schedules of a configuration in which -mutations searches; 0 means what the table says")
+	simBudget    = flag.Int("budget", 0, "schedules of a configuration in which -mutations searches; 0 selects the number in the table")
 )
 
 // mutant describes a deliberate violation of one protocol rule. The simulation must detect each
@@ -27,35 +27,35 @@ type mutant struct {
 }
 
 var mutants = []mutant{
-	{"a promise is forgotten at restart", mutations{forgetPromises: true}, 3, 1996, 40000},
+	{"a restart loses the promises", mutations{forgetPromises: true}, 3, 1996, 40000},
 	{"orphans are deleted without a register round", mutations{orphanNoRound: true}, 3, 884, 4000},
 	{"orphans are deleted in spite of a promise", mutations{noGuard: true}, 3, 4287, 40000},
-	{"the shards are not looked for at Prepare", mutations{noHave: true}, 3, 98, 40000},
+	{"Prepare does not check that the shards exist", mutations{noHave: true}, 3, 98, 40000},
 	{"a preempted write proposes again without the ring", mutations{noRing: true}, 3, 90, 40000},
 	{"a read does not resolve", mutations{noResolve: true}, 3, 112, 4000},
 	{"a precondition fails on an unchosen row", mutations{noFinish: true}, 3, 372, 20000},
 	{"a tombstone is dropped at W", mutations{dropAtW: true}, 3, 4942, 40000},
 	{"a tombstone is dropped without raising the floor", mutations{keepFloor: true}, 3, 36982, 100000},
-	{"the fence of a bucket refuses Prepares only", mutations{noFenceAccept: true}, 3, 12381, 40000},
-	{"an Accept that comes too late counts as never taken", mutations{hastyRefusal: true}, 2, 300004957, 60000},
-	{"a listing under the fence hears drives without it", mutations{noFencedScan: true}, 4, 100029941, 60000},
-	{"a listing goes on behind where a drive ended that has more", mutations{pastEnd: true}, 3, 11, 4000},
+	{"a bucket fence rejects only Prepares", mutations{noFenceAccept: true}, 3, 12381, 40000},
+	{"a late Accept is reported as never applied", mutations{hastyRefusal: true}, 2, 300004957, 60000},
+	{"a fenced listing uses drives without the fence", mutations{noFencedScan: true}, 4, 100029941, 60000},
+	{"a listing continues past a truncated page", mutations{pastEnd: true}, 3, 11, 4000},
 	{"the last write wins", mutations{lastWriteWins: true}, 3, 17, 4000},
-	{"a delta is applied to whatever is there", mutations{blindDelta: true}, 3, 45, 4000},
+	{"a delta is applied to any state", mutations{blindDelta: true}, 3, 45, 4000},
 	{"a change of membership wedges n−W+1 members", mutations{Broken: reconfig.Broken{WedgeTooFew: true}}, 1, 968, 20000},
-	{"a listing hears drives on which the epochs of its layout are over", mutations{staleList: true}, 0, 500009836, 20000},
-	{"a mover does not know what was published before its term", mutations{staleMover: true}, 2, 135, 10000},
-	{"a partition that becomes wider is published on as many as its old quorum asks for", mutations{Broken: reconfig.Broken{OldQuorum: true}}, 1, 16, 10000},
-	{"a partition becomes wider once as many are wedged as its new quorum asks for", mutations{Broken: reconfig.Broken{NewZ: true}}, 1, 6231, 40000},
-	{"who joins a partition counts without its rows", mutations{Broken: reconfig.Broken{BareJoin: true}}, 1, 16, 10000},
-	{"where a body lies follows from how wide its partition is now", mutations{newPlaces: true}, 0, 225, 4000},
-	{"a member that is only away counts as dead once a change of membership has begun", mutations{awayGone: true}, 1, 17393, 20000},
-	{"what was let go of is garbage though its writer proposed it again", mutations{keepNamed: true}, 2, 274168, 200},
-	{"a version that goes takes its data along though another one names them", mutations{noShared: true}, 2, 0, 2000},
-	{"the next change forgets what is still to be told of those before", mutations{noEvents: true}, 2, 0, 2000},
-	{"one of the drives does not write the body with the state", mutations{lostBody: true}, 4, 1, 1000},
-	{"a drive takes a state without the body that belongs to it", mutations{bareState: true}, 4, 5, 1000},
-	{"a state is built on one that is not chosen, whose body it names", mutations{unsureBase: true}, 4, 4, 4000},
+	{"a listing uses drives that have ended its epochs", mutations{staleList: true}, 0, 500009836, 20000},
+	{"a mover ignores epochs published before its term", mutations{staleMover: true}, 2, 135, 10000},
+	{"a widened partition is published with its old quorum", mutations{Broken: reconfig.Broken{OldQuorum: true}}, 1, 16, 10000},
+	{"a widening wedges members by its new quorum", mutations{Broken: reconfig.Broken{NewZ: true}}, 1, 6231, 40000},
+	{"a joining drive counts without its rows", mutations{Broken: reconfig.Broken{BareJoin: true}}, 1, 16, 10000},
+	{"shard positions follow the partition's current width", mutations{newPlaces: true}, 0, 225, 4000},
+	{"an offline member counts as retired during a membership change", mutations{awayGone: true}, 1, 17393, 20000},
+	{"released data becomes garbage although it was proposed again", mutations{keepNamed: true}, 2, 274168, 200},
+	{"deleting a version releases shared data", mutations{noShared: true}, 2, 0, 2000},
+	{"a change discards earlier pending events", mutations{noEvents: true}, 2, 0, 2000},
+	{"one drive does not write the inline copy with the state", mutations{lostBody: true}, 4, 1, 1000},
+	{"a drive accepts a state without its inline copy", mutations{bareState: true}, 4, 5, 1000},
+	{"a state references the inline copy of an unchosen state", mutations{unsureBase: true}, 4, 4, 4000},
 }
 
 // copies reports whether m breaks a rule that keeps inline data together with the state that
@@ -98,7 +98,7 @@ func TestSimCatchesEachMutation(t *testing.T) {
 			// too.
 			r := simMany(ctx, m.seed, m.budget, simConfigs[m.config], m.mut)
 			if r.bad == 0 {
-				t.Fatalf("%v: %d schedules from seed %d on did not notice", simConfigs[m.config], r.schedules, m.seed)
+				t.Fatalf("%v: %d schedules from seed %d did not detect the mutation", simConfigs[m.config], r.schedules, m.seed)
 			}
 			t.Logf("%v, seed %d: %s", simConfigs[m.config], r.first, r.problem)
 		})
@@ -129,9 +129,9 @@ func (m *mutant) search(ctx context.Context, t *testing.T) {
 		}
 	}
 	if !found && !slices.ContainsFunc(mutants, func(o mutant) bool { return o.mut == m.mut }) {
-		t.Skipf("no configuration notices within %d schedules", budget)
+		t.Skipf("no configuration detects the mutation within %d schedules", budget)
 	}
 	if !found {
-		t.Errorf("no configuration notices within %d schedules", budget)
+		t.Errorf("no configuration detects the mutation within %d schedules", budget)
 	}
 }

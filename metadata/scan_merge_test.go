@@ -227,7 +227,7 @@ func TestScanSendsNoEntryTwice(t *testing.T) {
 		must(t, err)
 		must(t, cl.Close(t.Context()))
 		if len(page.Items) != 1000 || !page.Truncated || string(page.After) != string(addrs[999].Key) {
-			t.Fatalf("skewed %v: %d items up to %q", skewed, len(page.Items), page.After)
+			t.Fatalf("skewed %v: %d items up to %q, want a truncated page of the first 1000 keys", skewed, len(page.Items), page.After)
 		}
 		drives, n := int64(len(cover.Drives())), int64(s.layout.N())
 		// If all keys are in one partition, the first request to each of its members returns too
@@ -258,10 +258,10 @@ func TestPartListingQueriesOnlyItsPartition(t *testing.T) {
 	must(t, err)
 	must(t, cl.Close(t.Context()))
 	if len(page.Items) != 200 || !page.Truncated || page.Items[0].Address.Part != 11 || page.Items[199].Address.Part != 210 {
-		t.Errorf("%d parts, truncated %v", len(page.Items), page.Truncated)
+		t.Errorf("%d parts, truncated %v, want a truncated page of parts 11 to 210", len(page.Items), page.Truncated)
 	}
 	if n := s.asked.Load(); n > int64(s.layout.N()) {
-		t.Errorf("%d drives were asked", n)
+		t.Errorf("%d drives were queried, want only the members of one partition", n)
 	}
 }
 
@@ -354,7 +354,7 @@ func TestMergeInPiecesEqualsTheMergeOfEverything(t *testing.T) {
 			most := 1 + rng.IntN(8)
 			list := m.next(most)
 			if got = append(got, list...); len(list) < most && !m.needsEntries() && !m.done() {
-				t.Fatalf("seed %d: %d candidates of %d, neither dry nor done", seed, len(list), most)
+				t.Fatalf("seed %d: got %d of %d candidates, although the merger neither needs entries nor is done", seed, len(list), most)
 			}
 			for i := range m.sources {
 				if x := &m.sources[i]; x.dry() || x.more && rng.IntN(4) == 0 {

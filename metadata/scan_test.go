@@ -263,7 +263,7 @@ func TestAcceptorFailsCleanlyWhenAnyStoreOperationFails(t *testing.T) {
 			if err != nil {
 				failed++
 				if !errs.Is(err, errs.Drive) {
-					t.Fatalf("operation %d: kind %v of %v", i, errs.KindOf(err), err)
+					t.Fatalf("operation %d: kind %v of %v, want kind Drive", i, errs.KindOf(err), err)
 				}
 			}
 		}
@@ -294,16 +294,16 @@ func TestAcceptorFailsCleanlyWhenAnyStoreOperationFails(t *testing.T) {
 		switch {
 		case r2 != nil && r2.Accepted:
 			if row == nil || row.Ballot != b2 || len(rows) != 1 {
-				t.Fatalf("operation %d: accepted, and the store has %+v, %+v", i, row, rows)
+				t.Fatalf("operation %d: the Accept succeeded, but the database has %+v, %+v, want the second state", i, row, rows)
 			}
 		case r1 != nil && r1.Accepted:
 			if row == nil || row.Ballot != b1 || len(rows) != 0 {
-				t.Fatalf("operation %d: accepted the first, and the store has %+v, %+v", i, row, rows)
+				t.Fatalf("operation %d: only the first Accept succeeded, but the database has %+v, %+v, want the first state", i, row, rows)
 			}
 		}
 		if failed == 0 {
 			if i < 10 {
-				t.Fatalf("only %d operations of the store were reached", i)
+				t.Fatalf("the test reached only %d database operations, want at least 10", i)
 			}
 			return
 		}

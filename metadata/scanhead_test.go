@@ -65,7 +65,7 @@ func TestScanEntryIsTheSlimRow(t *testing.T) {
 		must(t, came.Unmarshal(sent))
 		clear(sent) // Overwrite the buffer, as a connection does when it reuses it.
 		if ballot, id, decided := came.Entries[0].Heading(); ballot != r.Ballot || id != r.State.ID || decided != r.Decided {
-			t.Errorf("row %d comes with the heading %v %v %v", i, ballot, id, decided)
+			t.Errorf("row %d was decoded with the heading %v %v %v, want that of the stored row", i, ballot, id, decided)
 		}
 		if got, err := came.Entries[0].Decoded(new(Row), false); err != nil || !reflect.DeepEqual(got, &want) {
 			t.Errorf("row %d comes as %+v, %v\nwant %+v", i, got, err, &want)
@@ -83,7 +83,7 @@ func TestScanEntryRejectsMalformedRows(t *testing.T) {
 	}
 	unknown := protowire.AppendVarint(protowire.AppendTag(bytes.Clone(whole), 999, protowire.VarintType), 1)
 	if err := load(unknown); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("an unknown field: %v", err)
+		t.Errorf("an unknown field: %v, want kind Unsupported", err)
 	}
 	optional := protowire.AppendVarint(protowire.AppendTag(bytes.Clone(whole), 2000, protowire.VarintType), 1)
 	if err := load(optional); err != nil {
@@ -100,13 +100,13 @@ func TestScanEntryRejectsMalformedRows(t *testing.T) {
 	}
 	for _, p := range [][]byte{{0x08, 1}, {0x10, 2}, {0x12, 0}, {0x18, 1}, {0x0a, 1, 0x80}} {
 		if err := load(p); !errs.Is(err, errs.Corrupt) {
-			t.Errorf("%x: %v", p, err)
+			t.Errorf("%x: %v, want kind Corrupt", p, err)
 		}
 	}
 	value := encodeRow(key, &r)
 	value[len(value)/2] ^= 1
 	if err := loadEntry(new(ScanEntry), new(arena), key, value); !errs.Is(err, errs.Corrupt) {
-		t.Errorf("a flipped bit: %v", err)
+		t.Errorf("a flipped bit: %v, want kind Corrupt", err)
 	}
 }
 
@@ -154,7 +154,7 @@ func TestScanFallsBackToOtherDrivesForAnUndecodableRow(t *testing.T) {
 					got += it.State.Current.ETag + " "
 				}
 				if got != "ea eb ec " {
-					t.Fatalf("drive %d, cover %d: %q", i, salt, got)
+					t.Fatalf("drive %d, cover %d: %q, want \"ea eb ec \"", i, salt, got)
 				}
 			}
 			must(t, cl.Close(t.Context()))

@@ -26,7 +26,7 @@ func TestListingWithAnOldLayoutIsStale(t *testing.T) {
 	w.reopen() // Wait until all rows are decided, so that the listings have nothing to resolve.
 	old := w.now()
 	if n, err := list(old); err != nil || n != 1 {
-		t.Fatalf("before: %d keys, %v", n, err)
+		t.Fatalf("before: %d keys, %v, want 1 key", n, err)
 	}
 
 	// The listing must also fail between the two epochs, when the newest state is unknown.
@@ -39,10 +39,10 @@ func TestListingWithAnOldLayoutIsStale(t *testing.T) {
 		return publish(ctx, parts)
 	}
 	if r, err := w.cl.Swap(t.Context(), sw); err != nil || len(r.Skipped) > 0 {
-		t.Fatalf("swap: %+v %v", r, err)
+		t.Fatalf("swap: %+v %v, want no skipped partitions", r, err)
 	}
 	if !between {
-		t.Error("a listing went by an epoch that members no longer serve")
+		t.Error("a listing used an epoch that the members no longer serve")
 	}
 
 	_, err = w.put(t.Context(), w.cl, "after", "2")

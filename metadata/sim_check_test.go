@@ -42,7 +42,7 @@ func (s *sim) proposed(reg *register, p *proposer) {
 			delete(rows, seq)
 		}
 		if len(rows) != int(st.Older) {
-			s.fail("state %v says %d older versions, and has %d", st.ID, st.Older, len(rows))
+			s.fail("state %v counts %d older versions, but has %d", st.ID, st.Older, len(rows))
 		}
 		seqs := slices.Sorted(maps.Keys(rows))
 		slices.Reverse(seqs)

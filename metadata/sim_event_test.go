@@ -67,9 +67,9 @@ func (s *sim) checkEvents(reg *register, st *State) {
 		switch {
 		case of != reg:
 		case s.notes.sure[op] && !s.notes.delivered[op] && !left[op]:
-			s.fail("%s: op%d was acknowledged, and nobody is told of it", reg.addr.Key, op)
+			s.fail("%s: op%d was acknowledged, but has no event", reg.addr.Key, op)
 		case s.notes.futile[op] && (s.notes.delivered[op] || left[op]):
-			s.fail("%s: op%d changed nothing, and somebody is told of it", reg.addr.Key, op)
+			s.fail("%s: op%d changed nothing, but has an event", reg.addr.Key, op)
 		}
 	}
 }

@@ -141,7 +141,7 @@ func (s *sim) split() {
 	if way != 1 {
 		g.mute = mask
 	}
-	s.tr("a gateway does not reach %b, and does not hear %b", g.deaf, g.mute)
+	s.tr("a gateway does not reach %b, and receives nothing from %b", g.deaf, g.mute)
 }
 
 // someGate randomly picks the gateway that runs a request.

@@ -62,7 +62,7 @@ func (s *sim) turn(t *transition) {
 		if s.layout[p].Position(dead) >= 0 {
 			turned[p] = dead
 			s.turned++
-			s.tr("transition %d gives the place of drive%d in partition %d to its newcomer", t.id, dead, p)
+			s.tr("transition %d replaces drive%d in partition %d with its joining drive", t.id, dead, p)
 		}
 	}
 	t.turned = turned

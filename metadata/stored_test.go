@@ -39,7 +39,7 @@ func TestHeadRowOfSmallObjectIsSmall(t *testing.T) {
 			Data:      &Data{ID: erasure.DataID{1}, Profile: erasure.Profile{Data: 2, Parity: 2}, Size: 4096}}}}
 	a := addr("some/ordinary/key")
 	if n := len(encodeRow(headKey(&a), &r)); n > 250 {
-		t.Errorf("%d bytes", n)
+		t.Errorf("the row takes %d bytes, want at most 250", n)
 	}
 }
 
@@ -52,18 +52,18 @@ func TestStoredRowsFailWhenAnyBitFlipsOrTheKeyIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := decodeRow(headKey(&other), value); !errs.Is(err, errs.Corrupt) {
-		t.Errorf("under another key: %v", err)
+		t.Errorf("under another key: %v, want kind Corrupt", err)
 	}
 	for i := range len(value) * 8 {
 		bad := bytes.Clone(value)
 		bad[i/8] ^= 1 << (i % 8)
 		if _, err := decodeRow(key, bad); !errs.Is(err, errs.Corrupt) {
-			t.Fatalf("bit %d: %v", i, err)
+			t.Fatalf("bit %d: %v, want kind Corrupt", i, err)
 		}
 	}
 	newer := withSum(key, append([]byte{rowFormat + 1}, value[1:len(value)-4]...))
 	if _, err := decodeRow(key, newer); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a newer format: %v", err)
+		t.Errorf("a newer format: %v, want kind Unsupported", err)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestDatabaseKeysSortLikeAddresses(t *testing.T) {
 		}
 		if bytes.HasPrefix(a.Key, b.Key) && a.Kind == b.Kind && a.Bucket == b.Bucket {
 			if p := prefixKey(b.Kind, b.Bucket, b.Key); !bytes.HasPrefix(ka, p) {
-				t.Fatalf("%x does not lie under prefix %x", ka, p)
+				t.Fatalf("the key %x does not start with %x", ka, p)
 			}
 		}
 	}
@@ -141,7 +141,7 @@ func FuzzStoreKey(f *testing.F) {
 			return
 		}
 		if got := append(appendAddress(nil, &a), rest...); !bytes.Equal(got, b) {
-			t.Fatalf("%x reads as %+v and prints %x", b, a, got)
+			t.Fatalf("%x was decoded as %+v and re-encoded as %x, want the same bytes", b, a, got)
 		}
 	})
 }

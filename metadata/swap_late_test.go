@@ -103,7 +103,7 @@ func TestStuckDriveDoesNotKeepPartitionsBlocked(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		stuck uint16 // number of the drive that gets stuck
-	}{{"a member", 3}, {"who leaves", 1}, {"the newcomer", 5}} {
+	}{{"a member", 3}, {"the leaving drive", 1}, {"the replacement drive", 5}} {
 		t.Run(c.name, func(t *testing.T) {
 			var longest time.Duration
 			everyMessage(t, 1, 4, func(t *testing.T, i int) bool {
@@ -148,7 +148,7 @@ func TestStuckDriveDoesNotKeepPartitionsBlocked(t *testing.T) {
 				return finished
 			})
 			if longest > 3*defaultRequiredTimeout {
-				t.Errorf("partitions stood still for %v", longest)
+				t.Errorf("partitions were blocked for %v, want at most three timeouts", longest)
 			}
 			t.Logf("the longest pause was %v", longest)
 		})
@@ -172,14 +172,14 @@ func TestLongerTimeoutWaitsForARequiredSlowDrive(t *testing.T) {
 				t.Fatalf("term %d: %v, %+v; want 4 partitions that stand still", term, err, report)
 			}
 			if d := time.Since(begun); d > 2*defaultRequiredTimeout {
-				t.Errorf("term %d: partitions stood still for %v, for a drive that was given up", term, d)
+				t.Errorf("term %d: partitions were blocked for %v by a drive that had timed out, want at most two timeouts", term, d)
 			}
 		}
 		sw := w.widen()
 		sw.Patience = 2 * defaultRequiredTimeout
 		report, err := cl.Swap(t.Context(), sw)
 		if err != nil || len(report.Swapped) != 4 || len(report.Wedged) != 0 {
-			t.Fatalf("with more patience: %v, %+v", err, report)
+			t.Fatalf("with a longer timeout: got %v, %+v, want 4 swapped partitions", err, report)
 		}
 		must(t, cl.Close(t.Context()))
 		w.check(want)

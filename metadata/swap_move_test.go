@@ -36,7 +36,7 @@ func (w *swapWorld) moved(transition uint64, from, to uint16) {
 	report, err := w.cl.Swap(w.t.Context(), sw)
 	must(w.t, err)
 	if len(report.Swapped) != len(sw.Groups) {
-		w.t.Fatalf("report %+v of %d groups", report, len(sw.Groups))
+		w.t.Fatalf("report %+v of %d groups, want all swapped", report, len(sw.Groups))
 	}
 }
 
@@ -83,7 +83,7 @@ func TestRejoiningDriveResurrectsNoDeletedKeys(t *testing.T) {
 					w.check(want)
 					for key := range want {
 						if v, err := w.cl.Read(t.Context(), w.group(key), addr(key), ReadOptions{}); err != nil || etagOf(v) != "" {
-							t.Errorf("%s: %v, %v", key, etagOf(v), err)
+							t.Errorf("%s: %v, %v, want a deleted key", key, etagOf(v), err)
 						}
 					}
 					w.rewrite(want)
@@ -129,7 +129,7 @@ func TestLargeVersionsAreTransferredInSmallBatches(t *testing.T) {
 		_, err := w.cl.Swap(t.Context(), w.swap(1, true))
 		must(t, err)
 		if n := w.drives[w.spare-1].longest; n == 0 || n > 512<<10 {
-			t.Errorf("%d bytes went in one message", n)
+			t.Errorf("the largest message had %d bytes, want 1 to 512 KiB", n)
 		}
 		must(t, w.cl.Close(t.Context()))
 	})
@@ -157,7 +157,7 @@ func TestAMemberDoesNotRemoveItsRows(t *testing.T) {
 		want := w.fill(12)
 		for _, num := range []uint16{1, 2} {
 			if n, err := w.cl.Leave(t.Context(), w.now(), num, w.now().PartitionsOf(num)); n != 0 || !errs.Is(err, errs.Stale) {
-				t.Errorf("drive %d: %d rows, %v", num, n, err)
+				t.Errorf("drive %d: %d rows, %v, want 0 rows and kind Stale", num, n, err)
 			}
 		}
 		// A joining drive that was wedged by an unfinished transition must not remove its rows
@@ -175,7 +175,7 @@ func TestAMemberDoesNotRemoveItsRows(t *testing.T) {
 		for i, p := range parts {
 			m := &TransferRequest{Drive: w.spare, Rows: []TransferRow{{Address: addr(fmt.Sprint("k", i)), Partition: p}}}
 			if _, err := d.Transfer(t.Context(), m); !errs.Is(err, errs.Stale) {
-				t.Errorf("partition %d of the newcomer: %v", p, err)
+				t.Errorf("partition %d of the replacement drive: got %v, want kind Stale", p, err)
 			}
 		}
 		sw.Term, sw.Publish = 2, publish

@@ -193,7 +193,7 @@ func TestADeadDriveIsReplaced(t *testing.T) {
 				report, err := w.cl.Swap(t.Context(), sw)
 				must(t, err)
 				if len(report.Swapped) != len(sw.Groups) || len(report.Skipped) != 0 {
-					t.Fatalf("report %+v of %d groups", report, len(sw.Groups))
+					t.Fatalf("report %+v of %d groups, want all swapped", report, len(sw.Groups))
 				}
 				w.check(want)
 				if _, err := w.cl.Read(t.Context(), before, addr("k0"), ReadOptions{}); !errs.Is(err, errs.Stale) {
@@ -247,7 +247,7 @@ func TestFewerThanWSurvivorsCopyEverything(t *testing.T) {
 		report, err := w.cl.Swap(t.Context(), w.swap(1, true))
 		must(t, err)
 		if len(report.Skipped) != 0 || report.Rows < len(want) {
-			t.Fatalf("report %+v", report)
+			t.Fatalf("report %+v, want all rows copied and no skipped partitions", report)
 		}
 		w.check(want)
 		w.rewrite(want)
@@ -258,11 +258,11 @@ func TestFewerThanWSurvivorsCopyEverything(t *testing.T) {
 		w.gone(2, false)
 		g := w.group("k0")
 		if _, err := w.drives[1].Read(t.Context(), &ReadRequest{Header: Header{Drive: 2, Partition: g.Partition, Epoch: g.Epoch}, Address: addr("k0")}); !errs.Is(err, errs.Stale) {
-			t.Fatalf("a member that is not installed answers %v", err)
+			t.Fatalf("a member without the installed epoch returned %v, want kind Stale", err)
 		}
 		must(t, w.cl.Join(t.Context(), 2, w.groups()))
 		if _, err := w.drives[1].Read(t.Context(), &ReadRequest{Header: Header{Drive: 2, Partition: g.Partition, Epoch: g.Epoch}, Address: addr("k0")}); err != nil {
-			t.Fatalf("a member that joined answers %v", err)
+			t.Fatalf("a member that has joined returned %v", err)
 		}
 		w.check(want)
 		for key := range want {
@@ -293,14 +293,14 @@ func TestTooFewDrivesChangeNothing(t *testing.T) {
 			sw := w.swap(1, true)
 			report, err := w.cl.Swap(t.Context(), sw)
 			if !errs.Is(err, errs.Unavailable) || len(report.Skipped) != len(sw.Groups) {
-				t.Fatalf("got %v, %+v", err, report)
+				t.Fatalf("got %v, %+v, want kind Unavailable and all partitions skipped", err, report)
 			}
 			for _, d := range append(away, 1) {
 				w.gone(d, false)
 			}
 			for i, d := range w.drives {
 				if rows := *d.epochs.Load(); len(rows) != 0 {
-					t.Fatalf("drive %d holds %+v", i+1, rows)
+					t.Fatalf("drive %d has the rows %+v, want none", i+1, rows)
 				}
 			}
 			w.check(want)
@@ -406,7 +406,7 @@ func TestSwapResumesAfterMoverCrashAtAnyMessage(t *testing.T) {
 				must(t, w.cl.Join(t.Context(), away, w.groups()))
 			}
 			if again := w.readTwice("k0", nil); again != first {
-				t.Fatalf("message %d: reads %q, then %q", i, first, again)
+				t.Fatalf("message %d: reads %q, then %q, want the same value", i, first, again)
 			}
 			w.check(want)
 			w.rewrite(want)
@@ -458,7 +458,7 @@ func (w *swapWorld) loneRow(key string, num uint16) Ballot {
 	h := w.cl.header(w.t.Context(), &g, g.Position(num), 0)
 	r, err := rep.Accept(w.t.Context(), &AcceptRequest{Header: h, Address: a, Ballot: b, State: s})
 	if err != nil || !r.Accepted {
-		w.t.Fatalf("the lone accept: %v %+v", err, r)
+		w.t.Fatalf("the Accept on a single drive returned %v, %+v, want Accepted", err, r)
 	}
 	return b
 }
@@ -478,7 +478,7 @@ func (w *swapWorld) readTwice(key string, ask []uint16) string {
 		v, err := w.cl.Read(w.t.Context(), w.group(key), addr(key), ReadOptions{})
 		w.gone(d, false)
 		if err == nil && etagOf(v) != first {
-			w.t.Fatalf("reads %q, then without drive %d %q", first, d, etagOf(v))
+			w.t.Fatalf("reads %q, then without drive %d %q, want the same value", first, d, etagOf(v))
 		}
 	}
 	return first
@@ -511,7 +511,7 @@ func TestOfflineMembersRowNeverOutranksTheImage(t *testing.T) {
 		must(t, w.cl.Join(t.Context(), 2, w.groups()))
 		for range 3 {
 			if got := w.readTwice("k", []uint16{3, 5}); got != first {
-				t.Fatalf("read %q, then %q", first, got)
+				t.Fatalf("read %q, then %q, want the same value", first, got)
 			}
 		}
 		must(t, w.cl.Close(t.Context()))
@@ -527,11 +527,11 @@ func (w *swapWorld) acceptAt(key string, b Ballot, s State, drives ...uint16) {
 		d := w.drives[num-1]
 		p, err := d.Prepare(w.t.Context(), &PrepareRequest{Header: h, Address: a, Ballot: b})
 		if err != nil || !p.Promised {
-			w.t.Fatalf("drive %d: the promise: %v %+v", num, err, p)
+			w.t.Fatalf("drive %d: Prepare returned %v, %+v, want Promised", num, err, p)
 		}
 		r, err := d.Accept(w.t.Context(), &AcceptRequest{Header: h, Address: a, Ballot: b, State: s})
 		if err != nil || !r.Accepted {
-			w.t.Fatalf("drive %d: the accept: %v %+v", num, err, r)
+			w.t.Fatalf("drive %d: Accept returned %v, %+v, want Accepted", num, err, r)
 		}
 	}
 }
@@ -556,7 +556,7 @@ func (w *swapWorld) lone(settled bool) {
 	_, free, err := w.cl.Orphan(ctx, w.group("k"), addr("k"), erasure.NewDataID(), 0)
 	must(w.t, err)
 	if !free {
-		w.t.Fatal("the lone write is referred to")
+		w.t.Fatal("the data of the write on a single drive is still referenced, want it to be an orphan")
 	}
 	w.reopen()
 	w.gone(4, false)
@@ -573,7 +573,7 @@ func (w *swapWorld) lone(settled bool) {
 			must(w.t, w.drives[i].Decide(ctx, []Decision{{Header: w.cl.header(ctx, &g, i, 0), Address: u.Address, Ballot: row.Ballot, Settled: true}}))
 		}
 		if list, err = w.drives[i].Unsettled(nil, 10); err != nil || len(list) > 0 {
-			w.t.Fatalf("drive %d has marks: %v %v", i+1, list, err)
+			w.t.Fatalf("drive %d has marks: %v %v, want none", i+1, list, err)
 		}
 	}
 }
@@ -658,7 +658,7 @@ func TestUnjoinedMemberOutranksNoRowInTheNextSwap(t *testing.T) {
 			v, err := w.cl.Read(t.Context(), w.group("k"), addr("k"), ReadOptions{})
 			must(t, err)
 			if got := etagOf(v); got != "first" && !mut.noVoid || got == "first" && mut.noVoid {
-				t.Errorf("reads %q with %+v", got, mut)
+				t.Errorf("reads %q with %+v, want \"first\" exactly if the rule is intact", got, mut)
 			}
 			must(t, w.cl.Close(t.Context()))
 		})
@@ -702,7 +702,7 @@ func TestAChosenWriteIsNotOutrankedByTheOneBefore(t *testing.T) {
 			v, err := w.cl.Read(t.Context(), w.group("k"), a, ReadOptions{})
 			must(t, err)
 			if got := etagOf(v); got != "lone" && !mut.NoLevel || got == "lone" && mut.NoLevel {
-				t.Errorf("reads %q with %+v", got, mut)
+				t.Errorf("reads %q with %+v, want \"lone\" exactly if the rule is intact", got, mut)
 			}
 			must(t, w.cl.Close(t.Context()))
 		})
@@ -731,7 +731,7 @@ func TestReplacementDriveCrashLeavesNothingWedged(t *testing.T) {
 		report, err := w.cl.Swap(t.Context(), w.swap(1, true))
 		begun := len(*w.drives[1].epochs.Load()) > 0
 		if begun && (err != nil || len(report.Skipped) > 0) {
-			t.Fatalf("message %d: %v %+v", i, err, report)
+			t.Fatalf("message %d: %v %+v, want no skipped partitions", i, err, report)
 		}
 		finished := !dead
 		delete(want, "k0")
@@ -764,19 +764,19 @@ func TestStartedSwapFinishesWithoutTheReplacementDrive(t *testing.T) {
 		w.gone(1, true)
 		sw := w.swap(1, true)
 		if len(sw.Groups) < 2 {
-			t.Fatal("one partition only")
+			t.Fatal("test setup: the swap has only one partition, want at least 2")
 		}
 		sw.Groups = sw.Groups[:1]
 		begun := sw.Groups[0].Partition
 		sw.Publish = func(context.Context, []uint32) error { return errKilled }
 		if _, err := w.cl.Swap(t.Context(), sw); !errors.Is(err, errKilled) {
-			t.Fatalf("got %v", err)
+			t.Fatalf("got %v, want errKilled", err)
 		}
 		w.gone(w.spare, true)
 		report, err := w.cl.Swap(t.Context(), w.swap(1, true))
 		must(t, err)
 		if !slices.Equal(report.Swapped, []uint32{begun}) || len(report.Skipped) != 1 {
-			t.Fatalf("report %+v, begun was %d", report, begun)
+			t.Fatalf("got the report %+v, want only the started partition %d swapped", report, begun)
 		}
 		w.check(want)
 		w.rewrite(want)
@@ -798,7 +798,7 @@ func TestAStaleMoverIsRejected(t *testing.T) {
 		fresh.Publish = func(ctx context.Context, list []uint32) error {
 			// By the time of Publish, all drives are wedged and installed under the newer term.
 			if report, err := w.cl.Swap(ctx, old); !errs.Is(err, errs.Unavailable) || len(report.Swapped) > 0 {
-				t.Fatalf("the older term: %v %+v", err, report)
+				t.Fatalf("the older term: %v %+v, want kind Unavailable and nothing swapped", err, report)
 			}
 			g := w.group("k0")
 			asked, err := w.drives[1].Wedge(ctx, &WedgeRequest{Partitions: []uint32{g.Partition}, Epochs: []uint64{g.Epoch}})
@@ -834,7 +834,7 @@ func TestAWedgedDriveRejectsItsEpoch(t *testing.T) {
 	g := w.group("k")
 	r, err := w.drives[1].Wedge(t.Context(), &WedgeRequest{Transition: 1, Term: 1, Floor: Ballot{Counter: 1 << 58, Proposer: 1}, Partitions: []uint32{g.Partition}, Epochs: []uint64{1}})
 	if err != nil || !r.Done || len(r.Refused) > 0 {
-		t.Fatalf("wedge: %v %+v", err, r)
+		t.Fatalf("wedge: %v %+v, want Done", err, r)
 	}
 	for range 2 {
 		h := Header{Drive: 2, Partition: g.Partition, Epoch: 1}
@@ -907,7 +907,7 @@ func TestWritesContinueDuringASwap(t *testing.T) {
 				report, err := w.cl.Swap(t.Context(), part)
 				must(t, err)
 				if len(report.Skipped) > 0 {
-					t.Fatalf("report %+v", report)
+					t.Fatalf("report %+v, want no skipped partitions", report)
 				}
 				sw.Groups = sw.Groups[4:]
 				sw.Layout = w.now()
@@ -960,7 +960,7 @@ func TestReplacementDriveReceivesTheFences(t *testing.T) {
 		for i := 1; i < len(w.drives); i++ {
 			w.restart(i)
 			if f := w.drives[i].fences; f[7] != 4 || f[8] != 2 {
-				t.Errorf("drive %d has the fences %v", i+1, f)
+				t.Errorf("drive %d has the fences %v, want epoch 4 for bucket 7 and epoch 2 for bucket 8", i+1, f)
 			}
 		}
 		must(t, w.cl.Close(t.Context()))
@@ -984,12 +984,12 @@ func TestAnInterruptedDropIsFinished(t *testing.T) {
 		}
 		dropped, err := w.cl.Drop(t.Context(), g, addr("k"))
 		if err != nil || !dropped {
-			t.Fatalf("the second drop: %v %v", dropped, err)
+			t.Fatalf("the second drop: %v %v, want true", dropped, err)
 		}
 		for i, d := range w.drives[:4] {
 			a := addr("k")
 			if row, err := d.readRow(headKey(&a)); err != nil || row != nil {
-				t.Errorf("drive %d: %v %v", i+1, row, err)
+				t.Errorf("drive %d: %v %v, want no row", i+1, row, err)
 			}
 			if got := d.droppedBallot(g.Partition); got.Less(v.Ballot) {
 				t.Errorf("drive %d: floor %v, want %v", i+1, got, v.Ballot)
@@ -1019,7 +1019,7 @@ func TestEvaluateWedge(t *testing.T) {
 		{"by another transition in a later epoch", epochRow{installed: 2, wedged: 1, transition: 4, term: 1}, 2, 5, 1, true, 2},
 		{"what a lower term installed is void", epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 2, true, 0},
 		{"what the same term installed may be published yet", epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 1, false, 2},
-		{"joined meanwhile", epochRow{installed: 2, wedged: 1}, 1, 5, 9, false, 2},
+		{"joined concurrently", epochRow{installed: 2, wedged: 1}, 1, 5, 9, false, 2},
 	} {
 		next, ok := evaluateWedge(c.r, c.epoch, c.transition, c.term, f)
 		if ok != c.ok || next.installed != c.installed || ok && (next.serves(c.epoch) || next.floor != f) {

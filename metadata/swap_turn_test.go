@@ -63,15 +63,16 @@ func TestStartedChangeIsRedirectedToADeadMember(t *testing.T) {
 				return
 			}
 			if report, err := w.cl.Swap(t.Context(), w.swap(1, false)); err == nil {
-				t.Fatalf("message %d: with four of six members one that lives gave its place away: %+v", i, report)
+				t.Fatalf("message %d: a live member was replaced with only four of six members online: %+v", i, report)
 			}
 			sw := w.swap(2, true)
 			report, err := w.cl.Swap(t.Context(), sw)
 			if err != nil || len(report.Skipped) > 0 {
-				t.Fatalf("message %d, begun %v: the next term: %v %+v", i, begun, err, report)
+				t.Fatalf("message %d, started %v: the next term returned %v, %+v, want no skipped partitions", i, begun, err, report)
 			}
 			if l := w.now(); len(l.PartitionsOf(1)) != int(l.Partitions()) || len(l.PartitionsOf(2)) > 0 {
-				t.Fatalf("message %d: the drive that stays has %d partitions, the dead one %d", i, len(l.PartitionsOf(1)), len(l.PartitionsOf(2)))
+				t.Fatalf("message %d: the drive that stays has %d partitions, the dead one %d, want all and 0",
+					i, len(l.PartitionsOf(1)), len(l.PartitionsOf(2)))
 			}
 			// The unacknowledged write of k0 may or may not survive, but all reads must agree.
 			delete(want, "k0")

@@ -84,7 +84,7 @@ func TestPartitionsBecomeWider(t *testing.T) {
 				report, err := w.cl.Swap(t.Context(), sw)
 				must(t, err)
 				if len(report.Swapped) != 8 || len(report.Skipped) != 0 || w.now().Widening() {
-					t.Fatalf("report %+v of %d groups", report, len(sw.Groups))
+					t.Fatalf("report %+v of %d groups, want all 8 swapped", report, len(sw.Groups))
 				}
 				w.check(want)
 				if _, err := w.cl.Read(t.Context(), before, addr("k0"), ReadOptions{}); !errs.Is(err, errs.Stale) {
@@ -121,7 +121,7 @@ func TestJoiningDriveThatFailsDuringWideningJoinsLater(t *testing.T) {
 		want := w.fill(20)
 		w.gone(3, true)
 		if report, err := w.cl.Swap(t.Context(), w.widen()); !errs.Is(err, errs.Unavailable) || len(report.Skipped) != 4 {
-			t.Fatalf("without a newcomer: %v, %+v", err, report)
+			t.Fatalf("without a joining drive: got %v, %+v, want kind Unavailable and 4 skipped partitions", err, report)
 		}
 		w.check(want)
 		w.gone(3, false)
@@ -138,7 +138,7 @@ func TestJoiningDriveThatFailsDuringWideningJoinsLater(t *testing.T) {
 		report, err := w.cl.Swap(t.Context(), w.widen())
 		must(t, err)
 		if len(report.Swapped) != 4 {
-			t.Fatalf("report %+v", report)
+			t.Fatalf("report %+v, want 4 swapped partitions", report)
 		}
 		w.drives[2].hook = nil
 		w.check(want)
@@ -180,7 +180,7 @@ func TestWideningResumesAfterMoverCrashAtAnyMessage(t *testing.T) {
 				first := w.readTwice("k0", nil)
 				w.gone(1, true)
 				if again := w.readTwice("k0", nil); again != first {
-					t.Fatalf("message %d: reads %q, then %q", i, first, again)
+					t.Fatalf("message %d: reads %q, then %q, want the same value", i, first, again)
 				}
 				w.check(want)
 				w.rewrite(want)

@@ -64,7 +64,7 @@ func (w *markWorld) accept(n uint64, versioned bool) {
 	r, err := w.a.Accept(context.Background(), &AcceptRequest{Header: w.header(), Address: w.addr, Ballot: b, State: *s})
 	must(w.t, err)
 	if !r.Accepted {
-		w.t.Fatalf("ballot %d: %+v", n, r)
+		w.t.Fatalf("ballot %d: %+v, want Accepted", n, r)
 	}
 	w.last = s
 }
@@ -108,7 +108,7 @@ func TestUnsettledVersionIsRememberedWhenTheNextIsSettled(t *testing.T) {
 			}
 			must(t, w.a.ClearUnsettled(UnsettledRow{Address: w.addr, State: Ballot{Counter: 3, Proposer: 1}}))
 			if got := w.marked(); got != 0 {
-				t.Fatalf("after its repair: marked since %d", got)
+				t.Fatalf("after the repair, the unsettled mark dates from %d, want no mark", got)
 			}
 		})
 	}
@@ -125,7 +125,7 @@ func TestRepairOfTheStateLeavesTheMarkOfItsRow(t *testing.T) {
 	}
 	w.settle(2)
 	if got := w.marked(); got != 0 {
-		t.Fatalf("marked since %d", got)
+		t.Fatalf("the unsettled mark dates from %d, want no mark", got)
 	}
 }
 
@@ -138,12 +138,12 @@ func TestDecisionThatComesAfterTheNextAcceptSettles(t *testing.T) {
 			}
 			for i, n := range order {
 				if w.marked() == 0 {
-					t.Fatalf("settled by %v", order[:i])
+					t.Fatalf("the decisions %v removed the unsettled mark, want it kept", order[:i])
 				}
 				w.settle(n)
 			}
 			if got := w.marked(); got != 0 {
-				t.Fatalf("marked since %d", got)
+				t.Fatalf("the unsettled mark dates from %d, want no mark", got)
 			}
 		})
 	}
@@ -155,11 +155,11 @@ func TestReplacedPartThatIsNotSettledIsRemembered(t *testing.T) {
 	w.accept(2, false)
 	w.settle(2)
 	if w.marked() == 0 {
-		t.Fatal("the body on the dead list is forgotten")
+		t.Fatal("the unsettled mark of the replaced part's data was removed, want it kept")
 	}
 	w.settle(1)
 	if got := w.marked(); got != 0 {
-		t.Fatalf("marked since %d", got)
+		t.Fatalf("the unsettled mark dates from %d, want no mark", got)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestUnversionedOverwriteReadsNoMark(t *testing.T) {
 	w.settle(1)
 	w.settle(2)
 	if got := w.marked(); got != 0 || w.kv.reads != 0 {
-		t.Fatalf("marked since %d, after %d reads of marks", got, w.kv.reads)
+		t.Fatalf("the unsettled mark dates from %d after %d reads of marks, want no mark and no reads", got, w.kv.reads)
 	}
 }
 
@@ -189,6 +189,6 @@ func TestMarkThatInheritsTooMuchIsLeftToRepair(t *testing.T) {
 	}
 	must(t, w.a.ClearUnsettled(UnsettledRow{Address: w.addr, State: Ballot{Counter: n, Proposer: 1}}))
 	if got := w.marked(); got != 0 {
-		t.Fatalf("marked since %d", got)
+		t.Fatalf("the unsettled mark dates from %d, want no mark", got)
 	}
 }

@@ -239,7 +239,7 @@ func (w *usageWorld) check(m *UsageRequest) {
 		got[b.Bucket] = b.Usage
 	}
 	if want := w.naive(m.Slices); !reflect.DeepEqual(got, want) {
-		w.t.Fatalf("registers hold %v, and the drive says %v", want, got)
+		w.t.Fatalf("the registers contain %v, but the drive reports %v", want, got)
 	}
 }
 
@@ -273,7 +273,7 @@ func TestUsageMatchesTheRows(t *testing.T) {
 		}
 	}
 	if n := rarest(); n < steps/1000 {
-		t.Errorf("rows were replaced in some way only %d times: %v", n, w.done)
+		t.Errorf("one way of replacing rows occurred only %d times: %v", n, w.done)
 	}
 }
 
@@ -298,11 +298,11 @@ func TestRepeatedUsageRequestExaminesNoSlices(t *testing.T) {
 	// Examining the slice would set this flag again, which lets the test detect it.
 	w.a.usage.now.slices[unused].known = false
 	if ask() {
-		t.Error("all slices were looked at again")
+		t.Error("the repeated request examined all slices again, want none")
 	}
 	w.a.counted(unused, 1, nil, errInjected)
 	if !ask() {
-		t.Error("the slices were not looked at after a write had failed")
+		t.Error("the slices were not examined after a failed write")
 	}
 }
 
@@ -439,7 +439,7 @@ func TestWritesByAnOlderBuildTriggerARecount(t *testing.T) {
 		return r
 	}
 	if r := ask(0); len(r.Inexact) != len(all) || len(r.Buckets) > 0 || r.Counted != 0 {
-		t.Fatalf("a drive that never counted says %+v", r)
+		t.Fatalf("a drive that has never counted reports %+v, want all slices inexact", r)
 	}
 	for range 10 {
 		for range 100 {
@@ -460,7 +460,7 @@ func TestWritesByAnOlderBuildTriggerARecount(t *testing.T) {
 		}
 		w.boot()
 		if r := ask(0); len(r.Inexact) == 0 {
-			t.Fatal("a drive does not notice what was not counted")
+			t.Fatal("the drive reports no inexact slices after writes that were not counted")
 		}
 		r := ask(1)
 		if !r.Counting {
@@ -468,7 +468,7 @@ func TestWritesByAnOlderBuildTriggerARecount(t *testing.T) {
 			r = ask(1)
 		}
 		if !r.Counting || len(r.Inexact) == 0 || len(r.Buckets) == 0 {
-			t.Fatalf("while it counts anew, a drive says %+v", r)
+			t.Fatalf("during a recount, the drive reports %+v, want Counting and the previous totals", r)
 		}
 		w.check(&UsageRequest{Slices: all, Count: 1 << 20})
 	}

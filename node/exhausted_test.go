@@ -46,11 +46,11 @@ func TestResourceExhaustionIsNotADriveFault(t *testing.T) {
 			lacks.Store(true)
 			if c.lost {
 				if err := d.SetJob(bg, "test", []byte("x")); !errs.Is(err, errs.Drive) {
-					t.Fatalf("got %v", err)
+					t.Fatalf("got %v, want kind Drive", err)
 				}
 				s.Check()
 				if ev.String() != "lost 2" {
-					t.Fatalf("events: %v", &ev)
+					t.Fatalf("events: %v, want \"lost 2\"", &ev)
 				}
 				lacks.Store(false)
 			} else {
@@ -66,7 +66,7 @@ func TestResourceExhaustionIsNotADriveFault(t *testing.T) {
 				t.Fatalf("status: %+v, events: %v, want %q", p, &ev, want)
 			}
 			if d, ok := s.Local(2); !ok || d.SetJob(bg, "test", []byte("x")) != nil {
-				t.Error("the drive does not work")
+				t.Error("the drive is not in service, or cannot store a job")
 			}
 		})
 	}

@@ -28,7 +28,7 @@ func TestAFleetFindsLocalAndRemoteDrives(t *testing.T) {
 		if id == other.Node {
 			return far.pipe(ctx)
 		}
-		return nil, errs.E("test", errs.Unavailable, "nobody is there")
+		return nil, errs.E("test", errs.Unavailable, "the node is unreachable")
 	}, rpc.ClientConfig{Self: self})
 	defer peers.Close()
 	f := node.NewFleet(node.FleetConfig{Self: self.Node, Local: here, Client: peers.Client})
@@ -61,29 +61,29 @@ func TestAFleetFindsLocalAndRemoteDrives(t *testing.T) {
 	find(11, "none")
 	d := find(9, "remote")
 	if d.Num() != 9 {
-		t.Errorf("drive 9 says it is %d", d.Num())
+		t.Errorf("drive 9 reports the number %d", d.Num())
 	}
 	r, err := d.Read(bg, &metadata.ReadRequest{Header: metadata.Header{Epoch: 1}, Address: metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("k")}})
 	if err != nil || r.Row != nil {
-		t.Errorf("read: %+v, %v", r, err)
+		t.Errorf("read: %+v, %v, want no row", r, err)
 	}
 	_, err = find(10, "remote").Read(bg, &metadata.ReadRequest{Header: metadata.Header{Epoch: 1}})
 	if !errs.Is(err, errs.Unavailable) || !rpc.NotSent(err) {
-		t.Errorf("a node that is not there: %v", err)
+		t.Errorf("a call to an unreachable node returned %v, want kind Unavailable and not sent", err)
 	}
 	f.SetNodes(map[uint16]node.NodeOfDrive{9: {Node: disk.ID(other.Node)}})
 	if again := find(9, "remote"); again != d {
-		t.Error("a drive that stays where it is has changed")
+		t.Error("the client of an unmoved drive was replaced, want the same one")
 	}
 	find(10, "none")
 	if len(f.Nodes()) != 1 || asked[other.Node] != 1 {
-		t.Errorf("nodes %v, dialed %v", f.Nodes(), asked)
+		t.Errorf("nodes %v, dialed %v, want one node, dialed once", f.Nodes(), asked)
 	}
 	// A drive that is offline on its node returns errs.Drive, which implies nothing about its
 	// contents.
 	_, err = node.NewRemote(peers.Client(other.Node), 77).StatShard(bg, erasure.ShardID{})
 	if !errs.Is(err, errs.Drive) {
-		t.Errorf("a drive that is not open there: %v", err)
+		t.Errorf("a call to a drive that is not open on its node returned %v, want kind Drive", err)
 	}
 }
 

@@ -77,17 +77,17 @@ func TestJoiningIsCompletedAfterACrashAnywhere(t *testing.T) {
 		}
 		s2 := openSet(t, after, paths, func(o *node.Options) { o.Join = true })
 		if err := join(s2, cluster, disk.NewID(), numbers); err != nil {
-			t.Fatalf("change %d: joining does not go on after the crash (%s): %v", i, states(s2), err)
+			t.Fatalf("change %d: joining does not resume after the crash (%s): %v", i, states(s2), err)
 		}
 		used := numbering{}
 		for _, d := range s2.Open() {
 			used[d.Identity().Drive] = d.Num()
 			if d.Identity().Forming || d.Identity().Cluster != cluster {
-				t.Fatalf("change %d: %+v", i, d.Identity())
+				t.Fatalf("change %d: %+v, want a formed drive of the cluster", i, d.Identity())
 			}
 		}
 		if len(used) != 3 || !maps.Equal(used, numbers) {
-			t.Fatalf("change %d: the drives are %v, and numbers were given to %v", i, used, numbers)
+			t.Fatalf("change %d: got the drives %v, want the three that were assigned: %v", i, used, numbers)
 		}
 		who := s2.Node()
 		if err := s2.Close(bg); err != nil {
@@ -95,7 +95,8 @@ func TestJoiningIsCompletedAfterACrashAnywhere(t *testing.T) {
 		}
 		s3 := openSet(t, after, paths, nil)
 		if s3.Node() != who || len(s3.Open()) != 3 || s3.Fresh() {
-			t.Fatalf("change %d: started again without --join: node %s (was %s), %s", i, s3.Node(), who, states(s3))
+			t.Fatalf("change %d: started again without --join: node %s (was %s), %s, want the same node with 3 open drives",
+				i, s3.Node(), who, states(s3))
 		}
 		if !hit.Load() {
 			t.Logf("%d changes were failed", i)
@@ -115,14 +116,14 @@ func TestInterruptedJoinDoesNotCreateACluster(t *testing.T) {
 		return nil, errs.E("test", errs.Unavailable, "no leader")
 	})
 	if !errs.Is(err, errs.Unavailable) {
-		t.Fatalf("without numbers: %v", err)
+		t.Fatalf("without numbers: %v, want kind Unavailable", err)
 	}
 	if err := s.Close(bg); err != nil {
 		t.Fatal(err)
 	}
 	_, err = node.OpenSet(bg, paths, node.Options{FS: mem, Disk: diskOptions(), WatchEvery: -1})
 	if err == nil || !strings.Contains(err.Error(), "--join") {
-		t.Fatalf("started without --join: %v", err)
+		t.Fatalf("started without --join: %v, want an error that mentions --join", err)
 	}
 }
 
@@ -141,7 +142,7 @@ func TestAnotherNodesDrivesAreRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := a.SetNode(disk.NewID()); !errs.Is(err, errs.Conflict) {
-		t.Errorf("a second node id: %v", err)
+		t.Errorf("a second node id: %v, want kind Conflict", err)
 	}
 	for _, s := range []*node.Set{a, b} {
 		if err := s.Close(bg); err != nil {
@@ -150,14 +151,14 @@ func TestAnotherNodesDrivesAreRejected(t *testing.T) {
 	}
 	_, err := node.OpenSet(bg, paths, node.Options{FS: mem, Disk: diskOptions(), WatchEvery: -1})
 	if !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "two different nodes") {
-		t.Errorf("drives of two nodes together: %v", err)
+		t.Errorf("drives of two nodes together: %v, want kind Invalid, for two different nodes", err)
 	}
 	c := openSet(t, mem, slices.Concat(paths[2:], memPaths(t, mem, 5)[4:]), func(o *node.Options) { o.Join = true })
 	if len(c.Open()) != 2 || c.Fresh() {
-		t.Errorf("beside its drives the node has an empty directory: %s", states(c))
+		t.Errorf("with an additional empty directory: got %s, want 2 open drives", states(c))
 	}
 	if list, err := c.Unfinished(); err != nil || len(list) != 0 {
-		t.Errorf("an empty directory beside drives may be a missing mount, and is to become a drive: %v, %v", list, err)
+		t.Errorf("an additional empty directory may be a missing mount, but would be formatted: %v, %v", list, err)
 	}
 }
 

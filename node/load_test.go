@@ -61,7 +61,7 @@ func TestRemoteForegroundRequestsCountAsLoad(t *testing.T) {
 			d.let <- struct{}{}
 			all.Wait()
 			if n := cl.Load(); n != want {
-				t.Errorf("behind a message of priority %d: the client heard of a load of %d, want %d", rpc.MetaOf(ctx).Priority, n, want)
+				t.Errorf("after a message of priority %d: the client received a load of %d, want %d", rpc.MetaOf(ctx).Priority, n, want)
 			}
 		}
 		background := rpc.WithMeta(bg, rpc.Meta{Priority: rpc.Background})
@@ -73,7 +73,7 @@ func TestRemoteForegroundRequestsCountAsLoad(t *testing.T) {
 		time.Sleep(time.Second)
 		read(background)
 		if n := load.Now(time.Now()); n != 0 {
-			t.Errorf("a second later the load is %d", n)
+			t.Errorf("a second later the load is %d, want 0", n)
 		}
 	})
 }

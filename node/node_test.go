@@ -94,7 +94,7 @@ func TestFormAndReopen(t *testing.T) {
 	paths := memPaths(t, fs, 4)
 	s := openSet(t, fs, paths, nil)
 	if !s.Forming() || len(s.Founders()) != 4 || len(s.Open()) != 4 {
-		t.Fatalf("forming %v, founders %v", s.Forming(), s.Founders())
+		t.Fatalf("forming %v, founders %v, want true and 4", s.Forming(), s.Founders())
 	}
 	if err := s.MarkFormed(bg); err != nil {
 		t.Fatal(err)
@@ -109,7 +109,7 @@ func TestFormAndReopen(t *testing.T) {
 	}
 	s = openSet(t, fs, []string{"d4", "d3", "d2", "d1"}, nil)
 	if s.Forming() || s.Cluster() != cluster || len(s.Open()) != 3 {
-		t.Fatalf("forming %v, cluster %v, open %d", s.Forming(), s.Cluster(), len(s.Open()))
+		t.Fatalf("forming %v, cluster %v, open %d, want false, the same cluster and 3", s.Forming(), s.Cluster(), len(s.Open()))
 	}
 	for num, want := range map[uint16]bool{1: true, 2: false, 3: true, 4: true, 5: false} {
 		if _, ok := s.Replica(num); ok != want {
@@ -118,7 +118,7 @@ func TestFormAndReopen(t *testing.T) {
 	}
 	st := s.Status()[2]
 	if st.Open || disk.StatusOf(st.Err) != disk.Missing || !strings.Contains(st.Err.Error(), "d2") {
-		t.Errorf("status of the missing drive: %+v", st)
+		t.Errorf("status of the missing drive: %+v, want Missing and its path", st)
 	}
 }
 
@@ -149,12 +149,12 @@ func TestFormingIsCompletedAfterACrashAnywhere(t *testing.T) {
 		}
 		s2 := openSet(t, after, paths, nil)
 		if len(s2.Open()) != 3 || len(s2.Founders()) != 3 {
-			t.Fatalf("change %d: %d drives open: %+v", i, len(s2.Open()), s2.Status())
+			t.Fatalf("change %d: %d drives open: %+v, want 3", i, len(s2.Open()), s2.Status())
 		}
 		seen := map[uint16]bool{}
 		for _, d := range s2.Open() {
 			if d.Identity().Cluster != s2.Cluster() || seen[d.Num()] {
-				t.Fatalf("change %d: %+v", i, d.Identity())
+				t.Fatalf("change %d: %+v, want a new drive number in the same cluster", i, d.Identity())
 			}
 			seen[d.Num()] = true
 		}
@@ -208,16 +208,16 @@ func TestOpenSetRejectsInvalidDriveSets(t *testing.T) {
 	} {
 		err := open(c.o, c.paths...)
 		if !errs.Is(err, c.kind) || !strings.Contains(err.Error(), c.message) {
-			t.Errorf("%s: got %v", c.name, err)
+			t.Errorf("%s: got %v, want the kind and text of this case", c.name, err)
 		}
 	}
 	// An empty directory in a formed cluster is not touched.
 	s := openSet(t, fs, []string{"d1", "d2", "d4"}, nil)
 	if st := s.Status()[2]; st.Open || disk.StatusOf(st.Err) != disk.Empty {
-		t.Errorf("status: %+v", st)
+		t.Errorf("status: %+v, want Empty", st)
 	}
 	if names, _ := fs.List("d4"); len(names) != 0 {
-		t.Errorf("the empty directory now holds %v", names)
+		t.Errorf("the empty directory now contains %v", names)
 	}
 }
 
@@ -282,15 +282,15 @@ func TestOfflineDriveReturns(t *testing.T) {
 		}
 		s.Check()
 		if _, ok := s.Replica(3); ok || ev.String() != "lost 3" {
-			t.Fatalf("round %d: still there; events: %v", round, &ev)
+			t.Fatalf("round %d: the drive is still online, or the events are %v, want \"lost 3\"", round, &ev)
 		}
 		s.Check()
 		if len(s.Open()) != 2 {
-			t.Fatalf("round %d: %d open", round, len(s.Open()))
+			t.Fatalf("round %d: %d open, want 2", round, len(s.Open()))
 		}
 		if round == 1 {
 			if names, _ := os.ReadDir(paths[2]); len(names) != 0 {
-				t.Fatalf("the other directory now holds %v", names)
+				t.Fatalf("the other directory now contains %v", names)
 			}
 			if err := os.Remove(paths[2]); err != nil {
 				t.Fatal(err)
@@ -301,7 +301,7 @@ func TestOfflineDriveReturns(t *testing.T) {
 		}
 		s.Check()
 		if ev.String() != "lost 3, back 3" {
-			t.Fatalf("round %d: events: %v; %+v", round, &ev, s.Status())
+			t.Fatalf("round %d: events: %v; %+v, want \"lost 3, back 3\"", round, &ev, s.Status())
 		}
 		r, ok := s.Replica(3)
 		if !ok {
@@ -333,26 +333,26 @@ func TestQuarantinedDriveStaysOfflineUntilReopened(t *testing.T) {
 	var b metadata.Batch
 	b.Set([]byte("c"), []byte("x"))
 	if err := d.Control().Apply(&b, true); !errs.Is(err, errs.Drive) {
-		t.Fatalf("a failed sync: %v", err)
+		t.Fatalf("a failed sync: %v, want kind Drive", err)
 	}
 	if _, ok := s.Replica(2); ok {
-		t.Error("a quarantined drive is still offered")
+		t.Error("a quarantined drive is still in service")
 	}
 	on.Store(false)
 	for range 3 {
 		s.Check()
 	}
 	if ev.String() != "lost 2" {
-		t.Fatalf("events: %v", &ev)
+		t.Fatalf("events: %v, want \"lost 2\"", &ev)
 	}
 	if err := s.Reopen(bg, "d2"); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := s.Replica(2); !ok || ev.String() != "lost 2, back 2" {
-		t.Fatalf("after Reopen: events: %v", &ev)
+		t.Fatalf("after Reopen: events: %v, want \"lost 2, back 2\"", &ev)
 	}
 	if err := s.Reopen(bg, "d9"); !errs.Is(err, errs.NotFound) {
-		t.Errorf("reopening nothing: %v", err)
+		t.Errorf("Reopen of an unknown path: got %v, want kind NotFound", err)
 	}
 }
 
@@ -376,7 +376,7 @@ func TestTheWatcherNoticesWithinTwoSeconds(t *testing.T) {
 		time.Sleep(1500 * time.Millisecond) // virtual time
 		synctest.Wait()
 		if ev.String() != "lost 1" {
-			t.Errorf("events: %v", &ev)
+			t.Errorf("events: %v, want \"lost 1\"", &ev)
 		}
 		if err := fs.Rename("gone", "d1"); err != nil {
 			t.Fatal(err)
@@ -384,7 +384,7 @@ func TestTheWatcherNoticesWithinTwoSeconds(t *testing.T) {
 		time.Sleep(1500 * time.Millisecond)
 		synctest.Wait()
 		if ev.String() != "lost 1, back 1" {
-			t.Errorf("events: %v", &ev)
+			t.Errorf("events: %v, want \"lost 1, back 1\"", &ev)
 		}
 		if err := s.Close(bg); err != nil {
 			t.Error(err)

@@ -35,7 +35,7 @@ func TestNodeIsReachableWhileItResponds(t *testing.T) {
 				t.Errorf("%s: answers %v, %v; want %v, %v", what, is, err, ok, why)
 			}
 			if is, _ := r.Answers(a); !is {
-				t.Errorf("%s: the other one does not answer", what)
+				t.Errorf("%s: the other node is reported as unreachable", what)
 			}
 		}
 		want("before it was asked", true, nil)
@@ -56,7 +56,7 @@ func TestNodeIsReachableWhileItResponds(t *testing.T) {
 		pass(2*time.Second, a, b)
 		want("when gossip sees it again", false, refused)
 		if r.Isolated() {
-			t.Error("nobody answers")
+			t.Error("Isolated is true, want false")
 		}
 	})
 }
@@ -66,11 +66,11 @@ func TestNodeDetectsThatItIsIsolated(t *testing.T) {
 		r := NewReach(func(ctx context.Context, _ disk.ID) error { <-ctx.Done(); return ctx.Err() })
 		r.Probe(t.Context(), []disk.ID{{1}, {2}})
 		if r.Isolated() {
-			t.Error("nobody answers, before anybody could")
+			t.Error("Isolated is true before the first probe, want false")
 		}
 		r.Wait()
 		if _, why := r.Answers(disk.ID{2}); !r.Isolated() || !errors.Is(why, context.DeadlineExceeded) {
-			t.Errorf("of two that do not answer: nobody %v, because %v", r.Isolated(), why)
+			t.Errorf("with two unresponsive nodes: Isolated is %v and the cause %v, want true and a timeout", r.Isolated(), why)
 		}
 	})
 }

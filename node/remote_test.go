@@ -44,7 +44,7 @@ func newLimitedNode(t testing.TB, d node.Drive, b *budget.Budget) *farNode {
 		_ = f.server.Close(over) // aborts the remaining connections
 		f.serving.Wait()
 		if n := pool.Stats().Buffers; n != 0 {
-			t.Errorf("%d buffers of the node are still in use", n)
+			t.Errorf("%d buffers of the node are still in use, want 0", n)
 		}
 	})
 	return f
@@ -67,7 +67,7 @@ func newRPC(t testing.TB, dial func(context.Context) (net.Conn, error)) *rpc.Cli
 	t.Cleanup(func() {
 		_ = c.Close()
 		if n := pool.Stats().Buffers; n != 0 {
-			t.Errorf("%d buffers of the client are still in use", n)
+			t.Errorf("%d buffers of the client are still in use, want 0", n)
 		}
 	})
 	return c

@@ -68,7 +68,7 @@ func TestAnAcceptWhoseConnectionIsCutAtAnyByte(t *testing.T) {
 		notSent, unknown, whole := 0, 0, 0
 		for at := 50; whole < 2; at++ {
 			if at > 3000 {
-				t.Fatal("there is no end")
+				t.Fatal("the call still fails after 3000 bytes")
 			}
 			far := newFarNode(t, d)
 			dials := 0
@@ -121,7 +121,7 @@ func TestAnAcceptWhoseConnectionIsCutAtAnyByte(t *testing.T) {
 		}
 		t.Logf("request %v: not sent %d, unknown %d", request, notSent, unknown)
 		if request && notSent == 0 || !request && unknown == 0 {
-			t.Error("a case never came up")
+			t.Error("the test did not reach one of its cases")
 		}
 	}
 }
@@ -208,7 +208,7 @@ func TestCompleteShardOutlivesItsConnection(t *testing.T) {
 				off := int64(i * 4096 * 7)
 				n, err := src.ReadAt(bg, p, 4096+off)
 				if err != nil || n != len(p) || !bytes.Equal(p, content[off:off+int64(n)]) {
-					t.Errorf("read at %d: %d bytes, %v", off, n, err)
+					t.Errorf("read at %d: %d bytes, %v, want the shard's content", off, n, err)
 				}
 			})
 		}
@@ -218,7 +218,7 @@ func TestCompleteShardOutlivesItsConnection(t *testing.T) {
 		// The error must not be NotFound or Corrupt, because the shard's state is unknown. The read
 		// may also succeed on a new connection.
 		if err != nil && !errs.Is(err, errs.Unavailable) {
-			t.Errorf("behind a cut connection: %v (%v)", err, errs.KindOf(err))
+			t.Errorf("after the connection was cut: got %v (%v), want success or kind Unavailable", err, errs.KindOf(err))
 		}
 	})
 }
@@ -250,17 +250,17 @@ func TestIncompleteShardIsDiscardedWithItsConnection(t *testing.T) {
 		}
 		_, err = r.CreateShard(bg, spec(c))
 		if !errs.Is(err, errs.Exists) {
-			t.Fatalf("a shard that is being written: %v", err)
+			t.Fatalf("a shard that is being written: %v, want kind Exists", err)
 		}
 		l.cut()
 		if err := w.Write(bg, content[512<<10:]); !errs.Is(err, errs.Unavailable) {
-			t.Fatalf("writing on: %v", err)
+			t.Fatalf("continuing the write: got %v, want kind Unavailable", err)
 		}
 		w.Abort()
 		synctest.Wait()
 		var again disk.ShardWriter
 		if err := retried(func() (err error) { again, err = r.CreateShard(bg, spec(c)); return err }); err != nil {
-			t.Fatalf("the shard is still there: %v", err)
+			t.Fatalf("the shard still exists: %v", err)
 		}
 		again.Abort()
 	})
@@ -305,7 +305,7 @@ func TestRemoteWriteReturnsTheDrivesError(t *testing.T) {
 			err = w.Write(bg, p[:min(len(p), 512<<10)])
 		}
 		if !errs.Is(err, errs.Full) || errs.Public(err) != "drive is full" {
-			t.Errorf("full after %d bytes: %v", after, err)
+			t.Errorf("full after %d bytes: %v, want kind Full", after, err)
 		}
 		w.Abort()
 	}
@@ -358,7 +358,7 @@ func TestCallsToAHangingDriveHonorTheirDeadlines(t *testing.T) {
 			err := f(ctx)
 			cancel()
 			if took := time.Since(begin); !errs.Is(err, errs.Timeout) || took > 3*time.Second {
-				t.Errorf("%s: after %v: %v", name, took, err)
+				t.Errorf("%s: after %v: %v, want kind Timeout within 3 s", name, took, err)
 			}
 		}
 		// No handler is left running on the node.
@@ -401,7 +401,7 @@ func TestHangingNodeDoesNotBlockARead(t *testing.T) {
 		enc := erasure.NewEncoder(erasure.EncoderOptions{Coders: coders})
 		res, err := enc.Encode(bg, c, bytes.NewReader(content), 2, sinks)
 		if err != nil || res.Stored() != 3 {
-			t.Fatalf("%+v, %v", res, err)
+			t.Fatalf("%+v, %v, want 3 stored shards", res, err)
 		}
 		for j := range 3 {
 			persist(j)
@@ -423,10 +423,10 @@ func TestHangingNodeDoesNotBlockARead(t *testing.T) {
 		}
 		slow.stopAfter.Store(1)
 		if !bytes.Equal(read(), content) {
-			t.Error("other bytes were read")
+			t.Error("the data that was read differs from the data written")
 		}
 		if slow.stopAfter.Load() > 0 {
-			t.Error("the drive was not asked")
+			t.Error("the slow drive was not queried")
 		}
 		close(slow.hang)
 		if err := coders.Wait(bg); err != nil {

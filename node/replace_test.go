@@ -56,14 +56,14 @@ func TestADriveIsReplacedByASpare(t *testing.T) {
 	s := spare(t, mem, plain, ev.options)
 	s.SetEpoch(member)
 	if got := states(s); got != "d1=open d2=open d3=open d4=empty" {
-		t.Fatalf("states: %s", got)
+		t.Fatalf("states: %s, want \"d1=open d2=open d3=open d4=empty\"", got)
 	}
 	old, _ := s.Local(2)
 	if err := s.Retire(bg, 2); err != nil {
 		t.Fatal(err)
 	}
 	if err := read(old); !errs.Is(err, errs.Drive) {
-		t.Errorf("the retired drive answers: %v", err)
+		t.Errorf("the retired drive returned %v, want kind Drive", err)
 	}
 	if err := s.Adopt(bg, "d4", replacement); err != nil {
 		t.Fatal(err)
@@ -75,11 +75,11 @@ func TestADriveIsReplacedByASpare(t *testing.T) {
 		s.Check()
 	}
 	if got := states(s); got != "d1=open d2=replaced d3=open d4=open" || ev.String() != "lost 2, back 4" {
-		t.Fatalf("states: %s, events: %v", got, &ev)
+		t.Fatalf("states: %s, events: %v, want d2 replaced, d4 open and \"lost 2, back 4\"", got, &ev)
 	}
 	d, ok := s.Local(4)
 	if !ok || d.Identity().Forming || d.Identity().Drive != replacement.Drive || read(d) != nil {
-		t.Fatalf("the newcomer: %v, %+v", ok, d.Identity())
+		t.Fatalf("the replacement drive: open %v, identity %+v, want it formed and in service", ok, d.Identity())
 	}
 	if err := s.Reopen(bg, "d2"); err == nil || !strings.Contains(err.Error(), "replaced") {
 		t.Errorf("the retired drive was opened again: %v", err)
@@ -94,15 +94,15 @@ func TestADriveIsReplacedByASpare(t *testing.T) {
 		kind    errs.Kind
 		message string
 	}{
-		{"a path that is not here", "d9", replacement, errs.NotFound, "not a configured drive path"},
+		{"an unknown path", "d9", replacement, errs.NotFound, "not a configured drive path"},
 		{"no id", "d4", disk.Identity{Num: 5}, errs.Invalid, "requires"},
 		{"a drive in service", "d1", replacement, errs.Exists, "in service"},
-		{"another id for the newcomer", "d4", disk.Identity{Drive: disk.ID{43}, Num: 4}, errs.Exists, "in service"},
+		{"another ID for the replacement drive", "d4", disk.Identity{Drive: disk.ID{43}, Num: 4}, errs.Exists, "in service"},
 		{"the number of a replaced drive", "d4", disk.Identity{Drive: disk.ID{43}, Num: 2}, errs.Invalid, "cannot be reused"},
 		{"the replaced drive's directory", "d2", disk.Identity{Drive: disk.ID{43}, Num: 5}, errs.Drive, "so it was not formatted"},
 	} {
 		if err := s.Adopt(bg, c.path, c.id); !errs.Is(err, c.kind) || !strings.Contains(err.Error(), c.message) {
-			t.Errorf("%s: got %v", c.name, err)
+			t.Errorf("%s: got %v, want the kind and text of this case", c.name, err)
 		}
 	}
 	if err := s.Close(bg); err != nil {
@@ -113,12 +113,12 @@ func TestADriveIsReplacedByASpare(t *testing.T) {
 	// control plane.
 	s = openSet(t, mem, []string{"d1", "d2", "d3", "d4"}, nil)
 	if got := states(s); got != "d1=open d2=retired d3=open d4=open" {
-		t.Fatalf("after a restart: %s", got)
+		t.Fatalf("after a restart: %s, want \"d1=open d2=retired d3=open d4=open\"", got)
 	}
 	s.SetRetired(func(num uint16) bool { return num == 2 || num == 3 })
 	s.Check()
 	if got := states(s); got != "d1=open d2=replaced d3=replaced d4=open" {
-		t.Fatalf("with the control plane: %s", got)
+		t.Fatalf("with the control plane: %s, want \"d1=open d2=replaced d3=replaced d4=open\"", got)
 	}
 	// Swap the disk at the same path.
 	if err := mem.RemoveAll("d2"); err != nil {
@@ -126,23 +126,23 @@ func TestADriveIsReplacedByASpare(t *testing.T) {
 	}
 	s.Check()
 	if got := states(s); !strings.Contains(got, "d2=absent") {
-		t.Fatalf("with the disk pulled: %s", got)
+		t.Fatalf("with the disk removed: got %s, want d2=absent", got)
 	}
 	if err := mem.MkdirAll("d2", 0o755); err != nil {
 		t.Fatal(err)
 	}
 	s.Check()
 	if got := states(s); !strings.Contains(got, "d2=empty") {
-		t.Fatalf("with a new disk: %s", got)
+		t.Fatalf("with a new disk: %s, want d2=empty", got)
 	}
 	if err := s.Adopt(bg, "d2", disk.Identity{Drive: disk.ID{44}, Num: 5}); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := s.Local(5); !ok || states(s) != "d1=open d2=open d3=replaced d4=open" {
-		t.Fatalf("at last: %s", states(s))
+		t.Fatalf("at the end: got %s, want only d3 replaced", states(s))
 	}
 	if _, ok := s.Local(2); ok {
-		t.Error("the new drive serves under the old number")
+		t.Error("the new drive is in service under the old number")
 	}
 }
 
@@ -157,10 +157,10 @@ func TestEmptyMountPointOfAnActiveDriveIsNotAdopted(t *testing.T) {
 		s.Check()
 	}
 	if err := s.Adopt(bg, "d2", replacement); !errs.Is(err, errs.Conflict) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want kind Conflict", err)
 	}
 	if names, _ := mem.List("d2"); len(names) != 0 {
-		t.Fatalf("the directory now holds %v", names)
+		t.Fatalf("the directory now contains %v", names)
 	}
 }
 
@@ -191,7 +191,7 @@ func TestAdoptIsCompletedAfterACrashAnywhere(t *testing.T) {
 		if err == nil && hit.Load() && s.Status()[3].State == node.PathOpen {
 			d, _ := s.Local(4)
 			if d != nil && d.Identity().Forming {
-				t.Fatalf("change %d failed, and the drive is in service while it forms", i)
+				t.Fatalf("change %d failed, but the drive is in service before it is initialized", i)
 			}
 		}
 		after := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
@@ -201,14 +201,14 @@ func TestAdoptIsCompletedAfterACrashAnywhere(t *testing.T) {
 		s2 := openSet(t, after, []string{"d1", "d2", "d3", "d4"}, nil)
 		s2.SetEpoch(member)
 		if len(s2.Open()) < 3 || s2.Forming() {
-			t.Fatalf("change %d: after the crash: %s", i, states(s2))
+			t.Fatalf("change %d: after the crash: %s, want at least 3 open drives of a formed cluster", i, states(s2))
 		}
 		if err := s2.Adopt(bg, "d4", replacement); err != nil {
-			t.Fatalf("change %d: Adopt does not go on after the crash (%s): %v", i, states(s2), err)
+			t.Fatalf("change %d: Adopt does not resume after the crash (%s): %v", i, states(s2), err)
 		}
 		d, ok := s2.Local(4)
 		if !ok || d.Identity().Forming || d.Identity().Drive != replacement.Drive || states(s2) != "d1=open d2=open d3=open d4=open" {
-			t.Fatalf("change %d: %s", i, states(s2))
+			t.Fatalf("change %d: %s, want four open drives", i, states(s2))
 		}
 		if err := read(d); err != nil {
 			t.Fatalf("change %d: %v", i, err)
@@ -239,7 +239,7 @@ func TestJoiningDriveAloneDoesNotCreateACluster(t *testing.T) {
 	}
 	s = openSet(t, mem, []string{"d4"}, nil)
 	if s.Forming() {
-		t.Fatal("a drive that joins a cluster forms one")
+		t.Fatal("a joining drive created a new cluster")
 	}
 }
 
@@ -301,27 +301,27 @@ func TestRetireOfAHangingDriveTimesOut(t *testing.T) {
 	ctx, stop := context.WithTimeout(bg, 50*time.Millisecond)
 	defer stop()
 	if err := s.Retire(ctx, 2); !errs.Is(err, errs.Timeout) || !strings.Contains(err.Error(), "blocked from changing its metadata") {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want kind Timeout for the blocked operations", err)
 	}
 	if _, ok := s.Local(2); ok || states(s) != "d1=open d2=replaced d3=open d4=empty" {
-		t.Errorf("states: %s", states(s))
+		t.Errorf("states: %s, want d2 replaced", states(s))
 	}
 	if err := s.Retire(ctx, 2); !errs.Is(err, errs.Timeout) {
-		t.Errorf("while it still hangs: %v", err)
+		t.Errorf("while it still hangs: %v, want kind Timeout", err)
 	}
 	h.hang.Store(false)
 	close(h.stop)
 	if err := <-acked; !errs.Is(err, errs.Drive) {
-		t.Errorf("what hung was acknowledged after the drive was retired: %v", err)
+		t.Errorf("the hanging operation returned %v after the drive was retired, want kind Drive", err)
 	}
 	if err := s.Retire(bg, 2); err != nil { // waits for the operation in flight
 		t.Errorf("after it woke up: %v", err)
 	}
 	if n := d.InFlight(); n != 0 {
-		t.Errorf("%d operations are under way after that", n)
+		t.Errorf("%d operations are still in flight, want 0", n)
 	}
 	if ev.String() != "lost 2" {
-		t.Errorf("events: %v", &ev)
+		t.Errorf("events: %v, want \"lost 2\"", &ev)
 	}
 }
 
@@ -339,10 +339,10 @@ func TestOperatorQuarantinePersists(t *testing.T) {
 		}
 		p := s.Status()[2]
 		if p.State != node.PathQuarantined || p.By != node.ByOperator || p.Why != "it clicks" || p.Num != 3 || !p.Known || p.Open || p.Since.IsZero() {
-			t.Fatalf("status: %+v", p)
+			t.Fatalf("status: %+v, want drive 3 quarantined by an operator", p)
 		}
 		if _, ok := s.Local(3); ok {
-			t.Fatal("it serves")
+			t.Fatal("the quarantined drive is in service")
 		}
 		if err := s.Reopen(bg, "d3"); err == nil {
 			t.Fatal("it was opened without being released")
@@ -360,14 +360,14 @@ func TestOperatorQuarantinePersists(t *testing.T) {
 	}
 	s.Check()
 	if err := s.Quarantine(bg, 1, "loose"); !errs.Is(err, errs.Drive) || !strings.Contains(err.Error(), "a restart will") {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want kind Drive and a warning about a restart", err)
 	}
 	if err := mem.Rename("gone", "d1"); err != nil {
 		t.Fatal(err)
 	}
 	s.Check()
 	if p := s.Status()[0]; p.Open {
-		t.Fatalf("it came back: %+v", p)
+		t.Fatalf("the quarantined drive was reopened: %+v", p)
 	}
 	for _, num := range []uint16{1, 3} {
 		if err := s.Release(bg, num); err != nil {
@@ -375,17 +375,17 @@ func TestOperatorQuarantinePersists(t *testing.T) {
 		}
 	}
 	if got := states(s); got != "d1=open d2=open d3=open d4=empty" {
-		t.Fatalf("after the release: %s", got)
+		t.Fatalf("after the release: %s, want \"d1=open d2=open d3=open d4=empty\"", got)
 	}
 	if err := s.Close(bg); err != nil {
 		t.Fatal(err)
 	}
 	s = openSet(t, mem, []string{"d1", "d2", "d3", "d4"}, nil)
 	if got := states(s); got != "d1=open d2=open d3=open d4=empty" {
-		t.Fatalf("after a restart: %s", got)
+		t.Fatalf("after a restart: %s, want \"d1=open d2=open d3=open d4=empty\"", got)
 	}
 	if err := s.Release(bg, 9); !errs.Is(err, errs.NotFound) {
-		t.Errorf("release of a drive that is not here: %v", err)
+		t.Errorf("Release of an unknown drive: got %v, want kind NotFound", err)
 	}
 }
 
@@ -406,18 +406,18 @@ func TestDriveOverQuotaReturnsWhenSpaceIsFreed(t *testing.T) {
 	d, _ := s.Local(2)
 	full.Store(true)
 	if err := d.SetJob(bg, "test", []byte("x")); !errs.Is(err, errs.Drive) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want kind Drive", err)
 	}
 	for range 3 {
 		s.Check()
 	}
 	if p := s.Status()[1]; p.State != node.PathFull || p.Open || ev.String() != "lost 2" {
-		t.Fatalf("status: %+v, events: %v", p, &ev)
+		t.Fatalf("status: %+v, events: %v, want PathFull and \"lost 2\"", p, &ev)
 	}
 	full.Store(false)
 	s.Check()
 	if p := s.Status()[1]; p.State != node.PathOpen || ev.String() != "lost 2, back 2" {
-		t.Fatalf("status: %+v, events: %v", p, &ev)
+		t.Fatalf("status: %+v, events: %v, want PathOpen and \"lost 2, back 2\"", p, &ev)
 	}
 }
 
@@ -446,16 +446,16 @@ func TestFullDriveReturnsWhenSpaceIsFreed(t *testing.T) {
 	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 0, TotalBytes: 2 << 30})
 	full.Store(true)
 	if err := d.SetJob(bg, "test", []byte("x")); !errs.Is(err, errs.Drive) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want kind Drive", err)
 	}
 	for range 3 {
 		s.Check()
 	}
 	if p := s.Status()[1]; p.State != node.PathFull || p.Open || !s.OutOfRoom(2) || s.OutOfRoom(1) || ev.String() != "lost 2" {
-		t.Fatalf("status: %+v, events: %v", p, &ev)
+		t.Fatalf("status: %+v, events: %v, want PathFull and \"lost 2\"", p, &ev)
 	}
 	if _, err := mem.Stat(leftover); !vfsx.IsNotExist(err) {
-		t.Errorf("what was written in vain still fills the drive (%v)", err)
+		t.Errorf("the incomplete file still fills the drive (%v), want it removed", err)
 	}
 	full.Store(false)
 	// Another program's file was removed, but the shards remain. Free space is the 5% reserve,
@@ -463,7 +463,7 @@ func TestFullDriveReturnsWhenSpaceIsFreed(t *testing.T) {
 	mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 2<<30/20 - 1<<20, TotalBytes: 2 << 30})
 	s.Check()
 	if p := s.Status()[1]; p.State != node.PathOpen || ev.String() != "lost 2, back 2" {
-		t.Fatalf("status: %+v, events: %v", p, &ev)
+		t.Fatalf("status: %+v, events: %v, want PathOpen and \"lost 2, back 2\"", p, &ev)
 	}
 }
 
@@ -488,11 +488,11 @@ func TestStatesOfUnusablePaths(t *testing.T) {
 	}
 	s = openSet(t, mem, []string{"d1", "d2", "d3", "d4", "d5"}, nil)
 	if got := states(s); got != "d1=open d2=open d3=retired d4=foreign d5=absent" {
-		t.Fatalf("states: %s", got)
+		t.Fatalf("states: %s, want \"d1=open d2=open d3=retired d4=foreign d5=absent\"", got)
 	}
 	for _, p := range s.Status() {
 		if p.State != node.PathOpen && p.Why == "" {
-			t.Errorf("nothing says why: %+v", p)
+			t.Errorf("the status has no reason: %+v", p)
 		}
 	}
 }

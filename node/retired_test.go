@@ -37,6 +37,6 @@ func TestOpenSetExplainsThatAllDrivesAreRetired(t *testing.T) {
 		_ = again.Close(bg) // The test has already failed.
 	}
 	if !errs.Is(err, errs.Drive) || !strings.Contains(err.Error(), "drained or force-removed") || !strings.Contains(err.Error(), "--join") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want the reason and the advice to use --join", err)
 	}
 }

@@ -32,24 +32,24 @@ func TestRolledBackDriveIsOutOfService(t *testing.T) {
 	}
 	reported := func(num uint16) uint64 { return ceilings[num] }
 	s.SetCeilings(reported)
-	want("a drive that crashed has what was told", "d1=open d2=open d3=open d4=empty", "")
+	want("a drive that crashed has its reported ceiling", "d1=open d2=open d3=open d4=empty", "")
 
 	ceilings[2]++ // as if a later run of the original drive had raised it
 	s.SetCeilings(reported)
-	want("it was set back", "d1=open d2=quarantined d3=open d4=empty", "lost 2")
+	want("it was rolled back", "d1=open d2=quarantined d3=open d4=empty", "lost 2")
 	ceilings[3]++
 	s.Check()
 	want("it is found out later", "d1=open d2=quarantined d3=quarantined d4=empty", "lost 2, lost 3")
 	if p := s.Status()[1]; p.By != node.ByDrive || p.Why == "" {
-		t.Errorf("the status is %+v", p)
+		t.Errorf("the status is %+v, want a quarantine by the drive, with a reason", p)
 	}
 	if err := s.Release(bg, 2); !strings.Contains(errs.Public(err), "rolled back") {
-		t.Errorf("a release although it lacks something: %v", err)
+		t.Errorf("Release of a rolled-back drive returned %v, want an error that mentions the rollback", err)
 	}
 	want("it was not released", "d1=open d2=quarantined d3=quarantined d4=empty", "lost 2, lost 3")
 	ceilings[2] = 0
 	if err := s.Release(bg, 2); err != nil {
-		t.Errorf("once an operator takes it as it is: %v", err)
+		t.Errorf("after an operator accepted the rolled-back drive: %v", err)
 	}
 	want("it was released", "d1=open d2=open d3=quarantined d4=empty", "lost 2, lost 3, back 2")
 }

@@ -37,7 +37,7 @@ func TestServedShardsStayWithinTheBudget(t *testing.T) {
 		}
 		repair, err := remote.OpenShard(rpc.WithMeta(bg, rpc.Meta{Priority: rpc.Background}), c.Shard(0))
 		if err != nil {
-			t.Fatalf("the peer's clients lock out its repairs: %v", err)
+			t.Fatalf("the peer's client requests block its repairs: %v", err)
 		}
 		time.AfterFunc(time.Minute, b.Charge(budget.Peers, budget.Owner{}, budget.Cost{Bytes: 1 << 20}).Release)
 		began := time.Now()

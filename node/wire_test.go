@@ -63,11 +63,11 @@ func TestMessageEncodingsAreStable(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(string(raw)), "\n")
 	all := samples()
 	if len(lines) != len(all) || len(sampleNames) != len(all) {
-		t.Fatalf("%d messages, %d names, %d in testdata", len(all), len(sampleNames), len(lines))
+		t.Fatalf("%d messages, %d names, %d in testdata, want equal numbers", len(all), len(sampleNames), len(lines))
 	}
 	for i, m := range all {
 		if got := fmt.Sprintf("%s: %x", sampleNames[i], m.AppendTo(nil)); got != lines[i] {
-			t.Errorf("written now\n%s\n, and then\n%s", got, lines[i])
+			t.Errorf("the message is now encoded as\n%s\nwant\n%s", got, lines[i])
 		}
 		_, then, _ := strings.Cut(lines[i], ": ")
 		b, err := hex.DecodeString(then)
@@ -110,7 +110,7 @@ func TestMessagesRoundTrip(t *testing.T) {
 			t.Errorf("%T: an optional field: %v", m, err)
 		}
 		if err := fresh(m).Unmarshal(fields.AppendUint(bytes.Clone(b), 999, 1)); !errs.Is(err, errs.Unsupported) {
-			t.Errorf("%T: a mandatory field that nobody knows: %v", m, err)
+			t.Errorf("%T: an unknown mandatory field: got %v, want kind Unsupported", m, err)
 		}
 	}
 }
@@ -126,13 +126,13 @@ func FuzzMessages(f *testing.F) {
 		m := fresh(all[int(which)%len(all)])
 		if err := m.Unmarshal(b); err != nil {
 			if k := errs.KindOf(parseError(err)); k != errs.Invalid && k != errs.Unsupported {
-				t.Errorf("%T: %v (%v)", m, err, k)
+				t.Errorf("%T: %v (%v), want kind Invalid or Unsupported", m, err, k)
 			}
 			return
 		}
 		again := fresh(m)
 		if err := again.Unmarshal(m.AppendTo(nil)); err != nil || !bytes.Equal(again.AppendTo(nil), m.AppendTo(nil)) {
-			t.Errorf("%T: %+v came back as %+v, %v", m, m, again, err)
+			t.Errorf("%T: %+v was decoded as %+v (%v), want the same message", m, m, again, err)
 		}
 	})
 }

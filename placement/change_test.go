@@ -55,7 +55,7 @@ func TestRandomReplacementsAgreeWithANaiveTable(t *testing.T) {
 					break
 				}
 				if _, err := l.Without(old); !errs.Is(err, errs.Invalid) {
-					t.Fatalf("seed %d: a member left the layout: %v", seed, err)
+					t.Fatalf("seed %d: a member left the layout: %v, want kind Invalid", seed, err)
 				}
 				rnd.Shuffle(len(want), func(i, j int) { want[i], want[j] = want[j], want[i] })
 				batch := want[:1+rnd.IntN(len(want))]
@@ -112,18 +112,18 @@ func TestInvalidChangesAreRejected(t *testing.T) {
 		f    func() (*Layout, error)
 		want errs.Kind
 	}{
-		"a number that is taken":         {func() (*Layout, error) { return l.WithDrive(Drive{Num: 2, ID: [16]byte{7}}) }, errs.Invalid},
-		"an id that is taken":            {func() (*Layout, error) { return l.WithDrive(Drive{Num: 9, ID: l.Drives()[0].ID}) }, errs.Invalid},
-		"a drive too many":               {func() (*Layout, error) { return full.WithDrive(Drive{Num: 9999, ID: [16]byte{7}}) }, errs.Invalid},
-		"a newcomer that is not there":   {func() (*Layout, error) { return l.Swap(1, 9, has) }, errs.Invalid},
-		"no partitions":                  {func() (*Layout, error) { return with.Swap(1, 9, nil) }, errs.Invalid},
-		"a partition out of range":       {func() (*Layout, error) { return with.Swap(1, 9, []uint32{8}) }, errs.Invalid},
-		"a partition twice":              {func() (*Layout, error) { return with.Swap(1, 9, []uint32{has[0], has[0]}) }, errs.Invalid},
-		"a partition without old":        {func() (*Layout, error) { return with.Swap(1, 9, lacks[:1]) }, errs.Invalid},
-		"a partition with the newcomer":  {func() (*Layout, error) { return with.Swap(1, 2, both[:1]) }, errs.Invalid},
-		"a drive for itself":             {func() (*Layout, error) { return with.Swap(1, 1, has) }, errs.Invalid},
-		"a member that leaves":           {func() (*Layout, error) { return with.Without(1) }, errs.Invalid},
-		"a drive that is not there, out": {func() (*Layout, error) { return l.Without(9) }, errs.NotFound},
+		"a number that is taken":                     {func() (*Layout, error) { return l.WithDrive(Drive{Num: 2, ID: [16]byte{7}}) }, errs.Invalid},
+		"an id that is taken":                        {func() (*Layout, error) { return l.WithDrive(Drive{Num: 9, ID: l.Drives()[0].ID}) }, errs.Invalid},
+		"a drive too many":                           {func() (*Layout, error) { return full.WithDrive(Drive{Num: 9999, ID: [16]byte{7}}) }, errs.Invalid},
+		"an unknown replacement drive":               {func() (*Layout, error) { return l.Swap(1, 9, has) }, errs.Invalid},
+		"no partitions":                              {func() (*Layout, error) { return with.Swap(1, 9, nil) }, errs.Invalid},
+		"a partition out of range":                   {func() (*Layout, error) { return with.Swap(1, 9, []uint32{8}) }, errs.Invalid},
+		"a partition twice":                          {func() (*Layout, error) { return with.Swap(1, 9, []uint32{has[0], has[0]}) }, errs.Invalid},
+		"a partition without old":                    {func() (*Layout, error) { return with.Swap(1, 9, lacks[:1]) }, errs.Invalid},
+		"a partition that has the replacement drive": {func() (*Layout, error) { return with.Swap(1, 2, both[:1]) }, errs.Invalid},
+		"a drive for itself":                         {func() (*Layout, error) { return with.Swap(1, 1, has) }, errs.Invalid},
+		"a member that leaves":                       {func() (*Layout, error) { return with.Without(1) }, errs.Invalid},
+		"a drive that is not there, out":             {func() (*Layout, error) { return l.Without(9) }, errs.NotFound},
 	} {
 		if got, err := c.f(); !errs.Is(err, c.want) {
 			t.Errorf("%s: got %v %v, want %v", name, got, err, c.want)
@@ -152,7 +152,7 @@ func TestALayoutOfManyEpochsStaysCompact(t *testing.T) {
 	}
 	b := l.Append(nil)
 	if len(b) > 32<<10 {
-		t.Errorf("the layout takes %d bytes", len(b))
+		t.Errorf("the layout takes %d bytes, want at most 32 KiB", len(b))
 	}
 	if back, err := Decode(b); err != nil || !bytes.Equal(back.Append(nil), b) {
 		t.Errorf("decoding: %v", err)

@@ -90,7 +90,7 @@ func TestCoversOfRandomLayouts(t *testing.T) {
 			}
 			// The empty set of drives must never satisfy the cover.
 			if c.Satisfied(func(uint16) bool { return false }) {
-				t.Fatalf("seed %d: nothing satisfies the cover", seed)
+				t.Fatalf("seed %d: an empty set of drives satisfies the cover", seed)
 			}
 			d := c.Drives()[rnd.IntN(len(c.Drives()))]
 			failed = append(failed, d)
@@ -103,7 +103,7 @@ func TestCoversOfRandomLayouts(t *testing.T) {
 			}
 		}
 		if !errs.Is(err, errs.Unavailable) || covers(l, left) {
-			t.Fatalf("seed %d: gave up with %v, though %v cover: %v", seed, failed, left, covers(l, left))
+			t.Fatalf("seed %d: no cover was found without %v, although %v cover: %v", seed, failed, left, covers(l, left))
 		}
 	}
 }

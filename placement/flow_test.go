@@ -217,7 +217,8 @@ func TestMetTargetsAreStable(t *testing.T) {
 			have[rnd.IntN(len(have))]++
 		}
 		if want := s.targets(have); !slices.Equal(s.targets(want), want) {
-			t.Fatalf("seed %d: drives that have %v are to have %v, and then %v", seed, have, want, s.targets(want))
+			t.Fatalf("seed %d: drives with %v slots get the targets %v, and then %v, want stable targets",
+				seed, have, want, s.targets(want))
 		}
 	}
 }

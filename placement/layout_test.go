@@ -50,13 +50,13 @@ func counts(t *testing.T, l *Layout) map[uint16][]int {
 		seen := map[uint16]bool{}
 		for pos, d := range g.Drives {
 			if seen[d] {
-				t.Fatalf("partition %d names drive %d twice: %v", p, d, g.Drives)
+				t.Fatalf("partition %d lists drive %d twice: %v", p, d, g.Drives)
 			}
 			seen[d] = true
 			c[d][pos]++
 		}
 		if g.Epoch != 1 || g.Partition != p || g.Quorum != RecordQuorum(l.Profile(), g.Spread) {
-			t.Fatalf("partition %d: %+v", p, g)
+			t.Fatalf("partition %d: %+v, want epoch 1 and the profile's quorum", p, g)
 		}
 	}
 	return c
@@ -103,7 +103,7 @@ func TestDrivesGetSlotsInProportionToCapacity(t *testing.T) {
 					t.Errorf("drive %d has %.0f places, want %.1f", d, got, want)
 				}
 				if diff := positions[0] - positions[1]; diff < -1 || diff > 1 {
-					t.Errorf("drive %d stands %v times in the positions", d, positions)
+					t.Errorf("drive %d has the positions %v times each, want a difference of at most 1", d, positions)
 				}
 			}
 		})
@@ -127,7 +127,7 @@ func TestRandomCapacitiesFillEveryTable(t *testing.T) {
 				break // Check the balance of positions only for single-node layouts.
 			}
 			if slices.Max(positions)-slices.Min(positions) > 1 {
-				t.Fatalf("seed %d: drive %d stands %v times in the positions", seed, d, positions)
+				t.Fatalf("seed %d: drive %d has the positions %v times each, want a difference of at most 1", seed, d, positions)
 			}
 		}
 		back, err := Decode(l.Append(nil))
@@ -180,7 +180,7 @@ func TestDriveAndPosition(t *testing.T) {
 		}
 	}
 	if g.Position(99) != -1 {
-		t.Error("a drive that is no member has a position")
+		t.Error("a drive that is not a member has a position, want -1")
 	}
 }
 
@@ -206,7 +206,7 @@ func TestHashesAreGolden(t *testing.T) {
 	}
 	one := mustLayout(t, cluster(1, equal(3)...), 2, 1, 0)
 	if p := one.PartitionOf(5, []byte("k")); p != 0 {
-		t.Errorf("one partition: key in partition %d", p)
+		t.Errorf("one partition: key in partition %d, want 0", p)
 	}
 }
 
@@ -241,7 +241,7 @@ func TestPartitionOfDoesNotAllocate(t *testing.T) {
 	l := mustLayout(t, cluster(1, equal(3)...), 2, 1, DefaultBits)
 	key := bytes.Repeat([]byte("k"), 1024)
 	if n := testing.AllocsPerRun(100, func() { l.Group(l.PartitionOf(3, key)) }); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
@@ -249,7 +249,7 @@ func TestEncodingIsCompactAndRoundTrips(t *testing.T) {
 	l := mustLayout(t, cluster(1, equal(12)...), 8, 4, DefaultBits)
 	b := l.Append([]byte("before"))[6:]
 	if len(b) > 16<<10 {
-		t.Errorf("a layout of 12 drives takes %d bytes", len(b))
+		t.Errorf("a layout of 12 drives takes %d bytes, want at most 16 KiB", len(b))
 	}
 	back, err := Decode(b)
 	if err != nil {
@@ -306,7 +306,7 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		if !bytes.Equal(l.Append(nil), b) {
-			t.Fatalf("%x does not print back", b)
+			t.Fatalf("re-encoding %x changed its bytes", b)
 		}
 		for p := range l.Partitions() {
 			if g := l.Group(p); len(g.Drives) != l.N() {

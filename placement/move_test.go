@@ -49,7 +49,7 @@ func TestRandomMovesAgreeWithANaiveTable(t *testing.T) {
 				}
 				if err != nil {
 					if !errs.Is(err, errs.Invalid) {
-						t.Fatalf("seed %d: %v", seed, err)
+						t.Fatalf("seed %d: %v, want kind Invalid", seed, err)
 					}
 					continue
 				}
@@ -85,12 +85,13 @@ func TestRandomMovesAgreeWithANaiveTable(t *testing.T) {
 				return slices.ContainsFunc(row, func(x naiveMoved) bool { return x.member == d.Num })
 			})
 			if len(l.FormerOf(d.Num)) > 0 != source {
-				t.Fatalf("seed %d: drive %d is a former of %v", seed, d.Num, l.FormerOf(d.Num))
+				t.Fatalf("seed %d: drive %d is the source of the moves %v, which differs from the model", seed, d.Num, l.FormerOf(d.Num))
 			}
 			_, err := l.Without(d.Num)
 			_, lost := l.WithoutLost(d.Num)
 			if (err == nil) != (!member && !source) || (lost == nil) != !member {
-				t.Fatalf("seed %d: drive %d (member %v, former %v) leaves: %v, lost: %v", seed, d.Num, member, source, err, lost)
+				t.Fatalf("seed %d: drive %d (member %v, source %v): Without returned %v, and WithoutLost %v",
+					seed, d.Num, member, source, err, lost)
 			}
 		}
 	}
@@ -113,10 +114,10 @@ func TestEncodingIsUnchangedWithoutSourceDrives(t *testing.T) {
 	done := moved.Moved([]Move{m})
 	for _, x := range []*Layout{l, done} {
 		if b := x.Append(nil); bytes.Contains(b[len(b)-20:], []byte{10<<3 | 2}) && x.sources != nil {
-			t.Errorf("layout %d has a list of formers", x.Number())
+			t.Errorf("layout %d has a table of source drives, want none", x.Number())
 		}
 	}
 	if len(moved.Append(nil)) <= len(done.Append(nil)) {
-		t.Error("the former is not encoded")
+		t.Error("the source drive is not encoded")
 	}
 }

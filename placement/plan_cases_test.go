@@ -72,12 +72,12 @@ func TestAFirstLayoutKeepsTheCapsAndIsBalanced(t *testing.T) {
 		l := mustLayout(t, randomHosts(rnd, 1, n+rnd.IntN(20), 1+rnd.IntN(8), 1+rnd.IntN(4)), n-m, m, uint8(rnd.IntN(8)))
 		p := mustPlan(t, l, goalOf(l))
 		if len(p.Moves) > 0 {
-			t.Fatalf("seed %d: a plan right after moves %d members: %v", seed, len(p.Moves), p.Reasons)
+			t.Fatalf("seed %d: a second plan moves %d members, want 0: %v", seed, len(p.Moves), p.Reasons)
 		}
 		checkPlan(t, seed, l, goalOf(l), p)
 		for d, positions := range counts(t, l) {
 			if slices.Max(positions)-slices.Min(positions) > 1 {
-				t.Fatalf("seed %d: drive %d stands %v times in the positions", seed, d, positions)
+				t.Fatalf("seed %d: drive %d has the positions %v times each, want a difference of at most 1", seed, d, positions)
 			}
 		}
 		if sameNode(l.Drives()) {
@@ -162,7 +162,7 @@ func TestPlanMovesNoMoreThanNecessary(t *testing.T) {
 				t.Errorf("%d moves of %d bytes, want %d: %v", len(p.Moves), p.Bytes, least, p.Reasons)
 			}
 			if len(p.Reasons) > 0 && p.Limit == p.Capacity {
-				t.Errorf("not ideal: %v", p.Reasons)
+				t.Errorf("the plan is reported as not ideal: %v", p.Reasons)
 			}
 			// A new drive must get each position about equally often.
 			next, err := p.Apply(l)
@@ -181,7 +181,7 @@ func TestPlanMovesNoMoreThanNecessary(t *testing.T) {
 			}
 			for _, times := range at {
 				if off := float64(times) - float64(sum)/12; math.Abs(off) > 1+float64(sum)/120 {
-					t.Errorf("the newcomer stands %v times in the positions, want %.1f", at, float64(sum)/12)
+					t.Errorf("the new drive has the positions %v times each, want %.1f", at, float64(sum)/12)
 				}
 			}
 		})
@@ -201,7 +201,7 @@ func TestAStoreGrowsFromOneNodeToMany(t *testing.T) {
 		// Each new drive must get only its fair share of the partitions, unless the per-node limits
 		// force more members onto it.
 		if float64(len(p.Moves)) > 1.02*float64(p.Least) {
-			t.Errorf("%d nodes: %d moves, %d are the least", nodes, len(p.Moves), p.Least)
+			t.Errorf("%d nodes: got %d moves, want at most 2%% more than %d", nodes, len(p.Moves), p.Least)
 		}
 		for part := range l.Partitions() {
 			want := p.NodeCap
@@ -385,10 +385,10 @@ func TestPlanKeepsPositionsWhoseShardsAreMoving(t *testing.T) {
 			for _, mv := range p.Moves {
 				was := l.Group(mv.Partition)
 				if _, waits := was.FormerAt(mv.Position); waits {
-					t.Fatalf("seed %d: %+v of a position that waits", seed, mv)
+					t.Fatalf("seed %d: the plan has the move %+v for a position whose shards are still moving", seed, mv)
 				}
 				if slices.Contains(was.Former, mv.To) {
-					t.Fatalf("seed %d: %+v to a former member", seed, mv)
+					t.Fatalf("seed %d: the plan has the move %+v to a source drive", seed, mv)
 				}
 				if rnd.IntN(3) == 0 && !begun[mv.Partition] {
 					begun[mv.Partition] = true
@@ -411,6 +411,6 @@ func TestPlanKeepsPositionsWhoseShardsAreMoving(t *testing.T) {
 		}
 	}
 	if waited == 0 {
-		t.Errorf("seed %d: nothing waited", seed)
+		t.Errorf("seed %d: the test reached no position whose shards are still moving", seed)
 	}
 }

@@ -114,7 +114,7 @@ func checkPlan(t *testing.T, seed uint64, l *Layout, g Goal, p *Plan) *Layout {
 		total += size(mv.Partition)
 	}
 	if total != p.Bytes {
-		fail("%d bytes move, and it says %d", total, p.Bytes)
+		fail("%d bytes move, but the plan reports %d", total, p.Bytes)
 	}
 	next, err := p.Apply(l)
 	if err != nil {
@@ -155,7 +155,7 @@ func checkPlan(t *testing.T, seed uint64, l *Layout, g Goal, p *Plan) *Layout {
 		fail("%d bytes a member can be used, of %d that the greatest flow allows", usable, limit)
 	}
 	if len(p.Moves) < p.Least {
-		fail("%d moves, and it says that %d are the least", len(p.Moves), p.Least)
+		fail("%d moves, but the plan reports a minimum of %d", len(p.Moves), p.Least)
 	}
 	for part, moves := range perPart {
 		checkOrder(t, seed, l.Group(part).Drives, moves, node, m)
@@ -321,7 +321,7 @@ func planRandomClusters(t *testing.T, seed uint64, most float64) {
 			p, err := NewPlan(l, g)
 			if stay < n {
 				if !errs.Is(err, errs.Invalid) {
-					t.Fatalf("seed %d: %d drives for %d members: %v", seed, stay, n, err)
+					t.Fatalf("seed %d: %d drives for %d members: %v, want kind Invalid", seed, stay, n, err)
 				}
 				continue
 			}
@@ -330,7 +330,7 @@ func planRandomClusters(t *testing.T, seed uint64, most float64) {
 			}
 			made, least = made+len(p.Moves), least+p.Least
 			if float64(len(p.Moves)) > most*float64(p.Least)+8 {
-				t.Fatalf("seed %d: %d moves, and %d are the least", seed, len(p.Moves), p.Least)
+				t.Fatalf("seed %d: got %d moves, want close to the minimum of %d", seed, len(p.Moves), p.Least)
 			}
 			shuffled := g
 			shuffled.Drives = slices.Clone(g.Drives)
@@ -342,13 +342,13 @@ func planRandomClusters(t *testing.T, seed uint64, most float64) {
 			}
 			l = checkPlan(t, seed, l, g, p)
 			if idle := mustPlan(t, l, goalOf(l)); len(idle.Moves) != 0 {
-				t.Fatalf("seed %d: right after a plan, another moves %d members: %v", seed, len(idle.Moves), p.Reasons)
+				t.Fatalf("seed %d: a second plan moves %d members, want 0: %v", seed, len(idle.Moves), p.Reasons)
 			}
 		}
 	}
 	t.Logf("%d moves, %d are the least: %.3f", made, least, float64(made)/float64(max(least, 1)))
 	if float64(made) > 1.05*float64(least) {
-		t.Errorf("seed %d: all together %d moves, and %d are the least", seed, made, least)
+		t.Errorf("seed %d: got %d moves in total, want at most 5%% more than %d", seed, made, least)
 	}
 }
 

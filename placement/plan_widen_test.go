@@ -52,7 +52,7 @@ func TestPlansMakePartitionsWider(t *testing.T) {
 				continue
 			}
 			if given[mv.Partition] > 0 || joined[mv.Partition] && p.Moves[i-1].Partition != mv.Partition {
-				t.Fatalf("%s: the drives that join partition %d do not do so first, and together", name, mv.Partition)
+				t.Fatalf("%s: the moves that widen partition %d are not first and consecutive", name, mv.Partition)
 			}
 			joined[mv.Partition] = true
 		}
@@ -63,7 +63,8 @@ func TestPlansMakePartitionsWider(t *testing.T) {
 				t.Fatalf("%s: partition %d: %+v", name, part, is)
 			}
 			if is.Epoch != was.Epoch+1+uint64(given[part]) {
-				t.Fatalf("%s: partition %d went from epoch %d to %d by %d moves besides", name, part, was.Epoch, is.Epoch, given[part])
+				t.Fatalf("%s: partition %d went from epoch %d to %d, want one step for the widening and %d for its moves",
+					name, part, was.Epoch, is.Epoch, given[part])
 			}
 			if mostIn(is.Drives, node) > wantNode || mostIn(is.Drives, zone) > wantZone {
 				t.Fatalf("%s: partition %d is above the caps of %d and %d: %v", name, part, wantNode, wantZone, is.Drives)
@@ -77,7 +78,7 @@ func TestPlansMakePartitionsWider(t *testing.T) {
 				}
 			}
 			if stay+given[part] < len(was.Drives) {
-				t.Fatalf("%s: partition %d has %d of its members still, after %d moves", name, part, stay, given[part])
+				t.Fatalf("%s: partition %d kept only %d of its members after %d moves", name, part, stay, given[part])
 			}
 			for _, num := range is.Drives {
 				places[num]++
@@ -89,10 +90,10 @@ func TestPlansMakePartitionsWider(t *testing.T) {
 			}
 		}
 		if limit := usableBound(g.Drives, int(l.Partitions()), wide.N(), wantNode, wantZone); float64(usable) < 0.95*float64(limit) && l.Partitions() >= 64 {
-			t.Errorf("%s: %d bytes a member can be used, of %d that the greatest flow allows: %v", name, usable, limit, p.Reasons)
+			t.Errorf("%s: %d bytes per member are usable, want 95%% of the maximum flow of %d: %v", name, usable, limit, p.Reasons)
 		}
 		if again := mustPlan(t, next, goalOf(next)); len(again.Moves) > 0 || again.Profiles != (Profiles{}) {
-			t.Fatalf("%s: a plan right after moves %d members", name, len(again.Moves))
+			t.Fatalf("%s: a second plan moves %d members, want 0", name, len(again.Moves))
 		}
 		if p.Before.Drives != m || p.After.Drives != int(wide.Parity) {
 			t.Fatalf("%s: %d drives may be lost before, %d after", name, p.Before.Drives, p.After.Drives)
@@ -126,7 +127,7 @@ func TestPlanRejectsImpossibleProfiles(t *testing.T) {
 	}
 	g := goalOf(l)
 	if g.Profile = l.Profile(); len(mustPlan(t, l, g).Moves) > 0 {
-		t.Error("a plan for the profile that the layout has moves something")
+		t.Error("a plan for the layout's current profile has moves, want none")
 	}
 }
 
@@ -141,10 +142,10 @@ func TestPlanWidensTheRemainingNarrowPartitions(t *testing.T) {
 		}
 	}
 	if p.Profiles != (Profiles{}) || p.Widened != 6 || len(joins) != 6 || joins[1]+joins[6] > 0 {
-		t.Fatalf("%+v, %d widened, %v", p.Profiles, p.Widened, joins)
+		t.Fatalf("%+v, %d widened, %v, want 6 widened partitions", p.Profiles, p.Widened, joins)
 	}
 	next, err := p.Apply(l)
 	if err != nil || next.Widening() || next.Number() != l.Number()+1 {
-		t.Fatalf("%v, %d narrow", err, next.Narrow())
+		t.Fatalf("%v, %d narrow, want no narrow partitions", err, next.Narrow())
 	}
 }

@@ -26,11 +26,11 @@ func TestRecordQuorumIsTheTableOfTheProtocol(t *testing.T) {
 			t.Errorf("%d+%d: got %+v, want %+v", row.k, row.m, q, want)
 		}
 		if got := q.N - q.W; got != row.writes {
-			t.Errorf("%d+%d: writes go on with %d down, want %d", row.k, row.m, got, row.writes)
+			t.Errorf("%d+%d: writes continue with %d down, want %d", row.k, row.m, got, row.writes)
 		}
 		// A GET needs R records and k shards.
 		if got := min(q.N-q.R, row.m); got != row.reads {
-			t.Errorf("%d+%d: reads go on with %d down, want %d", row.k, row.m, got, row.reads)
+			t.Errorf("%d+%d: reads continue with %d down, want %d", row.k, row.m, got, row.reads)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func scaleRow(t *testing.T, c cell, cluster, change *strings.Builder) {
 	if c.drives >= 2*n && len(grown.Moves) > share+share/50+1 {
 		// Small clusters are exempt, because there the per-node and per-zone limits force extra
 		// moves.
-		t.Errorf("%d drives: one more moves %d members, its share is %d: %v", c.drives, len(grown.Moves), share, grown.Reasons)
+		t.Errorf("%d drives: adding one moves %d members, want about its share of %d: %v", c.drives, len(grown.Moves), share, grown.Reasons)
 	}
 	fmt.Fprintf(change, "| %d | %d | %s | %d | %d ", c.drives, l.Partitions(), short(growing), len(grown.Moves), share)
 
@@ -99,7 +99,7 @@ func scaleRow(t *testing.T, c cell, cluster, change *strings.Builder) {
 	var shrunk *Plan
 	shrinking := took(func() { shrunk = mustPlan(t, l, less) })
 	if len(shrunk.Moves) > least+least/10 {
-		t.Errorf("%d drives: without one %d members move, it had %d: %v", c.drives, len(shrunk.Moves), least, shrunk.Reasons)
+		t.Errorf("%d drives: removing one moves %d members, want about its %d: %v", c.drives, len(shrunk.Moves), least, shrunk.Reasons)
 	}
 	part, seconds := rebuild(l, shrunk, k)
 	fmt.Fprintf(change, "| %s | %d | %d | %.0f %% | %s ", short(shrinking), len(shrunk.Moves), least, 100*part,
@@ -113,7 +113,7 @@ func scaleRow(t *testing.T, c cell, cluster, change *strings.Builder) {
 	var doubled *Plan
 	doubling := took(func() { doubled = mustPlan(t, l, twice) })
 	if c.nodes > 1 && len(doubled.Moves) > total/2+total/50 {
-		t.Errorf("%d drives: as many more move %d members of %d", c.drives, len(doubled.Moves), total)
+		t.Errorf("%d drives: doubling them moves %d members, want about half of %d", c.drives, len(doubled.Moves), total)
 	}
 	fmt.Fprintf(change, "| %s | %d | %d |\n", short(doubling), len(doubled.Moves), total/2)
 }

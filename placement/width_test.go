@@ -47,7 +47,7 @@ func widened(t *testing.T, partitions ...uint32) *Layout {
 func TestAPartitionBecomesWiderInOneStep(t *testing.T) {
 	l := widened(t)
 	if l.N() != 4 || l.FirstWidth() != 1 || l.Narrow() != 8 || !l.Widening() || l.Profile() != profile(2, 2) {
-		t.Fatalf("n %d, first %d, %d narrow, profile %s", l.N(), l.FirstWidth(), l.Narrow(), l.Profile())
+		t.Fatalf("n %d, first %d, %d narrow, profile %s, want 4, 1, 8 and 2+2", l.N(), l.FirstWidth(), l.Narrow(), l.Profile())
 	}
 	number := l.Number()
 	next := widened(t, 5)
@@ -55,30 +55,30 @@ func TestAPartitionBecomesWiderInOneStep(t *testing.T) {
 		g, was := next.Group(p), l.Group(p)
 		if p != 5 {
 			if !slices.Equal(g.Drives, []uint16{1}) || g.Quorum != (Quorum{1, 1, 1, 1}) || g.Profile != profile(1, 0) || next.ProfileOf("", p) != profile(1, 0) {
-				t.Errorf("partition %d: %+v", p, g)
+				t.Errorf("partition %d: %+v, want the narrow profile", p, g)
 			}
 			continue
 		}
 		if !slices.Equal(g.Drives, []uint16{1, 50, 52, 53}) || g.Epoch != was.Epoch+1 || g.Quorum != (Quorum{4, 3, 2, 3}) || g.Former != nil ||
 			g.Profile != profile(2, 2) || next.ProfileOf(ClassReduced, p) != profile(2, 1) || next.Width(p) != 4 {
-			t.Errorf("partition %d: %+v", p, g)
+			t.Errorf("partition %d: %+v, want the wide profile", p, g)
 		}
 	}
 	if next.Number() != number+1 || next.Narrow() != 7 {
-		t.Errorf("layout %d after %d, %d narrow", next.Number(), number, next.Narrow())
+		t.Errorf("layout %d after %d, %d narrow, want the next number and 7", next.Number(), number, next.Narrow())
 	}
 	all := widened(t, 0, 1, 2, 3, 4, 5, 6, 7)
 	if all.Widening() || all.Narrow() != 0 || all.FirstWidth() != 1 {
-		t.Errorf("widening %v, %d narrow, first %d", all.Widening(), all.Narrow(), all.FirstWidth())
+		t.Errorf("widening %v, %d narrow, first %d, want false, 0 and 1", all.Widening(), all.Narrow(), all.FirstWidth())
 	}
 	if l.WithoutProfile().Profile() != profile(1, 0) || l.WithoutProfile().Widening() || l.WithoutProfile().N() != 1 {
-		t.Errorf("without it: %s", l.WithoutProfile().Profile())
+		t.Errorf("WithoutProfile returned the profile %s, want 1+0", l.WithoutProfile().Profile())
 	}
 	if _, err := Decode(l.WithoutProfile().Append(nil)); err != nil {
 		t.Errorf("without it: %v", err)
 	}
 	if next.WithoutProfile() != next || all.WithoutProfile() != all {
-		t.Error("a profile goes that partitions have")
+		t.Error("WithoutProfile removed a profile that partitions use")
 	}
 }
 
@@ -104,7 +104,7 @@ func TestALayoutMayBecomeWiderTwice(t *testing.T) {
 		}
 	}
 	if !slices.Equal(l.Group(2).Drives, []uint16{1, 50, 52, 53, 60, 61}) {
-		t.Errorf("members %v", l.Group(2).Drives)
+		t.Errorf("members %v, want [1 50 52 53 60 61]", l.Group(2).Drives)
 	}
 	got, err := Decode(l.Append(nil))
 	if err != nil || !bytes.Equal(got.Append(nil), l.Append(nil)) {
@@ -126,7 +126,7 @@ func TestALayoutMayBecomeWiderTwice(t *testing.T) {
 		seen[least] = true
 	}
 	if len(seen) != 3 {
-		t.Errorf("only widths %v were met", seen)
+		t.Errorf("the test reached only the widths %v, want 3 different ones", seen)
 	}
 }
 
@@ -145,11 +145,11 @@ func TestAProfileThatIsNotWiderIsRejected(t *testing.T) {
 func TestInvalidWideningsAreRejected(t *testing.T) {
 	l := widened(t, 5)
 	for name, moves := range map[string][]Move{
-		"too few newcomers":           joins(l, 3, 50, 51),
-		"a newcomer twice":            joins(l, 3, 50, 51, 50),
+		"too few joining drives":      joins(l, 3, 50, 51),
+		"a joining drive twice":       joins(l, 3, 50, 51, 50),
 		"a member":                    joins(l, 3, 50, 51, 1),
 		"a drive that is not there":   joins(l, 3, 50, 51, 99),
-		"nobody":                      joins(l, 3, 50, 51, 0),
+		"drive number 0":              joins(l, 3, 50, 51, 0),
 		"a position twice":            {{3, 1, 0, 50}, {3, 1, 0, 51}, {3, 2, 0, 52}},
 		"a position that is there":    {{3, 0, 0, 50}, {3, 1, 0, 51}, {3, 2, 0, 52}},
 		"a partition that is wide":    {{5, 3, 0, 51}},
@@ -222,11 +222,11 @@ func TestWideningDoesNotMoveExistingShards(t *testing.T) {
 				at = append(at, g.Drives[pos])
 			}
 			if !slices.Equal(at, b.at) || len(at) != b.p.N() {
-				t.Fatalf("seed %d: a body of %s, width %d, lies on %v, and lay on %v", seed, b.p, b.width, at, b.at)
+				t.Fatalf("seed %d: data with profile %s and width %d is on %v, want %v as before", seed, b.p, b.width, at, b.at)
 			}
 		}
 		if g.Places(profile(1, 0), uint8(len(g.Drives)+1), erasure.DataID{}) != nil {
-			t.Fatal("a body that is wider than its partition has places")
+			t.Fatal("Places returned positions for data that is wider than its partition, want nil")
 		}
 	}
 }
@@ -238,7 +238,7 @@ func TestEncodedWidthsAreGolden(t *testing.T) {
 	var never Layout = *narrow
 	never.earlier = nil
 	if !bytes.Equal(never.Append(nil), narrow.Append(nil)) || bytes.Contains(narrow.Append(nil), []byte{11<<3 | 2, 4}) {
-		t.Error("a layout that was never widened names earlier profiles")
+		t.Error("a layout that was never widened encodes earlier profiles")
 	}
 	l := widened(t, 5)
 	b := l.Append(nil)
@@ -249,22 +249,22 @@ func TestEncodedWidthsAreGolden(t *testing.T) {
 	// The encoding ends with the earlier profiles (1+0 and 1+0) and the run-length encoded stages:
 	// five partitions at stage 0, one at stage 1, and two at stage 0.
 	if tail := b[len(b)-8-14 : len(b)-8]; hex.EncodeToString(tail) != "5a0401000100"+"6206"+"000501010002" {
-		t.Errorf("it ends with %x", tail)
+		t.Errorf("the encoding ends with %x, which differs from the golden bytes", tail)
 	}
 	// A narrow partition is encoded as {1, none, none, none} and the widened one as {1, 50, 52,
 	// 53}. Drives are stored as indexes, and with five drives, index 5 means none.
 	if !bytes.Contains(b, []byte{6<<3 | 2, 8, 0, 5, 5, 5, 0, 1, 3, 4}) {
-		t.Errorf("rows are not as drawn: %x", b)
+		t.Errorf("the rows differ from the documented encoding: %x", b)
 	}
 	got, err := Decode(b)
 	if err != nil || got.Number() != l.Number() || !slices.Equal(got.Group(5).Drives, l.Group(5).Drives) || got.Width(0) != 1 || got.FirstWidth() != 1 {
-		t.Fatalf("%v, %+v", err, got)
+		t.Fatalf("%v, %+v, want the encoded layout", err, got)
 	}
 	for name, spoil := range map[string]func(l *Layout){
 		"a stage for each partition, none narrow": func(l *Layout) { l.stages = bytes.Repeat([]byte{1}, 8) },
 		"an earlier profile that is as wide":      func(l *Layout) { l.earlier = []Profiles{{profile(2, 2), profile(1, 0)}} },
 		"an earlier reduced profile that is wide": func(l *Layout) { l.earlier = []Profiles{{profile(1, 0), profile(2, 0)}} },
-		"a former of a position that nobody had":  func(l *Layout) { l.sources = make([]uint16, 32); l.sources[1] = 51 },
+		"a source drive for a new position":       func(l *Layout) { l.sources = make([]uint16, 32); l.sources[1] = 51 },
 	} {
 		x := *l
 		spoil(&x)

@@ -142,7 +142,7 @@ func TestMessagesReadBackAsTheyWereWritten(t *testing.T) {
 			t.Errorf("%s: got %+v\nwant %+v", name, got, m)
 		}
 		if again := got.AppendTo(nil); !bytes.Equal(again, b) {
-			t.Errorf("%s prints %x, was %x", name, again, b)
+			t.Errorf("%s was re-encoded as %x, want %x", name, again, b)
 		}
 		for i := range b { // Decoding a truncated message must not panic.
 			_ = fresh(m).Unmarshal(b[:i])
@@ -199,17 +199,17 @@ func FuzzUnmarshal(f *testing.F) {
 		m := fresh(all[kinds[int(kind)%len(kinds)]])
 		if err := m.Unmarshal(b); err != nil {
 			if k := errs.KindOf(err); k != errs.Corrupt && k != errs.Unsupported {
-				t.Fatalf("an error of kind %v", k)
+				t.Fatalf("got an error of kind %v, want Corrupt or Unsupported", k)
 			}
 			return
 		}
 		once := m.AppendTo(nil)
 		again := fresh(m)
 		if err := again.Unmarshal(once); err != nil {
-			t.Fatalf("what was printed does not parse: %v", err)
+			t.Fatalf("the encoded message does not parse: %v", err)
 		}
 		if twice := again.AppendTo(nil); !bytes.Equal(once, twice) {
-			t.Fatalf("prints %x, then %x", once, twice)
+			t.Fatalf("the message was encoded as %x and then as %x, want the same bytes", once, twice)
 		}
 	})
 }
@@ -258,7 +258,7 @@ func TestOnlyLowerCaseDigitsArePacked(t *testing.T) {
 		case !ok && s != "", ok && (f.Num == 2) != packed:
 			t.Errorf("%q is in field %d, packed: want %v", s, f.Num, packed)
 		case f.Num == 1 && f.String(100) != s, f.Num == 2 && f.hex(8, "") != s:
-			t.Errorf("%q comes back otherwise", s)
+			t.Errorf("%q changed in a round trip", s)
 		}
 	}
 }

@@ -87,13 +87,13 @@ func commit(t *testing.T, d node.Drive, a metadata.Address, dt *metadata.Data, p
 	p, err := d.Prepare(ctx, &metadata.PrepareRequest{Header: head, Address: a, Ballot: b, Persist: persist})
 	must(t, err)
 	if !p.Promised || p.Have != (persist != nil) {
-		t.Fatalf("prepare: %+v", p)
+		t.Fatalf("prepare: %+v, want Promised, and Have if a shard was sent", p)
 	}
 	st := metadata.State{ID: b, Current: &metadata.Version{Kind: metadata.VersionObject, Seq: 1, Size: 3, ETag: "e", Data: dt}, NextSeq: 2}
 	r, err := d.Accept(ctx, &metadata.AcceptRequest{Header: head, Address: a, Ballot: b, State: st})
 	must(t, err)
 	if !r.Accepted {
-		t.Fatalf("accept: %+v", r)
+		t.Fatalf("accept: %+v, want Accepted", r)
 	}
 	must(t, d.Decide(ctx, []metadata.Decision{{Header: head, Address: a, Ballot: b, Settled: true}}))
 	return st
@@ -109,7 +109,7 @@ func record(t *testing.T, d node.Drive) {
 	r, err := d.Read(ctx, &metadata.ReadRequest{Header: head, Address: a, Inline: true})
 	must(t, err)
 	if r.Row == nil || !r.Row.Decided || r.Row.Ballot != b || r.Row.State.Current.ETag != "e" || !bytes.Equal(r.Inline, rows[0]) || r.InlineID != dt.ID {
-		t.Fatalf("read: %+v", r)
+		t.Fatalf("read: %+v, want the accepted row and its inline shard", r)
 	}
 	r, err = d.Read(ctx, &metadata.ReadRequest{Header: head, Address: address("other")})
 	must(t, err)
@@ -123,12 +123,12 @@ func refusal(t *testing.T, d node.Drive) {
 	p, err := d.Prepare(ctx, &metadata.PrepareRequest{Header: head, Address: a, Ballot: high})
 	must(t, err)
 	if !p.Promised {
-		t.Fatalf("prepare: %+v", p)
+		t.Fatalf("prepare: %+v, want Promised", p)
 	}
 	p, err = d.Prepare(ctx, &metadata.PrepareRequest{Header: head, Address: a, Ballot: low})
 	must(t, err)
 	if p.Promised || p.Hint != high {
-		t.Fatalf("prepare below a promise: %+v", p)
+		t.Fatalf("prepare below a promise: %+v, want a rejection with the promised ballot", p)
 	}
 }
 
@@ -157,18 +157,18 @@ func file(t *testing.T, d node.Drive) {
 	p, err := d.Prepare(ctx, &metadata.PrepareRequest{Header: head, Address: a, Ballot: ballot(1), Persist: persist})
 	must(t, err)
 	if !p.Have {
-		t.Fatalf("prepare: %+v", p)
+		t.Fatalf("prepare: %+v, want Have", p)
 	}
 	must(t, d.PersistShard(ctx, a, persist)) // A second call must succeed too.
 	st, err := d.StatShard(ctx, c.Shard(0))
 	must(t, err)
 	if st.Inline || st.Row.Size != erasure.ShardFileSize(profile, c.Size) || !bytes.Equal(st.Row.Address.Key, a.Key) {
-		t.Fatalf("stat: %+v", st)
+		t.Fatalf("stat: %+v, want the stored shard's size and address", st)
 	}
 	asked := 0
 	must(t, d.VerifyShard(ctx, c, 0, func(_ context.Context, n int) error { asked += n; return nil }))
 	if asked < len(content) {
-		t.Errorf("the throttle was asked for %d bytes", asked)
+		t.Errorf("the throttle was called for %d bytes, want at least the shard's size", asked)
 	}
 	src, err := d.OpenShard(ctx, c.Shard(0))
 	must(t, err)
@@ -176,12 +176,12 @@ func file(t *testing.T, d node.Drive) {
 	rows, err := d.ShardRows(ctx, erasure.DataID{}, 0, 10)
 	must(t, err)
 	if len(rows) != 1 || rows[0].ID != c.Shard(0) {
-		t.Fatalf("rows: %+v", rows)
+		t.Fatalf("rows: %+v, want only the stored shard", rows)
 	}
 	must(t, d.DeleteShard(ctx, a, dt.ID, 0, ballot(1000000)))
 	got := make([]byte, 8192)
 	if n, err := src.ReadAt(ctx, got, 4096); n != len(got) || !bytes.Equal(got, content[:8192]) {
-		t.Fatalf("reading behind the deletion: %d, %v", n, err)
+		t.Fatalf("reading an open shard after its deletion: got %d bytes, %v, want its content", n, err)
 	}
 	_, err = d.OpenShard(ctx, c.Shard(0))
 	wantKind(t, err, errs.NotFound)
@@ -228,7 +228,7 @@ func batches(t *testing.T, d node.Drive) {
 	rows, err := d.InlineShards(ctx, ids)
 	must(t, err)
 	if len(rows) != len(ids) || rows[20] != nil {
-		t.Fatalf("%d rows for %d bodies, the absent one's is %x", len(rows), len(ids), rows[20])
+		t.Fatalf("got %d rows for %d IDs, and %x for the absent one, want one row each and nil", len(rows), len(ids), rows[20])
 	}
 	for i := range list {
 		if !bytes.Equal(rows[i], list[i].Persist.Inline) {
@@ -237,7 +237,7 @@ func batches(t *testing.T, d node.Drive) {
 		st, err := d.StatShard(ctx, erasure.ShardID{Data: ids[i]})
 		must(t, err)
 		if !bytes.Equal(st.Row.Address.Key, list[i].Address.Key) || !st.Inline {
-			t.Errorf("body %d: %+v", i, st)
+			t.Errorf("shard %d: got %+v, want an inline shard with its address", i, st)
 		}
 	}
 	shards, size, err := d.ShardUsage(ctx)
@@ -259,7 +259,7 @@ func badBatch(t *testing.T, d node.Drive) {
 	must(t, err)
 	for i, r := range rows {
 		if r != nil {
-			t.Errorf("body %d was written", i)
+			t.Errorf("shard %d of a rejected batch was written", i)
 		}
 	}
 }
@@ -289,7 +289,7 @@ func scrub(t *testing.T, d node.Drive) {
 			break
 		}
 		if page > 4 {
-			t.Fatal("a scrub has no end")
+			t.Fatal("the scrub did not finish within 4 pages")
 		}
 	}
 	if want := erasure.ShardFileSize(profile, c.Size) + 3*(erasure.InlineOverhead+6); shards != 4 || size != want || int64(asked) < want {
@@ -302,7 +302,7 @@ func scrub(t *testing.T, d node.Drive) {
 	r, err := d.Scrub(ctx, erasure.ShardID{}, 10, func(context.Context, int) error { return stop })
 	wantKind(t, err, errs.Busy)
 	if r.Shards != 0 || !r.More || r.Next != (erasure.ShardID{}) {
-		t.Errorf("stopped before the first shard: %+v", r)
+		t.Errorf("stopped before the first shard: %+v, want no shards and More", r)
 	}
 }
 
@@ -335,7 +335,7 @@ func jobs(t *testing.T, d node.Drive) {
 	rows, err := d.ShardRows(ctx, erasure.DataID{}, 0, 10)
 	must(t, err)
 	if len(rows) != 0 {
-		t.Errorf("rows: %+v", rows)
+		t.Errorf("rows: %+v, want none", rows)
 	}
 }
 
@@ -346,11 +346,11 @@ func pinned(t *testing.T, d node.Drive) {
 	r, err := d.Pin(ctx, pin)
 	must(t, err)
 	if r.Have {
-		t.Fatal("pinned what was never written")
+		t.Fatal("Pin succeeded for a shard that was never written")
 	}
 	write(t, d, c, content)
 	if r, err = d.Pin(ctx, pin); err != nil || !r.Have {
-		t.Fatalf("pin: %+v, %v", r, err)
+		t.Fatalf("pin: %+v, %v, want Have", r, err)
 	}
 	must(t, d.VerifyShard(ctx, c, 0, nil))
 	wantKind(t, d.DeleteShard(ctx, address("k"), c.Data, 1, metadata.Ballot{Counter: 1}), errs.Conflict)
@@ -362,7 +362,7 @@ func persistWithout(t *testing.T, d node.Drive) {
 	p, err := d.Prepare(ctx, &metadata.PrepareRequest{Header: head, Address: address("k"), Ballot: ballot(1), Persist: &metadata.Persist{Data: dt}})
 	must(t, err)
 	if p.Have || errs.Kind(p.PersistKind) != errs.NotFound {
-		t.Fatalf("prepare: %+v", p)
+		t.Fatalf("prepare: %+v, want kind NotFound for the shard", p)
 	}
 }
 
@@ -400,7 +400,7 @@ func guarded(t *testing.T, d node.Drive) {
 	named, err := d.Names(ctx, a, dt.ID)
 	must(t, err)
 	if !named {
-		t.Error("the row does not name its data")
+		t.Error("Names is false for the data that the row references, want true")
 	}
 	wantKind(t, d.DeleteShard(ctx, a, dt.ID, 0, ballot(1<<40)), errs.Conflict)
 	_, err = d.InlineShard(ctx, dt.ID)
@@ -414,14 +414,14 @@ func repairs(t *testing.T, d node.Drive) {
 	list, err := d.Repairs(ctx, nil, 2)
 	must(t, err)
 	if len(list) != 2 || string(list[1].Address.Key) != "k1" || !bytes.Equal(list[1].Positions, []byte{1, 2}) {
-		t.Fatalf("repairs: %+v", list)
+		t.Fatalf("repairs: %+v, want k0 and k1, the latter with positions 1 and 2", list)
 	}
 	if list, err = d.Repairs(ctx, &list[1].Address, 10); err != nil || len(list) != 1 || string(list[0].Address.Key) != "k2" {
-		t.Fatalf("the second page: %+v, %v", list, err)
+		t.Fatalf("the second page: %+v, %v, want only k2", list, err)
 	}
 	must(t, d.ClearRepair(ctx, list[0]))
 	if list, err = d.Repairs(ctx, nil, 10); err != nil || len(list) != 2 {
-		t.Fatalf("after clearing one: %+v, %v", list, err)
+		t.Fatalf("after clearing one: %+v, %v, want 2 repairs", list, err)
 	}
 }
 
@@ -440,7 +440,7 @@ func scan(t *testing.T, d node.Drive) {
 		}
 	}
 	if got != "a b/ c " || r.Truncated {
-		t.Fatalf("got %q, truncated %v", got, r.Truncated)
+		t.Fatalf("got %q, truncated %v, want \"a b/ c \", not truncated", got, r.Truncated)
 	}
 }
 
@@ -449,7 +449,7 @@ func rows(t *testing.T, d node.Drive) {
 		list, err := d.Digests(ctx)
 		must(t, err)
 		if len(list) != placement.Slices {
-			t.Fatalf("%d digests", len(list))
+			t.Fatalf("%d digests, want one per slice", len(list))
 		}
 		for _, x := range list {
 			if x != (metadata.Digest{}) {
@@ -459,21 +459,21 @@ func rows(t *testing.T, d node.Drive) {
 		return set
 	}
 	if n := digests(); n != 0 {
-		t.Errorf("an empty drive has %d digests", n)
+		t.Errorf("an empty drive has %d digests, want 0", n)
 	}
 	want := commit(t, d, address("k"), nil, nil, ballot(1))
 	if n := digests(); n != 1 {
-		t.Errorf("one record makes %d digests", n)
+		t.Errorf("one record produced %d digests, want 1", n)
 	}
 	r, err := d.Rows(ctx, &metadata.RowsRequest{Limit: 10})
 	must(t, err)
 	if len(r.Rows) != 1 || r.More || string(r.Rows[0].Address.Key) != "k" || r.Rows[0].Row.State.ID != want.ID {
-		t.Errorf("rows: %+v", r)
+		t.Errorf("rows: %+v, want only the stored row", r)
 	}
 	r, err = d.Rows(ctx, &metadata.RowsRequest{Limit: 10, After: &r.Rows[0].Address})
 	must(t, err)
 	if len(r.Rows) != 0 {
-		t.Errorf("rows behind the last: %+v", r)
+		t.Errorf("rows after the last one: got %+v, want none", r)
 	}
 	list, err := d.Installed(ctx, []uint32{0, 1, 7})
 	must(t, err)
@@ -490,7 +490,7 @@ func usage(t *testing.T, d node.Drive) {
 	r, err := d.Usage(ctx, m)
 	must(t, err)
 	if len(r.Inexact) != 1 || len(r.Buckets) > 0 {
-		t.Fatalf("a drive that may not count says %+v", r)
+		t.Fatalf("a drive that may not count reports %+v, want one inexact slice", r)
 	}
 	m.Count = 100
 	for range 2 {
@@ -498,13 +498,13 @@ func usage(t *testing.T, d node.Drive) {
 		must(t, err)
 		if len(r.Inexact) > 0 || r.Counting || len(r.Buckets) != 1 || r.Buckets[0].Bucket != a.Bucket || len(r.Buckets[0].Usage) != 1 ||
 			r.Buckets[0].Usage[0] != (metadata.UsageItem{Kind: metadata.UsageCurrent, Count: 1, Bytes: 3}) {
-			t.Fatalf("one object of three bytes is said to be %+v", r)
+			t.Fatalf("one object of three bytes is reported as %+v", r)
 		}
 	}
 	r, err = d.Usage(ctx, &metadata.UsageRequest{Slices: []uint16{slice ^ 1}})
 	must(t, err)
 	if len(r.Buckets) > 0 {
-		t.Fatalf("a slice without registers holds %+v", r)
+		t.Fatalf("a slice without registers reports %+v, want no buckets", r)
 	}
 	_, err = d.Usage(ctx, &metadata.UsageRequest{Slices: []uint16{2, 1}})
 	wantKind(t, err, errs.Invalid)
