@@ -22,6 +22,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/secretfile"
+	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 // FileName is the name of the file in the directory of a drive.
@@ -117,8 +118,7 @@ func restrictToOwner(name string, mode fs.FileMode) error {
 	return fmt.Errorf("mode %#o lets other users read the file; run chmod 600", mode)
 }
 
-// Write durably stores the keys in each directory. It writes and syncs a temporary file, renames
-// it, and syncs the directory.
+// Write durably stores the keys in each directory.
 func Write(dirs []string, k Keys) error {
 	for _, dir := range dirs {
 		if err := write(dir, k); err != nil {
@@ -130,29 +130,12 @@ func Write(dirs []string, k Keys) error {
 
 func write(dir string, k Keys) error { return writeAs(dir, FileName, k) }
 
-func writeAs(dir, name string, k Keys) (err error) {
+func writeAs(dir, name string, k Keys) error {
 	raw, err := json.Marshal(k)
 	if err != nil {
 		return err
 	}
-	tmp := filepath.Join(dir, name+".new")
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(raw, '\n'))
-	err = errors.Join(err, f.Chmod(0o600), f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, filepath.Join(dir, name)); err != nil {
-		return err
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return vfsx.StorePrivate(filepath.Join(dir, name), string(raw)+"\n")
 }
 
 // Follow overwrites the key files in dirs with k, regardless of their contents. Call it after the

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 const (
@@ -57,7 +58,7 @@ func MakeSelfSigned(certFile, keyFile string, names []string, now, earliest time
 	}{{keyFile, keyPEM, 0o600}, {certFile, certPEM, 0o644}} {
 		err := os.MkdirAll(filepath.Dir(f.name), 0o755)
 		if err == nil {
-			err = replace(f.name, f.text, f.mode)
+			err = vfsx.Store(f.name, f.text, f.mode)
 		}
 		if err != nil {
 			return false, &errs.Error{Op: op, Kind: errs.Invalid, Msg: "cannot save the self-signed certificate; specify other files with --tls-cert and --tls-key", Err: err}
@@ -110,21 +111,4 @@ func newSelfSigned(names []string, now time.Time) (certPEM, keyPEM []byte, err e
 		return nil, nil, err
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw}), nil
-}
-
-// replace replaces a file atomically.
-func replace(name string, text []byte, mode fs.FileMode) error {
-	tmp := name + ".new"
-	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(tmp, name)
-	}
-	return err
 }

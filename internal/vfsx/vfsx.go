@@ -17,7 +17,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"slices"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -36,19 +35,6 @@ func SyncDir(fsys vfs.FS, dir string) error {
 	return errors.Join(err, d.Close())
 }
 
-// ReplaceFile atomically and durably replaces the named file with data. It writes and syncs a
-// temporary file, renames it, and syncs the directory.
-func ReplaceFile(fsys vfs.FS, name string, data []byte) error {
-	tmp := name + TempSuffix
-	if err := WriteFile(fsys, tmp, data); err != nil {
-		return err
-	}
-	if err := fsys.Rename(tmp, name); err != nil {
-		return err
-	}
-	return SyncDir(fsys, fsys.PathDir(name))
-}
-
 // WriteFile creates or truncates the named file, writes data and syncs it. It does not sync the
 // directory.
 func WriteFile(fsys vfs.FS, name string, data []byte) error {
@@ -56,18 +42,8 @@ func WriteFile(fsys vfs.FS, name string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	n, err := f.Write(slices.Clone(data)) // A vfs.File may modify its argument.
-	if err == nil && n < len(data) {
-		err = io.ErrShortWrite
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
+	return writeAndClose(f, data)
 }
-
-// TempSuffix is the suffix of ReplaceFile's temporary files.
-const TempSuffix = ".tmp"
 
 // ReadFile returns the content of a file of at most limit bytes.
 func ReadFile(fsys vfs.FS, name string, limit int64) ([]byte, error) {

@@ -98,14 +98,7 @@ func (a *automatic) write(s *cluster.State) error {
 	prefix := fmt.Sprintf("ostraka-%s-%04d-", disk.ID(s.ClusterID), revision.Generation)
 	path := filepath.Join(dir, fmt.Sprintf("%s%012d%s", prefix, revision.Index, backupSuffix))
 	temporary := filepath.Join(dir, ".ostraka-"+rand.Text()) // Several nodes may share the directory.
-	if err = vfsx.MakePrivate(temporary, string(file)); err == nil {
-		err = os.Rename(temporary, path)
-	}
-	if err != nil {
-		os.Remove(temporary) //nolint:errcheck // The cause is reported.
-		return err
-	}
-	if err := vfsx.SyncParent(path); err != nil {
+	if err := vfsx.StorePrivateVia(path, temporary, string(file)); err != nil {
 		return err
 	}
 	if err := prune(dir, prefix, filepath.Base(path)); err != nil {
