@@ -28,8 +28,8 @@ type usageSample struct {
 	given uint64
 	// grantedRecently is the part of u.given that was granted since this sample was taken.
 	grantedRecently uint64
-	// unallocated counts the bytes that were granted to shard files but are not allocated on disk yet.
-	// The next sample will still report them as free.
+	// unallocated counts the bytes that were granted to shard files but are not allocated on disk
+	// yet. The next sample will still report them as free.
 	unallocated uint64
 	inodes      Inodes
 	files       uint64 // shard files granted since this sample was taken

@@ -108,7 +108,8 @@ func (g *generationKeeper) bind(id *Identity) error {
 	return g.advance()
 }
 
-// mismatchError returns the error for metadata in the location at whose generation is not the drive's.
+// mismatchError returns the error for metadata in the location at whose generation is not the
+// drive's.
 func (g *generationKeeper) mismatchError(at string, found Generation) error {
 	id := g.d.Identity()
 	problem := "its metadata in " + at + " is from a different copy of the drive"

@@ -55,8 +55,8 @@ func (r *rereads) observe(n int, took time.Duration) {
 	}
 }
 
-// shouldCache reports whether the file should be read through the page cache, because it has already been
-// read completely and slowly.
+// shouldCache reports whether the file should be read through the page cache, because it has
+// already been read completely and slowly.
 func (r *rereads) shouldCache(id erasure.ShardID) bool {
 	if r.budget <= 0 {
 		return false

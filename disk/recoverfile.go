@@ -154,8 +154,8 @@ func (s *startupSweep) improvesOnRow(found *ShardRow) (bool, error) {
 	return err == nil && old.isRemnant() && !found.isRemnant(), err
 }
 
-// isFooterMissing reports whether the last page of a shard is missing or has only zeros, as in a hole.
-// No block of such a shard can be verified.
+// isFooterMissing reports whether the last page of a shard is missing or has only zeros, as in a
+// hole. No block of such a shard can be verified.
 func (s *startupSweep) isFooterMissing(id erasure.ShardID) (bool, error) {
 	r, _, err := s.d.packs.open(id, s.d.files.Open)
 	if err != nil {

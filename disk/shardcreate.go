@@ -50,7 +50,8 @@ func (d *Drive) CreateShard(ctx context.Context, spec ShardSpec) (ShardWriter, e
 
 	err := d.run(ctx, op, func(context.Context) error { return d.createWriter(w) })
 	if err != nil {
-		// If createWriter is still running, it notices the abort and removes the file that it creates.
+		// If createWriter is still running, it notices the abort and removes the file that it
+		// creates.
 		w.Abort()
 		return nil, err
 	}
@@ -70,8 +71,8 @@ func (d *Drive) createWriter(w *shardWriter) error {
 	return err
 }
 
-// registerWriter adds w to the drive's writers and creates its file, unless the shard already exists or
-// is being written.
+// registerWriter adds w to the drive's writers and creates its file, unless the shard already
+// exists or is being written.
 func (d *Drive) registerWriter(w *shardWriter) error {
 	defer d.lockShard(w.c).Unlock()
 	d.mu.Lock()

@@ -58,9 +58,9 @@ func (d *Drive) openShard(ctx context.Context, id erasure.ShardID, open func(nam
 	}, func(s *shardSource) { _ = s.Close() })
 }
 
-// missingFileError chooses the error to report for a shard file that does not exist. If the drive's directory
-// is still present, it returns the error that the caller passed in. Otherwise the disk has been
-// unmounted and the shard's state is unknown, so it returns a read error.
+// missingFileError chooses the error to report for a shard file that does not exist. If the drive's
+// directory is still present, it returns the error that the caller passed in. Otherwise the disk
+// has been unmounted and the shard's state is unknown, so it returns a read error.
 func (d *Drive) missingFileError(name string, missing error) error {
 	if err := d.Present(); err != nil {
 		return d.readFailed(name, err)

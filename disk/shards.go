@@ -35,7 +35,8 @@ func (d *Drive) shardLock(c shardChunk) int {
 	return (idSuffix + int(c.chunk%uint32(locks))) % locks
 }
 
-// shardDir returns the directory of the data's shard files, which is named after the first byte of id.
+// shardDir returns the directory of the data's shard files, which is named after the first byte of
+// id.
 func (d *Drive) shardDir(id erasure.DataID) string {
 	return d.fs.PathJoin(d.path, shardsDir, id.String()[:2])
 }
@@ -49,7 +50,8 @@ func shardName(id erasure.ShardID) string {
 	return id.Data.String() + "." + strconv.FormatUint(uint64(id.Chunk), 10) + "." + strconv.Itoa(int(id.Index))
 }
 
-// parseShardName is the inverse of shardName. It accepts only the exact names that shardName returns.
+// parseShardName is the inverse of shardName. It accepts only the exact names that shardName
+// returns.
 func parseShardName(s string) (id erasure.ShardID, ok bool) {
 	parts := strings.Split(s, ".")
 	if len(parts) != 3 {

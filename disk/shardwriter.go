@@ -44,7 +44,8 @@ type shardWriter struct {
 	err       error     // first error; fails all later writes
 	aborted   bool
 	persisted bool
-	// driveClosed is true once the drive is closed. The goroutine that is using w.file must then close it.
+	// driveClosed is true once the drive is closed. The goroutine that is using w.file must then
+	// close it.
 	driveClosed bool
 }
 
@@ -151,8 +152,8 @@ func (w *shardWriter) WriteShared(ctx context.Context, p []byte, owner *bufpool.
 	return err
 }
 
-// writeTo appends p to the file that use has returned. A pack buffer retains p instead of copying it
-// if it can.
+// writeTo appends p to the file that use has returned. A pack buffer retains p instead of copying
+// it if it can.
 func (w *shardWriter) writeTo(file vfsx.Writer, p []byte, owner *bufpool.Buf) (int, error) {
 	if w.written+int64(len(p)) > w.spec.FileSize {
 		return 0, errs.E("disk.Write", errs.Invalid, "shard is longer than its declared size")

@@ -34,8 +34,8 @@ func (d *Drive) pause(t time.Duration) bool {
 	return false
 }
 
-// startupSweep examines the shards that a previous run has left without a row. It removes those that
-// were never acknowledged, and adopts those that may have been; see recoverFile.
+// startupSweep examines the shards that a previous run has left without a row. It removes those
+// that were never acknowledged, and adopts those that may have been; see recoverFile.
 type startupSweep struct {
 	d *Drive
 	// postponed is set if the sweep has left a damaged file without a row.

@@ -10,8 +10,8 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-// download is the state of one call of WriteFlow. It divides the range into segments, which are runs
-// of stripes that are read together. It is also the writer to which the segments are emitted.
+// download is the state of one call of WriteFlow. It divides the range into segments, which are
+// runs of stripes that are read together. It is also the writer to which the segments are emitted.
 //
 // A write blocks for as long as the client does not read. If a segment takes too long, a timer
 // therefore sheds the download: it releases all buffers but the one that is being written. The
@@ -62,8 +62,9 @@ func (d *download) run(ctx context.Context) error {
 	return nil
 }
 
-// send waits for the blocks of s and writes them. If a block turns out to be damaged, it reads other
-// shards and continues. The result took is the time spent on writing. ctx is the caller's context.
+// send waits for the blocks of s and writes them. If a block turns out to be damaged, it reads
+// other shards and continues. The result took is the time spent on writing. ctx is the caller's
+// context.
 func (d *download) send(ctx context.Context, s *segment) (took time.Duration, err error) {
 	err = errDamaged
 	for err == errDamaged {

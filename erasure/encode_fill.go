@@ -9,8 +9,8 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-// nextGroup waits until the stream may fill a group that starts at the stripe first, and returns its
-// number of stripes. With a flow, it also charges the group's buffer.
+// nextGroup waits until the stream may fill a group that starts at the stripe first, and returns
+// its number of stripes. With a flow, it also charges the group's buffer.
 func (s *stream) nextGroup(first int) (stripes int, err error) {
 	if s.flow == nil {
 		return s.group, s.waitForSlot(s.depth)
@@ -132,7 +132,8 @@ func (s *stream) fillGroup(r io.Reader, gr *group, first, end int, deadline time
 }
 
 // readStripe fills the data blocks of one stripe of gr, and lends them to the input if it is a
-// Borrower. If the deadline passes first, it saves the partial input in s.carried and returns false.
+// Borrower. If the deadline passes first, it saves the partial input in s.carried and returns
+// false.
 func (s *stream) readStripe(r io.Reader, gr *group, stripe int, blocks [][]byte, deadline time.Time) (complete bool, err error) {
 	for j, block := range blocks[:s.g.k] {
 		size := s.g.content(stripe, j)
@@ -204,7 +205,8 @@ func (s *stream) read(r io.Reader, p []byte, deadline time.Time) (got int, err e
 	return got, nil
 }
 
-// maxEmptyReads is the number of consecutive reads without data after which the input counts as broken.
+// maxEmptyReads is the number of consecutive reads without data after which the input counts as
+// broken.
 const maxEmptyReads = 100
 
 // inputError converts an error of the input into the error of Encode.

@@ -24,7 +24,8 @@ type writer struct {
 	wake    chan struct{}
 }
 
-// run is the goroutine of a writer. It writes the queued groups in order, until the queue is closed.
+// run is the goroutine of a writer. It writes the queued groups in order, until the queue is
+// closed.
 func (w *writer) run() {
 	s := w.s
 	for {

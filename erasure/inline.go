@@ -269,8 +269,8 @@ func finishInline(head, payload []byte, p Profile, id DataID, size int64, index 
 	putSum(head[inlineSumAt:], inlineSum(head, payload, id, size))
 }
 
-// inlineSum returns the checksum of the payload. Its seed covers the data ID, the size of the object
-// and the first 8 bytes of the header.
+// inlineSum returns the checksum of the payload. Its seed covers the data ID, the size of the
+// object and the first 8 bytes of the header.
 func inlineSum(head, payload []byte, id DataID, size int64) xxh3.Uint128 {
 	var b [32]byte
 	copy(b[:], id[:])

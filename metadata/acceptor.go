@@ -48,7 +48,8 @@ type Acceptor struct {
 	fence  sync.RWMutex
 	fences map[uint64]uint64                   // bucket → epoch
 	epochs atomic.Pointer[map[uint32]epochRow] // by partition; replaced as a whole, under fence
-	// endedEpochs lists the epochs that have ended on this drive. It is derived from epochs, for ScanReply.
+	// endedEpochs lists the epochs that have ended on this drive. It is derived from epochs, for
+	// ScanReply.
 	endedEpochs atomic.Pointer[[]EndedEpoch]
 
 	floorMu sync.RWMutex
@@ -113,8 +114,8 @@ func (a *Acceptor) loadFloors() error {
 	})
 }
 
-// forEachRow calls f with the key and the payload of every row whose key has the prefix. The key and the
-// payload are valid only during the call to f.
+// forEachRow calls f with the key and the payload of every row whose key has the prefix. The key
+// and the payload are valid only during the call to f.
 func (a *Acceptor) forEachRow(prefix []byte, f func(key, payload []byte) error) (err error) {
 	it, err := a.kv.NewIter(prefix, successor(prefix))
 	if err != nil {
@@ -138,9 +139,9 @@ func (a *Acceptor) forEachRow(prefix []byte, f func(key, payload []byte) error) 
 	return it.Err()
 }
 
-// checkMembership returns errs.Stale unless this drive serves the partition in the epoch that the message
-// specifies. A drive serves only the epoch given by the layout. That epoch must also have been
-// installed on the drive, and no membership change may have stopped (wedged) it.
+// checkMembership returns errs.Stale unless this drive serves the partition in the epoch that the
+// message specifies. A drive serves only the epoch given by the layout. That epoch must also have
+// been installed on the drive, and no membership change may have stopped (wedged) it.
 func (a *Acceptor) checkMembership(op string, h *Header) error {
 	epoch, isMember := a.epoch(h.Partition)
 	if !isMember || epoch != h.Epoch || !a.epochRow(h.Partition).serves(epoch) {
@@ -198,8 +199,9 @@ func (a *Acceptor) writeRow(st *stripe, addr *Address, head []byte, row, next *R
 	return nil
 }
 
-// localStateOf returns what decides whether the drive may promise or accept a ballot for a register.
-// The arguments head and row are the key and the value of its head row. The caller holds st's lock.
+// localStateOf returns what decides whether the drive may promise or accept a ballot for a
+// register. The arguments head and row are the key and the value of its head row. The caller holds
+// st's lock.
 func (a *Acceptor) localStateOf(st *stripe, head []byte, row *Row, partition uint32) localState {
 	return localState{
 		row:        row,

@@ -116,8 +116,8 @@ func (a *Acceptor) writeAccepted(st *stripe, m *AcceptRequest, head []byte, row 
 	return nil
 }
 
-// lateAcceptError returns the error for an Accept that arrived too late. The argument permanent is true if
-// the drive will reject the message forever, and stale is the reason for the rejection.
+// lateAcceptError returns the error for an Accept that arrived too late. The argument permanent is
+// true if the drive will reject the message forever, and stale is the reason for the rejection.
 //
 // The error is errs.Stale only if the drive has not applied the Accept and never will. A writer
 // that gets errs.Stale from all members can therefore report that nothing changed.

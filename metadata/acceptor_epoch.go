@@ -474,8 +474,8 @@ func (a *Acceptor) Installed(_ context.Context, partitions []uint32) ([]uint64, 
 	return list, nil
 }
 
-// isChangingMembership reports whether any of the drive's partitions is between two epochs. Partitions that the
-// drive has left, according to the layout, are ignored.
+// isChangingMembership reports whether any of the drive's partitions is between two epochs.
+// Partitions that the drive has left, according to the layout, are ignored.
 func (a *Acceptor) isChangingMembership() bool {
 	for p, r := range *a.epochs.Load() {
 		if epoch, member := a.epoch(p); r.ended() && (member || epoch <= r.wedged) {

@@ -37,9 +37,9 @@ func putFence(b *Batch, bucket, epoch uint64) {
 	b.Set(key, withSum(key, binary.AppendUvarint([]byte{rowFormat}, epoch)))
 }
 
-// checkFence returns errs.Stale if the message was created before a deletion of the bucket started. It
-// detects this by comparing the message's bucket epoch with the bucket's fence, which is the lowest
-// bucket epoch that the drive accepts. The caller holds a.fence.
+// checkFence returns errs.Stale if the message was created before a deletion of the bucket started.
+// It detects this by comparing the message's bucket epoch with the bucket's fence, which is the
+// lowest bucket epoch that the drive accepts. The caller holds a.fence.
 func (a *Acceptor) checkFence(op string, h *Header, bucket uint64) error {
 	if h.BucketEpoch < a.fences[bucket] {
 		return errs.E(op, errs.Stale, "the bucket is being deleted, or its deletion was just canceled")

@@ -197,8 +197,8 @@ func inlineData(reply *ReadReply, q *Query, skipFullCopies bool) erasure.DataID 
 	return v.Data.ID
 }
 
-// requestedVersion returns the version that a read requests: the first version that q selects or, if q
-// selects none, the current version.
+// requestedVersion returns the version that a read requests: the first version that q selects or,
+// if q selects none, the current version.
 func requestedVersion(row *Row, versions []Version, q *Query) *Version {
 	if row == nil {
 		return nil

@@ -2,9 +2,9 @@ package metadata
 
 import "github.com/ostraka/ostraka/metadata/record"
 
-// replaceState adds to b the version row changes that make s the register's state. It returns the new
-// head row and the change in usage. The argument row is the old head row, or nil. The argument full
-// holds all version rows of s, if the sender has included them.
+// replaceState adds to b the version row changes that make s the register's state. It returns the
+// new head row and the change in usage. The argument row is the old head row, or nil. The argument
+// full holds all version rows of s, if the sender has included them.
 //
 // Until the new row is known to be chosen, it carries an undo record. That record describes the
 // previous state, and lists the data that becomes garbage once the row is chosen (Undo.Lost).
@@ -80,12 +80,13 @@ type versionEdit struct {
 	a    *Acceptor
 	addr *Address
 	b    *Batch
-	// reverted holds the version rows that revert has changed, by sequence number. Nil is a removed row.
+	// reverted holds the version rows that revert has changed, by sequence number. Nil is a removed
+	// row.
 	reverted map[uint64]*Version
 }
 
-// deleteAll deletes the version rows of the old head row, which may be nil. It returns the data that
-// is released if the state s, with the version rows full, takes the place of that row.
+// deleteAll deletes the version rows of the old head row, which may be nil. It returns the data
+// that is released if the state s, with the version rows full, takes the place of that row.
 func (v *versionEdit) deleteAll(row *Row, s *State, full []Version) (released []DeadData, err error) {
 	if row == nil {
 		return nil, nil

@@ -52,10 +52,11 @@ func (st *stripe) deletionCount() uint64 {
 	return st.deletions
 }
 
-// hasOwnMarkOnly reports whether the register's unsettled mark is known to cover only the current row. An
-// unsettled mark is a database row that each Accept writes. It stays until the drive learns whether
-// any member is missing the write. A mark can also inherit entries from earlier Accepts, and then
-// hasOwnMarkOnly returns false. The argument head is the database key of the register's head row.
+// hasOwnMarkOnly reports whether the register's unsettled mark is known to cover only the current
+// row. An unsettled mark is a database row that each Accept writes. It stays until the drive learns
+// whether any member is missing the write. A mark can also inherit entries from earlier Accepts,
+// and then hasOwnMarkOnly returns false. The argument head is the database key of the register's
+// head row.
 func (st *stripe) hasOwnMarkOnly(head []byte) bool {
 	return st.hasCache && st.markIsOwn && st.head == string(head)
 }

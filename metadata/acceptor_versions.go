@@ -67,8 +67,8 @@ func (a *Acceptor) queryVersions(addr *Address, row *Row, q *Query) (list []Vers
 	return list, nil
 }
 
-// readVersionRows reads up to limit version rows with sequence numbers under below, newest first. The
-// result more is true if further rows exist.
+// readVersionRows reads up to limit version rows with sequence numbers under below, newest first.
+// The result more is true if further rows exist.
 func (a *Acceptor) readVersionRows(addr *Address, below uint64, limit int) (list []Version, more bool, err error) {
 	lower, upper := versionSpan(addr, below)
 	it, err := a.kv.NewIter(lower, upper)
@@ -96,7 +96,8 @@ func (a *Acceptor) readVersionRows(addr *Address, below uint64, limit int) (list
 	return list, false, it.Err()
 }
 
-// pageLimit returns the page size to use for a requested size, which is the default if not positive.
+// pageLimit returns the page size to use for a requested size, which is the default if not
+// positive.
 func pageLimit(n int) int {
 	if n <= 0 {
 		return 1000

@@ -8,7 +8,8 @@ const (
 	arenaMost  = 64 << 10
 )
 
-// reserve ensures that n bytes can be appended to a.b. Slices taken earlier must not be appended to.
+// reserve ensures that n bytes can be appended to a.b. Slices taken earlier must not be appended
+// to.
 func (a *arena) reserve(n int) {
 	if cap(a.b)-len(a.b) < n {
 		a.b = make([]byte, 0, max(min(max(2*cap(a.b), arenaLeast), arenaMost), n))

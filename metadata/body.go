@@ -133,8 +133,8 @@ func (p *proposer) acceptRequest(h Header, a *Address, pos int) *AcceptRequest {
 	return m
 }
 
-// hasEnoughCopies reports whether enough of the drives that acknowledged the Accept have the inline copy. A
-// drive has no copy only if it joined the partition after the data was encoded.
+// hasEnoughCopies reports whether enough of the drives that acknowledged the Accept have the inline
+// copy. A drive has no copy only if it joined the partition after the data was encoded.
 func (p *proposer) hasEnoughCopies() bool {
 	if p.identity || p.op == nil || !p.op.WithBody {
 		return true

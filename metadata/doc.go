@@ -7,11 +7,12 @@
 //
 // # Reading order
 //
-// Package record defines the records, the messages and their encoding. judge.go holds a drive's
+// Package record defines the records, the messages and their encoding. evaluate.go holds a drive's
 // decisions and proposer.go the state machine of an operation. Both are free of I/O, and the
-// simulation (sim_test.go) runs them through random schedules. acceptor.go applies the decisions to
-// the database, and worklists.go holds a drive's work lists. client.go, update.go, read.go, scan.go
-// and drop.go run operations across drives.
+// simulation (sim_test.go) runs them through random schedules. acceptor.go holds a drive's state,
+// and the acceptor_*.go files apply the decisions to its database; start with acceptor_prepare.go
+// and acceptor_accept.go. worklists.go and unsettled.go hold a drive's work lists. client.go,
+// update.go, read.go, resync.go, scan.go and drop.go run operations across drives.
 //
 // Membership changes are in package reconfig, except for the drive's side in acceptor_epoch.go and
 // acceptor_remove.go. digest.go and acceptor_rows.go support comparing drives. usage.go counts

@@ -289,8 +289,8 @@ func dropOrder(replies []*ReadReply) (floors, rows []int) {
 	return floors, rows
 }
 
-// evaluateTombstone reports whether enough replies hold the same decided tombstone. The argument need
-// is the required number. Callers pass the number of members, n, because a member that did not
+// evaluateTombstone reports whether enough replies hold the same decided tombstone. The argument
+// need is the required number. Callers pass the number of members, n, because a member that did not
 // respond could resurrect the deleted state.
 //
 // A member without a row also counts if its floor (its lower bound for ballots) is at least the

@@ -31,7 +31,8 @@ func (l *localState) threshold() Ballot {
 	return b
 }
 
-// applyMethod is the method by which a drive applies a new state to its stored row. See chooseApplyMethod.
+// applyMethod is the method by which a drive applies a new state to its stored row. See
+// chooseApplyMethod.
 type applyMethod uint8
 
 const (
@@ -46,7 +47,8 @@ const (
 	applyWhole   // all version rows were sent with the state
 )
 
-// chooseApplyMethod determines the method by which the new state s can be applied to the stored row.
+// chooseApplyMethod determines the method by which the new state s can be applied to the stored
+// row.
 func chooseApplyMethod(row *Row, s *State, whole bool) applyMethod {
 	var id Ballot // ID of the local state; zero if there is none
 	if row != nil {
@@ -111,9 +113,9 @@ func evaluateAccept(l *localState, b Ballot, s *State, whole bool) (verdict, app
 	return verdictApply, h
 }
 
-// evaluateInstall decides how the drive responds to an Install of the chosen row r. If the result ok
-// is false, nothing is written. The result conflict is true if r may be older than a tombstone that
-// this drive dropped.
+// evaluateInstall decides how the drive responds to an Install of the chosen row r. If the result
+// ok is false, nothing is written. The result conflict is true if r may be older than a tombstone
+// that this drive dropped.
 //
 // It is not a conflict if r is merely older than the start of the epoch. The caller read r from a
 // member in this epoch, and a tombstone can be dropped only after it has replaced that row on all

@@ -6,9 +6,9 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// TestEvaluateReadAgainstEveryCombination compares evaluateRead with a simple model for every combination
-// of replies from four drives. The replies cover two states, and the second state appears under two
-// different ballots.
+// TestEvaluateReadAgainstEveryCombination compares evaluateRead with a simple model for every
+// combination of replies from four drives. The replies cover two states, and the second state
+// appears under two different ballots.
 func TestEvaluateReadAgainstEveryCombination(t *testing.T) {
 	q := placement.Quorum{N: 4, W: 3, R: 2}
 	row := func(at, id uint64, decided bool) *ReadReply {

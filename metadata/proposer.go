@@ -295,8 +295,8 @@ func (p *proposer) countResponses() (n int) {
 	return n
 }
 
-// tooFewDrivesError returns an error that states how many of a key's drives responded and how many are
-// required.
+// tooFewDrivesError returns an error that states how many of a key's drives responded and how many
+// are required.
 func tooFewDrivesError(op string, responses, of, need int) error {
 	if responses >= need { // some replies did not count for another reason
 		return errs.E(op, errs.Unavailable, "too few drives responded")

@@ -336,8 +336,8 @@ func (r *quorumRead) inlineShardsNeeded() int {
 	return 1
 }
 
-// fetchInlineShards requests additional inline shards by data ID, until v has the needed number or all drives
-// have been queried.
+// fetchInlineShards requests additional inline shards by data ID, until v has the needed number or
+// all drives have been queried.
 func (r *quorumRead) fetchInlineShards(ctx context.Context, v *View, needed int) error {
 	if countShards(v.Inline) >= needed {
 		return nil

@@ -89,8 +89,8 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 }
 
 // installChosen writes the chosen state that the read r found to the members with the given
-// indexes. If the argument settles is true and all members then have the state, it also notifies the
-// members that the write needs no further check.
+// indexes. If the argument settles is true and all members then have the state, it also notifies
+// the members that the write needs no further check.
 //
 // The result needsNewBallot is true if a drive rejected the state because its ballot is too old.
 // The state must then be accepted again under a newer ballot.

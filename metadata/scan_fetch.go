@@ -158,7 +158,8 @@ func epochEnded(over []EndedEpoch, drive uint16, group func(partition uint32) (p
 	return false
 }
 
-// sendAll sends the requests concurrently and returns the replies, with nil for requests that failed.
+// sendAll sends the requests concurrently and returns the replies, with nil for requests that
+// failed.
 func (l *listing) sendAll(ctx context.Context, scans []driveScan, need int) []*record.NodeScanReply {
 	replies := make([]*record.NodeScanReply, len(scans))
 	var wg sync.WaitGroup
@@ -258,10 +259,10 @@ func (c *Client) sharesOf(l *placement.Layout) *shares {
 	return s
 }
 
-// requestSize returns how many entries to request from a drive. The argument most is the total number of
-// keys and common prefixes that are needed. The argument mean is how many of them the drive is
-// expected to have. If keys are randomly distributed, the result is too small for only about one
-// drive in a thousand.
+// requestSize returns how many entries to request from a drive. The argument most is the total
+// number of keys and common prefixes that are needed. The argument mean is how many of them the
+// drive is expected to have. If keys are randomly distributed, the result is too small for only
+// about one drive in a thousand.
 func requestSize(mean float64, most int) int {
 	return min(int(mean+3*math.Sqrt(mean))+3, most)
 }

@@ -147,8 +147,8 @@ func (b *pageBuilder) mayEndEarly() bool {
 	return hasItems && b.sparseRequested > max(minSkipBudget, skipBudgetPerItem*b.limit)
 }
 
-// estimateNames estimates how many more names (keys or common prefixes) must be merged to fill the page.
-// It assumes that the proportion of deleted names stays the same. The parameters are:
+// estimateNames estimates how many more names (keys or common prefixes) must be merged to fill the
+// page. It assumes that the proportion of deleted names stays the same. The parameters are:
 //
 //   - itemsNeeded: the number of items that the page still needs
 //   - requested: the number of names in the last request

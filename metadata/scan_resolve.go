@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// resolveCandidates resolves undecided candidates, a few at a time. For each common prefix, it looks for a
-// live key under the prefix, which proves that the prefix must be listed.
+// resolveCandidates resolves undecided candidates, a few at a time. For each common prefix, it
+// looks for a live key under the prefix, which proves that the prefix must be listed.
 func (l *listing) resolveCandidates(ctx context.Context, list []candidate) error {
 	isResolved := func(c *candidate) bool {
 		return c.row != nil && c.chosen && (c.prefix == nil || l.live(&c.row.State))
@@ -41,8 +41,8 @@ func (l *listing) resolveCandidates(ctx context.Context, list []candidate) error
 	return nil
 }
 
-// resolveCandidate determines the chosen state of one candidate. Afterward, the candidate's row is nil if the
-// key is absent, or if the common prefix has no live key.
+// resolveCandidate determines the chosen state of one candidate. Afterward, the candidate's row is
+// nil if the key is absent, or if the common prefix has no live key.
 func (l *listing) resolveCandidate(ctx context.Context, cand *candidate) error {
 	if cand.row == nil || !cand.chosen {
 		if err := l.read(ctx, cand); err != nil {

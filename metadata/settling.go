@@ -125,8 +125,8 @@ func (r *round) queueDecision(pos int) *pending {
 	return r.c.decider(h.Drive).add(Decision{Header: h, Address: *r.a, Ballot: r.p.ballot})
 }
 
-// reportMissing updates the queued decisions with the members that are missing the write. It is called
-// once all drives have responded or timed out.
+// reportMissing updates the queued decisions with the members that are missing the write. It is
+// called once all drives have responded or timed out.
 func (r *round) reportMissing() {
 	missing := r.p.missing()
 	for pos, q := range r.queued {

@@ -170,8 +170,8 @@ func (s *sim) concerns(t *transition, part int, g *placement.Group) bool {
 }
 
 // each sends a request (ask) to every member that the predicate may selects, and passes each reply
-// to responded. It calls after(true) once all members have replied or the stage has timed out. It calls
-// after(false) for each earlier reply, so that the caller can continue early.
+// to responded. It calls after(true) once all members have replied or the stage has timed out. It
+// calls after(false) for each earlier reply, so that the caller can continue early.
 func (m *mover) each(what string, may func(index int) bool, ask func(index int, a *Acceptor) error, responded func(index int, err error), after func(all bool)) {
 	stage := 0
 	done := uint32(0)

@@ -22,7 +22,8 @@ type stuckWorld struct {
 	left int
 }
 
-// defaultRequiredTimeout is the default of Swap.Patience, which limits how long the mover waits for a drive.
+// defaultRequiredTimeout is the default of Swap.Patience, which limits how long the mover waits for
+// a drive.
 const defaultRequiredTimeout = 2 * time.Second
 
 type stuckDrive struct {

@@ -142,8 +142,8 @@ func (a *Acceptor) readMark(addr *Address) (*unsettledMark, error) {
 	return u, err
 }
 
-// inheritedMarks returns the entries of the register's existing unsettledMark, for use in the mark of a
-// new row.
+// inheritedMarks returns the entries of the register's existing unsettledMark, for use in the mark
+// of a new row.
 func (a *Acceptor) inheritedMarks(addr *Address) ([]inheritedMark, error) {
 	u, err := a.readMark(addr)
 	if err != nil || u == nil {
@@ -160,8 +160,8 @@ func (a *Acceptor) inheritedMarks(addr *Address) ([]inheritedMark, error) {
 	return list, nil
 }
 
-// settleMark removes the ballot of decision m from the register's unsettledMark. The argument own is
-// true if that ballot belongs to the current row. In that case, the mark's entry for the current
+// settleMark removes the ballot of decision m from the register's unsettledMark. The argument own
+// is true if that ballot belongs to the current row. In that case, the mark's entry for the current
 // row is cleared. The map holds the marks that the batch has changed so far.
 func (a *Acceptor) settleMark(b *Batch, marks map[string]*unsettledMark, m *Decision, own bool) error {
 	name := string(m.Address.AppendTo(nil))

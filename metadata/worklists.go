@@ -29,8 +29,8 @@ func appendRepair(partition uint32, r repairEntry) []byte {
 	return fields.AppendFixed(b, fields.Optional, r.token) // Older builds skip this field.
 }
 
-// repairToken derives RepairRow.Asked for a decision. The value differs for each ballot and for each
-// change of the repair row.
+// repairToken derives RepairRow.Asked for a decision. The value differs for each ballot and for
+// each change of the repair row.
 func repairToken(b Ballot, before uint64) uint64 {
 	var v [24]byte
 	binary.BigEndian.PutUint64(v[:], b.Counter)
@@ -146,7 +146,8 @@ func (a *Acceptor) Repairs(after *Address, limit int) (list []RepairRow, err err
 	return list, errs.Wrap("metadata.Repairs", err)
 }
 
-// readRepair reads the repair row with the given database key. It returns a zero entry if there is none.
+// readRepair reads the repair row with the given database key. It returns a zero entry if there is
+// none.
 func (a *Acceptor) readRepair(key []byte) (repairEntry, error) {
 	value, err := a.kv.Get(key)
 	if err != nil || value == nil {

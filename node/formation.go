@@ -20,9 +20,9 @@ type formationPlan struct {
 	format   map[int]disk.Identity // by index of path
 }
 
-// planFormation decides what to do with the inspected paths. They either contain a fully initialized
-// cluster, need a new cluster, or contain a cluster whose creation was interrupted and must be
-// resumed.
+// planFormation decides what to do with the inspected paths. They either contain a fully
+// initialized cluster, need a new cluster, or contain a cluster whose creation was interrupted and
+// must be resumed.
 func planFormation(found []disk.Inspection, want disk.ID, noForm, join bool) (*formationPlan, error) {
 	const op = "node.OpenSet"
 	p := &formationPlan{cluster: want, format: map[int]disk.Identity{}}
@@ -103,7 +103,8 @@ func planFormation(found []disk.Inspection, want disk.ID, noForm, join bool) (*f
 	return p, p.planResumption(found, at, empty)
 }
 
-// planNewCluster plans the creation of a new cluster with a drive at each path. All paths must be empty.
+// planNewCluster plans the creation of a new cluster with a drive at each path. All paths must be
+// empty.
 func (p *formationPlan) planNewCluster(found []disk.Inspection) {
 	if p.cluster.IsZero() {
 		p.cluster = disk.NewID()
@@ -126,8 +127,8 @@ func (p *formationPlan) identity(f disk.Founder) disk.Identity {
 	}
 }
 
-// planResumption resumes an interrupted cluster creation. It assigns the identities of the cluster's
-// missing original drives (founders) to the empty paths.
+// planResumption resumes an interrupted cluster creation. It assigns the identities of the
+// cluster's missing original drives (founders) to the empty paths.
 func (p *formationPlan) planResumption(found []disk.Inspection, at map[disk.ID]string, empty []int) error {
 	var missing []disk.Founder
 	for _, f := range p.founders {

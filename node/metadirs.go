@@ -45,9 +45,9 @@ func (s *Set) checkMetadataDirs(paths []string) error {
 	return nil
 }
 
-// hasFreeSpace reports whether the file system of dir has enough free space to reopen a full drive. It
-// requires only half of the reserve, because a drive that is filled with shards never has much more
-// free space than its reserve.
+// hasFreeSpace reports whether the file system of dir has enough free space to reopen a full drive.
+// It requires only half of the reserve, because a drive that is filled with shards never has much
+// more free space than its reserve.
 func (s *Set) hasFreeSpace(dir string) bool {
 	du, err := s.fs.GetDiskUsage(dir)
 	if err != nil || du.TotalBytes > 0 && du.AvailBytes <= s.o.Disk.Reserve(du.TotalBytes)/2 {

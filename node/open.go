@@ -56,7 +56,8 @@ func (s *Set) open(ctx context.Context) error {
 	return nil
 }
 
-// openSlots opens the drives at all paths, logs the failures, and reports whether any drive is open.
+// openSlots opens the drives at all paths, logs the failures, and reports whether any drive is
+// open.
 func (s *Set) openSlots(ctx context.Context) (anyOpen bool) {
 	results := make([]error, len(s.slots))
 	var opening sync.WaitGroup // Open in parallel, because slow syncs make opening slow.
@@ -155,8 +156,8 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	return nil
 }
 
-// recordOpenFailure stores why the slot's drive did not open. If the drive is present, it also keeps
-// the watcher from retrying every second.
+// recordOpenFailure stores why the slot's drive did not open. If the drive is present, it also
+// keeps the watcher from retrying every second.
 func (s *Set) recordOpenFailure(sl *slot, err error) {
 	status := disk.StatusOf(err)
 	isPresent := status == disk.Mismatched ||

@@ -75,8 +75,9 @@ func (sl *slot) setOnline(d *disk.Drive) {
 	sl.full = false
 }
 
-// setOffline removes drive d from the slot and records err as the reason. It returns false if another
-// goroutine has already removed the drive. The goroutine that removes a drive must close it.
+// setOffline removes drive d from the slot and records err as the reason. It returns false if
+// another goroutine has already removed the drive. The goroutine that removes a drive must close
+// it.
 func (sl *slot) setOffline(d *disk.Drive, err error, now time.Time) bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()

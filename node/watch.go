@@ -64,7 +64,8 @@ func (s *Set) checkPathLocked(sl *slot) {
 	}
 }
 
-// checkOpenDrive closes the slot's drive d if it was replaced or rolled back, or is missing or faulty.
+// checkOpenDrive closes the slot's drive d if it was replaced or rolled back, or is missing or
+// faulty.
 func (s *Set) checkOpenDrive(sl *slot, d *disk.Drive) {
 	if s.isReplaced(d.Num()) {
 		_, _ = s.retire(s.ctx, sl, d) // retire itself logs a hanging drive.

@@ -127,9 +127,9 @@ func orderColumns(rows [][]int, n, drives int) {
 	}
 }
 
-// edgeColoring is a partial edge coloring of the graph between rows and groups (see orderColumns). It is indexed
-// both ways: rows[row·n + color] is the group, and groups[group·n + color] is the row. Unassigned
-// entries are -1. freeRows and freeGroups have one bit set for each free color.
+// edgeColoring is a partial edge coloring of the graph between rows and groups (see orderColumns).
+// It is indexed both ways: rows[row·n + color] is the group, and groups[group·n + color] is the
+// row. Unassigned entries are -1. freeRows and freeGroups have one bit set for each free color.
 type edgeColoring struct {
 	n                    int
 	rows, groups         []int32

@@ -7,8 +7,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// PartitionOf, Slice, ChunkPartition and Positions locate stored data, so they are part of the format
-// and must never change. Golden tests enforce this.
+// PartitionOf, Slice, ChunkPartition and Positions locate stored data, so they are part of the
+// format and must never change. Golden tests enforce this.
 
 // PartitionOf returns the partition of a key: the top Bits bits of xxh3-64 over the bucket ID (8
 // bytes, little endian) followed by the key.

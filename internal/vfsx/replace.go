@@ -60,9 +60,9 @@ func ReplacePrivate(path, text string) error {
 	return replace(osFS{open}, path, path+osTempSuffix, []byte(text))
 }
 
-// replace writes data to the file temp, syncs it, renames it to name, and syncs the directory. After
-// a crash or an error, name has either its old content or all of data. After a success, data is
-// durable.
+// replace writes data to the file temp, syncs it, renames it to name, and syncs the directory.
+// After a crash or an error, name has either its old content or all of data. After a success, data
+// is durable.
 func replace(fsys replaceFS, name, temp string, data []byte) error {
 	f, err := fsys.create(temp)
 	if err == nil {

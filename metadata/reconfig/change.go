@@ -110,9 +110,9 @@ func (c *Change) FirstJoining() int { return c.quorum.N }
 // Joins reports whether the drive with the given index is joining the partition.
 func (c *Change) Joins(index int) bool { return index >= c.quorum.N }
 
-// IsContacted reports whether the drive with the given index is contacted during the change. All drives
-// are contacted, except a replaced drive that is permanently lost, and the retired members in a
-// forced change.
+// IsContacted reports whether the drive with the given index is contacted during the change. All
+// drives are contacted, except a replaced drive that is permanently lost, and the retired members
+// in a forced change.
 func (c *Change) IsContacted(index int) bool {
 	return (index != c.oldIndex || !c.oldDriveLost) && !slices.Contains(c.retiredIndexes, index)
 }
@@ -120,19 +120,20 @@ func (c *Change) IsContacted(index int) bool {
 // Target reports whether the drive with the given index is a member of the next epoch.
 func (c *Change) Target(index int) bool { return index != c.oldIndex }
 
-// MarkReachable records that the drive with the given index responded and can take part in the change.
+// MarkReachable records that the drive with the given index responded and can take part in the
+// change.
 func (c *Change) MarkReachable(index int) { c.reachable[index] = true }
 
-// MarkStarted records that an earlier term of the transition has already stopped the old epoch on some
-// drives.
+// MarkStarted records that an earlier term of the transition has already stopped the old epoch on
+// some drives.
 func (c *Change) MarkStarted() { c.oldEpochStopped = true }
 
 // Wedge records that the drive with the given index has stopped serving the old epoch. It must not
 // be called once the driver has started to copy rows.
 func (c *Change) Wedge(index int) { c.wedged[index] = true }
 
-// MarkFailed records that the drive with the given index failed. The drive may or may not have stored the
-// rows sent so far.
+// MarkFailed records that the drive with the given index failed. The drive may or may not have
+// stored the rows sent so far.
 func (c *Change) MarkFailed(index int) { c.wedged[index] = false }
 
 // MarkInstalled records that the next epoch is installed on the drive with the given index.
@@ -195,8 +196,8 @@ func (c *Change) hasEnoughDrives(includedDrives []bool) bool {
 		2*reportingMembers > memberCount
 }
 
-// WillHaveAllRows reports whether the drive with the given index will have all rows of the next epoch once
-// copying has finished.
+// WillHaveAllRows reports whether the drive with the given index will have all rows of the next
+// epoch once copying has finished.
 func (c *Change) WillHaveAllRows(index int) bool {
 	return c.wedged[index] && c.Target(index) && (!c.Joins(index) || c.copyAllRows || c.disabledRules.BareJoin)
 }
@@ -219,9 +220,9 @@ func (c *Change) HasEnoughCopies() bool {
 // Ready reports whether the next epoch may be published.
 func (c *Change) Ready() bool { return c.countFullCopies(c.epochInstalled) >= c.requiredCopies }
 
-// CanProceedWithout reports whether the change can continue without some drives, so that the driver need not
-// wait for them. The callback selects those drives by index. The argument wedgeDone must be true if
-// the wedge phase, which stops the old epoch on the drives, is complete.
+// CanProceedWithout reports whether the change can continue without some drives, so that the driver
+// need not wait for them. The callback selects those drives by index. The argument wedgeDone must
+// be true if the wedge phase, which stops the old epoch on the drives, is complete.
 func (c *Change) CanProceedWithout(wedgeDone bool, isExcluded func(index int) bool) bool {
 	respondingDrives := c.reachable
 	if wedgeDone {
@@ -309,7 +310,8 @@ func (c *Change) IsWedged(index int) bool { return c.wedged[index] }
 // phase with a higher lower bound for ballots.
 func (c *Change) Restart() { clear(c.wedged) }
 
-// RequiredCopies returns the number of drives that must hold all rows that the next epoch begins with.
+// RequiredCopies returns the number of drives that must hold all rows that the next epoch begins
+// with.
 func (c *Change) RequiredCopies() int { return c.requiredCopies }
 
 func countTrue(flags []bool) int {
