@@ -65,7 +65,7 @@ func TestMissingDirectoryIsListedOnceWithItsDrive(t *testing.T) {
 		attributeDrives(c.list, c.was, c.nowhere)
 		for i, want := range c.want {
 			if n := c.list[i].Number; n == nil && want != 0 || n != nil && *n != want {
-				t.Errorf("%s: row %d is of drive %v, want %d", c.name, i, n, want)
+				t.Errorf("%s: row %d belongs to drive %v, want %d", c.name, i, n, want)
 			}
 		}
 	}
@@ -312,11 +312,11 @@ func TestAdminAPI(t *testing.T) {
 			}
 			for _, want := range c.has {
 				if !strings.Contains(body, want) {
-					t.Errorf("the answer does not have %s:\n%s", want, body)
+					t.Errorf("the response does not contain %s:\n%s", want, body)
 				}
 			}
 			if !slices.Equal(f.did, c.did) {
-				t.Errorf("done: %q, want %q", f.did, c.did)
+				t.Errorf("the actions are %q, want %q", f.did, c.did)
 			}
 		})
 	}
@@ -362,7 +362,7 @@ func TestRedundancyCountsDataWithAnEarlierProfile(t *testing.T) {
 		{"the first drive is away, and all is re-coded", without(first), false, true, 1},
 	} {
 		if got := assessRedundancy(l, c.here, all, health.Outstanding{OldProfiles: c.old}); got.Readable != c.readable || got.MayLose != c.lose {
-			t.Errorf("%s: readable %v, %d may be lost; want %v, %d", c.name, got.Readable, got.MayLose, c.readable, c.lose)
+			t.Errorf("%s: readable %v, tolerates %d failures; want %v, %d", c.name, got.Readable, got.MayLose, c.readable, c.lose)
 		}
 	}
 }
@@ -394,7 +394,8 @@ func TestRedundancyIsThatOfTheWorstPartition(t *testing.T) {
 						lose = max(min(lose, h-g.Quorum.R, s-int(p.Data)), 0)
 					}
 					if got.Readable != readable || got.MayLose != lose || got.Writable != (readable && writable) {
-						t.Fatalf("%v over %d drives, here %b, sound %b: %+v; want readable %v, writable %v, may lose %d", p, drives, here, sound, got, readable, writable, lose)
+						t.Fatalf("%v over %d drives, online %b, healthy %b: %+v; want readable %v, writable %v, tolerated failures %d",
+							p, drives, here, sound, got, readable, writable, lose)
 					}
 				}
 			}
@@ -448,12 +449,12 @@ func TestReplacementIsRejectedIfStateChangedSinceDryRun(t *testing.T) {
 		code, body := send(t, h, http.MethodPost, "/-/admin/v1/drives/replace", `{"path":"/spare","old":6,"dry_run":true}`)
 		var a ReplaceAnswer
 		if err := json.Unmarshal([]byte(body), &a); err != nil || code != http.StatusOK || a.Plan == "" {
-			t.Fatalf("the plan: %d %s", code, body)
+			t.Fatalf("planning returned %d %s, want 200 and a plan", code, body)
 		}
 		later(f)
 		code, body = send(t, h, http.MethodPost, "/-/admin/v1/drives/replace", `{"path":"/spare","old":6,"force":true,"plan":"`+a.Plan+`"}`)
 		if want := map[bool]int{true: 200, false: 412}[name == ""]; code != want || !strings.Contains(body, name) {
-			t.Errorf("afterwards: %d %s, want %d", code, body, want)
+			t.Errorf("the next request returned %d %s, want %d", code, body, want)
 		}
 	}
 }
@@ -472,7 +473,7 @@ func TestAllHealingMetricsAreExported(t *testing.T) {
 		`ostraka_heal_job_done_registers{kind="rebuild",path="/d1"} 3`,
 		`ostraka_heal_job_remaining_seconds{kind="rebuild",path="/d1"} 60`, `ostraka_scrub_progress_ratio{path="/d1"} 0.5`, `ostraka_scrub_round_findings{path="/d1"} 2`} {
 		if !strings.Contains(body, want+"\n") {
-			t.Errorf("the metrics do not have %s", want)
+			t.Errorf("the metrics do not contain %s", want)
 		}
 	}
 }

@@ -72,12 +72,12 @@ func TestUsableCapacityStaysWithinThePlannersLimit(t *testing.T) {
 		}
 		limit := plan.Limit / 6 * 4
 		if i.Usable > limit+6 || i.Usable == 0 {
-			t.Errorf("%s: objects may take %d bytes more, and the caps let %d be used", name, i.Usable, limit)
+			t.Errorf("%s: the usable capacity is %d bytes, want more than 0 and at most about %d", name, i.Usable, limit)
 		}
 		// A small drive fills up first only if it is a member of every partition, as it is with six
 		// drives. With more drives, the small drive is assigned few partitions.
 		if small := len(free) == 6 && slices.Min(free) < slices.Max(free)/2; (i.FullFirst != 0) != small {
-			t.Errorf("%s: drive %d is full first", name, i.FullFirst)
+			t.Errorf("%s: FullFirst is %d, want a drive only if one is much smaller than the others", name, i.FullFirst)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestUsableCapacityStaysWithinThePlannersLimit(t *testing.T) {
 func TestUsableCapacityIsZeroIfADriveIsFull(t *testing.T) {
 	l := hosts(t, erasure.Profile{Data: 2, Parity: 2}, 100, 100, 100, 100)
 	if room, first, ok := usableCapacity(l, map[uint16]uint64{1: 100, 2: 100, 3: 0, 4: 100}); room != 0 || first != 3 || !ok {
-		t.Errorf("room %d, drive %d first, %v", room, first, ok)
+		t.Errorf("usableCapacity = %d, drive %d, %v; want 0, drive 3, true", room, first, ok)
 	}
 }
 
@@ -136,11 +136,11 @@ func TestTooFewDrivesWithFreeSpaceIsReported(t *testing.T) {
 		c.Samples = NewSampler(func() map[uint16]func() disk.DriveInfo { return infos })
 	})
 	if _, body := ask(t, h, http.MethodGet, "/-/admin/v1/drives"); !strings.Contains(body, `"writable": true`) {
-		t.Errorf("four of six drives have room, and that suffices: %s", body)
+		t.Errorf("with free space on four of six drives, got %s, want a writable cluster", body)
 	}
 	code, body := send(t, h, http.MethodPost, "/-/admin/v1/drives/quarantine", `{"drive":1}`)
 	if code != http.StatusPreconditionFailed || !strings.Contains(body, "uploads fail with 507 in 16 partitions") {
-		t.Errorf("the quarantine: %d %s", code, body)
+		t.Errorf("quarantining returned %d %s, want 412 and a warning that uploads will fail", code, body)
 	}
 }
 

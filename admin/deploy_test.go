@@ -42,7 +42,7 @@ func TestDashboardAndAlertsUseExistingMetrics(t *testing.T) {
 		}
 		names := regexp.MustCompile(`\bostraka_[a-z_]+`).FindAllString(string(raw), -1)
 		if len(names) < 10 {
-			t.Errorf("%s names only %d metrics", file, len(names))
+			t.Errorf("%s references only %d metrics, want at least 10", file, len(names))
 		}
 		for _, name := range names {
 			if base := regexp.MustCompile(`_(bucket|sum|count)$`).ReplaceAllString(name, ""); !known[name] && !known[base] {

@@ -39,7 +39,7 @@ func TestTolerableDiskLosses(t *testing.T) {
 			}
 		}
 		if n, got := Disks(l, all, on, c.lose); n != c.n || got != c.want {
-			t.Errorf("%s: %d disks, %d may be lost; want %d, %d", c.name, n, got, c.n, c.want)
+			t.Errorf("%s: %d disks, %d tolerated failures; want %d, %d", c.name, n, got, c.n, c.want)
 		}
 	}
 }
@@ -58,11 +58,12 @@ func TestTolerableNodeAndZoneLosses(t *testing.T) {
 	for lose, want := range []int{0, 0, 1} {
 		nodes, zones := tolerableDomainLosses(l, all, lose)
 		if nodes == nil || zones == nil || *nodes != lose || *zones != want {
-			t.Errorf("where %d drives may be lost: %v nodes, %v zones", lose, nodes, zones)
+			t.Errorf("with %d tolerated drive failures, the tolerated node and zone failures are wrong: %v nodes, %v zones",
+				lose, nodes, zones)
 		}
 	}
 	if nodes, zones := tolerableDomainLosses(layoutOf(t, profile, 6), all, 2); nodes != nil || zones != nil {
-		t.Error("the only node may be lost")
+		t.Error("a single node reports a tolerance for node or zone failures, want none")
 	}
 }
 
@@ -102,12 +103,12 @@ func TestSharedDiskIsCountedOnce(t *testing.T) {
 		status, body := ask(t, h, "GET", c.path)
 		for _, want := range c.has {
 			if status != 200 || !strings.Contains(body, want) {
-				t.Errorf("%s: %d, without %q:\n%.3000s", c.path, status, want, body)
+				t.Errorf("%s: got status %d, want 200 and a body with %q:\n%.3000s", c.path, status, want, body)
 			}
 		}
 	}
 	if says := h.Redundancy(t.Context()).String(); !strings.Contains(says, "all drives share one physical disk") {
-		t.Errorf("in words: %s", says)
+		t.Errorf("the redundancy is described as %s, want a mention of the shared disk", says)
 	}
 }
 
@@ -132,7 +133,7 @@ func TestReadinessReportsWhetherWritesWork(t *testing.T) {
 	}
 	f.paths[1] = node.PathStatus{Path: "/d2", Num: 2, Known: true, Open: true}
 	if status, body := ask(t, h, "GET", "/-/ready?writes"); status != 200 || !strings.Contains(body, `"writes": true`) {
-		t.Errorf("with all drives: %d %s", status, body)
+		t.Errorf("with all drives online, readiness is %d %s, want 200 and writable", status, body)
 	}
 }
 
@@ -154,7 +155,7 @@ func TestDiskNamesAreScopedToTheirNode(t *testing.T) {
 	})
 	h.pollDrives(t.Context())
 	if r := h.redundancy(health.Outstanding{}, 0); r.Disks != 5 || r.MayLose != 3 || r.MayLoseDisks != 2 {
-		t.Errorf("%+v; want 5 disks, of which 2 may be lost, as one holds two drives", r)
+		t.Errorf("got %+v; want 5 disks and 2 tolerated failures, because one disk has two drives", r)
 	}
 }
 
@@ -175,7 +176,7 @@ func TestTolerableDiskLossesIncludeMetadataDisks(t *testing.T) {
 	}{{"uvwxyz", 0, 2}, {"abcdef", 0, 2}, {"xyzxyz", 9, 1}, {"xyxyxy", 8, 0}, {"xx    ", 7, 1}, {" aa   ", 6, 0}} {
 		n, got := DisksWithMetadata(l, func(uint16) bool { return true }, names("abcdef"), names(c.metadata), 2)
 		if n != c.n || got != c.want {
-			t.Errorf("%q: %d disks, %d may be lost; want %d, %d", c.metadata, n, got, c.n, c.want)
+			t.Errorf("%q: %d disks, %d tolerated failures; want %d, %d", c.metadata, n, got, c.n, c.want)
 		}
 	}
 }

@@ -108,11 +108,11 @@ func TestForceRemoveRequiresAcceptingDataLoss(t *testing.T) {
 			}
 			for _, want := range c.has {
 				if !strings.Contains(body, want) {
-					t.Errorf("the answer does not have %s:\n%s", want, body)
+					t.Errorf("the response does not contain %s:\n%s", want, body)
 				}
 			}
 			if !slices.Equal(f.did, c.did) {
-				t.Errorf("done: %q, want %q", f.did, c.did)
+				t.Errorf("the actions are %q, want %q", f.did, c.did)
 			}
 		})
 	}
@@ -139,7 +139,7 @@ func TestSetZoneByNodeName(t *testing.T) {
 		t.Errorf("without a node: status %d: %s", code, body)
 	}
 	if !slices.Equal(f.did, []string{"zone n1 b"}) {
-		t.Errorf("done: %q", f.did)
+		t.Errorf("the actions are %q, want only the zone change", f.did)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestPlanIsAppliedByPlanOrLayoutNumber(t *testing.T) {
 		f := newFake()
 		h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), func(to *Config) { to.Planner = &fakePlanner{f: f, fails: c.fails} })
 		if code, body := send(t, h, http.MethodPost, "/-/admin/v1/layout/apply", c.body); code != c.status || !slices.Equal(f.did, c.did) {
-			t.Errorf("%s: status %d, done %q; want %d, %q: %s", c.name, code, f.did, c.status, c.did, body)
+			t.Errorf("%s: status %d, actions %q; want %d, %q: %s", c.name, code, f.did, c.status, c.did, body)
 		}
 	}
 }
@@ -187,6 +187,6 @@ func TestAddDriveForcesOnlyOnRequest(t *testing.T) {
 		}
 	}
 	if !slices.Equal(f.did, []string{"add /d3 false", "add /d3 true"}) {
-		t.Errorf("done: %q", f.did)
+		t.Errorf("the actions are %q, want one addition without force and one with it", f.did)
 	}
 }

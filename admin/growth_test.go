@@ -12,16 +12,16 @@ func TestGrowthIsTheTrendOfBucketUsage(t *testing.T) {
 	at := time.Unix(1_800_000_000, 0)
 	var g Growth
 	if !g.Due(at) {
-		t.Error("the first value is not wanted")
+		t.Error("the first sample is not due")
 	}
 	for i := range 3 {
 		g = g.With(at.Add(time.Duration(i)*GrowthStep), 0)
 	}
 	if _, known := g.PerDay(); known {
-		t.Error("a trend is told after eight hours")
+		t.Error("a trend is reported after only eight hours, want none")
 	}
 	if last := at.Add(2 * GrowthStep); g.Due(last.Add(GrowthStep-time.Second)) || !g.Due(last.Add(GrowthStep)) {
-		t.Error("the next value is wanted at another time than after a step")
+		t.Error("the next sample is not due exactly one step after the last one")
 	}
 	// Record usage that grows by 6 GiB a day, with some noise, and add more samples than Growth
 	// retains.
@@ -30,20 +30,20 @@ func TestGrowthIsTheTrendOfBucketUsage(t *testing.T) {
 		g = g.With(at.Add(time.Duration(i)*GrowthStep), int64(i)*gib+int64(i%2)*gib/2)
 	}
 	if len(g.At) != growthKept || g.At[0] != at.Add(60*GrowthStep).Unix() || len(g.Bytes) != growthKept {
-		t.Errorf("%d values are kept, since %d", len(g.At), g.At[0])
+		t.Errorf("%d samples are retained, starting at %d; want the newest growthKept samples", len(g.At), g.At[0])
 	}
 	if rate, known := g.PerDay(); !known || math.Abs(rate/gib-6) > .01 {
-		t.Errorf("%v GiB a day, %v", rate/gib, known)
+		t.Errorf("the growth is %v GiB per day (known: %v), want 6", rate/gib, known)
 	}
 	h := &Handler{Config: Config{Growth: func() Growth { return g }}}
 	if rate, full := h.growthForecast(60 * gib); rate == nil || full == nil || math.Abs(*full-10) > .1 {
-		t.Errorf("60 GiB are full in %v days", full)
+		t.Errorf("60 GiB of free space lasts %v days, want 10", full)
 	}
 	for i := range g.Bytes {
 		g.Bytes[i] = int64(len(g.Bytes) - i)
 	}
 	if rate, full := h.growthForecast(1); rate == nil || full != nil {
-		t.Errorf("a store that shrinks is full in %v days", full)
+		t.Errorf("with shrinking usage, the drives are full in %v days, want no forecast", full)
 	}
 }
 

@@ -17,7 +17,7 @@ func TestHistoryReportsRatesAndLatencies(t *testing.T) {
 		return PastOf([]*Counts{h.Counts(now, length)}, now, length)
 	}
 	if p := past(time.Now(), time.Hour); len(p.At) != 0 {
-		t.Errorf("before anything is known: %+v", p)
+		t.Errorf("the history before the first sample is %+v, want it empty", p)
 	}
 	answer := func(n, status int, first time.Duration, in, out int64) {
 		for range n {
@@ -38,13 +38,13 @@ func TestHistoryReportsRatesAndLatencies(t *testing.T) {
 		t.Fatalf("%+v", p)
 	}
 	if m := *p.Median[0]; m < .001 || m > .0025 {
-		t.Errorf("the median is %v", m)
+		t.Errorf("the median is %v, want 0.001 to 0.0025", m)
 	}
 	if m := *p.P99[0]; m < .5 || m > 1 {
-		t.Errorf("the slowest hundredth begins at %v", m)
+		t.Errorf("the 99th percentile is %v, want 0.5 to 1", m)
 	}
 	if p.Requests[1] != 0 || p.Median[1] != nil {
-		t.Errorf("a step without requests: %+v", p)
+		t.Errorf("a step without requests is %+v, want a rate of 0 and no median", p)
 	}
 }
 
@@ -58,18 +58,18 @@ func TestHistoryGoesBackADay(t *testing.T) {
 		h.Keep(at.Add(time.Duration(i) * HistoryStep))
 	}
 	if len(h.seen) != historyKept+1 {
-		t.Errorf("%d steps are kept", len(h.seen))
+		t.Errorf("%d steps are retained, want historyKept+1", len(h.seen))
 	}
 	for _, hours := range []int{1, 5, 24} {
 		now, length := at.Add(time.Duration(historyKept+99)*HistoryStep+7*time.Second), time.Duration(hours)*time.Hour
 		p := PastOf([]*Counts{h.Counts(now, length)}, now, length)
 		covered := float64(len(p.At)) * p.Step
 		if len(p.At) > historyPoints || math.Abs(covered-float64(hours)*3600) > p.Step || p.At[len(p.At)-1] != int64(historyKept+99)*30 {
-			t.Errorf("%d hours: %d steps of %v s", hours, len(p.At), p.Step)
+			t.Errorf("%d hours: got %d steps of %v s, want steps that cover the period", hours, len(p.At), p.Step)
 		}
 		for i, r := range p.Requests {
 			if math.Abs(r-1.0/30) > 1e-9 {
-				t.Fatalf("%d hours: step %d has %v requests a second", hours, i, r)
+				t.Fatalf("%d hours: step %d has %v requests per second, want 1/30", hours, i, r)
 			}
 		}
 	}
@@ -99,10 +99,10 @@ func TestHistoriesOfSeveralProcessesAreAddedUp(t *testing.T) {
 	}
 	for i, r := range p.Requests {
 		if math.Abs(r-want[i]) > 1e-9 {
-			t.Errorf("step %d has %v requests a second, want %v", i, r, want[i])
+			t.Errorf("step %d has %v requests per second, want %v", i, r, want[i])
 		}
 	}
 	if *p.Median[0] <= .5 || *p.Median[2] > .001 {
-		t.Errorf("half of the answers began within %v, then %v", *p.Median[0], *p.Median[2])
+		t.Errorf("the median latencies are %v and then %v, want more than 0.5 and at most 0.001", *p.Median[0], *p.Median[2])
 	}
 }

@@ -93,6 +93,6 @@ func TestCallerSeesUsageOfListableBuckets(t *testing.T) {
 	}
 	f.id = auth.Identity{Anonymous: true}
 	if status, body := ask(t, h, http.MethodGet, BasePath+"usage/mine"); status != 403 {
-		t.Errorf("nobody hears %d %s", status, body)
+		t.Errorf("an anonymous request got %d %s, want 403", status, body)
 	}
 }

@@ -32,11 +32,11 @@ func TestProfilesAreReadByPprof(t *testing.T) {
 		}
 	}
 	if err := pprof.StartCPUProfile(new(bytes.Buffer)); err != nil {
-		t.Skip("this test is profiled itself")
+		t.Skip("the test binary is already being profiled")
 	}
 	defer pprof.StopCPUProfile()
 	if code, _, body := ask("kind=cpu"); code != http.StatusConflict {
-		t.Errorf("two at a time: %d %s", code, body)
+		t.Errorf("a concurrent profile request returned %d %s, want 409", code, body)
 	}
 }
 

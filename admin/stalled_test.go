@@ -60,20 +60,20 @@ func TestStartedMembershipChangeBlocksWithoutItsDrives(t *testing.T) {
 		here := func(num uint16) bool { return !slices.Contains(c.away, num) }
 		n, until := stalledPartitions(l, safety.Changes{Moves: moves, Retired: func(num uint16) bool { return slices.Contains(c.retired, num) }}, here)
 		if (n == 1) != c.stands || c.until == "" && until != "" || !strings.HasPrefix(until, c.until) {
-			t.Errorf("%s: %d partitions stand still, until %q; W is %d, Z %d", c.name, n, until, q.W, q.Z)
+			t.Errorf("%s: unexpected result: %d partitions are blocked until %q; W is %d, Z %d", c.name, n, until, q.W, q.Z)
 		}
 	}
 	// If bringing any one of the offline drives back would unblock the partition, the message must
 	// say "one of drives".
 	if _, until := stalledPartitions(l, safety.Changes{Moves: moves},
 		func(num uint16) bool { return !slices.Contains(g.Drives[3:6], num) }); !strings.Contains(until, "one of drives ") {
-		t.Errorf("until %q", until)
+		t.Errorf("the partition is blocked until %q, want a choice of drives", until)
 	}
 	// A move that is already part of the published layout must not count as blocking its partition.
 	gone := slices.Clone(moves)
 	gone[0].From = to
 	if n, _ := stalledPartitions(l, safety.Changes{Moves: gone}, func(uint16) bool { return false }); n != 0 {
-		t.Errorf("a move that the layout has already: %d stand still", n)
+		t.Errorf("a move that the layout already contains blocks %d partitions, want 0", n)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 	const says = "1 of 16 partitions is blocked while switching to new drives, and fails with 503 until one of drives "
 	for _, path := range []string{"/-/ready", "/-/admin/v1/info", "/-/admin/v1/status", "/-/admin/v1/nodes"} {
 		if _, body := ask(t, h, http.MethodGet, path); !strings.Contains(body, says) {
-			t.Errorf("%s does not tell: %s", path, body)
+			t.Errorf("%s does not report the blocked partition: %s", path, body)
 		}
 	}
 	_, body := ask(t, h, http.MethodGet, "/-/admin/v1/drives")
@@ -105,7 +105,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 	}
 	r := list.Redundancy
 	if r.Readable || r.Writable || r.MayLose != 0 || r.Still != 1 || !strings.HasPrefix(r.String(), says) || strings.Contains(r.String(), "all data can be") {
-		t.Errorf("the list of drives says %q: %+v", r, r)
+		t.Errorf("the drive list reports %q (%+v), want one blocked partition", r, r)
 	}
 	// Quarantining one more drive would block the partition, so the request must be rejected with
 	// that reason.
@@ -120,7 +120,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 		fmt.Sprintf(`{"drive":%d}`, away[0]),
 	); code != http.StatusPreconditionFailed ||
 		!strings.Contains(body, "blocked while switching to new drives") {
-		t.Errorf("the quarantine: %d %s", code, body)
+		t.Errorf("quarantining returned %d %s, want a rejection about blocked partitions", code, body)
 	}
 }
 

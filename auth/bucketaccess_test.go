@@ -53,7 +53,7 @@ func principal(t *testing.T, name string) *policy.Principal {
 	case "anybody":
 		return &policy.Principal{}
 	}
-	t.Fatalf("who is %s?", name)
+	t.Fatalf("unknown test principal %s", name)
 	return nil
 }
 
@@ -164,7 +164,7 @@ func TestAccessOfBucketsWithACLs(t *testing.T) {
 			r.Object = *c.state.object
 		}
 		if got := auth.EvaluateBucket(r, principal(t, c.who), accounts{amyID: c.state.account}).Outcome; got != c.want {
-			t.Errorf("%s: %s asks for %s: %v, want %v", c.name, c.who, c.action, got, c.want)
+			t.Errorf("%s: %s requests %s: got %v, want %v", c.name, c.who, c.action, got, c.want)
 		}
 	}
 }
@@ -175,6 +175,6 @@ func TestAPrivateBucketCostsNothingMore(t *testing.T) {
 	}
 	amy, all := principal(t, "amy"), accounts{}
 	if n := testing.AllocsPerRun(100, func() { auth.EvaluateBucket(r, amy, all) }); n > 0 {
-		t.Errorf("a decision allocates %v times", n)
+		t.Errorf("a decision allocates %v times, want 0", n)
 	}
 }

@@ -103,13 +103,13 @@ func TestAWSChunkedExamples(t *testing.T) {
 	}
 	out = mustVerify(t, newVerifier(exampleTime), chunkedExample(t, true, []byte(withTrailer)))
 	if out.Trailers() != nil || out.DecodedLength != 66560 || out.Mode != ModeStreamingSignedTrailer {
-		t.Fatalf("before reading: %+v", out)
+		t.Fatalf("before reading, the request is %+v, want a signed stream of 66560 bytes and no trailers yet", out)
 	}
 	if got, err := io.ReadAll(out.Body); err != nil || !bytes.Equal(got, data) {
 		t.Fatalf("%d bytes, %v", len(got), err)
 	}
 	if got := out.Trailers().Get(checksum.CRC32C.Header()); got != "sOO8/Q==" {
-		t.Fatalf("trailers %v", out.Trailers())
+		t.Fatalf("the trailers are %v, want the example's CRC32C", out.Trailers())
 	}
 	// The test encoder reproduces AWS's published example.
 	if got := encodeChunks(data, 65536, exampleChain("4f232c4386841ef735655705268965c44a0e4690baa4adea153f7db9fa80a0a9")); string(got) != signed {

@@ -58,7 +58,7 @@ func FuzzQuery(f *testing.F) {
 		}
 		if !ok {
 			if err == nil {
-				t.Fatalf("%q is refused, net/url reads %v", query, want)
+				t.Fatalf("%q is rejected, but net/url parses it as %v", query, want)
 			}
 			return
 		}
@@ -86,7 +86,7 @@ func FuzzVerifyNeverPanics(f *testing.F) {
 		out, err := newVerifier(exampleTime).Verify(r)
 		switch {
 		case err != nil && ReasonOf(err) == ReasonNone:
-			t.Fatalf("an error without reason: %v", err)
+			t.Fatalf("the error has no reason code: %v", err)
 		case err == nil && !out.Identity.Anonymous:
 			t.Fatalf("a forged request is accepted: %+v", out)
 		}
@@ -106,10 +106,10 @@ func FuzzSignedChunks(f *testing.F) {
 		b := newChunkedBody(io.NopCloser(bytes.NewReader(wire)), int64(len(data)), exampleChain(emptySHA256), true, trailer)
 		got, err := io.ReadAll(b)
 		if err == nil && (!bytes.Equal(got, data) || b.Trailers().Get(trailer[0]) != "AAAAAA==") {
-			t.Fatalf("%d altered bytes end well", len(got))
+			t.Fatalf("%d altered bytes were read without an error", len(got))
 		}
 		if err != nil && (len(got) == len(data) || ReasonOf(err) == ReasonNone) {
-			t.Fatalf("%d bytes before %v", len(got), err)
+			t.Fatalf("read %d bytes before the error %v, want fewer than all bytes and a reason code", len(got), err)
 		}
 	})
 }
@@ -145,7 +145,7 @@ func FuzzPolicy(f *testing.F) {
 		}
 		if err == nil && d.evaluate("b", map[string]string{"acl": "public-read"}, true) == nil && !strings.Contains(strings.ToLower(doc), "acl") &&
 			!strings.Contains(doc, `\`) {
-			t.Fatalf("%s covers a field that it does not name", doc)
+			t.Fatalf("the policy %s allows a field that it does not list", doc)
 		}
 	})
 }

@@ -107,7 +107,7 @@ func checkReason(t testing.TB, err error, want Reason) {
 	}
 	for _, secret := range []string{exampleSecret, "temporary", "token+/="} {
 		if strings.Contains(fmt.Sprintf("%v %+v %#v", err, err, err), secret) {
-			t.Fatalf("the error tells a secret: %v", err)
+			t.Fatalf("the error contains the secret: %v", err)
 		}
 	}
 }

@@ -62,10 +62,10 @@ func TestSignaturesAreVerifiedWithoutTheSecret(t *testing.T) {
 	}
 	req, err := v.Verify(signed("known", "the-secret"))
 	if err != nil || req.Identity.AccountID != "a" || req.Identity.AccessKeyID != "known" {
-		t.Fatalf("a good signature: %v", err)
+		t.Fatalf("a valid signature returned %v, want the key's identity", err)
 	}
 	if b, err := io.ReadAll(req.Body); err != nil || string(b) != "body" {
-		t.Errorf("the body is %q, %v", b, err)
+		t.Errorf("the body is %q, %v; want body", b, err)
 	}
 	for want, r := range map[Reason]*http.Request{
 		ReasonSignatureDoesNotMatch: signed("known", "another"),
@@ -77,6 +77,6 @@ func TestSignaturesAreVerifiedWithoutTheSecret(t *testing.T) {
 	}
 	f.away = true
 	if _, err := v.Verify(signed("known", "the-secret")); ReasonOf(err) != ReasonUnavailable || !errs.Is(err, errs.Unavailable) {
-		t.Errorf("while nobody can tell: %v", err)
+		t.Errorf("while the key lookup is unavailable: got %v, want Unavailable", err)
 	}
 }

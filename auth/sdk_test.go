@@ -164,7 +164,7 @@ func TestOwnSignatures(t *testing.T) {
 	req := sdkRequest(t, "GET", "k", nil, "")
 	for _, d := range []time.Duration{0, time.Second - 1, 7*24*time.Hour + time.Second} {
 		if u, err := Presign(req, exampleCreds, "us-east-1", "s3", d, exampleTime); err == nil {
-			t.Errorf("an URL for %v: %s", d, u)
+			t.Errorf("presigning for %v returned %s, want an error", d, u)
 		}
 	}
 }

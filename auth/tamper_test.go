@@ -239,7 +239,7 @@ func TestPublicHosts(t *testing.T) {
 	r := signedPut(t, "body")
 	r.Host = "evil.backend:8080"
 	if out := mustVerify(t, v, r); out.Host != "s3.example.com" {
-		t.Errorf("host %q", out.Host)
+		t.Errorf("the host is %q, want s3.example.com", out.Host)
 	}
 	r = signedPut(t, "body")
 	r.Host = "s3.example.com:80"
@@ -274,7 +274,7 @@ func TestSignersThatAreWrongAboutThePort(t *testing.T) {
 		if !c.ok {
 			wantReason(t, v, r, ReasonSignatureDoesNotMatch)
 		} else if out := mustVerify(t, v, r); out.Host != c.sent { // Responses use this host.
-			t.Errorf("%s for %s: host %q", c.signed, c.sent, out.Host)
+			t.Errorf("signed for %s and sent to %s: the host is %q, want the latter", c.signed, c.sent, out.Host)
 		}
 	}
 }
@@ -325,7 +325,7 @@ func TestASignatureMayNameNoRegion(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out := mustVerify(t, newVerifier(exampleTime), received(t, req)); out.Region != "" {
-		t.Errorf("region %q", out.Region)
+		t.Errorf("the region is %q, want none", out.Region)
 	}
 	wantReason(t, newVerifier(exampleTime, func(c *Config) { c.AnyRegion = false }), received(t, req), ReasonAuthorizationHeaderMalformed)
 	u, err := Presign(newRequest(t, "GET", "http://h/b/k", ""), exampleCreds, "", "s3", time.Hour, exampleTime)
@@ -407,11 +407,11 @@ func TestPlainBodies(t *testing.T) {
 				} else {
 					checkReason(t, err, c.want)
 					if c.want == ReasonXAmzContentSHA256Mismatch && c.length >= 0 && len(got) == len(c.sent) {
-						t.Fatal("all bytes were delivered")
+						t.Fatal("all bytes were delivered despite the checksum mismatch")
 					}
 				}
 				if _, again := b.Read(make([]byte, 1)); again == nil || (again == io.EOF) != (c.want == ReasonNone) {
-					t.Fatalf("read again: %v", again)
+					t.Fatalf("a second read returned %v, want the first error again", again)
 				}
 			})
 		}
@@ -420,11 +420,11 @@ func TestPlainBodies(t *testing.T) {
 	// reported.
 	b := newPlainBody(io.NopCloser(strings.NewReader("hello worle")), 11, good)
 	if _, err := io.ReadFull(b, make([]byte, 11)); ReasonOf(err) != ReasonXAmzContentSHA256Mismatch {
-		t.Errorf("ReadFull: %v", err)
+		t.Errorf("ReadFull returned %v, want a checksum mismatch", err)
 	}
 	b = newPlainBody(io.NopCloser(iotest.ErrReader(context.Canceled)), 11, good)
 	if _, err := io.ReadAll(b); !errs.Is(err, errs.Canceled) {
-		t.Errorf("kind %v", errs.KindOf(err))
+		t.Errorf("the error kind is %v, want Canceled", errs.KindOf(err))
 	}
 }
 
@@ -500,7 +500,7 @@ func TestEveryByteOfASignedStreamCounts(t *testing.T) {
 			// The final CRLF is optional: AWS's example has it, but some clients omit it.
 			b := newChunkedBody(io.NopCloser(bytes.NewReader(wire[:i])), int64(len(data)), exampleChain(seed), true, announced)
 			if _, err := io.ReadAll(b); err == nil {
-				t.Fatalf("cut at %d: accepted", i)
+				t.Fatalf("a body truncated at byte %d is accepted", i)
 			}
 		}
 	}
@@ -598,7 +598,7 @@ func TestRootOnly(t *testing.T) {
 	} {
 		err := RootOnly{}.Authorize(t.Context(), c.id, "s3:GetObject", Resource{"arn:aws:s3:::b/k", c.owner}, nil)
 		if (err == nil) != c.ok || err != nil && (!errs.Is(err, errs.Denied) || ReasonOf(err) != ReasonAccessDenied) {
-			t.Errorf("%+v on %q: %v", c.id, c.owner, err)
+			t.Errorf("%+v on the owner %q: unexpected result %v", c.id, c.owner, err)
 		}
 	}
 }
@@ -631,7 +631,7 @@ func TestReasonsAreNamedAndSecretsAreNotPrinted(t *testing.T) {
 	names := map[string]bool{}
 	for r := ReasonNone; r < reasonCount; r++ {
 		if r.String() == "" || names[r.String()] || r != ReasonNone && r.Kind() == errs.Internal {
-			t.Errorf("reason %d: %q, %v", r, r, r.Kind())
+			t.Errorf("reason %d has the name %q and the kind %v, want a unique name and a kind other than Internal", r, r, r.Kind())
 		}
 		names[r.String()] = true
 	}
@@ -675,7 +675,7 @@ func TestPostPolicies(t *testing.T) {
 	}
 	for n, want := range map[int64]Reason{1: ReasonEntityTooSmall, 2: ReasonNone, 10: ReasonNone, 11: ReasonEntityTooLarge} {
 		if got := ReasonOf(out.CheckLength(n)); got != want {
-			t.Errorf("%d bytes: %v", n, got)
+			t.Errorf("CheckLength(%d) has the unexpected reason %v", n, got)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -737,10 +737,10 @@ func TestPostPolicies(t *testing.T) {
 	checkReason(t, err, ReasonPolicyConditionFailed)
 	v.cfg.FormChecksums = true
 	if _, err := v.VerifyPostPolicy(t.Context(), "b", unnamed); err != nil {
-		t.Errorf("a checksum that the policy does not name, where it may be: %v", err)
+		t.Errorf("a checksum field that the policy need not list is rejected: %v", err)
 	}
 	if out, err := v.VerifyPostPolicy(t.Context(), "b", map[string]string{"key": "k"}); err != nil || !out.Identity.Anonymous || out.MaxLength != -1 {
-		t.Errorf("anonymous: %+v, %v", out, err)
+		t.Errorf("an unsigned form returned %+v, %v; want an anonymous identity without a length limit", out, err)
 	}
 }
 

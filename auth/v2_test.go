@@ -231,7 +231,7 @@ func TestTamperedVersion2RequestsAreRefused(t *testing.T) {
 			wantReason(t, v, r, c.want)
 			// Without --sigv2, the request is always rejected.
 			if _, err := newVerifier(exampleTime).Verify(r); err == nil {
-				t.Error("accepted with version 2 off")
+				t.Error("a request is accepted although Signature Version 2 is disabled")
 			}
 		})
 	}
@@ -410,7 +410,7 @@ func FuzzVersion2(f *testing.F) {
 		forged.Header.Set("Authorization", "AWS "+exampleKey+":"+hmacSHA1("guess", target))
 		_, refusal := v.Verify(forged)
 		if refusal == nil || ReasonOf(refusal) == ReasonNone {
-			t.Fatalf("a forged request: %v", refusal)
+			t.Fatalf("a forged request returned %v, want a rejection with a reason", refusal)
 		}
 		if ReasonOf(refusal) != ReasonSignatureDoesNotMatch {
 			return
@@ -490,6 +490,6 @@ func TestPresignedVersion2OfOneObject(t *testing.T) {
 	// than S3.
 	wantReason(t, newVerifier(now, func(c *Config) { c.PresignedV2 = true }), presigned("GET", time.Hour), ReasonSignatureVersionNotSupported)
 	if _, err := v.VerifyService(presigned("GET", time.Hour), "sts"); ReasonOf(err) != ReasonSignatureVersionNotSupported {
-		t.Errorf("for STS: %v", err)
+		t.Errorf("a Version 2 signature for STS returned %v, want it to be unsupported", err)
 	}
 }

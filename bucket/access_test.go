@@ -29,26 +29,26 @@ func TestDocumentsSayWhatWasPut(t *testing.T) {
 	c = c.With(PublicAccessBlockDocument, some.Encode()).With(OwnershipDocument, ObjectWriter.Encode()).
 		With(ACLDocument, open.Encode()).With(PolicyDocument, EncodePolicy(everybodyReads, nil))
 	if block, ok := c.PublicAccessBlock(); block != some || !ok {
-		t.Errorf("the block is %+v, %v", block, ok)
+		t.Errorf("the public access block is %+v, %v; want the stored one", block, ok)
 	}
 	if c.Ownership() != ObjectWriter || !c.ACL(alice).IsPublic() || c.PolicyText(asPut) != everybodyReads || !c.PolicyIsPublic() {
 		t.Errorf("%v, %v, %s", c.Ownership(), c.ACL(alice), c.PolicyText(asPut))
 	}
 	private := (*Config)(nil).With(PolicyDocument, EncodePolicy(strings.Replace(everybodyReads, `"*"`, `{"AWS":"111111111111"}`, 1), nil))
 	if !c.Open() || !c.Shared() || private.Open() || !private.Shared() {
-		t.Errorf("open to everybody: %v, and with a policy for one account: %v", c.Open(), private.Open())
+		t.Errorf("Open is %v for a public policy and %v for one account's; want true and false, and both shared", c.Open(), private.Open())
 	}
 	if got := read(c, &policy.Principal{}); got != policy.Allowed {
-		t.Errorf("everybody may read, and it is %v", got)
+		t.Errorf("an anonymous read of a public bucket is %v, want allowed", got)
 	}
 	if block, ok := c.With(PublicAccessBlockDocument, Unblocked()).PublicAccessBlock(); ok || block != (PublicAccessBlock{}) {
-		t.Errorf("the block was deleted, and is %+v, %v", block, ok)
+		t.Errorf("after its deletion, the block is %+v, %v; want none", block, ok)
 	}
 	if o := c.With(OwnershipDocument, NoOwnership.Encode()).Ownership(); o != NoOwnership || !o.ACLs() {
-		t.Errorf("the ownership was deleted, and is %v", o)
+		t.Errorf("after its deletion, the ownership is %v, want none", o)
 	}
 	if b := (PublicAccessBlock{}).Encode(); len(b) == 0 {
-		t.Error("a block that blocks nothing is no document")
+		t.Error("a block with all settings off is encoded as an empty document")
 	}
 }
 
@@ -81,7 +81,7 @@ func TestWhatCannotBeReadOpensNothing(t *testing.T) {
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::222222222222:user/ann"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*"}]}`, nil)} {
 		owner := &policy.Principal{Type: policy.Root, Account: "111111111111"}
 		if got := read(c.With(PolicyDocument, d), owner); got != policy.ExplicitDeny {
-			t.Errorf("a policy %s: %v, want a denial, since nobody knows what it denied", name, got)
+			t.Errorf("a policy %s: got %v, want an explicit deny, because its statements are unknown", name, got)
 		}
 	}
 }

@@ -36,7 +36,8 @@ func TestCannedACLsGrantWhatTheirNamesSay(t *testing.T) {
 			continue
 		}
 		if public := strings.Contains(want, "Users"); a.IsPublic() != public || a.WithoutPublic().IsPublic() {
-			t.Errorf("%s is public: %v, and still: %v", name, a.IsPublic(), a.WithoutPublic().IsPublic())
+			t.Errorf("%s: IsPublic is %v, and %v after WithoutPublic; want it true only before, for a public ACL",
+				name, a.IsPublic(), a.WithoutPublic().IsPublic())
 		}
 		again, err := ParseACL(bob, a.Encode())
 		if err != nil || !reflect.DeepEqual(a, again) || (a.Encode() == nil) != (name == "private") {
@@ -44,10 +45,10 @@ func TestCannedACLsGrantWhatTheirNamesSay(t *testing.T) {
 		}
 	}
 	if own, _ := CannedACL("bucket-owner-full-control", alice, alice); !own.IsPrivate() {
-		t.Errorf("the bucket's owner grants itself something twice: %s", grants(own))
+		t.Errorf("the bucket's owner has a redundant grant: %s", grants(own))
 	}
 	if a, ok := CannedACL("public", alice, alice); ok {
-		t.Errorf("an unknown name stands for %s", grants(a))
+		t.Errorf("an unknown canned ACL resolves to %s", grants(a))
 	}
 }
 

@@ -39,12 +39,12 @@ func TestAConfigurationIsNeverAltered(t *testing.T) {
 func TestOlderBucketsMayHoldReducedBodies(t *testing.T) {
 	var c *Config
 	if !c.MayHoldReduced() || !c.With("cors", []byte("x")).MayHoldReduced() {
-		t.Error("a bucket without the document is taken for one that never had such a body")
+		t.Error("MayHoldReduced is false for a bucket without the document, want true")
 	}
 	if c = c.With(placement.NoReduced, []byte("1")); c.MayHoldReduced() {
-		t.Error("a new bucket is said to hold one")
+		t.Error("MayHoldReduced is true for a new bucket, want false")
 	}
 	if !c.With(placement.NoReduced, nil).MayHoldReduced() {
-		t.Error("the document is gone, and the bucket is said to hold none")
+		t.Error("MayHoldReduced is false after the document was removed, want true")
 	}
 }

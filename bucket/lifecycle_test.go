@@ -48,10 +48,10 @@ func TestDaysEndAtMidnightUTC(t *testing.T) {
 		}
 	}
 	if got := Day(10*time.Second).After(time.Unix(1005, 0), 2); !got.Equal(time.Unix(1030, 0)) {
-		t.Errorf("with days of ten seconds: %v", got.Unix())
+		t.Errorf("with days of ten seconds, the due time is %v, want 1030", got.Unix())
 	}
 	if got := Day(0).After(moment(t, "2027-01-15 10:30"), 1<<31-1); got.Year() < 5_000_000 {
-		t.Errorf("the longest time ends in the year %d", got.Year())
+		t.Errorf("the longest period ends in the year %d, want no overflow", got.Year())
 	}
 }
 
@@ -160,14 +160,14 @@ func TestWhatIsSaidOfAnObject(t *testing.T) {
 			t.Errorf("%s expires %q, want %q", c.key, got, c.expires)
 		}
 		if got := say(l.Aborts(c.key, made, 0)); got != c.aborts {
-			t.Errorf("uploads to %s end %q, want %q", c.key, got, c.aborts)
+			t.Errorf("uploads to %s are aborted at %q, want %q", c.key, got, c.aborts)
 		}
 	}
 	if p := l.Prefix(); p != "" {
-		t.Errorf("the rules have %q in common", p)
+		t.Errorf("the rules have the common prefix %q, want none", p)
 	}
 	if p := rulesOf(t, `{"Filter":{"Prefix":"a/b/c"}},{"Filter":{"Prefix":"a/bd"}},{"Filter":{},"Status":"Disabled"}`).Prefix(); p != "a/b" {
-		t.Errorf("the rules have %q in common", p)
+		t.Errorf("the rules have the common prefix %q, want a/b", p)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestRulesAreStoredAsTheyWerePut(t *testing.T) {
 	}
 	for _, bad := range []string{"", "{", "[]", `{"Rules":[]}`} {
 		if l := c.With(LifecycleDocument, []byte(bad)).Lifecycle(); l != nil {
-			t.Errorf("%q is taken for %+v", bad, l)
+			t.Errorf("the invalid document %q is parsed as %+v", bad, l)
 		}
 	}
 }

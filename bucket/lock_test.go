@@ -17,11 +17,11 @@ func TestDefaultRetention(t *testing.T) {
 	} {
 		config := Parse(map[string][]byte{LockDocument: c.r.Encode()})
 		if got := config.Retention(); got != c.r || !got.From(put).Equal(c.ends) {
-			t.Errorf("%+v became %+v, which ends %v, not %v", c.r, got, got.From(put), c.ends)
+			t.Errorf("%+v was decoded as %+v, which ends at %v, want %v", c.r, got, got.From(put), c.ends)
 		}
 	}
 	if r := Parse(map[string][]byte{LockDocument: []byte("?")}).Retention(); r.Mode == 0 || r.Days == 0 {
-		t.Errorf("a document that cannot be read leaves new versions open: %+v", r)
+		t.Errorf("an unreadable document gives the retention %+v, want new versions to be locked", r)
 	}
 }
 
@@ -35,7 +35,7 @@ func FuzzDecodeRetention(f *testing.F) {
 			return
 		}
 		if again, err := DecodeRetention(r.Encode()); err != nil || again != r {
-			t.Errorf("%+v became %+v, %v", r, again, err)
+			t.Errorf("%+v was decoded as %+v, %v", r, again, err)
 		}
 	})
 }

@@ -23,11 +23,11 @@ func TestNotificationRuleMatching(t *testing.T) {
 			want = &n.Rules[c.want]
 		}
 		if got := n.Asks(c.event, c.key); got != want {
-			t.Errorf("%s of %s: %v", c.event, c.key, got)
+			t.Errorf("the event %s for %s matches the wrong rules: %v", c.event, c.key, got)
 		}
 	}
 	if (*Notification)(nil).Asks("ObjectCreated:Put", "x") != nil {
-		t.Error("without a configuration somebody is told")
+		t.Error("a nil configuration matches an event")
 	}
 }
 
@@ -46,7 +46,7 @@ func TestRulesThatOverlap(t *testing.T) {
 	} {
 		for range 2 {
 			if events, same := c.a.Overlaps(&c.b); events != "" != c.overlap || same != c.same {
-				t.Errorf("%s and %s: %q, %v", c.a.ID, c.b.ID, events, same)
+				t.Errorf("%s and %s: unexpected overlap %q, same target %v", c.a.ID, c.b.ID, events, same)
 			}
 			c.a, c.b = c.b, c.a
 		}
@@ -65,7 +65,7 @@ func FuzzParseTarget(f *testing.F) {
 			return
 		}
 		if again, ok := ParseTarget(is.ARN(is.Service)); !ok || again != is {
-			t.Errorf("%q is %+v, and that %+v", arn, is, again)
+			t.Errorf("%q is parsed as %+v, and its ARN as %+v", arn, is, again)
 		}
 	})
 }

@@ -65,25 +65,25 @@ func TestAKeyIsRotated(t *testing.T) {
 	// encrypts with it.
 	both := must(before.Add(second))
 	if by := must(SealedBy(must(both.Wrap(ctx, data, c)))); by != first.ID() || both.InUse() != first.ID() {
-		t.Errorf("a ring that was given a key seals with %v", by)
+		t.Errorf("after Add, the ring encrypts with %v, want the previous key", by)
 	}
 	after := must(both.Use(second.ID()))
 	fresh := must(after.Wrap(ctx, data, c))
 	if by := must(SealedBy(fresh)); by != second.ID() {
-		t.Errorf("a ring that uses %v seals with %v", second.ID(), by)
+		t.Errorf("a ring whose active key is %v encrypts with %v", second.ID(), by)
 	}
 	for _, ring := range []*Keyring{both, after, must(ParseKeyring(after.Encode()))} {
 		for _, wrapped := range [][]byte{old, fresh} {
 			if got, err := ring.Unwrap(ctx, wrapped, c); err != nil || !bytes.Equal(got.Bytes(), data.Bytes()) {
-				t.Errorf("a data key after the rotation: %v", err)
+				t.Errorf("unwrapping a data key after the rotation failed or gave another key: %v", err)
 			}
 		}
 	}
 	if want := []KeyID{first.ID()}; !slices.Equal(before.IDs(), want) {
-		t.Errorf("the ring of before has %v, want %v", before.IDs(), want)
+		t.Errorf("the original ring has %v, want %v", before.IDs(), want)
 	}
 	if _, err := after.Add(first); !errs.Is(err, errs.Exists) {
-		t.Errorf("a key that is there: %v", err)
+		t.Errorf("adding an existing key returned %v, want Exists", err)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestAMissingMasterKeyIsNamed(t *testing.T) {
 	for what, err := range map[string]error{"opening": opening, "using": using, "parsing": parsing} {
 		var m *MissingKeyError
 		if !errors.As(err, &m) || m.ID != lost.ID() || !errs.Is(err, errs.Unavailable) || !strings.Contains(err.Error(), lost.ID().String()) {
-			t.Errorf("%s without key %v: %v", what, lost.ID(), err)
+			t.Errorf("%s without key %v returned %v, want Unavailable with the key's ID", what, lost.ID(), err)
 		}
 	}
 }
@@ -106,10 +106,10 @@ func TestASecretOpensAsItWasSealedOnly(t *testing.T) {
 	for _, secret := range []string{"", "s", strings.Repeat("long", 1000)} {
 		sealed := ring.Seal([]byte(secret), c)
 		if got, err := ring.Open(sealed, c); err != nil || string(got) != secret {
-			t.Errorf("%d bytes of a secret of %d: %v", len(got), len(secret), err)
+			t.Errorf("decrypted %d bytes of a secret of %d: %v", len(got), len(secret), err)
 		}
 		if bytes.Equal(sealed, ring.Seal([]byte(secret), c)) {
-			t.Error("one secret looks the same twice")
+			t.Error("encrypting a secret twice gives the same ciphertext")
 		}
 	}
 	sealed := ring.Seal([]byte("secret"), c)
@@ -118,14 +118,14 @@ func TestASecretOpensAsItWasSealedOnly(t *testing.T) {
 		b[i] ^= 0x40
 		for _, b := range [][]byte{b, sealed[:i]} {
 			if got, err := ring.Open(b, c); err == nil || errs.Is(err, errs.Internal) || len(got) > 0 {
-				t.Errorf("damage at byte %d: %q, %v", i, got, err)
+				t.Errorf("with byte %d corrupted, Open returned %q, %v; want only an error", i, got, err)
 			}
 		}
 	}
 	for _, other := range []Context{nil, {"purpose": "access key"}, {"purpose": "access key", "id": "a"}, {"purpose": "access key", "i": "dab"},
 		{"purpose": "access key", "id": "ab", "": ""}} {
 		if _, err := ring.Open(sealed, other); !errs.Is(err, errs.Corrupt) {
-			t.Errorf("context %v in place of %v: %v", other, c, err)
+			t.Errorf("the context %v instead of %v returned %v, want Corrupt", other, c, err)
 		}
 	}
 }
@@ -133,7 +133,7 @@ func TestASecretOpensAsItWasSealedOnly(t *testing.T) {
 func TestASecretIsNoDataKey(t *testing.T) {
 	ring := NewKeyring(NewKey())
 	if _, err := ring.Unwrap(t.Context(), ring.Seal([]byte("secret"), nil), nil); !errs.Is(err, errs.Corrupt) {
-		t.Errorf("a secret of 6 bytes, unwrapped: %v", err)
+		t.Errorf("unwrapping a 6-byte secret as a key returned %v, want Corrupt", err)
 	}
 }
 
@@ -158,7 +158,7 @@ func TestStoredSecretsStayReadable(t *testing.T) {
 		t.Errorf("the context is written as %q, want %q", got, want)
 	}
 	if got, err := ring.Open(unhex(t, goldenSealed), c); err != nil || string(got) != "secret" {
-		t.Errorf("a sealed secret: %q, %v\n%x", got, err, ring.Seal([]byte("secret"), c))
+		t.Errorf("the golden ciphertext decrypts to %q, %v; a new one is\n%x", got, err, ring.Seal([]byte("secret"), c))
 	}
 }
 
@@ -179,7 +179,7 @@ func TestAKeyringThatWasChangedIsRefused(t *testing.T) {
 		if r, err := ParseKeyring([]byte(text)); err == nil || errs.Is(err, errs.Internal) || r != nil {
 			t.Errorf("%s: %v", name, err)
 		} else if strings.Contains(err.Error(), "AQEB") {
-			t.Errorf("%s: the error has a key in it: %v", name, err)
+			t.Errorf("%s: the error contains a key: %v", name, err)
 		}
 	}
 }
@@ -222,7 +222,7 @@ func FuzzKeyring(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := ParseKeyring(b)
 		if err == nil && !bytes.Equal(r.Encode(), tidy(b)) {
-			t.Errorf("%q is read, and written as %q", b, r.Encode())
+			t.Errorf("%q is parsed, but encoded as %q", b, r.Encode())
 		}
 		if err == nil {
 			if _, err := r.Open(r.Seal([]byte("x"), nil), nil); err != nil {
@@ -238,7 +238,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add(sealed[:sealedHead+HeaderSize+tagSize])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if got, err := ring.Open(b, c); (err == nil) != bytes.Equal(b, sealed) {
-			t.Errorf("%q comes out of %x: %v", got, b, err)
+			t.Errorf("Open returned %q for %x with the error %v, want success only for the original ciphertext", got, b, err)
 		}
 	})
 }

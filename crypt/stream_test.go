@@ -113,7 +113,7 @@ func TestAnyRangeTouchesItsSegmentsOnly(t *testing.T) {
 					t.Fatalf("seed %d: %d bytes from %d on of %d, in segments of %d: got %d, %v", seed, n, off, size, segment, len(got), err)
 				}
 				if !bytes.Equal(stored, given) {
-					t.Fatalf("seed %d: the writer has changed what it was given", seed)
+					t.Fatalf("seed %d: the writer modified its input", seed)
 				}
 			}
 		}
@@ -203,7 +203,7 @@ func TestDamageIsFoundBeforeAnythingOfItsSegmentIsReturned(t *testing.T) {
 	short := *x
 	short.plain = x.plain[:2*(segment-tagSize)-HeaderSize]
 	if got, err := short.read(x.stored[:2*segment], 0, int64(len(short.plain)), whole); err == nil || len(got) > segment-tagSize-HeaderSize {
-		t.Errorf("a body that was cut between segments: %d bytes, %v", len(got), err)
+		t.Errorf("a body truncated between segments returned %d bytes, %v; want an error", len(got), err)
 	}
 	for what, y := range map[string]encrypted{
 		"another key":     {NewKey(), c, segment, x.plain, x.stored},
@@ -243,7 +243,7 @@ func TestABodyThatFailsOrEndsEarly(t *testing.T) {
 	body := bytes.NewReader(plain)
 	n, err := io.Copy(io.Discard, iotest.OneByteReader(e.Reader(iotest.HalfReader(body), 250)))
 	if n != e.StoredSize(250) || err != nil || body.Len() != len(plain)-250 {
-		t.Errorf("%d bytes, %v, and %d of the body are left", n, err, body.Len())
+		t.Errorf("wrote %d bytes, %v, and left %d of the input; want exactly 250 bytes to be consumed", n, err, body.Len())
 	}
 }
 
@@ -261,7 +261,7 @@ func TestEveryBodyHasAKeyOfItsOwn(t *testing.T) {
 		seen[string(b[:HeaderSize])], seen[string(b[HeaderSize:])] = true, true
 	}
 	if len(seen) != 200 {
-		t.Errorf("100 equal bodies of one Encrypter have %d headers and texts, want 200", len(seen))
+		t.Errorf("100 equal bodies from one Encrypter have %d distinct headers and ciphertexts, want 200", len(seen))
 	}
 }
 
@@ -272,11 +272,11 @@ func TestInvalidParametersAreRejected(t *testing.T) {
 		_, err2 := NewDecrypter(key, nil, segment, head[:], 1)
 		_, err3 := PlainSize(1000, segment)
 		if !errs.Is(err, errs.Invalid) || !errs.Is(err2, errs.Invalid) || !errs.Is(err3, errs.Invalid) {
-			t.Errorf("segments of %d bytes: %v, %v, %v", segment, err, err2, err3)
+			t.Errorf("segments of %d bytes returned %v, %v, %v; want Invalid", segment, err, err2, err3)
 		}
 	}
 	if _, err := NewEncrypter(Key{}, nil, SegmentSize); !errs.Is(err, errs.Invalid) {
-		t.Errorf("no key: %v", err)
+		t.Errorf("an empty key returned %v, want Invalid", err)
 	}
 	if _, err := NewDecrypter(Key{}, nil, SegmentSize, head[:], 1); !errs.Is(err, errs.Invalid) {
 		t.Errorf("no key: %v", err)
@@ -284,7 +284,7 @@ func TestInvalidParametersAreRejected(t *testing.T) {
 	for _, size := range []int64{-1, 1 << 62} {
 		e, _ := NewEncrypter(key, nil, SegmentSize)
 		if _, err := e.Reader(bytes.NewReader(nil), size).Read(make([]byte, 100)); !errs.Is(err, errs.Invalid) {
-			t.Errorf("a body of %d bytes: %v", size, err)
+			t.Errorf("a body of %d bytes returned %v, want Invalid", size, err)
 		}
 		if _, err := NewDecrypter(key, nil, SegmentSize, head[:], size); !errs.Is(err, errs.Corrupt) {
 			t.Errorf("a body of %d bytes: %v", size, err)
@@ -296,7 +296,7 @@ func TestInvalidParametersAreRejected(t *testing.T) {
 	}
 	for _, r := range [][2]int64{{-1, 1}, {0, -1}, {0, 11}, {10, 1}, {11, 0}} {
 		if _, err := d.Writer(io.Discard, r[0], r[1]).Write([]byte{1}); !errs.Is(err, errs.Invalid) {
-			t.Errorf("%d bytes from %d on, of 10: %v", r[1], r[0], err)
+			t.Errorf("a range of %d bytes at offset %d of 10 returned %v, want Invalid", r[1], r[0], err)
 		}
 	}
 	// PlainSize must reject exactly the sizes that StoredSize never returns.
@@ -380,7 +380,7 @@ func FuzzDecrypter(f *testing.F) {
 			t.Errorf("%d bytes, %v", len(got), err)
 		}
 		if size, err := PlainSize(int64(len(stored)), 64); err == nil && StoredSize(size, 64) != int64(len(stored)) {
-			t.Errorf("%d stored bytes are %d, and the reverse is %d", len(stored), size, StoredSize(size, 64))
+			t.Errorf("%d stored bytes have the plain size %d, whose stored size is %d", len(stored), size, StoredSize(size, 64))
 		}
 	})
 }
@@ -389,9 +389,9 @@ func TestAKeyIsRecognizedByItsProof(t *testing.T) {
 	key, other := NewKey(), NewKey()
 	proof := key.Proof()
 	if !key.Fits(proof) || other.Fits(proof) || (Key{}).Fits(proof) || key.Fits(nil) || key.Fits(proof[:proofSalt+1]) {
-		t.Error("a proof fits another key than its own")
+		t.Error("a proof must match its own key and no other")
 	}
 	if bytes.Equal(proof, key.Proof()) {
-		t.Error("two proofs of a key are the same")
+		t.Error("two proofs of a key are identical, want different salts")
 	}
 }

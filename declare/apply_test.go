@@ -194,7 +194,7 @@ func TestAStateIsAppliedOnce(t *testing.T) {
 	}
 	done := w.apply(file, Options{})
 	if lines(dry) != lines(done) {
-		t.Errorf("the dry run told\n%s\nand what was done is\n%s", lines(dry), lines(done))
+		t.Errorf("the dry run reported\n%s\nand the real run reported\n%s", lines(dry), lines(done))
 	}
 	for _, want := range []string{"line 24: user ann: create\n", "account research, bucket measurements: create\n"} {
 		if !strings.Contains(lines(done), want) {
@@ -212,7 +212,7 @@ func TestAnExportedStateMakesTheSameStore(t *testing.T) {
 	w.apply(string(read(t, example)), Options{})
 	file := w.export()
 	if strings.Contains(file, iamtest.Operator) || strings.Contains(file, "a-secret") {
-		t.Errorf("an id or a secret is in\n%s", file)
+		t.Errorf("the export contains an ID or a secret:\n%s", file)
 	}
 	other := newWorld(t)
 	other.env = map[Reference]config.Secret{"env:SECRET_AKIABUILD00000000001": "a-secret-of-the-build"}
@@ -221,7 +221,7 @@ func TestAnExportedStateMakesTheSameStore(t *testing.T) {
 		t.Errorf("the other store exports\n%s\nwant\n%s", again, file)
 	}
 	if r := w.apply(file, Options{}); len(r.Changes) > 0 {
-		t.Errorf("the state of the store itself changed it:\n%s", lines(r))
+		t.Errorf("applying the cluster's own export changed it:\n%s", lines(r))
 	}
 }
 
@@ -230,23 +230,23 @@ func TestUndeclaredResourcesAreKept(t *testing.T) {
 	w.apply("users: {ann: {policies: [ReadOnlyAccess], tags: {a: b}}, bob: {}}\nbuckets: {one-bucket: {versioning: enabled}, two-bucket: {}, full-bucket: {}}\ngroups: {g: {}}\n", Options{})
 	w.shelf.full["full-bucket"] = true
 	if r := w.apply("users: {ann: {tags: {a: c}}}\nbuckets: {one-bucket: {}}\n", Options{}); lines(r) != "line 1: user ann: set tags\n" {
-		t.Errorf("changed was\n%s", lines(r))
+		t.Errorf("want only ann's tags to change, got\n%s", lines(r))
 	}
 	const less = "users: {ann: {}}\nbuckets: {one-bucket: {}}\n"
 	r := w.apply(less, Options{DryRun: true, Prune: true})
 	want := []Removal{{Thing: "user bob"}, {Thing: "bucket two-bucket"}, {Thing: "bucket full-bucket", Stays: "it contains objects"}}
 	if len(r.Changes) > 0 || !slices.Equal(r.Removals, want) {
-		t.Errorf("to be removed are %v, want %v (and changed was %s)", r.Removals, want, lines(r))
+		t.Errorf("the removals are %v, want %v (the changes are %s)", r.Removals, want, lines(r))
 	}
 	w.apply(less, Options{Remove: []string{"user bob", "bucket full-bucket", "group g"}})
 	if w.shelf.at("two-bucket") < 0 || w.shelf.at("full-bucket") < 0 {
-		t.Error("a bucket is gone that has objects, or that nobody asked for")
+		t.Error("a bucket was deleted although it has objects or was not selected")
 	}
 	if _, err := w.People.Users.Get(iamtest.Operator, "bob"); !errs.Is(err, errs.NotFound) {
-		t.Errorf("bob is still there (%v)", err)
+		t.Errorf("reading bob returned %v, want NotFound", err)
 	}
 	if _, err := w.People.Groups.Get(iamtest.Operator, "g"); err != nil {
-		t.Errorf("a group is gone of which the file has no section: %v", err)
+		t.Errorf("a group was deleted although the file has no groups section: %v", err)
 	}
 }
 
@@ -268,11 +268,11 @@ func TestInterruptedRunIsFinishedByTheNext(t *testing.T) {
 			return // A failure has been injected at every change.
 		}
 		if err == nil && r.Failed == 0 && stop < 3 {
-			t.Fatalf("change %d failed, and the report says nothing:\n%s", stop, lines(r))
+			t.Fatalf("change %d failed, but the report shows no failure:\n%s", stop, lines(r))
 		}
 		w.apply(file, Options{})
 		if got := w.export(); got != want {
-			t.Fatalf("after change %d failed the next run made\n%s\nwant\n%s", stop, got, want)
+			t.Fatalf("after change %d failed, the next run produced\n%s\nwant\n%s", stop, got, want)
 		}
 	}
 }
@@ -309,7 +309,7 @@ func TestNobodyElseIsASender(t *testing.T) {
 		t.Fatal(err)
 	}
 	if signed, err := (Sender{}).Verify(r); err == nil || signed != nil {
-		t.Errorf("a request that came from outside is one of %+v", signed)
+		t.Errorf("an external request was verified as %+v, want an error", signed)
 	}
 }
 
@@ -325,24 +325,25 @@ func TestAccessKeysFollowTheFile(t *testing.T) {
 	}
 	w.apply("users: {ann: {keys: {short: 'env:A', AKIAEXAMPLE000000001: 'env:A'}}}", Options{})
 	if r := w.apply("users: {ann: {keys: {short: 'env:B'}}}", Options{}); lines(r) != "line 1: user ann: update the secret of access key short\n" || !w.People.HasSecret("short", "the-second-secret") {
-		t.Errorf("another secret made\n%s", lines(r))
+		t.Errorf("want only the secret to be updated, got\n%s", lines(r))
 	}
 	if r := w.apply("users: {ann: {keys: {short: {secret: 'env:GONE', inactive: yes}}}}", Options{}); len(r.Notes) != 1 || !user().Keys[0].Inactive || !w.People.HasSecret("short", "the-second-secret") {
-		t.Errorf("a key whose secret is not at hand is %+v; changed was\n%s%v", user().Keys, lines(r), r.Notes)
+		t.Errorf("a key whose secret is unavailable is %+v, want it inactive with its old secret; changes:\n%s%v",
+			user().Keys, lines(r), r.Notes)
 	}
 	const none = "users: {ann: {keys: {}}}"
 	r := w.apply(none, Options{DryRun: true, Prune: true})
 	if len(r.Removals) != 2 || r.Removals[0].Thing != "user ann, access key short" {
-		t.Errorf("to be removed are %v", r.Removals)
+		t.Errorf("the removals are %v, want both of ann's keys", r.Removals)
 	}
 	if w.apply(none, Options{Remove: []string{r.Removals[0].Thing}}); len(user().Keys) != 1 || w.People.HasSecret("short", "the-second-secret") {
-		t.Errorf("the keys are %+v", user().Keys)
+		t.Errorf("the keys are %+v, want one", user().Keys)
 	}
 
 	w.IsRootKey = func(id string) bool { return id == "admin" }
 	r, err := w.Apply(t.Context(), parsed(t, []byte("users: {ann: {keys: {admin: 'env:A'}}, bob: {keys: {AKIAEXAMPLE000000001: 'env:A'}}}")), Options{Secrets: SecretsIn(w.env)})
 	if err != nil || r.Failed != 2 {
-		t.Errorf("keys that others have were given:\n%s%v", lines(r), err)
+		t.Errorf("assigning other users' keys must fail twice, got\n%s%v", lines(r), err)
 	}
 }
 
@@ -358,7 +359,7 @@ func TestAPermissionsBoundaryIsThereFromTheBeginning(t *testing.T) {
 	w.apply(file, Options{})
 	w.docs.Before = nil
 	if r := w.apply("users: {ann: {boundary: none}}", Options{}); lines(r) != "line 1: user ann: remove the permissions boundary\n" {
-		t.Errorf("changed was\n%s", lines(r))
+		t.Errorf("want only the boundary to be removed, got\n%s", lines(r))
 	}
 }
 

@@ -68,12 +68,12 @@ func TestMinIOIdentitiesAreImported(t *testing.T) {
 		"skipped access key ROOTS: its parent minioadmin is not a user", "identity uid=dora,dc=example: attach its policies (readwrite)",
 	} {
 		if !strings.Contains(notes, want) {
-			t.Errorf("no note says %q:\n%s", want, notes)
+			t.Errorf("no note contains %q:\n%s", want, notes)
 		}
 	}
 	file, err := m.State.Encode("")
 	if err != nil || strings.Contains(string(file)+notes, "secret-of") {
-		t.Errorf("%v, or a secret is in\n%s\n%s", err, file, notes)
+		t.Errorf("got the error %v, or the output contains a secret:\n%s\n%s", err, file, notes)
 	}
 
 	w := newWorld(t)
@@ -104,14 +104,14 @@ func TestMinIOIdentitiesAreImported(t *testing.T) {
 		}
 	}
 	if !w.People.HasSecret("ann", "secret-of-ann") || !w.People.HasSecret("ANNSPLAIN", "secret-of-plain") {
-		t.Error("the secrets did not come along")
+		t.Error("the secrets were not imported")
 	}
 	limits, err := w.People.Policies.Get(iamtest.Operator, "limits-of-ANNSLIMITED")
 	if err != nil || users["ann-ANNSLIMITED"].Boundary != limits.ID || !strings.Contains(limits.Versions[0].Text, "2031-02-03T04:05:06Z") {
 		t.Errorf("the service account is not limited by %+v (%v)", limits, err)
 	}
 	if _, err := w.People.Policies.Get(iamtest.Operator, "writeonly"); err == nil {
-		t.Error("a policy came along that every MinIO has and nobody uses")
+		t.Error("an unused built-in MinIO policy was imported")
 	}
 }
 
@@ -122,7 +122,7 @@ func TestRootKeysAreImportedIfRootIsNamed(t *testing.T) {
 	}
 	i := slices.IndexFunc(m.State.Operator.Users, func(u User) bool { return u.Name == "minioadmin-ROOTS" })
 	if i < 0 || !slices.Equal(m.State.Operator.Users[i].Attached, []string{"AdministratorAccess"}) {
-		t.Errorf("the users are %+v", m.State.Operator.Users)
+		t.Errorf("the users are %+v, want an administrator with AdministratorAccess", m.State.Operator.Users)
 	}
 }
 

@@ -123,7 +123,7 @@ func TestALiveImportLeavesUnrelatedIdentitiesAlone(t *testing.T) {
 		notes := w.importFrom(m, false)
 		for _, want := range []string{"user ann was renamed to ann-2", "group staff was renamed", "policy home was renamed", "already has the access key TAKEN"} {
 			if !strings.Contains(notes, want) {
-				t.Errorf("no note says %q:\n%s", want, notes)
+				t.Errorf("no note contains %q:\n%s", want, notes)
 			}
 		}
 		w.checkKeys("after the import", map[string]bool{"TAKEN s3:GetObject own/k": true, "ann s3:GetObject home/ann/k": true,

@@ -68,7 +68,7 @@ func TestStateRoundTrips(t *testing.T) {
 		t.Errorf("the comment is missing:\n%s", file)
 	}
 	if again := parsed(t, file); !reflect.DeepEqual(without(again), without(s)) {
-		t.Errorf("another state was read from\n%s", file)
+		t.Errorf("a different state was parsed from\n%s", file)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestFilesAreReadAsWindowsSavesThem(t *testing.T) {
 		"as UTF-16, big endian":  wide(binary.BigEndian),
 	} {
 		if s, err := Parse(raw); err != nil || !reflect.DeepEqual(without(s), want) {
-			t.Errorf("%s: another state was read (%v)", name, err)
+			t.Errorf("%s: a different state was parsed (%v)", name, err)
 		}
 	}
 }
@@ -159,10 +159,10 @@ func TestAFileThatRefersToItselfEnds(t *testing.T) {
 		fmt.Fprintf(&file, "      b%d: &a%d [*a%d, *a%d]\n", i, i+1, i, i)
 	}
 	if _, err := Parse([]byte(file.String())); err == nil || !strings.Contains(err.Error(), "the file expands to too many YAML nodes") {
-		t.Errorf("a file of which every line doubles the one before: %v", err)
+		t.Errorf("a file with exponential alias expansion returned %v, want the node limit", err)
 	}
 	if _, err := Parse([]byte("policies: {p: {document: &d {Statement: *d}}}")); err == nil {
-		t.Error("a policy was read that contains itself")
+		t.Error("a policy that contains itself was accepted")
 	}
 }
 
@@ -174,10 +174,10 @@ policies:
 `))
 	want := `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"s3:*","Resource":"*","Condition":{"Bool":{"aws:SecureTransport":"true"},"NumericLessThan":{"s3:max-keys":"10"}}}}`
 	if got := s.Operator.Policies[1].Document.Text; got != want {
-		t.Errorf("JSON: %s", got)
+		t.Errorf("the policy in JSON was parsed as the unexpected text %s", got)
 	}
 	if got := s.Operator.Policies[0].Document.Text; got != strings.Replace(want, `"10"`, `"010"`, 1) {
-		t.Errorf("YAML: %s", got)
+		t.Errorf("the policy in YAML was parsed as the unexpected text %s", got)
 	}
 }
 

@@ -57,7 +57,7 @@ func TestAccountsAreIsolated(t *testing.T) {
 			t.Fatal(err)
 		}
 		if list, err := c.ListBuckets(ctx); err != nil || len(list) != 1 || list[0].Name != name {
-			t.Errorf("buckets of the owner of %s: %v, %v", name, list, err)
+			t.Errorf("the owner of %s lists %v, %v; want only that bucket", name, list, err)
 		}
 		if _, err := c.PutObject(ctx, name, "k", strings.NewReader("x"), 1, minio.PutObjectOptions{}); err != nil {
 			t.Error(err)
@@ -65,17 +65,17 @@ func TestAccountsAreIsolated(t *testing.T) {
 	}
 	for name, c := range map[string]*minio.Client{"of-root": tenant, "of-research": root} {
 		if _, err := c.StatObject(ctx, name, "k", minio.StatObjectOptions{}); minioCode(err) != "AccessDenied" {
-			t.Errorf("another account reads in %s: %v", name, err)
+			t.Errorf("another account's read in %s returned %v, want AccessDenied", name, err)
 		}
 		if err := c.RemoveBucket(ctx, name); minioCode(err) != "AccessDenied" {
-			t.Errorf("another account deletes %s: %v", name, err)
+			t.Errorf("another account's deletion of %s returned %v, want AccessDenied", name, err)
 		}
 		if err := c.MakeBucket(ctx, name, minio.MakeBucketOptions{}); minioCode(err) != "BucketAlreadyExists" {
-			t.Errorf("another account makes %s: %v", name, err)
+			t.Errorf("another account's creation of %s returned %v, want BucketAlreadyExists", name, err)
 		}
 	}
 	if _, _, err := s.operate(research.keys(), "info"); err == nil {
-		t.Error("the root user of a tenant operates the store")
+		t.Error("a tenant's root user can call the admin API")
 	}
 
 	do := func(action string) error {
@@ -86,16 +86,16 @@ func TestAccountsAreIsolated(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := tenant.ListBuckets(ctx); minioCode(err) != "InvalidAccessKeyId" {
-		t.Errorf("the keys of a closed account: %v", err)
+		t.Errorf("the keys of a closed account returned %v, want InvalidAccessKeyId", err)
 	}
 	if do("remove") == nil {
-		t.Error("an account was removed that owns a bucket")
+		t.Error("an account that owns a bucket was removed")
 	}
 	if err := do("open"); err != nil {
 		t.Fatal(err)
 	}
 	if err := tenant.RemoveObject(ctx, "of-research", "k", minio.RemoveObjectOptions{}); err != nil {
-		t.Errorf("after it was opened again: %v", err)
+		t.Errorf("after the account was reopened: %v", err)
 	}
 	if err := tenant.RemoveBucket(ctx, "of-research"); err != nil {
 		t.Error(err)
@@ -108,7 +108,7 @@ func TestAccountsAreIsolated(t *testing.T) {
 	s.stop(time.Minute)
 	s.start()
 	if _, err := tenant.ListBuckets(ctx); minioCode(err) != "InvalidAccessKeyId" {
-		t.Errorf("the keys of a removed account: %v", err)
+		t.Errorf("the keys of a removed account returned %v, want InvalidAccessKeyId", err)
 	}
 }
 

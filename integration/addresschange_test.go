@@ -31,7 +31,7 @@ func TestReaddressedNodesSuggestJoinFlags(t *testing.T) {
 		m.moveTo(freeAddress(t), freeAddress(t))
 		m.launch()
 	}
-	poll(t, time.Minute, 100*time.Millisecond, "a node to say for whom it waits", func() error {
+	poll(t, time.Minute, 100*time.Millisecond, "a node to report which nodes it waits for", func() error {
 		status, r, err := all[0].readiness()
 		if err != nil {
 			return err
@@ -64,7 +64,7 @@ func TestJoiningProcessLogsPeerAddress(t *testing.T) {
 	first.stop(30 * time.Second)
 	m := newMember(t, "server", 1, first, "z2")
 	m.launch()
-	poll(t, time.Minute, 50*time.Millisecond, "the joiner to say for whom it waits", func() error {
+	poll(t, time.Minute, 50*time.Millisecond, "the joining node to report which nodes it waits for", func() error {
 		status, r, err := m.readiness()
 		if err == nil && (status != 503 || !strings.Contains(r.Reason, "through "+first.node)) {
 			err = fmt.Errorf("status %d, %q", status, r.Reason)

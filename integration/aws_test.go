@@ -56,7 +56,7 @@ func awsAbsent(t *testing.T, s *server) {
 			t.Errorf("GET ?%s: %d %s, want %s", query, resp.StatusCode, body, want)
 		}
 		if v := resp.Header.Get("X-Amz-Server-Side-Encryption"); v != "" {
-			t.Errorf("GET ?%s says that bodies are encrypted: %s", query, v)
+			t.Errorf("GET ?%s has the encryption header %s, want none", query, v)
 		}
 	}
 	for _, query := range []string{"policy", "cors", "lifecycle", "tagging", "website", "replication", "encryption"} {
@@ -79,7 +79,7 @@ func awsTimes(t *testing.T, s *server) {
 	}
 	list, err := c.ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: &bucket})
 	if err != nil || len(list.Contents) != 1 || !list.Contents[0].LastModified.Equal(*head.LastModified) {
-		t.Errorf("listed as of %v, HEAD says %v: %v", list.Contents[0].LastModified, head.LastModified, err)
+		t.Errorf("the listing has the modification time %v, and HEAD has %v: %v", list.Contents[0].LastModified, head.LastModified, err)
 	}
 	old := head.LastModified.Add(-24 * time.Hour)
 	for zone, east := range map[string]time.Duration{"GMT": 0, "UTC": 0, "PST": -8, "+0100": 1} {
@@ -110,7 +110,7 @@ func awsMarkers(t *testing.T, s *server) {
 	}
 	_, body := s.signed(t, "GET", "/"+bucket+"?uploads")
 	if !strings.Contains(body, "<NextKeyMarker>d/b</NextKeyMarker>") {
-		t.Errorf("a whole listing of uploads names no next marker: %s", body)
+		t.Errorf("a complete listing of uploads has no NextKeyMarker: %s", body)
 	}
 }
 
@@ -190,22 +190,22 @@ func awsNewBuckets(t *testing.T, s *server) {
 			continue
 		}
 		if err != nil {
-			t.Errorf("%s asks for %q: %v", x.client, x.constraint, err)
+			t.Errorf("%s requests the region %q: %v", x.client, x.constraint, err)
 			continue
 		}
 		if head, err := c.HeadBucket(t.Context(), &s3.HeadBucketInput{Bucket: in.Bucket}); err != nil || *head.BucketRegion != x.region {
-			t.Errorf("%s asks for %q: %v %v, want %s", x.client, x.constraint, head, err, x.region)
+			t.Errorf("%s requests the region %q: got %v %v, want %s", x.client, x.constraint, head, err, x.region)
 		}
 	}
 	c, bucket := s.s3(), aws.String("region-0")
 	if _, err := c.PutBucketOwnershipControls(t.Context(), &s3.PutBucketOwnershipControlsInput{Bucket: bucket,
 		OwnershipControls: &types.OwnershipControls{Rules: []types.OwnershipControlsRule{{ObjectOwnership: types.ObjectOwnershipBucketOwnerEnforced}}}}); err != nil {
-		t.Errorf("the ownership that the bucket has: %v", err)
+		t.Errorf("setting the bucket's current ownership again: %v", err)
 	}
 	yes := aws.Bool(true)
 	if _, err := c.PutPublicAccessBlock(t.Context(), &s3.PutPublicAccessBlockInput{Bucket: bucket, PublicAccessBlockConfiguration: &types.PublicAccessBlockConfiguration{
 		BlockPublicAcls: yes, BlockPublicPolicy: yes, IgnorePublicAcls: yes, RestrictPublicBuckets: yes}}); err != nil {
-		t.Errorf("the public access that is blocked: %v", err)
+		t.Errorf("setting the current public access block again: %v", err)
 	}
 	_, err := c.PutBucketAcl(t.Context(), &s3.PutBucketAclInput{Bucket: bucket, ACL: types.BucketCannedACLPublicRead})
 	wants(t, "an ACL", err, "AccessControlListNotSupported", 400)
@@ -243,7 +243,7 @@ func TestStorageClassesHaveProfilesOfTheirOwn(t *testing.T) {
 			err = json.Unmarshal([]byte(text), &at)
 		}
 		if err != nil || at.Profile != profile {
-			t.Errorf("%s is coded as %s, want %s: %v %s", class, at.Profile, profile, err, stderr)
+			t.Errorf("%s is encoded as %s, want %s: %v %s", class, at.Profile, profile, err, stderr)
 		}
 	}
 	check("STANDARD_IA", "STANDARD_IA", "1+3")
@@ -263,7 +263,7 @@ func TestStorageClassesHaveProfilesOfTheirOwn(t *testing.T) {
 	check("GLACIER", "GLACIER_IR", "2+1") // The other class is not listed, so it keeps its profile.
 	for text, says := range map[string]string{"STANDARD_IA": "CLASS=K+M", "STANDARD=2+2": "--profile", "GLACIER_IR=8+4": "GLACIER_IR=8+4", "GLACIER_IR=x": "x"} {
 		if out := refused(t, s.env, "server", "--class-profile", text, t.TempDir()); !strings.Contains(out, says) {
-			t.Errorf("--class-profile %s: the refusal does not say %s:\n%s", text, says, out)
+			t.Errorf("--class-profile %s: the error does not contain %s:\n%s", text, says, out)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func newAWS(t *testing.T, s *server) awsCLI {
 	t.Helper()
 	if err := awsRuns(); err != nil {
 		if *requireAWS {
-			t.Fatalf("the aws CLI does not run (%v), and -require-aws asks for it", err)
+			t.Fatalf("the aws CLI does not run (%v), and -require-aws is set", err)
 		}
 		t.Skipf("NOT RUN: the aws CLI is not installed (%v); apt-get install awscli", err)
 	}
@@ -123,7 +123,7 @@ func TestClientAWSCLI(t *testing.T) {
 }
 
 func TestClientAWSCLIOverHTTPS(t *testing.T) {
-	needLong(t, "of the aws CLI over HTTPS only the synchronization of small files is run each time")
+	needLong(t, "without -long, the aws CLI only synchronizes small files over HTTPS")
 	s := newServerOver(t, overHTTPS, 4)
 	s.start()
 	clientAWSCLI(t, s)
@@ -151,7 +151,7 @@ func clientAWSCLI(t *testing.T, s *server) {
 		fetch(t, s.s3(), "cli", "copied/"+name, b)
 	}
 
-	t.Log("sync of a tree, with names that are not easy")
+	t.Log("sync of a tree with unusual names")
 	tree := map[string]*body{}
 	for i, name := range []string{"a.txt", "dir/b c.txt", "dir/deep/er/d+e.txt", "ü/ñ.txt", "dir/100%.txt", "dir/[x]&y=z.txt", "empty"} {
 		b := newBody(uint64(1000+i), int64(i*i*3000))
@@ -220,7 +220,7 @@ func clientAWSCLI(t *testing.T, s *server) {
 	a.run("s3", "rm", "--only-show-errors", "s3://cli/tree/empty")
 	a.run("s3", "rm", "--only-show-errors", "--recursive", "s3://cli")
 	if out := a.run("s3", "ls", "--recursive", "s3://cli"); strings.TrimSpace(out) != "" {
-		t.Errorf("after rm --recursive there is still:\n%s", out)
+		t.Errorf("after rm --recursive, these objects remain:\n%s", out)
 	}
 	a.run("s3", "rb", "s3://cli")
 	if out := a.run("s3", "ls"); strings.Contains(out, "cli") {

@@ -66,7 +66,7 @@ func TestAClusterIsRestoredFromCopiesOfAllItsDrives(t *testing.T) {
 		m.get("kept", "large", large)
 	}
 	if ok, err := all[0].minio().BucketExists(t.Context(), "made-since"); err != nil || ok {
-		t.Errorf("a bucket of after the backup: %v, %v", ok, err)
+		t.Errorf("a bucket created after the backup exists: %v, %v; want false", ok, err)
 	}
 	all[2].makeBucket("made-after")
 	all[2].put("made-after", "k", large)

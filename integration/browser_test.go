@@ -120,10 +120,10 @@ func TestAPageInABrowser(t *testing.T) {
 		select {
 		case got := <-told:
 			if got != want {
-				t.Fatalf("the page says %q, want %q", got, want)
+				t.Fatalf("the page shows %q, want %q", got, want)
 			}
 		case <-time.After(time.Minute):
-			t.Fatalf("the page has not come to %q within a minute", want)
+			t.Fatalf("the page did not reach %q within a minute", want)
 		}
 	}
 	if raw, _ := get(t, c, &s3.GetObjectInput{Bucket: &open, Key: aws.String("up/ü b.bin")}); len(raw) != size || strings.Trim(string(raw), "\x00") != "" {
@@ -165,7 +165,7 @@ func browse(t *testing.T, chromium, url string) (end func()) {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the browser and its child processes
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Logf("the browser says:\n%s", tailOf(out.String()))
+			t.Logf("the browser's output:\n%s", tailOf(out.String()))
 		}
 	}
 }

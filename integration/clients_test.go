@@ -116,7 +116,7 @@ func TestURLsPresignedByVersion2(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	} else if *head.ContentType != "binary/octet-stream" {
-		t.Errorf("whoever has the URL gives the object the type %s", *head.ContentType)
+		t.Errorf("a presigned upload set the content type %s, want binary/octet-stream", *head.ContentType)
 	}
 	for what, r := range map[string][2]string{"a list of keys": {"GET", "/" + bucket}, "a deletion": {"DELETE", "/" + bucket + "/k"}, "a bucket": {"PUT", "/another"}} {
 		req, err := http.NewRequest(r[0], s.url()+r[1], nil)
@@ -124,14 +124,14 @@ func TestURLsPresignedByVersion2(t *testing.T) {
 			t.Fatal(err)
 		}
 		if status, _, _ := s.fetch(t, r[0], signer.PreSignV2(*req, accessKey, secretKey, 60, false).URL.String(), ""); status != 400 {
-			t.Errorf("%s by version 2: %d, want 400", what, status)
+			t.Errorf("%s with Signature Version 2: %d, want 400", what, status)
 		}
 	}
 	s.stop(20 * time.Second)
 	s.args = append(s.args, "--sigv2-presigned=false")
 	s.start()
 	if status, _, _ := s.fetch(t, "GET", from.String(), ""); status != 400 {
-		t.Errorf("although it is turned off: %d, want 400", status)
+		t.Errorf("with Signature Version 2 disabled: %d, want 400", status)
 	}
 }
 
@@ -175,10 +175,10 @@ func TestHeadersMatchAWS(t *testing.T) {
 	raw.send("PUT " + u.RequestURI() + " HTTP/1.1\r\nHost: " + s.addr + "\r\nContent-Encoding: gzip, x\r\nContent-Length: 1\r\nConnection: close\r\n\r\nx")
 	answer, err := io.ReadAll(raw.r)
 	if err != nil || !strings.HasPrefix(string(answer), "HTTP/1.1 200") || !strings.Contains(string(answer), "\r\nETag: \"") {
-		t.Errorf("the answer to an upload: %s, %v", answer, err)
+		t.Errorf("the upload returned %s, %v; want 200 with an ETag", answer, err)
 	}
 	if out, err := c.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("k")}); err != nil || aws.ToString(out.ContentEncoding) != "gzip, x" {
-		t.Errorf("the encoding is %q, %v", aws.ToString(out.ContentEncoding), err)
+		t.Errorf("the encoding is %q, %v; want gzip, x", aws.ToString(out.ContentEncoding), err)
 	}
 	for _, status := range []string{"Enabled", "Suspended"} {
 		if resp, text, _ := s.fetchSigned(t, "PUT", "/"+bucket+"?versioning", "<VersioningConfiguration><Status>"+status+"</Status></VersioningConfiguration>"); resp != 200 {
@@ -186,11 +186,11 @@ func TestHeadersMatchAWS(t *testing.T) {
 		}
 	}
 	if _, _, h := s.fetchSigned(t, "PUT", "/"+bucket+"/k", "x"); h["X-Amz-Version-Id"] != nil {
-		t.Errorf("an upload into a suspended bucket names the version %q", h["X-Amz-Version-Id"])
+		t.Errorf("an upload to a suspended bucket returns the version %q, want none", h["X-Amz-Version-Id"])
 	}
 	copied, err := c.CopyObject(t.Context(), &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String(bucket + "/k")})
 	if err != nil || aws.ToString(copied.VersionId) != "null" {
-		t.Errorf("a copy into a suspended bucket names the version %q, %v; want null", aws.ToString(copied.VersionId), err)
+		t.Errorf("a copy to a suspended bucket returns the version %q, %v; want null", aws.ToString(copied.VersionId), err)
 	}
 }
 

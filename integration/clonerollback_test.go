@@ -61,7 +61,7 @@ func TestACopiedNodeIsRefused(t *testing.T) {
 		t.Helper()
 		c.launch()
 		if said := c.ends(); !strings.Contains(said, says) {
-			t.Errorf("a copy says, and not %q:\n%s", says, said)
+			t.Errorf("the cloned node's output does not contain %q:\n%s", says, said)
 		}
 	}
 	refuse(stopped, "has started since") // The original is running with a newer start number.
@@ -75,10 +75,10 @@ func TestACopiedNodeIsRefused(t *testing.T) {
 		m.get("bucket", "k", after)
 	}
 	if out, stderr, err := first.ostraka("admin", "node", "list"); err != nil || !strings.Contains(out+stderr, "a copy of node z3") {
-		t.Errorf("the operator is not told: %v: %s%s", err, out, stderr)
+		t.Errorf("node list does not report the clone: %v: %s%s", err, out, stderr)
 	}
 	if out, stderr, err := first.ostraka("admin", "info"); err != nil || !strings.Contains(out, "a copy of node z3") {
-		t.Errorf("info does not tell: %v: %s%s", err, out, stderr)
+		t.Errorf("info does not report the clone: %v: %s%s", err, out, stderr)
 	}
 
 	original.stop(time.Minute)
@@ -101,7 +101,7 @@ func TestACopiedNodeIsRefused(t *testing.T) {
 // back.
 func (m *member) outOfService(drives int) {
 	m.t.Helper()
-	poll(m.t, time.Minute, 200*time.Millisecond, "the drives that were set back to be out of service", func() error {
+	poll(m.t, time.Minute, 200*time.Millisecond, "the rolled-back drives to be out of service", func() error {
 		out, stderr, err := m.ostraka("admin", "drive", "list", "--json")
 		if n := strings.Count(out, "was rolled back"); err != nil || n < drives {
 			return fmt.Errorf("%d of %d: %v: %s%s", n, drives, err, out, stderr)
@@ -183,7 +183,7 @@ func TestRolledBackDriveIsRebuilt(t *testing.T) {
 	node.start() // A restart changes nothing.
 	node.outOfService(2)
 	if out, stderr, err := node.ostraka("admin", "drive", "release", node.dirs[1]); err == nil || !strings.Contains(stderr, "rolled back") {
-		t.Errorf("a drive that was set back is released: %v: %s%s", err, out, stderr)
+		t.Errorf("releasing a rolled-back drive returned %v, want a rejection: %s%s", err, out, stderr)
 	}
 	for _, command := range [][]string{{"node", "readmit", "z3"}, {"drive", "release", node.dirs[1]}} {
 		// The operator accepts the drive as it is.
@@ -219,7 +219,7 @@ func TestACopyThatStartedWithoutALeaderEnds(t *testing.T) {
 		m.onlyDrives()
 	}
 	twin.launch()
-	poll(t, time.Minute, 100*time.Millisecond, "the copy to go on", func() error {
+	poll(t, time.Minute, 100*time.Millisecond, "the clone to continue", func() error {
 		if strings.Contains(twin.log.String(), "failed to register this start") {
 			return nil
 		}
@@ -229,7 +229,7 @@ func TestACopyThatStartedWithoutALeaderEnds(t *testing.T) {
 		m.launch()
 	}
 	if said := twin.ends(); !strings.Contains(said, "has started since") {
-		t.Errorf("the copy ends with\n%s", said)
+		t.Errorf("the clone exited with\n%s", said)
 	}
 	for _, m := range all {
 		m.waitReady()

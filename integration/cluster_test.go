@@ -69,7 +69,7 @@ func (m *member) put(bucket, key string, body []byte) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if _, err := m.minio().PutObject(ctx, bucket, key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{}); err != nil {
-		m.t.Fatalf("PUT %s by %s: %v", key, m.addr, err)
+		m.t.Fatalf("PUT %s through %s: %v", key, m.addr, err)
 	}
 }
 
@@ -79,12 +79,12 @@ func (m *member) get(bucket, key string, want []byte) {
 	defer cancel()
 	o, err := m.minio().GetObject(ctx, bucket, key, minio.GetObjectOptions{})
 	if err != nil {
-		m.t.Fatalf("GET %s by %s: %v", key, m.addr, err)
+		m.t.Fatalf("GET %s through %s: %v", key, m.addr, err)
 	}
 	defer o.Close()
 	got, err := io.ReadAll(o)
 	if err != nil || !bytes.Equal(got, want) {
-		m.t.Fatalf("GET %s by %s: %d bytes, %v; want %d", key, m.addr, len(got), err, len(want))
+		m.t.Fatalf("GET %s through %s: %d bytes, %v; want %d", key, m.addr, len(got), err, len(want))
 	}
 }
 
@@ -93,7 +93,7 @@ func (m *member) makeBucket(name string) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := m.minio().MakeBucket(ctx, name, minio.MakeBucketOptions{}); err != nil {
-		m.t.Fatalf("bucket %s by %s: %v", name, m.addr, err)
+		m.t.Fatalf("bucket %s through %s: %v", name, m.addr, err)
 	}
 }
 
@@ -173,7 +173,7 @@ func formCluster(t *testing.T) []*member {
 	t.Helper()
 	first := newMember(t, "server", 2, nil, "z1", "--expect", "3")
 	first.launch()
-	poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the cluster secret", func() error {
 		_, err := os.Stat(first.secret)
 		return err
 	})
@@ -182,7 +182,7 @@ func formCluster(t *testing.T) []*member {
 		m.launch()
 	}
 	for _, m := range all {
-		poll(t, time.Minute, 50*time.Millisecond, "the cluster to be laid out", func() error { return m.probe("/-/ready") })
+		poll(t, time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
 	}
 	return all
 }
@@ -242,7 +242,7 @@ func TestThreeServersAreOneStore(t *testing.T) {
 	args := append([]string{"server", "--address", stranger.addr}, stranger.args...)
 	args[slices.Index(args, "--cluster-secret-file")+1] = stranger.secret
 	if out := refused(t, stranger.env, append(args, stranger.dirs...)...); !strings.Contains(out, "secret") {
-		t.Errorf("who has another secret is told %q", out)
+		t.Errorf("a node with a different secret printed %q, want an error about the secret", out)
 	}
 
 	all[0].threeVoters(all[1:]...)
@@ -258,7 +258,7 @@ func TestThreeServersAreOneStore(t *testing.T) {
 	all[1].start()
 	all[1].complete(4)
 	if zones := all[0].zones(); !slices.Equal(zones, []string{"z1", "z2", "z3", "z9"}) {
-		t.Errorf("the zones are %q after a start that named none", zones)
+		t.Errorf("after a start without --zone, the zones are %q, want z1, z2, z3 and z9", zones)
 	}
 	all[1].get("shared", "without-2", large)
 	all[1].put("while-one-is-away", "k", small)
@@ -271,10 +271,10 @@ func TestThreeServersAreOneStore(t *testing.T) {
 	for i, args := range [][]string{{"--cluster-secret-file", all[0].secret}, nil} {
 		empty := t.TempDir()
 		if out := refused(t, bare.env, slices.Concat([]string{"server", "--address", bare.addr}, bare.args, args, []string{empty})...); !strings.Contains(out, "mounted") {
-			t.Errorf("start %d over an empty directory is told %q", i, out)
+			t.Errorf("start %d with an empty directory printed %q, want an error about the mount", i, out)
 		}
 		if list, err := os.ReadDir(empty); err != nil || len(list) > 0 {
-			t.Errorf("it wrote %v, %v", list, err)
+			t.Errorf("the rejected start wrote %v, %v; want nothing", list, err)
 		}
 	}
 
@@ -320,7 +320,7 @@ func (m *member) grows(via *member) {
 	}
 	var exit *exec.ExitError
 	if _, stderr, err := via.ostraka("admin", "layout", "apply", "1"); !errors.As(err, &exit) || exit.ExitCode() != 3 {
-		m.t.Errorf("a plan for a layout that is past: %v: %s", err, stderr)
+		m.t.Errorf("applying an outdated plan returned %v, want exit code 3: %s", err, stderr)
 	}
 	out, stderr, err := via.ostraka("admin", "layout", "plan", "--json")
 	var plan struct {
@@ -340,7 +340,7 @@ func (m *member) grows(via *member) {
 	}
 	for _, d := range plan.Drives { // including the drives of the former standalone server
 		if d.Size == 0 {
-			m.t.Errorf("the size of drive %d is not known to the plan: %s", d.Drive, out)
+			m.t.Errorf("the plan has no size for drive %d: %s", d.Drive, out)
 		}
 	}
 
@@ -349,7 +349,7 @@ func (m *member) grows(via *member) {
 	empty := m.t.TempDir()
 	args := []string{"node", "--address", m.addr, "--join", via.node, "--cluster-secret-file", m.secret}
 	if out := refused(m.t.(*testing.T), m.env, append(append(args, m.args...), empty)...); !strings.Contains(out, "mounted") {
-		m.t.Errorf("a node that had drives starts with an empty directory: %q", out)
+		m.t.Errorf("a node that had drives printed %q with an empty directory, want an error about the mount", out)
 	}
 	m.start()
 	via.complete(3)
@@ -383,6 +383,6 @@ func TestStandaloneServerExpandsIntoCluster(t *testing.T) {
 	// nodes.
 	first.stop(time.Minute)
 	if out := refused(t, first.env, append([]string{"server", "--address", first.addr}, first.dirs...)...); !strings.Contains(out, "--node-address") {
-		t.Errorf("drives of a node, started alone: %q", out)
+		t.Errorf("a standalone start with a node's drives printed %q, want an error about --node-address", out)
 	}
 }

@@ -69,7 +69,7 @@ func (c *sites) newSite(role, zone string, drives int, args ...string) *site {
 	if c.first == nil {
 		c.first = m
 	} else {
-		poll(c.t, joining, 10*time.Millisecond, "the secret of the cluster", func() error {
+		poll(c.t, joining, 10*time.Millisecond, "the cluster secret", func() error {
 			raw, err := os.ReadFile(c.first.secret)
 			if err == nil && len(raw) == 0 {
 				err = errors.New("it is empty")
@@ -167,7 +167,7 @@ func fiveNodes(t *testing.T, stream uint64) *sites {
 		m.forget()
 	}
 	c.newSite("gateway", "a", 0).start()
-	t.Logf("five nodes and a gateway are one store after %v", time.Since(begin).Round(time.Millisecond))
+	t.Logf("five nodes and a gateway formed a cluster after %v", time.Since(begin).Round(time.Millisecond))
 	return c
 }
 
@@ -343,7 +343,7 @@ func (l *load) onlyUnavailable(when string) (n int) {
 	l.t.Helper()
 	for _, f := range l.takeFailures() {
 		if f.status != 0 && f.status != http.StatusServiceUnavailable {
-			l.t.Errorf("%s: %v, want no failure but 503 and none without an answer", when, f)
+			l.t.Errorf("%s: got %v, want a response to every request and no error except 503", when, f)
 		}
 		n++
 	}
@@ -388,7 +388,7 @@ func TestFaultClusterOfNodes(t *testing.T) {
 func (c *sites) repaired() {
 	c.t.Helper()
 	for _, n := range c.nodes() {
-		poll(c.t, 5*time.Minute, time.Second, "what was missed to be repaired", func() error {
+		poll(c.t, 5*time.Minute, time.Second, "the missed writes to be repaired", func() error {
 			h, err := n.healing()
 			if err == nil && h.Backlog > 0 {
 				err = fmt.Errorf("%s has %d registers on its lists", n.name, h.Backlog)
@@ -453,7 +453,7 @@ func nodesUnderFaults(t *testing.T, c *sites) {
 		l.acknowledged(8, 2*time.Minute)
 		kind.undo(m)
 		l.acknowledged(4, 2*time.Minute)
-		t.Logf("%s: %d operations and %d objects in %v; %d were not answered, or 503", what, l.ops.Load()-ops, l.puts.Load()-puts,
+		t.Logf("%s: %d operations and %d objects in %v; %d got no response or 503", what, l.ops.Load()-ops, l.puts.Load()-puts,
 			time.Since(begin).Round(time.Millisecond), l.onlyUnavailable(what))
 		if t.Failed() {
 			return
@@ -489,7 +489,7 @@ func createsOverGateways(t *testing.T, c *sites) {
 				plain, clients, len(by), time.Since(begin).Round(time.Millisecond), unclear)
 			if unclear > int64(plain*clients/100) {
 				// On a busy machine, a few requests may time out.
-				t.Error("too many requests have no clear answer without a fault")
+				t.Error("too many requests have an unknown outcome without a fault")
 			}
 			unclear = 0
 		}
@@ -549,7 +549,7 @@ func createsOverGateways(t *testing.T, c *sites) {
 			got, _, err := getOrAbsent(t, by[i], bucket, key)
 			switch {
 			case err != nil:
-				t.Errorf("GET %s by %s: %v", key, c.all[i].name, err)
+				t.Errorf("GET %s through %s: %v", key, c.all[i].name, err)
 			case won.Load() == 1 && string(got) != fmt.Sprint(winner.Load()):
 				t.Errorf("%s holds %q through %s, but the create of client %d succeeded", key, got, c.all[i].name, winner.Load())
 			case won.Load() == 0 && lost.Load() > 0 && got == nil:
@@ -558,7 +558,7 @@ func createsOverGateways(t *testing.T, c *sites) {
 			bodies = append(bodies, string(got))
 		}
 		if slices.Sort(bodies); len(slices.Compact(bodies)) != 1 {
-			t.Errorf("%s: gateways answer different bodies", key)
+			t.Errorf("%s: gateways return different bodies", key)
 		}
 		if t.Failed() {
 			return
@@ -591,7 +591,7 @@ func counterOverGateways(t *testing.T, c *sites) {
 		wg.Go(func() {
 			for n, done := 0, 0; done < each; n++ {
 				if time.Now().After(deadline) {
-					t.Errorf("%s raised the counter %d times of %d until the deadline", m.name, done, each)
+					t.Errorf("%s incremented the counter only %d of %d times before the deadline", m.name, done, each)
 					return
 				}
 				// Avoid a busy loop while connections are refused.
@@ -602,7 +602,7 @@ func counterOverGateways(t *testing.T, c *sites) {
 				case err != nil && (status == 0 || status == http.StatusServiceUnavailable):
 					continue
 				case err != nil || got == nil:
-					t.Errorf("GET by %s: %q, %v", m.name, got, err)
+					t.Errorf("GET through %s: %q, %v", m.name, got, err)
 					return
 				}
 				mark := fmt.Sprintf("%d.%d", i, n)
@@ -620,7 +620,7 @@ func counterOverGateways(t *testing.T, c *sites) {
 					outcome = refusal
 				case status == 0 || status == http.StatusServiceUnavailable:
 				default:
-					t.Errorf("PUT by %s: %v", m.name, err)
+					t.Errorf("PUT through %s: %v", m.name, err)
 					return
 				}
 				mu.Lock()
@@ -655,13 +655,13 @@ func counterOverGateways(t *testing.T, c *sites) {
 	for _, m := range c.all {
 		got, _, err := getOrAbsent(t, m.s3(), bucket, key)
 		if err != nil {
-			t.Fatalf("the counter by %s: %v", m.name, err)
+			t.Fatalf("reading the counter through %s: %v", m.name, err)
 		}
 		if first == "" {
 			first = string(got)
 		}
 		if string(got) != first {
-			t.Errorf("the counter by %s is %q, and %q by %s", m.name, got, first, c.all[0].name)
+			t.Errorf("the counter through %s is %q, but %q through %s", m.name, got, first, c.all[0].name)
 		}
 	}
 	times := map[string]int{}
@@ -672,7 +672,7 @@ func counterOverGateways(t *testing.T, c *sites) {
 	for mark, o := range marks {
 		switch n := times[mark]; {
 		case n > 1, o == success && n != 1, o == refusal && n != 0:
-			t.Errorf("mark %s (outcome %d: 0 is success, 1 refused, 2 unclear) is there %d times (seed %d)", mark, o, n, *seedFlag)
+			t.Errorf("mark %s (outcome %d: 0 is success, 1 rejected, 2 unknown) occurs %d times (seed %d)", mark, o, n, *seedFlag)
 		case o == unclear:
 			took += n
 		}
@@ -680,7 +680,8 @@ func counterOverGateways(t *testing.T, c *sites) {
 	if len(times) != counts[success]+took {
 		t.Errorf("the counter is %d after %d successes, and %d applied writes with an unknown outcome", len(times), counts[success], took)
 	}
-	t.Logf("%d faults; the counter is %d: %d successes, and %d of the %d requests with an unknown outcome; %d refused", injected, len(times), counts[success], took, counts[unclear], counts[refusal])
+	t.Logf("%d faults; the counter is %d: %d successes, and %d of the %d requests with an unknown outcome; %d rejected",
+		injected, len(times), counts[success], took, counts[unclear], counts[refusal])
 }
 
 // rollingRestart restarts the nodes one at a time while load-balanced clients run with default
@@ -709,17 +710,17 @@ func rollingRestart(t *testing.T, c *sites) {
 	l.pause()
 	l.noFailures("during the restarts")
 	if n := count.other5xx.Load(); n > 0 {
-		t.Errorf("%d requests were answered 5xx other than 503", n)
+		t.Errorf("%d requests failed with a 5xx status other than 503", n)
 	}
 	c.verify(l)
-	t.Logf("%d restarts in %v; %d operations of the load, %d requests on the wire; tried again by the client: %d 503, %d broken connections",
+	t.Logf("%d restarts in %v; %d operations, %d requests sent; the client retried %d 503 responses and %d broken connections",
 		turns*len(some), time.Since(begin).Round(time.Millisecond), l.ops.Load(), count.requests.Load(), count.unavailable.Load(), count.broken.Load())
 }
 
 // planned waits until no reachable gateway reports a layout plan in progress.
 func (c *sites) planned(limit time.Duration) {
 	c.t.Helper()
-	poll(c.t, limit, 500*time.Millisecond, "the plan to be carried out", func() (err error) {
+	poll(c.t, limit, 500*time.Millisecond, "the plan to finish", func() (err error) {
 		for _, m := range c.all {
 			out, stderr, failed := m.ostraka("admin", "layout", "show", "--json")
 			if failed != nil {
@@ -761,7 +762,7 @@ func (c *sites) injectFaults(l *load, what string, times int, done func(limit ti
 	}
 	faultTime := time.Since(begin)
 	done(40 * time.Minute)
-	c.t.Logf("%s: carried out in %v, with faults for %v; %d operations and %d objects meanwhile; %d were not answered, or 503", what,
+	c.t.Logf("%s: finished in %v, with faults for %v; %d concurrent operations and %d objects; %d got no response or 503", what,
 		time.Since(begin).Round(time.Millisecond), faultTime.Round(time.Millisecond), l.ops.Load()-ops, l.puts.Load()-puts, l.onlyUnavailable(what))
 	for _, m := range c.all {
 		h, err := m.healing()
@@ -770,7 +771,8 @@ func (c *sites) injectFaults(l *load, what string, times int, done func(limit ti
 		}
 		for _, j := range h.Jobs {
 			if j.Kind == "move" && j.Swaps > 0 {
-				c.t.Logf("%s: the last mover, %s, changed members %d times; partitions stood still for %.3f s in all, the longest %.3f s", what, m.name, j.Swaps, j.Pause, j.LongestPause)
+				c.t.Logf("%s: the last mover, %s, changed members %d times; partitions were blocked for %.3f s in total, at most %.3f s",
+					what, m.name, j.Swaps, j.Pause, j.LongestPause)
 				return
 			}
 		}
@@ -793,7 +795,7 @@ func driveOfANodeReplaced(t *testing.T, c *sites) {
 	m := c.nodes()[c.rng.IntN(len(c.nodes()))]
 	i := c.rng.IntN(len(m.dirs))
 	m.takeDrive(i)
-	poll(t, joining, 200*time.Millisecond, "the drive to be missed", func() error {
+	poll(t, joining, 200*time.Millisecond, "the drive to be reported offline", func() error {
 		online, err := m.metric("ostraka_drive_state", `state="online"`)
 		if err == nil && int(online) == len(m.dirs) {
 			err = errors.New("all drives are online")
@@ -807,7 +809,7 @@ func driveOfANodeReplaced(t *testing.T, c *sites) {
 	m.replaceDrive("--json", m.dirs[i])
 	what := fmt.Sprintf("drive %s of %s is replaced", filepath.Base(m.dirs[i]), m.name)
 	c.injectFaults(l, what, times, func(limit time.Duration) {
-		poll(t, limit, 500*time.Millisecond, "the replacement to end", func() error {
+		poll(t, limit, 500*time.Millisecond, "the replacement to finish", func() error {
 			left, err := m.replacements()
 			if err == nil && left > 0 {
 				h, failed := m.healing()
@@ -845,7 +847,7 @@ func (m *site) admin(args ...string) string {
 
 // nodesComeAndGo adds one node and drains another while nodes are killed, stopped and partitioned.
 func nodesComeAndGo(t *testing.T, c *sites) {
-	needLong(t, "thousands of positions move, in minutes")
+	needLong(t, "moving thousands of partition slots takes minutes")
 	l := c.load(94, func() store { return c.impatient() })
 	l.resume()
 	l.acknowledged(30, 2*time.Minute)
@@ -877,7 +879,7 @@ func nodesComeAndGo(t *testing.T, c *sites) {
 	for _, w := range l.workers {
 		w.client = c.impatient()
 	}
-	poll(t, joining, 500*time.Millisecond, "the drained node to be forgotten", func() error {
+	poll(t, joining, 500*time.Millisecond, "the drained node to be removed", func() error {
 		_, stderr, err := added.ostraka("admin", "node", "remove", drained.name)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, stderr)
@@ -946,5 +948,6 @@ func restartOfAll(t *testing.T, c *sites) {
 	if !strings.Contains(out, "secret") {
 		t.Errorf("a node with a different secret printed %q, want a message about the secret", out)
 	}
-	t.Logf("all were killed and started without %s, which came later; %d keys compared", missing.name, len(whole.entries())+len(l.entries()))
+	t.Logf("all nodes were killed and restarted without %s, which started later; %d keys compared",
+		missing.name, len(whole.entries())+len(l.entries()))
 }

@@ -107,7 +107,7 @@ func (m *site) narrow() (int, error) {
 func (c *sites) settled(limit time.Duration) {
 	c.t.Helper()
 	for _, n := range c.nodes() {
-		poll(c.t, limit, 500*time.Millisecond, "what was missed to be repaired", func() error {
+		poll(c.t, limit, 500*time.Millisecond, "the missed writes to be repaired", func() error {
 			h, err := n.healing()
 			if err == nil && h.Backlog > 0 {
 				err = fmt.Errorf("%s has %d registers on its lists", n.name, h.Backlog)
@@ -122,7 +122,7 @@ func (c *sites) settled(limit time.Duration) {
 func (c *sites) outlives(drives int, limit time.Duration) {
 	c.t.Helper()
 	for _, n := range c.nodes() {
-		poll(c.t, limit, time.Second, "all data to be written again", func() error {
+		poll(c.t, limit, time.Second, "all data to be re-encoded", func() error {
 			out, stderr, err := n.ostraka("admin", "info", "--json")
 			if err != nil {
 				return fmt.Errorf("%w: %s", err, stderr)
@@ -154,7 +154,7 @@ func (c *sites) briefly(l *load, what string, kind fault, m *site, while time.Du
 	<-hold.C
 	kind.undo(m)
 	l.acknowledged(6, 3*time.Minute)
-	c.t.Logf("%s: %s (zone %s) %s; after %v objects are stored again; %d operations, %d not answered, or 503", what, m.name, m.zone, kind.name,
+	c.t.Logf("%s: %s (zone %s) %s; writes resumed after %v; %d operations, %d got no response or 503", what, m.name, m.zone, kind.name,
 		time.Since(begin).Round(time.Millisecond), l.ops.Load()-ops, l.onlyUnavailable(what))
 }
 
@@ -191,13 +191,14 @@ func TestFaultClusterThatBecomesWider(t *testing.T) {
 	}
 	c.complete()
 	c.compareStock(kept, c.all[1])
-	t.Logf("a store of one process is the first of %d nodes after %v; %d objects compared by another", len(c.all), time.Since(begin).Round(time.Millisecond), len(kept))
+	t.Logf("a single node became the first of %d nodes after %v; %d objects compared through another node",
+		len(c.all), time.Since(begin).Round(time.Millisecond), len(kept))
 
 	l := c.load(97, func() store { return wholes{c.impatient()} })
 	l.check = []store{wholes{c.client()}}
 	l.resume()
 	l.acknowledged(20, 2*time.Minute)
-	l.noFailures("before anything happens")
+	l.noFailures("before any change")
 
 	begin = time.Now()
 	ops, puts := l.ops.Load(), l.puts.Load()
@@ -234,7 +235,8 @@ func TestFaultClusterThatBecomesWider(t *testing.T) {
 			return err
 		})
 	}
-	t.Logf("%d partitions became wider in %v; %d operations and %d objects meanwhile", plan.Widened, time.Since(begin).Round(time.Millisecond), l.ops.Load()-ops, l.puts.Load()-puts)
+	t.Logf("%d partitions were widened in %v; %d concurrent operations and %d objects",
+		plan.Widened, time.Since(begin).Round(time.Millisecond), l.ops.Load()-ops, l.puts.Load()-puts)
 	l.pause()
 	l.onlyUnavailable("while partitions became wider")
 	c.complete()
@@ -253,7 +255,7 @@ func TestFaultClusterThatBecomesWider(t *testing.T) {
 		l.onlyUnavailable("while data are written again")
 		c.settled(10 * time.Minute)
 		c.outlives(2, 40*time.Minute) // The redundancy of writes in flight is not known yet.
-		t.Logf("all data were written again after %v", time.Since(begin).Round(time.Second))
+		t.Logf("all data was re-encoded after %v", time.Since(begin).Round(time.Second))
 		// Some partitions lose two of their four members, so the operator must confirm that they
 		// are dead.
 		drain = []string{"admin", "node", "drain", goer.name, "--dead", "--yes", "--accept-loss"}
@@ -262,7 +264,8 @@ func TestFaultClusterThatBecomesWider(t *testing.T) {
 	c.goesForGood(l, goer, drain)
 	c.verify(l)
 	c.compareStock(kept, c.all...)
-	t.Logf("without %s: %d keys of the load and %d of the stock compared by %d gateways", goer.name, len(l.entries()), len(kept), len(c.all))
+	t.Logf("without %s: %d keys of the load and %d preloaded keys compared through %d gateways",
+		goer.name, len(l.entries()), len(kept), len(c.all))
 	for _, m := range c.all {
 		m.stop(time.Minute)
 	}
@@ -283,7 +286,7 @@ func (c *sites) rewritten(l *load) {
 		}
 		return errors.New("no node does")
 	}
-	poll(c.t, 10*time.Minute, 500*time.Millisecond, "data to be written again", begun)
+	poll(c.t, 10*time.Minute, 500*time.Millisecond, "data to be re-encoded", begun)
 	kinds := faults()
 	for i := range 4 {
 		m := c.all[c.rng.IntN(len(c.all))]
@@ -305,7 +308,7 @@ func (c *sites) goesForGood(l *load, m *site, drain []string) {
 	l.takeFailures()
 	l.resume()
 	var said string
-	poll(c.t, 3*time.Minute, time.Second, m.name+" to be given up", func() error {
+	poll(c.t, 3*time.Minute, time.Second, m.name+" to be force-removed", func() error {
 		out, stderr, err := c.all[0].ostraka(drain...)
 		if err != nil {
 			return fmt.Errorf("%w: %s%s", err, out, stderr)
@@ -314,17 +317,17 @@ func (c *sites) goesForGood(l *load, m *site, drain []string) {
 		return nil
 	})
 	if strings.Contains(said, "LOSS") {
-		c.t.Logf("giving up %s says:\n%s", m.name, said)
+		c.t.Logf("force-removing %s reports a loss:\n%s", m.name, said)
 	}
 	if strings.Contains(said, "earlier erasure profile") {
-		c.t.Errorf("what was stored before is said to be lost with %s", m.name)
+		c.t.Errorf("data with the earlier profile is reported as lost with %s", m.name)
 	}
 	l.acknowledged(10, 2*time.Minute)
 	c.planned(40 * time.Minute)
 	l.acknowledged(10, 2*time.Minute)
 	l.pause()
 	l.onlyUnavailable("without " + m.name)
-	poll(c.t, joining, 500*time.Millisecond, m.name+" to be forgotten", func() error {
+	poll(c.t, joining, 500*time.Millisecond, m.name+" to be removed", func() error {
 		_, stderr, err := c.all[0].ostraka("admin", "node", "remove", m.name)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, stderr)
@@ -332,5 +335,5 @@ func (c *sites) goesForGood(l *load, m *site, drain []string) {
 		return nil
 	})
 	c.complete()
-	c.t.Logf("%s was taken away for good; others have its places after %v", m.name, time.Since(begin).Round(time.Millisecond))
+	c.t.Logf("%s was removed permanently; other drives took its partitions after %v", m.name, time.Since(begin).Round(time.Millisecond))
 }

@@ -69,7 +69,7 @@ func TestIdleConnectionsTakeNoDriveOutOfService(t *testing.T) {
 		t.Errorf("%v drives are in service, %v; want 4", online, err)
 	}
 	if log := s.log.String(); strings.Contains(log, "out of service") || strings.Contains(log, "replace") {
-		t.Errorf("the log speaks of a fault:\n%s", log)
+		t.Errorf("the log reports a drive fault:\n%s", log)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestUnsignedRequestsCannotExhaustSlots(t *testing.T) {
 	}
 	line := make([]byte, len("HTTP/1.1 403"))
 	if _, err := io.ReadFull(last, line); err != nil || string(line) != "HTTP/1.1 403" {
-		t.Errorf("a stranger who sends no more is told %q, %v; want 403", line, err)
+		t.Errorf("an anonymous client that stops sending got %q, %v; want 403", line, err)
 	}
 }
 
@@ -175,13 +175,13 @@ func TestTheRestOfARefusedBodyIsNoRequest(t *testing.T) {
 	c := s.raw(t)
 	c.send("PUT /bucket/key HTTP/1.1\r\nHost: " + s.addr + "\r\nContent-Length: 100\r\n\r\n12345")
 	if got := c.status(); got.StatusCode != 403 && got.StatusCode != 404 {
-		t.Fatalf("a PUT without a signature: %s", got.Status)
+		t.Fatalf("an unsigned PUT returned %s, want 403 or 404", got.Status)
 	}
 	<-time.After(1500 * time.Millisecond) // The server drains the body for one second.
 	// The connection should be closed by now.
 	_, _ = io.WriteString(c.conn, "GET /-/live HTTP/1.1\r\nHost: "+s.addr+"\r\n\r\n")
 	if line, err := c.r.ReadString('\n'); err == nil {
-		t.Errorf("the rest of the body is answered with %q", line)
+		t.Errorf("the rest of the body got the response %q, want a closed connection", line)
 	}
 }
 

@@ -46,7 +46,7 @@ func (h *held) check(s *server, when string) {
 		}
 		for _, key := range h.gone {
 			if _, err := c.get(context.Background(), key); !errors.Is(err, errAbsent) {
-				h.t.Errorf("%s: GET %s: %v, want no such key: it was deleted", when, key, err)
+				h.t.Errorf("%s: GET %s: %v, want NoSuchKey, because it was deleted", when, key, err)
 			}
 		}
 		names, err := c.list(context.Background(), "held/", 5)
@@ -95,7 +95,8 @@ func (h *held) ranges(s *server, when string) {
 			got, err := io.ReadAll(r)
 			r.Close()
 			if err != nil || !bytes.Equal(got, want[first:last+1]) {
-				h.t.Errorf("%s: GET %s bytes %d-%d: %d bytes, err %v, that are not those of the body", when, key, first, last, len(got), err)
+				h.t.Errorf("%s: GET %s bytes %d-%d returned %d bytes that differ from the object (error %v)",
+					when, key, first, last, len(got), err)
 			}
 		}
 	}
@@ -306,7 +307,7 @@ func TestShardsDamaged(t *testing.T) {
 			}
 		}
 		for _, key := range slices.Sorted(maps.Keys(h.bodies)) {
-			poll(t, time.Minute, 100*time.Millisecond, key+" to be whole again", func() error {
+			poll(t, time.Minute, 100*time.Millisecond, key+" to be fully repaired", func() error {
 				in, err := s.inspect(loadBucket, key)
 				if err != nil {
 					return err
@@ -349,13 +350,13 @@ func TestMoreShardsDamagedThanParity(t *testing.T) {
 			cancel()
 			switch {
 			case errors.Is(err, errAbsent):
-				t.Errorf("GET %s: no such key, want an error that does not deny the object", key)
+				t.Errorf("GET %s returned NoSuchKey, want an error that does not deny the object's existence", key)
 			case err == nil && !bytes.Equal(got, want):
 				t.Errorf("GET %s: %v, want %v or an error", key, contentOf(got), contentOf(want))
 			case err != nil:
 				failed++
 			case len(want) > 64<<10:
-				t.Errorf("GET %s: whole, although three of four shards were ruined: the damage missed", key)
+				t.Errorf("test setup: GET %s succeeded although three of four shards should be corrupt", key)
 			}
 		}
 	}
@@ -365,7 +366,7 @@ func TestMoreShardsDamagedThanParity(t *testing.T) {
 	for f, raw := range before {
 		// Repair must not remove a shard that it cannot rebuild.
 		if err := f.Write(raw); err != nil {
-			t.Errorf("a damaged shard that could not be repaired is gone: %v", err)
+			t.Errorf("a corrupt shard that could not be repaired was deleted: %v", err)
 		}
 	}
 	h.check(s, "bytes back")
@@ -439,10 +440,10 @@ func (s *server) explained(damaged ...int) (refused int) {
 		}
 		refused++
 		if d.State == "" || d.Reason == "" || !strings.Contains(d.Reason, s.dirs[i]) {
-			s.t.Errorf("drive %s is %q in the status, because %q; want a reason that names it", s.dirs[i], d.State, d.Reason)
+			s.t.Errorf("drive %s has the state %q and the reason %q; want a reason with its path", s.dirs[i], d.State, d.Reason)
 		}
 		if !strings.Contains(s.log.String(), s.dirs[i]) {
-			s.t.Errorf("the log does not name %s\n%s", s.dirs[i], s.log.Tail())
+			s.t.Errorf("the log does not mention %s\n%s", s.dirs[i], s.log.Tail())
 		}
 	}
 	return refused
@@ -485,7 +486,7 @@ func TestRecordStoreDamaged(t *testing.T) {
 							}
 						}
 						if len(files) == 0 {
-							t.Skip("the store has no such file")
+							t.Skip("test setup: no file matches")
 						}
 						s.start()
 						own := &held{t: t, bodies: maps.Clone(h.bodies), gone: h.gone}
@@ -493,7 +494,7 @@ func TestRecordStoreDamaged(t *testing.T) {
 						own.check(s, when)
 						own.hold(s, "after", rng)
 						own.check(s, when+", after writes")
-						t.Logf("%v flipped: %d drives refused", files, s.explained(victim))
+						t.Logf("%v corrupted: %d drives rejected", files, s.explained(victim))
 						s.stop(30 * time.Second)
 					})
 				}
@@ -526,14 +527,14 @@ func TestRecordStoreDamagedWhileRunning(t *testing.T) {
 	l.pause()
 	for _, f := range l.takeFailures() {
 		if f.status != 503 {
-			t.Errorf("%v after the damage: %v, want no failure but 503 for what was in flight when it was found", f.begin.Sub(at), f)
+			t.Errorf("%v after the damage: %v, want only 503 for requests in flight when it was detected", f.begin.Sub(at), f)
 		}
 	}
 	l.verifyAll()
 	s.stop(30 * time.Second)
 	s.start()
 	l.verifyAll()
-	t.Logf("%d files flipped: %d drives refused after a restart", flipped, s.explained(1))
+	t.Logf("%d files corrupted: %d drives rejected after a restart", flipped, s.explained(1))
 	l.resume()
 	l.advance(ops, time.Minute)
 	l.pause()
@@ -623,7 +624,7 @@ func TestIdentityDamaged(t *testing.T) {
 		}, func(t *testing.T, s *server, i int) {
 			for _, name := range []string{"meta", "shards"} {
 				if _, err := os.Stat(filepath.Join(s.dirs[i], name)); !errors.Is(err, fs.ErrNotExist) {
-					t.Errorf("%s was made anew on a drive that lost it: %v", name, err)
+					t.Errorf("%s was recreated on a drive that lost it: %v", name, err)
 				}
 			}
 		}},
@@ -643,7 +644,7 @@ func TestIdentityDamaged(t *testing.T) {
 			if c.name == "one drive is of another store" && !waitReadyOrEnd(t, s) {
 				// Failing to start is also acceptable if the message identifies the drive.
 				if !strings.Contains(s.log.String(), s.dirs[1]) {
-					t.Errorf("the refusal does not name %s:\n%s", s.dirs[1], s.log.Tail())
+					t.Errorf("the error does not mention %s:\n%s", s.dirs[1], s.log.Tail())
 				}
 				return
 			}
@@ -652,7 +653,7 @@ func TestIdentityDamaged(t *testing.T) {
 			own.hold(s, "after", rng)
 			own.check(s, c.name+", after writes")
 			if n := s.explained(c.drives...); n != c.refused {
-				t.Errorf("%d drives are refused, want %d", n, c.refused)
+				t.Errorf("%d drives are rejected, want %d", n, c.refused)
 			}
 			for _, i := range c.drives {
 				if c.after != nil {
@@ -673,7 +674,7 @@ func TestIdentityDamaged(t *testing.T) {
 		s.stop(30 * time.Second)
 		s.start()
 		own.check(s, "after a restart")
-		t.Logf("%d drives refused", s.explained(0))
+		t.Logf("%d drives rejected", s.explained(0))
 	})
 }
 

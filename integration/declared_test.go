@@ -54,10 +54,10 @@ func TestServerAppliesDeclaredState(t *testing.T) {
 		return names
 	}
 	if got := names(); !slices.Equal(got, []string{"photos"}) { // as soon as the server is ready
-		t.Errorf("the buckets are %q", got)
+		t.Errorf("the buckets are %q, want only photos", got)
 	}
 	if err := ann.MakeBucket(ctx, "anns", minio.MakeBucketOptions{}); minioCode(err) != "AccessDenied" {
-		t.Errorf("a user who may read makes a bucket: %v", err)
+		t.Errorf("a read-only user's CreateBucket returned %v, want AccessDenied", err)
 	}
 
 	if err := s.clientOf(rootPair).MakeBucket(ctx, "made-by-hand", minio.MakeBucketOptions{}); err != nil {
@@ -66,7 +66,7 @@ func TestServerAppliesDeclaredState(t *testing.T) {
 	stateFile(t, dir, declaredState+"  films: {}\n")
 	s.hangup(t, `msg="applied the declared state"`)
 	if got := names(); !slices.Equal(got, []string{"films", "made-by-hand", "photos"}) {
-		t.Errorf("after SIGHUP the buckets are %q", got)
+		t.Errorf("after SIGHUP the buckets are %q, want films, made-by-hand and photos", got)
 	}
 	checkBucketJob(t, s, "photos")
 
@@ -75,13 +75,13 @@ func TestServerAppliesDeclaredState(t *testing.T) {
 	s.stop(time.Minute)
 	s.launch()
 	if !s.proc.ExitsWithin(time.Minute) {
-		t.Fatal("a server started whose file has an error")
+		t.Fatal("the server started with an invalid state file")
 	}
 	if exit := new(exec.ExitError); !errors.As(s.proc.Err, &exit) || exit.ExitCode() != 2 {
-		t.Errorf("a server whose file has an error ended with %v", s.proc.Err)
+		t.Errorf("with an invalid state file, the server exited with %v, want code 2", s.proc.Err)
 	}
 	if log := s.log.Tail(); !strings.Contains(log, file+": line 2: bucket photos has an unknown field") {
-		t.Errorf("the line of the error is not told:\n%s", log)
+		t.Errorf("the log does not give the line of the error:\n%s", log)
 	}
 }
 
@@ -131,11 +131,11 @@ func TestTheStateOfAStoreMovesToAnother(t *testing.T) {
 	}
 	state := stateFile(t, dir, declaredState+"accounts:\n  research:\n    buckets: {measurements: {}}\n")
 	if out := run(one, "apply", "--dry-run", state); !strings.Contains(out, "line 3: user ann: create\n") || !strings.Contains(run(one, "export"), "contains no secrets") {
-		t.Errorf("a dry run says\n%s", out)
+		t.Errorf("want a dry run that reports the user and changes nothing, got\n%s", out)
 	}
 	run(one, "apply", state)
 	if out := run(one, "apply", state); out != "everything is up to date\n" {
-		t.Errorf("the second time says\n%s", out)
+		t.Errorf("want the second run to change nothing, got\n%s", out)
 	}
 	exported := run(one, "export")
 	moved := filepath.Join(dir, "moved.yaml")
@@ -155,16 +155,16 @@ func TestTheStateOfAStoreMovesToAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := other.ostraka("admin", "apply", "--prune", less); err == nil {
-		t.Error("users were removed, and nobody was asked")
+		t.Error("--prune succeeded without confirmation")
 	}
 	for s, left := range map[*server][]string{one: nil, other: {"photos"}} {
 		run(s, "apply", "--prune", "--yes", less)
 		list, err := s.clientOf(rootPair).ListBuckets(t.Context())
 		if err != nil || len(list) != len(left) || len(left) > 0 && list[0].Name != left[0] {
-			t.Errorf("left are %v, %v; want %q: a bucket with objects stays", list, err, left)
+			t.Errorf("the remaining buckets are %v, %v; want %q, because a bucket with objects is not deleted", list, err, left)
 		}
 		if _, err := s.clientOf(pair{"ANNSKEY", "the-secret-of-ann"}).ListBuckets(t.Context()); minioCode(err) != "InvalidAccessKeyId" {
-			t.Errorf("the key of a user who was removed: %v", err)
+			t.Errorf("the key of a removed user returned %v, want InvalidAccessKeyId", err)
 		}
 	}
 }

@@ -121,7 +121,7 @@ func (h *held) fill(c store, prefix string, rng *rand.Rand, done func() bool) er
 		}
 		h.bodies[key] = body
 	}
-	h.t.Fatal("a thousand bodies do not fill the drives")
+	h.t.Fatal("1,000 objects did not fill the drives")
 	return nil
 }
 
@@ -178,7 +178,7 @@ func TestFaultOneDriveFull(t *testing.T) {
 	if err != nil {
 		t.Fatalf("PUT while one drive fills: %v", err)
 	}
-	t.Logf("drive %d is full after %d bodies, with %d MiB free", small+1, len(h.bodies), s.free(small)/mib)
+	t.Logf("drive %d is full after %d objects, with %d MiB free", small+1, len(h.bodies), s.free(small)/mib)
 	h.hold(s, "beside-a-full-one", rng)
 	h.check(s, "one drive full")
 	keys := slices.Sorted(maps.Keys(h.bodies))
@@ -189,7 +189,7 @@ func TestFaultOneDriveFull(t *testing.T) {
 	h.remove(c, keys[5:10])
 	s.waitState(30*time.Second, 3, "online")
 	h.hold(s, "without-the-stuffed-one", rng)
-	h.check(s, "one drive without a single byte")
+	h.check(s, "one drive with no free space")
 	restore()
 	s.waitState(30*time.Second, 4, "online", "full")
 	h.check(s, "the drive is back")
@@ -197,7 +197,7 @@ func TestFaultOneDriveFull(t *testing.T) {
 	h.remove(c, keys[10:])
 	begin := time.Now()
 	s.waitState(backAfterDeletes, 4, "online")
-	t.Logf("all drives have room %v after the deletes", time.Since(begin).Round(time.Second))
+	t.Logf("all drives have free space %v after the deletes", time.Since(begin).Round(time.Second))
 	h.hold(s, "with-room", rng)
 	h.check(s, "with room")
 	s.waitHealed(slices.Sorted(maps.Keys(h.bodies)), 3*time.Minute)
@@ -216,7 +216,7 @@ func TestFaultAllDrivesFull(t *testing.T) {
 		t.Helper()
 		status, code := answered(err)
 		if status != http.StatusInsufficientStorage || code != "InsufficientStorage" || !strings.Contains(err.Error(), "not enough free space") {
-			t.Errorf("%s over full drives: %d %s %v, want 507 InsufficientStorage and a message that says that no room is left", what, status, code, err)
+			t.Errorf("%s on full drives: %d %s %v, want 507 InsufficientStorage and a message about free space", what, status, code, err)
 		}
 	}
 	// Rejected writes and obsolete logs free some space, so repeat the PUT until it is rejected and
@@ -232,7 +232,7 @@ func TestFaultAllDrivesFull(t *testing.T) {
 			if err != nil {
 				full(fmt.Sprintf("PUT of %d bytes", size), err)
 				if took := time.Since(begin); took > rejectionLimit() {
-					t.Errorf("PUT of %d bytes is refused after %v, want within %v", size, took, rejectionLimit())
+					t.Errorf("PUT of %d bytes was rejected after %v, want within %v", size, took, rejectionLimit())
 				}
 				return
 			}
@@ -248,7 +248,7 @@ func TestFaultAllDrivesFull(t *testing.T) {
 	for _, size := range []int{fillBody, 200 * kib, 64 * kib, 4 * kib, 1, fillBody} {
 		untilFull(size)
 	}
-	t.Logf("the store is full after %d bodies", len(h.bodies))
+	t.Logf("the drives are full after %d objects", len(h.bodies))
 	keys := slices.Sorted(maps.Keys(h.bodies))
 	_, err = c.c.UploadPart(t.Context(), &s3.UploadPartInput{Bucket: &c.bucket, Key: aws.String("parts"), UploadId: up.UploadId, PartNumber: aws.Int32(1),
 		Body: bytes.NewReader(randomBody(2, fillBody))})
@@ -259,13 +259,13 @@ func TestFaultAllDrivesFull(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("what a person reads: %s", rawPut(t, presigned.URL))
+	t.Logf("the raw response: %s", rawPut(t, presigned.URL))
 	for range 150 {
 		untilFull(64 * kib)
 	}
 	for i := range s.dirs {
 		if free := s.free(i); free < fullReserve/2 {
-			t.Errorf("shards left %d KiB of drive %d, want most of the %d MiB that rows and their log need", free/kib, i+1, fullReserve/mib)
+			t.Errorf("shards left %d KiB free on drive %d, want most of the %d MiB reserved for metadata", free/kib, i+1, fullReserve/mib)
 		}
 	}
 	h.check(s, "all drives full")
@@ -314,7 +314,7 @@ func TestFaultAllDrivesFull(t *testing.T) {
 			h.remove(c, []string{key})
 		}
 	}
-	h.check(s, "room for rows again")
+	h.check(s, "free space for metadata again")
 	if earlyErr == nil {
 		if got, err := c.get(t.Context(), earlyKey); err != nil || !bytes.Equal(got, earlyBody) {
 			t.Errorf("GET %s: %v, %v; want the acknowledged %v", earlyKey, contentOf(got), err, contentOf(earlyBody))
@@ -329,7 +329,7 @@ func TestFaultAllDrivesFull(t *testing.T) {
 	})
 	h.bodies["held/again"] = randomBody(5, fillBody)
 	t.Logf("a PUT is acknowledged %v after deletes", time.Since(begin).Round(time.Second))
-	poll(t, backAfterDeletes, 500*time.Millisecond, "the room of what was deleted", func() error {
+	poll(t, backAfterDeletes, 500*time.Millisecond, "the space of the deleted objects to be freed", func() error {
 		for i := range s.dirs {
 			if free := s.free(i); free < fullReserve+32*mib {
 				return fmt.Errorf("drive %d has %d MiB free", i+1, free/mib)

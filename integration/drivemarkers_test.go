@@ -36,16 +36,16 @@ func (s *server) refusedWith(t *testing.T, args []string, texts ...string) {
 	timer.Stop()
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != 3 {
-		t.Fatalf("ended with %v, want exit code 3\n%s", err, out)
+		t.Fatalf("exited with %v, want exit code 3\n%s", err, out)
 	}
 	for _, text := range texts {
 		if !strings.Contains(string(out), text) {
-			t.Errorf("the refusal does not say %q:\n%s", text, out)
+			t.Errorf("the error does not contain %q:\n%s", text, out)
 		}
 	}
 	for i, d := range s.dirs {
 		if after := strings.Join(names(t, d), " "); after != before[i] {
-			t.Errorf("%s held %q, and holds %q after the refusal", d, before[i], after)
+			t.Errorf("%s contained %q, and contains %q after the rejected start", d, before[i], after)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func TestAStartWithoutTheDisksMakesNoNewStore(t *testing.T) {
 	s.plug(t)
 	s.start()
 	if got := s.bucketNames(t); !slices.Equal(got, []string{bucket}) {
-		t.Errorf("the disks are back, and the buckets are %q", got)
+		t.Errorf("after remounting the disks, the buckets are %q, want the original one", got)
 	}
 
 	// A store from a build without marker files gets them at startup.
@@ -126,7 +126,7 @@ func TestAStartWithoutTheDisksMakesNoNewStore(t *testing.T) {
 	s.args = append(s.args, "--new-store")
 	s.start()
 	if got := s.bucketNames(t); len(got) != 0 {
-		t.Errorf("a new store has the buckets %q", got)
+		t.Errorf("a new store has the buckets %q, want none", got)
 	}
 	s.stop(20 * time.Second)
 	s.start()
@@ -253,7 +253,7 @@ func TestTheDrivesOfAContainerAreMounts(t *testing.T) {
 	p.Kill()
 	if exit := new(exec.ExitError); !errors.As(p.Err, &exit) || exit.ExitCode() != 3 ||
 		!strings.Contains(log.String(), "/data/d1") || !strings.Contains(log.String(), "volume") || len(names(t, root+"/data/d1")) > 0 {
-		t.Errorf("over a directory of the container: %v\n%s", p.Err, log)
+		t.Errorf("a start in the container's own file system returned %v, want code 3 and advice to mount a volume\n%s", p.Err, log)
 	}
 	for _, args := range [][]string{{"/volume/d1"}, {"--new-store", "/data/d1"}} {
 		p, log := run(args...)
@@ -324,15 +324,15 @@ func TestMistakesAtTheFirstStartAreFoundBeforeAnythingIsWritten(t *testing.T) {
 			out, err := cmd.CombinedOutput()
 			var exit *exec.ExitError
 			if !errors.As(err, &exit) || exit.ExitCode() <= 0 {
-				t.Fatalf("ended with %v\n%s", err, out)
+				t.Fatalf("exited with %v, want a failure\n%s", err, out)
 			}
 			for _, text := range c.says {
 				if !strings.Contains(string(out), text) {
-					t.Errorf("the refusal does not say %q:\n%s", text, out)
+					t.Errorf("the error does not contain %q:\n%s", text, out)
 				}
 			}
 			if left := names(t, at("d1")); len(left) > 0 {
-				t.Errorf("the directory that was right holds %q", left)
+				t.Errorf("the valid directory contains %q after the rejected start, want nothing", left)
 			}
 		})
 	}

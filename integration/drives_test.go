@@ -127,7 +127,7 @@ func (s *server) waitHealed(keys []string, limit time.Duration) {
 	// Inspecting a key starts a process, which takes up to a second on a busy machine.
 	deadline := begin.Add(limit + time.Duration(len(keys))*time.Second)
 	for _, key := range keys {
-		poll(s.t, max(time.Until(deadline), time.Second), 100*time.Millisecond, key+" to be whole", func() error {
+		poll(s.t, max(time.Until(deadline), time.Second), 100*time.Millisecond, key+" to be fully repaired", func() error {
 			in, err := s.inspect(loadBucket, key)
 			if err != nil {
 				return err
@@ -167,13 +167,13 @@ func (l *load) checkLoss(when string, at time.Time) {
 	failed := l.takeFailures()
 	for _, f := range failed {
 		if f.status != http.StatusServiceUnavailable || f.begin.After(at) {
-			l.t.Errorf("%s: %v (begun %v after the loss), want no failure but 503 for what was in flight", when, f, f.begin.Sub(at))
+			l.t.Errorf("%s: %v (started %v after the loss), want only 503 for requests in flight", when, f, f.begin.Sub(at))
 		}
 	}
 	if len(failed) > loadWorkers {
 		l.t.Errorf("%s: %d requests failed, want at most the %d in flight", when, len(failed), loadWorkers)
 	}
-	l.t.Logf("%s: %d requests in flight were answered 503", when, len(failed))
+	l.t.Logf("%s: %d requests in flight failed with 503", when, len(failed))
 }
 
 // atLength is the timeout for a load to make progress on a busy machine.
@@ -215,10 +215,10 @@ func TestDrivesLostAndReturned(t *testing.T) {
 		s.waitOnline(3)
 		bucket := "made-without-drive-" + strconv.Itoa(round)
 		if err := newMinioStore(t, s, "").core.MakeBucket(t.Context(), bucket, minio.MakeBucketOptions{}); err != nil {
-			t.Errorf("making a bucket with drive %d away: %v", first+1, err)
+			t.Errorf("creating a bucket with drive %d offline: %v", first+1, err)
 		}
 		l.advance(ops, atLength)
-		l.noFailures("with one drive away")
+		l.noFailures("with one drive offline")
 
 		// Acknowledged and decided writes must stay readable. A decision is written just after the
 		// acknowledgement, and only the reads below can show that it was stored.
@@ -235,17 +235,17 @@ func TestDrivesLostAndReturned(t *testing.T) {
 		for _, f := range l.takeFailures() {
 			switch took := f.end.Sub(f.begin); {
 			case !f.writes():
-				t.Errorf("with two drives away: %v, want what was acknowledged to be readable", f)
+				t.Errorf("with two drives offline: %v, want acknowledged writes to be readable", f)
 			case f.status != http.StatusServiceUnavailable || f.code != "SlowDown":
-				t.Errorf("with two drives away: %v, want 503 SlowDown", f)
+				t.Errorf("with two drives offline: %v, want 503 SlowDown", f)
 			case took > rejectionLimit():
-				t.Errorf("with two drives away: %v, want an answer within %v", f, rejectionLimit())
+				t.Errorf("with two drives offline: %v, want a response within %v", f, rejectionLimit())
 			default:
 				refusals++
 			}
 		}
 		if n := l.puts.Load() - acked; n > 0 || refusals == 0 {
-			t.Errorf("with two drives away %d writes were acknowledged and %d refused, want none and some", n, refusals)
+			t.Errorf("with two drives offline, %d writes were acknowledged and %d rejected, want none and some", n, refusals)
 		}
 
 		// The drives return in random order while the load continues.
@@ -285,7 +285,7 @@ func probeLoss(t *testing.T, s *server, seed uint64) {
 	t.Helper()
 	c := newAWSStore(t, s, loadBucket)
 	begin, acked := time.Now(), 0
-	poll(t, time.Minute, time.Millisecond, "writes to be refused", func() error {
+	poll(t, time.Minute, time.Millisecond, "writes to be rejected", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 		defer cancel()
 		at := time.Now()

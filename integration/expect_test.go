@@ -88,7 +88,7 @@ func (c *rawClient) status() *http.Response {
 	c.t.Helper()
 	resp, err := http.ReadResponse(c.r, nil)
 	if err != nil {
-		c.t.Fatalf("no answer: %v", err)
+		c.t.Fatalf("no response: %v", err)
 	}
 	if resp.StatusCode >= 200 {
 		if _, err := io.Copy(io.Discard, resp.Body); err != nil {
@@ -117,7 +117,7 @@ func TestExpectContinueWithEmptyBody(t *testing.T) {
 	}
 	const expect = "Expect: 100-continue\r\n"
 
-	t.Run("and the connection goes on", func(t *testing.T) {
+	t.Run("the connection stays open", func(t *testing.T) {
 		c := s.raw(t)
 		for i, step := range []struct {
 			what, send, body string
@@ -132,7 +132,8 @@ func TestExpectContinueWithEmptyBody(t *testing.T) {
 			c.send(step.send)
 			for _, want := range step.want {
 				if got := c.status(); got.StatusCode != want || got.Close {
-					t.Fatalf("request %d, %s: %s (the connection ends: %v), want %d", i, step.what, got.Status, got.Close, want)
+					t.Fatalf("request %d, %s: %s (connection closed: %v), want %d on an open connection",
+						i, step.what, got.Status, got.Close, want)
 				}
 				if want == 100 {
 					c.send(step.body)
@@ -140,15 +141,15 @@ func TestExpectContinueWithEmptyBody(t *testing.T) {
 			}
 		}
 	})
-	t.Run("a body that nobody wants is not asked for", func(t *testing.T) {
+	t.Run("the body of a rejected request is not requested", func(t *testing.T) {
 		c := s.raw(t)
 		c.send(head("/expect/refused", "1.1", expect+"Content-Length: 3\r\n"))
 		// The client may still send the body, so the connection must not be reused.
 		if got := c.status(); got.StatusCode != 403 || !got.Close {
-			t.Errorf("%s, the connection ends: %v; want 403 and its end", got.Status, got.Close)
+			t.Errorf("got %s, connection closed: %v; want 403 and a closed connection", got.Status, got.Close)
 		}
 	})
-	t.Run("HTTP/1.0 knows none", func(t *testing.T) {
+	t.Run("HTTP/1.0 gets no 100 Continue", func(t *testing.T) {
 		c := s.raw(t)
 		c.send(head(target("old"), "1.0", expect+"Content-Length: 0\r\n"))
 		if got := c.status(); got.StatusCode != 200 {
@@ -157,6 +158,6 @@ func TestExpectContinueWithEmptyBody(t *testing.T) {
 	})
 	found, err := allKeys(t.Context(), s.s3(), "expect", "")
 	if err != nil || len(found) != 5 {
-		t.Errorf("stored are %v, %v; want 5 objects", found, err)
+		t.Errorf("the stored objects are %v, %v; want 5", found, err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // says waits until the server has printed text.
 func (s *server) says(text string) {
 	s.t.Helper()
-	poll(s.t, time.Minute, 5*time.Millisecond, "the log to say "+text, func() error {
+	poll(s.t, time.Minute, 5*time.Millisecond, "the log to contain "+text, func() error {
 		if !strings.Contains(s.log.String(), text) {
 			return errNotSaid
 		}
@@ -67,7 +67,7 @@ func TestStartupWarnsOfExposedSecretsAndExpiry(t *testing.T) {
 	m.says("the HTTPS certificate expires soon")
 	m.says("--operator-address")
 	if left, err := m.metric("ostraka_tls_certificate_days_left"); err != nil || left <= 0 || left > 1.0/24 {
-		t.Errorf("the certificate is good for %v days, %v; want less than an hour", left, err)
+		t.Errorf("the certificate is valid for %v days, %v; want less than an hour", left, err)
 	}
 	m.stop(20 * time.Second)
 	// Simulate a copy that did not preserve file modes.
@@ -99,19 +99,19 @@ func TestMetricsAndDetailsCanBeClosed(t *testing.T) {
 		return nil
 	})
 	if code, body := s.ask(s.url()+"/-/ready", ""); code != 503 || strings.Contains(body, "drives") || !strings.Contains(body, "not ready") {
-		t.Errorf("who reaches S3 sees %d %s", code, body)
+		t.Errorf("readiness at the S3 address is %d %s, want 503 without details", code, body)
 	}
 	if code, body := s.ask("http://"+operator+"/-/ready", ""); code != 503 || !strings.Contains(body, "drives") {
-		t.Errorf("the operator sees %d %s", code, body)
+		t.Errorf("readiness at the operator's address is %d %s, want 503 with details", code, body)
 	}
 	if code, body := s.ask(s.url()+"/-/metrics", ""); code != 403 || strings.Contains(body, "ostraka_build_info") {
-		t.Errorf("who reaches S3 gets metrics: %d", code)
+		t.Errorf("metrics at the S3 address returned %d, want 403", code)
 	}
 	if code, _ := s.ask("http://"+operator+"/-/metrics", ""); code != 200 {
-		t.Errorf("the operator gets no metrics: %d", code)
+		t.Errorf("metrics at the operator's address returned %d, want 200", code)
 	}
 	if code, _ := s.ask("http://"+operator+"/bucket", ""); code != 404 {
-		t.Errorf("S3 at the operator's address answers %d, want 404", code)
+		t.Errorf("S3 at the operator's address returned %d, want 404", code)
 	}
 
 	token := "0123456789abcdef-token"
@@ -124,7 +124,7 @@ func TestMetricsAndDetailsCanBeClosed(t *testing.T) {
 		t.Helper()
 		for given, want := range all {
 			if code, _ := s.ask(s.url()+"/-/metrics", given); code != want {
-				t.Errorf("with token %q the metrics answer %d, want %d", given, code, want)
+				t.Errorf("with the token %q, the metrics returned %d, want %d", given, code, want)
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func TestMetricsAndDetailsCanBeClosed(t *testing.T) {
 	if err := os.WriteFile(file, []byte("another-"+token), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, time.Minute, 50*time.Millisecond, "the new token to be taken", func() error {
+	poll(t, time.Minute, 50*time.Millisecond, "the new token to be accepted", func() error {
 		if code, _ := s.ask(s.url()+"/-/metrics", "another-"+token); code != 200 {
 			return errNotSaid
 		}
@@ -166,7 +166,8 @@ func TestMetricsNameBucketsToOperatorsOnly(t *testing.T) {
 		}
 		code, body := s.ask(s.url()+"/-/metrics", token)
 		if code != 200 || strings.Contains(body, has) != closed || strings.Contains(body, "confidential") != closed {
-			t.Errorf("closed: %v: the metrics answer %d, and name the bucket: %v", closed, code, strings.Contains(body, "confidential"))
+			t.Errorf("protected = %v: the metrics returned %d and contain the bucket name: %v; want it only if protected",
+				closed, code, strings.Contains(body, "confidential"))
 		}
 	}
 }
@@ -178,22 +179,22 @@ func TestNewRootSecretsAreLong(t *testing.T) {
 	short := []string{"OSTRAKA_ROOT_ACCESS_KEY=admin", "OSTRAKA_ROOT_SECRET_KEY=password"}
 	dir := t.TempDir()
 	if out := refused(t, short, "server", "--address", "127.0.0.1:0", dir); !strings.Contains(out, "needs 16") {
-		t.Errorf("the refusal does not say how long it has to be: %s", out)
+		t.Errorf("the error does not state the minimum length: %s", out)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("the refusal left %v in the directory, %v", left, err)
+		t.Errorf("the rejected start left %v in the directory, %v", left, err)
 	}
 
 	s := start(t, 1)
 	s.stop(20 * time.Second)
 	s.env = append(s.env, short...)
-	poll(t, time.Minute, time.Millisecond, "a short secret in place of a long one to be refused", func() error {
+	poll(t, time.Minute, time.Millisecond, "a short secret in place of a long one to be rejected", func() error {
 		s.launch() // The first start may have exited before it recorded its credentials.
 		defer s.kill()
 		select {
 		case <-s.proc.Exited:
 			if !strings.Contains(s.log.String(), "needs 16") {
-				t.Errorf("the refusal: %s", s.log.Tail())
+				t.Errorf("the log does not state the minimum length: %s", s.log.Tail())
 			}
 			return nil
 		case <-time.After(10 * time.Second):

@@ -39,7 +39,7 @@ func (s *server) finalization() *finalization {
 		}
 	}
 	if (is[0].Finalization == nil) != (is[1].Finalization == nil) {
-		s.t.Errorf("info says %+v, status %+v", is[0].Finalization, is[1].Finalization)
+		s.t.Errorf("info reports the finalization %+v, but status reports %+v", is[0].Finalization, is[1].Finalization)
 	}
 	return is[0].Finalization
 }
@@ -52,7 +52,7 @@ func (s *server) ends() string {
 	}
 	var exit *exec.ExitError
 	if !errors.As(s.proc.Err, &exit) || exit.ExitCode() <= 0 {
-		s.t.Errorf("a process that must not start ended with %v", s.proc.Err)
+		s.t.Errorf("a process that must not start exited with %v, want a failure", s.proc.Err)
 	}
 	s.proc = nil
 	return s.log.String()
@@ -92,10 +92,10 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 			t.Errorf("account limits, a feature of cluster version 3, at version %d: %v: %s", r.clusterVersion, err, stderr)
 		}
 		if f := m.finalization(); f == nil || len(f.Waiting) == 0 || len(f.Older) != 0 {
-			t.Errorf("a store that is not finalized says %+v", f)
+			t.Errorf("before finalizing, the status is %+v, want pending features and no older nodes", f)
 		}
 		if out, stderr, err := m.ostraka("admin", "info"); err != nil || !strings.Contains(out, "ostraka admin cluster finalize") {
-			t.Errorf("info for people: %v: %s%s", err, out, stderr)
+			t.Errorf("info does not advise finalizing: %v: %s%s", err, out, stderr)
 		}
 		m.stop(time.Minute)
 		if _, err := os.Stat(m.dirs[0] + "/ostraka.recovery"); err == nil && r.clusterVersion < 4 {
@@ -115,7 +115,7 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 		t.Fatalf("finalize: %v: %s%s", err, out, stderr)
 	}
 	if f := m.finalization(); f != nil {
-		t.Errorf("a store that is finalized says %+v", f)
+		t.Errorf("after finalizing, the status is %+v, want nil", f)
 	}
 	for range 2 {
 		// Finalization is first stored as a command, and after the next start as part of a state.
@@ -124,7 +124,7 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 		m.log = nil
 		m.launch()
 		if said := m.ends(); !strings.Contains(said, "upgrade this ") {
-			t.Errorf("the last release says of a finalized store:\n%s", said)
+			t.Errorf("the previous release does not ask for an upgrade on finalized drives:\n%s", said)
 		}
 		m.runs("")
 		m.start()
@@ -140,7 +140,7 @@ func TestTheLastReleaseRefusesANewStore(t *testing.T) {
 func testNewStoreIsRejected(t *testing.T, _ *release, old string) {
 	m := &member{server: start(t, 3)}
 	if f := m.finalization(); f != nil {
-		t.Errorf("a new store says %+v", f)
+		t.Errorf("a new store has the finalization status %+v, want nil", f)
 	}
 	m.makeBucket("bucket")
 	m.kill()
@@ -148,7 +148,7 @@ func testNewStoreIsRejected(t *testing.T, _ *release, old string) {
 	m.log = nil
 	m.launch()
 	if said := m.ends(); !strings.Contains(said, "upgrade this ") {
-		t.Errorf("the last release says of a new store:\n%s", said)
+		t.Errorf("the previous release does not ask for an upgrade on new drives:\n%s", said)
 	}
 	m.runs("")
 	m.start()
@@ -168,7 +168,7 @@ func formerClusterOf(t *testing.T, old string, drives int, body []byte) []*membe
 	first.runs(old)
 	first.launch()
 	all := []*member{first}
-	poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the cluster secret", func() error {
 		_, err := os.Stat(first.secret)
 		return err
 	})
@@ -179,7 +179,7 @@ func formerClusterOf(t *testing.T, old string, drives int, body []byte) []*membe
 		all = append(all, m)
 	}
 	for _, m := range all {
-		poll(t, time.Minute, 50*time.Millisecond, "the cluster to be laid out", func() error { return m.probe("/-/ready") })
+		poll(t, time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
 	}
 	first.threeVoters(all[1:]...)
 	first.makeBucket("bucket")
@@ -243,7 +243,7 @@ func testRollingUpgrade(t *testing.T, r *release, old string) {
 		out, stderr, err := all[0].ostraka("admin", "cluster", "finalize")
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) || exit.ExitCode() != 3 || slices.ContainsFunc(says, func(s string) bool { return !strings.Contains(stderr, s) }) {
-			t.Errorf("finalize ends with %v and says %q%q, want code 3 and %q", err, out, stderr, says)
+			t.Errorf("finalize exited with %v and printed %q%q, want code 3 and %q", err, out, stderr, says)
 		}
 	}
 	upgrade := func(m *member) { m.becomes("") }
@@ -279,7 +279,7 @@ func testRollingUpgrade(t *testing.T, r *release, old string) {
 	all[2].runs(old)
 	all[2].log = nil
 	all[2].launch()
-	poll(t, time.Minute, 100*time.Millisecond, "an older node to be told to upgrade", func() error {
+	poll(t, time.Minute, 100*time.Millisecond, "an older node to log that it needs an upgrade", func() error {
 		if said := all[2].log.String(); strings.Contains(said, "upgrade") {
 			return nil
 		}
@@ -288,7 +288,7 @@ func testRollingUpgrade(t *testing.T, r *release, old string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	if err := all[2].minio().MakeBucket(ctx, "by-the-old", minio.MakeBucketOptions{}); err == nil {
-		t.Error("an older node makes a bucket in a finalized cluster")
+		t.Error("an older node created a bucket in a finalized cluster")
 	}
 	all[2].kill()
 	all[2].runs("")
@@ -305,6 +305,6 @@ func testRollingUpgrade(t *testing.T, r *release, old string) {
 	late.runs(old)
 	late.launch()
 	if said := late.ends(); !strings.Contains(said, "finalized at a newer version") {
-		t.Errorf("an older node that joins a finalized cluster says:\n%s", said)
+		t.Errorf("an older node that joins a finalized cluster does not report the newer version:\n%s", said)
 	}
 }

@@ -94,7 +94,7 @@ func TestFloodOfDistinctKeys(t *testing.T) {
 	if peak := s.highWater(); peak > floodBound {
 		t.Errorf("%d MB resident, want at most %d MB", peak/1e6, int64(floodBound)/1e6)
 	}
-	t.Logf("%d PUTs acknowledged, %d conditional PUTs refused", acked.Load(), refused.Load())
+	t.Logf("%d PUTs acknowledged, %d conditional PUTs rejected", acked.Load(), refused.Load())
 	for i := 0; i < keys; i += max(keys/200, 1) {
 		got, err := c.get(t.Context(), fmt.Sprintf("flood/%08d", i-i%4))
 		if err != nil || !bytes.Equal(got, body) {

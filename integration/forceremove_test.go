@@ -14,7 +14,7 @@ func TestDeadNodeIsForceRemoved(t *testing.T) {
 	t.Parallel()
 	first := newMember(t, "server", 2, nil, "z1", "--expect", "3", "--profile", "2+1")
 	first.launch()
-	poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the cluster secret", func() error {
 		_, err := os.Stat(first.secret)
 		return err
 	})
@@ -23,7 +23,7 @@ func TestDeadNodeIsForceRemoved(t *testing.T) {
 		m.launch()
 	}
 	for _, m := range []*member{first, second, dead} {
-		poll(t, 2*time.Minute, 50*time.Millisecond, "the cluster to be laid out", func() error { return m.probe("/-/ready") })
+		poll(t, 2*time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
 	}
 	bodies := map[string][]byte{"small": randomBody(1, 3000), "large": randomBody(2, 3_000_000), "empty": {}}
 	first.makeBucket("photos")
@@ -38,7 +38,7 @@ func TestDeadNodeIsForceRemoved(t *testing.T) {
 		return out, err
 	}
 	if _, err := admin(first, "node", "drain", "z3", "--dead", "--yes"); err == nil || !strings.Contains(err.Error(), "is online") {
-		t.Fatalf("a node that serves was given up: %v", err)
+		t.Fatalf("force-removing an online node returned %v, want a rejection", err)
 	}
 	if _, err := admin(first, "node", "zone", "z2", "z2-other"); err != nil {
 		t.Fatal(err)
@@ -47,11 +47,11 @@ func TestDeadNodeIsForceRemoved(t *testing.T) {
 	dead.kill()
 	first.put("photos", "later", bodies["large"])
 	bodies["later"] = bodies["large"]
-	poll(t, 2*time.Minute, time.Second, "the node to be given up", func() error {
+	poll(t, 2*time.Minute, time.Second, "the node to be force-removed", func() error {
 		_, err := admin(first, "node", "drain", "z3", "--dead", "--yes")
 		return err
 	})
-	poll(t, 5*time.Minute, time.Second, "the plan to be over", func() error {
+	poll(t, 5*time.Minute, time.Second, "the plan to finish", func() error {
 		out, err := admin(second, "layout", "show", "--json")
 		if err == nil && !strings.Contains(out, `"plan": null`) {
 			err = fmt.Errorf("it goes on: %s", out)
@@ -64,7 +64,7 @@ func TestDeadNodeIsForceRemoved(t *testing.T) {
 	}
 	// The rebuilt data is verified, and every remaining node reports this.
 	for _, m := range []*member{first, second} {
-		poll(t, 2*time.Minute, time.Second, "a check of what was rebuilt", func() error {
+		poll(t, 2*time.Minute, time.Second, "a check of the rebuilt data", func() error {
 			out, err := admin(m, "heal", "status", "--json")
 			if err == nil && !strings.Contains(out, `"state": "healthy"`) {
 				err = fmt.Errorf("not healthy: %s", out)
@@ -77,7 +77,7 @@ func TestDeadNodeIsForceRemoved(t *testing.T) {
 	// start.
 	dead.onlyDrives()
 	dead.launch()
-	poll(t, 2*time.Minute, 200*time.Millisecond, "the drives to be refused", func() error {
+	poll(t, 2*time.Minute, 200*time.Millisecond, "the drives to be rejected", func() error {
 		out, err := admin(dead, "drive", "list", "--json")
 		if err == nil && strings.Count(out, `"state": "replaced"`) != 2 {
 			err = fmt.Errorf("not both are: %s", out)
@@ -86,13 +86,13 @@ func TestDeadNodeIsForceRemoved(t *testing.T) {
 	})
 	dead.stop(time.Minute)
 	if out := refused(t, dead.env, append(append([]string{"server", "--address", dead.addr}, dead.args...), dead.dirs...)...); !strings.Contains(out, "force-removed") {
-		t.Errorf("a node all of whose drives were given up: %q", out)
+		t.Errorf("a force-removed node printed %q, want an error about its removal", out)
 	}
-	poll(t, 2*time.Minute, time.Second, "the node to be forgotten", func() error {
+	poll(t, 2*time.Minute, time.Second, "the node to be removed", func() error {
 		_, err := admin(second, "node", "remove", "z3")
 		return err
 	})
 	if out, err := admin(first, "node", "list"); err != nil || strings.Contains(out, "z3") || !strings.Contains(out, "z2-other") {
-		t.Errorf("the nodes that are left: %v\n%s", err, out)
+		t.Errorf("node list returned %v, want the nodes without z3:\n%s", err, out)
 	}
 }

@@ -40,7 +40,7 @@ func parsePair(t testing.TB, out string) (p pair) {
 		}
 	}
 	if p.access == "" || p.secret == "" {
-		t.Fatalf("these are no keys: %s", out)
+		t.Fatalf("the output contains no keys: %s", out)
 	}
 	return p
 }
@@ -159,11 +159,11 @@ func TestAGatewayHoldsNoKeys(t *testing.T) {
 	gate.start()
 	for _, v2 := range []bool{false, true} {
 		if err := gate.opens(keys, v2); err != nil {
-			t.Errorf("the root keys do not open the gateway (version 2: %v): %v", v2, err)
+			t.Errorf("the gateway rejects the root keys (Signature Version 2: %v): %v", v2, err)
 		}
 		for _, wrong := range []pair{{keys.access, keys.secret + "x"}, {"nobody", keys.secret}} {
 			if err := gate.opens(wrong, v2); err == nil {
-				t.Errorf("%s opens the gateway with a wrong pair (version 2: %v)", wrong.access, v2)
+				t.Errorf("the gateway accepts %s with wrong credentials (Signature Version 2: %v)", wrong.access, v2)
 			}
 		}
 	}
@@ -179,32 +179,32 @@ func TestAGatewayHoldsNoKeys(t *testing.T) {
 	stranger := gate.raw(t)
 	stranger.send("POST /-/admin/v1/nodes/remove HTTP/1.1\r\nHost: " + gate.addr + "\r\nContent-Length: 1000\r\n\r\n{")
 	if got := stranger.status(); got.StatusCode != 403 {
-		t.Errorf("a change without a signature, whose body has not come: %s", got.Status)
+		t.Errorf("an unsigned change with an unsent body returned %s, want 403", got.Status)
 	}
 	// A gateway could sign requests with the keys that it uses for verification. Such a signature
 	// must not rotate keys, and new keys never pass through a gateway.
 	if got := first.signedFor(keys, "POST", "/-/admin/v1/keys/rotate", region, time.Now()); got != "403" {
-		t.Errorf("keys are replaced by a signature that a gateway can make: %s", got)
+		t.Errorf("rotating keys with a signature that a gateway can create returned %s, want 403", got)
 	}
 	if _, stderr, err := gate.operate(keys, "keys", "rotate"); err == nil || !strings.Contains(stderr, "send the request to a storage node") {
-		t.Errorf("new keys by way of the gateway: %v, %s", err, stderr)
+		t.Errorf("rotating keys through the gateway returned %v, %s; want a referral to a storage node", err, stderr)
 	}
 	keys = first.rotated(keys) // The gateway learns of the rotation.
 	if !first.remembers(keys.secret) {
-		t.Error("the node does not have the secret in its memory: nothing is shown by looking")
+		t.Error("test setup: the memory search does not find the secret in the node")
 	}
 	if gate.remembers(keys.secret) {
 		t.Error("the gateway has the root secret in its memory")
 	}
 	// A gateway accepts admin requests, and a node authorizes them.
 	if _, stderr, err := gate.operate(keys, "node", "zone", "z1", "elsewhere"); err != nil {
-		t.Errorf("a change by way of the gateway: %v\n%s", err, stderr)
+		t.Errorf("a change through the gateway: %v\n%s", err, stderr)
 	}
 	if got := gate.zonesBy(keys); !slices.Contains(got, "elsewhere") {
-		t.Errorf("the zones are %q", got)
+		t.Errorf("the zones are %q, want them to include elsewhere", got)
 	}
 	if _, _, err := gate.operate(pair{keys.access, "wrong"}, "node", "zone", "z1", "x"); err == nil {
-		t.Error("a change with a wrong secret was made by way of the gateway")
+		t.Error("a change with a wrong secret succeeded through the gateway")
 	}
 	gate.encryptsWith(first.server, keys)
 	gate.followsPolicies(first.server, keys)
@@ -214,10 +214,10 @@ func TestAGatewayHoldsNoKeys(t *testing.T) {
 	node.args[slices.Index(node.args, "--cluster-secret-file")+1] = secret
 	node.launch()
 	if !node.proc.ExitsWithin(30 * time.Second) {
-		t.Fatal("a node joined, or tries on, with the secret for gateways")
+		t.Fatal("a node with the gateway secret joined or keeps retrying, want it to exit")
 	}
 	if !strings.Contains(node.log.String(), "admits only gateways") {
-		t.Errorf("the refusal: %s", node.log.Tail())
+		t.Errorf("the log does not state the minimum length: %s", node.log.Tail())
 	}
 	// Remove the gateway while it runs.
 	if _, stderr, err := first.operate(keys, "node", "remove", "z2"); err != nil {
@@ -231,7 +231,7 @@ func TestAGatewayHoldsNoKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.MakeBucket(ctx, "after", minio.MakeBucketOptions{}); err == nil {
-		t.Error("a gateway that was removed still makes buckets")
+		t.Error("a removed gateway can still create buckets")
 	}
 }
 
@@ -266,7 +266,7 @@ func (s *server) followsPolicies(node *server, p pair) {
 			s.t.Fatal(err)
 		}
 		if resp, _ := answer(s.t, s.client, req); resp.StatusCode != want {
-			s.t.Errorf("change %d of the policy: a stranger gets %d at the gateway, want %d", i, resp.StatusCode, want)
+			s.t.Errorf("policy change %d: an anonymous client gets %d at the gateway, want %d", i, resp.StatusCode, want)
 		}
 	}
 }
@@ -298,7 +298,8 @@ func (s *server) encryptsWith(other *server, p pair) {
 			s.t.Fatal(err)
 		}
 		if b, err := io.ReadAll(got); err != nil || string(b) != text {
-			s.t.Errorf("what %s encrypted is %q at %s, %v", []string{s.addr, other.addr}[i], b, []string{s.addr, other.addr}[1-i], err)
+			s.t.Errorf("an object encrypted by %s reads as %q at %s, %v; want the original",
+				[]string{s.addr, other.addr}[i], b, []string{s.addr, other.addr}[1-i], err)
 		}
 		if is, err := got.Stat(); err != nil || is.Metadata.Get("X-Amz-Server-Side-Encryption") != "AES256" {
 			s.t.Errorf("%v, %v", is.Metadata, err)

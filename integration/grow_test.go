@@ -47,7 +47,7 @@ func TestStandaloneServerAddsDrivesAsInstructed(t *testing.T) {
 	if out, stderr, err := s.ostraka("admin", "layout", "apply", plan.Number); err != nil {
 		t.Fatalf("apply: %v\n%s%s", err, out, stderr)
 	}
-	poll(t, time.Minute, 100*time.Millisecond, "the new drive to get places", func() error {
+	poll(t, time.Minute, 100*time.Millisecond, "the new drive to get partitions", func() error {
 		out, stderr, err := s.ostraka("admin", "layout", "show", "--json")
 		var l struct {
 			Drives []struct {

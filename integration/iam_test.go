@@ -125,9 +125,9 @@ func TestIAMUsersThroughGateway(t *testing.T) {
 	s.wantS3(ann, "DELETE /shared/a", "AccessDenied")
 	s.queryAs(rootCredentials, http.StatusOK, "iam:DeleteUserPolicy", "UserName", "ann", "PolicyName", "ann")
 	poll(t, time.Minute, time.Second, "the gateway to apply the deletion of the policy", write("AccessDenied"))
-	t.Run("a key ends within a minute", func(t *testing.T) {
-		needLong(t, "a gateway takes a key for another minute")
+	t.Run("a revoked key is rejected within a minute", func(t *testing.T) {
+		needLong(t, "a gateway caches a key for another minute")
 		s.queryAs(rootCredentials, http.StatusOK, "iam:UpdateAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKeyID, "Status", "Inactive")
-		poll(t, 90*time.Second, time.Second, "the key ends", write("InvalidAccessKeyId"))
+		poll(t, 90*time.Second, time.Second, "the key to be rejected", write("InvalidAccessKeyId"))
 	})
 }

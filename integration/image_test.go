@@ -279,7 +279,7 @@ func startAll(t *testing.T, all []*member) *s3.Client {
 	for _, m := range all {
 		m.launch()
 		if m.node != "" {
-			poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
+			poll(t, time.Minute, 10*time.Millisecond, "the cluster secret", func() error {
 				_, err := os.Stat(m.secret)
 				return err
 			})
@@ -297,7 +297,7 @@ func startAll(t *testing.T, all []*member) *s3.Client {
 func TestEveryImageOpensAndReadsBack(t *testing.T) {
 	t.Parallel()
 	if *makeImage != "" {
-		t.Skip("images are being made")
+		t.Skip("images are being created")
 	}
 	names, err := filepath.Glob(imageDir + "/*.tar.gz")
 	if err != nil || len(names) < 2 {
@@ -352,7 +352,7 @@ var fraction = regexp.MustCompile(`(\d\d:\d\d:\d\d)\.\d+`)
 func (im *image) compare(t *testing.T, ctx context.Context, c *s3.Client, when string) {
 	t.Helper()
 	var is shown
-	poll(t, time.Minute, 200*time.Millisecond, "a store that has just started to answer whatever is asked", func() (err error) {
+	poll(t, time.Minute, 200*time.Millisecond, "a newly started server to serve every request", func() (err error) {
 		is, err = look(ctx, c)
 		if status, _ := answered(err); err != nil && status != http.StatusServiceUnavailable {
 			// Clients retry a 503.
@@ -375,7 +375,8 @@ func (im *image) compare(t *testing.T, ctx context.Context, c *s3.Client, when s
 		for i < min(len(a), len(b)) && a[i] == b[i] {
 			i++
 		}
-		t.Fatalf("%s: line %d of what clients see is\n%s\nand was\n%s", when, i, strings.Join(a[max(0, i-3):min(i+4, len(a))], "\n"), strings.Join(b[max(0, i-3):min(i+4, len(b))], "\n"))
+		t.Fatalf("%s: line %d of the client's view is\n%s\nwant\n%s",
+			when, i, strings.Join(a[max(0, i-3):min(i+4, len(a))], "\n"), strings.Join(b[max(0, i-3):min(i+4, len(b))], "\n"))
 	}
 }
 
@@ -407,7 +408,7 @@ func (im *image) goesOn(t *testing.T, ctx context.Context, c *s3.Client) {
 // TestAnImageIsMade creates the images of a version if -make-image is set.
 func TestAnImageIsMade(t *testing.T) {
 	if *makeImage == "" {
-		t.Skip("only with -make-image: the images that are there are not made again")
+		t.Skip("runs only with -make-image, because existing images are never recreated")
 	}
 	build, _, err := newServer(t, 0).ostraka("--version")
 	if err != nil {
@@ -429,7 +430,7 @@ func TestAnImageIsMade(t *testing.T) {
 // make creates the image files name.tar.gz and name.json.
 func (im *image) make(t *testing.T, name string) {
 	if _, err := os.Stat(name + ".tar.gz"); err == nil {
-		t.Fatalf("%s is there already, and images are never changed", name)
+		t.Fatalf("%s already exists, and images are never changed", name)
 	}
 	dir := t.TempDir()
 	for _, n := range im.Nodes {

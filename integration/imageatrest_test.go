@@ -80,7 +80,7 @@ func fillAtRest(t *testing.T, ctx context.Context, s *server, c *s3.Client) {
 	out, stderr, err := s.operate(rootPair, "notify", "set", "away", "http://127.0.0.1:9/", "--json")
 	var targets struct{ Targets []struct{ ARNs []string } }
 	if err != nil || json.Unmarshal([]byte(out), &targets) != nil {
-		t.Fatalf("a target of notifications: %v\n%s%s", err, out, stderr)
+		t.Fatalf("creating a notification target: %v\n%s%s", err, out, stderr)
 	}
 	bucket("told", false)
 	_, err = c.PutBucketNotificationConfiguration(ctx, &s3.PutBucketNotificationConfigurationInput{Bucket: aws.String("told"), NotificationConfiguration: &s3types.NotificationConfiguration{

@@ -111,7 +111,7 @@ func (p *imagePeople) compareConfiguration(t *testing.T, s *server, archive stri
 	}
 	for q, want := range p.Answers {
 		if got := queryLikeCLI(t, s, q); got != want {
-			t.Errorf("%s with the SDK:\n%s\nand was\n%s", q, got, want)
+			t.Errorf("%s with the SDK:\n%s\nwant\n%s", q, got, want)
 		}
 	}
 	if filepath.Base(archive) != cliImage {
@@ -119,7 +119,7 @@ func (p *imagePeople) compareConfiguration(t *testing.T, s *server, archive stri
 	}
 	for q, got := range answers(newAWS(t, s), slices.Collect(maps.Keys(p.Answers))) {
 		if got != p.Answers[q] {
-			t.Errorf("aws %s:\n%s\nand was\n%s", q, got, p.Answers[q])
+			t.Errorf("aws %s:\n%s\nwant\n%s", q, got, p.Answers[q])
 		}
 	}
 }
@@ -147,7 +147,7 @@ func (p *imagePeople) compare(t *testing.T, s *server, when string) {
 	}
 	for path, want := range map[string]int{"/first/size-1": 200, "/first/size-100": 403, "/first/dir/sub/k%C3%A4se%20%E2%80%93%20%E6%BC%A2%E5%AD%97%20&%20%3Cmore%3E": 200, "/tenant": 403} {
 		if got := s.anybody(path); got != want {
-			t.Errorf("%s, anybody reads %s: %d, want %d", when, path, got, want)
+			t.Errorf("%s, an anonymous read of %s: %d, want %d", when, path, got, want)
 		}
 	}
 }

@@ -106,7 +106,7 @@ func TestImportFromFaultySource(t *testing.T) {
 		}
 	}
 
-	t.Log("a bucket with other data is refused and stays writable")
+	t.Log("a bucket with other data is rejected and stays writable")
 	for _, c := range []importClient{source, copied} {
 		c.bucket("taken", false, false)
 		c.put("taken", "key", c.EndpointURL().Host)
@@ -207,7 +207,7 @@ func TestImportFromFaultySource(t *testing.T) {
 	copied.put("locked", "client", "x")
 	wantText(t, s.adminExit(3, "import", "start", "old", "locked"), "already holds objects")
 
-	t.Log("--force and --release hand over incomplete buckets, and say so")
+	t.Log("--force and --release hand over incomplete buckets with a warning")
 	for _, bucket := range []string{"forced", "released"} {
 		source.bucket(bucket, false, false)
 		source.put(bucket, "damaged", "original")

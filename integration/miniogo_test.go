@@ -33,7 +33,7 @@ func notYet(t *testing.T) map[string]string {
 		}
 		name, reason, ok := strings.Cut(line, "\t")
 		if _, twice := list[name]; !ok || reason == "" || twice {
-			t.Fatalf("the list's line %q is not a case, a tab and its reason, or stands twice", line)
+			t.Fatalf("the line %q of the list is a duplicate, or is not a case, a tab and a reason", line)
 		}
 		list[name] = reason
 	}
@@ -61,7 +61,7 @@ func outcomes(out []byte) (worst, why map[string]string) {
 func TestClientMinioGo(t *testing.T) { clientMinioGo(t, overHTTP) }
 
 func TestClientMinioGoOverHTTPS(t *testing.T) {
-	needLong(t, "the suite of minio-go runs over HTTP each time")
+	needLong(t, "without -long, the minio-go suite runs only over HTTP")
 	clientMinioGo(t, overHTTPS)
 }
 

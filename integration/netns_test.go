@@ -64,9 +64,10 @@ func inOwnNetwork(t *testing.T) bool {
 		t.Fatal(err)
 	}
 	if err := cmd.Wait(); err != nil {
-		t.Errorf("in a network of its own: %v (%v)\n%s\nall of it:\n%s", err, context.Cause(ctx), lastSaid(out.String()), out.Bytes())
+		t.Errorf("in a separate network namespace: %v (%v)\n%s\nfull output:\n%s",
+			err, context.Cause(ctx), lastSaid(out.String()), out.Bytes())
 	} else {
-		t.Logf("in a network of its own:\n%s", out.Bytes())
+		t.Logf("in a separate network namespace:\n%s", out.Bytes())
 	}
 	return false
 }
@@ -181,7 +182,7 @@ func (s *netspace) do(f func()) {
 	defer home.Close()
 	onThread(s.net.t, home, func() {
 		if err := harness.EnterNetwork(s.file); err != nil {
-			s.net.t.Fatalf("into a namespace: %v", err)
+			s.net.t.Fatalf("entering the namespace: %v", err)
 		}
 		f()
 	})

@@ -78,7 +78,7 @@ func TestLeaderlessStoreServesAndReportsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if body, err := io.ReadAll(o); err != nil || !bytes.Equal(body, []byte("x")) {
-		t.Errorf("without a leader an object reads as %q, %v", body, err)
+		t.Errorf("without a leader, the object reads as %q, %v; want x", body, err)
 	}
 	s.returnDrive(0)
 	says(false)

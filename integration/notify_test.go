@@ -63,7 +63,7 @@ func (h *hook) target(t *testing.T, s *server, args ...string) string {
 	out, stderr, err := s.ostraka(append([]string{"admin", "notify", "set", "hook", h.URL + "/events", "--json"}, args...)...)
 	var is struct{ Targets []struct{ ARNs []string } }
 	if err != nil || json.Unmarshal([]byte(out), &is) != nil || len(is.Targets) != 1 || len(is.Targets[0].ARNs) != 3 {
-		t.Fatalf("making a target: %v\n%s%s", err, out, stderr)
+		t.Fatalf("creating a target: %v\n%s%s", err, out, stderr)
 	}
 	return is.Targets[0].ARNs[0]
 }
@@ -108,6 +108,6 @@ func TestNotificationsOutliveTheServer(t *testing.T) {
 		t.Fatalf("%+v, %v", m, err)
 	}
 	if r := m.Records[0]; r.EventName != "ObjectCreated:Put" || r.S3.Bucket.Name != bucket || r.S3.Object.Key != "a+b" || r.S3.Object.Size != 5 {
-		t.Errorf("told: %+v", r)
+		t.Errorf("the event is %+v, want ObjectCreated:Put for the uploaded object", r)
 	}
 }

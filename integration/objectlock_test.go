@@ -8,7 +8,7 @@ import (
 
 // lockedBackups stores backups as docs/guides/object-lock.md describes.
 func lockedBackups(t *testing.T, a awsCLI) {
-	t.Log("backups that nobody can delete")
+	t.Log("backups protected by Object Lock")
 	b := newBody(77, 70_000)
 	file := filepath.Join(t.TempDir(), "monday.tar")
 	writeFile(t, file, b)

@@ -123,7 +123,7 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 	}
 	first := build("node", 1, nil, "n1", oldBuild, "--expect", fmt.Sprint(drives), "--profile", "2+2")
 	first.launch()
-	poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the cluster secret", func() error {
 		_, err := os.Stat(first.secret)
 		return err
 	})
@@ -139,7 +139,7 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 		m.launch()
 	}
 	for _, m := range append(slices.Clone(nodes), old, current) {
-		poll(t, time.Minute, 50*time.Millisecond, "the cluster to be laid out", func() error { return m.probe("/-/ready") })
+		poll(t, time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
 	}
 	if err := newMinioStore(t, old.server, loadBucket).core.MakeBucket(t.Context(), loadBucket, minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
@@ -188,7 +188,7 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 	fine("from version 6 to 7")
 	relic := build("gateway", 0, nodes[0], "relic", oldBuild)
 	relic.launch()
-	poll(t, time.Minute, 100*time.Millisecond, "a node of another time to be refused", func() error {
+	poll(t, time.Minute, 100*time.Millisecond, "a node with an incompatible protocol to be rejected", func() error {
 		if strings.Contains(nodes[0].log.String(), "no common protocol version: this node supports 2 to 7, the peer 1 to 1") {
 			return nil
 		}
@@ -199,7 +199,7 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 	fine("beside a node of another time")
 	l.pause()
 	l.verifyAll()
-	t.Logf("%d operations, %d writes acknowledged; %d times a client was told to slow down", l.ops.Load(), l.puts.Load(), slowed.Load())
+	t.Logf("%d operations, %d writes acknowledged, %d SlowDown responses", l.ops.Load(), l.puts.Load(), slowed.Load())
 	for _, m := range nodes {
 		if strings.Contains(m.log.String(), "panic") {
 			t.Errorf("a node panicked:\n%s", m.log.Tail())

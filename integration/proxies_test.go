@@ -182,7 +182,7 @@ func (p *proxy) serves(t *testing.T, pool *x509.CertPool) {
 		bucket := "by-" + scheme
 		ctx := t.Context()
 		if err := c.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}); err != nil {
-			t.Fatalf("%s: making a bucket: %v", scheme, err)
+			t.Fatalf("%s: creating a bucket: %v", scheme, err)
 		}
 		for i, key := range oddKeys {
 			body := fmt.Appendf(nil, "%d %s", i, key)
@@ -209,7 +209,7 @@ func (p *proxy) serves(t *testing.T, pool *x509.CertPool) {
 		p.large(t, c, scheme, bucket)
 		resp, err := plain.Get(scheme + "://" + c.EndpointURL().Host + "/-/metrics")
 		if err != nil || resp.StatusCode != http.StatusNotFound {
-			t.Errorf("%s: the metrics are shown to strangers: %v %v", scheme, resp, err)
+			t.Errorf("%s: an anonymous request for the metrics returned %v %v, want 404", scheme, resp, err)
 		}
 		if err == nil {
 			resp.Body.Close()
@@ -305,7 +305,7 @@ func TestBehindAProxyThatKnowsNothingOfS3(t *testing.T) {
 		t.Error(err)
 	}
 	if said := p.log.String(); strings.Contains(said, "an upstream response is buffered to a temporary file") {
-		t.Error("nginx gathered the download in a file")
+		t.Error("nginx buffered the download in a temporary file")
 	}
 }
 

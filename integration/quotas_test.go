@@ -45,7 +45,7 @@ func (s *server) used(bucket string) (objects, bytes int64) {
 			return b.Objects, b.Bytes
 		}
 	}
-	s.t.Fatalf("usage does not know %s: %s", bucket, out)
+	s.t.Fatalf("the usage report does not contain %s: %s", bucket, out)
 	return 0, 0
 }
 
@@ -84,31 +84,31 @@ func TestQuotasOfBucketsAndAccounts(t *testing.T) {
 	}
 	before := sent.uploads.Load()
 	if code := put("photos", "b", 11*kib); code != "QuotaExceeded" {
-		t.Errorf("beyond the quota of the bucket: %q", code)
+		t.Errorf("a PUT over the bucket's quota returned %q, want QuotaExceeded", code)
 	}
 	if n := sent.uploads.Load() - before; n != 1 {
-		t.Errorf("the client tried %d times", n)
+		t.Errorf("the client tried %d times, want 1", n)
 	}
 	if code := put("films", "a", 61*kib); code != "QuotaExceeded" {
-		t.Errorf("beyond the quota of the account: %q", code)
+		t.Errorf("a PUT over the account's quota returned %q, want QuotaExceeded", code)
 	}
 	if code := put("films", "a", 60*kib); code != "" {
-		t.Errorf("up to the quota of the account: %q", code)
+		t.Errorf("a PUT up to the account's quota returned %q, want success", code)
 	}
 
 	s.kill()
 	s.start()
 	if objects, bytes := s.used("photos"); objects != 1 || bytes != 90*kib {
-		t.Errorf("after the process was killed photos has %d objects of %d bytes", objects, bytes)
+		t.Errorf("after a kill, photos has %d objects of %d bytes, want 1 of 90 KiB", objects, bytes)
 	}
 	if code := put("films", "b", 1); code != "QuotaExceeded" {
-		t.Errorf("after the process was killed: %q", code)
+		t.Errorf("after a kill, a PUT over the quota returned %q, want QuotaExceeded", code)
 	}
 	if err := c.RemoveObject(ctx, "films", "a", minio.RemoveObjectOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if code := put("films", "b", 60*kib); code != "" {
-		t.Errorf("once something was deleted: %q", code)
+		t.Errorf("after a deletion, a PUT returned %q, want success", code)
 	}
 	s.stop(time.Minute)
 }
@@ -132,20 +132,20 @@ func TestQuotasHoldInAWholeCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, stderr, err := gate.operate(rootPair, "quota", "set", "shared", "100000B"); err != nil {
-		t.Fatalf("a quota by way of the gateway: %v\n%s", err, stderr)
+		t.Fatalf("setting a quota through the gateway: %v\n%s", err, stderr)
 	}
 	if code := put(node, "a", 60000); code != "" {
 		t.Fatal(code)
 	}
 	if code := put(far, "b", 40001); code != "QuotaExceeded" {
-		t.Errorf("beyond the quota, with what another process wrote: %q", code)
+		t.Errorf("a PUT over the quota, counting another process's writes, returned %q, want QuotaExceeded", code)
 	}
 	if code := put(far, "b", 40000); code != "" {
-		t.Errorf("up to the quota: %q", code)
+		t.Errorf("a PUT up to the quota returned %q, want success", code)
 	}
 	for name, s := range map[string]*server{"the node": first.server, "the gateway": gate.server} {
 		if objects, bytes := s.used("shared"); objects != 2 || bytes != 100000 {
-			t.Errorf("%s says that there are %d objects of %d bytes", name, objects, bytes)
+			t.Errorf("%s reports %d objects of %d bytes, want 2 of 100000", name, objects, bytes)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestFaultDuringConcurrentCreates(t *testing.T) {
 			s.start()
 		}
 		if n := won.Load(); n > 1 || n == 0 && !kill {
-			t.Errorf("%s: %d clients were told that they created it (killed %v)", key, n, kill)
+			t.Errorf("%s: %d conditional creates succeeded, want 1 (killed: %v)", key, n, kill)
 		}
 		if won.Load() == 0 {
 			without++
@@ -75,12 +75,12 @@ func TestFaultDuringConcurrentCreates(t *testing.T) {
 		case err != nil:
 			t.Errorf("GET %s: %v", key, err)
 		case won.Load() == 1 && string(got) != strconv.FormatInt(winner.Load(), 10):
-			t.Errorf("%s holds %q, and client %d was told that it created it", key, got, winner.Load())
+			t.Errorf("%s contains %q, but the create of client %d succeeded", key, got, winner.Load())
 		case won.Load() == 0 && lost.Load() > 0 && got == nil:
-			t.Errorf("%s is absent, and %d clients were told that it exists", key, lost.Load())
+			t.Errorf("%s is absent, but %d creates failed because it exists", key, lost.Load())
 		}
 	}
-	t.Logf("%d rounds of %d clients, %d with a kill; in %d nobody was told", rounds, clients, killed, without)
+	t.Logf("%d rounds of %d clients, %d with a kill, %d without a successful create", rounds, clients, killed, without)
 }
 
 // TestFaultDuringCompareAndSwap makes clients increment a counter with If-Match while a drive goes
@@ -110,7 +110,7 @@ func TestFaultDuringCompareAndSwap(t *testing.T) {
 				}
 				n, err := strconv.Atoi(string(got))
 				if err != nil {
-					t.Errorf("the counter holds %q", got)
+					t.Errorf("the counter is %q, want a number", got)
 					return
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
@@ -150,7 +150,8 @@ func TestFaultDuringCompareAndSwap(t *testing.T) {
 			if low, high := raised.Load(), raised.Load()+unclear.Load(); err != nil || n < low || n > high {
 				t.Errorf("the counter is %q after %d successes and %d requests whose outcome is unknown", got, low, high-low)
 			}
-			t.Logf("%d successes, %d conflicts, %d without a clear answer, while drives went and came %d times: the counter is %d", raised.Load(), conflicts.Load(), unclear.Load(), i+1, n)
+			t.Logf("%d successes, %d conflicts, %d unknown outcomes, %d drive outages: the counter is %d",
+				raised.Load(), conflicts.Load(), unclear.Load(), i+1, n)
 			return
 		default:
 		}

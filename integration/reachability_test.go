@@ -42,7 +42,7 @@ func (m *member) unreachable() (map[string]string, error) {
 func without(t *testing.T, name, reason string, others ...*member) {
 	t.Helper()
 	for _, m := range others {
-		poll(t, time.Minute, 100*time.Millisecond, "the others to miss "+name, func() error {
+		poll(t, time.Minute, 100*time.Millisecond, "the other nodes to lose contact with "+name, func() error {
 			why, err := m.unreachable()
 			if err != nil {
 				return err
@@ -104,6 +104,6 @@ func TestANodeThatOnlyGossipsIsMissed(t *testing.T) {
 		m.complete(3)
 	}
 	if out, _, err := all[0].ostraka("admin", "node", "list"); err != nil || strings.Contains(out, "reachable") {
-		t.Errorf("once all are here: %v\n%s", err, out)
+		t.Errorf("with all nodes online, node list returned %v, want no reachability warning:\n%s", err, out)
 	}
 }

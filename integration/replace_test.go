@@ -267,7 +267,8 @@ func TestDriveReplaced(t *testing.T) {
 		s.start()
 		o.to = time.Now()
 		outages = append(outages, o)
-		t.Logf("killed %v after the begin, %s; ready after %v", o.from.Sub(begin).Round(time.Millisecond), when, o.to.Sub(o.from).Round(time.Millisecond))
+		t.Logf("killed %v after the start, %s; ready after %v",
+			o.from.Sub(begin).Round(time.Millisecond), when, o.to.Sub(o.from).Round(time.Millisecond))
 	}
 	// Kill the process at the start, and at roughly one third and two thirds of the rebuild.
 	kill("right after the command")
@@ -297,7 +298,7 @@ func TestDriveReplaced(t *testing.T) {
 		kill(where)
 	}
 	var last *healState
-	poll(t, limit, 200*time.Millisecond, "the replacement to end", func() (err error) {
+	poll(t, limit, 200*time.Millisecond, "the replacement to finish", func() (err error) {
 		left, err := s.replacements()
 		if err != nil || left == 0 {
 			return err
@@ -311,7 +312,7 @@ func TestDriveReplaced(t *testing.T) {
 	if h, err := s.healing(); err == nil {
 		for _, j := range h.Jobs {
 			if j.Kind == "rebuild" {
-				t.Logf("the rebuild says: %+v", j)
+				t.Logf("the rebuild job is %+v", j)
 			}
 		}
 	}
@@ -329,7 +330,7 @@ func TestDriveReplaced(t *testing.T) {
 			cut++
 		default:
 			bad++
-			t.Errorf("a client error: %v (%v after the begin)", f, f.begin.Sub(begin))
+			t.Errorf("a client error: %v (%v after the start)", f, f.begin.Sub(begin))
 		}
 	}
 	t.Logf(
@@ -359,7 +360,7 @@ func TestDriveReplaced(t *testing.T) {
 		}
 		return nil
 	})
-	t.Logf("verified as healthy: %d registers, %d shards, %d bytes", h.VerifiedRegisters, h.VerifiedShards, h.VerifiedBytes)
+	t.Logf("verified as healthy: %d records, %d shards, %d bytes", h.VerifiedRegisters, h.VerifiedShards, h.VerifiedBytes)
 	sample := l.present()
 	for i := range k.large {
 		sample = append(sample, k.key(k.small+i))

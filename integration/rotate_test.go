@@ -24,7 +24,7 @@ func (s *server) rotated(by pair, args ...string) pair {
 // follows waits until the drive stores the given credentials.
 func (s *server) follows(drive int, want pair) {
 	s.t.Helper()
-	poll(s.t, time.Minute, 50*time.Millisecond, "the file on the drive to follow", func() error {
+	poll(s.t, time.Minute, 50*time.Millisecond, "the key file on the drive to be updated", func() error {
 		out, _, err := s.ostraka("admin", "keys", s.dirs[drive])
 		if err == nil && parsePair(s.t, out) != want {
 			err = errors.New("it has other keys")
@@ -49,9 +49,9 @@ func TestRootKeysAreReplaced(t *testing.T) {
 		}
 	}
 	if got := s.storedKeys(); got != second {
-		t.Error("admin keys does not print what works")
+		t.Error("admin keys does not print the current keys")
 	}
-	poll(t, time.Minute, 100*time.Millisecond, "the keys before to end", func() error {
+	poll(t, time.Minute, 100*time.Millisecond, "the previous keys to expire", func() error {
 		if s.opens(first, false) == nil {
 			return errors.New("they still work")
 		}
@@ -61,7 +61,7 @@ func TestRootKeysAreReplaced(t *testing.T) {
 	s.follows(3, second)
 	third := s.rotated(second)
 	if s.opens(second, false) == nil {
-		t.Error("keys that were replaced at once still work")
+		t.Error("keys that were replaced without a grace period still work")
 	}
 	s.takeDrive(3)
 	s.stop(20 * time.Second)
@@ -77,7 +77,7 @@ func TestRootKeysAreReplaced(t *testing.T) {
 	}
 	for _, k := range []pair{first, second} {
 		if s.opens(k, false) == nil {
-			t.Error("after a restart keys work again that were replaced")
+			t.Error("replaced keys work again after a restart")
 		}
 	}
 	s.follows(3, third)
@@ -88,7 +88,7 @@ func TestRootKeysAreReplaced(t *testing.T) {
 		t.Fatalf("keys replace: %v\n%s", err, stderr)
 	}
 	fourth := parsePair(t, out)
-	poll(t, time.Minute, 100*time.Millisecond, "the server to take the keys over", func() error { return s.opens(fourth, false) })
+	poll(t, time.Minute, 100*time.Millisecond, "the server to adopt the keys", func() error { return s.opens(fourth, false) })
 	if s.opens(third, false) == nil {
 		t.Error("the keys that were lost still work")
 	}
@@ -130,7 +130,7 @@ func TestReturningNodeRejectsOldRootKeys(t *testing.T) {
 			return err
 		})
 		if away.opens(former, false) == nil { // The node delays the request until it can verify it.
-			t.Error("the keys before open it")
+			t.Error("the previous keys are still accepted")
 		}
 		away.waitReady()
 	}
@@ -157,7 +157,7 @@ func TestKeysThatWereChangedInTheSettingsAreGone(t *testing.T) {
 	asks.start()
 	for name, m := range map[string]*member{"with settings": told, "without": asks} {
 		if err := m.opens(leaked, false); err != nil {
-			t.Errorf("the keys of the settings, at the gateway %s: %v", name, err)
+			t.Errorf("the gateway %s rejects the configured keys: %v", name, err)
 		}
 	}
 	restart := func(m *member) {
@@ -173,15 +173,15 @@ func TestKeysThatWereChangedInTheSettingsAreGone(t *testing.T) {
 	check := func(when string) {
 		t.Helper()
 		for name, m := range map[string]*member{"with settings": told, "without": asks} {
-			poll(t, 40*time.Second, 100*time.Millisecond, "the new keys to open the gateway "+name+when, func() error { return m.opens(next, false) })
+			poll(t, 40*time.Second, 100*time.Millisecond, "the new keys to be accepted by the gateway "+name+when, func() error { return m.opens(next, false) })
 			if m.opens(leaked, false) == nil {
-				t.Errorf("the keys before still open the gateway %s%s", name, when)
+				t.Errorf("the previous keys are still accepted by the gateway %s%s", name, when)
 			}
 		}
 	}
 	check("")
 	restart(forgotten) // This node still has the old settings.
-	check(", once another node was started that has the former")
+	check(", after another node started with the previous keys")
 
 	// A gateway with its own credentials starts regardless of changes to the cluster's credentials.
 	node.ownKeys()
@@ -189,7 +189,7 @@ func TestKeysThatWereChangedInTheSettingsAreGone(t *testing.T) {
 	third := node.rotated(next)
 	restart(told)
 	if err := told.opens(next, false); err != nil || told.opens(third, false) == nil {
-		t.Errorf("other keys than the given ones open a gateway: %v", err)
+		t.Errorf("the gateway must accept only the configured keys: %v", err)
 	}
 }
 
@@ -212,7 +212,7 @@ func TestClusterSecretAndCARotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, _, err := first.ostraka("admin", "cluster", "rotate", "secret", "--file", filepath.Join(t.TempDir(), "missing", "secret")); err == nil || !strings.HasPrefix(out, "ostraka-") {
-		t.Errorf("a secret whose file cannot be written is lost: %q, %v", out, err)
+		t.Errorf("with an unwritable file, rotate printed %q, %v; want the secret and an error", out, err)
 	}
 	if _, stderr, err := first.ostraka("admin", "cluster", "rotate", "secret", "--file", first.secret); err != nil {
 		t.Fatalf("rotate secret: %v\n%s", err, stderr)
@@ -228,7 +228,7 @@ func TestClusterSecretAndCARotation(t *testing.T) {
 	late.args = append(late.args[:len(late.args)-1], old)
 	late.launch()
 	if !late.proc.ExitsWithin(30 * time.Second) {
-		t.Fatal("the secret before still lets in")
+		t.Fatal("a node with the previous secret did not exit")
 	}
 	late.args = append(late.args[:len(late.args)-1], first.secret)
 	late.start()

@@ -26,7 +26,7 @@ func (s *server) hangup(t *testing.T, says string) {
 	if err := s.proc.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, time.Minute, 10*time.Millisecond, "the log to say "+says, func() error {
+	poll(t, time.Minute, 10*time.Millisecond, "the log to contain "+says, func() error {
 		if !s.proc.Running() {
 			t.Fatalf("SIGHUP ended the process: %v", s.proc.Err)
 		}
@@ -73,7 +73,7 @@ func TestSIGHUPReloadsSettings(t *testing.T) {
 		return resp.TLS.PeerCertificates[0].Subject.CommonName
 	}
 	if name := shown(); name != "first" {
-		t.Fatalf("the certificate is %s", name)
+		t.Fatalf("the certificate is %s, want first", name)
 	}
 	write(second + "log-level: debug\nregion: eu-west-1\n")
 	s.hangup(t, "settings=region")
@@ -84,7 +84,7 @@ func TestSIGHUPReloadsSettings(t *testing.T) {
 		return nil
 	})
 	if log := s.log.String(); !strings.Contains(log, "log-level, tls-cert, tls-key") {
-		t.Errorf("what was taken over is not named:\n%s", log)
+		t.Errorf("the log does not list the reloaded settings:\n%s", log)
 	}
 	write("log-level: [nonsense\n")
 	s.hangup(t, "failed to reload the settings")
@@ -126,7 +126,7 @@ func TestReadinessAllowsLosslessShutdown(t *testing.T) {
 			for ready.Load() {
 				_, err := c.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("k")})
 				if err != nil {
-					t.Errorf("a request to a server that said that it is ready: %v", err)
+					t.Errorf("a request to a server that reported readiness failed: %v", err)
 					return
 				}
 				served.Add(1)
@@ -189,13 +189,13 @@ func TestUsualHealthChecksFindALivingServer(t *testing.T) {
 		}
 	}
 	if log := s.log.String(); strings.Contains(log, "OSTRAKA_OPTS") || strings.Contains(log, "OSTRAKA_VOLUMES") {
-		t.Errorf("the variables of a service file are warned of:\n%s", log)
+		t.Errorf("the log warns about the variables of a service file:\n%s", log)
 	}
 	// A bucket with that name works like any other.
 	c, bucket := s.s3(), s.bucket(t, "minio")
 	put(t, c, bucket, "health/live", []byte("mine"))
 	if raw, _ := get(t, c, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("health/live")}); string(raw) != "mine" {
-		t.Errorf("the object of that name holds %q", raw)
+		t.Errorf("the object health/live contains %q, want mine", raw)
 	}
 }
 

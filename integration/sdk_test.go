@@ -130,7 +130,7 @@ func sdkBuckets(t *testing.T, s *server) {
 	wants(t, "get in a deleted bucket", err, "NoSuchBucket", 404)
 	s.bucket(t, "second") // The name can be reused, and the new bucket is empty.
 	if keys, err := allKeys(ctx, c, "second", ""); err != nil || len(keys) != 0 {
-		t.Errorf("the new bucket of an old name lists %v, %v", keys, err)
+		t.Errorf("a recreated bucket lists %v, %v; want no objects", keys, err)
 	}
 }
 
@@ -162,7 +162,7 @@ func sdkOddKeys(t *testing.T, s *server) {
 	}
 	for i, key := range keys {
 		if raw, _ := get(t, c, &s3.GetObjectInput{Bucket: &bucket, Key: &key}); string(raw) != fmt.Sprintf("body %d", i) {
-			t.Errorf("%q holds %q, want body %d", key, raw, i)
+			t.Errorf("%q contains %q, want body %d", key, raw, i)
 		}
 	}
 	found, err := allKeys(t.Context(), c, bucket, "")
@@ -223,12 +223,13 @@ func sdkMetadata(t *testing.T, s *server) {
 		"storage class":       {"REDUCED_REDUNDANCY", string(out.StorageClass), string(head.StorageClass)},
 	} {
 		if pair[1] != pair[0] || pair[2] != pair[0] {
-			t.Errorf("%s: GET says %q, HEAD says %q, want %q", what, pair[1], pair[2], pair[0])
+			t.Errorf("%s: GET returned %q and HEAD %q, want %q", what, pair[1], pair[2], pair[0])
 		}
 	}
 	_, other := get(t, c, &s3.GetObjectInput{Bucket: &bucket, Key: &key, ResponseContentType: aws.String("a/b"), ResponseCacheControl: aws.String("no-store")})
 	if aws.ToString(other.ContentType) != "a/b" || aws.ToString(other.CacheControl) != "no-store" {
-		t.Errorf("overridden headers are %q and %q", aws.ToString(other.ContentType), aws.ToString(other.CacheControl))
+		t.Errorf("the overridden headers are %q and %q, want a/b and no-store",
+			aws.ToString(other.ContentType), aws.ToString(other.CacheControl))
 	}
 	_, err = c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("big"), Body: bytes.NewReader(nil), Metadata: map[string]string{"m": strings.Repeat("v", 3000)}})
 	wants(t, "3000 bytes of metadata", err, "MetadataTooLarge", 400)
@@ -278,7 +279,7 @@ func sdkChecksums(t *testing.T, s *server) {
 		put, back := sums(out.ChecksumCRC32, out.ChecksumCRC32C, out.ChecksumSHA1, out.ChecksumSHA256, out.ChecksumCRC64NVME),
 			sums(read.ChecksumCRC32, read.ChecksumCRC32C, read.ChecksumSHA1, read.ChecksumSHA256, read.ChecksumCRC64NVME)
 		if !bytes.Equal(got, raw) || put == "" || put != back {
-			t.Errorf("%s: PUT says %q, GET says %q", a, put, back)
+			t.Errorf("%s: PUT returned the checksum %q and GET %q, want them equal and the same data", a, put, back)
 		}
 		attr, err := c.GetObjectAttributes(t.Context(), &s3.GetObjectAttributesInput{Bucket: &bucket, Key: &key,
 			ObjectAttributes: []types.ObjectAttributes{types.ObjectAttributesChecksum, types.ObjectAttributesEtag, types.ObjectAttributesObjectSize, types.ObjectAttributesStorageClass}})
@@ -330,7 +331,7 @@ func sdkConditions(t *testing.T, s *server) {
 	wants(t, "replacing what is not there", err, "NoSuchKey", 404)
 	second := put(t, c, bucket, key, []byte("two"), func(in *s3.PutObjectInput) { in.IfMatch = first.ETag })
 	if raw, _ := get(t, c, &s3.GetObjectInput{Bucket: &bucket, Key: &key, IfMatch: second.ETag}); string(raw) != "two" {
-		t.Errorf("got %q", raw)
+		t.Errorf("got %q, want two", raw)
 	}
 	_, err = c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key, IfMatch: first.ETag})
 	wants(t, "get of an old etag", err, "PreconditionFailed", 412)
@@ -365,10 +366,10 @@ func sdkCreators(t *testing.T, s *server) {
 		}
 		wg.Wait()
 		if len(won) != 1 || len(odd) != 0 {
-			t.Fatalf("of twenty creators %v won; other errors %v", won, odd)
+			t.Fatalf("of twenty conditional creates, %v succeeded, want exactly one; other errors: %v", won, odd)
 		}
 		if raw, _ := get(t, c, &s3.GetObjectInput{Bucket: &bucket, Key: &key}); string(raw) != fmt.Sprint(won[0]) {
-			t.Errorf("creator %d won, and the object holds %q", won[0], raw)
+			t.Errorf("client %d created the object, but it contains %q", won[0], raw)
 		}
 	}
 }
@@ -436,7 +437,7 @@ func sdkListings(t *testing.T, s *server) {
 				t.Fatal(err)
 			}
 			if len(page.Contents) > int(limit) {
-				t.Errorf("a page of at most %d has %d", limit, len(page.Contents))
+				t.Errorf("a page limited to %d has %d keys", limit, len(page.Contents))
 			}
 			for _, o := range page.Contents {
 				got = append(got, *o.Key)
@@ -529,7 +530,7 @@ func sdkMultipart(t *testing.T, s *server) {
 		t.Errorf("the etag is %s, want one that ends in -3", aws.ToString(done.ETag))
 	}
 	if again, err := complete(one, five, last); err != nil || aws.ToString(again.ETag) != aws.ToString(done.ETag) {
-		t.Errorf("completing again: %v, %v; want the same answer", again, err)
+		t.Errorf("completing again: %v, %v; want the same response", again, err)
 	}
 	fetch(t, c, bucket, key, b)
 	for n, want := range map[int32][]byte{1: raw[:5*mib], 2: raw[5*mib : 10*mib], 3: raw[10*mib:]} {
@@ -590,7 +591,7 @@ func sdkVersions(t *testing.T, s *server) {
 	}
 	for want, id := range ids {
 		if raw, out := get(t, c, &s3.GetObjectInput{Bucket: &bucket, Key: &key, VersionId: &id}); string(raw) != want || aws.ToString(out.VersionId) != id {
-			t.Errorf("version %q holds %q under id %q, want %q", id, raw, aws.ToString(out.VersionId), want)
+			t.Errorf("version %q contains %q with the ID %q, want %q", id, raw, aws.ToString(out.VersionId), want)
 		}
 	}
 	del, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &bucket, Key: &key})
@@ -634,7 +635,7 @@ func sdkVersions(t *testing.T, s *server) {
 func fetchBytes(t *testing.T, c *s3.Client, bucket, key, want string) {
 	t.Helper()
 	if raw, _ := get(t, c, &s3.GetObjectInput{Bucket: &bucket, Key: &key}); string(raw) != want {
-		t.Errorf("%s/%s holds %q, want %q", bucket, key, raw, want)
+		t.Errorf("%s/%s contains %q, want %q", bucket, key, raw, want)
 	}
 }
 
@@ -652,7 +653,7 @@ func sdkPresigned(t *testing.T, s *server) {
 	for what, link := range map[string]string{"another key": strings.Replace(req.URL, "c%2Bd", "c%2Be", 1), "no signature": strings.SplitN(req.URL, "?", 2)[0],
 		"a longer life": strings.Replace(req.URL, "X-Amz-Expires=900", "X-Amz-Expires=901", 1)} {
 		if link == req.URL {
-			t.Fatalf("the link has no place for %s: %s", what, link)
+			t.Fatalf("test setup: the URL does not change with %s: %s", what, link)
 		}
 		resp, err := s.client.Get(link)
 		if err != nil {
@@ -660,7 +661,7 @@ func sdkPresigned(t *testing.T, s *server) {
 		}
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusForbidden {
-			t.Errorf("a presigned link with %s answers %s, want 403", what, resp.Status)
+			t.Errorf("a presigned URL with %s returned %s, want 403", what, resp.Status)
 		}
 	}
 	bad := s.s3(func(o *s3.Options) {
@@ -717,6 +718,6 @@ func sdkNotImplemented(t *testing.T, s *server) {
 	wants(t, "two layers of encryption", err, "NotImplemented", 501)
 	var re interface{ ServiceRequestID() string }
 	if !errors.As(err, &re) || re.ServiceRequestID() == "" {
-		t.Errorf("the refusal carries no request id: %v", err)
+		t.Errorf("the error has no request ID: %v", err)
 	}
 }

@@ -162,10 +162,10 @@ func (s *server) stop(within time.Duration) {
 	if !s.proc.ExitsWithin(within) {
 		_ = s.proc.Signal(syscall.SIGQUIT) // dumps the goroutine stacks
 		s.proc.ExitsWithin(10 * time.Second)
-		s.t.Fatalf("the server did not end within %v of SIGTERM\n%s", within, s.log.Last(200_000))
+		s.t.Fatalf("the server did not exit within %v of SIGTERM\n%s", within, s.log.Last(200_000))
 	}
 	if s.proc.Err != nil {
-		s.t.Errorf("the server ended with %v after SIGTERM\n%s", s.proc.Err, s.log.Tail())
+		s.t.Errorf("the server exited with %v after SIGTERM\n%s", s.proc.Err, s.log.Tail())
 	}
 	s.proc = nil
 }
@@ -262,9 +262,9 @@ func refused(t *testing.T, env []string, args ...string) string {
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		t.Fatalf("%q was not refused within 30 s\n%s", args, out)
+		t.Fatalf("%q was not rejected within 30 s\n%s", args, out)
 	case !errors.As(err, &exit) || exit.ExitCode() <= 0:
-		t.Fatalf("%q ended with %v, want an exit code that is not 0\n%s", args, err, out)
+		t.Fatalf("%q exited with %v, want a failure\n%s", args, err, out)
 	}
 	return string(out)
 }

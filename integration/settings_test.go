@@ -40,7 +40,7 @@ func TestValuesInTheFileAreThoseThatWereTyped(t *testing.T) {
 		out := refused(t, nil, "server", "--config", name, t.TempDir())
 		for _, want := range []string{setting, says, name} {
 			if !strings.Contains(out, want) {
-				t.Errorf("%s: the refusal does not say %s:\n%s", text, want, out)
+				t.Errorf("%s: the error does not contain %s:\n%s", text, want, out)
 			}
 		}
 	}
@@ -76,7 +76,7 @@ func TestEveryLineOfAJSONLogIsJSON(t *testing.T) {
 			}
 		}
 		if !strings.Contains(out, says) {
-			t.Errorf("%s: it does not say %q:\n%s", what, says, out)
+			t.Errorf("%s: the output does not contain %q:\n%s", what, says, out)
 		}
 	}
 	s := start(t, 2, "--log-format", "json")
@@ -87,6 +87,6 @@ func TestEveryLineOfAJSONLogIsJSON(t *testing.T) {
 	check("a wrong flag", refused(t, nil, "server", "--cache-size", "big", "--log-format=json", here), "big")
 	check("a wrong variable", refused(t, []string{"OSTRAKA_LOG_FORMAT=json", "OSTRAKA_CACHE_SIZE=big"}, "server", here), "OSTRAKA_CACHE_SIZE")
 	check("a wrong file", refused(t, nil, "server", "--config", settingsFile(t, "log-format: json\nnonsense: 1\n"), here), "nonsense")
-	check("a file that is no YAML", refused(t, nil, "server", "--config", settingsFile(t, "log-format: json\na: b: c\n"), here), "YAML")
-	check("a drive that is not there", refused(t, nil, "server", "--log-format", "json", "--address", freeAddress(t), here+"/none"), "does not exist")
+	check("a file that is not YAML", refused(t, nil, "server", "--config", settingsFile(t, "log-format: json\na: b: c\n"), here), "YAML")
+	check("a missing drive", refused(t, nil, "server", "--log-format", "json", "--address", freeAddress(t), here+"/none"), "does not exist")
 }

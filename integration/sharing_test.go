@@ -36,7 +36,7 @@ func TestFoldersAreSharedByPolicy(t *testing.T) {
 		put(t, s.s3(), "downloads", key, []byte("content"))
 	}
 	if got := s.anybody("/downloads/public/file"); got != http.StatusForbidden {
-		t.Errorf("before anything is shared: %d", got)
+		t.Errorf("before sharing, an anonymous GET returned %d, want 403", got)
 	}
 	cli.run("s3api", "delete-public-access-block", "--bucket", "downloads")
 	cli.run("s3api", "put-bucket-policy", "--bucket", "downloads", "--policy", fmt.Sprintf(`{"Version": "2012-10-17", "Statement": [
@@ -76,14 +76,14 @@ func TestFoldersAreSharedByPolicy(t *testing.T) {
 	}
 	block("PUT", "<PublicAccessBlockConfiguration><RestrictPublicBuckets>true</RestrictPublicBuckets></PublicAccessBlockConfiguration>")
 	if got := s.anybody("/downloads/public/file"); got != http.StatusForbidden {
-		t.Errorf("restricted by the account: %d", got)
+		t.Errorf("with the account's block, an anonymous GET returned %d, want 403", got)
 	}
 	block("DELETE", "")
 	if got := s.anybody("/downloads/public/file"); got != http.StatusOK {
-		t.Errorf("and not any more: %d", got)
+		t.Errorf("after removing the account's block, an anonymous GET returned %d, want 200", got)
 	}
 	if got := cli.run("s3api", "get-bucket-policy-status", "--bucket", "downloads", "--output", "text"); !strings.Contains(got, "True") {
-		t.Errorf("the status is %s", got)
+		t.Errorf("the policy status is %s, want public", got)
 	}
 }
 

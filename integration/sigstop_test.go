@@ -83,8 +83,9 @@ func TestFaultProcessStopped(t *testing.T) {
 		refused := l.onlyRefusals(fmt.Sprintf("stop %d", stop))
 		l.resume()
 		l.advance(100, time.Minute)
-		l.noFailures("after it went on")
-		t.Logf("stopped for %v: %d requests refused, %d attempts of impatient clients meanwhile", pauseFor, refused, attempts.Load()-before)
+		l.noFailures("after it resumed")
+		t.Logf("stopped for %v: %d requests rejected, %d attempts by clients with short timeouts",
+			pauseFor, refused, attempts.Load()-before)
 	}
 	cancel()
 	wg.Wait()
@@ -94,7 +95,7 @@ func TestFaultProcessStopped(t *testing.T) {
 	h := &held{t: t, bodies: stored}
 	h.check(s, "after all stops")
 	s.waitHealed(append(l.present(), slices.Collect(maps.Keys(stored))...), 3*time.Minute)
-	t.Logf("%d acknowledged to impatient clients in %d attempts", acked.Load(), attempts.Load())
+	t.Logf("%d writes acknowledged to clients with short timeouts in %d attempts", acked.Load(), attempts.Load())
 }
 
 // counting counts the requests that go through it.

@@ -43,7 +43,7 @@ func TestANodeGetsANewDiskInPlaceOfItsOnlyOne(t *testing.T) {
 	all := []*member{first, newMember(t, "server", 1, first, "z2"), newMember(t, "server", 1, first, "z3")}
 	for _, m := range all {
 		m.launch()
-		poll(t, time.Minute, 10*time.Millisecond, "the secret to be there", func() error {
+		poll(t, time.Minute, 10*time.Millisecond, "the secret file to exist", func() error {
 			_, err := os.Stat(first.secret)
 			return err
 		})
@@ -73,12 +73,12 @@ func TestANodeGetsANewDiskInPlaceOfItsOnlyOne(t *testing.T) {
 	out := refused(t, last.env, slices.Concat([]string{"server", "--address", last.addr}, last.args, last.dirs)...)
 	found := regexp.MustCompile("`ostraka admin (node drain [0-9a-f]{32} --dead)`").FindStringSubmatch(out)
 	if found == nil {
-		t.Fatalf("the refusal names no command for the old node:\n%s", out)
+		t.Fatalf("the error gives no command for the old node:\n%s", out)
 	}
 	last.args[slices.Index(last.args, last.node)], last.args[slices.Index(last.args, last.gossip)] = freeAddress(t), freeAddress(t)
 	last.args = append(last.args, "--new-store")
 	last.start()
-	poll(t, time.Minute, 500*time.Millisecond, "the old node to be given up", func() error {
+	poll(t, time.Minute, 500*time.Millisecond, "the old node to be force-removed", func() error {
 		out, stderr, err := last.ostraka(append(append([]string{"admin"}, strings.Fields(found[1])...), "--yes")...)
 		if err != nil {
 			return fmt.Errorf("%w: %s%s", err, out, stderr)

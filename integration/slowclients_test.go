@@ -41,7 +41,7 @@ func TestSlowClientsThroughAGatewayInOneGiB(t *testing.T) {
 		}
 		nodes[i].limitMemory(t, gib)
 		nodes[i].launch()
-		poll(t, time.Minute, 10*time.Millisecond, "the secret of the cluster", func() error {
+		poll(t, time.Minute, 10*time.Millisecond, "the cluster secret", func() error {
 			_, err := os.Stat(nodes[0].secret)
 			return err
 		})
@@ -134,7 +134,7 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 			_, headErr := own.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("film")})
 			_, listErr := own.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &bucket})
 			if err := errors.Join(headErr, listErr, s.probe("/-/live"), s.probe("/-/ready")); err != nil {
-				t.Errorf("beside the slow clients: %v", err)
+				t.Errorf("a probe failed while slow clients were connected: %v", err)
 			}
 			probes.Add(1)
 			select {

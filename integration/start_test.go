@@ -55,7 +55,7 @@ func TestStartPrintsWhatAPersonNeeds(t *testing.T) {
 		raw, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		if resp.StatusCode != 200 || !strings.Contains(string(raw), want) {
-			t.Errorf("%s answers %s: %.200s", path, resp.Status, raw)
+			t.Errorf("%s returned %s: %.200s", path, resp.Status, raw)
 		}
 	}
 	resp, err := http.Get(s.url() + "/-/admin/v1/status")
@@ -64,7 +64,7 @@ func TestStartPrintsWhatAPersonNeeds(t *testing.T) {
 	}
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusForbidden {
-		t.Errorf("the admin interface answers %s to nobody, want 403", resp.Status)
+		t.Errorf("the admin API returned %s to an anonymous client, want 403", resp.Status)
 	}
 	stdout, stderr, err := s.ostraka("admin", "status", "--json")
 	if err != nil || !strings.Contains(stdout, s.dirs[3]) {
@@ -101,7 +101,7 @@ func TestGeneratedKeysOutliveAnyDrive(t *testing.T) {
 			t.Fatal(err)
 		}
 		if first.Access_key != "" && got != first {
-			t.Errorf("%s holds other keys", dir)
+			t.Errorf("%s contains different keys than the first drive", dir)
 		}
 		first = got
 	}
@@ -168,16 +168,16 @@ func TestWhatCannotServeIsRefusedWithAReason(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if out := refused(t, nil, c.args...); !strings.Contains(out, c.says) {
-				t.Errorf("the refusal does not say %q:\n%s", c.says, out)
+				t.Errorf("the error does not contain %q:\n%s", c.says, out)
 			}
 		})
 	}
 	if raw, err := os.ReadFile(file); err != nil || string(raw) != "precious" {
-		t.Errorf("a refused directory was changed: %q, %v", raw, err)
+		t.Errorf("a rejected directory was changed: %q, %v", raw, err)
 	}
 	entries, err := os.ReadDir(full)
 	if err != nil || len(entries) != 1 {
-		t.Errorf("a refused directory has %d entries, %v; want the one it had", len(entries), err)
+		t.Errorf("a rejected directory has %d entries, %v; want its original one", len(entries), err)
 	}
 	t.Run("an address in use", func(t *testing.T) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -187,19 +187,19 @@ func TestWhatCannotServeIsRefusedWithAReason(t *testing.T) {
 		defer l.Close()
 		addr := l.Addr().String()
 		if out := refused(t, nil, "server", "--address", addr, t.TempDir()); !strings.Contains(out, addr) {
-			t.Errorf("the refusal does not name the address:\n%s", out)
+			t.Errorf("the error does not mention the address:\n%s", out)
 		}
 	})
 	t.Run("drives in use by another process", func(t *testing.T) {
 		s := start(t, 1)
 		if out := refused(t, nil, "server", "--address", freeAddress(t), s.dirs[0]); !strings.Contains(out, s.dirs[0]) {
-			t.Errorf("the refusal does not name the drive:\n%s", out)
+			t.Errorf("the error does not mention the drive:\n%s", out)
 		}
 	})
 	t.Run("short root keys", func(t *testing.T) {
 		out := refused(t, []string{"OSTRAKA_ROOT_ACCESS_KEY=ab", "OSTRAKA_ROOT_SECRET_KEY=topsecret1"}, "server", at, t.TempDir())
 		if !strings.Contains(out, "access key") || strings.Contains(out, "topsecret1") {
-			t.Errorf("the refusal: %s", out)
+			t.Errorf("the log does not state the minimum length: %s", out)
 		}
 	})
 }

@@ -63,7 +63,7 @@ func TestStatusReportsOfflineDrives(t *testing.T) {
 	}
 	s.says("root keys")
 	if banner := s.log.String(); !strings.Contains(banner, "ALL DRIVES ARE ON ONE DISK") || strings.Contains(banner, "tolerates the loss of 2 drives") {
-		t.Errorf("the banner does not say that four directories are on one disk:\n%s", banner)
+		t.Errorf("the banner does not warn that four directories are on one disk:\n%s", banner)
 	}
 	// After a start, drives count toward the redundancy only once they have been compared.
 	var i storeInfo
@@ -74,11 +74,11 @@ func TestStatusReportsOfflineDrives(t *testing.T) {
 		return err
 	})
 	if i.Redundancy.MayLose != 2 || i.Redundancy.Disks != 0 {
-		t.Errorf("the redundancy is %+v, want that 2 drives and 0 disks may be lost", i.Redundancy)
+		t.Errorf("the redundancy is %+v, want a tolerance of 2 drives and 0 disks", i.Redundancy)
 	}
 	one, err := s.metric("ostraka_drive_total_bytes", s.dirs[0])
 	if err != nil || uint64(one) != i.Total {
-		t.Errorf("the store has %d bytes in all, and the disk %.0f (%v)", i.Total, one, err)
+		t.Errorf("the total capacity is %d bytes, want the disk's %.0f (%v)", i.Total, one, err)
 	}
 
 	s.takeDrive(0)
@@ -87,7 +87,7 @@ func TestStatusReportsOfflineDrives(t *testing.T) {
 	var refused minio.ErrorResponse
 	if err := m.put(t.Context(), "key", []byte("body")); !errors.As(err, &refused) || refused.Code != "SlowDown" || refused.StatusCode != http.StatusServiceUnavailable ||
 		!strings.Contains(refused.Message, "2 of the 4 drives") || strings.Contains(refused.Message, "request rate") {
-		t.Errorf("a write that lacks drives is told %v", err)
+		t.Errorf("a write without enough drives returned %v, want 503 with the number of drives", err)
 	}
 	for path, want := range map[string]int{"/-/ready": 200, "/-/ready?writes": 503} {
 		if status, body, err := s.answer(path); err != nil || status != want || !strings.Contains(body, `"writes": false`) || !strings.Contains(body, "2 of 4 drives") {
@@ -166,7 +166,7 @@ func TestAccessAndAuditLogs(t *testing.T) {
 	resp.Body.Close()
 	has(access, " 203.0.113.77 ", " REST.GET.OBJECT ", "X-Amz-Signature=REDACTED", " QueryString ", ` 200 - 10 10 `)
 	if raw, err := os.ReadFile(access); err != nil || strings.Contains(string(raw), link.Query().Get("X-Amz-Signature")) {
-		t.Errorf("the log has a signature that is good for more requests, %v:\n%s", err, raw)
+		t.Errorf("the log contains a reusable signature, %v:\n%s", err, raw)
 	}
 	if _, err := s.client.Get(s.url() + "/logged/secret"); err != nil {
 		t.Fatal(err)
@@ -202,7 +202,7 @@ func TestHealthySoonAfterADriveWasAway(t *testing.T) {
 	}
 	healthy := func(when string) {
 		t.Helper()
-		poll(t, 90*time.Second, 200*time.Millisecond, "the store to be healthy by itself "+when, func() error {
+		poll(t, 90*time.Second, 200*time.Millisecond, "the store to become healthy automatically "+when, func() error {
 			h, err := s.healing()
 			if err == nil && h.State != "healthy" {
 				err = fmt.Errorf("%s: %v", h.State, h.Why)
@@ -220,7 +220,7 @@ func TestHealthySoonAfterADriveWasAway(t *testing.T) {
 	healthy("after the drive is back")
 	for i := range 20 {
 		if in, err := s.inspect("away", fmt.Sprint("key-", i)); err != nil || !in.Whole {
-			t.Errorf("healthy, and key-%d is not whole: %+v %v", i, in, err)
+			t.Errorf("the status is healthy, but key-%d is degraded: %+v %v", i, in, err)
 		}
 	}
 }

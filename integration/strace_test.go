@@ -117,7 +117,7 @@ func (s *server) logFiles(i int) (out []string) {
 		}
 	}
 	if len(out) == 0 {
-		s.t.Fatal("the record store has no log")
+		s.t.Fatal("the metadata database has no log")
 	}
 	for n := range 40 {
 		out = append(out, filepath.Join(s.dirs[i], "meta", fmt.Sprintf("%06d.log", last+1+n)))
@@ -160,7 +160,7 @@ func (s *server) comeBack(i int) {
 	}
 	before := reason()
 	s.takeDrive(i)
-	poll(s.t, time.Minute, 20*time.Millisecond, "the server to see that the drive is away", func() error {
+	poll(s.t, time.Minute, 20*time.Millisecond, "the server to report the drive offline", func() error {
 		if now := reason(); now == before {
 			return fmt.Errorf("it says %s", now)
 		}
@@ -204,7 +204,7 @@ func TestFaultEIOOnOneDrive(t *testing.T) {
 		refused := l.onlyRefusals(c.name)
 		l.resume()
 		if refused > loadWorkers {
-			t.Errorf("%s: %d requests were refused, want at most the %d in flight", c.name, refused, loadWorkers)
+			t.Errorf("%s: %d requests were rejected, want at most the %d in flight", c.name, refused, loadWorkers)
 		}
 		l.advance(ops, time.Minute)
 		l.noFailures(c.name + ", drive out")
@@ -213,18 +213,18 @@ func TestFaultEIOOnOneDrive(t *testing.T) {
 		l.advance(ops, time.Minute)
 		l.noFailures(c.name + ", drive healthy again and out")
 		if online, err := s.metric("ostraka_drive_state", `state="online"`); err != nil || online != 3 {
-			t.Errorf("%s: %v drives are online, %v, want 3: a failed sync is not healed by the next", c.name, online, err)
+			t.Errorf("%s: %v drives are online, %v, want 3: a later sync does not undo a failed one", c.name, online, err)
 		}
 		l.pause()
 		l.verifyAll()
 		by, err := s.drives()
 		if err != nil || !strings.Contains(by[s.dirs[i]].Reason, "input/output error") {
-			t.Errorf("%s: drive %d is %+v, %v; want it out for an I/O error", c.name, i+1, by[s.dirs[i]], err)
+			t.Errorf("%s: drive %d is %+v, %v; want it out of service for an I/O error", c.name, i+1, by[s.dirs[i]], err)
 		}
 		s.comeBack(i)
 		l.verifyAll()
 		s.waitHealed(l.present(), 2*time.Minute)
-		t.Logf("%s of drive %d: %d calls failed, %d requests in flight were refused", c.name, i+1, hits, refused)
+		t.Logf("%s of drive %d: %d calls failed, %d requests in flight were rejected", c.name, i+1, hits, refused)
 		l.resume()
 	}
 }
@@ -239,7 +239,7 @@ func TestFaultQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	full := s.tamper(t, "write,pwrite64,writev", "error=EDQUOT", s.logFiles(1)...)
-	poll(t, time.Minute, 20*time.Millisecond, "the drive to be missed", func() error {
+	poll(t, time.Minute, 20*time.Millisecond, "the drive to be reported offline", func() error {
 		if err := m.put(t.Context(), "k", []byte("v")); err != nil {
 			return err
 		}
@@ -250,7 +250,7 @@ func TestFaultQuota(t *testing.T) {
 		return err
 	})
 	if full.hits() == 0 {
-		t.Error("the quota was not met")
+		t.Error("test setup: no call hit the injected quota error")
 	}
 	full.stop()
 	s.waitOnline(len(s.dirs))
@@ -277,7 +277,7 @@ func TestFaultReadEIO(t *testing.T) {
 		h.check(s, "reads of "+dir+" fail")
 		hits := in.hits()
 		if dir == "shards" && hits == 0 {
-			t.Error("no read was met")
+			t.Error("test setup: no read hit the injected error")
 		}
 		in.stop()
 		h.check(s, "reads succeed again")
@@ -286,7 +286,7 @@ func TestFaultReadEIO(t *testing.T) {
 			t.Fatal(err)
 		}
 		if by[s.dirs[i]].State != "online" {
-			t.Logf("drive %d is out: %s", i+1, by[s.dirs[i]].Reason)
+			t.Logf("drive %d is out of service: %s", i+1, by[s.dirs[i]].Reason)
 			s.comeBack(i)
 		}
 		s.waitHealed(keys, time.Minute)
@@ -344,7 +344,7 @@ func failAnyCall(t *testing.T, stream uint64, rounds int, ops int64) {
 		l.pause()
 		refused := l.onlyRefusals(name)
 		if online >= 3 && refused > loadWorkers {
-			t.Errorf("%s: %d requests were refused", name, refused)
+			t.Errorf("%s: %d requests were rejected", name, refused)
 		}
 		if online >= 3 {
 			l.verifyAll()

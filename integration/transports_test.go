@@ -119,7 +119,7 @@ func TestSlowClientsAreServedOnEveryWire(t *testing.T) {
 				return resp, err
 			}
 			if resp, err := upload("k", io.NopCloser(up), b.n); err != nil || resp.StatusCode != 200 || (resp.ProtoMajor == 2) != (w == overH2) {
-				t.Fatalf("an upload that takes one and a half times as long as one may stall: %v, %v", resp, err)
+				t.Fatalf("a slow upload that lasts 1.5 times the stall timeout returned %v, %v; want 200", resp, err)
 			}
 			fetch(t, c, bucket, "k", b)
 
@@ -134,10 +134,10 @@ func TestSlowClientsAreServedOnEveryWire(t *testing.T) {
 				<-time.After(stall * 15 / 100)
 				n, err := io.ReadFull(out.Body, got[:min(int64(len(got)), left)])
 				if err != nil {
-					t.Fatalf("a download that takes one and a half times as long as one may stall: %v", err)
+					t.Fatalf("a slow download that lasts 1.5 times the stall timeout failed: %v", err)
 				}
 				if _, err := io.ReadFull(down, piece[:n]); err != nil || !bytes.Equal(got[:n], piece[:n]) {
-					t.Fatalf("with %d bytes left, what arrives is something else (%v)", left, err)
+					t.Fatalf("with %d bytes left, the download differs from the object (%v)", left, err)
 				}
 				left -= int64(n)
 			}
@@ -154,7 +154,7 @@ func TestSlowClientsAreServedOnEveryWire(t *testing.T) {
 			defer paused.Body.Close()
 			<-time.After(3 * stall)
 			if got, n, err := sum(paused.Body); err != nil || n != big.n || got != big.sum() {
-				t.Errorf("a reader that pauses for three times as long as a sender may stall gets %d bytes, %v", n, err)
+				t.Errorf("a reader that pauses for 3 times the stall timeout got %d bytes, %v; want the whole object", n, err)
 			}
 
 			dead, end := io.Pipe()

@@ -106,7 +106,7 @@ func firstLines(t *testing.T, script, out string) {
 
 func TestTheClusterPageAsWritten(t *testing.T) {
 	t.Parallel()
-	needLong(t, "nodes come, go and are given up, in minutes")
+	needLong(t, "adding, draining and force-removing nodes takes minutes")
 	if !inOwnNetwork(t) {
 		return
 	}

@@ -33,7 +33,7 @@ func TestDrivesThatWereSentASnapshotVoteAfterARestart(t *testing.T) {
 	}
 	for away := range 2 { // Two of the three voters get a gap in turn.
 		s.takeDrive(away)
-		poll(t, time.Minute, 10*time.Millisecond, "the drive to be missed", func() error {
+		poll(t, time.Minute, 10*time.Millisecond, "the drive to be reported offline", func() error {
 			n, err := s.metric("ostraka_drive_state", `state="absent"`)
 			if err == nil && n != 1 {
 				err = errors.New("no drive is absent")
@@ -42,7 +42,7 @@ func TestDrivesThatWereSentASnapshotVoteAfterARestart(t *testing.T) {
 		})
 		s.log.Reset()
 		before := made
-		poll(t, 5*time.Minute, 10*time.Millisecond, "the log of the control plane to be cut", func() error {
+		poll(t, 5*time.Minute, 10*time.Millisecond, "the control plane's log to be truncated", func() error {
 			if made-before < 1100 { // enough entries for any build to compact its log
 				if err := bucket(); err != nil {
 					return err
@@ -71,5 +71,5 @@ func TestDrivesThatWereSentASnapshotVoteAfterARestart(t *testing.T) {
 	s.stop(30 * time.Second)
 	s.takeDrive(2) // the drive that was never offline
 	s.start()
-	poll(t, time.Minute, 100*time.Millisecond, "a bucket to be made by the two drives that were away", bucket)
+	poll(t, time.Minute, 100*time.Millisecond, "the two drives that were offline to commit a new bucket", bucket)
 }

@@ -66,7 +66,7 @@ func backedUp(t *testing.T) (s *stack, file string) {
 		t.Fatal(err)
 	}
 	if strings.Contains(file, "the secret of ann") {
-		t.Error("a secret stands in the open")
+		t.Error("the backup contains an unencrypted secret")
 	}
 	return s, file
 }
@@ -82,7 +82,7 @@ func TestBackupIsRestoredIntoANewStore(t *testing.T) {
 	before := to.control.State().Applied
 	plan, err := restore(t.Context(), &admin.RestoreRequest{Backup: file, DryRun: true})
 	if err != nil || to.control.State().Applied != before {
-		t.Fatalf("a dry run: %v, and %d changes", err, to.control.State().Applied-before)
+		t.Fatalf("a dry run returned %v and made %d changes, want none", err, to.control.State().Applied-before)
 	}
 	for i := range 2 {
 		r, err := restore(t.Context(), &admin.RestoreRequest{Backup: file})
@@ -95,25 +95,25 @@ func TestBackupIsRestoredIntoANewStore(t *testing.T) {
 			want.Changes = nil
 		}
 		if !reflect.DeepEqual(*r, want) || plan.BucketsMade != 1 || plan.BucketsConfigured != 1 {
-			t.Errorf("time %d: %+v, want %+v", i+1, *r, want)
+			t.Errorf("restore %d: got %+v, want %+v", i+1, *r, want)
 		}
 	}
 	for _, name := range []string{"photos", "logs"} {
 		b, ok := to.control.State().Bucket(name)
 		if !ok || b.Owner != to.account() || b.Versioning != bucket.Enabled || string(b.Config.Document(bucket.OwnershipDocument)) != string(bucket.ObjectWriter.Encode()) {
-			t.Errorf("%s is %+v, %v", name, b, ok)
+			t.Errorf("the restored bucket %s is %+v, %v; want its owner and settings", name, b, ok)
 		}
 	}
 	if d, ok := to.control.State().Document(quota.Collection.Name, to.account()); !ok || string(d.Value) != string((bucket.Quota{Bytes: 5}).Document()) {
-		t.Errorf("the quota of the account is %q, %v", d.Value, ok)
+		t.Errorf("the account's quota is %q, %v; want 5 bytes", d.Value, ok)
 	}
 	account := to.iam.Operator().ID
 	secret, id, ok := to.iam.Secret(t.Context(), auth.KeyClaim{AccessKeyID: "AKIAANN"})
 	if !ok || secret != "the secret of ann" || id.Account != account || id.UserARN != "arn:aws:iam::"+account+":user/ann" {
-		t.Errorf("the key of ann: %v, %+v", ok, id)
+		t.Errorf("ann's key is valid: %v, with the identity %+v; want ann's", ok, id)
 	}
 	if u, err := to.iam.Users.Get(account, "ann"); err != nil || !strings.Contains(u.Inline[0].Text, id.UserARN) {
-		t.Errorf("her policy: %+v, %v", u, err)
+		t.Errorf("ann is %+v, %v; want her new ARN in her policy", u, err)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestRestoreKeepsExistingItemsWithoutOverwrite(t *testing.T) {
 			want, policy = bucket.ObjectWriter, ""
 		}
 		if string(c.Document(bucket.OwnershipDocument)) != string(want.Encode()) || string(c.Document(bucket.PolicyDocument)) != policy {
-			t.Errorf("overwrite %v: %q", overwrite, c.Documents())
+			t.Errorf("overwrite = %v: the bucket has the unexpected settings %q", overwrite, c.Documents())
 		}
 	}
 }
@@ -155,7 +155,7 @@ func TestABadBackupChangesNothing(t *testing.T) {
 		}
 	}
 	if s.control.State().Applied != before {
-		t.Error("something was changed")
+		t.Error("the control plane was changed")
 	}
 }
 
@@ -230,7 +230,7 @@ func TestStagedBackupRestoresALostControlPlane(t *testing.T) {
 	}
 	forget(t, dirs...)
 	if err := run(func(*stack) {}); !errs.Is(err, errs.Corrupt) {
-		t.Fatalf("a start without a control plane: %v", err)
+		t.Fatalf("a start without a control plane returned %v, want Corrupt", err)
 	}
 	b, err := backup.Parse([]byte(file))
 	if err == nil {
@@ -263,7 +263,7 @@ func TestStagedBackupRestoresALostControlPlane(t *testing.T) {
 		}
 	}
 	if _, path, err := backup.Laid(dirs); path != "" || err != nil {
-		t.Errorf("%s is there still, %v", path, err)
+		t.Errorf("%s still exists, %v", path, err)
 	}
 }
 
@@ -297,10 +297,10 @@ func TestStagedBackupIsRejectedWhileOtherNodesRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := start(); err == nil || !strings.Contains(err.Error(), "--join "+other.Addr().String()) {
-		t.Fatalf("beside a node that answers: %v", err)
+		t.Fatalf("with a reachable node, the start returned %v, want advice to use --join", err)
 	}
 	if _, path, err := backup.Laid([]string{dir}); path == "" || err != nil {
-		t.Errorf("the backup is gone: %v", err)
+		t.Errorf("the backup is missing: %v", err)
 	}
 }
 
@@ -340,6 +340,6 @@ func TestNotificationTargetsAreRestoredIntoAnotherStore(t *testing.T) {
 	}
 	arn := bucket.Target{Region: "us-east-1", Account: accountNumber(to.account()), Name: "hook"}.ARN("sns")
 	if _, _, err := to.targets.Target(arn, to.account()); err != nil {
-		t.Errorf("%v; the store has %+v", err, to.targets.List())
+		t.Errorf("the target was not restored: %v; the targets are %+v", err, to.targets.List())
 	}
 }

@@ -35,10 +35,10 @@ func TestGatewayCannotJoinWithANodesID(t *testing.T) {
 		return err
 	}
 	if err := join(s.mesh.Self()); !errs.Is(err, errs.Denied) {
-		t.Errorf("in the name of the node: %v", err)
+		t.Errorf("joining with the node's ID returned %v, want Denied", err)
 	}
 	if err := join(disk.NewID()); err != nil {
-		t.Errorf("in a name of its own: %v", err)
+		t.Errorf("joining with a new ID: %v", err)
 	}
 }
 
@@ -91,14 +91,14 @@ func TestGatewayCannotImpersonateANode(t *testing.T) {
 		}
 		conn, err := s.mesh.Dial(t.Context(), id, peer.RPCProtocol)
 		if errs.Is(err, errs.Denied) != c.denied || !c.denied && err != nil {
-			t.Errorf("a certificate for a %s, of node %+v: %v", c.role, c, err)
+			t.Errorf("a certificate request by a %s in case %+v: unexpected result %v", c.role, c, err)
 		}
 		if err == nil {
 			conn.Close() //nolint:errcheck // nothing was written
 		}
 		log, err := s.mesh.DialRaft(t.Context(), id, "memory-1")
 		if (err == nil) != (c.role == trust.Node) {
-			t.Errorf("the log of the control plane for a %s: %v", c.role, err)
+			t.Errorf("a %s requested the control plane's log and got %v, want success only for a node", c.role, err)
 		}
 		if err == nil {
 			log.Close() //nolint:errcheck // nothing was written

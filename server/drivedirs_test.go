@@ -30,13 +30,13 @@ func TestNothingIsWrittenIntoADirectoryThatWasEmptied(t *testing.T) {
 	s := opened(t, setRootKeys, dirs...)
 	defer func() { _ = s.close(context.Background()) }() // Close fails because a drive is missing.
 	if got := s.openDirs(); !slices.Equal(got, dirs) {
-		t.Fatalf("open are %q of %q", got, dirs)
+		t.Fatalf("the open directories are %q, want %q", got, dirs)
 	}
 	if err := errors.Join(os.Rename(dirs[1], dirs[1]+".away"), os.Mkdir(dirs[1], 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	if got := s.openDirs(); !slices.Equal(got, []string{dirs[0], dirs[2], dirs[3]}) {
-		t.Errorf("files are written into %q", got)
+		t.Errorf("the open directories are %q, want all but the second", got)
 	}
 	other := t.TempDir()
 	if err := errors.Join(disk.Format(vfs.Default, other, disk.Identity{Cluster: disk.NewID(), Drive: disk.NewID(), Num: 2}),
@@ -44,6 +44,6 @@ func TestNothingIsWrittenIntoADirectoryThatWasEmptied(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := s.openDirs(); !slices.Equal(got, []string{dirs[0], dirs[2], dirs[3]}) {
-		t.Errorf("files are written into %q, of which one is a drive of another store", got)
+		t.Errorf("the open directories are %q, want them to exclude another store's drive", got)
 	}
 }

@@ -24,7 +24,7 @@ func TestFileDescriptorsAreDividedWithinTheLimit(t *testing.T) {
 			}
 		}
 		if sum > int64(c.files-ownFiles) || bytes+int64(bodies.Decoders)*decoderMemory > memory {
-			t.Errorf("%+v: %+v and %+v are %d files and %d bytes", c, s, bodies, sum, bytes)
+			t.Errorf("%+v: %+v and %+v need %d files and %d bytes, which exceeds the limits", c, s, bodies, sum, bytes)
 		}
 		if s.conns < s.requests || s.requests < leastServing || bodies.Streams >= int64(s.conns) {
 			t.Errorf("%+v: %+v leaves no connections for requests", c, s)
@@ -32,7 +32,7 @@ func TestFileDescriptorsAreDividedWithinTheLimit(t *testing.T) {
 	}
 	// If the file descriptor limit is too low to be divided, each share must still get its minimum.
 	if s := divideFiles(64, memory, 2, 4, false); s.requests < leastServing || s.conns != leastConns || s.store != leastStore {
-		t.Errorf("with 64 files: %+v", s)
+		t.Errorf("with 64 files, the shares are %+v, want the minimums", s)
 	}
 }
 

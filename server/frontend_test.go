@@ -32,10 +32,10 @@ func TestStartingProcessReportsItsWaitReason(t *testing.T) {
 	}
 	f.setWaitReason("nobody answers")
 	if _, body := ask(f, "/-/ready"); !strings.Contains(body, "nobody answers") {
-		t.Errorf("the reason: %s", body)
+		t.Errorf("readiness returned %s, want the reason", body)
 	}
 	if _, body := ask(newFrontend(t.Context(), false), "/bucket/key"); strings.Contains(body, "<Error>") {
-		t.Errorf("S3 by who never serves it: %s", body)
+		t.Errorf("a process that never serves S3 returned the S3 error %s", body)
 	}
 	f.hold = time.Hour
 	held := make(chan int)
@@ -45,17 +45,17 @@ func TestStartingProcessReportsItsWaitReason(t *testing.T) {
 	}()
 	f.open(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
 	if status, _ := ask(f, "/-/ready"); status != http.StatusTeapot {
-		t.Errorf("open, and the answer is %d", status)
+		t.Errorf("after opening, the status is %d, want the handler's", status)
 	}
 	if status := <-held; status != http.StatusTeapot {
-		t.Errorf("who was held is answered %d", status)
+		t.Errorf("a queued request got %d, want the handler's status", status)
 	}
 
 	f = newFrontend(t.Context(), true)
 	// With no capacity to queue requests, the next request must be rejected.
 	f.hold, f.held = time.Hour, make(chan struct{})
 	if status, _ := ask(f, "/bucket/key"); status != http.StatusServiceUnavailable {
-		t.Errorf("one more than are held is answered %d", status)
+		t.Errorf("a request beyond the queue's limit got %d, want 503", status)
 	}
 
 	stopping, stop := context.WithCancel(t.Context())
@@ -63,6 +63,6 @@ func TestStartingProcessReportsItsWaitReason(t *testing.T) {
 	f.hold = time.Hour
 	stop()
 	if status, _ := ask(f, "/bucket/key"); status != http.StatusServiceUnavailable {
-		t.Errorf("who was held is answered %d by a process that stops", status)
+		t.Errorf("a queued request got %d from a stopping process, want 503", status)
 	}
 }

@@ -19,7 +19,7 @@ func TestLeaderRecordsUsageHistory(t *testing.T) {
 		}
 	}
 	if g := growth.Load(s.control); len(g.At) != 2 || g.At[0] != now.Unix() || g.At[1] != now.Add(admin.GrowthStep).Unix() {
-		t.Errorf("noted was %+v", g)
+		t.Errorf("the recorded growth is %+v, want two samples one step apart", g)
 	}
 }
 

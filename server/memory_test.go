@@ -12,11 +12,11 @@ func TestHeapLimitIsHalfOfTheRequestedMemory(t *testing.T) {
 	defer debug.SetMemoryLimit(before)
 	for _, c := range []struct{ asked, want config.Size }{{600 << 20, 300 << 20}, {200 << 20, minMemory}, {64 << 20, 64 << 20}} {
 		if got := LimitMemory(c.asked, ""); got != int64(c.want) || debug.SetMemoryLimit(-1) != got {
-			t.Errorf("asked for %d, the heap has %d, want %d", c.asked, got, c.want)
+			t.Errorf("requested %d: the heap limit is %d, want %d", c.asked, got, c.want)
 		}
 	}
 	if got := LimitMemory(0, ""); got < minMemory {
-		t.Errorf("the heap of this machine has %d, want at least %d", got, minMemory)
+		t.Errorf("the default heap limit is %d, want at least %d", got, minMemory)
 	}
 }
 
@@ -26,10 +26,11 @@ func TestRecordStoresKeepWithinTheHeap(t *testing.T) {
 			m := divideMemory(limit, drives)
 			buffers := 2 * int64(drives) * int64(m.table)
 			if m.records-buffers < 32<<20 {
-				t.Errorf("a heap of %d, %d drives: write buffers of %d leave too little of %d for blocks", limit, drives, buffers, m.records)
+				t.Errorf("with a heap of %d and %d drives, write buffers of %d leave less than 32 MiB of %d for the block cache",
+					limit, drives, buffers, m.records)
 			}
 			if drives <= 8 && m.records > limit/2 {
-				t.Errorf("a heap of %d, %d drives: record stores take %d", limit, drives, m.records)
+				t.Errorf("with a heap of %d and %d drives, the metadata databases take %d, want at most half", limit, drives, m.records)
 			}
 		}
 	}

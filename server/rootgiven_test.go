@@ -25,11 +25,11 @@ func TestShortSecretsInUseKeepWorking(t *testing.T) {
 		select {
 		case <-changed:
 		case <-time.After(20 * time.Second):
-			t.Fatal("the start does not note the keys that it was given")
+			t.Fatal("the start does not record the configured keys")
 		}
 	}
 	if err := s.keys.Root.CheckGiven(short); err == nil {
-		t.Error("a short secret takes the place of a long one")
+		t.Error("a short secret may replace a long one")
 	}
 	digest := sha256.Sum256(fmt.Appendf(nil, "ostraka given root keys\x00%s\x00admin\x00password", s.control.State().ClusterID[:]))
 	d, err := s.control.PutDocument(t.Context(), cluster.Document{Collection: givenCollection, Key: short.Access, Value: fmt.Appendf(nil, "%x", digest)})
@@ -40,7 +40,7 @@ func TestShortSecretsInUseKeepWorking(t *testing.T) {
 		t.Errorf("a short secret that is in use: %v", err)
 	}
 	if err := s.keys.Root.CheckGiven(rootkeys.Keys{Access: short.Access, Secret: "passw0rd"}); err == nil {
-		t.Error("another short secret takes its place")
+		t.Error("a short secret may replace another short secret")
 	}
 	for _, gone := range []cluster.Document{d, {Collection: givenCollection, Key: "rootaccess"}} {
 		err := errs.E("", errs.Stale, "")
@@ -53,6 +53,6 @@ func TestShortSecretsInUseKeepWorking(t *testing.T) {
 		}
 	}
 	if err := s.keys.Root.CheckGiven(short); err != nil {
-		t.Errorf("a store that has noted nothing, as those of before: %v", err)
+		t.Errorf("a store from before keys were recorded: %v", err)
 	}
 }

@@ -55,11 +55,11 @@ func allSealed(t *testing.T, s *stack, when string, want int) {
 	kept := keptSecrets(s)
 	for what, b := range kept {
 		if !strings.HasPrefix(b, sealedMark) {
-			t.Errorf("%s: %s lies open", when, what)
+			t.Errorf("%s: %s is stored unencrypted", when, what)
 		}
 	}
 	if len(kept) < want {
-		t.Errorf("%s: the store keeps %d secrets, want %d", when, len(kept), want)
+		t.Errorf("%s: %d secrets are stored, want %d", when, len(kept), want)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestControlPlaneSecretsAreEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := trust.Decode(plain); err != nil || got.Number() != made.Number() {
-		t.Errorf("what the nodes know each other by: %v", err)
+		t.Errorf("the stored cluster credentials are invalid or differ: %v", err)
 	}
 	former, err := s.keys.MasterKeys()
 	if err != nil {
@@ -100,7 +100,7 @@ func TestControlPlaneSecretsAreEncrypted(t *testing.T) {
 	}
 	note := strings.TrimPrefix(keptSecrets(s)["given admin"], sealedMark)
 	if got, err := former.Open([]byte(note), crypt.Context{"purpose": "given-keys", "id": "admin"}); string(got) != "a digest" {
-		t.Errorf("the note is %q, %v", got, err)
+		t.Errorf("the record of the configured keys is %q, %v; want its digest", got, err)
 	}
 	if _, err := s.keys.Master.Rotate(t.Context()); err != nil {
 		t.Fatal(err)
@@ -108,13 +108,13 @@ func TestControlPlaneSecretsAreEncrypted(t *testing.T) {
 	reencrypt(t, s)
 	for what, b := range keptSecrets(s) {
 		if by, err := crypt.SealedBy([]byte(strings.TrimPrefix(b, sealedMark))); err != nil || by == former.InUse() {
-			t.Errorf("after a rotation %s is sealed by %s: %v", what, by, err)
+			t.Errorf("after a rotation, %s is encrypted with %s: %v; want the new key", what, by, err)
 		}
 	}
 
 	mustClose(t, s)
 	s = start()
 	if id, _, ok := s.keys.Root.Secret(t.Context(), access); s.keys.Root.AccessKey != access || !ok || id != keys.Secret {
-		t.Error("after the next start the root keys are others")
+		t.Error("the root keys differ after a restart")
 	}
 }

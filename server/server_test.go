@@ -28,12 +28,12 @@ func TestRestartKeepsTheGeneratedRootKeys(t *testing.T) {
 		}
 		access, secret := s.Keys()
 		if is := [2]string{access, secret}; access == "" || secret == "" || i > 0 && is != was {
-			t.Errorf("start %d has keys %q, before %q", i, is, was)
+			t.Errorf("start %d has the keys %q, want the earlier %q", i, is, was)
 		} else {
 			was = is
 		}
 		if got := ready(t, s); got != http.StatusOK {
-			t.Errorf("start %d: readiness answers %d", i, got)
+			t.Errorf("start %d: readiness returned %d, want 200", i, got)
 		}
 		if i > 0 {
 			made, err := s.stack.keys.Root.Rotate(t.Context(), 0)

@@ -9,9 +9,9 @@ import (
 
 func TestTraceNamesOnlyExistingBuckets(t *testing.T) {
 	if a := traceResult(&s3api.Record{Bucket: "diary.txt", Code: "NoSuchBucket"}); a.Bucket != "" {
-		t.Errorf("a key that was taken for a bucket is told: %s", a.Bucket)
+		t.Errorf("the trace shows the missing bucket %s, which may be a key", a.Bucket)
 	}
 	if a := traceResult(&s3api.Record{Bucket: "photos", Found: &bucket.Bucket{Name: "photos"}}); a.Bucket != "photos" {
-		t.Errorf("the bucket is called %q", a.Bucket)
+		t.Errorf("the traced bucket is %q, want photos", a.Bucket)
 	}
 }

@@ -169,7 +169,7 @@ func (o *session) end(in input, res string, v uint32) {
 	case res == "refused":
 		return // A rejected operation changes nothing and reveals nothing about the state.
 	case res == "nobucket" && o.bucket != churnBucket:
-		o.w.failf("%s: the bucket is gone", n)
+		o.w.failf("%s: the bucket is missing", n)
 	}
 	o.w.hist.end(o.num, n, o.call, in, output{res: res, v: v})
 }
@@ -204,7 +204,7 @@ func (o *session) write(op string, v, when *value) (res string) {
 		res = o.outcome(err)
 		if res == "ok" {
 			if info.ETag != v.etag {
-				o.w.failf("%s/%s: PUT answered ETag %s for %s", o.bucket, o.key, info.ETag, v.etag)
+				o.w.failf("%s/%s: PUT returned ETag %s, want %s", o.bucket, o.key, info.ETag, v.etag)
 			}
 			o.w.acked(o.bucket, o.key, info.VersionID, v)
 		}
@@ -308,11 +308,11 @@ func (o *session) fetch(ctx context.Context, opts object.GetOptions) (*value, st
 	where := name(o.bucket, o.key)
 	v := o.w.values.find(obj.Info.ETag)
 	if v == nil {
-		o.w.failf("%s: GET answered ETag %s, which nobody wrote", where, obj.Info.ETag)
+		o.w.failf("%s: GET returned ETag %s, which no client wrote", where, obj.Info.ETag)
 		return nil, "unknown"
 	}
 	if obj.Info.Size != int64(len(v.body)) || obj.Offset+obj.Length > obj.Info.Size {
-		o.w.failf("%s: GET answered %d bytes, range %d+%d, of a value of %d", where, obj.Info.Size, obj.Offset, obj.Length, len(v.body))
+		o.w.failf("%s: GET returned %d bytes, range %d+%d, of a value of %d", where, obj.Info.Size, obj.Offset, obj.Length, len(v.body))
 		return nil, "unknown"
 	}
 	sink := &judge{want: v.body[obj.Offset : obj.Offset+obj.Length], ctx: ctx}
@@ -321,17 +321,18 @@ func (o *session) fetch(ctx context.Context, opts object.GetOptions) (*value, st
 	}
 	_, err = obj.WriteTo(sink)
 	if sink.wrong {
-		o.w.failf("%s: GET wrote bytes that are not those of value %d, before byte %d of %d from %d", where, v.id, sink.at, obj.Length, obj.Offset)
+		o.w.failf("%s: GET returned bytes that differ from value %d, before byte %d of %d from %d",
+			where, v.id, sink.at, obj.Length, obj.Offset)
 		return nil, "unknown"
 	}
 	if err != nil || o.s.crashed.Load() {
 		if errs.Is(err, errs.Internal) {
-			o.w.failf("%s: GET broke off with an internal error: %v", where, err)
+			o.w.failf("%s: GET was interrupted by an internal error: %v", where, err)
 		}
 		return nil, "unknown" // The read was interrupted, but the bytes received were correct.
 	}
 	if sink.at != len(sink.want) {
-		o.w.failf("%s: GET wrote %d of %d bytes and said nothing", where, sink.at, len(sink.want))
+		o.w.failf("%s: GET returned %d of %d bytes without an error", where, sink.at, len(sink.want))
 		return nil, "unknown"
 	}
 	return v, "ok"
@@ -367,7 +368,7 @@ func (o *session) append() {
 	}
 	was := o.w.values.find(at.Info.ETag)
 	if was == nil {
-		o.w.failf("%s/%s: HEAD answered ETag %s, which nobody wrote", o.bucket, o.key, at.Info.ETag)
+		o.w.failf("%s/%s: HEAD returned ETag %s, which no client wrote", o.bucket, o.key, at.Info.ETag)
 		return
 	}
 	v, more := o.w.values.appended(was, at.Info.ETag, max(at.Info.PartCount, 1)+1, o.size())
@@ -379,7 +380,8 @@ func (o *session) append() {
 	case res == "412" || res == "404":
 		return // The object changed concurrently.
 	case res == "ok" && (info.ETag != v.etagN || info.Size != int64(len(v.body))):
-		o.w.failf("%s/%s: an append answered ETag %s and %d bytes for %s and %d", o.bucket, o.key, info.ETag, info.Size, v.etagN, len(v.body))
+		o.w.failf("%s/%s: an append returned ETag %s and %d bytes, want %s and %d",
+			o.bucket, o.key, info.ETag, info.Size, v.etagN, len(v.body))
 	}
 	o.end(input{op: "match", v: v.id, cond: was.id}, res, 0)
 }
@@ -499,11 +501,11 @@ func (o *session) list() {
 		for i := range p.Objects {
 			v := o.w.values.find(p.Objects[i].ETag)
 			if v == nil {
-				o.w.failf("LIST of %s shows %s with ETag %s, which nobody wrote", o.bucket, p.Objects[i].Key, p.Objects[i].ETag)
+				o.w.failf("LIST of %s shows %s with ETag %s, which no client wrote", o.bucket, p.Objects[i].Key, p.Objects[i].ETag)
 				return
 			}
 			if _, twice := found[p.Objects[i].Key]; twice || !slices.Contains(keys, p.Objects[i].Key) {
-				o.w.failf("LIST of %s shows %s twice, or nobody wrote it", o.bucket, p.Objects[i].Key)
+				o.w.failf("LIST of %s shows %s twice, or no client wrote it", o.bucket, p.Objects[i].Key)
 			}
 			found[p.Objects[i].Key] = v.id
 		}
@@ -548,7 +550,7 @@ func (o *session) copy() {
 	}
 	if res == "ok" {
 		if got := o.w.values.find(r.Info.ETag); got != v {
-			o.w.failf("%s/%s: COPY of value %d answered ETag %s", o.bucket, o.key, v.id, r.Info.ETag)
+			o.w.failf("%s/%s: COPY of value %d returned ETag %s", o.bucket, o.key, v.id, r.Info.ETag)
 		}
 		o.w.acked(o.bucket, o.key, r.Info.VersionID, v)
 	}
@@ -580,7 +582,7 @@ func (o *session) badPut() {
 	default: // The HTTP request has a wrong Content-MD5.
 		code, _ := o.http(http.MethodPut, name(o.bucket, o.key), junk, http.Header{"Content-Md5": {"AAAAAAAAAAAAAAAAAAAAAA=="}})
 		if code == http.StatusOK {
-			o.w.failf("%s/%s: a PUT with a wrong Content-MD5 was answered with %d", o.bucket, o.key, code)
+			o.w.failf("%s/%s: a PUT with a wrong Content-MD5 returned %d", o.bucket, o.key, code)
 		}
 	}
 }
@@ -619,7 +621,7 @@ func (o *session) multipart() {
 			return // The upload is abandoned.
 		}
 		if info.ETag != etagOf(p) {
-			o.w.failf("%s/%s: UploadPart answered ETag %s for %s", o.bucket, o.key, info.ETag, etagOf(p))
+			o.w.failf("%s/%s: UploadPart returned ETag %s, want %s", o.bucket, o.key, info.ETag, etagOf(p))
 		}
 		list = append(list, object.CompletedPart{Number: i + 1, ETag: info.ETag})
 	}
@@ -652,7 +654,7 @@ func (o *session) multipart() {
 	}
 	if res == "ok" {
 		if info.ETag != v.etagN {
-			o.w.failf("%s/%s: CompleteMultipartUpload answered ETag %s for %s", o.bucket, o.key, info.ETag, v.etagN)
+			o.w.failf("%s/%s: CompleteMultipartUpload returned ETag %s, want %s", o.bucket, o.key, info.ETag, v.etagN)
 		}
 		o.w.acked(o.bucket, o.key, info.VersionID, v)
 	}
@@ -742,7 +744,7 @@ func (o *session) status(code int, good ...int) string {
 		return "unknown"
 	}
 	if o.ctx.Err() == nil {
-		o.w.failf("%s/%s: an answer with status %d", o.bucket, o.key, code)
+		o.w.failf("%s/%s: unexpected status %d", o.bucket, o.key, code)
 	}
 	return "unknown"
 }
@@ -762,7 +764,7 @@ func (o *session) httpPut(v *value, cond *object.Conditions) string {
 	res := o.status(code, http.StatusOK)
 	if res == "ok" {
 		if got := strings.Trim(headerOf(answer, "Etag"), `"`); got != v.etag {
-			o.w.failf("%s/%s: PUT answered ETag %s for %s", o.bucket, o.key, got, v.etag)
+			o.w.failf("%s/%s: PUT returned ETag %s, want %s", o.bucket, o.key, got, v.etag)
 		}
 		o.w.acked(o.bucket, o.key, headerOf(answer, "X-Amz-Version-Id"), v)
 	}
@@ -778,7 +780,8 @@ func (o *session) httpGet() {
 	} else if res == "ok" {
 		v := o.w.values.find(strings.Trim(headerOf(answer, "Etag"), `"`))
 		if v == nil || !bytes.Equal(answer.Body.Bytes(), v.body) {
-			o.w.failf("%s/%s: GET answered %s with %d bytes that are not its", o.bucket, o.key, headerOf(answer, "Etag"), answer.Body.Len())
+			o.w.failf("%s/%s: GET returned ETag %s with %d bytes that do not match it",
+				o.bucket, o.key, headerOf(answer, "Etag"), answer.Body.Len())
 			return
 		}
 		id = v.id

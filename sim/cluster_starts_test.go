@@ -12,7 +12,7 @@ import (
 // mistaken for a clone or for a rolled-back node.
 func (s *server) watchStarts() {
 	if err := s.member.starts.Hold(s.ctx); err != nil && !s.member.m.old.Load() {
-		s.w.failf("%s is taken for a copy of itself: %v", s.member.m.name, err)
+		s.w.failf("%s is mistaken for a clone of itself: %v", s.member.m.name, err)
 	}
 }
 
@@ -21,7 +21,7 @@ func (s *server) watchStarts() {
 func (s *server) notSetBack() {
 	for _, p := range s.set.Status() {
 		if p.Err != nil && strings.Contains(p.Err.Error(), "rolled back") && !s.member.m.old.Load() {
-			s.w.failf("%s: drive %d is taken for one that was set back: %v", s.member.m.name, p.Num, p.Err)
+			s.w.failf("%s: drive %d is mistaken for a rolled-back drive: %v", s.member.m.name, p.Num, p.Err)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func (g *grid) setBack(happened func()) {
 				err := insist(ctx, func() error { return o.raft.Readmit(ctx, node) })
 				cancel()
 				if err != nil {
-					w.failf("%s cannot be let in again: %v", m.name, err)
+					w.failf("%s cannot be readmitted: %v", m.name, err)
 				}
 				break
 			}
@@ -108,7 +108,8 @@ func (g *grid) startOld(m *machine, had map[uint16]uint64) {
 		return
 	}
 	for _, d := range s.set.Open() {
-		w.failf("%s serves drive %d from an earlier state: its ceiling is %d, and %d was told; it was at most %d", m.name, d.Num(), d.Ceiling(),
+		w.failf("%s serves drive %d from an earlier state: its ceiling is %d, and %d was reported; it was at most %d",
+			m.name, d.Num(), d.Ceiling(),
 			s.raft.State().Ceiling(s.member.id, d.Num()), had[d.Num()])
 	}
 	w.mu.Lock()

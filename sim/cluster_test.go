@@ -376,7 +376,7 @@ func (g *grid) run(o options) {
 		w.addCount("written again", int(g.recoded.Load()))
 	}()
 	if err := g.found(); err != nil {
-		w.failf("the cluster cannot be made: %v", err)
+		w.failf("failed to create the cluster: %v", err)
 		return
 	}
 	if o.contention {
@@ -671,7 +671,7 @@ func (g *grid) withoutControl() {
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, 20*time.Second)
 		if _, err := s.store.CreateBucket(ctx, "too-much", object.CreateBucketOptions{Owner: rootAccount}); err == nil {
-			w.failf("%s: a bucket was made while the control plane has no quorum", m.name)
+			w.failf("%s: a bucket was created while the control plane has no quorum", m.name)
 		}
 		cancel()
 	}
@@ -901,7 +901,7 @@ func (g *grid) recover() {
 	g.booting.Wait()
 	sleep(20 * time.Second)
 	g.name()
-	g.await("all nodes to be here, and no plan open", func() string {
+	g.await("all nodes to be online, and no plan open", func() string {
 		for _, m := range g.all() {
 			s := m.process()
 			if s == nil {
@@ -963,7 +963,7 @@ func (g *grid) judge() {
 	all := append(slices.Clone(plainKeys), counterKey)
 	g.ask(g.all()[0])
 	w.features.judge()
-	if !g.await("empty lists of work", w.pending) {
+	if !g.await("empty work lists", w.pending) {
 		return
 	}
 	for _, m := range g.all() {
@@ -974,7 +974,7 @@ func (g *grid) judge() {
 		w.checkVersions(c)
 	}
 	sleep(time.Minute)
-	if !g.await("data to have the profile of their partitions", g.oldData) || !g.await("empty lists of work", w.pending) || w.failed() {
+	if !g.await("data to have the profile of their partitions", g.oldData) || !g.await("empty work lists", w.pending) || w.failed() {
 		return
 	}
 	w.inspect(all, true)
@@ -1001,7 +1001,7 @@ func (g *grid) judge() {
 	g.recover()
 	sleep(2*clusterOrphanEvery + clusterOrphanAge)
 	g.ask(g.all()[0])
-	if !g.await("empty lists of work", w.pending) {
+	if !g.await("empty work lists", w.pending) {
 		return
 	}
 	w.orphans()
@@ -1016,16 +1016,16 @@ func (g *grid) judge() {
 func (g *grid) checkMembers() {
 	l := g.w.cur.control.Layout()
 	if g.plans == 0 && l.Number() != g.number {
-		g.w.failf("the layout is number %d, and was %d; nobody has asked for another one", l.Number(), g.number)
+		g.w.failf("the layout changed to number %d from %d, although no change was requested", l.Number(), g.number)
 	}
 	for p := range l.Partitions() {
 		if f := l.Group(p).Former; slices.ContainsFunc(f, func(n uint16) bool { return n != 0 }) {
-			g.w.failf("partition %d has former members %v, and no plan is open", p, f)
+			g.w.failf("partition %d has previous members %v, but no plan is open", p, f)
 		}
 	}
 	for _, m := range g.all() {
 		if s := m.process(); s != nil && s.control.Layout().Number() != l.Number() {
-			g.w.failf("%s knows layout %d, and the layout is %d", m.name, s.control.Layout().Number(), l.Number())
+			g.w.failf("%s has layout %d, want %d", m.name, s.control.Layout().Number(), l.Number())
 		}
 	}
 }
@@ -1060,7 +1060,7 @@ func (g *grid) lose(c *client, plain []string) {
 	}
 	m.boot()
 	g.recover()
-	g.await("empty lists of work", w.pending)
+	g.await("empty work lists", w.pending)
 }
 
 // Only nodes with several drives merge listings, and the default runs of TestSimCluster have few

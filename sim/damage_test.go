@@ -49,7 +49,7 @@ func TestMoreDamageThanParityIsAnErrorAndNeverWrongBytes(t *testing.T) {
 			obj.Close() //nolint:errcheck // read
 		}
 		if err == nil || errs.Is(err, errs.NotFound) {
-			t.Errorf("GET of a damaged object: %v, want an error that does not say that it is gone", err)
+			t.Errorf("GET of a damaged object: %v, want an error that does not report it as deleted", err)
 		}
 		for _, p := range w.problems {
 			t.Error(p)

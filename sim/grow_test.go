@@ -97,7 +97,7 @@ func (g *grid) inspectStock() {
 		shards := slices.ContainsFunc(in.Shards, func(p object.ShardPlace) bool { return p.Status != object.ShardVerified })
 		p, err := erasure.ParseProfile(in.Profile)
 		if d := (metadata.Data{Profile: p}); rows || shards || err != nil || p != g.w.profile && (x.key != "s/0" || !d.Suits(g.w.profile)) {
-			g.w.failf("%s/%s is not whole, or not %v: %+v", stockBucket, x.key, g.w.profile, in)
+			g.w.failf("%s/%s is degraded, or its profile is not %v: %+v", stockBucket, x.key, g.w.profile, in)
 		}
 	}
 }
@@ -309,7 +309,7 @@ func (g *grid) whole() bool {
 			old = g.oldData()
 		}
 		if said && old != "" && old != layoutChanging {
-			g.w.failf("all data are said to be written again, and are not: %s", old)
+			g.w.failf("re-encoding is reported as complete, but data with an old profile remains: %s", old)
 		}
 		ok = settled && old == ""
 		for _, m := range g.all() {
@@ -423,7 +423,7 @@ func (g *grid) bereave(clients []*client) {
 		w.tracef("%s", left)
 	}
 	g.strikes("while a node is given up", 2)
-	if !g.await("the places of who was given up to be given to others", g.carriedOut) {
+	if !g.await("the partitions of the force-removed node to be reassigned", g.carriedOut) {
 		return
 	}
 	w.count("its places taken by others")
@@ -502,7 +502,7 @@ func (g *grid) comeBack(m *machine) {
 		m.bootLater()
 		return
 	}
-	g.await("the drives of who was given up to be closed", func() string {
+	g.await("the drives of the force-removed node to be closed", func() string {
 		for _, d := range s.set.Open() {
 			if _, ok := s.set.Local(d.Num()); ok {
 				return fmt.Sprintf("drive %d serves", d.Num())

@@ -35,7 +35,7 @@ func (w *world) recover() {
 			w.replug(d)
 		}
 	}
-	w.await("all drives to be here", w.here)
+	w.await("all drives to be online", w.here)
 }
 
 // await waits up to a virtual day for done.
@@ -106,7 +106,7 @@ func (w *world) judge() {
 	c := &client{w: w, num: 100, rng: rand.New(rand.NewPCG(w.seed, 6))}
 	all := append(slices.Clone(plainKeys), counterKey)
 	// A lost object stays in the work lists until it is deleted.
-	if !w.await("empty lists of work", func() bool {
+	if !w.await("empty work lists", func() bool {
 		quiet := w.quiet()
 		return w.checkSurvivors(c) && quiet || w.failed()
 	}) || w.failed() {
@@ -116,7 +116,7 @@ func (w *world) judge() {
 	w.readAll(c, all)
 	w.inspect(all, false)
 	sleep(time.Minute)
-	if !w.await("empty lists of work", w.quiet) {
+	if !w.await("empty work lists", w.quiet) {
 		return
 	}
 	w.inspect(all, true)
@@ -146,7 +146,7 @@ func (w *world) judge() {
 	}
 	// Wait for two orphan collection intervals plus the minimum orphan age.
 	sleep(2*orphanEvery + orphanAge)
-	w.await("empty lists of work", w.quiet)
+	w.await("empty work lists", w.quiet)
 	w.orphans()
 	if w.failed() {
 		return
@@ -173,7 +173,7 @@ func (w *world) checkUsage() {
 		}
 		sleep(time.Minute)
 	}
-	w.failf("buckets hold %+v, and the drives say %+v; %v", listed.Buckets, counted.Buckets, err)
+	w.failf("the buckets contain %+v, but the drives report %+v; %v", listed.Buckets, counted.Buckets, err)
 }
 
 // hasUnfinishedAbort reports whether a part of an aborted upload still has a shard.
@@ -211,7 +211,7 @@ func (w *world) readAll(c *client, plain []string) {
 		o := w.session(c, bucket, key)
 		if _, ok := o.read(nil); !ok {
 			_, err := w.cur.store.Head(w.cur.ctx, bucket, key, object.GetOptions{})
-			w.failf("%s/%s cannot be read although every drive is here (HEAD: %v)", bucket, key, err)
+			w.failf("%s/%s cannot be read although every drive is online (HEAD: %v)", bucket, key, err)
 		}
 	})
 }
@@ -267,7 +267,7 @@ func (w *world) listing(c *client, plain []string) {
 		delete(listed, name(bucket, key))
 	})
 	for k := range listed {
-		w.failf("LIST shows %s, which nobody wrote", k)
+		w.failf("LIST shows %s, which no client wrote", k)
 	}
 }
 
@@ -324,8 +324,8 @@ func (w *world) losses(c *client, plain []string) {
 	for _, d := range away {
 		d.gone.Store(false)
 	}
-	w.await("all drives to be here", w.here)
-	w.await("empty lists of work", w.quiet)
+	w.await("all drives to be online", w.here)
+	w.await("empty work lists", w.quiet)
 }
 
 // endUploads aborts the multipart uploads that clients abandoned.
@@ -378,12 +378,12 @@ func (w *world) orphans() {
 			named, err = w.namedElsewhere(r)
 		}
 		if err != nil || !named {
-			w.failf("shard %v on drive %d is named by no record (%v): %s", r.ID, d.Num(), err, w.describe(d, r))
+			w.failf("shard %v on drive %d is referenced by no record (%v): %s", r.ID, d.Num(), err, w.describe(d, r))
 		}
 	})
 	for _, d := range w.live() {
 		if n := len(shardFiles(d)); n != files[d.num] {
-			w.failf("drive %d has %d shard files and %d rows of such", d.num, n, files[d.num])
+			w.failf("drive %d has %d shard files, but %d rows for them", d.num, n, files[d.num])
 		}
 	}
 }
@@ -425,7 +425,7 @@ func (w *world) wipe(wait time.Duration) {
 		}
 	}
 	sleep(wait)
-	w.await("empty lists of work", w.quiet)
+	w.await("empty work lists", w.quiet)
 	w.eachShard(func(d *disk.Drive, r *disk.ShardRow) {
 		w.failf("shard %v is left on drive %d of an empty store: %s", r.ID, d.Num(), w.describe(d, r))
 	})

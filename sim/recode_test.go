@@ -161,7 +161,7 @@ func (w *world) checkProfiles() {
 		return list
 	}
 	if !w.await("all data to have the profile of their class", func() bool { return len(old()) == 0 }) {
-		w.failf("still old: %v", old())
+		w.failf("data still has an old profile: %v", old())
 	}
-	w.await("empty lists of work", w.quiet)
+	w.await("empty work lists", w.quiet)
 }

@@ -206,7 +206,7 @@ func (w *world) checkReplaced() {
 			w.failf("drive %d was replaced, and is in the layout (%v) or not retired (%v)", old, ok, !c.Retired(old))
 		}
 		if _, ok := w.cur.set.Local(old); ok {
-			w.failf("drive %d was replaced, and serves", old)
+			w.failf("drive %d was replaced, but is still in service", old)
 		}
 	}
 }
@@ -270,7 +270,7 @@ func (w *world) checkHealthy() {
 	h := w.cur.healer.Load()
 	began := w.now()
 	h.StartCheck()
-	if w.await("a check that says healthy", func() bool {
+	if w.await("an integrity check with a healthy result", func() bool {
 		s := h.Status()
 		return s.State == health.StateHealthy && !s.Verified.Before(began)
 	}) {

@@ -212,7 +212,7 @@ func (w *world) boot() bool {
 			}
 		}
 		if try >= 5 {
-			w.failf("the process does not start although every drive is here: %v", err)
+			w.failf("the process does not start although every drive is online: %v", err)
 			return false
 		}
 		sleep(30 * time.Second)

@@ -95,10 +95,10 @@ func readResult(t *testing.T, s *awsquery.Service, operation string, body []byte
 		t.Fatalf("%v\n%s", err, body)
 	}
 	if want := (xml.Name{Space: s.Namespace, Local: operation + "Response"}); root.XMLName != want {
-		t.Fatalf("the answer is a %v, want %v", root.XMLName, want)
+		t.Fatalf("the root element of the response is %v, want %v", root.XMLName, want)
 	}
 	if id := root.find("ResponseMetadata").find("RequestId").Text; id != "some-id" {
-		t.Fatalf("RequestId %q", id)
+		t.Fatalf("RequestId is %q, want some-id", id)
 	}
 	v := reflect.New(s.Operations[operation].Result)
 	read(t, v.Elem(), root.find(operation+"Result"), "")

@@ -27,7 +27,7 @@ func TestConcurrentAccountNamesAreUnique(t *testing.T) {
 		return nil
 	}
 	if a, err := s.CreateAccount(t.Context(), "same"); !errs.Is(err, errs.Exists) {
-		t.Errorf("the later account: %v, %v", a, err)
+		t.Errorf("creating the duplicate account returned %v, %v; want Exists", a, err)
 	}
 	var named []string
 	for a, err := range s.Accounts() {
@@ -39,6 +39,6 @@ func TestConcurrentAccountNamesAreUnique(t *testing.T) {
 		}
 	}
 	if len(named) != 1 || named[0] != first.ID {
-		t.Errorf("accounts of the name: %v, want %s", named, first.ID)
+		t.Errorf("the accounts with that name are %v, want only %s", named, first.ID)
 	}
 }

@@ -33,7 +33,7 @@ func TestAnAliasBelongsToOneAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := set(other.ID, "ops"); !errs.Is(err, errs.Exists) {
-		t.Errorf("the alias of another account: %v", err)
+		t.Errorf("taking another account's alias returned %v, want Exists", err)
 	}
 	holds("ops", account)
 	if err := set(account, "new"); err != nil {
@@ -41,12 +41,12 @@ func TestAnAliasBelongsToOneAccount(t *testing.T) {
 	}
 	holds("ops", "")
 	if err := set(other.ID, "ops"); err != nil {
-		t.Errorf("an alias that was given up: %v", err)
+		t.Errorf("taking a released alias: %v", err)
 	}
 	holds("new", account)
 	holds("ops", other.ID)
 	if err := s.RemoveAlias(t.Context(), account, "ops"); !errs.Is(err, errs.NotFound) {
-		t.Errorf("the alias of another account is removed: %v", err)
+		t.Errorf("removing another account's alias returned %v, want NotFound", err)
 	}
 	if err := s.RemoveAlias(t.Context(), account, "new"); err != nil {
 		t.Fatal(err)
@@ -61,17 +61,17 @@ func TestAnAliasBelongsToOneAccount(t *testing.T) {
 		if d.Collection == "iam-account" && d.Key == account {
 			once.Do(func() {
 				if err := set(other.ID, "race"); err != nil {
-					t.Errorf("the account that comes in between: %v", err)
+					t.Errorf("the concurrent account failed to set the alias: %v", err)
 				}
 			})
 		}
 		return nil
 	}
 	if err := set(account, "race"); !errs.Is(err, errs.Exists) {
-		t.Errorf("the account that was overtaken: %v", err)
+		t.Errorf("the account that lost the race got %v, want Exists", err)
 	}
 	holds("race", other.ID)
 	if a, _ := s.Account(account); a.Alias != "" {
-		t.Errorf("the account that was overtaken has the alias %q", a.Alias)
+		t.Errorf("the account that lost the race has the alias %q, want none", a.Alias)
 	}
 }

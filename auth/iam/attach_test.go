@@ -92,7 +92,7 @@ func orders(t *testing.T, turns int, prepare func(*iam.Store), ops [2]func(*iam.
 		}
 		check(store, true, [2]error{<-checkRevoked[0], <-checkRevoked[1]})
 		if t.Failed() {
-			t.Fatalf("first %d, schedule %v, %d dies at step %d", first, schedule, dies, at)
+			t.Fatalf("first %d, schedule %v, %d crashes at step %d", first, schedule, dies, at)
 		}
 		return longest
 	}
@@ -112,7 +112,7 @@ func orders(t *testing.T, turns int, prepare func(*iam.Store), ops [2]func(*iam.
 	}
 	all(0, nil)
 	all(1, nil)
-	t.Logf("%d orders", runs)
+	t.Logf("tested %d interleavings", runs)
 }
 
 const allowAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}`
@@ -180,10 +180,10 @@ func TestAttachRacingDeleteLeavesNoDanglingPolicy(t *testing.T) {
 				attached, _ := dangling(s)
 				if end && attached && !errs.Is(failed[0], errs.Unavailable) {
 					// If the process crashed, the attachment was never acknowledged.
-					t.Errorf("ann has a policy that is gone: %v", failed)
+					t.Errorf("ann references a deleted policy: %v", failed)
 				}
 				if end && failed[0] == nil && failed[1] == nil {
-					t.Error("it was attached, and deleted")
+					t.Error("both attaching and deleting the policy succeeded")
 				}
 			})
 		})
@@ -206,14 +206,14 @@ func TestABoundaryIsNeverGone(t *testing.T) {
 				deletePolicy(gone),
 			}, func(s *iam.Store, end bool, failed [2]error) {
 				if _, boundary := dangling(s); boundary {
-					t.Errorf("ann has a boundary that is gone: %v", failed)
+					t.Errorf("ann references a deleted boundary: %v", failed)
 				}
 				u := must(s.Users.Get(account, "ann"))
 				if u.Boundary == "" {
 					t.Error("ann has no boundary")
 				}
 				if name := must(s.Policies.ByID(account, u.Boundary)).Name; end && failed[0] == nil && name != "new" {
-					t.Errorf("the boundary is %s: %v", name, failed)
+					t.Errorf("the boundary is %s, want new: %v", name, failed)
 				}
 			})
 		})
@@ -234,13 +234,13 @@ func TestAUserIsNotMadeWithABoundaryThatIsDeletedMeanwhile(t *testing.T) {
 		deletePolicy("p"),
 	}, func(s *iam.Store, end bool, failed [2]error) {
 		if _, boundary := dangling(s); end && boundary && !errs.Is(failed[0], errs.Unavailable) {
-			t.Errorf("ann has a boundary that is gone: %v", failed)
+			t.Errorf("ann references a deleted boundary: %v", failed)
 		}
 		if u, err := s.Users.Get(account, "ann"); err == nil && u.Boundary == "" {
 			t.Error("ann has no boundary")
 		}
 		if end && failed[0] == nil && failed[1] == nil {
-			t.Error("she was made with the boundary, and it was deleted")
+			t.Error("both creating the user with the boundary and deleting the boundary succeeded")
 		}
 	})
 }
@@ -266,10 +266,10 @@ func TestInterruptedPolicyDeletionIsHarmless(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := deletePolicy("p")(s); !errs.Is(err, errs.Precondition) {
-		t.Errorf("it is attached: %v", err)
+		t.Errorf("deleting an attached policy returned %v, want Precondition", err)
 	}
 	if attached, _, err := s.Usage(account); err != nil || fmt.Sprint(attached) != "map["+p.ID+":1]" {
-		t.Errorf("usage %v, %v", attached, err)
+		t.Errorf("the usage is %v, %v; want one attachment", attached, err)
 	}
 	must(s.Users.Change(t.Context(), account, "ann", func(u *iam.User) error { u.Detach(p.ID); return nil }))
 	if err := deletePolicy("p")(s); err != nil {

@@ -25,30 +25,30 @@ func TestANameBelongsToOneUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Users.Create(t.Context(), account, newUser("aNN")); !errs.Is(err, errs.Exists) {
-		t.Errorf("a second Ann: %v", err)
+		t.Errorf("creating a duplicate name returned %v, want Exists", err)
 	}
 	keep := func(*iam.User) error { return nil }
 	if _, err := s.Users.Rename(t.Context(), account, "ann", "Bea", keep); err != nil {
 		t.Fatal(err)
 	}
 	if is, err := s.Users.Get(account, "bea"); err != nil || is.ID != ann.ID || is.Name != "Bea" {
-		t.Errorf("renamed: %+v, %v", is, err)
+		t.Errorf("the renamed user is %+v, %v; want ann's ID and the name Bea", is, err)
 	}
 	other, err := s.Users.Create(t.Context(), account, newUser("Ann"))
 	if err != nil || other.ID == ann.ID {
-		t.Errorf("the name is free again: %+v, %v", other, err)
+		t.Errorf("reusing the old name returned %+v, %v; want a new user", other, err)
 	}
 	if _, err := s.Users.Rename(t.Context(), account, "Bea", "ann", keep); !errs.Is(err, errs.Exists) {
-		t.Errorf("renamed to a name that is taken: %v", err)
+		t.Errorf("renaming to an existing name returned %v, want Exists", err)
 	}
 	if err := s.Users.Delete(t.Context(), account, "bea", keep); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Users.Get(account, "bea"); !errs.Is(err, errs.NotFound) {
-		t.Errorf("a deleted user: %v", err)
+		t.Errorf("reading a deleted user returned %v, want NotFound", err)
 	}
 	if _, err := s.Users.ByID(account, ann.ID); !errs.Is(err, errs.NotFound) {
-		t.Errorf("a deleted user by its id: %v", err)
+		t.Errorf("reading a deleted user by ID returned %v, want NotFound", err)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestNamesStayUniqueAfterCrashes(t *testing.T) {
 		seen := map[string]bool{}
 		for _, u := range all {
 			if seen[u.ID] || seen[strings.ToLower(u.Name)] {
-				t.Errorf("round %d: %s is there twice: %+v", round, u.Name, all)
+				t.Errorf("round %d: %s is listed twice: %+v", round, u.Name, all)
 			}
 			seen[u.ID], seen[strings.ToLower(u.Name)] = true, true
 			if err := s.Users.Delete(t.Context(), account, u.Name, func(*iam.User) error { return nil }); err != nil {
@@ -142,17 +142,17 @@ func TestAUserThatLosesBothNamesIsStillSeen(t *testing.T) {
 		return err
 	}
 	if _, err := s.Users.Rename(t.Context(), account, "ann", "bea", func(*iam.User) error { return nil }); err == nil {
-		t.Error("renamed to a name that somebody else has")
+		t.Error("renaming to another user's name succeeded")
 	}
 	if step != 2 {
-		t.Fatalf("%d of 2 others came in between", step)
+		t.Fatalf("%d of the 2 concurrent changes ran", step)
 	}
 	all, err := s.Users.All(account)
 	if err != nil || len(all) != 3 {
-		t.Fatalf("%d users are seen, want 3: %v", len(all), err)
+		t.Fatalf("%d users are listed, want 3: %v", len(all), err)
 	}
 	if u, err := s.Users.ByID(account, ann.ID); err != nil || u.Name != "ann-"+ann.ID {
-		t.Errorf("the one that was renamed: %+v, %v", u, err)
+		t.Errorf("the renamed user is %+v, %v; want the ID appended to its name", u, err)
 	}
 }
 
@@ -175,6 +175,6 @@ func TestConflictingChangeIsRetried(t *testing.T) {
 	}
 	wg.Wait()
 	if u, err := s.Users.Get(account, "ann"); err != nil || len(u.Groups) != 8 {
-		t.Errorf("of 8 changes %v are there: %v", u, err)
+		t.Errorf("the user is %v (%v), want all 8 concurrent changes", u, err)
 	}
 }

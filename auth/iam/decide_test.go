@@ -80,11 +80,11 @@ func TestUserPermissions(t *testing.T) {
 			must(s.Users.Create(t.Context(), account, newUser("ann")))
 			ann := must(s.Users.Change(t.Context(), account, "ann", func(u *iam.User) error { return c.change(s, u, g, p) }))
 			if got := may(s, identity(ann)); got != c.want {
-				t.Errorf("may %v, want %v", got, c.want)
+				t.Errorf("allowed is %v, want %v", got, c.want)
 			}
 			must(s.Users.Change(t.Context(), account, "ann", func(u *iam.User) error { return u.PutInline(policy.UserInline, "old", denyAll()) }))
 			if may(s, identity(ann)) {
-				t.Error("a policy that denies it has no effect")
+				t.Error("a Deny policy has no effect")
 			}
 		})
 	}
@@ -97,16 +97,16 @@ func TestPermissionsFollowUniqueIDs(t *testing.T) {
 	inline(t, &first.Grants, policy.UserInline, "p", allowAll)
 	was := identity(must(s.Users.Create(t.Context(), account, first)))
 	if !may(s, was) {
-		t.Fatal("ann may not")
+		t.Fatal("ann is denied, want allowed")
 	}
 	if err := s.Users.Delete(t.Context(), account, "ann", func(*iam.User) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if may(s, was) {
-		t.Error("who was deleted still may")
+		t.Error("a deleted user is still allowed")
 	}
 	if may(s, identity(must(s.Users.Create(t.Context(), account, newUser("ann"))))) || may(s, was) {
-		t.Error("another ann may what the first one could")
+		t.Error("a new user named ann, or the deleted one, has the old permissions")
 	}
 }
 
@@ -120,11 +120,11 @@ func TestAnIdentityWithoutUniqueIDIsNotTheRootUser(t *testing.T) {
 		return auth.Decide(t.Context(), s, &auth.AccessRequest{Identity: &who, Action: "s3:GetObject", Resource: auth.Resource{ARN: "arn:aws:s3:::b/k", Owner: other.Canonical}}) == nil
 	}
 	if !ask(root) {
-		t.Fatal("the root user may not")
+		t.Fatal("the root user is denied")
 	}
 	user := root
 	if user.Root = false; ask(user) {
-		t.Error("somebody of the account without unique id may what its root user may")
+		t.Error("a principal without a unique ID has the root user's permissions")
 	}
 	role := root
 	if role.Root, role.UniqueID = false, must(
@@ -132,11 +132,11 @@ func TestAnIdentityWithoutUniqueIDIsNotTheRootUser(t *testing.T) {
 	).ID; ask(
 		role,
 	) {
-		t.Error("a role without a session may something")
+		t.Error("a role without a session is allowed")
 	}
 	must(s.CloseAccount(t.Context(), other.ID))
 	if ask(root) {
-		t.Error("the account is closed, and its root user may")
+		t.Error("the root user of a closed account is allowed")
 	}
 }
 
@@ -162,16 +162,16 @@ func TestAGroupDeniesWhileItIsRenamed(t *testing.T) {
 			must(other.Groups.Create(t.Context(), account, &iam.Group{Entity: iam.Entity{Name: "new"}}))
 		}
 		if may(other, who) {
-			t.Errorf("before step %d ann may", steps)
+			t.Errorf("before step %d, ann is allowed, want denied", steps)
 		}
 		docs.Before = before
 		return nil
 	}
 	if _, err := s.Groups.Rename(t.Context(), account, "limited", "new", func(*iam.Group) error { return nil }); !errs.Is(err, errs.Exists) {
-		t.Errorf("renamed to a name that was taken: %v", err)
+		t.Errorf("renaming to a name that was taken concurrently returned %v, want Exists", err)
 	}
 	if steps < 3 || !taken {
-		t.Fatalf("the group was renamed in %d steps", steps)
+		t.Fatalf("the group was renamed in %d steps, want at least 3 and a name conflict", steps)
 	}
 }
 
@@ -218,7 +218,7 @@ func TestPrincipalIsResolvedFromOneSnapshot(t *testing.T) {
 		}
 		at.change = wait(after)
 		if may(asked, who) {
-			t.Errorf("moved after %d reads: ann may", after+1)
+			t.Errorf("with a move after %d reads, ann is allowed, want denied", after+1)
 		}
 		must(s.Groups.Change(t.Context(), account, "g", func(g *iam.Group) error { return g.PutInline(policy.GroupInline, "no", denyAll()) }))
 		must(s.Users.Change(t.Context(), account, "ann", func(u *iam.User) error { u.RemoveInline("no"); return nil }))
@@ -248,7 +248,7 @@ func TestADecisionAllocatesNothing(t *testing.T) {
 			t.Error(err)
 		}
 	}); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("a decision allocates %v times, want 0", n)
 	}
 }
 

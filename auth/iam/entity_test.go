@@ -17,7 +17,7 @@ func FuzzParseARN(f *testing.F) {
 			return
 		}
 		if again := iam.ARN(account, kind, &iam.Entity{Path: path, Name: name}); again != arn || name == "" {
-			t.Errorf("%q is read as %q %q %q %q, which is %q", arn, account, kind, path, name, again)
+			t.Errorf("%q is parsed as %q %q %q %q, which is formatted as %q", arn, account, kind, path, name, again)
 		}
 	})
 }

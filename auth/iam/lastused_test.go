@@ -53,8 +53,8 @@ func TestWhenAKeyWasUsedLast(t *testing.T) {
 	use()
 	check("at once", here, "AKIAONE", now)
 	note(1)
-	check("once it is noted", there, "AKIAONE", now)
-	check("though it was refused", there, "AKIAOFF", time.Time{})
+	check("after the use is recorded", there, "AKIAONE", now)
+	check("after a rejected request", there, "AKIAOFF", time.Time{})
 
 	first := now
 	now = now.Add(59 * time.Minute)
@@ -67,6 +67,6 @@ func TestWhenAKeyWasUsedLast(t *testing.T) {
 	check("after an hour", there, "AKIAONE", now)
 
 	if _, _, err := here.LastUsed("999999999999", "AKIAONE"); !errs.Is(err, errs.NotFound) {
-		t.Errorf("another account asks: %v", err)
+		t.Errorf("a query by another account returned %v, want NotFound", err)
 	}
 }

@@ -62,7 +62,7 @@ func TestPasswordHashIsBoundToItsUser(t *testing.T) {
 	// A hash copied to another user does not work, because its encryption is bound to the user.
 	for d := range docs.Now().Documents("secret-iam-password-" + account) {
 		if strings.Contains(string(d.Value), "salt") || strings.Contains(string(d.Value), "sesame") {
-			t.Errorf("a hash lies open: %s", d.Value)
+			t.Errorf("a password hash is stored unencrypted: %s", d.Value)
 		}
 	}
 	bob, _ := s.Users.Get(account, "bob")
@@ -70,7 +70,7 @@ func TestPasswordHashIsBoundToItsUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	if u, err := s.CheckPassword(account, "ann", "another one"); err == nil {
-		t.Errorf("the password of another user opens %v", u)
+		t.Errorf("another user's password signs in as %v", u)
 	}
 }
 
@@ -86,15 +86,15 @@ func TestPasswordGuessingIsRateLimited(t *testing.T) {
 	for i := range 10 {
 		for _, name := range []string{"ann", "nobody"} {
 			if _, err := s.CheckPassword(account, name, fmt.Sprint(i)); !errs.Is(err, errs.Denied) {
-				t.Fatalf("guess %d for %s: %v", i, name, err)
+				t.Fatalf("guess %d for %s returned %v, want Denied", i, name, err)
 			}
 		}
 	}
 	if _, err := s.CheckPassword(account, "Nobody", "open sesame"); !errs.Is(err, errs.Busy) {
-		t.Errorf("whether there is a user shows by the eleventh try: %v", err)
+		t.Errorf("the eleventh attempt for a missing user returned %v, want Busy as for an existing one", err)
 	}
 	if _, err := s.CheckPassword(account, "ann", "open sesame"); !errs.Is(err, errs.Busy) {
-		t.Errorf("the eleventh try at once: %v", err)
+		t.Errorf("the eleventh attempt in a row returned %v, want Busy", err)
 	}
 	if _, err := s.CheckPassword(account, "bob", "open sesame"); err != nil {
 		t.Errorf("another user: %v", err)
@@ -104,7 +104,7 @@ func TestPasswordGuessingIsRateLimited(t *testing.T) {
 		t.Errorf("a minute later: %v", err)
 	}
 	if _, err := s.CheckPassword(account, "ann", "wrong"); !errs.Is(err, errs.Denied) {
-		t.Errorf("a wrong one after a right one: %v", err)
+		t.Errorf("a wrong password after a correct one returned %v, want Denied", err)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestEarlierPasswordsMayNotComeBack(t *testing.T) {
 		kept++
 	}
 	if kept != 3 {
-		t.Errorf("%d hashes are kept, want 3", kept)
+		t.Errorf("%d hashes are stored, want 3", kept)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestPasswordsExpire(t *testing.T) {
 		{&iam.PasswordPolicy{MaxAge: 30, HardExpiry: true}, 30, true, false},
 	} {
 		if expired, change := c.policy.Expired(l, set.AddDate(0, 0, c.days)); expired != c.expired || change != c.change {
-			t.Errorf("%+v after %d days: %v, %v", c.policy, c.days, expired, change)
+			t.Errorf("%+v after %d days: unexpected result: expired %v, may change %v", c.policy, c.days, expired, change)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func TestSecretsAreReencryptedAfterRotation(t *testing.T) {
 	}
 	for _, want := range []int{3, 0} {
 		if done, err := iam.Collections().Reencrypt(t.Context(), documents, documents.Now().AllDocuments(), ring); done != want || err != nil {
-			t.Errorf("%d secrets were sealed anew, %v; want %d", done, err, want)
+			t.Errorf("%d secrets were re-encrypted, %v; want %d", done, err, want)
 		}
 	}
 	// Drop the previous key and the cached secrets.
@@ -73,7 +73,7 @@ func TestTokensOfAPreviousMasterKeyExpire(t *testing.T) {
 		return ok
 	}
 	if !opens(s) {
-		t.Fatal("it is refused before the rotation")
+		t.Fatal("the token is rejected before the rotation")
 	}
 	key := crypt.NewKey()
 	both, err := ring.Add(key)
@@ -87,7 +87,7 @@ func TestTokensOfAPreviousMasterKeyExpire(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Hour: true, 36 * time.Hour: true, 37 * time.Hour: false} {
 		now = since.Add(after)
 		if has, fresh := opens(s), opens(iamtest.New(documents, c)); has != want || fresh != want {
-			t.Errorf("%v after the rotation it opens: %v, and where it was not seen before: %v; want %v", after, has, fresh, want)
+			t.Errorf("%v after the rotation, the token is valid: %v, and without a cache: %v; want %v", after, has, fresh, want)
 		}
 	}
 

@@ -49,17 +49,17 @@ func TestARemovedAccountLeavesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id := s.AccountNamed("gone"); id != "" {
-		t.Errorf("a closed account is found by its name: %q", id)
+		t.Errorf("a closed account is found by its name as %q, want no match", id)
 	}
 	if err := s.RemoveAccount(t.Context(), a.ID); err != nil {
 		t.Fatal(err)
 	}
 	if len(written) < 5 {
-		t.Fatalf("documents were written to %v only", written)
+		t.Fatalf("documents were written only to %v, want at least 5 collections", written)
 	}
 	for collection := range written {
 		for d := range docs.Now().Documents(collection) {
-			t.Errorf("%s %s is left", d.Collection, d.Key)
+			t.Errorf("the document %s %s was not deleted", d.Collection, d.Key)
 		}
 	}
 }
@@ -73,18 +73,18 @@ func TestAnAccountThatCannotBeReadOpensNothing(t *testing.T) {
 	}
 	claim := auth.KeyClaim{AccessKeyID: session.AccessKeyID, SessionToken: session.SessionToken}
 	if _, _, ok := s.Secret(t.Context(), claim); !ok || s.PublicAccessBlock(iamtest.Canonical).RestrictPublicBuckets {
-		t.Fatal("the test shows nothing")
+		t.Fatal("test setup: the session is invalid, or public access is already blocked")
 	}
 	if _, err := docs.PutDocument(t.Context(), cluster.Document{Collection: iam.AccountCollection, Key: iamtest.Operator, Value: []byte(`{"id":7}`)}); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, ok := s.Secret(t.Context(), claim); ok {
-		t.Error("a session goes on that may have been ended")
+		t.Error("a session that may have been revoked is still valid")
 	}
 	if got := s.PublicAccessBlock(iamtest.Canonical); got != bucket.AllBlocked {
-		t.Errorf("blocked is %+v", got)
+		t.Errorf("the public access block is %+v, want everything blocked", got)
 	}
 	if s.AccountID(iamtest.Canonical) != iamtest.Operator {
-		t.Error("the root user of the store is shut out")
+		t.Error("the cluster's root user is locked out")
 	}
 }

@@ -26,14 +26,14 @@ func TestATokenOpensForItsKeyOnly(t *testing.T) {
 	id := newSessionKey(want.Account)
 	token, packed, err := want.seal(ring, id)
 	if err != nil || packed < 1 || packed > 10 {
-		t.Fatalf("packed to %d %%, %v", packed, err)
+		t.Fatalf("the packed size is %d %%, %v; want 1 to 10", packed, err)
 	}
 	got, by, err := openToken(ring, auth.KeyClaim{AccessKeyID: id, SessionToken: token})
 	if err != nil || by != ring.InUse() || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
 	if a := sessionKeyAccount(id); a != want.Account {
-		t.Errorf("%s is of account %q", id, a)
+		t.Errorf("%s belongs to the account %q, want the session's account", id, a)
 	}
 
 	// Existing tokens remain valid after a rotation.
@@ -65,7 +65,7 @@ func TestATokenOpensForItsKeyOnly(t *testing.T) {
 		}
 	}
 	if _, _, err := openToken(crypt.NewKeyring(crypt.NewKey()), auth.KeyClaim{AccessKeyID: id, SessionToken: token}); !errs.Is(err, errs.Unavailable) {
-		t.Errorf("a master key that is missing: %v", err)
+		t.Errorf("a missing master key returned %v, want Unavailable", err)
 	}
 }
 
@@ -86,14 +86,14 @@ func TestTokensAreWithinTheirLimit(t *testing.T) {
 		}
 		token, packed, err := c.seal(ring, newSessionKey(c.Account))
 		if err != nil || len(token) > MaxToken || (token == "") != (packed > 100) {
-			t.Fatalf("a token of %d bytes, packed to %d %%, %v", len(token), packed, err)
+			t.Fatalf("the token has %d bytes and a packed size of %d %%, %v; want a token only up to the limit", len(token), packed, err)
 		}
 		if fits++; token == "" {
 			fits, not = fits-1, not+1
 		}
 	}
 	if fits == 0 || not == 0 {
-		t.Errorf("%d fit and %d do not: the test shows nothing", fits, not)
+		t.Errorf("test setup: %d tokens fit and %d do not, want some of each", fits, not)
 	}
 }
 

@@ -335,7 +335,8 @@ func TestConditionsHoldAsDocumented(t *testing.T) {
 					t.Errorf("%s with %q: got %v, want %v (%s)", condition, c.have, got.Outcome, want[i], group.source)
 				}
 				if slow := slowEvaluate(r, someKeys{c.key: c.have}); slow != want[i] {
-					t.Errorf("%s with %q: the slow evaluator says %v, want %v (%s)", condition, c.have, slow, want[i], group.source)
+					t.Errorf("%s with %q: the reference evaluator returned %v, want %v (%s)",
+						condition, c.have, slow, want[i], group.source)
 				}
 			}
 		}

@@ -293,7 +293,7 @@ func bucketPolicy(t *testing.T, whom string) *Policy {
 		element, whom = "NotPrincipal", rest
 	}
 	if named[whom] == "" {
-		t.Fatalf("nobody is called %q", whom)
+		t.Fatalf("unknown test principal %q", whom)
 	}
 	p, err := ParseBucket("b", statementOf(fmt.Sprintf(`"Effect":%q,%q:%s,"Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*"`, effect, element, named[whom])))
 	if err != nil {
@@ -325,7 +325,7 @@ func TestPoliciesTogetherDecideAsDocumented(t *testing.T) {
 			t.Errorf("%+v: the policy that decided is %v", c, got.Policy)
 		}
 		if slow := slowEvaluate(r, nil); slow != c.want {
-			t.Errorf("%+v, owner %s: the slow evaluator says %v (%s)", c, owner, slow, source)
+			t.Errorf("%+v, owner %s: the reference evaluator returned %v (%s)", c, owner, slow, source)
 		}
 	}
 	for _, group := range sameAccount {
@@ -628,7 +628,7 @@ func TestTrustPoliciesControlAssumeRole(t *testing.T) {
 		}
 		r := &Request{Principal: p, Action: "sts:AssumeRole", Resource: "arn:aws:iam::" + c.owner + ":role/r", Owner: c.owner, Policy: trust}
 		if got, slow := Evaluate(r), slowEvaluate(r, nil); got.Outcome != c.want || slow != c.want {
-			t.Errorf("%+v: got %v, and %v from the slow evaluator", c, got.Outcome, slow)
+			t.Errorf("%+v: got %v, and %v from the reference evaluator", c, got.Outcome, slow)
 		}
 	}
 }
@@ -642,7 +642,7 @@ func TestIncompleteRequestsAreDenied(t *testing.T) {
 	ann.Identity = []*Policy{all}
 	good := Request{Principal: ann, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", Owner: accountA}
 	if got := Evaluate(&good); got.Outcome != Allowed {
-		t.Fatal("a good request is denied:", got)
+		t.Fatal("a valid request is denied:", got)
 	}
 	for name, spoil := range map[string]func(r *Request){
 		"no owner":                           func(r *Request) { r.Owner = "" },
@@ -673,7 +673,7 @@ func TestIncompleteRequestsAreDenied(t *testing.T) {
 	} {
 		r := good
 		if spoil(&r); Evaluate(&r).Outcome != ImplicitDeny {
-			t.Errorf("%s: got %v", name, Evaluate(&r))
+			t.Errorf("%s: got %v, want an implicit deny", name, Evaluate(&r))
 		}
 	}
 }
@@ -691,25 +691,25 @@ func TestBoundPolicyFollowsUniqueIDs(t *testing.T) {
 	}
 	r := &Request{Principal: people("ann"), Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", Owner: accountA, Policy: bound}
 	if got := Evaluate(r); got.Outcome != Allowed {
-		t.Errorf("the user that is named: %v", got.Outcome)
+		t.Errorf("the user in the policy gets %v, want allowed", got.Outcome)
 	}
 	r.Principal.ARN += "-married"
 	if got := Evaluate(r); got.Outcome != Allowed {
-		t.Errorf("the user under another name: %v", got.Outcome)
+		t.Errorf("the renamed user gets %v, want allowed", got.Outcome)
 	}
 	shown := bound.Named(func(arn, id string) string { return arn + "-" + id })
 	if want := strings.Replace(source, people("ann").ARN, people("ann").ARN+"-"+people("ann").UniqueID, 1); shown != want || shown == source {
-		t.Errorf("under another name it is %s", shown)
+		t.Errorf("after the rename, the policy is shown as %s, want the user's new ARN", shown)
 	}
 	r.Principal = people("ann")
 	r.Principal.UniqueID = "AIDANEWNEWNEWNEWNEWN"
 	if got := Evaluate(r); got.Outcome != ImplicitDeny {
-		t.Errorf("another of the same name: %v", got.Outcome)
+		t.Errorf("a new user with the old name gets %v, want an implicit deny", got.Outcome)
 	}
 	if r.Policy = loose; Evaluate(r).Outcome != Allowed {
 		t.Error("binding changed the policy that it was called on")
 	}
 	if _, err := loose.Bind(func(string) string { return "" }); err == nil {
-		t.Error("a policy that names nobody is accepted")
+		t.Error("a policy with an unknown principal is accepted")
 	}
 }

@@ -21,15 +21,15 @@ func TestMatchesAreTheStatementsThatApply(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	if keys := mine.ContextKeys(); !slices.Equal(keys, []string{"aws:UserAgent", "aws:username"}) {
-		t.Errorf("keys %v", keys)
+		t.Errorf("the context keys are %v, want aws:UserAgent and aws:username", keys)
 	}
 	if keys := MissingKeys(r); !slices.Equal(keys, []string{"aws:UserAgent"}) {
 		// aws:username is not reported as missing, because the caller is a user.
-		t.Errorf("missing keys %v", keys)
+		t.Errorf("the missing keys are %v, want aws:UserAgent", keys)
 	}
 	r.Action = "s3:PutObject"
 	if keys := MissingKeys(r); len(keys) > 0 {
-		t.Errorf("missing keys for PutObject: %v", keys)
+		t.Errorf("the missing keys for PutObject are %v, want none", keys)
 	}
 }
 

@@ -360,13 +360,13 @@ func TestLimitsCountAsAWSDoes(t *testing.T) {
 	}
 	body := bucketOf("s3:GetObject", "arn:aws:s3:::b/*")
 	if _, err := ParseBucket("b", body+strings.Repeat(" ", 20480-len(body))); err != nil {
-		t.Error("a bucket policy of 20 KB:", err)
+		t.Error("a bucket policy of 20 KB is rejected:", err)
 	}
 	if _, err := ParseBucket("b", body+strings.Repeat(" ", 20481-len(body))); err == nil {
 		t.Error("a bucket policy of more than 20 KB is accepted")
 	}
 	if _, err := Parse(Managed, long(200, "")+strings.Repeat("\n", maxSource)); err == nil {
-		t.Error("any amount of white space is accepted")
+		t.Error("a policy with unlimited white space is accepted")
 	}
 }
 
@@ -378,7 +378,7 @@ func TestStatementsHaveTheirPlaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	if start, end := p.Position(0); start != (Position{1, 41}) || end != (Position{1, 113}) {
-		t.Errorf("got %v to %v", start, end)
+		t.Errorf("the statement spans %v to %v, want 1:41 to 1:113", start, end)
 	}
 	p, err = Parse(Managed, "{\"Id\":\"é\",\"Statement\":[\n {\"Effect\":\"Allow\",\"Action\":\"*\",\"Resource\":\"*\"},\n\t{\"Sid\":\"b\",\"Effect\":\"Deny\",\n\"Action\":\"*\",\"Resource\":\"*\"}]}")
 	if err != nil {
@@ -406,20 +406,20 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			var refused *Error
 			if !errors.As(err, &refused) || refused.Code == "" {
-				t.Fatalf("a refusal without a code: %v", err)
+				t.Fatalf("the error has no code: %v", err)
 			}
 			return
 		}
 		if p.String() != source {
-			t.Fatal("it prints back something else")
+			t.Fatal("String differs from the source")
 		}
 		again, err := parseAs(k, p.String())
 		if err != nil || !reflect.DeepEqual(p, again) {
-			t.Fatalf("what it prints back parses to something else: %v", err)
+			t.Fatalf("parsing the result of String gives a different policy: %v", err)
 		}
 		for i := range p.Statements() {
 			if start, end := p.Position(i); start == end {
-				t.Fatalf("statement %d stands nowhere", i)
+				t.Fatalf("statement %d has no position", i)
 			}
 		}
 	})

@@ -115,7 +115,7 @@ func (w writer) policy(t *testing.T, kind Kind) *Policy {
 			t.Fatalf("%s: %v", source, err)
 		}
 	}
-	t.Fatal("no bucket policy of 100 is accepted")
+	t.Fatal("none of 100 random bucket policies is valid")
 	return nil
 }
 
@@ -239,7 +239,7 @@ func TestEarlyDecisionsHoldForAllKeyValues(t *testing.T) {
 		}
 	}
 	if early == 0 || late == 0 {
-		t.Errorf("%d decided early, %d late", early, late)
+		t.Errorf("%d requests were decided early and %d late, want some of each", early, late)
 	}
 }
 

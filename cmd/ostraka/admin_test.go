@@ -98,7 +98,7 @@ func (s *store) compared() {
 		case <-s.t.Context().Done():
 		}
 	}
-	s.t.Fatal("after a minute drives are not compared, or records to be repaired")
+	s.t.Fatal("after a minute, drives are still being compared or records still need repair")
 }
 
 // must runs an admin command and checks that it succeeds and prints every string in has.
@@ -145,13 +145,13 @@ func TestTheAdminCommandsAgainstAServer(t *testing.T) {
 		s.must([]string{"1.9 GiB"}, "quota", "set", "--account", "root", "2GB")
 		for _, args := range [][]string{{"set", "nowhere", "1g"}, {"set", "x"}, {"set", "x", "much"}, {"set", "x", "0"}, {"set", "--account", "123", "1g"}, {"remove"}} {
 			if code, out, _ := s.admin(append([]string{"quota"}, args...)...); code == 0 {
-				t.Errorf("quota %q ends well: %s", args, out)
+				t.Errorf("quota %q succeeded, want an error: %s", args, out)
 			}
 		}
 		s.must([]string{"(none)"}, "quota", "remove", "--account", s.account())
 	})
 
-	t.Run("settings hold over a restart", func(t *testing.T) {
+	t.Run("settings survive a restart", func(t *testing.T) {
 		s.must([]string{"50 MiB/s"}, "heal", "limit", "50MiB/s")
 		s.must([]string{"paused         true"}, "heal", "pause")
 		s.must([]string{"14d00h"}, "scrub", "period", "14d")
@@ -168,7 +168,7 @@ func TestTheAdminCommandsAgainstAServer(t *testing.T) {
 		s.must([]string{"paused  false"}, "scrub", "resume")
 	})
 
-	t.Run("every command answers JSON", func(t *testing.T) {
+	t.Run("every command prints JSON", func(t *testing.T) {
 		for _, args := range [][]string{{"info"}, {"status"}, {"drive", "list"}, {"heal", "status"}, {"heal", "start"}, {"heal", "pause"}, {"heal", "resume"},
 			{"heal", "limit", "off"}, {"scrub", "status"}, {"scrub", "start"}, {"scrub", "start", s.dirs[0]}, {"scrub", "pause"}, {"scrub", "resume"},
 			{"scrub", "period", "30d"}, {"drive", "quarantine", "1", "--dry-run"}, {"heal", "status", "--watch"}, {"usage", "--fresh"}, {"quota", "list"}, {"cluster", "finalize"}} {
@@ -289,14 +289,14 @@ func TestAReplacementIsFollowedToItsEnd(t *testing.T) {
 	for _, want := range []string{"retire", "drive 2", "healing is paused", "1 more drive", "stalled: the path is not empty", "shards, 25.0%, 250 of 1,000 records, 250 MiB, 5.0 MiB/s, about 1m30s left",
 		"waiting for the server", "rebuilt and verified", "2 more drives can fail"} {
 		if !strings.Contains(out, want) {
-			t.Errorf("it does not print %q:\n%s", want, out)
+			t.Errorf("the output does not contain %q:\n%s", want, out)
 		}
 	}
 	if strings.ContainsAny(out, "\r\x1b") {
-		t.Errorf("lines are written anew where there is no terminal: %q", out)
+		t.Errorf("the output contains control characters without a terminal: %q", out)
 	}
 	if first, second := script.asked[0], script.asked[1]; !strings.Contains(first, `"dry_run":true`) || strings.Contains(second, "dry_run") || !strings.Contains(second, `"old":2`) {
-		t.Errorf("asked for %q, then for %q; want the plan, then what it showed", first, second)
+		t.Errorf("sent %q and then %q; want a dry run and then the plan that it showed", first, second)
 	}
 }
 
@@ -337,7 +337,7 @@ func TestOnATerminalItAsksAndDrawsABar(t *testing.T) {
 	defer h2.Close()
 	code, _, stderr = adminAt(t, h2.URL, process{terminal: on(100), stdin: strings.NewReader("\n")}, "drive", "replace", "/d2")
 	if code != 4 || !strings.Contains(stderr, "nothing was changed") || len(script.asked) != 1 {
-		t.Errorf("with no for an answer: code %d, %q, asked %q", code, stderr, script.asked)
+		t.Errorf("after declining: code %d, %q, requests %q; want 4 and only the dry run", code, stderr, script.asked)
 	}
 }
 
@@ -376,7 +376,8 @@ func TestDrainWithoutTerminalRequiresConfirmation(t *testing.T) {
 			code, out, stderr := adminAt(t, h.URL, c.p, slices.Concat(args, c.more)...)
 			h.Close()
 			if code != c.code || !strings.Contains(stderr, c.says) || len(script.asked) != c.asked || c.asked == 0 && out != "" {
-				t.Errorf("%q, %s: code %d, printed %q and %q, asked the server %q; want %d, %q and %d requests", args, c.name, code, out, stderr, script.asked, c.code, c.says, c.asked)
+				t.Errorf("%q, %s: code %d, printed %q and %q, sent %q; want %d, %q and %d requests",
+					args, c.name, code, out, stderr, script.asked, c.code, c.says, c.asked)
 			}
 		}
 	}
@@ -389,7 +390,7 @@ func TestAPlanIsAppliedByTheNumberThatItIsShownWith(t *testing.T) {
 	code, out, stderr := adminAt(t, h.URL, process{}, "layout", "plan", "--profile", "4+4", "--drain-node", "n1", "--drain-drive", "9,12")
 	_, line, _ := strings.Cut(out, "to start this plan: ostraka admin ")
 	if want := "layout apply 377-9f2c41d0 --profile 4+4 --drain-drive 9 --drain-drive 12 --drain-node n1\n"; code != 0 || line != want {
-		t.Errorf("code %d, says %q, want %q; %s", code, line, want, stderr)
+		t.Errorf("code %d, printed %q, want %q; %s", code, line, want, stderr)
 	}
 	for _, args := range [][]string{strings.Fields(line), {"layout", "apply", "377"}, {"node", "drain", "n1", "--yes"}} {
 		if code, out, stderr := adminAt(t, h.URL, process{}, args...); code != 0 || !strings.Contains(out, "plan 3 is running") || strings.Contains(out, "to start this plan") {
@@ -399,16 +400,16 @@ func TestAPlanIsAppliedByTheNumberThatItIsShownWith(t *testing.T) {
 	for i, want := range map[int]string{1: `"layout":377,"plan_number":"377-9f2c41d0","drain_drives":[9,12],"drain_nodes":["n1"],"profile":"4+4"`,
 		2: `{"layout":377}`, 4: `"plan_number":"377-9f2c41d0"`} {
 		if !strings.Contains(script.asked[i], want) {
-			t.Errorf("asked for %q, want %s", script.asked[i], want)
+			t.Errorf("sent %q, want %s", script.asked[i], want)
 		}
 	}
 	for _, number := range []string{"x", "0", "-1", "377-", "377-9f2c41d", "377-9F2C41D0", "0-9f2c41d0", "377-9f2c41d0-"} {
 		if code, _, stderr := adminAt(t, h.URL, process{}, "layout", "apply", "--", number); code != 2 {
-			t.Errorf("%q: code %d, %q", number, code, stderr)
+			t.Errorf("%q: got code %d and %q, want 2", number, code, stderr)
 		}
 	}
 	if len(script.asked) != 5 {
-		t.Errorf("asked %q", script.asked)
+		t.Errorf("sent %q, want 5 requests", script.asked)
 	}
 }
 
@@ -417,13 +418,13 @@ func TestDriveIsForceAddedOnlyOnRequest(t *testing.T) {
 	h := httptest.NewServer(script)
 	defer h.Close()
 	if code, _, stderr := adminAt(t, h.URL, process{}, "drive", "add", "/d1"); code != 3 {
-		t.Errorf("refused: code %d, %q", code, stderr)
+		t.Errorf("a rejected request: code %d, %q; want 3", code, stderr)
 	}
 	if code, out, stderr := adminAt(t, h.URL, process{}, "drive", "add", "/d1", "--force"); code != 0 || !strings.Contains(out, "is now drive 14") {
-		t.Errorf("by force: code %d, %q, %q", code, out, stderr)
+		t.Errorf("with --force: code %d, %q, %q; want 0 and drive 14", code, out, stderr)
 	}
 	if want := []string{`drives/add {"path":"/d1"}`, `drives/add {"path":"/d1","force":true}`}; !slices.Equal(script.asked, want) {
-		t.Errorf("asked %q, want %q", script.asked, want)
+		t.Errorf("sent %q, want %q", script.asked, want)
 	}
 }
 
@@ -470,7 +471,7 @@ func TestWithoutForceARefusalEndsWithThree(t *testing.T) {
 		}
 	}
 	if len(script.asked) != 2 {
-		t.Errorf("asked %q, want only the plans", script.asked)
+		t.Errorf("sent %q, want only the plans", script.asked)
 	}
 }
 
@@ -592,7 +593,7 @@ func TestWithJSONAFailureIsAnObjectOnStderr(t *testing.T) {
 		}
 	}
 	if code, _, stderr := adminAt(t, h.URL, process{}, "heal", "status", "--json=false"); code != 1 || !strings.HasPrefix(stderr, "ostraka: ") {
-		t.Errorf("without --json: code %d, %q", code, stderr)
+		t.Errorf("without --json: code %d, %q; want 1 and a plain error", code, stderr)
 	}
 }
 
@@ -602,7 +603,7 @@ func TestProgressLinesFitAndNeverSayAllBeforeTheEnd(t *testing.T) {
 			j := admin.Job{Kind: "check", State: "running", Done: done, Total: total}
 			line := progressLine(&j, 60)
 			if len(line) > 60 || strings.Contains(line, "100.0%") || !strings.Contains(line, "]") {
-				t.Errorf("%d of %d: %q", done, total, line)
+				t.Errorf("%d of %d: the progress line is %q, want a bar of at most 60 columns below 100 percent", done, total, line)
 			}
 		}
 	}
@@ -632,6 +633,6 @@ func TestWhatConcernsMinIOAloneIsNotIgnoredElsewhere(t *testing.T) {
 
 func TestProxySettingsApplyWithCustomCA(t *testing.T) {
 	if client.Trusting(x509.NewCertPool()).Proxy == nil {
-		t.Error("with --ca a proxy that the environment names is passed by")
+		t.Error("with --ca, the proxy from the environment is ignored")
 	}
 }

@@ -32,7 +32,7 @@ func TestReplacedSecretKeepsItsOwnership(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := is.Sys().(*syscall.Stat_t).Gid; is.Mode().Perm() != want || got != uint32(group) {
-			t.Errorf("of %o it became %o, of group %d", mode, is.Mode().Perm(), got)
+			t.Errorf("the mode %o became %o with the group %d, want the original group and at most its access", mode, is.Mode().Perm(), got)
 		}
 	}
 }

@@ -162,6 +162,6 @@ func TestAServerThatIsStoppedWhileItStartsEndsWithZero(t *testing.T) {
 	code := run(ctx, process{args: []string{"server", "--address", "127.0.0.1:0", "--node-address", address, "--join", "127.0.0.1:1", "--cluster-secret-file", secret, t.TempDir()},
 		environ: rootEnv, stdout: out, stderr: said, interrupted: func() {}})
 	if code != 0 || !strings.Contains(said.String(), "stopped during startup") {
-		t.Errorf("code %d, said:\n%s", code, said)
+		t.Errorf("code %d, output:\n%s", code, said)
 	}
 }

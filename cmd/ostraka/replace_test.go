@@ -58,7 +58,7 @@ func TestNoDriveIsRetiredWhileAnotherIsNotUpToDate(t *testing.T) {
 	s.start(5)
 	s.compared()
 	if code, body := s.s3(http.MethodPut, "/bucket", nil); code != http.StatusOK {
-		t.Fatalf("making a bucket: %d %s", code, body)
+		t.Fatalf("creating a bucket: %d %s", code, body)
 	}
 	s.must([]string{"paused         true"}, "heal", "pause")
 	s.must([]string{"is quarantined"}, "drive", "quarantine", "1")
@@ -74,7 +74,7 @@ func TestNoDriveIsRetiredWhileAnotherIsNotUpToDate(t *testing.T) {
 		}
 	}
 	if out := s.must(nil, "drive", "list"); strings.Contains(out, "2 more drives can fail") {
-		t.Errorf("while a record is to be repaired it says:\n%s", out)
+		t.Errorf("while a record needs repair, the drive list claims full redundancy:\n%s", out)
 	}
 	s.must([]string{"paused         false"}, "heal", "resume")
 	s.compared()
@@ -118,7 +118,7 @@ func TestNewDriveIsReplacedDuringItsRebuild(t *testing.T) {
 func TestADriveIsReplacedOverARealServer(t *testing.T) {
 	s := newStore(t, 5)
 	if code, body := s.s3(http.MethodPut, "/bucket", nil); code != http.StatusOK {
-		t.Fatalf("making a bucket: %d %s", code, body)
+		t.Fatalf("creating a bucket: %d %s", code, body)
 	}
 	bodies := map[string][]byte{}
 	for i := range 24 {
@@ -161,7 +161,7 @@ func TestADriveIsReplacedOverARealServer(t *testing.T) {
 		return // Each remaining subtest needs another rebuild or restart.
 	}
 
-	t.Run("the old drive is refused when it comes back", func(t *testing.T) {
+	t.Run("the old drive is rejected when it returns", func(t *testing.T) {
 		s.stop()
 		if err := os.Remove(s.dirs[4]); err != nil {
 			t.Fatal(err)
@@ -176,12 +176,12 @@ func TestADriveIsReplacedOverARealServer(t *testing.T) {
 		}
 		code, _, stderr := s.admin("drive", "replace", s.dirs[4], "--old", "1")
 		if code != 2 || !strings.Contains(stderr, "keep them until the rebuild is verified") {
-			t.Errorf("making a new drive over it: code %d, %s", code, stderr)
+			t.Errorf("formatting the old drive: code %d, %s; want 2 and advice to keep it", code, stderr)
 		}
 		check()
 	})
 
-	t.Run("a drive that serves gives its place to a spare", func(t *testing.T) {
+	t.Run("an online drive is replaced by a spare", func(t *testing.T) {
 		wipe(t, s.dirs[4])
 		s.compared()
 		s.must([]string{"is quarantined"}, "drive", "quarantine", "1", "--reason", "noisy")

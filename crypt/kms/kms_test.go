@@ -122,14 +122,14 @@ func TestAServiceWrapsAndUnwraps(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 		if _, err := k.Unwrap(t.Context(), wrapped, crypt.Context{"a": "c"}); !errs.Is(err, errs.Corrupt) {
-			t.Errorf("for something else: %v", err)
+			t.Errorf("unwrapping with another context returned %v, want Corrupt", err)
 		}
 		if _, err := s.Key("other"); !errs.Is(err, errs.NotFound) {
-			t.Errorf("a key that the file does not name: %v", err)
+			t.Errorf("a key that is not in the file returned %v, want NotFound", err)
 		}
 		gone, _ := s.Key("gone")
 		if _, err := gone.Wrap(t.Context(), key, c); !errs.Is(err, errs.NotFound) || !strings.Contains(errs.Public(err), "gone") {
-			t.Errorf("a key that the service lacks: %v", err)
+			t.Errorf("a key that the KMS does not have returned %v, want NotFound with its name", err)
 		}
 	})
 }
@@ -154,7 +154,7 @@ func TestTransientErrorsAreRetried(t *testing.T) {
 			at.fail, at.got = c.fail, nil
 			_, err := k.Wrap(t.Context(), crypt.NewKey(), nil)
 			if len(at.got) != c.asked || c.kind == 0 && err != nil || c.kind != 0 && !errs.Is(err, c.kind) {
-				t.Errorf("%v: asked %d times, want %d: %v", c.fail, len(at.got), c.asked, err)
+				t.Errorf("%v: the KMS received %d requests, want %d: %v", c.fail, len(at.got), c.asked, err)
 			}
 		}
 	})
@@ -206,7 +206,7 @@ func TestADataKeyDoesNotLeaveHTTPS(t *testing.T) {
 		at.got = nil
 		_, err = s.keys["payroll"].Wrap(t.Context(), crypt.NewKey(), nil)
 		if (err == nil) != good || (len(at.got) > 0) != good {
-			t.Errorf("sent on to %s: %d requests, %v", to, len(at.got), err)
+			t.Errorf("redirected to %s: unexpected result: %d requests, %v", to, len(at.got), err)
 		}
 	}
 }
@@ -227,7 +227,7 @@ func TestADataKeyDoesNotLeaveTheMachineInTheOpen(t *testing.T) {
 	} {
 		err := (&Config{PlainHTTP: c.plain}).checkRedirect(at(c.to), []*http.Request{at("http://127.0.0.1:8200/")})
 		if (err == nil) != c.good {
-			t.Errorf("sent on to %s, with plain-http %v: %v", c.to, c.plain, err)
+			t.Errorf("redirected to %s with plain-http %v: unexpected result %v", c.to, c.plain, err)
 		}
 	}
 }

@@ -207,9 +207,9 @@ func TestPowerCutLeavesNothing(t *testing.T) {
 				lacking(t, "no power was cut: "+string(lastLine([]byte(out.String()))))
 			}
 			if cmd.ProcessState.Success() {
-				t.Errorf("a run that was cut short ended well\n%s", out.String())
+				t.Errorf("an interrupted run exited successfully\n%s", out.String())
 			}
-			await(t, "the loop devices to go", func() bool { return len(loops(t, dir)) == 0 })
+			await(t, "the loop devices to be detached", func() bool { return len(loops(t, dir)) == 0 })
 			mounts, err := os.ReadFile("/proc/self/mounts")
 			if err != nil {
 				t.Fatal(err)
@@ -269,15 +269,15 @@ func TestLedger(t *testing.T) {
 			}
 		}
 	}
-	check("a key that nobody wrote", nothing)
+	check("a key that was never written", nothing)
 	e.tried(a, acknowledged, nil)
 	check("an acknowledged body", a)
 	e.tried(b, refused, errGoneWrong)
-	check("a refused one after it", a)
+	check("a rejected write after it", a)
 	e.tried(b, unknown, errGoneWrong)
 	e.tried(nothing, unknown, errGoneWrong)
 	e.tried(c, unknown, errGoneWrong)
-	check("three without an answer", a, b, nothing, c)
+	check("three writes without a response", a, b, nothing, c)
 	e.seen(a)
 	check("the old one was read, and they may still take effect", a, b, nothing, c)
 	e.seen(nothing)
@@ -303,7 +303,7 @@ func TestBodies(t *testing.T) {
 		copy(other, body[:8])
 		var d damage
 		if _, err := p.read(bytes.NewReader(other), size); !errors.As(err, &d) {
-			t.Errorf("another body under this id: %v, want damage", err)
+			t.Errorf("another object's data under this ID returned %v, want corruption", err)
 		}
 		for _, at := range []int64{8, size / 2, size - 1} {
 			body[at] ^= 1
@@ -313,10 +313,10 @@ func TestBodies(t *testing.T) {
 			body[at] ^= 1
 		}
 		if _, err := p.read(bytes.NewReader(body[:size-1]), size); err == nil {
-			t.Error("a body that ends early was taken as whole")
+			t.Error("a truncated body was accepted as complete")
 		}
 		if _, err := p.read(bytes.NewReader(append(body, 0)), size); !errors.As(err, &d) {
-			t.Errorf("a body that goes on: %v, want damage", err)
+			t.Errorf("a body with extra bytes returned %v, want corruption", err)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 		"an unknown operation":    {Target: at("http://127.0.0.1:1"), Duration: 1, MaxOps: 1, Sizes: []int64{1}, Ops: []string{"put", "patch"}},
 	} {
 		if _, err := Run(context.Background(), o); err == nil || !strings.HasPrefix(err.Error(), "bench: ") {
-			t.Errorf("%s: got %v, want a clear refusal", name, err)
+			t.Errorf("%s: got %v, want a clear rejection", name, err)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestPhaseExcludesTheWarmUp(t *testing.T) {
 			return nil
 		})
 		if res.issued != 30 || res.Ops != 18 || res.Errors != 2 || res.Causes[io.ErrUnexpectedEOF.Error()] != 2 || res.PerSecond != 0.9 || res.P50Micros != 1e6 {
-			t.Errorf("%d were issued: %+v", res.issued, res.Result)
+			t.Errorf("%d operations were issued with the result %+v, want 18 successes and 2 errors to count", res.issued, res.Result)
 		}
 	})
 }
@@ -60,7 +60,7 @@ func TestPhaseCountsAtLeastOneOperation(t *testing.T) {
 			return nil
 		})
 		if res.Ops != 4 || res.issued != 8 {
-			t.Errorf("%d operations count, of %d", res.Ops, res.issued)
+			t.Errorf("%d of %d operations were counted, want 4 of 8", res.Ops, res.issued)
 		}
 	})
 }
@@ -73,11 +73,11 @@ func TestASkewedChoicePrefersFewKeys(t *testing.T) {
 			if k := c.pick(1000); k < 10 {
 				first++
 			} else if k >= 1000 {
-				t.Fatalf("key %d of 1000", k)
+				t.Fatalf("chose key %d, want one below 1000", k)
 			}
 		}
 		if (first > 2000) != skewed {
-			t.Errorf("skewed %v: the first ten of 1000 keys were chosen %d times of 10000", skewed, first)
+			t.Errorf("skewed %v: the first ten of 1000 keys were chosen %d times of 10000, want over 2000 only if skewed", skewed, first)
 		}
 	}
 }
@@ -105,7 +105,7 @@ func TestRatiosAreComputedPerRound(t *testing.T) {
 		if _, err := d.Token(); err == io.EOF {
 			break
 		} else if err != nil {
-			t.Fatalf("the picture: %v", err)
+			t.Fatalf("the chart is invalid: %v", err)
 		}
 	}
 }

@@ -72,7 +72,7 @@ func TestBulkDeleteCapsTheObjectSize(t *testing.T) {
 	}
 	defer r.close()
 	if err := writeMany(t.Context(), &set{r: r, clients: 1, size: 2 * manySize, body: make([]byte, 2*manySize)}); err == nil || size.Load() != manySize {
-		t.Errorf("%d bytes were sent, with %v; want %d, and the refusal", size.Load(), err, manySize)
+		t.Errorf("%d bytes were sent, with %v; want %d, and the rejection", size.Load(), err, manySize)
 	}
 }
 

@@ -54,7 +54,7 @@ func TestBuffersAreAlignedAndReused(t *testing.T) {
 		b.Retain()
 		b.Release()
 		if s := p.Stats(); s.Buffers != 1 {
-			t.Fatalf("a retained buffer went back: %+v", s)
+			t.Fatalf("a retained buffer was returned to the pool: %+v", s)
 		}
 		b.Release()
 		c := p.Get(n)
@@ -65,7 +65,7 @@ func TestBuffersAreAlignedAndReused(t *testing.T) {
 	}
 	s := p.Stats()
 	if s.InUse != 0 || s.Buffers != 0 || s.Hits != 9 || s.Gets != 12 { // the last two sizes share a huge page
-		t.Fatalf("stats %+v", s)
+		t.Fatalf("the stats are %+v, want 12 gets, 9 hits and nothing in use", s)
 	}
 }
 
@@ -89,11 +89,11 @@ func TestIdleMemoryIsBoundedAndTheOldestGoesFirst(t *testing.T) {
 	clock = clock.Add(time.Hour)
 	p.Trim(time.Hour + 2*time.Second) // Only the 2 MiB buffer is older than this.
 	if s := p.Stats(); s.Idle != 128<<10 {
-		t.Fatalf("after a trim of the older one: %+v", s)
+		t.Fatalf("after trimming the older buffer, the stats are %+v, want 128 KiB idle", s)
 	}
 	p.Trim(0)
 	if s := p.Stats(); s.Idle != 0 || s.Maps != s.Unmaps {
-		t.Fatalf("after a full trim: %+v", s)
+		t.Fatalf("after a full trim, the stats are %+v, want nothing mapped", s)
 	}
 }
 
@@ -135,11 +135,11 @@ func TestBuffersShareHugePages(t *testing.T) {
 		b.Release()
 	}
 	if s := p.Stats(); s.InUse != 0 || s.Idle != int64(len(p.slabs))*slabSize {
-		t.Fatalf("seed %d: stats %+v", seed, s)
+		t.Fatalf("seed %d: the stats are %+v, want all slabs idle", seed, s)
 	}
 	p.Trim(0)
 	if s := p.Stats(); len(p.slabs) != 0 || s.Idle != 0 || s.Maps != s.Unmaps {
-		t.Fatalf("seed %d: after a trim %+v", seed, s)
+		t.Fatalf("seed %d: after a trim, the stats are %+v, want nothing mapped", seed, s)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestStretchFindsARunOfFreeUnits(t *testing.T) {
 		{0, 1, -1}, {0b0111_0110, 3, 4}, {0b0111_0110, 2, 1}, {0b0111_0110, 4, -1}, {1 << 63, 1, 63}, {0xff << 56, 8, 56},
 	} {
 		if got := stretch(c.free, c.n); got != c.want {
-			t.Errorf("%d of %b: at %d, not %d", c.n, c.free, got, c.want)
+			t.Errorf("stretch of %d in %b starts at %d, want %d", c.n, c.free, got, c.want)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestSizesAsPeopleWriteThem(t *testing.T) {
 	}
 	for _, text := range []string{"", " ", "M", "-1", "-1M", "64MM", "64iB", "64i", "64BM", "big", "1,5G", "0x10", "1e99", "NaN", "inf", "5000P", "4611686018427387905", "64 M B"} {
 		if got, err := Parse(text); err == nil {
-			t.Errorf("%q is %d, and should be refused", text, int64(got))
+			t.Errorf("%q is parsed as %d, want an error", text, int64(got))
 		}
 	}
 }
@@ -40,7 +40,7 @@ func TestSizesInJSON(t *testing.T) {
 	}
 	for _, raw := range []string{`"big"`, `1.5`, `true`, `{}`} {
 		if err := json.Unmarshal([]byte(raw), new(Size)); err == nil {
-			t.Errorf("%s should be refused", raw)
+			t.Errorf("%s is accepted, want an error", raw)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func TestNamesAndHeadersRoundTrip(t *testing.T) {
 	for _, a := range []Algorithm{None, 11, 255} {
 		if a.Valid() || a.String() != "" || a.Header() != "" || a.Size() != 0 || a.New() != nil || a.Sum(nil) != nil ||
 			a.Permits(Composite) || a.Permits(FullObject) || a.DefaultType() != Unset {
-			t.Errorf("algorithm %d is not refused everywhere", a)
+			t.Errorf("the invalid algorithm %d is not rejected by every method", a)
 		}
 		if _, err := a.Decode(""); !errs.Is(err, errs.Invalid) {
 			t.Errorf("Decode by algorithm %d: %v", a, err)
@@ -160,7 +160,7 @@ func TestCombineAgainstRecomputation(t *testing.T) {
 			}
 		}
 		if got, err := a.Combine(nil); err != nil || !bytes.Equal(got, a.Sum(nil)) {
-			t.Errorf("%v of nothing: %x, %v", a, got, err)
+			t.Errorf("%v of no parts: %x, %v; want the checksum of empty data", a, got, err)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func TestComposer(t *testing.T) {
 			}
 		}
 		if err := c.Add([]byte("short")); !errs.Is(err, errs.Invalid) {
-			t.Errorf("%v: a sum of the wrong length: %v", a, err)
+			t.Errorf("%v: a checksum of the wrong length returned %v, want Invalid", a, err)
 		}
 		if got, n := c.Sum(); n != 3 || !bytes.Equal(got, a.Sum(all)) {
 			t.Errorf("%v: %x of %d, want %x", a, got, n, a.Sum(all))

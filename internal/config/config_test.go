@@ -70,7 +70,7 @@ func TestTheEnvironmentCanSetEverything(t *testing.T) {
 		t.Errorf("warnings %q, want one about OSTRAKA_SERVICE_HOST", warnings)
 	}
 	if text := fmt.Sprintf("%v %+v %#v", s.RootSecretKey, s, *s); strings.Contains(text, "12345678") {
-		t.Errorf("the secret prints itself: %s", text)
+		t.Errorf("formatting reveals the secret: %s", text)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestBadSettingsAreRefusedByName(t *testing.T) {
 				t.Fatalf("got error %v, want kind invalid", err)
 			}
 			if got := errs.Public(err); !strings.Contains(got, c.says) {
-				t.Errorf("the message %q does not say %q", got, c.says)
+				t.Errorf("the message %q does not contain %q", got, c.says)
 			}
 			if strings.Contains(err.Error(), "12345678") {
 				t.Errorf("the message shows the secret: %v", err)
@@ -162,7 +162,7 @@ func TestExpand(t *testing.T) {
 	}
 	for _, in := range []string{"", "d{", "d}", "d{}", "d{1}", "d{1..4}", "d{4...1}", "d{a...b}", "d{1...4}}", "d{1...2}{", "d{1...99999999}", "{1...100}{1...100}", "d{-1...2}"} {
 		if got, err := Expand(in); !errs.Is(err, errs.Invalid) {
-			t.Errorf("Expand(%q) = %q, %v; want a refusal", in, got, err)
+			t.Errorf("Expand(%q) = %q, %v; want an error", in, got, err)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func TestARefusalNamesSettingValueAndFile(t *testing.T) {
 	}
 	s, _, err := load(t, []string{"--cache-size", "64m", "/d"}, []string{"OSTRAKA_LOG_LEVEL=debug\r", "OSTRAKA_SHUTDOWN_TIMEOUT=90s\r", "OSTRAKA_DOMAIN=a.test, b.test"}, "")
 	if err != nil || s.LogLevel != "debug" || s.ShutdownTimeout != 90*time.Second || s.CacheSize != 64<<20 || len(s.Domains) != 2 {
-		t.Errorf("of variables from Windows: %+v, %v", s, err)
+		t.Errorf("with Windows line endings, the variables give %+v, %v; want the same settings", s, err)
 	}
 }
 
@@ -296,13 +296,13 @@ func TestReloadableSettings(t *testing.T) {
 	b := &Server{LogLevel: "debug", Region: "b", TLSCert: "d", TLSKey: "k", Cluster: Cluster{Zone: "y"}}
 	now, later := Changes(a, b)
 	if fmt.Sprint(now, later) != "[log-level tls-cert] [region zone]" {
-		t.Errorf("got %v and %v", now, later)
+		t.Errorf("the changes are %v now and %v at a restart, want [log-level tls-cert] and [region zone]", now, later)
 	}
 	b.TLSCert, b.TLSKey = "", ""
 	if now, later = Changes(a, b); fmt.Sprint(now, later) != "[log-level] [region tls-cert tls-key zone]" {
 		t.Errorf("without HTTPS: got %v and %v", now, later)
 	}
 	if now, later = Changes(a, a); len(now)+len(later) != 0 {
-		t.Errorf("nothing changed: got %v and %v", now, later)
+		t.Errorf("without changes: got %v and %v, want none", now, later)
 	}
 }

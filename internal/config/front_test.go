@@ -28,7 +28,7 @@ func TestPublicHosts(t *testing.T) {
 		t.Errorf("%+v, want %+v", s.Public, want)
 	}
 	if len(s.Proxies) != 2 {
-		t.Errorf("proxies of the environment: %v", s.Proxies)
+		t.Errorf("the proxies from the environment are %v, want 2", s.Proxies)
 	}
 	for _, bad := range []string{"ftp://a", "https://a/path", "a b", "https://", "https://user@a", "a/b"} {
 		if _, err := loadFront("--public-host", bad); err == nil || !strings.Contains(err.Error(), "public-host") {
@@ -36,7 +36,7 @@ func TestPublicHosts(t *testing.T) {
 		}
 	}
 	if _, err := loadFront("--trusted-proxy", "proxy"); err == nil || !strings.Contains(err.Error(), "trusted-proxy") {
-		t.Errorf("a name as a proxy: %v", err)
+		t.Errorf("a host name as a proxy returned %v, want an error about trusted-proxy", err)
 	}
 	if _, err := loadFront("--access-log-format", "clf"); err == nil {
 		t.Error("an unknown format is accepted")

@@ -64,7 +64,7 @@ func TestSampleFileOfThePageIsRead(t *testing.T) {
 		t.Fatalf("%v, %q", err, warnings)
 	}
 	if len(s.Drives) != 4 || s.CacheSize != 1<<30 || !s.TLS() {
-		t.Errorf("the sample means %+v", s)
+		t.Errorf("the sample is parsed as the unexpected settings %+v", s)
 	}
 }
 

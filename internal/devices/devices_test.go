@@ -12,13 +12,13 @@ import (
 func TestDirectoriesOnOneFileSystemHaveTheSamePlace(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	if p := Of(a); p == (Place{}) || p != Of(b) {
-		t.Errorf("%+v and %+v, want one place that is known", Of(a), Of(b))
+		t.Errorf("got %+v and %+v, want the same known device", Of(a), Of(b))
 	}
 	if p, shm := Of(a), Of("/dev/shm"); shm != (Place{}) && p == shm {
-		t.Errorf("%s and /dev/shm are both at %+v", a, p)
+		t.Errorf("%s and /dev/shm are both on %+v, want different devices", a, p)
 	}
 	if p := Of(filepath.Join(a, "none")); p != (Place{}) {
-		t.Errorf("what is not there is at %+v", p)
+		t.Errorf("a missing path is on %+v, want no device", p)
 	}
 }
 
@@ -29,7 +29,7 @@ func TestPlaceIsKnownWithoutProcAndSys(t *testing.T) {
 	b, _ := k.place(t.TempDir(), 0)
 	other, _ := k.place("/dev", 0)
 	if a.Disk == "" || a != b || a == other {
-		t.Errorf("two temporary directories are at %+v and %+v, and /dev is at %+v", a, b, other)
+		t.Errorf("two temporary directories are on %+v and %+v, and /dev is on %+v; want only the first two equal", a, b, other)
 	}
 }
 
@@ -106,6 +106,6 @@ func TestMountOf(t *testing.T) {
 		}
 	}
 	if p, _ := k.place(filepath.Join(dir, "pool"), 0); p != (Place{"zfs tank", "zfs tank"}) {
-		t.Errorf("a data set of a pool is at %+v", p)
+		t.Errorf("a ZFS dataset is on %+v, want its pool", p)
 	}
 }

@@ -91,7 +91,7 @@ func TestEncodingMatchesTheWireFormat(t *testing.T) {
 		t.Errorf("got %+v, %v, want %+v", again, err, s)
 	}
 	if b := new(sample).appendTo(nil); len(b) > 0 {
-		t.Errorf("nothing has the bytes %x", b)
+		t.Errorf("an empty message is encoded as %x, want no bytes", b)
 	}
 	for _, n := range []int{126, 127, 128, 129, 1 << 14, 1<<14 + 1} {
 		// lengths around the varint size boundaries
@@ -155,7 +155,7 @@ func FuzzReader(f *testing.F) {
 			return
 		}
 		if err := again.unmarshal(s.appendTo(nil)); err != nil || !reflect.DeepEqual(again, s) {
-			t.Errorf("%+v came back as %+v, %v", s, again, err)
+			t.Errorf("%+v was decoded as %+v, %v", s, again, err)
 		}
 	})
 }

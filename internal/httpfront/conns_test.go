@@ -50,7 +50,7 @@ func (p *peer) closedWithin(t *testing.T, d time.Duration) bool {
 	}
 	_, err := p.r.Peek(1)
 	if err == nil {
-		t.Fatal("something arrived that nobody asked for")
+		t.Fatal("the client received unexpected data")
 	}
 	return !errors.Is(err, os.ErrDeadlineExceeded)
 }
@@ -70,10 +70,10 @@ func TestLongestIdleConnectionIsEvicted(t *testing.T) {
 	// The connection that was just served has been idle for the shortest time.
 	fourth := dial(t, addr)
 	if status, err := fourth.ask("/"); status != 200 || err != nil {
-		t.Fatalf("a new connection: %d, %v", status, err)
+		t.Fatalf("a new connection got %d, %v; want 200", status, err)
 	}
 	if !quiet.closedWithin(t, time.Minute) || silent.closedWithin(t, 200*time.Millisecond) {
-		t.Fatal("another connection than the longest idle one was closed")
+		t.Fatal("the server must close the connection that was idle longest, and no other")
 	}
 	results := make(chan error, 3)
 	ask := func(p *peer) {
@@ -91,10 +91,10 @@ func TestLongestIdleConnectionIsEvicted(t *testing.T) {
 	fifth := dial(t, addr) // evicts the silent connection
 	ask(fifth)
 	if !silent.closedWithin(t, time.Minute) {
-		t.Error("four connections are open")
+		t.Error("four connections are open, want at most three")
 	}
 	if !dial(t, addr).closedWithin(t, time.Minute) {
-		t.Error("there is a fourth connection while all three have a request")
+		t.Error("a fourth connection stays open while all three are busy")
 	}
 	for range 3 {
 		leave <- true
@@ -128,12 +128,12 @@ func TestRequestsOnOneConnectionAreLimited(t *testing.T) {
 	}
 	go ask()
 	if status := <-statuses; status != http.StatusServiceUnavailable {
-		t.Errorf("one more than there may be is answered %d", status)
+		t.Errorf("a request beyond the limit got %d, want 503", status)
 	}
 	close(leave)
 	for range most {
 		if status := <-statuses; status != http.StatusOK {
-			t.Errorf("a running request is answered %d", status)
+			t.Errorf("a running request got %d, want 200", status)
 		}
 	}
 }
@@ -155,7 +155,7 @@ func TestRejectedClientsThatKeepSendingAreEvicted(t *testing.T) {
 			}
 		}
 		if status, err := dial(t, addr).ask("/"); status != http.StatusOK || err != nil {
-			t.Fatalf("who comes then is answered %d, %v", status, err)
+			t.Fatalf("a later request got %d, %v; want 200", status, err)
 		}
 	}
 }

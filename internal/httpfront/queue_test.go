@@ -29,18 +29,18 @@ func TestDrainingTheSendQueueCountsAsProgress(t *testing.T) {
 		}
 		pass(180, 20<<10)
 		if w.relieve() {
-			t.Error("who reads 20 KiB a second for three minutes was let go")
+			t.Error("a client that reads 20 KiB per second for three minutes was disconnected")
 		}
 		pass(50, 0)
 		if w.relieve() {
-			t.Error("who has read nothing for 50 seconds was let go")
+			t.Error("a client that paused for only 50 seconds was disconnected")
 		}
 		pass(20, 1)
 		if (&Server{watch: w}).RelieveLate() {
 			t.Error("a pause of 70 seconds ended a download in favor of its own account")
 		}
 		if !w.relieve() {
-			t.Error("who has read a few bytes in 70 seconds keeps others waiting")
+			t.Error("a client that read a few bytes in 70 seconds was not disconnected for waiting clients")
 		}
 	})
 }
@@ -62,11 +62,11 @@ func TestQueuedReportsTheSendQueueSize(t *testing.T) {
 	}
 	defer conn.Close()
 	if queued(conn) < 0 {
-		t.Skip("not on this system")
+		t.Skip("this system does not report the send queue")
 	}
 	_ = conn.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
 	sent, _ := conn.Write(make([]byte, 256<<20)) // until the deadline
 	if left := queued(conn); left <= 0 || left > sent {
-		t.Errorf("of %d bytes that nobody reads %d are in the queue", sent, left)
+		t.Errorf("of %d unread bytes, %d are in the send queue, want some and at most all", sent, left)
 	}
 }

@@ -64,7 +64,7 @@ func TestRejectionsDoNotWaitForTheBody(t *testing.T) {
 			}
 			resp, err := http.ReadResponse(bufio.NewReader(c), nil)
 			if err != nil {
-				t.Fatalf("no answer: %v", err)
+				t.Fatalf("no response: %v", err)
 			}
 			defer resp.Body.Close() //nolint:errcheck // read to its end
 			if resp.StatusCode != http.StatusForbidden {
@@ -124,7 +124,7 @@ func TestRejectionReachesAClientThatIsStillSending(t *testing.T) {
 				}
 				resp, err := http.ReadResponse(br, nil)
 				if err != nil {
-					t.Fatalf("request %d: no answer: %v", i, err)
+					t.Fatalf("request %d: no response: %v", i, err)
 				}
 				if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != http.StatusServiceUnavailable {
 					t.Errorf("request %d: status %d, %v; want 503", i, resp.StatusCode, err)
@@ -174,7 +174,7 @@ func TestUnreadBodiesHaveADeadline(t *testing.T) {
 		t.Error("there is no read deadline when the handler has returned")
 	}
 	if r.Body != own {
-		t.Error("the server's own request has another body now")
+		t.Error("the handler replaced the body of the server's original request")
 	}
 }
 
@@ -207,7 +207,7 @@ func TestShutdownAbortsRequestsAtTheTimeout(t *testing.T) {
 		t.Errorf("Serve ended with %v, want kind timeout", err)
 	}
 	if err := <-answered; err == nil {
-		t.Error("the request that was cut off got an answer")
+		t.Error("the aborted request got a response")
 	}
 }
 

@@ -68,11 +68,11 @@ func TestLongRequestsAreNotMistakenForStalls(t *testing.T) {
 			select { // long work without any I/O
 			case <-time.After(3 * short):
 			case <-r.Context().Done():
-				t.Errorf("the request ended while it was worked on: %v", context.Cause(r.Context()))
+				t.Errorf("the request was canceled while the handler was working: %v", context.Cause(r.Context()))
 			}
 			for range 12 {
 				if _, err := w.Write([]byte("y")); err != nil {
-					t.Errorf("a slow answer: %v", err)
+					t.Errorf("writing a slow response: %v", err)
 				}
 				http.NewResponseController(w).Flush() //nolint:errcheck // the client tells
 				<-time.After(short / 4)
@@ -141,7 +141,7 @@ func TestStalledDownloadTimesOut(t *testing.T) {
 		select {
 		case <-ended:
 		case <-time.After(20 * time.Second):
-			t.Error("the request goes on")
+			t.Error("the stalled request is still running")
 		}
 	})
 }
@@ -158,7 +158,7 @@ func TestStalledDownloadIsEvictedUnderLoad(t *testing.T) {
 			stalling(ended).ServeHTTP(&responseWriter{ResponseWriter: rw, x: x}, r)
 		})}, h2)
 		if s.Relieve() {
-			t.Error("room was made where nobody is")
+			t.Error("Relieve reported success without any connection")
 		}
 		resp, err := client.Get("https://" + addr)
 		if err != nil {
@@ -168,7 +168,7 @@ func TestStalledDownloadIsEvictedUnderLoad(t *testing.T) {
 		began := time.Now()
 		for !s.Relieve() {
 			if time.Since(began) > 20*time.Second {
-				t.Fatal("no room is made")
+				t.Fatal("Relieve did not close a stalled connection")
 			}
 			<-time.After(short / 10)
 		}
@@ -202,10 +202,10 @@ func TestSlowDownloadCountsAsProgress(t *testing.T) {
 			}
 		}
 		if most := int(DefaultPatience.Crowded / time.Second); slow.longest >= most {
-			t.Errorf("a piece takes a slow client %d s, and it loses its place to others after %d", slow.longest, most)
+			t.Errorf("one write takes a slow client %d s, want less than the eviction timeout of %d", slow.longest, most)
 		}
 		if fast.largest != maxWrite {
-			t.Errorf("a fast client gets pieces of %d bytes at most, want %d", fast.largest, maxWrite)
+			t.Errorf("a fast client gets writes of at most %d bytes, want %d", fast.largest, maxWrite)
 		}
 	})
 }
@@ -234,7 +234,7 @@ func TestUnreadBodyIsNotParsedAsARequest(t *testing.T) {
 				}
 				if c.reads {
 					if _, err := io.Copy(io.Discard, r.Body); !errors.Is(err, os.ErrDeadlineExceeded) {
-						t.Errorf("reading ends with %v", err)
+						t.Errorf("reading failed with %v, want a deadline error", err)
 					}
 				}
 				w.Header().Set("Content-Length", "2")
@@ -255,11 +255,11 @@ func TestUnreadBodyIsNotParsedAsARequest(t *testing.T) {
 			<-time.After(lingerIdle + short) // By now the server has stopped draining the body.
 			io.WriteString(p, c.then)        //nolint:errcheck // the connection should be closed by now
 			if _, err := p.r.ReadByte(); err == nil {
-				t.Error("the connection goes on")
+				t.Error("the connection is still open")
 			}
 			select {
 			case <-smuggled:
-				t.Error("the rest of the body was taken for a request")
+				t.Error("the rest of the body was parsed as a request")
 			default:
 			}
 		})

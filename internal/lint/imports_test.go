@@ -56,7 +56,7 @@ func TestImportsFollowTheTable(t *testing.T) {
 		pkgs = append(pkgs, p)
 	}
 	if own < 5 {
-		t.Fatalf("go list names %d packages of this module; the check saw nothing", own)
+		t.Fatalf("go list returned only %d packages of this module, so nothing was checked", own)
 	}
 	for _, line := range Check(pkgs) {
 		t.Error(line)
@@ -104,7 +104,7 @@ func TestImportsPointToEarlierRows(t *testing.T) {
 			}
 		}
 		if seen[r.Dir] || r.Reason == "" {
-			t.Errorf("row %s stands twice or gives no reason", r.Dir)
+			t.Errorf("row %s is a duplicate or gives no reason", r.Dir)
 		}
 		seen[r.Dir] = true
 	}

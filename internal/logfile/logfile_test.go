@@ -40,7 +40,7 @@ func TestMovedFileIsRecreated(t *testing.T) {
 	write("2\n")
 	write("3\n")
 	if a, b := read(t, name+".1"), read(t, name); a != "1\n" || b != "2\n3\n" {
-		t.Errorf("%q and %q", a, b)
+		t.Errorf("the rotated file has %q and the current one %q, want line 1 and lines 2 and 3", a, b)
 	}
 	if err := os.Truncate(name, 0); err != nil { // as copytruncate does
 		t.Fatal(err)
@@ -98,11 +98,11 @@ func TestSlowFileDoesNotBlockWriters(t *testing.T) {
 			t.Fatal(err)
 		}
 		if kept := uint64(to.got.Len()) >> 10; kept+lost != n+1 || told != lost {
-			t.Errorf("%d lines are there and %d were dropped, of %d; told of %d", kept, lost, n+1, told)
+			t.Errorf("%d lines were written and %d dropped, of %d; %d were reported as dropped", kept, lost, n+1, told)
 		}
 		b.Line(add)
 		if b.Lost() != lost+1 {
-			t.Error("a line after the end does not count as lost")
+			t.Error("a line written after Close is not counted as lost")
 		}
 	})
 }
@@ -118,7 +118,7 @@ func TestWriteFailureIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		if told != 1 || b.Lost() != 1 {
-			t.Errorf("told of %d, %d lost", told, b.Lost())
+			t.Errorf("%d lines were reported and %d lost, want 1 and 1", told, b.Lost())
 		}
 	})
 }

@@ -39,7 +39,7 @@ func TestClient(t *testing.T) {
 		}
 	}
 	if _, err := Parse([]string{"proxy.example.net"}); err == nil {
-		t.Error("a name is taken for an address")
+		t.Error("a host name is accepted as an address")
 	}
 }
 
@@ -55,7 +55,7 @@ func FuzzClient(f *testing.F) {
 		}
 		a, ok := address(peer)
 		if got := trusted.Client(r); (!ok || !trusted.trusts(a)) && got != stranger {
-			t.Errorf("%q is believed: %+v, want %+v", peer, got, stranger)
+			t.Errorf("the untrusted peer %q is trusted: got %+v, want %+v", peer, got, stranger)
 		}
 	})
 }

@@ -36,7 +36,7 @@ func TestKeysSurviveTheLossOfAnyDrive(t *testing.T) {
 		t.Fatal(err)
 	}
 	if k, missing, err := Read(dirs); err != nil || k != made || len(missing) != 0 {
-		t.Errorf("with a directory gone: same keys %v, missing %q, %v", k == made, missing, err)
+		t.Errorf("with a missing directory: same keys %v, missing %q, %v; want the same keys and none missing", k == made, missing, err)
 	}
 	st, err := os.Stat(filepath.Join(dirs[0], FileName))
 	if err != nil || st.Mode().Perm() != 0o600 {
@@ -55,7 +55,7 @@ func TestWhatIsWrongIsRefusedAndNamed(t *testing.T) {
 	}
 	_, _, err := Read([]string{a, b})
 	if !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), a) || !strings.Contains(err.Error(), b) {
-		t.Errorf("two drives that disagree: %v", err)
+		t.Errorf("two drives with different keys returned %v, want Invalid with both paths", err)
 	}
 	for name, damage := range map[string]func(string) error{
 		"open to others": func(f string) error { return os.Chmod(f, 0o644) },
@@ -71,7 +71,7 @@ func TestWhatIsWrongIsRefusedAndNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := Read([]string{dir}); !errs.Is(err, errs.Corrupt) || !strings.Contains(err.Error(), dir) || strings.Contains(err.Error(), one.Secret) {
-			t.Errorf("a file that is %s: %v", name, err)
+			t.Errorf("a file that is %s returned %v, want Corrupt with the path and no secret", name, err)
 		}
 	}
 }
@@ -79,9 +79,9 @@ func TestWhatIsWrongIsRefusedAndNamed(t *testing.T) {
 func TestKeysAreRandomAndHideTheirSecret(t *testing.T) {
 	a, b := Generate(), Generate()
 	if a.Access == b.Access || a.Secret == b.Secret || len(a.Access) != 20 || len(a.Secret) != 40 {
-		t.Errorf("lengths %d, %d; distinct %v", len(a.Access), len(a.Secret), a != b)
+		t.Errorf("the key lengths are %d and %d, distinct: %v; want 20, 40 and true", len(a.Access), len(a.Secret), a != b)
 	}
 	if s := fmt.Sprintf("%v %+v %#v %s", a, a, a, a); strings.Contains(s, a.Secret) {
-		t.Error("the secret prints itself")
+		t.Error("formatting the keys reveals the secret")
 	}
 }

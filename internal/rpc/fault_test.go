@@ -67,7 +67,7 @@ func TestAConnectionCutAtAnyByte(t *testing.T) {
 		notSent, unknown, whole := 0, 0, 0
 		for at := 0; whole < 3; at += c.step {
 			if at > 2000*c.step {
-				t.Fatal("there is no end")
+				t.Fatal("the calls still fail after 2,000 cut positions")
 			}
 			synctest.Test(t, func(t *testing.T) {
 				mux, n, mu := NewMux(), 0, sync.Mutex{}
@@ -96,21 +96,21 @@ func TestAConnectionCutAtAnyByte(t *testing.T) {
 				case err == nil:
 					whole++
 					if n != 1 || !bytes.Equal(got, payload) {
-						t.Fatalf("cut at %d: answered, executed %d times", at, n)
+						t.Fatalf("cut at %d: the call succeeded and ran %d times, want once with the right payload", at, n)
 					}
 				case NotSent(err):
 					notSent++
 					if n != 0 {
-						t.Fatalf("cut at %d: said not to be sent, executed %d times", at, n)
+						t.Fatalf("cut at %d: the call was reported as unsent, but ran %d times", at, n)
 					}
 				default:
 					unknown++
 					if n > 1 {
-						t.Fatalf("cut at %d: executed %d times", at, n)
+						t.Fatalf("cut at %d: the call ran %d times, want at most once", at, n)
 					}
 				}
 				if err != nil && !errs.Is(err, errs.Unavailable) {
-					t.Fatalf("cut at %d: %v (%v)", at, err, errs.KindOf(err))
+					t.Fatalf("cut at %d: got %v (%v), want Unavailable", at, err, errs.KindOf(err))
 				}
 			})
 			if t.Failed() {
@@ -119,7 +119,7 @@ func TestAConnectionCutAtAnyByte(t *testing.T) {
 		}
 		t.Logf("to the server %v, %d bytes: not sent %d, outcome unknown %d", toServer, c.size, notSent, unknown)
 		if notSent == 0 || !toServer && unknown == 0 {
-			t.Error("a case never came up")
+			t.Error("test setup: the cuts did not produce both unsent calls and unknown outcomes")
 		}
 	}
 }
@@ -138,7 +138,8 @@ func TestUnsentRequestIsRetried(t *testing.T) {
 		}, nil)
 		got, err := cl.Call(bg, mEcho, make([]byte, 5000))
 		if err != nil || len(got) != 5000 || dials != 2 || w.calls.Load() != 1 {
-			t.Fatalf("%d bytes, %v, %d connections, executed %d times", len(got), err, dials, w.calls.Load())
+			t.Fatalf("got %d bytes, %v, %d connections and %d executions; want 5000 bytes, 2 connections and 1 execution",
+				len(got), err, dials, w.calls.Load())
 		}
 	})
 }
@@ -174,7 +175,7 @@ func TestCallsToAHangingPeerHonorTheirDeadlines(t *testing.T) {
 				defer cancel()
 				_, err := cl.Call(ctx, mEcho, make([]byte, 1000))
 				if took := time.Since(begin); !errs.Is(err, errs.Timeout) || took != d {
-					t.Errorf("a call of %v ended after %v with %v", d, took, err)
+					t.Errorf("a call with a timeout of %v ended after %v with %v, want Timeout on time", d, took, err)
 				}
 			})
 		}
@@ -184,10 +185,10 @@ func TestCallsToAHangingPeerHonorTheirDeadlines(t *testing.T) {
 		_, err = cl.Call(bg, mEcho, nil)
 		must(t, err)
 		if took := time.Since(begin); took < 14*time.Second || took > 21*time.Second || dials != 2 {
-			t.Errorf("the peer was given up after %v, %d connections", took, dials)
+			t.Errorf("the peer timed out after %v with %d connections, want 14 to 21 s and 2", took, dials)
 		}
 		if n := w.calls.Load(); n != 2 {
-			t.Errorf("%d calls were executed", n)
+			t.Errorf("%d calls were executed, want 2", n)
 		}
 	})
 }
@@ -265,7 +266,7 @@ func TestBothSidesDetectADeadPeer(t *testing.T) {
 		time.Sleep(time.Minute) // virtual time; pings keep the connection alive
 		select {
 		case err := <-done:
-			t.Fatalf("a call that takes long was given up: %v", err)
+			t.Fatalf("a slow call was abandoned: %v", err)
 		default:
 		}
 		close(near.stop)
@@ -273,7 +274,7 @@ func TestBothSidesDetectADeadPeer(t *testing.T) {
 		wantKind(t, <-done, errs.Unavailable)
 		w.serving.Wait() // The server side closes too.
 		if w.calls.Load() != 1 {
-			t.Error("the handler was not told")
+			t.Error("the handler was not canceled")
 		}
 	})
 }
@@ -307,7 +308,7 @@ func TestSlowReaderBlocksOnlyItsOwnStream(t *testing.T) {
 			st := s.(*stream)
 			st.mu.Lock()
 			if st.inBytes > Window || st.inBytes == 0 {
-				t.Errorf("%d bytes wait for a slow reader", st.inBytes)
+				t.Errorf("%d bytes are buffered for a slow reader, want 1 to Window", st.inBytes)
 			}
 			st.mu.Unlock()
 		}
@@ -324,7 +325,7 @@ func TestClosingAStreamCancelsItsHandler(t *testing.T) {
 		must(t, s.Close())
 		synctest.Wait()
 		if w.calls.Load() != 1 {
-			t.Error("the handler runs on")
+			t.Error("the handler is still running")
 		}
 		_, err = s.Recv(bg)
 		wantKind(t, err, errs.Canceled)
@@ -507,7 +508,7 @@ func TestInvalidFramesAreRejected(t *testing.T) {
 				_ = conn.SetReadDeadline(time.Now().Add(time.Second))
 				_, err := io.Copy(io.Discard, conn)
 				if errors.Is(err, context.DeadlineExceeded) || err != nil && strings.Contains(err.Error(), "timeout") {
-					t.Fatalf("the connection goes on: %v", err)
+					t.Fatalf("the connection is still open: %v", err)
 				}
 				_ = conn.Close()
 			})
@@ -563,7 +564,7 @@ func TestServerCloseWaitsForRunningCalls(t *testing.T) {
 		_, err := cl.Call(bg, mEcho, nil) // The new connection is rejected.
 		wantKind(t, err, errs.Unavailable)
 		if w.calls.Load() != 0 {
-			t.Error("a call was executed by a server that closes")
+			t.Error("a closing server executed a call")
 		}
 		close(w.let)
 		must(t, <-running)
@@ -587,7 +588,7 @@ func TestServerCloseAbortsCallsAtItsDeadline(t *testing.T) {
 		err := <-running
 		wantKind(t, err, errs.Unavailable)
 		if NotSent(err) {
-			t.Error("it was executed")
+			t.Error("an executed call is reported as unsent")
 		}
 	})
 }

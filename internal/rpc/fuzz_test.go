@@ -24,20 +24,20 @@ func FuzzDecoders(f *testing.F) {
 		if r, err := parseRequest(b); err == nil {
 			again, err := parseRequest(r.appendTo(nil))
 			if err != nil || again != r {
-				t.Errorf("request %+v came back as %+v, %v", r, again, err)
+				t.Errorf("the request %+v was decoded as %+v, %v", r, again, err)
 			}
 		}
 		if h, err := parseHello(b); err == nil {
 			again, err := parseHello(h.appendTo(nil)[11:])
 			if err != nil || again.oldest != h.oldest || again.newest != h.newest || again.node != h.node || again.bulk != h.bulk || (again.refusal == nil) != (h.refusal == nil) {
-				t.Errorf("greeting %+v came back as %+v, %v", h, again, err)
+				t.Errorf("the greeting %+v was decoded as %+v, %v", h, again, err)
 			}
 			_, _ = negotiateVersion(nodeB, &h, nodeA.Node)
 		}
 		if e, report, err := parseReply(b); err == nil {
 			again, same, err := parseReply(appendReply(nil, e, report))
 			if err != nil || same != report || (again == nil) != (e == nil) || e != nil && (errs.KindOf(again) != errs.KindOf(e) || errs.Public(again) != errs.Public(e)) {
-				t.Errorf("error %v, report %v came back as %v, %v, %v", e, report, again, same, err)
+				t.Errorf("the error %v with report %v was decoded as %v, %v, %v", e, report, again, same, err)
 			}
 		}
 		if len(b) >= frameHead {
@@ -109,7 +109,7 @@ func FuzzClient(f *testing.F) {
 		into := make([]byte, 16)
 		n, err := cl.CallInto(bg, mEcho, nil, into)
 		if err == nil && !bytes.Contains(b, into[:n]) {
-			t.Errorf("an answer that nobody sent: %x", into[:n])
+			t.Errorf("received a response that was never sent: %x", into[:n])
 		}
 		_ = cl.Close()
 		<-done

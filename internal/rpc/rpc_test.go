@@ -220,7 +220,7 @@ func TestCallsReturnResponses(t *testing.T) {
 		into := make([]byte, 600<<10)
 		n, err := cl.CallInto(bg, mBlob, make([]byte, 500), into)
 		if err != nil || n != 500<<10 || into[257] != 1 {
-			t.Errorf("into: %d, %v", n, err)
+			t.Errorf("reading into a buffer returned %d, %v; want 500 KiB of the right data", n, err)
 		}
 		_, err = cl.CallInto(bg, mBlob, make([]byte, 700), into)
 		wantKind(t, err, errs.Internal)
@@ -240,7 +240,7 @@ func TestErrorsKeepKindAndText(t *testing.T) {
 				t.Errorf("kind %v: got %v (%v)", k, err, errs.KindOf(err))
 			}
 			if bytes.Contains([]byte(err.Error()), []byte("secret")) {
-				t.Errorf("the cause crossed: %v", err)
+				t.Errorf("the internal cause was sent to the client: %v", err)
 			}
 		}
 		_, err := cl.Call(bg, 999, nil)
@@ -274,17 +274,17 @@ func TestCancelingACallCancelsItsHandler(t *testing.T) {
 		err := <-done
 		wantKind(t, err, errs.Canceled)
 		if NotSent(err) {
-			t.Error("the call was executed")
+			t.Error("an executed call is reported as unsent")
 		}
 		select {
 		case <-w.ended:
 		case <-time.After(time.Minute):
-			t.Fatal("the call goes on at the server")
+			t.Fatal("the canceled call is still running on the server")
 		}
 		_, err = cl.Call(ctx, mEcho, nil)
 		wantKind(t, err, errs.Canceled)
 		if !NotSent(err) {
-			t.Error("a call under an ended ctx was sent")
+			t.Error("a call with a canceled context was sent")
 		}
 	})
 }
@@ -315,7 +315,7 @@ func TestStreams(t *testing.T) {
 					t.Errorf("stream %d: got %q, %v", i, got, err)
 				}
 				if _, err := s.Recv(bg); err != io.EOF {
-					t.Errorf("stream %d: the end is %v", i, err)
+					t.Errorf("stream %d ended with %v, want io.EOF", i, err)
 				}
 			})
 		}
@@ -343,7 +343,7 @@ func TestAStreamEndsWithTheErrorOfItsHandler(t *testing.T) {
 			n += len(p)
 		}
 		if n != 200*20000 {
-			t.Errorf("%d bytes came", n)
+			t.Errorf("received %d bytes, want 4000000", n)
 		}
 	})
 }
@@ -369,7 +369,7 @@ func TestAllowRestrictsMethods(t *testing.T) {
 		wantKind(t, err, errs.Denied)
 	}
 	if _, err := cl.Call(bg, mEcho, []byte("x")); err != nil {
-		t.Errorf("what it may use: %v", err)
+		t.Errorf("an authorized method failed: %v", err)
 	}
 }
 
@@ -398,10 +398,10 @@ func TestAllowReceivesThePeersStart(t *testing.T) {
 			for range 2 {
 				_, err := cl.Call(bg, mEcho, []byte("x"))
 				if (err != nil) != (c.refuses != "") || err != nil && errs.Public(err) != c.refuses+" refuses" {
-					t.Errorf("got %v, want a refusal by %q", err, c.refuses)
+					t.Errorf("got %v, want a rejection by %q", err, c.refuses)
 				}
 				if NotSent(err) != (c.refuses == "client") {
-					t.Errorf("sent, or not, wrongly: %v", err)
+					t.Errorf("NotSent is wrong for %v, want true only if the client rejects the call", err)
 				}
 			}
 			if _, err := cl.Call(bg, mDeadline, nil); err != nil {

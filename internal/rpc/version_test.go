@@ -74,7 +74,7 @@ func TestFrameEncodingsAreStable(t *testing.T) {
 		list := samplesOf(version)
 		for _, s := range list {
 			if got := hex.EncodeToString(s.b); got != golden[s.name] {
-				t.Errorf("version %d, %s: written now\n%s\n, and then\n%s", version, s.name, got, golden[s.name])
+				t.Errorf("version %d, %s: encoded as\n%s\nwant\n%s", version, s.name, got, golden[s.name])
 			}
 		}
 		if len(golden) != len(list) {
@@ -95,7 +95,7 @@ func TestVersionOnePeerReceivesNoNewerFields(t *testing.T) {
 			self.Oldest, self.Newest = 1, version
 			p, err := greetServer(a, self, nodeB.Node, false, time.Now().Add(time.Minute))
 			if err != nil || p.Version != version {
-				t.Fatalf("version %d was agreed on, want %d: %v", p.Version, version, err)
+				t.Fatalf("negotiated version %d, want %d: %v", p.Version, version, err)
 			}
 			head := (&request{method: mEcho}).appendTo(nil)
 			if _, err := a.Write(append(append(appendFrame(nil, frameCall, 1, len(head), 3), head...), "abc"...)); err != nil {
@@ -132,7 +132,7 @@ func TestDifferentVersionsInteroperate(t *testing.T) {
 			got, err := cl.Call(bg, mEcho, []byte("abc"))
 			if c.agreed == 0 {
 				if !errs.Is(err, errs.Unavailable) || !NotSent(err) || !strings.Contains(errs.Public(err), "no common protocol version") {
-					t.Errorf("%v: %v, want that there is no common version", c, err)
+					t.Errorf("%v: got %v, want an error about no common version", c, err)
 				}
 				return
 			}
@@ -163,7 +163,7 @@ func TestDifferentVersionsInteroperate(t *testing.T) {
 			}
 			time.Sleep(loadTTL + time.Nanosecond)
 			if n := cl.Load(); n != 0 {
-				t.Errorf("%v: a load of the past is believed: %d", c, n)
+				t.Errorf("%v: the load is %d, want 0, because the report has expired", c, n)
 			}
 		})
 	}

@@ -51,7 +51,7 @@ func TestWireBatchesRecordsUntilFlush(t *testing.T) {
 	write(record) // written immediately
 	want = append(append(append(append(append([]byte{}, record...), want...), huge...), record...), record...)
 	if got := bytes.Join(below.all, nil); !bytes.Equal(got, want) {
-		t.Errorf("%d bytes came out of %d, or in another order", len(got), len(want))
+		t.Errorf("wrote %d bytes, want the %d input bytes in order", len(got), len(want))
 	}
 	if n := len(below.all); n != 1+3+1+1+1 {
 		t.Errorf("%d writes; want 7: one before the batch, three for its records, the large one, the flush, and one after it", n)
@@ -63,17 +63,17 @@ func TestWireReportsBufferedWriteErrorsLater(t *testing.T) {
 	w := Wire(below).(*wire)
 	w.hold()
 	if _, err := w.Write([]byte("abc")); err != nil {
-		t.Fatalf("nothing was written yet: %v", err)
+		t.Fatalf("a buffered write failed: %v", err)
 	}
 	if err := w.flush(); err != io.ErrClosedPipe {
 		t.Fatalf("got %v", err)
 	}
 	w.hold()
 	if _, err := w.Write(make([]byte, heldBytes+1)); err != io.ErrClosedPipe {
-		t.Errorf("a write behind it: %v", err)
+		t.Errorf("a write after the failure returned %v, want io.ErrClosedPipe", err)
 	}
 	if err := w.flush(); err != io.ErrClosedPipe || len(below.all) != 1 {
-		t.Errorf("%v, %d writes; nothing may follow what did not leave", err, len(below.all))
+		t.Errorf("flush returned %v after %d writes, want io.ErrClosedPipe and no write after the failed one", err, len(below.all))
 	}
 }
 

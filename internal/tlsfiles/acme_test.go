@@ -26,7 +26,7 @@ func TestCachedACMECertificateIsServed(t *testing.T) {
 	}
 	p := Obtain(ACME{Names: []string{"s3.example.net"}, Directory: "http://127.0.0.1:1/", Cache: dir}, time.Now, slog.New(slog.DiscardHandler))
 	if left := p.Left(); left != 0 {
-		t.Errorf("before there is one, it is good for %v", left)
+		t.Errorf("without a certificate, the remaining validity is %v, want 0", left)
 	}
 	schemes := []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256}
 	for _, name := range []string{"s3.example.net", "S3.Example.Net", "", "10.0.0.1", "other.example.net"} {
@@ -37,7 +37,7 @@ func TestCachedACMECertificateIsServed(t *testing.T) {
 		}
 	}
 	if left := p.Left(); left < 800*24*time.Hour {
-		t.Errorf("it is good for %v", left)
+		t.Errorf("the remaining validity is %v, want at least 800 days", left)
 	}
 }
 

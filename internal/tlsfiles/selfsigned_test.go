@@ -32,7 +32,7 @@ func TestSelfSignedCertificateIsGeneratedOnceAndTrusted(t *testing.T) {
 	}
 	made, first := makeAt(now)
 	if !made {
-		t.Error("where there is none, none was made")
+		t.Error("no certificate was generated although none existed")
 	}
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
@@ -63,14 +63,14 @@ func TestSelfSignedCertificateIsGeneratedOnceAndTrusted(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := c.Verify(x509.VerifyOptions{DNSName: name, Roots: roots, CurrentTime: now}); (err == nil) != want {
-			t.Errorf("with the server's key somebody is %s: %v", name, err)
+			t.Errorf("verifying the certificate for %s: unexpected result %v", name, err)
 		}
 	}
 	if made, is := makeAt(now.Add(700 * 24 * time.Hour)); made || !bytes.Equal(is, first) {
-		t.Error("one that is good was replaced")
+		t.Error("a valid certificate was replaced")
 	}
 	if made, is := makeAt(now.Add(800 * 24 * time.Hour)); !made || bytes.Equal(is, first) {
-		t.Error("one that ends soon was kept")
+		t.Error("a certificate that expires soon was not replaced")
 	}
 	write(t, dir, "somebody's own", now)
 	if err := os.Remove(key); err != nil {
@@ -81,7 +81,7 @@ func TestSelfSignedCertificateIsGeneratedOnceAndTrusted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if made, is := makeAt(now.Add(10000 * 24 * time.Hour)); made || !bytes.Equal(is, own) {
-		t.Error("a certificate that is not ours was replaced")
+		t.Error("a certificate that the operator provided was replaced")
 	}
 }
 

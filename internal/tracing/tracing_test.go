@@ -85,13 +85,13 @@ func TestCollectorReceivesTheSpansOfARequest(t *testing.T) {
 	closed(t, tr)
 	whole, part := r.spans["PutObject"], r.spans["prepare"]
 	if whole == nil || part == nil || string(part.ParentSpanId) != string(whole.SpanId) || string(part.TraceId) != string(whole.TraceId) || len(whole.ParentSpanId) != 0 {
-		t.Fatalf("spans %v", r.spans)
+		t.Fatalf("the spans are %v, want a root span and its child in one trace", r.spans)
 	}
 	if part.Status.Code != otlp.Status_STATUS_CODE_ERROR || whole.Status.Code != otlp.Status_STATUS_CODE_UNSET || whole.Kind != otlp.Span_SPAN_KIND_SERVER {
 		t.Errorf("%v, %v", whole, part)
 	}
 	if said := whole.String() + part.String(); strings.Contains(said, "secret") || !strings.Contains(said, "ostraka.drive") {
-		t.Errorf("it says %s", said)
+		t.Errorf("the spans are %s, want the drive attribute and no secret", said)
 	}
 	if !strings.Contains(r.about, "store") || r.auth != "Bearer t" {
 		t.Errorf("resource %s, sent with %q", r.about, r.auth)
@@ -173,7 +173,7 @@ func TestExportFailureIsLoggedOnce(t *testing.T) {
 	}
 	closed(t, tr)
 	if strings.Count(log.String(), "dropped traces") != 1 || !strings.Contains(log.String(), "503") || strings.Contains(log.String(), "hidden") {
-		t.Errorf("log: %s", log.String())
+		t.Errorf("the log is %s, want one line about dropped traces, with the status and without the body", log.String())
 	}
 }
 

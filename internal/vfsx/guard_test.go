@@ -75,7 +75,7 @@ func TestSlowWriteIsReportedWhileItRuns(t *testing.T) {
 		close(hung)
 		time.Sleep(time.Minute)
 		if len(slow) > 0 {
-			t.Errorf("%d reports of changes that were quick, or had ended", len(slow))
+			t.Errorf("got %d reports of slow operations, want none for fast or finished ones", len(slow))
 		}
 	})
 }
@@ -95,14 +95,14 @@ func TestLostLogIsReported(t *testing.T) {
 			g := NewGuard(fs, r.on)
 			f, err := g.ReuseForWrite(c.old, "d/000002.log", vfs.WriteCategoryUnspecified)
 			if err != nil {
-				t.Fatalf("not in silence: %v", err)
+				t.Fatalf("the operation must succeed silently, got %v", err)
 			}
 			defer f.Close()
 			if g.Tripped() == nil || !slices.Equal(r, reports{"reuse " + c.old + " true"}) {
 				t.Errorf("tripped %v, reports %q", g.Tripped(), r)
 			}
 			if got := IsNotExist(g.Tripped()); got != c.gone {
-				t.Errorf("%v: looks like a drive that is gone: %v, want %v", g.Tripped(), got, c.gone)
+				t.Errorf("%v: IsNotExist = %v, want %v", g.Tripped(), got, c.gone)
 			}
 		})
 	}

@@ -59,13 +59,14 @@ func TestLogPaddingAvoidsPageReads(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.HasPrefix(got, want) {
-			t.Fatalf("over %d bytes: the log does not begin with what was written", before)
+			t.Fatalf("with %d existing bytes: the log does not start with the written data", before)
 		}
 		if rest := bytes.TrimRight(got[len(want):], "\xff"); bytes.Count(rest, []byte{0}) != len(rest) || len(rest) > logGrowth+Align {
-			t.Errorf("over %d bytes: the %d behind the records are too many, or not zeros", before, len(rest))
+			t.Errorf("with %d existing bytes: the padding of %d bytes is too long, or not zeros", before, len(rest))
 		}
 		if paged.reads > 0 || grew > 16 {
-			t.Errorf("over %d bytes: %d pages were read first, and the file grew %d times", before, paged.reads, grew)
+			t.Errorf("with %d existing bytes: %d pages were read and the file grew %d times, want 0 and at most 16",
+				before, paged.reads, grew)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func TestSumsCoverOnlyDurableData(t *testing.T) {
 		claims += claimWhatIsDurable(t, seed)
 	}
 	if claims == 0 {
-		t.Error("no sum was ever there to compare")
+		t.Error("test setup: no checksum was available to compare")
 	}
 }
 

@@ -50,7 +50,7 @@ func TestABackupIsReadAsItWasWritten(t *testing.T) {
 			continue
 		}
 		if !bytes.Equal(got.State.Encode(), b.State.Encode()) || !bytes.Equal(got.Keys.Encode(), b.Keys.Encode()) || got.Operator != b.Operator || !got.Made.Equal(b.Made) {
-			t.Errorf("%s: it has another content", what)
+			t.Errorf("%s: the file is decoded with different content", what)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestADamagedBackupIsRefused(t *testing.T) {
 	for n := len(title) + 1; n < len(file)-80; n++ {
 		// Truncate the file at every offset before the checksum line.
 		if _, err := Parse(file[:n]); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "truncated") {
-			t.Fatalf("%d bytes of %d: %v", n, len(file), err)
+			t.Fatalf("a file truncated to %d of %d bytes returned %v, want Invalid", n, len(file), err)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if again, err := Parse(b.Encode()); err != nil || !bytes.Equal(again.State.Encode(), b.State.Encode()) {
-			t.Errorf("written again it is %v", err)
+			t.Errorf("encoding and parsing again gave a different state: %v", err)
 		}
 	})
 }

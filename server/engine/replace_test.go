@@ -75,26 +75,27 @@ func TestAReplacementIsPreparedAgainUntilItSucceeds(t *testing.T) {
 	for range 2 {
 		r.Prepare(t.Context())
 		if got := s.taken(); !slices.Equal(got, want) {
-			t.Errorf("done: %q, want %q: a drive that hangs is fenced off, and the newcomer is tried", got, want)
+			t.Errorf("the steps are %q, want %q: the hung drive is fenced, and the replacement drive is tried", got, want)
 		}
 		if r.Problem(7) != "no room on it" || len(r.Ready()) != 0 || prepared != 0 {
-			t.Errorf("while it cannot be prepared: problem %q, for healing %v, prepared %d", r.Problem(7), r.Ready(), prepared)
+			t.Errorf("while preparation fails: problem %q, ready %v, prepared %d; want the error, none and 0",
+				r.Problem(7), r.Ready(), prepared)
 		}
 	}
 	s.adopt = nil
 	r.Prepare(t.Context())
 	r.Prepare(t.Context())
 	if got := s.taken(); !slices.Equal(got, want) {
-		t.Errorf("done: %q, want %q, once", got, want)
+		t.Errorf("the steps are %q, want %q, once", got, want)
 	}
 	if got := r.Ready(); r.Problem(7) != "" || prepared != 1 || len(got) != 1 || got[0].Old != 2 || got[0].New != 3 || got[0].Joined {
-		t.Errorf("after it was prepared: problem %q, for healing %v, prepared %d", r.Problem(7), got, prepared)
+		t.Errorf("after preparation: problem %q, ready %v, prepared %d; want none, one replacement and 1", r.Problem(7), got, prepared)
 	}
 	if !slices.Equal(lost, []uint16{2, 2, 2}) {
 		t.Errorf("the control plane lost drives %v, want drive 2 at each try", lost)
 	}
 	// A restarted process prepares the replacement again.
 	if begin().Prepare(t.Context()); !slices.Equal(s.taken(), want) || prepared != 2 {
-		t.Errorf("after a restart: prepared %d", prepared)
+		t.Errorf("after a restart, the drive was prepared %d times, want 2", prepared)
 	}
 }

@@ -55,16 +55,16 @@ func TestRotatedKeyIsUsedOnceAllNodesHaveIt(t *testing.T) {
 		one.c.Tell = func(context.Context) {
 			told = true
 			if ring, err := two.Ring(); err != nil || ring.InUse() != before.InUse() || len(ring.IDs()) != 2 {
-				t.Errorf("when the others are told, the store has %v, %v", ring.IDs(), err)
+				t.Errorf("when the other nodes are notified, the keys are %v, %v; want two, with the old one active", ring.IDs(), err)
 			}
 		}
 		if apart { // The second node is offline.
 			join(one)
 			if _, err := one.Rotate(t.Context()); !errs.Is(err, errs.Precondition) || !strings.Contains(errs.Public(err), disk.ID{2}.String()) {
-				t.Errorf("a rotation without a node: %v", err)
+				t.Errorf("a rotation with a missing node returned %v, want Precondition with the node's ID", err)
 			}
 			if ring, err := one.Ring(); err != nil || ring.InUse() != before.InUse() {
-				t.Errorf("after it: %v, %v", ring, err)
+				t.Errorf("after the failed rotation, the ring is %v, %v; want the old key active", ring, err)
 			}
 			join(list...)
 		}
@@ -73,23 +73,23 @@ func TestRotatedKeyIsUsedOnceAllNodesHaveIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		if told == apart {
-			t.Errorf("apart %v: the others were told: %v", apart, told)
+			t.Errorf("key file = %v: the other nodes were notified: %v, want it only without a key file", apart, told)
 		}
 		for i, x := range list {
 			for _, k := range []*Keys{x.Keys, p.again(x, byte(i+1), x.c.File)} {
 				ring := opened(t, k)
 				if ring.InUse() != id || !slices.Equal(ring.IDs(), []crypt.KeyID{before.InUse(), id}) {
-					t.Errorf("apart %v: node %d has %v and uses %v, want %v", apart, i+1, ring.IDs(), ring.InUse(), id)
+					t.Errorf("key file = %v: node %d has %v and uses %v, want %v", apart, i+1, ring.IDs(), ring.InUse(), id)
 				}
 				if since := time.Since(k.Since()); since < 0 || since > time.Hour {
-					t.Errorf("apart %v: node %d says that the key is in use for %v", apart, i+1, since)
+					t.Errorf("key file = %v: node %d reports a key age of %v, want less than an hour", apart, i+1, since)
 				}
 				if got, err := ring.Open(sealed, nil); err != nil || string(got) != "secret" {
-					t.Errorf("apart %v: what was sealed before: %v", apart, err)
+					t.Errorf("key file = %v: decrypting an earlier secret: %v", apart, err)
 				}
 			}
 			if p.holds(before) == apart {
-				t.Errorf("apart %v: the control plane has the keys: %v", apart, !apart)
+				t.Errorf("key file = %v: wrong location of the keys (want them in the control plane: %v)", apart, !apart)
 			}
 		}
 	}
@@ -114,7 +114,7 @@ func TestImportedKeysDecryptTheirData(t *testing.T) {
 		}
 		again := opened(t, p.again(x, 0, name))
 		if _, err := again.Open(sealed, nil); err != nil || again.InUse() != ring.InUse() || len(again.IDs()) != 2 {
-			t.Errorf("%q: %v; the store has %v", name, err, again.IDs())
+			t.Errorf("%q: decrypting returned %v with the keys %v, want both keys", name, err, again.IDs())
 		}
 	}
 }
@@ -137,11 +137,11 @@ func TestKeysReturnToTheDrives(t *testing.T) {
 	}
 	x.Follow(t.Context())
 	if x.log.Len() > 0 && strings.Contains(x.log.String(), "level=ERROR") {
-		t.Errorf("it complains:\n%s", x.log)
+		t.Errorf("the log has errors:\n%s", x.log)
 	}
 	ring = opened(t, p.again(x, 0, ""))
 	if raw, err := os.ReadFile(filepath.Join(x.dirs[0], FileName)); err != nil || !bytes.Equal(raw, ring.Encode()) {
-		t.Errorf("the drive has %d bytes, %v", len(raw), err)
+		t.Errorf("the drive's key file has %d bytes, %v; want the current ring", len(raw), err)
 	}
 }
 

@@ -113,7 +113,7 @@ func TestKeysAreStoredOnEveryDriveByDefault(t *testing.T) {
 	ring := opened(t, one.Keys)
 	two := p.process(t, 2, "")
 	if !same(ring, opened(t, two.Keys)) {
-		t.Error("a node that joins has other keys")
+		t.Error("a joining node has different keys")
 	}
 	for what, damage := range map[string]func(path string) error{
 		"nothing":                          func(string) error { return nil },
@@ -127,12 +127,13 @@ func TestKeysAreStoredOnEveryDriveByDefault(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !same(ring, opened(t, p.again(one, 1, ""))) {
-			t.Errorf("%s: the store has other keys", what)
+			t.Errorf("%s: the keys have changed", what)
 		}
 		raw, err := os.ReadFile(path)
 		st, failed := os.Stat(path)
 		if err := errors.Join(err, failed); err != nil || !bytes.Equal(raw, ring.Encode()) || st.Mode().Perm() != 0o600 {
-			t.Errorf("%s: afterwards the drive has %d bytes, mode %v, %v", what, len(raw), st.Mode(), err)
+			t.Errorf("%s: the drive's key file has %d bytes and the mode %v, %v; want the ring with mode 0600",
+				what, len(raw), st.Mode(), err)
 		}
 	}
 }
@@ -146,7 +147,7 @@ func TestADriveThatComesBackGetsTheFile(t *testing.T) {
 	x.dirs = append(slices.Clone(x.dirs), away)
 	x.Follow(t.Context())
 	if got, err := load(filepath.Join(away, FileName)); err != nil || got == nil || !same(got, ring) {
-		t.Errorf("%v, %v; log:\n%s", got != nil, err, x.log)
+		t.Errorf("the returned drive has keys: %v, %v; want the current ring; log:\n%s", got != nil, err, x.log)
 	}
 }
 
@@ -161,11 +162,11 @@ func TestKeysThatOnlyADriveHasAreKept(t *testing.T) {
 	}
 	got := opened(t, p.again(x, 0, ""))
 	if got.InUse() != ring.InUse() || !slices.Equal(got.IDs(), append(ring.IDs(), newer.InUse())) {
-		t.Errorf("the store has %v and uses %v", got.IDs(), got.InUse())
+		t.Errorf("the ring has %v and uses %v, want the added key and the old one active", got.IDs(), got.InUse())
 	}
 	for _, dir := range x.dirs {
 		if raw, err := os.ReadFile(filepath.Join(dir, FileName)); err != nil || !bytes.Equal(raw, got.Encode()) {
-			t.Errorf("a drive has %d bytes, %v", len(raw), err)
+			t.Errorf("a drive's key file has %d bytes, %v; want the current ring", len(raw), err)
 		}
 	}
 }
@@ -178,10 +179,10 @@ func TestNoKeysAreGeneratedBeforeFinalization(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := x.Ring(); !errs.Is(err, errs.Precondition) || !strings.Contains(errs.Public(err), "finalize") {
-		t.Errorf("keys before: %v", err)
+		t.Errorf("before finalizing, Ring returned %v, want Precondition", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(x.dirs[0], "*")); len(p.documents)+len(left) > 0 {
-		t.Errorf("there are %d documents, and files %q", len(p.documents), left)
+		t.Errorf("found %d documents and the files %q, want none", len(p.documents), left)
 	}
 	p.old = false
 	x.Follow(t.Context())
@@ -206,22 +207,22 @@ func TestOnlyOneOfTwoConcurrentNodesGeneratesKeys(t *testing.T) {
 		ring, failed := two.Ring()
 		if !file {
 			if err != nil || failed != nil || !same(first, ring) {
-				t.Errorf("the second node has other keys: %v, %v", err, failed)
+				t.Errorf("the second node has different keys: %v, %v", err, failed)
 			}
 			continue
 		}
 		var m *crypt.MissingKeyError
 		if !errors.As(err, &m) || m.ID != first.InUse() {
-			t.Errorf("the second node goes on with a file of its own: %v", err)
+			t.Errorf("the second node with its own key file returned %v, want the first node's key to be missing", err)
 		}
 		if _, err := os.Stat(two.c.File); !os.IsNotExist(err) {
-			t.Errorf("the file that it made in vain is there: %v", err)
+			t.Errorf("the second node's unused key file was not removed: %v", err)
 		}
 		if err := os.WriteFile(two.c.File, first.Encode(), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if !same(first, opened(t, two.Keys)) {
-			t.Error("with a copy of the file it has other keys")
+			t.Error("with a copy of the file, the node has different keys")
 		}
 	}
 }
@@ -232,15 +233,15 @@ func TestKeyFileKeepsTheKeysOffTheDrives(t *testing.T) {
 	x := p.process(t, 0, file)
 	ring := opened(t, x.Keys)
 	if p.holds(ring) {
-		t.Error("the control plane has the key")
+		t.Error("the control plane stores the key, want it only in the key file")
 	}
 	for _, dir := range x.dirs {
 		if left, _ := filepath.Glob(filepath.Join(dir, "*")); len(left) > 0 {
-			t.Errorf("a drive has %q", left)
+			t.Errorf("a drive has the files %q, want none", left)
 		}
 	}
 	if !same(ring, opened(t, p.again(x, 0, file))) {
-		t.Error("the next start has other keys")
+		t.Error("the keys differ after a restart")
 	}
 	good := string(ring.Encode())
 	for what, text := range map[string]string{
@@ -277,7 +278,7 @@ func TestKeyFileKeepsTheKeysOffTheDrives(t *testing.T) {
 	}
 	var m *crypt.MissingKeyError
 	if err := p.again(x, 0, "").Open(t.Context()); !errors.As(err, &m) || m.ID != ring.InUse() || !strings.Contains(err.Error(), m.ID.String()) {
-		t.Errorf("a start without the file: %v", err)
+		t.Errorf("a start without the file returned %v, want an error with the missing key's ID", err)
 	}
 }
 
@@ -295,7 +296,7 @@ func TestKeysMoveIntoFilesOnceEveryNodeHasOne(t *testing.T) {
 	opened(t, two.Keys)
 	file := filepath.Join(t.TempDir(), "keys")
 	if err := p.again(one, 1, file).Open(t.Context()); err == nil || !strings.Contains(errs.Public(err), "copy "+FileName) {
-		t.Errorf("a file that is not there: %v", err)
+		t.Errorf("a missing file returned %v, want advice to copy it", err)
 	}
 	if err := os.WriteFile(file, ring.Encode(), 0o600); err != nil {
 		t.Fatal(err)
@@ -305,7 +306,7 @@ func TestKeysMoveIntoFilesOnceEveryNodeHasOne(t *testing.T) {
 		t.Error("the keys moved before the second node has them")
 	}
 	if !same(ring, opened(t, p.again(two, 2, ""))) {
-		t.Error("the second node does not start any more")
+		t.Error("the second node starts with different keys")
 	}
 	if !same(ring, opened(t, p.again(two, 2, file))) || p.holds(ring) {
 		t.Error("the control plane has the keys although all nodes have the file")
@@ -313,11 +314,11 @@ func TestKeysMoveIntoFilesOnceEveryNodeHasOne(t *testing.T) {
 	one.Follow(t.Context())
 	for _, dir := range append(one.dirs, two.dirs...) {
 		if _, err := os.Stat(filepath.Join(dir, FileName)); !os.IsNotExist(err) {
-			t.Errorf("a drive has the keys still: %v", err)
+			t.Errorf("a drive still has the keys: %v", err)
 		}
 	}
 	if got, err := one.Ring(); err != nil || !same(got, ring) {
-		t.Errorf("the node that went on: %v", err)
+		t.Errorf("the node that kept running has different keys: %v", err)
 	}
 }
 
@@ -327,7 +328,7 @@ func TestKeysOfDrivesOutliveTheControlPlane(t *testing.T) {
 	ring := opened(t, x.Keys)
 	clear(p.documents)
 	if !same(ring, opened(t, p.again(x, 0, ""))) {
-		t.Error("keys were made in place of those on the drives")
+		t.Error("new keys replaced those on the drives")
 	}
 	clear(p.documents)
 	for _, dir := range x.dirs {
@@ -336,7 +337,7 @@ func TestKeysOfDrivesOutliveTheControlPlane(t *testing.T) {
 		}
 	}
 	if err := p.again(x, 0, "").Open(t.Context()); err == nil || len(p.documents) > 0 {
-		t.Errorf("keys were made in place of damaged ones: %v", err)
+		t.Errorf("with corrupt key files, Open returned %v, want an error and no new keys", err)
 	}
 }
 
@@ -358,11 +359,11 @@ func TestKeysThatOnlyADriveHasWaitForALeader(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		p.alone = !leads
 		if ring := opened(t, x.Keys); slices.Contains(ring.IDs(), newest) != leads {
-			t.Errorf("with a leader: %v; the store has %v, and a drive has %v too", leads, ring.IDs(), newest)
+			t.Errorf("leader = %v: the ring has %v; want the drive's key %v only with a leader", leads, ring.IDs(), newest)
 		}
 		for _, dir := range x.dirs {
 			if on, err := load(filepath.Join(dir, FileName)); err != nil || !slices.Contains(on.IDs(), newest) {
-				t.Fatalf("with a leader: %v; the newest key is lost: %v, %v", leads, on, err)
+				t.Fatalf("leader = %v: the newest key is lost: %v, %v", leads, on, err)
 			}
 		}
 	}
@@ -401,11 +402,11 @@ func TestNoKeyIsLostWhenKeysLeaveTheDrives(t *testing.T) {
 		err = p.again(x, 0, file).Open(t.Context())
 		var m *crypt.MissingKeyError
 		if !apart && (!errors.As(err, &m) || m.ID != newest) || apart && (err != nil || !strings.Contains(x.log.String(), "keys import")) {
-			t.Errorf("apart %v: a start with a file that lacks the newest key: %v\n%s", apart, err, x.log)
+			t.Errorf("key file = %v: a start with a file that lacks the newest key: unexpected result %v\n%s", apart, err, x.log)
 		}
 		on, err := load(filepath.Join(x.dirs[0], FileName))
 		if err != nil || on == nil || !slices.Contains(on.IDs(), newest) {
-			t.Fatalf("apart %v: the newest key is lost: %v, %v", apart, on, err)
+			t.Fatalf("key file = %v: the newest key is lost: %v, %v", apart, on, err)
 		}
 		if !apart {
 			continue
@@ -417,10 +418,10 @@ func TestNoKeyIsLostWhenKeysLeaveTheDrives(t *testing.T) {
 		}
 		x.Follow(t.Context())
 		if ring, err := x.Ring(); err != nil || !slices.Contains(ring.IDs(), newest) {
-			t.Errorf("the store has %v, %v", ring, err)
+			t.Errorf("the ring is %v, %v; want it to include the newest key", ring, err)
 		}
 		if _, err := os.Stat(filepath.Join(x.dirs[0], FileName)); !os.IsNotExist(err) {
-			t.Errorf("the drive has keys that are kept apart: %v", err)
+			t.Errorf("the drive has keys although a separate key file is used: %v", err)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func TestRotatedKeyUnwrapsEarlierDataKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := k.Create(ctx, "payroll"); !errs.Is(err, errs.Exists) {
-		t.Errorf("a second one of the name: %v", err)
+		t.Errorf("creating a duplicate name returned %v, want Exists", err)
 	}
 	ring, err := k.Ring("payroll")
 	if err != nil {
@@ -43,7 +43,7 @@ func TestRotatedKeyUnwrapsEarlierDataKeys(t *testing.T) {
 	key := crypt.NewKey()
 	wrapped, _ := ring.Wrap(ctx, key, nil)
 	if again, err := k.Ring("payroll"); again != ring || err != nil {
-		t.Errorf("another ring although nothing has changed: %v", err)
+		t.Errorf("Ring returned a new ring although nothing changed: %v", err)
 	}
 	if err := k.Rotate(ctx, "payroll"); err != nil {
 		t.Fatal(err)
@@ -54,24 +54,24 @@ func TestRotatedKeyUnwrapsEarlierDataKeys(t *testing.T) {
 	master, _ = master.Use(next.ID())
 	for _, want := range []int{3, 0} {
 		if done, err := (docstore.Catalog{Collection}).Reencrypt(ctx, p, p.Now().Documents(Collection.Name), master); err != nil || done != want {
-			t.Errorf("%d keys are sealed anew, %v", done, err)
+			t.Errorf("re-encrypted an unexpected number of keys: %d, %v", done, err)
 		}
 	}
 	master = crypt.NewKeyring(next) // Drop the previous master key.
 	for _, k := range []*Keys{k, fresh()} {
 		now, err := k.Ring("payroll")
 		if err != nil || now.InUse() == ring.InUse() || old == next.ID() {
-			t.Fatalf("after the rotation: %v", err)
+			t.Fatalf("after the rotation: %v; want a new active key", err)
 		}
 		if got, err := now.Unwrap(ctx, wrapped, nil); err != nil || got.ID() != key.ID() {
-			t.Errorf("what was wrapped before: %v", err)
+			t.Errorf("unwrapping an earlier data key: %v", err)
 		}
 		if list := k.List(); len(list) != 3 || list[1].Name != "payroll" || list[1].Keys != 2 || list[1].Rotated.IsZero() {
 			t.Errorf("%+v", list)
 		}
 	}
 	if _, err := k.Ring("gone"); !errs.Is(err, errs.NotFound) {
-		t.Errorf("a key that is not there: %v", err)
+		t.Errorf("a missing key returned %v, want NotFound", err)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 func (w *world) works(key string) string {
 	secret, id, ok := w.store.Secret(w.t.Context(), auth.KeyClaim{AccessKeyID: key})
 	if ok && secret == "" {
-		w.t.Error("a key without secret works")
+		w.t.Error("a key without a secret is accepted")
 	}
 	if !ok {
 		return ""
@@ -29,13 +29,13 @@ func TestAccessKeys(t *testing.T) {
 	made := w.must("CreateAccessKey", "UserName", "ann")
 	first := made.one("AccessKey.AccessKeyId")
 	if len(first) != 20 || len(made.one("AccessKey.SecretAccessKey")) != 40 || made.one("AccessKey.Status") != "Active" || made.one("AccessKey.UserName") != "ann" || !made.has("AccessKey.CreateDate") {
-		t.Errorf("CreateAccessKey tells %+v", made.fields)
+		t.Errorf("CreateAccessKey returned unexpected fields: %+v", made.fields)
 	}
 	second := w.must("CreateAccessKey", "UserName", "ann").one("AccessKey.AccessKeyId")
 	w.as(root, "CreateAccessKey", "UserName", "ann").refused("LimitExceeded", "a third key")
 	for _, key := range []string{first, second} {
 		if got := w.works(key); got != iamtest.Operator+"/"+ann.UniqueID {
-			t.Errorf("%s is the key of %q", key, got)
+			t.Errorf("the key %s belongs to %q, want ann", key, got)
 		}
 	}
 	for key, used := range map[string]bool{first: true, w.must("CreateAccessKey", "UserName", "bob").one("AccessKey.AccessKeyId"): false} {
@@ -45,7 +45,7 @@ func TestAccessKeys(t *testing.T) {
 			key,
 		); got.has("AccessKeyLastUsed.LastUsedDate") != used || (got.one("AccessKeyLastUsed.ServiceName") == "N/A") == used ||
 			!got.has("UserName") {
-			t.Errorf("used %v: %+v", used, got.fields)
+			t.Errorf("with used = %v, GetAccessKeyLastUsed returned unexpected fields: %+v", used, got.fields)
 		}
 	}
 	there, absent := w.as(ann, "GetAccessKeyLastUsed", "AccessKeyId", first), w.as(w.account("other"), "GetAccessKeyLastUsed", "AccessKeyId", first)
@@ -57,11 +57,11 @@ func TestAccessKeys(t *testing.T) {
 	}
 	list := w.must("ListAccessKeys", "UserName", "ann")
 	if i := slices.Index(list.all("AccessKeyMetadata.member.AccessKeyId"), first); i < 0 || list.all("AccessKeyMetadata.member.Status")[i] != "Inactive" {
-		t.Errorf("the list: %+v", list.fields)
+		t.Errorf("ListAccessKeys returned %+v, want the first key to be inactive", list.fields)
 	}
 	w.must("UpdateAccessKey", "UserName", "ann", "AccessKeyId", first, "Status", "Active")
 	if w.works(first) == "" {
-		t.Error("a key that is active again does not work")
+		t.Error("a reactivated key is rejected")
 	}
 	w.must("DeleteAccessKey", "UserName", "ann", "AccessKeyId", first)
 	if w.works(first) != "" {
@@ -71,7 +71,7 @@ func TestAccessKeys(t *testing.T) {
 	w.as(root, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", first, "Status", "Active").refused("NoSuchEntity", "a deleted key is activated")
 	w.as(root, "CreateAccessKey", "UserName", "nobody").refused("NoSuchEntity", "a key of nobody")
 	if n := w.secrets(); n != 2 {
-		t.Errorf("%d secrets are kept, want those of two keys", n)
+		t.Errorf("%d secrets are stored, want 2", n)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestAUserManagesItsOwnKeys(t *testing.T) {
 	w.must("UpdateUser", "UserName", "ann", "NewUserName", "eve")
 	w.make("User", "ann")
 	if got := w.as(ann, "ListAccessKeys"); got.one("AccessKeyMetadata.member.UserName") != "eve" {
-		t.Errorf("the keys of whoever has her old name: %+v", got.fields)
+		t.Errorf("ListAccessKeys returned %+v, want the keys of the renamed user eve", got.fields)
 	}
 	w.as(w.user("bob"), "CreateAccessKey").refused("AccessDenied", "a user without any right")
 }
@@ -120,7 +120,7 @@ func TestKeysOfRootUsers(t *testing.T) {
 	other := w.account("other")
 	key := w.as(other, "CreateAccessKey").one("AccessKey.AccessKeyId")
 	if got := w.works(key); got != other.Account+"/" {
-		t.Errorf("%s is the key of %q", key, got)
+		t.Errorf("the key %s belongs to %q, want the other account's root user", key, got)
 	}
 	w.as(other, "UpdateAccessKey", "AccessKeyId", key, "Status", "Inactive").refused("", "inactive")
 	if w.works(key) != "" {
@@ -132,7 +132,7 @@ func TestKeysOfRootUsers(t *testing.T) {
 	w.as(other, "DeleteAccessKey", "AccessKeyId", key).refused("", "deleted")
 	w.as(other, "DeleteAccessKey", "AccessKeyId", key).refused("NoSuchEntity", "deleted twice")
 	if w.secrets() != 0 {
-		t.Error("its secret is still kept")
+		t.Error("the key's secret is still stored")
 	}
 }
 
@@ -154,11 +154,11 @@ func TestAUserIsDeletedWhileAKeyIsMade(t *testing.T) {
 		}
 		w.as(root, "CreateAccessKey", "UserName", "ann").refused("NoSuchEntity", "a key of who is gone")
 		if w.secrets() != 0 {
-			t.Error("the secret of a key that nobody has is kept")
+			t.Error("the secret of a key without an owner is still stored")
 		}
 		if again {
 			if list := w.must("ListAccessKeys", "UserName", "ann"); list.has("AccessKeyMetadata.member") {
-				t.Errorf("the new user has the key: %+v", list.fields)
+				t.Errorf("the recreated user has the keys %+v, want none", list.fields)
 			}
 		}
 	}

@@ -52,14 +52,14 @@ func TestCredentialsThatAStoreDoesNotHave(t *testing.T) {
 	for ask, list := range map[string]string{"ListMFADevices": "MFADevices", "ListSSHPublicKeys": "SSHPublicKeys", "ListSigningCertificates": "Certificates",
 		"ListServiceSpecificCredentials": "ServiceSpecificCredentials"} {
 		if got := w.must(ask, "UserName", "ann"); !got.has(list) || got.has(list+".member") {
-			t.Errorf("%s tells %+v, not an empty list", ask, got.fields)
+			t.Errorf("%s returned %+v, want an empty list", ask, got.fields)
 		}
 		w.must(ask)
 		w.as(root, ask, "UserName", "nobody").refused("NoSuchEntity", ask)
 		w.as(w.user("ann"), ask).refused("AccessDenied", ask)
 	}
 	if got := w.must("ListVirtualMFADevices", "AssignmentStatus", "Assigned"); !got.has("VirtualMFADevices") || got.has("VirtualMFADevices.member") {
-		t.Errorf("virtual devices: %+v", got.fields)
+		t.Errorf("ListVirtualMFADevices returned %+v, want an empty list", got.fields)
 	}
 	w.as(root, "ListServiceSpecificCredentials", "UserName", "ann", "ServiceName", "s3.amazonaws.com").refused("NoSuchEntity", "a service that has none")
 }

@@ -34,15 +34,15 @@ func TestAuthorizationDetailsOfAnAccount(t *testing.T) {
 		}
 	}
 	if text, _ := url.PathUnescape(got.one("UserDetailList.member.UserPolicyList.member.PolicyDocument")); text != readAll {
-		t.Errorf("the policy of ann: %s", text)
+		t.Errorf("ann's inline policy is %s, want the one that was stored", text)
 	}
 	if text, _ := url.PathUnescape(got.all("Policies.member.PolicyVersionList.member.Document")[1]); text != readAll {
-		t.Errorf("the managed policy: %s", text)
+		t.Errorf("the managed policy is %s, want the one that was stored", text)
 	}
 
 	if got := w.must("GetAccountAuthorizationDetails", "Filter.member.1", "Group", "Filter.member.2", "LocalManagedPolicy"); got.has("UserDetailList.member") || got.has("RoleDetailList.member") ||
 		!got.has("GroupDetailList.member") || !slices.Equal(got.all("Policies.member.PolicyName"), []string{"reads"}) {
-		t.Errorf("groups and policies only: %+v", got.fields)
+		t.Errorf("filtering by groups and policies returned other entries: %+v", got.fields)
 	}
 	seen, marker := 0, []string(nil)
 	for range 10 {
@@ -62,7 +62,7 @@ func TestAuthorizationDetailsOfAnAccount(t *testing.T) {
 		marker = []string{"Marker", got.one("Marker")}
 	}
 	if seen != 6 {
-		t.Errorf("page by page there are %d, want 6", seen)
+		t.Errorf("the pages contain %d entries, want 6", seen)
 	}
 	w.as(w.user("ann"), "GetAccountAuthorizationDetails").refused("AccessDenied", "a user without rights")
 }

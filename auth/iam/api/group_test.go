@@ -13,7 +13,7 @@ func TestGroups(t *testing.T) {
 	w := newWorld(t)
 	made := w.must("CreateGroup", "GroupName", "Dev", "Path", "/a/")
 	if made.one("Group.Arn") != "arn:aws:iam::"+iamtest.Operator+":group/a/Dev" {
-		t.Errorf("CreateGroup tells %+v", made.fields)
+		t.Errorf("CreateGroup returned %+v, want the ARN of the group /a/Dev", made.fields)
 	}
 	w.as(root, "CreateGroup", "GroupName", "dev").refused("EntityAlreadyExists", "the same name in another case")
 	for _, name := range []string{"cat", "Bob", "ann"} {
@@ -37,7 +37,7 @@ func TestGroups(t *testing.T) {
 	}
 	for _, form := range [][]string{nil, {"MaxItems", "1"}} {
 		if got := members(form...); !slices.Equal(got, []string{"ann", "Bob", "cat"}) {
-			t.Errorf("%v: members %v", form, got)
+			t.Errorf("%v: the members are %v, want ann, Bob and cat", form, got)
 		}
 	}
 	w.must("UpdateGroup", "GroupName", "dev", "NewGroupName", "ops", "NewPath", "/b/")
@@ -47,7 +47,7 @@ func TestGroups(t *testing.T) {
 		"ann",
 	); in.one("Groups.member.Arn") != "arn:aws:iam::"+iamtest.Operator+":group/b/ops" ||
 		in.one("Groups.member.GroupId") != made.one("Group.GroupId") {
-		t.Errorf("the groups of ann: %+v", in.fields)
+		t.Errorf("ann's groups are %+v, want the renamed group /b/ops", in.fields)
 	}
 	w.as(root, "DeleteGroup", "GroupName", "ops").refused("DeleteConflict", "a group with members")
 	for _, name := range []string{"cat", "Bob", "ann"} {
@@ -104,13 +104,13 @@ func TestDeleteGroupRacesWithAddUser(t *testing.T) {
 			}
 			outer().refused(c.outer, "the one that was first")
 			if !done {
-				t.Fatal("nobody came in between")
+				t.Fatal("test setup: the concurrent change did not run")
 			}
 			if in := w.must("ListGroupsForUser", "UserName", "ann").one("Groups.member.GroupName"); in != c.in {
 				t.Errorf("ann is in %q, want %q", in, c.in)
 			}
 			if u, _ := w.store.Users.Get(iamtest.Operator, "ann"); c.in == "" && len(u.Groups) != 0 {
-				t.Errorf("her document names %v", u.Groups)
+				t.Errorf("ann's document references the groups %v, want none", u.Groups)
 			}
 		})
 	}

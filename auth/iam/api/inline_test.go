@@ -46,7 +46,7 @@ func TestInlinePolicies(t *testing.T) {
 			}
 			list := w.must("List"+kind+"Policies", holder...)
 			if names := list.all("PolicyNames.member"); !slices.Equal(names, []string{"P", "a", "p"}) || list.one("IsTruncated") != "false" {
-				t.Errorf("list: %+v", list.fields)
+				t.Errorf("the policy list is %+v, want P, a and p on one page", list.fields)
 			}
 			var names []string
 			marker := []string{}
@@ -59,14 +59,14 @@ func TestInlinePolicies(t *testing.T) {
 				marker = []string{"Marker", list.one("Marker")}
 			}
 			if !slices.Equal(names, []string{"P", "a", "p"}) {
-				t.Errorf("page by page: %v", names)
+				t.Errorf("the pages contain %v, want P, a and p", names)
 			}
 			w.as(root, "Delete"+kind, holder...).refused("DeleteConflict", "who has policies is deleted")
 			for _, name := range names {
 				w.must("Delete"+kind+"Policy", with("PolicyName", name)...)
 			}
 			if list := w.must("List"+kind+"Policies", holder...); len(list.all("PolicyNames.member")) > 0 {
-				t.Errorf("all were deleted: %+v", list.fields)
+				t.Errorf("after deleting all policies, the list is %+v, want it empty", list.fields)
 			}
 		})
 	}

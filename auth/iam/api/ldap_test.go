@@ -60,8 +60,8 @@ func TestAssumeRoleWithLDAPIdentity(t *testing.T) {
 		return s.ask(auth.Credentials{}, "sts", "AssumeRoleWithLDAPIdentity", append([]string{"LDAPUsername", name, "LDAPPassword", password}, form...)...)
 	}
 	ann := sign("ann", "ann-secret")
-	s.want("who that is", ann.values["Arn"], "arn:aws:sts::"+iamtest.Operator+":assumed-role/staff/ann")
-	s.want("one's own folder", s.may(ann.credentials(), "s3:PutObject", "home/ann/k"), "")
+	s.want("the caller identity", ann.values["Arn"], "arn:aws:sts::"+iamtest.Operator+":assumed-role/staff/ann")
+	s.want("the user's own folder", s.may(ann.credentials(), "s3:PutObject", "home/ann/k"), "")
 	s.want("somebody else's", s.may(ann.credentials(), "s3:PutObject", "home/bob/k"), "AccessDenied")
 	alias := sign("ann@example.net", "ann-secret")
 	s.want("the session of an alias", alias.values["Arn"], ann.values["Arn"])
@@ -69,7 +69,7 @@ func TestAssumeRoleWithLDAPIdentity(t *testing.T) {
 	read := sign("ann", "ann-secret", "Policy", allow(`"s3:GetObject"`, "*"), "DurationSeconds", "900")
 	s.want("with a policy", s.may(read.credentials(), "s3:PutObject", "home/ann/k"), "AccessDenied")
 	bob := sign("bob smith", "bob-secret")
-	s.want("a name that no session can have", s.may(bob.credentials(), "s3:PutObject", "home/bob smith/k"), "")
+	s.want("a user name that is not a valid session name", s.may(bob.credentials(), "s3:PutObject", "home/bob smith/k"), "")
 
 	s.want("a wrong password", sign("ann", "guess-secret").code, "AccessDenied")
 	s.want("a role that does not trust the directory", sign("eve", "eve-secret").code, "AccessDenied")
@@ -81,14 +81,15 @@ func TestAssumeRoleWithLDAPIdentity(t *testing.T) {
 		sign("ann", "guess-secret")
 	}
 	s.want("the right password after too many wrong ones", sign("ann", "ann-secret").code, "AccessDenied")
-	s.want("the same by another name", sign("ann@example.net", "ann-secret").code, "AccessDenied")
-	s.want("somebody else's, meanwhile", sign("bob smith", "bob-secret").code, "")
+	s.want("the same user under another name", sign("ann@example.net", "ann-secret").code, "AccessDenied")
+	s.want("another user's password during the block", sign("bob smith", "bob-secret").code, "")
 	s.now = s.now.Add(time.Minute)
 	s.want("a minute later", sign("ann", "ann-secret").code, "")
 	if text := log.String(); !strings.Contains(text, "user=ann") || strings.Contains(text, "-secret") {
-		t.Errorf("the log has no name, or a password: %s", text)
+		t.Errorf("the log lacks the user name, or contains a password: %s", text)
 	}
-	s.want("a store without a directory", newShop(t).ask(auth.Credentials{}, "sts", "AssumeRoleWithLDAPIdentity", "LDAPUsername", "ann", "LDAPPassword", "x").code, "OperationNotSupported")
+	s.want("a cluster without an LDAP directory",
+		newShop(t).ask(auth.Credentials{}, "sts", "AssumeRoleWithLDAPIdentity", "LDAPUsername", "ann", "LDAPPassword", "x").code, "OperationNotSupported")
 }
 
 // minio-go's own LDAP credential provider signs in over HTTP, with a real LDAP server as the
@@ -121,7 +122,8 @@ func TestMinioGoSignsInByLDAP(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err == nil {
-			s.want("one's own folder", s.may(auth.Credentials{AccessKeyID: k.AccessKeyID, Secret: k.SecretAccessKey, SessionToken: k.SessionToken}, "s3:GetObject", "home/"+name+"/k"), "")
+			s.want("the user's own folder",
+				s.may(auth.Credentials{AccessKeyID: k.AccessKeyID, Secret: k.SecretAccessKey, SessionToken: k.SessionToken}, "s3:GetObject", "home/"+name+"/k"), "")
 		}
 	}
 }
@@ -189,7 +191,7 @@ func TestSlowBodiesDoNotBlockOtherRequests(t *testing.T) {
 	for range all - places {
 		// The remaining requests hold the slots and wait for their request bodies.
 		if answer := <-told; !strings.Contains(answer, "Throttling") {
-			t.Errorf("a form that was given up: %q", answer)
+			t.Errorf("an evicted request got %q, want Throttling", answer)
 		}
 	}
 	for range places + 1 {
@@ -198,7 +200,7 @@ func TestSlowBodiesDoNotBlockOtherRequests(t *testing.T) {
 		answer, err := io.ReadAll(r.Body)
 		s.must(errors.Join(err, r.Body.Close()))
 		if !strings.Contains(string(answer), "--ldap-file") {
-			t.Errorf("a sign-in: %s", answer)
+			t.Errorf("a sign-in returned %s, want a mention of --ldap-file", answer)
 		}
 	}
 	s.want("the root user", s.ask(root, "iam", "ListUsers").code, "")

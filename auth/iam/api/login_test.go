@@ -22,14 +22,14 @@ func TestLoginProfiles(t *testing.T) {
 	w.must("CreateLoginProfile", "UserName", "ann", "Password", "Open-Sesame", "PasswordResetRequired", "true")
 	w.as(root, "CreateLoginProfile", "UserName", "ann", "Password", "Open-Sesame").refused("EntityAlreadyExists", "a second profile")
 	if got := w.must("GetLoginProfile", "UserName", "ann"); got.one("LoginProfile.PasswordResetRequired") != "true" || got.one("LoginProfile.UserName") != "ann" {
-		t.Errorf("GetLoginProfile tells %+v", got.fields)
+		t.Errorf("GetLoginProfile returned %+v, want ann's profile with a required reset", got.fields)
 	}
 	if !w.opens("ann", "Open-Sesame") {
-		t.Error("the password does not open")
+		t.Error("the password is rejected")
 	}
 	w.must("UpdateLoginProfile", "UserName", "ann", "Password", "Another-One", "PasswordResetRequired", "false")
 	if w.opens("ann", "Open-Sesame") || !w.opens("ann", "Another-One") {
-		t.Error("the password is not the new one")
+		t.Error("the old password is accepted, or the new one is rejected")
 	}
 	w.must("UpdateLoginProfile", "UserName", "ann", "PasswordResetRequired", "true")
 	if !w.opens("ann", "Another-One") {
@@ -38,10 +38,10 @@ func TestLoginProfiles(t *testing.T) {
 	w.must("DeleteLoginProfile", "UserName", "ann")
 	w.as(root, "DeleteLoginProfile", "UserName", "ann").refused("NoSuchEntity", "deleted twice")
 	if w.opens("ann", "Another-One") {
-		t.Error("the password of a deleted profile opens")
+		t.Error("the password of a deleted login profile is accepted")
 	}
 	for d := range w.docs.Now().Documents("secret-iam-password-" + iamtest.Operator) {
-		t.Errorf("a hash stays: %s", d.Value)
+		t.Errorf("a password hash is still stored: %s", d.Value)
 	}
 }
 
@@ -61,10 +61,10 @@ func TestChangePassword(t *testing.T) {
 	change("Open-Sesame", "Another-One").refused("", "changed")
 	change("Another-One", "Open-Sesame").refused("PasswordPolicyViolation", "the one before")
 	if !w.opens("ann", "Another-One") || w.opens("ann", "Open-Sesame") {
-		t.Error("the password is not the new one")
+		t.Error("the old password is accepted, or the new one is rejected")
 	}
 	if got := w.must("GetLoginProfile", "UserName", "ann"); got.one("LoginProfile.PasswordResetRequired") != "false" {
-		t.Errorf("it still has to be changed: %+v", got.fields)
+		t.Errorf("the login profile is %+v, want no required reset", got.fields)
 	}
 	w.as(root, "ChangePassword", "OldPassword", "x", "NewPassword", "Another-One").refused("InvalidUserType", "the root user")
 	w.as(ann, "UpdateLoginProfile", "UserName", "ann", "Password", "Another-Two").refused("AccessDenied", "her own profile without the old password")
@@ -80,7 +80,7 @@ func TestChangePassword(t *testing.T) {
 	}
 	change("Another-One", "From-Below").refused("EntityTemporarilyUnmodifiable", "overtaken")
 	if !w.opens("ann", "From-Above") {
-		t.Error("the password is not the administrator's")
+		t.Error("the password that the administrator set is rejected")
 	}
 }
 
@@ -93,14 +93,14 @@ func TestPasswordPolicyOfAnAccount(t *testing.T) {
 		"GetAccountPasswordPolicy",
 	); got.one("PasswordPolicy.MinimumPasswordLength") != "12" || got.one("PasswordPolicy.ExpirePasswords") != "true" || got.one("PasswordPolicy.HardExpiry") != "true" ||
 		got.has("PasswordPolicy.PasswordReusePrevention") {
-		t.Errorf("the policy: %+v", got.fields)
+		t.Errorf("the password policy is %+v, want the values that were set", got.fields)
 	}
 	w.must("UpdateAccountPasswordPolicy")
 	if got := w.must(
 		"GetAccountPasswordPolicy",
 	); got.one("PasswordPolicy.MinimumPasswordLength") != "6" || got.one("PasswordPolicy.ExpirePasswords") != "false" ||
 		got.one("PasswordPolicy.RequireSymbols") != "false" {
-		t.Errorf("the policy without parameters: %+v", got.fields)
+		t.Errorf("the password policy without parameters is %+v, want the defaults", got.fields)
 	}
 	other := w.account("other")
 	w.as(other, "GetAccountPasswordPolicy").refused("NoSuchEntity", "the policy of another account")

@@ -21,7 +21,7 @@ func TestManagedPoliciesHaveVersions(t *testing.T) {
 	const arn = policyPrefix + "team/Reader"
 	if made.one("Policy.Arn") != arn || made.one("Policy.DefaultVersionId") != "v1" || made.one("Policy.AttachmentCount") != "0" || made.one("Policy.PermissionsBoundaryUsageCount") != "0" ||
 		made.one("Policy.IsAttachable") != "true" || made.one("Policy.Tags.member.Key") != "a" {
-		t.Errorf("made: %+v", made.fields)
+		t.Errorf("CreatePolicy returned unexpected fields: %+v", made.fields)
 	}
 	w.as(root, "CreatePolicy", "PolicyName", "rEADER", "PolicyDocument", readAll).refused("EntityAlreadyExists", "the same name in another case")
 	w.as(root, "CreatePolicy", "PolicyName", "bad", "PolicyDocument", trustEC2).refused("MalformedPolicyDocument", "a policy with a principal")
@@ -29,7 +29,7 @@ func TestManagedPoliciesHaveVersions(t *testing.T) {
 	for i := 2; i <= 5; i++ {
 		v := w.must("CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", readAll, "SetAsDefault", fmt.Sprint(i == 3))
 		if v.one("PolicyVersion.VersionId") != fmt.Sprintf("v%d", i) || v.one("PolicyVersion.IsDefaultVersion") != fmt.Sprint(i == 3) || v.has("PolicyVersion.Document") {
-			t.Errorf("version %d: %+v", i, v.fields)
+			t.Errorf("creating version %d returned unexpected fields: %+v", i, v.fields)
 		}
 	}
 	w.as(root, "CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", readAll).refused("LimitExceeded", "a sixth version")
@@ -38,10 +38,10 @@ func TestManagedPoliciesHaveVersions(t *testing.T) {
 	w.must("DeletePolicyVersion", "PolicyArn", arn, "VersionId", "v5")
 	changed := strings.Replace(readAll, "Get", "Put", 1)
 	if v := w.must("CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", changed); v.one("PolicyVersion.VersionId") != "v6" {
-		t.Errorf("numbers are not given twice: %+v", v.fields)
+		t.Errorf("the new version is %+v, want v6, because version numbers are never reused", v.fields)
 	}
 	if v := w.must("ListPolicyVersions", "PolicyArn", arn); !slices.Equal(v.all("Versions.member.VersionId"), []string{"v6", "v4", "v3", "v2", "v1"}) {
-		t.Errorf("versions: %+v", v.fields)
+		t.Errorf("the versions are %+v, want v6, v4, v3, v2 and v1", v.fields)
 	}
 	v := w.must("GetPolicyVersion", "PolicyArn", arn, "VersionId", "v6")
 	if text, _ := url.PathUnescape(v.one("PolicyVersion.Document")); text != changed || v.one("PolicyVersion.IsDefaultVersion") != "false" {
@@ -49,7 +49,7 @@ func TestManagedPoliciesHaveVersions(t *testing.T) {
 	}
 	w.must("SetDefaultPolicyVersion", "PolicyArn", arn, "VersionId", "v6")
 	if p := w.must("GetPolicy", "PolicyArn", arn); p.one("Policy.DefaultVersionId") != "v6" || p.one("Policy.Description") != "reads" {
-		t.Errorf("policy: %+v", p.fields)
+		t.Errorf("the policy is %+v, want the default version v6 and its description", p.fields)
 	}
 	w.as(root, "DeletePolicy", "PolicyArn", arn).refused("DeleteConflict", "a policy with versions")
 	for _, id := range []string{"v1", "v2", "v3", "v4"} {
@@ -58,7 +58,7 @@ func TestManagedPoliciesHaveVersions(t *testing.T) {
 	w.must("DeletePolicy", "PolicyArn", arn)
 	w.as(root, "GetPolicy", "PolicyArn", arn).refused("NoSuchEntity", "a deleted policy")
 	if a := w.as(root, "DeletePolicy", "PolicyArn", arn); a.code != "NoSuchEntity" || a.text != "Policy "+arn+" was not found." {
-		t.Errorf("a deleted policy: %s %s", a.code, a.text)
+		t.Errorf("deleting a deleted policy returned %s %s, want NoSuchEntity", a.code, a.text)
 	}
 }
 
@@ -88,27 +88,27 @@ func TestPoliciesThatEveryAccountHas(t *testing.T) {
 	}
 	all := names()
 	if !slices.Contains(all, readOnly) || !slices.Contains(all, policyPrefix+"ReadOnlyAccess") || len(all) < 5 {
-		t.Errorf("all: %v", all)
+		t.Errorf("the policies are %v, want the AWS managed ones and the account's own", all)
 	}
 	if one := names("MaxItems", "1"); !slices.Equal(one, all) {
-		t.Errorf("one by one %v, want %v", one, all)
+		t.Errorf("pages of one policy contain %v, want %v", one, all)
 	}
 	if own := names("Scope", "Local"); !slices.Equal(own, []string{policyPrefix + "ReadOnlyAccess"}) {
-		t.Errorf("own: %v", own)
+		t.Errorf("Scope=Local lists %v, want only the account's policy", own)
 	}
 	if aws := names("Scope", "AWS"); len(aws) != len(all)-1 {
-		t.Errorf("AWS's: %v", aws)
+		t.Errorf("Scope=AWS lists %v, want all but the account's policy", aws)
 	}
 	if used := names("OnlyAttached", "true"); used != nil {
-		t.Errorf("attached: %v", used)
+		t.Errorf("OnlyAttached lists %v, want none", used)
 	}
 	w.make("User", "ann")
 	w.must("PutUserPermissionsBoundary", "UserName", "ann", "PermissionsBoundary", readOnly)
 	if used := names("PolicyUsageFilter", "PermissionsPolicy"); used != nil {
-		t.Errorf("permissions: %v", used)
+		t.Errorf("the filter PermissionsPolicy lists %v, want none", used)
 	}
 	if used := names("PolicyUsageFilter", "PermissionsBoundary"); !slices.Equal(used, []string{readOnly}) {
-		t.Errorf("boundaries: %v", used)
+		t.Errorf("the filter PermissionsBoundary lists %v, want only the boundary", used)
 	}
 }
 
@@ -125,27 +125,27 @@ func TestManagedPoliciesAreAttached(t *testing.T) {
 			w.make(kind, "it")
 			w.as(root, "Detach"+kind+"Policy", with("PolicyArn", own)...).refused("NoSuchEntity", "what is not attached")
 			if a := w.as(root, "Attach"+kind+"Policy", with("PolicyArn", "a-name-that-is-no-arn")...); a.code != "ValidationError" || a.text != "Invalid ARN:  Could not be parsed!" {
-				t.Errorf("no ARN: %s %s", a.code, a.text)
+				t.Errorf("attaching an invalid ARN returned %s %s, want ValidationError", a.code, a.text)
 			}
 			if a := w.as(root, "Attach"+kind+"Policy", with("PolicyArn", own+"1")...); a.code != "NoSuchEntity" || a.text != "Policy "+own+"1 does not exist or is not attachable." {
-				t.Errorf("no policy: %s %s", a.code, a.text)
+				t.Errorf("attaching a missing policy returned %s %s, want NoSuchEntity", a.code, a.text)
 			}
 			for _, arn := range []string{readOnly, own, own} {
 				w.must("Attach"+kind+"Policy", with("PolicyArn", arn)...)
 			}
 			if list := w.must("ListAttached"+kind+"Policies", holder...); !slices.Equal(list.all("AttachedPolicies.member.PolicyArn"), []string{own, readOnly}) ||
 				!slices.Equal(list.all("AttachedPolicies.member.PolicyName"), []string{"own", "ReadOnlyAccess"}) {
-				t.Errorf("attached: %+v", list.fields)
+				t.Errorf("the attached policies are %+v, want own and ReadOnlyAccess", list.fields)
 			}
 			if p := w.must("GetPolicy", "PolicyArn", own); p.one("Policy.AttachmentCount") != "1" {
 				t.Errorf("policy: %+v", p.fields)
 			}
 			path := "Policy" + kind + "s.member." + kind + "Name"
 			if who := w.must("ListEntitiesForPolicy", "PolicyArn", own); !slices.Equal(who.all(path), []string{"it"}) {
-				t.Errorf("who has it: %+v", who.fields)
+				t.Errorf("ListEntitiesForPolicy returned %+v, want only the test's identity", who.fields)
 			}
 			if who := w.must("ListEntitiesForPolicy", "PolicyArn", own, "PolicyUsageFilter", "PermissionsBoundary"); who.has(path) {
-				t.Errorf("whose boundary it is: %+v", who.fields)
+				t.Errorf("the identities with the policy as their boundary are %+v, want none", who.fields)
 			}
 			w.as(root, "DeletePolicy", "PolicyArn", own).refused("DeleteConflict", "a policy that is attached")
 			w.must("Detach"+kind+"Policy", with("PolicyArn", own)...)
@@ -169,7 +169,7 @@ func TestBoundaries(t *testing.T) {
 			w.must("CreatePolicy", "PolicyName", "limit", "PolicyDocument", readAll)
 			w.must("Put"+kind+"PermissionsBoundary", put...)
 			if it := w.must("Get"+kind, holder...); it.one(kind+".PermissionsBoundary.PermissionsBoundaryArn") != arn || it.one(kind+".PermissionsBoundary.PermissionsBoundaryType") != "Policy" {
-				t.Errorf("with a boundary: %+v", it.fields)
+				t.Errorf("the identity is %+v, want it to have the boundary", it.fields)
 			}
 			if p := w.must("GetPolicy", "PolicyArn", arn); p.one("Policy.PermissionsBoundaryUsageCount") != "1" || p.one("Policy.AttachmentCount") != "0" {
 				t.Errorf("policy: %+v", p.fields)
@@ -177,7 +177,7 @@ func TestBoundaries(t *testing.T) {
 			w.as(root, "DeletePolicy", "PolicyArn", arn).refused("DeleteConflict", "a policy that is a boundary")
 			w.must("Delete"+kind+"PermissionsBoundary", holder...)
 			if it := w.must("Get"+kind, holder...); it.has(kind + ".PermissionsBoundary") {
-				t.Errorf("without a boundary: %+v", it.fields)
+				t.Errorf("the identity is %+v, want no boundary", it.fields)
 			}
 			w.must("DeletePolicy", "PolicyArn", arn)
 		})

@@ -31,21 +31,22 @@ func TestARNsWithoutAccount(t *testing.T) {
 			s.role("r", `{"AWS":"`+first+`user/ann"}`, `"sts:AssumeRole"`, `{}`, "")
 		}
 		assume := []string{"RoleArn", none + "role/r", "RoleSessionName", "session"}
-		s.want("who is trusted", s.ask(ann, "sts", "AssumeRole", assume...).code, or("AccessDenied"))
-		s.want("whom a policy denies the role", s.ask(bob, "sts", "AssumeRole", assume...).code, "AccessDenied")
-		s.want("what ann may", s.ask(root, "iam", "PutUserPolicy", "UserName", "ann", "PolicyName", "p", "PolicyDocument", allow(`"iam:GetUser"`, none+"user/ann")).code, "")
+		s.want("a trusted principal", s.ask(ann, "sts", "AssumeRole", assume...).code, or("AccessDenied"))
+		s.want("a principal whose policy denies the role", s.ask(bob, "sts", "AssumeRole", assume...).code, "AccessDenied")
+		s.want("an action that ann is allowed",
+			s.ask(root, "iam", "PutUserPolicy", "UserName", "ann", "PolicyName", "p", "PolicyDocument", allow(`"iam:GetUser"`, none+"user/ann")).code, "")
 		s.want("herself", s.ask(ann, "iam", "GetUser").code, or("AccessDenied"))
 		s.want("somebody else", s.ask(ann, "iam", "GetUser", "UserName", "bob").code, "AccessDenied")
 		s.want("a provider", s.ask(root, "iam", "CreateOpenIDConnectProvider", "Url", "https://id.example.com").code, "")
 		provider := []string{"OpenIDConnectProviderArn", none + "oidc-provider/id.example.com"}
-		s.want("what there is of it", s.ask(root, "iam", "GetOpenIDConnectProvider", provider...).code, or("NoSuchEntity"))
+		s.want("reading the provider", s.ask(root, "iam", "GetOpenIDConnectProvider", provider...).code, or("NoSuchEntity"))
 
 		other, err := s.store.CreateAccount(t.Context(), "other")
 		s.must(err)
 		s.want("the provider for another account", s.ask(s.root(other.ID), "iam", "GetOpenIDConnectProvider", provider...).code, "NoSuchEntity")
-		s.want("the end of it", s.ask(root, "iam", "DeleteOpenIDConnectProvider", provider...).code, or("NoSuchEntity"))
+		s.want("deleting the provider", s.ask(root, "iam", "DeleteOpenIDConnectProvider", provider...).code, or("NoSuchEntity"))
 		if role := s.ask(root, "iam", "GetRole", "RoleName", "r").values; open && (role["Arn"] != first+"role/r" || strings.Contains(role["AssumeRolePolicyDocument"], none)) {
-			t.Errorf("the role is %v", role)
+			t.Errorf("the role is %v, want the first account's ARN and no placeholder in its trust policy", role)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestOpenIDConnectProviders(t *testing.T) {
 	create := []string{"Url", "https://id.example.com:8443/realms/Main", "ClientIDList.member.1", "b", "ClientIDList.member.2", "a", "ClientIDList.member.3", "b", "ThumbprintList.member.1", print,
 		"Tags.member.1.Key", "k", "Tags.member.1.Value", "v"}
 	if made := w.must("CreateOpenIDConnectProvider", create...); made.one("OpenIDConnectProviderArn") != arn || made.one("Tags.member.Key") != "k" {
-		t.Errorf("made: %+v", made.fields)
+		t.Errorf("CreatePolicy returned unexpected fields: %+v", made.fields)
 	}
 	w.as(root, "CreateOpenIDConnectProvider", create...).refused("EntityAlreadyExists", "the same one again")
 	for _, address := range []string{"id.example.com", "ftp://id.example.com", "https://",
@@ -53,7 +53,7 @@ func TestOpenIDConnectProviders(t *testing.T) {
 	w.must("TagOpenIDConnectProvider", "OpenIDConnectProviderArn", arn, "Tags.member.1.Key", "a", "Tags.member.1.Value", "")
 	w.must("UntagOpenIDConnectProvider", "OpenIDConnectProviderArn", arn, "TagKeys.member.1", "K")
 	if tags := w.must("ListOpenIDConnectProviderTags", "OpenIDConnectProviderArn", arn); !slices.Equal(tags.all("Tags.member.Key"), []string{"a"}) {
-		t.Errorf("tags: %+v", tags.fields)
+		t.Errorf("the provider's tags are %+v, want only a", tags.fields)
 	}
 	if list := w.must("ListOpenIDConnectProviders"); !slices.Equal(list.all("OpenIDConnectProviderList.member.Arn"), []string{arn}) {
 		t.Errorf("list: %+v", list.fields)
@@ -75,6 +75,6 @@ func TestAProviderWithoutTLS(t *testing.T) {
 	}
 	p, err := w.store.Providers.Get(iamtest.Operator, "keycloak.internal/realms/main")
 	if err != nil || p.Issuer() != "http://keycloak.internal/realms/main" {
-		t.Errorf("issuer %s, %v", p.Issuer(), err)
+		t.Errorf("the issuer is %s (%v), want the provider's URL", p.Issuer(), err)
 	}
 }

@@ -53,10 +53,10 @@ func TestAnAccountBlocksPublicAccess(t *testing.T) {
 	} {
 		status, body := ask(c.who, c.account, c.method, c.body)
 		if got := w.store.PublicAccessBlock(iamtest.Canonical); status != c.status || !strings.Contains(body, c.says) || got != c.then {
-			t.Errorf("%s: %d %s, and then %+v; want %d %s, %+v", c.name, status, body, got, c.status, c.says, c.then)
+			t.Errorf("%s: got %d %s and the block %+v; want %d %s, %+v", c.name, status, body, got, c.status, c.says, c.then)
 		}
 	}
 	if w.store.PublicAccessBlock("nobody") != bucket.AllBlocked {
-		t.Error("of an account that is not there, something is open")
+		t.Error("an unknown account does not block all public access")
 	}
 }

@@ -15,10 +15,10 @@ func TestRoles(t *testing.T) {
 	made := w.must("CreateRole", "RoleName", "Deploy", "Path", "/ci/", "AssumeRolePolicyDocument", trustEC2, "Description", "puts it there",
 		"MaxSessionDuration", "7200", "PermissionsBoundary", boundary, "Tags.member.1.Key", "team", "Tags.member.1.Value", "blue")
 	if arn := made.one("Role.Arn"); arn != "arn:aws:iam::"+iamtest.Operator+":role/ci/Deploy" {
-		t.Errorf("ARN %s", arn)
+		t.Errorf("the role's ARN is %s, want role/ci/Deploy", arn)
 	}
 	if made.has("Role.Description") || made.has("Role.MaxSessionDuration") || made.has("Role.RoleLastUsed") || made.one("Role.Tags.member.Key") != "team" {
-		t.Errorf("CreateRole tells %+v", made.fields)
+		t.Errorf("CreateRole returned unexpected fields: %+v", made.fields)
 	}
 	w.as(root, "CreateRole", "RoleName", "dEPLOY", "AssumeRolePolicyDocument", trustEC2).refused("EntityAlreadyExists", "the same name in another case")
 
@@ -33,11 +33,11 @@ func TestRoles(t *testing.T) {
 	}
 	check("created", "puts it there", "7200")
 	w.must("UpdateRole", "RoleName", "Deploy", "MaxSessionDuration", "3600")
-	check("with another duration, what was not given stays", "puts it there", "3600")
+	check("an update of the duration keeps the other fields", "puts it there", "3600")
 	w.must("UpdateRole", "RoleName", "Deploy", "Description", "")
 	check("without description", "", "3600")
 	if r := w.must("UpdateRoleDescription", "RoleName", "Deploy", "Description", "new"); r.one("Role.Description") != "new" {
-		t.Errorf("UpdateRoleDescription tells %+v", r.fields)
+		t.Errorf("UpdateRoleDescription returned %+v, want the new description", r.fields)
 	}
 
 	w.make("Role", "other")
@@ -45,10 +45,10 @@ func TestRoles(t *testing.T) {
 		t.Errorf("list: %+v", list.fields)
 	}
 	if list := w.must("ListRoles", "PathPrefix", "/ci"); !slices.Equal(list.all("Roles.member.RoleName"), []string{"Deploy"}) {
-		t.Errorf("under /ci: %+v", list.fields)
+		t.Errorf("the roles under /ci are %+v, want only Deploy", list.fields)
 	}
 	if w.must("ListInstanceProfilesForRole", "RoleName", "other").has("InstanceProfiles.member") {
-		t.Error("there are no instance profiles")
+		t.Error("the role has instance profiles, want none")
 	}
 	w.as(root, "ListInstanceProfilesForRole", "RoleName", "nobody").refused("NoSuchEntity", "instance profiles of nobody")
 
@@ -84,13 +84,13 @@ func TestTrustPolicyIsBoundToUniqueIDs(t *testing.T) {
 	}
 	first := w.user("ann").UniqueID
 	if trusts() != first {
-		t.Errorf("it trusts %s, not %s", trusts(), first)
+		t.Errorf("the role trusts %s, want %s", trusts(), first)
 	}
 	shown := func(user string) {
 		t.Helper()
 		text, _ := url.PathUnescape(w.must("GetRole", "RoleName", "r").one("Role.AssumeRolePolicyDocument"))
 		if want := strings.Replace(trust, arn, user, 1); text != want {
-			t.Errorf("shown is %s, not %s", text, want)
+			t.Errorf("the trust policy is shown as %s, want %s", text, want)
 		}
 	}
 	shown(arn)
@@ -99,12 +99,12 @@ func TestTrustPolicyIsBoundToUniqueIDs(t *testing.T) {
 	w.must("DeleteUser", "UserName", "anna")
 	w.make("User", "ann")
 	if trusts() != first {
-		t.Error("it trusts another one of the name")
+		t.Error("the role trusts a new user with the same name")
 	}
 	shown(first)
 	w.must("UpdateAssumeRolePolicy", "RoleName", "r", "PolicyDocument", trust)
 	if trusts() != w.user("ann").UniqueID {
-		t.Error("the policy was put anew, and still trusts the old one")
+		t.Error("after the policy was stored again, the role still trusts the deleted user")
 	}
 	w.as(root, "UpdateAssumeRolePolicy", "RoleName", "r", "PolicyDocument", readAll).refused("MalformedPolicyDocument", "a policy without principal")
 }
@@ -118,7 +118,7 @@ func TestDenialsDoNotRevealEntities(t *testing.T) {
 	there.refused("AccessDenied", "a role that is there")
 	absent.refused("AccessDenied", "a role that is not there")
 	if strings.ReplaceAll(there.text, "role r", "role s") != absent.text {
-		t.Errorf("%q, but %q", there.text, absent.text)
+		t.Errorf("the errors for an existing and a missing role differ: %q and %q", there.text, absent.text)
 	}
 	w.as(ann, "DeleteRole", "RoleName", "s").refused("AccessDenied", "delete a role that is not there")
 	w.as(ann, "ListRoles").refused("AccessDenied", "list roles")

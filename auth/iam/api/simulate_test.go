@@ -45,7 +45,7 @@ func TestSimulatePrincipalPolicy(t *testing.T) {
 			r = w.must("SimulatePrincipalPolicy", "PolicySourceArn", arnPrefix+strings.ToLower(kind)+"/it", "ActionNames.member.1", "s3:putobject",
 				"ResourceArns.member.1", "arn:aws:s3:::bucket")
 			if got := r.all(result + "MatchedStatements.member.SourcePolicyId"); r.one(result+"EvalDecision") != "explicitDeny" || !slices.Equal(got, []string{strings.ToLower(kind) + "_it_never"}) {
-				t.Errorf("denied by %v: %+v", got, r.fields)
+				t.Errorf("the matched policies are %v, want an explicit deny by the inline policy: %+v", got, r.fields)
 			}
 			w.as(root, "SimulatePrincipalPolicy", "PolicySourceArn", arnPrefix+strings.ToLower(kind)+"/other", "ActionNames.member.1", "s3:PutObject").refused("NoSuchEntity", "nobody")
 		})
@@ -102,16 +102,16 @@ func TestSimulateCustomPolicy(t *testing.T) {
 
 	r := w.must("SimulateCustomPolicy", "ActionNames.member.1", "s3:GetObject", input, home, "ResourceArns.member.1", object, "ResourceArns.member.2", "arn:aws:s3:::b/ann")
 	if got := r.all("EvaluationResults.member.MissingContextValues.member"); !slices.Equal(got, []string{"aws:SourceIp", "aws:username"}) {
-		t.Errorf("missing: %v", got)
+		t.Errorf("the missing context values are %v, want aws:SourceIp and aws:username", got)
 	}
 	if got := r.all("EvaluationResults.member.ResourceSpecificResults.member.EvalResourceName"); !slices.Equal(got, []string{object, "arn:aws:s3:::b/ann"}) {
-		t.Errorf("resources: %v", got)
+		t.Errorf("the evaluated resources are %v, want the two requested ones", got)
 	}
 	first := w.must("SimulateCustomPolicy", "ActionNames.member.1", "s3:GetObject", "ActionNames.member.2", "s3:PutObject", input, readAll, "MaxItems", "1")
 	second := w.must("SimulateCustomPolicy", "ActionNames.member.1", "s3:GetObject", "ActionNames.member.2", "s3:PutObject", input, readAll, "MaxItems", "1", "Marker", first.one("Marker"))
 	if a, b := first.all("EvaluationResults.member.EvalActionName"), second.all("EvaluationResults.member.EvalActionName"); !slices.Equal(a, []string{"s3:GetObject"}) ||
 		!slices.Equal(b, []string{"s3:PutObject"}) || second.one("IsTruncated") != "false" {
-		t.Errorf("pages %v and %v", a, b)
+		t.Errorf("the pages are %v and %v, want s3:GetObject and s3:PutObject", a, b)
 	}
 	w.as(root, "SimulateCustomPolicy", "ActionNames.member.1", "s3:Nothing", input, readAll).refused("InvalidInput", "an action that is not there")
 	w.as(root, "SimulateCustomPolicy", "ActionNames.member.1", "s3:GetObject", input, "{").refused("InvalidInput", "no policy")
@@ -120,7 +120,7 @@ func TestSimulateCustomPolicy(t *testing.T) {
 	w.as(w.user("ann"), "SimulatePrincipalPolicy", "ActionNames.member.1", "s3:GetObject", "PolicySourceArn", arnPrefix+"role/r").refused("AccessDenied", "ann may not simulate")
 
 	if keys := w.must("GetContextKeysForCustomPolicy", input, home, "PolicyInputList.member.2", home); !slices.Equal(keys.all("ContextKeyNames.member"), []string{"aws:SourceIp", "aws:username"}) {
-		t.Errorf("keys: %+v", keys.fields)
+		t.Errorf("the context keys are %+v, want aws:SourceIp and aws:username", keys.fields)
 	}
 	w.must("PutUserPolicy", "UserName", "ann", "PolicyName", "home", "PolicyDocument", home)
 	if keys := w.must("GetContextKeysForPrincipalPolicy", "PolicySourceArn", arnPrefix+"user/ann"); !slices.Equal(keys.all("ContextKeyNames.member"), []string{"aws:SourceIp", "aws:username"}) {

@@ -178,10 +178,10 @@ func TestSessionsOfAUserHaveItsPermissionsUntilTheyEnd(t *testing.T) {
 	s := newShop(t)
 	ann := s.user("ann", allow(`"s3:GetObject"`, "arn:aws:s3:::b/*"))
 	k := s.session(ann, "GetSessionToken", "DurationSeconds", "900")
-	s.want("what the user may", s.may(k, "s3:GetObject", "b/k"), "")
-	s.want("what it may not", s.may(k, "s3:PutObject", "b/k"), "AccessDenied")
+	s.want("an action that the user is allowed", s.may(k, "s3:GetObject", "b/k"), "")
+	s.want("an action that the user is denied", s.may(k, "s3:PutObject", "b/k"), "AccessDenied")
 	who := s.ask(k, "sts", "GetCallerIdentity")
-	s.want("who that is", who.values["Arn"], "arn:aws:iam::"+iamtest.Operator+":user/ann")
+	s.want("the caller identity", who.values["Arn"], "arn:aws:iam::"+iamtest.Operator+":user/ann")
 
 	s.want("without its token", s.may(auth.Credentials{AccessKeyID: k.AccessKeyID, Secret: k.Secret}, "s3:GetObject", "b/k"), "InvalidAccessKeyId")
 	s.want("with another secret", s.may(auth.Credentials{AccessKeyID: k.AccessKeyID, Secret: "guess", SessionToken: k.SessionToken}, "s3:GetObject", "b/k"), "SignatureDoesNotMatch")
@@ -190,15 +190,15 @@ func TestSessionsOfAUserHaveItsPermissionsUntilTheyEnd(t *testing.T) {
 
 	_, err := s.store.Users.Change(t.Context(), iamtest.Operator, "ann", func(u *iam.User) error { u.Grants = inline(allow(`"s3:PutObject"`, "*")); return nil })
 	s.must(err)
-	s.want("a permission that was taken away", s.may(k, "s3:GetObject", "b/k"), "AccessDenied")
-	s.want("one that was given", s.may(k, "s3:PutObject", "b/k"), "")
+	s.want("a revoked permission", s.may(k, "s3:GetObject", "b/k"), "AccessDenied")
+	s.want("a newly granted permission", s.may(k, "s3:PutObject", "b/k"), "")
 
 	s.now = s.now.Add(15 * time.Minute)
-	s.want("after its time", s.may(k, "s3:PutObject", "b/k"), "ExpiredToken")
-	s.want("after its time, at STS", s.ask(k, "sts", "GetCallerIdentity").code, "ExpiredToken")
+	s.want("after expiry", s.may(k, "s3:PutObject", "b/k"), "ExpiredToken")
+	s.want("after expiry, at STS", s.ask(k, "sts", "GetCallerIdentity").code, "ExpiredToken")
 	s.want("another session", s.may(other, "s3:PutObject", "b/k"), "")
 	s.now = s.now.Add(12 * time.Hour)
-	s.want("another session, that nobody gave a time", s.may(other, "s3:PutObject", "b/k"), "ExpiredToken")
+	s.want("another session with the default duration", s.may(other, "s3:PutObject", "b/k"), "ExpiredToken")
 }
 
 func TestSessionsEndWithTheirCreator(t *testing.T) {
@@ -277,8 +277,9 @@ func TestOperationsAllowedToSessions(t *testing.T) {
 	for _, k := range []auth.Credentials{ann, root, sessions["a role's"]} {
 		s.want("the account of "+k.AccessKeyID, s.ask(root, "sts", "GetAccessKeyInfo", "AccessKeyId", k.AccessKeyID).values["Account"], iamtest.Operator)
 	}
-	s.want("an access key that nobody has", s.ask(root, "sts", "GetAccessKeyInfo", "AccessKeyId", "AKIAIOSFODNN7EXAMPLE").code, "ValidationError")
-	s.want("a message that is none", s.ask(root, "sts", "DecodeAuthorizationMessage", "EncodedMessage", "abc").code, "InvalidAuthorizationMessageException")
+	s.want("an unknown access key", s.ask(root, "sts", "GetAccessKeyInfo", "AccessKeyId", "AKIAIOSFODNN7EXAMPLE").code, "ValidationError")
+	s.want("an invalid encoded message",
+		s.ask(root, "sts", "DecodeAuthorizationMessage", "EncodedMessage", "abc").code, "InvalidAuthorizationMessageException")
 }
 
 func TestOnlyTrustedPrincipalsAssumeARole(t *testing.T) {
@@ -332,10 +333,10 @@ func TestOnlyTrustedPrincipalsAssumeARole(t *testing.T) {
 	got := s.ask(ann, "sts", "AssumeRole", "RoleArn", account, "RoleSessionName", "job")
 	s.want("its ARN", got.values["Arn"], "arn:aws:sts::"+iamtest.Operator+":assumed-role/account/job")
 	s.want("its id", got.values["AssumedRoleId"], r.ID+":job")
-	s.want("what the role may", s.may(got.credentials(), "s3:PutObject", "b/k"), "")
-	s.want("what it may not", s.may(got.credentials(), "s3:PutObject", "c/k"), "AccessDenied")
+	s.want("an action that the role is allowed", s.may(got.credentials(), "s3:PutObject", "b/k"), "")
+	s.want("an action that the user is denied", s.may(got.credentials(), "s3:PutObject", "c/k"), "AccessDenied")
 	who := s.ask(got.credentials(), "sts", "GetCallerIdentity")
-	s.want("who that is", who.values["UserId"]+" "+who.values["Arn"], r.ID+":job "+got.values["Arn"])
+	s.want("the caller identity", who.values["UserId"]+" "+who.values["Arn"], r.ID+":job "+got.values["Arn"])
 	s.must(s.store.Roles.Delete(t.Context(), iamtest.Operator, "account", func(*iam.Role) error { return nil }))
 	s.want("after the role was deleted", s.may(got.credentials(), "s3:PutObject", "b/k"), "InvalidToken")
 }
@@ -352,8 +353,8 @@ func TestSessionsOfARoleAreEndedByTheTimeOfTheirIssue(t *testing.T) {
 		return nil
 	})
 	s.must(err)
-	s.want("a session of before", s.may(before, "s3:GetObject", "b/k"), "AccessDenied")
-	s.want("one of afterwards", s.may(s.session(ann, "AssumeRole", form...), "s3:GetObject", "b/k"), "")
+	s.want("a session from before the change", s.may(before, "s3:GetObject", "b/k"), "AccessDenied")
+	s.want("a session from after the change", s.may(s.session(ann, "AssumeRole", form...), "s3:GetObject", "b/k"), "")
 }
 
 func TestSessionsOfOneUserOrRoleAreEnded(t *testing.T) {
@@ -363,13 +364,13 @@ func TestSessionsOfOneUserOrRoleAreEnded(t *testing.T) {
 	role, own, other := s.session(ann, "AssumeRole", form...), s.session(ann, "GetSessionToken"), s.session(bob, "GetSessionToken")
 	s.now = s.now.Add(time.Second)
 	s.must(s.store.EndSessionsOf(t.Context(), iamtest.Operator, "", "r"))
-	s.want("of the role", s.may(role, "s3:GetObject", "b/k"), "InvalidToken")
-	s.want("of its user", s.may(own, "s3:GetObject", "b/k"), "")
-	s.want("another one of the role", s.may(s.session(ann, "AssumeRole", form...), "s3:GetObject", "b/k"), "")
+	s.want("a session of the role", s.may(role, "s3:GetObject", "b/k"), "InvalidToken")
+	s.want("a session of the role's user", s.may(own, "s3:GetObject", "b/k"), "")
+	s.want("another session of the role", s.may(s.session(ann, "AssumeRole", form...), "s3:GetObject", "b/k"), "")
 	s.must(s.store.EndSessionsOf(t.Context(), iamtest.Operator, "ann", ""))
-	s.want("then of the user", s.may(own, "s3:GetObject", "b/k"), "InvalidToken")
-	s.want("of another user", s.may(other, "s3:GetObject", "b/k"), "")
-	s.want("her access key", s.may(ann, "s3:GetObject", "b/k"), "")
+	s.want("the user's session afterward", s.may(own, "s3:GetObject", "b/k"), "InvalidToken")
+	s.want("a session of another user", s.may(other, "s3:GetObject", "b/k"), "")
+	s.want("the user's access key", s.may(ann, "s3:GetObject", "b/k"), "")
 }
 
 func TestRoleChainingInheritsTagsAndSource(t *testing.T) {
@@ -386,10 +387,10 @@ func TestRoleChainingInheritsTagsAndSource(t *testing.T) {
 	}
 	chained := next()
 	s.want("the source identity", chained.values["SourceIdentity"], "ann@work")
-	s.want("the tag that went on", s.may(chained.credentials(), "s3:GetObject", "b/blue/k"), "")
+	s.want("the transitive tag", s.may(chained.credentials(), "s3:GetObject", "b/blue/k"), "")
 	s.want("another value", s.may(chained.credentials(), "s3:GetObject", "b/red/k"), "AccessDenied")
-	s.want("the tag that went on, replaced", next("Tags.member.1.Key", "Team", "Tags.member.1.Value", "red").code, "InvalidParameterValue")
-	s.want("the tag that did not, replaced", next("Tags.member.1.Key", "unit", "Tags.member.1.Value", "8").code, "")
+	s.want("overriding the transitive tag", next("Tags.member.1.Key", "Team", "Tags.member.1.Value", "red").code, "InvalidParameterValue")
+	s.want("overriding the non-transitive tag", next("Tags.member.1.Key", "unit", "Tags.member.1.Value", "8").code, "")
 	s.want("another source identity", next("SourceIdentity", "bob@work").code, "AccessDenied")
 	s.want("more than an hour", next("DurationSeconds", "7200").code, "ValidationError")
 }
@@ -417,7 +418,7 @@ func TestPoliciesOfASessionLimitIt(t *testing.T) {
 	limited := s.session(ann, "AssumeRole", "RoleArn", role, "RoleSessionName", "job", "PolicyArns.member.1.arn", managed)
 	s.must(s.store.Policies.Delete(t.Context(), iamtest.Operator, "reads", func(*iam.Managed) error { return nil }))
 	if got := s.may(limited, "s3:GetObject", "b/k"); got == "" {
-		t.Error("a session goes on without the policy that limited it")
+		t.Error("a session stays valid without the policy that limited it")
 	}
 }
 

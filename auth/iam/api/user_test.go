@@ -11,11 +11,11 @@ func TestUsers(t *testing.T) {
 	w := newWorld(t)
 	made := w.must("CreateUser", "UserName", "Ann", "Path", "/dev/", "Tags.member.1.Key", "team", "Tags.member.1.Value", "blue")
 	if made.one("User.Arn") != "arn:aws:iam::"+iamtest.Operator+":user/dev/Ann" || made.one("User.Tags.member.Value") != "blue" || !made.has("User.CreateDate") {
-		t.Errorf("CreateUser tells %+v", made.fields)
+		t.Errorf("CreateUser returned unexpected fields: %+v", made.fields)
 	}
 	w.as(root, "CreateUser", "UserName", "aNN").refused("EntityAlreadyExists", "the same name in another case")
 	if got := w.must("GetUser", "UserName", "ann"); got.one("User.UserId") != made.one("User.UserId") {
-		t.Errorf("GetUser tells %+v", got.fields)
+		t.Errorf("GetUser returned %+v, want the ID of the created user", got.fields)
 	}
 
 	w.must("TagUser", "UserName", "ann", "Tags.member.1.Key", "Team", "Tags.member.1.Value", "red", "Tags.member.2.Key", "app", "Tags.member.2.Value", "")
@@ -29,7 +29,7 @@ func TestUsers(t *testing.T) {
 
 	w.must("UpdateUser", "UserName", "ann", "NewUserName", "bea", "NewPath", "/ops/")
 	if got := w.must("GetUser", "UserName", "bea"); got.one("User.UserId") != made.one("User.UserId") || got.one("User.Path") != "/ops/" {
-		t.Errorf("renamed: %+v", got.fields)
+		t.Errorf("the renamed user is %+v, want the same ID and the path /ops/", got.fields)
 	}
 	w.as(root, "GetUser", "UserName", "ann").refused("NoSuchEntity", "the old name")
 	w.make("User", "cat")
@@ -79,11 +79,11 @@ func TestGetUserDescribesTheRootUser(t *testing.T) {
 	w := newWorld(t)
 	got := w.must("GetUser")
 	if got.one("User.Arn") != "arn:aws:iam::"+iamtest.Operator+":root" || got.one("User.UserId") != iamtest.Operator {
-		t.Errorf("GetUser tells %+v", got.fields)
+		t.Errorf("GetUser returned %+v, want the root user", got.fields)
 	}
 	other := w.account("other")
 	if got := w.as(other, "GetUser"); !got.has("User.CreateDate") || got.one("User.Arn") != "arn:aws:iam::"+other.Account+":root" {
-		t.Errorf("of another account: %+v", got.fields)
+		t.Errorf("GetUser in another account returned %+v, want its root user", got.fields)
 	}
 }
 
@@ -99,9 +99,9 @@ func TestAccountsAreIsolated(t *testing.T) {
 		w.as(other, ask[0], ask[1:]...).refused("NoSuchEntity", ask[0])
 	}
 	if list := w.as(other, "ListUsers"); list.has("Users.member") {
-		t.Errorf("another account's users: %+v", list.fields)
+		t.Errorf("another account lists the users %+v, want none", list.fields)
 	}
 	if list := w.as(other, "ListGroups"); list.has("Groups.member") {
-		t.Errorf("another account's groups: %+v", list.fields)
+		t.Errorf("another account lists the groups %+v, want none", list.fields)
 	}
 }

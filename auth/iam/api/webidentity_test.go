@@ -90,7 +90,7 @@ func TestAssumeRoleWithWebIdentity(t *testing.T) {
 	got := s.ask(auth.Credentials{}, "sts", "AssumeRoleWithWebIdentity", "RoleArn", role, "RoleSessionName", "web", "WebIdentityToken", sign(claims(ann+","+app)))
 	s.want("for whom", got.values["SubjectFromWebIdentityToken"]+" "+got.values["Audience"]+" "+got.values["Provider"], "ann app "+idp.URL)
 	k := got.credentials()
-	s.want("one's own folder", s.may(k, "s3:GetObject", "b/ann/k"), "")
+	s.want("the user's own folder", s.may(k, "s3:GetObject", "b/ann/k"), "")
 	s.want("somebody else's", s.may(k, "s3:GetObject", "b/bob/k"), "AccessDenied")
 	s.want("without a tag", s.may(k, "s3:PutObject", "b/k"), "AccessDenied")
 	for _, tags := range []string{`"https://aws.amazon.com/tags":{"principal_tags":{"team":["blue"]},"transitive_tag_keys":["team"]}`,

@@ -70,13 +70,13 @@ roles:
 		}
 	}
 	if p, err := file(plain, "").SignIn(t.Context(), "ann", "ann-secret", anybody); err != nil || p.DN != "uid=ann,ou=people,dc=example,dc=net" {
-		t.Errorf("by StartTLS: got %+v, %v", p, err)
+		t.Errorf("with StartTLS: got %+v, %v; want ann", p, err)
 	}
 	if _, err := file(plain, "plain: true").SignIn(t.Context(), "ann", "ann-secret", anybody); err != nil {
 		t.Errorf("without encryption: %v", err)
 	}
 	if p, err := file(tls, "user-filter: (mail=%s)").SignIn(t.Context(), "shared@example.net", "ann-secret", anybody); !errs.Is(err, errs.Denied) {
-		t.Errorf("a name of two people: got %+v, %v", p, err)
+		t.Errorf("a name that matches two users: got %+v, %v; want Denied", p, err)
 	}
 	var asked []string
 	for _, name := range []string{"ann", "ANN"} { // The correct password is not even tried.
@@ -86,17 +86,17 @@ roles:
 		}
 	}
 	if len(asked) != 2 || asked[0] != "uid=ann,ou=people,dc=example,dc=net" || asked[0] != asked[1] {
-		t.Errorf("the passwords of %q are counted", asked)
+		t.Errorf("the attempts are counted for %q, want ann's DN twice", asked)
 	}
 	other, _ := directorytest.Certificate(t, t.TempDir())
 	stranger := file(tls, "")
 	stranger.CAFile = other
 	if p, err := stranger.SignIn(t.Context(), "ann", "ann-secret", anybody); !errs.Is(err, errs.Unavailable) {
-		t.Errorf("a directory that the authority does not know: got %+v, %v", p, err)
+		t.Errorf("a directory with an untrusted certificate: got %+v, %v; want Unavailable", p, err)
 	}
 	write(t, password, "wrong")
 	if _, err := d.SignIn(t.Context(), "ann", "ann-secret", anybody); !errs.Is(err, errs.Unavailable) {
-		t.Errorf("a wrong password of who searches: %v", err)
+		t.Errorf("a wrong password for the search account returned %v, want Unavailable", err)
 	}
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -104,7 +104,7 @@ roles:
 		d.places <- struct{}{}
 	}
 	if _, err := d.SignIn(gone, "ann", "ann-secret", anybody); err == nil {
-		t.Error("more sign-ins at a time than there are places")
+		t.Error("a sign-in beyond the concurrency limit succeeded")
 	}
 }
 
@@ -141,7 +141,7 @@ func TestTheFileIsRefusedWithItsMistake(t *testing.T) {
 		}
 	}
 	if _, err := Read(filepath.Join(t.TempDir(), "none")); !errs.Is(err, errs.Invalid) {
-		t.Errorf("no file: %v", err)
+		t.Errorf("reading a missing file returned %v, want Invalid", err)
 	}
 }
 
@@ -149,7 +149,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(sample)
 	f.Fuzz(func(t *testing.T, text string) {
 		if c, err := parse([]byte(text)); err == nil && (len(c.Roles) == 0 || c.URL == "" || c.UserBase == "") {
-			t.Errorf("accepted: %+v", c)
+			t.Errorf("an incomplete configuration was accepted: %+v", c)
 		}
 	})
 }

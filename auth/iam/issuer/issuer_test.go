@@ -79,11 +79,11 @@ func TestTokensOfAnIssuerAreVerified(t *testing.T) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	if from := Of(good); from != p.URL {
-		t.Errorf("the token is of %q", from)
+		t.Errorf("the token's issuer is %q, want the provider's URL", from)
 	}
 	var expired *ExpiredError
 	if _, err := v.Verify(t.Context(), by, p.token("one", ann, now.Add(-time.Minute))); !errors.As(err, &expired) || !expired.At.Equal(now.Add(-time.Minute).Truncate(time.Second)) {
-		t.Errorf("an expired token: %v", err)
+		t.Errorf("an expired token returned %v, want an error with the expiry time", err)
 	}
 	stranger := newProvider(t)
 	for name, token := range map[string]string{
@@ -101,7 +101,7 @@ func TestTokensOfAnIssuerAreVerified(t *testing.T) {
 	next := p.token("two", ann, now.Add(time.Hour))
 	now = now.Add(pause)
 	if _, err := v.Verify(t.Context(), by, next); err != nil {
-		t.Errorf("after the issuer has another key: %v", err)
+		t.Errorf("after the issuer rotated its key: %v", err)
 	}
 }
 
@@ -110,10 +110,10 @@ func TestTokenEndpointIsDiscovered(t *testing.T) {
 	v := New(true, time.Now)
 	by := Issuer{URL: p.URL, Thumbprints: []string{p.thumbprint()}}
 	if got, err := v.TokenEndpoint(t.Context(), by); err != nil || !strings.HasPrefix(got, p.URL+"/") {
-		t.Errorf("tokens are at %q, %v", got, err)
+		t.Errorf("the token endpoint is %q, %v; want one under the issuer's URL", got, err)
 	}
 	if _, err := New(false, time.Now).TokenEndpoint(t.Context(), Issuer{URL: "http://127.0.0.1:1"}); !errs.Is(err, errs.Denied) {
-		t.Errorf("who has no HTTPS is asked: %v", err)
+		t.Errorf("an issuer without HTTPS returned %v, want Denied", err)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestAnIssuerIsNotAskedForEachToken(t *testing.T) {
 		}
 	}
 	if n := p.asked.Load(); n != 2 {
-		t.Errorf("it was asked %d times, want 2", n)
+		t.Errorf("the issuer received %d requests, want 2", n)
 	}
 
 	down := newProvider(t)
@@ -137,16 +137,16 @@ func TestAnIssuerIsNotAskedForEachToken(t *testing.T) {
 	for range 5 {
 		_, err := v.Verify(t.Context(), by, down.token("one", ann, now.Add(time.Hour)))
 		if !errs.Is(err, errs.Unavailable) || strings.Contains(errs.Public(err), "secret") {
-			t.Fatalf("an issuer that fails: %v", err)
+			t.Fatalf("a failing issuer returned %v, want Unavailable without its response body", err)
 		}
 	}
 	if n := down.asked.Load(); n != 1 {
-		t.Errorf("one that fails was asked %d times, want 1", n)
+		t.Errorf("the failing issuer received %d requests, want 1", n)
 	}
 	down.fails.Store(false)
 	now = now.Add(unknown)
 	if _, err := v.Verify(t.Context(), by, down.token("one", ann, now.Add(time.Hour))); err != nil {
-		t.Errorf("after it came back: %v", err)
+		t.Errorf("after the issuer recovered: %v", err)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestInvalidIssuersAreRejected(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if n := p.asked.Load(); n != 0 {
-			t.Errorf("%s: it was asked", c.name)
+			t.Errorf("%s: the issuer received a request, want none", c.name)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func TestAddressesOfTheInternet(t *testing.T) {
 	} {
 		for i, private := range []bool{false, true} {
 			if err := newClient(private, nil, time.Now).allow("tcp", address, nil); (err == nil) != want[i] {
-				t.Errorf("%s, private ones allowed: %v: %v", address, private, err)
+				t.Errorf("%s with private addresses allowed = %v: unexpected result %v", address, private, err)
 			}
 		}
 	}

@@ -30,18 +30,18 @@ func TestConcurrentRefreshesShareALaterCall(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := begun.Load(); n != 1 {
-			t.Fatalf("%d questions at a time", n)
+			t.Fatalf("%d queries ran concurrently, want 1", n)
 		}
 		answer <- nil
 		answer <- errs.E("test", errs.Unavailable, "no leader")
 		all.Wait()
 		r.close()
 		if n := begun.Load(); n != 2 {
-			t.Errorf("%d questions for 100 requests, want 2", n)
+			t.Errorf("100 requests caused %d queries, want 2", n)
 		}
 		for i, err := range results {
 			if want := i > 0; errs.Is(err, errs.Unavailable) != want {
-				t.Errorf("request %d: %v; is to be the error of the second question: %v", i, err, want)
+				t.Errorf("request %d returned %v; want the second query's error: %v", i, err, want)
 			}
 		}
 	})
@@ -54,7 +54,7 @@ func TestCanceledRefreshDoesNotBlockOthers(t *testing.T) {
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := r.Refresh(gone); !errs.Is(err, errs.Canceled) {
-			t.Errorf("given up: %v", err)
+			t.Errorf("a canceled refresh returned %v, want Canceled", err)
 		}
 		synctest.Wait()
 		done := make(chan error, 1)
@@ -84,23 +84,23 @@ func TestAnonymousRefreshesAreLimitedToOnePerSecond(t *testing.T) {
 				time.Sleep(time.Duration(i) * 5 * time.Millisecond)
 				made := version.Add(1)
 				if err := r.Seldom(t.Context()); err != nil || known.Load() < made {
-					t.Errorf("stranger %d: %v; known is %d, and what was made before is %d", i, err, known.Load(), made)
+					t.Errorf("untrusted client %d got %v and sees revision %d, want at least %d", i, err, known.Load(), made)
 				}
 			})
 		}
 		all.Wait()
 		if len(begun) < 5 || len(begun) > 7 {
-			t.Errorf("questions at %v, want one a second", begun)
+			t.Errorf("the queries started at %v, want one per second", begun)
 		}
 		waiting := make(chan error, 1)
 		go func() { waiting <- r.Seldom(t.Context()) }()
 		synctest.Wait()
 		r.close()
 		if err := <-waiting; !errs.Is(err, errs.Unavailable) {
-			t.Errorf("who waits while the process stops gets %v", err)
+			t.Errorf("a caller that waits during shutdown got %v, want Unavailable", err)
 		}
 		if err := r.Seldom(t.Context()); !errs.Is(err, errs.Unavailable) {
-			t.Errorf("who comes after that gets %v", err)
+			t.Errorf("a caller after shutdown got %v, want Unavailable", err)
 		}
 	})
 }

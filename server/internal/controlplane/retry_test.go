@@ -36,7 +36,7 @@ func TestAChangeIsTriedAgainOnlyWhileItsOutcomeIsUnknown(t *testing.T) {
 		defer cancel()
 		begun := time.Now()
 		if err := Persist(ctx, func() error { return unknown }); !errs.Is(err, errs.Unknown) || time.Since(begun) > 2*time.Second {
-			t.Errorf("with an impatient caller: %v after %v", err, time.Since(begun))
+			t.Errorf("with a short deadline: got %v after %v, want Unknown within 2s", err, time.Since(begun))
 		}
 	})
 }

@@ -61,26 +61,26 @@ func TestGatewayCachesAKeyForAMinute(t *testing.T) {
 			}
 		}
 		if n := asked.Load(); n != 1 {
-			t.Errorf("50 requests asked %d times, want once", n)
+			t.Errorf("50 requests caused %d lookups, want 1", n)
 		}
 		node.secret.Store(nil)
 		time.Sleep(keyLife)
 		if _, _, err := keys.SigningKey(t.Context(), auth.KeyClaim{AccessKeyID: "k"}, scope); !errs.Is(err, errs.NotFound) {
-			t.Errorf("a minute after the key was revoked: %v", err)
+			t.Errorf("a minute after its revocation, the key returned %v, want NotFound", err)
 		}
 		node.secret.Store(&secret)
 		time.Sleep(unknownLife)
 		if _, _, err := keys.SigningKey(t.Context(), auth.KeyClaim{AccessKeyID: "k"}, scope); err != nil {
-			t.Errorf("a key that is there again: %v", err)
+			t.Errorf("after the key was restored: %v", err)
 		}
 		time.Sleep(keyLife)
 		down.Store(true)
 		if _, _, err := keys.SigningKey(t.Context(), auth.KeyClaim{AccessKeyID: "k"}, scope); !errs.Is(err, errs.Unavailable) {
-			t.Errorf("without any node: %v", err)
+			t.Errorf("without any node: got %v, want Unavailable", err)
 		}
 		down.Store(false)
 		if _, _, err := keys.SigningKey(t.Context(), auth.KeyClaim{AccessKeyID: "k"}, scope); err != nil {
-			t.Errorf("once one is back: %v", err)
+			t.Errorf("after a node returned: %v", err)
 		}
 	})
 }

@@ -30,7 +30,7 @@ func TestGatewaysCanOnlyWrapAndUnwrapDataKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := serveDataKey(t.Context(), master, raw); (err == nil) != c.data || err != nil && !errs.Is(err, errs.Denied) {
-				t.Errorf("a key of %v is %s for a gateway: %v", c.context, what, err)
+				t.Errorf("a key with the context %v is wrongly %s for a gateway: %v", c.context, what, err)
 			}
 		}
 	}

@@ -21,22 +21,22 @@ func TestNewlyCreatedAccessKeyIsAccepted(t *testing.T) {
 	keys, asked := known{"old": true}, 0
 	f := freshKeys{keys, func(context.Context) error { return nil }, func(ctx context.Context) error {
 		if asked++; !httpfront.IsUntrustedClient(ctx) {
-			t.Error("the leader is asked as if for somebody who is known")
+			t.Error("the leader query is not marked as coming from an untrusted client")
 		}
 		keys["new"] = true
 		return nil
 	}}
 	for access, want := range map[string]bool{"old": true, "new": true, "none": false} {
 		if _, _, ok := f.Secret(t.Context(), auth.KeyClaim{AccessKeyID: access}); ok != want {
-			t.Errorf("%s is known: %v", access, ok)
+			t.Errorf("the lookup of %s wrongly returned %v", access, ok)
 		}
 	}
 	if asked != 2 && asked != 1 { // The refresh for "none" may also have fetched "new".
-		t.Errorf("%d questions", asked)
+		t.Errorf("the leader was queried %d times, want 1 or 2", asked)
 	}
 	f.refresh = func(context.Context) error { return errs.E("test", errs.Unavailable, "no leader") }
 	if _, _, ok := f.Secret(t.Context(), auth.KeyClaim{AccessKeyID: "none"}); ok {
-		t.Error("without a leader everybody is known")
+		t.Error("without a leader, an unknown key is accepted")
 	}
 }
 

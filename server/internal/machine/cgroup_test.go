@@ -42,6 +42,6 @@ func TestLowestCgroupLimitApplies(t *testing.T) {
 		}
 	}
 	if got := CgroupMemoryLimit(fstest.MapFS{}); got != 0 {
-		t.Errorf("without /proc: %d", got)
+		t.Errorf("without /proc, the limit is %d, want 0", got)
 	}
 }

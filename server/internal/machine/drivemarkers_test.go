@@ -16,11 +16,11 @@ func TestSecretCreatesOnlyOneCluster(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	cfg := &config.Server{Cluster: config.Cluster{NodeAddress: "127.0.0.1:7000"}}
 	if err := mayBegin(cfg); !errs.Is(err, errs.Invalid) {
-		t.Errorf("without a secret: %v", err)
+		t.Errorf("without a secret: got %v, want Invalid", err)
 	}
 	cfg.SecretFile = filepath.Join(t.TempDir(), "secret")
 	if err := mayBegin(cfg); err != nil {
-		t.Errorf("with a new one: %v", err)
+		t.Errorf("with a new secret: %v", err)
 	}
 	first, second := disk.NewID(), disk.NewID()
 	for range 2 { // MarkCluster must be idempotent, because it may be repeated after a crash.
@@ -29,19 +29,19 @@ func TestSecretCreatesOnlyOneCluster(t *testing.T) {
 		}
 	}
 	if err := mayBegin(cfg); !errs.Is(err, errs.Precondition) {
-		t.Errorf("a second cluster, as its disks are not mounted: %v", err)
+		t.Errorf("creating a second cluster on unmounted disks returned %v, want Precondition", err)
 	}
 	if err := MarkCluster(cfg, second, log); !errs.Is(err, errs.Precondition) {
-		t.Errorf("a store that becomes another cluster: %v", err)
+		t.Errorf("marking another cluster returned %v, want Precondition", err)
 	}
 	if err := os.Remove(clusterMarkerFile(cfg)); err != nil {
 		t.Fatal(err)
 	}
 	if err := mayBegin(cfg); err != nil {
-		t.Errorf("after the note is gone: %v", err)
+		t.Errorf("after the marker file was removed: %v", err)
 	}
 	if err := mayBegin(&config.Server{}); err != nil {
-		t.Errorf("a process that is alone: %v", err)
+		t.Errorf("a standalone process: %v", err)
 	}
 }
 
@@ -61,14 +61,14 @@ func TestDamagedMarkerStillPreventsFormatting(t *testing.T) {
 	}
 	n.write(marker{Path: dir, Cluster: disk.NewID(), Drive: 7}, true)
 	if err := mayBegin(cfg); !errs.Is(err, errs.Precondition) || !strings.Contains(errs.Public(err), "drive 7") {
-		t.Errorf("with a note: %v", err)
+		t.Errorf("with a marker file: got %v, want Precondition with drive 7", err)
 	}
 	for _, damage := range []string{"", "{", "{}"} {
 		if err := os.WriteFile(n.files(dir)[0], []byte(damage), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		if err := mayBegin(cfg); !errs.Is(err, errs.Precondition) || !strings.Contains(errs.Public(err), dir) {
-			t.Errorf("with the note %q: %v", damage, err)
+			t.Errorf("with the marker %q: got %v, want Precondition with the directory", damage, err)
 		}
 	}
 	n.remove(dir)

@@ -36,7 +36,7 @@ func TestMissingMountCausesAWarning(t *testing.T) {
 		}
 	}
 	if got := missingMountWarning("/no/such/path", []string{"/"}, deviceOf); got != "" {
-		t.Errorf("where devices cannot be told: %q", got)
+		t.Errorf("with unknown devices, the warning is %q, want none", got)
 	}
 }
 
@@ -54,11 +54,11 @@ nonsense
 		{"/data/d2/x", "/data/d2", "xfs"}, {"/mnt/my disk", "/mnt/my disk", "ext4"}, {"/mnt", "/", "overlay"},
 	} {
 		if m, ok := mountOf(list, c.path); !ok || m.point != c.point || m.kind != c.kind {
-			t.Errorf("%s lies on %+v, want %s at %s", c.path, m, c.kind, c.point)
+			t.Errorf("%s is on %+v, want %s at %s", c.path, m, c.kind, c.point)
 		}
 	}
 	if _, ok := mountOf(nil, "/d"); ok {
-		t.Error("without mounts there is one")
+		t.Error("mountOf found a mount in an empty list")
 	}
 }
 

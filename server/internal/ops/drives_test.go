@@ -78,13 +78,13 @@ func TestVanishedDriveIsDetectedIfAnotherTakesItsPath(t *testing.T) {
 	defer func() { _ = set.Close(context.Background()) }()
 	o := &Drives{set: set}
 	if o.driveVanished(dirs[0]) {
-		t.Error("a drive is said to be gone that is there")
+		t.Error("a present drive is reported as missing")
 	}
 	if err := errors.Join(os.Rename(dirs[0], dirs[0]+".away"), os.Rename(dirs[1], dirs[0])); err != nil {
 		t.Fatal(err)
 	}
 	if !o.driveVanished(dirs[0]) {
-		t.Error("a drive is said to be in service where another one is")
+		t.Error("a drive is not reported as missing although another drive is in its directory")
 	}
 }
 

@@ -92,14 +92,14 @@ func TestFullRevocationListCausesAWarning(t *testing.T) {
 	k := &keeper{b: st.AppendTo(nil)}
 	p := Planner{Logger: slog.New(slog.DiscardHandler)}
 	if warning, err := p.revoke(t.Context(), disk.ID{9}, k); warning != "" || err != nil || k.revision != 1 {
-		t.Fatalf("the first: %q, %v, revision %d", warning, err, k.revision)
+		t.Fatalf("the first revocation returned %q, %v, revision %d; want no warning and revision 1", warning, err, k.revision)
 	}
 	if st, err = trust.Decode(k.b); err != nil {
 		t.Fatal(err)
 	}
 	for i := 1; err == nil; i++ {
 		if i > 1000 {
-			t.Fatal("there is no end to it")
+			t.Fatal("1,000 revocations did not reach the limit")
 		}
 		var next *trust.State
 		if next, err = st.Revoke([16]byte{1, byte(i), byte(i >> 8)}, now); err == nil {
@@ -109,7 +109,7 @@ func TestFullRevocationListCausesAWarning(t *testing.T) {
 	k.b = st.AppendTo(nil)
 	warning, err := p.revoke(t.Context(), disk.ID{8}, k)
 	if err != nil || !strings.Contains(warning, "stays valid") || k.revision != 1 {
-		t.Errorf("one too many: %q, %v, revision %d", warning, err, k.revision)
+		t.Errorf("a revocation beyond the limit returned %q, %v, revision %d; want a warning and revision 1", warning, err, k.revision)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestOnlyTheReviewedPlanIsApplied(t *testing.T) {
 	}
 	number := planNumber(shown())
 	if layout, err := admin.LayoutOf(number); err != nil || layout != 377 {
-		t.Fatalf("%q: layout %d, %v", number, layout, err)
+		t.Fatalf("%q: got the layout %d, %v; want 377", number, layout, err)
 	}
 	for _, c := range []struct {
 		name   string
@@ -172,7 +172,7 @@ func TestAddDriveFindsOfflineDrivesAtItsPath(t *testing.T) {
 	} {
 		places := func(num uint16) int { return map[uint16]int{8: 7, 9: c.places}[num] }
 		if away := offlineDrivesAt("/new", own, c.paths, places, func(num uint16) bool { return c.retired && num == 9 }); !slices.Equal(away, c.away) {
-			t.Errorf("%s: %d are away, want %d", c.name, away, c.away)
+			t.Errorf("%s: the offline drives are %d, want %d", c.name, away, c.away)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestMethodsAllowedForGateways(t *testing.T) {
 func TestStartingNodeGrantsGatewaysNoExtraMethods(t *testing.T) {
 	m := &Mesh{}
 	if err := m.authorize(t.Context(), rpc.Peer{}, 12); !errs.Is(err, errs.Unavailable) {
-		t.Errorf("a method for nodes: %v", err)
+		t.Errorf("a method for nodes returned %v, want Unavailable", err)
 	}
 	if err := m.authorize(t.Context(), rpc.Peer{}, 1); err != nil {
 		t.Errorf("a method for gateways: %v", err)

@@ -35,7 +35,7 @@ func TestGatewayDoesNotRepeatAnOlderNodesFinalizeSuccess(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, admin.BasePath+c.path, nil)
 		got := confirmFinalized(r, &proxyMessage{Status: c.status}, stubFinalizer{err: c.own})
 		if !errors.Is(got, c.want) {
-			t.Errorf("%s answered with %d: got %v, want %v", c.path, c.status, got, c.want)
+			t.Errorf("%s responded with %d: got %v, want %v", c.path, c.status, got, c.want)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestGatewayQueriesRemoteDrivesForOldProfiles(t *testing.T) {
 	for _, recoded := range []bool{false, true} {
 		o := gatewayHealer{distant{recoded: recoded}}.Outstanding(t.Context())
 		if o.OldProfiles == recoded || len(o.Behind) != 1 {
-			t.Errorf("recoded %v: %+v", recoded, o)
+			t.Errorf("re-encoded = %v: got %+v, want one lagging drive, and old profiles only if not re-encoded", recoded, o)
 		}
 	}
 }

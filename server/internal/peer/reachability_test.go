@@ -27,7 +27,7 @@ func TestUnreachableNodeIsExplained(t *testing.T) {
 		{nil, "not responded yet"},
 	} {
 		if got := describeUnreachable(c.err, "n:7000"); !strings.Contains(got, c.says) {
-			t.Errorf("%v is said as %q, want %q", c.err, got, c.says)
+			t.Errorf("%v is described as %q, want %q", c.err, got, c.says)
 		}
 	}
 }

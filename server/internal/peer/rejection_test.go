@@ -64,18 +64,18 @@ func TestRemovedNodeLogsItsRemoval(t *testing.T) {
 			_, err = conn.Read(make([]byte, 1))
 			m.checkRejection(errs.As("rpc", errs.Unavailable, err))
 			if !revoked && err != io.EOF || rejectedOurCertificate(err) != revoked {
-				t.Errorf("revoked %v: the read ends with %v", revoked, err)
+				t.Errorf("revoked = %v: the read failed with %v, want a certificate rejection only if revoked", revoked, err)
 			}
 			conn.Close()
 		}
 		if n := strings.Count(out.String(), "was removed from the cluster"); n != map[bool]int{true: 1}[revoked] || (waits != "") != revoked {
-			t.Errorf("revoked %v: said %d times, waits for %q", revoked, n, waits)
+			t.Errorf("revoked = %v: logged %d times and waits for %q, want both only if revoked", revoked, n, waits)
 		}
 		cancel()
 		ln.Close()
 		<-served
 	}
 	if rejectedOurCertificate(errs.E("x", errs.Unavailable, "bad certificate")) || rejectedOurCertificate(nil) {
-		t.Error("other errors are taken for a refusal")
+		t.Error("an unrelated error is treated as a certificate rejection")
 	}
 }

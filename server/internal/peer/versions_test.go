@@ -63,7 +63,7 @@ func TestEndingsRequireSupportOnAllGateways(t *testing.T) {
 	} {
 		view := &gossip.View{Members: []gossip.Member{is(gossip.Alive, true, formatWithEndings), c.Member}}
 		if got := gatewaysSupport(view, formatWithEndings); got != c.want {
-			t.Errorf("beside %s: %v", name, got)
+			t.Errorf("with %s: gatewaysSupport wrongly returned %v", name, got)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func TestTargetBelongsToItsAccount(t *testing.T) {
 	status, said := 200, ""
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/in" {
-			t.Errorf("it was led to %s", r.URL)
+			t.Errorf("the client followed a redirect to %s", r.URL)
 		}
 		body, _ := io.ReadAll(r.Body)
 		said = r.Header.Get("Authorization") + " " + string(body)
@@ -85,7 +85,7 @@ func TestTargetBelongsToItsAccount(t *testing.T) {
 	defer s.Close()
 	ctx := t.Context()
 	if err := x.Put(ctx, own, "hook", Settings{URL: s.URL + "/in", Token: open}); !errs.Is(err, errs.Precondition) {
-		t.Errorf("before the cluster is finalized: %v", err)
+		t.Errorf("before the cluster is finalized: got %v, want Precondition", err)
 	}
 	p.version = upgrade.Notifications.Version()
 	for _, c := range [][4]string{{own, "a b", s.URL, ""}, {"root", "hook", s.URL, ""},
@@ -99,19 +99,19 @@ func TestTargetBelongsToItsAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text := string(p.documents[own+"/hook"].Value); strings.Contains(text, open) {
-		t.Errorf("the token lies open: %s", text)
+		t.Errorf("the token is stored unencrypted: %s", text)
 	}
 	for owner, want := range map[string]bool{"me": true, "other": false, "": false} {
 		_, _, err := x.Target(topic, owner)
 		if has := x.Has(topic, owner); has != want || (err == nil) != want {
-			t.Errorf("for a bucket of %q: %v, %v", owner, has, err)
+			t.Errorf("for a bucket of %q: unexpected access to the target: %v, %v", owner, has, err)
 		}
 	}
 	next := crypt.NewKey()
 	master, _ = master.Add(next)
 	master, _ = master.Use(next.ID())
 	if done, err := (docstore.Catalog{Collection}).Reencrypt(ctx, p, p.Documents(Collection.Name), master); done != 1 || err != nil {
-		t.Errorf("%d tokens were sealed anew, %v", done, err)
+		t.Errorf("%d tokens were re-encrypted, %v", done, err)
 	}
 	master = crypt.NewKeyring(next) // Drop the previous master key.
 	name, to, err := x.Target(strings.Replace(topic, ":sns:", ":sqs:", 1), "me")
@@ -119,20 +119,20 @@ func TestTargetBelongsToItsAccount(t *testing.T) {
 		t.Fatalf("%s, %v", name, err)
 	}
 	if err := to.Send(ctx, []byte("hello")); err != nil || said != "Bearer "+open+" hello" {
-		t.Errorf("%v, and it was said %q", err, said)
+		t.Errorf("Send returned %v, and the target received %q; want the token and the message", err, said)
 	}
 	if text := fmt.Sprintf("%v %+v %#v", to, to, to); strings.Contains(text, open) {
-		t.Errorf("a log would have the token: %s", text)
+		t.Errorf("the error contains the token: %s", text)
 	}
 	for _, status = range []int{302, 307, 404, 500, 429, 503} {
 		if err := to.Send(ctx, nil); !errs.Is(err, errs.Unavailable) || errors.Is(err, notify.ErrRefused) != (status != 429 && status != 503) {
-			t.Errorf("an answer of %d: %v", status, err)
+			t.Errorf("the status %d gave %v, want Unavailable, and ErrRefused unless the status is 429 or 503", status, err)
 		}
 	}
 	if err := x.Remove(ctx, own, "hook"); err != nil || x.Has(topic, "me") {
-		t.Errorf("after its removal: %v, %v", err, x.Has(topic, "me"))
+		t.Errorf("Remove returned %v, and the target exists: %v; want nil and false", err, x.Has(topic, "me"))
 	}
 	if err := x.Try(ctx, own, "hook"); !errs.Is(err, errs.NotFound) {
-		t.Errorf("trying what is gone: %v", err)
+		t.Errorf("testing a removed target returned %v, want NotFound", err)
 	}
 }
