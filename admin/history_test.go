@@ -48,7 +48,7 @@ func TestHistoryReportsRatesAndLatencies(t *testing.T) {
 	}
 }
 
-func TestHistoryGoesBackADay(t *testing.T) {
+func TestHistoryRetainsOneDay(t *testing.T) {
 	f := newFake()
 	m := NewMetrics(Sources{Drives: f, Samples: infos(nil), Backlog: f, Healer: fakeHealer{f}})
 	h := NewHistory(m)

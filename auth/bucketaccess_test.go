@@ -169,7 +169,7 @@ func TestAccessOfBucketsWithACLs(t *testing.T) {
 	}
 }
 
-func TestAPrivateBucketCostsNothingMore(t *testing.T) {
+func TestPrivateBucketDecisionDoesNotAllocate(t *testing.T) {
 	r := &auth.AccessRequest{
 		Action: "s3:PutObject", Resource: auth.Resource{ARN: "arn:aws:s3:::b/k", Owner: amyID}, Bucket: &bucket.Bucket{ID: 1, Name: "b", Owner: amyID}, Keys: noKeys{},
 	}

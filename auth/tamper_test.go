@@ -28,7 +28,7 @@ func signedPut(t testing.TB, body string) *http.Request {
 	return received(t, req)
 }
 
-func TestTamperedRequestsAreRefused(t *testing.T) {
+func TestTamperedRequestsAreRejected(t *testing.T) {
 	v := newVerifier(exampleTime)
 	mustVerify(t, v, signedPut(t, "body"))
 	edit := func(name, from, to string) func(*http.Request) {
@@ -467,7 +467,7 @@ func TestChunkedBodies(t *testing.T) {
 }
 
 // Changing, dropping or adding any byte of a signed stream causes an error.
-func TestEveryByteOfASignedStreamCounts(t *testing.T) {
+func TestEveryByteOfASignedStreamIsVerified(t *testing.T) {
 	const seed = "4f232c4386841ef735655705268965c44a0e4690baa4adea153f7db9fa80a0a9"
 	data := bytes.Repeat([]byte("x"), 8192+5)
 	lines, announced := []string{"x-amz-checksum-crc32c:AAAAAA=="}, []string{"x-amz-checksum-crc32c"}

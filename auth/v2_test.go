@@ -162,7 +162,7 @@ func signedV2(t testing.TB) *http.Request {
 	return r
 }
 
-func TestTamperedVersion2RequestsAreRefused(t *testing.T) {
+func TestTamperedVersion2RequestsAreRejected(t *testing.T) {
 	v := v2Verifier(exampleTime)
 	out := mustVerify(t, v, signedV2(t))
 	if b, err := io.ReadAll(out.Body); err != nil || string(b) != "body" || !slices.Equal(out.SignedHeaders, []string{"x-amz-meta-a", "x-amz-meta-b"}) {

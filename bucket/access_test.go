@@ -13,7 +13,7 @@ func read(c *Config, p *policy.Principal) policy.Outcome {
 	return policy.Evaluate(&policy.Request{Principal: p, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", Owner: "111111111111", Policy: c.Policy()}).Outcome
 }
 
-func TestABucketWithoutDocumentsIsItsOwnersAlone(t *testing.T) {
+func TestBucketWithoutSettingsIsPrivate(t *testing.T) {
 	for name, c := range map[string]*Config{"without a configuration": nil, "with another one": (*Config)(nil).With("cors", []byte("x"))} {
 		block, configured := c.PublicAccessBlock()
 		if c.Ownership() != BucketOwnerEnforced || block != AllBlocked || !configured || c.Policy() != nil || c.PolicyIsPublic() || !c.ACL(alice).IsPrivate() {
@@ -22,7 +22,7 @@ func TestABucketWithoutDocumentsIsItsOwnersAlone(t *testing.T) {
 	}
 }
 
-func TestDocumentsSayWhatWasPut(t *testing.T) {
+func TestAccessSettingsRoundTrip(t *testing.T) {
 	var c *Config
 	some := PublicAccessBlock{IgnorePublicACLs: true, RestrictPublicBuckets: true}
 	open, _ := CannedACL("public-read", alice, alice)
@@ -52,7 +52,7 @@ func TestDocumentsSayWhatWasPut(t *testing.T) {
 	}
 }
 
-func TestWhoGetsTheNameOfSomebodyWhoWasNamedGetsNothing(t *testing.T) {
+func TestRecreatedPrincipalInheritsNoAccess(t *testing.T) {
 	const ann = "arn:aws:iam::222222222222:user/ann"
 	text := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"` + ann + `"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*"}]}`
 	c := (*Config)(nil).With(PolicyDocument, EncodePolicy(text, []Binding{{ann, "AIDAFIRST"}}))
@@ -68,7 +68,7 @@ func TestWhoGetsTheNameOfSomebodyWhoWasNamedGetsNothing(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeReadOpensNothing(t *testing.T) {
+func TestUnreadableSettingsDenyAccess(t *testing.T) {
 	broken := []byte{1, 2, 3}
 	var c *Config
 	for _, name := range []string{PolicyDocument, PublicAccessBlockDocument, OwnershipDocument, ACLDocument} {

@@ -9,7 +9,7 @@ import (
 
 const alice, bob = "alice", "bob"
 
-func TestCannedACLsGrantWhatTheirNamesSay(t *testing.T) {
+func TestCannedACLGrants(t *testing.T) {
 	grants := func(a *ACL) string {
 		var list []string
 		for _, g := range a.Grants {
@@ -52,7 +52,7 @@ func TestCannedACLsGrantWhatTheirNamesSay(t *testing.T) {
 	}
 }
 
-func TestAnEmptyACLIsNoPrivateOne(t *testing.T) {
+func TestEmptyACLDiffersFromPrivateACL(t *testing.T) {
 	empty := &ACL{Owner: alice}
 	if a, err := ParseACL(alice, empty.Encode()); err != nil || len(a.Grants) != 0 {
 		t.Errorf("got %v, %v", a, err)

@@ -36,7 +36,7 @@ func TestAConfigurationIsNeverAltered(t *testing.T) {
 	}
 }
 
-func TestOlderBucketsMayHoldReducedBodies(t *testing.T) {
+func TestOlderBucketsMayContainReducedRedundancyData(t *testing.T) {
 	var c *Config
 	if !c.MayHoldReduced() || !c.With("cors", []byte("x")).MayHoldReduced() {
 		t.Error("MayHoldReduced is false for a bucket without the document, want true")

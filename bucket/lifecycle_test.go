@@ -143,7 +143,7 @@ func TestDueLifecycleActions(t *testing.T) {
 	}
 }
 
-func TestWhatIsSaidOfAnObject(t *testing.T) {
+func TestReportedExpirationAndAbortDates(t *testing.T) {
 	l := rulesOf(t, `{"Filter":{"Prefix":"a"},"Expiration":{"Days":9}},{"Filter":{"Prefix":"a/"},"Expiration":{"Days":2}},{"Filter":{"Prefix":"a/"},"Expiration":{"Days":2}},
 		{"Filter":{"Prefix":"b"},"AbortIncompleteMultipartUpload":{"DaysAfterInitiation":4}},{"Filter":{"Prefix":"b/"},"Expiration":{"ExpiredObjectDeleteMarker":true}}`)
 	made := moment(t, "2027-03-01 08:00")
@@ -171,7 +171,7 @@ func TestWhatIsSaidOfAnObject(t *testing.T) {
 	}
 }
 
-func TestRulesAreStoredAsTheyWerePut(t *testing.T) {
+func TestLifecycleRulesRoundTrip(t *testing.T) {
 	const text = `{"Rules":[{"ID":"r1","Filter":{"And":{"Prefix":"p","Tags":[{"Key":"k","Value":"v"}]}},"Status":"Enabled","Expiration":{"Date":"2027-01-31T00:00:00Z"}}],` +
 		`"TransitionDefaultMinimumObjectSize":"varies_by_storage_class"}`
 	c := (*Config)(nil).With(LifecycleDocument, []byte(text))

@@ -2,7 +2,7 @@ package bucket
 
 import "testing"
 
-func TestDocumentsOfQuotas(t *testing.T) {
+func TestQuotaDocumentsRoundTrip(t *testing.T) {
 	if d := (Quota{}).Document(); d != nil {
 		t.Errorf("an empty quota is encoded as %s, want nil", d)
 	}

@@ -101,7 +101,7 @@ func TestAMissingMasterKeyIsNamed(t *testing.T) {
 	}
 }
 
-func TestASecretOpensAsItWasSealedOnly(t *testing.T) {
+func TestSecretDecryptsOnlyUnmodifiedAndInItsContext(t *testing.T) {
 	ring, c := NewKeyring(NewKey()), Context{"purpose": "access key", "id": "ab"}
 	for _, secret := range []string{"", "s", strings.Repeat("long", 1000)} {
 		sealed := ring.Seal([]byte(secret), c)
@@ -130,7 +130,7 @@ func TestASecretOpensAsItWasSealedOnly(t *testing.T) {
 	}
 }
 
-func TestASecretIsNoDataKey(t *testing.T) {
+func TestSecretCannotBeUnwrappedAsADataKey(t *testing.T) {
 	ring := NewKeyring(NewKey())
 	if _, err := ring.Unwrap(t.Context(), ring.Seal([]byte("secret"), nil), nil); !errs.Is(err, errs.Corrupt) {
 		t.Errorf("unwrapping a 6-byte secret as a key returned %v, want Corrupt", err)
@@ -162,7 +162,7 @@ func TestStoredSecretsStayReadable(t *testing.T) {
 	}
 }
 
-func TestAKeyringThatWasChangedIsRefused(t *testing.T) {
+func TestModifiedKeyringIsRejected(t *testing.T) {
 	good := string(must(NewKeyring(keyFrom(1)).Add(keyFrom(2))).Encode())
 	lines := strings.SplitAfter(good, "\n")
 	for name, text := range map[string]string{

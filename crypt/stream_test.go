@@ -166,7 +166,7 @@ func TestTinkReadsWhatIsWrittenAndTheReverse(t *testing.T) {
 	}
 }
 
-func TestDamageIsFoundBeforeAnythingOfItsSegmentIsReturned(t *testing.T) {
+func TestCorruptSegmentIsNeverReturned(t *testing.T) {
 	const segment = 100
 	rng := rand.New(rand.NewPCG(3, 3))
 	key, c := NewKey(), Context{"key": "k"}
@@ -247,7 +247,7 @@ func TestABodyThatFailsOrEndsEarly(t *testing.T) {
 	}
 }
 
-func TestEveryBodyHasAKeyOfItsOwn(t *testing.T) {
+func TestEveryStreamHasItsOwnKey(t *testing.T) {
 	e, err := NewEncrypter(NewKey(), nil, SegmentSize)
 	if err != nil {
 		t.Fatal(err)
@@ -313,7 +313,7 @@ func TestInvalidParametersAreRejected(t *testing.T) {
 	}
 }
 
-func TestSegmentsNeedNoMemoryOfTheirOwn(t *testing.T) {
+func TestSegmentsDoNotAllocate(t *testing.T) {
 	const segment = 4096
 	key := NewKey()
 	count := func(segments int) (write, read float64) {
@@ -358,7 +358,7 @@ func golden(t testing.TB) *encrypted {
 	return &encrypted{keyFrom(1), Context{"bucket": "b", "key": "k"}, 64, []byte("twenty bytes of text"), unhex(t, goldenBody)}
 }
 
-func TestAStoredBodyStillOpens(t *testing.T) {
+func TestStoredCiphertextStaysReadable(t *testing.T) {
 	x := golden(t)
 	if got, err := x.read(x.stored, 0, int64(len(x.plain)), whole); err != nil || !bytes.Equal(got, x.plain) {
 		t.Errorf("%q, %v\n%x", got, err, encrypt(t, x.key, x.context, x.segment, x.plain).stored)

@@ -207,7 +207,7 @@ func TestAStateIsAppliedOnce(t *testing.T) {
 	}
 }
 
-func TestAnExportedStateMakesTheSameStore(t *testing.T) {
+func TestExportedStateRecreatesTheSameState(t *testing.T) {
 	w := newWorld(t)
 	w.apply(string(read(t, example)), Options{})
 	file := w.export()
@@ -277,7 +277,7 @@ func TestInterruptedRunIsFinishedByTheNext(t *testing.T) {
 	}
 }
 
-func TestRefusalsHaveTheirLineAndTheRestIsDone(t *testing.T) {
+func TestRejectedChangesReportTheirLineAndTheRestIsApplied(t *testing.T) {
 	w := newWorld(t)
 	r, err := w.Apply(
 		t.Context(),
@@ -303,7 +303,7 @@ func TestAnAllowOfAnUnknownActionCanBeDeclaredAndExported(t *testing.T) {
 	}
 }
 
-func TestNobodyElseIsASender(t *testing.T) {
+func TestSenderRejectsExternalRequests(t *testing.T) {
 	r, err := http.NewRequestWithContext(t.Context(), "GET", "http://inside/", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -347,7 +347,7 @@ func TestAccessKeysFollowTheFile(t *testing.T) {
 	}
 }
 
-func TestAPermissionsBoundaryIsThereFromTheBeginning(t *testing.T) {
+func TestUserIsCreatedWithItsPermissionsBoundary(t *testing.T) {
 	w := newWorld(t)
 	const file = "policies: {limits: {document: {Version: 2012-10-17, Statement: {Effect: Allow, Action: 's3:*', Resource: '*'}}}}\nusers: {ann: {boundary: limits, policies: [AdministratorAccess]}}\n"
 	w.docs.Before = func(d cluster.Document) error {

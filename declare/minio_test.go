@@ -126,7 +126,7 @@ func TestRootKeysAreImportedIfRootIsNamed(t *testing.T) {
 	}
 }
 
-func TestOtherZipsAreRefused(t *testing.T) {
+func TestOtherZipsAreRejected(t *testing.T) {
 	for name, c := range map[string]struct {
 		file []byte
 		want string

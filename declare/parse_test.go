@@ -100,7 +100,7 @@ buckets:
 	}
 }
 
-func TestFilesAreReadAsWindowsSavesThem(t *testing.T) {
+func TestWindowsEncodingsAreParsed(t *testing.T) {
 	file := string(read(t, example))
 	want := without(parsed(t, []byte(file)))
 	wide := func(order binary.AppendByteOrder) []byte {
@@ -152,7 +152,7 @@ func TestErrorsIncludeLineNumbers(t *testing.T) {
 	}
 }
 
-func TestAFileThatRefersToItselfEnds(t *testing.T) {
+func TestRecursiveAliasesAreRejected(t *testing.T) {
 	var file strings.Builder
 	file.WriteString("policies:\n  p:\n    document:\n      a: &a0 [x, x]\n")
 	for i := range 28 { // The file expands to 2²⁹ scalars.

@@ -10,7 +10,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-func TestSecretsAreWhereTheFileSays(t *testing.T) {
+func TestSecretsAreReadFromTheirDeclaredSource(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"saved": "\ufeffsecret-in-a-file\r\n", "empty": "\n", "two": "one\ntwo\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -38,7 +38,7 @@ func TestSecretsAreWhereTheFileSays(t *testing.T) {
 	}
 }
 
-func TestSecretsOfAZipDoNotPrint(t *testing.T) {
+func TestSecretsFromAZipAreNotPrinted(t *testing.T) {
 	m, err := FromMinIO(zipped(t, minioFiles), "")
 	if err != nil {
 		t.Fatal(err)

@@ -65,7 +65,7 @@ func (s *server) fetch(t *testing.T, method, u, body string) (status int, text s
 }
 
 // The parameters that SDKs and applications add to presigned URLs are accepted.
-func TestPresignedURLsAsClientsMakeThem(t *testing.T) {
+func TestPresignedURLsFromClients(t *testing.T) {
 	t.Parallel()
 	s := start(t, 1)
 	bucket := s.bucket(t, "links")
@@ -136,7 +136,7 @@ func TestURLsPresignedByVersion2(t *testing.T) {
 }
 
 // If the endpoint's host name resembles a bucket name, the path still selects the bucket.
-func TestTheHostOfTheEndpointIsNoBucket(t *testing.T) {
+func TestEndpointHostIsNotABucket(t *testing.T) {
 	t.Parallel()
 	s := start(t, 1)
 	c, right, wrong := s.s3(), s.bucket(t, "photos"), "storage"

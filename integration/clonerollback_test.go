@@ -43,7 +43,7 @@ func (m *member) restarted(via *member) {
 
 // A cloned node cannot act as the original, regardless of start order and of whether the original
 // is running. No acknowledged write is lost.
-func TestACopiedNodeIsRefused(t *testing.T) {
+func TestClonedNodeIsRejected(t *testing.T) {
 	t.Parallel()
 	all := formCluster(t)
 	first, original := all[0], all[2]
@@ -201,7 +201,7 @@ func TestRolledBackDriveIsRebuilt(t *testing.T) {
 // Without a leader, a node cannot find out whether it is a clone. It keeps running, because the
 // other nodes might need it, and exits once a leader is elected. Until then it takes no part in
 // writes.
-func TestACopyThatStartedWithoutALeaderEnds(t *testing.T) {
+func TestCloneThatStartedWithoutALeaderExits(t *testing.T) {
 	t.Parallel()
 	all := formCluster(t)
 	first, original := all[0], all[2]

@@ -187,7 +187,7 @@ func formCluster(t *testing.T) []*member {
 	return all
 }
 
-func TestThreeServersAreOneStore(t *testing.T) {
+func TestThreeServersFormOneCluster(t *testing.T) {
 	t.Parallel()
 	all := formCluster(t)
 	small, large := randomBody(1, 20_000), randomBody(2, 3_000_000)

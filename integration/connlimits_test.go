@@ -74,7 +74,7 @@ func TestIdleConnectionsTakeNoDriveOutOfService(t *testing.T) {
 }
 
 // A low open-file limit reduces concurrency. Further requests queue, and no client needs to retry.
-func TestManyUploadsTakeTurns(t *testing.T) {
+func TestExcessUploadsAreQueued(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, 4)
 	s.openFiles(256)
@@ -169,7 +169,7 @@ func TestRejectedClientsCannotExhaustConnections(t *testing.T) {
 
 // The remainder of a rejected body is never parsed as the next request. Behind a proxy, the
 // connection is shared with other clients.
-func TestTheRestOfARefusedBodyIsNoRequest(t *testing.T) {
+func TestRejectedBodyIsNotParsedAsARequest(t *testing.T) {
 	t.Parallel()
 	s := start(t, 1)
 	c := s.raw(t)
@@ -187,7 +187,7 @@ func TestTheRestOfARefusedBodyIsNoRequest(t *testing.T) {
 
 // An oversized query is rejected before it is parsed. The parameters of a presigned URL fit within
 // the limit.
-func TestAQueryHasABound(t *testing.T) {
+func TestQueryLengthIsLimited(t *testing.T) {
 	t.Parallel()
 	s := start(t, 1)
 	for _, c := range []struct {

@@ -117,7 +117,7 @@ func TestServerReappliesChangedStateWithoutASignal(t *testing.T) {
 	}
 }
 
-func TestTheStateOfAStoreMovesToAnother(t *testing.T) {
+func TestExportedStateAppliesToAnotherServer(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	one, other := start(t, 1), start(t, 1)

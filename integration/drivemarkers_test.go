@@ -98,7 +98,7 @@ func (s *server) plug(t *testing.T) {
 	}
 }
 
-func TestAStartWithoutTheDisksMakesNoNewStore(t *testing.T) {
+func TestUnmountedDisksAreNotFormattedAtStartup(t *testing.T) {
 	t.Parallel()
 	s := start(t, 4)
 	bucket := s.bucket(t, "precious")
@@ -180,7 +180,7 @@ func TestStateDirectoryDetectsUnmountedParent(t *testing.T) {
 	}
 }
 
-func TestARefusalNamesWhatIsNotMounted(t *testing.T) {
+func TestStartupErrorNamesTheUnmountedPath(t *testing.T) {
 	needMounts(t)
 	s := newServer(t, 2)
 	for i := range s.dirs {

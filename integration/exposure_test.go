@@ -85,7 +85,7 @@ func TestStartupWarnsOfExposedSecretsAndExpiry(t *testing.T) {
 
 // An operator address or a token hides metrics and readiness details from clients that can reach
 // only the S3 port.
-func TestMetricsAndDetailsCanBeClosed(t *testing.T) {
+func TestMetricsAndDetailsCanBeRestricted(t *testing.T) {
 	t.Parallel()
 	operator := freeAddress(t)
 	s := start(t, 4, "--operator-address", operator)

@@ -60,7 +60,7 @@ func (s *server) ends() string {
 
 // A store created by an earlier release runs under this build and can be downgraded until it is
 // finalized. After that, the earlier release rejects it without damaging it.
-func TestAStoreGoesBackToTheLastReleaseUntilItIsFinalized(t *testing.T) {
+func TestServerCanBeDowngradedUntilItIsFinalized(t *testing.T) {
 	eachRelease(t, testStoreDowngrade)
 }
 
@@ -133,7 +133,7 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 }
 
 // A new store is finalized from the beginning.
-func TestTheLastReleaseRefusesANewStore(t *testing.T) {
+func TestPreviousReleaseRejectsNewDrives(t *testing.T) {
 	eachRelease(t, testNewStoreIsRejected)
 }
 
@@ -203,7 +203,7 @@ func (m *member) becomes(exe string) {
 
 // Until the cluster is finalized, any node can be downgraded, regardless of the other nodes'
 // versions.
-func TestNodesOfAClusterGoBackToTheLastRelease(t *testing.T) {
+func TestClusterNodesCanBeDowngraded(t *testing.T) {
 	eachRelease(t, testNodeDowngrade)
 }
 

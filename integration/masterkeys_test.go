@@ -124,7 +124,7 @@ func TestMasterKeysAreStoredOnDrives(t *testing.T) {
 
 // With --master-key-file, no drive stores a key, the server does not start without the file, and a
 // hand-edited file is accepted.
-func TestMasterKeysAreKeptApart(t *testing.T) {
+func TestMasterKeysAreStoredInASeparateFile(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "master-keys")
 	s := start(t, 2, "--master-key-file", file)

@@ -135,7 +135,7 @@ func tailOf(s string) string {
 	return s
 }
 
-func TestTheReportOfTheSuiteIsReadRight(t *testing.T) {
+func TestSuiteReportIsParsed(t *testing.T) {
 	worst, _ := outcomes([]byte(`{"name":"minio-go: a","status":"PASS"}
 {"name":"minio-go: a","status":"FAIL","message":"m"}
 {"name":"minio-go: a","status":"PASS"}

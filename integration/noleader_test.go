@@ -86,7 +86,7 @@ func TestLeaderlessStoreServesAndReportsIt(t *testing.T) {
 
 // A setting stored in the control plane does not block startup while there is no leader. It is
 // applied once a leader is elected.
-func TestAStartWithoutALeaderTakesProfilesOverLater(t *testing.T) {
+func TestLeaderlessStartAppliesProfilesLater(t *testing.T) {
 	t.Parallel()
 	s := start(t, 6)
 	c, bucket := s.s3(), s.bucket(t, "classes")

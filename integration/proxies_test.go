@@ -280,9 +280,9 @@ func (p *proxy) large(t *testing.T, c *minio.Core, scheme, bucket string) {
 	}
 }
 
-// TestBehindAProxyThatKnowsNothingOfS3 uses a minimal nginx configuration, which rewrites the Host
+// TestBehindAGenericProxy uses a minimal nginx configuration, which rewrites the Host
 // header and buffers responses in files.
-func TestBehindAProxyThatKnowsNothingOfS3(t *testing.T) {
+func TestBehindAGenericProxy(t *testing.T) {
 	t.Parallel()
 	p := &proxy{plain: freeAddress(t)}
 	s := start(t, 1, "--public-host", "https://"+p.plain)

@@ -115,7 +115,7 @@ func TestQuotasOfBucketsAndAccounts(t *testing.T) {
 
 // Every process, including a gateway without drives, enforces quotas based on the usage of the
 // whole cluster.
-func TestQuotasHoldInAWholeCluster(t *testing.T) {
+func TestQuotasAreEnforcedAcrossACluster(t *testing.T) {
 	t.Parallel()
 	first := newMember(t, "server", 2, nil, "z1")
 	first.start()

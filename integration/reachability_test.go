@@ -70,7 +70,7 @@ func without(t *testing.T, name, reason string, others ...*member) {
 // A node that gossips but is unreachable must be reported as missing, so that an operator does not
 // restart a second node. The test uses two causes: a closed port, and a clock that was two weeks
 // behind at startup. Once the clock is corrected, the node returns quickly.
-func TestANodeThatOnlyGossipsIsMissed(t *testing.T) {
+func TestNodeThatOnlyGossipsIsReportedUnreachable(t *testing.T) {
 	t.Parallel()
 	all := formCluster(t)
 	last := all[2]

@@ -37,7 +37,7 @@ func (s *server) backup() (file string) {
 
 // Users, access keys, policies and bucket configurations are restored on new machines, even if the
 // process is killed repeatedly during the restore.
-func TestTheControlPlaneComesBackOnEmptyMachines(t *testing.T) {
+func TestControlPlaneIsRestoredOnEmptyMachines(t *testing.T) {
 	t.Parallel()
 	lost := start(t, 2, "--master-key-file", filepath.Join(t.TempDir(), "master-keys"))
 	old := newImportClient(t, lost.addr, accessKey, secretKey)

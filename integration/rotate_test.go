@@ -97,7 +97,7 @@ func TestRootKeysAreReplaced(t *testing.T) {
 
 // Credentials from the configuration take precedence, and an attempt to rotate them explains where
 // to change them.
-func TestKeysFromSettingsAreReplacedThere(t *testing.T) {
+func TestConfiguredKeysMustBeRotatedInTheSettings(t *testing.T) {
 	t.Parallel()
 	s := start(t, 1)
 	_, stderr, err := s.operate(pair{accessKey, secretKey}, "keys", "rotate")
@@ -144,7 +144,7 @@ func (s *server) given(p pair) {
 
 // After the configured credentials change, every gateway rejects the old ones, whether it has its
 // own settings or queries the nodes.
-func TestKeysThatWereChangedInTheSettingsAreGone(t *testing.T) {
+func TestKeysReplacedInTheSettingsAreRejected(t *testing.T) {
 	t.Parallel()
 	leaked, next := pair{"leaked", "leaked-secret-of-the-settings"}, pair{"next", "next-secret-of-the-settings"}
 	node := newMember(t, "server", 2, nil, "z1")

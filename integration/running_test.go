@@ -144,7 +144,7 @@ func TestReadinessAllowsLosslessShutdown(t *testing.T) {
 	wg.Wait()
 }
 
-func TestUsualHealthChecksFindALivingServer(t *testing.T) {
+func TestCommonHealthCheckPathsWork(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, 1)
 	s.env = append(s.env, "OSTRAKA_OPTS=--address :9000", "OSTRAKA_VOLUMES=/mnt/d1", "OSTRAKA_ADDRESS="+s.addr)

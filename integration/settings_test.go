@@ -22,7 +22,7 @@ func settingsFile(t *testing.T, text string) string {
 	return name
 }
 
-func TestValuesInTheFileAreThoseThatWereTyped(t *testing.T) {
+func TestConfigFileValuesAreTakenLiterally(t *testing.T) {
 	t.Parallel()
 	const secret = "00112233445566778899"
 	s := newServer(t, 1)

@@ -37,7 +37,7 @@ func (m *member) threeVoters(others ...*member) {
 	})
 }
 
-func TestANodeGetsANewDiskInPlaceOfItsOnlyOne(t *testing.T) {
+func TestOnlyDiskOfANodeIsReplaced(t *testing.T) {
 	t.Parallel()
 	first := newMember(t, "server", 1, nil, "z1", "--expect", "3", "--profile", "2+1")
 	all := []*member{first, newMember(t, "server", 1, first, "z2"), newMember(t, "server", 1, first, "z3")}

@@ -28,7 +28,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-func TestStartPrintsWhatAPersonNeeds(t *testing.T) {
+func TestStartupPrintsConnectionDetails(t *testing.T) {
 	t.Parallel()
 	s := start(t, 4)
 	// Another goroutine copies the process's output.
@@ -226,7 +226,7 @@ func (w *waiting) Read(p []byte) (int, error) {
 	return w.b.Read(p)
 }
 
-func TestSIGTERMLetsRunningRequestsEnd(t *testing.T) {
+func TestSIGTERMLetsRunningRequestsComplete(t *testing.T) {
 	s := start(t, 4)
 	c := s.s3()
 	bucket := s.bucket(t, "draining")

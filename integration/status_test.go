@@ -183,9 +183,9 @@ func TestAccessAndAuditLogs(t *testing.T) {
 	has(audit, `"action":"drives/quarantine"`, `"drive":99`, `"result":"not found"`)
 }
 
-// TestHealthySoonAfterADriveWasAway removes a drive only until the server notices, like a loose
+// TestHealthySoonAfterADriveWasOffline removes a drive only until the server notices, like a loose
 // cable.
-func TestHealthySoonAfterADriveWasAway(t *testing.T) {
+func TestHealthySoonAfterADriveWasOffline(t *testing.T) {
 	t.Parallel()
 	s := start(t, 4)
 	m := newMinioStore(t, s, "away")

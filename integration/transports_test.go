@@ -85,7 +85,7 @@ func (r *slow) Read(p []byte) (int, error) {
 
 // Over every protocol, slow clients and slow server operations do not time out. A client that
 // stalls completely is disconnected.
-func TestSlowClientsAreServedOnEveryWire(t *testing.T) {
+func TestSlowClientsAreServedOnEveryTransport(t *testing.T) {
 	t.Parallel()
 	stall := 4 * time.Second
 	args := []string{"--unsafe-test-patience", stall.String()}
@@ -166,8 +166,8 @@ func TestSlowClientsAreServedOnEveryWire(t *testing.T) {
 	}
 }
 
-// TestClientsOnEveryWire runs part of the SDK suite over HTTPS, or all of it with -long.
-func TestClientsOnEveryWire(t *testing.T) {
+// TestClientsOnEveryTransport runs part of the SDK suite over HTTPS, or all of it with -long.
+func TestClientsOnEveryTransport(t *testing.T) {
 	t.Parallel()
 	for _, w := range []wire{overHTTPS, overH2} {
 		t.Run(string(w), func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestGarbageGrowsToWhatACollectionScans(t *testing.T) {
+func TestGCPercentFollowsTheScannedMemory(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		inUse, scanned uint64

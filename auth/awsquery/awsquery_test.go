@@ -28,7 +28,7 @@ func everyOperation(t *testing.T, f func(t *testing.T, s *awsquery.Service, oper
 	}
 }
 
-func TestEveryRequestArrivesAsItWasSent(t *testing.T) {
+func TestRequestsRoundTrip(t *testing.T) {
 	everyOperation(t, func(t *testing.T, s *awsquery.Service, operation string, op awsquery.Operation, r random) {
 		sent := reflect.New(op.Request)
 		r.fill(sent.Elem(), "", true)
@@ -40,7 +40,7 @@ func TestEveryRequestArrivesAsItWasSent(t *testing.T) {
 	})
 }
 
-func TestEveryResultArrivesAsItWasSent(t *testing.T) {
+func TestResultsRoundTrip(t *testing.T) {
 	everyOperation(t, func(t *testing.T, s *awsquery.Service, operation string, op awsquery.Operation, r random) {
 		if op.Result == reflect.TypeFor[awsquery.NoResult]() {
 			body, err := s.Result(operation, nil, "some-id")
@@ -207,7 +207,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestTooManyTagsAreRefusedByTheirNumber(t *testing.T) {
+func TestTooManyTagsAreRejected(t *testing.T) {
 	var f strings.Builder
 	f.WriteString("Action=TagUser&Version=2010-05-08&UserName=ann")
 	for i := range 51 {
@@ -249,7 +249,7 @@ func TestResults(t *testing.T) {
 	}
 }
 
-func TestResultRefusesWhatTheOperationDoesNotReturn(t *testing.T) {
+func TestResultRejectsFieldsOfOtherOperations(t *testing.T) {
 	for _, c := range []struct {
 		operation string
 		result    any

@@ -190,7 +190,7 @@ func TestAttachRacingDeleteLeavesNoDanglingPolicy(t *testing.T) {
 	}
 }
 
-func TestABoundaryIsNeverGone(t *testing.T) {
+func TestBoundaryNeverDangles(t *testing.T) {
 	for _, gone := range []string{"old", "new"} {
 		t.Run("the "+gone+" one is deleted", func(t *testing.T) {
 			orders(t, 2, func(s *iam.Store) {
@@ -220,7 +220,7 @@ func TestABoundaryIsNeverGone(t *testing.T) {
 	}
 }
 
-func TestAUserIsNotMadeWithABoundaryThatIsDeletedMeanwhile(t *testing.T) {
+func TestCreateUserRacesWithDeletingItsBoundary(t *testing.T) {
 	orders(t, 2, func(s *iam.Store) {
 		must(s.Policies.Create(t.Context(), account, newPolicy("p")))
 	}, [2]func(*iam.Store) error{

@@ -116,7 +116,7 @@ func TestNamesStayUniqueAfterCrashes(t *testing.T) {
 
 // Other requests take both the old and the new name of a user during a rename. The user must remain
 // visible and deletable.
-func TestAUserThatLosesBothNamesIsStillSeen(t *testing.T) {
+func TestUserThatLosesBothNamesIsStillListed(t *testing.T) {
 	docs := new(clustertest.Documents)
 	s, other := iamtest.New(docs, iam.Config{}), iamtest.New(docs, iam.Config{})
 	ann, err := s.Users.Create(t.Context(), account, newUser("ann"))

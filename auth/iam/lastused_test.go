@@ -13,7 +13,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-func TestWhenAKeyWasUsedLast(t *testing.T) {
+func TestKeyLastUsedTime(t *testing.T) {
 	ring, now := crypt.NewKeyring(crypt.NewKey()), time.Unix(1e9, 0).UTC()
 	docs := new(clustertest.Documents)
 	c := iam.Config{Keyring: func() (*crypt.Keyring, error) { return ring, nil }, Now: func() time.Time { return now }}

@@ -108,7 +108,7 @@ func TestPasswordGuessingIsRateLimited(t *testing.T) {
 	}
 }
 
-func TestEarlierPasswordsMayNotComeBack(t *testing.T) {
+func TestPasswordReuseIsPrevented(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	docs := new(clustertest.Documents)
 	s := iamtest.New(docs, iam.Config{})

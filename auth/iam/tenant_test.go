@@ -64,7 +64,7 @@ func TestARemovedAccountLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestAnAccountThatCannotBeReadOpensNothing(t *testing.T) {
+func TestUnreadableAccountDeniesAccess(t *testing.T) {
 	docs := new(clustertest.Documents)
 	s := iamtest.New(docs, iam.Config{})
 	session, err := s.NewSession(iamtest.Operator, "", auth.Session{Type: policy.Root}, time.Hour)

@@ -21,7 +21,7 @@ func newClaims() *claims {
 		Policies: []string{`{"Version":"2012-10-17","Statement":[]}`}, Tags: []policy.Tag{{Key: "a", Value: "é"}}}}
 }
 
-func TestATokenOpensForItsKeyOnly(t *testing.T) {
+func TestTokenIsValidOnlyForItsKey(t *testing.T) {
 	ring, want := crypt.NewKeyring(crypt.NewKey()), newClaims()
 	id := newSessionKey(want.Account)
 	token, packed, err := want.seal(ring, id)

@@ -364,7 +364,7 @@ func TestMultivaluedKeysNeedASetOperator(t *testing.T) {
 }
 
 // Keys are looked up by their documented names, regardless of the policy's spelling.
-func TestKeysAreAskedForByTheNamesOfTheDocumentation(t *testing.T) {
+func TestConditionKeysUseTheirDocumentedNames(t *testing.T) {
 	for _, name := range []string{
 		"aws:SecureTransport", "aws:CurrentTime", "aws:EpochTime", "aws:SourceIp", "aws:UserAgent", "aws:Referer", "aws:TokenIssueTime",
 		"aws:RequestTag/Team", "aws:TagKeys", "s3:VersionId", "s3:prefix", "s3:delimiter", "s3:max-keys", "s3:x-amz-acl", "s3:x-amz-copy-source",

@@ -567,7 +567,7 @@ var scenes = []scene{
 	},
 }
 
-func TestScenes(t *testing.T) {
+func TestScenarios(t *testing.T) {
 	for _, s := range scenes {
 		p := people(s.who)
 		r := &Request{Principal: p, Owner: accountA, Keys: s.keys}

@@ -372,7 +372,7 @@ func TestLimitsCountAsAWSDoes(t *testing.T) {
 
 // The first policy and its expected positions come from a SimulatePrincipalPolicy response from
 // AWS.
-func TestStatementsHaveTheirPlaces(t *testing.T) {
+func TestStatementPositions(t *testing.T) {
 	p, err := Parse(Managed, `{"Version": "2012-10-17", "Statement": {"Sid": "", "Effect": "Allow", "Action": "s3:PutObject", "Resource": "*"}}`)
 	if err != nil {
 		t.Fatal(err)

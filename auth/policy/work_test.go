@@ -41,7 +41,7 @@ func BenchmarkHostilePolicy(b *testing.B) {
 }
 
 // Neither a crafted policy nor a long header can make a decision slow.
-func TestADecisionHasABound(t *testing.T) {
+func TestDecisionTimeIsBounded(t *testing.T) {
 	for _, pattern := range hostilePatterns {
 		r := hostileRequest(hostile(t, pattern))
 		start := time.Now()

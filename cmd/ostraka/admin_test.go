@@ -278,7 +278,7 @@ func replacing() *scripted {
 	}}
 }
 
-func TestAReplacementIsFollowedToItsEnd(t *testing.T) {
+func TestReplacementIsFollowedToCompletion(t *testing.T) {
 	script := replacing()
 	h := httptest.NewServer(script)
 	defer h.Close()
@@ -300,7 +300,7 @@ func TestAReplacementIsFollowedToItsEnd(t *testing.T) {
 	}
 }
 
-func TestAReplacementThatCouldNotRebuildAllEndsWithOne(t *testing.T) {
+func TestIncompleteRebuildExitsWithCode1(t *testing.T) {
 	script := replacing()
 	jobs := script.next["heal"]
 	last := jobs[len(jobs)-1].(admin.HealStatus)
@@ -317,7 +317,7 @@ func TestAReplacementThatCouldNotRebuildAllEndsWithOne(t *testing.T) {
 	}
 }
 
-func TestOnATerminalItAsksAndDrawsABar(t *testing.T) {
+func TestTerminalGetsAPromptAndAProgressBar(t *testing.T) {
 	on := func(width int) func() (int, bool) { return func() (int, bool) { return width, true } }
 	h := httptest.NewServer(replacing())
 	defer h.Close()
@@ -383,7 +383,7 @@ func TestDrainWithoutTerminalRequiresConfirmation(t *testing.T) {
 	}
 }
 
-func TestAPlanIsAppliedByTheNumberThatItIsShownWith(t *testing.T) {
+func TestPlanIsAppliedByItsDisplayedNumber(t *testing.T) {
 	script := draining()
 	h := httptest.NewServer(script)
 	defer h.Close()
@@ -428,7 +428,7 @@ func TestDriveIsForceAddedOnlyOnRequest(t *testing.T) {
 	}
 }
 
-func TestADrainAnswersJSON(t *testing.T) {
+func TestDrainPrintsJSON(t *testing.T) {
 	for _, args := range drainCommands {
 		script := draining()
 		h := httptest.NewServer(script)
@@ -456,7 +456,7 @@ func TestADrainAnswersJSON(t *testing.T) {
 	}
 }
 
-func TestWithoutForceARefusalEndsWithThree(t *testing.T) {
+func TestRejectionWithoutForceExitsWithCode3(t *testing.T) {
 	bad := admin.Redundancy{Members: 4, Here: 1, ReadsNeed: 2}
 	script := &scripted{next: map[string][]any{
 		"drives/replace":    {admin.ReplaceAnswer{DryRun: true, Old: 2, Refused: "afterwards data is away", After: bad}},
@@ -475,7 +475,7 @@ func TestWithoutForceARefusalEndsWithThree(t *testing.T) {
 	}
 }
 
-func TestFollowingStopsWithFourAndSaysThatTheWorkGoesOn(t *testing.T) {
+func TestInterruptedWaitExitsWithCode4AndReportsOngoingWork(t *testing.T) {
 	script := &scripted{next: map[string][]any{"drives": {admin.DriveList{}}, "heal": {admin.HealStatus{Jobs: []admin.Job{{Kind: "check", State: "running", Total: 10, Done: 1}}}}}}
 	h := httptest.NewServer(script)
 	defer h.Close()
@@ -493,7 +493,7 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-func TestWatchingEndsWithOneIfSomethingIsLeft(t *testing.T) {
+func TestWatchingExitsWithCode1IfRepairsRemain(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		last admin.HealStatus
@@ -597,7 +597,7 @@ func TestWithJSONAFailureIsAnObjectOnStderr(t *testing.T) {
 	}
 }
 
-func TestProgressLinesFitAndNeverSayAllBeforeTheEnd(t *testing.T) {
+func TestProgressLinesFitAndReach100PercentOnlyAtTheEnd(t *testing.T) {
 	for done := int64(-5); done <= 120; done++ {
 		for _, total := range []int64{0, 1, 50, 100} {
 			j := admin.Job{Kind: "check", State: "running", Done: done, Total: total}
@@ -619,7 +619,7 @@ func TestProgressLinesFitAndNeverSayAllBeforeTheEnd(t *testing.T) {
 	}
 }
 
-func TestWhatConcernsMinIOAloneIsNotIgnoredElsewhere(t *testing.T) {
+func TestMinIOOnlyOptionsAreNotIgnoredElsewhere(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "state.yaml")
 	if err := os.WriteFile(file, []byte("users: {}\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ func command(t *testing.T, environ []string, args ...string) (code int, stdout, 
 	return code, out.String(), errOut.String()
 }
 
-func TestWrongCommandLinesEndWithTwoAndAReason(t *testing.T) {
+func TestInvalidCommandLinesExitWithCode2AndAReason(t *testing.T) {
 	unknown := httptest.NewUnstartedServer(http.NotFoundHandler())
 	// Suppress the log line for the expected TLS handshake failure.
 	unknown.Config.ErrorLog = log.New(io.Discard, "", 0)
@@ -74,7 +74,7 @@ func TestKeysArePrintedForAShell(t *testing.T) {
 	}
 }
 
-func TestAFirstStartWithoutADirectorySaysWhichAndWhatToDo(t *testing.T) {
+func TestFirstStartReportsAMissingDirectoryWithAdvice(t *testing.T) {
 	dir := t.TempDir()
 	here, gone := filepath.Join(dir, "d1"), filepath.Join(dir, "d2")
 	if err := os.Mkdir(here, 0o700); err != nil {
@@ -95,7 +95,7 @@ func TestAFirstStartWithoutADirectorySaysWhichAndWhatToDo(t *testing.T) {
 	}
 }
 
-func TestABadCertificateFormsNoStore(t *testing.T) {
+func TestInvalidCertificatePreventsFormatting(t *testing.T) {
 	dir := t.TempDir()
 	code, _, stderr := command(t, nil, "server", "--address", "127.0.0.1:0", "--tls-cert", "/none", "--tls-key", "/none", dir)
 	if code != 2 || !strings.Contains(stderr, "/none") {
@@ -143,7 +143,7 @@ func (e *ending) Write(p []byte) (int, error) {
 }
 
 // A server that is stopped while it waits for other nodes must exit with code 0.
-func TestAServerThatIsStoppedWhileItStartsEndsWithZero(t *testing.T) {
+func TestServerStoppedDuringStartupExitsWithCode0(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600); err != nil {
 		t.Fatal(err)

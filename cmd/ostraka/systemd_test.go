@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAUnitKnowsTheDrivesOfTheConfiguration(t *testing.T) {
+func TestSystemdUnitListsTheConfiguredDrives(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ostraka.yaml")
 	if err := os.WriteFile(file, []byte("\xef\xbb\xbfdrives: ['/mnt/d{1...2}', '/mnt/100% \"full\"']\r\nbackup-dir: /safe\r\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -213,7 +213,7 @@ func TestADataKeyDoesNotLeaveHTTPS(t *testing.T) {
 
 // A KMS on the loopback interface may use plain HTTP. The client must not follow its redirect to
 // plain HTTP on another machine unless plain-http is set.
-func TestADataKeyDoesNotLeaveTheMachineInTheOpen(t *testing.T) {
+func TestDataKeyIsNeverSentUnencryptedToAnotherMachine(t *testing.T) {
 	at := func(url string) *http.Request { return httptest.NewRequest(http.MethodPost, url, nil) }
 	for _, c := range []struct {
 		to    string

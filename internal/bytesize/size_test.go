@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSizesAsPeopleWriteThem(t *testing.T) {
+func TestHumanReadableSizesAreParsed(t *testing.T) {
 	for text, want := range map[string]Size{
 		"0": 0, "1": 1, "67108864": 64 << 20, "67108864B": 64 << 20, "5b": 5, "1_000": 1000,
 		"64M": 64 << 20, "64m": 64 << 20, "1g": 1 << 30, "64Mi": 64 << 20, "64MiB": 64 << 20, "64 MiB": 64 << 20, " 64mib\r": 64 << 20, "2T": 2 << 40, "1P": 1 << 50,

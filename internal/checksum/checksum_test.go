@@ -12,7 +12,7 @@ import (
 
 // The CRC vectors are the catalogue's check values for "123456789". The others are published test
 // vectors.
-func TestKnownSums(t *testing.T) {
+func TestKnownChecksums(t *testing.T) {
 	for _, c := range []struct {
 		a         Algorithm
 		in, wantX string

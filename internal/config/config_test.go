@@ -85,7 +85,7 @@ func TestAnEmptySwitchOrNumberSetsNothing(t *testing.T) {
 	}
 }
 
-func TestBadSettingsAreRefusedByName(t *testing.T) {
+func TestInvalidSettingsAreRejectedByName(t *testing.T) {
 	for _, c := range []struct {
 		name, file, says string
 		args, env        []string
@@ -167,7 +167,7 @@ func TestExpand(t *testing.T) {
 	}
 }
 
-func TestTextStaysAsItWasTyped(t *testing.T) {
+func TestTextValuesAreTakenLiterally(t *testing.T) {
 	file := "region: 2026-12-18\nzone: 010\nname: 0x1F\nnode-address: 127.0.0.1:7000\nroot-access-key: 1e3\nroot-secret-key: 0123456789\n" +
 		"profile: &p 2+2\nrrs-profile: *p\nsigv2: yes\ncache-size: 1g\nshutdown-timeout: 1 m\nlog-level:\ndomain: a.test, b.test\nexpect: 010\n"
 	utf16File := func(order binary.AppendByteOrder, text string) string {
@@ -192,7 +192,7 @@ func TestTextStaysAsItWasTyped(t *testing.T) {
 	}
 }
 
-func TestARefusalNamesSettingValueAndFile(t *testing.T) {
+func TestErrorNamesSettingValueAndFile(t *testing.T) {
 	for file, says := range map[string]string{
 		"shutdown-timeout: 30":         `shutdown-timeout: "30" has no unit: write 30s for seconds (shutdown-timeout is set in o.yaml)`,
 		"cache-size: big":              `cache-size: "big" is not a size such as 256MiB (cache-size is set in o.yaml)`,

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestDirectoriesOnOneFileSystemHaveTheSamePlace(t *testing.T) {
+func TestDirectoriesOnOneFileSystemHaveTheSameDevice(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	if p := Of(a); p == (Place{}) || p != Of(b) {
 		t.Errorf("got %+v and %+v, want the same known device", Of(a), Of(b))
@@ -22,7 +22,7 @@ func TestDirectoriesOnOneFileSystemHaveTheSamePlace(t *testing.T) {
 	}
 }
 
-func TestPlaceIsKnownWithoutProcAndSys(t *testing.T) {
+func TestDeviceIsKnownWithoutProcAndSys(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
 	k := system{mountinfo: missing, sys: missing}
 	a, _ := k.place(t.TempDir(), 0)

@@ -44,7 +44,7 @@ func TestKeysSurviveTheLossOfAnyDrive(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongIsRefusedAndNamed(t *testing.T) {
+func TestInvalidKeyFilesAreRejectedWithTheirPath(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	one := Generate()
 	if err := Write([]string{a}, one); err != nil {

@@ -33,7 +33,7 @@ func sample(t testing.TB) *Backup {
 	return &Backup{Made: time.Unix(1790000000, 0).UTC(), State: s, Keys: crypt.NewKeyring(crypt.NewKey()), Operator: Operator{strings.Repeat("1", 12), strings.Repeat("a", 64)}}
 }
 
-func TestABackupIsReadAsItWasWritten(t *testing.T) {
+func TestBackupRoundTrips(t *testing.T) {
 	b := sample(t)
 	file := string(b.Encode())
 	for what, text := range map[string]string{
@@ -55,7 +55,7 @@ func TestABackupIsReadAsItWasWritten(t *testing.T) {
 	}
 }
 
-func TestADamagedBackupIsRefused(t *testing.T) {
+func TestCorruptBackupIsRejected(t *testing.T) {
 	file := sample(t).Encode()
 	lines := strings.SplitAfter(string(file), "\n")
 	at := 1 + strings.Count(string(file[:bytes.Index(file, []byte("\ndata\n"))]), "\n") + 1

@@ -138,7 +138,7 @@ func TestKeysAreStoredOnEveryDriveByDefault(t *testing.T) {
 	}
 }
 
-func TestADriveThatComesBackGetsTheFile(t *testing.T) {
+func TestReturningDriveGetsTheKeyFile(t *testing.T) {
 	p := newPlane()
 	x := p.process(t, 0, "")
 	away := x.dirs[1]

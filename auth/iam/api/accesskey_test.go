@@ -138,7 +138,7 @@ func TestKeysOfRootUsers(t *testing.T) {
 
 // The user is deleted, and optionally recreated under the same name, while an access key is being
 // created. Neither the old nor the new user may get the key.
-func TestAUserIsDeletedWhileAKeyIsMade(t *testing.T) {
+func TestDeleteUserRacesWithCreateAccessKey(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		w := newWorld(t)
 		w.make("User", "ann")
@@ -164,7 +164,7 @@ func TestAUserIsDeletedWhileAKeyIsMade(t *testing.T) {
 	}
 }
 
-func TestAKeyEndsWithItsUser(t *testing.T) {
+func TestKeyOfADeletedUserIsRejected(t *testing.T) {
 	w := newWorld(t)
 	w.make("User", "ann")
 	key := w.must("CreateAccessKey", "UserName", "ann").one("AccessKey.AccessKeyId")

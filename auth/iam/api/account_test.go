@@ -46,7 +46,7 @@ func TestAccountSummary(t *testing.T) {
 	w.as(w.user("ann"), "GetAccountSummary").refused("AccessDenied", "a user without rights")
 }
 
-func TestCredentialsThatAStoreDoesNotHave(t *testing.T) {
+func TestUnsupportedCredentialTypesAreListedAsEmpty(t *testing.T) {
 	w := newWorld(t)
 	w.make("User", "ann")
 	for ask, list := range map[string]string{"ListMFADevices": "MFADevices", "ListSSHPublicKeys": "SSHPublicKeys", "ListSigningCertificates": "Certificates",

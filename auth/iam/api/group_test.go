@@ -116,7 +116,7 @@ func TestDeleteGroupRacesWithAddUser(t *testing.T) {
 	}
 }
 
-func TestAGroupOfTheSameNameGivesNothingOfTheFirst(t *testing.T) {
+func TestRecreatedGroupInheritsNothing(t *testing.T) {
 	w := newWorld(t)
 	w.make("User", "ann")
 	w.make("Group", "dev")

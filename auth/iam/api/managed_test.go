@@ -62,7 +62,7 @@ func TestManagedPoliciesHaveVersions(t *testing.T) {
 	}
 }
 
-func TestPoliciesThatEveryAccountHas(t *testing.T) {
+func TestAWSManagedPolicies(t *testing.T) {
 	w := newWorld(t)
 	if p := w.must("GetPolicy", "PolicyArn", readOnly); p.one("Policy.Arn") != readOnly || p.one("Policy.PolicyId") == "" {
 		t.Errorf("policy: %+v", p.fields)
@@ -185,7 +185,7 @@ func TestBoundaries(t *testing.T) {
 }
 
 // A new default version takes effect immediately for every entity that has the policy.
-func TestAnotherVersionIsInForceAtOnce(t *testing.T) {
+func TestNewDefaultVersionTakesEffectImmediately(t *testing.T) {
 	w := newWorld(t)
 	w.make("User", "ann")
 	allow := func(action string) string { return strings.Replace(readAll, "s3:GetObject", action, 1) }

@@ -152,7 +152,7 @@ func TestRevocationDependsOnNoClock(t *testing.T) {
 	s.expect("issued after a revocation with a fast clock", s.issue(0), true)
 }
 
-func TestTokensWithoutACounterAreJudgedByTime(t *testing.T) {
+func TestTokensWithoutACounterAreRevokedByTime(t *testing.T) {
 	s := newRevokingShop(t, 5)
 	earlier, ahead := s.issue(-time.Minute), s.issue(10*time.Minute)
 	s.revoke(0)

@@ -174,7 +174,7 @@ func (s *shop) want(what, got, want string) {
 	}
 }
 
-func TestSessionsOfAUserHaveItsPermissionsUntilTheyEnd(t *testing.T) {
+func TestUserSessionsHaveItsPermissionsUntilTheyExpire(t *testing.T) {
 	s := newShop(t)
 	ann := s.user("ann", allow(`"s3:GetObject"`, "arn:aws:s3:::b/*"))
 	k := s.session(ann, "GetSessionToken", "DurationSeconds", "900")
@@ -341,7 +341,7 @@ func TestOnlyTrustedPrincipalsAssumeARole(t *testing.T) {
 	s.want("after the role was deleted", s.may(got.credentials(), "s3:PutObject", "b/k"), "InvalidToken")
 }
 
-func TestSessionsOfARoleAreEndedByTheTimeOfTheirIssue(t *testing.T) {
+func TestRoleSessionsAreRevokedByIssueTime(t *testing.T) {
 	s := newShop(t)
 	ann := s.user("ann", allow(`"sts:*"`, "*"))
 	form := []string{"RoleArn", s.role("r", here, `"sts:AssumeRole"`, `{}`, allow(`"s3:*"`, "*")), "RoleSessionName", "job"}
@@ -357,7 +357,7 @@ func TestSessionsOfARoleAreEndedByTheTimeOfTheirIssue(t *testing.T) {
 	s.want("a session from after the change", s.may(s.session(ann, "AssumeRole", form...), "s3:GetObject", "b/k"), "")
 }
 
-func TestSessionsOfOneUserOrRoleAreEnded(t *testing.T) {
+func TestSessionsOfOneUserOrRoleAreRevoked(t *testing.T) {
 	s := newShop(t)
 	ann, bob := s.user("ann", allow(`["s3:*","sts:*"]`, "*")), s.user("bob", allow(`["s3:*","sts:*"]`, "*"))
 	form := []string{"RoleArn", s.role("r", here, `"sts:AssumeRole"`, `{}`, allow(`"s3:*"`, "*")), "RoleSessionName", "job"}

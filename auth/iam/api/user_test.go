@@ -39,7 +39,7 @@ func TestUsers(t *testing.T) {
 	w.as(root, "DeleteUser", "UserName", "bea").refused("NoSuchEntity", "deleted twice")
 }
 
-func TestAUserIsDeletedAfterAllThatItHas(t *testing.T) {
+func TestDeleteUserRequiresDeletingItsResources(t *testing.T) {
 	w := newWorld(t)
 	w.make("User", "ann")
 	w.make("Group", "dev")

@@ -116,7 +116,7 @@ roles:
     role: arn:aws:iam::123456789012:role/staff
 `
 
-func TestTheFileIsRefusedWithItsMistake(t *testing.T) {
+func TestInvalidConfigurationIsRejectedWithItsReason(t *testing.T) {
 	for _, good := range []string{sample, "\ufeff" + strings.ReplaceAll(sample, "\n", "\r\n"), strings.Replace(sample, "group: cn=staff,ou=groups,dc=example,dc=net", `group: "*"`, 1)} {
 		if _, err := parse([]byte(good)); err != nil {
 			t.Errorf("%q: %v", good, err)

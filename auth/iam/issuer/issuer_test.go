@@ -117,7 +117,7 @@ func TestTokenEndpointIsDiscovered(t *testing.T) {
 	}
 }
 
-func TestAnIssuerIsNotAskedForEachToken(t *testing.T) {
+func TestIssuerKeysAreCached(t *testing.T) {
 	p := newProvider(t)
 	now := time.Now()
 	v := New(true, func() time.Time { return now })
@@ -178,7 +178,7 @@ func TestInvalidIssuersAreRejected(t *testing.T) {
 	}
 }
 
-func TestAddressesOfTheInternet(t *testing.T) {
+func TestPrivateAddressesAreRejected(t *testing.T) {
 	for address, want := range map[string][2]bool{
 		// The values say whether the address is allowed when private addresses are disabled and
 		// enabled.

@@ -9,7 +9,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-func TestAChangeIsTriedAgainOnlyWhileItsOutcomeIsUnknown(t *testing.T) {
+func TestChangeIsRetriedOnlyWhileItsOutcomeIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		unknown, no := errs.E("x", errs.Unknown, ""), errs.E("x", errs.Invalid, "no")
 		for _, c := range []struct {

@@ -34,7 +34,7 @@ func TestMinIOFilesAreReportedUntilTheyAreDeleted(t *testing.T) {
 	})
 }
 
-func TestAStalledConversionSaysSo(t *testing.T) {
+func TestStalledConversionIsReported(t *testing.T) {
 	var stalls doctor.Stalls
 	for hour, done := range []float64{0.1, 0.1, 0.100001, 0.100001} {
 		activity := int64(hour / 3) // The last hour is spent within one key.

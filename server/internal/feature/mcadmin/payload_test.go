@@ -82,7 +82,7 @@ func TestKeyDerivationIsBounded(t *testing.T) {
 	}
 }
 
-func TestAdminCallsAreToldFromObjectRequests(t *testing.T) {
+func TestAdminCallsAreDistinguishedFromObjectRequests(t *testing.T) {
 	const signed = "AWS4-HMAC-SHA256 Credential=key/20260101/%s/s3/aws4_request, Signature=0"
 	for _, c := range []struct {
 		target, agent, region string
