@@ -34,7 +34,7 @@ func (h *Handler) clusterHealth(w http.ResponseWriter, r *http.Request) {
 		if why := h.whyNotStoppable(r.Context()); why != "" {
 			a, status = ClusterHealth{Status: "not safe to stop", Reason: why}, http.StatusPreconditionFailed
 		}
-	} else if why := h.whyNoQuorum(r.Context(), r.URL.Path == ClusterWritePath); why != "" {
+	} else if why := h.noQuorumReason(r.Context(), r.URL.Path == ClusterWritePath); why != "" {
 		a, status = ClusterHealth{Status: "no quorum", Reason: why}, http.StatusServiceUnavailable
 	}
 	if !h.metricsAllowed(r) {
@@ -55,8 +55,8 @@ func (h *Handler) whyNotStoppable(ctx context.Context) string {
 	return strings.Join(c.Reasons, "; ")
 }
 
-// whyNoQuorum returns the reason why a partition has no read or write quorum, or "" if all have one.
-func (h *Handler) whyNoQuorum(ctx context.Context, writes bool) string {
+// noQuorumReason returns the reason why a partition has no read or write quorum, or "" if all have one.
+func (h *Handler) noQuorumReason(ctx context.Context, writes bool) string {
 	ctx, cancel := context.WithTimeout(ctx, sampleWait)
 	defer cancel()
 	if err := h.Ready(ctx); err != nil {

@@ -91,12 +91,12 @@ func (h *Handler) driveStatuses(ctx context.Context) []DriveStatus {
 		}
 	}
 	l, under := h.Layout(), h.Operator.Replacements()
-	var givenUp []uint16
+	var removed []uint16
 	if h.Planner != nil {
-		givenUp = h.Planner.GivenUp()
+		removed = h.Planner.GivenUp()
 	}
 	role := func(num uint16) string {
-		if slices.Contains(givenUp, num) {
+		if slices.Contains(removed, num) {
 			return "given up"
 		}
 		for _, r := range under {
@@ -274,7 +274,7 @@ func (h *Handler) release(r *http.Request, q *DriveRequest) (*DriveAnswer, error
 	if err != nil {
 		return nil, err
 	}
-	if h.givenUp(num) {
+	if h.isRemoved(num) {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %d was replaced and cannot return to service", num))
 	}
 	a := &DriveAnswer{DryRun: q.DryRun, Drive: num, Path: path, Before: h.cachedRedundancy(r.Context())}
@@ -288,8 +288,8 @@ func (h *Handler) release(r *http.Request, q *DriveRequest) (*DriveAnswer, error
 	return a, nil
 }
 
-// givenUp reports whether a drive has left the layout or is being replaced.
-func (h *Handler) givenUp(num uint16) bool {
+// isRemoved reports whether a drive has left the layout or is being replaced.
+func (h *Handler) isRemoved(num uint16) bool {
 	_, member := h.Layout().Drive(num)
 	return !member || slices.ContainsFunc(h.Operator.Replacements(), func(r Replacement) bool { return r.Old == num })
 }

@@ -37,8 +37,8 @@ type GiveUpAnswer struct {
 	Refused string `json:"refused,omitempty"`
 }
 
-func (h *Handler) giveUp(r *http.Request, q *GiveUpRequest) (*GiveUpAnswer, error) {
-	const op = "admin.giveUp"
+func (h *Handler) forceRemove(r *http.Request, q *GiveUpRequest) (*GiveUpAnswer, error) {
+	const op = "admin.forceRemove"
 	if len(q.Drives) == 0 && len(q.Nodes) == 0 {
 		return nil, errs.E(op, errs.Invalid, "specify at least one drive or node")
 	}

@@ -21,10 +21,10 @@ type fakePlanner struct {
 	f       *fake
 	losses  []string
 	fails   error
-	givenUp []uint16
+	removed []uint16
 }
 
-func (p *fakePlanner) GivenUp() []uint16 { return p.givenUp }
+func (p *fakePlanner) GivenUp() []uint16 { return p.removed }
 
 func (p *fakePlanner) JudgeGiveUp(_ context.Context, q GiveUpRequest) (*GiveUpAnswer, error) {
 	a := &GiveUpAnswer{Drives: slices.Clone(q.Drives), Losses: slices.Clone(p.losses), Plan: &PlanReport{Layout: 4}}
@@ -121,7 +121,7 @@ func TestForceRemoveRequiresAcceptingDataLoss(t *testing.T) {
 func TestForceRemovedDriveIsListedWithItsRole(t *testing.T) {
 	f := newFake()
 	f.paths = []node.PathStatus{{Path: "/d1", Num: 1, Known: true, Open: true}}
-	h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), func(c *Config) { c.Planner = &fakePlanner{f: f, givenUp: []uint16{2}} })
+	h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), func(c *Config) { c.Planner = &fakePlanner{f: f, removed: []uint16{2}} })
 	_, body := send(t, h, http.MethodGet, "/-/admin/v1/drives", "")
 	var l DriveList
 	if err := json.Unmarshal([]byte(body), &l); err != nil || len(l.Drives) != 2 || l.Drives[0].Role != "member" || l.Drives[1].Role != "given up" {

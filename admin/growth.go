@@ -7,11 +7,11 @@ import (
 	"github.com/ostraka/ostraka/internal/wallclock"
 )
 
-// GrowthStep is the interval between usage samples, and growthKept is the number of samples
+// GrowthStep is the interval between usage samples, and maxGrowthSamples is the number of samples
 // retained.
 const (
-	GrowthStep = 4 * time.Hour
-	growthKept = int(30 * 24 * time.Hour / GrowthStep)
+	GrowthStep       = 4 * time.Hour
+	maxGrowthSamples = int(30 * 24 * time.Hour / GrowthStep)
 	// growthNeeds is the minimum period that the samples must cover before a trend is reported.
 	growthNeeds = 12 * time.Hour
 )
@@ -40,7 +40,7 @@ func (g Growth) With(now time.Time, bytes int64) Growth {
 	if future := slices.IndexFunc(g.At, func(at int64) bool { return at > now.Unix() }); future >= 0 {
 		g = Growth{At: g.At[:future], Bytes: g.Bytes[:future]}
 	}
-	from := max(len(g.At)+1-growthKept, 0)
+	from := max(len(g.At)+1-maxGrowthSamples, 0)
 	return Growth{At: append(append([]int64{}, g.At[from:]...), now.Unix()), Bytes: append(append([]int64{}, g.Bytes[from:]...), bytes)}
 }
 

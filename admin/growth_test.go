@@ -26,11 +26,11 @@ func TestGrowthIsTheTrendOfBucketUsage(t *testing.T) {
 	// Record usage that grows by 6 GiB a day, with some noise, and add more samples than Growth
 	// retains.
 	g = Growth{}
-	for i := range growthKept + 60 {
+	for i := range maxGrowthSamples + 60 {
 		g = g.With(at.Add(time.Duration(i)*GrowthStep), int64(i)*gib+int64(i%2)*gib/2)
 	}
-	if len(g.At) != growthKept || g.At[0] != at.Add(60*GrowthStep).Unix() || len(g.Bytes) != growthKept {
-		t.Errorf("%d samples are retained, starting at %d; want the newest growthKept samples", len(g.At), g.At[0])
+	if len(g.At) != maxGrowthSamples || g.At[0] != at.Add(60*GrowthStep).Unix() || len(g.Bytes) != maxGrowthSamples {
+		t.Errorf("%d samples are retained, starting at %d; want the newest maxGrowthSamples samples", len(g.At), g.At[0])
 	}
 	if rate, known := g.PerDay(); !known || math.Abs(rate/gib-6) > .01 {
 		t.Errorf("the growth is %v GiB per day (known: %v), want 6", rate/gib, known)

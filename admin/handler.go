@@ -177,7 +177,7 @@ func New(c Config) *Handler {
 		h.declared[x.Method+" "+BasePath+x.Path] = x
 	}
 	h.mux.HandleFunc("GET "+BasePath+"may", h.serveMay)
-	h.mux.HandleFunc("GET "+BasePath+"usage/mine", h.serveMine)
+	h.mux.HandleFunc("GET "+BasePath+"usage/mine", h.serveCallerUsage)
 	h.mux.HandleFunc("GET "+BasePath+"buckets/mine", h.serveUsableBuckets)
 	h.mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		writeError(w, errs.E("admin", errs.NotFound, "no admin API route matches this path"))

@@ -19,9 +19,9 @@ import (
 const HistoryStep = 30 * time.Second
 
 const (
-	historyKept   = int(24 * time.Hour / HistoryStep)
-	historyPoints = 240 // maximum number of points in a response
-	othersWait    = 2 * time.Second
+	maxHistorySteps = int(24 * time.Hour / HistoryStep)
+	historyPoints   = 240 // maximum number of points in a response
+	othersWait      = 2 * time.Second
 )
 
 // These are the indexes of the request counters in a sample. The counters from countWithin on form
@@ -29,7 +29,7 @@ const (
 // followed by the total number of requests.
 const (
 	countRequests = iota
-	countRefused
+	countRejected
 	countFailed
 	countReceived
 	countSent
@@ -61,7 +61,7 @@ func (h *History) Keep(now time.Time) {
 	t := totals{now, h.metrics.counts()}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.seen) > historyKept {
+	if len(h.seen) > maxHistorySteps {
 		h.seen = append(h.seen[:0], h.seen[1:]...)
 	}
 	h.seen = append(h.seen, t)
@@ -78,7 +78,7 @@ func (m *Metrics) counts() (t [countAll]float64) {
 				case status >= 500:
 					t[countFailed] += n
 				case status >= 400:
-					t[countRefused] += n
+					t[countRejected] += n
 				}
 			}
 		}
@@ -208,7 +208,7 @@ func PastOf(all []*Counts, now time.Time, length time.Duration) *Past {
 func (p *Past) add(at time.Time, grew *[countAll]float64) {
 	p.At = append(p.At, at.Round(time.Second).Unix())
 	p.Requests = append(p.Requests, grew[countRequests]/p.Step)
-	p.Refused = append(p.Refused, grew[countRefused]/p.Step)
+	p.Refused = append(p.Refused, grew[countRejected]/p.Step)
 	p.Failed = append(p.Failed, grew[countFailed]/p.Step)
 	p.Received = append(p.Received, grew[countReceived]/p.Step)
 	p.Sent = append(p.Sent, grew[countSent]/p.Step)

@@ -53,18 +53,19 @@ func TestHistoryRetainsOneDay(t *testing.T) {
 	m := NewMetrics(Sources{Drives: f, Samples: infos(nil), Backlog: f, Healer: fakeHealer{f}})
 	h := NewHistory(m)
 	at := time.Unix(0, 0)
-	for i := range historyKept + 100 {
+	for i := range maxHistorySteps + 100 {
 		m.Observe(context.Background(), &s3api.Record{Operation: "GetObject", Status: 200})
 		h.Keep(at.Add(time.Duration(i) * HistoryStep))
 	}
-	if len(h.seen) != historyKept+1 {
-		t.Errorf("%d steps are retained, want historyKept+1", len(h.seen))
+	if len(h.seen) != maxHistorySteps+1 {
+		t.Errorf("%d steps are retained, want maxHistorySteps+1", len(h.seen))
 	}
 	for _, hours := range []int{1, 5, 24} {
-		now, length := at.Add(time.Duration(historyKept+99)*HistoryStep+7*time.Second), time.Duration(hours)*time.Hour
+		now, length := at.Add(time.Duration(maxHistorySteps+99)*HistoryStep+7*time.Second), time.Duration(hours)*time.Hour
 		p := PastOf([]*Counts{h.Counts(now, length)}, now, length)
 		covered := float64(len(p.At)) * p.Step
-		if len(p.At) > historyPoints || math.Abs(covered-float64(hours)*3600) > p.Step || p.At[len(p.At)-1] != int64(historyKept+99)*30 {
+		if len(p.At) > historyPoints || math.Abs(covered-float64(hours)*3600) > p.Step ||
+			p.At[len(p.At)-1] != int64(maxHistorySteps+99)*30 {
 			t.Errorf("%d hours: got %d steps of %v s, want steps that cover the period", hours, len(p.At), p.Step)
 		}
 		for i, r := range p.Requests {

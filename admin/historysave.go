@@ -80,7 +80,7 @@ func (h *History) Restore(now time.Time, saved ...[]byte) (err error) {
 	// Counts requires evenly spaced samples. This process's counters start at zero, so the restored
 	// ones are shifted to end there.
 	final := newest.Counts[len(newest.Counts)-1]
-	steps := int(min(math.Ceil((newest.Ago[0]+downtime.Seconds())/HistoryStep.Seconds()), float64(historyKept)))
+	steps := int(min(math.Ceil((newest.Ago[0]+downtime.Seconds())/HistoryStep.Seconds()), float64(maxHistorySteps)))
 	var restored []totals
 	for i := steps; i > 0; i-- {
 		age := time.Duration(i) * HistoryStep

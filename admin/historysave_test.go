@@ -86,7 +86,7 @@ func TestBusyDayFitsOnADriveAndSurvivesRepeatedRestarts(t *testing.T) {
 	const perStep = 3e7 // a million requests per second, of 100 kB each
 	now := time.Unix(1_800_000_000, 0)
 	h := emptyHistory()
-	for i := historyKept; i > 0; i-- {
+	for i := maxHistorySteps; i > 0; i-- {
 		sample := totals{at: now.Add(-time.Duration(i) * HistoryStep)}
 		for k := range sample.counts {
 			sample.counts[k] = -perStep * float64(i)

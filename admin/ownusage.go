@@ -20,10 +20,10 @@ type MyBucket struct {
 	Quota   int64  `json:"quota_bytes,omitempty"` // omitted if the bucket has no quota
 }
 
-// serveMine returns the usage of the buckets that the caller may list. It accepts any valid
+// serveCallerUsage returns the usage of the buckets that the caller may list. It accepts any valid
 // signature, because the caller could compute the same figures by listing the buckets.
-func (h *Handler) serveMine(w http.ResponseWriter, r *http.Request) {
-	a, err := h.mine(r)
+func (h *Handler) serveCallerUsage(w http.ResponseWriter, r *http.Request) {
+	a, err := h.callerUsage(r)
 	if err != nil {
 		writeError(w, err)
 		return
@@ -31,7 +31,7 @@ func (h *Handler) serveMine(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, a)
 }
 
-func (h *Handler) mine(r *http.Request) (*Mine, error) {
+func (h *Handler) callerUsage(r *http.Request) (*Mine, error) {
 	const op = "admin.mine"
 	signed, err := h.Verifier.Verify(r)
 	if err != nil {

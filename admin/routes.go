@@ -46,7 +46,7 @@ func (h *Handler) coreRoutes() []Route {
 		// Force-removes failed drives of a cluster, and starts a plan that moves their partitions. If no
 		// plan can start, apply one later. Fails with 412 if a drive is in service, its node is
 		// reachable, or too few drives would remain.
-		h.clusterOnly(Post("drives/give-up", "admin:GiveUpDrives", h.giveUp)),
+		h.clusterOnly(Post("drives/give-up", "admin:GiveUpDrives", h.forceRemove)),
 
 		// Lists the nodes. The list is empty on a standalone server.
 		Get("nodes", "admin:ListNodes", h.nodes).ServedLocally(),

@@ -17,16 +17,16 @@ const (
 
 // access is the parsed form of the access control documents.
 type access struct {
-	policy     *policy.Policy // nil if the bucket has no policy
-	policyText string
-	public     bool // The policy is public.
-	anybody    bool // The policy allows some anonymous requests.
-	block      PublicAccessBlock
-	unblocked  bool // The public access block was deleted.
-	ownership  Ownership
-	grants     []Grant
-	listed     bool // The bucket has an ACL, stored in grants.
-	closed     bool // See ClosedDocument.
+	policy          *policy.Policy // nil if the bucket has no policy
+	policyText      string
+	public          bool // The policy is public.
+	allowsAnonymous bool // The policy allows some anonymous requests.
+	block           PublicAccessBlock
+	unblocked       bool // The public access block was deleted.
+	ownership       Ownership
+	grants          []Grant
+	listed          bool // The bucket has an ACL, stored in grants.
+	closed          bool // See ClosedDocument.
 }
 
 // Ownership determines which account owns the objects of a bucket, and whether ACLs apply.
@@ -204,7 +204,7 @@ func parseAccess(documents map[string][]byte) access {
 	a := access{block: AllBlocked, closed: documents[ClosedDocument] != nil}
 	if d, ok := documents[PolicyDocument]; ok {
 		a.policyText, a.policy = parsePolicy(d)
-		a.public, a.anybody = a.policy.Public(), a.policy.Anybody()
+		a.public, a.allowsAnonymous = a.policy.Public(), a.policy.Anybody()
 	}
 	if d, ok := documents[PublicAccessBlockDocument]; ok {
 		if block, deleted, err := ParsePublicAccessBlock(d); err == nil {
@@ -232,7 +232,9 @@ func (c *Config) Shared() bool {
 }
 
 // Open reports whether some anonymous requests may be allowed.
-func (c *Config) Open() bool { return c != nil && (c.access.anybody || c.access.ownership.ACLs()) }
+func (c *Config) Open() bool {
+	return c != nil && (c.access.allowsAnonymous || c.access.ownership.ACLs())
+}
 
 // Policy returns the bucket policy, with its users and roles bound to their unique IDs, or nil if
 // there is none.

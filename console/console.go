@@ -175,7 +175,7 @@ func (p *pages) servePage(w http.ResponseWriter, r *http.Request) {
 // policy returns the Content-Security-Policy. The page may run only its own scripts, and may
 // connect only to S3 and the identity provider.
 func (p *pages) policy(r *http.Request, nonce string) string {
-	s3 := strings.TrimSpace(p.places.beside(r.Host, p.places.S3Port) + " " + p.places.PublicS3)
+	s3 := strings.TrimSpace(p.places.originWithPort(r.Host, p.places.S3Port) + " " + p.places.PublicS3)
 	if p.places.PublicConsole == "" {
 		s3 = "'self' " + s3 // See WithAPI.
 	}

@@ -26,9 +26,9 @@ type Places struct {
 	Store func() string
 }
 
-// beside returns the origin for host with its port replaced by port, in the form that browsers
-// send. It returns "" if the host name is invalid.
-func (p *Places) beside(host, port string) string {
+// originWithPort returns the origin for host with its port replaced by port, in the form that
+// browsers send. It returns "" if the host name is invalid.
+func (p *Places) originWithPort(host, port string) string {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		name = h
@@ -47,18 +47,18 @@ func (p *Places) beside(host, port string) string {
 	return p.Scheme + "://" + name + ":" + port
 }
 
-// besideS3 returns the console's origin for an S3 request to host, or "" if host belongs to the
-// reverse proxy.
-func (p *Places) besideS3(host string) string {
+// consoleOriginFor returns the console's origin for an S3 request to host, or "" if host belongs to
+// the reverse proxy.
+func (p *Places) consoleOriginFor(host string) string {
 	if slices.Contains(p.PublicHosts, strings.ToLower(host)) {
 		return ""
 	}
-	return p.beside(host, p.ConsolePort)
+	return p.originWithPort(host, p.ConsolePort)
 }
 
 // isConsole reports whether origin is the console's origin.
 func (p *Places) isConsole(origin string, r *http.Request) bool {
-	return origin != "" && (origin == p.PublicConsole || origin == p.besideS3(r.Host))
+	return origin != "" && (origin == p.PublicConsole || origin == p.consoleOriginFor(r.Host))
 }
 
 // home returns the console URL for the browser that sent the S3 request r, or "" if the URL is
@@ -67,5 +67,5 @@ func (p *Places) home(r *http.Request) string {
 	if p.PublicConsole != "" {
 		return p.PublicConsole
 	}
-	return p.besideS3(r.Host)
+	return p.consoleOriginFor(r.Host)
 }

@@ -28,7 +28,7 @@ func (r *reader) alias(n *yaml.Node) *string {
 		return new("")
 	}
 	if !aliasForm.MatchString(alias) || len(alias) > 63 {
-		r.refuse(n, "alias must be the word none, or 3 to 63 lowercase letters, digits and single hyphens")
+		r.reject(n, "alias must be the word none, or 3 to 63 lowercase letters, digits and single hyphens")
 	}
 	return &alias
 }
@@ -45,7 +45,7 @@ func (w writer) alias(alias *string) {
 func (r *reader) number(n *yaml.Node, what string, low, high int) int {
 	v, err := strconv.Atoi(r.text(n, what))
 	if err != nil || v < low || v > high {
-		r.refuse(n, "%s must be a number from %d to %d", what, low, high)
+		r.reject(n, "%s must be a number from %d to %d", what, low, high)
 	}
 	return v
 }

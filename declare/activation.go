@@ -77,6 +77,6 @@ func (r *run) markIncomplete(h holder, incomplete func(place, string) bool) {
 // withhold reports that an item was not activated. result describes the state in which it stays.
 func (r *run) withhold(line int, thing, result string) {
 	if r.gone == nil {
-		r.refuse(line, thing, result+", because a change that it depends on failed; correct that failure, then apply the file again")
+		r.reject(line, thing, result+", because a change that it depends on failed; correct that failure, then apply the file again")
 	}
 }

@@ -229,7 +229,7 @@ func (r *run) places() (list []place) {
 				continue
 			}
 		case p.is.ID == r.People.Operator().ID:
-			r.refuse(p.Line, thing, "this is the operator account: declare its contents at the top level of the file, not under accounts")
+			r.reject(p.Line, thing, "this is the operator account: declare its contents at the top level of the file, not under accounts")
 			continue
 		}
 		list = append(list, p)
@@ -280,8 +280,8 @@ func (r *run) do(line int, thing, change string, f func() error) bool {
 	return err == nil
 }
 
-// refuse records that an item cannot be configured as declared.
-func (r *run) refuse(line int, thing, why string) {
+// reject records that an item cannot be configured as declared.
+func (r *run) reject(line int, thing, why string) {
 	r.note(line, thing, "cannot apply", errs.E("declare", errs.Invalid, why))
 }
 

@@ -64,21 +64,21 @@ func (r *run) bucket(p place, x *Bucket) {
 	is := r.found(x.Name)
 	switch {
 	case !object.WellFormedBucketName(x.Name):
-		r.refuse(x.Line, c.thing, "invalid bucket name")
+		r.reject(x.Line, c.thing, "invalid bucket name")
 		return
 	case is != nil && is.Owner != p.is.Canonical:
-		r.refuse(x.Line, c.thing, "the bucket belongs to account "+r.People.OwnerName(is.Owner))
+		r.reject(x.Line, c.thing, "the bucket belongs to account "+r.People.OwnerName(is.Owner))
 		return
 	case is == nil:
 		if !r.makeBucket(c, x) {
 			return
 		}
 		if is = r.found(x.Name); is == nil {
-			r.refuse(x.Line, c.thing, "the bucket was deleted concurrently")
+			r.reject(x.Line, c.thing, "the bucket was deleted concurrently")
 			return
 		}
 	case x.Region != nil && is.Region != "" && *x.Region != is.Region:
-		r.refuse(x.Line, c.thing, "the bucket is in region "+is.Region+" and cannot be moved")
+		r.reject(x.Line, c.thing, "the bucket is in region "+is.Region+" and cannot be moved")
 	}
 	r.versioning(c, x, is)
 	if x.AccelerateSuspended && is.Config.Document(bucket.AccelerateDocument) == nil {
@@ -124,7 +124,7 @@ func (r *run) versioning(c configure, x *Bucket, is *bucket.Bucket) {
 	switch {
 	case !x.MFADeleteDisabled || is.Config.Document(bucket.MFADeleteDocument) != nil:
 	case want == bucket.Unversioned:
-		r.refuse(x.Line, c.thing, "the field 'mfa-delete' cannot be set on an unversioned bucket")
+		r.reject(x.Line, c.thing, "the field 'mfa-delete' cannot be set on an unversioned bucket")
 	default:
 		c.put("set mfa-delete disabled", "versioning", versioning{Status: status, MfaDelete: "Disabled"})
 	}
@@ -277,7 +277,7 @@ func (r *run) acl(c configure, x *Bucket, owner string) (*bucket.ACL, bool) {
 		} else if g.Account != "" {
 			_, canonical, ok := names.ids(g.Account)
 			if !ok {
-				r.refuse(x.Line, c.thing, "unknown account "+g.Account)
+				r.reject(x.Line, c.thing, "unknown account "+g.Account)
 				return a, false
 			}
 			to.Account = canonical

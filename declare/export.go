@@ -79,7 +79,7 @@ func some[T comparable](v, usual T) *T {
 }
 
 // sorted converts an account's entities with f, in order of name. It returns nil if there are none.
-func sorted[T, D any](b book[T], account string, f func(*T) (D, error)) (list []D, err error) {
+func sorted[T, D any](b collection[T], account string, f func(*T) (D, error)) (list []D, err error) {
 	all, err := b.All(account)
 	for _, v := range all {
 		d, err := f(v)

@@ -14,15 +14,15 @@ import (
 
 // This file applies the declared policies, groups, users, roles and identity providers.
 
-// book is a collection of IAM entities of one kind.
-type book[T any] interface {
+// collection is a collection of IAM entities of one kind.
+type collection[T any] interface {
 	Get(account, name string) (*T, error)
 	All(account string) ([]*T, error)
 }
 
 // get returns a stored entity, or nil if it does not exist or cannot be read. The next change
 // reports a read error.
-func get[T any](p place, b book[T], name string) *T {
+func get[T any](p place, b collection[T], name string) *T {
 	v, err := b.Get(p.is.ID, name)
 	if err != nil {
 		return nil
@@ -50,7 +50,7 @@ func (r *run) names(p place) accountNames {
 func (r *run) text(p place, thing string, d *Document) (string, bool) {
 	text, err := r.names(p).withIDs(d.Text)
 	if err != nil {
-		r.refuse(d.Line, thing, errs.Public(err))
+		r.reject(d.Line, thing, errs.Public(err))
 	}
 	return text, err == nil
 }
@@ -60,7 +60,7 @@ func (r *run) arn(p place, line int, thing, name string) (string, bool) {
 	if strings.HasPrefix(name, "arn:") {
 		arn, err := r.names(p).resolve(name)
 		if err != nil {
-			r.refuse(line, thing, errs.Public(err))
+			r.reject(line, thing, errs.Public(err))
 		}
 		return arn, err == nil
 	}
@@ -74,7 +74,7 @@ func (r *run) arn(p place, line int, thing, name string) (string, bool) {
 			return x.ARN, true
 		}
 	}
-	r.refuse(line, thing, "unknown policy "+name)
+	r.reject(line, thing, "unknown policy "+name)
 	return "", false
 }
 
@@ -102,8 +102,8 @@ func tagList(tags []policy.Tag) (form []string) {
 	return form
 }
 
-// given appends a parameter unless its value is nil or empty.
-func given(form []string, name string, value *string) []string {
+// appendOptional appends a parameter unless its value is nil or empty.
+func appendOptional(form []string, name string, value *string) []string {
 	if value != nil && *value != "" {
 		form = append(form, name, *value)
 	}
@@ -140,7 +140,7 @@ func (r *run) tags(p place, line int, thing, kind string, want, has []policy.Tag
 // value.
 func (r *run) unchangeable(line int, thing, what string, want *string, is string) {
 	if want != nil && *want != is {
-		r.refuse(line, thing, fmt.Sprintf("its %s is %q and cannot be changed: delete the item, then apply the file again", what, is))
+		r.reject(line, thing, fmt.Sprintf("its %s is %q and cannot be changed: delete the item, then apply the file again", what, is))
 	}
 }
 
@@ -152,7 +152,8 @@ func (r *run) policy(p place, x *Policy) {
 	}
 	is := get(p, &r.People.Policies, x.Name)
 	if is == nil {
-		form := given(given([]string{"PolicyName", x.Name, "PolicyDocument", text}, "Path", x.Path), "Description", x.Description)
+		form := appendOptional([]string{"PolicyName", x.Name, "PolicyDocument", text}, "Path", x.Path)
+		form = appendOptional(form, "Description", x.Description)
 		r.iam(p, x.Line, thing, "create", "CreatePolicy", append(form, tagList(x.Tags)...)...)
 		return
 	}
@@ -290,7 +291,7 @@ func (r *run) group(p place, x *Group) {
 	h := holder{p, x.Line, "Group", x.Name, r.thing(p, "group", x.Name)}
 	is := get(p, &r.People.Groups, x.Name)
 	if is == nil {
-		if is = new(iam.Group); !r.iam(p, x.Line, h.thing, "create", "CreateGroup", given(h.on(), "Path", x.Path)...) {
+		if is = new(iam.Group); !r.iam(p, x.Line, h.thing, "create", "CreateGroup", appendOptional(h.on(), "Path", x.Path)...) {
 			return
 		}
 	} else {
@@ -317,7 +318,7 @@ func (r *run) user(p place, x *User) {
 	is, boundary := get(p, &r.People.Users, x.Name), ""
 	want := x.Grants
 	if is == nil {
-		form, ok := r.bounded(h, append(given(h.on(), "Path", x.Path), tagList(x.Tags)...), x.Boundary)
+		form, ok := r.bounded(h, append(appendOptional(h.on(), "Path", x.Path), tagList(x.Tags)...), x.Boundary)
 		if is, want.Boundary = new(iam.User), nil; !ok || !r.iam(p, x.Line, h.thing, "create", "CreateUser", form...) {
 			return
 		}
@@ -376,7 +377,7 @@ func (r *run) keys(p place, thing string, user *string, want []Key) {
 			if err != nil {
 				why = errs.Public(err)
 			}
-			r.refuse(k.Line, thing, "access key "+k.ID+": "+why)
+			r.reject(k.Line, thing, "access key "+k.ID+": "+why)
 			continue
 		}
 		i := slices.IndexFunc(have, func(h iam.AccessKey) bool { return h.ID == k.ID })
@@ -387,7 +388,7 @@ func (r *run) keys(p place, thing string, user *string, want []Key) {
 		change := "add access key " + k.ID
 		switch {
 		case !restricted && !k.Inactive && (i < 0 || have[i].Inactive):
-			r.refuse(k.Line, thing, "access key "+k.ID+" is not activated: some of the user's policies, groups or tags could not be applied, "+
+			r.reject(k.Line, thing, "access key "+k.ID+" is not activated: some of the user's policies, groups or tags could not be applied, "+
 				"so the key could have more permissions than intended")
 			continue
 		case err != nil && i < 0:
@@ -423,11 +424,12 @@ func (r *run) role(p place, x *Role) {
 	want := x.Grants
 	if is == nil {
 		if x.Trust == nil {
-			r.refuse(x.Line, h.thing, "a new role needs a trust policy in the field 'trust'")
+			r.reject(x.Line, h.thing, "a new role needs a trust policy in the field 'trust'")
 			r.failed[h.thing] = true
 			return
 		}
-		form := given(given(append(h.on(), "AssumeRolePolicyDocument", denyAllTrust), "Path", x.Path), "Description", x.Description)
+		form := appendOptional(append(h.on(), "AssumeRolePolicyDocument", denyAllTrust), "Path", x.Path)
+		form = appendOptional(form, "Description", x.Description)
 		if x.MaxSession != nil {
 			form = append(form, "MaxSessionDuration", strconv.Itoa(int(*x.MaxSession/time.Second)))
 		}

@@ -27,11 +27,11 @@ func (r *reader) lifecycle(n *yaml.Node, what string) []bucket.LifecycleRule {
 		}
 	}
 	if err != nil {
-		r.refuse(n, "%s must be a list of rules in the format of `aws s3api put-bucket-lifecycle-configuration`: %s", what, shapeProblem(err))
+		r.reject(n, "%s must be a list of rules in the format of `aws s3api put-bucket-lifecycle-configuration`: %s", what, shapeProblem(err))
 	}
 	for i := range rules {
 		if rules[i].ID == "" {
-			r.refuse(n, "%s: each rule needs an ID", what)
+			r.reject(n, "%s: each rule needs an ID", what)
 		}
 	}
 	return rules
@@ -71,7 +71,7 @@ func (r *run) lifecycle(c configure, x *Bucket, is *bucket.Bucket) {
 	}
 	if x.TransitionMinimumSize != nil && *x.TransitionMinimumSize != cmp.Or(has.MinimumSize, bucket.AllClasses128K) {
 		if want.MinimumSize = *x.TransitionMinimumSize; len(want.Rules) == 0 {
-			r.refuse(x.Line, c.thing, "the field 'transition-minimum-size' requires lifecycle rules")
+			r.reject(x.Line, c.thing, "the field 'transition-minimum-size' requires lifecycle rules")
 		}
 	}
 	switch {

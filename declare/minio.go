@@ -98,9 +98,9 @@ type minio struct {
 
 	// If a policy with a Deny cannot be imported, its users would gain access. Their access keys
 	// are therefore deactivated.
-	denied map[string]bool // Policies with a Deny that were not imported.
-	shut   map[string]bool // Groups that had such a policy.
-	off    map[string]bool // Users whose keys are inactive.
+	denied       map[string]bool // Policies with a Deny that were not imported.
+	deniedGroups map[string]bool // Groups that had such a policy.
+	off          map[string]bool // Users whose keys are inactive.
 }
 
 // minioOptions selects how an export is converted.
@@ -156,7 +156,8 @@ func newMinIO(o minioOptions) *minio {
 		minioOptions: o,
 		Imported:     Imported{State: &State{}, Secrets: map[Reference]config.Secret{}},
 		names:        map[string]bool{}, made: map[string]string{}, grouped: map[string]string{},
-		denied: map[string]bool{}, shut: map[string]bool{}, off: map[string]bool{}, byTag: map[string]bool{}, tagged: map[string]bool{},
+		denied: map[string]bool{}, deniedGroups: map[string]bool{}, off: map[string]bool{},
+		byTag: map[string]bool{}, tagged: map[string]bool{},
 	}
 }
 
@@ -365,31 +366,31 @@ func (m *minio) freeName(kind, name string, most int, text string) string {
 	return free
 }
 
-// attached imports the policies of a mapping and returns their names. shut is true if a policy with
-// a Deny could not be imported.
-func (m *minio) attached(who string, of minioMapping) (list []string, shut bool) {
+// attached imports the policies of a mapping and returns their names. denied is true if a policy
+// with a Deny could not be imported.
+func (m *minio) attached(who string, of minioMapping) (list []string, denied bool) {
 	list = []string{}
 	for _, name := range of.names() {
 		if here := m.policy(name); here != "" {
 			list = append(list, here)
 		} else {
 			m.noteLoss("%s was imported without policy %s", who, name)
-			shut = shut || m.denied[name]
+			denied = denied || m.denied[name]
 		}
 	}
-	return list, shut
+	return list, denied
 }
 
 func (m *minio) group(name string) {
 	g := Group{Name: m.name("group", name, 128)}
-	g.Attached, m.shut[name] = m.attached("group "+name, m.ofGroup[name])
+	g.Attached, m.deniedGroups[name] = m.attached("group "+name, m.ofGroup[name])
 	// A group with a policy that could not be imported stays empty, so that it is safe to enable.
 	disabled := m.groups[name].Status == "disabled"
 	if !m.separate {
 		g.Disabled = &disabled
 	}
-	if disabled && len(g.Attached) > 0 && (m.separate || m.shut[name]) {
-		m.shut[name] = false
+	if disabled && len(g.Attached) > 0 && (m.separate || m.deniedGroups[name]) {
+		m.deniedGroups[name] = false
 		m.note("group %s is disabled on MinIO, so it was imported without its policies (%s)", name, strings.Join(g.Attached, ", "))
 		g.Attached = []string{}
 	}
@@ -407,19 +408,19 @@ func (m *minio) user(name string) {
 	if m.tagged[name] {
 		u.Tags = []policy.Tag{{Key: userTag, Value: name}}
 	}
-	var shut bool
-	u.Attached, shut = m.attached("user "+name, m.ofUser[name])
+	var denied bool
+	u.Attached, denied = m.attached("user "+name, m.ofUser[name])
 	for _, g := range slices.Sorted(maps.Keys(m.groups)) {
 		if slices.Contains(m.groups[g].Members, name) {
 			u.Groups = append(u.Groups, m.grouped[g])
-			shut = shut || m.shut[g]
+			denied = denied || m.deniedGroups[g]
 		}
 	}
-	if shut {
+	if denied {
 		m.noteLoss("the access keys of user %s were deactivated: a policy with a Deny could not be imported, "+
 			"so the keys would grant more access than on MinIO", u.Name)
 	}
-	if m.off[name] = shut || m.separate && isOff(is.Status); !m.separate {
+	if m.off[name] = denied || m.separate && isOff(is.Status); !m.separate {
 		u.Disabled = new(isOff(is.Status))
 	}
 	m.key(&u, name, is.Secret, m.off[name])

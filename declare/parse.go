@@ -126,7 +126,7 @@ const none = "none"
 // checked reads a policy and validates it as the store would.
 func (r *reader) checked(n *yaml.Node, what string, kind policy.Kind) Document {
 	if empty(n) {
-		r.refuse(n, "%s is missing", what)
+		r.reject(n, "%s is missing", what)
 		return Document{}
 	}
 	d := Document{Line: n.Line, Text: r.json(n, what)}
@@ -139,7 +139,7 @@ func (r *reader) checked(n *yaml.Node, what string, kind policy.Kind) Document {
 		_, err = policy.ParseLenient(kind, text)
 	}
 	if err != nil {
-		r.refuse(n, "%s: %s", what, errs.Public(err))
+		r.reject(n, "%s: %s", what, errs.Public(err))
 	}
 	return d
 }
@@ -154,7 +154,7 @@ func (r *reader) policy(name, value *yaml.Node) Policy {
 		"document":    func(n *yaml.Node) { p.Document = r.checked(n, what, policy.Long) },
 	})
 	if p.Document.Line == 0 {
-		r.refuse(name, "%s has no document field", what)
+		r.reject(name, "%s has no document field", what)
 	}
 	return p
 }
@@ -195,7 +195,7 @@ func (r *reader) role(name, value *yaml.Node) Role {
 		"max-session": func(n *yaml.Node) {
 			d, err := time.ParseDuration(r.text(n, what+": max-session"))
 			if err != nil || d%time.Second != 0 {
-				r.refuse(n, "%s: max-session must be a duration such as 1h", what)
+				r.reject(n, "%s: max-session must be a duration such as 1h", what)
 			}
 			o.MaxSession = &d
 		},
@@ -207,7 +207,7 @@ func (r *reader) provider(name, value *yaml.Node) Provider {
 	p := Provider{Line: name.Line, URL: strings.TrimPrefix(name.Value, "https://")}
 	what := "OIDC provider " + p.URL
 	if strings.Contains(p.URL, "://") {
-		r.refuse(name, "%s: the URL must start with https://", what)
+		r.reject(name, "%s: the URL must start with https://", what)
 	}
 	r.fields(value, what, map[string]func(*yaml.Node){
 		"tags":        r.tags(&p.Tags),
@@ -237,7 +237,7 @@ func (r *reader) key(name, value *yaml.Node) Key {
 	secret := func(n *yaml.Node) {
 		if k.Secret = Reference(r.text(n, what+": secret")); !k.Secret.valid() {
 			// Do not quote the value: it may be the secret itself.
-			r.refuse(n, "%s: secrets must not be written in this file; use env:NAME or file:PATH, and if you wrote a real secret, rotate it", what)
+			r.reject(n, "%s: secrets must not be written in this file; use env:NAME or file:PATH, and if you wrote a real secret, rotate it", what)
 		}
 	}
 	if value.Kind == yaml.ScalarNode && !empty(value) {
@@ -251,7 +251,7 @@ func (r *reader) key(name, value *yaml.Node) Key {
 		"service-account": func(n *yaml.Node) { k.Service = r.serviceAccount(n, what+": service-account") },
 	})
 	if k.Secret == "" {
-		r.refuse(name, "%s has no secret: specify env:NAME or file:PATH", what)
+		r.reject(name, "%s has no secret: specify env:NAME or file:PATH", what)
 	}
 	return k
 }
@@ -314,7 +314,7 @@ func (r *reader) size(n *yaml.Node, what string) *bytesize.Size {
 	}
 	z, err := bytesize.Parse(text)
 	if err != nil || z <= 0 {
-		r.refuse(n, "%s must be a size such as 10GiB, or the word none", what)
+		r.reject(n, "%s must be a size such as 10GiB, or the word none", what)
 	}
 	return &z
 }
@@ -338,7 +338,7 @@ func (r *reader) acl(n *yaml.Node, what string) []Grant {
 	if n.Kind == yaml.ScalarNode {
 		canned, ok := bucket.CannedACL(n.Value, OwnAccount, OwnAccount)
 		if !ok {
-			r.refuse(n, "%s must be a list of grants, or a canned ACL such as private or public-read", what)
+			r.reject(n, "%s must be a list of grants, or a canned ACL such as private or public-read", what)
 			return nil
 		}
 		return grantsOf(canned, func(string) string { return OwnAccount })
@@ -351,12 +351,12 @@ func (r *reader) acl(n *yaml.Node, what string) []Grant {
 			"group":   func(n *yaml.Node) { g.Group = one(r, n, what+": group", groups) },
 			"permission": func(n *yaml.Node) {
 				if g.Permission = bucket.PermissionOf(strings.ToUpper(r.text(n, what+": permission"))); g.Permission == 0 {
-					r.refuse(n, "%s: permission must be FULL_CONTROL, READ, WRITE, READ_ACP or WRITE_ACP", what)
+					r.reject(n, "%s: permission must be FULL_CONTROL, READ, WRITE, READ_ACP or WRITE_ACP", what)
 				}
 			},
 		})
 		if (g.Account == "") == (g.Group == bucket.NoGroup) || g.Permission == 0 {
-			r.refuse(item, "%s: a grant needs a permission and either an account or a group", what)
+			r.reject(item, "%s: a grant needs a permission and either an account or a group", what)
 		}
 		list = append(list, g)
 	})
@@ -390,7 +390,7 @@ func (r *reader) cors(n *yaml.Node, what string) bucket.CORS {
 			"max-age": func(n *yaml.Node) {
 				age, err := strconv.ParseUint(r.text(n, what+": max-age"), 10, 32)
 				if err != nil {
-					r.refuse(n, "%s: max-age must be a number of seconds", what)
+					r.reject(n, "%s: max-age must be a number of seconds", what)
 				}
 				c.MaxAge = new(uint32(age))
 			},

@@ -74,7 +74,7 @@ func (r *run) surplus(thing, stays string, remove func(thing string) bool) {
 }
 
 // pruned prunes the entities of one kind, if the file has a section for them.
-func pruned[T, D any](r *run, p place, kind string, b book[T], declared []D, name func(D) string, f func(*T) (name string, remove func(thing string) bool)) {
+func pruned[T, D any](r *run, p place, kind string, b collection[T], declared []D, name func(D) string, f func(*T) (name string, remove func(thing string) bool)) {
 	if declared == nil || r.gone != nil {
 		return
 	}

@@ -36,7 +36,7 @@ func (r *reader) rateLimit(what string, to **RateLimit) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		if n.Kind == yaml.ScalarNode {
 			if *to = new(RateLimit); n.Value != none {
-				r.refuse(n, "%s must be a mapping such as {requests: 100, bytes: 10MiB}, or the word none", what)
+				r.reject(n, "%s must be a mapping such as {requests: 100, bytes: 10MiB}, or the word none", what)
 			}
 			return
 		}
@@ -49,7 +49,7 @@ func (r *reader) rateLimit(what string, to **RateLimit) func(*yaml.Node) {
 			},
 			"bytes": func(n *yaml.Node) {
 				if l.Bytes = int64(*r.size(n, what+": bytes")); l.Bytes > 0 && l.Bytes < MinByteRate {
-					r.refuse(n, "%s: bytes must be at least 1KiB", what)
+					r.reject(n, "%s: bytes must be at least 1KiB", what)
 				}
 			},
 		})

@@ -27,13 +27,13 @@ func (r *reader) serviceAccount(n *yaml.Node, what string) *iam.ServiceAccount {
 				return
 			}
 			if _, err := policy.ParseLenient(policy.Long, a.Policy); err != nil {
-				r.refuse(n, "%s: policy: %s", what, errs.Public(err))
+				r.reject(n, "%s: policy: %s", what, errs.Public(err))
 			}
 		},
 		"expires": func(n *yaml.Node) {
 			at, err := time.Parse(time.RFC3339, r.text(n, what+": expires"))
 			if a.Expires = at.UTC(); err != nil || at.IsZero() {
-				r.refuse(n, "%s: expires must be a time such as 2030-01-31T00:00:00Z", what)
+				r.reject(n, "%s: expires must be a time such as 2030-01-31T00:00:00Z", what)
 			}
 		},
 	})
@@ -114,7 +114,7 @@ func (r *run) serviceAccount(p place, thing, user string, k Key, have []iam.Acce
 		err = k.Service.CheckForCluster(r.Features)
 	}
 	if err != nil {
-		r.refuse(k.Line, thing, "access key "+k.ID+": "+errs.Public(err))
+		r.reject(k.Line, thing, "access key "+k.ID+": "+errs.Public(err))
 		return false
 	}
 	if i < 0 || sameServiceAccount(stored, k.Service) {

@@ -64,7 +64,7 @@ func (r *reader) setting(n *yaml.Node, what string, s setting) string {
 	d := json.NewDecoder(strings.NewReader(toJSON(r.plain(n, what, 0), false)))
 	d.DisallowUnknownFields()
 	if err := d.Decode(shape); err != nil {
-		r.refuse(n, "%s must be a configuration in the format of `aws s3api`, or the word none: %s", what, shapeProblem(err))
+		r.reject(n, "%s must be a configuration in the format of `aws s3api`, or the word none: %s", what, shapeProblem(err))
 		return ""
 	}
 	var ids []string
@@ -81,7 +81,7 @@ func (r *reader) setting(n *yaml.Node, what string, s setting) string {
 		}
 	}
 	if slices.Sort(ids); slices.Contains(ids, "") || len(slices.Compact(slices.Clone(ids))) < len(ids) {
-		r.refuse(n, "%s: each entry needs a unique Id", what)
+		r.reject(n, "%s: each entry needs a unique Id", what)
 	}
 	if text := encodeShape(shape); text != "{}" {
 		return text
@@ -148,7 +148,7 @@ func (r *run) settings(c configure, x *Bucket, late bool) {
 				continue
 			}
 			if err := json.Unmarshal([]byte(resolved), shape); err != nil {
-				r.refuse(c.line, c.thing, s.field+": "+shapeProblem(err))
+				r.reject(c.line, c.thing, s.field+": "+shapeProblem(err))
 				continue
 			}
 			change = "set " + s.field
@@ -158,7 +158,7 @@ func (r *run) settings(c configure, x *Bucket, late bool) {
 			r.inventories(c, *shape.(*[]inventoryShape), is)
 		case text == "" && !s.isSet(is):
 		case text == "" && s.field == objectLock.field:
-			r.refuse(c.line, c.thing, "Object Lock cannot be disabled; to remove the default retention, declare {ObjectLockEnabled: Enabled}")
+			r.reject(c.line, c.thing, "Object Lock cannot be disabled; to remove the default retention, declare {ObjectLockEnabled: Enabled}")
 		case text == "" && !s.emptyPut:
 			c.putIfDifferent(change, s.subresource, nil)
 		default:

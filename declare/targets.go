@@ -59,14 +59,14 @@ func (r *reader) target(name, value *yaml.Node) Target {
 	secret := func(field string, to *Reference) func(*yaml.Node) {
 		return func(n *yaml.Node) {
 			if *to = Reference(r.text(n, what+": "+field)); !to.valid() { // Do not quote the value: it may be the secret itself.
-				r.refuse(n, "%s: secrets must not be written in this file; use env:NAME or file:PATH, and if you wrote a real secret, rotate it", what)
+				r.reject(n, "%s: secrets must not be written in this file; use env:NAME or file:PATH, and if you wrote a real secret, rotate it", what)
 			}
 		}
 	}
 	certificate := func(field string, to *string) func(*yaml.Node) {
 		return func(n *yaml.Node) {
 			if *to = r.text(n, what+": "+field); !isPEM(*to) && !Reference(*to).valid() {
-				r.refuse(n, "%s: %s must be a certificate in PEM format, env:NAME or file:PATH", what, field)
+				r.reject(n, "%s: %s must be a certificate in PEM format, env:NAME or file:PATH", what, field)
 			}
 		}
 	}
@@ -82,7 +82,7 @@ func (r *reader) target(name, value *yaml.Node) Target {
 		"tls-skip-verify": func(n *yaml.Node) { t.SkipVerify = one(r, n, what+": tls-skip-verify", switches) },
 	})
 	if t.URL == "" {
-		r.refuse(name, "%s has no url", what)
+		r.reject(name, "%s has no url", what)
 	}
 	return t
 }
@@ -108,7 +108,7 @@ func (t *Target) references() []Reference {
 func (r *run) target(p place, t *Target) {
 	thing, change := r.thing(p, targetKind, t.Name), "create"
 	if r.Targets == nil {
-		r.refuse(t.Line, thing, "this server does not manage notification targets")
+		r.reject(t.Line, thing, "this server does not manage notification targets")
 		return
 	}
 	if slices.Contains(r.Targets.Names(p.is.ID), t.Name) {

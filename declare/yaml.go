@@ -38,8 +38,8 @@ type problems struct {
 	more  int // number of errors beyond maxProblems
 }
 
-// refuse records an error at n. Callers must not include values that may be secret.
-func (p *problems) refuse(n *yaml.Node, format string, args ...any) {
+// reject records an error at n. Callers must not include values that may be secret.
+func (p *problems) reject(n *yaml.Node, format string, args ...any) {
 	if len(p.lines) == maxProblems {
 		p.more++
 		return
@@ -88,7 +88,7 @@ func (r *reader) see(n *yaml.Node) *yaml.Node {
 		r.left -= len(n.Value) / bytesPerNode
 	}
 	if before > 0 && r.left <= 0 {
-		r.refuse(n, "the file expands to too many YAML nodes; use fewer aliases")
+		r.reject(n, "the file expands to too many YAML nodes; use fewer aliases")
 	}
 	if r.left <= 0 {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Line: n.Line}
@@ -107,7 +107,7 @@ func (r *reader) members(n *yaml.Node, what string, f func(name, value *yaml.Nod
 		return
 	}
 	if n.Kind != yaml.MappingNode {
-		r.refuse(n, "%s must be a mapping (name: value)", what)
+		r.reject(n, "%s must be a mapping (name: value)", what)
 		return
 	}
 	seen := map[string]bool{}
@@ -115,11 +115,11 @@ func (r *reader) members(n *yaml.Node, what string, f func(name, value *yaml.Nod
 		name := r.see(n.Content[i])
 		switch {
 		case name.Kind != yaml.ScalarNode || name.Value == "" || empty(name):
-			r.refuse(name, "%s has an entry without a name", what)
+			r.reject(name, "%s has an entry without a name", what)
 		case name.ShortTag() == "!!merge":
-			r.refuse(name, "merge keys (<<) are not supported: use an alias for the whole value, or write it out")
+			r.reject(name, "merge keys (<<) are not supported: use an alias for the whole value, or write it out")
 		case seen[name.Value]:
-			r.refuse(name, "%s contains %s twice", what, name.Value)
+			r.reject(name, "%s contains %s twice", what, name.Value)
 		default:
 			seen[name.Value] = true
 			f(name, r.see(n.Content[i+1]))
@@ -133,12 +133,12 @@ func (r *reader) fields(n *yaml.Node, what string, known map[string]func(*yaml.N
 		f := known[name.Value]
 		switch why := unsupported[name.Value]; {
 		case f == nil && why != "":
-			r.refuse(name, "%s: %s: %s", what, name.Value, why)
+			r.reject(name, "%s: %s: %s", what, name.Value, why)
 		case f == nil:
 			names := slices.Sorted(maps.Keys(known))
-			r.refuse(name, "%s has an unknown field %q; valid fields are %s", what, name.Value, strings.Join(names, ", "))
+			r.reject(name, "%s has an unknown field %q; valid fields are %s", what, name.Value, strings.Join(names, ", "))
 		case empty(value):
-			r.blanks.refuse(name, "%s: %s has no value; %s", what, name.Value, blankHint(name.Value))
+			r.blanks.reject(name, "%s: %s has no value; %s", what, name.Value, blankHint(name.Value))
 		case slices.Contains(replacedWhole, name.Value) && r.findBlanks(value, what+": "+name.Value, 0):
 		default:
 			f(value)
@@ -159,7 +159,7 @@ func (r *reader) findBlanks(n *yaml.Node, what string, depth int) (found bool) {
 		inner := r.see(n.Content[i])
 		if n.Kind == yaml.MappingNode && i%2 == 1 && empty(inner) {
 			name := n.Content[i-1]
-			r.blanks.refuse(name, "%s: %s has no value; give it one ([] for an empty list), or delete the line", what, name.Value)
+			r.blanks.reject(name, "%s: %s has no value; give it one ([] for an empty list), or delete the line", what, name.Value)
 			found = true
 		} else if r.findBlanks(inner, what, depth+1) {
 			found = true
@@ -186,7 +186,7 @@ func blankHint(field string) string {
 // text returns a scalar exactly as written.
 func (r *reader) text(n *yaml.Node, what string) string {
 	if n.Kind != yaml.ScalarNode || empty(n) {
-		r.refuse(n, "%s must be a single value", what)
+		r.reject(n, "%s must be a single value", what)
 		return ""
 	}
 	return n.Value
@@ -209,7 +209,7 @@ func (r *reader) scalars(n *yaml.Node, what string, distinct bool) []string {
 	r.items(n, what, func(item *yaml.Node) {
 		s := r.text(item, what)
 		if distinct && slices.Contains(list, s) {
-			r.refuse(item, "%s contains %s twice", what, s)
+			r.reject(item, "%s contains %s twice", what, s)
 		}
 		list = append(list, s)
 	})
@@ -218,7 +218,7 @@ func (r *reader) scalars(n *yaml.Node, what string, distinct bool) []string {
 
 func (r *reader) items(n *yaml.Node, what string, f func(*yaml.Node)) {
 	if n.Kind != yaml.SequenceNode {
-		r.refuse(n, "%s must be a list", what)
+		r.reject(n, "%s must be a list", what)
 		return
 	}
 	for _, item := range n.Content {
@@ -236,7 +236,7 @@ func one[T any](r *reader, n *yaml.Node, what string, words map[string]T) (v T) 
 	}
 	if n.Kind == yaml.ScalarNode {
 		names := slices.Sorted(maps.Keys(words))
-		r.refuse(n, "%s must be one of %s, not %q", what, strings.Join(names, ", "), s)
+		r.reject(n, "%s must be one of %s, not %q", what, strings.Join(names, ", "), s)
 	}
 	return v
 }
@@ -246,14 +246,14 @@ var switches = map[string]bool{"true": true, "yes": true, "on": true, "false": f
 // json reads a policy that is written as YAML or as a JSON string, and returns it as JSON.
 func (r *reader) json(n *yaml.Node, what string) string {
 	if r.fromClient && countExpanded(n, 0, maxPolicyNodes) > maxPolicyNodes {
-		r.refuse(n, "%s is too large", what)
+		r.reject(n, "%s is too large", what)
 		r.left = 0 // Counting it again for each alias would be slow.
 		return ""
 	}
 	if n.Kind == yaml.ScalarNode {
 		inner, err := fromJSON(n.Value)
 		if err != nil || inner.Kind != yaml.MappingNode {
-			r.refuse(n, "%s must be a policy in YAML or JSON", what)
+			r.reject(n, "%s must be a policy in YAML or JSON", what)
 			return ""
 		}
 		return toJSON(inner, false)
@@ -264,7 +264,7 @@ func (r *reader) json(n *yaml.Node, what string) string {
 // plain returns a copy of n with aliases resolved and all scalars converted to strings.
 func (r *reader) plain(n *yaml.Node, what string, depth int) *yaml.Node {
 	if depth > maxDepth {
-		r.refuse(n, "%s is nested too deeply", what)
+		r.reject(n, "%s is nested too deeply", what)
 		return str("")
 	}
 	out := &yaml.Node{Kind: n.Kind}
@@ -279,7 +279,7 @@ func (r *reader) plain(n *yaml.Node, what string, depth int) *yaml.Node {
 		}
 	default:
 		if empty(n) {
-			r.refuse(n, "%s has an entry without a value", what)
+			r.reject(n, "%s has an entry without a value", what)
 		}
 		return str(n.Value)
 	}

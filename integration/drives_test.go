@@ -305,8 +305,8 @@ func probeLoss(t *testing.T, s *server, seed uint64) {
 	t.Logf("the second loss was noticed after %v and %d writes", time.Since(begin).Round(time.Millisecond), acked)
 }
 
-// TestStartWithAnOfflineDrive starts with three of four drives. The server must not create anything at
-// the missing path, and must use the drive when it returns.
+// TestStartWithAnOfflineDrive starts with three of four drives. The server must not create anything
+// at the missing path, and must use the drive when it returns.
 func TestStartWithAnOfflineDrive(t *testing.T) {
 	t.Parallel()
 	s := startLoaded(t, 4)

@@ -234,7 +234,7 @@ func TestStagedBackupRestoresALostControlPlane(t *testing.T) {
 	}
 	b, err := backup.Parse([]byte(file))
 	if err == nil {
-		err = backup.Lay(dirs[1], b)
+		err = backup.WriteStaged(dirs[1], b)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -262,7 +262,7 @@ func TestStagedBackupRestoresALostControlPlane(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, path, err := backup.Laid(dirs); path != "" || err != nil {
+	if _, path, err := backup.ReadStaged(dirs); path != "" || err != nil {
 		t.Errorf("%s still exists, %v", path, err)
 	}
 }
@@ -291,7 +291,7 @@ func TestStagedBackupIsRejectedWhileOtherNodesRun(t *testing.T) {
 	forget(t, dir)
 	b, err := backup.Parse([]byte(file))
 	if err == nil {
-		err = backup.Lay(dir, b)
+		err = backup.WriteStaged(dir, b)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -299,7 +299,7 @@ func TestStagedBackupIsRejectedWhileOtherNodesRun(t *testing.T) {
 	if _, err := start(); err == nil || !strings.Contains(err.Error(), "--join "+other.Addr().String()) {
 		t.Fatalf("with a reachable node, the start returned %v, want advice to use --join", err)
 	}
-	if _, path, err := backup.Laid([]string{dir}); path == "" || err != nil {
+	if _, path, err := backup.ReadStaged([]string{dir}); path == "" || err != nil {
 		t.Errorf("the backup is missing: %v", err)
 	}
 }

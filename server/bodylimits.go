@@ -59,12 +59,13 @@ func peerCapacity(b *budget.Budget, buffers *bufpool.Pool, l limits) peer.Capaci
 		Streams: max(2*int(l.bodies.Limits[budget.Peers].Files), least)}
 }
 
-// relieveFrom returns a function for budget.Config.Relieve that aborts a stalled response of front.
-func relieveFrom(front *httpfront.Server) func(ownAccount bool) bool {
+// stallEvictor returns a function for budget.Config.Relieve that aborts a stalled response of
+// front.
+func stallEvictor(front *httpfront.Server) func(ownAccount bool) bool {
 	return func(ownAccount bool) bool {
 		if ownAccount {
-			return front.RelieveLate()
+			return front.EvictLongStalled()
 		}
-		return front.Relieve()
+		return front.EvictStalled()
 	}
 }

@@ -77,7 +77,7 @@ func TestRestoreRefusesALayoutThatIsOlderThanADrive(t *testing.T) {
 				Partitions: []uint32{7}, Epochs: []uint64{2}, Floors: make([]metadata.Ballot, 1)}))
 		}
 		f.lose()
-		f.check(backup.Lay(f.dir, saved))
+		f.check(backup.WriteStaged(f.dir, saved))
 		start := func() error {
 			cfg := testConfig(f.dir)
 			_, err := tryOpen(t, cfg)

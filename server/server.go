@@ -218,7 +218,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	var secure *tls.Config
 	if pair != nil {
 		secure = pair.Config()
-		go pair.Tell(serving) // exits when serving is done
+		go pair.Monitor(serving) // exits when serving is done
 	}
 	served := make(chan error, 1)
 	shares := processLimits(cfg, p.Memory, &set.problems, log)
@@ -235,7 +235,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	}
 	defer web.serve(serving, accepts)()
 	front := httpfront.New(accepts)
-	shares.bodies.Relieve = relieveFrom(front)
+	shares.bodies.Relieve = stallEvictor(front)
 	// Every return path below waits for this goroutine by receiving from the channel.
 	go func() { served <- serveListeners(serving, front, l, accepts, operators) }()
 	st, err := open(

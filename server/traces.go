@@ -18,13 +18,13 @@ type traceObserver struct{}
 
 // Observe implements s3api.Observer.
 func (traceObserver) Observe(ctx context.Context, r *s3api.Record) {
-	tracing.Answer(ctx, traceResult(r))
+	tracing.RecordResult(ctx, traceResult(r))
 }
 
-func traceResult(r *s3api.Record) tracing.Answered {
+func traceResult(r *s3api.Record) tracing.Result {
 	bucket := ""
 	if r.Found != nil {
 		bucket = r.Found.Name
 	}
-	return tracing.Answered{Operation: r.Operation, Bucket: bucket, RequestID: r.RequestID, Code: r.Code, Status: r.Status, In: r.BytesIn, Out: r.BytesOut, FirstByte: r.FirstByte}
+	return tracing.Result{Operation: r.Operation, Bucket: bucket, RequestID: r.RequestID, Code: r.Code, Status: r.Status, In: r.BytesIn, Out: r.BytesOut, FirstByte: r.FirstByte}
 }

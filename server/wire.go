@@ -616,7 +616,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	adminHandler := s.peers.wrapAdmin(s.admin, adminVerifier)
 	mc := mcadmin.New(mcadmin.Config{Env: s.env, API: iamHandler, Admin: s.admin, Secrets: authConfig.SessionKeys,
 		IsRootKey: s.declare.IsRootKey, Features: s.supports})
-	s3Config.Next, s3Config.Query, s3Config.Policies = adminHandler, s.peers.wrapQuery(mc.Beside(iamHandler)), mc
+	s3Config.Next, s3Config.Query, s3Config.Policies = adminHandler, s.peers.wrapQuery(mc.WithFallback(iamHandler)), mc
 	if cfg.Role == config.NodeRole {
 		s.s3 = s3api.New(s3Config) // This handler only delivers inventories and creates startup buckets.
 		s.startInventories(s.s3, log)

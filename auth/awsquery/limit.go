@@ -51,7 +51,7 @@ func (d *decoder) check(v reflect.Value, at, name string) {
 		value = fmt.Sprintf("'%v' ", v)
 	}
 	for _, demand := range broken {
-		d.refuse(at, value, demand)
+		d.reject(at, value, demand)
 	}
 }
 
@@ -128,8 +128,8 @@ func (s *Service) expression(l Limit) *regexp.Regexp {
 	return e
 }
 
-// refuse records a violation. value is the text to quote in the message, with a trailing space.
-func (d *decoder) refuse(at, value, demand string) {
+// reject records a violation. value is the text to quote in the message, with a trailing space.
+func (d *decoder) reject(at, value, demand string) {
 	if !d.service.QuoteValues {
 		value = ""
 	}
@@ -138,7 +138,7 @@ func (d *decoder) refuse(at, value, demand string) {
 	}
 }
 
-func (d *decoder) refuseType(at, want string) {
+func (d *decoder) rejectType(at, want string) {
 	if d.malformed == nil {
 		d.malformed = MalformedInput.Errorf("The value at '%s' is not %s.", at, want)
 	}

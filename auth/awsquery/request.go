@@ -109,7 +109,7 @@ func (d *decoder) structure(v reflect.Value, prefix, at string) {
 		if d.has(prefix+f.wire, f.Type()) {
 			d.value(f.Value, prefix+f.wire, at, f.limit)
 		} else if f.required {
-			d.refuse(at, "null ", "not be null")
+			d.reject(at, "null ", "not be null")
 		}
 	}
 }
@@ -126,7 +126,7 @@ func (d *decoder) value(v reflect.Value, name, at, limit string) {
 		return
 	case reflect.Slice:
 		if text != "" {
-			d.refuseType(at, "a list with numbered members")
+			d.rejectType(at, "a list with numbered members")
 			return
 		}
 		d.list(v, name+".", at, limit)
@@ -135,13 +135,13 @@ func (d *decoder) value(v reflect.Value, name, at, limit string) {
 	case reflect.Int:
 		i, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
-			d.refuseType(at, "an integer")
+			d.rejectType(at, "an integer")
 			return
 		}
 		v.SetInt(i)
 	case reflect.Bool:
 		if text != "true" && text != "false" {
-			d.refuseType(at, "a boolean")
+			d.rejectType(at, "a boolean")
 			return
 		}
 		v.SetBool(text == "true")
@@ -161,7 +161,7 @@ func (d *decoder) list(v reflect.Value, prefix, at, limit string) {
 		number, _, _ := strings.Cut(member, ".")
 		i, err := strconv.Atoi(number)
 		if !ok || err != nil || i < 1 || strconv.Itoa(i) != number {
-			d.refuseType(at, "a list with numbered members")
+			d.rejectType(at, "a list with numbered members")
 			return
 		}
 		numbers = append(numbers, i)
@@ -176,7 +176,7 @@ func (d *decoder) list(v reflect.Value, prefix, at, limit string) {
 	for i, number := range numbers {
 		name := prefix + "member." + strconv.Itoa(number)
 		if !d.has(name, v.Type().Elem()) {
-			d.refuseType(at, "a list with members of the expected type")
+			d.rejectType(at, "a list with members of the expected type")
 			return
 		}
 		d.value(v.Index(i), name, at+"."+strconv.Itoa(i+1)+".member", "")

@@ -86,7 +86,7 @@ func (s *Store) BearerIdentity(ctx context.Context, keys auth.SessionKeySource, 
 	if a, err := s.Canonical(id.AccountID); err != nil || a.epoch() != c.Epoch {
 		return auth.Identity{}, denied
 	}
-	if s.revocationsOf(c.Origin.Account, c.Origin.User).ends(c.Generation, c.Issued) {
+	if s.revocationsOf(c.Origin.Account, c.Origin.User).revokes(c.Generation, c.Issued) {
 		return auth.Identity{}, denied
 	}
 	id.Origin = c.Origin // Whatever is derived from the token ends with the same secret.

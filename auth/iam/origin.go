@@ -100,7 +100,7 @@ func (s *Store) RevokedSince(id *auth.Identity, since time.Time) bool {
 		return true
 	}
 	// Replacing the operator's root keys revokes the account's sessions.
-	if (id.Session != nil || id.Root && a.ID == s.operator.ID) && a.endsSince(id, since) {
+	if (id.Session != nil || id.Root && a.ID == s.operator.ID) && a.revokedSince(id, since) {
 		return true
 	}
 	if s.revocationsOf(a.ID, id.UniqueID).check(id) != nil {

@@ -170,7 +170,7 @@ func (g *guessing) may(user string, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	f, known := g.failed[user]
-	if f.remaining(now) >= guesses || !known && !g.makeRoom(now) {
+	if f.remaining(now) >= guesses || !known && !g.reserveEntry(now) {
 		return false
 	}
 	g.failed[user] = failures{f.remaining(now) + 1, now}
@@ -182,10 +182,10 @@ func (f failures) remaining(now time.Time) int {
 	return max(0, f.count-int(now.Sub(f.last)/guessEvery))
 }
 
-// makeRoom reports whether another user can be tracked. If the table is full, it evicts the users
-// with the fewest failures. It never evicts a blocked user, so that failures under other names
-// cannot lift a block. The caller must hold g.mu.
-func (g *guessing) makeRoom(now time.Time) bool {
+// reserveEntry reports whether another user can be tracked. If the table is full, it evicts the
+// users with the fewest failures. It never evicts a blocked user, so that failures under other
+// names cannot lift a block. The caller must hold g.mu.
+func (g *guessing) reserveEntry(now time.Time) bool {
 	if g.failed == nil {
 		g.failed = map[string]failures{}
 	}

@@ -25,14 +25,14 @@ const maxPrincipals = 8192
 // policies. So is each service account.
 type principalKey struct{ account, id, session string }
 
-var nobody = &policy.Principal{Type: policy.Anonymous}
+var anonymousPrincipal = &policy.Principal{Type: policy.Anonymous}
 
 // Principal returns the caller with all currently applicable policies. It fails if the caller has
 // been deleted or a policy that might contain a Deny cannot be read. The request must then be
 // denied.
 func (s *Store) Principal(id *auth.Identity) (*policy.Principal, error) {
 	if id.Anonymous || id.AccountID == "" {
-		return nobody, nil
+		return anonymousPrincipal, nil
 	}
 	if id.Root != (id.UniqueID == "") {
 		return nil, errs.E("iam", errs.Denied, "the identity is not a user, a role or the root user")

@@ -68,8 +68,8 @@ func applyChange[T any](s *Store, entity *T, change func(*T) error) error {
 // counter, steps of one would reach the generations of revoked tokens again, and revive them.
 func nextCount(count uint64) uint64 { return count + 1 + uint64(rand.Uint32()) }
 
-// ends reports whether a token has been revoked.
-func (r revocations) ends(generation uint64, issued time.Time) bool {
+// revokes reports whether a token has been revoked.
+func (r revocations) revokes(generation uint64, issued time.Time) bool {
 	if generation != 0 {
 		return generation != r.count+1
 	}
@@ -78,7 +78,7 @@ func (r revocations) ends(generation uint64, issued time.Time) bool {
 
 // check returns an error if id is a session that has been revoked.
 func (r revocations) check(id *auth.Identity) error {
-	if x := id.Session; x != nil && r.ends(x.Generation, x.Issued) {
+	if x := id.Session; x != nil && r.revokes(x.Generation, x.Issued) {
 		return errRevoked
 	}
 	return nil
@@ -169,9 +169,9 @@ func (s *Store) BindToEpoch(id *auth.Identity) {
 	}
 }
 
-// endsSince reports whether the account's sessions have been revoked since id was valid at the
+// revokedSince reports whether the account's sessions have been revoked since id was valid at the
 // given time. The time counts only if id is not bound to an epoch.
-func (a *Account) endsSince(id *auth.Identity, since time.Time) bool {
+func (a *Account) revokedSince(id *auth.Identity, since time.Time) bool {
 	if id.AccountEpoch != nil {
 		return *id.AccountEpoch != a.epoch()
 	}

@@ -35,7 +35,7 @@ type key struct {
 type fact uint8
 
 const (
-	askKeys fact = iota
+	factNone fact = iota
 	factPrincipalARN
 	factPrincipalAccount
 	factPrincipalType

@@ -92,8 +92,8 @@ func (e *Error) Error() string { return e.err.Error() }
 func (e *Error) Unwrap() error { return e.err }
 
 // NewError returns an Error for callers that reject a policy for reasons of their own.
-func NewError(code, message string) *Error { return refuse(code, message) }
+func NewError(code, message string) *Error { return reject(code, message) }
 
-func refuse(code, msg string) *Error {
+func reject(code, msg string) *Error {
 	return &Error{Code: code, err: errs.E("policy.Parse", errs.Invalid, msg)}
 }

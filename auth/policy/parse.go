@@ -45,23 +45,23 @@ func ParseBucket(bucket, source string) (*Policy, error) {
 	return parse(&parser{kind: Bucket, bucket: bucket}, source)
 }
 
-// ParseInline is like Parse for an inline policy. beside contains the other inline policies of the
+// ParseInline is like Parse for an inline policy. siblings are the other inline policies of the
 // same user, group or role, which share the size limit.
-func ParseInline(kind Kind, source string, beside []string) (*Policy, error) {
-	return parse(&parser{kind: kind}, source, beside...)
+func ParseInline(kind Kind, source string, siblings []string) (*Policy, error) {
+	return parse(&parser{kind: kind}, source, siblings...)
 }
 
 // ParseLenient is like ParseInline, but accepts nonexistent actions in the Action element of an
 // Allow statement in an identity-based or session policy. AWS accepts them too, and they grant
 // nothing. They remain errors in a Deny, in NotAction and in resource-based policies, where a typo
 // could widen access.
-func ParseLenient(kind Kind, source string, beside ...string) (*Policy, error) {
-	return parse(&parser{kind: kind, lenient: kind != Bucket && kind != Trust}, source, beside...)
+func ParseLenient(kind Kind, source string, siblings ...string) (*Policy, error) {
+	return parse(&parser{kind: kind, lenient: kind != Bucket && kind != Trust}, source, siblings...)
 }
 
-func parse(p *parser, source string, beside ...string) (*Policy, error) {
-	for _, other := range beside {
-		p.beside += p.kind.size(other)
+func parse(p *parser, source string, siblings ...string) (*Policy, error) {
+	for _, other := range siblings {
+		p.siblingSize += p.kind.size(other)
 	}
 	statements, err := p.document(source)
 	if err != nil {
@@ -122,10 +122,10 @@ func (p *Policy) Position(statement int) (start, end Position) {
 
 // parser contains the state for parsing one policy.
 type parser struct {
-	kind   Kind
-	bucket string
-	beside int // sizes of the policies that share the limit
-	with   syntax
+	kind        Kind
+	bucket      string
+	siblingSize int // sizes of the policies that share the limit
+	with        syntax
 
 	lenient   bool     // see ParseLenient
 	unknown   []string // the nonexistent actions found so far
@@ -135,9 +135,9 @@ type parser struct {
 	version6  string   // see Policy.Version6Action
 }
 
-// refuse returns a parse error. about is AWS's phrase for the problem, or "" for the generic
+// reject returns a parse error. about is AWS's phrase for the problem, or "" for the generic
 // phrase. place is the path of the element.
-func (p *parser) refuse(about, place, why string, args ...any) *Error {
+func (p *parser) reject(about, place, why string, args ...any) *Error {
 	if about == "" {
 		about = "Syntax errors in policy"
 		if p.kind == Bucket {
@@ -150,7 +150,7 @@ func (p *parser) refuse(about, place, why string, args ...any) *Error {
 	if why != "" {
 		about += ": " + fmt.Sprintf(why, args...)
 	}
-	return refuse(kinds[p.kind].code, about)
+	return reject(kinds[p.kind].code, about)
 }
 
 // describeSyntaxError describes the first JSON syntax error in source. It returns "" if source does
@@ -165,22 +165,22 @@ func describeSyntaxError(source string) string {
 
 func (p *parser) document(source string) ([]statement, error) {
 	limit := kinds[p.kind]
-	if n := p.kind.size(source) + p.beside; n > limit.max || len(source) > maxSource {
-		return nil, refuse(limit.tooLong, fmt.Sprintf("Cannot exceed quota for PolicySize: %d. The %s policy has %d.", limit.max, limit.name, n))
+	if n := p.kind.size(source) + p.siblingSize; n > limit.max || len(source) > maxSource {
+		return nil, reject(limit.tooLong, fmt.Sprintf("Cannot exceed quota for PolicySize: %d. The %s policy has %d.", limit.max, limit.name, n))
 	}
 	switch {
 	case p.kind == Bucket && (!strings.HasPrefix(source, "{") || !json.Valid([]byte(source))):
-		return nil, p.refuse("Policies must be valid JSON and the first byte must be '{'", describeSyntaxError(source), "")
+		return nil, p.reject("Policies must be valid JSON and the first byte must be '{'", describeSyntaxError(source), "")
 	case !json.Valid([]byte(source)):
-		return nil, p.refuse("This policy contains invalid Json", describeSyntaxError(source), "")
+		return nil, p.reject("This policy contains invalid Json", describeSyntaxError(source), "")
 	case strings.TrimLeft(source, " \t\r\n") != source:
-		return nil, p.refuse("JSON strings must not have leading spaces", "", "")
+		return nil, p.reject("JSON strings must not have leading spaces", "", "")
 	case !utf8.ValidString(source):
-		return nil, p.refuse("", "", "not valid UTF-8")
+		return nil, p.reject("", "", "not valid UTF-8")
 	}
 	root := readJSON(source)
 	if root == nil {
-		return nil, p.refuse("", "", "nested too deeply")
+		return nil, p.reject("", "", "nested too deeply")
 	}
 	top, err := p.members(root, "", "Version", "Id", "Statement")
 	if err != nil {
@@ -188,17 +188,17 @@ func (p *parser) document(source string) ([]statement, error) {
 	}
 	if v := top["Version"]; v != nil {
 		if v.kind != quoted || v.text != "2008-10-17" && v.text != "2012-10-17" {
-			return nil, p.refuse("", "Version", "must be 2012-10-17 or 2008-10-17")
+			return nil, p.reject("", "Version", "must be 2012-10-17 or 2008-10-17")
 		}
 		p.with.variables = v.text == "2012-10-17"
 	}
 	if id := top["Id"]; id != nil && id.kind != quoted {
-		return nil, p.refuse("", "Id", "must be a string")
+		return nil, p.reject("", "Id", "must be a string")
 	}
 	all := top["Statement"]
 	switch {
 	case all == nil || all.kind == list && len(all.items) == 0:
-		return nil, p.refuse("Missing required field Statement", "", "")
+		return nil, p.reject("Missing required field Statement", "", "")
 	case all.kind == object:
 		s, err := p.statement(all, "Statement")
 		if err != nil {
@@ -206,7 +206,7 @@ func (p *parser) document(source string) ([]statement, error) {
 		}
 		return []statement{s}, nil
 	case all.kind != list:
-		return nil, p.refuse("", "Statement", "must be an object or a list of objects")
+		return nil, p.reject("", "Statement", "must be an object or a list of objects")
 	}
 	var out []statement
 	ids := map[string]bool{}
@@ -217,7 +217,7 @@ func (p *parser) document(source string) ([]statement, error) {
 			return nil, err
 		}
 		if s.sid != "" && ids[s.sid] && p.kind != Bucket {
-			return nil, p.refuse("Statement IDs (SID) in a single policy must be unique", place, "%q appears twice", s.sid)
+			return nil, p.reject("Statement IDs (SID) in a single policy must be unique", place, "%q appears twice", s.sid)
 		}
 		ids[s.sid] = true
 		s.start--
@@ -230,15 +230,15 @@ func (p *parser) document(source string) ([]statement, error) {
 // are not in allowed. Names are case-sensitive.
 func (p *parser) members(n *node, place string, allowed ...string) (map[string]*node, error) {
 	if n.kind != object {
-		return nil, p.refuse("", place, "must be an object")
+		return nil, p.reject("", place, "must be an object")
 	}
 	m := make(map[string]*node, len(n.names))
 	for i, name := range n.names {
 		switch {
 		case allowed != nil && !slices.Contains(allowed, name):
-			return nil, p.refuse("", place, "unknown element %q", name)
+			return nil, p.reject("", place, "unknown element %q", name)
 		case m[name] != nil:
-			return nil, p.refuse("", place, "%q appears twice", name)
+			return nil, p.reject("", place, "%q appears twice", name)
 		}
 		m[name] = n.items[i]
 	}
@@ -251,7 +251,7 @@ func (p *parser) either(m map[string]*node, place, name string) (n *node, not bo
 	n, other := m[name], m["Not"+name]
 	switch {
 	case n != nil && other != nil:
-		return nil, false, "", p.refuse("", place, "%s and Not%s are mutually exclusive", name, name)
+		return nil, false, "", p.reject("", place, "%s and Not%s are mutually exclusive", name, name)
 	case other != nil:
 		return other, true, place + ".Not" + name, nil
 	}
@@ -266,7 +266,7 @@ func (p *parser) strings(n *node, place string) (values, places []string, err er
 			at = fmt.Sprintf("%s[%d]", place, i)
 		}
 		if item.kind != quoted {
-			return nil, nil, p.refuse("", at, "must be a string")
+			return nil, nil, p.reject("", at, "must be a string")
 		}
 		values, places = append(values, item.text), append(places, at)
 	}
@@ -281,17 +281,17 @@ func (p *parser) statement(n *node, place string) (s statement, err error) {
 	s.start, s.end = n.start, n.end
 	if sid := m["Sid"]; sid != nil {
 		if sid.kind != quoted {
-			return s, p.refuse("", place+".Sid", "must be a string")
+			return s, p.reject("", place+".Sid", "must be a string")
 		}
 		if s.sid = sid.text; p.kind != Bucket && !alphanumeric(s.sid) {
-			return s, p.refuse("Statement IDs (SID) must be alpha-numeric", place+".Sid", "%q", s.sid)
+			return s, p.reject("Statement IDs (SID) must be alpha-numeric", place+".Sid", "%q", s.sid)
 		}
 	}
 	switch effect := m["Effect"]; {
 	case effect == nil:
-		return s, p.refuse("Missing required field Effect", place, "")
+		return s, p.reject("Missing required field Effect", place, "")
 	case effect.kind != quoted || effect.text != "Allow" && effect.text != "Deny":
-		return s, p.refuse("", place+".Effect", "must be Allow or Deny")
+		return s, p.reject("", place+".Effect", "must be Allow or Deny")
 	default:
 		s.deny = effect.text == "Deny"
 	}
@@ -327,21 +327,21 @@ func (p *parser) principals(m map[string]*node, place string, deny bool) (*princ
 	case err != nil:
 		return nil, err
 	case !resourceBased && n != nil:
-		return nil, p.refuse("Policy document should not specify a principal", at, "")
+		return nil, p.reject("Policy document should not specify a principal", at, "")
 	case !resourceBased:
 		return nil, nil
 	case n == nil:
-		return nil, p.refuse("Missing required field Principal", place, "")
+		return nil, p.reject("Missing required field Principal", place, "")
 	case not && p.kind == Trust:
-		return nil, p.refuse("", at, "not allowed in a trust policy")
+		return nil, p.reject("", at, "not allowed in a trust policy")
 	case not && !deny: // This would allow every principal that the author did not list.
-		return nil, p.refuse("Allow with NotPrincipal is not allowed", at, "")
+		return nil, p.reject("Allow with NotPrincipal is not allowed", at, "")
 	case n.kind == quoted && n.text == "*":
 		return &principals{specs: []spec{{kind: everybody}}, not: not}, nil
 	case n.kind != object:
-		return nil, p.refuse("Invalid principal in policy", at, "must be * or an object")
+		return nil, p.reject("Invalid principal in policy", at, "must be * or an object")
 	case len(n.names) == 0:
-		return nil, p.refuse("Missing required field Principal cannot be empty!", at, "")
+		return nil, p.reject("Missing required field Principal cannot be empty!", at, "")
 	}
 	classes, err := p.members(n, at)
 	if err != nil {
@@ -354,12 +354,12 @@ func (p *parser) principals(m map[string]*node, place string, deny bool) (*princ
 			return nil, err
 		}
 		if len(values) == 0 {
-			return nil, p.refuse("Invalid principal in policy", at+"."+class, "must not be empty")
+			return nil, p.reject("Invalid principal in policy", at+"."+class, "must not be empty")
 		}
 		for i, v := range values {
 			s, problem := parseSpec(p.kind, class, v)
 			if problem != "" {
-				return nil, p.refuse("Invalid principal in policy", places[i], "%s", problem)
+				return nil, p.reject("Invalid principal in policy", places[i], "%s", problem)
 			}
 			s.end = classes[class].elements()[i].end
 			e.specs = append(e.specs, s)
@@ -376,11 +376,11 @@ func (p *parser) resources(s *statement, m map[string]*node, place string) (itse
 	case err != nil:
 		return false, false, err
 	case p.kind == Trust && n != nil:
-		return false, false, p.refuse("Has prohibited field Resource", at, "")
+		return false, false, p.reject("Has prohibited field Resource", at, "")
 	case p.kind == Trust:
 		return false, false, nil
 	case n == nil || n.kind == list && len(n.items) == 0:
-		return false, false, p.refuse("Policy statement must contain resources", place, "")
+		return false, false, p.reject("Policy statement must contain resources", place, "")
 	}
 	about := "Resource must be in ARN format or \"*\""
 	if p.kind == Bucket {
@@ -394,12 +394,12 @@ func (p *parser) resources(s *statement, m map[string]*node, place string) (itse
 	for i, v := range values {
 		r, a, problem := parseResource(v, p.with)
 		if problem != "" {
-			return false, false, p.refuse(about, places[i], "%s", problem)
+			return false, false, p.reject(about, places[i], "%s", problem)
 		}
 		if p.kind == Bucket && !r.all {
 			one, more := a.within(p.bucket)
 			if !one && !more {
-				return false, false, p.refuse(about, places[i], "%q is neither the bucket nor an object in it", v)
+				return false, false, p.reject(about, places[i], "%q is neither the bucket nor an object in it", v)
 			}
 			itself, objects = itself || one, objects || more
 		}
@@ -419,9 +419,9 @@ func (p *parser) actions(s *statement, m map[string]*node, place string, itself,
 	case err != nil:
 		return err
 	case n == nil || n.kind == list && len(n.items) == 0:
-		return p.refuse("Policy statement must contain actions", place, "")
+		return p.reject("Policy statement must contain actions", place, "")
 	case not && p.kind == Trust:
-		return p.refuse("AssumeRole policy may only specify STS AssumeRole actions", at, "")
+		return p.reject("AssumeRole policy may only specify STS AssumeRole actions", at, "")
 	}
 	values, places, err := p.strings(n, at)
 	if err != nil {
@@ -433,15 +433,15 @@ func (p *parser) actions(s *statement, m map[string]*node, place string, itself,
 		case problem != "" && p.lenient && !s.deny && !not && unknownAction(v):
 			p.unknown = append(p.unknown, v)
 		case problem != "" && p.kind == Bucket:
-			return p.refuse("Policy has invalid action", places[i], "%s", problem)
+			return p.reject("Policy has invalid action", places[i], "%s", problem)
 		case problem != "":
-			return p.refuse("", places[i], "%s", problem)
+			return p.reject("", places[i], "%s", problem)
 		case p.kind == Trust && !strings.HasPrefix(strings.ToLower(v), "sts:"):
-			return p.refuse("AssumeRole policy may only specify STS AssumeRole actions", places[i], "%q", v)
+			return p.reject("AssumeRole policy may only specify STS AssumeRole actions", places[i], "%q", v)
 		case p.kind == Bucket && (!own || !strings.HasPrefix(strings.ToLower(v), "s3:") && v[0] != '*'):
-			return p.refuse("Policy has invalid action", places[i], "%q is not an S3 action", v)
+			return p.reject("Policy has invalid action", places[i], "%q is not an S3 action", v)
 		case p.kind == Bucket && !not && !applies(&set, itself, objects):
-			return p.refuse("Action does not apply to any resource(s) in statement", places[i], "%q", v)
+			return p.reject("Action does not apply to any resource(s) in statement", places[i], "%q", v)
 		}
 		if onlyNew(set) {
 			p.newAction = v
@@ -497,7 +497,7 @@ func (p *parser) conditions(s *statement, n *node, place string, listed bool) er
 		at := place + "." + name
 		operator, problem := parseOperator(name)
 		if problem != "" {
-			return p.refuse("", place, "%s", problem)
+			return p.reject("", place, "%s", problem)
 		}
 		block := n.items[i]
 		if _, err := p.members(block, at); err != nil {
@@ -507,13 +507,13 @@ func (p *parser) conditions(s *statement, n *node, place string, listed bool) er
 		for j, name := range block.names {
 			c, at := operator, at+"."+name
 			if c.key, problem = findKey(name); problem != "" {
-				return p.refuse("", at, "%s", problem)
+				return p.reject("", at, "%s", problem)
 			}
 			switch id := strings.ToLower(name); {
 			case seen[id]:
-				return p.refuse("", at, "appears twice, differing only in case")
+				return p.reject("", at, "appears twice, differing only in case")
 			case p.kind == Bucket && listed && c.key.actions != nil && !c.key.actions.meets(&s.actions):
-				return p.refuse("Conditions do not apply to combination of actions and resources in statement", at, "")
+				return p.reject("Conditions do not apply to combination of actions and resources in statement", at, "")
 			default:
 				seen[id] = true
 			}
@@ -533,15 +533,15 @@ func (p *parser) operands(c *condition, n *node, place string) error {
 		items = n.items
 	}
 	if len(items) == 0 {
-		return p.refuse("", place, "must have at least one value")
+		return p.reject("", place, "must have at least one value")
 	}
 	for _, item := range items {
 		if item.kind != quoted && item.kind != scalar {
-			return p.refuse("", place, "values must be strings, numbers or booleans")
+			return p.reject("", place, "values must be strings, numbers or booleans")
 		}
 		o, problem := c.parseOperand(item.text, p.with)
 		if problem != "" {
-			return p.refuse("", place, "%s", problem)
+			return p.reject("", place, "%s", problem)
 		}
 		c.operands = append(c.operands, o)
 	}

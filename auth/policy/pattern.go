@@ -135,8 +135,8 @@ func parseVariable(s string) (v variable, rest, problem string) {
 	return v, s[end+1:], ""
 }
 
-// variableRoom is how many variables of a pattern are resolved without allocation.
-const variableRoom = 4
+// inlineVariables is how many variables of a pattern are resolved without allocation.
+const inlineVariables = 4
 
 // match reports whether all of s matches p. Wildcards cannot match the first n colons in s, where n
 // is the colons argument. A variable without a value never matches. If fold is true, case is
@@ -145,7 +145,7 @@ func (p *pattern) match(q *evaluation, s string, colons int, fold bool) truth {
 	if len(p.variables) == 0 {
 		return is(matchParts(p.parts, nil, s, colons, fold, &q.work))
 	}
-	var room [variableRoom]string
+	var room [inlineVariables]string
 	values := room[:0]
 	known := yes
 	for i := range p.variables {

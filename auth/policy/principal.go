@@ -285,7 +285,7 @@ func (p *Policy) Bind(id func(arn string) string) (*Policy, error) {
 		for j := range e.specs {
 			if one := &e.specs[j]; one.kind == entityARN {
 				if one.bound = id(one.value); one.bound == "" {
-					return nil, refuse(kinds[p.kind].code, "Invalid principal in policy: cannot find "+quote(one.value))
+					return nil, reject(kinds[p.kind].code, "Invalid principal in policy: cannot find "+quote(one.value))
 				}
 			}
 		}

@@ -39,7 +39,8 @@ func (p *Policy) openAddresses() (n uint64) {
 	var nets []netip.Prefix
 	for i := range p.statements {
 		s := &p.statements[i]
-		if !s.anybody() || slices.ContainsFunc(s.conditions, func(c condition) bool { return c.compare != compareAddress && c.limits() }) {
+		if !s.allowsAnyPrincipal() ||
+			slices.ContainsFunc(s.conditions, func(c condition) bool { return c.compare != compareAddress && c.limits() }) {
 			continue
 		}
 		for _, c := range s.conditions {
@@ -72,19 +73,19 @@ const (
 // addresses.
 func (p *Policy) Anybody() bool {
 	for i := range p.statements {
-		if p.statements[i].anybody() {
+		if p.statements[i].allowsAnyPrincipal() {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *statement) anybody() bool {
+func (s *statement) allowsAnyPrincipal() bool {
 	return !s.deny && s.principals != nil && slices.ContainsFunc(s.principals.specs, func(x spec) bool { return x.kind == everybody })
 }
 
 func (s *statement) public() bool {
-	if !s.anybody() {
+	if !s.allowsAnyPrincipal() {
 		return false
 	}
 	for i := range s.conditions {

@@ -199,9 +199,9 @@ func (e *endpoint) client() (*client.Client, error) {
 	return &c, nil
 }
 
-// show sends r and prints the response, either as raw JSON or formatted by people.
-func show[T any](cmd *cobra.Command, p process, e *endpoint, r request, asJSON bool, people func(io.Writer, *T) error) error {
-	return showResult(cmd, p, e, r, asJSON, people, new(T))
+// show sends r and prints the response, either as raw JSON or formatted by the given function.
+func show[T any](cmd *cobra.Command, p process, e *endpoint, r request, asJSON bool, format func(io.Writer, *T) error) error {
+	return showResult(cmd, p, e, r, asJSON, format, new(T))
 }
 
 // showResult is like show, and also stores the response in result, which must point to a zero value.

@@ -74,7 +74,7 @@ func adminAt(t *testing.T, url string, p process, args ...string) (code int, std
 	t.Helper()
 	var out, errOut bytes.Buffer
 	p.args = append([]string{"admin", "--endpoint", url}, args...)
-	p.environ, p.stdout, p.stderr, p.interrupted, p.lookEvery = rootEnv, &out, &errOut, func() {}, 5*time.Millisecond
+	p.environ, p.stdout, p.stderr, p.interrupted, p.pollInterval = rootEnv, &out, &errOut, func() {}, 5*time.Millisecond
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	code = run(ctx, p)
@@ -483,7 +483,7 @@ func TestInterruptedWaitExitsWithCode4AndReportsOngoingWork(t *testing.T) {
 	var out, errOut bytes.Buffer
 	// Interrupt the command at its first output.
 	first := writerFunc(func(b []byte) (int, error) { stop(); return out.Write(b) })
-	code := run(ctx, process{args: []string{"admin", "--endpoint", h.URL, "heal", "status", "--watch"}, environ: rootEnv, stdout: first, stderr: &errOut, lookEvery: time.Millisecond})
+	code := run(ctx, process{args: []string{"admin", "--endpoint", h.URL, "heal", "status", "--watch"}, environ: rootEnv, stdout: first, stderr: &errOut, pollInterval: time.Millisecond})
 	if code != 4 || !strings.Contains(errOut.String(), "continues on the server") || !strings.Contains(out.String(), "check: running, 10.0%") {
 		t.Errorf("code %d, %q, %q", code, out.String(), errOut.String())
 	}

@@ -64,7 +64,7 @@ person or program can restart nodes.`,
 
 func (o *canStopOptions) run(ctx context.Context, p process, e *endpoint, node string) error {
 	begun, shown := time.Now(), ""
-	f := &follower{every: cmp.Or(p.lookEvery, canStopInterval)} // It retries no error.
+	f := &follower{every: cmp.Or(p.pollInterval, canStopInterval)} // It retries no error.
 	return f.follow(ctx, "canceled while waiting until the node can be stopped safely", func(ctx context.Context) (bool, error) {
 		c, raw, err := o.check(ctx, e, node)
 		if err != nil || ctx.Err() != nil {

@@ -28,7 +28,7 @@ func abandon(cmd *cobra.Command, p process, e *endpoint, q admin.GiveUpRequest, 
 		return err
 	}
 	if !asJSON {
-		if err := printGiveUp(p.stdout, &a); err != nil {
+		if err := printForcedRemoval(p.stdout, &a); err != nil {
 			return err
 		}
 	}
@@ -58,7 +58,7 @@ func abandon(cmd *cobra.Command, p process, e *endpoint, q admin.GiveUpRequest, 
 	return err
 }
 
-func printGiveUp(w io.Writer, a *admin.GiveUpAnswer) error {
+func printForcedRemoval(w io.Writer, a *admin.GiveUpAnswer) error {
 	if a.Plan != nil {
 		if err := printPlan(w, a.Plan); err != nil {
 			return err

@@ -78,8 +78,8 @@ With --wait, the command exits with code 3 if some keys or settings could not be
 			if cmd.Flags().Changed("concurrency") && q.Concurrency < 1 {
 				return errs.E("admin", errs.Invalid, "--concurrency must be at least 1")
 			}
-			q.SkipIdentities, q.AllowPublic = givenBool(cmd, "skip-identities"), givenBool(cmd, "allow-public")
-			q.OverwriteSettings = givenBool(cmd, "overwrite-settings")
+			q.SkipIdentities, q.AllowPublic = optionalBool(cmd, "skip-identities"), optionalBool(cmd, "allow-public")
+			q.OverwriteSettings = optionalBool(cmd, "overwrite-settings")
 			if dryRun {
 				return checkImport(cmd.Context(), p, e, &q, asJSON)
 			}
@@ -99,8 +99,8 @@ With --wait, the command exits with code 3 if some keys or settings could not be
 
 const skipIdentitiesUsage = "do not copy MinIO's users, groups, policies and access keys"
 
-// givenBool returns the value of a Boolean flag, or nil if the command line does not have it.
-func givenBool(cmd *cobra.Command, name string) *bool {
+// optionalBool returns the value of a Boolean flag, or nil if the command line does not have it.
+func optionalBool(cmd *cobra.Command, name string) *bool {
 	if value, err := cmd.Flags().GetBool(name); err == nil && cmd.Flags().Changed(name) {
 		return &value
 	}
@@ -344,7 +344,7 @@ to make the buckets writable anyway.`,
 		Example: "  ostraka admin import finish old --dry-run\n  ostraka admin import finish old\n  ostraka admin import finish old photos",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Remote, q.Buckets = args[0], args[1:]
-			q.SkipIdentities = givenBool(cmd, "skip-identities")
+			q.SkipIdentities = optionalBool(cmd, "skip-identities")
 			if q.DryRun {
 				return show(cmd, p, e, request{method: http.MethodPost, path: "imports/finish", body: q, timeout: time.Hour}, asJSON, printFinishPreview)
 			}

@@ -153,7 +153,7 @@ Run it as the server's user.`,
 				return errs.E("admin", errs.NotFound, args[0]+" is not an Ostraka drive")
 			}
 			k := rootkeys.Generate()
-			if err := rootkeys.Lay(args[0], k); err != nil {
+			if err := rootkeys.Stage(args[0], k); err != nil {
 				return errs.Wrap("admin", err)
 			}
 			return printKeys(p.stdout, k)

@@ -106,7 +106,7 @@ func (e *endpoint) findServer(p process) error {
 	if cfg == nil { // Invalid settings of a server must not disable the commands that repair it.
 		cfg = &config.Server{Address: p.getenv(config.EnvPrefix + "ADDRESS")}
 	}
-	at, err := fromHere(cmp.Or(cfg.Address, "127.0.0.1:9000"))
+	at, err := localDialAddress(cmp.Or(cfg.Address, "127.0.0.1:9000"))
 	if err != nil || !isURLHost(at) {
 		msg := fmt.Sprintf("the local server's address %q is not HOST:PORT: correct OSTRAKA_ADDRESS, or use --endpoint", cfg.Address)
 		return errs.E("admin", errs.Invalid, msg)
@@ -162,8 +162,8 @@ func driveDirs(paths []string) []string {
 	return dirs
 }
 
-// fromHere converts a listen address to one that a local client can dial.
-func fromHere(address string) (string, error) {
+// localDialAddress converts a listen address to one that a local client can dial.
+func localDialAddress(address string) (string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return "", &errs.Error{Op: "address", Kind: errs.Invalid, Msg: "the address is not HOST:PORT", Err: err}

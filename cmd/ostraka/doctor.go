@@ -86,7 +86,7 @@ The exit code is 1 if something needs attention. docs/operations/recovery.md exp
 // diagnoseServer returns the findings of a running server. Their admin commands repeat the flags that
 // selected the server, but not the credentials.
 func diagnoseServer(cmd *cobra.Command, e *endpoint) (*doctor.Diagnosis, error) {
-	d, err := askDoctor(cmd.Context(), e)
+	d, err := fetchDiagnosis(cmd.Context(), e)
 	switch {
 	case errs.Is(err, errs.NotFound):
 		return nil, errs.E("doctor", errs.Precondition, "the server is older than 0.5.0, or a proxy blocks /-/admin/; use `ostraka admin info`")

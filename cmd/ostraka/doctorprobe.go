@@ -29,9 +29,9 @@ const (
 
 var errHung = errors.New("the server did not respond to a liveness probe within " + probeTimeout.String())
 
-// askDoctor returns the diagnosis of a server. If the server cannot give one for a known reason, the
+// fetchDiagnosis returns the diagnosis of a server. If the server cannot give one for a known reason, the
 // diagnosis reports that reason.
-func askDoctor(ctx context.Context, e *endpoint) (*doctor.Diagnosis, error) {
+func fetchDiagnosis(ctx context.Context, e *endpoint) (*doctor.Diagnosis, error) {
 	asking, stop := context.WithCancelCause(ctx)
 	var probing sync.WaitGroup
 	probing.Go(func() {

@@ -48,7 +48,7 @@ The command reads the same environment variables and --config file as the server
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), within)
 		defer cancel()
-		said, err := askHealth(ctx, address, secure, path)
+		said, err := fetchHealth(ctx, address, secure, path)
 		if err != nil {
 			return err
 		}
@@ -64,11 +64,11 @@ The command reads the same environment variables and --config file as the server
 	return c
 }
 
-// askHealth queries a local server and returns its status if it is healthy. It does not verify the
-// certificate, which is issued for the server's public names. The request contains no secrets.
-func askHealth(ctx context.Context, address string, secure bool, path string) (string, error) {
+// fetchHealth queries a local server and returns its status if it is healthy. It does not verify
+// the certificate, which is issued for the server's public names. The request contains no secrets.
+func fetchHealth(ctx context.Context, address string, secure bool, path string) (string, error) {
 	const op = "health"
-	at, err := fromHere(address)
+	at, err := localDialAddress(address)
 	if err != nil {
 		return "", errs.Wrap(op, err)
 	}

@@ -90,8 +90,8 @@ type process struct {
 	interrupted func()
 	notify      func(state string) // notify, if set, reports the state to the service manager.
 	// terminal, if set, reports whether stdin and stdout are a terminal, and its width.
-	terminal  func() (width int, ok bool)
-	lookEvery time.Duration // Progress polling interval. If zero, the default applies.
+	terminal     func() (width int, ok bool)
+	pollInterval time.Duration // Progress polling interval. If zero, the default applies.
 	// completionTimeout limits the queries of a shell completion. If zero, the default applies.
 	completionTimeout time.Duration
 }

@@ -101,7 +101,7 @@ func (s *mcSession) readyTarget(name string) (address string, secure bool, err e
 func waitUntilReady(ctx context.Context, p process, address string, secure, quiet bool) error {
 	for last := ""; ; {
 		attempt, cancel := context.WithTimeout(ctx, healthWithin)
-		_, err := askHealth(attempt, address, secure, server.ReadyPath)
+		_, err := fetchHealth(attempt, address, secure, server.ReadyPath)
 		cancel()
 		if !errs.Is(err, errs.Unavailable) {
 			return err

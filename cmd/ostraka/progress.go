@@ -122,9 +122,9 @@ func bar(name string, part float64, rest string, width int) string {
 
 // The intervals and timeouts of a follower.
 const (
-	lookEvery = time.Second
-	saysEvery = 10 * time.Second // Interval between progress lines outside a terminal.
-	giveUp    = 2 * time.Minute
+	pollInterval     = time.Second
+	progressInterval = 10 * time.Second // Interval between progress lines outside a terminal.
+	retryTimeout     = 2 * time.Minute
 	// How long to wait after a replacement before reporting drives as out of date.
 	settled = 30 * time.Second
 )
@@ -139,10 +139,10 @@ type follower struct {
 	// catchUp makes work also wait for drives that have returned to service.
 	catchUp bool
 
-	every  time.Duration // Polling interval.
-	giveUp time.Duration
-	settle time.Duration // How long a transient state may last after the work has ended.
-	width  int           // Terminal width, or 0 outside a terminal.
+	every        time.Duration // Polling interval.
+	retryTimeout time.Duration
+	settle       time.Duration // How long a transient state may last after the work has ended.
+	width        int           // Terminal width, or 0 outside a terminal.
 
 	said   string    // Subject of the last printed line.
 	spoken time.Time // When that line was printed.
@@ -158,9 +158,9 @@ func nodeQuery(node string) url.Values {
 }
 
 func newFollower(p process, e *endpoint, asJSON bool) *follower {
-	f := &follower{p: p, e: e, asJSON: asJSON, every: lookEvery, giveUp: giveUp, settle: settled}
-	if p.lookEvery > 0 {
-		f.every, f.settle = p.lookEvery, settled/lookEvery*p.lookEvery
+	f := &follower{p: p, e: e, asJSON: asJSON, every: pollInterval, retryTimeout: retryTimeout, settle: settled}
+	if p.pollInterval > 0 {
+		f.every, f.settle = p.pollInterval, settled/pollInterval*p.pollInterval
 	}
 	if p.terminal != nil {
 		if w, ok := p.terminal(); ok && !asJSON {
@@ -246,8 +246,8 @@ func (b *begun) before(h *admin.HealStatus) {
 	}
 }
 
-// look reports whether the requested check is running or has run.
-func (b *begun) look(h *admin.HealStatus) bool {
+// observe reports whether the requested check is running or has run.
+func (b *begun) observe(h *admin.HealStatus) bool {
 	for _, j := range h.Jobs {
 		former := func(at time.Time) bool { return j.Begun != nil && j.Begun.Equal(at) }
 		b.seen = b.seen || j.Kind == "check" && !slices.ContainsFunc(b.former, former)
@@ -278,7 +278,7 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 		if len(todo) > 0 { // The requested check may have to wait for these jobs.
 			idleSince = time.Now()
 		}
-		if check != nil && !check.look(&h) && len(todo) == 0 && time.Since(idleSince) >= f.giveUp {
+		if check != nil && !check.observe(&h) && len(todo) == 0 && time.Since(idleSince) >= f.retryTimeout {
 			return false, errs.E("admin", errs.Internal, "the integrity check did not start; see the server log, and run the command again")
 		}
 		waiting := check != nil && !check.seen
@@ -328,7 +328,7 @@ func (f *follower) work(ctx context.Context, check *begun) error {
 const healContinues = "stopped watching; the work continues on the server; follow it with: ostraka admin heal status --watch"
 
 // follow calls poll until it reports done, and then ends the progress line. If the server is
-// unavailable, for example during a restart, follow retries for up to f.giveUp. If ctx ends first, the
+// unavailable, for example during a restart, follow retries for up to f.retryTimeout. If ctx ends first, the
 // error has the message interrupted.
 func (f *follower) follow(ctx context.Context, interrupted string, poll func(ctx context.Context) (done bool, err error)) error {
 	defer f.end()
@@ -339,7 +339,7 @@ func (f *follower) follow(ctx context.Context, interrupted string, poll func(ctx
 			return errs.E("admin", errs.Canceled, interrupted)
 		case err != nil:
 			failingSince = cmp.Or(failingSince, time.Now())
-			if errs.KindOf(err) != errs.Unavailable || time.Since(failingSince) >= f.giveUp {
+			if errs.KindOf(err) != errs.Unavailable || time.Since(failingSince) >= f.retryTimeout {
 				return err
 			}
 			f.line("waiting for the server: "+admin.Explain(err), "unavailable")
@@ -380,7 +380,7 @@ func (f *follower) progress(name string, part float64, figures, problem string) 
 }
 
 // line shows a progress line, except with --json. Outside a terminal, it prints the line only if
-// subject has changed or saysEvery has passed.
+// subject has changed or progressInterval has passed.
 func (f *follower) line(text, subject string) {
 	if f.asJSON {
 		return
@@ -393,7 +393,7 @@ func (f *follower) line(text, subject string) {
 		f.open, f.said = true, subject
 		return
 	}
-	if subject == f.said && time.Since(f.spoken) < saysEvery {
+	if subject == f.said && time.Since(f.spoken) < progressInterval {
 		return
 	}
 	f.said, f.spoken = subject, time.Now()

@@ -37,8 +37,9 @@ func hangups() <-chan os.Signal {
 	return c
 }
 
-// terminalGone returns a function that reports whether the terminal on stdin has since been closed.
-func terminalGone() func() bool {
+// terminalClosed returns a function that reports whether the terminal on stdin has since been
+// closed.
+func terminalClosed() func() bool {
 	reads := func() bool {
 		_, err := unix.IoctlGetWinsize(int(os.Stdin.Fd()), unix.TIOCGWINSZ)
 		return err == nil

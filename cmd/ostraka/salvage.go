@@ -190,7 +190,7 @@ func runSalvage(ctx context.Context, p process, o salvage.Options) error {
 	report.SetEscapeHTML(false)
 	o.Warn = func(text string) { fmt.Fprintln(p.stderr, "warning:", text) }
 	o.Report = func(l *salvage.Line) error {
-		if progress.Add(l); time.Since(shown) >= cmp.Or(p.lookEvery, salvageProgressEvery) {
+		if progress.Add(l); time.Since(shown) >= cmp.Or(p.pollInterval, salvageProgressEvery) {
 			shown = time.Now()
 			fmt.Fprintf(p.stderr, "%s; at %q\n", describe(progress), l.Bucket+"/"+l.Key)
 		}

@@ -145,7 +145,7 @@ func roleCommand(p process, c *cobra.Command, role config.Role) *cobra.Command {
 				})
 			}
 			// Exits when ctx is done.
-			go follow(ctx, p.hangups(), terminalGone(), reload, stop, log)
+			go follow(ctx, p.hangups(), terminalClosed(), reload, stop, log)
 		}
 		if p.tune != nil {
 			p.tune()
@@ -200,10 +200,10 @@ func serve(ctx context.Context, p process, cfg *config.Server, set *server.Setti
 	if err := banner(p.stdout, cfg, s.Address(), s.Console(), s.About()); err != nil {
 		return errors.Join(errs.Wrap("server", err), s.Close())
 	}
-	p.tell(ready)
+	p.notifyState(ready)
 	if ctx.Err() == nil {
 		context.AfterFunc(ctx, func() {
-			p.tell(stopping)
+			p.notifyState(stopping)
 			p.interrupted()
 		})
 	}

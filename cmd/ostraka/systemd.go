@@ -37,7 +37,7 @@ func notifySystemd(state string) {
 	daemon.SdNotify(false, state) //nolint:errcheck // A lost notification does not affect the server.
 }
 
-func (p process) tell(state string) {
+func (p process) notifyState(state string) {
 	if p.notify != nil {
 		p.notify(state)
 	}

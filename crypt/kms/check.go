@@ -81,7 +81,7 @@ var (
 // encrypt.
 func (k *Key) test(ctx context.Context) error {
 	decrypt := func(c crypt.Context) error {
-		_, err := k.s.ask(ctx, func() (*http.Request, error) { return k.s.wire.unwrap(k.name, k.probe, c) })
+		_, err := k.s.sendWithRetries(ctx, func() (*http.Request, error) { return k.s.wire.unwrap(k.name, k.probe, c) })
 		return err
 	}
 	var err error
@@ -125,7 +125,7 @@ type tokenResponse struct {
 }
 
 func (s *Service) tokenCall(ctx context.Context, v *Vault, method, operation string) (r tokenResponse, err error) {
-	body, err := s.ask(ctx, func() (*http.Request, error) { return v.newRequest(method, "auth/token/"+operation, vaultBody{}) })
+	body, err := s.sendWithRetries(ctx, func() (*http.Request, error) { return v.newRequest(method, "auth/token/"+operation, vaultBody{}) })
 	if err == nil && json.Unmarshal(body, &r) != nil { // The cause is dropped because it may quote the token.
 		err = errs.E("kms", errs.Unavailable, "Vault's response to "+operation+" is malformed")
 	}

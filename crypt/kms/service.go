@@ -19,9 +19,9 @@ import (
 // The retry policy follows the services' own clients, with shorter pauses because an S3 client is
 // waiting.
 const (
-	attempts   = 3
-	firstPause = 250 * time.Millisecond
-	maxAnswer  = 64 << 10
+	attempts        = 3
+	firstPause      = 250 * time.Millisecond
+	maxResponseSize = 64 << 10
 )
 
 // Service is a client of an external KMS. It is safe for concurrent use.
@@ -78,7 +78,7 @@ var _ crypt.KMS = (*Key)(nil)
 
 // Wrap implements crypt.KMS.
 func (k *Key) Wrap(ctx context.Context, key crypt.Key, c crypt.Context) ([]byte, error) {
-	body, err := k.s.ask(ctx, func() (*http.Request, error) { return k.s.wire.wrap(k.name, key.Bytes(), c) })
+	body, err := k.s.sendWithRetries(ctx, func() (*http.Request, error) { return k.s.wire.wrap(k.name, key.Bytes(), c) })
 	if k.record(err); err != nil {
 		return nil, k.failed(err)
 	}
@@ -87,9 +87,9 @@ func (k *Key) Wrap(ctx context.Context, key crypt.Key, c crypt.Context) ([]byte,
 
 // Unwrap implements crypt.KMS.
 func (k *Key) Unwrap(ctx context.Context, wrapped []byte, c crypt.Context) (crypt.Key, error) {
-	body, err := k.s.ask(ctx, func() (*http.Request, error) { return k.s.wire.unwrap(k.name, wrapped, c) })
+	body, err := k.s.sendWithRetries(ctx, func() (*http.Request, error) { return k.s.wire.unwrap(k.name, wrapped, c) })
 	if errs.Is(err, errs.Corrupt) || errs.Is(err, errs.NotFound) {
-		older, failed := k.s.ask(ctx, func() (*http.Request, error) { return k.s.wire.unwrapOlder(k.name, wrapped, c) })
+		older, failed := k.s.sendWithRetries(ctx, func() (*http.Request, error) { return k.s.wire.unwrapOlder(k.name, wrapped, c) })
 		if !errs.Is(failed, errs.Corrupt) && !errs.Is(failed, errs.NotFound) {
 			body, err = older, failed
 		}
@@ -108,8 +108,8 @@ func (k *Key) failed(err error) error {
 	return &errs.Error{Op: "kms", Kind: errs.KindOf(err), Msg: "cannot use KMS key " + k.name + ": " + errs.Public(err), Err: err}
 }
 
-// ask sends a request and retries it after transient failures.
-func (s *Service) ask(ctx context.Context, question func() (*http.Request, error)) (body []byte, err error) {
+// sendWithRetries sends a request and retries it after transient failures.
+func (s *Service) sendWithRetries(ctx context.Context, question func() (*http.Request, error)) (body []byte, err error) {
 	for n := 1; ; n++ {
 		req, e := question()
 		if e != nil {
@@ -139,7 +139,7 @@ func (s *Service) send(req *http.Request) (int, []byte, error) {
 		return 0, nil, &errs.Error{Op: "kms", Kind: kind, Msg: "the KMS does not respond", Err: err}
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
 	if err != nil {
 		return 0, nil, &errs.Error{Op: "kms", Kind: errs.Unavailable, Msg: "the KMS response was interrupted", Err: err}
 	}

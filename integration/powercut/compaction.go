@@ -20,8 +20,8 @@ import (
 
 const (
 	churnKeysPerClient = 4
-	// compactionPatience limits the wait for a compaction. A full drive may start none.
-	compactionPatience = 3 * time.Second
+	// compactionTimeout limits the wait for a compaction. A full drive may start none.
+	compactionTimeout = 3 * time.Second
 )
 
 // compactionFlags make the server free deleted shards quickly, and log its compactions.
@@ -34,7 +34,7 @@ func (w *load) churn(client int, rng *rand.Rand) outcome {
 	if rng.IntN(6) == 0 {
 		return w.write(at, remove, nothing)
 	}
-	return w.write(at, putPacked, w.l.draw(70<<10+rng.Int64N(400<<10)))
+	return w.write(at, putPacked, w.l.newContent(70<<10+rng.Int64N(400<<10)))
 }
 
 // logWatcher passes the server's output on to a log, and tracks the compactions and the damage that
@@ -116,7 +116,7 @@ func (r *run) awaitCompaction(ctx context.Context) {
 	}
 	select {
 	case <-r.s.watcher.started:
-	case <-time.After(compactionPatience):
+	case <-time.After(compactionTimeout):
 	case <-ctx.Done():
 	}
 	// The duration of a compaction depends on the machine, so try delays from 0.25 to 32 ms.

@@ -25,9 +25,9 @@ const (
 	goingNoLogFlush = 2
 )
 
-// unmountPatience is how long a file system may stay busy after the server was killed, or after a
+// unmountTimeout is how long a file system may stay busy after the server was killed, or after a
 // running server should have released it.
-const unmountPatience = 30 * time.Second
+const unmountTimeout = 30 * time.Second
 
 // firstExtraFile is the descriptor of the first element of exec.Cmd.ExtraFiles in the child.
 const firstExtraFile = 3
@@ -176,7 +176,7 @@ func (d *drive) unmount() error {
 	if !d.up {
 		return nil
 	}
-	deadline := time.Now().Add(unmountPatience)
+	deadline := time.Now().Add(unmountTimeout)
 	for {
 		err := unix.Unmount(d.point, 0)
 		if err == nil {

@@ -34,10 +34,10 @@ type entry struct {
 	past  []string // recent history, for failure messages
 }
 
-const keptPast = 12
+const historyLength = 12
 
 func (e *entry) note(format string, args ...any) {
-	if len(e.past) == keptPast {
+	if len(e.past) == historyLength {
 		e.past = e.past[1:]
 	}
 	e.past = append(e.past, time.Now().UTC().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))

@@ -27,8 +27,8 @@ const (
 	small, middle, large = 4 << 10, 1 << 20, 32 << 20
 	part, lastPart       = 5 << 20, 1<<20 + 1 // of a multipart object
 
-	// callPatience is the request timeout. It is far longer than any request should take.
-	callPatience = 30 * time.Second
+	// callTimeout is the request timeout. It is far longer than any request should take.
+	callTimeout = 30 * time.Second
 )
 
 // name identifies an object by bucket and key.
@@ -214,16 +214,16 @@ func (w *load) one(client int, rng *rand.Rand) outcome {
 		return w.bucket(client)
 	}
 	if kind != remove {
-		if c = w.l.draw(c.size); c.size == small {
+		if c = w.l.newContent(c.size); c.size == small {
 			kind = putSmall
 		}
 	}
 	return w.write(at, kind, c)
 }
 
-// draw returns new, unique content of the given size. Once the budget is spent it returns small
-// content, because a full drive would hide the effects of a cut.
-func (l *ledger) draw(size int64) content {
+// newContent returns new, unique content of the given size. Once the budget is spent it returns
+// small content, because a full drive would hide the effects of a cut.
+func (l *ledger) newContent(size int64) content {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.sent+size > l.budget {
@@ -236,7 +236,7 @@ func (l *ledger) draw(size int64) content {
 
 // write sets the key to c and records the outcome.
 func (w *load) write(at name, kind int, c content) outcome {
-	ctx, cancel := context.WithTimeout(context.Background(), callPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	begin := time.Now()
 	var err error
@@ -319,11 +319,11 @@ func (w *load) bucket(client int) outcome {
 	if o := w.create(b); o != acknowledged {
 		return o
 	}
-	return w.write(name{b, "first"}, putSmall, w.l.draw(small))
+	return w.write(name{b, "first"}, putSmall, w.l.newContent(small))
 }
 
 func (w *load) create(b string) outcome {
-	ctx, cancel := context.WithTimeout(context.Background(), callPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
 	begin := time.Now()
 	o := ended(w.s.core.MakeBucket(ctx, b, minio.MakeBucketOptions{Region: w.s.c.region}))
@@ -356,7 +356,7 @@ func ended(err error) outcome {
 
 // get reads one key.
 func get(ctx context.Context, s *server, p pool, at name) (content, error) {
-	ctx, cancel := context.WithTimeout(ctx, callPatience)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	r, info, _, err := s.core.GetObject(ctx, at.bucket, at.key, minio.GetObjectOptions{})
 	if err != nil {

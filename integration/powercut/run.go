@@ -331,12 +331,12 @@ func (r *run) cutAll(ctx context.Context) error {
 // Time limits for a single-drive failure: until writes resume, until the drive state is reported,
 // and until the drive is back online.
 const (
-	goesOn     = 10 * time.Second
-	tells      = 30 * time.Second
-	awayFor    = 3 * time.Second // longer than the server needs to detect the unmount
-	comesBack  = 30 * time.Second
-	isRepaired = 5 * time.Minute
-	inspected  = 10
+	resumeTimeout = 10 * time.Second
+	reportTimeout = 30 * time.Second
+	offlineFor    = 3 * time.Second // longer than the server needs to detect the unmount
+	returnTimeout = 30 * time.Second
+	isRepaired    = 5 * time.Minute
+	inspected     = 10
 )
 
 // failOneDrive fails one drive of the running server under load, and then remounts it.
@@ -395,10 +395,11 @@ func (r *run) outage(ctx context.Context) error {
 	// exceptions.
 	pause(ctx, 500*time.Millisecond)
 	acked := r.n.allAcked()
-	deadline := time.Now().Add(goesOn)
+	deadline := time.Now().Add(resumeTimeout)
 	for r.n.allAcked() < acked+int64(2*r.c.clients) {
 		if time.Now().After(deadline) {
-			return fmt.Errorf("while %s was offline for %v, only %d requests were acknowledged", d.point, goesOn, r.n.allAcked()-acked)
+			return fmt.Errorf("while %s was offline for %v, only %d requests were acknowledged",
+				d.point, resumeTimeout, r.n.allAcked()-acked)
 		}
 		pause(ctx, 20*time.Millisecond)
 		if ctx.Err() != nil {
@@ -406,7 +407,7 @@ func (r *run) outage(ctx context.Context) error {
 		}
 	}
 	if r.c.ostraka() {
-		if err := r.s.waitMetric(ctx, tells, "ostraka_drive_state", `state="online"`, r.c.drives-1); err != nil {
+		if err := r.s.waitMetric(ctx, reportTimeout, "ostraka_drive_state", `state="online"`, r.c.drives-1); err != nil {
 			return err
 		}
 	}
@@ -414,7 +415,7 @@ func (r *run) outage(ctx context.Context) error {
 	if err := d.unmount(); err != nil {
 		return fmt.Errorf("the server did not release the failed drive: %w; open files: %v", err, r.s.holds(d.point))
 	}
-	pause(ctx, awayFor)
+	pause(ctx, offlineFor)
 	// If the drive held the control plane leader, configuration changes wait for an election and
 	// may fail. Object requests do not depend on the leader.
 	led := r.n.unknown[makeBucket].Load() - buckets
@@ -433,9 +434,9 @@ func (r *run) outage(ctx context.Context) error {
 		return err
 	}
 	if r.c.ostraka() {
-		return r.s.waitMetric(ctx, comesBack, "ostraka_drive_state", `state="online"`, r.c.drives)
+		return r.s.waitMetric(ctx, returnTimeout, "ostraka_drive_state", `state="online"`, r.c.drives)
 	}
-	pause(ctx, awayFor)
+	pause(ctx, offlineFor)
 	return nil
 }
 
@@ -475,8 +476,8 @@ func (r *run) names(all bool) []name {
 // Failed reads are retried, because the server may need a moment. A wrong result is counted even if
 // the second attempt returns the right one.
 const (
-	readPatience = 20 * time.Second
-	again        = 2 * time.Second
+	readTimeout = 20 * time.Second
+	again       = 2 * time.Second
 )
 
 // compare verifies the store against the ledger. No load may be running.
@@ -544,7 +545,7 @@ func (r *run) compare(ctx context.Context, all bool) error {
 
 // getWithRetry reads a key and retries on errors. It does not retry if the data is corrupt.
 func (r *run) getWithRetry(ctx context.Context, at name) (content, error) {
-	deadline := time.Now().Add(readPatience)
+	deadline := time.Now().Add(readTimeout)
 	for {
 		c, err := get(ctx, r.s, r.p, at)
 		var d damage

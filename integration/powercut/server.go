@@ -21,8 +21,8 @@ import (
 	"github.com/ostraka/ostraka/integration/harness"
 )
 
-// startPatience is the timeout for a server to respond after it starts.
-const startPatience = 60 * time.Second
+// startTimeout is the timeout for a server to respond after it starts.
+const startTimeout = 60 * time.Second
 
 // server is a command that is restarted repeatedly on the same drives.
 type server struct {
@@ -115,7 +115,7 @@ func (s *server) start(ctx context.Context) (time.Duration, error) {
 	if err := s.launch(); err != nil {
 		return 0, err
 	}
-	err := s.proc.WaitReady(ctx, startPatience, 10*time.Millisecond, func(ctx context.Context) error {
+	err := s.proc.WaitReady(ctx, startTimeout, 10*time.Millisecond, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		_, err := s.core.ListBuckets(ctx)

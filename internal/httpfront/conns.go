@@ -80,8 +80,8 @@ func (l *boundListener) Accept() (net.Conn, error) {
 // connection must be rejected.
 func (c *conns) admit(conn net.Conn) bool {
 	if c.excess() >= 0 {
-		if !c.dismissOrWait() && !c.closeIdle() && !c.watch.relieve() {
-			c.refuse()
+		if !c.dismissOrWait() && !c.closeIdle() && !c.watch.evictStalled() {
+			c.countRejection()
 			return false
 		}
 		if c.excess() > 0 {
@@ -181,8 +181,8 @@ func (c *conns) closeIdle() bool {
 	return true
 }
 
-// refuse counts a rejected connection and periodically logs the count.
-func (c *conns) refuse() {
+// countRejection counts a rejected connection and periodically logs the count.
+func (c *conns) countRejection() {
 	c.mu.Lock()
 	c.refused++
 	n, now := c.refused, time.Now()

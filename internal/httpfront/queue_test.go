@@ -28,18 +28,18 @@ func TestDrainingTheSendQueueCountsAsProgress(t *testing.T) {
 			}
 		}
 		pass(180, 20<<10)
-		if w.relieve() {
+		if w.evictStalled() {
 			t.Error("a client that reads 20 KiB per second for three minutes was disconnected")
 		}
 		pass(50, 0)
-		if w.relieve() {
+		if w.evictStalled() {
 			t.Error("a client that paused for only 50 seconds was disconnected")
 		}
 		pass(20, 1)
-		if (&Server{watch: w}).RelieveLate() {
+		if (&Server{watch: w}).EvictLongStalled() {
 			t.Error("a pause of 70 seconds ended a download in favor of its own account")
 		}
-		if !w.relieve() {
+		if !w.evictStalled() {
 			t.Error("a client that read a few bytes in 70 seconds was not disconnected for waiting clients")
 		}
 	})

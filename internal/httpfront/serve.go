@@ -62,14 +62,14 @@ func New(c Config) *Server {
 	return &Server{c: c, watch: w, conns: newConns(c.MaxConns, w, c.Logger)}
 }
 
-// Relieve frees resources by aborting the request whose client has gone longest without
+// EvictStalled frees resources by aborting the request whose client has gone longest without
 // reading its response, if that is longer than Patience.Crowded. It reports whether it aborted a
 // request.
-func (s *Server) Relieve() bool { return s.watch.relieve() }
+func (s *Server) EvictStalled() bool { return s.watch.evictStalled() }
 
-// RelieveLate is like Relieve, but waits five times as long. It is for a request that competes with
-// its own account, whose paused downloads may well be resumed.
-func (s *Server) RelieveLate() bool { return s.watch.abortLongestStalled(5 * s.watch.Crowded) }
+// EvictLongStalled is like EvictStalled, but waits five times as long. It is for a request that
+// competes with its own account, whose paused downloads may well be resumed.
+func (s *Server) EvictLongStalled() bool { return s.watch.abortLongestStalled(5 * s.watch.Crowded) }
 
 // Serve serves requests on l until ctx is done. It then stops accepting connections and waits for
 // running requests. It returns nil if all of them finished in time.

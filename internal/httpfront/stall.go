@@ -168,8 +168,8 @@ func interruptIfStalled(at *atomic.Int64, limit int64, set func(time.Time) error
 	}
 }
 
-// relieve implements Server.Relieve.
-func (w *watch) relieve() bool { return w.abortLongestStalled(w.Crowded) }
+// evictStalled implements Server.EvictStalled.
+func (w *watch) evictStalled() bool { return w.abortLongestStalled(w.Crowded) }
 
 // abortLongestStalled aborts the response that has been stalled longest, if that is longer than d.
 func (w *watch) abortLongestStalled(d time.Duration) bool {

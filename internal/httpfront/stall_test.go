@@ -157,8 +157,8 @@ func TestStalledDownloadIsEvictedUnderLoad(t *testing.T) {
 			defer x.end()
 			stalling(ended).ServeHTTP(&responseWriter{ResponseWriter: rw, x: x}, r)
 		})}, h2)
-		if s.Relieve() {
-			t.Error("Relieve reported success without any connection")
+		if s.EvictStalled() {
+			t.Error("EvictStalled reported success without any connection")
 		}
 		resp, err := client.Get("https://" + addr)
 		if err != nil {
@@ -166,9 +166,9 @@ func TestStalledDownloadIsEvictedUnderLoad(t *testing.T) {
 		}
 		defer resp.Body.Close() //nolint:errcheck // broken off
 		began := time.Now()
-		for !s.Relieve() {
+		for !s.EvictStalled() {
 			if time.Since(began) > 20*time.Second {
-				t.Fatal("Relieve did not close a stalled connection")
+				t.Fatal("EvictStalled did not close a stalled connection")
 			}
 			<-time.After(short / 10)
 		}

@@ -150,25 +150,26 @@ func Follow(dirs []string, k Keys) error {
 	return errors.Join(failed...)
 }
 
-// LaidName is the name of the file that holds staged root keys, which the server adopts in place of
-// the current ones. Any user with write access to a drive's directory can create this file to
+// StagedName is the name of the file that holds staged root keys, which the server adopts in place
+// of the current ones. Any user with write access to a drive's directory can create this file to
 // replace lost root keys.
-const LaidName = "new-root-keys.json"
+const StagedName = "new-root-keys.json"
 
-// Lay stages new root keys in a drive's directory for the server to adopt.
-func Lay(dir string, k Keys) error { return writeAs(dir, LaidName, k) }
+// Stage writes new root keys to a drive's directory for the server to adopt.
+func Stage(dir string, k Keys) error { return writeAs(dir, StagedName, k) }
 
-// Laid returns the keys that are staged in one of the directories, and the name of their file. Both
-// are zero if there are none. The file has the same format as the root key file and is likewise
-// rejected if other users can read it.
-func Laid(dirs []string) (k Keys, name string, err error) {
+// Staged returns the keys that are staged in one of the directories, and the name of their file.
+// Both are zero if there are none. The file has the same format as the root key file and is
+// likewise rejected if other users can read it.
+func Staged(dirs []string) (k Keys, name string, err error) {
 	for _, dir := range dirs {
-		name = filepath.Join(dir, LaidName)
+		name = filepath.Join(dir, StagedName)
 		switch k, err = readFile(name); {
 		case errors.Is(err, fs.ErrNotExist):
 			continue
 		case err != nil:
-			return Keys{}, name, &errs.Error{Op: "rootkeys.Laid", Kind: errs.Invalid, Msg: name + " is not a valid root key file", Err: err}
+			return Keys{}, name, &errs.Error{Op: "rootkeys.Staged", Kind: errs.Invalid,
+				Msg: name + " is not a valid root key file", Err: err}
 		}
 		return k, name, nil
 	}
@@ -179,7 +180,7 @@ func Laid(dirs []string) (k Keys, name string, err error) {
 func Taken(dirs []string) error {
 	var failed []error
 	for _, dir := range dirs {
-		if err := os.Remove(filepath.Join(dir, LaidName)); !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(filepath.Join(dir, StagedName)); !errors.Is(err, fs.ErrNotExist) {
 			failed = append(failed, err)
 		}
 	}

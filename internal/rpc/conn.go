@@ -265,7 +265,7 @@ func (c *conn) put(ctx context.Context, add func(b []byte) ([]byte, error)) (que
 func (c *conn) lend(ctx context.Context, head, payload []byte) (sent bool, err error) {
 	done := make(chan struct{})
 	l := &lent{head: head, payload: payload, release: func() { close(done) }}
-	if err := c.give(l); err != nil {
+	if err := c.queueLent(l); err != nil {
 		return false, err
 	}
 	select {
@@ -284,8 +284,8 @@ func (c *conn) lend(ctx context.Context, head, payload []byte) (sent bool, err e
 	return true, c.failed()
 }
 
-// give queues a frame with a lent payload. If it returns nil, l.release will be called.
-func (c *conn) give(l *lent) error {
+// queueLent queues a frame with a lent payload. If it returns nil, l.release will be called.
+func (c *conn) queueLent(l *lent) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {

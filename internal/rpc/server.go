@@ -351,7 +351,7 @@ func (sc *serverConn) request(f frame) error {
 	}
 	buf := getPayload(size)
 	if err := sc.fill(buf); err != nil {
-		sc.load.give(open, int64(size))
+		sc.load.release(open, int64(size))
 		return err
 	}
 	sc.begin(f.id, req, buf, open)
@@ -375,7 +375,7 @@ func (l *load) take(c *ServerConfig, open bool, size int64) error {
 	return nil
 }
 
-func (l *load) give(open bool, size int64) {
+func (l *load) release(open bool, size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if open {
@@ -420,7 +420,7 @@ func (sc *serverConn) begin(id uint32, req request, payload []byte, open bool) {
 	if sc.err != nil {
 		sc.mu.Unlock()
 		cancel()
-		sc.load.give(open, int64(len(payload)))
+		sc.load.release(open, int64(len(payload)))
 		return
 	}
 	sc.running[id] = cancel
@@ -444,7 +444,7 @@ func (sc *serverConn) begin(id uint32, req request, payload []byte, open bool) {
 		}
 		cancel()
 		putPayload(payload)
-		sc.load.give(open, size)
+		sc.load.release(open, size)
 		sc.mu.Lock()
 		delete(sc.running, id)
 		last := sc.draining && len(sc.running) == 0
@@ -482,7 +482,7 @@ func (sc *serverConn) answer(t frameType, id uint32, payload []byte, release fun
 		return
 	}
 	l := &lent{head: append(appendFrame(nil, t, id, len(head), len(payload)), head...), payload: payload, release: release}
-	if sc.give(l) != nil {
+	if sc.queueLent(l) != nil {
 		release()
 	}
 }

@@ -221,7 +221,7 @@ func (s *stream) Recv(ctx context.Context) ([]byte, error) {
 func (s *stream) RecvBuf(ctx context.Context) (*bufpool.Buf, error) {
 	for {
 		s.mu.Lock()
-		s.giveBack()
+		s.releaseMessage()
 		switch {
 		case s.closed:
 			s.mu.Unlock()
@@ -246,9 +246,9 @@ func (s *stream) RecvBuf(ctx context.Context) (*bufpool.Buf, error) {
 	}
 }
 
-// giveBack releases the message that Recv returned last. It sends a window update once Window/4
-// bytes have been consumed. The caller must hold mu.
-func (s *stream) giveBack() {
+// releaseMessage releases the message that Recv returned last. It sends a window update once
+// Window/4 bytes have been consumed. The caller must hold mu.
+func (s *stream) releaseMessage() {
 	if s.cur == nil {
 		return
 	}

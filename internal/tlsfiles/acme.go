@@ -27,7 +27,7 @@ type ACME struct {
 }
 
 // Obtain returns a Pair whose certificates are issued and renewed through ACME. The CA is not
-// contacted until Pair.Tell runs or the first client connects.
+// contacted until Pair.Monitor runs or the first client connects.
 func Obtain(a ACME, now func() time.Time, log *slog.Logger) *Pair {
 	transport := &recordingTransport{}
 	m := &autocert.Manager{
@@ -134,7 +134,7 @@ func renewalDeadline(leaf *x509.Certificate) time.Time {
 }
 
 // Problems describes each ACME certificate that could not be obtained or renewed. It is updated
-// while Tell runs, and is empty for a certificate that comes from files.
+// while Monitor runs, and is empty for a certificate that comes from files.
 func (p *Pair) Problems() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

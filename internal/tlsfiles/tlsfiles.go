@@ -5,7 +5,7 @@
 // The package starts no goroutines. Handshakes check the files' size and modification time at most
 // once per second. If the new pair does not load, for example because it is partly written or the
 // key does not match, the last good pair stays in use and the error is logged once per change. The
-// server runs Pair.Tell, which logs a warning if the certificate has expired or expires soon.
+// server runs Pair.Monitor, which logs a warning if the certificate has expired or expires soon.
 package tlsfiles
 
 import (
@@ -198,10 +198,10 @@ func (p *Pair) name() string {
 	return p.certFile
 }
 
-// Tell monitors the certificate until ctx is done. If the certificate has expired or expires within
-// Notice, Tell logs a warning immediately and then daily. With ACME, Tell obtains the certificates
-// instead, and logs an error every hour while that fails.
-func (p *Pair) Tell(ctx context.Context) {
+// Monitor watches the certificate until ctx is done. If the certificate has expired or expires
+// within Notice, Monitor logs a warning immediately and then daily. With ACME, Monitor obtains the
+// certificates instead, and logs an error every hour while that fails.
+func (p *Pair) Monitor(ctx context.Context) {
 	if p.acme != nil {
 		p.obtain(ctx)
 		return

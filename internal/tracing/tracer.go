@@ -108,8 +108,8 @@ func method(s string) string {
 	return "_OTHER"
 }
 
-// Answered describes a completed request.
-type Answered struct {
+// Result describes a completed request.
+type Result struct {
 	Operation, Bucket, RequestID string
 	Code                         string // error code, or "" on success
 	Status                       int
@@ -117,9 +117,9 @@ type Answered struct {
 	FirstByte                    time.Duration
 }
 
-// Answer records the result on the span of the request that ctx belongs to. Call it before the
-// handler returns.
-func Answer(ctx context.Context, a Answered) {
+// RecordResult records the result on the span of the request that ctx belongs to. Call it before
+// the handler returns.
+func RecordResult(ctx context.Context, a Result) {
 	if live.Load() == 0 {
 		return
 	}

@@ -65,7 +65,7 @@ func put(tr *Tracer, header, from string) {
 	tr.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, s := AtDrive(r.Context(), "prepare", 3)
 		s.End(errs.E("disk", errs.Full, "a secret"))
-		Answer(r.Context(), Answered{Operation: "PutObject", Bucket: "bucket", Status: 200})
+		RecordResult(r.Context(), Result{Operation: "PutObject", Bucket: "bucket", Status: 200})
 	})).ServeHTTP(httptest.NewRecorder(), r)
 }
 
@@ -148,7 +148,7 @@ func TestUntracedRequestDoesNotAllocate(t *testing.T) {
 		_, s2 := AtDrive(ctx, "b", 1)
 		s2.End(nil)
 		s.End(nil)
-		Answer(ctx, Answered{Operation: "GetObject", Status: 200})
+		RecordResult(ctx, Result{Operation: "GetObject", Status: 200})
 	}))
 	w, q := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/bucket/key", nil)
 	for _, others := range []int64{0, 1} { // with and without another request being traced

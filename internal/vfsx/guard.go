@@ -46,9 +46,9 @@ func (g *Guard) Syncs() uint64 { return g.syncs.Load() }
 // SyncTook returns the duration of the last sync of a log or MANIFEST.
 func (g *Guard) SyncTook() time.Duration { return time.Duration(g.syncTook.Load()) }
 
-// refusePause is how long a tripped guard waits before rejecting a file creation. Pebble retries a
-// failed flush immediately and forever, and would otherwise keep a CPU busy until it is closed.
-const refusePause = 50 * time.Millisecond
+// rejectionDelay is how long a tripped guard waits before rejecting a file creation. Pebble retries
+// a failed flush immediately and forever, and would otherwise keep a CPU busy until it is closed.
+const rejectionDelay = 50 * time.Millisecond
 
 // NewGuard wraps fs. onFault is called for each failed operation, on that operation's goroutine and
 // before it returns. It must not block.
@@ -144,7 +144,7 @@ func (g *Guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 		g.sums.namesDurable(created)
 	}
 	if g.Tripped() != nil && !isLog(g.fs.PathBase(name)) {
-		time.Sleep(refusePause)
+		time.Sleep(rejectionDelay)
 	}
 	var f vfs.File
 	err := g.change("create", name, false, func() (err error) { f, err = g.fs.Create(name, c); return err })

@@ -55,7 +55,7 @@ func (q *Request) Stage(dir string) error {
 	stored := storedRequest{Replace: q.Replace}
 	if q.Backup != nil {
 		if len(q.Files) == 0 && !q.Replace {
-			return Lay(dir, q.Backup)
+			return WriteStaged(dir, q.Backup)
 		}
 		stored.Backup = q.Backup.Encode()
 	}
@@ -79,7 +79,7 @@ func Staged(dirs []string) (q *Request, path string, err error) {
 			return nil, path, &errs.Error{Op: "backup.Staged", Kind: errs.Invalid, Msg: "cannot read " + path + "; stage the restore again", Err: err}
 		}
 	}
-	b, path, err := Laid(dirs)
+	b, path, err := ReadStaged(dirs)
 	if b == nil {
 		return nil, path, err
 	}

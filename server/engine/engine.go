@@ -47,8 +47,8 @@ type Engine struct {
 	prober  *prober // nil in a standalone server
 }
 
-// clockJudge is a Plane that compares the local clock with those of the other nodes.
-type clockJudge interface {
+// clockComparer is a Plane that compares the local clock with those of the other nodes.
+type clockComparer interface {
 	CheckClock() wallclock.Status
 	ClockAhead() time.Duration
 }
@@ -73,7 +73,7 @@ func New(c Config) *Engine {
 		o.AfterLosses = func(t time.Time) bool { return afterLosses(control.State(), t) }
 		u.Losses = func() work.Losses { return control.State() }
 	}
-	if control, ok := c.Control.(clockJudge); ok {
+	if control, ok := c.Control.(clockComparer); ok {
 		o.CheckClock = control.CheckClock
 		u.CheckClock = control.CheckClock
 		u.ClockAhead = control.ClockAhead

@@ -319,7 +319,7 @@ func (k *Keys) recordKeyFile(ctx context.Context, is *document) (*document, erro
 			next.Apart = append(next.Apart, k.c.Node)
 		}
 	}
-	if k.c.File != "" && k.allApart(next.Apart) {
+	if k.c.File != "" && k.allHaveKeyFiles(next.Apart) {
 		ring, err := load(k.c.File) // The file may have changed since startup.
 		if err != nil {
 			return nil, err
@@ -378,8 +378,8 @@ func (k *Keys) recoverFromDrives(ctx context.Context, is *document, dirs []strin
 	return &next, nil
 }
 
-// allApart reports whether this node and all other storage nodes have a key file.
-func (k *Keys) allApart(apart []disk.ID) bool {
+// allHaveKeyFiles reports whether this node and all other storage nodes have a key file.
+func (k *Keys) allHaveKeyFiles(apart []disk.ID) bool {
 	for _, n := range k.c.State().Nodes() {
 		if n.Roles&cluster.RoleStorage != 0 && !slices.Contains(apart, n.ID) {
 			return false

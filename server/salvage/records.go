@@ -104,8 +104,8 @@ type version struct {
 	*metadata.Version
 	current bool
 	// superseded means that the version is not part of the newest copy of the record.
-	superseded bool
-	doubt      string // why the version is uncertain, or ""
+	superseded  bool
+	uncertainty string // why the version is uncertain, or ""
 }
 
 // eachVersion calls f for the versions of r, newest first, until f returns false. It returns the
@@ -127,7 +127,7 @@ func (s *source) eachVersion(r *record, f func(version) bool) (unreadable uint64
 		return 0
 	}
 	return unreadable + s.eachChosenVersion(r.older, func(v version) bool {
-		return seen[content{v.Seq, v.Size}] || f(version{Version: v.Version, superseded: true, doubt: reasonRestarted})
+		return seen[content{v.Seq, v.Size}] || f(version{Version: v.Version, superseded: true, uncertainty: reasonRestarted})
 	})
 }
 
@@ -137,7 +137,7 @@ func (s *source) eachChosenVersion(r *record, f func(version) bool) (unreadable 
 		return 0
 	}
 	state := &r.newest.State
-	doubt := func(v *metadata.Version) string {
+	uncertainty := func(v *metadata.Version) string {
 		switch {
 		case !r.quorum && r.restarted:
 			return reasonRestarted
@@ -151,7 +151,7 @@ func (s *source) eachChosenVersion(r *record, f func(version) bool) (unreadable 
 	superseded := r.possiblyCommitted()
 	yield := func(v *metadata.Version) bool {
 		superseded = slices.DeleteFunc(superseded, func(other *metadata.Version) bool { return sameContent(v, other) })
-		return f(version{Version: v, current: v == state.Current, doubt: doubt(v)})
+		return f(version{Version: v, current: v == state.Current, uncertainty: uncertainty(v)})
 	}
 	if state.Current != nil && !yield(state.Current) {
 		return 0
@@ -167,7 +167,7 @@ func (s *source) eachChosenVersion(r *record, f func(version) bool) (unreadable 
 		}
 	}
 	for _, v := range superseded {
-		if !f(version{Version: v, superseded: true, doubt: reasonSuperseded}) {
+		if !f(version{Version: v, superseded: true, uncertainty: reasonSuperseded}) {
 			return 0
 		}
 	}

@@ -234,8 +234,8 @@ func (r *run) findVersions(ctx context.Context) (missing bool) {
 		}
 		b, named := r.bucket(a.Bucket)
 		unreadable := r.eachVersion(r.merge(a, copies), func(v version) bool {
-			if v.doubt == "" && !named {
-				v.doubt = reasonNoBucket
+			if v.uncertainty == "" && !named {
+				v.uncertainty = reasonNoBucket
 			}
 			r.submitVersion(ctx, &b, string(a.Key), v)
 			return ctx.Err() == nil
@@ -263,14 +263,14 @@ func (r *run) incomplete(why string) {
 func (r *run) submitVersion(ctx context.Context, b *bucket.Bucket, key string, v version) {
 	info := object.Describe(*b, key, v.Version, v.current)
 	d := &object.Detached{Info: info, Version: v.Version, ReadStored: r.readStored, Invert: r.codec.Inverter(b, r.o.CustomerKeys...)}
-	base := item{id: dataID(v.Version).String(), Line: Line{Status: Recovered, Reason: v.doubt, Bucket: b.Name, Key: key, VersionID: info.VersionID}}
+	base := item{id: dataID(v.Version).String(), Line: Line{Status: Recovered, Reason: v.uncertainty, Bucket: b.Name, Key: key, VersionID: info.VersionID}}
 	switch {
 	case v.superseded:
 		base.tree, base.suffix = treeCandidates, base.id
 	case !v.current:
 		base.tree, base.suffix = treeVersions, info.VersionID
 	}
-	if v.doubt != "" {
+	if v.uncertainty != "" {
 		base.Status = Uncertain
 	}
 	it := base

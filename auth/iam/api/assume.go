@@ -14,21 +14,21 @@ import (
 // assumption is a request for a role session, made through any STS operation.
 type assumption struct {
 	*call
-	arn     string // role ARN as requested
-	account string
-	role    *iam.Role // nil if the role does not exist, which is not disclosed
-	keys    keys
-	asks    func(iam.Assumption) error // authorizes the caller
+	arn             string // role ARN as requested
+	account         string
+	role            *iam.Role // nil if the role does not exist, which is not disclosed
+	keys            keys
+	authorizeCaller func(iam.Assumption) error // authorizes the caller
 }
 
 // assume looks up the role that an ARN names.
-func (c *call) assume(arn string, asks func(iam.Assumption) error) (*assumption, error) {
+func (c *call) assume(arn string, authorizeCaller func(iam.Assumption) error) (*assumption, error) {
 	arn = c.expandARN(arn)
 	f := strings.SplitN(arn, ":", 6)
 	if len(f) != 6 || f[0] != "arn" || f[1] == "" || f[2] == "" || f[5] == "" {
 		return nil, awsquery.ValidationError.Errorf("%s is invalid", arn)
 	}
-	a := &assumption{call: c, arn: arn, keys: keys{}, asks: asks}
+	a := &assumption{call: c, arn: arn, keys: keys{}, authorizeCaller: authorizeCaller}
 	account, kind, path, name, ok := iam.ParseARN(arn)
 	if !ok || kind != "role" {
 		return a, nil
@@ -46,7 +46,7 @@ func (c *call) assume(arn string, asks func(iam.Assumption) error) (*assumption,
 // may authorizes an action on the role. action has no "sts:" prefix.
 func (a *assumption) may(action string) error {
 	a.asked = true
-	if a.role != nil && a.asks(iam.Assumption{Action: "sts:" + action, Account: a.account, Role: a.role, Keys: a.conditions(a.keys)}) == nil {
+	if a.role != nil && a.authorizeCaller(iam.Assumption{Action: "sts:" + action, Account: a.account, Role: a.role, Keys: a.conditions(a.keys)}) == nil {
 		return nil
 	}
 	if a.id.Anonymous {

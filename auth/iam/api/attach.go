@@ -11,7 +11,7 @@ import (
 
 func attachPolicy[T any](c *call, h holders[T], holder, arn string) error {
 	more, found := keys{"iam:PolicyARN": {arn}}, false
-	err := h.book(c.store()).Attach(c.ctx, c.account(), holder, func(v *T) (string, error) {
+	err := h.identities(c.store()).Attach(c.ctx, c.account(), holder, func(v *T) (string, error) {
 		found = true
 		if err := h.allow(c, v, holder, more); err != nil {
 			return "", err
@@ -126,7 +126,7 @@ func (e entity) key() string { return e.kind + " " + strings.ToLower(e.name) }
 func entitiesUsing[T any](c *call, h holders[T], ref string, q *iamapi.ListEntitiesForPolicyRequest) (list []entity, err error) {
 	usage := func(kind string) bool { return q.PolicyUsageFilter == nil || *q.PolicyUsageFilter == kind }
 	permission, boundary := usage("PermissionsPolicy"), usage("PermissionsBoundary")
-	all, err := readWindow(c, &h.book(c.store()).Book, newWindow(h.kind+" ", q.Marker, q.MaxItems), func(v *T) bool {
+	all, err := readWindow(c, &h.identities(c.store()).Book, newWindow(h.kind+" ", q.Marker, q.MaxItems), func(v *T) bool {
 		e, g, b := h.parts(v)
 		return hasPath(e.Path, q.PathPrefix) && (permission && slices.Contains(g.Attached, ref) || boundary && b == ref)
 	})

@@ -43,7 +43,7 @@ func (c *call) boundary(ref string) *iamapi.AttachedPermissionsBoundary {
 // bound sets the policy with the given ARN as the permissions boundary of a user or role.
 func bound[T any](c *call, h holders[T], holder, arn string) error {
 	more, found := keys{"iam:PermissionsBoundary": {arn}}, false
-	err := h.book(c.store()).Bound(c.ctx, c.account(), holder, func(v *T) (string, error) {
+	err := h.identities(c.store()).Bound(c.ctx, c.account(), holder, func(v *T) (string, error) {
 		found = true
 		if err := h.allow(c, v, holder, more); err != nil {
 			return "", err
@@ -57,7 +57,7 @@ func bound[T any](c *call, h holders[T], holder, arn string) error {
 }
 
 func deleteBoundary[T any](c *call, h holders[T], holder string) error {
-	err := h.book(c.store()).Bound(c.ctx, c.account(), holder, func(v *T) (string, error) {
+	err := h.identities(c.store()).Bound(c.ctx, c.account(), holder, func(v *T) (string, error) {
 		if err := h.allow(c, v, holder, nil); err != nil {
 			return "", err
 		}

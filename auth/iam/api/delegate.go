@@ -121,7 +121,7 @@ func authorizeOn[T any](d *Delegate, h holders[T], operation, name, policyARN st
 	if policyARN != "" {
 		more["iam:PolicyARN"] = []string{policyARN}
 	}
-	v, err := h.book(c.store()).Get(c.account(), name)
+	v, err := h.identities(c.store()).Get(c.account(), name)
 	if err == nil {
 		err = h.allow(c, v, name, more)
 	} else {

@@ -13,10 +13,10 @@ import (
 
 // holders describes a kind of entity that can have policies: users, groups or roles.
 type holders[T any] struct {
-	kind   string // as in ARNs
-	inline policy.Kind
-	book   func(*iam.Store) *iam.Holders[T]
-	parts  func(*T) (e *iam.Entity, g *iam.Grants, boundary string)
+	kind       string // as in ARNs
+	inline     policy.Kind
+	identities func(*iam.Store) *iam.Holders[T]
+	parts      func(*T) (e *iam.Entity, g *iam.Grants, boundary string)
 }
 
 var (
@@ -64,7 +64,7 @@ func (h holders[T]) absent(c *call, err error, name string, more keys) error {
 
 // get returns the named entity and authorizes the operation on it.
 func (h holders[T]) get(c *call, name string) (*T, error) {
-	v, err := h.book(c.store()).Get(c.account(), name)
+	v, err := h.identities(c.store()).Get(c.account(), name)
 	if err != nil {
 		return nil, h.absent(c, err, name, nil)
 	}
@@ -74,7 +74,7 @@ func (h holders[T]) get(c *call, name string) (*T, error) {
 // change applies f to the named entity. It authorizes against the exact state being changed, so
 // that a concurrent change of tags or boundaries cannot bypass a condition.
 func (h holders[T]) change(c *call, name string, more keys, f func(*T) error) (*T, error) {
-	v, err := h.book(c.store()).Change(c.ctx, c.account(), name, func(v *T) error {
+	v, err := h.identities(c.store()).Change(c.ctx, c.account(), name, func(v *T) error {
 		if err := h.allow(c, v, name, more); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (h holders[T]) change(c *call, name string, more keys, f func(*T) error) (*
 // remove deletes the named entity unless f returns an error. References to deleted managed policies
 // are hidden from f, because they cannot be detached.
 func (h holders[T]) remove(c *call, name string, f func(*T) error) error {
-	err := h.book(c.store()).Delete(c.ctx, c.account(), name, func(v *T) error {
+	err := h.identities(c.store()).Delete(c.ctx, c.account(), name, func(v *T) error {
 		if err := h.allow(c, v, name, nil); err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ func (h holders[T]) rename(c *call, name, to string, path *string) error {
 	}
 	e, _, _ := h.parts(v)
 	was := e.Name
-	_, err = h.book(c.store()).Rename(c.ctx, c.account(), name, to, func(v *T) error {
+	_, err = h.identities(c.store()).Rename(c.ctx, c.account(), name, to, func(v *T) error {
 		e, _, _ := h.parts(v)
 		e.Name = was
 		if err := h.allow(c, v, name, nil); err != nil {

@@ -47,7 +47,7 @@ func assumeRoleWithWebIdentity(c *call, q *stsapi.AssumeRoleWithWebIdentityReque
 	provider = "arn:aws:iam::" + a.account + ":oidc-provider/" + p.Name
 	t, err := c.h.Tokens.Verify(c.ctx, issuer.Issuer{URL: from, Thumbprints: p.Thumbprints}, q.WebIdentityToken)
 	if err != nil {
-		return nil, c.refuseToken(from, err)
+		return nil, c.rejectToken(from, err)
 	}
 	c.trail.Principal = provider + ":" + t.Subject
 	audience := t.Audience
@@ -93,9 +93,9 @@ func assumeRoleWithWebIdentity(c *call, q *stsapi.AssumeRoleWithWebIdentityReque
 	return r, nil
 }
 
-// refuseToken converts a token verification error for the client, and logs details meant only for
+// rejectToken converts a token verification error for the client, and logs details meant only for
 // the operator.
-func (c *call) refuseToken(from string, err error) error {
+func (c *call) rejectToken(from string, err error) error {
 	var expired *issuer.ExpiredError
 	switch {
 	case errors.As(err, &expired):

@@ -25,7 +25,7 @@ import (
 
 const (
 	responseTimeout = 5 * time.Second // timeout for each LDAP response
-	places          = 16              // concurrent sign-ins
+	maxSignIns      = 16              // concurrent sign-ins
 	maxName         = 256             // bytes
 	// maxGroups is the maximum number of a user's groups that are considered.
 	maxGroups = 1000
@@ -35,11 +35,11 @@ const (
 // sign-in.
 type Directory struct {
 	*Config
-	places chan struct{}
+	slots chan struct{}
 }
 
 // New returns a Directory for a configuration. It does not connect until a user signs in.
-func New(c *Config) *Directory { return &Directory{c, make(chan struct{}, places)} }
+func New(c *Config) *Directory { return &Directory{c, make(chan struct{}, maxSignIns)} }
 
 // Person is an authenticated user.
 type Person struct {
@@ -59,8 +59,8 @@ func (d *Directory) SignIn(ctx context.Context, name, password string, may func(
 		return nil, errs.E(op, errs.Denied, "the user name or password is missing or too long")
 	}
 	select {
-	case d.places <- struct{}{}:
-		defer func() { <-d.places }()
+	case d.slots <- struct{}{}:
+		defer func() { <-d.slots }()
 	case <-ctx.Done():
 		return nil, errs.Wrap(op, ctx.Err())
 	}

@@ -100,8 +100,8 @@ roles:
 	}
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	for range places {
-		d.places <- struct{}{}
+	for range maxSignIns {
+		d.slots <- struct{}{}
 	}
 	if _, err := d.SignIn(gone, "ann", "ann-secret", anybody); err == nil {
 		t.Error("a sign-in beyond the concurrency limit succeeded")

@@ -107,7 +107,7 @@ func (v *Verifier) Verify(ctx context.Context, by Issuer, token string) (*Token,
 	const op = "issuer.Verify"
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	a, err := v.ask(ctx, op, by)
+	a, err := v.awaitDiscovery(ctx, op, by)
 	if err != nil {
 		return nil, err
 	}
@@ -135,15 +135,15 @@ func (v *Verifier) Verify(ctx context.Context, by Issuer, token string) (*Token,
 // TokenEndpoint returns the URL of an issuer's token endpoint, which may be on another host. Errors
 // are as for Verify.
 func (v *Verifier) TokenEndpoint(ctx context.Context, by Issuer) (string, error) {
-	a, err := v.ask(ctx, "issuer.TokenEndpoint", by)
+	a, err := v.awaitDiscovery(ctx, "issuer.TokenEndpoint", by)
 	if err != nil {
 		return "", err
 	}
 	return a.tokens, nil
 }
 
-// ask returns an issuer's discovery result, waiting for it until ctx is done.
-func (v *Verifier) ask(ctx context.Context, op string, by Issuer) (*asked, error) {
+// awaitDiscovery returns an issuer's discovery result, waiting for it until ctx is done.
+func (v *Verifier) awaitDiscovery(ctx context.Context, op string, by Issuer) (*asked, error) {
 	if !v.private && !strings.HasPrefix(by.URL, "https://") {
 		return nil, errs.E(op, errs.Denied, "the identity provider does not use HTTPS; to allow it, start the server with --private-issuers")
 	}

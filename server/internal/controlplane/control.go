@@ -54,7 +54,7 @@ func (c *Control) SyncGateways(ctx context.Context) {
 // Refresh implements object.Control.
 func (c *Control) Refresh(ctx context.Context) error {
 	if httpfront.IsUntrustedClient(ctx) {
-		return c.refresher.Seldom(ctx)
+		return c.refresher.RefreshRateLimited(ctx)
 	}
 	return c.refresher.Refresh(ctx)
 }

@@ -56,10 +56,12 @@ func newRefresher(ask func(ctx context.Context) error) *refresher {
 // before the call.
 func (r *refresher) Refresh(ctx context.Context) error { return r.request(ctx, &r.all) }
 
-// Seldom is a rate-limited form of Refresh. It is for unauthenticated requests that refer to an
-// unknown access key or bucket, which may just have been created. All such requests together cause
-// at most one call to the leader per second.
-func (r *refresher) Seldom(ctx context.Context) error { return r.request(ctx, &r.anonymous) }
+// RefreshRateLimited is a rate-limited form of Refresh. It is for unauthenticated requests that
+// refer to an unknown access key or bucket, which may just have been created. All such requests
+// together cause at most one call to the leader per second.
+func (r *refresher) RefreshRateLimited(ctx context.Context) error {
+	return r.request(ctx, &r.anonymous)
+}
 
 func (r *refresher) request(ctx context.Context, q *coalesce.Queue[struct{}]) error {
 	const op = "server.Refresh"

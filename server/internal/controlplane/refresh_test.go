@@ -83,7 +83,7 @@ func TestAnonymousRefreshesAreLimitedToOnePerSecond(t *testing.T) {
 			all.Go(func() {
 				time.Sleep(time.Duration(i) * 5 * time.Millisecond)
 				made := version.Add(1)
-				if err := r.Seldom(t.Context()); err != nil || known.Load() < made {
+				if err := r.RefreshRateLimited(t.Context()); err != nil || known.Load() < made {
 					t.Errorf("untrusted client %d got %v and sees revision %d, want at least %d", i, err, known.Load(), made)
 				}
 			})
@@ -93,13 +93,13 @@ func TestAnonymousRefreshesAreLimitedToOnePerSecond(t *testing.T) {
 			t.Errorf("the queries started at %v, want one per second", begun)
 		}
 		waiting := make(chan error, 1)
-		go func() { waiting <- r.Seldom(t.Context()) }()
+		go func() { waiting <- r.RefreshRateLimited(t.Context()) }()
 		synctest.Wait()
 		r.close()
 		if err := <-waiting; !errs.Is(err, errs.Unavailable) {
 			t.Errorf("a caller that waits during shutdown got %v, want Unavailable", err)
 		}
-		if err := r.Seldom(t.Context()); !errs.Is(err, errs.Unavailable) {
+		if err := r.RefreshRateLimited(t.Context()); !errs.Is(err, errs.Unavailable) {
 			t.Errorf("a caller after shutdown got %v, want Unavailable", err)
 		}
 	})

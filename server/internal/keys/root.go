@@ -132,7 +132,7 @@ func (r *Root) openStored(ctx context.Context) error {
 		}
 		return err
 	}
-	staged, _, err := rootkeys.Laid(dirs)
+	staged, _, err := rootkeys.Staged(dirs)
 	if err != nil {
 		r.log.Error("failed to read the new root keys from `ostraka admin keys replace`; keeping the current keys", "err", err)
 	}
@@ -322,7 +322,7 @@ func (r *Root) writeFiles() {
 // are replaced: a user who can write to the drives already has full access.
 func (r *Root) adoptStaged(ctx context.Context, dirs []string) error {
 	const op = "keys.adoptStaged"
-	keys, _, err := rootkeys.Laid(dirs)
+	keys, _, err := rootkeys.Staged(dirs)
 	switch {
 	case err != nil || keys.IsZero():
 		return err

@@ -24,7 +24,7 @@ import (
 const (
 	probeTimeout = 2 * time.Second // how long to wait for a response from a node that appears dead
 	// attempts to force-remove drives; a plan in progress can make an attempt stale
-	giveUpTries = 5
+	forceRemoveAttempts = 5
 )
 
 // JudgeGiveUp implements admin.Planner.
@@ -158,7 +158,7 @@ func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnsw
 		if err == nil {
 			break
 		}
-		if !errs.Is(err, errs.Stale) || try == giveUpTries {
+		if !errs.Is(err, errs.Stale) || try == forceRemoveAttempts {
 			return nil, err
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // reassign plans the moves off all force-removed drives. If a plan is open, its unstarted moves are
 // replaced. draining lists the drives that were leaving the layout before the forced removal.
 func (p Planner) reassign(ctx context.Context, draining []uint16) (report *admin.PlanReport, err error) {
-	for range giveUpTries {
+	for range forceRemoveAttempts {
 		if report, err = p.reassignOnce(ctx, draining); !errs.Is(err, errs.Stale) && !errs.Is(err, errs.NotFound) {
 			break
 		}

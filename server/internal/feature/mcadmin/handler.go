@@ -157,9 +157,9 @@ func fromAdminClient(r *http.Request) bool {
 		emptyRegion.MatchString(r.Header.Get("Authorization")) || q.Has("accessKey") || q.Has("name") || q.Has("group") || q.Has("bucket"))
 }
 
-// Beside returns a handler that serves the admin calls itself and passes other requests to iam.
-// Gateways forward both kinds to a node in the same way.
-func (h *Handler) Beside(iam http.Handler) http.Handler {
+// WithFallback returns a handler that serves the admin calls itself and passes other requests to
+// iam. Gateways forward both kinds to a node in the same way.
+func (h *Handler) WithFallback(iam http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(r.URL.Path, pathPrefix) {
 			iam.ServeHTTP(w, r)
