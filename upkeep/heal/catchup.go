@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -57,16 +56,9 @@ func (task *repairTask) listsMemberIndexes(positions []uint8) bool {
 // result can be incomplete.
 func (p *Passes) readQueuedRepairs(ctx context.Context, drives []node.Drive) map[string]*repairTask {
 	tasks := map[string]*repairTask{}
-	taskFor := func(addr metadata.Address) *repairTask {
-		key := string(addr.AppendTo(nil))
-		if tasks[key] == nil {
-			tasks[key] = &repairTask{Addr: addr, Key: key}
-		}
-		return tasks[key]
-	}
 	for _, drive := range drives {
 		// If this misses a register, the caller just queues that register again.
-		_ = p.readAllRepairRows(ctx, drive, taskFor, tasks)
+		_ = p.readAllRepairRows(ctx, drive, tasks)
 	}
 	return tasks
 }

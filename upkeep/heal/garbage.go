@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,7 +22,16 @@ import (
 // maxGracePeriods limits the number of data IDs whose grace period is tracked.
 const maxGracePeriods = 1 << 18
 
-// Garbage deletes dead data that a single drive cannot collect on its own.
+// partsPerPage is the number of a deleted upload's parts that are listed and removed together.
+const partsPerPage = 1000
+
+// highestBucketEpoch passes every fence, including that of a deleted bucket. A fence makes drives
+// reject requests that carry an older bucket epoch.
+const highestBucketEpoch uint64 = math.MaxUint64
+
+// Garbage deletes dead data that a single drive cannot collect on its own. Data is dead, or
+// released, once the chosen state of its register no longer references it. It is kept for a grace
+// period, so that reads that are in flight can finish.
 type Garbage struct {
 	*work.Env
 	Removed       atomic.Uint64 // data IDs deleted from every drive that held them
@@ -41,10 +51,14 @@ func NewGarbage(env *work.Env) *Garbage {
 // collect on their own. That is data with several chunks, and the parts of dead manifests. The
 // result done is false if any entry has to wait.
 func (g *Garbage) collectDeadList(ctx context.Context, addr metadata.Address, state *metadata.State) (done bool, err error) {
-	if state == nil || addr.Kind == metadata.KindPart && state.Current != nil {
-		// while the upload is open, a completion may reference a part's replaced data
+	if state == nil {
 		return true, nil
 	}
+	if addr.Kind == metadata.KindPart && state.Current != nil {
+		// While the upload is open, a completion may reference a part's replaced data.
+		return true, nil
+	}
+
 	done = true
 	var failures []error
 	for i := range state.Dead {
@@ -56,11 +70,12 @@ func (g *Garbage) collectDeadList(ctx context.Context, addr metadata.Address, st
 			done = false
 			continue
 		}
+
 		// Once a chosen state has released data, no proposal can reference that data again. It is
 		// therefore safe to delete it with a guard ballot that is higher than every real ballot.
-		err := g.deleteDeadData(ctx, &metadata.GarbageRow{Address: addr, Dead: *dead,
-			Guard: metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}})
-		if err != nil {
+		highestBallot := metadata.Ballot{Counter: math.MaxUint64, Proposer: math.MaxUint64}
+		row := &metadata.GarbageRow{Address: addr, Dead: *dead, Guard: highestBallot}
+		if err := g.deleteDeadData(ctx, row); err != nil {
 			done = false
 			failures = append(failures, err)
 			continue
@@ -81,39 +96,51 @@ func (g *Garbage) deleteDeadData(ctx context.Context, row *metadata.GarbageRow) 
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
+
 	if row.Dead.Manifest && bucketExists {
 		if err := g.deleteUpload(ctx, layout, group, epoch, &row.Address, row.Dead.Upload); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
+	if err := g.deleteShards(ctx, layout, group, row); err != nil {
+		return err
+	}
+
+	if !bucketExists {
+		epoch = highestBucketEpoch
+	}
+	return errs.Wrap(op, g.removeDeadListEntry(ctx, group, epoch, row))
+}
+
+// deleteShards deletes the shards of released data from every drive that may hold them. If one of
+// those drives is offline, it still deletes the other shards, and then returns an error.
+func (g *Garbage) deleteShards(ctx context.Context, layout *placement.Layout, group placement.Group, row *metadata.GarbageRow) error {
+	const op = "heal.deleteDeadData"
+	data := &row.Dead.Data
 	var offlineErr error
-	for chunkIndex := range row.Dead.Data.Chunks() {
+	for chunkIndex := range data.Chunks() {
 		chunkGroup := group
 		if chunkIndex > 0 {
-			chunkGroup = layout.Group(layout.ChunkPartition(row.Dead.Data.ID, chunkIndex, group.Partition))
+			chunkGroup = layout.Group(layout.ChunkPartition(data.ID, chunkIndex, group.Partition))
 		}
+
 		for _, driveNum := range work.Holders(chunkGroup) {
-			drive, ok := g.Drive(driveNum)
-			if _, inLayout := layout.Drive(driveNum); !inLayout || g.Retired(driveNum) {
-				continue // a current or previous member that is permanently lost
+			drive, online := g.Drive(driveNum)
+			_, inLayout := layout.Drive(driveNum)
+			if !inLayout || g.Retired(driveNum) {
+				continue // The drive is permanently lost.
 			}
-			if !ok {
+			if !online {
 				offlineErr = errs.E(op, errs.Unavailable,
 					"cannot finish garbage collection: a drive that might hold unused shards is offline")
 				continue
 			}
-			if err := drive.DeleteShard(ctx, row.Address, row.Dead.Data.ID, chunkIndex, row.Guard); err != nil {
+			if err := drive.DeleteShard(ctx, row.Address, data.ID, chunkIndex, row.Guard); err != nil {
 				return errs.Wrap(op, err)
 			}
 		}
 	}
-	if offlineErr != nil {
-		return offlineErr
-	}
-	if !bucketExists {
-		epoch = ^uint64(0) // The highest epoch passes the fence of the deleted bucket.
-	}
-	return errs.Wrap(op, g.removeDeadListEntry(ctx, group, epoch, row))
+	return offlineErr
 }
 
 // deleteUpload removes the registers of an upload whose object was deleted. It first replaces the
@@ -132,17 +159,27 @@ func (g *Garbage) deleteUpload(
 	if err != nil {
 		return err
 	}
+
 	nextPart := uint32(1)
 	for {
-		page, err := g.Meta.Scan(ctx, drivesToScan,
-			metadata.ScanOptions{Kind: metadata.KindPart, Bucket: addr.Bucket, BucketEpoch: epoch,
-				Prefix: addr.Key, Upload: upload, From: nextPart, Limit: 1000})
+		page, err := g.Meta.Scan(ctx, drivesToScan, metadata.ScanOptions{
+			Kind:        metadata.KindPart,
+			Bucket:      addr.Bucket,
+			BucketEpoch: epoch,
+			Prefix:      addr.Key,
+			Upload:      upload,
+			From:        nextPart,
+			Limit:       partsPerPage,
+		})
 		if err != nil {
 			return err
 		}
+
 		partNumbers := make([]int, len(page.Items))
 		for i := range page.Items {
-			partNumbers[i], nextPart = int(page.Items[i].Address.Part), page.Items[i].Address.Part+1
+			part := page.Items[i].Address.Part
+			partNumbers[i] = int(part)
+			nextPart = part + 1
 		}
 		if err := g.Buckets.DropParts(ctx, addr.Bucket, addr.Key, upload, partNumbers); err != nil {
 			return err
@@ -151,8 +188,9 @@ func (g *Garbage) deleteUpload(
 			break
 		}
 	}
-	return g.writeTombstone(ctx, group, epoch,
-		metadata.Address{Kind: metadata.KindUpload, Bucket: addr.Bucket, Key: addr.Key, Upload: upload})
+
+	uploadAddr := metadata.Address{Kind: metadata.KindUpload, Bucket: addr.Bucket, Key: addr.Key, Upload: upload}
+	return g.writeTombstone(ctx, group, epoch, uploadAddr)
 }
 
 // writeTombstone replaces a register's state with a tombstone. A register with noncurrent versions
@@ -191,15 +229,17 @@ func (g *Garbage) removeDeadListEntry(ctx context.Context, group placement.Group
 			if base == nil {
 				return nil, errNoChange
 			}
-			listed := false
-			for i := range base.Dead {
-				listed = listed || base.Dead[i].Data.ID == row.Dead.Data.ID
-			}
+			listed := slices.ContainsFunc(base.Dead, func(dead metadata.DeadData) bool { return dead.Data.ID == row.Dead.Data.ID })
 			if !listed {
 				return nil, errNoChange
 			}
-			return &metadata.Change{Current: base.Current, Older: base.Older, NextSeq: base.NextSeq, NullSeq: base.NullSeq,
-				ClearDead: []erasure.DataID{row.Dead.Data.ID}}, nil
+			return &metadata.Change{
+				Current:   base.Current,
+				Older:     base.Older,
+				NextSeq:   base.NextSeq,
+				NullSeq:   base.NullSeq,
+				ClearDead: []erasure.DataID{row.Dead.Data.ID},
+			}, nil
 		}})
 	if errors.Is(err, errNoChange) {
 		return nil
@@ -207,7 +247,7 @@ func (g *Garbage) removeDeadListEntry(ctx context.Context, group placement.Group
 	return err
 }
 
-// newOpID generates a random operation ID.
+// newOpID generates a random operation ID, which is never zero.
 func newOpID() metadata.OpID {
 	var randomBytes [8]byte
 	rand.Read(randomBytes[:])
@@ -251,13 +291,17 @@ func (g *Garbage) graceExpired(id erasure.DataID) bool {
 	now := g.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	period, tracked := g.gracePeriods[id]
 	if !tracked || period.firstSeen.After(now) {
-		if g.pruneGracePeriods(now); tracked || len(g.gracePeriods) < g.maxTrackedIDs {
-			g.gracePeriods[id] = gracePeriod{now, now}
+		// Start the period, or restart it if the clock was set back.
+		g.pruneGracePeriods(now)
+		if tracked || len(g.gracePeriods) < g.maxTrackedIDs {
+			g.gracePeriods[id] = gracePeriod{firstSeen: now, lastQueried: now}
 		}
 		return false
 	}
+
 	period.lastQueried = now
 	g.gracePeriods[id] = period
 	return now.Sub(period.firstSeen) >= g.Grace
@@ -275,6 +319,7 @@ func (g *Garbage) pruneGracePeriods(now time.Time) {
 	if !work.Passed(now, g.lastPruned, idleTimeout/2) {
 		return
 	}
+
 	g.lastPruned = now
 	maps.DeleteFunc(g.gracePeriods, func(_ erasure.DataID, period gracePeriod) bool {
 		return work.Passed(now, period.lastQueried, idleTimeout)

@@ -277,7 +277,6 @@ func (p *Passes) isFullyStored(ctx context.Context, layout *placement.Layout, ad
 // unsettled for too long. If the argument strict is true, it also reads recent unsettled writes.
 func (p *Passes) readOutstanding(ctx context.Context, drive node.Drive, strict bool) (map[string]*repairTask, error) {
 	tasks := make(map[string]*repairTask)
-	taskFor := func(addr metadata.Address) *repairTask { return getOrAddTask(tasks, addr) }
 	// Read the unsettled writes before the repair rows. A decision moves a register from the first
 	// list to the second, so the opposite order could miss the register in both lists.
 	readUnsettledWrites := p.overdueUnsettledWrites
@@ -285,12 +284,12 @@ func (p *Passes) readOutstanding(ctx context.Context, drive node.Drive, strict b
 		readUnsettledWrites = p.lingeringUnsettledWrites
 	}
 	marks, err := readUnsettledWrites(ctx, drive)
-	err = errors.Join(err, p.readAllRepairRows(ctx, drive, taskFor, tasks))
+	err = errors.Join(err, p.readAllRepairRows(ctx, drive, tasks))
 	for _, addr := range marks {
 		if len(tasks) >= maxTasksPerPass {
 			break
 		}
-		task := taskFor(addr)
+		task := getOrAddTask(tasks, addr)
 		task.drivesWithUnsettledMark = append(task.drivesWithUnsettledMark, drive.Num())
 	}
 	return tasks, err

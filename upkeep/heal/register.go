@@ -14,7 +14,12 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// Repairs brings individual registers up to date with their chosen state.
+// Repairs brings individual registers up to date with their chosen state. A register is the
+// replicated metadata record of an object, an upload or a part. Its chosen state is the one that a
+// quorum has accepted, and each member of its partition stores a copy, called a row.
+//
+// Two kinds of work list entries on the drives request a repair. A repair row lists the members
+// that are known to need one. An unsettled mark flags a write that may not have reached all members.
 type Repairs struct {
 	*work.Env
 	Lists  *Lists
@@ -28,8 +33,14 @@ type Repairs struct {
 
 // NewRepairs returns a Repairs that uses the given components.
 func NewRepairs(workLists *Lists, shardRepairer *Shards, tombstoneCollector *Tombs, garbageCollector *Garbage) *Repairs {
-	return &Repairs{Env: workLists.Env, Lists: workLists, Shards: shardRepairer, tombstoneCollector: tombstoneCollector, garbageCollector: garbageCollector,
-		lostRecords: &Lost{log: workLists.Logger, bucketName: workLists.BucketName}}
+	return &Repairs{
+		Env:                workLists.Env,
+		Lists:              workLists,
+		Shards:             shardRepairer,
+		tombstoneCollector: tombstoneCollector,
+		garbageCollector:   garbageCollector,
+		lostRecords:        &Lost{log: workLists.Logger, bucketName: workLists.BucketName},
+	}
 }
 
 // opRepair is the operation name in the errors of repairRegister and its steps.
@@ -38,7 +49,7 @@ const opRepair = "heal.repairRegister"
 // readForRepair reads a register's chosen state. It uses the highest bucket epoch to bypass the
 // fence of a bucket deletion. That is safe, because a repair proposes nothing new.
 func (r *Repairs) readForRepair(ctx context.Context, group placement.Group, addr metadata.Address) (*metadata.View, error) {
-	return r.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+	return r.Meta.Read(ctx, group, addr, metadata.ReadOptions{BucketEpoch: highestBucketEpoch})
 }
 
 // onlinePositions returns the indexes of the group's members that are online.
@@ -85,11 +96,18 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 			return repairFailed, nil
 		}
 		if err == nil {
-			verified := &verification{state: work.StateOf(view), offline: plan.offline,
-				spansPartitions: shards.spansPartitions, epoch: group.Epoch, layoutNumber: layout.Number()}
+			verified := &verification{
+				state:           work.StateOf(view),
+				offline:         plan.offline,
+				spansPartitions: shards.spansPartitions,
+				epoch:           group.Epoch,
+				layoutNumber:    layout.Number(),
+			}
 			last = &repairedState{view: view, plan: plan, verification: verified, earlierRows: earlierRows}
 		}
-		if view, err = r.readForRepair(ctx, group, task.Addr); err != nil {
+
+		view, err = r.readForRepair(ctx, group, task.Addr)
+		if err != nil {
 			return repairFailed, errs.Wrap(opRepair, err)
 		}
 		if last != nil && work.SameState(last.view, view) {
@@ -97,6 +115,7 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 			break
 		}
 	}
+
 	if last == nil {
 		return changedConcurrently, nil
 	}
@@ -128,12 +147,15 @@ func (r *Repairs) repairState(
 ) (repairPlan, error) {
 	err := r.repairShards(ctx, layout, group, task.Addr, view, shards)
 	state := loss.Readable
-	if len(shards.lost) > 0 || shards.hasWriteOff && err == nil {
+	mustRecheckWriteOff := shards.hasWriteOff && err == nil
+	if len(shards.lost) > 0 || mustRecheckWriteOff {
 		var readErr error
-		if state, readErr = r.classifyRegister(ctx, group, task.Addr, shards.lost); readErr != nil {
+		state, readErr = r.classifyRegister(ctx, group, task.Addr, shards.lost)
+		if readErr != nil {
 			return repairPlan{}, readErr
 		}
 	}
+
 	task.writtenOff = state == loss.WrittenOff
 	if state == loss.Lost {
 		err = errors.Join(r.recordLoss(ctx, task, group, view), err)
@@ -179,6 +201,7 @@ func (r *Repairs) repairShards(
 		report.examined = map[erasure.DataID]bool{}
 		report.lost = lostChunks{}
 	}
+
 	recordIfWrittenOff := func(v *metadata.Version) bool {
 		report.hasWriteOff = report.hasWriteOff || v.WriteOff != nil
 		return true
@@ -189,13 +212,16 @@ func (r *Repairs) repairShards(
 		}
 		report.examined[data.ID] = true
 		report.spansPartitions = report.spansPartitions || data.Chunks() > 1
+
 		for chunkIndex := range data.Chunks() {
 			problems, err := r.Shards.Chunk(ctx, layout, group, addr, data, chunkIndex)
 			report.offline = append(report.offline, problems.offline...)
 			report.damaged += problems.damaged
 			report.unreadable = report.unreadable || problems.unreadable
 			if errors.Is(err, ErrLost) {
-				report.lost[data.ID], err = problems.lossEvidence, problems.pendingMoveErr
+				// The caller decides from the evidence whether the chunk counts as a loss.
+				report.lost[data.ID] = problems.lossEvidence
+				err = problems.pendingMoveErr
 			}
 			failures = append(failures, err)
 		}
@@ -215,6 +241,7 @@ func (r *Repairs) updateRows(
 			return err
 		}
 	}
+
 	settledBallot := work.StateOf(view)
 	if plan.keepUnsettledMarks {
 		settledBallot = metadata.Ballot{} // The zero ballot settles no write.
@@ -246,6 +273,7 @@ func (r *Repairs) finishRepair(
 			return repairFailed, errs.Wrap(opRepair, err)
 		}
 	}
+
 	deadDataDeleted, err := r.garbageCollector.collectDeadList(ctx, task.Addr, state)
 	outcome, update := plan.decideOutcome(deadDataDeleted, err != nil)
 	switch {
@@ -281,13 +309,15 @@ func (r *Repairs) repairInDeletedBucket(
 		// The register still has a version. It comes from a write that only a few drives had
 		// accepted when the bucket was checked for emptiness, and none of those drives took part in
 		// the check. The write was never acknowledged, and nothing else would remove it.
-		if err = r.garbageCollector.writeTombstone(ctx, group, ^uint64(0), task.Addr); err == nil {
+		err = r.garbageCollector.writeTombstone(ctx, group, highestBucketEpoch, task.Addr)
+		if err == nil {
 			view, err = r.readForRepair(ctx, group, task.Addr)
 		}
 	}
 	if err != nil {
 		return repairFailed, errs.Wrap(opRepair, err)
 	}
+
 	// A member that missed the tombstone still references the data in its row. Update the members
 	// now. Otherwise such a member would never delete the data: not as garbage, not as an orphan,
 	// and not through State.Dead.
@@ -295,11 +325,13 @@ func (r *Repairs) repairInDeletedBucket(
 	if err := r.Meta.Resync(ctx, group, task.Addr, online); err != nil {
 		return repairFailed, errs.Wrap(opRepair, err)
 	}
+
 	task.verified = &verification{state: work.StateOf(view), epoch: group.Epoch, layoutNumber: layout.Number()}
-	switch deadDataDeleted, err := r.garbageCollector.collectDeadList(ctx, task.Addr, view.State); {
-	case err != nil || len(online) < len(group.Drives):
+	deadDataDeleted, err := r.garbageCollector.collectDeadList(ctx, task.Addr, view.State)
+	if err != nil || len(online) < len(group.Drives) {
 		return repairBlocked, err
-	case !deadDataDeleted:
+	}
+	if !deadDataDeleted {
 		return Verified, nil
 	}
 	return fullyRepaired, r.Lists.clearEntries(ctx, task, group, nil, task.positions)
@@ -327,6 +359,7 @@ func (r *Repairs) recordDamage(ctx context.Context, task *repairTask, group plac
 			drivesReportingDamage++
 		}
 	}
+
 	if drivesReportingDamage >= len(r.onlinePositions(group)) {
 		return nil // A needless request would end the backoff on other nodes.
 	}
@@ -336,7 +369,8 @@ func (r *Repairs) recordDamage(ctx context.Context, task *repairTask, group plac
 // ReportLoss lists a register that the caller has found to be lost. It queues a repair, unless the
 // caller has seen one.
 func (r *Repairs) ReportLoss(ctx context.Context, addr metadata.Address, alreadyQueued bool) error {
-	if r.lostRecords.add(addr); alreadyQueued {
+	r.lostRecords.add(addr)
+	if alreadyQueued {
 		return nil
 	}
 	defer r.Lists.Nudge()
@@ -347,7 +381,8 @@ func (r *Repairs) ReportLoss(ctx context.Context, addr metadata.Address, already
 // its data. Otherwise it returns Readable, or Unavailable if the attempt was incomplete.
 func (r *Repairs) Classify(ctx context.Context, addr metadata.Address) loss.State {
 	task := getOrAddTask(map[string]*repairTask{}, addr)
-	switch result, err := r.repairRegister(ctx, task); {
+	result, err := r.repairRegister(ctx, task)
+	switch {
 	case errors.Is(err, ErrLost):
 		return loss.Lost
 	case err != nil || !r.verifiedOnRemainingDrives(task, result):
@@ -359,9 +394,14 @@ func (r *Repairs) Classify(ctx context.Context, addr metadata.Address) loss.Stat
 // verifiedOnRemainingDrives reports whether a repair has verified a register on all drives that are
 // not retired.
 func (r *Repairs) verifiedOnRemainingDrives(task *repairTask, result repairOutcome) bool {
+	if result >= Verified {
+		return true
+	}
+	if result != repairBlocked || len(task.verified.offline) == 0 {
+		return false
+	}
 	mayReturn := func(driveNum uint16) bool { return !r.Retired(driveNum) }
-	return result >= Verified || result == repairBlocked && len(task.verified.offline) > 0 &&
-		!slices.ContainsFunc(task.verified.offline, mayReturn)
+	return !slices.ContainsFunc(task.verified.offline, mayReturn)
 }
 
 // ErrUnkept reports that a register could not be repaired and that no drive stored a repair row for
@@ -382,6 +422,7 @@ func (r *Repairs) RepairOnRemainingDrives(ctx context.Context, addr metadata.Add
 	return err == nil && r.verifiedOnRemainingDrives(task, result), err
 }
 
+// repairOrQueue repairs a register, and adds a repair row if the register could not be verified.
 func (r *Repairs) repairOrQueue(ctx context.Context, task *repairTask) (repairOutcome, error) {
 	result, err := r.repairRegister(ctx, task)
 	if result < Verified || err != nil {

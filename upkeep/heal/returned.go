@@ -34,7 +34,8 @@ type Returned struct {
 	workLists       *Lists
 	Passes          *Passes
 	orphanCollector *Orphans
-	Doubts          *Doubts
+	// Doubts receives the drive outages, which invalidate the last integrity check.
+	Doubts *Doubts
 	// JoinEpochs installs the epochs that began while a member was offline.
 	JoinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error
 
@@ -56,16 +57,24 @@ func NewReturned(
 	repairScheduler *Passes, orphanCollector *Orphans, checkInvalidations *Doubts,
 	joinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error,
 ) *Returned {
-	return &Returned{Env: repairScheduler.Env, workLists: repairScheduler.workLists, Passes: repairScheduler, orphanCollector: orphanCollector, Doubts: checkInvalidations,
-		JoinEpochs:  joinEpochs,
-		localDrives: make(map[uint16]bool), awaitingComparison: make(map[uint16]bool), returnCounts: make(map[uint16]uint64)}
+	return &Returned{
+		Env:                repairScheduler.Env,
+		workLists:          repairScheduler.workLists,
+		Passes:             repairScheduler,
+		orphanCollector:    orphanCollector,
+		Doubts:             checkInvalidations,
+		JoinEpochs:         joinEpochs,
+		localDrives:        make(map[uint16]bool),
+		awaitingComparison: make(map[uint16]bool),
+		returnCounts:       make(map[uint16]uint64),
+	}
 }
 
 // recordReturn records that a drive has returned. The caller must hold r.mu.
 func (r *Returned) recordReturn(driveNum uint16) {
 	r.awaitingComparison[driveNum] = true
 	r.returnCounts[driveNum]++
-	r.Came.Store(true)
+	r.Came.Store(true) // Long scans yield to the comparison.
 }
 
 // Back records that a local drive has returned after being offline.
@@ -76,7 +85,7 @@ func (r *Returned) Back(driveNum uint16) {
 	r.Passes.prioritizeRepairsOf(driveNum)
 	r.orphanCollector.ScheduleRetry()
 	if layout := r.Layout(); layout != nil && work.Placed(layout, driveNum) {
-		// a newly added drive cannot have missed anything
+		// A drive without partitions was newly added, and cannot have missed anything.
 		r.Doubts.TaintAway(driveNum)
 	}
 }
@@ -113,21 +122,35 @@ func (r *Returned) Behind(local []uint16) (uncomparedDrives []uint16) {
 func (r *Returned) PollDrives(ctx context.Context) {
 	local := r.Open()
 	r.Passes.pollFreeSpace(ctx, local)
+	localNums := r.detectLocalReturns(local)
+
+	layout := r.Layout()
+	r.orphanCollector.pruneSkipped(layout, localNums)
+	r.updateOfflineDrives(layout)
+}
+
+// detectLocalReturns records the return of each open local drive that the last poll did not find.
+// It returns the numbers of the open drives.
+func (r *Returned) detectLocalReturns(local []node.Drive) map[uint16]bool {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	localNums := make(map[uint16]bool, len(local))
 	for _, drive := range local {
 		localNums[drive.Num()] = true
 		if !r.localDrives[drive.Num()] {
 			r.recordReturn(drive.Num())
 			r.orphanCollector.ScheduleRetry()
-			r.Passes.RetryAll() // most retries are waiting for drives
+			r.Passes.RetryAll() // Most retries are waiting for drives.
 			r.AskUpkeep.Kick()
 		}
 	}
 	r.localDrives = localNums
-	r.mu.Unlock()
-	layout := r.Layout()
-	r.orphanCollector.pruneSkipped(layout, localNums)
+	return localNums
+}
+
+// updateOfflineDrives records which drives of the whole cluster are offline. An offline drive
+// invalidates the last integrity check. When it returns, skipped orphans are examined again.
+func (r *Returned) updateOfflineDrives(layout *placement.Layout) {
 	offline := make(map[uint16]bool)
 	for _, member := range layout.Drives() {
 		if !r.InService(member.Num) && work.Placed(layout, member.Num) {
@@ -137,6 +160,7 @@ func (r *Returned) PollDrives(ctx context.Context) {
 	if len(offline) > 0 {
 		r.Doubts.TaintAway(slices.Collect(maps.Keys(offline))...)
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for driveNum := range r.offline {
@@ -149,8 +173,8 @@ func (r *Returned) PollDrives(ctx context.Context) {
 
 // Compare compares the returned drives with the others and queues the necessary repairs.
 func (r *Returned) Compare(ctx context.Context) error {
-	// clear the flag before reading r.awaitingComparison, so that a drive that returns later
-	// triggers another run
+	// Clear the flag before reading r.awaitingComparison, so that a drive that returns later
+	// triggers another run.
 	r.Came.Store(false)
 	r.mu.Lock()
 	var awaitingComparison []uint16
@@ -161,6 +185,7 @@ func (r *Returned) Compare(ctx context.Context) error {
 	}
 	r.mu.Unlock()
 	slices.Sort(awaitingComparison)
+
 	layout := r.Layout()
 	failures := []error{r.installMissedEpochs(ctx, layout, awaitingComparison)}
 	for _, driveNum := range awaitingComparison {
@@ -174,11 +199,12 @@ func (r *Returned) Compare(ctx context.Context) error {
 				continue
 			}
 		}
+
 		r.mu.Lock()
 		if r.returnCounts[driveNum] == returnCounts[driveNum] {
 			delete(r.awaitingComparison, driveNum)
 		} else {
-			r.AskUpkeep.Kick()
+			r.AskUpkeep.Kick() // The drive returned again during the comparison.
 		}
 		r.mu.Unlock()
 	}
@@ -192,41 +218,55 @@ func (r *Returned) installMissedEpochs(ctx context.Context, layout *placement.La
 	r.mu.Lock()
 	layoutChanged := r.lastLayoutWithAllEpochs != layout.Number()
 	r.mu.Unlock()
+
 	var failures []error
 	responsive := make(map[uint16]bool)
 	for _, drive := range r.Local() {
 		responsive[drive.Num()] = true
-		if _, inLayout := layout.Drive(drive.Num()); !inLayout ||
-			!layoutChanged && !slices.Contains(returnedDrives, drive.Num()) {
-			continue
+		_, inLayout := layout.Drive(drive.Num())
+		mayHaveMissedEpochs := layoutChanged || slices.Contains(returnedDrives, drive.Num())
+		if inLayout && mayHaveMissedEpochs {
+			failures = append(failures, r.installEpochsOn(ctx, layout, drive))
 		}
-		var groups []placement.Group
-		partitions := layout.PartitionsOf(drive.Num())
-		partitions = slices.DeleteFunc(partitions, func(partition uint32) bool { return layout.Group(partition).Epoch <= 1 })
-		if len(partitions) == 0 {
-			continue
-		}
-		epochs, err := drive.Installed(ctx, partitions)
-		for i := 0; err == nil && i < len(epochs); i++ {
-			if group := layout.Group(partitions[i]); epochs[i] < group.Epoch {
-				groups = append(groups, group)
-			}
-		}
-		if err == nil && len(groups) > 0 {
-			err = r.JoinEpochs(ctx, drive.Num(), groups)
-		}
-		failures = append(failures, err)
 	}
 	err := errors.Join(failures...)
+
 	// An unresponsive drive was skipped above. That drive never went offline, so nothing will
 	// report that it is back.
 	anyUnresponsive := slices.ContainsFunc(r.Open(), func(drive node.Drive) bool { return !responsive[drive.Num()] })
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.lastLayoutWithAllEpochs = layout.Number(); err != nil || anyUnresponsive {
-		r.lastLayoutWithAllEpochs = 0 // check again; a drive cannot serve a partition until its epoch is installed
+	r.lastLayoutWithAllEpochs = layout.Number()
+	if err != nil || anyUnresponsive {
+		// Check again, because a drive cannot serve a partition until its epoch is installed.
+		r.lastLayoutWithAllEpochs = 0
 	}
 	return err
+}
+
+// installEpochsOn installs the current epoch of each partition for which a drive has an older one.
+// A partition's epoch starts at 1, and increases whenever its members change.
+func (r *Returned) installEpochsOn(ctx context.Context, layout *placement.Layout, drive node.Drive) error {
+	neverChanged := func(partition uint32) bool { return layout.Group(partition).Epoch <= 1 }
+	partitions := slices.DeleteFunc(layout.PartitionsOf(drive.Num()), neverChanged)
+	if len(partitions) == 0 {
+		return nil
+	}
+	installed, err := drive.Installed(ctx, partitions)
+	if err != nil {
+		return err
+	}
+
+	var outdated []placement.Group
+	for i, epoch := range installed {
+		if group := layout.Group(partitions[i]); epoch < group.Epoch {
+			outdated = append(outdated, group)
+		}
+	}
+	if len(outdated) == 0 {
+		return nil
+	}
+	return r.JoinEpochs(ctx, drive.Num(), outdated)
 }
 
 // compareDrive finds the rows that a drive is missing and queues repairs for them.
@@ -234,50 +274,47 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 	members, _ := r.Members(layout)
 	var comparedDrives []node.Drive
 	for _, memberDrive := range members {
-		switch rebuilding, err := r.Incomplete(ctx, memberDrive); {
+		rebuilding, err := r.Incomplete(ctx, memberDrive)
+		switch {
 		case err != nil:
 			return err
 		case !rebuilding:
 			comparedDrives = append(comparedDrives, memberDrive)
 		case memberDrive.Num() == drive.Num():
-			return nil // its rebuild brings it up to date
+			return nil // The drive's rebuild brings it up to date.
 		}
 	}
+
 	differingSlices, err := sweep.Differing(ctx, layout, drive, comparedDrives)
 	if err != nil || len(differingSlices) == 0 {
 		return err
 	}
-	missedRecords, queuedRepairs := 0, r.Passes.readQueuedRepairs(ctx, comparedDrives)
-	// The drive has not caught up until it has been compared, so the comparison has priority too.
-	err = sweep.ReadSlices(work.WithPriority(ctx), r.Env, layout, comparedDrives, differingSlices, func(registers []sweep.Register) error {
+
+	missedRecords := 0
+	queuedRepairs := r.Passes.readQueuedRepairs(ctx, comparedDrives)
+	queueRepairs := func(registers []sweep.Register) error {
 		for i := range registers {
 			register := &registers[i]
-			// Skip members that are the destination of an unfinished move. The move job copies
-			// their rows.
-			isMoving := func(driveNum uint16) bool {
-				_, ok := register.Group.FormerAt(register.Group.Position(driveNum))
-				return ok
-			}
-			isCompared := func(driveNum uint16) bool {
-				return !isMoving(driveNum) && slices.ContainsFunc(comparedDrives,
-					func(drive node.Drive) bool { return drive.Num() == driveNum })
-			}
-			if register.Unsettled || register.Group.Position(drive.Num()) < 0 || isMoving(drive.Num()) ||
-				register.Equal(isCompared) {
-				continue // already on a work list as an unsettled write, or no repair is needed
+			positions := positionsToRepair(register, comparedDrives, drive.Num())
+			if len(positions) == 0 {
+				continue
 			}
 			missedRecords++
-			stalePositions := outdatedPositions(register, isCompared, drive.Num())
-			if task := queuedRepairs[string(register.Addr.AppendTo(nil))]; task != nil && task.listsMemberIndexes(stalePositions) {
+
+			queued := queuedRepairs[string(register.Addr.AppendTo(nil))]
+			if queued != nil && queued.listsMemberIndexes(positions) {
 				continue // Another repair row would make the running repair start over.
 			}
-			if err := r.workLists.queueForPositions(ctx, &repairTask{Addr: register.Addr}, register.Group,
-				stalePositions); err != nil {
+			task := &repairTask{Addr: register.Addr}
+			if err := r.workLists.queueForPositions(ctx, task, register.Group, positions); err != nil {
 				return err
 			}
 		}
 		return nil
-	})
+	}
+	// The drive has not caught up until it has been compared, so the comparison has priority too.
+	err = sweep.ReadSlices(work.WithPriority(ctx), r.Env, layout, comparedDrives, differingSlices, queueRepairs)
+
 	if missedRecords > 0 {
 		r.Logger.Info("a drive missed writes while it was offline; repairing", "drive", drive.Num(),
 			"key_ranges", len(differingSlices), "records", missedRecords)
@@ -285,6 +322,33 @@ func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, d
 		r.workLists.Nudge()
 	}
 	return err
+}
+
+// positionsToRepair returns the indexes of the members that a new repair row for the register must
+// list, or nil if the return of the drive requires no repair row.
+func positionsToRepair(register *sweep.Register, comparedDrives []node.Drive, returnedDrive uint16) []uint8 {
+	if register.Unsettled {
+		return nil // The register is already on a work list.
+	}
+
+	// If a member is the destination of an unfinished move, the move job copies its rows.
+	isMoveDestination := func(driveNum uint16) bool {
+		_, ok := register.Group.FormerAt(register.Group.Position(driveNum))
+		return ok
+	}
+	isMember := register.Group.Position(returnedDrive) >= 0
+	if !isMember || isMoveDestination(returnedDrive) {
+		return nil
+	}
+
+	isCompared := func(driveNum uint16) bool {
+		hasNumber := func(drive node.Drive) bool { return drive.Num() == driveNum }
+		return !isMoveDestination(driveNum) && slices.ContainsFunc(comparedDrives, hasNumber)
+	}
+	if register.Equal(isCompared) {
+		return nil
+	}
+	return outdatedPositions(register, isCompared, returnedDrive)
 }
 
 // outdatedPositions returns the indexes of the compared members that do not have the register's

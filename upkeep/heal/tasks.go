@@ -16,6 +16,9 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
+// This file turns the work lists of the local drives into the tasks of a repair pass. Each drive
+// has three lists: repair rows, unsettled marks and garbage. See Repairs and Garbage for the terms.
+
 // workListCursors holds the cursors at which the next pass continues reading a drive's work lists.
 // Nil means the start. A pass stops at its register limit, and the next pass resumes there. Blocked
 // registers at the front of a long list therefore do not hide the rest.
@@ -31,66 +34,86 @@ const backoffMapSizeFactor = 4
 // due.
 func (p *Passes) readWorkLists(ctx context.Context) ([]*repairTask, error) {
 	tasks := make(map[string]*repairTask)
-	taskFor := func(addr metadata.Address) *repairTask { return getOrAddTask(tasks, addr) }
-	var failures []error
 	futureDatedIDs := make(map[erasure.DataID]bool)
-	defer func() { p.garbageCollector.forgetGracePeriods(futureDatedIDs) }()
+	defer p.garbageCollector.forgetGracePeriods(futureDatedIDs)
+
+	var failures []error
+	readAllLists := true // Every list was read from start to end.
 	local := p.Local()
-	readAllLists := true // every list was read from start to end
 	for i := range local {
 		drive := local[(i+p.readOrderOffset)%len(local)]
-		cursors := p.cursors[drive.Num()]
-		readAllLists = readAllLists && cursors == (workListCursors{})
-		readFirstList := func() (more bool, err error) {
-			cursors.repairs, more, err = p.readRepairRows(ctx, drive, cursors.repairs, taskFor, tasks)
-			return more, err
-		}
-		readSecondList := func() (more bool, err error) {
-			cursors.unsettled, more, err = p.readUnsettledMarks(ctx, drive, cursors.unsettled, taskFor, tasks)
-			return more, err
-		}
-		if p.readOrderOffset%2 == 1 {
-			readFirstList, readSecondList = readSecondList, readFirstList
-		}
-		moreInFirstList, firstErr := readFirstList()
-		moreInSecondList, secondErr := readSecondList()
-		readAllLists = readAllLists && !moreInFirstList && !moreInSecondList
-		p.cursors[drive.Num()] = cursors
-		err := errors.Join(firstErr, secondErr, p.queueCrossDriveGarbage(ctx, drive, taskFor, futureDatedIDs))
+		complete, listErr := p.readListsOfDrive(ctx, drive, tasks)
+		readAllLists = readAllLists && complete
+		garbageErr := p.queueCrossDriveGarbage(ctx, drive, tasks, futureDatedIDs)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		if err != nil { // the other drives list most of the same registers
+		if err := errors.Join(listErr, garbageErr); err != nil {
+			// Continue, because the other drives list most of the same registers.
 			failures = append(failures, err)
 			p.Logger.Debug("failed to read a drive's repair queues", "drive", drive.Num(), "err", err)
 		}
 	}
+
 	p.recheckListedLosses(ctx, tasks)
 	if !readAllLists {
-		p.readOrderOffset++ // start with a different drive and list next time
+		p.readOrderOffset++ // The next pass starts with a different drive and list.
 	}
-	p.mu.Lock()
-	p.listsPartlyRead = !readAllLists
-	switch {
-	case readAllLists:
-		maps.DeleteFunc(p.backoffs, func(key string, _ *backoffState) bool { return tasks[key] == nil })
-		p.backlog = len(tasks)
-	case len(p.backoffs) > backoffMapSizeFactor*p.Limits.Pending:
-		clear(p.backoffs) // there is no way to know which entries are still on the lists
-		fallthrough
-	default:
-		p.backlog = max(p.backlog, len(tasks))
-	}
-	for key, task := range tasks {
-		if readAllLists && p.backoffs[key].needsNoRepair(task) {
-			p.backlog--
-		}
-	}
-	p.mu.Unlock()
+	p.updateBacklog(tasks, readAllLists)
+
 	if len(tasks) == 0 {
 		return nil, errors.Join(failures...)
 	}
 	return p.dueTasks(tasks), nil
+}
+
+// readListsOfDrive adds a drive's repair rows and unsettled marks to tasks. It continues where the
+// last pass stopped. The result complete is false if it skipped the start or the end of a list
+// because of the limit for one pass.
+func (p *Passes) readListsOfDrive(ctx context.Context, drive node.Drive, tasks map[string]*repairTask) (complete bool, err error) {
+	cursors := p.cursors[drive.Num()]
+	fromStart := cursors == workListCursors{}
+
+	// The lists take turns in being read first, so that a long one does not starve the other.
+	readFirstList := func() (more bool, err error) {
+		cursors.repairs, more, err = p.readRepairRows(ctx, drive, cursors.repairs, tasks)
+		return more, err
+	}
+	readSecondList := func() (more bool, err error) {
+		cursors.unsettled, more, err = p.readUnsettledMarks(ctx, drive, cursors.unsettled, tasks)
+		return more, err
+	}
+	if p.readOrderOffset%2 == 1 {
+		readFirstList, readSecondList = readSecondList, readFirstList
+	}
+	moreInFirstList, firstErr := readFirstList()
+	moreInSecondList, secondErr := readSecondList()
+
+	p.cursors[drive.Num()] = cursors
+	return fromStart && !moreInFirstList && !moreInSecondList, errors.Join(firstErr, secondErr)
+}
+
+// updateBacklog updates the number of registers that await repair, and drops the backoff of those
+// that have left the work lists. Unless all lists were read, the number is only a lower bound.
+func (p *Passes) updateBacklog(tasks map[string]*repairTask, readAllLists bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.listsPartlyRead = !readAllLists
+	if !readAllLists {
+		if len(p.backoffs) > backoffMapSizeFactor*p.Limits.Pending {
+			clear(p.backoffs) // There is no way to know which entries are still on the lists.
+		}
+		p.backlog = max(p.backlog, len(tasks))
+		return
+	}
+
+	maps.DeleteFunc(p.backoffs, func(key string, _ *backoffState) bool { return tasks[key] == nil })
+	p.backlog = len(tasks)
+	for key, task := range tasks {
+		if p.backoffs[key].needsNoRepair(task) {
+			p.backlog--
+		}
+	}
 }
 
 // dueTasks returns the tasks that are not in backoff, each with an estimate of its remaining
@@ -101,18 +124,22 @@ func (p *Passes) dueTasks(tasks map[string]*repairTask) []*repairTask {
 	for _, member := range layout.Drives() {
 		_, online[member.Num] = p.Drive(member.Num)
 	}
+
 	now := p.Now()
 	due := make([]*repairTask, 0, len(tasks))
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	returnedDrives := p.catchingUpDrives(now, online)
 	for key, task := range tasks {
-		if retryState := p.backoffs[key]; retryState == nil || retryState.isDue(now, task) {
-			// A register that only waits for its dead data to be deleted is not missing anything.
-			task.redundancy, task.missedByReturnedDrive = estimateRedundancy(layout, task, online), (retryState == nil ||
-				!retryState.awaitingGracePeriod) && task.wasMissedByAny(layout, returnedDrives)
-			due = append(due, task)
+		backoff := p.backoffs[key]
+		if backoff != nil && !backoff.isDue(now, task) {
+			continue
 		}
+		// A register that only waits for its dead data to be deleted is not missing anything.
+		onlyGarbageRemains := backoff != nil && backoff.awaitingGracePeriod
+		task.redundancy = estimateRedundancy(layout, task, online)
+		task.missedByReturnedDrive = !onlyGarbageRemains && task.wasMissedByAny(layout, returnedDrives)
+		due = append(due, task)
 	}
 	return due
 }
@@ -130,10 +157,9 @@ func estimateRedundancy(layout *placement.Layout, task *repairTask, online map[u
 	return redundancy
 }
 
-func (p *Passes) readAllRepairRows(
-	ctx context.Context, drive node.Drive, taskFor func(metadata.Address) *repairTask, tasks map[string]*repairTask,
-) error {
-	_, _, err := p.readRepairRows(ctx, drive, nil, taskFor, tasks)
+// readAllRepairRows reads a drive's repair rows from the start, up to the limit for one pass.
+func (p *Passes) readAllRepairRows(ctx context.Context, drive node.Drive, tasks map[string]*repairTask) error {
+	_, _, err := p.readRepairRows(ctx, drive, nil, tasks)
 	return err
 }
 
@@ -141,8 +167,7 @@ func (p *Passes) readAllRepairRows(
 // It stops when the map reaches the limit for one pass. In that case it returns the address at
 // which to resume, and true. Otherwise it returns nil and false.
 func (p *Passes) readRepairRows(
-	ctx context.Context, drive node.Drive, after *metadata.Address, taskFor func(metadata.Address) *repairTask,
-	tasks map[string]*repairTask,
+	ctx context.Context, drive node.Drive, after *metadata.Address, tasks map[string]*repairTask,
 ) (next *metadata.Address, more bool, err error) {
 	for len(tasks) < p.Limits.Pending {
 		rows, err := drive.Repairs(ctx, after, p.Limits.Page)
@@ -150,7 +175,7 @@ func (p *Passes) readRepairRows(
 			return nil, false, err
 		}
 		for i := range rows {
-			taskFor(rows[i].Address).addRow(drive.Num(), &rows[i])
+			getOrAddTask(tasks, rows[i].Address).addRow(drive.Num(), &rows[i])
 		}
 		if len(rows) < p.Limits.Page {
 			return nil, false, nil
@@ -163,13 +188,14 @@ func (p *Passes) readRepairRows(
 // readUnsettledMarks is like readRepairRows, but reads a drive's unsettled marks. These flag writes
 // that may be missing on other members.
 func (p *Passes) readUnsettledMarks(
-	ctx context.Context, drive node.Drive, after *metadata.Address, taskFor func(metadata.Address) *repairTask,
-	tasks map[string]*repairTask,
+	ctx context.Context, drive node.Drive, after *metadata.Address, tasks map[string]*repairTask,
 ) (next *metadata.Address, more bool, err error) {
 	// An entry with a future timestamp was written before the clock was set back. Checking its
 	// write now is always safe.
 	now := p.Now()
-	overdueBefore, futureDatedAfter := now.Add(-p.unsettledWriteTimeout).UnixNano(), now.Add(work.ClockSkew).UnixNano()
+	overdueBefore := now.Add(-p.unsettledWriteTimeout).UnixNano()
+	futureDatedAfter := now.Add(work.ClockSkew).UnixNano()
+
 	for len(tasks) < p.Limits.Pending {
 		rows, err := drive.Unsettled(ctx, after, p.Limits.Page)
 		if err != nil {
@@ -177,7 +203,7 @@ func (p *Passes) readUnsettledMarks(
 		}
 		for i := range rows {
 			if rows[i].Since <= overdueBefore || rows[i].Since > futureDatedAfter {
-				task := taskFor(rows[i].Address)
+				task := getOrAddTask(tasks, rows[i].Address)
 				task.drivesWithUnsettledMark = append(task.drivesWithUnsettledMark, drive.Num())
 			}
 		}
@@ -193,58 +219,70 @@ func (p *Passes) readUnsettledMarks(
 // each such entry into a repair row. That row and the entry in the register's State.Dead both
 // remain until every drive that holds the data has deleted it.
 //
-// queueCrossDriveGarbage also passes all of the drive's garbage to Tombs, because a register with
-// garbage may be a tombstone.
+// queueCrossDriveGarbage also passes all of the drive's garbage to the tombstone collector, because
+// a register with garbage may be a tombstone.
 //
 // If an entry's timestamp is in the future, queueCrossDriveGarbage deletes the data itself. It then
-// adds the data ID to the set in the last argument.
+// adds the data ID to futureDatedIDs.
 func (p *Passes) queueCrossDriveGarbage(
-	ctx context.Context, drive node.Drive, taskFor func(metadata.Address) *repairTask,
-	futureDatedIDs map[erasure.DataID]bool,
+	ctx context.Context, drive node.Drive, tasks map[string]*repairTask, futureDatedIDs map[erasure.DataID]bool,
 ) error {
-	rows, err := drive.Garbage(ctx, time.Unix(0, math.MaxInt64), garbagePageSize) // of any age
+	endOfTime := time.Unix(0, math.MaxInt64) // selects garbage of any age
+	rows, err := drive.Garbage(ctx, endOfTime, garbagePageSize)
 	if err != nil {
 		return err
 	}
 	p.Tombs.HintGarbage(drive.Num(), rows, len(rows) == garbagePageSize)
+
+	collector := p.garbageCollector
 	futureDatedAfter := p.Now().Add(work.ClockSkew).UnixNano()
 	var handledRows []metadata.GarbageRow
 	for i := range rows {
 		garbage := &rows[i]
-		if !needsCrossDriveDeletion(&garbage.Dead) {
+		dataID := garbage.Dead.Data.ID
+		switch {
+		case !needsCrossDriveDeletion(&garbage.Dead):
 			// The drive normally deletes this data itself. If the clock was set back, however, the
 			// drive would wait until the timestamp is reached again. Apply this process's grace
 			// period instead.
-			if garbage.At > futureDatedAfter && p.garbageCollector.graceExpired(garbage.Dead.Data.ID) {
-				if err := drive.DeleteShard(ctx, garbage.Address, garbage.Dead.Data.ID, 0, garbage.Guard); err != nil &&
-					!errs.Is(err, errs.NotFound) {
-					p.Logger.Debug("failed to delete an unused shard whose timestamp is in the future; will retry",
-						"drive", drive.Num(), "err", err)
-					continue
-				}
-				futureDatedIDs[garbage.Dead.Data.ID] = true
-				handledRows = append(handledRows, *garbage)
+			if garbage.At <= futureDatedAfter || !collector.graceExpired(dataID) {
+				continue
 			}
-			continue
-		}
-		if garbage.Address.Kind == metadata.KindPart {
+			err := drive.DeleteShard(ctx, garbage.Address, dataID, 0, garbage.Guard)
+			if err != nil && !errs.Is(err, errs.NotFound) {
+				p.Logger.Debug("failed to delete an unused shard whose timestamp is in the future; will retry",
+					"drive", drive.Num(), "err", err)
+				continue
+			}
+			futureDatedIDs[dataID] = true
+
+		case garbage.Address.Kind == metadata.KindPart:
 			// The register of a removed part has no State.Dead list, so the garbage row is the only
 			// record of this data.
-			if p.garbageCollector.graceExpired(garbage.Dead.Data.ID) && p.garbageCollector.deleteDeadData(ctx, garbage) == nil {
-				handledRows = append(handledRows, *garbage)
-				p.garbageCollector.recordDeletion(garbage.Dead.Data.ID)
+			if !collector.graceExpired(dataID) {
+				continue
 			}
-			continue
+			if err := collector.deleteDeadData(ctx, garbage); err != nil {
+				continue // The row remains, so the next pass retries.
+			}
+			collector.recordDeletion(dataID)
+
+		default:
+			row := metadata.RepairRow{
+				Address:   garbage.Address,
+				Partition: garbage.Partition,
+				Positions: []uint8{0},
+				Asked:     metadata.NewAsked(),
+			}
+			if err := drive.AddRepair(ctx, row); err != nil {
+				return err
+			}
+			collector.graceExpired(dataID) // The first call starts the grace period.
+			getOrAddTask(tasks, garbage.Address).addRow(drive.Num(), &row)
 		}
-		row := metadata.RepairRow{Address: garbage.Address, Partition: garbage.Partition, Positions: []uint8{0},
-			Asked: metadata.NewAsked()}
-		if err := drive.AddRepair(ctx, row); err != nil {
-			return err
-		}
-		p.garbageCollector.graceExpired(garbage.Dead.Data.ID) // start the grace period
-		taskFor(garbage.Address).addRow(drive.Num(), &row)
 		handledRows = append(handledRows, *garbage)
 	}
+
 	if len(handledRows) == 0 {
 		return nil
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// This file decides whether lost chunks count as a loss, and keeps write-offs up to date.
+// This file decides whether lost chunks count as a loss, and keeps write-offs up to date. A
+// write-off is a mark on a version, by which an operator has accepted that its data is lost.
 
 // lostChunks holds a lost chunk of each affected data ID of a register.
 type lostChunks map[erasure.DataID]loss.Chunk
@@ -30,6 +31,12 @@ func (l lostChunks) classify(v *metadata.Version) (loss.State, erasure.DataID) {
 	return loss.Readable, erasure.DataID{}
 }
 
+// affects reports whether the released data has a lost chunk.
+func (l lostChunks) affects(dead metadata.DeadData) bool {
+	_, ok := l[dead.Data.ID]
+	return ok
+}
+
 // classifyRegister reads a register again after its shards were examined. It returns Lost if any
 // version is lost and not written off, and WrittenOff if all lost versions are. It removes the
 // write-offs of versions that are readable again.
@@ -43,6 +50,7 @@ func (r *Repairs) classifyRegister(
 	if addr.Kind != metadata.KindObject {
 		return r.classifyPart(ctx, group, addr, view.State, chunks)
 	}
+
 	err = r.Versions(group, addr, view, work.ExistingThroughout).EachOwner(ctx, func(v *metadata.Version) (err error) {
 		versionState, _ := chunks.classify(v)
 		if versionState == loss.Readable {
@@ -75,49 +83,70 @@ func (r *Repairs) classifyPart(
 	ctx context.Context, group placement.Group, addr metadata.Address, part *metadata.State, chunks lostChunks,
 ) (loss.State, error) {
 	// Read the upload first, so that a concurrent completion cannot hide it from both reads.
-	objectAddr := objectAddressOf(addr)
-	upload, err := r.readForRepair(ctx, group,
-		metadata.Address{Kind: metadata.KindUpload, Bucket: addr.Bucket, Key: addr.Key, Upload: addr.Upload})
+	uploadAddr := metadata.Address{Kind: metadata.KindUpload, Bucket: addr.Bucket, Key: addr.Key, Upload: addr.Upload}
+	upload, err := r.readForRepair(ctx, group, uploadAddr)
 	if err != nil {
 		return loss.Readable, err
 	}
-	var owningVersions []metadata.Version
-	view, err := r.readForRepair(ctx, group, objectAddr)
-	if err == nil {
-		err = r.Versions(group, objectAddr, view, work.ExistingThroughout).EachOwner(ctx, func(v *metadata.Version) error {
-			if v.Manifest != nil && v.Upload == addr.Upload {
-				owningVersions = append(owningVersions, *v)
-			}
-			return nil
-		})
-	}
-	state, lostData := chunks.classify(part.Current)
-	switch {
-	case err != nil:
+	objectAddr := objectAddressOf(addr)
+	owners, err := r.versionsFromUpload(ctx, group, objectAddr, addr.Upload)
+	if err != nil {
 		return loss.Readable, err
-	case len(chunks) == 0:
+	}
+
+	if len(chunks) == 0 {
 		// Recheck the owners first, because only the part's mark leads here again after a failure.
-		for i := range owningVersions {
-			if _, err := r.recheckWriteOff(ctx, objectAddr, &owningVersions[i]); err != nil {
+		for i := range owners {
+			if _, err := r.recheckWriteOff(ctx, objectAddr, &owners[i]); err != nil {
 				return loss.Readable, err
 			}
 		}
 		return r.recheckWriteOff(ctx, addr, part.Current)
-	case len(owningVersions) == 0 && (upload.State == nil || !upload.State.Current.IsIncompleteUpload()):
-		return loss.Readable, nil // The data awaits garbage collection.
-	case len(owningVersions) == 0:
+	}
+
+	state, lostData := chunks.classify(part.Current)
+	if len(owners) == 0 {
+		uploadIsOpen := upload.State != nil && upload.State.Current.IsIncompleteUpload()
+		if !uploadIsOpen {
+			return loss.Readable, nil // The data awaits garbage collection.
+		}
 		r.lostRecords.setWrittenOff(addr, state == loss.WrittenOff)
 		return state, nil
-	case slices.ContainsFunc(owningVersions, func(v metadata.Version) bool { return !v.IsWrittenOff() }):
+	}
+
+	hasNoWriteOff := func(v metadata.Version) bool { return !v.IsWrittenOff() }
+	if slices.ContainsFunc(owners, hasNoWriteOff) {
 		// The manifest may list an earlier upload of the part, which is in State.Dead.
-		if state != loss.Readable || slices.ContainsFunc(part.Dead, func(d metadata.DeadData) bool { _, ok := chunks[d.Data.ID]; return ok }) {
-			state = loss.Lost
+		if state != loss.Readable || slices.ContainsFunc(part.Dead, chunks.affects) {
+			return loss.Lost, nil
 		}
-		return state, nil
-	case state == loss.Lost:
-		err = r.WriteOffs.MarkDependent(ctx, addr, part.Current, metadata.WriteOff{Data: lostData, Time: owningVersions[0].WriteOff.Time})
+		return loss.Readable, nil
+	}
+
+	// All owners are written off, so the part inherits their write-off.
+	if state == loss.Lost {
+		writeOff := metadata.WriteOff{Data: lostData, Time: owners[0].WriteOff.Time}
+		err = r.WriteOffs.MarkDependent(ctx, addr, part.Current, writeOff)
 	}
 	return loss.WrittenOff, err
+}
+
+// versionsFromUpload returns the versions of an object that consist of the parts of an upload.
+func (r *Repairs) versionsFromUpload(
+	ctx context.Context, group placement.Group, objectAddr metadata.Address, upload metadata.UploadID,
+) ([]metadata.Version, error) {
+	view, err := r.readForRepair(ctx, group, objectAddr)
+	if err != nil {
+		return nil, err
+	}
+	var versions []metadata.Version
+	err = r.Versions(group, objectAddr, view, work.ExistingThroughout).EachOwner(ctx, func(v *metadata.Version) error {
+		if v.Manifest != nil && v.Upload == upload {
+			versions = append(versions, *v)
+		}
+		return nil
+	})
+	return versions, err
 }
 
 // objectAddressOf returns the address of the object that a register belongs to.
@@ -133,14 +162,19 @@ func (l *Lists) readRepairTasksOfKey(
 	tasks = map[string]*repairTask{}
 	for _, driveNum := range group.Drives {
 		drive, online := l.Drive(driveNum)
-		for i := 0; online && i < len(kinds); i++ {
-			err = errors.Join(err, object.EachRepair(ctx, drive, kinds[i], key.Bucket, key.Key, keyRepairRowsPageSize, func(row *metadata.RepairRow) bool {
-				if row.Address.Bucket != key.Bucket || !bytes.Equal(row.Address.Key, key.Key) {
-					return false
-				}
-				getOrAddTask(tasks, row.Address).addRow(driveNum, row)
-				return true
-			}))
+		if !online {
+			continue
+		}
+		addRowOfKey := func(row *metadata.RepairRow) (more bool) {
+			if row.Address.Bucket != key.Bucket || !bytes.Equal(row.Address.Key, key.Key) {
+				return false
+			}
+			getOrAddTask(tasks, row.Address).addRow(driveNum, row)
+			return true
+		}
+		for _, kind := range kinds {
+			readErr := object.EachRepair(ctx, drive, kind, key.Bucket, key.Key, keyRepairRowsPageSize, addRowOfKey)
+			err = errors.Join(err, readErr)
 		}
 	}
 	return tasks, err
@@ -150,13 +184,15 @@ func (l *Lists) readRepairTasksOfKey(
 const keyRepairRowsPageSize = 16
 
 // AfterWriteOff repairs the registers of a key, so that their repair rows are removed from all
-// members at once. If it fails, the repair passes of the members do that later.
+// members immediately. If it fails, the repair passes of the members do that later.
 func (p *Passes) AfterWriteOff(ctx context.Context, bucket uint64, key []byte) error {
 	defer p.workLists.Nudge()
-	layout, addr := p.Layout(), metadata.Address{Kind: metadata.KindObject, Bucket: bucket, Key: key}
-	tasks, err := p.workLists.readRepairTasksOfKey(ctx, layout.Group(layout.PartitionOf(bucket, key)), addr,
-		metadata.KindObject, metadata.KindUpload, metadata.KindPart)
-	getOrAddTask(tasks, addr)
+	layout := p.Layout()
+	group := layout.Group(layout.PartitionOf(bucket, key))
+	addr := metadata.Address{Kind: metadata.KindObject, Bucket: bucket, Key: key}
+	tasks, err := p.workLists.readRepairTasksOfKey(ctx, group, addr, metadata.KindObject, metadata.KindUpload, metadata.KindPart)
+	getOrAddTask(tasks, addr) // Repair the object even if it has no repair row.
+
 	for _, task := range tasks {
 		_, repairErr := p.Repairs.repairRegister(ctx, task)
 		if !errors.Is(repairErr, ErrLost) { // Other versions of the key may still be lost.
@@ -181,21 +217,31 @@ func (p *Passes) recheckListedLosses(ctx context.Context, tasks map[string]*repa
 		if indexOf(lost, addr) >= 0 {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			if task := getOrAddTask(tasks, addr); err == nil {
+			task := getOrAddTask(tasks, addr)
+			if err == nil {
 				task.lostStateID = work.StateOf(view)
 			}
 			return
 		}
-		errWriteOffFound := errors.New("stopped the search: found an object version whose loss is written off")
-		if err == nil && p.EachVersion(ctx, group, addr, view, func(v *metadata.Version) error {
-			if v.IsWrittenOff() {
-				return errWriteOffFound
-			}
-			return nil
-		}) == nil {
+
+		if err == nil && p.hasNoWriteOff(ctx, group, addr, view) {
 			p.Lost.setWrittenOff(addr, false)
 		}
 	})
+}
+
+// errWriteOffFound ends the search of hasNoWriteOff.
+var errWriteOffFound = errors.New("stopped the search: found an object version whose loss is written off")
+
+// hasNoWriteOff reports whether all versions of a register could be read, and none is written off.
+func (p *Passes) hasNoWriteOff(ctx context.Context, group placement.Group, addr metadata.Address, view *metadata.View) bool {
+	err := p.EachVersion(ctx, group, addr, view, func(v *metadata.Version) error {
+		if v.IsWrittenOff() {
+			return errWriteOffFound
+		}
+		return nil
+	})
+	return err == nil
 }
 
 // refillLostList lists the lost registers that did not fit into the list earlier. The argument
@@ -209,6 +255,7 @@ func (p *Passes) refillLostList(complete bool) {
 		}
 	}
 	p.mu.Unlock()
+
 	if complete {
 		p.Lost.resetTruncated()
 	}

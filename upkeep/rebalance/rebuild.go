@@ -44,14 +44,16 @@ const swapBatchSize = 256
 // a crashed writer.
 type rebuildJob struct {
 	Replacement
-	Term uint64 // 0 until this process has taken over the replacement
+	// Term increases each time a process takes over the replacement, which invalidates the changes of
+	// earlier terms. It is 0 if this process must take over first.
+	Term uint64
 	// resumeOnly restricts the job to the partitions that an earlier term has blocked.
 	resumeOnly bool
-	// time of the last attempt to make the new drive a member; guarded by Rebuilds.mu
+	// lastAttempt is the time of the last attempt to make the new drive a member. It is guarded by
+	// Rebuilds.mu.
 	lastAttempt time.Time
-	// The leftPartitionsBlocked field is true if an unfinished membership change has left
-	// partitions blocked. The failedAttempts field counts the failed attempts since then. Both are
-	// guarded by Rebuilds.mu.
+	// leftPartitionsBlocked is true if an unfinished membership change has left partitions blocked.
+	// failedAttempts counts the failed attempts since then. Both are guarded by Rebuilds.mu.
 	leftPartitionsBlocked bool
 	failedAttempts        int
 	state                 rebuildState
@@ -82,16 +84,26 @@ type Rebuilds struct {
 	jobs map[uint64]*rebuildJob // by replacement ID
 }
 
-// NewRebuilds returns a Rebuilds. The last argument is a function that returns the bucket epochs
-// that a membership change must carry over. It may be nil.
+// NewRebuilds returns a Rebuilds. The function fences returns the bucket epochs that a
+// membership change must carry over. It may be nil.
 func NewRebuilds(
 	shardCopier *Filler, checkInvalidations *heal.Doubts, deletionWaiter *Deletions, replacements func() []Replacement, control Control,
 	mover Mover, fences func() []metadata.Fence,
 ) *Rebuilds {
-	return &Rebuilds{Env: shardCopier.Env, shardCopier: shardCopier, checkInvalidations: checkInvalidations, deletionWaiter: deletionWaiter, Replacements: replacements,
-		Control: control, Mover: mover, Fences: fences,
-		LastCheck: func() (time.Time, bool) { return time.Time{}, false },
-		Batch:     swapBatchSize, jobs: make(map[uint64]*rebuildJob), postRebuildChecks: make(map[uint16]postRebuildCheck)}
+	return &Rebuilds{
+		Env:                shardCopier.Env,
+		shardCopier:        shardCopier,
+		checkInvalidations: checkInvalidations,
+		deletionWaiter:     deletionWaiter,
+		Replacements:       replacements,
+		Control:            control,
+		Mover:              mover,
+		Fences:             fences,
+		Batch:              swapBatchSize,
+		LastCheck:          func() (time.Time, bool) { return time.Time{}, false },
+		postRebuildChecks:  make(map[uint16]postRebuildCheck),
+		jobs:               make(map[uint64]*rebuildJob),
+	}
 }
 
 // rebuildState is the progress that is stored on the replacement drive.
@@ -110,44 +122,12 @@ type rebuildState struct {
 // callback reports that other work has priority.
 func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	r.UpdateOwedChecks(ctx)
-	replacements := r.Replacements()
-	r.mu.Lock()
-	for id := range r.jobs {
-		if !slices.ContainsFunc(replacements, func(replacement Replacement) bool { return replacement.ID == id }) {
-			delete(r.jobs, id)
-		}
-	}
-	var jobs []*rebuildJob
-	for _, replacement := range replacements {
-		rebuild := r.jobs[replacement.ID]
-		if rebuild == nil || rebuild.Replacement.New != replacement.New {
-			rebuild = &rebuildJob{job: health.Job{Kind: health.KindRebuild, Drive: replacement.New,
-				State: health.JobRunning, Phase: health.PhaseMembership, Begun: replacement.Begun}}
-			r.jobs[replacement.ID] = rebuild
-		}
-		rebuild.Replacement = replacement
-		jobs = append(jobs, rebuild)
-	}
-	r.mu.Unlock()
+	jobs := r.syncJobs(r.Replacements())
+
 	// Make all replacement drives members before filling any of them. Until a replacement has
 	// joined, every new write is stored on one drive fewer. A partition changes one member at a
 	// time, so older replacements join first.
-	var awaitingQuorum []*rebuildJob // for partitions without a quorum
-	runStep := func(rebuild *rebuildJob, step func(context.Context, *rebuildJob) error) bool {
-		err := step(ctx, rebuild)
-		if err != nil && ctx.Err() == nil {
-			if errs.Is(err, errs.Stale) {
-				rebuild.Term = 0 // another process took over the replacement; check again
-			}
-			r.Logger.Info("a drive rebuild is blocked; will retry", "drive", rebuild.Replacement.New, "err", err)
-			r.updateStatus(rebuild, func(job *health.Job) { job.State, job.LastErr = health.JobWaiting, err.Error() })
-		}
-		if errors.Is(err, errPartitionsNotReassigned) || errors.Is(err, errNoReadQuorum) || rebuild.leftPartitionsBlocked {
-			awaitingQuorum = append(awaitingQuorum, rebuild)
-		}
-		return err == nil
-	}
-	var joinedRebuilds []*rebuildJob
+	var joined, awaitingQuorum []*rebuildJob
 	for _, rebuild := range jobs {
 		r.checkInvalidations.TaintAway(rebuild.Replacement.New)
 		r.updateStatus(rebuild, func(*health.Job) { rebuild.lastAttempt = r.Now() })
@@ -155,23 +135,31 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 			r.updateStatus(rebuild, func(job *health.Job) { job.State = health.JobPaused })
 			continue
 		}
-		if runStep(rebuild, r.startRebuild) {
-			joinedRebuilds = append(joinedRebuilds, rebuild)
+
+		err := r.startRebuild(ctx, rebuild)
+		r.reportFailure(ctx, rebuild, err)
+		if rebuild.awaitsQuorum(err) {
+			awaitingQuorum = append(awaitingQuorum, rebuild)
+		}
+		if err != nil {
+			r.countFailedAttempt(rebuild)
 			continue
 		}
-		r.mu.Lock()
-		if rebuild.failedAttempts++; rebuild.retriesImmediately() {
-			r.AskJobs.Kick()
-		}
-		r.mu.Unlock()
+		joined = append(joined, rebuild)
 	}
-	for _, rebuild := range joinedRebuilds {
-		if ctx.Err() == nil {
-			runStep(rebuild, func(ctx context.Context, rebuild *rebuildJob) error {
-				return r.copyToReplacement(ctx, rebuild, shouldYield)
-			})
+
+	for _, rebuild := range joined {
+		if ctx.Err() != nil {
+			break
+		}
+		err := r.copyToReplacement(ctx, rebuild, shouldYield)
+		r.reportFailure(ctx, rebuild, err)
+		if rebuild.awaitsQuorum(err) {
+			awaitingQuorum = append(awaitingQuorum, rebuild)
 		}
 	}
+
+	// Partitions without a quorum must not delay the rebuild of the others.
 	for _, rebuild := range awaitingQuorum {
 		if err := r.rebuildPartitionsWithQuorum(ctx, rebuild, shouldYield); err != nil && ctx.Err() == nil {
 			r.Logger.Info("failed to rebuild the partitions that have a quorum; will retry", "drive",
@@ -181,21 +169,101 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	return ctx.Err()
 }
 
-// updateStatus updates the status of a rebuild.
-func (r *Rebuilds) updateStatus(rebuild *rebuildJob, update func(*health.Job)) {
-	rebuild.rateMeter.Mark(r.Now(), rebuild.state.Done, rebuild.state.Bytes)
+// syncJobs returns one job for each replacement, in the same order. It creates the missing jobs, and
+// drops those whose replacement has ended.
+func (r *Rebuilds) syncJobs(replacements []Replacement) []*rebuildJob {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for id := range r.jobs {
+		if !slices.ContainsFunc(replacements, func(replacement Replacement) bool { return replacement.ID == id }) {
+			delete(r.jobs, id)
+		}
+	}
+
+	var jobs []*rebuildJob
+	for _, replacement := range replacements {
+		rebuild := r.jobs[replacement.ID]
+		if rebuild == nil || rebuild.Replacement.New != replacement.New {
+			rebuild = &rebuildJob{job: health.Job{
+				Kind:  health.KindRebuild,
+				Drive: replacement.New,
+				State: health.JobRunning,
+				Phase: health.PhaseMembership,
+				Begun: replacement.Begun,
+			}}
+			r.jobs[replacement.ID] = rebuild
+		}
+		rebuild.Replacement = replacement
+		jobs = append(jobs, rebuild)
+	}
+	return jobs
+}
+
+// reportFailure logs the error of a step and shows it in the job's status. It does nothing if err is
+// nil or ctx is done.
+func (r *Rebuilds) reportFailure(ctx context.Context, rebuild *rebuildJob, err error) {
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+	if errs.Is(err, errs.Stale) {
+		rebuild.Term = 0 // Another process has taken over the replacement.
+	}
+	r.Logger.Info("a drive rebuild is blocked; will retry", "drive", rebuild.Replacement.New, "err", err)
+	r.updateStatus(rebuild, func(job *health.Job) {
+		job.State = health.JobWaiting
+		job.LastErr = err.Error()
+	})
+}
+
+// awaitsQuorum reports whether partitions without a quorum hold up the rebuild, given the result of
+// its last step.
+func (j *rebuildJob) awaitsQuorum(err error) bool {
+	return errors.Is(err, errPartitionsNotReassigned) || errors.Is(err, errNoReadQuorum) || j.leftPartitionsBlocked
+}
+
+// countFailedAttempt counts a failed attempt to join, and requests the next one if it is urgent.
+func (r *Rebuilds) countFailedAttempt(rebuild *rebuildJob) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	rebuild.failedAttempts++
+	if rebuild.retriesImmediately() {
+		r.AskJobs.Kick()
+	}
+}
+
+// updateStatus copies a rebuild's progress to its status, and then calls update with r.mu held.
+func (r *Rebuilds) updateStatus(rebuild *rebuildJob, update func(*health.Job)) {
 	state := &rebuild.state
-	rebuild.job.Done, rebuild.job.Total, rebuild.job.Shards, rebuild.job.Bytes, rebuild.job.Bad, rebuild.job.Repaired = state.Done, max(state.Total, state.Done), state.Shards, state.Bytes, state.Bad, state.Repaired
-	update(&rebuild.job)
-	rebuild.job.Remaining = 0
-	if rebuild.job.State == health.JobRunning {
-		rebuild.rateMeter.Fill(&rebuild.job, state.TotalBytes)
+	rebuild.rateMeter.Mark(r.Now(), state.Done, state.Bytes)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	job := &rebuild.job
+	job.Done = state.Done
+	job.Total = max(state.Total, state.Done)
+	job.Shards = state.Shards
+	job.Bytes = state.Bytes
+	job.Bad = state.Bad
+	job.Repaired = state.Repaired
+	update(job)
+
+	job.Remaining = 0
+	if job.State == health.JobRunning {
+		rebuild.rateMeter.Fill(job, state.TotalBytes)
 	} else {
-		rebuild.job.RegistersPerSecond, rebuild.job.BytesPerSecond = 0, 0
+		job.RegistersPerSecond = 0
+		job.BytesPerSecond = 0
 		rebuild.rateMeter = work.Meter{}
 	}
+}
+
+// reportRunning shows a rebuild as running in the given phase, and clears its last error.
+func (r *Rebuilds) reportRunning(rebuild *rebuildJob, phase string) {
+	r.updateStatus(rebuild, func(job *health.Job) {
+		job.State = health.JobRunning
+		job.Phase = phase
+		job.LastErr = ""
+	})
 }
 
 // startRebuild makes the replacement drive a member of all of the old drive's partitions.
@@ -209,6 +277,7 @@ func (r *Rebuilds) startRebuild(ctx context.Context, rebuild *rebuildJob) error 
 	if !ok {
 		return errs.E(op, errs.Unavailable, "cannot copy shards: the new drive is not in service")
 	}
+
 	if !rebuild.stateLoaded {
 		if err := r.loadProgress(ctx, rebuild, dest); err != nil {
 			return errs.Wrap(op, err)
@@ -224,7 +293,11 @@ func (r *Rebuilds) startRebuild(ctx context.Context, rebuild *rebuildJob) error 
 	if rebuild.Replacement.Joined {
 		return nil
 	}
-	r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Phase = health.JobRunning, health.PhaseMembership })
+
+	r.updateStatus(rebuild, func(job *health.Job) {
+		job.State = health.JobRunning
+		job.Phase = health.PhaseMembership
+	})
 	return errs.Wrap(op, r.joinPartitions(ctx, rebuild))
 }
 
@@ -240,13 +313,16 @@ const joinRetryInterval = time.Minute
 
 // replacementMustJoin reports whether a replacement drive is due for an attempt to join.
 func (r *Rebuilds) replacementMustJoin() bool {
-	replacements, now := r.Replacements(), r.Now()
+	replacements := r.Replacements()
+	now := r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.ContainsFunc(replacements, func(replacement Replacement) bool {
+		if replacement.Joined {
+			return false
+		}
 		rebuild := r.jobs[replacement.ID]
-		return !replacement.Joined && (rebuild == nil || rebuild.retriesImmediately() ||
-			now.Sub(rebuild.lastAttempt) >= joinRetryInterval)
+		return rebuild == nil || rebuild.retriesImmediately() || now.Sub(rebuild.lastAttempt) >= joinRetryInterval
 	})
 }
 
@@ -258,20 +334,24 @@ func (r *Rebuilds) copyToReplacement(ctx context.Context, rebuild *rebuildJob, s
 	if !ok {
 		return errs.E(op, errs.Unavailable, "cannot copy shards: the new drive is not in service")
 	}
-	job := &copyJob{state: &rebuild.state.copyProgress,
+	job := &copyJob{
+		state:           &rebuild.state.copyProgress,
 		destinations:    map[uint16]node.Drive{rebuild.Replacement.New: dest},
 		publishProgress: func() { r.updateStatus(rebuild, func(*health.Job) {}) },
-		save:            func(ctx context.Context) error { return work.Save(ctx, dest, work.JobRebuild, &rebuild.state) }}
+		save:            func(ctx context.Context) error { return work.Save(ctx, dest, work.JobRebuild, &rebuild.state) },
+	}
+
 	for !rebuild.state.Walked {
-		r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Phase, job.LastErr = health.JobRunning, health.PhaseShards, "" })
+		r.reportRunning(rebuild, health.PhaseShards)
 		if r.Paused() {
 			r.updateStatus(rebuild, func(job *health.Job) { job.State = health.JobPaused })
 			return nil
 		}
 		if r.replacementMustJoin() {
-			r.AskJobs.Kick() // another replacement must join first
+			r.AskJobs.Kick() // Another replacement must join first.
 			return nil
 		}
+
 		rebuild.state.OnlyFailure = rebuild.state.OnlyFailure && r.isOnlyIncompleteDrive(ctx, job)
 		if err := r.shardCopier.copyNextPage(ctx, job); err != nil {
 			return errs.Wrap(op, err)
@@ -281,34 +361,48 @@ func (r *Rebuilds) copyToReplacement(ctx context.Context, rebuild *rebuildJob, s
 		}
 	}
 	if shouldYield() {
-		r.AskJobs.Kick() // the blocked moves of a plan have priority
+		r.AskJobs.Kick() // The blocked moves of a plan have priority.
 		return nil
 	}
-	r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Phase, job.LastErr = health.JobRunning, health.PhaseVerify, "" })
-	if err := r.shardCopier.verifyDestinations(ctx, job, func() bool { return shouldYield() || r.replacementMustJoin() }); err != nil {
+
+	r.reportRunning(rebuild, health.PhaseVerify)
+	mustStop := func() bool { return shouldYield() || r.replacementMustJoin() }
+	if err := r.shardCopier.verifyDestinations(ctx, job, mustStop); err != nil {
 		return errs.Wrap(op, err)
 	}
 	rebuild.state.Verified = true
 	if err := job.save(ctx); err != nil {
 		return errs.Wrap(op, err)
 	}
+
 	// Commit point: the replacement is finished. The rest is cleanup.
 	if err := r.Control.FinishReplace(ctx, rebuild.Replacement.ID, rebuild.Term); err != nil {
 		return errs.Wrap(op, err)
 	}
-	rebuild.state.Total = rebuild.state.Done
-	r.updateStatus(rebuild, func(job *health.Job) { job.State, job.Ended = health.JobDone, r.Now() })
-	r.Logger.Info("finished rebuilding a drive", "drive", rebuild.Replacement.New, "records", rebuild.state.Done,
-		"shards", rebuild.state.Shards, "bytes", rebuild.state.Bytes,
-		"lost", max(rebuild.state.Bad-rebuild.state.Repaired, 0)) // a state saved by an earlier version may have Repaired > Bad
-	r.mu.Lock()
-	r.EndJob(rebuild.job)
-	delete(r.jobs, rebuild.Replacement.ID)
-	r.mu.Unlock()
+	r.endJob(rebuild)
 	r.requestCheck(dest.Num(), &rebuild.state)
 	return nil
 }
 
+// endJob logs a finished rebuild, and moves it to the list of finished jobs.
+func (r *Rebuilds) endJob(rebuild *rebuildJob) {
+	state := &rebuild.state
+	state.Total = state.Done
+	r.updateStatus(rebuild, func(job *health.Job) {
+		job.State = health.JobDone
+		job.Ended = r.Now()
+	})
+	lost := max(state.Bad-state.Repaired, 0) // A state saved by an earlier version may have Repaired > Bad.
+	r.Logger.Info("finished rebuilding a drive", "drive", rebuild.Replacement.New, "records", state.Done,
+		"shards", state.Shards, "bytes", state.Bytes, "lost", lost)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.EndJob(rebuild.job)
+	delete(r.jobs, rebuild.Replacement.ID)
+}
+
+// loadProgress reads the progress of a rebuild from the replacement drive, or initializes it there.
 func (r *Rebuilds) loadProgress(ctx context.Context, rebuild *rebuildJob, dest node.Drive) error {
 	var state rebuildState
 	if err := r.Load(ctx, dest, work.JobRebuild, &state); err != nil {
@@ -316,24 +410,32 @@ func (r *Rebuilds) loadProgress(ctx context.Context, rebuild *rebuildJob, dest n
 	}
 	if state.Replacement != rebuild.Replacement.ID {
 		state = rebuildState{Replacement: rebuild.Replacement.ID, Begun: rebuild.Replacement.Begun, OnlyFailure: true}
-		// Estimate the amount of work from the usage of the other drives.
-		layout := r.Layout()
-		online, _ := r.Members(layout)
-		for _, drive := range online {
-			if drive.Num() != rebuild.Replacement.New {
-				if shards, bytes, err := drive.ShardUsage(ctx); err == nil {
-					state.Total, state.TotalBytes = max(state.Total, shards), max(state.TotalBytes, bytes)
-				}
-			}
-		}
+		state.Total, state.TotalBytes = r.estimateWork(ctx, rebuild.Replacement.New)
 	}
+
 	// The saved state also tells other jobs that the drive is nearly empty; see
 	// work.Env.Incomplete.
 	if err := work.Save(ctx, dest, work.JobRebuild, &state); err != nil {
 		return err
 	}
-	rebuild.state, rebuild.stateLoaded = state, true
+	rebuild.state = state
+	rebuild.stateLoaded = true
 	return nil
+}
+
+// estimateWork estimates the contents of a rebuilt drive as the highest usage of the other drives.
+func (r *Rebuilds) estimateWork(ctx context.Context, newDrive uint16) (shards, bytes int64) {
+	online, _ := r.Members(r.Layout())
+	for _, drive := range online {
+		if drive.Num() == newDrive {
+			continue
+		}
+		if driveShards, driveBytes, err := drive.ShardUsage(ctx); err == nil {
+			shards = max(shards, driveShards)
+			bytes = max(bytes, driveBytes)
+		}
+	}
+	return shards, bytes
 }
 
 // joinPartitions replaces the old drive with the new one in all of its partitions. Partitions that
@@ -359,18 +461,21 @@ func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) erro
 		}
 		blockedPartitions += len(report.Wedged)
 	}
+
 	if blockedPartitions > 0 {
 		r.markBlocked(rebuild)
 		return errs.E(op, errs.Unavailable,
 			fmt.Sprintf("%d partitions are blocked: too few of their drives respond in time", blockedPartitions)+doctorHint)
 	}
 	r.mu.Lock()
-	rebuild.leftPartitionsBlocked, rebuild.failedAttempts = false, 0
+	rebuild.leftPartitionsBlocked = false
+	rebuild.failedAttempts = 0
 	r.mu.Unlock()
 	if len(skipped) > 0 {
 		rebuild.Term = 0
 		return errPartitionsNotReassigned
 	}
+
 	if err := r.Control.FinishMembership(ctx, rebuild.Replacement.ID, rebuild.Term); err != nil {
 		return err
 	}
@@ -387,7 +492,8 @@ func (r *Rebuilds) markBlocked(rebuild *rebuildJob) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !rebuild.leftPartitionsBlocked {
-		rebuild.leftPartitionsBlocked, rebuild.failedAttempts = true, 0
+		rebuild.leftPartitionsBlocked = true
+		rebuild.failedAttempts = 0
 	}
 }
 
@@ -396,24 +502,32 @@ func (r *Rebuilds) markBlocked(rebuild *rebuildJob) {
 func (r *Rebuilds) replaceMemberInPartitions(
 	ctx context.Context, rebuild *rebuildJob, layout *placement.Layout, partitions []uint32,
 ) (report metadata.SwapReport, err error) {
-	swap := metadata.Swap{Transition: rebuild.Replacement.ID, Term: rebuild.Term, Old: rebuild.Replacement.Old,
-		New: rebuild.Replacement.New, OldGone: true, Layout: layout,
+	acceptedLosses := r.Losses()
+	replacements := r.Replacements()
+	// A partition is left to an older replacement that must change it too.
+	mustYield := func(group placement.Group) bool {
+		isOlderInGroup := func(other Replacement) bool { return other.ID < rebuild.ID && group.Position(other.Old) >= 0 }
+		return rebuild.resumeOnly || acceptedLosses.MustYield(rebuild.ID, group) || slices.ContainsFunc(replacements, isOlderInGroup)
+	}
+	swap := metadata.Swap{
+		Transition: rebuild.Replacement.ID,
+		Term:       rebuild.Term,
+		Old:        rebuild.Replacement.Old,
+		New:        rebuild.Replacement.New,
+		OldGone:    true,
+		Layout:     layout,
+		Lost:       acceptedLosses.AcceptedAsLost,
+		Superseded: acceptedLosses.SupersededAttempts(layout),
+		Yield:      mustYield,
 		Publish: func(ctx context.Context, partitions []uint32) error {
 			return r.Control.PublishSwap(ctx, rebuild.Replacement.ID, rebuild.Term, partitions)
-		}}
-	acceptedDataLosses, localReplacements := r.Losses(), r.Replacements()
-	swap.Lost, swap.Superseded = acceptedDataLosses.AcceptedAsLost, acceptedDataLosses.SupersededAttempts(layout)
-	swap.Yield = func(group placement.Group) bool {
-		if rebuild.resumeOnly {
-			return true
-		}
-		return acceptedDataLosses.MustYield(rebuild.ID, group) || slices.ContainsFunc(localReplacements, func(replacement Replacement) bool {
-			return replacement.ID < rebuild.ID && group.Position(replacement.Old) >= 0
-		})
+		},
 	}
 	for _, partition := range partitions {
 		swap.Groups = append(swap.Groups, layout.Group(partition))
 	}
+
+	// The timeout grows with each attempt that has left partitions blocked.
 	r.mu.Lock()
 	failedAttempts := 0
 	if rebuild.leftPartitionsBlocked {
@@ -421,16 +535,19 @@ func (r *Rebuilds) replaceMemberInPartitions(
 	}
 	r.mu.Unlock()
 	swap.Patience = swapTimeout(failedAttempts, r.Timeout)
+
 	r.deletionWaiter.waitForDeletions(ctx)
 	if r.Fences != nil {
 		swap.Fences = r.Fences()
 	}
+
 	report, err = r.Mover.Swap(ctx, swap)
 	switch {
 	case len(report.Skipped) == len(partitions) && ctx.Err() == nil:
 		return report, nil
 	case err == nil && r.Layout().Number() <= layout.Number():
-		err = errs.E("rebalance.replaceMemberInPartitions", errs.Unavailable, "cannot continue reassigning partitions: this node has not received the new layout yet")
+		err = errs.E("rebalance.replaceMemberInPartitions", errs.Unavailable,
+			"cannot continue reassigning partitions: this node has not received the new layout yet")
 	}
 	return report, err
 }

@@ -32,7 +32,7 @@ type Recoder interface {
 	// A Busy error means that the caller should retry much later. An Unavailable error means that
 	// drives are offline. After any error the version is unchanged. Several goroutines or processes
 	// may call Recode concurrently for the same version.
-	Recode(ctx context.Context, a metadata.Address, seq uint64, pace func(context.Context, int) error) (bodies int, size int64, err error)
+	Recode(ctx context.Context, a metadata.Address, seq uint64, pace func(context.Context, int) error) (dataIDs int, size int64, err error)
 	// EndRecode removes the upload that an interrupted re-encoding left behind, if no version can
 	// ever reference that upload.
 	EndRecode(ctx context.Context, a metadata.Address) error
@@ -105,8 +105,8 @@ type Recoding struct {
 	soon      bool // retry failed versions in the next run
 }
 
-// NewRecoding returns a Recoding. The last argument may be nil. Otherwise it is a function that
-// returns a fingerprint of the profiles that an operator assigned to storage classes.
+// NewRecoding returns a Recoding. The function classProfiles may be nil. Otherwise it returns
+// a fingerprint of the profiles that an operator assigned to storage classes.
 func NewRecoding(e *work.Env, r Recoder, classProfiles func() string) *Recoding {
 	h := &Recoding{Env: e, Recoder: r, ClassProfiles: classProfiles, Ask: work.NewSignal()}
 	h.sweep = sweep.NewSweep(e, work.JobRecode, func(s *recodeState) *sweep.Walk { return &s.Walk }, sweep.Registers, h)
@@ -141,26 +141,30 @@ func (r *Recoding) fingerprint(l *placement.Layout) string {
 // next reports whether to start a walk now.
 //
 // The argument grace is how long the first walk waits after a new layout, because layouts follow
-// each other quickly during a plan. The argument look is how long writes based on the previous
-// layout can remain in flight.
-func (s *recodeState) next(now time.Time, grace, look time.Duration, soon bool) bool {
+// each other quickly during a plan. The argument maxWriteTime is how long writes based on the
+// previous layout can remain in flight. If retryNow is true, failed versions are retried without the
+// usual delay.
+func (s *recodeState) next(now time.Time, grace, maxWriteTime time.Duration, retryNow bool) bool {
 	switch {
-	case s.Done || s.Round > 0 && s.Ended.IsZero():
+	case s.Done || s.Walking():
 		return false
 	case s.Round == 0:
 		return work.Passed(now, s.Since, grace)
 	case s.Left+s.Others > 0:
-		return soon || work.Passed(now, s.Ended, s.pause())
+		return retryNow || work.Passed(now, s.Ended, s.pause())
 	case s.Late > 0:
-		return work.Passed(now, s.Ended, look)
+		return work.Passed(now, s.Ended, maxWriteTime)
 	}
-	return work.Passed(now, s.Since, look)
+	return work.Passed(now, s.Since, maxWriteTime)
 }
 
 // end decides after a walk whether the drive is done with the layout.
-func (s *recodeState) end(look time.Duration) {
-	s.Done = s.Left+s.Others+s.Late == 0 && work.Passed(s.Begun, s.Since, look)
+func (s *recodeState) end(maxWriteTime time.Duration) {
+	s.Done = s.leftNothing() && work.Passed(s.Begun, s.Since, maxWriteTime)
 }
+
+// leftNothing reports whether the walk has re-encoded all outdated versions that it found.
+func (s *recodeState) leftNothing() bool { return s.Left+s.Others+s.Late == 0 }
 
 // Hurry requests an immediate retry of the versions that could not be re-encoded.
 func (r *Recoding) Hurry() {
@@ -178,8 +182,10 @@ func (r *Recoding) Work(ctx context.Context) error {
 	}
 	r.mark = r.fingerprint(l)
 	r.mu.Lock()
-	r.hurry, r.soon = r.soon, false
+	r.hurry = r.soon
+	r.soon = false
 	r.mu.Unlock()
+
 	var fails []error
 	for _, d := range r.Local() {
 		r.others = make(map[uint16]bool)
@@ -193,10 +199,11 @@ func (r *Recoding) Work(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+
 	err := errors.Join(fails...)
 	state, ok := r.mayContinue()
 	if ok {
-		state = health.JobWaiting
+		state = health.JobWaiting // The next walk is not due yet.
 	}
 	r.updateStatus(state, err)
 	return errs.Wrap("recode.recode", err)
@@ -217,15 +224,21 @@ func (r *Recoding) mayContinue() (state string, ok bool) {
 
 // Due resets the state if the layout is new, and reports whether to start a walk.
 func (r *Recoding) Due(ctx context.Context, d node.Drive, s *recodeState) (bool, error) {
-	r.recordClean(d.Num(), s) // publish this now, because a walk may take a long time
-	if _, ok := r.mayContinue(); !ok || s.Mark == r.mark && s.Done {
+	r.recordClean(d.Num(), s) // Publish this now, because a walk may take a long time.
+	_, allowed := r.mayContinue()
+	doneWithLayout := s.Mark == r.mark && s.Done
+	if !allowed || doneWithLayout {
 		return false, nil
 	}
+
 	now := r.Now()
 	if s.Mark != r.mark {
 		*s = recodeState{Mark: r.mark, Since: now, Clean: s.Clean}
 	}
-	return s.next(now, r.Grace, r.OrphanAge, r.hurry) && (r.hurry || r.mayFindWork(ctx, d.Num(), s, now)), nil
+	if !s.next(now, r.Grace, r.OrphanAge, r.hurry) {
+		return false, nil
+	}
+	return r.hurry || r.mayFindWork(ctx, d.Num(), s, now), nil
 }
 
 // Begin resets the counters for a new walk.
@@ -248,8 +261,9 @@ func (r *Recoding) May(s *recodeState) bool {
 // End records that a drive's walk has finished.
 func (r *Recoding) End(_ node.Drive, s *recodeState) {
 	l := r.Layout()
+	s.end(r.OrphanAge)
 	// If the layout changed during the last page, the walk proves nothing about the new one.
-	if s.end(r.OrphanAge); s.Left+s.Others+s.Late == 0 && r.fingerprint(l) == s.Mark {
+	if s.leftNothing() && r.fingerprint(l) == s.Mark {
 		s.Clean = profilesOf(l)
 	}
 }
@@ -259,13 +273,15 @@ func profilesOf(l *placement.Layout) string {
 	return fmt.Sprintf("%s %s %d", l.Profile(), l.Reduced(), l.Narrow())
 }
 
+// recordClean publishes the result of a local drive's walks for Pending and OldProfiles.
 func (r *Recoding) recordClean(num uint16, s *recodeState) {
 	l := r.Layout()
 	onlyLate := s.Mark == r.fingerprint(l) && !s.Ended.IsZero() && s.Left+s.Others == 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.clean == nil {
-		r.clean, r.postponed = make(map[uint16]string), make(map[uint16]string)
+		r.clean = make(map[uint16]string)
+		r.postponed = make(map[uint16]string)
 	}
 	r.clean[num] = s.Clean
 	if onlyLate {
@@ -306,9 +322,12 @@ func (r *Recoding) Recoded(ctx context.Context, gone func(num uint16) bool) bool
 		if gone(d.Num) || len(l.PartitionsOf(d.Num)) == 0 {
 			continue
 		}
+		drive, online := r.Drive(d.Num)
+		if !online {
+			return false
+		}
 		var s recodeState
-		at, ok := r.Drive(d.Num)
-		if !ok || r.Load(ctx, at, work.JobRecode, &s) != nil || s.Clean != profilesOf(l) {
+		if err := r.Load(ctx, drive, work.JobRecode, &s); err != nil || s.Clean != profilesOf(l) {
 			return false
 		}
 	}
@@ -335,7 +354,10 @@ func (r *Recoding) mayFindWork(ctx context.Context, num uint16, s *recodeState, 
 // hasWalked reports whether a local or remote drive has finished a walk for a layout.
 func (r *Recoding) hasWalked(ctx context.Context, d node.Drive, mark string) bool {
 	var s recodeState
-	return r.Load(ctx, d, work.JobRecode, &s) == nil && s.Mark == mark && (s.Round > 1 || !s.Ended.IsZero())
+	if err := r.Load(ctx, d, work.JobRecode, &s); err != nil {
+		return false
+	}
+	return s.Mark == mark && (s.Round > 1 || !s.Ended.IsZero())
 }
 
 // Visit re-encodes the versions in one page of registers that this process is responsible for.
@@ -356,8 +378,9 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 			case ctx.Err() != nil:
 				return ctx.Err()
 			case err != nil:
-				s.Left++ // the key is changing or has no quorum
+				s.Left++ // The key is changing or has no quorum.
 			case len(old) == 0:
+				// All versions have the right profile.
 			case !r.isResponsible(ctx, g, s):
 				s.Others += int64(len(old))
 			case !r.allOnline(g):
@@ -368,7 +391,9 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 		case metadata.KindUpload:
 			// The walk visits objects before uploads. If a re-encoding's upload is still unfinished
 			// at this point, the re-encoding was interrupted.
-			if cur := w.Row.State.Current; cur.Completed != nil && cur.Completed.Upload != w.Address.Upload && r.isResponsible(ctx, g, s) {
+			completed := w.Row.State.Current.Completed
+			fromReencoding := completed != nil && completed.Upload != w.Address.Upload
+			if fromReencoding && r.isResponsible(ctx, g, s) {
 				if err := r.Recoder.EndRecode(ctx, w.Address); err != nil {
 					s.Left++
 				}
@@ -383,6 +408,7 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 			}
 		}
 	}
+
 	needsSpace := r.recodeList(ctx, s, list)
 	err := ctx.Err()
 	if err == nil && needsSpace && r.expectsFreeSpace() {
@@ -391,9 +417,11 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 	if err == nil && r.Paused() {
 		err = sweep.ErrAgain
 	}
+
+	// After an error, the sweep discards s and repeats the page. Count the finished work anyway.
 	if before, _ := r.sweep.State(ctx, d); err != nil && before != nil {
-		// count the work even though the page is repeated
-		before.Bodies, before.Bytes = s.Bodies, s.Bytes
+		before.Bodies = s.Bodies
+		before.Bytes = s.Bytes
 	}
 	return err
 }
@@ -417,7 +445,7 @@ func (r *Recoding) isResponsible(ctx context.Context, g placement.Group, s *reco
 // updateStatus updates the job's status, and finishes the job if no work remains.
 func (r *Recoding) updateStatus(state string, err error) {
 	j := health.Job{Kind: health.KindRecode, State: state}
-	walking, found := false, false
+	var walking, found bool
 	var shortages []health.Shortage
 	for _, s := range r.sweep.States() {
 		if s.Mark != r.mark {
@@ -438,12 +466,14 @@ func (r *Recoding) updateStatus(state string, err error) {
 			j.Begun = s.Since
 		}
 	}
+
 	r.meter.Mark(r.Now(), j.Done, j.Bytes)
 	if state == health.JobRunning {
 		r.meter.Fill(&j, 0)
 	} else {
 		r.meter = work.Meter{}
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.shortages = shortages
@@ -456,8 +486,11 @@ func (r *Recoding) updateStatus(state string, err error) {
 		j.LastErr = err.Error()
 	}
 	r.job = j
+
 	if was && !r.active && found {
-		j.State, j.Ended, j.LastErr = health.JobDone, r.Now(), ""
+		j.State = health.JobDone
+		j.Ended = r.Now()
+		j.LastErr = ""
 		r.EndJob(j)
 		r.Logger.Info("re-encoded objects to their storage class's erasure profile", "objects_or_parts", j.Shards, "bytes", j.Bytes)
 	}

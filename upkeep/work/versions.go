@@ -70,6 +70,7 @@ func (w *VersionWalk) Each(ctx context.Context, f func(*metadata.Version) error)
 	if start == nil {
 		return nil
 	}
+
 	page := versionPage{below: ^uint64(0), more: start.Older > 0}
 	if start.Current != nil {
 		page.below = start.Current.Seq
@@ -77,9 +78,11 @@ func (w *VersionWalk) Each(ctx context.Context, f func(*metadata.Version) error)
 			return err
 		}
 	}
+
 	for page.more {
 		var err error
-		if page, err = w.readPage(ctx, page.below); err != nil {
+		page, err = w.readPage(ctx, page.below)
+		if err != nil {
 			return err
 		}
 		for i := range page.versions {
@@ -99,9 +102,11 @@ func (w *VersionWalk) EachOwner(ctx context.Context, f func(*metadata.Version) e
 	if w.mode == ExactState || w.state == nil || w.state.Older == 0 {
 		return w.Each(ctx, f)
 	}
+
 	seen := map[erasure.DataID]bool{}
 	isUnseen := func(shared metadata.SharedData) bool { return !seen[shared.ID] }
 	for pass := range maxOwnerPasses {
+		// The first pass visits all versions, and later ones only those with unseen data.
 		start := w.state
 		missedNull := start.NullSeq != 0
 		err := w.Each(ctx, func(v *metadata.Version) error {
@@ -119,6 +124,7 @@ func (w *VersionWalk) EachOwner(ctx context.Context, f func(*metadata.Version) e
 		if err != nil || w.state == nil || w.state.ID == start.ID {
 			return err
 		}
+
 		mustVisitAdded := w.IncludeAdded && pass == 0
 		if !mustVisitAdded && !missedNull && !slices.ContainsFunc(w.state.Shared, isUnseen) {
 			return nil
@@ -142,7 +148,8 @@ func (w *VersionWalk) EachData(ctx context.Context, include func(*metadata.Versi
 		}
 	}
 
-	visited := make(map[erasure.DataID]bool, len(w.state.Shared)) // has only shared data
+	// The map has an entry only for shared data, because other data cannot occur twice.
+	visited := make(map[erasure.DataID]bool, len(w.state.Shared))
 	for i := range w.state.Shared {
 		visited[w.state.Shared[i].ID] = false
 	}
@@ -150,6 +157,7 @@ func (w *VersionWalk) EachData(ctx context.Context, include func(*metadata.Versi
 		if include != nil && !include(v) {
 			return nil
 		}
+		// The record of a completed upload contains the version that it has produced.
 		for ; v != nil; v = v.Completed {
 			for d := range v.Bodies {
 				done, shared := visited[d.ID]
@@ -197,12 +205,16 @@ func (w *VersionWalk) readPage(ctx context.Context, below uint64) (versionPage, 
 	return page, err
 }
 
+// readPageFromMember reads a page from the first member that has a state which the mode accepts.
 func (w *VersionWalk) readPageFromMember(ctx context.Context, below uint64) (versionPage, error) {
 	failure := errNoVersions
 	for _, d := range w.members() {
 		reply, err := d.Versions(ctx, &metadata.VersionsRequest{
 			Header:  metadata.Header{Drive: d.Num(), Partition: w.group.Partition, Epoch: w.group.Epoch},
-			Address: w.addr, Below: below, Limit: ListPage, Listed: w.Listed,
+			Address: w.addr,
+			Below:   below,
+			Limit:   ListPage,
+			Listed:  w.Listed,
 		})
 		if err != nil {
 			continue
@@ -211,12 +223,14 @@ func (w *VersionWalk) readPageFromMember(ctx context.Context, below uint64) (ver
 		if reply.Row == nil {
 			continue
 		}
+
 		// An undecided state may have deleted versions, and may never be chosen.
-		now := &reply.Row.State
-		isLater := reply.Row.Decided && now.Index > w.state.Index
-		if now.ID == w.state.ID || isLater && w.mode == ExistingThroughout {
-			w.continueIn(now)
-			return newVersionPage(now, reply.Versions, below, reply.More), nil
+		state := &reply.Row.State
+		isLater := reply.Row.Decided && state.Index > w.state.Index
+		mayContinue := isLater && w.mode == ExistingThroughout
+		if state.ID == w.state.ID || mayContinue {
+			w.continueIn(state)
+			return newVersionPage(state, reply.Versions, below, reply.More), nil
 		}
 	}
 	return versionPage{}, failure
@@ -258,6 +272,7 @@ func (w *VersionWalk) readPageFromQuorum(ctx context.Context, below uint64) (ver
 	return page, nil
 }
 
+// continueIn makes st the state of the walk. It is nil if the record no longer exists.
 func (w *VersionWalk) continueIn(st *metadata.State) {
 	if st == nil || st.ID != w.state.ID {
 		w.state = st
@@ -265,6 +280,7 @@ func (w *VersionWalk) continueIn(st *metadata.State) {
 	}
 }
 
+// members returns the drives to read from.
 func (w *VersionWalk) members() []node.Drive {
 	if w.Members != nil {
 		return w.Members
