@@ -113,7 +113,9 @@ const (
 	trailing      = snapshotAfter / 4 // entries retained after a snapshot
 )
 
-// Control is this process's part of the control plane.
+// Control is this process's part of the control plane. It runs the Raft servers on the local drives
+// (raftserver.go), applies their log to the State (fsm.go), and keeps a copy of that state on every
+// local drive (statecopies.go).
 type Control struct {
 	// Follower catches up without the leader. It is nil in a draft.
 	Follower *Follower
@@ -192,9 +194,9 @@ func newTurn() turn    { return make(turn, 1) }
 func (t turn) Lock()   { t <- struct{}{} }
 func (t turn) Unlock() { <-t }
 
-// voter is one raft server.
+// voter is a Raft server in this process. It is a learner until the leader gives it a vote.
 type voter struct {
-	num   uint16
+	num   uint16 // the drive that stores its log, or 0 if the server runs in memory
 	id    raft.ServerID
 	raft  *raft.Raft
 	trans *transport
@@ -202,7 +204,7 @@ type voter struct {
 	// copy writes the control plane state to the voter's drive. When the drive is reopened, it gets
 	// a new writer.
 	copy  *copyOf
-	ended chan struct{}
+	ended chan struct{} // closed once the server has stopped
 
 	handed uint64 // term of the last leadership transfer attempt; guarded by Control.membership
 }
@@ -237,25 +239,7 @@ func (v *voter) endsWith(f raft.Future) {
 // Open loads the control plane state and starts the voters on the drives. Every drive stores a copy
 // of the state, and Open uses the newest one. It logs and skips drives whose rows are damaged.
 func Open(ctx context.Context, c Config) (*Control, error) {
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	if c.ChangeTimeout <= 0 {
-		c.ChangeTimeout = 4 * time.Second
-		if c.Network != nil {
-			c.ChangeTimeout = 4 * beatOfCluster // long enough to elect a new leader
-		}
-	}
-	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, snapshotAfter)
-	if c.SnapshotEvery <= 0 {
-		c.SnapshotEvery = time.Minute
-	}
-	if c.forgetAfter <= 0 {
-		c.forgetAfter = forgetNode
-	}
-	if c.statePage <= 0 {
-		c.statePage = statePage
-	}
+	c.setDefaults()
 	k := &Control{
 		c:          c,
 		log:        c.Logger,
@@ -277,30 +261,16 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 	}
 	k.Follower = newFollower(k)
 	k.state.Store(emptyState())
-	loader, loaded := copyLoader{}, make([]loadedCopy, len(c.Drives))
-	for i, d := range c.Drives {
-		loaded[i] = loader.load(d.KV)
-		s, err := loaded[i].state, loaded[i].err
-		if errs.Is(err, errs.Unsupported) {
-			// Skipping the drive would let this build overwrite the newer data.
-			return nil, errs.E("cluster.Open", errs.Unsupported, fmt.Sprintf("the control plane copy on drive %d was written by a newer version; upgrade this node (%v)", d.Num, err))
-		}
-		if err != nil {
-			k.log.Error("a drive's copy of the control plane is damaged and will be ignored", "drive", d.Num, "err", err)
-			continue
-		}
-		if s != nil && s.newerThan(k.State()) {
-			k.state.Store(s)
-		}
+	if err := k.loadCopies(c.Drives); err != nil {
+		return nil, err
 	}
-	for i, d := range c.Drives {
-		k.addLoadedCopy(d, loaded[i])
-	}
+
 	k.waits.Store(c.Claims && k.needsNumber())
 	for _, d := range c.Drives {
 		k.useVoter(d)
 	}
 	k.elect()
+
 	k.tasks.Go(k.steward)
 	if k.networked() {
 		if c.Gateway {
@@ -312,6 +282,55 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 		k.tasks.Go(k.Follower.run)
 	}
 	return k, ctx.Err()
+}
+
+// setDefaults replaces the unset fields with their defaults.
+func (c *Config) setDefaults() {
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.ChangeTimeout <= 0 {
+		c.ChangeTimeout = 4 * time.Second
+		if c.Network != nil {
+			c.ChangeTimeout = 4 * beatOfCluster // long enough to elect a new leader
+		}
+	}
+	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, snapshotAfter)
+	if c.SnapshotEvery <= 0 {
+		c.SnapshotEvery = time.Minute
+	}
+	if c.forgetAfter <= 0 {
+		c.forgetAfter = forgetNode
+	}
+	if c.statePage <= 0 {
+		c.statePage = statePage
+	}
+}
+
+// loadCopies makes the newest copy on the drives the current state, and then brings the other
+// copies up to date.
+func (k *Control) loadCopies(drives []DriveStore) error {
+	loader := copyLoader{}
+	loaded := make([]loadedCopy, len(drives))
+	for i, d := range drives {
+		loaded[i] = loader.load(d.KV)
+		stored := loaded[i]
+		switch {
+		case errs.Is(stored.err, errs.Unsupported):
+			// Skipping the drive would let this build overwrite the newer data.
+			return errs.E("cluster.Open", errs.Unsupported,
+				fmt.Sprintf("the control plane copy on drive %d was written by a newer version; upgrade this node (%v)", d.Num, stored.err))
+		case stored.err != nil:
+			k.log.Error("a drive's copy of the control plane is damaged and will be ignored", "drive", d.Num, "err", stored.err)
+		case stored.state != nil && stored.state.newerThan(k.State()):
+			k.state.Store(stored.state)
+		}
+	}
+
+	for i, d := range drives {
+		k.addLoadedCopy(d, loaded[i])
+	}
+	return nil
 }
 
 // State returns the current local state. It never blocks.
@@ -338,36 +357,41 @@ func (k *Control) show(s *State) {
 // deletes the drive's voter and its old copy.
 func (k *Control) addCopy(d DriveStore) {
 	s, docs, err := readCopyRows(d.KV)
-	k.addLoadedCopy(d, loadedCopy{s, docs, err})
+	k.addLoadedCopy(d, loadedCopy{state: s, docs: docs, err: err})
 }
 
 // addLoadedCopy is like addCopy, but the caller has already read the state from the drive.
 func (k *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
-	old, docs, err := loaded.state, loaded.docs, loaded.err
-	if errs.Is(err, errs.Unsupported) {
-		k.log.Error("a drive's copy of the control plane was written by a newer version and is left unchanged; upgrade this node", "drive", d.Num, "err", err)
+	if errs.Is(loaded.err, errs.Unsupported) {
+		k.log.Error("a drive's copy of the control plane was written by a newer version and is left unchanged; upgrade this node",
+			"drive", d.Num, "err", loaded.err)
 		return
 	}
-	if err == nil && old != nil {
-		adopt(k, old)
+	readable := loaded.err == nil
+	hasState := readable && loaded.state != nil
+	if hasState {
+		adopt(k, loaded.state)
 	}
+
 	k.mu.Lock()
 	s := k.State()
 	cp := &copyOf{kv: d.KV, log: k.log.With("drive", d.Num), tasks: &k.tasks, gen: s.gen}
-	if err == nil {
-		cp.docs = docs
+	if readable {
+		cp.docs = loaded.docs
 	}
 	k.copies[d.Num] = cp
-	if err == nil && old != nil && old.gen == s.gen && old.Applied == s.Applied {
-		cp.has = s.Applied // The copy is up to date. The next write stores the whole state.
+	upToDate := hasState && loaded.state.gen == s.gen && loaded.state.Applied == s.Applied
+	if upToDate {
+		cp.has = s.Applied // The next write stores the whole state.
 	} else if s.Initialized() {
 		var drop func(*metadata.Batch)
-		if err == nil && !belongsToGeneration(d.KV, s.gen.generationID) {
+		if readable && !belongsToGeneration(d.KV, s.gen.generationID) {
 			drop = dropRows
 		}
 		cp.submitWith(s, drop)
 	}
 	k.mu.Unlock()
+
 	k.await(s.Applied, cp)
 }
 
@@ -409,9 +433,12 @@ func (k *Control) copyOn(num uint16) *copyOf {
 func (k *Control) publish(prev uint64, raw []byte, s *State) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if own := k.State(); !s.newerThan(own) || raw != nil && s.gen != own.gen {
+	own := k.State()
+	isObsoleteCommand := raw != nil && s.gen != own.gen
+	if !s.newerThan(own) || isObsoleteCommand {
 		return
 	}
+
 	k.show(s)
 	if !k.c.Gateway {
 		k.recent.add(prev, raw, s, k.conceal)
@@ -433,13 +460,14 @@ func (k *Control) await(index uint64, copies ...*copyOf) (have []*copyOf) {
 		copies = slices.Collect(maps.Values(k.copies))
 		k.mu.Unlock()
 	}
+
 	timer := time.NewTimer(copyTimeout)
 	defer timer.Stop()
-	late := false
+	timedOut := false
 	for _, cp := range copies {
 		done := cp.reached(index)
 		ok := false
-		if late {
+		if timedOut {
 			select {
 			case ok = <-done:
 			default:
@@ -449,7 +477,7 @@ func (k *Control) await(index uint64, copies ...*copyOf) (have []*copyOf) {
 			select {
 			case ok = <-done:
 			case <-timer.C:
-				late = true
+				timedOut = true
 				cp.stuck()
 			}
 		}
@@ -464,12 +492,14 @@ func (k *Control) await(index uint64, copies ...*copyOf) (have []*copyOf) {
 // change can be acknowledged. It reports whether that happened. It checks the local drives first,
 // and the drives of other nodes if necessary. It waits up to ChangeTimeout for slow drives.
 func (k *Control) copied(ctx context.Context, index uint64) bool {
-	for end := time.Now().Add(k.c.ChangeTimeout); ; {
+	deadline := time.Now().Add(k.c.ChangeTimeout)
+	for {
 		have := k.numbers(k.await(index))
 		s := k.State()
 		if !s.Initialized() {
 			return true
 		}
+
 		here := k.onlineDriveNums()
 		enough := func(have []uint16) bool { return s.enoughCopies(here, have) }
 		done := enough(have)
@@ -479,7 +509,8 @@ func (k *Control) copied(ctx context.Context, index uint64) bool {
 		if done {
 			return true
 		}
-		if time.Now().After(end) {
+
+		if time.Now().After(deadline) {
 			return false
 		}
 		if !retry.Sleep(ctx, heartbeat/2) {
@@ -505,9 +536,9 @@ func (k *Control) numbers(copies []*copyOf) (nums []uint16) {
 	return nums
 }
 
-// enoughCopies reports whether enough drives store a change for it to be acknowledged. The first
-// argument lists the online drives. The second lists the drives whose copy of the state includes
-// the change.
+// enoughCopies reports whether enough drives store a change for it to be acknowledged. The argument
+// online lists the online drives, and have lists the drives whose copy of the state includes the
+// change.
 //
 // At least one of those copies must survive the maximum loss that the erasure profile tolerates.
 // Offline drives count as already lost. If the cluster has at most two drives, all online drives
@@ -517,21 +548,27 @@ func (k *Control) numbers(copies []*copyOf) (nums []uint16) {
 // loss of whole nodes. One node holds up to Layout.Spread members of a partition, so a node counts
 // for at most that many copies.
 func (s *State) enoughCopies(here, have []uint16) bool {
-	lasting, parity := s.lasting(), int(s.layout.Profile().Parity)
+	lasting := s.lasting()
+	parity := int(s.layout.Profile().Parity)
 	if len(have) < copiesWanted(len(lasting), len(here), parity) {
 		return false
 	}
-	all, left := s.weight(lasting), s.weight(here)
-	return s.weight(have) >= min(left, max(1, parity+1-(all-left)))
+
+	// Apply the same rule to the loss of whole nodes.
+	onlineWeight := s.weight(here)
+	lostWeight := s.weight(lasting) - onlineWeight
+	return s.weight(have) >= min(onlineWeight, max(1, parity+1-lostWeight))
 }
 
 // weight counts the drives in nums, but at most Layout.Spread drives per node. Layout.Spread is the
 // number of members that one partition may have on a single node.
 func (s *State) weight(nums []uint16) (sum int) {
-	f, nodes := s.layout.Spread(), map[disk.ID]int{}
+	maxPerNode := s.layout.Spread()
+	perNode := map[disk.ID]int{}
 	for _, num := range nums {
 		node, _ := s.NodeOfDrive(num)
-		if nodes[node]++; nodes[node] <= f {
+		perNode[node]++
+		if perNode[node] <= maxPerNode {
 			sum++
 		}
 	}
@@ -569,6 +606,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		f.k.behind(f.v, l.Index, err)
 		return err
 	}
+
 	prev := f.s.Applied
 	next, result := f.s.applyOnce(l.Index, c)
 	f.s = next
@@ -601,16 +639,20 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 //
 // behind is called from within raft, so it shuts down the Raft server in another goroutine.
 func (k *Control) behind(v *voter, index uint64, err error) {
-	what := "a control plane log entry is damaged; this node"
+	subject := "a control plane log entry is damaged; this node"
 	if errs.Is(err, errs.Unsupported) {
-		what = "a control plane log entry requires a newer version, so upgrade this node; the node"
+		subject = "a control plane log entry requires a newer version, so upgrade this node; the node"
 	}
+	message := subject + " has stopped participating in the control plane and cannot apply further changes"
+
 	// Always use kind Unsupported, so that the rows of other local voters are not treated as
 	// damaged.
-	err = &errs.Error{Op: "cluster.apply", Kind: errs.Unsupported, Msg: what + " has stopped participating in the control plane and cannot apply further changes", Err: err}
-	if k.old.Swap(&err) == nil {
-		k.log.Error(what+" has stopped participating in the control plane and cannot apply further changes", "entry", index, "err", errs.Public(err))
+	err = &errs.Error{Op: "cluster.apply", Kind: errs.Unsupported, Msg: message, Err: err}
+	earlier := k.old.Swap(&err)
+	if earlier == nil {
+		k.log.Error(message, "entry", index, "err", errs.Public(err))
 	}
+
 	v.trans.cut()
 	k.tasks.Go(func() { k.stopVoter(v.num, v) })
 }
@@ -625,10 +667,11 @@ func (k *Control) Behind() error {
 	return nil
 }
 
-// Restore replaces the state.
+// Restore implements raft.FSM. It replaces the state with a snapshot, if that is newer.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	b, err := io.ReadAll(r)
-	if err = errors.Join(err, r.Close()); err != nil {
+	err = errors.Join(err, r.Close())
+	if err != nil {
 		return err
 	}
 	s, err := decodeState(b)
@@ -644,12 +687,16 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
+// fsmSnapshot implements raft.FSMSnapshot.
 type fsmSnapshot struct{ s *State }
 
+// Persist writes the state to sink.
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	body := s.s.encode
 	if own, ok := sink.(*snapshotSink); ok {
-		body, own.docs = s.s.encodeBase, &s.s.documents
+		// A drive stores the documents as separate rows, so that unchanged ones are not rewritten.
+		body = s.s.encodeBase
+		own.docs = &s.s.documents
 	}
 	if _, err := io.Copy(sink, bytes.NewReader(body())); err != nil {
 		return errors.Join(err, sink.Cancel())
@@ -657,6 +704,7 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
+// Release does nothing, because the state is immutable.
 func (fsmSnapshot) Release() {}
 
 // useVoter starts the voter stored on a drive. If the drive should have a voter but the voter's
@@ -665,16 +713,20 @@ func (k *Control) useVoter(d DriveStore) {
 	if k.waits.Load() {
 		return
 	}
-	if k.c.Ceiling != nil && k.networked() && k.c.Ceiling(d.Num) < k.State().Ceiling(k.self(), d.Num) {
+	rolledBack := k.c.Ceiling != nil && k.networked() && k.c.Ceiling(d.Num) < k.State().Ceiling(k.self(), d.Num)
+	if rolledBack {
 		k.log.Warn("a drive was rolled back to an older state and is excluded from the control plane", "drive", d.Num)
 		return
 	}
+
 	id, err := k.startVoter(d)
 	if err != nil {
 		k.log.Error("failed to start the control plane member on a drive", "drive", d.Num, "err", err)
 	}
 	k.setNamed(d.Num, id)
-	if k.clustered() || k.networked() && !k.State().Initialized() {
+
+	leaderAssignsVoters := k.clustered() || (k.networked() && !k.State().Initialized())
+	if leaderAssignsVoters {
 		if errs.Is(err, errs.Corrupt) {
 			// The leader removes the old ID and decides on a replacement.
 			if err := dropVoter(d.KV); err != nil {
@@ -685,6 +737,8 @@ func (k *Control) useVoter(d DriveStore) {
 		k.nudge()
 		return
 	}
+
+	// A standalone process changes the Raft configuration itself.
 	if k.State().Initialized() && (err == nil || errs.Is(err, errs.Corrupt)) {
 		cp := k.copyOn(d.Num)
 		k.tasks.Go(func() { k.admit(d, cp, id, err != nil) })
@@ -702,14 +756,17 @@ func (k *Control) startVoter(d DriveStore) (raft.ServerID, error) {
 	}
 	s := k.State()
 	if s.Initialized() && gen != s.gen.generationID {
-		k.log.Warn("not starting the control plane member on a drive: either the drive or this node has missed a control plane recovery", "drive", d.Num, "drive_recovery", gen.number, "node_recovery", s.gen.number)
+		k.log.Warn("not starting the control plane member on a drive: either the drive or this node has missed a control plane recovery",
+			"drive", d.Num, "drive_recovery", gen.number, "node_recovery", s.gen.number)
 		return "", nil
 	}
+
 	k.mu.Lock()
-	is, late := k.voters[d.Num], k.late[k.copies[d.Num]]
-	stop := k.closed || is != nil
+	running := k.voters[d.Num] != nil
+	late := k.late[k.copies[d.Num]]
+	closed := k.closed
 	k.mu.Unlock()
-	if stop {
+	if running || closed {
 		return id, nil
 	}
 	if late {
@@ -726,45 +783,61 @@ func (k *Control) startServer(d DriveStore, id raft.ServerID) (err error) {
 	if err := k.Behind(); err != nil {
 		return err
 	}
+
 	v := &voter{num: d.Num, id: id, copy: k.copyOn(d.Num), ended: make(chan struct{})}
-	if v.store, err = openStorage(d.KV, func(err error, late <-chan error) { k.cutOff(d, v, err, late) }); err != nil {
+	onFailure := func(err error, late <-chan error) { k.cutOff(d, v, err, late) }
+	v.store, err = openStorage(d.KV, onFailure)
+	if err != nil {
 		return err
 	}
 	v.store.diverged = func() { k.tasks.Go(func() { k.restart(d, v) }) }
-	here := func(addr raft.ServerAddress) *transport {
+
+	localTransport := func(addr raft.ServerAddress) *transport {
 		if v := k.runs(raft.ServerID(addr)); v != nil {
 			return v.trans
 		}
 		return nil
 	}
-	v.trans = newTransport(id, k.dialRaft(), here, k.log.With("voter", string(id)))
-	c := raft.DefaultConfig()
-	c.LocalID = v.id
-	// No request relies on the leader lease alone, so the lease can be as long as the election
-	// timeout.
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = beatOfCluster, beatOfCluster, beatOfCluster
-	// CommitTimeout can be long, because applyAt informs followers of a commit immediately.
-	c.CommitTimeout = beatOfCluster / 2
-	c.SnapshotThreshold, c.TrailingLogs, c.SnapshotInterval = k.c.SnapshotAfter, k.c.SnapshotAfter/4, k.c.SnapshotEvery
-	c.NoLegacyTelemetry = true
-	c.Logger = raftLog(k.log.With("voter", string(id)))
-	if v.raft, err = raft.NewRaft(c, &fsm{k: k, v: v, s: k.State()}, v.store, v.store, v.store, v.trans); err != nil {
+	v.trans = newTransport(id, k.dialRaft(), localTransport, k.log.With("voter", string(id)))
+	v.raft, err = raft.NewRaft(k.raftConfig(id), &fsm{k: k, v: v, s: k.State()}, v.store, v.store, v.store, v.trans)
+	if err != nil {
 		v.trans.cut()
 		return err
 	}
 	v.trans.server.Store(v.raft)
+
 	k.mu.Lock()
-	for _, o := range k.voters {
-		o.trans.Connect(v.trans.LocalAddr(), v.trans.InmemTransport)
-		v.trans.Connect(o.trans.LocalAddr(), o.trans.InmemTransport)
+	for _, other := range k.voters {
+		other.trans.Connect(v.trans.LocalAddr(), v.trans.InmemTransport)
+		v.trans.Connect(other.trans.LocalAddr(), other.trans.InmemTransport)
 	}
-	k.voters[d.Num], k.named[d.Num] = v, id
+	k.voters[d.Num] = v
+	k.named[d.Num] = id
 	closed := k.closed
 	k.mu.Unlock()
 	if closed { // Close listed the voters while this one was starting.
 		k.stopped(d.Num, v)
 	}
 	return nil
+}
+
+// raftConfig returns the configuration of the Raft server with the given ID.
+func (k *Control) raftConfig(id raft.ServerID) *raft.Config {
+	c := raft.DefaultConfig()
+	c.LocalID = id
+	c.HeartbeatTimeout = beatOfCluster
+	c.ElectionTimeout = beatOfCluster
+	// No request relies on the leader lease alone, so the lease can be as long as the election
+	// timeout.
+	c.LeaderLeaseTimeout = beatOfCluster
+	// CommitTimeout can be long, because applyAt informs followers of a commit immediately.
+	c.CommitTimeout = beatOfCluster / 2
+	c.SnapshotThreshold = k.c.SnapshotAfter
+	c.TrailingLogs = k.c.SnapshotAfter / 4
+	c.SnapshotInterval = k.c.SnapshotEvery
+	c.NoLegacyTelemetry = true
+	c.Logger = raftLog(k.log.With("voter", string(id)))
+	return c
 }
 
 // cutOff isolates a voter whose storage failed. raft calls cutOff with the storage lock held, so
@@ -780,6 +853,7 @@ func (k *Control) cutOff(d DriveStore, v *voter, err error, late <-chan error) {
 		k.late[v.copy] = true
 		k.mu.Unlock()
 	}
+
 	k.tasks.Go(func() {
 		k.stopVoter(v.num, v)
 		if late == nil {
@@ -804,8 +878,11 @@ func (k *Control) cutOff(d DriveStore, v *voter, err error, late <-chan error) {
 // restart stops a voter and starts it again from its storage.
 func (k *Control) restart(d DriveStore, v *voter) {
 	k.log.Info("restarting a drive's control plane member to load a newer snapshot", "drive", v.num, "voter", string(v.id))
+	stopped := k.stopVoter(v.num, v)
+	if !stopped {
+		return
+	}
 	switch {
-	case !k.stopVoter(v.num, v):
 	case v.num == 0:
 		k.startMemory()
 	case k.copyOn(d.Num) == v.copy: // The drive was not lost or reopened in the meantime.
@@ -827,7 +904,7 @@ func (k *Control) stopVoter(num uint16, v *voter) bool {
 func (k *Control) stopped(num uint16, v *voter) bool {
 	k.mu.Lock()
 	at := k.voters[num]
-	if at == nil || v != nil && at != v {
+	if at == nil || (v != nil && at != v) {
 		k.mu.Unlock()
 		return false
 	}
@@ -836,6 +913,7 @@ func (k *Control) stopped(num uint16, v *voter) bool {
 		o.trans.Disconnect(at.trans.LocalAddr())
 	}
 	k.mu.Unlock()
+
 	at.trans.cut()
 	if err := at.raft.Shutdown().Error(); err != nil {
 		k.log.Warn("the control plane member on a drive did not stop cleanly", "drive", num, "err", err)
@@ -873,14 +951,20 @@ func (k *Control) admit(d DriveStore, cp *copyOf, id raft.ServerID, damaged bool
 // admitBy makes one attempt to add a drive's voter to the Raft configuration (see admit). A server
 // that has lost its record of votes must never rejoin under the same ID. If the voter's rows are
 // lost or damaged, admitBy therefore creates a voter with a new random ID.
+//
+// The arguments id and damaged describe the voter that the drive stores. They are updated for the
+// next attempt. The result done is true if no further attempt is needed or possible.
 func (k *Control) admitBy(leader *voter, d DriveStore, id *raft.ServerID, damaged *bool) (done bool, err error) {
 	k.membership.Lock()
 	defer k.membership.Unlock()
 	k.mu.Lock()
 	if v := k.voters[d.Num]; v != nil {
-		*id, *damaged = v.id, false // The drive may have received a voter since the last attempt.
+		// The drive may have received a voter since the last attempt.
+		*id = v.id
+		*damaged = false
 	}
 	k.mu.Unlock()
+
 	f := leader.raft.GetConfiguration()
 	if err := f.Error(); err != nil {
 		return false, err
@@ -894,9 +978,11 @@ func (k *Control) admitBy(leader *voter, d DriveStore, id *raft.ServerID, damage
 			former = append(former, s.ID)
 		}
 	}
+
 	s := k.State()
 	enough := len(f.Configuration().Servers) >= votersWanted(len(s.lasting()))
-	if len(former) == 0 && (enough || s.Retired(d.Num) || *id == "" && !*damaged) {
+	hasNoVoter := *id == "" && !*damaged
+	if len(former) == 0 && (enough || s.Retired(d.Num) || hasNoVoter) {
 		// The drive should have no voter, or its voter was moved while it was offline.
 		k.stopVoter(d.Num, nil)
 		if *id == "" {
@@ -904,14 +990,17 @@ func (k *Control) admitBy(leader *voter, d DriveStore, id *raft.ServerID, damage
 		}
 		return true, dropVoter(d.KV)
 	}
+
 	if *id == "" || *damaged {
 		fresh := raft.ServerID(voterID(d.Num) + "-" + rand.Text())
 		if err := replaceVoter(d.KV, fresh, s.gen.generationID); err != nil {
 			return errs.Is(err, errs.Drive), err
 		}
-		*id, *damaged = fresh, false
+		*id = fresh
+		*damaged = false
 		k.log.Warn("a drive has lost its Raft data; adding it to the control plane as a new member", "drive", d.Num, "voter", string(fresh))
 	}
+
 	started, err := k.startVoter(d)
 	if err != nil {
 		return errs.Is(err, errs.Drive), err
@@ -921,6 +1010,7 @@ func (k *Control) admitBy(leader *voter, d DriveStore, id *raft.ServerID, damage
 		*id = started
 		return false, nil
 	}
+
 	for _, old := range former {
 		if err := leader.settled(leader.raft.RemoveServer(old, 0, k.c.ChangeTimeout)); err != nil {
 			return false, err
@@ -930,7 +1020,7 @@ func (k *Control) admitBy(leader *voter, d DriveStore, id *raft.ServerID, damage
 	return err == nil, err
 }
 
-// driveOf returns the drive of a voter.
+// driveOf returns the number of the drive that stores a voter, or 0 if the ID contains none.
 func driveOf(id raft.ServerID) uint16 {
 	var num uint16
 	if _, err := fmt.Sscanf(string(id), "drive-%d-", &num); err != nil {
@@ -971,6 +1061,7 @@ func (k *Control) Init(ctx context.Context, id [16]byte, l *placement.Layout, a 
 	}
 	drives := slices.Clone(k.c.Drives)
 	slices.SortFunc(drives, func(a, b DriveStore) int { return int(a.Num) - int(b.Num) })
+	// Use three voters, or else one, because two would tolerate no failure either.
 	if len(drives) >= 3 {
 		drives = drives[:3]
 	} else if len(drives) > 1 {
@@ -979,6 +1070,7 @@ func (k *Control) Init(ctx context.Context, id [16]byte, l *placement.Layout, a 
 	if len(drives) == 0 {
 		return errs.E(op, errs.Unavailable, "cannot create the control plane: no drive is online")
 	}
+
 	var conf raft.Configuration
 	for _, d := range drives {
 		id := voterID(d.Num)
@@ -995,12 +1087,14 @@ func (k *Control) Init(ctx context.Context, id [16]byte, l *placement.Layout, a 
 		}
 	}
 	k.elect()
+
 	c := &command{op: opInit, cluster: id, layout: l, account: a, key: key, version: Version - k.c.Behind}
 	// The first election may take several rounds, and slow drives may exceed ChangeTimeout.
 	// Applying the command twice is harmless.
 	for {
 		_, err := k.change(ctx, c)
-		if !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.Unknown) || ctx.Err() != nil {
+		retryable := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Unknown)
+		if !retryable || ctx.Err() != nil {
 			return errs.Wrap(op, err)
 		}
 	}
@@ -1019,12 +1113,14 @@ func bootstrap(d DriveStore, conf raft.Configuration) error {
 	if !has {
 		id := voterID(d.Num)
 		c := raft.DefaultConfig()
-		c.LocalID, c.Logger = raft.ServerID(id), hclog.NewNullLogger()
+		c.LocalID = raft.ServerID(id)
+		c.Logger = hclog.NewNullLogger()
 		_, trans := raft.NewInmemTransport(raft.ServerAddress(id))
 		if err := raft.BootstrapCluster(c, s, s, s, trans, conf); err != nil {
 			return err
 		}
 	}
+
 	var b metadata.Batch
 	voterRow(&b, raft.ServerID(voterID(d.Num)), generationID{})
 	return d.KV.Apply(&b, true)
@@ -1066,9 +1162,10 @@ func (k *Control) handOverAll() {
 	}
 	term := v.raft.CurrentTerm()
 	if v.handed == term {
-		return
+		return // A transfer was already attempted in this term.
 	}
 	v.handed = term
+
 	done := make(chan error, 1)
 	// This goroutine exits when the voter stops, at the latest. Close stops the voter next.
 	go func() { done <- v.settled(v.raft.LeadershipTransfer()) }()
@@ -1087,6 +1184,7 @@ func raftLog(l *slog.Logger) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Name: "raft", Level: hclog.Info, Output: slogWriter{l}, DisableTime: true})
 }
 
+// slogWriter logs each write as a debug message.
 type slogWriter struct{ l *slog.Logger }
 
 func (w slogWriter) Write(p []byte) (int, error) {
