@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/placement"
+)
+
+// Init creates the cluster: it chooses the voters and applies the initial state. It is idempotent,
+// even after a crash partway through; the first initialization wins.
+func (k *Control) Init(ctx context.Context, id [16]byte, l *placement.Layout, a Account, key AccessKey) error {
+	const op = "cluster.Init"
+	if k.State().Initialized() {
+		return nil
+	}
+	drives := slices.Clone(k.c.Drives)
+	slices.SortFunc(drives, func(a, b DriveStore) int { return int(a.Num) - int(b.Num) })
+	// Use three voters, or else one, because two would tolerate no failure either.
+	if len(drives) >= 3 {
+		drives = drives[:3]
+	} else if len(drives) > 1 {
+		drives = drives[:1]
+	}
+	if len(drives) == 0 {
+		return errs.E(op, errs.Unavailable, "cannot create the control plane: no drive is online")
+	}
+
+	var conf raft.Configuration
+	for _, d := range drives {
+		id := voterID(d.Num)
+		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
+	}
+	for _, d := range drives {
+		if err := bootstrap(d, conf); err != nil {
+			return errs.Wrap(op, err)
+		}
+	}
+	for _, d := range drives {
+		if _, err := k.startVoter(d); err != nil {
+			return errs.Wrap(op, err)
+		}
+	}
+	k.elect()
+
+	c := &command{op: opInit, cluster: id, layout: l, account: a, key: key, version: Version - k.c.Behind}
+	// The first election may take several rounds, and slow drives may exceed ChangeTimeout.
+	// Applying the command twice is harmless.
+	for {
+		_, err := k.change(ctx, c)
+		retryable := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Unknown)
+		if !retryable || ctx.Err() != nil {
+			return errs.Wrap(op, err)
+		}
+	}
+}
+
+// bootstrap writes the first raft configuration to a drive, unless it has one.
+func bootstrap(d DriveStore, conf raft.Configuration) error {
+	s, err := openStorage(d.KV, func(error, <-chan error) {})
+	if err != nil {
+		return err
+	}
+	has, err := raft.HasExistingState(s, s, s)
+	if err != nil {
+		return err
+	}
+	if !has {
+		id := voterID(d.Num)
+		c := raft.DefaultConfig()
+		c.LocalID = raft.ServerID(id)
+		c.Logger = hclog.NewNullLogger()
+		_, trans := raft.NewInmemTransport(raft.ServerAddress(id))
+		if err := raft.BootstrapCluster(c, s, s, s, trans, conf); err != nil {
+			return err
+		}
+	}
+
+	var b metadata.Batch
+	voterRow(&b, raft.ServerID(voterID(d.Num)), generationID{})
+	return d.KV.Apply(&b, true)
+}
