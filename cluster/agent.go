@@ -113,7 +113,7 @@ func (k *Control) nudge() { signal(k.wake) }
 // agent runs the loop that reports this node's status to the leader. It returns when Close is
 // called.
 func (k *Control) agent() {
-	ctx, cancel := untilClosed(k)
+	ctx, cancel := k.untilClosed()
 	defer cancel()
 	tick := time.NewTicker(stewardEvery)
 	defer tick.Stop()
@@ -638,7 +638,7 @@ func (k *Control) reviewMembership(leader *voter) {
 		}
 	}
 	k.removeInactiveGateways(s, now)
-	retryConfirmation(k)
+	k.retryConfirmation()
 }
 
 const maxSteps = 32 // maxSteps limits the Raft membership changes in one call of reviewMembership.

@@ -164,7 +164,7 @@ func (f *Follower) Lag() time.Duration {
 
 // run fetches the reported revisions until Close.
 func (f *Follower) run() {
-	ctx, cancel := untilClosed(f.k)
+	ctx, cancel := f.k.untilClosed()
 	defer cancel()
 	for ctx.Err() == nil {
 		node, n, ok := f.nextSource()
@@ -187,7 +187,7 @@ func (f *Follower) run() {
 }
 
 // untilClosed returns a context that ends when k is closed.
-func untilClosed(k *Control) (context.Context, context.CancelFunc) {
+func (k *Control) untilClosed() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() { // This goroutine exits when ctx is canceled, which happens before Close returns.
 		select {
@@ -248,7 +248,7 @@ func (f *Follower) awaitRaft(ctx context.Context, r freshness.Revision) {
 func (f *Follower) fetch(ctx context.Context, node disk.ID, want freshness.Revision) {
 	k := f.k
 	for !f.reached(want) && k.Behind() == nil {
-		r, err := fetchChanges(ctx, k, node, callTimeout)
+		r, err := k.fetchChanges(ctx, node, callTimeout)
 		if err != nil && !errs.Is(err, errs.Unsupported) { // Older versions only send the whole state.
 			k.log.Debug("failed to fetch control plane changes from a node", "node", node, "err", err)
 			return
@@ -272,7 +272,7 @@ func (f *Follower) fetch(ctx context.Context, node disk.ID, want freshness.Revis
 
 // fetchChanges asks a node for the changes after the local state, and publishes them. It stops at
 // a change that this build cannot apply.
-func fetchChanges(ctx context.Context, k *Control, node disk.ID, timeout time.Duration) (*reply, error) {
+func (k *Control) fetchChanges(ctx context.Context, node disk.ID, timeout time.Duration) (*reply, error) {
 	s, method := k.State(), uint16(methodChanges)
 	if k.follows() {
 		method = methodFollow

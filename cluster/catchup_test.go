@@ -233,7 +233,7 @@ func TestNodeHasTheRevisionOfADriveBeforeTheDriveServes(t *testing.T) {
 		late := p.kvs[1]
 		p.kvs = map[uint16]*memKV{2: p.kvs[2]}
 		p.run(t)
-		AdoptCopy(p.Control, late)
+		p.AdoptCopy(late)
 		wantSecret(t, p, "k")
 	})
 }

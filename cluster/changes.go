@@ -293,7 +293,7 @@ func (k *Control) repeat(ctx context.Context, c *command) (result any, asked boo
 	for {
 		result, err = k.changeOnce(ctx, c)
 		if err == nil && c.changesSettings() {
-			return result, asked, confirmSettings(ctx, k)
+			return result, asked, k.ConfirmSettings(ctx)
 		}
 		if !errs.Is(err, errs.Unknown) || ctx.Err() != nil || time.Now().After(end) {
 			return result, asked, err

@@ -247,7 +247,7 @@ func (k *Control) changeBucketConfig(ctx context.Context, id uint64, name string
 		if b, _ := k.State().BucketByID(id); b.Config.Document(name) != nil {
 			return errs.E("cluster.SetBucketConfig", errs.Stale, "another request created the configuration at the same time; try again")
 		}
-		return confirmSettings(ctx, k) // An earlier attempt may have removed the document.
+		return k.ConfirmSettings(ctx) // An earlier attempt may have removed the document.
 	}
 	if value == nil {
 		return k.DeleteDocument(ctx, bucketCollection, d.Key, d.Revision)

@@ -52,18 +52,17 @@ func (c *command) changesSettings() bool {
 // ConfirmSettings makes the changes that this process has applied take effect like a change of
 // settings: a later request on any process sees them. It is for documents that only rarely need
 // this.
-func (k *Control) ConfirmSettings(ctx context.Context) error { return confirmSettings(ctx, k) }
-
-// confirmSettings waits until the leader has confirmed the local state, or has recorded that it
-// cannot. Otherwise the error is of kind Unknown.
-func confirmSettings(ctx context.Context, k *Control) error {
+//
+// It waits until the leader has confirmed the local state, or has recorded that it cannot.
+// Otherwise the error is of kind Unknown.
+func (k *Control) ConfirmSettings(ctx context.Context) error {
 	s := k.State()
 	if !k.clustered() || !s.Supports(upgrade.CurrentSettings) || len(s.DrivesOf(s.nodes[0].ID)) == len(s.layout.Drives()) {
 		return nil // If one node has all drives, every quorum reports that node's state.
 	}
 	gen := s.gen.generationID
 	err := k.withLeader(ctx, func(*voter, time.Duration) error {
-		return confirmOnLeader(ctx, k, gen, s.Applied)
+		return k.confirmOnLeader(ctx, gen, s.Applied)
 	}, func(node disk.ID, timeout time.Duration) (done bool, err error) {
 		r, err := k.askLeader(ctx, node, methodConfirm, copiedRequest(gen, s.Applied), max(timeout, callTimeout))
 		if err != nil || !r.leads {
@@ -79,17 +78,17 @@ func confirmSettings(ctx context.Context, k *Control) error {
 }
 
 // handleConfirm confirms a log index if this process is the leader.
-func handleConfirm(ctx context.Context, k *Control, payload []byte, r *reply) error {
+func (k *Control) handleConfirm(ctx context.Context, payload []byte, r *reply) error {
 	gen, index, err := decodeCopiedRequest(payload)
 	if err == nil && k.leader() != nil {
-		k.answer(r, confirmOnLeader(ctx, k, gen, index))
+		k.answer(r, k.confirmOnLeader(ctx, gen, index))
 	}
 	return err
 }
 
 // confirmOnLeader waits until a log index is confirmed. If that is impossible or takes too long, it
 // records the change as unconfirmed.
-func confirmOnLeader(ctx context.Context, k *Control, gen generationID, index uint64) error {
+func (k *Control) confirmOnLeader(ctx context.Context, gen generationID, index uint64) error {
 	waiting, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	if err := k.waitFor(waiting, gen, index); err != nil {
@@ -106,12 +105,12 @@ func confirmOnLeader(ctx context.Context, k *Control, gen generationID, index ui
 		if s.HasUnconfirmedSettings() {
 			asked = online
 		}
-		have, confirmed := storedInEveryQuorum(waiting, k, index, asked)
+		have, confirmed := k.storedInEveryQuorum(waiting, index, asked)
 		if confirmed {
 			return nil
 		}
 		if s.HasUnconfirmedSettings() || waiting.Err() != nil || !newCoverage(s).add(slices.Concat(have, k.onlineDriveNums())) {
-			return markUnconfirmed(k, index)
+			return k.markUnconfirmed(index)
 		}
 		retry.Sleep(waiting, heartbeat/10)
 	}
@@ -119,18 +118,18 @@ func confirmOnLeader(ctx context.Context, k *Control, gen generationID, index ui
 
 // storedInEveryQuorum asks the nodes of the given drives once which drives have stored a log index.
 // It uses the layout of the current state, which must include that index.
-func storedInEveryQuorum(ctx context.Context, k *Control, index uint64, asked []uint16) (have []uint16, confirmed bool) {
+func (k *Control) storedInEveryQuorum(ctx context.Context, index uint64, asked []uint16) (have []uint16, confirmed bool) {
 	c := newCoverage(k.State())
 	have = k.numbers(k.await(index))
 	if c.add(have) {
 		return have, true
 	}
-	return copiesElsewhere(ctx, k, index, asked, have, c.add)
+	return k.copiesElsewhere(ctx, index, asked, have, c.add)
 }
 
 // markUnconfirmed makes sure that the document in UnconfirmedCollection is newer than a log index.
 // It continues even if the client has disconnected.
-func markUnconfirmed(k *Control, index uint64) error {
+func (k *Control) markUnconfirmed(index uint64) error {
 	ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
 	defer cancel()
 	for {
@@ -151,7 +150,7 @@ func markUnconfirmed(k *Control, index uint64) error {
 
 // retryConfirmation deletes the document in UnconfirmedCollection once its revision is confirmed.
 // The leader calls it periodically.
-func retryConfirmation(k *Control) {
+func (k *Control) retryConfirmation() {
 	s, online := k.State(), k.onlineDriveNums()
 	d, exists := s.Document(UnconfirmedCollection, unconfirmedKey)
 	if !exists || !newCoverage(s).add(online) {
@@ -159,7 +158,7 @@ func retryConfirmation(k *Control) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
 	defer cancel()
-	if _, confirmed := storedInEveryQuorum(ctx, k, d.Revision, online); confirmed && k.DeleteDocument(ctx, d.Collection, d.Key, d.Revision) == nil {
+	if _, confirmed := k.storedInEveryQuorum(ctx, d.Revision, online); confirmed && k.DeleteDocument(ctx, d.Collection, d.Key, d.Revision) == nil {
 		k.log.Info("all changes of access and bucket settings are confirmed")
 	}
 }

@@ -1,5 +1,9 @@
 package cluster
 
+import (
+	"github.com/ostraka/ostraka/metadata"
+)
+
 // DataAtRest is the cluster version that introduced encryption, compression and Object Lock.
 //
 // Deprecated: Use State.Supports.
@@ -14,3 +18,8 @@ func (s *State) Finalized() bool { return s.Version >= 1 }
 //
 // Deprecated: Use State.Supports.
 func (s *State) FinalizedAt(version uint64) bool { return s.Version >= version }
+
+// AdoptCopy loads the copy on a returning drive if it is newer than the current state.
+//
+// Deprecated: Use Control.AdoptCopy.
+func AdoptCopy(k *Control, kv metadata.KV) { k.AdoptCopy(kv) }

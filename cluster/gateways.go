@@ -207,7 +207,7 @@ func (k *Control) follows() bool { return k.c.Gateway && k.State().Supports(upgr
 
 // follower keeps the state of a gateway up to date until Close.
 func (k *Control) follower() {
-	ctx, cancel := untilClosed(k)
+	ctx, cancel := k.untilClosed()
 	defer cancel()
 	for failed := 0; ctx.Err() == nil; {
 		changed := k.Changed()
@@ -246,7 +246,7 @@ func (k *Control) followOnce(ctx context.Context, failed int) bool {
 		node = list[failed/2%len(list)]
 	}
 	s := k.State()
-	r, err := fetchChanges(ctx, k, node, followWait+callTimeout)
+	r, err := k.fetchChanges(ctx, node, followWait+callTimeout)
 	if err != nil {
 		k.log.Debug("failed to fetch control plane changes from a node", "node", node, "err", err)
 		return false

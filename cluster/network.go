@@ -290,7 +290,7 @@ func (k *Control) Handle(ctx context.Context, from disk.ID, method uint16, paylo
 	case methodFollow, methodChanges:
 		err = k.handleFollow(ctx, payload, r, method == methodChanges)
 	case methodConfirm:
-		err = handleConfirm(ctx, k, payload, r)
+		err = k.handleConfirm(ctx, payload, r)
 	case methodHeard:
 		err = k.handleHeard(ctx, from, payload, r)
 	case methodPublic:
@@ -444,7 +444,7 @@ func (k *Control) waitFor(ctx context.Context, gen generationID, index uint64) e
 
 // copiesElsewhere asks the other nodes that have any of the given drives which of their drives have
 // stored the state up to a log index. It adds those drives to have, until they are enough.
-func copiesElsewhere(ctx context.Context, k *Control, index uint64, here, have []uint16, enough func(have []uint16) bool) ([]uint16, bool) {
+func (k *Control) copiesElsewhere(ctx context.Context, index uint64, here, have []uint16, enough func(have []uint16) bool) ([]uint16, bool) {
 	s := k.State()
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	var asking sync.WaitGroup

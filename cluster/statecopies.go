@@ -61,7 +61,7 @@ func (k *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 	readable := loaded.err == nil
 	hasState := readable && loaded.state != nil
 	if hasState {
-		adopt(k, loaded.state)
+		k.adopt(loaded.state)
 	}
 
 	k.mu.Lock()
@@ -87,7 +87,7 @@ func (k *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 }
 
 // adopt makes the state from a drive's copy the current state if it is newer.
-func adopt(k *Control, s *State) {
+func (k *Control) adopt(s *State) {
 	if own := k.State(); s.gen != own.gen && s.newerThan(own) {
 		k.enter(s)
 	}
@@ -101,12 +101,12 @@ func adopt(k *Control, s *State) {
 // AdoptCopy loads the copy on a returning drive if it is newer than the current state. Call it before
 // the drive serves requests: its replies carry the node's revision, which must include every change
 // that the drive has stored. DriveReturned reports a damaged copy later.
-func AdoptCopy(k *Control, kv metadata.KV) {
+func (k *Control) AdoptCopy(kv metadata.KV) {
 	if !k.clustered() {
 		return
 	}
 	if s, err := readCopy(kv); err == nil && s != nil {
-		adopt(k, s)
+		k.adopt(s)
 	}
 }
 
@@ -195,7 +195,7 @@ func (k *Control) copied(ctx context.Context, index uint64) bool {
 		enough := func(have []uint16) bool { return s.enoughCopies(here, have) }
 		done := enough(have)
 		if !done && k.clustered() {
-			_, done = copiesElsewhere(ctx, k, index, here, have, enough)
+			_, done = k.copiesElsewhere(ctx, index, here, have, enough)
 		}
 		if done {
 			return true

@@ -53,7 +53,7 @@ func OpenDrives(ctx context.Context, paths []string, o node.Options) (*Drives, e
 	}
 	o.BeforeService = func(opened *disk.Drive) {
 		if c := d.control.Load(); c != nil {
-			cluster.AdoptCopy(c, opened.Control())
+			c.AdoptCopy(opened.Control())
 		}
 	}
 	o.ConfirmMembers = d.confirmMembers
