@@ -230,7 +230,7 @@ func (k *Control) greet(ctx context.Context, round int) {
 			sent := time.Now()
 			r, err := k.ask(ctx, node, methodHello, appendGenerationID(nil, own), callTimeout/2)
 			if err == nil {
-				k.recordPeerClock(node, r.clock, sent)
+				k.clocks.record(node, r.clock, sent)
 				k.Follower.observeIndex(node, r.gen, r.index)
 			}
 			if err == nil && (r.gen.compare(own) > 0 || !k.State().Initialized() && r.index > 0) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
@@ -29,76 +30,112 @@ type heardClock struct {
 	at      time.Time
 }
 
-// wallTime returns the time by the local wall clock.
-func (k *Control) wallTime() time.Time {
-	if k.c.Now != nil {
-		return k.c.Now()
+// clockTracker compares the local wall clock with those of the other nodes. It performs no I/O.
+type clockTracker struct {
+	wallClock func() time.Time // If nil, time.Now is used.
+	opened    time.Time        // the moment to which all readings refer
+	// storageNodes holds the result of the last tally, so that requests need no lock. It is nil until
+	// the first hello.
+	storageNodes atomic.Pointer[wallclock.Peers]
+
+	mu       sync.Mutex
+	readings map[disk.ID]heardClock
+}
+
+// newClockTracker returns a clockTracker without readings.
+func newClockTracker(wallClock func() time.Time) *clockTracker {
+	return &clockTracker{wallClock: wallClock, opened: time.Now(), readings: map[disk.ID]heardClock{}}
+}
+
+// now returns the time by the local wall clock.
+func (t *clockTracker) now() time.Time {
+	if t.wallClock != nil {
+		return t.wallClock()
 	}
 	return time.Now()
 }
 
-// clock returns the local time in Unix milliseconds.
-func (k *Control) clock() int64 { return k.wallTime().UnixMilli() }
-
 // readingOf converts the current time of a clock to a reading.
-func (k *Control) readingOf(now time.Time) time.Duration {
-	return time.Duration(now.UnixNano()) - time.Since(k.opened)
+func (t *clockTracker) readingOf(now time.Time) time.Duration {
+	return time.Duration(now.UnixNano()) - time.Since(t.opened)
 }
 
-// recordPeerClock records a peer's time, in Unix milliseconds. Older versions send 0, which is
-// ignored. So is a reply that took long since its request was sent, for example because this
-// process was paused.
-func (k *Control) recordPeerClock(node disk.ID, unixMilli int64, sent time.Time) {
+// ownReading returns the reading of the local clock.
+func (t *clockTracker) ownReading() time.Duration { return t.readingOf(t.now()) }
+
+// record records a peer's time, in Unix milliseconds. Older versions send 0, which is ignored. So is
+// a reply that took long since its request was sent, for example because this process was paused.
+func (t *clockTracker) record(node disk.ID, unixMilli int64, sent time.Time) {
 	if unixMilli == 0 || time.Since(sent) > callTimeout {
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.clocks[node] = heardClock{reading: k.readingOf(time.UnixMilli(unixMilli)), at: time.Now()}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.readings[node] = heardClock{reading: t.readingOf(time.UnixMilli(unixMilli)), at: time.Now()}
 }
 
-// countClocks drops expired readings, and publishes those of the storage nodes. Gateways are not
-// trusted, so they have no vote.
-func (k *Control) countClocks() *wallclock.Peers {
-	s := k.State()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for node, c := range k.clocks {
+// tally drops expired readings, and publishes those of the storage nodes. Gateways are not trusted,
+// so they have no vote.
+func (t *clockTracker) tally(nodes []Node, self disk.ID) *wallclock.Peers {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for node, c := range t.readings {
 		if time.Since(c.at) > clocksFor {
-			delete(k.clocks, node)
+			delete(t.readings, node)
 		}
 	}
 
 	peers := new(wallclock.Peers)
-	for _, n := range s.nodes {
+	for _, n := range nodes {
 		if n.Roles&RoleStorage == 0 {
 			continue
 		}
 		peers.Nodes++
-		if n.ID == k.self() {
+		if n.ID == self {
 			peers.IsNode = true
-		} else if c, ok := k.clocks[n.ID]; ok {
+		} else if c, ok := t.readings[n.ID]; ok {
 			peers.Readings = append(peers.Readings, c.reading)
 		}
 	}
 	slices.Sort(peers.Readings)
-	k.peerClocks.Store(peers)
+	t.storageNodes.Store(peers)
 	return peers
 }
 
-// CheckClock judges the local wall clock. It does not block, and is cheap enough for every request.
-func (k *Control) CheckClock() wallclock.Status {
-	now := k.wallTime()
-	status := wallclock.Status{TooEarly: now.Before(k.c.EarliestTime)}
-	if peers := k.peerClocks.Load(); peers != nil {
-		status.Lead = peers.Lead(k.readingOf(now))
+// check implements Control.CheckClock. The time earliest has certainly passed.
+func (t *clockTracker) check(earliest time.Time) wallclock.Status {
+	now := t.now()
+	status := wallclock.Status{TooEarly: now.Before(earliest)}
+	if peers := t.storageNodes.Load(); peers != nil {
+		status.Lead = peers.Lead(t.readingOf(now))
 	}
 	return status
 }
 
+// aheadOfMedian implements Control.ClockAhead.
+func (t *clockTracker) aheadOfMedian() time.Duration {
+	own := t.ownReading()
+	leads := []time.Duration{0}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.readings {
+		if time.Since(c.at) <= clocksFor {
+			leads = append(leads, own-c.reading)
+		}
+	}
+	slices.Sort(leads)
+	return leads[len(leads)/2]
+}
+
+// countClocks tallies the clocks of the current storage nodes.
+func (k *Control) countClocks() *wallclock.Peers { return k.clocks.tally(k.State().nodes, k.self()) }
+
+// CheckClock evaluates the local wall clock. It does not block, and is cheap enough for every request.
+func (k *Control) CheckClock() wallclock.Status { return k.clocks.check(k.c.EarliestTime) }
+
 // ClocksAgree reports whether the latest readings give AgreedTime a result. It does not block.
 func (k *Control) ClocksAgree() bool {
-	_, ok := k.countClocks().Agreed(k.readingOf(k.wallTime()))
+	_, ok := k.countClocks().Agreed(k.clocks.ownReading())
 	return ok
 }
 
@@ -106,7 +143,7 @@ func (k *Control) ClocksAgree() bool {
 // have been tried. Call it before the process serves requests, because CheckClock accepts a clock
 // that it cannot compare.
 func (k *Control) ReadClocks(ctx context.Context) {
-	confirmed := func() bool { return k.countClocks().Confirms(k.readingOf(k.wallTime())) }
+	confirmed := func() bool { return k.countClocks().Confirms(k.clocks.ownReading()) }
 	if !k.networked() || confirmed() {
 		return
 	}
@@ -128,7 +165,7 @@ func (k *Control) ReadClocks(ctx context.Context) {
 			if err != nil {
 				return
 			}
-			k.recordPeerClock(n.ID, r.clock, sent)
+			k.clocks.record(n.ID, r.clock, sent)
 			if confirmed() {
 				cancel()
 			}
@@ -143,8 +180,8 @@ func (k *Control) ReadClocks(ctx context.Context) {
 func (k *Control) AgreedTime(ctx context.Context) (time.Time, error) {
 	const op = "cluster.AgreedTime"
 	k.ReadClocks(ctx) // The readings may be from before a correction.
-	now := k.wallTime()
-	own := k.readingOf(now)
+	now := k.clocks.now()
+	own := k.clocks.readingOf(now)
 	reading, ok := k.countClocks().Agreed(own)
 	if !ok {
 		return time.Time{}, errs.E(op, errs.Unavailable, "the clocks of the nodes differ by over an hour")
@@ -159,16 +196,4 @@ func (k *Control) AgreedTime(ctx context.Context) (time.Time, error) {
 // ClockAhead returns how far the local clock is ahead of the median of all clocks seen in the last
 // hour, including the local one. With an even number of clocks, the median is the slower of the two
 // in the middle. The result is 0 for a standalone process.
-func (k *Control) ClockAhead() time.Duration {
-	own := k.readingOf(k.wallTime())
-	list := []time.Duration{0}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, c := range k.clocks {
-		if time.Since(c.at) <= clocksFor {
-			list = append(list, own-c.reading)
-		}
-	}
-	slices.Sort(list)
-	return list[len(list)/2]
-}
+func (k *Control) ClockAhead() time.Duration { return k.clocks.aheadOfMedian() }

@@ -30,9 +30,9 @@ func TestAProcessKnowsThatItsClockIsAhead(t *testing.T) {
 			}
 		}
 		p := list[2]
-		p.mu.Lock()
-		delete(p.clocks, list[0].node.ID) // With only two clocks, the slower one is the reference.
-		p.mu.Unlock()
+		p.clocks.mu.Lock()
+		delete(p.clocks.readings, list[0].node.ID) // With only two clocks, the slower one is the reference.
+		p.clocks.mu.Unlock()
 		if got := p.ClockAhead(); (got - 3*time.Hour).Abs() > time.Minute {
 			t.Errorf("beside one clock that is three hours behind it is said to be ahead by %v", got)
 		}
@@ -79,15 +79,15 @@ func TestVerdictOnAClockFollowsStepsAndCorrections(t *testing.T) {
 }
 
 func TestDelayedReplyIsNoClockReading(t *testing.T) {
-	k := &Control{opened: time.Now(), clocks: map[disk.ID]heardClock{}}
-	k.recordPeerClock(disk.ID{1}, time.Now().UnixMilli(), time.Now().Add(-2*time.Hour))
-	if len(k.clocks) != 0 {
-		t.Errorf("got the readings %v, want none", k.clocks)
+	clocks := newClockTracker(nil)
+	clocks.record(disk.ID{1}, time.Now().UnixMilli(), time.Now().Add(-2*time.Hour))
+	if len(clocks.readings) != 0 {
+		t.Errorf("got the readings %v, want none", clocks.readings)
 	}
 }
 
 func TestClockBeforeTheEarliestTimeIsRejected(t *testing.T) {
-	k := &Control{opened: time.Now(), c: Config{EarliestTime: time.Now().AddDate(1, 0, 0)}}
+	k := &Control{clocks: newClockTracker(nil), c: Config{EarliestTime: time.Now().AddDate(1, 0, 0)}}
 	k.state.Store(emptyState())
 	if _, err := k.AgreedTime(t.Context()); !k.CheckClock().IsBehind() || !errs.Is(err, errs.Unavailable) {
 		t.Errorf("got the verdict %+v and the error %v, want a slow clock and no agreed time", k.CheckClock(), err)

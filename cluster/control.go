@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -50,8 +49,7 @@ type Control struct {
 	// If draft is true, changes are applied only to the in-memory state and bypass Raft. See Draft.
 	draft bool
 
-	opened     time.Time                       // for measuring elapsed time; see clocks.go
-	peerClocks atomic.Pointer[wallclock.Peers] // nil until the first hello
+	clocks *clockTracker
 
 	admission     admission    // see limits.go
 	configChanges changeQueues // see ChangeBucketConfig
@@ -72,7 +70,6 @@ type Control struct {
 	hint     disk.ID                  // the leader, according to a peer
 	led      time.Time                // when a node last replied as the leader
 	known    map[disk.ID]reported     // latest report from each node
-	clocks   map[disk.ID]heardClock   // see clocks.go
 	reports  uint64                   // number of reports created by this process
 	named    map[uint16]raft.ServerID // server ID stored on each drive
 	away     map[uint16]time.Time     // when the leader first saw each drive offline
@@ -134,8 +131,7 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 		changed:    make(chan struct{}),
 		runsHeard:  map[runOf]lastHeard{},
 		known:      map[disk.ID]reported{},
-		opened:     time.Now(),
-		clocks:     map[disk.ID]heardClock{},
+		clocks:     newClockTracker(c.Now),
 		named:      map[uint16]raft.ServerID{},
 		away:       map[uint16]time.Time{},
 		start:      random(),

@@ -4,7 +4,7 @@ package cluster
 // copy in memory. It accepts and rejects the same commands as k, but it never contacts a voter, and
 // k never sees its changes. Use it for bucket and document changes only. It need not be closed.
 func (k *Control) Draft() *Control {
-	d := &Control{log: k.log, draft: true}
+	d := &Control{log: k.log, draft: true, clocks: newClockTracker(nil)}
 	d.state.Store(k.State())
 	return d
 }

@@ -333,7 +333,7 @@ func (k *Control) handleHello(payload []byte, r *reply) error {
 	}
 	k.mu.Unlock()
 	slices.Sort(r.servers)
-	r.leads, r.clock = k.leader() != nil, k.clock()
+	r.leads, r.clock = k.leader() != nil, k.clocks.now().UnixMilli()
 	return nil
 }
 
