@@ -1,13 +1,12 @@
 package replicate
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -118,7 +117,7 @@ func fromQuorum[R any](s *Sender, l *placement.Layout, read func(node.Drive) (R,
 		return nil, errs.Wrap(op, err)
 	}
 	for ask := cover.Drives(); len(ask) > 0; {
-		_ = inParallel(len(ask), func(i int) error { // A drive that fails is replaced below.
+		_ = parallel.Try(len(ask), readsAtOnce, func(i int) error { // A drive that fails is replaced below.
 			if d, ok := s.env.Drive(ask[i]); ok {
 				if reply, err := read(d); err == nil {
 					mu.Lock()
@@ -161,20 +160,4 @@ func (s *Sender) quorumPage(ctx context.Context, l *placement.Layout, bucket uin
 	}
 	slices.Sort(keys)
 	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return !last && key > end }), last, nil
-}
-
-// inParallel calls f for 0 to n-1 on up to readsAtOnce goroutines, and returns the first error.
-func inParallel(n int, f func(i int) error) error {
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	fails := make([]error, min(n, readsAtOnce))
-	for w := range fails {
-		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n && fails[w] == nil; i = int(next.Add(1)) - 1 {
-				fails[w] = f(i)
-			}
-		})
-	}
-	wg.Wait()
-	return cmp.Or(fails...)
 }

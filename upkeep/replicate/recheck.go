@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -186,7 +187,7 @@ func (s *Sender) verifyCopies(ctx context.Context, b object.Bucket, status *Stat
 	keys := slices.Concat(status.doubtful, status.answered)
 	results := make([]verdict, len(keys))
 	var pacer Pacer
-	err = inParallel(len(results), func(i int) error {
+	err = parallel.Try(len(results), readsAtOnce, func(i int) error {
 		a := addressOf(b.ID, keys[i])
 		k, err := s.marks.Backlog(ctx, a, 0, nil)
 		if c := k.Check(status.Destination); err == nil && c.Doubtful() {

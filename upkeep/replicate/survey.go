@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -299,7 +300,7 @@ func (s *Sender) Survey(ctx context.Context, name string) ([]Status, error) {
 	}
 	err = s.eachIndexed(ctx, b, func(keys []string) error {
 		read := make([]object.KeyBacklog, len(keys))
-		err := inParallel(len(keys), func(i int) (err error) {
+		err := parallel.Try(len(keys), readsAtOnce, func(i int) (err error) {
 			read[i], err = s.marks.Backlog(ctx, addressOf(b.ID, keys[i]), failuresPerKey, hasFailure)
 			return err
 		})

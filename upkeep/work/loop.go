@@ -3,9 +3,9 @@ package work
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/retry"
 )
 
@@ -59,16 +59,7 @@ func Every(ctx context.Context, log *slog.Logger, ask Signal, period time.Durati
 
 // Each calls f for every element of list, at most n at a time, and waits for all.
 func Each[T any](n int, list []T, f func(T)) {
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, n)
-	for _, v := range list {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			f(v)
-		})
-	}
-	wg.Wait()
+	parallel.For(len(list), n, func(i int) { f(list[i]) })
 }
 
 // Passed reports whether d has passed since a stored time. A time in the future counts as passed,

@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature/compare"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
@@ -117,7 +118,7 @@ func (s *service) previewFinish(ctx context.Context, q *admin.ImportFinishReques
 			return nil, err
 		}
 	}
-	forEach(x.Buckets, concurrentBuckets, func(i int) {
+	parallel.For(len(x.Buckets), concurrentBuckets, func(i int) {
 		status := &x.Buckets[i]
 		b, _ := s.Control.State().Bucket(status.Name)
 		var run *settingsRun

@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/bandwidth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/object"
 )
@@ -169,21 +170,7 @@ func (p *pass) currentOutage() string {
 }
 
 func (p *pass) eachBucket(f func(*bucketPass)) {
-	forEach(p.buckets, concurrentBuckets, func(i int) { f(p.buckets[i]) })
-}
-
-// forEach calls f for each index of list, with at most limit calls at a time.
-func forEach[T any](list []T, limit int, f func(i int)) {
-	var running sync.WaitGroup
-	slots := make(chan struct{}, limit)
-	for i := range list {
-		slots <- struct{}{}
-		running.Go(func() {
-			f(i)
-			<-slots
-		})
-	}
-	running.Wait()
+	parallel.For(len(p.buckets), concurrentBuckets, func(i int) { f(p.buckets[i]) })
 }
 
 // adoptNewBuckets adds the buckets that were created at the source since the import of all buckets started.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/server/internal/feature/compare"
 	"github.com/ostraka/ostraka/server/internal/feature/remote"
 )
@@ -100,7 +101,7 @@ func (w *bucketWalk) run(ctx context.Context, ranges []remote.Range) error {
 	defer stop(nil)
 	// Each range gets enough workers to use the default concurrency alone.
 	workers := max(cap(w.slots)/len(ranges), min(cap(w.slots), defaultConcurrency))
-	forEach(ranges, len(ranges), func(i int) {
+	parallel.For(len(ranges), len(ranges), func(i int) {
 		o := compare.WalkOptions{After: ranges[i].After, Until: ranges[i].Until, Workers: workers, Queue: listAhead, Listed: w.keyListed, Visit: w.visitKey}
 		if w.parallel {
 			w.listing <- struct{}{}
