@@ -10,9 +10,11 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/sweep"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
@@ -138,21 +140,15 @@ func (m *Moves) checkSourceDrives(ctx context.Context, run *planRun, job *copyJo
 
 func (m *Moves) checkSourceDrive(ctx context.Context, job *copyJob, drive node.Drive) error {
 	layout := m.Layout()
-	var lastRow disk.ShardRow
-	for {
+	readUnlessPaused := func(ctx context.Context, env *work.Env, d node.Drive, after sweep.Cursor) ([]disk.ShardRow, sweep.Cursor, error) {
 		if m.Paused() {
-			return errs.E("rebalance.checkSourceDrive", errs.Busy, "healing is paused")
+			return nil, nil, errs.E("rebalance.checkSourceDrive", errs.Busy, "healing is paused")
 		}
-		rows, err := drive.ShardRows(ctx, lastRow.ID.Data, lastRow.ID.Chunk, work.ListPage)
-		if err != nil {
-			return err
-		}
+		return sweep.ShardRows(ctx, env, d, after)
+	}
+	err := sweep.Pages(ctx, m.Env, drive, readUnlessPaused, func(rows []disk.ShardRow) error {
 		failures := make([]error, len(rows))
-		var indexes []int
-		for i := range rows {
-			indexes = append(indexes, i)
-		}
-		work.Each(shardCheckConcurrency, indexes, func(i int) {
+		parallel.For(len(rows), shardCheckConcurrency, func(i int) {
 			row := &rows[i]
 			chunkGroup := layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk,
 				layout.PartitionOf(row.Address.Bucket, row.Address.Key)))
@@ -171,17 +167,12 @@ func (m *Moves) checkSourceDrive(ctx context.Context, job *copyJob, drive node.D
 			}
 			failures[i] = m.checkSourceShard(ctx, job, layout, row, dest)
 		})
-		if err := errors.Join(failures...); err != nil {
-			return err
-		}
-		if len(rows) < work.ListPage {
-			return ctx.Err()
-		}
-		lastRow = rows[len(rows)-1]
-		if err := m.Pace.Take(ctx, len(rows)*work.NominalBytes/8); err != nil {
-			return err
-		}
+		return errors.Join(failures...)
+	})
+	if err != nil {
+		return err
 	}
+	return ctx.Err()
 }
 
 // checkSourceShard handles a shard that is on the source drive but not on the destination drive.
