@@ -268,7 +268,7 @@ func (x *examination) assignPaths(paths []DriveStatus) {
 
 // addRebuilds adds the replacements and the layout plan.
 func (x *examination) addRebuilds() {
-	x.Layout, x.Unplanned = x.state.Layout().Number(), x.state.GivenUp()
+	x.Layout, x.Unplanned = x.state.Layout().Number(), x.state.ForceRemoved()
 	if plan, ok := x.state.Plan(); ok {
 		x.Plan, x.Rebuilding = &doctor.Plan{ID: plan.ID, Reverted: plan.Reverted}, len(plan.Moves) > 0
 		x.Unplanned = slices.DeleteFunc(x.Unplanned, func(num uint16) bool { return slices.Contains(plan.Leaving, num) })

@@ -60,7 +60,7 @@ func (x *examination) addLayout(ctx context.Context, shortages []health.Shortage
 	x.Narrow = l.Narrow()
 	x.Profile = l.Profile().String()
 	severalNodes := slices.ContainsFunc(l.Drives(), func(d placement.Drive) bool { return d.Node != l.Drives()[0].Node })
-	if (x.Narrow > 0 || severalNodes) && x.state.Expects().Nodes == 0 && len(x.state.GivenUp()) == 0 {
+	if (x.Narrow > 0 || severalNodes) && x.state.Expects().Nodes == 0 && len(x.state.ForceRemoved()) == 0 {
 		x.addTrialPlan(ctx, fresh)
 	}
 }

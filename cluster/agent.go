@@ -26,16 +26,16 @@ import (
 type drive = placement.Drive
 
 const (
-	heardFor = 3 * time.Second // A node that has not reported for longer is offline.
+	reportLifetime = 3 * time.Second // A node that has not reported for longer is offline.
 	// withoutServer is the number of agent rounds that a node may go without a Raft server. After
 	// that, the node starts one in memory.
 	withoutServer = 5
 	// lagAllowed is the number of commands by which a learner may lag and still be promoted.
 	lagAllowed = 256
 	// A node without drives is removed after it has not reported for this long.
-	forgetNode = time.Hour
-	maxAsked   = 16 // peers queried concurrently to find the leader
-	maxReport  = placement.MaxDrives
+	gatewayExpiry   = time.Hour
+	maxPeersQueried = 16 // peers queried concurrently to find the leader
+	maxReport       = placement.MaxDrives
 )
 
 // report is the status that a node sends to the leader.
@@ -107,19 +107,19 @@ type reported struct {
 	at time.Time
 }
 
-// nudge wakes the agent for an immediate round.
-func (k *Control) nudge() { signal(k.wake) }
+// wakeAgent wakes the agent for an immediate round.
+func (k *Control) wakeAgent() { signal(k.wake) }
 
-// agent runs the loop that reports this node's status to the leader. It returns when Close is
+// runAgent runs the loop that reports this node's status to the leader. It returns when Close is
 // called.
-func (k *Control) agent() {
+func (k *Control) runAgent() {
 	ctx, cancel := k.untilClosed()
 	defer cancel()
-	tick := time.NewTicker(stewardEvery)
+	tick := time.NewTicker(voterCheckInterval)
 	defer tick.Stop()
 	without := 0 // consecutive rounds without a local Raft server
 	for round := 0; ; round++ {
-		if k.waits.Load() {
+		if k.awaitsStartNumber.Load() {
 			select {
 			case <-tick.C:
 				continue
@@ -142,7 +142,7 @@ func (k *Control) agent() {
 		if k.c.Gateway {
 			k.arrangeGateway()
 		} else if without >= withoutServer && k.clustered() {
-			k.startMemory()
+			k.startInMemoryServer()
 		}
 		select {
 		case <-tick.C:
@@ -162,16 +162,16 @@ func (k *Control) hasServer() bool {
 
 // runAgentRound runs one round of the agent.
 func (k *Control) runAgentRound(ctx context.Context, round int) {
-	k.greet(ctx, round)
+	k.sendHellos(ctx, round)
 	rep := k.makeReport()
 	var r *reply
 	var err error
 	if node := k.leaderNode(); k.leader() != nil {
 		r = new(reply)
 		r.gen = k.State().gen.generationID
-		err = k.reportTo(ctx, k.self(), rep, r)
+		err = k.recordReport(ctx, k.self(), rep, r)
 	} else if node != (disk.ID{}) && node != k.self() {
-		r, err = k.ask(ctx, node, methodReport, rep.encode(), callTimeout)
+		r, err = k.call(ctx, node, methodReport, rep.encode(), callTimeout)
 	} else {
 		return
 	}
@@ -181,7 +181,7 @@ func (k *Control) runAgentRound(ctx context.Context, round int) {
 	}
 	if r.leads {
 		k.mu.Lock()
-		k.led = time.Now()
+		k.lastLeaderReply = time.Now()
 		k.mu.Unlock()
 		k.applyReportReply(ctx, r)
 	}
@@ -192,13 +192,13 @@ func (k *Control) makeReport() *report {
 	s := k.State()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.reports++
-	r := &report{start: k.start, seq: k.reports, gen: s.gen.generationID, applied: s.Applied, drives: map[uint16]onDrive{}}
+	k.reportCount++
+	r := &report{start: k.start, seq: k.reportCount, gen: s.gen.generationID, applied: s.Applied, drives: map[uint16]onDrive{}}
 	for num := range k.copies {
 		if v := k.voters[num]; v != nil {
 			r.drives[num] = onDrive{v.id, true}
 		} else {
-			r.drives[num] = onDrive{server: k.named[num]}
+			r.drives[num] = onDrive{server: k.serverIDs[num]}
 		}
 	}
 	if v := k.voters[0]; v != nil {
@@ -207,11 +207,11 @@ func (k *Control) makeReport() *report {
 	return r
 }
 
-// greet sends a hello to the next peer in round-robin order. It sends one to many peers if no
+// sendHellos sends a hello to the next peer in round-robin order. It sends one to many peers if no
 // leader is known, or if the local clock differs from readings that may be outdated. If a peer
 // belongs to a later generation (a Raft cluster that a later Recover started), greet fetches that
 // peer's state. If it is merely ahead, the Follower catches up.
-func (k *Control) greet(ctx context.Context, round int) {
+func (k *Control) sendHellos(ctx context.Context, round int) {
 	defer k.countClocks()
 	peers := k.peers()
 	if len(peers) == 0 {
@@ -220,7 +220,7 @@ func (k *Control) greet(ctx context.Context, round int) {
 	n := 1
 	leader := k.leaderNode()
 	if k.leader() == nil && (leader == disk.ID{} || leader == k.self()) || k.CheckClock().Lead != 0 {
-		n = min(maxAsked, len(peers))
+		n = min(maxPeersQueried, len(peers))
 	}
 	own := k.State().gen.generationID
 	var asking sync.WaitGroup
@@ -228,13 +228,13 @@ func (k *Control) greet(ctx context.Context, round int) {
 		node := peers[(round*n+i)%len(peers)]
 		asking.Go(func() {
 			sent := time.Now()
-			r, err := k.ask(ctx, node, methodHello, appendGenerationID(nil, own), callTimeout/2)
+			r, err := k.call(ctx, node, methodHello, appendGenerationID(nil, own), callTimeout/2)
 			if err == nil {
 				k.clocks.record(node, r.clock, sent)
 				k.Follower.observeIndex(node, r.gen, r.index)
 			}
 			if err == nil && (r.gen.compare(own) > 0 || !k.State().Initialized() && r.index > 0) {
-				k.pull(ctx, node)
+				k.pullState(ctx, node)
 			}
 		})
 	}
@@ -257,15 +257,16 @@ func (k *Control) peers() (list []disk.ID) {
 	return slices.SortedFunc(maps.Keys(all), func(a, b disk.ID) int { return slices.Compare(a[:], b[:]) })
 }
 
-// pull fetches another node's state, and adopts that state if it is newer than the local one. The
-// fetched state contains only committed changes. pull reports whether it received a usable state.
-func (k *Control) pull(ctx context.Context, node disk.ID) bool {
+// pullState fetches another node's state, and adopts that state if it is newer than the local one.
+// The fetched state contains only committed changes. pullState reports whether it received a usable
+// state.
+func (k *Control) pullState(ctx context.Context, node disk.ID) bool {
 	if own := k.State(); own.Supports(upgrade.GatewayRole) {
 		if _, known := own.Node(node); known && !own.isStorageNode(node) {
 			return false // Gateways are not trusted.
 		}
 	}
-	raw := k.askState(ctx, node)
+	raw := k.fetchState(ctx, node)
 	if len(raw) == 0 {
 		return false
 	}
@@ -300,7 +301,7 @@ func (k *Control) applyReportReply(ctx context.Context, r *reply) {
 		return
 	}
 	for _, name := range r.servers {
-		k.drop(raft.ServerID(name))
+		k.dropServer(raft.ServerID(name))
 	}
 	if k.Behind() != nil {
 		return
@@ -321,12 +322,12 @@ func (k *Control) applyReportReply(ctx context.Context, r *reply) {
 	}
 }
 
-// drop stops a Raft server that is no longer in the Raft configuration, and deletes the server's
-// rows from its drive.
-func (k *Control) drop(id raft.ServerID) {
+// dropServer stops a Raft server that is no longer in the Raft configuration, and deletes the
+// server's rows from its drive.
+func (k *Control) dropServer(id raft.ServerID) {
 	num := driveOf(id)
 	if num == 0 {
-		if v := k.runs(id); v != nil {
+		if v := k.localServer(id); v != nil {
 			k.stopVoter(0, v)
 		}
 		return
@@ -340,11 +341,11 @@ func (k *Control) drop(id raft.ServerID) {
 	if is, _, err := readVoter(cp.kv); err != nil || is != id {
 		return
 	}
-	if v := k.runs(id); v != nil {
-		k.stopped(num, v)
+	if v := k.localServer(id); v != nil {
+		k.stopVoterLocked(num, v)
 	}
 	k.mu.Lock()
-	late := k.late[cp]
+	late := k.timedOutWrites[cp]
 	k.mu.Unlock()
 	if late {
 		// A write to the drive has timed out but is still in flight. Keep the rows for now.
@@ -355,14 +356,14 @@ func (k *Control) drop(id raft.ServerID) {
 		k.log.Warn("failed to delete Raft data from a drive that is no longer a control plane member", "drive", num, "err", err)
 		return
 	}
-	k.setNamed(num, "")
+	k.setServerID(num, "")
 }
 
-// setNamed caches the server ID stored on a drive, so that reports need no drive access.
-func (k *Control) setNamed(num uint16, id raft.ServerID) {
+// setServerID caches the server ID stored on a drive, so that reports need no drive access.
+func (k *Control) setServerID(num uint16, id raft.ServerID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.named[num] = id
+	k.serverIDs[num] = id
 }
 
 // startOn starts a Raft server with a fresh ID on a drive that has none. The caller must hold no
@@ -372,19 +373,19 @@ func (k *Control) startOn(num uint16, gen generationID) error {
 	if cp == nil {
 		return errs.E("cluster.startOn", errs.Drive, "the drive is offline")
 	}
-	if done, err := k.nameVoter(num, cp, gen); done || err != nil {
+	if done, err := k.storeVoterID(num, cp, gen); done || err != nil {
 		return err
 	}
 	_, err := k.startVoter(DriveStore{num, cp.kv})
 	return err
 }
 
-// nameVoter writes the ID of a new voter to a drive, unless the drive already has one.
-func (k *Control) nameVoter(num uint16, cp *copyOf, gen generationID) (has bool, err error) {
+// storeVoterID writes the ID of a new voter to a drive, unless the drive already has one.
+func (k *Control) storeVoterID(num uint16, cp *stateCopy, gen generationID) (has bool, err error) {
 	k.lifecycle.Lock()
 	defer k.lifecycle.Unlock()
 	k.mu.Lock()
-	has = k.voters[num] != nil || k.late[cp] || k.closed
+	has = k.voters[num] != nil || k.timedOutWrites[cp] || k.closed
 	k.mu.Unlock()
 	if has {
 		return true, nil
@@ -396,12 +397,13 @@ func (k *Control) nameVoter(num uint16, cp *copyOf, gen generationID) (has bool,
 	if err := replaceVoter(cp.kv, id, gen); err != nil {
 		return false, err
 	}
-	k.setNamed(num, id)
+	k.setServerID(num, id)
 	return false, nil
 }
 
-// startMemory starts the in-memory Raft server of a node without drives, unless it is running.
-func (k *Control) startMemory() {
+// startInMemoryServer starts the in-memory Raft server of a node without drives, unless it is
+// running.
+func (k *Control) startInMemoryServer() {
 	id := withNode(raft.ServerID(memoryID+rand.Text()), k.self())
 	k.lifecycle.Lock()
 	defer k.lifecycle.Unlock()
@@ -438,38 +440,38 @@ func (nothing) Value() []byte      { return nil }
 func (nothing) Err() error         { return nil }
 func (nothing) Close() error       { return nil }
 
-// handleReport decodes a report from another node and passes it to reportTo.
+// handleReport decodes a report from another node and passes it to recordReport.
 func (k *Control) handleReport(ctx context.Context, from disk.ID, payload []byte, r *reply) error {
 	rep, err := decodeReport(payload)
 	if err != nil {
 		return err
 	}
 	if rep.gen.compare(r.gen) > 0 {
-		k.nudge()
+		k.wakeAgent()
 	}
-	return k.reportTo(ctx, from, rep, r)
+	return k.recordReport(ctx, from, rep, r)
 }
 
-// reportTo records a report and fills in the instructions for the reporting node. It does nothing
-// unless this process is the leader.
-func (k *Control) reportTo(ctx context.Context, from disk.ID, rep *report, r *reply) error {
+// recordReport records a report and fills in the instructions for the reporting node. It does
+// nothing unless this process is the leader.
+func (k *Control) recordReport(ctx context.Context, from disk.ID, rep *report, r *reply) error {
 	v := k.leader()
 	if v == nil {
 		return nil
 	}
 	s := k.State()
 	k.mu.Lock()
-	k.noteRun(from, rep)
-	if k.isTwin(s, from, rep.start) {
+	k.recordRun(from, rep)
+	if k.isDuplicateRun(s, from, rep.start) {
 		k.mu.Unlock()
 		r.leads = true
 		// Another process is running with the same node ID. Ignore the duplicate's report, or its
 		// drives would be mistaken for those of the real node.
 		return nil
 	}
-	last, ok := k.known[from]
+	last, ok := k.nodeReports[from]
 	if !ok || last.start != rep.start || last.seq < rep.seq {
-		k.known[from] = reported{rep, time.Now()}
+		k.nodeReports[from] = reported{rep, time.Now()}
 	}
 	k.mu.Unlock()
 	select {
@@ -494,16 +496,16 @@ func (k *Control) reportTo(ctx context.Context, from disk.ID, rep *report, r *re
 	if len(drop) > 0 {
 		// Verify that this process is still the leader. A deposed leader must not tell a node to
 		// drop a voter.
-		if err := v.settled(v.raft.VerifyLeader()); err != nil {
+		if err := v.await(v.raft.VerifyLeader()); err != nil {
 			return errs.As("cluster.report", errs.Unavailable, err)
 		}
-		k.forget(from, drop)
+		k.pruneReport(from, drop)
 	}
 	for _, id := range drop {
 		r.servers = append(r.servers, string(id))
 	}
 	for _, num := range append(start, k.starting...) {
-		if is, here := m.heard[from].drives[num]; here && is.server == "" && !slices.Contains(r.drives, num) {
+		if is, here := m.reports[from].drives[num]; here && is.server == "" && !slices.Contains(r.drives, num) {
 			r.drives = append(r.drives, num)
 		}
 	}
@@ -511,12 +513,12 @@ func (k *Control) reportTo(ctx context.Context, from disk.ID, rep *report, r *re
 	return nil
 }
 
-// forget removes dropped servers from a node's last report, so that the leader does not add them to
-// the Raft configuration again. The caller holds the k.membership lock.
-func (k *Control) forget(node disk.ID, ids []raft.ServerID) {
+// pruneReport removes dropped servers from a node's last report, so that the leader does not add
+// them to the Raft configuration again. The caller holds the k.membership lock.
+func (k *Control) pruneReport(node disk.ID, ids []raft.ServerID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	was, ok := k.known[node]
+	was, ok := k.nodeReports[node]
 	if !ok {
 		return
 	}
@@ -531,21 +533,21 @@ func (k *Control) forget(node disk.ID, ids []raft.ServerID) {
 		now.memory = ""
 	}
 	was.report = &now
-	k.known[node] = was
+	k.nodeReports[node] = was
 }
 
 // recentReports returns the recent reports of all nodes, including a fresh one for this node.
-func (k *Control) recentReports() map[disk.ID]heard {
+func (k *Control) recentReports() map[disk.ID]recentReport {
 	own := k.makeReport()
 	s := k.State()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.known[k.self()] = reported{own, time.Now()}
-	out := map[disk.ID]heard{}
-	for node, r := range k.known {
-		if time.Since(r.at) <= heardFor {
+	k.nodeReports[k.self()] = reported{own, time.Now()}
+	out := map[disk.ID]recentReport{}
+	for node, r := range k.nodeReports {
+		if time.Since(r.at) <= reportLifetime {
 			behind := r.gen != s.gen.generationID || r.applied+lagAllowed < s.Applied
-			out[node] = heard{r.drives, r.memory, !behind}
+			out[node] = recentReport{r.drives, r.memory, !behind}
 		}
 	}
 	return out
@@ -557,11 +559,11 @@ func (k *Control) onlineDriveNums() (nums []uint16) {
 	s := k.State()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, num := range s.lasting() {
+	for _, num := range s.unretiredDrives() {
 		node, _ := s.NodeOfDrive(num)
-		r, ok := k.known[node]
+		r, ok := k.nodeReports[node]
 		_, reported := r.drivesOrNone()[num]
-		if k.copies[num] != nil || ok && node != k.self() && reported && time.Since(r.at) <= heardFor {
+		if k.copies[num] != nil || ok && node != k.self() && reported && time.Since(r.at) <= reportLifetime {
 			nums = append(nums, num)
 		}
 	}
@@ -585,51 +587,51 @@ func (k *Control) membershipNow(leader *voter, bad func(num uint16) bool) (*memb
 	silent := func(node disk.ID) bool {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		r, ok := k.known[node]
-		return time.Since(k.ledSince) >= awayAfter && (!ok || time.Since(r.at) >= awayAfter)
+		r, ok := k.nodeReports[node]
+		return time.Since(k.leaderSince) >= voterOfflineTimeout && (!ok || time.Since(r.at) >= voterOfflineTimeout)
 	}
-	return &membership{s: k.State(), servers: f.Configuration().Servers, heard: k.recentReports(), bad: bad, silent: silent}, nil
+	return &membership{s: k.State(), servers: f.Configuration().Servers, reports: k.recentReports(), bad: bad, silent: silent}, nil
 }
 
 // isBad returns a predicate that matches the drives that must not host a Raft server. These are
-// retired drives, and drives that have been offline for the duration awayAfter. The caller may pass
-// an optional predicate that marks further drives as bad.
+// retired drives, and drives that have been offline for the duration voterOfflineTimeout. The
+// caller may pass an optional predicate that marks further drives as bad.
 func (k *Control) isBad(also func(num uint16) bool) func(num uint16) bool {
 	s := k.State()
 	k.mu.Lock()
-	away := maps.Clone(k.away)
+	away := maps.Clone(k.offlineSince)
 	k.mu.Unlock()
 	now := time.Now()
 	return func(num uint16) bool {
 		at, gone := away[num]
-		return s.Retired(num) || gone && now.Sub(at) >= awayAfter || also != nil && also(num)
+		return s.Retired(num) || gone && now.Sub(at) >= voterOfflineTimeout || also != nil && also(num)
 	}
 }
 
 // reviewMembership tracks offline drives, applies pending Raft membership changes and removes
 // inactive gateways. It runs on the leader of a cluster, where the background maintenance loop
-// (Control.steward) calls it periodically.
+// (Control.maintainVoters) calls it periodically.
 func (k *Control) reviewMembership(leader *voter) {
 	s := k.State()
 	term := leader.raft.CurrentTerm()
 	here := k.onlineDriveNums()
 	now := time.Now()
 	k.mu.Lock()
-	if k.ledTerm != term {
+	if k.leaderTerm != term {
 		// This is a new term. Start tracking from scratch, because the previous leader's
 		// observations are not available.
-		k.ledTerm, k.ledSince, k.away, k.met = term, now, map[uint16]time.Time{}, map[disk.ID]time.Time{}
+		k.leaderTerm, k.leaderSince, k.offlineSince, k.gatewayFirstSeen = term, now, map[uint16]time.Time{}, map[disk.ID]time.Time{}
 	}
-	for _, num := range s.lasting() {
+	for _, num := range s.unretiredDrives() {
 		if slices.Contains(here, num) {
-			delete(k.away, num)
-		} else if _, ok := k.away[num]; !ok {
-			k.away[num] = now
+			delete(k.offlineSince, num)
+		} else if _, ok := k.offlineSince[num]; !ok {
+			k.offlineSince[num] = now
 		}
 	}
 	k.mu.Unlock()
 	for range maxSteps {
-		kind, _, err := k.arrange(nil)
+		kind, _, err := k.stepMembership(nil)
 		if err != nil {
 			k.log.Debug("failed to change the control plane's voting members; will retry", "err", err)
 		}
@@ -645,7 +647,7 @@ const maxSteps = 32 // maxSteps limits the Raft membership changes in one call o
 
 // removeInactiveGateways removes nodes without drives that have not reported for a long time. Such
 // nodes accumulate because a gateway gets a new ID at each start. If another node has since
-// reported from the same address, the timeout is shortened to awayAfter.
+// reported from the same address, the timeout is shortened to voterOfflineTimeout.
 //
 // For a new node, the timeout starts when the leader first sees the node. Without this rule, a new
 // node could be removed before its first report: the previous node at the same address may have
@@ -656,19 +658,19 @@ func (k *Control) removeInactiveGateways(s *State, now time.Time) {
 			continue
 		}
 		k.mu.Lock()
-		last, met := k.met[n.ID]
+		last, met := k.gatewayFirstSeen[n.ID]
 		if !met {
 			last = now
-			k.met[n.ID] = now
+			k.gatewayFirstSeen[n.ID] = now
 		}
-		if r, ok := k.known[n.ID]; ok && r.at.After(last) {
+		if r, ok := k.nodeReports[n.ID]; ok && r.at.After(last) {
 			last = r.at
 		}
-		limit := k.c.forgetAfter
+		limit := k.c.gatewayExpiry
 		if slices.ContainsFunc(s.nodes, func(o Node) bool {
-			return o.ID != n.ID && o.Address == n.Address && o.Address != "" && k.known[o.ID].at.After(last)
+			return o.ID != n.ID && o.Address == n.Address && o.Address != "" && k.nodeReports[o.ID].at.After(last)
 		}) {
-			limit = min(limit, awayAfter)
+			limit = min(limit, voterOfflineTimeout)
 		}
 		k.mu.Unlock()
 		if n.ID != k.self() && n.Roles&RoleStorage == 0 && now.Sub(last) >= limit && len(s.DrivesOf(n.ID)) == 0 {
@@ -692,16 +694,16 @@ func (k *Control) removeInactiveGateways(s *State, now time.Time) {
 // moveVoterOff performs the next step toward moving a voter off a drive. It returns true if the
 // drive has no voter or if no further step is possible.
 func (k *Control) moveVoterOff(num uint16) (done bool, err error) {
-	kind, pending, err := k.arrange(func(n uint16) bool { return n == num })
+	kind, pending, err := k.stepMembership(func(n uint16) bool { return n == num })
 	if kind != noStep || pending || err != nil {
 		return false, err
 	}
 	return true, nil
 }
 
-// arrange performs the next step toward the desired Raft membership. The result named pending is
-// true if a server must start or catch up before the next step.
-func (k *Control) arrange(also func(num uint16) bool) (did stepKind, pending bool, err error) {
+// stepMembership performs the next step toward the desired Raft membership. The result named
+// pending is true if a server must start or catch up before the next step.
+func (k *Control) stepMembership(also func(num uint16) bool) (did stepKind, pending bool, err error) {
 	leader := k.leader()
 	if leader == nil {
 		return noStep, false, errNoLeader
@@ -715,7 +717,7 @@ func (k *Control) arrange(also func(num uint16) bool) (did stepKind, pending boo
 	st, start := m.next()
 	k.starting = start
 	for _, num := range start {
-		if is, here := m.heard[k.self()].drives[num]; here && is.server == "" {
+		if is, here := m.reports[k.self()].drives[num]; here && is.server == "" {
 			if err := k.startOn(num, m.s.gen.generationID); err != nil {
 				return noStep, true, err
 			}
@@ -726,11 +728,11 @@ func (k *Control) arrange(also func(num uint16) bool) (did stepKind, pending boo
 	}
 	switch st.kind {
 	case addLearner:
-		err = leader.settled(leader.raft.AddNonvoter(st.id, raft.ServerAddress(st.id), 0, k.c.ChangeTimeout))
+		err = leader.await(leader.raft.AddNonvoter(st.id, raft.ServerAddress(st.id), 0, k.c.ChangeTimeout))
 	case addVoter:
 		err = k.promote(leader, st.id)
 	default:
-		err = k.take(leader, st)
+		err = k.demoteOrRemove(leader, st)
 	}
 	if err == nil {
 		k.log.Info("Raft membership changed", "change", st.kind.String(), "server", string(st.id))
@@ -748,27 +750,28 @@ func (k *Control) arrange(also func(num uint16) bool) (did stepKind, pending boo
 func (k *Control) promote(leader *voter, id raft.ServerID) error {
 	f := leader.raft.AddVoter(id, raft.ServerAddress(id), 0, k.c.ChangeTimeout)
 	// The Barrier call returns when raft accepts the entry or shuts down.
-	later := time.AfterFunc(stewardEvery, func() { leader.raft.Barrier(0) })
+	later := time.AfterFunc(voterCheckInterval, func() { leader.raft.Barrier(0) })
 	defer later.Stop()
-	return leader.settled(f)
+	return leader.await(f)
 }
 
-// take demotes a voter or removes a server. If the affected server is the leader, take first tries
-// to transfer leadership to another server. It makes one such attempt per term (see handOver).
-func (k *Control) take(leader *voter, st step) error {
+// demoteOrRemove demotes a voter or removes a server. If the affected server is the leader, take
+// first tries to transfer leadership to another server. It makes one such attempt per term (see
+// handOver).
+func (k *Control) demoteOrRemove(leader *voter, st step) error {
 	if st.id == leader.id {
-		if term := leader.raft.CurrentTerm(); leader.handed != term {
-			leader.handed = term
-			return leader.settled(leader.raft.LeadershipTransfer())
+		if term := leader.raft.CurrentTerm(); leader.transferTerm != term {
+			leader.transferTerm = term
+			return leader.await(leader.raft.LeadershipTransfer())
 		}
 		// Remove the leader instead of demoting it: raft would stop a demoted leader but keep it as
 		// a member.
 		st.kind = remove
 	}
 	if st.kind == demote {
-		return leader.settled(leader.raft.DemoteVoter(st.id, 0, k.c.ChangeTimeout))
+		return leader.await(leader.raft.DemoteVoter(st.id, 0, k.c.ChangeTimeout))
 	}
-	return leader.settled(leader.raft.RemoveServer(st.id, 0, k.c.ChangeTimeout))
+	return leader.await(leader.raft.RemoveServer(st.id, 0, k.c.ChangeTimeout))
 }
 
 func (s stepKind) String() string {

@@ -45,13 +45,13 @@ func (k *Control) Restore(ctx context.Context, s *State) error {
 	const op = "cluster.Restore"
 	k.mu.Lock()
 	is := k.State()
-	cut := is.Initialized() && !is.proven() && is.gen.began > s.Applied && is.gen.began <= s.Applied+restoredGap
+	cut := is.Initialized() && !is.hasCommitted() && is.gen.began > s.Applied && is.gen.began <= s.Applied+restoredGap
 	if is.Initialized() && !cut {
 		k.mu.Unlock()
 		return errs.E(op, errs.Precondition, "cannot restore the backup: a drive already has a copy of the control plane, and such a copy is always newer than any backup")
 	}
 	if !cut {
-		k.show(s.restored(slices.Collect(maps.Keys(k.copies))))
+		k.installState(s.restored(slices.Collect(maps.Keys(k.copies))))
 	}
 	k.mu.Unlock()
 	_, err := k.Recover(ctx)
@@ -68,12 +68,12 @@ func (k *Control) Replace(ctx context.Context, s *State) error {
 	k.lifecycle.Lock()
 	k.stopAll()
 	k.mu.Lock()
-	k.show(s.restored(slices.Collect(maps.Keys(k.copies))))
+	k.installState(s.restored(slices.Collect(maps.Keys(k.copies))))
 	k.mu.Unlock()
 	k.lifecycle.Unlock()
 	_, err := k.makeVoters(ctx, Recovery{})
 	if err == nil {
-		k.waits.Store(false) // No clone can have the IDs of the new voters.
+		k.awaitsStartNumber.Store(false) // No clone can have the IDs of the new voters.
 		k.startVoters()
 	}
 	k.membership.Unlock()
@@ -107,11 +107,11 @@ func (s *State) restored(drives []uint16) *State {
 	// Drop the records that count each node's process starts (see starts.go). The drives have
 	// recorded more starts than the backup has. If the records were kept, the cluster would mistake
 	// the nodes for clones. The drives' ceilings stay, because they are still lower bounds.
-	for _, collection := range []string{startsCollection, refusedCollection} {
+	for _, collection := range []string{startsCollection, rejectedStartsCollection} {
 		for d := range s.Documents(collection) {
 			next.documents = next.documents.without(documentName(collection, d.Key))
-			if g, err := decodeGiven(d.Value); err == nil && collection == startsCollection {
-				d.Value = given{ceilings: g.ceilings, over: true}.encode()
+			if g, err := decodeRegisteredStart(d.Value); err == nil && collection == startsCollection {
+				d.Value = registeredStart{ceilings: g.ceilings, over: true}.encode()
 				next.documents = next.documents.with(&d)
 			}
 		}

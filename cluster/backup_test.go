@@ -147,7 +147,7 @@ func TestReplaceIsRepeatedAfterACrashAtAnyWrite(t *testing.T) {
 	for dies, done := 0, false; !done && !t.Failed(); dies++ {
 		synctest.Test(t, func(t *testing.T) {
 			k, stores := founded(t, 4)
-			putDocument(t, k, startsCollection, k.self().String(), string(given{number: 3, token: 1, ceilings: map[uint16]uint64{1: 7}}.encode()))
+			putDocument(t, k, startsCollection, k.self().String(), string(registeredStart{number: 3, token: 1, ceilings: map[uint16]uint64{1: 7}}.encode()))
 			saved := k.State()
 			putDocument(t, k, "users", "ann", "1")
 			settle(k)

@@ -48,7 +48,7 @@ func (k *Control) Expect(ctx context.Context, e Expectation) error {
 	if e.Nodes == 0 || e.Nodes > maxExpected {
 		return errs.E("cluster.Expect", errs.Invalid, fmt.Sprintf("the expected number of nodes must be between 1 and %d", maxExpected))
 	}
-	_, _, err := k.repeat(ctx, &command{op: opExpect, value: e.append(nil)})
+	_, _, err := k.changeIdempotent(ctx, &command{op: opExpect, value: e.append(nil)})
 	return err
 }
 
@@ -56,7 +56,7 @@ func (k *Control) Expect(ctx context.Context, e Expectation) error {
 // must already have drive numbers. The number argument is the layout number that the caller last
 // saw; if the layout has changed since, the error is of kind Stale.
 func (k *Control) LayOut(ctx context.Context, l *placement.Layout, number uint64) error {
-	_, _, err := k.repeat(ctx, &command{op: opLayOut, layout: l, epoch: number})
+	_, _, err := k.changeIdempotent(ctx, &command{op: opLayOut, layout: l, epoch: number})
 	return err
 }
 

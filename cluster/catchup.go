@@ -177,7 +177,7 @@ func (f *Follower) run() {
 		}
 		f.awaitRaft(ctx, n.revision)
 		if f.fetch(ctx, node, n.revision); !f.reached(n.revision) {
-			f.noteFailure(node, n)
+			f.recordFailure(node, n)
 			select { // Further reports must not cause a busy loop.
 			case <-time.After(heartbeat / 10):
 			case <-ctx.Done():
@@ -214,8 +214,8 @@ func (f *Follower) nextSource() (node disk.ID, latest newerRevision, ok bool) {
 	return node, latest, ok
 }
 
-// noteFailure records that a node has not delivered the revision of report n.
-func (f *Follower) noteFailure(node disk.ID, n newerRevision) {
+// recordFailure records that a node has not delivered the revision of report n.
+func (f *Follower) recordFailure(node disk.ID, n newerRevision) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.ahead[node] == n {
@@ -258,14 +258,14 @@ func (f *Follower) fetch(ctx context.Context, node disk.ID, want freshness.Revis
 		}
 		if gen := (generationID{want.Generation, want.Started, want.Tag}); gen == k.State().gen.generationID && k.HasLeader() {
 			// The whole state can be large, and the leader is probably about to send the changes.
-			soon, cancel := context.WithTimeout(ctx, behindFor)
+			soon, cancel := context.WithTimeout(ctx, catchUpDelay)
 			err = k.waitFor(soon, gen, want.Index)
 			cancel()
 			if err == nil {
 				return
 			}
 		}
-		k.pull(ctx, node)
+		k.pullState(ctx, node)
 		return
 	}
 }
@@ -277,14 +277,14 @@ func (k *Control) fetchChanges(ctx context.Context, node disk.ID, timeout time.D
 	if k.follows() {
 		method = methodFollow
 	}
-	r, err := k.ask(ctx, node, method, followRequest(s), timeout)
+	r, err := k.call(ctx, node, method, followRequest(s), timeout)
 	if err != nil {
 		return nil, err
 	}
 	for _, change := range r.changes {
 		next, raw, err := applyFollowed(s, change, k.c.unknown)
 		if err != nil && k.c.Gateway {
-			k.outdated(err)
+			k.recordUnsupportedChange(err)
 			break
 		}
 		if err != nil {

@@ -76,7 +76,7 @@ func TestNodeThatIsCutOffFromTheLeaderCatchesUpFromAnotherNode(t *testing.T) {
 		settled(t)
 		for range 20 {
 			if is := leading(list); is != cut {
-				is.handOverAll()
+				is.transferLeadership()
 				settled(t)
 			}
 		}
@@ -192,7 +192,7 @@ func TestNodeTakesNeitherRevisionsNorStateFromAGateway(t *testing.T) {
 		if got := p.Follower.Mark(); got != mark {
 			t.Errorf("the mark is %+v, want %+v", got, mark)
 		}
-		if p.pull(t.Context(), g.node.ID) {
+		if p.pullState(t.Context(), g.node.ID) {
 			t.Error("the node accepted a gateway's state")
 		}
 	})

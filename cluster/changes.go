@@ -110,7 +110,7 @@ func (k *Control) change(ctx context.Context, c *command) (any, error) {
 	if !k.networked() {
 		return k.changeOnce(ctx, c)
 	}
-	result, _, err := k.repeat(ctx, c)
+	result, _, err := k.changeIdempotent(ctx, c)
 	return result, err
 }
 
@@ -148,7 +148,7 @@ func (k *Control) changeOnce(ctx context.Context, c *command) (any, error) {
 // applyAt applies an encoded change through the local leader v.
 func (k *Control) applyAt(ctx context.Context, v *voter, raw []byte, timeout time.Duration) (result any, index uint64, err error) {
 	a := v.raft.Apply(raw, timeout)
-	v.endsWith(a)
+	v.resolveOnShutdown(a)
 	done := make(chan error, 1)
 	go func() { done <- a.Error() }() // The future resolves at the latest when the voter stops.
 	select {
@@ -161,7 +161,7 @@ func (k *Control) applyAt(ctx context.Context, v *voter, raw []byte, timeout tim
 			// entry so that they apply the change and write it to their drives now.
 			v.raft.Barrier(timeout) // The result is not awaited.
 		}
-		if !k.copied(ctx, a.Index()) {
+		if !k.awaitEnoughCopies(ctx, a.Index()) {
 			return nil, 0, errs.E("cluster", errs.Unknown, "the change was accepted, but has not been written to enough drives yet")
 		}
 		if k.c.Recorded != nil {
@@ -180,7 +180,7 @@ func (k *Control) applyAt(ctx context.Context, v *voter, raw []byte, timeout tim
 // may not have been applied.
 func (k *Control) changeAt(ctx context.Context, node disk.ID, raw []byte, timeout time.Duration) (result any, done bool, err error) {
 	end := time.Now().Add(timeout)
-	r, err := k.askLeader(ctx, node, methodChange, raw, min(callTimeout, max(timeout, 0)))
+	r, err := k.callLeader(ctx, node, methodChange, raw, min(callTimeout, max(timeout, 0)))
 	switch {
 	case errs.Is(err, errs.Denied) || errs.Is(err, errs.Invalid) || errs.Is(err, errs.Unsupported):
 		// The request was rejected before it was processed.
@@ -198,9 +198,9 @@ func (k *Control) changeAt(ctx context.Context, node disk.ID, raw []byte, timeou
 	return result, true, errs.As("cluster", errs.Unknown, k.catchUp(ctx, node, r, time.Until(end)))
 }
 
-// behindFor is how long a node waits for its own Raft server before it fetches the state from the
-// leader.
-const behindFor = time.Second
+// catchUpDelay is how long a node waits for its own Raft server before it fetches the state from
+// the leader.
+const catchUpDelay = time.Second
 
 // catchUp waits until this node has applied the log index in the leader's reply r. It fetches the
 // state directly from the leader in two cases: this node has no Raft server yet, or its server
@@ -209,15 +209,15 @@ const behindFor = time.Second
 func (k *Control) catchUp(ctx context.Context, node disk.ID, r *reply, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, copyTimeout))
 	defer cancel()
-	if k.State().Initialized() && !k.waits.Load() {
-		soon, cancel := context.WithTimeout(ctx, behindFor)
+	if k.State().Initialized() && !k.awaitsStartNumber.Load() {
+		soon, cancel := context.WithTimeout(ctx, catchUpDelay)
 		err := k.waitFor(soon, r.gen, r.index)
 		cancel()
 		if err == nil {
 			return nil
 		}
 	}
-	k.pull(ctx, node)
+	k.pullState(ctx, node)
 	return k.waitFor(ctx, r.gen, r.index)
 }
 
@@ -238,8 +238,8 @@ func (k *Control) Refresh(ctx context.Context) error {
 	if k.draft {
 		return errs.Wrap("cluster.Refresh", ctx.Err())
 	}
-	return k.withLeader(ctx, k.current, func(node disk.ID, timeout time.Duration) (done bool, err error) {
-		r, err := k.askLeader(ctx, node, methodIndex, nil, min(callTimeout, max(timeout, 0)))
+	return k.withLeader(ctx, k.syncWithLog, func(node disk.ID, timeout time.Duration) (done bool, err error) {
+		r, err := k.callLeader(ctx, node, methodIndex, nil, min(callTimeout, max(timeout, 0)))
 		switch {
 		case errs.Is(err, errs.Denied) || errs.Is(err, errs.Unsupported):
 			return true, errs.Wrap("cluster.Refresh", err)
@@ -252,23 +252,24 @@ func (k *Control) Refresh(ctx context.Context) error {
 	})
 }
 
-// current brings the local state up to date with all acknowledged changes. v must be the leader.
-func (k *Control) current(v *voter, timeout time.Duration) error {
+// syncWithLog brings the local state up to date with all acknowledged changes. v must be the
+// leader.
+func (k *Control) syncWithLog(v *voter, timeout time.Duration) error {
 	term := v.raft.CurrentTerm()
 	if k.barrier.Load() != term {
 		// A new leader does not know the commit index until it has committed an entry.
-		if err := v.settled(v.raft.Barrier(timeout)); err != nil {
+		if err := v.await(v.raft.Barrier(timeout)); err != nil {
 			return retryableReadError(err)
 		}
 		k.barrier.Store(term)
 		return nil
 	}
 	commit := v.raft.CommitIndex()
-	if err := v.settled(v.raft.VerifyLeader()); err != nil {
+	if err := v.await(v.raft.VerifyLeader()); err != nil {
 		return retryableReadError(err)
 	}
 	if v.raft.AppliedIndex() < commit {
-		return retryableReadError(v.settled(v.raft.Barrier(timeout)))
+		return retryableReadError(v.await(v.raft.Barrier(timeout)))
 	}
 	return nil
 }
@@ -282,10 +283,11 @@ func retryableReadError(err error) error {
 	return err
 }
 
-// repeat applies a change that is safe to submit twice. While the outcome is unknown, for example
-// after a leader failure, it retries for up to twice ChangeTimeout. The boolean result is true if
-// an earlier attempt may have taken effect. A change of settings is also confirmed; see confirm.go.
-func (k *Control) repeat(ctx context.Context, c *command) (result any, asked bool, err error) {
+// changeIdempotent applies a change that is safe to submit twice. While the outcome is unknown, for
+// example after a leader failure, it retries for up to twice ChangeTimeout. The boolean result is
+// true if an earlier attempt may have taken effect. A change of settings is also confirmed; see
+// confirm.go.
+func (k *Control) changeIdempotent(ctx context.Context, c *command) (result any, asked bool, err error) {
 	if k.networked() && c.change == (changeID{}) {
 		rand.Read(c.change[:]) //nolint:errcheck // never fails
 	}
@@ -325,7 +327,7 @@ func (k *Control) CreateBucket(ctx context.Context, b bucket.Bucket) (bucket.Buc
 		}
 		defer done()
 	}
-	result, asked, err := k.repeat(ctx, &command{op: opCreateBucket, bucket: b})
+	result, asked, err := k.changeIdempotent(ctx, &command{op: opCreateBucket, bucket: b})
 	if was, ok := ExistingBucket(err); ok && asked && was.Created.Equal(b.Created) && was.Owner == b.Owner {
 		return was, nil // An earlier attempt with an unknown outcome created it.
 	}
@@ -342,14 +344,14 @@ func ExistingBucket(err error) (bucket.Bucket, bool) {
 
 // BeginDeleteBucket marks a bucket as being deleted, and returns its new epoch.
 func (k *Control) BeginDeleteBucket(ctx context.Context, id uint64) (epoch uint64, err error) {
-	result, _, err := k.repeat(ctx, &command{op: opBeginDelete, id: id})
+	result, _, err := k.changeIdempotent(ctx, &command{op: opBeginDelete, id: id})
 	b, err := bucketOf(result, err)
 	return b.Epoch, err
 }
 
 // FinishDeleteBucket removes a bucket whose deletion began at epoch.
 func (k *Control) FinishDeleteBucket(ctx context.Context, id, epoch uint64) error {
-	_, asked, err := k.repeat(ctx, &command{op: opFinishDelete, id: id, epoch: epoch})
+	_, asked, err := k.changeIdempotent(ctx, &command{op: opFinishDelete, id: id, epoch: epoch})
 	if asked && errs.Is(err, errs.NotFound) {
 		return nil // IDs are never reused, so an earlier attempt removed the bucket.
 	}
@@ -367,18 +369,18 @@ func (k *Control) SetVersioning(ctx context.Context, id uint64, v bucket.Version
 	if v > bucket.Suspended {
 		return errs.E("cluster.SetVersioning", errs.Invalid, "invalid versioning state")
 	}
-	_, _, err := k.repeat(ctx, &command{op: opSetVersioning, id: id, versioning: v})
+	_, _, err := k.changeIdempotent(ctx, &command{op: opSetVersioning, id: id, versioning: v})
 	return err
 }
 
 // PutAccessKey stores an access key and its secret.
 func (k *Control) PutAccessKey(ctx context.Context, key AccessKey) error {
-	_, _, err := k.repeat(ctx, &command{op: opPutKey, key: key})
+	_, _, err := k.changeIdempotent(ctx, &command{op: opPutKey, key: key})
 	return err
 }
 
 // DeleteAccessKey removes an access key.
 func (k *Control) DeleteAccessKey(ctx context.Context, id string) error {
-	_, _, err := k.repeat(ctx, &command{op: opDeleteKey, key: AccessKey{ID: id}})
+	_, _, err := k.changeIdempotent(ctx, &command{op: opDeleteKey, key: AccessKey{ID: id}})
 	return err
 }

@@ -20,12 +20,12 @@ import (
 // stays the same until that clock is set. A step of the local clock therefore counts immediately,
 // and a step of a peer's clock at the next hello.
 
-// clocksFor is how long a peer's clock reading stays valid. Even in a large cluster, every peer is
-// contacted again within this time.
-const clocksFor = time.Hour
+// clockReadingLifetime is how long a peer's clock reading stays valid. Even in a large cluster,
+// every peer is contacted again within this time.
+const clockReadingLifetime = time.Hour
 
-// heardClock is a reading of a peer's clock.
-type heardClock struct {
+// clockReading is a reading of a peer's clock.
+type clockReading struct {
 	reading time.Duration // since the Unix epoch
 	at      time.Time
 }
@@ -34,17 +34,17 @@ type heardClock struct {
 type clockTracker struct {
 	wallClock func() time.Time // If nil, time.Now is used.
 	opened    time.Time        // the moment to which all readings refer
-	// storageNodes holds the result of the last tally, so that requests need no lock. It is nil until
-	// the first hello.
+	// storageNodes holds the result of the last tally, so that requests need no lock. It is nil
+	// until the first hello.
 	storageNodes atomic.Pointer[wallclock.Peers]
 
 	mu       sync.Mutex
-	readings map[disk.ID]heardClock
+	readings map[disk.ID]clockReading
 }
 
 // newClockTracker returns a clockTracker without readings.
 func newClockTracker(wallClock func() time.Time) *clockTracker {
-	return &clockTracker{wallClock: wallClock, opened: time.Now(), readings: map[disk.ID]heardClock{}}
+	return &clockTracker{wallClock: wallClock, opened: time.Now(), readings: map[disk.ID]clockReading{}}
 }
 
 // now returns the time by the local wall clock.
@@ -63,15 +63,16 @@ func (t *clockTracker) readingOf(now time.Time) time.Duration {
 // ownReading returns the reading of the local clock.
 func (t *clockTracker) ownReading() time.Duration { return t.readingOf(t.now()) }
 
-// record records a peer's time, in Unix milliseconds. Older versions send 0, which is ignored. So is
-// a reply that took long since its request was sent, for example because this process was paused.
+// record records a peer's time, in Unix milliseconds. Older versions send 0, which is ignored. So
+// is a reply that took long since its request was sent, for example because this process was
+// paused.
 func (t *clockTracker) record(node disk.ID, unixMilli int64, sent time.Time) {
 	if unixMilli == 0 || time.Since(sent) > callTimeout {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.readings[node] = heardClock{reading: t.readingOf(time.UnixMilli(unixMilli)), at: time.Now()}
+	t.readings[node] = clockReading{reading: t.readingOf(time.UnixMilli(unixMilli)), at: time.Now()}
 }
 
 // tally drops expired readings, and publishes those of the storage nodes. Gateways are not trusted,
@@ -80,7 +81,7 @@ func (t *clockTracker) tally(nodes []Node, self disk.ID) *wallclock.Peers {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for node, c := range t.readings {
-		if time.Since(c.at) > clocksFor {
+		if time.Since(c.at) > clockReadingLifetime {
 			delete(t.readings, node)
 		}
 	}
@@ -119,7 +120,7 @@ func (t *clockTracker) aheadOfMedian() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.readings {
-		if time.Since(c.at) <= clocksFor {
+		if time.Since(c.at) <= clockReadingLifetime {
 			leads = append(leads, own-c.reading)
 		}
 	}
@@ -130,7 +131,8 @@ func (t *clockTracker) aheadOfMedian() time.Duration {
 // countClocks tallies the clocks of the current storage nodes.
 func (k *Control) countClocks() *wallclock.Peers { return k.clocks.tally(k.State().nodes, k.self()) }
 
-// CheckClock evaluates the local wall clock. It does not block, and is cheap enough for every request.
+// CheckClock evaluates the local wall clock. It does not block, and is cheap enough for every
+// request.
 func (k *Control) CheckClock() wallclock.Status { return k.clocks.check(k.c.EarliestTime) }
 
 // ClocksAgree reports whether the latest readings give AgreedTime a result. It does not block.
@@ -151,7 +153,7 @@ func (k *Control) ReadClocks(ctx context.Context) {
 	defer cancel()
 	s := k.State()
 	hello := appendGenerationID(nil, s.gen.generationID)
-	slots := make(chan struct{}, maxAsked)
+	slots := make(chan struct{}, maxPeersQueried)
 	var asking sync.WaitGroup
 	for _, n := range s.nodes {
 		if n.ID == k.self() || n.Roles&RoleStorage == 0 || ctx.Err() != nil {
@@ -161,7 +163,7 @@ func (k *Control) ReadClocks(ctx context.Context) {
 		asking.Go(func() {
 			defer func() { <-slots }()
 			sent := time.Now()
-			r, err := k.ask(ctx, n.ID, methodHello, hello, callTimeout/2)
+			r, err := k.call(ctx, n.ID, methodHello, hello, callTimeout/2)
 			if err != nil {
 				return
 			}

@@ -53,8 +53,8 @@ const (
 	opRevertPlan   opCode = 45
 	opReleaseDrive opCode = 46
 
-	opGiveUp  opCode = 50
-	opSetZone opCode = 51
+	opForceRemove opCode = 50
+	opSetZone     opCode = 51
 
 	// The following commands require upgrade.LostPartitions.
 	opAcceptLoss opCode = 52
@@ -68,7 +68,7 @@ const (
 // known reports whether this build supports the command.
 func (op opCode) known() bool {
 	return opInit <= op && op <= opPutTrust || op == opExpect || op == opLayOut || opApplyPlan <= op && op <= opReleaseDrive ||
-		opGiveUp <= op && op <= opReplan || op == opPutDocument || op == opFinalize
+		opForceRemove <= op && op <= opReplan || op == opPutDocument || op == opFinalize
 }
 
 // command is one change to the state. It carries all times and IDs, because applying it must be
@@ -433,7 +433,7 @@ func (s *State) encodeBase() []byte {
 	b = fields.AppendUint(b, 16, s.trustRevision)
 	b = fields.AppendUint(b, 17, uint64(s.lastDrive))
 	s.recent.each(func(id changeID, index uint64, result []byte) {
-		b = fields.AppendBytes(b, 18, appendRemembered(nil, id, index, result))
+		b = fields.AppendBytes(b, 18, appendRetainedResults(nil, id, index, result))
 	})
 	b = fields.AppendBytes(b, 19, s.expects.append(nil))
 	if s.Supports(upgrade.Documents) {

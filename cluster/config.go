@@ -53,13 +53,14 @@ type Config struct {
 	// contents. No Raft server is started on such a drive.
 	Ceiling func(num uint16) uint64
 
-	// CheckDrives, if set, is called before this node starts a Raft server on a drive at the leader's
-	// request. An error means that the drives do not fit the state, and the request is ignored. A node
-	// that is about to exit for that reason must not become a voter, or it could cost the majority.
+	// CheckDrives, if set, is called before this node starts a Raft server on a drive at the
+	// leader's request. An error means that the drives do not fit the state, and the request is
+	// ignored. A node that is about to exit for that reason must not become a voter, or it could
+	// cost the majority.
 	CheckDrives func(context.Context, *State) error
 
-	// Recorded, if set, is called on the leader before the change with the given index is acknowledged. It may
-	// wait briefly for the recovery files.
+	// Recorded, if set, is called on the leader before the change with the given index is
+	// acknowledged. It may wait briefly for the recovery files.
 	Recorded func(index uint64)
 
 	// Now, if set, replaces the wall clock that is compared with those of the other nodes.
@@ -67,11 +68,11 @@ type Config struct {
 	// EarliestTime, if set, is a time that has certainly passed. See CheckClock.
 	EarliestTime time.Time
 
-	// forgetAfter is how long a gateway may go without reporting before it is removed. The default
-	// is forgetNode.
-	forgetAfter time.Duration
-	unknown     opCode // for tests: a command to treat as unsupported
-	statePage   int    // document bytes per response; defaults to the constant statePage
+	// gatewayExpiry is how long a gateway may go without reporting before it is removed. The
+	// default is gatewayExpiry.
+	gatewayExpiry time.Duration
+	unknown       opCode // for tests: a command to treat as unsupported
+	statePage     int    // document bytes per response; defaults to the constant statePage
 }
 
 // setDefaults replaces the unset fields with their defaults.
@@ -82,15 +83,15 @@ func (c *Config) setDefaults() {
 	if c.ChangeTimeout <= 0 {
 		c.ChangeTimeout = 4 * time.Second
 		if c.Network != nil {
-			c.ChangeTimeout = 4 * beatOfCluster // long enough to elect a new leader
+			c.ChangeTimeout = 4 * raftHeartbeatTimeout // long enough to elect a new leader
 		}
 	}
 	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, snapshotAfter)
 	if c.SnapshotEvery <= 0 {
 		c.SnapshotEvery = time.Minute
 	}
-	if c.forgetAfter <= 0 {
-		c.forgetAfter = forgetNode
+	if c.gatewayExpiry <= 0 {
+		c.gatewayExpiry = gatewayExpiry
 	}
 	if c.statePage <= 0 {
 		c.statePage = statePage

@@ -237,7 +237,7 @@ func (k *Control) changeBucketConfig(ctx context.Context, id uint64, name string
 	defer done()
 	d, documented := s.Document(bucketCollection, configurationKey(id, name))
 	if !s.Supports(upgrade.Documents) || !known || !documented && b.Config.Document(name) != nil {
-		_, _, err := k.repeat(ctx, &command{op: opSetConfig, id: id, document: name, value: value})
+		_, _, err := k.changeIdempotent(ctx, &command{op: opSetConfig, id: id, document: name, value: value})
 		return err
 	}
 	if !documented && value == nil {

@@ -64,7 +64,7 @@ func (k *Control) ConfirmSettings(ctx context.Context) error {
 	err := k.withLeader(ctx, func(*voter, time.Duration) error {
 		return k.confirmOnLeader(ctx, gen, s.Applied)
 	}, func(node disk.ID, timeout time.Duration) (done bool, err error) {
-		r, err := k.askLeader(ctx, node, methodConfirm, copiedRequest(gen, s.Applied), max(timeout, callTimeout))
+		r, err := k.callLeader(ctx, node, methodConfirm, copiedRequest(gen, s.Applied), max(timeout, callTimeout))
 		if err != nil || !r.leads {
 			return false, err
 		}
@@ -81,7 +81,7 @@ func (k *Control) ConfirmSettings(ctx context.Context) error {
 func (k *Control) handleConfirm(ctx context.Context, payload []byte, r *reply) error {
 	gen, index, err := decodeCopiedRequest(payload)
 	if err == nil && k.leader() != nil {
-		k.answer(r, k.confirmOnLeader(ctx, gen, index))
+		k.setReplyResult(r, k.confirmOnLeader(ctx, gen, index))
 	}
 	return err
 }
@@ -101,7 +101,7 @@ func (k *Control) confirmOnLeader(ctx context.Context, gen generationID, index u
 		}
 		// Nodes that have not reported yet may be online. Once they are known to be missing, further
 		// changes do not wait for them.
-		asked := s.lasting()
+		asked := s.unretiredDrives()
 		if s.HasUnconfirmedSettings() {
 			asked = online
 		}
@@ -120,7 +120,7 @@ func (k *Control) confirmOnLeader(ctx context.Context, gen generationID, index u
 // It uses the layout of the current state, which must include that index.
 func (k *Control) storedInEveryQuorum(ctx context.Context, index uint64, asked []uint16) (have []uint16, confirmed bool) {
 	c := newCoverage(k.State())
-	have = k.numbers(k.await(index))
+	have = k.driveNumbers(k.awaitCopies(index))
 	if c.add(have) {
 		return have, true
 	}

@@ -25,9 +25,9 @@ const (
 	// heartbeat is a base interval for control plane timing. It is longer than a slow disk sync, so
 	// that a slow leader is not deposed.
 	heartbeat = 500 * time.Millisecond
-	// beatOfCluster is the Raft heartbeat timeout. It is longer than heartbeat to allow for CPU and
-	// network delays between processes.
-	beatOfCluster = 2 * time.Second
+	// raftHeartbeatTimeout is the Raft heartbeat timeout. It is longer than heartbeat to allow for
+	// CPU and network delays between processes.
+	raftHeartbeatTimeout = 2 * time.Second
 	// copyTimeout is how long a change waits until the drives have written it to their copies of
 	// the control plane state.
 	copyTimeout   = time.Second
@@ -54,54 +54,55 @@ type Control struct {
 	admission     admission    // see limits.go
 	configChanges changeQueues // see ChangeBucketConfig
 
-	membership turn       // held while the Raft configuration changes; acquired before lifecycle
-	lifecycle  turn       // held while a voter starts or stops, so that a drive never has two
-	mu         sync.Mutex // guards the fields below and orders the publication of states
-	voters     map[uint16]*voter
-	copies     map[uint16]*copyOf
-	late       map[*copyOf]bool // drives whose voter has a timed-out write still in flight
-	members    []raft.ServerID  // the last known voters
-	// tried is the generation number (see generationID) that Recover last tried to start.
-	tried   uint64
-	closed  bool
-	changed chan struct{} // closed and replaced when the state changes
+	membership     turn       // held while the Raft configuration changes; acquired before lifecycle
+	lifecycle      turn       // held while a voter starts or stops, so that a drive never has two
+	mu             sync.Mutex // guards the fields below and orders the publication of states
+	voters         map[uint16]*voter
+	copies         map[uint16]*stateCopy
+	timedOutWrites map[*stateCopy]bool // drives whose voter has a timed-out write still in flight
+	members        []raft.ServerID     // the last known voters
+	// attemptedGeneration is the generation number (see generationID) that Recover last tried to
+	// start.
+	attemptedGeneration uint64
+	closed              bool
+	changed             chan struct{} // closed and replaced when the state changes
 
 	// The following fields are used in a multi-node cluster; see agent.go.
-	hint     disk.ID                  // the leader, according to a peer
-	led      time.Time                // when a node last replied as the leader
-	known    map[disk.ID]reported     // latest report from each node
-	reports  uint64                   // number of reports created by this process
-	named    map[uint16]raft.ServerID // server ID stored on each drive
-	away     map[uint16]time.Time     // when the leader first saw each drive offline
-	met      map[disk.ID]time.Time    // when the leader first saw each node without drives
-	ledTerm  uint64                   // term in which this process became the leader
-	ledSince time.Time
-	// handed holds the states that peers are currently fetching; see statepages.go.
-	handed []*State
-	recent recentChanges // recent holds the latest changes, which gateways and lagging nodes fetch.
-	// runsHeard lists the node processes that have reported to this leader; see starts.go.
-	runsHeard map[runOf]lastHeard
-	starting  []uint16 // drives that should start a server; guarded by membership, not mu
-	start     uint64   // identifies this run of the process; immutable
-	wake      chan struct{}
+	leaderHint       disk.ID                  // the leader, according to a peer
+	lastLeaderReply  time.Time                // when a node last replied as the leader
+	nodeReports      map[disk.ID]reported     // latest report from each node
+	reportCount      uint64                   // number of reports created by this process
+	serverIDs        map[uint16]raft.ServerID // server ID stored on each drive
+	offlineSince     map[uint16]time.Time     // when the leader first saw each drive offline
+	gatewayFirstSeen map[disk.ID]time.Time    // when the leader first saw each node without drives
+	leaderTerm       uint64                   // term in which this process became the leader
+	leaderSince      time.Time
+	// retainedStates holds the states that peers are currently fetching; see statepages.go.
+	retainedStates []*State
+	recent         recentChanges // recent holds the latest changes, which gateways and lagging nodes fetch.
+	// reportingRuns lists the node processes that have reported to this leader; see starts.go.
+	reportingRuns map[runOf]lastReport
+	starting      []uint16 // drives that should start a server; guarded by membership, not mu
+	start         uint64   // identifies this run of the process; immutable
+	wake          chan struct{}
 
 	// tasks tracks background goroutines, such as those that write state copies to drives or that
 	// shut down or replace voters.
 	tasks sync.WaitGroup
-	// old holds an error if this build cannot apply a log entry; see Control.behind.
-	old     atomic.Pointer[error]
-	closing chan struct{} // closed by Close
-	judged  verdicts      // see superseded.go
+	// applyErr holds an error if this build cannot apply a log entry; see Control.withdraw.
+	applyErr        atomic.Pointer[error]
+	closing         chan struct{} // closed by Close
+	supersededCache verdicts      // see superseded.go
 	// claimed is true once the cluster has given this process its start number. Start numbers count
 	// a node's process starts to detect clones; see starts.go.
 	claimed atomic.Bool
-	// waits is true while the Raft servers must not start, because this process has no start number
-	// yet.
-	waits atomic.Bool
-	held  atomic.Pointer[[]heldStart]
-	// told is the time, in Unix nanoseconds, when this node last reported the promise ceilings of
-	// its drives (see Config.Ceiling).
-	told atomic.Int64
+	// awaitsStartNumber is true while the Raft servers must not start, because this process has no
+	// start number yet.
+	awaitsStartNumber atomic.Bool
+	cachedStarts      atomic.Pointer[[]driveStartRecord]
+	// lastCeilingReport is the time, in Unix nanoseconds, when this node last reported the promise
+	// ceilings of its drives (see Config.Ceiling).
+	lastCeilingReport atomic.Int64
 	// barrier is the newest Raft term in which the local leader is known to have applied all
 	// committed changes.
 	barrier atomic.Uint64
@@ -120,22 +121,22 @@ func (t turn) Unlock() { <-t }
 func Open(ctx context.Context, c Config) (*Control, error) {
 	c.setDefaults()
 	k := &Control{
-		c:          c,
-		log:        c.Logger,
-		voters:     map[uint16]*voter{},
-		copies:     map[uint16]*copyOf{},
-		late:       map[*copyOf]bool{},
-		membership: newTurn(),
-		lifecycle:  newTurn(),
-		closing:    make(chan struct{}),
-		changed:    make(chan struct{}),
-		runsHeard:  map[runOf]lastHeard{},
-		known:      map[disk.ID]reported{},
-		clocks:     newClockTracker(c.Now),
-		named:      map[uint16]raft.ServerID{},
-		away:       map[uint16]time.Time{},
-		start:      random(),
-		wake:       make(chan struct{}, 1),
+		c:              c,
+		log:            c.Logger,
+		voters:         map[uint16]*voter{},
+		copies:         map[uint16]*stateCopy{},
+		timedOutWrites: map[*stateCopy]bool{},
+		membership:     newTurn(),
+		lifecycle:      newTurn(),
+		closing:        make(chan struct{}),
+		changed:        make(chan struct{}),
+		reportingRuns:  map[runOf]lastReport{},
+		nodeReports:    map[disk.ID]reported{},
+		clocks:         newClockTracker(c.Now),
+		serverIDs:      map[uint16]raft.ServerID{},
+		offlineSince:   map[uint16]time.Time{},
+		start:          random(),
+		wake:           make(chan struct{}, 1),
 	}
 	k.Follower = newFollower(k)
 	k.state.Store(emptyState())
@@ -143,20 +144,20 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 		return nil, err
 	}
 
-	k.waits.Store(c.Claims && k.needsNumber())
+	k.awaitsStartNumber.Store(c.Claims && k.needsNumber())
 	for _, d := range c.Drives {
 		k.useVoter(d)
 	}
 	k.elect()
 
-	k.tasks.Go(k.steward)
+	k.tasks.Go(k.maintainVoters)
 	if k.networked() {
 		if c.Gateway {
-			k.tasks.Go(k.follower)
+			k.tasks.Go(k.followChanges)
 		} else if len(c.Drives) == 0 {
-			k.startMemory()
+			k.startInMemoryServer()
 		}
-		k.tasks.Go(k.agent)
+		k.tasks.Go(k.runAgent)
 		k.tasks.Go(k.Follower.run)
 	}
 	return k, ctx.Err()
@@ -173,8 +174,8 @@ func (k *Control) Changed() <-chan struct{} {
 	return k.changed
 }
 
-// show installs s as the current state and wakes waiters. The caller holds mu.
-func (k *Control) show(s *State) {
+// installState installs s as the current state and wakes waiters. The caller holds mu.
+func (k *Control) installState(s *State) {
 	k.state.Store(s)
 	close(k.changed)
 	k.changed = make(chan struct{})
@@ -185,7 +186,7 @@ func (k *Control) show(s *State) {
 func (k *Control) DriveLost(num uint16) {
 	k.mu.Lock()
 	delete(k.copies, num)
-	delete(k.named, num)
+	delete(k.serverIDs, num)
 	k.mu.Unlock()
 	k.stopVoter(num, nil)
 }
@@ -204,7 +205,7 @@ func (k *Control) DriveReturned(d DriveStore) {
 // writes.
 func (k *Control) Close() {
 	if k.clustered() {
-		k.handOverAll()
+		k.transferLeadership()
 	}
 	k.mu.Lock()
 	if !k.closed {
@@ -219,10 +220,11 @@ func (k *Control) Close() {
 	k.tasks.Wait()
 }
 
-// handOverAll transfers leadership to another node if this process is the leader, so that the
-// cluster does not have to wait for an election timeout. It waits only briefly for the transfer.
-func (k *Control) handOverAll() {
-	timer := time.NewTimer(beatOfCluster)
+// transferLeadership transfers leadership to another node if this process is the leader, so that
+// the cluster does not have to wait for an election timeout. It waits only briefly for the
+// transfer.
+func (k *Control) transferLeadership() {
+	timer := time.NewTimer(raftHeartbeatTimeout)
 	defer timer.Stop()
 	select {
 	case k.membership <- struct{}{}:
@@ -235,14 +237,14 @@ func (k *Control) handOverAll() {
 		return
 	}
 	term := v.raft.CurrentTerm()
-	if v.handed == term {
+	if v.transferTerm == term {
 		return // A transfer was already attempted in this term.
 	}
-	v.handed = term
+	v.transferTerm = term
 
 	done := make(chan error, 1)
 	// This goroutine exits when the voter stops, at the latest. Close stops the voter next.
-	go func() { done <- v.settled(v.raft.LeadershipTransfer()) }()
+	go func() { done <- v.await(v.raft.LeadershipTransfer()) }()
 	select {
 	case err := <-done:
 		if err != nil {

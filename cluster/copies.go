@@ -24,11 +24,11 @@ const (
 	compactAtLast = 16 * compactAfter
 )
 
-// copyOf maintains one drive's copy of the applied control plane state. The copy consists of a base
-// state, one row per document, and the commands applied since the base state. Compaction rewrites
-// only the documents that changed. At most one write is in flight. Changes that arrive during a
-// write are written as the next batch.
-type copyOf struct {
+// stateCopy maintains one drive's copy of the applied control plane state. The copy consists of a
+// base state, one row per document, and the commands applied since the base state. Compaction
+// rewrites only the documents that changed. At most one write is in flight. Changes that arrive
+// during a write are written as the next batch.
+type stateCopy struct {
 	kv    metadata.KV
 	log   *slog.Logger
 	tasks *sync.WaitGroup
@@ -69,17 +69,17 @@ type waiter struct {
 }
 
 // submit queues s to be written in the background and returns immediately.
-func (c *copyOf) submit(prev uint64, raw []byte, s *State) {
+func (c *stateCopy) submit(prev uint64, raw []byte, s *State) {
 	c.enqueue(applied{prev: prev, raw: raw, s: s})
 }
 
 // submitWith queues a write of the whole state s. The optional callback can add operations to the
 // same batch.
-func (c *copyOf) submitWith(s *State, with func(*metadata.Batch)) {
+func (c *stateCopy) submitWith(s *State, with func(*metadata.Batch)) {
 	c.enqueue(applied{s: s, with: with})
 }
 
-func (c *copyOf) enqueue(a applied) {
+func (c *stateCopy) enqueue(a applied) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a.s.gen != c.gen {
@@ -103,7 +103,7 @@ func (c *copyOf) enqueue(a applied) {
 }
 
 // run writes until nothing is pending.
-func (c *copyOf) run() {
+func (c *stateCopy) run() {
 	for {
 		c.mu.Lock()
 		list := c.pending
@@ -140,7 +140,7 @@ func (c *copyOf) run() {
 // reached returns a channel that receives true once the drive has stored the state up to the given
 // log index. The state at that index must already have been submitted. The channel receives false
 // if the write fails or the drive is stuck.
-func (c *copyOf) reached(index uint64) <-chan bool {
+func (c *stateCopy) reached(index uint64) <-chan bool {
 	done := make(chan bool, 1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -152,8 +152,8 @@ func (c *copyOf) reached(index uint64) <-chan bool {
 	return done
 }
 
-// stuck marks the drive as slow, so that changes do not wait for it until it has caught up.
-func (c *copyOf) stuck() {
+// markSlow marks the drive as slow, so that changes do not wait for it until it has caught up.
+func (c *stateCopy) markSlow() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.busy || c.slow {
@@ -168,7 +168,7 @@ func (c *copyOf) stuck() {
 }
 
 // isSlow reports whether the drive is marked as slow.
-func (c *copyOf) isSlow() bool {
+func (c *stateCopy) isSlow() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.slow
@@ -283,7 +283,7 @@ func readCopyRows(kv metadata.KV) (s *State, docs *documents, err error) {
 
 // write stores list in one synced batch. It appends the commands if they continue the stored
 // sequence and no compaction is due. Otherwise it writes the last state in full.
-func (c *copyOf) write(list []applied) error {
+func (c *stateCopy) write(list []applied) error {
 	var b metadata.Batch
 	last := list[len(list)-1].s
 	at := c.at
@@ -323,7 +323,7 @@ func (c *copyOf) write(list []applied) error {
 }
 
 // foldDocuments adds to b the operations that make the stored document rows match docs.
-func (c *copyOf) foldDocuments(b *metadata.Batch, docs documents) {
+func (c *stateCopy) foldDocuments(b *metadata.Batch, docs documents) {
 	stored := noDocuments()
 	if c.docs != nil {
 		stored = *c.docs

@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"context"
+
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // DataAtRest is the cluster version that introduced encryption, compression and Object Lock.
@@ -23,3 +26,31 @@ func (s *State) FinalizedAt(version uint64) bool { return s.Version >= version }
 //
 // Deprecated: Use Control.AdoptCopy.
 func AdoptCopy(k *Control, kv metadata.KV) { k.AdoptCopy(kv) }
+
+// GiveUp is the previous name of ForceRemove.
+//
+// Deprecated: Use ForceRemove.
+func (k *Control) GiveUp(ctx context.Context, drives []uint16, successors []placement.Move) error {
+	return k.ForceRemove(ctx, drives, successors)
+}
+
+// GivenUp is the previous name of ForceRemoved.
+//
+// Deprecated: Use ForceRemoved.
+func (s *State) GivenUp() (list []uint16) {
+	return s.ForceRemoved()
+}
+
+// TellCeilings is the previous name of ReportCeilings.
+//
+// Deprecated: Use ReportCeilings.
+func (k *Control) TellCeilings(ctx context.Context, ceilings map[uint16]uint64) error {
+	return k.ReportCeilings(ctx, ceilings)
+}
+
+// Shown is the previous name of StartProof.
+//
+// Deprecated: Use StartProof.
+func (k *Control) Shown() string {
+	return k.StartProof()
+}

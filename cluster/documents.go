@@ -139,7 +139,7 @@ func (k *Control) changeDocument(ctx context.Context, op string, c *command) (an
 		}
 	}
 	rand.Read(c.change[:]) //nolint:errcheck // never fails
-	result, _, err := k.repeat(ctx, c)
+	result, _, err := k.changeIdempotent(ctx, c)
 	return result, err
 }
 

@@ -171,7 +171,7 @@ func TestNothingNewIsWrittenBeforeTheClusterIsFinalized(t *testing.T) {
 		}
 		// A build without document support must reject the base record of a finalized state, which
 		// it reads first, even if the state has no documents.
-		for _, s := range []*State{k.State(), {Version: 1, documents: noDocuments(), byName: emptyState().byName, recent: newRemembered()}} {
+		for _, s := range []*State{k.State(), {Version: 1, documents: noDocuments(), byName: emptyState().byName, recent: newRetainedResults()}} {
 			err := eachField(s.encodeBase(), func(f field) (bool, error) { return f.num < fieldDocuments || f.num >= 40, nil })
 			if !errs.Is(err, errs.Unsupported) {
 				t.Errorf("an older build would read a finalized state: %v", err)
@@ -278,7 +278,7 @@ func TestDocumentsSurviveStartsFromCopiesAndFromSnapshots(t *testing.T) {
 					_ = v.raft.Snapshot().Error() // This fails if there are no new entries.
 				}
 			}
-			k.await(k.State().Applied)
+			k.awaitCopies(k.State().Applied)
 		})
 		for i, kv := range kvs {
 			kvs[i] = kv.crash()
@@ -331,7 +331,7 @@ func TestANewProcessLearnsManyDocuments(t *testing.T) {
 		}
 		putDocument(t, list[0].Control, "d", "last", "")
 		want := contents(list[0].State())
-		if raw := list[1].askState(t.Context(), list[0].self()); len(raw) < 35_000 {
+		if raw := list[1].fetchState(t.Context(), list[0].self()); len(raw) < 35_000 {
 			t.Errorf("%d bytes of state", len(raw))
 		} else if s, err := decodeState(raw); err != nil || !maps.Equal(contents(s), want) {
 			t.Errorf("the state of another process: %v", err)

@@ -13,9 +13,9 @@ import (
 // drives and rebuild their shards. (A slot is one position in a partition's list of member drives.)
 // The drives leave the layout when the plan finishes, like any drained drive.
 
-// GivenUp returns the force-removed drives that are still in the layout and are not being replaced,
-// in ascending order.
-func (s *State) GivenUp() (list []uint16) {
+// ForceRemoved returns the force-removed drives that are still in the layout and are not being
+// replaced, in ascending order.
+func (s *State) ForceRemoved() (list []uint16) {
 	if s.layout == nil {
 		return nil
 	}
@@ -39,14 +39,15 @@ type Losses struct {
 	// committed, so their lost members cannot be replaced.
 	Stuck []uint32
 	// Begun lists the partitions with a membership change in progress that could never finish. Even
-	// redirecting the change to replace a lost member (see State.turn) would not let it finish.
+	// redirecting the change to replace a lost member (see State.redirectChange) would not let it
+	// finish.
 	Begun []uint32
 }
 
 // LossesOf computes the effect of force-removing drives.
 func (s *State) LossesOf(drives []uint16) (x Losses) {
 	gone := func(num uint16) bool { return num != 0 && (s.Retired(num) || slices.Contains(drives, num)) }
-	l, begun := s.layout, s.begunMoves()
+	l, begun := s.layout, s.startedMoves()
 	for p := range l.Partitions() {
 		g := l.Group(p)
 		members := len(slices.DeleteFunc(slices.Clone(g.Drives), gone))
@@ -55,7 +56,7 @@ func (s *State) LossesOf(drives []uint16) (x Losses) {
 			x.Stuck = append(x.Stuck, p)
 		}
 		if list := begun[p]; list != nil && is.Replaceable {
-			if _, ends := s.turn(list, gone); !ends {
+			if _, ends := s.redirectChange(list, gone); !ends {
 				x.Begun = append(x.Begun, p)
 			}
 		}

@@ -31,22 +31,22 @@ func (m *moving) drained(drives ...uint16) (list []placement.Move) {
 
 func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 	m := newMoving(t, "given up", 7, 2, 2)
-	giveUp := func(drives ...uint16) error {
-		_, err := m.do(&command{op: opGiveUp, move: moveCommand{leaving: drives}})
+	forceRemove := func(drives ...uint16) error {
+		_, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: drives}})
 		return err
 	}
-	if err := giveUp(99); !errs.Is(err, errs.NotFound) {
+	if err := forceRemove(99); !errs.Is(err, errs.NotFound) {
 		t.Errorf("a drive that there is not: %v", err)
 	}
-	if err := giveUp(1, 2, 3, 4); !errs.Is(err, errs.Precondition) {
+	if err := forceRemove(1, 2, 3, 4); !errs.Is(err, errs.Precondition) {
 		t.Errorf("so many that too few are left: %v", err)
 	}
 	for range 2 { // The second call is a retry after a lost response.
-		if err := giveUp(1, 2); err != nil {
+		if err := forceRemove(1, 2); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := m.s.GivenUp(); !slices.Equal(got, []uint16{1, 2}) {
+	if got := m.s.ForceRemoved(); !slices.Equal(got, []uint16{1, 2}) {
 		t.Fatalf("given up are %v", got)
 	}
 	if _, err := m.do(&command{op: opBeginReplace, old: 1, drive: newDrive(50)}); !errs.Is(err, errs.Invalid) {
@@ -68,8 +68,8 @@ func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 			t.Errorf("drive %d is still in the layout", num)
 		}
 	}
-	if len(m.s.GivenUp()) > 0 {
-		t.Errorf("still given up: %v", m.s.GivenUp())
+	if len(m.s.ForceRemoved()) > 0 {
+		t.Errorf("still given up: %v", m.s.ForceRemoved())
 	}
 }
 
@@ -95,7 +95,7 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 		}
 		left := m.s.Layout().PartitionsOf(1)
 		if c.begun && len(left) > 0 {
-			if _, err := m.do(&command{op: opGiveUp, move: moveCommand{leaving: []uint16{1, r.New}}}); !errs.Is(err, errs.Stale) {
+			if _, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: []uint16{1, r.New}}}); !errs.Is(err, errs.Stale) {
 				t.Errorf("%s: without successors: %v", c.name, err)
 			}
 		}
@@ -104,8 +104,8 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 				t.Fatalf("%s: %v", c.name, err)
 			}
 		}
-		if !slices.Equal(m.s.GivenUp(), []uint16{1, r.New}) || len(m.s.Replacements()) != 0 {
-			t.Errorf("%s: given up are %v, replacements %+v", c.name, m.s.GivenUp(), m.s.Replacements())
+		if !slices.Equal(m.s.ForceRemoved(), []uint16{1, r.New}) || len(m.s.Replacements()) != 0 {
+			t.Errorf("%s: given up are %v, replacements %+v", c.name, m.s.ForceRemoved(), m.s.Replacements())
 		}
 		if _, err := m.do(&command{op: opPublishSwap, id: r.ID, term: r.Term, partitions: left}); !errs.Is(err, errs.NotFound) {
 			t.Errorf("%s: the mover of before publishes: %v", c.name, err)
@@ -120,7 +120,7 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 		}
 		m.must(&command{op: opApplyPlan, move: moveCommand{layout: m.s.Layout().Number(), moves: m.drained(1, r.New), leaving: []uint16{1, r.New}}})
 		m.finish()
-		if list := m.s.GivenUp(); len(list) > 0 {
+		if list := m.s.ForceRemoved(); len(list) > 0 {
 			t.Errorf("%s: still in the layout: %v", c.name, list)
 		}
 	}
@@ -177,17 +177,17 @@ func TestThePlacesOfADriveThatDiesWhileItIsFilledGoToAnother(t *testing.T) {
 	m.must(&command{op: opTakeOverPlan, id: id})
 	m.must(&command{op: opBeginMoves, id: id, term: m.term(), move: moveCommand{moves: list}})
 	m.must(&command{op: opPublishMoves, id: id, term: m.term(), move: moveCommand{moves: list, spreads: []uint32{1}}})
-	giveUp := &command{op: opGiveUp, move: moveCommand{leaving: []uint16{dead}}}
-	if _, err := m.do(giveUp); !errs.Is(err, errs.Stale) {
+	forceRemove := &command{op: opForceRemove, move: moveCommand{leaving: []uint16{dead}}}
+	if _, err := m.do(forceRemove); !errs.Is(err, errs.Stale) {
 		t.Fatalf("without a successor: %v", err)
 	}
 	var err error
-	if giveUp.move.moves, err = m.s.Successors([]uint16{dead}, func(num uint16) bool { return true }); err != nil || len(giveUp.move.moves) != 1 {
-		t.Fatalf("the successors are %v, %v", giveUp.move.moves, err)
+	if forceRemove.move.moves, err = m.s.Successors([]uint16{dead}, func(num uint16) bool { return true }); err != nil || len(forceRemove.move.moves) != 1 {
+		t.Fatalf("the successors are %v, %v", forceRemove.move.moves, err)
 	}
-	successor := giveUp.move.moves[0].To
+	successor := forceRemove.move.moves[0].To
 	before := m.term()
-	m.must(giveUp)
+	m.must(forceRemove)
 	if m.term() == before {
 		t.Error("the mover does not look again")
 	}

@@ -30,7 +30,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	c, err := decodeSupported(l.Data, f.k.c.unknown)
 	if err != nil {
 		f.stop = err
-		f.k.behind(f.v, l.Index, err)
+		f.k.withdraw(f.v, l.Index, err)
 		return err
 	}
 
@@ -69,7 +69,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	s, err := decodeState(b)
 	if err != nil {
 		f.stop = err
-		f.k.behind(f.v, 0, err)
+		f.k.withdraw(f.v, 0, err)
 		return err
 	}
 	if s.newerThan(f.s) {
@@ -79,13 +79,13 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// behind withdraws this process from the control plane, because the process cannot apply a
+// withdraw withdraws this process from the control plane, because the process cannot apply a
 // committed log entry. The local state stays at the previous entry. This is as safe as a node that
 // is partitioned from the leader. The node resumes from that entry when it restarts with a build
 // that supports the new one.
 //
-// behind is called from within raft, so it shuts down the Raft server in another goroutine.
-func (k *Control) behind(v *voter, index uint64, err error) {
+// withdraw is called from within raft, so it shuts down the Raft server in another goroutine.
+func (k *Control) withdraw(v *voter, index uint64, err error) {
 	subject := "a control plane log entry is damaged; this node"
 	if errs.Is(err, errs.Unsupported) {
 		subject = "a control plane log entry requires a newer version, so upgrade this node; the node"
@@ -95,7 +95,7 @@ func (k *Control) behind(v *voter, index uint64, err error) {
 	// Always use kind Unsupported, so that the rows of other local voters are not treated as
 	// damaged.
 	err = &errs.Error{Op: "cluster.apply", Kind: errs.Unsupported, Msg: message, Err: err}
-	earlier := k.old.Swap(&err)
+	earlier := k.applyErr.Swap(&err)
 	if earlier == nil {
 		k.log.Error(message, "entry", index, "err", errs.Public(err))
 	}
@@ -108,7 +108,7 @@ func (k *Control) behind(v *voter, index uint64, err error) {
 // cannot apply a change, Behind returns the reason, of kind Unsupported. The local state then no
 // longer changes.
 func (k *Control) Behind() error {
-	if err := k.old.Load(); err != nil {
+	if err := k.applyErr.Load(); err != nil {
 		return *err
 	}
 	return nil

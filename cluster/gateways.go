@@ -77,7 +77,7 @@ func (r *recentChanges) add(prev uint64, raw []byte, s *State, conceal func([]by
 	if raw == nil {
 		return
 	}
-	x := recentChange{prev, s.Applied, raw, concealed(raw, s, conceal)}
+	x := recentChange{prev, s.Applied, raw, redactChange(raw, s, conceal)}
 	r.list = append(r.list, x)
 	for r.bytes += len(x.raw); len(r.list) > 1 && (len(r.list) > maxRecent || r.bytes > recentBytes); r.list = r.list[1:] {
 		r.bytes -= len(r.list[0].raw)
@@ -101,11 +101,11 @@ func (r *recentChanges) since(index uint64) (list []recentChange, ok bool) {
 	return list, true
 }
 
-// concealed returns a change with its secrets removed. Applying the result to a redacted state has
-// the same effect as applying the original change to the full state. If the original is a document
-// write that was rejected, the result is a no-op. Otherwise the gateway might accept the write,
-// because the smaller redacted value could pass the size limits.
-func concealed(raw []byte, s *State, conceal func([]byte) []byte) []byte {
+// redactChange returns a change with its secrets removed. Applying the result to a redacted state
+// has the same effect as applying the original change to the full state. If the original is a
+// document write that was rejected, the result is a no-op. Otherwise the gateway might accept the
+// write, because the smaller redacted value could pass the size limits.
+func redactChange(raw []byte, s *State, conceal func([]byte) []byte) []byte {
 	c, err := decodeCommand(raw)
 	if err != nil {
 		return raw // The gateway will fail to decode it too.
@@ -143,8 +143,8 @@ func (s *State) public(conceal func([]byte) []byte) *State {
 	return &p
 }
 
-// conceal redacts the trust state for gateways.
-func (k *Control) conceal(trust []byte) []byte {
+// redactTrust redacts the trust state for gateways.
+func (k *Control) redactTrust(trust []byte) []byte {
 	if k.c.PublicTrust == nil {
 		return []byte{}
 	}
@@ -205,8 +205,8 @@ func (k *Control) handleFollow(ctx context.Context, payload []byte, r *reply, wi
 // cluster.
 func (k *Control) follows() bool { return k.c.Gateway && k.State().Supports(upgrade.GatewayRole) }
 
-// follower keeps the state of a gateway up to date until Close.
-func (k *Control) follower() {
+// followChanges keeps the state of a gateway up to date until Close.
+func (k *Control) followChanges() {
 	ctx, cancel := k.untilClosed()
 	defer cancel()
 	for failed := 0; ctx.Err() == nil; {
@@ -254,7 +254,7 @@ func (k *Control) followOnce(ctx context.Context, failed int) bool {
 	switch {
 	case len(r.changes) > 0:
 	case r.gen.compare(s.gen.generationID) > 0 || r.gen == s.gen.generationID && r.index > s.Applied:
-		k.pull(ctx, node)
+		k.pullState(ctx, node)
 	case r.gen != s.gen.generationID || r.index < s.Applied:
 		return false // The node is behind this process.
 	}
@@ -287,15 +287,15 @@ func applyFollowed(s *State, b []byte, unknown opCode) (next *State, raw []byte,
 	return next, raw, nil
 }
 
-// outdated records that this build cannot decode a change.
-func (k *Control) outdated(err error) {
+// recordUnsupportedChange records that this build cannot decode a change.
+func (k *Control) recordUnsupportedChange(err error) {
 	err = &errs.Error{
 		Op:   "cluster.follow",
 		Kind: errs.Unsupported,
 		Msg:  "a control plane change requires a newer version; until you upgrade this gateway, it cannot apply further changes",
 		Err:  err,
 	}
-	if k.old.Swap(&err) == nil {
+	if k.applyErr.Swap(&err) == nil {
 		k.log.Error(errs.Public(err), "err", err)
 	}
 }
@@ -307,10 +307,10 @@ func (k *Control) arrangeGateway() {
 	case s.Supports(upgrade.GatewayRole):
 		if k.stopVoter(0, nil) { // The state came from the log, so it still contains secrets.
 			k.mu.Lock()
-			k.show(k.State().public(k.conceal))
+			k.installState(k.State().public(k.redactTrust))
 			k.mu.Unlock()
 		}
 	default:
-		k.startMemory()
+		k.startInMemoryServer()
 	}
 }

@@ -85,13 +85,13 @@ func TestAGatewayFollowsWithoutSecrets(t *testing.T) {
 		if !s.lacksSecrets() || n.State().lacksSecrets() {
 			t.Error("a state without secrets is not told from a whole one")
 		}
-		if raw := n.askState(t.Context(), g.self()); len(raw) != 0 {
+		if raw := n.fetchState(t.Context(), g.self()); len(raw) != 0 {
 			t.Error("a node takes the state of a gateway")
 		}
 		f.mu.Lock()
 		f.tells = g.self()
 		f.mu.Unlock()
-		if raw := n.askState(t.Context(), g.self()); len(raw) == 0 || n.pull(t.Context(), g.self()) {
+		if raw := n.fetchState(t.Context(), g.self()); len(raw) == 0 || n.pullState(t.Context(), g.self()) {
 			t.Errorf("a node takes the state of a gateway of an earlier build, of %d bytes", len(raw))
 		}
 	})

@@ -36,14 +36,14 @@ type generation struct {
 	fromApplied uint64
 }
 
-// proven reports whether the state's generation (its Raft cluster) has committed a change. An
+// hasCommitted reports whether the state's generation (its Raft cluster) has committed a change. An
 // unproven generation has never acknowledged a change. It may be left over from a crash that
 // happened before enough of its voters were created.
-func (s *State) proven() bool { return s.gen.number == 0 || s.Applied > s.gen.began }
+func (s *State) hasCommitted() bool { return s.gen.number == 0 || s.Applied > s.gen.began }
 
 // content returns the generation and index of the last command that the state includes.
 func (s *State) content() (of generationID, applied uint64) {
-	if s.proven() {
+	if s.hasCommitted() {
 		return s.gen.generationID, s.Applied
 	}
 	return s.gen.from, s.gen.fromApplied

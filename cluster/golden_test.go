@@ -187,15 +187,15 @@ func goldenEncodings(t testing.TB) encodings {
 		gen, index, err := decodeCopiedRequest(b)
 		return copiedRequest(gen, index), err
 	})
-	add("given start", given{number: 4, token: 5, run: 6, ceilings: map[uint16]uint64{1: 1 << 50, 300: 2}, over: true}.encode(), func(b []byte) ([]byte, error) {
-		g, err := decodeGiven(b)
+	add("given start", registeredStart{number: 4, token: 5, run: 6, ceilings: map[uint16]uint64{1: 1 << 50, 300: 2}, over: true}.encode(), func(b []byte) ([]byte, error) {
+		g, err := decodeRegisteredStart(b)
 		return g.encode(), err
 	})
-	add("held start", heldStart{4, 5, []uint64{6}}.encode(), func(b []byte) ([]byte, error) {
-		h, err := decodeHeldStart(b)
+	add("held start", driveStartRecord{4, 5, []uint64{6}}.encode(), func(b []byte) ([]byte, error) {
+		h, err := decodeDriveStartRecord(b)
 		return h.encode(), err
 	})
-	add("question who is heard", heardQuestion{start: 3, refused: true, node: disk.ID{4}}.encode(), nil)
+	add("question who is heard", runStatusRequest{start: 3, refused: true, node: disk.ID{4}}.encode(), nil)
 	return list
 }
 

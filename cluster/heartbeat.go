@@ -6,10 +6,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// beatAtRest is the HeartbeatTimeout of a leader whose voters all run in its own process. raft
-// sends heartbeats at intervals of 10% to 20% of this value. The followers' timeout and the
-// leader's lease both stay at beatOfCluster, so the interval is at most half of either.
-const beatAtRest = 5 * time.Second
+// idleHeartbeatTimeout is the HeartbeatTimeout of a leader whose voters all run in its own process.
+// raft sends heartbeats at intervals of 10% to 20% of this value. The followers' timeout and the
+// leader's lease both stay at raftHeartbeatTimeout, so the interval is at most half of either.
+const idleHeartbeatTimeout = 5 * time.Second
 
 // paceHeartbeats makes the leader of a standalone process send heartbeats less often while all
 // other voters are followers, because each heartbeat wakes an idle server. Followers keep the
@@ -27,9 +27,9 @@ func (k *Control) paceHeartbeats() {
 		}
 	}
 	for _, v := range k.voters {
-		beat := beatOfCluster
+		beat := raftHeartbeatTimeout
 		if v.raft.State() == raft.Leader && following+1 == len(v.raft.GetConfiguration().Configuration().Servers) {
-			beat = beatAtRest
+			beat = idleHeartbeatTimeout
 		}
 		if c := v.raft.ReloadableConfig(); c.HeartbeatTimeout != beat {
 			c.HeartbeatTimeout, c.ElectionTimeout = beat, beat

@@ -15,7 +15,7 @@ func TestOnlyALeaderThatAllFollowHasRareHeartbeats(t *testing.T) {
 			k.mu.Lock()
 			defer k.mu.Unlock()
 			for _, v := range k.voters {
-				want := beatOfCluster
+				want := raftHeartbeatTimeout
 				if v == leader {
 					want = ofLeader
 				}
@@ -24,16 +24,16 @@ func TestOnlyALeaderThatAllFollowHasRareHeartbeats(t *testing.T) {
 				}
 			}
 		}
-		time.Sleep(2 * stewardEvery)
+		time.Sleep(2 * voterCheckInterval)
 		leader := k.leader()
 		term := leader.raft.CurrentTerm()
 		time.Sleep(10 * time.Minute)
 		if k.leader() != leader || leader.raft.CurrentTerm() != term {
 			t.Fatal("there was an election in a store at rest")
 		}
-		check("at rest", leader, beatAtRest)
+		check("at rest", leader, idleHeartbeatTimeout)
 		k.DriveLost(leader.num%3 + 1)
-		time.Sleep(2 * stewardEvery)
-		check("with a voter away", leader, beatOfCluster)
+		time.Sleep(2 * voterCheckInterval)
+		check("with a voter away", leader, raftHeartbeatTimeout)
 	})
 }

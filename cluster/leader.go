@@ -30,5 +30,5 @@ func (k *Control) HasLeader() bool {
 			return true
 		}
 	}
-	return time.Since(k.led) <= heardFor
+	return time.Since(k.lastLeaderReply) <= reportLifetime
 }

@@ -16,11 +16,11 @@ func TestALeaderThatIsClosedLetsAnotherLeadAtOnce(t *testing.T) {
 			gone := leading(list)
 			begun := time.Now()
 			gone.Close()
-			if took := time.Since(begun); took >= beatOfCluster {
+			if took := time.Since(begun); took >= raftHeartbeatTimeout {
 				t.Errorf("round %d: closing the leader took %v", round, took)
 			}
 			gone.stop()
-			time.Sleep(beatOfCluster / 2) // This is half of the shortest election timeout.
+			time.Sleep(raftHeartbeatTimeout / 2) // This is half of the shortest election timeout.
 			next := leading(list)
 			if next == nil {
 				t.Fatalf("round %d: nobody leads %v after the leader began to close", round, time.Since(begun))

@@ -137,7 +137,7 @@ func TestReplanKeepsStartedMoves(t *testing.T) {
 		}
 	}
 	m.finish()
-	if left := m.s.GivenUp(); len(left) > 0 {
+	if left := m.s.ForceRemoved(); len(left) > 0 {
 		t.Errorf("drives %v are still in the layout", left)
 	}
 }

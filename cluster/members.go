@@ -14,8 +14,8 @@ import (
 // and nodes, and a learner on every other node. The functions are pure, and compute one step at a
 // time.
 
-// seat is a drive that could host a voter.
-type seat struct {
+// voterCandidate is a drive that could host a voter.
+type voterCandidate struct {
 	num   uint16
 	node  disk.ID
 	zone  string
@@ -26,13 +26,13 @@ type seat struct {
 // chooseVoters returns the drives that should host the voters, spread over as many zones as
 // possible and then over as many nodes. Ties favor existing voters, to avoid needless moves, and
 // then learners, which already have the log.
-func chooseVoters(seats []seat, want int) (nums []uint16) {
+func chooseVoters(seats []voterCandidate, want int) (nums []uint16) {
 	zones, nodes := map[string]int{}, map[disk.ID]int{}
 	seats = slices.Clone(seats)
 	for len(nums) < want && len(seats) > 0 {
 		i := 0
 		for j := range seats {
-			if compareSeats(seats[j], seats[i], zones, nodes) < 0 {
+			if compareVoterCandidates(seats[j], seats[i], zones, nodes) < 0 {
 				i = j
 			}
 		}
@@ -44,7 +44,7 @@ func chooseVoters(seats []seat, want int) (nums []uint16) {
 	return nums
 }
 
-func compareSeats(a, b seat, zones map[string]int, nodes map[disk.ID]int) int {
+func compareVoterCandidates(a, b voterCandidate, zones map[string]int, nodes map[disk.ID]int) int {
 	return cmp.Or(cmp.Compare(zones[a.zone], zones[b.zone]), cmp.Compare(nodes[a.node], nodes[b.node]),
 		compareBool(b.voter, a.voter), compareBool(b.ready, a.ready), cmp.Compare(a.num, b.num))
 }
@@ -62,7 +62,7 @@ func compareBool(a, b bool) int {
 // clusterVoters returns the desired number of voters, which is five if at least five nodes have
 // drives that are not retired.
 func (s *State) clusterVoters() int {
-	lasting, nodes := s.lasting(), map[disk.ID]bool{}
+	lasting, nodes := s.unretiredDrives(), map[disk.ID]bool{}
 	for _, num := range lasting {
 		node, _ := s.NodeOfDrive(num)
 		nodes[node] = true
@@ -70,11 +70,11 @@ func (s *State) clusterVoters() int {
 	if len(nodes) >= 5 {
 		return 5
 	}
-	return votersWanted(len(lasting))
+	return desiredVoters(len(lasting))
 }
 
-// heard is a node's recent report.
-type heard struct {
+// recentReport is a node's recent report.
+type recentReport struct {
 	drives  map[uint16]onDrive // online drives
 	memory  raft.ServerID      // ID of the in-memory server, if any
 	current bool               // The node is nearly caught up with the leader.
@@ -90,7 +90,7 @@ type onDrive struct {
 type membership struct {
 	s       *State
 	servers []raft.Server // raft's configuration
-	heard   map[disk.ID]heard
+	reports map[disk.ID]recentReport
 	bad     func(num uint16) bool // true for a drive that is retired or has long been offline
 	silent  func(node disk.ID) bool
 }
@@ -115,7 +115,7 @@ type step struct {
 // next returns the next change to the Raft configuration. It also returns the drives on which a
 // Raft server must start or catch up before a later change can be made.
 func (m *membership) next() (st step, start []uint16) {
-	if id := m.forgotten(); id != "" {
+	if id := m.serverWithoutRows(); id != "" {
 		return step{remove, id}, nil
 	}
 	st, start, target := m.nextVoter()
@@ -126,11 +126,11 @@ func (m *membership) next() (st step, start []uint16) {
 	return learner, append(start, more...)
 }
 
-// forgotten returns a server in the Raft configuration that has lost its rows, or "" if there is
-// none. The drive of such a server is online, but stores a different server or none.
-func (m *membership) forgotten() raft.ServerID {
+// serverWithoutRows returns a server in the Raft configuration that has lost its rows, or "" if
+// there is none. The drive of such a server is online, but stores a different server or none.
+func (m *membership) serverWithoutRows() raft.ServerID {
 	for _, x := range m.servers {
-		h, ok := m.heard[m.s.nodeOf(x.ID)]
+		h, ok := m.reports[m.s.nodeOf(x.ID)]
 		if !ok {
 			continue
 		}
@@ -156,14 +156,14 @@ func (m *membership) nextVoter() (st step, start, target []uint16) {
 			voters = append(voters, x.ID)
 		}
 	}
-	var seats []seat
-	for _, num := range m.s.lasting() {
+	var seats []voterCandidate
+	for _, num := range m.s.unretiredDrives() {
 		d, _ := m.s.layout.Drive(num)
 		_, here := m.onDrive(num)
 		x, member := has[num]
 		voter := member && x.Suffrage == raft.Voter
 		if !m.bad(num) && (here || voter) {
-			seats = append(seats, seat{num, d.Node, d.Zone, voter, member})
+			seats = append(seats, voterCandidate{num, d.Node, d.Zone, voter, member})
 		}
 	}
 	want := m.s.clusterVoters()
@@ -209,7 +209,7 @@ func (m *membership) nextVoter() (st step, start, target []uint16) {
 //   - 2: the drive may not host a voter, and the voter is not running.
 func (m *membership) removalRank(id raft.ServerID) int {
 	num := driveOf(id)
-	switch on, here := m.heard[m.s.nodeOf(id)].drives[num]; {
+	switch on, here := m.reports[m.s.nodeOf(id)].drives[num]; {
 	case !m.bad(num):
 		return 0
 	case here && on.runs && on.server == id:
@@ -230,7 +230,7 @@ func (m *membership) stays(id raft.ServerID) bool {
 // onDrive returns the latest report for a drive, or false if the drive is offline.
 func (m *membership) onDrive(num uint16) (onDrive, bool) {
 	node, _ := m.s.NodeOfDrive(num)
-	is, ok := m.heard[node].drives[num]
+	is, ok := m.reports[node].drives[num]
 	return is, ok
 }
 
@@ -253,7 +253,7 @@ func (m *membership) towardsVoter(num uint16, is raft.Server) step {
 		return step{}
 	case is.ID == "":
 		return step{addLearner, on.server}
-	case m.heard[node].current:
+	case m.reports[node].current:
 		return step{addVoter, on.server}
 	}
 	return step{}
@@ -277,7 +277,7 @@ func (m *membership) nextLearner(target []uint16) (st step, start []uint16) {
 		}
 	}
 	for _, n := range m.s.nodes {
-		h, ok := m.heard[n.ID]
+		h, ok := m.reports[n.ID]
 		if !ok {
 			continue
 		}
@@ -290,7 +290,7 @@ func (m *membership) nextLearner(target []uint16) (st step, start []uint16) {
 	return st, start
 }
 
-func (m *membership) learnerOf(h heard, servers []raft.Server, target []uint16) (st step, start []uint16) {
+func (m *membership) learnerOf(h recentReport, servers []raft.Server, target []uint16) (st step, start []uint16) {
 	onDrives := slices.ContainsFunc(servers, func(x raft.Server) bool { return driveOf(x.ID) != 0 })
 	if !onDrives {
 		for _, num := range slices.Sorted(maps.Keys(h.drives)) {
@@ -323,7 +323,7 @@ func (m *membership) learnerOf(h heard, servers []raft.Server, target []uint16) 
 // dropped returns the Raft servers on a node that are not in the Raft configuration and will not be
 // added to it.
 func (m *membership) dropped(node disk.ID, wanted func(num uint16) bool) (ids []raft.ServerID) {
-	h := m.heard[node]
+	h := m.reports[node]
 	has := slices.ContainsFunc(m.servers, func(x raft.Server) bool { return m.s.nodeOf(x.ID) == node && driveOf(x.ID) != 0 })
 	member := func(id raft.ServerID) bool {
 		return slices.ContainsFunc(m.servers, func(x raft.Server) bool { return x.ID == id })

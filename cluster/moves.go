@@ -92,8 +92,8 @@ func (s *State) applyMoves(next *State, c *command) (any, error) {
 	switch c.op {
 	case opApplyPlan:
 		return s.applyPlan(next, c)
-	case opGiveUp:
-		return s.giveUp(next, c)
+	case opForceRemove:
+		return s.forceRemove(next, c)
 	}
 	if s.moves.plan == nil || s.moves.plan.ID != c.id {
 		ended := slices.ContainsFunc(s.moves.ended, func(r PlanRecord) bool { return r.ID == c.id })
@@ -134,7 +134,7 @@ func (s *State) applyMoves(next *State, c *command) (any, error) {
 		return nil, err
 	}
 	next.moves = s.moves.with(&p)
-	if c.op == opReleaseDrive && len(next.GivenUp()) == 0 {
+	if c.op == opReleaseDrive && len(next.ForceRemoved()) == 0 {
 		next.moves.abandoned = nil
 	}
 	return result, nil
@@ -184,7 +184,7 @@ func (s *State) applyPlan(next *State, c *command) (any, error) {
 		partition uint32
 		drive     uint16
 	}
-	places := make(map[place]bool, len(c.move.moves))
+	places := make(map[slot]bool, len(c.move.moves))
 	from, to := make(map[role]bool, len(c.move.moves)), make(map[role]bool, len(c.move.moves))
 	for _, m := range c.move.moves {
 		if err := l.MayMove(m); err != nil {
@@ -193,10 +193,10 @@ func (s *State) applyPlan(next *State, c *command) (any, error) {
 		if s.replaced(m.From) || s.Retired(m.To) {
 			return refuse(errs.Invalid, "cannot move a shard: either source drive %d is being replaced, or destination drive %d is lost", m.From, m.To)
 		}
-		if s.comes(m.To) {
+		if s.isJoining(m.To) {
 			return refuse(errs.Invalid, "drive %d is replacing another drive", m.To)
 		}
-		at := place{m.Partition, m.Position}
+		at := slot{m.Partition, m.Position}
 		if places[at] || to[role{m.Partition, m.To}] {
 			return refuse(errs.Invalid, "the plan has two moves with the same shard or the same destination drive in partition %d", m.Partition)
 		}
@@ -273,7 +273,7 @@ func (s *State) publishMoves(next *State, p *MovePlan, c *command) error {
 		case p.Moves[at].State != placement.MoveBegun:
 			return errs.E(op, errs.Invalid, "internal error: a shard move was committed before it started")
 		}
-		if s.succeeds(m) {
+		if s.isSuccession(m) {
 			successions = append(successions, m)
 			successionSpreads = append(successionSpreads, s.successionSpread(m, int(c.move.spreads[i])))
 			continue

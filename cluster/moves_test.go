@@ -105,7 +105,7 @@ func (m *moving) check() {
 					m.t.Fatalf("%s: %+v is published in %+v", m.name, x, g)
 				}
 				open = slices.DeleteFunc(open, func(o placement.Move) bool { return o == x.Move })
-			case g.Drives[x.Position] != x.From || former != 0 && !m.s.succeeds(x.Move) && !l.TakesBack(x.Move) && !m.s.droppable(x) ||
+			case g.Drives[x.Position] != x.From || former != 0 && !m.s.isSuccession(x.Move) && !l.TakesBack(x.Move) && !m.s.droppable(x) ||
 				m.s.Retired(x.To):
 				m.t.Fatalf("%s: %+v cannot be made in %+v", m.name, x, g)
 			}
@@ -129,7 +129,7 @@ func (m *moving) plan(rnd *rand.Rand, most int) (list []placement.Move) {
 		clash := slices.ContainsFunc(list, func(o placement.Move) bool {
 			return o.Partition == p && (o.Position == pos || o.To == mv.To || o.To == mv.From || o.From == mv.To)
 		})
-		if !clash && l.MayMove(mv) == nil && !m.s.replaced(mv.From) && !m.s.Retired(mv.To) && (rnd.IntN(9) == 0 || !m.s.comes(mv.To)) {
+		if !clash && l.MayMove(mv) == nil && !m.s.replaced(mv.From) && !m.s.Retired(mv.To) && (rnd.IntN(9) == 0 || !m.s.isJoining(mv.To)) {
 			list = append(list, mv)
 		}
 	}
@@ -235,7 +235,7 @@ func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
 				if err != nil {
 					continue
 				}
-				c = &command{op: opGiveUp, move: moveCommand{leaving: drives, moves: list}}
+				c = &command{op: opForceRemove, move: moveCommand{leaving: drives, moves: list}}
 				if rnd.IntN(8) == 0 {
 					c.move.moves = nil
 				}
@@ -262,7 +262,7 @@ func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
 				t.Fatalf("%s: a stale plan was taken", m.name)
 			}
 			seen[fmt.Sprint(c.op, " ", err == nil)]++
-			if now := m.s.moves.plan; now != nil && slices.ContainsFunc(now.Moves, func(x placement.PlannedMove) bool { return m.s.succeeds(x.Move) }) {
+			if now := m.s.moves.plan; now != nil && slices.ContainsFunc(now.Moves, func(x placement.PlannedMove) bool { return m.s.isSuccession(x.Move) }) {
 				seen["successions"]++
 			}
 		}
@@ -272,7 +272,7 @@ func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
 			t.Fatalf("%s: the plan is over, and shards are to move: %v", m.name, list)
 		}
 	}
-	for _, op := range []opCode{opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opGiveUp} {
+	for _, op := range []opCode{opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opForceRemove} {
 		if seen[fmt.Sprint(op, " true")] == 0 {
 			t.Errorf("seed %d: op %d never succeeded: %v", seed, op, seen)
 		}

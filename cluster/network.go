@@ -45,11 +45,11 @@ const (
 	methodEvacuate = 1006 // have the leader move the voter off a drive
 	methodFollow   = 1007 // get the changes since an index; see gateways.go
 	methodPublic   = 1008 // get the redacted state for a gateway
-	// methodHeard checks whether another process with this node's ID reports to the leader; see
+	// methodRunStatus checks whether another process with this node's ID reports to the leader; see
 	// starts.go.
-	methodHeard   = 1009
-	methodChanges = 1010 // like methodFollow, but for nodes, so the changes include secrets
-	methodConfirm = 1011 // have the leader confirm a log index; see confirm.go
+	methodRunStatus = 1009
+	methodChanges   = 1010 // like methodFollow, but for nodes, so the changes include secrets
+	methodConfirm   = 1011 // have the leader confirm a log index; see confirm.go
 )
 
 // callTimeout limits a request to another node, so that a request to a hung leader is retried.
@@ -82,8 +82,8 @@ func (k *Control) dialRaft() dialer {
 	}
 }
 
-// runs returns the local Raft server with the given ID, or nil if it is not running.
-func (k *Control) runs(id raft.ServerID) *voter {
+// localServer returns the local Raft server with the given ID, or nil if it is not running.
+func (k *Control) localServer(id raft.ServerID) *voter {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, v := range k.voters {
@@ -98,7 +98,7 @@ func (k *Control) runs(id raft.ServerID) *voter {
 // soon as the server has accepted the connection, and closes the connection if that server does not
 // run here.
 func (k *Control) ServeRaft(voter string, conn net.Conn) {
-	v := k.runs(raft.ServerID(voter))
+	v := k.localServer(raft.ServerID(voter))
 	if v == nil || v.trans.wire == nil {
 		conn.Close() //nolint:errcheck // The connection is unused.
 		return
@@ -139,7 +139,7 @@ func (r *reply) encode() []byte {
 	b = fields.AppendUint(b, 4, r.index)
 	b = fields.AppendBytes(b, 5, r.result)
 	if r.failed != nil {
-		b = fields.AppendBytes(b, 6, appendRefusal(nil, r.failed))
+		b = fields.AppendBytes(b, 6, appendRejection(nil, r.failed))
 	}
 	b = fields.AppendBytes(b, 7, r.state)
 	b = fields.AppendBytes(b, 8, appendNumbers(nil, r.drives))
@@ -169,7 +169,7 @@ func decodeReply(b []byte) (*reply, error) {
 		case 5:
 			r.result = bytes.Clone(f.bytes)
 		case 6:
-			r.failed, err = decodeRefusal(f.bytes)
+			r.failed, err = decodeRejection(f.bytes)
 		case 7:
 			r.state = bytes.Clone(f.bytes)
 		case 8:
@@ -191,8 +191,8 @@ func decodeReply(b []byte) (*reply, error) {
 	})
 }
 
-// ask sends a request to a node.
-func (k *Control) ask(ctx context.Context, node disk.ID, method uint16, payload []byte, timeout time.Duration) (*reply, error) {
+// call sends a request to a node.
+func (k *Control) call(ctx context.Context, node disk.ID, method uint16, payload []byte, timeout time.Duration) (*reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	b, err := k.c.Network.Call(ctx, node, method, payload)
@@ -207,24 +207,24 @@ func (k *Control) ask(ctx context.Context, node disk.ID, method uint16, payload 
 	return r, nil
 }
 
-// askLeader is like ask, for a request that only the leader can serve.
+// callLeader is like call, for a request that only the leader can serve.
 //
 // A node that has not applied this node's registration denies the request as if this node had been
 // removed. That can be a former leader, or a new one that is still applying its log. Because callers
-// treat a denial as final, askLeader then checks the other node's state. If that is recent enough, it
-// repeats the request once. Otherwise it reports that the node is not the leader, so that the caller
-// retries.
-func (k *Control) askLeader(ctx context.Context, node disk.ID, method uint16, payload []byte, timeout time.Duration) (*reply, error) {
+// treat a denial as final, callLeader then checks the other node's state. If that is recent enough,
+// it repeats the request once. Otherwise it reports that the node is not the leader, so that the
+// caller retries.
+func (k *Control) callLeader(ctx context.Context, node disk.ID, method uint16, payload []byte, timeout time.Duration) (*reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r, err := k.ask(ctx, node, method, payload, timeout)
+	r, err := k.call(ctx, node, method, payload, timeout)
 	if !errs.Is(err, errs.Denied) {
 		return r, err
 	}
 	s := k.State()
-	hello, helloErr := k.ask(ctx, node, methodHello, appendGenerationID(nil, s.gen.generationID), callTimeout)
+	hello, helloErr := k.call(ctx, node, methodHello, appendGenerationID(nil, s.gen.generationID), callTimeout)
 	if helloErr == nil && (hello.known || cmp.Or(hello.gen.compare(s.gen.generationID), cmp.Compare(hello.index, s.Applied)) >= 0) {
-		return k.ask(ctx, node, method, payload, timeout) // The node may have caught up since the denial.
+		return k.call(ctx, node, method, payload, timeout) // The node may have caught up since the denial.
 	}
 	return new(reply), nil
 }
@@ -238,9 +238,9 @@ func (k *Control) updateLeaderHint(node disk.ID, r *reply) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if leader != (disk.ID{}) && leader != k.self() {
-		k.hint = leader
-	} else if k.hint == node {
-		k.hint = disk.ID{}
+		k.leaderHint = leader
+	} else if k.leaderHint == node {
+		k.leaderHint = disk.ID{}
 	}
 }
 
@@ -248,7 +248,7 @@ func (k *Control) updateLeaderHint(node disk.ID, r *reply) {
 // unknown.
 func (k *Control) leaderNode() disk.ID {
 	k.mu.Lock()
-	hint := k.hint
+	hint := k.leaderHint
 	list := slices.Collect(maps.Values(k.voters))
 	k.mu.Unlock()
 	s := k.State()
@@ -268,7 +268,7 @@ func (k *Control) Handle(ctx context.Context, from disk.ID, method uint16, paylo
 	s := k.State()
 	r := &reply{gen: s.gen.generationID, index: s.Applied, leader: k.leaderNode()}
 	_, r.known = s.Node(from)
-	if err := k.admits(r.known, from, method, payload); err != nil {
+	if err := k.authorize(r.known, from, method, payload); err != nil {
 		return nil, err
 	}
 	var err error
@@ -291,8 +291,8 @@ func (k *Control) Handle(ctx context.Context, from disk.ID, method uint16, paylo
 		err = k.handleFollow(ctx, payload, r, method == methodChanges)
 	case methodConfirm:
 		err = k.handleConfirm(ctx, payload, r)
-	case methodHeard:
-		err = k.handleHeard(ctx, from, payload, r)
+	case methodRunStatus:
+		err = k.handleRunStatus(ctx, from, payload, r)
 	case methodPublic:
 		err = k.handlePublicState(s, payload, r)
 	default:
@@ -304,9 +304,9 @@ func (k *Control) Handle(ctx context.Context, from disk.ID, method uint16, paylo
 	return r.encode(), nil
 }
 
-// admits authorizes a request. An unregistered node may only register itself, send hellos and send
-// reports.
-func (k *Control) admits(known bool, from disk.ID, method uint16, payload []byte) error {
+// authorize authorizes a request. An unregistered node may only register itself, send hellos and
+// send reports.
+func (k *Control) authorize(known bool, from disk.ID, method uint16, payload []byte) error {
 	if known || !k.State().Initialized() || method == methodHello || method == methodReport {
 		return nil
 	}
@@ -325,7 +325,7 @@ func (k *Control) handleHello(payload []byte, r *reply) error {
 		return err
 	}
 	if other.compare(r.gen) > 0 {
-		k.nudge()
+		k.wakeAgent()
 	}
 	k.mu.Lock()
 	for _, v := range k.voters {
@@ -353,15 +353,15 @@ func (k *Control) handleChange(ctx context.Context, payload []byte, r *reply) {
 		return
 	}
 	result, index, err := k.applyAt(ctx, v, bytes.Clone(payload), k.c.ChangeTimeout)
-	k.answer(r, err)
+	k.setReplyResult(r, err)
 	if r.leads && err == nil {
 		r.index, r.gen, r.result = index, k.State().gen.generationID, encodeResult(result)
 	}
 }
 
-// answer records the result of a leader-only operation in r. If the operation had no effect, the
-// reply lets the caller retry on another leader.
-func (k *Control) answer(r *reply, err error) {
+// setReplyResult records the result of a leader-only operation in r. If the operation had no
+// effect, the reply lets the caller retry on another leader.
+func (k *Control) setReplyResult(r *reply, err error) {
 	if hadNoEffect(err) {
 		r.leader = disk.ID{}
 		return
@@ -378,8 +378,8 @@ func (k *Control) handleIndex(ctx context.Context, r *reply) {
 	if v == nil || ctx.Err() != nil {
 		return
 	}
-	err := k.current(v, callTimeout)
-	k.answer(r, err)
+	err := k.syncWithLog(v, callTimeout)
+	k.setReplyResult(r, err)
 	if err == nil {
 		s := k.State()
 		r.index, r.gen = s.Applied, s.gen.generationID
@@ -419,7 +419,7 @@ func (k *Control) handleCopied(ctx context.Context, from disk.ID, payload []byte
 	if k.waitFor(ctx, gen, index) != nil || k.State().gen.generationID != gen {
 		return nil
 	}
-	r.drives = k.numbers(k.await(index))
+	r.drives = k.driveNumbers(k.awaitCopies(index))
 	return nil
 }
 
@@ -444,7 +444,7 @@ func (k *Control) waitFor(ctx context.Context, gen generationID, index uint64) e
 
 // copiesElsewhere asks the other nodes that have any of the given drives which of their drives have
 // stored the state up to a log index. It adds those drives to have, until they are enough.
-func (k *Control) copiesElsewhere(ctx context.Context, index uint64, here, have []uint16, enough func(have []uint16) bool) ([]uint16, bool) {
+func (k *Control) copiesElsewhere(ctx context.Context, index uint64, online, have []uint16, enough func(have []uint16) bool) ([]uint16, bool) {
 	s := k.State()
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	var asking sync.WaitGroup
@@ -453,12 +453,12 @@ func (k *Control) copiesElsewhere(ctx context.Context, index uint64, here, have 
 	answers := make(chan []uint16, len(s.nodes))
 	waiting := 0
 	for _, n := range s.nodes {
-		if n.ID == k.self() || !slices.ContainsFunc(s.DrivesOf(n.ID), func(d drive) bool { return slices.Contains(here, d.Num) }) {
+		if n.ID == k.self() || !slices.ContainsFunc(s.DrivesOf(n.ID), func(d drive) bool { return slices.Contains(online, d.Num) }) {
 			continue
 		}
 		waiting++
 		asking.Go(func() {
-			r, err := k.ask(ctx, n.ID, methodCopied, copiedRequest(s.gen.generationID, index), copyTimeout)
+			r, err := k.call(ctx, n.ID, methodCopied, copiedRequest(s.gen.generationID, index), copyTimeout)
 			if err != nil {
 				answers <- nil
 				return
@@ -486,6 +486,6 @@ func (k *Control) handleEvacuate(ctx context.Context, payload []byte, r *reply) 
 	if k.leader() == nil {
 		return nil
 	}
-	k.answer(r, k.evacuateHere(ctx, uint16(v)))
+	k.setReplyResult(r, k.evacuateHere(ctx, uint16(v)))
 	return nil
 }

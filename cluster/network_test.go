@@ -163,7 +163,7 @@ func (p *process) run(t *testing.T) {
 		list = append(list, DriveStore{num, kv})
 	}
 	slices.SortFunc(list, func(a, b DriveStore) int { return int(a.Num) - int(b.Num) })
-	k, err := Open(t.Context(), Config{Drives: list, Network: detour{end{p.f, p.node.ID}, &p.detour}, Peers: p.f.running, forgetAfter: 2 * awayAfter, unknown: p.unknown, statePage: 10_000,
+	k, err := Open(t.Context(), Config{Drives: list, Network: detour{end{p.f, p.node.ID}, &p.detour}, Peers: p.f.running, gatewayExpiry: 2 * voterOfflineTimeout, unknown: p.unknown, statePage: 10_000,
 		CheckDrives: p.checkDrives,
 		Now:         func() time.Time { return time.Now().Add(time.Duration(p.ahead.Load())) },
 		Claims:      p.claims, Gateway: p.gateway, Behind: p.behind, PublicTrust: func([]byte) []byte { return []byte("public") }})
@@ -474,10 +474,10 @@ func TestAGatewayLearnsInMemoryAndAsksTheLeaderBeforeItSaysNo(t *testing.T) {
 		g.stop()
 		again := join(t, f, 10, "", 0)
 		list[3] = again
-		time.Sleep(2 * awayAfter)
+		time.Sleep(2 * voterOfflineTimeout)
 		_, learners = nodesOf(list)
 		wantNodes(t, "the learners", learners, 10)
-		time.Sleep(awayAfter)
+		time.Sleep(voterOfflineTimeout)
 		if _, ok := list[0].State().Node(g.node.ID); ok {
 			t.Error("a gateway that was gone for long is still known")
 		}
@@ -495,7 +495,7 @@ func TestANodeWhoseDrivesAreGoneLearnsInMemory(t *testing.T) {
 		gone := list[3]
 		num := gone.State().DrivesOf(gone.node.ID)[0].Num
 		gone.DriveLost(num)
-		time.Sleep(2 * awayAfter)
+		time.Sleep(2 * voterOfflineTimeout)
 		createOn(t, list[0], "while-it-is-away")
 		wantBuckets(t, gone, 1)
 		createOn(t, gone, "made-there")
@@ -696,12 +696,12 @@ func TestTheVoterOfANodeThatStaysAwayMovesAndComesBack(t *testing.T) {
 		}
 		away := list[first-1]
 		away.kill()
-		time.Sleep(awayAfter / 2)
+		time.Sleep(voterOfflineTimeout / 2)
 		voters, _ := nodesOf(list)
 		wantNodes(t, "half a minute later the voters", voters, 1, 2, first)
 		// Allow extra time: a new leader restarts the offline timer, and the new voter is added
 		// before the old one is removed.
-		for range 3 * awayAfter / time.Second {
+		for range 3 * voterOfflineTimeout / time.Second {
 			time.Sleep(time.Second)
 			if voters, _ = nodesOf(list); !slices.Contains(voters, first) {
 				break
@@ -814,7 +814,7 @@ func TestAnAnsweredChangeIsInCopiesOnOtherNodes(t *testing.T) {
 				}
 			}
 			s := p.State()
-			if !s.enoughCopies(s.lasting(), have) {
+			if !s.enoughCopies(s.unretiredDrives(), have) {
 				t.Errorf("%s was answered and is on drives %v only", name, have)
 			}
 		}
@@ -830,7 +830,7 @@ func TestEnoughCopies(t *testing.T) {
 	}
 	// Node 1 has drives 1–4, node 2 has 5 and 6, node 3 has 7 and 8, and node 4 has 9 and 10. The
 	// profile tolerates the loss of two nodes.
-	all := s.lasting()
+	all := s.unretiredDrives()
 	for _, c := range []struct {
 		here, have []uint16
 		enough     bool
@@ -970,7 +970,7 @@ func TestAGatewayThatStartsAgainIsListedOnce(t *testing.T) {
 		if err := c.PutNode(t.Context(), c.node); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(awayAfter + 20*time.Second)
+		time.Sleep(voterOfflineTimeout + 20*time.Second)
 		var ids []byte
 		for _, n := range list[0].State().Nodes() {
 			ids = append(ids, n.ID[0])
@@ -989,17 +989,17 @@ func TestNewGatewayIsNotMistakenForItsPredecessor(t *testing.T) {
 		defer func() { stopAll(list) }()
 		former := join(t, f, 8, "", 0)
 		list = append(list, former)
-		time.Sleep(2 * awayAfter)
+		time.Sleep(2 * voterOfflineTimeout)
 		next := testNode(9, "")
 		next.Roles, next.Address = RoleGateway, former.node.Address
 		if err := list[0].PutNode(t.Context(), next); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(awayAfter / 2)
+		time.Sleep(voterOfflineTimeout / 2)
 		if _, there := list[0].State().Node(next.ID); !there {
 			t.Error("it was forgotten before it could be heard")
 		}
-		time.Sleep(awayAfter)
+		time.Sleep(voterOfflineTimeout)
 		if _, there := list[0].State().Node(next.ID); there {
 			t.Error("one that was never heard is kept")
 		}
@@ -1041,10 +1041,10 @@ func threeVoters(t *testing.T, retired, away uint16) *membership {
 		&command{op: opPutNode, node: testNode(3, "c")}, &command{op: opAddDrives, node: Node{ID: disk.ID{3}}, drives: []placement.Drive{newDrive(12)}})
 	next := *s
 	next.retire(retired)
-	m := &membership{s: &next, heard: map[disk.ID]heard{}, silent: func(disk.ID) bool { return false },
+	m := &membership{s: &next, reports: map[disk.ID]recentReport{}, silent: func(disk.ID) bool { return false },
 		bad: func(num uint16) bool { return next.Retired(num) || num == away }}
 	for _, n := range next.Nodes() {
-		h := heard{drives: map[uint16]onDrive{}, current: true}
+		h := recentReport{drives: map[uint16]onDrive{}, current: true}
 		for _, d := range next.DrivesOf(n.ID) {
 			id := raft.ServerID(voterID(d.Num))
 			m.servers = append(m.servers, raft.Server{ID: id, Suffrage: raft.Voter})
@@ -1052,7 +1052,7 @@ func threeVoters(t *testing.T, retired, away uint16) *membership {
 				h.drives[d.Num] = onDrive{id, true}
 			}
 		}
-		m.heard[n.ID] = h
+		m.reports[n.ID] = h
 	}
 	if len(m.servers) != 3 {
 		t.Fatalf("%d voters, want 3", len(m.servers))
@@ -1106,11 +1106,11 @@ func TestMembershipConverges(t *testing.T) {
 			s, _ = applyAll(s, &command{op: opPutNode, node: testNode(byte(n), fmt.Sprint("z", rnd.IntN(zones)))},
 				&command{op: opAddDrives, node: Node{ID: disk.ID{byte(n)}}, drives: fresh})
 		}
-		m := &membership{s: s, heard: map[disk.ID]heard{}, silent: func(disk.ID) bool { return false }}
+		m := &membership{s: s, reports: map[disk.ID]recentReport{}, silent: func(disk.ID) bool { return false }}
 		away := map[uint16]bool{}
 		m.bad = func(num uint16) bool { return away[num] }
 		for _, n := range s.Nodes() {
-			h := heard{drives: map[uint16]onDrive{}, current: true}
+			h := recentReport{drives: map[uint16]onDrive{}, current: true}
 			dead := n.ID != (disk.ID{1}) && rnd.IntN(5) == 0
 			for _, d := range s.DrivesOf(n.ID) {
 				server := raft.ServerID(voterID(d.Num))
@@ -1123,20 +1123,20 @@ func TestMembershipConverges(t *testing.T) {
 				away[d.Num] = dead
 			}
 			if !dead {
-				m.heard[n.ID] = h
+				m.reports[n.ID] = h
 			}
 		}
 		if len(m.servers) == 0 {
 			m.servers = []raft.Server{{ID: "drive-1-1"}}
-			m.heard[disk.ID{1}].drives[1] = onDrive{"drive-1-1", true}
+			m.reports[disk.ID{1}].drives[1] = onDrive{"drive-1-1", true}
 		}
 		rest := false
 		for range 100 {
 			st, start := m.next()
 			for _, num := range start {
 				node, _ := s.NodeOfDrive(num)
-				if on := m.heard[node].drives[num]; on.server == "" {
-					m.heard[node].drives[num] = onDrive{raft.ServerID(voterID(num) + "-new"), true}
+				if on := m.reports[node].drives[num]; on.server == "" {
+					m.reports[node].drives[num] = onDrive{raft.ServerID(voterID(num) + "-new"), true}
 				}
 			}
 			i := slices.IndexFunc(m.servers, func(x raft.Server) bool { return x.ID == st.id })
@@ -1161,7 +1161,7 @@ func TestMembershipConverges(t *testing.T) {
 		}
 		alive, zonesAlive := map[disk.ID]bool{}, map[string]bool{}
 		for _, n := range s.Nodes() {
-			if _, ok := m.heard[n.ID]; ok {
+			if _, ok := m.reports[n.ID]; ok {
 				alive[n.ID], zonesAlive[n.Zone] = true, true
 			}
 		}

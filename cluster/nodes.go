@@ -253,7 +253,7 @@ func (k *Control) putNode(ctx context.Context, op opCode, n Node) error {
 	if err := n.check(); err != nil {
 		return err
 	}
-	_, _, err := k.repeat(ctx, &command{op: op, node: n, time: time.Now().UnixNano()})
+	_, _, err := k.changeIdempotent(ctx, &command{op: op, node: n, time: time.Now().UnixNano()})
 	return err
 }
 
@@ -276,16 +276,16 @@ func (k *Control) SetZone(ctx context.Context, id disk.ID, zone string) error {
 	if err := n.check(); err != nil {
 		return err
 	}
-	_, _, err := k.repeat(ctx, &command{op: opSetZone, node: n})
+	_, _, err := k.changeIdempotent(ctx, &command{op: opSetZone, node: n})
 	return err
 }
 
 // RemoveNode removes a node. If the node still has drives in the layout, the error is of kind
 // Precondition. Removing an unknown node is not an error.
 func (k *Control) RemoveNode(ctx context.Context, id disk.ID) error {
-	_, _, err := k.repeat(ctx, &command{op: opRemoveNode, node: Node{ID: id}})
+	_, _, err := k.changeIdempotent(ctx, &command{op: opRemoveNode, node: Node{ID: id}})
 	if err == nil {
-		k.forgetStarts(ctx, id)
+		k.deleteStartRecords(ctx, id)
 	}
 	return err
 }
@@ -308,7 +308,7 @@ func (k *Control) AddDrives(ctx context.Context, node disk.ID, drives []NewDrive
 		}
 		c.drives = append(c.drives, placement.Drive{ID: d.ID, Capacity: d.Capacity, Class: d.Class})
 	}
-	result, _, err := k.repeat(ctx, c)
+	result, _, err := k.changeIdempotent(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -322,7 +322,7 @@ func (k *Control) PutTrust(ctx context.Context, b []byte, revision uint64) error
 	if len(b) > maxTrust {
 		return errs.E("cluster.PutTrust", errs.Invalid, "the cluster's certificate and key data is too large")
 	}
-	_, _, err := k.repeat(ctx, &command{op: opPutTrust, value: bytes.Clone(b), epoch: revision})
+	_, _, err := k.changeIdempotent(ctx, &command{op: opPutTrust, value: bytes.Clone(b), epoch: revision})
 	return err
 }
 

@@ -187,10 +187,10 @@ func TestARepeatedChangeHasTheSameAnswer(t *testing.T) {
 func TestRetainedResultsAreBounded(t *testing.T) {
 	s, _ := applyAll(emptyState(), &command{op: opInit, layout: testLayout(t, 3)})
 	id := func(i int) changeID { return changeID{byte(i), byte(i >> 8), 1} }
-	for i := range maxRemembered + 10 {
+	for i := range maxRetainedResults + 10 {
 		s, _ = applyAll(s, &command{op: opSetSettings, settings: Settings{HealRate: uint64(i)}, change: id(i)})
 	}
-	if n := s.recent.byID.Len(); n != maxRemembered || n != s.recent.byIndex.Len() {
+	if n := s.recent.byID.Len(); n != maxRetainedResults || n != s.recent.byIndex.Len() {
 		t.Errorf("%d are remembered", n)
 	}
 	if _, ok := s.recent.find(id(9)); ok {

@@ -23,15 +23,15 @@ type voter struct {
 	store *storage
 	// copy writes the control plane state to the voter's drive. When the drive is reopened, it gets
 	// a new writer.
-	copy  *copyOf
+	copy  *stateCopy
 	ended chan struct{} // closed once the server has stopped
 
-	handed uint64 // term of the last leadership transfer attempt; guarded by Control.membership
+	transferTerm uint64 // term of the last leadership transfer attempt; guarded by Control.membership
 }
 
-// settled waits until f resolves or the voter stops.
-func (v *voter) settled(f raft.Future) error {
-	v.endsWith(f)
+// await waits until f resolves or the voter stops.
+func (v *voter) await(f raft.Future) error {
+	v.resolveOnShutdown(f)
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
 	select {
@@ -42,16 +42,16 @@ func (v *voter) settled(f raft.Future) error {
 	}
 }
 
-// endsWith makes a raft future resolve when the voter stops. On shutdown, raft abandons entries
-// that are committed but not yet applied, so their waiters would block forever. Every raft future
-// has a ShutdownCh field to prevent this, but raft leaves the field unset in some futures. endsWith
-// sets it.
-func (v *voter) endsWith(f raft.Future) {
-	at := reflect.ValueOf(f)
-	if at.Kind() != reflect.Pointer {
+// resolveOnShutdown makes a raft future resolve when the voter stops. On shutdown, raft abandons
+// entries that are committed but not yet applied, so their waiters would block forever. Every raft
+// future has a ShutdownCh field to prevent this, but raft leaves the field unset in some futures.
+// resolveOnShutdown sets it.
+func (v *voter) resolveOnShutdown(f raft.Future) {
+	future := reflect.ValueOf(f)
+	if future.Kind() != reflect.Pointer {
 		return // The future is already resolved.
 	}
-	if end := at.Elem().FieldByName("ShutdownCh"); end.IsValid() && end.CanSet() && end.IsNil() {
+	if end := future.Elem().FieldByName("ShutdownCh"); end.IsValid() && end.CanSet() && end.IsNil() {
 		end.Set(reflect.ValueOf(v.ended))
 	}
 }
@@ -71,7 +71,7 @@ func driveOf(id raft.ServerID) uint16 {
 // useVoter starts the voter stored on a drive. If the drive should have a voter but the voter's
 // rows are lost or damaged, the drive gets a voter with a new ID as soon as there is a leader.
 func (k *Control) useVoter(d DriveStore) {
-	if k.waits.Load() {
+	if k.awaitsStartNumber.Load() {
 		return
 	}
 	rolledBack := k.c.Ceiling != nil && k.networked() && k.c.Ceiling(d.Num) < k.State().Ceiling(k.self(), d.Num)
@@ -84,7 +84,7 @@ func (k *Control) useVoter(d DriveStore) {
 	if err != nil {
 		k.log.Error("failed to start the control plane member on a drive", "drive", d.Num, "err", err)
 	}
-	k.setNamed(d.Num, id)
+	k.setServerID(d.Num, id)
 
 	leaderAssignsVoters := k.clustered() || (k.networked() && !k.State().Initialized())
 	if leaderAssignsVoters {
@@ -93,16 +93,16 @@ func (k *Control) useVoter(d DriveStore) {
 			if err := dropVoter(d.KV); err != nil {
 				k.log.Error("failed to delete damaged Raft data from a drive", "drive", d.Num, "err", err)
 			}
-			k.setNamed(d.Num, "")
+			k.setServerID(d.Num, "")
 		}
-		k.nudge()
+		k.wakeAgent()
 		return
 	}
 
 	// A standalone process changes the Raft configuration itself.
 	if k.State().Initialized() && (err == nil || errs.Is(err, errs.Corrupt)) {
 		cp := k.copyOn(d.Num)
-		k.tasks.Go(func() { k.admit(d, cp, id, err != nil) })
+		k.tasks.Go(func() { k.admitVoter(d, cp, id, err != nil) })
 	}
 }
 
@@ -124,7 +124,7 @@ func (k *Control) startVoter(d DriveStore) (raft.ServerID, error) {
 
 	k.mu.Lock()
 	running := k.voters[d.Num] != nil
-	late := k.late[k.copies[d.Num]]
+	late := k.timedOutWrites[k.copies[d.Num]]
 	closed := k.closed
 	k.mu.Unlock()
 	if running || closed {
@@ -146,15 +146,15 @@ func (k *Control) startServer(d DriveStore, id raft.ServerID) (err error) {
 	}
 
 	v := &voter{num: d.Num, id: id, copy: k.copyOn(d.Num), ended: make(chan struct{})}
-	onFailure := func(err error, late <-chan error) { k.cutOff(d, v, err, late) }
+	onFailure := func(err error, late <-chan error) { k.isolateFailedVoter(d, v, err, late) }
 	v.store, err = openStorage(d.KV, onFailure)
 	if err != nil {
 		return err
 	}
-	v.store.diverged = func() { k.tasks.Go(func() { k.restart(d, v) }) }
+	v.store.diverged = func() { k.tasks.Go(func() { k.restartVoter(d, v) }) }
 
 	localTransport := func(addr raft.ServerAddress) *transport {
-		if v := k.runs(raft.ServerID(addr)); v != nil {
+		if v := k.localServer(raft.ServerID(addr)); v != nil {
 			return v.trans
 		}
 		return nil
@@ -173,11 +173,11 @@ func (k *Control) startServer(d DriveStore, id raft.ServerID) (err error) {
 		v.trans.Connect(other.trans.LocalAddr(), other.trans.InmemTransport)
 	}
 	k.voters[d.Num] = v
-	k.named[d.Num] = id
+	k.serverIDs[d.Num] = id
 	closed := k.closed
 	k.mu.Unlock()
 	if closed { // Close listed the voters while this one was starting.
-		k.stopped(d.Num, v)
+		k.stopVoterLocked(d.Num, v)
 	}
 	return nil
 }
@@ -186,13 +186,13 @@ func (k *Control) startServer(d DriveStore, id raft.ServerID) (err error) {
 func (k *Control) raftConfig(id raft.ServerID) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = id
-	c.HeartbeatTimeout = beatOfCluster
-	c.ElectionTimeout = beatOfCluster
+	c.HeartbeatTimeout = raftHeartbeatTimeout
+	c.ElectionTimeout = raftHeartbeatTimeout
 	// No request relies on the leader lease alone, so the lease can be as long as the election
 	// timeout.
-	c.LeaderLeaseTimeout = beatOfCluster
+	c.LeaderLeaseTimeout = raftHeartbeatTimeout
 	// CommitTimeout can be long, because applyAt informs followers of a commit immediately.
-	c.CommitTimeout = beatOfCluster / 2
+	c.CommitTimeout = raftHeartbeatTimeout / 2
 	c.SnapshotThreshold = k.c.SnapshotAfter
 	c.TrailingLogs = k.c.SnapshotAfter / 4
 	c.SnapshotInterval = k.c.SnapshotEvery
@@ -201,17 +201,17 @@ func (k *Control) raftConfig(id raft.ServerID) *raft.Config {
 	return c
 }
 
-// cutOff isolates a voter whose storage failed. raft calls cutOff with the storage lock held, so
-// the voter is shut down in another goroutine.
+// isolateFailedVoter isolates a voter whose storage failed. raft calls isolateFailedVoter with the
+// storage lock held, so the voter is shut down in another goroutine.
 //
 // If the write timed out instead of failing, the last argument is a channel that delivers the
 // write's eventual result. If the write succeeds in the end, the voter restarts.
-func (k *Control) cutOff(d DriveStore, v *voter, err error, late <-chan error) {
+func (k *Control) isolateFailedVoter(d DriveStore, v *voter, err error, late <-chan error) {
 	k.log.Error("a drive failed, so its control plane member was stopped", "drive", v.num, "err", err)
 	v.trans.cut()
 	if late != nil {
 		k.mu.Lock()
-		k.late[v.copy] = true
+		k.timedOutWrites[v.copy] = true
 		k.mu.Unlock()
 	}
 
@@ -226,7 +226,7 @@ func (k *Control) cutOff(d DriveStore, v *voter, err error, late <-chan error) {
 			return
 		}
 		k.mu.Lock()
-		delete(k.late, v.copy)
+		delete(k.timedOutWrites, v.copy)
 		k.mu.Unlock()
 		if err == nil && k.copyOn(d.Num) == v.copy {
 			// The drive was not lost or reopened in the meantime.
@@ -236,8 +236,8 @@ func (k *Control) cutOff(d DriveStore, v *voter, err error, late <-chan error) {
 	})
 }
 
-// restart stops a voter and starts it again from its storage.
-func (k *Control) restart(d DriveStore, v *voter) {
+// restartVoter stops a voter and starts it again from its storage.
+func (k *Control) restartVoter(d DriveStore, v *voter) {
 	k.log.Info("restarting a drive's control plane member to load a newer snapshot", "drive", v.num, "voter", string(v.id))
 	stopped := k.stopVoter(v.num, v)
 	if !stopped {
@@ -245,7 +245,7 @@ func (k *Control) restart(d DriveStore, v *voter) {
 	}
 	switch {
 	case v.num == 0:
-		k.startMemory()
+		k.startInMemoryServer()
 	case k.copyOn(d.Num) == v.copy: // The drive was not lost or reopened in the meantime.
 		k.useVoter(d)
 		k.elect()
@@ -258,28 +258,28 @@ func (k *Control) stopVoter(num uint16, v *voter) bool {
 	k.lifecycle.Lock()
 	defer k.lifecycle.Unlock()
 	defer k.elect() // The voter may have been the leader.
-	return k.stopped(num, v)
+	return k.stopVoterLocked(num, v)
 }
 
-// stopped is like stopVoter, but the caller already holds the k.lifecycle lock.
-func (k *Control) stopped(num uint16, v *voter) bool {
+// stopVoterLocked is like stopVoter, but the caller already holds the k.lifecycle lock.
+func (k *Control) stopVoterLocked(num uint16, v *voter) bool {
 	k.mu.Lock()
-	at := k.voters[num]
-	if at == nil || (v != nil && at != v) {
+	running := k.voters[num]
+	if running == nil || (v != nil && running != v) {
 		k.mu.Unlock()
 		return false
 	}
 	delete(k.voters, num)
 	for _, o := range k.voters {
-		o.trans.Disconnect(at.trans.LocalAddr())
+		o.trans.Disconnect(running.trans.LocalAddr())
 	}
 	k.mu.Unlock()
 
-	at.trans.cut()
-	if err := at.raft.Shutdown().Error(); err != nil {
+	running.trans.cut()
+	if err := running.raft.Shutdown().Error(); err != nil {
 		k.log.Warn("the control plane member on a drive did not stop cleanly", "drive", num, "err", err)
 	}
-	close(at.ended)
+	close(running.ended)
 	return true
 }
 

@@ -25,8 +25,8 @@ import (
 // local drive has a newer one, for two reasons. Each copy is read when its drive comes online. And
 // a change enters State before it is written to the copies or acknowledged.
 //
-// An acknowledged change is written to many drives (see copiesWanted). One of them survives, unless
-// more drives are lost than the erasure profile tolerates.
+// An acknowledged change is written to many drives (see requiredCopies). One of them survives,
+// unless more drives are lost than the erasure profile tolerates.
 
 // Voter is one voter of the control plane.
 type Voter struct {
@@ -58,9 +58,9 @@ func (r *Recovery) String() string {
 	return fmt.Sprintf("control plane recovery %d, with new voters on drives %v; previous voters: %s", r.Generation, r.Drives, strings.Join(former, ", "))
 }
 
-// voting returns the voters according to the most up-to-date local voter, and the size of a
+// currentVoters returns the voters according to the most up-to-date local voter, and the size of a
 // majority. If no voter is running, it returns the last known list.
-func (k *Control) voting() (list []Voter, majority int) {
+func (k *Control) currentVoters() (list []Voter, majority int) {
 	k.mu.Lock()
 	running := slices.Collect(maps.Values(k.voters))
 	ids := k.members
@@ -97,25 +97,25 @@ func (k *Control) voting() (list []Voter, majority int) {
 // Voters returns the voters as this process knows them. Voter.Here is true only for voters that run
 // in this process.
 func (k *Control) Voters() []Voter {
-	list, _ := k.voting()
+	list, _ := k.currentVoters()
 	return list
 }
 
 // PlanRecovery returns the recovery that Recover would perform, or the error that it would fail
 // with.
 func (k *Control) PlanRecovery() (Recovery, error) {
-	return k.planRecovery(k.consult(context.Background()))
+	return k.planRecovery(k.queryPeers(context.Background()))
 }
 
-// consultation summarizes the other nodes' status before a recovery.
-type consultation struct {
+// peerStatus summarizes the other nodes' status before a recovery.
+type peerStatus struct {
 	runs  map[string]bool // running Raft servers
 	leads bool            // One of the nodes is the leader.
 }
 
-// consult queries the other nodes for their running servers, and adopts their states if they are
+// queryPeers queries the other nodes for their running servers, and adopts their states if they are
 // newer.
-func (k *Control) consult(ctx context.Context) (c consultation) {
+func (k *Control) queryPeers(ctx context.Context) (c peerStatus) {
 	if !k.networked() {
 		return c
 	}
@@ -125,11 +125,11 @@ func (k *Control) consult(ctx context.Context) (c consultation) {
 	own := appendGenerationID(nil, k.State().gen.generationID)
 	for _, node := range k.peers() {
 		asking.Go(func() {
-			r, err := k.ask(ctx, node, methodHello, own, callTimeout)
+			r, err := k.call(ctx, node, methodHello, own, callTimeout)
 			if err != nil {
 				return
 			}
-			k.pull(ctx, node)
+			k.pullState(ctx, node)
 			mu.Lock()
 			defer mu.Unlock()
 			c.leads = c.leads || r.leads
@@ -142,7 +142,7 @@ func (k *Control) consult(ctx context.Context) (c consultation) {
 	return c
 }
 
-func (k *Control) planRecovery(others consultation) (Recovery, error) {
+func (k *Control) planRecovery(others peerStatus) (Recovery, error) {
 	const op = "cluster.Recover"
 	s := k.State()
 	r := Recovery{Generation: s.gen.number + 1, Applied: s.Applied}
@@ -150,7 +150,7 @@ func (k *Control) planRecovery(others consultation) (Recovery, error) {
 		return r, errs.E(op, errs.Unavailable, "no online drive has a readable copy of the control plane")
 	}
 	var majority int
-	r.Former, majority = k.voting()
+	r.Former, majority = k.currentVoters()
 	here := 0
 	for i := range r.Former {
 		v := &r.Former[i]
@@ -177,21 +177,21 @@ func (k *Control) planRecovery(others consultation) (Recovery, error) {
 // candidate is a drive that may take a voter.
 type candidate struct {
 	num uint16
-	cp  *copyOf
+	cp  *stateCopy
 }
 
 // candidates returns the drives that host the new voters after a recovery: three online drives, or
 // one if fewer are online. It skips hung drives, because their in-flight writes could complete
 // later and end up among the new rows.
-func (k *Control) candidates(s *State, without map[*copyOf]bool) (list []candidate) {
+func (k *Control) candidates(s *State, without map[*stateCopy]bool) (list []candidate) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, num := range s.lasting() {
-		if cp := k.copies[num]; cp != nil && !without[cp] && !k.late[cp] && !cp.isSlow() {
+	for _, num := range s.unretiredDrives() {
+		if cp := k.copies[num]; cp != nil && !without[cp] && !k.timedOutWrites[cp] && !cp.isSlow() {
 			list = append(list, candidate{num, cp})
 		}
 	}
-	return list[:min(len(list), votersWanted(len(list)))]
+	return list[:min(len(list), desiredVoters(len(list)))]
 }
 
 // Recover starts a new generation of the control plane: a new Raft cluster with voters on online
@@ -209,7 +209,7 @@ func (k *Control) candidates(s *State, without map[*copyOf]bool) (list []candida
 //
 // An error of kind Unknown means that the new generation has started but has no leader yet.
 func (k *Control) Recover(ctx context.Context) (Recovery, error) {
-	r, err := k.beginGeneration(ctx, k.consult(ctx))
+	r, err := k.beginGeneration(ctx, k.queryPeers(ctx))
 	if err != nil {
 		return r, err
 	}
@@ -233,7 +233,7 @@ func (k *Control) establish(ctx context.Context) error {
 }
 
 // beginGeneration stops the voters, then creates and starts new ones.
-func (k *Control) beginGeneration(ctx context.Context, others consultation) (Recovery, error) {
+func (k *Control) beginGeneration(ctx context.Context, others peerStatus) (Recovery, error) {
 	k.membership.Lock()
 	defer k.membership.Unlock()
 	r, err := k.planRecovery(others)
@@ -260,7 +260,7 @@ func (k *Control) startVoters() {
 	}
 	k.elect()
 	if k.networked() && len(list) == 0 {
-		k.startMemory()
+		k.startInMemoryServer()
 	}
 }
 
@@ -269,7 +269,7 @@ func (k *Control) makeVoters(ctx context.Context, r Recovery) (Recovery, error) 
 	k.lifecycle.Lock()
 	defer k.lifecycle.Unlock()
 	term := k.stopAll() + 1
-	failed := map[*copyOf]bool{}
+	failed := map[*stateCopy]bool{}
 	for ctx.Err() == nil {
 		s := k.State() // No voter is running, so only a returning drive can change the state.
 		chosen := k.candidates(s, failed)
@@ -277,8 +277,8 @@ func (k *Control) makeVoters(ctx context.Context, r Recovery) (Recovery, error) 
 			return r, errNotRecovered
 		}
 		k.mu.Lock()
-		k.tried = max(k.tried, s.gen.number) + 1
-		id := generationID{k.tried, time.Now().UnixNano(), random()}
+		k.attemptedGeneration = max(k.attemptedGeneration, s.gen.number) + 1
+		id := generationID{k.attemptedGeneration, time.Now().UnixNano(), random()}
 		k.mu.Unlock()
 		next := s.nextGeneration(id)
 		next.skipBucketNumbers() // The missing drives may have changes that s lacks.
@@ -305,13 +305,13 @@ func (k *Control) makeVoters(ctx context.Context, r Recovery) (Recovery, error) 
 // writeVoters creates the voters of conf on the chosen drives. Each drive gets one batch that holds
 // both its voter and its copy of the state. writeVoters returns the drives that completed the write
 // in time.
-func (k *Control) writeVoters(chosen []candidate, conf raft.Configuration, s *State, term uint64) map[*copyOf]bool {
+func (k *Control) writeVoters(chosen []candidate, conf raft.Configuration, s *State, term uint64) map[*stateCopy]bool {
 	for i, c := range chosen {
 		c.cp.submitWith(s, func(b *metadata.Batch) { writeInitialVoter(b, conf.Servers[i].ID, s, term, conf) })
 	}
 	timer := time.NewTimer(writeTimeout)
 	defer timer.Stop()
-	written, late := map[*copyOf]bool{}, false
+	written, late := map[*stateCopy]bool{}, false
 	for _, c := range chosen {
 		done := c.cp.reached(s.Applied)
 		if !late {
@@ -325,7 +325,7 @@ func (k *Control) writeVoters(chosen []candidate, conf raft.Configuration, s *St
 		select {
 		case written[c.cp] = <-done:
 		default:
-			c.cp.stuck()
+			c.cp.markSlow()
 		}
 	}
 	return written
@@ -334,13 +334,13 @@ func (k *Control) writeVoters(chosen []candidate, conf raft.Configuration, s *St
 // enterNew switches to the first state of a new generation (Raft cluster), and reports whether it
 // did. It switches only if the current state is still s. It then writes the new state to all drives
 // and deletes the voters of earlier generations.
-func (k *Control) enterNew(s, next *State, conf raft.Configuration, written map[*copyOf]bool) bool {
+func (k *Control) enterNew(s, next *State, conf raft.Configuration, written map[*stateCopy]bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.State() != s {
 		return false
 	}
-	k.show(next)
+	k.installState(next)
 	k.members = nil
 	for _, x := range conf.Servers {
 		k.members = append(k.members, x.ID)
@@ -376,7 +376,7 @@ func (k *Control) enterLater(s *State) bool {
 	k.stopAll()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.show(s)
+	k.installState(s)
 	k.members = nil
 	k.barrier.Store(0)
 	for _, cp := range k.copies {
@@ -396,13 +396,13 @@ func (k *Control) stopAll() (term uint64) {
 	list := slices.Collect(maps.Values(k.voters))
 	k.mu.Unlock()
 	for _, v := range list {
-		k.stopped(v.num, v)
+		k.stopVoterLocked(v.num, v)
 		term = max(term, v.raft.CurrentTerm())
 	}
 	return max(term, k.barrier.Load())
 }
 
-func count(set map[*copyOf]bool) (n int) {
+func count(set map[*stateCopy]bool) (n int) {
 	for _, in := range set {
 		if in {
 			n++

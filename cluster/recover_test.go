@@ -85,7 +85,7 @@ func wantContent(t *testing.T, what string, k *Control, want []byte) {
 // lossesOf returns every set of voter drives whose loss leaves a control plane of n drives without
 // a majority but with at least one drive.
 func lossesOf(n int) (list [][]uint16) {
-	if votersWanted(n) == 1 {
+	if desiredVoters(n) == 1 {
 		return [][]uint16{{1}}
 	}
 	list = [][]uint16{{1, 2}, {1, 3}, {2, 3}}
@@ -140,7 +140,7 @@ func recoverOne(t *testing.T, n int, lost []uint16, cold bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if done.Generation != 1 || plan.Generation != 1 || !slices.Equal(done.Drives, plan.Drives) || len(done.Drives) != votersWanted(len(stores)) {
+	if done.Generation != 1 || plan.Generation != 1 || !slices.Equal(done.Drives, plan.Drives) || len(done.Drives) != desiredVoters(len(stores)) {
 		t.Fatalf("planned %+v, done %+v", plan, done)
 	}
 	wantContent(t, "after recovering", k, want)
@@ -398,7 +398,7 @@ func TestAGenerationThatWasNeverCompleteGivesWayToTheOneBefore(t *testing.T) {
 				t.Fatal(err)
 			}
 			next := s.nextGeneration(generationID{1, 1, 1})
-			c := &copyOf{kv: begun[3]}
+			c := &stateCopy{kv: begun[3]}
 			if err := c.write([]applied{{s: next, with: func(b *metadata.Batch) { voterRow(b, "drive-3-x", next.gen.generationID) }}}); err != nil {
 				t.Fatal(err)
 			}
@@ -567,7 +567,7 @@ func TestAcknowledgmentRequiresEnoughCopies(t *testing.T) {
 	for _, c := range []struct{ drives, here, parity, want int }{
 		{1, 1, 0, 1}, {2, 2, 1, 2}, {2, 1, 1, 1}, {3, 3, 1, 2}, {3, 2, 1, 1}, {4, 4, 2, 3}, {4, 3, 2, 2}, {4, 2, 2, 1}, {6, 6, 2, 3}, {6, 4, 2, 1}, {6, 3, 2, 1}, {4, 0, 2, 0},
 	} {
-		if got := copiesWanted(c.drives, c.here, c.parity); got != c.want {
+		if got := requiredCopies(c.drives, c.here, c.parity); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}
@@ -610,7 +610,7 @@ func TestTheOrderOfStates(t *testing.T) {
 			}
 		}
 	}
-	if !at(11, x).proven() == at(12, x).proven() == false {
+	if !at(11, x).hasCommitted() == at(12, x).hasCommitted() == false {
 		t.Error("a generation is proven by its first command")
 	}
 	if g := at(11, x).nextGeneration(unproven.generationID).gen; g != unproven {

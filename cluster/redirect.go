@@ -28,20 +28,20 @@ func (s *State) without(drives []uint16) func(num uint16) bool {
 	return func(num uint16) bool { return slices.Contains(list, num) }
 }
 
-// comes reports whether drive num is still taking over the slots of a drive that it replaces.
-func (s *State) comes(num uint16) bool {
+// isJoining reports whether drive num is still taking over the slots of a drive that it replaces.
+func (s *State) isJoining(num uint16) bool {
 	return slices.ContainsFunc(s.replacements, func(r Replacement) bool { return r.New == num && r.Phase == Membership })
 }
 
-// place identifies a slot: a partition and an index (position) in its list of member drives.
-type place struct {
+// slot identifies a slot: a partition and an index (position) in its list of member drives.
+type slot struct {
 	partition uint32
 	position  int
 }
 
-// begunMoves returns the started moves of the open plan, by partition. A partition usually has a
+// startedMoves returns the started moves of the open plan, by partition. A partition usually has a
 // single started move. A partition that is gaining members has one move for each new member.
-func (s *State) begunMoves() map[uint32][]placement.Move {
+func (s *State) startedMoves() map[uint32][]placement.Move {
 	begun := make(map[uint32][]placement.Move)
 	if s.moves.plan != nil {
 		for _, m := range s.moves.plan.Moves {
@@ -53,8 +53,8 @@ func (s *State) begunMoves() map[uint32][]placement.Move {
 	return begun
 }
 
-// turn decides how a partition's membership change continues if members are lost after the change
-// has started. The boolean result is false if the change cannot finish at all.
+// redirectChange decides how a partition's membership change continues if members are lost after
+// the change has started. The boolean result is false if the change cannot finish at all.
 //
 // Usually the change continues as planned, and the returned move is nil.
 //
@@ -70,7 +70,7 @@ func (s *State) begunMoves() map[uint32][]placement.Move {
 // each set, and these majorities intersect. The mover (the worker that carries out the change)
 // therefore obtains a floor above every ballot that earlier movers carried over.
 // docs/internals/protocol.md defines wedge, floor and ballot.
-func (s *State) turn(begun []placement.Move, gone func(uint16) bool) (to *placement.Move, ends bool) {
+func (s *State) redirectChange(begun []placement.Move, gone func(uint16) bool) (to *placement.Move, ends bool) {
 	l := s.layout
 	g := l.Group(begun[0].Partition)
 	left, lost := 0, -1
@@ -101,16 +101,17 @@ func (s *State) turn(begun []placement.Move, gone func(uint16) bool) (to *placem
 	return to, reconfig.Ends(g.Quorum, next, left, true)
 }
 
-// giveUp applies opGiveUp. It retires drives that have no replacement, and adjusts the open plan:
+// forceRemove applies opForceRemove. It retires drives that have no replacement, and adjusts the
+// open plan:
 //
 //   - Moves to these drives that have not started are dropped.
-//   - Started moves that cannot finish without these drives are redirected (see turn).
+//   - Started moves that cannot finish without these drives are redirected (see redirectChange).
 //   - Started moves to these drives get the new destinations (successors) listed in the command.
 //   - If shards were already moving to one of these drives, its successor first takes over its
 //     slot.
 //
 // With upgrade.ReturningMoves, a successor can be the move's own source drive; see takeback.go.
-func (s *State) giveUp(next *State, c *command) (any, error) {
+func (s *State) forceRemove(next *State, c *command) (any, error) {
 	const op = "cluster.GiveUp"
 	refuse := func(k errs.Kind, format string, args ...any) (any, error) {
 		return nil, errs.E(op, k, fmt.Sprintf(format, args...))
@@ -132,7 +133,7 @@ func (s *State) giveUp(next *State, c *command) (any, error) {
 	if len(drives) == 0 {
 		return nil, nil // A retry after a lost response.
 	}
-	if left := len(s.lasting()) - len(drives); left < s.layout.N() {
+	if left := len(s.unretiredDrives()) - len(drives); left < s.layout.N() {
 		return refuse(errs.Precondition, "erasure profile %s requires %d drives, but only %d would remain", s.layout.Profile(), s.layout.N(), left)
 	}
 	switch x := s.LossesOf(drives); {
@@ -163,7 +164,7 @@ func (s *State) giveUp(next *State, c *command) (any, error) {
 			if p.Moves, err = s.redirectMoves(&p, gone, c.move.moves); err != nil {
 				return nil, errs.Wrap(op, err)
 			}
-			if p.Moves, err = s.succeed(&p, gone, c.move.moves); err != nil {
+			if p.Moves, err = s.withSuccessions(&p, gone, c.move.moves); err != nil {
 				return nil, errs.Wrap(op, err)
 			}
 			s.wholeJoins(&p)
@@ -193,9 +194,9 @@ func (s *State) giveUp(next *State, c *command) (any, error) {
 func (s *State) redirectMoves(p *MovePlan, gone func(uint16) bool, successors []placement.Move) ([]placement.PlannedMove, error) {
 	const op = "cluster.turn"
 	lost := func(num uint16) bool { return num != 0 && (gone(num) || s.Retired(num)) }
-	begun, turned := s.begunMoves(), make(map[uint32]*placement.Move)
+	begun, turned := s.startedMoves(), make(map[uint32]*placement.Move)
 	for partition, list := range begun {
-		if x, _ := s.turn(list, lost); x != nil {
+		if x, _ := s.redirectChange(list, lost); x != nil {
 			turned[partition] = x
 		}
 	}
@@ -233,7 +234,7 @@ func (s *State) redirectMoves(p *MovePlan, gone func(uint16) bool, successors []
 		x, g := turned[partition], s.layout.Group(partition)
 		named := func(m placement.PlannedMove) bool { return m.Partition == partition && m.To == x.To && m.Move != *x }
 		_, ok := s.layout.Drive(x.To)
-		if !ok || lost(x.To) || s.comes(x.To) || slices.Contains(p.Leaving, x.To) || slices.ContainsFunc(list, named) || s.layout.MayMove(*x) != nil {
+		if !ok || lost(x.To) || s.isJoining(x.To) || slices.Contains(p.Leaving, x.To) || slices.ContainsFunc(list, named) || s.layout.MayMove(*x) != nil {
 			return nil, errs.E(op, errs.Stale,
 				fmt.Sprintf("cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed",
 					x.Position, partition, x.From, x.To))
@@ -323,17 +324,17 @@ func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command
 			s.moves.plan.ID,
 		)
 	}
-	to := make(map[place]uint16)
+	to := make(map[slot]uint16)
 	for _, m := range c.move.moves {
-		to[place{m.Partition, m.Position}] = m.To
+		to[slot{m.Partition, m.Position}] = m.To
 	}
 	p := &MovePlan{ID: r.ID, Term: r.Term + 1, Layout: s.layout.Number(), Begun: c.time}
 	lost := func(num uint16) bool { return gone(num) || s.Retired(num) }
 	for _, partition := range s.layout.PartitionsOf(r.Old) {
 		g := s.layout.Group(partition)
 		m := placement.Move{Partition: partition, Position: g.Position(r.Old), From: r.Old}
-		m.To = to[place{m.Partition, m.Position}]
-		if _, ok := s.layout.Drive(m.To); !ok || lost(m.To) || s.comes(m.To) || s.layout.MayMove(m) != nil {
+		m.To = to[slot{m.Partition, m.Position}]
+		if _, ok := s.layout.Drive(m.To); !ok || lost(m.To) || s.isJoining(m.To) || s.layout.MayMove(m) != nil {
 			return refuse(errs.Stale, "cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed",
 				m.Position, partition, m.From, m.To)
 		}
@@ -347,13 +348,14 @@ func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command
 	return p, nil
 }
 
-// succeed returns an updated list of the open plan's moves. Each move to a force-removed drive is
-// either dropped or given a new destination (a successor) from the last argument. It applies
-// only without upgrade.ReturningMoves, and must not change, because older builds apply it too.
-func (s *State) succeed(p *MovePlan, gone func(uint16) bool, successors []placement.Move) ([]placement.PlannedMove, error) {
-	to := make(map[place]uint16)
+// withSuccessions returns an updated list of the open plan's moves. Each move to a force-removed
+// drive is either dropped or given a new destination (a successor) from the last argument. It
+// applies only without upgrade.ReturningMoves, and must not change, because older builds apply it
+// too.
+func (s *State) withSuccessions(p *MovePlan, gone func(uint16) bool, successors []placement.Move) ([]placement.PlannedMove, error) {
+	to := make(map[slot]uint16)
 	for _, m := range successors {
-		to[place{m.Partition, m.Position}] = m.To
+		to[slot{m.Partition, m.Position}] = m.To
 	}
 	type role struct {
 		partition uint32
@@ -382,9 +384,9 @@ func (s *State) succeed(p *MovePlan, gone func(uint16) bool, successors []placem
 			p.Done++
 			continue
 		}
-		newcomer := to[place{m.Partition, m.Position}]
+		newcomer := to[slot{m.Partition, m.Position}]
 		switch _, ok := s.layout.Drive(newcomer); {
-		case !ok || gone(newcomer) || s.Retired(newcomer) || s.comes(newcomer) || taken[role{m.Partition, newcomer}] || slices.Contains(p.Leaving, newcomer):
+		case !ok || gone(newcomer) || s.Retired(newcomer) || s.isJoining(newcomer) || taken[role{m.Partition, newcomer}] || slices.Contains(p.Leaving, newcomer):
 			return nil, errs.E("cluster.succeed", errs.Stale,
 				fmt.Sprintf("cannot change the destination of shard %d of partition %d from drive %d to drive %d", m.Position, m.Partition, m.To, newcomer))
 		case m.State != placement.MovePublished:
@@ -408,9 +410,10 @@ func (s *State) succeed(p *MovePlan, gone func(uint16) bool, successors []placem
 	return append(first, list...), nil
 }
 
-// succeeds reports whether m is a succession. A succession gives the slot of a force-removed drive
-// to another drive while shards are still moving to that slot. The shards then go to the new drive.
-func (s *State) succeeds(m placement.Move) bool {
+// isSuccession reports whether m is a succession. A succession gives the slot of a force-removed
+// drive to another drive while shards are still moving to that slot. The shards then go to the new
+// drive.
+func (s *State) isSuccession(m placement.Move) bool {
 	if !s.Retired(m.From) || m.Partition >= s.layout.Partitions() || s.layout.TakesBack(m) {
 		return false
 	}
@@ -424,7 +427,7 @@ func (s *State) mayMove(m placement.Move) error {
 	if s.layout.TakesBack(m) && s.Supports(upgrade.ReturningMoves) {
 		return nil
 	}
-	if !s.succeeds(m) {
+	if !s.isSuccession(m) {
 		return s.layout.MayMove(m)
 	}
 	_, err := s.layout.Swap(m.From, m.To, []uint32{m.Partition})
@@ -494,7 +497,7 @@ func (s *State) successors(drives []uint16, usable func(num uint16) bool, mayRet
 		leaving = s.LeavingAfter(drives)
 	}
 	c := s.newChooser(func(num uint16) bool {
-		return !s.Retired(num) && !gone(num) && !s.comes(num) && !slices.Contains(leaving, num) && usable(num)
+		return !s.Retired(num) && !gone(num) && !s.isJoining(num) && !slices.Contains(leaving, num) && usable(num)
 	})
 	for _, m := range plan.Moves {
 		if !mayReturn || !s.droppable(m) {
@@ -513,9 +516,9 @@ func (s *State) successors(drives []uint16, usable func(num uint16) bool, mayRet
 			list = append(list, m)
 		}
 	}
-	turned, begun := make(map[uint32]bool), s.begunMoves()
+	turned, begun := make(map[uint32]bool), s.startedMoves()
 	for _, partition := range slices.Sorted(maps.Keys(begun)) {
-		x, _ := s.turn(begun[partition], func(num uint16) bool { return num != 0 && (gone(num) || s.Retired(num)) })
+		x, _ := s.redirectChange(begun[partition], func(num uint16) bool { return num != 0 && (gone(num) || s.Retired(num)) })
 		if x == nil {
 			continue
 		}
@@ -619,13 +622,13 @@ func fuller(na int, a placement.Drive, nb int, b placement.Drive) bool {
 	return float64(na)/float64(a.Capacity) > float64(nb)/float64(b.Capacity)
 }
 
-// GiveUp force-removes drives that have no replacement. They are retired permanently, and are
-// rejected if they return. Pass the result of State.Successors as the last argument. GiveUp is
+// ForceRemove force-removes drives that have no replacement. They are retired permanently, and are
+// rejected if they return. Pass the result of State.Successors as the last argument. ForceRemove is
 // idempotent.
 //
 // The error is of kind Precondition if too few drives or members would remain, Stale if the
 // successors are no longer valid, and NotFound if a drive is not in the layout.
-func (k *Control) GiveUp(ctx context.Context, drives []uint16, successors []placement.Move) error {
-	_, err := k.change(ctx, &command{op: opGiveUp, time: time.Now().UnixNano(), move: moveCommand{leaving: drives, moves: successors}})
+func (k *Control) ForceRemove(ctx context.Context, drives []uint16, successors []placement.Move) error {
+	_, err := k.change(ctx, &command{op: opForceRemove, time: time.Now().UnixNano(), move: moveCommand{leaving: drives, moves: successors}})
 	return err
 }

@@ -203,14 +203,14 @@ func (s *State) beginReplace(next *State, c *command) (any, error) {
 
 // ChangesThatNeed counts the started membership changes that cannot finish without a drive. They
 // prevent its replacement, because only a forced removal can redirect a change to another slot (see
-// State.turn).
+// State.redirectChange).
 func (s *State) ChangesThatNeed(drive uint16) (n int) {
 	lost := func(num uint16) bool { return num == drive || s.Retired(num) }
-	for partition, list := range s.begunMoves() {
+	for partition, list := range s.startedMoves() {
 		if s.layout.Group(partition).Position(drive) < 0 {
 			continue
 		}
-		if to, ends := s.turn(list, lost); to != nil || !ends {
+		if to, ends := s.redirectChange(list, lost); to != nil || !ends {
 			n++
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // droppable reports whether a move can be removed from the plan. A succession or a return cannot,
 // because it completes a move that has started.
 func (s *State) droppable(m placement.PlannedMove) bool {
-	return m.State == placement.MovePlanned && !s.succeeds(m.Move) && !s.layout.IsReturn(m.Move)
+	return m.State == placement.MovePlanned && !s.isSuccession(m.Move) && !s.layout.IsReturn(m.Move)
 }
 
 // Projected returns the layout as it will be once the started moves of the open plan are published.
@@ -25,7 +25,7 @@ func (s *State) Projected() (l *placement.Layout, err error) {
 	for _, m := range s.moves.plan.Moves {
 		switch {
 		case m.State == placement.MovePublished || s.droppable(m):
-		case s.succeeds(m.Move):
+		case s.isSuccession(m.Move):
 			if l, err = l.Swap(m.From, m.To, []uint32{m.Partition}); err != nil {
 				return nil, err
 			}

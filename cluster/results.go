@@ -21,20 +21,20 @@ import (
 // changeID is a random ID that the submitter assigns to a change. Zero means no ID.
 type changeID [16]byte
 
-// maxRemembered is the number of retained results. This many are enough, because a change is
+// maxRetainedResults is the number of retained results. This many are enough, because a change is
 // retried for only seconds and the control plane applies tens of changes per second.
-const maxRemembered = 1024
+const maxRetainedResults = 1024
 
-// remembered holds the results of the most recent changes. Like State, it is immutable.
-type remembered struct {
+// retainedResults holds the results of the most recent changes. Like State, it is immutable.
+type retainedResults struct {
 	byID    *iradix.Tree // id → index, then the encoded result
 	byIndex *iradix.Tree // index, big endian → id
 }
 
-func newRemembered() remembered { return remembered{iradix.New(), iradix.New()} }
+func newRetainedResults() retainedResults { return retainedResults{iradix.New(), iradix.New()} }
 
 // find returns the encoded result of a change.
-func (r remembered) find(id changeID) ([]byte, bool) {
+func (r retainedResults) find(id changeID) ([]byte, bool) {
 	v, ok := r.byID.Get(id[:])
 	if !ok {
 		return nil, false
@@ -43,11 +43,11 @@ func (r remembered) find(id changeID) ([]byte, bool) {
 }
 
 // with returns r with one more result, evicting the oldest if r is full.
-func (r remembered) with(id changeID, index uint64, result []byte) remembered {
+func (r retainedResults) with(id changeID, index uint64, result []byte) retainedResults {
 	key := idKey(index)
 	r.byID, _, _ = r.byID.Insert(id[:], append(bytes.Clone(key), result...))
 	r.byIndex, _, _ = r.byIndex.Insert(key, id)
-	if r.byIndex.Len() > maxRemembered {
+	if r.byIndex.Len() > maxRetainedResults {
 		oldest, was, _ := r.byIndex.Root().Minimum()
 		gone := was.(changeID)
 		r.byIndex, _, _ = r.byIndex.Delete(oldest)
@@ -57,7 +57,7 @@ func (r remembered) with(id changeID, index uint64, result []byte) remembered {
 }
 
 // each calls f for every retained result, oldest first.
-func (r remembered) each(f func(id changeID, index uint64, result []byte)) {
+func (r retainedResults) each(f func(id changeID, index uint64, result []byte)) {
 	r.byIndex.Root().Walk(func(key []byte, v any) bool {
 		id := v.(changeID)
 		result, _ := r.find(id)
@@ -125,7 +125,7 @@ func encodeResult(result any) []byte {
 	case encoded:
 		kind, body = resultEncoded, x
 	case error:
-		kind, body = resultError, appendRefusal(nil, x)
+		kind, body = resultError, appendRejection(nil, x)
 	}
 	return append(protowire.AppendVarint(nil, kind), body...)
 }
@@ -148,7 +148,7 @@ func decodeResult(b []byte) (any, error) {
 	case resultEncoded:
 		return encoded(bytes.Clone(b)), nil
 	case resultError:
-		refused, err := decodeRefusal(b)
+		refused, err := decodeRejection(b)
 		if err != nil {
 			return nil, err
 		}
@@ -157,9 +157,9 @@ func decodeResult(b []byte) (any, error) {
 	return nil, errs.E("cluster.decode", errs.Unsupported, "decoding the control plane's response requires a newer version of Ostraka")
 }
 
-// appendRefusal encodes an error's kind and public message, and the conflicting bucket or
+// appendRejection encodes an error's kind and public message, and the conflicting bucket or
 // replacement, if any.
-func appendRefusal(b []byte, err error) []byte {
+func appendRejection(b []byte, err error) []byte {
 	if e, ok := errors.AsType[*errs.Error](err); ok {
 		b = fields.AppendString(b, 1, e.Op)
 	}
@@ -176,7 +176,7 @@ func appendRefusal(b []byte, err error) []byte {
 	return b
 }
 
-func decodeRefusal(b []byte) (refused, err error) {
+func decodeRejection(b []byte) (refused, err error) {
 	e := &errs.Error{Op: "cluster.apply"}
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
@@ -207,13 +207,13 @@ func decodeRefusal(b []byte) (refused, err error) {
 	return refused, err
 }
 
-func appendRemembered(b []byte, id changeID, index uint64, result []byte) []byte {
+func appendRetainedResults(b []byte, id changeID, index uint64, result []byte) []byte {
 	b = fields.AppendBytes(b, 1, id[:])
 	b = fields.AppendUint(b, 2, index)
 	return fields.AppendBytes(b, 3, result)
 }
 
-func (r remembered) decodeOne(b []byte) (remembered, error) {
+func (r retainedResults) decodeOne(b []byte) (retainedResults, error) {
 	var id changeID
 	var index uint64
 	var result []byte
@@ -230,7 +230,7 @@ func (r remembered) decodeOne(b []byte) (remembered, error) {
 		}
 		return true, err
 	})
-	if _, twice := r.find(id); err == nil && (twice || id == (changeID{}) || r.byIndex.Len() == maxRemembered) {
+	if _, twice := r.find(id); err == nil && (twice || id == (changeID{}) || r.byIndex.Len() == maxRetainedResults) {
 		err = errMalformed()
 	}
 	if _, twice := r.byIndex.Get(idKey(index)); err == nil && twice {

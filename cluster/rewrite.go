@@ -29,7 +29,7 @@ func (g generationID) revision(index uint64) Revision {
 }
 
 // Established reports whether the control plane exists, and is not the result of an interrupted recovery.
-func (s *State) Established() bool { return s.Initialized() && s.proven() }
+func (s *State) Established() bool { return s.Initialized() && s.hasCommitted() }
 
 // NextBucketID returns the ID of the next bucket. All earlier buckets have lower IDs.
 func (s *State) NextBucketID() uint64 { return s.nextID }
@@ -37,7 +37,7 @@ func (s *State) NextBucketID() uint64 { return s.nextID }
 // SameStructure reports whether two states of one process differ at most in buckets and documents.
 func (s *State) SameStructure(o *State) bool {
 	encode := func(x State) []byte {
-		x.Applied, x.nextID, x.layout, x.byName, x.recent, x.documents = 0, 0, nil, iradix.New(), newRemembered(), noDocuments()
+		x.Applied, x.nextID, x.layout, x.byName, x.recent, x.documents = 0, 0, nil, iradix.New(), newRetainedResults(), noDocuments()
 		return x.encodeBase()
 	}
 	return s.layout == o.layout && bytes.Equal(encode(*s), encode(*o))

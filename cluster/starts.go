@@ -34,23 +34,24 @@ import (
 const startsCollection = "starts"
 
 const (
-	// heardEvery is the interval for checking whether the node's previous process still reports to
-	// the leader.
-	heardEvery = 250 * time.Millisecond
+	// runPollInterval is the interval for checking whether the node's previous process still
+	// reports to the leader.
+	runPollInterval = 250 * time.Millisecond
 	// electsAfter is how long a starting node waits for a leader before it starts its own Raft
 	// servers. It is longer than a typical election.
 	electsAfter = 2 * time.Second
 	// leaderless is how much longer a starting node waits for a leader after it has started its
 	// Raft servers. It then continues without a start number (see ClaimStart).
 	leaderless = 5 * time.Second
-	// ceilingTold is the minimum interval between two reports of the drives' promise ceilings (see
-	// TellCeilings). In a large cluster, the interval is one second per node if that is longer.
-	ceilingTold = 10 * time.Second
+	// ceilingReportInterval is the minimum interval between two reports of the drives' promise
+	// ceilings (see ReportCeilings). In a large cluster, the interval is one second per node if
+	// that is longer.
+	ceilingReportInterval = 10 * time.Second
 )
 
-// given is the control plane's record of a node's latest process start. It holds the start number,
-// which counts the node's starts, and the data that this process has reported since.
-type given struct {
+// registeredStart is the control plane's record of a node's latest process start. It holds the
+// start number, which counts the node's starts, and the data that this process has reported since.
+type registeredStart struct {
 	number uint64
 	// token is a random value that the process chose and wrote to its drives. Readmit sets it to 0,
 	// which lets the node start with any of its drives.
@@ -64,7 +65,7 @@ type given struct {
 	over bool
 }
 
-func (g given) encode() []byte {
+func (g registeredStart) encode() []byte {
 	b := fields.AppendBool(fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, 1, g.number), 2, g.token), 3, g.run), 5, g.over)
 	for _, num := range slices.Sorted(maps.Keys(g.ceilings)) {
 		b = fields.AppendBytes(b, 4, fields.AppendUint(fields.AppendUint(nil, 1, uint64(num)), 2, g.ceilings[num]))
@@ -72,7 +73,7 @@ func (g given) encode() []byte {
 	return b
 }
 
-func decodeGiven(b []byte) (g given, err error) {
+func decodeRegisteredStart(b []byte) (g registeredStart, err error) {
 	g.ceilings = map[uint16]uint64{}
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
@@ -107,12 +108,12 @@ func decodeGiven(b []byte) (g given, err error) {
 	return g, err
 }
 
-func (s *State) lastStartOf(node disk.ID) (g given, revision uint64, err error) {
+func (s *State) lastStartOf(node disk.ID) (g registeredStart, revision uint64, err error) {
 	d, ok := s.Document(startsCollection, node.String())
 	if !ok {
 		return g, 0, nil
 	}
-	g, err = decodeGiven(d.Value)
+	g, err = decodeRegisteredStart(d.Value)
 	return g, d.Revision, err
 }
 
@@ -148,7 +149,7 @@ func (s *State) StartNumber(node disk.ID) uint64 {
 // gets its number later. This is safe because a clone could harm no other node.
 func (k *Control) ClaimStart(ctx context.Context) error {
 	if k.claimed.Load() || !k.needsNumber() {
-		k.vote()
+		k.startWaitingVoters()
 		return nil
 	}
 	// heard is the sequence number of the last report from the node's previous process.
@@ -156,13 +157,13 @@ func (k *Control) ClaimStart(ctx context.Context) error {
 	for led := time.Now(); ; {
 		done, err := k.claimOnce(ctx, &heard)
 		if errs.Is(err, errs.Denied) {
-			if _, _, err := k.askHeard(ctx, 0, true); err != nil {
+			if _, _, err := k.queryRunStatus(ctx, 0, true); err != nil {
 				k.log.Debug("this node's startup was rejected, but the other nodes could not be notified", "err", err)
 			}
 			return err
 		}
 		if done {
-			k.vote()
+			k.startWaitingVoters()
 			return nil
 		}
 		if err != nil {
@@ -173,18 +174,18 @@ func (k *Control) ClaimStart(ctx context.Context) error {
 		}
 		switch without := time.Since(led); {
 		case len(k.State().nodes) <= 1:
-			k.vote()
+			k.startWaitingVoters()
 			return nil
-		case k.waits.Load() && (without >= electsAfter || len(k.somePeers()) == 0):
-			k.vote() // An election may need this node's votes.
+		case k.awaitsStartNumber.Load() && (without >= electsAfter || len(k.somePeers()) == 0):
+			k.startWaitingVoters() // An election may need this node's votes.
 			led = time.Now()
-		case !k.waits.Load() && without >= leaderless:
+		case !k.awaitsStartNumber.Load() && without >= leaderless:
 			return errNoNumber()
 		}
 		select {
-		case <-time.After(heardEvery):
+		case <-time.After(runPollInterval):
 		case <-ctx.Done():
-			k.vote()
+			k.startWaitingVoters()
 			return errNoNumber()
 		case <-k.closing:
 			return errs.E("cluster.ClaimStart", errs.Unavailable, "the control plane is closed")
@@ -198,9 +199,9 @@ func (k *Control) needsNumber() bool {
 	return k.clustered() && !k.c.Gateway && k.State().Supports(upgrade.CloneDetection) && (len(k.c.Drives) > 0 || len(k.kvs()) > 0)
 }
 
-// vote starts the Raft servers on the drives if they were waiting for ClaimStart.
-func (k *Control) vote() {
-	if !k.waits.Swap(false) {
+// startWaitingVoters starts the Raft servers on the drives if they were waiting for ClaimStart.
+func (k *Control) startWaitingVoters() {
+	if !k.awaitsStartNumber.Swap(false) {
 		return
 	}
 	k.mu.Lock()
@@ -212,7 +213,7 @@ func (k *Control) vote() {
 	for _, d := range list {
 		k.useVoter(d)
 	}
-	k.nudge()
+	k.wakeAgent()
 }
 
 func errNoNumber() error {
@@ -224,7 +225,7 @@ func errNoNumber() error {
 // attempt finds the token there.
 func (k *Control) claimOnce(ctx context.Context, heard *uint64) (done bool, err error) {
 	const op = "cluster.ClaimStart"
-	behind := k.learn(ctx) // Even a stale state may be enough to reject the start.
+	behind := k.refreshBeforeClaim(ctx) // Even a stale state may be enough to reject the start.
 	last, revision, err := k.State().lastStartOf(k.self())
 	if err != nil {
 		return false, err
@@ -234,12 +235,12 @@ func (k *Control) claimOnce(ctx context.Context, heard *uint64) (done bool, err 
 		k.claimed.Store(true)
 		return true, nil
 	}
-	if revision != 0 && !k.holds(last) {
+	if revision != 0 && !k.hasStartToken(last) {
 		return false, errs.E(op, errs.Denied, fmt.Sprintf("these drives are a copy of node %s or were rolled back: the node has started since the copy or snapshot was taken (startup number %d), so recent writes may be missing here. "+
 			"Do not serve from them. If the newer drives are permanently lost, run `ostraka admin node readmit` on another node to accept these drives", k.self(), last.number))
 	}
 	if revision != 0 && !last.over {
-		seq, lately, err := k.askHeard(ctx, last.run, false)
+		seq, lately, err := k.queryRunStatus(ctx, last.run, false)
 		if err != nil {
 			return false, err
 		}
@@ -255,8 +256,8 @@ func (k *Control) claimOnce(ctx context.Context, heard *uint64) (done bool, err 
 	if behind != nil {
 		return false, behind
 	}
-	next := given{number: last.number + 1, token: random() | 1, run: k.start, ceilings: last.ceilings}
-	if err := k.writeStart(heldStart{last.number, last.token, append(k.askedAfter(last), next.token)}); err != nil {
+	next := registeredStart{number: last.number + 1, token: random() | 1, run: k.start, ceilings: last.ceilings}
+	if err := k.writeStart(driveStartRecord{last.number, last.token, append(k.tokensSentAfter(last), next.token)}); err != nil {
 		return false, err
 	}
 	if _, err := k.PutDocument(ctx, Document{Collection: startsCollection, Key: k.self().String(), Revision: revision, Value: next.encode()}); err != nil {
@@ -267,13 +268,13 @@ func (k *Control) claimOnce(ctx context.Context, heard *uint64) (done bool, err 
 	return true, nil
 }
 
-// learn brings the local state up to date. If this node is a clone, its Raft log entries may be
-// delivered to the original node, so learn falls back to fetching the state. A slightly stale state
-// is safe, because ClaimStart registers the start with a compare-and-swap.
+// refreshBeforeClaim brings the local state up to date. If this node is a clone, its Raft log
+// entries may be delivered to the original node, so learn falls back to fetching the state. A
+// slightly stale state is safe, because ClaimStart registers the start with a compare-and-swap.
 //
 // If the original node is the leader, a clone cannot reach it, because both have the same node ID.
 // learn then adopts the state of other nodes, and returns an error because that state may be stale.
-func (k *Control) learn(ctx context.Context) error {
+func (k *Control) refreshBeforeClaim(ctx context.Context) error {
 	far := func() disk.ID {
 		if node := k.leaderNode(); node != k.self() {
 			return node
@@ -281,7 +282,7 @@ func (k *Control) learn(ctx context.Context) error {
 		return disk.ID{}
 	}
 	if k.leader() == nil && far() == (disk.ID{}) {
-		k.look(ctx)
+		k.discoverLeader(ctx)
 	}
 	if k.leader() == nil && far() == (disk.ID{}) {
 		return errNoLeader
@@ -289,49 +290,50 @@ func (k *Control) learn(ctx context.Context) error {
 	short, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err := k.Refresh(short)
-	if node := far(); err != nil && node != (disk.ID{}) && k.pull(ctx, node) {
+	if node := far(); err != nil && node != (disk.ID{}) && k.pullState(ctx, node) {
 		return ctx.Err()
 	}
 	return err
 }
 
-// look queries other nodes for the leader, and adopts their states if they are newer.
-func (k *Control) look(ctx context.Context) {
+// discoverLeader queries other nodes for the leader, and adopts their states if they are newer.
+func (k *Control) discoverLeader(ctx context.Context) {
 	own := appendGenerationID(nil, k.State().gen.generationID)
 	var asking sync.WaitGroup
 	for _, node := range k.somePeers() {
 		asking.Go(func() {
-			r, err := k.ask(ctx, node, methodHello, own, callTimeout/2)
+			r, err := k.call(ctx, node, methodHello, own, callTimeout/2)
 			if err == nil && r.index > k.State().Applied {
-				k.pull(ctx, node)
+				k.pullState(ctx, node)
 			}
 		})
 	}
 	asking.Wait()
 }
 
-// somePeers returns up to maxAsked peers.
+// somePeers returns up to maxPeersQueried peers.
 func (k *Control) somePeers() []disk.ID {
 	list := k.peers()
-	return list[:min(len(list), maxAsked)]
+	return list[:min(len(list), maxPeersQueried)]
 }
 
-// refusedCollection holds one document for each node whose clone was rejected. The document records
-// when the rejection happened, and the number of the node's latest registered start at that time.
-const refusedCollection = "starts-refused"
+// rejectedStartsCollection holds one document for each node whose clone was rejected. The document
+// records when the rejection happened, and the number of the node's latest registered start at that
+// time.
+const rejectedStartsCollection = "starts-refused"
 
-// noteRefused records a rejected start for the operator. It writes at most once an hour, because a
-// supervisor may restart the process every few seconds. It runs on the leader.
-func (k *Control) noteRefused(node disk.ID) {
+// recordRejectedStart records a rejected start for the operator. It writes at most once an hour,
+// because a supervisor may restart the process every few seconds. It runs on the leader.
+func (k *Control) recordRejectedStart(node disk.ID) {
 	s, key := k.State(), node.String()
 	if at, ok := s.RefusedCopy(node); ok && time.Since(at).Abs() < time.Hour {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
 	defer cancel()
-	was, _ := s.Document(refusedCollection, key)
+	was, _ := s.Document(rejectedStartsCollection, key)
 	value := fields.AppendUint(fields.AppendUint(nil, 1, s.StartNumber(node)), 2, uint64(time.Now().Unix()))
-	if _, err := k.PutDocument(ctx, Document{Collection: refusedCollection, Key: key, Revision: was.Revision, Value: value}); err != nil {
+	if _, err := k.PutDocument(ctx, Document{Collection: rejectedStartsCollection, Key: key, Revision: was.Revision, Value: value}); err != nil {
 		k.log.Debug("a node's startup was rejected, but the rejection could not be recorded in the control plane", "node", node, "err", err)
 	}
 }
@@ -339,7 +341,7 @@ func (k *Control) noteRefused(node disk.ID) {
 // RefusedCopy returns when a clone of a node was last rejected, if that happened since the node's
 // last start.
 func (s *State) RefusedCopy(node disk.ID) (at time.Time, ok bool) {
-	d, ok := s.Document(refusedCollection, node.String())
+	d, ok := s.Document(rejectedStartsCollection, node.String())
 	if !ok {
 		return at, false
 	}
@@ -375,23 +377,23 @@ func (k *Control) Superseded() error {
 	return errs.E("cluster.Superseded", errs.Denied, fmt.Sprintf("another process started with this node's identity (startup number %d) while this process was unreachable; this process has stopped serving", last.number))
 }
 
-// CeilingsDue reports whether it is time to call TellCeilings. It returns false if ClaimStart has
+// CeilingsDue reports whether it is time to call ReportCeilings. It returns false if ClaimStart has
 // not registered this process start.
 func (k *Control) CeilingsDue() bool {
-	elapsed := time.Since(time.Unix(0, k.told.Load())).Abs() // The clock may have been set back.
-	return k.claimed.Load() && elapsed >= max(ceilingTold, time.Duration(len(k.State().nodes))*time.Second)
+	elapsed := time.Since(time.Unix(0, k.lastCeilingReport.Load())).Abs() // The clock may have been set back.
+	return k.claimed.Load() && elapsed >= max(ceilingReportInterval, time.Duration(len(k.State().nodes))*time.Second)
 }
 
-// TellCeilings records the promise ceilings of the open local drives in the control plane, so that
-// a later rollback of a drive can be detected (see State.Ceiling). The map is keyed by drive
-// number, and its values must be durable on the drives. TellCeilings writes nothing if no ceiling
+// ReportCeilings records the promise ceilings of the open local drives in the control plane, so
+// that a later rollback of a drive can be detected (see State.Ceiling). The map is keyed by drive
+// number, and its values must be durable on the drives. ReportCeilings writes nothing if no ceiling
 // has increased.
-func (k *Control) TellCeilings(ctx context.Context, ceilings map[uint16]uint64) error {
+func (k *Control) ReportCeilings(ctx context.Context, ceilings map[uint16]uint64) error {
 	s := k.State()
 	if !k.claimed.Load() {
 		return nil
 	}
-	k.told.Store(time.Now().UnixNano())
+	k.lastCeilingReport.Store(time.Now().UnixNano())
 	g, revision, err := s.lastStartOf(k.self())
 	if err != nil || revision == 0 || g.run != k.start {
 		return err
@@ -414,7 +416,7 @@ func (k *Control) TellCeilings(ctx context.Context, ceilings map[uint16]uint64) 
 }
 
 // EndStart records that this process is shutting down cleanly, so that the node can restart without
-// waiting. Call it after the final TellCeilings.
+// waiting. Call it after the final ReportCeilings.
 func (k *Control) EndStart(ctx context.Context) error {
 	g, revision, err := k.State().lastStartOf(k.self())
 	if err != nil || revision == 0 || g.run != k.start || !k.claimed.Load() {
@@ -441,9 +443,9 @@ func (k *Control) Readmit(ctx context.Context, node disk.ID) error {
 	return err
 }
 
-// forgetStarts deletes the start records of a removed node on a best-effort basis.
-func (k *Control) forgetStarts(ctx context.Context, node disk.ID) {
-	for _, collection := range []string{startsCollection, refusedCollection} {
+// deleteStartRecords deletes the start records of a removed node on a best-effort basis.
+func (k *Control) deleteStartRecords(ctx context.Context, node disk.ID) {
+	for _, collection := range []string{startsCollection, rejectedStartsCollection} {
 		if d, ok := k.State().Document(collection, node.String()); ok {
 			if err := k.DeleteDocument(ctx, collection, d.Key, d.Revision); err != nil {
 				k.log.Debug("failed to delete the startup records of a removed node", "node", node, "err", err)
@@ -452,11 +454,11 @@ func (k *Control) forgetStarts(ctx context.Context, node disk.ID) {
 	}
 }
 
-// heldStart is a drive's record of its node's last process start. It holds the previous start
-// number and token. It also holds the new tokens that the node has sent to request the next number.
-// Even if the node crashes during such a request, the record therefore contains the token that the
-// control plane has, whether or not the request succeeded.
-type heldStart struct {
+// driveStartRecord is a drive's record of its node's last process start. It holds the previous
+// start number and token. It also holds the new tokens that the node has sent to request the next
+// number. Even if the node crashes during such a request, the record therefore contains the token
+// that the control plane has, whether or not the request succeeded.
+type driveStartRecord struct {
 	number, token uint64
 	// tokens used to request the next number; only the last maxAsks are stored
 	next []uint64
@@ -464,7 +466,7 @@ type heldStart struct {
 
 const maxAsks = 16
 
-func (h heldStart) encode() []byte {
+func (h driveStartRecord) encode() []byte {
 	b := fields.AppendUint(fields.AppendUint(nil, 1, h.number), 2, h.token)
 	for _, token := range h.next[max(0, len(h.next)-maxAsks):] {
 		b = fields.AppendUint(b, 3, token)
@@ -472,7 +474,7 @@ func (h heldStart) encode() []byte {
 	return b
 }
 
-func decodeHeldStart(b []byte) (h heldStart, err error) {
+func decodeDriveStartRecord(b []byte) (h driveStartRecord, err error) {
 	err = eachField(b, func(f field) (bool, error) {
 		switch f.num {
 		case 1:
@@ -489,14 +491,14 @@ func decodeHeldStart(b []byte) (h heldStart, err error) {
 	return h, err
 }
 
-func (h heldStart) is(g given) bool {
+func (h driveStartRecord) is(g registeredStart) bool {
 	return g.number == h.number && g.token == h.token || g.number == h.number+1 && slices.Contains(h.next, g.token)
 }
 
-// askedAfter returns the tokens that this node has already sent to request the start number that
-// follows g. The outcome of each request may still be unknown.
-func (k *Control) askedAfter(g given) (tokens []uint64) {
-	for _, h := range k.heldStarts() {
+// tokensSentAfter returns the tokens that this node has already sent to request the start number
+// that follows g. The outcome of each request may still be unknown.
+func (k *Control) tokensSentAfter(g registeredStart) (tokens []uint64) {
+	for _, h := range k.driveStartRecords() {
 		if h.number == g.number && h.token == g.token && len(h.next) > len(tokens) {
 			tokens = slices.Clone(h.next)
 		}
@@ -504,27 +506,27 @@ func (k *Control) askedAfter(g given) (tokens []uint64) {
 	return tokens
 }
 
-// holds reports whether a local drive has the token of the registered start g. It also returns true
-// if no drive has a start record. Such drives are new, or were last used before starts were
-// registered. A rollback of those drives can be detected only by their promise ceilings (see
+// hasStartToken reports whether a local drive has the token of the registered start g. It also
+// returns true if no drive has a start record. Such drives are new, or were last used before starts
+// were registered. A rollback of those drives can be detected only by their promise ceilings (see
 // State.Ceiling).
-func (k *Control) holds(g given) bool {
-	list := k.heldStarts()
-	return g.token == 0 || len(list) == 0 || slices.ContainsFunc(list, func(h heldStart) bool { return h.is(g) })
+func (k *Control) hasStartToken(g registeredStart) bool {
+	list := k.driveStartRecords()
+	return g.token == 0 || len(list) == 0 || slices.ContainsFunc(list, func(h driveStartRecord) bool { return h.is(g) })
 }
 
-// heldStarts returns the start records on the local drives. If no online drive has one, it returns
-// the records that it last read. A drive that was offline during a start has the record of an
-// earlier start.
-func (k *Control) heldStarts() (list []heldStart) {
+// driveStartRecords returns the start records on the local drives. If no online drive has one, it
+// returns the records that it last read. A drive that was offline during a start has the record of
+// an earlier start.
+func (k *Control) driveStartRecords() (list []driveStartRecord) {
 	for _, kv := range k.kvs() {
 		b, err := get(kv, rowKey(rowStart))
 		if err == nil && b == nil {
 			continue
 		}
-		var h heldStart
+		var h driveStartRecord
 		if err == nil {
-			h, err = decodeHeldStart(b)
+			h, err = decodeDriveStartRecord(b)
 		}
 		if err != nil {
 			k.log.Warn("a drive's record of this node's last startup is unreadable", "err", err)
@@ -532,8 +534,8 @@ func (k *Control) heldStarts() (list []heldStart) {
 		list = append(list, h) // An unreadable record matches no start.
 	}
 	if len(list) > 0 {
-		k.held.Store(&list)
-	} else if was := k.held.Load(); was != nil {
+		k.cachedStarts.Store(&list)
+	} else if was := k.cachedStarts.Load(); was != nil {
 		return *was
 	}
 	return list
@@ -541,7 +543,7 @@ func (k *Control) heldStarts() (list []heldStart) {
 
 // writeStart writes the start record h to all drives. It is called before the next start number is
 // requested, and succeeds if at least one write succeeds.
-func (k *Control) writeStart(h heldStart) (err error) {
+func (k *Control) writeStart(h driveStartRecord) (err error) {
 	wrote := false
 	for _, kv := range k.kvs() {
 		if e := putStart(kv, h); e != nil {
@@ -556,7 +558,7 @@ func (k *Control) writeStart(h heldStart) (err error) {
 	return err
 }
 
-func putStart(kv metadata.KV, h heldStart) error {
+func putStart(kv metadata.KV, h driveStartRecord) error {
 	var b metadata.Batch
 	key := rowKey(rowStart)
 	b.Set(key, withSum(key, h.encode()))
@@ -567,7 +569,7 @@ func putStart(kv metadata.KV, h heldStart) error {
 // node can restart with only that drive.
 func (k *Control) copyStartRecord(d DriveStore) {
 	if g, revision, err := k.State().lastStartOf(k.self()); err == nil && revision != 0 && g.run == k.start && k.claimed.Load() {
-		if err := putStart(d.KV, heldStart{number: g.number, token: g.token}); err != nil {
+		if err := putStart(d.KV, driveStartRecord{number: g.number, token: g.token}); err != nil {
 			k.log.Warn("failed to record this node's startup on a drive", "drive", d.Num, "err", err)
 		}
 	}
@@ -588,44 +590,45 @@ type runOf struct {
 	start uint64
 }
 
-// lastHeard describes the last report that the leader received from one process of a node.
-type lastHeard struct {
+// lastReport describes the last report that the leader received from one process of a node.
+type lastReport struct {
 	seq uint64
 	at  time.Time
 }
 
-// noteRun records on the leader that a process of a node has reported. The caller holds mu.
-func (k *Control) noteRun(from disk.ID, rep *report) {
+// recordRun records on the leader that a process of a node has reported. The caller holds mu.
+func (k *Control) recordRun(from disk.ID, rep *report) {
 	now := time.Now()
-	maps.DeleteFunc(k.runsHeard, func(_ runOf, h lastHeard) bool { return now.Sub(h.at) > awayAfter })
-	k.runsHeard[runOf{from, rep.start}] = lastHeard{rep.seq, now}
+	maps.DeleteFunc(k.reportingRuns, func(_ runOf, h lastReport) bool { return now.Sub(h.at) > voterOfflineTimeout })
+	k.reportingRuns[runOf{from, rep.start}] = lastReport{rep.seq, now}
 }
 
-// isTwin reports whether the process with the given run ID is a duplicate. This is the case if a
-// different process registered the node's latest start and is still reporting. The caller holds mu.
-func (k *Control) isTwin(s *State, node disk.ID, run uint64) bool {
+// isDuplicateRun reports whether the process with the given run ID is a duplicate. This is the case
+// if a different process registered the node's latest start and is still reporting. The caller
+// holds mu.
+func (k *Control) isDuplicateRun(s *State, node disk.ID, run uint64) bool {
 	g, revision, err := s.lastStartOf(node)
-	return err == nil && revision != 0 && g.run != run && time.Since(k.runsHeard[runOf{node, g.run}].at) < heardFor
+	return err == nil && revision != 0 && g.run != run && time.Since(k.reportingRuns[runOf{node, g.run}].at) < reportLifetime
 }
 
-// runHeard looks up one process of a node. It returns the sequence number of that process's last
+// runStatus looks up one process of a node. It returns the sequence number of that process's last
 // report to this leader, and whether the process may still be alive. A new leader assumes that
 // every process is alive until all nodes have had time to report.
-func (k *Control) runHeard(node disk.ID, start uint64) (seq uint64, lately bool) {
+func (k *Control) runStatus(node disk.ID, start uint64) (seq uint64, lately bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	h := k.runsHeard[runOf{node, start}]
-	return h.seq, time.Since(h.at) < heardFor || k.ledSince.IsZero() || time.Since(k.ledSince) < heardFor
+	h := k.reportingRuns[runOf{node, start}]
+	return h.seq, time.Since(h.at) < reportLifetime || k.leaderSince.IsZero() || time.Since(k.leaderSince) < reportLifetime
 }
 
-// heardQuestion asks the leader whether a certain process of a node is still reporting.
-type heardQuestion struct {
+// runStatusRequest asks the leader whether a certain process of a node is still reporting.
+type runStatusRequest struct {
 	start   uint64
 	refused bool    // Record that this start was rejected.
 	node    disk.ID // Zero means the sender.
 }
 
-func (q heardQuestion) encode() []byte {
+func (q runStatusRequest) encode() []byte {
 	b := fields.AppendBool(fields.AppendUint(nil, 1, q.start), 2, q.refused)
 	if q.node != (disk.ID{}) {
 		b = fields.AppendBytes(b, 3, q.node[:])
@@ -633,14 +636,14 @@ func (q heardQuestion) encode() []byte {
 	return b
 }
 
-// askHeard asks the leader whether another process of this node is still reporting. It returns the
-// leader's result of runHeard. If this node is a clone of the leader and shares its ID, other nodes
-// relay the query.
-func (k *Control) askHeard(ctx context.Context, start uint64, refused bool) (seq uint64, lately bool, err error) {
-	q := heardQuestion{start: start, refused: refused}
+// queryRunStatus asks the leader whether another process of this node is still reporting. It
+// returns the leader's result of runStatus. If this node is a clone of the leader and shares its
+// ID, other nodes relay the query.
+func (k *Control) queryRunStatus(ctx context.Context, start uint64, refused bool) (seq uint64, lately bool, err error) {
+	q := runStatusRequest{start: start, refused: refused}
 	if k.leader() != nil {
 		r := new(reply)
-		k.answerHeard(k.self(), q, r)
+		k.replyRunStatus(k.self(), q, r)
 		return r.index, r.known, nil
 	}
 	ask := k.somePeers()
@@ -648,7 +651,7 @@ func (k *Control) askHeard(ctx context.Context, start uint64, refused bool) (seq
 		ask = []disk.ID{node}
 	}
 	for _, node := range ask {
-		r, failed := k.ask(ctx, node, methodHeard, q.encode(), callTimeout)
+		r, failed := k.call(ctx, node, methodRunStatus, q.encode(), callTimeout)
 		if failed == nil && len(r.result) > 0 {
 			return r.index, r.known, nil
 		}
@@ -659,9 +662,9 @@ func (k *Control) askHeard(ctx context.Context, start uint64, refused bool) (seq
 	return 0, false, errNoLeader
 }
 
-// handleHeard serves askHeard, or relays the query to the leader.
-func (k *Control) handleHeard(ctx context.Context, from disk.ID, payload []byte, r *reply) error {
-	q := heardQuestion{}
+// handleRunStatus serves queryRunStatus, or relays the query to the leader.
+func (k *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []byte, r *reply) error {
+	q := runStatusRequest{}
 	err := eachField(payload, func(f field) (bool, error) {
 		switch f.num {
 		case 1:
@@ -685,7 +688,7 @@ func (k *Control) handleHeard(ctx context.Context, from disk.ID, payload []byte,
 		if q.node != (disk.ID{}) {
 			from = q.node
 		}
-		k.answerHeard(from, q, r)
+		k.replyRunStatus(from, q, r)
 		return nil
 	}
 	node := k.leaderNode()
@@ -693,21 +696,21 @@ func (k *Control) handleHeard(ctx context.Context, from disk.ID, payload []byte,
 		return nil // The query was already relayed, or there is no leader.
 	}
 	q.node = from
-	if answer, err := k.ask(ctx, node, methodHeard, q.encode(), callTimeout/2); err == nil {
+	if answer, err := k.call(ctx, node, methodRunStatus, q.encode(), callTimeout/2); err == nil {
 		r.index, r.known, r.result = answer.index, answer.known, answer.result
 	}
 	return nil
 }
 
-// answerHeard fills in the leader's reply to q.
-func (k *Control) answerHeard(node disk.ID, q heardQuestion, r *reply) {
-	r.index, r.known = k.runHeard(node, q.start)
+// replyRunStatus fills in the leader's reply to q.
+func (k *Control) replyRunStatus(node disk.ID, q runStatusRequest, r *reply) {
+	r.index, r.known = k.runStatus(node, q.start)
 	r.result = []byte{1} // marks the reply as coming from the leader
 	if q.refused {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		if !k.closed {
-			k.tasks.Go(func() { k.noteRefused(node) })
+			k.tasks.Go(func() { k.recordRejectedStart(node) })
 		}
 	}
 }

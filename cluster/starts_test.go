@@ -240,7 +240,7 @@ func TestOnlyCurrentRunReportsCeilings(t *testing.T) {
 		}
 		tell := func(ceiling uint64) {
 			t.Helper()
-			if err := p.TellCeilings(t.Context(), map[uint16]uint64{num: ceiling}); err != nil {
+			if err := p.ReportCeilings(t.Context(), map[uint16]uint64{num: ceiling}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -262,7 +262,7 @@ func TestOnlyCurrentRunReportsCeilings(t *testing.T) {
 		}
 		tell(6)
 		is("lower", 9)
-		time.Sleep(ceilingTold)
+		time.Sleep(ceilingReportInterval)
 		if !p.CeilingsDue() {
 			t.Error("it is not to be told again")
 		}
@@ -305,16 +305,16 @@ func TestASupersededRunIsKnownToTheOthers(t *testing.T) {
 				t.Errorf("%s: who is behind takes it for superseded", when)
 			}
 		}
-		is("before it has a number", p.Shown(), false)
+		is("before it has a number", p.StartProof(), false)
 		if err := p.claim(t); err != nil {
 			t.Fatal(err)
 		}
-		first := p.Shown()
+		first := p.StartProof()
 		is("it has its number", first, false)
 		twin := p.copied()
 		p.stop()
 		p.run(t)
-		second := p.Shown()
+		second := p.StartProof()
 		is("it starts again, and has no number yet", second, false)
 		is("it ran before", first, false)
 		if err := p.claim(t); err != nil {
@@ -326,13 +326,13 @@ func TestASupersededRunIsKnownToTheOthers(t *testing.T) {
 		if err := p.claim(t); err != nil {
 			t.Fatal(err)
 		}
-		is("it has the one after", p.Shown(), false)
+		is("it has the one after", p.StartProof(), false)
 		is("the first run", first, true)
 		early = peer.State()
 		p.stop()
 		list[3] = twin
 		twin.run(t)
-		if !peer.PeerSuperseded(id, twin.Shown()) {
+		if !peer.PeerSuperseded(id, twin.StartProof()) {
 			t.Error("a copy of the first run may be the node")
 		}
 		if peer.PeerSuperseded(id, "") || peer.PeerSuperseded(id, "\xff") {
@@ -373,7 +373,7 @@ func TestACopyOfTheLeaderDoesNotStart(t *testing.T) {
 					}
 					for _, p := range list {
 						if p.Leads() {
-							p.handOverAll()
+							p.transferLeadership()
 						}
 					}
 					time.Sleep(5 * time.Second)

@@ -38,7 +38,7 @@ func TestIdenticalCopiesAreDecodedOnce(t *testing.T) {
 		kvs := mem(2)
 		k := openTest(t, true, kvs...)
 		putDocument(t, k, "c", "first", "1")
-		k.await(k.State().Applied)
+		k.awaitCopies(k.State().Applied)
 		stale := kvs[0].crash()
 		putDocument(t, k, "c", "second", "2")
 		k.Close()

@@ -55,13 +55,13 @@ type State struct {
 	trust         []byte // opaque certificate state
 	trustRevision uint64 // number of writes to trust
 	lastDrive     uint16 // highest number assigned by AddDrives
-	recent        remembered
+	recent        retainedResults
 	expects       Expectation // set while a new cluster waits for its first layout
 }
 
 func emptyState() *State {
 	return &State{nextID: 1, byName: iradix.New(), byID: iradix.New(),
-		accounts: map[string]Account{}, keys: map[string]AccessKey{}, recent: newRemembered(), documents: noDocuments()}
+		accounts: map[string]Account{}, keys: map[string]AccessKey{}, recent: newRetainedResults(), documents: noDocuments()}
 }
 
 // Initialized reports whether the cluster has been created.
@@ -70,8 +70,8 @@ func (s *State) Initialized() bool { return s.layout != nil }
 // Layout returns the current layout, or nil before the cluster is created.
 func (s *State) Layout() *placement.Layout { return s.layout }
 
-// lasting returns the drives of the layout that are not retired, ascending.
-func (s *State) lasting() (nums []uint16) {
+// unretiredDrives returns the drives of the layout that are not retired, ascending.
+func (s *State) unretiredDrives() (nums []uint16) {
 	for _, d := range s.layout.Drives() {
 		if !s.Retired(d.Num) {
 			nums = append(nums, d.Num)
@@ -198,7 +198,7 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 			return &next, err
 		}
 		return &next, result
-	case opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opReleaseDrive, opGiveUp, opReplan:
+	case opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opReleaseDrive, opForceRemove, opReplan:
 		result, err := s.applyMoves(&next, c)
 		if err != nil {
 			return &next, err

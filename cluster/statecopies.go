@@ -61,12 +61,12 @@ func (k *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 	readable := loaded.err == nil
 	hasState := readable && loaded.state != nil
 	if hasState {
-		k.adopt(loaded.state)
+		k.adoptIfNewer(loaded.state)
 	}
 
 	k.mu.Lock()
 	s := k.State()
-	cp := &copyOf{kv: d.KV, log: k.log.With("drive", d.Num), tasks: &k.tasks, gen: s.gen}
+	cp := &stateCopy{kv: d.KV, log: k.log.With("drive", d.Num), tasks: &k.tasks, gen: s.gen}
 	if readable {
 		cp.docs = loaded.docs
 	}
@@ -83,36 +83,36 @@ func (k *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 	}
 	k.mu.Unlock()
 
-	k.await(s.Applied, cp)
+	k.awaitCopies(s.Applied, cp)
 }
 
-// adopt makes the state from a drive's copy the current state if it is newer.
-func (k *Control) adopt(s *State) {
+// adoptIfNewer makes the state from a drive's copy the current state if it is newer.
+func (k *Control) adoptIfNewer(s *State) {
 	if own := k.State(); s.gen != own.gen && s.newerThan(own) {
 		k.enter(s)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if s.newerThan(k.State()) {
-		k.show(s)
+		k.installState(s)
 	}
 }
 
-// AdoptCopy loads the copy on a returning drive if it is newer than the current state. Call it before
-// the drive serves requests: its replies carry the node's revision, which must include every change
-// that the drive has stored. DriveReturned reports a damaged copy later.
+// AdoptCopy loads the copy on a returning drive if it is newer than the current state. Call it
+// before the drive serves requests: its replies carry the node's revision, which must include every
+// change that the drive has stored. DriveReturned reports a damaged copy later.
 func (k *Control) AdoptCopy(kv metadata.KV) {
 	if !k.clustered() {
 		return
 	}
 	if s, err := readCopy(kv); err == nil && s != nil {
-		k.adopt(s)
+		k.adoptIfNewer(s)
 	}
 }
 
 // copyOn returns the writer that maintains a drive's copy of the control plane state. It returns
 // nil if the drive is not online on this node.
-func (k *Control) copyOn(num uint16) *copyOf {
+func (k *Control) copyOn(num uint16) *stateCopy {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.copies[num]
@@ -130,22 +130,22 @@ func (k *Control) publish(prev uint64, raw []byte, s *State) {
 		return
 	}
 
-	k.show(s)
+	k.installState(s)
 	if !k.c.Gateway {
-		k.recent.add(prev, raw, s, k.conceal)
+		k.recent.add(prev, raw, s, k.redactTrust)
 	}
 	for _, cp := range k.copies {
 		cp.submit(prev, raw, s)
 	}
 }
 
-// await waits until drives have written their copies of the state up to the given log index. It
-// waits for the given copies, or for all of them if none are given. It returns the copies that have
-// reached the index.
+// awaitCopies waits until drives have written their copies of the state up to the given log index.
+// It waits for the given copies, or for all of them if none are given. It returns the copies that
+// have reached the index.
 //
 // A hung drive delays one call by copyTimeout. Later calls do not wait for that drive until it has
 // caught up.
-func (k *Control) await(index uint64, copies ...*copyOf) (have []*copyOf) {
+func (k *Control) awaitCopies(index uint64, copies ...*stateCopy) (have []*stateCopy) {
 	if copies == nil {
 		k.mu.Lock()
 		copies = slices.Collect(maps.Values(k.copies))
@@ -162,14 +162,14 @@ func (k *Control) await(index uint64, copies ...*copyOf) (have []*copyOf) {
 			select {
 			case ok = <-done:
 			default:
-				cp.stuck()
+				cp.markSlow()
 			}
 		} else {
 			select {
 			case ok = <-done:
 			case <-timer.C:
 				timedOut = true
-				cp.stuck()
+				cp.markSlow()
 			}
 		}
 		if ok {
@@ -179,23 +179,24 @@ func (k *Control) await(index uint64, copies ...*copyOf) (have []*copyOf) {
 	return have
 }
 
-// copied waits until enough drives have the change at index in their copy of the state, so that the
-// change can be acknowledged. It reports whether that happened. It checks the local drives first,
-// and the drives of other nodes if necessary. It waits up to ChangeTimeout for slow drives.
-func (k *Control) copied(ctx context.Context, index uint64) bool {
+// awaitEnoughCopies waits until enough drives have the change at index in their copy of the state,
+// so that the change can be acknowledged. It reports whether that happened. It checks the local
+// drives first, and the drives of other nodes if necessary. It waits up to ChangeTimeout for slow
+// drives.
+func (k *Control) awaitEnoughCopies(ctx context.Context, index uint64) bool {
 	deadline := time.Now().Add(k.c.ChangeTimeout)
 	for {
-		have := k.numbers(k.await(index))
+		have := k.driveNumbers(k.awaitCopies(index))
 		s := k.State()
 		if !s.Initialized() {
 			return true
 		}
 
-		here := k.onlineDriveNums()
-		enough := func(have []uint16) bool { return s.enoughCopies(here, have) }
+		online := k.onlineDriveNums()
+		enough := func(have []uint16) bool { return s.enoughCopies(online, have) }
 		done := enough(have)
 		if !done && k.clustered() {
-			_, done = k.copiesElsewhere(ctx, index, here, have, enough)
+			_, done = k.copiesElsewhere(ctx, index, online, have, enough)
 		}
 		if done {
 			return true
@@ -210,16 +211,16 @@ func (k *Control) copied(ctx context.Context, index uint64) bool {
 	}
 }
 
-// numbers returns the drive numbers of the given copies, omitting drives that are retired or not in
-// the layout.
-func (k *Control) numbers(copies []*copyOf) (nums []uint16) {
+// driveNumbers returns the drive numbers of the given copies, omitting drives that are retired or
+// not in the layout.
+func (k *Control) driveNumbers(copies []*stateCopy) (nums []uint16) {
 	s := k.State()
 	if !s.Initialized() {
 		return nil
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, num := range s.lasting() {
+	for _, num := range s.unretiredDrives() {
 		if cp := k.copies[num]; cp != nil && slices.Contains(copies, cp) {
 			nums = append(nums, num)
 		}
@@ -238,15 +239,15 @@ func (k *Control) numbers(copies []*copyOf) (nums []uint16) {
 // The profile tolerates the loss of as many drives as it has parity shards. It also tolerates the
 // loss of whole nodes. One node holds up to Layout.Spread members of a partition, so a node counts
 // for at most that many copies.
-func (s *State) enoughCopies(here, have []uint16) bool {
-	lasting := s.lasting()
+func (s *State) enoughCopies(online, have []uint16) bool {
+	lasting := s.unretiredDrives()
 	parity := int(s.layout.Profile().Parity)
-	if len(have) < copiesWanted(len(lasting), len(here), parity) {
+	if len(have) < requiredCopies(len(lasting), len(online), parity) {
 		return false
 	}
 
 	// Apply the same rule to the loss of whole nodes.
-	onlineWeight := s.weight(here)
+	onlineWeight := s.weight(online)
 	lostWeight := s.weight(lasting) - onlineWeight
 	return s.weight(have) >= min(onlineWeight, max(1, parity+1-lostWeight))
 }
@@ -266,10 +267,10 @@ func (s *State) weight(nums []uint16) (sum int) {
 	return sum
 }
 
-// copiesWanted returns how many of the online drives must store a change.
-func copiesWanted(drives, here, parity int) int {
+// requiredCopies returns how many of the online drives must store a change.
+func requiredCopies(drives, online, parity int) int {
 	if drives <= 2 {
-		return here
+		return online
 	}
-	return min(here, max(1, parity+1-(drives-here)))
+	return min(online, max(1, parity+1-(drives-online)))
 }

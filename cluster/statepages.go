@@ -15,8 +15,8 @@ import (
 // state is sent in one message.
 
 const (
-	statePage = 8 << 20 // bytes of documents per response
-	maxHanded = 4       // states retained for transfers in progress
+	statePage         = 8 << 20 // bytes of documents per response
+	maxRetainedStates = 4       // states retained for transfers in progress
 )
 
 // statePageRequest requests one page of a state. The gen and index fields identify the state. The
@@ -53,15 +53,15 @@ func decodeStatePageRequest(b []byte) (q statePageRequest, err error) {
 	})
 }
 
-// askState fetches the encoded state of another node. It returns nil on failure.
-func (k *Control) askState(ctx context.Context, node disk.ID) (raw []byte) {
+// fetchState fetches the encoded state of another node. It returns nil on failure.
+func (k *Control) fetchState(ctx context.Context, node disk.ID) (raw []byte) {
 	q := statePageRequest{pages: true}
 	method := uint16(methodState)
 	if k.c.Gateway {
 		method = methodPublic
 	}
 	for {
-		r, err := k.ask(ctx, node, method, q.encode(), callTimeout)
+		r, err := k.call(ctx, node, method, q.encode(), callTimeout)
 		if method == methodPublic && errs.Is(err, errs.Unsupported) { // a build before version 1
 			method = methodState
 			continue
@@ -110,7 +110,7 @@ func (k *Control) handleStateFor(s *State, payload []byte, r *reply, public bool
 	} else {
 		base := s
 		if public {
-			base = s.public(k.conceal)
+			base = s.public(k.redactTrust)
 		}
 		r.state = base.encodeBase()
 	}
@@ -119,8 +119,8 @@ func (k *Control) handleStateFor(s *State, payload []byte, r *reply, public bool
 	r.state, r.more = append(r.state, page...), more
 	if more != nil && q.after == nil {
 		k.mu.Lock()
-		k.handed = append(k.handed, s)
-		k.handed = k.handed[max(0, len(k.handed)-maxHanded):]
+		k.retainedStates = append(k.retainedStates, s)
+		k.retainedStates = k.retainedStates[max(0, len(k.retainedStates)-maxRetainedStates):]
 		k.mu.Unlock()
 	}
 	return nil
@@ -139,7 +139,7 @@ func (s *State) lacksSecrets() (lacks bool) {
 func (k *Control) retainedState(gen generationID, index uint64) *State {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, s := range k.handed {
+	for _, s := range k.retainedStates {
 		if s.gen.generationID == gen && s.Applied == index {
 			return s
 		}

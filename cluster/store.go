@@ -107,7 +107,7 @@ func each(kv metadata.KV, kind byte, f func(rest, value []byte) error) (err erro
 // With two writes, a crash between them would record an earlier candidate as the choice for the new
 // term. raft would then grant that candidate the vote without checking its log.
 //
-// The log continues from the newest snapshot without a gap; see storage.rest.
+// The log continues from the newest snapshot without a gap; see storage.firstRetainedIndex.
 type storage struct {
 	kv   metadata.KV
 	fail func(err error, late <-chan error)
@@ -178,7 +178,7 @@ func openStorage(kv metadata.KV, fail func(err error, late <-chan error)) (*stor
 	if run > s.covered()+1 {
 		return s, errs.E("cluster.openStorage", errs.Corrupt, "entries are missing from the control plane log, and no snapshot contains them")
 	}
-	if from := max(run, s.rest()); from > oldest && oldest > 0 {
+	if from := max(run, s.firstRetainedIndex()); from > oldest && oldest > 0 {
 		s.unused = from
 	}
 	s.keepFrom(s.unused)
@@ -193,7 +193,8 @@ func (s *storage) covered() uint64 {
 	return s.snaps[0].Index
 }
 
-// rest returns the first log index to retain alongside the newest snapshot, or 0 to retain all.
+// firstRetainedIndex returns the first log index to retain alongside the newest snapshot, or 0 to
+// retain all.
 //
 // After a follower installs a snapshot from the leader, its log may still hold older entries that
 // do not lead up to the snapshot. raft allows that gap (see LogStore.StoreLogs) and appends after
@@ -203,7 +204,7 @@ func (s *storage) covered() uint64 {
 //
 // Entries after the snapshot are retained even if they conflict with it, because raft replaces
 // those itself.
-func (s *storage) rest() uint64 {
+func (s *storage) firstRetainedIndex() uint64 {
 	end := s.covered()
 	if l := s.logs[end]; end == 0 || l != nil && l.Term == s.snaps[0].Term {
 		return 0
@@ -525,7 +526,7 @@ func (k *snapshotSink) Close() error {
 	b.Set(key, withSum(key, encodeSnapshot(&k.meta, body.base)))
 	s.mu.Lock()
 	next := storage{logs: s.logs, snaps: keep}
-	from, end := next.rest(), s.last
+	from, end := next.firstRetainedIndex(), s.last
 	s.mu.Unlock()
 	if from > 0 {
 		b.DeleteRange(rowKey(rowLog), indexKey(rowLog, from))

@@ -20,15 +20,15 @@ import (
 
 const maxShown = 8 // maximum number of distinct start records presented
 
-// Shown returns the ID of this process and the start records on its drives. Peers pass this value
-// to PeerSuperseded. Shown returns "" on a gateway and before the cluster is finalized.
-func (k *Control) Shown() string {
+// StartProof returns the ID of this process and the start records on its drives. Peers pass this
+// value to PeerSuperseded. StartProof returns "" on a gateway and before the cluster is finalized.
+func (k *Control) StartProof() string {
 	if !k.State().Supports(upgrade.CloneDetection) || k.c.Gateway {
 		return ""
 	}
 	b := fields.AppendUint(nil, 1, k.start)
 	shown := map[string]bool{}
-	for _, h := range k.heldStarts() {
+	for _, h := range k.driveStartRecords() {
 		if row := h.encode(); !shown[string(row)] && len(shown) < maxShown {
 			shown[string(row)] = true
 			b = fields.AppendBytes(b, 2, row)
@@ -40,11 +40,11 @@ func (k *Control) Shown() string {
 // verdicts caches the results of PeerSuperseded until the state changes, because it is called for
 // every request.
 type verdicts struct {
-	of    sync.Map // shownBy → verdict
+	of    sync.Map // peerClaim → verdict
 	count atomic.Int32
 }
 
-type shownBy struct {
+type peerClaim struct {
 	node  disk.ID
 	shown string
 }
@@ -56,23 +56,23 @@ type verdict struct {
 }
 
 // PeerSuperseded reports whether a peer is known to be superseded. The string argument is the
-// result of the peer's Shown method. A peer is superseded if a later start of the same node has
-// been registered. This means that the peer's drives are a clone or were rolled back.
+// result of the peer's StartProof method. A peer is superseded if a later start of the same node
+// has been registered. This means that the peer's drives are a clone or were rolled back.
 func (k *Control) PeerSuperseded(node disk.ID, shown string) (superseded bool) {
 	if shown == "" {
 		return false
 	}
-	s, key := k.State(), shownBy{node, shown}
-	if v, ok := k.judged.of.Load(key); ok {
+	s, key := k.State(), peerClaim{node, shown}
+	if v, ok := k.supersededCache.of.Load(key); ok {
 		if v := v.(verdict); v.applied == s.Applied && v.gen == s.gen {
 			return v.past
 		}
-	} else if k.judged.count.Add(1) > maxNodes { // Evict the entries of old connections.
-		k.judged.of.Clear()
-		k.judged.count.Store(1)
+	} else if k.supersededCache.count.Add(1) > maxNodes { // Evict the entries of old connections.
+		k.supersededCache.of.Clear()
+		k.supersededCache.count.Store(1)
 	}
 	past := s.isSuperseded(node, shown)
-	k.judged.of.Store(key, verdict{s.Applied, s.gen, past})
+	k.supersededCache.of.Store(key, verdict{s.Applied, s.gen, past})
 	return past
 }
 
@@ -84,14 +84,14 @@ func (s *State) isSuperseded(node disk.ID, shown string) bool {
 		return false
 	}
 	var run uint64
-	var rows []heldStart
+	var rows []driveStartRecord
 	err = eachField([]byte(shown), func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
 			run = f.u
 		case 2:
-			var h heldStart
-			h, err = decodeHeldStart(f.bytes)
+			var h driveStartRecord
+			h, err = decodeDriveStartRecord(f.bytes)
 			rows = append(rows, h)
 		default:
 			return false, nil
@@ -101,5 +101,5 @@ func (s *State) isSuperseded(node disk.ID, shown string) bool {
 	if err != nil || run == g.run || len(rows) == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(rows, func(h heldStart) bool { return h.is(g) || h.number > g.number })
+	return !slices.ContainsFunc(rows, func(h driveStartRecord) bool { return h.is(g) || h.number > g.number })
 }

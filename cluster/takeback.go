@@ -83,11 +83,11 @@ func (s *State) DestinationsWithoutReturn(full func(num uint16) bool) (drives []
 }
 
 // canTakeBack reports whether m has started, has a source to go back to, and is not going back yet.
-func (s *State) canTakeBack(m placement.PlannedMove, pending map[place]bool) bool {
+func (s *State) canTakeBack(m placement.PlannedMove, pending map[slot]bool) bool {
 	if m.State == placement.MovePlanned || m.Joins() || m.Canceled() || s.Retired(m.From) {
 		return false
 	}
-	return m.State == placement.MoveBegun || !pending[place{m.Partition, m.Position}] && !s.Retired(m.To)
+	return m.State == placement.MoveBegun || !pending[slot{m.Partition, m.Position}] && !s.Retired(m.To)
 }
 
 // afterMove returns the move that passes the slot of the published move m on to another drive.
@@ -96,11 +96,11 @@ func afterMove(m placement.Move, to uint16) placement.Move {
 }
 
 // pendingSlots returns the slots with an unpublished move that cannot be dropped.
-func (s *State) pendingSlots(p *MovePlan) map[place]bool {
-	pending := make(map[place]bool)
+func (s *State) pendingSlots(p *MovePlan) map[slot]bool {
+	pending := make(map[slot]bool)
 	for _, m := range p.Moves {
 		if m.State != placement.MovePublished && !s.droppable(m) {
-			pending[place{m.Partition, m.Position}] = true
+			pending[slot{m.Partition, m.Position}] = true
 		}
 	}
 	return pending
@@ -128,7 +128,7 @@ func (s *State) LeavingAfter(drives []uint16) []uint16 {
 		return nil
 	}
 	leaving := slices.Clone(s.moves.plan.Leaving)
-	remaining := slices.DeleteFunc(s.lasting(), func(num uint16) bool {
+	remaining := slices.DeleteFunc(s.unretiredDrives(), func(num uint16) bool {
 		return slices.Contains(drives, num) || slices.Contains(leaving, num)
 	})
 	if len(remaining) >= s.layout.N() {
@@ -141,7 +141,7 @@ func (s *State) LeavingAfter(drives []uint16) []uint16 {
 type rerouting struct {
 	*State
 	gone    func(uint16) bool // matches the drives that are being force-removed
-	pending map[place]bool
+	pending map[slot]bool
 }
 
 func (r rerouting) lost(num uint16) bool { return r.gone(num) || r.Retired(num) }
@@ -152,7 +152,7 @@ func (r rerouting) needsSuccessor(m placement.PlannedMove) bool {
 	case !r.gone(m.To) || r.droppable(m):
 		return false
 	case m.State == placement.MovePublished:
-		return !m.Joins() && !r.pending[place{m.Partition, m.Position}]
+		return !m.Joins() && !r.pending[slot{m.Partition, m.Position}]
 	}
 	// If a return that has not started loses its destination, the original move can continue.
 	return m.State == placement.MoveBegun || r.lost(m.From)
@@ -216,10 +216,10 @@ func (r rerouting) prefersSource(m placement.Move, c *chooser) bool {
 func (s *State) reroute(p *MovePlan, drives []uint16, successors []placement.Move) error {
 	gone := s.without(drives)
 	p.Leaving = s.LeavingAfter(drives)
-	to := make(map[place]uint16)
+	to := make(map[slot]uint16)
 	rerouted := make(map[uint32]bool)
 	for _, m := range successors {
-		to[place{m.Partition, m.Position}] = m.To
+		to[slot{m.Partition, m.Position}] = m.To
 		rerouted[m.Partition] = true
 	}
 
@@ -241,7 +241,7 @@ func (s *State) reroute(p *MovePlan, drives []uint16, successors []placement.Mov
 
 // assignSuccessors returns the moves of p, in which those to the force-removed drives are dropped,
 // or lead to the given successors.
-func (r rerouting) assignSuccessors(p *MovePlan, successors map[place]uint16) ([]placement.PlannedMove, error) {
+func (r rerouting) assignSuccessors(p *MovePlan, successors map[slot]uint16) ([]placement.PlannedMove, error) {
 	taken := make(map[uint32][]uint16) // destinations, by partition
 	for _, m := range p.Moves {
 		taken[m.Partition] = append(taken[m.Partition], m.To)
@@ -262,7 +262,7 @@ func (r rerouting) assignSuccessors(p *MovePlan, successors map[place]uint16) ([
 		}
 
 		next := m.Move
-		next.To = successors[place{m.Partition, m.Position}]
+		next.To = successors[slot{m.Partition, m.Position}]
 		if published {
 			next.From = m.To
 		}
@@ -287,7 +287,7 @@ func (r rerouting) assignSuccessors(p *MovePlan, successors map[place]uint16) ([
 // mayTakeSlot reports whether m is valid once the drives are retired. Its destination is not the
 // slot's source drive.
 func (r rerouting) mayTakeSlot(m placement.Move) bool {
-	if r.lost(m.To) || r.comes(m.To) {
+	if r.lost(m.To) || r.isJoining(m.To) {
 		return false
 	}
 	if _, moving := r.layout.Group(m.Partition).FormerAt(m.Position); moving && r.lost(m.From) {

@@ -153,7 +153,7 @@ func TestMovesGoBackOnlyAfterFinalization(t *testing.T) {
 	dead := []uint16{move.To}
 	online := func(num uint16) bool { return num != move.To }
 	back := []placement.Move{afterMove(move, move.From)}
-	if _, err := m.do(&command{op: opGiveUp, move: moveCommand{leaving: dead, moves: back}}); err == nil {
+	if _, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: dead, moves: back}}); err == nil {
 		t.Error("the slot returned to its source")
 	}
 	if !m.s.NeedsReturningMoves(dead, online) {

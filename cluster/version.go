@@ -24,6 +24,6 @@ func (k *Control) Finalize(ctx context.Context) error {
 	if k.State().Version >= Version {
 		return nil
 	}
-	_, _, err := k.repeat(ctx, &command{op: opFinalize, version: Version})
+	_, _, err := k.changeIdempotent(ctx, &command{op: opFinalize, version: Version})
 	return errs.Wrap("cluster.Finalize", err)
 }

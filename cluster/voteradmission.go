@@ -12,9 +12,9 @@ import (
 // This file adds a drive's voter to the Raft configuration of a standalone process. In a cluster,
 // the leader does that; see agent.go.
 
-// admit adds a drive's voter to the Raft configuration if the drive should have one. It waits for a
-// leader, and returns early if the drive goes offline.
-func (k *Control) admit(d DriveStore, cp *copyOf, id raft.ServerID, damaged bool) {
+// admitVoter adds a drive's voter to the Raft configuration if the drive should have one. It waits
+// for a leader, and returns early if the drive goes offline.
+func (k *Control) admitVoter(d DriveStore, cp *stateCopy, id raft.ServerID, damaged bool) {
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
 	for {
@@ -22,7 +22,7 @@ func (k *Control) admit(d DriveStore, cp *copyOf, id raft.ServerID, damaged bool
 			return
 		}
 		if v := k.leader(); v != nil {
-			done, err := k.admitBy(v, d, &id, &damaged)
+			done, err := k.tryAdmitVoter(v, d, &id, &damaged)
 			if done {
 				return
 			}
@@ -38,13 +38,14 @@ func (k *Control) admit(d DriveStore, cp *copyOf, id raft.ServerID, damaged bool
 	}
 }
 
-// admitBy makes one attempt to add a drive's voter to the Raft configuration (see admit). A server
-// that has lost its record of votes must never rejoin under the same ID. If the voter's rows are
-// lost or damaged, admitBy therefore creates a voter with a new random ID.
+// tryAdmitVoter makes one attempt to add a drive's voter to the Raft configuration (see
+// admitVoter). A server that has lost its record of votes must never rejoin under the same ID. If
+// the voter's rows are lost or damaged, tryAdmitVoter therefore creates a voter with a new random
+// ID.
 //
 // The arguments id and damaged describe the voter that the drive stores. They are updated for the
 // next attempt. The result done is true if no further attempt is needed or possible.
-func (k *Control) admitBy(leader *voter, d DriveStore, id *raft.ServerID, damaged *bool) (done bool, err error) {
+func (k *Control) tryAdmitVoter(leader *voter, d DriveStore, id *raft.ServerID, damaged *bool) (done bool, err error) {
 	k.membership.Lock()
 	defer k.membership.Unlock()
 	k.mu.Lock()
@@ -59,20 +60,20 @@ func (k *Control) admitBy(leader *voter, d DriveStore, id *raft.ServerID, damage
 	if err := f.Error(); err != nil {
 		return false, err
 	}
-	var former []raft.ServerID // earlier voters of this drive
+	var previous []raft.ServerID // earlier voters of this drive
 	for _, s := range f.Configuration().Servers {
 		if s.ID == *id && !*damaged {
 			return true, nil
 		}
 		if driveOf(s.ID) == d.Num {
-			former = append(former, s.ID)
+			previous = append(previous, s.ID)
 		}
 	}
 
 	s := k.State()
-	enough := len(f.Configuration().Servers) >= votersWanted(len(s.lasting()))
+	enough := len(f.Configuration().Servers) >= desiredVoters(len(s.unretiredDrives()))
 	hasNoVoter := *id == "" && !*damaged
-	if len(former) == 0 && (enough || s.Retired(d.Num) || hasNoVoter) {
+	if len(previous) == 0 && (enough || s.Retired(d.Num) || hasNoVoter) {
 		// The drive should have no voter, or its voter was moved while it was offline.
 		k.stopVoter(d.Num, nil)
 		if *id == "" {
@@ -101,11 +102,11 @@ func (k *Control) admitBy(leader *voter, d DriveStore, id *raft.ServerID, damage
 		return false, nil
 	}
 
-	for _, old := range former {
-		if err := leader.settled(leader.raft.RemoveServer(old, 0, k.c.ChangeTimeout)); err != nil {
+	for _, old := range previous {
+		if err := leader.await(leader.raft.RemoveServer(old, 0, k.c.ChangeTimeout)); err != nil {
 			return false, err
 		}
 	}
-	err = leader.settled(leader.raft.AddVoter(*id, raft.ServerAddress(*id), 0, k.c.ChangeTimeout))
+	err = leader.await(leader.raft.AddVoter(*id, raft.ServerAddress(*id), 0, k.c.ChangeTimeout))
 	return err == nil, err
 }

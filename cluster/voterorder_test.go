@@ -18,7 +18,7 @@ func TestDeadVoterIsRemovedBeforeItsSuccessorVotes(t *testing.T) {
 	node := disk.ID{3}
 	m.s, _ = applyAll(m.s, &command{op: opAddDrives, node: Node{ID: node}, drives: []placement.Drive{newDrive(13)}})
 	successor := raft.ServerID(voterID(4))
-	m.heard[node].drives[4] = onDrive{successor, true}
+	m.reports[node].drives[4] = onDrive{successor, true}
 
 	if st, _ := m.next(); st != (step{addLearner, successor}) {
 		t.Fatalf("the first step is %v %s, want the successor as a learner", st.kind, st.id)

@@ -17,12 +17,12 @@ import (
 // This file moves voters from retired or long-offline drives to online drives.
 
 const (
-	stewardEvery = time.Second
-	awayAfter    = time.Minute // A voter moves if its drive is offline for longer.
+	voterCheckInterval  = time.Second
+	voterOfflineTimeout = time.Minute // A voter moves if its drive is offline for longer.
 )
 
-// votersWanted returns the desired number of voters for a number of drives that are not retired.
-func votersWanted(drives int) int {
+// desiredVoters returns the desired number of voters for a number of drives that are not retired.
+func desiredVoters(drives int) int {
 	if drives >= 3 {
 		return 3
 	}
@@ -65,13 +65,13 @@ func removeBeforeAdding(voters []raft.ServerID, isStopped func(raft.ServerID) bo
 	return voters[i]
 }
 
-// steward runs the background loop that maintains the set of voters. It returns when Close is
-// called.
-func (k *Control) steward() {
+// maintainVoters runs the background loop that maintains the set of voters. It returns when Close
+// is called.
+func (k *Control) maintainVoters() {
 	since := map[uint16]time.Time{} // when each drive was first seen offline
 	for {
 		select {
-		case <-time.After(tick.Next(stewardEvery)):
+		case <-time.After(tick.Next(voterCheckInterval)):
 		case <-k.closing:
 			return
 		}
@@ -80,7 +80,7 @@ func (k *Control) steward() {
 		if !s.Initialized() {
 			continue
 		}
-		k.voting() // refreshes the cached list of voters
+		k.currentVoters() // refreshes the cached list of voters
 		if k.clustered() {
 			if v := k.leader(); v != nil {
 				k.reviewMembership(v)
@@ -98,7 +98,7 @@ func (k *Control) steward() {
 		}
 		bad := func(num uint16) bool {
 			at, away := since[num]
-			return s.Retired(num) || away && now.Sub(at) >= awayAfter
+			return s.Retired(num) || away && now.Sub(at) >= voterOfflineTimeout
 		}
 		if _, err := k.moveVoter(bad); err != nil {
 			k.log.Debug("failed to change the control plane's voting members; will retry", "err", err)
@@ -135,7 +135,7 @@ func (k *Control) moveVoter(bad func(num uint16) bool) (done bool, err error) {
 		_, ok := s.Layout().Drive(num)
 		return !ok || s.Retired(num)
 	})
-	add, remove := planVoters(servers, votersWanted(len(s.lasting())), bad, free)
+	add, remove := planVoters(servers, desiredVoters(len(s.unretiredDrives())), bad, free)
 	if add != 0 {
 		online := k.localDriveNums()
 		remove = removeBeforeAdding(servers, func(id raft.ServerID) bool { return bad(driveOf(id)) && !slices.Contains(online, driveOf(id)) })
@@ -150,7 +150,7 @@ func (k *Control) moveVoter(bad func(num uint16) bool) (done bool, err error) {
 	}
 	// If the leader is one of three voters and removes itself, it steps down once the other two
 	// have committed the removal.
-	if err := leader.settled(leader.raft.RemoveServer(remove, 0, k.c.ChangeTimeout)); err != nil {
+	if err := leader.await(leader.raft.RemoveServer(remove, 0, k.c.ChangeTimeout)); err != nil {
 		return false, err
 	}
 	k.log.Info("removed a drive from the control plane's voting members", "drive", driveOf(remove), "voter", string(remove))
@@ -174,11 +174,11 @@ func (k *Control) handOver(leader *voter, servers []raft.ServerID) error {
 	other := k.voters[driveOf(to)]
 	k.mu.Unlock()
 	term := leader.raft.CurrentTerm()
-	if other == nil || other.id != to || other.raft.LastIndex() < leader.raft.LastIndex() || leader.handed == term {
+	if other == nil || other.id != to || other.raft.LastIndex() < leader.raft.LastIndex() || leader.transferTerm == term {
 		return errs.E("cluster.handOver", errs.Unavailable, "cannot transfer control plane leadership: the member that would take over is not ready")
 	}
-	leader.handed = term
-	return leader.settled(leader.raft.LeadershipTransferToServer(to, raft.ServerAddress(to)))
+	leader.transferTerm = term
+	return leader.await(leader.raft.LeadershipTransferToServer(to, raft.ServerAddress(to)))
 }
 
 // addVoter starts a voter on a drive and adds it to the Raft configuration. If an earlier attempt
@@ -204,7 +204,7 @@ func (k *Control) addVoter(leader *voter, num uint16) error {
 			return err
 		}
 	}
-	if err := leader.settled(leader.raft.AddVoter(id, raft.ServerAddress(id), 0, k.c.ChangeTimeout)); err != nil {
+	if err := leader.await(leader.raft.AddVoter(id, raft.ServerAddress(id), 0, k.c.ChangeTimeout)); err != nil {
 		return err
 	}
 	k.log.Info("added a drive to the control plane's voting members", "drive", num, "voter", string(id))
@@ -212,9 +212,9 @@ func (k *Control) addVoter(leader *voter, num uint16) error {
 }
 
 // evacuate moves the voter off a drive that is being retired, so that the drive can be closed. If
-// the move does not finish in time, the background loop that maintains the voters (Control.steward)
-// completes it later. However, if the drive still has the only voter, the error is of kind
-// Unavailable.
+// the move does not finish in time, the background loop that maintains the voters
+// (Control.maintainVoters) completes it later. However, if the drive still has the only voter, the
+// error is of kind Unavailable.
 func (k *Control) evacuate(ctx context.Context, num uint16) error {
 	s := k.State()
 	if !s.Initialized() || s.Retired(num) {
@@ -226,7 +226,7 @@ func (k *Control) evacuate(ctx context.Context, num uint16) error {
 	return k.withLeader(ctx, func(*voter, time.Duration) error {
 		return k.evacuateHere(ctx, num)
 	}, func(node disk.ID, _ time.Duration) (done bool, err error) {
-		r, err := k.askLeader(ctx, node, methodEvacuate, evacuateRequest(num), 2*k.c.ChangeTimeout+callTimeout)
+		r, err := k.callLeader(ctx, node, methodEvacuate, evacuateRequest(num), 2*k.c.ChangeTimeout+callTimeout)
 		switch {
 		case errs.Is(err, errs.Denied) || errs.Is(err, errs.Unsupported):
 			return true, errs.Wrap("cluster.evacuate", err)

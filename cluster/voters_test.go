@@ -128,7 +128,7 @@ func TestAClusterWhoseDrivesWereAllReplacedComesUpWithTheNewOnesOnly(t *testing.
 						createWithin(t, k, 5*time.Second, fmt.Sprint("bucket-", old))
 						finish(t, k, r)
 						time.Sleep(5 * time.Second)
-						if on := votersOn(t, k); len(on) != votersWanted(n) || slices.Contains(on, old) {
+						if on := votersOn(t, k); len(on) != desiredVoters(n) || slices.Contains(on, old) {
 							t.Fatalf("after the replacement of drive %d the voters are on %v", old, on)
 						}
 						// Crash and restart the process after every second replacement.
@@ -172,18 +172,18 @@ func TestTheVoterOfADriveThatStaysAwayMoves(t *testing.T) {
 		k := openOn(t, kvs[0], kvs[1], kvs[2], kvs[3], kvs[4])
 		defer k.Close()
 		k.DriveLost(2)
-		time.Sleep(awayAfter / 2)
+		time.Sleep(voterOfflineTimeout / 2)
 		if on := votersOn(t, k); !slices.Equal(on, []uint16{1, 2, 3}) {
 			t.Fatalf("after half a minute the voters are on %v", on)
 		}
-		time.Sleep(awayAfter)
+		time.Sleep(voterOfflineTimeout)
 		if on := votersOn(t, k); !slices.Equal(on, []uint16{1, 3, 4}) {
 			t.Fatalf("the voters are on %v", on)
 		}
 		// Another voter's drive stays offline long enough for its voter to move. Changes must still
 		// succeed.
 		k.DriveLost(1)
-		time.Sleep(2 * awayAfter)
+		time.Sleep(2 * voterOfflineTimeout)
 		createWithin(t, k, 5*time.Second, "aaa")
 		if on := votersOn(t, k); !slices.Equal(on, []uint16{3, 4, 5}) {
 			t.Fatalf("the voters are on %v", on)
@@ -276,7 +276,7 @@ func TestFuturesResolveWhenVoterStops(t *testing.T) {
 		}
 		k.mu.Unlock()
 		f := v.raft.Apply((&command{op: opBarrier}).encode(), time.Second)
-		v.endsWith(f)
+		v.resolveOnShutdown(f)
 		if err := f.Error(); err != nil {
 			t.Fatal(err)
 		}
@@ -297,12 +297,12 @@ func TestLeadershipCheckReturnsAfterTheVoterStops(t *testing.T) {
 			t.Fatal(err)
 		}
 		v := k.leader()
-		k.stopped(v.num, v)
+		k.stopVoterLocked(v.num, v)
 		// Raft chooses at random between accepting the request and reporting the shutdown.
 		for _, term := range []uint64{v.raft.CurrentTerm(), 0} {
 			for range 32 {
 				k.barrier.Store(term)
-				if err := k.current(v, time.Second); err == nil {
+				if err := k.syncWithLog(v, time.Second); err == nil {
 					t.Fatal("a stopped voter confirmed its leadership")
 				}
 			}

@@ -184,7 +184,7 @@ func TestWideningSurvivesLossOfDestinations(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", m.name, err)
 			}
-			if _, err := m.do(&command{op: opGiveUp, move: moveCommand{leaving: []uint16{lost}, moves: successors}}); err != nil {
+			if _, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: []uint16{lost}, moves: successors}}); err != nil {
 				t.Fatalf("%s: %v", m.name, err)
 			}
 		}

@@ -78,8 +78,8 @@ func TestForcedRemovalFinalizesOnlyIfPermittedAndNecessary(t *testing.T) {
 		mustSucceed(t, auth.SignRequest(r, keys, "us-east-1", "s3", auth.HashPayload(body), time.Now()))
 		s.handler.ServeHTTP(w, r)
 		st := p.Control.State()
-		if w.Code != step.status || !strings.Contains(w.Body.String(), step.text) || len(st.GivenUp()) != step.retired || st.Version != step.version {
-			t.Fatalf("got %d %s, retired drives %v and version %d; want %+v", w.Code, w.Body, st.GivenUp(), st.Version, step)
+		if w.Code != step.status || !strings.Contains(w.Body.String(), step.text) || len(st.ForceRemoved()) != step.retired || st.Version != step.version {
+			t.Fatalf("got %d %s, retired drives %v and version %d; want %+v", w.Code, w.Body, st.ForceRemoved(), st.Version, step)
 		}
 	}
 }

@@ -785,7 +785,7 @@ func (g *grid) apply(s *server, leaving *machine) (*placement.Plan, uint64, erro
 	if g.wider && l.Profile() != w.profile {
 		goal.Profile = w.profile
 	}
-	given := st.GivenUp()
+	given := st.ForceRemoved()
 	left := 0
 	for _, d := range l.Drives() {
 		goes := slices.Contains(given, d.Num) || leaving != nil && slices.ContainsFunc(leaving.drives, func(x *simDrive) bool { return x.num == d.Num })

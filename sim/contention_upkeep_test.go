@@ -44,7 +44,7 @@ func (c *contention) Send(context.Context, []byte) error {
 // actions become part of the histories.
 func (c *contention) recordLifecycle(s *server) {
 	h := s.engine.Healer
-	h.Parts.Aging = lifecycle.NewAging(h.Env, recordedLifecycle{s.store.Store, c, s}, contentionDay, h.Config.ClockAhead)
+	h.Parts.Aging = lifecycle.NewWorker(h.Env, recordedLifecycle{s.store.Store, c, s}, contentionDay, h.Config.ClockAhead)
 }
 
 type recordedLifecycle struct {

@@ -185,7 +185,7 @@ func (r *slowRecoder) Recode(ctx context.Context, a metadata.Address, seq uint64
 func (g *grid) pursue(s *server) string {
 	st := s.raft.State()
 	l := st.Layout()
-	given := st.GivenUp()
+	given := st.ForceRemoved()
 	if len(given) == 0 && (!g.wider || l.Profile() == g.w.profile && l.Narrow() == 0) {
 		return ""
 	}
@@ -474,7 +474,7 @@ func (s *server) giveUp(ctx context.Context, m *machine) (bool, error) {
 	}
 	successors, err := st.Successors(nums, s.member.nodes.Here)
 	if err == nil {
-		err = s.raft.GiveUp(ctx, nums, successors)
+		err = s.raft.ForceRemove(ctx, nums, successors)
 	}
 	return err == nil, err
 }

@@ -244,7 +244,7 @@ func TestCheckFinishesAndChecksAllKeysOfABusyKey(t *testing.T) {
 func TestBusyKeyBlocksNeitherTheSafetyCheckNorARebuild(t *testing.T) {
 	t.Parallel()
 	w := newBusyWorld(t, 4)
-	if err := w.Healer.Parts.Lists.Ask(t.Context(), busyKey); err != nil {
+	if err := w.Healer.Parts.Lists.QueueRepair(t.Context(), busyKey); err != nil {
 		t.Fatal(err)
 	}
 	online := map[uint16]node.Drive{}
@@ -348,7 +348,7 @@ func TestMoveDecidesAboutUnreferencedDataOfABusyKey(t *testing.T) {
 	layout := w.Control.Layout()
 	group := layout.Group(layout.PartitionOf(busyKey.Bucket, busyKey.Key))
 	for id, want := range map[erasure.DataID]bool{oldest: true, {1}: false} {
-		if named, _, err := w.Healer.NamedBy(t.Context(), group, busyKey, id); named != want || err != nil {
+		if named, _, err := w.Healer.ReferenceState(t.Context(), group, busyKey, id); named != want || err != nil {
 			t.Errorf("%v is referenced: %v (%v), want %v", id, named, err, want)
 		}
 	}

@@ -133,12 +133,12 @@ type Runner struct {
 type Parts struct {
 	Lists    *heal.Lists
 	Shards   *heal.Shards
-	Tombs    *heal.Tombs
+	Tombs    *heal.TombstoneCollector // removes tombstones
 	Garbage  *heal.Garbage
 	Passes   *heal.Passes
 	Orphans  *heal.Orphans
 	Returned *heal.Returned
-	Doubts   *heal.Doubts
+	Doubts   *heal.Invalidations // collects reasons to distrust the last integrity check
 	Check    *verify.Check
 	Scrubs   *verify.Scrubs
 	Rebuilds *rebalance.Rebuilds
@@ -147,7 +147,7 @@ type Parts struct {
 	Leaving  *rebalance.Leaving
 	Recoding *recode.Recoding
 	Usage    *usage.Counts
-	Aging    *lifecycle.Aging
+	Aging    *lifecycle.Worker
 	Merging  *merge.Merging
 	Notifier *notify.Notifier
 
@@ -203,8 +203,8 @@ func New(c Config) *Runner {
 	e.CheckClock = c.CheckClock
 	e.AcceptedLosses, e.NameOfBucket = c.Losses, c.NameOfBucket
 	e.Replacing = func() bool { return len(c.Replacements()) > 0 }
-	p := Parts{Lists: heal.NewLists(e), Garbage: heal.NewGarbage(e), Doubts: heal.NewDoubts(e)}
-	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists, c.Features), heal.NewTombs(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)
+	p := Parts{Lists: heal.NewLists(e), Garbage: heal.NewGarbage(e), Doubts: heal.NewInvalidations(e)}
+	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists, c.Features), heal.NewTombstoneCollector(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)
 	repairs := heal.NewRepairs(p.Lists, p.Shards, p.Tombs, p.Garbage)
 	repairs.WriteOffs = c.WriteOffs
 	p.Passes = heal.NewPasses(repairs, c.SettleAfter)
@@ -219,14 +219,14 @@ func New(c Config) *Runner {
 	p.Check = verify.NewCheck(p.Returned, c.Checks, c.CheckEvery)
 	p.Check.Keys = c.Keys
 	p.Check.UseScrubs(p.Scrubs, c.Features)
-	filler := rebalance.NewFiller(repairs, p.Check.KeepLost)
+	filler := rebalance.NewFiller(repairs, p.Check.SaveLostList)
 	filler.Features = c.Features
 	deletions := rebalance.NewDeletions(c.Deletions)
 	p.Rebuilds = rebalance.NewRebuilds(filler, p.Doubts, deletions, c.Replacements, c.Control, c.Mover, c.Fences)
 	p.Rebuilds.LastCheck = func() (begun time.Time, restorable bool) {
-		state, _, _ := p.Check.Standing()
+		state, _, _ := p.Check.CurrentStatus()
 		return cmp.Or(state.Begun, state.VerifiedFrom),
-			p.Check.CheckEvery >= 0 && !state.Verified.IsZero() && (state.Tainted == "" || state.Tainted == heal.WasAway)
+			p.Check.CheckEvery >= 0 && !state.Verified.IsZero() && (state.Tainted == "" || state.Tainted == heal.ReasonDriveOffline)
 	}
 	p.Check.RequestsSaved = p.Rebuilds.UpdateOwedChecks // A restart must not request a running check again.
 	p.Moves = rebalance.NewMoves(p.Rebuilds, c.Moves)
@@ -249,7 +249,7 @@ func New(c Config) *Runner {
 		return p.Moves.Plans.Plan()
 	}
 	p.Usage = usage.NewCounts(e, c.Features)
-	p.Aging = lifecycle.NewAging(e, c.Lifecycle, c.Day, c.ClockAhead)
+	p.Aging = lifecycle.NewWorker(e, c.Lifecycle, c.Day, c.ClockAhead)
 	p.Merging = merge.NewMerging(e, c.Merger, c.Day)
 	p.Notifier = notify.New(e, c.Notify, c.Targets, func() bool { return c.Checks == nil || c.Checks.Mine() })
 	r := &Runner{Env: e, Config: c, Parts: p}
@@ -285,7 +285,7 @@ func (r *Runner) Nudge() { r.Parts.Lists.Nudge() }
 
 // Returned records that a local drive has returned after being offline, and triggers a pass.
 func (r *Runner) Returned(num uint16) {
-	r.Parts.Returned.Back(num)
+	r.Parts.Returned.MarkReturned(num)
 	r.Trigger()
 	r.AskUpkeep.Kick()
 }

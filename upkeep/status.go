@@ -23,14 +23,14 @@ func (r *Runner) Status() health.Status {
 	// First read the components that find work, and then the work lists to which they add it. Work
 	// that moves from a component to a list in the meantime is then seen at least once.
 	set := r.Settings()
-	doubt, _ := r.Parts.Doubts.Why()
+	doubt, _ := r.Parts.Doubts.UnsavedReason()
 	behind := r.Parts.Returned.Pending()
 	rebuilds := r.Parts.Rebuilds.Running()
 	move, moves := r.Parts.Moves.Running()
 	recode, recodes := r.Parts.Recoding.Running()
-	c, check, survey := r.Parts.Check.Standing()
+	c, check, survey := r.Parts.Check.CurrentStatus()
 	lost, moreLost := r.Parts.Check.Lost()
-	at := r.Parts.Passes.Standing()
+	at := r.Parts.Passes.CurrentStatus()
 	s := health.Status{Verified: c.Verified, VerifiedRegisters: c.VerifiedRegisters, VerifiedShards: c.VerifiedShards, VerifiedBytes: c.VerifiedBytes,
 		VerifiedFrom: c.VerifiedFrom, Since: survey.Since, Read: survey.Read,
 		Backlog: at.Backlog, Blocked: at.Blocked + r.Parts.Orphans.SetAside(), Active: at.Active, Failed: at.Failed, LastErr: at.LastErr, Settings: set,
@@ -109,7 +109,7 @@ func (r *Runner) Status() health.Status {
 	}
 	if c.Verified.IsZero() {
 		why("no integrity check has finished yet")
-	} else if tainted == heal.WasAway && len(away) == 0 {
+	} else if tainted == heal.ReasonDriveOffline && len(away) == 0 {
 		why("drives were offline, and their contents have not been checked yet")
 	} else if tainted != "" {
 		why("%s, and no integrity check has finished since", tainted)

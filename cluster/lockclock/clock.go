@@ -40,8 +40,8 @@ const (
 	collection = "lock"
 	document   = "time"
 
-	writeEvery = time.Hour   // interval for saving lock time while any object is retained
-	lookEvery  = time.Minute // interval for checking whether a save is due
+	writeEvery    = time.Hour   // interval for saving lock time while any object is retained
+	checkInterval = time.Minute // interval for checking whether a save is due
 	// farther is the margin that Cover adds to a retention date. With this margin, a bucket's
 	// default retention causes only one write of the document per day.
 	farther   = 24 * time.Hour
@@ -251,7 +251,7 @@ func (k *Clock) Uncovered(until time.Time) {
 // Run saves lock time periodically until ctx is canceled, and then once more, so that a restart
 // loses less than a minute.
 func (k *Clock) Run(ctx context.Context) {
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(checkInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -264,7 +264,7 @@ func (k *Clock) Run(ctx context.Context) {
 		case <-ctx.Done():
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWrite)
 			defer cancel()
-			k.tick(last, lookEvery)
+			k.tick(last, checkInterval)
 			return
 		}
 	}

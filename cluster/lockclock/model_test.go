@@ -155,8 +155,8 @@ func TestLocksEndInTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	pass(50 * time.Hour)
-	p.clock.tick(ctx, lookEvery) // Run does this when it exits.
-	w.now += 30 * time.Hour      // No process runs during this time.
+	p.clock.tick(ctx, checkInterval) // Run does this when it exits.
+	w.now += 30 * time.Hour          // No process runs during this time.
 	p.start()
 	pass(50 * time.Hour)
 	if now := p.clock.Now(); now.Before(begin.Add(until)) {

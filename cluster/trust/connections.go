@@ -16,7 +16,7 @@ func (m *Manager) trackConn(c io.Closer, node [16]byte) bool {
 	if m.state.Revoked(node) {
 		return false
 	}
-	m.standing[c] = node
+	m.connections[c] = node
 	return true
 }
 
@@ -24,14 +24,14 @@ func (m *Manager) trackConn(c io.Closer, node [16]byte) bool {
 func (m *Manager) untrackConn(c io.Closer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.standing, c)
+	delete(m.connections, c)
 }
 
 // cut closes the connections to revoked nodes, without waiting for their users.
 func (m *Manager) cut() {
 	m.mu.Lock()
 	var list []io.Closer
-	for c, node := range m.standing {
+	for c, node := range m.connections {
 		if m.state.Revoked(node) {
 			list = append(list, c)
 		}

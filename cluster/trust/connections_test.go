@@ -49,7 +49,7 @@ func TestRevocationClosesOpenConnections(t *testing.T) {
 			}
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			if n := len(b.standing); n > 1 {
+			if n := len(b.connections); n > 1 {
 				t.Errorf("%d connections are remembered", n)
 			}
 		})

@@ -55,10 +55,10 @@ type Manager struct {
 	doubt chan struct{} // capacity 1; signals a failed handshake
 	joins *limiter
 
-	mu       sync.Mutex // guards the fields below
-	state    *State
-	cert     *tls.Certificate       // replaced, never modified
-	standing map[io.Closer][16]byte // open connections and their peer nodes
+	mu          sync.Mutex // guards the fields below
+	state       *State
+	cert        *tls.Certificate       // replaced, never modified
+	connections map[io.Closer][16]byte // open connections and their peer nodes
 }
 
 // NewManager returns a Manager, and issues this process's certificate if necessary.
@@ -73,7 +73,7 @@ func NewManager(cfg Config) (*Manager, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1), joins: newLimiter(), state: cfg.State, cert: cfg.Certificate, standing: map[io.Closer][16]byte{}}
+	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1), joins: newLimiter(), state: cfg.State, cert: cfg.Certificate, connections: map[io.Closer][16]byte{}}
 	m.cfg.State, m.cfg.Certificate = nil, nil // The Manager's own fields hold the current values.
 	if m.cert != nil && (!m.state.Full() || roleOf(m.cert.Leaf) == Node) {
 		// An older member may have issued a certificate without a role.
@@ -177,12 +177,12 @@ func (m *Manager) issuedByCurrentCA() bool {
 
 // Intervals for certificate renewal.
 const (
-	// lookEvery is the interval between checks of the certificate's validity. The check is repeated
-	// because the clock can change at any time.
-	lookEvery  = time.Minute
-	doubtEvery = 5 * time.Second // minimum interval between renewals triggered by failed handshakes
-	firstRetry = time.Minute
-	lastRetry  = time.Hour
+	// checkInterval is the interval between checks of the certificate's validity. The check is
+	// repeated because the clock can change at any time.
+	checkInterval   = time.Minute
+	recheckInterval = 5 * time.Second // minimum interval between renewals triggered by failed handshakes
+	firstRetry      = time.Minute
+	lastRetry       = time.Hour
 )
 
 // Doubt tells the Manager that a handshake has failed. Run then immediately checks whether this
@@ -243,7 +243,7 @@ func (m *Manager) Run(ctx context.Context) {
 		case <-m.wake:
 			next = time.Time{}
 		case <-m.doubt:
-			if !m.good() && time.Since(tried) >= doubtEvery {
+			if !m.good() && time.Since(tried) >= recheckInterval {
 				next = time.Time{}
 			}
 		}
@@ -252,7 +252,7 @@ func (m *Manager) Run(ctx context.Context) {
 }
 
 // untilRenewal returns the time until the certificate is due for renewal. It returns at most
-// lookEvery, because the clock may change.
+// checkInterval, because the clock may change.
 func (m *Manager) untilRenewal() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -263,7 +263,7 @@ func (m *Manager) untilRenewal() time.Duration {
 	if now.Before(leaf.NotBefore) {
 		return 0 // The clock moved backward.
 	}
-	return min(leaf.NotAfter.Add(-NodeLife/2).Sub(now), lookEvery)
+	return min(leaf.NotAfter.Add(-NodeLife/2).Sub(now), checkInterval)
 }
 
 // renew replaces the certificate of this process.

@@ -31,8 +31,8 @@ func For(n, limit int, f func(i int)) {
 	running.Wait()
 }
 
-// Try is like For, but f can fail. Each failure lowers the limit by one, so the remaining indexes are
-// skipped after limit failures. Try returns one of the errors, or nil if all calls succeeded.
+// Try is like For, but f can fail. Each failure lowers the limit by one, so the remaining indexes
+// are skipped after limit failures. Try returns one of the errors, or nil if all calls succeeded.
 func Try(n, limit int, f func(i int) error) error {
 	var taken atomic.Int64 // the number of indexes that workers have taken
 	workers := min(n, limit)

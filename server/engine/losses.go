@@ -143,11 +143,11 @@ func (x Losses) WriteOffAll(ctx context.Context, entries []lost.Entry) []error {
 
 // mayHaveLostData reports whether a loss was accepted, or retired drives are still being rebuilt.
 func mayHaveLostData(s *cluster.State) bool {
-	return len(s.Losses())+len(s.Replacements())+len(s.GivenUp()) > 0
+	return len(s.Losses())+len(s.Replacements())+len(s.ForceRemoved()) > 0
 }
 
 // afterLosses reports whether all losses were accepted before t, and all retired drives are rebuilt.
 func afterLosses(s *cluster.State, t time.Time) bool {
 	later := func(x cluster.Loss) bool { return x.Accepted >= t.UnixNano() }
-	return len(s.Replacements())+len(s.GivenUp()) == 0 && !slices.ContainsFunc(s.Losses(), later)
+	return len(s.Replacements())+len(s.ForceRemoved()) == 0 && !slices.ContainsFunc(s.Losses(), later)
 }

@@ -133,7 +133,7 @@ func (s *Starts) raiseCeilings(ctx context.Context, within time.Duration, idle b
 func (s *Starts) reportCeilings(ctx context.Context, within time.Duration, ceilings map[uint16]uint64) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	if err := s.Control.TellCeilings(ctx, ceilings); err != nil {
+	if err := s.Control.ReportCeilings(ctx, ceilings); err != nil {
 		s.Logger.Debug("failed to send the control plane the counters that detect drives restored from old snapshots", "err", err)
 	}
 }

@@ -34,10 +34,10 @@ func (r *Repairs) RepairRegister(ctx context.Context, task *repairTask) (repairO
 }
 
 // SetMaxCandidates sets the limit on tracked tombstones.
-func (t *Tombs) SetMaxCandidates(limit int) { t.maxCandidates = limit }
+func (t *TombstoneCollector) SetMaxCandidates(limit int) { t.maxCandidates = limit }
 
 // CandidateCount returns the number of tracked tombstones.
-func (t *Tombs) CandidateCount() int {
+func (t *TombstoneCollector) CandidateCount() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.candidates)

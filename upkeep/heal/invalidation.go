@@ -8,14 +8,15 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// WasAway is the reason recorded when a drive has been offline since the last integrity check.
-// Unlike all other reasons to distrust that check, it can be cleared by checking only the affected
-// drives. The string is stored on drives and sent between processes, so it must not change.
-const WasAway = "a drive was away"
+// ReasonDriveOffline is the reason recorded when a drive has been offline since the last integrity
+// check. Unlike all other reasons to distrust that check, it can be cleared by checking only the
+// affected drives. The string is stored on drives and sent between processes, so it must not
+// change.
+const ReasonDriveOffline = "a drive was away"
 
-// Doubts collects reasons to distrust the result of the last integrity check, and requests for a
-// new check. Other components add to it, and the checker consumes it.
-type Doubts struct {
+// Invalidations collects reasons to distrust the result of the last integrity check, and requests
+// for a new check. Other components add to it, and the checker consumes it.
+type Invalidations struct {
 	*work.Env
 
 	mu sync.Mutex // guards the fields below
@@ -29,31 +30,33 @@ type Doubts struct {
 	checkRequested    bool // StartCheck was called
 }
 
-// NewDoubts returns an empty Doubts.
-func NewDoubts(env *work.Env) *Doubts { return &Doubts{Env: env, offline: make(map[uint16]bool)} }
+// NewInvalidations returns an empty Invalidations.
+func NewInvalidations(env *work.Env) *Invalidations {
+	return &Invalidations{Env: env, offline: make(map[uint16]bool)}
+}
 
 // StartCheck requests an integrity check that reads every shard. If such a check is already
 // running, the new check starts after it. If the running check verifies only that shards exist, the
 // new check replaces it.
-func (d *Doubts) StartCheck() {
+func (d *Invalidations) StartCheck() {
 	d.mu.Lock()
 	d.checkRequested = true
 	d.mu.Unlock()
 	d.AskJobs.Kick()
 }
 
-// Taint invalidates the result of the last check until the next one finishes.
-func (d *Doubts) Taint(reason string) {
+// Invalidate invalidates the result of the last check until the next one finishes.
+func (d *Invalidations) Invalidate(reason string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.reason == "" || d.reason == WasAway {
+	if d.reason == "" || d.reason == ReasonDriveOffline {
 		d.reason = reason
 	}
 }
 
-// TaintAway records that drives have been offline since the last check. Without arguments, it
+// RecordOffline records that drives have been offline since the last check. Without arguments, it
 // applies to all drives.
-func (d *Doubts) TaintAway(driveNums ...uint16) {
+func (d *Invalidations) RecordOffline(driveNums ...uint16) {
 	if layout := d.Layout(); len(driveNums) == 0 && layout != nil {
 		for _, member := range layout.Drives() {
 			driveNums = append(driveNums, member.Num)
@@ -66,43 +69,43 @@ func (d *Doubts) TaintAway(driveNums ...uint16) {
 		d.offline[driveNum] = true
 	}
 	if d.reason == "" {
-		d.reason = WasAway
+		d.reason = ReasonDriveOffline
 	}
 }
 
 // Events returns how many times a drive was seen offline or returned.
-func (d *Doubts) Events() uint64 {
+func (d *Invalidations) Events() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.driveStateChanges
 }
 
-// Wanted reports whether a check has been requested and has not started.
-func (d *Doubts) Wanted() bool {
+// CheckRequested reports whether a check has been requested and has not started.
+func (d *Invalidations) CheckRequested() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.checkRequested
 }
 
-// Granted clears the request for a check. It is called once the check has started or the process
-// that coordinates checks has been notified.
-func (d *Doubts) Granted() {
+// ClearCheckRequest clears the request for a check. It is called once the check has started or the
+// process that coordinates checks has been notified.
+func (d *Invalidations) ClearCheckRequest() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.checkRequested = false
 }
 
-// Why returns the reason to distrust the last check, if that reason is not yet persisted. It also
-// returns the drives that were offline, sorted.
-func (d *Doubts) Why() (reason string, offline []uint16) {
+// UnsavedReason returns the reason to distrust the last check, if that reason is not yet persisted.
+// It also returns the drives that were offline, sorted.
+func (d *Invalidations) UnsavedReason() (reason string, offline []uint16) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.reason, slices.Sorted(maps.Keys(d.offline))
 }
 
-// Kept clears the given reason and offline drives, as returned by Why. It is called once they have
-// been persisted or passed to the process that coordinates checks.
-func (d *Doubts) Kept(reason string, offline []uint16) {
+// MarkSaved clears the given reason and offline drives, as returned by UnsavedReason. It is called
+// once they have been persisted or passed to the process that coordinates checks.
+func (d *Invalidations) MarkSaved(reason string, offline []uint16) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.reason == reason {
@@ -113,9 +116,9 @@ func (d *Doubts) Kept(reason string, offline []uint16) {
 	}
 }
 
-// KeptAll is like Kept for all drives.
-func (d *Doubts) KeptAll(reason string) {
-	d.Kept(reason, nil)
+// MarkAllSaved is like MarkSaved for all drives.
+func (d *Invalidations) MarkAllSaved(reason string) {
+	d.MarkSaved(reason, nil)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.offline)

@@ -94,8 +94,8 @@ func (l *Lost) Cursors() (lost, writtenOff []sweep.Cursor) {
 	return lost, writtenOff
 }
 
-// Take adds previously persisted entries to the lists.
-func (l *Lost) Take(lost, writtenOff []sweep.Cursor) {
+// Restore adds previously persisted entries to the lists.
+func (l *Lost) Restore(lost, writtenOff []sweep.Cursor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for list, cursors := range map[*[]metadata.Address][]sweep.Cursor{&l.lostRegisters: lost, &l.writtenOff: writtenOff} {
@@ -107,8 +107,9 @@ func (l *Lost) Take(lost, writtenOff []sweep.Cursor) {
 	}
 }
 
-// Names returns the registers known to be lost. The result more is true if the list is incomplete.
-func (l *Lost) Names() (list []metadata.Address, more bool) {
+// Addresses returns the registers known to be lost. The result more is true if the list is
+// incomplete.
+func (l *Lost) Addresses() (list []metadata.Address, more bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.lostRegisters), l.truncated
@@ -121,15 +122,15 @@ func (l *Lost) WrittenOff() []metadata.Address {
 	return slices.Clone(l.writtenOff)
 }
 
-// Unkept reports whether the lists need to be persisted.
-func (l *Lost) Unkept() bool {
+// NeedsSaving reports whether the lists need to be persisted.
+func (l *Lost) NeedsSaving() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.dirty
 }
 
-// KeepAgain marks the lists as changed after a failed attempt to persist them.
-func (l *Lost) KeepAgain() {
+// MarkUnsaved marks the lists as changed after a failed attempt to persist them.
+func (l *Lost) MarkUnsaved() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dirty = true

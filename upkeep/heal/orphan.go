@@ -143,7 +143,7 @@ func (o *Orphans) Collect(ctx context.Context) error {
 
 // Due reports whether the orphans of a drive are to be collected.
 func (o *Orphans) Due(ctx context.Context, drive node.Drive, state *orphanState) (bool, error) {
-	return state.Periodic.Due(o.Now(), o.ScanPeriod(o.interval), func() error { return o.sweep.Keep(ctx, drive, state) })
+	return state.Periodic.Due(o.Now(), o.ScanPeriod(o.interval), func() error { return o.sweep.Save(ctx, drive, state) })
 }
 
 // Begin resets the counters for a new walk.

@@ -30,7 +30,7 @@ type verification struct {
 type Passes struct {
 	*work.Env
 	workLists        *Lists
-	Tombs            *Tombs
+	Tombs            *TombstoneCollector // removes tombstones
 	garbageCollector *Garbage
 	Lost             *Lost
 	Repairs          *Repairs

@@ -19,20 +19,21 @@ import (
 // quorum has accepted, and each member of its partition stores a copy, called a row.
 //
 // Two kinds of work list entries on the drives request a repair. A repair row lists the members
-// that are known to need one. An unsettled mark flags a write that may not have reached all members.
+// that are known to need one. An unsettled mark flags a write that may not have reached all
+// members.
 type Repairs struct {
 	*work.Env
 	Lists  *Lists
 	Shards *Shards
 	// WriteOffs is required if records can have write-offs.
 	WriteOffs          *object.Losses
-	tombstoneCollector *Tombs
+	tombstoneCollector *TombstoneCollector
 	garbageCollector   *Garbage
 	lostRecords        *Lost
 }
 
 // NewRepairs returns a Repairs that uses the given components.
-func NewRepairs(workLists *Lists, shardRepairer *Shards, tombstoneCollector *Tombs, garbageCollector *Garbage) *Repairs {
+func NewRepairs(workLists *Lists, shardRepairer *Shards, tombstoneCollector *TombstoneCollector, garbageCollector *Garbage) *Repairs {
 	return &Repairs{
 		Env:                workLists.Env,
 		Lists:              workLists,
@@ -374,7 +375,7 @@ func (r *Repairs) ReportLoss(ctx context.Context, addr metadata.Address, already
 		return nil
 	}
 	defer r.Lists.Nudge()
-	return r.Lists.Ask(ctx, addr)
+	return r.Lists.QueueRepair(ctx, addr)
 }
 
 // Classify attempts to repair a register, and returns Lost or WrittenOff if that is the state of
@@ -404,12 +405,12 @@ func (r *Repairs) verifiedOnRemainingDrives(task *repairTask, result repairOutco
 	return !slices.ContainsFunc(task.verified.offline, mayReturn)
 }
 
-// ErrUnkept reports that a register could not be repaired and that no drive stored a repair row for
-// it. The caller must not advance past the register.
-var ErrUnkept = errs.E("heal.RepairRecord", errs.Unavailable, "failed to queue the unfinished repair: no drive could store it")
+// ErrNotQueued reports that a register could not be repaired and that no drive stored a repair row
+// for it. The caller must not advance past the register.
+var ErrNotQueued = errs.E("heal.RepairRecord", errs.Unavailable, "failed to queue the unfinished repair: no drive could store it")
 
 // RepairRecord repairs a register immediately. If the repair is incomplete, it adds a repair row.
-// If that fails too, the error includes ErrUnkept.
+// If that fails too, the error includes ErrNotQueued.
 func (r *Repairs) RepairRecord(ctx context.Context, addr metadata.Address) (repairOutcome, error) {
 	return r.repairOrQueue(ctx, getOrAddTask(map[string]*repairTask{}, addr))
 }
@@ -426,8 +427,8 @@ func (r *Repairs) RepairOnRemainingDrives(ctx context.Context, addr metadata.Add
 func (r *Repairs) repairOrQueue(ctx context.Context, task *repairTask) (repairOutcome, error) {
 	result, err := r.repairRegister(ctx, task)
 	if result < Verified || err != nil {
-		if queueErr := r.Lists.Ask(ctx, task.Addr); queueErr != nil {
-			return result, errors.Join(ErrUnkept, queueErr, err)
+		if queueErr := r.Lists.QueueRepair(ctx, task.Addr); queueErr != nil {
+			return result, errors.Join(ErrNotQueued, queueErr, err)
 		}
 		r.Lists.Nudge()
 	}

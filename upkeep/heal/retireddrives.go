@@ -220,7 +220,7 @@ func (s *Shards) restoreShard(ctx context.Context, addr metadata.Address, id era
 		return
 	}
 	if err = writeShard(data, chunk, shard); err == nil {
-		err = s.workLists.Ask(ctx, addr)
+		err = s.workLists.QueueRepair(ctx, addr)
 		s.workLists.Nudge()
 	}
 	counts.recordResult(true, err)

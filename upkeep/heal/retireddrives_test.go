@@ -105,7 +105,7 @@ func TestRepairOfALostObjectIsRetriedWithoutItsBackoff(t *testing.T) {
 		w.Vanish(driveNum+1, "photo")
 	}
 	addr := metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("photo")}
-	if err := w.Healer.Parts.Lists.Ask(t.Context(), addr); err != nil {
+	if err := w.Healer.Parts.Lists.QueueRepair(t.Context(), addr); err != nil {
 		t.Fatal(err)
 	}
 	// runPassAndCountFailures runs a pass after the given time, and returns the number of repairs

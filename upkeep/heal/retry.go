@@ -208,7 +208,7 @@ func (p *Passes) RetryAll() {
 }
 
 // Snapshot returns the progress of the repair passes.
-func (p *Passes) Snapshot() health.Progress { return p.Standing().Progress }
+func (p *Passes) Snapshot() health.Progress { return p.CurrentStatus().Progress }
 
 // passStatus is the part of the status that comes from the repair passes.
 type passStatus struct {
@@ -219,8 +219,8 @@ type passStatus struct {
 	Unread      bool // the work lists have not been read since the last repair request
 }
 
-// Standing returns the status of the repair passes.
-func (p *Passes) Standing() passStatus {
+// CurrentStatus returns the status of the repair passes.
+func (p *Passes) CurrentStatus() passStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	status := passStatus{Progress: p.progress}

@@ -35,7 +35,7 @@ type Returned struct {
 	Passes          *Passes
 	orphanCollector *Orphans
 	// Doubts receives the drive outages, which invalidate the last integrity check.
-	Doubts *Doubts
+	Doubts *Invalidations
 	// JoinEpochs installs the epochs that began while a member was offline.
 	JoinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error
 
@@ -54,7 +54,7 @@ type Returned struct {
 // NewReturned returns a Returned. The last argument is a function that installs the epochs that
 // began while a member was offline.
 func NewReturned(
-	repairScheduler *Passes, orphanCollector *Orphans, checkInvalidations *Doubts,
+	repairScheduler *Passes, orphanCollector *Orphans, checkInvalidations *Invalidations,
 	joinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error,
 ) *Returned {
 	return &Returned{
@@ -77,8 +77,8 @@ func (r *Returned) recordReturn(driveNum uint16) {
 	r.Came.Store(true) // Long scans yield to the comparison.
 }
 
-// Back records that a local drive has returned after being offline.
-func (r *Returned) Back(driveNum uint16) {
+// MarkReturned records that a local drive has returned after being offline.
+func (r *Returned) MarkReturned(driveNum uint16) {
 	r.mu.Lock()
 	r.recordReturn(driveNum)
 	r.mu.Unlock()
@@ -86,7 +86,7 @@ func (r *Returned) Back(driveNum uint16) {
 	r.orphanCollector.ScheduleRetry()
 	if layout := r.Layout(); layout != nil && work.Placed(layout, driveNum) {
 		// A drive without partitions was newly added, and cannot have missed anything.
-		r.Doubts.TaintAway(driveNum)
+		r.Doubts.RecordOffline(driveNum)
 	}
 }
 
@@ -158,7 +158,7 @@ func (r *Returned) updateOfflineDrives(layout *placement.Layout) {
 		}
 	}
 	if len(offline) > 0 {
-		r.Doubts.TaintAway(slices.Collect(maps.Keys(offline))...)
+		r.Doubts.RecordOffline(slices.Collect(maps.Keys(offline))...)
 	}
 
 	r.mu.Lock()

@@ -17,15 +17,16 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// Tombs removes tombstones. A tombstone can be dropped when all members are online and have stored
-// it as decided (metadata.DropTombstones). Until then, listings have to skip it. Tombs learns of
-// possible tombstones through hints, which come from the garbage rows that deletions leave and from
-// every walk. Once per OrphanEvery it also scans each drive for tombstones that it missed.
-type Tombs struct {
+// TombstoneCollector removes tombstones. A tombstone can be dropped when all members are online and
+// have stored it as decided (metadata.DropTombstones). Until then, listings have to skip it.
+// TombstoneCollector learns of possible tombstones through hints, which come from the garbage rows
+// that deletions leave and from every walk. Once per OrphanEvery it also scans each drive for
+// tombstones that it missed.
+type TombstoneCollector struct {
 	*work.Env
 	workLists     *Lists
 	interval      time.Duration // interval between scans for missed tombstones
-	maxCandidates int           // maximum number of entries in the map of candidates, Tombs.candidates
+	maxCandidates int           // maximum number of entries in the map of candidates, TombstoneCollector.candidates
 	sweep         *sweep.Sweep[sweep.Periodic, metadata.RegisterRow]
 	Dropped       atomic.Uint64 // tombstones dropped
 
@@ -42,9 +43,10 @@ type Tombs struct {
 	garbageHintedUntil map[uint16]int64
 }
 
-// NewTombs returns a Tombs that scans each drive for missed tombstones once per the given interval.
-func NewTombs(env *work.Env, workLists *Lists, interval time.Duration) *Tombs {
-	t := &Tombs{Env: env, workLists: workLists, interval: interval, maxCandidates: maxTombstoneCandidates,
+// NewTombstoneCollector returns a TombstoneCollector that scans each drive for missed tombstones
+// once per the given interval.
+func NewTombstoneCollector(env *work.Env, workLists *Lists, interval time.Duration) *TombstoneCollector {
+	t := &TombstoneCollector{Env: env, workLists: workLists, interval: interval, maxCandidates: maxTombstoneCandidates,
 		candidates: make(map[string]*tombstoneCandidate), slicesToRescan: make(map[uint16]time.Time),
 		slicesAwaitingDrives: make(map[uint16]metadata.Address), garbageHintedUntil: make(map[uint16]int64)}
 	t.sweep = sweep.NewSweep(env, work.JobTombs, func(state *sweep.Periodic) *sweep.Walk { return &state.Walk },
@@ -62,7 +64,7 @@ type tombstoneCandidate struct {
 }
 
 const (
-	maxTombstoneCandidates = 1 << 16 // see Tombs.maxCandidates
+	maxTombstoneCandidates = 1 << 16 // see TombstoneCollector.maxCandidates
 	tombstoneBatchSize     = 4096    // registers per batch
 	// tombstoneConcurrency is the number of concurrent requests, each for up to metadata.MaxMany
 	// registers.
@@ -79,14 +81,14 @@ const (
 )
 
 // Hint records a register that may be a tombstone.
-func (t *Tombs) Hint(addr *metadata.Address) { t.addCandidate(addr, tombstoneDelay) }
+func (t *TombstoneCollector) Hint(addr *metadata.Address) { t.addCandidate(addr, tombstoneDelay) }
 
 // HintGarbage calls Hint for the registers in a drive's garbage list, which must be sorted oldest
 // first. The argument truncated is true if the list was truncated.
 //
 // Every pass sees the same garbage until its grace period ends. Hint is nevertheless called only
 // once per entry, or twice if the entry is very recent.
-func (t *Tombs) HintGarbage(drive uint16, rows []metadata.GarbageRow, truncated bool) {
+func (t *TombstoneCollector) HintGarbage(drive uint16, rows []metadata.GarbageRow, truncated bool) {
 	garbageVisibleBefore := t.Now().Add(-garbageVisibilityDelay).UnixNano()
 	t.mu.Lock()
 	hintGarbageFrom := min(t.garbageHintedUntil[drive], garbageVisibleBefore) // the clock may have been set back
@@ -103,7 +105,7 @@ func (t *Tombs) HintGarbage(drive uint16, rows []metadata.GarbageRow, truncated 
 }
 
 // addCandidate schedules an attempt to drop a register after a delay.
-func (t *Tombs) addCandidate(addr *metadata.Address, delay time.Duration) {
+func (t *TombstoneCollector) addCandidate(addr *metadata.Address, delay time.Duration) {
 	now := t.Now()
 	key := string(addr.AppendTo(nil))
 	blocked := t.blockedByOfflineDrive(t.Layout(), addr)
@@ -123,7 +125,7 @@ func (t *Tombs) addCandidate(addr *metadata.Address, delay time.Duration) {
 // blockedByOfflineDrive reports whether a member of the register's partition is offline, which
 // prevents dropping its tombstone. Blocked tombstones may fill only half of the map of candidates,
 // so that other tombstones can still be dropped.
-func (t *Tombs) blockedByOfflineDrive(layout *placement.Layout, addr *metadata.Address) bool {
+func (t *TombstoneCollector) blockedByOfflineDrive(layout *placement.Layout, addr *metadata.Address) bool {
 	return layout != nil && slices.ContainsFunc(layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)).Drives, func(driveNum uint16) bool {
 		_, ok := t.Drive(driveNum)
 		return !ok
@@ -131,14 +133,14 @@ func (t *Tombs) blockedByOfflineDrive(layout *placement.Layout, addr *metadata.A
 }
 
 // Drop drops the due tombstones whose members are all online.
-func (t *Tombs) Drop(ctx context.Context) error {
+func (t *TombstoneCollector) Drop(ctx context.Context) error {
 	layout := t.Layout()
 	t.dropDueTombstones(ctx, layout)
 	return t.rescanForDiscardedHints(ctx, layout)
 }
 
 // dropDueTombstones drops the hinted tombstones that are due.
-func (t *Tombs) dropDueTombstones(ctx context.Context, layout *placement.Layout) {
+func (t *TombstoneCollector) dropDueTombstones(ctx context.Context, layout *placement.Layout) {
 	for ctx.Err() == nil && t.May(nil) {
 		now := t.Now()
 		var due []*tombstoneCandidate
@@ -169,7 +171,7 @@ func (t *Tombs) dropDueTombstones(ctx context.Context, layout *placement.Layout)
 
 // sortForBatching sorts registers by member set and then by key, because such batches are cheaper
 // to drop.
-func (t *Tombs) sortForBatching(layout *placement.Layout, due []*tombstoneCandidate) {
+func (t *TombstoneCollector) sortForBatching(layout *placement.Layout, due []*tombstoneCandidate) {
 	for _, candidate := range due {
 		candidate.members = slices.Sorted(slices.Values(layout.Group(layout.PartitionOf(candidate.addr.Bucket,
 			candidate.addr.Key)).Drives))
@@ -181,7 +183,7 @@ func (t *Tombs) sortForBatching(layout *placement.Layout, due []*tombstoneCandid
 }
 
 // recordAttempt records the result of an attempt that started at the given time.
-func (t *Tombs) recordAttempt(layout *placement.Layout, candidate *tombstoneCandidate, finished bool, started time.Time) {
+func (t *TombstoneCollector) recordAttempt(layout *placement.Layout, candidate *tombstoneCandidate, finished bool, started time.Time) {
 	blocked := !finished && t.blockedByOfflineDrive(layout, &candidate.addr)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -199,7 +201,7 @@ func (t *Tombs) recordAttempt(layout *placement.Layout, candidate *tombstoneCand
 
 // dropBatch drops up to metadata.MaxMany tombstones. For each, it reports whether the tombstone was
 // dropped, did not exist, or is left to a later scan.
-func (t *Tombs) dropBatch(ctx context.Context, layout *placement.Layout, batch []*tombstoneCandidate) (finished []bool) {
+func (t *TombstoneCollector) dropBatch(ctx context.Context, layout *placement.Layout, batch []*tombstoneCandidate) (finished []bool) {
 	finished = make([]bool, len(batch))
 	if t.Pace.Take(ctx, len(batch)*work.NominalBytes) != nil {
 		return finished
@@ -234,13 +236,13 @@ func (t *Tombs) dropBatch(ctx context.Context, layout *placement.Layout, batch [
 }
 
 // mayBeWrittenAgain reports whether a register belongs to a key whose bucket still exists.
-func (t *Tombs) mayBeWrittenAgain(addr *metadata.Address) bool {
+func (t *TombstoneCollector) mayBeWrittenAgain(addr *metadata.Address) bool {
 	return addr.Kind == metadata.KindObject && (t.NameOfBucket == nil || t.NameOfBucket(addr.Bucket) != "")
 }
 
 // canAddCandidates reports whether the map of candidates has space for another page of scan
 // results.
-func (t *Tombs) canAddCandidates() bool {
+func (t *TombstoneCollector) canAddCandidates() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.candidates) <= t.maxCandidates/2
@@ -253,7 +255,7 @@ var errScanPostponed = errors.New("postponed the scan for tombstones: too many a
 // rescanForDiscardedHints scans for the tombstones whose hints were discarded because the map of
 // candidates was full. It scans only the slices of the key hash space that those hints belonged to.
 // This includes slices that were blocked by an offline drive that is now online again.
-func (t *Tombs) rescanForDiscardedHints(ctx context.Context, layout *placement.Layout) error {
+func (t *TombstoneCollector) rescanForDiscardedHints(ctx context.Context, layout *placement.Layout) error {
 	if !t.canAddCandidates() || !t.May(nil) {
 		return nil
 	}
@@ -305,7 +307,7 @@ func (t *Tombs) rescanForDiscardedHints(ctx context.Context, layout *placement.L
 // dropping a tombstone, and deleting released data that no drive can collect on its own. Such data
 // is normally on the work lists already. If a drive has lost those entries, however, nothing else
 // would find the data.
-func (t *Tombs) scheduleCleanup(addr *metadata.Address, row *metadata.Row) {
+func (t *TombstoneCollector) scheduleCleanup(addr *metadata.Address, row *metadata.Row) {
 	state := &row.State
 	if state.Current == nil && state.Older == 0 {
 		delay := tombstoneDelay
@@ -321,33 +323,33 @@ func (t *Tombs) scheduleCleanup(addr *metadata.Address, row *metadata.Row) {
 }
 
 // Search scans the local drives that are due.
-func (t *Tombs) Search(ctx context.Context) error { return t.sweep.Scan(ctx, t.Local()) }
+func (t *TombstoneCollector) Search(ctx context.Context) error { return t.sweep.Scan(ctx, t.Local()) }
 
 // Due reports whether a drive is due for a scan.
-func (t *Tombs) Due(ctx context.Context, drive node.Drive, state *sweep.Periodic) (bool, error) {
-	return state.Due(t.Now(), t.ScanPeriod(t.interval), func() error { return t.sweep.Keep(ctx, drive, state) })
+func (t *TombstoneCollector) Due(ctx context.Context, drive node.Drive, state *sweep.Periodic) (bool, error) {
+	return state.Due(t.Now(), t.ScanPeriod(t.interval), func() error { return t.sweep.Save(ctx, drive, state) })
 }
 
 // Begin does nothing.
-func (t *Tombs) Begin(*sweep.Periodic) {}
+func (t *TombstoneCollector) Begin(*sweep.Periodic) {}
 
 // May reports whether scanning and dropping may continue. Catching up a drive that has come back
 // online has priority.
-func (t *Tombs) May(*sweep.Periodic) bool { return !t.Paused() && !t.Came.Load() }
+func (t *TombstoneCollector) May(*sweep.Periodic) bool { return !t.Paused() && !t.Came.Load() }
 
 // Visit examines one page of rows. It looks for tombstones, and for released data that is not on
 // the work lists. It queues repairs for that data before the scan advances, because the page is not
 // visited again until the next scan.
-func (t *Tombs) Visit(ctx context.Context, _ node.Drive, _ *sweep.Periodic, rows []metadata.RegisterRow) error {
+func (t *TombstoneCollector) Visit(ctx context.Context, _ node.Drive, _ *sweep.Periodic, rows []metadata.RegisterRow) error {
 	t.scheduleCleanups(rows)
 	t.workLists.QueueNoted(ctx)
 	return nil
 }
 
 // End records that a drive's scan has finished.
-func (t *Tombs) End(_ node.Drive, state *sweep.Periodic) { state.End() }
+func (t *TombstoneCollector) End(_ node.Drive, state *sweep.Periodic) { state.End() }
 
-func (t *Tombs) scheduleCleanups(rows []metadata.RegisterRow) {
+func (t *TombstoneCollector) scheduleCleanups(rows []metadata.RegisterRow) {
 	for i := range rows {
 		if row := rows[i].Row; row != nil {
 			t.scheduleCleanup(&rows[i].Address, row)

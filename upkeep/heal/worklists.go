@@ -135,15 +135,15 @@ func (l *Lists) queueRequest(
 		"failed to queue a repair: no drive could store it"))...)
 }
 
-// Ask queues a repair of a register. It adds a repair row that lists all members to each online
-// member.
-func (l *Lists) Ask(ctx context.Context, addr metadata.Address) error {
+// QueueRepair queues a repair of a register. It adds a repair row that lists all members to each
+// online member.
+func (l *Lists) QueueRepair(ctx context.Context, addr metadata.Address) error {
 	layout := l.Layout()
-	return l.AskMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
+	return l.QueueRepairOnMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
 }
 
-// AskMembers is like Ask for the members of a given group.
-func (l *Lists) AskMembers(ctx context.Context, group placement.Group, addr metadata.Address) error {
+// QueueRepairOnMembers is like QueueRepair for the members of a given group.
+func (l *Lists) QueueRepairOnMembers(ctx context.Context, group placement.Group, addr metadata.Address) error {
 	return l.queueForAllMembers(ctx, &repairTask{Addr: addr}, group)
 }
 
@@ -225,7 +225,7 @@ func (l *Lists) QueueNoted(ctx context.Context) {
 	for _, addr := range reports {
 		if key := string(addr.AppendTo(nil)); !queuedKeys[key] {
 			queuedKeys[key] = true
-			if err := l.Ask(ctx, addr); err != nil {
+			if err := l.QueueRepair(ctx, addr); err != nil {
 				l.Note(addr)
 			}
 		}

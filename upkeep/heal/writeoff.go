@@ -210,7 +210,7 @@ func (p *Passes) AfterWriteOff(ctx context.Context, bucket uint64, key []byte) e
 // other nodes.
 func (p *Passes) recheckListedLosses(ctx context.Context, tasks map[string]*repairTask) {
 	layout := p.Layout()
-	lost, _ := p.Lost.Names()
+	lost, _ := p.Lost.Addresses()
 	work.Each(p.Concurrency, slices.Concat(lost, p.Lost.WrittenOff()), func(addr metadata.Address) {
 		group := layout.Group(layout.PartitionOf(addr.Bucket, addr.Key))
 		view, err := p.Repairs.readForRepair(ctx, group, addr)

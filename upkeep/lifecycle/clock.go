@@ -19,33 +19,33 @@ type clockWatch struct {
 
 // stableFor reports whether the wall clock has not jumped for at least the duration in the last
 // argument. The other arguments are the current readings of the wall clock and the monotonic clock.
-func (s *clockWatch) stableFor(wall time.Time, passed, long time.Duration) bool {
+func (s *clockWatch) stableFor(wall time.Time, passed, minStable time.Duration) bool {
 	wall = wall.Round(0) // strip the monotonic reading, which Sub would otherwise use
-	set := wall.Sub(s.wall) - (passed - s.passed)
+	jump := wall.Sub(s.wall) - (passed - s.passed)
 	wentBack := passed < s.passed // A clock without a monotonic reading was set back.
-	if s.wall.IsZero() || set.Abs() > work.ClockSkew || wentBack {
+	if s.wall.IsZero() || jump.Abs() > work.ClockSkew || wentBack {
 		s.wall, s.passed = wall, passed
 	}
-	return passed-s.passed >= long
+	return passed-s.passed >= minStable
 }
 
-// steady reports whether the wall clock can be trusted. The argument is its current reading.
-func (a *Aging) steady(now time.Time) bool {
-	return a.clock.stableFor(now, now.Sub(a.began), a.day.Begin(1).Sub(a.day.Begin(0))/24)
+// clockIsStable reports whether the wall clock can be trusted. The argument is its current reading.
+func (a *Worker) clockIsStable(now time.Time) bool {
+	return a.clock.stableFor(now, now.Sub(a.created), a.day.Begin(1).Sub(a.day.Begin(0))/24)
 }
 
-// farAhead is how far the clock may be ahead of the others. It bounds the error in the start of a
-// day.
-const farAhead = time.Hour
+// maxClockLead is how far the clock may be ahead of the others. It bounds the error in the start of
+// a day.
+const maxClockLead = time.Hour
 
 // clockAgrees reports whether this process's clock is ahead of the clocks of the other processes by
-// no more than the constant farAhead.
-func (a *Aging) clockAgrees() bool {
+// no more than the constant maxClockLead.
+func (a *Worker) clockAgrees() bool {
 	ahead := a.ahead()
-	if wrong := ahead > farAhead; wrong != a.wrong {
-		if a.wrong = wrong; wrong {
+	if wrong := ahead > maxClockLead; wrong != a.clockIsAhead {
+		if a.clockIsAhead = wrong; wrong {
 			a.Logger.Warn("this node's clock is ahead of the other nodes; lifecycle rules are paused until you correct it", "ahead", ahead.Round(time.Minute))
 		}
 	}
-	return !a.wrong
+	return !a.clockIsAhead
 }

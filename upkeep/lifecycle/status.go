@@ -15,55 +15,55 @@ type Status struct {
 	Done     Done      // totals of these walks over all drives
 	Rows     int64     // rows that they examined
 	Next     time.Time // no action is due before this time; zero if there are no rules
-	Silent   int       // drives that did not respond
+	Silent   int       // number of unresponsive drives
 	Tomorrow time.Time // when the next day begins
 }
 
 // Status queries the drives for their lifecycle progress.
-func (a *Aging) Status(ctx context.Context) Status {
+func (a *Worker) Status(ctx context.Context) Status {
 	now := a.Now()
 	s := Status{Tomorrow: a.day.After(now, 0)}
 	l := a.Layout()
 	if a.store == nil || l == nil {
 		return s
 	}
-	ruled, mark := a.enabledRules(l)
-	s.Buckets = len(ruled)
+	buckets, mark := a.enabledRules(l)
+	s.Buckets = len(buckets)
 	var last int64
-	under := false
+	inProgress := false
 	for _, d := range l.Drives() {
 		if !work.Placed(l, d.Num) || a.Retired(d.Num) {
 			continue
 		}
-		var of state
-		if at, ok := a.Drive(d.Num); !ok || a.Load(ctx, at, work.JobAging, &of) != nil {
+		var progress state
+		if drive, ok := a.Drive(d.Num); !ok || a.Load(ctx, drive, work.JobAging, &progress) != nil {
 			s.Silent++
 			continue
 		}
-		if of.Mark != mark {
-			of.Next = s.Tomorrow // the drive has not evaluated the current rules yet
+		if progress.Mark != mark {
+			progress.Next = s.Tomorrow // the drive has not evaluated the current rules yet
 		}
-		if s.Next.IsZero() || of.Next.Before(s.Next) {
-			s.Next = of.Next
+		if s.Next.IsZero() || progress.Next.Before(s.Next) {
+			s.Next = progress.Next
 		}
-		day := a.day.Of(of.Begun)
-		if of.Round == 0 || day < last {
+		day := a.day.Of(progress.Begun)
+		if progress.Round == 0 || day < last {
 			continue
 		}
 		if day > last {
-			last, under = day, false
-			s.Begun, s.Ended, s.Done, s.Rows = of.Begun, time.Time{}, Done{}, 0
+			last, inProgress = day, false
+			s.Begun, s.Ended, s.Done, s.Rows = progress.Begun, time.Time{}, Done{}, 0
 		}
-		if of.Begun.Before(s.Begun) {
-			s.Begun = of.Begun
+		if progress.Begun.Before(s.Begun) {
+			s.Begun = progress.Begun
 		}
-		if under = under || of.Walking(); of.Ended.After(s.Ended) {
-			s.Ended = of.Ended
+		if inProgress = inProgress || progress.Walking(); progress.Ended.After(s.Ended) {
+			s.Ended = progress.Ended
 		}
-		s.Done = s.Done.Plus(of.Done)
-		s.Rows += of.Rows
+		s.Done = s.Done.Plus(progress.Done)
+		s.Rows += progress.Rows
 	}
-	if under {
+	if inProgress {
 		s.Ended = time.Time{}
 	}
 	if s.Buckets == 0 {

@@ -12,7 +12,7 @@ import (
 // An upload that is being completed when its abort rule becomes due gets an extra day. A running
 // completion can then finish, and an interrupted completion is still cleaned up.
 func TestCompletingUploadGetsAnExtraDay(t *testing.T) {
-	a := &Aging{}
+	a := &Worker{}
 	b := &object.Bucket{
 		Config: bucket.Parse(map[string][]byte{bucket.LifecycleDocument: []byte(`{"Rules":[{"ID":"r","Status":"Enabled","Filter":{},"AbortIncompleteMultipartUpload":{"DaysAfterInitiation":1}}]}`)}),
 	}

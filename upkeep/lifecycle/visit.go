@@ -19,11 +19,11 @@ import (
 
 // record holds the state of a key or upload that is being evaluated.
 type record struct {
-	addr   metadata.Address
-	group  placement.Group
-	bucket *object.Bucket
-	own    bool // this drive is the first to process the key today
-	state  *metadata.State
+	addr    metadata.Address
+	group   placement.Group
+	bucket  *object.Bucket
+	isOwner bool // this drive is the first to process the key today
+	state   *metadata.State
 	// versions holds the key's versions, newest first. It includes noncurrent versions only if the
 	// rules need them.
 	versions []metadata.Version
@@ -33,7 +33,7 @@ type record struct {
 	changing bool
 	err      error // if set, no action can be applied
 	// the result of expiring this key in a batch, or nil if the key was not batched
-	first *expired
+	batchResult *expired
 }
 
 // expired is the result of an expiry.
@@ -85,9 +85,9 @@ func (r *record) due(at time.Time, day bucket.Day) ([]bucket.Due, time.Time) {
 
 // Visit applies the due actions for one page of registers. Only one member of a partition acts on
 // each register at a time.
-func (a *Aging) Visit(ctx context.Context, d node.Drive, s *state, rows []metadata.RegisterRow) error {
-	begun := a.Now() // the whole page is evaluated as of this time
-	if !a.steady(begun) {
+func (a *Worker) Visit(ctx context.Context, d node.Drive, s *state, rows []metadata.RegisterRow) error {
+	started := a.Now() // the whole page is evaluated as of this time
+	if !a.clockIsStable(started) {
 		return sweep.ErrAgain
 	}
 	l := a.Layout()
@@ -100,9 +100,9 @@ func (a *Aging) Visit(ctx context.Context, d node.Drive, s *state, rows []metada
 		}
 		r.state = &w.Row.State
 		if w.Address.Kind == metadata.KindUpload {
-			if at := a.abortTime(r); !at.IsZero() && at.After(begun) {
-				s.next(at)
-			} else if mine, _ := a.mine(ctx, r.group, d); mine && !at.IsZero() {
+			if at := a.abortTime(r); !at.IsZero() && at.After(started) {
+				s.recordDueTime(at)
+			} else if apply, _ := a.shouldApply(ctx, r.group, d); apply && !at.IsZero() {
 				list = append(list, r)
 			}
 			continue
@@ -111,8 +111,8 @@ func (a *Aging) Visit(ctx context.Context, d node.Drive, s *state, rows []metada
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			s.next(begun) // retry in the next walk
-			if _, own := a.mine(ctx, r.group, d); own {
+			s.recordDueTime(started) // retry in the next walk
+			if _, isOwner := a.shouldApply(ctx, r.group, d); isOwner {
 				r.err = err // reported as a failure
 				list = append(list, r)
 			}
@@ -121,29 +121,29 @@ func (a *Aging) Visit(ctx context.Context, d node.Drive, s *state, rows []metada
 		if r.state == nil || r.state.Current == nil {
 			continue
 		}
-		due, next := r.due(begun, a.day)
-		if s.next(next); len(due) > 0 {
-			s.next(begun) // revisit the key in the next walk
-			if mine, own := a.mine(ctx, r.group, d); mine {
-				r.own = own
+		due, next := r.due(started, a.day)
+		if s.recordDueTime(next); len(due) > 0 {
+			s.recordDueTime(started) // revisit the key in the next walk
+			if apply, isOwner := a.shouldApply(ctx, r.group, d); apply {
+				r.isOwner = isOwner
 				list = append(list, r)
 			}
 		}
 	}
-	s.Done = s.Done.Plus(a.all(ctx, list, begun))
+	s.Done = s.Done.Plus(a.applyActions(ctx, list, started))
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if a.Paused() {
 		return sweep.ErrAgain
 	}
-	a.rest(ctx, begun)
+	a.throttle(ctx, started)
 	return ctx.Err()
 }
 
 // loadVersions loads the versions of a key. If the key's row is decided, it reads them from drive
 // d. Otherwise it reads them from a quorum.
-func (a *Aging) loadVersions(ctx context.Context, r *record, d node.Drive, decided bool) error {
+func (a *Worker) loadVersions(ctx context.Context, r *record, d node.Drive, decided bool) error {
 	members := []node.Drive{d}
 	if !decided {
 		view, err := a.Meta.Read(ctx, r.group, r.addr, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
@@ -172,7 +172,7 @@ func (a *Aging) loadVersions(ctx context.Context, r *record, d node.Drive, decid
 }
 
 // abortTime returns when an upload is due to be aborted, or zero for never.
-func (a *Aging) abortTime(r *record) time.Time {
+func (a *Worker) abortTime(r *record) time.Time {
 	cur := r.state.Current
 	at, _ := r.bucket.Config.Lifecycle().Aborts(string(r.addr.Key), time.Unix(0, cur.ModTime), a.day)
 	switch {
@@ -185,22 +185,22 @@ func (a *Aging) abortTime(r *record) time.Time {
 	return time.Time{}
 }
 
-// all applies the actions that are due at the given time, and returns their counts.
-func (a *Aging) all(ctx context.Context, list []*record, at time.Time) (done Done) {
-	for some := range slices.Chunk(list, metadata.MaxMany) {
-		if a.Paused() || a.Pace.Take(ctx, len(some)*work.NominalBytes) != nil {
+// applyActions applies the actions that are due at the given time, and returns their counts.
+func (a *Worker) applyActions(ctx context.Context, list []*record, at time.Time) (done Done) {
+	for batch := range slices.Chunk(list, metadata.MaxMany) {
+		if a.Paused() || a.Pace.Take(ctx, len(batch)*work.NominalBytes) != nil {
 			break
 		}
-		some = a.refreshBuckets(ctx, some)
-		a.expireBatch(ctx, some, at)
-		done = done.Plus(work.Count(&a.total, a.Concurrency, some, func(r *record) (done Done) {
+		batch = a.refreshBuckets(ctx, batch)
+		a.expireBatch(ctx, batch, at)
+		done = done.Plus(work.Count(&a.total, a.Concurrency, batch, func(r *record) (done Done) {
 			err := r.err
 			switch {
 			case err != nil:
 			case r.addr.Kind == metadata.KindUpload:
-				err = a.abort(ctx, r, at, &done)
+				err = a.abortUpload(ctx, r, at, &done)
 			default:
-				err = a.key(ctx, r, at, &done)
+				err = a.applyToKey(ctx, r, at, &done)
 			}
 			if err != nil && ctx.Err() == nil {
 				done.Failed++
@@ -215,16 +215,16 @@ func (a *Aging) all(ctx context.Context, list []*record, at time.Time) (done Don
 // refreshBuckets reloads each record's bucket so that it includes all acknowledged configuration
 // changes, and removes the records whose bucket no longer has rules. The reload is needed because
 // only gateways are notified of such changes; storage-only processes are not.
-func (a *Aging) refreshBuckets(ctx context.Context, list []*record) []*record {
-	type answer struct {
+func (a *Worker) refreshBuckets(ctx context.Context, list []*record) []*record {
+	type lookup struct {
 		bucket object.Bucket
 		err    error
 	}
-	known := map[uint64]*answer{}
+	known := map[uint64]*lookup{}
 	return slices.DeleteFunc(list, func(r *record) bool {
 		x := known[r.bucket.ID]
 		if x == nil {
-			x = new(answer)
+			x = new(lookup)
 			x.bucket, x.err = a.store.LatestBucket(ctx, r.bucket.Name)
 			known[r.bucket.ID] = x
 		}
@@ -239,26 +239,26 @@ func (a *Aging) refreshBuckets(ctx context.Context, list []*record) []*record {
 }
 
 // expireBatch expires, in batched rounds, the keys that have no transition due. It stores each
-// result in record.first.
-func (a *Aging) expireBatch(ctx context.Context, list []*record, at time.Time) {
-	var first []*record
-	var all []object.Expiry
+// result in record.batchResult.
+func (a *Worker) expireBatch(ctx context.Context, list []*record, at time.Time) {
+	var batched []*record
+	var expiries []object.Expiry
 	for _, r := range list {
 		if r.err != nil || r.addr.Kind == metadata.KindUpload {
 			continue
 		}
 		due, _ := r.due(at, a.day)
 		if x := r.expiry(due); x != nil && !slices.ContainsFunc(due, func(x bucket.Due) bool { return x.Action == bucket.Transition }) {
-			first, all = append(first, r), append(all, *x)
+			batched, expiries = append(batched, r), append(expiries, *x)
 		}
 	}
-	gone, fails := a.store.Expire(ctx, all)
-	for i, r := range first {
-		r.first = &expired{gone[i], fails[i]}
+	result, failures := a.store.Expire(ctx, expiries)
+	for i, r := range batched {
+		r.batchResult = &expired{result[i], failures[i]}
 	}
 }
 
-func (a *Aging) abort(ctx context.Context, r *record, now time.Time, done *Done) error {
+func (a *Worker) abortUpload(ctx context.Context, r *record, now time.Time, done *Done) error {
 	if len(a.refreshBuckets(ctx, []*record{r})) == 0 || r.err != nil {
 		return r.err
 	}
@@ -279,12 +279,12 @@ func (a *Aging) abort(ctx context.Context, r *record, now time.Time, done *Done)
 // result.
 const maxEvaluations = 8
 
-// key applies the actions that are due for one key. It rereads the record after each change.
-func (a *Aging) key(ctx context.Context, r *record, at time.Time, done *Done) error {
-	var fails []error
+// applyToKey applies the actions that are due for one key. It rereads the record after each change.
+func (a *Worker) applyToKey(ctx context.Context, r *record, at time.Time, done *Done) error {
+	var failures []error
 	locked := 0
 	defer func() {
-		if r.own { // otherwise the partition's first online member has counted the locked versions
+		if r.isOwner { // otherwise the partition's first online member has counted the locked versions
 			done.Locked += int64(locked)
 		}
 	}()
@@ -294,10 +294,10 @@ func (a *Aging) key(ctx context.Context, r *record, at time.Time, done *Done) er
 	newest := ^uint64(0)
 	for n := 0; ; n++ {
 		due, _ := r.due(at, a.day)
-		if r.first == nil && len(due) > 0 {
+		if r.batchResult == nil && len(due) > 0 {
 			// recheck the rules, because the previous action may have taken hours
 			if len(a.refreshBuckets(ctx, []*record{r})) == 0 || r.err != nil {
-				return errors.Join(append(fails, r.err)...)
+				return errors.Join(append(failures, r.err)...)
 			}
 			due, _ = r.due(at, a.day)
 		}
@@ -309,7 +309,7 @@ func (a *Aging) key(ctx context.Context, r *record, at time.Time, done *Done) er
 			v := &r.versions[due[i].Version]
 			moved, err := a.transition(object.WithBasis(ctx, r.basis(due)), r, v, due[i].Class, done)
 			if err != nil {
-				fails = append(fails, err)
+				failures = append(failures, err)
 			}
 			if moved || err != nil { // otherwise the record had changed
 				tried[v.Seq] = true
@@ -322,17 +322,17 @@ func (a *Aging) key(ctx context.Context, r *record, at time.Time, done *Done) er
 			if x == nil {
 				break
 			}
-			gone := r.first
-			if r.first = nil; gone == nil {
-				all, fails := a.store.Expire(ctx, []object.Expiry{*x})
-				gone = &expired{all[0], fails[0]}
+			result := r.batchResult
+			if r.batchResult = nil; result == nil {
+				all, failures := a.store.Expire(ctx, []object.Expiry{*x})
+				result = &expired{all[0], failures[0]}
 			}
-			*done = done.Plus(Done{Versions: int64(gone.Versions), Bytes: gone.Bytes, Markers: int64(gone.Markers), Marked: int64(gone.Marked)})
-			locked = gone.Locked
-			if gone.err != nil && !errs.Is(gone.err, errs.Conflict) {
-				return errors.Join(append(fails, gone.err)...)
+			*done = done.Plus(Done{Versions: int64(result.Versions), Bytes: result.Bytes, Markers: int64(result.Markers), Marked: int64(result.Marked)})
+			locked = result.Locked
+			if result.err != nil && !errs.Is(result.err, errs.Conflict) {
+				return errors.Join(append(failures, result.err)...)
 			}
-			if gone.err == nil && (gone.Empty || gone.Versions+gone.Markers+gone.Marked == 0) {
+			if result.err == nil && (result.Empty || result.Versions+result.Markers+result.Marked == 0) {
 				// the key is empty, or the remaining versions are locked
 				break
 			}
@@ -344,14 +344,14 @@ func (a *Aging) key(ctx context.Context, r *record, at time.Time, done *Done) er
 			return errs.E("lifecycle.key", errs.Busy, "the object changed during every attempt to apply lifecycle rules")
 		}
 		if err := a.loadVersions(ctx, r, nil, false); err != nil || r.state == nil {
-			return errors.Join(append(fails, err)...)
+			return errors.Join(append(failures, err)...)
 		}
 		r.changing, newest = true, min(newest, r.state.Current.Seq)
 	}
-	return errors.Join(fails...)
+	return errors.Join(failures...)
 }
 
-func (a *Aging) transition(ctx context.Context, r *record, v *metadata.Version, class string, done *Done) (moved bool, err error) {
+func (a *Worker) transition(ctx context.Context, r *record, v *metadata.Version, class string, done *Done) (moved bool, err error) {
 	known := r.state.ID
 	if r.changing {
 		known = metadata.Ballot{}

@@ -115,7 +115,7 @@ func (m *Merging) Due(ctx context.Context, d node.Drive, s *state) (bool, error)
 	if s.Day == 0 {
 		next := *s
 		next.Day = today
-		if err := m.sweep.Keep(ctx, d, &next); err != nil {
+		if err := m.sweep.Save(ctx, d, &next); err != nil {
 			return false, err
 		}
 		*s = next

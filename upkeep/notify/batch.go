@@ -59,7 +59,7 @@ func (e *event) messageID(sequencer string) string {
 
 // takeBatch removes the next batch from the queue. While the broker is failing, a batch has only
 // one event.
-func (l *line) takeBatch(now time.Time) (batch []*event) {
+func (l *targetQueue) takeBatch(now time.Time) (batch []*event) {
 	most := MaxBatch
 	if l.fails > 0 {
 		most = 1
@@ -82,7 +82,7 @@ func (l *line) takeBatch(now time.Time) (batch []*event) {
 
 // sendBatch starts the delivery of a batch, unless a batch is in flight or the target's queue is in
 // backoff. The caller must hold n.mu.
-func (n *Notifier) sendBatch(ctx context.Context, running *sync.WaitGroup, l *line, b Broker, now time.Time) {
+func (n *Notifier) sendBatch(ctx context.Context, running *sync.WaitGroup, l *targetQueue, b Broker, now time.Time) {
 	if l.busy > 0 || now.Before(l.next) {
 		return
 	}
@@ -110,10 +110,10 @@ func (n *Notifier) sendBatch(ctx context.Context, running *sync.WaitGroup, l *li
 	})
 }
 
-// mergeLines handles events that were queued while their target did not exist. Once the target
+// mergeQueues handles events that were queued while their target did not exist. Once the target
 // exists, it moves them to that target's queue. The caller must hold n.mu.
-func (n *Notifier) mergeLines() {
-	for _, l := range n.lines {
+func (n *Notifier) mergeQueues() {
+	for _, l := range n.queues {
 		if !l.unresolved || len(l.queue) == 0 {
 			continue
 		}
@@ -121,7 +121,7 @@ func (n *Notifier) mergeLines() {
 		if name == "" {
 			continue
 		}
-		to := n.line(name)
+		to := n.queueOf(name)
 		for _, e := range l.queue {
 			e.line, e.fails, e.next = to, 0, time.Time{}
 			to.add(e)

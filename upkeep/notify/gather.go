@@ -27,7 +27,7 @@ func (n *Notifier) findPending(ctx context.Context) {
 	for _, d := range open {
 		if k, ok := node.LocalFeedsOf(d); ok {
 			heard := k.HeardEvents()
-			n.full.note(heard)
+			n.full.track(heard)
 			n.readEvents(ctx, d, heard)
 		}
 	}
@@ -88,13 +88,13 @@ func (n *Notifier) finishWalk(now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for name := range n.counts {
-		n.line(name)
+		n.queueOf(name)
 	}
-	gone := n.line("")
-	for name, l := range n.lines {
+	gone := n.queueOf("")
+	for name, l := range n.queues {
 		if l.Pending = n.counts[name]; l != gone && l.Pending == 0 && l.Sent == 0 && l.busy == 0 && len(l.queue) == 0 {
 			// Remove idle queues, because clients can reference any number of nonexistent targets.
-			delete(n.lines, name)
+			delete(n.queues, name)
 			gone.Failed += l.Failed
 			gone.Abandoned += l.Abandoned
 		}

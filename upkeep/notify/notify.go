@@ -60,12 +60,12 @@ const (
 	pollInterval = 200 * time.Millisecond // interval for polling the drives' recent events
 	// busyEvery is a shorter polling interval. It applies for one pollInterval after a record with
 	// a nearly full event list was seen.
-	busyEvery  = 10 * time.Millisecond
-	quietEvery = time.Second      // polling interval while no bucket has notifications
-	sweepEvery = 10 * time.Second // interval between walks of the event index
-	sendWithin = 10 * time.Second
-	atOnce     = 16   // concurrent deliveries per target
-	maxQueued  = 1024 // messages queued in memory per target
+	busyEvery               = 10 * time.Millisecond
+	quietEvery              = time.Second      // polling interval while no bucket has notifications
+	sweepEvery              = 10 * time.Second // interval between walks of the event index
+	sendWithin              = 10 * time.Second
+	maxConcurrentDeliveries = 16   // concurrent deliveries per target
+	maxQueued               = 1024 // messages queued in memory per target
 	// ackBatches is the number of concurrent batches that remove delivered events. Together they
 	// cover as many records as a server has concurrent requests, so removal keeps up with writes.
 	ackBatches = 8
@@ -107,14 +107,14 @@ type Notifier struct {
 	began   time.Time     // start of the current walk
 	spent   time.Duration // time spent on the current walk
 	counts  map[string]int
-	busy    time.Time        // when a record with a nearly full event list was last seen
-	tests   map[uint64]tests // by bucket ID; used only by the goroutine that sends test events
+	busy    time.Time                 // when a record with a nearly full event list was last seen
+	tests   map[uint64]testEventRetry // by bucket ID; used only by the goroutine that sends test events
 
 	full fullRecords
 
-	mu         sync.Mutex // guards the fields below
-	lines      map[string]*line
-	forgetting bool // a call to Store.AckEvents is in progress
+	mu            sync.Mutex // guards the fields below
+	queues        map[string]*targetQueue
+	ackInProgress bool // a call to Store.AckEvents is in progress
 	// known holds the events that must not be queued again. While an event is queued or in flight,
 	// its time is zero. After the event has been removed from its record, its time is when the
 	// event was last seen in a drive's row.
@@ -136,7 +136,7 @@ type eventID struct {
 type event struct {
 	id     eventID
 	addr   metadata.Address
-	line   *line
+	line   *targetQueue
 	made   time.Time
 	route  object.EventRoute
 	owner  string
@@ -145,8 +145,8 @@ type event struct {
 	next   time.Time // earliest time of the next attempt
 }
 
-// line is the delivery queue of one target.
-type line struct {
+// targetQueue is the delivery queue of one target.
+type targetQueue struct {
 	Status
 	queue    []*event // sorted by failure count, so that a rejected message does not block others
 	busy     int
@@ -161,13 +161,13 @@ type line struct {
 }
 
 // add puts an event into the queue.
-func (l *line) add(e *event) {
+func (l *targetQueue) add(e *event) {
 	i, _ := slices.BinarySearchFunc(l.queue, e.fails+1, func(o *event, fails int) int { return o.fails - fails })
 	l.queue = slices.Insert(l.queue, i, e)
 }
 
 // promote moves a queued event to the front, unless its delivery has failed before.
-func (l *line) promote(id eventID) {
+func (l *targetQueue) promote(id eventID) {
 	if i := slices.IndexFunc(l.queue, func(e *event) bool { return e.id == id }); i > 0 && l.queue[i].fails == 0 {
 		e := l.queue[i]
 		copy(l.queue[1:], l.queue[:i])
@@ -178,11 +178,11 @@ func (l *line) promote(id eventID) {
 // failing reports whether the target appears to accept no messages at all. A single failed call
 // does not count as such an outage, and neither does a single message that the target always
 // rejects.
-func (l *line) failing() bool { return l.fails > 1 || l.rejected > atOnce }
+func (l *targetQueue) failing() bool { return l.fails > 1 || l.rejected > maxConcurrentDeliveries }
 
 // shouldDrop reports whether an event has waited so long for a failing target that it should be
 // dropped.
-func (l *line) shouldDrop(e *event, now time.Time) bool {
+func (l *targetQueue) shouldDrop(e *event, now time.Time) bool {
 	if l.missing.IsZero() {
 		return (e.fails > 0 || l.fails > 1) && now.Sub(e.made) >= longestWait
 	}
@@ -193,7 +193,7 @@ func (l *line) shouldDrop(e *event, now time.Time) bool {
 // performs the cluster-wide tasks.
 func New(e *work.Env, store Store, targets Targets, leads func() bool) *Notifier {
 	return &Notifier{Env: e, store: store, targets: targets, leads: leads, wake: work.NewSignal(), cursor: map[uint16]*metadata.Address{},
-		lines: map[string]*line{}, known: map[eventID]time.Time{}, adopted: map[eventID]func(){},
+		queues: map[string]*targetQueue{}, known: map[eventID]time.Time{}, adopted: map[eventID]func(){},
 		full: fullRecords{records: map[string]fullRecord{}, added: work.NewSignal()}}
 }
 
@@ -236,12 +236,12 @@ func (n *Notifier) Run(ctx context.Context) {
 	}
 }
 
-// line returns the queue of a target, creating it if necessary. The caller must hold n.mu.
-func (n *Notifier) line(name string) *line {
-	l := n.lines[name]
+// queueOf returns the queue of a target, creating it if necessary. The caller must hold n.mu.
+func (n *Notifier) queueOf(name string) *targetQueue {
+	l := n.queues[name]
 	if l == nil {
-		l = &line{Status: Status{Name: name}}
-		n.lines[name] = l
+		l = &targetQueue{Status: Status{Name: name}}
+		n.queues[name] = l
 	}
 	return l
 }
@@ -255,7 +255,7 @@ func (n *Notifier) enqueueEvents(a *metadata.Address, st *metadata.State) {
 	for i := range st.Events {
 		// Writes to a key wait while its record is full of events. Send the oldest events of such a
 		// record before the queued events of other keys.
-		urgent := len(st.Events) >= metadata.MaxEvents && i < atOnce
+		urgent := len(st.Events) >= metadata.MaxEvents && i < maxConcurrentDeliveries
 		is := &st.Events[i]
 		change, err := object.ParseEvent(is.Note)
 		if err != nil { // a newer build may be able to parse it
@@ -280,13 +280,13 @@ func (n *Notifier) enqueue(e *event, urgent bool, now time.Time) (unknown bool) 
 		return false
 	}
 	name, t, _ := n.targets.Target(e.route.Target, e.owner) // send reports any error
-	l := n.line(lineName(name, e.route.Target, e.owner))
+	l := n.queueOf(queueName(name, e.route.Target, e.owner))
 	l.unresolved = name == ""
 	if n.counts != nil {
 		n.counts[l.Name]++
 	}
 	if !known {
-		if !n.makeRoom(l, t, e, urgent) {
+		if !n.makeSpace(l, t, e, urgent) {
 			return true
 		}
 		n.known[e.id], e.line = time.Time{}, l
@@ -298,20 +298,20 @@ func (n *Notifier) enqueue(e *event, urgent bool, now time.Time) (unknown bool) 
 	return !known
 }
 
-// lineName returns the name of the delivery queue for a target. The argument name is the target's
+// queueName returns the name of the delivery queue for a target. The argument name is the target's
 // name, or empty if the target does not exist. In that case the result is built from the ARN and
 // the owner. A MinIO ARN contains no account, so the owner is needed to keep the events of
 // different accounts apart.
-func lineName(name, arn, owner string) string {
+func queueName(name, arn, owner string) string {
 	if name == "" {
 		return arn + " " + owner
 	}
 	return name
 }
 
-// makeRoom reports whether e can be added to the queue of the target t. If the queue is full, it may
-// evict less important events, which the next walk finds again. The caller must hold n.mu.
-func (n *Notifier) makeRoom(l *line, t Target, e *event, urgent bool) bool {
+// makeSpace reports whether e can be added to the queue of the target t. If the queue is full, it
+// may evict less important events, which the next walk finds again. The caller must hold n.mu.
+func (n *Notifier) makeSpace(l *targetQueue, t Target, e *event, urgent bool) bool {
 	limit := maxQueued
 	_, isBroker := t.(Broker)
 	if isBroker {
@@ -349,9 +349,9 @@ func (n *Notifier) send(ctx context.Context, running *sync.WaitGroup) {
 	if len(n.over) >= maxUnacked {
 		return
 	}
-	n.mergeLines()
-	for _, l := range n.lines {
-		most := atOnce
+	n.mergeQueues()
+	for _, l := range n.queues {
+		most := maxConcurrentDeliveries
 		if l.fails > 0 {
 			most = 1
 			l.queue = slices.DeleteFunc(l.queue, func(e *event) bool {
@@ -467,7 +467,7 @@ func (n *Notifier) recordResult(e *event, err error, now time.Time) {
 func (n *Notifier) ackEvents(ctx context.Context, running *sync.WaitGroup) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.over) == 0 || n.forgetting {
+	if len(n.over) == 0 || n.ackInProgress {
 		return
 	}
 	var list []object.EventAck
@@ -490,7 +490,7 @@ func (n *Notifier) ackEvents(ctx context.Context, running *sync.WaitGroup) {
 			list[i].Events = append(list[i].Events, e.id.at)
 		}
 	}
-	n.over, n.forgetting = rest, true
+	n.over, n.ackInProgress = rest, true
 	running.Go(func() {
 		fails := make([]error, len(list))
 		var batches sync.WaitGroup
@@ -501,7 +501,7 @@ func (n *Notifier) ackEvents(ctx context.Context, running *sync.WaitGroup) {
 		now := n.Now()
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.forgetting = false
+		n.ackInProgress = false
 		for i, err := range fails {
 			for _, e := range of[i] {
 				if err != nil { // retry with the next batch
@@ -526,7 +526,7 @@ func (n *Notifier) TargetFailing(arn, owner string) bool {
 	name, _, _ := n.targets.Target(arn, owner)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	l := n.lines[lineName(name, arn, owner)]
+	l := n.queues[queueName(name, arn, owner)]
 	return l != nil && l.failing()
 }
 
@@ -548,7 +548,7 @@ func (n *Notifier) Adopt(a metadata.Address, at metadata.Ballot, lost func()) bo
 func (n *Notifier) Status() (list []Status) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, l := range n.lines {
+	for _, l := range n.queues {
 		is := l.Status
 		if is.Pending = len(l.queue) + l.busy; l.more {
 			// The queue overflowed, so the metadata records hold more pending events than the

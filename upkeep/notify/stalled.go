@@ -42,9 +42,9 @@ type fullRecord struct {
 	attempts int
 }
 
-// note starts tracking the given records whose event list is full. It stops tracking those whose
+// track starts tracking the given records whose event list is full. It stops tracking those whose
 // event list has space again.
-func (f *fullRecords) note(list []metadata.EventHint) {
+func (f *fullRecords) track(list []metadata.EventHint) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i := range list {

@@ -16,8 +16,8 @@ import (
 // testEvery is the interval at which to check for pending test events.
 const testEvery = time.Second
 
-// tests is the retry state of a bucket's test event.
-type tests struct {
+// testEventRetry is the retry state of a bucket's test event.
+type testEventRetry struct {
 	fails int
 	next  time.Time
 }
@@ -29,7 +29,7 @@ func (n *Notifier) sendTestEvents(ctx context.Context) error {
 		return nil
 	}
 	now := n.Now()
-	left := map[uint64]tests{}
+	left := map[uint64]testEventRetry{}
 	var due []object.Bucket
 	for _, b := range n.store.BucketsWithNotifications() {
 		if b.Config.Notification().Test == nil {
@@ -42,7 +42,7 @@ func (n *Notifier) sendTestEvents(ctx context.Context) error {
 		}
 	}
 	var mu sync.Mutex // guards left
-	work.Each(atOnce, due, func(b object.Bucket) {
+	work.Each(maxConcurrentDeliveries, due, func(b object.Bucket) {
 		// Buckets are handled concurrently, so that a target that hangs delays the others less.
 		if (now.Sub(b.Config.Notification().Test.Time) >= missingAge || n.sendTestEvent(ctx, &b)) && n.store.AckTestEvent(ctx, b) == nil {
 			return
@@ -50,7 +50,7 @@ func (n *Notifier) sendTestEvents(ctx context.Context) error {
 		mu.Lock()
 		defer mu.Unlock()
 		fails := n.tests[b.ID].fails + 1
-		left[b.ID] = tests{fails, now.Add(pause(fails))}
+		left[b.ID] = testEventRetry{fails, now.Add(pause(fails))}
 	})
 	n.tests = left
 	return nil

@@ -222,7 +222,7 @@ func (l *Leaving) removeDisplaced(
 		if errs.Is(err, errs.Corrupt) && !data.Inline() && l.Shards != nil {
 			err = errors.Join(err, l.Shards.RestoreFromOldCopy(ctx, addr, data, chunk, int(row.ID.Index), drive, dest))
 		}
-		return false, errors.Join(err, l.workLists.Ask(ctx, addr))
+		return false, errors.Join(err, l.workLists.QueueRepair(ctx, addr))
 	}
 	if l.Layout().Group(chunkGroup.Partition).Epoch != chunkGroup.Epoch {
 		return false, errs.E(op, errs.Stale, "cannot delete the old copy of a shard: the layout changed concurrently")

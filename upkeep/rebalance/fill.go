@@ -409,10 +409,10 @@ func (f *Filler) repairEach(ctx context.Context, addrs []*metadata.Address) (unr
 		}
 		layout := f.Layout()
 		switch complete, err := f.repairer.RepairOnRemainingDrives(ctx, *addr); {
-		case errors.Is(err, heal.ErrLost) && !errors.Is(err, heal.ErrUnkept):
+		case errors.Is(err, heal.ErrLost) && !errors.Is(err, heal.ErrNotQueued):
 			lostCount++
 		case lacksWriteQuorum(layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), f.Retired) &&
-			!errors.Is(err, heal.ErrUnkept):
+			!errors.Is(err, heal.ErrNotQueued):
 			// The repair row takes over. The partition's restart may be waiting for this job.
 		case !complete:
 			unrepaired = append(unrepaired, addr)

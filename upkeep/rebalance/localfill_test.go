@@ -477,7 +477,7 @@ func TestRebuildAfterSeveralFailuresIsFollowedByAFullCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Down[1].Store(false)
-		w.Healer.Parts.Returned.Back(1)
+		w.Healer.Parts.Returned.MarkReturned(1)
 		w.Upkeep()
 	}
 	if open := w.Replaces.List(); len(open) > 0 {
@@ -628,7 +628,7 @@ func TestRestartDuringARebuildKeepsItsProgressAndItsFullCheck(t *testing.T) {
 		t.Fatalf("after a restart, the rebuild's saved state is %q (error: %v), want it to still record a finished copy phase (Walked = true)", state, err)
 	}
 	rebuilder.Replacements = w.Replaces.List
-	w.Healer.Parts.Returned.Back(1)
+	w.Healer.Parts.Returned.MarkReturned(1)
 	w.Rebuilt()
 	w.Heal()
 	w.Check()

@@ -96,7 +96,7 @@ type Moves struct {
 	repairer           *heal.Repairs
 	shardCopier        *Filler
 	rebuilder          *Rebuilds // replacements of lost drives have priority
-	checkInvalidations *heal.Doubts
+	checkInvalidations *heal.Invalidations
 	deletionWaiter     *Deletions
 	Plans              MoveControl // if nil, there are never any plans
 	Mover              Mover

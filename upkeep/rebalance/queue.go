@@ -42,7 +42,7 @@ func (f *Filler) newChunkTask(
 	job *copyJob, chunkGroup placement.Group, positions []int, shard heal.NewShard, err *error,
 ) *chunkTask {
 	for index, pos := range positions {
-		state := heal.ShardState{Num: chunkGroup.Drives[pos], Former: f.Former(chunkGroup, pos)}
+		state := heal.ShardState{Num: chunkGroup.Drives[pos], Former: f.MoveSource(chunkGroup, pos)}
 		if state.Drive = job.destinations[state.Num]; index != shard.Index {
 			state.Drive, _ = f.Drive(state.Num)
 			state.Good, state.Presumed = state.Drive != nil, true

@@ -44,8 +44,8 @@ const swapBatchSize = 256
 // a crashed writer.
 type rebuildJob struct {
 	Replacement
-	// Term increases each time a process takes over the replacement, which invalidates the changes of
-	// earlier terms. It is 0 if this process must take over first.
+	// Term increases each time a process takes over the replacement, which invalidates the changes
+	// of earlier terms. It is 0 if this process must take over first.
 	Term uint64
 	// resumeOnly restricts the job to the partitions that an earlier term has blocked.
 	resumeOnly bool
@@ -66,7 +66,7 @@ type rebuildJob struct {
 type Rebuilds struct {
 	*work.Env
 	shardCopier        *Filler
-	checkInvalidations *heal.Doubts
+	checkInvalidations *heal.Invalidations
 	deletionWaiter     *Deletions
 	// Replacements returns the replacements in progress. Control is required if there can be any.
 	Replacements func() []Replacement
@@ -87,7 +87,7 @@ type Rebuilds struct {
 // NewRebuilds returns a Rebuilds. The function fences returns the bucket epochs that a
 // membership change must carry over. It may be nil.
 func NewRebuilds(
-	shardCopier *Filler, checkInvalidations *heal.Doubts, deletionWaiter *Deletions, replacements func() []Replacement, control Control,
+	shardCopier *Filler, checkInvalidations *heal.Invalidations, deletionWaiter *Deletions, replacements func() []Replacement, control Control,
 	mover Mover, fences func() []metadata.Fence,
 ) *Rebuilds {
 	return &Rebuilds{
@@ -129,7 +129,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	// time, so older replacements join first.
 	var joined, awaitingQuorum []*rebuildJob
 	for _, rebuild := range jobs {
-		r.checkInvalidations.TaintAway(rebuild.Replacement.New)
+		r.checkInvalidations.RecordOffline(rebuild.Replacement.New)
 		r.updateStatus(rebuild, func(*health.Job) { rebuild.lastAttempt = r.Now() })
 		if rebuild.Replacement.Joined && r.Paused() {
 			r.updateStatus(rebuild, func(job *health.Job) { job.State = health.JobPaused })
@@ -169,8 +169,8 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	return ctx.Err()
 }
 
-// syncJobs returns one job for each replacement, in the same order. It creates the missing jobs, and
-// drops those whose replacement has ended.
+// syncJobs returns one job for each replacement, in the same order. It creates the missing jobs,
+// and drops those whose replacement has ended.
 func (r *Rebuilds) syncJobs(replacements []Replacement) []*rebuildJob {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -199,8 +199,8 @@ func (r *Rebuilds) syncJobs(replacements []Replacement) []*rebuildJob {
 	return jobs
 }
 
-// reportFailure logs the error of a step and shows it in the job's status. It does nothing if err is
-// nil or ctx is done.
+// reportFailure logs the error of a step and shows it in the job's status. It does nothing if err
+// is nil or ctx is done.
 func (r *Rebuilds) reportFailure(ctx context.Context, rebuild *rebuildJob, err error) {
 	if err == nil || ctx.Err() != nil {
 		return

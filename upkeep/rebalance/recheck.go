@@ -58,11 +58,11 @@ func (r *Rebuilds) requestCheck(driveNum uint16, state *rebuildState) {
 
 	if !fullCheck {
 		// A partial check covers the drives that are recorded as having been offline.
-		r.checkInvalidations.TaintAway(driveNum)
+		r.checkInvalidations.RecordOffline(driveNum)
 		r.AskJobs.Kick()
 		return
 	}
-	r.checkInvalidations.Taint("a drive was replaced")
+	r.checkInvalidations.Invalidate("a drive was replaced")
 	r.checkInvalidations.StartCheck()
 }
 
@@ -77,7 +77,8 @@ func (r *Rebuilds) UpdateOwedChecks(ctx context.Context) {
 		check, stateLoaded := r.postRebuildChecks[driveNum]
 		switch {
 		case slices.ContainsFunc(openReplacements, fillsDrive):
-			// Load the state again later: the rebuild may finish although FinishReplace reports an error.
+			// Load the state again later: the rebuild may finish although FinishReplace reports an
+			// error.
 			delete(r.postRebuildChecks, driveNum)
 		case !stateLoaded:
 			r.repeatCheckRequest(ctx, drive)
@@ -106,8 +107,8 @@ func (r *Rebuilds) repeatCheckRequest(ctx context.Context, drive node.Drive) {
 // accepted all requests and, for a full check, has started a new one.
 func (r *Rebuilds) hasTakenEffect(check postRebuildCheck) bool {
 	lastCheckStart, _ := r.LastCheck()
-	unsavedReason, _ := r.checkInvalidations.Why()
-	if unsavedReason != "" || r.checkInvalidations.Wanted() {
+	unsavedReason, _ := r.checkInvalidations.UnsavedReason()
+	if unsavedReason != "" || r.checkInvalidations.CheckRequested() {
 		return false
 	}
 	return !check.fullCheck || !lastCheckStart.Equal(check.previousCheckStart)

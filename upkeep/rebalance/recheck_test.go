@@ -23,7 +23,7 @@ func TestRestartDoesNotRepeatTheCheckAfterARebuild(t *testing.T) {
 	}
 	w.Reborn()
 	w.Heal()
-	if status := w.Check(); status.State != health.StateHealthy || w.Healer.Parts.Doubts.Wanted() {
+	if status := w.Check(); status.State != health.StateHealthy || w.Healer.Parts.Doubts.CheckRequested() {
 		t.Errorf("after the interrupted check has finished, the status is %+v, want healthy with no further integrity check requested", status)
 	}
 }

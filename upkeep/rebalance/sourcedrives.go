@@ -59,7 +59,7 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 		partitionsToLeave[partition] = layout.Group(partition).Position(drive.Num()) < 0
 	}
 	queueRepairOnNewMembers := func(addr metadata.Address) error {
-		return m.workLists.AskMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
+		return m.workLists.QueueRepairOnMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
 	}
 	var after *metadata.Address
 	for {
@@ -191,7 +191,7 @@ func (m *Moves) checkSourceShard(
 		return nil
 	}
 	// The data may have been deleted concurrently. Otherwise the repair did not reach this shard.
-	if referenced, _, err := m.NamedBy(ctx, group, addr, row.ID.Data); err != nil || !referenced {
+	if referenced, _, err := m.ReferenceState(ctx, group, addr, row.ID.Data); err != nil || !referenced {
 		return err
 	}
 	// The repair of written-off data fails until everything that might be usable has been copied.
@@ -205,7 +205,7 @@ func (m *Moves) checkSourceShard(
 // write that was about to do so must now prepare again and recount its shards. The shards of former
 // members then no longer count.
 func (f *Filler) fenceWritesUnlessReferenced(ctx context.Context, group placement.Group, addr metadata.Address, id erasure.DataID) (referenced bool, err error) {
-	referenced, dead, err := f.NamedBy(ctx, group, addr, id)
+	referenced, dead, err := f.ReferenceState(ctx, group, addr, id)
 	if err != nil || dead || referenced {
 		return referenced, err
 	}
@@ -221,7 +221,7 @@ func (f *Filler) fenceWritesUnlessReferenced(ctx context.Context, group placemen
 	}
 	// A proposal references the data. Either the round above has decided that proposal, or the
 	// following read does.
-	if referenced, dead, err = f.NamedBy(ctx, group, addr, id); err == nil && !dead && !referenced {
+	if referenced, dead, err = f.ReferenceState(ctx, group, addr, id); err == nil && !dead && !referenced {
 		err = errs.E("rebalance.fenceWritesUnlessReferenced", errs.Conflict, "cannot finish copying shards yet: a write in progress might still need a shard on the source drive")
 	}
 	return referenced, err

@@ -22,33 +22,33 @@ func TestWhenAWalkIsDue(t *testing.T) {
 		{"under way", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0}}, t0.Add(day), true, false},
 		{"clean, and writes of before may be under way", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Hour)}}, t0.Add(day - 1), true, false},
 		{"clean, a day later", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Hour)}}, t0.Add(day), false, true},
-		{"something is left", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Second)}, Left: 1}, t0.Add(time.Second + recodeLeast - 1), false, false},
+		{"something is left", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Second)}, Left: 1}, t0.Add(time.Second + minRetryDelay - 1), false, false},
 		{"something is left, and somebody asks", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Second)}, Left: 1}, t0.Add(2 * time.Second), true, true},
-		{"something is left, for long enough", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Second)}, Left: 1}, t0.Add(time.Second + recodeLeast), false, true},
+		{"something is left, for long enough", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Second)}, Left: 1}, t0.Add(time.Second + minRetryDelay), false, true},
 		{"something is left of half a minute", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(30 * time.Second)}, Left: 1}, t0.Add(330*time.Second - 1), false, false},
 		{"something is left of half a minute, for ten times as long",
 			recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(30 * time.Second)}, Left: 1},
 			t0.Add(330 * time.Second), false, true},
-		{"something is left of five minutes", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Minute)}, Left: 1}, t0.Add(5*time.Minute + recodePause - 1), false, false},
+		{"something is left of five minutes", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Minute)}, Left: 1}, t0.Add(5*time.Minute + usualRetryLimit - 1), false, false},
 		{"something is left of five minutes, for long enough",
 			recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Minute)}, Left: 1},
-			t0.Add(5*time.Minute + recodePause), false, true},
+			t0.Add(5*time.Minute + usualRetryLimit), false, true},
 		{"something is left of a long walk", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Hour)}, Left: 1}, t0.Add(9 * time.Hour), false, false},
 		{"something is late", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Hour)}, Late: 1}, t0.Add(day), true, false},
 		{"something is late, a day after", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Hour)}, Late: 1}, t0.Add(29 * time.Hour), false, true},
 		{"done", recodeState{Since: t0, Walk: sweep.Walk{Round: 2, Begun: t0, Ended: t0}, Done: true}, t0.Add(1000 * day), true, false},
 		{"the clock was set back", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Hour)}}, t0.Add(-day), false, true},
 	} {
-		if got := c.s.next(c.now, time.Minute, day, c.soon); got != c.want {
+		if got := c.s.isWalkDue(c.now, time.Minute, day, c.soon); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
 	s := recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0.Add(day - 1)}}
-	if s.end(day); s.Done {
+	if s.updateDone(day); s.Done {
 		t.Error("a walk that began within the day is the last")
 	}
 	s = recodeState{Since: t0, Walk: sweep.Walk{Round: 2, Begun: t0.Add(day)}}
-	if s.end(day); !s.Done {
+	if s.updateDone(day); !s.Done {
 		t.Error("a clean walk after the day is not the last")
 	}
 }

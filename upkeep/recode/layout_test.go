@@ -34,8 +34,8 @@ func TestWalkResultAppliesOnlyToItsLayout(t *testing.T) {
 		PlanOpen: no, Replacing: no, Now: func() time.Time { return t0 }, Logger: slog.New(slog.DiscardHandler), OrphanAge: time.Hour}
 	e.Pace = work.NewPace(nil, e.Now)
 	r := NewRecoding(e, nil, nil)
-	r.mark = r.fingerprint(l)
-	walk := recodeState{Mark: r.mark, Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0}}
+	r.layoutFingerprint = r.fingerprint(l)
+	walk := recodeState{Mark: r.layoutFingerprint, Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0}}
 	if !r.May(&walk) {
 		t.Fatal("a walk does not go on")
 	}
@@ -51,7 +51,7 @@ func TestWalkResultAppliesOnlyToItsLayout(t *testing.T) {
 	if r.End(nil, &late); late.Clean != "" {
 		t.Errorf("a walk for an earlier layout says %q", late.Clean)
 	}
-	r.mark = r.fingerprint(l)
+	r.layoutFingerprint = r.fingerprint(l)
 	if r.May(&walk) {
 		t.Error("a walk for an earlier layout goes on")
 	}

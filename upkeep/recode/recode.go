@@ -83,14 +83,14 @@ type Recoding struct {
 	Ask           work.Signal   // requests a check for data to re-encode
 
 	// The fields below are used only by the re-encoding goroutine.
-	sweep *sweep.Sweep[recodeState, metadata.RegisterRow]
-	mark  string // fingerprint of the current layout
-	hurry bool   // retry failed versions in this run
-	// others records whether each remote drive has finished its walk. It is cached for the duration
-	// of the current walk.
-	others map[uint16]bool
-	meter  work.Meter
-	asked  map[uint16]time.Time // per local drive, when the other drives' progress was last queried
+	sweep             *sweep.Sweep[recodeState, metadata.RegisterRow]
+	layoutFingerprint string // fingerprint of the current layout
+	retryNow          bool   // retry failed versions in this run
+	// remoteWalkDone records whether each remote drive has finished its walk. It is cached for the
+	// duration of the current walk.
+	remoteWalkDone map[uint16]bool
+	meter          work.Meter
+	lastQueried    map[uint16]time.Time // per local drive, when the other drives' progress was last queried
 	// lastRecoded is when this process last re-encoded data, whose old shards free space later.
 	lastRecoded time.Time
 
@@ -99,67 +99,67 @@ type Recoding struct {
 	clean map[uint16]string // by local drive: recodeState.Clean
 	// postponed holds, by local drive, the profiles under which its last walk left only data that a
 	// later daily walk re-encodes.
-	postponed map[uint16]string
-	shortages []health.Shortage
-	active    bool // there is known to be data to re-encode
-	soon      bool // retry failed versions in the next run
+	postponed      map[uint16]string
+	shortages      []health.Shortage
+	active         bool // there is known to be data to re-encode
+	retryRequested bool // retry failed versions in the next run
 }
 
 // NewRecoding returns a Recoding. The function classProfiles may be nil. Otherwise it returns
 // a fingerprint of the profiles that an operator assigned to storage classes.
 func NewRecoding(e *work.Env, r Recoder, classProfiles func() string) *Recoding {
-	h := &Recoding{Env: e, Recoder: r, ClassProfiles: classProfiles, Ask: work.NewSignal()}
-	h.sweep = sweep.NewSweep(e, work.JobRecode, func(s *recodeState) *sweep.Walk { return &s.Walk }, sweep.Registers, h)
-	return h
+	recoding := &Recoding{Env: e, Recoder: r, ClassProfiles: classProfiles, Ask: work.NewSignal()}
+	recoding.sweep = sweep.NewSweep(e, work.JobRecode, func(s *recodeState) *sweep.Walk { return &s.Walk }, sweep.Registers, recoding)
+	return recoding
 }
 
 const (
-	// recodeLeast is the minimum delay before failed versions are retried, for example when a drive
-	// is offline. The delay is normally ten times the walk's duration, capped at recodePause. It is
-	// never less than the walk's duration.
-	recodeLeast = time.Minute
-	recodePause = 10 * time.Minute
-	// recodeLongest is the maximum delay.
-	recodeLongest = 24 * time.Hour
+	// minRetryDelay is the minimum delay before failed versions are retried, for example when a
+	// drive is offline. The delay is normally ten times the walk's duration, capped at
+	// usualRetryLimit. It is never less than the walk's duration.
+	minRetryDelay   = time.Minute
+	usualRetryLimit = 10 * time.Minute
+	// maxRetryDelay is the maximum delay.
+	maxRetryDelay = 24 * time.Hour
 )
 
-// pause returns the delay after a walk that left versions to re-encode.
-func (s *recodeState) pause() time.Duration {
+// retryDelay returns the delay after a walk that left versions to re-encode.
+func (s *recodeState) retryDelay() time.Duration {
 	walk := s.Ended.Sub(s.Begun)
-	return min(max(10*walk, recodeLeast), max(walk, recodePause), recodeLongest)
+	return min(max(10*walk, minRetryDelay), max(walk, usualRetryLimit), maxRetryDelay)
 }
 
 // fingerprint returns a fingerprint of a layout and of the storage class profiles.
-func (r *Recoding) fingerprint(l *placement.Layout) string {
-	mark := fmt.Sprintf("%d %s %s", l.Number(), l.Profile(), l.Reduced())
+func (r *Recoding) fingerprint(layout *placement.Layout) string {
+	mark := fmt.Sprintf("%d %s %s", layout.Number(), layout.Profile(), layout.Reduced())
 	if r.ClassProfiles != nil {
 		mark += r.ClassProfiles()
 	}
 	return mark
 }
 
-// next reports whether to start a walk now.
+// isWalkDue reports whether to start a walk now.
 //
 // The argument grace is how long the first walk waits after a new layout, because layouts follow
 // each other quickly during a plan. The argument maxWriteTime is how long writes based on the
-// previous layout can remain in flight. If retryNow is true, failed versions are retried without the
-// usual delay.
-func (s *recodeState) next(now time.Time, grace, maxWriteTime time.Duration, retryNow bool) bool {
+// previous layout can remain in flight. If retryNow is true, failed versions are retried without
+// the usual delay.
+func (s *recodeState) isWalkDue(now time.Time, grace, maxWriteTime time.Duration, retryNow bool) bool {
 	switch {
 	case s.Done || s.Walking():
 		return false
 	case s.Round == 0:
 		return work.Passed(now, s.Since, grace)
 	case s.Left+s.Others > 0:
-		return retryNow || work.Passed(now, s.Ended, s.pause())
+		return retryNow || work.Passed(now, s.Ended, s.retryDelay())
 	case s.Late > 0:
 		return work.Passed(now, s.Ended, maxWriteTime)
 	}
 	return work.Passed(now, s.Since, maxWriteTime)
 }
 
-// end decides after a walk whether the drive is done with the layout.
-func (s *recodeState) end(maxWriteTime time.Duration) {
+// updateDone decides after a walk whether the drive is done with the layout.
+func (s *recodeState) updateDone(maxWriteTime time.Duration) {
 	s.Done = s.leftNothing() && work.Passed(s.Begun, s.Since, maxWriteTime)
 }
 
@@ -169,28 +169,28 @@ func (s *recodeState) leftNothing() bool { return s.Left+s.Others+s.Late == 0 }
 // Hurry requests an immediate retry of the versions that could not be re-encoded.
 func (r *Recoding) Hurry() {
 	r.mu.Lock()
-	r.soon = true
+	r.retryRequested = true
 	r.mu.Unlock()
 	r.Ask.Kick()
 }
 
 // Work walks the local drives that are not done with the current layout, one at a time.
 func (r *Recoding) Work(ctx context.Context) error {
-	l := r.Layout()
-	if r.Recoder == nil || l == nil {
+	layout := r.Layout()
+	if r.Recoder == nil || layout == nil {
 		return nil
 	}
-	r.mark = r.fingerprint(l)
+	r.layoutFingerprint = r.fingerprint(layout)
 	r.mu.Lock()
-	r.hurry = r.soon
-	r.soon = false
+	r.retryNow = r.retryRequested
+	r.retryRequested = false
 	r.mu.Unlock()
 
-	var fails []error
+	var failures []error
 	for _, d := range r.Local() {
-		r.others = make(map[uint16]bool)
+		r.remoteWalkDone = make(map[uint16]bool)
 		if err := r.sweep.Drive(ctx, d); err != nil && !errors.Is(err, errAwaitsCollection) {
-			fails = append(fails, err)
+			failures = append(failures, err)
 		}
 		if s, err := r.sweep.State(ctx, d); err == nil {
 			r.recordClean(d.Num(), s)
@@ -200,7 +200,7 @@ func (r *Recoding) Work(ctx context.Context) error {
 		}
 	}
 
-	err := errors.Join(fails...)
+	err := errors.Join(failures...)
 	state, ok := r.mayContinue()
 	if ok {
 		state = health.JobWaiting // The next walk is not due yet.
@@ -212,11 +212,11 @@ func (r *Recoding) Work(ctx context.Context) error {
 // mayContinue reports whether re-encoding may continue: it is not paused, no data is moving, and
 // the layout is unchanged.
 func (r *Recoding) mayContinue() (state string, ok bool) {
-	l := r.Layout()
+	layout := r.Layout()
 	switch {
 	case r.Paused():
 		return health.JobPaused, false
-	case l.Widening() || r.PlanOpen() || r.Replacing() || r.fingerprint(l) != r.mark:
+	case layout.Widening() || r.PlanOpen() || r.Replacing() || r.fingerprint(layout) != r.layoutFingerprint:
 		return health.JobWaiting, false
 	}
 	return health.JobRunning, true
@@ -226,19 +226,19 @@ func (r *Recoding) mayContinue() (state string, ok bool) {
 func (r *Recoding) Due(ctx context.Context, d node.Drive, s *recodeState) (bool, error) {
 	r.recordClean(d.Num(), s) // Publish this now, because a walk may take a long time.
 	_, allowed := r.mayContinue()
-	doneWithLayout := s.Mark == r.mark && s.Done
+	doneWithLayout := s.Mark == r.layoutFingerprint && s.Done
 	if !allowed || doneWithLayout {
 		return false, nil
 	}
 
 	now := r.Now()
-	if s.Mark != r.mark {
-		*s = recodeState{Mark: r.mark, Since: now, Clean: s.Clean}
+	if s.Mark != r.layoutFingerprint {
+		*s = recodeState{Mark: r.layoutFingerprint, Since: now, Clean: s.Clean}
 	}
-	if !s.next(now, r.Grace, r.OrphanAge, r.hurry) {
+	if !s.isWalkDue(now, r.Grace, r.OrphanAge, r.retryNow) {
 		return false, nil
 	}
-	return r.hurry || r.mayFindWork(ctx, d.Num(), s, now), nil
+	return r.retryNow || r.mayFindWork(ctx, d.Num(), s, now), nil
 }
 
 // Begin resets the counters for a new walk.
@@ -255,28 +255,28 @@ func (r *Recoding) May(s *recodeState) bool {
 	state, ok := r.mayContinue()
 	r.updateStatus(state, nil)
 	r.NewPass()
-	return ok && s.Mark == r.mark
+	return ok && s.Mark == r.layoutFingerprint
 }
 
 // End records that a drive's walk has finished.
 func (r *Recoding) End(_ node.Drive, s *recodeState) {
-	l := r.Layout()
-	s.end(r.OrphanAge)
+	layout := r.Layout()
+	s.updateDone(r.OrphanAge)
 	// If the layout changed during the last page, the walk proves nothing about the new one.
-	if s.leftNothing() && r.fingerprint(l) == s.Mark {
-		s.Clean = profilesOf(l)
+	if s.leftNothing() && r.fingerprint(layout) == s.Mark {
+		s.Clean = profilesOf(layout)
 	}
 }
 
 // profilesOf returns a fingerprint of the profiles that all data has after re-encoding.
-func profilesOf(l *placement.Layout) string {
-	return fmt.Sprintf("%s %s %d", l.Profile(), l.Reduced(), l.Narrow())
+func profilesOf(layout *placement.Layout) string {
+	return fmt.Sprintf("%s %s %d", layout.Profile(), layout.Reduced(), layout.Narrow())
 }
 
 // recordClean publishes the result of a local drive's walks for Pending and OldProfiles.
 func (r *Recoding) recordClean(num uint16, s *recodeState) {
-	l := r.Layout()
-	onlyLate := s.Mark == r.fingerprint(l) && !s.Ended.IsZero() && s.Left+s.Others == 0
+	layout := r.Layout()
+	onlyLate := s.Mark == r.fingerprint(layout) && !s.Ended.IsZero() && s.Left+s.Others == 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.clean == nil {
@@ -285,18 +285,18 @@ func (r *Recoding) recordClean(num uint16, s *recodeState) {
 	}
 	r.clean[num] = s.Clean
 	if onlyLate {
-		r.postponed[num] = profilesOf(l)
+		r.postponed[num] = profilesOf(layout)
 	}
 }
 
 // Pending reports whether objects on the local drives may still have the profile from before a
 // widening. Unlike OldProfiles, it ignores incomplete uploads, which a client can keep open forever.
 func (r *Recoding) Pending(local []uint16) bool {
-	l := r.Layout()
-	if r.Recoder == nil || l == nil || len(l.Profiles()) == 1 {
+	layout := r.Layout()
+	if r.Recoder == nil || layout == nil || len(layout.Profiles()) == 1 {
 		return false
 	}
-	profiles := profilesOf(l)
+	profiles := profilesOf(layout)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.ContainsFunc(local, func(num uint16) bool { return r.clean[num] != profiles && r.postponed[num] != profiles })
@@ -304,22 +304,22 @@ func (r *Recoding) Pending(local []uint16) bool {
 
 // OldProfiles reports whether, according to the local drives, data in widened partitions may still
 // have the previous profile.
-func (r *Recoding) OldProfiles(l *placement.Layout, local []uint16) bool {
+func (r *Recoding) OldProfiles(layout *placement.Layout, local []uint16) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(l.Profiles()) > 1 && slices.ContainsFunc(local, func(num uint16) bool { return r.clean[num] != profilesOf(l) })
+	return len(layout.Profiles()) > 1 && slices.ContainsFunc(local, func(num uint16) bool { return r.clean[num] != profilesOf(layout) })
 }
 
 // Recoded reports whether every drive of the layout has finished a walk that found nothing to
 // re-encode. It skips drives for which the callback returns true. It returns false if any other
 // drive does not respond.
-func (r *Recoding) Recoded(ctx context.Context, gone func(num uint16) bool) bool {
-	l := r.Layout()
-	if len(l.Profiles()) == 1 {
+func (r *Recoding) Recoded(ctx context.Context, skip func(num uint16) bool) bool {
+	layout := r.Layout()
+	if len(layout.Profiles()) == 1 {
 		return true
 	}
-	for _, d := range l.Drives() {
-		if gone(d.Num) || len(l.PartitionsOf(d.Num)) == 0 {
+	for _, d := range layout.Drives() {
+		if skip(d.Num) || len(layout.PartitionsOf(d.Num)) == 0 {
 			continue
 		}
 		drive, online := r.Drive(d.Num)
@@ -327,7 +327,7 @@ func (r *Recoding) Recoded(ctx context.Context, gone func(num uint16) bool) bool
 			return false
 		}
 		var s recodeState
-		if err := r.Load(ctx, drive, work.JobRecode, &s); err != nil || s.Clean != profilesOf(l) {
+		if err := r.Load(ctx, drive, work.JobRecode, &s); err != nil || s.Clean != profilesOf(layout) {
 			return false
 		}
 	}
@@ -340,15 +340,15 @@ func (r *Recoding) mayFindWork(ctx context.Context, num uint16, s *recodeState, 
 	if s.Others == 0 || s.Left > 0 {
 		return true
 	}
-	if at, ok := r.asked[num]; ok && !work.Passed(now, at, recodeLeast) {
+	if at, ok := r.lastQueried[num]; ok && !work.Passed(now, at, minRetryDelay) {
 		return false
 	}
-	if r.asked == nil {
-		r.asked = make(map[uint16]time.Time)
+	if r.lastQueried == nil {
+		r.lastQueried = make(map[uint16]time.Time)
 	}
-	r.asked[num] = now
-	here, _ := r.Members(r.Layout())
-	return !slices.ContainsFunc(here, func(d node.Drive) bool { return !r.hasWalked(ctx, d, s.Mark) })
+	r.lastQueried[num] = now
+	online, _ := r.Members(r.Layout())
+	return !slices.ContainsFunc(online, func(d node.Drive) bool { return !r.hasWalked(ctx, d, s.Mark) })
 }
 
 // hasWalked reports whether a local or remote drive has finished a walk for a layout.
@@ -362,54 +362,54 @@ func (r *Recoding) hasWalked(ctx context.Context, d node.Drive, mark string) boo
 
 // Visit re-encodes the versions in one page of registers that this process is responsible for.
 func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows []metadata.RegisterRow) error {
-	l := r.Layout()
-	var list []staleVersion
-	var part metadata.Address // the upload whose parts were last checked
+	layout := r.Layout()
+	var toRecode []staleVersion
+	var checkedUpload metadata.Address // the upload whose parts were last checked
 	for i := range rows {
-		w := &rows[i]
-		g := l.Group(l.PartitionOf(w.Address.Bucket, w.Address.Key))
-		if w.Row == nil || w.Row.State.Current == nil || g.Position(d.Num()) < 0 {
+		row := &rows[i]
+		group := layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key))
+		if row.Row == nil || row.Row.State.Current == nil || group.Position(d.Num()) < 0 {
 			continue
 		}
-		switch w.Address.Kind {
+		switch row.Address.Kind {
 		case metadata.KindObject:
-			old, err := r.staleVersions(ctx, l, g, d, w)
+			stale, err := r.staleVersions(ctx, layout, group, d, row)
 			switch {
 			case ctx.Err() != nil:
 				return ctx.Err()
 			case err != nil:
 				s.Left++ // The key is changing or has no quorum.
-			case len(old) == 0:
+			case len(stale) == 0:
 				// All versions have the right profile.
-			case !r.isResponsible(ctx, g, s):
-				s.Others += int64(len(old))
-			case !r.allOnline(g):
-				s.Left += int64(len(old))
+			case !r.isResponsible(ctx, group, s):
+				s.Others += int64(len(stale))
+			case !r.allOnline(group):
+				s.Left += int64(len(stale))
 			default:
-				list = append(list, old...)
+				toRecode = append(toRecode, stale...)
 			}
 		case metadata.KindUpload:
 			// The walk visits objects before uploads. If a re-encoding's upload is still unfinished
 			// at this point, the re-encoding was interrupted.
-			completed := w.Row.State.Current.Completed
-			fromReencoding := completed != nil && completed.Upload != w.Address.Upload
-			if fromReencoding && r.isResponsible(ctx, g, s) {
-				if err := r.Recoder.EndRecode(ctx, w.Address); err != nil {
+			completed := row.Row.State.Current.Completed
+			fromReencoding := completed != nil && completed.Upload != row.Address.Upload
+			if fromReencoding && r.isResponsible(ctx, group, s) {
+				if err := r.Recoder.EndRecode(ctx, row.Address); err != nil {
 					s.Left++
 				}
 			}
 		case metadata.KindPart:
-			up := metadata.Address{Kind: metadata.KindUpload, Bucket: w.Address.Bucket, Key: w.Address.Key, Upload: w.Address.Upload}
-			if sweep.Compare(&up, &part) != 0 && r.isResponsible(ctx, g, s) {
-				part = up
-				if r.hasStalePart(ctx, l, g, &up, w.Row.State.Current) {
+			upload := metadata.Address{Kind: metadata.KindUpload, Bucket: row.Address.Bucket, Key: row.Address.Key, Upload: row.Address.Upload}
+			if sweep.Compare(&upload, &checkedUpload) != 0 && r.isResponsible(ctx, group, s) {
+				checkedUpload = upload
+				if r.hasStalePart(ctx, layout, group, &upload, row.Row.State.Current) {
 					s.Late++
 				}
 			}
 		}
 	}
 
-	needsSpace := r.recodeList(ctx, s, list)
+	needsSpace := r.recodeList(ctx, s, toRecode)
 	err := ctx.Err()
 	if err == nil && needsSpace && r.expectsFreeSpace() {
 		err = errAwaitsCollection
@@ -419,9 +419,9 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 	}
 
 	// After an error, the sweep discards s and repeats the page. Count the finished work anyway.
-	if before, _ := r.sweep.State(ctx, d); err != nil && before != nil {
-		before.Bodies = s.Bodies
-		before.Bytes = s.Bytes
+	if saved, _ := r.sweep.State(ctx, d); err != nil && saved != nil {
+		saved.Bodies = s.Bodies
+		saved.Bytes = s.Bytes
 	}
 	return err
 }
@@ -430,46 +430,46 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 // if the partition's first online member is a local drive, or if that member has finished its own
 // walk.
 func (r *Recoding) isResponsible(ctx context.Context, g placement.Group, s *recodeState) bool {
-	first, own := sweep.Owner(r.Env, g)
-	if own || first == nil || s.Round < 2 {
-		return own
+	first, isLocal := sweep.Owner(r.Env, g)
+	if isLocal || first == nil || s.Round < 2 {
+		return isLocal
 	}
-	over, known := r.others[first.Num()]
+	finished, known := r.remoteWalkDone[first.Num()]
 	if !known {
-		over = r.hasWalked(ctx, first, s.Mark)
-		r.others[first.Num()] = over
+		finished = r.hasWalked(ctx, first, s.Mark)
+		r.remoteWalkDone[first.Num()] = finished
 	}
-	return over
+	return finished
 }
 
 // updateStatus updates the job's status, and finishes the job if no work remains.
 func (r *Recoding) updateStatus(state string, err error) {
-	j := health.Job{Kind: health.KindRecode, State: state}
+	job := health.Job{Kind: health.KindRecode, State: state}
 	var walking, found bool
 	var shortages []health.Shortage
 	for _, s := range r.sweep.States() {
-		if s.Mark != r.mark {
+		if s.Mark != r.layoutFingerprint {
 			continue
 		}
 		walking = walking || s.Walking()
 		found = found || s.Bodies > 0 || s.Left > 0
-		j.Bad += s.Left
-		j.Shards += s.Bodies
-		j.Bytes += s.Bytes
-		j.Done += max(s.Rows-s.Left, 0)
+		job.Bad += s.Left
+		job.Shards += s.Bodies
+		job.Bytes += s.Bytes
+		job.Done += max(s.Rows-s.Left, 0)
 		shortages = withShortages(shortages, s.Shortages)
-		j.Total += s.Rows
+		job.Total += s.Rows
 		if s.Walking() {
-			j.Total += max(s.Total-s.Rows, 0)
+			job.Total += max(s.Total-s.Rows, 0)
 		}
-		if j.Begun.IsZero() || s.Since.Before(j.Begun) {
-			j.Begun = s.Since
+		if job.Begun.IsZero() || s.Since.Before(job.Begun) {
+			job.Begun = s.Since
 		}
 	}
 
-	r.meter.Mark(r.Now(), j.Done, j.Bytes)
+	r.meter.Mark(r.Now(), job.Done, job.Bytes)
 	if state == health.JobRunning {
-		r.meter.Fill(&j, 0)
+		r.meter.Fill(&job, 0)
 	} else {
 		r.meter = work.Meter{}
 	}
@@ -477,22 +477,22 @@ func (r *Recoding) updateStatus(state string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.shortages = shortages
-	was := r.active
-	r.active = found && (walking || j.Bad > 0)
-	if j.Bad > 0 {
-		j.LastErr = r.job.LastErr
+	wasActive := r.active
+	r.active = found && (walking || job.Bad > 0)
+	if job.Bad > 0 {
+		job.LastErr = r.job.LastErr
 	}
 	if err != nil {
-		j.LastErr = err.Error()
+		job.LastErr = err.Error()
 	}
-	r.job = j
+	r.job = job
 
-	if was && !r.active && found {
-		j.State = health.JobDone
-		j.Ended = r.Now()
-		j.LastErr = ""
-		r.EndJob(j)
-		r.Logger.Info("re-encoded objects to their storage class's erasure profile", "objects_or_parts", j.Shards, "bytes", j.Bytes)
+	if wasActive && !r.active && found {
+		job.State = health.JobDone
+		job.Ended = r.Now()
+		job.LastErr = ""
+		r.EndJob(job)
+		r.Logger.Info("re-encoded objects to their storage class's erasure profile", "objects_or_parts", job.Shards, "bytes", job.Bytes)
 	}
 }
 

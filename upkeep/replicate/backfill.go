@@ -111,7 +111,7 @@ func (s *Sender) Resync(ctx context.Context, b object.Bucket, destination string
 func (s *Sender) RetryFailed(ctx context.Context, b object.Bucket, destination string) (n int, err error) {
 	err = s.eachIndexed(ctx, b, func(keys []string) error {
 		counts := make([]int, len(keys))
-		err := parallel.Try(len(keys), readsAtOnce, func(i int) (err error) {
+		err := parallel.Try(len(keys), maxConcurrentReads, func(i int) (err error) {
 			counts[i], err = s.marks.Mark(ctx, addressOf(b.ID, keys[i]), destination, object.MarkFailed)
 			return err
 		})
@@ -157,7 +157,7 @@ func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination 
 	for began, start := time.Now(), r.After; !r.Done && time.Since(began) < saveEvery; {
 		keys, more, err := s.marks.Keys(ctx, b, r.After)
 		if err == nil {
-			err = parallel.Try(len(keys), readsAtOnce, func(i int) error {
+			err = parallel.Try(len(keys), maxConcurrentReads, func(i int) error {
 				_, err := mark(addressOf(b.ID, keys[i]))
 				return err
 			})
@@ -187,7 +187,7 @@ func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination 
 // versions of these keys, which may replace the only copies of lost objects.
 func (s *Sender) ForgetWithheld(ctx context.Context, b object.Bucket, destination string) error {
 	return s.eachIndexed(ctx, b, func(keys []string) error {
-		return parallel.Try(len(keys), readsAtOnce, func(i int) error {
+		return parallel.Try(len(keys), maxConcurrentReads, func(i int) error {
 			a := addressOf(b.ID, keys[i])
 			k, err := s.marks.Backlog(ctx, a, 0, nil)
 			if err != nil || !slices.Contains(k.Withheld, destination) {

@@ -117,7 +117,7 @@ func fromQuorum[R any](s *Sender, l *placement.Layout, read func(node.Drive) (R,
 		return nil, errs.Wrap(op, err)
 	}
 	for ask := cover.Drives(); len(ask) > 0; {
-		_ = parallel.Try(len(ask), readsAtOnce, func(i int) error { // A drive that fails is replaced below.
+		_ = parallel.Try(len(ask), maxConcurrentReads, func(i int) error { // A drive that fails is replaced below.
 			if d, ok := s.env.Drive(ask[i]); ok {
 				if reply, err := read(d); err == nil {
 					mu.Lock()

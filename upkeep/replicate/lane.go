@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	keysAtOnce  = 32 // keys that one lane delivers concurrently
-	largeAtOnce = 4  // of which at most this many transfer a large object
-	largeSize   = 16 << 20
-	maxOffered  = 4096 // recently marked keys that wait in memory; the walk finds the others
-	maxDeferred = 1024 // keys with a large object that wait in memory
-	maxTroubled = 4096 // keys whose temporary failures are remembered; the walk retries the others
+	maxConcurrentKeys  = 32 // keys that one lane delivers concurrently
+	maxConcurrentLarge = 4  // of which at most this many transfer a large object
+	largeSize          = 16 << 20
+	maxOffered         = 4096 // recently marked keys that wait in memory; the walk finds the others
+	maxDeferred        = 1024 // keys with a large object that wait in memory
+	maxTroubled        = 4096 // keys whose temporary failures are remembered; the walk retries the others
 	// outageAfter is the number of different keys that must fail in a row before the lane backs off
 	// as a whole. Fewer failures delay only those keys.
 	outageAfter = 8
@@ -144,8 +144,8 @@ type ackRequest struct {
 
 // newLane returns a lane that continues the given statistics.
 func newLane(s *Sender, id laneID, status LaneStatus, stop context.CancelFunc) *lane {
-	return &lane{s: s, id: id, name: status.Bucket, stop: stop, offered: keyQueue{added: work.NewSignal()}, slots: make(chan struct{}, keysAtOnce),
-		large: make(chan struct{}, largeAtOnce), acks: make(chan ackRequest, keysAtOnce), changing: make(chan struct{}, 1),
+	return &lane{s: s, id: id, name: status.Bucket, stop: stop, offered: keyQueue{added: work.NewSignal()}, slots: make(chan struct{}, maxConcurrentKeys),
+		large: make(chan struct{}, maxConcurrentLarge), acks: make(chan ackRequest, maxConcurrentKeys), changing: make(chan struct{}, 1),
 		lookups: rate.NewLimiter(missingPerSecond, missingBurst), answered: rate.NewLimiter(answeredPerSecond, answeredBurst), status: status,
 		busy: map[string]bool{}, troubled: map[string]trouble{}, deferred: map[string]bool{},
 		doubts: map[string]doubt{}, reminders: map[string]time.Time{}}

@@ -187,7 +187,7 @@ func (s *Sender) verifyCopies(ctx context.Context, b object.Bucket, status *Stat
 	keys := slices.Concat(status.doubtful, status.answered)
 	results := make([]verdict, len(keys))
 	var pacer Pacer
-	err = parallel.Try(len(results), readsAtOnce, func(i int) error {
+	err = parallel.Try(len(results), maxConcurrentReads, func(i int) error {
 		a := addressOf(b.ID, keys[i])
 		k, err := s.marks.Backlog(ctx, a, 0, nil)
 		if c := k.Check(status.Destination); err == nil && c.Doubtful() {

@@ -196,7 +196,7 @@ func (s *Sender) findMarked(ctx context.Context, running *sync.WaitGroup) {
 			readAll = time.Now()
 			drives, _ = s.env.Members(layout)
 		}
-		_ = parallel.Try(len(drives), readsAtOnce, func(i int) error {
+		_ = parallel.Try(len(drives), maxConcurrentReads, func(i int) error {
 			buckets, _ := indexedBuckets(ctx, drives[i]) // The next round reads the drive again.
 			s.mu.Lock()
 			defer s.mu.Unlock()

@@ -20,12 +20,12 @@ import (
 // delivered. This holds whatever the clocks of the writers show.
 
 const (
-	readsAtOnce    = 16
-	maxFailures    = 100 // failed keys that a survey lists per destination
-	failuresPerKey = 16
-	maxDoubtful    = 128 // keys whose copies Wait verifies per destination
-	maxCheckpoints = 256
-	restFactor     = 10 // surveys take at most about a tenth of the time
+	maxConcurrentReads = 16
+	maxFailures        = 100 // failed keys that a survey lists per destination
+	failuresPerKey     = 16
+	maxDoubtful        = 128 // keys whose copies Wait verifies per destination
+	maxCheckpoints     = 256
+	restFactor         = 10 // surveys take at most about a tenth of the time
 )
 
 // Status describes the backlog of one destination of a bucket.
@@ -300,7 +300,7 @@ func (s *Sender) Survey(ctx context.Context, name string) ([]Status, error) {
 	}
 	err = s.eachIndexed(ctx, b, func(keys []string) error {
 		read := make([]object.KeyBacklog, len(keys))
-		err := parallel.Try(len(keys), readsAtOnce, func(i int) (err error) {
+		err := parallel.Try(len(keys), maxConcurrentReads, func(i int) (err error) {
 			read[i], err = s.marks.Backlog(ctx, addressOf(b.ID, keys[i]), failuresPerKey, hasFailure)
 			return err
 		})

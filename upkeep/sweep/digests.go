@@ -27,8 +27,8 @@ func PartitionsIn(l *placement.Layout, slice uint16) (first, count uint32) {
 // reported even if no row is missing.
 //
 // Digests are not read from all drives at the same instant, so a slice that is being written can
-// differ temporarily. Differing compares up to digestLooks times and returns only the slices that
-// differed every time.
+// differ temporarily. Differing compares up to digestAttempts times and returns only the slices
+// that differed every time.
 func Differing(ctx context.Context, l *placement.Layout, d node.Drive, others []node.Drive) ([]uint16, error) {
 	return DifferingAny(ctx, l, []node.Drive{d}, others)
 }
@@ -37,7 +37,7 @@ func Differing(ctx context.Context, l *placement.Layout, d node.Drive, others []
 // only once per comparison.
 func DifferingAny(ctx context.Context, l *placement.Layout, drives, others []node.Drive) ([]uint16, error) {
 	list, err := differingOnce(ctx, l, drives, others)
-	for i := 1; i < digestLooks && err == nil && len(list) > 0; i++ {
+	for i := 1; i < digestAttempts && err == nil && len(list) > 0; i++ {
 		if !retry.Sleep(ctx, digestPause) {
 			return nil, ctx.Err()
 		}
@@ -49,8 +49,8 @@ func DifferingAny(ctx context.Context, l *placement.Layout, drives, others []nod
 }
 
 const (
-	digestLooks = 3
-	digestPause = 100 * time.Millisecond
+	digestAttempts = 3
+	digestPause    = 100 * time.Millisecond
 )
 
 func differingOnce(ctx context.Context, l *placement.Layout, drives, others []node.Drive) (list []uint16, err error) {

@@ -50,10 +50,10 @@ func (r *Register) Top() (row *metadata.Row, chosen bool) {
 }
 
 // Equal reports whether all members that the callback selects have the same decided row.
-func (r *Register) Equal(here func(uint16) bool) bool {
+func (r *Register) Equal(selected func(uint16) bool) bool {
 	var first *metadata.Row
 	for pos, num := range r.Group.Drives {
-		if !here(num) {
+		if !selected(num) {
 			continue
 		}
 		w := r.Rows[pos]

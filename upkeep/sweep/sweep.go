@@ -37,7 +37,7 @@ import (
 type Sweep[S, R any] struct {
 	env    *work.Env
 	name   string // the name under which drives store the state
-	at     func(*S) *Walk
+	walkOf func(*S) *Walk
 	read   Reader[R]
 	work   Work[S, R]
 	states map[uint16]*S // the cached state of each local drive
@@ -83,7 +83,7 @@ func (p *Walk) Walking() bool { return p.Round > 0 && p.Ended.IsZero() }
 // Sweep's state under the given name. The argument at is a function that returns the Walk within
 // that state.
 func NewSweep[S, R any](e *work.Env, name string, at func(*S) *Walk, read Reader[R], w Work[S, R]) *Sweep[S, R] {
-	return &Sweep[S, R]{env: e, name: name, at: at, read: read, work: w, states: make(map[uint16]*S)}
+	return &Sweep[S, R]{env: e, name: name, walkOf: at, read: read, work: w, states: make(map[uint16]*S)}
 }
 
 // State returns a local drive's state, which is loaded once and then cached.
@@ -99,8 +99,8 @@ func (w *Sweep[S, R]) State(ctx context.Context, d node.Drive) (*S, error) {
 	return s, nil
 }
 
-// Keep saves the state on a drive.
-func (w *Sweep[S, R]) Keep(ctx context.Context, d node.Drive, s *S) error {
+// Save saves the state on a drive.
+func (w *Sweep[S, R]) Save(ctx context.Context, d node.Drive, s *S) error {
 	return work.Save(ctx, d, w.name, s)
 }
 
@@ -126,7 +126,7 @@ func (w *Sweep[S, R]) Scan(ctx context.Context, drives []node.Drive) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if s := w.states[d.Num()]; s != nil && w.at(s).Walking() && w.env.Now().Sub(w.at(s).Begun) > work.Overdue {
+		if s := w.states[d.Num()]; s != nil && w.walkOf(s).Walking() && w.env.Now().Sub(w.walkOf(s).Begun) > work.Overdue {
 			w.env.WarnShortWindow(w.name, "the daily "+w.name+" scan of a drive has been running for more than two days")
 		}
 		failures = append(failures, err)
@@ -146,18 +146,18 @@ func (w *Sweep[S, R]) walk(ctx context.Context, d node.Drive, allowed func() boo
 	}
 	if due {
 		next := *s
-		at := w.at(&next)
+		at := w.walkOf(&next)
 		*at = Walk{Round: at.Round + 1, Begun: w.env.Now()}
 		w.work.Begin(&next)
 		if at.Total, _, err = d.ShardUsage(ctx); err != nil {
 			return err
 		}
-		if err := w.Keep(ctx, d, &next); err != nil {
+		if err := w.Save(ctx, d, &next); err != nil {
 			return err
 		}
 		*s = next
 	}
-	for w.at(s).Walking() && allowed() && w.work.May(s) {
+	for w.walkOf(s).Walking() && allowed() && w.work.May(s) {
 		switch err := w.page(ctx, d, s); {
 		case errors.Is(err, ErrAgain):
 		case err != nil:
@@ -169,7 +169,7 @@ func (w *Sweep[S, R]) walk(ctx context.Context, d node.Drive, allowed func() boo
 
 // page visits the next page and saves the progress.
 func (w *Sweep[S, R]) page(ctx context.Context, d node.Drive, s *S) error {
-	rows, more, err := w.read(ctx, w.env, d, w.at(s).After)
+	rows, more, err := w.read(ctx, w.env, d, w.walkOf(s).After)
 	if err != nil {
 		return err
 	}
@@ -180,13 +180,13 @@ func (w *Sweep[S, R]) page(ctx context.Context, d node.Drive, s *S) error {
 	if err := w.work.Visit(ctx, d, &next, rows); err != nil {
 		return err
 	}
-	at := w.at(&next)
+	at := w.walkOf(&next)
 	at.Rows += int64(len(rows))
 	if at.After = more; more == nil {
 		at.Ended = w.env.Now()
 		w.work.End(d, &next)
 	}
-	if err := w.Keep(ctx, d, &next); err != nil {
+	if err := w.Save(ctx, d, &next); err != nil {
 		return err
 	}
 	*s = next // the page is not visited again

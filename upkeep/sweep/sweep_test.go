@@ -94,7 +94,7 @@ type counts struct {
 }
 
 func (c *counts) Due(ctx context.Context, d node.Drive, s *Periodic) (bool, error) {
-	return s.Due(c.now, 24*time.Hour, func() error { return c.sweep.Keep(ctx, d, s) })
+	return s.Due(c.now, 24*time.Hour, func() error { return c.sweep.Save(ctx, d, s) })
 }
 func (c *counts) Begin(*Periodic)               { c.begun++ }
 func (c *counts) May(*Periodic) bool            { return !c.paused }

@@ -3,8 +3,9 @@
 //
 // Each drive updates its counters in the commits that change its registers (metadata/usage.go). A
 // register is stored on several members but must be counted only once, so one member is chosen and
-// queried for each slice of the keys (choose.go). If a drive has never counted its registers, or
-// was written by a build without counters, this package makes it count them at the background rate.
+// queried for each slice of the keys (assignment.go). If a drive has never counted its registers,
+// or was written by a build without counters, this package makes it count them at the background
+// rate.
 //
 // One process computes the totals, and the others query that process. If two processes briefly
 // compute them, the only effect is duplicate work.
@@ -23,18 +24,18 @@ import (
 )
 
 const (
-	// Every is the interval at which drives without a complete usage count are told to count.
+	// Every is the interval at which drives without a complete usage count are made to count.
 	Every = time.Minute
-	// Look is the interval at which all drives are checked for missing counts, even if no client
-	// requests usage.
-	Look = time.Hour
-	// Anew is the maximum age of a drive's usage count. After this time, the drive counts its
-	// registers again as a precaution.
-	Anew = 7 * 24 * time.Hour
+	// CheckInterval is the interval at which all drives are checked for missing counts, even if no
+	// client requests usage.
+	CheckInterval = time.Hour
+	// MaxCountAge is the maximum age of a drive's usage count. After this time, the drive counts
+	// its registers again as a precaution.
+	MaxCountAge = 7 * 24 * time.Hour
 
 	countPerQuery = 1000 // approximate number of rows that a drive counts before it responds to a query
 	countStep     = 5000 // approximate number of rows per step of a background count
-	rounds        = 4    // attempts to replace drives that do not respond or have not counted
+	maxRounds     = 4    // attempts to replace drives that do not respond or have not counted
 )
 
 // Totals is the usage of all buckets.
@@ -51,11 +52,11 @@ type Counts struct {
 	features upgrade.Gate
 
 	turn chan struct{} // held while querying the drives; guards the fields below
-	choice
+	assignment
 	uncounted map[uint16]bool  // drives that need to count
 	counted   map[uint16]int64 // when each drive last counted, by its own clock
 
-	looked time.Time // when Work last queried all drives; used only by Work
+	lastChecked time.Time // when Work last queried all drives; used only by Work
 }
 
 // NewCounts returns a Counts. Drives keep counters only if the cluster supports
@@ -84,38 +85,38 @@ func (c *Counts) Collect(ctx context.Context) (*Totals, error) {
 }
 
 func (c *Counts) collect(ctx context.Context) (*Totals, error) {
-	silent := map[uint16]bool{}
+	unresponsive := map[uint16]bool{}
 	for round := 1; ; round++ {
-		if err := c.choose(ctx, c.Env, silent, c.uncounted); err != nil {
+		if err := c.choose(ctx, c.Env, unresponsive, c.uncounted); err != nil {
 			return nil, err
 		}
-		replies := c.ask(ctx, func(d node.Drive) *metadata.UsageRequest {
+		replies := c.queryDrives(ctx, func(d node.Drive) *metadata.UsageRequest {
 			return &metadata.UsageRequest{Slices: c.slices[d.Num()], Count: countPerQuery}
 		})
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		t := &Totals{Buckets: map[uint64]metadata.Usage{}}
-		again := false
+		retry := false
 		for num := range c.slices {
 			r := replies[num]
 			if r == nil {
-				again, silent[num] = true, true
+				retry, unresponsive[num] = true, true
 				continue
 			}
 			if len(r.Inexact) > 0 && !c.uncounted[num] {
-				again, c.uncounted[num] = true, true // another member may have an exact count
+				retry, c.uncounted[num] = true, true // another member may have an exact count
 			}
 			t.Inexact += len(r.Inexact)
 			for _, b := range r.Buckets {
 				t.Buckets[b.Bucket] = t.Buckets[b.Bucket].Plus(b.Usage, 1)
 			}
 		}
-		if !again {
+		if !retry {
 			return t, nil
 		}
-		if round == rounds {
-			if len(silent) > 0 {
+		if round == maxRounds {
+			if len(unresponsive) > 0 {
 				return nil, errs.E("usage.Collect", errs.Unavailable, "some drives are not responding")
 			}
 			return t, nil
@@ -123,18 +124,18 @@ func (c *Counts) collect(ctx context.Context) (*Totals, error) {
 	}
 }
 
-// ask queries the drives and returns the successful replies. The callback builds the request for a
-// drive. If the callback returns nil, that drive is skipped.
-func (c *Counts) ask(ctx context.Context, request func(node.Drive) *metadata.UsageRequest) map[uint16]*metadata.UsageReply {
-	here, _ := c.Members(c.Layout())
-	replies := make([]*metadata.UsageReply, len(here))
-	var asking sync.WaitGroup
-	for i, d := range here {
+// queryDrives queries the drives and returns the successful replies. The callback builds the
+// request for a drive. If the callback returns nil, that drive is skipped.
+func (c *Counts) queryDrives(ctx context.Context, request func(node.Drive) *metadata.UsageRequest) map[uint16]*metadata.UsageReply {
+	online, _ := c.Members(c.Layout())
+	replies := make([]*metadata.UsageReply, len(online))
+	var queries sync.WaitGroup
+	for i, d := range online {
 		m := request(d)
 		if m == nil {
 			continue
 		}
-		asking.Go(func() {
+		queries.Go(func() {
 			r, err := d.Usage(ctx, m)
 			if err != nil {
 				c.Logger.Debug("failed to read a drive's usage counters", "drive", d.Num(), "err", err)
@@ -143,9 +144,9 @@ func (c *Counts) ask(ctx context.Context, request func(node.Drive) *metadata.Usa
 			replies[i] = r
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 	by := map[uint16]*metadata.UsageReply{}
-	for i, d := range here {
+	for i, d := range online {
 		r := replies[i]
 		if r == nil {
 			continue
@@ -161,13 +162,13 @@ func (c *Counts) ask(ctx context.Context, request func(node.Drive) *metadata.Usa
 	return by
 }
 
-// Work tells the drives without a complete usage count to count until they are done. It also
-// repeats old counts, one drive at a time.
+// Work makes the drives without a complete usage count continue counting until they are done. It
+// also repeats old counts, one drive at a time.
 func (c *Counts) Work(ctx context.Context) error {
 	if c.Layout() == nil || !c.features.Supports(upgrade.UsageCounters) || c.Paused() {
 		return nil
 	}
-	if now := c.Now(); c.looked.IsZero() || work.Passed(now, c.looked, Look) && c.InWindow() {
+	if now := c.Now(); c.lastChecked.IsZero() || work.Passed(now, c.lastChecked, CheckInterval) && c.InWindow() {
 		t, err := c.Collect(ctx)
 		switch {
 		case errs.Is(err, errs.Unavailable):
@@ -175,44 +176,44 @@ func (c *Counts) Work(ctx context.Context) error {
 		case err != nil:
 			return err
 		case t.Inexact == 0:
-			c.looked = now
+			c.lastChecked = now
 		}
 	}
 	for {
 		if err := c.Pace.Take(ctx, countStep*work.NominalBytes/8); err != nil {
 			return err
 		}
-		more, err := c.step(ctx)
+		more, err := c.countBatch(ctx)
 		if err != nil || !more {
 			return err
 		}
 	}
 }
 
-// step makes drives count one batch of registers, and reports whether more remain.
-func (c *Counts) step(ctx context.Context) (more bool, err error) {
+// countBatch makes drives count one batch of registers, and reports whether more remain.
+func (c *Counts) countBatch(ctx context.Context) (more bool, err error) {
 	select {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
 	case <-ctx.Done():
 		return false, ctx.Err()
 	}
-	old := uint16(0)
+	recountDrive := uint16(0)
 	now := c.Now()
 	if len(c.uncounted) == 0 {
 		for num, at := range c.counted {
-			if _, here := c.Drive(num); here && work.Passed(now, time.Unix(0, at), Anew) && (old == 0 || num < old) {
-				old = num
+			if _, online := c.Drive(num); online && work.Passed(now, time.Unix(0, at), MaxCountAge) && (recountDrive == 0 || num < recountDrive) {
+				recountDrive = num
 			}
 		}
-		if old == 0 || !c.InWindow() {
+		if recountDrive == 0 || !c.InWindow() {
 			return false, nil
 		}
 	}
-	replies := c.ask(ctx, func(d node.Drive) *metadata.UsageRequest {
+	replies := c.queryDrives(ctx, func(d node.Drive) *metadata.UsageRequest {
 		switch {
-		case d.Num() == old:
-			return &metadata.UsageRequest{Slices: c.slices[old], Count: countStep, Anew: c.counted[old] + 1}
+		case d.Num() == recountDrive:
+			return &metadata.UsageRequest{Slices: c.slices[recountDrive], Count: countStep, Anew: c.counted[recountDrive] + 1}
 		case c.uncounted[d.Num()]:
 			return &metadata.UsageRequest{Slices: c.slices[d.Num()], Count: countStep}
 		}

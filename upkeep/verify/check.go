@@ -33,12 +33,12 @@ import (
 type Check struct {
 	*work.Env
 	shardRepairer      *heal.Shards
-	tombstoneCollector *heal.Tombs
+	tombstoneCollector *heal.TombstoneCollector
 	lostRecords        *heal.Lost
 	repairer           *heal.Repairs
 	repairScheduler    *heal.Passes
 	driveCatchUp       *heal.Returned
-	checkInvalidations *heal.Doubts
+	checkInvalidations *heal.Invalidations
 	scrubber           *Scrubs
 	features           upgrade.Gate
 	// Checks coordinates the check between processes. If nil, this process runs it.
@@ -112,7 +112,7 @@ type checkState struct {
 	VerifiedBytes     int64
 	Tainted           string // why its result is no longer valid; empty if it is
 	// Away lists the drives that were offline. It applies if the Tainted or Again field is
-	// heal.WasAway. It is empty if the drives are unknown.
+	// heal.ReasonDriveOffline. It is empty if the drives are unknown.
 	Away []uint16
 	// Again is the reason why the result of the running check will be invalid. It is empty if the
 	// result will be valid.
@@ -155,7 +155,7 @@ func (c *Check) loadState(ctx context.Context) error {
 		state.VerifiedFrom, state.Read = state.Verified, state.Verified
 	}
 	c.stateLoaded = true
-	c.lostRecords.Take(c.state.Lost, c.state.WrittenOff)
+	c.lostRecords.Restore(c.state.Lost, c.state.WrittenOff)
 	c.updateStatus(health.JobRunning, nil)
 	c.mu.Lock()
 	c.isReadyCoordinator = true
@@ -172,7 +172,7 @@ func (c *Check) saveState(ctx context.Context) error {
 		state.Lost, state.WrittenOff = c.lostRecords.Cursors()
 	}
 	drives, wasQueued := c.Local(), state.Queued
-	state.Queued = wasQueued || c.checkInvalidations.Wanted()
+	state.Queued = wasQueued || c.checkInvalidations.CheckRequested()
 	if state.After == nil || state.Queued != wasQueued {
 		drives = c.checkStateDrives()
 	}
@@ -239,11 +239,11 @@ func (c *Check) Work(ctx context.Context) error {
 	if err := c.persistInvalidation(ctx); err != nil {
 		return err
 	}
-	if err := c.KeepLost(ctx); err != nil {
+	if err := c.SaveLostList(ctx); err != nil {
 		return err
 	}
 	c.refreshCoverage(ctx)
-	if state.Queued && !c.checkInvalidations.Wanted() { // An earlier process received the request.
+	if state.Queued && !c.checkInvalidations.CheckRequested() { // An earlier process received the request.
 		c.checkInvalidations.StartCheck()
 	}
 	if reason := c.reasonToCheck(); reason != notDue && (state.Begun.IsZero() || state.Light && reason == dueRequested) {
@@ -278,22 +278,22 @@ func (c *Check) Work(ctx context.Context) error {
 		c.scrubber.requestScrubRounds(ctx, 0)
 		c.updateStatus(health.JobWaiting, err)
 	}
-	return c.KeepLost(ctx)
+	return c.SaveLostList(ctx)
 }
 
 // persistInvalidation persists any new reason why the last result is invalid.
 func (c *Check) persistInvalidation(ctx context.Context) error {
-	reason, newlyOffline := c.checkInvalidations.Why()
+	reason, newlyOffline := c.checkInvalidations.UnsavedReason()
 	state := &c.state
 	// An older release does not record which drives were offline. An empty list means all drives.
-	offlineDrivesKnown := state.Tainted != heal.WasAway || len(state.Away) > 0
+	offlineDrivesKnown := state.Tainted != heal.ReasonDriveOffline || len(state.Away) > 0
 	offline, changed := mergeDrives(state.Away, newlyOffline)
 	if !offlineDrivesKnown {
 		offline, changed = nil, false
 	}
 	state.Away = offline
 	for _, field := range []*string{&state.Tainted, &state.Again} {
-		if reason != "" && (*field == "" || *field == heal.WasAway && reason != heal.WasAway) &&
+		if reason != "" && (*field == "" || *field == heal.ReasonDriveOffline && reason != heal.ReasonDriveOffline) &&
 			(field == &state.Tainted || !state.Begun.IsZero()) {
 			*field, changed = reason, true
 		}
@@ -307,9 +307,9 @@ func (c *Check) persistInvalidation(ctx context.Context) error {
 		c.mu.Unlock()
 	}
 	if offlineDrivesKnown {
-		c.checkInvalidations.Kept(reason, offline)
+		c.checkInvalidations.MarkSaved(reason, offline)
 	} else {
-		c.checkInvalidations.KeptAll(reason)
+		c.checkInvalidations.MarkAllSaved(reason)
 	}
 	return nil
 }
@@ -337,7 +337,7 @@ func (c *Check) reasonToCheck() checkReason {
 	now := c.Now()
 	_, offline := c.Members(c.Layout())
 	dataMoving := c.Replacing() || c.PlanOpen()
-	if c.checkInvalidations.Wanted() {
+	if c.checkInvalidations.CheckRequested() {
 		return dueRequested
 	}
 	settings := c.Settings()
@@ -347,7 +347,7 @@ func (c *Check) reasonToCheck() checkReason {
 	defer c.mu.Unlock()
 	switch {
 	case !idle || c.CheckEvery < 0:
-	case state.Verified.IsZero() || state.Tainted != "" && state.Tainted != heal.WasAway:
+	case state.Verified.IsZero() || state.Tainted != "" && state.Tainted != heal.ReasonDriveOffline:
 		// a result that is invalid only because a drive was offline needs just a partial check
 		if state.Auto.IsZero() || work.Passed(now, state.Auto, c.CheckEvery) {
 			return dueNoValidResult
@@ -385,7 +385,7 @@ func (c *Check) startCheck(ctx context.Context, reason checkReason) {
 			state.Total = max(state.Total, shards)
 		}
 	}
-	c.checkInvalidations.Granted()
+	c.checkInvalidations.ClearCheckRequest()
 	c.rateMeter, c.knownLost, c.totalScrubProgress, c.drivesStillScrubbing = work.Meter{}, nil, checkScrubProgress{}, nil
 }
 
@@ -403,7 +403,7 @@ func (c *Check) continueCheck(ctx context.Context) error {
 		if !c.isCoordinator() {
 			return nil // another process continues it
 		}
-		if state.Periodic && state.Tainted == "" && !c.checkInvalidations.Wanted() && !c.InWindow() {
+		if state.Periodic && state.Tainted == "" && !c.checkInvalidations.CheckRequested() && !c.InWindow() {
 			if c.Now().Sub(state.Begun) > c.Settings().ScrubPeriod/2 {
 				c.WarnShortWindow(work.JobCheck, "the integrity check has been running for more than half of the scrub period")
 			}
@@ -471,7 +471,7 @@ func (c *Check) finishCheck(ctx context.Context) error {
 	if _, offline := c.Members(c.Layout()); len(offline) > 0 {
 		return errs.E(op, errs.Unavailable, "the integrity check cannot finish: a drive is offline")
 	}
-	listedAsLost, _ := c.lostRecords.Names()
+	listedAsLost, _ := c.lostRecords.Addresses()
 	for _, addr := range listedAsLost {
 		if !c.knownLost[string(addr.AppendTo(nil))] {
 			c.repairer.Classify(ctx, addr) // This removes it from the list if it was deleted or overwritten.
@@ -492,7 +492,7 @@ func (c *Check) finishCheck(ctx context.Context) error {
 	if !state.Light {
 		state.Read = state.Begun
 	}
-	if state.Tainted, state.Again = state.Again, ""; state.Tainted != heal.WasAway {
+	if state.Tainted, state.Again = state.Again, ""; state.Tainted != heal.ReasonDriveOffline {
 		state.Away = nil
 	}
 	state.Begun, state.Light, state.After, state.Walked = time.Time{}, false, nil, false
@@ -519,7 +519,7 @@ func (c *Check) finishCheck(ctx context.Context) error {
 		c.Logger.Error("the integrity check found encrypted data whose key is missing or unavailable",
 			"missing", keys.Missing, "unchecked", keys.Unchecked, "examples", keys.Examples, "cause", keys.Cause)
 	}
-	if lost, _ := c.lostRecords.Names(); state.LostRecords > 0 || len(lost) > 0 {
+	if lost, _ := c.lostRecords.Addresses(); state.LostRecords > 0 || len(lost) > 0 {
 		message = "integrity check finished: some data is lost; run `ostraka admin lost list`"
 	}
 	c.knownLost = nil
@@ -610,8 +610,8 @@ func (c *Check) checkPage(ctx context.Context) error {
 	return nil
 }
 
-// KeepLost persists the list of lost data if it has changed.
-func (c *Check) KeepLost(ctx context.Context) error {
+// SaveLostList persists the list of lost data if it has changed.
+func (c *Check) SaveLostList(ctx context.Context) error {
 	load, save := c.loadState, c.saveState
 	if c.Checks != nil {
 		load, save = c.loadLocalLostList, c.saveLocalLostList
@@ -619,19 +619,19 @@ func (c *Check) KeepLost(ctx context.Context) error {
 	if err := load(ctx); err != nil {
 		return err
 	}
-	if !c.lostRecords.Unkept() {
+	if !c.lostRecords.NeedsSaving() {
 		return nil
 	}
 	err := save(ctx)
 	if err != nil {
-		c.lostRecords.KeepAgain()
+		c.lostRecords.MarkUnsaved()
 	}
 	return err
 }
 
-// Standing returns the check's state, the status of the running job, and the coverage of data
+// CurrentStatus returns the check's state, the status of the running job, and the coverage of data
 // written since the last check.
-func (c *Check) Standing() (checkState, health.Job, verificationCoverage) {
+func (c *Check) CurrentStatus() (checkState, health.Job, verificationCoverage) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.publishedState, c.job, c.coverage

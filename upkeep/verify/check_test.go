@@ -500,7 +500,7 @@ func TestIdleDrivesAreNotResampled(t *testing.T) {
 		if err := w.Healer.Parts.Check.Work(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		_, _, survey := w.Healer.Parts.Check.Standing()
+		_, _, survey := w.Healer.Parts.Check.CurrentStatus()
 		return survey.Since, listCalls.Load()
 	}
 	w.Clock.Pass(time.Minute)

@@ -32,7 +32,7 @@ type Checks interface {
 // checkMessage is the message that a process sends to the coordinator.
 type checkMessage struct {
 	Taint string   // why the last result is invalid, if a reason is known
-	Away  []uint16 // if Taint is WasAway, the offline drives; empty if unknown
+	Away  []uint16 // if Taint is ReasonDriveOffline, the offline drives; empty if unknown
 	Want  bool     // a check was requested
 	// Wake is set only in a message from the coordinator, and requests an early exchange.
 	Wake bool `json:",omitempty"`
@@ -72,10 +72,10 @@ func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 	if !stateLoaded {
 		return nil, errs.E(op, errs.Unavailable, "the integrity check's progress has not been loaded yet")
 	}
-	if message.Taint == heal.WasAway {
-		c.checkInvalidations.TaintAway(message.Away...)
+	if message.Taint == heal.ReasonDriveOffline {
+		c.checkInvalidations.RecordOffline(message.Away...)
 	} else if message.Taint != "" {
-		c.checkInvalidations.Taint(message.Taint)
+		c.checkInvalidations.Invalidate(message.Taint)
 	}
 	if message.Want {
 		c.checkInvalidations.StartCheck()
@@ -83,8 +83,8 @@ func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 	report := checkReport{Round: c.scrubber.requestedCheckID()}
 	// Read the unpersisted reason to distrust the last check before reading the state. If the
 	// reason is persisted in between, the state includes it.
-	reason, _ := c.checkInvalidations.Why()
-	lost, more := c.lostRecords.Names()
+	reason, _ := c.checkInvalidations.UnsavedReason()
+	lost, more := c.lostRecords.Addresses()
 	c.mu.Lock()
 	report.State, report.Job, report.MoreLost = c.publishedState, c.job, more
 	c.mu.Unlock()
@@ -105,8 +105,8 @@ func (c *Check) CheckAnswer(request []byte) ([]byte, error) {
 
 // syncWithCoordinator sends this process's findings to the coordinator and adopts its report.
 func (c *Check) syncWithCoordinator(ctx context.Context) error {
-	message := checkMessage{Want: c.checkInvalidations.Wanted()}
-	if message.Taint, message.Away = c.checkInvalidations.Why(); message.Taint != heal.WasAway {
+	message := checkMessage{Want: c.checkInvalidations.CheckRequested()}
+	if message.Taint, message.Away = c.checkInvalidations.UnsavedReason(); message.Taint != heal.ReasonDriveOffline {
 		message.Away = nil
 	}
 	c.mu.Lock()
@@ -114,7 +114,7 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 	c.mu.Unlock()
 	c.totalScrubProgress, c.knownLost = checkScrubProgress{}, nil
 	c.stateLoaded = false // reload the state from the drives on becoming the coordinator
-	if err := c.KeepLost(ctx); err != nil {
+	if err := c.SaveLostList(ctx); err != nil {
 		return err
 	}
 	request, err := json.Marshal(&message)
@@ -143,9 +143,9 @@ func (c *Check) syncWithCoordinator(ctx context.Context) error {
 		}
 	}
 	c.mu.Unlock()
-	c.checkInvalidations.Kept(message.Taint, message.Away) // the adopted state includes the reason
+	c.checkInvalidations.MarkSaved(message.Taint, message.Away) // the adopted state includes the reason
 	if message.Want {
-		c.checkInvalidations.Granted()
+		c.checkInvalidations.ClearCheckRequest()
 	}
 	c.scrubber.requestScrubRounds(ctx, report.Round)
 	c.refreshCoverage(ctx)
@@ -173,7 +173,7 @@ type coordinatorReport struct {
 // Lost returns the first few records that have too few intact shards, as far as this process or the
 // coordinator knows. The result more is true if there are others.
 func (c *Check) Lost() (lost []metadata.Address, more bool) {
-	lost, more = c.lostRecords.Names()
+	lost, more = c.lostRecords.Addresses()
 	locallyLost := lost
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -237,7 +237,7 @@ func (c *Check) loadLocalLostList(ctx context.Context) error {
 		if err := c.Load(ctx, drive, work.JobLost, &stored); err != nil {
 			return err
 		}
-		c.lostRecords.Take(stored.Names, stored.WrittenOff)
+		c.lostRecords.Restore(stored.Names, stored.WrittenOff)
 	}
 	c.lostListLoaded = true
 	return nil

@@ -116,7 +116,7 @@ func TestCoordinatorSharesCheckResult(t *testing.T) {
 	}
 	// A problem that the non-coordinator observes must invalidate the check result in both
 	// processes.
-	secondRunner.Parts.Doubts.Taint("a drive was away")
+	secondRunner.Parts.Doubts.Invalidate("a drive was away")
 	if status := secondRunner.Status(); status.State == health.StateHealthy {
 		t.Error("the follower reports healthy although it observed a drive outage")
 	}

@@ -62,7 +62,7 @@ func (c *Check) verifyRegisters(
 			return page, ctx.Err()
 		}
 		switch {
-		case errors.Is(err, heal.ErrUnkept):
+		case errors.Is(err, heal.ErrNotQueued):
 			return page, err
 		case errors.Is(err, heal.ErrLost):
 			page.findings++

@@ -116,7 +116,7 @@ func TestLostListIsBounded(t *testing.T) {
 	for range 5 {
 		w.Heal()
 	}
-	if err := w.Healer.Parts.Check.KeepLost(context.Background()); err != nil {
+	if err := w.Healer.Parts.Check.SaveLostList(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	if stillLost, _ := w.Healer.Lost(); len(stillLost) != 0 {

@@ -37,7 +37,7 @@ import (
 // partialCheckState is the state of the partial check, which examines drives that came back online.
 // Only the jobs goroutine uses it.
 type partialCheckState struct {
-	Seen          uint64 // the result of Doubts.Events when the current partial check started
+	Seen          uint64 // the result of Invalidations.Events when the current partial check started
 	Running       bool
 	cursor        sweep.Cursor
 	chunkCursor   *erasure.ShardID // the cursor of the second pass; nil during the first
@@ -53,7 +53,7 @@ const partialCheckDelayFactor = 4
 // PartialCheckDue reports whether a partial check is enough to make the last result valid again. A
 // partial check examines only the drives that came back online.
 func (c *Check) PartialCheckDue(state *checkState) bool {
-	return state.Tainted == heal.WasAway && !state.Verified.IsZero() && state.Begun.IsZero() && c.CheckEvery >= 0 && !c.Paused()
+	return state.Tainted == heal.ReasonDriveOffline && !state.Verified.IsZero() && state.Begun.IsZero() && c.CheckEvery >= 0 && !c.Paused()
 }
 
 // runPartialCheck runs the partial check of returned drives, if no other work is pending.
@@ -91,7 +91,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		if c.Paused() || !c.isCoordinator() || c.Replacing() || c.PlanOpen() {
 			return nil // resumed later
 		}
-		if c.checkInvalidations.Wanted() {
+		if c.checkInvalidations.CheckRequested() {
 			return nil // the requested full check supersedes it
 		}
 		var registers *sweep.Page
@@ -127,7 +127,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 	if err := c.persistInvalidation(ctx); err != nil {
 		return err
 	}
-	if c.checkInvalidations.Events() != partialCheck.Seen || state.Tainted != heal.WasAway {
+	if c.checkInvalidations.Events() != partialCheck.Seen || state.Tainted != heal.ReasonDriveOffline {
 		return nil
 	}
 	previousState := *state

@@ -89,7 +89,7 @@ func TestOutageDuringPartialCheckInvalidatesIt(t *testing.T) {
 	w.Healer.StartCheck()
 	w.Check()
 	runner := w.Healer
-	runner.Parts.Doubts.TaintAway(1)
+	runner.Parts.Doubts.RecordOffline(1)
 	if err := runner.Parts.Check.PersistTaint(context.Background()); err != nil {
 		t.Fatal(err)
 	}
@@ -97,15 +97,15 @@ func TestOutageDuringPartialCheckInvalidatesIt(t *testing.T) {
 		t.Fatalf("after an outage of drive 1, the check's state is %+v and the status is %+v, want drive 1 recorded as offline (Away = [1]) and health state working",
 			runner.Parts.Check.State(), runner.Status())
 	}
-	runner.Parts.Doubts.TaintAway(2) // Simulate an outage during the partial check.
+	runner.Parts.Doubts.RecordOffline(2) // Simulate an outage during the partial check.
 	runner.Parts.Check.PartialState().Running, runner.Parts.Check.PartialState().Seen = true, runner.Parts.Doubts.Events()-1
 	if status := w.Check(); status.State != health.StateHealthy {
 		t.Errorf("after a second outage, the status is %+v, want healthy", status)
 	}
 	// If the result was invalidated for any reason other than an outage, a full check is required.
 	lastCheckTime := runner.Status().Verified
-	runner.Parts.Doubts.Taint("a drive was replaced")
-	runner.Parts.Doubts.TaintAway(1)
+	runner.Parts.Doubts.Invalidate("a drive was replaced")
+	runner.Parts.Doubts.RecordOffline(1)
 	w.Clock.Pass(time.Hour)
 	w.Heal()
 	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.After(lastCheckTime) {

@@ -3,6 +3,7 @@ package work
 import (
 	"context"
 
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -27,4 +28,18 @@ func VersionsOf(
 	w := VersionWalk{Members: append([]node.Drive{}, members...), group: g, addr: a, mode: ExistingThroughout, state: st}
 	page, err := w.readPageFromMember(ctx, below)
 	return page.versions, page.more, err
+}
+
+// Former is the previous name of MoveSource.
+//
+// Deprecated: Use MoveSource.
+func (e *Env) Former(g placement.Group, position int) node.Drive {
+	return e.MoveSource(g, position)
+}
+
+// NamedBy is the previous name of ReferenceState.
+//
+// Deprecated: Use ReferenceState.
+func (e *Env) NamedBy(ctx context.Context, g placement.Group, a metadata.Address, id erasure.DataID) (named, dead bool, err error) {
+	return e.ReferenceState(ctx, g, a, id)
 }

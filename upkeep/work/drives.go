@@ -13,8 +13,8 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// slowest is the rate in bytes per second below which a drive counts as hung.
-const slowest = 1 << 20
+// minBytesPerSecond is the rate in bytes per second below which a drive counts as hung.
+const minBytesPerSecond = 1 << 20
 
 // Drives looks up local and remote drives by number. Shards returns false if the drive is known to
 // be offline.
@@ -45,7 +45,7 @@ func NewBoundedDrives(all Drives, open func() []node.Drive, timeout time.Duratio
 // Bound returns the timeout for a call that processes size bytes.
 func (b *BoundedDrives) Bound(size int64) time.Duration {
 	// integer arithmetic would overflow at 9 GB
-	return b.Timeout + time.Duration(float64(size)/slowest*float64(time.Second))
+	return b.Timeout + time.Duration(float64(size)/minBytesPerSecond*float64(time.Second))
 }
 
 // Drive returns a drive whose calls have timeouts. It returns false if the drive is offline or

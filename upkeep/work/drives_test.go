@@ -19,7 +19,7 @@ func TestTimeoutGrowsWithSize(t *testing.T) {
 	last := time.Duration(0)
 	for size := int64(0); size < 1<<50; size = 2*size + 1 {
 		got := b.Bound(size)
-		if least := time.Duration(size/slowest) * time.Second; got < last || got < least {
+		if least := time.Duration(size/minBytesPerSecond) * time.Second; got < last || got < least {
 			t.Errorf("%d bytes may take %v, and less %v: want at least %v", size, got, last, least)
 		}
 		last = got

@@ -21,10 +21,11 @@ const (
 	SmallBytes = 8 << 20 // bytes per batch and drive
 )
 
-// NamedBy looks for a data ID in a register's chosen record. The result named is true if the record
-// references the data. The result dead is true if the record instead lists the data as released
-// (State.Dead). Released data is never proposed again. For a busy key, see Env.IsReferenced.
-func (e *Env) NamedBy(ctx context.Context, g placement.Group, a metadata.Address, id erasure.DataID) (named, dead bool, err error) {
+// ReferenceState looks for a data ID in a register's chosen record. The result referenced is true
+// if the record references the data. The result dead is true if the record instead lists the data
+// as released (State.Dead). Released data is never proposed again. For a busy key, see
+// Env.IsReferenced.
+func (e *Env) ReferenceState(ctx context.Context, g placement.Group, a metadata.Address, id erasure.DataID) (referenced, dead bool, err error) {
 	view, err := e.Meta.Read(ctx, g, a, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
 	if err != nil {
 		return false, false, err
@@ -32,8 +33,8 @@ func (e *Env) NamedBy(ctx context.Context, g placement.Group, a metadata.Address
 	if view.State != nil {
 		dead = slices.ContainsFunc(view.State.Dead, func(d metadata.DeadData) bool { return d.Data.ID == id })
 	}
-	named, err = e.IsReferenced(ctx, g, a, view, id)
-	return named, dead && !named, err
+	referenced, err = e.IsReferenced(ctx, g, a, view, id)
+	return referenced, dead && !referenced, err
 }
 
 // ChunkGroup returns the group that stores chunk i of d, whose register is in g.
@@ -110,9 +111,9 @@ func (e *Env) VerifyShard(ctx context.Context, d node.Drive, c erasure.Chunk, j 
 	return d.VerifyShard(ctx, c, j, e.Pace.Take)
 }
 
-// Former returns the drive from which shards are still being moved to the member with the given
+// MoveSource returns the drive from which shards are still being moved to the member with the given
 // index. It returns nil if there is no such drive or the drive is offline.
-func (e *Env) Former(g placement.Group, position int) node.Drive {
+func (e *Env) MoveSource(g placement.Group, position int) node.Drive {
 	if num, ok := g.FormerAt(position); ok {
 		if d, ok := e.Drive(num); ok {
 			return d

@@ -153,7 +153,7 @@ func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnsw
 		successors, err := p.Control.State().Successors(drives, p.Member.Nodes.Here)
 		if err == nil {
 			// the commit point
-			err = controlplane.Persist(ctx, func() error { return p.Control.GiveUp(ctx, drives, successors) })
+			err = controlplane.Persist(ctx, func() error { return p.Control.ForceRemove(ctx, drives, successors) })
 		}
 		if err == nil {
 			break
@@ -176,4 +176,4 @@ func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnsw
 }
 
 // GivenUp implements admin.Planner.
-func (p Planner) GivenUp() []uint16 { return p.Control.State().GivenUp() }
+func (p Planner) GivenUp() []uint16 { return p.Control.State().ForceRemoved() }

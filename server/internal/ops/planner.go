@@ -54,7 +54,7 @@ func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.L
 		}
 		leaving[num] = true
 	}
-	for _, num := range st.GivenUp() {
+	for _, num := range st.ForceRemoved() {
 		leaving[num] = true
 	}
 	for _, name := range q.DrainNodes {
@@ -66,7 +66,7 @@ func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.L
 			leaving[d.Num] = true
 		}
 	}
-	if err := checkReplacements(st.Replacements(), leaving, len(st.GivenUp()) > 0 && q.Profile == ""); err != nil {
+	if err := checkReplacements(st.Replacements(), leaving, len(st.ForceRemoved()) > 0 && q.Profile == ""); err != nil {
 		return nil, nil, err
 	}
 	queried := make(chan peer.MetadataDisks, 1)
@@ -430,7 +430,7 @@ func (p Planner) Layout() admin.LayoutReport {
 	for _, d := range p.withCapacities(context.Background(), l.Drives()) {
 		n, _ := st.Node(d.Node)
 		r.Drives = append(r.Drives, admin.LayoutDrive{Drive: d.Num, Node: n.Name, Zone: d.Zone, Capacity: d.Capacity, Places: places[d.Num],
-			GivenUp: slices.Contains(st.GivenUp(), d.Num)})
+			GivenUp: slices.Contains(st.ForceRemoved(), d.Num)})
 	}
 	if open, ok := st.Plan(); ok {
 		x := &admin.OpenPlan{ID: open.ID, Layout: open.Layout, Begun: time.Unix(0, open.Begun).UTC(), Total: open.Total, Done: open.Done, Reverted: open.Reverted, Leaving: open.Leaving}

@@ -12,7 +12,7 @@ func (m *Mesh) startToken() string {
 	if c == nil {
 		return ""
 	}
-	return c.Shown()
+	return c.StartProof()
 }
 
 // rejectSuperseded rejects calls to and from a process that has been superseded, which means that

@@ -27,7 +27,7 @@ func (m *moving) abandon(drives ...uint16) error {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	_, err = m.do(&command{op: opGiveUp, move: moveCommand{leaving: drives, moves: successors}})
+	_, err = m.do(&command{op: opForceRemove, move: moveCommand{leaving: drives, moves: successors}})
 	return err
 }
 
@@ -47,7 +47,7 @@ func TestStartedMoveIsRedirectedIfTooFewMembersRemain(t *testing.T) {
 	if got := m.s.moves.plan.Moves; len(got) != 1 || got[0].Move != mv || got[0].State != placement.MoveBegun {
 		t.Fatalf("five of six are left, and the move is %+v", got)
 	}
-	if _, err := m.do(&command{op: opGiveUp, move: moveCommand{leaving: []uint16{two}, moves: []placement.Move{{Partition: 0, Position: 1, From: one, To: from}}}}); !errs.Is(err, errs.Stale) {
+	if _, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: []uint16{two}, moves: []placement.Move{{Partition: 0, Position: 1, From: one, To: from}}}}); !errs.Is(err, errs.Stale) {
 		t.Errorf("a member takes another place: %v", err)
 	}
 	before := m.term()

@@ -98,7 +98,7 @@ func TestABuildThatMeetsANewerCopyDoesNotStart(t *testing.T) {
 			}
 			next := *s
 			next.Applied++
-			w := copyOf{kv: kv, at: s.Applied}
+			w := stateCopy{kv: kv, at: s.Applied}
 			if err := w.write([]applied{{prev: s.Applied, raw: fields.AppendUint(nil, 1, 200), s: &next}}); err != nil {
 				t.Fatal(err)
 			}
