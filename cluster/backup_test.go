@@ -57,7 +57,7 @@ func restoreOne(t *testing.T, n, dies int) (done bool) {
 	done = mortal.left != 0
 	mortal.mu.Unlock()
 	if done && err != nil {
-		t.Errorf("the process lives, and: %v", err)
+		t.Errorf("while the process is running: %v", err)
 	}
 	stores = crashed(stores)
 	settle(k)
@@ -70,19 +70,19 @@ func restoreOne(t *testing.T, n, dies int) (done bool) {
 	}
 	createWithin(t, k, 10*time.Second, "ccc")
 	if err := k.Restore(ctx, kept); !errs.Is(err, errs.Precondition) {
-		t.Errorf("over a control plane that is there: %v", err)
+		t.Errorf("restoring over an existing control plane: %v", err)
 	}
 	if d, ok := k.State().Document("users", "ann"); !ok || string(d.Value) != "1" {
 		t.Errorf("the document is %+v", d)
 	}
 	if _, ok := k.State().Document(startsCollection, "of a node"); ok {
-		t.Error("what is kept of starts was restored")
+		t.Error("the start records were restored")
 	}
 	if k.State().Version != Version {
-		t.Error("builds of before may open what the drives have, and the store was perhaps finalized after the backup")
+		t.Error("older builds can open the drives, although the cluster may have been finalized after the backup")
 	}
 	if b, _ := k.State().Bucket("ccc"); b.ID < last.ID+restoredGap {
-		t.Errorf("a new bucket has id %d, which one may have had that was made after the backup", b.ID)
+		t.Errorf("a new bucket has the ID %d, which a bucket created after the backup may have had", b.ID)
 	}
 	return done
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-func TestANewClusterIsLaidOutOnceItsNodesAreHere(t *testing.T) {
+func TestNewClusterGetsItsLayoutOnceAllNodesHaveJoined(t *testing.T) {
 	ids := []placement.Drive{{Num: 1, ID: disk.NewID()}, {Num: 2, ID: disk.NewID()}}
 	l, err := placement.NewLayout(ids, erasure.Profile{Data: 1, Parity: 1}, 4)
 	if err != nil {

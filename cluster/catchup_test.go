@@ -135,7 +135,7 @@ func TestCatchUpIsNotProlongedByLaterChanges(t *testing.T) {
 	})
 }
 
-func TestRevisionOfAFailedNodeBlocksOnlyTheRequestsThatHeardIt(t *testing.T) {
+func TestRevisionOfAFailedNodeBlocksOnlyTheRequestsThatObservedIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "", "", "")
 		defer stopAll(list)
@@ -145,7 +145,7 @@ func TestRevisionOfAFailedNodeBlocksOnlyTheRequestsThatHeardIt(t *testing.T) {
 		list[2].kill()
 		p.Follower.Observe(list[1].node.ID, lost)
 		if err := p.Follower.CatchUp(t.Context(), mark); !errs.Is(err, errs.Unavailable) {
-			t.Errorf("a request that heard the revision: got %v, want an error of kind Unavailable", err)
+			t.Errorf("a request that observed the revision: got %v, want an error of kind Unavailable", err)
 		}
 		if err := p.Follower.CatchUp(t.Context(), p.Follower.Mark()); err != nil {
 			t.Errorf("a later request: %v", err)

@@ -9,7 +9,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-func TestAProcessKnowsThatItsClockIsAhead(t *testing.T) {
+func TestProcessDetectsThatItsClockIsAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "", "", "")
 		defer stopAll(list)
@@ -25,7 +25,7 @@ func TestAProcessKnowsThatItsClockIsAhead(t *testing.T) {
 					want = set
 				}
 				if got := p.ClockAhead(); (got - want).Abs() > time.Minute {
-					t.Errorf("with a clock that is ahead by %v the one of process %d is said to be so by %v", set, i, got)
+					t.Errorf("with a clock that is ahead by %v, process %d reports a lead of %v", set, i, got)
 				}
 			}
 		}
@@ -34,7 +34,7 @@ func TestAProcessKnowsThatItsClockIsAhead(t *testing.T) {
 		delete(p.clocks.readings, list[0].node.ID) // With only two clocks, the slower one is the reference.
 		p.clocks.mu.Unlock()
 		if got := p.ClockAhead(); (got - 3*time.Hour).Abs() > time.Minute {
-			t.Errorf("beside one clock that is three hours behind it is said to be ahead by %v", got)
+			t.Errorf("compared with one clock that is three hours behind, the lead is %v", got)
 		}
 	})
 }

@@ -227,7 +227,7 @@ func TestAcknowledgedChangesSurviveCrashAndDriveLoss(t *testing.T) {
 	}
 }
 
-func TestChangesWithoutAQuorumAreUnavailableAndReadsGoOn(t *testing.T) {
+func TestChangesWithoutAQuorumAreUnavailableAndReadsContinue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kvs := mem(4)
 		k := openTest(t, true, kvs...)
@@ -242,7 +242,7 @@ func TestChangesWithoutAQuorumAreUnavailableAndReadsGoOn(t *testing.T) {
 			t.Fatalf("Refresh: got %v, want Unavailable", err)
 		}
 		if _, ok := k.State().Bucket("bbb"); !ok {
-			t.Fatal("bbb is not there")
+			t.Fatal("the bucket bbb is missing")
 		}
 		k.DriveReturned(DriveStore{1, kvs[0]})
 		create(t, k, "ddd")
@@ -256,7 +256,7 @@ func TestChangesWithoutAQuorumAreUnavailableAndReadsGoOn(t *testing.T) {
 				t.Fatalf("copy %d: %v", i, err)
 			}
 			if _, ok := s.Bucket("ddd"); !ok {
-				t.Errorf("the copy of drive %d lacks ddd", i+1)
+				t.Errorf("the copy on drive %d is missing ddd", i+1)
 			}
 		}
 	})
@@ -344,7 +344,7 @@ func failAtAnyWrite(t *testing.T) {
 			}
 		}
 		if len(done) < 2 {
-			t.Fatalf("write %d: only %v were made over the loss of one drive of three", i, done)
+			t.Fatalf("write %d: only %v were applied after the loss of one of three drives", i, done)
 		}
 		kvs[0].mu.Lock()
 		spare := kvs[0].left
@@ -353,7 +353,7 @@ func failAtAnyWrite(t *testing.T) {
 		again := openTest(t, false, nil, kvs[1].crash(), kvs[2].crash())
 		for _, name := range done {
 			if _, ok := again.State().Bucket(name); !ok {
-				t.Fatalf("write %d: %s was answered and is lost", i, name)
+				t.Fatalf("write %d: the acknowledged change %s is lost", i, name)
 			}
 		}
 		again.Close()
@@ -381,7 +381,7 @@ func testDamagedRowsAreFoundAndLeftOut(t *testing.T) {
 			bad.rows[key][at] ^= 0x40
 			again := openTest(t, false, bad, kvs[1].crash(), kvs[2].crash())
 			if _, ok := again.State().Bucket("aaa"); !ok {
-				t.Fatalf("row %q byte %d: the bucket is gone", key, at)
+				t.Fatalf("row %q byte %d: the bucket is missing", key, at)
 			}
 			again.Close()
 		}
@@ -405,7 +405,7 @@ func TestManyBucketsAndCompaction(t *testing.T) {
 	})
 }
 
-func TestCommandsRoundTripAndRefuseUnknownFields(t *testing.T) {
+func TestCommandsRoundTripAndRejectUnknownFields(t *testing.T) {
 	l := testLayout(t, 4)
 	for _, c := range []command{
 		{op: opInit, cluster: [16]byte{1}, layout: l, account: Account{"x", "y"}, key: testKey},
@@ -461,7 +461,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, err := decodeCommand(b); err == nil && c.op != opInit {
 			if _, err := decodeCommand(c.encode()); err != nil {
-				t.Errorf("what was decoded does not decode again: %v", err)
+				t.Errorf("the decoded value does not decode again after encoding: %v", err)
 			}
 			if s, _ := made.applyOnce(made.Applied+1, c); s == nil {
 				// Applying any decodable command must be safe.

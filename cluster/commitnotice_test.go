@@ -8,7 +8,7 @@ import (
 
 // All voters must learn of a committed change immediately, without waiting for Raft's next periodic
 // commit notification.
-func TestAChangeIsKnownToAllVotersAtOnce(t *testing.T) {
+func TestAllVotersLearnOfACommitImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "", "", "")
 		defer stopAll(list)
@@ -17,7 +17,7 @@ func TestAChangeIsKnownToAllVotersAtOnce(t *testing.T) {
 			begun := time.Now()
 			createOn(t, p, "bucket-"+string(rune('a'+i)))
 			if took := time.Since(begun); took > 20*time.Millisecond {
-				t.Errorf("a change on process %d, which leads: %t, took %v", i, p == leader, took)
+				t.Errorf("a change on process %d (leader: %t) took %v", i, p == leader, took)
 			}
 		}
 	})

@@ -78,7 +78,7 @@ func TestConfigurationsAreDocumentsOfTheirBucket(t *testing.T) {
 		}
 		check("as it travels", again)
 		if !bytes.Equal(again.encode(), k.State().encode()) {
-			t.Error("a state that was read is written otherwise")
+			t.Error("a decoded state encodes differently")
 		}
 		k.Close()
 		k = openTest(t, false, kvs...)
@@ -92,19 +92,19 @@ func TestConfigurationsAreDocumentsOfTheirBucket(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := contents(k.State()); len(got) != 1 {
-			t.Errorf("the bucket is gone, and there are %v", got)
+			t.Errorf("the bucket is deleted, but these documents remain: %v", got)
 		}
 		if err := k.SetBucketConfig(ctx, made["aaa"].ID, "cors", []byte("x")); !errs.Is(err, errs.NotFound) {
-			t.Errorf("a configuration of a bucket that is gone: %v", err)
+			t.Errorf("configuring a deleted bucket: %v", err)
 		}
 		if _, err := k.PutDocument(ctx, Document{Collection: bucketCollection, Key: configurationKey(made["aaa"].ID, "cors")}); !errs.Is(err, errs.NotFound) {
-			t.Errorf("a document of a bucket that is gone: %v", err)
+			t.Errorf("a document of a deleted bucket: %v", err)
 		}
 		if _, err := k.CreateBucket(ctx, bucket.Bucket{Name: "aaa", Owner: "b"}); err != nil {
 			t.Fatal(err)
 		}
 		if got := configuredWith(t, k.State(), "aaa"); got != "" {
-			t.Errorf("the bucket that was made anew has %q", got)
+			t.Errorf("the recreated bucket has %q", got)
 		}
 		k.Close()
 	})
@@ -181,7 +181,7 @@ func TestConcurrentConfigurationChangesAreBothKept(t *testing.T) {
 		}
 		refused := errs.E("test", errs.Invalid, "no")
 		if err := k.ChangeBucketConfig(ctx, b.ID, "cors", func(*bucket.Config) ([]byte, error) { return nil, refused }); !errors.Is(err, refused) {
-			t.Errorf("a change that was given up: %v", err)
+			t.Errorf("an abandoned change: %v", err)
 		}
 	})
 }

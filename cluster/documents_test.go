@@ -66,10 +66,10 @@ func TestDocumentChangeRequiresCurrentRevision(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, ok := k.State().Document("users", "ann"); ok {
-			t.Error("a deleted document is there")
+			t.Error("a deleted document still exists")
 		}
 		if again := putDocument(t, k, "users", "ann", "1"); again.Revision == first.Revision {
-			t.Error("a document that was made anew has the revision of the former one")
+			t.Error("a recreated document has the revision of its predecessor")
 		}
 		putDocument(t, k, "users-of-old", "zoe", "")
 		putDocument(t, k, "users", "a", "")

@@ -8,14 +8,14 @@ import (
 
 // When all voters are in one process, the process knows that there is no leader at startup and
 // after the leader's drive is lost. It must hold an election without waiting for a timeout.
-func TestVotersOfOneProcessElectAtOnce(t *testing.T) {
+func TestVotersOfOneProcessElectImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kvs := mem(4)
 		led := func(what string, k *Control) {
 			t.Helper()
 			for begin := time.Now(); k.leader() == nil; time.Sleep(time.Millisecond) {
 				if took := time.Since(begin); took > heartbeat/2 {
-					t.Fatalf("%s: nobody leads after %s", what, took)
+					t.Fatalf("%s: no leader after %s", what, took)
 				}
 			}
 		}
@@ -25,7 +25,7 @@ func TestVotersOfOneProcessElectAtOnce(t *testing.T) {
 		k.DriveLost(num)
 		led("the leader's drive is gone", k)
 		if k.leader().num == num {
-			t.Error("the drive that is gone leads")
+			t.Error("the lost drive's voter is the leader")
 		}
 		k.Close()
 		again := openTest(t, false, kvs...)
@@ -35,7 +35,7 @@ func TestVotersOfOneProcessElectAtOnce(t *testing.T) {
 }
 
 // All voters are lost and then return. They must hold an election as soon as they form a majority.
-func TestVotersThatComeBackElectAtOnce(t *testing.T) {
+func TestReturningVotersElectImmediately(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			kvs := mem(n)
@@ -48,14 +48,14 @@ func TestVotersThatComeBackElectAtOnce(t *testing.T) {
 				k.DriveReturned(DriveStore{Num: uint16(num + 1), KV: kv})
 				time.Sleep(heartbeat / 2)
 				if back, leads := num+1, k.leader() != nil; leads != (2*back > n) {
-					t.Errorf("with %d of %d drives back: somebody leads: %v", back, n, leads)
+					t.Errorf("with %d of %d drives online, a leader exists: %v", back, n, leads)
 				}
 			}
 		})
 	}
 }
 
-func TestARecoveredControlPlaneElectsAtOnce(t *testing.T) {
+func TestRecoveredControlPlaneElectsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := openTest(t, true, mem(4)...)
 		defer k.Close()

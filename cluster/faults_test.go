@@ -133,7 +133,7 @@ func TestAVoteThatIsNotStoredIsNotGiven(t *testing.T) {
 		t.Fatal(err)
 	}
 	if term, who := stored(); term != 5 || who != "y" {
-		t.Fatalf("stored is term %d, %s", term, who)
+		t.Fatalf("the stored vote is term %d, %s", term, who)
 	}
 	kv.mu.Lock()
 	kv.left = 0
@@ -145,7 +145,7 @@ func TestAVoteThatIsNotStoredIsNotGiven(t *testing.T) {
 		t.Errorf("term %d is remembered for a vote that failed", term)
 	}
 	if err := s.SetUint64([]byte(stableTerm), 7); err != nil {
-		t.Errorf("the term: %v, which raft answers with a panic", err)
+		t.Errorf("reading the term returned %v, on which raft panics", err)
 	}
 	if err := s.StoreLog(&raft.Log{Index: 1, Term: 7}); !errs.Is(err, errs.Drive) {
 		t.Errorf("an entry on a failed drive: %v, want Drive", err)
@@ -154,7 +154,7 @@ func TestAVoteThatIsNotStoredIsNotGiven(t *testing.T) {
 	kv.left = -1
 	kv.mu.Unlock()
 	if err := vote(8, "z"); !errs.Is(err, errs.Drive) {
-		t.Errorf("a vote after the drive recovered: %v; what is in memory is not what is stored", err)
+		t.Errorf("a vote after the drive recovered: %v; the cached state differs from the stored one", err)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestADriveThatHangsStopsNothing(t *testing.T) {
 							t.Fatalf("copy of drive %d: %v", i+1, err)
 						}
 						if _, ok := s.Bucket(name); !ok {
-							t.Errorf("the copy of drive %d lacks %s", i+1, name)
+							t.Errorf("the copy on drive %d is missing %s", i+1, name)
 						}
 					}
 				}
@@ -323,11 +323,11 @@ func TestNoChangeIsAppliedTwiceWhenLeadersComeAndGo(t *testing.T) {
 		wg.Wait()
 		for _, name := range answered {
 			if _, ok := k.State().Bucket(name); !ok {
-				t.Errorf("%s was answered and is lost", name)
+				t.Errorf("the acknowledged change %s is lost", name)
 			}
 		}
 		if len(answered) < 20 {
-			t.Errorf("only %d of 160 were answered", len(answered))
+			t.Errorf("only %d of 160 changes were acknowledged", len(answered))
 		}
 		// All three voters are connected again, so the cluster survives losing any one of them.
 		for num := uint16(1); num <= 3; num++ {
@@ -427,7 +427,7 @@ func TestADriveThatReturnsWithANewerCopyIsServedFrom(t *testing.T) {
 	})
 }
 
-func TestWithTwoDrivesAChangeThatIsNotOnBothIsNotAnswered(t *testing.T) {
+func TestWithTwoDrivesAChangeIsAcknowledgedOnlyIfBothStoreIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kvs := mem(2)
 		k := openOn(t, kvs[0], kvs[1])
@@ -470,7 +470,7 @@ func TestAChangeWith10000BucketsIsCheap(t *testing.T) {
 		t.Error("a state was changed in place")
 	}
 	if b, _ := next.Bucket("bucket-00050"); b.Versioning != bucket.Enabled {
-		t.Error("the change is not there")
+		t.Error("the change was not applied")
 	}
 	back, err := decodeState(next.encode())
 	if err != nil || len(back.Buckets()) != 10000 {
@@ -487,7 +487,7 @@ func BenchmarkApplyWith10000Buckets(b *testing.B) {
 
 // The leader's drive is lost while a bucket is being created. The caller must see no error, and the
 // bucket must be created exactly once.
-func TestABucketIsMadeThoughItsLeaderIsLost(t *testing.T) {
+func TestBucketIsCreatedDespiteTheLossOfTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stores := []*stuckKV{{memKV: newMemKV()}, {memKV: newMemKV()}, {memKV: newMemKV()}}
 		k := openOn(t, stores[0], stores[1], stores[2])
@@ -521,7 +521,7 @@ func TestABucketIsMadeThoughItsLeaderIsLost(t *testing.T) {
 			t.Errorf("CreateBucket: %+v, %v", r.b, r.err)
 		}
 		if got, ok := k.State().Bucket("b"); !ok || got.ID != r.b.ID {
-			t.Errorf("the bucket is %+v, and %+v was answered", got, r.b)
+			t.Errorf("got the bucket %+v, want the acknowledged %+v", got, r.b)
 		}
 		if _, err := k.CreateBucket(context.Background(), bucket.Bucket{Name: "b", Owner: "a", Created: time.Unix(0, 2)}); !errs.Is(err, errs.Exists) {
 			t.Errorf("a second bucket of the name: %v", err)

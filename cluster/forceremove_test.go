@@ -36,7 +36,7 @@ func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 		return err
 	}
 	if err := forceRemove(99); !errs.Is(err, errs.NotFound) {
-		t.Errorf("a drive that there is not: %v", err)
+		t.Errorf("a nonexistent drive: %v", err)
 	}
 	if err := forceRemove(1, 2, 3, 4); !errs.Is(err, errs.Precondition) {
 		t.Errorf("so many that too few are left: %v", err)
@@ -47,10 +47,10 @@ func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 		}
 	}
 	if got := m.s.ForceRemoved(); !slices.Equal(got, []uint16{1, 2}) {
-		t.Fatalf("given up are %v", got)
+		t.Fatalf("the force-removed drives are %v", got)
 	}
 	if _, err := m.do(&command{op: opBeginReplace, old: 1, drive: newDrive(50)}); !errs.Is(err, errs.Invalid) {
-		t.Errorf("a replacement of a drive that was given up: %v", err)
+		t.Errorf("replacing a force-removed drive: %v", err)
 	}
 	to := placement.Move{Partition: 0, From: 3, To: 1}
 	for p := range m.s.Layout().Partitions() {
@@ -59,7 +59,7 @@ func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 		}
 	}
 	if _, err := m.do(&command{op: opApplyPlan, move: moveCommand{layout: m.s.Layout().Number(), moves: []placement.Move{to}}}); !errs.Is(err, errs.Invalid) {
-		t.Errorf("a plan that gives a place to a drive that was given up: %v", err)
+		t.Errorf("a plan that assigns a slot to a force-removed drive: %v", err)
 	}
 	m.must(&command{op: opApplyPlan, move: moveCommand{layout: m.s.Layout().Number(), moves: m.drained(1, 2), leaving: []uint16{1, 2}}})
 	m.finish()
@@ -69,7 +69,7 @@ func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 		}
 	}
 	if len(m.s.ForceRemoved()) > 0 {
-		t.Errorf("still given up: %v", m.s.ForceRemoved())
+		t.Errorf("still listed as force-removed: %v", m.s.ForceRemoved())
 	}
 }
 
@@ -105,10 +105,10 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 			}
 		}
 		if !slices.Equal(m.s.ForceRemoved(), []uint16{1, r.New}) || len(m.s.Replacements()) != 0 {
-			t.Errorf("%s: given up are %v, replacements %+v", c.name, m.s.ForceRemoved(), m.s.Replacements())
+			t.Errorf("%s: the force-removed drives are %v, and the replacements %+v", c.name, m.s.ForceRemoved(), m.s.Replacements())
 		}
 		if _, err := m.do(&command{op: opPublishSwap, id: r.ID, term: r.Term, partitions: left}); !errs.Is(err, errs.NotFound) {
-			t.Errorf("%s: the mover of before publishes: %v", c.name, err)
+			t.Errorf("%s: the superseded mover can publish: %v", c.name, err)
 		}
 		plan, open := m.s.Plan()
 		if open != (c.begun && len(left) > 0) || open && (plan.ID != r.ID || plan.Term <= r.Term || len(plan.Moves) != len(left)) {
@@ -116,7 +116,7 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 		}
 		m.finish()
 		if got := m.s.Layout().PartitionsOf(1); open && len(got) > 0 {
-			t.Errorf("%s: the drive of before still has %v", c.name, got)
+			t.Errorf("%s: the previous drive still has %v", c.name, got)
 		}
 		m.must(&command{op: opApplyPlan, move: moveCommand{layout: m.s.Layout().Number(), moves: m.drained(1, r.New), leaving: []uint16{1, r.New}}})
 		m.finish()
@@ -128,7 +128,7 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 
 // Force-removing the drives of a running replacement must be rejected while a plan is open.
 // Concurrent transitions would have to share one number, but the plan already has a different one.
-func TestAReplacementIsNotTakenOverBesideAPlan(t *testing.T) {
+func TestReplacementIsNotTakenOverWhileAPlanIsOpen(t *testing.T) {
 	m := newMoving(t, "beside a plan", 9, 2, 2)
 	m.must(&command{op: opBeginReplace, old: 1, drive: newDrive(99)})
 	r := m.s.Replacements()[0]
@@ -165,7 +165,7 @@ func TestLossesAreReportedByPartition(t *testing.T) {
 // A destination drive fails permanently after it became a partition member but before it received
 // its shards. A successor must take its position and receive the shards from the original source
 // drive.
-func TestThePlacesOfADriveThatDiesWhileItIsFilledGoToAnother(t *testing.T) {
+func TestSlotsOfADeadDestinationDriveAreReassigned(t *testing.T) {
 	m := newMoving(t, "successor", 7, 2, 2)
 	l := m.s.Layout()
 	list := m.drained(1)
@@ -189,10 +189,10 @@ func TestThePlacesOfADriveThatDiesWhileItIsFilledGoToAnother(t *testing.T) {
 	before := m.term()
 	m.must(forceRemove)
 	if m.term() == before {
-		t.Error("the mover does not look again")
+		t.Error("the mover is not forced to reload the plan")
 	}
 	if _, err := m.do(&command{op: opMovesDone, id: id, term: m.term(), move: moveCommand{moves: list}}); !errs.Is(err, errs.Invalid) {
-		t.Errorf("all is on a drive that was given up: %v", err)
+		t.Errorf("all shards are on a force-removed drive: %v", err)
 	}
 	// Reverting keeps the successor's move, which belongs to a started move.
 	m.must(&command{op: opRevertPlan, id: id})
@@ -201,7 +201,7 @@ func TestThePlacesOfADriveThatDiesWhileItIsFilledGoToAnother(t *testing.T) {
 	m.must(&command{op: opPublishMoves, id: id, term: m.term(), move: moveCommand{moves: then, spreads: []uint32{1}}})
 	g := m.s.Layout().Group(mv.Partition)
 	if former, _ := g.FormerAt(mv.Position); g.Drives[mv.Position] != successor || former != mv.From {
-		t.Fatalf("the position is drive %d's, with the former %d; want drive %d with %d", g.Drives[mv.Position], former, successor, mv.From)
+		t.Fatalf("the position has drive %d with the source %d, want drive %d with %d", g.Drives[mv.Position], former, successor, mv.From)
 	}
 	m.must(&command{op: opMovesDone, id: id, term: m.term(), move: moveCommand{moves: []placement.Move{{Partition: mv.Partition, Position: mv.Position, From: mv.From, To: successor}}}})
 	if _, open := m.s.Plan(); open || len(m.s.Layout().Moving()) > 0 {

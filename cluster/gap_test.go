@@ -16,7 +16,7 @@ func manyBuckets(t *testing.T, k *Control, name string) {
 	}
 	v := k.leader()
 	if v == nil {
-		t.Fatal("it does not lead")
+		t.Fatal("the voter is not the leader")
 	}
 	if err := v.raft.Snapshot().Error(); err != nil {
 		// Raft normally does this every minute or two.

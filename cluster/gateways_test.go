@@ -83,7 +83,7 @@ func TestAGatewayFollowsWithoutSecrets(t *testing.T) {
 		// gateway's state, which has no secrets.
 		n := leading(list[:3])
 		if !s.lacksSecrets() || n.State().lacksSecrets() {
-			t.Error("a state without secrets is not told from a whole one")
+			t.Error("a redacted state is not distinguished from a complete one")
 		}
 		if raw := n.fetchState(t.Context(), g.self()); len(raw) != 0 {
 			t.Error("a node takes the state of a gateway")
@@ -194,7 +194,7 @@ func TestGatewayChangePermissions(t *testing.T) {
 	}
 	for op := range opCode(255) {
 		if op.known() && gatewayChanges[op] && op > opSetConfig && op != opPutNode {
-			t.Errorf("a gateway may ask for change %d: is that meant?", op)
+			t.Errorf("a gateway may request change %d, which is not in the expected list", op)
 		}
 	}
 }

@@ -201,7 +201,7 @@ func goldenEncodings(t testing.TB) encodings {
 
 // The encodings must match the golden file in both directions, because data written by older builds
 // stays on drives and nodes with older builds may still be cluster members.
-func TestEncodingsOfTheControlPlaneAreAsTheyWere(t *testing.T) {
+func TestControlPlaneEncodingsAreUnchanged(t *testing.T) {
 	const path = "testdata/encodings.txt"
 	got := map[string]string{}
 	list := goldenEncodings(t)
@@ -245,7 +245,7 @@ func TestEncodingsOfTheControlPlaneAreAsTheyWere(t *testing.T) {
 			t.Fatal(err)
 		}
 		if again, err := e.again(then); err != nil || hex.EncodeToString(again) != want[e.name] {
-			t.Errorf("%s of then reads back as %x, %v", e.name, again, err)
+			t.Errorf("the stored %s decodes as %x, %v", e.name, again, err)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func TestOnlyALeaderThatAllFollowHasRareHeartbeats(t *testing.T) {
 		term := leader.raft.CurrentTerm()
 		time.Sleep(10 * time.Minute)
 		if k.leader() != leader || leader.raft.CurrentTerm() != term {
-			t.Fatal("there was an election in a store at rest")
+			t.Fatal("an idle server held an election")
 		}
 		check("at rest", leader, idleHeartbeatTimeout)
 		k.DriveLost(leader.num%3 + 1)

@@ -8,7 +8,7 @@ import (
 
 // A leader that shuts down cleanly hands over leadership, so the other voters do not have to wait
 // for an election timeout.
-func TestALeaderThatIsClosedLetsAnotherLeadAtOnce(t *testing.T) {
+func TestClosingLeaderTransfersLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "", "", "")
 		defer stopAll(list)
@@ -23,7 +23,7 @@ func TestALeaderThatIsClosedLetsAnotherLeadAtOnce(t *testing.T) {
 			time.Sleep(raftHeartbeatTimeout / 2) // This is half of the shortest election timeout.
 			next := leading(list)
 			if next == nil {
-				t.Fatalf("round %d: nobody leads %v after the leader began to close", round, time.Since(begun))
+				t.Fatalf("round %d: no leader %v after the leader started to close", round, time.Since(begun))
 			}
 			createOn(t, next, "after-"+string(rune('a'+round)))
 			gone.run(t)

@@ -42,7 +42,7 @@ func (m *moving) do(c *command) (any, error) {
 	raw := c.encode()
 	back, err := decodeCommand(raw)
 	if err != nil || !bytes.Equal(back.encode(), raw) {
-		m.t.Fatalf("%s: the command does not come back: %v", m.name, err)
+		m.t.Fatalf("%s: the command does not round-trip: %v", m.name, err)
 	}
 	before := m.s.encode()
 	next, result := m.s.apply(m.s.Applied+1, back)
@@ -52,7 +52,7 @@ func (m *moving) do(c *command) (any, error) {
 	if err, ok := result.(error); ok {
 		next.Applied--
 		if !bytes.Equal(next.encode(), before) {
-			m.t.Fatalf("%s: op %d was refused, and changed something: %v", m.name, c.op, err)
+			m.t.Fatalf("%s: op %d was rejected, but changed the state: %v", m.name, c.op, err)
 		}
 		next.Applied++
 		m.s = next
@@ -61,7 +61,7 @@ func (m *moving) do(c *command) (any, error) {
 	m.s = next
 	again, err := decodeState(next.encode())
 	if err != nil || !bytes.Equal(again.encode(), next.encode()) {
-		m.t.Fatalf("%s: the state does not come back: %v", m.name, err)
+		m.t.Fatalf("%s: the state does not round-trip: %v", m.name, err)
 	}
 	m.check()
 	return result, nil
@@ -85,7 +85,7 @@ func (m *moving) check() {
 			if x.State == placement.MovePublished && m.s.Retired(x.To) && !m.s.replaced(x.To) && !slices.ContainsFunc(p.Moves, func(o placement.PlannedMove) bool {
 				return o.Partition == x.Partition && o.Position == x.Position && o.From == x.To
 			}) {
-				m.t.Fatalf("%s: %+v goes to a drive that was given up, and nobody succeeds it", m.name, x)
+				m.t.Fatalf("%s: the move %+v goes to a force-removed drive and has no successor", m.name, x)
 			}
 			g := l.Group(x.Partition)
 			former, _ := g.FormerAt(x.Position)
@@ -98,7 +98,7 @@ func (m *moving) check() {
 					}
 				}
 				if x.Position < len(g.Drives) || g.Position(x.To) >= 0 || len(g.Drives)+n != l.N() || m.s.Retired(x.To) {
-					m.t.Fatalf("%s: %+v, one of %d, cannot be made in %+v", m.name, x, n, g)
+					m.t.Fatalf("%s: the move %+v, one of %d, is invalid in %+v", m.name, x, n, g)
 				}
 			case x.State == placement.MovePublished:
 				if g.Drives[x.Position] != x.To || former != x.From || x.At == 0 {
@@ -107,12 +107,12 @@ func (m *moving) check() {
 				open = slices.DeleteFunc(open, func(o placement.Move) bool { return o == x.Move })
 			case g.Drives[x.Position] != x.From || former != 0 && !m.s.isSuccession(x.Move) && !l.TakesBack(x.Move) && !m.s.droppable(x) ||
 				m.s.Retired(x.To):
-				m.t.Fatalf("%s: %+v cannot be made in %+v", m.name, x, g)
+				m.t.Fatalf("%s: the move %+v is invalid in %+v", m.name, x, g)
 			}
 		}
 	}
 	if len(open) > 0 {
-		m.t.Fatalf("%s: positions have a former and no plan: %v", m.name, open)
+		m.t.Fatalf("%s: positions have a source drive, but no plan is open: %v", m.name, open)
 	}
 }
 
@@ -278,12 +278,12 @@ func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
 		}
 	}
 	if seen["successions"] == 0 {
-		t.Errorf("seed %d: no place was on its way to a drive that was given up: %v", seed, seen)
+		t.Errorf("seed %d: no slot was moving to a force-removed drive: %v", seed, seen)
 	}
 	t.Log(seen)
 }
 
-func TestAPlanForAnotherLayoutIsRefused(t *testing.T) {
+func TestPlanForAnotherLayoutIsRejected(t *testing.T) {
 	m := newMoving(t, "stale", 5, 2, 2)
 	rnd := rand.New(rand.NewPCG(1, 1))
 	c := &command{op: opApplyPlan, move: moveCommand{layout: m.s.Layout().Number(), moves: m.plan(rnd, 5)}}
@@ -300,7 +300,7 @@ func TestAPlanForAnotherLayoutIsRefused(t *testing.T) {
 // A bucket deletion starts after the deletion fences were sent to the members of the next epoch.
 // Publishing the moves with the old fences must fail, because the deletion may have counted a drive
 // that the publication removes.
-func TestAPublicationKnowsTheDeletionsOfBuckets(t *testing.T) {
+func TestPublicationChecksBucketDeletions(t *testing.T) {
 	m := newMoving(t, "fences", 5, 2, 2)
 	list := m.plan(rand.New(rand.NewPCG(1, 1)), 1)
 	for len(list) == 0 {

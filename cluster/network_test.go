@@ -364,7 +364,7 @@ func TestAClusterOfThreeHasAVoterOnEachNodeAndChangesAreMadeOnAny(t *testing.T) 
 			if _, err := p.CreateBucket(t.Context(), bucket.Bucket{Name: name, Owner: "b"}); !errs.Is(err, errs.Exists) {
 				t.Errorf("node %d: a second bucket of the name: %v", i+1, err)
 			} else if was, ok := ExistingBucket(err); !ok || was.ID != b.ID {
-				t.Errorf("node %d: in the way is %+v", i+1, was)
+				t.Errorf("node %d: the conflicting bucket is %+v", i+1, was)
 			}
 		}
 		for i, p := range list {
@@ -425,7 +425,7 @@ func TestVotersAreSpreadOverZonesAndNodes(t *testing.T) {
 	}
 }
 
-func TestAGatewayLearnsInMemoryAndAsksTheLeaderBeforeItSaysNo(t *testing.T) {
+func TestGatewayLearnsInMemoryAndQueriesTheLeaderBeforeRejecting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, list := testCluster(t, "", "", "")
 		g := join(t, f, 9, "", 0)
@@ -436,7 +436,7 @@ func TestAGatewayLearnsInMemoryAndAsksTheLeaderBeforeItSaysNo(t *testing.T) {
 		wantNodes(t, "the voters", voters, 1, 2, 3)
 		wantNodes(t, "the learners", learners, 9)
 		if _, err := g.CreateBucket(t.Context(), bucket.Bucket{Name: "mine"}); err != nil {
-			t.Errorf("a bucket made on the gateway: %v", err)
+			t.Errorf("creating a bucket on the gateway: %v", err)
 		}
 		// After Refresh, the gateway must see every change that another node has acknowledged.
 		for i := range 5 {
@@ -457,7 +457,7 @@ func TestAGatewayLearnsInMemoryAndAsksTheLeaderBeforeItSaysNo(t *testing.T) {
 			t.Errorf("Refresh without the others: %v, want Unavailable", err)
 		}
 		if _, ok := g.State().Bucket("bucket-1"); !ok {
-			t.Error("what it knew it does not serve")
+			t.Error("the process does not serve its previous state")
 		}
 		if _, err := g.CreateBucket(t.Context(), bucket.Bucket{Name: "x"}); !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.Unknown) {
 			t.Errorf("a change without the others: %v", err)
@@ -468,7 +468,7 @@ func TestAGatewayLearnsInMemoryAndAsksTheLeaderBeforeItSaysNo(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, ok := g.State().Bucket("unseen"); !ok {
-			t.Error("what it missed is not known")
+			t.Error("the missed change was not applied")
 		}
 		// A restarted gateway has a new node ID. The entry for the old ID is removed after a while.
 		g.stop()
@@ -479,16 +479,16 @@ func TestAGatewayLearnsInMemoryAndAsksTheLeaderBeforeItSaysNo(t *testing.T) {
 		wantNodes(t, "the learners", learners, 10)
 		time.Sleep(voterOfflineTimeout)
 		if _, ok := list[0].State().Node(g.node.ID); ok {
-			t.Error("a gateway that was gone for long is still known")
+			t.Error("a long-unreachable gateway is still registered")
 		}
 		if _, ok := list[0].State().Node(again.node.ID); !ok {
-			t.Error("a gateway that is here was forgotten")
+			t.Error("a reachable gateway was removed")
 		}
 	})
 }
 
 // A node whose last drive is offline or was drained must still receive committed changes.
-func TestANodeWhoseDrivesAreGoneLearnsInMemory(t *testing.T) {
+func TestNodeWithoutDrivesLearnsInMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "", "", "", "")
 		defer stopAll(list)
@@ -556,14 +556,14 @@ func TestAMinorityReadsAndCannotChange(t *testing.T) {
 				t.Errorf("Refresh on the minority: %v", err)
 			}
 			if _, ok := alone.State().Bucket(fmt.Sprint("before-", round)); !ok {
-				t.Error("the minority does not serve what it knows")
+				t.Error("the minority does not serve its local state")
 			}
 			createOn(t, list[(round+1)%3], fmt.Sprint("during-", round))
 			f.heal()
 			time.Sleep(15 * time.Second)
 			wantBuckets(t, alone, 2*(round+1))
 			if _, ok := alone.State().Bucket("never"); ok {
-				t.Error("a change that could not be made was made later")
+				t.Error("a failed change was applied later")
 			}
 		}
 	})
@@ -598,7 +598,7 @@ func TestAOneWayPartitionStopsNothing(t *testing.T) {
 
 // Calls are delayed and duplicated while nodes crash and are partitioned. No change may be applied
 // twice, no acknowledged change may be lost, and each bucket name may be created only once.
-func TestChangesOnManyNodesUnderFaultsAreMadeOnce(t *testing.T) {
+func TestChangesOnManyNodesUnderFaultsAreAppliedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, list := testCluster(t, "", "", "", "")
 		list = append(list, join(t, f, 9, "", 0))
@@ -671,22 +671,22 @@ func TestChangesOnManyNodesUnderFaultsAreMadeOnce(t *testing.T) {
 			}
 			for name, id := range made {
 				if b, ok := p.State().Bucket(name); !ok || b.ID != id {
-					t.Errorf("node %d: %s was answered with id %d, and is %d", p.node.ID[0], name, id, b.ID)
+					t.Errorf("node %d: %s was acknowledged with the ID %d, but has the ID %d", p.node.ID[0], name, id, b.ID)
 				}
 			}
 		}
 		for name, n := range shared {
 			if n > 1 || n == 0 && !doubtful[name] {
-				t.Errorf("%s was made %d times", name, n)
+				t.Errorf("%s was applied %d times", name, n)
 			}
 		}
 		if len(made) < 50 {
-			t.Errorf("only %d of 100 were answered", len(made))
+			t.Errorf("only %d of 100 changes were acknowledged", len(made))
 		}
 	})
 }
 
-func TestTheVoterOfANodeThatStaysAwayMovesAndComesBack(t *testing.T) {
+func TestVoterOfAnOfflineNodeMovesAndReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "a", "b", "c", "c")
 		defer stopAll(list)
@@ -792,7 +792,7 @@ func TestAVoterWhoseRowsAreLostIsReplacedOverNodes(t *testing.T) {
 
 // An acknowledged change must be in enough state copies to survive the loss of any set of drives or
 // nodes that the erasure profile tolerates.
-func TestAnAnsweredChangeIsInCopiesOnOtherNodes(t *testing.T) {
+func TestAcknowledgedChangeIsInCopiesOnOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "", "", "", "")
 		defer stopAll(list)
@@ -815,7 +815,7 @@ func TestAnAnsweredChangeIsInCopiesOnOtherNodes(t *testing.T) {
 			}
 			s := p.State()
 			if !s.enoughCopies(s.unretiredDrives(), have) {
-				t.Errorf("%s was answered and is on drives %v only", name, have)
+				t.Errorf("the acknowledged change %s is stored only on the drives %v", name, have)
 			}
 		}
 	})
@@ -847,7 +847,7 @@ func TestEnoughCopies(t *testing.T) {
 		{[]uint16{1, 2, 3, 4, 5, 6, 7, 8}, []uint16{1, 5}, true},
 	} {
 		if got := s.enoughCopies(c.here, c.have); got != c.enough {
-			t.Errorf("of %v, %v have it: enough is %v", c.here, c.have, got)
+			t.Errorf("online drives %v, copies on %v: enoughCopies = %v", c.here, c.have, got)
 		}
 	}
 }
@@ -997,16 +997,16 @@ func TestNewGatewayIsNotMistakenForItsPredecessor(t *testing.T) {
 		}
 		time.Sleep(voterOfflineTimeout / 2)
 		if _, there := list[0].State().Node(next.ID); !there {
-			t.Error("it was forgotten before it could be heard")
+			t.Error("the gateway was removed before it could report")
 		}
 		time.Sleep(voterOfflineTimeout)
 		if _, there := list[0].State().Node(next.ID); there {
-			t.Error("one that was never heard is kept")
+			t.Error("a gateway that never reported is still registered")
 		}
 	})
 }
 
-func TestANodeThatWasRemovedIsRefused(t *testing.T) {
+func TestRemovedNodeIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, list := testCluster(t, "", "")
 		g := join(t, f, 9, "", 0)
@@ -1023,10 +1023,10 @@ func TestANodeThatWasRemovedIsRefused(t *testing.T) {
 		_, learners := nodesOf(list)
 		wantNodes(t, "the learners", learners)
 		if _, err := g.CreateBucket(t.Context(), bucket.Bucket{Name: "x"}); err == nil {
-			t.Error("a node that was removed made a bucket")
+			t.Error("a removed node created a bucket")
 		}
 		if err := g.Refresh(t.Context()); err == nil {
-			t.Error("a node that was removed was told the state")
+			t.Error("a removed node received the state")
 		}
 	})
 }
@@ -1063,7 +1063,7 @@ func threeVoters(t *testing.T, retired, away uint16) *membership {
 // One of three drives is drained, so the number of voters must drop from three to one. The voter on
 // the retired drive must be removed first. Otherwise two voters would remain, and they would have
 // no majority once the retired drive is closed.
-func TestTheVoterOfADriveThatIsRetiredGoesBeforeOnesThatServe(t *testing.T) {
+func TestVoterOfARetiredDriveIsRemovedFirst(t *testing.T) {
 	for retired := uint16(1); retired <= 3; retired++ {
 		if st, _ := threeVoters(t, retired, 0).next(); st.kind != remove || driveOf(st.id) != retired {
 			t.Errorf("drive %d is retired, and the next step is: %v %s; want its voter to go", retired, st.kind, st.id)
@@ -1074,14 +1074,14 @@ func TestTheVoterOfADriveThatIsRetiredGoesBeforeOnesThatServe(t *testing.T) {
 // Of three voters, one is healthy, one is on a retired drive that is still open, and one has been
 // offline for a long time. The offline voter must be removed first. If it stayed, the remaining
 // voters would have no majority once the retired drive is closed or the leader is lost.
-func TestTheVoterThatIsAwayGoesBeforeTheOneThatStillRuns(t *testing.T) {
+func TestOfflineVoterIsRemovedBeforeARunningOne(t *testing.T) {
 	for retired := uint16(1); retired <= 3; retired++ {
 		for away := uint16(1); away <= 3; away++ {
 			if away == retired {
 				continue
 			}
 			if st, _ := threeVoters(t, retired, away).next(); st.kind != remove || driveOf(st.id) != away {
-				t.Errorf("drive %d is retired, and drive %d away: the next step is %v %s; want the vote of the one that is away to go", retired, away, st.kind, st.id)
+				t.Errorf("drive %d is retired, and drive %d offline: the next step is %v %s; want the offline drive to lose its vote", retired, away, st.kind, st.id)
 			}
 		}
 	}

@@ -20,7 +20,7 @@ func (p *process) runOld(t *testing.T, unknown opCode) {
 // A node that runs an older build receives a command that it does not support, either from its log
 // after a restart or while it is running. It must stop instead of skipping the command. Otherwise
 // its state would diverge permanently, and it would store that state and might serve it as leader.
-func TestABuildThatMeetsANewerCommandStopsBeforeIt(t *testing.T) {
+func TestOlderBuildStopsBeforeAnUnsupportedCommand(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		drives bool // if false, the node is a gateway, which keeps its state in memory
@@ -61,13 +61,13 @@ func TestABuildThatMeetsANewerCommandStopsBeforeIt(t *testing.T) {
 			}
 			settled(t)
 			if err := old.Behind(); !errs.Is(err, errs.Unsupported) {
-				t.Errorf("%s goes on: %v", c.name, err)
+				t.Errorf("%s continues: %v", c.name, err)
 			}
 			if s := old.State(); s.Applied >= at || s.Applied < before {
 				t.Errorf("%s has applied %d, the others %d, and it had %d", c.name, s.Applied, at, before)
 			}
 			if _, ok := old.State().Bucket("after"); ok {
-				t.Errorf("%s knows what came later", c.name)
+				t.Errorf("%s has applied a later change", c.name)
 			}
 			if old.hasServer() {
 				t.Errorf("%s still has a raft server", c.name)
@@ -85,7 +85,7 @@ func TestABuildThatMeetsANewerCommandStopsBeforeIt(t *testing.T) {
 
 // If a newer build wrote the state copy on a drive, an older build must neither use the part that
 // it understands nor overwrite the copy.
-func TestABuildThatMeetsANewerCopyDoesNotStart(t *testing.T) {
+func TestOlderBuildDoesNotStartFromANewerCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "a", "b")
 		defer stopAll(list)
@@ -109,7 +109,7 @@ func TestABuildThatMeetsANewerCopyDoesNotStart(t *testing.T) {
 	})
 }
 
-func TestALeaderRefusesAChangeThatItDoesNotKnow(t *testing.T) {
+func TestLeaderRejectsAnUnsupportedChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "a", "b", "c")
 		defer stopAll(list)

@@ -31,7 +31,7 @@ func TestAStoreBecomesAClusterAndGrows(t *testing.T) {
 	s, _ := applyAll(emptyState(), &command{op: opInit, layout: testLayout(t, 4), account: Account{"a", "b"}, key: testKey})
 	before := s.encode()
 	if _, result := applyAll(s, &command{op: opPutNode, node: testNode(1, "")}); !errs.Is(result.(error), errs.Precondition) {
-		t.Errorf("a node of a store that is no cluster: %v", result)
+		t.Errorf("adding a node to a standalone server: %v", result)
 	}
 	groups := s.Layout().Group(3)
 	s, result := applyAll(s, &command{op: opBecomeCluster, node: testNode(1, "east"), time: 7})
@@ -60,7 +60,7 @@ func TestAStoreBecomesAClusterAndGrows(t *testing.T) {
 		t.Fatalf("the drives got %v", result)
 	}
 	if s, result = applyAll(s, add); !slices.Equal(result.([]uint16), []uint16{5, 6}) || len(s.Layout().Drives()) != 6 {
-		t.Fatalf("asked again, the drives got %v", result)
+		t.Fatalf("after a repeated request, the drives have the numbers %v", result)
 	}
 	if d, _ := s.Layout().Drive(6); d.Node != (disk.ID{2}) || d.Zone != "west" || len(s.Layout().PartitionsOf(6)) != 0 {
 		t.Errorf("drive 6 is %+v", d)
@@ -103,11 +103,11 @@ func TestAStoreBecomesAClusterAndGrows(t *testing.T) {
 
 // A zone that an operator set takes precedence over the zone that the node reports at its next
 // start.
-func TestTheZoneThatAnOperatorSetHolds(t *testing.T) {
+func TestZoneSetByAnOperatorPersists(t *testing.T) {
 	s, _ := applyAll(emptyState(), &command{op: opInit, layout: testLayout(t, 4)}, &command{op: opBecomeCluster, node: testNode(1, "east"), time: 7})
 	set := &command{op: opSetZone, node: Node{ID: disk.ID{1}, Zone: "west"}}
 	if raw, err := decodeCommand(set.encode()); err != nil || raw.node.Zone != "west" {
-		t.Fatalf("the command does not come back: %+v, %v", raw, err)
+		t.Fatalf("the command does not round-trip: %+v, %v", raw, err)
 	}
 	if _, result := applyAll(s, &command{op: opSetZone, node: Node{ID: disk.ID{2}, Zone: "west"}}); !errs.Is(result.(error), errs.NotFound) {
 		t.Errorf("the zone of an unknown node: %v", result)
@@ -124,7 +124,7 @@ func TestTheZoneThatAnOperatorSetHolds(t *testing.T) {
 		}
 	}
 	if back, err := decodeState(s.encode()); err != nil || !reflect.DeepEqual(back.nodes, s.nodes) {
-		t.Errorf("the state does not come back: %v", err)
+		t.Errorf("the state does not round-trip: %v", err)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestTrustIsChangedByOneAtATime(t *testing.T) {
 
 // A duplicated change must be applied once and return the same result both times, even if the state
 // was encoded and decoded in between.
-func TestARepeatedChangeHasTheSameAnswer(t *testing.T) {
+func TestRepeatedChangeHasTheSameResult(t *testing.T) {
 	s, _ := applyAll(emptyState(), &command{op: opInit, layout: testLayout(t, 4)})
 	config := bucket.Parse(map[string][]byte{"cors": []byte("x")})
 	for i, c := range []*command{
@@ -194,9 +194,9 @@ func TestRetainedResultsAreBounded(t *testing.T) {
 		t.Errorf("%d are remembered", n)
 	}
 	if _, ok := s.recent.find(id(9)); ok {
-		t.Error("the oldest is remembered")
+		t.Error("the oldest result is still retained")
 	}
 	if _, ok := s.recent.find(id(10)); !ok {
-		t.Error("one of the last is forgotten")
+		t.Error("a recent result was evicted")
 	}
 }

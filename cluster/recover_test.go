@@ -78,7 +78,7 @@ func contentOf(s *State) []byte {
 func wantContent(t *testing.T, what string, k *Control, want []byte) {
 	t.Helper()
 	if got := contentOf(k.State()); !bytes.Equal(got, want) {
-		t.Fatalf("%s: the state is another; its buckets are %v", what, k.State().Buckets())
+		t.Fatalf("%s: the state differs; its buckets are %v", what, k.State().Buckets())
 	}
 }
 
@@ -125,7 +125,7 @@ func recoverOne(t *testing.T, n int, lost []uint16, cold bool) {
 		k = openStores(t, stores)
 	}
 	if _, err := k.BeginReplace(ctx, lost[0], newDrive(1), "/p"); !errs.Is(err, errs.Unavailable) && !errs.Is(err, errs.Unknown) {
-		t.Fatalf("without a majority BeginReplace says %v", err)
+		t.Fatalf("without a majority, BeginReplace returned %v", err)
 	}
 	plan, err := k.PlanRecovery()
 	if err != nil {
@@ -133,7 +133,7 @@ func recoverOne(t *testing.T, n int, lost []uint16, cold bool) {
 	}
 	for _, v := range plan.Former {
 		if v.Here == slices.Contains(lost, v.Drive) {
-			t.Errorf("the plan says %+v", v)
+			t.Errorf("got the plan %+v", v)
 		}
 	}
 	done, err := k.Recover(ctx)
@@ -180,7 +180,7 @@ func recoverOne(t *testing.T, n int, lost []uint16, cold bool) {
 	}
 	for num, kv := range returned {
 		if !belongsToGeneration(kv, k.State().gen.generationID) {
-			t.Errorf("drive %d still has its former voter", num)
+			t.Errorf("drive %d still has its previous voter", num)
 		}
 		if s, err := readCopy(kv); err != nil || s.gen != k.State().gen {
 			t.Errorf("the copy of drive %d is of another generation: %v", num, err)
@@ -233,7 +233,7 @@ func TestRecoverySkipsTheBucketEpochsAndIDsOfLostChanges(t *testing.T) {
 	})
 }
 
-func TestRecoveryIsRefusedWhileAMajorityIsHere(t *testing.T) {
+func TestRecoveryIsRejectedWhileAMajorityIsOnline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, stores := founded(t, 4)
 		defer settle(k)
@@ -463,7 +463,7 @@ func TestALaterGenerationIsTakenOver(t *testing.T) {
 		}
 		for num, kv := range gone {
 			if !belongsToGeneration(kv, old.State().gen.generationID) {
-				t.Errorf("drive %d has its former voter", num)
+				t.Errorf("drive %d has its previous voter", num)
 			}
 			if s, err := readCopy(kv); err != nil || len(s.Buckets()) != 4 {
 				t.Errorf("the copy of drive %d: %v", num, err)
@@ -489,7 +489,7 @@ func TestARecoveryPassesOverADriveThatHangs(t *testing.T) {
 		createWithin(t, k, 10*time.Second, "bbb")
 		list[1].shut()
 		if _, err := k.CreateBucket(context.Background(), bucket.Bucket{Name: "xxx"}); err == nil {
-			t.Fatal("a change without a majority was answered")
+			t.Fatal("a change without a majority was acknowledged")
 		}
 		time.Sleep(2 * writeTimeout)
 		r, err := k.Recover(context.Background())
@@ -500,7 +500,7 @@ func TestARecoveryPassesOverADriveThatHangs(t *testing.T) {
 		list[1].open()
 		time.Sleep(10 * time.Second)
 		if !belongsToGeneration(list[1], k.State().gen.generationID) {
-			t.Error("the former voter is still on the drive that hung")
+			t.Error("the previous voter is still on the drive that hung")
 		}
 		if s, err := readCopy(list[1]); err != nil || s.gen != k.State().gen {
 			t.Errorf("its copy is behind: %v", err)
@@ -556,7 +556,7 @@ func TestRecoveryKeepsAcknowledgedChanges(t *testing.T) {
 			}
 			for _, name := range answered {
 				if _, ok := k.State().Bucket(name); !ok {
-					t.Errorf("%d drives without %v: %s was answered and is lost", n, lost, name)
+					t.Errorf("%d drives without %v: the acknowledged change %s is lost", n, lost, name)
 				}
 			}
 		})
@@ -585,7 +585,7 @@ func TestAcknowledgmentRequiresEnoughCopies(t *testing.T) {
 		k.DriveLost(3)
 		k.DriveLost(4)
 		if _, err := k.CreateBucket(context.Background(), bucket.Bucket{Name: "ddd"}); err != nil {
-			t.Errorf("with two of four away: %v", err)
+			t.Errorf("with two of four drives offline: %v", err)
 		}
 	})
 }
@@ -614,10 +614,10 @@ func TestTheOrderOfStates(t *testing.T) {
 		t.Error("a generation is proven by its first command")
 	}
 	if g := at(11, x).nextGeneration(unproven.generationID).gen; g != unproven {
-		t.Errorf("begun from what is not proven: %+v", g)
+		t.Errorf("the generation that started from an uncommitted one is %+v", g)
 	}
 	if g := at(15, x).nextGeneration(later.generationID).gen; g != later {
-		t.Errorf("begun from what is proven: %+v", g)
+		t.Errorf("the generation that started from a committed one is %+v", g)
 	}
 }
 
@@ -625,7 +625,7 @@ func TestGenerationsRoundTrip(t *testing.T) {
 	s, _ := emptyState().apply(1, &command{op: opInit, layout: testLayout(t, 3), account: Account{"a", "b"}, key: testKey})
 	bare := *s
 	if bare.Applied, bare.gen = 0, (generation{}); len(s.encode()) != len(bare.encode())+2 {
-		t.Error("a first generation is not encoded as before there were others")
+		t.Error("the encoding of the first generation has changed")
 	}
 	s = s.nextGeneration(generationID{3, 4, 5}).nextGeneration(generationID{6, 1 << 62, ^uint64(0)})
 	back, err := decodeState(s.encode())

@@ -48,14 +48,14 @@ func TestStartedMoveIsRedirectedIfTooFewMembersRemain(t *testing.T) {
 		t.Fatalf("five of six are left, and the move is %+v", got)
 	}
 	if _, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: []uint16{two}, moves: []placement.Move{{Partition: 0, Position: 1, From: one, To: from}}}}); !errs.Is(err, errs.Stale) {
-		t.Errorf("a member takes another place: %v", err)
+		t.Errorf("moving a member to another slot: %v", err)
 	}
 	before := m.term()
 	if err := m.abandon(two); err != nil {
 		t.Fatal(err)
 	}
 	if m.term() == before {
-		t.Error("movers of before may still publish")
+		t.Error("superseded movers can still publish")
 	}
 	want := placement.Move{Partition: 0, Position: 1, From: one, To: mv.To}
 	if got := m.s.moves.plan.Moves; len(got) != 1 || got[0].Move != want || got[0].State != placement.MoveBegun {
@@ -70,7 +70,7 @@ func TestStartedMoveIsRedirectedIfTooFewMembersRemain(t *testing.T) {
 // A move is redirected while the shards of another position in the same partition are still being
 // copied. That other move must stay in the plan, because only its completion clears the position's
 // source drive. A mover never starts two moves in one partition, but the state machine allows it.
-func TestATurnKeepsTheMoveOfShardsThatAreOnTheirWay(t *testing.T) {
+func TestRedirectKeepsMovesWhoseShardsAreBeingCopied(t *testing.T) {
 	m := newMoving(t, "on their way", 9, 4, 2)
 	g := m.s.Layout().Group(0)
 	free := slices.DeleteFunc(slices.Clone(m.s.Layout().Drives()), func(d placement.Drive) bool { return g.Position(d.Num) >= 0 })
@@ -93,7 +93,7 @@ func TestATurnKeepsTheMoveOfShardsThatAreOnTheirWay(t *testing.T) {
 // A mover starts a move in a partition right after the partition was widened, and the move is then
 // redirected. The published joins must be dropped from the plan, so that all builds compute the
 // same plan.
-func TestATurnDropsTheJoinsThatArePublished(t *testing.T) {
+func TestRedirectDropsPublishedJoins(t *testing.T) {
 	m := newMoving(t, "joined", 9, 3, 2)
 	joins, _ := m.of(m.joining(6), 0)
 	g := m.s.Layout().Group(0)
@@ -151,7 +151,7 @@ func TestStartedWideningIsRedirectedIfTooFewMembersRemain(t *testing.T) {
 		t.Fatalf("one of two is left, and the moves are %+v, want %+v", got, want)
 	}
 	if l := m.s.Layout(); l.Widening() || l.Profile() != (erasure.Profile{Data: 1, Parity: 1}) {
-		t.Errorf("nothing becomes wider any more, and the layout is one of %s", l.Profile())
+		t.Errorf("no partition is being widened, but the layout has the profile %s", l.Profile())
 	}
 	m.finish()
 	if g := m.s.Layout().Group(3); !slices.Equal(g.Drives, []uint16{members[0], list[0].To}) {
@@ -189,6 +189,6 @@ func TestReplacementForcesMoverToReloadPlan(t *testing.T) {
 	before := m.term()
 	m.must(&command{op: opBeginReplace, old: members[1], drive: newDrive(99)})
 	if _, err := m.do(&command{op: opBeginMoves, id: id, term: before, move: moveCommand{moves: list}}); !errs.Is(err, errs.Stale) {
-		t.Errorf("it begins by what it saw before: %v", err)
+		t.Errorf("starting moves under a superseded term: got %v, want an error of kind Stale", err)
 	}
 }

@@ -200,7 +200,7 @@ func TestRandomReplacementsAgreeWithTheModel(t *testing.T) {
 			raw := c.encode()
 			back, err := decodeCommand(raw)
 			if err != nil || !bytes.Equal(back.encode(), raw) {
-				t.Fatalf("%s: the command does not come back: %v", name, err)
+				t.Fatalf("%s: the command does not round-trip: %v", name, err)
 			}
 			next, result := s.apply(s.Applied+1, back)
 			twin, _ := s.apply(s.Applied+1, c)
@@ -215,7 +215,7 @@ func TestRandomReplacementsAgreeWithTheModel(t *testing.T) {
 			s = next
 			if rnd.IntN(5) == 0 {
 				if s, err = decodeState(next.encode()); err != nil || !bytes.Equal(s.encode(), next.encode()) {
-					t.Fatalf("%s: the state does not come back: %v", name, err)
+					t.Fatalf("%s: the state does not round-trip: %v", name, err)
 				}
 			}
 			h.check(t, name, s)
@@ -233,11 +233,11 @@ func TestRandomReplacementsAgreeWithTheModel(t *testing.T) {
 
 // A state written by a build without drive replacements must be readable, and such a build must be
 // able to read a current state that contains no replacements.
-func TestStatesWithoutReplacementsAreAsTheyWere(t *testing.T) {
+func TestEncodingWithoutReplacementsIsUnchanged(t *testing.T) {
 	s, _ := emptyState().apply(1, &command{op: opInit, layout: testLayout(t, 4), account: Account{"a", "b"}, key: testKey})
 	err := eachField(s.encode(), func(f field) (bool, error) { return f.num <= 8, nil })
 	if err != nil {
-		t.Errorf("an earlier version refuses the state: %v", err)
+		t.Errorf("an earlier version rejects the state: %v", err)
 	}
 	for _, b := range [][]byte{
 		fields.AppendUint(nil, 9, 1), fields.AppendBytes(nil, 9, []byte{3, 2}), fields.AppendBytes(nil, 11, appendReplacement(nil, &Replacement{ID: 1})),
@@ -259,10 +259,10 @@ func TestAReplacementFromItsBeginningToItsEnd(t *testing.T) {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		if again, err := k.BeginReplace(ctx, 2, newDrive(1), "/mnt/e"); err != nil || again != r {
-			t.Errorf("said again: %+v, %v", again, err)
+			t.Errorf("the repeated command returned %+v, %v", again, err)
 		}
 		if other, err := k.BeginReplace(ctx, 2, newDrive(2), "/mnt/f"); !errs.Is(err, errs.Exists) || other != r {
-			t.Errorf("another newcomer: %+v, %v; want Exists and the one that is there", other, err)
+			t.Errorf("another replacement drive: got %+v, %v; want Exists and the existing replacement", other, err)
 		}
 		if _, err := k.BeginReplace(ctx, 9, newDrive(3), "/mnt/f"); !errs.Is(err, errs.NotFound) {
 			t.Errorf("a drive that is not there: %v, want NotFound", err)
@@ -284,7 +284,7 @@ func TestAReplacementFromItsBeginningToItsEnd(t *testing.T) {
 		}
 		number := k.State().Layout().Number()
 		if err := k.PublishSwap(ctx, r.ID, second.Term, all[:3]); err != nil || k.State().Layout().Number() != number {
-			t.Errorf("said again: %v, number %d after %d", err, k.State().Layout().Number(), number)
+			t.Errorf("the repeated command returned %v, and the number is %d after %d", err, k.State().Layout().Number(), number)
 		}
 		if err := k.FinishMembership(ctx, r.ID, second.Term); !errs.Is(err, errs.Invalid) {
 			t.Errorf("finished while it is a member: %v, want Invalid", err)

@@ -66,7 +66,7 @@ func TestSlowDisksKeepTheirLeaderAndMakeChanges(t *testing.T) {
 			}
 			for range 10 {
 				if time.Sleep(time.Second); k.leader() == nil {
-					t.Fatalf("after change %d nobody leads", i)
+					t.Fatalf("no leader after change %d", i)
 				}
 			}
 		}
@@ -76,7 +76,7 @@ func TestSlowDisksKeepTheirLeaderAndMakeChanges(t *testing.T) {
 // A heartbeat must not lower the term of a server that has just voted in a later term. The server
 // could otherwise help commit entries of the earlier term that the candidate it voted for does not
 // have.
-func TestAHeartbeatTakesNoTermBack(t *testing.T) {
+func TestHeartbeatNeverLowersTheTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, takes := onSlow(t, time.Millisecond)
 		defer k.Close()

@@ -65,14 +65,14 @@ func TestACopyOfANodeDoesNotStartInItsPlace(t *testing.T) {
 			twin.run(t)
 			err := twin.claim(t)
 			if errs.Is(err, errs.Denied) != c.refused || !c.refused && err != nil {
-				t.Errorf("the copy is told %v", err)
+				t.Errorf("the clone got %v", err)
 			}
 			settled(t)
 			if now := list[0].State().StartNumber(original.node.ID); (now == number) != c.refused {
 				t.Errorf("start %d was the last, and now %d is", number, now)
 			}
 			if _, told := list[0].State().RefusedCopy(original.node.ID); told != c.refused {
-				t.Errorf("the operator is told of a refused copy: %v", told)
+				t.Errorf("a rejected clone is reported to the operator: %v", told)
 			}
 			if c.running && real.Superseded() != nil {
 				t.Errorf("the original: %v", real.Superseded())
@@ -81,7 +81,7 @@ func TestACopyOfANodeDoesNotStartInItsPlace(t *testing.T) {
 			if c.refused && !c.running {
 				original.run(t)
 				if err := original.claim(t); err != nil {
-					t.Errorf("the original starts after its copy was refused: %v", err)
+					t.Errorf("starting the original after its clone was rejected: %v", err)
 				}
 			}
 		}))
@@ -122,14 +122,14 @@ func TestReadmitAcceptsRolledBackNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := twin.claim(t); err != nil {
-			t.Errorf("once it is let in: %v", err)
+			t.Errorf("after the node is readmitted: %v", err)
 		}
 	})
 }
 
 // A node that crashes at any point during ClaimStart must be able to start again, without being
 // mistaken for a copy of itself.
-func TestAStartThatCrashesIsNoCopyOfItself(t *testing.T) {
+func TestCrashedStartIsNotAClone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := testCluster(t, "a", "b", "c", "d")
 		defer func() { stopAll(list) }()
@@ -154,7 +154,7 @@ func TestAStartThatCrashesIsNoCopyOfItself(t *testing.T) {
 // A node crashes after its start number was committed but before it learned the result, so its
 // drives record the number as requested only. At the next start the node cannot fetch the state at
 // first, and must not assume that the state on its drives is current.
-func TestAStartThatNeverHeardOfItsNumberIsNoCopyOfItself(t *testing.T) {
+func TestStartThatNeverReceivedItsNumberIsNotAClone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, list := testCluster(t, "a", "b", "c", "d")
 		defer func() { stopAll(list) }()
@@ -166,7 +166,7 @@ func TestAStartThatNeverHeardOfItsNumberIsNoCopyOfItself(t *testing.T) {
 		for num, kv := range before.kvs {
 			held, err := p.kvs[num].Get(rowKey(rowStart))
 			if err != nil || held == nil {
-				t.Fatalf("drive %d holds nothing of the start: %v", num, err)
+				t.Fatalf("drive %d has no start record: %v", num, err)
 			}
 			var b metadata.Batch
 			b.Set(rowKey(rowStart), held)
@@ -247,24 +247,24 @@ func TestOnlyCurrentRunReportsCeilings(t *testing.T) {
 		tell(5)
 		is("before it has a number", 0)
 		if p.CeilingsDue() {
-			t.Error("a run without a number is to tell something")
+			t.Error("a run without a start number is due to report its ceilings")
 		}
 		if err := p.claim(t); err != nil {
 			t.Fatal(err)
 		}
 		if !p.CeilingsDue() {
-			t.Error("nothing is to be told after the start")
+			t.Error("no report of the ceilings is due after the start")
 		}
 		tell(9)
 		is("told", 9)
 		if p.CeilingsDue() {
-			t.Error("it is to be told again at once")
+			t.Error("the next report of the ceilings is due immediately")
 		}
 		tell(6)
 		is("lower", 9)
 		time.Sleep(ceilingReportInterval)
 		if !p.CeilingsDue() {
-			t.Error("it is not to be told again")
+			t.Error("the next report of the ceilings is not due")
 		}
 		p.stop()
 		p.run(t)
@@ -277,7 +277,7 @@ func TestOnlyCurrentRunReportsCeilings(t *testing.T) {
 		}
 		is("once an operator takes the drives as they are", 0)
 		if err := p.Superseded(); err != nil {
-			t.Errorf("the run goes on: %v", err)
+			t.Errorf("the run continues: %v", err)
 		}
 	})
 }
@@ -302,7 +302,7 @@ func TestASupersededRunIsKnownToTheOthers(t *testing.T) {
 				}
 			}
 			if early.isSuperseded(id, shown) {
-				t.Errorf("%s: who is behind takes it for superseded", when)
+				t.Errorf("%s: a node with an outdated state treats the run as superseded", when)
 			}
 		}
 		is("before it has a number", p.StartProof(), false)
@@ -336,7 +336,7 @@ func TestASupersededRunIsKnownToTheOthers(t *testing.T) {
 			t.Error("a copy of the first run may be the node")
 		}
 		if peer.PeerSuperseded(id, "") || peer.PeerSuperseded(id, "\xff") {
-			t.Error("who shows nothing that can be read is refused")
+			t.Error("a peer without a readable start proof is rejected")
 		}
 	})
 }
@@ -379,7 +379,7 @@ func TestACopyOfTheLeaderDoesNotStart(t *testing.T) {
 					time.Sleep(5 * time.Second)
 				}
 				if !leader.Leads() {
-					t.Fatal("it does not lead again")
+					t.Fatal("the voter has not become the leader again")
 				}
 			}
 			twin.run(t)
@@ -387,11 +387,11 @@ func TestACopyOfTheLeaderDoesNotStart(t *testing.T) {
 			f.up[id] = leader.Control // Route calls for this node ID to the original again.
 			f.mu.Unlock()
 			if err := twin.claim(t); !errs.Is(err, errs.Denied) {
-				t.Errorf("started since %v: the copy is told %v", since, err)
+				t.Errorf("started since %v: the clone got %v", since, err)
 			}
 			settled(t)
 			if _, told := list[1].State().RefusedCopy(id); !told {
-				t.Error("the operator is not told")
+				t.Error("the rejected clone is not reported to the operator")
 			}
 			twin.Close()
 			if err := leader.Superseded(); err != nil || leader.State().StartNumber(id) == 0 {

@@ -143,7 +143,7 @@ func sequence(low, high uint64) (list []uint64) {
 }
 
 // Storing a snapshot and discarding the log entries that it invalidates must be one atomic write.
-func TestASnapshotReplacesTheLogThatDoesNotLeadToItAtOnce(t *testing.T) {
+func TestSnapshotImmediatelyReplacesADivergedLog(t *testing.T) {
 	install := func(s *storage, index, term uint64) error {
 		k, err := s.Create(1, index, term, raft.Configuration{}, 1, nil)
 		if err == nil {
@@ -204,7 +204,7 @@ func (countFSM) Restore(r io.ReadCloser) error       { return r.Close() }
 
 // The Raft library must be able to start a follower from each of these logs. The leader must bring
 // the follower up to date and then commit an entry with it.
-func TestRaftGoesOnFromALogWithAGap(t *testing.T) {
+func TestRaftContinuesFromALogWithAGap(t *testing.T) {
 	for name, entries := range map[string][][2]uint64{
 		"a gap":                   slices.Concat(span(3, 6, 1), span(21, 22, 2)),
 		"nothing after it":        span(3, 6, 1),

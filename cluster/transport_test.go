@@ -57,7 +57,7 @@ func TestClosingTransportUnblocksRejectedSender(t *testing.T) {
 		select {
 		case <-ended:
 		default:
-			t.Fatal("who sent to a server that refuses still waits")
+			t.Fatal("the sender to a rejecting server is still blocked")
 		}
 	})
 }

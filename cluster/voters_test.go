@@ -166,7 +166,7 @@ func storesOf(stores map[uint16]*memKV) (list []DriveStore) {
 	return list
 }
 
-func TestTheVoterOfADriveThatStaysAwayMoves(t *testing.T) {
+func TestVoterOfAnOfflineDriveMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kvs := mem(5)
 		k := openOn(t, kvs[0], kvs[1], kvs[2], kvs[3], kvs[4])
@@ -197,7 +197,7 @@ func TestTheVoterOfADriveThatStaysAwayMoves(t *testing.T) {
 			t.Fatalf("the voters are on %v", on)
 		}
 		if id, err := get(kvs[1], rowKey(rowVoter)); err != nil || id != nil {
-			t.Errorf("drive 2 still names the voter %q, %v", id, err)
+			t.Errorf("drive 2 still stores the voter %q, %v", id, err)
 		}
 	})
 }
@@ -282,7 +282,7 @@ func TestFuturesResolveWhenVoterStops(t *testing.T) {
 		}
 		end := reflect.ValueOf(f).Elem().FieldByName("ShutdownCh")
 		if !end.IsValid() || end.IsNil() {
-			t.Error("a future of raft cannot be made to end with its voter")
+			t.Error("a Raft future cannot be resolved when its voter stops")
 		}
 	})
 }

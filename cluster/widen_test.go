@@ -84,7 +84,7 @@ func TestAPlanMakesPartitionsWider(t *testing.T) {
 		}
 	}
 	if m.s.Layout().Number() != number {
-		t.Fatal("a plan that was refused has changed the layout")
+		t.Fatal("a rejected plan has changed the layout")
 	}
 	if err := open(list, profilesOf(2, 2)); err != nil {
 		t.Fatal(err)
@@ -232,7 +232,7 @@ func TestWideningSurvivesLossOfDestinations(t *testing.T) {
 		}
 		for p := range m.s.Layout().Partitions() {
 			if g := m.s.Layout().Group(p); len(g.Drives) != g.Quorum.N || p < begun && len(g.Drives) != 4 {
-				t.Fatalf("%s: %d were begun, partition %d: %+v", m.name, begun, p, g)
+				t.Fatalf("%s: %d moves have started, partition %d: %+v", m.name, begun, p, g)
 			}
 		}
 	}

@@ -147,7 +147,7 @@ func opWorks() []opWork {
 			}
 			w.Collected()
 			if n := w.Old(); n != 0 {
-				w.T.Errorf("%d bodies are old in the end: %+v", n, w.Healer.Status())
+				w.T.Errorf("got %d data IDs with the old profile at the end, want 0: %+v", n, w.Healer.Status())
 			}
 		}},
 	}
@@ -294,7 +294,7 @@ func (work *opWork) try(t *testing.T, m *image, at int64, cut bool, rng *rand.Ra
 	w.Check() // Finish an interrupted check, because a requested one would start after it.
 	w.Healer.StartCheck()
 	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("after another process went on: %+v", s)
+		t.Errorf("after another process continued: %+v", s)
 	}
 	if unsettled, _ := w.Marks(); unsettled != 0 {
 		t.Errorf("%d unsettled marks are left", unsettled)

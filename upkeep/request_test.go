@@ -166,7 +166,7 @@ func (r *faultRequest) try(t *testing.T, m *image, run request, after []byte, at
 	look("after a restart")
 	if r.recodes {
 		if err := recodeOnce(w); err != nil {
-			t.Errorf("%s: it cannot be gone on with: %v", name, err)
+			t.Errorf("%s: cannot continue: %v", name, err)
 		}
 	}
 	w.Swept()

@@ -27,7 +27,7 @@ func TestTransformedDataIsRepairedAndReencoded(t *testing.T) {
 	w.Settle()
 	w.Down[1].Store(false)
 	if w.Repairs() == 0 {
-		t.Fatal("nothing is to be repaired")
+		t.Fatal("no repair is queued")
 	}
 	invert := object.InverterFunc(func(_ context.Context, _ *object.Info, t metadata.Transform, size int64) (object.Inverse, error) {
 		return transformtest.Open(t, size, transformtest.Key)
@@ -59,7 +59,7 @@ func TestTransformedDataIsRepairedAndReencoded(t *testing.T) {
 	}
 	w.Classes = map[string]erasure.Profile{"STANDARD_IA": {Data: 1, Parity: 3}}
 	if w.Old() == 0 {
-		t.Fatal("nothing is to be re-coded")
+		t.Fatal("no data needs re-encoding")
 	}
 	if err := w.Recode(); err != nil {
 		t.Fatal(err)

@@ -155,7 +155,7 @@ func TestNewTagsReachAllMembers(t *testing.T) {
 			return m.Tags.Layout == 99 && len(m.Tags.Drives) == 2
 		})
 		if len(v.Members) != 3 {
-			t.Errorf("a change of tags changed who it is: %d members", len(v.Members))
+			t.Errorf("a change of tags changed the member's identity: %d members", len(v.Members))
 		}
 	}
 	tags.Zone = strings.Repeat("z", 100)
@@ -275,7 +275,7 @@ func TestAnotherKeyIsNotAdmitted(t *testing.T) {
 		t.Errorf("%d members, %d foreign", len(v.Members), v.Foreign)
 	}
 	if v := stranger.View(); len(v.Members) != 1 {
-		t.Errorf("the stranger sees %d members", len(v.Members))
+		t.Errorf("the unauthenticated process sees %d members", len(v.Members))
 	}
 	// Once the node has the right key, it joins without another call to Join.
 	if err := stranger.UpdateKeys([][]byte{key(1)}); err != nil {
@@ -372,7 +372,7 @@ func TestTwoProcessesOfOneNodeAreReported(t *testing.T) {
 	all[0].until(t, "the duplicate is gone", func(v *View) bool { return len(v.Duplicates) == 0 })
 }
 
-func TestAMemberOfSomethingElseIsPassedOver(t *testing.T) {
+func TestForeignMemberIsIgnored(t *testing.T) {
 	all := group(t, 2)
 	other := begin(t, 3, func(c *Config) { c.Tags.Cluster = id(77) })
 	other.Join([]string{all[0].Address()})

@@ -45,7 +45,7 @@ func TestTagsReadBack(t *testing.T) {
 	none := tagsOf(1)
 	none.Drives = []uint16{}
 	if got := must(decode(encoded(t, none), cluster))(t); got.Drives == nil || got.DriveCount != 0 {
-		t.Errorf("that no drive is open comes back as %v, %d", got.Drives, got.DriveCount)
+		t.Errorf("tags without open drives decode as %v, %d", got.Drives, got.DriveCount)
 	}
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
@@ -71,7 +71,7 @@ func TestTagsReadBack(t *testing.T) {
 			want.Drives = nil
 		}
 		if !got.Began.Equal(want.Began) {
-			t.Fatalf("began %v, want %v", got.Began, want.Began)
+			t.Fatalf("started %v, want %v", got.Began, want.Began)
 		}
 		got.Began = want.Began
 		if !reflect.DeepEqual(got, want) {
@@ -104,7 +104,7 @@ func TestTheLongestTagsFitIntoWhatSerfCarries(t *testing.T) {
 		long.Drives[n] = 1000 + uint16(n)
 	}
 	if got := must(decode(encoded(t, long), cluster))(t); len(got.Drives) != 100 {
-		t.Errorf("%d drives are told, want 100", len(got.Drives))
+		t.Errorf("%d drives are reported, want 100", len(got.Drives))
 	}
 	long.Zone += "z"
 	if _, err := long.encode(); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "zone") {
@@ -112,7 +112,7 @@ func TestTheLongestTagsFitIntoWhatSerfCarries(t *testing.T) {
 	}
 }
 
-func TestForeignTagsAreRefused(t *testing.T) {
+func TestForeignTagsAreRejected(t *testing.T) {
 	good := encoded(t, tagsOf(1))
 	for _, c := range []struct {
 		name, key, value string
@@ -173,7 +173,7 @@ func FuzzDecodeTags(f *testing.F) {
 		}
 		again, err := tags.encode()
 		if err != nil {
-			t.Fatalf("what was read does not encode: %v", err)
+			t.Fatalf("the decoded value does not encode: %v", err)
 		}
 		if tags.Drives != nil { // The tags included the drive list.
 			if got := must(decode(again, cluster))(t); !reflect.DeepEqual(got, tags) {
@@ -252,12 +252,12 @@ func TestFlappingIsReportedAndPasses(t *testing.T) {
 			t.Errorf("after %d failures: flapping %v, failures %d", i+1, m.Flapping, m.Failures)
 		}
 		if m, _ := r.view(2, start.Add(time.Hour)).Member(id(1)); m.Flapping {
-			t.Error("an hour later it is flapping still")
+			t.Error("the member is still flapping an hour later")
 		}
 	}
 }
 
-func TestSinceIsWhenTheStateBegan(t *testing.T) {
+func TestSinceIsTheTimeOfTheLastStateChange(t *testing.T) {
 	v, _ := play(t, []step{{"a", "1:1", 1, Alive, 0, time.Minute}, {"a", "1:1", 1, Alive, 0, time.Minute}, {"a", "1:1", 1, Failed, 0, time.Minute}})
 	if m, _ := v.Member(id(1)); !m.Since.Equal(start.Add(3 * time.Minute)) {
 		t.Errorf("failed since %v", m.Since)
@@ -271,7 +271,7 @@ func TestSinceIsWhenTheStateBegan(t *testing.T) {
 func TestForeignMembersAreCountedAndRemoved(t *testing.T) {
 	_, r := play(t, []step{{"a", "1:1", 1, Alive, 0, 0}})
 	if bad := r.seen("x", "9:9", map[string]string{"role": "web"}, Alive, start); bad == nil {
-		t.Error("tags of something else are read")
+		t.Error("foreign tags were accepted")
 	}
 	if bad := r.seen("x", "9:9", map[string]string{"role": "web"}, Alive, start); bad != nil {
 		t.Error("the same is reported twice")

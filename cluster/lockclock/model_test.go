@@ -162,7 +162,7 @@ func TestLocksEndInTime(t *testing.T) {
 	if now := p.clock.Now(); now.Before(begin.Add(until)) {
 		t.Errorf("a lock until %v lasts longer than the store ran: it is %v", begin.Add(until), now)
 	} else if now.Sub(begin.Add(until)) > 2*time.Minute {
-		t.Errorf("time in which nobody ran counts: it is %v", now)
+		t.Errorf("downtime was counted: the lock time is %v", now)
 	}
 	pass(1000 * time.Hour)
 	if n := len(w.docs); n < 100 || n > 130 {

@@ -36,7 +36,7 @@ func TestRevocationClosesOpenConnections(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatal("the connection stands")
+				t.Fatal("the connection is still open")
 			}
 			if adopts == 0 {
 				if err := says(aside, "still here"); err != nil {
@@ -95,7 +95,7 @@ func TestTheGossipKeyIsReplacedAfterARevocation(t *testing.T) {
 				t.Errorf("%s, skew %v: %d steps, want %d", name, skew, steps, want)
 			}
 			if back := must(Decode(s.AppendTo(nil)))(t); back.Number() != s.Number() {
-				t.Error("the state does not come back")
+				t.Error("the state does not round-trip")
 			}
 		}
 	}

@@ -79,27 +79,27 @@ func TestAProcessJoinsByTheSecret(t *testing.T) {
 	mb.mu.Lock()
 	defer mb.mu.Unlock()
 	if len(mb.asked) != 2 || mb.asked[0].Node != nodeB || !mb.asked[0].Full || mb.asked[1].Full {
-		t.Errorf("asked to admit %+v", mb.asked)
+		t.Errorf("admission was requested for %+v", mb.asked)
 	}
 }
 
-func TestAWrongSecretIsRefusedClearly(t *testing.T) {
+func TestWrongSecretIsRejectedClearly(t *testing.T) {
 	mb := newMember(t, newState(t), nil)
 	r := joinRequest(t, mb.addr)
 	r.Secret = NewSecret()
 	_, err := Join(bounded(t), r)
 	wantKind(t, err, errs.Denied)
 	if !strings.Contains(errs.Public(err), "secret") {
-		t.Errorf("the text does not say it: %v", err)
+		t.Errorf("the error does not state the cause: %v", err)
 	}
 	mb.mu.Lock()
 	defer mb.mu.Unlock()
 	if len(mb.asked) != 0 {
-		t.Error("it was asked whether to admit who has not proved the secret")
+		t.Error("admission was requested for a client that has not proved the secret")
 	}
 }
 
-func TestAfterTheSecretChangedTheFormerOneIsWrong(t *testing.T) {
+func TestPreviousSecretIsRejectedAfterRotation(t *testing.T) {
 	s := newState(t)
 	fresh := NewSecret()
 	mb := newMember(t, must(s.WithSecret(fresh, start))(t), nil)
@@ -121,7 +121,7 @@ func TestJoinReportsTheMembersReason(t *testing.T) {
 		_, err := Join(bounded(t), joinRequest(t, mb.addr))
 		wantKind(t, err, errs.Unavailable)
 		if !strings.Contains(err.Error(), "no leader") {
-			t.Fatalf("the reason is not told: %v", err)
+			t.Fatalf("the error does not state the reason: %v", err)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func TestTheNextAddressIsTried(t *testing.T) {
 	_, err = Join(bounded(t), joinRequest(t, gateway.addr))
 	wantKind(t, err, errs.Unavailable)
 	if !strings.Contains(err.Error(), "is a gateway") {
-		t.Errorf("the reason is not told: %v", err)
+		t.Errorf("the error does not state the reason: %v", err)
 	}
 }
 
@@ -196,13 +196,13 @@ func TestTheLimiterIsBoundedItself(t *testing.T) {
 	}
 	// The recorded attempts expire after attemptWindow.
 	if ok, _ := l.begin(remote(2*maxSources), now.Add(attemptWindow)); !ok {
-		t.Error("refused after the window")
+		t.Error("an attempt after the window was rejected")
 	}
 	// At most maxJoins attempts may run concurrently, across all sources.
 	l = newLimiter()
 	for i := range maxJoins {
 		if ok, _ := l.begin(remote(i), now); !ok {
-			t.Fatalf("attempt %d was refused", i)
+			t.Fatalf("attempt %d was rejected", i)
 		}
 	}
 	if ok, _ := l.begin(remote(maxJoins), now); ok {
@@ -258,15 +258,15 @@ func TestAManInTheMiddleGainsNothing(t *testing.T) {
 	mb.mu.Lock()
 	defer mb.mu.Unlock()
 	if len(mb.asked) != 0 {
-		t.Error("the member let it in")
+		t.Error("the member admitted the client")
 	}
 	for _, s := range secretsOf(mb.State()) {
 		if strings.Contains(string(seen), s) {
-			t.Error("it saw a secret")
+			t.Error("the relay saw a secret")
 		}
 	}
 	if len(seen) == 0 {
-		t.Error("it saw nothing: the test has no relay")
+		t.Error("test setup: the relay saw no traffic")
 	}
 }
 
@@ -290,7 +290,7 @@ func TestAFalseMemberIsFound(t *testing.T) {
 		// Echo the joining node's own proof, which must not be accepted as the member's proof.
 		writeMessage(conn, msgWelcome, append(append([]byte{1}, clusterID[:]...), hello[2:]...))
 		if n, _ := io.Copy(io.Discard, conn); n != 0 {
-			t.Errorf("the joiner told %d bytes more", n)
+			t.Errorf("the joining node sent %d more bytes", n)
 		}
 	}()
 	_, err := Join(bounded(t), joinRequest(t, ln.Addr().String()))
@@ -332,7 +332,7 @@ func TestMalformedJoinMessagesAreRejected(t *testing.T) {
 	}
 }
 
-func TestOfASmallerVersionRangeTheCommonOneIsSpoken(t *testing.T) {
+func TestCommonProtocolVersionIsNegotiated(t *testing.T) {
 	mb := newMember(t, newState(t), nil)
 	for _, c := range []struct {
 		oldest, newest byte
@@ -349,7 +349,7 @@ func TestOfASmallerVersionRangeTheCommonOneIsSpoken(t *testing.T) {
 		if err != nil || typ != c.want {
 			t.Errorf("versions %d to %d: got message %d, %v", c.oldest, c.newest, typ, err)
 		} else if typ == msgWelcome && body[0] != min(c.newest, newestJoin) {
-			t.Errorf("versions %d to %d: %d is spoken", c.oldest, c.newest, body[0])
+			t.Errorf("versions %d to %d: negotiated %d", c.oldest, c.newest, body[0])
 		}
 		conn.Close()
 	}
@@ -428,7 +428,7 @@ func TestSecretsAreNeitherLoggedNorPrinted(t *testing.T) {
 		errors = append(errors, err)
 	}
 	if _, err := ParseSecret([]byte(secretText + " " + secretText)); err == nil {
-		t.Error("two words are a secret")
+		t.Error("two words were accepted as a secret")
 	} else {
 		errors = append(errors, err)
 	}
@@ -461,7 +461,7 @@ func TestSecretsAreNeitherLoggedNorPrinted(t *testing.T) {
 	}
 	// Verify that the search can detect a secret that is present.
 	if !strings.Contains(all+string(g.State.AppendTo(nil)), secretsOf(g.State)[1]) {
-		t.Error("the search is blind")
+		t.Error("test setup: the search cannot find a secret")
 	}
 	if len(mb.log.String()) == 0 || len(joiner.String()) == 0 {
 		t.Error("nothing was logged at all")

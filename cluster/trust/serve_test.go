@@ -131,7 +131,7 @@ func TestTwoNodesKnowEachOther(t *testing.T) {
 	_, err := b.Dial(bounded(t), addr, nodeB, testProtocol)
 	wantKind(t, err, errs.Denied)
 	if !strings.Contains(errs.Public(err), "different node") {
-		t.Errorf("the text says nothing: %v", err)
+		t.Errorf("the error is not informative: %v", err)
 	}
 	_, err = b.Dial(bounded(t), addr, [16]byte{}, testProtocol)
 	wantKind(t, err, errs.Denied)
@@ -186,7 +186,7 @@ func TestClientWithoutClusterCertificateIsRejected(t *testing.T) {
 			conn.Close()
 		}
 		if err == nil {
-			t.Errorf("%s: was let in", x.name)
+			t.Errorf("%s: the client was admitted", x.name)
 		}
 	}
 	// As a control, the same steps must succeed with a valid certificate.
@@ -231,7 +231,7 @@ func TestAConnectionOutlivesTheRotationOfTheAuthority(t *testing.T) {
 		}
 	}
 	if _, err := a.State().verify(former, start); err == nil {
-		t.Error("what the former authority issued is still believed")
+		t.Error("a certificate from the previous CA is still trusted")
 	}
 	if err := a.Adopt(newer(t, a.State(), nodeB)); err != nil {
 		t.Fatal(err)
@@ -242,7 +242,7 @@ func TestAConnectionOutlivesTheRotationOfTheAuthority(t *testing.T) {
 		conn.Close()
 	}
 	if err == nil {
-		t.Error("a revoked node was let in")
+		t.Error("a revoked node was admitted")
 	}
 }
 
@@ -260,7 +260,7 @@ func TestOnlyANewerStateOfTheClusterIsAdopted(t *testing.T) {
 	wantKind(t, m.Adopt(last.Public()), errs.Invalid)
 	wantKind(t, m.Adopt(must(New([16]byte{9}, testSecret(t), start))(t)), errs.Invalid)
 	if err := errors.Join(m.Adopt(next), m.Adopt(next.Public())); err != nil || m.State() != next {
-		t.Errorf("adopting what is held: %v", err)
+		t.Errorf("adopting the current state: %v", err)
 	}
 	if err := m.Adopt(last); err != nil || m.State() != last {
 		t.Errorf("adopting a newer one: %v", err)
@@ -274,7 +274,7 @@ func TestOnlyANewerStateOfTheClusterIsAdopted(t *testing.T) {
 	}
 }
 
-func TestANodeThatIsAloneStartsFromItsOwnCopy(t *testing.T) {
+func TestIsolatedNodeStartsFromItsOwnCopy(t *testing.T) {
 	copyOfState := newState(t).AppendTo(nil)
 	// The node starts years later, when all certificates have expired and no other node is
 	// reachable.
@@ -371,7 +371,7 @@ func TestACertificateIsRenewedAtHalfItsLife(t *testing.T) {
 		for _, m := range []*Manager{full, public} {
 			m.mu.Lock()
 			if !m.issuedByCurrentCA() {
-				t.Error("the certificate is still the former authority's")
+				t.Error("the certificate is still from the previous CA")
 			}
 			m.mu.Unlock()
 		}
@@ -380,7 +380,7 @@ func TestACertificateIsRenewedAtHalfItsLife(t *testing.T) {
 	})
 }
 
-func TestAnIssuerWhoseClockIsBehindIsNotAskedAllTheTime(t *testing.T) {
+func TestRequestsToAnIssuerWithASlowClockAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := must(New(clusterID, testSecret(t), time.Now().Add(-5*24*time.Hour)))(t)
 		var asked atomic.Int64
@@ -395,7 +395,7 @@ func TestAnIssuerWhoseClockIsBehindIsNotAskedAllTheTime(t *testing.T) {
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if n := asked.Load(); n == 0 || n > 61 {
-			t.Errorf("asked %d times within an hour", n)
+			t.Errorf("got %d requests within an hour", n)
 		}
 		cancel()
 		<-done

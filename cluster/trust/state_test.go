@@ -127,7 +127,7 @@ func TestARevocationOfANodeDoesNotRunOut(t *testing.T) {
 		at := start.Add(time.Duration(day) * 24 * time.Hour)
 		old, s = must(old.AdvanceGossip(at, true))(t), must(s.AdvanceGossip(at, true))(t)
 		if !old.Revoked(nodeA) || !s.Revoked(nodeA) {
-			t.Fatalf("on day %d the node that was removed is believed again", day)
+			t.Fatalf("on day %d the removed node is trusted again", day)
 		}
 	}
 	if s.Revoked(nodeB) {
@@ -135,7 +135,7 @@ func TestARevocationOfANodeDoesNotRunOut(t *testing.T) {
 	}
 }
 
-func TestADamagedStateIsRefused(t *testing.T) {
+func TestDamagedStateIsRejected(t *testing.T) {
 	b := newState(t).AppendTo(nil)
 	for i := range b {
 		bad := slices.Clone(b)
@@ -166,7 +166,7 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		if !bytes.Equal(s.AppendTo(nil), b) {
-			t.Fatal("what was read encodes to other bytes")
+			t.Fatal("the decoded value encodes to different bytes")
 		}
 	})
 }
@@ -237,7 +237,7 @@ func TestRotationsAreDueByAge(t *testing.T) {
 	}
 	begun := must(must(s.AdvanceAuthority(start, false))(t).AdvanceGossip(start, false))(t)
 	if a, g := begun.Due(start.Add(AuthorityAge)); a || g {
-		t.Error("a rotation is to begin while one is under way")
+		t.Error("a rotation is due while another is in progress")
 	}
 }
 

@@ -227,12 +227,12 @@ func TestReportSchedule(t *testing.T) {
 	}
 	s.refuse = nil
 	if got := made(); got != "" {
-		t.Errorf("tried again at once: %s", got)
+		t.Errorf("retried immediately: %s", got)
 	}
 	now = now.Add(time.Hour)
 	m.Mine = func() bool { return false }
 	if got := made(); got != "" {
-		t.Errorf("made by somebody else: %s", got)
+		t.Errorf("a process that is not responsible generated the report %s, want none", got)
 	}
 	m.Mine = func() bool { return true }
 	if got := made(); got != "now" {

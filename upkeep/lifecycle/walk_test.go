@@ -94,7 +94,7 @@ func TestDrivesAreReadOnlyIfActionsCanBeDue(t *testing.T) {
 		w.Pass(day)
 	}
 	if *calls != 0 {
-		t.Fatalf("no bucket has rules, and drives were asked %d times", *calls)
+		t.Fatalf("no bucket has rules: got %d drive reads, want 0", *calls)
 	}
 	rule(t, w, `{"ID":"r","Status":"Enabled","Filter":{"Prefix":"logs/"},"Expiration":{"Days":9}}`)
 	age(t, w) // The first walk is not due until tomorrow.
@@ -111,11 +111,11 @@ func TestDrivesAreReadOnlyIfActionsCanBeDue(t *testing.T) {
 		age(t, w)
 	}
 	if *calls != 0 {
-		t.Errorf("nothing can be due, and drives were asked %d times", *calls)
+		t.Errorf("no action can be due: got %d drive reads, want 0", *calls)
 	}
 	s := w.Healer.Parts.Aging.Status(t.Context())
 	if s.Buckets != 1 || s.Begun.IsZero() || s.Ended.IsZero() || !s.Next.Equal(w.Clock.Now().Truncate(day).Add(day)) || s.Done.Versions != 0 {
-		t.Errorf("it says %+v", s)
+		t.Errorf("got the status %+v", s)
 	}
 	w.Pass(day)
 	age(t, w)
@@ -124,7 +124,7 @@ func TestDrivesAreReadOnlyIfActionsCanBeDue(t *testing.T) {
 		t.Errorf("%d objects are left, %v", len(list.Objects), err)
 	}
 	if s = w.Healer.Parts.Aging.Status(t.Context()); s.Done.Versions != 10 || s.Done.Bytes != 100 || s.Done.Failed != 0 {
-		t.Errorf("it says %+v", s)
+		t.Errorf("got the status %+v", s)
 	}
 }
 
@@ -184,12 +184,12 @@ func TestWalkPausesWhileClockIsAhead(t *testing.T) {
 	said = append(make([]time.Duration, 1), slices.Repeat([]time.Duration{2 * time.Hour}, 100)...)
 	age(t, w)
 	if d := w.Healer.Parts.Aging.Total(); d != (lifecycle.Done{}) || len(said) == 101 {
-		t.Errorf("a walk went on while the clock was two hours ahead: %+v", d)
+		t.Errorf("a walk continued while the clock was two hours ahead: %+v", d)
 	}
 	said = nil
 	age(t, w)
 	if d := w.Healer.Parts.Aging.Total(); d.Versions != keys {
-		t.Errorf("it did %+v once the clock was right", d)
+		t.Errorf("after the clock was corrected, the actions were %+v", d)
 	}
 }
 
@@ -224,7 +224,7 @@ func TestDryRunMatchesAppliedActions(t *testing.T) {
 	list, err := w.Store.TryLifecycle(ctx, b, b.Config.Lifecycle(), at, 0)
 	const want = "[{old 0  1 0 0} {old 2  109 119 1} {class 3 GLACIER_IR 100 300 0} {k00 1  10 30 0}]"
 	if err != nil || fmt.Sprint(list) != want {
-		t.Fatalf("it says %v, %v; want %s", list, err, want)
+		t.Fatalf("got %v, %v; want %s", list, err, want)
 	}
 	w.Pass(at.Sub(w.Clock.Now()))
 	age(t, w)
@@ -322,7 +322,7 @@ func TestBucketIsRefreshedBeforeExpiring(t *testing.T) {
 		age(t, w)
 		list, err := w.Store.ListVersions(t.Context(), "bkt", object.ListVersionsOptions{Limit: 9})
 		if err != nil || len(list.Versions) == 0 || list.Versions[len(list.Versions)-1].Size != 10 {
-			t.Errorf("%s, and the object is gone: %+v, %v", what, list.Versions, err)
+			t.Errorf("%s, and the object is missing: %+v, %v", what, list.Versions, err)
 		}
 	}
 }

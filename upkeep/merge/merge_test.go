@@ -38,7 +38,7 @@ func TestHundredIdenticalUploadsShareOneCopy(t *testing.T) {
 	w.Merge()
 	w.Collected()
 	if n := shards(w); n != 2*one {
-		t.Errorf("%d shards are left of two different objects, and %d are there of one", n, one)
+		t.Errorf("%d shards remain of two different objects, and one object has %d", n, one)
 	}
 	list, err := w.Store.ListVersions(t.Context(), "bkt", object.ListVersionsOptions{Prefix: "k", Limit: 1000})
 	if err != nil || len(list.Versions) != 100 {
@@ -50,11 +50,11 @@ func TestHundredIdenticalUploadsShareOneCopy(t *testing.T) {
 		}
 	}
 	if d := w.Healer.Parts.Merging.Total(); d.Versions != 99 || d.Bytes != 99*75<<10 || d.Left != 0 {
-		t.Errorf("it says %+v", d)
+		t.Errorf("got the status %+v", d)
 	}
 	jobs := w.Healer.Status().Jobs
 	if len(jobs) == 0 || jobs[0].Kind != health.KindMerge || jobs[0].Shards != 99 {
-		t.Errorf("the status says %+v", jobs)
+		t.Errorf("got the status %+v", jobs)
 	}
 }
 
@@ -117,12 +117,12 @@ func TestDrivesThatDidNotChangeAreNotRead(t *testing.T) {
 		}
 	}
 	if calls != 0 {
-		t.Errorf("nothing was changed, and drives were asked %d times", calls)
+		t.Errorf("nothing has changed: got %d drive reads, want 0", calls)
 	}
 	w.Put("k", 75<<10)
 	w.Merge()
 	if d := w.Healer.Parts.Merging.Total(); d.Versions != 1 || calls == 0 {
-		t.Errorf("one more upload, and it says %+v", d)
+		t.Errorf("after one more upload, got the status %+v", d)
 	}
 }
 

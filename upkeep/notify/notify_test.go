@@ -146,17 +146,17 @@ func TestEveryAcknowledgedChangeIsDelivered(t *testing.T) {
 			w.Heal()
 			for event := range want {
 				if r.got[event] == 0 {
-					t.Errorf("nobody was told: %s", event)
+					t.Errorf("no event was delivered: %s", event)
 				}
 			}
 			for event := range r.got {
 				if !want[event] {
-					t.Errorf("told, and did not happen: %s", event)
+					t.Errorf("got an event for a change that did not happen: %s", event)
 				}
 			}
 			for _, d := range w.Set.Open() {
 				if left, err := d.Events(ctx, nil, 0); err != nil || len(left) > 0 {
-					t.Errorf("drive %d still has %d keys with something to tell: %v", d.Num(), len(left), err)
+					t.Errorf("drive %d still has %d keys with pending events: %v", d.Num(), len(left), err)
 				}
 			}
 		})
@@ -184,7 +184,7 @@ func TestNotifierWithAllDrivesOffline(t *testing.T) {
 		n.Step(t.Context())
 	}
 	if len(r.got) != 1 {
-		t.Errorf("told once the drives are back: %v", r.got)
+		t.Errorf("after the drives returned, got the events %v", r.got)
 	}
 }
 
@@ -218,7 +218,7 @@ func TestEventsForMissingTargetAreDropped(t *testing.T) {
 			abandoned, pending = abandoned+s.Abandoned, pending+s.Pending
 		}
 		if abandoned != c.abandoned || pending != c.pending || len(r.got) > 0 {
-			t.Errorf("after %v: %+v, and %v was told", c.pass, n.Status(), r.got)
+			t.Errorf("after %v: the status is %+v, and the delivered events are %v", c.pass, n.Status(), r.got)
 		}
 	}
 }
@@ -242,7 +242,7 @@ func TestRejectedMessageDoesNotBlockOthers(t *testing.T) {
 	w.Pass(time.Minute)
 	step()
 	if len(r.got) != 1 {
-		t.Errorf("told: %v; %+v", r.got, n.Status())
+		t.Errorf("got the events %v and the status %+v", r.got, n.Status())
 	}
 }
 
@@ -267,11 +267,11 @@ func TestDeliveredEventIsNotResent(t *testing.T) {
 	}
 	for event, times := range r.got {
 		if times != 1 {
-			t.Errorf("%s was told %d times", event, times)
+			t.Errorf("%s was delivered %d times", event, times)
 		}
 	}
 	if len(r.got) != 1 {
-		t.Errorf("told: %v; %+v", r.got, n.Status())
+		t.Errorf("got the events %v and the status %+v", r.got, n.Status())
 	}
 }
 
@@ -287,7 +287,7 @@ func TestFailingTestEventBacksOff(t *testing.T) {
 		w.Clock.Pass(time.Second)
 	}
 	if r.tries < 59 || r.tries > 70 {
-		t.Errorf("it was asked %d times in an hour", r.tries)
+		t.Errorf("the issuer got %d requests in an hour", r.tries)
 	}
 }
 
@@ -311,7 +311,7 @@ func TestEventsOfContinuouslyWrittenKeyAreDelivered(t *testing.T) {
 			n.Step(t.Context())
 		}
 		if len(r.got) != writes {
-			t.Errorf("%d of %d writes were told", len(r.got), writes)
+			t.Errorf("got events for %d of %d writes", len(r.got), writes)
 		}
 	})
 }

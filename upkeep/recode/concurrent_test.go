@@ -112,12 +112,12 @@ func TestReencodingDuringOtherWrites(t *testing.T) {
 					info, got, err := w.Get("k", object.GetOptions{VersionID: &was.VersionID})
 					switch {
 					case c.gone && err == nil && bytes.Equal(got, want):
-						t.Errorf("%s: what was replaced or deleted is back", when)
+						t.Errorf("%s: a replaced or deleted entry has reappeared", when)
 					case !c.gone && (err != nil || !bytes.Equal(got, want) || info.ETag != was.ETag || !info.ModTime.Equal(was.ModTime)):
 						t.Errorf("%s: %+v, %d bytes, %v", when, info, len(got), err)
 					}
 					if c.name == "changed" && !slices.Equal(info.Tags, changed) {
-						t.Errorf("%s: a change made meanwhile is lost: %v", when, info.Tags)
+						t.Errorf("%s: a concurrent change is lost: %v", when, info.Tags)
 					}
 				}
 				look("at once")
@@ -158,13 +158,13 @@ func TestReencodedObjectIsNotCompletedAgain(t *testing.T) {
 		return nil
 	})
 	if err := complete(); err != nil || unmarked.Load() == 0 {
-		t.Fatalf("%v; the mark was refused %d times", err, unmarked.Load())
+		t.Fatalf("%v; the mark was rejected %d times", err, unmarked.Load())
 	}
 	w.Fault.Store(nil)
 	w.Clock.Pass(2 * time.Hour)
 	w.Reduce(2, 2)
 	if n, err := w.RecodeKey(w.Store, "k", nil); n != 1 || err != nil {
-		t.Fatalf("%d bodies, %v", n, err)
+		t.Fatalf("got %d data IDs and the error %v", n, err)
 	}
 	again := func(wantErr error) {
 		t.Helper()
@@ -236,7 +236,7 @@ func cutShort(t *testing.T, at int64, sizes []int, remove bool) (done bool) {
 	if remove {
 		w.Delete("k")
 	} else if _, err := w.RecodeKey(w.Store, "k", nil); err != nil {
-		t.Fatalf("%s: it cannot be gone on with: %v", name, err)
+		t.Fatalf("%s: cannot continue: %v", name, err)
 	}
 	w.Swept()
 	if !remove {

@@ -45,7 +45,7 @@ func TestWhenAWalkIsDue(t *testing.T) {
 	}
 	s := recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0.Add(day - 1)}}
 	if s.updateDone(day); s.Done {
-		t.Error("a walk that began within the day is the last")
+		t.Error("a walk that started within the day counts as the last")
 	}
 	s = recodeState{Since: t0, Walk: sweep.Walk{Round: 2, Begun: t0.Add(day)}}
 	if s.updateDone(day); !s.Done {

@@ -37,11 +37,11 @@ func TestWalkResultAppliesOnlyToItsLayout(t *testing.T) {
 	r.layoutFingerprint = r.fingerprint(l)
 	walk := recodeState{Mark: r.layoutFingerprint, Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0}}
 	if !r.May(&walk) {
-		t.Fatal("a walk does not go on")
+		t.Fatal("the walk does not continue")
 	}
 	same := walk
 	if r.End(nil, &same); same.Clean != profilesOf(l) {
-		t.Errorf("a walk that met nothing old: clean is %q", same.Clean)
+		t.Errorf("after a walk that found no outdated data, Clean is %q", same.Clean)
 	}
 	if l, err = l.WithReduced(erasure.Profile{Data: 1, Parity: 3}); err != nil {
 		// The layout changes during the last page of the walk.
@@ -49,14 +49,14 @@ func TestWalkResultAppliesOnlyToItsLayout(t *testing.T) {
 	}
 	late := walk
 	if r.End(nil, &late); late.Clean != "" {
-		t.Errorf("a walk for an earlier layout says %q", late.Clean)
+		t.Errorf("a walk for an earlier layout reports %q", late.Clean)
 	}
 	r.layoutFingerprint = r.fingerprint(l)
 	if r.May(&walk) {
-		t.Error("a walk for an earlier layout goes on")
+		t.Error("a walk for an earlier layout continues")
 	}
 	e.Configure(health.Settings{Paused: true})
 	if due, err := r.Due(t.Context(), numbered{}, &same); due || err != nil || r.clean[1] != same.Clean {
-		t.Errorf("due %v, %v; what the drive kept is not known before its walk ends: %q", due, err, r.clean[1])
+		t.Errorf("due: %v, %v; the drive's saved result is not published before its walk ends: %q", due, err, r.clean[1])
 	}
 }

@@ -102,14 +102,14 @@ func TestReaderHandlesPartlyReencodedObject(t *testing.T) {
 			}
 			return nil
 		}); n != 1 || err == nil {
-			t.Errorf("%d bodies, %v", n, err)
+			t.Errorf("got %d data IDs and the error %v", n, err)
 		}
 		for range 3 {
 			w.Heal()
 		}
 	})
 	if err != nil || !bytes.Equal(got, want) || rereads == 0 {
-		t.Errorf("%d of %d bytes, read %d times anew: %v", len(got), len(want), rereads, err)
+		t.Errorf("read %d of %d bytes with %d reloads: %v", len(got), len(want), rereads, err)
 	}
 }
 

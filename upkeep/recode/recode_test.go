@@ -41,7 +41,7 @@ func TestDataIsReencodedOnce(t *testing.T) {
 	w.Reduce(2, 2)
 	before := w.versions()
 	if w.Old() == 0 {
-		t.Fatal("nothing is old")
+		t.Fatal("no data has the old profile")
 	}
 	if err := w.Recode(); err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestDataIsReencodedOnce(t *testing.T) {
 	w.Swept()
 	w.Same(want)
 	if after := w.versions(); !reflect.DeepEqual(before, after) {
-		t.Errorf("%d versions were there, and of %d that are some differ", len(before), len(after))
+		t.Errorf("%d versions existed, and some of the current %d differ", len(before), len(after))
 	}
 	// A second walk runs a day later, and no further walks follow.
 	states := func() (list []recode.RecodeState) {
@@ -119,7 +119,7 @@ func TestAClassGetsAnotherProfile(t *testing.T) {
 		}
 		w.Classes = classes
 		if w.Old() == 0 {
-			t.Fatal("nothing is to be written again")
+			t.Fatal("no data needs rewriting")
 		}
 		if err := w.Recode(); err != nil {
 			t.Fatal(err)
@@ -148,7 +148,7 @@ func TestReencodingResumesWhenDriveReturns(t *testing.T) {
 	}
 	s := w.Healer.Status()
 	if len(s.Jobs) != 1 || s.Jobs[0].Kind != health.KindRecode || s.Jobs[0].State != health.JobWaiting || s.Jobs[0].Bad == 0 || s.Jobs[0].LastErr == "" {
-		t.Errorf("jobs with a drive away: %+v", s.Jobs)
+		t.Errorf("the jobs with an offline drive are %+v", s.Jobs)
 	}
 	if s.State == health.StateHealthy {
 		t.Errorf("healthy: %+v", s)
@@ -161,7 +161,7 @@ func TestReencodingResumesWhenDriveReturns(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := w.Old(); n == 0 {
-		t.Error("what could not be re-coded did not wait")
+		t.Error("the failed re-encoding was retried without a delay")
 	}
 	w.Healer.Trigger()
 	for range 2 {
@@ -188,7 +188,7 @@ func TestReencodingIsPausedWithHealing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := w.Old(); n != before {
-		t.Errorf("%d of %d bodies are old", n, before)
+		t.Errorf("%d of %d data IDs have the old profile", n, before)
 	}
 	w.Healer.Configure(health.Settings{})
 	if err := w.Recode(); err != nil {
@@ -196,7 +196,7 @@ func TestReencodingIsPausedWithHealing(t *testing.T) {
 	}
 	w.Collected()
 	if n := w.Old(); n != 0 {
-		t.Errorf("%d bodies are still old", n)
+		t.Errorf("got %d data IDs with the old profile, want 0", n)
 	}
 }
 
@@ -236,7 +236,7 @@ func TestReencodingResumesAfterRestart(t *testing.T) {
 	runs := 0
 	for w.Old() > 0 {
 		if runs++; runs > 20 {
-			t.Fatalf("%d bodies are old after %d runs", w.Old(), runs)
+			t.Fatalf("got %d data IDs with the old profile after %d runs, want 0", w.Old(), runs)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		r := &interrupted{Named: w.Store, after: upkeeptest.Page + 50, cancel: cancel}
@@ -253,7 +253,7 @@ func TestReencodingResumesAfterRestart(t *testing.T) {
 	// A restart repeats the interrupted page, but must skip the objects that were already
 	// re-encoded.
 	if runs < 2 || tries > objects+objects/10 {
-		t.Errorf("%d versions were given out for %d objects, in %d runs", tries, objects, runs)
+		t.Errorf("got %d version IDs for %d objects, in %d runs", tries, objects, runs)
 	}
 }
 
@@ -282,14 +282,14 @@ func TestOpenUploadsAreReencodedLater(t *testing.T) {
 		}
 	}
 	if s := w.Healer.Status(); len(s.Jobs) != 0 {
-		t.Errorf("an open upload is nobody's to wait for: %+v", s.Jobs)
+		t.Errorf("an open upload must not count as pending: %+v", s.Jobs)
 	}
 	complete()
 	w.Reads("k", want)
 	day()
 	w.Collected()
 	if n := w.Old(); n != 0 {
-		t.Errorf("%d bodies are still old", n)
+		t.Errorf("got %d data IDs with the old profile, want 0", n)
 	}
 	w.Reads("k", want)
 	day()
@@ -365,7 +365,7 @@ func TestProcessesShareReencoding(t *testing.T) {
 	round()
 	w.Collected()
 	if n := w.Old(); n != 0 {
-		t.Errorf("%d bodies are still old", n)
+		t.Errorf("got %d data IDs with the old profile, want 0", n)
 	}
 	w.Same(want)
 }
@@ -430,7 +430,7 @@ func TestPauseInterruptsReencoding(t *testing.T) {
 	}
 	w.Collected()
 	if n := w.Old(); n != 0 {
-		t.Errorf("%d bodies are still old", n)
+		t.Errorf("got %d data IDs with the old profile, want 0", n)
 	}
 	w.Same(want)
 }
@@ -468,7 +468,7 @@ func TestAnotherWalkWaitsForTheOthers(t *testing.T) {
 		w.Clock.Pass(time.Hour)
 	}
 	if s := state(); s.Round != 1 || s.Others == 0 || s.Left != 0 {
-		t.Errorf("before the others are through: %+v", s)
+		t.Errorf("before the other processes have finished: %+v", s)
 	}
 	if err := w.RecodeIn(context.Background(), theirs); err != nil {
 		t.Fatal(err)
@@ -479,10 +479,10 @@ func TestAnotherWalkWaitsForTheOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := state(); s.Round != 2 || s.Others+s.Left != 0 {
-		t.Errorf("once the others are through: %+v", s)
+		t.Errorf("after the other processes have finished: %+v", s)
 	}
 	w.Collected()
 	if n := w.Old(); n != 0 {
-		t.Errorf("%d bodies are still old", n)
+		t.Errorf("got %d data IDs with the old profile, want 0", n)
 	}
 }

@@ -92,7 +92,7 @@ func TestFullDriveIsRecodedInItsReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	if old := w.Old(); old == 0 {
-		t.Fatal("test setup: all objects fit at once")
+		t.Fatal("test setup: all objects fit simultaneously")
 	}
 	w.recodeAndCollect(8)
 	if old := w.Old(); old > 0 {

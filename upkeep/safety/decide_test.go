@@ -241,6 +241,6 @@ func TestSafeNeverLosesAnObjectOfTheModel(t *testing.T) {
 		}
 	}
 	if min(answers[Safe], answers[Unsafe], answers[Unknown]) < 1000 {
-		t.Errorf("got the answers %v, want at least 1000 of each", answers)
+		t.Errorf("got the verdicts %v, want at least 1000 of each", answers)
 	}
 }

@@ -139,7 +139,7 @@ func TestSweepResumesAtSavedPage(t *testing.T) {
 		c, d := newCounts(), newShelf(1, 4*pageRows+rng.IntN(pageRows))
 		c.newProcess()
 		if err := c.sweep.Drive(ctx, d); err != nil || c.begun != 0 {
-			t.Fatalf("the first period does not begin with a walk: %d, %v", c.begun, err)
+			t.Fatalf("the first period must not start with a walk: got %d, %v", c.begun, err)
 		}
 		c.now = c.now.Add(25 * time.Hour)
 		tries := 0
@@ -161,7 +161,7 @@ func TestSweepResumesAtSavedPage(t *testing.T) {
 			ended = s != nil && s.Last.Equal(c.now)
 		}
 		if c.begun == 0 || len(c.met) != len(d.rows) {
-			t.Fatalf("%d of %d registers were met, in %d walks", len(c.met), len(d.rows), c.begun)
+			t.Fatalf("visited %d of %d registers in %d walks", len(c.met), len(d.rows), c.begun)
 		}
 		d.fails, c.fails, c.paused = nil, nil, false
 		// Without failures, each register is visited once.
@@ -172,7 +172,7 @@ func TestSweepResumesAtSavedPage(t *testing.T) {
 		}
 		for k, n := range c.met {
 			if n != 1 {
-				t.Fatalf("%s was met %d times", k, n)
+				t.Fatalf("%s was visited %d times", k, n)
 			}
 		}
 	}
@@ -189,7 +189,7 @@ func TestASweepReadsNoDriveWhileNothingIsDue(t *testing.T) {
 		}
 	}
 	if len(c.met) != 10 {
-		t.Fatalf("%d registers were met", len(c.met))
+		t.Fatalf("visited %d registers", len(c.met))
 	}
 	d.calls = 0
 	for range 100 {

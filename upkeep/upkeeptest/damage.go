@@ -183,7 +183,7 @@ func (w *World) EqualDigests() {
 	l := w.Control.Layout()
 	here, away := w.Healer.Members(l)
 	if len(away) > 0 {
-		w.T.Fatalf("drives %v are away", away)
+		w.T.Fatalf("drives %v are offline", away)
 	}
 	for _, d := range here {
 		differ, err := sweep.Differing(context.Background(), l, d, here)

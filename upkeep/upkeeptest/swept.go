@@ -27,7 +27,7 @@ func (w *World) Swept() {
 			return
 		}
 	}
-	w.T.Fatalf("to be collected, and nobody does:\n%s", strings.Join(left, "\n"))
+	w.T.Fatalf("these entries were never collected:\n%s", strings.Join(left, "\n"))
 }
 
 // Merge advances the clock and runs the daily deduplication.

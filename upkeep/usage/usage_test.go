@@ -99,7 +99,7 @@ func (o *operations) compare(ctx context.Context, when string) {
 	o.T.Helper()
 	counted, err := o.Store.Usage(ctx, true)
 	if err != nil || counted.Listed {
-		o.T.Fatalf("%s: the drives do not know what buckets hold: %v", when, err)
+		o.T.Fatalf("%s: the drives report no usage: %v", when, err)
 	}
 	o.Clock.Pass(time.Second) // Advance the clock so that the cached listing is not reused.
 	listed, err := o.Store.ListUsage(ctx, true)
@@ -110,7 +110,7 @@ func (o *operations) compare(ctx context.Context, when string) {
 		c.UploadBytes = l.UploadBytes
 	}
 	if !reflect.DeepEqual(counted.Buckets, listed.Buckets) {
-		o.T.Fatalf("%s: buckets hold\n%+v, and the drives say\n%+v", when, listed.Buckets, counted.Buckets)
+		o.T.Fatalf("%s: the listed usage is\n%+v, but the drives report\n%+v", when, listed.Buckets, counted.Buckets)
 	}
 }
 
@@ -219,13 +219,13 @@ func TestReplacementDriveIsQueriedOnlyAfterRebuild(t *testing.T) {
 		}
 		got, err := o.Healer.Parts.Usage.Collect(ctx)
 		if err != nil || got.Inexact > 0 || len(got.Buckets) != 1 {
-			t.Errorf("two drives say %+v, %v", got, err)
+			t.Errorf("with two drives, got %+v, %v", got, err)
 		}
 		for _, num := range []uint16{1, 3, 4, 5} {
 			o.Down[num].Store(true)
 		}
 		if _, err := o.Healer.Parts.Usage.Collect(ctx); !errs.Is(err, errs.Unavailable) {
-			t.Errorf("nobody is here, and buckets are said to hold something: %v", err)
+			t.Errorf("no drive is online, but usage is reported: %v", err)
 		}
 	})
 }

@@ -49,11 +49,11 @@ func TestHungDriveTimesOutOncePerTombstoneBatch(t *testing.T) {
 			t.Errorf("a drive that may take a second was waited for %v", took)
 		}
 		if _, ok := b.Replica(1); ok {
-			t.Error("a drive that did not answer is asked again")
+			t.Error("an unresponsive drive was queried again")
 		}
 		for _, s := range list {
 			if s.Dropped || s.None {
-				t.Fatalf("dropped %v, none %v, and nobody was heard", s.Dropped, s.None)
+				t.Fatalf("got dropped %v and none %v, although no node has reported", s.Dropped, s.None)
 			}
 		}
 		if err := b.Wait(t.Context()); err != nil {

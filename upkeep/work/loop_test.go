@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestWhoAsksAllTheTimeGetsAPassEachSecond(t *testing.T) {
+func TestConstantSignalsCauseOnePassPerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
 		defer cancel()
